@@ -21,16 +21,24 @@ type narrow struct {
 
 func (n *narrow) Free(string) (uint64, error) { return n.free.Load(), nil }
 
+// newNarrowHouse is a house whose nodes share such a file system, with room at first.
+func newNarrowHouse(t *testing.T, nodes, shards int) (*house, *narrow) {
+	t.Helper()
+	f, fsys := newFolders(t), &narrow{FS: disk.OS()}
+	fsys.free.Store(1 << 40)
+	h := newHouse(t, nodes, shards, func(name string, cfg *Config) {
+		f.change(name, cfg)
+		cfg.Disk.FS = fsys
+		cfg.hazards.leadsStay = false
+	})
+	f.settle(h)
+	return h, fsys
+}
+
 // With little room left the directory takes in what can't wait, and nothing else.
 func TestANearlyFullDiskTakesWhatCannotWait(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		f := newFolders(t)
-		fsys := &narrow{FS: disk.OS()}
-		fsys.free.Store(1 << 40)
-		h := newHouse(t, 1, 2, func(name string, cfg *Config) {
-			f.change(name, cfg)
-			cfg.Disk.FS = fsys
-		})
+		h, fsys := newNarrowHouse(t, 1, 2)
 		n1 := h.node("n1")
 		n1.named(t, "before")
 		fsys.free.Store(100 << 20)
@@ -67,14 +75,7 @@ func TestANearlyFullDiskTakesWhatCannotWait(t *testing.T) {
 // disk it is. It used to look for another leader until its time was over.
 func TestAFullDiskIsNamedElsewhere(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		f := newFolders(t)
-		fsys := &narrow{FS: disk.OS()}
-		fsys.free.Store(1 << 40)
-		h := newHouse(t, 3, 1, func(name string, cfg *Config) {
-			f.change(name, cfg)
-			cfg.Disk.FS = fsys
-		})
-		f.settle(h)
+		h, fsys := newNarrowHouse(t, 3, 1)
 		fsys.free.Store(100 << 20)
 		var leads, other string
 		for _, name := range []string{"n1", "n2", "n3"} {

@@ -3,23 +3,13 @@ package cluster
 import (
 	"testing"
 	"time"
-
-	"cloakroom/cluster/disk"
 )
 
 // At level 0 no node says that its disk is nearly full. Where all are, the lead of the
 // directory must stay where it is: a hand-over brings it to no better place.
 func TestFullDisksAtLevelZeroKeepTheLead(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		f := newFolders(t)
-		fsys := &narrow{FS: disk.OS()}
-		fsys.free.Store(1 << 40)
-		h := newHouse(t, 3, 1, func(name string, cfg *Config) {
-			f.change(name, cfg)
-			cfg.Disk.FS = fsys
-			cfg.hazards.leadsStay = false
-		})
-		f.settle(h)
+		h, fsys := newNarrowHouse(t, 3, 1)
 		fsys.free.Store(100 << 20)
 		leader := func() string {
 			for _, name := range h.names() {
