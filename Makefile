@@ -63,13 +63,16 @@ cluster: build ## start three nodes as processes in a temporary folder, ports fr
 AT_ONCE = $(shell expr $$(getconf _NPROCESSORS_ONLN) \* 3 / 2)
 TESTS = -p $(AT_ONCE) -vet=off -timeout 15m ./node ./cluster ./internal/hosts ./cmd/cloakroom ./...
 
+# Some kernels give all processes of a user one allowance of secret pages, so what needs
+# them runs alone.
 test: ## run every test, and some once more in a build that erases nothing
+	$(GO) test -vet=off -timeout 15m ./securemem
 	$(GO) test $(TESTS)
 	$(GO) test -vet=off -tags noerasure $(ERASING)
 
 root: ## run the tests that only root can run: dumps of a node, network namespaces, full disks
 	ROOT_ONLY=1 $(GO) test -count=1 -vet=off -timeout 15m ./internal/dumptest ./internal/hosts
-	$(GO) test -count=1 -vet=off -run 'InADump|AESKeyFind' ./securemem/... ./node/record ./snapshot
+	$(GO) test -p 1 -count=1 -vet=off -run 'InADump|AESKeyFind|EveryPage' ./securemem/... ./node/record ./snapshot
 
 # BASE is a commit; without one it is the last that this branch shares with main.
 check: ## lint and test what differs from BASE, and what imports that, without the long tests
@@ -88,7 +91,7 @@ race: ## run every test under the race detector (needs a C compiler)
 	CGO_ENABLED=1 $(GO) test -race ./...
 
 chaos: ## simulate the cluster under SEEDS=1000 schedules of faults, FROM=1 on, then trouble real processes (needs root); TIME=30m at most, each
-	SIM_SEEDS=$(SEEDS) SIM_FROM=$(FROM) SIM_BUDGET=$(TIME) $(GO) test -run '^TestSimulation$$' -count 1 -timeout 0 ./cluster
+	SIM_SEEDS=$(SEEDS) SIM_FROM=$(FROM) SIM_BUDGET=$(TIME) $(GO) test -run '^TestSimulation(WithDisks)?$$' -count 1 -timeout 0 ./cluster
 	CHAOS_TIME=$(TIME) $(GO) test -run '^TestChaos$$' -count 1 -timeout 0 -v ./internal/hosts
 
 histories: ## check MANY=500 histories of clients of four real nodes that die and come back

@@ -40,8 +40,8 @@ func (m *Memory) checkRegions() Check {
 		return c
 	}
 	for reg := range m.regions {
-		want := []string{"dd", "dc"} // not dumped, not copied on fork
-		if reg.how.locked() {
+		want := []string{"dd", "dc"}                    // not dumped, not copied on fork
+		if reg.how.locked() && reg.how != secretPages { // those are never swapped, whatever the flags
 			want = append(want, "lo")
 		}
 		if missing := maps.missing(reg, want); missing != "" {

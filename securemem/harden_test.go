@@ -85,6 +85,7 @@ func TestKernelCannotReadSecretmem(t *testing.T) {
 	}{{secretPages, false}, {plainPages, true}, {lockedPages, true}} {
 		reg, err := mapRegion("test", 1<<16, 1<<12, c.how)
 		if err != nil {
+			skipIfTaken(t, err.Error())
 			t.Fatal(err)
 		}
 		copy(reg.mem.bytes(), "some content that makes the page present")
@@ -135,6 +136,7 @@ func TestGuardPages(t *testing.T) {
 		}
 		reg, err := mapRegion("test", 1<<16, 1<<12, how)
 		if err != nil {
+			skipIfTaken(t, err.Error())
 			t.Fatal(err)
 		}
 		first := reg.mem.at

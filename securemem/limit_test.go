@@ -46,6 +46,7 @@ func TestEightMiB(t *testing.T) {
 			t.Skipf("user namespaces cannot be had here: %v", err)
 		}
 		if err := cmd.Wait(); err != nil {
+			skipIfTaken(t, out.String())
 			t.Errorf("%v: %s", err, out.String())
 		}
 	})
@@ -132,7 +133,7 @@ func childThreeInOne() error {
 	}
 	var all [3]*Memory
 	open := func(i int) (err error) {
-		all[i], err = Open(Config{Share: len(all)})
+		all[i], err = Open(Config{Share: len(all), Backend: BackendSecretmem})
 		if err != nil {
 			return fmt.Errorf("number %d: %w", i, err)
 		}

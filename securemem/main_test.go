@@ -29,6 +29,7 @@ func children() map[string]child {
 		"tiny limit":          {childTinyLimit, little},
 		"exhausted limit":     {childExhaustedLimit, usual},
 		"three in one":        {childThreeInOne, usual},
+		"all secret pages":    {childAllSecretPages, usual},
 		"harden":              {childHarden, little},
 		"harden, memguard":    {childHardenMemguard, little},
 		"keys on the heap":    {childKeysOnHeap, little},
@@ -77,6 +78,7 @@ func runChild(t *testing.T, name string, asNobody bool) {
 	t.Helper()
 	out, err := childCommand(t, name, asNobody).CombinedOutput()
 	if err != nil {
+		skipIfTaken(t, string(out))
 		t.Fatalf("child %q: %v: %s", name, err, out)
 	}
 }

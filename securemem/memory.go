@@ -51,6 +51,17 @@ func Open(cfg Config) (*Memory, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open guarded memory: %w", withChoice(err))
 	}
+	m, err := openPlanned(cfg, p)
+	if errors.Is(err, errSecretTaken) && cfg.Backend == "" && cfg.Lock == LockAuto {
+		cfg.Logger.Warn("keys and buffers are locked, but root can read them", "reason", errSecretTaken)
+		p.backend, p.small = BackendMemguard, memguardPages
+		return openPlanned(cfg, p)
+	}
+	return m, err
+}
+
+// openPlanned opens what a plan asks for.
+func openPlanned(cfg Config, p plan) (*Memory, error) {
 	m := &Memory{
 		mode: cfg.Lock, backend: p.backend, lockable: p.lockable, logger: cfg.Logger,
 		regions: make(map[*region]struct{}), plain: make(map[unsafe.Pointer]*region),
@@ -58,7 +69,7 @@ func Open(cfg Config) (*Memory, error) {
 	if err := m.mapAll(cfg, p); err != nil {
 		return nil, fmt.Errorf("open guarded memory: %w", errors.Join(err, m.Close()))
 	}
-	m.report()
+	m.report(p)
 	return m, nil
 }
 
@@ -83,7 +94,10 @@ func (m *Memory) mapAll(cfg Config, p plan) error {
 }
 
 // report tells the operator once what could not be had.
-func (m *Memory) report() {
+func (m *Memory) report(p plan) {
+	if _, pool := smallParts(p.lockable); p.poolBytes < pool && m.mode != LockOff {
+		m.logger.Info("request buffers are small: this kernel holds memfd_secret to RLIMIT_MEMLOCK, with CAP_IPC_LOCK too; raise it for larger batches", "bytes", p.poolBytes)
+	}
 	switch {
 	case m.mode == LockOff:
 		m.logger.Warn("memory is not locked: memory.lock is off")

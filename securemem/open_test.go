@@ -1,6 +1,18 @@
 package securemem
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
+
+// skipIfTaken skips a test that was refused secret pages which other processes of its user
+// hold, such as the tests of other packages. make test runs this package alone.
+func skipIfTaken(t testing.TB, failure string) {
+	t.Helper()
+	if strings.Contains(failure, errSecretTaken.Error()) {
+		t.Skip(failure)
+	}
+}
 
 // openTest opens guarded memory for a test, which is skipped where the limit has
 // no room for it. Room that another memory has taken does not count: it was to
@@ -12,6 +24,7 @@ func openTest(t testing.TB, cfg Config) *Memory {
 	}
 	m, err := Open(cfg)
 	if err != nil {
+		skipIfTaken(t, err.Error())
 		t.Fatalf("open: %v", err)
 	}
 	t.Cleanup(func() {

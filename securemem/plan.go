@@ -38,7 +38,18 @@ func (cfg Config) CheckLock() error {
 }
 
 // makePlan decides by the lock mode, the kernel and RLIMIT_MEMLOCK.
-func makePlan(cfg Config) (plan, error) { return planWith(cfg, lockable(cfg.Share)) }
+func makePlan(cfg Config) (plan, error) {
+	p, err := planWith(cfg, lockable(cfg.Share))
+	if err == nil && p.small == secretPages {
+		secret := max(secretLimit()/int64(cfg.Share), enoughBytes)
+		p.keyBytes, p.poolBytes = smallParts(min(p.lockable, secret))
+	}
+	return p, err
+}
+
+// errSecretTaken says that the kernel refused a page of memfd_secret.
+var errSecretTaken = errors.New("this kernel counts the memfd_secret pages of all processes of a user against RLIMIT_MEMLOCK, with CAP_IPC_LOCK too, " +
+	"and too few are left: raise it (systemd: LimitMEMLOCK=infinity; container: --ulimit memlock=-1), or give each node a user of its own")
 
 // planWith plans for so many bytes that can be locked.
 func planWith(cfg Config, lockable int64) (plan, error) {

@@ -12,23 +12,6 @@ const (
 	mlockOnFault = 1 // MLOCK_ONFAULT, which x/sys does not name
 )
 
-// mapSecret maps n bytes of memfd_secret(2) at p. The descriptor is closed at
-// once: an open one could be taken with pidfd_getfd(2) and mapped by another.
-func mapSecret(p unsafe.Pointer, n int) error {
-	fd, err := unix.MemfdSecret(unix.O_CLOEXEC)
-	if err != nil {
-		return fmt.Errorf("memfd_secret: %w", err)
-	}
-	defer func() { _ = unix.Close(fd) }()
-	if err := unix.Ftruncate(fd, int64(n)); err != nil {
-		return fmt.Errorf("size memfd_secret: %w", err)
-	}
-	// MAP_SHARED is the only kind memfd_secret knows; MADV_DONTFORK keeps it
-	// from children.
-	_, err = unix.MmapPtr(fd, 0, p, uintptr(n), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_FIXED|unix.MAP_SHARED)
-	return err
-}
-
 // lockOnFault locks pages as they are touched, so that a reserved arena does
 // not cost RAM that it does not use yet.
 func lockOnFault(mem []byte) error {
@@ -62,15 +45,4 @@ func discard(mem []byte, how protection) {
 		advice = unix.MADV_DONTNEED_LOCKED
 	}
 	_ = unix.Madvise(mem, advice)
-}
-
-// haveSecretmem reports whether the kernel offers memfd_secret(2): Linux 5.14,
-// and not switched off with secretmem.enable=0.
-func haveSecretmem() bool {
-	fd, err := unix.MemfdSecret(unix.O_CLOEXEC)
-	if err != nil {
-		return false
-	}
-	_ = unix.Close(fd)
-	return true
 }

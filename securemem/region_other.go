@@ -4,6 +4,7 @@ package securemem
 
 import (
 	"errors"
+	"math"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -22,3 +23,5 @@ func advise([]byte, protection) error { return nil }
 func discard([]byte, protection) {}
 
 func haveSecretmem() bool { return false }
+
+func secretLimit() int64 { return math.MaxInt64 }

@@ -206,6 +206,8 @@ func TestAESKeyFind(t *testing.T) {
 func keysInDump(t *testing.T, child string) [][]byte {
 	t.Helper()
 	cmd := childCommand(t, child, false)
+	var trouble bytes.Buffer
+	cmd.Stderr = &trouble
 	stdin, err := cmd.StdinPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -222,7 +224,10 @@ func keysInDump(t *testing.T, child string) [][]byte {
 		_ = cmd.Wait()
 	}()
 	if line, err := bufio.NewReader(stdout).ReadString('\n'); err != nil || line != "ready\n" {
-		t.Fatalf("child says %q, %v", line, err)
+		_ = stdin.Close()
+		_ = cmd.Wait()
+		skipIfTaken(t, trouble.String())
+		t.Fatalf("child says %q, %v: %s", line, err, &trouble)
 	}
 	core, err := dumptest.Dump(t.Context(), cmd.Process.Pid, t.TempDir(), "core")
 	if errors.Is(err, dumptest.ErrNoRights) {

@@ -37,8 +37,8 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// newFleet is [NewFleet] for the program, with memory that is not locked where too
-// little can be. Where only what takes root is to be tested, it skips without a land.
+// newFleet is [NewFleet] for the program, with memory that is not locked: all nodes of
+// a user may have to share one limit. Where only what takes root is to be tested, it skips without a land.
 func newFleet(t testing.TB, land *Land) *Fleet {
 	t.Helper()
 	if land == nil && os.Getenv("ROOT_ONLY") != "" {
@@ -51,10 +51,7 @@ func newFleet(t testing.TB, land *Land) *Fleet {
 func fleetAsRoot(t testing.TB, land *Land) *Fleet {
 	t.Helper()
 	f := NewFleet(t, program(t, ""), land)
-	if err := (securemem.Config{}).CheckLock(); err != nil {
-		t.Log("memory.lock is off:", err)
-		f.Memory += ", lock: off"
-	}
+	f.Memory += ", lock: off"
 	return f
 }
 

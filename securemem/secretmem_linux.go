@@ -1,0 +1,97 @@
+package securemem
+
+import (
+	"fmt"
+	"math"
+	"os"
+	"runtime/debug"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// haveSecretmem reports whether the kernel offers memfd_secret(2): Linux 5.14,
+// and not switched off with secretmem.enable=0.
+func haveSecretmem() bool {
+	fd, err := unix.MemfdSecret(unix.O_CLOEXEC)
+	if err != nil {
+		return false
+	}
+	_ = unix.Close(fd)
+	return true
+}
+
+// mapSecret maps n bytes of memfd_secret(2) at p, all of which can be used.
+func mapSecret(p unsafe.Pointer, n int) error {
+	mem, err := mapSecretFile(p, n, unix.MAP_FIXED)
+	if err != nil || !chargedOnTouch(mem) || memlockLimit() == math.MaxInt64 {
+		return err
+	}
+	return touch(mem)
+}
+
+// mapSecretFile closes the descriptor at once: an open one could be taken with
+// pidfd_getfd(2) and mapped by another.
+func mapSecretFile(p unsafe.Pointer, n, flags int) ([]byte, error) {
+	fd, err := unix.MemfdSecret(unix.O_CLOEXEC)
+	if err != nil {
+		return nil, fmt.Errorf("memfd_secret: %w", err)
+	}
+	defer func() { _ = unix.Close(fd) }()
+	if err := unix.Ftruncate(fd, int64(n)); err != nil {
+		return nil, fmt.Errorf("size memfd_secret: %w", err)
+	}
+	// MAP_SHARED is the only kind memfd_secret knows; MADV_DONTFORK keeps it
+	// from children.
+	at, err := unix.MmapPtr(fd, 0, p, uintptr(n), unix.PROT_READ|unix.PROT_WRITE, flags|unix.MAP_SHARED)
+	if err != nil {
+		return nil, err
+	}
+	return unsafe.Slice((*byte)(at), n), nil
+}
+
+// chargedOnTouch reports whether the kernel counts fresh secret pages when they are
+// touched, and not when they are mapped (DESIGN.md). A mapping that was counted is a locked
+// one, and madvise(2) refuses MADV_DONTNEED for those.
+func chargedOnTouch(fresh []byte) bool { return unix.Madvise(fresh, unix.MADV_DONTNEED) == nil }
+
+// touch takes every page now. One that the kernel refuses later would end the process in
+// the middle of a request.
+func touch(mem []byte) (err error) {
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	defer func() {
+		if recover() != nil {
+			err = errSecretTaken
+		}
+	}()
+	for at := 0; at < len(mem); at += os.Getpagesize() {
+		mem[at] = 0
+	}
+	return nil
+}
+
+// secretLimit returns the bound on secret pages that holds with CAP_IPC_LOCK too, MaxInt64
+// if the kernel has none.
+func secretLimit() int64 {
+	page, err := mapSecretFile(nil, os.Getpagesize(), 0)
+	if err != nil {
+		return math.MaxInt64 // what can be locked says enough
+	}
+	defer func() { _ = unix.MunmapPtr(unsafe.Pointer(unsafe.SliceData(page)), uintptr(len(page))) }()
+	if !chargedOnTouch(page) {
+		return math.MaxInt64
+	}
+	return memlockLimit()
+}
+
+// memlockLimit returns RLIMIT_MEMLOCK, MaxInt64 for none.
+func memlockLimit() int64 {
+	var limit unix.Rlimit
+	if unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit) != nil {
+		return 0
+	}
+	if limit.Cur >= maxLimit {
+		return math.MaxInt64
+	}
+	return int64(limit.Cur)
+}
