@@ -4,8 +4,6 @@ package hosts
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -55,10 +53,8 @@ func TestUpgradeFromTheFirstRelease(t *testing.T) {
 	n1.Do("operator", "settings", "set", "level", "1")
 	n1.Do("operator", "settings", "set", "recovery.mode", "continuous")
 	Await(t, time.Minute, func() error {
-		for _, name := range f.Names() {
-			if entries, err := os.ReadDir(filepath.Join(f.Node(name).Data(), "shards")); err != nil || len(entries) != f.Shards {
-				return fmt.Errorf("%s has the logs of %d shards on disk: %v", name, len(entries), err)
-			}
+		if shown := n1.Do("operator", "settings", "show"); !strings.Contains(shown, "there is no way back from logs on disk") {
+			return fmt.Errorf("not all logs are on the disks:\n%s", shown)
 		}
 		return nil
 	})
