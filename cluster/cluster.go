@@ -42,6 +42,8 @@ type Cluster struct {
 	// member out of its group.
 	reading sync.RWMutex
 
+	snapshotTurn chan struct{} // shards write their snapshots to disk one after the other
+
 	refounded atomic.Uint64 // shards that began anew, by word of this node
 
 	recalled atomic.Pointer[directory.View] // see known; nil: nothing, or not needed any more
@@ -124,6 +126,7 @@ func Open(cfg Config) (*Cluster, error) {
 	}
 	c := &Cluster{cfg: cfg, proposals: new(sync.Pool), servings: new(sync.Pool), reads: readings{new(sync.Pool)}, views: newViews(alone), open: make(chan struct{}), ended: make(chan struct{})}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
+	c.snapshotTurn = make(chan struct{}, 1)
 	c.pulse.nodes = make(map[string]*vitals)
 	c.spent.ids, c.spent.settled = make(map[string]bool), make(map[string]bool)
 	var err error
@@ -209,7 +212,7 @@ func (c *Cluster) begin(ctx context.Context) error {
 	c.running.Go(c.tick)                           // stopped by end
 	c.running.Go(c.renewView)                      // stopped by end
 	if c.cfg.Disk != nil {
-		c.running.Go(c.countOn) // stopped by end
+		c.running.Go(c.tellOfDisk) // stopped by end
 	}
 	if c.net.gossip != nil {
 		c.running.Go(c.gossip) // stopped by end

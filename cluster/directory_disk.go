@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk"
@@ -39,9 +38,7 @@ type Disk struct {
 	// Returning: the node belongs to the cluster. It never founds one.
 	Returning bool
 
-	// For tests, 0: as ever.
-	segment int           // bytes of one file of a log
-	counts  time.Duration // how often the node counts on
+	segment int // for tests: bytes of one file of a log; 0: as ever
 }
 
 // check returns the faults of a disk.

@@ -9,8 +9,8 @@ import (
 )
 
 // tend looks after one group until the cluster closes: it starts and ends this
-// node's replica as the directory says (keep.go), and while that replica leads
-// it brings the group's members to what the directory says (drive.go). One
+// node's replica as the directory says (replica_keeping.go), and while that replica leads
+// it brings the group's members to what the directory says (replica_moves.go). One
 // goroutine for each group, so that a slow one holds up no other.
 //
 // It looks again whenever the directory, the replica or its leader changes,

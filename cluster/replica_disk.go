@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"cloakroom"
@@ -45,6 +46,7 @@ func (c *Cluster) openStore(g *group, self replica.Identity) (*wal.Store, error)
 	}
 	opening := &shardLog{c: c, group: g.id, generation: conf.Identity.Generation}
 	conf.Check, conf.CheckSnapshot, conf.Signed = opening.entry, opening.snapshot, conf.Sign != nil
+	conf.Reached = c.witnessed(self.ID)
 	if err := d.make(d.Shards); err != nil {
 		return nil, fmt.Errorf("make folder of the shards: %w", err)
 	}
@@ -217,9 +219,23 @@ func (k *keeping) lost(ctx context.Context, id string, reason error) time.Durati
 		k.c.trouble(k.g, "the log of a replica is gone or damaged, and it cannot be replaced", errors.Join(reason, err))
 		return whenever
 	}
+	k.c.cfg.Logger.Warn("the log of a replica cannot be used; a new replica takes its place", "group", k.g.id.String(), "replica", id, "error", reason)
 	k.c.spend(id)
-	if err := k.c.discard(k.g, id, reason); err != nil {
-		k.c.trouble(k.g, "folder of a replica not taken away", err)
-	}
+	k.spoilt = append(k.spoilt, id)
 	return atOnce
+}
+
+// clear removes the folders of logs that could not be used, once their shard has let
+// them go. Until then the shard may have no majority, and they may be all that is left.
+func (k *keeping) clear(view *directory.View) {
+	k.spoilt = slices.DeleteFunc(k.spoilt, func(id string) bool {
+		if _, _, listed := view.Replica(id); listed {
+			return false
+		}
+		err := k.c.discard(k.g, id, errors.New("the directory has it no more"))
+		if err != nil {
+			k.c.trouble(k.g, "folder of a replica not taken away", err)
+		}
+		return err == nil
+	})
 }

@@ -32,6 +32,7 @@ type keeping struct {
 
 	again   replica.Identity // parked, with a sound log on disk: it is started again
 	stopped *member          // its log is being brought onto the disk; see rewrite
+	spoilt  []string         // replicas that are done with, whose folders are still here; see clear
 }
 
 // follow asks for a lease when somebody else leads the group than before, and
@@ -68,6 +69,7 @@ func (k *keeping) keep(ctx context.Context) time.Duration {
 	// begins anew was started in the generation before, and ended for good with it.
 	view := c.Directory()
 	k.begun(view)
+	k.clear(view)
 	m := g.member.Load()
 	want, listed := c.wanted(view, g, m)
 	if m == nil {
@@ -194,9 +196,7 @@ func (k *keeping) dropped() time.Duration {
 	id := k.again.ID
 	k.again = replica.Identity{}
 	k.c.spend(id)
-	if err := k.c.discard(k.g, id, errors.New("the directory has it no more")); err != nil {
-		k.c.trouble(k.g, "folder of a replica not taken away", err)
-	}
+	k.spoilt = append(k.spoilt, id)
 	return atOnce
 }
 
@@ -295,6 +295,9 @@ func (k *keeping) replace(ctx context.Context, m *member) time.Duration {
 	}
 	k.replaced()
 	k.c.retire(k.g)
+	if m.store != nil {
+		k.spoilt = append(k.spoilt, m.self.ID)
+	}
 	return atOnce
 }
 

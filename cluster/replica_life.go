@@ -68,6 +68,8 @@ func (c *Cluster) startMember(g *group, self replica.Identity, found bool) (m *m
 	}
 	if g.id == directory.DirectoryGroup {
 		conf.LogBudget = c.cfg.DirectoryLogBudget
+	} else {
+		conf.SnapshotTurn = c.snapshotTurn
 	}
 	if c.keepsLog(g, self.ID) {
 		if m.store, err = c.openStore(g, self); err != nil {

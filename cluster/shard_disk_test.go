@@ -16,7 +16,6 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk/disktest"
-	"cloakroom/cluster/replica"
 )
 
 // cellar is where the nodes of a house keep their logs, those of shards included:
@@ -206,104 +205,6 @@ func TestALostDiskCostsNobody(t *testing.T) {
 		if err := n3.surely(ctx, 0, 8, "new"); err != nil && !errors.Is(err, cloakroom.ErrUnavailable) {
 			t.Error(err)
 		}
-	})
-}
-
-// diskCopy is what n2 had on its disk before it went on, and its replica of the shard.
-type diskCopy struct {
-	disk       *disktest.FS
-	boot, seen uint64 // nothing was counted since
-	replica    replica.Identity
-}
-
-// copyAndGoOn copies the disk of n2, and ends n2 after it has served for a while more.
-func (c *cellar) copyAndGoOn(h *house) diskCopy {
-	h.t.Helper()
-	h.kill("n2")
-	old := diskCopy{disk: c.disks["n2"].Clone(), boot: c.boots["n2"], seen: c.seen["n2"]}
-	n2 := h.start("n2")
-	h.awaitTolerance(1)
-	old.replica = n2.group(1).member.Load().self
-	if err := h.node("n1").surely(h.t.Context(), 0, 1, "after the copy"); err != nil {
-		h.t.Fatal(err)
-	}
-	h.kill("n2")
-	return old
-}
-
-// startAnew starts n2, which must not go on from the copy.
-func (h *house) startAnew(old *diskCopy) {
-	h.t.Helper()
-	n2 := h.start("n2")
-	h.awaitTolerance(1)
-	if n2.group(1).member.Load().self == old.replica {
-		h.t.Error("the shard's replica goes on from the copy")
-	}
-	if got, err := n2.look(h.t.Context(), 0, 1); err != nil || got != "after the copy" {
-		h.t.Errorf("reads %q, %v", got, err)
-	}
-}
-
-// A disk that was put back from a copy has forgotten votes and writes. The cluster
-// knows a later start of the node, so nothing on it is gone on from.
-func TestShardsOnACopiedDiskAreNotUsed(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newCellar(t)
-		h := newHouse(t, 3, 1, c.change)
-		c.settle(h)
-		old := c.copyAndGoOn(h)
-		c.disks["n2"], c.boots["n2"], c.seen["n2"], c.counted["n2"] = old.disk, old.boot, old.seen, 0
-		h.startAnew(&old)
-	})
-}
-
-// A backup of the whole machine, taken while the node ran, is put back after it has
-// ended: no start came in between.
-func TestACopyOfTheSameStartIsNotUsed(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newCellar(t)
-		h := newHouse(t, 3, 1, c.change)
-		c.settle(h)
-		fs := c.disks["n2"]
-		old := diskCopy{disk: fs.Crash(len(fs.Ops()), disktest.Everything()), boot: c.boots["n2"], seen: c.seen["n2"],
-			replica: h.node("n2").group(1).member.Load().self}
-		<-time.After(2 * countStep) // in the bubble
-		if err := h.node("n1").surely(t.Context(), 0, 1, "after the copy"); err != nil {
-			t.Fatal(err)
-		}
-		h.kill("n2")
-		c.disks["n2"], c.boots["n2"], c.seen["n2"], c.counted["n2"] = old.disk, old.boot, old.seen, 0
-		h.startAnew(&old)
-	})
-}
-
-// Only the folder of the shards is put back from a copy: node.json and the directory's
-// log are of today.
-func TestAnOldFolderOfTheShardsIsNotUsed(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newCellar(t)
-		h := newHouse(t, 3, 1, c.change)
-		c.settle(h)
-		old := c.copyAndGoOn(h)
-		now := c.disks["n2"]
-		for _, name := range now.Files() {
-			if strings.HasPrefix(name, "/shards/") {
-				now.Drop(name)
-			}
-		}
-		for _, name := range old.disk.Files() {
-			if !strings.HasPrefix(name, "/shards/") {
-				continue
-			}
-			f, err := now.Create(name)
-			if err == nil {
-				_, err = f.Write(old.disk.Peek(name))
-			}
-			if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-				t.Fatal(err)
-			}
-		}
-		h.startAnew(&old)
 	})
 }
 

@@ -94,7 +94,7 @@ func (d *simDisk) into(cfg *Config, n *simNode, found bool) {
 			return boot, nil
 		}}
 	d.founded = d.founded || found
-	cfg.Disk.segment, cfg.Disk.counts = simSegment, 3*time.Second
+	cfg.Disk.segment = simSegment
 	cfg.Settings.Level, cfg.Settings.RecoveryMode = 1, directory.Continuous
 }
 

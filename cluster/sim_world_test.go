@@ -264,6 +264,10 @@ func (n *simNode) crash(end simnet.End) {
 	n.mu.Lock()
 	l := n.life
 	n.life = nil
+	if l != nil {
+		l.dead.Store(true)
+		l.host.Crash(end) // first: it must not acknowledge what its disk no longer gets
+	}
 	if l != nil && n.world.disks {
 		n.disk.cut(end == simnet.Silent)
 	}
@@ -271,8 +275,6 @@ func (n *simNode) crash(end simnet.End) {
 	if l == nil {
 		return
 	}
-	l.dead.Store(true)
-	l.host.Crash(end)
 	if end == simnet.Silent { // the machine, not the process alone
 		n.uptime().reboot()
 	}

@@ -188,6 +188,3 @@ func (n *Node) Brought() (uint64, error) {
 
 // KeepKeyring writes the keyring file as each start does.
 func (n *Node) KeepKeyring() error { return n.keepKeyring(n.cluster.Directory()) }
-
-// CountOn has the node count on, as it does once a minute.
-func (n *Node) CountOn(ctx context.Context) error { return n.cluster.CountOn(ctx) }

@@ -51,9 +51,10 @@ type Command struct {
 	ApprovePrincipal *ApprovePrincipal `json:"approve_principal,omitempty"`
 	SuspendPrincipal *SuspendPrincipal `json:"suspend_principal,omitempty"`
 
-	RaiseLevel  *RaiseLevel  `json:"raise_level,omitempty"`
-	KeepReplica *KeepReplica `json:"keep_replica,omitempty"`
-	CountOn     *CountOn     `json:"count_on,omitempty"`
+	RaiseLevel    *RaiseLevel    `json:"raise_level,omitempty"`
+	KeepReplica   *KeepReplica   `json:"keep_replica,omitempty"`
+	CountOn       *CountOn       `json:"count_on,omitempty"`
+	NotePositions *NotePositions `json:"note_positions,omitempty"`
 }
 
 // Init is the first command of a cluster and refused later on.
@@ -150,7 +151,8 @@ func (c *Command) members() int {
 		c.SetSlots != nil, c.PutNode != nil, c.AdmitNode != nil, c.DrainNode != nil, c.RemoveNode != nil,
 		c.PutJoinToken != nil, c.UseJoinToken != nil, c.AddReplica != nil, c.SetReplica != nil,
 		c.DropReplica != nil, c.RefoundGroup != nil, c.SetKeyring != nil, c.SetRecovery != nil, c.NextSealing != nil,
-		c.RecordErasures != nil, c.PutAuditHead != nil, c.RaiseLevel != nil, c.KeepReplica != nil, c.CountOn != nil} {
+		c.RecordErasures != nil, c.PutAuditHead != nil, c.RaiseLevel != nil, c.KeepReplica != nil, c.CountOn != nil,
+		c.NotePositions != nil} {
 		if set {
 			n++
 		}

@@ -28,6 +28,9 @@ type Machine struct {
 	ledger ledger
 	heads  atomic.Pointer[[]AuditHead] // never changed once stored
 
+	positions atomic.Pointer[map[string]Position] // never changed once stored
+	decisions atomic.Uint64                       // no part of the state
+
 	// Owned by the writer.
 	index uint64
 	hash  [sha256.Size]byte // of the applied prefix
@@ -51,6 +54,10 @@ func (m *Machine) Load() *View { return m.view.Load() }
 // them; two replicas with equal index must have equal hashes.
 func (m *Machine) Applied() (uint64, [sha256.Size]byte) { return m.index, m.hash }
 
+// Decisions counts the commands that this machine was given, without those in which nodes
+// only report on themselves. It may be called from anywhere.
+func (m *Machine) Decisions() uint64 { return m.decisions.Load() }
+
 // Apply carries out one encoded [Command]. A command that is malformed or does
 // not fit the state changes nothing but the applied prefix, and does so on
 // every replica alike.
@@ -60,8 +67,15 @@ func (m *Machine) Apply(index uint64, data []byte) Result {
 	if err := Decode(data, &cmd); err != nil {
 		return Result{Code: Malformed, Epoch: m.Load().Epoch, Detail: err.Error()}
 	}
-	if m.Load().Epoch > 0 {
+	if cmd.CountOn == nil && cmd.NotePositions == nil && cmd.PutAuditHead == nil {
+		m.decisions.Add(1)
+	}
+	if v := m.Load(); v.Epoch > 0 && cmd.needsLevel() <= v.Settings.Level {
 		switch {
+		case cmd.NotePositions != nil:
+			result := m.notePositions(v, cmd.NotePositions)
+			result.Epoch, result.SchemaEpoch = v.Epoch, v.Schema.Epoch
+			return result
 		case cmd.RecordErasures != nil:
 			return m.record(cmd.RecordErasures)
 		case cmd.PutAuditHead != nil:

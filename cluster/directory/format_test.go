@@ -53,6 +53,7 @@ func samples() map[string]*Command {
 		"next-sealing":    {NextSealing: &NextSealing{}},
 		"raise-level":     {RaiseLevel: &RaiseLevel{Level: 1, Lives: []string{life("n1", 1), life("n2", 1)}}},
 		"keep-replica":    {KeepReplica: &KeepReplica{Group: 3, ID: "r3", Life: life("n1", 1)}},
+		"note-positions":  {NotePositions: &NotePositions{Node: "n1", Life: life("n1", 1), Positions: map[string]Position{"r-b": {2, 40}, "r-a": {3, 7}}}},
 		"count-on":        {CountOn: &CountOn{Node: "n1", Life: life("n1", 1), Boot: 9}},
 		"put-audit-head":  putHead(headOf("n1", 1, 7)),
 		"record-erasures": recordErasures(erasureOf(0xab, 1<<40), erasureOf(0xcd, 7, 2, 65)),

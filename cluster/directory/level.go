@@ -7,7 +7,7 @@ import "slices"
 // the same entry of the log on. See DESIGN.md.
 //
 //	0  the first release
-//	1  the logs of shards can be on disk; boot numbers grow while nodes run
+//	1  the logs of shards can be on disk; the directory hears how far each disk has come
 const Level = 1
 
 // Continuous is the recovery mode in which shards keep their logs on disk.
@@ -33,7 +33,7 @@ type KeepReplica struct {
 
 // needsLevel returns the level whose rules a command belongs to.
 func (c *Command) needsLevel() uint32 {
-	if c.KeepReplica != nil || c.CountOn != nil {
+	if c.KeepReplica != nil || c.CountOn != nil || c.NotePositions != nil {
 		return 1
 	}
 	return 0

@@ -16,7 +16,7 @@ import (
 //	offset  bytes  what
 //	0       1      format, 1
 //	1       4      n, bytes of the JSON object, big-endian
-//	5       n      one JSON object: index, hash of the applied prefix, view, audit heads
+//	5       n      one JSON object: index, hash of the applied prefix, view, audit heads, positions
 //	5+n     4      rows of the ledger of erasures, big-endian
 //	9+n     38 …   the rows, in the order they came; see row
 const SnapshotFormat = 1
@@ -30,7 +30,8 @@ type Image struct {
 	Hash  Digest `json:"hash"`
 	View  *View  `json:"view"`
 
-	AuditHeads []AuditHead `json:"audit_heads,omitempty"`
+	AuditHeads []AuditHead         `json:"audit_heads,omitempty"`
+	Positions  map[string]Position `json:"positions,omitempty"` // from level 1 on
 
 	ledger frozen
 }
@@ -38,7 +39,7 @@ type Image struct {
 // Snapshot returns the present state. It copies nothing but the list of the
 // ledger's chunks: views are immutable, and so are chunks that an image holds.
 func (m *Machine) Snapshot() *Image {
-	return &Image{Index: m.index, Hash: m.hash, View: m.Load(), AuditHeads: m.AuditHeads(), ledger: m.ledger.freeze()}
+	return &Image{Index: m.index, Hash: m.hash, View: m.Load(), AuditHeads: m.AuditHeads(), Positions: m.allPositions(), ledger: m.ledger.freeze()}
 }
 
 // WriteTo writes the image; the same state gives the same bytes.
@@ -85,6 +86,8 @@ func (m *Machine) Restore(r io.Reader) error {
 	m.index, m.hash = image.Index, image.Hash
 	m.ledger.replace(erasures)
 	m.heads.Store(&image.AuditHeads)
+	m.positions.Store(&image.Positions)
+	m.decisions.Add(1)
 	m.view.Store(image.View.indexed())
 	return nil
 }

@@ -44,6 +44,12 @@ type Snapshot struct {
 	Index, Term uint64 // of the last entry in it
 }
 
+// Reach is how far a log has come.
+type Reach struct {
+	Term  uint64 // the replica's
+	Index uint64 // of a committed entry
+}
+
 // Config is what a store is made from.
 type Config struct {
 	FS  disk.FS
@@ -58,6 +64,9 @@ type Config struct {
 	// elsewhere once Open had returned. A folder that knows only earlier ones was
 	// put back from a copy: damage. 0: not known.
 	Seen uint64
+	// Reached is how far others know the log to have come. A folder that is behind it was
+	// put back from a copy: damage.
+	Reached Reach
 
 	// Check verifies a command as it stands in the log, sealed. Open calls it for
 	// each, in order, those the snapshot holds as well included. An error is
@@ -195,9 +204,23 @@ func (s *Store) open() error {
 	if s.log, err = openLog(s); err != nil {
 		return err
 	}
+	if err := s.reaches(s.cfg.Reached); err != nil {
+		return err
+	}
 	if label.Boot != s.cfg.Boot {
 		label.Boot = s.cfg.Boot
 		return writeLabel(s.cfg.FS, s.cfg.Dir, label, s.cfg.Sign)
+	}
+	return nil
+}
+
+// reaches says what the folder lacks of what it once had.
+func (s *Store) reaches(want Reach) error {
+	_, last := s.log.span()
+	has := Reach{Term: s.term.now.term, Index: max(last, s.snaps.newest().Index)}
+	if has.Term < want.Term || has.Index < want.Index {
+		return fmt.Errorf("%w: it is at term %d and entry %d, and was at term %d and entry %d before: it is an old copy",
+			ErrDamaged, has.Term, has.Index, want.Term, want.Index)
 	}
 	return nil
 }

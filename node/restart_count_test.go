@@ -5,16 +5,19 @@ import (
 	"testing"
 )
 
-// Nodes that ran for more than a minute have counted on. After a power cut of all of them
+// Nodes count on while they run. After a power cut of all of them
 // their logs are as good as before, and nobody is lost.
-func TestAllNodesComeBackAfterAMinute(t *testing.T) {
+func TestAllNodesComeBackAfterTheyCountedOn(t *testing.T) {
 	t.Parallel()
 	s := newSteadIn(t, 3, "continuous")
-	for _, i := range s.nodes {
-		if err := i.CountOn(t.Context()); err != nil {
-			t.Fatal(err)
+	s.await("all have counted on", func() bool {
+		for _, info := range s.nodes["n1"].ViewNow().Nodes {
+			if info.Boot == info.Started() {
+				return false
+			}
 		}
-	}
+		return true
+	})
 	s.kill("n1", "n2", "n3")
 	for _, name := range []string{"n1", "n2", "n3"} {
 		s.start(name)

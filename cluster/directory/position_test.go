@@ -1,0 +1,39 @@
+package directory
+
+import (
+	"bytes"
+	"testing"
+)
+
+func TestPositionsOnlyGrow(t *testing.T) {
+	l := newFeeder(t)
+	r := l.Load().Shards[0].Replicas[0]
+	note := func(want Code, life, id string, at Position) {
+		t.Helper()
+		if got := l.do(&Command{NotePositions: &NotePositions{Node: r.Node, Life: life, Positions: map[string]Position{id: at}}}); got.Code != want {
+			t.Errorf("got %+v, want code %d", got, want)
+		}
+	}
+	note(Invalid, r.Life, r.ID, Position{2, 10}) // level 0
+	l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 1, Lives: l.Load().LivesSeated()}})
+	epoch, decisions := l.Load().Epoch, l.Decisions()
+	note(Conflict, life(r.Node, 9), r.ID, Position{9, 99})
+	note(Already, r.Life, "r-unknown", Position{9, 99})
+	note(Done, r.Life, r.ID, Position{2, 10})
+	note(Already, r.Life, r.ID, Position{1, 9})
+	note(Done, r.Life, r.ID, Position{3, 0}) // it has started, and applied nothing yet
+	if l.Load().Epoch != epoch || l.Decisions() != decisions {
+		t.Error("positions count as decisions")
+	}
+	var image bytes.Buffer
+	if _, err := l.Snapshot().WriteTo(&image); err != nil {
+		t.Fatal(err)
+	}
+	restored := New()
+	if err := restored.Restore(&image); err != nil {
+		t.Fatal(err)
+	}
+	if got := restored.Position(r.ID); got != (Position{3, 10}) {
+		t.Errorf("got %+v", got)
+	}
+}

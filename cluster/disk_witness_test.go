@@ -1,0 +1,144 @@
+package cluster
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"cloakroom/cluster/disk/disktest"
+	"cloakroom/cluster/replica"
+)
+
+// diskCopy is what a node had on its disk, and whose logs those were.
+type diskCopy struct {
+	disk                *disktest.FS
+	boot, seen, counted uint64
+	directory, shard    replica.Identity
+}
+
+// copyOf copies the disk of a node that runs, as a backup of its machine does.
+func (c *cellar) copyOf(n *resident) *diskCopy {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	fs := c.disks[n.name]
+	return &diskCopy{disk: fs.Crash(len(fs.Ops()), disktest.Everything()), boot: c.boots[n.name], seen: c.seen[n.name], counted: c.counted[n.name],
+		directory: n.group(0).member.Load().self, shard: n.group(1).member.Load().self}
+}
+
+// putBack puts a copy in the place of a node's disk.
+func (c *cellar) putBack(name string, old *diskCopy) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.disks[name], c.boots[name], c.seen[name], c.counted[name] = old.disk, old.boot, old.seen, old.counted
+}
+
+// putShardsBack puts back the folder of the shards alone.
+func (c *cellar) putShardsBack(t *testing.T, name string, old *diskCopy) {
+	now := c.disks[name]
+	for _, file := range now.Files() {
+		if strings.HasPrefix(file, "/shards/") {
+			now.Drop(file)
+		}
+	}
+	for _, file := range old.disk.Files() {
+		if !strings.HasPrefix(file, "/shards/") {
+			continue
+		}
+		f, err := now.Create(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = f.Write(old.disk.Peek(file))
+		if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// witnessTime is a second, and what it takes the directory to hear of it.
+const witnessTime = 1200 * time.Millisecond
+
+// A disk that was put back has forgotten votes and writes. No log that lacks something is
+// gone on from, whether the node was started in between or not.
+func TestAnOlderDiskIsNotUsed(t *testing.T) {
+	for name, test := range map[string]struct{ restarted, decided, shardsAlone bool }{
+		"of the start before":              {restarted: true},
+		"of a second ago":                  {},
+		"of a second before a decision":    {decided: true},
+		"the shards of the start before":   {restarted: true, shardsAlone: true},
+		"the shards alone of a second ago": {shardsAlone: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				c := newCellar(t)
+				h := newHouse(t, 3, 1, c.change)
+				c.settle(h)
+				<-time.After(3 * time.Second) // in the bubble: all have counted what the founding decided
+				old := c.copyOf(h.node("n2"))
+				if test.restarted {
+					h.kill("n2")
+					h.start("n2")
+					h.awaitTolerance(1)
+				}
+				if test.decided {
+					h.node("n1").named(t, "research")
+					old.boot += 100 // it is started again and again where nobody hears it
+				}
+				if err := h.node("n1").surely(t.Context(), 0, 1, "after the copy"); err != nil {
+					t.Fatal(err)
+				}
+				<-time.After(witnessTime)
+				h.kill("n2")
+				if test.shardsAlone {
+					c.putShardsBack(t, "n2", old)
+				} else {
+					c.putBack("n2", old)
+				}
+				n2 := h.start("n2")
+				h.await("the copy's replica and its files are gone", func() (bool, string) {
+					files := strings.Join(c.disks["n2"].Files(), " ")
+					return !strings.Contains(files, old.shard.ID), files
+				})
+				h.awaitTolerance(1)
+				if test.decided && n2.group(0).member.Load().self == old.directory {
+					t.Error("the directory's replica goes on from the copy")
+				}
+				if got, err := n2.look(t.Context(), 0, 1); err != nil || got != "after the copy" {
+					t.Errorf("reads %q, %v", got, err)
+				}
+			})
+		})
+	}
+}
+
+// Where the logs of all replicas are behind, they are all that is left of the shard.
+func TestLogsThatAreBehindStayWithoutAMajority(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newCellar(t)
+		h := newHouse(t, 3, 1, c.change)
+		c.settle(h)
+		copies := map[string]*diskCopy{}
+		for _, name := range h.names() {
+			copies[name] = c.copyOf(h.node(name))
+		}
+		if err := h.node("n1").surely(t.Context(), 0, 1, "after the copy"); err != nil {
+			t.Fatal(err)
+		}
+		<-time.After(witnessTime)
+		for name, old := range copies {
+			h.kill(name)
+			c.putShardsBack(t, name, old)
+		}
+		h.patience = time.Minute
+		h.all("n1", "n2", "n3")
+		for name, old := range copies {
+			if m := h.node(name).group(1).member.Load(); m != nil && m.self == old.shard {
+				t.Errorf("%s goes on from the copy", name)
+			}
+			if !strings.Contains(strings.Join(c.disks[name].Files(), " "), old.shard.ID) {
+				t.Errorf("%s has removed its log", name)
+			}
+		}
+	})
+}
