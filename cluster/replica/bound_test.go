@@ -68,3 +68,22 @@ func TestSnapshotsTakeTurns(t *testing.T) {
 		t.Error("it gave back a turn that it did not have")
 	}
 }
+
+// Entries that come while a snapshot is due ask for one as well. The first makes room for all.
+func TestAFullLogGetsOneSnapshot(t *testing.T) {
+	turn := make(chan struct{}, 1)
+	d := newDurable(t, func(c *Config) { c.LogBudget, c.SnapshotTurn = 256<<10, turn }, "a")
+	a := d.peers["a"]
+	turn <- struct{}{} // another's
+	for a.Status().LogBytes < 230<<10 {
+		d.write(a, 10<<10)
+	}
+	<-turn
+	d.await("it has its turn", func() bool { return a.Status().Compactions > 0 })
+	for range 3 { // when the third is taken, the first is dealt with
+		a.log.full <- struct{}{}
+	}
+	if n := a.Status().Compactions; n != 1 {
+		t.Errorf("got %d snapshots, want 1", n)
+	}
+}

@@ -23,6 +23,10 @@ func (r *Replica) keep() {
 		case <-r.halted:
 			return
 		}
+		if !r.log.isFull() { // the snapshot before has made room since
+			r.snapshot.Ring()
+			continue
+		}
 		if r.compact() {
 			continue
 		}

@@ -45,12 +45,6 @@ func (l *durableLog) load(members *roster) error {
 		return err
 	}
 	used, _ := l.size()
-	if used < bounds.full { // it was for a moment, before the front went
-		select {
-		case <-l.full:
-		default:
-		}
-	}
 	l.limit = max(2*l.budget, used+l.budget) // a leader stores an entry before it takes a snapshot
 	if first, _ := l.FirstIndex(); first > begins {
 		return l.store.DeleteRange(begins, first-1) // both must begin alike

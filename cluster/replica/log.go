@@ -172,6 +172,13 @@ func (l *memLog) StoreLogs(logs []*raft.Log) error {
 	return nil
 }
 
+// isFull reports whether a snapshot is due.
+func (l *memLog) isFull() bool {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.used >= l.bounds.full
+}
+
 // bind changes the bounds.
 func (l *memLog) bind(to bounds) {
 	l.mu.Lock()
