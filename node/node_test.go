@@ -40,6 +40,9 @@ func open(t *testing.T, change func(*node.Config)) *house {
 		if err := h.node.Close(); err != nil {
 			t.Errorf("close node: %v", err)
 		}
+		if t.Failed() {
+			t.Logf("the log of %s:\n%s", h.url, h.logs)
+		}
 		h.node = nil // testing keeps this function, and what it refers to, until all parallel tests have ended
 	})
 	h.t = t

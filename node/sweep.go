@@ -3,11 +3,11 @@ package node
 import (
 	"context"
 	"math"
-	"runtime/debug"
 	"time"
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/internal/collector"
 )
 
 // The sweep wipes subjects an hour after their expiry. Reads hide them from
@@ -34,7 +34,7 @@ func (n *Node) sweep(ctx context.Context) {
 		}
 		// What requests left is collected even when nothing is going on:
 		// securemem.Do wipes what it allocated no earlier than that.
-		debug.FreeOSMemory()
+		collector.Tidy(sweepEvery / 2)
 		for _, shard := range n.cluster.Directory().Shards {
 			if err := n.sweepShard(ctx, shard.ID); err != nil && ctx.Err() == nil {
 				n.cfg.Logger.Warn("sweep failed", "shard", shard.ID, "error", err)

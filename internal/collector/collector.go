@@ -13,6 +13,7 @@ package collector
 
 import (
 	"runtime"
+	"runtime/debug"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -53,4 +54,21 @@ func Run() {
 	rounds.begun.Add(1)
 	runtime.GC()
 	runtime.GC()
+}
+
+// tidied is when Tidy last collected.
+var tidied struct {
+	sync.Mutex
+	at time.Time
+}
+
+// Tidy collects once and gives free memory back to the system, unless it has done so
+// within the last period. Several nodes in one process so share their regular round.
+func Tidy(period time.Duration) {
+	tidied.Lock()
+	defer tidied.Unlock()
+	if time.Since(tidied.at) >= period {
+		tidied.at = time.Now()
+		debug.FreeOSMemory()
+	}
 }
