@@ -71,7 +71,7 @@ test: ## run every test, and some once more in a build that erases nothing
 	$(GO) test -vet=off -tags noerasure $(ERASING)
 
 root: ## run the tests that only root can run: dumps of a node, network namespaces, full disks
-	ROOT_ONLY=1 $(GO) test -count=1 -vet=off -timeout 15m ./internal/dumptest ./internal/hosts
+	ROOT_ONLY=1 $(GO) test -p 1 -count=1 -vet=off -timeout 15m ./internal/dumptest ./internal/hosts
 	$(GO) test -p 1 -count=1 -vet=off -run 'InADump|AESKeyFind|EveryPage' ./securemem/... ./node/record ./snapshot
 
 # BASE is a commit; without one it is the last that this branch shares with main.

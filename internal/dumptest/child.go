@@ -1,18 +1,20 @@
 package dumptest
 
 import (
+	"bufio"
 	"errors"
 	"io"
 	"os"
 	"os/exec"
+	"strings"
 	"testing"
 )
 
 // DumpChild starts the running test binary anew with one test and one more
-// environment variable, dumps that process and searches the dump. ready reads
-// what the child prints until it can be dumped and returns what to look for;
-// the child ends when its standard input does. Where no dump can be taken the
-// test is skipped.
+// environment variable, dumps that process and searches the dump. The child prints
+// the line "ready" when it can be dumped, and ends when its standard input does. ready
+// gets what it has printed and returns what to look for. Where the child skips or no
+// dump can be taken, the test is skipped.
 func DumpChild(t *testing.T, name, test, env string, ready func(io.Reader) *Patterns) Found {
 	t.Helper()
 	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+test+"$", "-test.v")
@@ -30,7 +32,7 @@ func DumpChild(t *testing.T, name, test, env string, ready func(io.Reader) *Patt
 	if err := child.Start(); err != nil {
 		t.Fatal(err)
 	}
-	patterns := ready(stdout)
+	patterns := ready(untilReady(t, child, stdout))
 	core, err := Dump(t.Context(), child.Process.Pid, t.TempDir(), name)
 	stdin.Close()
 	_, _ = io.Copy(io.Discard, stdout)
@@ -48,4 +50,27 @@ func DumpChild(t *testing.T, name, test, env string, ready func(io.Reader) *Patt
 		t.Fatal(err)
 	}
 	return found
+}
+
+// untilReady returns what the child prints, up to and including the line "ready".
+func untilReady(t *testing.T, child *exec.Cmd, stdout io.Reader) io.Reader {
+	t.Helper()
+	var printed strings.Builder
+	var reason string // only this is shown: other lines may tell keys
+	for lines := bufio.NewScanner(stdout); lines.Scan(); {
+		line := lines.Text()
+		printed.WriteString(line + "\n")
+		if line == "ready" {
+			return strings.NewReader(printed.String())
+		}
+		if strings.Contains(line, "_test.go:") {
+			reason = strings.TrimSpace(line)
+		}
+	}
+	err := child.Wait()
+	if err == nil && strings.Contains(printed.String(), "--- SKIP") {
+		t.Skip(reason)
+	}
+	t.Fatalf("the child ended before it was ready: %v: %s", err, reason)
+	return nil
 }

@@ -203,6 +203,12 @@ func (b *lockedBuffer) Write(p []byte) (int, error) {
 	return b.buf.Write(p)
 }
 
+func (b *lockedBuffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.buf.String()
+}
+
 func (b *lockedBuffer) keys(t *testing.T) [][]byte {
 	t.Helper()
 	b.mu.Lock()
@@ -304,6 +310,7 @@ func dumpUnderLoad(t *testing.T, program string, mode nodeMode) (v verdict) {
 		node.order(t, "kill", "1")
 		node.order(t, "restart", "1")
 	}
+	skipWithoutSecretPages(t, node.Log())
 	var dumps []dump // searched in the end, or the load takes the time
 	for _, phase := range []struct {
 		when  string
@@ -410,6 +417,14 @@ func requireNodeDump(t *testing.T) {
 		t.Skip("a node makes itself undumpable: only root, with CAP_SYS_PTRACE, can dump it")
 	}
 	requireDump(t)
+}
+
+// skipWithoutSecretPages skips if the log of a node says that it promises less.
+func skipWithoutSecretPages(t *testing.T, log string) {
+	t.Helper()
+	if strings.Contains(log, "but root can read them") {
+		t.Skip("other processes of this user hold the secret pages that the node needs: make root runs this test alone")
+	}
 }
 
 // TestNodeKeepsItsPromise: no name and no key in any dump, over HTTP and TLS, of

@@ -168,7 +168,7 @@ func (c *founded) opened(t *testing.T, mem *securemem.Memory) (blob, seed *secur
 // search looks at the wrong place.
 func (c *founded) mustNotBeFound(t *testing.T) *Patterns {
 	t.Helper()
-	mem, err := securemem.Open(securemem.Config{Limit: 1 << 20})
+	mem, err := securemem.Open(securemem.Config{Lock: securemem.LockOff, Limit: 1 << 20})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -206,6 +206,7 @@ const control = "control"
 // judge dumps the node and wants nothing found but the control.
 func (c *founded) judge(t *testing.T, node *exec.Cmd, when string, patterns *Patterns) {
 	t.Helper()
+	skipWithoutSecretPages(t, node.Stderr.(*lockedBuffer).String())
 	core := dumpOrSkip(t, node.Process.Pid, "node")
 	defer os.Remove(core)
 	found, err := ScanCore(core, patterns)

@@ -1,7 +1,6 @@
 package record
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"io"
@@ -35,13 +34,11 @@ func TestNoValueInADump(t *testing.T) {
 		beDumped(t, mode == "leak")
 		return
 	}
-	switch backend := securememtest.Locked(t).Status().Backend; {
+	switch {
 	case testing.Short():
 		t.Skip("dumps a process twice")
 	case !securemem.ErasureOn():
 		t.Skip("stacks are wiped only in builds with GOEXPERIMENT=runtimesecret")
-	case backend != securemem.BackendSecretmem:
-		t.Skipf("backend %s does not withstand root; secretmem does", backend)
 	}
 	var marker []byte
 	for _, c := range inverted {
@@ -52,8 +49,7 @@ func TestNoValueInADump(t *testing.T) {
 			patterns := new(dumptest.Patterns)
 			patterns.Add(patterns.Class("value", 8), marker)
 			dumptest.AddForms(patterns, "value", marker)
-			found := dumptest.DumpChild(t, "record", "TestNoValueInADump", childMode+"="+mode, func(from io.Reader) *dumptest.Patterns {
-				awaitReady(t, from)
+			found := dumptest.DumpChild(t, "record", "TestNoValueInADump", childMode+"="+mode, func(io.Reader) *dumptest.Patterns {
 				return patterns
 			})
 			t.Logf("searched %d MiB: %v; registers: %v", found.MemoryBytes>>20, found.Memory, found.Registers)
@@ -64,20 +60,11 @@ func TestNoValueInADump(t *testing.T) {
 	}
 }
 
-// awaitReady reads what the child prints until it can be dumped.
-func awaitReady(t *testing.T, from io.Reader) {
-	t.Helper()
-	lines := bufio.NewScanner(from)
-	for lines.Scan() && lines.Text() != "ready" {
-		t.Log(lines.Text())
-	}
-}
-
 // leaked is where the child of the counter-test leaves a value.
 var leaked []byte
 
 func beDumped(t *testing.T, leak bool) {
-	room, _ := newRoomIn(t, securememtest.Locked(t), false)
+	room, _ := newRoomIn(t, securememtest.Secret(t), false)
 	// Values and what they open to stay in guarded memory to the end: the large
 	// pad, which short values do not need.
 	guarded := <-room.pads.large

@@ -41,9 +41,6 @@ func TestNoKeyInADump(t *testing.T) {
 	if !securemem.ErasureOn() {
 		t.Skip("keys are wiped from the heap only in builds with GOEXPERIMENT=runtimesecret")
 	}
-	if backend := securememtest.Locked(t).Status().Backend; backend != securemem.BackendSecretmem {
-		t.Skipf("backend %s does not withstand root; secretmem does", backend)
-	}
 	for _, c := range []struct {
 		mode string
 		leak bool
@@ -110,7 +107,7 @@ var leaked []byte
 // beDumped is the child: it writes its keys with all bits inverted.
 func beDumped(t *testing.T, leak bool) {
 	cfg := testConfig(t)
-	cfg.Memory, cfg.Rand, cfg.Now = securememtest.Locked(t), nil, nil
+	cfg.Memory, cfg.Rand, cfg.Now = securememtest.Secret(t), nil, nil
 	k := newTestKeyring(t, cfg)
 	useEverything(t, k)
 	blob, err := k.Encode()

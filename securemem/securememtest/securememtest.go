@@ -15,15 +15,19 @@ func Open(t testing.TB) *securemem.Memory {
 	return open(t, securemem.Config{Lock: securemem.LockOff, Limit: 1 << 20})
 }
 
-// Locked returns memory whose keys and buffers are locked. Where the limit has no
-// room for them the test is skipped and says what it needs.
-func Locked(t testing.TB) *securemem.Memory {
+// Secret returns memory whose keys and buffers root cannot read. Where the process gets
+// none, the test is skipped and says what it needs.
+func Secret(t testing.TB) *securemem.Memory {
 	t.Helper()
 	cfg := securemem.Config{Limit: 1 << 20}
 	if err := cfg.CheckLock(); err != nil {
 		t.Skip(err)
 	}
-	return open(t, cfg)
+	mem := open(t, cfg)
+	if backend := mem.Status().Backend; backend != securemem.BackendSecretmem {
+		t.Skipf("got backend %s: the kernel has no secret pages, or other processes of this user hold them", backend)
+	}
+	return mem
 }
 
 func open(t testing.TB, cfg securemem.Config) *securemem.Memory {
