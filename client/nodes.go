@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"slices"
 	"time"
 )
 
@@ -79,14 +80,20 @@ func (c *Client) CA(ctx context.Context) ([]byte, error) {
 
 // Unseal gives one share to a sealed node. The text is sent as it is.
 func (c *Client) Unseal(ctx context.Context, share []byte) (UnsealStatus, error) {
-	body := append(append([]byte(`{"share":"`), share...), `"}`...)
-	defer clear(body)
-	answer, err := c.do(ctx, &call{verb: "unseal", method: http.MethodPost, path: "/v1/sys/unseal", body: body})
-	if err != nil {
-		return UnsealStatus{}, err
-	}
 	var s UnsealStatus
-	return s, decode("unseal", answer.body, &s)
+	err := c.giveShare(ctx, &call{verb: "unseal", path: "/v1/sys/unseal"}, share, &s)
+	return s, err
+}
+
+// giveShare posts a share, and keeps no copy of it.
+func (c *Client) giveShare(ctx context.Context, to *call, share []byte, into any) error {
+	to.method, to.body = http.MethodPost, slices.Concat([]byte(`{"share":"`), share, []byte(`"}`))
+	defer clear(to.body)
+	answer, err := c.do(ctx, to)
+	if err != nil {
+		return err
+	}
+	return decode(to.verb, answer.body, into)
 }
 
 // Nodes lists the nodes of the cluster.

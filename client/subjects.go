@@ -300,3 +300,20 @@ func (c *Client) Erase(ctx context.Context, id cloakroom.Pseudonym) (receipt jso
 }
 
 func subjectPath(id cloakroom.Pseudonym) string { return "/v1/subjects/" + id.String() }
+
+// FilesReceipt returns the signed statement that no file of the cluster holds an erased
+// subject any more. Until that is so it returns nil, and how many nodes have yet to report.
+func (c *Client) FilesReceipt(ctx context.Context, id cloakroom.Pseudonym) (receipt json.RawMessage, missing int, err error) {
+	answer, err := c.do(ctx, &call{verb: "get receipt", method: http.MethodGet, path: subjectPath(id) + "/receipt", repeat: true})
+	if err != nil {
+		return nil, 0, err
+	}
+	if answer.status == http.StatusOK {
+		return answer.body, 0, nil
+	}
+	var pending struct {
+		Missing int `json:"nodes_missing"`
+	}
+	err = decode("get receipt", answer.body, &pending)
+	return nil, pending.Missing, err
+}

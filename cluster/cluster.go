@@ -19,6 +19,7 @@ import (
 	"io"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"cloakroom"
 	"cloakroom/cluster/bell"
@@ -71,6 +72,10 @@ type Cluster struct {
 	leaving atomic.Bool  // this node is about to end, and takes no lead
 	// expelled: another node said that this one was removed from the cluster.
 	expelled atomic.Bool
+	// superseded ends when this node meets one of a newer recovery.
+	superseded context.Context
+	giveWay    context.CancelFunc
+	opened     time.Duration // by Config.Uptime
 
 	// Pools have memory of their own: the runtime holds on to each for two rounds of the
 	// collector, and to all that it lies in.
@@ -126,6 +131,8 @@ func Open(cfg Config) (*Cluster, error) {
 	}
 	c := &Cluster{cfg: cfg, proposals: new(sync.Pool), servings: new(sync.Pool), reads: readings{new(sync.Pool)}, views: newViews(alone), open: make(chan struct{}), ended: make(chan struct{})}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
+	c.superseded, c.giveWay = context.WithCancel(context.Background())
+	c.opened = c.uptime()
 	c.snapshotTurn = make(chan struct{}, 1)
 	c.pulse.nodes = make(map[string]*vitals)
 	c.spent.ids, c.spent.settled = make(map[string]bool), make(map[string]bool)
@@ -190,17 +197,10 @@ func (c *Cluster) begin(ctx context.Context) error {
 	}
 	c.seat(&c.desk.group, m)
 	c.running.Go(c.recordErasures) // stopped by end
-	switch {
-	case founder:
-		err = c.found(ctx, m)
-	case kept:
+	if kept {
 		c.keptID = self.ID
-		err = c.comeBack(ctx, self)
-	default:
-		if err = c.join(ctx, self); errors.Is(err, errRolledBack) {
-			err = c.beginAnew(ctx, err)
-		}
 	}
+	err = c.unlessRecovered(ctx, func(ctx context.Context) error { return c.arrive(ctx, m, kept) })
 	if err == nil {
 		err = c.prepareLevel(c.Directory().Settings.Level)
 	}
@@ -212,13 +212,31 @@ func (c *Cluster) begin(ctx context.Context) error {
 	c.running.Go(c.tick)                           // stopped by end
 	c.running.Go(c.renewView)                      // stopped by end
 	if c.cfg.Disk != nil {
-		c.running.Go(c.tellOfDisk) // stopped by end
+		c.running.Go(c.tellOfDisk)   // stopped by end
+		c.running.Go(c.forgetOnDisk) // stopped by end
+		c.running.Go(c.herald)       // stopped by end
 	}
 	if c.net.gossip != nil {
 		c.running.Go(c.gossip) // stopped by end
 	}
 	c.running.Go(c.balanceLeads) // stopped by end
 	return nil
+}
+
+// arrive founds the cluster, comes back to it, or joins it. m is this node's replica of the
+// directory.
+func (c *Cluster) arrive(ctx context.Context, m *member, kept bool) error {
+	switch {
+	case c.founds():
+		return c.found(ctx, m)
+	case kept:
+		return c.comeBack(ctx, m.self)
+	}
+	err := c.join(ctx, m.self)
+	if errors.Is(err, errRolledBack) {
+		return c.beginAnew(ctx, err)
+	}
+	return err
 }
 
 // found writes the first command of a new cluster: who is there.
@@ -301,12 +319,6 @@ func (c *Cluster) Start(ctx context.Context) error {
 		shards[i] = newShard(&c.cfg, cloakroom.ShardID(i), view.Shards[i].Generation)
 	}
 	founder := c.founds()
-	if !founder {
-		if err := c.tidyShards(view); err != nil {
-			c.endShards(shards)
-			return fmt.Errorf("start shards: %w", err)
-		}
-	}
 	if founder {
 		if err := c.startFounded(ctx, view, shards); err != nil {
 			c.endShards(shards)
@@ -331,7 +343,7 @@ func (c *Cluster) Start(ctx context.Context) error {
 		return fmt.Errorf("start shards: %w", err)
 	}
 	if !founder && view.Settings.RecoveryMode == directory.Continuous {
-		c.awaitTime(ctx)
+		c.awaitTime(ctx, shards)
 	}
 	c.ready.Store(&shards)
 	return nil

@@ -58,6 +58,8 @@ type Config struct {
 
 	// Machine makes the state of a shard; see [StateMachine].
 	Machine func(cloakroom.ShardID) (Machine, error)
+	// Tokens is needed with a Disk.
+	Tokens Tokens
 	// SealBatch and OpenBatch append to dst; group is the shard's number.
 	SealBatch func(dst []byte, group, generation uint32, batch []byte) ([]byte, error)
 	OpenBatch func(dst []byte, group, generation uint32, sealed []byte) ([]byte, error)
@@ -128,7 +130,7 @@ func (c *Config) check() error {
 	fault(c.Shards < 1 || c.Shards > cloakroom.MaxShards, fmt.Sprintf("Shards must be 1 to %d", cloakroom.MaxShards))
 	fault(c.Clock == nil, "Clock is missing")
 	fault(c.Uptime == nil, "Uptime is missing")
-	fault(c.Disk != nil && c.Network == nil, "Disk needs Network")
+	fault(c.Disk != nil && (c.Network == nil || c.Tokens == nil), "Disk needs Network and Tokens")
 	fault((c.SealDirectory == nil) != (c.OpenDirectory == nil), "SealDirectory and OpenDirectory go together")
 	fault(c.Rand == nil, "Rand is missing")
 	fault(c.Machine == nil, "Machine is missing")

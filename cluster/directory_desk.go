@@ -30,6 +30,12 @@ type desk struct {
 	missingSince int64          // tick
 	term         uint64         // in which it was last led from here
 	since        int64          // the tick at which that began
+
+	// Of unstick: the tick of its last look, and at which epoch each shard was stuck then.
+	looked int64
+	stuck  [cloakroom.MaxShards]uint64
+
+	errands chan func() error // see atDesk
 }
 
 // maxChanges bounds the changes that wait.
@@ -46,7 +52,7 @@ type change struct {
 
 // newDesk makes the desk and starts its clerk.
 func newDesk(generation uint32, seal func(dst, data []byte) ([]byte, error)) *desk {
-	d := &desk{seal: seal, changes: make(chan *change, maxChanges)}
+	d := &desk{seal: seal, errands: make(chan func() error), changes: make(chan *change, maxChanges)}
 	d.id = directory.DirectoryGroup
 	d.patience, d.giveUp = context.WithCancel(context.Background())
 	d.generation.Store(generation)
@@ -108,7 +114,8 @@ func pressing(data []byte) bool {
 	switch {
 	case cmd.RecordErasures != nil, cmd.RevokePrincipal != nil, cmd.SuspendPrincipal != nil,
 		cmd.PutNode != nil, cmd.AdmitNode != nil, cmd.NextSealing != nil, cmd.DrainNode != nil, cmd.RemoveNode != nil,
-		cmd.AddReplica != nil, cmd.SetReplica != nil, cmd.DropReplica != nil, cmd.RefoundGroup != nil:
+		cmd.AddReplica != nil, cmd.SetReplica != nil, cmd.DropReplica != nil, cmd.RefoundGroup != nil,
+		cmd.ReviveGroup != nil, cmd.Seeded != nil, cmd.AcceptLoss != nil:
 		return true
 	}
 	return false

@@ -12,7 +12,7 @@ import (
 // Nobody may found it anew from what is left without being told so: it would
 // forget rights that were taken away, and erasures.
 var errForsaken = fmt.Errorf("a majority of the directory's voters came back without their logs, and it can't go on without them: "+
-	"put the folder of one of these nodes back as it was when the node stopped: %w", cloakroom.ErrUnavailable)
+	"put the folder of one of these nodes back as it was when the node stopped, or stop them and go on with 'cloakroom recover': %w", cloakroom.ErrUnavailable)
 
 // gone are the voters of the directory whose nodes came without them.
 type gone struct {

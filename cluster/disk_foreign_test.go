@@ -69,9 +69,10 @@ func TestAFolderOfAnotherReplicaIsNotUsed(t *testing.T) {
 					t.Errorf("it has the replica %s, had %s, and the folder is of %s", now, own, others)
 				}
 				h.wants("n3", map[uint64]string{1: "kept"})
-				if left := replicaFiles(c.disks["n3"], others); len(left) > 0 {
-					t.Errorf("%d files of the other's folder are left", len(left))
-				}
+				h.await("the other's folder is gone", func() (bool, string) {
+					left := replicaFiles(c.disks["n3"].Clone(), others)
+					return len(left) == 0, "files are left"
+				})
 			})
 		})
 	}

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"time"
 
 	"cloakroom/cluster/directory"
@@ -32,14 +33,9 @@ type witness struct {
 // closes.
 func (c *Cluster) tellOfDisk() {
 	w := witness{c: c}
-	for failures := 0; ; {
-		select {
-		case <-c.ticks.Wait():
-		case <-c.ctx.Done():
-			return
-		}
-		if view := c.Directory(); view.Settings.Level == 0 || len(view.Nodes) == 1 {
-			continue // the first release knows neither command, and one disk is no witness of itself
+	for failures := 0; c.awaitTick(); {
+		if c.Directory().Settings.Level == 0 {
+			continue // the first release knows neither command
 		}
 		err := errors.Join(w.notePositions(c.ctx), w.count(c.ctx))
 		if err == nil {
@@ -54,36 +50,58 @@ func (c *Cluster) tellOfDisk() {
 // costs a few.
 const toldAfter = 10
 
-// notePositions tells how far the logs of shards have come, if they have moved.
+// notePositions tells of the replicas that have changed, and of those whose files are gone.
 func (w *witness) notePositions(ctx context.Context) error {
 	c := w.c
 	desk, shards := c.desk.member.Load(), c.shards.Load()
 	if desk == nil || shards == nil {
 		return nil
 	}
-	moved := make(map[string]directory.Position)
+	noted := desk.ledger.Holdings()
+	cmd := directory.NotePositions{Node: c.cfg.Node, Life: c.life, At: c.cfg.Clock.Now().UnixMilli(),
+		Positions: make(map[string]directory.Position), Gone: c.goneOf(desk.ledger)}
 	for _, s := range *shards {
 		m := s.member.Load()
-		if m == nil || m.store == nil || !m.serves() {
+		if m == nil || !m.serves() {
 			continue
 		}
-		now, noted := directory.Position{Term: m.replica.Term(), Index: m.replica.AppliedIndex()}, desk.ledger.Position(m.self.ID)
-		if now.Term > noted.Term || now.Index > noted.Index {
-			moved[m.self.ID] = now
+		was, listed := noted[m.self.ID]
+		now := was.Position
+		if m.lease.Until() > c.uptime() { // else it may be catching up
+			now.Subjects, _, _ = c.count(s)
+		}
+		if m.store != nil {
+			now.Term, now.Index, now.Forgotten = m.replica.Term(), m.replica.AppliedIndex(), m.replica.Forgotten()
+		}
+		if listed && was.With(now) != was.Position {
+			cmd.Positions[m.self.ID] = now
 		}
 	}
-	if len(moved) == 0 {
+	if len(cmd.Positions)+len(cmd.Gone) == 0 {
 		return nil
 	}
-	return c.step(ctx, &directory.Command{NotePositions: &directory.NotePositions{Node: c.cfg.Node, Life: c.life, Positions: moved}})
+	return c.step(ctx, &directory.Command{NotePositions: &cmd})
+}
+
+// goneOf returns this node's replicas that have left and whose folders are gone.
+func (c *Cluster) goneOf(ledger *directory.Machine) (ids []string) {
+	for id, h := range ledger.Holdings() {
+		if _, _, listed := ledger.Load().Replica(id); listed || h.Node != c.cfg.Node || h.Orphan {
+			continue
+		}
+		if _, err := c.cfg.Disk.FS.Stat(c.cfg.Disk.folderOf(directory.ShardGroup(h.Shard), id)); errors.Is(err, fs.ErrNotExist) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }
 
 // count counts on if the directory has decided or elected since, or it is time to.
 func (w *witness) count(ctx context.Context) error {
 	c := w.c
 	m := c.desk.member.Load()
-	if m == nil {
-		return nil
+	if m == nil || len(c.Directory().Nodes) == 1 {
+		return nil // one disk is no witness of itself
 	}
 	term, decisions, now := m.replica.Term(), m.ledger.Decisions(), c.ticked.Load()
 	if term == w.term && decisions == w.decisions && now-w.counted < int64(countStep/timeStep) {
@@ -115,5 +133,6 @@ func (c *Cluster) witnessed(replica string) wal.Reach {
 	if m == nil {
 		return wal.Reach{}
 	}
-	return wal.Reach(m.ledger.Position(replica))
+	noted := m.ledger.Holdings()[replica]
+	return wal.Reach{Term: noted.Term, Index: noted.Index}
 }

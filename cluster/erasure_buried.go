@@ -1,73 +1,73 @@
 package cluster
 
 import (
-	"context"
 	"encoding/binary"
-	"time"
 
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
 )
 
-// buriedAtOnce is how many erasures go into a shard with one proposal.
-const buriedAtOnce = 1024
+// Tokens is what only the holder of the keys can tell of a subject. A shard that goes on
+// from an older copy needs it to take out who was erased since.
+type Tokens interface {
+	// Fields returns the tokens of those fields of a subject.
+	Fields(subject cloakroom.Token, numbers []cloakroom.FieldNumber) ([]cloakroom.Token, error)
+	// Behind returns the token of the subject whose alias this is.
+	Behind(alias cloakroom.Token, sealed []byte) (cloakroom.Token, error)
+}
 
-// bury brings the erasures of its former generations into a shard that began anew on
-// this node: nobody who was erased may come back with an import of old data, or by an id
-// that some application still has. It may be done again, and ends with ctx.
-func (c *Cluster) bury(ctx context.Context, s *shard) error {
-	desk := c.desk.member.Load()
-	if desk == nil {
-		return cloakroom.ErrStarting
+// bury brings the ledger into a copy, before anybody can ask it. The row of a field acts
+// only on a copy that ends before it: the field may have been written again.
+func (c *Cluster) bury(p *shardCopy, shard cloakroom.ShardID, ledger *directory.Machine) error {
+	var declared []cloakroom.FieldNumber
+	for _, f := range ledger.Load().Schema.Fields {
+		declared = append(declared, f.Number)
 	}
-	generation, schema := s.generation.Load(), c.Directory().Schema.Epoch
-	var commands []command.Command
-	propose := func() error {
-		p := c.newProposal(commands)
-		defer c.recycle(p)
-		commands = commands[:0]
-		return s.propose(ctx, p)
-	}
-	for e := range desk.ledger.Erasures() {
-		if e.Shard != s.shard || e.Generation >= generation || len(e.Fields) > 0 {
-			continue
+	applied := p.Stats().Applied
+	for e := range ledger.Erasures() {
+		var err error
+		switch {
+		case e.Shard != shard:
+		case len(e.Fields) == 0:
+			err = c.burySubject(p, &e, declared)
+		case e.Generation > p.generation || e.Generation == p.generation && e.Index > applied:
+			err = c.buryFields(p, &e)
 		}
-		if commands = append(commands, buried(&e, schema)...); len(commands) >= 2*buriedAtOnce {
-			if err := propose(); err != nil {
-				return err
-			}
+		if err != nil {
+			return err
 		}
 	}
-	if len(commands) == 0 {
+	return nil
+}
+
+func (c *Cluster) burySubject(p *shardCopy, e *directory.Erasure, declared []cloakroom.FieldNumber) (err error) {
+	mark := command.SubjectRecord{Version: e.Version, Domain: e.Domain, Expiry: uint32(e.At / 1000)}
+	if mark.Version == (cloakroom.Version{}) { // a row of level 0
+		binary.BigEndian.PutUint64(mark.Version[:], e.Index)
+	}
+	subject := e.Subject
+	record, there := p.Subject(subject)
+	if record.Alias {
+		subject, err = c.cfg.Tokens.Behind(subject, record.Sealed)
+	}
+	var fields []cloakroom.Token
+	if err == nil && there && !record.Erased {
+		fields, err = c.cfg.Tokens.Fields(subject, declared)
+	}
+	if err != nil {
+		return err
+	}
+	return p.Bury(subject, mark, fields)
+}
+
+func (c *Cluster) buryFields(p *shardCopy, e *directory.Erasure) error {
+	if _, there := p.Subject(e.Subject); !there {
 		return nil
 	}
-	return propose()
-}
-
-// buried makes the mark of an erasure where nothing is: a subject without a field, which
-// is erased at once. The ledger knows no version and no domain: the mark has a version of
-// its own, and the first domain.
-func buried(e *directory.Erasure, schema uint32) []command.Command {
-	made := command.Command{Kind: command.Put, Flags: command.CreateOnly, SchemaEpoch: schema, Subject: e.Subject}
-	binary.BigEndian.PutUint64(made.Version[:], e.Index)
-	erased := command.Command{Kind: command.Erase, SchemaEpoch: schema, Subject: e.Subject}
-	binary.BigEndian.PutUint64(erased.Version[:], e.Index+1)
-	return []command.Command{made, erased}
-}
-
-// remember has a shard that began anew here learn who was erased before. Until it has,
-// no other node gets a replica of it, and nothing of it a log on disk.
-func (k *keeping) remember(ctx context.Context, m *member) time.Duration {
-	shard, _ := k.g.id.Shard()
-	shards := k.c.shards.Load()
-	if _, leads := m.replica.Lead(); !leads || shards == nil {
-		return whenever
+	fields, err := c.cfg.Tokens.Fields(e.Subject, e.Fields)
+	if err != nil {
+		return err
 	}
-	if err := k.c.bury(ctx, (*shards)[shard]); err != nil {
-		k.c.trouble(k.g, "a shard that began anew does not know yet who was erased before", err)
-		return whenever
-	}
-	k.forgetful = false
-	return atOnce
+	return p.DropFields(e.Subject, fields)
 }

@@ -54,3 +54,15 @@ func TestTheErasedStayErasedWhenAShardBeginsAnew(t *testing.T) {
 		}
 	})
 }
+
+// plainTokens knows the one field that put gives a subject.
+type plainTokens struct{}
+
+func (plainTokens) Fields(subject cloakroom.Token, _ []cloakroom.FieldNumber) ([]cloakroom.Token, error) {
+	subject[0] = 1
+	return []cloakroom.Token{subject}, nil
+}
+
+func (plainTokens) Behind(cloakroom.Token, []byte) (cloakroom.Token, error) {
+	return cloakroom.Token{}, cloakroom.ErrNotFound
+}

@@ -19,14 +19,16 @@ func (c *Cluster) tend(g *group) {
 	ctx := c.ctx
 	k := &keeping{c: c, g: g}
 	defer k.forget()
+	defer k.sowing.drop()
+	var errands chan func() error
+	if g.id == directory.DirectoryGroup {
+		errands = c.desk.errands
+	}
 	for {
 		mine, its := g.news()
 		views, tick := c.views.changed.Wait(), c.ticks.Wait()
 		k.follow()
-		again := k.keep(ctx)
-		if !k.forgetful {
-			again = min(again, c.drive(ctx, g))
-		}
+		again := min(k.keep(ctx), c.drive(ctx, g))
 		if g.id == directory.DirectoryGroup {
 			k.review()
 			again = min(again, c.refound(ctx), c.plan(ctx))
@@ -38,6 +40,10 @@ func (c *Cluster) tend(g *group) {
 		case <-its:
 		case <-views:
 		case <-tick:
+		case do := <-errands:
+			if do() == nil {
+				*k = keeping{c: c, g: g} // it is another replica
+			}
 		case <-ctx.Done():
 			timer.Stop()
 			return

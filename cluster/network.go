@@ -120,7 +120,7 @@ func (c *Cluster) openNetwork() error {
 		Now: c.cfg.Clock.Now, Logger: c.cfg.Logger,
 		Resolve: n.resolve, Admit: n.admit, Handle: c.handle,
 		Prove: conf.Gate.Prove, Guests: guests(), Newcomers: newcomers(), LateMethods: guests(),
-		Pin: n.pin, Welcome: conf.Gate.Welcome,
+		Pin: n.pin, Welcome: conf.Gate.Welcome, Lineage: n.lineage, Superseded: n.supersede,
 	}
 	if conf.Gossip {
 		err = n.newGossip(&at)

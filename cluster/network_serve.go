@@ -55,6 +55,8 @@ func (c *Cluster) handle(ctx context.Context, from peer.Peer, method uint8, body
 		return c.serveLevel(body)
 	case wire.State:
 		return c.serveState(body)
+	case wire.Copy:
+		return c.serveCopy(body)
 	case wire.Ping:
 		return (&wire.PingReply{Node: c.cfg.Node, Life: c.life}).Append(nil), nil
 	default:

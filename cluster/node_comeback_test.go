@@ -40,6 +40,7 @@ func (f *folders) change(name string, cfg *Config) {
 	defer f.mu.Unlock()
 	returning := f.boots[name] > 0 || name != "n1"
 	f.boots[name] = max(f.boots[name], f.counted[name]) + 1
+	cfg.Tokens = plainTokens{}
 	cfg.Disk = &Disk{FS: disk.OS(), Dir: filepath.Join(f.dir, name), Shards: filepath.Join(f.dir, name+"-shards"), Boot: f.boots[name], Returning: returning,
 		Seen: f.seen[name],
 		Opened: func(boot uint64) error {

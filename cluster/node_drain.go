@@ -58,7 +58,7 @@ func (c *Cluster) Remove(ctx context.Context, node string, dead bool) error {
 func (c *Cluster) propose(ctx context.Context, what string, cmd *directory.Command) error {
 	if status, _ := c.groupStatus(&c.desk.group, nil); c.net != nil && !status.Majority {
 		return fmt.Errorf("%s: %w", what, cloakroom.Because(cloakroom.ErrUnavailable,
-			"the directory has no majority, so nothing can be decided: start the other nodes first"))
+			"the directory has no majority, so nothing can be decided: start the other nodes first; if they are gone for good, 'cloakroom recover' goes on without them"))
 	}
 	if err := c.Order(ctx, cmd); err != nil {
 		return fmt.Errorf("%s: %w", what, err)
@@ -86,7 +86,7 @@ func (c *Cluster) DrainStatus(node string) (DrainStatus, error) {
 	if info.Emptying() {
 		s.Stuck = c.stuck(view, node)
 	}
-	s.Done = s.Draining && relievable == 0 && (s.LeadersOnly || s.Replicas == len(s.Stuck))
+	s.Done = s.Draining && relievable == 0 && (s.LeadersOnly || s.Replicas == len(s.Stuck) && !c.tidies(node))
 	return s, nil
 }
 
@@ -148,7 +148,7 @@ func (c *Cluster) Alive(node string) bool {
 // knows.
 func (c *Cluster) Removed() bool {
 	info, there := c.Directory().Node(c.cfg.Node)
-	return c.net != nil && (c.expelled.Load() || there && info.State == directory.Removed)
+	return c.net != nil && (c.expelled.Load() || c.Superseded() || there && info.State == directory.Removed)
 }
 
 // SafeToStop reports whether every group goes on without a node, as this node
@@ -299,7 +299,7 @@ func (c *Cluster) needs(view *directory.View, g directory.GroupID, node string) 
 	case !here || others > voters/2:
 		return ""
 	case others+1 <= voters/2:
-		return "it has lost its majority, and the only copy is there: stopping the node has the shard begin anew, empty"
+		return "it has lost its majority, and the only copy is there: start the others, or go on from it with 'cloakroom recover'"
 	case voters == 1 && coming == 0:
 		return "the only replica is there: add nodes, or drain it first"
 	case coming > 0:

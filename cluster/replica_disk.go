@@ -7,7 +7,6 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"cloakroom"
@@ -33,14 +32,19 @@ func (d *Disk) folderOf(g directory.GroupID, id string) string {
 	return filepath.Join(d.Shards, id)
 }
 
-// openStore opens the folder of a replica, or makes it.
-func (c *Cluster) openStore(g *group, self replica.Identity) (*wal.Store, error) {
+// logConfig says where the log of a replica of this node is, and whose.
+func (c *Cluster) logConfig(g *group, self replica.Identity) wal.Config {
 	d := c.cfg.Disk
-	conf := wal.Config{
+	return wal.Config{
 		FS: d.FS, Dir: d.folderOf(g.id, self.ID), Boot: c.boot(), Logger: c.cfg.Logger,
 		Identity: wal.Identity{Group: g.id.String(), Generation: g.generation.Load(), ID: self.ID, Addr: self.Addr},
 		Sign:     c.cfg.SignLog, SegmentSize: d.segment,
 	}
+}
+
+// openStore opens the folder of a replica, or makes it.
+func (c *Cluster) openStore(g *group, self replica.Identity) (*wal.Store, error) {
+	d, conf := c.cfg.Disk, c.logConfig(g, self)
 	if g.id == directory.DirectoryGroup {
 		return c.openDirectoryStore(conf)
 	}
@@ -70,7 +74,8 @@ type shardLog struct {
 	c          *Cluster
 	group      directory.GroupID
 	generation uint32
-	opened     []byte // reused; one caller at a time
+	into       Machine // takes the snapshot; nil: it is only read
+	opened     []byte  // reused; one caller at a time
 }
 
 func (l *shardLog) entry(_ uint64, sealed []byte) error {
@@ -90,6 +95,11 @@ func (l *shardLog) snapshot(from io.Reader, of wal.Snapshot) error {
 			return err
 		}
 		from = opened
+	}
+	if l.into != nil {
+		if err := l.into.Restore(from); err != nil {
+			return err
+		}
 	}
 	_, err := io.Copy(io.Discard, from)
 	return err
@@ -132,26 +142,6 @@ func (d *Disk) shardLogs() (names []string, err error) {
 		names = append(names, entry.Name())
 	}
 	return names, nil
-}
-
-// tidyShards removes the logs of shards' replicas that the directory does not have
-// any more. It comes before any replica of a shard is started: each was registered
-// before its folder was made.
-func (c *Cluster) tidyShards(view *directory.View) error {
-	d := c.cfg.Disk
-	names, err := d.shardLogs()
-	if err != nil {
-		return err
-	}
-	for _, name := range names {
-		if _, r, there := view.Replica(name); there && r.Durable && r.Node == c.cfg.Node {
-			continue
-		}
-		if err := wal.Remove(d.FS, filepath.Join(d.Shards, name)); err != nil {
-			return fmt.Errorf("log of a replica that is gone: %w", err)
-		}
-	}
-	return nil
 }
 
 // stampShards notes this start in the log of every shard, before the start is noted in
@@ -197,7 +187,7 @@ func (k *keeping) comeBack(ctx context.Context, r *directory.ReplicaInfo) time.D
 		return whenever // its node's file says nothing of a folder any more
 	}
 	_, _, err := wal.Look(d.FS, d.folderOf(k.g.id, r.ID))
-	fresh := errors.Is(err, wal.ErrNone) && r.Life == k.c.life
+	fresh := errors.Is(err, wal.ErrNone) && r.Life == k.c.life && r.ID != k.sowing.sown
 	if err == nil || fresh {
 		if err = k.bring(replica.Identity{ID: r.ID, Addr: r.Address}); err == nil {
 			return atOnce
@@ -221,21 +211,5 @@ func (k *keeping) lost(ctx context.Context, id string, reason error) time.Durati
 	}
 	k.c.cfg.Logger.Warn("the log of a replica cannot be used; a new replica takes its place", "group", k.g.id.String(), "replica", id, "error", reason)
 	k.c.spend(id)
-	k.spoilt = append(k.spoilt, id)
 	return atOnce
-}
-
-// clear removes the folders of logs that could not be used, once their shard has let
-// them go. Until then the shard may have no majority, and they may be all that is left.
-func (k *keeping) clear(view *directory.View) {
-	k.spoilt = slices.DeleteFunc(k.spoilt, func(id string) bool {
-		if _, _, listed := view.Replica(id); listed {
-			return false
-		}
-		err := k.c.discard(k.g, id, errors.New("the directory has it no more"))
-		if err != nil {
-			k.c.trouble(k.g, "folder of a replica not taken away", err)
-		}
-		return err == nil
-	})
 }

@@ -28,11 +28,10 @@ type keeping struct {
 
 	leader string // of the group, a replica's ID
 
-	forgetful bool // the shard began anew here, and does not know yet who was erased; see remember
+	sowing sowing
 
 	again   replica.Identity // parked, with a sound log on disk: it is started again
 	stopped *member          // its log is being brought onto the disk; see rewrite
-	spoilt  []string         // replicas that are done with, whose folders are still here; see clear
 }
 
 // follow asks for a lease when somebody else leads the group than before, and
@@ -69,7 +68,6 @@ func (k *keeping) keep(ctx context.Context) time.Duration {
 	// begins anew was started in the generation before, and ended for good with it.
 	view := c.Directory()
 	k.begun(view)
-	k.clear(view)
 	m := g.member.Load()
 	want, listed := c.wanted(view, g, m)
 	if m == nil {
@@ -89,8 +87,8 @@ func (k *keeping) keep(ctx context.Context) time.Duration {
 		return atOnce
 	case g.id == directory.DirectoryGroup:
 		return k.seek(ctx, m)
-	case k.forgetful:
-		return k.remember(ctx, m)
+	case seedOf(view, g.id) != nil && want != nil && want.State == directory.Voter:
+		return k.sown(ctx, m.self.ID)
 	}
 	return k.settle(ctx, view, m)
 }
@@ -178,10 +176,12 @@ func (k *keeping) begin(ctx context.Context, view *directory.View, want *directo
 		k.known = want.ID
 	}
 	switch {
+	case want != nil && want.State == directory.Voter && k.g.id != directory.DirectoryGroup && (!want.Durable || seedOf(view, k.g.id) != nil):
+		return k.sow(ctx, view, want) // no other voter was ever started before it was preparing
 	case want != nil && want.Durable && k.g.id != directory.DirectoryGroup:
 		return k.comeBack(ctx, want)
 	case want != nil && want.State == directory.Voter:
-		return k.lead(ctx, replica.Identity{ID: want.ID, Addr: want.Address}) // no voter was ever started before it was preparing
+		return whenever // of the directory, and not here: no identity is started empty as a voter
 	case want != nil:
 		return k.start(replica.Identity{ID: want.ID, Addr: want.Address})
 	case k.g.id == directory.DirectoryGroup:
@@ -196,7 +196,6 @@ func (k *keeping) dropped() time.Duration {
 	id := k.again.ID
 	k.again = replica.Identity{}
 	k.c.spend(id)
-	k.spoilt = append(k.spoilt, id)
 	return atOnce
 }
 
@@ -295,9 +294,6 @@ func (k *keeping) replace(ctx context.Context, m *member) time.Duration {
 	}
 	k.replaced()
 	k.c.retire(k.g)
-	if m.store != nil {
-		k.spoilt = append(k.spoilt, m.self.ID)
-	}
 	return atOnce
 }
 

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"sync/atomic"
@@ -46,47 +47,72 @@ type member struct {
 //
 // No identity is started twice: the second replica has an empty log, and would
 // forget what the first has voted for and stored.
-func (c *Cluster) startMember(g *group, self replica.Identity, found bool) (m *member, err error) {
-	if !c.spend(self.ID) {
-		return nil, fmt.Errorf("start replica of %s: its identity was used before: %w", g.id, cloakroom.ErrConflict)
-	}
-	defer func() {
-		if err != nil {
-			c.unspent(self.ID) // it never ran
-		}
-	}()
-	m = &member{self: self, generation: g.generation.Load(), id: []byte(self.ID)}
+func (c *Cluster) startMember(g *group, self replica.Identity, found bool) (*member, error) {
+	m := newMember(g, self)
 	machine, err := c.machineFor(g, m)
 	if err != nil {
 		return nil, fmt.Errorf("make state of %s: %w", g.id, err)
 	}
+	conf := c.replicaConfig(g, self, machine)
+	conf.Found = found
+	if err := c.launch(g, m, conf); err != nil {
+		return nil, errors.Join(err, m.release())
+	}
+	return m, nil
+}
+
+// startOn starts the one voter of a shard's new generation in memory, on a state that stands
+// at index. The state is the member's once it has started.
+func (c *Cluster) startOn(g *group, self replica.Identity, state seedling, index uint64) (*member, error) {
+	m := newMember(g, self)
+	conf := c.replicaConfig(g, self, c.sealed(g, m, state))
+	conf.Seed = index
+	if err := c.launch(g, m, conf); err != nil {
+		return nil, errors.Join(err, m.release())
+	}
+	m.state = state
+	return m, nil
+}
+
+func newMember(g *group, self replica.Identity) *member {
+	return &member{self: self, generation: g.generation.Load(), id: []byte(self.ID)}
+}
+
+// replicaConfig is what every replica of g is made from.
+func (c *Cluster) replicaConfig(g *group, self replica.Identity, machine replica.Machine) replica.Config {
 	conf := replica.Config{
-		Group: g.id.String(), Generation: m.generation, Identity: self, Found: found, Machine: machine,
+		Group: g.id.String(), Generation: g.generation.Load(), Identity: self, Machine: machine,
 		MapLog: c.cfg.MapLog, UnmapLog: c.cfg.UnmapLog, LogBudget: c.cfg.LogBudget, Logger: c.cfg.Logger,
 		SealSnapshot: c.cfg.SealSnapshot, OpenSnapshot: c.cfg.OpenSnapshot, SnapshotSize: c.cfg.SnapshotSize,
-		Hazards: c.cfg.hazards.replica,
+		SnapshotTurn: c.snapshotTurn, Hazards: c.cfg.hazards.replica,
 	}
 	if g.id == directory.DirectoryGroup {
-		conf.LogBudget = c.cfg.DirectoryLogBudget
-	} else {
-		conf.SnapshotTurn = c.snapshotTurn
+		conf.LogBudget, conf.SnapshotTurn = c.cfg.DirectoryLogBudget, nil
 	}
-	if c.keepsLog(g, self.ID) {
-		if m.store, err = c.openStore(g, self); err != nil {
-			m.release()
-			return nil, err
+	return conf
+}
+
+// launch opens what a member needs and starts its replica.
+func (c *Cluster) launch(g *group, m *member, conf replica.Config) (err error) {
+	if !c.spend(m.self.ID) {
+		return fmt.Errorf("start replica of %s: its identity was used before: %w", g.id, cloakroom.ErrConflict)
+	}
+	defer func() {
+		if err != nil {
+			c.unspent(m.self.ID) // it never ran
+		}
+	}()
+	if c.keepsLog(g, m.self.ID) {
+		if m.store, err = c.openStore(g, m.self); err != nil {
+			return err
 		}
 		conf.Store = m.store
 	}
 	if err := c.connect(g, m, &conf); err != nil {
-		m.release()
-		return nil, err
+		return err
 	}
-	if m.replica, err = replica.New(conf); err != nil {
-		m.release()
-		return nil, err
-	}
-	return m, nil
+	m.replica, err = replica.New(conf)
+	return err
 }
 
 // spend marks an identity as used. It returns false if it was before.
@@ -144,9 +170,15 @@ func (c *Cluster) machineFor(g *group, m *member) (replica.Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	m.machine = machine
 	m.state, _ = machine.(io.Closer)
-	return &sealedMachine{Machine: machine, open: c.cfg.OpenBatch, group: uint32(shard), generation: m.generation, written: &m.written}, nil
+	return c.sealed(g, m, machine), nil
+}
+
+// sealed makes the state of a shard that of a member.
+func (c *Cluster) sealed(g *group, m *member, machine Machine) replica.Machine {
+	shard, _ := g.id.Shard()
+	m.machine = machine
+	return &sealedMachine{Machine: machine, open: c.cfg.OpenBatch, group: uint32(shard), generation: m.generation, written: &m.written}
 }
 
 // release gives back what a member holds beside its replica.

@@ -16,21 +16,31 @@ import (
 // majority: others may be starting too.
 const reachPatience = 20 * time.Second
 
+// reachLook is how often it looks meanwhile whether waiting can help.
+const reachLook = 4 * time.Second
+
+// waitsForOperator reports whether a shard on disk has lost too many logs. One in memory may
+// yet begin anew by itself.
+func (c *Cluster) waitsForOperator(view *directory.View, s *shard) bool {
+	return view.Keeps(s.id) && c.beyondElection(view, &view.Shards[s.shard])
+}
+
 // reachAll returns when every shard has a leader that answers, or can't have
 // one: too many of its voters are gone. Such a shard must not keep the node from
 // answering for all others.
 func (c *Cluster) reachAll(ctx context.Context, shards []*shard) error {
-	for {
-		soon, cancel := context.WithTimeout(ctx, reachPatience)
+	for begun := c.uptime(); ; {
+		soon, cancel := context.WithTimeout(ctx, reachLook)
 		silent, err := c.reach(soon, shards)
 		final := soon.Err() == nil || ctx.Err() != nil
 		cancel()
 		if err == nil || final {
 			return err
 		}
+		view := c.Directory()
 		if slices.ContainsFunc(silent, func(s *shard) bool {
 			status, _ := c.groupStatus(&s.group, nil)
-			return status.Majority
+			return !c.waitsForOperator(view, s) && (status.Majority || c.uptime()-begun < reachPatience)
 		}) {
 			continue
 		}

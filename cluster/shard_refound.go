@@ -8,32 +8,34 @@ import (
 
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/lease"
-	"cloakroom/cluster/replica"
 	"cloakroom/cluster/wire"
 )
 
 // refound begins a shard anew, empty, whose voters' lives are all over, if this
 // node leads the directory: their logs were in memory, so what it held is gone
 // for certain. While one of them may still live nothing is done: a partition
-// must not cost anybody what a majority has. It returns when to look again.
+// must not cost anybody what a majority has. A shard on disk waits for an operator, who may
+// have a copy. It returns when to look again.
 func (c *Cluster) refound(ctx context.Context) time.Duration {
 	m, term := c.desk.lead()
 	if m == nil || c.net == nil {
 		return whenever
 	}
 	view := c.Directory()
+	c.unstick(ctx, view)
 	asking, cancel := context.WithTimeout(ctx, askTime) // all of them: the directory waits meanwhile
 	defer cancel()
 	for i := range view.Shards {
 		g := directory.ShardGroup(view.Shards[i].ID)
-		if !view.Lost(g) || c.mayServe(m, term, view, g) || c.mayVote(asking, view, g) {
+		onDisk := slices.ContainsFunc(view.Shards[i].Replicas, func(r directory.ReplicaInfo) bool { return r.Durable })
+		if onDisk || !view.Lost(g) || c.mayServe(m, term, view, g) || c.mayVote(asking, view, g) {
 			continue
 		}
 		node, there := c.leastLoaded(view)
 		if !there {
 			return whenever
 		}
-		if err := c.refoundOn(ctx, view, g, node); err != nil {
+		if err := c.refoundOn(ctx, m, view, &view.Shards[i], node); err != nil {
 			c.trouble(&c.desk.group, "lost shard not founded anew", err)
 			return whenever
 		}
@@ -63,22 +65,22 @@ func (c *Cluster) mayServe(m *member, term uint64, view *directory.View, g direc
 func (c *Cluster) Refounded() uint64 { return c.refounded.Load() }
 
 // refoundOn begins a shard anew on a node.
-func (c *Cluster) refoundOn(ctx context.Context, view *directory.View, g directory.GroupID, node *directory.NodeInfo) error {
-	self, err := newIdentity(c.cfg.Rand)
+func (c *Cluster) refoundOn(ctx context.Context, m *member, view *directory.View, s *directory.ShardInfo, node *directory.NodeInfo) error {
+	cmd, err := c.revival(view, &Finding{Shard: s.ID, Node: node.Name}, &directory.Loss{Had: had(m.ledger, s)})
 	if err != nil {
 		return err
 	}
-	err = c.step(ctx, &directory.Command{RefoundGroup: &directory.RefoundGroup{Group: g, Seen: view.Epoch,
-		Replica: directory.ReplicaInfo{ID: self.ID, Address: self.Addr, Node: node.Name, Life: node.Life, State: directory.Voter}}})
-	if err != nil {
+	if r := cmd.ReviveGroup; view.Settings.Level == 0 {
+		cmd = &directory.Command{RefoundGroup: &directory.RefoundGroup{Group: r.Group, Seen: r.Seen, Replica: r.Replica}}
+	}
+	if err := c.step(ctx, cmd); err != nil {
 		return err
 	}
 	c.refounded.Add(1)
-	was, _ := view.Group(g)
-	c.cfg.Logger.Warn("all voters of a shard are gone, and what it held with them: it begins anew, empty",
-		"group", g.String(), "generation", was.Generation+1, "node", node.Name)
-	if shard, ok := g.Shard(); ok && c.cfg.Refounded != nil {
-		c.cfg.Refounded(shard, was.Generation+1)
+	c.cfg.Logger.Error("all voters of a shard are gone, and what it held with them: it begins anew, empty",
+		"group", directory.ShardGroup(s.ID).String(), "generation", s.Generation+1, "node", node.Name)
+	if c.cfg.Refounded != nil {
+		c.cfg.Refounded(s.ID, s.Generation+1)
 	}
 	return nil
 }
@@ -125,44 +127,4 @@ func (c *Cluster) leastLoaded(view *directory.View) (best *directory.NodeInfo, t
 		}
 	}
 	return best, best != nil
-}
-
-// begun brings a group into its newest generation: what this node has of one
-// that is over ends.
-func (k *keeping) begun(view *directory.View) {
-	info, there := view.Group(k.g.id)
-	if !there || info.Generation <= k.g.generation.Load() {
-		return
-	}
-	k.c.retire(k.g)
-	k.g.generation.Store(info.Generation)
-	k.known, k.forgetful = "", false
-}
-
-// lead brings a shard that was founded anew here to where it answers.
-func (k *keeping) lead(ctx context.Context, self replica.Identity) time.Duration {
-	shard, ok := k.g.id.Shard()
-	if !ok {
-		return whenever
-	}
-	shards := k.c.shards.Load()
-	if shards == nil {
-		return whenever
-	}
-	ctx, cancel := context.WithTimeout(ctx, stepTime)
-	defer cancel()
-	m, err := k.c.startMember(k.g, self, true)
-	if err == nil {
-		k.since, k.forgetful = k.c.ticked.Load(), true
-		k.c.seat(k.g, m)
-		err = m.replica.AwaitLead(ctx)
-	}
-	if err == nil {
-		err = k.c.setTime(ctx, (*shards)[shard], k.c.cfg.Clock.Now())
-	}
-	if err != nil {
-		k.c.trouble(k.g, "shard not begun anew", err)
-		return whenever
-	}
-	return atOnce
 }

@@ -102,15 +102,18 @@ func (c *Cluster) noteTime(at time.Time) {
 
 // awaitTime waits for the first time that the clocks agree on: what expired while the
 // nodes were down must not be shown. Where they don't agree, nothing expires.
-func (c *Cluster) awaitTime(ctx context.Context) {
-	for range int(fresh / timeStep) {
-		tick := c.ticks.Wait()
-		if c.agreed.Load() != 0 {
-			return
+func (c *Cluster) awaitTime(ctx context.Context, shards []*shard) {
+	const pause = 50 * time.Millisecond
+	for range int(fresh / pause) {
+		now, clocks := c.cfg.Clock.Now(), c.rounds.Clocks()
+		for _, s := range shards { // the next tick may be a second away
+			if m := s.member.Load(); m != nil && m.store != nil {
+				if at, voters, _, agreed := c.shardTime(m, now, clocks); agreed && voters > 1 {
+					c.noteTime(at)
+				}
+			}
 		}
-		select {
-		case <-tick:
-		case <-ctx.Done():
+		if c.agreed.Load() != 0 || c.rest(ctx, nil, pause) != nil {
 			return
 		}
 	}

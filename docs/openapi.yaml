@@ -330,6 +330,44 @@ paths:
         "500": { $ref: "#/components/responses/Internal" }
         "503": { $ref: "#/components/responses/Unavailable" }
         "504": { $ref: "#/components/responses/OutcomeUnknown" }
+  /v1/subjects/{id}/receipt:
+    parameters:
+      - { $ref: "#/components/parameters/Id" }
+    get:
+      operationId: getFilesReceipt
+      tags: [subjects]
+      summary: "The statement that no file holds an erased subject any more"
+      description: |
+        Needs the action `erase`. It is given once every node that held a copy has reported, which takes up to
+        `recovery.forget`. It says nothing of backups. 409 means that the subject is not erased.
+      parameters:
+        - { $ref: "#/components/parameters/Consistency" }
+        - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Index" }
+        - { $ref: "#/components/parameters/Traceparent" }
+      responses:
+        "200":
+          description: "The receipt."
+          headers:
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/FilesReceipt" } }
+        "202":
+          description: "Not yet."
+          headers:
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/FilesPending" } }
+        "400": { $ref: "#/components/responses/Malformed" }
+        "401": { $ref: "#/components/responses/Unauthenticated" }
+        "403": { $ref: "#/components/responses/Denied" }
+        "404": { $ref: "#/components/responses/NotFound" }
+        "405": { $ref: "#/components/responses/MethodNotAllowed" }
+        "409": { $ref: "#/components/responses/Conflict" }
+        "422": { $ref: "#/components/responses/Unprocessable" }
+        "429": { $ref: "#/components/responses/Rate" }
+        "500": { $ref: "#/components/responses/Internal" }
+        "503": { $ref: "#/components/responses/Unavailable" }
   /v1/resolve:
     post:
       operationId: resolve
@@ -339,6 +377,7 @@ paths:
         Duplicates are fine. A subject without the asked field is `{}`. A field that the grant or the
         purpose does not cover is left out in the same way; 403 says that none of those asked for is covered. Ids whose shard cannot answer in time, five
         seconds, are `unavailable`, with Retry-After; 503 only when none could be answered.
+        So are ids that a shard may have lost, until an operator accepts the loss.
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
@@ -555,7 +594,7 @@ paths:
       tags: [system]
       summary: "This node can answer"
       description: |
-        About this node only, never about a shard's quorum, which stands in `?verbose`.
+        About what this node can answer: 503 while no shard can. The quorum of each shard stands in `?verbose`.
       security: []
       parameters:
         - { $ref: "#/components/parameters/Verbose" }
@@ -955,6 +994,42 @@ components:
         signed: { type: string, contentEncoding: base64 }
         signature: { type: string, contentEncoding: base64, description: "64 bytes." }
         key: { $ref: "#/components/schemas/KeyID" }
+    FilesReceipt:
+      type: object
+      additionalProperties: false
+      required: [receipt, signed, signature, key]
+      description: "Verified like a Receipt, with the text `cloakroom/v1/files-receipt`."
+      properties:
+        receipt:
+          type: object
+          additionalProperties: false
+          required: [format, cluster, id, erased, version, statement, stated]
+          properties:
+            format: { type: integer, const: 1 }
+            cluster: { type: string, pattern: '^[0-9a-f]{32}$' }
+            id: { $ref: "#/components/schemas/Pseudonym" }
+            erased: { type: string, format: date-time }
+            version: { $ref: "#/components/schemas/Version" }
+            statement: { type: string, const: gone from the files of the cluster }
+            stated: { type: string, format: date-time, description: "When it was asked for, by the clock of the node." }
+        signed: { type: string, contentEncoding: base64 }
+        signature: { type: string, contentEncoding: base64 }
+        key: { $ref: "#/components/schemas/KeyID" }
+    FilesPending:
+      type: object
+      additionalProperties: false
+      required: [nodes_missing]
+      properties:
+        nodes_missing: { type: integer, minimum: 1, description: "Nodes that held a copy and have not reported yet." }
+    Loss:
+      type: object
+      additionalProperties: false
+      required: [shard, had, kept, stopped]
+      properties:
+        shard: { type: integer }
+        had: { type: integer, description: "Subjects, as the directory was last told." }
+        kept: { type: integer, description: "Subjects in the copy that it went on from." }
+        stopped: { type: boolean, description: "It has lost its majority for good, and answers nothing." }
     Schema:
       type: object
       additionalProperties: false
@@ -1031,6 +1106,8 @@ components:
         view_ms: { type: integer, description: "For how long requests may still be decided by the view of the directory this node has." }
         directory: { $ref: "#/components/schemas/Group" }
         shards: { type: array, items: { $ref: "#/components/schemas/Group" } }
+        losses: { type: array, items: { $ref: "#/components/schemas/Loss" }, description: "That no operator has accepted yet." }
+        unwiped: { type: array, items: { type: string }, description: "Removed nodes whose disks may still hold files." }
         ledger: { type: integer, description: "Erasures in the ledger, of whole subjects and of single fields, as the directory's replica here knows it; 0 where there is none." }
     Group:
       type: object

@@ -40,7 +40,7 @@ paths:
       tags: [system]
       summary: "This node can answer"
       description: |
-        About this node only; how the shards are stands in `?verbose`.
+        About what this node can answer: 503 while no shard can. How the shards are stands in `?verbose`.
       security: []
       parameters:
         - { $ref: "#/components/parameters/Verbose" }
@@ -122,6 +122,89 @@ paths:
           description: "The answer."
           content:
             application/json: { schema: { $ref: "#/components/schemas/Unseal" } }
+        default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/recovery/shares:
+    post:
+      operationId: orderRecovery
+      tags: [keys]
+      summary: "Give one share for a recovery"
+      description: |
+        All shares must come with the same query; one with another begins anew. The last one unseals the node and has it plan.
+      security: []
+      parameters:
+        - { $ref: "#/components/parameters/Gone" }
+        - { $ref: "#/components/parameters/From" }
+      requestBody:
+        required: true
+        content:
+          application/json: { schema: { $ref: "#/components/schemas/Share" } }
+      responses:
+        "200":
+          description: "The answer."
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/RecoveryShares" } }
+        default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/recovery:
+    post:
+      operationId: followRecovery
+      tags: [keys]
+      summary: "See how far a recovery is, or confirm its plan"
+      description: |
+        A plan waits 15 minutes to be confirmed.
+      security: []
+      requestBody:
+        required: true
+        content:
+          application/json: { schema: { $ref: "#/components/schemas/RecoveryTicket" } }
+      responses:
+        "200":
+          description: "The answer."
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/RecoveryProgress" } }
+        default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/losses:
+    get:
+      operationId: listLosses
+      tags: [nodes]
+      summary: "The losses that can be accepted"
+      description: |
+        Needs the action `operate`. 409 while a node has a copy of a stopped shard.
+      parameters:
+        - { $ref: "#/components/parameters/Shard" }
+      responses:
+        "200":
+          description: "The answer."
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Losses" } }
+        default: { $ref: "#/components/responses/Problem" }
+    delete:
+      operationId: acceptLoss
+      tags: [nodes]
+      summary: "Accept them"
+      description: |
+        Needs the action `operate`. A stopped shard begins anew, empty.
+      parameters:
+        - { $ref: "#/components/parameters/Shard" }
+      responses:
+        "200":
+          description: "The answer."
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Losses" } }
+        default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/nodes/{name}/files:
+    delete:
+      operationId: noteWiped
+      tags: [nodes]
+      summary: "Note that the disk of a removed node is wiped"
+      description: |
+        Needs the action `operate`.
+      parameters:
+        - { $ref: "#/components/parameters/Name" }
+      responses:
+        "200":
+          description: "The answer."
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Empty" } }
         default: { $ref: "#/components/responses/Problem" }
   /v1/sys/nodes:
     get:
@@ -431,6 +514,21 @@ components:
       in: query
       allowEmptyValue: true
       schema: { type: string, maxLength: 0 }
+    Gone:
+      name: gone
+      in: query
+      description: "Nodes that will not come back."
+      schema: { type: array, items: { $ref: "#/components/schemas/Name" } }
+    From:
+      name: from
+      in: query
+      description: "Absolute path of the copied folder of a node, on the machine of this node."
+      schema: { type: string }
+    Shard:
+      name: shard
+      in: query
+      description: "Without it, every shard that has a loss."
+      schema: { type: array, items: { type: integer, minimum: 0 } }
     Dead:
       name: dead
       in: query
@@ -494,6 +592,58 @@ components:
         given: { type: integer, minimum: 0, description: "Shares, since the first of this round." }
         needed: { type: integer, minimum: 0, description: "0 when unknown." }
         lapses_s: { type: integer, description: "Seconds after which the shares given are forgotten." }
+    RecoveryShares:
+      type: object
+      additionalProperties: false
+      required: [given, needed, lapses_s]
+      properties:
+        given: { type: integer }
+        needed: { type: integer }
+        lapses_s: { type: integer, description: "Until the shares are forgotten." }
+        anew: { type: boolean, description: "Shares for another order were dropped." }
+        ticket: { type: string, description: "With the last share: it names the recovery." }
+    RecoveryTicket:
+      type: object
+      additionalProperties: false
+      required: [ticket]
+      properties:
+        ticket: { type: string }
+        confirm: { type: boolean }
+    RecoveryProgress:
+      type: object
+      additionalProperties: false
+      required: [state]
+      properties:
+        state: { type: string, enum: [planning, planned, recovering, recovered, failed] }
+        error: { type: string }
+        plan:
+          type: object
+          additionalProperties: false
+          required: [alone, shards, wait_s]
+          properties:
+            alone: { type: boolean, description: "The directory goes on from one copy, and every other node is removed." }
+            newest: { type: string, format: date-time, description: "Later erasures and revocations may be missing in that copy." }
+            wait_s: { type: integer, description: "Until the leases of the missing nodes are over." }
+            warnings: { type: array, items: { type: string } }
+            shards:
+              type: array
+              items:
+                type: object
+                additionalProperties: false
+                required: [shard, had, kept]
+                properties:
+                  shard: { type: integer }
+                  had: { type: integer, description: "Subjects, as the directory was last told." }
+                  kept: { type: integer, description: "Subjects in the copy, less those who were erased since." }
+                  node: { type: string, description: "That has the copy; absent if there is none." }
+                  backup: { type: boolean, description: "The copy is in the folder of `from`." }
+                  newest: { type: string, format: date-time, description: "Later writes may be missing in the copy." }
+    Losses:
+      type: object
+      additionalProperties: false
+      required: [losses]
+      properties:
+        losses: { type: array, items: { $ref: "openapi.yaml#/components/schemas/Loss" } }
     Nodes:
       type: object
       additionalProperties: false

@@ -18,11 +18,11 @@ func (n *Node) readBase(ctx context.Context, w *write) error {
 	case err != nil:
 		return err
 	case !base.mayKnow(w.caller):
-		return cloakroom.ErrNotFound
+		return n.unknown(w.items[0].ID)
 	case base.record.Erased:
 		return cloakroom.ErrErased
 	case expired(base.record.Expiry, base.time):
-		return cloakroom.ErrNotFound
+		return n.unknown(w.items[0].ID)
 	}
 	w.base, w.baseTime = base.record, base.time
 	w.behind(0, base)
@@ -62,7 +62,12 @@ func (n *Node) proposeErase(ctx context.Context, req *api.Request, c *caller, id
 		return erased{}, err
 	}
 	if !base.mayKnow(c) {
-		return erased{}, cloakroom.ErrNotFound
+		// Who may have been lost can be erased all the same: no import brings them back then.
+		granted := false
+		base.domain, granted = c.grant.Domains.First()
+		if err := n.unknown(id); !errors.Is(err, errMayBeLost) || !base.record.IsZero() || !granted || req.HasIfMatch {
+			return erased{}, err
+		}
 	}
 	for try := 1; ; try++ {
 		rules := n.rulesNow()
@@ -89,11 +94,32 @@ func (n *Node) eraseOnce(ctx context.Context, req *api.Request, c *caller, rules
 		d.command.Flags |= command.HasExpected
 		d.command.Expected = req.IfMatch
 	}
-	results, at, err := n.cluster.Propose(ctx, d.shard, []command.Command{d.command})
+	if rules.view.Settings.Level > 0 {
+		d.command.Flags |= command.KeepKin
+	}
+	commands := []command.Command{d.command}
+	if base.record.IsZero() {
+		commands = eraseUnknown(d.command, base.domain)
+	}
+	results, at, err := n.cluster.Propose(ctx, d.shard, commands)
 	if err != nil {
 		return erased{}, err
 	}
-	return erased{results[0], d.command.Subject, at}, results[0].Err(command.Erase)
+	result := results[len(results)-1]
+	if base.record.IsZero() && result.Code != command.Erased {
+		return erased{}, errMayBeLost // somebody was faster, maybe of another domain
+	}
+	return erased{result, d.command.Subject, at}, result.Err(command.Erase)
+}
+
+// eraseUnknown returns the commands that leave a mark where nothing is: they make a subject
+// without a field, and erase that one and no other.
+func eraseUnknown(erase command.Command, domain cloakroom.Domain) []command.Command {
+	made := command.Command{Kind: command.Put, Flags: command.CreateOnly, Domain: domain,
+		SchemaEpoch: erase.SchemaEpoch, Subject: erase.Subject, Version: erase.Version}
+	made.Version[0]++
+	erase.Flags, erase.Expected = erase.Flags|command.HasExpected, made.Version
+	return []command.Command{made, erase}
 }
 
 // listAll makes d the command of that kind that removes every field ever

@@ -54,19 +54,21 @@ func (n *Node) openDirectory(dst []byte, group, generation uint32, sealed []byte
 	return n.keys.OpenDirectory(dst, group, generation, sealed)
 }
 
-// refoundWait bounds the audit entry of a shard that began anew: it has begun
-// whether there is one or not.
-const refoundWait = 2 * time.Second
+// ownWait bounds an audit entry about what this node does by itself.
+const ownWait = 2 * time.Second
 
-// recordRefounding writes into the audit log that a shard lost all it had.
-func (n *Node) recordRefounding(shard cloakroom.ShardID, generation uint32) {
-	ctx, cancel := context.WithTimeout(n.ctx, refoundWait)
+// recordOwn writes such an entry.
+func (n *Node) recordOwn(action, target, outcome string) error {
+	ctx, cancel := context.WithTimeout(n.ctx, ownWait)
 	defer cancel()
 	var id [16]byte
 	_, _ = io.ReadFull(n.random, id[:]) // an entry without an id is better than none
-	entry := audit.Entry{Request: hex.AppendEncode(nil, id[:]), Principal: n.cfg.Name, Action: "shard-refound",
-		Target: fmt.Sprintf("shard %d, generation %d", shard, generation), Outcome: "ok"}
-	if err := n.audit.Write(ctx, &entry); err != nil {
+	return n.audit.Write(ctx, &audit.Entry{Request: hex.AppendEncode(nil, id[:]), Principal: n.cfg.Name, Action: action, Target: target, Outcome: outcome})
+}
+
+// recordRefounding writes into the audit log that a shard lost all it had.
+func (n *Node) recordRefounding(shard cloakroom.ShardID, generation uint32) {
+	if err := n.recordOwn("shard-refound", fmt.Sprintf("shard %d, generation %d", shard, generation), "ok"); err != nil {
 		n.cfg.Logger.Error("a shard began anew, and the audit log cannot be written", "shard", shard, "error", err)
 	}
 }

@@ -106,6 +106,7 @@ func (n *Node) Close() error {
 	faults := []error{n.Shut(), n.closeSide(sideWait)}
 	n.keepLastHead()
 	n.cancel()
+	n.recovering.close()
 	n.running.Wait()
 	if n.cluster != nil {
 		faults = append(faults, n.cluster.Close())
@@ -124,6 +125,7 @@ func (n *Node) Kill() error {
 		<-n.served
 	}
 	n.closeSide(0) //nolint:errcheck // whoever waits there is on their own
+	n.recovering.close()
 	n.running.Wait()
 	var faults []error
 	if n.cluster != nil {

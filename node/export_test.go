@@ -9,6 +9,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
+	"cloakroom/node/api"
 	"cloakroom/node/operator"
 	"cloakroom/securemem"
 )
@@ -188,3 +189,28 @@ func (n *Node) Brought() (uint64, error) {
 
 // KeepKeyring writes the keyring file as each start does.
 func (n *Node) KeepKeyring() error { return n.keepKeyring(n.cluster.Directory()) }
+
+// Declare adds domains and principals.
+func (n *Node) Declare(ctx context.Context, domains []string, principals []Principal) error {
+	return n.declare(ctx, domains, principals)
+}
+
+// Recovery is what operators and custodians may do about a loss.
+func (n *Node) Recovery() operator.Recovery { return sideDoor{n} }
+
+// ForgetWithin sets recovery.forget to less than an operator may.
+func (n *Node) ForgetWithin(ctx context.Context, seconds uint32) error {
+	settings := n.cluster.Directory().Settings
+	settings.ForgetSec = seconds
+	return n.cluster.Order(ctx, &directory.Command{SetSettings: &settings})
+}
+
+// EraseInShard is an erasure whose node dies before the ledger has it.
+func (n *Node) EraseInShard(ctx context.Context, token, id string) error {
+	c, err := n.callerOf([]byte(token))
+	p, malformed := cloakroom.ParsePseudonym([]byte(id))
+	if err = errors.Join(err, malformed); err == nil {
+		_, err = n.proposeErase(ctx, &api.Request{Caller: c}, c, p)
+	}
+	return err
+}

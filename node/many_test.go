@@ -264,17 +264,17 @@ func TestWithoutAMajority(t *testing.T) {
 	last.call("GET", "/v1/subjects/"+d.ID, "").want(t, 503, "unavailable")
 	last.call("DELETE", "/v1/subjects/"+d.ID, "").want(t, 503, "unavailable")
 	last.call("PATCH", "/v1/subjects/"+d.ID, `{"fields":{"email":"a@example.org"}}`).want(t, 503, "unavailable")
-	last.call("GET", "/readyz", "").want(t, 200, "")                        // it speaks of this node only
+	await(t, "no node is ready without a shard", func() bool { return last.call("GET", "/readyz", "").status == 503 })
 	await(t, "the last node tells that the majority is lost", func() bool { // two ticks after the deaths
 		page := last.call("GET", "/metrics", "").body
 		return strings.Contains(page, `cloakroom_shard_majority{shard="0"} 0`) && strings.Contains(page, `cloakroom_shard_majority{shard="directory"} 0`)
 	})
-	verbose := last.call("GET", "/readyz?verbose", "").want(t, 200, "").body
+	verbose := last.call("GET", "/v1/sys/status", "").want(t, 200, "").body
 	if !strings.Contains(verbose, `"majority":false`) || strings.Contains(verbose, `"majority":true`) {
-		t.Error("the verbose readiness does not tell of the lost majority")
+		t.Error("the status does not tell of the lost majority")
 	}
 	if !strings.Contains(verbose, `"tolerates":0`) || strings.Contains(verbose, `"tolerates":1`) {
-		t.Error("the verbose readiness does not tell")
+		t.Error("the status does not tell")
 	}
 }
 
@@ -321,6 +321,7 @@ func TestSomeShardsCannotAnswer(t *testing.T) {
 				}
 			}
 			somePage(t, rest[0], ids)
+			rest[0].call("GET", "/readyz", "").want(t, 200, "")
 			return
 		}
 	}

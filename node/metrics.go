@@ -12,7 +12,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"cloakroom/cluster"
-	"cloakroom/cluster/directory"
 	"cloakroom/cluster/wire"
 	"cloakroom/node/api"
 	"cloakroom/node/policy"
@@ -100,6 +99,10 @@ var (
 		"1 if the disk of the directory's log is nearly full: leading, this node refuses all but erasures and what heals the cluster.", nil, nil)
 	metricRefounded = prometheus.NewDesc("cloakroom_shards_refounded_total",
 		"Shards that this node, leading the directory, had begin anew, empty: all that had their content were gone.", nil, nil)
+	metricLosses = prometheus.NewDesc("cloakroom_shards_with_loss",
+		"Shards that wait for an operator because they may have lost subjects. `cloakroom status` says what to do.", nil, nil)
+	metricLost = prometheus.NewDesc("cloakroom_subjects_lost",
+		"Subjects that these shards had and have no more, as far as that is known.", nil, nil)
 	metricConnections = prometheus.NewDesc("cloakroom_cluster_connections",
 		"Connections open at the cluster port.", nil, nil)
 	metricCalls = prometheus.NewDesc("cloakroom_cluster_calls_total",
@@ -138,7 +141,7 @@ var catalogue = []*prometheus.Desc{
 	metricArenaMapped, metricPoolTotal, metricPoolUsed, metricPoolRefused, metricSubjects,
 	metricErased, metricLedger, metricLedgerLimit, metricQueue, metricRole, metricLeading, metricLeaderKnown, metricMajority, metricTolerates,
 	metricTerm, metricApplied, metricLag, metricLease, metricLeases, metricLeaseFailures, metricLogBytes, metricCompactions, metricInstalled, metricNodes,
-	metricViewLease, metricViewFailures, metricPrincipals, metricRequests, metricDiskFull, metricRefounded, metricClockSkew, metricClockAhead, metricConnections, metricCalls, metricRefused, metricGossipAlive, metricGossipDropped,
+	metricViewLease, metricViewFailures, metricPrincipals, metricRequests, metricDiskFull, metricRefounded, metricLosses, metricLost, metricClockSkew, metricClockAhead, metricConnections, metricCalls, metricRefused, metricGossipAlive, metricGossipDropped,
 	metricStreams, metricStreamsDropped, metricStreamGaps, metricEntries, metricHandovers, metricCertificate, metricAPICertificate, metricAuditEntries, metricAuditDenied, metricAuditLost,
 }
 
@@ -229,7 +232,13 @@ func (c metricsCollector) collectCluster(gauge func(*prometheus.Desc, float64, .
 	gauge(metricViewLease, all.View.Valid.Seconds())
 	c.collectPrincipals(gauge)
 	gauge(metricLedger, float64(all.Erasures))
-	gauge(metricLedgerLimit, directory.MaxErasures)
+	gauge(metricLedgerLimit, float64(c.node.cluster.Directory().LedgerLimit()))
+	losses, lost := c.node.cluster.Losses(), 0
+	for _, l := range losses {
+		lost += max(l.Had-l.Kept, 0)
+	}
+	gauge(metricLosses, float64(len(losses)))
+	gauge(metricLost, float64(lost))
 	alive, gone := 0, 0
 	for _, node := range nodesOf(c.node.cluster.Directory(), &all) {
 		if node.Alive {

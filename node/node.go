@@ -40,8 +40,9 @@ type Node struct {
 
 	progress
 	keySource
-	papers papers
-	gate   gate
+	papers     papers
+	gate       gate
+	recovering recovering
 
 	// From the strongroom to the front door, the order in which they start;
 	// Close goes the other way.
@@ -152,7 +153,7 @@ func (n *Node) openCluster(context.Context) (err error) {
 			return cluster.StateMachine(cluster.StateConfig{
 				Slab: arena.NewSlab(fmt.Sprintf("shard %d", shard)), Watch: &watcher{feed: n.feed, shard: shard}})
 		},
-		Changes:   n.changes,
+		Changes: n.changes, Tokens: subjectTokens{n},
 		SealBatch: n.sealBatch, OpenBatch: n.openBatch,
 		SealDirectory: n.sealDirectory, OpenDirectory: n.openDirectory,
 		Refounded:    n.recordRefounding,
@@ -222,14 +223,17 @@ func (n *Node) fillDirectory(ctx context.Context) error {
 		}
 		return n.warm()
 	}
-	commands := []directory.Command{
-		{SetKeyring: &directory.SetKeyring{Version: n.keys.Version(), Hash: n.keys.Hash()}},
-		{SetSchema: &directory.SetSchema{Fields: n.cfg.Schema}},
-	}
-	for _, name := range n.cfg.Domains {
+	return n.declare(ctx, n.cfg.Domains, n.cfg.Principals,
+		directory.Command{SetKeyring: &directory.SetKeyring{Version: n.keys.Version(), Hash: n.keys.Hash()}},
+		directory.Command{SetSchema: &directory.SetSchema{Fields: n.cfg.Schema}})
+}
+
+// declare gives the directory those commands, and then domains and principals.
+func (n *Node) declare(ctx context.Context, domains []string, principals []Principal, commands ...directory.Command) error {
+	for _, name := range domains {
 		commands = append(commands, directory.Command{PutDomain: &directory.PutDomain{Name: name}})
 	}
-	for _, p := range n.cfg.Principals {
+	for _, p := range principals {
 		put := &directory.Principal{Name: p.Name, Grant: p.Grant}
 		put.Credential = n.credentialOf(sha256.Sum256(p.Token))
 		commands = append(commands, directory.Command{PutPrincipal: put})
@@ -287,6 +291,7 @@ func (n *Node) finish(context.Context) error {
 		n.running.Go(func() { n.keepHeads(n.ctx) }) // ends with n.ctx
 	}
 	if n.folder != nil {
+		n.running.Go(func() { n.watchLosses(n.ctx) })     // ends with n.ctx
 		n.running.Go(func() { n.watchRoom(n.ctx) })       // ends with n.ctx
 		n.running.Go(func() { n.watchMembership(n.ctx) }) // ends with n.ctx
 	}
@@ -338,7 +343,10 @@ func (n *Node) able() error {
 	if n.audit.Denies() {
 		return cloakroom.ErrAuditUnavailable
 	}
-	return n.current(n.rulesNow(), 0)
+	if err := n.current(n.rulesNow(), 0); err != nil || n.cluster.Answers() {
+		return err
+	}
+	return errNoShard
 }
 
 // watchAbility tells the log when this node ceases to answer, and when it does

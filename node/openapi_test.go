@@ -30,6 +30,7 @@ func TestDocumentsAreAsDescribed(t *testing.T) {
 		{"Ready", "GET", "/readyz", ""},
 		{"Ready", "GET", "/readyz?verbose", ""},
 		{"Receipt", "DELETE", "/v1/subjects/" + d.ID, ""},
+		{"FilesReceipt", "GET", "/v1/subjects/" + d.ID + "/receipt", ""},
 	} {
 		a := h.call(c.method, c.path, c.body).want(t, 200, "")
 		var content any
@@ -146,6 +147,13 @@ func operatorCalls(share string) []operatorCall {
 		{"", "GET", "/v1/sys/ca", "", 200},
 		{"operator", "GET", "/v1/sys/shards", "", 200},
 		{"", "POST", "/v1/sys/unseal", `{"share":"` + share + `"}`, 200},
+		{"", "POST", "/v1/sys/recovery/shares?gone=n2&from=/backup", `{"share":"` + share + `"}`, 200},
+		{"", "POST", "/v1/sys/recovery/shares?from=backup", `{"share":"` + share + `"}`, 400},
+		{"", "POST", "/v1/sys/recovery", `{"ticket":"guessed","confirm":true}`, 409},
+		{"operator", "GET", "/v1/sys/losses", "", 200},
+		{"operator", "DELETE", "/v1/sys/losses?shard=0", "", 409},
+		{"auditor", "DELETE", "/v1/sys/losses", "", 403},
+		{"operator", "DELETE", "/v1/sys/nodes/n2/files", "", 404},
 		{"operator", "GET", "/v1/sys/nodes", "", 200},
 		{"operator", "GET", "/v1/sys/nodes/n1", "", 200},
 		{"operator", "GET", "/v1/sys/nodes/n2", "", 404},

@@ -103,16 +103,8 @@ func (n *Node) Patch(ctx context.Context, req *api.Request, id cloakroom.Pseudon
 // Erase removes a subject for good and returns the signed receipt.
 func (n *Node) Erase(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) ([]byte, error) {
 	c := req.Caller.(*caller)
-	entry := entryOf(req, c, policy.Erase)
-	purpose, name := c.rules.purpose(req.Purpose)
-	entry.Purpose, entry.Asked = name, 1
-	if _, err := policy.Decide(&c.grant, &policy.Request{Action: policy.Erase, Purpose: purpose}, n.now().Unix()); err != nil {
-		return nil, n.refused(entry, err)
-	}
-	if err := n.current(c.rules, 0); err != nil {
-		return nil, n.refused(entry, err)
-	}
-	if _, err := n.openIndex(nil, req.Index); err != nil {
+	entry, err := n.authorizeErasure(req, c)
+	if err != nil {
 		return nil, n.refused(entry, err)
 	}
 	if err := n.intent(ctx, entry); err != nil {
@@ -122,7 +114,40 @@ func (n *Node) Erase(ctx context.Context, req *api.Request, id cloakroom.Pseudon
 	if err := n.outcome(entry, err); err != nil {
 		return nil, err
 	}
-	return n.receipt(id, result), nil
+	return n.sign(contextReceipt, n.receiptOf(id, result.Expiry, result.Version)), nil
+}
+
+// FilesReceipt states that no file of the cluster holds an erased subject any more, or
+// counts the nodes that have yet to report that.
+func (n *Node) FilesReceipt(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) (receipt []byte, missing int, err error) {
+	c := req.Caller.(*caller)
+	entry, err := n.authorizeErasure(req, c)
+	if entry.Action = "receipt"; err == nil {
+		receipt, missing, err = n.filesReceipt(ctx, c, id)
+	}
+	entry.Outcome = outcomeOf(err)
+	if err := n.record(&entry); err != nil {
+		return nil, 0, err
+	}
+	if errors.Is(err, cloakroom.ErrDenied) {
+		err = api.Because(err, "it takes a grant with the action erase")
+	}
+	return receipt, missing, err
+}
+
+// authorizeErasure is the gate of an erasure and of its receipts.
+func (n *Node) authorizeErasure(req *api.Request, c *caller) (audit.Entry, error) {
+	entry := entryOf(req, c, policy.Erase)
+	purpose, name := c.rules.purpose(req.Purpose)
+	entry.Purpose, entry.Asked = name, 1
+	if _, err := policy.Decide(&c.grant, &policy.Request{Action: policy.Erase, Purpose: purpose}, n.now().Unix()); err != nil {
+		return entry, err
+	}
+	if err := n.current(c.rules, 0); err != nil {
+		return entry, err
+	}
+	_, err := n.openIndex(nil, req.Index)
+	return entry, err
 }
 
 // refused records a request that a gate turned away and returns why it was.

@@ -55,7 +55,7 @@ const (
 	bare                       // the subject is there, without the fields
 	late                       // as present, but the records are those of [read.second]
 	aliased                    // as present, but the records are those of [read.behind]
-	unreachable                // its shard could not answer in time
+	unreachable                // its shard could not answer in time, or may have lost it
 )
 
 // reads lends out working memory.
@@ -331,8 +331,9 @@ func (n *Node) judgeSubject(ctx context.Context, r *read, req *api.Request) erro
 		return n.readBehind(ctx, r, req)
 	}
 	if there {
-		r.states[0] = present
-		r.found = 1
+		r.states[0], r.found = present, 1
+	} else if n.absence(r, 0) == unreachable {
+		return errMayBeLost
 	}
 	return nil
 }
@@ -384,6 +385,8 @@ func (n *Node) lookForBare(ctx context.Context, r *read, req *api.Request) error
 				r.states[i] = bare
 			}
 			r.found++
+		} else {
+			r.states[i] = n.absence(b, j)
 		}
 	}
 	return n.readBehind(ctx, r, req)

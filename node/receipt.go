@@ -1,17 +1,19 @@
 package node
 
 import (
+	"context"
 	"encoding/base64"
 	"encoding/json"
 	"time"
 
 	"cloakroom"
-	"cloakroom/cluster/command"
 )
 
-// contextReceipt is the signing context of receipts; docs/openapi.yaml says
-// what is signed.
-const contextReceipt = "erasure-receipt"
+// The signing contexts of receipts; docs/openapi.yaml says what is signed.
+const (
+	contextReceipt = "erasure-receipt"
+	contextFiles   = "files-receipt"
+)
 
 // receiptBody is what an erasure receipt states. It is built from what the
 // shard keeps of the erasure alone, so that a repeated DELETE gives the same
@@ -23,6 +25,7 @@ type receiptBody struct {
 	Erased    string `json:"erased"` // RFC 3339, by shard time
 	Version   string `json:"version"`
 	Statement string `json:"statement"`
+	Stated    string `json:"stated,omitempty"` // RFC 3339; only of the receipt about files
 }
 
 // signedReceipt is the answer to DELETE. Signed is the exact text the
@@ -34,22 +37,50 @@ type signedReceipt struct {
 	Key       string      `json:"key"` // id of the signing key, see /v1/keys
 }
 
-// receipt states and signs that the subject is no longer served.
-func (n *Node) receipt(id cloakroom.Pseudonym, result command.Result) []byte {
-	body := receiptBody{
+// receiptOf states that a subject, erased at that unix second, is no longer served.
+func (n *Node) receiptOf(id cloakroom.Pseudonym, erased uint32, version cloakroom.Version) receiptBody {
+	return receiptBody{
 		Format:    1,
 		Cluster:   n.cluster.Directory().ClusterID.String(),
 		ID:        id.String(),
-		Erased:    time.Unix(int64(result.Expiry), 0).UTC().Format(time.RFC3339),
-		Version:   result.Version.String(),
+		Erased:    time.Unix(int64(erased), 0).UTC().Format(time.RFC3339),
+		Version:   version.String(),
 		Statement: "no longer served",
 	}
+}
+
+// filesReceipt asks the shard whether a subject is erased, and the directory whose files may
+// still hold it.
+func (n *Node) filesReceipt(ctx context.Context, c *caller, id cloakroom.Pseudonym) (receipt []byte, missing int, err error) {
+	mark, err := n.find(ctx, c.rules, nil, id)
+	switch {
+	case err != nil:
+		return nil, 0, err
+	case !mark.mayKnow(c):
+		return nil, 0, n.unknown(id)
+	case !mark.record.Erased:
+		return nil, 0, cloakroom.Because(cloakroom.ErrConflict, "the subject is not erased")
+	}
+	token, err := n.records.Token(cloakroom.SubjectField, id)
+	if err == nil {
+		missing, err = n.cluster.Keepers(c.rules.view.ShardOf(n.records.Slot(id)), token)
+	}
+	if err != nil || missing > 0 {
+		return nil, missing, err
+	}
+	body := n.receiptOf(id, mark.record.Expiry, mark.record.Version)
+	body.Statement, body.Stated = "gone from the files of the cluster", n.now().UTC().Format(time.RFC3339)
+	return n.sign(contextFiles, body), 0, nil
+}
+
+// sign makes a receipt of a statement.
+func (n *Node) sign(purpose string, body receiptBody) []byte {
 	signed := mustJSON(body)
 	keys := n.keys.PublicKeys()
 	return mustJSON(signedReceipt{
 		Receipt:   body,
 		Signed:    base64.StdEncoding.EncodeToString(signed),
-		Signature: base64.StdEncoding.EncodeToString(n.keys.Sign(contextReceipt, signed)),
+		Signature: base64.StdEncoding.EncodeToString(n.keys.Sign(purpose, signed)),
 		Key:       keys[len(keys)-1].ID,
 	})
 }

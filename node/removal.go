@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"cloakroom"
@@ -13,6 +14,14 @@ const goneText = "this node was removed from the cluster: ask another one"
 // Gone is closed when a node that was up finds that the cluster has removed it.
 // It answers nobody any more, and only Close helps.
 func (n *Node) Gone() <-chan struct{} { return n.gone }
+
+// WhyGone says why, once it is.
+func (n *Node) WhyGone() error {
+	if n.cluster.Superseded() {
+		return ErrSuperseded
+	}
+	return errors.New("this node was removed from the cluster")
+}
 
 // watchMembership ends the service of a node that is removed from its cluster,
 // at once when it hears of it: its replicas are no part of any group any more,

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
 	"cloakroom/node/operator"
 )
@@ -37,6 +38,7 @@ func sharedSettings() []shared {
 		{name: "cluster.dead_after", text: func(v *directory.View) string { return v.Settings.DeadAfter().String() }, change: setDeadAfter},
 		{name: "cluster.handover_window", text: func(v *directory.View) string { return v.Settings.Handover().String() }, change: setHandover},
 		{name: "recovery.mode", text: func(v *directory.View) string { return v.Settings.RecoveryMode }, change: setRecoveryMode, final: logsOnDisk},
+		{name: "recovery.forget", text: func(v *directory.View) string { return v.Settings.Forget().String() }, change: setForget},
 	}
 }
 
@@ -105,9 +107,21 @@ func setRecoveryMode(s *directory.Settings, value string) error {
 	case value == "none":
 		return cloakroom.Because(cloakroom.ErrState, "in this version there is no way back from logs on disk")
 	case s.Level == 0:
-		return cloakroom.Because(cloakroom.ErrState, "the cluster is at level 0: update every node, then say 'cloakroom settings set level 1'")
+		return cluster.ErrLevelFirst
 	}
 	s.RecoveryMode = value
+	return nil
+}
+
+func setForget(s *directory.Settings, value string) error {
+	d, err := time.ParseDuration(value)
+	if err != nil || d < 10*time.Minute || d > 720*time.Hour {
+		return wrong("want a time such as 6h, from 10m to 720h")
+	}
+	if s.Level == 0 {
+		return cluster.ErrLevelFirst
+	}
+	s.ForgetSec = uint32(d.Seconds())
 	return nil
 }
 

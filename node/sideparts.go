@@ -6,5 +6,5 @@ import "cloakroom/node/operator"
 func (d sideDoor) parts(cfg *operator.Config) {
 	cfg.Keys, cfg.Entry, cfg.Members = d, d, d
 	cfg.Rights, cfg.Roll, cfg.Domains = rights(d), rights(d), rights(d)
-	cfg.Trail, cfg.Settings = rights(d), d
+	cfg.Trail, cfg.Settings, cfg.Recovery = rights(d), d, d
 }

@@ -18,6 +18,8 @@ var (
 	ErrTaken = folder.ErrTaken
 	// ErrNone says that no node was made in the folder.
 	ErrNone = folder.ErrNone
+	// ErrSuperseded says that the cluster was recovered without this node.
+	ErrSuperseded = cluster.ErrSuperseded
 )
 
 // Stage is how far the life of a node has come.
@@ -168,7 +170,7 @@ func (n *Node) enter(ctx context.Context) error {
 	n.setStage(Starting)
 	defer n.tellIfAlone()()
 	err := n.cluster.Enter(ctx)
-	if errors.Is(err, cluster.ErrRemoved) {
+	if errors.Is(err, cluster.ErrRemoved) || errors.Is(err, ErrSuperseded) {
 		n.setStage(Removed)
 	}
 	return err

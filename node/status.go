@@ -30,6 +30,8 @@ type status struct {
 	Arena    arenaStatus      `json:"arena"`
 	Pool     poolStatus       `json:"pool"`
 	Audit    auditStatus      `json:"audit"`
+	Losses   []operator.Loss  `json:"losses,omitempty"`
+	Unwiped  []string         `json:"unwiped,omitempty"` // removed nodes whose disks may hold files
 	groupsStatus
 }
 
@@ -126,6 +128,8 @@ func (n *Node) status() status {
 		Nodes:    nodesOf(view, &all),
 		Recovery: view.Settings.RecoveryMode, Schema: view.Schema.Epoch, Keyring: n.keys.Version(),
 		Ledger:       all.Erasures,
+		Losses:       lossesOf(n.cluster.Losses()),
+		Unwiped:      n.cluster.Unwiped(),
 		Memory:       n.memory.Status(),
 		Arena:        arenaStatus{arena.Limit, arena.Limit - n.cfg.spareMemory, arena.Mapped, arena.Used, arena.Free, arena.Fragmentation},
 		Pool:         poolStatus{pool.Total, pool.InUse, pool.Waiting, pool.Refused},

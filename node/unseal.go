@@ -11,6 +11,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/node/folder"
 	"cloakroom/node/operator"
+	"cloakroom/securemem"
 	"cloakroom/securemem/hybrid"
 	"cloakroom/securemem/keyring"
 	"cloakroom/securemem/recovery"
@@ -47,52 +48,65 @@ func (n *Node) Unseal(_ context.Context, share []byte) (operator.UnsealStatus, e
 	if err != nil || seed == nil {
 		return status, err
 	}
-	defer seed.Destroy()
-	keys, header, err := keyring.OpenFile(n.keyringConfig(), u.file, hybrid.NewIdentity(seed))
-	if errors.Is(err, keyring.ErrFile) {
-		return status, n.damagedKeyring(err)
-	}
+	keys, err := n.openKeyring(u.file, seed)
 	if err != nil {
-		return status, fmt.Errorf("unseal: %w", err)
+		return status, err
 	}
+	version := keys.Version()
 	if !n.bring(keys) {
 		keys.Close()
 	}
-	n.cfg.Logger.Info("unsealed by its custodians", "version", header.Version)
+	n.cfg.Logger.Info("unsealed by its custodians", "version", version)
 	status.Sealed, status.LapsesSec = false, 0
 	return status, nil
 }
 
-// beginUnseal reads the keyring file, whose header says whose shares open it.
-// The mutex of unsealing is held.
-func (n *Node) beginUnseal() error {
+// openKeyring opens a keyring file with the seed that shares made, and destroys the seed.
+func (n *Node) openKeyring(file []byte, seed *securemem.Secret) (*keyring.Keyring, error) {
+	defer seed.Destroy()
+	keys, _, err := keyring.OpenFile(n.keyringConfig(), file, hybrid.NewIdentity(seed))
+	if errors.Is(err, keyring.ErrFile) {
+		return nil, n.damagedKeyring(err)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("unseal: %w", err)
+	}
+	return keys, nil
+}
+
+// beginUnseal makes ready for shares. The mutex of unsealing is held.
+func (n *Node) beginUnseal() (err error) {
 	u := &n.unsealing
 	if u.closed {
 		return cloakroom.ErrUnavailable
 	}
-	if u.gathering != nil {
-		return nil
+	if u.gathering == nil {
+		u.gathering, u.file, err = n.newGathering()
 	}
+	return err
+}
+
+// newGathering reads the keyring file, whose header says whose shares open it.
+func (n *Node) newGathering() (*recovery.Gathering, []byte, error) {
 	if n.folder == nil {
-		return cloakroom.Because(cloakroom.ErrState, "this node keeps nothing on disk")
+		return nil, nil, cloakroom.Because(cloakroom.ErrState, "this node keeps nothing on disk")
 	}
 	file, err := n.folder.Keyring()
 	if errors.Is(err, folder.ErrMissing) {
-		return cloakroom.Because(cloakroom.ErrState, "this node has no keyring file yet: unseal another node, it hands the keys over")
+		return nil, nil, cloakroom.Because(cloakroom.ErrState, "this node has no keyring file yet: unseal another node, it hands the keys over")
 	}
 	if err != nil {
-		return fmt.Errorf("unseal: %w", err)
+		return nil, nil, fmt.Errorf("unseal: %w", err)
 	}
 	header, err := keyring.ReadFileHeader(file)
 	if err != nil {
-		return n.damagedKeyring(err)
+		return nil, nil, n.damagedKeyring(err)
 	}
 	if directory.ID(header.Cluster) != n.id {
-		return n.damagedKeyring(errors.New("it is of another cluster than node.json"))
+		return nil, nil, n.damagedKeyring(errors.New("it is of another cluster than node.json"))
 	}
-	u.gathering, err = recovery.NewGathering(recovery.Config{Memory: n.memory, Cluster: n.id, Public: header.Recovery, Now: n.now})
-	u.file = file
-	return err
+	gathering, err := recovery.NewGathering(recovery.Config{Memory: n.memory, Cluster: n.id, Public: header.Recovery, Now: n.now})
+	return gathering, file, err
 }
 
 // damagedKeyring is what a custodian is told who can do nothing about it.

@@ -79,6 +79,9 @@ func (n *Node) lookUp(ctx context.Context, w *write) error {
 	}
 	var err error
 	securemem.Do(func() { err = n.openHandles(p, &records) })
+	if err == nil && p.created() && n.mayHaveLost(p.slot) {
+		return errMayBeLost // a new pseudonym would orphan every reference to the lost one
+	}
 	if err == nil && !p.known && w.req.HasIfMatch {
 		return cloakroom.ErrVersion
 	}

@@ -77,6 +77,10 @@ const (
 	// LaterExpiry has a put or bind keep the expiry that it finds if that is
 	// later: one that lists only some of the fields must not end the others.
 	LaterExpiry Flags = 1 << 6
+	// KeepKin has the marks that an erase leaves name each other: that of the subject lists
+	// its aliases, that of an alias the subject. A repetition by any pseudonym then finds
+	// all of them for the ledger. Level 1.
+	KeepKin Flags = 1 << 7
 )
 
 // KeyTag is the keyed PRF of principal and Idempotency-Key. Zero: the write

@@ -155,13 +155,18 @@ func (l Links) AppendMerged(dst Links, added []Link) Links {
 	return append(dst, l...)
 }
 
+// AppendAlias appends the link of an alias whose token is above all in l.
+func (l Links) AppendAlias(token cloakroom.Token) Links {
+	return append(append(l, byte(Alias)), token[:]...)
+}
+
 // valid reports whether l is what AppendMerged makes, and not too long.
-func (l Links) valid() bool {
+func (l Links) valid(erased bool) bool {
 	if len(l)%storedLink != 0 || l.Len() > MaxLinks {
 		return false
 	}
 	for i := range l.Len() {
-		if kind, _ := l.At(i); kind != Handle && kind != Alias {
+		if kind, _ := l.At(i); kind != Alias && (kind != Handle || erased) {
 			return false
 		}
 		if i > 0 && bytes.Compare(l[(i-1)*storedLink+1:i*storedLink], l[i*storedLink+1:(i+1)*storedLink]) >= 0 {

@@ -122,7 +122,7 @@ func TestLinksMerge(t *testing.T) {
 			got, rest = got.AppendMerged(nil, c.Links), rest[n:]
 		}
 		slices.Sort(tokens)
-		if got.Len() != len(tokens) || !got.valid() {
+		if got.Len() != len(tokens) || !got.valid(false) {
 			t.Fatalf("%d links of %d, %x", got.Len(), len(tokens), got)
 		}
 		for i, first := range tokens {

@@ -11,8 +11,8 @@ import (
 // the tokens of its further pseudonyms (aliases). It names no field.
 //
 // An alias has a Domain and Sealed and nothing else: version, expiry and all
-// fields are the subject's, whose pseudonym is in Sealed. Only a living subject
-// has Links.
+// fields are the subject's, whose pseudonym is in Sealed. The Links of an
+// erased mark are its kin ([KeepKin]).
 type SubjectRecord struct {
 	Version cloakroom.Version
 	Domain  cloakroom.Domain
@@ -33,7 +33,7 @@ type SubjectRecord struct {
 //	9       2     domain
 //	11      8     [key tag, not zero]
 //	        4     [expiry or time of the erasure, unix seconds, not zero]
-//	       17 ×   [links, 1 to MaxLinks, tokens strictly ascending; none if erased]
+//	       17 ×   [links, 1 to MaxLinks, tokens strictly ascending; no handle if erased]
 //	                1   kind: 1 handle, 2 alias
 //	                16  token
 //
@@ -142,7 +142,7 @@ func DecodeSubject(b []byte) (SubjectRecord, error) {
 	if len(r.rest) != 0 {
 		s.Links = Links(r.rest)
 	}
-	if r.short || head>>4 != formatSubject || s.Erased && s.Links != nil || !s.Links.valid() ||
+	if r.short || head>>4 != formatSubject || !s.Links.valid(s.Erased) ||
 		(head&subjectHasTag != 0) != (s.KeyTag != KeyTag{}) ||
 		(head&subjectHasExpiry != 0) != (s.Expiry != 0) ||
 		(head&subjectHasLinks != 0) != (s.Links != nil) {

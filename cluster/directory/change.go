@@ -77,6 +77,12 @@ func changeResidents(next *View, cmd *Command) Result {
 		return keepReplica(next, cmd.KeepReplica)
 	case cmd.RefoundGroup != nil:
 		return refoundGroup(next, cmd.RefoundGroup)
+	case cmd.ReviveGroup != nil:
+		return reviveGroup(next, cmd.ReviveGroup)
+	case cmd.Seeded != nil:
+		return seeded(next, cmd.Seeded)
+	case cmd.AcceptLoss != nil:
+		return acceptLoss(next, cmd.AcceptLoss)
 	default:
 		return dropReplica(next, cmd.DropReplica)
 	}

@@ -55,6 +55,10 @@ type Command struct {
 	KeepReplica   *KeepReplica   `json:"keep_replica,omitempty"`
 	CountOn       *CountOn       `json:"count_on,omitempty"`
 	NotePositions *NotePositions `json:"note_positions,omitempty"`
+	NoteWiped     *NoteWiped     `json:"note_wiped,omitempty"`
+	ReviveGroup   *ReviveGroup   `json:"revive_group,omitempty"`
+	Seeded        *Seeded        `json:"seeded,omitempty"`
+	AcceptLoss    *AcceptLoss    `json:"accept_loss,omitempty"`
 }
 
 // Init is the first command of a cluster and refused later on.
@@ -152,7 +156,7 @@ func (c *Command) members() int {
 		c.PutJoinToken != nil, c.UseJoinToken != nil, c.AddReplica != nil, c.SetReplica != nil,
 		c.DropReplica != nil, c.RefoundGroup != nil, c.SetKeyring != nil, c.SetRecovery != nil, c.NextSealing != nil,
 		c.RecordErasures != nil, c.PutAuditHead != nil, c.RaiseLevel != nil, c.KeepReplica != nil, c.CountOn != nil,
-		c.NotePositions != nil} {
+		c.NotePositions != nil, c.NoteWiped != nil, c.ReviveGroup != nil, c.Seeded != nil, c.AcceptLoss != nil} {
 		if set {
 			n++
 		}

@@ -28,8 +28,8 @@ type Machine struct {
 	ledger ledger
 	heads  atomic.Pointer[[]AuditHead] // never changed once stored
 
-	positions atomic.Pointer[map[string]Position] // never changed once stored
-	decisions atomic.Uint64                       // no part of the state
+	holdings  atomic.Pointer[map[string]Holding] // never changed once stored
+	decisions atomic.Uint64                      // no part of the state
 
 	// Owned by the writer.
 	index uint64
@@ -73,9 +73,9 @@ func (m *Machine) Apply(index uint64, data []byte) Result {
 	if v := m.Load(); v.Epoch > 0 && cmd.needsLevel() <= v.Settings.Level {
 		switch {
 		case cmd.NotePositions != nil:
-			result := m.notePositions(v, cmd.NotePositions)
-			result.Epoch, result.SchemaEpoch = v.Epoch, v.Schema.Epoch
-			return result
+			return m.notePositions(v, cmd.NotePositions).in(v)
+		case cmd.NoteWiped != nil:
+			return m.noteWiped(v, cmd.NoteWiped).in(v)
 		case cmd.RecordErasures != nil:
 			return m.record(cmd.RecordErasures)
 		case cmd.PutAuditHead != nil:
@@ -87,12 +87,22 @@ func (m *Machine) Apply(index uint64, data []byte) Result {
 	next.Epoch++
 	result := change(&next, &cmd)
 	if result.Code != Done {
-		result.Epoch, result.SchemaEpoch = old.Epoch, old.Schema.Epoch
-		return result
+		return result.in(old)
 	}
-	result.Epoch, result.SchemaEpoch = next.Epoch, next.Schema.Epoch
-	m.view.Store(&next)
-	return result
+	m.show(&next)
+	return result.in(&next)
+}
+
+// show makes a view the newest.
+func (m *Machine) show(v *View) {
+	m.hold(v)
+	m.view.Store(v)
+}
+
+// in returns the result with the epochs of a view.
+func (r Result) in(v *View) Result {
+	r.Epoch, r.SchemaEpoch = v.Epoch, v.Schema.Epoch
+	return r
 }
 
 // advance chains index and data into the hash of the applied prefix.

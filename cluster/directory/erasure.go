@@ -1,6 +1,7 @@
 package directory
 
 import (
+	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -31,7 +32,14 @@ type Erasure struct {
 	Generation uint32 // of the shard, from 1
 	Index      uint64 // of the erasure in the shard
 	At         int64  // shard time, unix milliseconds
+	// Version and Domain are those of a subject's mark, from level 1 on: with them a shard
+	// that lost the mark gives the same receipt again.
+	Version cloakroom.Version
+	Domain  cloakroom.Domain
 }
+
+// marked reports whether e says what only level 1 knows.
+func (e Erasure) marked() bool { return e.Version != cloakroom.Version{} || e.Domain != 0 }
 
 // recordJSON is a RecordErasures as a command spells it.
 type recordJSON struct {
@@ -45,13 +53,15 @@ type erasureJSON struct {
 	Generation uint32                  `json:"generation"`
 	Index      uint64                  `json:"index"`
 	At         int64                   `json:"at"`
+	Version    uint64                  `json:"version,omitempty,string"`
+	Domain     cloakroom.Domain        `json:"domain,omitempty"`
 }
 
 // MarshalJSON writes the subjects in hex.
 func (c RecordErasures) MarshalJSON() ([]byte, error) {
 	wire := recordJSON{make([]erasureJSON, len(c.Entries))}
 	for i, e := range c.Entries {
-		wire.Entries[i] = erasureJSON{ID(e.Subject), e.Fields, e.Shard, e.Generation, e.Index, e.At}
+		wire.Entries[i] = erasureJSON{ID(e.Subject), e.Fields, e.Shard, e.Generation, e.Index, e.At, binary.BigEndian.Uint64(e.Version[:]), e.Domain}
 	}
 	return json.Marshal(wire)
 }
@@ -64,7 +74,8 @@ func (c *RecordErasures) UnmarshalJSON(text []byte) error {
 	}
 	c.Entries = make([]Erasure, len(wire.Entries))
 	for i, e := range wire.Entries {
-		c.Entries[i] = Erasure{cloakroom.Token(e.Subject), e.Fields, e.Shard, e.Generation, e.Index, e.At}
+		c.Entries[i] = Erasure{cloakroom.Token(e.Subject), e.Fields, e.Shard, e.Generation, e.Index, e.At, cloakroom.Version{}, e.Domain}
+		binary.BigEndian.PutUint64(c.Entries[i].Version[:], e.Version)
 	}
 	return nil
 }
@@ -113,12 +124,16 @@ func (m *Machine) record(cmd *RecordErasures) Result {
 		if fault := cmd.Entries[i].Fault(v); fault != "" {
 			return refuse(Invalid, fmt.Sprintf("erasure %d: %s", i, fault))
 		}
+		if e := &cmd.Entries[i]; v.Settings.Level > 0 && e.Generation < v.Shards[e.Shard].Generation {
+			// The next generation has read the ledger already.
+			return refuse(Conflict, fmt.Sprintf("erasure %d: its shard has gone on from another state since", i))
+		}
 		rows = cmd.Entries[i].appendRows(rows)
 	}
-	changed, full := m.ledger.enter(rows)
+	changed, full := m.ledger.enter(rows, v.LedgerLimit())
 	switch {
 	case full:
-		return refuse(Exhausted, fmt.Sprintf("the ledger holds %d erasures", MaxErasures))
+		return refuse(Exhausted, fmt.Sprintf("the ledger holds %d erasures", v.LedgerLimit()))
 	case !changed:
 		result.Code = Already
 	}

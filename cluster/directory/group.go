@@ -54,6 +54,8 @@ type GroupInfo struct {
 type ShardInfo struct {
 	ID cloakroom.ShardID `json:"id"`
 	GroupInfo
+	Seed *Seed `json:"seed,omitempty"` // its voter has no state yet
+	Loss *Loss `json:"loss,omitempty"` // not accepted yet
 }
 
 // ReplicaState is how far the life of a replica has come. It only moves

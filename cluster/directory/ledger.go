@@ -13,8 +13,19 @@ import (
 )
 
 // MaxErasures bounds the ledger, in rows: one for each subject erased, and one
-// for each field erased from a subject.
-const MaxErasures = 1 << 20
+// for each field erased from a subject. From level 1 on there is room for MaxErasures1.
+const (
+	MaxErasures  = 1 << 20
+	MaxErasures1 = 1 << 24
+)
+
+// LedgerLimit returns how many rows the ledger takes.
+func (v *View) LedgerLimit() int {
+	if v.Settings.Level > 0 {
+		return MaxErasures1
+	}
+	return MaxErasures
+}
 
 // row is one entry of the ledger, in memory as in a snapshot. Big-endian:
 //
@@ -25,13 +36,16 @@ const MaxErasures = 1 << 20
 //	20      4      generation of the shard
 //	24      8      index in the shard
 //	32      6      shard time, unix milliseconds
+//	38      8      version of the mark; not in a snapshot of format 1
+//	46      2      domain of the mark; the same
 //
 // The first four tell rows apart: there is one row for each of them.
-type row [rowBytes]byte
+type row [markedBytes]byte
 
 const (
-	rowBytes = 38
-	keyBytes = 24
+	rowBytes    = 38
+	markedBytes = 48
+	keyBytes    = 24
 )
 
 // row returns the row of e for a field.
@@ -43,6 +57,8 @@ func (e *Erasure) row(f cloakroom.FieldNumber) (r row) {
 	binary.BigEndian.PutUint64(r[24:], e.Index)
 	binary.BigEndian.PutUint16(r[32:], uint16(e.At>>32))
 	binary.BigEndian.PutUint32(r[34:], uint32(e.At))
+	copy(r[38:], e.Version[:])
+	binary.BigEndian.PutUint16(r[46:], uint16(e.Domain))
 	return r
 }
 
@@ -54,6 +70,8 @@ func (r *row) erasure() Erasure {
 		Generation: binary.BigEndian.Uint32(r[20:]),
 		Index:      r.index(),
 		At:         int64(binary.BigEndian.Uint16(r[32:]))<<32 | int64(binary.BigEndian.Uint32(r[34:])),
+		Version:    cloakroom.Version(r[38:46]),
+		Domain:     cloakroom.Domain(binary.BigEndian.Uint16(r[46:])),
 	}
 	if f := r.field(); f != cloakroom.SubjectField {
 		e.Fields = []cloakroom.FieldNumber{f}
@@ -100,7 +118,7 @@ type ledger struct {
 
 // enter takes rows in, all of them or none if they are too many. It reports
 // whether the ledger says anything more than before.
-func (l *ledger) enter(rows []row) (changed, full bool) {
+func (l *ledger) enter(rows []row, limit int) (changed, full bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	fresh := 0
@@ -109,7 +127,7 @@ func (l *ledger) enter(rows []row) (changed, full bool) {
 			fresh++ // twice for one that the command has twice: then it is refused a little early
 		}
 	}
-	if l.count+fresh > MaxErasures {
+	if l.count+fresh > limit {
 		return false, true
 	}
 	for i := range rows {
@@ -247,34 +265,34 @@ func (f frozen) all() iter.Seq[*row] {
 	}
 }
 
-// writeTo writes the number of rows and the rows.
-func (f frozen) writeTo(w io.Writer) (int64, error) {
-	buf := binary.BigEndian.AppendUint32(make([]byte, 0, chunkRows*rowBytes), uint32(f.count))
+// writeTo writes the number of rows and so many bytes of each.
+func (f frozen) writeTo(w io.Writer, width int) (int64, error) {
+	buf := binary.BigEndian.AppendUint32(make([]byte, 0, chunkRows*width), uint32(f.count))
 	written := int64(0)
 	for r := range f.all() {
-		if len(buf)+rowBytes > cap(buf) {
+		if len(buf)+width > cap(buf) {
 			n, err := w.Write(buf)
 			if written += int64(n); err != nil {
 				return written, err
 			}
 			buf = buf[:0]
 		}
-		buf = append(buf, r[:]...)
+		buf = append(buf, r[:width]...)
 	}
 	n, err := w.Write(buf)
 	return written + int64(n), err
 }
 
 // readLedger reads what writeTo wrote, to the end of r. Each row must fit v.
-func readLedger(r *bufio.Reader, v *View) (*ledger, error) {
+func readLedger(r *bufio.Reader, v *View, width int) (*ledger, error) {
 	var count uint32
-	if err := binary.Read(r, binary.BigEndian, &count); err != nil || count > MaxErasures {
+	if err := binary.Read(r, binary.BigEndian, &count); err != nil || int64(count) > int64(v.LedgerLimit()) {
 		return nil, fmt.Errorf("ledger: %w", cloakroom.ErrMalformed)
 	}
 	l := &ledger{}
 	for i := range count {
 		var one row
-		if _, err := io.ReadFull(r, one[:]); err != nil {
+		if _, err := io.ReadFull(r, one[:width]); err != nil {
 			return nil, fmt.Errorf("ledger: cut short: %w", cloakroom.ErrMalformed)
 		}
 		e := one.erasure()
@@ -309,3 +327,18 @@ func (m *Machine) Erasures() iter.Seq[Erasure] {
 // ErasureCount returns how many rows the ledger has. It may be called from
 // anywhere.
 func (m *Machine) ErasureCount() int { return m.ledger.len() }
+
+// Erased returns the first row of a whole subject. It may be called from anywhere.
+func (m *Machine) Erased(shard cloakroom.ShardID, subject cloakroom.Token) (Erasure, bool) {
+	group, _ := m.Load().Group(ShardGroup(shard))
+	l := &m.ledger
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for before := range group.Generation {
+		r := (&Erasure{Subject: subject, Shard: shard, Generation: before + 1}).row(cloakroom.SubjectField)
+		if at := l.find(r.key()); at >= 0 {
+			return l.at(at).erasure(), true
+		}
+	}
+	return Erasure{}, false
+}

@@ -171,7 +171,7 @@ func TestTheLedgerIsBoundedAndSmall(t *testing.T) {
 	runtime.ReadMemStats(&after)
 	each := float64(after.HeapAlloc-before.HeapAlloc) / MaxErasures
 	t.Logf("%.1f bytes a row", each)
-	if each > 56 {
+	if each > markedBytes+18 {
 		t.Errorf("%.1f bytes a row", each)
 	}
 	l.entered(Done, erasureOf(1, 10))

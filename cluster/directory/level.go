@@ -7,7 +7,8 @@ import "slices"
 // the same entry of the log on. See DESIGN.md.
 //
 //	0  the first release
-//	1  the logs of shards can be on disk; the directory hears how far each disk has come
+//	1  the logs of shards can be on disk; the directory hears how far each disk has come;
+//	   a shard goes on from one copy, and its loss shows; the ledger keeps whole marks
 const Level = 1
 
 // Continuous is the recovery mode in which shards keep their logs on disk.
@@ -33,7 +34,10 @@ type KeepReplica struct {
 
 // needsLevel returns the level whose rules a command belongs to.
 func (c *Command) needsLevel() uint32 {
-	if c.KeepReplica != nil || c.CountOn != nil || c.NotePositions != nil {
+	if c.KeepReplica != nil || c.CountOn != nil || c.NotePositions != nil || c.NoteWiped != nil ||
+		c.ReviveGroup != nil || c.Seeded != nil || c.AcceptLoss != nil ||
+		c.SetSettings != nil && c.SetSettings.ForgetSec > 0 ||
+		c.RecordErasures != nil && slices.ContainsFunc(c.RecordErasures.Entries, Erasure.marked) {
 		return 1
 	}
 	return 0

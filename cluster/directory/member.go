@@ -185,12 +185,15 @@ func removeNode(next *View, cmd *RemoveNode) Result {
 	case !cmd.Dead && next.Holds(n.Name) > 0:
 		return conflict(fmt.Sprintf("the node holds %d replicas: drain it first; if it is gone for good, remove it as dead", next.Holds(n.Name)))
 	}
-	n = NodeInfo{Name: n.Name, Address: n.Address, Zone: n.Zone, API: n.API, Key: n.Key,
-		State: Removed, Last: n.LastLife(), Removed: next.Epoch}
-	next.setNode(n)
+	next.setNode(n.tombstone(next.Epoch))
 	next.retireAll()
 	next.forgetRemoved()
 	return Result{}
+}
+
+// tombstone returns what is remembered of a node that is removed in that epoch.
+func (n *NodeInfo) tombstone(epoch uint64) NodeInfo {
+	return NodeInfo{Name: n.Name, Address: n.Address, Zone: n.Zone, API: n.API, Key: n.Key, State: Removed, Last: n.LastLife(), Removed: epoch}
 }
 
 // othersThan reports whether another node than that one has joined.

@@ -1,61 +1,168 @@
 package directory
 
 import (
+	"cmp"
 	"maps"
+	"slices"
 
 	"cloakroom"
 )
 
-// Position is how far the log of a replica has come on its disk. A log that is behind it
-// at a later start was put back from a copy.
+// Position is what a node tells of one replica of a shard.
 type Position struct {
+	// Term and Index say how far its log has come on disk. A log that is behind them at a
+	// later start was put back from a copy.
 	Term  uint64 `json:"term"`
 	Index uint64 `json:"index"` // of a committed entry
+	// Forgotten: none of its files holds what was removed up to this index.
+	Forgotten uint64 `json:"forgotten,omitempty"`
+	Subjects  int    `json:"subjects,omitempty"` // living
 }
 
-// NotePositions keeps the positions of a node's replicas. Positions only grow. It
-// publishes no view and counts in no epoch.
+// Holding is what the directory knows of one copy of a shard. One on disk is remembered
+// after its replica has left, until its node says that the files are gone.
+type Holding struct {
+	Position
+	Node       string            `json:"node"`
+	Shard      cloakroom.ShardID `json:"shard"`
+	Generation uint32            `json:"generation"`
+	OnDisk     bool              `json:"on_disk,omitempty"`
+	// Orphan: its node was removed. A machine that joins under that name has another disk.
+	Orphan  bool  `json:"orphan,omitempty"`
+	At      int64 `json:"at_ms,omitempty"`      // when its node last told of it
+	Counted int64 `json:"counted_ms,omitempty"` // and of another count
+}
+
+// NotePositions keeps the positions of a node's replicas. It publishes no view and counts
+// in no epoch.
 type NotePositions struct {
 	Node      string              `json:"node"`
 	Life      string              `json:"life"`
-	Positions map[string]Position `json:"positions"` // by Raft server ID
+	Positions map[string]Position `json:"positions"`       // by Raft server ID
+	Gone      []string            `json:"gone,omitempty"`  // replicas that have left, and their files too
+	At        int64               `json:"at_ms,omitempty"` // by the node's clock
 }
 
-// Position returns what was noted of a replica, zero if nothing was. It may be called
-// from anywhere.
-func (m *Machine) Position(replica string) Position { return m.allPositions()[replica] }
+// NoteWiped is an operator's word that the disk of a removed node holds nothing any more.
+// It publishes no view and counts in no epoch.
+type NoteWiped struct {
+	Node string `json:"node"`
+}
 
-func (m *Machine) allPositions() map[string]Position {
-	if all := m.positions.Load(); all != nil {
+// Holdings returns the copies of shards by Raft server ID. It may be called from anywhere;
+// nobody may change the map.
+func (m *Machine) Holdings() map[string]Holding {
+	if all := m.holdings.Load(); all != nil {
 		return *all
 	}
 	return nil
 }
 
-// notePositions passes over replicas that are not the node's, and forgets those that
-// have left their groups.
-func (m *Machine) notePositions(v *View, cmd *NotePositions) Result {
-	if len(cmd.Positions) == 0 || len(cmd.Positions) > cloakroom.MaxShards {
-		return invalid("positions: want at least one, and one for each shard at most")
+// Keepers returns the nodes whose files may still hold what was erased, in order.
+func (m *Machine) Keepers(e *Erasure) (nodes []string) {
+	for _, h := range m.Holdings() {
+		if h.OnDisk && h.Shard == e.Shard && (h.Generation < e.Generation || h.Generation == e.Generation && h.Forgotten < e.Index) {
+			nodes = append(nodes, h.Node)
+		}
 	}
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
+}
+
+// LastCount returns how many subjects a shard had when a node last told of it.
+func (m *Machine) LastCount(shard cloakroom.ShardID) int {
+	var last Holding
+	for _, h := range m.Holdings() {
+		if h.Shard == shard && h.At > 0 && cmp.Or(cmp.Compare(h.Generation, last.Generation), cmp.Compare(h.Counted, last.Counted), cmp.Compare(h.Subjects, last.Subjects)) > 0 {
+			last = h
+		}
+	}
+	return last.Subjects
+}
+
+// hold brings the holdings up to a view: each replica of a shard has one from the moment
+// it is listed, which is before it has a file.
+func (m *Machine) hold(v *View) {
+	if v.Settings.Level == 0 {
+		return
+	}
+	before, next := m.Holdings(), make(map[string]Holding)
+	for id, h := range before {
+		if h.OnDisk {
+			next[id] = h
+		}
+	}
+	for i := range v.Shards {
+		s := &v.Shards[i]
+		for _, r := range s.Replicas {
+			h := before[r.ID]
+			h.Node, h.Shard, h.Generation, h.OnDisk = r.Node, s.ID, s.Generation, v.Keeps(ShardGroup(s.ID))
+			next[r.ID] = h
+		}
+	}
+	for id, h := range next {
+		if n, there := v.Node(h.Node); !there || n.State == Removed {
+			h.Orphan = true
+			next[id] = h
+		}
+	}
+	m.holdings.Store(&next)
+}
+
+// notePositions passes over replicas that are not the node's.
+func (m *Machine) notePositions(v *View, cmd *NotePositions) Result {
 	if node, there := v.Node(cmd.Node); !there || !node.Seated() || node.Life != cmd.Life {
 		return conflict("positions: they are not of the node's present life")
 	}
-	before, next := m.allPositions(), make(map[string]Position)
-	for i := range v.Shards {
-		for _, r := range v.Shards[i].Replicas {
-			at := before[r.ID]
-			if told := cmd.Positions[r.ID]; r.Node == cmd.Node {
-				at = Position{Term: max(at.Term, told.Term), Index: max(at.Index, told.Index)}
+	next := maps.Clone(m.Holdings())
+	for id, told := range cmd.Positions {
+		if h := next[id]; h.Node == cmd.Node {
+			if h.With(told).Subjects != h.Subjects {
+				h.Counted = cmd.At
 			}
-			if at != (Position{}) {
-				next[r.ID] = at
-			}
+			h.Position, h.At = h.With(told), cmd.At
+			next[id] = h
 		}
 	}
-	if maps.Equal(before, next) {
+	for _, id := range cmd.Gone {
+		if _, _, listed := v.Replica(id); !listed && next[id].Node == cmd.Node && !next[id].Orphan {
+			delete(next, id)
+		}
+	}
+	return m.setHoldings(next)
+}
+
+// With returns p after its node has told more. Only the count can go down, and not by a
+// replica that is still reading its log.
+func (p Position) With(told Position) Position {
+	if told.Index >= p.Index {
+		p.Subjects = max(told.Subjects, 0)
+	}
+	p.Term, p.Index, p.Forgotten = max(p.Term, told.Term), max(p.Index, told.Index), max(p.Forgotten, told.Forgotten)
+	return p
+}
+
+func (m *Machine) noteWiped(v *View, cmd *NoteWiped) Result {
+	next := maps.Clone(m.Holdings())
+	for id, h := range next {
+		if h.Node != cmd.Node || !h.Orphan {
+			continue
+		}
+		if g, _, listed := v.Replica(id); listed {
+			return conflict(g.String() + " still lists a replica on that disk: wait, or see whether the shard is lost")
+		}
+		delete(next, id)
+	}
+	if n, _ := v.Node(cmd.Node); n.Seated() && len(next) == len(m.Holdings()) {
+		return conflict("the node is of the cluster, and tells of its files itself")
+	}
+	return m.setHoldings(next)
+}
+
+func (m *Machine) setHoldings(next map[string]Holding) Result {
+	if maps.Equal(m.Holdings(), next) {
 		return already()
 	}
-	m.positions.Store(&next)
+	m.holdings.Store(&next)
 	return Result{}
 }

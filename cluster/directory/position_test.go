@@ -14,14 +14,14 @@ func TestPositionsOnlyGrow(t *testing.T) {
 			t.Errorf("got %+v, want code %d", got, want)
 		}
 	}
-	note(Invalid, r.Life, r.ID, Position{2, 10}) // level 0
+	note(Invalid, r.Life, r.ID, Position{Term: 2, Index: 10}) // level 0
 	l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 1, Lives: l.Load().LivesSeated()}})
 	epoch, decisions := l.Load().Epoch, l.Decisions()
-	note(Conflict, life(r.Node, 9), r.ID, Position{9, 99})
-	note(Already, r.Life, "r-unknown", Position{9, 99})
-	note(Done, r.Life, r.ID, Position{2, 10})
-	note(Already, r.Life, r.ID, Position{1, 9})
-	note(Done, r.Life, r.ID, Position{3, 0}) // it has started, and applied nothing yet
+	note(Conflict, life(r.Node, 9), r.ID, Position{Term: 9, Index: 99})
+	note(Already, r.Life, "r-unknown", Position{Term: 9, Index: 99})
+	note(Done, r.Life, r.ID, Position{Term: 2, Index: 10})
+	note(Already, r.Life, r.ID, Position{Term: 1, Index: 9})
+	note(Done, r.Life, r.ID, Position{Term: 3, Index: 0}) // it has started, and applied nothing yet
 	if l.Load().Epoch != epoch || l.Decisions() != decisions {
 		t.Error("positions count as decisions")
 	}
@@ -33,7 +33,7 @@ func TestPositionsOnlyGrow(t *testing.T) {
 	if err := restored.Restore(&image); err != nil {
 		t.Fatal(err)
 	}
-	if got := restored.Position(r.ID); got != (Position{3, 10}) {
+	if got := restored.Holdings()[r.ID].Position; got != (Position{Term: 3, Index: 10}) {
 		t.Errorf("got %+v", got)
 	}
 }

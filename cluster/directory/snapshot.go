@@ -16,12 +16,25 @@ import (
 //	offset  bytes  what
 //	0       1      format, 1
 //	1       4      n, bytes of the JSON object, big-endian
-//	5       n      one JSON object: index, hash of the applied prefix, view, audit heads, positions
+//	5       n      one JSON object: index, hash of the applied prefix, view, audit heads, holdings
 //	5+n     4      rows of the ledger of erasures, big-endian
 //	9+n     38 …   the rows, in the order they came; see row
-const SnapshotFormat = 1
+//
+// From level 1 on it is format 2, whose rows have 48 bytes.
+const (
+	SnapshotFormat = 1
+	snapshotMarked = 2
+)
 
-// MaxSnapshotBytes bounds what [Machine.Restore] reads.
+// rowWidth returns the bytes of a row in a snapshot of that format.
+func rowWidth(format byte) int {
+	if format == snapshotMarked {
+		return markedBytes
+	}
+	return rowBytes
+}
+
+// MaxSnapshotBytes bounds the JSON object, and at level 0 the whole snapshot.
 const MaxSnapshotBytes = 64 << 20
 
 // Image is the directory at one index, ready to be written.
@@ -30,21 +43,26 @@ type Image struct {
 	Hash  Digest `json:"hash"`
 	View  *View  `json:"view"`
 
-	AuditHeads []AuditHead         `json:"audit_heads,omitempty"`
-	Positions  map[string]Position `json:"positions,omitempty"` // from level 1 on
+	AuditHeads []AuditHead        `json:"audit_heads,omitempty"`
+	Holdings   map[string]Holding `json:"holdings,omitempty"` // from level 1 on
 
 	ledger frozen
+	format byte // as it was read
 }
 
 // Snapshot returns the present state. It copies nothing but the list of the
 // ledger's chunks: views are immutable, and so are chunks that an image holds.
 func (m *Machine) Snapshot() *Image {
-	return &Image{Index: m.index, Hash: m.hash, View: m.Load(), AuditHeads: m.AuditHeads(), Positions: m.allPositions(), ledger: m.ledger.freeze()}
+	return &Image{Index: m.index, Hash: m.hash, View: m.Load(), AuditHeads: m.AuditHeads(), Holdings: m.Holdings(), ledger: m.ledger.freeze()}
 }
 
 // WriteTo writes the image; the same state gives the same bytes.
 func (i *Image) WriteTo(w io.Writer) (int64, error) {
-	data, err := i.appendHead([]byte{SnapshotFormat})
+	format := byte(SnapshotFormat)
+	if i.View.Settings.Level > 0 {
+		format = snapshotMarked
+	}
+	data, err := i.appendHead([]byte{format})
 	if err != nil {
 		return 0, fmt.Errorf("write directory snapshot: %w", err)
 	}
@@ -52,7 +70,7 @@ func (i *Image) WriteTo(w io.Writer) (int64, error) {
 	if err != nil {
 		return int64(n), fmt.Errorf("write directory snapshot: %w", err)
 	}
-	rows, err := i.ledger.writeTo(w)
+	rows, err := i.ledger.writeTo(w, rowWidth(format))
 	if err != nil {
 		return int64(n) + rows, fmt.Errorf("write directory snapshot: %w", err)
 	}
@@ -74,19 +92,19 @@ func (i *Image) Release() {}
 // Restore replaces the state by what [Image.WriteTo] wrote. On an error the
 // state is as it was.
 func (m *Machine) Restore(r io.Reader) error {
-	in := bufio.NewReader(io.LimitReader(r, MaxSnapshotBytes))
+	in := bufio.NewReader(r)
 	image, err := readHead(in)
 	if err != nil {
 		return fmt.Errorf("restore directory: %w", err)
 	}
-	erasures, err := readLedger(in, image.View)
+	erasures, err := readLedger(in, image.View, rowWidth(image.format))
 	if err != nil {
 		return fmt.Errorf("restore directory: %w", err)
 	}
 	m.index, m.hash = image.Index, image.Hash
 	m.ledger.replace(erasures)
 	m.heads.Store(&image.AuditHeads)
-	m.positions.Store(&image.Positions)
+	m.holdings.Store(&image.Holdings)
 	m.decisions.Add(1)
 	m.view.Store(image.View.indexed())
 	return nil
@@ -100,7 +118,7 @@ func readHead(r io.Reader) (*Image, error) {
 	}
 	size := binary.BigEndian.Uint32(head[1:])
 	switch {
-	case head[0] != SnapshotFormat:
+	case head[0] != SnapshotFormat && head[0] != snapshotMarked:
 		return nil, fmt.Errorf("unknown format %d", head[0])
 	case size > MaxSnapshotBytes:
 		return nil, cloakroom.ErrTooLarge
@@ -110,12 +128,15 @@ func readHead(r io.Reader) (*Image, error) {
 	if err != nil || len(body) != int(size) {
 		return nil, fmt.Errorf("cut short: %w", cloakroom.ErrMalformed)
 	}
-	image := new(Image)
+	image := &Image{format: head[0]}
 	if err := json.Unmarshal(body, image); err != nil {
 		return nil, cloakroom.ErrMalformed
 	}
 	if fault := image.View.fault(); fault != "" {
 		return nil, fmt.Errorf("%s: %w", fault, cloakroom.ErrMalformed)
+	}
+	if image.format == snapshotMarked && image.View.Settings.Level == 0 {
+		return nil, fmt.Errorf("format %d at level 0: %w", image.format, cloakroom.ErrMalformed)
 	}
 	if fault := headsFault(image.AuditHeads); fault != "" {
 		return nil, fmt.Errorf("%s: %w", fault, cloakroom.ErrMalformed)

@@ -12,8 +12,9 @@ import (
 // View is the directory at one epoch. Nothing reachable from it changes, so it
 // can be used without a lock for as long as its holder likes.
 type View struct {
-	Epoch     uint64 `json:"epoch"` // counts accepted commands, from 1
-	ClusterID ID     `json:"cluster_id"`
+	Epoch     uint64  `json:"epoch"` // counts accepted commands, from 1
+	ClusterID ID      `json:"cluster_id"`
+	Lineage   Lineage `json:"lineage,omitzero"`
 
 	Settings   Settings     `json:"settings"`
 	Schema     *Schema      `json:"schema"`
@@ -56,6 +57,9 @@ type Settings struct {
 	SinglePerson bool `json:"single_person,omitempty"`
 	// Level says which rules hold; see [Level].
 	Level uint32 `json:"level,omitempty"`
+	// ForgetSec is within how many seconds what was erased leaves the files; 0:
+	// [DefaultForget].
+	ForgetSec uint32 `json:"forget_s,omitempty"`
 }
 
 const (
@@ -63,7 +67,14 @@ const (
 	DefaultDeadAfter = 60
 	// DefaultHandover is [Settings.HandoverSec] if there is none.
 	DefaultHandover = 600
+	// DefaultForget is [Settings.ForgetSec] if there is none.
+	DefaultForget = 24 * 3600
 )
+
+// Forget is within how long what was erased leaves the files.
+func (s *Settings) Forget() time.Duration {
+	return time.Duration(cmp.Or(s.ForgetSec, DefaultForget)) * time.Second
+}
 
 // DeadAfter is after how long a silence a node counts as dead.
 func (s *Settings) DeadAfter() time.Duration {

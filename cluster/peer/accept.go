@@ -116,7 +116,8 @@ func (p *Port) reply(l *link, h *hello, why refusal) ([]byte, refusal) {
 	if why != admitted {
 		return (&answer{refusal: why}).append(nil), why
 	}
-	message := (&answer{life: p.life, boot: p.boot.Load(), node: p.cfg.Node, end: h.want}).append(nil)
+	lineage, _ := p.lineage(h.kind)
+	message := (&answer{life: p.life, boot: p.boot.Load(), node: p.cfg.Node, end: h.want, lineage: lineage}).append(nil)
 	if h.kind.proves() && p.sign(byAnswerer, l.peer.Bound, h.append(nil), message) != nil {
 		return (&answer{refusal: refusedSealed}).append(nil), refusedSealed // it ends
 	}
@@ -146,6 +147,9 @@ func (p *Port) examine(l *link, h *hello) refusal {
 		if why := p.verify(byDialler, peer.Bound, nil, h.append(nil)); why != admitted {
 			return why
 		}
+	}
+	if why := p.akin(h.kind, peer.Node, h.lineage); why != admitted {
+		return why
 	}
 	if h.kind.member() {
 		if why := p.examineMember(peer, h); why != admitted {

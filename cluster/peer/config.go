@@ -76,6 +76,10 @@ type Config struct {
 	// prove is a guest, whatever its certificate says. It is called once or twice
 	// a connection. false: this node has no keys now.
 	Prove func(statement []byte) (proof [32]byte, ok bool)
+	// Lineage returns that of this node's cluster, false while it has no directory. Superseded
+	// is told of a node that has proven a newer one. Both nil: none is said or compared.
+	Lineage    func() (Lineage, bool)
+	Superseded func(by string)
 	// Guests are the methods open to a caller that has a certificate and nothing
 	// else, and Newcomers those to one that has the keys and is not admitted.
 	Guests, Newcomers []uint8

@@ -83,6 +83,7 @@ func (p *Port) introduce(ctx context.Context, l *link, h hello) error {
 		return refusedMalformed
 	}
 	h.cluster, h.life, h.boot, h.node = p.cfg.Cluster, p.life, p.boot.Load(), p.cfg.Node
+	h.lineage, _ = p.lineage(h.kind)
 	a, err := p.greet(l, peer, &h)
 	if err != nil {
 		return err
@@ -122,6 +123,9 @@ func (p *Port) greet(l *link, peer Peer, h *hello) (*answer, error) {
 	why := h.agrees(peer.Node, a)
 	if why == admitted && h.kind.proves() {
 		why = p.verify(byAnswerer, peer.Bound, said, a.append(nil))
+	}
+	if why == admitted {
+		why = p.akin(h.kind, peer.Node, a.lineage)
 	}
 	if why != admitted {
 		return nil, why

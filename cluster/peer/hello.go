@@ -36,6 +36,7 @@ import (
 //	        1+n   destination replica
 //	        1+n   source replica
 //	all:
+//	        28    [lineage, not zero; only with a proof]
 //	        32    proof of the keys (proof.go); zeros from a guest
 //
 // answer:
@@ -51,11 +52,12 @@ import (
 //	36      4     generation     } of the hello; zeros and empty unless raft
 //	40      1+n   replica       /
 //	        1+n   node of the answerer
+//	        28    [lineage, as above]
 //	        32    proof of the keys; zeros for a guest
 const (
 	formatHello = 1
 	headBytes   = 8
-	maxShake    = 512 // bytes of a hello or an answer, head included
+	maxShake    = 540 // bytes of a hello or an answer, head included
 	maxReplica  = 128 // bytes of a replica's ID
 
 	helloMagic  = "CRhi"
@@ -139,7 +141,8 @@ type hello struct {
 	want     end    // raft only
 	source   string // raft only: replica
 
-	proof [proofBytes]byte // guests: zeros
+	lineage Lineage
+	proof   [proofBytes]byte // guests: zeros
 }
 
 type answer struct {
@@ -148,6 +151,7 @@ type answer struct {
 	boot    uint64
 	node    string
 	end     end
+	lineage Lineage
 	proof   [proofBytes]byte // for guests: zeros
 }
 
@@ -165,7 +169,7 @@ func (h *hello) append(dst []byte) []byte {
 		dst = appendText(dst, h.want.replica)
 		dst = appendText(dst, h.source)
 	}
-	dst = append(dst, h.proof[:]...)
+	dst = append(h.lineage.appendTo(dst), h.proof[:]...)
 	return endShake(dst, from)
 }
 
@@ -178,7 +182,7 @@ func (a *answer) append(dst []byte) []byte {
 		dst = binary.BigEndian.AppendUint32(dst, a.end.generation)
 		dst = appendText(dst, a.end.replica)
 		dst = appendText(dst, a.node)
-		dst = append(dst, a.proof[:]...)
+		dst = append(a.lineage.appendTo(dst), a.proof[:]...)
 	}
 	return endShake(dst, from)
 }
@@ -244,6 +248,7 @@ func readHello(r io.Reader) (*hello, error) {
 	default:
 		in.bad = true
 	}
+	h.lineage = in.lineage()
 	in.fixed(h.proof[:])
 	in.bad = in.bad || !h.kind.proves() && h.proof != [proofBytes]byte{}
 	return h, in.done()
@@ -267,6 +272,7 @@ func readAnswer(r io.Reader) (*answer, error) {
 		in.bad = true
 	}
 	a.node = in.node()
+	a.lineage = in.lineage()
 	in.fixed(a.proof[:])
 	return a, in.done()
 }

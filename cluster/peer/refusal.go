@@ -26,6 +26,7 @@ const (
 	refusedProof
 	refusedSealed
 	refusedEnding
+	refusedLineage
 	// These never travel: there is nobody to tell.
 	refusedTLS
 	refusedSlow
@@ -53,6 +54,7 @@ func (r refusal) words() string {
 		refusedProof:      "no proof that it has the keys of the cluster",
 		refusedSealed:     "it is sealed, and cannot tell who is a member",
 		refusedEnding:     "it is about to end",
+		refusedLineage:    "the two nodes went on from different recoveries",
 		refusedTLS:        "TLS failed",
 		refusedSlow:       "handshake too slow",
 		refusedGone:       "gone during the handshake",

@@ -18,16 +18,20 @@ const compactPause = 10 * time.Second
 // keep keeps the log within its budget, until Close.
 func (r *Replica) keep() {
 	for {
+		done := false
 		select {
 		case <-r.log.full:
+			if !r.log.isFull() { // the snapshot before has made room since
+				r.snapshot.Ring()
+				continue
+			}
+			done = r.compact(0)
+		case <-r.nudge:
+			done = !r.forgetting.Load() || r.forget()
 		case <-r.halted:
 			return
 		}
-		if !r.log.isFull() { // the snapshot before has made room since
-			r.snapshot.Ring()
-			continue
-		}
-		if r.compact() {
+		if done {
 			continue
 		}
 		pause := time.NewTimer(compactPause)
@@ -43,8 +47,8 @@ func (r *Replica) keep() {
 // compact takes a snapshot, which costs nothing without a store, and drops the log
 // up to it but for its newest part, from which a follower that is behind catches up:
 // further behind it is sent the whole state. It returns false if the disk did not take the
-// snapshot.
-func (r *Replica) compact() bool {
+// snapshot. Entries up to upTo go in any case.
+func (r *Replica) compact(upTo uint64) bool {
 	defer r.snapshot.Ring()
 	if turn := r.cfg.SnapshotTurn; turn != nil && r.cfg.Store != nil {
 		select {
@@ -54,7 +58,8 @@ func (r *Replica) compact() bool {
 			return true
 		}
 	}
-	trailing := r.log.rest()
+	last, _ := r.log.LastIndex()
+	trailing := min(r.log.rest(), last-min(last, upTo))
 	r.reload(func(c *raft.ReloadableConfig) { c.TrailingLogs = trailing })
 	err := r.takeMark()
 	if err == nil {

@@ -229,7 +229,7 @@ func TestCatchUpByLogAfterItWasCut(t *testing.T) {
 			for range 110 {
 				g.write(a, 1000)
 			}
-			a.compact()
+			a.compact(0)
 			g.net.heal("at-a", "at-c")
 			g.same("a", "b", "c")
 		}

@@ -58,7 +58,10 @@ type Config struct {
 	Identity   Identity
 	// Found has the replica found its group, as its one voter. Otherwise it
 	// waits until a leader that has added it sends it the log.
-	Found   bool
+	Found bool
+	// Seed has a replica in memory found its group on the state that Machine holds, which
+	// stands at this index. 0: it does not. See [Sow] for one with a store.
+	Seed    uint64
 	Stream  Stream // to the other replicas; Close closes it. nil reaches nobody, for a founder alone
 	Machine Machine
 
@@ -149,6 +152,11 @@ type Replica struct {
 	changed  bell.Bell     // rings at what Changed promises
 	snapshot bell.Bell     // rings after every attempt at a snapshot
 
+	forgetting atomic.Bool // see Forget
+	forgotten  atomic.Uint64
+	nudge      chan struct{} // holds one: keep takes a step of forgetting
+	cut        uint64        // of keep: the last index in the files that are to go
+
 	compactions atomic.Uint64
 	reloading   sync.Mutex // raft's settings are read and written back
 
@@ -171,7 +179,7 @@ func New(cfg Config) (*Replica, error) {
 	if err := cfg.check(); err != nil {
 		return nil, err
 	}
-	r := &Replica{cfg: cfg, turn: make(chan struct{}, 1),
+	r := &Replica{cfg: cfg, turn: make(chan struct{}, 1), nudge: make(chan struct{}, 1),
 		started: make(chan struct{}), halted: make(chan struct{}), down: make(chan struct{}), gone: make(chan struct{})}
 	r.members = &roster{changed: r.changed.Ring}
 	r.log = newMemLog(cfg.MapLog, cfg.UnmapLog, cfg.LogBudget)
@@ -224,7 +232,7 @@ func (r *Replica) start() (err error) {
 			return err
 		}
 	}
-	if err := r.revive(conf, guardedLogs, guardedStable); err != nil {
+	if err := errors.Join(r.sprout(conf), r.revive(conf, guardedLogs, guardedStable)); err != nil {
 		return err
 	}
 	if r.raft, err = raft.NewRaft(conf, r.fsm, guardedLogs, guardedStable, r.snaps, r.trans); err != nil {

@@ -68,18 +68,7 @@ func (r *Replica) settleState(store Store) error {
 	if at.Index == 0 {
 		return nil // nothing was applied: the log has all
 	}
-	file, err := store.Snapshots().Create(1, at.Index, at.Term, at.Configuration, at.ConfigurationIndex, nil)
-	if err != nil {
-		return err
-	}
-	sealed := &sealedView{view: view, seal: r.cfg.SealSnapshot, info: r.snaps.info(&at, view)}
-	if _, err = sealed.size(r.cfg.SnapshotSize); err == nil { // which notes the length of the payload
-		err = sealed.writeTo(file)
-	}
-	if err != nil {
-		return errors.Join(err, file.Cancel())
-	}
-	return file.Close()
+	return r.cfg.writeSnapshot(store, view, at)
 }
 
 // settleVote writes the term and whom the replica has voted for in it: a vote that

@@ -23,6 +23,10 @@ type Store interface {
 	DeleteRange(min, max uint64) error
 	raft.StableStore
 	Snapshots() raft.SnapshotStore
+	// Cut ends the file that is being written, and returns its last index. Forgotten returns
+	// nil once no file holds anything from up to that index.
+	Cut() (uint64, error)
+	Forgotten(index uint64) error
 	// Retired returns why the identity must not be used any more, nil if it may.
 	Retired() error
 	// Full reports whether the disk has so little room left that nothing should

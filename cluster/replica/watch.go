@@ -41,6 +41,9 @@ func (r *Replica) watch() {
 		r.loud.tick()
 		r.watchDisk()
 		r.watchTransfer()
+		if r.forgetting.Load() && len(r.nudge) == 0 {
+			r.nudge <- struct{}{} // nobody else sends
+		}
 		if r.torn.look() && !r.cfg.Hazards.NoInstallWatchdog {
 			r.park(errLogTorn)
 		}

@@ -128,7 +128,7 @@ func (p *plan) settle(m *Machine, c *command.Command, b *before, d *decision) {
 	}
 	switch {
 	case !lives:
-		p.unlink(m, b.subject.Links, d)
+		p.unlink(m, c, b.subject.Links, d)
 	case len(c.Links) > 0:
 		p.links = d.after.Links.AppendMerged(p.links[:0], c.Links)
 		d.after.Links = p.links
@@ -156,7 +156,8 @@ func (p *plan) settle(m *Machine, c *command.Command, b *before, d *decision) {
 //
 // A link whose token holds something else is left alone: no log makes one, a
 // forged snapshot could, and must not make replicas panic.
-func (p *plan) unlink(m *Machine, links command.Links, d *decision) {
+func (p *plan) unlink(m *Machine, c *command.Command, links command.Links, d *decision) {
+	p.links = p.links[:0]
 	for i := range links.Len() {
 		kind, token := links.At(i)
 		link := change{key: newKey(&token), mark: subject, there: true}
@@ -167,6 +168,10 @@ func (p *plan) unlink(m *Machine, links command.Links, d *decision) {
 		p.counts.linked--
 		if kind == command.Alias && d.stays {
 			s := command.SubjectRecord{Version: d.after.Version, Domain: domain, Expiry: d.after.Expiry, Erased: true}
+			if c.Flags&command.KeepKin != 0 {
+				p.links = p.links.AppendAlias(token)
+				s.Links, d.after.Links = s.Links.AppendAlias(c.Subject), p.links
+			}
 			at := len(p.stored)
 			p.stored = s.Append(p.stored)
 			link.record = p.stored[at:]

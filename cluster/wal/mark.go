@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"path/filepath"
 	"sync"
 	"time"
 )
@@ -40,19 +39,15 @@ type marker struct {
 }
 
 func openMark(s *Store) (*marker, error) {
-	file, value, err := openSlots(s, filepath.Join(s.cfg.Dir, markName))
+	file, at, err := readMark(s)
 	if err != nil {
-		return nil, fmt.Errorf("mark: %w", missing(err))
+		return nil, err
 	}
-	m := &marker{store: s, file: file, turn: make(chan struct{}, 1), kick: make(chan struct{}, 1), halted: make(chan struct{})}
-	if len(value) > 0 {
-		if len(value) != 16 {
-			return nil, errors.Join(fmt.Errorf("%w: mark", ErrDamaged), file.close())
-		}
-		m.written = position{binary.LittleEndian.Uint64(value), binary.LittleEndian.Uint64(value[8:])}
-		// After an fsync that failed, what was read is in memory only, and the disk may
-		// have a mark that the log does not reach any more.
-		if err := file.put(value); err != nil {
+	m := &marker{store: s, file: file, written: at, turn: make(chan struct{}, 1), kick: make(chan struct{}, 1), halted: make(chan struct{})}
+	// After an fsync that failed, what was read is in memory only, and the disk may
+	// have a mark that the log does not reach any more.
+	if file.serial > 1 {
+		if err := file.put(at.encode()); err != nil {
 			return nil, errors.Join(s.failed("write mark", err), file.close())
 		}
 	}

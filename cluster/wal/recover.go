@@ -23,21 +23,11 @@ type recovery struct {
 // openLog reads every segment, checks what it finds against the mark and the
 // newest snapshot, and makes the log ready to be written.
 func openLog(s *Store) (*log, error) {
-	numbers, err := segmentNumbers(s.cfg.FS, s.cfg.Dir)
+	r, number, err := readSegments(s)
 	if err != nil {
 		return nil, err
 	}
-	r := &recovery{store: s}
-	l := &log{store: s, turn: make(chan struct{}, 1)}
-	for i, number := range numbers {
-		if err := r.read(number, i == len(numbers)-1); err != nil {
-			return nil, err
-		}
-		l.number = number
-	}
-	if err := r.verify(); err != nil {
-		return nil, err
-	}
+	l := &log{store: s, number: number, turn: make(chan struct{}, 1)}
 	if err := r.settle(l); err != nil {
 		return nil, errors.Join(err, l.close())
 	}
@@ -46,6 +36,22 @@ func openLog(s *Store) (*log, error) {
 		l.grown(position{entry.Index, entry.Term})
 	}
 	return l, nil
+}
+
+// readSegments reads and checks all segments, and returns the number of the newest.
+func readSegments(s *Store) (r *recovery, newest uint64, err error) {
+	numbers, err := segmentNumbers(s.cfg.FS, s.cfg.Dir)
+	if err != nil {
+		return nil, 0, err
+	}
+	r = &recovery{store: s}
+	for i, number := range numbers {
+		if err := r.read(number, i == len(numbers)-1); err != nil {
+			return nil, 0, err
+		}
+		newest = number
+	}
+	return r, newest, r.verify()
 }
 
 // read takes in one segment.

@@ -41,6 +41,7 @@ type Snapshots struct {
 	mu     sync.Mutex
 	latest *snapshotFile // nil: none
 	serial uint64
+	given  []string // unfinished ones that were given up, and may still be there
 }
 
 // snapshotFile is a finished snapshot.
@@ -330,8 +331,16 @@ func (w *snapshotWriter) Cancel() error {
 	w.f = nil
 	if gone := w.store.store.cfg.FS.Remove(w.name + disk.TempSuffix); gone != nil && !errors.Is(gone, fs.ErrNotExist) {
 		err = errors.Join(err, gone)
+		w.giveUp(w.name + disk.TempSuffix)
 	}
 	return err
+}
+
+// giveUp notes a file for [Store.Forgotten] to remove.
+func (w *snapshotWriter) giveUp(name string) {
+	w.store.mu.Lock()
+	defer w.store.mu.Unlock()
+	w.store.given = append(w.store.given, name)
 }
 
 // Close implements raft.SnapshotSink: it makes the snapshot the newest, durably.
@@ -389,6 +398,7 @@ func (w *snapshotWriter) finish() (*snapshotFile, error) {
 		err = syncedDir(s.cfg.FS, s.cfg.Dir)
 	}
 	if err != nil {
+		w.giveUp(w.name + disk.TempSuffix)
 		return nil, s.failed("finish snapshot", err)
 	}
 	return file, nil

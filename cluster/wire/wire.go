@@ -62,9 +62,11 @@ const (
 	Level Method = 18
 	// State asks how a node is.
 	State Method = 19
+	// Copy asks what a node has of a shard that stands still.
+	Copy Method = 20
 
 	// Last is the highest of them.
-	Last = State
+	Last = Copy
 )
 
 var methodNames = [...]string{
@@ -72,7 +74,7 @@ var methodNames = [...]string{
 	Confirm: "confirm", Progress: "progress", Ping: "ping",
 	Lease: "lease", Settle: "settle", Await: "await", Changes: "changes",
 	Keys: "keys", Renew: "renew", GiveLead: "give-lead",
-	ViewLease: "view-lease", ViewAwait: "view-await", ViewSettle: "view-settle", Level: "level", State: "state",
+	ViewLease: "view-lease", ViewAwait: "view-await", ViewSettle: "view-settle", Level: "level", State: "state", Copy: "copy",
 }
 
 // String returns the method's name, for logs and metrics.

@@ -208,6 +208,8 @@ func samples() []message {
 		&LevelReply{Level: 1, Version: "v1.2.3"},
 		&StateRequest{},
 		&StateReply{Level: 1, Room: 5 << 30, Version: "v1.2.3"},
+		&CopyRequest{Group: 3},
+		&CopyReply{Votes: true, Generation: 2, Term: 3, Index: 4, Subjects: 5, Time: 6, Schema: 7, Replica: "r-a", Fault: "damaged"},
 	}
 }
 

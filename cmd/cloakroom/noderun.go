@@ -121,7 +121,7 @@ func (h *host) serve(ctx context.Context, hangup <-chan os.Signal) error {
 	case <-ctx.Done():
 		return nil
 	case <-h.node.Gone():
-		return &startError{err: errors.New("this node was removed from the cluster"), removed: true}
+		return &startError{err: h.node.WhyGone(), removed: true}
 	}
 }
 
@@ -137,6 +137,9 @@ func (e *startError) Error() string { return e.err.Error() }
 
 // hint says what to do next.
 func (e *startError) hint() string {
+	if errors.Is(e.err, node.ErrSuperseded) {
+		return "Repeat the erasures and revocations that only this node has seen. Then wipe its folder, and join it anew with a token."
+	}
 	if e.joining && (errors.Is(e.err, node.ErrNotJoined) || errors.Is(e.err, cloakroom.ErrJoinToken)) {
 		return "If this node was in the cluster before, its folder is elsewhere: see that its disk is mounted, and start it again. A new node takes a token: on a node of the cluster make one, `cloakroom join-token create`, and start this one with --join-token-file."
 	}

@@ -15,7 +15,7 @@ import (
 // nodes are the commands about the nodes of a cluster.
 func (a *app) nodes() *cobra.Command {
 	return atOperator(group(&cobra.Command{Use: "nodes", Short: "List, admit, drain and remove the nodes of a cluster"},
-		a.nodesList(), a.nodesAdmit(), a.nodesDrain(), a.nodesRemove(), a.nodesSafeToStop(), a.nodesCA()))
+		a.nodesList(), a.nodesAdmit(), a.nodesDrain(), a.nodesRemove(), a.nodesWiped(), a.nodesSafeToStop(), a.nodesCA()))
 }
 
 // errNotSafe means that a node can't be stopped now.
@@ -145,10 +145,30 @@ that was removed and comes back is told so; it joins anew with a new token.`,
 				return err
 			}
 			fmt.Fprintf(a.out, "%s is removed\n", name)
+			if *dead {
+				fmt.Fprintf(a.err, "Its disk may still hold encrypted files. Once `status` shows no loss, wipe it, then say `cloakroom nodes wiped %s`.\n", name)
+			}
 			return nil
 		})(c, args)
 	}
 	return c
+}
+
+func (a *app) nodesWiped() *cobra.Command {
+	return &cobra.Command{
+		Use:   "wiped NAME",
+		Short: "Say that the disk of a removed node is wiped or destroyed",
+		Long: `A node that was removed as dead cannot report that its files are gone. Until you
+say so, no erasure gets the receipt about files. Your word goes into the audit log.`,
+		Args: wantArgs(1, errNodeName.Error()),
+		RunE: a.named(func(ctx context.Context, server *client.Client, name string) error {
+			if err := server.NoteWiped(ctx, name); err != nil {
+				return err
+			}
+			fmt.Fprintf(a.out, "the old disk of %s counts as wiped\n", name)
+			return nil
+		}),
+	}
 }
 
 func (a *app) nodesSafeToStop() *cobra.Command {

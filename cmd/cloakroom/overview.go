@@ -46,6 +46,8 @@ type nodeStatus struct {
 		MemoryLow  bool  `json:"memory_low"`
 	}
 	ClockSkew bool `json:"clock_skew"`
+	Losses    []client.Loss
+	Unwiped   []string
 	Directory groupOverview
 	Shards    []groupOverview
 }
@@ -88,6 +90,7 @@ func overview(document []byte) ([][]string, error) {
 		{"request buffers", fmt.Sprintf("%s of %s in use, %d requests refused", size(s.Pool.InUse), size(s.Pool.Total), s.Pool.Refused)},
 		{"register erasure", s.Memory.Erasure},
 	}
+	rows = append(rows, s.lossRows()...)
 	rows = append(rows, s.nearlyFull()...)
 	if s.SinglePerson {
 		rows = append(rows, singlePerson)
@@ -122,7 +125,7 @@ func (s *nodeStatus) public() [][]string {
 		rows = append(rows, []string{"waits for", fmt.Sprintf("a custodian, with another node: cloakroom nodes admit %s %s", s.Node, s.Fingerprint)})
 	}
 	if s.Stage == "starting" {
-		rows = append(rows, []string{"waits for", "the other nodes, if this takes longer than some seconds: most of them have to run"})
+		rows = append(rows, []string{"waits for", "the other nodes, if this takes longer than some seconds: most of them have to run; if they are gone for good, see `recover`"})
 	}
 	if u := s.Unseal; s.Sealed && u != nil && u.Needed > 0 {
 		text := fmt.Sprintf("%d of %d shares given, needed if all nodes stood still, or so many that no admission can be decided", u.Given, u.Needed)

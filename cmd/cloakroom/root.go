@@ -66,7 +66,7 @@ Exit codes: 0 done, 1 failed or the outcome is unknown, 2 wrong usage, 3 not now
 	flags.DurationVar(&a.timeout, "timeout", 30*time.Second, "longest time for one request, all its attempts together")
 	root.SetUsageTemplate(strings.Replace(root.UsageTemplate(), "{{if .Runnable}}", "{{if and .Runnable (not .Annotations.group)}}", 1))
 	root.AddCommand(a.dev(), a.deposit(), a.resolve(), a.get(), a.erase(), a.events(), a.importCommand(),
-		a.node(), a.unseal(), a.nodes(), a.joinToken(), a.principals(), a.domains(), a.settings(), a.audit(), a.status(), a.shards(), a.schema(), a.version(), a.man(root))
+		a.node(), a.unseal(), a.recoverCommand(), a.nodes(), a.joinToken(), a.principals(), a.domains(), a.settings(), a.audit(), a.status(), a.shards(), a.schema(), a.version(), a.man(root))
 	return root
 }
 
@@ -215,6 +215,17 @@ func (t *typing) Read(p []byte) (int, error) {
 	case <-t.interrupted:
 		return 0, errInterrupted
 	}
+}
+
+// attended reports whether somebody sits in front of the command.
+func (a *app) attended() bool { return isTerminal(a.in) && isTerminal(a.err) }
+
+// agrees asks that person.
+func (a *app) agrees(question string) bool {
+	fmt.Fprintf(a.err, "%s Type yes: ", question)
+	var answer string
+	fmt.Fscanln(a.typed(), &answer)
+	return answer == "yes"
 }
 
 // isTerminal reports whether a stream is a terminal, or at least a device.

@@ -310,7 +310,7 @@ a terminal it asks first, unless --yes is given.`,
 			if err != nil {
 				return err
 			}
-			if !yes && !a.confirm(len(ids)) {
+			if !yes && a.attended() && !a.agrees(fmt.Sprintf("Erase %d subject(s) for good?", len(ids))) {
 				return errors.New("nothing was erased")
 			}
 			return a.runErase(c, ids)
@@ -318,17 +318,6 @@ a terminal it asks first, unless --yes is given.`,
 	}
 	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
 	return c
-}
-
-// confirm asks whoever sits in front of the terminal, if anybody does.
-func (a *app) confirm(n int) bool {
-	if !isTerminal(a.in) || !isTerminal(a.err) {
-		return true
-	}
-	fmt.Fprintf(a.err, "Erase %d subject(s) for good? Type yes: ", n)
-	var answer string
-	fmt.Fscanln(a.typed(), &answer)
-	return answer == "yes"
 }
 
 // runErase erases one after the other and goes on after a failure.

@@ -63,7 +63,7 @@ further nodes it can lose, and how many entries the replica here is behind.`,
 			return a.showStatus(c.Context(), a.printShards, shardRows)
 		},
 	}
-	return atEither(group(&cobra.Command{Use: "shards", Short: "Show how the shards are"}, a.jsonFlag(list)))
+	return atEither(group(&cobra.Command{Use: "shards", Short: "Show how the shards are, and accept a loss"}, a.jsonFlag(list), a.acceptLoss()))
 }
 
 // printShards prints the part of a status document that is about the groups.

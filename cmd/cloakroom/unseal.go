@@ -26,17 +26,13 @@ minutes, so the custodians meet, or call one after the other.
 It takes no token: a sealed node knows no caller.`,
 		Args: wantArgs(0, "give the share on standard input, or name its file with --share-file"),
 		RunE: func(c *cobra.Command, _ []string) error {
-			share, err := a.input(shareFile, "share")
+			share, err := a.readShare(shareFile)
 			if err != nil {
 				return err
 			}
 			defer clear(share)
-			text := bytes.TrimSpace(share)
-			if len(text) == 0 || len(text) > 200 || bytes.ContainsFunc(text, notOfAShare) {
-				return usage(errors.New("that is no share: give one share, a line that begins with cloakroom-share-1"))
-			}
 			return a.withOperator(c.Context(), func(server *client.Client) error {
-				status, err := server.Unseal(c.Context(), text)
+				status, err := server.Unseal(c.Context(), share)
 				if err != nil {
 					return err
 				}
@@ -46,6 +42,20 @@ It takes no token: a sealed node knows no caller.`,
 	}
 	c.Flags().StringVar(&shareFile, "share-file", "", "file with the share; standard input if not given")
 	return a.jsonFlag(atOperator(c))
+}
+
+// readShare reads one share from a file or standard input. The caller clears it.
+func (a *app) readShare(path string) ([]byte, error) {
+	all, err := a.input(path, "share")
+	if err != nil {
+		return nil, err
+	}
+	share := bytes.TrimSpace(all)
+	if len(share) == 0 || len(share) > 200 || bytes.ContainsFunc(share, notOfAShare) {
+		clear(all)
+		return nil, usage(errors.New("that is no share: give one share, a line that begins with cloakroom-share-1"))
+	}
+	return share, nil
 }
 
 // notOfAShare says which characters no share has.

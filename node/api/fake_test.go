@@ -272,6 +272,10 @@ func (f *fakeService) Erase(_ context.Context, req *Request, _ cloakroom.Pseudon
 	return f.receipt, f.called(req)
 }
 
+func (f *fakeService) FilesReceipt(_ context.Context, req *Request, _ cloakroom.Pseudonym) ([]byte, int, error) {
+	return nil, 2, f.called(req)
+}
+
 func (f *fakeService) Schema(_ context.Context, req *Request) ([]byte, error) {
 	return []byte(`{"epoch":1,"fields":[]}`), f.called(req)
 }

@@ -56,6 +56,7 @@ func goodCalls() []goodCall {
 		{"GET", sub + "?fields=name%2Cemail", "", nil, 200},
 		{"GET", sub + "?fields=name,email", "", []string{"Cloakroom-Consistency: linearizable", "Cloakroom-Index: abc"}, 200},
 		{"DELETE", sub, "", nil, 200},
+		{"GET", sub + "/receipt", "", nil, 202},
 		{"POST", "/v1/resolve", `{"ids":["` + testID + `","` + testID + `"],"fields":["name"],"form":"masked","purpose":"support"}`, nil, 200},
 		{"POST", "/v1/resolve", manyIDs(1000), []string{"Cloakroom-Purpose: support"}, 200},
 		{"GET", "/v1/events", "", []string{"Last-Event-ID: abc"}, 200},

@@ -43,8 +43,9 @@ var (
 		delete: &call{name: "erase", serve: (*exchange).erase, write: true},
 		allow:  []string{"DELETE, GET, PATCH, PUT"},
 	}
-	eventsResource = reader(&call{name: "events", serve: (*exchange).events, query: true})
-	sourceResource = resource{
+	receiptResource = reader(&call{name: "receipt", serve: (*exchange).receipt})
+	eventsResource  = reader(&call{name: "events", serve: (*exchange).events, query: true})
+	sourceResource  = resource{
 		put:   &call{name: "upsert", serve: (*exchange).upsert, body: MaxSubjectBody, write: true},
 		allow: []string{"PUT"},
 	}
@@ -108,10 +109,13 @@ func (x *exchange) findResource(path string) *resource {
 		return &metricsResource
 	}
 	id, ok := strings.CutPrefix(path, "/v1/subjects/")
+	id, receipt := strings.CutSuffix(id, "/receipt")
 	if !ok || id == "" || strings.IndexByte(id, '/') >= 0 {
 		return nil
 	}
-	x.id = id
+	if x.id = id; receipt {
+		return &receiptResource
+	}
 	return &subjectResource
 }
 

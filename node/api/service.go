@@ -59,6 +59,9 @@ type Service interface {
 	Resolve(ctx context.Context, req *Request, q *Query, reply *ResolveReply) error
 	// Erase removes the subject for good and returns the receipt, as JSON.
 	Erase(ctx context.Context, req *Request, id cloakroom.Pseudonym) (receipt []byte, err error)
+	// FilesReceipt returns the statement that no file holds an erased subject any more, as
+	// JSON, or else how many nodes have yet to report that.
+	FilesReceipt(ctx context.Context, req *Request, id cloakroom.Pseudonym) (receipt []byte, missing int, err error)
 
 	// Events opens a stream of changes that goes on behind cursor, or with the
 	// present when it is empty. ctx is for the opening alone.

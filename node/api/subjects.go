@@ -2,6 +2,7 @@ package api
 
 import (
 	"net/http"
+	"strconv"
 
 	"cloakroom"
 	"cloakroom/securemem"
@@ -80,6 +81,22 @@ func (x *exchange) erase() error {
 		return err
 	}
 	x.setIndex()
+	return x.sendJSON(receipt)
+}
+
+// receipt serves GET /v1/subjects/{id}/receipt.
+func (x *exchange) receipt() error {
+	id, err := cloakroom.ParsePseudonym(bytesOf(x.id))
+	if err != nil {
+		return err
+	}
+	receipt, missing, err := x.server.service.FilesReceipt(x.ctx, &x.req, id)
+	if err != nil {
+		return err
+	}
+	if missing > 0 {
+		return x.sendPlain(http.StatusAccepted, typeJSON, append(x.begin(), `{"nodes_missing":`+strconv.Itoa(missing)+`}`...))
+	}
 	return x.sendJSON(receipt)
 }
 

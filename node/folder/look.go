@@ -51,3 +51,9 @@ type noneError struct{ text string }
 
 func (e *noneError) Error() string { return e.text }
 func (e *noneError) Unwrap() error { return ErrNone }
+
+// Logs returns where the folder dir, or a copy of it, has the logs of the directory and those
+// of shards.
+func Logs(dir string) (directory, shards string) {
+	return filepath.Join(dir, directoryDir), filepath.Join(dir, shardsDir)
+}

@@ -22,6 +22,7 @@ type Config struct {
 	// Settings changes what all nodes have in common; nil: no such calls.
 	Settings Settings
 	Trail    Trail
+	Recovery Recovery
 
 	Listener net.Listener // owned by the server from New on
 	TLS      *tls.Config  // nil: a unix socket

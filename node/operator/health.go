@@ -19,7 +19,7 @@ var healthRoutes = [...]route{
 func (x *exchange) livez() (any, error) { return map[string]bool{"live": true}, nil }
 
 // readyz speaks of this node only; a shard without a quorum stands under
-// ?verbose and never empties a load balancer.
+// ?verbose, and empties no load balancer while another shard answers.
 func (x *exchange) readyz() (any, error) {
 	verbose := x.r.URL.RawQuery == "verbose"
 	if !verbose && x.r.URL.RawQuery != "" {

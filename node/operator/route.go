@@ -54,6 +54,9 @@ func (s *Server) routes() []route {
 	if s.cfg.Trail != nil {
 		list = append(list, trailRoutes[:]...)
 	}
+	if s.cfg.Recovery != nil {
+		list = append(list, recoveryRoutes[:]...)
+	}
 	return list
 }
 

@@ -17,10 +17,14 @@ var keyRoutes = [...]route{
 // maxShare bounds the text of a share.
 const maxShare = 4 << 10
 
-// unseal takes one share. Its text goes from the socket into lent memory, is
+func (x *exchange) unseal() (any, error) {
+	return x.withShare(func(share []byte) (any, error) { return x.server.cfg.Keys.Unseal(x.ctx, share) })
+}
+
+// withShare takes one share. Its text goes from the socket into lent memory, is
 // parsed in place, and what net/http and crypto/tls still hold of it is wiped;
 // so is the connection's use: nothing more is read from it.
-func (x *exchange) unseal() (any, error) {
+func (x *exchange) withShare(use func(share []byte) (any, error)) (any, error) {
 	length := x.r.ContentLength
 	switch {
 	case length < 0:
@@ -46,7 +50,7 @@ func (x *exchange) unseal() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return x.server.cfg.Keys.Unseal(x.ctx, share)
+	return use(share)
 }
 
 var errShareBody = errors.New(`want {"share":"…"} and nothing else`)

@@ -77,6 +77,14 @@ func NewDomains(list ...cloakroom.Domain) Domains {
 // AllDomains returns the set of every domain, those made later included.
 func AllDomains() Domains { return Domains{all: true} }
 
+// First returns the lowest domain of the set, false if it is empty.
+func (s Domains) First() (cloakroom.Domain, bool) {
+	if len(s.list) == 0 {
+		return 0, s.all
+	}
+	return s.list[0], true
+}
+
 // Has says whether d is in the set.
 func (s Domains) Has(d cloakroom.Domain) bool {
 	if s.all {

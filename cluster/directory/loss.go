@@ -1,0 +1,113 @@
+package directory
+
+import (
+	"fmt"
+	"slices"
+
+	"cloakroom"
+)
+
+// Seed says from what the one voter of a new generation has yet to make its state.
+type Seed struct {
+	Copy   string `json:"copy,omitempty"`   // Raft server ID of the replica that it goes on from; none: it begins empty
+	Backup string `json:"backup,omitempty"` // folder on its node's machine that holds the copy; none: the node's own
+}
+
+// Loss says that a shard may lack subjects which it had. Until an operator accepts that,
+// an id that the shard does not know is not called missing.
+type Loss struct {
+	Had  int `json:"had"`  // subjects, as last told
+	Kept int `json:"kept"` // subjects in the copy that it went on from
+}
+
+// ReviveGroup has a shard go on in a new generation with one voter. Whether the old one
+// can't go on is the proposer's to find out.
+type ReviveGroup struct {
+	Group      GroupID     `json:"group"`
+	Seen       uint64      `json:"seen"`       // as in AddReplica
+	Generation uint32      `json:"generation"` // above the shard's and the copy's
+	Replica    ReplicaInfo `json:"replica"`    // a voter, of its node's present life
+	Seed       Seed        `json:"seed"`
+	Loss       *Loss       `json:"loss,omitempty"` // none: what was lost before stays noted
+}
+
+// Seeded notes that the voter of a new generation has its state. Older copies may go.
+type Seeded struct {
+	Group GroupID `json:"group"`
+	ID    string  `json:"id"`
+	Life  string  `json:"life"` // of the node, in which the state was made
+}
+
+// AcceptLoss has a shard call missing again what it does not know.
+type AcceptLoss struct {
+	Shard      cloakroom.ShardID `json:"shard"`
+	Generation uint32            `json:"generation"` // whose loss the operator was told
+}
+
+// maxBackupPath bounds [Seed.Backup].
+const maxBackupPath = 4096
+
+func reviveGroup(next *View, cmd *ReviveGroup) Result {
+	r := cmd.Replica
+	if fault := r.fault(); fault != "" {
+		return invalid(fault)
+	}
+	group, there := next.Group(cmd.Group)
+	n, _ := next.Node(r.Node)
+	g, _, taken := next.Replica(r.ID)
+	_, _, addressTaken := next.ReplicaAt(r.Address)
+	switch {
+	case cmd.Group == DirectoryGroup || r.State != Voter:
+		return invalid("a shard goes on with a voter")
+	case cmd.Seed.Copy != "" && !cloakroom.ValidName(cmd.Seed.Copy) || len(cmd.Seed.Backup) > maxBackupPath:
+		return invalid("malformed seed")
+	case !there:
+		return notFound("no such group")
+	case taken && g == cmd.Group && group.Generation == cmd.Generation:
+		return already()
+	case taken || addressTaken:
+		return conflict("the identity is taken")
+	case n.Life != r.Life || !n.Seated():
+		return conflict("another life of the node is registered")
+	case cmd.Seen < group.Changed || cmd.Generation <= group.Generation:
+		return conflict(fmt.Sprintf("%s changed at epoch %d", cmd.Group, group.Changed))
+	}
+	r.Durable, r.Kept = n.Boot > 0 && next.Keeps(cmd.Group), false
+	next.setReplicas(cmd.Group, []ReplicaInfo{r})
+	s := &next.Shards[cmd.Group-1]
+	s.Generation, s.Seed = cmd.Generation, &cmd.Seed
+	if cmd.Loss != nil {
+		s.Loss = cmd.Loss
+	}
+	return Result{}
+}
+
+func seeded(next *View, cmd *Seeded) Result {
+	group, at, there := next.member(cmd.Group, cmd.ID)
+	if !there || cmd.Group == DirectoryGroup || group.Replicas[at].State != Voter {
+		return notFound("no such voter of " + cmd.Group.String())
+	}
+	if next.Shards[cmd.Group-1].Seed == nil {
+		return already()
+	}
+	if n, _ := next.Node(group.Replicas[at].Node); n.Life != cmd.Life {
+		return conflict("another life of the node is registered")
+	}
+	next.setReplicas(cmd.Group, group.Replicas) // what was decided while it stood still is refused
+	next.Shards[cmd.Group-1].Seed = nil
+	return Result{}
+}
+
+func acceptLoss(next *View, cmd *AcceptLoss) Result {
+	switch {
+	case int(cmd.Shard) >= len(next.Shards):
+		return notFound("no such shard")
+	case next.Shards[cmd.Shard].Generation != cmd.Generation:
+		return conflict("the shard has lost more since")
+	case next.Shards[cmd.Shard].Loss == nil:
+		return already()
+	}
+	next.Shards = slices.Clone(next.Shards)
+	next.Shards[cmd.Shard].Loss = nil
+	return Result{}
+}

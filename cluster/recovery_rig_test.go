@@ -1,0 +1,255 @@
+package cluster
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"path"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/disk/disktest"
+	"cloakroom/internal/simnet"
+	"cloakroom/securemem"
+)
+
+// wreck is a house with one shard whose nodes lose their machines, and that knows who ought
+// to be there.
+type wreck struct {
+	*house
+	cellar *cellar
+	net    *simnet.Net
+	behind atomic.Int64 // by how much all wall clocks were set back
+
+	serial uint64
+	living map[uint64]string
+	erased map[uint64]command.Result
+}
+
+func (w *wreck) Now() time.Time                         { return time.Now().Add(-time.Duration(w.behind.Load())) }
+func (w *wreck) After(d time.Duration) <-chan time.Time { return time.After(d) }
+
+// inEachMode runs a test on three nodes with logs on disk, and on three without.
+func inEachMode(t *testing.T, test func(t *testing.T, w *wreck)) {
+	t.Parallel()
+	for _, mode := range []string{directory.Continuous, "none"} {
+		t.Run(mode, func(t *testing.T) { inBubble(t, func(t *testing.T) { test(t, newWreck(t, mode)) }) })
+	}
+}
+
+func newWreck(t *testing.T, mode string) *wreck {
+	net, err := simnet.New(simnet.Config{Seed: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := &wreck{cellar: newCellar(t), net: net, living: map[uint64]string{}, erased: map[uint64]command.Result{}}
+	hosts := map[string]*simnet.Host{}
+	for name := range w.cellar.disks {
+		if hosts[name], err = net.Start(name); err != nil {
+			t.Fatal(err)
+		}
+	}
+	w.house = newHouseOver(t, nil, 3, 1, func(name string, cfg *Config) {
+		w.cellar.change(name, cfg)
+		cfg.Clock, cfg.Settings.RecoveryMode, cfg.Settings.ForgetSec = w, mode, forgetSeconds
+		cfg.Network.Carrier, cfg.Network.Listen = hosts[name], name+":8202"
+	})
+	w.patience = time.Minute
+	w.decide("n1", &directory.Command{SetSchema: &directory.SetSchema{Fields: []directory.Field{
+		{Name: "name", Type: directory.Text, Purposes: []string{"display"}, MaxBytes: 100}}}})
+	w.fill("n1", 10)
+	w.erase("n1", 1)
+	passes(2 * witnessTime)
+	return w
+}
+
+const forgetSeconds = 60
+
+// passes lets the time of a bubble pass.
+func passes(d time.Duration) { <-time.After(d) }
+
+func (w *wreck) must(err error) {
+	w.t.Helper()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+// fill deposits so many new subjects.
+func (w *wreck) fill(at string, count int) {
+	w.t.Helper()
+	for range count {
+		w.serial++
+		w.living[w.serial] = fmt.Sprintf("<value %d>", w.serial)
+		w.propose(at, subject(w.serial, w.living[w.serial]))
+	}
+}
+
+// propose has the shard decide on a command that may be repeated.
+func (w *wreck) propose(at string, c command.Command) (result command.Result, index cloakroom.Index) {
+	w.t.Helper()
+	w.await("the shard decides", func() (bool, string) {
+		ctx, cancel := context.WithTimeout(w.t.Context(), 5*time.Second)
+		defer cancel()
+		results, end, err := w.node(at).Propose(ctx, 0, []command.Command{c})
+		if err == nil {
+			result, index = results[0], end
+		}
+		return err == nil, fmt.Sprint(err)
+	})
+	return result, index
+}
+
+func erasureOf(serial uint64) command.Command {
+	c := put(serial, 0)
+	c.Kind, c.Version[0], c.Fields[0].Record = command.Erase, 0xee, nil
+	return c
+}
+
+// erase erases a subject as a node does.
+func (w *wreck) erase(at string, serial uint64) {
+	w.t.Helper()
+	c := erasureOf(serial)
+	result, index := w.propose(at, c)
+	w.must(result.Err(command.Erase))
+	w.must(w.node(at).RecordErasure(w.t.Context(), directory.Erasure{Subject: c.Subject, Generation: index.Generation, Index: index.Index,
+		At: int64(result.Expiry) * 1000, Version: result.Version}))
+	delete(w.living, serial)
+	w.erased[serial] = result
+}
+
+// check wants all the living, none of the erased, and their receipts as they were.
+func (w *wreck) check(at string) {
+	w.t.Helper()
+	for serial, first := range w.erased {
+		if result, _ := w.propose(at, subject(serial, "from the old file")); result.Code != command.Erased {
+			w.t.Fatalf("the id of %d, who was erased, is written: %+v", serial, result)
+		}
+		if again, _ := w.propose(at, erasureOf(serial)); again.Version != first.Version || again.Expiry != first.Expiry {
+			w.t.Fatalf("the receipt of %d: got %+v, want %+v", serial, again, first)
+		}
+		w.wants(at, map[uint64]string{serial: ""})
+	}
+	w.wants(at, w.living)
+}
+
+// lose ends nodes and takes their disks away.
+func (w *wreck) lose(names ...string) {
+	for _, name := range names {
+		w.kill(name)
+	}
+	for _, name := range names {
+		w.cellar.putBack(name, &diskCopy{disk: disktest.New(), boot: 1})
+	}
+}
+
+// loseShards ends all nodes, and starts them again after some have lost their logs of shards.
+func (w *wreck) loseShards(names ...string) {
+	for _, name := range w.names() {
+		w.kill(name)
+	}
+	for _, name := range names {
+		w.must(w.cellar.disks[name].RemoveAll("/shards"))
+	}
+	w.all("n1", "n2", "n3")
+}
+
+// startAlone starts a node that will not come up by itself.
+func (w *wreck) startAlone(name string) <-chan error {
+	memory, err := securemem.Open(securemem.Config{Lock: securemem.LockOff, Limit: 32 << 20})
+	w.must(err)
+	c, err := Open(w.config(name, memory))
+	w.must(err)
+	w.nodes[name] = &resident{Cluster: c, name: name, memory: memory}
+	up := make(chan error, 1)
+	go func() { // ends with the node
+		err := c.Enter(w.t.Context())
+		if err == nil {
+			err = c.Start(w.t.Context())
+		}
+		up <- err
+	}()
+	passes(3 * time.Second)
+	return up
+}
+
+// join has nodes that were removed join anew.
+func (w *wreck) join(at string, names ...string) {
+	for _, name := range names {
+		now := w.Now().UnixMilli()
+		was, _ := w.node(at).Directory().Node(name)
+		token := directory.JoinToken{Hash: sha256.Sum256(fmt.Append(nil, name, now)), Expires: now + 60_000, By: "operator"}
+		w.decide(at, &directory.Command{PutJoinToken: &directory.PutJoinToken{Token: token, At: now}})
+		w.decide(at, &directory.Command{UseJoinToken: &directory.UseJoinToken{Hash: token.Hash, At: now, Node: directory.NodeInfo{Name: name, Address: was.Address, Key: was.Key}}})
+		w.decide(at, &directory.Command{AdmitNode: &directory.AdmitNode{Name: name, Key: was.Key, At: now}})
+	}
+	w.all(names...)
+}
+
+// backup is where a node finds one, once bring has put it there.
+var backup = Recovery{Directory: "/backup/directory", Shards: "/backup/shards"}
+
+func (w *wreck) bring(from *disktest.FS, to string) {
+	fsys := w.cellar.disks[to]
+	w.must(fsys.RemoveAll("/backup"))
+	for _, name := range from.Files() {
+		if strings.HasPrefix(name, "/backup") {
+			continue
+		}
+		w.must(fsys.MkdirAll(path.Dir("/backup" + name)))
+		f, err := fsys.Create("/backup" + name)
+		w.must(err)
+		_, err = f.Write(from.Peek(name))
+		w.must(errors.Join(err, f.Sync(), f.Close()))
+	}
+}
+
+func (w *wreck) plan(at string, order Recovery) *Plan {
+	w.t.Helper()
+	passes(3 * time.Second) // nobody types faster
+	plan, err := w.node(at).PlanRecovery(w.t.Context(), order)
+	w.must(err)
+	return plan
+}
+
+// recover plans a recovery and carries it out.
+func (w *wreck) recover(at string, order Recovery) *Plan {
+	w.t.Helper()
+	plan := w.plan(at, order)
+	w.must(w.node(at).Recover(w.t.Context(), plan))
+	return plan
+}
+
+// refuses wants a plan to be refused for that reason.
+func (w *wreck) refuses(at string, order Recovery, reason string) {
+	w.t.Helper()
+	passes(3 * time.Second)
+	if _, err := w.node(at).PlanRecovery(w.t.Context(), order); !errors.Is(err, cloakroom.ErrState) || !strings.Contains(err.Error(), reason) {
+		w.t.Fatalf("got %v, want %q", err, reason)
+	}
+}
+
+func (w *wreck) acceptLoss(at string) []Loss {
+	w.t.Helper()
+	losses, err := w.node(at).AcceptLoss(w.t.Context(), nil, true)
+	w.must(err)
+	return losses
+}
+
+// cutOff lets nothing pass between a node and the others.
+func (w *wreck) cutOff(name string) {
+	for other := range w.cellar.disks {
+		if other != name {
+			w.net.SetCut(name, other, simnet.Swallow)
+			w.net.SetCut(other, name, simnet.Swallow)
+		}
+	}
+}
+
+func without(names ...string) Recovery { return Recovery{Gone: names} }

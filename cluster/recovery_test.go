@@ -1,0 +1,304 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/disk/disktest"
+)
+
+func TestOneSurvivorIsEnough(t *testing.T) {
+	inEachMode(t, func(t *testing.T, w *wreck) {
+		w.refuses("n1", without(), "nothing to recover")
+		w.refuses("n1", without("n2"), "n2 is not gone")
+		w.lose("n2", "n3")
+		lost := time.Now()
+		w.refuses("n1", without("n2"), "--gone n3")
+		w.refuses("n1", without("n2", "n3", "n9"), "n9 is no other node")
+		if w.node("n1").Answers() {
+			t.Error("a node without a shard says that it answers")
+		}
+		plan := w.recover("n1", without("n2", "n3"))
+		if f := plan.Shards[0]; !plan.Alone || f.Had != 9 || f.Copy.Subjects != 9 || lost.Sub(plan.Newest) > idleStep {
+			t.Errorf("the plan: %+v", plan)
+		}
+		if waited := time.Since(lost); waited < w.node("n1").viewLength() {
+			t.Errorf("it went on after %v, within the lease of a node that might be cut off", waited)
+		}
+		w.check("n1")
+		w.join("n1", "n2", "n3")
+		w.awaitTolerance(1)
+		if losses := w.acceptLoss("n2"); len(losses) != 1 || losses[0].Stands || len(w.node("n2").Losses()) > 0 {
+			t.Errorf("accepted %+v, left %+v", losses, w.node("n2").Losses())
+		}
+		w.kill("n1")
+		w.check("n3")
+	})
+}
+
+// The directory is whole, and the shard has one copy left.
+func TestAShardGoesOnFromItsLastCopy(t *testing.T) {
+	inEachMode(t, func(t *testing.T, w *wreck) {
+		w.twoLoseTheShard("n2", "n3")
+		if losses := w.node("n2").Losses(); len(losses) != 1 || !losses[0].Stands || losses[0].Had != 9 {
+			t.Errorf("losses: %+v", losses)
+		}
+		if _, err := w.node("n2").AcceptLoss(t.Context(), nil, true); !errors.Is(err, cloakroom.ErrState) || !strings.Contains(err.Error(), "n1 has a copy") {
+			t.Fatalf("the last copy is given up: %v", err)
+		}
+		if plan := w.recover("n2", without()); plan.Alone || plan.Shards[0].Node != "n1" {
+			t.Errorf("the plan: %+v", plan)
+		}
+		w.check("n3")
+		w.awaitTolerance(1)
+	})
+}
+
+func (w *wreck) twoLoseTheShard(names ...string) {
+	for _, name := range names {
+		w.kill(name)
+		w.must(w.cellar.disks[name].RemoveAll("/shards"))
+	}
+	w.all(names...)
+}
+
+func TestOnlyAShardInMemoryBeginsAnewByItself(t *testing.T) {
+	inEachMode(t, func(t *testing.T, w *wreck) {
+		w.loseShards("n1", "n2", "n3")
+		passes(time.Minute)
+		n := w.node("n2")
+		onDisk := n.Directory().Settings.RecoveryMode == directory.Continuous
+		if want := (Loss{Loss: directory.Loss{Had: 9}, Stands: onDisk}); !slices.Equal(n.Losses(), []Loss{want}) || n.Answers() == onDisk {
+			t.Fatalf("losses: got %+v, want %+v; it answers: %v", n.Losses(), want, n.Answers())
+		}
+		w.acceptLoss("n2")
+		clear(w.living)
+		w.fill("n3", 1)
+		w.check("n3")
+		w.awaitTolerance(1)
+	})
+}
+
+// A row of a field acts on a copy from before it, and not on what was written after it.
+func TestAnErasedFieldStaysOutOfABackup(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWreck(t, directory.Continuous)
+		remove := func(serial uint64) {
+			c := erasureOf(serial)
+			c.Kind = command.Put
+			_, at := w.propose("n1", c)
+			w.must(w.node("n1").RecordErasure(t.Context(), directory.Erasure{Subject: c.Subject, Fields: []cloakroom.FieldNumber{2}, Generation: at.Generation, Index: at.Index}))
+			w.living[serial] = ""
+		}
+		remove(2)
+		w.living[2] = "given again"
+		w.propose("n1", subject(2, w.living[2]))
+		passes(time.Second)
+		old := w.cellar.copyOf(w.node("n2"))
+		remove(3)
+		w.loseShards("n1", "n2", "n3")
+		w.bring(old.disk, "n3")
+		w.recover("n3", backup)
+		w.check("n1")
+	})
+}
+
+func TestADamagedCopyIsNamedAndNotUsed(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWreck(t, directory.Continuous)
+		w.lose("n2", "n3")
+		w.end("n1", (*Cluster).Close)
+		fsys := w.cellar.disks["n1"]
+		sound := fsys.Clone()
+		for _, name := range fsys.Files() {
+			if strings.HasPrefix(name, "/shards/") && strings.HasSuffix(name, ".seg") {
+				fsys.Poke(name, 300, []byte("damage"))
+			}
+		}
+		up := w.startAlone("n1")
+		if f := w.recover("n1", without("n2", "n3")).Shards[0]; f.Copy.Replica != "" || len(f.Faults) != 1 || !strings.Contains(f.Faults[0], "/shards/") {
+			t.Fatalf("found %+v", f)
+		}
+		w.must(<-up)
+		w.bring(sound, "n1")
+		w.recover("n1", backup)
+		w.check("n1")
+	})
+}
+
+func TestThoseWhoWereOnlyCutOffGiveWay(t *testing.T) {
+	inEachMode(t, func(t *testing.T, w *wreck) {
+		w.cutOff("n1")
+		w.recover("n1", without("n2", "n3"))
+		w.check("n2")
+		w.fill("n1", 1)
+		w.net.Heal()
+		w.await("they give way", func() (bool, string) { return w.node("n2").Superseded() && w.node("n3").Superseded(), "not both" })
+		if w.check("n1"); w.node("n1").Removed() {
+			t.Error("the newer one gave way")
+		}
+	})
+}
+
+func TestNoRecoveryIfTheOthersComeBackInTime(t *testing.T) {
+	inEachMode(t, func(t *testing.T, w *wreck) {
+		w.cutOff("n1")
+		plan := w.plan("n1", without("n2", "n3"))
+		w.net.Heal()
+		if err := w.node("n1").Recover(t.Context(), plan); !errors.Is(err, cloakroom.ErrState) {
+			t.Errorf("got %v", err)
+		}
+		w.check("n1")
+	})
+}
+
+func TestOfTwoRecoveriesOneGivesWay(t *testing.T) {
+	inEachMode(t, func(t *testing.T, w *wreck) {
+		w.lose("n3")
+		w.cutOff("n1")
+		first, second := w.plan("n1", without("n2", "n3")), w.plan("n2", without("n1", "n3"))
+		done := make(chan error)
+		go func() { done <- w.node("n1").Recover(t.Context(), first) }()
+		w.must(errors.Join(w.node("n2").Recover(t.Context(), second), <-done))
+		w.check("n1")
+		w.check("n2")
+		w.net.Heal()
+		passes(3 * heraldPause)
+		if one, other := w.node("n1").Superseded(), w.node("n2").Superseded(); one == other {
+			t.Errorf("gave way: %v and %v", one, other)
+		}
+	})
+}
+
+func TestADeadNodeComesBackWithItsOldFolder(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWreck(t, directory.Continuous)
+		replica := w.node("n2").identities()[1]
+		w.kill("n2")
+		w.kill("n3")
+		w.recover("n1", without("n2", "n3"))
+		w.erase("n1", 2)
+		if _, err := w.open("n2"); !errors.Is(err, ErrSuperseded) {
+			t.Errorf("got %v", err)
+		}
+		if len(replicaFiles(w.cellar.disks["n2"], replica)) == 0 {
+			t.Error("it has not kept its folder")
+		}
+		w.check("n1")
+	})
+}
+
+// Whatever a power cut leaves of a recovery, the node goes on or can be recovered again.
+func TestKilledInTheMiddleOfARecovery(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWreck(t, directory.Continuous)
+		w.lose("n2", "n3")
+		plan := w.plan("n1", without("n2", "n3"))
+		passes(w.node("n1").LeasesLeft(plan))
+		fsys := w.cellar.disks["n1"]
+		from := len(fsys.Ops())
+		w.must(w.node("n1").Recover(t.Context(), plan))
+		w.check("n1")
+		passes(2 * time.Second)
+		left := w.cellar.copyOf(w.node("n1"))
+		w.kill("n1")
+		for at := from; at < len(fsys.Ops()); at += int(simNumber(t, "SIM_STRIDE", 5)) {
+			t.Logf("cut at step %d, which is the seed", at)
+			left.disk = fsys.Crash(at, disktest.Some(rand.New(rand.NewPCG(uint64(at), 0)).IntN))
+			w.cellar.putBack("n1", left)
+			up := w.startAlone("n1")
+			if w.node("n1").Directory().Lineage.Serial == 0 {
+				w.recover("n1", without("n2", "n3"))
+			}
+			w.must(<-up)
+			w.check("n1")
+			w.kill("n1")
+		}
+	})
+}
+
+// Each seed has five losses of any kind, one after the other.
+func TestRandomLossesAndRecoveries(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(simNumber(t, "SIM_SEEDS", 4)) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				onDisk, mode := seed%4 > 0, "none"
+				if onDisk {
+					mode = directory.Continuous
+				}
+				w, rng := newWreck(t, mode), rand.New(rand.NewPCG(seed, 0))
+				for range 5 {
+					w.randomLoss(rng, onDisk)
+				}
+			})
+		})
+	}
+}
+
+func (w *wreck) randomLoss(rng *rand.Rand, onDisk bool) {
+	names := []string{"n1", "n2", "n3"}
+	rng.Shuffle(3, func(i, j int) { names[i], names[j] = names[j], names[i] })
+	at, others := names[0], names[1:]
+	w.fill(at, 4)
+	passes(time.Second)
+	old, copied := w.cellar.copyOf(w.node(names[rng.IntN(3)])), w.serial
+	w.fill(others[0], 4)
+	for range 3 {
+		w.erase(others[1], slices.Sorted(maps.Keys(w.living))[rng.IntN(len(w.living))])
+	}
+	passes(2 * witnessTime)
+	had, kind := len(w.living), rng.IntN(3)
+	if onDisk {
+		kind = rng.IntN(6)
+	}
+	w.t.Logf("loss of kind %d, at %s", kind, at)
+	switch kind {
+	case 0: // one survivor
+		w.lose(others...)
+		w.recover(at, without(others...))
+	case 1:
+		w.twoLoseTheShard(others...)
+		w.recover(others[0], without())
+	case 2: // no copy
+		w.loseShards(names...)
+		clear(w.living)
+	case 3: // one survivor that was stopped, and a backup that is older than it
+		w.lose(others...)
+		w.kill(at)
+		w.bring(old.disk, at)
+		up := w.startAlone(at)
+		w.recover(at, Recovery{Gone: others, Directory: backup.Directory, Shards: backup.Shards})
+		w.must(<-up)
+	case 4, 5: // nothing but the backup, beside a whole directory or one copy of it
+		w.loseShards(names...)
+		w.bring(old.disk, at)
+		order := backup
+		if kind == 5 {
+			w.lose(others...)
+			order.Gone = others
+		}
+		w.recover(at, order)
+		maps.DeleteFunc(w.living, func(serial uint64, _ string) bool { return serial > copied })
+	}
+	passes(3 * time.Second)
+	kept := len(w.living)
+	if losses := w.acceptLoss(at); len(losses) != 1 || losses[0].Had != had || losses[0].Kept != kept {
+		w.t.Fatalf("the operator is told %+v, want %d of %d kept", losses, kept, had)
+	}
+	w.check(at)
+	if len(w.names()) == 1 {
+		w.join(at, others...)
+	}
+	w.awaitTolerance(1)
+	w.check(others[0])
+}

@@ -1,0 +1,143 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+)
+
+// Loss is what a shard has lost, or would lose.
+type Loss struct {
+	Shard cloakroom.ShardID
+	directory.Loss
+	// Stands: it has lost its majority for good and answers nothing. Otherwise it goes on,
+	// and calls nobody missing until the loss is accepted.
+	Stands bool
+}
+
+// Losses lists the shards that wait for an operator, as far as this node can tell without
+// asking others.
+func (c *Cluster) Losses() (losses []Loss) {
+	view, desk := c.Directory(), c.desk.member.Load()
+	for i := range view.Shards {
+		switch s := &view.Shards[i]; {
+		case c.beyondElection(view, s) && desk != nil:
+			losses = append(losses, Loss{Shard: s.ID, Loss: directory.Loss{Had: had(desk.ledger, s)}, Stands: true})
+		case s.Loss != nil:
+			losses = append(losses, Loss{Shard: s.ID, Loss: *s.Loss})
+		}
+	}
+	return losses
+}
+
+// had returns how many subjects a shard had, those of a loss that nobody accepted included.
+func had(ledger *directory.Machine, s *directory.ShardInfo) int {
+	count := ledger.LastCount(s.ID)
+	if s.Loss != nil && s.Seed != nil {
+		return max(count, s.Loss.Had)
+	}
+	if s.Loss != nil {
+		count += max(s.Loss.Had-s.Loss.Kept, 0)
+	}
+	return count
+}
+
+// beyondElection reports whether a shard is without a leader, and so many of its logs are
+// known to be gone that no node's return would bring one.
+func (c *Cluster) beyondElection(view *directory.View, s *directory.ShardInfo) bool {
+	g := c.group(directory.ShardGroup(s.ID))
+	if g == nil {
+		return false
+	}
+	if _, led := g.leader(); led {
+		return false
+	}
+	all, living := votesOf(view, s)
+	living = slices.DeleteFunc(living, func(r directory.ReplicaInfo) bool {
+		return r.State == directory.Leaving || r.Node == c.cfg.Node && g.lost.Load()
+	})
+	return len(living) <= all/2 && c.leaders(view)[g.id] == ""
+}
+
+// Answers reports whether any shard can answer through this node.
+func (c *Cluster) Answers() bool {
+	shards := c.ready.Load()
+	return shards != nil && slices.ContainsFunc(*shards, func(s *shard) bool {
+		if _, led := s.leader(); led || c.leaseStatus(s).Valid > 0 {
+			return true
+		}
+		status, _ := c.groupStatus(&s.group, nil)
+		return status.Majority
+	})
+}
+
+// AcceptLoss has shards call missing what they have lost, and those of which no copy is
+// left begin anew. Without names it is about all that wait for it. Unless forGood is set it
+// only says what it would do.
+func (c *Cluster) AcceptLoss(ctx context.Context, shards []cloakroom.ShardID, forGood bool) ([]Loss, error) {
+	view := c.Directory()
+	losses := slices.DeleteFunc(c.Losses(), func(l Loss) bool { return len(shards) > 0 && !slices.Contains(shards, l.Shard) })
+	for _, shard := range shards {
+		if !slices.ContainsFunc(losses, func(l Loss) bool { return l.Shard == shard }) {
+			return nil, refusal("shard %d has no loss to accept", shard)
+		}
+	}
+	for _, l := range losses {
+		if err := c.nothingLeft(ctx, view, l); err != nil {
+			return nil, err
+		}
+	}
+	for i := 0; forGood && i < len(losses); i++ {
+		if err := c.accept(ctx, view, losses[i]); err != nil {
+			return nil, fmt.Errorf("accept the loss of shard %d: %w", losses[i].Shard, err)
+		}
+	}
+	return losses, nil
+}
+
+// nothingLeft says why a shard that stands still must not begin anew.
+func (c *Cluster) nothingLeft(ctx context.Context, view *directory.View, l Loss) error {
+	if !l.Stands {
+		return nil
+	}
+	if view.Settings.Level == 0 {
+		return ErrLevelFirst
+	}
+	switch f, err := c.survey(ctx, l.Shard, seatedBut(view, nil), c.ledger()); {
+	case err != nil:
+		return err
+	case !f.stands(view):
+		return cloakroom.Because(cloakroom.ErrUnavailable, fmt.Sprintf("shard %d is about to go on by itself", l.Shard))
+	case f.Copy.Replica != "":
+		return refusal("%s has a copy of shard %d with %d subjects: go on from it with 'cloakroom recover'", f.Node, l.Shard, f.Copy.Subjects)
+	}
+	if left := c.views.lastEnd() + c.viewLength() - c.uptime(); left > 0 && slices.ContainsFunc(view.Shards[l.Shard].Replicas, func(r directory.ReplicaInfo) bool {
+		n, _ := view.Node(r.Node)
+		return !n.Seated() && n.Removed != view.Lineage.Epoch // a recovery has waited
+	}) {
+		return cloakroom.Because(cloakroom.ErrUnavailable, fmt.Sprintf("a node that was removed may still answer for shard %d, for %.0f s more", l.Shard, left.Seconds()+1))
+	}
+	return nil
+}
+
+func (c *Cluster) accept(ctx context.Context, view *directory.View, l Loss) error {
+	generation := view.Shards[l.Shard].Generation
+	if l.Stands {
+		if err := c.revive(ctx, view, &Finding{Shard: l.Shard, Node: c.cfg.Node}, &l.Loss); err != nil {
+			return err
+		}
+		generation++
+	}
+	return c.step(ctx, &directory.Command{AcceptLoss: &directory.AcceptLoss{Shard: l.Shard, Generation: generation}})
+}
+
+// refusal says why something is not done as things are.
+func refusal(format string, args ...any) error {
+	return cloakroom.Because(cloakroom.ErrState, fmt.Sprintf(format, args...))
+}
+
+// ErrLevelFirst refuses what belongs to level 1.
+var ErrLevelFirst = refusal("the cluster is at level 0: update every node, then say 'cloakroom settings set level 1'")

@@ -1,0 +1,66 @@
+package state
+
+import (
+	"cloakroom"
+	"cloakroom/cluster/command"
+)
+
+// What stands here changes a state outside of any log. It is for a machine that belongs
+// to no group, and whose state is to be the first of a new generation.
+
+// Bury puts the mark of an erasure under a subject's token, and removes its links and
+// those fields. A mark that is there stays, and so does an alias: it goes with its subject.
+func (m *Machine) Bury(subject cloakroom.Token, mark command.SubjectRecord, fields []cloakroom.Token) error {
+	mark.Erased = true
+	return m.outside(command.Erase, subject, fields, func(b *before) decision {
+		if b.there {
+			mark.Domain = b.subject.Domain
+		}
+		return leave(command.Erased, mark)
+	})
+}
+
+// DropFields removes fields of a living subject, and leaves its record as it is.
+func (m *Machine) DropFields(subject cloakroom.Token, fields []cloakroom.Token) error {
+	return m.outside(command.Expire, subject, fields, func(b *before) decision {
+		if !b.there {
+			return refuse(command.NotFound)
+		}
+		return leave(command.Done, b.subject)
+	})
+}
+
+func (m *Machine) outside(kind command.Kind, subject cloakroom.Token, fields []cloakroom.Token, decide func(*before) decision) error {
+	m.turn.Lock()
+	defer m.turn.Unlock()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	c := &m.command
+	*c = command.Command{Kind: kind, Flags: command.KeepKin, Subject: subject, Fields: c.Fields[:0]}
+	for _, token := range fields {
+		c.Fields = append(c.Fields, command.Field{Token: token})
+	}
+	b := m.plan.begin(m, c)
+	d := decide(&b)
+	if m.failed != nil || m.plan.clash || b.subject.Erased || b.subject.Alias || d.refused {
+		return m.failed
+	}
+	if m.failed = m.plan.carryOut(m, c, &b, &d); m.failed == nil {
+		m.counts.add(m.plan.counts)
+	}
+	m.changes = m.changes[:0] // Rebase tells that anything may have changed
+	return m.failed
+}
+
+// Rebase makes the state the first of a log that goes on behind index, under that schema
+// epoch, at the time now (unix milliseconds) or later.
+func (m *Machine) Rebase(index uint64, schema uint32, now uint64) {
+	m.turn.Lock()
+	defer m.turn.Unlock()
+	m.mu.Lock()
+	m.applied, m.schema, m.time = index, schema, max(m.time, now)
+	m.mu.Unlock()
+	if m.watch != nil {
+		m.watch.Restored(index)
+	}
+}

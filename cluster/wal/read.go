@@ -1,0 +1,106 @@
+package wal
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+
+	"cloakroom/cluster/disk"
+
+	"github.com/hashicorp/raft"
+)
+
+// Whose returns whose folder it is, also if the identity was retired. It is to be believed
+// only once [Read] has returned.
+func Whose(fsys disk.FS, dir string) (Identity, error) {
+	l, err := readLabel(fsys, dir, nil)
+	return l.Identity, err
+}
+
+// Signed returns [ErrDamaged] unless the folder's checksums are all signed.
+func Signed(cfg Config) error {
+	l, err := readLabel(cfg.FS, cfg.Dir, cfg.Sign)
+	if err == nil && l.Format != formatSigned {
+		return errUnsigned
+	}
+	return err
+}
+
+// Read gives what a folder holds to whoever wants its content and not its identity, and
+// writes nothing: the newest snapshot goes to CheckSnapshot, and every command behind it to
+// Check, committed or not. It returns the last entry. The folder may be an old copy or
+// retired; all else is checked as by [Open]. After an error nothing of it may be used.
+func Read(cfg Config) (last Snapshot, err error) {
+	cfg.FS, cfg.Boot = readOnly{cfg.FS}, 1
+	if err := cfg.check(); err != nil {
+		return last, err
+	}
+	apply := cfg.Check
+	cfg.Check = nil
+	r, err := (&Store{cfg: cfg}).readAll()
+	if err != nil {
+		return last, fmt.Errorf("read replica folder %s: %w", cfg.Dir, err)
+	}
+	if last = r.store.snaps.newest(); r.abandoned(last) {
+		return last, nil
+	}
+	for _, entry := range r.entries {
+		if entry.Index <= last.Index {
+			continue
+		}
+		if entry.Type == raft.LogCommand {
+			if err := apply(entry.Index, entry.Data); err != nil {
+				return last, fmt.Errorf("read replica folder %s: entry %d: %w", cfg.Dir, entry.Index, err)
+			}
+		}
+		last = Snapshot{entry.Index, entry.Term}
+	}
+	return last, nil
+}
+
+// readAll reads and checks label, snapshot, mark and segments.
+func (s *Store) readAll() (*recovery, error) {
+	label, err := readLabel(s.cfg.FS, s.cfg.Dir, s.cfg.Sign)
+	if err != nil {
+		return nil, err
+	}
+	s.self, s.signed = label.Identity, label.Format == formatSigned
+	switch {
+	case s.cfg.Signed && !s.signed:
+		return nil, errUnsigned
+	case s.signed && s.cfg.Sign == nil:
+		return nil, errNoSigner
+	}
+	if s.snaps, err = openSnapshots(s); err != nil {
+		return nil, err
+	}
+	file, at, err := readMark(s)
+	if err != nil {
+		return nil, err
+	}
+	s.mark = &marker{want: at, written: at}
+	r, _, err := readSegments(s)
+	return r, errors.Join(err, file.close())
+}
+
+// readMark opens the file of the mark, and returns where it stands.
+func readMark(s *Store) (*slots, position, error) {
+	file, value, err := openSlots(s, filepath.Join(s.cfg.Dir, markName))
+	switch {
+	case err != nil:
+		return nil, position{}, fmt.Errorf("mark: %w", missing(err))
+	case len(value) == 0:
+		return file, position{}, nil
+	case len(value) != 16:
+		return nil, position{}, errors.Join(fmt.Errorf("%w: mark", ErrDamaged), file.close())
+	}
+	return file, position{binary.LittleEndian.Uint64(value), binary.LittleEndian.Uint64(value[8:])}, nil
+}
+
+// readOnly keeps what reads a folder from tidying it.
+type readOnly struct{ disk.FS }
+
+func (r readOnly) Edit(name string) (disk.File, error) { return r.Open(name) }
+func (readOnly) Remove(string) error                   { return fs.ErrPermission }

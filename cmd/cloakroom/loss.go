@@ -1,0 +1,119 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom"
+	"cloakroom/client"
+)
+
+func (a *app) acceptLoss() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "accept-loss [SHARD…]",
+		Short: "Give up the subjects that shards have lost",
+		Long: `A shard that may have lost subjects answers "unavailable" for every id and source
+that it does not know. After accept-loss such an id is missing, like an erased one,
+and such a source gets a new pseudonym. A stopped shard of which no node has a copy
+begins anew, empty; no backup can be brought into it afterwards.
+
+Without a number it is about every shard that has a loss. It shows how many subjects
+each had, and asks. A script has to say --yes.`,
+	}
+	yes := c.Flags().Bool("yes", false, "do not ask")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		var shards []int
+		for _, arg := range args {
+			shard, err := strconv.Atoi(arg)
+			if err != nil || shard < 0 || shard >= cloakroom.MaxShards {
+				return usagef("want the numbers of shards, as `shards list` shows them")
+			}
+			shards = append(shards, shard)
+		}
+		return a.withOperator(c.Context(), func(server *client.Client) error { return a.runAcceptLoss(c.Context(), server, shards, *yes) })
+	}
+	return a.jsonFlag(atOperator(c))
+}
+
+func (a *app) runAcceptLoss(ctx context.Context, server *client.Client, shards []int, yes bool) error {
+	losses, err := server.Losses(ctx, shards...)
+	if err == nil {
+		err = a.printLosses(losses)
+	}
+	if err != nil || len(losses) == 0 {
+		return err
+	}
+	if !yes && !(a.attended() && a.agrees("Give them up for good?")) {
+		return errors.New("nothing was accepted: say --yes to do so")
+	}
+	shards = nil // those that were shown, and no other
+	for _, l := range losses {
+		shards = append(shards, l.Shard)
+	}
+	if _, err := server.AcceptLoss(ctx, shards...); err != nil {
+		return err
+	}
+	fmt.Fprintln(a.err, "The loss is accepted.")
+	return nil
+}
+
+func (a *app) printLosses(losses []client.Loss) error {
+	if a.json {
+		return printJSON(a.out, map[string][]client.Loss{"losses": losses})
+	}
+	if len(losses) == 0 {
+		_, err := fmt.Fprintln(a.out, "No shard has a loss to accept.")
+		return err
+	}
+	rows := [][]string{{"shard", "subjects it had", "kept", ""}}
+	for _, l := range losses {
+		then := ""
+		if l.Stopped {
+			then = "begins anew, empty"
+		}
+		rows = append(rows, []string{fmt.Sprint(l.Shard), fmt.Sprint(l.Had), fmt.Sprint(l.Kept), then})
+	}
+	return table(a.out, rows)
+}
+
+// lossRows are the rows of the status about what is lost, and what to do next.
+func (s *nodeStatus) lossRows() (rows [][]string) {
+	if shards, had, _ := sumLosses(s.Losses, true); shards != "" {
+		rows = append(rows, []string{"stopped", fmt.Sprintf("shard %s, with %d subjects: go on from a copy with `recover`, or without one with `shards accept-loss`", shards, had)})
+	}
+	if shards, had, kept := sumLosses(s.Losses, false); shards != "" {
+		rows = append(rows, []string{"loss", fmt.Sprintf("shard %s had %d subjects and kept %d: unknown ids are unavailable until `shards accept-loss`", shards, had, kept)})
+	}
+	var held []string
+	for i := range s.Shards {
+		if !s.Shards[i].Majority && s.Recovery == "continuous" {
+			held = append(held, fmt.Sprint(i))
+		}
+	}
+	if len(held) > 0 {
+		rows = append(rows, []string{"files kept", fmt.Sprintf("shard %s: without a majority old files stay, whatever recovery.forget says", strings.Join(held, ", "))})
+	}
+	if !s.Directory.Majority {
+		rows = append(rows, []string{"no majority", "start the other nodes; if they are gone for good, `recover` goes on without them"})
+	}
+	if len(s.Unwiped) > 0 {
+		rows = append(rows, []string{"disks to wipe", strings.Join(s.Unwiped, ", ") + ": wipe each, then say `nodes wiped NAME`"})
+	}
+	return rows
+}
+
+// sumLosses adds up the shards that are stopped, or those that are not.
+func sumLosses(losses []client.Loss, stopped bool) (shards string, had, kept int) {
+	var numbers []string
+	for _, l := range losses {
+		if l.Stopped == stopped {
+			numbers, had, kept = append(numbers, fmt.Sprint(l.Shard)), had+l.Had, kept+l.Kept
+		}
+	}
+	return strings.Join(numbers, ", "), had, kept
+}

@@ -1,0 +1,182 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom/client"
+)
+
+// recoverFlags are the flags of recover.
+type recoverFlags struct {
+	order             client.RecoveryOrder
+	shareFile, ticket string
+	yes               bool
+}
+
+func (a *app) recoverCommand() *cobra.Command {
+	var f recoverFlags
+	c := &cobra.Command{
+		Use:   "recover",
+		Short: "Go on from what is left, when most nodes or their disks are lost",
+		Long: `Recover has the directory and each shard that has lost its majority go on from the
+newest copy that is left. Start a surviving node if none runs; it may be sealed.
+Name each node that will not come back:
+
+  age -d -i key.txt custodian-1.share.age | cloakroom recover --gone n2 --gone n3
+
+It takes no token, but as many shares as unseal takes, all with the same --gone and
+--from. With the last share it shows what would be kept and lost, and changes
+nothing. --confirm carries that plan out.
+
+--from names a backup: the copied folder of a stopped node, on the machine of the
+node that is asked. Subjects that were erased since stay erased, as far as the
+newest copy of the directory knows.`,
+		Args: wantArgs(0, "name each missing node with --gone, and give the share on standard input or with --share-file"),
+	}
+	flags := c.Flags()
+	flags.StringSliceVar(&f.order.Gone, "gone", nil, "node that will not come back; may be given several times")
+	flags.StringVar(&f.order.From, "from", "", "absolute path of a backup, on the machine of the node")
+	flags.StringVar(&f.shareFile, "share-file", "", "file with the share; standard input if not given")
+	flags.StringVar(&f.ticket, "confirm", "", "carry out the plan that was shown with this ticket")
+	flags.BoolVar(&f.yes, "yes", false, "carry the plan out at once")
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		if err := f.check(); err != nil {
+			return err
+		}
+		return a.withOperator(c.Context(), func(server *client.Client) error {
+			if f.ticket != "" {
+				return a.confirmRecovery(c.Context(), server, f.ticket)
+			}
+			return a.orderRecovery(c.Context(), server, &f)
+		})
+	}
+	return a.jsonFlag(atOperator(c))
+}
+
+func (f *recoverFlags) check() error {
+	for _, name := range f.order.Gone {
+		if err := checkNodeName(name); err != nil {
+			return usagef("--gone: %w", err)
+		}
+	}
+	switch {
+	case f.order.From != "" && !path.IsAbs(f.order.From):
+		return usagef("--from: want an absolute path, since the node reads it")
+	case f.ticket != "" && (len(f.order.Gone) > 0 || f.order.From != "" || f.shareFile != ""):
+		return usagef("--confirm carries out a plan as it was shown: leave out --gone, --from and --share-file")
+	}
+	return nil
+}
+
+// orderRecovery gives one share, and with the last one shows the plan.
+func (a *app) orderRecovery(ctx context.Context, server *client.Client, f *recoverFlags) error {
+	share, err := a.readShare(f.shareFile)
+	if err != nil {
+		return err
+	}
+	given, err := server.OrderRecovery(ctx, f.order, share)
+	if clear(share); err != nil {
+		return err
+	}
+	if given.Anew {
+		fmt.Fprintln(a.err, "The shares before this one were given with other --gone or --from, and are forgotten.")
+	}
+	if given.Ticket == "" && a.json {
+		return printJSON(a.out, given)
+	}
+	if given.Ticket == "" {
+		return a.printUnseal(client.UnsealStatus{Sealed: true, Given: given.Given, Needed: given.Needed, LapsesSec: given.LapsesSec})
+	}
+	p, err := followRecovery(ctx, server, given.Ticket, false)
+	if err == nil && !a.json {
+		err = a.printPlan(p.Plan)
+	}
+	switch {
+	case err != nil:
+		return err
+	case f.yes:
+		return a.confirmRecovery(ctx, server, given.Ticket)
+	case a.json:
+		return printJSON(a.out, map[string]any{"state": p.State, "plan": p.Plan, "ticket": given.Ticket})
+	}
+	_, err = fmt.Fprintf(a.out, "\nNothing is changed yet. To go on, tell this same node within 15 minutes:\n\n  cloakroom recover --confirm %s\n", printable(given.Ticket))
+	return err
+}
+
+func (a *app) confirmRecovery(ctx context.Context, server *client.Client, ticket string) error {
+	if isTerminal(a.err) {
+		fmt.Fprintln(a.err, "Recovering. The node goes on with it if this command is interrupted.")
+	}
+	p, err := followRecovery(ctx, server, ticket, true)
+	if err != nil {
+		return err
+	}
+	if a.json {
+		return printJSON(a.out, p)
+	}
+	_, err = fmt.Fprint(a.out, "Recovered. Join new nodes: until then each shard may have one copy only.\n"+
+		"Ids and sources that a shard does not know are unavailable until `cloakroom shards accept-loss`.\n")
+	return err
+}
+
+// followRecovery asks until the node has nothing more to do.
+func followRecovery(ctx context.Context, server *client.Client, ticket string, confirm bool) (client.RecoveryProgress, error) {
+	for {
+		p, err := server.FollowRecovery(ctx, ticket, confirm)
+		switch {
+		case err != nil:
+			return p, err
+		case p.State == "failed":
+			return p, errors.New(printable(p.Error))
+		case p.Plan != nil && p.State != "recovering":
+			return p, nil
+		}
+		if err := pause(ctx, 200*time.Millisecond); err != nil {
+			return p, err
+		}
+	}
+}
+
+func (a *app) printPlan(p *client.RecoveryPlan) error {
+	rows := [][]string{{"shard", "subjects it had", "in the copy", "copy", "as of"}}
+	for _, s := range p.Shards {
+		row := []string{fmt.Sprint(s.Shard), fmt.Sprint(s.Had), fmt.Sprint(s.Kept), "on " + s.Node, moment(s.Newest)}
+		switch {
+		case s.Node == "":
+			row[3], row[4] = "none: it stays stopped", ""
+		case s.Backup:
+			row[3] = "in the backup"
+		}
+		rows = append(rows, row)
+	}
+	if err := table(a.out, rows); err != nil {
+		return err
+	}
+	fmt.Fprint(a.out, "\nWhat was written after the time of a copy may be lost.\n")
+	if p.Alone {
+		fmt.Fprintf(a.out, "The directory goes on from one copy, as of %s.\nLater erasures and revocations may be missing: repeat them.\n", moment(p.Newest))
+		fmt.Fprintln(a.out, "If the other nodes are only cut off, they go on serving until somebody stops them.")
+	} else {
+		fmt.Fprintln(a.out, "The directory is whole: every erasure holds.")
+	}
+	if p.WaitSec > 0 {
+		fmt.Fprintf(a.out, "The recovery waits until the leases of the missing nodes are over, %d s from now.\n", p.WaitSec)
+	}
+	for _, warning := range p.Warnings {
+		fmt.Fprintf(a.out, "Warning: %s\n", printable(warning))
+	}
+	return nil
+}
+
+func moment(t time.Time) string {
+	if t.IsZero() {
+		return "an unknown time"
+	}
+	return t.Format(time.RFC3339)
+}

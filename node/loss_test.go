@@ -1,0 +1,222 @@
+package node_test
+
+import (
+	"crypto/ed25519"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"cloakroom"
+	"cloakroom/node"
+	"cloakroom/node/operator"
+)
+
+// lone is a node with a folder that is a cluster by itself, with two shops as callers, and
+// three custodians of whom it takes two.
+type lone struct {
+	*house
+	stead  *stead
+	folder string
+}
+
+func newLone(t *testing.T, mode string) *lone {
+	t.Parallel()
+	cfg := initConfig(t)
+	cfg.Settings.RecoveryMode = mode
+	cfg.Shards, cfg.SinglePerson, cfg.Shares, cfg.Threshold = 1, true, 3, 2
+	run := folderConfig(cfg)
+	run.Network.Listen = freePort(t)
+	s := &stead{t: t, made: initialise(t, cfg), configs: map[string]node.Config{"n1": run}, nodes: map[string]*inmate{}}
+	t.Cleanup(s.closeAll)
+	l := &lone{stead: s, folder: cfg.Folder}
+	s.ready(l.start())
+	callers := devConfig()
+	twoShops(&callers)
+	l.must(l.node.Declare(t.Context(), callers.Domains, callers.Principals))
+	return l
+}
+
+func (l *lone) must(err error) {
+	l.stead.t.Helper()
+	if err != nil {
+		l.stead.t.Fatal(err)
+	}
+}
+
+func (l *lone) start() *inmate {
+	i := l.stead.start("n1")
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	l.must(err)
+	l.must(i.Serve(listener))
+	l.house = &house{t: l.stead.t, node: i.Node, url: "http://" + listener.Addr().String(), logs: i.logs}
+	return i
+}
+
+func (l *lone) share(i int) []byte { return []byte(text(l.stead.made.Shares[i])) }
+
+// restart kills the node, lets something happen to its folder, and brings it up again.
+func (l *lone) restart(meanwhile func() error) {
+	l.stead.kill("n1")
+	l.must(meanwhile())
+	i := l.start()
+	await(l.t, "it is sealed", func() bool { return i.Stage() == node.Sealed })
+	for k := range 2 {
+		_, err := i.Unseal(l.t.Context(), l.share(k))
+		l.must(err)
+	}
+	l.stead.ready(i)
+}
+
+func (l *lone) loseShards() error { return os.RemoveAll(filepath.Join(l.folder, "shards")) }
+
+// give gives one share for a recovery from a backup.
+func (l *lone) give(share int, from string) operator.RecoveryShares {
+	l.t.Helper()
+	given, err := l.node.Recovery().OrderRecovery(l.t.Context(), operator.RecoveryOrder{From: from}, l.share(share))
+	l.must(err)
+	return given
+}
+
+// recover takes a recovery to its end.
+func (l *lone) recover(from string) (p operator.RecoveryProgress) {
+	l.give(0, from)
+	ticket := l.give(1, from).Ticket
+	await(l.t, "the recovery ends", func() bool {
+		var err error
+		p, err = l.node.Recovery().FollowRecovery(ticket, true)
+		l.must(err)
+		return p.State == operator.Recovered || p.State == operator.Failed
+	})
+	return p
+}
+
+func (l *lone) about(method string, d deposited, body string, headers ...string) answer {
+	return l.call(method, "/v1/subjects/"+d.ID, body, headers...)
+}
+
+func TestALossDoesNotLookLikeAnErasure(t *testing.T) {
+	l := newLone(t, "none")
+	lost, imported, erased, erasedLate := l.upsert(201, source("s1", "", "Ada")), l.deposit(ada), l.deposit(ada), l.deposit(ada)
+	receipt := l.about("DELETE", erased, "").want(t, 200, "").body
+	l.restart(l.loseShards)
+
+	if p := l.resolve([]string{lost.ID, erased.ID}, `["email"]`); !slices.Equal(p.Unavailable, []string{lost.ID}) || !slices.Equal(p.Missing, []string{erased.ID}) {
+		t.Errorf("%d unavailable and %d missing, want the lost and the erased", len(p.Unavailable), len(p.Missing))
+	}
+	l.about("GET", lost, "").want(t, 503, "unavailable")
+	l.about("PATCH", lost, ada).want(t, 503, "unavailable")
+	l.call("PUT", bySource, source("s1", "", "Ada")).want(t, 503, "unavailable")
+	l.about("GET", erased, "").want(t, 404, "not-found")
+	l.about("PUT", erased, ada).want(t, 409, "erased")
+	if l.about("DELETE", erased, "").want(t, 200, "").body != receipt {
+		t.Error("the receipt is another one")
+	}
+	l.deposit(ada)
+	l.about("PUT", imported, ada).want(t, 201, "")
+	l.about("GET", imported, "", asShop...).want(t, 503, "unavailable") // of another domain: as any unknown id
+	l.about("DELETE", imported, "", asShop...).want(t, 503, "unavailable")
+	l.about("GET", imported, "").want(t, 200, "")
+	l.about("DELETE", erasedLate, "").want(t, 200, "")
+	l.about("PUT", erasedLate, ada).want(t, 409, "erased")
+	if !strings.Contains(l.call("GET", "/metrics", "").body, "cloakroom_shards_with_loss 1") {
+		t.Error("no metric shows the loss")
+	}
+	await(t, "the log says what to do", func() bool { return strings.Contains(l.logs.String(), "shards accept-loss 0") })
+
+	_, err := l.node.Recovery().AcceptLoss(t.Context(), "operator", nil, true)
+	l.must(err)
+	l.about("GET", lost, "").want(t, 404, "not-found")
+	l.upsert(201, source("s1", "", "Ada"))
+}
+
+// The first DELETE reaches the shard only, and the caller repeats it by a further pseudonym.
+// One of the person's pseudonyms is in the backup, and one is not.
+func TestNobodyErasedComesBackFromABackup(t *testing.T) {
+	l := newLone(t, "continuous")
+	kept, shop := l.deposit(ada), l.upsert(201, source("s1", "shop", "Ada"), asShop...)
+	clinic := l.upsert(201, source("s1", "clinic", "Ada"), asClinic...)
+	backup := t.TempDir()
+	l.restart(func() error { return os.CopyFS(backup, os.DirFS(l.folder)) })
+	third := l.upsert(201, source("s1", "", "Ada"))
+	l.must(l.node.EraseInShard(t.Context(), "token-clinic", clinic.ID))
+	receipt := l.about("DELETE", clinic, "", asClinic...).want(t, 200, "").body
+	if rows := l.ledger(); rows != 3 {
+		t.Errorf("got %d rows in the ledger, want one for each of 3 pseudonyms", rows)
+	}
+	l.about("PATCH", kept, `{"fields":{"email":null}}`).want(t, 200, "")
+	records := l.node.Records()
+
+	l.restart(l.loseShards)
+	l.call("GET", "/readyz", "").want(t, 503, "unavailable")
+	foreign := initConfig(t)
+	initialise(t, foreign)
+	for from, want := range map[string]string{foreign.Folder: "is of the cluster", filepath.Join(backup, "none"): "want the copied folder"} {
+		if p := l.recover(from); !strings.Contains(p.Error, want) {
+			t.Errorf("got %+v, want %q", p, want)
+		}
+	}
+	if p := l.recover(backup); p.State != operator.Recovered {
+		t.Fatalf("got %+v", p)
+	}
+	if body := l.about("GET", kept, "").want(t, 200, "").body; strings.Contains(body, "email") || !strings.Contains(body, "display_name") {
+		t.Error("want the name, and not the erased field")
+	}
+	for _, d := range []deposited{shop, clinic, third} {
+		l.about("GET", d, "").want(t, 404, "not-found")
+		l.about("PATCH", d, ada).want(t, 409, "erased")
+	}
+	if l.about("DELETE", clinic, "", asClinic...).want(t, 200, "").body != receipt || l.node.Records() != records {
+		t.Errorf("another receipt, or %d records where there were %d", l.node.Records(), records)
+	}
+}
+
+func TestARecoveryTakesEnoughCustodiansForOneOrder(t *testing.T) {
+	l := newLone(t, "continuous")
+	if given := l.give(0, "/a"); given.Ticket != "" || given.Given != 1 || given.Needed != 2 {
+		t.Errorf("one share: %+v", given)
+	}
+	for from, share := range map[string][]byte{"/a": l.share(0), "/b": []byte("cloakroom-share-1.none")} {
+		if _, err := l.node.Recovery().OrderRecovery(t.Context(), operator.RecoveryOrder{From: from}, share); !errors.Is(err, cloakroom.ErrShare) {
+			t.Errorf("the same share again, or none: %v", err)
+		}
+	}
+	if given := l.give(1, "/b"); given.Ticket != "" || !given.Anew {
+		t.Errorf("a share for another order: %+v", given)
+	}
+	if l.give(2, "/b").Ticket == "" {
+		t.Error("two shares for one order get no ticket")
+	}
+	if _, err := l.node.Recovery().FollowRecovery("", true); !errors.Is(err, cloakroom.ErrState) {
+		t.Errorf("without the ticket: %v", err)
+	}
+}
+
+func TestTheReceiptAboutFiles(t *testing.T) {
+	l := newLone(t, "continuous")
+	d := l.deposit(ada)
+	path := fmt.Sprintf("/v1/subjects/%s/receipt", d.ID)
+	l.call("GET", path, "").want(t, 409, "conflict")
+	l.about("DELETE", d, "").want(t, 200, "")
+	l.call("GET", path, "", asShop...).want(t, 404, "not-found")
+	if body := l.call("GET", path, "").want(t, 202, "").body; body != `{"nodes_missing":1}` {
+		t.Errorf("got %s", body)
+	}
+	l.must(l.node.ForgetWithin(t.Context(), 2))
+	await(t, "the files are renewed", func() bool {
+		l.deposit(ada) // an idle shard takes a minute
+		return l.call("GET", path, "").status == 200
+	})
+	var receipt struct{ Signed, Signature []byte }
+	var public struct{ Keys []struct{ Key []byte } }
+	l.call("GET", path, "").want(t, 200, "").decode(t, &receipt)
+	l.call("GET", "/v1/keys", "").decode(t, &public)
+	if !ed25519.Verify(public.Keys[0].Key, append([]byte("cloakroom/v1/files-receipt\x00"), receipt.Signed...), receipt.Signature) ||
+		!strings.Contains(string(receipt.Signed), d.ID) {
+		t.Error("the receipt does not hold")
+	}
+}

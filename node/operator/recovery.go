@@ -1,0 +1,157 @@
+package operator
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"cloakroom"
+)
+
+// Recovery is about going on when nodes or disks are lost. caller is the name of a principal.
+type Recovery interface {
+	// OrderRecovery takes one share, which lies in lent memory and dies with the call.
+	OrderRecovery(ctx context.Context, order RecoveryOrder, share []byte) (RecoveryShares, error)
+	FollowRecovery(ticket string, confirm bool) (RecoveryProgress, error)
+	AcceptLoss(ctx context.Context, caller string, shards []cloakroom.ShardID, confirm bool) ([]Loss, error)
+	Wiped(ctx context.Context, node string) error
+}
+
+// The states of a recovery.
+const (
+	Planning   = "planning"
+	Planned    = "planned"
+	Recovering = "recovering"
+	Recovered  = "recovered"
+	Failed     = "failed"
+)
+
+// RecoveryOrder is what custodians give their shares for.
+type RecoveryOrder struct {
+	Gone []string // nodes that will not come back
+	From string   // absolute path of a copied folder on the node's machine; "": none
+}
+
+// RecoveryShares is how many custodians have agreed to an order.
+type RecoveryShares struct {
+	Given     int    `json:"given"`
+	Needed    int    `json:"needed"`
+	LapsesSec int    `json:"lapses_s"`
+	Anew      bool   `json:"anew,omitempty"`   // shares for another order were dropped
+	Ticket    string `json:"ticket,omitempty"` // with the last share: it names the recovery
+}
+
+// RecoveryProgress is how far a recovery is.
+type RecoveryProgress struct {
+	State string        `json:"state"` // planning, planned, recovering, recovered or failed
+	Plan  *RecoveryPlan `json:"plan,omitempty"`
+	Error string        `json:"error,omitempty"`
+}
+
+// RecoveryPlan is what a recovery does once it is confirmed.
+type RecoveryPlan struct {
+	// Alone: the directory goes on from one copy, which knows nothing after Newest.
+	Alone    bool        `json:"alone"`
+	Newest   time.Time   `json:"newest,omitzero"`
+	Shards   []ShardPlan `json:"shards"`
+	WaitSec  int         `json:"wait_s"` // until the leases of the missing nodes are over
+	Warnings []string    `json:"warnings,omitempty"`
+}
+
+// ShardPlan is from what one shard goes on.
+type ShardPlan struct {
+	Shard  int       `json:"shard"`
+	Had    int       `json:"had"`              // subjects, as the directory was last told
+	Kept   int       `json:"kept"`             // subjects in the copy
+	Node   string    `json:"node,omitempty"`   // that has the copy; "": there is none
+	Backup bool      `json:"backup,omitempty"` // the copy is in the folder of the order
+	Newest time.Time `json:"newest,omitzero"`  // of the copy
+}
+
+// Loss is what a shard has lost, until an operator accepts it.
+type Loss struct {
+	Shard   int  `json:"shard"`
+	Had     int  `json:"had"`     // subjects, as the directory was last told
+	Kept    int  `json:"kept"`    // subjects in the copy that it went on from
+	Stopped bool `json:"stopped"` // it has no majority, and answers nothing
+}
+
+// A recovery takes no token: the directory that knows the callers may be what is lost.
+var recoveryRoutes = [...]route{
+	{method: "POST", path: "/v1/sys/recovery/shares", name: "order-recovery", change: true, body: true, query: true, serve: (*exchange).orderRecovery},
+	{method: "POST", path: "/v1/sys/recovery", name: "follow-recovery", body: true, serve: (*exchange).followRecovery},
+	{method: "GET", path: "/v1/sys/losses", name: "list-losses", any: []Action{Operate}, query: true, serve: (*exchange).losses},
+	{method: "DELETE", path: "/v1/sys/losses", name: "accept-loss", any: []Action{Operate}, change: true, query: true, serve: (*exchange).losses},
+	{method: "DELETE", path: "/v1/sys/nodes/{name}/files", name: "note-wiped", any: []Action{Operate}, change: true, serve: (*exchange).wiped},
+}
+
+// query reads a query that has no other keys than those.
+func (x *exchange) query(keys ...string) (url.Values, error) {
+	values, err := url.ParseQuery(x.r.URL.RawQuery)
+	for key := range values {
+		if !slices.Contains(keys, key) {
+			err = cloakroom.ErrMalformed
+		}
+	}
+	if err != nil {
+		return nil, malformed("the query takes only " + strings.Join(keys, " and "))
+	}
+	return values, nil
+}
+
+// orderRecovery has the order in the query, so that the body is a share and nothing else.
+func (x *exchange) orderRecovery() (any, error) {
+	return x.withShare(func(share []byte) (any, error) {
+		query, err := x.query("gone", "from")
+		if err != nil {
+			return nil, err
+		}
+		slices.Sort(query["gone"])
+		order := RecoveryOrder{Gone: slices.Compact(query["gone"])}
+		if slices.ContainsFunc(order.Gone, func(name string) bool { return !cloakroom.ValidName(name) }) {
+			return nil, malformed("gone is the name of a node")
+		}
+		if from := query["from"]; len(from) > 0 {
+			if order.From = filepath.Clean(from[0]); len(from) > 1 || !filepath.IsAbs(order.From) {
+				return nil, malformed("from is one absolute path on the machine of the node")
+			}
+		}
+		return x.server.cfg.Recovery.OrderRecovery(x.ctx, order, share)
+	})
+}
+
+func (x *exchange) followRecovery() (any, error) {
+	var body struct {
+		Ticket  string `json:"ticket"`
+		Confirm bool   `json:"confirm"`
+	}
+	if err := x.decode(&body); err != nil {
+		return nil, err
+	}
+	return x.server.cfg.Recovery.FollowRecovery(body.Ticket, body.Confirm)
+}
+
+// losses lists the losses that can be accepted; a DELETE accepts them.
+func (x *exchange) losses() (any, error) {
+	query, err := x.query("shard")
+	if err != nil {
+		return nil, err
+	}
+	var shards []cloakroom.ShardID
+	for _, text := range query["shard"] {
+		number, err := strconv.Atoi(text)
+		if err != nil || number < 0 || number >= cloakroom.MaxShards {
+			return nil, malformed("shard is the number of a shard")
+		}
+		shards = append(shards, cloakroom.ShardID(number))
+	}
+	list, err := x.server.cfg.Recovery.AcceptLoss(x.ctx, x.call.Caller, shards, x.r.Method == http.MethodDelete)
+	return map[string][]Loss{"losses": list}, err
+}
+
+func (x *exchange) wiped() (any, error) { return nil, x.server.cfg.Recovery.Wiped(x.ctx, x.name) }
