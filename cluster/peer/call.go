@@ -368,7 +368,9 @@ func (c *caller) tick() error {
 		c.out.mu.Unlock()
 		return errGhosts
 	}
-	if len(c.waiting) == 0 || heard != c.heard || c.out.writing { // it may not have been asked yet
+	asking := c.out.writing && !c.out.paused // so long that the peer may have no whole question yet
+	c.out.paused = false
+	if len(c.waiting) == 0 || heard != c.heard || asking {
 		c.out.mu.Unlock()
 		c.heard, c.quiet = heard, 0
 		return nil

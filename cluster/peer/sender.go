@@ -28,6 +28,7 @@ type sender struct {
 	batch   uint64   // number of queue[0]; lower ones were begun
 	spare   []byte   // a buffer for the next one
 	writing bool
+	paused  bool // writing has ended since the caller's last tick
 	failed  bool
 	seen    uint64 // progress at the last tick
 	still   int    // ticks since then
@@ -113,6 +114,7 @@ func (s *sender) writeBatch() (more bool) {
 		}
 	}
 	s.writing = len(s.queue) > 0 && !s.failed
+	s.paused = s.paused || !s.writing
 	return s.writing
 }
 

@@ -523,3 +523,20 @@ func TestUnaskedAnswersEndTheConnection(t *testing.T) {
 		}
 	})
 }
+
+// Questions that are asked just as the watch looks, as those on a timer can be, do not keep a
+// dead connection alive.
+func TestShortWritesDoNotHideSilence(t *testing.T) {
+	c := &caller{link: &link{raw: &counted{}}, out: newSender(io.Discard, nil), waiting: map[uint32]*call{1: {}}}
+	for range 2 * ticks {
+		c.out.writing = true
+		if errors.Is(c.tick(), errSilent) {
+			return
+		}
+		c.out.mu.Lock()
+		c.out.writeBatch()
+		c.out.mu.Unlock()
+		c.link.raw.writes.Add(1)
+	}
+	t.Error("the connection is not cut")
+}
