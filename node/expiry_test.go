@@ -171,11 +171,11 @@ func TestExpiredFieldsAreWiped(t *testing.T) {
 			await(t, "its view of the directory is fresh", func() bool { return h.call("GET", "/v1/schema", "").status == 200 })
 		}
 	}
-	slept(2 * time.Minute)
 	c.advance(3 * time.Hour)
-	await(t, "the field has expired", func() bool {
-		return len(nodes[1].resolve([]string{kept.ID}, `["email"]`).Subjects[kept.ID]) == 0
-	})
+	for _, h := range nodes {
+		await(t, "its replica has the new time", func() bool { return time.Until(h.node.ShardTime(0)) > 2*time.Hour })
+	}
+	slept(2 * time.Minute) // only now: a node notes the time once a minute, and sweeps by itself too
 	for range 3 {
 		all()
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"time"
 
 	"cloakroom"
 	"cloakroom/cluster"
@@ -213,4 +214,9 @@ func (n *Node) EraseInShard(ctx context.Context, token, id string) error {
 		_, err = n.proposeErase(ctx, &api.Request{Caller: c}, c, p)
 	}
 	return err
+}
+
+// ShardTime returns the time of this node's replica of a shard.
+func (n *Node) ShardTime(shard cloakroom.ShardID) time.Time {
+	return time.UnixMilli(int64(n.cluster.ShardTime(shard)))
 }

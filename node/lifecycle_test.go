@@ -81,6 +81,7 @@ func sweepUntilExpired(t *testing.T, h *house, c *clock, u *uptime, id string) {
 	await(t, "shard time has passed the expiry", func() bool {
 		return len(h.resolve([]string{id}, `["display_name"]`).Missing) == 1
 	})
+	u.advance(2 * time.Minute) // a node notes the time once a minute, and may just have swept by itself
 	sweep(t, h)
 }
 
