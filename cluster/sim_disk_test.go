@@ -25,17 +25,19 @@ func TestSimulationWithDisks(t *testing.T) {
 	if os.Getenv("SIM_SEEDS") == "" && (testing.Short() || raceEnabled) {
 		seeds = simDiskSeeds / 10
 	}
-	memory := simMemory(t)
-	var suffered atomic.Int64
+	memory, inTime := simMemory(t), simBudget(t)
+	var ran, suffered atomic.Int64
 	t.Cleanup(func() {
-		t.Logf("%d seeds from %d on, %d faults", seeds, from, suffered.Load())
-		if seeds >= 20 && suffered.Load() < int64(seeds) {
+		t.Logf("%d seeds from %d on, %d faults", ran.Load(), from, suffered.Load())
+		if ran.Load() >= 20 && suffered.Load() < ran.Load() {
 			t.Error("the schedules do not happen")
 		}
 	})
 	for seed := from; seed < from+seeds; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			t.Parallel()
+			inTime(t)
+			ran.Add(1)
 			w, broken := simRun(t, uint64(seed), memory, func(w *simWorld) {
 				w.disks, w.kinds = true, simDiskFaultKinds()
 				for _, n := range w.nodes {

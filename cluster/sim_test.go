@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -28,6 +29,20 @@ const (
 	simSeedsShort = 20
 )
 
+// simBudget returns what skips a seed once the time of SIM_BUDGET is used up.
+func simBudget(t *testing.T) func(*testing.T) {
+	budget, err := time.ParseDuration(cmp.Or(os.Getenv("SIM_BUDGET"), "0"))
+	if err != nil {
+		t.Fatalf("SIM_BUDGET: %v", err)
+	}
+	stop := time.Now().Add(budget)
+	return func(t *testing.T) {
+		if budget > 0 && time.Now().After(stop) {
+			t.Skip("the time is used up")
+		}
+	}
+}
+
 // TestSimulation runs the whole cluster in bubbles, one for each seed: nodes
 // with real state behind real TLS, faults drawn from the seed, and clients
 // whose histories must make sense. See SIMULATION.md.
@@ -36,14 +51,7 @@ func TestSimulation(t *testing.T) {
 	if os.Getenv("SIM_SEEDS") == "" && (testing.Short() || raceEnabled) {
 		seeds = simSeedsShort
 	}
-	var stop time.Time
-	if budget := os.Getenv("SIM_BUDGET"); budget != "" {
-		d, err := time.ParseDuration(budget)
-		if err != nil {
-			t.Fatalf("SIM_BUDGET: %v", err)
-		}
-		stop = time.Now().Add(d)
-	}
+	inTime := simBudget(t)
 	memory := simMemory(t)
 	var ran, suffered atomic.Int64
 	t.Cleanup(func() {
@@ -55,9 +63,7 @@ func TestSimulation(t *testing.T) {
 	for seed := from; seed < from+seeds; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			t.Parallel()
-			if !stop.IsZero() && time.Now().After(stop) {
-				t.Skip("the time is used up")
-			}
+			inTime(t)
 			ran.Add(1)
 			suffered.Add(simulate(t, uint64(seed), memory))
 		})
