@@ -3,6 +3,7 @@ package cluster
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"time"
 
 	"cloakroom"
@@ -33,17 +34,22 @@ func (n *network) supersede(by string) {
 	n.c.giveWay()
 }
 
-// heraldPause lies between two calls at the addresses of those that a recovery left behind.
-const heraldPause = 5 * time.Second
+const (
+	// heraldPause lies between two calls at the addresses of those that a recovery left behind.
+	heraldPause = 5 * time.Second
+	// heraldTime is how long after the recovery they are called: the addresses pass to others.
+	heraldTime = 30 * 24 * time.Hour
+)
 
-// herald greets the nodes that the last recovery took for gone, until the cluster closes. A
-// majority that was only cut off learns from the handshake that it has to stop.
+// herald greets the nodes that a recovery took for gone, until the cluster closes. A majority
+// that was only cut off learns from the handshake that it has to stop.
 func (c *Cluster) herald() {
 	for c.rest(c.ctx, nil, heraldPause) == nil {
 		view := c.Directory()
-		for i := range view.Nodes {
-			if n := &view.Nodes[i]; n.State == directory.Removed && n.Removed == view.Lineage.Epoch {
-				c.answersOnce(c.ctx, n)
+		for _, address := range view.Lineage.Left {
+			taken := slices.ContainsFunc(view.Nodes, func(n directory.NodeInfo) bool { return n.Seated() && n.Address == address })
+			if !taken && c.cfg.Clock.Now().Sub(time.UnixMilli(view.Lineage.At)) < heraldTime {
+				c.net.Herald(c.ctx, address)
 			}
 		}
 	}

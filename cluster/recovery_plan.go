@@ -1,12 +1,8 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -14,7 +10,6 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
-	"cloakroom/cluster/wal"
 )
 
 // Recovery is an order to go on from what is left.
@@ -28,11 +23,11 @@ type Recovery struct {
 type Plan struct {
 	// Alone: the directory has lost its majority, and goes on from one copy on this node.
 	// That knows nothing of what happened after Newest; zero: it does not say when.
-	Alone  bool
-	Newest time.Time
-	Schema uint32    // epoch that the directory knows
-	Shards []Finding // those that can't go on by themselves
-	Faults []string  // of copies of the directory that can't be read
+	Alone    bool
+	Newest   time.Time
+	Schema   uint32    // epoch that the directory knows
+	Shards   []Finding // those that can't go on by themselves
+	Warnings []string  // about the directory
 
 	order  Recovery
 	ledger *directory.Machine // of the directory that goes on
@@ -47,9 +42,7 @@ func (c *Cluster) PlanRecovery(ctx context.Context, order Recovery) (*Plan, erro
 		return nil, refusal("this node keeps nothing on disk")
 	}
 	p := &Plan{order: order}
-	if m := c.desk.member.Load(); m != nil && c.shows(c.Directory()) && c.askView() {
-		p.ledger = m.ledger
-	} else if err := c.bestDirectory(p); err != nil {
+	if err := c.planDirectory(p); err != nil {
 		return nil, err
 	}
 	p.view = p.ledger.Load()
@@ -59,68 +52,45 @@ func (c *Cluster) PlanRecovery(ctx context.Context, order Recovery) (*Plan, erro
 	if err := c.checkGone(ctx, p); err != nil {
 		return nil, err
 	}
-	nodes := seatedBut(p.view, order.Gone)
-	if p.Alone {
-		nodes = []string{c.cfg.Node}
-	}
 	for i := range p.view.Shards {
-		f, err := c.survey(ctx, p.view.Shards[i].ID, nodes, p.ledger)
-		if err != nil {
+		if err := c.planShard(ctx, p, &p.view.Shards[i]); err != nil {
 			return nil, err
 		}
-		if !p.Alone && !f.stands(p.view) {
-			continue
-		}
-		if order.Shards != "" {
-			kept, err := c.bestIn(order.Shards, directory.ShardGroup(f.Shard), "", p.ledger)
-			if err != nil {
-				return nil, refusal("the backup cannot be read: %v", err)
-			}
-			f.add(c.cfg.Node, order.Shards, &kept)
-		}
-		f.Had = had(p.ledger, &p.view.Shards[i])
-		p.Shards = append(p.Shards, f)
 	}
-	if len(p.Shards) == 0 {
+	if len(p.Shards) == 0 && !p.Alone {
 		return nil, refusal("there is nothing to recover: the directory and every shard have a majority. 'cloakroom nodes remove --dead' takes out a node that is gone")
 	}
 	return p, nil
 }
 
-// bestDirectory reads every copy of the directory that is in reach, those set aside too, and
-// puts the newest into the plan.
-func (c *Cluster) bestDirectory(p *Plan) error {
-	d := c.cfg.Disk
-	var best wal.Snapshot
-	p.Alone, p.ledger = true, directory.New()
-	for _, dir := range slices.Compact([]string{d.Dir, cmp.Or(p.order.Directory, d.Dir)}) {
-		entries, err := d.FS.ReadDir(dir)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return refusal("%v", err)
-		}
-		for _, entry := range entries {
-			past := &recall{c: c, machine: directory.New()}
-			conf := wal.Config{FS: d.FS, Dir: filepath.Join(dir, entry.Name()), Sign: c.cfg.SignLog, Check: past.entry, CheckSnapshot: past.snapshot}
-			last, err := wal.Read(conf)
-			if conf.Signed = conf.Sign != nil && past.machine.Load().Settings.Level > 0; err == nil && conf.Signed {
-				err = wal.Signed(conf)
-			}
-			switch view := past.machine.Load(); {
-			case errors.Is(err, wal.ErrNone):
-			case err != nil:
-				p.Faults = append(p.Faults, err.Error())
-			case view.ClusterID == c.cfg.ClusterID && cmp.Or(cmp.Compare(view.Lineage.Serial, p.ledger.Load().Lineage.Serial),
-				cmp.Compare(last.Term, best.Term), cmp.Compare(last.Index, best.Index)) > 0:
-				p.ledger, best = past.machine, last
-			}
+// leadLooks is for how many seconds a replica may go on naming a leader without a majority.
+const leadLooks = 5
+
+// planShard adds a shard to the plan, unless it works: then no copy may take its place.
+func (c *Cluster) planShard(ctx context.Context, p *Plan, s *directory.ShardInfo) error {
+	nodes := seatedBut(p.view, p.order.Gone)
+	if p.Alone {
+		nodes = []string{c.cfg.Node}
+	}
+	f, err := c.survey(ctx, s.ID, nodes, p.ledger)
+	voters, _ := votesOf(p.view, s)
+	for look := 0; err == nil && f.led && p.Alone && voters > 1 && look < leadLooks; look++ {
+		if err = c.rest(ctx, nil, time.Second); err == nil {
+			f, err = c.survey(ctx, s.ID, nodes, p.ledger)
 		}
 	}
-	if p.index = best.Index; p.ledger.Load().Epoch == 0 {
-		return refusal("%s", strings.Join(append([]string{"no copy of the directory can be read here: recover on another node, or name a backup with --from"}, p.Faults...), "; "))
+	if err != nil || f.led || !p.Alone && !f.stands(p.view) {
+		return err
 	}
-	if newest := p.ledger.Newest(); newest > 0 {
-		p.Newest = time.UnixMilli(newest)
+	if p.order.Shards != "" {
+		kept, err := c.bestIn(p.order.Shards, directory.ShardGroup(s.ID), "", p.ledger)
+		if err != nil {
+			return refusal("the backup cannot be read: %v", err)
+		}
+		f.add(c.cfg.Node, p.order.Shards, &kept)
 	}
+	f.Had = had(p.ledger, s)
+	p.Shards = append(p.Shards, f)
 	return nil
 }
 
@@ -141,7 +111,7 @@ func (c *Cluster) checkGone(ctx context.Context, p *Plan) error {
 		asked.Go(func() { // ends with its pings
 			switch answers, gone := c.listens(ctx, n), slices.Contains(p.order.Gone, n.Name); {
 			case answers && p.Alone:
-				faults[i] = fmt.Sprintf("%s answers at %s: if it has its folder, let it come up; if not, stop it and name it with --gone", n.Name, n.Address)
+				faults[i] = fmt.Sprintf("%s answers at %s: if it has its folder, let it come up; if not, stop it and name it with --gone: what only its memory holds is lost then", n.Name, n.Address)
 			case answers && gone:
 				faults[i] = fmt.Sprintf("%s is not gone: it answers at %s", n.Name, n.Address)
 			case !answers && !gone:

@@ -182,14 +182,19 @@ func (w *wreck) startAlone(name string) <-chan error {
 // join has nodes that were removed join anew.
 func (w *wreck) join(at string, names ...string) {
 	for _, name := range names {
-		now := w.Now().UnixMilli()
 		was, _ := w.node(at).Directory().Node(name)
-		token := directory.JoinToken{Hash: sha256.Sum256(fmt.Append(nil, name, now)), Expires: now + 60_000, By: "operator"}
-		w.decide(at, &directory.Command{PutJoinToken: &directory.PutJoinToken{Token: token, At: now}})
-		w.decide(at, &directory.Command{UseJoinToken: &directory.UseJoinToken{Hash: token.Hash, At: now, Node: directory.NodeInfo{Name: name, Address: was.Address, Key: was.Key}}})
-		w.decide(at, &directory.Command{AdmitNode: &directory.AdmitNode{Name: name, Key: was.Key, At: now}})
+		w.invite(at, directory.NodeInfo{Name: name, Address: was.Address, Key: was.Key})
+		w.decide(at, &directory.Command{AdmitNode: &directory.AdmitNode{Name: name, Key: was.Key, At: w.Now().UnixMilli()}})
 	}
 	w.all(names...)
+}
+
+// invite registers a node by a join token.
+func (w *wreck) invite(at string, node directory.NodeInfo) {
+	now := w.Now().UnixMilli()
+	token := directory.JoinToken{Hash: sha256.Sum256(fmt.Append(nil, node.Name, now)), Expires: now + 60_000, By: "operator"}
+	w.decide(at, &directory.Command{PutJoinToken: &directory.PutJoinToken{Token: token, At: now}})
+	w.decide(at, &directory.Command{UseJoinToken: &directory.UseJoinToken{Hash: token.Hash, At: now, Node: node}})
 }
 
 // backup is where a node finds one, once bring has put it there.

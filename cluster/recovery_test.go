@@ -112,6 +112,51 @@ func TestAnErasedFieldStaysOutOfABackup(t *testing.T) {
 	})
 }
 
+// The one voter of a shard is on the survivor, so the shard works.
+func TestNoBackupReplacesAShardThatWorks(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWreck(t, directory.Continuous)
+		old := w.cellar.copyOf(w.node("n1"))
+		w.fill("n1", 5)
+		w.twoLoseTheShard("n2", "n3")
+		for _, name := range []string{"n2", "n3"} {
+			w.decide("n1", &directory.Command{DrainNode: &directory.DrainNode{Name: name}}) // they get no new replica
+		}
+		w.recover("n1", without())
+		w.check("n1")
+		w.lose("n2", "n3")
+		w.bring(old.disk, "n1")
+		if plan := w.recover("n1", Recovery{Gone: []string{"n2", "n3"}, Directory: backup.Directory, Shards: backup.Shards}); len(plan.Shards) > 0 {
+			t.Errorf("the plan: %+v", plan.Shards)
+		}
+		w.check("n1")
+	})
+}
+
+// All machines are gone, and a new one starts from the older of two backups.
+func TestARecoveryFromAnOldFolderSaysWhatItLacks(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWreck(t, directory.Continuous)
+		older := w.cellar.copyOf(w.node("n1"))
+		w.erase("n1", 2)
+		passes(time.Second)
+		newer := w.cellar.copyOf(w.node("n2"))
+		w.lose("n1", "n2", "n3")
+		w.must(older.disk.RemoveAll("/shards"))
+		w.cellar.putBack("n1", older)
+		up := w.startAlone("n1")
+		w.recover("n1", without("n2", "n3"))
+		w.must(<-up)
+		if got := w.node("n1").Unwiped(); len(got) != 3 {
+			t.Errorf("disks to wipe: got %v, want the first of n1 too", got)
+		}
+		w.bring(newer.disk, "n1")
+		if said := w.plan("n1", backup).Warnings; len(said) != 1 || !strings.Contains(said[0], "lacks 1 erasures") {
+			t.Errorf("warnings: %q", said)
+		}
+	})
+}
+
 func TestADamagedCopyIsNamedAndNotUsed(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		w := newWreck(t, directory.Continuous)
@@ -129,6 +174,9 @@ func TestADamagedCopyIsNamedAndNotUsed(t *testing.T) {
 			t.Fatalf("found %+v", f)
 		}
 		w.must(<-up)
+		if _, err := w.node("n1").AcceptLoss(t.Context(), nil, true); err == nil || !strings.Contains(err.Error(), "move its folder away") {
+			t.Errorf("the damaged copy is given up: %v", err)
+		}
 		w.bring(sound, "n1")
 		w.recover("n1", backup)
 		w.check("n1")
@@ -141,6 +189,7 @@ func TestThoseWhoWereOnlyCutOffGiveWay(t *testing.T) {
 		w.recover("n1", without("n2", "n3"))
 		w.check("n2")
 		w.fill("n1", 1)
+		w.invite("n1", directory.NodeInfo{Name: "n2", Address: "n4:8202", Key: directory.Digest{2}}) // a new machine takes the name
 		w.net.Heal()
 		w.await("they give way", func() (bool, string) { return w.node("n2").Superseded() && w.node("n3").Superseded(), "not both" })
 		if w.check("n1"); w.node("n1").Removed() {
@@ -171,8 +220,10 @@ func TestOfTwoRecoveriesOneGivesWay(t *testing.T) {
 		w.must(errors.Join(w.node("n2").Recover(t.Context(), second), <-done))
 		w.check("n1")
 		w.check("n2")
+		w.bring(w.cellar.copyOf(w.node("n2")).disk, "n1")
+		w.refuses("n1", backup, "different recoveries")
 		w.net.Heal()
-		passes(3 * heraldPause)
+		passes(6 * heraldPause)
 		if one, other := w.node("n1").Superseded(), w.node("n2").Superseded(); one == other {
 			t.Errorf("gave way: %v and %v", one, other)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
@@ -113,6 +114,8 @@ func (c *Cluster) nothingLeft(ctx context.Context, view *directory.View, l Loss)
 		return cloakroom.Because(cloakroom.ErrUnavailable, fmt.Sprintf("shard %d is about to go on by itself", l.Shard))
 	case f.Copy.Replica != "":
 		return refusal("%s has a copy of shard %d with %d subjects: go on from it with 'cloakroom recover'", f.Node, l.Shard, f.Copy.Subjects)
+	case len(f.Faults) > 0:
+		return refusal("a damaged copy of shard %d would be deleted: move its folder away first: %s", l.Shard, strings.Join(f.Faults, "; "))
 	}
 	if left := c.views.lastEnd() + c.viewLength() - c.uptime(); left > 0 && slices.ContainsFunc(view.Shards[l.Shard].Replicas, func(r directory.ReplicaInfo) bool {
 		n, _ := view.Node(r.Node)

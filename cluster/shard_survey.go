@@ -129,7 +129,8 @@ func (c *Cluster) unstick(ctx context.Context, view *directory.View) {
 		s, before := &view.Shards[i], c.desk.stuck[i]
 		c.desk.stuck[i] = 0
 		all, living := votesOf(view, s)
-		if all == len(living) || len(living) != all/2+1 || !slices.ContainsFunc(living, func(r directory.ReplicaInfo) bool { return r.State == directory.Leaving }) {
+		staying := len(slices.DeleteFunc(slices.Clone(living), func(r directory.ReplicaInfo) bool { return r.State == directory.Leaving }))
+		if dead := all - len(living); dead == 0 || len(living) != all/2+1 || staying > dead {
 			continue
 		}
 		var nodes []string

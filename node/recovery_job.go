@@ -147,7 +147,7 @@ func (n *Node) recovered(plan *cluster.Plan) bool {
 
 // planOf says a plan for operators.
 func planOf(p *cluster.Plan, wait time.Duration) *operator.RecoveryPlan {
-	told := &operator.RecoveryPlan{Alone: p.Alone, Newest: p.Newest.UTC(), WaitSec: int(wait.Round(time.Second).Seconds()), Warnings: slices.Clone(p.Faults)}
+	told := &operator.RecoveryPlan{Alone: p.Alone, Shards: []operator.ShardPlan{}, Newest: p.Newest.UTC(), WaitSec: int(wait.Round(time.Second).Seconds()), Warnings: slices.Clone(p.Warnings)}
 	for _, f := range p.Shards {
 		shard := operator.ShardPlan{Shard: int(f.Shard), Had: f.Had, Kept: int(f.Copy.Subjects), Node: f.Node, Backup: f.Backup != ""}
 		if f.Copy.Time > 0 {

@@ -143,6 +143,8 @@ type hello struct {
 
 	lineage Lineage
 	proof   [proofBytes]byte // guests: zeros
+
+	anyKey bool // not sent: see [Port.Herald]
 }
 
 type answer struct {

@@ -1,6 +1,9 @@
 package peer
 
-import "bytes"
+import (
+	"bytes"
+	"context"
+)
 
 // Lineage names the recovery that a node's cluster went on from. Of two the greater one is
 // the newer. It is zero in a cluster that never had one, and then no handshake carries it.
@@ -42,4 +45,12 @@ func (p *Port) akin(k kind, node string, said Lineage) refusal {
 		p.cfg.Superseded(node)
 	}
 	return refusedLineage
+}
+
+// Herald shakes hands with the node of this cluster at addr, so that it hears of the lineage, and
+// hangs up. Its key need not be the registered one: a new node may have its name.
+func (p *Port) Herald(ctx context.Context, addr string) {
+	if l, err := p.dial(ctx, addr, hello{kind: newcomer, anyKey: true}); err == nil {
+		l.cut(errFinished)
+	}
 }

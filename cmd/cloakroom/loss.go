@@ -102,7 +102,7 @@ func (s *nodeStatus) lossRows() (rows [][]string) {
 		rows = append(rows, []string{"no majority", "start the other nodes; if they are gone for good, `recover` goes on without them"})
 	}
 	if len(s.Unwiped) > 0 {
-		rows = append(rows, []string{"disks to wipe", strings.Join(s.Unwiped, ", ") + ": wipe each, then say `nodes wiped NAME`"})
+		rows = append(rows, []string{"old disks", strings.Join(s.Unwiped, ", ") + ": wipe each that no node of the cluster runs on, then say `nodes wiped NAME`"})
 	}
 	return rows
 }

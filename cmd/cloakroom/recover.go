@@ -163,7 +163,7 @@ func (a *app) printPlan(p *client.RecoveryPlan) error {
 		fmt.Fprintf(a.out, "The directory goes on from one copy, as of %s.\nLater erasures and revocations may be missing: repeat them.\n", moment(p.Newest))
 		fmt.Fprintln(a.out, "If the other nodes are only cut off, they go on serving until somebody stops them.")
 	} else {
-		fmt.Fprintln(a.out, "The directory is whole: every erasure holds.")
+		fmt.Fprintln(a.out, "The directory has its majority: every erasure that it knows holds.")
 	}
 	if p.WaitSec > 0 {
 		fmt.Fprintf(a.out, "The recovery waits until the leases of the missing nodes are over, %d s from now.\n", p.WaitSec)
