@@ -1,0 +1,35 @@
+package directory
+
+import (
+	"bytes"
+	"testing"
+
+	"cloakroom"
+)
+
+// A directory that went on alone has all that format 2 adds.
+func TestTheSnapshotOfLevelOne(t *testing.T) {
+	l := newFeeder(t)
+	l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 1, Lives: l.Load().LivesSeated()}})
+	row := Erasure{Subject: cloakroom.Token{1}, Generation: 1, Index: 9, At: 1000, Version: cloakroom.Version{7: 3}, Domain: 2}
+	l.entered(Done, row)
+	n := l.Load().Nodes[0]
+	voter := func(id string) ReplicaInfo {
+		return ReplicaInfo{ID: id, Address: "at-" + id, Node: n.Name, Life: n.Life, State: Voter}
+	}
+	if err := l.GoOnAlone(&Survivor{Node: n, Replica: voter("r-alone"), ID: ID{9}, At: 2000}); err != nil {
+		t.Fatal(err)
+	}
+	l.want(Done, &Command{ReviveGroup: &ReviveGroup{Group: 1, Seen: l.Load().Epoch, Generation: 2, Replica: voter("r-new"),
+		Seed: Seed{Copy: "r-old"}, Loss: &Loss{Had: 7, Kept: 5}}})
+	l.entered(Conflict, row) // the new generation may have read the ledger already
+	written := image(t, l.Machine)
+	golden(t, "snapshot-2.golden", written)
+	restored := New()
+	if err := restored.Restore(bytes.NewReader(written)); err != nil {
+		t.Fatal(err)
+	}
+	if got, _ := restored.Erased(0, row.Subject); got.Version != row.Version || got.Domain != row.Domain || !bytes.Equal(image(t, restored), written) {
+		t.Errorf("it comes back as another, with the row %+v", got)
+	}
+}
