@@ -71,6 +71,9 @@ func (k *keeping) sow(ctx context.Context, view *directory.View, want *directory
 	if k.c.ticked.Load() < k.sowing.next {
 		return whenever
 	}
+	if k.c.ledger().Load().Epoch < view.Epoch {
+		return whenever // a new replica of the directory shows its view before it has its seat
+	}
 	index, err := k.prepare(view)
 	if err == nil {
 		err = k.plant(replica.Identity{ID: want.ID, Addr: want.Address}, want.Durable, index)
