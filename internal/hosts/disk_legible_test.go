@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -74,7 +75,7 @@ func (f *Fleet) person(t *testing.T, n *Node, token, name string) (id string, se
 	t.Helper()
 	client := f.Client()
 	defer client.CloseIdleConnections()
-	a := n.ask(client, token, "POST", "/v1/subjects", fmt.Sprintf(`{"fields":{"display_name":%q,"shoe_size_abroad":%q}}`, name, "forty two "+name))
+	a := n.insist(client, token, "POST", "/v1/subjects", fmt.Sprintf(`{"fields":{"display_name":%q,"shoe_size_abroad":%q}}`, name, "forty two "+name))
 	var d struct{ ID string }
 	if err := json.Unmarshal(a.body, &d); err != nil || d.ID == "" {
 		t.Fatalf("deposit: code %d", a.code)
@@ -119,7 +120,7 @@ func TestNothingIsLegibleOnTheDisks(t *testing.T) {
 			id, theirs := f.person(t, at, token, fmt.Sprintf("Quirina Ravenscroft %08x", rng.Uint32()))
 			secrets = append(secrets, theirs...)
 			if i%2 == 0 {
-				if a := at.ask(client, token, "DELETE", "/v1/subjects/"+id, ""); a.code != 200 {
+				if a := at.insist(client, token, "DELETE", "/v1/subjects/"+id, ""); a.code != 200 {
 					t.Fatalf("erase: code %d", a.code)
 				}
 			}
@@ -171,7 +172,7 @@ func (f *Fleet) field(t *testing.T, n *Node, token, name string) {
 		Epoch  int              `json:"epoch"`
 		Fields []map[string]any `json:"fields"`
 	}
-	if a := n.ask(client, token, "GET", "/v1/schema", ""); json.Unmarshal(a.body, &schema) != nil {
+	if a := n.insist(client, token, "GET", "/v1/schema", ""); json.Unmarshal(a.body, &schema) != nil {
 		t.Fatal(a)
 	}
 	schema.Fields = append(schema.Fields, map[string]any{"name": name, "type": "text", "purposes": []string{"display"}, "max_retention": "8760h"})
@@ -195,4 +196,17 @@ func (f *Fleet) awaitSnapshots(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+// insist repeats a request that was answered "not now" or "unknown", as one is that meets a
+// leader which was just killed.
+func (n *Node) insist(client *http.Client, token, method, path, body string) (a answer) {
+	n.fleet.t.Helper()
+	Await(n.fleet.t, time.Minute, func() error {
+		if a = n.ask(client, token, method, path, body); a.code == 503 || a.code == 504 {
+			return fmt.Errorf("code %d", a.code)
+		}
+		return nil
+	})
+	return a
 }
