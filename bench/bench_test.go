@@ -32,6 +32,7 @@ func TestSmoke(t *testing.T) {
 	if _, err := os.Stat("/proc/self/stat"); err != nil {
 		t.Skip("no /proc to measure processes with")
 	}
+	needsLock(t)
 	cfg := quick(t)
 	cfg.Only = slices.DeleteFunc(slices.Clone(Scenarios), func(name string) bool { return name == "recovery" })
 	report, err := Run(t.Context(), cfg)

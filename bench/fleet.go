@@ -44,8 +44,8 @@ type fleetNode struct {
 const fleetStart = 10 * time.Minute
 
 // found makes a cluster of that many nodes, which are ready.
-func (r *run) found(ctx context.Context, mode string, nodes int) (f *fleet, err error) {
-	f = &fleet{run: r, name: mode, mode: mode}
+func (r *run) found(ctx context.Context, mode string, nodes int) (_ *fleet, err error) {
+	f := &fleet{run: r, name: mode, mode: mode}
 	if f.dir, err = os.MkdirTemp("", "cloakroom-bench-"); err != nil {
 		return nil, err
 	}

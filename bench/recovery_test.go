@@ -14,6 +14,7 @@ import (
 // The program itself is founded, filled, stopped, killed and unsealed: no other has a
 // disk to come back from.
 func TestRecoveryOfRealNodes(t *testing.T) {
+	needsLock(t)
 	cfg := quick(t)
 	cfg.Cloakroom, cfg.Only = []string{hosts.Build(t, "")}, []string{"recovery"}
 	cfg.Alone, cfg.Missed, cfg.Starts = []int{2000}, 100, 1

@@ -15,6 +15,7 @@ import (
 // back. Nobody is lost on the way, nor by a power cut after it.
 func TestUpgradeFromTheFirstRelease(t *testing.T) {
 	t.Parallel()
+	needsLock(t) // the first release locks at init, whatever its file says
 	today := program(t, "")
 	f := newFleet(t, nil)
 	f.Program, f.Mode = Released(t), "none"
