@@ -62,7 +62,7 @@ func (n *Node) proposeErase(ctx context.Context, req *api.Request, c *caller, id
 		return erased{}, err
 	}
 	if !base.mayKnow(c) {
-		// Who may have been lost can be erased all the same: no import brings them back then.
+		// A caller can erase a subject that may be lost, so that no import brings it back.
 		granted := false
 		base.domain, granted = c.grant.Domains.First()
 		if err := n.unknown(id); !errors.Is(err, errMayBeLost) || !base.record.IsZero() || !granted || req.HasIfMatch {
