@@ -24,9 +24,7 @@ type group struct {
 	patience context.Context
 	giveUp   context.CancelFunc
 
-	// Of the goroutine that tends it.
-	trouble  string // told last
-	troubled int64  // tick
+	troubles troubles // only the goroutine that tends the group uses it
 }
 
 // lead returns the local replica if it leads, and its term.

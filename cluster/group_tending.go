@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"cloakroom/cluster/directory"
@@ -72,16 +71,8 @@ func (c *Cluster) step(ctx context.Context, cmd *directory.Command) error {
 	return c.Order(ctx, cmd)
 }
 
-// sayAgain is how many ticks the same trouble is not told again.
-const sayAgain = 60
-
 // trouble logs why a step was not taken; the next tick tries again. Only the
 // goroutine that tends g calls it.
 func (c *Cluster) trouble(g *group, what string, err error) {
-	now := c.ticked.Load()
-	if errors.Is(err, context.Canceled) || g.trouble == what && now-g.troubled < sayAgain {
-		return
-	}
-	g.trouble, g.troubled = what, now
-	c.cfg.Logger.Warn(what, "group", g.id.String(), "error", err)
+	c.cfg.Logger.Log(c.ctx, g.troubles.level(what, err, c.ticked.Load()), what, "group", g.id.String(), "error", err)
 }

@@ -1,0 +1,46 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+
+	"cloakroom"
+)
+
+// sayAgain is how many ticks pass before the log repeats a warning.
+const sayAgain = 60
+
+// troubles decides which failed steps of one group deserve a warning. Its times are ticks.
+type troubles struct {
+	failing     bool
+	first, last int64 // of the current run of failures
+	warned      string
+	warnedAt    int64
+}
+
+// level notes a failed step and returns its log level. An operator acts on a warning, so
+// an error that the next try usually mends gets one only if it lasts.
+func (t *troubles) level(what string, err error, now int64) slog.Level {
+	if errors.Is(err, context.Canceled) {
+		return slog.LevelDebug
+	}
+	if !t.failing || now-t.last > sayAgain/4 {
+		t.failing, t.first = true, now
+	}
+	t.last = now
+	if transient(err) && now-t.first < toldAfter || t.warned == what && now-t.warnedAt < sayAgain {
+		return slog.LevelDebug
+	}
+	t.warned, t.warnedAt = what, now
+	return slog.LevelWarn
+}
+
+// transient reports whether an election, a restart or a race of two steps can cause err.
+func transient(err error) bool {
+	return slices.ContainsFunc([]error{
+		cloakroom.ErrConflict, cloakroom.ErrState, cloakroom.ErrUnavailable, cloakroom.ErrOutcomeUnknown,
+		cloakroom.ErrStarting, cloakroom.ErrOverloaded, cloakroom.ErrDirectoryStale, context.DeadlineExceeded,
+	}, func(kind error) bool { return errors.Is(err, kind) })
+}
