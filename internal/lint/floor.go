@@ -73,8 +73,12 @@ var plan = map[string][]string{
 	"internal/simnet":    {},
 	"internal/tlsrecord": {},
 	"internal/surface":   {},
+	"internal/wait":      {},
 	"internal/dumptest":  {"", "client", "internal/people"},
 }
+
+// forAll is the one room that every other may import.
+const forAll = "internal/wait"
 
 func floorPlan(t *Tree, report func(string, int, string)) {
 	for _, f := range t.goFiles(false) {
@@ -85,7 +89,7 @@ func floorPlan(t *Tree, report func(string, int, string)) {
 		}
 		for _, spec := range f.AST.Imports {
 			room, ours := roomOf(importPath(spec))
-			if ours && !covers(allowed, room) {
+			if ours && room != forAll && !covers(allowed, room) {
 				report(f.Path, t.line(spec), fmt.Sprintf("%q may not import %q", f.Room, room))
 			}
 		}
