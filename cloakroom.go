@@ -1,6 +1,8 @@
 // Package cloakroom is the vocabulary of the project: its nouns, its sentinel
-// errors and its limits. It holds no implementation and imports no other room,
-// so that every room can speak the same words.
+// errors and its limits. Every other package may import it, so it imports none
+// of them and holds no implementation, only what reads and prints these nouns.
+// The one exception is plain.go: [TellTLS] answers a client that sends plain HTTP
+// to a TLS port.
 //
 // A [Pseudonym] stands for a subject; a [Token] is the keyed handle under which
 // one record of that subject is stored; a [Slot] is the part of the token space
@@ -13,8 +15,8 @@ import (
 )
 
 // Pseudonym is the random UUID (RFC 9562, version 4) that stands for a subject
-// outside Cloakroom. It is personal data for whoever can have it resolved, so
-// it never stands in a log line or an error text.
+// outside Cloakroom. It is personal data for anyone who can resolve it, so
+// it never appears in a log line or an error text.
 type Pseudonym [16]byte
 
 // PseudonymTextLen is the length of the one accepted text form: hex digits in
@@ -89,9 +91,8 @@ func (p *Pseudonym) UnmarshalText(text []byte) (err error) {
 const lanes = 0x0101010101010101
 
 // unhex decodes eight hex digits, the first in the lowest byte, into four
-// bytes, the first in the lowest byte. bad is not 0 if one is no hex digit:
-// then the digit that the nibble stands for is another than was read, or the
-// nibble is larger than 15.
+// bytes, the first in the lowest byte. bad is not 0 if a byte is not a hex digit.
+// Such a byte gives a nibble above 15, or one that encodes to a different digit.
 func unhex(digits uint64) (out uint32, bad uint64) {
 	letters := digits >> 6 & lanes // 1 where the byte can only be a letter
 	nibbles := digits&(lanes*0x0f) + letters*9
@@ -126,8 +127,8 @@ type Slot uint16
 // ShardID names one data shard, counted from 0.
 type ShardID uint16
 
-// FieldNumber names a field for good; names of fields can change, numbers are
-// never used twice.
+// FieldNumber identifies a field permanently. A field's name can change; its
+// number is never reused.
 type FieldNumber uint16
 
 const (
@@ -173,8 +174,8 @@ func ParseVersion(text []byte) (Version, error) {
 	return v, nil
 }
 
-// Index is a position in a shard's history: what a write got, and what a read
-// can wait for. An index of another generation is ignored.
+// Index is a position in a shard's history. A write returns one, and a read
+// can wait for it. An index of another generation is ignored.
 type Index struct {
 	Shard      ShardID
 	Generation uint32

@@ -2,9 +2,9 @@ package cloakroom
 
 import "errors"
 
-// The sentinel errors of the project, one meaning each. The front door maps
-// them to a status and a problem type; what is not listed here is an internal
-// error to the caller. No error ever holds a value, a key or a token.
+// The sentinel errors of the project, one meaning each. internal/problem maps
+// them to an HTTP status, a problem type and an audit outcome. Callers see any
+// other error as an internal error. No error ever holds a value, a key or a token.
 var (
 	// The request is malformed (400).
 	ErrMalformed   = errors.New("malformed request")
@@ -18,7 +18,7 @@ var (
 	ErrErased   = errors.New("the subject was erased")
 	ErrConflict = errors.New("another write holds this place")
 	ErrVersion  = errors.New("the version does not match")
-	// Nodes and principals: not there (404), or not in a state for this (409).
+	// The node or principal does not exist (404), or its state forbids this (409).
 	ErrNoNode      = errors.New("no such node")
 	ErrNoPrincipal = errors.New("no such principal or request")
 	ErrState       = errors.New("not possible in this state")
@@ -35,7 +35,7 @@ var (
 	ErrIdempotency = errors.New("the idempotency key was used with another body")
 	// Too many requests (429).
 	ErrRate = errors.New("too many requests")
-	// Not now, and nothing was done (503).
+	// The node cannot serve the request now, and did nothing (503).
 	ErrSealed           = errors.New("the node is sealed")
 	ErrStarting         = errors.New("the node is starting")
 	ErrOverloaded       = errors.New("overloaded")
@@ -43,11 +43,11 @@ var (
 	ErrUnavailable      = errors.New("the shard cannot answer")
 	ErrDirectoryStale   = errors.New("the directory view is too old")
 	ErrAuditUnavailable = errors.New("the audit log cannot be written")
-	// It may or may not have been done (504).
+	// The write may or may not have been applied (504).
 	ErrOutcomeUnknown = errors.New("outcome unknown: retry with the same idempotency key")
 	// The proposer's schema is behind the shard's; it refreshes and retries.
 	ErrStaleSchema = errors.New("schema epoch is behind")
-	// What is on disk was sealed under a key that this node has not got. Nothing is
-	// wrong with it: newer keys open it.
+	// A file was sealed under a key that this node does not have. The file is not
+	// damaged: a newer keyring opens it.
 	ErrNoKey = errors.New("a key is missing")
 )

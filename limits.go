@@ -1,7 +1,6 @@
 package cloakroom
 
-// Limits that callers can rely on. What a node can be configured to do lies
-// within them.
+// Limits that callers can rely on. No configuration of a node exceeds them.
 const (
 	// Slots is the number of parts the token space is cut into.
 	Slots = 4096

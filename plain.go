@@ -8,14 +8,14 @@ import (
 	"time"
 )
 
-// tellsTLS is the answer to a request without TLS where it is spoken.
+// tellsTLS is the answer to a plain HTTP request on a TLS port.
 var tellsTLS = func() string {
 	const body = `{"type":"/problems/malformed","title":"malformed request","status":400,"detail":"this port speaks TLS: use https://; nothing was done"}` + "\n"
 	return fmt.Sprintf("HTTP/1.1 400 Bad Request\r\nContent-Type: application/problem+json\r\nCache-Control: no-store\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
 }()
 
 // TellTLS answers a client whose TLS handshake failed with err because it speaks
-// plain HTTP. Anybody else is told nothing.
+// plain HTTP. It sends nothing after any other failure.
 func TellTLS(err error) {
 	var header tls.RecordHeaderError
 	if !errors.As(err, &header) || header.Conn == nil {
@@ -33,7 +33,7 @@ func TellTLS(err error) {
 		return
 	}
 	// Closing with unread input resets the connection, and the client would lose
-	// the answer (RFC 9112, 9.6). What comes may be values.
+	// the answer (RFC 9112, 9.6). The input may hold values, so it is wiped.
 	var drop [4 << 10]byte
 	for range 16 {
 		n, err := conn.Read(drop[:])

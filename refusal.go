@@ -1,16 +1,16 @@
 package cloakroom
 
-// Refusal is an error with a detail for the caller: what is wrong here and now,
-// in words of our own, never a value, a key or a token.
+// Refusal is an error with a detail for the caller. The detail says what is
+// wrong in this case. It never holds a value, a key or a token.
 type Refusal struct {
 	Err  error
 	Text string
 }
 
-// Because is err with a detail for the caller.
+// Because returns err with a detail for the caller.
 func Because(err error, detail string) error { return &Refusal{err, detail} }
 
-// Error is the sentinel and the detail.
+// Error returns the sentinel and the detail.
 func (r *Refusal) Error() string { return r.Err.Error() + ": " + r.Text }
 
 // Unwrap returns the sentinel.
