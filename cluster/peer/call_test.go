@@ -209,7 +209,7 @@ func TestDiallingIsPaced(t *testing.T) {
 		}
 		done.Wait()
 		if n := counting.dials.Load(); n != 2 {
-			t.Error(n, "dials for", 100, "calls at once")
+			t.Error(n, "dials for", 100, "concurrent calls")
 		}
 	})
 }
@@ -332,20 +332,7 @@ func (j *jammed) Dial(ctx context.Context, addr string) (net.Conn, error) {
 
 func (j *jammed) Listen(addr string) (net.Listener, error) {
 	l, err := j.Network.Listen(addr)
-	return &jammedListener{l, j}, err
-}
-
-type jammedListener struct {
-	net.Listener
-	j *jammed
-}
-
-func (l *jammedListener) Accept() (net.Conn, error) {
-	conn, err := l.Listener.Accept()
-	if err != nil {
-		return nil, err
-	}
-	return &jammedConn{conn, l.j}, nil
+	return wrapping{l, func(conn net.Conn) net.Conn { return &jammedConn{conn, j} }}, err
 }
 
 type jammedConn struct {

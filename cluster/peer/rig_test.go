@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"strings"
 	"sync"
 	"testing"
@@ -105,6 +106,20 @@ func (r *rig) admit(node, life string) error {
 		return errors.New("not registered")
 	}
 	return nil
+}
+
+// wrapping is a listener that passes each accepted connection through wrap.
+type wrapping struct {
+	net.Listener
+	wrap func(net.Conn) net.Conn
+}
+
+func (l wrapping) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return l.wrap(conn), nil
 }
 
 // logged keeps what was logged.

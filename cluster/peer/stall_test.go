@@ -113,7 +113,7 @@ func TestASilentPeerIsCutOff(t *testing.T) {
 	})
 }
 
-// unread is a carrier whose dialled connections stop reading when told to.
+// unread is a carrier whose accepted connections stop reading when told to.
 type unread struct {
 	*peertest.Network
 	stop atomic.Bool
@@ -121,20 +121,9 @@ type unread struct {
 
 func (u *unread) Listen(addr string) (net.Listener, error) {
 	l, err := u.Network.Listen(addr)
-	return &unreadListener{l, u}, err
-}
-
-type unreadListener struct {
-	net.Listener
-	u *unread
-}
-
-func (l *unreadListener) Accept() (net.Conn, error) {
-	conn, err := l.Listener.Accept()
-	if err != nil {
-		return nil, err
-	}
-	return &unreadConn{Conn: conn, u: l.u, closed: make(chan struct{})}, nil
+	return wrapping{l, func(conn net.Conn) net.Conn {
+		return &unreadConn{Conn: conn, u: u, closed: make(chan struct{})}
+	}}, err
 }
 
 type unreadConn struct {
@@ -242,7 +231,7 @@ func TestACallerThatNeverReadsIsCutOff(t *testing.T) {
 			t.Error("cut off after", took)
 		}
 		if most.Load() > maxInFlight || asked > 20_000 {
-			t.Error(most.Load(), "calls handled at once,", asked, "taken")
+			t.Error(most.Load(), "calls handled together,", asked, "taken")
 		}
 		wellFor(t, a, "b")
 		synctest.Wait()
@@ -298,7 +287,7 @@ func TestBodiesAreBounded(t *testing.T) {
 			t.Error(err)
 		}
 		if n, took := most.Load(), time.Since(from); n != 1<<20 || took != 50*time.Millisecond {
-			t.Errorf("%d bytes at once, took %v", n, took)
+			t.Errorf("%d bytes held together, took %v", n, took)
 		}
 	})
 }
@@ -365,7 +354,7 @@ func TestCallsWaitForTheirTurn(t *testing.T) {
 		}
 		done.Wait()
 		if n := most.Load(); n != maxInFlight {
-			t.Error(n, "at once")
+			t.Error(n, "at the same time")
 		}
 	})
 }
