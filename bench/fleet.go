@@ -17,6 +17,7 @@ import (
 
 	"cloakroom/bench/server"
 	"cloakroom/internal/ports"
+	"cloakroom/internal/wait"
 )
 
 // fleet is a cluster of processes, each with a configuration file and a folder of its
@@ -156,7 +157,7 @@ func (f *fleet) settled(ctx context.Context) error {
 			if err == nil {
 				break
 			}
-			if waited := pass(ctx, 200*time.Millisecond); waited != nil {
+			if waited := wait.For(ctx, 200*time.Millisecond); waited != nil {
 				return errors.Join(err, waited)
 			}
 		}

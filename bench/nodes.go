@@ -8,6 +8,7 @@ import (
 
 	"cloakroom/bench/bareraft"
 	"cloakroom/bench/replicas"
+	"cloakroom/internal/wait"
 )
 
 // theNodes is how many nodes a cluster under measurement has.
@@ -34,14 +35,14 @@ func (r *run) nodesIdle(ctx context.Context) error {
 		return err
 	}
 	defer c.stop()
-	if err := pass(ctx, r.Idle/4); err != nil { // what the start left behind
+	if err := wait.For(ctx, r.Idle/4); err != nil { // what the start left behind
 		return err
 	}
 	before, err := c.server.CPU()
 	if err != nil {
 		return err
 	}
-	if err := pass(ctx, r.Idle); err != nil {
+	if err := wait.For(ctx, r.Idle); err != nil {
 		return err
 	}
 	after, err := c.server.CPU()
@@ -167,9 +168,9 @@ func (r *run) failovers(ctx context.Context, ours *replicas.Bench, out *Replicas
 			return err
 		}
 		whole = append(whole, time.Since(start).Seconds())
-		for _, wait := range shards {
-			waits = append(waits, wait.Seconds())
-			slowest = max(slowest, wait.Seconds())
+		for _, took := range shards {
+			waits = append(waits, took.Seconds())
+			slowest = max(slowest, took.Seconds())
 		}
 		worst = append(worst, slowest)
 	}
@@ -177,18 +178,6 @@ func (r *run) failovers(ctx context.Context, ours *replicas.Bench, out *Replicas
 	out.BackAfter, out.WorstOfADeath, out.RejoinedWithin = *spreadOf(waits), *spreadOf(worst), *spreadOf(whole)
 	r.logf("%-28s median %.2f s, worst %.2f s over %d shards", "writes back after a death", out.BackAfter.Median, out.BackAfter.Max, len(waits))
 	return nil
-}
-
-// pass lets time pass.
-func pass(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 // nextAddr returns the address i ports above addr.

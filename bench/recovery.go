@@ -11,6 +11,7 @@ import (
 	"cloakroom/bench/load"
 	"cloakroom/bench/server"
 	"cloakroom/internal/ports"
+	"cloakroom/internal/wait"
 )
 
 // recovery measures what logs on disk cost and what they bring, with real processes:
@@ -69,7 +70,8 @@ func (r *run) withAndWithoutDisks(ctx context.Context, out *Recovery) error {
 	return r.missedWrites(ctx, out, kept)
 }
 
-// importInTurns fills both clusters, a part at a time; who goes first changes.
+// importInTurns fills both clusters, a part at a time; they take turns to go
+// first.
 func (r *run) importInTurns(ctx context.Context, out *Recovery, none, kept *fleet) error {
 	took := map[*fleet]time.Duration{}
 	for part := range importParts {
@@ -138,7 +140,7 @@ func (f *fleet) watchDisks() (stop func() (int64, error)) {
 				used, err := server.DiskUse(n.folder(), "audit.log")
 				most.bytes, most.err = max(most.bytes, used), errors.Join(most.err, err)
 			}
-			if most.err != nil || pass(ctx, diskLooks) != nil {
+			if most.err != nil || wait.For(ctx, diskLooks) != nil {
 				break
 			}
 		}
@@ -216,7 +218,7 @@ func (n *fleetNode) caughtUp(ctx context.Context, goal map[string]float64) error
 		if behind == 0 {
 			return nil
 		}
-		if err := pass(ctx, 20*time.Millisecond); err != nil {
+		if err := wait.For(ctx, 20*time.Millisecond); err != nil {
 			return fmt.Errorf("%s is behind in %d shards: %w", n.name, behind, err)
 		}
 	}

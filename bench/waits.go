@@ -9,6 +9,7 @@ import (
 
 	"cloakroom/bench/load"
 
+	"cloakroom/internal/wait"
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
@@ -40,7 +41,7 @@ func (r *run) refill(ctx context.Context, n *fleetNode, people int) error {
 		if _, err := c.store(ctx, from, min(from+storeBatch, people)); err != nil && ctx.Err() == nil {
 			return err
 		}
-		if pass(ctx, time.Since(begin)) != nil { // half of the time is the other's
+		if wait.For(ctx, time.Since(begin)) != nil { // half of the time is the other's
 			break
 		}
 	}

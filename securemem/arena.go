@@ -60,7 +60,7 @@ type ArenaStats struct {
 	Purposes      map[string]int64 // :: purpose of the slab → bytes used
 }
 
-// newArena maps the first region at once, so that Open finds out what the
+// newArena maps the first region immediately, so that Open finds out what the
 // kernel refuses.
 func newArena(m *Memory, limit int64, how protection, fallBack bool) (*Arena, error) {
 	a := &Arena{memory: m, limit: limit, how: how, fallBack: fallBack, slabs: make(map[*Slab]struct{})}

@@ -170,8 +170,8 @@ func TestChurnKeepsFragmentationBounded(t *testing.T) {
 	}
 }
 
-// TestSlabsShareAnArena runs slabs of several shards at once; with the race
-// detector it checks the arena's locking.
+// TestSlabsShareAnArena runs slabs of several shards at the same time; with the
+// race detector it checks the arena's locking.
 func TestSlabsShareAnArena(t *testing.T) {
 	m := openTest(t, Config{Lock: LockOff, Limit: 128 << 20})
 	var wait sync.WaitGroup

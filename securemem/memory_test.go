@@ -26,7 +26,7 @@ func TestParseLockMode(t *testing.T) {
 	}
 }
 
-// TestConfigReportsEveryFault at once.
+// All faults of a Config are reported together.
 func TestConfigReportsEveryFault(t *testing.T) {
 	_, err := Open(Config{Lock: 9, Backend: "rot13", Limit: -1})
 	if err == nil {

@@ -13,7 +13,7 @@ import (
 
 const (
 	maxBuffer  = 16 << 20 // bytes
-	maxWaiters = 4096     // requests that wait for a buffer; more are refused at once
+	maxWaiters = 4096     // requests that wait for a buffer; more are refused immediately
 )
 
 // largestBlock is the largest buffer of a pool of n bytes: the power of two at
@@ -23,9 +23,9 @@ func largestBlock(n int) int {
 	return min(1<<(bits.Len(uint(quarter))-1), maxBuffer)
 }
 
-// Pool hands out guarded buffers in classes of 4 KiB × 2^k. Who finds it empty
-// waits in line: first come, first served, whatever the size, so that large
-// requests are not starved by small ones.
+// Pool hands out guarded buffers in classes of 4 KiB × 2^k. A caller that finds
+// it empty waits in line: first come, first served, whatever the size, so that
+// large requests are not starved by small ones.
 //
 // A request's first buffer comes from [Pool.Get], all further ones from
 // [Pool.More]. First buffers take half of the pool at most, and those who hold
@@ -71,14 +71,14 @@ func newPool(mem []byte) *Pool {
 // MaxBuffer is the largest buffer one request may have, in bytes.
 func (p *Pool) MaxBuffer() int { return leafBytes << p.order }
 
-// Get returns a zeroed buffer of n bytes. It waits for its share until ctx
-// ends, then returns cloakroom.ErrOverloaded; at once if the line is full.
-// More than [Pool.MaxBuffer] bytes is cloakroom.ErrTooLarge.
+// Get returns a zeroed buffer of n bytes. It waits for its share until ctx ends,
+// then returns cloakroom.ErrOverloaded. If the line is full it returns that
+// immediately. More than [Pool.MaxBuffer] bytes is cloakroom.ErrTooLarge.
 //
 // A request calls Get once, and [Pool.More] while it holds a buffer.
 func (p *Pool) Get(ctx context.Context, n int) (*Buffer, error) { return p.get(ctx, n, true) }
 
-// More is Get for who holds a buffer of this pool already.
+// More is Get for a caller that holds a buffer of this pool already.
 func (p *Pool) More(ctx context.Context, n int) (*Buffer, error) { return p.get(ctx, n, false) }
 
 func (p *Pool) get(ctx context.Context, n int, first bool) (*Buffer, error) {

@@ -112,7 +112,7 @@ func TestDeadlineIsOverloaded(t *testing.T) {
 }
 
 // TestFirstComeFirstServed: a large request in line is not overtaken, and one
-// that gives up lets the next pass at once.
+// that gives up lets the next pass immediately.
 func TestFirstComeFirstServed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := testPool()

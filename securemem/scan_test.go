@@ -35,8 +35,8 @@ func TestNoKeyOnTheHeap(t *testing.T) {
 // TestScanFindsPlantedKey shows that the scan can fail.
 func TestScanFindsPlantedKey(t *testing.T) { runChild(t, "planted key", false) }
 
-// maskedKey is the test's key, each byte inverted, so that neither the key nor
-// a needle for it stands in the binary or on the heap of who searches.
+// maskedKey is the test's key, each byte inverted, so that neither the key nor a
+// needle for it stands in the binary or on the heap of the searching process.
 func maskedKey() [KeyBytes]byte {
 	var masked [KeyBytes]byte
 	for i := range masked {

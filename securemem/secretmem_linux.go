@@ -30,8 +30,8 @@ func mapSecret(p unsafe.Pointer, n int) error {
 	return touch(mem)
 }
 
-// mapSecretFile closes the descriptor at once: an open one could be taken with
-// pidfd_getfd(2) and mapped by another.
+// mapSecretFile closes the descriptor immediately: an open one could be taken
+// with pidfd_getfd(2) and mapped by another.
 func mapSecretFile(p unsafe.Pointer, n, flags int) ([]byte, error) {
 	fd, err := unix.MemfdSecret(unix.O_CLOEXEC)
 	if err != nil {

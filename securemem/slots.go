@@ -15,8 +15,8 @@ func newSlots(n uint32, class uint16, bytes int) slots {
 }
 
 // takeRandom takes one of the free slots, each with the same probability. The
-// generator is the runtime's ChaCha8, seeded by the system: who sees some
-// places cannot tell the next.
+// generator is the runtime's ChaCha8, seeded by the system: knowing some places
+// does not reveal the next.
 func (s *slots) takeRandom() uint32 {
 	skip := rand.IntN(int(s.free))
 	for i, word := range s.used {

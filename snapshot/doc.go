@@ -1,7 +1,8 @@
-// Package snapshot owns the form in which the state of one replica leaves its
-// memory: a header anyone can read, the state as an age stream
-// (age-encryption.org/v1) to the post-quantum snapshot identity of its key
-// epoch, and a signature of the cluster over both. It is drawn in format.go.
+// Package snapshot owns the format in which a replica's state goes to disk or to
+// another node. A snapshot has three parts: a public header, the state as an age
+// stream (age-encryption.org/v1) encrypted to the post-quantum snapshot identity
+// of its key epoch, and the cluster's signature over both. format.go has the byte
+// table.
 //
 // It writes and reads streams, in both directions with two chunks of 64 KiB
 // in memory, and opens no file and no connection. It never sees a keyring:

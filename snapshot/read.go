@@ -15,8 +15,8 @@ import (
 
 // Open is what a [Reader] needs to know, and of a keyring.
 type Open struct {
-	// Want is what the snapshot must be of, in every part. Who takes what
-	// comes fills it from [ReadHeader].
+	// Want is what the snapshot must be of, in every part. A caller that accepts any
+	// snapshot fills it from [ReadHeader].
 	Want Origin
 	// Identity returns the snapshot identity of an epoch.
 	Identity func(cloakroom.Epoch) (age.Identity, error)

@@ -90,10 +90,10 @@ func TestWriterWantsTheLengthItWasTold(t *testing.T) {
 		pieces [][]byte
 		fails  string
 	}{
-		"too much at once": {[][]byte{append(bytes.Clone(state), 0)}, "write"},
-		"too much in two":  {[][]byte{state, {0}}, "write"},
-		"too little":       {[][]byte{state[1:]}, "close"},
-		"nothing":          {nil, "close"},
+		"one long write":  {[][]byte{append(bytes.Clone(state), 0)}, "write"},
+		"too much in two": {[][]byte{state, {0}}, "write"},
+		"too little":      {[][]byte{state[1:]}, "close"},
+		"nothing":         {nil, "close"},
 	} {
 		var out bytes.Buffer
 		cfg := seal(t)

@@ -237,8 +237,8 @@ func (r *epollRun) read(conn int) error {
 	return r.done(conn)
 }
 
-// done takes a whole reply, and in a closed run sends the next request at
-// once.
+// done takes a whole reply, and in a closed run sends the next request
+// immediately.
 func (r *epollRun) done(conn int) error {
 	c := &r.conns[conn]
 	r.now = time.Now()

@@ -167,7 +167,8 @@ func (s *Server) Stop() {
 	}
 }
 
-// Kill ends the process at once, as a power cut does, and waits until it is gone.
+// Kill ends the process immediately, as a power cut does, and waits until it is
+// gone.
 func (s *Server) Kill() {
 	s.cmd.Process.Kill()
 	<-s.done

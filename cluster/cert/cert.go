@@ -2,10 +2,10 @@
 // root per cluster, signed by the cluster CA key, and one certificate per node
 // that names node and cluster.
 //
-// It holds no key: the CA signs through a [crypto.Signer], and of a node's key
-// only the public half comes here. It has no clock and no randomness of its
-// own. A certificate says who somebody is; whether they are still a member is
-// the directory's to say. Functions only, safe for concurrent use.
+// It holds no key: the CA signs through a [crypto.Signer], and only the public
+// half of a node's key comes here. It has no clock and no randomness of its own.
+// A certificate proves a name; the directory decides whether that node is still a
+// member. All functions are safe for concurrent use.
 package cert
 
 import (

@@ -1,7 +1,7 @@
-// Package command is the language of a shard's log: what a proposer can ask of
-// a shard ([Command]), how many commands travel as one entry ([Batch]), what
-// each is answered ([Result]), what a subject record looks like
-// ([SubjectRecord]), and how sealed records come back from a read ([Records]).
+// Package command defines the entries of a shard's log: a request to a shard
+// ([Command]), several commands in one entry ([Batch]) and the answer to each
+// ([Result]). It also defines the record of a subject ([SubjectRecord]) and the
+// sealed records that a read returns ([Records]).
 //
 // It sees tokens and sealed records, never a value or a key. Its functions
 // have no state and are safe for concurrent use; its types are plain values.
@@ -71,8 +71,8 @@ const (
 	// [VersionMismatch].
 	HasExpected Flags = 1 << 1
 	// ReplaceOnly makes a put or bind onto a subject that is not there answer
-	// [NotFound]; one whose expiry has passed is there until it is wiped. Whoever
-	// knows a subject by a link must not make it anew without that link.
+	// [NotFound]; one whose expiry has passed is there until it is wiped. A caller
+	// that knows a subject by a link must not create it again without that link.
 	ReplaceOnly Flags = 1 << 5
 	// LaterExpiry has a put or bind keep the expiry that it finds if that is
 	// later: one that lists only some of the fields must not end the others.

@@ -113,7 +113,7 @@ func TestLinksMerge(t *testing.T) {
 		tokens := rapid.SliceOfNDistinct(rapid.Byte(), 1, MaxLinks, rapid.ID).Draw(t, "tokens")
 		var got Links
 		for rest := tokens; len(rest) > 0; {
-			n := rapid.IntRange(1, len(rest)).Draw(t, "at once")
+			n := rapid.IntRange(1, len(rest)).Draw(t, "batch size")
 			c := Command{}
 			for _, first := range rest[:n] {
 				c.Links = append(c.Links, Link{Kind: Handle + LinkKind(first&1), Token: cloakroom.Token{first}})

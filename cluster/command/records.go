@@ -12,8 +12,8 @@ type Records struct {
 	// Time is the latest shard time of the reads, in unix milliseconds.
 	// Records whose expiry lies at or before it are hidden.
 	Time uint64
-	// Schema is the highest schema epoch that the shards read have heard of.
-	// Whoever works by an older one may have been told fields that have retired.
+	// Schema is the highest schema epoch that the shards read have heard of. A reader
+	// with an older schema may have been given fields that have retired.
 	Schema uint32
 }
 

@@ -94,7 +94,7 @@ func (r *row) whole() [keyBytes]byte {
 	return key
 }
 
-// chunkRows is how many rows are copied at once, when a snapshot still holds
+// chunkRows is how many rows are copied together, when a snapshot still holds
 // those that a command changes.
 const chunkRows = 256
 
@@ -103,9 +103,9 @@ type chunk struct {
 	rows [chunkRows]row
 }
 
-// ledger is the list of erasures: rows in the order they came, a changed one
-// in its old place. Whoever reads takes the chunks as they are; the writer
-// copies those that somebody may hold before it changes them.
+// ledger is the list of erasures: rows in the order they came, a changed one in
+// its old place. A reader takes the chunks as they are; the writer copies those
+// that somebody may hold before it changes them.
 //
 // A ledger is safe for concurrent use.
 type ledger struct {

@@ -185,7 +185,7 @@ func TestTheLedgerIsBoundedAndSmall(t *testing.T) {
 	}
 }
 
-// Whoever reads sees the ledger of one moment, whatever comes meanwhile.
+// A reader sees the ledger of one moment, whatever comes meanwhile.
 func TestTheLedgerIsReadAsItWas(t *testing.T) {
 	l := newRecorder(t)
 	for i := range 2 * chunkRows {

@@ -56,9 +56,9 @@ func (v *View) NeedsSecond(g *Grant) bool {
 // has reports whether the grant allows a.
 func (g *Grant) has(a Action) bool { return slices.Contains(g.Actions, a) }
 
-// Parted returns which two duties g mixes that no one holds together, or "".
-// Who runs the nodes, who hands out rights, who holds the keys and who looks at
-// what the others did are four, and none of them sees values.
+// Parted names two duties that g combines although no principal may hold both, or
+// returns "". There are four duties: running the nodes, handing out rights,
+// holding the keys and auditing. None of them may see values.
 func (g *Grant) Parted() string {
 	duty := ""
 	for _, a := range []Action{Operate, Access, Custody, Audit, Resolve, Read} {
@@ -152,8 +152,8 @@ func requestPrincipal(next *View, ask *Request) Result {
 	return Result{}
 }
 
-// same reports whether two requests differ in their times at most: who asks
-// again, not sure to have been heard, meets the one that waits.
+// same reports whether two requests differ only in their times. A caller that
+// repeats its request therefore gets the one that is already waiting.
 func (v *View) same(waiting *Request, r Request) bool {
 	r.At, r.Expires = waiting.At, waiting.Expires
 	return v.RequestHash(waiting) == v.RequestHash(&r)

@@ -145,7 +145,7 @@ func TestRequestsEnd(t *testing.T) {
 	}
 }
 
-// Who loses the right to ask takes what waits along.
+// A waiting request ends when its principal loses the right to make it.
 func TestARequestEndsWithWhoAskedForIt(t *testing.T) {
 	l := two(t)
 	l.want(Done, &Command{PutPrincipal: accessor("access-3", 7)})

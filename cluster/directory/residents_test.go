@@ -210,7 +210,7 @@ func TestReplicasAreRefused(t *testing.T) {
 		"bad address":       {Invalid, func(a *AddReplica) { a.Replica.Address = "10.0.0.1:7" }},
 		"no life":           {Invalid, func(a *AddReplica) { a.Replica.Life = "" }},
 		"no node":           {Invalid, func(a *AddReplica) { a.Replica.Node = "" }},
-		"a voter at once":   {Invalid, func(a *AddReplica) { a.Replica.State = Voter }},
+		"a voter directly":  {Invalid, func(a *AddReplica) { a.Replica.State = Voter }},
 		"no such group":     {NotFound, func(a *AddReplica) { a.Group = 5 }},
 		"largest group":     {NotFound, func(a *AddReplica) { a.Group = 1<<32 - 1 }},
 		"unknown node":      {NotFound, func(a *AddReplica) { a.Replica.Node = "n9" }},

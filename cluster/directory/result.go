@@ -19,7 +19,7 @@ const (
 	NotFound  Code = 4 // what it names is not there
 	Exhausted Code = 5 // no number or no place is left
 	Already   Code = 6 // what it asks for is so: a repeat, or somebody else was first
-	Denied    Code = 7 // who asks may not
+	Denied    Code = 7 // the caller lacks the right
 	Used      Code = 8 // the join token was used before
 	Expired   Code = 9 // the join token has expired
 )

@@ -99,10 +99,10 @@ func (s *Schema) Faults(fields []Field) cloakroom.Faults {
 	return faults
 }
 
-// evolve returns the schema that declares fields as its live ones. Fields of
-// the old schema that are not named, or named as retired, are retired and stay;
-// new ones get numbers above all numbers ever used, in the order they come in.
-// All faults are reported at once.
+// evolve returns the schema that declares fields as its live ones. Fields of the
+// old schema that are not named, or named as retired, are retired and stay; new
+// ones get numbers above all numbers ever used, in the order they come in. All
+// faults are reported together.
 func (s *Schema) evolve(fields []Field) (*Schema, cloakroom.Faults) {
 	next := make([]Field, len(s.Fields), len(s.Fields)+len(fields))
 	for i, f := range s.Fields {

@@ -1,6 +1,6 @@
-// Package disk is the one way to files for what outlives a process: logs,
-// snapshots, a node's folder. It owns the small interface [FS] and the order of
-// calls that makes a change durable; it knows nothing of what is written.
+// Package disk is the file system behind everything that outlives a process:
+// logs, snapshots and a node's folder. It owns the small interface [FS] and the
+// order of calls that makes a change durable. It does not look at the contents.
 //
 // Files are made 0600 and folders 0700. An [FS] is safe for concurrent use, a
 // [File] for concurrent ReadAt and WriteAt. disktest has one in memory that

@@ -1,11 +1,11 @@
-// Package gossip hears, through memberlist, which nodes of the cluster others
-// still hear: a second opinion beside this node's own calls. It gives hints and
-// decides nothing; who is a member stands in the directory.
+// Package gossip uses memberlist to learn which nodes the other nodes can still
+// reach: a second opinion beside this node's own calls. It gives hints and
+// decides nothing. Only the directory says which nodes are members.
 //
-// A name in the gossip is a node and its life. Addresses in it are made up from
-// the life, so that nothing real, personal or authoritative travels; where a
-// node is, the cluster port knows. Connections come in through [Config], from a
-// port that lets members in and nobody else.
+// A name in the gossip is a node and its life (one run of its process). Addresses
+// are made up from the life, so nothing real, personal or authoritative travels.
+// Connections come through [Config] from the cluster port, which knows the real
+// addresses and admits members only.
 //
 // A Gossip is safe for concurrent use. No func of the Config may call it.
 package gossip
@@ -65,7 +65,8 @@ const (
 	roundTime = 5 * time.Second
 	// leaveTime is how long word of a leaving has to get out.
 	leaveTime = time.Second
-	// metLimit is how many strangers are met in one look by who knows nobody.
+	// metLimit is how many unknown nodes are contacted in one look by a node that
+	// knows no other.
 	metLimit = 3
 )
 

@@ -28,7 +28,7 @@ const (
 	waitingStreams = 16
 )
 
-// transport is memberlist's network. A packet that can't be sent at once is
+// transport is memberlist's network. A packet that can't be sent immediately is
 // dropped, as UDP would.
 type transport struct {
 	cfg     *Config

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"cloakroom/internal/tlsrecord"
+	"cloakroom/internal/wait"
 )
 
 // accept takes connections until the listener is closed. Out of descriptors
@@ -30,22 +31,10 @@ func (p *Port) accept() {
 			return
 		}
 		p.cfg.Logger.Warn("cannot accept on the cluster port", "error", err)
-		if !p.pause(pause) {
+		if wait.For(p.ctx, pause) != nil {
 			return
 		}
 		pause = min(2*pause, longest)
-	}
-}
-
-// pause waits, and returns false if the port was closed meanwhile.
-func (p *Port) pause(d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-p.ctx.Done():
-		return false
 	}
 }
 

@@ -71,10 +71,10 @@ type Config struct {
 	// is a member no more, and when the port is closed; reads and writes fail
 	// then. nil: this node does not gossip.
 	Gossip func(conn net.Conn, from Peer)
-	// Prove returns what only who has the keys of the cluster can make of a
-	// statement: a MAC, of which nobody learns anything about others. Who can't
-	// prove is a guest, whatever its certificate says. It is called once or twice
-	// a connection. false: this node has no keys now.
+	// Prove returns a MAC of the statement under a key of the cluster. One MAC
+	// reveals nothing about others. A peer without a proof is a guest, whatever its
+	// certificate says. Prove is called once or twice for each connection, and
+	// returns false while this node has no keys.
 	Prove func(statement []byte) (proof [32]byte, ok bool)
 	// Lineage returns that of this node's cluster, false while it has no directory. Superseded
 	// is told of a node that has proven a newer one. Both nil: none is said or compared.
@@ -148,8 +148,8 @@ func (c *Config) check() error {
 	return errors.Join(append(faults, c.checkCertificate(&c.Certificate))...)
 }
 
-// checkCertificate says at once, and not at the first refused connection, that
-// the certificate is another's.
+// checkCertificate reports a certificate of another node immediately, instead of
+// at the first refused connection.
 func (c *Config) checkCertificate(certificate *tls.Certificate) error {
 	if len(certificate.Certificate) == 0 {
 		return errors.New("no certificate")

@@ -62,8 +62,9 @@ func (s *server) part() bool {
 	return s.dead || s.last && s.calls == 0 && s.out.queued == 0 && !s.out.writing
 }
 
-// part asks nothing more here, and says so behind all that was asked. Who says
-// farewell again is cut: each would leave an answer in the queue.
+// part stops new requests on this connection, and tells the peer after the last
+// one. A peer that says farewell again is cut off, because each farewell would
+// leave an answer in the queue.
 func (c *caller) part() error {
 	c.out.mu.Lock()
 	if c.parted {

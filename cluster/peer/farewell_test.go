@@ -11,8 +11,8 @@ import (
 	"cloakroom"
 )
 
-// Whoever called a node that was ending could be left with a call that was sent
-// and not answered, and had to say that its outcome was unknown.
+// A node that ends in order answers every call that was sent to it, so no caller
+// has to report an unknown outcome.
 func TestAnOrderlyEndLeavesNoCallInDoubt(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.start("a")

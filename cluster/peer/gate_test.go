@@ -160,7 +160,7 @@ func TestWhatWaitsBehindAWriteIsUnsent(t *testing.T) {
 	})
 }
 
-// A write that fails says so at once to all who wait.
+// A failed write immediately fails all waiting calls.
 func TestAFailedWriteEndsTheConnection(t *testing.T) {
 	gated(t, func(t *testing.T, r *rig, g *gate, a *Port, seen *atomic.Int64) {
 		g.broken = errors.New("no route to host")
@@ -194,7 +194,7 @@ func TestADeadConnectionIsReplaced(t *testing.T) {
 	})
 }
 
-// Whoever has no time left does not ask.
+// A call with no time left is not sent.
 func TestNoTimeLeftMeansNotSent(t *testing.T) {
 	gated(t, func(t *testing.T, r *rig, g *gate, a *Port, seen *atomic.Int64) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -250,7 +250,7 @@ func TestADialThatIsOvertakenIsDropped(t *testing.T) {
 	})
 }
 
-// Who is refused while it still talks hears why.
+// A peer that is refused while it is still writing learns why.
 func TestAnAlertIsHeardByWhoStillWrites(t *testing.T) {
 	gated(t, func(t *testing.T, r *rig, g *gate, a *Port, seen *atomic.Int64) {
 		strange := newRig(t, r.carrier)

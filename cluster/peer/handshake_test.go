@@ -104,8 +104,8 @@ func TestGarbageIsHungUpOn(t *testing.T) {
 	})
 }
 
-// Whoever says nothing, or too little, or too slowly, is cut after the time of
-// a handshake, and holds up nobody meanwhile.
+// A peer that says nothing, or too little, or too slowly, is cut after the time
+// of a handshake, and holds up nobody meanwhile.
 func TestSlowHandshakeIsCut(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a, b := r.start("a"), r.start("b")
@@ -339,7 +339,7 @@ func TestWrongPeersAreRefused(t *testing.T) {
 // after lets fake time pass.
 func after(d time.Duration) { <-time.NewTimer(d).C }
 
-// says has an impostor give that answer, and the proof of who has the keys.
+// says has an impostor give that answer, and a valid proof of the keys.
 func (r *rig) says(say answer) func(*tls.Conn, *hello) []byte {
 	return func(conn *tls.Conn, h *hello) []byte { return r.answerTo(conn, h, say) }
 }

@@ -97,8 +97,8 @@ func (k kind) protocol() string {
 	}
 }
 
-// class is what connections are counted by. Guests are counted apart: who has
-// only a node's TLS key must not push out the node.
+// class is what connections are counted by. Guests are counted apart: somebody
+// with only a node's TLS key must not push out the node.
 func (k kind) class() kind {
 	switch k {
 	case overdue:

@@ -33,7 +33,7 @@ type link struct {
 	question []byte  // of a stranger
 	answered bool    // under Port.mu: a stranger that is being answered
 	seated   uint64  // accepted: the order of admission
-	server   *server // under Port.mu: who answers calls here
+	server   *server // under Port.mu: answers the calls of this link
 
 	gone  func()       // under Port.mu: called by cut
 	watch func() error // under Port.mu: called at every tick; an error cuts the link
@@ -115,8 +115,8 @@ func (l *link) cut(cause error) {
 	})
 }
 
-// attend has watch called at every tick, and gone when the link is cut, at
-// once if it was.
+// attend has watch called at every tick, and gone when the link is cut,
+// immediately if it was.
 func (l *link) attend(watch func() error, gone func()) {
 	l.port.mu.Lock()
 	_, open := l.port.links[l]

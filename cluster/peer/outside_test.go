@@ -64,7 +64,7 @@ func TestOneHostKeepsNobodyFromJoining(t *testing.T) {
 	})
 }
 
-// Who has its answer and does not hang up is in nobody's way.
+// A stranger that has its answer and does not hang up blocks nobody.
 func TestALingeringStrangerIsInNobodysWay(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		r.start("b", r.welcoming(func(context.Context, Stranger, []byte) []byte { return []byte("in") }))

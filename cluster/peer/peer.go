@@ -53,7 +53,7 @@ type Port struct {
 	outside    []*link               // accepted and not of a member, or not yet; oldest first
 	routes     map[string]*route     // by node
 	streams    map[string]*Stream    // by replica
-	turnstiles map[string]*turnstile // by address; who dials it holds a place
+	turnstiles map[string]*turnstile // by address; each dial holds a place
 	seats      uint64                // accepted connections that were admitted so far
 
 	ticked       atomic.Pointer[time.Time] // when the watch last looked, by the clock that timers go by
@@ -99,15 +99,15 @@ func (p *Port) Addr() string { return p.cfg.Advertise }
 // SetBoot has the port say another boot number from now on.
 func (p *Port) SetBoot(boot uint64) { p.boot.Store(boot) }
 
-// Close closes the listener and every connection, and waits until all that
-// served them has returned; the context of Handle ends at once. Not to be
-// called from Handle.
+// Close closes the listener and every connection, and waits until all that served
+// them has returned; the context of Handle ends immediately. Not to be called
+// from Handle.
 func (p *Port) Close() {
 	p.stop(false)
 	p.running.Wait()
 }
 
-// Cut drops everything at once, like a crash, and does not wait. Close must
+// Cut drops everything immediately, like a crash, and does not wait. Close must
 // still be called.
 func (p *Port) Cut() { p.stop(true) }
 

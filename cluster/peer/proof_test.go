@@ -44,8 +44,8 @@ func (r *rig) answerTo(conn *tls.Conn, h *hello, say answer) []byte {
 // sealed is a Prove of a node that has no keys.
 func sealed([]byte) (none [proofBytes]byte, ok bool) { return none, false }
 
-// doors are the kinds of connections that are for who has the keys, as node a
-// wants them of b.
+// doors are the kinds of connections that require the keys, as node a wants them
+// of b.
 func (r *rig) doors() map[string]hello {
 	_, registered, _ := r.resolve("a")
 	me, _ := parseLife(registered)
@@ -163,7 +163,7 @@ func TestAProofIsGoodForOneConnection(t *testing.T) {
 			t.Error("reflected:", err)
 		}
 		if said := stop(); len(said) > 0 {
-			t.Errorf("%d bytes were said to who reflects", len(said))
+			t.Errorf("%d bytes were sent to a peer that reflects", len(said))
 		}
 	})
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"net"
+
+	"cloakroom/internal/wait"
 )
 
 // route is the way to one life of one node, being made or made.
@@ -70,7 +72,7 @@ func (p *Port) open(node string, r *route) {
 	}
 	r.err = err
 	close(r.ready)
-	p.pause(dialPause)
+	_ = wait.For(p.ctx, dialPause) // a closed port forgets the route too
 	p.forget(node, r)
 }
 
@@ -80,7 +82,7 @@ func (p *Port) settle(node string, r *route, c *caller) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.routes[node] != r {
-		return fmt.Errorf("%w: lost at once, or the node has moved", ErrUnreachable)
+		return fmt.Errorf("%w: the new connection was lost, or the node has moved", ErrUnreachable)
 	}
 	r.caller = c
 	close(r.ready)

@@ -10,9 +10,9 @@ import (
 	"cloakroom/internal/tlsrecord"
 )
 
-// sender writes the frames of one connection, many in one write where many
-// come at once. One goroutine at a time has the writer's role (writing): the
-// one that added a frame while nobody wrote, or else run's.
+// sender writes the frames of one connection, many in one write where many come
+// together. One goroutine at a time has the writer's role (writing): the one that
+// added a frame while nobody wrote, or else run's.
 //
 // Frames are gathered in batches, which are numbered. What stands in a batch
 // that was not begun to be written has not left.

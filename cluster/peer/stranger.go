@@ -39,7 +39,7 @@ var (
 	// CA key was asked for.
 	ErrPin = errors.New("not the cluster that was asked for: its CA key is another")
 	// ErrBusy means that too many strangers are being answered there.
-	ErrBusy = fmt.Errorf("too many join at once: %w", ErrUnreachable)
+	ErrBusy = fmt.Errorf("too many nodes are joining at the same time: %w", ErrUnreachable)
 )
 
 // hearStranger reads the question of one without a certificate, still within

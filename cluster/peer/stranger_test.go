@@ -54,7 +54,7 @@ func TestAStrangerIsAnswered(t *testing.T) {
 	})
 }
 
-// Whoever is not of the cluster that the pin names learns nothing.
+// A server that does not belong to the cluster that the pin names learns nothing.
 func TestAStrangerTellsNobodyElse(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		var heard atomic.Int32
@@ -293,7 +293,8 @@ func TestACertificatePastItsEnd(t *testing.T) {
 	})
 }
 
-// A node is known by its TLS key, on either side, and at once when that changes.
+// A node is known by its TLS key, on either side, and a change of key counts
+// immediately.
 func TestKeysArePinned(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		var pinned atomic.Pointer[[32]byte]

@@ -17,9 +17,9 @@ type papers struct {
 	client, lateClient     *tls.Config // dialling
 }
 
-// newPapers makes the settings of all ends. Nodes verify each other's chain up
-// to the cluster's CA at the time Now says; who it is that the certificate
-// names is looked at next ([link.identify]).
+// newPapers makes the settings of all ends. Nodes verify each other's chain up to
+// the cluster's CA at the time Now says; the name in the certificate is checked
+// next ([link.identify]).
 //
 // No session tickets: a connection lives for long, and a ticket would keep its
 // key material alive beyond it.
@@ -103,8 +103,9 @@ func (p *Port) Trust(certificate tls.Certificate, roots *x509.CertPool) error {
 }
 
 // verifyLate verifies the other side's chain as TLS does, but lets the
-// certificate be past its end. Whoever is let in so must have the very key that
-// is registered for its node, and may say little: see [Config.LateMethods].
+// certificate be past its end. A peer that is let in this way must have the very
+// key that is registered for its node, and may say little: see
+// [Config.LateMethods].
 func verifyLate(state tls.ConnectionState, opts x509.VerifyOptions) error {
 	if len(state.PeerCertificates) == 0 {
 		return errors.New("no certificate")

@@ -5,11 +5,11 @@ import "context"
 // turnstile lets maxDialling dials to one address pass at a time.
 type turnstile struct {
 	places chan struct{}
-	users  int // who passed or waits; under Port.mu
+	users  int // dials that passed or wait; under Port.mu
 }
 
-// enter waits for a place at the turnstile of an address, until ctx ends. Who got
-// one leaves it.
+// enter waits for a place at the turnstile of an address, until ctx ends. A
+// caller that got a place must call leave.
 func (p *Port) enter(ctx context.Context, addr string) (leave func(), err error) {
 	p.mu.Lock()
 	g := p.turnstiles[addr]

@@ -35,7 +35,7 @@ func (s *stuck) at(addr string) (now, most int) {
 	return s.now[addr], s.most[addr]
 }
 
-// A hundred handshakes at once would all come too late where the processor is
+// A hundred handshakes together would all come too late where the processor is
 // scarce: a few pass at a time. Those to another address don't wait for them.
 func TestDialsToOneAddressQueue(t *testing.T) {
 	carrier := &stuck{Carrier: TCP(), now: map[string]int{}, most: map[string]int{}}
@@ -70,7 +70,7 @@ func TestDialsToOneAddressQueue(t *testing.T) {
 	cancel()
 	dialling.Wait()
 	if _, most := carrier.at("silent:1"); most != maxDialling {
-		t.Errorf("%d dials at once, want %d", most, maxDialling)
+		t.Errorf("%d concurrent dials, want %d", most, maxDialling)
 	}
 	if n := len(p.turnstiles); n != 0 {
 		t.Errorf("%d addresses are remembered that nobody dials", n)

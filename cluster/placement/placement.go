@@ -1,8 +1,8 @@
-// Package placement decides where replicas should be, who of them may vote and
-// who should lead. It is pure functions of the directory's view and of what its
-// leader sees of the nodes: no clock, no randomness, no memory. Asking again
-// after an answer was carried out gives the next step, and a cluster that is in
-// balance gives none.
+// Package placement decides where replicas should be, which of them may vote and
+// which should lead. Its functions depend only on the directory's view and on
+// what the directory's leader sees of the nodes: no clock, no randomness, no
+// state. Carry out an answer and ask again to get the next step. A balanced
+// cluster gets none.
 //
 // Its functions are safe for concurrent use.
 package placement

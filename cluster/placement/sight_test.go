@@ -125,7 +125,7 @@ func TestTheDeadStayWhereNobodyCanTakeTheirPlace(t *testing.T) {
 	}
 }
 
-// Whoever hears no majority of the nodes may be the one that is cut off.
+// A node that hears no majority of the nodes may be the one that is cut off.
 func TestNothingIsDoneWithoutAMajorityOfNodes(t *testing.T) {
 	w := fourth(t)
 	w.Apply(&directory.Command{DrainNode: &directory.DrainNode{Name: "n1"}})
@@ -173,8 +173,8 @@ func TestADrainWithNowhereToGoMovesNothing(t *testing.T) {
 	}
 }
 
-// Two of four nodes are drained at once: two others are too few for three
-// replicas, so one stays, and the steps come to an end.
+// Two of four nodes are drained at the same time: two others are too few for
+// three replicas, so one stays, and the steps come to an end.
 func TestTwoDrainsAtOnceComeToAnEnd(t *testing.T) {
 	w := ward(t, 16, "n2", "n3", "n4")
 	settle(t, w)

@@ -76,8 +76,8 @@ func TestErasedStaysErased(t *testing.T) {
 }
 
 // A retry that comes after other writes undoes none of them, brings nothing back
-// that was erased meanwhile, and is told the version of the first try: who writes
-// on the condition of that one is refused.
+// that was erased meanwhile, and is told the version of the first try: a write
+// that is conditional on that version is refused.
 func TestALateRetryUndoesNothing(t *testing.T) {
 	f := newFixture(t)
 	f.do(put(one, field(name, "ada")))
@@ -161,7 +161,8 @@ func TestExpectedVersion(t *testing.T) {
 	wantCode(t, f.do(p), command.Replaced)
 }
 
-// Who knows a subject by a link must not make it anew without that link.
+// A caller that knows a subject by a link must not create it again without that
+// link.
 func TestReplaceOnlyMakesNoSubject(t *testing.T) {
 	f := newFixture(t)
 	p := put(one, field(name, "ada"))

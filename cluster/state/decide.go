@@ -73,11 +73,11 @@ func decide(c *command.Command, b *before, now uint32) decision {
 	return decidePut(c, b, now)
 }
 
-// decidePut: a subject whose expiry has passed but that was not wiped yet is
-// not there for a put, except that a create-only put, which lists only some
-// fields, would leave old ones behind and is refused. A put never moves a
-// subject to another domain: who may write to one could take it from another.
-// One with links stays in its domain for good, since what a handle seals names it.
+// decidePut: a subject whose expiry has passed but that was not wiped yet is not
+// there for a put, except that a create-only put, which lists only some fields,
+// would leave old ones behind and is refused. A put never moves a subject to
+// another domain: a caller that may write to one could take it from another. One
+// with links stays in its domain for good, since what a handle seals names it.
 // Links stay in every case, or what stands under their tokens would be nobody's.
 func decidePut(c *command.Command, b *before, now uint32) decision {
 	if c.Flags&command.ReplaceOnly != 0 && !b.there {

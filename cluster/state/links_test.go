@@ -78,7 +78,7 @@ func TestLinksAreThereAndStay(t *testing.T) {
 	}
 }
 
-// Whoever erases lists fields, not links: the node may not know of them.
+// An erase command lists fields, not links: the node may not know of them.
 func TestEraseTakesHandlesAndMarksAliases(t *testing.T) {
 	f := newFixture(t)
 	f.do(command.Command{Kind: command.Time, Value: 7_000_000})
@@ -101,7 +101,7 @@ func TestEraseTakesHandlesAndMarksAliases(t *testing.T) {
 	again.Subject = aliasA
 	wantCode(t, f.do(again), command.Erased)
 
-	// The handle is free for who comes next; the alias is not.
+	// The handle is free for the next subject; the alias is not.
 	b := bind(one, handle(handleH, "to bob"))
 	b.Subject, b.Fields = bob, nil
 	wantCode(t, f.do(b), command.Created)

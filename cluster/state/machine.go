@@ -25,7 +25,8 @@ type Machine struct {
 	slab  *securemem.Slab
 	watch Watcher // nil: none
 
-	// turn is held by who applies, snapshots or restores. It comes before mu.
+	// turn is held while applying, taking a snapshot or restoring. It comes before
+	// mu.
 	turn    sync.Mutex
 	digest  digest          // guarded by turn
 	command command.Command // guarded by turn: scratch

@@ -29,11 +29,11 @@ func (m *Machine) Read(tokens []cloakroom.Token, dst *command.Records) {
 	ReadShares(share[:], dst, 0)
 }
 
-// ReadShares is Read over several machines of one process at once, which is
+// ReadShares is Read over several machines of one process together, which is
 // twice as fast as one after the other for a page of 100 tokens over 16 shards
-// (BenchmarkRead100). All callers give machines in the same order, each
-// machine once: their locks are held together, and a writer that waits between
-// two readers who took them in different orders would stop all three.
+// (BenchmarkRead100). All callers give machines in the same order, each machine
+// once: their locks are held together, and a writer that waits between two
+// readers who took them in different orders would stop all three.
 //
 // Tokens go in stages (first all buckets, then all slots, then all copies), so
 // that the cache misses of a stage overlap: that is most of the time.

@@ -18,9 +18,9 @@ import (
 // state of format 2.
 var ErrStream = errors.New("not a valid state stream")
 
-// Restore replaces the state by that of a stream. The new state is built
-// beside the old one, checked to the last byte, and put in its place at once;
-// reads are answered from the old one until then. It needs memory for both.
+// Restore replaces the state by that of a stream. The new state is built beside
+// the old one, checked to the last byte, and put in its place in one step; reads
+// are answered from the old one until then. It needs memory for both.
 //
 // On an error, [ErrStream], cloakroom.ErrMemoryFull or the reader's, the old
 // state stays. A machine that stopped stays stopped.
@@ -67,8 +67,8 @@ func (m *Machine) dropSegments(x *index, segments []*segment) {
 	}
 }
 
-// loader fills an index from a stream. Records come in token order, so its segments
-// are made one after the other, each at once in the size that it needs.
+// loader fills an index from a stream. Records come in token order, so its
+// segments are made one after the other, each in its final size.
 type loader struct {
 	machine *Machine
 	index   *index

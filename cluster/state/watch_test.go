@@ -8,7 +8,7 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// witness reads what it is told of, at once.
+// witness reads what it is told of, immediately.
 type witness struct {
 	t       *testing.T
 	machine *Machine

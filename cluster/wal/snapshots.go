@@ -354,7 +354,7 @@ func (w *snapshotWriter) Close() error {
 	return w.settle()
 }
 
-// settle is Close for who has the turn.
+// settle is Close for a caller that has the turn.
 func (w *snapshotWriter) settle() error {
 	k := w.store
 	if newest := k.newest(); newest.Index > w.meta.Index {

@@ -1,7 +1,7 @@
-// Package wal keeps on disk what a replica must not forget across a restart:
-// its log, its term and vote, and its snapshots. It sees what it keeps sealed,
-// and checks it all when it is opened: a log that lost or changed anything it
-// had acknowledged is damaged, and takes the identity of its replica with it.
+// Package wal keeps on disk what a replica must not forget across a restart: its
+// log, its term and vote, and its snapshots. The data is sealed before it gets
+// here. Opening a store checks all of it. A log that lost or changed anything it
+// had acknowledged is damaged, and its replica loses its identity.
 //
 // A [Store] is safe for concurrent use. See DESIGN.md for the files, their
 // formats, and what a crash may leave of them.
@@ -225,8 +225,8 @@ func (s *Store) reaches(want Reach) error {
 	return nil
 }
 
-// lasting makes the names in a folder durable, and its own. Whoever made them may have
-// failed just before that.
+// lasting makes the names in a folder durable, and its own. The process that made
+// them may have failed just before that.
 func lasting(fsys disk.FS, dir string) error {
 	return errors.Join(fsys.SyncDir(dir), fsys.SyncDir(filepath.Dir(dir)))
 }

@@ -10,7 +10,7 @@ import (
 // MaxChanges bounds the changes of one [ChangesReply].
 const MaxChanges = 1 << 15
 
-// ChangesRequest asks what changed behind an entry, of many groups at once.
+// ChangesRequest asks several groups what changed after an entry.
 //
 //	offset  size  content
 //	0       1     format, 1

@@ -95,8 +95,8 @@ func (q *Questions) Next() (Question, bool) {
 //	…       4     number of groups that the node leads, at most MaxGroups
 //	        4 ×   groups, strictly ascending
 //
-// The groups are there if nothing was asked: rounds come with every read, and
-// who leads is of interest once a second.
+// The groups are there if nothing was asked: rounds come with every read, and the
+// leaders are needed only once a second.
 type ConfirmReply struct {
 	Yes         []bool   // one for each question
 	Now         int64    // unix milliseconds

@@ -191,8 +191,8 @@ func (m *EnterReply) Decode(b []byte) error {
 	return r.end()
 }
 
-// RenewRequest asks for a new certificate. Who asks, and for which key, is
-// known by the certificate of the connection, which may be past its end.
+// RenewRequest asks for a new certificate. The certificate of the connection,
+// which may have expired, identifies the node and its key.
 //
 //	offset  size  content
 //	0       1     format, 1

@@ -12,8 +12,8 @@ const (
 	MaxSealedKeys = 64<<10 + 16
 )
 
-// KeysRequest asks for the keys of the cluster. Who asks, and in which life,
-// is known by the connection.
+// KeysRequest asks for the keys of the cluster. The connection identifies the
+// node and its life.
 //
 //	offset  size  content
 //	0       1     format, 1

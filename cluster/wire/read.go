@@ -9,15 +9,15 @@ import (
 )
 
 const (
-	// MaxReadTokens bounds the tokens of one [ReadRequest]. A reply is full with
-	// as many records of 128 bytes; who wants more asks again.
+	// MaxReadTokens bounds the tokens of one [ReadRequest]. A reply is full with as
+	// many records of 128 bytes; a caller that wants more asks again.
 	MaxReadTokens = MaxReadBytes / 128
 	// MaxReadBytes is how many bytes of records a [ReadReply] carries at most.
 	// The largest record fits many times, so a reply always answers something.
 	MaxReadBytes = 1 << 20
 )
 
-// ReadRequest asks for the records of tokens, of many groups at once.
+// ReadRequest asks for the records of tokens in several groups.
 //
 //	offset  size  content
 //	0       1     format, 1

@@ -1,5 +1,5 @@
-// Package wire is the language nodes speak to each other: one request and one
-// reply for each [Method], drawn as byte tables beside their types.
+// Package wire defines the messages between nodes: one request and one reply for
+// each [Method]. A byte table beside each type gives its format.
 //
 // Every message starts with a format byte; integers are big-endian; a string
 // is a 2-byte length and its bytes. A decoder accepts exactly what Append
@@ -29,7 +29,7 @@ const (
 	Propose Method = 2
 	// Change hands one command to the leader of the directory.
 	Change Method = 3
-	// Read asks for records, of many groups at once.
+	// Read asks for records of several groups.
 	Read Method = 4
 	// Confirm asks whether replicas are still in the asker's terms.
 	Confirm Method = 5
@@ -43,7 +43,7 @@ const (
 	Settle Method = 9
 	// Await asks a replica whether it has applied an index.
 	Await Method = 10
-	// Changes asks which subjects changed, of many groups at once.
+	// Changes asks which subjects changed in several groups.
 	Changes Method = 11
 	// Keys asks for the keys of the cluster, by a node that starts.
 	Keys Method = 12

@@ -1,14 +1,14 @@
-// Package collector runs the garbage collector to the end after a handling of
-// keys.
+// Package collector runs the garbage collector after keys were handled, so that
+// no copy of them stays on the heap.
 //
 // What was allocated inside securemem.Do is wiped when the collector finds it
 // unreachable, and it takes two rounds until objects that hung on others are
 // gone as well. Ciphers that were dropped while somebody may have used them give
 // their memory back then, too.
 //
-// Rounds cost every goroutine of the process milliseconds, so those who handle
-// keys share them: [Soon] is enough for a derived key. [Run] is for the end of
-// something that others rely on, such as the start of a node.
+// A round costs every goroutine of the process milliseconds, so callers share
+// rounds: [Soon] is enough for a derived key. Use [Run] at the end of a step that
+// others rely on, such as the start of a node.
 package collector
 
 import (
@@ -31,12 +31,13 @@ var rounds struct {
 	planned atomic.Bool
 }
 
-// Soon has all that is unreachable now gone a quarter of a second later, or as soon
-// after that as the rounds take. It returns at once.
+// Soon schedules a collection of everything that is unreachable now. It starts
+// within a quarter of a second, or after the rounds under way. Soon returns
+// immediately.
 func Soon() {
 	if rounds.planned.CompareAndSwap(false, true) {
 		time.AfterFunc(pause, func() {
-			rounds.planned.Store(false) // before the rounds: who comes from now on needs new ones
+			rounds.planned.Store(false) // before the rounds: a later caller needs new ones
 			Run()
 		})
 	}

@@ -1,5 +1,5 @@
-// Package described holds what a server takes and answers to its OpenAPI
-// description, for tests.
+// Package described checks, in tests, that a server's requests and responses
+// match its OpenAPI description.
 package described
 
 import (

@@ -1,11 +1,10 @@
-// Package history records what clients were told by a store while it ran, and
-// decides afterwards whether a store that keeps its promises can have said so.
+// Package history records the answers that a store gave to its clients, and
+// checks afterwards whether a correct store could have given them.
 //
-// A subject is a register: absent at first, then at one version after the
-// other, each of which one write alone can have given it, and erased for good
-// at last. Two models stand for the two levels of reading: [Register] for
-// linearizable reads, [Lease] for reads under a lease. Porcupine looks for an
-// order of the operations that explains what was seen.
+// A subject is a register. It starts absent, goes through versions, each made by
+// exactly one write, and may end erased for good. There is a model for each kind
+// of read: [Register] for linearizable reads, [Lease] for reads under a lease.
+// Porcupine looks for an order of the operations that explains the answers.
 //
 // A History is safe for concurrent use. Nothing here knows a node, a network or
 // a value: simulations and real nodes use it alike.

@@ -277,8 +277,8 @@ func TestLongHistoriesTakeNoTime(t *testing.T) {
 	t.Logf("%d operations, twice: %v", len(ops), time.Since(begin))
 }
 
-// Answers that do not tell absent from erased once had the search try every
-// order of hundreds of them.
+// Hundreds of answers that do not tell absent from erased must not make the
+// search try every order of them.
 func TestManyReadsOfGone(t *testing.T) {
 	var ops []Operation
 	for i := range time.Duration(300) {

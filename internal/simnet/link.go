@@ -112,7 +112,7 @@ func (n *Net) Heal() {
 // clock it can by other means.
 func (n *Net) Pause(host string) { n.setPaused(host, true) }
 
-// Resume ends a pause. What was held arrives at once.
+// Resume ends a pause. What was held arrives immediately.
 func (n *Net) Resume(host string) { n.setPaused(host, false) }
 
 func (n *Net) setPaused(host string, paused bool) {

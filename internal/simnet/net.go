@@ -4,9 +4,9 @@
 // swallow them in one direction, connections that break, hosts that crash or
 // pause.
 //
-// It starts no goroutine, and whoever waits in it waits on channels and timers
-// of the bubble, so that the bubble's clock moves on. It is safe for concurrent
-// use. It is for tests alone; nothing that is shipped imports it.
+// It starts no goroutine. Callers wait only on channels and timers of the bubble,
+// so the bubble's clock keeps moving. It is safe for concurrent use. Nothing that
+// is shipped imports it.
 package simnet
 
 import (

@@ -170,7 +170,7 @@ func TestAFullWindowWaitsForTheReader(t *testing.T) {
 		if err := <-done; err != nil {
 			t.Error(err)
 		}
-		// Who goes away lets nobody hang.
+		// Closing one end unblocks the other.
 		go func() {
 			_, err := p.ca.Write(make([]byte, 100))
 			done <- err
@@ -178,7 +178,7 @@ func TestAFullWindowWaitsForTheReader(t *testing.T) {
 		synctest.Wait()
 		p.cb.Close()
 		if err := <-done; !errors.Is(err, syscall.ECONNRESET) {
-			t.Errorf("write to who closed: %v", err)
+			t.Errorf("write to a closed peer: %v", err)
 		}
 	})
 }
@@ -359,8 +359,8 @@ func TestTLSOverIt(t *testing.T) {
 			server.Close()
 			done <- err
 		}()
-		// By itself, or reader and writer would meet at the handshake's mutex,
-		// and who waits for a mutex keeps the bubble's clock from moving.
+		// By itself, or reader and writer would meet at the handshake's mutex, and a
+		// goroutine that waits for a mutex keeps the bubble's clock from moving.
 		if err := client.HandshakeContext(t.Context()); err != nil {
 			t.Fatal(err)
 		}

@@ -1,15 +1,15 @@
-// Package tlsrecord chooses how many bytes are written to a TLS connection at
-// once, so that crypto/tls leaves no plaintext on the heap.
+// Package tlsrecord chooses the length of each write to a TLS connection, so that
+// crypto/tls leaves no plaintext on the heap.
 //
-// crypto/tls seals a TLS 1.3 record in place: it appends the plaintext to a
-// buffer of a pool that all connections of the process share, then a byte for
-// the content type and 16 for the tag. A buffer that ends within those 17 is
-// given up for another, with the plaintext in it.
+// crypto/tls seals a TLS 1.3 record in place. It takes a buffer from a pool that
+// all connections of the process share and appends the plaintext, a byte for the
+// content type and 16 for the tag. If the buffer runs out within those 17 bytes,
+// it is abandoned for a larger one, with the plaintext still in it.
 //
-// Where buffers end is known as long as everybody keeps to it. Most end at a
-// size class of the allocator. The one that replaces a buffer given up ends
-// with its record: 1 to 16 bytes further on. And every record of TLS 1.2 that
-// is too long for its buffer makes one of just its own length. So
+// The sizes of the buffers are predictable if all writers use this package. Most
+// are a size class of the allocator. The replacement of an abandoned buffer ends
+// with its record, 1 to 16 bytes further on. A TLS 1.2 record that is too long
+// for its buffer makes one of exactly its own length. Therefore:
 //
 //   - a write with values has a length of which no buffer can end too early
 //     ([Safe], [More]);

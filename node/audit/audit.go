@@ -241,7 +241,8 @@ func (l *Log) failed() error {
 }
 
 // failureCounts is for how long a failed write says that the next one fails too.
-// Who asks before sending requests would otherwise never send one again.
+// Without this limit, a client that checks first would never send a request
+// again.
 const failureCounts = 10 * time.Second
 
 // Denies reports whether requests are denied now, because they can't be recorded.

@@ -10,8 +10,8 @@ import (
 
 // Head is where a log stands: the number of its latest entry, and a hash that
 // covers that entry and all before it. The zero Head is that of a log without
-// entries. Whoever keeps a Head elsewhere can tell later that none of the
-// entries up to it was changed, taken out or put in.
+// entries. A Head that is kept elsewhere proves later that none of the entries up
+// to it was changed, taken out or put in.
 type Head struct {
 	Seq  uint64
 	Hash [sha256.Size]byte

@@ -9,8 +9,8 @@ import (
 	"cloakroom/node/audit"
 )
 
-// Whoever is refused a thousand times leaves eleven lines, and no refusal is
-// forgotten.
+// A caller that is refused a thousand times leaves eleven lines, and no refusal
+// is forgotten.
 func TestStrangersDoNotFillTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := &faulty{room: -1}

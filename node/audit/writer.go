@@ -33,7 +33,7 @@ func newWaiter(deadline time.Duration) *waiter {
 	return w
 }
 
-// batch is what the writer takes at once: a line for each waiter, without its
+// batch is what the writer takes in one turn: a line for each waiter, without its
 // end, and a newline after each.
 type batch struct {
 	bytes   []byte

@@ -1,6 +1,6 @@
-// Package events keeps the latest changes of every shard, in the order of the
-// shards' logs, and reads them out to subscribers. It owns the rings, where
-// subscribers stand in them, and since when nothing is missing.
+// Package events keeps the latest changes of every shard, in log order, and hands
+// them to subscribers. It owns one ring buffer for each shard, the position of
+// each subscriber, and the time up to which a subscriber has missed nothing.
 //
 // It sees tokens and domains, never a pseudonym, a value or a key; it has no
 // clock and no goroutine. A [Feed] is safe for concurrent use, a
@@ -40,8 +40,8 @@ type Change struct {
 
 // Config says what a feed is made of.
 type Config struct {
-	// Bytes bounds the memory of all rings together; default 16 MiB. A ring
-	// that is full forgets its oldest changes, and who had not read them is
+	// Bytes bounds the memory of all rings together; default 16 MiB. A ring that is
+	// full forgets its oldest changes, and a subscriber that had not read them is
 	// told of a gap.
 	Bytes int
 	// Shards is how many rings share the bytes; default 16. A ring takes its
@@ -96,10 +96,10 @@ func New(cfg Config) (*Feed, error) {
 	return f, nil
 }
 
-// Applied takes in the changes of one log entry, all of them at once; their
-// Index is not looked at. An entry that is known already changes nothing: a
-// replica that starts anew applies its log once more. It copies the changes and
-// waits for nobody.
+// Applied takes in the changes of one log entry, all together; their Index is not
+// looked at. An entry that is known already changes nothing: a replica that
+// starts anew applies its log once more. It copies the changes and waits for
+// nobody.
 func (f *Feed) Applied(shard cloakroom.ShardID, index uint64, changes []Change) {
 	f.rings[shard].apply(index, changes)
 }

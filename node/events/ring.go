@@ -11,8 +11,8 @@ import (
 const changeBytes = 32
 
 // ring holds the latest changes of one shard. Changes have sequence numbers,
-// counted here: begin is that of the oldest one held, end that of the next.
-// Whoever stands before begin has a gap.
+// counted here: begin is that of the oldest one held, end that of the next. A
+// subscriber that stands before begin has a gap.
 //
 // The lock is held for one entry's copy, or for a few hundred changes read, so
 // that applying never waits for a subscriber.

@@ -1,6 +1,6 @@
-// Package folder owns what a node keeps on disk beside its logs: who it is,
-// where its peers are, its TLS key and certificate, and the encrypted keyring.
-// DESIGN.md draws it.
+// Package folder owns what a node keeps on disk beside its logs: its identity,
+// the addresses of its peers, its TLS key and certificate, and the encrypted
+// keyring. DESIGN.md lists the files.
 //
 // It sees no PII and no key but the node's TLS key; the keyring is ciphertext
 // when it gets here. One process at a time works on a folder: [Open] and

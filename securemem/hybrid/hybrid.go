@@ -1,12 +1,11 @@
-// Package hybrid makes age identities of the post-quantum kind
-// (age-encryption.org/v1, recipient type mlkem768x25519: HPKE, RFC 9180, with
-// X-Wing) from 32 bytes in guarded memory. The age module makes its own from
-// text only, so that each use would write the seed out and parse it; here the
-// standard library's HPKE makes the key from the bytes. Tests hold both kinds
-// to each other.
+// Package hybrid makes post-quantum age identities from a seed of 32 bytes in
+// guarded memory (age-encryption.org/v1, recipient type mlkem768x25519: HPKE, RFC
+// 9180, with X-Wing). The age module makes identities from text only, so each use
+// would copy the seed into a string. Here the standard library's HPKE makes the
+// key from the bytes. Tests check that both kinds open each other's files.
 //
-// It never keeps a seed, and what it makes of one it makes inside
-// securemem.Do. Everything here is safe for concurrent use.
+// It never keeps a seed, and expands one only inside securemem.Do. Everything
+// here is safe for concurrent use.
 package hybrid
 
 import (

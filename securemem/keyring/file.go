@@ -24,10 +24,10 @@ import (
 //	  32 bytes  SHA-256 of the header, its line feed included
 //	  …         the blob, format 1
 //
-// The header is for who has no key: it says which version this is and whose
-// shares open it. The hash inside holds it to what was sealed, so that nobody
-// who can write to the disk has shares collected for something else. The blob
-// is held to the hash in the header, which the directory has committed.
+// The header can be read without a key: it says which version this is and whose
+// shares open it. The hash inside holds it to what was sealed, so that nobody who
+// can write to the disk has shares collected for something else. The blob is held
+// to the hash in the header, which the directory has committed.
 const fileFormat = 1
 
 // MaxFileBytes bounds a keyring file.

@@ -116,8 +116,8 @@ func TestOpenFileRefuses(t *testing.T) {
 	refused("another identity", cfg, file, stranger)
 }
 
-// Who can write to the disk can't have shares collected for another secret, nor
-// have an old keyring taken for a new one.
+// An attacker who can write to the disk can't have shares collected for another
+// secret, nor have an old keyring taken for a new one.
 func TestFileHeaderIsAuthenticated(t *testing.T) {
 	k := newTestKeyring(t, testConfig(t))
 	file, id := sealFile(t, k)

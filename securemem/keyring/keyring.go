@@ -60,16 +60,16 @@ type Keyring struct {
 	cfg Config
 
 	ring     atomic.Pointer[ring]             // the current version
-	slot     *securemem.Block                 // slot cipher, built at once
+	slot     *securemem.Block                 // slot cipher, built up front
 	tokens   atomic.Pointer[ciphers]          // token ciphers built so far
 	openings atomic.Pointer[openers]          // sealing keys ready to open with
 	sealing  atomic.Pointer[sealing]          // the one to seal with, nil at first
 	entries  atomic.Pointer[directoryCiphers] // of the directory's log
 	request  *mac                             // under the newest request key
 	creds    *mac                             // under the newest credential key
-	source   *mac                             // under the source key, built at once
-	member   *mac                             // under the member key, built at once
-	logs     *mac                             // under the log key, built at once
+	source   *mac                             // under the source key, built up front
+	member   *mac                             // under the member key, built up front
+	logs     *mac                             // under the log key, built up front
 
 	// taking is held while a sealing number is taken, which may last; others
 	// can open meanwhile. It comes before mu.

@@ -1,6 +1,6 @@
-// Package recovery makes and combines the shares of a cluster's recovery
-// secret. Whoever brings enough of them together can open the keyring files of
-// the cluster: after all of it stood still, nobody else can.
+// Package recovery makes and combines the shares of a cluster's recovery secret.
+// Enough shares together open the cluster's keyring files. After all nodes have
+// stopped, nothing else does.
 //
 // The secret is a random scalar of Ristretto255, shared among n people so that
 // any k can restore it and k-1 know nothing (Shamir, by circl's secretsharing).

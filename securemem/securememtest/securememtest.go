@@ -1,6 +1,6 @@
-// Package securememtest gives tests guarded memory. Many run beside each other on
-// machines where 8 MiB or 64 KiB can be locked, so those that are not about
-// locking lock nothing.
+// Package securememtest gives tests guarded memory that is not locked. Many tests
+// run in parallel on machines that can lock only 8 MiB or 64 KiB, so only the
+// tests of locking lock anything.
 package securememtest
 
 import (

@@ -1,8 +1,8 @@
-// Package disktest is a file system in memory for tests: it records what is
-// done, fails or stalls what it is told to, and materialises what a crash at
-// any moment may leave behind.
+// Package disktest is a file system in memory for tests. It records every
+// operation, fails or stalls operations on demand, and builds the states that a
+// crash at any moment may leave behind.
 //
-// What was written reads back at once, as from a page cache. What a power cut
+// What was written reads back immediately, as from a page cache. What a power cut
 // keeps is decided by the record alone: see [FS.Crash].
 package disktest
 
