@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/problem"
 )
 
 // Problem is an answer that is not a success, as the server described it
@@ -90,44 +91,10 @@ func (p *Problem) Name() string {
 
 // Unwrap returns the sentinel the problem stands for, or nil.
 func (p *Problem) Unwrap() error {
-	if err, ok := sentinelByName[p.Name()]; ok {
+	if err := problem.Sentinel(p.Name()); err != nil {
 		return err
 	}
 	return sentinelByStatus[p.Status]
-}
-
-// sentinelByName maps the last part of a problem type.
-var sentinelByName = map[string]error{
-	"malformed":         cloakroom.ErrMalformed,
-	"malformed-id":      cloakroom.ErrMalformedID,
-	"unauthenticated":   cloakroom.ErrUnauthenticated,
-	"denied":            cloakroom.ErrDenied,
-	"purpose":           cloakroom.ErrPurpose,
-	"not-found":         cloakroom.ErrNotFound,
-	"erased":            cloakroom.ErrErased,
-	"conflict":          cloakroom.ErrConflict,
-	"no-node":           cloakroom.ErrNoNode,
-	"no-principal":      cloakroom.ErrNoPrincipal,
-	"state":             cloakroom.ErrState,
-	"fingerprint":       cloakroom.ErrFingerprint,
-	"share":             cloakroom.ErrShare,
-	"join-token":        cloakroom.ErrJoinToken,
-	"version":           cloakroom.ErrVersion,
-	"too-large":         cloakroom.ErrTooLarge,
-	"media-type":        cloakroom.ErrMediaType,
-	"schema":            cloakroom.ErrSchema,
-	"not-random-id":     cloakroom.ErrNotRandomID,
-	"idempotency":       cloakroom.ErrIdempotency,
-	"rate":              cloakroom.ErrRate,
-	"sealed":            cloakroom.ErrSealed,
-	"starting":          cloakroom.ErrStarting,
-	"overloaded":        cloakroom.ErrOverloaded,
-	"memory-full":       cloakroom.ErrMemoryFull,
-	"unavailable":       cloakroom.ErrUnavailable,
-	"directory-stale":   cloakroom.ErrDirectoryStale,
-	"audit-unavailable": cloakroom.ErrAuditUnavailable,
-	"schema-stale":      cloakroom.ErrStaleSchema,
-	"outcome-unknown":   cloakroom.ErrOutcomeUnknown,
 }
 
 // sentinelByStatus stands in where the type is unknown, as when a proxy

@@ -13,6 +13,7 @@ import (
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/importer"
 	"cloakroom/cmd/cloakroom/nodefile"
+	"cloakroom/internal/problem"
 	"cloakroom/node"
 )
 
@@ -67,14 +68,8 @@ func exitCode(err error) int {
 	if errors.Is(err, cloakroom.ErrOutcomeUnknown) {
 		return exitFailed // whatever else it says: it may have been done
 	}
-	for _, notNow := range []error{
-		errNotSafe, errNowhere, node.ErrTaken,
-		cloakroom.ErrSealed, cloakroom.ErrStarting, cloakroom.ErrOverloaded, cloakroom.ErrMemoryFull, cloakroom.ErrUnavailable,
-		cloakroom.ErrDirectoryStale, cloakroom.ErrAuditUnavailable, cloakroom.ErrStaleSchema, cloakroom.ErrRate,
-	} {
-		if errors.Is(err, notNow) {
-			return exitNotNow
-		}
+	if problem.Temporary(err) || errors.Is(err, errNotSafe) || errors.Is(err, errNowhere) || errors.Is(err, node.ErrTaken) {
+		return exitNotNow
 	}
 	return exitFailed
 }
