@@ -15,6 +15,7 @@ import (
 	"github.com/dgraph-io/ristretto/v2"
 
 	"cloakroom"
+	"cloakroom/internal/wait"
 )
 
 // CacheConfig makes [Client.Resolve] keep what it was answered and answer it
@@ -145,7 +146,7 @@ const refused = 10 * time.Second
 func (k *cache) follow(ctx context.Context, c *Client) {
 	for ctx.Err() == nil {
 		c.watch(ctx, Watch{Silence: k.cfg.Silence}, k.take) //nolint:errcheck // without a stream nothing is served
-		sleep(ctx, refused)                                 //nolint:errcheck // ends with ctx
+		wait.For(ctx, refused)                              //nolint:errcheck // ends with ctx
 	}
 }
 

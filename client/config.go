@@ -14,6 +14,8 @@ import (
 	"os"
 	"strings"
 	"time"
+
+	"cloakroom/internal/wait"
 )
 
 // Config says how to reach a cluster. Addr is all that must be set.
@@ -73,7 +75,7 @@ func (cfg Config) withDefaults() (Config, []*url.URL, error) {
 		cfg.Rand = rand.Reader
 	}
 	if cfg.Sleep == nil {
-		cfg.Sleep = sleep
+		cfg.Sleep = wait.For
 	}
 	if cfg.Cache != nil {
 		filled, err := cfg.Cache.withDefaults()
@@ -191,16 +193,4 @@ func newTransport(cfg *Config, bases []*url.URL, socket string) (http.RoundTripp
 		WriteBufferSize:       64 << 10,
 		ReadBufferSize:        16 << 10,
 	}, nil
-}
-
-// sleep waits for d or until ctx is done.
-func sleep(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

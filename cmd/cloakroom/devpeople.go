@@ -11,6 +11,7 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/internal/people"
+	"cloakroom/internal/wait"
 )
 
 // devPeople deposits made-up people.
@@ -88,7 +89,7 @@ func depositSome(ctx context.Context, server *client.Client, crowd *people.Peopl
 		if !errors.Is(err, cloakroom.ErrOutcomeUnknown) && !errors.Is(err, cloakroom.ErrUnavailable) || time.Now().After(until) {
 			return err
 		}
-		if err := pause(ctx, 100*time.Millisecond); err != nil {
+		if err := wait.For(ctx, 100*time.Millisecond); err != nil {
 			return err
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"cloakroom/internal/wait"
 	"cloakroom/node"
 )
 
@@ -111,7 +112,7 @@ func listen(ctx context.Context, addr string, patience time.Duration) (net.Liste
 		if time.Now().After(until) {
 			return nil, fmt.Errorf("listen: %w (another address: --listen 127.0.0.1:0)", err)
 		}
-		if pause(ctx, settleStep) != nil {
+		if wait.For(ctx, settleStep) != nil {
 			return nil, fmt.Errorf("listen: %w", ctx.Err())
 		}
 	}
@@ -186,7 +187,7 @@ func (f *fleet) settle(ctx context.Context, tell func(done, of int)) error {
 		if done == of {
 			return nil
 		}
-		if pause(ctx, settleStep) != nil {
+		if wait.For(ctx, settleStep) != nil {
 			return fmt.Errorf("%d of %d groups tolerate the loss of a node: %w", done, of, ctx.Err())
 		}
 	}
@@ -217,17 +218,6 @@ func (f *fleet) settled() (done, of int) {
 		}
 	}
 	return done, of
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 // errNoNode is what an order about a node gets that there is not.
@@ -408,11 +398,11 @@ func (f *fleet) close() error {
 	nodes := f.living()
 	faults := make([]error, 2*len(nodes))
 	for round, end := range []func(*node.Node) error{(*node.Node).Shut, (*node.Node).Kill} {
-		var wait sync.WaitGroup
+		var ending sync.WaitGroup
 		for i, n := range nodes {
-			wait.Go(func() { faults[round*len(nodes)+i] = end(n) }) // ends with the node
+			ending.Go(func() { faults[round*len(nodes)+i] = end(n) }) // ends with the node
 		}
-		wait.Wait()
+		ending.Wait()
 	}
 	return errors.Join(faults...)
 }

@@ -18,6 +18,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
+	"cloakroom/internal/wait"
 )
 
 const fleetToken = "fleet-token"
@@ -196,7 +197,7 @@ func until(t *testing.T, what string, ask func() bool) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	for !ask() {
-		if pause(ctx, 10*time.Millisecond) != nil {
+		if wait.For(ctx, 10*time.Millisecond) != nil {
 			t.Fatalf("gave up waiting until %s", what)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
+	"cloakroom/internal/wait"
 )
 
 // nodes are the commands about the nodes of a cluster.
@@ -288,7 +289,7 @@ func (a *app) waitForDrain(ctx context.Context, server *client.Client, name stri
 			most = max(most, n.Drain.Left)
 			show(most-n.Drain.Left, most)
 		}
-		if err := pause(ctx, drainPoll); err != nil {
+		if err := wait.For(ctx, drainPoll); err != nil {
 			return fmt.Errorf("%w: the drain of %s goes on; `nodes drain %s --cancel` ends it", err, name, name)
 		}
 	}

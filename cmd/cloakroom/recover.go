@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom/client"
+	"cloakroom/internal/wait"
 )
 
 // recoverFlags are the flags of recover.
@@ -137,7 +138,7 @@ func followRecovery(ctx context.Context, server *client.Client, ticket string, c
 		case p.Plan != nil && p.State != "recovering":
 			return p, nil
 		}
-		if err := pause(ctx, 200*time.Millisecond); err != nil {
+		if err := wait.For(ctx, 200*time.Millisecond); err != nil {
 			return p, err
 		}
 	}

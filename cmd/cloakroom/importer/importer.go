@@ -24,6 +24,7 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/internal/wait"
 )
 
 // Depositor sends one batch; *client.Client does.
@@ -113,7 +114,7 @@ func New(cfg Config) (*Importer, error) {
 		cfg.Rand = rand.Reader
 	}
 	if cfg.Sleep == nil {
-		cfg.Sleep = sleep
+		cfg.Sleep = wait.For
 	}
 	if cfg.Reject == nil {
 		cfg.Reject = func(rows.Fault) {}
@@ -144,17 +145,6 @@ func cmpOr(n, otherwise int) int {
 		return otherwise
 	}
 	return n
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }
 
 // Progress returns how many rows and how many bytes of the file are dealt

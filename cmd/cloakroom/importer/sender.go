@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -164,7 +165,7 @@ func (s *sender) post(ctx context.Context, key string, body []byte, b *batch, it
 			return fmt.Errorf("deposit batch: %w", later)
 		}
 		if err := s.imp.cfg.Sleep(ctx, 100*time.Millisecond<<attempt); err != nil {
-			return err
+			return cmp.Or(context.Cause(ctx), err)
 		}
 	}
 }
