@@ -17,3 +17,30 @@ func For(ctx context.Context, d time.Duration) error {
 		return ctx.Err()
 	}
 }
+
+// Every calls do at that interval until ctx ends. The first call comes after one interval.
+func Every(ctx context.Context, interval time.Duration, do func()) {
+	ticker := time.NewTicker(interval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+			do()
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// Until reports whether a condition is met within that time, and before ctx ends. It
+// checks the condition 50 times a second.
+func Until(ctx context.Context, patience time.Duration, met func() bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	for !met() {
+		if For(ctx, 20*time.Millisecond) != nil {
+			return false
+		}
+	}
+	return true
+}

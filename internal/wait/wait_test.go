@@ -23,3 +23,19 @@ func TestTheEarlierOfTimeAndContextEndsTheWait(t *testing.T) {
 		}
 	})
 }
+
+func TestRepeatedWaitsEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 3500*time.Millisecond)
+		defer cancel()
+		calls := 0
+		if wait.Every(ctx, time.Second, func() { calls++ }); calls != 3 {
+			t.Errorf("got %d calls in 3.5 s", calls)
+		}
+		due := time.Now().Add(3 * time.Second)
+		late := func() bool { return time.Now().After(due) }
+		if wait.Until(ctx, time.Hour, late) || wait.Until(t.Context(), time.Second, late) || !wait.Until(t.Context(), time.Hour, late) {
+			t.Error("want false when the context or the patience ends first, and then true")
+		}
+	})
+}
