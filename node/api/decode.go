@@ -8,13 +8,14 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/jsonscan"
 )
 
 // decoder turns request bodies into requests. What it returns aliases the
 // body, the spare memory, or the decoder's own slices of positions and ids,
 // and is good until the next body.
 type decoder struct {
-	scanner
+	jsonscan.Scanner
 	ids    []cloakroom.Pseudonym
 	names  [][]byte
 	fields []FieldValue
@@ -25,10 +26,10 @@ type decoder struct {
 // resolve decodes {"ids":[…],"fields":[…],"form"?,"purpose"?} into q and
 // purpose.
 func (d *decoder) resolve(body []byte, q *Query, purpose *[]byte) error {
-	d.reset(body)
+	d.Reset(body)
 	d.ids, d.names = d.ids[:0], d.names[:0]
 	var hasIDs, hasFields bool
-	err := d.object("an object", func(name []byte) (err error) {
+	err := d.Object("an object", func(name []byte) (err error) {
 		switch string(name) {
 		case "ids":
 			hasIDs = true
@@ -43,10 +44,10 @@ func (d *decoder) resolve(body []byte, q *Query, purpose *[]byte) error {
 			*purpose, err = d.word("a purpose")
 			return err
 		}
-		return d.fail("unknown member")
+		return d.Fail("unknown member")
 	})
 	if err == nil {
-		err = d.end()
+		err = d.End()
 	}
 	switch {
 	case err != nil:
@@ -66,26 +67,26 @@ func (d *decoder) resolve(body []byte, q *Query, purpose *[]byte) error {
 // pseudonym in practice, is parsed where it stands; the strict scanner takes
 // whatever is unusual.
 func (d *decoder) idList() error {
-	return d.array("an array of ids", func(i int) error {
+	return d.Array("an array of ids", func(i int) error {
 		if i == cloakroom.MaxResolveIDs {
-			return &refusal{cloakroom.ErrTooLarge, "more than " + strconv.Itoa(cloakroom.MaxResolveIDs) + " ids"}
+			return cloakroom.Because(cloakroom.ErrTooLarge, "more than "+strconv.Itoa(cloakroom.MaxResolveIDs)+" ids")
 		}
-		d.next()
+		d.Next()
 		const n = cloakroom.PseudonymTextLen
-		if b := d.b[d.i:]; len(b) >= n+2 && b[0] == '"' && b[n+1] == '"' {
+		if b := d.Rest(); len(b) >= n+2 && b[0] == '"' && b[n+1] == '"' {
 			if id, err := cloakroom.ParsePseudonym(b[1 : n+1]); err == nil {
-				d.i += n + 2
+				d.Advance(n + 2)
 				d.ids = append(d.ids, id)
 				return nil
 			}
 		}
-		text, err := d.str("an id")
+		text, err := d.Text("an id")
 		if err != nil {
 			return err
 		}
 		id, err := cloakroom.ParsePseudonym(text)
 		if err != nil {
-			return &refusal{err, "ids[" + strconv.Itoa(i) + "]"}
+			return cloakroom.Because(err, "ids["+strconv.Itoa(i)+"]")
 		}
 		d.ids = append(d.ids, id)
 		return nil
@@ -94,9 +95,9 @@ func (d *decoder) idList() error {
 
 // nameList decodes an array of distinct field names.
 func (d *decoder) nameList() error {
-	return d.array("an array of field names", func(i int) error {
+	return d.Array("an array of field names", func(i int) error {
 		if i == cloakroom.MaxFields {
-			return &refusal{cloakroom.ErrTooLarge, "more than " + strconv.Itoa(cloakroom.MaxFields) + " fields"}
+			return cloakroom.Because(cloakroom.ErrTooLarge, "more than "+strconv.Itoa(cloakroom.MaxFields)+" fields")
 		}
 		name, err := d.word("a field name")
 		if err != nil {
@@ -118,12 +119,12 @@ func addName(names [][]byte, name []byte) ([][]byte, error) {
 
 // word decodes a string that names something.
 func (d *decoder) word(what string) ([]byte, error) {
-	text, err := d.str(what)
+	text, err := d.Text(what)
 	if err != nil {
 		return nil, err
 	}
 	if !isWord(text) {
-		return nil, d.fail("malformed name of " + what)
+		return nil, d.Fail("malformed name of " + what)
 	}
 	return text, nil
 }
@@ -180,13 +181,13 @@ func hash(id *cloakroom.Pseudonym) uint64 {
 
 // deposit decodes {"domain"?,"fields":{…},"ttl"?}.
 func (d *decoder) deposit(body []byte, out *Deposit) error {
-	d.reset(body)
+	d.Reset(body)
 	d.fields, d.ttls = d.fields[:0], d.ttls[:0]
 	*out = Deposit{}
 	if err := d.subject(out, nil, false); err != nil {
 		return err
 	}
-	return d.end()
+	return d.End()
 }
 
 // subject decodes one subject; in a batch it may have an id. With a source it
@@ -194,7 +195,7 @@ func (d *decoder) deposit(body []byte, out *Deposit) error {
 func (d *decoder) subject(out *Deposit, source *Source, batch bool) error {
 	start := len(d.fields)
 	var hasFields bool
-	err := d.object("an object", func(name []byte) (err error) {
+	err := d.Object("an object", func(name []byte) (err error) {
 		switch string(name) {
 		case "fields":
 			hasFields = true
@@ -221,13 +222,13 @@ func (d *decoder) subject(out *Deposit, source *Source, batch bool) error {
 				return err
 			}
 		}
-		return d.fail("unknown member")
+		return d.Fail("unknown member")
 	})
 	if err != nil {
 		return err
 	}
 	if !hasFields {
-		return d.fail("no member fields in the subject")
+		return d.Fail("no member fields in the subject")
 	}
 	out.Fields = d.fields[start:len(d.fields):len(d.fields)]
 	return fits(out.Fields)
@@ -240,19 +241,19 @@ func fits(fields []FieldValue) error {
 		total += len(f.Value)
 	}
 	if total > cloakroom.MaxSubjectBytes {
-		return &refusal{cloakroom.ErrTooLarge, "a subject holds at most " + strconv.Itoa(cloakroom.MaxSubjectBytes) + " bytes"}
+		return cloakroom.Because(cloakroom.ErrTooLarge, "a subject holds at most "+strconv.Itoa(cloakroom.MaxSubjectBytes)+" bytes")
 	}
 	return nil
 }
 
 func (d *decoder) id() (cloakroom.Pseudonym, error) {
-	text, err := d.str("an id")
+	text, err := d.Text("an id")
 	if err != nil {
 		return cloakroom.Pseudonym{}, err
 	}
 	id, err := cloakroom.ParsePseudonym(text)
 	if err != nil {
-		return id, &refusal{err, "id"}
+		return id, cloakroom.Because(err, "id")
 	}
 	return id, nil
 }
@@ -260,30 +261,30 @@ func (d *decoder) id() (cloakroom.Pseudonym, error) {
 // fieldMap decodes {"name": value, …} into d.fields.
 func (d *decoder) fieldMap(patch bool) error {
 	start := len(d.fields)
-	return d.object("an object of fields", func(name []byte) (err error) {
+	return d.Object("an object of fields", func(name []byte) (err error) {
 		if !isWord(name) {
-			return d.fail("malformed field name")
+			return d.Fail("malformed field name")
 		}
 		if len(d.fields)-start == cloakroom.MaxFields {
-			return &refusal{cloakroom.ErrTooLarge, "more than " + strconv.Itoa(cloakroom.MaxFields) + " fields"}
+			return cloakroom.Because(cloakroom.ErrTooLarge, "more than "+strconv.Itoa(cloakroom.MaxFields)+" fields")
 		}
 		f := FieldValue{Name: name, Kind: JSON}
-		switch d.next() {
+		switch d.Next() {
 		case '"':
 			f.Kind = String
-			from := d.i
-			f.Value, err = d.str("a value")
-			f.Raw = d.b[from:d.i]
+			from := d.Rest()
+			f.Value, err = d.Text("a value")
+			f.Raw = d.Since(from)
 		case 'n':
 			if !patch {
-				return d.fail("null is for PATCH")
+				return d.Fail("null is for PATCH")
 			}
 			f.Kind = Null
-			err = d.literal("null")
+			err = d.Literal("null")
 		default:
-			from := d.i
-			err = d.value(1)
-			f.Value = d.b[from:d.i]
+			from := d.Rest()
+			err = d.Value()
+			f.Value = d.Since(from)
 		}
 		d.fields = append(d.fields, f)
 		return err
@@ -293,11 +294,11 @@ func (d *decoder) fieldMap(patch bool) error {
 // patch decodes {"fields":{…},"ttl"?}. A field that is null is erased, one that
 // is named is replaced whole, the others stay.
 func (d *decoder) patch(body []byte, out *Deposit) error {
-	d.reset(body)
+	d.Reset(body)
 	d.fields, d.ttls = d.fields[:0], d.ttls[:0]
 	*out = Deposit{}
 	var hasFields bool
-	err := d.object("an object", func(name []byte) error {
+	err := d.Object("an object", func(name []byte) error {
 		switch string(name) {
 		case "fields":
 			hasFields = true
@@ -305,10 +306,10 @@ func (d *decoder) patch(body []byte, out *Deposit) error {
 		case "ttl":
 			return d.ttl(out)
 		}
-		return d.fail("unknown member")
+		return d.Fail("unknown member")
 	})
 	if err == nil {
-		err = d.end()
+		err = d.End()
 	}
 	if err == nil && !hasFields {
 		err = malformed("fields is required")
@@ -322,16 +323,16 @@ func (d *decoder) patch(body []byte, out *Deposit) error {
 
 // batch decodes {"subjects":[…]}.
 func (d *decoder) batch(body []byte) ([]Deposit, error) {
-	d.reset(body)
+	d.Reset(body)
 	d.fields, d.ttls = d.fields[:0], d.ttls[:0]
 	var items []Deposit
-	err := d.object("an object", func(name []byte) error {
+	err := d.Object("an object", func(name []byte) error {
 		if string(name) != "subjects" {
-			return d.fail("unknown member")
+			return d.Fail("unknown member")
 		}
-		return d.array("an array of subjects", func(i int) error {
+		return d.Array("an array of subjects", func(i int) error {
 			if i == cloakroom.MaxBatchSubjects {
-				return &refusal{cloakroom.ErrTooLarge, "more than " + strconv.Itoa(cloakroom.MaxBatchSubjects) + " subjects"}
+				return cloakroom.Because(cloakroom.ErrTooLarge, "more than "+strconv.Itoa(cloakroom.MaxBatchSubjects)+" subjects")
 			}
 			var item Deposit
 			err := d.subject(&item, nil, true)
@@ -340,7 +341,7 @@ func (d *decoder) batch(body []byte) ([]Deposit, error) {
 		})
 	})
 	if err == nil {
-		err = d.end()
+		err = d.End()
 	}
 	if err == nil && len(items) == 0 {
 		err = malformed("subjects is required and holds at least one")
@@ -350,40 +351,40 @@ func (d *decoder) batch(body []byte) ([]Deposit, error) {
 
 // inItem puts the item's position in front of a refusal's detail.
 func inItem(i int, err error) error {
-	var why *refusal
+	var why *cloakroom.Refusal
 	if !errors.As(err, &why) {
 		return err
 	}
-	return &refusal{why.err, "subjects[" + strconv.Itoa(i) + "]: " + why.detail}
+	return cloakroom.Because(why.Err, "subjects["+strconv.Itoa(i)+"]: "+why.Text)
 }
 
 // whole checks that body is one JSON object.
 func (d *decoder) whole(body []byte) error {
-	d.reset(body)
-	if d.next() != '{' {
-		return d.fail("want an object")
+	d.Reset(body)
+	if d.Next() != '{' {
+		return d.Fail("want an object")
 	}
-	if err := d.value(1); err != nil {
+	if err := d.Value(); err != nil {
 		return err
 	}
-	return d.end()
+	return d.End()
 }
 
 // ttl decodes the times to live of a subject: one for all its fields, as in
 // "8760h", or one for each that is named, as in {"email":"24h"}.
 func (d *decoder) ttl(out *Deposit) (err error) {
-	if d.next() == '"' {
+	if d.Next() == '"' {
 		out.HasTTL = true
 		out.TTL, err = d.duration()
 		return err
 	}
 	start := len(d.ttls)
-	err = d.object("a duration or an object of durations", func(name []byte) error {
+	err = d.Object("a duration or an object of durations", func(name []byte) error {
 		if !isWord(name) {
-			return d.fail("malformed field name")
+			return d.Fail("malformed field name")
 		}
 		if len(d.ttls)-start == cloakroom.MaxFields {
-			return &refusal{cloakroom.ErrTooLarge, "more than " + strconv.Itoa(cloakroom.MaxFields) + " fields"}
+			return cloakroom.Because(cloakroom.ErrTooLarge, "more than "+strconv.Itoa(cloakroom.MaxFields)+" fields")
 		}
 		ttl, err := d.duration()
 		d.ttls = append(d.ttls, FieldTTL{Name: name, TTL: ttl})
@@ -402,7 +403,7 @@ const MaxTTL = 100 * 365 * 24 * time.Hour
 // already ("0s", "-1h") or longer than [MaxTTL], which then comes back as a
 // little more, is well formed: the service refuses it with the other faults.
 func (d *decoder) duration() (time.Duration, error) {
-	text, err := d.str("a duration")
+	text, err := d.Text("a duration")
 	if err != nil {
 		return 0, err
 	}
@@ -411,7 +412,7 @@ func (d *decoder) duration() (time.Duration, error) {
 		text = text[1:]
 	}
 	if len(text) == 0 {
-		return 0, d.fail("malformed duration")
+		return 0, d.Fail("malformed duration")
 	}
 	var total time.Duration
 	units := "hms"
@@ -422,7 +423,7 @@ func (d *decoder) duration() (time.Duration, error) {
 			used++
 		}
 		if used == 0 || used == len(text) {
-			return 0, d.fail("malformed duration")
+			return 0, d.Fail("malformed duration")
 		}
 		var scale time.Duration
 		for scale == 0 && units != "" {
@@ -432,7 +433,7 @@ func (d *decoder) duration() (time.Duration, error) {
 			units = units[1:]
 		}
 		if scale == 0 {
-			return 0, d.fail("malformed duration")
+			return 0, d.Fail("malformed duration")
 		}
 		total = min(total+min(time.Duration(n), MaxTTL/scale+1)*scale, MaxTTL+time.Second)
 		text = text[used+1:]

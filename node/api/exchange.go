@@ -51,7 +51,7 @@ type exchange struct {
 
 func newExchange(s *Server) *exchange {
 	x := &exchange{server: s}
-	x.decoder.scanner.spare = x.getSpare
+	x.decoder.Spare = x.getSpare
 	return x
 }
 
@@ -207,7 +207,7 @@ func (x *exchange) reset() {
 	clear(d.names[:cap(d.names)])
 	clear(d.fields[:cap(d.fields)])
 	clear(d.ttls[:cap(d.ttls)])
-	d.scanner.reset(nil)
+	d.Reset(nil)
 	if cap(d.fields) > cloakroom.MaxFields {
 		d.fields = nil
 	}

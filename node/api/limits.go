@@ -3,6 +3,8 @@ package api
 import (
 	"errors"
 	"time"
+
+	"cloakroom/internal/jsonscan"
 )
 
 // Fixed limits on the wire.
@@ -27,10 +29,10 @@ const (
 	// MaxSchemaBody bounds a schema.
 	MaxSchemaBody = 256 << 10
 	// MaxDepth bounds how deep arrays and objects of a JSON value nest.
-	MaxDepth = 32
+	MaxDepth = jsonscan.MaxDepth
 	// MaxMembers bounds the members of one object: names are compared with
 	// each other, since a table of them would be plaintext on the heap.
-	MaxMembers = 128
+	MaxMembers = jsonscan.MaxMembers
 
 	// maxDrain is how much of an unwanted body is read so that the connection
 	// can be kept: what net/http itself would read.

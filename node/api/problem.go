@@ -76,24 +76,11 @@ func problemOf(err error) problem {
 	return problem{errInternal, 500, "internal"}
 }
 
-// refusal is an error with a detail for the caller: what and where, in words
-// and positions of our own, never anything that was sent.
-type refusal struct {
-	err    error
-	detail string
-}
-
-func (r *refusal) Error() string { return r.err.Error() + ": " + r.detail }
-func (r *refusal) Unwrap() error { return r.err }
-
-// Detail returns the detail alone, as [cloakroom.Refusal] does.
-func (r *refusal) Detail() string { return r.detail }
-
-func malformed(detail string) error { return &refusal{cloakroom.ErrMalformed, detail} }
+func malformed(detail string) error { return cloakroom.Because(cloakroom.ErrMalformed, detail) }
 
 // Because is err with a detail for the caller: a constant text, which repeats
 // nothing of the request.
-func Because(err error, detail string) error { return &refusal{err, detail} }
+func Because(err error, detail string) error { return cloakroom.Because(err, detail) }
 
 // Malformed is [cloakroom.ErrMalformed] with a detail for the caller: a
 // constant text, which repeats nothing of the request.

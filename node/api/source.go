@@ -28,7 +28,7 @@ func (x *exchange) upsert() error {
 
 // upsert decodes {"issuer","subject","domain"?,"fields":{…},"ttl"?}.
 func (d *decoder) upsert(body []byte, source *Source, out *Deposit) error {
-	d.reset(body)
+	d.Reset(body)
 	d.fields, d.ttls = d.fields[:0], d.ttls[:0]
 	*out = Deposit{}
 	if err := d.subject(out, source, false); err != nil {
@@ -40,20 +40,20 @@ func (d *decoder) upsert(body []byte, source *Source, out *Deposit) error {
 	case source.Subject == nil:
 		return malformed("subject is required")
 	}
-	return d.end()
+	return d.End()
 }
 
 // sourceName decodes an issuer or its name for somebody: any text that is not
 // empty. It is compared byte by byte and never shown again.
 func (d *decoder) sourceName(what string, limit int) ([]byte, error) {
-	text, err := d.str("a string as " + what)
+	text, err := d.Text("a string as " + what)
 	switch {
 	case err != nil:
 		return nil, err
 	case len(text) == 0:
-		return nil, d.fail(what + " is empty")
+		return nil, d.Fail(what + " is empty")
 	case len(text) > limit:
-		return nil, d.fail(what + " is over " + strconv.Itoa(limit) + " bytes")
+		return nil, d.Fail(what + " is over " + strconv.Itoa(limit) + " bytes")
 	}
 	return text, nil
 }

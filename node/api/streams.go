@@ -30,7 +30,7 @@ func (s *streams) enter(principal string) error {
 	case s.all >= s.limit:
 		return fmt.Errorf("open stream: %w", cloakroom.ErrOverloaded)
 	case s.named[principal] >= s.each:
-		return &refusal{cloakroom.ErrRate, "this principal has as many streams open as it may"}
+		return cloakroom.Because(cloakroom.ErrRate, "this principal has as many streams open as it may")
 	}
 	s.all++
 	s.named[principal]++

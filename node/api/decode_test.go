@@ -18,7 +18,7 @@ import (
 // asked for and asked for once.
 func testDecoder() *decoder {
 	d := new(decoder)
-	d.spare = func(n int) ([]byte, error) { return make([]byte, n), nil }
+	d.Spare = func(n int) ([]byte, error) { return make([]byte, n), nil }
 	return d
 }
 
