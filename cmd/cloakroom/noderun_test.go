@@ -84,30 +84,12 @@ func freePort(t *testing.T) string {
 	return addrs[0]
 }
 
-// logged is a log that can be read while somebody writes it.
-type logged struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (l *logged) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(p)
-}
-
-func (l *logged) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.String()
-}
-
 // start runs the node in this process, as `node run` does, until stop.
-func (f *foundation) start(t *testing.T) (log *logged, stop func() int) {
+func (f *foundation) start(t *testing.T) (log *lockedText, stop func() int) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	out, in := io.Pipe()
-	log = &logged{}
+	log = &lockedText{}
 	a := &app{streams: streams{strings.NewReader(""), in, log}, keepDumpable: true}
 	root := a.root()
 	root.SetArgs([]string{"node", "run", "--config", f.config})
@@ -258,7 +240,7 @@ func TestTwoProcessesOnOneFolder(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	f := found(t, "")
 	f.start(t)
-	a := &app{streams: streams{strings.NewReader(""), io.Discard, &logged{}}, keepDumpable: true}
+	a := &app{streams: streams{strings.NewReader(""), io.Discard, &lockedText{}}, keepDumpable: true}
 	root := a.root()
 	root.SetArgs([]string{"node", "run", "--config", f.config})
 	if err := root.Execute(); !errors.Is(err, folder.ErrTaken) {
@@ -275,7 +257,7 @@ func TestARubbishJoinToken(t *testing.T) {
 	if err := os.WriteFile(token, []byte("cloakroom-join-1.c2VjcmV0\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	log := &logged{}
+	log := &lockedText{}
 	a := &app{streams: streams{strings.NewReader(""), io.Discard, log}, keepDumpable: true}
 	root := a.root()
 	root.SetArgs([]string{"node", "run", "--config", f.config, "--join-token-file", token})
