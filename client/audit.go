@@ -2,18 +2,13 @@ package client
 
 import (
 	"context"
-	"time"
+
+	"cloakroom/internal/sysapi"
 )
 
-// AuditHead is where the audit log of a node stood in one of its lives: its
-// hash covers entry Seq and all before it.
-type AuditHead struct {
-	Node string    `json:"node"`
-	Life string    `json:"life"`
-	Seq  uint64    `json:"seq"`
-	Hash string    `json:"hash"` // 64 hex digits
-	At   time.Time `json:"at"`
-}
+// AuditHead is the last audit entry that a node reported in one life (one run of
+// its process).
+type AuditHead = sysapi.AuditHead
 
 // AuditHeads lists the heads that the cluster keeps of all nodes' audit logs.
 func (c *Client) AuditHeads(ctx context.Context) ([]AuditHead, error) {

@@ -1,6 +1,10 @@
 package client
 
-import "context"
+import (
+	"context"
+
+	"cloakroom/internal/sysapi"
+)
 
 // Domains lists the domains that pseudonyms belong to, "default" first.
 func (c *Client) Domains(ctx context.Context) ([]string, error) {
@@ -10,5 +14,5 @@ func (c *Client) Domains(ctx context.Context) ([]string, error) {
 
 // CreateDomain makes a domain. There is no way to remove one.
 func (c *Client) CreateDomain(ctx context.Context, name string) error {
-	return c.change(ctx, "create domain", "/v1/sys/domains", map[string]string{"name": name}, nil)
+	return c.change(ctx, "create domain", "/v1/sys/domains", sysapi.CreateDomain{Name: name}, nil)
 }

@@ -6,61 +6,22 @@ import (
 	"net/http"
 	"slices"
 	"time"
+
+	"cloakroom/internal/sysapi"
 )
 
-// Public is what a node tells anybody who reaches its operator listener.
-type Public struct {
-	Version      string        `json:"version"`
-	Node         string        `json:"node"`
-	Stage        string        `json:"stage"` // joining, pending, sealed, starting, ready, removed
-	Sealed       bool          `json:"sealed"`
-	Ready        bool          `json:"ready"`
-	Cluster      string        `json:"cluster"`     // id; may be empty
-	Fingerprint  string        `json:"fingerprint"` // of the node
-	Unseal       *UnsealStatus `json:"unseal"`      // of a sealed node
-	SinglePerson bool          `json:"single_person"`
-}
+// Public is the status that a node gives without a token. It holds nothing about
+// subjects, only what is needed to recognise and unseal the node.
+type Public = sysapi.Public
 
-// UnsealStatus is how far an unseal is.
-type UnsealStatus struct {
-	Sealed    bool `json:"sealed"`
-	Given     int  `json:"given"`    // shares
-	Needed    int  `json:"needed"`   // 0: unknown
-	LapsesSec int  `json:"lapses_s"` // until the shares given are forgotten
-}
+// UnsealStatus is the progress of an unseal.
+type UnsealStatus = sysapi.UnsealStatus
 
-// Node is one node of the cluster, as the asked one knows it.
-type Node struct {
-	Name        string `json:"name"`
-	State       string `json:"state"` // pending, member, draining, removed
-	Address     string `json:"address,omitempty"`
-	API         string `json:"api,omitempty"`
-	Zone        string `json:"zone,omitempty"`
-	Fingerprint string `json:"fingerprint,omitempty"`
-	Alive       bool   `json:"alive"`
-	Here        bool   `json:"here,omitempty"` // the node that was asked
-	Boot        uint64 `json:"boot,omitempty"`
-	Replicas    int    `json:"replicas"`
-	Leads       int    `json:"leads"`
-	Waits       bool   `json:"waits,omitempty"` // until a custodian admits it
-	Drain       *Drain `json:"drain,omitempty"`
+// Node is one node of the cluster, as the node that was asked sees it.
+type Node = sysapi.Node
 
-	Version    string `json:"version,omitempty"`     // of its program; "": it did not answer
-	Level      uint32 `json:"level,omitempty"`       // the newest that its program knows
-	DiskFree   int64  `json:"disk_free,omitempty"`   // bytes, in its folder
-	MemoryFree int64  `json:"memory_free,omitempty"` // bytes of records that deposits may still bring
-	DiskLow    bool   `json:"disk_low,omitempty"`    // it is nearly full
-	MemoryLow  bool   `json:"memory_low,omitempty"`  // the same
-}
-
-// Drain is how far the draining of a node is.
-type Drain struct {
-	LeadersOnly bool   `json:"leaders_only,omitempty"`
-	Done        bool   `json:"done"`
-	Left        int    `json:"left"` // replicas still there, or leads
-	Nowhere     bool   `json:"nowhere,omitempty"`
-	Detail      string `json:"detail,omitempty"`
-}
+// Drain is the progress of draining a node.
+type Drain = sysapi.Drain
 
 // PublicStatus asks a node how it is; it takes no token.
 func (c *Client) PublicStatus(ctx context.Context) (Public, error) {
@@ -110,19 +71,13 @@ func (c *Client) Node(ctx context.Context, name string) (Node, error) {
 
 // AdmitNode lets a node that waits have the keys; fingerprint is that node's.
 func (c *Client) AdmitNode(ctx context.Context, name, fingerprint string) error {
-	return c.change(ctx, "admit node", nodePath(name, "/admit"), map[string]string{"fingerprint": fingerprint}, nil)
+	return c.change(ctx, "admit node", nodePath(name, "/admit"), sysapi.AdmitNode{Fingerprint: fingerprint}, nil)
 }
 
 // DrainNode begins to move replicas, or leads only, away from a node, or ends
 // that. It does not wait: [Client.Node] says how far it is.
 func (c *Client) DrainNode(ctx context.Context, name string, leadersOnly, cancel bool) error {
-	body := map[string]bool{}
-	if leadersOnly {
-		body["leaders_only"] = true
-	}
-	if cancel {
-		body["cancel"] = true
-	}
+	body := sysapi.DrainNode{LeadersOnly: leadersOnly, Cancel: cancel}
 	return c.change(ctx, "drain node", nodePath(name, "/drain"), body, nil)
 }
 
@@ -140,10 +95,7 @@ func (c *Client) RemoveNode(ctx context.Context, name string, dead bool) error {
 // SafeToStop asks whether a node can stop without a shard losing its
 // majority; if not, reasons say why.
 func (c *Client) SafeToStop(ctx context.Context, name string) (safe bool, reasons []string, err error) {
-	var answer struct {
-		Safe    bool
-		Reasons []string
-	}
+	var answer sysapi.SafeToStop
 	err = c.ask(ctx, "ask whether the node is safe to stop", nodePath(name, "/safe-to-stop"), &answer)
 	return answer.Safe, answer.Reasons, err
 }
@@ -151,7 +103,7 @@ func (c *Client) SafeToStop(ctx context.Context, name string) (safe bool, reason
 // CreateJoinTokens makes tokens with which one node each can join within ttl.
 func (c *Client) CreateJoinTokens(ctx context.Context, ttl time.Duration, count int) (tokens [][]byte, err error) {
 	var answer struct{ Tokens []string }
-	body := map[string]any{"ttl": ttl.String(), "count": count}
+	body := sysapi.CreateJoinTokens{TTL: ttl.String(), Count: count}
 	if err := c.change(ctx, "create join tokens", "/v1/sys/join-tokens", body, &answer); err != nil {
 		return nil, err
 	}

@@ -3,41 +3,18 @@ package client
 import (
 	"context"
 	"net/http"
+
+	"cloakroom/internal/sysapi"
 )
 
-// Grant is what a principal is called and may do, in the names of actions,
-// fields, domains, forms and purposes.
-type Grant struct {
-	Name       string   `json:"name"`
-	Actions    []string `json:"actions"`
-	Fields     []string `json:"fields,omitempty"`
-	AllFields  bool     `json:"all_fields,omitempty"` // later ones too
-	Form       string   `json:"form,omitempty"`       // plain or masked
-	Domains    []string `json:"domains,omitempty"`
-	AllDomains bool     `json:"all_domains,omitempty"`
-	Purposes   []string `json:"purposes,omitempty"` // none: no purpose need be named
-	Issuers    []string `json:"issuers,omitempty"`
-	AllIssuers bool     `json:"all_issuers,omitempty"`
-	Expires    string   `json:"expires,omitempty"` // RFC 3339; asked for: also a duration, "720h"
-	// TokenHash is that of its token ([Token.Hash]), of a principal that is asked for: who is
-	// to have the token has drawn it, and nobody else sees it.
-	TokenHash string `json:"token_hash,omitempty"`
-}
+// Grant is a principal's name and what it may do.
+type Grant = sysapi.Grant
 
-// Principal is one that is there, or was.
-type Principal struct {
-	Grant
-	State string `json:"state"` // live, suspended, expired or revoked
-}
+// Principal is a present or former principal.
+type Principal = sysapi.Principal
 
-// Request is a principal that somebody asked for and nobody approved yet.
-type Request struct {
-	Principal Grant  `json:"principal"`
-	Hash      string `json:"hash"`
-	By        string `json:"by"`
-	At        string `json:"at"`      // RFC 3339
-	Expires   string `json:"expires"` // RFC 3339
-}
+// Request is a grant that waits for approval.
+type Request = sysapi.Request
 
 // Asked is what became of a request: Hash if it waits, by which somebody else
 // approves it until Expires. Otherwise the principal is there, and Token is its
@@ -49,12 +26,9 @@ type Asked struct {
 	Expires string // RFC 3339
 }
 
-// asked is Asked on the wire.
-type asked struct{ Name, Token, Hash, Expires string }
-
 // CreatePrincipal asks for a principal.
 func (c *Client) CreatePrincipal(ctx context.Context, grant Grant) (Asked, error) {
-	var a asked
+	var a sysapi.Asked
 	err := c.change(ctx, "ask for principal", "/v1/sys/principals", grant, &a)
 	return Asked{a.Name, []byte(a.Token), a.Hash, a.Expires}, err
 }
@@ -62,7 +36,7 @@ func (c *Client) CreatePrincipal(ctx context.Context, grant Grant) (Asked, error
 // ApprovePrincipal approves a request that somebody else made. It can be said
 // again.
 func (c *Client) ApprovePrincipal(ctx context.Context, name, hash string) error {
-	return c.change(ctx, "approve principal", principalPath(name, "/approve"), map[string]string{"hash": hash}, nil)
+	return c.change(ctx, "approve principal", principalPath(name, "/approve"), sysapi.ApprovePrincipal{Hash: hash}, nil)
 }
 
 // Principals lists the principals, revoked ones included.

@@ -5,58 +5,27 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
-	"time"
+
+	"cloakroom/internal/sysapi"
 )
 
-// RecoveryOrder is what custodians give their shares for.
-type RecoveryOrder struct {
-	Gone []string // nodes that will not come back
-	From string   // absolute path of a copied folder on the node's machine; "": none
-}
+// RecoveryOrder is the recovery that custodians agree to with their shares.
+type RecoveryOrder = sysapi.RecoveryOrder
 
-// RecoveryShares is how many custodians have agreed to an order.
-type RecoveryShares struct {
-	Given     int    `json:"given"`
-	Needed    int    `json:"needed"`
-	LapsesSec int    `json:"lapses_s"`
-	Anew      bool   `json:"anew,omitempty"`   // shares for another order were dropped
-	Ticket    string `json:"ticket,omitempty"` // with the last share: it names the recovery
-}
+// RecoveryShares counts the custodians who have agreed to an order.
+type RecoveryShares = sysapi.RecoveryShares
 
-// RecoveryProgress is how far a recovery is.
-type RecoveryProgress struct {
-	State string        `json:"state"` // planning, planned, recovering, recovered or failed
-	Plan  *RecoveryPlan `json:"plan,omitempty"`
-	Error string        `json:"error,omitempty"`
-}
+// RecoveryProgress is the state of a recovery.
+type RecoveryProgress = sysapi.RecoveryProgress
 
 // RecoveryPlan is what a recovery does once it is confirmed.
-type RecoveryPlan struct {
-	// Alone: the directory goes on from one copy, which knows nothing after Newest.
-	Alone    bool        `json:"alone"`
-	Newest   time.Time   `json:"newest,omitzero"`
-	Shards   []ShardPlan `json:"shards"`
-	WaitSec  int         `json:"wait_s"` // until the leases of the missing nodes are over
-	Warnings []string    `json:"warnings,omitempty"`
-}
+type RecoveryPlan = sysapi.RecoveryPlan
 
-// ShardPlan is from what one shard goes on.
-type ShardPlan struct {
-	Shard  int       `json:"shard"`
-	Had    int       `json:"had"`              // subjects, as the directory was last told
-	Kept   int       `json:"kept"`             // subjects in the copy
-	Node   string    `json:"node,omitempty"`   // that has the copy; "": there is none
-	Backup bool      `json:"backup,omitempty"` // the copy is in the folder of the order
-	Newest time.Time `json:"newest,omitzero"`  // of the copy
-}
+// ShardPlan names the copy from which one shard recovers.
+type ShardPlan = sysapi.ShardPlan
 
 // Loss is what a shard has lost, until an operator accepts it.
-type Loss struct {
-	Shard   int  `json:"shard"`
-	Had     int  `json:"had"`     // subjects, as the directory was last told
-	Kept    int  `json:"kept"`    // subjects in the copy that it went on from
-	Stopped bool `json:"stopped"` // it has no majority, and answers nothing
-}
+type Loss = sysapi.Loss
 
 // OrderRecovery gives a node one custodian's share for a recovery. It needs no token.
 func (c *Client) OrderRecovery(ctx context.Context, order RecoveryOrder, share []byte) (s RecoveryShares, err error) {
@@ -70,7 +39,7 @@ func (c *Client) OrderRecovery(ctx context.Context, order RecoveryOrder, share [
 
 // FollowRecovery tells how far a recovery is. With confirm a plan that waits is carried out.
 func (c *Client) FollowRecovery(ctx context.Context, ticket string, confirm bool) (p RecoveryProgress, err error) {
-	err = c.change(ctx, "follow recovery", "/v1/sys/recovery", map[string]any{"ticket": ticket, "confirm": confirm}, &p)
+	err = c.change(ctx, "follow recovery", "/v1/sys/recovery", sysapi.FollowRecovery{Ticket: ticket, Confirm: confirm}, &p)
 	return p, err
 }
 

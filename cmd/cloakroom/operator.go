@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -103,9 +102,8 @@ func (a *app) orOlder(ctx context.Context, err error) error {
 		return err
 	}
 	defer server.Close()
-	var node struct{ Stage, Version string }
-	document, unknown := server.Status(ctx)
-	if unknown != nil || json.Unmarshal(document, &node) != nil || node.Stage == "" {
+	node, unknown := server.PublicStatus(ctx)
+	if unknown != nil || node.Stage == "" {
 		return err
 	}
 	return &olderError{hostOf(a.addr), node.Version, err}

@@ -14,14 +14,11 @@ import (
 
 // nodeStatus is what the overview shows of a node's status document.
 type nodeStatus struct {
-	Version, Cluster, Recovery string
-	Ready, Sealed              bool
-	Stage, Fingerprint         string
-	SinglePerson               bool `json:"single_person"`
-	Unseal                     *client.UnsealStatus
-	Subjects, Erased           int
-	Schema                     int `json:"schema_epoch"`
-	Memory                     struct {
+	client.Public
+	Recovery         string
+	Subjects, Erased int
+	Schema           int `json:"schema_epoch"`
+	Memory           struct {
 		Backend, Lock, Erasure string
 		ArenaLocked            bool `json:"arena_locked"`
 		Locked                 map[string]int64
@@ -36,15 +33,7 @@ type nodeStatus struct {
 		InUse   int64 `json:"in_use"`
 		Refused int64
 	}
-	Node  string
-	Nodes []struct {
-		Name       string
-		Alive      bool
-		DiskFree   int64 `json:"disk_free"`
-		MemoryFree int64 `json:"memory_free"`
-		DiskLow    bool  `json:"disk_low"`
-		MemoryLow  bool  `json:"memory_low"`
-	}
+	Nodes     []client.Node
 	ClockSkew bool `json:"clock_skew"`
 	Losses    []client.Loss
 	Unwiped   []string

@@ -64,7 +64,10 @@ func notOfAShare(c rune) bool { return c <= ' ' || c > '~' || c == '"' || c == '
 func (a *app) printUnseal(s client.UnsealStatus) error {
 	switch {
 	case a.json:
-		return printJSON(a.out, s)
+		return printJSON(a.out, struct {
+			client.UnsealStatus
+			Lapses int `json:"lapses_s"` // the API omits a 0, and --json does not
+		}{s, s.LapsesSec})
 	case !s.Sealed && s.Given == 0:
 		fmt.Fprintln(a.out, "This node has its keys: nobody looked at the share.")
 	case !s.Sealed:

@@ -1,22 +1,10 @@
 package operator
 
-import (
-	"context"
-	"time"
-)
+import "context"
 
 // Trail is about the record of what was done.
 type Trail interface {
 	AuditHeads(ctx context.Context) ([]AuditHead, error)
-}
-
-// AuditHead is where the audit log of a node stood in one of its lives.
-type AuditHead struct {
-	Node string    `json:"node"`
-	Life string    `json:"life"`
-	Seq  uint64    `json:"seq"`  // number of the latest entry
-	Hash string    `json:"hash"` // in hex, over it and all before it
-	At   time.Time `json:"at"`
 }
 
 var trailRoutes = [...]route{

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"cloakroom"
+	"cloakroom/internal/sysapi"
 )
 
 // The actions of grants that calls about domains ask for beside those above.
@@ -30,9 +31,7 @@ func (x *exchange) domains() (any, error) {
 }
 
 func (x *exchange) createDomain() (any, error) {
-	var body struct {
-		Name string `json:"name"`
-	}
+	var body sysapi.CreateDomain
 	if err := x.decode(&body); err != nil {
 		return nil, err
 	}

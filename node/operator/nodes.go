@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/sysapi"
 )
 
 var memberRoutes = [...]route{
@@ -53,10 +54,7 @@ func ofNode(err error) error {
 // drain begins, or with "cancel" ends, the draining of a node. It answers at
 // once; the node itself says how far it is.
 func (x *exchange) drain() (any, error) {
-	var body struct {
-		LeadersOnly bool `json:"leaders_only"`
-		Cancel      bool `json:"cancel"`
-	}
+	var body sysapi.DrainNode
 	if err := x.decode(&body); err != nil {
 		return nil, err
 	}
@@ -83,16 +81,11 @@ func (x *exchange) safeToStop() (any, error) {
 	if reasons == nil {
 		reasons = []string{}
 	}
-	return struct {
-		Safe    bool     `json:"safe"`
-		Reasons []string `json:"reasons"`
-	}{safe, reasons}, ofNode(err)
+	return sysapi.SafeToStop{Safe: safe, Reasons: reasons}, ofNode(err)
 }
 
 func (x *exchange) admit() (any, error) {
-	var body struct {
-		Fingerprint string `json:"fingerprint"`
-	}
+	var body sysapi.AdmitNode
 	if err := x.decode(&body); err != nil {
 		return nil, err
 	}
@@ -109,11 +102,7 @@ const (
 )
 
 func (x *exchange) joinTokens() (any, error) {
-	var body struct {
-		TTL   string `json:"ttl"`
-		Count int    `json:"count"`
-	}
-	body.Count = 1
+	body := sysapi.CreateJoinTokens{Count: 1}
 	if err := x.decode(&body); err != nil {
 		return nil, err
 	}

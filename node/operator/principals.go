@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"cloakroom"
+	"cloakroom/internal/sysapi"
 )
 
 // Rights changes who may do what. caller is the name of the principal that
@@ -26,49 +27,6 @@ type Rights interface {
 type Roll interface {
 	Principals(ctx context.Context) ([]Principal, error)
 	Requests(ctx context.Context) ([]Request, error)
-}
-
-// Grant is what somebody is to be called and to be allowed, in the names of
-// actions, fields, domains, forms and purposes.
-type Grant struct {
-	Name       string   `json:"name"`
-	Actions    []string `json:"actions"`
-	Fields     []string `json:"fields,omitempty"`
-	AllFields  bool     `json:"all_fields,omitempty"` // later ones too
-	Form       string   `json:"form,omitempty"`       // plain, the default, or masked
-	Domains    []string `json:"domains,omitempty"`    // default: "default"
-	AllDomains bool     `json:"all_domains,omitempty"`
-	Purposes   []string `json:"purposes,omitempty"` // none: no purpose need be named
-	Issuers    []string `json:"issuers,omitempty"`
-	AllIssuers bool     `json:"all_issuers,omitempty"`
-	Expires    string   `json:"expires,omitempty"` // RFC 3339; asked for: also a duration, "720h"
-	// TokenHash is the SHA-256 of the token, "sha256:" and hex, of what is asked
-	// for. Who is to have the token has drawn it.
-	TokenHash string `json:"token_hash,omitempty"`
-}
-
-// Asked is what became of a request: Hash and Expires if it waits. Otherwise the
-// principal is there, and Token is its token if the node drew it.
-type Asked struct {
-	Name    string `json:"name"`
-	Token   string `json:"token,omitempty"`
-	Hash    string `json:"hash,omitempty"`    // of the request, to be approved
-	Expires string `json:"expires,omitempty"` // of the request, RFC 3339
-}
-
-// Principal is one that is there, or was.
-type Principal struct {
-	Grant
-	State string `json:"state"` // live, suspended, expired or revoked
-}
-
-// Request is one that waits to be approved.
-type Request struct {
-	Principal Grant  `json:"principal"`
-	Hash      string `json:"hash"`
-	By        string `json:"by"`
-	At        string `json:"at"`      // RFC 3339
-	Expires   string `json:"expires"` // RFC 3339
 }
 
 var rightsRoutes = [...]route{
@@ -98,9 +56,7 @@ func (x *exchange) ask() (any, error) {
 }
 
 func (x *exchange) approve() (any, error) {
-	var body struct {
-		Hash string `json:"hash"`
-	}
+	var body sysapi.ApprovePrincipal
 	if err := x.decode(&body); err != nil {
 		return nil, err
 	}

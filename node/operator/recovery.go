@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"cloakroom"
+	"cloakroom/internal/sysapi"
 )
 
 // Recovery is about going on when nodes or disks are lost. caller is the name of a principal.
@@ -30,56 +30,6 @@ const (
 	Recovered  = "recovered"
 	Failed     = "failed"
 )
-
-// RecoveryOrder is what custodians give their shares for.
-type RecoveryOrder struct {
-	Gone []string // nodes that will not come back
-	From string   // absolute path of a copied folder on the node's machine; "": none
-}
-
-// RecoveryShares is how many custodians have agreed to an order.
-type RecoveryShares struct {
-	Given     int    `json:"given"`
-	Needed    int    `json:"needed"`
-	LapsesSec int    `json:"lapses_s"`
-	Anew      bool   `json:"anew,omitempty"`   // shares for another order were dropped
-	Ticket    string `json:"ticket,omitempty"` // with the last share: it names the recovery
-}
-
-// RecoveryProgress is how far a recovery is.
-type RecoveryProgress struct {
-	State string        `json:"state"` // planning, planned, recovering, recovered or failed
-	Plan  *RecoveryPlan `json:"plan,omitempty"`
-	Error string        `json:"error,omitempty"`
-}
-
-// RecoveryPlan is what a recovery does once it is confirmed.
-type RecoveryPlan struct {
-	// Alone: the directory goes on from one copy, which knows nothing after Newest.
-	Alone    bool        `json:"alone"`
-	Newest   time.Time   `json:"newest,omitzero"`
-	Shards   []ShardPlan `json:"shards"`
-	WaitSec  int         `json:"wait_s"` // until the leases of the missing nodes are over
-	Warnings []string    `json:"warnings,omitempty"`
-}
-
-// ShardPlan is from what one shard goes on.
-type ShardPlan struct {
-	Shard  int       `json:"shard"`
-	Had    int       `json:"had"`              // subjects, as the directory was last told
-	Kept   int       `json:"kept"`             // subjects in the copy
-	Node   string    `json:"node,omitempty"`   // that has the copy; "": there is none
-	Backup bool      `json:"backup,omitempty"` // the copy is in the folder of the order
-	Newest time.Time `json:"newest,omitzero"`  // of the copy
-}
-
-// Loss is what a shard has lost, until an operator accepts it.
-type Loss struct {
-	Shard   int  `json:"shard"`
-	Had     int  `json:"had"`     // subjects, as the directory was last told
-	Kept    int  `json:"kept"`    // subjects in the copy that it went on from
-	Stopped bool `json:"stopped"` // it has no majority, and answers nothing
-}
 
 // A recovery takes no token: the directory that knows the callers may be what is lost.
 var recoveryRoutes = [...]route{
@@ -126,10 +76,7 @@ func (x *exchange) orderRecovery() (any, error) {
 }
 
 func (x *exchange) followRecovery() (any, error) {
-	var body struct {
-		Ticket  string `json:"ticket"`
-		Confirm bool   `json:"confirm"`
-	}
+	var body sysapi.FollowRecovery
 	if err := x.decode(&body); err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"cloakroom"
+	"cloakroom/internal/sysapi"
 )
 
 // Settings is about what all nodes of the cluster have in common. caller is the name
@@ -11,14 +12,6 @@ import (
 type Settings interface {
 	Settings(ctx context.Context) ([]Setting, error)
 	ChangeSetting(ctx context.Context, caller, name, value string) error
-}
-
-// Setting is one setting of the cluster, by its name in a node's file.
-type Setting struct {
-	Name  string `json:"name"`
-	Value string `json:"value"`
-	// Fixed says why it can't be changed; "": it can.
-	Fixed string `json:"fixed,omitempty"`
 }
 
 var settingRoutes = [...]route{
@@ -32,9 +25,7 @@ func (x *exchange) settings() (any, error) {
 }
 
 func (x *exchange) changeSetting() (any, error) {
-	var body struct {
-		Value string `json:"value"`
-	}
+	var body sysapi.ChangeSetting
 	if err := x.decode(&body); err != nil {
 		return nil, err
 	}

@@ -1,0 +1,48 @@
+package sysapi
+
+// Grant is a principal's name and what it may do.
+type Grant struct {
+	Name       string   `json:"name"`
+	Actions    []string `json:"actions"`
+	Fields     []string `json:"fields,omitempty"`
+	AllFields  bool     `json:"all_fields,omitempty"` // later ones too
+	Form       string   `json:"form,omitempty"`       // plain, the default, or masked
+	Domains    []string `json:"domains,omitempty"`    // default: "default"
+	AllDomains bool     `json:"all_domains,omitempty"`
+	Purposes   []string `json:"purposes,omitempty"` // none: no purpose need be named
+	Issuers    []string `json:"issuers,omitempty"`
+	AllIssuers bool     `json:"all_issuers,omitempty"`
+	Expires    string   `json:"expires,omitempty"` // RFC 3339; in a request also a duration, "720h"
+	// TokenHash is "sha256:" and the token's SHA-256 in hex. The future holder
+	// generates the token, and nobody else sees it.
+	TokenHash string `json:"token_hash,omitempty"`
+}
+
+// Principal is a present or former principal.
+type Principal struct {
+	Grant
+	State string `json:"state"` // live, suspended, expired or revoked
+}
+
+// Request is a grant that waits for approval.
+type Request struct {
+	Principal Grant  `json:"principal"`
+	Hash      string `json:"hash"`
+	By        string `json:"by"`
+	At        string `json:"at"`      // RFC 3339
+	Expires   string `json:"expires"` // RFC 3339
+}
+
+// Asked is the result of requesting a principal. Hash and Expires are set if the
+// request waits for approval. Token is set if the node generated one.
+type Asked struct {
+	Name    string `json:"name"`
+	Token   string `json:"token,omitempty"`
+	Hash    string `json:"hash,omitempty"`    // of the request, to be approved
+	Expires string `json:"expires,omitempty"` // of the request, RFC 3339
+}
+
+// ApprovePrincipal is the body of POST /v1/sys/principals/{name}/approve.
+type ApprovePrincipal struct {
+	Hash string `json:"hash"`
+}
