@@ -146,8 +146,8 @@ func (m *medium) clear() {
 	m.must("sync", "-f", m.folder) // else they are back after an error
 }
 
-// limit has a quota leave no more than a little room on btrfs. Who asks how much is free
-// is not told of it.
+// limit has a quota leave no more than a little room on btrfs. The reported free space
+// does not show the quota.
 func (m *medium) limit(t *testing.T) {
 	t.Helper()
 	if out, err := exec.Command("btrfs", "quota", "enable", m.folder).CombinedOutput(); err != nil {

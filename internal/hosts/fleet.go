@@ -325,7 +325,7 @@ func (f *Fleet) JoinToken(at *Node, forName string) string {
 	return path
 }
 
-// Join has new nodes taken in, at once, through one that runs.
+// Join joins new nodes at the same time, through a running node.
 func (f *Fleet) Join(at *Node, names ...string) {
 	f.t.Helper()
 	var started []*Process
@@ -364,7 +364,7 @@ func (f *Fleet) awaitKnown(token string) {
 }
 
 // Client makes connections from where the fleet's clients are. The nodes'
-// certificates are not looked at: who answers is what the tests find out by
+// certificates are not looked at: the tests identify the server by
 // other means.
 func (f *Fleet) Client() *http.Client {
 	return &http.Client{Timeout: 30 * time.Second, Transport: &http.Transport{

@@ -12,16 +12,14 @@ import (
 	"time"
 )
 
-// Guide is what README.md tells who has three machines: a configuration file
-// for the first, what to enter on which, and what there is to enter later.
+// Guide is the documentation for three machines: the first machine's configuration
+// file, the commands that set up the cluster, and the page on daily operation.
 //
-// It is followed to the letter, but for what the text around it asks for: the
-// other machines' files have their names; `node run` has a terminal of its own;
-// a file that a command names and that is on the first machine is carried to
-// where it is needed; and the pseudonym in the text becomes that which was
-// given.
+// The commands are entered as written, except where the prose asks for more: each
+// machine's file has its own name, `node run` gets its own terminal, files are copied
+// from the first machine as needed, and the real pseudonym replaces the sample.
 type Guide struct {
-	text   string
+	daily  string
 	config string
 	Orders []Order
 }
@@ -39,17 +37,19 @@ var (
 	pseudonym = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
 )
 
-// ReadGuide reads the guide out of a README, from under a heading.
-func ReadGuide(t testing.TB, path, heading string) *Guide {
+// ReadGuide reads the pages on setting up a cluster and on daily operation.
+func ReadGuide(t testing.TB, setupPath, dailyPath string) *Guide {
 	t.Helper()
-	readme, err := os.ReadFile(path)
+	setup, err := os.ReadFile(setupPath)
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, text, _ := strings.Cut(string(readme), "\n## "+heading+"\n")
-	text, _, _ = strings.Cut(text, "\n## ")
-	g := &Guide{text: text}
-	for _, block := range fenced.FindAllStringSubmatch(text, -1) {
+	daily, err := os.ReadFile(dailyPath)
+	if err != nil {
+		t.Fatal(err)
+	}
+	g := &Guide{daily: string(daily)}
+	for _, block := range fenced.FindAllStringSubmatch(string(setup), -1) {
 		if block[1] == "yaml" {
 			g.config = block[2]
 		}
@@ -58,7 +58,7 @@ func ReadGuide(t testing.TB, path, heading string) *Guide {
 		}
 	}
 	if g.config == "" || len(g.Orders) == 0 {
-		t.Fatalf("%s has no guide under %q", path, heading)
+		t.Fatalf("%s lacks a configuration file or commands", setupPath)
 	}
 	return g
 }
@@ -145,8 +145,8 @@ func (n *Node) fetch(line string) {
 // token of an operator. The guide has n2 where this has another node.
 func (n *Node) Told(g *Guide, command, of string) (stdout, stderr string, code int) {
 	n.fleet.t.Helper()
-	if !strings.Contains(g.text, command) {
-		n.fleet.t.Errorf("the guide does not tell of %q", command)
+	if !strings.Contains(g.daily, command) {
+		n.fleet.t.Errorf("the page on daily operation does not mention %q", command)
 	}
 	return n.As("operator", strings.Fields(strings.ReplaceAll(command, "n2", of))...)
 }

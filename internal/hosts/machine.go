@@ -10,9 +10,9 @@ import (
 	"testing"
 )
 
-// machine is a [Host] with nothing set that can be left out, as README.md has
-// it: the API and the operators' door are on its loopback interface, and who
-// uses them is logged in there.
+// machine is a [Host] with the minimal configuration of docs/three-machines.md.
+// The API and the operator port listen on loopback, so their callers run on
+// that machine.
 type machine struct{ *Host }
 
 // Address returns where a server of the machine is. Loopback addresses are

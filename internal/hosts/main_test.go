@@ -21,7 +21,7 @@ var programs struct {
 	byStamp map[string]string
 }
 
-// Most of the time tests wait for nodes, so more of them run at once than there are
+// Most of the time tests wait for nodes, so more of them run together than there are
 // processors, unless -parallel says how many.
 func TestMain(m *testing.M) {
 	flag.Parse()

@@ -46,7 +46,7 @@ func (f *Fleet) deposit(t *testing.T, token string, subjects int) {
 func TestAFourthNodeJoinsUnderLoad(t *testing.T) {
 	subjects := rounds("SUBJECTS", 0)
 	if subjects == 0 {
-		t.Skip("SUBJECTS is not set; TestReadmeOnThreeMachines has a fourth join, too")
+		t.Skip("SUBJECTS is not set; TestTheGuideToThreeMachines has a fourth join, too")
 	}
 	f := newFleet(t, nil)
 	f.Memory, f.Shards = "limit: 1GiB, lock: off", 16

@@ -12,8 +12,8 @@ import (
 )
 
 // Outage measures how long writes are not taken after something happened: it
-// has so many subjects that every shard has some, and writes each at once and
-// again until it is acknowledged.
+// has so many subjects that every shard has some, and writes them all in parallel,
+// repeating each write until it is acknowledged.
 type Outage struct {
 	fleet   *Fleet
 	token   string

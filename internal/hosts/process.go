@@ -63,7 +63,7 @@ func start(t testing.TB, cmd *exec.Cmd) *Process {
 	return p
 }
 
-// Kill ends the process at once (SIGKILL), and waits until it has.
+// Kill ends the process immediately (SIGKILL), and waits until it has.
 func (p *Process) Kill() {
 	p.signal(syscall.SIGKILL)
 	<-p.done

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// TestAllStandStillAndComeBack: three nodes are killed at once, so nobody has
+// TestAllStandStillAndComeBack: three nodes are killed together, so nobody has
 // the keys any more. They come back sealed, say so, and are ready again after
 // two custodians went to one of them; the other two get the keys from it.
 func TestAllStandStillAndComeBack(t *testing.T) {

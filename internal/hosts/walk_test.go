@@ -49,14 +49,14 @@ func (n *Node) told(t *testing.T, g *Guide, command, of string) string {
 	return stdout
 }
 
-// Three machines become a cluster by what README.md says, are worked on, and
+// Three machines become a cluster as the guide in docs says, are worked on, and
 // lose one after the other: killed, cut off, drained, removed, replaced. Nothing
 // that was acknowledged is lost, and what an operator does costs no request.
-func TestReadmeOnThreeMachines(t *testing.T) {
+func TestTheGuideToThreeMachines(t *testing.T) {
 	t.Parallel() // most of the time it waits
 	needsLock(t)
 	land := NewLand(t)
-	g := ReadGuide(t, "../../README.md", "Three machines")
+	g := ReadGuide(t, "../../docs/three-machines.md", "../../docs/operations.md")
 	f := NewVillage(t, program(t, ""), land, g)
 	begun := time.Now()
 	if out := f.Follow(g); !strings.Contains(out, "Ada Lovelace") {

@@ -55,7 +55,7 @@ func mistakes(t *testing.T, f *Fleet, n1 *Node) {
 	refused(n4, "", "removed from the cluster")
 }
 
-// Two of the three nodes that decide about the cluster die at once. Subjects that
+// Two of the three nodes that decide about the cluster die together. Subjects that
 // the others hold are served until the lease of the directory is over; then
 // nobody can say who may still read, and all is refused until one comes back.
 func TestADirectoryWithoutAMajority(t *testing.T) {
@@ -108,7 +108,7 @@ func TestADirectoryWithoutAMajority(t *testing.T) {
 }
 
 // served writes many new subjects at one node, and returns those that it took and
-// read again at once.
+// read back immediately.
 func (f *Fleet) served(at *Node, token string) (ids []string) {
 	client := f.Client()
 	defer client.CloseIdleConnections()
