@@ -4,14 +4,16 @@ info:
   version: "1"
   summary: Deposit personal data, get a pseudonym; resolve pseudonyms to values.
   description: |
-    HTTP/1.1, JSON. Personal data stands in bodies only, never in a URL. Bodies are read strictly: UTF-8,
-    no member twice, no unknown member, nothing after the JSON text, at most 32 levels deep and 128 members in an object.
-    Errors are `application/problem+json` (RFC 9457) and repeat nothing of the request.
-    With `api.tls: internal` a node's certificate is of the cluster's own authority: `cloakroom nodes ca > ca.pem` prints the
-    one to trust, for `curl --cacert ca.pem`, `CACert` of the Go client, `NODE_EXTRA_CA_CERTS` and the like. It is good for all nodes, at
-    the addresses they are configured with.
-    A malformed `traceparent` counts as absent. A body that is not read to its end, or that comes slower than the
-    limits allow, ends the connection after the answer.
+    The API is JSON over HTTP/1.1. http-api.md has examples, and glossary.md explains the words.
+
+    Values travel only in bodies, never in a URL. A body must be UTF-8, with no duplicate or unknown member and
+    nothing after the JSON text. It may nest 32 levels deep, with up to 128 members in an object. If a body arrives
+    too slowly or is not read to its end, the node closes the connection after the answer. A malformed `traceparent`
+    is ignored. Errors are `application/problem+json` (RFC 9457) and repeat nothing from the request.
+
+    With `api.tls: internal`, the cluster's own CA signs each node's certificate. `cloakroom nodes ca > ca.pem`
+    saves the CA certificate, for `curl --cacert`, the Go client's `CACert` or `NODE_EXTRA_CA_CERTS`. It verifies
+    all nodes at their configured addresses.
   license: { name: Apache 2.0, identifier: Apache-2.0 }
 servers:
   - url: /
@@ -20,8 +22,8 @@ security:
 tags:
   - { name: subjects, description: "Deposit, read, change and erase one subject" }
   - { name: resolve, description: "Turn many pseudonyms into values" }
-  - { name: events, description: "Be told of changes" }
-  - { name: schema, description: The fields there are }
+  - { name: events, description: "Follow changes" }
+  - { name: schema, description: "The declared fields" }
   - { name: system, description: About this node }
 paths:
   /v1/subjects:
@@ -30,8 +32,8 @@ paths:
       tags: [subjects]
       summary: "Deposit a new subject"
       description: |
-        A repetition with the same Idempotency-Key and body answers what the first one did. Unknown fields and values
-        that do not fit the schema are 422; a domain that there is not is 403, like one that is not granted.
+        A repeated request with the same Idempotency-Key and body gets the first answer again. Unknown fields and
+        values that do not fit the schema get 422. A domain that does not exist or is not granted gets 403.
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
@@ -70,9 +72,11 @@ paths:
       tags: [subjects]
       summary: "Deposit up to 10,000 subjects"
       description: |
-        Everything is validated first: any fault is 422 with all faulty items, and nothing is written. Then each item is
-        applied whole or not at all. Retry with the same Idempotency-Key. A body may have 16 MiB, or a quarter of the
-        node's request buffers (`pool.total` of the status) where that is less; a longer one is 413: send fewer at once.
+        The whole batch is validated first. If any item is invalid, the answer is 422 with all invalid items, and
+        nothing is written. Then each item is applied completely or not at all. Retry with the same Idempotency-Key.
+
+        The body is limited to 16 MiB or a quarter of the node's request buffers (`pool.total` in the status),
+        whichever is less. A longer body gets 413: send smaller batches.
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
@@ -108,22 +112,19 @@ paths:
     put:
       operationId: upsertSubject
       tags: [subjects]
-      summary: "Create or replace the subject whom an issuer has a name for"
+      summary: "Create or replace a subject by its login identity"
       description: |
-        For whoever knows people by the name that an identity provider has for them (`iss` and `sub` of a token) and
-        keeps no table of pseudonyms. The first call makes the subject; every later one finds it and replaces its
-        fields as PUT does: those that the grant covers and the body leaves out are removed. That is a correction; to
-        erase a field for good, PATCH it with null.
+        Use this if you know people by an identity provider's `iss` and `sub`, and keep no table of pseudonyms. The
+        first call creates the subject. Later calls replace its fields as PUT does: fields that the grant covers and
+        the body leaves out are removed. That is an ordinary write. To erase a field, PATCH it with null.
 
-        The answer is the person's pseudonym of the named domain. Each domain has one of its own: the first domain that
-        names a person makes the subject, a further one gets another pseudonym for the same fields, and the two
-        cannot be joined without the cluster. 201 says that the pseudonym is new, whether the person is or not.
-        Every call on a subject takes any of its pseudonyms, and answers only to grants of that pseudonym's domain;
-        to erase one erases the person with all of them. After an erasure the person gets a new pseudonym.
+        The answer is the person's pseudonym in the named domain. Each domain gets its own pseudonym for the same
+        fields, and only the cluster can link them. 201 means that the pseudonym is new, even if the person is not.
+        Every call accepts any of a subject's pseudonyms, if the grant covers that pseudonym's domain. Erasing one
+        pseudonym erases the person under all. After an erasure, the person gets a new pseudonym.
 
-        The grant has to name the issuer, or all of them; an issuer or a domain that it does not cover is 403, as is a
-        domain that there is not. Issuer and subject are compared byte by byte. They are kept nowhere: a keyed hash of
-        them is.
+        The grant must cover the issuer and the domain, and the domain must exist. Otherwise the answer is 403.
+        Issuer and subject are compared byte by byte. Only a keyed hash of them is stored.
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
@@ -145,7 +146,7 @@ paths:
           content:
             application/json: { schema: { $ref: "#/components/schemas/Deposited" } }
         "200":
-          description: "A pseudonym that there was."
+          description: "An existing pseudonym."
           headers:
             Cache-Control: { $ref: "#/components/headers/Cache-Control" }
             ETag: { $ref: "#/components/headers/ETag" }
@@ -174,7 +175,7 @@ paths:
       tags: [subjects]
       summary: "Read one subject"
       description: |
-        To a reader an absent, expired, erased or foreign subject are the same 404.
+        A subject that is absent, expired, erased or in a domain outside the grant gets the same 404.
       parameters:
         - { $ref: "#/components/parameters/Fields" }
         - { $ref: "#/components/parameters/Consistency" }
@@ -183,7 +184,7 @@ paths:
         - { $ref: "#/components/parameters/Traceparent" }
       responses:
         "200":
-          description: "The fields asked for that there are."
+          description: "The requested fields that have a value."
           headers:
             Cache-Control: { $ref: "#/components/headers/Cache-Control" }
             ETag: { $ref: "#/components/headers/ETag" }
@@ -201,10 +202,10 @@ paths:
     put:
       operationId: putSubject
       tags: [subjects]
-      summary: "Create or replace a subject under a pseudonym of the caller"
+      summary: "Create or replace a subject under the caller's own UUID"
       description: |
-        The fields that the grant covers and the body leaves out are removed. That is a correction, not an erasure: a node
-        may serve the old state for as long as its read lease lasts. To erase a value for good, PATCH it with null.
+        Fields that the grant covers and the body leaves out are removed. That is an ordinary write, so a node may
+        serve the old state until its read lease ends. To erase a value, PATCH it with null.
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
@@ -253,10 +254,11 @@ paths:
       tags: [subjects]
       summary: "Change some fields"
       description: |
-        Fields that are named are replaced, each as a whole, the others stay. As `application/merge-patch+json` (RFC 7396) the body is
-        the same, but a field that is an object is refused (415): its members would have to be merged.
-        A field that is null is erased: the answer comes when no node serves its value any more and the ledger of erasures
-        holds it, like that of a DELETE. A ttl is of the fields that are named; none outlives the subject.
+        Each named field is replaced as a whole, and the others stay. `application/merge-patch+json` (RFC 7396)
+        takes the same body, but a field that is an object gets 415, because the server does not merge members.
+
+        A null erases the field. As with DELETE, the answer comes when no node serves the value and the ledger holds
+        the erasure. A ttl applies to the named fields. No field outlives its subject.
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
@@ -296,13 +298,14 @@ paths:
     delete:
       operationId: eraseSubject
       tags: [subjects]
-      summary: "Erase a subject for good"
+      summary: "Erase a subject permanently"
       description: |
-        The answer comes when no node serves anything of the subject any more, at either level, and the ledger of erasures
-        holds it. Normally that takes milliseconds; with a node that fell silent about as long as a read lease, three seconds.
-        504 means that it may not be so everywhere yet: repeat the call. A repetition does all of it again and answers the same
-        receipt. Nothing is written under an erased id any more: POST, PUT and PATCH are 409 `erased`, repetitions of earlier
-        writes included.
+        The answer comes when no node serves the subject at either consistency, and the ledger holds the erasure.
+        That normally takes milliseconds. If a node is silent, it takes about one read lease, three seconds.
+
+        After a 504 the erasure may be incomplete, so repeat the call. It runs every step again and returns the same
+        receipt. An erased id takes no more writes: POST, PUT and PATCH get 409 `erased`, even if they repeat an
+        earlier write.
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
@@ -312,7 +315,7 @@ paths:
         - { $ref: "#/components/parameters/IfMatch" }
       responses:
         "200":
-          description: "Erased, now or before: the receipt."
+          description: "The receipt, also if the subject was already erased."
           headers:
             Cache-Control: { $ref: "#/components/headers/Cache-Control" }
             Cloakroom-Index: { $ref: "#/components/headers/Cloakroom-Index" }
@@ -336,10 +339,10 @@ paths:
     get:
       operationId: getFilesReceipt
       tags: [subjects]
-      summary: "The statement that no file holds an erased subject any more"
+      summary: "Get the statement that an erased subject has left all files"
       description: |
-        Needs the action `erase`. It is given once every node that held a copy has reported, which takes up to
-        `recovery.forget`. It says nothing of backups. 409 means that the subject is not erased.
+        Needs the action `erase`. The statement is available once every node that held a copy has reported, which
+        takes up to `recovery.forget`. It does not cover backups. 409 means that the subject is not erased.
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
@@ -353,7 +356,7 @@ paths:
           content:
             application/json: { schema: { $ref: "#/components/schemas/FilesReceipt" } }
         "202":
-          description: "Not yet."
+          description: "Some nodes have not reported yet."
           headers:
             Cache-Control: { $ref: "#/components/headers/Cache-Control" }
           content:
@@ -374,10 +377,12 @@ paths:
       tags: [resolve]
       summary: "Turn up to 1000 pseudonyms into values"
       description: |
-        Duplicates are fine. A subject without the asked field is `{}`. A field that the grant or the
-        purpose does not cover is left out in the same way; 403 says that none of those asked for is covered. Ids whose shard cannot answer in time, five
-        seconds, are `unavailable`, with Retry-After; 503 only when none could be answered.
-        So are ids that a shard may have lost, until an operator accepts the loss.
+        Duplicate ids are allowed. A subject without any requested field is `{}`. Fields that the grant or the
+        purpose does not cover are left out. If no requested field is covered, the answer is 403.
+
+        An id is `unavailable`, with Retry-After, if its shard does not answer within five seconds. So is an id that
+        a shard may have lost, until an operator accepts the loss. The status is 503 only if no id could be
+        answered.
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
@@ -389,7 +394,7 @@ paths:
           application/json: { schema: { $ref: "#/components/schemas/Resolve" } }
       responses:
         "200":
-          description: "What there is."
+          description: "The subjects that were found, and the ids that were not."
           headers:
             Cache-Control: { $ref: "#/components/headers/Cache-Control" }
             Retry-After: { $ref: "#/components/headers/Retry-After" }
@@ -411,29 +416,34 @@ paths:
     get:
       operationId: events
       tags: [events]
-      summary: "Be told which subjects change"
+      summary: "Follow changes and erasures"
       description: |
-        A stream of server-sent events (HTML Living Standard, 9.2), read with `fetch` or `curl -N`. It names the subjects of
-        the domains in the caller's grant whose values changed or are gone, never a value, within a second after this node
-        learnt of it. Subjects that are new are not named: nobody can hold anything of them.
+        A stream of server-sent events (HTML Living Standard, 9.2), for `fetch` or `curl -N`. It names subjects in
+        the grant's domains whose values changed or are gone, within a second after this node learns of it. It
+        carries no values. It omits new subjects, because no cache can hold them yet.
 
         | event | data | meaning |
         |---|---|---|
-        | `hello` | `{"lease_ms":3000}` | first of all. Answers to reads with the consistency `lease` are no older than that. |
-        | `reset` | `{}` | there was a gap, or no cursor was given: drop whatever you keep. It is told from here on. |
-        | `changes` | `{"erased":["<id>"],"changed":["<id>"],"at_ms":1500}` | of these the values are gone (erased, or expired and wiped), of those they are others. An id may come again. |
-        | `alive` | `{"at_ms":2500}` | once a second when there is nothing else to tell |
+        | `hello` | `{"lease_ms":3000}` | The first event. A read with the consistency `lease` is at most this old. |
+        | `reset` | `{}` | Events were missed, or no cursor was given. Drop your cache. The stream is complete from here. |
+        | `changes` | `{"erased":["<id>"],"changed":["<id>"],"at_ms":1500}` | `erased` were erased, or expired and were wiped. `changed` have new values. An id may repeat. |
+        | `alive` | `{"at_ms":2500}` | Sent once a second when there is no other event. |
 
-        `at_ms` counts from the beginning of the stream. Every erasure that was acknowledged before, on whatever node, has
-        been told, and every other change that was acknowledged `lease_ms` before. It is left out, and `alive` does not come,
-        while that cannot be said. Who keeps values serves them no longer than it is willing to be wrong after the last
-        `at_ms`, counted on its own clock from when it sent the request, and keeps no answer to a read that it began less
-        than twice `lease_ms` after the last event about that subject, or after a `reset`.
+        `at_ms` is a time since the stream began. The stream has reported every erasure that any node acknowledged
+        before that time, and every other change acknowledged `lease_ms` before it. While the node cannot promise
+        this, it omits `at_ms` and sends no `alive`.
 
-        The `id` of the last event is the cursor. It is opaque, says nothing of a person, and any node goes on from it as
-        long as it remembers the changes since; otherwise there is a `reset`. The stream ends with its connection:
-        after an hour, when the node stops, when the caller's rights end, or when nothing was read for ten seconds.
-        Come back with the cursor.
+        A cache must follow two rules:
+
+        - Choose how stale a value may be, and stop serving that long after the last `at_ms`. Count `at_ms` on your
+          own clock, from when you sent the request.
+        - Do not cache a read that began less than twice `lease_ms` after a `reset`, or after the last event about
+          its subject.
+
+        The last event's `id` is the cursor. It is opaque and reveals nothing about a person. Any node resumes from
+        it if it still has the changes since then, and sends a `reset` otherwise. The node closes the connection
+        after an hour, when it stops, when the caller's rights end, or when the caller reads nothing for ten
+        seconds. Reconnect with the cursor.
       parameters:
         - { $ref: "#/components/parameters/LastEventID" }
         - { $ref: "#/components/parameters/Cursor" }
@@ -480,16 +490,20 @@ paths:
       tags: [schema]
       summary: "Set the fields and their rules"
       description: |
-        The whole of it: a field that is left out is retired for good, takes no values any more, is answered no more, and is
-        erased with its subjects all the same. `epoch` is the one the change builds on; another is 409.
+        Send the whole schema. A field that you leave out is retired permanently: it takes no values and is no
+        longer served, but is still erased with its subject. `epoch` names the schema that you edited. If that is
+        not the current one, the answer is 409. A shorter `max_retention` applies only to later writes.
 
-        A change that would leave stored values behind is 422 and says in `faults`, by the position of the field, how to get
-        there all the same: another type, a smaller `max_bytes`, purposes of which none was there before, a retired field
-        that comes back, a name that one field gives up and another takes in one change. A shorter `max_retention` holds for
-        what is written from then on.
+        These changes would strand stored values, and get 422. `faults` gives the field's position and an
+        alternative.
 
-        The answer comes when every shard knows the schema: from then on no node reads or writes by an older one. 504 says
-        that it may be in force and not be known everywhere yet: get the schema, and put it once more.
+        - Changing a type, or lowering `max_bytes`.
+        - Replacing all purposes of a field.
+        - Bringing back a retired field.
+        - Moving a name from one field to another in one change.
+
+        The answer comes when every shard has the schema. From then on no node uses an older one. After a 504 the
+        schema may be in force without having reached every node: get it and put it again.
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
@@ -501,7 +515,7 @@ paths:
           application/json: { schema: { $ref: "#/components/schemas/Schema" } }
       responses:
         "200":
-          description: "The schema as it holds now."
+          description: "The schema now in force."
           headers:
             Cache-Control: { $ref: "#/components/headers/Cache-Control" }
           content:
@@ -562,11 +576,11 @@ paths:
     get:
       operationId: livez
       tags: [system]
-      summary: "This process answers"
+      summary: "Check that the process is alive"
       security: []
       responses:
         "200":
-          description: "It does."
+          description: "The process is alive."
           headers:
             Cache-Control: { $ref: "#/components/headers/Cache-Control" }
           content:
@@ -592,15 +606,15 @@ paths:
     get:
       operationId: readyz
       tags: [system]
-      summary: "This node can answer"
+      summary: "Check that the node can serve"
       description: |
-        About what this node can answer: 503 while no shard can. The quorum of each shard stands in `?verbose`.
+        The answer is 503 while no shard can serve at this node. `?verbose` shows whether each shard has a majority.
       security: []
       parameters:
         - { $ref: "#/components/parameters/Verbose" }
       responses:
         "200":
-          description: "It can."
+          description: "The node can serve."
           headers:
             Cache-Control: { $ref: "#/components/headers/Cache-Control" }
           content:
@@ -659,7 +673,7 @@ components:
     Fields:
       name: fields
       in: query
-      description: Names, separated by commas; all the caller may have when absent. The one parameter there is.
+      description: "Field names, separated by commas. The default is all granted fields. No other parameter is accepted."
       style: form
       explode: false
       schema: { type: array, minItems: 1, maxItems: 64, uniqueItems: true, items: { $ref: "#/components/schemas/Name" } }
@@ -681,17 +695,17 @@ components:
     Index:
       name: Cloakroom-Index
       in: header
-      description: Opaque; what a write answered. A read then sees that write.
+      description: "The opaque index that a write returned. A read or a PATCH then sees that write. An index that this cluster did not issue gets 400. One from before its shard started over is ignored."
       schema: { type: string, minLength: 1, maxLength: 1536 }
     LastEventID:
       name: Last-Event-ID
       in: header
-      description: The `id` of the last event seen; the stream goes on behind it. Without, it begins with the present.
+      description: "The `id` of the last event seen. The stream resumes after it. Without it, the stream starts now."
       schema: { type: string, pattern: '^[A-Za-z0-9_-]+$', maxLength: 1536 }
     Cursor:
       name: cursor
       in: query
-      description: The same, for those who cannot set the header. The one parameter there is; a token in a URL is refused.
+      description: "Replaces Last-Event-ID for clients that cannot set headers. No other parameter, such as a token, is accepted."
       schema: { type: string, pattern: '^[A-Za-z0-9_-]+$', maxLength: 1536 }
     Traceparent:
       name: traceparent
@@ -702,21 +716,22 @@ components:
       name: Idempotency-Key
       in: header
       description: |
-        Names this write; a repetition does nothing and answers the same, also after somebody else's write. Of a PUT or PATCH that
-        others have followed a shard remembers the latest 4,096; repeated later it is done again, unless If-Match comes with it.
+        Identifies this write. A repetition does nothing and gets the same answer, even after another write. Of the
+        PUTs and PATCHes that other writes have followed, a shard remembers the latest 4,096. An older one is
+        applied again if you repeat it without If-Match.
       schema: { type: string, pattern: '^[!-~]{1,255}$' }
     IfMatch:
       name: If-Match
       in: header
-      description: The quoted version that must still hold. Weak tags, lists and * are refused.
+      description: "The quoted version that the subject must still have. Weak tags, lists and * are refused."
       schema: { type: string, pattern: '^"[0-9a-fA-F]{16}"$' }
   headers:
-    Cache-Control: { description: "Nothing may be kept.", required: true, schema: { type: string, const: no-store } }
+    Cache-Control: { description: "The answer must not be cached.", required: true, schema: { type: string, const: no-store } }
     ETag: { description: "The quoted version.", required: true, schema: { type: string, pattern: '^"[0-9a-f]{16}"$' } }
     Cloakroom-Index: { description: "Opaque; give it to readers that must see this write.", schema: { type: string, minLength: 1, maxLength: 1536 } }
     Retry-After: { description: "Seconds to wait.", schema: { type: string, pattern: '^[1-9][0-9]*$' } }
-    Allow: { description: "The methods there are.", required: true, schema: { type: string } }
-    WWW-Authenticate: { description: "The scheme there is.", required: true, schema: { type: string, const: Bearer } }
+    Allow: { description: "The allowed methods.", required: true, schema: { type: string } }
+    WWW-Authenticate: { description: "The authentication scheme.", required: true, schema: { type: string, const: Bearer } }
   responses:
     Malformed:
       description: "The request is malformed; `detail` says where."
@@ -744,26 +759,26 @@ components:
       content:
         application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } }
     MethodNotAllowed:
-      description: "The resource knows other methods."
+      description: "The resource does not support this method."
       headers:
         Cache-Control: { $ref: "#/components/headers/Cache-Control" }
         Allow: { $ref: "#/components/headers/Allow" }
       content:
         application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } }
     SlowBody:
-      description: "The body did not come in time; the connection ends."
+      description: "The body did not arrive in time. The node closes the connection."
       headers:
         Cache-Control: { $ref: "#/components/headers/Cache-Control" }
       content:
         application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } }
     Conflict:
-      description: "The subject was erased (`erased`), or another write holds its place (`conflict`)."
+      description: "The subject was erased (`erased`), or the request conflicts with another write (`conflict`)."
       headers:
         Cache-Control: { $ref: "#/components/headers/Cache-Control" }
       content:
         application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } }
     Version:
-      description: "The version in If-Match does not hold any more."
+      description: "The version in If-Match is no longer current."
       headers:
         Cache-Control: { $ref: "#/components/headers/Cache-Control" }
       content:
@@ -781,7 +796,7 @@ components:
       content:
         application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } }
     Unprocessable:
-      description: "It does not fit the schema (`schema`, with `faults`), the id is no version-4 UUID (`not-random-id`), or the key was used with another body (`idempotency`)."
+      description: "The body does not fit the schema (`schema`, with `faults`), the id is not a version-4 UUID (`not-random-id`), or the key was used with another body (`idempotency`)."
       headers:
         Cache-Control: { $ref: "#/components/headers/Cache-Control" }
       content:
@@ -794,13 +809,13 @@ components:
       content:
         application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } }
     Internal:
-      description: "A fault of the node; the operator finds the cause under the `instance`."
+      description: "The node failed. An operator can look up the cause by `instance`."
       headers:
         Cache-Control: { $ref: "#/components/headers/Cache-Control" }
       content:
         application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } }
     Unavailable:
-      description: "Not now, and nothing was done."
+      description: "The node cannot serve the request now. Nothing was done."
       headers:
         Cache-Control: { $ref: "#/components/headers/Cache-Control" }
         Retry-After: { $ref: "#/components/headers/Retry-After" }
@@ -817,8 +832,8 @@ components:
       type: string
       format: uuid
       pattern: '^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-4[0-9a-fA-F]{3}-[89abAB][0-9a-fA-F]{3}-[0-9a-fA-F]{12}$'
-      description: A version-4 UUID of RFC 9562. Another version is 422, anything else is 400.
-    Version: { type: string, pattern: '^[0-9a-f]{16}$', description: "Opaque and without order." }
+      description: "A version-4 UUID (RFC 9562). Another UUID version gets 422, and any other text 400."
+    Version: { type: string, pattern: '^[0-9a-f]{16}$', description: "Opaque. Versions have no order." }
     Name:
       type: string
       minLength: 1
@@ -842,7 +857,7 @@ components:
           type: string
           minLength: 1
           maxLength: 255
-          description: "Who names the person, at most 255 bytes."
+          description: "The identity provider, at most 255 bytes."
           examples: ["https://login.example.org"]
         subject:
           type: string
@@ -861,11 +876,13 @@ components:
       examples: [8760h, 1h30m]
     TTL:
       description: |
-        How long values are kept from now on: one time for all fields, or one for each that is named; the others are kept
-        as long as the schema says. A field of a PATCH never outlives its subject, which lives until the last of its fields
-        of the latest PUT or POST. Over the schema's `max_retention`, over a hundred years, or over already (0s, -1h) is
-        422. What has expired is hidden at once, by the clock of its shard, and wiped after at least an hour. A repetition
-        under the same Idempotency-Key moves nothing.
+        How long to keep values, from now: one duration for all fields, or one for each named field. Other fields
+        are kept as long as the schema allows. A ttl gets 422 if it exceeds `max_retention` or a hundred years, or
+        is not positive (0s, -1h). It counts from the shard's clock if that is ahead of the node's.
+
+        A subject lives as long as the longest-lived field of its latest PUT or POST, and a PATCH cannot extend
+        that. An expired value is hidden immediately, by the shard's clock, and wiped at least an hour later.
+        Repeating a write with the same Idempotency-Key does not move the expiry.
       oneOf:
         - { $ref: "#/components/schemas/Duration" }
         - type: object
@@ -878,7 +895,7 @@ components:
       maxProperties: 64
       propertyNames: { $ref: "#/components/schemas/Name" }
       additionalProperties: { type: [string, object, array, number, boolean] }
-      description: "Field to value; together at most 64 KiB."
+      description: "Values by field name, at most 64 KiB in total."
     Changes:
       type: object
       maxProperties: 64
@@ -958,8 +975,9 @@ components:
           type: string
           enum: [plain, masked]
           description: |
-            The fullest that the grant allows when absent. Masked, a value keeps its type and little else: `A***`, `a***@***.org`;
-            in a field that is an object the names stay, every text is `***`, every number 0 and every boolean false.
+            The default is the fullest form that the grant allows. A masked value keeps its type and little else:
+            `A***`, `a***@***.org`. In an object, member names stay, strings become `***`, numbers 0 and booleans
+            false.
         purpose: { $ref: "#/components/schemas/Name" }
     Resolved:
       type: object
@@ -988,7 +1006,7 @@ components:
             format: { type: integer, const: 1 }
             cluster: { type: string, pattern: '^[0-9a-f]{32}$' }
             id: { $ref: "#/components/schemas/Pseudonym" }
-            erased: { type: string, format: date-time, description: "By the clock of the shard." }
+            erased: { type: string, format: date-time, description: "The time of the erasure, by the shard's clock." }
             version: { $ref: "#/components/schemas/Version" }
             statement: { type: string, const: no longer served }
         signed: { type: string, contentEncoding: base64 }
@@ -1011,7 +1029,7 @@ components:
             erased: { type: string, format: date-time }
             version: { $ref: "#/components/schemas/Version" }
             statement: { type: string, const: gone from the files of the cluster }
-            stated: { type: string, format: date-time, description: "When it was asked for, by the clock of the node." }
+            stated: { type: string, format: date-time, description: "The time of this request, by the node's clock." }
         signed: { type: string, contentEncoding: base64 }
         signature: { type: string, contentEncoding: base64 }
         key: { $ref: "#/components/schemas/KeyID" }
@@ -1027,28 +1045,28 @@ components:
       required: [shard, had, kept, stopped]
       properties:
         shard: { type: integer }
-        had: { type: integer, description: "Subjects, as the directory was last told." }
-        kept: { type: integer, description: "Subjects in the copy that it went on from." }
-        stopped: { type: boolean, description: "It has lost its majority for good, and answers nothing." }
+        had: { type: integer, description: "The number of subjects last reported to the directory." }
+        kept: { type: integer, description: "The number of subjects in the copy that the shard recovered from." }
+        stopped: { type: boolean, description: "The shard has permanently lost its majority and serves nothing." }
     Schema:
       type: object
       additionalProperties: false
       required: [fields]
       properties:
-        epoch: { type: integer, minimum: 0, description: "Counts changes; in a PUT the one that the change builds on." }
+        epoch: { type: integer, minimum: 0, description: "Counts schema changes. In a PUT, the epoch of the schema that you edited." }
         fields: { type: array, maxItems: 64, items: { $ref: "#/components/schemas/Field" } }
     Field:
       type: object
       additionalProperties: false
       required: [name, type, purposes, max_retention]
       properties:
-        number: { type: integer, minimum: 0, description: "The field for good. In a PUT it may be left out: a field of that name keeps its own, a new one gets the next." }
+        number: { type: integer, minimum: 0, description: "The field's permanent id. If a PUT omits it, an existing name keeps its number and a new one gets the next." }
         name: { type: string, pattern: '^[a-z][a-z0-9_]{0,63}$' }
         type: { type: string, enum: [text, email, phone, date, json], description: "Never changes." }
         purposes: { type: array, minItems: 1, items: { type: string, pattern: '^[a-z][a-z0-9_.-]{0,63}$' } }
         max_retention: { type: string, description: "Hours, minutes, seconds; how long a value may be kept.", examples: [8760h] }
-        max_bytes: { type: integer, description: "Of one value. It never gets smaller; without it the field keeps its own, and a new one gets what the type allows." }
-        retired: { type: boolean, description: "Takes no values any more." }
+        max_bytes: { type: integer, description: "The size limit of one value, which can never shrink. If omitted, an existing field keeps its limit and a new one gets the type's." }
+        retired: { type: boolean, description: "The field no longer takes values." }
     Keys:
       type: object
       additionalProperties: false
@@ -1068,7 +1086,7 @@ components:
     KeyID: { type: string, pattern: '^[0-9a-f]{16}$' }
     Status:
       type: object
-      description: "Sizes are in bytes. Nothing in it is about any one subject."
+      description: "Sizes are in bytes. The status says nothing about any individual subject."
       required: [version, go, cluster, nodes, ready, recovery, subjects, erased, schema_epoch, keyring_version, memory, arena, pool, audit, node, clock_skew, view_ms, directory, shards, ledger]
       properties:
         version: { type: string }
@@ -1084,31 +1102,31 @@ components:
             required: [name, alive]
             properties:
               name: { type: string }
-              address: { type: string, description: "Of its cluster port; absent where the cluster is one node alone." }
-              alive: { type: boolean, description: "It was heard of lately." }
-              version: { type: string, description: "Of its program. This and what follows is told at the operator port, of nodes that answer." }
-              level: { type: integer, description: "The newest level that its program knows; absent for 0." }
+              address: { type: string, description: "The address of its cluster port; absent for a standalone node." }
+              alive: { type: boolean, description: "The node was heard from recently." }
+              version: { type: string, description: "Its program's version. This and the following members appear only at the operator port, for nodes that answer." }
+              level: { type: integer, description: "The highest level that its program supports; absent for 0." }
               disk_free: { type: integer, description: "Bytes that are free in its folder." }
-              memory_free: { type: integer, description: "Bytes of records that deposits may still bring to it." }
+              memory_free: { type: integer, description: "Bytes of record memory left for deposits." }
               disk_low: { type: boolean, description: "Its disk is nearly full." }
               memory_low: { type: boolean, description: "Its record memory is nearly full." }
         ready: { type: boolean }
         recovery: { type: string, enum: [continuous, periodic, none] }
-        clock_skew: { type: boolean, description: "No majority of clocks agrees in a shard led here, so nothing expires there." }
-        subjects: { type: integer, description: "In the replicas here." }
+        clock_skew: { type: boolean, description: "In a shard that this node leads, no majority of clocks agrees, so nothing expires there." }
+        subjects: { type: integer, description: "The number of subjects in this node's replicas." }
         erased: { type: integer, description: "Marks that keep erased pseudonyms from being used again." }
         schema_epoch: { type: integer }
         keyring_version: { type: integer }
-        memory: { type: object, description: "Backend, locking, and each hardening step with whether it holds." }
-        arena: { type: object, description: "Memory of the sealed records: limit, deposits (up to which they are taken), mapped, used, free, fragmentation." }
+        memory: { type: object, description: "The memory backend, locking, and the result of each hardening step." }
+        arena: { type: object, description: "Record memory: limit, deposits (the use at which deposits are refused), mapped, used, free, fragmentation." }
         pool: { type: object, description: "Guarded request and reply buffers: total, in_use, waiting, refused." }
         audit: { type: object, description: "Entries written, requests denied and entries lost since the start." }
-        view_ms: { type: integer, description: "For how long requests may still be decided by the view of the directory this node has." }
+        view_ms: { type: integer, description: "How much longer this node's view of the directory is valid." }
         directory: { $ref: "#/components/schemas/Group" }
         shards: { type: array, items: { $ref: "#/components/schemas/Group" } }
-        losses: { type: array, items: { $ref: "#/components/schemas/Loss" }, description: "That no operator has accepted yet." }
+        losses: { type: array, items: { $ref: "#/components/schemas/Loss" }, description: "Losses that no operator has accepted yet." }
         unwiped: { type: array, items: { type: string }, description: "Removed nodes whose disks may still hold files." }
-        ledger: { type: integer, description: "Erasures in the ledger, of whole subjects and of single fields, as the directory's replica here knows it; 0 where there is none." }
+        ledger: { type: integer, description: "Erasures of subjects and fields in this node's replica of the directory; 0 without such a replica." }
     Group:
       type: object
       additionalProperties: false
@@ -1120,10 +1138,10 @@ components:
         role:
           type: string
           enum: [absent, catching-up, follower, leader, parked]
-          description: "Of the replica here; `parked` is out of service, to be replaced."
+          description: "The role of this node's replica. `parked` means out of service until it is replaced."
         leading: { type: boolean, description: "Whether the role is leader." }
-        majority: { type: boolean, description: "Whether a majority of its voters was heard of lately; without, it answers nothing." }
-        tolerates: { type: integer, description: "Further replicas that can be lost while the group goes on." }
+        majority: { type: boolean, description: "Whether a majority of voters was heard from recently. Without one, the group serves nothing." }
+        tolerates: { type: integer, description: "How many more replicas the group can lose and still work." }
         members:
           type: array
           items:
@@ -1133,16 +1151,16 @@ components:
             properties:
               node: { type: string }
               state: { type: string, enum: [preparing, voter, leaving] }
-              alive: { type: boolean, description: "Its node was heard of lately, in the life that made this replica." }
+              alive: { type: boolean, description: "Its node was heard from recently, in the run that created this replica." }
         generation: { type: integer }
         term: { type: integer }
         applied: { type: integer, description: "Log index of the newest command applied." }
         lag: { type: integer, description: "Entries known to be committed and not applied here." }
         log_bytes: { type: integer }
         parked: { type: string, description: "Why the replica stopped; absent while it is in service." }
-        queue_bytes: { type: integer, description: "Commands that wait here." }
-        lease_ms: { type: integer, description: "How long the replica here may still answer reads by itself, without asking the leader; 0: it asks." }
-        leases: { type: integer, description: "Replicas that hold a read lease which the replica here granted, while it leads." }
+        queue_bytes: { type: integer, description: "Bytes of commands queued at this node." }
+        lease_ms: { type: integer, description: "How much longer this replica may serve reads by itself. At 0 it asks the leader." }
+        leases: { type: integer, description: "At the leader, the number of replicas that hold a read lease from it." }
         subjects: { type: integer }
         erased: { type: integer }
     Live: { type: object, additionalProperties: false, required: [live], properties: { live: { type: boolean, const: true } } }
@@ -1198,7 +1216,7 @@ components:
         type: { $ref: "#/components/schemas/ProblemType" }
         title: { type: string }
         status: { type: integer, minimum: 400, maximum: 599 }
-        detail: { type: string, description: "What and where, in words and positions, never anything that was sent." }
+        detail: { type: string, description: "What is wrong and where. It never quotes the request." }
         instance: { type: string, pattern: '^[0-9a-f]{32}$', description: The id of the request. }
         faults:
           type: array

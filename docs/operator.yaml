@@ -2,31 +2,33 @@ openapi: 3.1.0
 info:
   title: Cloakroom, operator port
   version: "1"
-  summary: Orders to a cluster, and how it is.
+  summary: "Manage and monitor a cluster."
   description: |
-    HTTP/1.1, JSON, on `operator.listen`: with TLS by a certificate of the cluster's own authority, or on a unix socket that only the
-    node's user may open. No call reads a value or takes a pseudonym. Bodies are read strictly: no member twice, no unknown one.
-    Errors are `application/problem+json` (RFC 9457). 503 means that nothing was done; 504 (`outcome-unknown`) that it may have been:
-    ask how things are. Each change stands in the audit log before and after it is made.
-    The data port is described in openapi.yaml.
+    The API is JSON over HTTP/1.1 on `operator.listen`. That is a TLS port with a certificate from the cluster's own
+    CA, or a unix socket that only the node's user can open. No call reads a value or takes a pseudonym:
+    openapi.yaml describes those calls.
+
+    Duplicate and unknown members are refused. Errors are `application/problem+json` (RFC 9457). 503 means that
+    nothing was done. 504 (`outcome-unknown`) means that it may have been done, so check the current state. The
+    audit log records each change before and after it is made.
   license: { name: Apache 2.0, identifier: Apache-2.0 }
 servers:
   - url: /
 security:
   - token: []
 tags:
-  - { name: system, description: "How this node and the cluster are" }
-  - { name: keys, description: "A node without its keys" }
-  - { name: nodes, description: "Who belongs to the cluster" }
-  - { name: principals, description: "Who may do what" }
-  - { name: domains, description: "What pseudonyms belong to" }
-  - { name: audit, description: "What was done" }
+  - { name: system, description: "Health and status" }
+  - { name: keys, description: "Unsealing and recovery" }
+  - { name: nodes, description: "Members, settings and losses" }
+  - { name: principals, description: "Callers and their grants" }
+  - { name: domains, description: "Domains of pseudonyms" }
+  - { name: audit, description: "The audit logs" }
 paths:
   /livez:
     get:
       operationId: livez
       tags: [system]
-      summary: "This process answers"
+      summary: "Check that the process is alive"
       security: []
       responses:
         "200":
@@ -38,9 +40,9 @@ paths:
     get:
       operationId: readyz
       tags: [system]
-      summary: "This node can answer"
+      summary: "Check that the node can serve"
       description: |
-        About what this node can answer: 503 while no shard can. How the shards are stands in `?verbose`.
+        The answer is 503 while no shard can serve at this node. `?verbose` shows the state of each shard.
       security: []
       parameters:
         - { $ref: "#/components/parameters/Verbose" }
@@ -68,9 +70,10 @@ paths:
     get:
       operationId: getStatus
       tags: [system]
-      summary: "How this node is"
+      summary: "Get the node's status"
       description: |
-        Without a token, and of a sealed node, what anybody may know. With a token of `status` or `operate` everything.
+        A token with the action `status` or `operate` gets the full status. Without a token, or from a sealed node,
+        you get only the public part.
       security: [{}, { token: [] }]
       responses:
         "200":
@@ -82,9 +85,9 @@ paths:
     get:
       operationId: getAuthority
       tags: [system]
-      summary: "The certificate of the cluster's authority"
+      summary: "Get the cluster's CA certificate"
       description: |
-        With `api.tls: internal` the API of every node is verified by it.
+        With `api.tls: internal`, this certificate verifies the API of every node.
       security: []
       responses:
         "200":
@@ -111,7 +114,8 @@ paths:
       tags: [keys]
       summary: "Give one share of the recovery secret"
       description: |
-        A share opens nothing without the others, so no token is needed. The connection ends with the answer.
+        No token is needed, because a share opens nothing without the others. The node closes the connection after
+        the answer.
       security: []
       requestBody:
         required: true
@@ -129,7 +133,8 @@ paths:
       tags: [keys]
       summary: "Give one share for a recovery"
       description: |
-        All shares must come with the same query; one with another begins anew. The last one unseals the node and has it plan.
+        All shares must come with the same query. A different query drops the shares given so far. With the last
+        share, the node unseals and makes a plan.
       security: []
       parameters:
         - { $ref: "#/components/parameters/Gone" }
@@ -148,7 +153,7 @@ paths:
     post:
       operationId: followRecovery
       tags: [keys]
-      summary: "See how far a recovery is, or confirm its plan"
+      summary: "Get the progress of a recovery, or confirm its plan"
       description: |
         A plan waits 15 minutes to be confirmed.
       security: []
@@ -180,9 +185,9 @@ paths:
     delete:
       operationId: acceptLoss
       tags: [nodes]
-      summary: "Accept them"
+      summary: "Accept losses"
       description: |
-        Needs the action `operate`. A stopped shard begins anew, empty.
+        Needs the action `operate`. A stopped shard restarts empty.
       parameters:
         - { $ref: "#/components/parameters/Shard" }
       responses:
@@ -195,7 +200,7 @@ paths:
     delete:
       operationId: noteWiped
       tags: [nodes]
-      summary: "Note that the disk of a removed node is wiped"
+      summary: "Record that a removed node's disk is wiped"
       description: |
         Needs the action `operate`.
       parameters:
@@ -237,9 +242,9 @@ paths:
     delete:
       operationId: removeNode
       tags: [nodes]
-      summary: "Take a node out for good"
+      summary: "Remove a node permanently"
       description: |
-        Needs the action `operate`. It must be drained, or with `dead=true` one that will not come back.
+        Needs the action `operate`. Drain the node first, or pass `dead=true` if it will not come back.
       parameters:
         - { $ref: "#/components/parameters/Name" }
         - { $ref: "#/components/parameters/Dead" }
@@ -253,9 +258,9 @@ paths:
     post:
       operationId: admitNode
       tags: [nodes]
-      summary: "Let a node that waits have the keys"
+      summary: "Let a waiting node have the keys"
       description: |
-        Needs the action `custody`. In a cluster that one person founded the action `operate` will do.
+        Needs the action `custody`. In a single-person cluster, `operate` is enough.
       parameters:
         - { $ref: "#/components/parameters/Name" }
       requestBody:
@@ -272,9 +277,9 @@ paths:
     post:
       operationId: drainNode
       tags: [nodes]
-      summary: "Move what a node has to the others"
+      summary: "Move a node's leaders and replicas to the others"
       description: |
-        Needs the action `operate`. Answers at once; `drain` of the node says how far it is.
+        Needs the action `operate`. The call returns immediately. The node's `drain` member shows the progress.
       parameters:
         - { $ref: "#/components/parameters/Name" }
       requestBody:
@@ -291,7 +296,7 @@ paths:
     get:
       operationId: safeToStop
       tags: [nodes]
-      summary: "Whether the cluster can do without a node now"
+      summary: "Check whether a node can stop now"
       description: |
         Needs one of the actions `status`, `operate`.
       parameters:
@@ -306,7 +311,7 @@ paths:
     post:
       operationId: createJoinTokens
       tags: [nodes]
-      summary: "Make tokens by which nodes join, one each"
+      summary: "Create join tokens, one for each new node"
       description: |
         Needs the action `operate`.
       requestBody:
@@ -323,9 +328,9 @@ paths:
     get:
       operationId: listPrincipals
       tags: [principals]
-      summary: "Who may do what"
+      summary: "List principals and their grants"
       description: |
-        Needs one of the actions `access`, `audit`. Never a token.
+        Needs one of the actions `access`, `audit`. The answer contains no tokens.
       responses:
         "200":
           description: "The answer."
@@ -335,10 +340,11 @@ paths:
     post:
       operationId: askPrincipal
       tags: [principals]
-      summary: "Ask for a principal"
+      summary: "Request a principal"
       description: |
-        Needs the action `access`. It is there when somebody else has approved the `hash` of the answer. Where nobody has to,
-        it is there at once; then `token_hash` can be left out, and the answer has the token.
+        Needs the action `access`. The principal exists once a second person approves the answer's `hash`. If no
+        approval is needed, it exists immediately. In that case you can omit `token_hash`, and the answer contains
+        the token.
       requestBody:
         required: true
         content:
@@ -353,7 +359,7 @@ paths:
     post:
       operationId: approvePrincipal
       tags: [principals]
-      summary: "Put a request into force"
+      summary: "Approve a request"
       description: |
         Needs one of the actions `access`, `custody`.
       parameters:
@@ -374,7 +380,7 @@ paths:
       tags: [principals]
       summary: "Refuse a principal until it is resumed"
       description: |
-        Needs the action `access`. Answered when no node goes by what was before.
+        Needs the action `access`. The call returns when the suspension applies on every node.
       parameters:
         - { $ref: "#/components/parameters/Name" }
       responses:
@@ -387,7 +393,7 @@ paths:
     post:
       operationId: resumePrincipal
       tags: [principals]
-      summary: "Let a suspended principal in again"
+      summary: "Resume a suspended principal"
       description: |
         Needs the action `access`.
       parameters:
@@ -402,9 +408,9 @@ paths:
     post:
       operationId: revokePrincipal
       tags: [principals]
-      summary: "End a principal for good, or take back the request for it"
+      summary: "Revoke a principal permanently, or withdraw the request for it"
       description: |
-        Needs the action `access`. Answered when no node goes by what was before.
+        Needs the action `access`. The call returns when the revocation applies on every node.
       parameters:
         - { $ref: "#/components/parameters/Name" }
       responses:
@@ -417,7 +423,7 @@ paths:
     get:
       operationId: listRequests
       tags: [principals]
-      summary: "What waits to be approved"
+      summary: "List the requests that await approval"
       description: |
         Needs one of the actions `access`, `custody`, `audit`.
       responses:
@@ -430,7 +436,7 @@ paths:
     get:
       operationId: listDomains
       tags: [domains]
-      summary: "The domains there are"
+      summary: "List the domains"
       description: |
         Needs one of the actions `schema-read`, `schema-write`, `access`, `audit`.
       responses:
@@ -442,7 +448,7 @@ paths:
     post:
       operationId: createDomain
       tags: [domains]
-      summary: "Make a domain, for good"
+      summary: "Create a domain, which can never be removed"
       description: |
         Needs the action `schema-write`.
       requestBody:
@@ -459,7 +465,7 @@ paths:
     get:
       operationId: listSettings
       tags: [nodes]
-      summary: "What all nodes have in common"
+      summary: "List the cluster's settings"
       description: |
         Needs one of the actions `status`, `operate`.
       responses:
@@ -472,7 +478,7 @@ paths:
     post:
       operationId: changeSetting
       tags: [nodes]
-      summary: "Change one of them, on all nodes at once"
+      summary: "Change a setting on all nodes"
       description: |
         Needs the action `operate`.
       parameters:
@@ -491,9 +497,10 @@ paths:
     get:
       operationId: listAuditHeads
       tags: [audit]
-      summary: "Where the audit log of each node stood"
+      summary: "List the recorded positions of the audit logs"
       description: |
-        Needs one of the actions `audit`, `operate`. `cloakroom audit verify` holds a file to it.
+        Needs one of the actions `audit`, `operate`. `cloakroom audit verify` checks a log file against these
+        positions.
       responses:
         "200":
           description: "The answer."
@@ -522,23 +529,23 @@ components:
     From:
       name: from
       in: query
-      description: "Absolute path of the copied folder of a node, on the machine of this node."
+      description: "The absolute path of a backup (a node's copied folder) on this node's machine."
       schema: { type: string }
     Shard:
       name: shard
       in: query
-      description: "Without it, every shard that has a loss."
+      description: "The default is every shard that has a loss."
       schema: { type: array, items: { type: integer, minimum: 0 } }
     Dead:
       name: dead
       in: query
-      description: It will not come back; what it had is made anew from the other replicas.
+      description: "The node will not come back. Its replicas are rebuilt from the others."
       schema: { type: boolean, default: false }
   responses:
     Problem:
-      description: "Refused, or failed; `type` says how."
+      description: "The call was refused or failed. `type` says why."
       headers:
-        Cache-Control: { description: "Nothing may be kept.", required: true, schema: { type: string, const: no-store } }
+        Cache-Control: { description: "The answer must not be cached.", required: true, schema: { type: string, const: no-store } }
         Retry-After: { description: "Seconds to wait.", schema: { type: string, pattern: '^[1-9][0-9]*$' } }
       content:
         application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } }
@@ -564,7 +571,7 @@ components:
         version: { type: string }
         node: { $ref: "#/components/schemas/Name" }
         stage: { type: string, enum: [joining, pending, sealed, starting, ready, removed] }
-        sealed: { type: boolean, description: "It has no keys." }
+        sealed: { type: boolean, description: "The node does not have the keys." }
         ready: { type: boolean }
         cluster: { type: string, description: "The cluster id, 32 hex digits." }
         fingerprint: { $ref: "#/components/schemas/Fingerprint" }
@@ -589,7 +596,7 @@ components:
       required: [sealed, given, needed]
       properties:
         sealed: { type: boolean }
-        given: { type: integer, minimum: 0, description: "Shares, since the first of this round." }
+        given: { type: integer, minimum: 0, description: "The number of shares given in this round." }
         needed: { type: integer, minimum: 0, description: "0 when unknown." }
         lapses_s: { type: integer, description: "Seconds after which the shares given are forgotten." }
     RecoveryShares:
@@ -599,9 +606,9 @@ components:
       properties:
         given: { type: integer }
         needed: { type: integer }
-        lapses_s: { type: integer, description: "Until the shares are forgotten." }
-        anew: { type: boolean, description: "Shares for another order were dropped." }
-        ticket: { type: string, description: "With the last share: it names the recovery." }
+        lapses_s: { type: integer, description: "Seconds until the given shares are forgotten." }
+        anew: { type: boolean, description: "Shares given with a different query were dropped." }
+        ticket: { type: string, description: "Identifies the recovery. It comes with the last share." }
     RecoveryTicket:
       type: object
       additionalProperties: false
@@ -621,9 +628,9 @@ components:
           additionalProperties: false
           required: [alone, shards, wait_s]
           properties:
-            alone: { type: boolean, description: "The directory goes on from one copy, and every other node is removed." }
-            newest: { type: string, format: date-time, description: "Later erasures and revocations may be missing in that copy." }
-            wait_s: { type: integer, description: "Until the leases of the missing nodes are over." }
+            alone: { type: boolean, description: "The directory recovers from one copy, and every other node is removed." }
+            newest: { type: string, format: date-time, description: "The time of that copy. Later erasures and revocations may be missing." }
+            wait_s: { type: integer, description: "Seconds until the leases of the missing nodes end." }
             warnings: { type: array, items: { type: string } }
             shards:
               type: array
@@ -633,11 +640,11 @@ components:
                 required: [shard, had, kept]
                 properties:
                   shard: { type: integer }
-                  had: { type: integer, description: "Subjects, as the directory was last told." }
-                  kept: { type: integer, description: "Subjects in the copy, less those who were erased since." }
-                  node: { type: string, description: "That has the copy; absent if there is none." }
+                  had: { type: integer, description: "The number of subjects last reported to the directory." }
+                  kept: { type: integer, description: "The number of subjects in the copy, minus those erased since." }
+                  node: { type: string, description: "The node that has the copy; absent if there is no copy." }
                   backup: { type: boolean, description: "The copy is in the folder of `from`." }
-                  newest: { type: string, format: date-time, description: "Later writes may be missing in the copy." }
+                  newest: { type: string, format: date-time, description: "The time of the copy. Later writes may be missing." }
     Losses:
       type: object
       additionalProperties: false
@@ -657,16 +664,16 @@ components:
       properties:
         name: { $ref: "#/components/schemas/Name" }
         state: { type: string, enum: [pending, member, draining, removed] }
-        address: { type: string, description: "Of its cluster port." }
+        address: { type: string, description: "The address of its cluster port." }
         api: { type: string, description: "Where callers reach it." }
-        zone: { type: string, description: "What fails together." }
+        zone: { type: string, description: "Its failure zone, such as a rack." }
         fingerprint: { $ref: "#/components/schemas/Fingerprint" }
-        alive: { type: boolean, description: "It was heard of lately." }
-        here: { type: boolean, description: "It is the node that was asked." }
+        alive: { type: boolean, description: "The node was heard from recently." }
+        here: { type: boolean, description: "This is the node that answered the call." }
         boot: { type: integer, description: "The number of its latest start." }
         replicas: { type: integer }
         leads: { type: integer }
-        waits: { type: boolean, description: "Until a custodian admits it." }
+        waits: { type: boolean, description: "The node waits for a custodian to admit it." }
         drain:
           type: object
           additionalProperties: false
@@ -674,13 +681,13 @@ components:
           properties:
             leaders_only: { type: boolean }
             done: { type: boolean }
-            left: { type: integer, description: "Replicas still there, or groups it leads with `leaders_only`." }
-            nowhere: { type: boolean, description: "There is no other node for them." }
-            detail: { type: string, description: "What it waits for, in words." }
-        version: { type: string, description: "Of its program. Absent, as what follows, where the node does not answer." }
-        level: { type: integer, description: "The newest level that its program knows; absent for 0." }
+            left: { type: integer, description: "The number of replicas left, or with `leaders_only` of groups that it still leads." }
+            nowhere: { type: boolean, description: "No other node can take the replicas." }
+            detail: { type: string, description: "What the drain is waiting for." }
+        version: { type: string, description: "Its program's version. This and the following members are absent if the node does not answer." }
+        level: { type: integer, description: "The highest level that its program supports; absent for 0." }
         disk_free: { type: integer, description: "Bytes that are free in its folder." }
-        memory_free: { type: integer, description: "Bytes of records that deposits may still bring to it." }
+        memory_free: { type: integer, description: "Bytes of record memory left for deposits." }
         disk_low: { type: boolean, description: "Its disk is nearly full." }
         memory_low: { type: boolean, description: "Its record memory is nearly full." }
     Admission:
@@ -693,8 +700,8 @@ components:
       type: object
       additionalProperties: false
       properties:
-        leaders_only: { type: boolean, description: "Replicas stay: for a restart." }
-        cancel: { type: boolean, description: "Ends a drain. Not with `leaders_only`." }
+        leaders_only: { type: boolean, description: "Moves only the leaders, as before a restart." }
+        cancel: { type: boolean, description: "Ends a drain. It cannot be combined with `leaders_only`." }
     Safety:
       type: object
       additionalProperties: false
@@ -722,23 +729,23 @@ components:
         name: { $ref: "#/components/schemas/Name" }
         actions: { type: array, items: { type: string } }
         fields: { type: array, items: { $ref: "#/components/schemas/Name" } }
-        all_fields: { type: boolean, description: "Later ones too." }
+        all_fields: { type: boolean, description: "Includes fields that are declared later." }
         form: { type: string, enum: [plain, masked] }
         domains: { type: array, items: { $ref: "#/components/schemas/Name" } }
         all_domains: { type: boolean }
-        purposes: { type: array, items: { $ref: "#/components/schemas/Name" }, description: "None: no purpose need be named." }
+        purposes: { type: array, items: { $ref: "#/components/schemas/Name" }, description: "If empty, the caller need not name a purpose." }
         issuers: { type: array, items: { type: string } }
         all_issuers: { type: boolean }
-        expires: { type: string, description: "RFC 3339; asked for also as a time such as 720h." }
+        expires: { type: string, description: "An RFC 3339 time. A request may also give a duration such as 720h." }
         token_hash: { $ref: "#/components/schemas/Hash" }
-        state: { type: string, enum: [live, suspended, expired, revoked], readOnly: true, description: "Of one that is there, or was." }
+        state: { type: string, enum: [live, suspended, expired, revoked], readOnly: true, description: "Present once the principal has been created." }
     Asked:
       type: object
       additionalProperties: false
       required: [name]
       properties:
         name: { $ref: "#/components/schemas/Name" }
-        token: { type: string, description: "If the principal is there and the node drew it." }
+        token: { type: string, description: "Present if the principal exists and the node generated its token." }
         hash: { $ref: "#/components/schemas/Hash" }
         expires: { type: string, format: date-time, description: "When the request lapses." }
     Approval:
@@ -785,7 +792,7 @@ components:
       properties:
         name: { $ref: "#/components/schemas/Name" }
         value: { type: string }
-        fixed: { type: string, description: "Why it can't be changed. Without it it can." }
+        fixed: { type: string, description: "Why the setting cannot be changed; absent if it can." }
     NewSetting:
       type: object
       additionalProperties: false
@@ -819,7 +826,7 @@ components:
               node: { $ref: "#/components/schemas/Name" }
               life: { type: string }
               seq: { type: integer, description: "Number of the latest entry." }
-              hash: { type: string, pattern: '^[0-9a-f]{64}$', description: "Over it and all before it." }
+              hash: { type: string, pattern: '^[0-9a-f]{64}$', description: "The hash over that entry and all earlier ones." }
               at: { type: string, format: date-time }
     Problem:
       type: object
@@ -855,5 +862,5 @@ components:
             - /problems/internal
         title: { type: string }
         status: { type: integer, minimum: 400, maximum: 599 }
-        detail: { type: string, description: "What to do, in words." }
+        detail: { type: string, description: "What to do next." }
         instance: { type: string, pattern: '^[0-9a-f]{32}$', description: The id of the request. }
