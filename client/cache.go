@@ -26,8 +26,8 @@ import (
 // normally for half a second. For a value that was replaced the length of a
 // read lease comes on top (3 s), as for any read with the level lease. A value
 // whose time is over is served no longer than MaxAge. Reads that are linearizable,
-// or that name an index in [Query.After], are never answered from the cache, and what
-// this client writes it sees at once. Values are kept in this process, in clear.
+// or that name an index in [Query.After], are never answered from the cache, and
+// this client sees its own writes immediately. Values are kept in this process, in clear.
 type CacheConfig struct {
 	// Bytes is about how much memory the values may take; 32 MiB.
 	Bytes int64

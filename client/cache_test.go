@@ -159,7 +159,7 @@ func TestTheCacheHearsOfChanges(t *testing.T) {
 				c.want("after", adaID, "new", true)
 				// For two leases another node may answer from before: nothing read
 				// meanwhile is kept.
-				c.want("at once again", adaID, "new", true)
+				c.want("immediately again", adaID, "new", true)
 				c.pass(5 * time.Second)
 				c.want("within two leases", adaID, "new", true)
 				c.pass(2 * time.Second)
@@ -294,7 +294,7 @@ func TestBadCacheConfig(t *testing.T) {
 	}
 }
 
-// truth is a store of two nodes: events come from one that applies at once,
+// truth is a store of two nodes: events come from one that applies immediately,
 // reads from one that is up to a lease behind. Each subject's value is a
 // number that only grows; at is when a value was acknowledged.
 type truth struct {

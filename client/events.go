@@ -14,8 +14,8 @@ import (
 type Event struct {
 	// Reset: changes may have been missed. Whatever the caller keeps may be old.
 	Reset bool
-	// Erased are subjects whose values are gone, Changed those whose values are
-	// others now. New subjects are in neither. One may come again.
+	// Erased are subjects whose values are gone, Changed those whose values were
+	// replaced. New subjects are in neither. An event may be repeated.
 	Erased, Changed []cloakroom.Pseudonym
 	// Known is a moment on this machine's clock: every erasure that was
 	// acknowledged before, on any node, has been told, and every other change
@@ -61,7 +61,7 @@ func (c *Client) Events(ctx context.Context, w Watch, handle func(Event) error) 
 		w.Silence = defaultSilence
 	}
 	if w.Silence < minSilence {
-		return fmt.Errorf("%s: a silence of less than %v ends streams that are well: %w", verb, minSilence, cloakroom.ErrMalformed)
+		return fmt.Errorf("%s: a silence of less than %v would end healthy streams: %w", verb, minSilence, cloakroom.ErrMalformed)
 	}
 	err := c.watch(ctx, w, func(e *Event) error {
 		if e.hello {

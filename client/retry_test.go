@@ -187,7 +187,7 @@ func TestCACert(t *testing.T) {
 	}
 }
 
-// lateTransport answers at once and lets go of the request body afterwards, as
+// lateTransport answers immediately and lets go of the request body afterwards, as
 // net/http may.
 type lateTransport struct{ released atomic.Bool }
 

@@ -197,7 +197,7 @@ func (c *Client) Patch(ctx context.Context, id cloakroom.Pseudonym, version stri
 	return c.Change(ctx, id, Change{Fields: fields, Version: version})
 }
 
-// Change is Patch with all there is to say.
+// Change is [Client.Patch] with all its options.
 func (c *Client) Change(ctx context.Context, id cloakroom.Pseudonym, change Change) (Deposited, error) {
 	const verb = "patch subject"
 	body, err := encode(struct {
@@ -279,7 +279,7 @@ func fieldsQuery(names []string) (string, error) {
 	}
 	for _, name := range names {
 		if name == "" || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune("&%+=;,#", r) }) {
-			return "", fmt.Errorf("a name that no field can have: %w", cloakroom.ErrMalformed)
+			return "", fmt.Errorf("invalid field name: %w", cloakroom.ErrMalformed)
 		}
 	}
 	return "fields=" + strings.Join(names, ","), nil

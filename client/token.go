@@ -32,7 +32,7 @@ func NewToken(text []byte) (Token, error) {
 	}
 	for _, c := range text {
 		if c <= ' ' || c > '~' {
-			return Token{}, fmt.Errorf("the token holds a character that cannot stand in a header")
+			return Token{}, fmt.Errorf("the token holds a character that is not allowed in a header")
 		}
 	}
 	return Token{string(text)}, nil

@@ -23,11 +23,11 @@ import (
 func (a *app) audit() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "audit",
-		Short: "Hold the audit logs to what the cluster remembers of them",
-		Long: `Every request leaves an entry in the audit log of the node that took it. Entries
-are chained by hashes, and every ten seconds, and at its end, a node tells the
-cluster where its log stands. So whoever may write to the file of one node can't
-change what is in it unseen.`,
+		Short: "Verify audit logs against the hashes that the cluster keeps",
+		Long: `Every request leaves an entry in the audit log of the node that served it.
+Entries are chained by hashes. Every ten seconds, and when it stops, a node reports
+its latest entry (its head) to the cluster. A later change to the file can
+therefore be detected.`,
 	}
 	return atOperator(group(c, a.auditHeads(), a.auditVerify()))
 }
@@ -35,10 +35,10 @@ change what is in it unseen.`,
 func (a *app) auditHeads() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "heads",
-		Short: "Show where the audit log of each node stood",
-		Long: `Heads shows the number and the hash of the last entry that each node told the
-cluster of, one line for each start of a node. With --json its output can be kept
-elsewhere, and given to 'audit verify --heads' later.`,
+		Short: "Show the last audit entry that each node reported",
+		Long: `Heads shows the number and the hash of the last entry that each node reported to
+the cluster, one line for each start of a node. You can store the --json output
+elsewhere and pass it to 'audit verify --heads' later.`,
 		Args: cobra.NoArgs,
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
@@ -70,22 +70,24 @@ func (a *app) auditVerify() *cobra.Command {
 	var node, kept string
 	c := &cobra.Command{
 		Use:   "verify --node NAME FILE…",
-		Short: "Tell whether the audit log of a node is whole and unchanged",
-		Long: `Verify reads the audit log of one node, file after file if it was rotated, the
-oldest first, and holds it to its hashes and to what the cluster remembers of it.
-Exit code 0 says that nothing was changed, taken out or put in from the first
-entry in the files to the last that the cluster knows; 1 that something was, and
-where. What came before the first is not missed: see whether its number is 1.
+		Short: "Check that the audit log of a node is complete and unchanged",
+		Long: `Verify checks the audit log of one node against its own hashes and the heads that
+the cluster keeps. If the log was rotated, name all its files, oldest first.
 
---heads takes what the cluster remembers from a file that 'audit heads --json'
-wrote before, so that nothing needs to be asked, or believed, today.`,
+Exit code 0: no entry was changed, removed or inserted between the first entry in
+the files and the last one that the cluster knows. Exit code 1: one was, and the
+output says where. Verify does not notice entries missing at the beginning, so
+check that the first has the number 1.
+
+--heads reads the heads from a file that 'audit heads --json' wrote earlier. Verify
+then neither contacts nor trusts the cluster.`,
 		Args: cobra.MinimumNArgs(1),
 	}
 	c.Flags().StringVar(&node, "node", "", "`name` of the node whose log it is")
 	c.Flags().StringVar(&kept, "heads", "", "`file` with the heads, instead of the cluster's")
 	c.RunE = func(c *cobra.Command, files []string) error {
 		if node == "" {
-			return usagef("want --node: whose log it is")
+			return usagef("want --node with the name of the node that wrote the log")
 		}
 		heads, err := a.headsFrom(c.Context(), kept)
 		if err != nil {
@@ -153,7 +155,7 @@ func checkFile(check *audit.Check, path string) error {
 // tellReport prints r. The error says that the log can't be trusted.
 func (a *app) tellReport(r audit.Report) error {
 	if r.Entries == 0 && r.Torn > 0 {
-		return errors.New("not one line is an entry of an audit log: is this the right file?")
+		return errors.New("no line is an entry of an audit log: is this the right file?")
 	}
 	slices.SortFunc(r.Absent, func(x, y audit.Head) int { return cmp.Compare(x.Seq, y.Seq) })
 	if a.json {
@@ -186,9 +188,9 @@ func tellWords(w io.Writer, r audit.Report) {
 		fmt.Fprintf(w, "it begins with entry %d, which is not proven without the earlier file\n", r.First)
 	}
 	if r.Torn > 0 {
-		fmt.Fprintf(w, "%d lines were cut short by a crash or a full disk; nobody was answered on them\n", r.Torn)
+		fmt.Fprintf(w, "%d lines were cut short by a crash or a full disk; their requests got no answer\n", r.Torn)
 	}
-	fmt.Fprintf(w, "%d entries, %d of them proven, %d not: the cluster has heard of none after those\n", r.Entries, r.Proven, r.Entries-r.Proven)
+	fmt.Fprintf(w, "%d entries, %d of them proven, %d not: the cluster knows no later head\n", r.Entries, r.Proven, r.Entries-r.Proven)
 }
 
 // verdict is a report as --json prints it.

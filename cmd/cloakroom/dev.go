@@ -44,34 +44,35 @@ func (a *app) dev() *cobra.Command {
 		Long: `Dev runs a node in this process, or several with --nodes, with nothing on disk:
 when it ends, everything is gone. It declares display_name, email, phone,
 birth_date, national_id and address, and prints a token that may do everything,
-which no real one may.
+unlike any token of a real cluster.
 
 Nodes listen on --listen and the ports after it, and any of them answers any
-request. Each of three holds every value, and one can die: dev kill and dev
-restart, given in another terminal, play that. Of two, both hold every value and
-none can die. Of four or five, three hold each value: one can die, and after a
-second death some shards may have no majority.
+request. Use dev kill and dev restart in another terminal to simulate a crash.
 
-A person has a pseudonym of its own in each --domain: deposit --issuer shows it.
+  2 nodes       both hold every value; the cluster survives no crash
+  3 nodes       all hold every value; the cluster survives one crash
+  4 or 5 nodes  three hold each value; a second crash may stop some shards
+
+A person has a different pseudonym in each --domain; deposit --issuer shows that.
 
 A token given with --token can be seen by every user of this machine;
 --token-file reads it from a file, and without either a random one is made.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return a.runDev(c.Context(), &f) },
 	}
-	c.PersistentFlags().StringVar(&a.control, "control", os.Getenv("CLOAKROOM_CONTROL"), "unix socket for orders to a dev process; derived from its first port if not given (CLOAKROOM_CONTROL)")
+	c.PersistentFlags().StringVar(&a.control, "control", os.Getenv("CLOAKROOM_CONTROL"), "unix socket that controls a dev process; derived from its first port if not given (CLOAKROOM_CONTROL)")
 	flags := c.Flags()
 	flags.StringVar(&f.listen, "listen", defaultAddr, "address to listen on; port 0 takes any free one")
 	f.nodes = 1
 	flags.Var(&f.nodes, "nodes", fmt.Sprintf("number of nodes, 1 to %d", maxDevNodes))
 	flags.StringVar(&f.token, "token", "", "token of the one principal")
 	flags.IntVar(&f.people, "people", 0, "number of made-up people to deposit")
-	flags.StringSliceVar(&f.domains, "domain", nil, "pseudonymisation domain beside the default one; may be given several times")
+	flags.StringSliceVar(&f.domains, "domain", nil, "pseudonymisation domain in addition to the default one; may be given several times")
 	flags.BoolVar(&f.tls, "tls", false, "serve TLS, with a certificate made for this run")
 	flags.StringVar(&f.caOut, "ca-out", "cloakroom-dev-ca.pem", "file to write that certificate to, for --cacert")
 	flags.StringVar(&f.memoryLock, "memory-lock", "auto", "auto, required or off: what to do when memory can't be locked")
 	flags.StringVar(&f.memoryLimit, "memory-limit", "4GiB", "size of the record memory of each node")
-	flags.IntVar(&f.ceiling, "bench-ceiling", 0, "answer everything with so many bytes and do nothing else")
+	flags.IntVar(&f.ceiling, "bench-ceiling", 0, "answer everything with this many bytes and do nothing else")
 	f.hooks.flags(c)
 	for _, name := range []string{"bench-ceiling", dumpTestKeys, dumpTestLeak} {
 		_ = flags.MarkHidden(name) // those of the dump test exist in its builds only
@@ -263,7 +264,7 @@ func (a *app) printReady(f *devFlags, nodes []placed, token []byte) {
 		cacert, bearer, data, url, path)
 	if len(nodes) > 2 {
 		order := a.orderFor(url)
-		fmt.Fprintf(a.out, "Every node answers. In another terminal, let one die and ask another; then bring it back:\n\n"+
+		fmt.Fprintf(a.out, "Every node answers. In another terminal, kill one and ask another; then bring it back:\n\n"+
 			"  %s kill 2\n  %s restart 2\n\n", order, order)
 	}
 }

@@ -21,13 +21,12 @@ func (a *app) devOrders() []*cobra.Command {
 	kill := &cobra.Command{
 		Use:   "kill NUMBER",
 		Short: "Kill a node of a running dev process",
-		Long: `Kill ends a node of the dev process like a crash: it answers nobody any more and
-tells nobody. Its memory is wiped. The others elect new leaders, in about 1.2 s
-(median) and under 2 s, and go on.
+		Long: `Kill ends a node of the dev process like a crash: the node stops answering without
+notice, and its memory is wiped. The others elect new leaders in under 2 s (median
+1.2 s) and continue.
 
-A node without which a majority of replicas would be lost is not killed, exit
-code 3: what only memory holds cannot be brought back. --force does it all the
-same.`,
+Kill refuses with exit code 3 if a shard would lose the majority of its replicas,
+because data that is only in memory cannot be recovered. --force kills it anyway.`,
 		Args: oneNode,
 	}
 	force := kill.Flags().Bool("force", false, "kill it even if that loses data")
@@ -38,7 +37,7 @@ same.`,
 		Use:   "restart NUMBER",
 		Short: "Bring a killed node of a running dev process back",
 		Long: `Restart brings a node that was killed back under its name and addresses. Its
-memory is gone, so it joins anew and gets everything from the others. Restart
+memory is gone, so it joins again and copies everything from the others. Restart
 returns when every shard tolerates the loss of a node again.`,
 		Args: oneNode,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -185,7 +184,7 @@ func (a *app) controlOf(addr string) (string, error) {
 }
 
 // errNoDev is what an order gets when no dev process takes it.
-var errNoDev = errors.New("no dev process takes orders")
+var errNoDev = errors.New("no dev process is listening")
 
 func noDev(path string, err error) error {
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) {

@@ -13,7 +13,7 @@ import (
 func (a *app) domains() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "domains",
-		Short: "List and make the domains that pseudonyms belong to",
+		Short: "List and create the domains that pseudonyms belong to",
 		Long: `A domain is the set of people and systems that share one pseudonym for a subject:
 two databases of different domains can't be joined on them. A grant names the
 domains it covers.`,
@@ -46,8 +46,8 @@ const wantDomain = "want the name of the domain: lower-case letters, digits, '_'
 func (a *app) domainsCreate() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "create NAME",
-		Short: "Make a domain; there is no way to remove one",
-		Long:  `Create makes a domain. It takes the action schema-write, and there is no way to remove one.`,
+		Short: "Create a domain; it cannot be removed",
+		Long:  `Create makes a domain. You need the action schema-write. A domain cannot be removed.`,
 		Args:  wantArgs(1, wantDomain),
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {

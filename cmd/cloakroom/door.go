@@ -41,7 +41,7 @@ func doorOf(c *cobra.Command) door {
 // unreachableHint says what to do where nobody answers.
 func (d door) unreachableHint(e *client.UnreachableError) string {
 	if !e.NothingSent() {
-		return "It is not known what became of the request: if it was to change something, it may or may not have been done. Look how things are, with --addr another node if need be. If it happens again, see that this is the port for it: the API has 8200, operators 8201, unless the configuration says otherwise."
+		return "The request got no answer. If it was a change, it may or may not have been done. Check the current state, if necessary at another node (--addr). If this happens again, check the port: by default the API uses 8200 and the operator listener 8201."
 	}
 	hint := "Is the server running there? Start one with `cloakroom dev`, or name another address: --addr or CLOAKROOM_ADDR."
 	if d != frontDoor {
@@ -62,6 +62,6 @@ func (d door) portHint(host string) string {
 	if d != frontDoor {
 		port = "8201"
 	}
-	return "The address has no port, so that of a web server was tried. Unless the configuration of the node says otherwise it is " +
+	return "The address has no port, so the standard web port was tried. A node's default port is " +
 		port + ": --addr " + net.JoinHostPort(strings.Trim(host, "[]"), port)
 }

@@ -23,8 +23,8 @@ func TestUnreachableHints(t *testing.T) {
 		{operatorDoor, "127.0.0.1:28201", "CLOAKROOM_OPERATOR_ADDR", "cloakroom dev"},
 		{eitherDoor, "127.0.0.1:28201", "`cloakroom dev` answers this command, too", "CLOAKROOM_ADDR"},
 		{frontDoor, "127.0.0.1:8201", "CLOAKROOM_ADDR", "operator"},
-		{operatorDoor, "n1", "has no port, .* it is 8201: --addr n1:8201", "running"},
-		{frontDoor, "[::1]", "it is 8200: --addr [::1]:8200", "running"},
+		{operatorDoor, "n1", "has no port, .* port is 8201: --addr n1:8201", "running"},
+		{frontDoor, "[::1]", "port is 8200: --addr [::1]:8200", "running"},
 		{operatorDoor, "unix:/run/cloakroom", "cloakroom node run", "port"},
 	} {
 		hint := test.to.unreachableHint(&client.UnreachableError{Host: test.host, Err: nobody})
@@ -54,7 +54,7 @@ func TestAnOlderNodeIsCalledOne(t *testing.T) {
 	}
 	stage = "" // as at the port for services
 	code, _, told = runHere("", "settings", "show", "--addr", server.URL)
-	if code != 1 || !strings.Contains(told, "Orders to a cluster go to the operator listener") {
+	if code != 1 || !strings.Contains(told, "Operator commands go to the operator listener") {
 		t.Errorf("%d %s", code, told)
 	}
 }

@@ -17,21 +17,20 @@ func (a *app) events() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "events",
 		Short: "Watch which subjects change or are erased",
-		Long: `Events prints a line for each subject whose values are gone or are others now,
-within a second, until Ctrl-C. It never prints a value, and nothing about
-subjects that are new. A line "reset" says that changes may have been missed:
-whoever keeps values drops all of them.
+		Long: `Events prints a line within a second for each subject that is erased or changed,
+until Ctrl-C. It prints no values and no new subjects. The line "reset" means that
+changes may have been missed: drop all values that you have cached.
 
-The token's grant needs the action "events"; other domains than the grant's
-stay unseen. A connection that breaks is made again and goes on where it was.
+Your grant needs the action "events", and you see only its domains. If the
+connection breaks, the command reconnects and continues where it was.
 
-With --once it prints what changed since --cursor, and the cursor for next
-time, and ends. On any node the next call goes on behind it.`,
+With --once it prints the changes since --cursor, prints the next cursor, and
+exits. A cursor works on every node.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return a.runEvents(c, w, once) },
 	}
-	c.Flags().StringVar(&w.Cursor, "cursor", "", "go on behind this cursor; without it, begin with the present")
-	c.Flags().BoolVar(&once, "once", false, "end when all that was acknowledged by now is printed")
+	c.Flags().StringVar(&w.Cursor, "cursor", "", "continue after this cursor; without it, start now")
+	c.Flags().BoolVar(&once, "once", false, "exit after printing all changes acknowledged so far")
 	return a.jsonFlag(c)
 }
 

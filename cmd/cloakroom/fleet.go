@@ -271,7 +271,7 @@ func (f *fleet) kill(number int, force bool) error {
 }
 
 // atRisk names the groups that would lose their majority with the node of s,
-// and with nil those that have lost it. Who is alive the fleet knows, by name
+// and with nil those that have lost it. The fleet knows the living nodes, by name
 // and life; what its nodes have heard of each other is seconds late.
 func (f *fleet) atRisk(s *seat) (groups []string) {
 	var nodes []*node.Node
@@ -319,9 +319,9 @@ func (f *fleet) remedy(s *seat) string {
 	defer f.mu.Unlock()
 	switch len(f.seats) {
 	case 1:
-		return "one node tolerates no loss (--nodes 3 does); --force kills it all the same"
+		return "one node tolerates no loss (--nodes 3 does); --force kills it anyway"
 	case 2:
-		return "two nodes tolerate no loss (--nodes 3 does); --force kills it all the same"
+		return "two nodes tolerate no loss (--nodes 3 does); --force kills it anyway"
 	}
 	for i, o := range f.seats {
 		if o != s && (o.state == dead || o.state == dying) {
@@ -355,7 +355,7 @@ func (f *fleet) restart(ctx context.Context, number int, tell func(done, of int)
 	}
 	if lost := f.atRisk(nil); len(lost) > 0 {
 		f.leave(s, dead)
-		return fmt.Errorf("too many nodes died at once: %s lost the majority of %s replicas, which were in memory only; stop dev and start it anew", some(lost), whose(lost))
+		return fmt.Errorf("too many nodes died together: %s lost the majority of %s replicas, which were in memory only; stop dev and start it anew", some(lost), whose(lost))
 	}
 	if err := f.bringUp(ctx, s, nil); err != nil {
 		f.leave(s, dead)

@@ -39,38 +39,39 @@ object a line. Columns are named like fields; an empty cell is no value.
 
   cloakroom import people.csv --key customer_no --out map.csv
 
-writes customer_no,pseudonym for every row that is in. Run again, it skips the
-rows whose key is in the map already: it changes nothing, and it takes up an
-import that was interrupted. Until an import is complete, map.csv.unfinished
-stands beside the map; keep both, and keep them secret.
+writes customer_no,pseudonym for every deposited row. A second run skips the rows
+whose key is already in the map, so it resumes an interrupted import and changes
+nothing else. Until the import is complete, map.csv.unfinished exists next to the
+map. Keep both files, and keep them secret.
 
 With --id COLUMN the rows bring their pseudonyms, and existing subjects are
-replaced. With neither, the server draws pseudonyms, line,pseudonym is written
-to --out or standard output, and a second run deposits everybody once more.
+replaced. With neither, the server generates pseudonyms, and line,pseudonym goes
+to --out or standard output. A second run then deposits every row again.
 
 A line of NDJSON is {"fields":{"display_name":"…"},"domain":"…","ttl":"…"} and
 the member that --key or --id names.
 
-A bad row is reported by line and column, never by content, and the others go
-in; the exit code is 1 then. With --strict the file is read first and nothing is
-written if a row is bad; what only the server can judge stops the import there.`,
+A bad row is reported by line and column, never by content. The other rows are
+imported, and the exit code is 1. With --strict the file is checked first, and
+nothing is written if a row is bad. Only the server checks the types of values: a
+row that it refuses stops a strict import at that point.`,
 		Args: wantArgs(1, "want the file to import, - for standard input"),
 		RunE: func(c *cobra.Command, args []string) error { return a.runImport(c.Context(), args[0], &f) },
 	}
 	flags := c.Flags()
-	flags.StringVar(&f.key, "key", "", "column that names a row; needs --out")
+	flags.StringVar(&f.key, "key", "", "column with a unique key for each row; needs --out")
 	flags.StringVar(&f.id, "id", "", "column with the pseudonym of a row")
 	flags.StringVar(&f.out, "out", "", "file for the pseudonyms, created with mode 0600")
 	flags.StringToStringVar(&f.columns, "field", nil, "FIELD=COLUMN: what the file calls a field; may be given several times")
-	flags.BoolVar(&f.ignoreUnknown, "ignore-unknown", false, "leave out columns that are no field")
-	flags.StringVar(&f.format, "format", "", "csv or ndjson; by default by the name of the file")
+	flags.BoolVar(&f.ignoreUnknown, "ignore-unknown", false, "ignore columns that match no field")
+	flags.StringVar(&f.format, "format", "", "csv or ndjson; taken from the file name if not given")
 	flags.StringVar(&f.delimiter, "delimiter", ",", "what separates cells of CSV; \\t for a tab")
 	flags.StringVar(&f.domain, "domain", "", "pseudonymisation domain of the rows")
 	flags.DurationVar(&f.ttl, "ttl", 0, "how long the rows are kept, as in 8760h")
 	flags.StringVar(&f.phoneRegion, "phone-region", "", "country, as in DE, of phone numbers without a country code; stores them as E.164")
 	flags.BoolVar(&f.strict, "strict", false, "write nothing if a row is bad")
 	flags.StringVar(&f.rejects, "rejects", "", "file for line,column,reason of every bad row")
-	flags.IntVar(&f.batch, "batch", 2000, "most rows in one request")
+	flags.IntVar(&f.batch, "batch", 2000, "maximum number of rows in one request")
 	flags.IntVar(&f.parallel, "parallel", 4, "requests in flight")
 	return a.jsonFlag(c)
 }
@@ -183,7 +184,7 @@ func (a *app) importRun(ctx context.Context, cfg importer.Config, size int64, re
 		fmt.Fprintf(a.err, "%d rows: %d deposited, %d skipped (in the map already), %d rejected, in %v (%.0f/s)\n",
 			summary.Read, summary.Deposited, summary.Skipped, summary.Rejected, took.Round(time.Millisecond), rate)
 		if summary.Unknown > 0 {
-			fmt.Fprintf(a.err, "%d rows were on their way when it stopped; they may be in or not.\n", summary.Unknown)
+			fmt.Fprintf(a.err, "%d rows were in flight when the import stopped; they may or may not be stored.\n", summary.Unknown)
 		}
 	}
 	return err

@@ -19,12 +19,12 @@ func (a *app) joinToken() *cobra.Command {
 		Use:   "create",
 		Short: "Make tokens with which nodes join the cluster",
 		Long: `Create makes a token with which one node can join, once, until it expires. It
-carries the addresses of the cluster and the fingerprint of its authority. Bring
-it to the new machine by a way that nobody else can read:
+carries the addresses of the cluster and the fingerprint of its authority. Copy
+it to the new machine over a private channel:
 
   cloakroom node run --config n2.yaml --join-token-file join.token
 
-Tokens go to standard output, one a line, or with --out into files that only you
+Tokens go to standard output, one per line, or with --out into files that only you
 can read: NAME for one, NAME.1, NAME.2 and so on for several.`,
 		Args: cobra.NoArgs,
 		RunE: a.asking(func(ctx context.Context, server *client.Client) error {
@@ -36,9 +36,9 @@ can read: NAME for one, NAME.1, NAME.2 and so on for several.`,
 		}),
 	}
 	flags := create.Flags()
-	flags.DurationVar(&ttl, "ttl", time.Hour, "after how long a token expires, from 1m to 168h")
-	flags.IntVar(&count, "count", 1, "how many, one for each node")
-	flags.StringVar(&out, "out", "", "file to write the token to; it must not be there yet")
+	flags.DurationVar(&ttl, "ttl", time.Hour, "how long a token is valid, from 1m to 168h")
+	flags.IntVar(&count, "count", 1, "number of tokens, one for each node")
+	flags.StringVar(&out, "out", "", "file to write the token to; it must not exist yet")
 	return atOperator(group(&cobra.Command{Use: "join-token", Short: "Make tokens with which nodes join a cluster"}, a.jsonFlag(create)))
 }
 
@@ -58,7 +58,7 @@ func (a *app) giveTokens(tokens [][]byte, out string, ttl time.Duration) error {
 			name = fmt.Sprintf("%s.%d", out, i+1)
 		}
 		if err := writeNew(name, token, []byte("\n")); err != nil {
-			return fmt.Errorf("write join token: %w (the token is void without it: make another, or name another file)", err)
+			return fmt.Errorf("write join token: %w (the token is lost: run the command again and name another file)", err)
 		}
 		names = append(names, name)
 	}

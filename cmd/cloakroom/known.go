@@ -149,7 +149,7 @@ func (k *known) remember(addr, node, cluster string) error {
 	return k.save()
 }
 
-// save replaces the file at once, so that nobody reads half of it.
+// save replaces the file atomically, so that nobody reads half of it.
 func (k *known) save() error {
 	if err := os.MkdirAll(filepath.Dir(k.path), 0o700); err != nil {
 		return fmt.Errorf("write known servers: %w", err)

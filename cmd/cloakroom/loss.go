@@ -19,11 +19,11 @@ func (a *app) acceptLoss() *cobra.Command {
 		Short: "Give up the subjects that shards have lost",
 		Long: `A shard that may have lost subjects answers "unavailable" for every id and source
 that it does not know. After accept-loss such an id is missing, like an erased one,
-and such a source gets a new pseudonym. A stopped shard of which no node has a copy
-begins anew, empty; no backup can be brought into it afterwards.
+and such a source gets a new pseudonym. A stopped shard with no copy on any node
+starts again empty, and you cannot restore a backup into it afterwards.
 
-Without a number it is about every shard that has a loss. It shows how many subjects
-each had, and asks. A script has to say --yes.`,
+Without a number, the command applies to every shard that has a loss. It shows how
+many subjects each had and asks for confirmation. Scripts must pass --yes.`,
 	}
 	yes := c.Flags().Bool("yes", false, "do not ask")
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -49,7 +49,7 @@ func (a *app) runAcceptLoss(ctx context.Context, server *client.Client, shards [
 		return err
 	}
 	if !yes && !(a.attended() && a.agrees("Give them up for good?")) {
-		return errors.New("nothing was accepted: say --yes to do so")
+		return errors.New("nothing was accepted: confirm with --yes")
 	}
 	shards = nil // those that were shown, and no other
 	for _, l := range losses {
@@ -102,7 +102,7 @@ func (s *nodeStatus) lossRows() (rows [][]string) {
 		rows = append(rows, []string{"no majority", "start the other nodes; if they are gone for good, `recover` goes on without them"})
 	}
 	if len(s.Unwiped) > 0 {
-		rows = append(rows, []string{"old disks", strings.Join(s.Unwiped, ", ") + ": wipe each that no node of the cluster runs on, then say `nodes wiped NAME`"})
+		rows = append(rows, []string{"old disks", strings.Join(s.Unwiped, ", ") + ": wipe each that no node of the cluster runs on, then run `nodes wiped NAME`"})
 	}
 	return rows
 }

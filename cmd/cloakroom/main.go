@@ -15,7 +15,7 @@ import (
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop) // the second Ctrl-C ends the process at once
+	context.AfterFunc(ctx, stop) // the second Ctrl-C ends the process immediately
 	code := (&app{streams: streams{os.Stdin, os.Stdout, os.Stderr}}).run(ctx, os.Args[1:])
 	stop()
 	os.Exit(code)

@@ -64,7 +64,7 @@ func folderFits(path string) error {
 	case err != nil:
 		return err
 	case !info.IsDir():
-		return fmt.Errorf("%s is no folder", path)
+		return fmt.Errorf("%s is not a folder", path)
 	}
 	if err := writable(path); err != nil {
 		return fmt.Errorf("this user can't write in %s: %w", path, err)
@@ -80,7 +80,7 @@ func socketFits(path string) error {
 	}
 	info, err := os.Lstat(path)
 	if err == nil && info.Mode()&os.ModeSocket == 0 {
-		return fmt.Errorf("%s is there and is no socket", path)
+		return fmt.Errorf("%s exists and is not a socket", path)
 	}
 	return folderFits(folder)
 }

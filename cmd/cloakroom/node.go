@@ -40,15 +40,14 @@ func (a *app) checkConfig() *cobra.Command {
 	var path string
 	c := &cobra.Command{
 		Use:   "check-config",
-		Short: "Check a configuration file, and whether 'node run' has what it names",
-		Long: `Check-config lists everything that is wrong with a configuration file, with the
-lines. If nothing is, it looks at what the file names on this machine: certificate
-and key, the folder of the node, the place of the audit log and of a socket. It
-changes nothing and opens no port, so that it can be run beside the node.
+		Short: "Check a configuration file and the files and folders it names",
+		Long: `Check-config lists every fault in a configuration file, with its line. If there is
+none, it checks what the file names on this machine: the certificate and key, the
+node's folder, and the paths of the audit log and the socket. It changes nothing
+and opens no port, so you can use it while the node runs.
 
-A warning is about what depends on how and where the node is started: no node in its
-folder yet, a disk that is nearly full, too little memory, or too little that can be
-locked. The exit code is 0 all the same.`,
+It warns if the folder holds no node yet, the disk is nearly full, memory is short,
+or too little memory can be locked. Warnings leave the exit code at 0.`,
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			file, err := readConfig(path)

@@ -49,7 +49,7 @@ func (h *host) reload() {
 		for _, fault := range faultsOf(err) {
 			h.log.Error("configuration fault", "file", h.file.Path, "fault", fault)
 		}
-		h.log.Error("configuration not taken over: mend it and send SIGHUP again", "error", err)
+		h.log.Error("configuration not taken over: correct it and send SIGHUP again", "error", err)
 		return
 	}
 	taken, restart := h.running.Compare(next)
@@ -60,7 +60,7 @@ func (h *host) reload() {
 			err = fresh.check()
 		}
 		if err != nil {
-			h.log.Error("certificate not taken over: the one before goes on", "error", err)
+			h.log.Error("certificate not taken over: the previous one stays in use", "error", err)
 		} else if before := h.certs.now.Swap(fresh.now.Load()); !before.Leaf.Equal(fresh.now.Load().Leaf) {
 			taken = append(taken, "api.tls")
 		}
@@ -73,7 +73,7 @@ func (h *host) reload() {
 	h.log.Info("configuration read again", "taken_over", strings.Join(taken, ", "))
 	shared := slices.DeleteFunc(slices.Clone(restart), func(key string) bool { return !nodefile.Shared(key) })
 	if len(shared) > 0 {
-		h.log.Error("configuration keys that are the whole cluster's can't be changed here: the next start would fail; put them back", "keys", strings.Join(shared, ", "))
+		h.log.Error("cluster-wide configuration keys can't be changed here: the next start would fail; put them back", "keys", strings.Join(shared, ", "))
 	}
 	restart = slices.DeleteFunc(restart, nodefile.Shared)
 	if len(restart) > 0 {

@@ -30,21 +30,22 @@ func (a *app) nodeInit() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "init",
 		Short: "Found a cluster: make its first node's folder, the shares and the first tokens",
-		Long: `Init founds a cluster, whose first node is the one of --config. It splits the
-recovery secret into shares, so many of which (--threshold) bring a cluster back
-that stood still as a whole; it makes the tokens of the first roles; and it
-makes the node's folder. 'cloakroom node run' comes next.
+		Long: `Init founds a cluster and creates the folder of its first node, which --config
+describes. It also makes the tokens of the first roles and splits the recovery
+secret into shares. A custodian is a person who keeps one share. After all nodes
+have stopped, --threshold shares start the cluster again. After init, start the
+node with 'cloakroom node run'.
 
-Each share, and each token, is encrypted to somebody (age, age-encryption.org):
+Each share and each token is encrypted to one person (age, age-encryption.org):
 
   cloakroom node init --config n1.yaml --custodian age1… --custodian age1… --custodian age1… --threshold 2 --out init/
 
-A custodian opens a share with 'age -d -i KEY FILE' and brings it with 'cloakroom
-unseal'. The tokens of operator, access-1, access-2 and auditor go to whom
---operator, --access (twice) and --auditor name; without, to a custodian each,
-who passes them on. Nobody should hold two of them.
+A custodian decrypts a share with 'age -d -i KEY FILE' and passes it to 'cloakroom
+unseal'. --operator, --access (twice) and --auditor name the recipients of the
+tokens operator, access-1, access-2 and auditor. Without these flags, each token
+goes to a custodian, who passes it on. Nobody should hold two of them.
 
-To try it out, one person can do it all; status says so then:
+For a trial, one person can hold every role; status then shows that:
 
   cloakroom node init --config n1.yaml --single-person --print-secrets --out init/`,
 		Args: cobra.NoArgs,
@@ -52,13 +53,13 @@ To try it out, one person can do it all; status says so then:
 	}
 	flags := c.Flags()
 	flags.StringArrayVar(&f.custodians, "custodian", nil, "age recipient of a share; once for each custodian")
-	flags.IntVar(&f.threshold, "threshold", 0, "how many shares it takes; a majority if not given, 2 at least")
+	flags.IntVar(&f.threshold, "threshold", 0, "number of shares needed to unseal, at least 2; a majority if not given")
 	flags.StringVar(&f.out, "out", "", "new folder for the encrypted files, or with --print-secrets for files in clear")
 	flags.StringVar(&f.operator, "operator", "", "age recipient of the operator's token")
-	flags.StringArrayVar(&f.access, "access", nil, "age recipient of an access token; twice")
+	flags.StringArrayVar(&f.access, "access", nil, "age recipient of an access token; give it twice")
 	flags.StringVar(&f.auditor, "auditor", "", "age recipient of the auditor's token")
 	flags.StringVar(&f.schema, "schema", "", "file with the fields to begin with, as 'schema apply' reads it; display_name, email and others if not given")
-	flags.BoolVar(&f.singlePerson, "single-person", false, "one person may do everything, nothing needs a second one")
+	flags.BoolVar(&f.singlePerson, "single-person", false, "one person may do everything, without a second approval")
 	flags.BoolVar(&f.printing, "print-secrets", false, "print shares and tokens in clear instead, or with --out write them into files")
 	flags.IntVar(&f.shares, "shares", 0, "how many shares to print; 3 if not given, 1 for a single person")
 	return a.jsonFlag(configFlag(c, &f.config))
@@ -278,16 +279,16 @@ func (a *app) printInit(r *initReport, config string) error {
 			return err
 		}
 	}
-	where := "Send each file to the one it is for, then remove it here."
+	where := "Send each file to its recipient, then remove it here."
 	if r.clear {
-		where = "The files are in clear. Keep shares and tokens in different places: they are nowhere else."
+		where = "The files are in clear. Keep shares and tokens in different places: there is no other copy."
 	}
 	if len(r.Shares) > 0 {
-		where = "Keep shares and tokens now, in different places: they are nowhere else."
+		where = "Keep shares and tokens now, in different places: there is no other copy."
 	}
 	_, err := fmt.Fprintf(a.out, `
 %s
-Any %d of %d shares bring the cluster back after all of it stood still; with fewer
+Any %d of %d shares bring the cluster back after all nodes have stopped; with fewer,
 everything is lost. The fingerprint is how this node is recognised at the first
 contact. Next:
 

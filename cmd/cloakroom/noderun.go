@@ -25,13 +25,13 @@ func (a *app) nodeRun() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "run",
 		Short: "Run the node that a configuration file describes",
-		Long: `Run starts a node and stays in the foreground until it gets SIGTERM or SIGINT;
-then it hands over what it leads and lets requests end. SIGHUP has it read the
-configuration file again: certificates, limits and the log level are taken over,
-what takes a restart is named in the log.
+		Long: `Run starts a node and stays in the foreground until it gets SIGTERM or SIGINT.
+It then hands its shards to other leaders and finishes its requests. On SIGHUP it
+reads the configuration file again and applies certificates, limits and the log
+level. It logs the changes that need a restart.
 
-The first run after node init founds the cluster. A node of a cluster that was
-made elsewhere joins it with a token, once:
+The first run after node init founds the cluster. Every further node joins with
+a token on its first run:
 
   cloakroom node run --config n2.yaml --join-token-file join.token
 
@@ -138,15 +138,15 @@ func (e *startError) Error() string { return e.err.Error() }
 // hint says what to do next.
 func (e *startError) hint() string {
 	if errors.Is(e.err, node.ErrSuperseded) {
-		return "Repeat the erasures and revocations that only this node has seen. Then wipe its folder, and join it anew with a token."
+		return "Repeat the erasures and revocations that only this node has seen. Then wipe its folder, and join it again with a token."
 	}
 	if e.joining && (errors.Is(e.err, node.ErrNotJoined) || errors.Is(e.err, cloakroom.ErrJoinToken)) {
-		return "If this node was in the cluster before, its folder is elsewhere: see that its disk is mounted, and start it again. A new node takes a token: on a node of the cluster make one, `cloakroom join-token create`, and start this one with --join-token-file."
+		return "If this node was in the cluster before, its folder is elsewhere: see that its disk is mounted, and start it again. A new node needs a token: make one on a node of the cluster with `cloakroom join-token create`, and start this one with --join-token-file."
 	}
 	if e.removed || errors.Is(e.err, cloakroom.ErrJoinToken) {
-		return "On a node of the cluster make a token, `cloakroom join-token create`, and start this one again with --join-token-file."
+		return "Make a token on a node of the cluster with `cloakroom join-token create`, and start this one again with --join-token-file."
 	}
-	return "The log above says how far it came. Nothing was changed that a further start would not find."
+	return "The log above says how far the node got. It is safe to start it again."
 }
 
 // introduce has the commands that the same user gives on this machine know this
@@ -180,7 +180,7 @@ func (h *host) operatorAddr() string {
 func (h *host) end() error {
 	tellSupervisor("STOPPING=1\nEXTEND_TIMEOUT_USEC=150000000") //nolint:errcheck // it will see
 	waiting := time.AfterFunc(time.Second, func() {
-		h.log.Info("node stays a moment longer: other nodes are copying what only this one has, or are away; a second signal ends it at once")
+		h.log.Info("node stays a moment longer: other nodes are copying what only this one has, or are away; a second signal ends it immediately")
 	})
 	lost := h.node.AwaitOthers(context.Background())
 	waiting.Stop()
@@ -322,5 +322,5 @@ func openDoors(f *nodefile.File) (*doors, error) {
 }
 
 func listenError(key string, err error) error {
-	return fmt.Errorf("open %s: %w (another process may have it: name another address in the configuration file)", key, err)
+	return fmt.Errorf("open %s: %w (another process may be using it: name another address in the configuration file)", key, err)
 }

@@ -105,14 +105,12 @@ func (a *app) printNodeList(list []client.Node) error {
 func (a *app) nodesAdmit() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "admit NAME FINGERPRINT",
-		Short: "Let a node that waits have the keys",
-		Long: `Admit gives a node the keys of the cluster: one that joined with a token, or one
-that starts again so late that nobody is sure any more. The fingerprint is the one
-that the node prints in its own log; it must be compared there, since whoever
-copied a token could have put another node in its place.
+		Short: "Give the cluster's keys to a waiting node",
+		Long: `Admit gives the cluster's keys to a node that joined with a token, or that was away
+for longer than cluster.handover_window. Take the fingerprint from that node's own
+log: anyone who copied the join token could have put another node in its place.
 
-It takes the token of a custodian, in a single-person cluster that of the
-operator.`,
+You need a custodian's token, or the operator's in a single-person cluster.`,
 		Args: wantArgs(2, "want the name of the node and its fingerprint, as the node's log shows it"),
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -133,13 +131,13 @@ operator.`,
 func (a *app) nodesRemove() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "remove NAME",
-		Short: "Take a node out of the cluster for good",
-		Long: `Remove takes out a node that was drained. --dead takes out one that will not
-come back, with what it held: its replicas are made anew on other nodes. A node
-that was removed and comes back is told so; it joins anew with a new token.`,
+		Short: "Remove a node from the cluster permanently",
+		Long: `Remove takes a drained node out of the cluster. With --dead it removes a node that
+will not come back, and other nodes rebuild its replicas. If a removed node starts
+again, it learns that it was removed and needs a new token to join.`,
 		Args: wantArgs(1, errNodeName.Error()),
 	}
-	dead := c.Flags().Bool("dead", false, "it will not come back; what only it held is lost")
+	dead := c.Flags().Bool("dead", false, "the node will not come back; data that only it held is lost")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		return a.named(func(ctx context.Context, server *client.Client, name string) error {
 			if err := server.RemoveNode(ctx, name, *dead); err != nil {
@@ -147,7 +145,7 @@ that was removed and comes back is told so; it joins anew with a new token.`,
 			}
 			fmt.Fprintf(a.out, "%s is removed\n", name)
 			if *dead {
-				fmt.Fprintf(a.err, "Its disk may still hold encrypted files. Once `status` shows no loss, wipe it, then say `cloakroom nodes wiped %s`.\n", name)
+				fmt.Fprintf(a.err, "Its disk may still hold encrypted files. Once `status` shows no loss, wipe it, then run `cloakroom nodes wiped %s`.\n", name)
 			}
 			return nil
 		})(c, args)
@@ -158,9 +156,10 @@ that was removed and comes back is told so; it joins anew with a new token.`,
 func (a *app) nodesWiped() *cobra.Command {
 	return &cobra.Command{
 		Use:   "wiped NAME",
-		Short: "Say that the disk of a removed node is wiped or destroyed",
+		Short: "Record that the disk of a removed node is wiped or destroyed",
 		Long: `A node that was removed as dead cannot report that its files are gone. Until you
-say so, no erasure gets the receipt about files. Your word goes into the audit log.`,
+confirm that with this command, no erasure gets its receipt about files. The audit
+log records your confirmation.`,
 		Args: wantArgs(1, errNodeName.Error()),
 		RunE: a.named(func(ctx context.Context, server *client.Client, name string) error {
 			if err := server.NoteWiped(ctx, name); err != nil {
@@ -176,9 +175,9 @@ func (a *app) nodesSafeToStop() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "safe-to-stop NAME",
 		Short: "Ask whether a node can be stopped without harm",
-		Long: `Safe-to-stop ends with 0 if every shard keeps its majority without this node,
-and with 3 if not: then it says why. Ask it before each node of a rolling
-restart:
+		Long: `Safe-to-stop exits with 0 if every shard keeps its majority without this node.
+Otherwise it prints the reasons and exits with 3. Run it before you stop each node
+in a rolling restart:
 
   until cloakroom nodes safe-to-stop n2; do sleep 1; done`,
 		Args: wantArgs(1, errNodeName.Error()),
@@ -220,13 +219,13 @@ func (a *app) nodesDrain() *cobra.Command {
 	var leadersOnly, cancel, noWait bool
 	c := &cobra.Command{
 		Use:   "drain NAME",
-		Short: "Move everything away from a node, and wait until it is",
+		Short: "Move all leaders and replicas off a node",
 		Long: `Drain moves the leaders and replicas of a node to others and waits until it can
-be stopped or removed. It changes nothing for those who read and write.
+be stopped or removed. Reads and writes continue meanwhile.
 
-Where there is no other node for the replicas, only leaders are moved, exit code 3;
---leaders-only asks for no more than that, before a restart. When this command is
-interrupted the drain goes on; --cancel ends it.`,
+If no other node can take the replicas, it moves only the leaders and exits with 3.
+Before a restart, --leaders-only is enough. The drain continues if you interrupt
+this command; --cancel ends it.`,
 		Args: wantArgs(1, errNodeName.Error()),
 	}
 	flags := c.Flags()

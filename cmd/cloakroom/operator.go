@@ -161,7 +161,7 @@ func (a *app) pinFrontDoor(cfg *client.Config) error {
 type plainError struct{ host string }
 
 func (e *plainError) Error() string {
-	return e.host + " speaks no TLS, so it is no operator listener of a node"
+	return e.host + " speaks no TLS, so it is not the operator listener of a node"
 }
 
 // firstContact looks at a server that is not known, before anything is sent to

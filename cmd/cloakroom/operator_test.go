@@ -225,7 +225,7 @@ func TestAnImpostorGetsNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	code, _, stderr := runHere("secret-token\n", "nodes", "list", "--addr", host, "--token-file", "-")
-	if code != 1 || !strings.Contains(stderr, "Somebody may sit in between") || asked {
+	if code != 1 || !strings.Contains(stderr, "Somebody may be intercepting the connection") || asked {
 		t.Errorf("%d %s, asked %v", code, stderr, asked)
 	}
 }

@@ -111,13 +111,13 @@ func (s *nodeStatus) public() [][]string {
 		rows = append(rows, singlePerson)
 	}
 	if s.Stage == "pending" {
-		rows = append(rows, []string{"waits for", fmt.Sprintf("a custodian, with another node: cloakroom nodes admit %s %s", s.Node, s.Fingerprint)})
+		rows = append(rows, []string{"waits for", fmt.Sprintf("a custodian to run this against another node: cloakroom nodes admit %s %s", s.Node, s.Fingerprint)})
 	}
 	if s.Stage == "starting" {
 		rows = append(rows, []string{"waits for", "the other nodes, if this takes longer than some seconds: most of them have to run; if they are gone for good, see `recover`"})
 	}
 	if u := s.Unseal; s.Sealed && u != nil && u.Needed > 0 {
-		text := fmt.Sprintf("%d of %d shares given, needed if all nodes stood still, or so many that no admission can be decided", u.Given, u.Needed)
+		text := fmt.Sprintf("%d of %d shares given, needed if all nodes have stopped or too few run to admit this one", u.Given, u.Needed)
 		if u.Given > 0 {
 			text += fmt.Sprintf(", forgotten in %v", time.Duration(u.LapsesSec)*time.Second)
 		}

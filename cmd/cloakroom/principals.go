@@ -20,21 +20,21 @@ import (
 func (a *app) principals() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "principals",
-		Short: "Say who may do what: ask for principals, approve, list and end them",
-		Long: `A principal is somebody who may call: a service, an importer, a person. What it
-may do is its grant. Whoever has the action access asks for principals; a grant
-that leads to values, keys or rights takes effect once somebody else with that
-action has approved it. In a cluster of a single person all take effect at once.`,
+		Short: "Manage who may do what: create, approve, list and revoke principals",
+		Long: `A principal is a caller: a service, an importer or a person. Its grant says what it
+may do. You need the action "access" to request a principal. A grant that gives
+values, keys or rights takes effect after a second person with that action approves
+it. In a single-person cluster every grant takes effect immediately.`,
 	}
 	return atOperator(group(c, a.principalsToken(), a.principalsCreate(), a.principalsApprove(), a.principalsList(), a.principalsRequests(),
-		a.principalsEnd("suspend", "suspended", "Shut a principal out until it is resumed",
-			`Suspend shuts a principal out. Its token is refused like an unknown one until
+		a.principalsEnd("suspend", "suspended", "Block a principal until it is resumed",
+			`Suspend blocks a principal. Its token is refused like an unknown one until
 the principal is resumed.`, (*client.Client).SuspendPrincipal),
 		a.principalsEnd("resume", "let in again", "Let a suspended principal in again",
 			`Resume lets a suspended principal in again, with the token it has.`, (*client.Client).ResumePrincipal),
-		a.principalsEnd("revoke", "revoked", "End a principal for good, or take back the request for one",
-			`Revoke ends a principal for good; its name stays taken. What only waits to be
-approved is taken back.`, (*client.Client).RevokePrincipal)))
+		a.principalsEnd("revoke", "revoked", "End a principal permanently, or withdraw the request for one",
+			`Revoke ends a principal permanently; its name cannot be used again. If the
+principal still waits for approval, the request is withdrawn.`, (*client.Client).RevokePrincipal)))
 }
 
 var errPrincipalName = errors.New("want the name of a principal: lower-case letters, digits, '_', '-' and '.', a letter first")
@@ -52,38 +52,38 @@ func (a *app) principalsCreate() *cobra.Command {
 	var out string
 	c := &cobra.Command{
 		Use:   "create NAME --action ACTION",
-		Short: "Ask for a principal, or make one",
-		Long: `Create asks for a principal with that grant. Whatever leads to values, to keys or
-to more rights takes somebody else's approval, and neither of you may have its
-token. So who is to have it, or whoever sets that service up, draws it first and
-tells you its hash:
+		Short: "Create a principal, or request one that needs approval",
+		Long: `Create requests a principal with the given grant. A grant that gives values, keys
+or further rights needs a second person's approval, and neither of you may know
+the token. The future holder therefore generates the token first and tells you its
+hash:
 
   cloakroom principals token renderer.token
   cloakroom principals create renderer --action resolve --field display_name --token-hash sha256:…
 
-What to tell the one who approves is printed. All else is there at once, and so is
-everything in a cluster of a single person. Then --token-hash can be left out: a
-token goes to standard output, or with --out into a file that only you can read.
-Nobody gets to see it again.
+Create prints the command that the approver must run. Other grants take effect
+immediately, as do all grants in a single-person cluster. For those you can leave
+out --token-hash. The token then goes to standard output, or with --out into a file
+that only you can read. It is never shown again.
 
 Actions: deposit, update, resolve, read, erase, events (subjects), schema-read,
-schema-write, status, metrics, and the duties operate, access, custody and audit,
-of which a principal has one at most, and none together with resolve or read.`,
+schema-write, status, metrics, and the duties operate, access, custody and audit.
+A principal has at most one duty, and none together with resolve or read.`,
 		Args: wantArgs(1, errPrincipalName.Error()),
 	}
 	flags := c.Flags()
 	flags.StringSliceVar(&grant.Actions, "action", nil, "what it may do; can be given several times")
-	flags.StringSliceVar(&grant.Fields, "field", nil, "a field that it may read or write; several times")
+	flags.StringSliceVar(&grant.Fields, "field", nil, "a field that it may read or write; can be repeated")
 	flags.BoolVar(&grant.AllFields, "all-fields", false, "all fields, also those declared later")
 	flags.StringVar(&grant.Form, "form", "plain", "the fullest form in which it is shown values: plain or masked")
-	flags.StringSliceVar(&grant.Domains, "domain", nil, "a domain whose subjects it may touch (default \"default\"); several times")
+	flags.StringSliceVar(&grant.Domains, "domain", nil, "a domain whose subjects it may touch (default \"default\"); can be repeated")
 	flags.BoolVar(&grant.AllDomains, "all-domains", false, "all domains, also later ones")
-	flags.StringSliceVar(&grant.Purposes, "purpose", nil, "a purpose, one of which it must name then; several times")
-	flags.StringSliceVar(&grant.Issuers, "issuer", nil, "an issuer by whose names it may deposit people; several times")
+	flags.StringSliceVar(&grant.Purposes, "purpose", nil, "an allowed purpose; its requests must then name one; can be repeated")
+	flags.StringSliceVar(&grant.Issuers, "issuer", nil, "an identity provider whose subjects it may deposit; can be repeated")
 	flags.BoolVar(&grant.AllIssuers, "all-issuers", false, "all issuers")
 	flags.StringVar(&grant.Expires, "expires", "", "when it ends: a moment such as 2030-01-31T00:00:00Z, or a time from now such as 720h (default never)")
-	flags.StringVar(&grant.TokenHash, "token-hash", "", "hash of the token, as principals token prints it to who is to have it")
-	flags.StringVar(&out, "out", "", "file to write the token to; it must not be there yet")
+	flags.StringVar(&grant.TokenHash, "token-hash", "", "hash of the token, which its holder gets from principals token")
+	flags.StringVar(&out, "out", "", "file to write the token to; it must not exist yet")
 	flags.StringArrayVar(&budgets, "budget", nil, "not in this version")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		grant.Name = args[0]
@@ -99,7 +99,7 @@ of which a principal has one at most, and none together with resolve or read.`,
 		case grant.TokenHash != "" && !isHash(grant.TokenHash):
 			return usagef("--token-hash: want sha256: and 64 hex digits, as `principals token FILE` prints it")
 		case grant.TokenHash != "" && out != "":
-			return usagef("--out and --token-hash: there is no token to write, who has drawn it has it")
+			return usagef("--out and --token-hash: there is no token to write, because its holder generated it")
 		}
 		return a.withOperator(c.Context(), func(server *client.Client) error {
 			asked, err := server.CreatePrincipal(c.Context(), grant)
@@ -125,11 +125,11 @@ func (a *app) principalsToken() *cobra.Command {
 	const want = "want the file for the token, such as renderer.token"
 	c := &cobra.Command{
 		Use:   "token FILE",
-		Short: "Draw the token of a principal to come, and print its hash",
-		Long: `Token draws a token into FILE, which only you can read, and prints its hash. The
-token stays with you. Tell its hash to who asks for your principal (principals
-create --token-hash), and once more to who approves, if they ask. It can be used
-once that is done. If there is a token in FILE already, its hash is printed.`,
+		Short: "Generate the token for a new principal and print its hash",
+		Long: `Token writes a new token to FILE, which only you can read, and prints its hash.
+Keep the token. Give the hash to the person who requests your principal (principals
+create --token-hash), and to the approver if they ask. The token works once the
+principal is approved. If FILE already holds a token, its hash is printed.`,
 		Args: wantArgs(1, want),
 	}
 	c.RunE = func(_ *cobra.Command, args []string) error {
@@ -169,7 +169,7 @@ func (a *app) giveAsked(asked client.Asked, out string) error {
 }
 
 func (a *app) inForce(name string) error {
-	_, err := fmt.Fprintf(a.out, "%s is in force: who has drawn its token can use it\n", printable(name))
+	_, err := fmt.Fprintf(a.out, "%s is in force: its token works now\n", printable(name))
 	return err
 }
 
@@ -198,13 +198,12 @@ func (a *app) principalsApprove() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "approve NAME HASH",
 		Short: "Approve a principal that somebody else asked for",
-		Long: `Approve puts a request into force that somebody else made. Nobody approves what he
-asked for.
+		Long: `Approve puts another person's request into force. You cannot approve your own.
 
-Look at the request first, with principals requests: the hash is of all that
-stands there, so another request of the same name is not approved with it. And ask
-who is to have the token for its hash, not the one who made the request: he could
-have named a token of his own, and be two people from then on.`,
+Read the request first, with principals requests. HASH covers everything shown
+there, so it cannot approve a different request with the same name. Also confirm
+the token's hash with its future holder, not with the requester. A requester who
+named a token of their own could act as two people.`,
 		Args: wantArgs(2, want),
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -234,7 +233,7 @@ func (a *app) principalsList() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list",
 		Short: "List the principals and what they may do",
-		Long:  `List shows all principals, those that were revoked too. It takes the action access or audit.`,
+		Long:  `List shows all principals, including revoked ones. You need the action access or audit.`,
 		Args:  cobra.NoArgs,
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
@@ -259,7 +258,7 @@ func (a *app) principalsList() *cobra.Command {
 func (a *app) principalsRequests() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "requests",
-		Short: "List what waits to be approved",
+		Short: "List the requests that wait for approval",
 		Args:  cobra.NoArgs,
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
@@ -297,7 +296,7 @@ func (a *app) printRequests(list []client.Request) error {
 		}
 		fmt.Fprintf(a.out, "\n  cloakroom principals approve %s %s\n\n", printable(q.Principal.Name), printable(q.Hash))
 	}
-	_, err := fmt.Fprintln(a.err, "Ask who is to have the token whether its hash is that, before you approve.")
+	_, err := fmt.Fprintln(a.err, "Before you approve, confirm the token's hash with its future holder.")
 	return err
 }
 
@@ -328,8 +327,9 @@ func (a *app) principalsEnd(verb, done, short, long string, run func(*client.Cli
 		Short: short,
 		Long: long + `
 
-It ends when that holds on every node. A node that does not answer is waited for,
-for half a minute at most: then it lets nobody in any more by what it knew.`,
+The command returns when every node has applied the change. It waits up to 30 s for
+a node that does not answer. By then that node refuses all callers until it has
+caught up.`,
 		Args: wantArgs(1, errPrincipalName.Error()),
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -342,7 +342,7 @@ for half a minute at most: then it lets nobody in any more by what it knew.`,
 		return a.withOperator(c.Context(), func(server *client.Client) error {
 			if isTerminal(a.err) {
 				defer time.AfterFunc(2*time.Second, func() {
-					fmt.Fprintln(a.err, "Waiting until it holds on every node; one that does not answer is waited for, for half a minute at most.")
+					fmt.Fprintln(a.err, "Waiting for every node to apply the change. This takes up to 30 s if a node does not answer.")
 				}).Stop()
 			}
 			if err := run(server, c.Context(), args[0]); err != nil {

@@ -17,7 +17,7 @@ const noPreemption = "asyncpreemptoff=1"
 // runtime that sends itself no signals. To hand a signal to a thread the
 // kernel writes all its registers onto the signal stack, and the runtime saves
 // vector registers in a buffer of its own; pieces of names and whole rows of
-// round keys were found in both, in dumps taken long after the work was done.
+// round keys can stay in both long after the work is done.
 // The runtime reads this setting at its very start only, hence the new start.
 //
 // Without such signals a loop that calls nothing runs to its end before the

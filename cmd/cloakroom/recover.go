@@ -24,14 +24,14 @@ func (a *app) recoverCommand() *cobra.Command {
 	var f recoverFlags
 	c := &cobra.Command{
 		Use:   "recover",
-		Short: "Go on from what is left, when most nodes or their disks are lost",
-		Long: `Recover has the directory and each shard that has lost its majority go on from the
-newest copy that is left. Start a surviving node if none runs; it may be sealed.
+		Short: "Recover from the remaining copies when most nodes or their disks are lost",
+		Long: `Recover restarts the directory and each shard that has lost its majority from the
+newest remaining copy. Start a surviving node if none runs; it may be sealed.
 Name each node that will not come back:
 
   age -d -i key.txt custodian-1.share.age | cloakroom recover --gone n2 --gone n3
 
-It takes no token, but as many shares as unseal takes, all with the same --gone and
+It needs no token, but as many shares as unseal, all with the same --gone and
 --from. With the last share it shows what would be kept and lost, and changes
 nothing. --confirm carries that plan out.
 
@@ -45,7 +45,7 @@ newest copy of the directory knows.`,
 	flags.StringVar(&f.order.From, "from", "", "absolute path of a backup, on the machine of the node")
 	flags.StringVar(&f.shareFile, "share-file", "", "file with the share; standard input if not given")
 	flags.StringVar(&f.ticket, "confirm", "", "carry out the plan that was shown with this ticket")
-	flags.BoolVar(&f.yes, "yes", false, "carry the plan out at once")
+	flags.BoolVar(&f.yes, "yes", false, "carry out the plan without --confirm")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if err := f.check(); err != nil {
 			return err
@@ -106,13 +106,13 @@ func (a *app) orderRecovery(ctx context.Context, server *client.Client, f *recov
 	case a.json:
 		return printJSON(a.out, map[string]any{"state": p.State, "plan": p.Plan, "ticket": given.Ticket})
 	}
-	_, err = fmt.Fprintf(a.out, "\nNothing is changed yet. To go on, tell this same node within 15 minutes:\n\n  cloakroom recover --confirm %s\n", printable(given.Ticket))
+	_, err = fmt.Fprintf(a.out, "\nNothing is changed yet. To continue, run this against the same node within 15 minutes:\n\n  cloakroom recover --confirm %s\n", printable(given.Ticket))
 	return err
 }
 
 func (a *app) confirmRecovery(ctx context.Context, server *client.Client, ticket string) error {
 	if isTerminal(a.err) {
-		fmt.Fprintln(a.err, "Recovering. The node goes on with it if this command is interrupted.")
+		fmt.Fprintln(a.err, "Recovering. The node continues even if this command is interrupted.")
 	}
 	p, err := followRecovery(ctx, server, ticket, true)
 	if err != nil {

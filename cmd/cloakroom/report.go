@@ -95,30 +95,30 @@ var hints = []struct {
 	err  error
 	hint string
 }{
-	{cloakroom.ErrOutcomeUnknown, "It may or may not have been done: look how things are, then do it again if need be. Doing it again is safe for erase, import --key, and whatever is about nodes and principals."},
+	{cloakroom.ErrOutcomeUnknown, "It may or may not have been done: check the current state, and repeat the command if necessary. Repeating is safe for erase, import --key, and all nodes and principals commands."},
 	{errNoDev, "Is it running, with more than one node? Start it with `cloakroom dev --nodes 3`. If its first node is not at that port, name its address with --addr, or the socket with --control."},
-	{importer.ErrRejected, "Correct the rows and import the file again; with --key, rows that went in are skipped then."},
+	{importer.ErrRejected, "Correct the rows and import the file again; with --key, rows that are already imported are skipped."},
 	{importer.ErrStrict, "Correct the row and import the file again, or leave --strict out to import the good rows."},
 	{cloakroom.ErrUnauthenticated, "Name the file with your token: --token-file FILE or CLOAKROOM_TOKEN_FILE."},
 	{cloakroom.ErrPurpose, "Name a purpose that your grant covers: --purpose."},
-	{cloakroom.ErrDenied, "Give another token with --token-file, or have somebody with the action access make a principal that may: `cloakroom principals create`."},
+	{cloakroom.ErrDenied, "Give another token with --token-file, or ask somebody with the action access for a principal that may do this: `cloakroom principals create`."},
 	{cloakroom.ErrNotFound, "Check the id: the subject may have been erased, or may live in another cluster (--addr)."},
 	{cloakroom.ErrErased, "An erased id takes no new values; deposit the person under a new one."},
 	{cloakroom.ErrVersion, "Somebody changed the subject meanwhile: read it again."},
-	{errNotSafe, "Try again until it is; `cloakroom shards list` shows what is missing."},
-	{node.ErrTaken, "If that one was told to stop, wait until it has ended: it hands over what it leads first, which takes some seconds."},
+	{errNotSafe, "Try again until it is safe; `cloakroom shards list` shows what is missing."},
+	{node.ErrTaken, "If the other process is stopping, wait until it has exited. It first hands its shards to other leaders, which takes a few seconds."},
 	{node.ErrNone, "A node that ran here before has its folder elsewhere: see that its disk is mounted, and start it again. Only a node that is new begins without a folder: it joins a cluster with --join-token-file, or founds one with `cloakroom node init`."},
-	{errNowhere, "Add a node and drain again, or ask for no more with --leaders-only; `nodes drain NAME --cancel` ends it."},
-	{cloakroom.ErrNoNode, "`cloakroom nodes list` shows the nodes there are."},
-	{cloakroom.ErrNoPrincipal, "`cloakroom principals list` shows the principals there are, `cloakroom principals requests` what waits."},
-	{cloakroom.ErrFingerprint, "Compare the fingerprint with the one in that node's own log; if it is another, somebody else may have used the join token: remove the node and make a new token."},
+	{errNowhere, "Add a node and drain again, or move only the leaders with --leaders-only; `nodes drain NAME --cancel` ends it."},
+	{cloakroom.ErrNoNode, "`cloakroom nodes list` shows all nodes."},
+	{cloakroom.ErrNoPrincipal, "`cloakroom principals list` shows all principals, and `cloakroom principals requests` those that wait for approval."},
+	{cloakroom.ErrFingerprint, "Compare the fingerprint with the one in that node's own log. If they differ, somebody else may have used the join token: remove the node and make a new token."},
 	{cloakroom.ErrJoinToken, "Make a new one on a node of the cluster: cloakroom join-token create."},
-	{cloakroom.ErrShare, "Each custodian gives a share of their own, of this cluster: try another one."},
-	{cloakroom.ErrSealed, "It has no keys yet. `cloakroom status`, with the address of its operator listener, says what it waits for: a custodian (nodes admit), or after a stop of all nodes shares (unseal)."},
-	{cloakroom.ErrDirectoryStale, "The node has not heard of the directory's majority for too long: see that two of three nodes run and reach each other."},
+	{cloakroom.ErrShare, "Each custodian must give a different share of this cluster: try another one."},
+	{cloakroom.ErrSealed, "The node has no keys yet. Run `cloakroom status` against its operator listener to see whether it waits for a custodian (nodes admit) or, after all nodes have stopped, for shares (unseal)."},
+	{cloakroom.ErrDirectoryStale, "The node has been cut off from the directory's majority for too long: check that two of three nodes run and reach each other."},
 	{cloakroom.ErrStarting, "The node is starting: try again in a few seconds."},
-	{cloakroom.ErrMemoryFull, "`cloakroom status` says whose memory or disk it is: make room on the disk, or give the node more memory (`memory.limit` in its file, --memory-limit of dev), or erase subjects."},
-	{context.Canceled, "Interrupted. What the cluster was told to do goes on; an import with --key does when you run the same command again."},
+	{cloakroom.ErrMemoryFull, "`cloakroom status` shows which node's memory or disk is full. Make room on the disk, or give the node more memory (`memory.limit` in its file, --memory-limit of dev), or erase subjects."},
+	{context.Canceled, "Interrupted. The cluster continues what it has started. To resume an import with --key, run the same command again."},
 }
 
 // hintOf says what to do next, "" if that is not known.
@@ -140,15 +140,15 @@ func (a *app) hintOf(err error, code int) string {
 	}
 	var older *olderError
 	if errors.As(err, &older) {
-		return "Nothing was done. Update that node first (docs/upgrade.md), or ask one that is updated: `cloakroom nodes list`, asked there, shows the version of each."
+		return "Nothing was done. Update that node first (docs/upgrade.md), or ask one that is updated: there, `cloakroom nodes list` shows each node's version."
 	}
 	var plain *plainError
 	if errors.As(err, &plain) {
-		return "Nothing was sent. Name the operator listener of a node with --addr or CLOAKROOM_OPERATOR_ADDR. Only a `cloakroom dev` that you run yourself is asked without TLS: --addr http://" + plain.host
+		return "Nothing was sent. Name the operator listener of a node with --addr or CLOAKROOM_OPERATOR_ADDR. To reach your own `cloakroom dev` without TLS: --addr http://" + plain.host
 	}
 	var p *client.Problem
 	if errors.As(err, &p) && p.Name() == "no-route" {
-		return "That server has no such call. Orders to a cluster go to the operator listener of a node, port 8201 unless its configuration says otherwise: --addr or CLOAKROOM_OPERATOR_ADDR. `cloakroom dev` has none: see `cloakroom dev --help` for its own orders."
+		return "That server has no such call. Operator commands go to the operator listener of a node, port 8201 unless its configuration says otherwise: --addr or CLOAKROOM_OPERATOR_ADDR. `cloakroom dev` has none: see `cloakroom dev --help` for its own commands."
 	}
 	for _, h := range hints {
 		if errors.Is(err, h.err) {
@@ -187,7 +187,7 @@ func fingerprintHint(e *client.FingerprintError) string {
 	if e.Want == "" {
 		return "Nothing was sent. Compare that fingerprint with the one that `node init` printed, or that the node's log shows; if they are the same, give it once: --fingerprint " + e.Node
 	}
-	return "Nothing was sent. Somebody may sit in between. If the node at this address was made anew, give its new fingerprint once with --fingerprint: `node init` printed it, its own log shows it, and so does `cloakroom nodes list`, asked at another node."
+	return "Nothing was sent. Somebody may be intercepting the connection. If the node at this address was set up again, give its new fingerprint once with --fingerprint: `node init` printed it, its own log shows it, and so does `cloakroom nodes list`, asked at another node."
 }
 
 // printable makes a text that came from elsewhere safe for a terminal.

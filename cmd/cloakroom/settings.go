@@ -19,9 +19,9 @@ import (
 func (a *app) settings() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "settings",
-		Short: "Show and change what all nodes of the cluster have in common",
-		Long: `A running cluster has its own word on these settings. What a node's file says of
-them counts when the cluster is founded, and when the node joins it.`,
+		Short: "Show and change cluster-wide settings",
+		Long: `The cluster itself stores these settings. The values in a node's configuration file
+matter only when the node founds the cluster or joins it.`,
 	}
 	return atOperator(group(c, a.settingsShow(), a.settingsSet()))
 }
@@ -55,15 +55,14 @@ func (a *app) settingsSet() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "set NAME VALUE",
 		Short: "Change a setting of the running cluster",
-		Long: `Set changes a setting on all nodes at once, without a restart.
+		Long: `Set changes a setting on all nodes, without a restart.
 
-"settings set level N" has the cluster go by the rules of a newer version. It takes
-every node to run that version, and there is no way back: older programs are refused
-from then on.
+"settings set level N" turns on the features of a newer version. Every node must
+run that version. You cannot undo this: the cluster then refuses older programs.
 
-"settings set recovery.mode continuous" brings the logs of all shards onto the disks
-while the cluster answers. "settings show" says how far it is. Until all are there, a
-stop of all nodes still loses everybody. There is no way back.
+"settings set recovery.mode continuous" moves the logs of all shards to disk while
+the cluster keeps serving. "settings show" shows the progress. Until it is done,
+stopping all nodes still loses all subjects. You cannot undo this either.
 
 cluster.handover_window can only be made shorter. A node that is away for longer needs a
 custodian when it comes back.`,

@@ -15,8 +15,8 @@ type sourceFlags struct{ issuer, subject, file string }
 
 func (f *sourceFlags) add(c *cobra.Command) {
 	c.Flags().StringVar(&f.issuer, "issuer", "", "identity provider that has a name for the subject")
-	c.Flags().StringVar(&f.file, "subject-file", "", "file with that name")
-	c.Flags().StringVar(&f.subject, "subject", "", "that name, where nobody else can see the command line")
+	c.Flags().StringVar(&f.file, "subject-file", "", "file with the issuer's name for the subject")
+	c.Flags().StringVar(&f.subject, "subject", "", "the issuer's name for the subject; other users of this machine can see it")
 }
 
 // source returns what the flags name, nil if they name nothing. A line end
@@ -28,7 +28,7 @@ func (f *sourceFlags) source(hasID bool) (*client.Source, error) {
 	case hasID:
 		return nil, usagef("give --id or --issuer, not both")
 	case f.issuer == "" || (f.subject == "") == (f.file == ""):
-		return nil, usagef("give --issuer and, of --subject-file and --subject, one")
+		return nil, usagef("give --issuer with either --subject-file or --subject")
 	}
 	name := f.subject
 	if f.file != "" {

@@ -31,9 +31,9 @@ object, and prints the pseudonym:
   echo '{"display_name":"Ada Lovelace"}' | cloakroom deposit
 
 With --id the subject is created or replaced under that pseudonym. With --issuer
-it is the one whom an identity provider calls by the name in --subject-file: found
-and replaced, or created. --subject gives the name itself, which every user of
-this machine can then see. Each --domain has a pseudonym of its own for a person.
+it is created or replaced under the name that this identity provider has for it,
+read from --subject-file. --subject takes the name directly, but every user of this
+machine can then see it. A person has a different pseudonym in each --domain.
 
 With --json the answer has an index, which get and resolve take as --after to see
 this deposit on whichever node they ask.`,
@@ -63,7 +63,7 @@ this deposit on whichever node they ask.`,
 		},
 	}
 	from.add(c)
-	c.Flags().StringVar(&id, "id", "", "pseudonym to create or replace; without it the server draws one")
+	c.Flags().StringVar(&id, "id", "", "pseudonym to create or replace; without it the server generates one")
 	c.Flags().StringVar(&s.Domain, "domain", "", "pseudonymisation domain")
 	c.Flags().DurationVar(&s.TTL, "ttl", 0, "how long the values are kept, as in 8760h")
 	c.Flags().StringToStringVar(&each, "field-ttl", nil, "how long single fields are kept, as in email=24h,phone=48h")
@@ -160,8 +160,8 @@ func (a *app) resolve() *cobra.Command {
 		Use:   "resolve --field FIELD [ID…]",
 		Short: "Turn pseudonyms into values",
 		Long: `Resolve prints the values of the named fields for each pseudonym, given as
-arguments or one a line on standard input. How many are not known stands on
-standard error, after a majority was asked.`,
+arguments or one per line on standard input. It checks unknown ids with a majority
+of replicas and prints their number on standard error.`,
 		RunE: func(c *cobra.Command, args []string) error { return a.runResolve(c, args, q) },
 	}
 	queryFlags(c, &q)
@@ -301,10 +301,10 @@ func (a *app) erase() *cobra.Command {
 	var yes bool
 	c := &cobra.Command{
 		Use:   "erase [ID…]",
-		Short: "Erase subjects for good and print the receipts",
-		Long: `Erase removes every value of the subjects for good and prints one receipt a line,
-as JSON. Ids are given as arguments or one a line on standard input. In front of
-a terminal it asks first, unless --yes is given.`,
+		Short: "Erase subjects permanently and print the receipts",
+		Long: `Erase removes every value of the subjects permanently and prints one JSON receipt
+per line. Give the ids as arguments or one per line on standard input. At a
+terminal it asks for confirmation, unless you pass --yes.`,
 		RunE: func(c *cobra.Command, args []string) error {
 			ids, err := a.ids(args)
 			if err != nil {

@@ -17,7 +17,7 @@ import (
 func (a *app) status() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "status",
-		Short: "Show how the node is",
+		Short: "Show the status of a node",
 		Args:  cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return a.showStatus(c.Context(), func(document json.RawMessage) error { return printJSON(a.out, document) }, overview)
@@ -54,16 +54,16 @@ func (a *app) showStatus(ctx context.Context, asJSON func(json.RawMessage) error
 func (a *app) shards() *cobra.Command {
 	list := &cobra.Command{
 		Use:   "list",
-		Short: "List the shards: who leads, what is here, what can be lost",
-		Long: `List shows every shard as the asked node sees it: the node that leads it, what
-the replica here is (leader, follower, catching-up, absent, parked), how many
-further nodes it can lose, and how many entries the replica here is behind.`,
+		Short: "List the shards with their leaders and replicas",
+		Long: `List shows every shard as the node at --addr sees it: its leader, the role of that
+node's replica (leader, follower, catching-up, absent, parked), how many more nodes
+the shard can lose, and how many entries the replica is behind.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return a.showStatus(c.Context(), a.printShards, shardRows)
 		},
 	}
-	return atEither(group(&cobra.Command{Use: "shards", Short: "Show how the shards are, and accept a loss"}, a.jsonFlag(list), a.acceptLoss()))
+	return atEither(group(&cobra.Command{Use: "shards", Short: "List the shards, or accept a loss"}, a.jsonFlag(list), a.acceptLoss()))
 }
 
 // printShards prints the part of a status document that is about the groups.
@@ -93,9 +93,9 @@ schema apply takes.`,
 	}
 	apply := &cobra.Command{
 		Use:   "apply FILE",
-		Short: "Declare the fields anew, from a JSON document",
-		Long: `Apply puts the schema in FILE (- for standard input) in force. Change what
-schema show --json prints; a field that is left out is retired.`,
+		Short: "Replace the schema with a JSON document",
+		Long: `Apply puts the schema in FILE (- for standard input) in force. Start from the
+output of schema show --json. A field that you leave out is retired.`,
 		Args: wantArgs(1, "want the file with the schema, - for standard input"),
 		RunE: a.runSchemaApply,
 	}

@@ -15,15 +15,15 @@ func (a *app) unseal() *cobra.Command {
 	var shareFile string
 	c := &cobra.Command{
 		Use:   "unseal",
-		Short: "Bring a node its keys with a share, after all of the cluster stood still",
+		Short: "Give a share to a sealed node, after all nodes have stopped",
 		Long: `Unseal gives one share to a sealed node, from standard input or --share-file. When
 enough custodians have done so the node opens its keyring and starts; the other
-nodes of the cluster get the keys from it. Shares given are forgotten after 15
-minutes, so the custodians meet, or call one after the other.
+nodes of the cluster get the keys from it. The node forgets shares after 15
+minutes, so all custodians must give theirs within that time.
 
   age -d -i key.txt custodian-1.share.age | cloakroom unseal --addr n1.example.org:8201
 
-It takes no token: a sealed node knows no caller.`,
+It needs no token, because a sealed node cannot check one.`,
 		Args: wantArgs(0, "give the share on standard input, or name its file with --share-file"),
 		RunE: func(c *cobra.Command, _ []string) error {
 			share, err := a.readShare(shareFile)
@@ -53,7 +53,7 @@ func (a *app) readShare(path string) ([]byte, error) {
 	share := bytes.TrimSpace(all)
 	if len(share) == 0 || len(share) > 200 || bytes.ContainsFunc(share, notOfAShare) {
 		clear(all)
-		return nil, usage(errors.New("that is no share: give one share, a line that begins with cloakroom-share-1"))
+		return nil, usage(errors.New("that is not a share: give one share, a line that begins with cloakroom-share-1"))
 	}
 	return share, nil
 }
@@ -69,11 +69,11 @@ func (a *app) printUnseal(s client.UnsealStatus) error {
 			Lapses int `json:"lapses_s"` // the API omits a 0, and --json does not
 		}{s, s.LapsesSec})
 	case !s.Sealed && s.Given == 0:
-		fmt.Fprintln(a.out, "This node has its keys: nobody looked at the share.")
+		fmt.Fprintln(a.out, "This node has its keys: the share was not needed or checked.")
 	case !s.Sealed:
 		fmt.Fprintln(a.out, "Unsealed: the node is starting. The other nodes get the keys from it.")
 	default:
-		fmt.Fprintf(a.out, "Share %d of %d taken. %d more at this same node, within %s, or these are forgotten.\n",
+		fmt.Fprintf(a.out, "Share %d of %d taken. %d more must reach this node within %s, or it forgets them.\n",
 			s.Given, s.Needed, s.Needed-s.Given, time.Duration(s.LapsesSec)*time.Second)
 	}
 	return nil

@@ -40,7 +40,7 @@ func littleRoom(folder string, room func(folder string) (uint64, error)) string 
 	if err != nil || free >= node.LeastRoom {
 		return ""
 	}
-	return fmt.Sprintf("%s are free in %s: with less than %s the cluster may refuse changes, and with none the node stands still until there is room", size(int64(free)), folder, size(node.LeastRoom))
+	return fmt.Sprintf("%s are free in %s: with less than %s the cluster may refuse changes, and with none the node stalls until there is room", size(int64(free)), folder, size(node.LeastRoom))
 }
 
 // littleToLock says that a node that is started like this process can't lock what its
@@ -64,6 +64,6 @@ func tooHigh(limit int64, budget *node.Budget) string {
 	if limit <= budget.There {
 		return ""
 	}
-	return fmt.Sprintf("%s is more than the %s of %s: the kernel ends the node before it refuses deposits. Without memory.limit it would take %s",
+	return fmt.Sprintf("%s is more than the %s of %s: the kernel kills the node before it refuses deposits. Without memory.limit it would take %s",
 		size(limit), size(budget.There), budget.Whose(), size(budget.Records))
 }

@@ -277,7 +277,7 @@ func (d *decoder) fieldMap(patch bool) error {
 			f.Raw = d.Since(from)
 		case 'n':
 			if !patch {
-				return d.Fail("null is for PATCH")
+				return d.Fail("null is allowed only in a PATCH")
 			}
 			f.Kind = Null
 			err = d.Literal("null")

@@ -30,7 +30,7 @@ type tcpListener interface {
 // when Close comes. New connections are still served.
 func (s *Server) Farewell() { s.leaving.Store(true) }
 
-// Close has new callers refused, ends the streams, answers who was let in
+// Close has new callers refused, ends the streams, answers those let in
 // before, and returns when all are gone. When ctx ends first it closes what is
 // left and returns ctx's error.
 func (s *Server) Close(ctx context.Context) error {
@@ -54,7 +54,7 @@ func (s *Server) Close(ctx context.Context) error {
 
 // refuse has the accept loop end when it has taken every connection that was
 // opened so far. Where the kernel can't refuse new ones meanwhile the loop ends
-// at once, and those that it had not taken are reset.
+// immediately, and those that it had not taken are reset.
 func (s *Server) refuse(patient bool) {
 	s.refusing.Store(true)
 	l, ok := s.listener.(tcpListener)
@@ -125,7 +125,7 @@ func (s *Server) closeSilent() (left int) {
 }
 
 // Cut ends the front door the way a crash does: the listener and every
-// connection are closed at once, and nobody gets an answer any more. Handlers
+// connection are closed immediately, and nobody gets an answer any more. Handlers
 // may still run; [Server.Quiesce] waits for them.
 func (s *Server) Cut() {
 	s.closing.Store(true)

@@ -18,7 +18,7 @@ import (
 // TestStopLosesWhoWasLetIn has callers at every stage of their first request
 // when the front door ends: the kernel alone knows of some, others have been
 // accepted and said nothing, or half of it. All are answered, for the last
-// time, while who comes later is refused and can go to another node at once.
+// time, while a later caller is refused and can go to another node immediately.
 func TestStopLosesWhoWasLetIn(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("connections that were not accepted are reset on this system")

@@ -72,7 +72,7 @@ func (x *exchange) cursor() ([]byte, error) {
 	}
 	text, ok := strings.CutPrefix(query, "cursor=")
 	if !ok || !visible(bytesOf(text), MaxCursorBytes) || strings.ContainsAny(text, "&%+=;") {
-		return nil, malformed("the query string is cursor=...; a token stands in the header Authorization only")
+		return nil, malformed("the query string must be cursor=...; a token belongs in the header Authorization only")
 	}
 	if len(header) > 0 && string(header) != text {
 		return nil, malformed("cursor differs from the header Last-Event-ID")

@@ -75,7 +75,7 @@ func readHeaders(h http.Header, req *Request) error {
 	case level == "linearizable":
 		req.Level = cloakroom.Linearizable
 	default:
-		return malformed("header Cloakroom-Consistency is lease or linearizable")
+		return malformed("header Cloakroom-Consistency must be lease or linearizable")
 	}
 	if req.Purpose, err = bounded(h, "Cloakroom-Purpose", cloakroom.MaxNameBytes); err != nil {
 		return err
@@ -147,10 +147,10 @@ func readWriteHeaders(h http.Header, req *Request) (err error) {
 		return err
 	}
 	if len(tag) < 2 || tag[0] != '"' || tag[len(tag)-1] != '"' {
-		return malformed("header If-Match is one quoted version")
+		return malformed("header If-Match must be one quoted version")
 	}
 	if req.IfMatch, err = cloakroom.ParseVersion(bytesOf(tag[1 : len(tag)-1])); err != nil {
-		return malformed("header If-Match is one quoted version")
+		return malformed("header If-Match must be one quoted version")
 	}
 	req.HasIfMatch = true
 	return nil

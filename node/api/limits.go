@@ -45,11 +45,11 @@ const (
 	bodyRate = 128 << 10
 )
 
-// Limits bound what clients can make a node hold at once. A zero field takes
+// Limits bound what clients can make a node hold at the same time. A zero field takes
 // the default.
 type Limits struct {
-	Connections int // open at once, 4096; more take the place of one without a token, or are answered 503 and closed
-	Requests    int // served at once, 1024; more are answered 503
+	Connections int // open at the same time, 4096; more take the place of one without a token, or are answered 503 and closed
+	Requests    int // served at the same time, 1024; more are answered 503
 
 	Header  time.Duration // from the first byte to the end of a header, TLS handshake included, 5 s
 	Body    time.Duration // for a whole body, 10 s, and a second more per 128 KiB that came
@@ -60,7 +60,7 @@ type Limits struct {
 	Idle    time.Duration // between two requests, 2 min
 	First   time.Duration // for a first request when the server ends, from the TLS handshake on if there is one, 1 s
 
-	Streams     int           // of events, open at once, 1024; more are answered 503
+	Streams     int           // of events, open at the same time, 1024; more are answered 503
 	StreamsEach int           // of these, of one principal, 64; more are answered 429
 	Stream      time.Duration // until a stream ends, to be resumed, 1 h
 }

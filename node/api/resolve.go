@@ -76,7 +76,7 @@ func (x *exchange) fieldsOfQuery(query string) error {
 		list = strings.NewReplacer("%2C", ",", "%2c", ",").Replace(list)
 	}
 	if !ok || strings.ContainsAny(list, "&%+=;") {
-		return malformed("the query string is fields=name,name")
+		return malformed("the query string must be fields=name,name")
 	}
 	d := &x.decoder
 	d.names = d.names[:0]

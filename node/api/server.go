@@ -41,7 +41,7 @@ type Server struct {
 	accepted chan struct{} // closed when all who were let in are in conns
 	closing  atomic.Bool   // what is read now is not answered any more
 	inFlight atomic.Int64
-	most     atomic.Int64 // requests at once
+	most     atomic.Int64 // requests at the same time
 	requests atomic.Uint64
 	shed     atomic.Uint64
 	refused  atomic.Uint64
@@ -108,7 +108,7 @@ func (s *Server) newHTTP() *http.Server {
 	}
 }
 
-// Limit changes how many connections, requests and streams are served at once.
+// Limit changes how many connections, requests and streams are served at the same time.
 // What is over a new limit goes on to its end. The other limits stay as they
 // are. It returns what is wrong with limits, and then changes nothing.
 func (s *Server) Limit(limits Limits) error {

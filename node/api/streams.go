@@ -30,7 +30,7 @@ func (s *streams) enter(principal string) error {
 	case s.all >= s.limit:
 		return fmt.Errorf("open stream: %w", cloakroom.ErrOverloaded)
 	case s.named[principal] >= s.each:
-		return cloakroom.Because(cloakroom.ErrRate, "this principal has as many streams open as it may")
+		return cloakroom.Because(cloakroom.ErrRate, "this principal has reached its limit of open streams")
 	}
 	s.all++
 	s.named[principal]++

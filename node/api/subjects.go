@@ -11,7 +11,7 @@ import (
 // deposit serves POST /v1/subjects.
 func (x *exchange) deposit() error {
 	if x.req.HasIfMatch {
-		return malformed("header If-Match is not for a new subject")
+		return malformed("header If-Match is not allowed for a new subject")
 	}
 	if err := x.decodeDeposit(); err != nil {
 		return err
@@ -103,7 +103,7 @@ func (x *exchange) receipt() error {
 // depositBatch serves POST /v1/subjects/batch.
 func (x *exchange) depositBatch() error {
 	if x.req.HasIfMatch {
-		return malformed("header If-Match is not for a batch")
+		return malformed("header If-Match is not allowed for a batch")
 	}
 	var items []Deposit
 	var err error

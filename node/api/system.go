@@ -22,7 +22,7 @@ func (x *exchange) schema() error {
 // setSchema serves PUT /v1/schema.
 func (x *exchange) setSchema() error {
 	if x.req.HasIfMatch {
-		return malformed("header If-Match is not for the schema, whose epoch stands in the body")
+		return malformed("header If-Match is not allowed for the schema, whose epoch is in the body")
 	}
 	if err := x.decoder.whole(x.req.Body); err != nil {
 		return err
@@ -53,7 +53,7 @@ func (x *exchange) livez() error { return x.sendJSON([]byte(`{"live":true}`)) }
 func (x *exchange) readyz() error {
 	query := x.r.URL.RawQuery
 	if query != "" && query != "verbose" {
-		return malformed("the query string is verbose")
+		return malformed("the query string must be verbose")
 	}
 	content, err := x.server.service.Ready(query != "")
 	if err != nil {

@@ -44,9 +44,9 @@ type Config struct {
 // Limits bound what callers can make a door hold. A zero field takes the
 // default.
 type Limits struct {
-	Connections int           // open at once, 256
+	Connections int           // open at the same time, 256
 	Each        int           // of these, of one origin, 64
-	Request     time.Duration // for one request, 30 s: a drain answers at once, an unseal takes scrypt-free seconds
+	Request     time.Duration // for one request, 30 s: a drain answers immediately, an unseal within seconds
 	Idle        time.Duration // between two requests, 1 min
 }
 

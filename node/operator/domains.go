@@ -36,7 +36,7 @@ func (x *exchange) createDomain() (any, error) {
 		return nil, err
 	}
 	if !cloakroom.ValidName(body.Name) {
-		return nil, malformed("name is 1 to 64 lower-case letters, digits, '_', '-' and '.', a letter first")
+		return nil, malformed("name must be 1 to 64 lower-case letters, digits, '_', '-' and '.', a letter first")
 	}
 	x.call.Target = body.Name
 	err := x.server.cfg.Domains.CreateDomain(x.ctx, body.Name)

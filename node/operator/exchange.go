@@ -149,13 +149,13 @@ func (x *exchange) record(err error) error {
 func (x *exchange) decode(into any) error {
 	body, err := io.ReadAll(io.LimitReader(x.r.Body, maxBody+1))
 	if err != nil {
-		return malformed("the body did not come to its end")
+		return malformed("the body is incomplete")
 	}
 	if len(body) > maxBody {
 		return cloakroom.ErrTooLarge
 	}
 	if err := strict.Unmarshal(body, into, strict.RejectUnknownMembers(true)); err != nil {
-		return malformed("the body is not what this call takes")
+		return malformed("the body is not valid JSON for this call")
 	}
 	return nil
 }

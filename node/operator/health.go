@@ -23,7 +23,7 @@ func (x *exchange) livez() (any, error) { return map[string]bool{"live": true}, 
 func (x *exchange) readyz() (any, error) {
 	verbose := x.r.URL.RawQuery == "verbose"
 	if !verbose && x.r.URL.RawQuery != "" {
-		return nil, malformed("the query is verbose, or none")
+		return nil, malformed("the query must be verbose, or none")
 	}
 	body, err := x.server.cfg.Health.Ready(verbose)
 	if err != nil {

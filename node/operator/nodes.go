@@ -51,8 +51,8 @@ func ofNode(err error) error {
 	return err
 }
 
-// drain begins, or with "cancel" ends, the draining of a node. It answers at
-// once; the node itself says how far it is.
+// drain begins, or with "cancel" ends, the draining of a node. It answers
+// immediately; the node itself says how far it is.
 func (x *exchange) drain() (any, error) {
 	var body sysapi.DrainNode
 	if err := x.decode(&body); err != nil {
@@ -71,7 +71,7 @@ func (x *exchange) remove() (any, error) {
 	case "dead=true":
 		dead = true
 	default:
-		return nil, malformed("the query is dead=true, or none")
+		return nil, malformed("the query must be dead=true, or none")
 	}
 	return nil, ofNode(x.server.cfg.Members.Remove(x.ctx, x.call.Caller, x.name, dead))
 }
@@ -110,14 +110,14 @@ func (x *exchange) joinTokens() (any, error) {
 	if body.TTL != "" {
 		var err error
 		if ttl, err = time.ParseDuration(body.TTL); err != nil {
-			return nil, malformed("ttl is a time such as 1h")
+			return nil, malformed("ttl must be a time such as 1h")
 		}
 	}
 	if ttl < time.Minute || ttl > maxJoinTTL {
-		return nil, malformed("ttl is from 1m to 168h")
+		return nil, malformed("ttl must be from 1m to 168h")
 	}
 	if body.Count < 1 || body.Count > maxJoinTokens {
-		return nil, malformed("count is from 1 to " + strconv.Itoa(maxJoinTokens))
+		return nil, malformed("count must be from 1 to " + strconv.Itoa(maxJoinTokens))
 	}
 	tokens, err := x.server.cfg.Entry.CreateJoinTokens(x.ctx, x.call.Caller, ttl, body.Count)
 	return map[string][]string{"tokens": tokens}, err

@@ -7,10 +7,9 @@ import (
 	"sync/atomic"
 )
 
-// places bounds the connections that are open, in all and of one origin. Who
-// comes when it is full takes the place of the oldest that has shown no token,
-// of its own origin if that one is full: nobody keeps operators out by holding
-// connections.
+// places bounds the connections that are open, in all and of one origin. At a
+// limit, a new connection replaces the oldest that has shown no token (of its own
+// origin, if that origin is full). Holding connections thus locks no operator out.
 type places struct {
 	most, each int
 	origin     func(net.Addr) string

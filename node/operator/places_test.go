@@ -7,7 +7,7 @@ import (
 	"cloakroom/node/operator"
 )
 
-// Who holds connections keeps no operator out, wherever they come from.
+// Held connections keep no operator out, wherever they come from.
 func TestHeldConnectionsKeepNobodyOut(t *testing.T) {
 	for name, origin := range map[string]func(net.Addr) string{
 		"one host":   nil,

@@ -8,9 +8,9 @@ import (
 )
 
 // Rights changes who may do what. caller is the name of the principal that
-// asks, which the directory looks at once more when it carries the change out.
+// asks, which the directory checks again when it carries the change out.
 type Rights interface {
-	// Ask asks for a principal. It is there at once where nobody else has to
+	// Ask asks for a principal. It exists immediately if nobody else has to
 	// approve it, with a token if none was named.
 	Ask(ctx context.Context, caller string, want Grant) (Asked, error)
 	// Approve puts a request into force, that with this hash.
@@ -23,7 +23,7 @@ type Rights interface {
 	Revoke(ctx context.Context, caller, name string) error
 }
 
-// Roll is who may do what, and who is to.
+// Roll lists the principals and the requests that wait for approval.
 type Roll interface {
 	Principals(ctx context.Context) ([]Principal, error)
 	Requests(ctx context.Context) ([]Request, error)
@@ -49,7 +49,7 @@ func (x *exchange) ask() (any, error) {
 		return nil, err
 	}
 	if !cloakroom.ValidName(want.Name) {
-		return nil, malformed("name is 1 to 64 lower-case letters, digits, '_', '-' and '.', a letter first")
+		return nil, malformed("name must be 1 to 64 lower-case letters, digits, '_', '-' and '.', a letter first")
 	}
 	x.call.Target = want.Name
 	return answerOf(x.server.cfg.Rights.Ask(x.ctx, x.call.Caller, want))
@@ -61,7 +61,7 @@ func (x *exchange) approve() (any, error) {
 		return nil, err
 	}
 	if body.Hash == "" {
-		return nil, malformed("hash is missing: it is that of the request, as the list of requests shows it")
+		return nil, malformed("hash is missing: give the hash that the list of requests shows")
 	}
 	return nil, x.server.cfg.Rights.Approve(x.ctx, x.call.Caller, x.name, body.Hash)
 }

@@ -44,7 +44,7 @@ func (x *exchange) withShare(use func(share []byte) (any, error)) (any, error) {
 		c.retire()
 	}
 	if err != nil {
-		return nil, malformed("the body did not come to its end")
+		return nil, malformed("the body is incomplete")
 	}
 	share, err := shareIn(body)
 	if err != nil {
@@ -78,7 +78,7 @@ func shareIn(body []byte) ([]byte, error) {
 	}
 	for _, c := range share {
 		if c < ' ' || c > '~' || c == '\\' {
-			return nil, malformed("the share holds a character that none has")
+			return nil, malformed("the share holds an invalid character")
 		}
 	}
 	return share, nil

@@ -100,7 +100,7 @@ func (imp *Importer) name(key []byte) (id cloakroom.Pseudonym, done bool, reason
 		}
 	}
 	if _, again := imp.seen[id]; again {
-		return id, false, "an earlier row has the same"
+		return id, false, "an earlier row has the same value"
 	}
 	return id, done, ""
 }

@@ -52,7 +52,7 @@ func FuzzCell(f *testing.F) {
 	})
 }
 
-// sink takes every batch at once.
+// sink takes every batch immediately.
 type sink struct{}
 
 func (sink) DepositBatchJSON(_ context.Context, _ string, _ []byte, n int, each func(int, client.Deposited)) error {

@@ -289,10 +289,10 @@ func TestBadRows(t *testing.T) {
 		"line 11, column no: holds a control character",
 		"line 12, column no: longer than 1024 bytes",
 		"line 3, column birth_date: want a date such as 2006-01-02",
-		"line 4, column no: an earlier row has the same",
+		"line 4, column no: an earlier row has the same value",
 		"line 5, column no: the cell is empty, and it must name the row",
 		"line 6: 2 cells where the header has 3",
-		"line 7, column display_name: text stands behind the closing quote",
+		"line 7, column display_name: text follows the closing quote",
 		"line 8, column birth_date: longer than 40 bytes",
 		"line 9: the values have more than 65536 bytes together",
 	}
@@ -409,7 +409,7 @@ func TestIDColumn(t *testing.T) {
 	if want := (importer.Summary{Read: 4, Deposited: 1, Rejected: 3}); !errors.Is(err, importer.ErrRejected) || summary != want {
 		t.Errorf("got %+v, %v", summary, err)
 	}
-	want := []string{"line 3, column id: an earlier row has the same",
+	want := []string{"line 3, column id: an earlier row has the same value",
 		"line 4, column id: " + cloakroom.ErrMalformedID.Error(), "line 5, column id: " + cloakroom.ErrNotRandomID.Error()}
 	if !slices.Equal(b.rejected, want) {
 		t.Errorf("rejected %q", b.rejected)

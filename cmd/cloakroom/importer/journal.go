@@ -26,7 +26,7 @@ import (
 //
 // so a run that takes up an interrupted one names every row as that did,
 // whatever of it was lost. When every outcome is known the seed is destroyed,
-// and the pseudonyms are as good as random to whoever has not the map.
+// and the pseudonyms are as good as random to anyone without the map.
 type Journal struct {
 	path    string
 	file    *os.File

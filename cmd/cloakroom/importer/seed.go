@@ -32,7 +32,7 @@ func loadSeed(path string, random io.Reader) (seed []byte, resumed bool, err err
 		digits, ok := strings.CutPrefix(strings.TrimSuffix(string(text), "\n"), seedHead)
 		seed, err := hex.DecodeString(digits)
 		if !ok || err != nil || len(seed) != seedBytes {
-			return nil, false, fmt.Errorf("%s is no file of this program: move it away", path)
+			return nil, false, fmt.Errorf("%s was not written by this program: move it away", path)
 		}
 		return seed, true, nil
 	}

@@ -3,7 +3,7 @@
 // how its text is checked. The reference in docs/configuration.md is made from
 // the same table.
 //
-// It reports all faults of a file at once, each with its line. It holds no
+// It reports all faults of a file together, each with its line. It holds no
 // secret: tokens, shares and keys never stand in a configuration file. What a
 // value is taken for is decided elsewhere; nothing here is safe to change
 // while somebody else reads it.
@@ -43,7 +43,7 @@ type File struct {
 		Listen, Advertise string // host:port
 		Replication       int
 		Shards            int
-		Installs          int // at once, to one node
+		Installs          int // at the same time, to one node
 		DeadAfter         time.Duration
 		HandoverWindow    time.Duration
 	}

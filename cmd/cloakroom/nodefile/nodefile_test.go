@@ -96,7 +96,7 @@ log: { level: warn, format: json }
 	}
 }
 
-// All faults of a file come at once, each with its line.
+// All faults of a file come together, each with its line.
 func TestAllFaultsAtOnce(t *testing.T) {
 	_, err := nodefile.Parse("n1.yaml", []byte(`node: { name: N1 }
 api:

@@ -24,11 +24,11 @@ func Reference() []byte {
 
 const referenceHead = `# The configuration file of a node
 
-Made from the code (` + "`go test ./cmd/cloakroom/nodefile -update`" + `): do not edit it here.
+Generated from the code (` + "`go test ./cmd/cloakroom/nodefile -update`" + `): do not edit it here.
 
-One YAML file for each node, without anchors and tags. An unknown key is a fault, and so is one that is there twice.
+Each node has one YAML file, without anchors or tags. Unknown and repeated keys are errors.
 ` + "`cloakroom node check-config --config FILE`" + ` lists all faults with their lines, and then what ` + "`node run`" + `
-would miss on this machine; it changes nothing. It warns of what depends on how the node is started: an empty folder, little disk, little memory. A file holds no secret.
+would miss on this machine; it changes nothing. It also warns of an empty folder and of low disk space or memory. The file holds no secret.
 
 ` + "```yaml" + `
 node:     { name: n1, zone: a, data: /var/lib/cloakroom }
@@ -39,9 +39,9 @@ recovery: { mode: continuous }
 ` + "```" + `
 
 **shared** keys are the same on all nodes of a cluster: ` + "`cloakroom node init`" + ` takes them from the founder's file, and a node that
-joins with other values is refused. One that leaves them out takes them from the cluster. Later the cluster's values count:
-a node whose file says otherwise logs the difference, and ` + "`cloakroom settings`" + ` shows and changes them. **reload** keys are taken over by a
-running node on SIGHUP; what else has changed is named in the log and takes a restart.
+joins with other values is refused. One that leaves them out takes them from the cluster. After that, the cluster's values apply:
+a node whose file says otherwise logs the difference, and ` + "`cloakroom settings`" + ` shows and changes them. A running node applies
+**reload** keys on SIGHUP. It logs any other change, which needs a restart.
 `
 
 func (s *setting) presetText() string {

@@ -14,7 +14,7 @@ type buffer struct {
 	err    error  // from src; io.EOF at the end
 }
 
-// window is how much is asked of the file at once, in bytes.
+// window is how much is asked of the file in one read, in bytes.
 const window = 256 << 10
 
 func newBuffer(src io.Reader) *buffer { return &buffer{src: src, all: make([]byte, window)} }

@@ -52,8 +52,8 @@ const (
 )
 
 var scanReasons = map[scan]string{
-	scanBare:     "a quote stands inside a cell that is not quoted",
-	scanQuote:    "text stands behind the closing quote",
+	scanBare:     "a quote appears inside a cell that is not quoted",
+	scanQuote:    "text follows the closing quote",
 	scanUnclosed: "a quote is opened and never closed",
 }
 

@@ -50,10 +50,10 @@ func TestRecords(t *testing.T) {
 		{"empty lines", "\n\r\na\n\nb\n", []string{`3: ["a"]`, `5: ["b"]`}},
 		{"empty cells", ",\n\"\",\n", []string{`1: ["" ""]`, `2: ["" ""]`}},
 		{"empty", "", nil},
-		{"bare quote", "a,b\"c\nd,e\n", []string{"1: cell 1: a quote stands inside a cell that is not quoted", `2: ["d" "e"]`}},
-		{"text behind quote", "\"a\"b,c\nd,e\n", []string{"1: cell 0: text stands behind the closing quote", `2: ["d" "e"]`}},
+		{"bare quote", "a,b\"c\nd,e\n", []string{"1: cell 1: a quote appears inside a cell that is not quoted", `2: ["d" "e"]`}},
+		{"text behind quote", "\"a\"b,c\nd,e\n", []string{"1: cell 0: text follows the closing quote", `2: ["d" "e"]`}},
 		{"quote never closed", "a,\"b\nc,d\ne,f", []string{"1: cell 1: a quote is opened and never closed", `2: ["c" "d"]`, `3: ["e" "f"]`}},
-		{"quote closed by another row's", "\"a,b\nc,d\n\"e\",f\n", []string{"1: cell 0: text stands behind the closing quote", `2: ["c" "d"]`, `3: ["e" "f"]`}},
+		{"quote closed by another row's", "\"a,b\nc,d\n\"e\",f\n", []string{"1: cell 0: text follows the closing quote", `2: ["c" "d"]`, `3: ["e" "f"]`}},
 	} {
 		if got := readAll(t, strings.NewReader(test.file)); !reflect.DeepEqual(got, test.want) {
 			t.Errorf("%s: got %q, want %q", test.what, got, test.want)

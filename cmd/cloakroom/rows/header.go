@@ -39,7 +39,7 @@ func (cfg *Config) column(field string) string {
 }
 
 // readHeader matches the first record with the configuration and returns every
-// fault at once. It prints no cell: without a header, the first record is a
+// fault together. It prints no cell: without a header, the first record is a
 // person.
 func (cfg *Config) readHeader(header [][]byte) (*columns, error) {
 	var faults []error
@@ -57,7 +57,7 @@ func (cfg *Config) readHeader(header [][]byte) (*columns, error) {
 		case (isField || isKey) && seen[name]:
 			faults = append(faults, fmt.Errorf("the header has the column %s twice", name))
 		case !isField && !isKey && !cfg.IgnoreUnknown:
-			faults = append(faults, fmt.Errorf("column %d of the header is no field of the schema: give its field with --field FIELD=COLUMN, or leave such columns out with --ignore-unknown", i+1))
+			faults = append(faults, fmt.Errorf("column %d of the header is not a field of the schema: give its field with --field FIELD=COLUMN, or leave such columns out with --ignore-unknown", i+1))
 		}
 		if !isField {
 			field = -1
