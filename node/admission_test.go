@@ -44,7 +44,7 @@ func (e *entrance) admit(c *newcomer) {
 	e.t.Helper()
 	c.staged(node.Pending)
 	insisted(e.t, func() error {
-		return e.first.node.Admit(e.t.Context(), "custodian-1", c.cfg.Name, c.node.Fingerprint())
+		return e.first.node.Door().Admit(e.t.Context(), "custodian-1", c.cfg.Name, c.node.Fingerprint())
 	})
 	c.in()
 }
@@ -76,7 +76,7 @@ func TestANodeNeedsItsCustodian(t *testing.T) {
 		t.Error("the node does not show its fingerprint:\n", log)
 	}
 	admit := func(name, fingerprint string) error {
-		return e.first.node.Admit(t.Context(), "custodian-1", name, fingerprint)
+		return e.first.node.Door().Admit(t.Context(), "custodian-1", name, fingerprint)
 	}
 	for name, test := range map[string]struct {
 		err  error
@@ -92,10 +92,10 @@ func TestANodeNeedsItsCustodian(t *testing.T) {
 	}
 	c = e.restart(c, nil) // it waits on in its next life
 	c.staged(node.Pending)
-	if caller, err := c.node.Authenticate([]byte("token")); !errors.Is(err, cloakroom.ErrSealed) {
+	if caller, err := c.node.Front().Authenticate([]byte("token")); !errors.Is(err, cloakroom.ErrSealed) {
 		t.Error("a pending node knows", caller, err)
 	}
-	if list, err := e.first.node.Nodes(t.Context()); err != nil || !list[1].Waits || list[0].Waits {
+	if list, err := e.first.node.Desk().Nodes(t.Context()); err != nil || !list[1].Waits || list[0].Waits {
 		t.Errorf("who waits: %+v, %v", list, err)
 	}
 	e.admit(c)
@@ -119,7 +119,7 @@ func TestANodeNeedsItsCustodian(t *testing.T) {
 	}
 }
 
-// Two custodians admit a node. Who came second, when it had just got the keys and
+// Two custodians admit a node. The one who came second, when it had just got the keys and
 // had not been heard yet, let its next start have them without a person, whenever
 // and whoever that would be.
 func TestTwoCustodiansAdmitOneStart(t *testing.T) {
@@ -129,7 +129,7 @@ func TestTwoCustodiansAdmitOneStart(t *testing.T) {
 	c.staged(node.Pending)
 	admit := func(who string) {
 		t.Helper()
-		if err := e.first.node.Admit(t.Context(), who, "n2", c.node.Fingerprint()); err != nil {
+		if err := e.first.node.Door().Admit(t.Context(), who, "n2", c.node.Fingerprint()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -167,7 +167,7 @@ func TestANodeThatWasAwayTooLong(t *testing.T) {
 	c = e.restart(c, nil)
 	c.staged(node.Pending)
 	await(t, "a member is shown to wait", func() bool {
-		list, err := e.first.node.Nodes(t.Context())
+		list, err := e.first.node.Desk().Nodes(t.Context())
 		return err == nil && list[1].State == "member" && list[1].Waits
 	})
 	e.admit(c)
@@ -217,7 +217,7 @@ func TestANodeThatNobodyAdmitsIsRemoved(t *testing.T) {
 	e := foundEntrance(t)
 	c := e.start(e.newcomerConfig("n2", e.token()))
 	c.staged(node.Pending)
-	if err := e.first.node.Remove(t.Context(), "operator", "n2", false); err != nil {
+	if err := e.first.node.Desk().Remove(t.Context(), "operator", "n2", false); err != nil {
 		t.Fatal(err)
 	}
 	if err := c.out(); !strings.Contains(err.Error(), "removed from the cluster") || c.node.Stage() != node.Removed {

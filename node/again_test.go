@@ -18,7 +18,7 @@ const newer = `{"epoch":1,"fields":[{"name":"display_name","type":"text","purpos
 // schema changed, after some shards, not all, have seen the change.
 func staleBatch(t *testing.T, h *house, token, purpose string) []api.Deposited {
 	t.Helper()
-	caller, err := h.node.Authenticate([]byte(token))
+	caller, err := h.node.Front().Authenticate([]byte(token))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,7 +32,7 @@ func staleBatch(t *testing.T, h *house, token, purpose string) []api.Deposited {
 	}
 	results := make([]api.Deposited, len(items))
 	req := &api.Request{Caller: caller, Purpose: []byte(purpose)}
-	if err := h.node.DepositBatch(t.Context(), req, items, results); err != nil {
+	if err := h.node.Front().DepositBatch(t.Context(), req, items, results); err != nil {
 		t.Fatalf("deposit under an old schema: %v", err)
 	}
 	return results

@@ -25,7 +25,7 @@ func openBench(b *testing.B) *bench {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { n.Close() })
-	caller, err := n.Authenticate([]byte(allToken))
+	caller, err := n.Front().Authenticate([]byte(allToken))
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -40,7 +40,7 @@ func depositOf(domain string) *api.Deposit {
 
 func (n *bench) upsert(b *testing.B, person int, domain string) cloakroom.Pseudonym {
 	source := &api.Source{Issuer: []byte("https://login.example.org"), Subject: fmt.Appendf(nil, "subject-%d", person)}
-	done, err := n.Upsert(context.Background(), &api.Request{Caller: n.caller}, source, depositOf(domain))
+	done, err := n.Front().Upsert(context.Background(), &api.Request{Caller: n.caller}, source, depositOf(domain))
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -65,7 +65,7 @@ func BenchmarkResolve100(b *testing.B) {
 				if err != nil {
 					b.Fatal(err)
 				}
-				if err := n.Resolve(ctx, &api.Request{Caller: n.caller}, q, reply); err != nil {
+				if err := n.Front().Resolve(ctx, &api.Request{Caller: n.caller}, q, reply); err != nil {
 					b.Fatal(err)
 				}
 				reply.Release()
@@ -82,14 +82,14 @@ func BenchmarkWrite(b *testing.B) {
 		write func(b *testing.B, n *bench, i int)
 	}{
 		{"deposit", func(b *testing.B, n *bench, _ int) {
-			if _, err := n.Deposit(context.Background(), &api.Request{Caller: n.caller}, depositOf("")); err != nil {
+			if _, err := n.Front().Deposit(context.Background(), &api.Request{Caller: n.caller}, depositOf("")); err != nil {
 				b.Fatal(err)
 			}
 		}},
 		{"put of one", func(b *testing.B, n *bench, i int) {
 			id := cloakroom.Pseudonym{byte(i), byte(i>>8) & 3}
 			id.SetRandomForm()
-			if _, err := n.Put(context.Background(), &api.Request{Caller: n.caller}, id, depositOf("")); err != nil {
+			if _, err := n.Front().Put(context.Background(), &api.Request{Caller: n.caller}, id, depositOf("")); err != nil {
 				b.Fatal(err)
 			}
 		}},

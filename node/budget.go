@@ -72,10 +72,3 @@ func (cfg *Config) FitMemory(b Budget) {
 	cfg.Memory.Limit, cfg.LogBudget = b.Records+cfg.spareMemory, b.Log
 	debug.SetMemoryLimit(min(b.Heap, debug.SetMemoryLimit(-1))) // what GOMEMLIMIT says holds if it is less
 }
-
-// recordMemory returns the free and all bytes of record memory, as far as deposits
-// may use it.
-func (n *Node) recordMemory() (free, limit int64) {
-	free, limit = n.memory.Arena().Free()
-	return max(free-n.cfg.spareMemory, 0), limit - n.cfg.spareMemory
-}

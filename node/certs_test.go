@@ -116,7 +116,7 @@ func TestTwoRenewalsAtOnce(t *testing.T) {
 	for range 4 {
 		renewing.Go(func() {
 			for range 25 {
-				if err := n.Renew(t.Context()); err != nil {
+				if err := n.Door().Renew(t.Context()); err != nil {
 					t.Error(err)
 					return
 				}
@@ -143,7 +143,7 @@ func TestAnExpiredCertificateIsRenewedWithTheKeys(t *testing.T) {
 	go func() { ran <- n.Run(t.Context()) }() // ends when it is ready, or with the test
 	await(t, "it has tried in vain", func() bool { return strings.Contains(logs.String(), "no other node renewed it") })
 	for _, share := range made.Shares[:2] {
-		if _, err := n.Unseal(t.Context(), []byte(text(share))); err != nil {
+		if _, err := n.Door().Unseal(t.Context(), []byte(text(share))); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -15,6 +15,8 @@ import (
 	"cloakroom/cluster/disk"
 	"cloakroom/node/api"
 	"cloakroom/node/audit"
+	"cloakroom/node/entry"
+	"cloakroom/node/subjects"
 	"cloakroom/securemem"
 )
 
@@ -58,7 +60,7 @@ type Config struct {
 	Replication int   // voters of a group, 1 or 3
 	spareMemory int64 // of Memory.Limit, that deposits leave free; see FitMemory
 	LogBudget   int   // bytes of log kept in memory for each group, default 64 MiB
-	Installs    int   // replicas that one node takes over at once, default 2
+	Installs    int   // replicas that one node takes over at the same time, default 2
 	// DeadAfter and HandoverWindow are the cluster's; 0 says nothing, another
 	// value than its own is refused.
 	DeadAfter, HandoverWindow time.Duration
@@ -101,7 +103,7 @@ func (cfg Config) fill() (Config, error) {
 		cfg.Name = "n1"
 	}
 	if cfg.Shards == 0 && cfg.Folder == "" {
-		cfg.Shards = 16
+		cfg.Shards = defaultShards
 	}
 	if cfg.FS == nil {
 		cfg.FS = disk.OS()
@@ -152,9 +154,45 @@ func (cfg Config) fill() (Config, error) {
 		}
 	}
 	for _, p := range cfg.Principals {
-		if len(p.Token) == 0 || len(p.Token) > maxTokenBytes {
-			faults = append(faults, fmt.Errorf("principal %s: want a token of 1 to %d bytes", p.Name, maxTokenBytes))
+		if len(p.Token) == 0 || len(p.Token) > subjects.MaxTokenBytes {
+			faults = append(faults, fmt.Errorf("principal %s: want a token of 1 to %d bytes", p.Name, subjects.MaxTokenBytes))
 		}
 	}
 	return cfg, errors.Join(faults...)
+}
+
+// A new cluster gets these unless its founder says otherwise.
+const (
+	defaultShards = 16
+	replication   = 3 // nodes that hold a shard, if there are as many
+	leaseMillis   = 3000
+)
+
+// LimitMemory sets what a command line says about memory: the lock mode by its
+// name, and the size of the record arena in bytes, 0 for the default.
+func (cfg *Config) LimitMemory(lock string, limit int64) (err error) {
+	cfg.Memory.Limit = limit
+	cfg.Memory.Lock, err = securemem.ParseLockMode(lock)
+	return err
+}
+
+// RecordIn sets the file of the audit log and what becomes of a request that
+// cannot be recorded, by its name in a configuration file.
+func (cfg *Config) RecordIn(path, onFailure string) (err error) {
+	cfg.AuditFile = path
+	cfg.Audit.OnFailure, err = audit.ParseOnFailure(onFailure)
+	return err
+}
+
+// LimitCallers sets how many connections, requests and streams, of all callers
+// and of one, the front door serves at the same time. 0 is the default.
+func (cfg *Config) LimitCallers(connections, requests, streams, each int) {
+	cfg.Limits.Connections, cfg.Limits.Requests = connections, requests
+	cfg.Limits.Streams, cfg.Limits.StreamsEach = streams, each
+}
+
+// settings returns what the configuration says about the whole cluster.
+func (cfg *Config) settings() entry.Settings {
+	return entry.Settings{Shards: cfg.Shards, Replication: cfg.Replication, RecoveryMode: cfg.RecoveryMode,
+		DeadAfter: cfg.DeadAfter, Handover: cfg.HandoverWindow}
 }

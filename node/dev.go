@@ -5,7 +5,6 @@ import (
 
 	"cloakroom/cluster/directory"
 	"cloakroom/node/audit"
-	"cloakroom/securemem"
 )
 
 // devLogBudget keeps a throw-away node small: the log serves only followers,
@@ -25,14 +24,6 @@ func DevConfig(token []byte) Config {
 			Form: directory.FormPlain,
 		}}},
 	}
-}
-
-// LimitMemory sets what a command line says about memory: the lock mode by its
-// name, and the size of the record arena in bytes, 0 for the default.
-func (cfg *Config) LimitMemory(lock string, limit int64) (err error) {
-	cfg.Memory.Limit = limit
-	cfg.Memory.Lock, err = securemem.ParseLockMode(lock)
-	return err
 }
 
 // firstSchema is that of a cluster that is founded without one.

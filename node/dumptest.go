@@ -62,15 +62,15 @@ func (n *Node) leakKeys() error {
 // service is what the front door asks.
 func (n *Node) service() api.Service {
 	if n.careless {
-		return &careless{Node: n}
+		return &careless{Service: &n.front}
 	}
-	return n
+	return &n.front
 }
 
 // careless does what a program does that takes no care: it makes a string of
 // a value. The strings live as long as the node.
 type careless struct {
-	*Node
+	api.Service
 	mu      sync.Mutex
 	strings []string
 }
@@ -86,12 +86,12 @@ func (c *careless) Deposit(ctx context.Context, req *api.Request, d *api.Deposit
 	for _, f := range d.Fields {
 		c.keep(f.Value)
 	}
-	return c.Node.Deposit(ctx, req, d)
+	return c.Service.Deposit(ctx, req, d)
 }
 
 // Get implements api.Service.
 func (c *careless) Get(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, q *api.Query, reply *api.SubjectReply) error {
-	err := c.Node.Get(ctx, req, id, q, reply)
+	err := c.Service.Get(ctx, req, id, q, reply)
 	if content, fault := reply.Content(); fault == nil {
 		c.keep(content)
 	}

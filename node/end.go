@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"cloakroom/internal/wait"
 )
 
 // drainWait is how long requests under way have to end: longer than the front
@@ -22,54 +24,13 @@ func (n *Node) Shut() error {
 	return errors.Join(n.server.Close(ctx), <-n.served)
 }
 
-const (
-	// mendTime is how long a node that was told to stop stays for groups that are
-	// about to get another vote, awayTime for a node that may be back in a moment.
-	mendTime = time.Minute
-	awayTime = 10 * time.Second
-)
-
-// AwaitOthers returns when every group goes on without this node, or when waiting
-// does not help: then it says why not. Restarted one after the other, each as soon
-// as the one before was ready, all nodes would otherwise lose what is in memory:
-// it takes a moment until a replica is made anew.
+// AwaitOthers returns when every group can go on without this node. If waiting does
+// not help, it returns the reasons.
 func (n *Node) AwaitOthers(ctx context.Context) (reasons []string) {
 	if !n.ready.Load() || n.cfg.Network == nil {
 		return nil
 	}
-	begun := n.cfg.Uptime()
-	look := time.NewTicker(leaveLook)
-	defer look.Stop()
-	for {
-		safe, reasons, err := n.SafeToStop(ctx, n.cfg.Name)
-		if safe || err != nil {
-			return nil
-		}
-		patience := time.Duration(0)
-		if n.cluster.Mending() {
-			patience = mendTime
-		} else if len(n.away()) > 0 || len(n.vanished(ctx)) > 0 {
-			patience = awayTime // one that was heard a moment ago may have ended since, to start again
-		}
-		if n.cfg.Uptime()-begun >= patience {
-			return reasons
-		}
-		select {
-		case <-look.C:
-		case <-ctx.Done():
-			return reasons
-		}
-	}
-}
-
-// away returns the nodes of the cluster that were not heard lately.
-func (n *Node) away() (names []string) {
-	for _, info := range n.cluster.Directory().Nodes {
-		if info.Seated() && !n.cluster.Alive(info.Name) {
-			names = append(names, info.Name)
-		}
-	}
-	return names
+	return n.desk.AwaitOthers(ctx)
 }
 
 // Leave prepares an end that nobody notices: the node says that it is not ready
@@ -85,29 +46,15 @@ func (n *Node) Leave(linger time.Duration) {
 		return
 	}
 	n.server.Farewell()
-	late := time.NewTimer(linger)
-	defer late.Stop()
-	look := time.NewTicker(leaveLook)
-	defer look.Stop()
-	for n.server.Stats().Connections > 0 {
-		select {
-		case <-look.C:
-		case <-late.C:
-			return
-		}
-	}
+	wait.Until(context.Background(), linger, func() bool { return n.server.Stats().Connections == 0 })
 }
-
-// leaveLook is how often a node that leaves looks whether its callers have.
-const leaveLook = 20 * time.Millisecond
 
 // Close lets requests under way end, stops every room and wipes all memory.
 func (n *Node) Close() error {
 	faults := []error{n.Shut(), n.closeSide(sideWait)}
 	n.keepLastHead()
 	n.cancel()
-	n.recovering.close()
-	n.running.Wait()
+	n.awaitJobs()
 	if n.cluster != nil {
 		faults = append(faults, n.cluster.Close())
 	}
@@ -125,13 +72,20 @@ func (n *Node) Kill() error {
 		<-n.served
 	}
 	n.closeSide(0) //nolint:errcheck // whoever waits there is on their own
-	n.recovering.close()
-	n.running.Wait()
+	n.awaitJobs()
 	var faults []error
 	if n.cluster != nil {
 		faults = append(faults, n.cluster.Kill())
 	}
 	return errors.Join(append(faults, n.wipe())...)
+}
+
+// awaitJobs waits for all that runs in the background. n.ctx has ended.
+func (n *Node) awaitJobs() {
+	if n.desk != nil {
+		n.desk.Close()
+	}
+	n.running.Wait()
 }
 
 // wipe closes the rooms that hold keys and values, once nobody uses them. A
@@ -144,21 +98,19 @@ func (n *Node) wipe() error {
 			return err
 		}
 	}
-	n.giving.Lock()
-	defer n.giving.Unlock()
-	n.gate.keyed.Store(nil)
+	if n.door != nil {
+		n.door.Close()
+	}
 	var faults []error
 	if n.audit != nil {
 		faults = append(faults, n.audit.Close())
 	}
-	if n.credentials != nil {
-		n.credentials.cache.Close()
+	if n.subjects != nil {
+		n.subjects.Close()
 	}
 	if n.records != nil {
 		n.records.Close()
 	}
-	n.unsealing.close()
-	n.leaveKeys()
 	if n.keys != nil {
 		n.keys.Close()
 	}

@@ -2,7 +2,6 @@ package node_test
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -50,7 +48,7 @@ func (e *entrance) token() []byte {
 	e.t.Helper()
 	var token []byte
 	await(e.t, "the directory has a leader to make a join token", func() bool {
-		tokens, err := e.first.node.CreateJoinTokens(e.t.Context(), "operator", time.Hour, 1)
+		tokens, err := e.first.node.Door().CreateJoinTokens(e.t.Context(), "operator", time.Hour, 1)
 		if errors.Is(err, cloakroom.ErrOutcomeUnknown) || errors.Is(err, cloakroom.ErrUnavailable) {
 			return false // one that nobody uses does no harm
 		}
@@ -73,34 +71,6 @@ func freePort(t *testing.T) string {
 	return addrs[0]
 }
 
-// logged is a log that can be read while it is written.
-type logged struct {
-	mu  sync.Mutex
-	all bytes.Buffer
-}
-
-func (l *logged) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.all.Write(b)
-}
-
-func (l *logged) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.all.String()
-}
-
-// newcomer is a node that is on its way in.
-type newcomer struct {
-	t    *testing.T
-	node *node.Node
-	cfg  node.Config
-	logs *logged
-	ran  chan error // what Run returned
-	stop context.CancelFunc
-}
-
 // newcomerConfig is that of a node with a folder.
 func (e *entrance) newcomerConfig(name string, token []byte) node.Config {
 	cfg := node.Config{Name: name, Folder: filepath.Join(e.t.TempDir(), name), JoinToken: token, KeepDumpable: true,
@@ -109,60 +79,7 @@ func (e *entrance) newcomerConfig(name string, token []byte) node.Config {
 	return cfg
 }
 
-// start opens and runs a node. Its end is waited for.
-func (e *entrance) start(cfg node.Config) *newcomer {
-	e.t.Helper()
-	c := &newcomer{t: e.t, cfg: cfg, logs: &logged{}, ran: make(chan error, 1)}
-	c.cfg.Logger = slog.New(slog.NewTextHandler(c.logs, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	var err error
-	if c.node, err = node.Open(e.t.Context(), c.cfg); err != nil {
-		e.t.Fatal(err)
-	}
-	var ctx context.Context
-	ctx, c.stop = context.WithCancel(e.t.Context())
-	go func() { c.ran <- c.node.Run(ctx) }() // ends with ctx
-	e.t.Cleanup(c.end)
-	return c
-}
-
-func (c *newcomer) end() {
-	c.stop()
-	if c.node == nil {
-		return
-	}
-	if err := c.node.Close(); err != nil {
-		c.t.Errorf("close node: %v", err)
-	}
-	c.node = nil
-}
-
-// in waits until the node is ready.
-func (c *newcomer) in() {
-	c.t.Helper()
-	select {
-	case err := <-c.ran:
-		if err != nil {
-			c.t.Fatalf("%v\n%s", err, c.logs)
-		}
-	case <-time.After(60 * time.Second):
-		c.t.Fatalf("not ready: %s\n%s", c.node.Stage(), c.logs)
-	}
-}
-
-// out waits until the node gives up, and returns why.
-func (c *newcomer) out() error {
-	c.t.Helper()
-	select {
-	case err := <-c.ran:
-		if err == nil {
-			c.t.Fatal("the node was let in")
-		}
-		return err
-	case <-time.After(60 * time.Second):
-		c.t.Fatalf("still trying: %s\n%s", c.node.Stage(), c.logs)
-		return nil
-	}
-}
+func (e *entrance) start(cfg node.Config) *newcomer { return launch(e.t, cfg) }
 
 func TestANodeJoinsByItsToken(t *testing.T) {
 	t.Parallel()

@@ -166,7 +166,7 @@ func TestAnErasureRacesWithWrites(t *testing.T) {
 		}
 		receipts := make([]string, 3)
 		var erasers sync.WaitGroup
-		for i, h := range nodes { // all erase at once, and all get the one receipt
+		for i, h := range nodes { // all erase at the same time, and all get the one receipt
 			erasers.Go(func() {
 				receipts[i] = h.call("DELETE", path, "").want(t, 200, "").body
 				for k, other := range nodes {

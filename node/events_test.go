@@ -353,7 +353,7 @@ func TestNodesWithoutAShardAskOthers(t *testing.T) {
 }
 
 // The cache of a client at one node never serves what was erased at another
-// for longer than it says, and mostly knows at once.
+// for longer than it says, and mostly knows immediately.
 func TestTheClientsCacheForgetsTheErased(t *testing.T) {
 	long(t)
 	t.Parallel()

@@ -11,7 +11,7 @@ import (
 )
 
 // Each field expires by itself, the subject with the last of them; what has
-// expired is hidden at once, on every node.
+// expired is hidden immediately, on every node.
 func TestFieldsExpireByThemselves(t *testing.T) {
 	long(t)
 	t.Parallel()
@@ -199,7 +199,7 @@ func TestExpiredFieldsAreWiped(t *testing.T) {
 	}
 }
 
-// Who may write some fields can't end the life of the others.
+// A caller who may write only some fields can't end the life of the others.
 func TestAPutOfSomeFieldsLeavesTheOthersTheirTime(t *testing.T) {
 	t.Parallel()
 	var c clock

@@ -2,13 +2,13 @@ package node
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/wal"
 	"cloakroom/securemem/keyring"
-	"cloakroom/securemem/recovery"
 )
 
 // foundKeys makes the keys of the cluster that this node founds, and writes its
@@ -26,10 +26,10 @@ func (n *Node) foundKeys(context.Context) error {
 	if n.founds, err = decodeFoundation(data); err != nil {
 		return err
 	}
-	if n.founds.Cluster != n.id {
+	if n.founds.Cluster != n.door.ClusterID() {
 		return errors.New("founding.json is of another cluster than node.json: remove the folder and run 'cloakroom node init' again")
 	}
-	if err := n.cfg.said().against(n.founds.Shards, &n.founds.Settings); err != nil {
+	if err := n.cfg.settings().Against(n.founds.Shards, &n.founds.Settings); err != nil {
 		return err
 	}
 	for _, path := range []string{n.folder.DirectoryDir(), n.folder.ShardsDir(), n.folder.KeyringFile()} {
@@ -37,11 +37,11 @@ func (n *Node) foundKeys(context.Context) error {
 			return fmt.Errorf("begin anew: %w", err)
 		}
 	}
-	keys, err := keyring.New(n.keyringConfig())
+	keys, err := keyring.New(n.door.KeyringConfig())
 	if err != nil {
 		return err
 	}
-	if err := n.saveKeyring(keys, n.founds.Recovery); err != nil {
+	if err := n.door.SaveKeyring(keys, n.founds.Recovery); err != nil {
 		keys.Close()
 		return err
 	}
@@ -52,41 +52,45 @@ func (n *Node) foundKeys(context.Context) error {
 // found writes what node init decided into the directory of the new cluster,
 // and forgets it.
 func (n *Node) found(ctx context.Context) error {
-	for _, cmd := range n.founds.commands(n.keys.Hash(), n.credentialOf) {
+	for _, cmd := range n.founds.commands(n.keys.Hash(), n.subjects.CredentialOf) {
 		if err := n.cluster.Order(ctx, &cmd); err != nil {
 			return fmt.Errorf("found directory: %w", err)
 		}
 	}
-	if err := n.warm(); err != nil {
+	if err := n.subjects.Warm(); err != nil {
 		return err
 	}
 	return n.folder.DropFounding()
 }
 
-// keyringConfig is what every keyring of this node is made with.
-func (n *Node) keyringConfig() keyring.Config {
-	return keyring.Config{Memory: n.memory, Cluster: n.id, Rand: n.random, Now: n.now, NextSealingNumber: n.nextSealing}
+// fillDirectory declares the schema and the principals of the configuration in
+// a new cluster; one that is joined has its own.
+func (n *Node) fillDirectory(ctx context.Context) error {
+	if len(n.cfg.Beside) > 0 {
+		if err := n.door.CheckKeys(n.cluster.Directory()); err != nil {
+			return err
+		}
+		return n.subjects.Warm()
+	}
+	return n.declare(ctx, n.cfg.Domains, n.cfg.Principals,
+		directory.Command{SetKeyring: &directory.SetKeyring{Version: n.keys.Version(), Hash: n.keys.Hash()}},
+		directory.Command{SetSchema: &directory.SetSchema{Fields: n.cfg.Schema}})
 }
 
-// saveKeyring writes the keyring file of keys, sealed to the cluster's recovery
-// recipient. It is on disk when saveKeyring returns.
-func (n *Node) saveKeyring(keys *keyring.Keyring, public recovery.Public) error {
-	file, err := keys.SealFile(public)
-	if err != nil {
-		return err
+// declare gives the directory those commands, and then domains and principals.
+func (n *Node) declare(ctx context.Context, domains []string, principals []Principal, commands ...directory.Command) error {
+	for _, name := range domains {
+		commands = append(commands, directory.Command{PutDomain: &directory.PutDomain{Name: name}})
 	}
-	return n.folder.SaveKeyring(file)
-}
-
-// keepKeyring writes the keyring file anew, of the version and to the recipient that
-// the directory names. Keys that were handed over reach the disk in this way. It is
-// written at each start, because nobody but the custodians can tell whether the one
-// that is there still opens: a byte that rotted would show when all nodes have
-// stopped, and they have come.
-func (n *Node) keepKeyring(view *directory.View) error {
-	public := publicRecovery(view.Recovery)
-	if n.folder == nil || public == nil {
-		return nil
+	for _, p := range principals {
+		put := &directory.Principal{Name: p.Name, Grant: p.Grant}
+		put.Credential = n.subjects.CredentialOf(sha256.Sum256(p.Token))
+		commands = append(commands, directory.Command{PutPrincipal: put})
 	}
-	return n.saveKeyring(n.keys, *public)
+	for i := range commands {
+		if err := n.cluster.Order(ctx, &commands[i]); err != nil {
+			return fmt.Errorf("fill directory: %w", err)
+		}
+	}
+	return n.subjects.Warm()
 }

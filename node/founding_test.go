@@ -47,12 +47,12 @@ func TestTheFirstStartFoundsTheCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, token := range made.Tokens {
-		caller, err := n.Authenticate([]byte(text(token.Token)))
+		caller, err := n.Front().Authenticate([]byte(text(token.Token)))
 		if err != nil || caller.Name() != token.Principal {
 			t.Errorf("token of %s: %v, %v", token.Principal, caller, err)
 		}
 	}
-	if _, err := n.Authenticate([]byte("another")); !errors.Is(err, cloakroom.ErrUnauthenticated) {
+	if _, err := n.Front().Authenticate([]byte("another")); !errors.Is(err, cloakroom.ErrUnauthenticated) {
 		t.Errorf("another token: %v", err)
 	}
 	view := n.ViewNow()
@@ -65,7 +65,7 @@ func TestTheFirstStartFoundsTheCluster(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(cfg.Folder, "founding.json")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("founding.json after founding: %v", err)
 	}
-	if status, err := n.Unseal(t.Context(), []byte(text(made.Shares[0]))); err != nil || status.Sealed {
+	if status, err := n.Door().Unseal(t.Context(), []byte(text(made.Shares[0]))); err != nil || status.Sealed {
 		t.Errorf("unseal of a node that has its keys: %+v, %v", status, err)
 	}
 }
@@ -85,12 +85,12 @@ func TestUnseal(t *testing.T) {
 
 	n := openNode(t, folderConfig(cfg))
 	n.ShowSealed()
-	if p := n.UnsealProgress(); !p.Sealed || p.Given != 0 || p.Needed != 2 || p.LapsesSec != 0 {
+	if p := n.Door().UnsealProgress(); !p.Sealed || p.Given != 0 || p.Needed != 2 || p.LapsesSec != 0 {
 		t.Errorf("before any share: %+v", p)
 	}
 	offer := func(share string, given int, reason string) {
 		t.Helper()
-		status, err := n.Unseal(t.Context(), []byte(share))
+		status, err := n.Door().Unseal(t.Context(), []byte(share))
 		if status.Given != given || !status.Sealed {
 			t.Errorf("got %+v, want %d shares", status, given)
 		}
@@ -106,7 +106,7 @@ func TestUnseal(t *testing.T) {
 	offer("cloakroom-share-1.nothing of the kind", 0, "copy all of it")
 	offer(text(made.Shares[2]), 1, "")
 	offer(text(made.Shares[2]), 1, "here already")
-	status, err := n.Unseal(t.Context(), []byte(text(made.Shares[0])+"\n"))
+	status, err := n.Door().Unseal(t.Context(), []byte(text(made.Shares[0])+"\n"))
 	if err != nil || status.Sealed {
 		t.Errorf("second share: %+v, %v", status, err)
 	}
@@ -221,7 +221,7 @@ func TestUnsealNamesADamagedKeyring(t *testing.T) {
 		n := openNode(t, folderConfig(cfg))
 		n.ShowSealed()
 		for _, share := range c.shares {
-			_, err = n.Unseal(t.Context(), []byte(text(share)))
+			_, err = n.Door().Unseal(t.Context(), []byte(text(share)))
 		}
 		if !errors.Is(err, cloakroom.ErrState) || !strings.Contains(err.Error(), "damaged") {
 			t.Errorf("%s: %v", name, err)
@@ -260,11 +260,11 @@ func TestTheClusterComesBackWithItsShares(t *testing.T) {
 	ran := make(chan error, 1)
 	go func() { ran <- n.Run(t.Context()) }() // ends when it is ready, or with the test
 	await(t, "it is sealed", func() bool { return n.Stage() == node.Sealed })
-	if _, err := n.Authenticate([]byte(text(made.Tokens[0].Token))); !errors.Is(err, cloakroom.ErrSealed) {
+	if _, err := n.Front().Authenticate([]byte(text(made.Tokens[0].Token))); !errors.Is(err, cloakroom.ErrSealed) {
 		t.Errorf("a token while it is sealed: %v", err)
 	}
 	for _, share := range made.Shares[:2] {
-		if _, err := n.Unseal(t.Context(), []byte(text(share))); err != nil {
+		if _, err := n.Door().Unseal(t.Context(), []byte(text(share))); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -272,7 +272,7 @@ func TestTheClusterComesBackWithItsShares(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, token := range made.Tokens {
-		if caller, err := n.Authenticate([]byte(text(token.Token))); err != nil || caller.Name() != token.Principal {
+		if caller, err := n.Front().Authenticate([]byte(text(token.Token))); err != nil || caller.Name() != token.Principal {
 			t.Errorf("token of %s: %v, %v", token.Principal, caller, err)
 		}
 	}
@@ -280,7 +280,7 @@ func TestTheClusterComesBackWithItsShares(t *testing.T) {
 	if view.Recovery == nil || len(view.Recovery.Shares) != 3 || view.KeyringVersion != 1 || len(view.Schema.Fields) != 6 {
 		t.Errorf("recovery %+v, keyring %d, %d fields", view.Recovery, view.KeyringVersion, len(view.Schema.Fields))
 	}
-	if n.UnsealProgress().Sealed {
+	if n.Door().UnsealProgress().Sealed {
 		t.Error("it says that it is sealed")
 	}
 }
@@ -325,7 +325,7 @@ func damagedKeyring(t *testing.T, damage func(file []byte) []byte) {
 	again := openNode(t, folderConfig(cfg))
 	again.ShowSealed()
 	for _, share := range made.Shares[1:] {
-		if _, err := again.Unseal(t.Context(), []byte(text(share))); err != nil {
+		if _, err := again.Door().Unseal(t.Context(), []byte(text(share))); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -26,17 +26,17 @@ func TestTheDirectoryKnowsWhereAnAuditLogEnded(t *testing.T) {
 	for range 2 {
 		i := s.start(name)
 		s.unseal(i)
-		s.ready(i)
-		if _, err := i.CreateJoinTokens(t.Context(), "operator", time.Hour, 1); err != nil {
+		i.in()
+		if _, err := i.node.Door().CreateJoinTokens(t.Context(), "operator", time.Hour, 1); err != nil {
 			t.Fatal(err)
 		}
-		if err := i.Close(); err != nil {
+		if err := i.node.Close(); err != nil {
 			t.Fatal(err)
 		}
 	}
 	i := s.start(name)
 	s.unseal(i)
-	s.ready(i)
+	i.in()
 	kept := headsOf(t, i)
 	if len(kept) != 2 {
 		t.Fatalf("%d heads are kept, want one for each of two lives", len(kept))
@@ -53,9 +53,9 @@ func TestTheDirectoryKnowsWhereAnAuditLogEnded(t *testing.T) {
 	}
 }
 
-func headsOf(t *testing.T, i *inmate) (kept []audit.Head) {
+func headsOf(t *testing.T, i *newcomer) (kept []audit.Head) {
 	t.Helper()
-	heads, err := i.AuditHeads(t.Context())
+	heads, err := i.node.Desk().AuditHeads(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

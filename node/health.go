@@ -1,10 +1,13 @@
 package node
 
 import (
+	"crypto/tls"
 	"fmt"
 
+	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
+	"cloakroom/node/metrics"
 )
 
 // Health is what whoever runs several nodes needs to know of one to end and
@@ -56,4 +59,49 @@ func groupHealth(name string, s *cluster.GroupStatus, want int) GroupHealth {
 	g.Quorum = (voters+leaving)/2 + 1 // one that leaves counts until it is gone
 	g.Settled = s.Leader != "" && voters == want && leaving == 0
 	return g
+}
+
+// errNoShard is why a node is not ready whose shards all stand still.
+var errNoShard = cloakroom.Because(cloakroom.ErrUnavailable, "no shard has a majority")
+
+// able returns why this node answers no requests about subjects, nil if it does.
+func (n *Node) able() error {
+	if !n.ready.Load() {
+		if err := n.Stage().Err(); err != nil {
+			return err
+		}
+		return cloakroom.ErrStarting // it is about to end
+	}
+	if n.audit.Denies() {
+		return cloakroom.ErrAuditUnavailable
+	}
+	if n.cluster.Stale(n.cluster.Shown(), 0) {
+		return cloakroom.ErrDirectoryStale
+	}
+	if !n.cluster.Answers() {
+		return errNoShard
+	}
+	return nil
+}
+
+// sample reads the counters of all rooms, for the page of metrics.
+func (n *Node) sample() *metrics.Sample {
+	s := n.desk.Sample()
+	s.EventGaps, s.SnapshotsOpened, s.Certificate = n.feed.Gaps(), n.installed.Load(), expiryOf(n.Certificate)
+	if n.cfg.TLS != nil && n.cfg.TLS.GetCertificate != nil {
+		s.APICertificate = expiryOf(n.cfg.TLS.GetCertificate)
+	}
+	if n.server != nil {
+		s.Front = n.server.Stats()
+	}
+	return s
+}
+
+// expiryOf returns when a certificate expires, in unix seconds, or 0 if there is none.
+func expiryOf(get func(*tls.ClientHelloInfo) (*tls.Certificate, error)) int64 {
+	shown, err := get(&tls.ClientHelloInfo{})
+	if err != nil || shown.Leaf == nil {
+		return 0
+	}
+	return shown.Leaf.NotAfter.Unix()
 }

@@ -10,4 +10,4 @@ import "cloakroom/node/api"
 type hooks struct{}
 
 // service is what the front door asks.
-func (n *Node) service() api.Service { return n }
+func (n *Node) service() api.Service { return &n.front }

@@ -67,7 +67,7 @@ func (r *reader) ask() bool {
 // leasesLast is what is left at least of a read lease whose leader dies.
 const leasesLast = 2 * time.Second
 
-// A leader dies, and with it every third connection. Who reads at the replicas
+// A leader dies, and with it every third connection. A caller who reads at the replicas
 // that are left notices nothing: their leases outlast the election.
 func TestReadsGoOnWhileALeaderDies(t *testing.T) {
 	slow := ""

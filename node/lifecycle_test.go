@@ -176,7 +176,7 @@ func TestPatchesFromEverywhereAllLand(t *testing.T) {
 	var s struct{ Fields map[string]any }
 	h.call("GET", "/v1/subjects/"+d.ID, "").want(t, 200, "").decode(t, &s)
 	if len(s.Fields) != len(fields) {
-		t.Errorf("after %d patches at once: %d fields", len(fields), len(s.Fields))
+		t.Errorf("after %d concurrent patches: %d fields", len(fields), len(s.Fields))
 	}
 }
 

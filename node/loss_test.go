@@ -31,10 +31,9 @@ func newLone(t *testing.T, mode string) *lone {
 	cfg.Shards, cfg.SinglePerson, cfg.Shares, cfg.Threshold = 1, true, 3, 2
 	run := folderConfig(cfg)
 	run.Network.Listen = freePort(t)
-	s := &stead{t: t, made: initialise(t, cfg), configs: map[string]node.Config{"n1": run}, nodes: map[string]*inmate{}}
-	t.Cleanup(s.closeAll)
+	s := &stead{t: t, made: initialise(t, cfg), configs: map[string]node.Config{"n1": run}, nodes: map[string]*newcomer{}}
 	l := &lone{stead: s, folder: cfg.Folder}
-	s.ready(l.start())
+	l.start().in()
 	callers := devConfig()
 	twoShops(&callers)
 	l.must(l.node.Declare(t.Context(), callers.Domains, callers.Principals))
@@ -48,12 +47,12 @@ func (l *lone) must(err error) {
 	}
 }
 
-func (l *lone) start() *inmate {
+func (l *lone) start() *newcomer {
 	i := l.stead.start("n1")
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	l.must(err)
-	l.must(i.Serve(listener))
-	l.house = &house{t: l.stead.t, node: i.Node, url: "http://" + listener.Addr().String(), logs: i.logs}
+	l.must(i.node.Serve(listener))
+	l.house = &house{t: l.stead.t, node: i.node, url: "http://" + listener.Addr().String(), logs: i.logs}
 	return i
 }
 
@@ -64,12 +63,12 @@ func (l *lone) restart(meanwhile func() error) {
 	l.stead.kill("n1")
 	l.must(meanwhile())
 	i := l.start()
-	await(l.t, "it is sealed", func() bool { return i.Stage() == node.Sealed })
+	await(l.t, "it is sealed", func() bool { return i.node.Stage() == node.Sealed })
 	for k := range 2 {
-		_, err := i.Unseal(l.t.Context(), l.share(k))
+		_, err := i.node.Door().Unseal(l.t.Context(), l.share(k))
 		l.must(err)
 	}
-	l.stead.ready(i)
+	i.in()
 }
 
 func (l *lone) loseShards() error { return os.RemoveAll(filepath.Join(l.folder, "shards")) }
@@ -77,7 +76,7 @@ func (l *lone) loseShards() error { return os.RemoveAll(filepath.Join(l.folder, 
 // give gives one share for a recovery from a backup.
 func (l *lone) give(share int, from string) operator.RecoveryShares {
 	l.t.Helper()
-	given, err := l.node.Recovery().OrderRecovery(l.t.Context(), operator.RecoveryOrder{From: from}, l.share(share))
+	given, err := l.node.Desk().OrderRecovery(l.t.Context(), operator.RecoveryOrder{From: from}, l.share(share))
 	l.must(err)
 	return given
 }
@@ -88,7 +87,7 @@ func (l *lone) recover(from string) (p operator.RecoveryProgress) {
 	ticket := l.give(1, from).Ticket
 	await(l.t, "the recovery ends", func() bool {
 		var err error
-		p, err = l.node.Recovery().FollowRecovery(ticket, true)
+		p, err = l.node.Desk().FollowRecovery(ticket, true)
 		l.must(err)
 		return p.State == operator.Recovered || p.State == operator.Failed
 	})
@@ -128,7 +127,7 @@ func TestALossDoesNotLookLikeAnErasure(t *testing.T) {
 	}
 	await(t, "the log says what to do", func() bool { return strings.Contains(l.logs.String(), "shards accept-loss 0") })
 
-	_, err := l.node.Recovery().AcceptLoss(t.Context(), "operator", nil, true)
+	_, err := l.node.Desk().AcceptLoss(t.Context(), "operator", nil, true)
 	l.must(err)
 	l.about("GET", lost, "").want(t, 404, "not-found")
 	l.upsert(201, source("s1", "", "Ada"))
@@ -143,7 +142,7 @@ func TestNobodyErasedComesBackFromABackup(t *testing.T) {
 	backup := t.TempDir()
 	l.restart(func() error { return os.CopyFS(backup, os.DirFS(l.folder)) })
 	third := l.upsert(201, source("s1", "", "Ada"))
-	l.must(l.node.EraseInShard(t.Context(), "token-clinic", clinic.ID))
+	l.must(l.node.EraseInShard(t.Context(), shop.ID))
 	receipt := l.about("DELETE", clinic, "", asClinic...).want(t, 200, "").body
 	if rows := l.ledger(); rows != 3 {
 		t.Errorf("got %d rows in the ledger, want one for each of 3 pseudonyms", rows)
@@ -181,7 +180,7 @@ func TestARecoveryTakesEnoughCustodiansForOneOrder(t *testing.T) {
 		t.Errorf("one share: %+v", given)
 	}
 	for from, share := range map[string][]byte{"/a": l.share(0), "/b": []byte("cloakroom-share-1.none")} {
-		if _, err := l.node.Recovery().OrderRecovery(t.Context(), operator.RecoveryOrder{From: from}, share); !errors.Is(err, cloakroom.ErrShare) {
+		if _, err := l.node.Desk().OrderRecovery(t.Context(), operator.RecoveryOrder{From: from}, share); !errors.Is(err, cloakroom.ErrShare) {
 			t.Errorf("the same share again, or none: %v", err)
 		}
 	}
@@ -191,7 +190,7 @@ func TestARecoveryTakesEnoughCustodiansForOneOrder(t *testing.T) {
 	if l.give(2, "/b").Ticket == "" {
 		t.Error("two shares for one order get no ticket")
 	}
-	if _, err := l.node.Recovery().FollowRecovery("", true); !errors.Is(err, cloakroom.ErrState) {
+	if _, err := l.node.Desk().FollowRecovery("", true); !errors.Is(err, cloakroom.ErrState) {
 		t.Errorf("without the ticket: %v", err)
 	}
 }

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -111,7 +113,7 @@ func TestASchemaIsInForceEverywhere(t *testing.T) {
 	t.Parallel()
 	nodes := openMany(t, 3, nil)
 	for epoch := 1; epoch <= 8; epoch++ {
-		caller, err := nodes[1].node.Authenticate([]byte(allToken))
+		caller, err := nodes[1].node.Front().Authenticate([]byte(allToken))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -122,7 +124,7 @@ func TestASchemaIsInForceEverywhere(t *testing.T) {
 		}
 		for i := range 8 {
 			deposit := &api.Deposit{Fields: []api.FieldValue{{Name: []byte("display_name"), Kind: api.String, Value: []byte("Ada")}}}
-			if _, err := nodes[1].node.Deposit(t.Context(), &api.Request{Caller: caller}, deposit); err != nil {
+			if _, err := nodes[1].node.Front().Deposit(t.Context(), &api.Request{Caller: caller}, deposit); err != nil {
 				t.Fatalf("epoch %d, deposit %d at another node: %v", epoch, i, err)
 			}
 		}
@@ -139,17 +141,17 @@ func TestANodeThatDiedComesBack(t *testing.T) {
 	}
 	address := nodes[1].node.ClusterAddr()
 	await(t, "another node can be stopped", func() bool {
-		safe, _, err := nodes[0].node.SafeToStop(t.Context(), "n3")
+		safe, _, err := nodes[0].node.Desk().SafeToStop(t.Context(), "n3")
 		return safe && err == nil
 	})
 	if err := nodes[1].node.Kill(); err != nil {
 		t.Fatal(err)
 	}
 	// Not a moment later, though everybody has heard of n2 lately.
-	if safe, why, err := nodes[0].node.SafeToStop(t.Context(), "n3"); safe || err != nil || !strings.Contains(why[0], "n2 does not answer") {
+	if safe, why, err := nodes[0].node.Desk().SafeToStop(t.Context(), "n3"); safe || err != nil || !strings.Contains(why[0], "n2 does not answer") {
 		t.Errorf("with n2 dead n3 is said to be safe to stop: %v %q %v", safe, why, err)
 	}
-	if s, err := nodes[0].node.FullStatus(t.Context()); err != nil || strings.Contains(string(s), `"leader":"n2"`) {
+	if s, err := nodes[0].node.Desk().FullStatus(t.Context()); err != nil || strings.Contains(string(s), `"leader":"n2"`) {
 		t.Errorf("dead n2 is said to lead: %s %v", s, err)
 	}
 	if err := nodes[1].node.Kill(); err != nil {
@@ -249,7 +251,7 @@ func TestWithoutAMajority(t *testing.T) {
 	write.want(t, 503, "unavailable")
 	for _, g := range last.node.Health().Groups {
 		if len(g.Voters) != 3 || g.Quorum != 2 {
-			t.Errorf("%s: voters %v, quorum %d: who is not heard was left out", g.Name, g.Voters, g.Quorum)
+			t.Errorf("%s: voters %v, quorum %d: a voter that is not heard was left out", g.Name, g.Voters, g.Quorum)
 		}
 	}
 	var resolve answer
@@ -376,8 +378,12 @@ func TestEveryDeclaredMetricIsExposed(t *testing.T) {
 			return strings.Contains(page, "\n"+line)
 		})
 	}
-	for _, desc := range node.MetricNames() {
-		name := strings.Split(strings.TrimPrefix(desc, `Desc{fqName: "`), `"`)[0]
+	reference, err := os.ReadFile("../docs/metrics.md") // generated from the catalogue
+	names := regexp.MustCompile(`cloakroom_\w+`).FindAllString(string(reference), -1)
+	if err != nil || len(names) == 0 {
+		t.Fatalf("no metrics in the reference: %v", err)
+	}
+	for _, name := range names {
 		if name == "cloakroom_hardening" || name == "cloakroom_memory_locked_bytes" {
 			continue // the test process is not hardened; for the other see TestThreeNodesAreOneStore
 		}

@@ -112,7 +112,7 @@ func (h *house) call(method, path, body string, headers ...string) answer {
 }
 
 // want fails unless the answer has the status, and for errors the problem. Where a
-// machine stands still for half a second a shard loses its leader: who is told
+// machine stands still for half a second a shard loses its leader: a caller who is told
 // "not now" or "unknown" and wants something else asks again for some seconds.
 func (a answer) want(t *testing.T, status int, problem string) answer {
 	t.Helper()

@@ -1,99 +1,72 @@
 package node
 
 import (
-	"cloakroom"
-	"cloakroom/node/api"
-	"cloakroom/node/policy"
-	"cloakroom/node/record"
+	"context"
+	"errors"
+	"fmt"
+
+	"cloakroom/node/admin"
+	"cloakroom/node/entry"
+	"cloakroom/node/metrics"
+	"cloakroom/securemem"
 )
 
-// openPage opens what routing found and writes the answer. It runs inside
-// securemem.Do and allocates nothing.
-func (n *Node) openPage(r *read, ids []cloakroom.Pseudonym, reply *api.ResolveReply) error {
-	for i, id := range ids {
-		switch r.states[i] {
-		case absent:
-			reply.Missing(id)
-		case unreachable:
-			reply.Unavailable(id)
-		case bare:
-			reply.Begin(id)
-			reply.End()
-		case present:
-			reply.Begin(id)
-			if err := n.openFields(r, i, reply); err != nil {
-				return err
-			}
-			reply.End()
-		case late:
-			reply.Begin(id)
-			if err := n.openFields(r.second, r.second.position(i), reply); err != nil {
-				return err
-			}
-			reply.End()
-		case aliased:
-			reply.Begin(id)
-			if err := n.openFields(r.behind, r.alias.position(i), reply); err != nil {
-				return err
-			}
-			reply.End()
+// Open takes the node's folder, if it has one, and its memory, and opens the
+// audit log. Nothing is asked of others, and no key is needed: from now on
+// [Node.Serve] and the operator's side door may answer, and say how far it is.
+func Open(_ context.Context, cfg Config) (*Node, error) {
+	cfg, err := cfg.fill()
+	if err != nil {
+		return nil, fmt.Errorf("configure node: %w", err)
+	}
+	n := &Node{cfg: cfg, served: make(chan error, 1), gone: make(chan struct{})}
+	n.ctx, n.cancel = context.WithCancel(context.Background())
+	n.stage.Logger, n.front.node, n.metrics = cfg.Logger, n, metrics.New(n.sample)
+	for _, room := range []func() error{n.openFolder, n.openMemory, n.openAudit, n.openDoors} {
+		if err := room(); err != nil {
+			return nil, errors.Join(fmt.Errorf("start node: %w", err), n.Close())
+		}
+	}
+	return n, nil
+}
+
+func (n *Node) openMemory() (err error) {
+	if n.memory, err = securemem.Open(n.cfg.Memory); err != nil || n.folder == nil {
+		return err // without a folder it hardens itself when all is there
+	}
+	return n.harden()
+}
+
+// harden keeps the process from being looked into, before a share of anybody
+// gets here.
+func (n *Node) harden() error {
+	if n.cfg.KeepDumpable {
+		return nil
+	}
+	for _, check := range n.memory.Harden() {
+		if !check.OK && n.cfg.Memory.Lock == securemem.LockRequired {
+			return fmt.Errorf("harden process: %s: %s", check.Name, check.Detail)
 		}
 	}
 	return nil
 }
 
-// openSubject opens the fields of a single read.
-func (n *Node) openSubject(r *read, id cloakroom.Pseudonym, reply *api.SubjectReply) error {
-	from := r
-	switch r.states[0] {
-	case unreachable:
-		return cloakroom.ErrUnavailable
-	case absent:
-		return cloakroom.ErrNotFound
-	case aliased, bare: // a single read finds something bare only behind an alias
-		from = r.behind
-	}
-	s, there := from.subject(0, from.columns-1)
-	if !there {
-		return cloakroom.ErrNotFound
-	}
-	reply.Begin(id, s.Version)
-	if err := n.openFields(from, 0, reply); err != nil {
+// openDoors builds what answers other nodes and operators before there are keys.
+func (n *Node) openDoors() (err error) {
+	cfg := &n.cfg
+	n.door, err = entry.New(entry.Config{
+		Name: cfg.Name, Network: cfg.Network, Folder: n.folder, JoinToken: cfg.JoinToken, Settings: cfg.settings(),
+		CertificateLife: cfg.CertificateLife, Stage: &n.stage, Memory: n.memory, Audit: n.audit,
+		Logger: cfg.Logger, Now: cfg.Now, Uptime: cfg.Uptime, Random: cfg.Random,
+	})
+	if err != nil {
 		return err
 	}
-	reply.End()
-	return nil
-}
-
-// valueWriter is the part of a reply that takes values.
-type valueWriter interface {
-	Scratch(n int) []byte
-	Value(quotedName, value []byte, rawJSON bool) error
-}
-
-// openFields opens what judging left of the fields of id i into the reply.
-func (n *Node) openFields(r *read, i int, reply valueWriter) error {
-	for c, f := range r.fields {
-		rec := r.record(i, c)
-		if rec == nil {
-			continue
-		}
-		scratch := reply.Scratch(len(rec) + record.MaskBound(f.typ, len(rec)))
-		if scratch == nil {
-			return cloakroom.ErrOverloaded
-		}
-		value, _, err := r.openers[c].Open(scratch, r.token(i, c), rec)
-		if err != nil {
-			return err
-		}
-		if r.form != policy.Plain { // whatever is less than plain is at least masked
-			if value, err = record.Mask(scratch[len(rec):len(rec)], f.typ, value); err != nil {
-				return err
-			}
-		}
-		if err := reply.Value(f.quoted, value, f.typ.RawJSON()); err != nil {
-			return err
-		}
-	}
+	n.desk = admin.New(n.ctx, admin.Config{
+		Name: cfg.Name, Version: Version(), Folder: n.folder, Path: cfg.Folder, SpareMemory: cfg.spareMemory,
+		Stage: &n.stage, Door: n.door, Memory: n.memory, Audit: n.audit,
+		Able: n.able, RecordOwn: n.recordOwn, Metrics: n.metrics,
+		Logger: cfg.Logger, Now: cfg.Now, Uptime: cfg.Uptime,
+	})
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk"
 	"cloakroom/cluster/wal"
+	"cloakroom/node/entry"
 	"cloakroom/node/folder"
 )
 
@@ -21,7 +22,7 @@ func (n *Node) openFolder() error {
 	if n.cfg.Folder == "" {
 		return nil
 	}
-	goal, err := n.cfg.goal()
+	goal, err := entry.Goal(n.cfg.JoinToken, n.cfg.Network)
 	if err != nil {
 		return err
 	}
@@ -36,13 +37,10 @@ func (n *Node) openFolder() error {
 	if err := isOf(n.cfg.Folder, n.folder.Node().Name, n.cfg.Name); err != nil {
 		return err
 	}
-	n.id = directory.ID(n.folder.Node().Cluster)
-	if none := (directory.ID{}); n.id != none && goal != none && n.id != goal {
+	id := directory.ID(n.folder.Node().Cluster)
+	if none := (directory.ID{}); id != none && goal != none && id != goal {
 		return fmt.Errorf("%w: it is of the cluster %s, and the folder %s is of a node of %s: give the node that joins another folder",
-			cloakroom.ErrJoinToken, goal, n.cfg.Folder, n.id)
-	}
-	if err := n.openTLSKey(); err != nil { // who runs the node knows it by this while it waits to be let in
-		return err
+			cloakroom.ErrJoinToken, goal, n.cfg.Folder, id)
 	}
 	count, err := n.folder.Count()
 	if err != nil {

@@ -52,7 +52,7 @@ func TestTheWholeClusterComesBack(t *testing.T) {
 		c.staged(node.Sealed)
 	}
 	for _, share := range made.Shares[:2] {
-		if _, err := all[1].node.Unseal(t.Context(), []byte(text(share))); err != nil {
+		if _, err := all[1].node.Door().Unseal(t.Context(), []byte(text(share))); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -102,7 +102,7 @@ func TestWhatWasWrittenByOthersIsForgotten(t *testing.T) {
 		c = e.restart(c, nil)
 		c.staged(node.Sealed)
 		for _, share := range made.Shares[:2] {
-			if _, err := c.node.Unseal(t.Context(), []byte(text(share))); err != nil {
+			if _, err := c.node.Door().Unseal(t.Context(), []byte(text(share))); err != nil {
 				t.Fatal(err)
 			}
 		}

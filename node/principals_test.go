@@ -40,7 +40,7 @@ func drawn(g operator.Grant, token string) operator.Grant {
 func TestNeitherWhoAsksNorWhoApprovesIsGivenTheToken(t *testing.T) {
 	t.Parallel()
 	h := open(t, people)
-	rights := h.node.Rights()
+	rights := h.node.Desk()
 	for _, action := range []string{"access", "custody", "audit", "operate", "read", "resolve", "schema-write"} {
 		grant := operator.Grant{Name: "new-" + action, Actions: []string{action}, AllFields: true}
 		asked, err := rights.Ask(t.Context(), "access-1", grant)
@@ -68,7 +68,7 @@ func TestARendererIsAskedForAndApproved(t *testing.T) {
 	t.Parallel()
 	h := open(t, people)
 	d := h.deposit(ada)
-	rights := h.node.Rights()
+	rights := h.node.Desk()
 	const token = "drawn-by-the-renderer"
 	asked, err := rights.Ask(t.Context(), "access-1", drawn(renderer(), token))
 	if err != nil || asked.Token != "" || !strings.HasPrefix(asked.Hash, "sha256:") {
@@ -130,18 +130,18 @@ func TestARendererIsAskedForAndApproved(t *testing.T) {
 	}
 }
 
-// What leads to no value is there at once, and in a cluster of one person so
+// What leads to no value is there immediately, and in a cluster of one person so
 // is everything.
 func TestWhatNeedsNoSecondPersonIsThereAtOnce(t *testing.T) {
 	t.Parallel()
 	h := open(t, people)
-	asked, err := h.node.Rights().Ask(t.Context(), "access-1", operator.Grant{Name: "sign-up", Actions: []string{"deposit"}, AllFields: true, Expires: "24h"})
+	asked, err := h.node.Desk().Ask(t.Context(), "access-1", operator.Grant{Name: "sign-up", Actions: []string{"deposit"}, AllFields: true, Expires: "24h"})
 	if err != nil || asked.Token == "" || asked.Hash != "" {
 		t.Fatalf("got %+v, %v", asked, err)
 	}
 	h.call("POST", "/v1/subjects", ada, "Authorization", "Bearer "+asked.Token).want(t, 201, "")
 	single := open(t, nil)
-	asked, err = single.node.Rights().Ask(t.Context(), "dev", renderer())
+	asked, err = single.node.Desk().Ask(t.Context(), "dev", renderer())
 	if err != nil || asked.Token == "" {
 		t.Fatalf("of one person: %+v, %v", asked, err)
 	}
@@ -174,19 +174,19 @@ func TestGrantsThatAreRefused(t *testing.T) {
 		"a taken name":     {change(func(g *operator.Grant) { g.Name = "operator" }), cloakroom.ErrConflict, "choose another"},
 	}
 	for name, test := range tests {
-		_, err := h.node.Rights().Ask(t.Context(), "access-1", test.want)
+		_, err := h.node.Desk().Ask(t.Context(), "access-1", test.want)
 		if !errors.Is(err, test.kind) || !strings.Contains(err.Error(), test.detail) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	_, err := h.node.Rights().Ask(t.Context(), "operator", drawn(renderer(), "token"))
+	_, err := h.node.Desk().Ask(t.Context(), "operator", drawn(renderer(), "token"))
 	if !errors.Is(err, cloakroom.ErrDenied) {
 		t.Errorf("asked by the operator: %v", err)
 	}
-	if err := h.node.Rights().Revoke(t.Context(), "access-1", "nobody"); !errors.Is(err, cloakroom.ErrNoPrincipal) {
+	if err := h.node.Desk().Revoke(t.Context(), "access-1", "nobody"); !errors.Is(err, cloakroom.ErrNoPrincipal) {
 		t.Errorf("revoke nobody: %v", err)
 	}
-	list, err := h.node.Rights().Requests(t.Context())
+	list, err := h.node.Desk().Requests(t.Context())
 	if err != nil || len(list) != 0 {
 		t.Errorf("something waits: %+v, %v", list, err)
 	}
@@ -202,19 +202,19 @@ func TestARevocationHoldsEverywhere(t *testing.T) {
 		grant := renderer()
 		grant.Name += "-" + newKey()
 		token := "token-of-" + grant.Name
-		asked, err := nodes[round%3].node.Rights().Ask(t.Context(), "access-1", drawn(grant, token))
+		asked, err := nodes[round%3].node.Desk().Ask(t.Context(), "access-1", drawn(grant, token))
 		if err != nil {
 			t.Fatal(err)
 		}
 		insisted(t, func() error {
-			return nodes[(round+1)%3].node.Rights().Approve(t.Context(), "access-2", grant.Name, asked.Hash)
+			return nodes[(round+1)%3].node.Desk().Approve(t.Context(), "access-2", grant.Name, asked.Hash)
 		})
 		as := []string{"Authorization", "Bearer " + token, "Cloakroom-Consistency", "linearizable"}
 		for _, h := range nodes {
 			await(t, "the token is known everywhere", func() bool { return h.call("POST", "/v1/resolve", page, as...).status == 200 })
 		}
 		begin := time.Now()
-		insisted(t, func() error { return nodes[(round+2)%3].node.Rights().Revoke(t.Context(), "access-2", grant.Name) })
+		insisted(t, func() error { return nodes[(round+2)%3].node.Desk().Revoke(t.Context(), "access-2", grant.Name) })
 		took := time.Since(begin)
 		for i, h := range nodes {
 			if got := h.call("POST", "/v1/resolve", page, as...); got.status != 401 {

@@ -11,7 +11,7 @@ func TestAllNodesComeBackAfterTheyCountedOn(t *testing.T) {
 	t.Parallel()
 	s := newSteadIn(t, 3, "continuous")
 	s.await("all have counted on", func() bool {
-		for _, info := range s.nodes["n1"].ViewNow().Nodes {
+		for _, info := range s.nodes["n1"].node.ViewNow().Nodes {
 			if info.Boot == info.Started() {
 				return false
 			}
@@ -24,7 +24,7 @@ func TestAllNodesComeBackAfterTheyCountedOn(t *testing.T) {
 	}
 	s.unseal(s.nodes["n1"])
 	for _, i := range s.nodes {
-		s.ready(i)
+		i.in()
 	}
 	s.settle()
 	for name, i := range s.nodes {
@@ -33,7 +33,7 @@ func TestAllNodesComeBackAfterTheyCountedOn(t *testing.T) {
 				t.Errorf("%s: %s", name, line)
 			}
 		}
-		for _, shard := range i.ViewNow().Shards {
+		for _, shard := range i.node.ViewNow().Shards {
 			if shard.Generation != 1 {
 				t.Errorf("%s: shard %d began anew", name, shard.ID)
 			}

@@ -3,7 +3,6 @@ package node_test
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -24,14 +23,7 @@ type stead struct {
 
 	mu      sync.Mutex
 	configs map[string]node.Config
-	nodes   map[string]*inmate
-}
-
-// inmate is one start of a node.
-type inmate struct {
-	*node.Node
-	ran  chan error // what Run returned
-	logs *logged
+	nodes   map[string]*newcomer
 }
 
 // newStead founds a cluster of that many nodes.
@@ -46,19 +38,18 @@ func newSteadIn(t *testing.T, nodes int, mode string) *stead {
 	cfg := initConfig(t)
 	cfg.Settings.RecoveryMode = mode
 	cfg.Shards, cfg.SinglePerson, cfg.Shares, cfg.Threshold = 2, true, 1, 1
-	s := &stead{t: t, made: initialise(t, cfg), configs: map[string]node.Config{}, nodes: map[string]*inmate{}}
+	s := &stead{t: t, made: initialise(t, cfg), configs: map[string]node.Config{}, nodes: map[string]*newcomer{}}
 	s.configs[cfg.Name] = folderConfig(cfg)
-	t.Cleanup(s.closeAll)
 	first := s.configs[cfg.Name]
 	first.Network = &node.Network{Listen: freePort(t)}
 	s.configs[cfg.Name] = first
-	s.ready(s.start(cfg.Name))
+	s.start(cfg.Name).in()
 	for _, name := range []string{"n2", "n3"}[:nodes-1] {
 		c := folderConfig(cfg)
 		c.Name, c.Folder, c.Network = name, filepath.Join(t.TempDir(), name), &node.Network{Listen: freePort(t)}
 		s.configs[name] = c
 		s.invite(name)
-		s.ready(s.start(name))
+		s.start(name).in()
 	}
 	s.settle()
 	return s
@@ -68,7 +59,7 @@ func newSteadIn(t *testing.T, nodes int, mode string) *stead {
 func (s *stead) invite(name string) {
 	s.t.Helper()
 	s.await("a join token", func() bool { // a busy machine may lose a leader
-		tokens, err := s.nodes["n1"].CreateJoinTokens(s.t.Context(), "operator", time.Hour, 1)
+		tokens, err := s.nodes["n1"].node.Door().CreateJoinTokens(s.t.Context(), "operator", time.Hour, 1)
 		if err == nil {
 			c := s.configs[name]
 			c.JoinToken = []byte(tokens[0])
@@ -79,49 +70,13 @@ func (s *stead) invite(name string) {
 }
 
 // start opens a node and has it run.
-func (s *stead) start(name string) *inmate {
+func (s *stead) start(name string) *newcomer {
 	s.t.Helper()
-	i := &inmate{ran: make(chan error, 1), logs: &logged{}}
-	cfg := s.configs[name]
-	cfg.Logger = slog.New(slog.NewTextHandler(i.logs, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	n, err := node.Open(s.t.Context(), cfg)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	i.Node = n
-	go func() { i.ran <- n.Run(context.Background()) }() // ends with the node
+	i := launch(s.t, s.configs[name])
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.nodes[name] = i
 	return i
-}
-
-// ready waits until a node answers.
-func (s *stead) ready(i *inmate) {
-	s.t.Helper()
-	select {
-	case err := <-i.ran:
-		if err != nil {
-			s.t.Fatalf("%s: %v\n%s", i.Name(), err, i.logs)
-		}
-	case <-time.After(60 * time.Second):
-		s.t.Fatalf("%s does not get ready\n%s", i.Stage(), i.logs)
-	}
-}
-
-// refused waits until a node gives up.
-func (s *stead) refused(i *inmate) error {
-	s.t.Helper()
-	select {
-	case err := <-i.ran:
-		if err == nil {
-			s.t.Fatal("the node was let in")
-		}
-		return err
-	case <-time.After(60 * time.Second):
-		s.t.Fatalf("%s: still trying\n%s", i.Stage(), i.logs)
-		return nil
-	}
 }
 
 // await waits for a condition.
@@ -147,7 +102,7 @@ func (s *stead) settle() {
 	s.t.Helper()
 	s.await("every group is settled", func() bool {
 		for _, i := range s.nodes {
-			h := i.Health()
+			h := i.node.Health()
 			for _, g := range h.Groups {
 				if !h.Ready || !g.Settled {
 					return false
@@ -158,12 +113,13 @@ func (s *stead) settle() {
 	})
 }
 
-// kill ends nodes like a crash, all at once.
+// kill ends nodes like a crash, all together.
 func (s *stead) kill(names ...string) {
 	s.t.Helper()
 	var wg sync.WaitGroup
 	for _, name := range names {
-		n := s.nodes[name].Node
+		n := s.nodes[name].node
+		s.nodes[name].node = nil
 		delete(s.nodes, name)
 		wg.Go(func() {
 			if err := n.Kill(); err != nil {
@@ -174,30 +130,21 @@ func (s *stead) kill(names ...string) {
 	wg.Wait()
 }
 
-func (s *stead) closeAll() {
-	for name, i := range s.nodes {
-		if err := i.Close(); err != nil {
-			s.t.Errorf("close %s: %v", name, err)
-		}
-	}
-	s.nodes = nil // as in open
-}
-
 // unseal gives a node the one share there is.
-func (s *stead) unseal(i *inmate) {
+func (s *stead) unseal(i *newcomer) {
 	s.t.Helper()
-	s.await("it is sealed", func() bool { return i.Stage() == node.Sealed })
-	if status, err := i.Unseal(s.t.Context(), []byte(text(s.made.Shares[0]))); err != nil || status.Sealed {
+	s.await("it is sealed", func() bool { return i.node.Stage() == node.Sealed })
+	if status, err := i.node.Door().Unseal(s.t.Context(), []byte(text(s.made.Shares[0]))); err != nil || status.Sealed {
 		s.t.Fatalf("unseal: %+v, %v", status, err)
 	}
 }
 
 // knows checks that a node knows the principals that init made.
-func (s *stead) knows(i *inmate) {
+func (s *stead) knows(i *newcomer) {
 	s.t.Helper()
 	for _, token := range s.made.Tokens {
-		if c, err := i.Authenticate([]byte(text(token.Token))); err != nil || c.Name() != token.Principal {
-			s.t.Errorf("%s: token of %s: %v, %v", i.Name(), token.Principal, c, err)
+		if c, err := i.node.Front().Authenticate([]byte(text(token.Token))); err != nil || c.Name() != token.Principal {
+			s.t.Errorf("%s: token of %s: %v, %v", i.node.Name(), token.Principal, c, err)
 		}
 	}
 }
@@ -219,14 +166,14 @@ func allNodesComeBack(t *testing.T, mode string, begunAnew int) {
 		s.start(name)
 	}
 	for _, i := range s.nodes {
-		s.await("it is sealed", func() bool { return i.Stage() == node.Sealed })
-		if _, err := i.Authenticate([]byte(text(s.made.Tokens[0].Token))); !errors.Is(err, cloakroom.ErrSealed) {
+		s.await("it is sealed", func() bool { return i.node.Stage() == node.Sealed })
+		if _, err := i.node.Front().Authenticate([]byte(text(s.made.Tokens[0].Token))); !errors.Is(err, cloakroom.ErrSealed) {
 			t.Errorf("a sealed node answers a caller: %v", err)
 		}
 	}
 	s.unseal(s.nodes["n2"])
 	for _, i := range s.nodes {
-		s.ready(i)
+		i.in()
 	}
 	s.settle()
 	for _, i := range s.nodes {
@@ -234,7 +181,7 @@ func allNodesComeBack(t *testing.T, mode string, begunAnew int) {
 	}
 	refounded := 0
 	for _, i := range s.nodes {
-		refounded += strings.Count(i.AuditLines(), `"action":"shard-refound"`)
+		refounded += strings.Count(i.node.AuditLines(), `"action":"shard-refound"`)
 	}
 	if refounded != begunAnew {
 		t.Errorf("%d entries of shards that began anew, want %d", refounded, begunAnew)
@@ -245,14 +192,14 @@ func allNodesComeBack(t *testing.T, mode string, begunAnew int) {
 func TestANodeComesBackByItself(t *testing.T) {
 	t.Parallel()
 	s := newStead(t, 3)
-	before := s.nodes["n1"].ViewNow().Directory.Replicas
+	before := s.nodes["n1"].node.ViewNow().Directory.Replicas
 	for _, name := range []string{"n2", "n1"} {
 		s.kill(name)
-		s.ready(s.start(name))
+		s.start(name).in()
 		s.settle()
 		s.knows(s.nodes[name])
 	}
-	after := s.nodes["n1"].ViewNow()
+	after := s.nodes["n1"].node.ViewNow()
 	if len(after.Directory.Replicas) != len(before) {
 		t.Errorf("the directory has %+v, had %+v", after.Directory.Replicas, before)
 	}
@@ -275,7 +222,7 @@ func TestNobodyIsSentAwayByOldKnowledge(t *testing.T) {
 	c.Name, c.Folder, c.Network = "n4", filepath.Join(t.TempDir(), "n4"), &node.Network{Listen: freePort(t)}
 	s.configs["n4"] = c
 	s.invite("n4")
-	s.ready(s.start("n4"))
+	s.start("n4").in()
 	s.kill("n1", "n2", "n4")
 	s.unseal(s.start("n3"))
 	c = s.configs["n4"]
@@ -287,7 +234,7 @@ func TestNobodyIsSentAwayByOldKnowledge(t *testing.T) {
 		s.start(name)
 	}
 	for _, i := range s.nodes {
-		s.ready(i)
+		i.in()
 	}
 	s.settle()
 }
@@ -301,7 +248,7 @@ func (s *stead) ageFolder(name string) {
 	if err := os.CopyFS(old, os.DirFS(folder)); err != nil {
 		s.t.Fatal(err)
 	}
-	s.ready(s.start(name))
+	s.start(name).in()
 	s.settle()
 	s.kill(name)
 	if err := errors.Join(os.RemoveAll(folder), os.Rename(old, folder)); err != nil {
@@ -318,16 +265,16 @@ func TestAnOldCopyOfAFolderGetsNoKeys(t *testing.T) {
 	s.kill("n2")
 	s.ageFolder("n2")
 	for start := range 3 {
-		if err := s.refused(s.start("n2")); !strings.Contains(err.Error(), "put back from a backup") {
+		if err := s.start("n2").out(); !strings.Contains(err.Error(), "put back from a backup") {
 			t.Errorf("start %d: got %v", start, err)
 		}
 		s.kill("n2")
 	}
-	if err := s.nodes["n1"].RemoveDead(t.Context(), "n2"); err != nil {
+	if err := s.nodes["n1"].node.RemoveDead(t.Context(), "n2"); err != nil {
 		t.Fatal(err)
 	}
 	s.invite("n2")
-	s.ready(s.start("n2"))
+	s.start("n2").in()
 	s.settle()
 }
 
@@ -337,7 +284,7 @@ func TestARestartIsNothingToWarnOf(t *testing.T) {
 	t.Parallel()
 	s := newSteadIn(t, 3, "continuous")
 	s.kill("n2")
-	s.ready(s.start("n2"))
+	s.start("n2").in()
 	s.settle()
 	for name, i := range s.nodes {
 		for line := range strings.Lines(i.logs.String()) {
@@ -356,7 +303,7 @@ func TestNodesSayHowTheyAre(t *testing.T) {
 		if gone != "" {
 			s.kill(gone)
 		}
-		list, err := s.nodes["n1"].Nodes(t.Context())
+		list, err := s.nodes["n1"].node.Desk().Nodes(t.Context())
 		if err != nil || len(list) != 2 {
 			t.Fatalf("%+v, %v", list, err)
 		}
@@ -375,8 +322,8 @@ func TestAStartingNodeNamesItsCluster(t *testing.T) {
 	s.kill("n1", "n2")
 	i := s.start("n1")
 	s.unseal(i)
-	s.await("it has its keys", func() bool { return i.Stage() == node.Starting })
-	if got := i.Public(); got.Cluster != s.made.Cluster {
+	s.await("it has its keys", func() bool { return i.node.Stage() == node.Starting })
+	if got := i.node.Desk().Public(); got.Cluster != s.made.Cluster {
 		t.Errorf("it says %+v, want cluster %s", got, s.made.Cluster)
 	}
 }
@@ -389,7 +336,7 @@ func TestASealedNodeSaysWhatItWaitsFor(t *testing.T) {
 	i := s.start("n1")
 	s.await("it names the command", func() bool { return strings.Contains(i.logs.String(), "'cloakroom unseal'") })
 	s.unseal(i)
-	s.ready(i)
+	i.in()
 }
 
 // After a stop of all nodes nobody can tell a sealed node that its folder is an old
@@ -403,7 +350,7 @@ func TestAnOldCopyThatIsUnsealedBeginsAnew(t *testing.T) {
 	s.kill("n1", "n3")
 	for range 3 {
 		i := s.start("n2")
-		s.await("it is sealed", func() bool { return i.Stage() == node.Sealed })
+		s.await("it is sealed", func() bool { return i.node.Stage() == node.Sealed })
 		s.kill("n2")
 	}
 	for _, name := range []string{"n1", "n2", "n3"} {
@@ -411,7 +358,7 @@ func TestAnOldCopyThatIsUnsealedBeginsAnew(t *testing.T) {
 	}
 	s.unseal(s.nodes["n2"])
 	for _, i := range s.nodes {
-		s.ready(i)
+		i.in()
 	}
 	s.settle()
 	if log := s.nodes["n2"].logs.String(); !strings.Contains(log, "this node begins anew") {
@@ -439,7 +386,7 @@ func TestTheClusterOverridesANodesFile(t *testing.T) {
 	s.configs["n1"] = cfg
 	i := s.start("n1")
 	s.unseal(i)
-	s.ready(i)
+	i.in()
 	if log := i.logs.String(); !strings.Contains(log, "cluster.shards is 8 in the node's file and 2 in the cluster") {
 		t.Errorf("no word of it in the log:\n%s", log)
 	}
@@ -458,23 +405,23 @@ func TestARemovedNodeEnds(t *testing.T) {
 	i := s.nodes["n3"]
 	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
 	defer cancel()
-	if err := s.nodes["n1"].RemoveDead(ctx, "n3"); err != nil {
+	if err := s.nodes["n1"].node.RemoveDead(ctx, "n3"); err != nil {
 		t.Fatal(err)
 	}
 	select {
-	case <-i.Gone():
+	case <-i.node.Gone():
 	case <-ctx.Done():
-		t.Fatalf("it goes on: %s\n%s", i.Stage(), i.logs)
+		t.Fatalf("it goes on: %s\n%s", i.node.Stage(), i.logs)
 	}
-	_, err := i.Authenticate([]byte(text(s.made.Tokens[0].Token)))
-	if i.Stage() != node.Removed || !errors.Is(err, cloakroom.ErrStarting) || !strings.Contains(err.Error(), "removed") {
-		t.Errorf("stage %s, answers %v", i.Stage(), err)
+	_, err := i.node.Front().Authenticate([]byte(text(s.made.Tokens[0].Token)))
+	if i.node.Stage() != node.Removed || !errors.Is(err, cloakroom.ErrStarting) || !strings.Contains(err.Error(), "removed") {
+		t.Errorf("stage %s, answers %v", i.node.Stage(), err)
 	}
-	if _, err := i.Ready(false); err == nil {
+	if _, err := i.node.Front().Ready(false); err == nil {
 		t.Error("it says that it is ready")
 	}
 	s.kill("n3")
-	if err := s.refused(s.start("n3")); !strings.Contains(err.Error(), "removed from the cluster") {
+	if err := s.start("n3").out(); !strings.Contains(err.Error(), "removed from the cluster") {
 		t.Errorf("when it comes back: %v", err)
 	}
 }

@@ -120,7 +120,7 @@ func (h *house) putSchema(epoch int, fields string) (answer, int) {
 
 const kept = `{"name":"display_name","type":"text","purposes":["display"],"max_retention":"8760h"}`
 
-// What one node declared, another takes at once, and a third erases with its
+// What one node declared, another takes immediately, and a third erases with its
 // subject; what one node retired, no other answers any more.
 func TestASchemaChangeHoldsOnEveryNodeAtOnce(t *testing.T) {
 	long(t)
@@ -169,7 +169,7 @@ func (h *house) staleCaller(pool *securemem.Pool) *stale {
 	h.t.Helper()
 	s := &stale{h: h, pool: pool}
 	err := s.insist(func() (err error) {
-		s.caller, err = h.node.Authenticate([]byte(allToken))
+		s.caller, err = h.node.Front().Authenticate([]byte(allToken))
 		return err
 	})
 	if err != nil {
@@ -198,7 +198,7 @@ func (s *stale) get(id string) (string, error) {
 	}
 	defer reply.Release()
 	err = s.insist(func() error {
-		return s.h.node.Get(s.h.t.Context(), &api.Request{Caller: s.caller, Level: cloakroom.Linearizable}, parse(s.h.t, id), &api.Query{}, reply)
+		return s.h.node.Front().Get(s.h.t.Context(), &api.Request{Caller: s.caller, Level: cloakroom.Linearizable}, parse(s.h.t, id), &api.Query{}, reply)
 	})
 	if err != nil {
 		return "", err
@@ -217,7 +217,7 @@ func (s *stale) resolve(id, field string) (string, error) {
 	}
 	defer reply.Release()
 	err = s.insist(func() error {
-		return s.h.node.Resolve(s.h.t.Context(), &api.Request{Caller: s.caller, Level: cloakroom.Linearizable}, q, reply)
+		return s.h.node.Front().Resolve(s.h.t.Context(), &api.Request{Caller: s.caller, Level: cloakroom.Linearizable}, q, reply)
 	})
 	if err != nil {
 		return "", err
@@ -230,7 +230,7 @@ func (s *stale) resolve(id, field string) (string, error) {
 func (s *stale) deposit(req *api.Request, fields []api.FieldValue) error {
 	s.h.t.Helper()
 	return s.insist(func() error {
-		_, err := s.h.node.Deposit(s.h.t.Context(), req, &api.Deposit{Fields: fields})
+		_, err := s.h.node.Front().Deposit(s.h.t.Context(), req, &api.Deposit{Fields: fields})
 		return err
 	})
 }

@@ -30,7 +30,7 @@ func TestANodeWithAnOldViewAnswersNobody(t *testing.T) {
 		{"GET", "/v1/schema", ""},
 	}
 	for _, c := range calls {
-		// It asks for a new lease at once, so a call may come too late.
+		// It asks for a new lease immediately, so a call may come too late.
 		await(t, c.method+" "+c.path+" is refused", func() bool {
 			u[2].advance(28 * time.Second)
 			got := last.call(c.method, c.path, c.body, "Cloakroom-Consistency", "linearizable")

@@ -283,7 +283,7 @@ func TestTwoLoginsAtOnceAreOnePerson(t *testing.T) {
 	await(t, "every node has them", func() bool { return nodes[0].node.Subjects() == before+count })
 }
 
-// An erasure that races with logins leaves no half behind: who was erased is
+// An erasure that races with logins leaves no half behind: a person who was erased is
 // gone with every pseudonym, and whoever logs in after it is one new person.
 func TestEraseRacesWithLogins(t *testing.T) {
 	nodes := town(t)
@@ -357,7 +357,7 @@ func oneOldOneNew(t *testing.T, h *house, ids []string, erased, alive string, au
 	}
 }
 
-// A person who expired is hidden under every pseudonym at once, comes back under
+// A person who expired is hidden under every pseudonym immediately, comes back under
 // the same ones until it is wiped, and is somebody new afterwards.
 func TestAPersonExpires(t *testing.T) {
 	t.Parallel()
@@ -392,7 +392,7 @@ func TestAPersonExpires(t *testing.T) {
 	}
 }
 
-// A person has room for the pseudonyms of 32 domains; who asks for one more is
+// A person has room for the pseudonyms of 32 domains; a caller who asks for one more is
 // told so, and nothing changes.
 func TestAPersonHasSoManyPseudonyms(t *testing.T) {
 	t.Parallel()

@@ -55,7 +55,7 @@ func TestProgram(t *testing.T) {
 		hold(t, "commands.txt", slices.Concat(lines, code.Environment(), outputs))
 	})
 	t.Run("metrics", func(t *testing.T) {
-		hold(t, "metrics.txt", surface.Metrics(p.metrics(t, code.MetricNames("node"))))
+		hold(t, "metrics.txt", surface.Metrics(p.metrics(t, code.MetricNames("node/metrics"))))
 	})
 }
 

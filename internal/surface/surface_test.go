@@ -25,7 +25,8 @@ var released = []surface.Package{
 	{Path: "cloakroom/securemem"},
 	{Path: "cloakroom/snapshot"},
 	{Path: "cloakroom/node",
-		Names: []string{"Config", "DevConfig", "New", "Open", "Init", "ParseSchema", "Version", "ErrTaken"},
+		Names: []string{"Config", "DevConfig", "New", "Open", "Init", "ParseSchema", "Version", "ErrTaken",
+			"Network", "Stage", "Joining", "Sealed", "Pending", "Starting", "Ready", "Removed"},
 		Methods: map[string][]string{"Node": {"Run", "Serve", "ServeOperators", "LimitCallers", "AwaitOthers", "Leave", "Shut", "Close", "Kill",
 			"Name", "Stage", "Health", "Gone", "Life", "ClusterAddr", "ClusterFingerprint", "Fingerprint", "Certificate"}}},
 }

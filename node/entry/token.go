@@ -1,10 +1,3 @@
-// Package entry owns the two forms in which secrets travel when a node gets
-// into a cluster: the join token that a person carries to a new machine, and
-// the keyring that one node seals for another.
-//
-// It decides nothing: who may have either is asked elsewhere. A token's secret
-// is on the heap for as long as its holder keeps it; the keyring passes from
-// guarded memory to guarded memory. Everything here is safe for concurrent use.
 package entry
 
 import (

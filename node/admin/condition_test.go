@@ -1,0 +1,26 @@
+package admin
+
+import (
+	"math"
+	"testing"
+
+	"cloakroom/cluster"
+	"cloakroom/cluster/wal"
+)
+
+// What is nearly full is called so before anything is refused.
+func TestConditionSaysWhatIsLow(t *testing.T) {
+	for _, test := range []struct {
+		state        cluster.State
+		disk, memory bool
+	}{
+		{cluster.State{Room: 1 << 40, Memory: 500 << 20, Limit: 1 << 30}, false, false},
+		{cluster.State{Room: 2*wal.DefaultFloor - 1, Memory: 500 << 20, Limit: 1 << 30}, true, false},
+		{cluster.State{Memory: 10 << 20, Limit: 1 << 30}, true, true},
+		{cluster.State{Room: math.MaxUint64}, false, false}, // an earlier release does not say
+	} {
+		if c := conditionOf(&test.state); c.DiskLow != test.disk || c.MemoryLow != test.memory {
+			t.Errorf("%+v: %+v", test.state, c)
+		}
+	}
+}

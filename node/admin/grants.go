@@ -1,0 +1,154 @@
+package admin
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/node/operator"
+)
+
+// grantFrom turns names into the numbers of view and reports all faults: each
+// names what the caller wrote only where it is one of a few fixed words or was
+// found to be a well-formed name.
+func (d *Desk) grantFrom(view *directory.View, want *operator.Grant) (directory.Grant, error) {
+	g := directory.Grant{AllFields: want.AllFields, AllDomains: want.AllDomains, AllIssuers: want.AllIssuers,
+		Form: directory.Form(want.Form), Purposes: want.Purposes, Issuers: want.Issuers}
+	if g.Form == "" {
+		g.Form = directory.FormPlain
+	}
+	var faults []string
+	for _, name := range want.Actions {
+		g.Actions = append(g.Actions, directory.Action(name))
+	}
+	for _, name := range want.Fields {
+		if f := view.Schema.Field([]byte(name)); f != nil {
+			g.Fields = append(g.Fields, f.Number)
+		} else {
+			faults = append(faults, "the schema has no field "+quoted(name))
+		}
+	}
+	domains := want.Domains
+	if len(domains) == 0 && !want.AllDomains {
+		domains = []string{view.Domains[cloakroom.DefaultDomain].Name}
+	}
+	for _, name := range domains {
+		if number, known := view.Domain([]byte(name)); known {
+			g.Domains = append(g.Domains, number)
+		} else {
+			faults = append(faults, "there is no domain "+quoted(name))
+		}
+	}
+	faults = append(faults, grantFaults(view, want)...)
+	if mixes := g.Parted(); mixes != "" {
+		faults = append(faults, mixes)
+	}
+	if want.Expires != "" {
+		at, err := d.expiryFrom(want.Expires)
+		if g.Expires = at; err != nil {
+			faults = append(faults, err.Error())
+		}
+	}
+	if len(faults) > 0 {
+		return g, cloakroom.Because(cloakroom.ErrSchema, strings.Join(faults, "; "))
+	}
+	return g, nil
+}
+
+// grantFaults returns what makes no sense in a grant whoever asks for it.
+func grantFaults(view *directory.View, want *operator.Grant) (faults []string) {
+	known := make(map[string]bool)
+	for _, a := range directory.Actions() {
+		known[string(a)] = true
+	}
+	touches := false // values
+	for _, name := range want.Actions {
+		if !known[name] {
+			faults = append(faults, "there is no action "+quoted(name)+": want one of "+actionList())
+		}
+		switch directory.Action(name) {
+		case directory.Deposit, directory.Update, directory.Resolve, directory.Read:
+			touches = true
+		}
+	}
+	if len(want.Actions) == 0 {
+		faults = append(faults, "no action is named: want some of "+actionList())
+	}
+	if touches && len(want.Fields) == 0 && !want.AllFields {
+		faults = append(faults, "no field is named: name those that may be read or written, or all_fields")
+	}
+	declared := make(map[string]bool)
+	for i := range view.Schema.Fields {
+		for _, purpose := range view.Schema.Fields[i].Purposes {
+			declared[purpose] = declared[purpose] || !view.Schema.Fields[i].Retired
+		}
+	}
+	for _, purpose := range want.Purposes {
+		if !declared[purpose] {
+			faults = append(faults, "no field is for the purpose "+quoted(purpose))
+		}
+	}
+	return faults
+}
+
+func actionList() string {
+	names := make([]string, len(directory.Actions()))
+	for i, a := range directory.Actions() {
+		names[i] = string(a)
+	}
+	return strings.Join(names, ", ")
+}
+
+// quoted is a name of the cluster's own things. What is no such name is not
+// repeated: it may be anything.
+func quoted(name string) string {
+	if !cloakroom.ValidName(name) {
+		return "of that name"
+	}
+	return "'" + name + "'"
+}
+
+// expiryFrom reads when a grant ends: a moment, or how long from now.
+func (d *Desk) expiryFrom(text string) (int64, error) {
+	if life, err := time.ParseDuration(text); err == nil && life > 0 {
+		return d.cfg.Now().Add(life).Unix(), nil
+	}
+	at, err := time.Parse(time.RFC3339, text)
+	if err != nil || at.Unix() <= d.cfg.Now().Unix() {
+		return 0, errors.New("expires is a moment to come such as 2030-01-31T00:00:00Z, or a time from now such as 720h")
+	}
+	return at.Unix(), nil
+}
+
+// namedGrant is a grant in names. A field that has retired is shown as such:
+// its name may be another's by now.
+func namedGrant(view *directory.View, name string, g *directory.Grant) operator.Grant {
+	out := operator.Grant{Name: name, AllFields: g.AllFields, AllDomains: g.AllDomains, AllIssuers: g.AllIssuers,
+		Form: string(g.Form), Purposes: g.Purposes, Issuers: g.Issuers}
+	for _, a := range g.Actions {
+		out.Actions = append(out.Actions, string(a))
+	}
+	for _, number := range g.Fields {
+		f := view.Schema.Number(number)
+		switch {
+		case f == nil:
+		case f.Retired:
+			out.Fields = append(out.Fields, fmt.Sprintf("%s (retired, %d)", f.Name, number))
+		default:
+			out.Fields = append(out.Fields, f.Name)
+		}
+	}
+	for _, number := range g.Domains {
+		out.Domains = append(out.Domains, view.Domains[number].Name)
+	}
+	if g.Expires != 0 {
+		out.Expires = moment(g.Expires)
+	}
+	return out
+}
+
+// moment writes unix seconds as RFC 3339.
+func moment(seconds int64) string { return time.Unix(seconds, 0).UTC().Format(time.RFC3339) }

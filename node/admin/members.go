@@ -1,0 +1,83 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+
+	"cloakroom"
+	"cloakroom/cluster"
+	"cloakroom/cluster/cert"
+	"cloakroom/cluster/directory"
+	"cloakroom/node/operator"
+)
+
+// Nodes lists the nodes of the cluster, removed ones included, as this one sees
+// them.
+func (d *Desk) Nodes(ctx context.Context) ([]operator.Node, error) {
+	if d.cluster == nil {
+		return nil, cloakroom.ErrStarting
+	}
+	view, leads, conditions := d.cluster.Directory(), map[string]int{}, d.conditions(ctx)
+	for _, node := range d.cluster.Leaders() {
+		leads[node]++
+	}
+	list := make([]operator.Node, 0, len(view.Nodes))
+	for i := range view.Nodes {
+		info := &view.Nodes[i]
+		node := operator.Node{Name: info.Name, State: info.State.String(), Address: info.Address, API: info.API, Zone: info.Zone,
+			Fingerprint: keyFingerprint(info.Key), Alive: d.cluster.Alive(info.Name), Here: info.Name == d.cfg.Name,
+			Boot: info.Started(), Replicas: view.Holds(info.Name), Leads: leads[info.Name], Waits: d.cfg.Door.Waits(info), Condition: conditions[info.Name]}
+		if info.State == directory.Draining {
+			status, err := d.cluster.DrainStatus(info.Name)
+			if err != nil {
+				return nil, err
+			}
+			node.Drain = drainOf(&status)
+		}
+		list = append(list, node)
+	}
+	return list, nil
+}
+
+// keyFingerprint is how people name the TLS key of a node that the directory
+// knows; "" for none.
+func keyFingerprint(key directory.Digest) string {
+	if key == (directory.Digest{}) {
+		return ""
+	}
+	return cert.Fingerprint(key)
+}
+
+// drainOf says for people how far a drain is.
+func drainOf(s *cluster.DrainStatus) *operator.Drain {
+	d := &operator.Drain{LeadersOnly: s.LeadersOnly, Done: s.Done, Left: s.Replicas, Nowhere: len(s.Stuck) > 0}
+	switch {
+	case s.LeadersOnly:
+		d.Left = s.Leads
+	case d.Nowhere && s.Done && s.Leads == 0:
+		d.Detail = fmt.Sprintf("%d replicas have no other node to go to: add a node; the leads are gone", len(s.Stuck))
+	case d.Nowhere:
+		d.Detail = fmt.Sprintf("%d replicas have no other node to go to: add a node", len(s.Stuck))
+	case !s.Done:
+		d.Detail = fmt.Sprintf("%d replicas and %d leads are left", s.Replicas, s.Leads)
+	}
+	return d
+}
+
+// Drain has replicas and leads leave a node, or only leads; cancel ends that.
+// It returns immediately: [Desk.Nodes] tells how far it is.
+func (d *Desk) Drain(ctx context.Context, caller, name string, leadersOnly, cancel bool) error {
+	if d.cluster == nil {
+		return cloakroom.ErrStarting
+	}
+	return d.cluster.Drain(ctx, name, leadersOnly, cancel)
+}
+
+// Remove ends a node's membership: one that is empty, or, with dead, one that
+// will not come back.
+func (d *Desk) Remove(ctx context.Context, caller, name string, dead bool) error {
+	if d.cluster == nil {
+		return cloakroom.ErrStarting
+	}
+	return d.cluster.Remove(ctx, name, dead)
+}

@@ -1,0 +1,167 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"cloakroom/cluster"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/problem"
+	"cloakroom/internal/wait"
+	"cloakroom/node/folder"
+	"cloakroom/node/operator"
+	"cloakroom/node/stage"
+	"cloakroom/securemem/recovery"
+)
+
+// recoveryJob is one recovery from its plan to its end. It outlasts the calls about it:
+// reading copies and waiting for leases take longer than a call may.
+type recoveryJob struct {
+	ticket    string
+	cancel    context.CancelFunc
+	running   sync.WaitGroup
+	confirmed chan struct{}
+
+	mu    sync.Mutex
+	state operator.RecoveryProgress
+}
+
+func (j *recoveryJob) progress() operator.RecoveryProgress {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.state
+}
+
+func (j *recoveryJob) tell(p operator.RecoveryProgress) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.state = p
+}
+
+// confirm has a plan carried out, if one waits for that.
+func (j *recoveryJob) confirm() {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.state.State == operator.Planned {
+		j.state.State = operator.Recovering
+		close(j.confirmed)
+	}
+}
+
+// stop ends the job, if there is one.
+func (j *recoveryJob) stop() {
+	if j != nil {
+		j.cancel()
+		j.running.Wait()
+	}
+}
+
+// startRecovery begins a job. keys is the hash of the keyring that the custodians opened.
+func (d *Desk) startRecovery(order operator.RecoveryOrder, ticket string, keys [32]byte) *recoveryJob {
+	ctx, cancel := context.WithCancel(d.ctx)
+	j := &recoveryJob{ticket: ticket, cancel: cancel, confirmed: make(chan struct{}), state: operator.RecoveryProgress{State: operator.Planning}}
+	j.running.Go(func() { // ends with ctx
+		err := d.runRecovery(ctx, j, order, keys)
+		end := operator.RecoveryProgress{State: operator.Recovered, Plan: j.progress().Plan}
+		if err != nil {
+			end.State, end.Error = operator.Failed, err.Error()
+			if why, told := err.(interface{ Detail() string }); told {
+				end.Error = why.Detail()
+			}
+			d.cfg.Logger.Warn("no recovery", "error", end.Error)
+		}
+		j.tell(end)
+	})
+	return j
+}
+
+const (
+	// upPatience is how long a node that was just unsealed has to come up by itself.
+	upPatience = 3 * time.Second
+	// seedPatience is how long shards have to get their states.
+	seedPatience = 15 * time.Minute
+)
+
+func (d *Desk) runRecovery(ctx context.Context, j *recoveryJob, order operator.RecoveryOrder, keys [32]byte) error {
+	if !wait.Until(ctx, time.Minute, func() bool { return d.cfg.Stage.Unsealed() == nil }) {
+		return errors.New("this node does not come up: its log says why")
+	}
+	if keys != d.keys.Hash() {
+		return errors.New("the keyring file that the shares open does not hold the keys of this node")
+	}
+	wait.Until(ctx, upPatience, func() bool { return d.cfg.Stage.Get() == stage.Ready })
+	plan, err := d.planRecovery(ctx, order)
+	if err != nil {
+		return err
+	}
+	j.tell(operator.RecoveryProgress{State: operator.Planned, Plan: planOf(plan, d.cluster.LeasesLeft(plan))})
+	select {
+	case <-j.confirmed:
+	case <-time.After(recovery.Patience):
+		return fmt.Errorf("nobody confirmed the plan within %v: give the shares again", recovery.Patience)
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	target := "gone: " + strings.Join(order.Gone, " ")
+	if err := d.cfg.RecordOwn("recover", target, "intent"); err != nil {
+		return err
+	}
+	err = d.cluster.Recover(ctx, plan)
+	if failed := d.cfg.RecordOwn("recover", target, problem.Outcome(err)); failed != nil {
+		d.cfg.Logger.Error("the end of a recovery cannot be written to the audit log", "error", failed)
+	}
+	if err == nil && !wait.Until(ctx, seedPatience, func() bool { return d.recovered(plan) }) {
+		return errors.New("the recovery is decided, but not every shard answers yet: the logs of the nodes say why")
+	}
+	return err
+}
+
+// planRecovery finds the backup, if the order names one, and has the plan made.
+func (d *Desk) planRecovery(ctx context.Context, order operator.RecoveryOrder) (*cluster.Plan, error) {
+	from := cluster.Recovery{Gone: order.Gone}
+	if order.From != "" {
+		whose, err := folder.Look(d.cfg.Folder.FS(), order.From)
+		if err != nil {
+			return nil, fmt.Errorf("want the copied folder of a node, on the machine of %s: %w", d.cfg.Name, err)
+		}
+		if id := directory.ID(whose.Cluster); id != d.cfg.Door.ClusterID() {
+			return nil, fmt.Errorf("%s is of the cluster %s, and this is %s", order.From, id, d.cfg.Door.ClusterID())
+		}
+		from.Directory, from.Shards = folder.Logs(order.From)
+	}
+	return d.cluster.PlanRecovery(ctx, from)
+}
+
+// recovered reports whether this node is up, and each shard of a plan that has a copy is led.
+func (d *Desk) recovered(plan *cluster.Plan) bool {
+	if d.cfg.Stage.Get() != stage.Ready || d.cluster.Stale(d.cluster.Shown(), 0) {
+		return false
+	}
+	view, all := d.cluster.Directory(), d.cluster.Status()
+	return !slices.ContainsFunc(plan.Shards, func(f cluster.Finding) bool {
+		return f.Copy.Replica != "" && (view.Shards[f.Shard].Seed != nil || all.Shards[f.Shard].Leader == "")
+	})
+}
+
+// planOf says a plan for operators.
+func planOf(p *cluster.Plan, wait time.Duration) *operator.RecoveryPlan {
+	told := &operator.RecoveryPlan{Alone: p.Alone, Shards: []operator.ShardPlan{}, Newest: p.Newest.UTC(), WaitSec: int(wait.Round(time.Second).Seconds()), Warnings: slices.Clone(p.Warnings)}
+	for _, f := range p.Shards {
+		shard := operator.ShardPlan{Shard: int(f.Shard), Had: f.Had, Kept: int(f.Copy.Subjects), Node: f.Node, Backup: f.Backup != ""}
+		if f.Copy.Time > 0 {
+			shard.Newest = time.UnixMilli(f.Copy.Time).UTC()
+		}
+		told.Shards, told.Warnings = append(told.Shards, shard), append(told.Warnings, f.Faults...)
+		if f.Copy.Schema > p.Schema {
+			told.Warnings = append(told.Warnings, "the directory lacks a change of the schema that a shard knows: make the same change again before anything is written or erased")
+		}
+	}
+	slices.Sort(told.Warnings)
+	told.Warnings = slices.Compact(told.Warnings)
+	return told
+}

@@ -1,0 +1,154 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/wait"
+)
+
+// SafeToStop reports whether every group goes on without a node, and if not,
+// why. What this node heard lately may be some seconds old, and another node
+// gone since: so those that are to go on are asked now.
+func (d *Desk) SafeToStop(ctx context.Context, name string) (safe bool, reasons []string, err error) {
+	if d.cluster == nil {
+		return false, nil, cloakroom.ErrStarting
+	}
+	view := d.cluster.Directory()
+	if _, there := view.Node(name); !there {
+		return false, nil, fmt.Errorf("no node called %s: %w", name, cloakroom.ErrNotFound)
+	}
+	for _, silent := range d.silent(ctx, beside(view, name)) {
+		reasons = append(reasons, silent+" does not answer now: start it, or wait until others have its replicas")
+	}
+	_, needs := d.cluster.SafeToStop(name)
+	if len(reasons) == 0 && len(needs) == 0 {
+		needs = d.cluster.Behind(ctx, name)
+	}
+	reasons = append(reasons, together(needs)...)
+	return len(reasons) == 0, reasons, nil
+}
+
+// beside returns the nodes that vote in a group in which the node called name
+// votes as well.
+func beside(view *directory.View, name string) (nodes []directory.NodeInfo) {
+	found := make(map[string]bool)
+	for g := range view.Groups() {
+		group, _ := view.Group(g)
+		votes := func(r directory.ReplicaInfo) bool { return r.State == directory.Voter && view.Lives(&r) }
+		if !slices.ContainsFunc(group.Replicas, func(r directory.ReplicaInfo) bool { return r.Node == name && votes(r) }) {
+			continue
+		}
+		for _, r := range group.Replicas {
+			if info, there := view.Node(r.Node); there && r.Node != name && votes(r) && !found[r.Node] {
+				found[r.Node] = true
+				nodes = append(nodes, info)
+			}
+		}
+	}
+	return nodes
+}
+
+// silent returns those of the nodes that do not answer now.
+func (d *Desk) silent(ctx context.Context, nodes []directory.NodeInfo) (names []string) {
+	answers := make([]bool, len(nodes))
+	var asked sync.WaitGroup
+	for i := range nodes {
+		if nodes[i].Name == d.cfg.Name || nodes[i].Address == "" {
+			answers[i] = true
+			continue
+		}
+		asked.Go(func() { // ends with its time
+			answers[i] = d.cfg.Door.Answers(ctx, &nodes[i])
+		})
+	}
+	asked.Wait()
+	for i := range nodes {
+		if !answers[i] {
+			names = append(names, nodes[i].Name)
+		}
+	}
+	return names
+}
+
+// vanished returns the nodes that were heard lately and do not answer now.
+func (d *Desk) vanished(ctx context.Context) []string {
+	nodes := slices.DeleteFunc(slices.Clone(d.cluster.Directory().Nodes), func(info directory.NodeInfo) bool {
+		return !d.cluster.Alive(info.Name)
+	})
+	return d.silent(ctx, nodes)
+}
+
+// together says once what is the same for several groups.
+func together(reasons []string) (lines []string) {
+	groups := make(map[string][]string) // by what is said of them
+	var order []string
+	for _, reason := range reasons {
+		group, what, named := strings.Cut(reason, ": ")
+		if !named {
+			group, what = "", reason
+		}
+		if groups[what] == nil {
+			order = append(order, what)
+		}
+		groups[what] = append(groups[what], group)
+	}
+	for _, what := range order {
+		switch of := groups[what]; {
+		case of[0] == "":
+			lines = append(lines, what)
+		case len(of) == 1:
+			lines = append(lines, of[0]+": "+what)
+		default:
+			lines = append(lines, fmt.Sprintf("%s and %d more groups: %s", of[0], len(of)-1, what))
+		}
+	}
+	return lines
+}
+
+const (
+	// mendTime is how long a node that was told to stop stays for groups that are
+	// about to get another vote, awayTime for a node that may be back in a moment.
+	mendTime = time.Minute
+	awayTime = 10 * time.Second
+)
+
+// AwaitOthers returns when every group goes on without this node, or when waiting
+// does not help: then it says why not. Restarted one after the other, each as soon
+// as the one before was ready, all nodes would otherwise lose what is in memory:
+// it takes a moment until a replica is made anew.
+func (d *Desk) AwaitOthers(ctx context.Context) (reasons []string) {
+	begun := d.cfg.Uptime()
+	for {
+		safe, reasons, err := d.SafeToStop(ctx, d.cfg.Name)
+		if safe || err != nil {
+			return nil
+		}
+		patience := time.Duration(0)
+		if d.cluster.Mending() {
+			patience = mendTime
+		} else if len(d.away()) > 0 || len(d.vanished(ctx)) > 0 {
+			patience = awayTime // one that was heard a moment ago may have ended since, to start again
+		}
+		if d.cfg.Uptime()-begun >= patience || wait.For(ctx, 20*time.Millisecond) != nil {
+			return reasons
+		}
+
+	}
+}
+
+// away returns the nodes of the cluster that were not heard lately.
+func (d *Desk) away() (names []string) {
+	for _, info := range d.cluster.Directory().Nodes {
+		if info.Seated() && !d.cluster.Alive(info.Name) {
+			names = append(names, info.Name)
+		}
+	}
+	return names
+}

@@ -1,0 +1,36 @@
+package admin
+
+import (
+	"cloakroom/node/metrics"
+)
+
+// Sample reads the counters that the desk knows, for the page of metrics.
+func (d *Desk) Sample() *metrics.Sample {
+	view, memory, now := d.cluster.Directory(), d.cfg.Memory, d.cfg.Now().Unix()
+	s := &metrics.Sample{
+		Version: d.cfg.Version, Audit: d.cfg.Audit.Stats(),
+		Memory: memory.Status(), Arena: memory.Arena().Stats(), Pool: memory.Pool().Stats(),
+		Cluster: d.cluster.Status(), Traffic: d.cluster.Traffic(), Losses: d.cluster.Losses(), Refounded: d.cluster.Refounded(),
+		LedgerLimit: view.LedgerLimit(), Principals: make(map[string]int),
+	}
+	s.Entries, s.Handovers = d.cfg.Door.Verdicts()
+	for _, node := range nodesOf(view, &s.Cluster) {
+		if node.Alive {
+			s.NodesAlive++
+		} else {
+			s.NodesGone++
+		}
+	}
+	for _, state := range principalStates {
+		s.Principals[state] = 0
+	}
+	for _, p := range view.Principals {
+		s.Principals[principalState(p, now)]++
+	}
+	for _, r := range view.Requests {
+		if r.Expires > now {
+			s.PrincipalRequests++
+		}
+	}
+	return s
+}

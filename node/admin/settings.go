@@ -1,0 +1,174 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster"
+	"cloakroom/cluster/directory"
+	"cloakroom/node/operator"
+)
+
+// shared is a setting of the whole cluster, as its operators see it.
+type shared struct {
+	name string
+	text func(*directory.View) string
+	// change puts a value into the settings, or says what is wrong with it. nil: the
+	// setting has a way of its own, or is fixed.
+	change func(s *directory.Settings, value string) error
+	fixed  string // why it can't be changed
+	// final says why there is nothing left to change it to, "" if there is.
+	final func(*directory.View) string
+}
+
+// levelSetting is the name of the level among the settings.
+const levelSetting = "level"
+
+// sharedSettings lists them in the order of a node's file.
+func sharedSettings() []shared {
+	return []shared{
+		{name: levelSetting, text: func(v *directory.View) string { return strconv.Itoa(int(v.Settings.Level)) }, final: newestLevel},
+		{name: "cluster.replication", text: func(v *directory.View) string { return strconv.Itoa(v.Settings.Replication) },
+			fixed: "it is fixed when the cluster is founded"},
+		{name: "cluster.shards", text: func(v *directory.View) string { return strconv.Itoa(len(v.Shards)) },
+			fixed: "the data is cut by it, for the life of the cluster"},
+		{name: "cluster.dead_after", text: func(v *directory.View) string { return v.Settings.DeadAfter().String() }, change: setDeadAfter},
+		{name: "cluster.handover_window", text: func(v *directory.View) string { return v.Settings.Handover().String() }, change: setHandover},
+		{name: "recovery.mode", text: func(v *directory.View) string { return v.Settings.RecoveryMode }, change: setRecoveryMode, final: logsOnDisk},
+		{name: "recovery.forget", text: func(v *directory.View) string { return v.Settings.Forget().String() }, change: setForget},
+	}
+}
+
+func newestLevel(v *directory.View) string {
+	if v.Settings.Level < directory.Level {
+		return ""
+	}
+	return "it is the newest that this program knows"
+}
+
+// logsOnDisk says how far a cluster is that is to have its logs on the disks.
+func logsOnDisk(v *directory.View) string {
+	if v.Settings.RecoveryMode != directory.Continuous {
+		return ""
+	}
+	there, all := 0, 0
+	for i := range v.Shards {
+		for _, r := range v.Shards[i].Replicas {
+			all++
+			if r.Durable || r.Kept {
+				there++
+			}
+		}
+	}
+	if there < all {
+		return fmt.Sprintf("the logs are being brought onto the disks, %d of %d are there; until all are, a stop of all nodes loses everybody", there, all)
+	}
+	return "there is no way back from logs on disk"
+}
+
+// wrong says what is wrong with a value.
+func wrong(format string, args ...any) error {
+	return cloakroom.Because(cloakroom.ErrMalformed, fmt.Sprintf(format, args...))
+}
+
+// setDeadAfter takes what a node's file takes.
+func setDeadAfter(s *directory.Settings, value string) error {
+	d, err := time.ParseDuration(value)
+	if err != nil || d < 5*time.Second || d > 24*time.Hour {
+		return wrong("want a time such as 90s or 10m, from 5s to 24h")
+	}
+	s.DeadAfterSec = uint32(d.Seconds())
+	return nil
+}
+
+// setHandover makes the window shorter. Within it a node gets the keys without a
+// person: whoever operates alone must not make it longer.
+func setHandover(s *directory.Settings, value string) error {
+	d, err := time.ParseDuration(value)
+	if err != nil || d < time.Second || d > 24*time.Hour {
+		return wrong("want a time such as 90s or 10m, from 1s to 24h")
+	}
+	if d > s.Handover() {
+		return cloakroom.Because(cloakroom.ErrState, fmt.Sprintf("it is %v and can only become shorter: within it a node is given the keys without a person", s.Handover()))
+	}
+	s.HandoverSec = uint32(d.Seconds())
+	return nil
+}
+
+func setRecoveryMode(s *directory.Settings, value string) error {
+	switch {
+	case value == s.RecoveryMode:
+		return nil
+	case value != directory.Continuous && value != "none":
+		return wrong("want continuous or none")
+	case value == "none":
+		return cloakroom.Because(cloakroom.ErrState, "in this version there is no way back from logs on disk")
+	case s.Level == 0:
+		return cluster.ErrLevelFirst
+	}
+	s.RecoveryMode = value
+	return nil
+}
+
+func setForget(s *directory.Settings, value string) error {
+	d, err := time.ParseDuration(value)
+	if err != nil || d < 10*time.Minute || d > 720*time.Hour {
+		return wrong("want a time such as 6h, from 10m to 720h")
+	}
+	if s.Level == 0 {
+		return cluster.ErrLevelFirst
+	}
+	s.ForgetSec = uint32(d.Seconds())
+	return nil
+}
+
+// Settings lists what all nodes of the cluster have in common.
+func (d *Desk) Settings(context.Context) ([]operator.Setting, error) {
+	if d.cluster == nil || d.cluster.Directory().Epoch == 0 {
+		return nil, cloakroom.ErrStarting
+	}
+	view := d.cluster.Directory()
+	var list []operator.Setting
+	for _, s := range sharedSettings() {
+		fixed := s.fixed
+		if s.final != nil {
+			fixed = s.final(view)
+		}
+		list = append(list, operator.Setting{Name: s.name, Value: s.text(view), Fixed: fixed})
+	}
+	return list, nil
+}
+
+// ChangeSetting changes one of them.
+func (d *Desk) ChangeSetting(ctx context.Context, caller, name, value string) error {
+	if err := d.cfg.Stage.Get().Err(); err != nil {
+		return err
+	}
+	for _, s := range sharedSettings() {
+		switch {
+		case s.name != name:
+			continue
+		case s.fixed != "":
+			return cloakroom.Because(cloakroom.ErrState, name+": "+s.fixed)
+		case name == levelSetting:
+			level, err := strconv.ParseUint(value, 10, 32)
+			if err != nil {
+				return wrong("want the number of a level")
+			}
+			return d.cluster.RaiseLevel(ctx, uint32(level))
+		}
+		settings := d.cluster.Directory().Settings
+		if err := s.change(&settings, value); err != nil {
+			return err
+		}
+		if err := d.cluster.Order(ctx, &directory.Command{SetSettings: &settings}); err != nil {
+			return fmt.Errorf("change %s: %w", name, err)
+		}
+		d.cfg.Logger.Warn("a setting of the cluster was changed", "setting", name, "value", value, "by", caller)
+		return nil
+	}
+	return wrong("there is no setting called %s; 'cloakroom settings show' lists them", name)
+}

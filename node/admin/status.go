@@ -1,0 +1,103 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"runtime"
+	"sync"
+
+	"cloakroom/cluster/directory"
+	"cloakroom/node/operator"
+	"cloakroom/node/stage"
+)
+
+// Public is what anybody may know who reaches the side door.
+func (d *Desk) Public() operator.Public {
+	at := d.cfg.Stage.Get()
+	p := operator.Public{
+		Version: d.cfg.Version, Node: d.cfg.Name, Stage: at.String(),
+		Sealed: at == stage.Sealed || at == stage.Pending, Ready: at == stage.Ready && d.cfg.Able() == nil,
+		Fingerprint: d.cfg.Door.Fingerprint(),
+	}
+	if p.Sealed {
+		unseal := d.cfg.Door.UnsealProgress()
+		p.Unseal = &unseal
+	}
+	if d.cfg.Stage.Unsealed() == nil {
+		view := d.cluster.Directory()
+		p.Cluster, p.SinglePerson = d.cfg.Door.ClusterID().String(), view.Settings.SinglePerson // the view may not be there yet
+	} else if d.cfg.Folder != nil {
+		if node := d.cfg.Folder.Node(); node.Joined() {
+			p.Cluster = directory.ID(node.Cluster).String()
+		}
+	}
+	return p
+}
+
+// Authority returns the root certificate of this node, as PEM.
+func (d *Desk) Authority() ([]byte, error) { return d.cfg.Door.Authority() }
+
+// Ready reports whether this node can answer.
+func (d *Desk) Ready(verbose bool) ([]byte, error) {
+	if err := d.cfg.Able(); err != nil {
+		return nil, err
+	}
+	if !verbose {
+		return nil, nil
+	}
+	all := d.cluster.Status()
+	return json.Marshal(struct {
+		Ready bool `json:"ready"`
+		groupsStatus
+	}{true, groups(&all)})
+}
+
+// MetricsPage serves the metrics.
+func (d *Desk) MetricsPage() (http.Handler, error) {
+	if err := d.cfg.Stage.Unsealed(); err != nil {
+		return nil, err
+	}
+	return d.cfg.Metrics, nil
+}
+
+// FullStatus returns the status of the node, as JSON, after a look at who is
+// there now.
+func (d *Desk) FullStatus(ctx context.Context) ([]byte, error) {
+	if err := d.cfg.Stage.Unsealed(); err != nil {
+		return nil, err
+	}
+	s := d.status()
+	var asked sync.WaitGroup
+	asked.Go(func() { s.tell(d.conditions(ctx)) }) // ends with its time
+	gone := d.vanished(ctx)
+	asked.Wait()
+	s.forget(gone)
+	return json.Marshal(s)
+}
+
+// Status returns the status of the node as JSON, without asking other nodes.
+func (d *Desk) Status() ([]byte, error) { return json.Marshal(d.status()) }
+
+func (d *Desk) status() status {
+	view, all := d.cluster.Directory(), d.cluster.Status()
+	arena, pool, log := d.cfg.Memory.Arena().Stats(), d.cfg.Memory.Pool().Stats(), d.cfg.Audit.Stats()
+	s := status{
+		Version: d.cfg.Version, Go: runtime.Version(), Cluster: view.ClusterID.String(), Ready: d.cfg.Able() == nil,
+		Nodes:    nodesOf(view, &all),
+		Recovery: view.Settings.RecoveryMode, Schema: view.Schema.Epoch, Keyring: d.keys.Version(),
+		Ledger:       all.Erasures,
+		Losses:       lossesOf(d.cluster.Losses()),
+		Unwiped:      d.cluster.Unwiped(),
+		Memory:       d.cfg.Memory.Status(),
+		Arena:        arenaStatus{arena.Limit, arena.Limit - d.cfg.SpareMemory, arena.Mapped, arena.Used, arena.Free, arena.Fragmentation},
+		Pool:         poolStatus{pool.Total, pool.InUse, pool.Waiting, pool.Refused},
+		Audit:        auditStatus{log.Entries, log.Denied, log.Lost},
+		groupsStatus: groups(&all),
+	}
+	for i := range s.Shards {
+		s.Subjects += s.Shards[i].Subjects
+		s.Erased += s.Shards[i].Erased
+	}
+	return s
+}

@@ -1,0 +1,42 @@
+package admin
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"cloakroom/cluster/wal"
+)
+
+// roomEvery is how often a node looks how much room its disk has.
+const roomEvery = 5 * time.Second
+
+// WatchDisk tells the log when the disk of this node is nearly full, and when it has
+// room again, until ctx ends.
+func (d *Desk) WatchDisk(ctx context.Context) {
+	ticker := time.NewTicker(roomEvery)
+	defer ticker.Stop()
+	for low := false; ; {
+		if free, err := d.cfg.Folder.FS().Free(d.cfg.Path); err == nil {
+			low = tellRoom(d.cfg.Logger, d.cfg.Path, free, low)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		}
+	}
+}
+
+// tellRoom says whether a disk with so much room is nearly full, and logs it if that is
+// news.
+func tellRoom(log *slog.Logger, folder string, free uint64, before bool) (low bool) {
+	switch low = free < wal.DefaultFloor; {
+	case low && !before:
+		log.Error("the disk of this node is nearly full: make room. Others lead what it led, and with no room left it stands still",
+			"folder", folder, "free_mib", free>>20, "wanted_mib", uint64(wal.DefaultFloor)>>20)
+	case before && !low:
+		log.Info("the disk of this node has room again", "folder", folder, "free_mib", free>>20)
+	}
+	return low
+}

@@ -1,0 +1,36 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"cloakroom/cluster"
+	"cloakroom/internal/wait"
+)
+
+// lossLook lies between two looks for losses. A loss is logged at the second look, since a
+// shard that is about to begin anew stands still for a moment.
+const lossLook = 2 * time.Second
+
+// WatchLosses logs each loss once, until ctx ends.
+func (d *Desk) WatchLosses(ctx context.Context) {
+	var before, told []cluster.Loss
+	wait.Every(ctx, lossLook, func() {
+		now := d.cluster.Losses()
+		lasting := slices.DeleteFunc(before, func(l cluster.Loss) bool { return !slices.Contains(now, l) })
+		for _, l := range lasting {
+			switch {
+			case slices.Contains(told, l):
+			case l.Stands:
+				d.cfg.Logger.Error("a shard has lost its majority for good, and answers nothing", "shard", l.Shard, "had", l.Had,
+					"next", "go on from a copy with 'cloakroom recover', or without one with 'cloakroom shards accept-loss'")
+			default:
+				d.cfg.Logger.Error("a shard may have lost subjects: ids and sources that it does not know are unavailable", "shard", l.Shard, "had", l.Had, "kept", l.Kept,
+					"next", fmt.Sprintf("deposit them again under their ids if you can, then say 'cloakroom shards accept-loss %d'", l.Shard))
+			}
+		}
+		before, told = now, lasting
+	})
+}

@@ -1,0 +1,24 @@
+package admin
+
+import (
+	"slices"
+	"testing"
+)
+
+// A node that restarts is not missed, one that stays away is, once.
+func TestAbsentNodesAreMissedOnce(t *testing.T) {
+	a := unheard{}
+	for second := range 3 * missedAfter {
+		away := []string{"n3"}
+		if second < missedAfter-1 {
+			away = append(away, "n2") // a restart
+		}
+		missed, back := a.look(away)
+		if want := second == missedAfter-1; slices.Contains(missed, "n3") != want || len(missed) > 1 || len(back) > 0 {
+			t.Errorf("after %d s: missed %v, back %v", second+1, missed, back)
+		}
+	}
+	if missed, back := a.look(nil); len(missed) > 0 || !slices.Equal(back, []string{"n3"}) {
+		t.Errorf("when it is back: missed %v, back %v", missed, back)
+	}
+}

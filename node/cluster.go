@@ -1,0 +1,108 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster"
+	"cloakroom/cluster/directory"
+	"cloakroom/node/folder"
+	"cloakroom/node/record"
+	"cloakroom/node/subjects"
+	"cloakroom/snapshot"
+)
+
+// openCluster opens the cluster port. Shards need keys, keys take numbers from
+// the directory, and the directory's log on disk is sealed with keys.
+func (n *Node) openCluster(context.Context) (err error) {
+	arena := n.memory.Arena()
+	if n.feed, err = subjects.NewFeed(n.cfg.Shards, func() *cluster.Cluster { return n.cluster }, n.cfg.Uptime); err != nil {
+		return err
+	}
+	cfg := cluster.Config{
+		Node: n.cfg.Name, ClusterID: n.door.ClusterID(), Shards: n.cfg.Shards, Version: Version(),
+		Clock: wallClock{n.cfg.Now}, Uptime: n.cfg.Uptime, Rand: n.cfg.Random, Logger: n.cfg.Logger,
+		Machine: func(shard cloakroom.ShardID) (cluster.Machine, error) {
+			return cluster.StateMachine(cluster.StateConfig{
+				Slab: arena.NewSlab(fmt.Sprintf("shard %d", shard)), Watch: n.feed.Watcher(shard)})
+		},
+		Changes: n.feed.Changes, Tokens: subjects.Tokens{Records: func() *record.Room { return n.records }},
+		SealBatch: n.sealBatch, OpenBatch: n.openBatch,
+		SealDirectory: n.sealDirectory, OpenDirectory: n.openDirectory,
+		Refounded:    n.recordRefounding,
+		SealSnapshot: n.sealSnapshot, OpenSnapshot: n.openSnapshot, SnapshotSize: snapshot.Size,
+		MapLog:    func(size int) ([]byte, error) { return n.memory.MapPlain("log", size) },
+		UnmapLog:  n.memory.UnmapPlain,
+		LogBudget: n.cfg.LogBudget, RecordMemory: n.recordMemory, Installs: n.cfg.Installs,
+	}
+	cfg.Settings = directory.Settings{Replication: 1, RecoveryMode: "none", LeaseMillis: leaseMillis, SinglePerson: !n.cfg.Approvals}
+	if n.cfg.Network != nil {
+		cfg.Settings.Replication = replication
+		if n.founds != nil {
+			cfg.Settings, cfg.Shards = n.founds.Settings, n.founds.Shards
+		}
+		if cfg.Network, err = n.door.Port(); err != nil {
+			return err
+		}
+		for _, other := range n.cfg.Beside {
+			cfg.Network.Seeds = append(cfg.Network.Seeds, other.ClusterAddr())
+		}
+	}
+	if n.folder != nil {
+		cfg.Disk, cfg.PrepareLevel, cfg.SignLog = n.disk(), n.folder.Raise, n.signLog
+	}
+	if n.cluster, err = cluster.Open(cfg); err != nil {
+		return err
+	}
+	n.door.Attach(n.cluster)
+	if cfg.Network != nil {
+		n.background(n.door.Tend)
+	}
+	return nil
+}
+
+// disk is where a node with a folder keeps its logs.
+func (n *Node) disk() *cluster.Disk {
+	return &cluster.Disk{
+		FS: n.folder.FS(), Dir: n.folder.DirectoryDir(), Shards: n.folder.ShardsDir(), Boot: n.folder.Node().Boot,
+		Raise: n.disown, Count: n.folder.SaveCount, Returning: n.founds == nil,
+		Seen: n.folder.Node().DirectoryBoot, Opened: n.noteOpened,
+	}
+}
+
+// noteOpened notes in node.json that the log of the directory was opened.
+func (n *Node) noteOpened(boot uint64) error {
+	return n.folder.Update(func(node *folder.Node) { node.DirectoryBoot = boot })
+}
+
+// disown numbers this start above one that the cluster knows of: the folder was found
+// to be an old copy. What is in it from before is then known to be old, also after a
+// crash.
+func (n *Node) disown(registered uint64) (boot uint64, err error) {
+	err = n.folder.Update(func(node *folder.Node) {
+		boot = max(node.Boot, registered) + 1
+		node.Boot, node.DirectoryBoot = boot, boot
+	})
+	return boot, err
+}
+
+// recordMemory returns the free and all bytes of record memory, as far as deposits
+// may use it.
+func (n *Node) recordMemory() (free, limit int64) {
+	free, limit = n.memory.Arena().Free()
+	return max(free-n.cfg.spareMemory, 0), limit - n.cfg.spareMemory
+}
+
+// wallClock is the clock of package cluster.
+type wallClock struct{ now func() time.Time }
+
+func (c wallClock) Now() time.Time { return c.now() }
+
+// After sends what the clock shows then.
+func (c wallClock) After(d time.Duration) <-chan time.Time {
+	at := make(chan time.Time, 1)
+	time.AfterFunc(d, func() { at <- c.now() })
+	return at
+}

@@ -1,0 +1,180 @@
+package entry
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"cloakroom/cluster"
+	"cloakroom/cluster/cert"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/wire"
+)
+
+// giveTime bounds what a giver finds out about a taker.
+const giveTime = 8 * time.Second
+
+// giveKeys hands the keys over to a node that starts, if it may have them.
+// Decided, written down, then done.
+func (d *Door) giveKeys(ctx context.Context, from cluster.Peer, body []byte) ([]byte, error) {
+	var req wire.KeysRequest
+	if err := req.Decode(body); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, giveTime)
+	defer cancel()
+	reply := wire.KeysReply{}
+	reply.Verdict, reply.Text = d.mayHaveKeys(ctx, from, &req)
+	if v := reply.Verdict; v.Final() && v != wire.Alive && d.cluster.Stale(d.cluster.Shown(), 0) {
+		// Nobody is sent away for good by what this node knew before it lost the directory.
+		reply.Verdict, reply.Text = wire.NotNow, "as far as this node has heard, "+reply.Text
+	}
+	d.handovers.count(reply.Verdict)
+	if err := d.recordHandover(ctx, from, &reply); err != nil {
+		reply.Verdict, reply.Text = wire.NotNow, "the audit log cannot be written"
+	}
+	if reply.Verdict == wire.Granted {
+		if err := d.sealKeys(from, req.Key, &reply); err != nil {
+			d.cfg.Logger.Error("cannot hand the keys over", "node", from.Node, "error", err)
+			reply = wire.KeysReply{Verdict: wire.NotNow, Text: "the keys could not be sealed"}
+		}
+	}
+	return reply.Append(nil), nil
+}
+
+// recordHandover writes a hand-over, or its refusal, into audit log and log. A
+// node that has to wait asks again and again, and is not written down each time.
+func (d *Door) recordHandover(ctx context.Context, from cluster.Peer, reply *wire.KeysReply) error {
+	switch reply.Verdict {
+	case wire.NotNow:
+		return nil
+	case wire.Granted:
+		d.cfg.Logger.Info("the keys are handed over to a node that starts", "node", from.Node, "life", from.Life, "fingerprint", cert.Fingerprint(from.Key))
+	default:
+		if !d.turned.news(from.Node, from.Life, reply.Verdict, d.cfg.Uptime()) {
+			return nil
+		}
+		d.cfg.Logger.Warn("the keys were not handed over", "node", from.Node, "verdict", reply.Verdict.String(), "reason", reply.Text)
+	}
+	return d.recordEntry(ctx, from, "keys-give", reply.Verdict)
+}
+
+// mayHaveKeys decides about a request for the keys. The asker must be the
+// registered node, in its registered place, and either a person has admitted
+// it or its life before ended a short while ago.
+func (d *Door) mayHaveKeys(ctx context.Context, from cluster.Peer, req *wire.KeysRequest) (wire.Verdict, string) {
+	if !d.mayGive() {
+		return wire.NotNow, "this node is sealed or starting"
+	}
+	info, there := d.registered(from.Node)
+	switch {
+	case from.Node == d.cfg.Name:
+		return wire.Alive, "this node is it, and runs"
+	case !there && d.cluster.Directory().Epoch == 0 && d.remembered.Load() == nil:
+		return wire.NotNow, "this node does not see the directory yet"
+	case !there:
+		return wire.Stranger, "no node of that name is registered"
+	case info.State == directory.Removed:
+		return wire.Stranger, removedText
+	case info.Key != directory.Digest(from.Key) || from.Key == [32]byte{}:
+		return wire.Differs, "another TLS key is registered for the node"
+	case info.Life == from.Life:
+		return wire.Alive, "this life of the node is registered, so it has the keys"
+	case req.Boot <= info.Boot && info.Boot > 0:
+		return wire.Copied, fmt.Sprintf("the node's folder says that this is start %d, and start %d was registered: it is a copy, or was put back from a backup. If the right one is lost, remove the node and start it with a new join token", req.Boot, info.Boot)
+	case req.SealEpoch != d.sealEpoch():
+		return wire.NotNow, "the cluster was sealed since: unseal one of its nodes with shares"
+	case info.State == directory.Pending:
+		return wire.Unadmitted, admitText(&info)
+	case from.Waiting:
+		return wire.NotNow, "it was admitted, and has to renew its certificate first: with the present one nobody can call it back"
+	case req.Address != info.Address:
+		return wire.Differs, fmt.Sprintf("the node is registered at %s and says it is at %s: put cluster.advertise back, or remove the node and join it anew", info.Address, req.Address)
+	}
+	if verdict, text := d.isThere(ctx, from, &info); verdict != wire.Granted {
+		return verdict, text
+	}
+	if d.lately(&info) {
+		return wire.Granted, ""
+	}
+	return wire.Unadmitted, admitText(&info)
+}
+
+// admitText tells what a person has to do for a node to get the keys.
+func admitText(info *directory.NodeInfo) string {
+	return fmt.Sprintf("a custodian has to admit it: cloakroom nodes admit %s %s (compare the fingerprint with the one that the node itself logs)",
+		info.Name, cert.Fingerprint(info.Key))
+}
+
+// isThere dials back: the asker must be the one who listens at the registered
+// address. A former life that still listened there would be found as well, and
+// so is one that others were put in front of.
+func (d *Door) isThere(ctx context.Context, from cluster.Peer, info *directory.NodeInfo) (wire.Verdict, string) {
+	who, err := d.cluster.Reach(ctx, info.Address)
+	switch {
+	case err != nil:
+		return wire.NotNow, fmt.Sprintf("it was not reached at its registered address %s", info.Address)
+	case who.Node == from.Node && who.Life == info.Life:
+		return wire.Alive, fmt.Sprintf("a node called %s runs at %s", info.Name, info.Address)
+	case who.Node != from.Node || who.Life != from.Life || who.Key != from.Key:
+		return wire.NotNow, fmt.Sprintf("another one answers at its registered address %s", info.Address)
+	case d.cluster.Speaks(ctx, info.Name):
+		return wire.Alive, fmt.Sprintf("%s runs, and somebody else answers at its address %s: has its folder been copied?", info.Name, info.Address)
+	}
+	return wire.Granted, ""
+}
+
+// lately reports whether no person is needed: one has admitted the node for
+// this life, or the life before ended within the window, by the clock of this
+// node. After a stop of the whole cluster nobody heard anybody: there the
+// custodians who unsealed this node have spoken, for as long as the window.
+func (d *Door) lately(info *directory.NodeInfo) bool {
+	if info.Admitted != 0 {
+		return true
+	}
+	if info.Life == "" {
+		return true // it was admitted and never had a life: pending ones do not get here
+	}
+	window := d.handoverWindow()
+	if silent, heard := d.cluster.SilentFor(info.Name, info.Life); heard {
+		return silent < window
+	}
+	had := d.keyed.Load()
+	return had != nil && had.byPeople && d.cfg.Uptime()-had.at < window
+}
+
+// handoverWindow is how long after the end of its life a node gets the keys
+// without a person.
+func (d *Door) handoverWindow() time.Duration {
+	view := d.cluster.Directory()
+	seconds := view.Settings.HandoverSec
+	if m := d.remembered.Load(); m != nil && m.proven && m.Epoch > view.Epoch {
+		seconds = m.Window
+	}
+	if seconds == 0 {
+		seconds = directory.DefaultHandover
+	}
+	return time.Duration(seconds) * time.Second
+}
+
+// sealKeys seals the keys for one taker, on one connection. While that lasts
+// they can't be wiped.
+func (d *Door) sealKeys(to cluster.Peer, public []byte, reply *wire.KeysReply) error {
+	d.giving.RLock()
+	defer d.giving.RUnlock()
+	if !d.mayGive() {
+		return errNoKeys
+	}
+	blob, err := d.keys.Encode()
+	if err != nil {
+		return err
+	}
+	defer blob.Destroy()
+	reply.Version, reply.Hash, reply.SealEpoch = d.keys.Version(), d.keys.Hash(), d.sealEpoch()
+	reply.Encapsulated, reply.Sealed, err = Seal(d.cfg.Memory, public, d.parties(d.cfg.Name, to.Node, to.Life, to), blob)
+	return err
+}
+
+func (d *Door) parties(giver, taker, life string, over cluster.Peer) Parties {
+	return Parties{Cluster: d.id, Giver: giver, Taker: taker, Life: life, Bound: over.Bound}
+}

@@ -1,0 +1,130 @@
+package entry
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/cert"
+	"cloakroom/cluster/directory"
+)
+
+// CreateJoinTokens makes tokens, each of which lets one node in, once, within
+// ttl, in the name of the principal caller. The directory keeps what stands for
+// them and never the tokens.
+func (d *Door) CreateJoinTokens(ctx context.Context, caller string, ttl time.Duration, count int) ([]string, error) {
+	if err := d.cfg.Stage.Get().Err(); err != nil {
+		return nil, err
+	}
+	token := Token{Cluster: d.id, Addresses: d.meetingPoints()}
+	defer token.Wipe()
+	d.papers.mu.Lock()
+	if d.papers.root != nil {
+		token.Pin = cert.KeyDigest(d.papers.root)
+	}
+	d.papers.mu.Unlock()
+	if len(token.Addresses) == 0 || token.Pin == [32]byte{} {
+		return nil, fmt.Errorf("this node has no cluster port that others could join at: %w", cloakroom.ErrConflict)
+	}
+	now := d.cfg.Now()
+	token.Expires = now.Add(ttl).Truncate(time.Second)
+	texts := make([]string, 0, count)
+	for range count {
+		text, err := d.createJoinToken(ctx, &token, caller, now)
+		if err != nil {
+			return nil, fmt.Errorf("create join token: %w", err)
+		}
+		texts = append(texts, text)
+	}
+	return texts, nil
+}
+
+func (d *Door) createJoinToken(ctx context.Context, token *Token, caller string, now time.Time) (string, error) {
+	if _, err := io.ReadFull(rand.Reader, token.Ticket[:]); err != nil {
+		return "", fmt.Errorf("draw ticket: %w", err)
+	}
+	var ok bool
+	if token.Secret, ok = d.joinSecret(&token.Ticket); !ok {
+		return "", cloakroom.ErrSealed
+	}
+	text, err := token.Append(nil)
+	if err != nil {
+		return "", err
+	}
+	defer clear(text)
+	return string(text), d.cluster.Order(ctx, &directory.Command{PutJoinToken: &directory.PutJoinToken{
+		Token: directory.JoinToken{Hash: sha256.Sum256(token.Secret[:]), Expires: token.Expires.UnixMilli(), By: caller}, At: now.UnixMilli()}})
+}
+
+// meetingPoints are the cluster ports that a join token names: this node's and
+// some others'.
+func (d *Door) meetingPoints() []string {
+	var points []string
+	if addr := d.cluster.Addr(); addr != "" {
+		points = append(points, addr)
+	}
+	for _, addr := range d.addresses(d.cluster.Directory().Nodes) {
+		if len(points) < MaxAddresses {
+			points = append(points, addr)
+		}
+	}
+	return points
+}
+
+// joinSecret returns the secret of the join token with that ticket, by whose
+// hash the directory knows it. false: this node has no keys now.
+func (d *Door) joinSecret(ticket *[SecretBytes]byte) (secret [SecretBytes]byte, ok bool) {
+	d.giving.RLock()
+	defer d.giving.RUnlock()
+	if d.keyed.Load() == nil {
+		return secret, false
+	}
+	digest := Digest(ticket)
+	d.keys.CredentialMAC(&secret, &digest)
+	return secret, true
+}
+
+// Admit lets a node have the keys, by word of the principal caller, who has
+// compared the fingerprint with what the node itself shows. One whose registered
+// life answers has them: an admission said again must not be good for its next
+// start.
+func (d *Door) Admit(ctx context.Context, caller, name, fingerprint string) error {
+	if err := d.cfg.Stage.Get().Err(); err != nil {
+		return err
+	}
+	key, err := cert.ParseFingerprint(fingerprint)
+	if err != nil {
+		return cloakroom.Because(cloakroom.ErrMalformed, err.Error())
+	}
+	if info, there := d.cluster.Directory().Node(name); there && info.Key == directory.Digest(key) && info.Seated() && d.Answers(ctx, &info) {
+		return nil
+	}
+	err = d.cluster.Order(ctx, &directory.Command{AdmitNode: &directory.AdmitNode{Name: name, Key: key, At: d.cfg.Now().UnixMilli()}})
+	if err != nil {
+		return fmt.Errorf("admit node: %w", err)
+	}
+	d.cfg.Logger.Info("a node was admitted and may have the keys", "node", name, "by", caller)
+	return nil
+}
+
+// Waits reports whether a custodian has to admit a node: one that has joined, or
+// one that starts again late and asks this one for the keys.
+func (d *Door) Waits(info *directory.NodeInfo) bool {
+	return info.State == directory.Pending ||
+		info.State != directory.Removed && info.Admitted == 0 && d.turned.waits(info.Name, info.Life, d.cfg.Uptime())
+}
+
+// answerTime is how long a node has to show that it is there.
+const answerTime = 2 * time.Second
+
+// Answers reports whether a node answers now, and in its registered life.
+func (d *Door) Answers(ctx context.Context, info *directory.NodeInfo) bool {
+	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	defer cancel()
+	who, err := d.cluster.Reach(ctx, info.Address)
+	return err == nil && who.Node == info.Name && who.Life == info.Life
+}

@@ -1,0 +1,150 @@
+package entry
+
+import (
+	"context"
+	"crypto/x509"
+	"fmt"
+	"net"
+	"slices"
+	"time"
+
+	"cloakroom/cluster"
+	"cloakroom/cluster/cert"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/wire"
+)
+
+const (
+	certBefore = time.Hour // clocks of nodes may differ
+	// defaultCertLife is how long a certificate is good for. It is renewed when
+	// two thirds of that are over.
+	defaultCertLife = 90 * 24 * time.Hour
+	// rootLife is how long a root is good for; no certificate outlives its own.
+	rootLife = 10 * 365 * 24 * time.Hour
+)
+
+// serveRenew signs a new certificate for a registered node, by the key of the
+// connection it asks over.
+func (d *Door) serveRenew(ctx context.Context, from cluster.Peer, body []byte) ([]byte, error) {
+	var req wire.RenewRequest
+	if err := req.Decode(body); err != nil {
+		return nil, err
+	}
+	reply := wire.RenewReply{}
+	reply.Verdict, reply.Text = d.mayRenew(from, req.PublicKey)
+	if reply.Verdict == wire.Granted {
+		info, _ := d.registered(from.Node)
+		var err error
+		if reply.Certificate, reply.Root, err = d.issueFor(&info, req.PublicKey); err != nil {
+			reply.Verdict, reply.Text = wire.NotNow, "it could not be signed"
+			d.cfg.Logger.Error("cannot sign a certificate", "node", from.Node, "error", err)
+		}
+	}
+	if err := d.recordEntry(ctx, from, "node-renew", reply.Verdict); err != nil {
+		reply = wire.RenewReply{Verdict: wire.NotNow, Text: "the audit log cannot be written"}
+	}
+	return reply.Append(nil), nil
+}
+
+// mayRenew says whether a node may have a new certificate: it must be
+// registered, with the key that the connection and the request have.
+func (d *Door) mayRenew(from cluster.Peer, spki []byte) (wire.Verdict, string) {
+	if d.keyed.Load() == nil {
+		return wire.NotNow, "this node is sealed or starting"
+	}
+	info, there := d.registered(from.Node)
+	key := cert.KeyDigest(&x509.Certificate{RawSubjectPublicKeyInfo: spki})
+	switch {
+	case !there:
+		return wire.Stranger, "no node of that name is registered"
+	case info.State == directory.Removed:
+		return wire.Stranger, removedText
+	case key != from.Key || info.Key != directory.Digest(key):
+		return wire.Differs, "another TLS key is registered for the node"
+	}
+	return wire.Granted, ""
+}
+
+// issueFor signs a certificate for another node, as long as there are keys.
+func (d *Door) issueFor(info *directory.NodeInfo, spki []byte) (leaf, root []byte, err error) {
+	d.giving.RLock()
+	defer d.giving.RUnlock()
+	if d.keyed.Load() == nil {
+		return nil, nil, errNoKeys
+	}
+	return d.issue(requestOf(info), spki)
+}
+
+// requestOf is that for a certificate of a registered node, which gets no more
+// than it has earned. One that waits for a person can ask others, and pass for
+// nobody: no server is believed with it. One that was admitted can be called
+// back. The names of its registration it gets once it has had the keys: until
+// then they are what it asked for, and might be another's.
+func requestOf(info *directory.NodeInfo) cert.Request {
+	req := cert.Request{Node: info.Name, Waiting: !info.Joined()}
+	if info.Seated() {
+		req.Hosts = hostsOf(info.Address, info.API)
+	}
+	return req
+}
+
+// issue signs a certificate for a node's public key, and returns it with the
+// root it is good under. Whoever calls holds d.giving, or has the keys to itself.
+func (d *Door) issue(req cert.Request, spki []byte) (leaf, root []byte, err error) {
+	public, err := x509.ParsePKIXPublicKey(spki)
+	if err != nil {
+		return nil, nil, fmt.Errorf("read public key: %w", err)
+	}
+	authority, err := d.authority()
+	if err != nil {
+		return nil, nil, err
+	}
+	from := d.cfg.Now().Add(-certBefore)
+	until := d.cfg.Now().Add(d.certLife())
+	if until.After(authority.NotAfter) {
+		until = authority.NotAfter
+	}
+	req.Cluster, req.PublicKey, req.NotBefore, req.NotAfter, req.Rand = d.id, public, from, until, d.cfg.Random
+	leaf, err = cert.Issue(authority, d.keys.CA(), req)
+	return leaf, authority.Raw, err
+}
+
+// authority returns the root to sign under: the node's own as long as it has
+// the newest CA key and outlives a certificate, else a new one under that key.
+// Roots of different nodes may differ in their bytes and hold the same key,
+// which is what verification uses.
+func (d *Door) authority() (*x509.Certificate, error) {
+	d.papers.mu.Lock()
+	root := d.papers.root
+	d.papers.mu.Unlock()
+	now := d.cfg.Now()
+	if root != nil && d.keys.CAPublicKey().Equal(root.PublicKey) && root.NotAfter.After(now.Add(d.certLife())) && root.NotBefore.Before(now) {
+		return root, nil
+	}
+	der, err := cert.NewRoot(d.keys.CA(), d.id, now.Add(-certBefore), now.Add(rootLife), d.cfg.Random)
+	if err != nil {
+		return nil, err
+	}
+	return x509.ParseCertificate(der)
+}
+
+func (d *Door) certLife() time.Duration {
+	if d.cfg.CertificateLife > 0 {
+		return d.cfg.CertificateLife
+	}
+	return defaultCertLife
+}
+
+// hostsOf returns the hosts of addresses, each once. What is no host:port, and
+// an address that means all of them, names nothing.
+func hostsOf(addresses ...string) []string {
+	var hosts []string
+	for _, addr := range addresses {
+		host, _, err := net.SplitHostPort(addr)
+		if ip := net.ParseIP(host); err != nil || host == "" || ip != nil && ip.IsUnspecified() || slices.Contains(hosts, host) {
+			continue
+		}
+		hosts = append(hosts, host)
+	}
+	return hosts
+}

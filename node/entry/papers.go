@@ -1,0 +1,163 @@
+package entry
+
+import (
+	"crypto/ecdsa"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"cloakroom/cluster/cert"
+	"cloakroom/node/folder"
+)
+
+// papers are the node's TLS key and certificate, and the root behind it. The
+// key lies on the heap like any TLS key; the directory knows the node by it.
+type papers struct {
+	keeping sync.Mutex // held while new ones are put into force; taken before mu
+
+	mu   sync.Mutex
+	key  *ecdsa.PrivateKey
+	leaf *x509.Certificate // nil: the node has none yet
+	root *x509.Certificate
+}
+
+var errNoPapers = errors.New("this node has no certificate yet")
+
+// openKey reads the key of the folder, or makes one and keeps it there.
+func (p *papers) openKey(f *folder.Folder, random io.Reader) error {
+	if p.own() != nil {
+		return nil
+	}
+	key, err := folderKey(f)
+	if err != nil {
+		return err
+	}
+	if key == nil {
+		made, text, err := NewTLSKey(random)
+		if err != nil {
+			return err
+		}
+		defer clear(text)
+		if f != nil {
+			if err := f.SaveKey(text); err != nil {
+				return err
+			}
+		}
+		key = made
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.key = key
+	return nil
+}
+
+// own returns the node's TLS key, nil as long as there is none.
+func (p *papers) own() *ecdsa.PrivateKey {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.key
+}
+
+// current returns what TLS presents, leaf and root, and the pool of the root.
+func (p *papers) current() (tls.Certificate, *x509.CertPool, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.leaf == nil {
+		return tls.Certificate{}, nil, errNoPapers
+	}
+	roots := x509.NewCertPool()
+	roots.AddCert(p.root)
+	return tls.Certificate{Certificate: [][]byte{p.leaf.Raw, p.root.Raw}, PrivateKey: p.key, Leaf: p.leaf}, roots, nil
+}
+
+// set takes over a certificate and its root after making sure that they belong
+// together, and to the key.
+func (p *papers) set(leafDER, rootDER []byte) error {
+	leaf, err := x509.ParseCertificate(leafDER)
+	if err != nil {
+		return fmt.Errorf("read certificate: %w", err)
+	}
+	root, err := x509.ParseCertificate(rootDER)
+	if err != nil {
+		return fmt.Errorf("read root certificate: %w", err)
+	}
+	if err := leaf.CheckSignatureFrom(root); err != nil {
+		return fmt.Errorf("the root did not sign the certificate: %w", err)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.key.PublicKey.Equal(leaf.PublicKey) {
+		return errors.New("the certificate is for another TLS key than this node's")
+	}
+	p.leaf, p.root = leaf, root
+	return nil
+}
+
+// spki returns the public key in DER.
+func (p *papers) spki() ([]byte, error) { return x509.MarshalPKIXPublicKey(&p.own().PublicKey) }
+
+// dueAt is when the certificate should be replaced: two thirds into its life.
+func (p *papers) dueAt() (time.Time, bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.leaf == nil {
+		return time.Time{}, false
+	}
+	life := p.leaf.NotAfter.Sub(p.leaf.NotBefore)
+	return p.leaf.NotBefore.Add(life * 2 / 3), true
+}
+
+// due reports whether the certificate should be replaced by now.
+func (p *papers) due(now time.Time) bool {
+	at, has := p.dueAt()
+	return has && !now.Before(at)
+}
+
+// named reports whether the certificate is that of a server with those names
+// and no others.
+func (p *papers) named(hosts []string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.leaf == nil || cert.Waits(p.leaf) || len(hosts)+1 != len(p.leaf.DNSNames)+len(p.leaf.IPAddresses) {
+		return false
+	}
+	return !slices.ContainsFunc(hosts, func(host string) bool { return p.leaf.VerifyHostname(host) != nil })
+}
+
+// waits reports whether the certificate is that of a node that waits to be
+// admitted.
+func (p *papers) waits() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.leaf != nil && cert.Waits(p.leaf)
+}
+
+// readChain takes over what node.crt holds: the certificate, then the root.
+func (p *papers) readChain(text []byte) error {
+	leaf, rest := pem.Decode(text)
+	root, rest := pem.Decode(rest)
+	if leaf == nil || root == nil || len(rest) > 0 {
+		return errors.New("node.crt: want the certificate and behind it the root, in PEM")
+	}
+	return p.set(leaf.Bytes, root.Bytes)
+}
+
+// sameAuthority makes sure that a root has the CA key that this node trusts.
+func (p *papers) sameAuthority(der []byte) error {
+	root, err := x509.ParseCertificate(der)
+	if err != nil {
+		return fmt.Errorf("read root certificate: %w", err)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if cert.KeyDigest(root) != cert.KeyDigest(p.root) {
+		return errors.New("the root has another key than the cluster's CA")
+	}
+	return nil
+}

@@ -1,0 +1,28 @@
+package entry
+
+import (
+	"cloakroom/cluster"
+)
+
+// Port makes what package cluster needs to meet the others.
+func (d *Door) Port() (*cluster.Network, error) {
+	if err := d.openPapers(); err != nil {
+		return nil, err
+	}
+	own, roots, err := d.papers.current()
+	if err != nil {
+		return nil, err
+	}
+	conf := &cluster.Network{
+		Listen: d.cfg.Network.Listen, Advertise: d.cfg.Network.Advertise, Zone: d.cfg.Network.Zone,
+		Certificate: own, Roots: roots, Gossip: true,
+		Gate: cluster.Gate{Welcome: d.welcome, Keys: d.giveKeys, Renew: d.serveRenew, Pin: d.pinned, Prove: d.proveKeys,
+			Unregistered: d.cfg.Folder == nil}, // those beside this one, in its process
+		API: d.cfg.Network.API,
+	}
+	if d.cfg.Folder != nil {
+		conf.Boot = d.cfg.Folder.Node().Boot
+		conf.Seeds = d.cfg.Folder.Node().Peers // none: it founds its cluster, or was alone in it
+	}
+	return conf, nil
+}

@@ -1,0 +1,176 @@
+package entry
+
+import (
+	"context"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"cloakroom/cluster/cert"
+	"cloakroom/cluster/wire"
+	"cloakroom/node/folder"
+)
+
+// openPapers reads key and certificate from the folder. Without a folder, or
+// where there is none yet, it makes them, which takes the keys of the cluster.
+func (d *Door) openPapers() error {
+	if err := d.papers.openKey(d.cfg.Folder, d.cfg.Random); err != nil {
+		return err
+	}
+	if d.cfg.Folder != nil {
+		chain, err := d.cfg.Folder.Certificate()
+		if err == nil {
+			return d.papers.readChain(chain)
+		}
+		if !errors.Is(err, folder.ErrMissing) {
+			return err
+		}
+	}
+	if d.keys == nil {
+		return errNoPapers
+	}
+	spki, err := d.papers.spki()
+	if err != nil {
+		return err
+	}
+	leaf, root, err := d.issue(d.ownRequest(), spki)
+	if err != nil {
+		return err
+	}
+	return d.keepPapers(leaf, root)
+}
+
+// keepPapers puts a new certificate into force: into the folder, then at the
+// port. Connections that are open stay.
+func (d *Door) keepPapers(leaf, root []byte) error {
+	d.papers.keeping.Lock() // a start and Tend may both renew
+	defer d.papers.keeping.Unlock()
+	if err := d.papers.set(leaf, root); err != nil {
+		return err
+	}
+	if d.cfg.Folder != nil {
+		text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: leaf})
+		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: root})...)
+		if err := d.cfg.Folder.SaveCertificate(text); err != nil {
+			return err
+		}
+		if err := d.cfg.Folder.Update(func(node *folder.Node) { node.CA = slices.Clone(root) }); err != nil {
+			return err
+		}
+	}
+	if d.cluster == nil {
+		return nil
+	}
+	own, roots, err := d.papers.current()
+	if err != nil {
+		return err
+	}
+	return d.cluster.Trust(own, roots)
+}
+
+// ownRequest is that for a certificate of this node, which it signs itself.
+func (d *Door) ownRequest() cert.Request { return cert.Request{Node: d.cfg.Name, Hosts: d.hosts()} }
+
+// hosts are the names under which clients may reach this node's listeners.
+func (d *Door) hosts() []string {
+	if d.cfg.Network == nil {
+		return nil
+	}
+	return hostsOf(d.cfg.Network.Advertise, d.cfg.Network.API)
+}
+
+// ShowNames gives this node the certificate that it signs for itself, with the
+// names under which it is reached now, unless it has that one. Where a founding
+// begins anew there is one of the keys before; a node that was sealed or off for
+// long may have one that nobody accepts any more.
+func (d *Door) ShowNames(ctx context.Context) error {
+	if d.papers.named(d.hosts()) && d.outlives(d.keys) && !d.papers.due(d.cfg.Now()) {
+		return nil
+	}
+	return d.Renew(ctx)
+}
+
+// Tend replaces the certificate in time, and remembers who the others
+// are. It ends with ctx.
+func (d *Door) Tend(ctx context.Context) {
+	life := d.certLife()
+	pause := time.NewTicker(min(max(life/100, 20*time.Millisecond), time.Second))
+	defer pause.Stop()
+	var next time.Time // not before then, however clocks differ
+	complained := false
+	for news := d.cluster.News(); ; {
+		select {
+		case <-pause.C:
+		case <-news: // who the others are may have changed
+		case <-ctx.Done():
+			return
+		}
+		news = d.cluster.News() // before the look, or what comes while it is written is missed
+		err := d.rememberOthers()
+		if err == nil && d.papers.due(d.cfg.Now()) && !d.cfg.Now().Before(next) {
+			if err = d.Renew(ctx); err == nil {
+				d.cfg.Logger.Info("renewed the certificate of this node")
+				next = d.cfg.Now().Add(life / 10)
+			} else {
+				next = d.cfg.Now().Add(min(life/100, time.Minute))
+			}
+		}
+		if err != nil && !complained {
+			d.cfg.Logger.Warn("cannot tend to the papers of this node", "error", err)
+		}
+		complained = err != nil
+	}
+}
+
+// Renew gets a new certificate: signed here where the keys are, else by
+// another node.
+func (d *Door) Renew(ctx context.Context) error {
+	spki, err := d.papers.spki()
+	if err != nil {
+		return err
+	}
+	d.giving.RLock()
+	if d.keyed.Load() != nil {
+		leaf, root, err := d.issue(d.ownRequest(), spki)
+		d.giving.RUnlock()
+		if err != nil {
+			return err
+		}
+		return d.keepPapers(leaf, root)
+	}
+	d.giving.RUnlock()
+	var faults []error
+	for _, addr := range d.Others() {
+		err := d.renewAt(ctx, addr, spki)
+		if err == nil {
+			return nil
+		}
+		faults = append(faults, err)
+	}
+	return errors.Join(append(faults, errors.New("no other node renewed it"))...)
+}
+
+// renewTime bounds one request for a certificate.
+const renewTime = 5 * time.Second
+
+func (d *Door) renewAt(ctx context.Context, addr string, spki []byte) error {
+	ctx, cancel := context.WithTimeout(ctx, renewTime)
+	defer cancel()
+	body, who, err := d.cluster.AskAt(ctx, addr, wire.Renew, (&wire.RenewRequest{PublicKey: spki}).Append(nil))
+	if err != nil {
+		return err
+	}
+	var reply wire.RenewReply
+	if err := reply.Decode(body); err != nil {
+		return fmt.Errorf("renew at %s: %w", who.Node, err)
+	}
+	if reply.Verdict != wire.Granted {
+		return &Refusal{Verdict: reply.Verdict, By: who.Node, Text: reply.Text}
+	}
+	if err := d.papers.sameAuthority(reply.Root); err != nil {
+		return fmt.Errorf("renew at %s: %w", who.Node, err)
+	}
+	return d.keepPapers(slices.Clone(reply.Certificate), slices.Clone(reply.Root))
+}

@@ -1,0 +1,34 @@
+package entry
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"cloakroom/cluster/directory"
+)
+
+// Settings is what a node's file says about settings of the whole cluster. A zero
+// value says nothing.
+type Settings struct {
+	Shards, Replication int
+	RecoveryMode        string
+	DeadAfter, Handover time.Duration
+}
+
+// Against returns where the file disagrees with the cluster.
+func (s Settings) Against(shards int, all *directory.Settings) error {
+	var faults []error
+	hold := func(name string, here, there any, given bool) {
+		if given && here != there {
+			faults = append(faults, fmt.Errorf("%s is %v in the node's file and %v in the cluster: take it out of the file, or say %v",
+				name, here, there, there))
+		}
+	}
+	hold("cluster.shards", s.Shards, shards, s.Shards != 0)
+	hold("cluster.replication", s.Replication, all.Replication, s.Replication != 0)
+	hold("recovery.mode", s.RecoveryMode, all.RecoveryMode, s.RecoveryMode != "")
+	hold("cluster.dead_after", s.DeadAfter, all.DeadAfter(), s.DeadAfter != 0)
+	hold("cluster.handover_window", s.Handover, all.Handover(), s.Handover != 0)
+	return errors.Join(faults...)
+}

@@ -1,0 +1,144 @@
+package entry
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"cloakroom/cluster/wire"
+	"cloakroom/node/stage"
+	"cloakroom/securemem/keyring"
+)
+
+// AwaitKeys waits until another node hands the keys over, or custodians bring them.
+// byPeople says which. The caller owns the keys.
+func (d *Door) AwaitKeys(ctx context.Context) (keys *keyring.Keyring, byPeople bool, err error) {
+	d.cfg.Stage.Set(stage.Sealed)
+	pause := time.NewTicker(askEvery)
+	defer pause.Stop()
+	for asked := 1; ; asked++ {
+		keys, err := d.askForKeys(ctx)
+		if errors.Is(err, errRemoved) {
+			d.cfg.Stage.Set(stage.Removed)
+			return nil, false, err
+		}
+		if err != nil {
+			return nil, false, err
+		}
+		if keys != nil {
+			return keys, false, nil
+		}
+		if asked == tellAfter && d.cfg.Stage.Get() == stage.Sealed {
+			d.cfg.Logger.Warn("this node is sealed and waits for its keys: another node gives them as soon as it has them; if all nodes stood still, give one of them the shares with 'cloakroom unseal'",
+				"asked", strings.Join(d.Others(), ", "))
+		}
+		select {
+		case keys := <-d.brought:
+			return keys, true, nil
+		case <-pause.C:
+		case <-ctx.Done():
+			if len(d.brought) > 0 {
+				return <-d.brought, true, nil
+			}
+			return nil, false, fmt.Errorf("wait for the keys: %w", ctx.Err())
+		}
+	}
+}
+
+// askForKeys asks each of the others once for the keys. It returns no keys if
+// nobody gives them now, and an error where asking again can't help.
+func (d *Door) askForKeys(ctx context.Context) (*keyring.Keyring, error) {
+	var pending, final, other *Refusal
+	others := d.Others()
+	for _, addr := range others {
+		keys, err := d.askKeysAt(ctx, addr)
+		if err == nil {
+			return keys, nil
+		}
+		d.cfg.Logger.Debug("no keys yet", "at", addr, "error", err)
+		var refusal *Refusal
+		switch {
+		case !errors.As(err, &refusal):
+		case refusal.Verdict == wire.Unadmitted:
+			pending = refusal
+		case refusal.Verdict.Final():
+			final = refusal
+		default:
+			other = refusal
+		}
+	}
+	switch {
+	case final != nil && final.Verdict == wire.Stranger:
+		return nil, d.removed(ctx, final)
+	case final != nil:
+		return nil, final
+	case pending != nil && d.cfg.Stage.Get() != stage.Pending:
+		d.cfg.Stage.Set(stage.Pending)
+		d.cfg.Logger.Warn("this node waits to be admitted", "fingerprint", d.Fingerprint(), "reason", pending.Text)
+	case pending == nil && other != nil && d.papers.waits():
+		if err := d.Renew(ctx); err == nil && !d.papers.waits() {
+			return d.askForKeys(ctx) // admitted: now it can be called back
+		}
+	}
+	return nil, nil
+}
+
+// askKeysAt asks one node for the keys. What it gives is of use only once the
+// directory has confirmed version and hash ([Door.CheckKeys]); its word that
+// they are right counts nothing.
+func (d *Door) askKeysAt(ctx context.Context, addr string) (*keyring.Keyring, error) {
+	ctx, cancel := context.WithTimeout(ctx, giveTime+2*time.Second)
+	defer cancel()
+	mine, err := NewRequest()
+	if err != nil {
+		return nil, err
+	}
+	req := wire.KeysRequest{SealEpoch: d.sealEpoch(), Key: mine.Public(), Address: d.cluster.Addr()}
+	if d.cfg.Folder != nil {
+		req.Boot = d.cfg.Folder.Node().Boot
+	}
+	body, who, err := d.cluster.AskAt(ctx, addr, wire.Keys, req.Append(nil))
+	if err != nil {
+		return nil, fmt.Errorf("ask for the keys: %w", err)
+	}
+	var reply wire.KeysReply
+	if err := reply.Decode(body); err != nil {
+		return nil, fmt.Errorf("ask %s for the keys: %w", who.Node, err)
+	}
+	if reply.Verdict != wire.Granted {
+		return nil, &Refusal{Verdict: reply.Verdict, By: who.Node, Text: reply.Text}
+	}
+	var keys *keyring.Keyring
+	err = mine.Open(ctx, d.cfg.Memory, d.parties(who.Node, d.cfg.Name, d.cluster.Life(), who), reply.Encapsulated, reply.Sealed, func(blob []byte) (err error) {
+		keys, err = keyring.Decode(d.KeyringConfig(), blob)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("keys from %s: %w", who.Node, err)
+	}
+	if keys.Version() != reply.Version || keys.Hash() != reply.Hash || !d.outlives(keys) {
+		keys.Close()
+		return nil, fmt.Errorf("keys from %s: not the version that it says, or of another cluster's CA", who.Node)
+	}
+	d.cfg.Logger.Info("took the keys over", "from", who.Node, "version", reply.Version)
+	return keys, nil
+}
+
+// removed is what becomes of a node that the cluster has removed: with a new
+// token it joins anew, in its old folder.
+func (d *Door) removed(ctx context.Context, why *Refusal) error {
+	if len(d.cfg.JoinToken) == 0 || d.rejoined {
+		return errors.Join(errRemoved, why)
+	}
+	d.rejoined = true // a token is good for one entry
+	d.cfg.Logger.Warn("this node was removed from the cluster, and joins it anew by its token", "reason", why.Text)
+	if err := d.enterByToken(ctx); err != nil {
+		return errors.Join(errRemoved, err)
+	}
+	return nil
+}
+
+// errRemoved is the last word to a node that the cluster has removed.
+var errRemoved = errors.New("this node was removed from the cluster: give it a new join token to join anew")

@@ -1,0 +1,71 @@
+package entry
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+
+	"cloakroom/cluster/cert"
+	"cloakroom/node/folder"
+)
+
+// folderKey reads the TLS key in the folder, nil if there is none.
+func folderKey(f *folder.Folder) (*ecdsa.PrivateKey, error) {
+	if f == nil {
+		return nil, nil
+	}
+	text, err := f.Key()
+	if errors.Is(err, folder.ErrMissing) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return parseTLSKey(text)
+}
+
+// NewTLSKey makes the TLS key of a node, and its text: P-256 in PEM of PKCS #8.
+// It is the one secret in a node's folder.
+func NewTLSKey(random io.Reader) (key *ecdsa.PrivateKey, text []byte, err error) {
+	if key, err = ecdsa.GenerateKey(elliptic.P256(), random); err != nil {
+		return nil, nil, fmt.Errorf("make TLS key: %w", err)
+	}
+	der, err := x509.MarshalPKCS8PrivateKey(key)
+	if err != nil {
+		return nil, nil, fmt.Errorf("write TLS key: %w", err)
+	}
+	defer clear(der)
+	return key, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), nil
+}
+
+// parseTLSKey reads a PEM of a P-256 key.
+func parseTLSKey(text []byte) (*ecdsa.PrivateKey, error) {
+	block, _ := pem.Decode(text)
+	if block == nil {
+		return nil, errors.New("node.key is no PEM file")
+	}
+	defer clear(block.Bytes)
+	parsed, err := x509.ParsePKCS8PrivateKey(block.Bytes)
+	if err != nil {
+		return nil, errors.New("node.key holds no key in PKCS #8") // the cause may quote it
+	}
+	key, is := parsed.(*ecdsa.PrivateKey)
+	if !is || key.Curve != elliptic.P256() {
+		return nil, errors.New("node.key: want a key on P-256")
+	}
+	return key, nil
+}
+
+// FingerprintOf returns the fingerprint of a TLS key.
+func FingerprintOf(key *ecdsa.PublicKey) string {
+	spki, err := x509.MarshalPKIXPublicKey(key)
+	if err != nil {
+		panic("node: a key on P-256 can be written")
+	}
+	return cert.Fingerprint(sha256.Sum256(spki))
+}

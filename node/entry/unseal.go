@@ -1,0 +1,142 @@
+package entry
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/node/folder"
+	"cloakroom/node/operator"
+	"cloakroom/node/stage"
+	"cloakroom/securemem"
+	"cloakroom/securemem/hybrid"
+	"cloakroom/securemem/keyring"
+	"cloakroom/securemem/recovery"
+)
+
+// Unseal takes one share, in guarded memory. With the last one needed it opens
+// the keyring file of this node and gives it the keys. A share that does not
+// help is [cloakroom.ErrShare], with the reason, and changes nothing. A node
+// that has its keys says so and looks at no share.
+func (d *Door) Unseal(_ context.Context, share []byte) (operator.UnsealStatus, error) {
+	switch d.cfg.Stage.Get() {
+	case stage.Sealed, stage.Pending:
+	case stage.Starting, stage.Ready:
+		return operator.UnsealStatus{}, nil
+	default:
+		return operator.UnsealStatus{Sealed: true}, cloakroom.Because(cloakroom.ErrState, "this node is "+d.cfg.Stage.Get().String()+" and has no keys to unseal")
+	}
+	u := &d.unsealing
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if err := d.beginUnseal(); err != nil {
+		return operator.UnsealStatus{Sealed: true}, err
+	}
+	have, seed, err := u.gathering.Offer(share)
+	status := d.UnsealStatus(have)
+	if err != nil || seed == nil {
+		return status, err
+	}
+	keys, err := d.OpenKeyring(u.file, seed)
+	if err != nil {
+		return status, err
+	}
+	version := keys.Version()
+	if !d.Bring(keys) {
+		keys.Close()
+	}
+	d.cfg.Logger.Info("unsealed by its custodians", "version", version)
+	status.Sealed, status.LapsesSec = false, 0
+	return status, nil
+}
+
+// OpenKeyring opens a keyring file with the seed that shares made, and destroys the seed.
+func (d *Door) OpenKeyring(file []byte, seed *securemem.Secret) (*keyring.Keyring, error) {
+	defer seed.Destroy()
+	keys, _, err := keyring.OpenFile(d.KeyringConfig(), file, hybrid.NewIdentity(seed))
+	if errors.Is(err, keyring.ErrFile) {
+		return nil, d.damagedKeyring(err)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("unseal: %w", err)
+	}
+	return keys, nil
+}
+
+// beginUnseal makes ready for shares. The mutex of unsealing is held.
+func (d *Door) beginUnseal() (err error) {
+	u := &d.unsealing
+	if u.closed {
+		return cloakroom.ErrUnavailable
+	}
+	if u.gathering == nil {
+		u.gathering, u.file, err = d.NewGathering()
+	}
+	return err
+}
+
+// NewGathering reads the keyring file, whose header says whose shares open it.
+func (d *Door) NewGathering() (*recovery.Gathering, []byte, error) {
+	if d.cfg.Folder == nil {
+		return nil, nil, cloakroom.Because(cloakroom.ErrState, "this node keeps nothing on disk")
+	}
+	file, err := d.cfg.Folder.Keyring()
+	if errors.Is(err, folder.ErrMissing) {
+		return nil, nil, cloakroom.Because(cloakroom.ErrState, "this node has no keyring file yet: unseal another node, it hands the keys over")
+	}
+	if err != nil {
+		return nil, nil, fmt.Errorf("unseal: %w", err)
+	}
+	header, err := keyring.ReadFileHeader(file)
+	if err != nil {
+		return nil, nil, d.damagedKeyring(err)
+	}
+	if directory.ID(header.Cluster) != d.id {
+		return nil, nil, d.damagedKeyring(errors.New("it is of another cluster than node.json"))
+	}
+	gathering, err := recovery.NewGathering(recovery.Config{Memory: d.cfg.Memory, Cluster: d.id, Public: header.Recovery, Now: d.cfg.Now})
+	return gathering, file, err
+}
+
+// damagedKeyring is what a custodian is told who can do nothing about it.
+func (d *Door) damagedKeyring(err error) error {
+	d.cfg.Logger.Error("keyring file cannot be used", "error", err)
+	return cloakroom.Because(cloakroom.ErrState, "the keyring file of this node is damaged: unseal another node, it hands the keys over")
+}
+
+// UnsealProgress tells how far an unseal is.
+func (d *Door) UnsealProgress() operator.UnsealStatus {
+	u := &d.unsealing
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if at := d.cfg.Stage.Get(); at != stage.Sealed && at != stage.Pending {
+		return operator.UnsealStatus{}
+	}
+	if d.beginUnseal() != nil {
+		return operator.UnsealStatus{Sealed: true}
+	}
+	return d.UnsealStatus(u.gathering.Progress())
+}
+
+// UnsealStatus says for operators how far a gathering is.
+func (d *Door) UnsealStatus(p recovery.Progress) operator.UnsealStatus {
+	s := operator.UnsealStatus{Sealed: true, Given: p.Have, Needed: p.Threshold}
+	if !p.Until.IsZero() {
+		s.LapsesSec = max(int(p.Until.Sub(d.cfg.Now()).Round(time.Second)/time.Second), 1)
+	}
+	return s
+}
+
+// Bring gives the node the keys that custodians unsealed. It returns false if
+// it has some already; then keys stay the caller's.
+func (d *Door) Bring(keys *keyring.Keyring) bool {
+	select {
+	case d.brought <- keys:
+		return true
+	default:
+		return false
+	}
+}

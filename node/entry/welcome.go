@@ -1,0 +1,182 @@
+package entry
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/x509"
+	"fmt"
+	"time"
+
+	"cloakroom/cluster"
+	"cloakroom/cluster/cert"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/wire"
+	"cloakroom/internal/wait"
+)
+
+// welcome answers somebody who has a join token and no certificate, or has
+// neither: request may be anything.
+func (d *Door) welcome(ctx context.Context, from cluster.Stranger, request []byte) []byte {
+	var req wire.EnterRequest
+	defer func() { clear(req.Ticket[:]) }()
+	reply := wire.EnterReply{Verdict: wire.Unreadable, Text: "this version cannot read the request: are both of one release?"}
+	if err := req.Decode(request); err == nil {
+		reply = d.letIn(ctx, &req, func(secret *[SecretBytes]byte) bool { return Signed(secret, from.Bound, request) })
+	}
+	d.entries.count(reply.Verdict)
+	if reply.Verdict == wire.NotNow {
+		return reply.Append(nil)
+	}
+	by, key := "", "" // of a stranger anything may be said
+	if csr, err := readCSR(req.Certificate); reply.Verdict == wire.Granted && err == nil {
+		by, key = req.Node, cert.Fingerprint(cert.KeyDigest(csr))
+	}
+	alone, err := d.noteEntry(ctx, by, "node-enter", key, reply.Verdict)
+	if err != nil {
+		reply = wire.EnterReply{Verdict: wire.NotNow, Text: "the audit log cannot be written"}
+	}
+	if alone {
+		d.tellOfEntry(&req, &reply, from.Addr)
+	}
+	return reply.Append(nil)
+}
+
+// tellOfEntry logs how somebody who wanted to join was answered.
+func (d *Door) tellOfEntry(req *wire.EnterRequest, reply *wire.EnterReply, from string) {
+	switch reply.Verdict {
+	case wire.Granted:
+		d.cfg.Logger.Info("a node has joined", "node", req.Node, "from", from, "pending", reply.Pending)
+	case wire.UsedToken:
+		d.cfg.Logger.Warn("a join token was used a second time: whoever has it should not", "from", from)
+	case wire.NotNow:
+	default:
+		d.cfg.Logger.Warn("a node was not let in", "from", from, "verdict", reply.Verdict.String())
+	}
+}
+
+// letIn decides about a request to join, which signed says to be made with that
+// secret. What it says about a token it says only to its holder.
+func (d *Door) letIn(ctx context.Context, req *wire.EnterRequest, signed func(secret *[SecretBytes]byte) bool) (reply wire.EnterReply) {
+	refuse := func(v wire.Verdict, text string) wire.EnterReply { return wire.EnterReply{Verdict: v, Text: text} }
+	secret, ok := d.joinSecret(&req.Ticket)
+	defer clear(secret[:])
+	if !ok || d.cluster.Directory().Epoch == 0 {
+		return refuse(wire.NotNow, "this node is sealed or starting")
+	}
+	hash := directory.Digest(sha256.Sum256(secret[:]))
+	if !signed(&secret) || !d.knowsToken(ctx, hash) {
+		return refuse(wire.BadToken, "the join token is not known: it is of another cluster, or ended long ago. Make a new one with 'cloakroom join-token create'")
+	}
+	verdict, text, info := d.register(ctx, hash, req)
+	if verdict == wire.Granted {
+		reply, verdict, text = d.certifyNew(info, req)
+	}
+	if verdict != wire.Granted {
+		return refuse(verdict, text)
+	}
+	return reply
+}
+
+// tokenWait is for how long a token that is not known may be on its way here.
+const tokenWait = 300 * time.Millisecond
+
+// knowsToken reports whether the directory has that token, used or not. So
+// nobody without one costs the directory a commit.
+func (d *Door) knowsToken(ctx context.Context, hash directory.Digest) bool {
+	known := func() bool {
+		_, known := d.cluster.Directory().JoinToken(hash)
+		return known
+	}
+	if known() {
+		return true
+	}
+	_ = wait.For(ctx, tokenWait) // look once more either way
+	return known()
+}
+
+// register uses the token up and registers the node, both or neither.
+func (d *Door) register(ctx context.Context, hash directory.Digest, req *wire.EnterRequest) (wire.Verdict, string, directory.NodeInfo) {
+	var none directory.NodeInfo
+	if text := d.disagrees(req); text != "" {
+		return wire.Differs, text, none
+	}
+	csr, err := readCSR(req.Certificate)
+	if err != nil || cert.CheckNode(req.Node) != nil {
+		return wire.Unreadable, "the request for a certificate is malformed, or its signature is wrong", none
+	}
+	info := directory.NodeInfo{Name: req.Node, Address: req.Address, Zone: req.Zone, API: req.API, Key: directory.Digest(cert.KeyDigest(csr))}
+	result, err := d.cluster.ProposeDirectory(ctx, &directory.Command{UseJoinToken: &directory.UseJoinToken{
+		Hash: hash, At: d.cfg.Now().UnixMilli(), Node: info}})
+	if err != nil {
+		return wire.NotNow, "the directory cannot be changed now", none
+	}
+	switch result.Code {
+	case directory.Done, directory.Already:
+		view := d.cluster.Directory()
+		if registered, there := view.Node(req.Node); there && registered.Key == info.Key && registered.State != directory.Removed {
+			return wire.Granted, "", registered
+		}
+		if !view.Settings.SinglePerson { // the view here is behind
+			info.State = directory.Pending
+		}
+		return wire.Granted, "", info
+	case directory.Used:
+		return wire.UsedToken, result.Detail + ", and each lets in one node", none
+	case directory.Expired:
+		return wire.OldToken, result.Detail + ". Make a new one with 'cloakroom join-token create'", none
+	case directory.Conflict, directory.Exhausted:
+		if there, known := d.cluster.Directory().Node(req.Node); known && there.Joined() && there.Key != info.Key {
+			return wire.Taken, takenText(req.Node), none
+		}
+		return wire.Taken, result.Detail, none
+	case directory.NotFound:
+		return wire.BadToken, result.Detail, none
+	default:
+		return wire.Unreadable, result.Detail, none
+	}
+}
+
+// takenText tells a newcomer whose name is taken what to do. It may be the node that
+// has the name, started without its disk.
+func takenText(name string) string {
+	return fmt.Sprintf("a node called %s is in the cluster, and has a folder of its own: if this is that node, see that its disk is mounted. A different node needs a different name. If that folder is lost, remove %s first: cloakroom nodes remove %s --dead", name, name, name)
+}
+
+// disagrees holds what a node's file says to what the cluster has decided.
+func (d *Door) disagrees(req *wire.EnterRequest) string {
+	view := d.cluster.Directory()
+	here := Settings{Shards: int(req.Shards), Replication: int(req.Replication), RecoveryMode: req.RecoveryMode}
+	if err := here.Against(len(view.Shards), &view.Settings); err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
+// readCSR reads a request for a certificate and makes sure that its sender has
+// the key. Only the key in it counts.
+func readCSR(der []byte) (*x509.Certificate, error) {
+	csr, err := x509.ParseCertificateRequest(der)
+	if err != nil {
+		return nil, err
+	}
+	if err := csr.CheckSignature(); err != nil {
+		return nil, err
+	}
+	return &x509.Certificate{RawSubjectPublicKeyInfo: csr.RawSubjectPublicKeyInfo, PublicKey: csr.PublicKey}, nil
+}
+
+// certifyNew makes the answer to a node that was registered.
+func (d *Door) certifyNew(info directory.NodeInfo, req *wire.EnterRequest) (wire.EnterReply, wire.Verdict, string) {
+	csr, err := readCSR(req.Certificate)
+	if err != nil {
+		return wire.EnterReply{}, wire.Unreadable, "the request for a certificate is malformed"
+	}
+	leaf, root, err := d.issueFor(&info, csr.RawSubjectPublicKeyInfo)
+	if err != nil {
+		d.cfg.Logger.Error("cannot sign a certificate", "node", info.Name, "error", err)
+		return wire.EnterReply{}, wire.NotNow, "the certificate could not be signed"
+	}
+	peers := d.meetingPoints()
+	return wire.EnterReply{Verdict: wire.Granted, Cluster: d.id, Pending: info.State == directory.Pending,
+		Certificate: leaf, Root: root, Peers: peers}, wire.Granted, ""
+}

@@ -1,0 +1,82 @@
+package node
+
+import (
+	"context"
+	"net"
+	"net/http"
+
+	"cloakroom/node/api"
+	"cloakroom/node/policy"
+	"cloakroom/node/subjects"
+)
+
+// Serve opens the front door on listener, which the node owns from then on,
+// and returns immediately. Close ends it.
+func (n *Node) Serve(listener net.Listener) error {
+	conf := n.cfg.TLS
+	if n.cfg.OwnTLS {
+		conf = n.door.TLS()
+	}
+	server, err := api.New(api.Config{
+		Service: n.service(), Pool: n.memory.Pool(), Listener: listener, TLS: conf,
+		Limits: n.cfg.Limits, Logger: n.cfg.Logger, Fixed: n.cfg.Fixed,
+		Observe: n.metrics.Observe,
+	})
+	if err != nil {
+		return err
+	}
+	n.server = server
+	go func() { n.served <- server.Serve() }() // Close ends the server and waits
+	return nil
+}
+
+// LimitCallers does for a running node what [Config.LimitCallers] does for one
+// to come.
+func (n *Node) LimitCallers(connections, requests, streams, each int) error {
+	if n.server == nil {
+		return nil
+	}
+	var cfg Config
+	cfg.LimitCallers(connections, requests, streams, each)
+	return n.server.Limit(cfg.Limits)
+}
+
+// frontDoor is the api.Service of a node. Requests about subjects go straight to the
+// request path. That does not exist before the node has keys, but no caller gets past
+// Authenticate until then.
+type frontDoor struct {
+	*subjects.Service
+	node *Node
+}
+
+// Authenticate implements api.Service.
+func (f *frontDoor) Authenticate(token []byte) (api.Caller, error) {
+	if err := f.node.Stage().Err(); err != nil {
+		return nil, err
+	}
+	return f.Service.Authenticate(token)
+}
+
+// Refused implements api.Service.
+func (f *frontDoor) Refused(ctx context.Context, req *api.Request, call string, why error) error {
+	return subjects.Refused(ctx, f.node.audit, req, call, why)
+}
+
+// Ready implements api.Service.
+func (f *frontDoor) Ready(verbose bool) ([]byte, error) { return f.node.desk.Ready(verbose) }
+
+// Status implements api.Service.
+func (f *frontDoor) Status(ctx context.Context, req *api.Request) ([]byte, error) {
+	if err := f.Permit(ctx, req, policy.Status); err != nil {
+		return nil, err
+	}
+	return f.node.desk.Status()
+}
+
+// Metrics implements api.Service.
+func (f *frontDoor) Metrics(ctx context.Context, req *api.Request) (http.Handler, error) {
+	if err := f.Permit(ctx, req, policy.Metrics); err != nil {
+		return nil, err
+	}
+	return f.node.metrics, nil
+}

@@ -1,0 +1,268 @@
+package node
+
+import (
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"strings"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/disk"
+	"cloakroom/node/folder"
+	"cloakroom/securemem"
+	"cloakroom/securemem/recovery"
+)
+
+// InitConfig is what a cluster is founded with.
+type InitConfig struct {
+	Folder string
+	FS     disk.FS // default: the machine's
+	Name   string  // of the founding node
+
+	// Of the whole cluster, for good or until somebody changes it.
+	Settings directory.Settings // Replication and LeaseMillis: 0 is the default
+	Shards   int                // 0: 16
+	Schema   []directory.Field  // none: one to begin with
+
+	// Custodians are age recipients: each is sent one share. Without any the
+	// caller prints Shares shares.
+	Custodians []string
+	Shares     int // 0: one per custodian; 1 for a single person, otherwise 3
+	Threshold  int // 0: a majority of the shares, and 2 at least unless SinglePerson
+	// SinglePerson founds a cluster in which nothing needs a second person.
+	SinglePerson bool
+	// Operator, Access and Auditor are age recipients of the tokens of these
+	// roles. Where none is named a custodian gets the token, to pass it on.
+	Operator, Auditor string
+	Access            []string // two, or one for a single person
+
+	// Deliver takes the encrypted files before the folder is made, so that no
+	// cluster is founded whose shares went nowhere. It is needed where there
+	// are custodians.
+	Deliver func(cluster, fingerprint string, files []Delivery) error
+
+	Memory securemem.Config
+	// KeepDumpable leaves the process as it is; for tests, which share it.
+	KeepDumpable bool
+}
+
+// Delivery is an age file for one person.
+type Delivery struct {
+	Name string // of the file
+	For  string // who can open it: "custodian 2", "operator"
+	What string // what is in it, in words
+	Data []byte
+}
+
+// initPlan is an InitConfig that was understood.
+type initPlan struct {
+	cfg        InitConfig
+	foundation foundation
+	shares     int
+	threshold  int
+	custodians []recovery.Holder
+	holders    map[string]recovery.Holder // of tokens, by principal
+	roles      []role
+}
+
+// role is one of the first principals.
+type role struct {
+	name  string
+	grant directory.Grant
+}
+
+// plan fills in defaults and reports all faults.
+func (cfg InitConfig) plan() (*initPlan, error) {
+	if cfg.FS == nil {
+		cfg.FS = disk.OS()
+	}
+	cfg.Settings = settingsOf(cfg.Settings, cfg.SinglePerson)
+	if cfg.Shards == 0 {
+		cfg.Shards = defaultShards
+	}
+	if len(cfg.Schema) == 0 {
+		cfg.Schema = firstSchema()
+	}
+	p := &initPlan{cfg: cfg, holders: map[string]recovery.Holder{}}
+	faults := p.count()
+	p.roles = rolesOf(cfg.SinglePerson, p.shares)
+	faults = append(faults, p.people()...)
+	if cfg.Folder == "" {
+		faults = append(faults, errors.New("node.data is missing: a node that founds a cluster needs a folder"))
+	} else if err := vacant(cfg.FS, cfg.Folder); err != nil {
+		faults = append(faults, err)
+	}
+	if mode := cfg.Settings.RecoveryMode; mode != "none" && mode != directory.Continuous {
+		faults = append(faults, fmt.Errorf("recovery.mode %q is not in this version: want continuous or none", mode))
+	}
+	if !cloakroom.ValidName(cfg.Name) {
+		faults = append(faults, fmt.Errorf("node.name %q: want lower-case letters, digits, '_', '-' and '.', a letter first", cfg.Name))
+	}
+	faults = append(faults, p.rehearse())
+	return p, errors.Join(faults...)
+}
+
+// settingsOf fills in what a cluster is founded with.
+func settingsOf(s directory.Settings, singlePerson bool) directory.Settings {
+	if s.Replication == 0 {
+		s.Replication = replication
+	}
+	if s.LeaseMillis == 0 {
+		s.LeaseMillis = leaseMillis
+	}
+	if s.RecoveryMode == "" {
+		s.RecoveryMode = directory.Continuous
+	}
+	s.SinglePerson, s.Level = singlePerson, directory.Level
+	return s
+}
+
+// count finds how many shares there are, and how many it takes.
+func (p *initPlan) count() (faults []error) {
+	cfg, n := &p.cfg, p.cfg.Shares
+	least, usual := 2, 3
+	if cfg.SinglePerson {
+		least, usual = 1, 1
+	}
+	switch {
+	case len(cfg.Custodians) > 0 && n == 0:
+		n = len(cfg.Custodians)
+	case len(cfg.Custodians) > 0 && n != len(cfg.Custodians):
+		faults = append(faults, fmt.Errorf("%d shares for %d custodians: each custodian gets one share, leave the number out", n, len(cfg.Custodians)))
+	case n == 0:
+		n = usual
+	}
+	k := cfg.Threshold
+	if k == 0 {
+		k = max(n/2+1, least)
+	}
+	switch {
+	case n < 1 || n > recovery.MaxShares:
+		faults = append(faults, fmt.Errorf("%d shares: want 1 to %d", n, recovery.MaxShares))
+	case k < least && k >= 1:
+		faults = append(faults, errors.New("one share alone would open everything: want a threshold of 2 at least, or say --single-person"))
+	case k < 1 || k > n:
+		faults = append(faults, fmt.Errorf("a threshold of %d for %d shares: want %d to %d", k, n, min(least, n), n))
+	}
+	p.shares, p.threshold = max(n, 0), k
+	return faults
+}
+
+// people reads the recipients.
+func (p *initPlan) people() (faults []error) {
+	cfg := &p.cfg
+	read := func(who, text string) (h recovery.Holder) {
+		h, err := recovery.ParseHolder(text)
+		if err != nil {
+			faults = append(faults, fmt.Errorf("%s: %w", who, err))
+		}
+		return h
+	}
+	for i, text := range cfg.Custodians {
+		for j := range i {
+			if cfg.Custodians[j] == text && !cfg.SinglePerson {
+				faults = append(faults, fmt.Errorf("custodians %d and %d are one: one person would hold two shares", j+1, i+1))
+			}
+		}
+		p.custodians = append(p.custodians, read(fmt.Sprintf("custodian %d", i+1), text))
+	}
+	access := roleNames(p.roles, "access")
+	if n := len(cfg.Access); n != 0 && n != len(access) {
+		faults = append(faults, fmt.Errorf("%d recipients for access tokens: want %d", n, len(access)))
+	}
+	for i, name := range access[:min(len(access), len(cfg.Access))] {
+		p.holders[name] = read(name, cfg.Access[i])
+	}
+	for name, text := range map[string]string{"operator": cfg.Operator, "auditor": cfg.Auditor} {
+		if text != "" {
+			p.holders[name] = read(name, text)
+		}
+	}
+	if !cfg.SinglePerson {
+		faults = append(faults, cfg.twofold()...)
+	}
+	if len(p.holders) > 0 && len(cfg.Custodians) == 0 {
+		faults = append(faults, errors.New("recipients for tokens and none for shares: name the custodians"))
+	}
+	if len(cfg.Custodians) > 0 && cfg.Deliver == nil {
+		faults = append(faults, errors.New("no place for the encrypted files: name a folder with --out"))
+	}
+	return faults
+}
+
+// twofold reports a person who holds two roles that are meant to watch each other.
+// With both access tokens, they approve their own requests. With access and a share,
+// they shut the other holder out and stand in. As operator and custodian, they give the
+// keys to a node of their own.
+func (cfg *InitConfig) twofold() (faults []error) {
+	holds := map[string]string{} // recipient → what
+	for i, text := range cfg.Custodians {
+		holds[strings.TrimSpace(text)] = fmt.Sprintf("custodian %d", i+1)
+	}
+	if before := holds[strings.TrimSpace(cfg.Operator)]; before != "" {
+		faults = append(faults, fmt.Errorf("operator and %s are one: one person could let a node of their own have the keys", before))
+	}
+	for i, text := range cfg.Access {
+		text, name := strings.TrimSpace(text), fmt.Sprintf("access-%d", i+1)
+		if before := holds[text]; before != "" {
+			faults = append(faults, fmt.Errorf("%s and %s are one: one person could ask for rights and approve them", before, name))
+		}
+		holds[text] = name
+	}
+	return faults
+}
+
+// rolesOf lists the first principals. Custodians are people of their own where
+// there is more than one person.
+func rolesOf(singlePerson bool, custodians int) []role {
+	grant := func(actions ...directory.Action) directory.Grant {
+		return directory.Grant{Actions: actions, Form: directory.FormMasked}
+	}
+	auditor := grant(directory.Audit, directory.SchemaRead, directory.SchemaWrite, directory.Erase, directory.Status)
+	auditor.AllFields, auditor.AllDomains, auditor.AllIssuers = true, true, true
+	roles := []role{{"operator", grant(directory.Operate, directory.Status, directory.Metrics)}}
+	if singlePerson {
+		return append(roles, role{"access", grant(directory.Access)}, role{"auditor", auditor})
+	}
+	roles = append(roles, role{"access-1", grant(directory.Access)}, role{"access-2", grant(directory.Access)}, role{"auditor", auditor})
+	for i := range custodians {
+		roles = append(roles, role{fmt.Sprintf("custodian-%d", i+1), grant(directory.Custody)})
+	}
+	return roles
+}
+
+// roleNames lists the roles of a kind: "access" is access, access-1, access-2.
+func roleNames(roles []role, kind string) (names []string) {
+	for _, r := range roles {
+		if r.name == kind || len(r.name) > len(kind) && r.name[:len(kind)+1] == kind+"-" {
+			names = append(names, r.name)
+		}
+	}
+	return names
+}
+
+// rehearse holds settings and schema to what the directory takes, with made-up
+// hashes in place of those to come.
+func (p *initPlan) rehearse() error {
+	_, _ = rand.Read(p.foundation.Cluster[:]) // never fails
+	f := &p.foundation
+	f.Format, f.Shards, f.Settings, f.Schema = foundationFormat, p.cfg.Shards, p.cfg.Settings, p.cfg.Schema
+	for _, r := range p.roles {
+		f.Principals = append(f.Principals, founder{Name: r.name, Grant: r.grant, TokenHash: sha256.Sum256([]byte(r.name))})
+	}
+	return f.checkDirectory()
+}
+
+// vacant returns an error if there is something of a node in dir.
+func vacant(fsys disk.FS, dir string) error {
+	f, err := folder.Open(fsys, dir)
+	switch {
+	case errors.Is(err, folder.ErrNone):
+		return nil
+	case err == nil:
+		return errors.Join(fmt.Errorf("%s: %w: start it with `cloakroom node run`; another cluster is founded in a new folder", dir, folder.ErrExists), f.Close())
+	}
+	return err
+}

@@ -1,0 +1,60 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"cloakroom"
+	"cloakroom/internal/wait"
+	"cloakroom/node/entry"
+	"cloakroom/node/record"
+	"cloakroom/securemem/keyring"
+)
+
+// openKeys gets the keys of a node without a folder.
+func (n *Node) openKeys(ctx context.Context) error {
+	var beside []*entry.Door
+	for _, other := range n.cfg.Beside {
+		beside = append(beside, other.door)
+	}
+	keys, err := n.door.KeysBeside(ctx, beside)
+	if err != nil {
+		return err
+	}
+	return n.useKeys(keys, false)
+}
+
+// awaitKeys gets the keys of a node that joins or comes back.
+func (n *Node) awaitKeys(ctx context.Context) error {
+	keys, byPeople, err := n.door.AwaitKeys(ctx)
+	if err != nil {
+		return err
+	}
+	return n.useKeys(keys, byPeople)
+}
+
+// useKeys makes the node the owner of keys. byPeople: custodians brought them.
+func (n *Node) useKeys(keys *keyring.Keyring, byPeople bool) (err error) {
+	n.keys = keys
+	if n.records, err = record.New(record.Config{Keyring: keys, Memory: n.memory, Cluster: n.door.ClusterID()}); err != nil {
+		return err
+	}
+	return n.door.UseKeys(keys, byPeople)
+}
+
+// takeSealing takes the key that this node seals under. The first write would
+// wait for the directory otherwise, and all others behind it.
+func (n *Node) takeSealing(ctx context.Context) error {
+	for {
+		_, _, _, err := n.keys.Sealing(1)
+		passes := errors.Is(err, cloakroom.ErrUnavailable) || errors.Is(err, cloakroom.ErrOverloaded) || errors.Is(err, cloakroom.ErrOutcomeUnknown)
+		if !passes {
+			return err
+		}
+		n.cfg.Logger.Warn("no sealing number yet; trying on", "error", err)
+		if wait.For(ctx, time.Second) != nil {
+			return err
+		}
+	}
+}

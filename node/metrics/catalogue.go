@@ -1,0 +1,189 @@
+package metrics
+
+import (
+	"runtime"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"cloakroom/cluster"
+)
+
+const (
+	gauge   = prometheus.GaugeValue
+	counter = prometheus.CounterValue
+)
+
+// Requests feed these two as they end.
+var (
+	requestSeconds = metric{name: "cloakroom_request_seconds", source: source{labels: []string{"route"}},
+		help: "Time from the header of a request to the last byte of its answer."}
+	requestsTotal = metric{counter, "cloakroom_requests_total", source{labels: []string{"route", "status"}},
+		"Requests answered."}
+)
+
+// topic is one section of the reference.
+type topic struct {
+	title   string
+	metrics []metric
+}
+
+// catalogue lists the metrics that are read from a sample.
+var catalogue = []topic{
+	{"Process and memory", []metric{
+		{gauge, "cloakroom_info", source{[]string{"version", "backend", "lock", "erasure"}, info},
+			"Always 1. The labels say how this node protects its memory."},
+		{gauge, "cloakroom_hardening", source{[]string{"check"}, hardening},
+			"1 if the hardening step is in force, 0 if it failed."},
+		{gauge, "cloakroom_goroutines", one(func(*Sample) int { return runtime.NumGoroutine() }),
+			"Goroutines of the process. The number should fall again when requests end."},
+		{gauge, "cloakroom_memory_locked_bytes", by("purpose", func(s *Sample) map[string]int64 { return s.Memory.Locked }),
+			"Bytes locked into RAM."},
+		{gauge, "cloakroom_memory_mapped_bytes", by("purpose", func(s *Sample) map[string]int64 { return s.Memory.Mapped }),
+			"Bytes mapped outside the Go heap."},
+		{gauge, "cloakroom_arena_limit_bytes", one(func(s *Sample) int64 { return s.Arena.Limit }),
+			"The most bytes that sealed records and their index may take."},
+		{gauge, "cloakroom_arena_used_bytes", one(func(s *Sample) int64 { return s.Arena.Used }),
+			"Bytes of live records and index pages."},
+		{gauge, "cloakroom_arena_mapped_bytes", one(func(s *Sample) int64 { return s.Arena.Mapped }),
+			"Bytes of the chunks that shards hold."},
+		{gauge, "cloakroom_pool_bytes", one(func(s *Sample) int { return s.Pool.Total }),
+			"Size of the pool of guarded request and reply buffers."},
+		{gauge, "cloakroom_pool_used_bytes", one(func(s *Sample) int { return s.Pool.InUse }),
+			"Bytes of the pool that requests hold."},
+		{counter, "cloakroom_pool_refused_total", one(func(s *Sample) uint64 { return s.Pool.Refused }),
+			"Requests that were refused because the pool was empty."},
+	}},
+	{"Shards", []metric{
+		{gauge, "cloakroom_shard_subjects", perShard(func(s *cluster.ShardStatus) int { return s.Subjects }),
+			"Subjects in this node's replica that are not erased."},
+		{gauge, "cloakroom_shard_erased", perShard(func(s *cluster.ShardStatus) int { return s.Erased }),
+			"Marks of erased subjects in this node's replica."},
+		{gauge, "cloakroom_shard_queue_bytes", perShard(func(s *cluster.ShardStatus) int { return s.QueueBytes }),
+			"Bytes of the commands that wait on this node."},
+		{gauge, "cloakroom_shard_lease_seconds", perShard(func(s *cluster.ShardStatus) float64 { return s.Lease.Valid.Seconds() }),
+			"How long this node's replica may still answer reads by itself. At 0 they go to the leader."},
+		{gauge, "cloakroom_shard_leases", perShard(func(s *cluster.ShardStatus) int { return s.Lease.Granted }),
+			"Replicas that hold a read lease from this node's replica."},
+		{counter, "cloakroom_lease_failures_total", one(func(s *Sample) uint64 { return s.Traffic.LeaseFailures }),
+			"Read leases that this node asked for and did not get."},
+	}},
+	{"Raft groups: the shards and the directory", []metric{
+		{gauge, "cloakroom_shard_role", source{[]string{"shard", "role"}, roles},
+			"1 for the role of this node's replica. The directory appears as the shard \"directory\"."},
+		{gauge, "cloakroom_shard_leading", perGroup(func(g *cluster.GroupStatus) int { return oneIf(g.Role == cluster.Leader) }),
+			"1 if this node's replica leads."},
+		{gauge, "cloakroom_shard_leader_known", perGroup(func(g *cluster.GroupStatus) int { return oneIf(g.Leader != "") }),
+			"1 if this node knows a leader, 0 during an election or without a majority."},
+		{gauge, "cloakroom_shard_majority", perGroup(func(g *cluster.GroupStatus) int { return oneIf(g.Majority) }),
+			"1 if this node recently heard a majority of the voters. Without one the shard answers nothing."},
+		{gauge, "cloakroom_shard_tolerates", perGroup(func(g *cluster.GroupStatus) int { return g.Tolerates }),
+			"How many more replicas the shard can lose and still answer."},
+		{gauge, "cloakroom_shard_term", perGroup(func(g *cluster.GroupStatus) uint64 { return g.Term }),
+			"Term of this node's replica. It grows with every election."},
+		{gauge, "cloakroom_shard_applied_index", perGroup(func(g *cluster.GroupStatus) uint64 { return g.Applied }),
+			"Log index of the newest applied command."},
+		{gauge, "cloakroom_shard_lag_entries", perGroup(func(g *cluster.GroupStatus) uint64 { return g.Lag }),
+			"Committed entries that this node has not applied yet."},
+		{gauge, "cloakroom_shard_log_bytes", perGroup(func(g *cluster.GroupStatus) int { return g.LogBytes }),
+			"Bytes of the log in memory."},
+		{gauge, "cloakroom_shard_snapshots_total", perGroup(func(g *cluster.GroupStatus) uint64 { return g.Compactions }),
+			"Snapshots taken to shorten the log."},
+		{counter, "cloakroom_snapshots_opened_total", one(func(s *Sample) uint64 { return s.SnapshotsOpened }),
+			"Sealed snapshots that this node has opened and verified."},
+	}},
+	{"Directory", []metric{
+		{gauge, "cloakroom_directory_lease_seconds", one(func(s *Sample) float64 { return s.Cluster.View.Valid.Seconds() }),
+			"How long this node may still decide requests by its view of the directory. At 0 it refuses them as directory-stale."},
+		{counter, "cloakroom_directory_lease_failures_total", one(func(s *Sample) uint64 { return s.Traffic.ViewFailures }),
+			"Leases of its view that this node asked for and did not get."},
+		{gauge, "cloakroom_principals", by("state", func(s *Sample) map[string]int { return s.Principals }),
+			"Principals in the directory."},
+		{gauge, "cloakroom_principal_requests", one(func(s *Sample) int { return s.PrincipalRequests }),
+			"Requests for principals that wait for approval."},
+		{gauge, "cloakroom_ledger_erasures", one(func(s *Sample) int { return s.Cluster.Erasures }),
+			"Erasures in this node's replica of the ledger."},
+		{gauge, "cloakroom_ledger_limit", one(func(s *Sample) int { return s.LedgerLimit }),
+			"Erasures that the ledger can hold. When it is full, no erasure is acknowledged."},
+	}},
+	{"Disk and loss", []metric{
+		{gauge, "cloakroom_disk_full", one(func(s *Sample) int { return oneIf(s.Cluster.DiskFull) }),
+			"1 if the disk of the directory's log is nearly full. As its leader, this node then takes only erasures and repairs of the cluster."},
+		{counter, "cloakroom_shards_refounded_total", one(func(s *Sample) uint64 { return s.Refounded }),
+			"Shards that this node, as leader of the directory, restarted empty because all their copies were gone."},
+		{gauge, "cloakroom_shards_with_loss", one(func(s *Sample) int { return len(s.Losses) }),
+			"Shards that wait for an operator because they may have lost subjects. `cloakroom status` says what to do."},
+		{gauge, "cloakroom_subjects_lost", one(lost),
+			"Subjects that these shards have lost, as far as that is known."},
+	}},
+	{"Other nodes", []metric{
+		{gauge, "cloakroom_nodes", by("alive", func(s *Sample) map[string]int { return map[string]int{"yes": s.NodesAlive, "no": s.NodesGone} }),
+			"Registered nodes, by whether this node heard of them recently."},
+		{gauge, "cloakroom_clock_skew", one(func(s *Sample) int { return oneIf(s.Cluster.ClockSkew) }),
+			"1 if no majority of clocks agrees in a shard that this node leads, or its only clock was set. Nothing expires there."},
+		{gauge, "cloakroom_clock_ahead_seconds", source{[]string{"node"}, clocks},
+			"How far another node's clock was ahead of this one when it last answered."},
+		{gauge, "cloakroom_cluster_connections", one(func(s *Sample) int { return s.Traffic.Connections }),
+			"Open connections at the cluster port."},
+		{counter, "cloakroom_cluster_calls_total", by("method", func(s *Sample) map[string]uint64 { return s.Traffic.Calls }),
+			"Calls to other nodes. propose, read and change go to leaders; confirm checks a lead before a read."},
+		{counter, "cloakroom_cluster_refused_total", by("reason", func(s *Sample) map[string]uint64 { return s.Traffic.Refused }),
+			"Handshakes that the cluster port refused."},
+		{gauge, "cloakroom_gossip_alive_nodes", one(func(s *Sample) int { return s.Traffic.Spoken }),
+			"Other nodes that are alive according to the gossip. This is only a hint."},
+		{counter, "cloakroom_gossip_dropped_total", one(func(s *Sample) uint64 { return s.Traffic.GossipDropped }),
+			"Gossip packets that did not reach their node."},
+	}},
+	{"Keys and certificates", []metric{
+		{counter, "cloakroom_entries_total", by("verdict", func(s *Sample) map[string]uint64 { return s.Entries }),
+			"Requests to join with a token. The verdict used-token means that somebody has a token who should not."},
+		{counter, "cloakroom_key_handovers_total", by("verdict", func(s *Sample) map[string]uint64 { return s.Handovers }),
+			"Requests of other nodes for the keys. You should know the cause of each granted one."},
+		{gauge, "cloakroom_certificate_expires_seconds", one(func(s *Sample) int64 { return s.Certificate }),
+			"When this node's certificate expires, in Unix time. The node renews it long before. 0: it has none."},
+		{gauge, "cloakroom_api_certificate_expires_seconds", one(func(s *Sample) int64 { return s.APICertificate }),
+			"When your certificate for the API expires, in Unix time. You have to replace it. 0: you gave it none."},
+	}},
+	{"Events and audit", []metric{
+		{gauge, "cloakroom_event_streams", one(func(s *Sample) int { return s.Front.Streams }),
+			"Open streams of events."},
+		{counter, "cloakroom_event_streams_dropped_total", one(func(s *Sample) uint64 { return s.Front.Dropped }),
+			"Streams of events that this node ended because the subscriber did not read."},
+		{counter, "cloakroom_event_gaps_total", one(func(s *Sample) uint64 { return s.EventGaps }),
+			"How often a subscriber had missed changes and was told to drop everything."},
+		{counter, "cloakroom_audit_entries_total", one(func(s *Sample) uint64 { return s.Audit.Entries }),
+			"Audit entries written."},
+		{counter, "cloakroom_audit_denied_total", one(func(s *Sample) uint64 { return s.Audit.Denied }),
+			"Requests denied because the audit log could not be written."},
+		{counter, "cloakroom_audit_lost_total", one(func(s *Sample) uint64 { return s.Audit.Lost }),
+			"Requests answered although their audit entry may be lost (on_failure: count)."},
+	}},
+}
+
+func info(s *Sample, put emit) { put(1, s.Version, s.Memory.Backend, s.Memory.Lock, s.Memory.Erasure) }
+
+func hardening(s *Sample, put emit) {
+	for _, check := range s.Memory.Hardening {
+		put(float64(oneIf(check.OK)), check.Name)
+	}
+}
+
+func roles(s *Sample, put emit) {
+	s.eachGroup(func(name string, g *cluster.GroupStatus) {
+		for _, role := range []cluster.Role{cluster.Absent, cluster.CatchingUp, cluster.Follower, cluster.Leader, cluster.Parked} {
+			put(float64(oneIf(g.Role == role)), name, string(role))
+		}
+	})
+}
+
+func lost(s *Sample) (subjects int) {
+	for _, l := range s.Losses {
+		subjects += max(l.Had-l.Kept, 0)
+	}
+	return subjects
+}
+
+func clocks(s *Sample, put emit) {
+	for _, clock := range s.Traffic.Clocks {
+		put(clock.Ahead.Seconds(), clock.Node)
+	}
+}

@@ -1,0 +1,79 @@
+package metrics
+
+import (
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+)
+
+// Page serves the metrics in the format of Prometheus. It is safe for concurrent use.
+type Page struct {
+	http.Handler
+	seconds *prometheus.HistogramVec
+	total   *prometheus.CounterVec
+}
+
+// New makes a page that takes one sample for each visit. It has a registry of its own,
+// because the default one would mix the nodes of one process.
+func New(sample func() *Sample) *Page {
+	p := &Page{
+		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: requestSeconds.name, Help: requestSeconds.help, Buckets: requestBuckets}, requestSeconds.labels),
+		total:   prometheus.NewCounterVec(prometheus.CounterOpts{Name: requestsTotal.name, Help: requestsTotal.help}, requestsTotal.labels),
+	}
+	c := &sampler{sample: sample}
+	for _, part := range catalogue {
+		for _, m := range part.metrics {
+			c.metrics, c.descs = append(c.metrics, m), append(c.descs, prometheus.NewDesc(m.name, m.help, m.labels, nil))
+		}
+	}
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(c, p.seconds, p.total)
+	p.Handler = promhttp.HandlerFor(registry, promhttp.HandlerOpts{})
+	return p
+}
+
+// Observe counts one answered request.
+func (p *Page) Observe(route string, status int, took time.Duration) {
+	p.seconds.WithLabelValues(route).Observe(took.Seconds())
+	p.total.WithLabelValues(route, statusText(status)).Inc()
+}
+
+// requestBuckets are in seconds, four to a power of ten where answers lie.
+var requestBuckets = []float64{25e-6, 50e-6, 75e-6, 100e-6, 150e-6, 200e-6, 300e-6, 400e-6, 500e-6, 750e-6,
+	1e-3, 1.5e-3, 2.5e-3, 5e-3, 10e-3, 25e-3, 50e-3, 100e-3, 250e-3, 1, 2.5, 10}
+
+// statusText is the status in digits; 200, by far the most frequent, without
+// making a string.
+func statusText(status int) string {
+	if status == http.StatusOK {
+		return "200"
+	}
+	return strconv.Itoa(status)
+}
+
+// sampler turns a sample into the metrics of the catalogue.
+type sampler struct {
+	sample  func() *Sample
+	metrics []metric
+	descs   []*prometheus.Desc // in the order of metrics
+}
+
+// Describe implements prometheus.Collector.
+func (c *sampler) Describe(out chan<- *prometheus.Desc) {
+	for _, desc := range c.descs {
+		out <- desc
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (c *sampler) Collect(out chan<- prometheus.Metric) {
+	s := c.sample()
+	for i, m := range c.metrics {
+		m.read(s, func(value float64, labels ...string) {
+			out <- prometheus.MustNewConstMetric(c.descs[i], m.kind, value, labels...)
+		})
+	}
+}

@@ -1,0 +1,44 @@
+package metrics
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+var update = flag.Bool("update", false, "write docs/metrics.md")
+
+const introduction = "# Metrics\n\n" +
+	"`GET /metrics` answers in the text format of Prometheus, on the API port and on the operator port. The caller needs\n" +
+	"a grant with the action `metrics`. On an operator port that is a unix socket, it needs no token. Each node reports\n" +
+	"its own view, so scrape all of them. No label holds a value, a pseudonym or a token.\n\n" +
+	"`go test ./node/metrics -update` generates this page from `node/metrics/catalogue.go`.\n"
+
+func reference() string {
+	kinds := map[prometheus.ValueType]string{gauge: "gauge", counter: "counter", requestSeconds.kind: "histogram"}
+	var page strings.Builder
+	page.WriteString(introduction)
+	for _, part := range append([]topic{{"Requests", []metric{requestSeconds, requestsTotal}}}, catalogue...) {
+		fmt.Fprintf(&page, "\n## %s\n\n| name | type | labels | meaning |\n|---|---|---|---|\n", part.title)
+		for _, m := range part.metrics {
+			fmt.Fprintf(&page, "| `%s` | %s | %s | %s |\n", m.name, kinds[m.kind], strings.Join(m.labels, ", "), m.help)
+		}
+	}
+	return page.String()
+}
+
+func TestTheReferenceMatchesTheCatalogue(t *testing.T) {
+	const path = "../../docs/metrics.md"
+	if *update {
+		if err := os.WriteFile(path, []byte(reference()), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if page, err := os.ReadFile(path); err != nil || string(page) != reference() {
+		t.Errorf("docs/metrics.md is out of date (%v): run go test ./node/metrics -update", err)
+	}
+}

@@ -1,0 +1,104 @@
+// Package metrics is the page of metrics of one node. catalogue.go declares each metric
+// once, and docs/metrics.md is generated from it. Labels hold only names of this program,
+// of the schema and of the directory.
+package metrics
+
+import (
+	"strconv"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"cloakroom/cluster"
+	"cloakroom/node/api"
+	"cloakroom/node/audit"
+	"cloakroom/securemem"
+)
+
+// Sample holds the counters of all rooms at one moment.
+type Sample struct {
+	Version string
+	Memory  securemem.Status
+	Arena   securemem.ArenaStats
+	Pool    securemem.PoolStats
+	Audit   audit.Stats
+	Front   api.Stats
+
+	Cluster     cluster.Status
+	Traffic     cluster.Traffic
+	Losses      []cluster.Loss
+	Refounded   uint64
+	LedgerLimit int
+
+	NodesAlive, NodesGone int
+	Principals            map[string]int // by state
+	PrincipalRequests     int
+	Entries, Handovers    map[string]uint64 // by verdict
+
+	EventGaps, SnapshotsOpened  uint64
+	Certificate, APICertificate int64 // when each expires, in unix seconds
+}
+
+// metric is one line of the catalogue.
+type metric struct {
+	kind prometheus.ValueType
+	name string
+	source
+	help string
+}
+
+// source names the labels of a metric and reads its series from a sample.
+type source struct {
+	labels []string
+	read   func(*Sample, emit)
+}
+
+// emit takes one series.
+type emit func(value float64, labels ...string)
+
+type number interface {
+	~int | ~int64 | ~uint64 | ~float64
+}
+
+// one is the source of a metric without labels.
+func one[N number](read func(*Sample) N) source {
+	return source{nil, func(s *Sample, put emit) { put(float64(read(s))) }}
+}
+
+// by is the source of a metric with one series for each key of a map.
+func by[N number](label string, read func(*Sample) map[string]N) source {
+	return source{[]string{label}, func(s *Sample, put emit) {
+		for key, value := range read(s) {
+			put(float64(value), key)
+		}
+	}}
+}
+
+// perShard is the source of a metric with one series for each shard.
+func perShard[N number](read func(*cluster.ShardStatus) N) source {
+	return source{[]string{"shard"}, func(s *Sample, put emit) {
+		for i := range s.Cluster.Shards {
+			put(float64(read(&s.Cluster.Shards[i])), strconv.Itoa(i))
+		}
+	}}
+}
+
+// perGroup is like perShard, with one more series for the directory.
+func perGroup[N number](read func(*cluster.GroupStatus) N) source {
+	return source{[]string{"shard"}, func(s *Sample, put emit) {
+		s.eachGroup(func(name string, g *cluster.GroupStatus) { put(float64(read(g)), name) })
+	}}
+}
+
+func (s *Sample) eachGroup(visit func(name string, g *cluster.GroupStatus)) {
+	visit("directory", &s.Cluster.Directory)
+	for i := range s.Cluster.Shards {
+		visit(strconv.Itoa(i), &s.Cluster.Shards[i].GroupStatus)
+	}
+}
+
+func oneIf(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
+}

@@ -1,0 +1,43 @@
+package node
+
+import (
+	"cloakroom/cluster"
+	"cloakroom/cluster/directory"
+	"cloakroom/node/entry"
+	"cloakroom/node/folder"
+	"cloakroom/node/stage"
+	"cloakroom/node/subjects"
+)
+
+// A program that runs a node needs these names from the rooms below.
+
+type (
+	// Network is where a node meets the others of its cluster.
+	Network = entry.Network
+	// Stage is how far a node has come since it started.
+	Stage = stage.Stage
+)
+
+// The stages, in their order.
+const (
+	Joining  = stage.Joining
+	Sealed   = stage.Sealed
+	Pending  = stage.Pending
+	Starting = stage.Starting
+	Ready    = stage.Ready
+	Removed  = stage.Removed
+)
+
+var (
+	// ErrTaken says that another process runs on the node's folder.
+	ErrTaken = folder.ErrTaken
+	// ErrNone says that no node was made in the folder.
+	ErrNone = folder.ErrNone
+	// ErrNotJoined says that the node has joined no cluster and has no join token.
+	ErrNotJoined = entry.ErrNotJoined
+	// ErrSuperseded says that the cluster was recovered without this node.
+	ErrSuperseded = cluster.ErrSuperseded
+)
+
+// ParseSchema reads the document that PUT /v1/schema takes, for [InitConfig].
+func ParseSchema(document []byte) ([]directory.Field, error) { return subjects.ParseSchema(document) }

@@ -1,0 +1,218 @@
+package subjects
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/problem"
+	"cloakroom/node/api"
+	"cloakroom/node/audit"
+	"cloakroom/node/policy"
+)
+
+// An erasure is acknowledged when three things are so: its shard has carried it
+// out, the directory's ledger holds it (or a restore would bring the value
+// back), and no replica answers from before it any more. The last two run
+// side by side. What did not come about in time is
+// cloakroom.ErrOutcomeUnknown: the value is gone from the shard, and asking
+// again does the rest.
+
+// Erase removes a subject for good and returns the signed receipt.
+func (s *Service) Erase(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) ([]byte, error) {
+	c := req.Caller.(*caller)
+	entry, err := s.authorizeErasure(req, c)
+	if err != nil {
+		return nil, s.refused(entry, err)
+	}
+	if err := s.intent(ctx, entry); err != nil {
+		return nil, err
+	}
+	result, err := s.eraseForGood(ctx, req, c, id)
+	if err := s.outcome(entry, err); err != nil {
+		return nil, err
+	}
+	return s.sign(contextReceipt, s.receiptOf(id, result.Expiry, result.Version)), nil
+}
+
+// FilesReceipt states that no file of the cluster holds an erased subject any more, or
+// counts the nodes that have yet to report that.
+func (s *Service) FilesReceipt(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) (receipt []byte, missing int, err error) {
+	c := req.Caller.(*caller)
+	entry, err := s.authorizeErasure(req, c)
+	if entry.Action = "receipt"; err == nil {
+		receipt, missing, err = s.filesReceipt(ctx, c, id)
+	}
+	entry.Outcome = problem.Outcome(err)
+	if err := s.record(&entry); err != nil {
+		return nil, 0, err
+	}
+	if errors.Is(err, cloakroom.ErrDenied) {
+		err = api.Because(err, "it takes a grant with the action erase")
+	}
+	return receipt, missing, err
+}
+
+// authorizeErasure is the gate of an erasure and of its receipts.
+func (s *Service) authorizeErasure(req *api.Request, c *caller) (audit.Entry, error) {
+	entry := entryOf(req, c, policy.Erase)
+	purpose, name := c.rules.purpose(req.Purpose)
+	entry.Purpose, entry.Asked = name, 1
+	if _, err := policy.Decide(&c.grant, &policy.Request{Action: policy.Erase, Purpose: purpose}, s.now().Unix()); err != nil {
+		return entry, err
+	}
+	if err := s.current(c.rules, 0); err != nil {
+		return entry, err
+	}
+	_, err := s.opaque.OpenIndex(nil, req.Index)
+	return entry, err
+}
+
+// eraseForGood carries the erasure of a subject to its end, and that of one
+// which was erased before as well: what came of the first try's end nobody
+// knows.
+func (s *Service) eraseForGood(ctx context.Context, req *api.Request, c *caller, id cloakroom.Pseudonym) (command.Result, error) {
+	done, err := s.proposeErase(ctx, req, c, id)
+	if err != nil {
+		return done.Result, err
+	}
+	rows, err := s.ledgerRows(ctx, &done)
+	if err != nil {
+		return done.Result, s.unconfirmed(done.at, err)
+	}
+	err = s.confirmErasure(ctx, done.at, rows...)
+	if err == nil {
+		s.opaque.answerIndex(req, []cloakroom.Index{done.at})
+	}
+	return done.Result, err
+}
+
+// erased is what became of an erasure in its shard.
+type erased struct {
+	command.Result
+	subject cloakroom.Token // whose mark stays
+	at      cloakroom.Index
+}
+
+// proposeErase removes every field ever declared, retired ones included. The
+// shard removes the subject's handles and aliases with it, whichever of its
+// pseudonyms id is.
+func (s *Service) proposeErase(ctx context.Context, req *api.Request, c *caller, id cloakroom.Pseudonym) (erased, error) {
+	base, err := s.find(ctx, c.rules, nil, id)
+	if err != nil {
+		return erased{}, err
+	}
+	if !base.mayKnow(c) {
+		// A caller can erase a subject that may be lost, so that no import brings it back.
+		granted := false
+		base.domain, granted = c.grant.Domains.First()
+		if err := s.unknown(id); !errors.Is(err, errMayBeLost) || !base.record.IsZero() || !granted || req.HasIfMatch {
+			return erased{}, err
+		}
+	}
+	for try := 1; ; try++ {
+		rules := s.rulesNow()
+		done, err := s.eraseOnce(ctx, req, c, rules, id, base)
+		if !errors.Is(err, cloakroom.ErrStaleSchema) || try == writeRetries {
+			return done, err
+		}
+		s.awaitSchema(ctx, rules)
+	}
+}
+
+func (s *Service) eraseOnce(ctx context.Context, req *api.Request, c *caller, rules *rules, id cloakroom.Pseudonym, base found) (erased, error) {
+	w := &write{req: req, caller: c, rules: rules, items: []api.Deposit{{ID: id, HasID: true}}, drafts: make([]draft, 1)}
+	w.behind(0, base)
+	err := s.identify(w)
+	d := &w.drafts[0]
+	if err == nil {
+		err = s.listAll(w.rules, d, command.Erase)
+	}
+	if err != nil {
+		return erased{}, err
+	}
+	if req.HasIfMatch {
+		d.command.Flags |= command.HasExpected
+		d.command.Expected = req.IfMatch
+	}
+	if rules.view.Settings.Level > 0 {
+		d.command.Flags |= command.KeepKin
+	}
+	commands := []command.Command{d.command}
+	if base.record.IsZero() {
+		commands = eraseUnknown(d.command, base.domain)
+	}
+	results, at, err := s.cluster.Propose(ctx, d.shard, commands)
+	if err != nil {
+		return erased{}, err
+	}
+	result := results[len(results)-1]
+	if base.record.IsZero() && result.Code != command.Erased {
+		return erased{}, errMayBeLost // somebody was faster, maybe of another domain
+	}
+	return erased{result, d.command.Subject, at}, result.Err(command.Erase)
+}
+
+// eraseUnknown returns the commands that leave a mark where nothing is: they make a subject
+// without a field, and erase that one and no other.
+func eraseUnknown(erase command.Command, domain cloakroom.Domain) []command.Command {
+	made := command.Command{Kind: command.Put, Flags: command.CreateOnly, Domain: domain,
+		SchemaEpoch: erase.SchemaEpoch, Subject: erase.Subject, Version: erase.Version}
+	made.Version[0]++
+	erase.Flags, erase.Expected = erase.Flags|command.HasExpected, made.Version
+	return []command.Command{made, erase}
+}
+
+// ledgerRows returns a row for each pseudonym of an erased subject. Their marks name each
+// other, from level 1 on.
+func (s *Service) ledgerRows(ctx context.Context, done *erased) ([]directory.Erasure, error) {
+	rows := []directory.Erasure{{Subject: done.subject, At: int64(done.Expiry) * 1000}}
+	if s.cluster.Directory().Settings.Level == 0 {
+		return rows, nil
+	}
+	for i := 0; i < len(rows); i++ {
+		var records command.Records
+		if err := s.cluster.Read(ctx, done.at.Shard, cloakroom.Lease, done.at, []cloakroom.Token{rows[i].Subject}, &records); err != nil {
+			return nil, err
+		}
+		mark, err := command.DecodeSubject(records.At(0))
+		if err != nil || !mark.Erased {
+			return nil, errors.New("the shard has lost the mark since")
+		}
+		rows[i].Version, rows[i].Domain = mark.Version, mark.Domain
+		for k := range mark.Links.Len() {
+			if _, kin := mark.Links.At(k); !slices.ContainsFunc(rows, func(e directory.Erasure) bool { return e.Subject == kin }) {
+				rows = append(rows, directory.Erasure{Subject: kin, At: rows[0].At})
+			}
+		}
+	}
+	return rows, nil
+}
+
+// confirmErasure enters an erasure that its shard carried out at that index in
+// the ledger, and waits until nothing answers from before.
+func (s *Service) confirmErasure(ctx context.Context, at cloakroom.Index, rows ...directory.Erasure) error {
+	entered := make([]error, len(rows))
+	var ledger sync.WaitGroup
+	for i, e := range rows {
+		e.Shard, e.Generation, e.Index = at.Shard, at.Generation, at.Index
+		ledger.Go(func() { entered[i] = s.cluster.RecordErasure(ctx, e) }) // ends with the directory's answer or ctx
+	}
+	settled := s.cluster.Settle(ctx, at)
+	ledger.Wait()
+	if err := errors.Join(append(entered, settled)...); err != nil {
+		return s.unconfirmed(at, err)
+	}
+	return nil
+}
+
+// unconfirmed is the answer then. It does not wrap err: whatever that is, the shard has erased.
+func (s *Service) unconfirmed(at cloakroom.Index, err error) error {
+	s.log.Warn("erasure not confirmed", "shard", at.Shard, "error", err)
+	return fmt.Errorf("%w: erased, not confirmed: %v", cloakroom.ErrOutcomeUnknown, err)
+}

@@ -1,0 +1,255 @@
+package subjects
+
+import (
+	"context"
+	"time"
+
+	"cloakroom"
+	"cloakroom/internal/problem"
+	"cloakroom/internal/wait"
+	"cloakroom/node/api"
+	"cloakroom/node/audit"
+	"cloakroom/node/events"
+	"cloakroom/node/policy"
+	"cloakroom/securemem"
+)
+
+const (
+	// eventStep is how often a stream looks for changes: what was applied here
+	// is on its way within half a second, a second at the latest.
+	eventStep = 500 * time.Millisecond
+	// eventPulse is how long a stream is silent at most.
+	eventPulse = time.Second
+	// eventBatch bounds the pseudonyms in one event.
+	eventBatch = 256
+	// eventAuditWait bounds the writing of a stream's last audit entry.
+	eventAuditWait = 5 * time.Second
+)
+
+// eventStream is one subscription, for the goroutine of its connection.
+type eventStream struct {
+	service *Service
+	caller  *caller
+	entry   audit.Entry
+	print   print
+	sub     *events.Subscription
+	begun   time.Duration // on the node's clock
+	spoken  time.Duration
+
+	greeted bool
+	gap     bool // a reset is due
+	more    bool // there is something to say immediately
+	told    int
+	failed  error // why this side ended it, nil if it did not
+
+	batch  []events.Change
+	marks  []uint64
+	cursor []byte // sealed
+}
+
+// Events opens a stream of changes in the domains of the caller's grant.
+func (s *Service) Events(ctx context.Context, req *api.Request, at []byte) (api.EventStream, error) {
+	c := req.Caller.(*caller)
+	entry, err := s.operate(req, c, policy.Events)
+	if err != nil {
+		return nil, err
+	}
+	e := &eventStream{
+		service: s, caller: c, entry: entry, print: printOf(c), begun: s.uptime(),
+		more: true, batch: make([]events.Change, eventBatch),
+	}
+	marks, err := s.resumeAt(e, at)
+	if err != nil {
+		return nil, s.refused(entry, err)
+	}
+	if err := s.intent(ctx, entry); err != nil {
+		return nil, err
+	}
+	resumed := false
+	e.sub, resumed = s.feed.Subscribe(len(c.rules.view.Shards), marks)
+	e.gap = !resumed
+	return e, nil
+}
+
+// resumeAt returns the marks of a sealed cursor, nil if the subscriber has to
+// begin anew: it has none, or one from before a restore, or was told of
+// changes under other rules.
+func (s *Service) resumeAt(e *eventStream, sealed []byte) ([]uint64, error) {
+	if len(sealed) == 0 {
+		return nil, nil
+	}
+	c, err := s.opaque.openCursor(sealed)
+	if err != nil {
+		return nil, err
+	}
+	if c.print != e.print || len(c.marks) != len(e.caller.rules.view.Shards) {
+		return nil, nil
+	}
+	marks := make([]uint64, len(c.marks))
+	for i, m := range c.marks {
+		if m.generation != s.cluster.Generation(cloakroom.ShardID(i)) {
+			return nil, nil
+		}
+		marks[i] = m.index
+	}
+	return marks, nil
+}
+
+// Next implements api.EventStream.
+func (e *eventStream) Next(ctx context.Context, reply *api.EventReply) error {
+	if !e.greeted {
+		e.greeted = true
+		reply.Hello(e.service.leaseTime())
+		return nil
+	}
+	for {
+		if err := e.pause(ctx); err != nil {
+			return err
+		}
+		said, err := false, e.recheck()
+		if err == nil {
+			said, err = e.say(ctx, reply)
+		}
+		if ctx.Err() == nil {
+			e.failed = err
+		}
+		if said || err != nil {
+			return err
+		}
+	}
+}
+
+// pause waits for the next look, unless there is something to say already.
+func (e *eventStream) pause(ctx context.Context) error {
+	if e.more || e.gap {
+		return ctx.Err()
+	}
+	return wait.For(ctx, eventStep)
+}
+
+// recheck ends a stream whose caller was revoked or lost the right, and has it
+// begin anew when it may see something else than before.
+func (e *eventStream) recheck() error {
+	if rules := e.service.rulesNow(); rules != e.caller.rules {
+		c, known := rules.callers[e.caller.credential]
+		if !known {
+			return cloakroom.ErrUnauthenticated
+		}
+		e.caller = c
+		if now := printOf(c); now != e.print {
+			e.print, e.gap = now, true
+			e.sub.Skip()
+		}
+	}
+	_, err := policy.Decide(&e.caller.grant, &policy.Request{Action: policy.Events}, e.service.now().Unix())
+	if err == nil {
+		err = e.service.current(e.caller.rules, 0)
+	}
+	return err
+}
+
+// say writes what there is to say; false: nothing yet.
+func (e *eventStream) say(ctx context.Context, reply *api.EventReply) (said bool, err error) {
+	now := e.service.uptime()
+	// First up to when all is known here, then what is known: the other way
+	// round an erasure between the two would be taken for told.
+	at, complete := e.service.feed.Complete(len(e.caller.rules.view.Shards), now)
+	at -= e.begun
+	complete = complete && at >= 0
+	n, ok := 0, true
+	if !e.gap {
+		n, e.more, ok = e.sub.Read(e.batch, e.caller.grant.Domains.Has)
+	}
+	switch {
+	case e.gap || !ok:
+		e.gap, e.more = false, true
+		reply.Reset(e.seal())
+		now = 0 // and immediately how far it is known that nothing else is missing
+	case n > 0:
+		if e.more || !complete {
+			at = -1
+		}
+		err = e.write(ctx, reply, e.batch[:n], at)
+	case now-e.spoken < eventPulse && e.spoken > 0:
+		return false, nil
+	case complete:
+		reply.Alive(at)
+	default:
+		reply.Quiet()
+	}
+	e.spoken = now
+	return true, err
+}
+
+// write names the changed pseudonyms. They appear in guarded memory only.
+func (e *eventStream) write(ctx context.Context, reply *api.EventReply, changes []events.Change, at time.Duration) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, eventPoolWait)
+	defer cancel()
+	if err := reply.Begin(ctx, e.service.pool, e.seal(), len(changes)); err != nil {
+		return err
+	}
+	e.told += len(changes)
+	securemem.Do(func() { err = e.service.writeChanges(reply, changes) })
+	reply.End(at)
+	return err
+}
+
+// eventPoolWait is how long a stream waits for guarded memory.
+const eventPoolWait = 10 * time.Second
+
+// writeChanges writes the erased first, as an event lists them.
+func (s *Service) writeChanges(reply *api.EventReply, changes []events.Change) error {
+	for i := range changes {
+		if changes[i].Kind == events.Changed {
+			continue
+		}
+		id, err := s.records.IDOf(cloakroom.SubjectField, changes[i].Token)
+		if err != nil {
+			return err
+		}
+		reply.Erased(id)
+	}
+	for i := range changes {
+		if changes[i].Kind != events.Changed {
+			continue
+		}
+		id, err := s.records.IDOf(cloakroom.SubjectField, changes[i].Token)
+		if err != nil {
+			return err
+		}
+		reply.Changed(id)
+	}
+	return nil
+}
+
+// seal returns the cursor of where the stream stands.
+func (e *eventStream) seal() []byte {
+	e.marks = e.sub.Marks(e.marks[:0])
+	c := cursor{print: e.print, marks: make([]mark, len(e.marks))}
+	for i, index := range e.marks {
+		c.marks[i] = mark{e.service.cluster.Generation(cloakroom.ShardID(i)), index}
+	}
+	e.cursor = e.service.opaque.sealCursor(e.cursor[:0], &c)
+	return e.cursor
+}
+
+// Close implements api.EventStream. It records how many changes were told of,
+// and why no more were.
+func (e *eventStream) Close() {
+	e.sub.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), eventAuditWait)
+	defer cancel()
+	e.entry.Outcome, e.entry.Found = problem.Outcome(e.failed), e.told
+	if err := e.service.audit.Write(ctx, &e.entry); err != nil {
+		e.service.log.Warn("the end of a stream could not be recorded", "error", err)
+	}
+}
+
+// leaseTime is how old an answer to a resolve can be on any node: a node alone
+// always answers from the present.
+func (s *Service) leaseTime() time.Duration {
+	if s.alone {
+		return 0
+	}
+	return time.Duration(s.cluster.Directory().Settings.LeaseMillis) * time.Millisecond
+}

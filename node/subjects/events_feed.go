@@ -1,0 +1,148 @@
+package subjects
+
+import (
+	"context"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster"
+	"cloakroom/internal/wait"
+	"cloakroom/node/events"
+)
+
+// Feed collects the changes of all shards for the streams of events: from the replicas
+// on this node, and from other nodes for the rest.
+type Feed struct {
+	rings   *events.Feed
+	cluster func() *cluster.Cluster
+	uptime  func() time.Duration
+}
+
+// NewFeed makes a feed. The cluster needs the feed to open, so the feed asks for it later.
+func NewFeed(shards int, of func() *cluster.Cluster, uptime func() time.Duration) (*Feed, error) {
+	rings, err := events.New(events.Config{Shards: shards, Fresh: func(shard cloakroom.ShardID) bool { return of().Fresh(shard) }})
+	if err != nil {
+		return nil, err
+	}
+	return &Feed{rings, of, uptime}, nil
+}
+
+// Watcher returns where one replica of a shard reports its changes.
+func (f *Feed) Watcher(shard cloakroom.ShardID) cluster.Watcher {
+	return &watcher{feed: f.rings, shard: shard}
+}
+
+// Gaps counts how often a subscriber had missed changes.
+func (f *Feed) Gaps() uint64 { return f.rings.Status().Gaps }
+
+// watcher hands what a shard's state tells to the ring of the shard. It is
+// called by one goroutine at a time, which applies the log: it must not wait.
+type watcher struct {
+	feed  *events.Feed
+	shard cloakroom.ShardID
+	batch []events.Change // used again
+}
+
+// keptBatch is how much of it is kept from one entry to the next.
+const keptBatch = 4096
+
+// Applied implements cluster.Watcher. A pseudonym that is new is left out:
+// nobody can hold anything of it, and an import would flush the rings.
+func (w *watcher) Applied(index uint64, changes []cluster.Change) {
+	w.batch = w.batch[:0]
+	for i := range changes {
+		if kind := events.Kind(changes[i].Kind); kind.Valid() {
+			w.batch = append(w.batch, events.Change{Token: changes[i].Subject, Domain: changes[i].Domain, Kind: kind})
+		}
+	}
+	if len(w.batch) > 0 {
+		w.feed.Applied(w.shard, index, w.batch)
+	}
+	if cap(w.batch) > keptBatch {
+		w.batch = nil
+	}
+}
+
+// Restored implements cluster.Watcher.
+func (w *watcher) Restored(index uint64) { w.feed.Restored(w.shard, index) }
+
+// Changes tells another node what changed in a shard.
+func (f *Feed) Changes(shard cloakroom.ShardID, after uint64, limit int) (list []cluster.LoggedChange, reach uint64, gap, more bool) {
+	held, reach, ok := f.rings.Since(shard, after, limit, nil)
+	if !ok {
+		return nil, reach, true, false
+	}
+	list = make([]cluster.LoggedChange, len(held))
+	for i, c := range held {
+		list[i] = cluster.LoggedChange{Index: c.Index, Token: c.Token, Domain: c.Domain, Kind: uint8(c.Kind)}
+	}
+	return list, reach, false, reach < f.rings.Reach(shard)
+}
+
+// pollEvery is how often other nodes are asked for the changes of shards that
+// have no replica here, while there is a subscriber.
+const pollEvery = time.Second
+
+// pollRounds bounds the questions in a row while they have more to tell.
+const pollRounds = 64
+
+// Poll asks until ctx ends.
+func (f *Feed) Poll(ctx context.Context) {
+	var tries [cloakroom.MaxShards]int // in a row without an answer
+	wait.Every(ctx, pollEvery, func() {
+		for range pollRounds {
+			if f.rings.Subscribers() == 0 || !f.pollOnce(ctx, &tries) {
+				break
+			}
+		}
+	})
+}
+
+// pollOnce asks once for all shards about which nothing can be said here. It
+// returns true if there is more to get immediately.
+func (f *Feed) pollOnce(ctx context.Context, tries *[cloakroom.MaxShards]int) (more bool) {
+	var parts []cluster.ChangesPart
+	try := 0
+	for i := range f.cluster().Directory().Shards {
+		shard := cloakroom.ShardID(i)
+		if !f.cluster().Fresh(shard) {
+			parts = append(parts, cluster.ChangesPart{Shard: shard, After: f.rings.Reach(shard)})
+			try = max(try, tries[i])
+		}
+	}
+	if len(parts) == 0 {
+		return false
+	}
+	asked := f.uptime()
+	f.cluster().Changes(ctx, parts, try)
+	for i := range parts {
+		part := &parts[i]
+		if part.Err != nil {
+			tries[part.Shard]++
+			continue
+		}
+		tries[part.Shard] = 0
+		m, ok := mirrorOf(part, asked)
+		if ok {
+			f.rings.Mirror(part.Shard, m)
+		}
+		more = more || ok && part.More && !part.Gap
+	}
+	return more
+}
+
+// mirrorOf turns what another node answered into what the ring takes in. It
+// says false if the answer is not one.
+func mirrorOf(part *cluster.ChangesPart, asked time.Duration) (events.Mirror, bool) {
+	m := events.Mirror{Gap: part.Gap, Reach: part.Reach, Changes: make([]events.Change, len(part.Changes))}
+	for i, c := range part.Changes {
+		m.Changes[i] = events.Change{Index: c.Index, Token: c.Token, Domain: c.Domain, Kind: events.Kind(c.Kind)}
+		if !m.Changes[i].Kind.Valid() {
+			return m, false
+		}
+	}
+	if part.Complete && !part.More {
+		m.Asked = asked
+	}
+	return m, true
+}

@@ -1,0 +1,70 @@
+package subjects
+
+import (
+	"context"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/node/record"
+	"cloakroom/securemem"
+)
+
+// found is a subject as one of its pseudonyms leads to it.
+type found struct {
+	// id is the pseudonym that the subject's records are kept under: the one
+	// asked for or, if that is an alias, the one the subject was made with.
+	id cloakroom.Pseudonym
+	// domain is that of the pseudonym asked for. A grant has to cover it; the
+	// domain of the record decides nothing for a caller who came by an alias.
+	domain cloakroom.Domain
+	record command.SubjectRecord // the subject's own; zero: there is none
+	time   uint64                // of the shard, in unix milliseconds
+}
+
+// mayKnow says whether there is anything at all for a caller with these rights.
+func (f *found) mayKnow(c *caller) bool {
+	return !f.record.IsZero() && c.grant.Domains.Has(f.domain)
+}
+
+// find reads the subject that a pseudonym stands for, as it is now. It says
+// nothing about rights. waits are writes that it must have seen.
+func (s *Service) find(ctx context.Context, r *rules, waits []cloakroom.Index, id cloakroom.Pseudonym) (found, error) {
+	record, at, err := s.subjectRecord(ctx, r, waits, id)
+	f := found{id, record.Domain, record, at}
+	if err != nil || !record.Alias {
+		return f, err
+	}
+	if f.id, err = openAlias(s.records, id, record.Sealed); err != nil {
+		return f, err
+	}
+	f.record, f.time, err = s.subjectRecord(ctx, r, waits, f.id)
+	return f, err
+}
+
+// openAlias opens what stands under the token of an alias: the pseudonym that
+// the subject was made with.
+func openAlias(records *record.Room, alias cloakroom.Pseudonym, sealed []byte) (id cloakroom.Pseudonym, err error) {
+	token, err := records.Token(cloakroom.SubjectField, alias)
+	if err != nil {
+		return id, err
+	}
+	securemem.Do(func() { id, _, err = records.OpenPseudonym(token, sealed) })
+	return id, err
+}
+
+// subjectRecord reads the subject record of id, the zero record if there is
+// none, and the shard's time. It says nothing about rights.
+func (s *Service) subjectRecord(ctx context.Context, r *rules, waits []cloakroom.Index, id cloakroom.Pseudonym) (command.SubjectRecord, uint64, error) {
+	token, err := s.records.Token(cloakroom.SubjectField, id)
+	if err != nil {
+		return command.SubjectRecord{}, 0, err
+	}
+	shard := r.view.ShardOf(s.records.Slot(id))
+	var records command.Records
+	err = s.cluster.Read(ctx, shard, cloakroom.Linearizable, indexOf(waits, shard), []cloakroom.Token{token}, &records)
+	if err != nil || records.At(0) == nil {
+		return command.SubjectRecord{}, records.Time, err
+	}
+	subject, err := command.DecodeSubject(records.At(0))
+	return subject, records.Time, err
+}

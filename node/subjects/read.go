@@ -1,0 +1,335 @@
+package subjects
+
+import (
+	"context"
+	"errors"
+
+	"cloakroom"
+	"cloakroom/cluster"
+	"cloakroom/node/api"
+	"cloakroom/node/policy"
+	"cloakroom/securemem"
+)
+
+// Resolve answers a page of pseudonyms.
+func (s *Service) Resolve(ctx context.Context, req *api.Request, q *api.Query, reply *api.ResolveReply) error {
+	r := s.reads.get()
+	defer s.reads.put(r)
+	err := s.fetchGranted(ctx, r, req, q, policy.Resolve, q.IDs)
+	if err != nil {
+		return err
+	}
+	if err := s.auditRead(r, q.Asked); err != nil {
+		return err
+	}
+	securemem.Do(func() { err = r.openPage(q.IDs, reply) })
+	return err
+}
+
+// Get answers one subject with its version.
+func (s *Service) Get(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, q *api.Query, reply *api.SubjectReply) error {
+	r := s.reads.get()
+	defer s.reads.put(r)
+	r.single[0] = id
+	err := s.fetchGranted(ctx, r, req, q, policy.Read, r.single[:])
+	if err != nil {
+		return err
+	}
+	if err := s.auditRead(r, 1); err != nil {
+		return err
+	}
+	securemem.Do(func() { err = r.openSubject(id, reply) })
+	return err
+}
+
+// fetchGranted takes a read through its first two gates, once more where the
+// schema changes between them. A read of one subject is given its version, too.
+func (s *Service) fetchGranted(ctx context.Context, r *read, req *api.Request, q *api.Query, action policy.Action, ids []cloakroom.Pseudonym) error {
+	if err := s.authorizeRead(ctx, r, req, q, action); err != nil {
+		return err
+	}
+	err := s.route(ctx, r, req, ids, action == policy.Read)
+	for try := 0; try < writeRetries && errors.Is(err, cloakroom.ErrStaleSchema); try++ {
+		if err = s.readAnew(ctx, r, req, q, action); err == nil {
+			err = s.route(ctx, r, req, ids, action == policy.Read)
+		}
+	}
+	if err != nil {
+		return s.refused(r.entry, err)
+	}
+	return nil
+}
+
+// authorizeRead decides on the request alone what of it may be answered.
+func (s *Service) authorizeRead(ctx context.Context, r *read, req *api.Request, q *api.Query, action policy.Action) error {
+	r.caller = req.Caller.(*caller)
+	err := s.decideRead(r, req, q, action)
+	if s.outdated(ctx, r.caller.rules, err) {
+		if r.caller, err = s.callerAnew(ctx, r.caller); err == nil {
+			err = s.decideRead(r, req, q, action)
+		}
+	}
+	if err != nil {
+		return s.refused(r.entry, err)
+	}
+	return nil
+}
+
+// readAnew takes a read that met a newer schema through its gate once more.
+func (s *Service) readAnew(ctx context.Context, r *read, req *api.Request, q *api.Query, action policy.Action) (err error) {
+	if r.caller, err = s.callerAnew(ctx, r.caller); err == nil {
+		err = s.decideRead(r, req, q, action)
+	}
+	return err
+}
+
+// decideRead is the gate of a read under the rules of its caller.
+func (s *Service) decideRead(r *read, req *api.Request, q *api.Query, action policy.Action) error {
+	c := r.caller
+	r.entry = entryOf(req, c, action)
+	var want policy.Fields
+	for _, name := range q.Fields {
+		f := c.rules.field(name)
+		if f == nil {
+			return cloakroom.Faults{{Item: -1, Reason: reasonUnknownField}}
+		}
+		want.Add(f.Number)
+	}
+	if len(q.Fields) == 0 {
+		want = policy.NewFields(c.rules.live...)
+	}
+	form, known := policy.ParseForm(q.Form)
+	if !known {
+		return cloakroom.Because(cloakroom.ErrMalformed, "form is plain or masked")
+	}
+	purpose, purposeName := c.rules.purpose(req.Purpose)
+	r.entry.Purpose = purposeName
+	decision, err := policy.Decide(&c.grant, &policy.Request{
+		Action: action, Fields: want, Form: form, Purpose: purpose,
+	}, s.now().Unix())
+	if err == nil && decision.Form < policy.Masked {
+		err = cloakroom.ErrDenied // granted, but only masks and values can be shown yet
+	}
+	if err != nil {
+		r.entry.Fields = c.rules.names(want) // the record says what was tried
+		return err
+	}
+	r.form = decision.Form
+	r.fields, r.names = r.fields[:0], r.names[:0]
+	r.closeOpeners()
+	for _, number := range c.rules.live {
+		if decision.Fields.Has(number) {
+			r.fields = append(r.fields, c.rules.fields[number])
+			r.names = append(r.names, c.rules.fields[number].Name)
+			r.openers = append(r.openers, s.records.Opener(number))
+		}
+	}
+	r.entry.Fields, r.entry.Form = r.names, r.form.String()
+	r.waits, err = s.opaque.OpenIndex(r.waits[:0], req.Index)
+	return err
+}
+
+// route turns ids into tokens, sorts them by shard, and copies the sealed
+// records out of every shard. withSubject also fetches the subject records. It
+// returns [cloakroom.ErrStaleSchema] if a shard knows a newer schema than the
+// read was authorized by.
+func (s *Service) route(ctx context.Context, r *read, req *api.Request, ids []cloakroom.Pseudonym, withSubject bool) error {
+	r.ids = ids
+	r.columns = len(r.fields)
+	if withSubject {
+		r.columns++
+	}
+	if err := s.place(r); err != nil {
+		return err
+	}
+	if err := s.fetch(ctx, r, req); err != nil {
+		return err
+	}
+	if r.records.Schema > r.caller.rules.view.Schema.Epoch {
+		return cloakroom.ErrStaleSchema // some of the fields may have retired
+	}
+	if withSubject {
+		return s.judgeSubject(ctx, r, req)
+	}
+	r.judge()
+	return s.lookForBare(ctx, r, req)
+}
+
+// place computes slots and tokens and lays the tokens out shard by shard: all
+// fields of an id side by side, so that one read lock covers them.
+func (s *Service) place(r *read) error {
+	size := len(r.ids)
+	r.slots = grow(r.slots, size)
+	r.order, r.at = grow(r.order, size), grow(r.at, size)
+	r.column = grow(r.column, size)
+	r.tokens = grow(r.tokens, size*r.columns)
+	s.records.Slots(r.ids, r.slots)
+	r.sortByShard(r.caller.rules)
+	for c := range r.columns {
+		number := cloakroom.SubjectField
+		if c < len(r.fields) {
+			number = r.fields[c].Number
+		}
+		if err := s.records.Tokens(number, r.ids, r.column); err != nil {
+			return err
+		}
+		for i, token := range r.column {
+			r.tokens[int(r.at[i])*r.columns+c] = token
+		}
+	}
+	return nil
+}
+
+// fetch reads from all shards in parallel. Ids of a shard that cannot answer are
+// unreachable; only when no shard could is that an error.
+func (s *Service) fetch(ctx context.Context, r *read, req *api.Request) error {
+	r.states = grow(r.states, len(r.ids))
+	clear(r.states)
+	r.records.Reset()
+	spans := r.records.Extend(len(r.tokens))
+	r.parts = r.parts[:0]
+	for shard := range r.caller.rules.view.Shards {
+		from, to := int(r.bounds[shard])*r.columns, int(r.bounds[shard+1])*r.columns
+		if from < to {
+			wait := indexOf(r.waits, cloakroom.ShardID(shard))
+			r.parts = append(r.parts, cluster.Part{Shard: cloakroom.ShardID(shard),
+				Index: wait.Index, Generation: wait.Generation, Tokens: r.tokens[from:to], Spans: spans[from:to]})
+		}
+	}
+	looked := s.cluster.ReadParts(ctx, req.Level, r.parts, &r.records)
+	if err := s.current(r.caller.rules, looked); err != nil {
+		return err
+	}
+	failed := 0
+	for i := range r.parts {
+		if p := &r.parts[i]; p.Err != nil {
+			failed++
+			for _, at := range r.order[r.bounds[p.Shard]:r.bounds[p.Shard+1]] {
+				r.states[at] = unreachable
+			}
+		}
+	}
+	if failed > 0 && failed == len(r.parts) {
+		return r.parts[0].Err
+	}
+	return nil
+}
+
+// judge finds out which ids have something the caller may be told. What may
+// not be told is dropped here, so that what is left can be opened.
+func (r *read) judge() {
+	r.found = 0
+	for i := range r.ids {
+		if r.states[i] == unreachable {
+			continue
+		}
+		if r.dropHidden(i) > 0 {
+			r.states[i] = present
+			r.found++
+		}
+	}
+}
+
+// judgeSubject is judge for a single read, where the subject record is the
+// last column and says whether there is anything at all.
+func (s *Service) judgeSubject(ctx context.Context, r *read, req *api.Request) error {
+	r.found = 0
+	if r.states[0] == unreachable {
+		return nil
+	}
+	r.dropHidden(0)
+	subject, there := r.subject(0, r.columns-1)
+	if there && subject.Alias {
+		r.alias.begin()
+		r.alias.add(0, r.token(0, r.columns-1), subject.Sealed)
+		return s.readBehind(ctx, r, req)
+	}
+	if there {
+		r.states[0], r.found = present, 1
+	} else if s.absence(r, 0) == unreachable {
+		return errMayBeLost
+	}
+	return nil
+}
+
+// lookForBare asks for the subject records of the ids that have none of the
+// fields: a subject without them is {} in the answer, not missing, and an alias
+// has none itself. It asks for the fields once more: a subject that was made
+// between the two reads has them by now, and never was without.
+func (s *Service) lookForBare(ctx context.Context, r *read, req *api.Request) error {
+	b := r.second
+	b.ids, b.asked = b.ids[:0], b.asked[:0]
+	for i, id := range r.ids {
+		if r.states[i] == absent {
+			b.ids, b.asked = append(b.ids, id), append(b.asked, uint16(i))
+		}
+	}
+	if len(b.ids) == 0 {
+		return nil
+	}
+	b.sharing(r)
+	if err := s.place(b); err != nil {
+		return err
+	}
+	if err := s.fetch(ctx, b, req); err != nil && len(b.ids) == len(r.ids) {
+		return err // none could be answered; otherwise these alone are unreachable
+	}
+	r.alias.begin()
+	for j, i := range b.asked {
+		if b.states[j] == unreachable {
+			r.states[i] = unreachable
+		} else if subject, there := b.subject(j, b.columns-1); there && subject.Alias {
+			r.alias.add(int(i), b.token(j, b.columns-1), subject.Sealed)
+		} else if there {
+			if r.states[i] = late; b.dropHidden(j) == 0 {
+				r.states[i] = bare
+			}
+			r.found++
+		} else {
+			r.states[i] = s.absence(b, j)
+		}
+	}
+	return s.readBehind(ctx, r, req)
+}
+
+// readBehind reads what the subjects have whose aliases were found, and judges
+// it.
+func (s *Service) readBehind(ctx context.Context, r *read, req *api.Request) error {
+	if len(r.alias.at) == 0 {
+		return nil
+	}
+	b := r.behind
+	b.ids = grow(b.ids, len(r.alias.at))
+	var err error
+	securemem.Do(func() {
+		for j := range b.ids {
+			if b.ids[j], _, err = s.records.OpenPseudonym(*r.alias.tokens[j], r.alias.sealed[j]); err != nil {
+				return
+			}
+		}
+	})
+	if err != nil {
+		return err
+	}
+	b.sharing(r)
+	if err := s.place(b); err != nil {
+		return err
+	}
+	if err := s.fetch(ctx, b, req); err != nil && len(b.ids) == len(r.ids) {
+		return err // none could be answered; otherwise these alone are unreachable
+	}
+	for j, i := range r.alias.at {
+		if r.states[i] = b.stateBehind(j); r.states[i] == aliased || r.states[i] == bare {
+			r.found++
+		}
+	}
+	return nil
+}
+
+// auditRead records a read that passed its gate, before a value is opened.
+func (s *Service) auditRead(r *read, asked int) error {
+	r.entry.Asked, r.entry.Found = asked, r.found
+	r.entry.Missing = len(r.ids) - r.found
+	r.entry.Outcome = "ok"
+	return s.record(&r.entry)
+}

@@ -1,0 +1,102 @@
+package subjects
+
+import (
+	"context"
+	"encoding/base64"
+	"time"
+
+	"cloakroom"
+)
+
+// The signing contexts of receipts; docs/openapi.yaml says what is signed.
+const (
+	contextReceipt = "erasure-receipt"
+	contextFiles   = "files-receipt"
+)
+
+// receiptBody is what an erasure receipt states. It is built from what the
+// shard keeps of the erasure alone, so that a repeated DELETE gives the same
+// bytes and the same signature (Ed25519 is deterministic).
+type receiptBody struct {
+	Format    int    `json:"format"`
+	Cluster   string `json:"cluster"`
+	ID        string `json:"id"`
+	Erased    string `json:"erased"` // RFC 3339, by shard time
+	Version   string `json:"version"`
+	Statement string `json:"statement"`
+	Stated    string `json:"stated,omitempty"` // RFC 3339; only of the receipt about files
+}
+
+// signedReceipt is the answer to DELETE. Signed is the exact text the
+// signature covers, base64; Receipt shows the same to people.
+type signedReceipt struct {
+	Receipt   receiptBody `json:"receipt"`
+	Signed    string      `json:"signed"`
+	Signature string      `json:"signature"`
+	Key       string      `json:"key"` // id of the signing key, see /v1/keys
+}
+
+// receiptOf states that a subject, erased at that unix second, is no longer served.
+func (s *Service) receiptOf(id cloakroom.Pseudonym, erased uint32, version cloakroom.Version) receiptBody {
+	return receiptBody{
+		Format:    1,
+		Cluster:   s.cluster.Directory().ClusterID.String(),
+		ID:        id.String(),
+		Erased:    time.Unix(int64(erased), 0).UTC().Format(time.RFC3339),
+		Version:   version.String(),
+		Statement: "no longer served",
+	}
+}
+
+// filesReceipt asks the shard whether a subject is erased, and the directory whose files may
+// still hold it.
+func (s *Service) filesReceipt(ctx context.Context, c *caller, id cloakroom.Pseudonym) (receipt []byte, missing int, err error) {
+	mark, err := s.find(ctx, c.rules, nil, id)
+	switch {
+	case err != nil:
+		return nil, 0, err
+	case !mark.mayKnow(c):
+		return nil, 0, s.unknown(id)
+	case !mark.record.Erased:
+		return nil, 0, cloakroom.Because(cloakroom.ErrConflict, "the subject is not erased")
+	}
+	token, err := s.records.Token(cloakroom.SubjectField, id)
+	if err == nil {
+		missing, err = s.cluster.Keepers(c.rules.view.ShardOf(s.records.Slot(id)), token)
+	}
+	if err != nil || missing > 0 {
+		return nil, missing, err
+	}
+	body := s.receiptOf(id, mark.record.Expiry, mark.record.Version)
+	body.Statement, body.Stated = "gone from the files of the cluster", s.now().UTC().Format(time.RFC3339)
+	return s.sign(contextFiles, body), 0, nil
+}
+
+// sign makes a receipt of a statement.
+func (s *Service) sign(purpose string, body receiptBody) []byte {
+	signed := mustJSON(body)
+	keys := s.keys.PublicKeys()
+	return mustJSON(signedReceipt{
+		Receipt:   body,
+		Signed:    base64.StdEncoding.EncodeToString(signed),
+		Signature: base64.StdEncoding.EncodeToString(s.keys.Sign(purpose, signed)),
+		Key:       keys[len(keys)-1].ID,
+	})
+}
+
+// PublicKeys returns the public signing keys, present and past.
+func (s *Service) PublicKeys() []byte {
+	type key struct {
+		ID        string    `json:"id"`
+		Algorithm string    `json:"algorithm"`
+		Key       []byte    `json:"key"` // base64
+		NotBefore time.Time `json:"not_before"`
+	}
+	list := []key{}
+	for _, k := range s.keys.PublicKeys() {
+		list = append(list, key{k.ID, k.Algorithm, k.Key, k.NotBefore.UTC()})
+	}
+	return mustJSON(struct {
+		Keys []key `json:"keys"`
+	}{list})
+}

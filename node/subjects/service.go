@@ -1,0 +1,89 @@
+// Package subjects is the request path: it takes every call about a subject
+// through the same gates, in the same order.
+//
+//	read.go     authorize → route → current → audit → open → reply
+//	write.go    current → authorize → seal → audit → propose → audit
+//	erasure.go  authorize → current → audit → propose → ledger and barrier → audit
+//
+// It decides rights on the request alone, before it looks anything up. It writes an
+// audit entry before it opens a value or proposes a command, so a broken log denies
+// the request instead of missing it.
+//
+// Plaintext exists only in the guarded buffers of the request. Everything that goes
+// to package cluster is sealed.
+package subjects
+
+import (
+	"fmt"
+	"io"
+	"log/slog"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster"
+	"cloakroom/node/audit"
+	"cloakroom/node/events"
+	"cloakroom/node/record"
+	"cloakroom/securemem"
+	"cloakroom/securemem/keyring"
+)
+
+// Config is what a Service works with. Every field is needed.
+type Config struct {
+	Cluster *cluster.Cluster
+	Records *record.Room
+	Keys    *keyring.Keyring
+	Audit   *audit.Log
+	Feed    *Feed
+	Pool    *securemem.Pool // guarded memory for events
+	Alone   bool            // the node has no cluster port, so its answers are never old
+
+	Logger *slog.Logger
+	Now    func() time.Time
+	Uptime func() time.Duration
+	Random io.Reader
+}
+
+// Service answers requests about subjects. It is safe for concurrent use.
+type Service struct {
+	*access
+	cluster *cluster.Cluster
+	records *record.Room
+	keys    *keyring.Keyring
+	audit   *audit.Log
+	feed    *events.Feed
+	pool    *securemem.Pool
+	opaque  Opaque
+	reads   reads
+	alone   bool
+
+	log    *slog.Logger
+	now    func() time.Time
+	uptime func() time.Duration
+	random io.Reader
+}
+
+// New returns a service for a node that has its keys. Close it after the last request.
+func New(cfg Config) (*Service, error) {
+	credentials, err := newCredentials()
+	if err != nil {
+		return nil, err
+	}
+	return &Service{
+		access:  &access{cluster: cfg.Cluster, keys: cfg.Keys, now: cfg.Now, credentials: credentials},
+		cluster: cfg.Cluster, records: cfg.Records, keys: cfg.Keys, audit: cfg.Audit, feed: cfg.Feed.rings, pool: cfg.Pool,
+		opaque: Opaque{cfg.Keys}, alone: cfg.Alone,
+		log: cfg.Logger, now: cfg.Now, uptime: cfg.Uptime, random: cfg.Random,
+	}, nil
+}
+
+// Close stops the cache of credentials.
+func (s *Service) Close() { s.credentials.cache.Close() }
+
+// Warm builds the ciphers of all declared fields, so that no request has to.
+func (s *Service) Warm() error {
+	if err := s.keys.MakeTokenCiphers(append(s.rulesNow().declared, cloakroom.SubjectField)...); err != nil {
+		return fmt.Errorf("make token keys: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,127 @@
+package subjects
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster"
+	"cloakroom/cluster/command"
+	"cloakroom/internal/collector"
+	"cloakroom/internal/wait"
+)
+
+// The sweep wipes subjects an hour after their expiry. Reads hide them from
+// the moment on; the hour is for clocks that were wrong (sweep_grace.go).
+const (
+	sweepEvery = 10 * time.Second
+	sweepBatch = 256 // subjects of one shard in one entry
+
+	// sweepPatience is how long one entry, and what is read for it, may take: a
+	// shard that lost its majority must not keep the sweep from all others.
+	sweepPatience = 5 * time.Second
+)
+
+// Sweeper wipes what has expired.
+type Sweeper struct {
+	service *Service
+	cluster *cluster.Cluster
+	grace   grace
+	scrub   scrub
+}
+
+// NewSweeper returns the sweeper for the subjects of a service.
+func NewSweeper(service *Service) *Sweeper {
+	return &Sweeper{service: service, cluster: service.cluster}
+}
+
+// Run sweeps until ctx ends.
+func (s *Sweeper) Run(ctx context.Context) {
+	wait.Every(ctx, sweepEvery, func() {
+		// Only a collection wipes what securemem.Do has allocated, so an idle node needs one too.
+		collector.Tidy(sweepEvery / 2)
+		for _, shard := range s.cluster.Directory().Shards {
+			if err := s.Shard(ctx, shard.ID); err != nil && ctx.Err() == nil {
+				s.service.log.Warn("sweep failed", "shard", shard.ID, "error", err)
+			}
+		}
+	})
+}
+
+// Shard wipes all subjects of a shard that this node leads whose grace is
+// over, in entries that leave room for others' between them, and some fields
+// (sweep_fields.go). Of other shards that are here it notes the time only, for when it
+// leads them.
+func (s *Sweeper) Shard(ctx context.Context, shard cloakroom.ShardID) error {
+	time := uint32(min(s.cluster.ShardTime(shard)/1000, math.MaxUint32))
+	if time == 0 {
+		return nil // no replica, or none that knows
+	}
+	now := s.service.uptime()
+	s.grace.note(shard, now, time)
+	before := s.grace.before(shard, now, time)
+	if before == 0 {
+		return nil
+	}
+	var after cloakroom.Token
+	for {
+		next, err := s.sweepSome(ctx, shard, after, before)
+		if err != nil {
+			return err
+		}
+		if next == (cloakroom.Token{}) {
+			return s.scrubShard(ctx, shard, before)
+		}
+		after = next
+	}
+}
+
+// sweepSome wipes the next subjects of a shard that expired before, and returns
+// the last token it looked at, zero when there is none left.
+func (s *Sweeper) sweepSome(ctx context.Context, shard cloakroom.ShardID, after cloakroom.Token, before uint32) (cloakroom.Token, error) {
+	if !s.cluster.Leads(shard) {
+		return cloakroom.Token{}, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, sweepPatience)
+	defer cancel()
+	tokens, err := s.cluster.Expired(shard, after, before, sweepBatch)
+	if err != nil || len(tokens) == 0 {
+		return cloakroom.Token{}, err
+	}
+	var records command.Records
+	if err := s.cluster.Read(ctx, shard, cloakroom.Lease, cloakroom.Index{}, tokens, &records); err != nil {
+		return after, err
+	}
+	rules := s.service.rulesNow()
+	commands := make([]command.Command, 0, len(tokens))
+	for i, token := range tokens {
+		subject, err := command.DecodeSubject(records.At(i))
+		if err != nil || subject.Erased {
+			continue // erased since
+		}
+		c, err := s.expire(rules, token, subject)
+		if err != nil {
+			return after, err
+		}
+		commands = append(commands, c)
+	}
+	if _, _, err := s.cluster.Propose(ctx, shard, commands); err != nil {
+		return after, err
+	}
+	return tokens[len(tokens)-1], nil
+}
+
+// expire is the command that wipes a subject if it still has this expiry.
+func (s *Sweeper) expire(rules *rules, token cloakroom.Token, subject command.SubjectRecord) (command.Command, error) {
+	var d draft
+	var err error
+	if d.id, err = s.service.records.IDOf(cloakroom.SubjectField, token); err != nil {
+		return command.Command{}, err
+	}
+	if err := s.service.listAll(rules, &d, command.Expire); err != nil {
+		return command.Command{}, err
+	}
+	d.command.Expiry = subject.Expiry
+	return d.command, nil
+}

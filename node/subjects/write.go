@@ -1,0 +1,254 @@
+package subjects
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/node/api"
+	"cloakroom/node/policy"
+)
+
+// Deposit stores a new subject under a pseudonym drawn here.
+func (s *Service) Deposit(ctx context.Context, req *api.Request, d *api.Deposit) (api.Deposited, error) {
+	return s.subjectWrite(ctx, req, *d, true)
+}
+
+// Put creates or replaces the subject with a pseudonym the caller chose.
+func (s *Service) Put(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, d *api.Deposit) (api.Deposited, error) {
+	item := *d
+	item.ID, item.HasID = id, true
+	return s.subjectWrite(ctx, req, item, false)
+}
+
+// DepositBatch stores many subjects, each whole or not at all. An item with an
+// id is a Put, one without is a Deposit.
+func (s *Service) DepositBatch(ctx context.Context, req *api.Request, items []api.Deposit, results []api.Deposited) error {
+	return s.write(ctx, &write{req: req, action: policy.Deposit, creates: true, batch: true, items: items, results: results})
+}
+
+// Patch changes some fields of a subject that is there.
+func (s *Service) Patch(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, d *api.Deposit) (api.Deposited, error) {
+	var result [1]api.Deposited
+	item := *d
+	item.ID, item.HasID = id, true
+	err := s.write(ctx, &write{req: req, action: policy.Update, items: []api.Deposit{item}, results: result[:]})
+	return result[0], err
+}
+
+// Upsert creates, or finds and replaces, the subject of a source.
+func (s *Service) Upsert(ctx context.Context, req *api.Request, source *api.Source, d *api.Deposit) (api.Deposited, error) {
+	var result [1]api.Deposited
+	w := &write{req: req, action: policy.Deposit, person: &person{source: source},
+		items: []api.Deposit{*d}, results: result[:]}
+	if err := s.write(ctx, w); err != nil {
+		return api.Deposited{}, err
+	}
+	return result[0], nil
+}
+
+// subjectWrite is a write of one subject.
+func (s *Service) subjectWrite(ctx context.Context, req *api.Request, item api.Deposit, creates bool) (api.Deposited, error) {
+	var result [1]api.Deposited
+	w := &write{req: req, action: policy.Deposit, creates: creates,
+		items: []api.Deposit{item}, results: result[:]}
+	if err := s.write(ctx, w); err != nil {
+		return api.Deposited{}, err
+	}
+	return result[0], nil
+}
+
+// write takes items through authorize → seal → audit → propose → audit.
+func (s *Service) write(ctx context.Context, w *write) error {
+	w.caller = w.req.Caller.(*caller)
+	w.rules = w.caller.rules
+	entry := entryOf(w.req, w.caller, w.action)
+	entry.Asked = len(w.items)
+	err := s.authorizeWrite(w)
+	if s.outdated(ctx, w.rules, err) {
+		err = s.authorizeAnew(ctx, w)
+	}
+	entry.Fields = w.rules.names(w.named) // the record says what was tried, too
+	if err != nil {
+		return s.refused(entry, err)
+	}
+	if w.waits, err = s.opaque.OpenIndex(nil, w.req.Index); err != nil {
+		return s.refused(entry, err)
+	}
+	_, entry.Purpose = w.rules.purpose(w.req.Purpose)
+	if err := s.prepare(ctx, w); err != nil {
+		return s.refused(entry, err)
+	}
+	if err := s.intent(ctx, entry); err != nil {
+		return err
+	}
+	err = s.propose(ctx, w)
+	for try := 0; try < writeRetries && w.again(err); try++ {
+		err = s.proposeAgain(ctx, w, err)
+	}
+	if err != nil && w.batch && w.begun() {
+		w.refuseRest(err)
+		err = nil
+	}
+	if err == nil && w.action == policy.Update {
+		err = s.confirmRemovals(ctx, w)
+	}
+	entry.Found = countDone(w.results)
+	entry.Missing = len(w.items) - entry.Found
+	s.opaque.answerIndex(w.req, w.at)
+	return s.outcome(entry, err)
+}
+
+// prepare reads what a write builds on, if anything, and seals.
+func (s *Service) prepare(ctx context.Context, w *write) (err error) {
+	switch {
+	case w.person != nil:
+		err = s.lookUp(ctx, w)
+	case w.action == policy.Update:
+		err = s.readBase(ctx, w)
+	case w.retry:
+		err = s.followAliases(ctx, w)
+	}
+	if err != nil {
+		return err
+	}
+	return s.sealItems(w)
+}
+
+// proposeAgain takes what is still to do through the gates once more, under
+// the newest rules: the grant is read anew with them, since its purposes and
+// fields are numbered by its own schema.
+func (s *Service) proposeAgain(ctx context.Context, w *write, why error) error {
+	w.retry = true
+	var err error
+	if errors.Is(why, cloakroom.ErrStaleSchema) {
+		err = s.authorizeAnew(ctx, w)
+	} else {
+		err = s.authorizeUnder(w, s.rulesNow())
+	}
+	if err != nil {
+		return err
+	}
+	if err := s.prepare(ctx, w); err != nil {
+		return err
+	}
+	return s.propose(ctx, w)
+}
+
+func countDone(results []api.Deposited) int {
+	done := 0
+	for i := range results {
+		if results[i].Err == nil {
+			done++
+		}
+	}
+	return done
+}
+
+// propose hands the commands to their shards, in parallel.
+func (s *Service) propose(ctx context.Context, w *write) error {
+	if !w.batch {
+		at, err := s.proposeGroup(ctx, w, []int{0})
+		w.reached(at)
+		return err
+	}
+	order := make([]int, 0, len(w.drafts))
+	for i := range w.drafts {
+		if w.pending(i) {
+			order = append(order, i)
+		}
+	}
+	if len(order) == 0 {
+		return nil // what was still to do turned out to be refused
+	}
+	slices.SortStableFunc(order, func(a, b int) int { return int(w.drafts[a].shard) - int(w.drafts[b].shard) })
+	var wait sync.WaitGroup
+	var errs [cloakroom.MaxShards]error
+	var ends [cloakroom.MaxShards]cloakroom.Index
+	groups := 0
+	for len(order) > 0 {
+		shard := w.drafts[order[0]].shard
+		end := slices.IndexFunc(order, func(i int) bool { return w.drafts[i].shard != shard })
+		if end < 0 {
+			end = len(order)
+		}
+		group, at, failed := order[:end], &ends[groups], &errs[groups]
+		wait.Go(func() { *at, *failed = s.proposeGroup(ctx, w, group) }) // ends with the shard's answer or ctx
+		order, groups = order[end:], groups+1
+	}
+	wait.Wait()
+	for _, at := range ends[:groups] {
+		w.reached(at)
+	}
+	return batchError(errs[:groups])
+}
+
+// batchError is what a batch as a whole is told. As soon as one shard did its
+// part, or may have, every item tells its own end; a stale schema sends the
+// whole batch through the gates again.
+func batchError(errs []error) error {
+	for _, err := range errs {
+		if again(err) {
+			return err
+		}
+	}
+	for _, err := range errs {
+		if err == nil || errors.Is(err, cloakroom.ErrOutcomeUnknown) {
+			return nil
+		}
+	}
+	return errs[0]
+}
+
+// proposeGroup proposes the items of one shard, fills in their results, and
+// returns where the shard's history stands then. It returns an error when all
+// of them share it.
+func (s *Service) proposeGroup(ctx context.Context, w *write, group []int) (cloakroom.Index, error) {
+	commands := make([]command.Command, len(group))
+	for i, at := range group {
+		commands[i] = w.drafts[at].command
+	}
+	results, end, err := s.cluster.Propose(ctx, w.drafts[group[0]].shard, commands)
+	if err != nil {
+		for _, at := range group {
+			w.results[at] = api.Deposited{ID: w.drafts[at].answer, Err: err}
+		}
+		return end, err
+	}
+	var stale error
+	for i, at := range group {
+		w.settle(at, &commands[i], results[i])
+		if again(w.results[at].Err) {
+			stale = w.results[at].Err
+		}
+	}
+	if !w.batch {
+		return end, w.results[0].Err
+	}
+	return end, stale
+}
+
+// settle turns a shard's answer into the item's result.
+func (w *write) settle(at int, c *command.Command, result command.Result) {
+	out := api.Deposited{
+		ID:      w.drafts[at].answer,
+		Version: result.Version,
+		Created: result.Code == command.Created || result.Code == command.Replayed && c.Flags&command.CreateOnly != 0,
+		Err:     result.Err(c.Kind),
+	}
+	if result.Code == command.Exists && w.key.given && c.Flags&command.CreateOnly != 0 {
+		// The id comes from the key: this is the caller's own earlier deposit,
+		// changed since. It stands, and is not written again.
+		out.Err = nil
+	}
+	switch {
+	case w.person != nil:
+		w.person.settle(c, result, &out)
+	case result.Code == command.Aliased, result.Code == command.NotFound && c.Flags&command.ReplaceOnly != 0:
+		out.Err = errElsewhere
+	}
+	w.results[at] = out
+}
