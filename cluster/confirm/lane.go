@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"cloakroom/internal/wait"
 )
 
 // lane is the way to one node: one ask at a time, with the questions of every
@@ -67,7 +69,7 @@ func (r *Rounds) run(l *lane) {
 			r.start(l.next)
 		}
 		if err != nil {
-			r.pause()
+			wait.For(r.ctx, rest) //nolint:errcheck // Close ends the pause early
 		}
 	}
 }
@@ -129,15 +131,5 @@ func (r *Rounds) count(l *lane, yes []bool) {
 		if r.decide(g) && g.state == starting {
 			l.next = append(l.next, g)
 		}
-	}
-}
-
-// pause waits for a while, or until Close.
-func (r *Rounds) pause() {
-	timer := time.NewTimer(rest)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-r.ctx.Done():
 	}
 }

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/hashicorp/raft"
@@ -13,8 +12,6 @@ type Hazards struct {
 	// ReadBeforeOwnTerm has a replica lead as soon as it is elected. Its commit
 	// index may then lie below what an earlier leader acknowledged.
 	ReadBeforeOwnTerm bool
-	// HeartbeatsBeside handles heartbeats beside the main loop (raft issue 695).
-	HeartbeatsBeside bool
 	// NoTransferWatchdog leaves a leader alone that refuses everything after a
 	// transfer that never ended (raft issue 696).
 	NoTransferWatchdog bool
@@ -27,9 +24,6 @@ type Hazards struct {
 	// VotersByName asks for votes under the candidate's name: who has not heard
 	// of its promotion refuses it, and a group may be left without a leader.
 	VotersByName bool
-	// VerifyLeader allows Replica.VerifyLeader, which is nil on a deposed
-	// leader when an old heartbeat is answered late.
-	VerifyLeader bool
 	// OldSnapshot starts the replica from a snapshot of an earlier life; raft
 	// takes it over, configuration and all.
 	OldSnapshot *OldLife
@@ -57,13 +51,39 @@ type OldLife struct {
 	Members     []Member
 }
 
-// VerifyLeader asks raft whether this replica still leads. It is no proof:
-// only tests that show so may call it.
-func (r *Replica) VerifyLeader() error {
-	if !r.cfg.Hazards.VerifyLeader {
-		return errors.New("verify leader: not a proof of leadership")
+// leaveOut replaces remedies of r, before its raft starts.
+func (h *Hazards) leaveOut(r *Replica) {
+	if h.ReadBeforeOwnTerm {
+		r.remedies.awaitOwnEntry = func() error { return nil }
 	}
-	return r.raft.VerifyLeader().Error()
+	if h.NoTransferWatchdog {
+		r.remedies.shun, r.remedies.parkStuck = func(raft.ServerAddress) {}, func(error) {}
+	}
+	if h.NoInstallWatchdog {
+		r.remedies.parkTorn = func(error) {}
+	}
+	if h.TakenBack {
+		r.snaps.floor = noFloor
+	}
+	if h.VotersByName {
+		r.remedies.transport = byName{r.trans}
+	}
+}
+
+func noFloor() uint64 { return 0 }
+
+// byName asks for votes as raft does by itself.
+type byName struct{ *transport }
+
+// RequestVote implements raft.Transport.
+func (t byName) RequestVote(id raft.ServerID, at raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	t.votes()
+	return t.again(at, func() error { return t.NetworkTransport.RequestVote(id, at, req, resp) })
+}
+
+// RequestPreVote implements raft.WithPreVote.
+func (t byName) RequestPreVote(id raft.ServerID, at raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	return t.again(at, func() error { return t.NetworkTransport.RequestPreVote(id, at, req, resp) })
 }
 
 // revive puts an old life into the stores of a new one.

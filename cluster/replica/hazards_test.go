@@ -413,7 +413,7 @@ func TestTornLogTakesThreeLooks(t *testing.T) {
 // late. The voters' terms tell the truth.
 func TestHazardVerifyLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newGroup(t, func(c *Config) { c.Hazards.VerifyLeader = true }, "a", "b", "c")
+		g := newGroup(t, nil, "a", "b", "c")
 		a, b, c := g.peers["a"], g.peers["b"], g.peers["c"]
 		<-time.After(3 * time.Second)
 		term, _ := a.Lead()
@@ -427,7 +427,7 @@ func TestHazardVerifyLeader(t *testing.T) {
 			t.Fatal("a has noticed: the script shows nothing")
 		}
 		verified := make(chan error, 1)
-		go func() { verified <- a.VerifyLeader() }()
+		go func() { verified <- a.raft.VerifyLeader().Error() }()
 		synctest.Wait()
 		g.net.release("at-b", "at-a")
 		if err := <-verified; err != nil {
@@ -444,9 +444,6 @@ func TestHazardVerifyLeader(t *testing.T) {
 		}
 		if yes >= 2 {
 			t.Errorf("%d of 3 say that term %d is the newest", yes, term)
-		}
-		if err := g.start("d", func(c *Config) { c.Hazards.VerifyLeader = false }).VerifyLeader(); err == nil {
-			t.Error("VerifyLeader without the hazard: got no error")
 		}
 	})
 }

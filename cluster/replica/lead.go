@@ -87,7 +87,7 @@ const leadRetry = 100 * time.Millisecond
 func (r *Replica) takeLead() {
 	for r.raft.State() == raft.Leader && r.stopped() == nil {
 		term := r.raft.CurrentTerm()
-		if r.cfg.Hazards.ReadBeforeOwnTerm || r.barrier() == nil {
+		if r.remedies.awaitOwnEntry() == nil {
 			r.leadTerm.Store(term)
 			return
 		}
@@ -137,11 +137,11 @@ func (r *Replica) TransferLead(ctx context.Context, to Identity) error {
 	err := r.await(ctx, func() raft.IndexFuture {
 		future := r.raft.LeadershipTransferToServer(raft.ServerID(to.ID), at)
 		return transferFuture{future, func(err error) {
-			if err != nil && !r.cfg.Hazards.NoTransferWatchdog {
+			if err != nil {
 				// A transfer that never ends waits for a replication that hangs
 				// in a connection (raft issue 696). It takes a few failures: the
 				// replication may try something else first.
-				r.streams.shun(at)
+				r.remedies.shun(at)
 			}
 		}}
 	})

@@ -126,20 +126,21 @@ func (c *Config) check() error {
 
 // Replica is one copy of one group.
 type Replica struct {
-	cfg     Config
-	log     *memLog
-	stable  raft.StableStore
-	fsm     *fsm
-	snaps   *snapshots
-	members *roster
-	streams *streams
-	trans   *transport
-	raft    *raft.Raft
-	loud    *logSink
-	torn    torn
-	fates   fates
-	founds  bool        // there was nothing to go on from: it founds its group
-	full    atomic.Bool // the disk is nearly
+	cfg      Config
+	log      *memLog
+	stable   raft.StableStore
+	fsm      *fsm
+	snaps    *snapshots
+	members  *roster
+	streams  *streams
+	trans    *transport
+	raft     *raft.Raft
+	loud     *logSink
+	remedies remedies
+	torn     torn
+	fates    fates
+	founds   bool        // there was nothing to go on from: it founds its group
+	full     atomic.Bool // the disk is nearly
 
 	// turn holds a token while raft owes an answer, and from shut on: raft
 	// forgets its debts when it is shut down.
@@ -223,8 +224,10 @@ func (r *Replica) start() (err error) {
 	guardedStable := &guardedStable{guard: guard, store: stable}
 	logger, loud := raftLogger(r.cfg.Logger, r.cfg.Group)
 	r.loud = loud
-	r.trans = newTransport(r.streams, logger, r.cfg.Hazards)
+	r.trans = newTransport(r.streams, logger)
 	r.trans.votes = r.campaigns
+	r.remedies = r.allRemedies()
+	r.cfg.Hazards.leaveOut(r)
 	conf := settings(r.cfg.Identity.ID, logger)
 	if r.founds {
 		founder := configuration([]Member{{Identity: r.cfg.Identity, Voter: true}})
@@ -235,7 +238,7 @@ func (r *Replica) start() (err error) {
 	if err := errors.Join(r.sprout(conf), r.revive(conf, guardedLogs, guardedStable)); err != nil {
 		return err
 	}
-	if r.raft, err = raft.NewRaft(conf, r.fsm, guardedLogs, guardedStable, r.snaps, r.trans); err != nil {
+	if r.raft, err = raft.NewRaft(conf, r.fsm, guardedLogs, guardedStable, r.snaps, r.remedies.transport); err != nil {
 		return err
 	}
 	observer := raft.NewObserver(nil, false, func(*raft.Observation) bool {

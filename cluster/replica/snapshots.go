@@ -19,10 +19,11 @@ import (
 // there is read when the replica starts; what others are sent is the present
 // state all the same.
 type snapshots struct {
-	cfg  *Config
-	fsm  *fsm
-	disk raft.SnapshotStore // nil: none
-	turn turn               // held while one is made the newest; comes before mu
+	cfg   *Config
+	fsm   *fsm
+	floor func() uint64      // the state's index: no older snapshot may replace it
+	disk  raft.SnapshotStore // nil: none
+	turn  turn               // held while one is made the newest; comes before mu
 
 	mu      sync.Mutex
 	serial  uint64
@@ -39,7 +40,7 @@ type stored struct {
 }
 
 func newSnapshots(cfg *Config, fsm *fsm) *snapshots {
-	s := &snapshots{cfg: cfg, fsm: fsm, turn: newTurn()}
+	s := &snapshots{cfg: cfg, fsm: fsm, floor: fsm.command.Load, turn: newTurn()}
 	if cfg.Store != nil {
 		s.disk = cfg.Store.Snapshots()
 	}
@@ -140,7 +141,7 @@ func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 
 // openReceived reads a received snapshot, opened if it came sealed.
 func (s *snapshots) openReceived(from io.ReadCloser, plain bool, meta raft.SnapshotMeta) *receivedReader {
-	r := &receivedReader{from: from, fsm: s.fsm, meta: meta, back: s.cfg.Hazards.TakenBack}
+	r := &receivedReader{from: from, fsm: s.fsm, meta: meta, floor: s.floor}
 	if !plain && s.cfg.OpenSnapshot != nil {
 		r.open = func(sealed io.Reader) (io.Reader, error) {
 			return s.cfg.OpenSnapshot(sealed, s.info(&meta, nil))
@@ -311,7 +312,7 @@ func (s *snapshots) receive(k *sink) error {
 		<-marking
 		s.turn.take()
 	}
-	if at := s.fsm.command.Load(); k.meta.Index < at && !s.cfg.Hazards.TakenBack {
+	if at := s.floor(); k.meta.Index < at {
 		// Taken in, it would have raft empty a log of what this replica acknowledged.
 		err := fmt.Errorf("received snapshot at %d: the state is at %d", k.meta.Index, at)
 		s.fsm.park(err)

@@ -127,7 +127,7 @@ func TestSpoolGivesBackWhatItHeld(t *testing.T) {
 		}
 		at += n
 	}
-	r := &receivedReader{from: &spoolReader{spool: s}, fsm: &fsm{turn: newTurn(), members: &roster{changed: func() {}}, fates: &fates{}}}
+	r := &receivedReader{from: &spoolReader{spool: s}, floor: noFloor, fsm: &fsm{turn: newTurn(), members: &roster{changed: func() {}}, fates: &fates{}}}
 	got, err := io.ReadAll(r)
 	r.Close()
 	if err != nil || !bytes.Equal(got, want) {
@@ -149,7 +149,10 @@ func TestASnapshotOlderThanTheStateIsNotTaken(t *testing.T) {
 		}
 		f := &fsm{turn: newTurn(), members: &roster{changed: func() {}}, fates: &fates{}}
 		f.command.Store(10)
-		r := &receivedReader{from: &spoolReader{spool: s}, fsm: f, meta: raft.SnapshotMeta{Index: 9}, back: allowed}
+		r := &receivedReader{from: &spoolReader{spool: s}, fsm: f, meta: raft.SnapshotMeta{Index: 9}, floor: f.command.Load}
+		if allowed {
+			r.floor = noFloor
+		}
 		if _, err := io.ReadAll(r); (err == nil) != allowed {
 			t.Errorf("allowed %v: got %v", allowed, err)
 		}

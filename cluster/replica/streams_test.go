@@ -250,7 +250,7 @@ func TestHeartbeatsWaitForEntriesForAWhile(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := newStreams("at-a", nil)
-				trans := newTransport(s, hclog.NewNullLogger(), Hazards{})
+				trans := newTransport(s, hclog.NewNullLogger())
 				defer func() { s.cut(); trans.Close(); s.serving.Wait() }()
 				answers := make(chan error, 2)
 				ask := func(term uint64) {
@@ -281,7 +281,7 @@ func TestHeartbeatsWaitForEntriesForAWhile(t *testing.T) {
 // raft would handle heartbeats beside its main loop (issue 695).
 func TestHeartbeatsGoThroughTheMainLoop(t *testing.T) {
 	s := newStreams("at-a", nil)
-	trans := newTransport(s, hclog.NewNullLogger(), Hazards{})
+	trans := newTransport(s, hclog.NewNullLogger())
 	defer func() { s.cut(); trans.Close(); s.serving.Wait() }()
 	trans.SetHeartbeatHandler(func(raft.RPC) { t.Error("a heartbeat was handled beside the main loop") })
 	answer := make(chan error, 1)
@@ -303,7 +303,7 @@ func TestHeartbeatsGoThroughTheMainLoop(t *testing.T) {
 func TestSnapshotsForOnePeerKeepADistance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStreams("at-a", nil)
-		trans := newTransport(s, hclog.NewNullLogger(), Hazards{})
+		trans := newTransport(s, hclog.NewNullLogger())
 		defer func() { s.cut(); trans.Close(); s.serving.Wait() }()
 		begin := time.Now()
 		for range 5 {

@@ -31,7 +31,6 @@ const (
 type transport struct {
 	*raft.NetworkTransport
 	streams *streams
-	hazards Hazards
 	votes   func() // called before a vote is asked for; nil: nobody wants to know
 
 	mu    sync.Mutex
@@ -40,8 +39,8 @@ type transport struct {
 	heard map[raft.ServerID]bool               // see answered
 }
 
-func newTransport(streams *streams, logger hclog.Logger, hazards Hazards) *transport {
-	return &transport{streams: streams, hazards: hazards,
+func newTransport(streams *streams, logger hclog.Logger) *transport {
+	return &transport{streams: streams,
 		lanes: make(map[raft.ServerAddress]chan struct{}), rests: make(map[raft.ServerAddress]*time.Timer), heard: make(map[raft.ServerID]bool),
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 			Stream: streams, MaxPool: pooled, Timeout: answerTimeout, Logger: logger,
@@ -53,11 +52,7 @@ func newTransport(streams *streams, logger hclog.Logger, hazards Hazards) *trans
 // SetHeartbeatHandler does nothing, so that heartbeats go through the main
 // loop like all else (raft issue 695: handled beside it they break log
 // matching).
-func (t *transport) SetHeartbeatHandler(handler func(raft.RPC)) {
-	if t.hazards.HeartbeatsBeside {
-		t.NetworkTransport.SetHeartbeatHandler(handler)
-	}
-}
+func (t *transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
 // AppendEntries asks once more when an old connection turned out to be dead:
 // raft itself would wait for a commit timeout, and a vote that is lost costs a
@@ -143,9 +138,7 @@ func (t *transport) RequestVote(id raft.ServerID, at raft.ServerAddress,
 		t.votes()
 	}
 	nameless := *req
-	if !t.hazards.VotersByName {
-		nameless.ID = nil
-	}
+	nameless.ID = nil
 	return t.again(at, func() error { return t.NetworkTransport.RequestVote(id, at, &nameless, resp) })
 }
 
@@ -155,7 +148,7 @@ func (t *transport) RequestVote(id raft.ServerID, at raft.ServerAddress,
 func (t *transport) RequestPreVote(id raft.ServerID, at raft.ServerAddress,
 	req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	err := t.again(at, func() error { return t.NetworkTransport.RequestPreVote(id, at, req, resp) })
-	if err != nil || resp.Granted || resp.Term > req.Term || t.hazards.VotersByName {
+	if err != nil || resp.Granted || resp.Term > req.Term {
 		return err
 	}
 	renamed := *req

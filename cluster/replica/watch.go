@@ -44,8 +44,8 @@ func (r *Replica) watch() {
 		if r.forgetting.Load() && len(r.nudge) == 0 {
 			r.nudge <- struct{}{} // nobody else sends
 		}
-		if r.torn.look() && !r.cfg.Hazards.NoInstallWatchdog {
-			r.park(errLogTorn)
+		if r.torn.look() {
+			r.remedies.parkTorn(errLogTorn)
 		}
 	}
 }
@@ -66,8 +66,8 @@ func (r *Replica) watchTransfer() {
 		defer r.probing.Store(false)
 		if err := r.barrier(); !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 			r.stuck.Store(0)
-		} else if r.stuck.Add(1) >= stuckProbes && !r.cfg.Hazards.NoTransferWatchdog {
-			r.park(errTransferStuck)
+		} else if r.stuck.Add(1) >= stuckProbes {
+			r.remedies.parkStuck(errTransferStuck)
 		}
 	})
 }
