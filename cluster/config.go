@@ -8,8 +8,10 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/replica"
+	"cloakroom/cluster/wire"
 )
 
 // Clock tells the time. In this room nothing else does.
@@ -105,7 +107,8 @@ type Config struct {
 	// of which takes the whole state of its shard; default 2.
 	Installs int
 
-	hazards hazards // for simulations: remedies left out
+	// rewire lets a test replace what the parts were given, before anything runs.
+	rewire func(*Cluster)
 }
 
 const (
@@ -181,3 +184,26 @@ func (c *Config) fill() {
 		c.RecordMemory = func() (free, limit int64) { return 0, 0 }
 	}
 }
+
+// Machine is the state of one shard. One that is an [io.Closer] is closed once
+// its replica has stopped and nobody reads from it any more.
+type Machine interface {
+	// Apply carries out an opened batch and appends one result per item.
+	Apply(index uint64, batch []byte, results []command.Result) ([]command.Result, error)
+	// Read fills one span per token; it may run beside Apply.
+	Read(tokens []cloakroom.Token, spans []command.Span, dst *command.Records)
+	Snapshot() (replica.View, error)
+	Restore(r io.Reader) error
+}
+
+// Tokens is what only the holder of the keys can tell of a subject. A shard that goes on
+// from an older copy needs it to take out who was erased since.
+type Tokens interface {
+	// Fields returns the tokens of those fields of a subject.
+	Fields(subject cloakroom.Token, numbers []cloakroom.FieldNumber) ([]cloakroom.Token, error)
+	// Behind returns the token of the subject whose alias this is.
+	Behind(alias cloakroom.Token, sealed []byte) (cloakroom.Token, error)
+}
+
+// LoggedChange is a change with the index of its entry.
+type LoggedChange = wire.SubjectChange

@@ -10,17 +10,28 @@ import (
 	"cloakroom/cluster/wire"
 )
 
+// registrar changes the directory, wherever it is led.
+type registrar struct {
+	*groups
+	net     *network
+	router  *router
+	monitor *monitor
+
+	desk   *desk   // changes, while this node leads the directory
+	scribe *scribe // erasures on their way to the ledger
+}
+
 // ProposeDirectory carries out one command on the directory, wherever it is
 // led, and returns once the view of this node shows it. The error is about the
 // way there, as with [Cluster.Propose]; whether the directory accepted the
 // command is in the result ([directory.Result.Err]).
-func (c *Cluster) ProposeDirectory(ctx context.Context, cmd *directory.Command) (directory.Result, error) {
-	result, err := c.change(ctx, cmd)
+func (rg *registrar) ProposeDirectory(ctx context.Context, cmd *directory.Command) (directory.Result, error) {
+	result, err := rg.change(ctx, cmd)
 	if err != nil {
 		return directory.Result{}, err
 	}
 	shown := func(v *directory.View) bool { return v.Epoch >= result.Epoch }
-	if err := c.views.await(ctx, shown); err != nil {
+	if err := rg.views.await(ctx, shown); err != nil {
 		return directory.Result{}, fmt.Errorf("change directory: %w: %w", cloakroom.ErrOutcomeUnknown, err)
 	}
 	return result, nil
@@ -28,8 +39,8 @@ func (c *Cluster) ProposeDirectory(ctx context.Context, cmd *directory.Command) 
 
 // Order is ProposeDirectory for a command whose answer is yes or no: what the
 // directory has against it is the error.
-func (c *Cluster) Order(ctx context.Context, cmd *directory.Command) error {
-	result, err := c.ProposeDirectory(ctx, cmd)
+func (rg *registrar) Order(ctx context.Context, cmd *directory.Command) error {
+	result, err := rg.ProposeDirectory(ctx, cmd)
 	if err != nil {
 		return err
 	}
@@ -37,13 +48,13 @@ func (c *Cluster) Order(ctx context.Context, cmd *directory.Command) error {
 }
 
 // change carries out one command on the directory.
-func (c *Cluster) change(ctx context.Context, cmd *directory.Command) (directory.Result, error) {
+func (rg *registrar) change(ctx context.Context, cmd *directory.Command) (directory.Result, error) {
 	data, err := cmd.Append(nil)
 	if err != nil {
 		return directory.Result{}, err
 	}
-	e := &changing{c: c, data: data}
-	if err := c.carry(ctx, &c.desk.group, e); err != nil {
+	e := &changing{registrar: rg, data: data}
+	if err := rg.router.carry(ctx, rg.dir, e); err != nil {
 		return directory.Result{}, fmt.Errorf("change directory: %w", err)
 	}
 	return e.result, nil
@@ -52,8 +63,8 @@ func (c *Cluster) change(ctx context.Context, cmd *directory.Command) (directory
 // NextSealingNumber takes a sealing number that nobody had before. An unknown
 // outcome may waste one; numbers need not be dense. It does not wait for the
 // view of this node, whose disk may stand still: the number is in the answer.
-func (c *Cluster) NextSealingNumber(ctx context.Context) (cloakroom.SealingNumber, error) {
-	result, err := c.change(ctx, &directory.Command{NextSealing: &directory.NextSealing{}})
+func (rg *registrar) NextSealingNumber(ctx context.Context) (cloakroom.SealingNumber, error) {
+	result, err := rg.change(ctx, &directory.Command{NextSealing: &directory.NextSealing{}})
 	if err == nil {
 		err = result.Err()
 	}
@@ -65,9 +76,9 @@ func (c *Cluster) NextSealingNumber(ctx context.Context) (cloakroom.SealingNumbe
 
 // KeepAuditHead has the directory keep where the audit log of this node stands:
 // the number of its latest entry, and the hash over all of them.
-func (c *Cluster) KeepAuditHead(ctx context.Context, seq uint64, hash [32]byte) error {
-	head := directory.AuditHead{Node: c.cfg.Node, Life: c.life, Seq: seq, Hash: hash, At: c.cfg.Clock.Now().UnixMilli()}
-	if err := c.Order(ctx, &directory.Command{PutAuditHead: &directory.PutAuditHead{Head: head}}); err != nil {
+func (rg *registrar) KeepAuditHead(ctx context.Context, seq uint64, hash [32]byte) error {
+	head := directory.AuditHead{Node: rg.cfg.Node, Life: rg.life, Seq: seq, Hash: hash, At: rg.cfg.Clock.Now().UnixMilli()}
+	if err := rg.Order(ctx, &directory.Command{PutAuditHead: &directory.PutAuditHead{Head: head}}); err != nil {
 		return fmt.Errorf("keep audit head: %w", err)
 	}
 	return nil
@@ -75,8 +86,8 @@ func (c *Cluster) KeepAuditHead(ctx context.Context, seq uint64, hash [32]byte) 
 
 // AuditHeads returns the audit heads that the directory keeps, as far as this
 // node knows; see [directory.Machine.AuditHeads].
-func (c *Cluster) AuditHeads() []directory.AuditHead {
-	if m := c.desk.member.Load(); m != nil {
+func (rg *registrar) AuditHeads() []directory.AuditHead {
+	if m := rg.dir.member.Load(); m != nil {
 		return m.ledger.AuditHeads()
 	}
 	return nil
@@ -84,15 +95,15 @@ func (c *Cluster) AuditHeads() []directory.AuditHead {
 
 // changing is the errand of ProposeDirectory.
 type changing struct {
-	c      *Cluster
-	data   []byte
-	result directory.Result
+	registrar *registrar
+	data      []byte
+	result    directory.Result
 }
 
 func (e *changing) here(ctx context.Context) (err error) {
-	e.result, err = e.c.desk.propose(ctx, e.data)
+	e.result, err = e.registrar.desk.propose(ctx, e.data)
 	if errors.Is(err, errDiskFull) {
-		return diskFull(e.c.cfg.Node, e.c.room())
+		return diskFull(e.registrar.cfg.Node, e.registrar.room())
 	}
 	return err
 }
@@ -100,16 +111,16 @@ func (e *changing) here(ctx context.Context) (err error) {
 func (e *changing) there(ctx context.Context, node string) (string, error) {
 	var reply wire.ChangeReply
 	req := wire.ChangeRequest{Data: e.data}
-	if err := e.c.net.ask(ctx, node, wire.Change, req.Append(nil), &reply); err != nil {
+	if err := e.registrar.net.ask(ctx, node, wire.Change, req.Append(nil), &reply); err != nil {
 		return "", elsewhere(err)
 	}
 	if reply.Code == wire.Unavailable {
-		if full := e.c.refusedForRoom(ctx, node); full != nil {
+		if full := e.registrar.monitor.refusedForRoom(ctx, node); full != nil {
 			return "", full
 		}
 	}
 	if reply.Code != wire.OK {
-		return e.c.nodeOf(reply.Hint), elsewhere(reply.Code.Err())
+		return e.registrar.router.nodeOf(reply.Hint), elsewhere(reply.Code.Err())
 	}
 	var err error
 	if e.result, err = directory.DecodeResult(reply.Result); err != nil {
@@ -120,7 +131,7 @@ func (e *changing) there(ctx context.Context, node string) (string, error) {
 
 // serveChange carries out a directory command of another node, if this one
 // leads the directory.
-func (c *Cluster) serveChange(ctx context.Context, body []byte) ([]byte, error) {
+func (rg *registrar) serveChange(ctx context.Context, body []byte) ([]byte, error) {
 	var req wire.ChangeRequest
 	if err := req.Decode(body); err != nil {
 		return nil, err
@@ -129,12 +140,57 @@ func (c *Cluster) serveChange(ctx context.Context, body []byte) ([]byte, error) 
 	ctx, cancel := early(ctx)
 	defer cancel()
 	// The desk keeps it, and body is only lent.
-	result, err := c.desk.propose(ctx, append([]byte(nil), req.Data...))
+	result, err := rg.desk.propose(ctx, append([]byte(nil), req.Data...))
 	if err != nil {
-		reply.Hint = c.desk.leaderHint()
+		reply.Hint = rg.dir.leaderHint()
 	} else {
 		reply.Result = result.Append(nil)
 	}
 	reply.Code = wire.CodeOf(err)
 	return reply.Append(nil), nil
+}
+
+// step carries out one directory command on the way of a group. It returns
+// what the directory says to it.
+func (rg *registrar) step(ctx context.Context, cmd *directory.Command) error {
+	ctx, cancel := context.WithTimeout(ctx, stepTime)
+	defer cancel()
+	return rg.Order(ctx, cmd)
+}
+
+// propose carries out a command about a node. Without a majority of the directory
+// it is refused: it would wait with whoever has taken it, and be carried out once
+// nobody wants it any more.
+func (rg *registrar) propose(ctx context.Context, what string, cmd *directory.Command) error {
+	if status, _ := rg.monitor.groupStatus(rg.dir, nil); !rg.alone() && !status.Majority {
+		return fmt.Errorf("%s: %w", what, cloakroom.Because(cloakroom.ErrUnavailable,
+			"the directory has no majority, so nothing can be decided: start the other nodes first; if they are gone for good, 'cloakroom recover' goes on without them"))
+	}
+	if err := rg.Order(ctx, cmd); err != nil {
+		return fmt.Errorf("%s: %w", what, err)
+	}
+	return nil
+}
+
+// maxRepeats bounds how often a change that met a conflict is made up anew.
+const maxRepeats = 8
+
+// repeat carries out the commands that next makes up from the newest view,
+// until it makes up none. A conflict is another chance: the view was old.
+func (rg *registrar) repeat(ctx context.Context, next func() (*directory.Command, error)) error {
+	var last error
+	for range maxRepeats {
+		cmd, err := next()
+		if cmd == nil || err != nil {
+			return err
+		}
+		result, err := rg.ProposeDirectory(ctx, cmd)
+		if err != nil {
+			return err
+		}
+		if last = result.Err(); last != nil && !errors.Is(last, cloakroom.ErrConflict) {
+			return fmt.Errorf("%v: %w", last, cloakroom.ErrConflict)
+		}
+	}
+	return fmt.Errorf("%w: %v", cloakroom.ErrUnavailable, last)
 }

@@ -9,33 +9,19 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
-	"cloakroom/cluster/placement"
 	"cloakroom/cluster/replica"
 )
 
-// desk is the directory group and the one goroutine that changes it while
-// this node leads it, one command per entry: changes are rare, and each wants
-// the view of the one before.
+// desk is the one goroutine that changes the directory while this node leads it, one
+// command per entry: changes are rare, and each needs the view of the one before.
 type desk struct {
-	group
+	*group
 	clerk sync.WaitGroup
 	seal  func(dst, data []byte) ([]byte, error)
 
-	mu      sync.RWMutex // closed and sends to changes
+	mu      sync.RWMutex // guards closed, and sends to changes
 	closed  bool
 	changes chan *change
-
-	// Of the placement; see plan.
-	missing      placement.Step // of the directory, zero if none is missing
-	missingSince int64          // tick
-	term         uint64         // in which it was last led from here
-	since        int64          // the tick at which that began
-
-	// Of unstick: the tick of its last look, and at which epoch each shard was stuck then.
-	looked int64
-	stuck  [cloakroom.MaxShards]uint64
-
-	errands chan func() error // see atDesk
 }
 
 // maxChanges bounds the changes that wait.
@@ -51,11 +37,8 @@ type change struct {
 }
 
 // newDesk makes the desk and starts its clerk.
-func newDesk(generation uint32, seal func(dst, data []byte) ([]byte, error)) *desk {
-	d := &desk{seal: seal, errands: make(chan func() error), changes: make(chan *change, maxChanges)}
-	d.id = directory.DirectoryGroup
-	d.patience, d.giveUp = context.WithCancel(context.Background())
-	d.generation.Store(generation)
+func newDesk(g *group, seal func(dst, data []byte) ([]byte, error)) *desk {
+	d := &desk{group: g, seal: seal, changes: make(chan *change, maxChanges)}
 	d.clerk.Go(d.serve) // stopped by close
 	return d
 }
@@ -99,9 +82,6 @@ func (d *desk) carryOut(c *change) error {
 	}
 	return nil
 }
-
-// errDiskFull refuses a change while the disk has too little room for the log.
-var errDiskFull = fmt.Errorf("the disk of the node that leads the directory is nearly full: %w", cloakroom.ErrUnavailable)
 
 // pressing reports whether a command is carried out all the same: room is kept
 // for erasures, for taking rights away, and for what heals the cluster, lets a

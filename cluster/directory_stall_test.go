@@ -37,7 +37,7 @@ func (h *house) whoDecides() (leader string) {
 	h.t.Helper()
 	h.await("somebody leads the directory", func() (bool, string) {
 		for _, name := range h.names() {
-			if m, _ := h.node(name).desk.lead(); m != nil {
+			if m, _ := h.node(name).dir.lead(); m != nil {
 				leader = name
 			}
 		}

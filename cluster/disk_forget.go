@@ -15,6 +15,16 @@ import (
 	"cloakroom/cluster/wal"
 )
 
+// janitor removes old files from this node's disk, and tells the directory what the disk holds.
+type janitor struct {
+	*groups
+	pulse     *pulse
+	net       *network
+	monitor   *monitor
+	registrar *registrar
+	writer    *writer
+}
+
 // firstForget is how soon after its start a node rids its files of what was erased: it does
 // not know how old they are.
 const firstForget = 10 * time.Minute
@@ -22,17 +32,17 @@ const firstForget = 10 * time.Minute
 // forgetOnDisk has every replica of a shard renew its files twice within recovery.forget,
 // and removes the folders that no replica needs, until the cluster closes. It counts ticks,
 // since clocks get set.
-func (c *Cluster) forgetOnDisk() {
+func (ja *janitor) forgetOnDisk() {
 	var last int64
 	var reached [cloakroom.MaxShards]uint64
 	var tidied uint64 // epoch
-	for told := false; c.awaitTick(); {
-		view, shards, now := c.Directory(), c.shards.Load(), c.ticked.Load()
-		if shards == nil || view.Settings.Level == 0 || c.Superseded() {
+	for told := false; ja.awaitTick(); {
+		view, shards, now := ja.Directory(), ja.shards.Load(), ja.ticked.Load()
+		if shards == nil || view.Settings.Level == 0 || ja.Superseded() {
 			continue
 		}
 		if now%stirTicks == 0 {
-			c.stir(*shards, reached[:])
+			ja.stir(*shards, reached[:])
 		}
 		every := view.Settings.Forget() / 2
 		if last == 0 {
@@ -40,16 +50,16 @@ func (c *Cluster) forgetOnDisk() {
 		}
 		var err error
 		if now-last >= int64(every/timeStep) {
-			last, tidied, err = now, 0, c.renewFiles(*shards)
+			last, tidied, err = now, 0, ja.renewFiles(*shards)
 		}
 		if tidied != view.Epoch {
-			done, failed := c.tidyShards()
+			done, failed := ja.tidyShards()
 			if err = errors.Join(err, failed); done {
 				tidied = view.Epoch
 			}
 		}
 		if err != nil && !told {
-			c.cfg.Logger.Warn("old files cannot be removed; trying again", "error", err)
+			ja.cfg.Logger.Warn("old files cannot be removed; trying again", "error", err)
 		}
 		told = err != nil
 	}
@@ -61,7 +71,7 @@ const stirTicks = int64(idleStep/timeStep) + 5
 // stir gives each shard that is led here an entry without effect, if it has had none since
 // it reached that index. A replica forgets only behind a later entry, and shard time gives it
 // none while clocks are set back or disagree.
-func (c *Cluster) stir(shards []*shard, reached []uint64) {
+func (ja *janitor) stir(shards []*shard, reached []uint64) {
 	for i, s := range shards {
 		m, _ := s.lead()
 		if m == nil || m.store == nil {
@@ -69,35 +79,25 @@ func (c *Cluster) stir(shards []*shard, reached []uint64) {
 		}
 		before := reached[i]
 		if reached[i] = m.replica.AppliedIndex(); reached[i] == before {
-			ctx, cancel := context.WithTimeout(c.ctx, stepTime)
-			c.Propose(ctx, s.shard, []command.Command{{Kind: command.Time, Value: 1}}) //nolint:errcheck // the next look tries again
+			ctx, cancel := context.WithTimeout(ja.ctx, stepTime)
+			ja.writer.Propose(ctx, s.shard, []command.Command{{Kind: command.Time, Value: 1}}) //nolint:errcheck // the next look tries again
 			cancel()
 		}
 	}
 }
 
-// awaitTick waits for the next tick. It returns false when the cluster closes.
-func (c *Cluster) awaitTick() bool {
-	select {
-	case <-c.ticks.Wait():
-		return true
-	case <-c.ctx.Done():
-		return false
-	}
-}
-
 // renewFiles has each replica forget. Logs of the directory that were set aside go too,
 // unless a recovery may need them.
-func (c *Cluster) renewFiles(shards []*shard) error {
+func (ja *janitor) renewFiles(shards []*shard) error {
 	for _, s := range shards {
 		if m := s.member.Load(); m != nil {
 			m.replica.Forget()
 		}
 	}
-	if _, led := c.desk.leader(); !led {
+	if _, led := ja.dir.leader(); !led {
 		return nil
 	}
-	d := c.cfg.Disk
+	d := ja.cfg.Disk
 	entries, err := d.FS.ReadDir(d.Dir)
 	for _, entry := range entries {
 		if strings.Contains(entry.Name(), wal.AsideMark) {
@@ -110,22 +110,22 @@ func (c *Cluster) renewFiles(shards []*shard) error {
 // tidyShards removes the logs of replicas that the directory does not have any more: each
 // was registered before its folder was made. It reports whether none is left. While a shard
 // has no state or no majority, any of them may be all that is left of it.
-func (c *Cluster) tidyShards() (done bool, err error) {
-	d := c.cfg.Disk
+func (ja *janitor) tidyShards() (done bool, err error) {
+	d := ja.cfg.Disk
 	names, err := d.shardLogs()
 	if err != nil {
 		return false, err
 	}
-	view := c.Directory() // after the names
+	view := ja.Directory() // after the names
 	done = true
 	for _, name := range names {
-		if _, r, there := view.Replica(name); there && r.Node == c.cfg.Node {
+		if _, r, there := view.Replica(name); there && r.Node == ja.cfg.Node {
 			continue
 		}
 		dir := filepath.Join(d.Shards, name)
 		id, unknown := wal.Whose(d.FS, dir)
 		if slices.ContainsFunc(view.Shards, func(s directory.ShardInfo) bool {
-			return (unknown != nil || id.Group == directory.ShardGroup(s.ID).String()) && c.needsCopy(&s, name)
+			return (unknown != nil || id.Group == directory.ShardGroup(s.ID).String()) && ja.needsCopy(&s, name)
 		}) {
 			done = false
 			continue
@@ -138,17 +138,17 @@ func (c *Cluster) tidyShards() (done bool, err error) {
 }
 
 // needsCopy reports whether the folder of a replica that is not listed has to stay for now.
-func (c *Cluster) needsCopy(s *directory.ShardInfo, replica string) bool {
-	g := c.group(directory.ShardGroup(s.ID))
+func (ja *janitor) needsCopy(s *directory.ShardInfo, replica string) bool {
+	g := ja.group(directory.ShardGroup(s.ID))
 	m := g.member.Load()
-	status, _ := c.groupStatus(g, nil)
+	status, _ := ja.monitor.groupStatus(g, nil)
 	return s.Seed != nil || !status.Majority || m != nil && m.self.ID == replica
 }
 
 // tidies reports whether a node is there and has yet to remove the files of a replica that left.
-func (c *Cluster) tidies(node string) bool {
-	m := c.desk.member.Load()
-	if m == nil || !c.Alive(node) {
+func (ja *janitor) tidies(node string) bool {
+	m := ja.dir.member.Load()
+	if m == nil || !ja.pulse.Alive(node) {
 		return false
 	}
 	for id, h := range m.ledger.Holdings() {
@@ -161,8 +161,8 @@ func (c *Cluster) tidies(node string) bool {
 
 // Keepers returns how many nodes have yet to report that none of their files holds an
 // erased subject.
-func (c *Cluster) Keepers(shard cloakroom.ShardID, subject cloakroom.Token) (int, error) {
-	m := c.desk.member.Load()
+func (ja *janitor) Keepers(shard cloakroom.ShardID, subject cloakroom.Token) (int, error) {
+	m := ja.dir.member.Load()
 	if m == nil {
 		return 0, cloakroom.ErrStarting
 	}
@@ -174,8 +174,8 @@ func (c *Cluster) Keepers(shard cloakroom.ShardID, subject cloakroom.Token) (int
 }
 
 // Unwiped returns the removed nodes whose disks may still hold files of shards, in order.
-func (c *Cluster) Unwiped() (nodes []string) {
-	m := c.desk.member.Load()
+func (ja *janitor) Unwiped() (nodes []string) {
+	m := ja.dir.member.Load()
 	if m == nil {
 		return nil
 	}
@@ -189,9 +189,9 @@ func (c *Cluster) Unwiped() (nodes []string) {
 }
 
 // Wiped takes an operator's word that the disk of a removed node holds nothing any more.
-func (c *Cluster) Wiped(ctx context.Context, node string) error {
-	if _, there := c.Directory().Node(node); !there && !slices.Contains(c.Unwiped(), node) {
+func (ja *janitor) Wiped(ctx context.Context, node string) error {
+	if _, there := ja.Directory().Node(node); !there && !slices.Contains(ja.Unwiped(), node) {
 		return cloakroom.ErrNoNode
 	}
-	return c.propose(ctx, "note that "+node+" is wiped", &directory.Command{NoteWiped: &directory.NoteWiped{Node: node}})
+	return ja.registrar.propose(ctx, "note that "+node+" is wiped", &directory.Command{NoteWiped: &directory.NoteWiped{Node: node}})
 }

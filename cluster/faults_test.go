@@ -136,7 +136,7 @@ func TestAFailedDirectoryIsRebuilt(t *testing.T) {
 		h := newHouse(t, 3, 1, nil)
 		for _, name := range []string{"n2", "n1"} {
 			n := h.node(name)
-			old := n.desk.member.Load()
+			old := n.dir.member.Load()
 			old.broken.Store(true)
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			for old.serves() {
@@ -146,7 +146,7 @@ func TestAFailedDirectoryIsRebuilt(t *testing.T) {
 			}
 			cancel()
 			h.await("a new directory replica on "+name, func() (bool, string) {
-				m := n.desk.member.Load()
+				m := n.dir.member.Load()
 				return m != nil && m != old, "the old one is there"
 			})
 			h.awaitTolerance(1)
@@ -171,7 +171,7 @@ func TestPoisonIsRejectedByAll(t *testing.T) {
 				p.ends = append(p.ends, len(p.items))
 			}
 			s := (*c.shards.Load())[0]
-			if err := c.carry(t.Context(), &s.group, &proposing{c, s, p}); err != nil {
+			if err := c.carry(t.Context(), s.group, &proposing{c.writer, s, p}); err != nil {
 				t.Fatal(err)
 			}
 			for i, r := range p.results {
@@ -179,8 +179,8 @@ func TestPoisonIsRejectedByAll(t *testing.T) {
 					t.Errorf("%s: result %d: %v", name, i, r.Code)
 				}
 			}
-			e := &changing{c: c, data: []byte("\x01{\"poison\":1}")}
-			if err := c.carry(t.Context(), &c.desk.group, e); err != nil || !errors.Is(e.result.Err(), cloakroom.ErrMalformed) {
+			e := &changing{registrar: c.registrar, data: []byte("\x01{\"poison\":1}")}
+			if err := c.carry(t.Context(), c.dir, e); err != nil || !errors.Is(e.result.Err(), cloakroom.ErrMalformed) {
 				t.Errorf("%s: directory: %+v, %v", name, e.result, err)
 			}
 		}

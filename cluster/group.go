@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
+	"cloakroom"
 	"cloakroom/cluster/bell"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/replica"
@@ -25,6 +26,14 @@ type group struct {
 	giveUp   context.CancelFunc
 
 	troubles troubles // only the goroutine that tends the group uses it
+}
+
+// newGroup makes a group without a replica.
+func newGroup(id directory.GroupID, generation uint32) *group {
+	g := &group{id: id}
+	g.patience, g.giveUp = context.WithCancel(context.Background())
+	g.generation.Store(generation)
+	return g
 }
 
 // lead returns the local replica if it leads, and its term.
@@ -71,4 +80,28 @@ func (g *group) leader() (replica.Identity, bool) {
 		return replica.Identity{}, false
 	}
 	return m.replica.Leader()
+}
+
+// leaderHint returns the replica ID of a group's leader, "" if unknown.
+func (g *group) leaderHint() string {
+	id, _ := g.leader()
+	return id.ID
+}
+
+// groupID is a group as messages number it.
+func groupID(number uint32) directory.GroupID { return directory.GroupID(number) }
+
+// shard is the group of one data shard.
+type shard struct {
+	*group
+	shard cloakroom.ShardID
+}
+
+func newShard(id cloakroom.ShardID, generation uint32) *shard {
+	return &shard{newGroup(directory.ShardGroup(id), generation), id}
+}
+
+// index returns where the entry at i stands in the shard's history.
+func (s *shard) index(i uint64) cloakroom.Index {
+	return cloakroom.Index{Shard: s.shard, Generation: s.generation.Load(), Index: i}
 }

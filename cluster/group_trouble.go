@@ -9,6 +9,10 @@ import (
 	"cloakroom"
 )
 
+// toldAfter is how many tries in a row must fail before the log says so. An election
+// costs a few.
+const toldAfter = 10
+
 // sayAgain is how many ticks pass before the log repeats a warning.
 const sayAgain = 60
 

@@ -2,15 +2,11 @@ package cluster
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
-	"errors"
+	"encoding/binary"
 	"fmt"
 	"sync/atomic"
-	"time"
 
 	"cloakroom"
-	"cloakroom/cluster/confirm"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/gossip"
 	"cloakroom/cluster/peer"
@@ -18,64 +14,46 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// Network is a node's place among others.
-type Network struct {
-	Listen    string   // host:port of the cluster port
-	Advertise string   // what others dial; default: what Listen came to
-	Zone      string   // what fails together with this node; may be empty
-	Seeds     []string // addresses of nodes to join; none: found a new cluster
-
-	Certificate tls.Certificate // of this node
-	Roots       *x509.CertPool  // the cluster's CA
-	Carrier     peer.Carrier    // default: TCP
-
-	// Gossip has nodes tell each other whom they hear: hints, and nothing
-	// depends on them. Simulations leave it out.
-	Gossip bool
-	Gate   Gate // how others get in here
-
-	API  string // host:port of the node's front door, for lists; may be empty
-	Boot uint64 // of the node's folder, Disk's if there is one; 0: it has none, and a TLS key for this life only
-}
-
-// check returns the faults of a network.
-func (n *Network) check() []error {
-	var faults []error
-	if n.Listen == "" {
-		faults = append(faults, errors.New("cluster: Network.Listen is missing"))
-	}
-	if len(n.Certificate.Certificate) == 0 || n.Roots == nil {
-		faults = append(faults, errors.New("cluster: Network.Certificate and Network.Roots are needed"))
-	}
-	if n.Gate.Prove == nil {
-		faults = append(faults, errors.New("cluster: Network.Gate.Prove is missing"))
-	}
-	return faults
-}
-
-// self returns what a node says of itself when it founds a cluster.
-func (n *Network) self(node directory.NodeInfo, addr string) (directory.NodeInfo, error) {
-	node.Address, node.Zone, node.API, node.Boot = addr, n.Zone, n.API, n.Boot
-	if n.Boot == 0 {
-		return node, nil
-	}
-	leaf, err := x509.ParseCertificate(n.Certificate.Certificate[0])
-	if err != nil {
-		return node, fmt.Errorf("read certificate: %w", err)
-	}
-	node.Key = directory.Digest(peer.KeyOf(leaf))
-	return node, nil
-}
-
-// network is the cluster port and who is behind which name.
+// network is the cluster port. It knows where each node is and who may connect.
 type network struct {
-	*peer.Port
-	c      *Cluster
+	*local
+	*peer.Port // nil if the node is alone
+	pulse      *pulse
+
 	gossip *gossip.Gossip // nil: none
 	book   atomic.Pointer[book]
-
-	calls calls
+	calls  calls
 }
+
+// open opens the port, which hands calls to handle.
+func (n *network) open(handle func(context.Context, Peer, uint8, []byte) ([]byte, error)) (err error) {
+	conf := n.cfg.Network
+	at := peer.Config{
+		Cluster: [16]byte(n.cfg.ClusterID), Node: n.cfg.Node, Life: n.life, Boot: n.boot(),
+		Certificate: conf.Certificate, Roots: conf.Roots,
+		Listen: conf.Listen, Advertise: conf.Advertise, Carrier: conf.Carrier,
+		Now: n.cfg.Clock.Now, Logger: n.cfg.Logger,
+		Resolve: n.resolve, Admit: n.admit, Handle: handle,
+		Prove: conf.Gate.Prove, Guests: guests(), Newcomers: newcomers(), LateMethods: guests(),
+		Pin: n.pin, Welcome: conf.Gate.Welcome, Lineage: n.lineage, Superseded: n.supersede,
+	}
+	if conf.Gossip {
+		if err := n.newGossip(&at); err != nil {
+			return err
+		}
+	}
+	n.Port, err = peer.Open(at)
+	return err
+}
+
+// guests are the methods that are open to who has only a certificate, also when
+// that is past its end.
+func guests() []uint8 { return []uint8{uint8(wire.Ping), uint8(wire.Keys), uint8(wire.Renew)} }
+
+// newcomers are those that are open to a node that has the keys, and is not a
+// member in this life. Without the keys none is registered: one that was refused
+// them could otherwise be heard, end, and ask for them as one that ended just now.
+func newcomers() []uint8 { return []uint8{uint8(wire.Join), uint8(wire.Ping), uint8(wire.Level)} }
 
 // book is who the voters of the directory are, as another node told it. It
 // serves where the directory itself can't yet: before the first view, and for
@@ -104,48 +82,15 @@ func (n *network) whois(view *directory.View, node string) (m wire.Member, there
 	return m, false
 }
 
-// openNetwork opens the port. Calls are answered from now on.
-func (c *Cluster) openNetwork() error {
-	n := &network{c: c}
-	n.book.Store(&book{})
-	rounds, err := confirm.New(confirm.Config{Ask: c.askToConfirm, Led: c.led, Here: c.inTerm, Now: c.cfg.Clock.Now})
-	if err != nil {
-		return err
-	}
-	conf := c.cfg.Network
-	at := peer.Config{
-		Cluster: [16]byte(c.cfg.ClusterID), Node: c.cfg.Node, Life: c.life, Boot: c.boot(),
-		Certificate: conf.Certificate, Roots: conf.Roots,
-		Listen: conf.Listen, Advertise: conf.Advertise, Carrier: conf.Carrier,
-		Now: c.cfg.Clock.Now, Logger: c.cfg.Logger,
-		Resolve: n.resolve, Admit: n.admit, Handle: c.handle,
-		Prove: conf.Gate.Prove, Guests: guests(), Newcomers: newcomers(), LateMethods: guests(),
-		Pin: n.pin, Welcome: conf.Gate.Welcome, Lineage: n.lineage, Superseded: n.supersede,
-	}
-	if conf.Gossip {
-		err = n.newGossip(&at)
-	}
-	if err == nil {
-		n.Port, err = peer.Open(at)
-	}
-	if err != nil {
-		rounds.Close()
-		return fmt.Errorf("open cluster port: %w", err)
-	}
-	c.net, c.rounds = n, rounds
-	close(c.open)
-	return nil
-}
-
 // errStranger refuses a node that the directory does not know with that life.
 var errStranger = fmt.Errorf("not a node of this cluster: %w", cloakroom.ErrDenied)
 
 // resolve says where a node is, and which of its lives.
 func (n *network) resolve(node string) (addr, life string, ok bool) {
-	if m, there := n.whois(n.c.Directory(), node); there {
+	if m, there := n.whois(n.Directory(), node); there {
 		return m.NodeAddress, m.Life, true
 	}
-	info, there := n.c.known().Node(node)
+	info, there := n.known().Node(node)
 	return info.Address, info.Life, there && info.Seated()
 }
 
@@ -170,15 +115,12 @@ func (n *network) admitReplica(g directory.GroupID, from peer.Peer, id string) e
 		}
 		return n.returning(from, id)
 	}
-	view := n.c.Directory()
+	view := n.Directory()
 	if m, there := n.whois(view, node); there && g == directory.DirectoryGroup && m.ID == id {
 		return nil
 	}
 	_, life, _ := n.resolve(node)
-	if group, r, there := n.c.known().Replica(id); there && group == g && r.Node == node && (r.Durable || r.Life == life) {
-		return nil
-	}
-	if n.c.cfg.hazards.anybody {
+	if group, r, there := n.known().Replica(id); there && group == g && r.Node == node && (r.Durable || r.Life == life) {
 		return nil
 	}
 	return errUnlisted
@@ -187,7 +129,7 @@ func (n *network) admitReplica(g directory.GroupID, from peer.Peer, id string) e
 // locate finds a replica of a group by its virtual address. One of a life
 // that is over is nowhere.
 func (n *network) locate(g directory.GroupID, addr string) (node, at, id string, ok bool) {
-	view := n.c.Directory()
+	view := n.Directory()
 	if g == directory.DirectoryGroup {
 		for _, m := range n.newer(view) {
 			if m.Address == addr {
@@ -195,12 +137,8 @@ func (n *network) locate(g directory.GroupID, addr string) (node, at, id string,
 			}
 		}
 	}
-	if group, r, there := n.c.known().ReplicaAt(addr); there {
+	if group, r, there := n.known().ReplicaAt(addr); there {
 		at, life, known := n.resolve(r.Node)
-		if n.c.cfg.hazards.anybody {
-			id, known = instead(view, g, &r)
-			return r.Node, at, id, known && group == g
-		}
 		return r.Node, at, r.ID, known && group == g && (r.Durable || life == r.Life)
 	}
 	return "", "", "", false
@@ -231,44 +169,72 @@ func (n *network) ask(ctx context.Context, node string, method wire.Method, requ
 	return nil
 }
 
-// elsewhere turns an error after which nothing was done into errMoved, so that
-// another node is asked.
-func elsewhere(err error) error {
-	if errors.Is(err, cloakroom.ErrOutcomeUnknown) {
-		return err
-	}
-	for _, nothingDone := range []error{cloakroom.ErrUnavailable, cloakroom.ErrStarting, cloakroom.ErrDenied} {
-		if errors.Is(err, nothingDone) {
-			return fmt.Errorf("%w: %w", errMoved, err)
+// pin returns the TLS key that a node is registered with.
+func (n *network) pin(node string) (key [32]byte, ok bool) {
+	view := n.known()
+	if view.Epoch == 0 {
+		if remembered := n.cfg.Network.Gate.Pin; remembered != nil {
+			return remembered(node)
 		}
+		return key, false
 	}
-	return err
+	info, _ := view.Node(node)
+	return info.Key, info.Key != directory.Digest{}
 }
 
-// nodeOf returns the node on which a replica lives, "" if unknown.
-func (c *Cluster) nodeOf(id string) string {
-	if _, r, there := c.Directory().Replica(id); there {
-		return r.Node
+// returning says why a node whose life is not registered may not speak for its
+// durable replica of the directory: it has come back, and who registers it must
+// be elected first. Its former life must be over, and the folder no copy.
+func (n *network) returning(from peer.Peer, id string) error {
+	view := n.known()
+	info, there := view.Node(from.Node)
+	g, r, known := view.Replica(id)
+	switch {
+	case !there || !info.Joined() || !known || g != directory.DirectoryGroup || r.Node != from.Node || !r.Durable:
+		return errStranger
+	case n.pulse.there(&info):
+		return errStranger // the life before is there
 	}
-	if c.net != nil {
-		for _, m := range c.net.newer(c.Directory()) {
-			if m.ID == id {
-				return m.Node
-			}
-		}
-	}
-	return ""
+	return overtaken(&info, from)
 }
 
-// margin is what an answer gets to travel back before the asker's deadline.
-const margin = 10 * time.Millisecond
-
-// early is ctx with a deadline a little before its own: an answer that comes
-// too late is an unknown outcome, one that says "not in time" is not.
-func early(ctx context.Context) (context.Context, context.CancelFunc) {
-	at, limited := ctx.Deadline()
-	if !limited {
-		return context.WithCancel(ctx)
+// overtaken returns peer.ErrBoot if a later start of a node's folder is
+// registered than the one that speaks, or the same one under another life.
+func overtaken(info *directory.NodeInfo, who peer.Peer) error {
+	if info.Boot > 0 && who.Life != info.Life && who.Boot <= info.Boot {
+		return peer.ErrBoot
 	}
-	return context.WithDeadline(ctx, at.Add(-margin))
+	return nil
+}
+
+// meet says why the node where a replica was found may not be dealt with.
+func (n *network) meet(at peer.Peer) error {
+	info, _ := n.known().Node(at.Node)
+	return overtaken(&info, at)
+}
+
+// lineage is what this node says in handshakes.
+func (n *network) lineage() (said peer.Lineage, known bool) {
+	view := n.known()
+	binary.BigEndian.PutUint32(said[:], view.Lineage.Serial)
+	binary.BigEndian.PutUint64(said[4:], uint64(view.Lineage.At))
+	copy(said[12:], view.Lineage.ID[:])
+	return said, view.Epoch > 0
+}
+
+// supersede notes that a node has proven a newer recovery than this one's.
+func (n *network) supersede(by string) {
+	if !n.Superseded() {
+		n.cfg.Logger.Error("another node went on from a newer recovery: this one stops answering, and keeps its folder", "node", by)
+	}
+	n.giveWay()
+}
+
+// calls counts calls by their method.
+type calls [wire.Last + 1]atomic.Uint64
+
+func (c *calls) count(m wire.Method) {
+	if int(m) < len(c) {
+		c[m].Add(1)
+	}
 }

@@ -83,7 +83,7 @@ func TestALifeThatWasNeverHeardDidNotEndLately(t *testing.T) {
 		if err = errors.Join(err, result.Err()); err != nil {
 			t.Fatal(err)
 		}
-		n1.sight(n1.Directory(), 0) // as it plans
+		n1.sight(n1.Directory(), 0, n1.net.patience) // as it plans
 		if silent, heard := n1.SilentFor(gone.Name, gone.Life); heard {
 			t.Errorf("heard, and silent for %v", silent)
 		}

@@ -34,7 +34,7 @@ func TestOneOfTwoComesBack(t *testing.T) {
 		h := newHouse(t, 2, 1, f.change)
 		f.settle(h)
 		for _, name := range []string{"n2", "n1"} {
-			self := h.node(name).desk.member.Load().self
+			self := h.node(name).dir.member.Load().self
 			h.kill(name)
 			n, err := h.open(name)
 			if err != nil {
@@ -43,7 +43,7 @@ func TestOneOfTwoComesBack(t *testing.T) {
 			h.mu.Lock()
 			h.nodes[name] = n
 			h.mu.Unlock()
-			if got := n.desk.member.Load().self; got != self {
+			if got := n.dir.member.Load().self; got != self {
 				t.Errorf("%s came back as %v, was %v", name, got, self)
 			}
 			n.named(t, "by-"+name)
@@ -58,14 +58,14 @@ func TestAReplicaWhoseFolderIsGoneIsReplaced(t *testing.T) {
 		f := newFolders(t)
 		h := newHouse(t, 3, 1, f.change)
 		f.settle(h)
-		before := h.node("n2").desk.member.Load().self
+		before := h.node("n2").dir.member.Load().self
 		h.kill("n2")
 		if err := disk.OS().RemoveAll(filepath.Join(f.dir, "n2")); err != nil {
 			t.Fatal(err)
 		}
 		n2 := h.start("n2")
 		h.awaitTolerance(1)
-		if n2.desk.member.Load().self == before {
+		if n2.dir.member.Load().self == before {
 			t.Fatal("an empty log under an old name")
 		}
 		for _, r := range n2.Directory().Directory.Replicas {
@@ -83,13 +83,13 @@ func TestAReplicaThatLeftMeanwhileIsReplaced(t *testing.T) {
 		f := newFolders(t)
 		h := newHouse(t, 3, 1, f.change)
 		f.settle(h)
-		before := h.node("n3").desk.member.Load().self
+		before := h.node("n3").dir.member.Load().self
 		h.kill("n3")
 		h.decide("n1", &directory.Command{SetReplica: &directory.SetReplica{
 			Group: directory.DirectoryGroup, ID: before.ID, State: directory.Leaving}})
 		n3 := h.start("n3")
 		h.awaitTolerance(1)
-		if n3.desk.member.Load().self == before {
+		if n3.dir.member.Load().self == before {
 			t.Error("it came back as the replica that had left")
 		}
 		h.await("its folder is set aside", func() (bool, string) {
@@ -134,7 +134,7 @@ func TestARunningCopyIsRefused(t *testing.T) {
 		copied := h.copyFolder(f, "n2")
 		n2 := h.start("n2")
 		h.awaitTolerance(1)
-		self := n2.desk.member.Load().self
+		self := n2.dir.member.Load().self
 		other := newFolders(t)
 		other.boots["n2"], other.seen["n2"], other.certs = copied.boot+5, copied.seen, f.certs
 		for path, data := range copied.files {
@@ -156,7 +156,7 @@ func TestARunningCopyIsRefused(t *testing.T) {
 			n.memory.Close()
 			t.Fatal("a copy came in beside the node")
 		}
-		if info, _ := n2.Directory().Node("n2"); info.Life != n2.life || n2.desk.member.Load().self != self {
+		if info, _ := n2.Directory().Node("n2"); info.Life != n2.life || n2.dir.member.Load().self != self {
 			t.Errorf("the copy took the place: %+v", info)
 		}
 		n2.named(t, "research")
@@ -173,7 +173,7 @@ func TestALeaderThatIsDeposedWhileItRegistersItselfKnocks(t *testing.T) {
 		stored, again, stalled := map[string]int{}, false, ""
 		h := newHouse(t, 3, 1, func(name string, cfg *Config) {
 			f.change(name, cfg)
-			cfg.hazards.replica.BeforeStore = func(group string) {
+			cfg.rewire = slowStores(func(group string) {
 				if group != directory.DirectoryGroup.String() {
 					return
 				}
@@ -187,7 +187,7 @@ func TestALeaderThatIsDeposedWhileItRegistersItselfKnocks(t *testing.T) {
 				if stall {
 					<-time.After(5 * time.Second)
 				}
-			}
+			})
 		})
 		f.settle(h)
 		for _, name := range h.names() {

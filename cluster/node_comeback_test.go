@@ -125,12 +125,12 @@ func TestOneNodeComesBack(t *testing.T) {
 		if err := n1.deposit(t.Context(), 0, 1, "gone with the process"); err != nil {
 			t.Fatal(err)
 		}
-		self := n1.desk.member.Load().self
+		self := n1.dir.member.Load().self
 		for round, how := range []func(*Cluster) error{(*Cluster).Close, (*Cluster).Kill, (*Cluster).Kill} {
 			h.end("n1", how)
 			n1 = h.start("n1")
-			if !n1.remembers("research") || n1.desk.member.Load().self != self {
-				t.Fatalf("round %d: came back as %v, remembers %v", round, n1.desk.member.Load().self, n1.remembers("research"))
+			if !n1.remembers("research") || n1.dir.member.Load().self != self {
+				t.Fatalf("round %d: came back as %v, remembers %v", round, n1.dir.member.Load().self, n1.remembers("research"))
 			}
 			info, _ := n1.Directory().Node("n1")
 			if info.Life != n1.life || info.Boot != uint64(round+2) {
@@ -166,11 +166,11 @@ func TestOneOfThreeComesBack(t *testing.T) {
 			}
 		}
 		for _, name := range []string{"n2", "n1"} {
-			self := h.node(name).desk.member.Load().self
+			self := h.node(name).dir.member.Load().self
 			h.kill(name)
 			n := h.start(name)
 			h.awaitTolerance(1)
-			if got := n.desk.member.Load().self; got != self {
+			if got := n.dir.member.Load().self; got != self {
 				t.Errorf("%s came back as %v, was %v", name, got, self)
 			}
 			for i := range 2 {
@@ -226,14 +226,14 @@ func TestTheDirectoryGoesOnWithAVoterThatIsToLeave(t *testing.T) {
 		f := newFolders(t)
 		h := newHouse(t, 3, 1, func(name string, cfg *Config) {
 			f.change(name, cfg)
-			cfg.hazards.membersStay = true
+			cfg.rewire = hazards{leadsStay: true, membersStay: true}.rewire
 		})
 		f.settle(h)
-		m, _ := h.node("n1").desk.lead()
+		m, _ := h.node("n1").dir.lead()
 		if m == nil {
 			t.Fatal("n1 founded the directory, and does not lead it")
 		}
-		self := h.node("n2").desk.member.Load().self
+		self := h.node("n2").dir.member.Load().self
 		h.kill("n2")
 		h.decide("n1", &directory.Command{SetReplica: &directory.SetReplica{Group: directory.DirectoryGroup, ID: self.ID, State: directory.Leaving}})
 		h.kill("n3")
@@ -244,7 +244,7 @@ func TestTheDirectoryGoesOnWithAVoterThatIsToLeave(t *testing.T) {
 		h.mu.Lock()
 		h.nodes["n2"] = n2
 		h.mu.Unlock()
-		if got := n2.desk.member.Load().self; got != self {
+		if got := n2.dir.member.Load().self; got != self {
 			t.Errorf("it came back as %v, was %v", got, self)
 		}
 		n2.named(t, "research")
@@ -316,13 +316,13 @@ func TestARolledBackFolderIsNotUsed(t *testing.T) {
 		copied := h.copyFolder(f, "n2")
 		h.start("n2")
 		h.awaitTolerance(1)
-		before := h.node("n2").desk.member.Load().self
+		before := h.node("n2").dir.member.Load().self
 		h.node("n2").named(t, "research")
 		h.kill("n2")
 		h.putBack(f, "n2", copied)
 		n2 := h.start("n2")
 		h.awaitTolerance(1)
-		if got := n2.desk.member.Load().self; got == before {
+		if got := n2.dir.member.Load().self; got == before {
 			t.Error("it came back with the log of the copy")
 		}
 		if !n2.remembers("research") {
@@ -345,14 +345,14 @@ func TestARolledBackLogIsSetAside(t *testing.T) {
 		copied := h.copyFolder(f, "n2")
 		h.start("n2")
 		h.awaitTolerance(1)
-		before := h.node("n2").desk.member.Load().self
+		before := h.node("n2").dir.member.Load().self
 		h.kill("n2")
 		boot, seen := f.boots["n2"], f.seen["n2"]
 		h.putBack(f, "n2", copied)
 		f.boots["n2"], f.seen["n2"] = boot, seen
 		n2 := h.start("n2")
 		h.awaitTolerance(1)
-		if got := n2.desk.member.Load().self; got == before {
+		if got := n2.dir.member.Load().self; got == before {
 			t.Error("it came back with the log of the copy")
 		}
 	})
@@ -452,12 +452,12 @@ func TestADamagedLogIsSetAside(t *testing.T) {
 		f := newFolders(t)
 		h := newHouse(t, 3, 1, f.change)
 		f.settle(h)
-		before := h.node("n3").desk.member.Load().self
+		before := h.node("n3").dir.member.Load().self
 		h.kill("n3")
 		h.damage(f, "n3")
 		n3 := h.start("n3")
 		h.awaitTolerance(1)
-		if got := n3.desk.member.Load().self; got == before {
+		if got := n3.dir.member.Load().self; got == before {
 			t.Error("it came back with a damaged log")
 		}
 	})

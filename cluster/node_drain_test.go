@@ -20,7 +20,7 @@ import (
 func lively(t *testing.T, nodes, shards int) *house {
 	t.Helper()
 	return newHouse(t, nodes, shards, func(_ string, cfg *Config) {
-		cfg.hazards.leadsStay = false
+		cfg.rewire = nil // leads move
 		cfg.Settings.DeadAfterSec = 3
 	})
 }
@@ -387,7 +387,7 @@ func TestRestartsOneAfterTheOther(t *testing.T) {
 // not give up.
 func TestAHandOverThatFailsFailsNoRequest(t *testing.T) {
 	r := open(t, nil)
-	m, _ := r.desk.lead()
+	m, _ := r.dir.lead()
 	if m == nil {
 		t.Fatal("alone, and does not lead")
 	}

@@ -13,6 +13,20 @@ import (
 	"cloakroom/cluster/state"
 )
 
+// reader answers reads: from a replica here that has a lease or leads, or else from
+// another node.
+type reader struct {
+	*groups
+	net        *network
+	router     *router
+	quorum     quorum
+	agreedTime func() int64                          // what the clocks agree on, unix milliseconds
+	timedCopy  func(*reading, partSet) time.Duration // copyThenLook
+
+	reads    readings
+	servings *sync.Pool // a pointer for the same reason as writer.proposals
+}
+
 // Part is one shard's part of a read.
 type Part struct {
 	Shard cloakroom.ShardID
@@ -30,13 +44,13 @@ type Part struct {
 // Read appends the records of tokens, all of one shard, to dst, one span for
 // each in the order asked. It is [Cluster.ReadParts] for one part; an index of
 // another shard is ignored.
-func (c *Cluster) Read(ctx context.Context, shard cloakroom.ShardID, level cloakroom.Level, index cloakroom.Index, tokens []cloakroom.Token, dst *command.Records) error {
+func (rd *reader) Read(ctx context.Context, shard cloakroom.ShardID, level cloakroom.Level, index cloakroom.Index, tokens []cloakroom.Token, dst *command.Records) error {
 	before := len(dst.Spans)
 	parts := [1]Part{{Shard: shard, Tokens: tokens, Spans: dst.Extend(len(tokens))}}
 	if index.Shard == shard {
 		parts[0].Index, parts[0].Generation = index.Index, index.Generation
 	}
-	c.ReadParts(ctx, level, parts[:], dst)
+	rd.ReadParts(ctx, level, parts[:], dst)
 	if parts[0].Err != nil {
 		dst.Spans = dst.Spans[:before]
 	}
@@ -57,16 +71,16 @@ func (c *Cluster) Read(ctx context.Context, shard cloakroom.ShardID, level cloak
 //
 // It returns when it looked at [Config.Uptime] last, for [Cluster.Stale]; 0 if it
 // did not.
-func (c *Cluster) ReadParts(ctx context.Context, level cloakroom.Level, parts []Part, dst *command.Records) (looked time.Duration) {
-	r := c.reads.get()
-	r.begin(c, c.ready.Load(), level, parts, dst)
-	if c.net == nil {
+func (rd *reader) ReadParts(ctx context.Context, level cloakroom.Level, parts []Part, dst *command.Records) (looked time.Duration) {
+	r := rd.reads.get()
+	r.begin(rd, rd.ready.Load(), level, parts, dst)
+	if rd.alone() {
 		r.alone(ctx)
 	} else {
 		r.everywhere(ctx)
 	}
 	looked = r.looked
-	c.reads.put(r)
+	rd.reads.put(r)
 	return looked
 }
 
@@ -85,10 +99,10 @@ func (s partSet) each(yield func(int) bool) {
 
 // reading is one call of ReadParts on its way. It is used again.
 type reading struct {
-	c     *Cluster
-	level cloakroom.Level
-	parts []Part
-	dst   *command.Records
+	reader *reader
+	level  cloakroom.Level
+	parts  []Part
+	dst    *command.Records
 
 	limit int // bytes of dst.Buf: who asks for more reads on by itself; 0: none
 
@@ -130,8 +144,8 @@ func (p *readings) put(r *reading) {
 
 // begin takes a call in. A part that names no shard of the table is answered
 // at once.
-func (r *reading) begin(c *Cluster, table *[]*shard, level cloakroom.Level, parts []Part, dst *command.Records) {
-	r.c, r.level, r.parts, r.dst, r.open, r.redirects, r.limit, r.looked = c, level, parts, dst, 0, 0, 0, 0
+func (r *reading) begin(rd *reader, table *[]*shard, level cloakroom.Level, parts []Part, dst *command.Records) {
+	r.reader, r.level, r.parts, r.dst, r.open, r.redirects, r.limit, r.looked = rd, level, parts, dst, 0, 0, 0, 0
 	for i := range parts {
 		p := &parts[i]
 		switch {
@@ -151,7 +165,7 @@ func (r *reading) begin(c *Cluster, table *[]*shard, level cloakroom.Level, part
 
 // release forgets what belongs to others.
 func (r *reading) release() {
-	r.c, r.parts, r.dst = nil, nil, nil
+	r.reader, r.parts, r.dst = nil, nil, nil
 	clear(r.members[:])
 	clear(r.votes[:])
 	clear(r.shares)
@@ -175,9 +189,9 @@ func (r *reading) alone(ctx context.Context) {
 // leased reads those of the parts in set whose replica here has a lease, and
 // takes them off r.open. It waits for nothing.
 func (r *reading) leased(set partSet) {
-	c := r.c
-	c.reading.RLock()
-	defer c.reading.RUnlock()
+	rd := r.reader
+	rd.reading.RLock()
+	defer rd.reading.RUnlock()
 	// Whoever is a group's member now keeps its state until we are done.
 	for i := range set.each {
 		m := r.shards[i].member.Load()
@@ -195,14 +209,8 @@ func (r *reading) leased(set partSet) {
 	if set == 0 {
 		return
 	}
-	now, before := time.Duration(0), len(r.dst.Buf)
-	if c.cfg.hazards.leaseNoRecheck {
-		now = c.uptime()
-	}
-	r.copyOut(set)
-	if !c.cfg.hazards.leaseNoRecheck {
-		now = c.uptime() // once for all parts
-	}
+	before := len(r.dst.Buf)
+	now := rd.timedCopy(r, set)
 	r.looked = now
 	for i := range set.each {
 		// A replica parked meanwhile may have stopped half way through an entry.
@@ -231,9 +239,9 @@ func (r *reading) here(ctx context.Context, set partSet) {
 	if set == 0 {
 		return
 	}
-	c := r.c
-	c.reading.RLock()
-	defer c.reading.RUnlock()
+	rd := r.reader
+	rd.reading.RLock()
+	defer rd.reading.RUnlock()
 	// Whoever is still a group's member now keeps its state until we are done.
 	for i := range set.each {
 		if !r.shards[i].still(r.members[i], r.terms[i]) {
@@ -276,28 +284,17 @@ func (r *reading) awaited(i int) uint64 {
 	return 0
 }
 
-// vote is what a node that asks for a part says of its own replica of the
-// group: in which term it was when the request was written. It answers the
-// question of a confirm round before it is asked.
-type vote struct {
-	replica []byte // ID; none: it says nothing
-	term    uint64
-}
-
 // confirmed returns the parts of set that no newer leader can have taken over
 // when the read began: by the asker's vote where that makes a majority with
 // the leader's own, else by one round for all the others.
 func (r *reading) confirmed(ctx context.Context, set partSet) partSet {
-	if r.c.net == nil || set == 0 {
+	if r.reader.alone() || set == 0 {
 		return set // one voter: nobody else could have acknowledged anything
-	}
-	if r.c.cfg.hazards.noConfirm {
-		return set
 	}
 	r.wants = r.wants[:0]
 	var asked partSet
 	for i := range set.each {
-		if !r.c.assured(r.members[i], r.terms[i], r.votes[i]) {
+		if !r.reader.quorum.assured(r.members[i], r.terms[i], r.votes[i]) {
 			asked |= 1 << i
 			r.wants = append(r.wants, confirm.Want{Group: uint32(r.shards[i].id), Term: r.terms[i]})
 		}
@@ -306,7 +303,7 @@ func (r *reading) confirmed(ctx context.Context, set partSet) partSet {
 		return set
 	}
 	r.sure = grown(r.sure, len(r.wants))
-	r.c.rounds.Confirm(ctx, r.wants, r.sure)
+	r.reader.quorum.confirm(ctx, r.wants, r.sure)
 	n := 0
 	for i := range asked.each {
 		if !r.sure[n] {
@@ -315,29 +312,6 @@ func (r *reading) confirmed(ctx context.Context, set partSet) partSet {
 		n++
 	}
 	return set
-}
-
-// assured reports whether the votes that are here already make a majority of
-// m's group: its own, who leads in term, and the one that came with the
-// request. The proof is that of a round (cluster/confirm): two voters that were
-// in no later term after the read began, of three, meet every majority that
-// could have elected a newer leader before. The leader's own term is looked at
-// once more before and after the copy.
-func (c *Cluster) assured(m *member, term uint64, v vote) bool {
-	voters, ok := c.votersOf(m)
-	if !ok || len(voters) > 3 {
-		return false
-	}
-	yes := 0
-	for j := range voters {
-		switch id := voters[j].Replica; {
-		case id == m.self.ID:
-			yes++
-		case id == string(v.replica) && v.term <= term:
-			yes++
-		}
-	}
-	return yes > len(voters)/2
 }
 
 // copyOut copies the records of the parts in set out of their machines, all at
@@ -355,7 +329,7 @@ func (r *reading) copyOut(set partSet) {
 		}
 	}
 	answered := state.ReadShares(r.shares, r.dst, r.limit)
-	r.dst.Time = max(r.dst.Time, uint64(r.c.agreed.Load()))
+	r.dst.Time = max(r.dst.Time, uint64(r.reader.agreedTime()))
 	if r.limit == 0 {
 		return
 	}
@@ -387,4 +361,11 @@ func grown[T any](s []T, n int) []T {
 		return make([]T, n)
 	}
 	return s[:n]
+}
+
+// copyThenLook copies the parts in set, and then reads the clock once for all of them.
+// In the other order, a process that stalls in between would answer after its lease.
+func (r *reading) copyThenLook(set partSet) time.Duration {
+	r.copyOut(set)
+	return r.reader.uptime()
 }

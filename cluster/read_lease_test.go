@@ -231,7 +231,7 @@ func TestALeaseIsTakenBeforeTheCopyAndTheTimeAfter(t *testing.T) {
 		var dst command.Records
 		parts := []Part{{Tokens: make([]cloakroom.Token, 2), Spans: dst.Extend(2), Index: c.index, Generation: 1}}
 		reading := r.reads.get()
-		reading.begin(r.Cluster, r.ready.Load(), cloakroom.Lease, parts, &dst)
+		reading.begin(r.reader, r.ready.Load(), cloakroom.Lease, parts, &dst)
 		reading.leased(reading.open)
 		if got := reading.open == 0; got != c.want {
 			t.Errorf("%s: answered %v, want %v", name, got, c.want)
@@ -251,7 +251,7 @@ func TestACutOffPartIsWholeAgain(t *testing.T) {
 	var dst command.Records
 	parts := []Part{{Tokens: make([]cloakroom.Token, 3), Spans: dst.Extend(3)}}
 	reading := r.reads.get()
-	reading.begin(r.Cluster, r.ready.Load(), cloakroom.Lease, parts, &dst)
+	reading.begin(r.reader, r.ready.Load(), cloakroom.Lease, parts, &dst)
 	parts[0].Spans = parts[0].Spans[:1] // as a limit leaves it
 	reading.forget(0)
 	if len(parts[0].Spans) != 3 {

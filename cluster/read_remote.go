@@ -9,13 +9,8 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
-	"cloakroom/cluster/directory"
 	"cloakroom/cluster/wire"
 )
-
-// attemptTime bounds one try of a read: a node that fell silent must not use
-// up the time of a caller whom a new leader could answer.
-const attemptTime = 1500 * time.Millisecond
 
 // leaseAttempt bounds the first try of a read that any replica may answer: a
 // leader that fell silent must not keep it from the others.
@@ -33,7 +28,7 @@ func (r *reading) everywhere(ctx context.Context) {
 		if r.round(ctx, try) || try == 0 || r.open == 0 {
 			continue
 		}
-		if over := r.c.pause(ctx, mine, its, try); over != nil {
+		if over := r.reader.pause(ctx, mine, its, try); over != nil {
 			r.giveUp(over)
 			return
 		}
@@ -72,10 +67,10 @@ func (r *reading) round(ctx context.Context, try int) bool {
 		own-- // the last one is called from here
 	}
 	for _, a := range r.asks[:own] {
-		others.Go(func() { a.call(calls, r.c) }) // ends with calls, at the latest
+		others.Go(func() { a.call(calls, r.reader) }) // ends with calls, at the latest
 	}
 	for _, a := range r.asks[own:] {
-		a.call(calls, r.c)
+		a.call(calls, r.reader)
 	}
 	if local != 0 {
 		r.here(ctx, local)
@@ -96,7 +91,7 @@ func (r *reading) route(try int) (local partSet) {
 		s := r.shards[i]
 		if m, _ := s.lead(); m != nil {
 			local |= 1 << i
-		} else if node := r.c.whoLeads(&s.group, r.hints[i], try); node != "" {
+		} else if node := r.reader.router.whoLeads(s.group, r.hints[i], try); node != "" {
 			a, tokens := r.askOf(node), r.parts[i].Tokens[r.done[i]:]
 			if a.left == 0 && len(tokens) > 0 {
 				continue // asked next
@@ -145,9 +140,9 @@ func (r *reading) askOf(node string) *ask {
 }
 
 // call asks the node.
-func (a *ask) call(ctx context.Context, c *Cluster) {
+func (a *ask) call(ctx context.Context, rd *reader) {
 	a.body = a.request.Append(a.body[:0])
-	if a.err = c.net.ask(ctx, a.node, wire.Read, a.body, &a.reply); a.err != nil {
+	if a.err = rd.net.ask(ctx, a.node, wire.Read, a.body, &a.reply); a.err != nil {
 		a.body = nil // it may still be on its way
 	} else if len(a.reply.Parts) != len(a.request.Parts) {
 		a.err = fmt.Errorf("%s answered %d parts of %d: %w", a.node, len(a.reply.Parts), len(a.request.Parts), cloakroom.ErrUnavailable)
@@ -175,7 +170,7 @@ func (r *reading) merge(a *ask) (more bool) {
 				r.shards[i].remember(a.node)
 			}
 		case wire.NotLeader, wire.Unavailable, wire.Starting, wire.Unknown:
-			if r.hints[i] = r.c.nodeOf(answer.Hint); r.hints[i] != "" && r.hints[i] != a.node && r.redirects < maxRedirects {
+			if r.hints[i] = r.reader.router.nodeOf(answer.Hint); r.hints[i] != "" && r.hints[i] != a.node && r.redirects < maxRedirects {
 				more = true
 			}
 		default:
@@ -190,7 +185,7 @@ func (r *reading) merge(a *ask) (more bool) {
 	// Whoever filled a request or a reply may have left whole parts out.
 	full := a.left == 0 || len(a.reply.Buf) > wire.MaxReadBytes-command.MaxRecordBytes
 	more = more || answered > 0 && full
-	r.dst.Time, r.dst.Schema = max(r.dst.Time, a.reply.Time, uint64(r.c.agreed.Load())), max(r.dst.Schema, a.reply.Schema)
+	r.dst.Time, r.dst.Schema = max(r.dst.Time, a.reply.Time, uint64(r.reader.agreedTime())), max(r.dst.Schema, a.reply.Schema)
 	return more
 }
 
@@ -222,92 +217,21 @@ func (a *ask) forget() {
 	a.reply.Buf = nil
 }
 
-// serving is the working memory of answering a read of another node.
-type serving struct {
-	request wire.ReadRequest
-	parts   []Part
-	asked   []int // part → position in request.Parts
-	records command.Records
-	reply   wire.ReadReply
-}
-
-// maxKept bounds the memory for records that is kept for the next read.
-const maxKept = 2 * wire.MaxReadBytes
-
-// serveRead answers with the records of those groups that this node leads, or
-// holds a lease of where that is enough.
-func (c *Cluster) serveRead(ctx context.Context, body []byte) ([]byte, error) {
-	s, _ := c.servings.Get().(*serving)
-	if s == nil {
-		s = &serving{}
+// reach asks the leader of every shard for an answer. It returns those that
+// had none when ctx ended.
+func (rd *reader) reach(ctx context.Context, shards []*shard) (silent []*shard, err error) {
+	parts := make([]Part, len(shards))
+	for i, s := range shards {
+		parts[i].Shard = s.shard
 	}
-	defer c.keepServing(s)
-	if err := s.request.Decode(body); err != nil {
-		return nil, err
-	}
-	s.begin(c)
-	r := c.reads.get()
-	r.begin(c, c.shards.Load(), s.request.Level, s.parts, &s.records)
-	r.limit = wire.MaxReadBytes
-	for i, at := range s.asked {
-		p := &s.request.Parts[at]
-		r.votes[i] = vote{p.Replica, p.Term}
-	}
-	if r.level == cloakroom.Lease {
-		r.leased(r.open)
-	}
-	r.here(ctx, r.open)
-	r.giveUp(errMoved)
-	for i, at := range s.asked {
-		s.answer(&s.reply.Parts[at], &s.parts[i], r.shards[i])
-	}
-	c.reads.put(r)
-	s.reply.Time, s.reply.Schema, s.reply.Buf = s.records.Time, s.records.Schema, s.records.Buf
-	s.reply.Limit()
-	return s.reply.Append(nil), nil
-}
-
-// begin lays the parts of a request out for a read. A group that is not here
-// is answered at once.
-func (s *serving) begin(c *Cluster) {
-	asked := s.request.Parts
-	s.parts, s.asked = s.parts[:0], s.asked[:0]
-	s.records.Reset()
-	s.reply.Parts = grown(s.reply.Parts, len(asked))
-	tokens := 0
-	for i := range asked {
-		tokens += len(asked[i].Tokens)
-	}
-	spans := s.records.Extend(tokens)
-	for i := range asked {
-		p := &asked[i]
-		mine := spans[:len(p.Tokens):len(p.Tokens)]
-		spans = spans[len(p.Tokens):]
-		shard, err := c.shardOf(directory.GroupID(p.Group), p.Generation)
-		if err != nil {
-			s.reply.Parts[i] = wire.ReadAnswer{Code: wire.CodeOf(err)}
-			continue
+	r := rd.reads.get()
+	defer rd.reads.put(r)
+	r.begin(rd, &shards, cloakroom.Linearizable, parts, &command.Records{})
+	r.everywhere(ctx)
+	for i := range parts {
+		if parts[i].Err != nil {
+			silent, err = append(silent, shards[i]), errors.Join(err, parts[i].Err)
 		}
-		s.parts = append(s.parts, Part{Shard: shard.shard, Index: p.Index, Generation: p.Generation, Tokens: p.Tokens, Spans: mine})
-		s.asked = append(s.asked, i)
 	}
-}
-
-// answer fills one part of the reply.
-func (s *serving) answer(to *wire.ReadAnswer, p *Part, shard *shard) {
-	switch {
-	case p.Err == nil:
-		*to = wire.ReadAnswer{Code: wire.OK, Spans: p.Spans}
-	case errors.Is(p.Err, errMoved):
-		*to = wire.ReadAnswer{Code: wire.NotLeader, Hint: shard.leaderHint()}
-	default:
-		*to = wire.ReadAnswer{Code: wire.CodeOf(p.Err)}
-	}
-}
-
-// keepServing keeps working memory for the next read.
-func (c *Cluster) keepServing(s *serving) {
-	if cap(s.records.Buf) <= maxKept {
-		c.servings.Put(s)
-	}
+	return silent, err
 }

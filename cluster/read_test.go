@@ -42,7 +42,7 @@ func TestALostLeadKeepsWhatAnotherNodeAnswered(t *testing.T) {
 	var dst command.Records
 	parts := []Part{{Tokens: make([]cloakroom.Token, 2), Spans: dst.Extend(2)}}
 	r := c.reads.get()
-	r.begin(c.Cluster, c.ready.Load(), cloakroom.Linearizable, parts, &dst)
+	r.begin(c.reader, c.ready.Load(), cloakroom.Linearizable, parts, &dst)
 	r.fill(0, []command.Span{{Len: 5}}, 0)
 	during = func() { g.member.Store(nil) }
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)

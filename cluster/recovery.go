@@ -2,199 +2,158 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
-	"path/filepath"
 	"slices"
-	"strings"
+	"sync/atomic"
 	"time"
 
+	"cloakroom"
 	"cloakroom/cluster/directory"
-	"cloakroom/cluster/replica"
-	"cloakroom/cluster/wal"
+	"cloakroom/cluster/wire"
 )
 
-// LeasesLeft returns how long the nodes that a plan calls gone may still answer by a lease,
-// if they are only cut off.
-func (c *Cluster) LeasesLeft(p *Plan) (left time.Duration) {
-	length := viewLeases * time.Duration(p.view.Settings.LeaseMillis) * time.Millisecond
-	for i := range p.view.Nodes {
-		n := &p.view.Nodes[i]
-		holds := slices.ContainsFunc(p.Shards, func(f Finding) bool {
-			return slices.ContainsFunc(p.view.Shards[f.Shard].Replicas, func(r directory.ReplicaInfo) bool { return r.Node == n.Name })
-		})
-		if !slices.Contains(p.order.Gone, n.Name) && (n.Seated() || !holds) {
-			continue
-		}
-		silent := c.uptime() - c.opened
-		if since, heard := c.SilentFor(n.Name, n.LastLife()); heard {
-			silent = since - 2*timeStep
-		}
-		left = max(left, length-silent)
-	}
-	return left
-}
+// recoverer has groups go on that have lost their majority. RECOVERY.md says how.
+type recoverer struct {
+	*groups
+	pulse            *pulse
+	net              *network
+	router           *router
+	monitor          *monitor
+	registrar        *registrar
+	replicas         *replicas
+	directoryAnswers func() bool // with a majority
 
-// Recover carries out a plan. It waits until the leases of those who are gone are over, looks
-// at everything once more, and returns when each shard that has a copy is about to go on.
-func (c *Cluster) Recover(ctx context.Context, said *Plan) error {
-	if err := c.waitUntil(ctx, c.uptime()+c.LeasesLeft(said)); err != nil {
-		return err
-	}
-	p, err := c.PlanRecovery(ctx, said.order)
-	if err != nil {
-		return err
-	}
-	if !p.same(said) || c.LeasesLeft(p) > 2*timeStep {
-		return refusal("things have changed since the plan was shown, and nothing was done: begin again")
-	}
-	if p.Alone {
-		return c.atDesk(ctx, func() error { return c.goOnAlone(p) })
-	}
-	if err := c.reviveAll(p, p.view, func(cmd *directory.Command) error { return c.step(ctx, cmd) }); err != nil {
-		return err
-	}
-	for _, name := range p.order.Gone {
-		if err := c.step(ctx, &directory.Command{RemoveNode: &directory.RemoveNode{Name: name, Dead: true}}); err != nil {
-			return fmt.Errorf("remove %s: %w", name, err)
-		}
-	}
-	return nil
-}
+	opened    time.Duration     // when this life began, by Config.Uptime
+	errands   chan func() error // see atDesk
+	refounded atomic.Uint64     // shards that this node began anew
 
-// reviveAll has each shard of a plan go on that has a copy. Nobody can know that one copy has
-// all that the others acknowledged, so each has a loss to be accepted.
-func (c *Cluster) reviveAll(p *Plan, view *directory.View, order func(*directory.Command) error) error {
-	for i := range p.Shards {
-		f := &p.Shards[i]
-		if f.Copy.Replica == "" {
-			continue
-		}
-		cmd, err := c.revival(view, f, &directory.Loss{Had: f.Had, Kept: int(f.Copy.Subjects)})
-		if err == nil {
-			err = order(cmd)
-		}
-		if err != nil {
-			return fmt.Errorf("recover shard %d: %w", f.Shard, err)
-		}
-	}
-	return nil
+	// Of unstick: the tick of its last look, and the epoch at which each shard was stuck then.
+	looked  int64
+	stuckAt [cloakroom.MaxShards]uint64
 }
 
 // atDesk has the goroutine that looks after this node's replica of the directory do
 // something.
-func (c *Cluster) atDesk(ctx context.Context, do func() error) error {
+func (rc *recoverer) atDesk(ctx context.Context, do func() error) error {
 	done := make(chan error, 1)
 	select {
-	case c.desk.errands <- func() error { err := do(); done <- err; return err }:
+	case rc.errands <- func() error { err := do(); done <- err; return err }:
 		return <-done
 	case <-ctx.Done():
 		return ctx.Err()
-	case <-c.ctx.Done():
+	case <-rc.ctx.Done():
 		return errClosing
 	}
 }
 
-// unlessRecovered runs what brings this node into its cluster, until that is done or a
-// recovery makes it needless.
-func (c *Cluster) unlessRecovered(ctx context.Context, enter func(context.Context) error) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	entered := make(chan error, 1)
-	c.busy.Go(func() { entered <- enter(ctx) }) // ends with ctx
-	instead := func() error { return ErrSuperseded }
-	select {
-	case err := <-entered:
-		return err
-	case instead = <-c.desk.errands:
-	case <-c.superseded.Done():
-	}
-	cancel()
-	<-entered
-	return instead()
+// Finding is what is left of a shard that can't go on by itself.
+type Finding struct {
+	Shard  cloakroom.ShardID
+	Had    int            // subjects, as last told
+	Copy   wire.CopyReply // the newest; without a Replica there is none
+	Node   string         // that has it
+	Backup string         // the folder that has it; "": the node's own
+	Faults []string       // of folders that can't be read
+
+	votes int // of replicas that are there
+	led   bool
+	read  []string // replicas whose copies were compared
 }
 
-// goOnAlone makes a new log of the directory whose one voter is here. Whatever a crash leaves
-// of that, a second recovery finds either the old log or the new one.
-func (c *Cluster) goOnAlone(p *Plan) error {
-	self, err := newIdentity(c.cfg.Rand)
-	if err != nil {
-		return err
-	}
-	index, err := c.leaveBehind(p, self)
-	if err != nil {
-		return err
-	}
-	if err := c.prepareLevel(p.ledger.Load().Settings.Level); err != nil {
-		return err
-	}
-	d, g := c.cfg.Disk, &c.desk.group
-	logs := c.logConfig(g, self)
-	home := logs.Dir
-	logs.Dir, logs.Signed = home+wal.AsideMark+"new", logs.Sign != nil
-	store, err := wal.Create(logs)
-	if err != nil {
-		return err
-	}
-	conf := c.replicaConfig(g, self, &directoryMachine{Machine: p.ledger})
-	conf.Store, conf.Seed = store, index
-	if err := errors.Join(replica.Sow(conf), store.Close()); err != nil {
-		return errors.Join(err, wal.Remove(d.FS, logs.Dir))
-	}
-	c.retire(g)
-	if err := c.replaceDirectory(logs.Dir, home); err != nil {
-		return err
-	}
-	m, err := c.startMember(g, self, false)
-	if err != nil {
-		return err
-	}
-	c.seat(g, m)
-	c.recalled.Store(nil)
-	c.cfg.Logger.Warn("the directory goes on from one copy; every other node is removed", "recovery", p.ledger.Load().Lineage.ID.String())
-	return nil
-}
-
-// leaveBehind makes the plan's directory that of this node alone, with its shards about to go
-// on, and returns the index at which it stands.
-func (c *Cluster) leaveBehind(p *Plan, self replica.Identity) (index uint64, err error) {
-	s := directory.Survivor{At: c.cfg.Clock.Now().UnixMilli(), Seen: c.known().Epoch,
-		Replica: directory.ReplicaInfo{ID: self.ID, Address: self.Addr, Node: c.cfg.Node, Life: c.life, State: directory.Voter, Durable: true}}
-	if _, err := io.ReadFull(c.cfg.Rand, s.ID[:]); err != nil {
-		return 0, fmt.Errorf("draw recovery id: %w", err)
-	}
-	if s.Node, err = c.cfg.Network.self(directory.NodeInfo{Name: c.cfg.Node, Life: c.life}, c.net.Addr()); err != nil {
-		return 0, err
-	}
-	s.Node.Boot = c.boot()
-	if err := p.ledger.GoOnAlone(&s); err != nil {
-		return 0, err
-	}
-	index = p.index + 1
-	err = c.reviveAll(p, p.ledger.Load(), func(cmd *directory.Command) error {
-		data, err := cmd.Append(nil)
+// survey asks nodes what they have of a shard. Each of them has to answer.
+func (rc *recoverer) survey(ctx context.Context, shard cloakroom.ShardID, nodes []string, ledger *directory.Machine) (f Finding, err error) {
+	f.Shard = shard
+	g := directory.ShardGroup(shard)
+	for _, node := range nodes {
+		var reply wire.CopyReply
+		if node == rc.cfg.Node {
+			reply, err = rc.replicas.copyHere(g, ledger)
+		} else {
+			err = rc.net.ask(ctx, node, wire.Copy, (&wire.CopyRequest{Group: uint32(g)}).Append(nil), &reply)
+		}
 		if err != nil {
-			return err
+			return f, cloakroom.Because(cloakroom.ErrUnavailable, fmt.Sprintf("%s cannot say what it has of %s: %v", node, g, err))
 		}
-		index++
-		result := p.ledger.Apply(index, data)
-		return result.Err()
-	})
-	return index, err
-}
-
-// replaceDirectory sets every log of the directory aside, and then gives the new one its name.
-func (c *Cluster) replaceDirectory(made, home string) error {
-	d := c.cfg.Disk
-	entries, err := d.FS.ReadDir(d.Dir)
-	for _, entry := range entries {
-		if !strings.Contains(entry.Name(), wal.AsideMark) {
-			err = errors.Join(err, wal.SetAside(d.FS, filepath.Join(d.Dir, entry.Name()), c.boot()))
+		if f.add(node, "", &reply); f.led {
+			break
 		}
 	}
+	return f, nil
+}
+
+// add takes in what one place has.
+func (f *Finding) add(node, backup string, reply *wire.CopyReply) {
+	if f.read = append(f.read, reply.Replica); reply.Votes {
+		f.votes++
+	}
+	if reply.Fault != "" {
+		f.Faults = append(f.Faults, node+": "+reply.Fault)
+	}
+	if f.led = f.led || reply.Led; newer(reply, &f.Copy) {
+		f.Copy, f.Node, f.Backup = *reply, node, backup
+	}
+}
+
+// stands reports whether a shard has no leader and too few votes to elect one.
+func (f *Finding) stands(view *directory.View) bool {
+	voters, _ := votesOf(view, &view.Shards[f.Shard])
+	return !f.led && f.votes <= voters/2
+}
+
+// votesOf counts the replicas of a shard that have a vote or may still have one, and returns
+// those of them whose logs can be there.
+func votesOf(view *directory.View, s *directory.ShardInfo) (all int, living []directory.ReplicaInfo) {
+	for _, r := range s.Replicas {
+		if r.State == directory.Preparing {
+			continue
+		}
+		if all++; view.Lives(&r) {
+			living = append(living, r)
+		}
+	}
+	return all, living
+}
+
+// seatedBut returns the nodes that take part, but for some.
+func seatedBut(view *directory.View, but []string) (nodes []string) {
+	for i := range view.Nodes {
+		if n := &view.Nodes[i]; n.Seated() && !slices.Contains(but, n.Name) {
+			nodes = append(nodes, n.Name)
+		}
+	}
+	return nodes
+}
+
+// revival returns the command that has a shard go on from what was found, on f.Node.
+func (rc *recoverer) revival(view *directory.View, f *Finding, loss *directory.Loss) (*directory.Command, error) {
+	self, err := newIdentity(rc.cfg.Rand)
+	if err != nil {
+		return nil, err
+	}
+	node, _ := view.Node(f.Node)
+	return &directory.Command{ReviveGroup: &directory.ReviveGroup{
+		Group: directory.ShardGroup(f.Shard), Seen: view.Epoch, Generation: max(view.Shards[f.Shard].Generation, f.Copy.Generation) + 1,
+		Replica: directory.ReplicaInfo{ID: self.ID, Address: self.Addr, Node: node.Name, Life: node.Life, State: directory.Voter},
+		Seed:    directory.Seed{Copy: f.Copy.Replica, Backup: f.Backup}, Loss: loss}}, nil
+}
+
+// revive carries that command out.
+func (rc *recoverer) revive(ctx context.Context, view *directory.View, f *Finding, loss *directory.Loss) error {
+	cmd, err := rc.revival(view, f, loss)
 	if err != nil {
 		return err
 	}
-	return errors.Join(d.FS.Rename(made, home), d.FS.SyncDir(d.Dir))
+	return rc.registrar.step(ctx, cmd)
+}
+
+// had returns how many subjects a shard had, those of a loss that nobody accepted included.
+func had(ledger *directory.Machine, s *directory.ShardInfo) int {
+	count := ledger.LastCount(s.ID)
+	if s.Loss != nil && s.Seed != nil {
+		return max(count, s.Loss.Had)
+	}
+	if s.Loss != nil {
+		count += max(s.Loss.Had-s.Loss.Kept, 0)
+	}
+	return count
 }

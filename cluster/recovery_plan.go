@@ -1,8 +1,12 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -10,6 +14,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/wal"
 )
 
 // Recovery is an order to go on from what is left.
@@ -37,23 +42,23 @@ type Plan struct {
 
 // PlanRecovery finds out what is left, and changes nothing. It refuses while a node that is
 // said to be gone answers, or one that does not answer is not said to be.
-func (c *Cluster) PlanRecovery(ctx context.Context, order Recovery) (*Plan, error) {
-	if c.cfg.Disk == nil {
+func (rc *recoverer) PlanRecovery(ctx context.Context, order Recovery) (*Plan, error) {
+	if rc.cfg.Disk == nil {
 		return nil, refusal("this node keeps nothing on disk")
 	}
 	p := &Plan{order: order}
-	if err := c.planDirectory(p); err != nil {
+	if err := rc.planDirectory(p); err != nil {
 		return nil, err
 	}
 	p.view = p.ledger.Load()
 	if p.Schema = p.view.Schema.Epoch; !p.Alone && p.view.Settings.Level == 0 {
 		return nil, ErrLevelFirst
 	}
-	if err := c.checkGone(ctx, p); err != nil {
+	if err := rc.checkGone(ctx, p); err != nil {
 		return nil, err
 	}
 	for i := range p.view.Shards {
-		if err := c.planShard(ctx, p, &p.view.Shards[i]); err != nil {
+		if err := rc.planShard(ctx, p, &p.view.Shards[i]); err != nil {
 			return nil, err
 		}
 	}
@@ -67,27 +72,27 @@ func (c *Cluster) PlanRecovery(ctx context.Context, order Recovery) (*Plan, erro
 const leadLooks = 5
 
 // planShard adds a shard to the plan, unless it works: then no copy may take its place.
-func (c *Cluster) planShard(ctx context.Context, p *Plan, s *directory.ShardInfo) error {
+func (rc *recoverer) planShard(ctx context.Context, p *Plan, s *directory.ShardInfo) error {
 	nodes := seatedBut(p.view, p.order.Gone)
 	if p.Alone {
-		nodes = []string{c.cfg.Node}
+		nodes = []string{rc.cfg.Node}
 	}
-	f, err := c.survey(ctx, s.ID, nodes, p.ledger)
+	f, err := rc.survey(ctx, s.ID, nodes, p.ledger)
 	voters, _ := votesOf(p.view, s)
 	for look := 0; err == nil && f.led && p.Alone && voters > 1 && look < leadLooks; look++ {
-		if err = c.rest(ctx, nil, time.Second); err == nil {
-			f, err = c.survey(ctx, s.ID, nodes, p.ledger)
+		if err = rc.rest(ctx, nil, time.Second); err == nil {
+			f, err = rc.survey(ctx, s.ID, nodes, p.ledger)
 		}
 	}
 	if err != nil || f.led || !p.Alone && !f.stands(p.view) {
 		return err
 	}
 	if p.order.Shards != "" {
-		kept, err := c.bestIn(p.order.Shards, directory.ShardGroup(s.ID), "", p.ledger)
+		kept, err := rc.replicas.bestIn(p.order.Shards, directory.ShardGroup(s.ID), "", p.ledger)
 		if err != nil {
 			return refusal("the backup cannot be read: %v", err)
 		}
-		f.add(c.cfg.Node, p.order.Shards, &kept)
+		f.add(rc.cfg.Node, p.order.Shards, &kept)
 	}
 	f.Had = had(p.ledger, s)
 	p.Shards = append(p.Shards, f)
@@ -95,9 +100,9 @@ func (c *Cluster) planShard(ctx context.Context, p *Plan, s *directory.ShardInfo
 }
 
 // checkGone asks at the address of every other node, and holds the answers against the order.
-func (c *Cluster) checkGone(ctx context.Context, p *Plan) error {
+func (rc *recoverer) checkGone(ctx context.Context, p *Plan) error {
 	for _, name := range p.order.Gone {
-		if _, there := p.view.Node(name); !there || name == c.cfg.Node {
+		if _, there := p.view.Node(name); !there || name == rc.cfg.Node {
 			return refusal("%s is no other node of this cluster", name)
 		}
 	}
@@ -105,11 +110,11 @@ func (c *Cluster) checkGone(ctx context.Context, p *Plan) error {
 	var asked sync.WaitGroup
 	for i := range p.view.Nodes {
 		n := &p.view.Nodes[i]
-		if n.Name == c.cfg.Node || !n.Seated() {
+		if n.Name == rc.cfg.Node || !n.Seated() {
 			continue
 		}
 		asked.Go(func() { // ends with its pings
-			switch answers, gone := c.listens(ctx, n), slices.Contains(p.order.Gone, n.Name); {
+			switch answers, gone := rc.listens(ctx, n), slices.Contains(p.order.Gone, n.Name); {
 			case answers && p.Alone:
 				faults[i] = fmt.Sprintf("%s answers at %s: if it has its folder, let it come up; if not, stop it and name it with --gone: what only its memory holds is lost then", n.Name, n.Address)
 			case answers && gone:
@@ -130,16 +135,16 @@ func (c *Cluster) checkGone(ctx context.Context, p *Plan) error {
 }
 
 // listens reports whether a node of this cluster, sealed or not, is at the address of n.
-func (c *Cluster) listens(ctx context.Context, n *directory.NodeInfo) bool {
+func (rc *recoverer) listens(ctx context.Context, n *directory.NodeInfo) bool {
 	for range pings {
 		soon, cancel := context.WithTimeout(ctx, pingTime)
-		who, err := c.Reach(soon, n.Address)
+		who, err := rc.router.Reach(soon, n.Address)
 		cancel()
-		if err == nil && who.Node != c.cfg.Node {
+		if err == nil && who.Node != rc.cfg.Node {
 			return true
 		}
 	}
-	return c.Speaks(ctx, n.Name)
+	return rc.monitor.Speaks(ctx, n.Name)
 }
 
 // same reports whether a plan does what another one said.
@@ -147,4 +152,85 @@ func (p *Plan) same(said *Plan) bool {
 	return p.Alone == said.Alone && slices.EqualFunc(p.Shards, said.Shards, func(a, b Finding) bool {
 		return a.Shard == b.Shard && !newer(&b.Copy, &a.Copy)
 	})
+}
+
+// directoryCopy is the state of the directory as a folder has it; without an epoch there is none.
+type directoryCopy struct {
+	*directory.Machine
+	last wal.Snapshot // entry
+}
+
+func (d directoryCopy) newer(than directoryCopy) bool {
+	return cmp.Or(cmp.Compare(d.Load().Lineage.Serial, than.Load().Lineage.Serial),
+		cmp.Compare(d.last.Term, than.last.Term), cmp.Compare(d.last.Index, than.last.Index)) > 0
+}
+
+// planDirectory puts into the plan which directory goes on: the running one if it has a
+// majority, else the newer of this node's copy and the backup's.
+func (rc *recoverer) planDirectory(p *Plan) error {
+	other, err := rc.bestDirectory(p, p.order.Directory)
+	chosen := directoryCopy{Machine: rc.ledger()}
+	if p.Alone = chosen.Load().Epoch == 0 || !rc.shows(rc.Directory()) || !rc.directoryAnswers(); p.Alone && err == nil {
+		if chosen, err = rc.bestDirectory(p, rc.cfg.Disk.Dir); other.newer(chosen) {
+			chosen, other = other, chosen
+		}
+	}
+	switch view := chosen.Load(); {
+	case err != nil:
+		return refusal("%v", err)
+	case view.Epoch == 0:
+		return refusal("%s", strings.Join(append([]string{"no copy of the directory can be read here: recover on another node, or name a backup with --from"}, p.Warnings...), "; "))
+	case !view.Lineage.Follows(&other.Load().Lineage):
+		// Generations and indexes of the two say nothing about each other.
+		return refusal("the backup and this node went on from different recoveries, so erasures cannot be applied to it")
+	case view.Settings.Level == 0:
+		p.Warnings = append(p.Warnings, "the cluster goes to level 1, with no way back. Nodes of the first release cannot be told to stop: see to that yourself")
+	}
+	if count := lacks(chosen.Machine, other.Machine); count > 0 {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("the directory that goes on lacks %d erasures that the other copy has: repeat them, or begin again from that copy", count))
+	}
+	p.ledger, p.index = chosen.Machine, chosen.last.Index
+	if newest := chosen.Newest(); p.Alone && newest > 0 {
+		p.Newest = time.UnixMilli(newest)
+	}
+	return nil
+}
+
+// lacks counts the subjects that only the other ledger knows to be erased.
+func lacks(ledger, other *directory.Machine) (count int) {
+	for e := range other.Erasures() {
+		if _, known := ledger.Erased(e.Shard, e.Subject); !known && len(e.Fields) == 0 {
+			count++
+		}
+	}
+	return count
+}
+
+// bestDirectory reads every log in dir, those set aside too, and returns the newest. Those that
+// can't be read become warnings of the plan.
+func (rc *recoverer) bestDirectory(p *Plan, dir string) (directoryCopy, error) {
+	best := directoryCopy{Machine: directory.New()}
+	if dir == "" {
+		return best, nil
+	}
+	entries, err := rc.cfg.Disk.FS.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return best, err
+	}
+	for _, entry := range entries {
+		past := &recall{groups: rc.groups, machine: directory.New()}
+		conf := wal.Config{FS: rc.cfg.Disk.FS, Dir: filepath.Join(dir, entry.Name()), Sign: rc.cfg.SignLog, Check: past.entry, CheckSnapshot: past.snapshot}
+		last, err := wal.Read(conf)
+		if err == nil && conf.Sign != nil && past.machine.Load().Settings.Level > 0 {
+			err = wal.Signed(conf)
+		}
+		switch found := (directoryCopy{past.machine, last}); {
+		case errors.Is(err, wal.ErrNone):
+		case err != nil:
+			p.Warnings = append(p.Warnings, err.Error())
+		case found.Load().ClusterID == rc.cfg.ClusterID && found.newer(best):
+			best = found
+		}
+	}
+	return best, nil
 }

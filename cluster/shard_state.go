@@ -69,26 +69,26 @@ type sweeping interface {
 // Expired returns, in token order, the subject tokens of at most limit
 // subjects after the given one whose expiry is at or before the given time, in
 // unix seconds by shard time. This node leads the shard.
-func (c *Cluster) Expired(shard cloakroom.ShardID, after cloakroom.Token, before uint32, limit int) (tokens []cloakroom.Token, err error) {
-	err = c.sweep(shard, func(m sweeping) { tokens = m.Expired(after, before, limit, nil) })
+func (gs *groups) Expired(shard cloakroom.ShardID, after cloakroom.Token, before uint32, limit int) (tokens []cloakroom.Token, err error) {
+	err = gs.sweep(shard, func(m sweeping) { tokens = m.Expired(after, before, limit, nil) })
 	return tokens, err
 }
 
 // Living returns, in token order, the subject tokens of at most limit living
 // subjects after the given one. This node leads the shard.
-func (c *Cluster) Living(shard cloakroom.ShardID, after cloakroom.Token, limit int) (tokens []cloakroom.Token, err error) {
-	err = c.sweep(shard, func(m sweeping) { tokens = m.Living(after, limit, nil) })
+func (gs *groups) Living(shard cloakroom.ShardID, after cloakroom.Token, limit int) (tokens []cloakroom.Token, err error) {
+	err = gs.sweep(shard, func(m sweeping) { tokens = m.Living(after, limit, nil) })
 	return tokens, err
 }
 
 // sweep hands look the machine of a shard that this node leads.
-func (c *Cluster) sweep(shard cloakroom.ShardID, look func(sweeping)) error {
-	s, err := c.shard(shard)
+func (gs *groups) sweep(shard cloakroom.ShardID, look func(sweeping)) error {
+	s, err := gs.shard(shard)
 	if err != nil {
 		return err
 	}
-	c.reading.RLock()
-	defer c.reading.RUnlock()
+	gs.reading.RLock()
+	defer gs.reading.RUnlock()
 	member, _ := s.lead()
 	if member == nil {
 		return fmt.Errorf("sweep shard %d: %w", shard, errMoved)
@@ -103,13 +103,13 @@ func (c *Cluster) sweep(shard cloakroom.ShardID, look func(sweeping)) error {
 
 // ShardTime returns how late it is in a shard, in unix milliseconds, as far as
 // the replica here has heard; 0 if there is none.
-func (c *Cluster) ShardTime(shard cloakroom.ShardID) uint64 {
-	s, err := c.shard(shard)
+func (gs *groups) ShardTime(shard cloakroom.ShardID) uint64 {
+	s, err := gs.shard(shard)
 	if err != nil {
 		return 0
 	}
-	c.reading.RLock()
-	defer c.reading.RUnlock()
+	gs.reading.RLock()
+	defer gs.reading.RUnlock()
 	if member := s.member.Load(); member != nil {
 		if m, ok := member.machine.(sweeping); ok {
 			return m.Time()

@@ -207,7 +207,7 @@ func (l *simLife) config(found bool) Config {
 		},
 		SealSnapshot: func(w io.Writer, _ SnapshotInfo) (io.WriteCloser, error) { return simSealed{w}, nil },
 		OpenSnapshot: func(r io.Reader, _ SnapshotInfo) (io.Reader, error) { return simOpened{r}, nil },
-		SnapshotSize: func(n int64) int64 { return n }, hazards: left,
+		SnapshotSize: func(n int64) int64 { return n }, rewire: left.rewire,
 		OpenBatch: unseal, MapLog: w.logs.take, UnmapLog: w.logs.give, LogBudget: 1 << 20,
 		Network: &Network{Listen: n.name + ":7000", Certificate: n.cert, Roots: w.ca.Roots(), Carrier: l.host,
 			Gate: Gate{Prove: peertest.Keys("").Prove, Unregistered: true}},

@@ -5,45 +5,85 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
+	"sync/atomic"
 
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/replica"
 )
 
+// batcher turns the queue of one shard into entries while this node leads the shard.
+type batcher struct {
+	*group
+	shard   cloakroom.ShardID
+	cfg     *Config
+	queue   *queue
+	running sync.WaitGroup
+
+	told    atomic.Int64  // newest shard time proposed, unix milliseconds
+	telling atomic.Bool   // a time command is on its way
+	timed   atomic.Uint64 // index of the last one
+	pace    pace          // of the times told
+}
+
+// propose queues p and waits for its results. The claim of p is released
+// here, or left to the writer.
+func (b *batcher) propose(ctx context.Context, p *proposal) error {
+	if err := ctx.Err(); err != nil {
+		p.claim.release()
+		return fmt.Errorf("%w: %w", cloakroom.ErrOverloaded, err)
+	}
+	if err := b.queue.push(p); err != nil {
+		p.claim.release()
+		return err
+	}
+	select {
+	case <-p.done:
+		return p.err
+	case <-ctx.Done():
+	}
+	if b.queue.withdraw(p) {
+		p.claim.release()
+		return fmt.Errorf("%w: not proposed in time: %w", cloakroom.ErrOverloaded, ctx.Err())
+	}
+	p.left = true // the writer still has it
+	return fmt.Errorf("%w: %w", cloakroom.ErrOutcomeUnknown, ctx.Err())
+}
+
 // write forms entries and proposes them, one at a time: while one is in
 // flight, what arrives becomes the next. There is no timer, so a lone writer
 // waits for nothing and many share an entry. It ends when the queue is closed
 // and empty.
-func (s *shard) write() {
+func (b *batcher) write() {
 	var batch, sealed []byte
 	var parts []part
-	for s.queue.await() {
-		if err := s.queue.refused(); err != nil {
-			s.refuse(err)
+	for b.queue.await() {
+		if err := b.queue.refused(); err != nil {
+			b.refuse(err)
 			continue
 		}
-		m, _ := s.lead()
+		m, _ := b.lead()
 		if m == nil {
-			s.refuse(errMoved)
+			b.refuse(errMoved)
 			continue
 		}
 		if err := m.replica.AwaitRoom(context.Background()); err != nil {
-			s.refuse(moved(m, err))
+			b.refuse(moved(m, err))
 			continue
 		}
-		batch, parts = s.queue.fill(batch[:0], parts[:0])
+		batch, parts = b.queue.fill(batch[:0], parts[:0])
 		if len(parts) == 0 {
 			continue // the last one was withdrawn meanwhile
 		}
 		awaited := awaited(parts)
 		var err error
 		lost := new(replica.Undecided)
-		if sealed, err = s.send(m, batch, sealed, parts); errors.As(err, &lost) {
-			s.leave(slices.Clone(parts), lost)
+		if sealed, err = b.send(m, batch, sealed, parts); errors.As(err, &lost) {
+			b.leave(slices.Clone(parts), lost)
 		} else if err != nil {
-			s.fail(parts, err)
-		} else if awaited && s.queue.rests() {
+			b.fail(parts, err)
+		} else if awaited && b.queue.rests() {
 			m.replica.Nudge() // the others learn of the commit at once
 		}
 		if cap(batch) > 2*cloakroom.MaxEntryBytes {
@@ -56,8 +96,8 @@ func (s *shard) write() {
 // send seals and proposes one entry and hands out its results. It returns the
 // buffer for the next sealed entry: nil after an error, since raft may still
 // hold the one that failed.
-func (s *shard) send(m *member, batch, sealed []byte, parts []part) ([]byte, error) {
-	sealed, err := s.cfg.SealBatch(sealed[:0], uint32(s.shard), m.generation, batch)
+func (b *batcher) send(m *member, batch, sealed []byte, parts []part) ([]byte, error) {
+	sealed, err := b.cfg.SealBatch(sealed[:0], uint32(b.shard), m.generation, batch)
 	if err != nil {
 		return nil, fmt.Errorf("seal batch: %w: %w", cloakroom.ErrUnavailable, err)
 	}
@@ -65,7 +105,7 @@ func (s *shard) send(m *member, batch, sealed []byte, parts []part) ([]byte, err
 	if err != nil {
 		return nil, moved(m, err)
 	}
-	if err := s.deliver(parts, index, answer); err != nil {
+	if err := b.deliver(parts, index, answer); err != nil {
 		return nil, err
 	}
 	return sealed, nil
@@ -73,10 +113,10 @@ func (s *shard) send(m *member, batch, sealed []byte, parts []part) ([]byte, err
 
 // deliver hands out the results of an entry, and answers those who have all of
 // theirs.
-func (s *shard) deliver(parts []part, index uint64, answer any) error {
+func (b *batcher) deliver(parts []part, index uint64, answer any) error {
 	results, ok := answer.([]command.Result)
 	if want := items(parts); !ok || len(results) != want {
-		return fmt.Errorf("%s answered %d of %d commands: %w", s.id, len(results), want, cloakroom.ErrOutcomeUnknown)
+		return fmt.Errorf("%s answered %d of %d commands: %w", b.id, len(results), want, cloakroom.ErrOutcomeUnknown)
 	}
 	for _, part := range parts {
 		part.p.results = append(part.p.results, results[:part.n]...)
@@ -112,9 +152,9 @@ func items(parts []part) int {
 // fail answers everybody who had a part in an entry with err. Whoever had
 // something in an earlier entry gets an unknown outcome, since that was done.
 // Only the writer calls it: it knows that nothing else is in flight.
-func (s *shard) fail(parts []part, err error) {
+func (b *batcher) fail(parts []part, err error) {
 	for _, part := range parts {
-		s.queue.drop(part.p)
+		b.queue.drop(part.p)
 	}
 	tell(parts, err)
 }
@@ -132,18 +172,47 @@ func tell(parts []part, err error) {
 
 // refuse answers everybody in the queue with err: nothing of theirs is in an
 // entry that is in flight. Only the writer calls it.
-func (s *shard) refuse(err error) {
-	s.queue.mu.Lock()
-	waiting := s.queue.waiting
-	s.queue.waiting, s.queue.bytes = nil, 0
-	s.queue.mu.Unlock()
+func (b *batcher) refuse(err error) {
+	b.queue.mu.Lock()
+	waiting := b.queue.waiting
+	b.queue.waiting, b.queue.bytes = nil, 0
+	b.queue.mu.Unlock()
 	parts := make([]part, 0, len(waiting))
 	for _, p := range waiting {
 		parts = append(parts, part{p: p})
 	}
-	s.fail(parts, err)
+	b.fail(parts, err)
 }
 
-// hide keeps the text of err and drops its sentinels, which would claim that
-// nothing happened.
-func hide(err error) error { return fmt.Errorf("%v", err) }
+// leave answers everybody who has a part in an entry whose leader was deposed,
+// once it is known what became of it. The writer, which alone calls it, goes on
+// meanwhile.
+func (b *batcher) leave(parts []part, lost *replica.Undecided) {
+	for _, part := range parts {
+		b.queue.drop(part.p)
+	}
+	last := parts[len(parts)-1].p // of the others nothing is left
+	cut := last.taken < len(last.ends)
+	b.running.Go(func() { // ends after fateTime, or with b.patience
+		index, answer, err := fateOf(b.patience, lost, fateTime)
+		if err == nil {
+			err = b.deliver(parts, index, answer)
+		}
+		if err != nil {
+			tell(parts, err)
+		} else if cut {
+			last.err = fmt.Errorf("%w: applied in part: the lead was lost", cloakroom.ErrOutcomeUnknown)
+			last.answer()
+		}
+	})
+}
+
+// drain finishes what is queued and lets nothing more in.
+func (b *batcher) drain() {
+	b.queue.close()
+	defer b.giveUp()
+	late, cancel := context.WithTimeout(context.Background(), briefFate)
+	defer cancel()
+	defer context.AfterFunc(late, b.giveUp)()
+	b.running.Wait()
+}

@@ -16,14 +16,14 @@ func TestAWriteOutlivesItsLeader(t *testing.T) {
 		var mu sync.Mutex
 		gates := make(map[string]chan struct{}) // :: node → its disk stands still until it is closed
 		h := newHouse(t, 3, 1, func(name string, cfg *Config) {
-			cfg.hazards.replica.BeforeStore = func(group string) {
+			cfg.rewire = slowStores(func(group string) {
 				mu.Lock()
 				gate := gates[name]
 				mu.Unlock()
 				if gate != nil && group == "shard 0" {
 					<-gate
 				}
-			}
+			})
 		})
 		leader, others := h.leaderOf(0)
 		gate := make(chan struct{})

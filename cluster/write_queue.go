@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"cloakroom"
 	"cloakroom/cluster/command"
@@ -38,39 +39,9 @@ func (p *proposal) answer() {
 	p.done <- struct{}{}
 }
 
-// blank returns a proposal without items. They are used again: a single
-// deposit allocates its results and little else. The pool is the cluster's,
-// not the process's, since in a simulation a channel may not leave its bubble.
-func (c *Cluster) blank() *proposal {
-	p, _ := c.proposals.Get().(*proposal)
-	if p == nil {
-		p = &proposal{done: make(chan struct{}, 1)}
-	}
-	p.items, p.ends, p.left, p.forget = p.items[:0], p.ends[:0], false, nil
-	p.results = nil
-	p.renew()
-	return p
-}
-
 // renew makes ready for another try.
 func (p *proposal) renew() {
 	p.taken, p.index, p.err, p.claim, p.results = 0, 0, nil, nil, p.results[:0]
-}
-
-// newProposal encodes commands.
-func (c *Cluster) newProposal(commands []command.Command) *proposal {
-	p := c.blank()
-	size := 0
-	for i := range commands {
-		size += commands[i].Size() + command.ItemOverhead
-	}
-	p.items = slices.Grow(p.items, size)
-	for i := range commands {
-		p.items = command.AppendItem(p.items, &commands[i])
-		p.ends = append(p.ends, len(p.items))
-	}
-	p.results = make([]command.Result, 0, len(commands))
-	return p
 }
 
 // take takes items as another node encoded them, and where each ends. What is
@@ -78,17 +49,6 @@ func (c *Cluster) newProposal(commands []command.Command) *proposal {
 func (p *proposal) take(items []byte, ends []int) {
 	p.items, p.ends = append(p.items, items...), ends
 	p.results = make([]command.Result, 0, len(ends))
-}
-
-// recycle gives p back, unless it was left to the writer.
-func (c *Cluster) recycle(p *proposal) {
-	if p.left {
-		return
-	}
-	p.results, p.claim, p.forget = nil, nil, nil // they lead to others
-	if cap(p.items) <= cloakroom.MaxEntryBytes {
-		c.proposals.Put(p)
-	}
 }
 
 // growth returns by how much a shard may grow for p, in bytes; what is kept of
@@ -275,4 +235,18 @@ func (q *queue) size() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.bytes
+}
+
+// claim is record memory that commands on their way may need. The memory
+// itself shows them only once they are applied, and many can be on their way.
+type claim struct {
+	total *atomic.Int64 // of all claims
+	bytes int64
+}
+
+// release gives a claim up. There is none to give up if c is nil.
+func (c *claim) release() {
+	if c != nil {
+		c.total.Add(-c.bytes)
+	}
 }

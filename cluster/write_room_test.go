@@ -15,7 +15,7 @@ func TestDisksThatAreNearlyFull(t *testing.T) {
 		c := newCellar(t)
 		h := newHouse(t, 3, 2, func(name string, cfg *Config) {
 			c.change(name, cfg)
-			cfg.hazards.leadsStay = false
+			cfg.rewire = nil // leads move
 		})
 		c.settle(h)
 		full, others := h.leaderOf(0)

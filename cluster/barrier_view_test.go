@@ -1,0 +1,30 @@
+package cluster
+
+import (
+	"context"
+	"testing"
+)
+
+// A new leader of the directory does not know whom the one before granted a
+// lease of a view, but it can ask all who may have one.
+func TestARightTakenAwayNeedNotOutwaitTheLeaderBefore(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		h := newHouse(t, 3, 1, nil)
+		h.await("the lead of the directory moves", func() (bool, string) {
+			from := h.node(h.whoDecides())
+			for _, name := range h.names() {
+				if name != from.name {
+					err := from.handLead(t.Context(), from.dir, h.node(name).dir.member.Load().self.ID)
+					return err == nil, "not handed over"
+				}
+			}
+			return false, "alone"
+		})
+		n1 := h.node("n1")
+		ctx, cancel := context.WithTimeout(t.Context(), n1.viewLength()/2)
+		defer cancel()
+		if err := n1.SettleView(ctx, n1.Directory().Epoch); err != nil {
+			t.Errorf("the new leader waits for leases that it could ask about: %v", err)
+		}
+	})
+}

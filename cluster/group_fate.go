@@ -1,0 +1,34 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/replica"
+)
+
+// How long to wait to learn whether an entry was committed after its leader was
+// deposed: that takes an election, a few tries where processors are busy, and
+// word of what the next leader commits. Who wrote to a shard leaves earlier,
+// with his deadline. Where the next one waits behind it, as at the desk, and when
+// the node ends, the wait is brief.
+const (
+	fateTime  = 30 * time.Second
+	briefFate = 3 * time.Second
+)
+
+// fateOf waits until it is known whether an entry whose leader was deposed was
+// carried out, and returns its index and result if so. errMoved says that
+// another entry took its place: it can be sent to the next leader.
+func fateOf(ctx context.Context, lost *replica.Undecided, patience time.Duration) (uint64, any, error) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	index, answer, err := lost.Await(ctx)
+	if err != nil && !errors.Is(err, cloakroom.ErrOutcomeUnknown) {
+		err = fmt.Errorf("%w: %w", errMoved, err)
+	}
+	return index, answer, err
+}

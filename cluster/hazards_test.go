@@ -1,0 +1,180 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"cloakroom/cluster/confirm"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/lease"
+	"cloakroom/cluster/placement"
+	"cloakroom/cluster/replica"
+)
+
+// hazards names the rules that a test leaves out, to show that each is needed. The product
+// knows nothing of them: rewire puts a faulty step in the place of a sound one.
+type hazards struct {
+	replica replica.Hazards // of every replica
+
+	oneMoreWaits bool // a surplus replica gets no vote, so that a scene has a learner
+	membersStay  bool // nobody is removed from a group
+	leadsStay    bool // no lead is moved for balance
+
+	noConfirm bool // a replica that believes that it leads answers without a round
+
+	leaseUnentered  bool // a lease is granted without an entry in the table
+	leaseIndexFirst bool // the index is taken a round before the entry, not with it
+	leaseNoRound    bool // a lease is granted without a round
+	leaseByAddress  bool // whichever replica lives on a node answers for the holder
+	leaseFullTerm   bool // a holder uses 1.25 of the length
+	leaseFromAnswer bool // a holder counts from the answer, not from the question
+	leaseUnapplied  bool // a holder does not wait for the index
+	leaseNoRecheck  bool // the clock is read before the copy
+	leaseWallClock  bool // leases are measured by the wall clock
+
+	settleNone        bool // the barrier waits for nobody
+	settleOnlyMembers bool // it does not wait for former members
+	settleVotersOnly  bool // it does not wait for replicas without a vote
+	settleYoungLeader bool // a new leader does not wait for its predecessor's grants
+	settleOnce        bool // the simulation's clients skip the barrier of a repeated erasure
+
+	viewNoRound     bool // as leaseNoRound, for leases of views
+	viewByNode      bool // as leaseByAddress
+	viewUnsettled   bool // as settleNone
+	viewYoungLeader bool // as settleYoungLeader
+}
+
+// rewire is for Config.rewire.
+func (h hazards) rewire(c *Cluster) {
+	c.newReplica = func(conf replica.Config) (*replica.Replica, error) {
+		conf.Hazards = h.replica
+		return replica.New(conf)
+	}
+	h.rewireKeeper(c.keeper)
+	h.rewireReader(c.reader)
+	h.rewireLeases(c.readLeases)
+	if h.viewNoRound {
+		c.viewLeases.quorum = credulous{}
+	}
+	faultyBarrier{none: h.settleNone, young: h.settleYoungLeader, byNode: h.leaseByAddress,
+		onlyMembers: h.settleOnlyMembers, onlyVoters: h.settleVotersOnly}.into(&c.readLeases.barrier)
+	faultyBarrier{none: h.viewUnsettled, young: h.viewYoungLeader, byNode: h.viewByNode}.into(&c.viewLeases.barrier)
+}
+
+// slowStores returns a Config.rewire that calls before ahead of each write to a log.
+// Leads stay where they are.
+func slowStores(before func(group string)) func(*Cluster) {
+	return hazards{leadsStay: true, replica: replica.Hazards{BeforeStore: before}}.rewire
+}
+
+func (h hazards) rewireKeeper(kp *keeper) {
+	if h.oneMoreWaits {
+		kp.votes = func(view *directory.View, sight placement.Sight, g directory.GroupID) (int, fitness) {
+			_, fits := placement.Votes(view, sight, g)
+			return view.Wanted(), fits
+		}
+	}
+	if h.membersStay {
+		kp.nextMoves = func(info *directory.GroupInfo, members []replica.Member, committed bool, voters int, fits fitness) []move {
+			return slices.DeleteFunc(moves(info, members, committed, voters, fits), func(m move) bool { return m.kind == remove })
+		}
+	}
+	if h.leadsStay {
+		kp.nextLead = func(*directory.View, placement.Sight, map[directory.GroupID]string, map[directory.GroupID]bool) (placement.Transfer, bool) {
+			return placement.Transfer{}, false
+		}
+	}
+}
+
+func (h hazards) rewireReader(rd *reader) {
+	if h.noConfirm {
+		rd.quorum = credulous{}
+	}
+	if h.leaseNoRecheck {
+		rd.timedCopy = func(r *reading, set partSet) time.Duration {
+			now := rd.uptime()
+			r.copyOut(set)
+			return now
+		}
+	}
+}
+
+func (h hazards) rewireLeases(rl *readLeases) {
+	switch {
+	case h.leaseUnentered:
+		rl.onGrant = func(m *member, _ uint64, _, _ string) uint64 { return m.grantIndex() }
+	case h.leaseIndexFirst:
+		rl.onGrant = func(m *member, term uint64, id, node string) uint64 {
+			index := m.grantIndex()
+			ctx, cancel := context.WithTimeout(rl.ctx, rl.leaseLength()/leaseSteps)
+			defer cancel()
+			g, _, _ := rl.Directory().Replica(m.self.ID)
+			rl.quorum.confirm(ctx, []confirm.Want{{Group: uint32(g), Term: term}}, make([]bool, 1))
+			return m.table.Enter(term, id, node, rl.uptime(), rl.leaseLength(), func() uint64 { return index })
+		}
+	case h.leaseNoRound:
+		rl.quorum = credulous{}
+	case h.leaseFullTerm:
+		rl.onLease = func(m *member, index uint64, start, length time.Duration) {
+			rl.hold(m, index, start+length*5/4-lease.Usable(length), length)
+		}
+	case h.leaseFromAnswer:
+		rl.onLease = func(m *member, index uint64, _, length time.Duration) { rl.hold(m, index, rl.uptime(), length) }
+	case h.leaseUnapplied:
+		rl.onLease = func(m *member, _ uint64, start, length time.Duration) { rl.hold(m, 0, start, length) }
+	case h.leaseWallClock:
+		rl.cfg.Uptime = func() time.Duration { return time.Duration(rl.cfg.Clock.Now().UnixNano()) }
+	}
+}
+
+// credulous takes every leader at its word, and so never needs a round.
+type credulous struct{ quorum }
+
+func (credulous) assured(*member, uint64, vote) bool { return true }
+
+// faultyBarrier waits for too few holders, or asks the wrong ones.
+type faultyBarrier struct {
+	leaseKind
+	*local
+	none, young, byNode, onlyMembers, onlyVoters bool
+}
+
+func (f faultyBarrier) into(b *barrier) {
+	if f != (faultyBarrier{}) {
+		f.leaseKind, f.local = b.leases, b.local
+		b.leases = f
+	}
+}
+
+func (f faultyBarrier) holders(ctx context.Context, m *member, term, at uint64) ([]lease.Standing, time.Duration, error) {
+	ask, rest, err := f.leaseKind.holders(ctx, m, term, at)
+	switch {
+	case f.none:
+		return nil, 0, nil
+	case f.young:
+		own := m.table.Before(at, f.uptime(), nil)
+		ask, rest = slices.DeleteFunc(own, func(who lease.Standing) bool { return who.Node == f.cfg.Node }), 0
+	case f.onlyMembers, f.onlyVoters:
+		_, members, _ := m.replica.Members()
+		ask = slices.DeleteFunc(ask, func(who lease.Standing) bool {
+			return !slices.ContainsFunc(members, func(o replica.Member) bool { return o.ID == who.Replica && (o.Voter || !f.onlyVoters) })
+		})
+	}
+	return ask, rest, err
+}
+
+func (f faultyBarrier) reached(ctx context.Context, g *group, who *lease.Standing, at uint64) bool {
+	if !f.byNode {
+		return f.leaseKind.reached(ctx, g, who, at)
+	}
+	node, _ := f.Directory().Node(who.Node)
+	info, _ := f.Directory().Group(g.id)
+	successor := lease.Standing{Replica: node.Life, Node: who.Node}
+	for _, r := range info.Replicas {
+		if g.id != directory.DirectoryGroup && r.Life == node.Life {
+			successor.Replica = r.ID
+		}
+	}
+	return f.leaseKind.reached(ctx, g, &successor, at)
+}

@@ -1,0 +1,155 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/replica"
+	"cloakroom/cluster/wire"
+	"cloakroom/internal/wait"
+)
+
+// joiner brings this node into its cluster: it founds it, joins it, or comes back to it.
+type joiner struct {
+	*groups
+	net       *network
+	registrar *registrar
+	replicas  *replicas
+	admitter  *admitter
+
+	listedID atomic.Pointer[string] // replica of the directory that its own view has listed
+	keptID   string                 // replica of the directory whose log was on disk; set before the first knock
+	later    atomic.Uint64          // boot of this node that the cluster was found to know
+	expelled atomic.Bool            // another node said that this one was removed
+}
+
+// join has this node taken into the cluster of its seeds and returns when the
+// directory's own view, which is here by then, says so.
+func (j *joiner) join(ctx context.Context, self replica.Identity) error {
+	for {
+		if err := j.knock(ctx, j.acquaintances(), self); err != nil {
+			return err
+		}
+		soon, cancel := context.WithTimeout(ctx, shownTime)
+		err := j.views.await(soon, j.shows)
+		cancel()
+		if err == nil {
+			return nil
+		}
+		if ctx.Err() != nil {
+			return fmt.Errorf("join: %w", err)
+		}
+	}
+}
+
+// acquaintances are the addresses of other nodes that may have the directory.
+func (j *joiner) acquaintances() []string {
+	seen := map[string]bool{j.net.Addr(): true, "": true}
+	var addrs []string
+	add := func(addr string) {
+		if !seen[addr] {
+			seen[addr] = true
+			addrs = append(addrs, addr)
+		}
+	}
+	view := j.known()
+	for i := range view.Nodes {
+		if n := &view.Nodes[i]; n.Seated() && n.Name != j.cfg.Node {
+			add(n.Address)
+		}
+	}
+	for _, addr := range j.cfg.Network.Seeds {
+		add(addr)
+	}
+	return addrs
+}
+
+// others returns the addresses of the nodes with a voter of the directory, but
+// for this one.
+func (j *joiner) others() []string {
+	var addrs []string
+	_, voters := directoryVoters(j.Directory())
+	for _, m := range voters {
+		if m.Node != j.cfg.Node {
+			addrs = append(addrs, m.NodeAddress)
+		}
+	}
+	return addrs
+}
+
+// knock asks at each address to be taken in until one does, one refuses, or
+// ctx ends.
+func (j *joiner) knock(ctx context.Context, addrs []string, self replica.Identity) error {
+	for {
+		var faults []error
+		for _, addr := range addrs {
+			err := j.knockAt(ctx, addr, self)
+			if err == nil || sentAway(err) {
+				return err
+			}
+			faults = append(faults, err)
+		}
+		if err := wait.For(ctx, knockPause); err != nil {
+			return errors.Join(append(faults, err)...)
+		}
+	}
+}
+
+// knockAt asks one node, and notes in the book whom it names.
+func (j *joiner) knockAt(ctx context.Context, addr string, self replica.Identity) error {
+	ctx, cancel := context.WithTimeout(ctx, knockTime)
+	defer cancel()
+	req := j.joinRequest(self)
+	body, who, err := j.net.CallNew(ctx, addr, uint8(wire.Join), req.Append(nil))
+	if err != nil {
+		return fmt.Errorf("join at %s: %w", addr, err)
+	}
+	var reply wire.JoinReply
+	if err := reply.Decode(body); err != nil {
+		return fmt.Errorf("join at %s: %w", addr, err)
+	}
+	if known := refusedJoin[reply.Reason]; known != nil {
+		j.later.Store(reply.Boot)
+		j.expelled.Store(errors.Is(known, ErrRemoved))
+		return fmt.Errorf("join at %s: %w: %s", who.Node, known, reply.Text)
+	}
+	if err := reply.Code.Err(); err != nil {
+		return fmt.Errorf("join at %s: %w: %s", who.Node, err, reply.Text)
+	}
+	if reply.Generation != j.dir.generation.Load() {
+		return fmt.Errorf("join at %s: %w: the directory is of generation %d", who.Node, cloakroom.ErrConflict, reply.Generation)
+	}
+	if reply.Epoch > j.net.book.Load().epoch {
+		j.net.book.Store(&book{epoch: reply.Epoch, members: reply.Members})
+		j.net.Review()
+	}
+	return nil
+}
+
+// joinRequest says who this node is, and which replica of the directory it
+// brings.
+func (j *joiner) joinRequest(self replica.Identity) wire.JoinRequest {
+	return wire.JoinRequest{Node: j.cfg.Node, Life: j.life, Address: j.net.Addr(), Zone: j.cfg.Network.Zone,
+		API: j.cfg.Network.API, Boot: j.boot(), Replica: wire.Identity{ID: self.ID, Address: self.Addr}, Kept: j.knows(self.ID)}
+}
+
+// listed notes that the directory has listed this node's replica of it.
+func (j *joiner) listed(id string) { j.listedID.Store(&id) }
+
+// knows reports whether the directory has listed that replica of its own: one
+// that it lists no more must not be listed again.
+func (j *joiner) knows(id string) bool {
+	listed := j.listedID.Load()
+	return id == j.keptID || listed != nil && id == *listed
+}
+
+// Removed reports whether this node was removed from the cluster, as far as it
+// knows.
+func (j *joiner) Removed() bool {
+	info, there := j.Directory().Node(j.cfg.Node)
+	return !j.alone() && (j.expelled.Load() || j.Superseded() || there && info.State == directory.Removed)
+}

@@ -1,0 +1,196 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/replica"
+	"cloakroom/cluster/wal"
+	"cloakroom/cluster/wire"
+)
+
+// startDirectory starts this node's replica of the directory. kept says that it goes on
+// from a log on disk.
+func (j *joiner) startDirectory() (m *member, kept bool, err error) {
+	self, kept, err := j.replicas.own()
+	if err != nil {
+		return nil, false, err
+	}
+	if err := j.replicas.stampShards(); err != nil {
+		return nil, false, err
+	}
+	m, err = j.replicas.startMember(j.dir, self, j.founds())
+	if kept && errors.Is(err, wal.ErrDamaged) {
+		m, err = j.replicas.startOther(&self, err)
+		kept = false
+	}
+	if err != nil {
+		return nil, false, err
+	}
+	j.seat(j.dir, m)
+	if kept {
+		j.keptID = self.ID
+	}
+	return m, kept, nil
+}
+
+// arrive founds the cluster, comes back to it, or joins it. m is this node's replica of the
+// directory.
+func (j *joiner) arrive(ctx context.Context, m *member, kept bool) error {
+	switch {
+	case j.founds():
+		return j.found(ctx, m)
+	case kept:
+		return j.comeBack(ctx, m.self)
+	}
+	err := j.join(ctx, m.self)
+	if errors.Is(err, errRolledBack) {
+		return j.beginAnew(ctx, err)
+	}
+	return err
+}
+
+// found writes the first command of a new cluster: who is there.
+func (j *joiner) found(ctx context.Context, m *member) error {
+	founded := func(self replica.Identity) directory.GroupInfo {
+		return directory.GroupInfo{Generation: j.cfg.Generation, Replicas: []directory.ReplicaInfo{
+			{ID: self.ID, Address: self.Addr, Node: j.cfg.Node, Life: j.life, State: directory.Voter}}}
+	}
+	durable := founded(m.self)
+	durable.Replicas[0].Durable = j.cfg.Disk != nil
+	kept := j.cfg.Disk != nil && (&directory.View{Settings: j.cfg.Settings}).Keeps(directory.ShardGroup(0))
+	shards := make([]directory.ShardInfo, j.cfg.Shards)
+	for i := range shards {
+		self, err := newIdentity(j.cfg.Rand)
+		if err != nil {
+			return err
+		}
+		shards[i] = directory.ShardInfo{ID: cloakroom.ShardID(i), GroupInfo: founded(self)}
+		shards[i].Replicas[0].Durable = kept
+	}
+	node := directory.NodeInfo{Name: j.cfg.Node, Life: j.life}
+	if !j.alone() {
+		var err error
+		if node, err = j.cfg.Network.self(node, j.net.Addr()); err != nil {
+			return err
+		}
+	}
+	if err := m.replica.AwaitLead(ctx); err != nil {
+		return err
+	}
+	if term, ok := m.replica.Lead(); ok {
+		m.table.Found(term) // it is the one voter: nobody else ever led
+	}
+	return j.registrar.Order(ctx, &directory.Command{Init: &directory.Init{
+		ClusterID: j.cfg.ClusterID, Settings: j.cfg.Settings,
+		Nodes: []directory.NodeInfo{node}, Directory: durable, Shards: shards}})
+}
+
+// comePause lies between two tries to be registered.
+const comePause = 250 * time.Millisecond
+
+// comeBack has this life of a node registered whose replica of the directory
+// was kept, and returns when its own view shows it. Where the cluster knows
+// better than the folder, a new replica takes the place of the one kept.
+func (j *joiner) comeBack(ctx context.Context, self replica.Identity) error {
+	for {
+		err := j.report(ctx, self)
+		switch {
+		case errors.Is(err, errRolledBack), errors.Is(err, errReplicaLeft):
+			return j.beginAnew(ctx, err)
+		case errors.Is(err, ErrRemoved):
+			return err
+		}
+		soon, cancel := context.WithTimeout(ctx, comePause)
+		seen := j.views.await(soon, j.shows)
+		cancel()
+		j.startAgain(self)
+		switch {
+		case seen == nil:
+			return nil
+		case ctx.Err() != nil:
+			return fmt.Errorf("come back: %w", errors.Join(err, ctx.Err()))
+		}
+	}
+}
+
+// startAgain starts this node's replica of the directory again if it was parked with a
+// sound log: its disk may have been full for a moment. Until the node has come back
+// nobody else looks after it.
+func (j *joiner) startAgain(self replica.Identity) {
+	g := j.dir
+	if m := g.member.Load(); m != nil {
+		if m.serves() || m.store == nil || m.replica.Retired() != nil {
+			return
+		}
+		j.retire(g)
+		j.replicas.unspent(self.ID)
+	}
+	m, err := j.replicas.startMember(g, self, false)
+	if err != nil {
+		j.trouble(g, "replica not started again", err)
+		return
+	}
+	j.seat(g, m)
+}
+
+// report asks once, here or at each of the others, for this life to be
+// registered.
+func (j *joiner) report(ctx context.Context, self replica.Identity) error {
+	if m, _ := j.dir.lead(); m != nil {
+		// Should it lose its lead meanwhile, the next one would not listen to a life that
+		// nobody has registered: then this node has to knock.
+		ctx, cancel := context.WithTimeout(ctx, knockTime)
+		defer cancel()
+		req := j.joinRequest(self)
+		own, err := j.cfg.Network.self(directory.NodeInfo{}, "")
+		if err != nil {
+			return err
+		}
+		return j.admitter.enrol(ctx, &req, own.Key)
+	}
+	var faults []error
+	for _, addr := range j.acquaintances() {
+		err := j.knockAt(ctx, addr, self)
+		if err == nil {
+			return nil
+		}
+		if reasonOf(err) != wire.NoReason {
+			return err
+		}
+		faults = append(faults, err)
+	}
+	return errors.Join(faults...)
+}
+
+// beginAnew gives up the replica that was kept, and joins with a new one.
+func (j *joiner) beginAnew(ctx context.Context, reason error) error {
+	j.cfg.Logger.Warn("this node begins anew", "error", reason)
+	if errors.Is(reason, errRolledBack) {
+		if err := j.cfg.Disk.retireShards(reason); err != nil {
+			return err // before the start is counted: the next one must find it as well
+		}
+		boot, err := j.cfg.Disk.Raise(j.later.Load())
+		if err != nil {
+			return fmt.Errorf("count the start: %w", err)
+		}
+		j.started.Store(boot)
+		j.net.SetBoot(boot)
+	}
+	j.replicas.dismiss(j.dir, reason.Error())
+	j.recalled.Store(nil)
+	self, err := newIdentity(j.cfg.Rand)
+	if err != nil {
+		return err
+	}
+	m, err := j.replicas.startMember(j.dir, self, false)
+	if err != nil {
+		return err
+	}
+	j.seat(j.dir, m)
+	return j.join(ctx, self)
+}

@@ -1,0 +1,35 @@
+package cluster
+
+import (
+	"testing"
+	"time"
+)
+
+// At level 0 no node says that its disk is nearly full. Where all are, the lead of the
+// directory must stay where it is: a hand-over brings it to no better place.
+func TestFullDisksAtLevelZeroKeepTheLead(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		h, fsys := newNarrowHouse(t, 3, 1)
+		fsys.free.Store(100 << 20)
+		leader := func() string {
+			for _, name := range h.names() {
+				if m, _ := h.node(name).dir.lead(); m != nil {
+					return name
+				}
+			}
+			return ""
+		}
+		<-time.After(5 * time.Second) // in the bubble
+		changes, before := 0, leader()
+		for range 600 {
+			<-time.After(100 * time.Millisecond)
+			if now := leader(); now != "" && now != before {
+				before = now
+				changes++
+			}
+		}
+		if changes > 2 {
+			t.Errorf("the lead of the directory changed %d times in a minute", changes)
+		}
+	})
+}

@@ -1,0 +1,93 @@
+package cluster
+
+import (
+	"context"
+	"net"
+
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/gossip"
+	"cloakroom/cluster/peer"
+)
+
+// What the gossip says of other nodes is taken for what it is. That a node
+// answered a ping of this one counts as heard. That others still hear a node
+// which this one does not is a reason to wait before it is replaced
+// (spokenOf). Nothing is decided by it, and all works without.
+
+// newGossip makes the gossip of n, and has the port take connections for it.
+func (n *network) newGossip(conf *peer.Config) error {
+	g, err := gossip.New(gossip.Config{
+		Self: gossip.Member{Node: n.cfg.Node, Life: n.life}, Cluster: [16]byte(n.cfg.ClusterID),
+		Members: n.gossipers, Now: n.cfg.Clock.Now, Logger: n.cfg.Logger,
+		Heard: n.pulse.heardFrom,
+		Dial: func(ctx context.Context, node string) (net.Conn, error) {
+			return n.DialGossip(ctx, node) // the port is opened after this
+		},
+	})
+	if err != nil {
+		return err
+	}
+	n.gossip = g
+	conf.Gossip = func(conn net.Conn, from peer.Peer) {
+		g.Serve(conn, gossip.Member{Node: from.Node, Life: from.Life})
+	}
+	return nil
+}
+
+// gossipers lists the registered lives of all nodes.
+func (n *network) gossipers() []gossip.Member {
+	nodes := n.Directory().Nodes
+	members := make([]gossip.Member, 0, len(nodes))
+	for i := range nodes {
+		if nodes[i].Seated() {
+			members = append(members, gossip.Member{Node: nodes[i].Name, Life: nodes[i].Life})
+		}
+	}
+	return members
+}
+
+// spokenOf reports whether word has it that the registered life of a node is
+// alive: some node hears it, this one or another.
+func (n *network) spokenOf(info *directory.NodeInfo) bool {
+	return n.gossip != nil && n.gossip.Alive(gossip.Member{Node: info.Name, Life: info.Life})
+}
+
+// reprieve is how many times longer a silent node is waited for that others
+// still hear: it may be this node that is cut off from it. Not for ever, since
+// nobody who decides reaches it.
+const reprieve = 3
+
+// patience is for how many ticks a node may be silent before it is dead.
+func (n *network) patience(info *directory.NodeInfo, limit int64) int64 {
+	if n.spokenOf(info) {
+		return reprieve * limit
+	}
+	return limit
+}
+
+// runGossip takes part in the gossip until the cluster closes. A node that was
+// removed says so to the others, who then need not look for it.
+func (n *network) runGossip() {
+	g := n.gossip
+	defer g.Close()
+	if err := g.Start(); err != nil {
+		n.cfg.Logger.Warn("no gossip: nodes are known by their own answers alone", "error", err)
+		return
+	}
+	left := false
+	for {
+		changed := n.views.changed.Wait()
+		if info, _ := n.Directory().Node(n.cfg.Node); info.State == directory.Removed && !left {
+			left = true
+			if err := g.Leave(); err != nil {
+				n.cfg.Logger.Debug("the others were not told that this node is gone", "error", err)
+			}
+		}
+		g.Look()
+		select {
+		case <-changed:
+		case <-n.ctx.Done():
+			return
+		}
+	}
+}

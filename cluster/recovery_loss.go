@@ -1,0 +1,114 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+)
+
+// Loss is what a shard has lost, or would lose.
+type Loss struct {
+	Shard cloakroom.ShardID
+	directory.Loss
+	// Stands: it has lost its majority for good and answers nothing. Otherwise it goes on,
+	// and calls nobody missing until the loss is accepted.
+	Stands bool
+}
+
+// Losses lists the shards that wait for an operator, as far as this node can tell without
+// asking others.
+func (rc *recoverer) Losses() (losses []Loss) {
+	view, desk := rc.Directory(), rc.dir.member.Load()
+	for i := range view.Shards {
+		switch s := &view.Shards[i]; {
+		case rc.beyondElection(view, s) && desk != nil:
+			losses = append(losses, Loss{Shard: s.ID, Loss: directory.Loss{Had: had(desk.ledger, s)}, Stands: true})
+		case s.Loss != nil:
+			losses = append(losses, Loss{Shard: s.ID, Loss: *s.Loss})
+		}
+	}
+	return losses
+}
+
+// beyondElection reports whether a shard is without a leader, and so many of its logs are
+// known to be gone that no node's return would bring one.
+func (rc *recoverer) beyondElection(view *directory.View, s *directory.ShardInfo) bool {
+	g := rc.group(directory.ShardGroup(s.ID))
+	if g == nil {
+		return false
+	}
+	if _, led := g.leader(); led {
+		return false
+	}
+	all, living := votesOf(view, s)
+	living = slices.DeleteFunc(living, func(r directory.ReplicaInfo) bool {
+		return r.State == directory.Leaving || r.Node == rc.cfg.Node && g.lost.Load()
+	})
+	return len(living) <= all/2 && rc.monitor.leaders(view)[g.id] == ""
+}
+
+// AcceptLoss has shards call missing what they have lost, and those of which no copy is
+// left begin anew. Without names it is about all that wait for it. Unless forGood is set it
+// only says what it would do.
+func (rc *recoverer) AcceptLoss(ctx context.Context, shards []cloakroom.ShardID, forGood bool) ([]Loss, error) {
+	view := rc.Directory()
+	losses := slices.DeleteFunc(rc.Losses(), func(l Loss) bool { return len(shards) > 0 && !slices.Contains(shards, l.Shard) })
+	for _, shard := range shards {
+		if !slices.ContainsFunc(losses, func(l Loss) bool { return l.Shard == shard }) {
+			return nil, refusal("shard %d has no loss to accept", shard)
+		}
+	}
+	for _, l := range losses {
+		if err := rc.nothingLeft(ctx, view, l); err != nil {
+			return nil, err
+		}
+	}
+	for i := 0; forGood && i < len(losses); i++ {
+		if err := rc.accept(ctx, view, losses[i]); err != nil {
+			return nil, fmt.Errorf("accept the loss of shard %d: %w", losses[i].Shard, err)
+		}
+	}
+	return losses, nil
+}
+
+// nothingLeft says why a shard that stands still must not begin anew.
+func (rc *recoverer) nothingLeft(ctx context.Context, view *directory.View, l Loss) error {
+	if !l.Stands {
+		return nil
+	}
+	if view.Settings.Level == 0 {
+		return ErrLevelFirst
+	}
+	switch f, err := rc.survey(ctx, l.Shard, seatedBut(view, nil), rc.ledger()); {
+	case err != nil:
+		return err
+	case !f.stands(view):
+		return cloakroom.Because(cloakroom.ErrUnavailable, fmt.Sprintf("shard %d is about to go on by itself", l.Shard))
+	case f.Copy.Replica != "":
+		return refusal("%s has a copy of shard %d with %d subjects: go on from it with 'cloakroom recover'", f.Node, l.Shard, f.Copy.Subjects)
+	case len(f.Faults) > 0:
+		return refusal("a damaged copy of shard %d would be deleted: move its folder away first: %s", l.Shard, strings.Join(f.Faults, "; "))
+	}
+	if left := rc.views.lastEnd() + rc.viewLength() - rc.uptime(); left > 0 && slices.ContainsFunc(view.Shards[l.Shard].Replicas, func(r directory.ReplicaInfo) bool {
+		n, _ := view.Node(r.Node)
+		return !n.Seated() && n.Removed != view.Lineage.Epoch // a recovery has waited
+	}) {
+		return cloakroom.Because(cloakroom.ErrUnavailable, fmt.Sprintf("a node that was removed may still answer for shard %d, for %.0f s more", l.Shard, left.Seconds()+1))
+	}
+	return nil
+}
+
+func (rc *recoverer) accept(ctx context.Context, view *directory.View, l Loss) error {
+	generation := view.Shards[l.Shard].Generation
+	if l.Stands {
+		if err := rc.revive(ctx, view, &Finding{Shard: l.Shard, Node: rc.cfg.Node}, &l.Loss); err != nil {
+			return err
+		}
+		generation++
+	}
+	return rc.registrar.step(ctx, &directory.Command{AcceptLoss: &directory.AcceptLoss{Shard: l.Shard, Generation: generation}})
+}

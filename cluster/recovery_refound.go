@@ -1,0 +1,174 @@
+package cluster
+
+import (
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/lease"
+	"cloakroom/cluster/wire"
+)
+
+// refound begins a shard anew, empty, whose voters' lives are all over, if this
+// node leads the directory: their logs were in memory, so what it held is gone
+// for certain. While one of them may still live nothing is done: a partition
+// must not cost anybody what a majority has. A shard on disk waits for an operator, who may
+// have a copy. It returns when to look again.
+func (rc *recoverer) refound(ctx context.Context) time.Duration {
+	m, term := rc.dir.lead()
+	if m == nil || rc.alone() {
+		return whenever
+	}
+	view := rc.Directory()
+	rc.unstick(ctx, view)
+	asking, cancel := context.WithTimeout(ctx, askTime) // all of them: the directory waits meanwhile
+	defer cancel()
+	for i := range view.Shards {
+		g := directory.ShardGroup(view.Shards[i].ID)
+		onDisk := slices.ContainsFunc(view.Shards[i].Replicas, func(r directory.ReplicaInfo) bool { return r.Durable })
+		if onDisk || !view.Lost(g) || rc.mayServe(m, term, view, g) || rc.mayVote(asking, view, g) {
+			continue
+		}
+		node, there := rc.leastLoaded(view)
+		if !there {
+			return whenever
+		}
+		if err := rc.refoundOn(ctx, m, view, &view.Shards[i], node); err != nil {
+			rc.trouble(rc.dir, "lost shard not founded anew", err)
+			return whenever
+		}
+		return immediately
+	}
+	return whenever
+}
+
+// mayServe reports whether a node that was removed as dead may still live, cut
+// off, and answer for a lost group: until the lease of its view is over, as far as
+// m, the leading replica of the directory, knows.
+func (rc *recoverer) mayServe(m *member, term uint64, view *directory.View, g directory.GroupID) bool {
+	now := rc.uptime()
+	young := m.table.Young(term, now, rc.viewLength()) > now
+	leased := m.table.Before(math.MaxUint64, now, nil)
+	info, _ := view.Group(g)
+	return slices.ContainsFunc(info.Replicas, func(r directory.ReplicaInfo) bool {
+		if n, there := view.Node(r.Node); there && n.Seated() {
+			return false // its next life has come, and knows that this one is over
+		}
+		return young || slices.ContainsFunc(leased, func(s lease.Standing) bool { return s.Replica == r.Life })
+	})
+}
+
+// Refounded counts the shards that this node, leading the directory, had begin
+// anew because all that had their content were gone.
+func (rc *recoverer) Refounded() uint64 { return rc.refounded.Load() }
+
+// refoundOn begins a shard anew on a node.
+func (rc *recoverer) refoundOn(ctx context.Context, m *member, view *directory.View, s *directory.ShardInfo, node *directory.NodeInfo) error {
+	cmd, err := rc.revival(view, &Finding{Shard: s.ID, Node: node.Name}, &directory.Loss{Had: had(m.ledger, s)})
+	if err != nil {
+		return err
+	}
+	if r := cmd.ReviveGroup; view.Settings.Level == 0 {
+		cmd = &directory.Command{RefoundGroup: &directory.RefoundGroup{Group: r.Group, Seen: r.Seen, Replica: r.Replica}}
+	}
+	if err := rc.registrar.step(ctx, cmd); err != nil {
+		return err
+	}
+	rc.refounded.Add(1)
+	rc.cfg.Logger.Error("all voters of a shard are gone, and what it held with them: it begins anew, empty",
+		"group", directory.ShardGroup(s.ID).String(), "generation", s.Generation+1, "node", node.Name)
+	if rc.cfg.Refounded != nil {
+		rc.cfg.Refounded(s.ID, s.Generation+1)
+	}
+	return nil
+}
+
+// mayVote reports whether a replica of a lost group that the directory has as
+// preparing may have got a vote before its leader could say so, or does not
+// answer: then it may have what the others lost.
+func (rc *recoverer) mayVote(ctx context.Context, view *directory.View, g directory.GroupID) bool {
+	info, _ := view.Group(g)
+	return slices.ContainsFunc(info.Replicas, func(r directory.ReplicaInfo) bool {
+		if r.State != directory.Preparing || !view.Lives(&r) {
+			return false
+		}
+		req := wire.ProgressRequest{Group: uint32(g), Replica: r.ID}
+		if r.Node == rc.cfg.Node {
+			return rc.router.progressHere(&req).Voter
+		}
+		node, _ := view.Node(r.Node)
+		if !rc.pulse.there(&node) {
+			return true // no time is lost on who is silent
+		}
+		var reply wire.ProgressReply
+		err := rc.net.ask(ctx, r.Node, wire.Progress, req.Append(nil), &reply)
+		return err != nil || reply.Voter
+	})
+}
+
+// leastLoaded returns the node with the fewest replicas of those that are
+// there, the first by name of several.
+func (rc *recoverer) leastLoaded(view *directory.View) (best *directory.NodeInfo, there bool) {
+	load := make(map[string]int)
+	for g := range view.Groups() {
+		info, _ := view.Group(g)
+		for i := range info.Replicas {
+			if r := &info.Replicas[i]; r.State != directory.Leaving && view.Lives(r) {
+				load[r.Node]++
+			}
+		}
+	}
+	for i := range view.Nodes {
+		n := &view.Nodes[i]
+		if n.Seated() && !n.Emptying() && rc.pulse.there(n) && (best == nil || load[n.Name] < load[best.Name]) {
+			best = n
+		}
+	}
+	return best, best != nil
+}
+
+// stuckTicks is how often the leader of the directory looks for removals that are stuck.
+const stuckTicks = 10
+
+// unstick has a shard go on whose removal of a living voter can never be committed, because
+// another voter ended for good at that moment: raft counts without the one that leaves. The
+// living are a bare majority of the configuration before, so the newest of their logs holds
+// all that was acknowledged, and nothing can be committed without it.
+func (rc *recoverer) unstick(ctx context.Context, view *directory.View) {
+	now := rc.ticked.Load()
+	if view.Settings.Level == 0 || now < rc.looked+stuckTicks {
+		return
+	}
+	rc.looked = now
+	ctx, cancel := context.WithTimeout(ctx, stepTime)
+	defer cancel()
+	for i := range view.Shards {
+		s, before := &view.Shards[i], rc.stuckAt[i]
+		rc.stuckAt[i] = 0
+		all, living := votesOf(view, s)
+		staying := len(slices.DeleteFunc(slices.Clone(living), func(r directory.ReplicaInfo) bool { return r.State == directory.Leaving }))
+		if dead := all - len(living); dead == 0 || len(living) != all/2+1 || staying > dead {
+			continue
+		}
+		var nodes []string
+		for _, r := range s.Replicas {
+			if view.Lives(&r) && !slices.Contains(nodes, r.Node) {
+				nodes = append(nodes, r.Node)
+			}
+		}
+		f, err := rc.survey(ctx, s.ID, nodes, rc.ledger())
+		unread := slices.ContainsFunc(living, func(r directory.ReplicaInfo) bool { return !slices.Contains(f.read, r.ID) })
+		if err != nil || f.led || unread || len(f.Faults) > 0 || f.Copy.Generation != s.Generation {
+			continue
+		}
+		if rc.stuckAt[i] = s.Changed; before != s.Changed {
+			continue // it may be an election
+		}
+		rc.cfg.Logger.Warn("a removal cannot be committed: the shard goes on from the newest log of its majority", "shard", s.ID, "node", f.Node)
+		if err := rc.revive(ctx, view, &f, nil); err != nil {
+			rc.trouble(rc.dir, "a shard whose removal is stuck does not go on", err)
+		}
+	}
+}

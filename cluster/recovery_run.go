@@ -1,0 +1,189 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/replica"
+	"cloakroom/cluster/wal"
+	"cloakroom/internal/wait"
+)
+
+// LeasesLeft returns how long the nodes that a plan calls gone may still answer by a lease,
+// if they are only cut off.
+func (rc *recoverer) LeasesLeft(p *Plan) (left time.Duration) {
+	length := viewFactor * time.Duration(p.view.Settings.LeaseMillis) * time.Millisecond
+	for i := range p.view.Nodes {
+		n := &p.view.Nodes[i]
+		holds := slices.ContainsFunc(p.Shards, func(f Finding) bool {
+			return slices.ContainsFunc(p.view.Shards[f.Shard].Replicas, func(r directory.ReplicaInfo) bool { return r.Node == n.Name })
+		})
+		if !slices.Contains(p.order.Gone, n.Name) && (n.Seated() || !holds) {
+			continue
+		}
+		silent := rc.uptime() - rc.opened
+		if since, heard := rc.pulse.SilentFor(n.Name, n.LastLife()); heard {
+			silent = since - 2*timeStep
+		}
+		left = max(left, length-silent)
+	}
+	return left
+}
+
+// Recover carries out a plan. It waits until the leases of those who are gone are over, looks
+// at everything once more, and returns when each shard that has a copy is about to go on.
+func (rc *recoverer) Recover(ctx context.Context, said *Plan) error {
+	if err := rc.waitUntil(ctx, rc.uptime()+rc.LeasesLeft(said)); err != nil {
+		return err
+	}
+	p, err := rc.PlanRecovery(ctx, said.order)
+	if err != nil {
+		return err
+	}
+	if !p.same(said) || rc.LeasesLeft(p) > 2*timeStep {
+		return refusal("things have changed since the plan was shown, and nothing was done: begin again")
+	}
+	if p.Alone {
+		return rc.atDesk(ctx, func() error { return rc.goOnAlone(p) })
+	}
+	if err := rc.reviveAll(p, p.view, func(cmd *directory.Command) error { return rc.registrar.step(ctx, cmd) }); err != nil {
+		return err
+	}
+	for _, name := range p.order.Gone {
+		if err := rc.registrar.step(ctx, &directory.Command{RemoveNode: &directory.RemoveNode{Name: name, Dead: true}}); err != nil {
+			return fmt.Errorf("remove %s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// reviveAll has each shard of a plan go on that has a copy. Nobody can know that one copy has
+// all that the others acknowledged, so each has a loss to be accepted.
+func (rc *recoverer) reviveAll(p *Plan, view *directory.View, order func(*directory.Command) error) error {
+	for i := range p.Shards {
+		f := &p.Shards[i]
+		if f.Copy.Replica == "" {
+			continue
+		}
+		cmd, err := rc.revival(view, f, &directory.Loss{Had: f.Had, Kept: int(f.Copy.Subjects)})
+		if err == nil {
+			err = order(cmd)
+		}
+		if err != nil {
+			return fmt.Errorf("recover shard %d: %w", f.Shard, err)
+		}
+	}
+	return nil
+}
+
+// goOnAlone makes a new log of the directory whose one voter is here. Whatever a crash leaves
+// of that, a second recovery finds either the old log or the new one.
+func (rc *recoverer) goOnAlone(p *Plan) error {
+	self, err := newIdentity(rc.cfg.Rand)
+	if err != nil {
+		return err
+	}
+	index, err := rc.leaveBehind(p, self)
+	if err != nil {
+		return err
+	}
+	if err := rc.registrar.prepareLevel(p.ledger.Load().Settings.Level); err != nil {
+		return err
+	}
+	d, g := rc.cfg.Disk, rc.dir
+	logs := rc.replicas.logConfig(g, self)
+	home := logs.Dir
+	logs.Dir, logs.Signed = home+wal.AsideMark+"new", logs.Sign != nil
+	store, err := wal.Create(logs)
+	if err != nil {
+		return err
+	}
+	conf := rc.replicas.replicaConfig(g, self, &directoryMachine{Machine: p.ledger})
+	conf.Store, conf.Seed = store, index
+	if err := errors.Join(replica.Sow(conf), store.Close()); err != nil {
+		return errors.Join(err, wal.Remove(d.FS, logs.Dir))
+	}
+	rc.retire(g)
+	if err := rc.replaceDirectory(logs.Dir, home); err != nil {
+		return err
+	}
+	m, err := rc.replicas.startMember(g, self, false)
+	if err != nil {
+		return err
+	}
+	rc.seat(g, m)
+	rc.recalled.Store(nil)
+	rc.cfg.Logger.Warn("the directory goes on from one copy; every other node is removed", "recovery", p.ledger.Load().Lineage.ID.String())
+	return nil
+}
+
+// leaveBehind makes the plan's directory that of this node alone, with its shards about to go
+// on, and returns the index at which it stands.
+func (rc *recoverer) leaveBehind(p *Plan, self replica.Identity) (index uint64, err error) {
+	s := directory.Survivor{At: rc.cfg.Clock.Now().UnixMilli(), Seen: rc.known().Epoch,
+		Replica: directory.ReplicaInfo{ID: self.ID, Address: self.Addr, Node: rc.cfg.Node, Life: rc.life, State: directory.Voter, Durable: true}}
+	if _, err := io.ReadFull(rc.cfg.Rand, s.ID[:]); err != nil {
+		return 0, fmt.Errorf("draw recovery id: %w", err)
+	}
+	if s.Node, err = rc.cfg.Network.self(directory.NodeInfo{Name: rc.cfg.Node, Life: rc.life}, rc.net.Addr()); err != nil {
+		return 0, err
+	}
+	s.Node.Boot = rc.boot()
+	if err := p.ledger.GoOnAlone(&s); err != nil {
+		return 0, err
+	}
+	index = p.index + 1
+	err = rc.reviveAll(p, p.ledger.Load(), func(cmd *directory.Command) error {
+		data, err := cmd.Append(nil)
+		if err != nil {
+			return err
+		}
+		index++
+		result := p.ledger.Apply(index, data)
+		return result.Err()
+	})
+	return index, err
+}
+
+// replaceDirectory sets every log of the directory aside, and then gives the new one its name.
+func (rc *recoverer) replaceDirectory(made, home string) error {
+	d := rc.cfg.Disk
+	entries, err := d.FS.ReadDir(d.Dir)
+	for _, entry := range entries {
+		if !strings.Contains(entry.Name(), wal.AsideMark) {
+			err = errors.Join(err, wal.SetAside(d.FS, filepath.Join(d.Dir, entry.Name()), rc.boot()))
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return errors.Join(d.FS.Rename(made, home), d.FS.SyncDir(d.Dir))
+}
+
+const (
+	// heraldPause lies between two calls at the addresses of those that a recovery left behind.
+	heraldPause = 5 * time.Second
+	// heraldTime is how long after the recovery they are called: the addresses pass to others.
+	heraldTime = 30 * 24 * time.Hour
+)
+
+// herald greets the nodes that a recovery took for gone, until the cluster closes. A majority
+// that was only cut off learns from the handshake that it has to stop.
+func (rc *recoverer) herald() {
+	for wait.For(rc.ctx, heraldPause) == nil {
+		view := rc.Directory()
+		for _, address := range view.Lineage.Left {
+			taken := slices.ContainsFunc(view.Nodes, func(n directory.NodeInfo) bool { return n.Seated() && n.Address == address })
+			if !taken && rc.cfg.Clock.Now().Sub(time.UnixMilli(view.Lineage.At)) < heraldTime {
+				rc.net.Herald(rc.ctx, address)
+			}
+		}
+	}
+}

@@ -1,0 +1,175 @@
+package cluster
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/wal"
+	"cloakroom/cluster/wire"
+)
+
+// shardCopy is the state of a shard outside of any group. Its owner closes it.
+type shardCopy struct {
+	seedling
+	replica    string // whose it was; "": it is empty
+	generation uint32
+	last       wal.Snapshot // entry
+}
+
+// reply says what the copy of g holds, less those whom the ledger will take out of it.
+func (p *shardCopy) reply(g directory.GroupID, ledger *directory.Machine) wire.CopyReply {
+	s, erased := p.Stats(), map[cloakroom.Token]bool{}
+	for e := range ledger.Erasures() {
+		if directory.ShardGroup(e.Shard) != g || len(e.Fields) > 0 {
+			continue
+		}
+		if record, there := p.Subject(e.Subject); there && !record.Erased && !record.Alias {
+			erased[e.Subject] = true
+		}
+	}
+	return wire.CopyReply{Replica: p.replica, Generation: p.generation, Term: p.last.Term, Index: p.last.Index,
+		Subjects: int64(max(s.Subjects-len(erased), 0)), Time: int64(s.Time), Schema: s.Schema}
+}
+
+// newer reports whether a copy is to be preferred to another, as raft prefers logs.
+func newer(a, b *wire.CopyReply) bool {
+	return a.Replica != "" && a.Index > 0 &&
+		cmp.Or(cmp.Compare(a.Generation, b.Generation), cmp.Compare(a.Term, b.Term), cmp.Compare(a.Index, b.Index)) > 0
+}
+
+// emptyCopy returns the state of a shard before its first entry.
+func (rs *replicas) emptyCopy(g directory.GroupID) (*shardCopy, error) {
+	shard, _ := g.Shard()
+	machine, err := rs.cfg.Machine(shard)
+	if err != nil {
+		return nil, err
+	}
+	return &shardCopy{seedling: machine.(seedling)}, nil
+}
+
+// copyOf returns the state of a member, which stays the member's.
+func copyOf(m *member) *shardCopy {
+	p := &shardCopy{seedling: m.machine.(seedling), replica: m.self.ID, generation: m.generation}
+	p.last.Index, p.last.Term = m.replica.Last()
+	return p
+}
+
+// readCopy reads the folder of a replica of g to its last entry.
+func (rs *replicas) readCopy(g directory.GroupID, dir string) (*shardCopy, error) {
+	id, err := wal.Whose(rs.cfg.Disk.FS, dir)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", dir, err)
+	}
+	p, err := rs.emptyCopy(g)
+	if err != nil {
+		return nil, err
+	}
+	shard, _ := g.Shard()
+	sealed := &sealedMachine{Machine: p, open: rs.cfg.OpenBatch, group: uint32(shard), generation: id.Generation, written: new(atomic.Uint64)}
+	opening := &shardLog{local: rs.local, group: g, generation: id.Generation, into: p}
+	p.replica, p.generation = filepath.Base(dir), id.Generation
+	p.last, err = wal.Read(wal.Config{FS: rs.cfg.Disk.FS, Dir: dir, Sign: rs.cfg.SignLog, Signed: rs.cfg.SignLog != nil, CheckSnapshot: opening.snapshot,
+		Check: func(index uint64, data []byte) error {
+			_, err := sealed.Apply(index, data)
+			return err
+		}})
+	if err != nil {
+		return nil, errors.Join(err, p.Close())
+	}
+	return p, nil
+}
+
+// bestIn returns the newest copy of g among the folders in dir, but for that of one replica.
+// An error says that one may be there that can't be read now.
+func (rs *replicas) bestIn(dir string, g directory.GroupID, but string, ledger *directory.Machine) (best wire.CopyReply, err error) {
+	entries, err := rs.cfg.Disk.FS.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return best, err
+	}
+	var faults []string
+	for _, entry := range entries {
+		folder := filepath.Join(dir, entry.Name())
+		id, err := wal.Whose(rs.cfg.Disk.FS, folder)
+		if !entry.IsDir() || entry.Name() == but || errors.Is(err, wal.ErrNone) || err == nil && id.Group != g.String() {
+			continue
+		}
+		p, err := rs.readCopy(g, folder)
+		if errors.Is(err, wal.ErrDamaged) && !errors.Is(err, cloakroom.ErrMemoryFull) {
+			faults = append(faults, err.Error())
+			continue
+		}
+		if err != nil {
+			return best, err
+		}
+		if found := p.reply(g, ledger); newer(&found, &best) {
+			best = found
+		}
+		if err := p.Close(); err != nil {
+			return best, err
+		}
+	}
+	best.Fault = strings.Join(faults, "; ")
+	return best, nil
+}
+
+// copyHere returns what this node has of a shard. It reads no folder while the shard has a
+// leader.
+func (rs *replicas) copyHere(id directory.GroupID, ledger *directory.Machine) (wire.CopyReply, error) {
+	running := rs.runningCopy(id, ledger)
+	if running.Led || rs.cfg.Disk == nil {
+		return running, nil
+	}
+	best, err := rs.bestIn(rs.cfg.Disk.Shards, id, running.Replica, ledger)
+	if !newer(&best, &running) {
+		running.Fault = best.Fault
+		best = running
+	}
+	best.Votes = running.Votes
+	return best, err
+}
+
+// runningCopy says how this node's replica of a shard is, and what it holds if it holds all
+// that its log has.
+func (rs *replicas) runningCopy(id directory.GroupID, ledger *directory.Machine) (reply wire.CopyReply) {
+	g := rs.group(id)
+	if g == nil {
+		return wire.CopyReply{Votes: true} // it has yet to start
+	}
+	rs.reading.RLock()
+	defer rs.reading.RUnlock()
+	m := g.member.Load()
+	if m == nil || !m.serves() {
+		want, _ := rs.wanted(rs.Directory(), g, m)
+		return wire.CopyReply{Votes: want != nil && want.State == directory.Voter && !g.lost.Load()}
+	}
+	_, led := m.replica.Leader()
+	if !led && m.store == nil { // one on disk applies nothing of its log before it has a leader
+		reply = copyOf(m).reply(id, ledger)
+	}
+	reply.Led, reply.Votes = led, m.votes()
+	return reply
+}
+
+// serveCopy says what this node has of a shard.
+func (rs *replicas) serveCopy(body []byte) ([]byte, error) {
+	var req wire.CopyRequest
+	if err := req.Decode(body); err != nil {
+		return nil, err
+	}
+	if _, there := rs.Directory().Group(groupID(req.Group)); !there || groupID(req.Group) == directory.DirectoryGroup {
+		return nil, cloakroom.ErrMalformed
+	}
+	reply, err := rs.copyHere(groupID(req.Group), rs.ledger())
+	if err != nil {
+		rs.cfg.Logger.Error("a copy of a shard cannot be read", "group", groupID(req.Group).String(), "error", err)
+		return nil, cloakroom.ErrUnavailable
+	}
+	return reply.Append(nil), nil
+}

@@ -1,0 +1,64 @@
+package cluster
+
+import (
+	"encoding/binary"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/cluster/directory"
+)
+
+// bury brings the ledger into a copy, before anybody can ask it. The row of a field acts
+// only on a copy that ends before it: the field may have been written again.
+func (rs *replicas) bury(p *shardCopy, shard cloakroom.ShardID, ledger *directory.Machine) error {
+	var declared []cloakroom.FieldNumber
+	for _, f := range ledger.Load().Schema.Fields {
+		declared = append(declared, f.Number)
+	}
+	applied := p.Stats().Applied
+	for e := range ledger.Erasures() {
+		var err error
+		switch {
+		case e.Shard != shard:
+		case len(e.Fields) == 0:
+			err = rs.burySubject(p, &e, declared)
+		case e.Generation > p.generation || e.Generation == p.generation && e.Index > applied:
+			err = rs.buryFields(p, &e)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (rs *replicas) burySubject(p *shardCopy, e *directory.Erasure, declared []cloakroom.FieldNumber) (err error) {
+	mark := command.SubjectRecord{Version: e.Version, Domain: e.Domain, Expiry: uint32(e.At / 1000)}
+	if mark.Version == (cloakroom.Version{}) { // a row of level 0
+		binary.BigEndian.PutUint64(mark.Version[:], e.Index)
+	}
+	subject := e.Subject
+	record, there := p.Subject(subject)
+	if record.Alias {
+		subject, err = rs.cfg.Tokens.Behind(subject, record.Sealed)
+	}
+	var fields []cloakroom.Token
+	if err == nil && there && !record.Erased {
+		fields, err = rs.cfg.Tokens.Fields(subject, declared)
+	}
+	if err != nil {
+		return err
+	}
+	return p.Bury(subject, mark, fields)
+}
+
+func (rs *replicas) buryFields(p *shardCopy, e *directory.Erasure) error {
+	if _, there := p.Subject(e.Subject); !there {
+		return nil
+	}
+	fields, err := rs.cfg.Tokens.Fields(e.Subject, e.Fields)
+	if err != nil {
+		return err
+	}
+	return p.DropFields(e.Subject, fields)
+}

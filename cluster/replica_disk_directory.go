@@ -1,0 +1,159 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/replica"
+	"cloakroom/cluster/wal"
+)
+
+// ErrDamaged says that this node's log of the directory can't be trusted, and
+// that no other node is known that has it.
+var ErrDamaged = errors.New("this node's log of the directory is damaged, and it knows no other node that has it")
+
+// own returns the identity of this node's replica of the directory: the one
+// whose log is on disk (kept), or a new one.
+func (rs *replicas) own() (self replica.Identity, kept bool, err error) {
+	if rs.cfg.Disk != nil {
+		if self, kept, err = rs.kept(); kept || err != nil {
+			return self, kept, err
+		}
+	}
+	self, err = newIdentity(rs.cfg.Rand)
+	return self, false, err
+}
+
+// kept returns the replica whose folder is here. What is no replica, or was
+// one of a founding that did not come to its end, is taken away; a damaged one
+// is set aside, if others may have the directory.
+func (rs *replicas) kept() (self replica.Identity, found bool, err error) {
+	d := rs.cfg.Disk
+	if !d.Returning {
+		if err := errors.Join(d.FS.RemoveAll(d.Dir), d.FS.RemoveAll(d.Shards)); err != nil {
+			return self, false, fmt.Errorf("clear what a founding left: %w", err)
+		}
+	}
+	if err := d.make(d.Dir); err != nil {
+		return self, false, fmt.Errorf("make folder of the directory: %w", err)
+	}
+	entries, err := d.FS.ReadDir(d.Dir)
+	if err != nil {
+		return self, false, fmt.Errorf("read folder of the directory: %w", err)
+	}
+	newest := uint64(0)
+	for _, entry := range entries {
+		if strings.Contains(entry.Name(), wal.AsideMark) {
+			continue
+		}
+		id, boot, err := wal.Look(d.FS, filepath.Join(d.Dir, entry.Name()))
+		switch {
+		case errors.Is(err, wal.ErrNone):
+			err = d.FS.RemoveAll(filepath.Join(d.Dir, entry.Name()))
+		case errors.Is(err, wal.ErrDamaged):
+			err = rs.setAside(entry.Name(), err)
+		case err == nil && boot > newest:
+			self, newest, found = replica.Identity{ID: id.ID, Addr: id.Addr}, boot, true
+		}
+		if err != nil {
+			return self, false, err
+		}
+	}
+	return self, found, nil
+}
+
+// setAside takes the folder of a replica that is damaged or done with out of
+// the way.
+func (rs *replicas) setAside(id string, reason error) error {
+	d := rs.cfg.Disk
+	if errors.Is(reason, wal.ErrDamaged) && len(rs.cfg.Network.Seeds) == 0 {
+		return fmt.Errorf("%w: %w", ErrDamaged, reason)
+	}
+	rs.cfg.Logger.Error("replica of the directory set aside", "replica", id, "error", reason)
+	return wal.SetAside(d.FS, filepath.Join(d.Dir, id), rs.boot())
+}
+
+// openDirectoryStore opens the folder of a replica of the directory, or makes it.
+func (rs *replicas) openDirectoryStore(conf wal.Config) (*wal.Store, error) {
+	past := &recall{groups: rs.groups, machine: directory.New()}
+	conf.Check, conf.CheckSnapshot, conf.Seen = past.entry, past.snapshot, rs.cfg.Disk.Seen
+	if _, _, err := wal.Look(conf.FS, conf.Dir); errors.Is(err, wal.ErrNone) {
+		level := rs.known().Settings.Level
+		if rs.founds() {
+			level = rs.cfg.Settings.Level
+		}
+		conf.Signed = conf.Sign != nil && level > 0 // else the first release can be put back
+	}
+	store, err := openOrMake(conf)
+	if err != nil {
+		return nil, err
+	}
+	if conf.Sign != nil && !store.Signed() && past.machine.Load().Settings.Level > 0 {
+		return nil, errors.Join(fmt.Errorf("%w: it is not signed, as it was when the level was raised", wal.ErrDamaged), store.Close())
+	}
+	if err := rs.cfg.Disk.Opened(conf.Boot); err != nil {
+		return nil, errors.Join(fmt.Errorf("note that the log was opened: %w", err), store.Close())
+	}
+	past.end()
+	return store, nil
+}
+
+// recall is the directory as the log on disk has it, committed or not: who
+// the others are and where, until the group itself can say.
+type recall struct {
+	groups  *groups
+	machine *directory.Machine
+	index   uint64      // up to which machine has it
+	over    atomic.Bool // the log was read
+}
+
+// end shows what was read.
+func (r *recall) end() {
+	r.over.Store(true)
+	if view := r.machine.Load(); view.Epoch > 0 {
+		r.groups.recalled.Store(view)
+	}
+	r.machine = nil // the store keeps the recall, to check what it writes later
+}
+
+// entry opens an entry of the log. The log of a directory that can't be opened
+// is not the cluster's, or damaged.
+func (r *recall) entry(index uint64, sealed []byte) error {
+	data, err := r.groups.openDirectory(nil, sealed)
+	if err != nil {
+		return err
+	}
+	if !r.over.Load() && index > r.index { // the log begins before the snapshot ends
+		r.machine.Apply(index, data)
+		r.index = index
+	}
+	return nil
+}
+
+// snapshot reads a snapshot to its end.
+func (r *recall) snapshot(from io.Reader, of wal.Snapshot) error {
+	opened, err := from, error(nil)
+	if r.groups.cfg.OpenSnapshot != nil {
+		opened, err = r.groups.cfg.OpenSnapshot(from, SnapshotInfo{Group: directory.DirectoryGroup.String(),
+			Generation: r.groups.dir.generation.Load(), Index: of.Index, Term: of.Term})
+		if err != nil {
+			return err
+		}
+	}
+	machine := directory.New()
+	if err := machine.Restore(opened); err != nil {
+		return err
+	}
+	if _, err := io.Copy(io.Discard, opened); err != nil {
+		return err
+	}
+	if !r.over.Load() {
+		r.machine, r.index = machine, of.Index
+	}
+	return nil
+}

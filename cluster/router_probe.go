@@ -1,0 +1,143 @@
+package cluster
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/peer"
+	"cloakroom/cluster/replica"
+	"cloakroom/cluster/wire"
+)
+
+// Trust replaces the certificate of this node and the roots it trusts, for
+// connections that begin from now on.
+func (rt *router) Trust(certificate tls.Certificate, roots *x509.CertPool) error {
+	return rt.net.Trust(certificate, roots)
+}
+
+// Addr returns where others dial this node, "" if it is alone.
+func (rt *router) Addr() string {
+	if rt.alone() {
+		return ""
+	}
+	return rt.net.Addr()
+}
+
+// AskAt asks whoever is at an address, as one who need not be a member, and
+// says who that is. Where a certificate is past its end it is asked once more
+// in the way in which that is allowed, for the methods that are.
+func (rt *router) AskAt(ctx context.Context, addr string, method wire.Method, request []byte) ([]byte, Peer, error) {
+	rt.net.calls.count(method)
+	reply, who, err := rt.net.CallAt(ctx, addr, uint8(method), request)
+	if errors.Is(err, peer.ErrTLS) {
+		var again error
+		if reply, who, again = rt.net.CallLate(ctx, addr, uint8(method), request); again != nil {
+			return nil, who, errors.Join(err, again)
+		}
+		return reply, who, nil
+	}
+	return reply, who, err
+}
+
+// Reach dials an address and returns who answers there.
+func (rt *router) Reach(ctx context.Context, addr string) (Peer, error) {
+	body, who, err := rt.AskAt(ctx, addr, wire.Ping, (&wire.PingRequest{}).Append(nil))
+	if err != nil {
+		return who, err
+	}
+	var reply wire.PingReply
+	if err := reply.Decode(body); err != nil {
+		return who, err
+	}
+	if reply.Node != who.Node || reply.Life != who.Life {
+		return who, fmt.Errorf("%s does not know who it is: %w", addr, cloakroom.ErrMalformed)
+	}
+	return who, nil
+}
+
+// answers reports whether a registered life of a node answers. Where nobody
+// listens any more that is known at once.
+func (rt *router) answers(ctx context.Context, info *directory.NodeInfo) bool {
+	if info.Address == "" {
+		return false
+	}
+	for range pings {
+		if there, sure := rt.answersOnce(ctx, info); sure {
+			return there
+		}
+	}
+	return false
+}
+
+// answersOnce asks once. It is sure of a life that answers, and of one whose
+// node answers as another. Who has no keys is not heard: a life that is
+// registered has them, and whoever took over the address must not hold the name.
+func (rt *router) answersOnce(ctx context.Context, info *directory.NodeInfo) (there, sure bool) {
+	ctx, cancel := context.WithTimeout(ctx, pingTime)
+	defer cancel()
+	body, _, err := rt.net.CallNew(ctx, info.Address, uint8(wire.Ping), (&wire.PingRequest{}).Append(nil))
+	var reply wire.PingReply
+	if err != nil || reply.Decode(body) != nil || reply.Node != info.Name {
+		return false, false
+	}
+	return reply.Life == info.Life, true
+}
+
+// maxLag is how many entries a replica may be behind when it gets its vote.
+const maxLag = 64
+
+// errNotThere says that a replica does not answer.
+var errNotThere = errors.New("the replica does not answer")
+
+// progress asks a node how far its replica is. The only error is errNotThere.
+func (rt *router) progress(ctx context.Context, g *group, node, id string) (replica.Progress, error) {
+	ctx, cancel := context.WithTimeout(ctx, askTime)
+	defer cancel()
+	var reply wire.ProgressReply
+	req := wire.ProgressRequest{Group: uint32(g.id), Replica: id}
+	if err := rt.net.ask(ctx, node, wire.Progress, req.Append(nil), &reply); err != nil || reply.Code != wire.OK {
+		return replica.Progress{}, errNotThere
+	}
+	return replica.Progress{Term: reply.Term, Last: reply.Last, Commit: reply.Commit, Applied: reply.Applied}, nil
+}
+
+// progressOf returns how far a replica is, here or elsewhere.
+func (rt *router) progressOf(ctx context.Context, g directory.GroupID, r *directory.ReplicaInfo) (replica.Progress, error) {
+	if r.Node != rt.cfg.Node {
+		return rt.progress(ctx, rt.group(g), r.Node, r.ID)
+	}
+	if m := rt.group(g).member.Load(); m != nil && m.self.ID == r.ID {
+		return m.replica.Progress(), nil
+	}
+	return replica.Progress{}, errNotThere
+}
+
+// serveProgress says how far a replica has come.
+func (rt *router) serveProgress(body []byte) ([]byte, error) {
+	var req wire.ProgressRequest
+	if err := req.Decode(body); err != nil {
+		return nil, err
+	}
+	reply := rt.progressHere(&req)
+	return reply.Append(nil), nil
+}
+
+// progressHere says how far a replica of this node has come.
+func (rt *router) progressHere(req *wire.ProgressRequest) wire.ProgressReply {
+	reply := wire.ProgressReply{Code: wire.Unavailable}
+	if g := rt.group(directory.GroupID(req.Group)); g != nil {
+		if m := g.member.Load(); m != nil && m.self.ID == req.Replica && m.serves() {
+			p := m.replica.Progress()
+			reply = wire.ProgressReply{Code: wire.OK, Term: p.Term, Last: p.Last, Commit: p.Commit, Applied: p.Applied, Voter: m.votes()}
+			if rt.leaving.Load() {
+				reply.Code = wire.Unavailable // it is to get no lead any more, and no vote
+			}
+		}
+	}
+	return reply
+}

@@ -1,0 +1,198 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"cloakroom/cluster/bell"
+	"cloakroom/cluster/confirm"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/lease"
+	"cloakroom/cluster/wire"
+)
+
+// viewLeases gets the lease of this node's view, and grants such leases while this node
+// leads the directory.
+type viewLeases struct {
+	*groups
+	net    *network
+	router *router
+	quorum quorum
+
+	barrier barrier
+	due     bell.Bell     // rings when a request met a view whose lease was over
+	failed  atomic.Uint64 // requests that got no lease
+}
+
+func newViewLeases(rt *router, q quorum) *viewLeases {
+	vl := &viewLeases{groups: rt.groups, net: rt.net, router: rt, quorum: q}
+	vl.barrier = barrier{router: rt, leases: vl}
+	return vl
+}
+
+const (
+	// viewSteps is how many times in its length the lease of a view is renewed,
+	viewSteps = 6
+	// viewRetries how many times after an ask that came to nothing.
+	viewRetries = 60
+)
+
+// Stale reports whether a request may not be decided by a view any more. looked
+// is a look at [Config.Uptime] from after the request came, as [Cluster.ReadParts]
+// returns it; 0: there was none, so the clock is looked at here.
+func (vl *viewLeases) Stale(s *Shown, looked time.Duration) bool {
+	until := s.Until()
+	if until == forEver {
+		return false
+	}
+	if looked == 0 {
+		looked = vl.uptime()
+	}
+	if looked < until {
+		return false
+	}
+	vl.due.Ring()
+	return true
+}
+
+// renewView asks for a lease of this node's view, a few times in its length,
+// until the cluster closes. One that is over though the last ask went well is
+// that of a machine that slept: it asks at once.
+func (vl *viewLeases) renewView() {
+	for {
+		ring, pause := vl.due.Wait(), vl.viewLength()/viewSteps
+		if !vl.askView() {
+			vl.failed.Add(1)
+			ring, pause = nil, vl.viewLength()/viewRetries
+		}
+		if vl.rest(vl.ctx, ring, pause) != nil {
+			return
+		}
+	}
+}
+
+// askView asks once for a lease, and waits until the view is as new as it
+// wants.
+func (vl *viewLeases) askView() bool {
+	ctx, cancel := context.WithTimeout(vl.ctx, max(min(vl.viewLength()/viewSteps, attemptTime), time.Millisecond))
+	defer cancel()
+	e := &viewAsk{leases: vl}
+	if err := vl.router.carry(ctx, vl.dir, e); err != nil {
+		return false
+	}
+	if vl.views.await(ctx, func(v *directory.View) bool { return v.Epoch >= e.reply.Epoch }) != nil {
+		return false
+	}
+	vl.views.extend(e.reply.Epoch, e.start+lease.Usable(e.reply.Length))
+	return true
+}
+
+// viewAsk is the errand of askView.
+type viewAsk struct {
+	leases *viewLeases
+	// The lease counts from here: before the question leaves, and before the
+	// term in it is looked at. See leaseAsk.
+	start   time.Duration
+	request wire.ViewLeaseRequest
+	reply   wire.ViewLeaseReply
+}
+
+// begin notes the time, then the vote of this node.
+func (e *viewAsk) begin() {
+	e.start = e.leases.uptime()
+	e.request = wire.ViewLeaseRequest{}
+	if m := e.leases.dir.member.Load(); m != nil && m.serves() {
+		e.request = wire.ViewLeaseRequest{Term: m.replica.Term(), Replica: m.id}
+	}
+}
+
+func (e *viewAsk) here(ctx context.Context) error {
+	e.begin()
+	e.reply = e.leases.grantView(ctx, e.leases.cfg.Node, e.leases.life, &e.request)
+	return e.outcome()
+}
+
+func (e *viewAsk) there(ctx context.Context, node string) (string, error) {
+	e.begin()
+	if err := e.leases.net.ask(ctx, node, wire.ViewLease, e.request.Append(nil), &e.reply); err != nil {
+		return "", fmt.Errorf("%w: %v", errMoved, err)
+	}
+	return e.leases.router.nodeOf(e.reply.Hint), e.outcome()
+}
+
+// outcome is errMoved for whatever is no lease: asking again does no harm.
+func (e *viewAsk) outcome() error {
+	if e.reply.Code != wire.OK {
+		return fmt.Errorf("%w: %v", errMoved, e.reply.Code.Err())
+	}
+	return nil
+}
+
+// serveViewLease grants a lease to another node.
+func (vl *viewLeases) serveViewLease(ctx context.Context, node, life string, body []byte) ([]byte, error) {
+	var request wire.ViewLeaseRequest
+	if err := request.Decode(body); err != nil {
+		return nil, err
+	}
+	ctx, cancel := early(ctx)
+	defer cancel()
+	reply := vl.grantView(ctx, node, life, &request)
+	return reply.Append(nil), nil
+}
+
+// grantView grants one life of a node a lease of its view, if the directory is
+// led here. It is entered in the table, with the epoch it is for, before
+// anything is said of it, and said only if no newer leader had been elected
+// when it was asked for. Who is not registered gets none.
+func (vl *viewLeases) grantView(ctx context.Context, node, life string, request *wire.ViewLeaseRequest) wire.ViewLeaseReply {
+	m, term := vl.dir.lead()
+	if m == nil {
+		return wire.ViewLeaseReply{Code: wire.NotLeader, Hint: vl.dir.leaderHint()}
+	}
+	if p := m.replica.Progress(); p.Applied < p.Commit { // an end that others have seen must be seen here: see inherited
+		return wire.ViewLeaseReply{Code: wire.Unavailable}
+	}
+	if info, there := m.ledger.Load().Node(node); !there || info.Life != life || !info.Joined() {
+		return wire.ViewLeaseReply{Code: wire.Unavailable}
+	}
+	reply := wire.ViewLeaseReply{Code: wire.OK, Length: vl.viewLength()}
+	reply.Epoch = m.table.Enter(term, life, node, vl.uptime(), reply.Length, func() uint64 { return m.ledger.Load().Epoch })
+	if vl.quorum.assured(m, term, vote{request.Replica, request.Term}) {
+		return reply
+	}
+	sure := make([]bool, 1)
+	vl.quorum.confirm(ctx, []confirm.Want{{Group: uint32(directory.DirectoryGroup), Term: term}}, sure)
+	if !sure[0] {
+		return wire.ViewLeaseReply{Code: wire.Unavailable}
+	}
+	return reply
+}
+
+// viewStatus returns the lease of the view here, and how many views are leased
+// by the replica of the directory here.
+func (vl *viewLeases) viewStatus() (l LeaseStatus) {
+	if vl.alone() {
+		return LeaseStatus{Valid: lease.Usable(vl.viewLength())}
+	}
+	now := vl.uptime()
+	l.Valid = max(vl.Shown().Until()-now, 0)
+	if m, _ := vl.dir.lead(); m != nil {
+		l.Granted = m.table.Len(now)
+	}
+	return l
+}
+
+// awaitView waits until this node may go by its view.
+func (vl *viewLeases) awaitView(ctx context.Context) error {
+	for !vl.alone() && vl.Shown().Until() <= vl.uptime() {
+		if err := vl.rest(ctx, nil, firstLook); err != nil {
+			return fmt.Errorf("wait for a lease of the directory: %w", err)
+		}
+	}
+	return nil
+}
+
+// firstLook is how often a node that starts looks whether its view has a lease.
+const firstLook = 10 * time.Millisecond

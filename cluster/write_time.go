@@ -1,0 +1,154 @@
+package cluster
+
+import (
+	"context"
+	"time"
+
+	"cloakroom/cluster/command"
+	"cloakroom/cluster/confirm"
+	"cloakroom/internal/wait"
+)
+
+// setTime moves shard time to now and waits for it. This node leads.
+func (w *writer) setTime(ctx context.Context, s *shard, now time.Time) error {
+	b := w.batchers[s.shard]
+	b.told.Store(now.UnixMilli())
+	b.pace.note(now, now)
+	p := w.newProposal([]command.Command{{Kind: command.Time, Value: uint64(now.UnixMilli())}})
+	defer w.recycle(p)
+	return b.propose(ctx, p)
+}
+
+// moveTime moves the time of every shard this node leads.
+func (w *writer) moveTime(now time.Time) {
+	shards := w.shards.Load()
+	if shards == nil {
+		return
+	}
+	var clocks []confirm.Reading
+	if !w.alone() {
+		now, clocks = w.cfg.Clock.Now(), w.monitor.rounds.Clocks()
+	}
+	skewed := false
+	for _, s := range *shards {
+		m := s.member.Load()
+		if m == nil {
+			continue
+		}
+		at, voters, heard, agreed := w.shardTime(m, now, clocks)
+		if lead, _ := s.lead(); lead != m {
+			if agreed && voters > 1 && m.store != nil {
+				w.noteTime(at)
+			}
+			continue
+		}
+		b := w.batchers[s.shard]
+		if !agreed || voters == 1 && !b.pace.keeps(at, now) {
+			skewed = skewed || heard > voters/2 // a new leader may have heard nobody yet
+			continue
+		}
+		if m.store != nil {
+			w.noteTime(at)
+		}
+		if m.store != nil && m.replica.Progress().Last == b.timed.Load() && at.UnixMilli()-b.told.Load() < idleStep.Milliseconds() {
+			continue // nothing was written since
+		}
+		w.tellTime(b, at, now)
+	}
+	if w.skewed.Swap(skewed) != skewed {
+		if skewed {
+			w.cfg.Logger.Error("clocks disagree, or the only one was set: nothing expires until they agree, or it has kept its pace for an hour")
+		} else {
+			w.cfg.Logger.Info("clocks agree again")
+		}
+	}
+}
+
+// noteTime notes what the clocks of the nodes agree on. Reads go by it where shard
+// time stands still between writes: what has expired is hidden at once.
+func (w *writer) noteTime(at time.Time) {
+	for ms := at.UnixMilli(); ; {
+		known := w.agreed.Load()
+		if ms <= known || w.agreed.CompareAndSwap(known, ms) {
+			return
+		}
+	}
+}
+
+// awaitTime waits for the first time that the clocks agree on: what expired while the
+// nodes were down must not be shown. Where they don't agree, nothing expires.
+func (w *writer) awaitTime(ctx context.Context, shards []*shard) {
+	const pause = 50 * time.Millisecond
+	for range int(fresh / pause) {
+		now, clocks := w.cfg.Clock.Now(), w.monitor.rounds.Clocks()
+		for _, s := range shards { // the next tick may be a second away
+			if m := s.member.Load(); m != nil && m.store != nil {
+				if at, voters, _, agreed := w.shardTime(m, now, clocks); agreed && voters > 1 {
+					w.noteTime(at)
+				}
+			}
+		}
+		if w.agreed.Load() != 0 || wait.For(ctx, pause) != nil {
+			return
+		}
+	}
+}
+
+// wakeTime moves the time of a shard that has stood still, ahead of what is to be
+// written there: it is decided by it.
+func (w *writer) wakeTime(b *batcher, m *member) {
+	if at := w.agreed.Load(); m.store != nil && at-b.told.Load() > 2*timeStep.Milliseconds() {
+		w.tellTime(b, time.UnixMilli(at), w.cfg.Clock.Now())
+	}
+}
+
+// fresh is how old a reading of a clock may be. A node is asked every second.
+const fresh = 3 * timeStep
+
+// shardTime returns the median of the clocks of a shard's voters, how many
+// voters there are and were heard, and false if no majority of them agrees. m
+// leads the shard.
+func (w *writer) shardTime(m *member, now time.Time, clocks []confirm.Reading) (at time.Time, voters, heard int, agreed bool) {
+	if w.alone() {
+		return now, 1, 1, true
+	}
+	_, members, err := m.replica.Members()
+	if err != nil {
+		return time.Time{}, 0, 0, false
+	}
+	var others []time.Time
+	for i := range members {
+		if !members[i].Voter {
+			continue
+		}
+		voters++
+		node := w.router.nodeOf(members[i].ID)
+		for _, reading := range clocks {
+			if node != w.cfg.Node && reading.Node == node && reading.Age >= 0 && reading.Age < fresh {
+				others = append(others, now.Add(reading.Offset))
+			}
+		}
+	}
+	at, agreed = confirm.Median(now, others, voters)
+	return at, voters, 1 + len(others), agreed
+}
+
+// tellTime queues a time command and waits for nothing. It tells no time that
+// is not later than the last one, and none while the last is on its way.
+// moment is this node's clock.
+func (w *writer) tellTime(b *batcher, at, moment time.Time) {
+	ms := at.UnixMilli()
+	if ms <= b.told.Load() || !b.telling.CompareAndSwap(false, true) {
+		return
+	}
+	b.told.Store(ms)
+	b.pace.note(at, moment)
+	p := w.newProposal([]command.Command{{Kind: command.Time, Value: uint64(ms)}})
+	p.forget = func() {
+		b.timed.Store(p.index)
+		b.telling.Store(false)
+	}
+	if err := b.queue.push(p); err != nil {
+		p.answer() // refused: the next tick tries again
+	}
+}
