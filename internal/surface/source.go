@@ -71,24 +71,6 @@ func (s *Source) Environment() []string {
 	return sorted(lines)
 }
 
-// Problems lists the types of errors that a room answers, with their statuses:
-// the rows {error, status, name} of its catalogue. The descriptions have the
-// types alone.
-func (s *Source) Problems(door, room string) []string {
-	lines := map[string]bool{}
-	s.inRoom(room, func(node ast.Node) {
-		row, ok := node.(*ast.CompositeLit)
-		if !ok || len(row.Elts) != 3 {
-			return
-		}
-		status, ok := row.Elts[1].(*ast.BasicLit)
-		if name := text(row.Elts[2]); ok && status.Kind == token.INT && name != "" {
-			lines[door+" problem /problems/"+name+" is "+status.Value] = true
-		}
-	})
-	return sorted(lines)
-}
-
 // MetricNames returns the names of the metrics that a room declares.
 func (s *Source) MetricNames(room string) []string {
 	names := map[string]bool{}

@@ -2,6 +2,7 @@ package surface_test
 
 import (
 	"flag"
+	"fmt"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -10,6 +11,7 @@ import (
 	"testing"
 
 	"cloakroom/cmd/cloakroom/nodefile"
+	"cloakroom/internal/problem"
 	"cloakroom/internal/surface"
 )
 
@@ -53,17 +55,24 @@ func TestSettings(t *testing.T) {
 // The descriptions are held to the servers where those are.
 func TestHTTP(t *testing.T) {
 	t.Parallel()
-	code := source(t)
 	var lines []string
-	for _, port := range [...]struct{ door, file, room string }{
-		{"api", "openapi.yaml", "node/api"},
-		{"operator", "operator.yaml", "node/operator"},
+	for _, port := range [...]struct {
+		door, file string
+		problems   []problem.Kind
+	}{
+		{"api", "openapi.yaml", append(problem.Data.Kinds(), problem.Data.Of(problem.ErrInternal))},
+		{"operator", "operator.yaml", problem.Operator.Kinds()},
 	} {
 		routes, err := surface.Routes(port.door, filepath.Join(root, "docs", port.file))
 		if err != nil {
 			t.Fatal(err)
 		}
-		lines = slices.Concat(lines, routes, code.Problems(port.door, port.room))
+		var problems []string // the descriptions have the types, but not their statuses
+		for _, kind := range port.problems {
+			problems = append(problems, fmt.Sprintf("%s problem /problems/%s is %d", port.door, kind.Name, kind.Status))
+		}
+		slices.Sort(problems)
+		lines = slices.Concat(lines, routes, slices.Compact(problems))
 	}
 	hold(t, "http.txt", lines)
 }

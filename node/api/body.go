@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/problem"
 	"cloakroom/securemem"
 )
 
@@ -104,9 +105,9 @@ func (x *exchange) readSome(p []byte, end time.Time) (int, error) {
 	}
 	x.abandon()
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		return n, errSlowBody
+		return n, problem.ErrSlowBody
 	}
-	return n, errGone
+	return n, problem.ErrGone
 }
 
 // closeBody tells net/http that the body was read, so that it does not look

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/problem"
 	"cloakroom/internal/tlsrecord"
 	"cloakroom/securemem"
 )
@@ -49,7 +50,7 @@ func (x *exchange) events() error {
 	x.beginStream()
 	for err == nil {
 		if err = stream.Next(ctx, &x.eventReply); err != nil {
-			x.logCause(problemOf(err), err)
+			x.logCause(problem.Data.Of(err), err)
 		} else {
 			err = x.sendEvent(&x.eventReply)
 		}
@@ -261,7 +262,7 @@ func (r *EventReply) finish(padded bool) ([]byte, error) {
 	}
 	if r.buf == nil {
 		if len(r.plain) < headroom {
-			return nil, errInternal // Next said nothing
+			return nil, problem.ErrInternal // Next said nothing
 		}
 		return r.plain, nil
 	}

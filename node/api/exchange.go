@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/problem"
 	"cloakroom/securemem"
 )
 
@@ -166,7 +167,7 @@ func (x *exchange) end() {
 		x.server.log.Error("service panicked", slog.String("request", x.req.ID.String()))
 		x.last = true
 		if !x.sent {
-			x.fail(errInternal)
+			x.fail(problem.ErrInternal)
 		}
 	}
 	c, s := x.conn, x.server

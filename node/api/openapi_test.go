@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"cloakroom/internal/described"
+	"cloakroom/internal/problem"
 )
 
 func loadAPI(t *testing.T) *described.Document { return described.Load(t, "../../docs/openapi.yaml") }
@@ -154,8 +155,8 @@ func TestOpenAPIKnowsTheProblems(t *testing.T) {
 	for _, name := range doc.Components.Schemas["ProblemType"].Value.Enum {
 		got = append(got, name.(string))
 	}
-	for _, p := range append(problems[:], problem{name: "internal"}) {
-		want = append(want, "/problems/"+p.name)
+	for _, p := range append(problem.Data.Kinds(), problem.Kind{Name: "internal"}) {
+		want = append(want, "/problems/"+p.Name)
 	}
 	slices.Sort(want)
 	slices.Sort(got)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"cloakroom"
+	"cloakroom/internal/problem"
 )
 
 // problemBody is a problem as a client reads it.
@@ -297,12 +298,12 @@ func TestRefused(t *testing.T) {
 func TestServiceErrors(t *testing.T) {
 	service := new(fakeService)
 	f := start(t, service)
-	for _, p := range problems {
-		service.err = fmt.Errorf("resolve: %w", p.err)
+	for _, p := range problem.Data.Kinds() {
+		service.err = fmt.Errorf("resolve: %w", p.Err)
 		a := f.do("POST", "/v1/resolve", okIDs)
-		checkProblem(t, a, p.status, p.name)
-		if retry := a.header.Get("Retry-After"); (p.status == 429 || p.status == 503) != (retry != "") {
-			t.Errorf("%s: Retry-After %q", p.name, retry)
+		checkProblem(t, a, p.Status, p.Name)
+		if retry := a.header.Get("Retry-After"); (p.Status == 429 || p.Status == 503) != (retry != "") {
+			t.Errorf("%s: Retry-After %q", p.Name, retry)
 		}
 	}
 	service.err = errors.New("disk on fire")
@@ -316,15 +317,14 @@ func TestServiceErrors(t *testing.T) {
 // An error can say that the outcome is unknown and why. 503 would promise that
 // nothing was done.
 func TestAnUnknownOutcomeIsNeverNothingDone(t *testing.T) {
-	for _, why := range problems {
-		if p := problemOf(fmt.Errorf("propose: %w: %w", cloakroom.ErrOutcomeUnknown, why.err)); p.status != 504 {
-			t.Errorf("unknown because of %q: %d %s", why.err, p.status, p.name)
+	for _, why := range problem.Data.Kinds() {
+		if p := problem.Data.Of(fmt.Errorf("propose: %w: %w", cloakroom.ErrOutcomeUnknown, why.Err)); p.Status != 504 {
+			t.Errorf("unknown because of %q: %d %s", why.Err, p.Status, p.Name)
 		}
 	}
 }
 
-// TestEverySentinelHasAProblem fails when the vocabulary grows past the
-// catalogue. The list is closed by hand: errors cannot be enumerated.
+// The sentinels that a [Service] returns must have a row for the data port.
 func TestEverySentinelHasAProblem(t *testing.T) {
 	for _, err := range []error{
 		cloakroom.ErrMalformed, cloakroom.ErrMalformedID, cloakroom.ErrUnauthenticated, cloakroom.ErrDenied,
@@ -334,7 +334,7 @@ func TestEverySentinelHasAProblem(t *testing.T) {
 		cloakroom.ErrOverloaded, cloakroom.ErrMemoryFull, cloakroom.ErrUnavailable, cloakroom.ErrDirectoryStale,
 		cloakroom.ErrAuditUnavailable, cloakroom.ErrOutcomeUnknown, cloakroom.ErrStaleSchema,
 	} {
-		if p := problemOf(err); p.name == "internal" {
+		if p := problem.Data.Of(err); p.Name == "internal" {
 			t.Errorf("%v has no problem type", err)
 		}
 	}

@@ -3,6 +3,8 @@ package api
 import (
 	"net/http"
 	"strings"
+
+	"cloakroom/internal/problem"
 )
 
 // call is one method of one resource.
@@ -70,17 +72,17 @@ func probe(get *call) resource { return resource{get: get, head: get, allow: []s
 // resource does not know the method.
 func (x *exchange) findCall() (*call, error) {
 	if x.r.URL.RawPath != "" { // an escape that the plain path does not need
-		return nil, errNoRoute
+		return nil, problem.ErrNoRoute
 	}
 	res := x.findResource(x.r.URL.Path)
 	if res == nil {
-		return nil, errNoRoute
+		return nil, problem.ErrNoRoute
 	}
 	if c := res.method(x.r.Method); c != nil {
 		return c, nil
 	}
 	x.allow = res.allow
-	return nil, errMethod
+	return nil, problem.ErrMethod
 }
 
 func (x *exchange) findResource(path string) *resource {

@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"strconv"
 	"time"
+
+	"cloakroom/internal/problem"
 )
 
 // Header values that never change, set by assignment: http.Header.Set would
@@ -87,18 +89,18 @@ func (x *exchange) sendFixed(content []byte) error {
 }
 
 // logCause logs a cause that the caller is not told.
-func (x *exchange) logCause(p problem, err error) {
-	if p.status == http.StatusInternalServerError {
+func (x *exchange) logCause(p problem.Kind, err error) {
+	if p.Status == http.StatusInternalServerError {
 		x.server.log.Error("request failed", slog.String("request", x.req.ID.String()), slog.Any("error", err))
 	}
 }
 
 // fail answers an error.
 func (x *exchange) fail(err error) {
-	p := problemOf(err)
+	p := problem.Data.Of(err)
 	x.logCause(p, err)
 	h := x.w.Header()
-	switch p.status {
+	switch p.Status {
 	case http.StatusUnauthorized:
 		h["Www-Authenticate"] = bearerScheme
 	case http.StatusMethodNotAllowed:
@@ -107,7 +109,7 @@ func (x *exchange) fail(err error) {
 		h["Retry-After"] = retryAfter(err)
 	}
 	buf := appendProblem(x.begin(), p, err, x.req.ID)
-	x.sendPlain(p.status, typeProblem, buf) //nolint:errcheck // always nil
+	x.sendPlain(p.Status, typeProblem, buf) //nolint:errcheck // always nil
 }
 
 // retryAfter is the time that err asks for, in whole seconds, or one second.

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"cloakroom"
+	"cloakroom/internal/problem"
 	"cloakroom/securemem"
 )
 
@@ -148,7 +149,7 @@ func appendDeposited(dst []byte, done *Deposited) []byte {
 	dst = done.ID.AppendText(dst)
 	if done.Err != nil {
 		dst = append(dst, `","problem":`...)
-		dst = appendProblemHead(dst, problemOf(done.Err))
+		dst = appendProblemHead(dst, problem.Data.Of(done.Err))
 		return append(dst, '}', '}')
 	}
 	dst = append(dst, `","version":"`...)

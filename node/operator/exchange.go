@@ -11,6 +11,7 @@ import (
 	strict "github.com/go-json-experiment/json"
 
 	"cloakroom"
+	"cloakroom/internal/problem"
 )
 
 // exchange is one request and its answer.
@@ -34,10 +35,10 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.cfg.Random(x.call.ID[:])
 	found, name, allow := s.find(r)
 	if found == nil {
-		err := errNoRoute
+		err := problem.ErrNoRoute
 		if len(allow) > 0 {
 			w.Header().Set("Allow", strings.Join(allow, ", "))
-			err = errMethod
+			err = problem.ErrMethod
 		}
 		x.fail(err)
 		return
@@ -131,7 +132,7 @@ func (x *exchange) shape(found *route) error {
 func (x *exchange) record(err error) error {
 	outcome := "ok"
 	if err != nil {
-		outcome = problemOf(err, x.call.ID).name
+		outcome = problem.Operator.Of(err).Name
 	}
 	failed := x.server.cfg.Gate.Record(context.WithoutCancel(x.ctx), &x.call, outcome)
 	switch {
@@ -171,7 +172,7 @@ func (x *exchange) answer(value any) {
 	default:
 		body, err := json.Marshal(value)
 		if err != nil {
-			x.fail(errors.Join(errInternal, err))
+			x.fail(errors.Join(problem.ErrInternal, err))
 			return
 		}
 		x.send(http.StatusOK, "application/json", body)
