@@ -62,6 +62,14 @@ func (f *frontDoor) Refused(ctx context.Context, req *api.Request, call string, 
 	return subjects.Refused(ctx, f.node.audit, req, call, why)
 }
 
+// PublicKeys implements api.Service.
+func (f *frontDoor) PublicKeys() ([]byte, error) {
+	if err := f.node.stage.Unsealed(); err != nil {
+		return nil, err
+	}
+	return f.Service.PublicKeys(), nil
+}
+
 // Ready implements api.Service.
 func (f *frontDoor) Ready(verbose bool) ([]byte, error) { return f.node.desk.Ready(verbose) }
 

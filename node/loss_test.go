@@ -56,14 +56,20 @@ func (l *lone) start() *newcomer {
 	return i
 }
 
+// sealed starts the node, and waits until it asks for its keys.
+func (l *lone) sealed() *newcomer {
+	i := l.start()
+	await(l.t, "it is sealed", func() bool { return i.node.Stage() == node.Sealed })
+	return i
+}
+
 func (l *lone) share(i int) []byte { return []byte(text(l.stead.made.Shares[i])) }
 
 // restart kills the node, lets something happen to its folder, and brings it up again.
 func (l *lone) restart(meanwhile func() error) {
 	l.stead.kill("n1")
 	l.must(meanwhile())
-	i := l.start()
-	await(l.t, "it is sealed", func() bool { return i.node.Stage() == node.Sealed })
+	i := l.sealed()
 	for k := range 2 {
 		_, err := i.node.Door().Unseal(l.t.Context(), l.share(k))
 		l.must(err)

@@ -309,7 +309,7 @@ func TestNodesSayHowTheyAre(t *testing.T) {
 		}
 		for _, n := range list {
 			if there := n.Version == node.Version() && n.Level > 0 && n.DiskFree > 0; there != (n.Name != gone) {
-				t.Errorf("with %q gone, %s is said to be %+v", gone, n.Name, n.Condition)
+				t.Errorf("with %q gone, %s is said to be %+v", gone, n.Name, n)
 			}
 		}
 	}
@@ -423,5 +423,18 @@ func TestARemovedNodeEnds(t *testing.T) {
 	s.kill("n3")
 	if err := s.start("n3").out(); !strings.Contains(err.Error(), "removed from the cluster") {
 		t.Errorf("when it comes back: %v", err)
+	}
+}
+
+// A call that takes no token must not reach for keys that are not there.
+func TestASealedNodeSaysSoOnEveryRoute(t *testing.T) {
+	l := newLone(t, "none")
+	l.stead.kill("n1")
+	l.sealed()
+	for _, path := range []string{"/v1/keys", "/readyz", "/readyz?verbose", "/metrics", "/v1/schema", "/v1/sys/status", "/v1/events"} {
+		l.call("GET", path, "").want(t, 503, "sealed")
+	}
+	if lines := l.node.AuditLines(); strings.Contains(lines, `"outcome":"failed"`) || !strings.Contains(lines, `"outcome":"sealed"`) {
+		t.Errorf("the audit log does not name the cause:\n%s", lines)
 	}
 }

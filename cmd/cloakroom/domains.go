@@ -1,8 +1,9 @@
 package main
 
 import (
-	"cloakroom"
 	"fmt"
+
+	"cloakroom"
 
 	"github.com/spf13/cobra"
 

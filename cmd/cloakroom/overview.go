@@ -3,66 +3,38 @@ package main
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
 
 	"cloakroom"
 	"cloakroom/client"
+	"cloakroom/internal/sysapi"
 	"cloakroom/node"
 )
 
-// nodeStatus is what the overview shows of a node's status document.
-type nodeStatus struct {
-	client.Public
-	Recovery         string
-	Subjects, Erased int
-	Schema           int `json:"schema_epoch"`
-	Memory           struct {
-		Backend, Lock, Erasure string
-		ArenaLocked            bool `json:"arena_locked"`
-		Locked                 map[string]int64
-		Hardening              []struct {
-			Name, Detail string
-			OK           bool
-		}
+// nodeStatus is a node's status document, with what the overview shows of its memory.
+type nodeStatus sysapi.Status[struct {
+	Backend, Lock, Erasure string
+	ArenaLocked            bool `json:"arena_locked"`
+	Locked                 map[string]int64
+	Hardening              []struct {
+		Name, Detail string
+		OK           bool
 	}
-	Arena struct{ Limit, Deposits, Used, Mapped int64 }
-	Pool  struct {
-		Total   int64
-		InUse   int64 `json:"in_use"`
-		Refused int64
-	}
-	Nodes     []client.Node
-	ClockSkew bool `json:"clock_skew"`
-	Losses    []client.Loss
-	Unwiped   []string
-	Directory groupOverview
-	Shards    []groupOverview
-}
-
-// groupOverview is what is shown of one Raft group.
-type groupOverview struct {
-	Leader, Role, Parked string
-	Leading, Majority    bool
-	Tolerates            int
-	Lag                  uint64
-	Subjects             int
-	Members              []struct {
-		Node, State string
-		Alive       bool
-	}
-}
+}]
 
 // overview turns a status document into the rows a person wants to see first;
 // --json shows all of it.
 func overview(document []byte) ([][]string, error) {
 	var s nodeStatus
-	if err := json.Unmarshal(document, &s); err != nil {
+	var public client.Public
+	if err := errors.Join(json.Unmarshal(document, &s), json.Unmarshal(document, &public)); err != nil {
 		return nil, err
 	}
 	if s.Shards == nil {
-		return s.public(), nil
+		return publicRows(&public), nil
 	}
 	rows := [][]string{
 		{"ready", yesNo(s.Ready)},
@@ -72,16 +44,16 @@ func overview(document []byte) ([][]string, error) {
 		{"subjects", fmt.Sprintf("%d, and %d erased", s.Subjects, s.Erased)},
 		{"schema epoch", fmt.Sprint(s.Schema)},
 		{"nodes", s.nodes()},
-		{"directory", fmt.Sprintf("led by %s, %s", cmp.Or(s.Directory.Leader, "nobody"), s.Directory.tolerance())},
+		{"directory", fmt.Sprintf("led by %s, %s", cmp.Or(s.Directory.Leader, "nobody"), tolerance(&s.Directory))},
 		{"shards", s.shards()},
 		{"keys and buffers", fmt.Sprintf("%s, lock %s, %s locked", s.Memory.Backend, s.Memory.Lock, size(s.Memory.Locked["keys"]+s.Memory.Locked["pool"]))},
 		{"record memory", fmt.Sprintf("%s of %s used, locked: %s", size(s.Arena.Used), size(cmp.Or(s.Arena.Deposits, s.Arena.Limit)), yesNo(s.Memory.ArenaLocked))},
-		{"request buffers", fmt.Sprintf("%s of %s in use, %d requests refused", size(s.Pool.InUse), size(s.Pool.Total), s.Pool.Refused)},
+		{"request buffers", fmt.Sprintf("%s of %s in use, %d requests refused", size(int64(s.Pool.InUse)), size(int64(s.Pool.Total)), s.Pool.Refused)},
 		{"register erasure", s.Memory.Erasure},
 	}
 	rows = append(rows, s.lossRows()...)
 	rows = append(rows, s.nearlyFull()...)
-	if s.SinglePerson {
+	if public.SinglePerson {
 		rows = append(rows, singlePerson)
 	}
 	if s.ClockSkew {
@@ -99,8 +71,8 @@ func overview(document []byte) ([][]string, error) {
 
 var singlePerson = []string{"single person", "one person can read everything: no second approval, no custodian"}
 
-// public are the rows of what a node tells anybody.
-func (s *nodeStatus) public() [][]string {
+// publicRows are the rows of what a node tells anybody.
+func publicRows(s *client.Public) [][]string {
 	rows := [][]string{{"node", s.Node}, {"stage", s.Stage}, {"ready", yesNo(s.Ready)}, {"version", s.Version}}
 	for _, row := range [][]string{{"cluster", s.Cluster}, {"fingerprint", s.Fingerprint}} {
 		if row[1] != "" {
@@ -167,17 +139,17 @@ func (s *nodeStatus) nearlyFull() (rows [][]string) {
 // shards says how the shards are, in one line.
 func (s *nodeStatus) shards() string {
 	led := 0
-	var least *groupOverview
+	var least *sysapi.GroupStatus
 	var notable []string
 	for i := range s.Shards {
-		shard := &s.Shards[i]
+		shard := &s.Shards[i].GroupStatus
 		if shard.Leading {
 			led++
 		}
-		if least == nil || shard.margin() < least.margin() {
+		if least == nil || margin(shard) < margin(least) {
 			least = shard
 		}
-		if text := shard.notable(); text != "" {
+		if text := outOfOrder(shard); text != "" {
 			notable = append(notable, fmt.Sprintf("shard %d %s", i, text))
 		}
 	}
@@ -207,7 +179,7 @@ func nodesWord(n int) string {
 }
 
 // margin orders groups by how near they are to a stop.
-func (g *groupOverview) margin() int {
+func margin(g *sysapi.GroupStatus) int {
 	switch {
 	case !g.Majority:
 		return -2
@@ -218,7 +190,7 @@ func (g *groupOverview) margin() int {
 }
 
 // tolerance says what a group can lose.
-func (g *groupOverview) tolerance() string {
+func tolerance(g *sysapi.GroupStatus) string {
 	switch {
 	case !g.Majority:
 		return "has no majority: answers nothing"
@@ -228,8 +200,8 @@ func (g *groupOverview) tolerance() string {
 	return "tolerates the loss of " + nodesWord(g.Tolerates)
 }
 
-// notable says what is out of order with a group, as this node sees it.
-func (g *groupOverview) notable() string {
+// outOfOrder says what is out of order with a group, as this node sees it.
+func outOfOrder(g *sysapi.GroupStatus) string {
 	switch {
 	case g.Parked != "":
 		return "stopped here: " + g.Parked
@@ -246,14 +218,15 @@ func (g *groupOverview) notable() string {
 // shardRows are the shards as a table, the directory first.
 func shardRows(document []byte) ([][]string, error) {
 	var s nodeStatus
-	if err := json.Unmarshal(document, &s); err != nil {
+	var public client.Public
+	if err := errors.Join(json.Unmarshal(document, &s), json.Unmarshal(document, &public)); err != nil {
 		return nil, err
 	}
-	if s.Sealed {
+	if public.Sealed {
 		return nil, cloakroom.ErrSealed // it knows of none
 	}
 	rows := [][]string{{"shard", "leader", "role here", "tolerates", "lag", "subjects", "replicas", ""}}
-	add := func(name string, g *groupOverview) {
+	add := func(name, subjects string, g *sysapi.GroupStatus) {
 		var members []string
 		for _, m := range g.Members {
 			text := m.Node
@@ -273,13 +246,12 @@ func shardRows(document []byte) ([][]string, error) {
 			losses = "not known"
 		}
 		rows = append(rows, []string{name, cmp.Or(g.Leader, "unknown"), g.Role, losses, fmt.Sprint(g.Lag),
-			fmt.Sprint(g.Subjects), strings.Join(members, ", "), g.Parked})
+			subjects, strings.Join(members, ", "), g.Parked})
 	}
-	add("directory", &s.Directory)
+	add("directory", "", &s.Directory)
 	for i := range s.Shards {
-		add(fmt.Sprint(i), &s.Shards[i])
+		add(fmt.Sprint(i), fmt.Sprint(s.Shards[i].Subjects), &s.Shards[i].GroupStatus)
 	}
-	rows[1][5] = ""
 	return rows, nil
 }
 

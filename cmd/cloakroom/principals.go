@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cloakroom"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"cloakroom"
 
 	"github.com/spf13/cobra"
 

@@ -46,8 +46,8 @@ var plan = map[string][]string{
 	"node/stage":        {""},
 	"node/metrics":      {"cluster", "node/api", "node/audit", "securemem"},
 	"node/subjects":     {"", "cluster", "cluster/command", "cluster/directory", "internal/collector", "internal/problem", "node/api", "node/audit", "node/events", "node/policy", "node/record", "securemem", "securemem/keyring"},
-	"node/entry":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wire", "internal/collector", "node/audit", "node/folder", "node/operator", "node/stage", "securemem", "securemem/*"},
-	"node/admin":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wal", "internal/problem", "node/api", "node/audit", "node/entry", "node/folder", "node/metrics", "node/operator", "node/stage", "securemem", "securemem/keyring", "securemem/recovery"}, // not node/record: it opens no value
+	"node/entry":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wire", "internal/collector", "node/audit", "node/folder", "internal/sysapi", "node/stage", "securemem", "securemem/*"},
+	"node/admin":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wal", "internal/problem", "internal/sysapi", "node/api", "node/audit", "node/entry", "node/folder", "node/metrics", "node/operator", "node/stage", "securemem", "securemem/keyring", "securemem/recovery"}, // not node/record: it opens no value
 	"node/folder":       {"", "cluster/disk"},
 	"node/operator":     {"", "internal/problem", "internal/sysapi", "internal/tlsrecord"},
 	"node":              {"", "cluster", "cluster/disk", "cluster/directory", "cluster/wal", "internal/collector", "node/*", "securemem", "securemem/keyring", "securemem/recovery", "snapshot"},
@@ -58,7 +58,7 @@ var plan = map[string][]string{
 	"bench/cmd":         {"bench"},
 	"bench/bareraft":    {},
 	"bench/replicas":    {"", "cluster", "cluster/*", "node/record", "securemem", "securemem/keyring"}, // three nodes without their front doors
-	"cmd/cloakroom":     {"", "node", "node/audit", "client", "bench", "internal/people", "internal/problem", "cmd/cloakroom/*"},
+	"cmd/cloakroom":     {"", "node", "node/audit", "client", "bench", "internal/people", "internal/sysapi", "internal/problem", "cmd/cloakroom/*"},
 
 	"cmd/cloakroom/nodefile": {""},
 	"securemem/recovery":     {"", "securemem", "securemem/hybrid", "internal/collector"},

@@ -5,18 +5,18 @@ import (
 	"encoding/hex"
 	"time"
 
-	"cloakroom/node/operator"
+	"cloakroom/internal/sysapi"
 )
 
 // AuditHeads lists where the audit logs of all nodes stood.
-func (d *Desk) AuditHeads(context.Context) ([]operator.AuditHead, error) {
+func (d *Desk) AuditHeads(context.Context) ([]sysapi.AuditHead, error) {
 	if err := d.cfg.Stage.Unsealed(); err != nil {
 		return nil, err
 	}
 	kept := d.cluster.AuditHeads()
-	list := make([]operator.AuditHead, len(kept))
+	list := make([]sysapi.AuditHead, len(kept))
 	for i, h := range kept {
-		list[i] = operator.AuditHead{Node: h.Node, Life: h.Life, Seq: h.Seq, Hash: hex.EncodeToString(h.Hash[:]), At: time.UnixMilli(h.At).UTC()}
+		list[i] = sysapi.AuditHead{Node: h.Node, Life: h.Life, Seq: h.Seq, Hash: hex.EncodeToString(h.Hash[:]), At: time.UnixMilli(h.At).UTC()}
 	}
 	return list, nil
 }

@@ -6,7 +6,7 @@ import (
 
 	"cloakroom/cluster"
 	"cloakroom/cluster/wal"
-	"cloakroom/node/operator"
+	"cloakroom/internal/sysapi"
 )
 
 // nearly is by how many times the room that is needed the disk of a node is nearly full
@@ -18,16 +18,16 @@ const (
 )
 
 // conditions returns what each node says of itself that answers now.
-func (d *Desk) conditions(ctx context.Context) map[string]operator.Condition {
-	all := map[string]operator.Condition{}
+func (d *Desk) conditions(ctx context.Context) map[string]sysapi.Condition {
+	all := map[string]sysapi.Condition{}
 	for name, state := range d.cluster.States(ctx) {
 		all[name] = conditionOf(&state)
 	}
 	return all
 }
 
-func conditionOf(s *cluster.State) operator.Condition {
-	c := operator.Condition{Version: s.Version, Level: s.Level}
+func conditionOf(s *cluster.State) sysapi.Condition {
+	c := sysapi.Condition{Version: s.Version, Level: s.Level}
 	if s.Room < math.MaxInt64 {
 		c.DiskFree, c.DiskLow = int64(s.Room), s.Room < nearly*wal.DefaultFloor
 	}

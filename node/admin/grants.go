@@ -8,13 +8,13 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
-	"cloakroom/node/operator"
+	"cloakroom/internal/sysapi"
 )
 
 // grantFrom turns names into the numbers of view and reports all faults: each
 // names what the caller wrote only where it is one of a few fixed words or was
 // found to be a well-formed name.
-func (d *Desk) grantFrom(view *directory.View, want *operator.Grant) (directory.Grant, error) {
+func (d *Desk) grantFrom(view *directory.View, want *sysapi.Grant) (directory.Grant, error) {
 	g := directory.Grant{AllFields: want.AllFields, AllDomains: want.AllDomains, AllIssuers: want.AllIssuers,
 		Form: directory.Form(want.Form), Purposes: want.Purposes, Issuers: want.Issuers}
 	if g.Form == "" {
@@ -59,7 +59,7 @@ func (d *Desk) grantFrom(view *directory.View, want *operator.Grant) (directory.
 }
 
 // grantFaults returns what makes no sense in a grant whoever asks for it.
-func grantFaults(view *directory.View, want *operator.Grant) (faults []string) {
+func grantFaults(view *directory.View, want *sysapi.Grant) (faults []string) {
 	known := make(map[string]bool)
 	for _, a := range directory.Actions() {
 		known[string(a)] = true
@@ -125,8 +125,8 @@ func (d *Desk) expiryFrom(text string) (int64, error) {
 
 // namedGrant is a grant in names. A field that has retired is shown as such:
 // its name may be another's by now.
-func namedGrant(view *directory.View, name string, g *directory.Grant) operator.Grant {
-	out := operator.Grant{Name: name, AllFields: g.AllFields, AllDomains: g.AllDomains, AllIssuers: g.AllIssuers,
+func namedGrant(view *directory.View, name string, g *directory.Grant) sysapi.Grant {
+	out := sysapi.Grant{Name: name, AllFields: g.AllFields, AllDomains: g.AllDomains, AllIssuers: g.AllIssuers,
 		Form: string(g.Form), Purposes: g.Purposes, Issuers: g.Issuers}
 	for _, a := range g.Actions {
 		out.Actions = append(out.Actions, string(a))

@@ -5,11 +5,11 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster"
-	"cloakroom/node/operator"
+	"cloakroom/internal/sysapi"
 )
 
 // AcceptLoss has shards call missing what they have lost.
-func (d *Desk) AcceptLoss(ctx context.Context, caller string, shards []cloakroom.ShardID, confirm bool) ([]operator.Loss, error) {
+func (d *Desk) AcceptLoss(ctx context.Context, caller string, shards []cloakroom.ShardID, confirm bool) ([]sysapi.Loss, error) {
 	losses, err := d.cluster.AcceptLoss(ctx, shards, confirm)
 	for i := 0; confirm && i < len(losses); i++ {
 		d.cfg.Logger.Warn("the loss of a shard was accepted", "shard", losses[i].Shard, "had", losses[i].Had, "kept", losses[i].Kept, "by", caller)
@@ -20,10 +20,10 @@ func (d *Desk) AcceptLoss(ctx context.Context, caller string, shards []cloakroom
 // Wiped takes an operator's word that the disk of a removed node is empty.
 func (d *Desk) Wiped(ctx context.Context, name string) error { return d.cluster.Wiped(ctx, name) }
 
-func lossesOf(losses []cluster.Loss) []operator.Loss {
-	list := make([]operator.Loss, len(losses))
+func lossesOf(losses []cluster.Loss) []sysapi.Loss {
+	list := make([]sysapi.Loss, len(losses))
 	for i, l := range losses {
-		list[i] = operator.Loss{Shard: int(l.Shard), Had: l.Had, Kept: l.Kept, Stopped: l.Stands}
+		list[i] = sysapi.Loss{Shard: int(l.Shard), Had: l.Had, Kept: l.Kept, Stopped: l.Stands}
 	}
 	return list
 }

@@ -8,12 +8,12 @@ import (
 	"cloakroom/cluster"
 	"cloakroom/cluster/cert"
 	"cloakroom/cluster/directory"
-	"cloakroom/node/operator"
+	"cloakroom/internal/sysapi"
 )
 
 // Nodes lists the nodes of the cluster, removed ones included, as this one sees
 // them.
-func (d *Desk) Nodes(ctx context.Context) ([]operator.Node, error) {
+func (d *Desk) Nodes(ctx context.Context) ([]sysapi.Node, error) {
 	if d.cluster == nil {
 		return nil, cloakroom.ErrStarting
 	}
@@ -21,12 +21,14 @@ func (d *Desk) Nodes(ctx context.Context) ([]operator.Node, error) {
 	for _, node := range d.cluster.Leaders() {
 		leads[node]++
 	}
-	list := make([]operator.Node, 0, len(view.Nodes))
+	list := make([]sysapi.Node, 0, len(view.Nodes))
 	for i := range view.Nodes {
 		info := &view.Nodes[i]
-		node := operator.Node{Name: info.Name, State: info.State.String(), Address: info.Address, API: info.API, Zone: info.Zone,
+		c := conditions[info.Name]
+		node := sysapi.Node{Name: info.Name, State: info.State.String(), Address: info.Address, API: info.API, Zone: info.Zone,
 			Fingerprint: keyFingerprint(info.Key), Alive: d.cluster.Alive(info.Name), Here: info.Name == d.cfg.Name,
-			Boot: info.Started(), Replicas: view.Holds(info.Name), Leads: leads[info.Name], Waits: d.cfg.Door.Waits(info), Condition: conditions[info.Name]}
+			Boot: info.Started(), Replicas: view.Holds(info.Name), Leads: leads[info.Name], Waits: d.cfg.Door.Waits(info),
+			Version: c.Version, Level: c.Level, DiskFree: c.DiskFree, DiskLow: c.DiskLow, MemoryFree: c.MemoryFree, MemoryLow: c.MemoryLow}
 		if info.State == directory.Draining {
 			status, err := d.cluster.DrainStatus(info.Name)
 			if err != nil {
@@ -49,8 +51,8 @@ func keyFingerprint(key directory.Digest) string {
 }
 
 // drainOf says for people how far a drain is.
-func drainOf(s *cluster.DrainStatus) *operator.Drain {
-	d := &operator.Drain{LeadersOnly: s.LeadersOnly, Done: s.Done, Left: s.Replicas, Nowhere: len(s.Stuck) > 0}
+func drainOf(s *cluster.DrainStatus) *sysapi.Drain {
+	d := &sysapi.Drain{LeadersOnly: s.LeadersOnly, Done: s.Done, Left: s.Replicas, Nowhere: len(s.Stuck) > 0}
 	switch {
 	case s.LeadersOnly:
 		d.Left = s.Leads

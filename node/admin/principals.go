@@ -13,7 +13,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
-	"cloakroom/node/operator"
+	"cloakroom/internal/sysapi"
 	"cloakroom/securemem"
 )
 
@@ -22,40 +22,40 @@ const requestLife = 7 * 24 * time.Hour
 
 // Ask asks for a principal. Where nobody else has to approve it, it is approved
 // immediately, in the name of the caller; only there the node may draw its token.
-func (d *Desk) Ask(ctx context.Context, caller string, want operator.Grant) (operator.Asked, error) {
+func (d *Desk) Ask(ctx context.Context, caller string, want sysapi.Grant) (sysapi.Asked, error) {
 	view := d.cluster.Directory()
 	grant, err := d.grantFrom(view, &want)
 	if err != nil {
-		return operator.Asked{}, err
+		return sysapi.Asked{}, err
 	}
 	alone := !view.NeedsSecond(&grant)
 	hash, token, err := d.tokenOf(want.TokenHash, alone)
 	if err != nil {
-		return operator.Asked{}, err
+		return sysapi.Asked{}, err
 	}
 	now := d.cfg.Now()
 	ask := directory.Request{Name: want.Name, Grant: grant, Token: hash, Credential: d.callers.CredentialOf(hash),
 		By: caller, At: now.Unix(), Expires: now.Add(requestLife).Unix()}
 	if err := d.insist(ctx, &directory.Command{RequestPrincipal: &ask}); err != nil {
-		return operator.Asked{}, err
+		return sysapi.Asked{}, err
 	}
 	view = d.cluster.Directory()
 	waits := view.RequestNamed(want.Name) // the lists of its grant in their order
 	if waits == nil || waits.Token != hash {
-		return operator.Asked{}, cloakroom.Because(cloakroom.ErrConflict, "somebody took the request back, or approved it")
+		return sysapi.Asked{}, cloakroom.Because(cloakroom.ErrConflict, "somebody took the request back, or approved it")
 	}
 	if !alone {
-		return operator.Asked{Name: want.Name, Hash: hashText(view.RequestHash(waits)), Expires: moment(waits.Expires)}, nil
+		return sysapi.Asked{Name: want.Name, Hash: hashText(view.RequestHash(waits)), Expires: moment(waits.Expires)}, nil
 	}
 	err = d.insist(ctx, &directory.Command{ApprovePrincipal: &directory.ApprovePrincipal{
 		Name: want.Name, Hash: view.RequestHash(waits), By: caller, At: now.Unix()}})
 	if errors.Is(err, cloakroom.ErrOutcomeUnknown) && token != "" {
-		return operator.Asked{}, cloakroom.Because(err, "if it is in the list of principals now, its token is lost: revoke it and ask for another name")
+		return sysapi.Asked{}, cloakroom.Because(err, "if it is in the list of principals now, its token is lost: revoke it and ask for another name")
 	}
 	if err != nil {
-		return operator.Asked{}, err
+		return sysapi.Asked{}, err
 	}
-	return operator.Asked{Name: want.Name, Token: token}, nil
+	return sysapi.Asked{Name: want.Name, Token: token}, nil
 }
 
 // tokenOf reads the hash of the token that whoever is to have it has drawn.
@@ -155,14 +155,14 @@ func (d *Desk) direct(ctx context.Context, cmd *directory.Command) error {
 }
 
 // Principals lists all there are, revoked ones included, by name.
-func (d *Desk) Principals(context.Context) ([]operator.Principal, error) {
+func (d *Desk) Principals(context.Context) ([]sysapi.Principal, error) {
 	if err := d.cfg.Stage.Unsealed(); err != nil {
 		return nil, err
 	}
 	view, now := d.cluster.Directory(), d.cfg.Now().Unix()
-	list := make([]operator.Principal, len(view.Principals))
+	list := make([]sysapi.Principal, len(view.Principals))
 	for i, p := range view.Principals {
-		list[i] = operator.Principal{Grant: namedGrant(view, p.Name, &p.Grant), State: principalState(p, now)}
+		list[i] = sysapi.Principal{Grant: namedGrant(view, p.Name, &p.Grant), State: principalState(p, now)}
 	}
 	return list, nil
 }
@@ -184,17 +184,17 @@ func principalState(p *directory.Principal, now int64) string {
 }
 
 // Requests lists what waits to be approved, by name.
-func (d *Desk) Requests(context.Context) ([]operator.Request, error) {
+func (d *Desk) Requests(context.Context) ([]sysapi.Request, error) {
 	if err := d.cfg.Stage.Unsealed(); err != nil {
 		return nil, err
 	}
 	view, now := d.cluster.Directory(), d.cfg.Now().Unix()
-	var list []operator.Request
+	var list []sysapi.Request
 	for _, q := range view.Requests {
 		if q.Expires > now {
 			grant := namedGrant(view, q.Name, &q.Grant)
 			grant.TokenHash = hashText(q.Token)
-			list = append(list, operator.Request{Principal: grant,
+			list = append(list, sysapi.Request{Principal: grant,
 				Hash: hashText(view.RequestHash(q)), By: q.By, At: moment(q.At), Expires: moment(q.Expires)})
 		}
 	}

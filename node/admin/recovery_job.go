@@ -12,6 +12,7 @@ import (
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/problem"
+	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
 	"cloakroom/node/folder"
 	"cloakroom/node/operator"
@@ -28,16 +29,16 @@ type recoveryJob struct {
 	confirmed chan struct{}
 
 	mu    sync.Mutex
-	state operator.RecoveryProgress
+	state sysapi.RecoveryProgress
 }
 
-func (j *recoveryJob) progress() operator.RecoveryProgress {
+func (j *recoveryJob) progress() sysapi.RecoveryProgress {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.state
 }
 
-func (j *recoveryJob) tell(p operator.RecoveryProgress) {
+func (j *recoveryJob) tell(p sysapi.RecoveryProgress) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.state = p
@@ -62,12 +63,12 @@ func (j *recoveryJob) stop() {
 }
 
 // startRecovery begins a job. keys is the hash of the keyring that the custodians opened.
-func (d *Desk) startRecovery(order operator.RecoveryOrder, ticket string, keys [32]byte) *recoveryJob {
+func (d *Desk) startRecovery(order sysapi.RecoveryOrder, ticket string, keys [32]byte) *recoveryJob {
 	ctx, cancel := context.WithCancel(d.ctx)
-	j := &recoveryJob{ticket: ticket, cancel: cancel, confirmed: make(chan struct{}), state: operator.RecoveryProgress{State: operator.Planning}}
+	j := &recoveryJob{ticket: ticket, cancel: cancel, confirmed: make(chan struct{}), state: sysapi.RecoveryProgress{State: operator.Planning}}
 	j.running.Go(func() { // ends with ctx
 		err := d.runRecovery(ctx, j, order, keys)
-		end := operator.RecoveryProgress{State: operator.Recovered, Plan: j.progress().Plan}
+		end := sysapi.RecoveryProgress{State: operator.Recovered, Plan: j.progress().Plan}
 		if err != nil {
 			end.State, end.Error = operator.Failed, err.Error()
 			if why, told := err.(interface{ Detail() string }); told {
@@ -87,7 +88,7 @@ const (
 	seedPatience = 15 * time.Minute
 )
 
-func (d *Desk) runRecovery(ctx context.Context, j *recoveryJob, order operator.RecoveryOrder, keys [32]byte) error {
+func (d *Desk) runRecovery(ctx context.Context, j *recoveryJob, order sysapi.RecoveryOrder, keys [32]byte) error {
 	if !wait.Until(ctx, time.Minute, func() bool { return d.cfg.Stage.Unsealed() == nil }) {
 		return errors.New("this node does not come up: its log says why")
 	}
@@ -99,7 +100,7 @@ func (d *Desk) runRecovery(ctx context.Context, j *recoveryJob, order operator.R
 	if err != nil {
 		return err
 	}
-	j.tell(operator.RecoveryProgress{State: operator.Planned, Plan: planOf(plan, d.cluster.LeasesLeft(plan))})
+	j.tell(sysapi.RecoveryProgress{State: operator.Planned, Plan: planOf(plan, d.cluster.LeasesLeft(plan))})
 	select {
 	case <-j.confirmed:
 	case <-time.After(recovery.Patience):
@@ -122,7 +123,7 @@ func (d *Desk) runRecovery(ctx context.Context, j *recoveryJob, order operator.R
 }
 
 // planRecovery finds the backup, if the order names one, and has the plan made.
-func (d *Desk) planRecovery(ctx context.Context, order operator.RecoveryOrder) (*cluster.Plan, error) {
+func (d *Desk) planRecovery(ctx context.Context, order sysapi.RecoveryOrder) (*cluster.Plan, error) {
 	from := cluster.Recovery{Gone: order.Gone}
 	if order.From != "" {
 		whose, err := folder.Look(d.cfg.Folder.FS(), order.From)
@@ -149,10 +150,10 @@ func (d *Desk) recovered(plan *cluster.Plan) bool {
 }
 
 // planOf says a plan for operators.
-func planOf(p *cluster.Plan, wait time.Duration) *operator.RecoveryPlan {
-	told := &operator.RecoveryPlan{Alone: p.Alone, Shards: []operator.ShardPlan{}, Newest: p.Newest.UTC(), WaitSec: int(wait.Round(time.Second).Seconds()), Warnings: slices.Clone(p.Warnings)}
+func planOf(p *cluster.Plan, wait time.Duration) *sysapi.RecoveryPlan {
+	told := &sysapi.RecoveryPlan{Alone: p.Alone, Shards: []sysapi.ShardPlan{}, Newest: p.Newest.UTC(), WaitSec: int(wait.Round(time.Second).Seconds()), Warnings: slices.Clone(p.Warnings)}
 	for _, f := range p.Shards {
-		shard := operator.ShardPlan{Shard: int(f.Shard), Had: f.Had, Kept: int(f.Copy.Subjects), Node: f.Node, Backup: f.Backup != ""}
+		shard := sysapi.ShardPlan{Shard: int(f.Shard), Had: f.Had, Kept: int(f.Copy.Subjects), Node: f.Node, Backup: f.Backup != ""}
 		if f.Copy.Time > 0 {
 			shard.Newest = time.UnixMilli(f.Copy.Time).UTC()
 		}

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"cloakroom"
+	"cloakroom/internal/sysapi"
 	"cloakroom/node/operator"
 	"cloakroom/node/stage"
 	"cloakroom/securemem/recovery"
@@ -19,26 +20,26 @@ type recovering struct {
 	mu        sync.Mutex
 	gathering *recovery.Gathering // nil before the first share
 	file      []byte              // the keyring file it is for
-	order     operator.RecoveryOrder
+	order     sysapi.RecoveryOrder
 	job       *recoveryJob // of the last order that had all its shares
 }
 
 // OrderRecovery takes one share, in guarded memory. With the last one needed it unseals the
 // node if that is sealed, and begins to plan.
-func (d *Desk) OrderRecovery(_ context.Context, order operator.RecoveryOrder, share []byte) (operator.RecoveryShares, error) {
+func (d *Desk) OrderRecovery(_ context.Context, order sysapi.RecoveryOrder, share []byte) (sysapi.RecoveryShares, error) {
 	r := &d.recovering
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	gathering, file, err := d.gatheringFor(order)
 	if err != nil {
-		return operator.RecoveryShares{}, err
+		return sysapi.RecoveryShares{}, err
 	}
 	have, seed, err := gathering.Offer(share)
 	if err != nil {
-		return operator.RecoveryShares{}, err // a gathering without a share holds nothing
+		return sysapi.RecoveryShares{}, err // a gathering without a share holds nothing
 	}
 	status := d.cfg.Door.UnsealStatus(have)
-	told := operator.RecoveryShares{Given: status.Given, Needed: status.Needed, LapsesSec: status.LapsesSec}
+	told := sysapi.RecoveryShares{Given: status.Given, Needed: status.Needed, LapsesSec: status.LapsesSec}
 	if r.gathering != nil && r.gathering != gathering {
 		told.Anew = r.gathering.Progress().Have > 0
 		r.gathering.Close()
@@ -61,7 +62,7 @@ func (d *Desk) OrderRecovery(_ context.Context, order operator.RecoveryOrder, sh
 }
 
 // gatheringFor returns where a share for that order goes. The mutex of recovering is held.
-func (d *Desk) gatheringFor(order operator.RecoveryOrder) (*recovery.Gathering, []byte, error) {
+func (d *Desk) gatheringFor(order sysapi.RecoveryOrder) (*recovery.Gathering, []byte, error) {
 	r := &d.recovering
 	switch at := d.cfg.Stage.Get(); {
 	case d.ctx.Err() != nil || at == stage.Opening:
@@ -78,12 +79,12 @@ func (d *Desk) gatheringFor(order operator.RecoveryOrder) (*recovery.Gathering, 
 
 // FollowRecovery tells how far the recovery of that ticket is. With confirm its plan is
 // carried out.
-func (d *Desk) FollowRecovery(ticket string, confirm bool) (operator.RecoveryProgress, error) {
+func (d *Desk) FollowRecovery(ticket string, confirm bool) (sysapi.RecoveryProgress, error) {
 	r := &d.recovering
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.job == nil || subtle.ConstantTimeCompare([]byte(ticket), []byte(r.job.ticket)) != 1 {
-		return operator.RecoveryProgress{}, cloakroom.Because(cloakroom.ErrState, "this node knows no recovery of that ticket: give it the shares again")
+		return sysapi.RecoveryProgress{}, cloakroom.Because(cloakroom.ErrState, "this node knows no recovery of that ticket: give it the shares again")
 	}
 	if confirm {
 		r.job.confirm()

@@ -9,7 +9,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
-	"cloakroom/node/operator"
+	"cloakroom/internal/sysapi"
 )
 
 // shared is a setting of the whole cluster, as its operators see it.
@@ -126,18 +126,18 @@ func setForget(s *directory.Settings, value string) error {
 }
 
 // Settings lists what all nodes of the cluster have in common.
-func (d *Desk) Settings(context.Context) ([]operator.Setting, error) {
+func (d *Desk) Settings(context.Context) ([]sysapi.Setting, error) {
 	if d.cluster == nil || d.cluster.Directory().Epoch == 0 {
 		return nil, cloakroom.ErrStarting
 	}
 	view := d.cluster.Directory()
-	var list []operator.Setting
+	var list []sysapi.Setting
 	for _, s := range sharedSettings() {
 		fixed := s.fixed
 		if s.final != nil {
 			fixed = s.final(view)
 		}
-		list = append(list, operator.Setting{Name: s.name, Value: s.text(view), Fixed: fixed})
+		list = append(list, sysapi.Setting{Name: s.name, Value: s.text(view), Fixed: fixed})
 	}
 	return list, nil
 }

@@ -8,14 +8,14 @@ import (
 	"sync"
 
 	"cloakroom/cluster/directory"
-	"cloakroom/node/operator"
+	"cloakroom/internal/sysapi"
 	"cloakroom/node/stage"
 )
 
 // Public is what anybody may know who reaches the side door.
-func (d *Desk) Public() operator.Public {
+func (d *Desk) Public() sysapi.Public {
 	at := d.cfg.Stage.Get()
-	p := operator.Public{
+	p := sysapi.Public{
 		Version: d.cfg.Version, Node: d.cfg.Name, Stage: at.String(),
 		Sealed: at == stage.Sealed || at == stage.Pending, Ready: at == stage.Ready && d.cfg.Able() == nil,
 		Fingerprint: d.cfg.Door.Fingerprint(),
@@ -49,7 +49,7 @@ func (d *Desk) Ready(verbose bool) ([]byte, error) {
 	all := d.cluster.Status()
 	return json.Marshal(struct {
 		Ready bool `json:"ready"`
-		groupsStatus
+		sysapi.GroupsStatus
 	}{true, groups(&all)})
 }
 
@@ -86,14 +86,15 @@ func (d *Desk) status() status {
 		Version: d.cfg.Version, Go: runtime.Version(), Cluster: view.ClusterID.String(), Ready: d.cfg.Able() == nil,
 		Nodes:    nodesOf(view, &all),
 		Recovery: view.Settings.RecoveryMode, Schema: view.Schema.Epoch, Keyring: d.keys.Version(),
-		Ledger:       all.Erasures,
-		Losses:       lossesOf(d.cluster.Losses()),
-		Unwiped:      d.cluster.Unwiped(),
-		Memory:       d.cfg.Memory.Status(),
-		Arena:        arenaStatus{arena.Limit, arena.Limit - d.cfg.SpareMemory, arena.Mapped, arena.Used, arena.Free, arena.Fragmentation},
-		Pool:         poolStatus{pool.Total, pool.InUse, pool.Waiting, pool.Refused},
-		Audit:        auditStatus{log.Entries, log.Denied, log.Lost},
-		groupsStatus: groups(&all),
+		Ledger:  all.Erasures,
+		Losses:  lossesOf(d.cluster.Losses()),
+		Unwiped: d.cluster.Unwiped(),
+		Memory:  d.cfg.Memory.Status(),
+		Arena: sysapi.ArenaStatus{Limit: arena.Limit, Deposits: arena.Limit - d.cfg.SpareMemory,
+			Mapped: arena.Mapped, Used: arena.Used, Free: arena.Free, Fragmentation: arena.Fragmentation},
+		Pool:         sysapi.PoolStatus{Total: pool.Total, InUse: pool.InUse, Waiting: pool.Waiting, Refused: pool.Refused},
+		Audit:        sysapi.AuditStatus{Entries: log.Entries, Denied: log.Denied, Lost: log.Lost},
+		GroupsStatus: groups(&all),
 	}
 	for i := range s.Shards {
 		s.Subjects += s.Shards[i].Subjects

@@ -285,7 +285,7 @@ func (f *fakeService) SetSchema(_ context.Context, req *Request, body []byte) ([
 	return []byte(`{"epoch":2,"fields":[]}`), f.called(req)
 }
 
-func (f *fakeService) PublicKeys() []byte { return []byte(`{"keys":[]}`) }
+func (f *fakeService) PublicKeys() ([]byte, error) { return []byte(`{"keys":[]}`), nil }
 
 func (f *fakeService) Status(_ context.Context, req *Request) ([]byte, error) {
 	group := `"leading":true,"generation":1,"term":2,"applied":3,"log_bytes":4,"majority":true,"tolerates":0,"role":"leader","members":[],"lag":0`

@@ -78,8 +78,9 @@ type Service interface {
 	// takes the place of why.
 	Refused(ctx context.Context, req *Request, call string, why error) error
 
-	// PublicKeys returns the public signing keys, present and past, as JSON.
-	PublicKeys() []byte
+	// PublicKeys returns the public signing keys, present and past, as JSON. A node
+	// without its keys returns an error.
+	PublicKeys() ([]byte, error)
 	// Status returns the operator's view of the node, as JSON.
 	Status(ctx context.Context, req *Request) ([]byte, error)
 	// Ready reports whether this node can answer; body is JSON for

@@ -35,7 +35,13 @@ func (x *exchange) setSchema() error {
 }
 
 // keys serves GET /v1/keys.
-func (x *exchange) keys() error { return x.sendJSON(x.server.service.PublicKeys()) }
+func (x *exchange) keys() error {
+	content, err := x.server.service.PublicKeys()
+	if err != nil {
+		return err
+	}
+	return x.sendJSON(content)
+}
 
 // status serves GET /v1/sys/status.
 func (x *exchange) status() error {

@@ -8,8 +8,8 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/sysapi"
 	"cloakroom/node/folder"
-	"cloakroom/node/operator"
 	"cloakroom/node/stage"
 	"cloakroom/securemem"
 	"cloakroom/securemem/hybrid"
@@ -21,19 +21,19 @@ import (
 // the keyring file of this node and gives it the keys. A share that does not
 // help is [cloakroom.ErrShare], with the reason, and changes nothing. A node
 // that has its keys says so and looks at no share.
-func (d *Door) Unseal(_ context.Context, share []byte) (operator.UnsealStatus, error) {
+func (d *Door) Unseal(_ context.Context, share []byte) (sysapi.UnsealStatus, error) {
 	switch d.cfg.Stage.Get() {
 	case stage.Sealed, stage.Pending:
 	case stage.Starting, stage.Ready:
-		return operator.UnsealStatus{}, nil
+		return sysapi.UnsealStatus{}, nil
 	default:
-		return operator.UnsealStatus{Sealed: true}, cloakroom.Because(cloakroom.ErrState, "this node is "+d.cfg.Stage.Get().String()+" and has no keys to unseal")
+		return sysapi.UnsealStatus{Sealed: true}, cloakroom.Because(cloakroom.ErrState, "this node is "+d.cfg.Stage.Get().String()+" and has no keys to unseal")
 	}
 	u := &d.unsealing
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if err := d.beginUnseal(); err != nil {
-		return operator.UnsealStatus{Sealed: true}, err
+		return sysapi.UnsealStatus{Sealed: true}, err
 	}
 	have, seed, err := u.gathering.Offer(share)
 	status := d.UnsealStatus(have)
@@ -108,22 +108,22 @@ func (d *Door) damagedKeyring(err error) error {
 }
 
 // UnsealProgress tells how far an unseal is.
-func (d *Door) UnsealProgress() operator.UnsealStatus {
+func (d *Door) UnsealProgress() sysapi.UnsealStatus {
 	u := &d.unsealing
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if at := d.cfg.Stage.Get(); at != stage.Sealed && at != stage.Pending {
-		return operator.UnsealStatus{}
+		return sysapi.UnsealStatus{}
 	}
 	if d.beginUnseal() != nil {
-		return operator.UnsealStatus{Sealed: true}
+		return sysapi.UnsealStatus{Sealed: true}
 	}
 	return d.UnsealStatus(u.gathering.Progress())
 }
 
 // UnsealStatus says for operators how far a gathering is.
-func (d *Door) UnsealStatus(p recovery.Progress) operator.UnsealStatus {
-	s := operator.UnsealStatus{Sealed: true, Given: p.Have, Needed: p.Threshold}
+func (d *Door) UnsealStatus(p recovery.Progress) sysapi.UnsealStatus {
+	s := sysapi.UnsealStatus{Sealed: true, Given: p.Have, Needed: p.Threshold}
 	if !p.Until.IsZero() {
 		s.LapsesSec = max(int(p.Until.Sub(d.cfg.Now()).Round(time.Second)/time.Second), 1)
 	}
