@@ -33,8 +33,8 @@ func sinks(c *Config, _ *rig) {
 	c.OpenBatch = c.SealBatch
 }
 
-// BenchmarkImport is a batch deposit of 10,000 subjects: 625 commands of about
-// 400 bytes to each of 16 shards at once.
+// BenchmarkImport is a batch deposit of 10,000 subjects: 625 commands of about 400 bytes
+// to each of 16 shards at the same time.
 func BenchmarkImport(b *testing.B) {
 	r := open(b, sinks)
 	var cmds []command.Command

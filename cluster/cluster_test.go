@@ -184,3 +184,10 @@ func TestSeventeenGroupsStartAtOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestTheOnlyNodeIsNotSafeToStop(t *testing.T) {
+	alone := open(t, nil)
+	if safe, why := alone.SafeToStop(alone.cfg.Node); safe || len(why) != 1 {
+		t.Errorf("got %v, %v", safe, why)
+	}
+}

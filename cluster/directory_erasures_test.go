@@ -127,8 +127,8 @@ func TestErasuresSurviveTheDeathOfTheDirectorysLeader(t *testing.T) {
 	})
 }
 
-// entriesAtOnce records that many erasures at once and returns how many
-// entries of the directory's log they took, barriers included.
+// entriesAtOnce records that many erasures at the same time and returns how many entries
+// of the directory's log they took, barriers included.
 func entriesAtOnce(t testing.TB, h *house, n *resident, first, count uint64) int {
 	leader := h.node(h.whoDecides())
 	before := leader.Status().Directory.Applied
@@ -144,8 +144,8 @@ func entriesAtOnce(t testing.TB, h *house, n *resident, first, count uint64) int
 	return int(leader.Status().Directory.Applied - before)
 }
 
-// 256 erasures that come at once go together: the first alone, while it is on
-// its way the others gather.
+// 256 erasures that come at the same time go together: the first alone, while it is on its
+// way the others gather.
 func TestManyErasuresTakeFewEntries(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newHouse(t, 3, 1, nil)
@@ -247,8 +247,8 @@ func TestErasuresWaitForAMajority(t *testing.T) {
 	})
 }
 
-// BenchmarkErasuresAtOnce is 256 erasures that come at once, by the
-// directory's leader or by another node.
+// BenchmarkErasuresAtOnce is 256 erasures that come at the same time, by the directory's
+// leader or by another node.
 func BenchmarkErasuresAtOnce(b *testing.B) {
 	h := newHouseOver(b, peer.TCP(), 3, 1, nil)
 	leader, serial := h.whoDecides(), uint64(1)

@@ -49,7 +49,7 @@ func TestANearlyFullDiskTakesWhatCannotWait(t *testing.T) {
 		defer cancel()
 		_, err := n1.ProposeDirectory(ctx, &directory.Command{PutDomain: &directory.PutDomain{Name: "during"}})
 		if !errors.Is(err, cloakroom.ErrUnavailable) || ctx.Err() != nil || !strings.Contains(err.Error(), "n1 leads the directory, and its folder has 100 MiB left") {
-			t.Errorf("a change: got %v, want unavailable at once, and whose disk it is", err)
+			t.Errorf("a change: got %v, want unavailable immediately, and whose disk it is", err)
 		}
 		if err := n1.RecordErasure(ctx, directory.Erasure{Subject: cloakroom.Token{1}, Shard: 1, Generation: 1, Index: 7}); err != nil {
 			t.Errorf("an erasure: %v", err)
@@ -71,8 +71,8 @@ func TestANearlyFullDiskTakesWhatCannotWait(t *testing.T) {
 	})
 }
 
-// A change that another node asks for is refused at once, too, and names the node whose
-// disk it is. It used to look for another leader until its time was over.
+// A change that another node asks for is refused immediately, too, and names the node
+// whose disk it is. It used to look for another leader until its time was over.
 func TestAFullDiskIsNamedElsewhere(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h, fsys := newNarrowHouse(t, 3, 1)

@@ -17,7 +17,7 @@ import (
 // or as the tests seal it.
 func (w *wreck) holders() (nodes []string) {
 	value := []byte("<value 1>")
-	sealed := seal(nil, 0, 1, value)
+	sealed, _ := seal(nil, 0, 1, value)
 	sealed = sealed[len(sealed)-len(value):]
 	for name, fsys := range w.cellar.disks {
 		if slices.ContainsFunc(fsys.Files(), func(file string) bool {

@@ -5,33 +5,7 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"cloakroom/cluster/disk/disktest"
-	"cloakroom/cluster/replica"
 )
-
-// diskCopy is what a node had on its disk, and whose logs those were.
-type diskCopy struct {
-	disk                *disktest.FS
-	boot, seen, counted uint64
-	directory, shard    replica.Identity
-}
-
-// copyOf copies the disk of a node that runs, as a backup of its machine does.
-func (c *cellar) copyOf(n *resident) *diskCopy {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	fs := c.disks[n.name]
-	return &diskCopy{disk: fs.Crash(len(fs.Ops()), disktest.Everything()), boot: c.boots[n.name], seen: c.seen[n.name], counted: c.counted[n.name],
-		directory: n.group(0).member.Load().self, shard: n.group(1).member.Load().self}
-}
-
-// putBack puts a copy in the place of a node's disk.
-func (c *cellar) putBack(name string, old *diskCopy) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.disks[name], c.boots[name], c.seen[name], c.counted[name] = old.disk, old.boot, old.seen, old.counted
-}
 
 // putShardsBack puts back the folder of the shards alone.
 func (c *cellar) putShardsBack(t *testing.T, name string, old *diskCopy) {

@@ -340,7 +340,7 @@ func (d *deafOnce) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return d.Carrier.Dial(ctx, addr)
 }
 
-// Of several that start at once under one free name, one gets it.
+// Of several that start at the same time under one free name, one gets it.
 func TestARaceForAName(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newHouse(t, 1, 1, nil)

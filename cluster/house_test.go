@@ -84,9 +84,7 @@ func (h *house) config(name string, memory *securemem.Memory) Config {
 		Settings:  directory.Settings{Replication: 3, RecoveryMode: "none", LeaseMillis: 3000},
 		LogBudget: 1 << 20,
 		MapLog:    func(n int) ([]byte, error) { return memory.MapPlain("log", n) }, UnmapLog: memory.UnmapPlain,
-		SealBatch: func(dst []byte, group, generation uint32, batch []byte) ([]byte, error) {
-			return seal(dst, group, generation, batch), nil
-		},
+		SealBatch:    seal,
 		OpenBatch:    unseal,
 		RecordMemory: memory.Arena().Free,
 		Machine: func(id cloakroom.ShardID) (Machine, error) {
@@ -273,4 +271,46 @@ func (n *resident) look(ctx context.Context, shard cloakroom.ShardID, serial uin
 		return "", err
 	}
 	return string(got.At(0)), nil
+}
+
+// all starts several nodes together.
+func (h *house) all(names ...string) {
+	h.t.Helper()
+	var wg sync.WaitGroup
+	for _, name := range names {
+		wg.Go(func() { h.start(name) })
+	}
+	wg.Wait()
+}
+
+// decide has the directory carry out a command that may be given twice.
+func (h *house) decide(by string, cmd *directory.Command) {
+	h.t.Helper()
+	h.await("the directory decides", func() (bool, string) {
+		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+		defer cancel()
+		err := h.node(by).step(ctx, cmd)
+		return err == nil || errors.Is(err, cloakroom.ErrNotFound), fmt.Sprint(err)
+	})
+}
+
+// named adds a domain, to see whether the directory remembers.
+func (n *resident) named(t testing.TB, name string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	for {
+		err := n.Order(ctx, &directory.Command{PutDomain: &directory.PutDomain{Name: name}})
+		if err == nil || n.remembers(name) { // it was said twice
+			return
+		}
+		if !errors.Is(err, cloakroom.ErrOutcomeUnknown) || ctx.Err() != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func (n *resident) remembers(name string) bool {
+	_, there := n.Directory().Domain([]byte(name))
+	return there
 }

@@ -1,9 +1,9 @@
 package cluster
 
 import (
-	"bytes"
 	"context"
 	"log/slog"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -11,19 +11,19 @@ import (
 	"cloakroom/securemem"
 )
 
-// Two of three logs that are damaged at once are the directory's end, and no
+// Two of three logs that are damaged at the same time are the directory's end, and no
 // reason to wait in silence.
 func TestADirectoryThatLostItsMajoritySaysSo(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		f := newFolders(t)
-		h := newHouse(t, 3, 1, f.change)
+		f := newCellar(t)
+		h := newHouse(t, 3, 1, f.directoryOnly)
 		f.settle(h)
 		for _, name := range h.names() {
 			h.kill(name)
 		}
-		h.damage(f, "n2")
-		h.damage(f, "n3")
-		told := &alarm{word: []byte("came back without their logs"), rung: make(chan struct{})}
+		f.damage(t, "n2")
+		f.damage(t, "n3")
+		told := &journal{}
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		var all sync.WaitGroup
@@ -47,26 +47,14 @@ func TestADirectoryThatLostItsMajoritySaysSo(t *testing.T) {
 				}
 			})
 		}
-		select {
-		case <-told.rung:
-		case <-time.After(60 * time.Second):
+		said := func() bool { return strings.Contains(told.String(), "came back without their logs") }
+		for second := 0; second < 60 && !said(); second++ {
+			passes(time.Second)
+		}
+		if !said() {
 			t.Error("nobody says what is wrong")
 		}
 		cancel()
 		all.Wait()
 	})
-}
-
-// alarm is a log that rings when it has a word in it.
-type alarm struct {
-	word []byte
-	rung chan struct{}
-	once sync.Once
-}
-
-func (a *alarm) Write(line []byte) (int, error) {
-	if bytes.Contains(line, a.word) {
-		a.once.Do(func() { close(a.rung) })
-	}
-	return len(line), nil
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"cloakroom"
+	"cloakroom/cluster/replica"
 	"cloakroom/cluster/wire"
 )
 
@@ -41,4 +42,22 @@ func TestANodeThatEndsTakesNoLead(t *testing.T) {
 			return leader == third, fmt.Sprint(leader, " leads")
 		})
 	})
+}
+
+// A lead that is being handed over refuses entries for a moment, also if the
+// hand-over fails and the replica leads on: whoever is refused must ask again,
+// not give up.
+func TestAHandOverThatFailsFailsNoRequest(t *testing.T) {
+	r := open(t, nil)
+	m, _ := r.dir.lead()
+	if m == nil {
+		t.Fatal("alone, and does not lead")
+	}
+	refusal := fmt.Errorf("propose: %w", replica.ErrTransferring)
+	if err := moved(m, refusal); !errors.Is(err, errMoved) {
+		t.Errorf("got %v, want it tried again", err)
+	}
+	if err := moved(m, cloakroom.ErrUnavailable); errors.Is(err, errMoved) {
+		t.Errorf("any other refusal of a leader: %v", err)
+	}
 }

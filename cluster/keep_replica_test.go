@@ -86,7 +86,7 @@ func TestJoinersThatDontGetIn(t *testing.T) {
 		if nodes := h.node("n1").Directory().Nodes; len(nodes) != 1 {
 			t.Errorf("nodes: %v", nodes)
 		}
-		h.patience = 20 * time.Second // it hears a word at once
+		h.patience = 20 * time.Second // it hears a word immediately
 		try("another generation", cloakroom.ErrConflict, func(cfg *Config) { cfg.Generation = 2 })
 	})
 }

@@ -71,9 +71,9 @@ func TestOnlyANodeWithTheKeysIsRegistered(t *testing.T) {
 	})
 }
 
-// Who led the directory counted each registered life as heard when he started
-// himself: so the copy of a folder from long ago got the keys from him, for as
-// long as that was lately, and no custodian was asked.
+// The leader of the directory counted each registered life as heard when it started
+// himself: so the copy of a folder from long ago got the keys from him, for as long as
+// that was lately, and no custodian was asked.
 func TestALifeThatWasNeverHeardDidNotEndLately(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newHouse(t, 1, 1, nil)
@@ -94,7 +94,7 @@ func TestALifeThatWasNeverHeardDidNotEndLately(t *testing.T) {
 	})
 }
 
-// Who has the keys and no join token does not become a node by asking.
+// A caller with the keys and no join token does not become a node by asking.
 func TestANodeThatNobodyRegisteredIsNotLetIn(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newHouse(t, 1, 1, func(_ string, cfg *Config) { cfg.Network.Gate.Unregistered = false })

@@ -7,8 +7,8 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// An entry that an answer has no room for is a gap, told at once: cut off or
-// sent, it would be asked for again for ever.
+// An entry that an answer has no room for is a gap, told immediately: cut off or sent, it
+// would be asked for again for ever.
 func TestAnEntryTooLargeForAnAnswerIsAGap(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newHouse(t, 1, 2, func(_ string, cfg *Config) {

@@ -56,8 +56,8 @@ func onOneThread(b *testing.B) (over func()) {
 	}
 }
 
-// BenchmarkErasure is a write and its barrier, by the leader and by another
-// node, one at a time and many at once.
+// BenchmarkErasure is a write and its barrier, by the leader and by another node, one at a
+// time and many at the same time.
 func BenchmarkErasure(b *testing.B) {
 	h := newHouseOver(b, peer.TCP(), 3, 16, nil)
 	h.awaitLeases()

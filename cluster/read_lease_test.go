@@ -10,6 +10,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/lease"
+	"cloakroom/cluster/wire"
 )
 
 // awaitLeases waits until every replica of every node has a lease.
@@ -159,7 +160,7 @@ func (keepsNothing) Apply(_ uint64, _ []byte, r []command.Result) ([]command.Res
 }
 func (keepsNothing) Restore(io.Reader) error { return nil }
 
-// What is settled is seen by every replica at once.
+// What is settled is seen by every replica immediately.
 func TestSettledIsSeenEverywhere(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newHouse(t, 3, 1, nil)
@@ -369,6 +370,37 @@ func TestReadsGoOnWithoutALeader(t *testing.T) {
 					t.Errorf("a read took %v", took)
 				}
 			}
+		}
+	})
+}
+
+// A replica that takes a snapshot, and is behind by all of it, is granted no
+// lease: no erasure waits for one that could not be used.
+func TestALeaseIsRefusedToWhoIsFarBehind(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		h := newHouse(t, 2, 1, nil)
+		name, _ := h.leaderOf(0)
+		n := h.node(name)
+		m, _ := n.group(1).lead()
+		if m == nil {
+			t.Skip("the lead has moved")
+		}
+		for serial := uint64(1); m.grantIndex() <= leaseLag; serial++ {
+			if err := n.surely(t.Context(), 0, serial, "value"); err != nil {
+				t.Fatal(err)
+			}
+		}
+		ask := func(applied uint64) wire.Code {
+			var reply wire.LeaseReply
+			n.grant(t.Context(), name, &wire.LeaseRequest{Parts: []wire.LeasePart{
+				{Group: 1, Generation: 1, Term: m.replica.Term(), Applied: applied, Replica: m.id}}}, &reply)
+			return reply.Parts[0].Code
+		}
+		if got := ask(0); got != wire.Unavailable {
+			t.Errorf("far behind: %s", got)
+		}
+		if got := ask(m.grantIndex() - 1); got != wire.OK {
+			t.Errorf("near: %s", got)
 		}
 	})
 }

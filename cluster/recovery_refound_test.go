@@ -9,7 +9,7 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// Who was removed as dead may live, cut off, and answer for the shards it had
+// A node that was removed as dead may live, cut off, and answer for the shards it had
 // until the lease of its view is over.
 func TestAShardBeginsAnewWhenARemovedNodeCanServeItNoMore(t *testing.T) {
 	inBubble(t, func(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// All nodes are gone at once, and what was in memory with them. Who was erased before
-// does not come back when somebody deposits the old data again.
+// All nodes are gone at the same time, and what was in memory with them. A subject that
+// was erased before does not come back when somebody deposits the old data again.
 func TestTheErasedStayErasedWhenAShardBeginsAnew(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		const people = 3000 // more than one proposal

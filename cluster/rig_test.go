@@ -128,13 +128,13 @@ type rig struct {
 }
 
 // seal is a stand-in: it marks and masks, and binds group and generation.
-func seal(dst []byte, group, generation uint32, batch []byte) []byte {
+func seal(dst []byte, group, generation uint32, batch []byte) ([]byte, error) {
 	dst = binary.BigEndian.AppendUint32(dst, group)
 	dst = binary.BigEndian.AppendUint32(dst, generation)
 	for _, b := range batch {
 		dst = append(dst, b^0xa5)
 	}
-	return dst
+	return dst, nil
 }
 
 func unseal(dst []byte, group, generation uint32, sealed []byte) ([]byte, error) {
@@ -161,7 +161,7 @@ func open(t testing.TB, change func(*Config, *rig)) *rig {
 			if r.sealFail.Load() {
 				return nil, errors.New("no key")
 			}
-			return seal(dst, group, generation, batch), nil
+			return seal(dst, group, generation, batch)
 		},
 		OpenBatch:    unseal,
 		RecordMemory: func() (int64, int64) { return r.free.Load(), 100 << 20 },

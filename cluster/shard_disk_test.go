@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -17,45 +16,6 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk/disktest"
 )
-
-// cellar is where the nodes of a house keep their logs, those of shards included:
-// disks that can lose what was not durable.
-type cellar struct {
-	*folders
-	disks map[string]*disktest.FS
-}
-
-func newCellar(t testing.TB) *cellar {
-	c := &cellar{folders: newFolders(t), disks: map[string]*disktest.FS{}}
-	for i := range 4 {
-		c.disks[fmt.Sprintf("n%d", i+1)] = disktest.New()
-	}
-	return c
-}
-
-func (c *cellar) change(name string, cfg *Config) {
-	c.folders.change(name, cfg)
-	cfg.Disk.FS, cfg.Disk.Dir, cfg.Disk.Shards = c.disks[name], "/directory", "/shards"
-	cfg.Disk.segment = simSegment
-	cfg.Settings.Level, cfg.Settings.RecoveryMode = 1, directory.Continuous
-	cfg.SignLog = func(sum [32]byte) [32]byte { return sha256.Sum256(append([]byte("key"), sum[:]...)) }
-}
-
-// cut is a power cut of all nodes: what each disk keeps of the things that were
-// under way is drawn.
-func (c *cellar) cut(h *house, draw func(n int) int) {
-	h.t.Helper()
-	ops := map[string]int{}
-	for name, fs := range c.disks {
-		ops[name] = len(fs.Ops())
-	}
-	for _, name := range h.names() {
-		h.kill(name)
-	}
-	for name, fs := range c.disks {
-		c.disks[name] = fs.Crash(ops[name], disktest.Some(draw))
-	}
-}
 
 // writers deposit through all nodes until the function that it returns is called,
 // which returns what was acknowledged.

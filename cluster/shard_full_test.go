@@ -27,7 +27,7 @@ func TestANearlyFullDiskTakesNoDeposits(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		if err := n1.deposit(ctx, 0, 2, "during"); err == nil || errors.Is(err, cloakroom.ErrOutcomeUnknown) || ctx.Err() != nil {
-			t.Errorf("a deposit: got %v, want an error at once", err)
+			t.Errorf("a deposit: got %v, want an error immediately", err)
 		}
 		erase := put(1, 0)
 		erase.Kind, erase.Fields[0].Record = command.Erase, nil

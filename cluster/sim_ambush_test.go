@@ -51,7 +51,7 @@ func drawLateGrant(d *rand.Rand, _ int) simFault {
 		<-time.After(10 * time.Millisecond)
 		s.w.net.SetCut(s.leader.name, n.name, simnet.Hold)
 		<-time.After(between(s.d, 850*time.Millisecond, 980*time.Millisecond))
-		s.w.net.SetCut(n.name, s.leader.name, simnet.Hold) // it must not ask again at once
+		s.w.net.SetCut(n.name, s.leader.name, simnet.Hold) // it must not ask again immediately
 		s.w.net.SetCut(s.leader.name, n.name, simnet.Open)
 		<-time.After(between(s.d, time.Millisecond, 5*time.Millisecond))
 		return s.lonely(n)

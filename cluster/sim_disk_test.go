@@ -17,9 +17,9 @@ import (
 
 const simDiskSeeds = 40
 
-// TestSimulationWithDisks is TestSimulation for clusters that keep the logs of shards
-// on disk: any node may die at any moment, all at once too, and keeps what its disk
-// had made of the writes under way. Disks are full for a while.
+// TestSimulationWithDisks is TestSimulation for clusters that keep the logs of shards on
+// disk: any node may die at any moment, all together too, and keeps what its disk had made
+// of the writes under way. Disks are full for a while.
 func TestSimulationWithDisks(t *testing.T) {
 	seeds, from := simNumber(t, "SIM_SEEDS", simDiskSeeds), simNumber(t, "SIM_FROM", 1)
 	if os.Getenv("SIM_SEEDS") == "" && (testing.Short() || raceEnabled) {

@@ -106,8 +106,8 @@ func (w *simWorld) isolate(node int, cut simnet.Cut) {
 	}
 }
 
-// drawHeldReplies holds back what everybody says to one node, again and again
-// for a little: answers come late and all at once.
+// drawHeldReplies holds back what everybody says to one node, again and again for a
+// little: answers come late and all together.
 func drawHeldReplies(d *rand.Rand, nodes int) simFault {
 	a, hold := d.IntN(nodes), between(d, 100*time.Millisecond, 1500*time.Millisecond)
 	return simFault{lasts: between(d, time.Second, 5*time.Second), what: fmt.Sprintf("replies to n%d held for %v", a+1, hold),

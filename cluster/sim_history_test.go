@@ -114,9 +114,8 @@ func (h *simHistory) refused(subject int, state simState, why string) {
 	h.void[simVersion{subject, state}] = why
 }
 
-// check returns what no order of the operations can explain in which each
-// takes place at once, between its call and its return (Herlihy and Wing,
-// "Linearizability", 1990).
+// check returns what no order of the operations can explain in which each takes place in
+// an instant, between its call and its return (Herlihy and Wing, "Linearizability", 1990).
 func (h *simHistory) check() []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()

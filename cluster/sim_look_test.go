@@ -97,11 +97,11 @@ func (h *simHistory) checkLooks(ops map[int][]simOp) []string {
 	return faults
 }
 
-// misplaced says why no order of a subject's operations has room for l, "" if
-// one has: what it saw must have been written, and have held until a lease
-// before. It may have been seen early: a replica may apply an entry before its
-// leader does, and what nobody was told of yet linearizable reads need not show.
-// After the erasure is acknowledged l must see that at once.
+// misplaced says why no order of a subject's operations has room for l, "" if one has:
+// what it saw must have been written, and have held until a lease before. It may have been
+// seen early: a replica may apply an entry before its leader does, and what nobody was
+// told of yet linearizable reads need not show. After the erasure is acknowledged l must
+// see that immediately.
 func (h *simHistory) misplaced(l simLook, zones []zone, all map[simState]*zone) string {
 	if why, void := h.void[simVersion{l.subject, l.state}]; void {
 		return "it was refused: " + why

@@ -82,7 +82,7 @@ func simNumber(t *testing.T, name string, otherwise int) int {
 	return n
 }
 
-// simMemory is record memory for many worlds at once.
+// simMemory is record memory for many worlds at the same time.
 func simMemory(t testing.TB) *securemem.Memory {
 	t.Helper()
 	memory, err := securemem.Open(securemem.Config{Lock: securemem.LockOff, Limit: 256 << 20})
@@ -227,7 +227,7 @@ func simOrdinary(w *simWorld) {
 func (w *simWorld) recover(d *rand.Rand) {
 	w.net.Heal()
 	w.tell("healed")
-	// Who was silent for long is replaced as dead until he is heard again, and with
+	// A node that was silent for long is replaced as dead until it is heard again, and with
 	// one more left out then no majority would be there.
 	w.until(10*time.Second, w.heard)
 	left := -1

@@ -202,9 +202,7 @@ func (l *simLife) config(found bool) Config {
 		Settings: directory.Settings{Replication: 3, RecoveryMode: "none", LeaseMillis: 3000, DeadAfterSec: simDeadAfter},
 		Rand:     &simRand{rand.New(rand.NewPCG(w.seed, hashed(l.String())))},
 		Logger:   w.log.logger(l.String()), Machine: l.machine,
-		SealBatch: func(dst []byte, group, generation uint32, batch []byte) ([]byte, error) {
-			return seal(dst, group, generation, batch), nil
-		},
+		SealBatch:    seal,
 		SealSnapshot: func(w io.Writer, _ SnapshotInfo) (io.WriteCloser, error) { return simSealed{w}, nil },
 		OpenSnapshot: func(r io.Reader, _ SnapshotInfo) (io.Reader, error) { return simOpened{r}, nil },
 		SnapshotSize: func(n int64) int64 { return n }, rewire: left.rewire,

@@ -1,0 +1,215 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+)
+
+// traffic writes and reads through nodes of the house until it is stopped.
+type traffic struct {
+	h       *house
+	stop    context.CancelFunc
+	working sync.WaitGroup
+	done    atomic.Int64
+	unsure  atomic.Int64 // writes that had to be repeated: their outcome was unknown
+
+	mu    sync.Mutex
+	wrote map[uint64]cloakroom.ShardID
+	gone  map[string]bool // nodes that are not asked any more
+	under map[string]int  // requests under way, by node
+	fault error
+}
+
+// load begins traffic with that many clients.
+func (h *house) load(clients int) *traffic {
+	ctx, cancel := context.WithCancel(context.Background())
+	l := &traffic{h: h, stop: cancel, wrote: make(map[uint64]cloakroom.ShardID), gone: make(map[string]bool), under: make(map[string]int)}
+	for i := range clients {
+		l.working.Go(func() { l.work(ctx, uint64(i+1)<<32) }) // ends with ctx
+	}
+	h.t.Cleanup(func() { cancel(); l.working.Wait() })
+	return l
+}
+
+func (l *traffic) work(ctx context.Context, serial uint64) {
+	for ctx.Err() == nil {
+		for _, name := range l.h.names() {
+			n := l.h.node(name)
+			if n == nil || n.ready.Load() == nil || !l.enter(name) {
+				continue
+			}
+			serial++
+			err := l.one(n, cloakroom.ShardID(serial%uint64(l.h.shards)), serial)
+			l.mu.Lock()
+			l.under[name]--
+			if err != nil && l.fault == nil {
+				l.fault = fmt.Errorf("request %d by %s: %w", serial, name, err)
+			}
+			l.mu.Unlock()
+			if err != nil {
+				return
+			}
+			<-time.After(pause)
+		}
+	}
+}
+
+// pause is between two requests of a client: those of a bubble take it no time.
+const pause = 5 * time.Millisecond
+
+// enter counts a request to a node, unless nobody is to ask it.
+func (l *traffic) enter(name string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.gone[name] {
+		return false
+	}
+	l.under[name]++
+	return true
+}
+
+// one writes a subject and reads it through the same node.
+func (l *traffic) one(n *resident, shard cloakroom.ShardID, serial uint64) error {
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	for {
+		err := n.deposit(ctx, shard, serial, fmt.Sprint("value ", serial))
+		if err == nil {
+			break
+		}
+		if !errors.Is(err, cloakroom.ErrOutcomeUnknown) || ctx.Err() != nil {
+			return err
+		}
+		l.unsure.Add(1)
+	}
+	l.mu.Lock()
+	l.wrote[serial] = shard
+	l.mu.Unlock()
+	got, err := n.look(ctx, shard, serial)
+	if err == nil && got != fmt.Sprint("value ", serial) {
+		err = fmt.Errorf("read %q", got)
+	}
+	l.done.Add(1)
+	return err
+}
+
+// leave has nobody ask a node any more, as a load balancer does before a stop,
+// and waits for the requests under way.
+func (l *traffic) leave(name string) {
+	l.h.t.Helper()
+	l.mu.Lock()
+	l.gone[name] = true
+	l.mu.Unlock()
+	l.h.await("nobody asks "+name, func() (bool, string) {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		return l.under[name] == 0, fmt.Sprint(l.under)
+	})
+}
+
+// join has a node asked again.
+func (l *traffic) join(name string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.gone[name] = false
+}
+
+// end stops the traffic and reads all that was written through one node.
+func (l *traffic) end(through string) {
+	l.h.t.Helper()
+	l.stop()
+	l.working.Wait()
+	if l.fault != nil {
+		l.h.t.Errorf("a request failed: %v", l.fault)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	defer cancel()
+	for serial, shard := range l.wrote {
+		if got, err := l.h.node(through).look(ctx, shard, serial); err != nil || got != fmt.Sprint("value ", serial) {
+			l.h.t.Fatalf("%d of shard %d: %q, %v", serial, shard, got, err)
+		}
+	}
+	l.h.t.Logf("%d requests, %d writes repeated because their outcome was unknown", l.done.Load(), l.unsure.Load())
+}
+
+// awaitBalance waits until every living node holds as many replicas and leads
+// as many groups as it should, give or take one.
+func (h *house) awaitBalance(nodes ...string) {
+	h.t.Helper()
+	h.await("balance", func() (bool, string) {
+		leads := map[string]int{}
+		for _, name := range nodes {
+			leads[name] = 0
+		}
+		if placed, why := h.placed(nodes); !placed {
+			return false, why
+		}
+		for g := range h.node(nodes[0]).Directory().Groups() {
+			leader := ""
+			for _, name := range nodes {
+				if m, _ := h.node(name).group(g).lead(); m != nil {
+					leader = name
+				}
+			}
+			if leader == "" {
+				return false, g.String() + " has no leader"
+			}
+			leads[leader]++
+		}
+		return even(leads), fmt.Sprintf("leads %v", leads)
+	})
+}
+
+// placed reports whether replicas are where they stay: on these nodes alone, on
+// all equally many, and none on its way.
+func (h *house) placed(nodes []string) (bool, string) {
+	holds := map[string]int{}
+	for _, name := range nodes {
+		holds[name] = 0
+	}
+	view := h.node(nodes[0]).Directory()
+	for g := range view.Groups() {
+		info, _ := view.Group(g)
+		if g != directory.DirectoryGroup && len(info.Replicas) != view.Wanted() { // one that moves has one more
+			return false, fmt.Sprintf("%s: %+v", g, info.Replicas)
+		}
+		for i := range info.Replicas {
+			r := &info.Replicas[i]
+			if _, there := holds[r.Node]; !there || r.State == directory.Leaving || r.State == directory.Preparing && g != directory.DirectoryGroup {
+				return false, fmt.Sprintf("%s: %+v", g, info.Replicas)
+			}
+			if g != directory.DirectoryGroup {
+				holds[r.Node]++
+			}
+		}
+	}
+	return even(holds), fmt.Sprintf("replicas %v", holds)
+}
+
+func even(counts map[string]int) bool {
+	least, most := 1<<30, 0
+	for _, n := range counts {
+		least, most = min(least, n), max(most, n)
+	}
+	return most-least <= 1
+}
+
+// silence is for how long a node was not heard, by the node that has missed it longest:
+// on a busy machine that begins before its end.
+func (h *house) silence(of string) time.Duration {
+	var longest time.Duration
+	for _, name := range h.names() {
+		n := h.node(name)
+		info, _ := n.Directory().Node(of)
+		silent, _ := n.SilentFor(of, info.Life)
+		longest = max(longest, silent)
+	}
+	return longest
+}

@@ -1,0 +1,83 @@
+package cluster
+
+import (
+	"sync"
+	"testing"
+	"time"
+
+	"cloakroom/cluster/directory"
+)
+
+// A copy of a folder that runs while the node does is refused, whatever it
+// counts, and does not disturb the node.
+func TestARunningCopyIsRefused(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		f := newCellar(t)
+		h := newHouse(t, 3, 1, f.directoryOnly)
+		f.settle(h)
+		h.kill("n2")
+		copied := f.copyDisk("n2")
+		n2 := h.start("n2")
+		h.awaitTolerance(1)
+		self := n2.dir.member.Load().self
+		other := newCellar(t)
+		copied.boot += 5
+		other.putBack("n2", copied)
+		other.certs = f.certs
+		change := h.change
+		h.change, h.patience = other.directoryOnly, 4*time.Second
+		n, err := h.open("n2")
+		h.change = change
+		if err == nil {
+			n.Close()
+			n.memory.Close()
+			t.Fatal("a copy came in beside the node")
+		}
+		if info, _ := n2.Directory().Node("n2"); info.Life != n2.life || n2.dir.member.Load().self != self {
+			t.Errorf("the copy took the place: %+v", info)
+		}
+		n2.named(t, "research")
+	})
+}
+
+// The first leader of a directory that comes back registers itself, and loses its lead
+// over that: its disk stands still. The next leader does not know this life of it, so it
+// has to knock like the others.
+func TestALeaderThatIsDeposedWhileItRegistersItselfKnocks(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		f := newFolders(t)
+		var mu sync.Mutex
+		stored, again, stalled := map[string]int{}, false, ""
+		h := newHouse(t, 3, 1, func(name string, cfg *Config) {
+			f.change(name, cfg)
+			cfg.rewire = slowStores(func(group string) {
+				if group != directory.DirectoryGroup.String() {
+					return
+				}
+				mu.Lock()
+				stored[name]++
+				stall := again && stalled == "" && stored[name] == 2 // the first entry of a lead is nobody's
+				if stall {
+					stalled = name
+				}
+				mu.Unlock()
+				if stall {
+					<-time.After(5 * time.Second)
+				}
+			})
+		})
+		f.settle(h)
+		for _, name := range h.names() {
+			h.kill(name)
+		}
+		mu.Lock()
+		clear(stored)
+		again = true
+		mu.Unlock()
+		h.all("n1", "n2", "n3")
+		h.awaitTolerance(1)
+		if stalled == "" {
+			t.Error("nobody was held up")
+		}
+	})
+}
