@@ -13,7 +13,7 @@ import (
 )
 
 // barrier waits until no holder of a lease can answer from before a position: an index of
-// a shard, or an epoch of the directory. DESIGN.md has the proof.
+// a shard, or an epoch of the directory. LEASES.md has the proof.
 type barrier struct {
 	*router
 	leases leaseKind

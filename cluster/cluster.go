@@ -8,6 +8,8 @@
 // memory and network come through [Config] too, so that a simulation can hold
 // them.
 //
+// A read begins in read.go, a write in write.go. DESIGN.md lists the other parts.
+//
 // A Cluster is safe for concurrent use.
 package cluster
 
@@ -278,7 +280,7 @@ func (c *Cluster) end(crash bool) error {
 	return nil
 }
 
-// endShards drains shards and ends their replicas, all at once.
+// endShards drains shards and ends their replicas, all together.
 func (c *Cluster) endShards(shards []*shard) {
 	c.flush(shards)
 	var wg sync.WaitGroup
@@ -292,9 +294,8 @@ func (c *Cluster) endShards(shards []*shard) {
 // port closes.
 const farewellTime = time.Second
 
-// farewell has other nodes ask elsewhere, and answers what they asked before:
-// who has asked and loses the connection before the answer must say that the
-// outcome is unknown.
+// farewell has other nodes ask elsewhere, and answers what they asked before: a caller
+// that loses the connection before the answer must say that the outcome is unknown.
 func (c *Cluster) farewell() {
 	ctx, cancel := context.WithTimeout(context.Background(), farewellTime)
 	defer cancel()

@@ -119,10 +119,10 @@ func (c *Cluster) stuck(view *directory.View, node string) (groups []string) {
 	return groups
 }
 
-// SafeToStop reports whether every group goes on without a node, as this node
-// sees it: whether of each that has a vote on it enough others were heard
-// lately. If not, the reasons say what to wait for or to do. It is a look at one moment:
-// whoever stops two nodes at once stops groups.
+// SafeToStop reports whether every group goes on without a node, as this node sees it:
+// whether each group with a voter there has enough other voters that were heard lately. If
+// not, the reasons say what to wait for or to do. It is a look at one moment: whoever
+// stops two nodes together stops groups.
 func (c *Cluster) SafeToStop(node string) (safe bool, reasons []string) {
 	view := c.Directory()
 	info, there := view.Node(node)
@@ -140,7 +140,7 @@ func (c *Cluster) SafeToStop(node string) (safe bool, reasons []string) {
 	return len(reasons) == 0, reasons
 }
 
-// Behind says which groups could not go on at once without a node, although enough of
+// Behind says which groups could not go on immediately without a node, although enough of
 // their voters answer: some have not kept up, as on a disk that is full.
 func (c *Cluster) Behind(ctx context.Context, node string) (reasons []string) {
 	view := c.Directory()

@@ -83,11 +83,10 @@ func (c *Cluster) unlessRecovered(ctx context.Context, enter func(context.Contex
 	return instead()
 }
 
-// Start starts the shard groups. A founder starts all of them at once and
-// returns when it leads each and each knows the time. A joiner returns when
-// every shard has a leader that answers it; its own replicas come up meanwhile
-// ([Cluster.Status] tells when). Start can be called once; after an error only
-// Close helps.
+// Start starts the shard groups. A founder starts all of them at the same time and returns
+// when it leads each and each knows the time. A joiner returns when every shard has a
+// leader that answers it; its own replicas come up meanwhile ([Cluster.Status] tells
+// when). Start can be called once; after an error only Close helps.
 func (c *Cluster) Start(ctx context.Context) error {
 	ctx, leave, err := c.enter(ctx, starting)
 	if err != nil {
@@ -153,7 +152,7 @@ func (c *Cluster) enter(ctx context.Context, next stage) (_ context.Context, lea
 	}, nil
 }
 
-// startFounded starts the founder's replicas, all at once.
+// startFounded starts the founder's replicas, all together.
 func (c *Cluster) startFounded(ctx context.Context, view *directory.View, shards []*shard) error {
 	faults := make([]error, len(shards))
 	var wg sync.WaitGroup

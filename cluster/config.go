@@ -85,8 +85,8 @@ type Config struct {
 	// it. It is called before the level holds, and at each start. nil: nothing is done.
 	PrepareLevel func(level uint32) error
 
-	// Refounded is told of each shard that this node, leading the directory,
-	// had begin anew because all its voters were gone. nil: nobody is.
+	// Refounded is told of each shard that this node, leading the directory, began anew
+	// because all its voters were gone. nil: nobody is.
 	Refounded func(shard cloakroom.ShardID, generation uint32)
 
 	// MapLog and UnmapLog hand out off-heap memory for logs.
@@ -197,7 +197,7 @@ type Machine interface {
 }
 
 // Tokens is what only the holder of the keys can tell of a subject. A shard that goes on
-// from an older copy needs it to take out who was erased since.
+// from an older copy needs it to take out the subjects that were erased since.
 type Tokens interface {
 	// Fields returns the tokens of those fields of a subject.
 	Fields(subject cloakroom.Token, numbers []cloakroom.FieldNumber) ([]cloakroom.Token, error)

@@ -64,7 +64,7 @@ func (n *Network) self(node directory.NodeInfo, addr string) (directory.NodeInfo
 // Gate is how others get in at this node: it answers those that are not
 // members, or not yet in this life. What is nil is refused.
 type Gate struct {
-	// Welcome answers who has no certificate yet; see [peer.Config].
+	// Welcome answers a caller that has no certificate yet; see [peer.Config].
 	Welcome func(ctx context.Context, from Stranger, request []byte) (reply []byte)
 	// Keys and Renew answer the methods of these names. The caller has a
 	// certificate of the cluster, and the key that is registered for its node.
@@ -72,8 +72,8 @@ type Gate struct {
 	// Pin returns the digest of a node's TLS key as this node remembers it. It
 	// counts only while the directory is not here.
 	Pin func(node string) (key [32]byte, ok bool)
-	// Prove returns what nobody without the keys can make of a statement; see
-	// [peer.Config]. It must be set: who can't prove the keys is a guest.
+	// Prove returns what nobody without the keys can make of a statement; see [peer.Config].
+	// It must be set: a caller that cannot prove that it has the keys is a guest.
 	Prove func(statement []byte) (proof [32]byte, ok bool)
 	// Unregistered lets in nodes that have the keys and that nobody registered:
 	// for those of one process, which hand each other the keys. Everywhere else
@@ -81,10 +81,10 @@ type Gate struct {
 	Unregistered bool
 }
 
-// Peer is who is at the other end of a connection.
+// Peer is the node at the other end of a connection.
 type Peer = peer.Peer
 
-// Stranger is who is there without a certificate.
+// Stranger is a caller without a certificate.
 type Stranger = peer.Stranger
 
 // Origin returns what connections from one host have in common.

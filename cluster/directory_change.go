@@ -37,8 +37,8 @@ func (rg *registrar) ProposeDirectory(ctx context.Context, cmd *directory.Comman
 	return result, nil
 }
 
-// Order is ProposeDirectory for a command whose answer is yes or no: what the
-// directory has against it is the error.
+// Order is ProposeDirectory for a command whose answer is yes or no: a refusal by the
+// directory is the error.
 func (rg *registrar) Order(ctx context.Context, cmd *directory.Command) error {
 	result, err := rg.ProposeDirectory(ctx, cmd)
 	if err != nil {
@@ -158,9 +158,9 @@ func (rg *registrar) step(ctx context.Context, cmd *directory.Command) error {
 	return rg.Order(ctx, cmd)
 }
 
-// propose carries out a command about a node. Without a majority of the directory
-// it is refused: it would wait with whoever has taken it, and be carried out once
-// nobody wants it any more.
+// propose carries out a command about a node. Without a majority of the directory it is
+// refused: it would wait at the node that took it, and be carried out once nobody wants it
+// any more.
 func (rg *registrar) propose(ctx context.Context, what string, cmd *directory.Command) error {
 	if status, _ := rg.monitor.groupStatus(rg.dir, nil); !rg.alone() && !status.Majority {
 		return fmt.Errorf("%s: %w", what, cloakroom.Because(cloakroom.ErrUnavailable,

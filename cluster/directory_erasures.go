@@ -15,10 +15,10 @@ import (
 // one may go to another node; recording twice does no harm.
 const recordPatience = time.Second
 
-// RecordErasure enters e in the ledger of the directory, wherever it is led,
-// and returns once the entry is committed. It may be repeated: there is one
-// entry whatever happens. Erasures that come while others are on their way go
-// together in the next command, so that many at once cost few.
+// RecordErasure enters e in the ledger of the directory, wherever it is led, and returns
+// once the entry is committed. It may be repeated: there is one entry whatever happens.
+// Erasures that come while others are on their way go together in the next command, so
+// many erasures cost few commands.
 //
 // [cloakroom.ErrMalformed] says that e does not fit the directory. When ctx
 // ends first it is [cloakroom.ErrOutcomeUnknown] if e was on its way,

@@ -103,7 +103,7 @@ func (rg *registrar) askLevels(ctx context.Context, view *directory.View, level,
 	return nil
 }
 
-// askLevel returns what is against a level at a node, "" if nothing is.
+// askLevel returns why a node cannot go to a level, or "".
 func (rg *registrar) askLevel(ctx context.Context, node string, level, prepare uint32) string {
 	rg.net.calls.count(wire.Level)
 	reply, err := levelIn(rg.net.Call(ctx, node, uint8(wire.Level), (&wire.LevelRequest{Prepare: prepare}).Append(nil)))

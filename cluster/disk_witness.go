@@ -91,7 +91,8 @@ func (ja *janitor) goneOf(ledger *directory.Machine) (ids []string) {
 	return ids
 }
 
-// count counts on if the directory has decided or elected since, or it is time to.
+// count raises the boot number after each decision or election of the directory, and after
+// countStep.
 func (w *witness) count(ctx context.Context) error {
 	ja := w.janitor
 	m := ja.dir.member.Load()

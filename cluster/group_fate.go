@@ -10,11 +10,10 @@ import (
 	"cloakroom/cluster/replica"
 )
 
-// How long to wait to learn whether an entry was committed after its leader was
-// deposed: that takes an election, a few tries where processors are busy, and
-// word of what the next leader commits. Who wrote to a shard leaves earlier,
-// with his deadline. Where the next one waits behind it, as at the desk, and when
-// the node ends, the wait is brief.
+// How long to wait to learn whether an entry was committed after its leader was deposed:
+// that takes an election, a few tries where processors are busy, and word of what the next
+// leader commits. A caller that wrote to a shard leaves earlier, at its deadline. Where
+// the next one waits behind it, as at the desk, and when the node ends, the wait is brief.
 const (
 	fateTime  = 30 * time.Second
 	briefFate = 3 * time.Second

@@ -16,8 +16,8 @@ import (
 	"cloakroom/cluster/wal"
 )
 
-// member is one life of a local replica, with its state. What finds it in its
-// group under groups.reading may use the state until it gives that up.
+// member is one life of a local replica, with its state. A caller that finds it in its
+// group while holding groups.reading may use the state until it unlocks.
 type member struct {
 	self       replica.Identity
 	generation uint32 // of its group
@@ -63,10 +63,10 @@ func (m *member) votes() bool {
 	return err == nil && slices.ContainsFunc(members, func(o replica.Member) bool { return o.ID == m.self.ID && o.Voter })
 }
 
-// grantIndex is the index of the lease that m grants: whatever somebody was told
-// of is at or below it. The last time that was told is above. Nobody is told
-// of that one, and followers hear of it as much as a second late (they are not
-// nudged for it): a lease that waited for it would come with half of it gone.
+// grantIndex is the index of the lease that m grants: every acknowledged write is at or
+// below it. The last time command is left out: no caller waits for it, and followers hear
+// of it as much as a second late (they are not nudged for it): a lease that waited for it
+// would come with half of it gone.
 func (m *member) grantIndex() uint64 {
 	if written := m.written.Load(); written > 0 {
 		return written

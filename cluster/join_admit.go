@@ -34,7 +34,7 @@ func (ad *admitter) serveJoin(ctx context.Context, from peer.Peer, body []byte) 
 	reply := wire.JoinReply{Generation: ad.dir.generation.Load()}
 	err := ad.welcome(ctx, from, &req)
 	if sentAway(err) && ad.stale(ad.Shown(), 0) {
-		// By an old view nobody is sent away for good.
+		// An old view must not send a node away for good.
 		err = fmt.Errorf("as far as this node has heard, %v: %w", err, cloakroom.ErrUnavailable)
 	}
 	if err != nil {

@@ -15,8 +15,8 @@ import (
 // handOverTime bounds the giving away of all leads at Close.
 const handOverTime = time.Second
 
-// handOver gives away every lead that another node can take, all at once, so
-// that an orderly end costs nobody an election.
+// handOver gives away every lead that another node can take, all together, so that an
+// orderly end costs nobody an election.
 func (kp *keeper) handOver(shards []*shard) {
 	ctx, cancel := context.WithTimeout(context.Background(), handOverTime)
 	defer cancel()

@@ -14,9 +14,9 @@ import (
 // fitness says whether a replica may get a vote. Lower ranks get theirs first.
 type fitness = func(*directory.ReplicaInfo) (rank int, ok bool)
 
-// move is one step that brings the members of a group closer to what the
-// directory says. Who is a member is raft's to say; the directory knows the
-// identities and the intention.
+// move is one step that brings the members of a group closer to what the directory says.
+// Raft decides which replicas are members; the directory knows the identities and the
+// intention.
 type move struct {
 	kind moveKind
 	id   replica.Identity
@@ -33,12 +33,11 @@ const (
 	add                     // it waits to be contacted: make it a member without a vote
 )
 
-// moves returns what is left to do in a group, in the order to try it. What is
-// to leave is removed before anybody is promoted. At most voters replicas get a vote, and of those
-// that fit the ones of the lowest rank first. While the
-// members are not committed the directory hears nothing of them: another
-// leader may yet undo the change, and who was forgotten too early would keep
-// its vote for good.
+// moves returns what is left to do in a group, in the order to try it. What is to leave is
+// removed before anybody is promoted. At most voters replicas get a vote, and of those
+// that fit the ones of the lowest rank first. While the members are not committed the
+// directory hears nothing of them: another leader may yet undo the change, and a replica
+// that was forgotten too early would keep its vote for good.
 func moves(info *directory.GroupInfo, members []replica.Member, committed bool, voters int, fits fitness) []move {
 	var byKind [add + 1][]move
 	at := make(map[string]*replica.Member, len(members))

@@ -93,11 +93,11 @@ func (k *keeping) keep(ctx context.Context) time.Duration {
 	return k.settle(ctx, view, m)
 }
 
-// over reports whether the life of this node's replica has come to its end: it
-// was dropped, or another stands in its place. One that is listed and still
-// votes stays until its group has let it go, and its successor waits: with
-// another voter away there would be nobody left to do so. A replica of the
-// directory that has no vote any more hears of nothing, and goes at once.
+// over reports whether the life of this node's replica has come to its end: it was
+// dropped, or another stands in its place. One that is listed and still votes stays until
+// its group has let it go, and its successor waits: with another voter away there would be
+// nobody left to do so. A replica of the directory that has no vote any more hears of
+// nothing, and goes immediately.
 func (k *keeping) over(id string, want *directory.ReplicaInfo, listed, votes bool) bool {
 	if want != nil && want.ID != id {
 		return !listed || !votes

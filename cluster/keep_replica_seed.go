@@ -63,7 +63,7 @@ func (k *keeping) begun(view *directory.View) {
 const sowPause = 5
 
 // sow makes the first state of a shard whose one voter is to be here. A replica in memory
-// starts on it at once; one on disk when the directory has heard that it is there.
+// starts on it immediately; one on disk when the directory has heard that it is there.
 func (k *keeping) sow(ctx context.Context, view *directory.View, want *directory.ReplicaInfo) time.Duration {
 	if k.sowing.sown == want.ID {
 		return k.sown(ctx, want.ID)
@@ -87,7 +87,8 @@ func (k *keeping) sow(ctx context.Context, view *directory.View, want *directory
 	return immediately
 }
 
-// prepare gets the copy, takes out who was erased, and returns the index at which it stands.
+// prepare gets the copy, takes out the erased subjects, and returns the index at which it
+// stands.
 func (k *keeping) prepare(view *directory.View) (index uint64, err error) {
 	desk := k.dir.member.Load()
 	if desk == nil || desk.ledger.Load().Epoch < view.Epoch {

@@ -46,19 +46,19 @@ func (n *network) open(handle func(context.Context, Peer, uint8, []byte) ([]byte
 	return err
 }
 
-// guests are the methods that are open to who has only a certificate, also when
+// guests are the methods that are open to a caller that has only a certificate, also when
 // that is past its end.
 func guests() []uint8 { return []uint8{uint8(wire.Ping), uint8(wire.Keys), uint8(wire.Renew)} }
 
-// newcomers are those that are open to a node that has the keys, and is not a
-// member in this life. Without the keys none is registered: one that was refused
-// them could otherwise be heard, end, and ask for them as one that ended just now.
+// newcomers are those that are open to a node that has the keys, and is not a member in
+// this life. A node without the keys is never registered. Otherwise one that was refused
+// the keys could be heard, restart, and ask for them as a member that has just restarted.
 func newcomers() []uint8 { return []uint8{uint8(wire.Join), uint8(wire.Ping), uint8(wire.Level)} }
 
-// book is who the voters of the directory are, as another node told it. It
-// serves where the directory itself can't yet: before the first view, and for
-// a replica that has lost sight of its leader. Once this node's own view has
-// come as far the book is closed: it would know lives that are over.
+// book lists the voters of the directory, as another node reported them. It serves where
+// the directory itself can't yet: before the first view, and for a replica that has lost
+// sight of its leader. Once this node's own view has come as far the book is closed: it
+// would know lives that are over.
 type book struct {
 	epoch   uint64 // of the view it was taken from
 	members []wire.Member
@@ -182,9 +182,9 @@ func (n *network) pin(node string) (key [32]byte, ok bool) {
 	return info.Key, info.Key != directory.Digest{}
 }
 
-// returning says why a node whose life is not registered may not speak for its
-// durable replica of the directory: it has come back, and who registers it must
-// be elected first. Its former life must be over, and the folder no copy.
+// returning says why a node whose life is not registered may not speak for its durable
+// replica of the directory: it has come back, and the leader that registers it must be
+// elected first. Its former life must be over, and the folder no copy.
 func (n *network) returning(from peer.Peer, id string) error {
 	view := n.known()
 	info, there := view.Node(from.Node)

@@ -9,10 +9,9 @@ import (
 	"cloakroom/cluster/peer"
 )
 
-// What the gossip says of other nodes is taken for what it is. That a node
-// answered a ping of this one counts as heard. That others still hear a node
-// which this one does not is a reason to wait before it is replaced
-// (spokenOf). Nothing is decided by it, and all works without.
+// Gossip gives only hints, and the cluster works without it. A node that answers its ping
+// counts as heard. A silent node that others still hear gets more time before it is
+// replaced (spokenOf).
 
 // newGossip makes the gossip of n, and has the port take connections for it.
 func (n *network) newGossip(conf *peer.Config) error {
@@ -46,15 +45,15 @@ func (n *network) gossipers() []gossip.Member {
 	return members
 }
 
-// spokenOf reports whether word has it that the registered life of a node is
-// alive: some node hears it, this one or another.
+// spokenOf reports whether gossip says that the registered life of a node is alive: some
+// node hears it, this one or another.
 func (n *network) spokenOf(info *directory.NodeInfo) bool {
 	return n.gossip != nil && n.gossip.Alive(gossip.Member{Node: info.Name, Life: info.Life})
 }
 
-// reprieve is how many times longer a silent node is waited for that others
-// still hear: it may be this node that is cut off from it. Not for ever, since
-// nobody who decides reaches it.
+// reprieve is how many times longer a silent node is waited for that others still hear: it
+// may be this node that is cut off from it. The wait ends all the same, since the leader
+// of the directory cannot reach it.
 const reprieve = 3
 
 // patience is for how many ticks a node may be silent before it is dead.

@@ -86,8 +86,8 @@ func (p *pulse) of(info *directory.NodeInfo, tick int64) *vitals {
 	return v
 }
 
-// succeed has those count as silent that were not heard here so far: this node
-// has just come to lead the directory, and may not have listened before.
+// succeed counts the nodes that were never heard here as silent: this node has just come
+// to lead the directory, and may not have listened before.
 func (p *pulse) succeed(view *directory.View, tick int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -175,10 +175,9 @@ func (p *pulse) addLeaders(view *directory.View, known map[directory.GroupID]str
 	}
 }
 
-// sight is what this node sees of the others. One is dead if it was silent for
-// as long as the settings say, in which this node led the directory all the
-// time: who has just come to lead may not have listened before. One that others
-// still hear gets more time.
+// sight is what this node sees of the others. One is dead if it was silent for as long as
+// the settings say, in which this node led the directory all the time: a new leader may
+// not have listened before. One that others still hear gets more time.
 func (p *pulse) sight(view *directory.View, since int64, patience func(*directory.NodeInfo, int64) int64) placement.Sight {
 	s := placement.Sight{Alive: make(map[string]bool), Dead: make(map[string]bool), Crowded: make(map[string]bool)}
 	limit, now := int64(view.Settings.DeadAfter()/timeStep), p.ticked.Load()

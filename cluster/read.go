@@ -57,9 +57,9 @@ func (rd *reader) Read(ctx context.Context, shard cloakroom.ShardID, level cloak
 	return parts[0].Err
 }
 
-// ReadParts reads from many shards at once. Parts come in ascending order of
-// their shards, each shard once, and each succeeds or fails by itself. One that
-// names an index waits until that write is applied where it is read.
+// ReadParts reads from many shards in one call. Parts come in ascending order of their
+// shards, each shard once, and each succeeds or fails by itself. One that names an index
+// waits until that write is applied where it is read.
 //
 // At [cloakroom.Linearizable] what was acknowledged before the call is seen,
 // whichever node acknowledged it: the leader of each shard answers, after a
@@ -104,7 +104,7 @@ type reading struct {
 	parts  []Part
 	dst    *command.Records
 
-	limit int // bytes of dst.Buf: who asks for more reads on by itself; 0: none
+	limit int // bytes of dst.Buf: the caller asks again for the rest; 0: none
 
 	open   partSet       // without an answer yet
 	looked time.Duration // at the clock, the last time; 0: not yet
@@ -142,8 +142,7 @@ func (p *readings) put(r *reading) {
 	p.pool.Put(r)
 }
 
-// begin takes a call in. A part that names no shard of the table is answered
-// at once.
+// begin takes a call in. A part that names no shard of the table is answered immediately.
 func (r *reading) begin(rd *reader, table *[]*shard, level cloakroom.Level, parts []Part, dst *command.Records) {
 	r.reader, r.level, r.parts, r.dst, r.open, r.redirects, r.limit, r.looked = rd, level, parts, dst, 0, 0, 0, 0
 	for i := range parts {
@@ -192,7 +191,7 @@ func (r *reading) leased(set partSet) {
 	rd := r.reader
 	rd.reading.RLock()
 	defer rd.reading.RUnlock()
-	// Whoever is a group's member now keeps its state until we are done.
+	// A replica that is seated now keeps its state until we are done.
 	for i := range set.each {
 		m := r.shards[i].member.Load()
 		if m == nil {
@@ -242,7 +241,7 @@ func (r *reading) here(ctx context.Context, set partSet) {
 	rd := r.reader
 	rd.reading.RLock()
 	defer rd.reading.RUnlock()
-	// Whoever is still a group's member now keeps its state until we are done.
+	// A replica that is still seated keeps its state until we are done.
 	for i := range set.each {
 		if !r.shards[i].still(r.members[i], r.terms[i]) {
 			set &^= 1 << i
@@ -314,9 +313,9 @@ func (r *reading) confirmed(ctx context.Context, set partSet) partSet {
 	return set
 }
 
-// copyOut copies the records of the parts in set out of their machines, all at
-// once where they are of the known kind: their cache misses overlap then. What
-// is beyond the limit is cut off: a part has a span for each token answered.
+// copyOut copies the records of the parts in set out of their machines, all together where
+// they are of the known kind: their cache misses overlap then. What is beyond the limit is
+// cut off: a part has a span for each token answered.
 func (r *reading) copyOut(set partSet) {
 	r.shares = r.shares[:0]
 	for i := range set.each {

@@ -43,9 +43,9 @@ const leaseSteps = 6
 // to use its lease, and every erasure meanwhile would wait for the end of it.
 const leaseLag = 1024
 
-// renewLeases asks for leases for all replicas of this node, a few times in
-// the length of a lease, until the cluster closes. When a replica has a new
-// leader it asks for that one at once.
+// renewLeases asks for leases for all replicas of this node, a few times in the length of
+// a lease, until the cluster closes. When a replica has a new leader it asks for that one
+// immediately.
 func (rl *readLeases) renewLeases() {
 	defer rl.waits.Wait()
 	out := make(map[string]*leaseAsk)

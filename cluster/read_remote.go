@@ -43,8 +43,8 @@ func (r *reading) news() (mine, its <-chan struct{}) {
 	return nil, nil
 }
 
-// round asks once for every part that has no answer. It returns true if there
-// is more to get at once: the rest of a part, or a hint to follow.
+// round asks once for every part that has no answer. It returns true if there is more to
+// get immediately: the rest of a part, or a hint to follow.
 func (r *reading) round(ctx context.Context, try int) bool {
 	if r.level == cloakroom.Lease {
 		if r.leased(r.open); r.open == 0 {
@@ -149,8 +149,8 @@ func (a *ask) call(ctx context.Context, rd *reader) {
 	}
 }
 
-// merge takes an answer into the read and drops what was lent. It returns true
-// if asking again at once may get more.
+// merge takes an answer into the read and drops what was lent. It returns true if asking
+// again immediately may get more.
 func (r *reading) merge(a *ask) (more bool) {
 	defer a.forget()
 	if a.err != nil {

@@ -55,8 +55,8 @@ func (rd *reader) serveRead(ctx context.Context, body []byte) ([]byte, error) {
 	return s.reply.Append(nil), nil
 }
 
-// begin lays the parts of a request out for a read. A group that is not here
-// is answered at once.
+// begin lays the parts of a request out for a read. A group that is not here is answered
+// immediately.
 func (s *serving) begin(rd *reader) {
 	asked := s.request.Parts
 	s.parts, s.asked = s.parts[:0], s.asked[:0]

@@ -14,8 +14,8 @@ import (
 type Loss struct {
 	Shard cloakroom.ShardID
 	directory.Loss
-	// Stands: it has lost its majority for good and answers nothing. Otherwise it goes on,
-	// and calls nobody missing until the loss is accepted.
+	// Stands: it has lost its majority for good and answers nothing. Otherwise it goes on, and
+	// reports no subject as missing until the loss is accepted.
 	Stands bool
 }
 
@@ -51,9 +51,9 @@ func (rc *recoverer) beyondElection(view *directory.View, s *directory.ShardInfo
 	return len(living) <= all/2 && rc.monitor.leaders(view)[g.id] == ""
 }
 
-// AcceptLoss has shards call missing what they have lost, and those of which no copy is
-// left begin anew. Without names it is about all that wait for it. Unless forGood is set it
-// only says what it would do.
+// AcceptLoss lets shards report their lost subjects as missing. A shard without any copy
+// begins anew. If shards is empty, it covers every shard with a loss. Unless forGood is
+// set it only says what it would do.
 func (rc *recoverer) AcceptLoss(ctx context.Context, shards []cloakroom.ShardID, forGood bool) ([]Loss, error) {
 	view := rc.Directory()
 	losses := slices.DeleteFunc(rc.Losses(), func(l Loss) bool { return len(shards) > 0 && !slices.Contains(shards, l.Shard) })

@@ -60,8 +60,8 @@ func (rc *recoverer) mayServe(m *member, term uint64, view *directory.View, g di
 	})
 }
 
-// Refounded counts the shards that this node, leading the directory, had begin
-// anew because all that had their content were gone.
+// Refounded counts the shards that this node, leading the directory, began anew because
+// all that had their content were gone.
 func (rc *recoverer) Refounded() uint64 { return rc.refounded.Load() }
 
 // refoundOn begins a shard anew on a node.
@@ -100,7 +100,7 @@ func (rc *recoverer) mayVote(ctx context.Context, view *directory.View, g direct
 		}
 		node, _ := view.Node(r.Node)
 		if !rc.pulse.there(&node) {
-			return true // no time is lost on who is silent
+			return true // no time is lost on a silent node
 		}
 		var reply wire.ProgressReply
 		err := rc.net.ask(ctx, r.Node, wire.Progress, req.Append(nil), &reply)

@@ -153,7 +153,7 @@ func (rs *replicas) machineFor(g *group, m *member) (replica.Machine, error) {
 	return rs.sealed(g, m, machine), nil
 }
 
-// sealed makes the state of a shard that of a member.
+// sealed gives a member its state, behind what opens the entries.
 func (rs *replicas) sealed(g *group, m *member, machine Machine) replica.Machine {
 	shard, _ := g.id.Shard()
 	m.machine = machine

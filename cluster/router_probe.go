@@ -28,9 +28,9 @@ func (rt *router) Addr() string {
 	return rt.net.Addr()
 }
 
-// AskAt asks whoever is at an address, as one who need not be a member, and
-// says who that is. Where a certificate is past its end it is asked once more
-// in the way in which that is allowed, for the methods that are.
+// AskAt asks whoever is at an address, as one who need not be a member, and says who that
+// is. If TLS fails it tries the handshake for expired certificates, which only some
+// methods allow.
 func (rt *router) AskAt(ctx context.Context, addr string, method wire.Method, request []byte) ([]byte, Peer, error) {
 	rt.net.calls.count(method)
 	reply, who, err := rt.net.CallAt(ctx, addr, uint8(method), request)
@@ -60,8 +60,8 @@ func (rt *router) Reach(ctx context.Context, addr string) (Peer, error) {
 	return who, nil
 }
 
-// answers reports whether a registered life of a node answers. Where nobody
-// listens any more that is known at once.
+// answers reports whether a registered life of a node answers. Where nobody listens any
+// more that is known immediately.
 func (rt *router) answers(ctx context.Context, info *directory.NodeInfo) bool {
 	if info.Address == "" {
 		return false
@@ -74,9 +74,9 @@ func (rt *router) answers(ctx context.Context, info *directory.NodeInfo) bool {
 	return false
 }
 
-// answersOnce asks once. It is sure of a life that answers, and of one whose
-// node answers as another. Who has no keys is not heard: a life that is
-// registered has them, and whoever took over the address must not hold the name.
+// answersOnce asks once. It is sure of a life that answers, and of one whose node answers
+// as another. An answer without the keys does not count: a life that is registered has
+// them, and whoever took over the address must not hold the name.
 func (rt *router) answersOnce(ctx context.Context, info *directory.NodeInfo) (there, sure bool) {
 	ctx, cancel := context.WithTimeout(ctx, pingTime)
 	defer cancel()

@@ -32,9 +32,9 @@ const (
 	shownTime = 3 * time.Second
 	// knockPause lies between two rounds over all seeds.
 	knockPause = 100 * time.Millisecond
-	// pings is how often a life that is registered is asked whether it lives,
-	// and pingTime how long it has to say so each time. Only who is silent to
-	// all of them loses the name: a busy machine stands still for a second.
+	// pings is how often a life that is registered is asked whether it lives, and pingTime how
+	// long it has to say so each time. Only a life that is silent to all of them loses the
+	// name: a busy machine stands still for a second.
 	pings    = 3
 	pingTime = 700 * time.Millisecond
 )
@@ -44,7 +44,7 @@ const (
 	immediately time.Duration = 0
 	// catchUp is how often a replica that catches up is asked how far it is.
 	catchUp = 20 * time.Millisecond
-	// whenever leaves it to the bells and the tick.
+	// whenever asks for no look before the next change or tick.
 	whenever = time.Hour
 )
 

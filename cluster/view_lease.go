@@ -57,9 +57,9 @@ func (vl *viewLeases) Stale(s *Shown, looked time.Duration) bool {
 	return true
 }
 
-// renewView asks for a lease of this node's view, a few times in its length,
-// until the cluster closes. One that is over though the last ask went well is
-// that of a machine that slept: it asks at once.
+// renewView asks for a lease of this node's view, a few times in its length, until the
+// cluster closes. One that is over though the last ask went well is that of a machine that
+// slept: it asks immediately.
 func (vl *viewLeases) renewView() {
 	for {
 		ring, pause := vl.due.Wait(), vl.viewLength()/viewSteps
@@ -142,10 +142,10 @@ func (vl *viewLeases) serveViewLease(ctx context.Context, node, life string, bod
 	return reply.Append(nil), nil
 }
 
-// grantView grants one life of a node a lease of its view, if the directory is
-// led here. It is entered in the table, with the epoch it is for, before
-// anything is said of it, and said only if no newer leader had been elected
-// when it was asked for. Who is not registered gets none.
+// grantView grants one life of a node a lease of its view, if the directory is led here.
+// It is entered in the table, with the epoch it is for, before anything is said of it, and
+// said only if no newer leader had been elected when it was asked for. A life that is not
+// registered gets none.
 func (vl *viewLeases) grantView(ctx context.Context, node, life string, request *wire.ViewLeaseRequest) wire.ViewLeaseReply {
 	m, term := vl.dir.lead()
 	if m == nil {

@@ -212,7 +212,7 @@ func (w *writer) newProposal(commands []command.Command) *proposal {
 	return p
 }
 
-// recycle gives p back, unless it was left to the writer.
+// recycle gives p back, unless it was left to the batcher.
 func (w *writer) recycle(p *proposal) {
 	if p.left {
 		return

@@ -27,8 +27,8 @@ type batcher struct {
 	pace    pace          // of the times told
 }
 
-// propose queues p and waits for its results. The claim of p is released
-// here, or left to the writer.
+// propose queues p and waits for its results. The claim of p is released here, or left to
+// the batcher.
 func (b *batcher) propose(ctx context.Context, p *proposal) error {
 	if err := ctx.Err(); err != nil {
 		p.claim.release()
@@ -47,7 +47,7 @@ func (b *batcher) propose(ctx context.Context, p *proposal) error {
 		p.claim.release()
 		return fmt.Errorf("%w: not proposed in time: %w", cloakroom.ErrOverloaded, ctx.Err())
 	}
-	p.left = true // the writer still has it
+	p.left = true // the batcher still has it
 	return fmt.Errorf("%w: %w", cloakroom.ErrOutcomeUnknown, ctx.Err())
 }
 
@@ -84,7 +84,7 @@ func (b *batcher) write() {
 		} else if err != nil {
 			b.fail(parts, err)
 		} else if awaited && b.queue.rests() {
-			m.replica.Nudge() // the others learn of the commit at once
+			m.replica.Nudge() // the others learn of the commit immediately
 		}
 		if cap(batch) > 2*cloakroom.MaxEntryBytes {
 			batch, sealed = nil, nil
@@ -149,9 +149,9 @@ func items(parts []part) int {
 	return n
 }
 
-// fail answers everybody who had a part in an entry with err. Whoever had
-// something in an earlier entry gets an unknown outcome, since that was done.
-// Only the writer calls it: it knows that nothing else is in flight.
+// fail answers everybody who had a part in an entry with err. Whoever had something in an
+// earlier entry gets an unknown outcome, since that was done. Only the batcher calls it:
+// it knows that nothing else is in flight.
 func (b *batcher) fail(parts []part, err error) {
 	for _, part := range parts {
 		b.queue.drop(part.p)
@@ -170,8 +170,8 @@ func tell(parts []part, err error) {
 	}
 }
 
-// refuse answers everybody in the queue with err: nothing of theirs is in an
-// entry that is in flight. Only the writer calls it.
+// refuse answers everybody in the queue with err: nothing of theirs is in an entry that is
+// in flight. Only the batcher calls it.
 func (b *batcher) refuse(err error) {
 	b.queue.mu.Lock()
 	waiting := b.queue.waiting
@@ -184,9 +184,8 @@ func (b *batcher) refuse(err error) {
 	b.fail(parts, err)
 }
 
-// leave answers everybody who has a part in an entry whose leader was deposed,
-// once it is known what became of it. The writer, which alone calls it, goes on
-// meanwhile.
+// leave answers everybody who has a part in an entry whose leader was deposed, once it is
+// known what became of it. The batcher, which alone calls it, goes on meanwhile.
 func (b *batcher) leave(parts []part, lost *replica.Undecided) {
 	for _, part := range parts {
 		b.queue.drop(part.p)

@@ -11,13 +11,13 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// proposal is one call of Propose on its way through a queue. From push until
-// done it belongs to the queue and the writer; then to the caller again.
+// proposal is one call of Propose on its way through a queue. From push until done it
+// belongs to the queue and the batcher; then to the caller again.
 type proposal struct {
 	items []byte // encoded, each behind its length, as in a batch
 	ends  []int  // where each item ends in items
 
-	// Set by the writer.
+	// Set by the batcher.
 	taken   int // items that are in an entry
 	results []command.Result
 	index   uint64 // of the last entry
@@ -26,7 +26,7 @@ type proposal struct {
 	forget  func()        // called instead, if nobody waits
 
 	claim *claim // on record memory, nil for none
-	left  bool   // its caller left it to the writer: not to be used again
+	left  bool   // its caller left it to the batcher: not to be used again
 }
 
 // answer tells whoever waits that all is known.
@@ -82,7 +82,7 @@ type queue struct {
 	waiting []*proposal
 	bytes   int // of items not yet taken
 	closed  bool
-	refusal error // if set, the writer answers everything with it
+	refusal error // if set, the batcher answers everything with it
 }
 
 func newQueue(limit int) *queue {
@@ -108,7 +108,7 @@ func (q *queue) push(p *proposal) error {
 	return nil
 }
 
-// rouse wakes the writer. The caller holds mu.
+// rouse wakes the batcher. The caller holds mu.
 func (q *queue) rouse() {
 	select {
 	case q.wake <- struct{}{}:
@@ -206,8 +206,8 @@ func (q *queue) close() {
 	q.rouse()
 }
 
-// refuse lets nobody in any more and has the writer answer everybody who waits
-// with err. Nobody else may: a proposal may be in flight in part.
+// refuse lets nobody in any more and has the batcher answer everybody who waits with err.
+// Nobody else may: a proposal may be in flight in part.
 func (q *queue) refuse(err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -215,8 +215,7 @@ func (q *queue) refuse(err error) {
 	q.rouse()
 }
 
-// refused returns what the writer is to answer everything with, nil if it is
-// to go on.
+// refused returns what the batcher is to answer everything with, nil if it is to go on.
 func (q *queue) refused() error {
 	q.mu.Lock()
 	defer q.mu.Unlock()

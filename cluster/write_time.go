@@ -64,8 +64,8 @@ func (w *writer) moveTime(now time.Time) {
 	}
 }
 
-// noteTime notes what the clocks of the nodes agree on. Reads go by it where shard
-// time stands still between writes: what has expired is hidden at once.
+// noteTime notes what the clocks of the nodes agree on. Reads go by it where shard time
+// stands still between writes: what has expired is hidden immediately.
 func (w *writer) noteTime(at time.Time) {
 	for ms := at.UnixMilli(); ; {
 		known := w.agreed.Load()

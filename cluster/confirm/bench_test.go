@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// local makes Rounds of a node that leads groups with voters on two others,
-// which answer at once in this process, or after a while.
+// local makes Rounds of a node that leads groups with voters on two others, which answer
+// immediately in this process, or after a while.
 func local(b *testing.B, groups int, delay time.Duration, asks *atomic.Int64) (*Rounds, []Want) {
 	leads := make([]Lead, groups)
 	want := make([]Want, groups)

@@ -146,9 +146,9 @@ type caller struct {
 // or when ctx is over; what has no answer by then is a no. ok is as long as
 // want.
 //
-// A no says nothing about the group: its quorum may be out of reach, or the
-// term may be over. It can come at once, but not faster than every 20 ms for a
-// group whose voters can't be reached.
+// A no says nothing about the group: its quorum may be out of reach, or the term may be
+// over. It can come immediately, but not faster than every 20 ms for a group whose voters
+// can't be reached.
 func (r *Rounds) Confirm(ctx context.Context, want []Want, ok []bool) {
 	ok = ok[:len(want)]
 	clear(ok)

@@ -49,7 +49,7 @@ type rig struct {
 	led   func(group uint32) // before Led answers
 	looks int                // calls of Led
 	asks  map[string][]*ask
-	most  map[string]int // asks outstanding at once
+	most  map[string]int // asks outstanding at the same time
 	total int
 
 	linger time.Duration // how long an ask takes to end when it is over

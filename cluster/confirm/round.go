@@ -56,8 +56,8 @@ func (r *Rounds) group(number uint32) *group {
 	return g
 }
 
-// begin closes the round to come: who waits now shares it, who comes later
-// does not. The caller holds mu and sees to it that start is called.
+// begin closes the round to come: a caller that waits now shares it, a later one does not.
+// The caller holds mu and sees to it that start is called.
 func (g *group) begin() {
 	g.sharers, g.waiting = g.waiting, g.sharers
 	g.state = starting

@@ -1,7 +1,7 @@
-// Package lease is the bookkeeping of read leases, on both sides: a [Table] at
-// the leader of a group, which remembers what it granted, and a [Holder] at
-// each replica, which knows until when it may answer reads. DESIGN.md of
-// package cluster has the protocol and the argument for each rule.
+// Package lease is the bookkeeping of read leases, on both sides: a [Table] at the leader
+// of a group, which remembers what it granted, and a [Holder] at each replica, which knows
+// until when it may answer reads. LEASES.md of package cluster has the protocol and the
+// argument for each rule.
 //
 // All times are those of one node's clock, which is never set: the time since
 // the machine was started. The room looks at no clock and sends nothing; it

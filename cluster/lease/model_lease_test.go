@@ -150,7 +150,7 @@ func (w *world) ask(from, to *replica, do func(*replica)) {
 	})
 }
 
-// answers brings a lease to who asked for it.
+// answers brings a lease to the replica that asked for it.
 func (w *world) answers(l, r *replica, start time.Duration, index int) {
 	w.count.grants++
 	w.ask(l, r, func(r *replica) {

@@ -102,7 +102,7 @@ func TestRestartsLoseNothingAcknowledged(t *testing.T) {
 			d.start(victim, nil)
 			d.same(names...)
 		}
-		for _, name := range names { // all at once
+		for _, name := range names { // all together
 			d.kill(name)
 		}
 		for _, name := range names {

@@ -186,7 +186,7 @@ func TestCloseWhileFollowersTakeNoEntries(t *testing.T) {
 	})
 }
 
-// A follower closes at once, in the middle of whatever its leader sends.
+// A follower closes immediately, in the middle of whatever its leader sends.
 func TestCloseAFollowerUnderLoad(t *testing.T) {
 	g := newGroup(t, nil, "a", "b", "c")
 	stop := g.keepWriting(500, 0)
@@ -264,7 +264,7 @@ func TestTransferHonoursItsContext(t *testing.T) {
 		begin := time.Now()
 		err := g.peers["a"].TransferLead(ctx, g.peers["b"].self)
 		if !errors.Is(err, cloakroom.ErrOutcomeUnknown) || time.Since(begin) > 20*time.Millisecond {
-			t.Errorf("got %v after %v, want outcome unknown at once", err, time.Since(begin))
+			t.Errorf("got %v after %v, want outcome unknown immediately", err, time.Since(begin))
 		}
 	})
 }

@@ -1,7 +1,7 @@
 package replica
 
 // Forget has a replica with a store rid its files of all that was removed so far. It
-// returns at once; [Replica.Forgotten] tells how far that has come.
+// returns immediately; [Replica.Forgotten] tells how far that has come.
 //
 // Nothing goes before the group has committed a later entry, so a group without a majority
 // keeps its files.

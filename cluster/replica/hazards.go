@@ -21,8 +21,8 @@ type Hazards struct {
 	// TakenBack lets a snapshot that is older than the state replace it. Without
 	// it the replica is parked.
 	TakenBack bool
-	// VotersByName asks for votes under the candidate's name: who has not heard
-	// of its promotion refuses it, and a group may be left without a leader.
+	// VotersByName asks for votes under the candidate's name: a voter that has not heard of
+	// its promotion refuses it, and a group may be left without a leader.
 	VotersByName bool
 	// OldSnapshot starts the replica from a snapshot of an earlier life; raft
 	// takes it over, configuration and all.

@@ -110,9 +110,9 @@ func (g *group) oldState() []byte {
 	return state
 }
 
-// RecoverCluster on an empty log begins again with term 1, below the term of
-// the snapshot: who has nothing but the snapshot beats who has entries since.
-// A new generation of one voter that is given the state has not this.
+// RecoverCluster on an empty log begins again with term 1, below the term of the snapshot:
+// a replica with only the snapshot beats one with later entries. A new generation of one
+// voter that is given the state has not this.
 func TestHazardRecoverCluster(t *testing.T) {
 	hazard(t, func(t *testing.T, open bool) {
 		g := newGroup(t, nil)

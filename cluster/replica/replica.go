@@ -31,7 +31,7 @@ type Machine interface {
 	// this copy can't go on (memory ran out half way); what the entry itself
 	// came to, refusals included, is in the result.
 	Apply(index uint64, data []byte) (any, error)
-	// Snapshot returns the present state as an immutable view, at once.
+	// Snapshot returns the present state as an immutable view, immediately.
 	Snapshot() (View, error)
 	// Restore replaces the state by what a View wrote.
 	Restore(r io.Reader) error
@@ -168,14 +168,14 @@ type Replica struct {
 	halted   chan struct{} // closed by park and Close; stops keep, follow and watch
 	down     chan struct{} // closed once raft is shut down
 	gone     chan struct{} // closed at the end of Close
-	// Who comes second waits for the channel, not at a sync.Once: it takes
-	// time, and a bubble's clock must move on.
+	// A second caller waits for the channel, not at a sync.Once: it takes time, and a bubble's
+	// clock must move on.
 	shutting, closing atomic.Bool
 	running           sync.WaitGroup // those three, and what waits for an answer of raft
 }
 
-// New starts a replica. A founder asks for its election at once; New does not
-// wait for it ([Replica.AwaitLead] does).
+// New starts a replica. A founder asks for its election immediately; New does not wait for
+// it ([Replica.AwaitLead] does).
 func New(cfg Config) (*Replica, error) {
 	if err := cfg.check(); err != nil {
 		return nil, err
@@ -294,7 +294,7 @@ func (r *Replica) alone() bool {
 	return len(members) == 1 && members[0] == Member{Identity: r.cfg.Identity, Voter: true}
 }
 
-// elect has a founder lead at once.
+// elect has a founder lead immediately.
 func (r *Replica) elect() {
 	if err := r.trans.elect(r.cfg.Identity); err != nil && r.stopped() == nil {
 		r.cfg.Logger.Warn("founder waits for a timeout to be elected", "group", r.cfg.Group, "error", err)

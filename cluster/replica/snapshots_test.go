@@ -138,8 +138,8 @@ func TestSpoolGivesBackWhatItHeld(t *testing.T) {
 	}
 }
 
-// Who reads here was promised never to be taken back: a snapshot from before
-// what is applied is not restored, and the index stays.
+// Readers rely on a state that never goes back: a snapshot from before what is applied is
+// not restored, and the index stays.
 func TestASnapshotOlderThanTheStateIsNotTaken(t *testing.T) {
 	for _, allowed := range []bool{false, true} {
 		mem := &memory{}

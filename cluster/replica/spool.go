@@ -58,7 +58,7 @@ type receivedReader struct {
 func (r *receivedReader) Read(p []byte) (int, error) {
 	if r.opened == nil {
 		if applied := r.floor(); r.meta.Index < applied {
-			// Who reads here was promised never to be taken back.
+			// Readers rely on a state that never goes back.
 			return 0, fmt.Errorf("snapshot at %d is older than the state, at %d", r.meta.Index, applied)
 		}
 		r.opened = r.from

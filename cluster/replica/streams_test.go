@@ -171,7 +171,7 @@ func TestIdleConnectionGoes(t *testing.T) {
 	})
 }
 
-// Who is cut off makes no connection and takes none.
+// A replica that is cut off makes no connection and takes none.
 func TestCutOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()

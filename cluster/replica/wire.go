@@ -13,8 +13,7 @@ const (
 	// idleSweeps is after how many sweeps without traffic a dialled connection
 	// goes: a replica that led once needs none to its former followers.
 	idleSweeps = 10
-	// stride is how much is written at once, so that progress on a slow line
-	// can be seen.
+	// stride is how much is written in one call, so that progress on a slow line can be seen.
 	stride = 64 << 10
 	// maxRequest bounds what comes in before an answer goes out, snapshots
 	// apart: raft reads a request onto the heap whole. Two full ones may be on
