@@ -163,9 +163,11 @@ func (n *Node) ShardTime(shard cloakroom.ShardID) time.Time {
 
 // Brought takes the keys that custodians brought and returns their version.
 func (n *Node) Brought() (uint64, error) {
-	ctx, cancel := context.WithCancel(n.ctx)
-	cancel() // take only what is there
-	keys, _, err := n.door.AwaitKeys(ctx)
+	if n.door.Bring(nil) { // there was room, so none were brought
+		_, _, err := n.door.AwaitKeys(n.ctx)
+		return 0, errors.Join(err, errors.New("none were brought"))
+	}
+	keys, _, err := n.door.AwaitKeys(n.ctx)
 	if err != nil {
 		return 0, err
 	}

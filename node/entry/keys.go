@@ -88,7 +88,7 @@ func (d *Door) nextSealing() (cloakroom.SealingNumber, error) {
 const sealingWait = 5 * time.Second
 
 // SaveKeyring writes the keyring file of keys, sealed to the cluster's recovery
-// recipient. It is on disk when saveKeyring returns.
+// recipient. It is on disk when SaveKeyring returns.
 func (d *Door) SaveKeyring(keys *keyring.Keyring, public recovery.Public) error {
 	file, err := keys.SealFile(public)
 	if err != nil {

@@ -39,9 +39,6 @@ func (d *Door) AwaitKeys(ctx context.Context) (keys *keyring.Keyring, byPeople b
 			return keys, true, nil
 		case <-pause.C:
 		case <-ctx.Done():
-			if len(d.brought) > 0 {
-				return <-d.brought, true, nil
-			}
 			return nil, false, fmt.Errorf("wait for the keys: %w", ctx.Err())
 		}
 	}

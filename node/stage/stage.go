@@ -66,7 +66,7 @@ var errGone = cloakroom.Because(cloakroom.ErrStarting, "this node was removed fr
 // Tracker holds the stage of one node. It is safe for concurrent use.
 //
 // A node builds what a stage needs before it sets that stage. So code that reads
-// Sealed may use the cluster, and code that reads Starting may also use the keys.
+// Starting or Ready may use the cluster and the keys.
 type Tracker struct {
 	Logger *slog.Logger
 	now    atomic.Uint32
