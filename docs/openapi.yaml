@@ -979,6 +979,11 @@ components:
             `A***`, `a***@***.org`. In an object, member names stay, strings become `***`, numbers 0 and booleans
             false.
         purpose: { $ref: "#/components/schemas/Name" }
+        partial:
+          type: boolean
+          description: |
+            Answer the valid ids and list the other entries in `invalid`. The answer spells each id as the request
+            did. `ids` may be empty, and only distinct pseudonyms count towards the limit of 1000.
     Resolved:
       type: object
       additionalProperties: false
@@ -990,6 +995,17 @@ components:
           additionalProperties: { $ref: "#/components/schemas/Values" }
         missing: { type: array, items: { $ref: "#/components/schemas/Pseudonym" } }
         unavailable: { type: array, minItems: 1, items: { $ref: "#/components/schemas/Pseudonym" } }
+        invalid: { type: array, items: { $ref: "#/components/schemas/InvalidId" }, description: "Present only with `partial`." }
+    InvalidId:
+      type: object
+      additionalProperties: false
+      required: [position, reason]
+      properties:
+        position: { type: integer, minimum: 0, description: "The entry's index in `ids`, from 0." }
+        reason:
+          type: string
+          enum: [malformed, malformed-id, not-random-id]
+          description: "The entry is not a string, not a UUID, or not a version-4 UUID."
     Receipt:
       type: object
       additionalProperties: false

@@ -21,19 +21,54 @@ type decoder struct {
 	fields []FieldValue
 	ttls   []FieldTTL
 	seen   []uint16 // see distinct
+
+	partial partial
 }
 
-// resolve decodes {"ids":[…],"fields":[…],"form"?,"purpose"?} into q and
-// purpose.
+// resolve decodes {"ids":[…],"fields":[…],"form"?,"purpose"?,"partial"?} into q,
+// purpose and d.partial.
 func (d *decoder) resolve(body []byte, q *Query, purpose *[]byte) error {
+	// "partial" may follow the ids, so the first pass tolerates what it allows. If
+	// it never comes, a strict pass finds the first fault.
+	err := d.resolveMembers(body, q, purpose, false)
+	p := &d.partial
+	if !p.asked && (len(p.invalid) > 0 || len(d.ids) > cloakroom.MaxResolveIDs) {
+		err = d.resolveMembers(body, q, purpose, true)
+	}
+	if err != nil {
+		return err
+	}
+	if q.Asked = len(d.ids) + p.rejected; q.Asked > MaxResolveEntries {
+		return tooMany(MaxResolveEntries, "entries in ids")
+	}
+	if p.asked {
+		p.collectSpellings(d.ids)
+	}
+	q.IDs, q.Fields = d.distinct(), d.names
+	if len(q.IDs) > cloakroom.MaxResolveIDs {
+		return tooMany(cloakroom.MaxResolveIDs, "distinct ids")
+	}
+	return nil
+}
+
+func tooMany(limit int, what string) error {
+	return cloakroom.Because(cloakroom.ErrTooLarge, "more than "+strconv.Itoa(limit)+" "+what)
+}
+
+// resolveMembers reads the body of a resolve once.
+func (d *decoder) resolveMembers(body []byte, q *Query, purpose *[]byte, strict bool) error {
 	d.Reset(body)
 	d.ids, d.names = d.ids[:0], d.names[:0]
+	d.partial.reset()
 	var hasIDs, hasFields bool
 	err := d.Object("an object", func(name []byte) (err error) {
 		switch string(name) {
 		case "ids":
 			hasIDs = true
-			return d.idList()
+			return d.idList(strict)
+		case "partial":
+			d.partial.asked, err = d.boolean()
+			return err
 		case "fields":
 			hasFields = true
 			return d.nameList()
@@ -52,33 +87,46 @@ func (d *decoder) resolve(body []byte, q *Query, purpose *[]byte) error {
 	switch {
 	case err != nil:
 		return err
-	case !hasIDs || len(d.ids) == 0:
+	case !hasIDs || len(d.ids) == 0 && !d.partial.asked:
 		return malformed("ids is required and names at least one id")
 	case !hasFields || len(d.names) == 0:
 		return malformed("fields is required and names at least one field")
 	}
-	q.Asked = len(d.ids)
-	q.IDs = d.distinct()
-	q.Fields = d.names
 	return nil
 }
 
+func (d *decoder) boolean() (bool, error) {
+	switch d.Next() {
+	case 't':
+		return true, d.Literal("true")
+	case 'f':
+		return false, d.Literal("false")
+	}
+	return false, d.Fail("want true or false")
+}
+
 // idList decodes an array of ids. A pseudonym in plain form, which is every
-// pseudonym in practice, is parsed where it stands; the strict scanner takes
-// whatever is unusual.
-func (d *decoder) idList() error {
+// pseudonym in practice, is parsed where it stands; the scanner takes whatever
+// is unusual. With strict, an entry that is not a pseudonym is an error.
+func (d *decoder) idList(strict bool) error {
 	return d.Array("an array of ids", func(i int) error {
-		if i == cloakroom.MaxResolveIDs {
-			return cloakroom.Because(cloakroom.ErrTooLarge, "more than "+strconv.Itoa(cloakroom.MaxResolveIDs)+" ids")
+		if strict && i == cloakroom.MaxResolveIDs {
+			return tooMany(cloakroom.MaxResolveIDs, "ids")
 		}
 		d.Next()
 		const n = cloakroom.PseudonymTextLen
 		if b := d.Rest(); len(b) >= n+2 && b[0] == '"' && b[n+1] == '"' {
 			if id, err := cloakroom.ParsePseudonym(b[1 : n+1]); err == nil {
 				d.Advance(n + 2)
+				if hasCapitals((*[n]byte)(b[1:])) {
+					d.noteCapitals(b[1 : n+1])
+				}
 				d.ids = append(d.ids, id)
 				return nil
 			}
+		}
+		if !strict {
+			return d.anyID(i)
 		}
 		text, err := d.Text("an id")
 		if err != nil {
@@ -97,7 +145,7 @@ func (d *decoder) idList() error {
 func (d *decoder) nameList() error {
 	return d.Array("an array of field names", func(i int) error {
 		if i == cloakroom.MaxFields {
-			return cloakroom.Because(cloakroom.ErrTooLarge, "more than "+strconv.Itoa(cloakroom.MaxFields)+" fields")
+			return tooMany(cloakroom.MaxFields, "fields")
 		}
 		name, err := d.word("a field name")
 		if err != nil {
@@ -266,7 +314,7 @@ func (d *decoder) fieldMap(patch bool) error {
 			return d.Fail("malformed field name")
 		}
 		if len(d.fields)-start == cloakroom.MaxFields {
-			return cloakroom.Because(cloakroom.ErrTooLarge, "more than "+strconv.Itoa(cloakroom.MaxFields)+" fields")
+			return tooMany(cloakroom.MaxFields, "fields")
 		}
 		f := FieldValue{Name: name, Kind: JSON}
 		switch d.Next() {
@@ -332,7 +380,7 @@ func (d *decoder) batch(body []byte) ([]Deposit, error) {
 		}
 		return d.Array("an array of subjects", func(i int) error {
 			if i == cloakroom.MaxBatchSubjects {
-				return cloakroom.Because(cloakroom.ErrTooLarge, "more than "+strconv.Itoa(cloakroom.MaxBatchSubjects)+" subjects")
+				return tooMany(cloakroom.MaxBatchSubjects, "subjects")
 			}
 			var item Deposit
 			err := d.subject(&item, nil, true)
@@ -384,7 +432,7 @@ func (d *decoder) ttl(out *Deposit) (err error) {
 			return d.Fail("malformed field name")
 		}
 		if len(d.ttls)-start == cloakroom.MaxFields {
-			return cloakroom.Because(cloakroom.ErrTooLarge, "more than "+strconv.Itoa(cloakroom.MaxFields)+" fields")
+			return tooMany(cloakroom.MaxFields, "fields")
 		}
 		ttl, err := d.duration()
 		d.ttls = append(d.ttls, FieldTTL{Name: name, TTL: ttl})

@@ -138,7 +138,7 @@ func (x *exchange) prepare(call *call) error {
 		return err
 	}
 	if call.write {
-		if err := readWriteHeaders(h, &x.req); err != nil {
+		if err := readWriteHeaders(h, &x.req, call.creates); err != nil {
 			return err
 		}
 	}
@@ -225,8 +225,12 @@ func (x *exchange) reset() {
 	x.bodyDone, x.last, x.shed, x.sent, x.streaming = false, false, false, false, false
 }
 
-// getSpare returns guarded memory for strings that hold escapes.
+// getSpare returns guarded memory for strings that hold escapes. A second pass
+// over the body gets the same memory.
 func (x *exchange) getSpare(n int) ([]byte, error) {
+	if x.spare != nil {
+		return x.spare.Bytes(), nil
+	}
 	buf, err := x.server.pool.More(x.ctx, n)
 	if err != nil {
 		return nil, err

@@ -133,11 +133,17 @@ func parseTrace(text string) (trace [16]byte, ok bool) {
 
 // readWriteHeaders fills req from the headers of a write. A precondition that
 // is not supported is refused: to ignore it could lose somebody's change.
-func readWriteHeaders(h http.Header, req *Request) (err error) {
+func readWriteHeaders(h http.Header, req *Request, creates bool) (err error) {
 	if req.IdempotencyKey, err = bounded(h, "Idempotency-Key", cloakroom.MaxIdempotencyKeyBytes); err != nil {
 		return err
 	}
-	for _, name := range [...]string{"If-None-Match", "If-Unmodified-Since", "If-Modified-Since"} {
+	if tags := h["If-None-Match"]; len(tags) > 0 {
+		if !creates || len(tags) > 1 || tags[0] != "*" || len(h["If-Match"]) > 0 {
+			return malformed("on a write, header If-None-Match must be *, on the PUT of a subject, and without If-Match")
+		}
+		req.IfAbsent = true
+	}
+	for _, name := range [...]string{"If-Unmodified-Since", "If-Modified-Since"} {
 		if len(h[name]) > 0 {
 			return malformed("header " + name + " is not supported")
 		}

@@ -20,6 +20,9 @@ const (
 	// MaxResolveBytes bounds the body of a resolve: 1000 ids and 64 names,
 	// indented.
 	MaxResolveBytes = 128 << 10
+	// MaxResolveEntries bounds the list of a partial resolve, duplicates and invalid
+	// entries included. Two bytes of an invalid entry cost forty in the answer.
+	MaxResolveEntries = 4000
 	// MaxSubjectBody bounds the body of one deposit: 64 KiB of values, every
 	// byte escaped, and the names around them.
 	MaxSubjectBody = 512 << 10

@@ -200,7 +200,9 @@ func (r *SubjectReply) Release() { r.release() }
 // Unavailable. The order is free.
 type ResolveReply struct {
 	reply
+	partial     partial
 	subjects    int
+	begun       int // where the last subject starts in buf
 	missing     []cloakroom.Pseudonym
 	unavailable []cloakroom.Pseudonym
 }
@@ -236,6 +238,7 @@ func (r *ResolveReply) Begin(id cloakroom.Pseudonym) {
 		buf = append(buf, ',')
 	}
 	r.subjects++
+	r.begun = len(buf)
 	buf = append(buf, '"')
 	buf = id.AppendText(buf)
 	r.buf = append(buf, '"', ':', '{')
@@ -243,8 +246,12 @@ func (r *ResolveReply) Begin(id cloakroom.Pseudonym) {
 
 // End closes the subject begun last.
 func (r *ResolveReply) End() {
-	if r.room(1) {
-		r.buf = append(r.buf, '}')
+	if !r.room(1) {
+		return
+	}
+	r.buf = append(r.buf, '}')
+	if len(r.partial.spellings) > 0 {
+		r.respell(r.begun)
 	}
 }
 
@@ -266,6 +273,7 @@ func (r *ResolveReply) Content() ([]byte, error) {
 // Release wipes the answer. The lists keep their memory for the next one.
 func (r *ResolveReply) Release() {
 	r.release()
+	r.partial = partial{}
 	clear(r.missing)
 	clear(r.unavailable)
 	r.subjects, r.missing, r.unavailable = 0, r.missing[:0], r.unavailable[:0]
@@ -273,29 +281,39 @@ func (r *ResolveReply) Release() {
 
 // finish writes what stands after the last subject.
 func (r *ResolveReply) finish() {
-	ids := len(r.missing) + len(r.unavailable)
-	if !r.room(64 + ids*(cloakroom.PseudonymTextLen+len(`"",`))) {
-		return
-	}
-	buf := append(r.buf, `},"missing":[`...)
-	buf = appendIDs(buf, r.missing)
+	r.write(`},"missing":[`)
+	r.listIDs(r.missing)
 	if len(r.unavailable) > 0 {
-		buf = append(buf, `],"unavailable":[`...)
-		buf = appendIDs(buf, r.unavailable)
+		r.write(`],"unavailable":[`)
+		r.listIDs(r.unavailable)
 	}
-	r.buf = append(buf, ']', '}')
+	if r.partial.asked {
+		r.write(`],"invalid":[`)
+		r.listInvalid()
+	}
+	r.write(`]}`)
 }
 
-func appendIDs(buf []byte, ids []cloakroom.Pseudonym) []byte {
+func (r *reply) write(text string) {
+	if r.room(len(text)) {
+		r.buf = append(r.buf, text...)
+	}
+}
+
+func (r *ResolveReply) listIDs(ids []cloakroom.Pseudonym) {
 	for i, id := range ids {
+		if !r.room(cloakroom.PseudonymTextLen + len(`,""`)) {
+			return
+		}
+		buf := r.buf
 		if i > 0 {
 			buf = append(buf, ',')
 		}
-		buf = append(buf, '"')
-		buf = id.AppendText(buf)
-		buf = append(buf, '"')
+		r.buf = append(id.AppendText(append(buf, '"')), '"')
+		if len(r.partial.spellings) > 0 {
+			r.respell(len(buf))
+		}
 	}
-	return buf
 }
 
 func appendVersion(buf []byte, v cloakroom.Version) []byte {

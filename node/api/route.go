@@ -9,12 +9,13 @@ import (
 
 // call is one method of one resource.
 type call struct {
-	name   string // in metrics
-	serve  func(*exchange) error
-	body   int  // largest body in bytes, 0: none
-	write  bool // takes Idempotency-Key and If-Match
-	query  bool // takes a query string
-	public bool // takes no token
+	name    string // in metrics
+	serve   func(*exchange) error
+	body    int  // largest body in bytes, 0: none
+	write   bool // takes Idempotency-Key and If-Match
+	creates bool // takes "If-None-Match: *"
+	query   bool // takes a query string
+	public  bool // takes no token
 }
 
 // resource is what stands at one path.
@@ -40,7 +41,7 @@ var (
 	}
 	subjectResource = resource{
 		get:    &call{name: "get", serve: (*exchange).get, query: true},
-		put:    &call{name: "put", serve: (*exchange).put, body: MaxSubjectBody, write: true},
+		put:    &call{name: "put", serve: (*exchange).put, body: MaxSubjectBody, write: true, creates: true},
 		patch:  &call{name: "patch", serve: (*exchange).patch, body: MaxSubjectBody, write: true},
 		delete: &call{name: "erase", serve: (*exchange).erase, write: true},
 		allow:  []string{"DELETE, GET, PATCH, PUT"},
@@ -48,7 +49,7 @@ var (
 	receiptResource = reader(&call{name: "receipt", serve: (*exchange).receipt})
 	eventsResource  = reader(&call{name: "events", serve: (*exchange).events, query: true})
 	sourceResource  = resource{
-		put:   &call{name: "upsert", serve: (*exchange).upsert, body: MaxSubjectBody, write: true},
+		put:   &call{name: "upsert", serve: (*exchange).upsert, body: MaxSubjectBody, write: true, creates: true},
 		allow: []string{"PUT"},
 	}
 	schemaResource = resource{

@@ -114,6 +114,9 @@ type Request struct {
 	// IfMatch is the version of the If-Match header.
 	IfMatch    cloakroom.Version
 	HasIfMatch bool
+	// IfAbsent is "If-None-Match: *" on a Put or an Upsert. If the subject exists, the
+	// service writes nothing and returns [cloakroom.ErrVersion].
+	IfAbsent bool
 	// Body is the body as received; decoded values never overwrite it.
 	Body []byte
 	// Recorded is set by the service once the request stands in its audit log.
@@ -189,8 +192,8 @@ type Deposited struct {
 
 // Query says which fields of which subjects are asked for.
 type Query struct {
-	IDs    []cloakroom.Pseudonym // distinct, in order of first appearance
-	Asked  int                   // ids in the request, duplicates included
+	IDs    []cloakroom.Pseudonym // distinct, in order of first appearance; may be empty
+	Asked  int                   // entries in the request, duplicates and invalid ones included
 	Fields [][]byte              // distinct names, as the caller wrote them
 	Form   []byte                // empty: the form of the grant
 }
