@@ -22,7 +22,43 @@ type Source struct {
 // After [cloakroom.ErrOutcomeUnknown] it may or may not have been done; to call
 // again finds out, and never makes a second subject.
 func (c *Client) Upsert(ctx context.Context, source Source, s Subject) (Deposited, error) {
-	const verb = "upsert subject"
+	return c.writeBySource(ctx, "upsert subject", http.MethodPut, source, s)
+}
+
+// FindOrCreate is the call for a login. It is like [Client.Upsert], but it replaces no
+// value: a known person keeps the name that they chose.
+func (c *Client) FindOrCreate(ctx context.Context, source Source, s Subject) (Deposited, error) {
+	return c.writeBySource(ctx, "find or create subject", http.MethodPost, source, s)
+}
+
+// LookUp returns the pseudonym and version of a source in a domain ("" is the default
+// one), or [cloakroom.ErrNotFound]. It changes nothing, and sees every acknowledged write.
+func (c *Client) LookUp(ctx context.Context, source Source, domain string) (Deposited, error) {
+	return c.sendSource(ctx, &call{verb: "look up subject", method: http.MethodPost, path: "/v1/subjects/by-source/lookup",
+		header: [][2]string{{"Cloakroom-Consistency", "linearizable"}}}, source, domain)
+}
+
+// TieSource makes a source lead to an existing subject. It returns [cloakroom.ErrConflict]
+// if the source belongs to another subject, or if this one has another source of that
+// issuer. Calling it again is safe.
+func (c *Client) TieSource(ctx context.Context, id cloakroom.Pseudonym, source Source) (Deposited, error) {
+	return c.sendSource(ctx, &call{verb: "tie source", method: http.MethodPut, path: subjectPath(id) + "/source"}, source, "")
+}
+
+func (c *Client) sendSource(ctx context.Context, call *call, source Source, domain string) (_ Deposited, err error) {
+	call.repeat = true
+	call.body, err = encode(struct {
+		Issuer  string `json:"issuer"`
+		Subject string `json:"subject"`
+		Domain  string `json:"domain,omitempty"`
+	}{source.Issuer, source.Subject, domain})
+	if err != nil {
+		return Deposited{}, fmt.Errorf("%s: %w", call.verb, err)
+	}
+	return c.write(ctx, call)
+}
+
+func (c *Client) writeBySource(ctx context.Context, verb, method string, source Source, s Subject) (Deposited, error) {
 	if s.ID != (cloakroom.Pseudonym{}) {
 		return Deposited{}, fmt.Errorf("%s: the subject has an id, use Put: %w", verb, cloakroom.ErrMalformed)
 	}
@@ -35,7 +71,7 @@ func (c *Client) Upsert(ctx context.Context, source Source, s Subject) (Deposite
 		return Deposited{}, fmt.Errorf("%s: %w", verb, err)
 	}
 	return c.write(ctx, &call{
-		verb: verb, method: http.MethodPut, path: "/v1/subjects/by-source", body: body,
+		verb: verb, method: method, path: "/v1/subjects/by-source", body: body, repeat: method == http.MethodPost,
 		header: [][2]string{{"Idempotency-Key", s.IdempotencyKey}},
 	})
 }

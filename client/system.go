@@ -21,6 +21,7 @@ type SchemaField struct {
 	Purposes     []string        `json:"purposes,omitempty"`
 	MaxRetention json.RawMessage `json:"max_retention,omitempty"`
 	MaxBytes     int             `json:"max_bytes,omitempty"` // 0: the type's own limit
+	Lines        bool            `json:"lines,omitzero"`      // a text may hold line breaks
 	Retired      bool            `json:"retired,omitempty"`
 }
 

@@ -58,7 +58,7 @@ func (p *proposal) growth() int64 {
 	for i, end := range p.ends {
 		item := p.items[p.start(i)+command.ItemOverhead : end]
 		switch command.KindOf(item) {
-		case command.Put, command.Merge, command.Bind:
+		case command.Put, command.Merge, command.Bind, command.Forward:
 			n += len(item)
 		}
 	}

@@ -167,6 +167,137 @@ paths:
         "500": { $ref: "#/components/responses/Internal" }
         "503": { $ref: "#/components/responses/Unavailable" }
         "504": { $ref: "#/components/responses/OutcomeUnknown" }
+    post:
+      operationId: findOrCreateSubject
+      tags: [subjects]
+      summary: "Find a subject by its login identity, or create it"
+      description: |
+        Use this for a login. It takes the same body and rights as PUT, but never replaces or removes a value. A known
+        pseudonym is answered with 200, and nothing is written, so no retention is renewed. A known person who is new in
+        this domain gets a pseudonym and those fields of the body that they lack.
+      parameters:
+        - { $ref: "#/components/parameters/Consistency" }
+        - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Index" }
+        - { $ref: "#/components/parameters/Traceparent" }
+        - { $ref: "#/components/parameters/IdempotencyKey" }
+      requestBody:
+        required: true
+        content:
+          application/json: { schema: { $ref: "#/components/schemas/Upsert" } }
+      responses:
+        "201":
+          description: "A new pseudonym."
+          headers:
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+            ETag: { $ref: "#/components/headers/ETag" }
+            Cloakroom-Index: { $ref: "#/components/headers/Cloakroom-Index" }
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Deposited" } }
+        "200":
+          description: "An existing pseudonym."
+          headers:
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+            ETag: { $ref: "#/components/headers/ETag" }
+            Cloakroom-Index: { $ref: "#/components/headers/Cloakroom-Index" }
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Deposited" } }
+        "400": { $ref: "#/components/responses/Malformed" }
+        "401": { $ref: "#/components/responses/Unauthenticated" }
+        "403": { $ref: "#/components/responses/Denied" }
+        "405": { $ref: "#/components/responses/MethodNotAllowed" }
+        "408": { $ref: "#/components/responses/SlowBody" }
+        "409": { $ref: "#/components/responses/Conflict" }
+        "412": { $ref: "#/components/responses/Version" }
+        "413": { $ref: "#/components/responses/TooLarge" }
+        "415": { $ref: "#/components/responses/MediaType" }
+        "422": { $ref: "#/components/responses/Unprocessable" }
+        "429": { $ref: "#/components/responses/Rate" }
+        "500": { $ref: "#/components/responses/Internal" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+        "504": { $ref: "#/components/responses/OutcomeUnknown" }
+  /v1/subjects/by-source/lookup:
+    post:
+      operationId: lookUpSubject
+      tags: [subjects]
+      summary: "Find the pseudonym of a login identity"
+      description: |
+        Changes nothing. The grant needs the action `deposit` or `read`, the issuer and the domain. 404 means that the
+        person has no pseudonym in that domain.
+      parameters:
+        - { $ref: "#/components/parameters/Consistency" }
+        - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Index" }
+        - { $ref: "#/components/parameters/Traceparent" }
+      requestBody:
+        required: true
+        content:
+          application/json: { schema: { $ref: "#/components/schemas/SourceInDomain" } }
+      responses:
+        "200":
+          description: "An existing pseudonym."
+          headers:
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+            ETag: { $ref: "#/components/headers/ETag" }
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Deposited" } }
+        "400": { $ref: "#/components/responses/Malformed" }
+        "401": { $ref: "#/components/responses/Unauthenticated" }
+        "403": { $ref: "#/components/responses/Denied" }
+        "404": { $ref: "#/components/responses/NotFound" }
+        "405": { $ref: "#/components/responses/MethodNotAllowed" }
+        "408": { $ref: "#/components/responses/SlowBody" }
+        "413": { $ref: "#/components/responses/TooLarge" }
+        "415": { $ref: "#/components/responses/MediaType" }
+        "429": { $ref: "#/components/responses/Rate" }
+        "500": { $ref: "#/components/responses/Internal" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+  /v1/subjects/{id}/source:
+    parameters:
+      - { $ref: "#/components/parameters/Id" }
+    put:
+      operationId: tieSource
+      tags: [subjects]
+      summary: "Tie a login identity to an existing subject"
+      description: |
+        The grant needs the action `update`, the issuer and the pseudonym's domain. The cluster must be at level 1.
+        409 means that the source belongs to another person, or that the person has another source of this issuer.
+        Repeating the call is safe. A tie ends only with the person.
+      parameters:
+        - { $ref: "#/components/parameters/Consistency" }
+        - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Index" }
+        - { $ref: "#/components/parameters/Traceparent" }
+        - { $ref: "#/components/parameters/IdempotencyKey" }
+        - { $ref: "#/components/parameters/IfMatch" }
+      requestBody:
+        required: true
+        content:
+          application/json: { schema: { $ref: "#/components/schemas/Source" } }
+      responses:
+        "200":
+          description: "An existing pseudonym."
+          headers:
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+            ETag: { $ref: "#/components/headers/ETag" }
+            Cloakroom-Index: { $ref: "#/components/headers/Cloakroom-Index" }
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Deposited" } }
+        "400": { $ref: "#/components/responses/Malformed" }
+        "401": { $ref: "#/components/responses/Unauthenticated" }
+        "403": { $ref: "#/components/responses/Denied" }
+        "404": { $ref: "#/components/responses/NotFound" }
+        "405": { $ref: "#/components/responses/MethodNotAllowed" }
+        "408": { $ref: "#/components/responses/SlowBody" }
+        "409": { $ref: "#/components/responses/Conflict" }
+        "412": { $ref: "#/components/responses/Version" }
+        "413": { $ref: "#/components/responses/TooLarge" }
+        "415": { $ref: "#/components/responses/MediaType" }
+        "422": { $ref: "#/components/responses/Unprocessable" }
+        "429": { $ref: "#/components/responses/Rate" }
+        "500": { $ref: "#/components/responses/Internal" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+        "504": { $ref: "#/components/responses/OutcomeUnknown" }
   /v1/subjects/{id}:
     parameters:
       - { $ref: "#/components/parameters/Id" }
@@ -848,6 +979,41 @@ components:
         domain: { $ref: "#/components/schemas/Name" }
         ttl: { $ref: "#/components/schemas/TTL" }
         fields: { $ref: "#/components/schemas/Values" }
+    Source:
+      type: object
+      additionalProperties: false
+      required: [issuer, subject]
+      properties:
+        issuer:
+          type: string
+          minLength: 1
+          maxLength: 255
+          description: "The identity provider, at most 255 bytes."
+          examples: ["https://login.example.org"]
+        subject:
+          type: string
+          minLength: 1
+          maxLength: 1024
+          description: "What the issuer calls the person, at most 1024 bytes."
+          examples: ["248289761001"]
+    SourceInDomain:
+      type: object
+      additionalProperties: false
+      required: [issuer, subject]
+      properties:
+        issuer:
+          type: string
+          minLength: 1
+          maxLength: 255
+          description: "The identity provider, at most 255 bytes."
+          examples: ["https://login.example.org"]
+        subject:
+          type: string
+          minLength: 1
+          maxLength: 1024
+          description: "What the issuer calls the person, at most 1024 bytes."
+          examples: ["248289761001"]
+        domain: { $ref: "#/components/schemas/Name" }
     Upsert:
       type: object
       additionalProperties: false
@@ -1082,6 +1248,7 @@ components:
         purposes: { type: array, minItems: 1, items: { type: string, pattern: '^[a-z][a-z0-9_.-]{0,63}$' } }
         max_retention: { type: string, description: "Hours, minutes, seconds; how long a value may be kept.", examples: [8760h] }
         max_bytes: { type: integer, description: "The size limit of one value, which can never shrink. If omitted, an existing field keeps its limit and a new one gets the type's." }
+        lines: { type: boolean, description: "Values of this text field may hold line breaks, LF or CR LF. Needs level 1, and cannot be taken back." }
         retired: { type: boolean, description: "The field no longer takes values." }
     Keys:
       type: object

@@ -38,6 +38,9 @@ func (n *Node) openCluster(context.Context) (err error) {
 		LogBudget: n.cfg.LogBudget, RecordMemory: n.recordMemory, Installs: n.cfg.Installs,
 	}
 	cfg.Settings = directory.Settings{Replication: 1, RecoveryMode: "none", LeaseMillis: leaseMillis, SinglePerson: !n.cfg.Approvals}
+	if n.folder == nil { // its nodes share a process, so none is older
+		cfg.Settings.Level = directory.Level
+	}
 	if n.cfg.Network != nil {
 		cfg.Settings.Replication = replication
 		if n.founds != nil {

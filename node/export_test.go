@@ -200,3 +200,28 @@ func (n *Node) EraseInShard(ctx context.Context, id string) error {
 	}
 	return results[0].Err(command.Erase)
 }
+
+// Unforward removes the forward of a tied source, as if the node had died before writing it.
+func (n *Node) Unforward(ctx context.Context, issuer, subject string) error {
+	handle := n.records.Handle([]byte(issuer), []byte(subject))
+	shard := n.cluster.Directory().ShardOf(n.records.HandleSlot(handle))
+	var found command.Records
+	if err := n.cluster.Read(ctx, shard, cloakroom.Linearizable, cloakroom.Index{}, []cloakroom.Token{handle}, &found); err != nil {
+		return err
+	}
+	sealed, err := command.DecodeHandle(found.At(0))
+	if err == nil {
+		_, _, err = n.cluster.Propose(ctx, shard, []command.Command{{Kind: command.Unforward,
+			Links: []command.Link{{Kind: command.Handle, Token: handle, Record: sealed}}}})
+	}
+	return err
+}
+
+// ScrubAll walks through a shard once.
+func (n *Node) ScrubAll(ctx context.Context, shard cloakroom.ShardID) error {
+	tokens, err := n.cluster.Living(shard, cloakroom.Token{}, 100)
+	if err != nil || len(tokens) == 0 {
+		return err
+	}
+	return n.sweeper.Scrub(ctx, shard, 1, tokens)
+}

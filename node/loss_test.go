@@ -24,7 +24,7 @@ type lone struct {
 	folder string
 }
 
-func newLone(t *testing.T, mode string) *lone {
+func newLone(t *testing.T, mode string, prepare ...func(folder string) error) *lone {
 	t.Parallel()
 	cfg := initConfig(t)
 	cfg.Settings.RecoveryMode = mode
@@ -33,6 +33,9 @@ func newLone(t *testing.T, mode string) *lone {
 	run.Network.Listen = freePort(t)
 	s := &stead{t: t, made: initialise(t, cfg), configs: map[string]node.Config{"n1": run}, nodes: map[string]*newcomer{}}
 	l := &lone{stead: s, folder: cfg.Folder}
+	for _, do := range prepare {
+		l.must(do(l.folder))
+	}
 	l.start().in()
 	callers := devConfig()
 	twoShops(&callers)

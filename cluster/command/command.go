@@ -46,11 +46,16 @@ const (
 	Level Kind = 9
 	// Time moves the shard's clock forward to Value, in unix milliseconds.
 	Time Kind = 10
+	// Forward puts its one link under a free handle, or answers [Bound]. The link belongs
+	// to no subject: it names, sealed, a handle that may be in another shard. Level 1.
+	Forward Kind = 11
+	// Unforward removes exactly that forward, or answers [NotFound]. Level 1.
+	Unforward Kind = 12
 )
 
 // String returns the kind's name, for logs and metrics.
 func (k Kind) String() string {
-	if k < Put || k > Time {
+	if k < Put || k > Unforward {
 		return "unknown"
 	}
 	return kindNames[k]
@@ -59,6 +64,7 @@ func (k Kind) String() string {
 var kindNames = [...]string{
 	Put: "put", Merge: "merge", Erase: "erase", Expire: "expire", Touch: "touch",
 	Reseal: "reseal", Bind: "bind", Slice: "slice", Level: "level", Time: "time",
+	Forward: "forward", Unforward: "unforward",
 }
 
 // Flags refine a command.
@@ -101,7 +107,7 @@ type Command struct {
 	Expiry      uint32 // unix seconds; 0: none
 	Value       uint64 // time: unix milliseconds; level: the level
 	Fields      []Field
-	Links       []Link // of a bind, which has at least one; others have none
+	Links       []Link // a bind has some, a forward or unforward one handle, others none
 }
 
 // Field is one record of the subject: its token and its new sealed bytes, nil

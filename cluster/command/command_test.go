@@ -81,6 +81,15 @@ func TestCommandGolden(t *testing.T) {
 	golden(t, "batch-1.golden", [][]byte{AppendBatch(nil, samples()), AppendBatch(nil, nil)})
 }
 
+func TestForwardGolden(t *testing.T) {
+	links := []Link{{Kind: Handle, Token: cloakroom.Token{7}, Record: []byte("sealed")}}
+	golden(t, "forward-1.golden", [][]byte{
+		(&Command{Kind: Forward, Links: links}).Append(nil),
+		(&Command{Kind: Unforward, Links: links}).Append(nil),
+		AppendForward(nil, links[0].Record),
+	})
+}
+
 func TestSubjectGolden(t *testing.T) {
 	links := samples()[5].Links
 	golden(t, "subject-1.golden", [][]byte{

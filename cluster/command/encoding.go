@@ -28,7 +28,7 @@ import (
 //	                16  token
 //	                4   length of the record, at most MaxRecordBytes; 0: remove
 //	                …   record
-//	        1     [number of links, 1 to MaxLinks: a bind has them, others not]
+//	        1     [number of links, 1 to MaxLinks: only bind, forward and unforward have them]
 //	        …     [links (link.go), tokens strictly ascending, none the subject's
 //	              or a field's]
 const (
@@ -154,15 +154,18 @@ func Decode(b []byte, c *Command) error {
 	if flags&hasValue != 0 {
 		c.Value = r.uint64()
 	}
-	if r.short || kind < Put || kind > Time || flags&KeepKin != 0 && kind != Erase || c.wireFlags() != flags {
+	if r.short || kind < Put || kind > Unforward || flags&KeepKin != 0 && kind != Erase || c.wireFlags() != flags {
 		return cloakroom.ErrMalformed
 	}
 	if err := c.decodeFields(&r); err != nil {
 		return err
 	}
-	if kind == Bind {
+	if kind == Bind || kind >= Forward {
 		if err := c.decodeLinks(&r); err != nil {
 			return err
+		}
+		if kind != Bind && (len(c.Links) > 1 || c.Links[0].Kind != Handle || len(c.Fields) > 0) {
+			return cloakroom.ErrMalformed
 		}
 	}
 	if r.short || len(r.rest) != 0 {

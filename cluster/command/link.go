@@ -124,7 +124,17 @@ func DecodeHandle(stored []byte) ([]byte, error) {
 
 // IsHandle reports whether a record that is no field's is a handle's, going by
 // its first byte.
-func IsHandle(stored []byte) bool { return len(stored) > 0 && stored[0] == formatHandle<<4 }
+func IsHandle(stored []byte) bool {
+	return len(stored) > 0 && stored[0]&^handleForwarded == formatHandle<<4
+}
+
+// IsForward reports whether such a record is that of a forwarded handle.
+func IsForward(stored []byte) bool { return IsHandle(stored) && stored[0]&handleForwarded != 0 }
+
+// AppendForward appends to dst what a shard keeps under a forwarded handle.
+func AppendForward(dst, sealed []byte) []byte {
+	return append(append(dst, formatHandle<<4|handleForwarded), sealed...)
+}
 
 // Links are the links of a subject as its record keeps them: a kind and a
 // token each, tokens strictly ascending.

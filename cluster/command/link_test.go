@@ -84,7 +84,7 @@ func TestDecodeSubjectRefusesLinks(t *testing.T) {
 		}
 	}
 	for name, b := range map[string][]byte{
-		"nothing": nil, "an empty one": {formatHandle << 4}, "a flag": {formatHandle<<4 | 1, 'x'},
+		"nothing": nil, "an empty one": {formatHandle << 4}, "a flag": {formatHandle<<4 | 2, 'x'},
 		"a long one": append([]byte{formatHandle << 4}, make([]byte, MaxLinkRecordBytes+1)...),
 		"an alias":   links[1].AppendStored(nil),
 	} {

@@ -45,12 +45,13 @@ type SubjectRecord struct {
 //
 // Under the token of a handle, which is no subject's:
 //
-//	0       1     bits 4–7: 3; the others are zero
+//	0       1     bits 4–7: 3; bit 0 forwarded (level 1); the others are zero
 //	1       …     sealed pseudonym of the subject, 1 to MaxLinkRecordBytes
 const (
 	formatSubject    = 1
 	formatAlias      = 2
 	formatHandle     = 3
+	handleForwarded  = 1 << 0
 	subjectErased    = 1 << 0
 	subjectHasTag    = 1 << 1
 	subjectHasExpiry = 1 << 2

@@ -39,7 +39,11 @@ type Field struct {
 	MaxRetention time.Duration         `json:"max_retention,omitempty"` // nanoseconds in JSON; 0: no bound
 	MaxBytes     int                   `json:"max_bytes,omitempty"`     // of one value; never less than before. In a SetSchema 0 keeps it; new: the type's default
 	Retired      bool                  `json:"retired,omitempty"`       // takes no values any more, is still erased
+	Lines        bool                  `json:"lines,omitempty"`         // a text may hold line breaks; level 1
 }
+
+// HasLines reports whether the values of a field may hold line breaks.
+func HasLines(f Field) bool { return f.Lines }
 
 // Schema is the list of all fields ever declared.
 type Schema struct {
@@ -196,6 +200,8 @@ func (old *Field) strands(f *Field) string {
 		return ""
 	case old.Retired:
 		return reasonRetired
+	case old.Lines && !f.Lines:
+		return "must keep lines: true, because stored values may have line breaks"
 	case f.MaxBytes < old.MaxBytes:
 		return reasonNarrower
 	case len(old.Purposes) > 0 && len(f.Purposes) > 0 && !slices.ContainsFunc(f.Purposes, shared):
@@ -214,6 +220,8 @@ func (f *Field) fault() string {
 		return "has an unknown type"
 	case f.MaxBytes < 0 || f.MaxBytes > cloakroom.MaxSubjectBytes:
 		return fmt.Sprintf("max_bytes must be 1 to %d", cloakroom.MaxSubjectBytes)
+	case f.Lines && f.Type != Text:
+		return "can have lines only with the type text"
 	case f.MaxRetention < 0:
 		return "max_retention must not be negative"
 	case f.Number != 0 && f.Number < cloakroom.FirstField:

@@ -87,6 +87,8 @@ func (m *Machine) applyCommand(c *command.Command) (command.Result, error) {
 		}
 		m.schema = max(m.schema, c.SchemaEpoch)
 		return command.Result{Code: command.Done}, nil
+	case command.Forward, command.Unforward:
+		return m.forward(c)
 	case command.Put, command.Merge, command.Erase, command.Expire, command.Bind:
 	default:
 		return command.Result{Code: command.Unsupported}, nil

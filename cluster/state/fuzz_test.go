@@ -75,7 +75,7 @@ func checkLinks(t *testing.T, stream []byte) {
 		}
 		record := rest[recordHead : recordHead+n]
 		rest = rest[recordHead+n:]
-		if mark&subject == 0 {
+		if mark&subject == 0 || command.IsForward(record) {
 			continue
 		}
 		if command.IsHandle(record) {

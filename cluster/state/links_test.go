@@ -422,3 +422,29 @@ func fillLinked(t testing.TB, m *Machine, n int, r *rand.Rand) (subjects []cloak
 	}
 	return subjects
 }
+
+func TestAForwardGoesOnlyIfItIsTheSame(t *testing.T) {
+	f := newFixture(t)
+	bindAda(f)
+	free := cloakroom.Token{0x61}
+	for step, c := range []struct {
+		kind command.Kind
+		link command.Link
+		want command.Code
+	}{
+		{command.Forward, handle(handleH, "x"), command.Bound},
+		{command.Unforward, handle(handleH, "to ada"), command.NotFound},
+		{command.Unforward, handle(free, "x"), command.NotFound},
+		{command.Forward, alias(free, 1, "x"), command.Malformed},
+		{command.Forward, handle(free, "x"), command.Done},
+		{command.Forward, handle(free, "y"), command.Bound},
+		{command.Bind, handle(free, "y"), command.Bound},
+		{command.Unforward, handle(free, "y"), command.NotFound},
+		{command.Unforward, handle(free, "x"), command.Done},
+		{command.Bind, handle(free, "y"), command.Replaced},
+	} {
+		if got := f.do(command.Command{Kind: c.kind, Subject: ada, Links: []command.Link{c.link}}).Code; got != c.want {
+			t.Errorf("step %d: got %s, want %s", step, got, c.want)
+		}
+	}
+}

@@ -101,6 +101,11 @@ func (m *Machine) find(k *key) ([]byte, mark, bool) {
 // decided.
 func (p *plan) carryOut(m *Machine, c *command.Command, b *before, d *decision) error {
 	p.settle(m, c, b, d)
+	return p.write(m)
+}
+
+// write makes the changes.
+func (p *plan) write(m *Machine) error {
 	if err := p.prepare(m); err != nil {
 		return err
 	}

@@ -156,7 +156,9 @@ func (l *loader) loadRecord(first bool) error {
 func (l *loader) countSubject() (expiry uint32, err error) {
 	if _, err := command.DecodeHandle(l.record); err == nil {
 		l.counts.linked++
-		l.links[command.Handle]--
+		if !command.IsForward(l.record) { // no subject lists one
+			l.links[command.Handle]--
+		}
 		return 0, nil
 	}
 	s, err := command.DecodeSubject(l.record)

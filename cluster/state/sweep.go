@@ -74,7 +74,7 @@ func (s *segment) appendExpired(slab *securemem.Slab, after cloakroom.Token, now
 }
 
 // Living appends to dst, in token order, the tokens of at most limit living
-// subjects after the given one, links left out. It appends nothing when there
+// subjects and forwarded handles after the given one. It appends nothing when there
 // is none left. A call looks through one segment, or a few that have none.
 func (m *Machine) Living(after cloakroom.Token, limit int, dst []cloakroom.Token) []cloakroom.Token {
 	start, prefix := len(dst), uint64(binary.BigEndian.Uint32(after[0:4]))
@@ -108,10 +108,10 @@ func (m *Machine) livingFrom(prefix uint32, after cloakroom.Token, dst []cloakro
 	return dst, uint64(s.prefix) + 1<<(32-s.depth)
 }
 
-// lives reports whether what is stored as a subject is a living one.
+// lives reports whether what is stored as a subject is a living one, or a forward.
 func lives(record []byte) bool {
 	if command.IsHandle(record) {
-		return false
+		return command.IsForward(record)
 	}
 	s := decodeSubject(record)
 	return !s.Erased && !s.Alias

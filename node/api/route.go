@@ -50,6 +50,15 @@ var (
 	eventsResource  = reader(&call{name: "events", serve: (*exchange).events, query: true})
 	sourceResource  = resource{
 		put:   &call{name: "upsert", serve: (*exchange).upsert, body: MaxSubjectBody, write: true, creates: true},
+		post:  &call{name: "find-or-create", serve: (*exchange).findOrCreate, body: MaxSubjectBody, write: true},
+		allow: []string{"POST, PUT"},
+	}
+	lookupResource = resource{
+		post:  &call{name: "lookup", serve: (*exchange).lookUp, body: MaxSubjectBody},
+		allow: []string{"POST"},
+	}
+	tieResource = resource{
+		put:   &call{name: "tie", serve: (*exchange).tie, body: MaxSubjectBody, write: true},
 		allow: []string{"PUT"},
 	}
 	schemaResource = resource{
@@ -98,6 +107,8 @@ func (x *exchange) findResource(path string) *resource {
 		return &eventsResource
 	case "/v1/subjects/by-source":
 		return &sourceResource
+	case "/v1/subjects/by-source/lookup":
+		return &lookupResource
 	case "/v1/schema":
 		return &schemaResource
 	case "/v1/keys":
@@ -112,14 +123,18 @@ func (x *exchange) findResource(path string) *resource {
 		return &metricsResource
 	}
 	id, ok := strings.CutPrefix(path, "/v1/subjects/")
-	id, receipt := strings.CutSuffix(id, "/receipt")
-	if !ok || id == "" || strings.IndexByte(id, '/') >= 0 {
+	id, part, below := strings.Cut(id, "/")
+	switch x.id = id; {
+	case !ok || id == "":
 		return nil
-	}
-	if x.id = id; receipt {
+	case !below:
+		return &subjectResource
+	case part == "receipt":
 		return &receiptResource
+	case part == "source":
+		return &tieResource
 	}
-	return &subjectResource
+	return nil
 }
 
 func (r *resource) method(name string) *call {

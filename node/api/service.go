@@ -49,6 +49,12 @@ type Service interface {
 	// Upsert creates, or finds and replaces, the subject whom an issuer has a
 	// name for. It answers with the pseudonym of the deposit's domain.
 	Upsert(ctx context.Context, req *Request, source *Source, d *Deposit) (Deposited, error)
+	// FindOrCreate is like Upsert, but replaces no value.
+	FindOrCreate(ctx context.Context, req *Request, source *Source, d *Deposit) (Deposited, error)
+	// LookUp returns the pseudonym of a source in a domain, and changes nothing.
+	LookUp(ctx context.Context, req *Request, source *Source, domain []byte) (Deposited, error)
+	// Tie makes a source lead to an existing subject.
+	Tie(ctx context.Context, req *Request, id cloakroom.Pseudonym, source *Source) (Deposited, error)
 	// Patch changes the named fields; kind Null erases one. d has no domain.
 	Patch(ctx context.Context, req *Request, id cloakroom.Pseudonym, d *Deposit) (Deposited, error)
 	// Get writes one subject into reply. An empty Query.Fields asks for every

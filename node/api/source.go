@@ -1,21 +1,33 @@
 package api
 
 import (
+	"context"
 	"net/http"
 	"strconv"
 
+	"cloakroom"
 	"cloakroom/securemem"
 )
 
 // upsert serves PUT /v1/subjects/by-source.
-func (x *exchange) upsert() error {
+func (x *exchange) upsert() error { return x.writeBySource(x.server.service.Upsert) }
+
+// findOrCreate serves POST /v1/subjects/by-source.
+func (x *exchange) findOrCreate() error {
+	if x.req.HasIfMatch {
+		return malformed("header If-Match is not allowed here: the call replaces nothing")
+	}
+	return x.writeBySource(x.server.service.FindOrCreate)
+}
+
+func (x *exchange) writeBySource(write func(context.Context, *Request, *Source, *Deposit) (Deposited, error)) error {
 	var source Source
 	var err error
 	securemem.Do(func() { err = x.decoder.upsert(x.req.Body, &source, &x.subject) })
 	if err != nil {
 		return err
 	}
-	done, err := x.server.service.Upsert(x.ctx, &x.req, &source, &x.subject)
+	done, err := write(x.ctx, &x.req, &source, &x.subject)
 	if err != nil {
 		return err
 	}
@@ -26,6 +38,60 @@ func (x *exchange) upsert() error {
 	return x.sendDeposited(status, &done)
 }
 
+// lookUp serves POST /v1/subjects/by-source/lookup. It is a POST because a source is
+// personal data, and must not stand in a URL.
+func (x *exchange) lookUp() (err error) {
+	var source Source
+	var domain []byte
+	if securemem.Do(func() { err = x.decoder.source(x.req.Body, &source, &domain) }); err != nil {
+		return err
+	}
+	found, err := x.server.service.LookUp(x.ctx, &x.req, &source, domain)
+	if err != nil {
+		return err
+	}
+	return x.sendDeposited(http.StatusOK, &found)
+}
+
+// tie serves PUT /v1/subjects/{id}/source.
+func (x *exchange) tie() error {
+	id, err := cloakroom.ParsePseudonym(bytesOf(x.id))
+	if err != nil {
+		return err
+	}
+	var source Source
+	if securemem.Do(func() { err = x.decoder.source(x.req.Body, &source, nil) }); err != nil {
+		return err
+	}
+	done, err := x.server.service.Tie(x.ctx, &x.req, id, &source)
+	if err != nil {
+		return err
+	}
+	return x.sendDeposited(http.StatusOK, &done)
+}
+
+// source decodes {"issuer","subject"}, and an optional "domain" unless domain is nil.
+func (d *decoder) source(body []byte, source *Source, domain *[]byte) error {
+	d.Reset(body)
+	err := d.Object("an object", func(name []byte) (err error) {
+		switch {
+		case string(name) == "issuer":
+			source.Issuer, err = d.sourceName("issuer", cloakroom.MaxIssuerBytes)
+		case string(name) == "subject":
+			source.Subject, err = d.sourceName("subject", cloakroom.MaxSourceBytes)
+		case string(name) == "domain" && domain != nil:
+			*domain, err = d.word("a domain")
+		default:
+			err = d.Fail("unknown member")
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return d.endSource(source)
+}
+
 // upsert decodes {"issuer","subject","domain"?,"fields":{…},"ttl"?}.
 func (d *decoder) upsert(body []byte, source *Source, out *Deposit) error {
 	d.Reset(body)
@@ -34,6 +100,11 @@ func (d *decoder) upsert(body []byte, source *Source, out *Deposit) error {
 	if err := d.subject(out, source, false); err != nil {
 		return err
 	}
+	return d.endSource(source)
+}
+
+// endSource ends a body that must have named a whole source.
+func (d *decoder) endSource(source *Source) error {
 	switch {
 	case source.Issuer == nil:
 		return malformed("issuer is required")

@@ -1,8 +1,11 @@
 package api
 
 import (
+	"context"
 	"strings"
 	"testing"
+
+	"cloakroom"
 )
 
 // sourceCases are bodies of an upsert that are refused.
@@ -49,4 +52,16 @@ func TestUpsertReadsItsSource(t *testing.T) {
 			t.Errorf("deposit: %+v", d)
 		}
 	}
+}
+
+func (f *fakeService) FindOrCreate(ctx context.Context, req *Request, source *Source, d *Deposit) (Deposited, error) {
+	return f.Upsert(ctx, req, source, d)
+}
+
+func (f *fakeService) LookUp(ctx context.Context, req *Request, source *Source, domain []byte) (Deposited, error) {
+	return f.Upsert(ctx, req, source, &Deposit{Domain: domain})
+}
+
+func (f *fakeService) Tie(ctx context.Context, req *Request, _ cloakroom.Pseudonym, source *Source) (Deposited, error) {
+	return f.Upsert(ctx, req, source, &Deposit{})
 }

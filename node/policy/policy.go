@@ -114,6 +114,15 @@ func decideWrite(g *Grant, r *Request) (Decision, error) {
 	return Decision{Fields: r.Fields}, nil
 }
 
+// DecideSource decides on a request that names a source and no field. The grant must
+// have the action, the issuer and the purpose. The caller checks the domain.
+func DecideSource(g *Grant, r *Request, now int64) error {
+	if g.Expires != 0 && now >= g.Expires || !g.Actions.Has(r.Action) || !g.Issuers.Has(r.Issuer) {
+		return cloakroom.ErrDenied
+	}
+	return decidePurpose(g, r)
+}
+
 // decidePurpose holds the purpose against the grant: a grant that names
 // purposes wants one of them, any other takes what the schema knows or none.
 func decidePurpose(g *Grant, r *Request) error {

@@ -44,7 +44,7 @@ func Mask(dst []byte, t Type, value []byte) ([]byte, error) {
 	}
 	from := len(dst)
 	switch t {
-	case Text:
+	case Text, Lines:
 		dst = maskText(dst, value)
 	case Email:
 		dst = maskEmail(dst, value)

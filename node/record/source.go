@@ -20,6 +20,7 @@ import (
 // The contexts of the source key; each names one use.
 const (
 	contextHandle = "source/handle"
+	contextIssuer = "source/issuer"
 	contextDomain = "source/domain"
 )
 
@@ -82,28 +83,9 @@ type draws [32 * 16]byte
 // SealedPseudonym is the length of the record of a pseudonym, in bytes.
 const SealedPseudonym = fixedHeader + nonceBytes + 2*minClass + tagBytes
 
-// SealPseudonym appends a sealed pseudonym to dst, to be kept under tok: a
-// handle's or an alias's. domain is the one it is a pseudonym of.
-func (r *Room) SealPseudonym(dst []byte, tok cloakroom.Token, id cloakroom.Pseudonym, domain cloakroom.Domain) ([]byte, error) {
-	return r.Seal(dst, tok, cloakroom.AliasField, domain, 0, false, id[:])
-}
-
-// OpenPseudonym returns the pseudonym that was sealed for this token, and its
-// domain. It returns [ErrRecord] for what is not a sealed pseudonym.
-func (r *Room) OpenPseudonym(tok cloakroom.Token, rec []byte) (id cloakroom.Pseudonym, domain cloakroom.Domain, err error) {
-	if len(rec) != SealedPseudonym {
-		return id, 0, ErrRecord
-	}
-	// On the heap, as in every request that names it: a pseudonym is no value.
-	b := r.draws.Get().(*draws)
-	defer r.draws.Put(b)
-	value, h, err := r.Open(b[:0], tok, cloakroom.AliasField, rec)
-	if err != nil {
-		return id, 0, err
-	}
-	defer clear(b[:SealedPseudonym])
-	if len(value) != len(id) {
-		return id, 0, ErrRecord
-	}
-	return cloakroom.Pseudonym(value), h.Domain, nil
+// OpenPseudonym returns the pseudonym of the [Lead] that was sealed for this token, and
+// its domain.
+func (r *Room) OpenPseudonym(tok cloakroom.Token, rec []byte) (cloakroom.Pseudonym, cloakroom.Domain, error) {
+	lead, err := r.OpenLead(tok, rec)
+	return lead.ID, lead.Domain, err
 }

@@ -1,6 +1,9 @@
 package record
 
-import "unicode/utf8"
+import (
+	"bytes"
+	"unicode/utf8"
+)
 
 // checkText wants valid UTF-8 without control characters: C0 (NUL and line
 // breaks among them), DEL and C1. Such characters have no place in a name and
@@ -25,4 +28,18 @@ func checkText(value []byte) Reason {
 		i += n
 	}
 	return ""
+}
+
+// checkLines is checkText for each line. A line ends with LF, or with CR LF as browsers send it.
+func checkLines(value []byte) Reason {
+	for {
+		line, rest, more := bytes.Cut(value, []byte{'\n'})
+		if more {
+			line = bytes.TrimSuffix(line, []byte{'\r'})
+		}
+		if why := checkText(line); why != "" || !more {
+			return why
+		}
+		value = rest
+	}
 }

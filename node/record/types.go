@@ -13,6 +13,9 @@ const (
 	Date   Type = 4 // an RFC 3339 full-date: 2006-01-02
 	JSON   Type = 5 // any JSON value but null, strict, at most [MaxJSONDepth] deep
 	Sealed Type = 6 // sealed by the client: opaque bytes, base64 in the API
+
+	// Lines is text with line breaks. A schema declares it as text with lines: true.
+	Lines Type = 128
 )
 
 var typeNames = [...]string{Text: "text", Email: "email", Phone: "phone", Date: "date", JSON: "json", Sealed: "sealed"}
@@ -87,6 +90,8 @@ func Check(t Type, value []byte, maxBytes int) error {
 	switch t {
 	case Text:
 		why = checkText(value)
+	case Lines:
+		why = checkLines(value)
 	case Email:
 		why = checkEmail(value)
 	case Phone:

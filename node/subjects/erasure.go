@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"cloakroom"
 	"cloakroom/cluster/command"
@@ -88,6 +89,7 @@ func (s *Service) eraseForGood(ctx context.Context, req *api.Request, c *caller,
 	err = s.confirmErasure(ctx, done.at, rows...)
 	if err == nil {
 		s.opaque.answerIndex(req, []cloakroom.Index{done.at})
+		s.untie(ctx, done.leads)
 	}
 	return done.Result, err
 }
@@ -97,6 +99,7 @@ type erased struct {
 	command.Result
 	subject cloakroom.Token // whose mark stays
 	at      cloakroom.Index
+	leads   []ownLead // of its sources
 }
 
 // proposeErase removes every field ever declared, retired ones included. The
@@ -115,10 +118,12 @@ func (s *Service) proposeErase(ctx context.Context, req *api.Request, c *caller,
 			return erased{}, err
 		}
 	}
+	leads, _ := s.leadsOf(ctx, &base) // only for untie, so a failure must not stop the erasure
 	for try := 1; ; try++ {
 		rules := s.rulesNow()
 		done, err := s.eraseOnce(ctx, req, c, rules, id, base)
 		if !errors.Is(err, cloakroom.ErrStaleSchema) || try == writeRetries {
+			done.leads = leads
 			return done, err
 		}
 		s.awaitSchema(ctx, rules)
@@ -155,7 +160,7 @@ func (s *Service) eraseOnce(ctx context.Context, req *api.Request, c *caller, ru
 	if base.record.IsZero() && result.Code != command.Erased {
 		return erased{}, errMayBeLost // somebody was faster, maybe of another domain
 	}
-	return erased{result, d.command.Subject, at}, result.Err(command.Erase)
+	return erased{Result: result, subject: d.command.Subject, at: at}, result.Err(command.Erase)
 }
 
 // eraseUnknown returns the commands that leave a mark where nothing is: they make a subject
@@ -215,4 +220,19 @@ func (s *Service) confirmErasure(ctx context.Context, at cloakroom.Index, rows .
 func (s *Service) unconfirmed(at cloakroom.Index, err error) error {
 	s.log.Warn("erasure not confirmed", "shard", at.Shard, "error", err)
 	return fmt.Errorf("%w: erased, not confirmed: %v", cloakroom.ErrOutcomeUnknown, err)
+}
+
+// untieWait bounds untie: another shard must not hold up a receipt.
+const untieWait = time.Second
+
+// untie frees the forwarded handles of an erased person. They lead nowhere by now,
+// and the sweep frees those that are left.
+func (s *Service) untie(ctx context.Context, leads []ownLead) {
+	ctx, cancel := context.WithTimeout(ctx, untieWait)
+	defer cancel()
+	for _, lead := range leads {
+		if lead.Tied() {
+			_ = s.tidy(ctx, lead.From)
+		}
+	}
 }

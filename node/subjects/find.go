@@ -41,6 +41,23 @@ func (s *Service) find(ctx context.Context, r *rules, waits []cloakroom.Index, i
 	return f, err
 }
 
+// findLiving finds a subject that a caller wants to change. One that the grant's domains
+// do not cover, or that has expired, is not there.
+func (s *Service) findLiving(ctx context.Context, c *caller, waits []cloakroom.Index, id cloakroom.Pseudonym) (found, error) {
+	f, err := s.find(ctx, c.rules, waits, id)
+	switch {
+	case err != nil:
+		return f, err
+	case !f.mayKnow(c):
+		return f, s.unknown(id)
+	case f.record.Erased:
+		return f, cloakroom.ErrErased
+	case expired(f.record.Expiry, f.time):
+		return f, s.unknown(id)
+	}
+	return f, nil
+}
+
 // openAlias opens what stands under the token of an alias: the pseudonym that
 // the subject was made with.
 func openAlias(records *record.Room, alias cloakroom.Pseudonym, sealed []byte) (id cloakroom.Pseudonym, err error) {

@@ -56,6 +56,9 @@ func compile(view *directory.View) *rules {
 		f := &field{Field: view.Schema.Fields[i]}
 		f.quoted = api.AppendName(nil, []byte(f.Name))
 		f.typ, _ = record.ParseType(string(f.Type)) // the directory holds declared types only
+		if f.Lines {
+			f.typ = record.Lines
+		}
 		r.fields[f.Number] = f
 		r.declared = append(r.declared, f.Number)
 		if f.Retired {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -31,6 +32,7 @@ type fieldJSON struct {
 	Purposes     []string              `json:"purposes"`
 	MaxRetention string                `json:"max_retention"` // a Go duration, "8760h"
 	MaxBytes     int                   `json:"max_bytes,omitempty"`
+	Lines        bool                  `json:"lines,omitzero"`
 	Retired      bool                  `json:"retired,omitempty"`
 }
 
@@ -82,7 +84,11 @@ func (s *Service) SetSchema(ctx context.Context, req *api.Request, body []byte) 
 // far as this node can tell: it may not know the schema yet that the change
 // builds on.
 func (s *Service) schemaFaults(change *directory.SetSchema) error {
-	schema := s.cluster.Directory().Schema
+	view := s.cluster.Directory()
+	if at := slices.IndexFunc(change.Fields, directory.HasLines); at >= 0 && view.Settings.Level == 0 {
+		return cloakroom.Faults{{Item: at, Reason: "has lines, which needs level 1: an operator runs 'cloakroom settings set level 1'"}}
+	}
+	schema := view.Schema
 	if schema.Epoch != change.ExpectedEpoch {
 		return nil
 	}
@@ -178,7 +184,7 @@ func parseSchema(body []byte) (*directory.SetSchema, error) {
 		}
 		change.Fields = append(change.Fields, directory.Field{
 			Number: f.Number, Name: f.Name, Type: f.Type, Purposes: f.Purposes,
-			MaxRetention: retention, MaxBytes: f.MaxBytes, Retired: f.Retired,
+			MaxRetention: retention, MaxBytes: f.MaxBytes, Lines: f.Lines, Retired: f.Retired,
 		})
 	}
 	if len(faults) > 0 {
@@ -192,7 +198,7 @@ func schemaText(s *directory.Schema) []byte {
 	for i, f := range s.Fields {
 		wire.Fields[i] = fieldJSON{
 			Number: f.Number, Name: f.Name, Type: f.Type, Purposes: f.Purposes,
-			MaxRetention: f.MaxRetention.String(), MaxBytes: f.MaxBytes, Retired: f.Retired,
+			MaxRetention: f.MaxRetention.String(), MaxBytes: f.MaxBytes, Lines: f.Lines, Retired: f.Retired,
 		}
 	}
 	return mustJSON(wire)

@@ -104,8 +104,15 @@ func (s *Sweeper) Scrub(ctx context.Context, shard cloakroom.ShardID, before uin
 			commands = append(commands, c)
 		}
 	}
-	_, _, err = s.cluster.Propose(ctx, shard, commands)
-	return err
+	if _, _, err = s.cluster.Propose(ctx, shard, commands); err != nil {
+		return err
+	}
+	for i, token := range subjects {
+		if command.IsForward(heads.At(i)) && s.service.tidy(ctx, token) != nil {
+			break // another shard is down; that must not stop the walk through this one
+		}
+	}
+	return nil
 }
 
 // fieldTokens returns the tokens of every declared field of subjects, those of

@@ -41,8 +41,17 @@ func (s *Service) Patch(ctx context.Context, req *api.Request, id cloakroom.Pseu
 
 // Upsert creates, or finds and replaces, the subject of a source.
 func (s *Service) Upsert(ctx context.Context, req *api.Request, source *api.Source, d *api.Deposit) (api.Deposited, error) {
+	return s.sourceWrite(ctx, req, &person{source: source, keep: req.IfAbsent}, d)
+}
+
+// FindOrCreate creates the subject of a source if it is new. It replaces no value.
+func (s *Service) FindOrCreate(ctx context.Context, req *api.Request, source *api.Source, d *api.Deposit) (api.Deposited, error) {
+	return s.sourceWrite(ctx, req, &person{source: source, keep: true}, d)
+}
+
+func (s *Service) sourceWrite(ctx context.Context, req *api.Request, p *person, d *api.Deposit) (api.Deposited, error) {
 	var result [1]api.Deposited
-	w := &write{req: req, action: policy.Deposit, person: &person{source: source},
+	w := &write{req: req, action: policy.Deposit, person: p,
 		items: []api.Deposit{*d}, results: result[:]}
 	if err := s.write(ctx, w); err != nil {
 		return api.Deposited{}, err
@@ -106,7 +115,7 @@ func (s *Service) write(ctx context.Context, w *write) error {
 func (s *Service) prepare(ctx context.Context, w *write) (err error) {
 	switch {
 	case w.person != nil:
-		err = s.lookUp(ctx, w)
+		err = s.meet(ctx, w)
 	case w.action == policy.Update:
 		err = s.readBase(ctx, w)
 	case w.retry:
@@ -150,6 +159,9 @@ func countDone(results []api.Deposited) int {
 
 // propose hands the commands to their shards, in parallel.
 func (s *Service) propose(ctx context.Context, w *write) error {
+	if w.answerKnown() {
+		return w.results[0].Err
+	}
 	if !w.batch {
 		at, err := s.proposeGroup(ctx, w, []int{0})
 		w.reached(at)
@@ -247,6 +259,8 @@ func (w *write) settle(at int, c *command.Command, result command.Result) {
 	switch {
 	case w.person != nil:
 		w.person.settle(c, result, &out)
+	case w.req.IfAbsent && (result.Code == command.Exists || result.Code == command.Aliased):
+		out.Err = cloakroom.ErrVersion
 	case result.Code == command.Aliased, result.Code == command.NotFound && c.Flags&command.ReplaceOnly != 0:
 		out.Err = errElsewhere
 	}

@@ -83,7 +83,7 @@ func (s *Service) identify(w *write) error {
 			d.id = main.id
 		}
 		if w.person != nil {
-			d.id, d.answer = w.person.main, w.person.answer()
+			d.id, d.answer = w.person.ID, w.person.answer
 		}
 		ids[i] = d.id
 	}

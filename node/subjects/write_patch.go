@@ -3,25 +3,16 @@ package subjects
 import (
 	"context"
 
-	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/node/api"
 	"cloakroom/node/policy"
 )
 
-// readBase reads what a patch builds on. A subject that the grant's domains do
-// not cover, or that has expired, is not there.
+// readBase reads what a patch builds on.
 func (s *Service) readBase(ctx context.Context, w *write) error {
-	base, err := s.find(ctx, w.rules, w.waits, w.items[0].ID)
-	switch {
-	case err != nil:
+	base, err := s.findLiving(ctx, w.caller, w.waits, w.items[0].ID)
+	if err != nil {
 		return err
-	case !base.mayKnow(w.caller):
-		return s.unknown(w.items[0].ID)
-	case base.record.Erased:
-		return cloakroom.ErrErased
-	case expired(base.record.Expiry, base.time):
-		return s.unknown(w.items[0].ID)
 	}
 	w.base, w.baseTime = base.record, base.time
 	w.behind(0, base)

@@ -63,7 +63,7 @@ func (w *write) draft(i int, now time.Time) {
 		c.Expected, c.Expiry, c.Domain = w.base.Version, w.base.Expiry, w.base.Domain
 	case w.person != nil:
 		w.person.draft(c)
-	case w.creates && !item.HasID:
+	case w.creates && !item.HasID, w.req.IfAbsent:
 		c.Flags = command.CreateOnly
 	default:
 		w.draftAlias(i)
@@ -150,9 +150,13 @@ func (s *Service) sealItem(w *write, i int, memory []byte) ([]byte, error) {
 	}
 	c.Subject, c.Fields = subject, c.Fields[:0]
 	var written policy.Fields
+	adds := w.person != nil && w.person.now.lives
 	for j := range item.Fields {
 		v := &item.Fields[j]
 		f := d.values[j].field
+		if adds && w.person.now.has.Has(f.Number) {
+			continue
+		}
 		written.Add(f.Number)
 		token, err := s.records.Token(f.Number, d.id)
 		if err != nil {
@@ -169,7 +173,7 @@ func (s *Service) sealItem(w *write, i int, memory []byte) ([]byte, error) {
 		}
 		c.Fields = append(c.Fields, command.Field{Token: token, Record: memory[from:len(memory):len(memory)]})
 	}
-	if c.Kind != command.Merge && c.Flags&command.CreateOnly == 0 {
+	if c.Kind != command.Merge && c.Flags&command.CreateOnly == 0 && !adds {
 		if err := s.removeOthers(w.rules, d, written, w.caller.grant.Fields); err != nil {
 			return memory, err
 		}

@@ -78,18 +78,14 @@ func (w *write) makeDrafts() {
 // issuer and name (node/record); the sealed pseudonym lies under it.
 type person struct {
 	source *api.Source
+	keep   bool // a known person keeps the fields that it has
 
-	handle  cloakroom.Token // of the person
-	further cloakroom.Token // of its pseudonym in the domain asked, unless that is its own
-	slot    cloakroom.Slot
-	domain  cloakroom.Domain // asked for
-
-	known bool // the handle led to a subject
-	main  cloakroom.Pseudonym
-	own   cloakroom.Domain    // of main
-	alias cloakroom.Pseudonym // of the domain asked, if that is another than own
-	bound bool                // the alias is there already
-	links [2]command.Link     // memory for those of the command
+	trail                      // with the pseudonym that was drawn, if the person is new
+	now    standing            // of a known person; read only for keep
+	domain cloakroom.Domain    // asked for
+	answer cloakroom.Pseudonym // in that domain
+	bound  bool                // that pseudonym is there already
+	links  [2]command.Link     // memory for those of the command
 }
 
 // errElsewhere is what a write gets whose shard found another state of things

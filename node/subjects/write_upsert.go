@@ -2,7 +2,6 @@ package subjects
 
 import (
 	"context"
-	"fmt"
 
 	"cloakroom"
 	"cloakroom/cluster/command"
@@ -15,104 +14,95 @@ import (
 // for in its record.
 const reasonPseudonyms = "names a person with pseudonyms of too many domains"
 
-// meet computes the handles of the person. The domain asked has been decided on.
-func (s *Service) meet(w *write) {
-	p := w.person
-	p.domain = w.drafts[0].command.Domain
-	securemem.Do(func() { p.handle = s.records.Handle(p.source.Issuer, p.source.Subject) })
-	p.further = s.records.DomainHandle(p.handle, p.domain)
-	p.slot = s.records.HandleSlot(p.handle)
-}
-
-// lookUp finds out whether the person is known. The first look is at what this
-// node has; a replica that is behind shows in what the shard answers, and then
-// the next one is linearizable.
-func (s *Service) lookUp(ctx context.Context, w *write) error {
-	p := w.person
-	s.meet(w)
-	level := w.req.Level
+// meet finds out whether the person is known. The first look is at what this
+// node has. A replica that is behind shows in what the shard answers, and then
+// the next look is linearizable.
+func (s *Service) meet(ctx context.Context, w *write) (err error) {
+	p, how := w.person, sight{w.req.Level, w.waits}
 	if w.retry {
-		level = cloakroom.Linearizable
+		how = newest
 	}
-	shard := w.rules.view.ShardOf(p.slot)
-	tokens := []cloakroom.Token{p.handle, p.further}
-	var records command.Records
-	if err := s.cluster.Read(ctx, shard, level, indexOf(w.waits, shard), tokens, &records); err != nil {
+	p.domain, p.now = w.drafts[0].command.Domain, standing{}
+	if p.trail, err = s.follow(ctx, how, s.handleOf(p.source)); err != nil {
 		return err
 	}
-	var err error
-	securemem.Do(func() { err = s.openHandles(p, &records) })
-	if err == nil && p.created() && s.mayHaveLost(p.slot) {
+	if p.answer, p.bound, err = s.pseudonymIn(ctx, how, &p.trail, p.domain); err != nil {
+		return err
+	}
+	switch {
+	case !p.bound && s.mayHaveLost(p.slot):
 		return errMayBeLost // a new pseudonym would orphan every reference to the lost one
-	}
-	if err == nil && !p.known && w.req.HasIfMatch {
+	case !p.known && w.req.HasIfMatch:
 		return cloakroom.ErrVersion
+	case !p.known:
+		return s.drawPerson(ctx, w)
+	case p.keep:
+		err = s.readStanding(ctx, how, w)
 	}
-	if err == nil {
-		err = s.drawPseudonyms(p)
-	}
-	return err
-}
-
-// openHandles opens what lies under the handles of p.
-func (s *Service) openHandles(p *person, records *command.Records) (err error) {
-	p.known, p.bound = false, false
-	if records.At(0) == nil {
-		return nil
-	}
-	if p.main, p.own, err = s.openHandle(p.handle, records.At(0)); err != nil {
-		return err
-	}
-	p.known = true
-	if p.own == p.domain || records.At(1) == nil {
-		return nil
-	}
-	p.alias, _, err = s.openHandle(p.further, records.At(1))
-	p.bound = err == nil
-	return err
-}
-
-func (s *Service) openHandle(token cloakroom.Token, stored []byte) (cloakroom.Pseudonym, cloakroom.Domain, error) {
-	sealed, err := command.DecodeHandle(stored)
-	if err != nil {
-		return cloakroom.Pseudonym{}, 0, fmt.Errorf("read handle: %v", err) // not the caller's fault
-	}
-	return s.records.OpenPseudonym(token, sealed)
-}
-
-// drawPseudonyms draws the pseudonyms that p lacks.
-func (s *Service) drawPseudonyms(p *person) (err error) {
-	if !p.known {
-		p.own = p.domain
-		p.main, err = s.records.Draw(p.slot, s.random)
-		return err
-	}
-	if p.own != p.domain && !p.bound {
-		p.alias, err = s.records.Draw(p.slot, s.random)
+	if err == nil && !p.bound {
+		p.answer, err = s.records.Draw(p.slot, s.random)
 	}
 	return err
 }
 
-// answer is the pseudonym that the caller is told.
-func (p *person) answer() cloakroom.Pseudonym {
-	if p.own == p.domain {
-		return p.main
+// readStanding finds out which fields of the request a known person has.
+func (s *Service) readStanding(ctx context.Context, how sight, w *write) (err error) {
+	p := w.person
+	var fields []cloakroom.FieldNumber
+	for _, v := range w.drafts[0].values {
+		fields = append(fields, v.field.Number)
 	}
-	return p.alias
+	if p.now, err = s.standingOf(ctx, how, &p.trail, fields...); err == nil && !p.now.lives {
+		p.now, err = s.standingOf(ctx, newest, &p.trail, fields...) // its fields are about to be replaced
+	}
+	return err
+}
+
+// drawPerson draws the pseudonym of a new person, into the slot of its handle.
+func (s *Service) drawPerson(ctx context.Context, w *write) (err error) {
+	p := w.person
+	if p.deadEnd() {
+		if err := s.unforward(ctx, &p.trail); err != nil {
+			return err
+		}
+	}
+	p.ID, err = s.records.Draw(s.records.HandleSlot(p.handle), s.random)
+	p.Domain, p.answer = p.domain, p.ID
+	if w.rules.view.Settings.Level > 0 { // the first release opens only a bare lead
+		securemem.Do(func() { p.Issuer = s.records.IssuerTag(p.ID, p.source.Issuer) })
+	}
+	return err
+}
+
+// answerKnown answers a write that has nothing to change, and reports whether it did.
+func (w *write) answerKnown() bool {
+	p := w.person
+	if p == nil || !p.now.lives || !p.bound {
+		return false
+	}
+	repeated := w.key.given && p.now.version == w.drafts[0].command.Version
+	w.results[0] = api.Deposited{ID: p.answer, Version: p.now.version, Created: repeated}
+	if w.req.IfAbsent && !repeated {
+		w.results[0].Err = cloakroom.ErrVersion
+	}
+	return true
 }
 
 // draft fills in what makes a command that of an upsert: one that makes the
-// person with its handle, one that replaces its fields, or one that does so and
+// person with its handle, one that replaces its fields, or one that also
 // adds a pseudonym. A known person is never made anew without the handle.
 func (p *person) draft(c *command.Command) {
-	c.Domain = p.own
+	c.Domain = p.Domain
 	switch {
 	case !p.known:
 		c.Kind, c.Flags = command.Bind, command.CreateOnly
-	case p.own == p.domain || p.bound:
+	case p.bound:
 		c.Kind, c.Flags = command.Put, command.ReplaceOnly
 	default:
 		c.Kind, c.Flags = command.Bind, command.ReplaceOnly
+	}
+	if p.now.lives { // it adds only what the person lacked at that version
+		c.Flags, c.Expected = c.Flags|command.HasExpected|command.LaterExpiry, p.now.version
 	}
 }
 
@@ -128,41 +118,42 @@ func (s *Service) sealLinks(p *person, c *command.Command, memory []byte) ([]byt
 	}
 	if !p.known {
 		handle := command.Link{Kind: command.Handle, Token: p.handle}
-		memory, err := s.sealLink(&handle, p.main, p.own, memory)
+		memory, err := s.sealLink(&handle, p.Lead, memory)
 		c.Links = append(p.links[:0], handle)
 		return memory, err
 	}
-	handle := command.Link{Kind: command.Handle, Token: p.further}
-	memory, err := s.sealLink(&handle, p.alias, p.domain, memory)
+	handle := command.Link{Kind: command.Handle, Token: s.records.DomainHandle(p.Root, p.domain)}
+	memory, err := s.sealLink(&handle, record.Lead{ID: p.answer, Domain: p.domain}, memory)
 	if err != nil {
 		return memory, err
 	}
 	alias := command.Link{Kind: command.Alias, Domain: p.domain}
-	if alias.Token, err = s.records.Token(cloakroom.SubjectField, p.alias); err != nil {
+	if alias.Token, err = s.records.Token(cloakroom.SubjectField, p.answer); err != nil {
 		return memory, err
 	}
-	memory, err = s.sealLink(&alias, p.main, p.own, memory)
+	memory, err = s.sealLink(&alias, record.Lead{ID: p.ID, Domain: p.Domain}, memory)
 	c.Links = append(p.links[:0], handle, alias) // the command's SortFields puts them in order
 	return memory, err
 }
 
 // sealLink seals the pseudonym that a link leads to.
-func (s *Service) sealLink(l *command.Link, to cloakroom.Pseudonym, domain cloakroom.Domain, memory []byte) ([]byte, error) {
+func (s *Service) sealLink(l *command.Link, to record.Lead, memory []byte) ([]byte, error) {
 	from := len(memory)
-	memory, err := s.records.SealPseudonym(memory, l.Token, to, domain)
+	memory, err := s.records.SealLead(memory, l.Token, to)
 	l.Record = memory[from:len(memory):len(memory)]
 	return memory, err
 }
 
-// created says whether the answer is a pseudonym that nobody knew before.
-func (p *person) created() bool { return !p.known || p.own != p.domain && !p.bound }
-
 // settle turns the shard's answer to an upsert into what becomes of it.
 func (p *person) settle(c *command.Command, result command.Result, out *api.Deposited) {
-	out.Created = p.created()
+	out.Created = !p.bound
 	switch result.Code {
 	case command.Bound, command.Exists, command.NotFound, command.Erased:
 		out.Err = errElsewhere
+	case command.VersionMismatch:
+		if p.now.lives {
+			out.Err = errElsewhere
+		}
 	case command.Replayed:
 		// A bind that was done before was another's: what it bound is not
 		// what this one drew.

@@ -1,0 +1,32 @@
+package state
+
+import (
+	"bytes"
+
+	"cloakroom/cluster/command"
+)
+
+// forward sets or removes a forwarded handle. It belongs to no subject of this shard.
+func (m *Machine) forward(c *command.Command) (command.Result, error) {
+	link := &c.Links[0]
+	m.plan.stored = command.AppendForward(m.plan.stored[:0], link.Record)
+	change := change{key: newKey(&link.Token), mark: subject}
+	found, entry, there := m.find(&change.key)
+	added := 1
+	switch {
+	case c.Kind == command.Forward && there:
+		return command.Result{Code: command.Bound}, nil
+	case c.Kind == command.Forward:
+		change.record = m.plan.stored
+	case entry&subject == 0 || !bytes.Equal(found, m.plan.stored):
+		return command.Result{Code: command.NotFound}, nil
+	default:
+		change.there, added = true, -1
+	}
+	m.plan.changes = append(m.plan.changes[:0], change)
+	if err := m.plan.write(m); err != nil {
+		return command.Result{}, err
+	}
+	m.counts.linked += added
+	return command.Result{Code: command.Done}, nil
+}

@@ -1,0 +1,232 @@
+package node_test
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/node"
+)
+
+const issuer = "https://login.example.org"
+
+func named(issuer, subject string) string {
+	return fmt.Sprintf(`{"issuer":%q,"subject":%q}`, issuer, subject)
+}
+
+func (h *house) tie(d deposited, body string, headers ...string) answer {
+	return h.call("PUT", "/v1/subjects/"+d.ID+"/source", body, headers...)
+}
+
+// post sends a call by source and wants that status.
+func (h *house) post(path string, status int, body string, headers ...string) (d deposited) {
+	h.t.Helper()
+	h.call("POST", bySource+path, body, headers...).want(h.t, status, "").decode(h.t, &d)
+	return d
+}
+
+// shows checks that a subject has those values.
+func (h *house) shows(d deposited, values ...string) {
+	h.t.Helper()
+	body := h.call("GET", "/v1/subjects/"+d.ID, "").want(h.t, 200, "").body
+	for i, value := range values {
+		if !strings.Contains(body, `"`+value+`"`) {
+			h.t.Errorf("the subject lacks value %d", i)
+		}
+	}
+}
+
+func openShops(t *testing.T) *house {
+	t.Parallel()
+	return open(t, func(cfg *node.Config) { twoShops(cfg); cfg.Shards = 4 })
+}
+
+func TestALoginKeepsWhatThePersonChose(t *testing.T) {
+	h := openShops(t)
+	h.call("POST", bySource+"/lookup", named(issuer, "s1")).want(t, 404, "not-found")
+	first := h.post("", 201, source("s1", "", "Ada"), "Idempotency-Key", "k")
+	h.post("", 201, source("s1", "", "Ada"), "Idempotency-Key", "k")
+	var chosen deposited
+	h.call("PATCH", "/v1/subjects/"+first.ID, `{"fields":{"display_name":"Countess","email":"a@example.org"}}`).want(t, 200, "").decode(t, &chosen)
+	if h.post("", 200, source("s1", "", "Ada")) != chosen || h.post("/lookup", 200, named(issuer, "s1")) != chosen {
+		t.Error("a login or a look-up changed the pseudonym or the version")
+	}
+	h.call("PUT", bySource, source("s1", "", "Ada"), "If-None-Match", "*").want(t, 412, "version")
+
+	inShop := `{"issuer":"` + issuer + `","subject":"s1","domain":"shop"`
+	h.call("POST", bySource+"/lookup", inShop+"}", asShop...).want(t, 404, "not-found")
+	shop := h.post("", 201, inShop+`,"fields":{"display_name":"Ada","phone":"+14155550123"}}`, asShop...)
+	if shop.ID == first.ID || h.post("/lookup", 200, inShop+"}", asShop...) != shop {
+		t.Error("the shop has no pseudonym of its own")
+	}
+	for _, id := range []string{first.ID, shop.ID} {
+		h.call("PUT", "/v1/subjects/"+id, ada, "If-None-Match", "*").want(t, 412, "version")
+	}
+	h.shows(shop, "Countess", "a@example.org", "+14155550123")
+	h.call("PUT", "/v1/subjects/"+newID(), ada, "If-None-Match", "*").want(t, 201, "")
+	h.call("POST", bySource+"/lookup", inShop+"}", asClinic...).want(t, 403, "denied")
+	h.call("POST", bySource+"/lookup", `{"issuer":"other","subject":"s1","domain":"shop"}`, asShop...).want(t, 403, "denied")
+}
+
+func TestATiedSourceLeadsToItsPerson(t *testing.T) {
+	h := openShops(t)
+	for i := range 8 { // in the same shard as the handle, and in others
+		who, p := fmt.Sprint("s", i), h.deposit(ada)
+		h.tie(p, named(issuer, who)).want(t, 200, "")
+		h.tie(p, named(issuer, who)).want(t, 200, "")
+		if h.post("", 200, source(who, "", "Other")).ID != p.ID || h.upsert(200, source(who, "", "New")).ID != p.ID {
+			t.Fatal("a login found another pseudonym")
+		}
+		h.shows(p, "New")
+		h.tie(p, named(issuer, "another")).want(t, 409, "conflict")
+		h.tie(h.deposit(ada), named(issuer, who)).want(t, 409, "conflict")
+	}
+	native := h.upsert(201, source("native", "", "Ada"))
+	shop := h.upsert(201, source("native", "shop", "Ada"))
+	h.tie(native, named(issuer, "another")).want(t, 409, "conflict")
+	h.tie(native, named(issuer, "another"), asShop...).want(t, 404, "not-found")
+	h.tie(shop, named("second", "x"), asShop...).want(t, 403, "denied")
+	h.tie(shop, named("second", "x"), "If-Match", `"0000000000000000"`).want(t, 412, "version")
+	h.tie(shop, named("second", "x")).want(t, 200, "")
+	if h.post("/lookup", 200, `{"issuer":"second","subject":"x","domain":"shop"}`).ID != shop.ID {
+		t.Error("two sources of one person have two pseudonyms in one domain")
+	}
+	if lines := h.node.AuditLines(); !strings.Contains(lines, `"action":"tie"`) || strings.Contains(lines, issuer) {
+		t.Error("the audit log must name the tie, and not the source")
+	}
+}
+
+func TestATieEndsWithItsPerson(t *testing.T) {
+	h := openShops(t)
+	inShard := func(p deposited) {
+		if err := h.node.EraseInShard(t.Context(), p.ID); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for name, c := range map[string]struct {
+		end  func(deposited)
+		left int // records
+	}{
+		"erased": {func(p deposited) { h.call("DELETE", "/v1/subjects/"+p.ID, "").want(t, 200, "") }, 1},
+		"died":   {inShard, 2},
+		"swept": {func(p deposited) {
+			inShard(p)
+			for shard := range cloakroom.ShardID(4) {
+				if err := h.node.ScrubAll(t.Context(), shard); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}, 1},
+	} {
+		h.tie(h.deposit(ada), named("stays", name)).want(t, 200, "")
+		before := h.node.Records()
+		p := h.deposit(ada)
+		h.tie(p, named(issuer, name)).want(t, 200, "")
+		c.end(p)
+		if left := h.node.Records() - before; left != c.left {
+			t.Errorf("%s: %d records are left, want %d", name, left, c.left)
+		}
+		h.call("POST", bySource+"/lookup", named(issuer, name)).want(t, 404, "not-found")
+		h.tie(p, named(issuer, name)).want(t, 409, "erased")
+		h.post("", 201, source(name, "", "Ada"))
+	}
+}
+
+func TestAHalfDoneTie(t *testing.T) {
+	h := openShops(t)
+	p := h.deposit(ada)
+	var records [2]int
+	for i := range records {
+		h.tie(p, named(issuer, "s1")).want(t, 200, "")
+		records[i] = h.node.Records()
+		if err := h.node.Unforward(t.Context(), issuer, "s1"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if records[0] != records[1] {
+		t.Errorf("the repetition left %d records, the first try %d", records[1], records[0])
+	}
+	h.tie(p, named(issuer, "s2")).want(t, 409, "conflict") // the first may still arrive
+	h.post("", 201, source("s1", "", "Ada"))
+	h.tie(p, named(issuer, "s1")).want(t, 409, "conflict")
+	h.tie(p, named(issuer, "s2")).want(t, 200, "")
+}
+
+// Two people, two sources and a login race. Whatever was acknowledged must hold.
+func TestRacingTiesAgree(t *testing.T) {
+	h := openShops(t)
+	c := h.as(allToken, nil)
+	for round := range 30 {
+		sources := []client.Source{{Issuer: issuer, Subject: fmt.Sprint("a", round)}, {Issuer: issuer, Subject: fmt.Sprint("b", round)}}
+		people := []deposited{h.deposit(ada), h.deposit(ada)}
+		var told [5]client.Deposited
+		var errs [5]error
+		var race sync.WaitGroup
+		for i := range 4 {
+			id, _ := cloakroom.ParsePseudonym([]byte(people[i/2].ID))
+			race.Go(func() { told[i], errs[i] = c.TieSource(t.Context(), id, sources[i%2]) })
+		}
+		told[4], errs[4] = c.FindOrCreate(t.Context(), sources[0], client.Subject{Fields: client.Fields{"display_name": client.Text("Ada")}})
+		race.Wait()
+		if errs[0] == nil && errs[1] == nil || errs[2] == nil && errs[3] == nil {
+			t.Fatal("a person has two sources of one issuer")
+		}
+		for i, err := range errs {
+			if i < 4 && errors.Is(err, cloakroom.ErrConflict) {
+				continue
+			}
+			if now, failed := c.LookUp(t.Context(), sources[i%2], ""); err != nil || failed != nil || now.ID != told[i].ID {
+				t.Fatalf("call %d does not hold: %v, %v", i, err, failed)
+			}
+		}
+	}
+}
+
+func TestTiesAndLinesBeginWithLevelOne(t *testing.T) {
+	l := newLone(t, "none", func(folder string) error {
+		path := filepath.Join(folder, "founding.json")
+		text, err := os.ReadFile(path)
+		return errors.Join(err, os.WriteFile(path, []byte(strings.Replace(string(text), `"level": 1`, `"level": 0`, 1)), 0o600))
+	})
+	schema := func(epoch int, kind string) string {
+		return fmt.Sprintf(`{"epoch":%d,"fields":[{"name":"display_name",%s,"purposes":["display"],"max_retention":"87600h"}]}`, epoch, kind)
+	}
+	old := l.upsert(201, source("old", "", "Ada"))
+	l.tie(l.deposit(ada), named(issuer, "s")).want(t, 409, "conflict")
+	l.call("PUT", "/v1/schema", schema(1, `"type":"text","lines":true`)).want(t, 422, "schema")
+	l.call("PUT", bySource, source("old", "", `a\nb`)).want(t, 422, "schema")
+	l.must(l.node.Desk().ChangeSetting(t.Context(), "operator", "level", "1"))
+
+	l.tie(old, named("second", "x")).want(t, 409, "conflict")
+	l.tie(old, named(issuer, "old")).want(t, 200, "")
+	l.tie(old, named(issuer, "x")).want(t, 409, "conflict")
+	l.tie(old, named("second", "x")).want(t, 200, "")
+
+	l.call("PUT", "/v1/schema", schema(1, `"type":"text","lines":true`)).want(t, 200, "")
+	l.shows(l.upsert(200, source("old", "", `a\nb\r\nc`)), `a\nb\r\nc`)
+	l.call("PUT", bySource, source("old", "", `a\rb`)).want(t, 422, "schema")
+	l.call("PUT", "/v1/schema", schema(2, `"type":"text"`)).want(t, 422, "schema")
+}
+
+func TestARestoreKeepsTiesButNotOfTheErased(t *testing.T) {
+	l := newLone(t, "continuous")
+	kept, gone := l.deposit(ada), l.deposit(ada)
+	l.tie(kept, named(issuer, "kept")).want(t, 200, "")
+	l.tie(gone, named(issuer, "gone")).want(t, 200, "")
+	backup := t.TempDir()
+	l.restart(func() error { return os.CopyFS(backup, os.DirFS(l.folder)) })
+	l.about("DELETE", gone, "").want(t, 200, "")
+	l.restart(l.loseShards)
+	l.recover(backup)
+	_, err := l.node.Desk().AcceptLoss(t.Context(), "operator", []cloakroom.ShardID{0}, true)
+	l.must(err)
+	if l.post("/lookup", 200, named(issuer, "kept")).ID != kept.ID || l.post("", 201, source("gone", "", "Ada")).ID == gone.ID {
+		t.Error("a source leads to the wrong person")
+	}
+}

@@ -1,0 +1,190 @@
+package subjects
+
+import (
+	"context"
+	"fmt"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/node/api"
+	"cloakroom/node/policy"
+	"cloakroom/node/record"
+	"cloakroom/securemem"
+)
+
+// A source leads to its person through a handle. If the person was created by that
+// source, the handle lies in the person's shard. If the source was tied later, its handle
+// is forwarded to a second, random handle that lies there.
+
+// sight is how new a read must be.
+type sight struct {
+	level cloakroom.Level
+	waits []cloakroom.Index
+}
+
+// newest sees every acknowledged write.
+var newest = sight{level: cloakroom.Linearizable}
+
+// readSlot reads tokens from the shard that owns a slot.
+func (s *Service) readSlot(ctx context.Context, how sight, slot cloakroom.Slot, tokens ...cloakroom.Token) (*command.Records, error) {
+	shard := s.cluster.Directory().ShardOf(slot)
+	records := new(command.Records)
+	return records, s.cluster.Read(ctx, shard, how.level, indexOf(how.waits, shard), tokens, records)
+}
+
+// proposeOne proposes one command to the shard that owns a slot.
+func (s *Service) proposeOne(ctx context.Context, slot cloakroom.Slot, c command.Command) (command.Result, cloakroom.Index, error) {
+	results, at, err := s.cluster.Propose(ctx, s.cluster.Directory().ShardOf(slot), []command.Command{c})
+	if err != nil {
+		return command.Result{}, at, err
+	}
+	return results[0], at, nil
+}
+
+// trail is where the handle of a source has led.
+type trail struct {
+	record.Lead // of the person, if known
+	known       bool
+	handle      cloakroom.Token
+	slot        cloakroom.Slot // where the trail ended
+	forward     []byte         // the sealed forward under the handle, if there is one
+}
+
+// deadEnd reports whether the handle is forwarded to a person who is gone. That never
+// changes, because the second handle is random and was bound before the forward.
+func (t *trail) deadEnd() bool { return !t.known && t.forward != nil }
+
+func (s *Service) handleOf(source *api.Source) (handle cloakroom.Token) {
+	securemem.Do(func() { handle = s.records.Handle(source.Issuer, source.Subject) })
+	return handle
+}
+
+// follow finds the person of a handle. It says nothing about rights.
+func (s *Service) follow(ctx context.Context, how sight, handle cloakroom.Token) (trail, error) {
+	t := trail{handle: handle, slot: s.records.HandleSlot(handle)}
+	records, err := s.readSlot(ctx, how, t.slot, handle)
+	if err != nil || records.At(0) == nil {
+		return t, err
+	}
+	first, err := s.openLead(handle, records.At(0))
+	if err != nil || !command.IsForward(records.At(0)) {
+		t.Lead, t.known = first, err == nil
+		t.Root = handle
+		return t, err
+	}
+	second := cloakroom.Token(first.ID)
+	t.forward, _ = command.DecodeHandle(records.At(0)) // openLead has checked it
+	t.slot = s.records.HandleSlot(second)
+	records, err = s.readSlot(ctx, how, t.slot, second)
+	if err == nil && records.At(0) == nil && how.level != newest.level { // that replica may be behind
+		records, err = s.readSlot(ctx, newest, t.slot, second)
+	}
+	if err != nil || records.At(0) == nil {
+		return t, err
+	}
+	t.Lead, err = s.openLead(second, records.At(0))
+	t.known = err == nil
+	return t, err
+}
+
+// pseudonymIn returns the pseudonym that the person of a trail has in a domain, if any.
+func (s *Service) pseudonymIn(ctx context.Context, how sight, t *trail, domain cloakroom.Domain) (id cloakroom.Pseudonym, has bool, err error) {
+	if !t.known || t.Domain == domain {
+		return t.ID, t.known, nil
+	}
+	further := s.records.DomainHandle(t.Root, domain)
+	records, err := s.readSlot(ctx, how, t.slot, further)
+	if err != nil || records.At(0) == nil {
+		return id, false, err
+	}
+	lead, err := s.openLead(further, records.At(0))
+	return lead.ID, err == nil, err
+}
+
+// standing is how a person stands now.
+type standing struct {
+	lives   bool // neither erased nor expired
+	version cloakroom.Version
+	has     policy.Fields // of the fields that were asked about
+}
+
+// standingOf reads the subject record of the person of a trail, and those fields.
+func (s *Service) standingOf(ctx context.Context, how sight, t *trail, fields ...cloakroom.FieldNumber) (now standing, err error) {
+	tokens := make([]cloakroom.Token, 1+len(fields))
+	for i, number := range append([]cloakroom.FieldNumber{cloakroom.SubjectField}, fields...) {
+		if tokens[i], err = s.records.Token(number, t.ID); err != nil {
+			return now, err
+		}
+	}
+	records, err := s.readSlot(ctx, how, t.slot, tokens...)
+	if err != nil || records.At(0) == nil {
+		return now, err
+	}
+	subject, err := command.DecodeSubject(records.At(0))
+	if err != nil || subject.Erased || expired(subject.Expiry, records.Time) {
+		return now, err
+	}
+	now.lives, now.version = true, subject.Version
+	for i, number := range fields {
+		if header, err := record.ParseHeader(records.At(1 + i)); err == nil && !expired(header.Expiry, records.Time) {
+			now.has.Add(number)
+		}
+	}
+	return now, nil
+}
+
+// openLead opens what a read found under a handle.
+func (s *Service) openLead(handle cloakroom.Token, stored []byte) (lead record.Lead, err error) {
+	sealed, err := command.DecodeHandle(stored)
+	if err != nil {
+		return lead, fmt.Errorf("read handle: %v", err) // not the caller's fault
+	}
+	securemem.Do(func() { lead, err = s.records.OpenLead(handle, sealed) })
+	return lead, err
+}
+
+// ownLead is a lead to a person's first pseudonym, with the handle that it lies under.
+type ownLead struct {
+	record.Lead
+	handle cloakroom.Token
+}
+
+// leadsOf returns one lead for each source of a person.
+func (s *Service) leadsOf(ctx context.Context, person *found) (leads []ownLead, err error) {
+	var handles []cloakroom.Token
+	for i := range person.record.Links.Len() {
+		if kind, token := person.record.Links.At(i); kind == command.Handle {
+			handles = append(handles, token)
+		}
+	}
+	if len(handles) == 0 {
+		return nil, nil
+	}
+	records, err := s.readSlot(ctx, newest, s.records.Slot(person.id), handles...)
+	for i := 0; err == nil && i < len(handles); i++ {
+		if records.At(i) == nil {
+			continue // the person has gone since
+		}
+		var lead record.Lead
+		if lead, err = s.openLead(handles[i], records.At(i)); lead.ID == person.id {
+			leads = append(leads, ownLead{lead, handles[i]})
+		}
+	}
+	return leads, err
+}
+
+// unforward frees a handle that is a dead end.
+func (s *Service) unforward(ctx context.Context, t *trail) error {
+	_, _, err := s.proposeOne(ctx, s.records.HandleSlot(t.handle), command.Command{
+		Kind: command.Unforward, Links: []command.Link{{Kind: command.Handle, Token: t.handle, Record: t.forward}}})
+	return err // not-found means that somebody else was faster
+}
+
+// tidy frees a handle if it is a dead end, unless its person may be lost.
+func (s *Service) tidy(ctx context.Context, handle cloakroom.Token) error {
+	t, err := s.follow(ctx, sight{}, handle)
+	if err != nil || !t.deadEnd() || s.mayHaveLost(t.slot) {
+		return err
+	}
+	return s.unforward(ctx, &t)
+}

@@ -1,0 +1,188 @@
+package subjects
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/internal/problem"
+	"cloakroom/node/api"
+	"cloakroom/node/policy"
+	"cloakroom/node/record"
+	"cloakroom/securemem"
+)
+
+var (
+	errSourceTaken = cloakroom.Because(cloakroom.ErrConflict, "the source belongs to another person")
+	errHasIssuer   = cloakroom.Because(cloakroom.ErrConflict, "the person has another source of this issuer")
+	errOldSource   = cloakroom.Because(cloakroom.ErrConflict, "the person has a source from before level 1, whose issuer is unknown: tie that source first")
+	errTieLevel    = cloakroom.Because(cloakroom.ErrConflict, "tying a source needs level 1: an operator runs 'cloakroom settings set level 1'")
+)
+
+// tie carries one call of [Service.Tie] through its tries.
+type tie struct {
+	req    *api.Request
+	id     cloakroom.Pseudonym
+	source *api.Source
+
+	version cloakroom.Version // of the person
+	bound   bool              // this call has changed the person
+	at      []cloakroom.Index
+}
+
+// Tie makes a source lead to an existing person. It writes to two shards: first a
+// handle of the person, then the forward to it. The tie holds once the forward is
+// there, and a repeated call does whichever step is missing.
+func (s *Service) Tie(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, source *api.Source) (api.Deposited, error) {
+	entry, _, err := s.authorizeSource(req, "tie", policy.Update, source)
+	if err == nil && s.cluster.Directory().Settings.Level == 0 {
+		err = errTieLevel
+	}
+	if err != nil {
+		return api.Deposited{}, s.refusedSource(entry, err, "the action update and this issuer")
+	}
+	if err := s.intent(ctx, entry); err != nil {
+		return api.Deposited{}, err
+	}
+	t := &tie{req: req, id: id, source: source}
+	err = s.tieOnce(ctx, t)
+	for try := 0; try < writeRetries && again(err); try++ {
+		err = s.tieOnce(ctx, t)
+	}
+	if err != nil && t.bound && (again(err) || ctx.Err() != nil || problem.Temporary(err)) {
+		err = fmt.Errorf("%w: the tie is half done: %v", cloakroom.ErrOutcomeUnknown, err)
+	}
+	s.opaque.answerIndex(req, t.at)
+	return api.Deposited{ID: id, Version: t.version}, s.outcome(entry, err)
+}
+
+func (s *Service) tieOnce(ctx context.Context, t *tie) error {
+	person, err := s.findLiving(ctx, t.req.Caller.(*caller), nil, t.id)
+	if err != nil {
+		return err
+	}
+	t.version = person.record.Version
+	now, err := s.follow(ctx, newest, s.handleOf(t.source))
+	switch {
+	case err != nil:
+		return err
+	case now.known && now.ID != person.id:
+		return errSourceTaken
+	case now.known && now.Issuer != record.IssuerTag{}:
+		return nil
+	}
+	second, err := s.secondHandle(ctx, t, &person, &now)
+	if err != nil || now.known { // then only the issuer of an old source was missing
+		return err
+	}
+	if now.deadEnd() {
+		if err := s.unforward(ctx, &now); err != nil {
+			return err
+		}
+	}
+	result, at, err := s.proposeLead(ctx, command.Command{Kind: command.Forward}, now.handle, record.Lead{ID: cloakroom.Pseudonym(second)})
+	switch {
+	case err != nil:
+		return err
+	case result.Code == command.Bound:
+		return errElsewhere
+	}
+	t.at = []cloakroom.Index{at} // a reader that sees the forward finds the rest
+	return result.Err(command.Forward)
+}
+
+// secondHandle returns the handle for the source in the person's shard, and binds it
+// if it is new.
+func (s *Service) secondHandle(ctx context.Context, t *tie, person *found, now *trail) (second cloakroom.Token, err error) {
+	leads, err := s.leadsOf(ctx, person)
+	if err != nil {
+		return second, err
+	}
+	lead := record.Lead{ID: person.id, Domain: person.record.Domain, From: now.handle, Root: cloakroom.Token(person.id)}
+	securemem.Do(func() { lead.Issuer = s.records.IssuerTag(person.id, t.source.Issuer) })
+	for _, other := range leads {
+		if !other.Tied() {
+			lead.Root = other.handle
+		}
+		if other.From == now.handle {
+			second = other.handle
+		} else if other.handle != now.handle {
+			if err := s.allows(ctx, &other, leads, lead.Issuer); err != nil {
+				return second, err
+			}
+		}
+	}
+	if second != (cloakroom.Token{}) {
+		return second, nil
+	}
+	return s.bindSecond(ctx, t, person, lead)
+}
+
+// allows returns an error if one of a person's leads rules out a further source of that issuer.
+func (s *Service) allows(ctx context.Context, lead *ownLead, all []ownLead, issuer record.IssuerTag) error {
+	explains := func(other ownLead) bool { return other.From == lead.handle }
+	switch {
+	case lead.Issuer == record.IssuerTag{} && !slices.ContainsFunc(all, explains):
+		return errOldSource
+	case lead.Issuer != issuer:
+		return nil
+	case !lead.Tied():
+		return errHasIssuer
+	}
+	// That tie may have lost its source to another person, between its two steps.
+	t, err := s.follow(ctx, newest, lead.From)
+	if err != nil || t.known && t.ID != lead.ID {
+		return err
+	}
+	return errHasIssuer
+}
+
+// bindSecond adds a random handle to a person. It builds on the person's version, so
+// that of two ties at the same time the later one sees the earlier one.
+func (s *Service) bindSecond(ctx context.Context, t *tie, person *found, lead record.Lead) (second cloakroom.Token, err error) {
+	if t.req.HasIfMatch && t.req.IfMatch != person.record.Version {
+		return second, cloakroom.ErrVersion
+	}
+	rules := s.rulesNow()
+	c := command.Command{Kind: command.Bind, Flags: command.ReplaceOnly | command.HasExpected, Expected: person.record.Version,
+		Domain: person.record.Domain, Expiry: person.record.Expiry, SchemaEpoch: rules.view.Schema.Epoch}
+	if c.Subject, err = s.records.Token(cloakroom.SubjectField, person.id); err != nil {
+		return second, err
+	}
+	if _, err := io.ReadFull(s.random, c.Version[:]); err != nil {
+		return second, err
+	}
+	drawn, err := s.records.Draw(s.records.Slot(person.id), s.random)
+	if err != nil {
+		return second, err
+	}
+	second = cloakroom.Token(drawn)
+	result, _, err := s.proposeLead(ctx, c, second, lead)
+	if err != nil {
+		return second, err
+	}
+	switch result.Code {
+	case command.Replaced:
+		t.bound, t.version = true, result.Version
+	case command.VersionMismatch:
+		return second, errElsewhere
+	case command.TooManyLinks:
+		return second, cloakroom.Faults{{Item: -1, Reason: "names a person with too many sources and pseudonyms"}}
+	case command.StaleSchema:
+		s.awaitSchema(ctx, rules)
+	}
+	return second, result.Err(command.Bind)
+}
+
+// proposeLead proposes a command that puts a lead under a handle.
+func (s *Service) proposeLead(ctx context.Context, c command.Command, handle cloakroom.Token, lead record.Lead) (result command.Result, at cloakroom.Index, err error) {
+	sealed := make([]byte, 0, command.MaxLinkRecordBytes)
+	if securemem.Do(func() { sealed, err = s.records.SealLead(sealed, handle, lead) }); err != nil {
+		return result, at, err
+	}
+	c.Links = []command.Link{{Kind: command.Handle, Token: handle, Record: sealed}}
+	return s.proposeOne(ctx, s.records.HandleSlot(handle), c)
+}
