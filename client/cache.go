@@ -6,13 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
-	"maps"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/dgraph-io/ristretto/v2"
 
 	"cloakroom"
 	"cloakroom/internal/wait"
@@ -29,20 +26,25 @@ import (
 // or that name an index in [Query.After], are never answered from the cache, and
 // this client sees its own writes immediately. Values are kept in this process, in clear.
 type CacheConfig struct {
-	// Bytes is about how much memory the values may take; 32 MiB.
+	// Bytes is the most that the cache holds on the heap, bookkeeping included;
+	// 32 MiB. A cache of under 320 KiB can exceed it by up to 160 KiB.
 	Bytes int64
 	// MaxAge is how long an answer is kept; 1 min.
 	MaxAge time.Duration
 	// Silence is how long the cache goes on after the last moment for which the
 	// server vouched; 5 s, at least 2 s. Then all of it is dropped.
 	Silence time.Duration
+	// Required makes [New] fail if the cluster refuses the stream of changes. New
+	// then waits for the answer, for twice Silence at most. It succeeds if none comes.
+	Required bool
 }
 
 const (
 	defaultCacheBytes = 32 << 20
 	defaultMaxAge     = time.Minute
-	// entryBytes is what an answer takes beside its values, about.
-	entryBytes = 200
+	minCacheBytes     = 200
+	// fixedBytes is what an empty cache takes, mostly for the times of events.
+	fixedBytes = 8*buckets + 32<<10
 )
 
 // withDefaults returns the configuration filled up, and every fault in it.
@@ -57,7 +59,7 @@ func (cfg CacheConfig) withDefaults() (CacheConfig, error) {
 		cfg.Silence = defaultSilence
 	}
 	var faults []error
-	if cfg.Bytes < entryBytes || cfg.MaxAge < 0 {
+	if cfg.Bytes < minCacheBytes || cfg.MaxAge < 0 {
 		faults = append(faults, errors.New("the cache's size or age is too small"))
 	}
 	if cfg.Silence < minSilence {
@@ -82,22 +84,16 @@ type cache struct {
 	reset  atomic.Int64           // the last gap
 	events [buckets]atomic.Int64  // the last event of a pseudonym of the bucket
 
-	clearing sync.RWMutex // held for reading while the store is used: Clear must be alone
-	store    *ristretto.Cache[uint64, *kept]
-	seed     maphash.Seed
-	hits     atomic.Uint64
-	misses   atomic.Uint64
+	store  store
+	seed   maphash.Seed
+	hits   atomic.Uint64
+	misses atomic.Uint64
+
+	refusal  atomic.Pointer[error] // why the cluster refuses the stream; nil: it does not
+	answered chan struct{}         // closed when it first grants or refuses it
 
 	cancel context.CancelFunc
 	done   sync.WaitGroup
-}
-
-// kept is one answer. Nobody changes it.
-type kept struct {
-	id     cloakroom.Pseudonym
-	query  string
-	begun  int64 // when it was asked for
-	fields Fields
 }
 
 // CacheStats are the counters of a cache.
@@ -114,57 +110,93 @@ func (c *Client) CacheStats() CacheStats {
 	return CacheStats{Hits: c.cache.hits.Load(), Misses: c.cache.misses.Load(), Live: c.cache.live(time.Now())}
 }
 
-// startCache begins to follow the stream of changes. [Client.Close] ends it.
-func (c *Client) startCache(cfg CacheConfig) (*cache, error) {
-	store, err := ristretto.NewCache(&ristretto.Config[uint64, *kept]{
-		NumCounters: max(10*cfg.Bytes/entryBytes, 100), MaxCost: cfg.Bytes, BufferItems: 64, IgnoreInternalCost: true,
-	})
-	if err != nil {
-		return nil, fmt.Errorf("make cache: %w", err)
+// CacheErr returns why the cluster refuses the cache its stream of changes, or nil.
+// The error matches [cloakroom.ErrDenied] if the grant lacks the action "events".
+func (c *Client) CacheErr() error {
+	if c.cache == nil {
+		return nil
 	}
+	return c.cache.err()
+}
+
+func (k *cache) err() error {
+	if err := k.refusal.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// awaitStream waits until the cluster grants or refuses the stream, and returns
+// the refusal. A cluster that is down must not keep a program from starting.
+func (k *cache) awaitStream() error {
+	select {
+	case <-k.answered:
+	case <-time.After(2 * k.cfg.Silence): // enough to get past one vanished node
+	}
+	return k.err()
+}
+
+// startCache begins to follow the stream of changes. [Client.Close] ends it.
+func (c *Client) startCache(cfg CacheConfig) *cache {
 	ctx, cancel := context.WithCancel(context.Background())
 	// A minute back, so that a time of 0 lies before everything.
-	k := &cache{cfg: cfg, base: time.Now().Add(-time.Minute), store: store, seed: maphash.MakeSeed(), cancel: cancel}
+	k := &cache{cfg: cfg, base: time.Now().Add(-time.Minute), answered: make(chan struct{}), seed: maphash.MakeSeed(), cancel: cancel}
+	k.store.limit = max(cfg.Bytes-fixedBytes, cfg.Bytes/2)
 	k.done.Go(func() { k.follow(ctx, c) }) // close stops both
 	k.done.Go(func() { k.guard(ctx) })
-	return k, nil
+	return k
 }
 
 func (k *cache) close() {
 	k.cancel()
 	k.done.Wait()
-	k.clearing.Lock()
-	defer k.clearing.Unlock()
-	k.store.Close()
+	k.known.Store(nil) // nothing more is kept
+	k.store.clear()
 }
 
 // refused is how long the cache waits after the server said that it may not
 // watch, or not any more: a grant may be mended.
 const refused = 10 * time.Second
 
-// follow takes in the stream.
+// follow takes in the stream. It warns once each time that the cluster begins
+// to refuse it.
 func (k *cache) follow(ctx context.Context, c *Client) {
+	answered := sync.OnceFunc(func() { close(k.answered) })
 	for ctx.Err() == nil {
-		c.watch(ctx, Watch{Silence: k.cfg.Silence}, k.take) //nolint:errcheck // without a stream nothing is served
-		wait.For(ctx, refused)                              //nolint:errcheck // ends with ctx
+		err := c.watch(ctx, Watch{Silence: k.cfg.Silence}, func(e *Event) error {
+			k.refusal.Store(nil)
+			answered()
+			return k.take(e)
+		})
+		if ctx.Err() != nil {
+			return
+		}
+		if errors.Is(err, cloakroom.ErrDenied) {
+			err = fmt.Errorf(`the token's grant needs the action "events": %w`, err)
+		}
+		err = fmt.Errorf("start cache: %w", err)
+		if k.refusal.Swap(&err) == nil {
+			c.cfg.Logger.Warn("cloakroom: the cache is off, so every resolve asks the cluster", "error", err)
+		}
+		answered()
+		wait.For(ctx, refused) //nolint:errcheck // ends with ctx
 	}
 }
 
-// guard drops everything when the stream has been silent for too long: nobody
-// would be answered from it, but values must not lie about either.
+// guard frees the answers that are too old, and all of them when the stream has
+// been silent for too long. They would not be served, but must not stay in memory.
 func (k *cache) guard(ctx context.Context) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	for empty := true; ; {
+	for {
 		select {
 		case <-ctx.Done():
 			return
 		case now := <-tick.C:
-			if live := k.live(now); !live && !empty {
-				k.drop()
-				empty = true
-			} else if live {
-				empty = false
+			if k.live(now) {
+				k.store.expire(k.since(now) - int64(k.cfg.MaxAge))
+			} else {
+				k.store.clear()
 			}
 		}
 	}
@@ -179,7 +211,7 @@ func (k *cache) take(e *Event) error {
 	}
 	if e.Reset {
 		k.reset.Store(now)
-		k.drop()
+		k.store.clear()
 	}
 	for _, list := range [...][]cloakroom.Pseudonym{e.Erased, e.Changed} {
 		for _, id := range list {
@@ -198,13 +230,6 @@ func (k *cache) take(e *Event) error {
 type moment struct{ monotonic, wall int64 }
 
 func (k *cache) moment(t time.Time) moment { return moment{k.since(t), t.UnixNano()} }
-
-// drop frees what is kept.
-func (k *cache) drop() {
-	k.clearing.Lock()
-	defer k.clearing.Unlock()
-	k.store.Clear()
-}
 
 func bucket(id cloakroom.Pseudonym) int { return int(binary.LittleEndian.Uint16(id[:]) % buckets) }
 
@@ -259,11 +284,9 @@ func (k *cache) lookup(ids []cloakroom.Pseudonym, query string, result *Resolved
 	}
 	at := k.since(now)
 	rest := ids[:0]
-	k.clearing.RLock()
-	defer k.clearing.RUnlock()
 	for _, id := range ids {
-		if e, ok := k.store.Get(k.slot(id, query)); ok && e.id == id && e.query == query && k.holds(id, e.begun, at) {
-			result.Subjects[id] = maps.Clone(e.fields)
+		if e := k.store.get(k.slot(id, query)); e != nil && e.id == id && e.query == query && k.holds(id, e.begun, at) {
+			result.Subjects[id] = e.unpack()
 		} else {
 			rest = append(rest, id)
 		}
@@ -281,23 +304,11 @@ func (k *cache) keep(asked []cloakroom.Pseudonym, query string, begun time.Time,
 		return
 	}
 	at, since := k.since(now), k.since(begun)
-	k.clearing.RLock()
-	defer k.clearing.RUnlock()
 	for _, id := range asked {
 		fields, found := result.Subjects[id]
 		if !found || !k.holds(id, since, at) {
 			continue
 		}
-		e := &kept{id, query, since, maps.Clone(fields)}
-		k.store.SetWithTTL(k.slot(id, query), e, e.cost(), k.cfg.MaxAge)
+		k.store.put(&kept{id: id, query: query, begun: since, fields: pack(fields), slot: k.slot(id, query)})
 	}
-}
-
-// cost is about how many bytes an answer takes.
-func (e *kept) cost() int64 {
-	n := entryBytes
-	for name, value := range e.fields {
-		n += 64 + len(name) + len(value.text) + len(value.raw)
-	}
-	return int64(n)
 }

@@ -1,8 +1,10 @@
 package client
 
 import (
+	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"math/rand/v2"
 	"strings"
 	"sync"
@@ -85,9 +87,6 @@ func (c *cached) resolve(id string, q Query) (value string, asked bool) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	if c.client.cache != nil {
-		c.client.cache.store.Wait()
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return got.Subjects[parse(c.t, id)]["name"].Text(), c.asked > before
@@ -99,6 +98,14 @@ func (c *cached) want(what, id, value string, asked bool) {
 	if got, was := c.resolve(id, nameQuery); got != value || was != asked {
 		c.t.Errorf("%s: got %q, server asked %v; want %q, %v", what, got, was, value, asked)
 	}
+}
+
+// held returns the bytes in the store.
+func (c *cached) held() int64 {
+	s := &c.client.cache.store
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.bytes
 }
 
 // set changes what the server says.
@@ -140,7 +147,6 @@ func TestCachedAnswersAreCopies(t *testing.T) {
 				t.Fatalf("got %v, %v", got.Subjects[id]["name"].Text(), err)
 			}
 			got.Subjects[id]["name"] = Text("mine")
-			c.client.cache.store.Wait()
 		}
 	})
 }
@@ -197,8 +203,8 @@ func TestTheCacheOfASilentStream(t *testing.T) {
 		c.silent(100 * time.Millisecond)
 		c.want("after it", adaID, "new", true)
 		c.silent(2 * time.Second)
-		if n := c.client.cache.store.RemainingCost(); n != defaultCacheBytes {
-			t.Errorf("%d of %d bytes are free: values lie about", n, defaultCacheBytes)
+		if n := c.held(); n != 0 {
+			t.Errorf("%d bytes of values stay in memory", n)
 		}
 		if c.client.CacheStats().Live {
 			t.Error("still live")
@@ -227,6 +233,12 @@ func TestTheCacheForgetsWithTime(t *testing.T) {
 		c.want("young", adaID, "Ada", false)
 		c.pass(time.Second)
 		c.want("old", adaID, "new", true)
+		c.pass(2 * time.Second)
+		c.want("after the old answer was freed", adaID, "new", false)
+		c.pass(10 * time.Second)
+		if n := c.held(); n != 0 {
+			t.Errorf("%d bytes of values stay in memory", n)
+		}
 	})
 }
 
@@ -260,6 +272,53 @@ func TestACacheWithoutTheRight(t *testing.T) {
 	})
 }
 
+func TestARefusedCacheWarnsOnceAndRecovers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeServer()
+		f.refuse = func(n int) (int, string) {
+			if n > 3 {
+				return 0, ""
+			}
+			return 403, "denied"
+		}
+		var log strings.Builder
+		c, err := New(Config{Addr: "localhost:1", Transport: f, Cache: &CacheConfig{}, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		stream := <-f.streams
+		if err := c.CacheErr(); !errors.Is(err, cloakroom.ErrDenied) || strings.Count(log.String(), "events") != 1 {
+			t.Errorf("got %v, and the log %q", err, &log)
+		}
+		io.WriteString(stream, hello)
+		synctest.Wait()
+		if err := c.CacheErr(); err != nil {
+			t.Errorf("with the right: %v", err)
+		}
+	})
+}
+
+func TestARequiredCacheFailsNewOnlyIfRefused(t *testing.T) {
+	for status, want := range map[int]error{403: cloakroom.ErrDenied, 401: cloakroom.ErrUnauthenticated, 503: nil, 0: nil} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFakeServer()
+			f.refuse = func(int) (int, string) { return status, "other" }
+			if status == 0 {
+				go func() { io.WriteString(<-f.streams, hello) }()
+			}
+			begun := time.Now()
+			c, err := New(Config{Addr: "localhost:1", Transport: f, Cache: &CacheConfig{Required: true}, Logger: slog.New(slog.DiscardHandler)})
+			if waited := time.Since(begun); !errors.Is(err, want) || (waited > 0) != (status == 503) {
+				t.Errorf("status %d: got %v after %v, want %v", status, err, waited, want)
+			}
+			if err == nil {
+				c.Close()
+			}
+		})
+	}
+}
+
 // While a machine sleeps its monotonic clock may stand still.
 func TestTheCacheOfAMachineThatSlept(t *testing.T) {
 	withCache(t, CacheConfig{}, func(c *cached) {
@@ -278,11 +337,10 @@ func TestCollidingAnswers(t *testing.T) {
 		c.want("first", adaID, "Ada", true)
 		c.set("Grace")
 		k, key := c.client.cache, nameQuery.key()
-		e, _ := k.store.Get(k.slot(parse(t, adaID), key))
+		e := k.store.get(k.slot(parse(t, adaID), key))
 		for _, query := range []string{key, "other"} {
-			k.store.Set(k.slot(parse(t, graceID), query), e, 1)
+			k.store.put(&kept{id: e.id, query: e.query, begun: e.begun, fields: e.fields, slot: k.slot(parse(t, graceID), query)})
 		}
-		k.store.Wait()
 		c.want("another subject", graceID, "Grace", true)
 	})
 }
@@ -341,7 +399,7 @@ func serveFromCache(t *testing.T, rng *rand.Rand) (hits uint64) {
 		}
 		return 0, ""
 	}
-	client := f.client(t, &CacheConfig{Silence: silence, Bytes: 1 << 16}) // 20 caches of the usual size outlive two rounds of the collector
+	client := f.client(t, &CacheConfig{Silence: silence, Bytes: 1 << 16})
 	defer func() {
 		client.Close()
 		<-time.After(10 * time.Second) // streams find out, writes end
@@ -435,7 +493,6 @@ func (w *truth) check(t *testing.T, client *Client, i int, silence time.Duration
 	if err != nil {
 		t.Fatal(err)
 	}
-	client.cache.store.Wait()
 	var value int
 	fmt.Sscan(got.Subjects[parse(t, w.ids[i])]["name"].Text(), &value)
 	w.mu.Lock()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -25,23 +24,35 @@ const maxReply = 80 << 20
 
 // Client speaks to a cluster. It is safe for concurrent use.
 type Client struct {
-	cfg   Config
-	bases []*url.URL   // of its nodes
-	at    atomic.Int64 // counts on: the one that is asked is at % len(bases)
-	cache *cache       // nil: none
+	cfg        Config
+	ownTimeout bool // the caller has set cfg.Timeout
+	nodes      []endpoint
+	current    atomic.Pointer[endpoint] // where new calls begin
+	pageTime   atomic.Int64             // how long a node has lately taken for a page, in ns
+	cache      *cache                   // nil: none
 }
 
 // New checks the configuration and returns a client. It does not connect,
 // unless there is a cache: that follows the stream of changes until Close.
+//
+// If the token lacks the action "events", the cache cannot work. The client then
+// warns through [Config.Logger] and asks the cluster every time. With
+// [CacheConfig.Required], New returns an error instead.
 func New(cfg Config) (*Client, error) {
+	ownTimeout := cfg.Timeout != 0
 	cfg, bases, err := cfg.withDefaults()
 	if err != nil {
 		return nil, fmt.Errorf("configure client: %w", err)
 	}
-	c := &Client{cfg: cfg, bases: bases}
+	c := &Client{cfg: cfg, ownTimeout: ownTimeout, nodes: newRing(bases)}
+	c.current.Store(&c.nodes[0])
 	if cfg.Cache != nil {
-		if c.cache, err = c.startCache(*cfg.Cache); err != nil {
-			return nil, err
+		c.cache = c.startCache(*cfg.Cache)
+		if cfg.Cache.Required {
+			if err := c.cache.awaitStream(); err != nil {
+				c.Close()
+				return nil, err
+			}
 		}
 	}
 	return c, nil
@@ -66,87 +77,18 @@ type call struct {
 	body   []byte
 	header [][2]string
 	repeat bool // sending it twice does the same as once: a 504 may be retried
+
+	resolve *resolveRequest // the body before encoding; nil for other calls
+	page    bool            // a resolve of up to pageIDs ids
+	begun   time.Time       // set by do
 }
 
 // reply is the answer to a call.
 type reply struct {
-	status int
-	header http.Header
-	body   []byte
-}
-
-// slowCall is after how long a call is called slow.
-const slowCall = time.Second
-
-// do sends the call until it succeeds, fails for good, or the retries are
-// used up. The error matches a sentinel of package cloakroom if the server
-// answered, and [context.Canceled] and the like if ctx ended.
-func (c *Client) do(ctx context.Context, call *call) (*reply, error) {
-	if c.cfg.Slow != nil {
-		defer time.AfterFunc(slowCall, c.cfg.Slow).Stop()
-	}
-	begin := time.Now()
-	for attempt := 0; ; attempt++ {
-		started, limit := time.Now(), c.cfg.Timeout
-		if c.cfg.Total > 0 {
-			limit = max(min(limit, c.cfg.Total-time.Since(begin)), 1)
-		}
-		at := c.at.Load()
-		answer, err := c.send(ctx, call, limit)
-		if err == nil {
-			return answer, nil
-		}
-		err = fmt.Errorf("%s: %w", call.verb, err)
-		wait, ok := c.backoff(err, call.repeat, attempt)
-		if ok && len(c.bases) > 1 {
-			c.at.CompareAndSwap(at, at+1) // unless another call has moved on
-		}
-		if !ok || c.cfg.Total > 0 && time.Since(begin)+wait+time.Since(started) > c.cfg.Total {
-			return nil, err
-		}
-		if c.cfg.Sleep(ctx, wait) != nil {
-			return nil, err
-		}
-	}
-}
-
-// backoff returns how long to wait before the next attempt, and whether there
-// is one. 503 with Retry-After means that nothing was done; 504 may be retried
-// where doing it twice is the same as once. No answer at all is a reason to ask
-// another node, if there is one, each once without a pause.
-func (c *Client) backoff(err error, repeat bool, attempt int) (time.Duration, bool) {
-	if attempt >= c.cfg.Retries {
-		return 0, false
-	}
-	step := 50 * time.Millisecond << min(attempt, 5)
-	var silent *UnreachableError
-	if errors.As(err, &silent) {
-		if attempt+1 < len(c.bases) {
-			step = 0
-		}
-		return step, len(c.bases) > 1 && (repeat || silent.NothingSent())
-	}
-	var p *Problem
-	if !errors.As(err, &p) {
-		return 0, false
-	}
-	switch {
-	case p.Status == http.StatusServiceUnavailable && p.RetryAfter > 0 && p.RetryAfter <= c.cfg.Timeout:
-		return p.RetryAfter + c.jitter(step), true
-	case p.Status == http.StatusGatewayTimeout && repeat:
-		return step + c.jitter(step), true
-	}
-	return 0, false
-}
-
-// jitter returns a random part of d, so that clients that failed together do
-// not come back together.
-func (c *Client) jitter(d time.Duration) time.Duration {
-	var b [8]byte
-	if _, err := io.ReadFull(c.cfg.Rand, b[:]); err != nil {
-		return d
-	}
-	return time.Duration(binary.LittleEndian.Uint64(b[:]) % uint64(d))
+	status  int
+	header  http.Header
+	body    []byte
+	leftOut []InvalidID // the ids of a resolve that were not sent
 }
 
 // newKey returns a random Idempotency-Key.
@@ -159,14 +101,23 @@ func (c *Client) newKey() (string, error) {
 	return id.String(), nil
 }
 
-// send makes one attempt, which takes limit at most. It goes to the transport directly: http.Client would
+// send makes one attempt at one node.
+func (c *Client) send(ctx context.Context, to *endpoint, call *call) (*reply, error) {
+	if call.resolve != nil {
+		return c.sendResolve(ctx, to, call)
+	}
+	return c.exchange(ctx, to, call)
+}
+
+// exchange sends one request. It goes to the transport directly: http.Client would
 // add redirects, which carry values and token to a place nobody named.
-func (c *Client) send(ctx context.Context, call *call, limit time.Duration) (*reply, error) {
+func (c *Client) exchange(ctx context.Context, to *endpoint, call *call) (*reply, error) {
+	limit := c.limit(call)
 	var inUse sync.WaitGroup // bodies; each is closed by net/http, whatever happens
 	defer inUse.Wait()
 	attempt, cancel := context.WithTimeout(ctx, limit)
 	defer cancel() // before the wait: it makes net/http let go
-	req, err := c.request(attempt, call, &inUse)
+	req, err := c.request(attempt, to, call, &inUse)
 	if err != nil {
 		return nil, err
 	}
@@ -182,11 +133,11 @@ func (c *Client) send(ctx context.Context, call *call, limit time.Duration) (*re
 	if resp.StatusCode/100 != 2 {
 		return nil, parseProblem(resp.StatusCode, resp.Header, body, time.Now())
 	}
-	return &reply{resp.StatusCode, resp.Header, body}, nil
+	return &reply{status: resp.StatusCode, header: resp.Header, body: body}, nil
 }
 
-func (c *Client) request(ctx context.Context, call *call, inUse *sync.WaitGroup) (*http.Request, error) {
-	u := *c.bases[int(c.at.Load())%len(c.bases)]
+func (c *Client) request(ctx context.Context, to *endpoint, call *call, inUse *sync.WaitGroup) (*http.Request, error) {
+	u := *to.base
 	u.Path, u.RawQuery = call.path, call.query
 	req, err := http.NewRequestWithContext(ctx, call.method, u.String(), nil)
 	if err != nil {
@@ -247,7 +198,7 @@ func (e *UnreachableError) Unwrap() error { return e.Err }
 // NothingSent reports whether the request did not get as far as the server.
 func (e *UnreachableError) NothingSent() bool {
 	var op *net.OpError
-	return errors.As(e.Err, &op) && op.Op == "dial"
+	return errors.As(e.Err, &op) && op.Op == "dial" || errors.Is(e.Err, errNoConnection)
 }
 
 // transportError says which host did not answer, and what the usual causes

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/url"
@@ -39,6 +40,11 @@ type Config struct {
 	// authority is asked then. See [Pin].
 	Peer func(node, cluster string) error
 	// Timeout bounds one attempt, from the dial to the last byte; 30 s.
+	//
+	// Several addresses share the time that is left of the context and of Total:
+	// if a node has not answered within its share, a call that is safe to repeat
+	// asks the next node too. Unless Timeout is set, they also share the 30 s, and
+	// the share for a resolve of up to 200 ids is 300 ms.
 	Timeout time.Duration
 	// Total bounds one call with all its attempts; 0: the attempts bound it. One
 	// that would likely be cut off is not begun: nobody would know what it did.
@@ -46,7 +52,8 @@ type Config struct {
 	// Slow, if not nil, is called once in a call that goes on for a second, on
 	// a goroutine of its own.
 	Slow func()
-	// Retries bounds how often one call is tried again; 4, negative: never.
+	// Retries bounds how often one call is tried again; 4, and one more for each
+	// address after the first. Negative: never.
 	Retries int
 	// Cache makes Resolve keep answers; nil: it asks every time. The token's
 	// grant needs the action "events" beside "resolve".
@@ -57,6 +64,8 @@ type Config struct {
 	Rand io.Reader
 	// Sleep waits between attempts; tests put in their own.
 	Sleep func(ctx context.Context, d time.Duration) error
+	// Logger gets a warning if the cache cannot work; [slog.Default].
+	Logger *slog.Logger
 }
 
 // withDefaults returns the configuration filled up, and every fault in it.
@@ -69,7 +78,10 @@ func (cfg Config) withDefaults() (Config, []*url.URL, error) {
 		faults = append(faults, errors.New("the timeout is negative"))
 	}
 	if cfg.Retries == 0 {
-		cfg.Retries = 4
+		cfg.Retries = 4 + strings.Count(cfg.Addr, ",")
+	}
+	if cfg.Logger == nil {
+		cfg.Logger = slog.Default()
 	}
 	if cfg.Rand == nil {
 		cfg.Rand = rand.Reader

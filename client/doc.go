@@ -11,7 +11,7 @@
 // [Value] and [Token] print as a placeholder with every verb, and transport
 // errors lose their URL, whose path may hold a pseudonym.
 //
-// The module is called cloakroom and stands in no registry yet. In yours:
+// The module is called cloakroom and is in no registry. Point yours at a copy:
 //
 //	go mod edit -require cloakroom@v0.0.0 -replace cloakroom=../cloakroom
 //

@@ -82,8 +82,8 @@ func (h handled) Unwrap() error { return h.error }
 func (c *Client) watch(ctx context.Context, w Watch, handle func(*Event) error) error {
 	pause, own := firstPause, false // own: the cursor is one this call was given
 	for {
-		heard, at := false, c.at.Load()
-		err := c.follow(ctx, &w, func(e *Event) error {
+		heard, to := false, c.current.Load()
+		err := c.follow(ctx, to, &w, func(e *Event) error {
 			heard, own = true, own || e.Cursor != ""
 			if err := handle(e); err != nil {
 				return handled{err}
@@ -103,9 +103,7 @@ func (c *Client) watch(ctx context.Context, w Watch, handle func(*Event) error) 
 		default:
 			return err
 		}
-		if len(c.bases) > 1 {
-			c.at.CompareAndSwap(at, at+1)
-		}
+		c.leave(to)
 		if heard {
 			pause = firstPause
 		}
@@ -120,13 +118,17 @@ func (c *Client) watch(ctx context.Context, w Watch, handle func(*Event) error) 
 var errSilent = errors.New("the server fell silent")
 
 // follow reads one connection to its end.
-func (c *Client) follow(ctx context.Context, w *Watch, handle func(*Event) error) error {
+func (c *Client) follow(ctx context.Context, to *endpoint, w *Watch, handle func(*Event) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	begun := time.Now() // before the server can begin to count
-	silence := time.AfterFunc(c.cfg.Timeout, func() { cancel(errSilent) })
+	limit := c.cfg.Timeout
+	if len(c.nodes) > 1 && !c.ownTimeout {
+		limit = min(limit, w.Silence)
+	}
+	silence := time.AfterFunc(limit, func() { cancel(errSilent) })
 	defer silence.Stop()
-	req, err := c.request(ctx, &call{method: http.MethodGet, path: "/v1/events", header: [][2]string{
+	req, err := c.request(ctx, to, &call{method: http.MethodGet, path: "/v1/events", header: [][2]string{
 		{"Last-Event-ID", w.Cursor}, {"Accept", "text/event-stream"},
 	}}, nil)
 	if err != nil {
@@ -134,13 +136,13 @@ func (c *Client) follow(ctx context.Context, w *Watch, handle func(*Event) error
 	}
 	resp, err := c.cfg.Transport.RoundTrip(req)
 	if err != nil {
-		return c.transportError(ctx, req.URL, c.cfg.Timeout, err)
+		return c.transportError(ctx, req.URL, limit, err)
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
 		body, err := readReply(resp)
 		if err != nil {
-			return c.transportError(ctx, req.URL, c.cfg.Timeout, err)
+			return c.transportError(ctx, req.URL, limit, err)
 		}
 		return parseProblem(resp.StatusCode, resp.Header, body, time.Now())
 	}

@@ -22,8 +22,18 @@ type Resolved struct {
 // more than [cloakroom.MaxResolveIDs] ids are split over several requests, one
 // after the other. If some of these can't be answered, their ids are
 // Unavailable; if none can, the error says why. What [Config.Cache] holds is
-// not asked for at all.
+// not asked for at all. An id that cannot be a pseudonym, such as the zero value,
+// is Missing. [Client.ResolveText] takes ids as text.
 func (c *Client) Resolve(ctx context.Context, ids []cloakroom.Pseudonym, q Query) (*Resolved, error) {
+	result, err := c.resolve(ctx, ids, &q)
+	if err != nil {
+		return nil, err
+	}
+	return result, nil
+}
+
+// resolve returns what it has learned, also with an error.
+func (c *Client) resolve(ctx context.Context, ids []cloakroom.Pseudonym, q *Query) (*Resolved, error) {
 	ids = distinct(ids)
 	result := &Resolved{Subjects: make(map[cloakroom.Pseudonym]Fields, len(ids))}
 	cache, query := c.cache, ""
@@ -38,7 +48,7 @@ func (c *Client) Resolve(ctx context.Context, ids []cloakroom.Pseudonym, q Query
 		part := ids[:min(len(ids), cloakroom.MaxResolveIDs)]
 		ids = ids[len(part):]
 		begun := time.Now() // before the server can read anything
-		switch err := c.resolvePart(ctx, part, &q, result); {
+		switch err := c.resolvePart(ctx, part, q, result); {
 		case err == nil:
 			if cache != nil {
 				cache.keep(part, query, begun, result)
@@ -47,11 +57,11 @@ func (c *Client) Resolve(ctx context.Context, ids []cloakroom.Pseudonym, q Query
 			unavailable = err
 			result.Unavailable = append(result.Unavailable, part...)
 		default:
-			return nil, err
+			return result, err
 		}
 	}
 	if unavailable != nil && len(result.Subjects) == 0 && len(result.Missing) == 0 {
-		return nil, unavailable
+		return result, unavailable
 	}
 	return result, nil
 }
@@ -72,12 +82,7 @@ func distinct(ids []cloakroom.Pseudonym) []cloakroom.Pseudonym {
 // resolvePart asks for at most MaxResolveIDs ids and adds what it learns.
 func (c *Client) resolvePart(ctx context.Context, ids []cloakroom.Pseudonym, q *Query, result *Resolved) error {
 	const verb = "resolve"
-	request := struct {
-		IDs     []string `json:"ids"`
-		Fields  []string `json:"fields"`
-		Form    string   `json:"form,omitempty"`
-		Purpose string   `json:"purpose,omitempty"`
-	}{texts(ids), q.Fields, q.Form, q.Purpose}
+	request := &resolveRequest{texts(ids), q.Fields, q.Form, q.Purpose, true}
 	body, err := encode(request)
 	if err != nil {
 		return fmt.Errorf("%s: %w", verb, err)
@@ -86,11 +91,12 @@ func (c *Client) resolvePart(ctx context.Context, ids []cloakroom.Pseudonym, q *
 	headers[0][1] = "" // the purpose stands in the body
 	answer, err := c.do(ctx, &call{
 		verb: verb, method: http.MethodPost, path: "/v1/resolve", body: body, header: headers, repeat: true,
+		resolve: request, page: len(ids) <= pageIDs,
 	})
 	if err != nil {
 		return err
 	}
-	return result.add(verb, answer.body, ids)
+	return result.add(verb, answer, ids)
 }
 
 func texts(ids []cloakroom.Pseudonym) []string {
@@ -102,16 +108,23 @@ func texts(ids []cloakroom.Pseudonym) []string {
 }
 
 // add merges one answer, and checks that it accounts for every id asked for.
-func (r *Resolved) add(verb string, body []byte, asked []cloakroom.Pseudonym) error {
+func (r *Resolved) add(verb string, answer *reply, asked []cloakroom.Pseudonym) error {
 	var wire struct {
 		Subjects    map[string]Fields `json:"subjects"`
 		Missing     []string          `json:"missing"`
 		Unavailable []string          `json:"unavailable"`
+		Invalid     []InvalidID       `json:"invalid"`
 	}
-	if err := decode(verb, body, &wire); err != nil {
+	if err := decode(verb, answer.body, &wire); err != nil {
 		return err
 	}
-	if len(wire.Subjects)+len(wire.Missing)+len(wire.Unavailable) != len(asked) {
+	for _, invalid := range append(wire.Invalid, answer.leftOut...) {
+		if invalid.Position < 0 || invalid.Position >= len(asked) {
+			return fmt.Errorf("%s: %w", verb, errReply)
+		}
+		r.Missing = append(r.Missing, asked[invalid.Position])
+	}
+	if len(wire.Subjects)+len(wire.Missing)+len(wire.Unavailable)+len(wire.Invalid)+len(answer.leftOut) != len(asked) {
 		return fmt.Errorf("%s: %w", verb, errReply)
 	}
 	for text, fields := range wire.Subjects {

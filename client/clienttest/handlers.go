@@ -352,6 +352,7 @@ func (s *Server) resolve(w http.ResponseWriter, r *http.Request) {
 		Fields  []string `json:"fields"`
 		Form    string   `json:"form"`
 		Purpose string   `json:"purpose"`
+		Partial bool     `json:"partial"`
 	}
 	if !decode(w, r, &q) {
 		return
@@ -363,8 +364,13 @@ func (s *Server) resolve(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	subjects, missing := map[string]any{}, []string{}
-	for _, text := range q.IDs {
+	var invalid []map[string]any
+	for i, text := range q.IDs {
 		id, err := cloakroom.ParsePseudonym([]byte(text))
+		if err != nil && q.Partial {
+			invalid = append(invalid, map[string]any{"position": i, "reason": err.Error()})
+			continue
+		}
 		if err != nil {
 			Problem(w, http.StatusBadRequest, "malformed-id")
 			return
@@ -375,5 +381,9 @@ func (s *Server) resolve(w http.ResponseWriter, r *http.Request) {
 			subjects[text] = subject.only(q.Fields)
 		}
 	}
-	answer(w, http.StatusOK, map[string]any{"subjects": subjects, "missing": missing})
+	page := map[string]any{"subjects": subjects, "missing": missing}
+	if invalid != nil {
+		page["invalid"] = invalid
+	}
+	answer(w, http.StatusOK, page)
 }

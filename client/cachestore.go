@@ -1,0 +1,128 @@
+package client
+
+import (
+	"sync"
+
+	"cloakroom"
+)
+
+// What the heap holds for an answer besides its texts, in bytes.
+// TestTheCacheKeepsToItsBytes compares the sum with the real heap.
+const (
+	keptBytes  = 80 + 64 // a kept, and its slot in a map that has just grown
+	fieldBytes = 56      // a keptField
+)
+
+// kept is one answer. Only newer changes once it is stored.
+type kept struct {
+	id     cloakroom.Pseudonym
+	query  string
+	begun  int64       // when it was asked for
+	fields []keptField // a map would take 500 bytes for one name
+	slot   uint64
+	newer  *kept
+}
+
+type keptField struct {
+	name  string
+	value Value
+}
+
+func pack(fields Fields) []keptField {
+	list := make([]keptField, 0, len(fields))
+	for name, value := range fields {
+		list = append(list, keptField{name, value})
+	}
+	return list
+}
+
+func (e *kept) unpack() Fields {
+	fields := make(Fields, len(e.fields))
+	for _, f := range e.fields {
+		fields[f.name] = f.value
+	}
+	return fields
+}
+
+// cost returns the most that the answer takes on the heap.
+func (e *kept) cost() int64 {
+	n := keptBytes + allocated(len(e.query)) + allocated(fieldBytes*len(e.fields))
+	for _, f := range e.fields {
+		n += allocated(len(f.name)) + allocated(len(f.value.text)) + cap(f.value.raw)
+	}
+	return int64(n)
+}
+
+// allocated bounds what the allocator rounds n bytes up to.
+func allocated(n int) int {
+	if n > 256 {
+		return n + n/4
+	}
+	return (n + 15) &^ 15
+}
+
+// store holds answers up to a number of bytes. All answers live equally long, so
+// one queue gives the order of both expiry and eviction. It is safe for
+// concurrent use.
+type store struct {
+	limit int64
+
+	mu             sync.RWMutex
+	slots          map[uint64]*kept
+	oldest, newest *kept // the queue; a replaced answer stays in it, and counts
+	bytes          int64
+}
+
+// get returns the answer in a slot, or nil.
+func (s *store) get(slot uint64) *kept {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.slots[slot]
+}
+
+// put adds an answer, and drops the oldest ones to make room.
+func (s *store) put(e *kept) {
+	cost := e.cost()
+	if cost > s.limit {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for s.bytes+cost > s.limit {
+		s.dropOldest()
+	}
+	if s.oldest == nil {
+		s.oldest, s.slots = e, map[uint64]*kept{}
+	} else {
+		s.newest.newer = e
+	}
+	s.newest, s.slots[e.slot] = e, e
+	s.bytes += cost
+}
+
+// expire drops the oldest answers while they were asked for before a time.
+func (s *store) expire(before int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for s.oldest != nil && s.oldest.begun < before {
+		s.dropOldest()
+	}
+}
+
+// dropOldest needs mu, and a queue that is not empty.
+func (s *store) dropOldest() {
+	e := s.oldest
+	if s.slots[e.slot] == e {
+		delete(s.slots, e.slot)
+	}
+	s.bytes -= e.cost()
+	if s.oldest = e.newer; s.oldest == nil {
+		s.newest, s.slots = nil, nil
+	}
+}
+
+func (s *store) clear() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.slots, s.oldest, s.newest, s.bytes = nil, nil, nil, 0
+}

@@ -1,0 +1,71 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// A resolve of up to pageIDs ids is a page: a person is waiting for it. One
+	// node gets pageShare to answer before the next is asked too.
+	pageIDs   = 200
+	pageShare = 300 * time.Millisecond
+)
+
+// endpoint is one address of the cluster. The endpoints of a client form a ring.
+type endpoint struct {
+	base     *url.URL
+	next     *endpoint
+	oldSince atomic.Pointer[time.Time] // when it last refused "partial"; nil: never
+}
+
+func newRing(bases []*url.URL) []endpoint {
+	ring := make([]endpoint, len(bases))
+	for i, base := range bases {
+		ring[i].base, ring[i].next = base, &ring[(i+1)%len(ring)]
+	}
+	return ring
+}
+
+// leave makes new calls begin after e, unless another call has moved on already.
+func (c *Client) leave(e *endpoint) { c.current.CompareAndSwap(e, e.next) }
+
+// nodeFailed reports whether an attempt's error is a reason to leave its node.
+// A caller that cancels early says nothing about the node.
+func nodeFailed(ctx context.Context, err error, took time.Duration) bool {
+	if p, ok := errors.AsType[*Problem](err); ok {
+		return p.Status >= http.StatusInternalServerError
+	}
+	return !errors.Is(ctx.Err(), context.Canceled) || took >= pageShare
+}
+
+// share returns how long the call waits for one node before it turns to the
+// next. It divides the time left among the nodes that are not yet working on the
+// call; busy counts the others.
+func (c *Client) share(ctx context.Context, call *call, busy int) time.Duration {
+	share, nodes := c.cfg.Timeout, time.Duration(len(c.nodes)-busy)
+	if !c.ownTimeout {
+		share /= time.Duration(len(c.nodes))
+		if call.page {
+			// If every page is slow, asking more nodes only adds to their load.
+			share = min(share, max(pageShare, 2*time.Duration(c.pageTime.Load())))
+		}
+	}
+	if deadline, ok := ctx.Deadline(); ok {
+		share = min(share, time.Until(deadline)/nodes)
+	}
+	if c.cfg.Total > 0 {
+		share = min(share, (c.cfg.Total-time.Since(call.begun))/nodes)
+	}
+	return share
+}
+
+// notePage adds an answer's duration to the moving average. Concurrent calls may
+// lose a sample, which does no harm.
+func (c *Client) notePage(took time.Duration) {
+	c.pageTime.Store((7*c.pageTime.Load() + int64(took)) / 8)
+}

@@ -1,0 +1,81 @@
+package client
+
+import (
+	"context"
+	"strings"
+
+	"cloakroom"
+)
+
+// Page is the answer of [Client.ResolveText]. It spells each id as the caller
+// did. Every id is in exactly one of its four members.
+type Page struct {
+	Subjects    map[string]Fields // two spellings of one id share their Fields
+	Missing     []string          // no such subject, or not for this caller
+	Unavailable []string          // no answer: ask again
+	Invalid     []InvalidID       // not pseudonyms
+}
+
+// InvalidID points to a text that is not a pseudonym.
+type InvalidID struct {
+	Position int    `json:"position"` // in the list that was given, from 0
+	Reason   string `json:"reason"`   // never repeats the text
+}
+
+// ResolveText is [Client.Resolve] for ids as a database returns them: in either
+// letter case, repeated, empty, or not pseudonyms at all. Invalid ids are not
+// sent, and do not affect the others.
+//
+// The page is never nil. With an error it holds what the cache and earlier
+// requests supplied, and lists the other ids as Unavailable.
+func (c *Client) ResolveText(ctx context.Context, ids []string, q Query) (*Page, error) {
+	page := &Page{Subjects: make(map[string]Fields, len(ids))}
+	valid, spelled := make([]cloakroom.Pseudonym, 0, len(ids)), make([]string, 0, len(ids))
+	seen := make(map[string]bool, len(ids))
+	for i, text := range ids {
+		id, err := cloakroom.ParsePseudonym([]byte(text))
+		if err != nil {
+			page.Invalid = append(page.Invalid, InvalidID{i, err.Error()})
+		} else if !seen[text] {
+			seen[text] = true
+			valid, spelled = append(valid, id), append(spelled, text)
+		}
+	}
+	result, err := c.resolve(ctx, valid, &q)
+	missing := make(map[cloakroom.Pseudonym]bool, len(result.Missing))
+	for _, id := range result.Missing {
+		missing[id] = true
+	}
+	for i, id := range valid {
+		switch fields, found := result.Subjects[id]; {
+		case found:
+			page.Subjects[spelled[i]] = fields
+		case missing[id]:
+			page.Missing = append(page.Missing, spelled[i])
+		default:
+			page.Unavailable = append(page.Unavailable, spelled[i])
+		}
+	}
+	return page, err
+}
+
+// Name returns the text of a subject's field, or [Label] if the page lacks it.
+func (p *Page) Name(id, field, noun string) string {
+	if text := p.Subjects[id][field].Text(); text != "" {
+		return text
+	}
+	return Label(noun, id)
+}
+
+// Label returns what to show in place of a name: the noun and the id's first
+// four hex digits in lower case, such as "Customer 63b6". It is stable, but not
+// unique. An id without a hex digit gives the noun alone.
+func Label(noun, id string) string {
+	digits := make([]byte, 0, 4)
+	for i := 0; i < len(id) && len(digits) < cap(digits); i++ {
+		if strings.IndexByte("0123456789abcdefABCDEF", id[i]) >= 0 {
+			digits = append(digits, id[i])
+		}
+	}
+	return strings.TrimSpace(noun + " " + strings.ToLower(string(digits)))
+}

@@ -1,0 +1,136 @@
+package client
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptrace"
+	"sync/atomic"
+	"time"
+)
+
+// slowCall is after how long a call is called slow.
+const slowCall = time.Second
+
+// do sends the call until it succeeds, fails for good, or the retries are
+// used up. The error matches a sentinel of package cloakroom if the server
+// answered, and [context.Canceled] and the like if ctx ended.
+func (c *Client) do(ctx context.Context, call *call) (answer *reply, err error) {
+	if c.cfg.Slow != nil {
+		defer time.AfterFunc(slowCall, c.cfg.Slow).Stop()
+	}
+	call.begun = time.Now()
+	if call.repeat && len(c.nodes) > 1 {
+		answer, err = c.hedge(ctx, *call)
+	} else {
+		answer, err = c.inTurn(ctx, call)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", call.verb, err)
+	}
+	return answer, nil
+}
+
+// inTurn makes one attempt at a time. It serves a single address, and calls
+// that must not reach two nodes.
+func (c *Client) inTurn(ctx context.Context, call *call) (answer *reply, err error) {
+	for attempt, to := 0, c.current.Load(); ; attempt, to = attempt+1, to.next {
+		started := time.Now()
+		// Only the first connection is hurried, so that a slow network still has
+		// most of the time.
+		if attempt == 0 && len(c.nodes) > 1 && c.cfg.Retries > 0 {
+			answer, err = c.sendIfConnected(ctx, to, call)
+		} else {
+			answer, err = c.send(ctx, to, call)
+		}
+		if err == nil {
+			return answer, nil
+		}
+		took := time.Since(started)
+		if nodeFailed(ctx, err, took) {
+			c.leave(to)
+		}
+		pause, ok := c.backoff(err, call.repeat, attempt)
+		if !ok || !c.hasTime(call, pause+took) || c.cfg.Sleep(ctx, pause) != nil {
+			return nil, err
+		}
+	}
+}
+
+var errNoConnection = errors.New("no connection in time")
+
+// sendIfConnected is send, but gives up if the node accepts no connection within
+// its share of the time. Nothing was sent then, so any call can go elsewhere.
+func (c *Client) sendIfConnected(ctx context.Context, to *endpoint, call *call) (*reply, error) {
+	var dialing, connected atomic.Bool // a transport that reports neither is never interrupted
+	attempt, cancel := context.WithCancelCause(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GetConn: func(string) { dialing.Store(true) },
+		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) },
+	}))
+	defer cancel(nil)
+	defer time.AfterFunc(c.share(ctx, call, 0), func() {
+		if dialing.Load() && !connected.Load() {
+			cancel(errNoConnection)
+		}
+	}).Stop()
+	answer, err := c.send(attempt, to, call)
+	if !errors.Is(err, errNoConnection) {
+		return answer, err
+	}
+	if connected.Load() { // at the last moment: the request may have left
+		err = context.DeadlineExceeded
+	}
+	return nil, &UnreachableError{Host: to.base.Host, Err: err}
+}
+
+// limit returns how long an attempt that begins now may take.
+func (c *Client) limit(call *call) time.Duration {
+	if c.cfg.Total == 0 {
+		return c.cfg.Timeout
+	}
+	return max(min(c.cfg.Timeout, c.cfg.Total-time.Since(call.begun)), 1)
+}
+
+// hasTime reports whether [Config.Total] leaves the call d more.
+func (c *Client) hasTime(call *call, d time.Duration) bool {
+	return c.cfg.Total == 0 || time.Since(call.begun)+d <= c.cfg.Total
+}
+
+// backoff returns how long to wait before the next attempt, and whether there
+// is one. DESIGN.md has the reasons. A node that the call has not yet asked is
+// asked without a pause.
+func (c *Client) backoff(err error, repeat bool, attempt int) (pause time.Duration, ok bool) {
+	several := len(c.nodes) > 1
+	step := 50 * time.Millisecond << min(max(attempt+1-len(c.nodes), 0), 5)
+	var silent *UnreachableError
+	var p *Problem
+	switch {
+	case attempt >= c.cfg.Retries:
+	case errors.As(err, &silent):
+		pause, ok = step, several && (repeat || silent.NothingSent())
+	case !errors.As(err, &p):
+	case p.Status == http.StatusServiceUnavailable && p.RetryAfter > 0:
+		pause, ok = p.RetryAfter+c.jitter(step), p.RetryAfter <= c.cfg.Timeout || attempt+1 < len(c.nodes)
+	case p.Status == http.StatusGatewayTimeout:
+		pause, ok = step+c.jitter(step), repeat
+	case p.Type == "" && (p.Status == http.StatusBadGateway || p.Status == http.StatusServiceUnavailable):
+		pause, ok = step, several && repeat // a proxy has lost its node
+	}
+	if attempt+1 < len(c.nodes) {
+		pause = 0
+	}
+	return pause, ok
+}
+
+// jitter returns a random part of d, so that clients that failed together do
+// not come back together.
+func (c *Client) jitter(d time.Duration) time.Duration {
+	var b [8]byte
+	if _, err := io.ReadFull(c.cfg.Rand, b[:]); err != nil {
+		return d
+	}
+	return time.Duration(binary.LittleEndian.Uint64(b[:]) % uint64(d))
+}
