@@ -29,7 +29,7 @@ export GOFLAGS     := $(strip $(GOFLAGS) -trimpath -buildvcs=false)
 
 # Compilers, checkers and tests collect garbage less often: a sixth of the time for
 # some memory. What `make run` and `make cluster` start keeps Go's own setting.
-build test check steady lint vuln: export GOGC := $(or $(GOGC),400)
+build install test check steady lint vuln: export GOGC := $(or $(GOGC),400)
 
 # Rooms that differ in a build that erases nothing. The tag makes one out of what
 # is compiled already; a plain build would compile the standard library anew.
@@ -39,7 +39,7 @@ ERASING = ./securemem/... ./node/record/...
 tool = "$$($(GO) tool -modfile=tools.mod -n $(1))"
 
 .DEFAULT_GOAL := help
-.PHONY: help build run cluster test root check steady race chaos histories fuzz lint vuln bench clean
+.PHONY: help build install run cluster test root check steady race chaos histories fuzz lint vuln bench clean
 
 help: ## list these targets
 	@echo 'usage: make [target]'
@@ -50,6 +50,9 @@ STAMP = $(shell git rev-parse HEAD >/dev/null 2>&1 && echo true || echo false)
 
 build: ## build bin/cloakroom
 	$(GO) build -buildvcs=$(STAMP) -o bin/cloakroom ./cmd/cloakroom
+
+install: ## build the same program into GOBIN, by default ~/go/bin
+	$(GO) install -buildvcs=$(STAMP) ./cmd/cloakroom
 
 run: build ## start a throw-away cluster of three nodes with PEOPLE=1000 sample people; ARGS="--listen …" goes along
 	./bin/cloakroom dev --nodes 3 --people $(PEOPLE) $(ARGS)

@@ -10,7 +10,7 @@ require (
 	github.com/anishathalye/porcupine v1.3.1 // tests decide whether there is an order that explains what clients saw
 	github.com/awnumar/memguard v0.23.0 // guarded buffers where memfd_secret is missing
 	github.com/cloudflare/circl v1.6.5 // k-of-n shares of the recovery secret
-	github.com/dgraph-io/ristretto/v2 v2.4.2 // bounded caches whose loss is harmless: verified credentials, resolved values in the client
+	github.com/dgraph-io/ristretto/v2 v2.4.2 // the bounded cache of verified credentials
 	github.com/getkin/kin-openapi v0.152.0 // tests hold the server to its OpenAPI file
 	github.com/go-json-experiment/json v0.0.0-20260820222146-c27c302e5fc3 // strict JSON: a schema, lines of an import, and what our own scanner is tested against
 	github.com/goccy/go-yaml v1.19.2 // the configuration file of a node, with the lines of its faults
@@ -24,6 +24,7 @@ require (
 	github.com/vbauerster/mpb/v8 v8.12.0 // the progress bar of an import
 	go.uber.org/goleak v1.3.0 // tests fail when a goroutine is left behind
 	golang.org/x/crypto v0.58.0 // XChaCha20-Poly1305, for the log of the directory
+	golang.org/x/mod v0.41.0 // a test holds the tree to the rules by which the go command fetches modules
 	golang.org/x/sys v0.49.0 // memfd_secret, mlock, madvise and prctl
 	pgregory.net/rapid v1.3.0 // property tests that shrink what fails
 )

@@ -150,7 +150,7 @@ var owners = map[string][]string{
 	"github.com/awnumar/memguard":              {"securemem"}, // one failed mlock purges every secret of the process
 	"github.com/brianvoe/gofakeit/v7":          {"internal/people", "bench"},
 	"github.com/cloudflare/circl":              {"securemem/recovery"},
-	"github.com/dgraph-io/ristretto/v2":        {"node/subjects", "client"},
+	"github.com/dgraph-io/ristretto/v2":        {"node/subjects"},
 	"github.com/getkin/kin-openapi":            {"internal/described", "internal/surface"},
 	"github.com/go-json-experiment/json":       {"node/subjects", "node/api", "node/operator", "node/record", "client", "cmd/cloakroom/rows"},
 	"github.com/goccy/go-yaml":                 {"cmd/cloakroom/nodefile"},
@@ -167,6 +167,7 @@ var owners = map[string][]string{
 	"github.com/vbauerster/mpb/v8":             {"cmd/cloakroom", "bench"},
 	"go.uber.org/goleak":                       {"test"},
 	"golang.org/x/crypto":                      {"securemem", "node/record", "securemem/keyring"},
+	"golang.org/x/mod":                         {"test"},
 	"golang.org/x/sys":                         {"securemem", "cluster/disk", "node", "node/api", "bench/load", "internal/dumptest", "internal/hosts", "test"},
 	"golang.org/x/time":                        {"node/api", "node"},
 	"pgregory.net/rapid":                       {"test"},
