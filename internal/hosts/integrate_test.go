@@ -1,0 +1,136 @@
+//go:build linux
+
+package hosts
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"cloakroom/internal/ports"
+)
+
+// The guides are entered as written. Only the ports and the token differ.
+func TestTheGuidesForGoAndHTTP(t *testing.T) {
+	if os.Getenv("ROOT_ONLY") != "" {
+		t.Skip("it does not take root")
+	}
+	t.Parallel()
+	for page, tools := range map[string][]string{"integrate-go.md": {"bash"}, "integrate-http.md": {"bash", "curl", "jq"}} {
+		t.Run(page, func(t *testing.T) {
+			for _, tool := range tools {
+				if _, err := exec.LookPath(tool); err != nil {
+					t.Skip(err)
+				}
+			}
+			r := newGuideReader(t)
+			blocks := r.blocks(t, page)
+			r.save(t, "main.go", blocks["go"])
+			for _, entry := range strings.Split("\n"+blocks["console"], "\n$ ")[1:] {
+				if !strings.Contains(entry, r.proxy) {
+					r.enter(t, entry)
+					continue
+				}
+				t.Run("proxy", func(t *testing.T) {
+					r.startProxy(t)
+					r.enter(t, entry)
+				})
+			}
+		})
+	}
+}
+
+// guideReader has a development cluster, and a folder next to the checkout.
+type guideReader struct {
+	folder, proxy string
+	env           []string
+	local         *strings.Replacer
+}
+
+func newGuideReader(t *testing.T) *guideReader {
+	const token = "the-token-of-the-guides"
+	cloakroom, top := program(t, ""), t.TempDir()
+	addrs, err := ports.Free(4)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &guideReader{
+		folder: filepath.Join(top, "shop"), proxy: addrs[3],
+		env: []string{"PATH=" + filepath.Dir(cloakroom) + ":" + os.Getenv("PATH"), "CLOAKROOM_CONTROL=control", "GOPROXY=off", "GOWORK=off", "no_proxy=*"},
+		local: strings.NewReplacer("TOKEN=…", "TOKEN="+token,
+			"127.0.0.1:8200", addrs[0], "127.0.0.1:8201", addrs[1], "127.0.0.1:8202", addrs[2], "127.0.0.1:8280", addrs[3]),
+	}
+	checkout, err := filepath.Abs("../..")
+	if err = errors.Join(err, os.Mkdir(r.folder, 0o700), os.Symlink(checkout, filepath.Join(top, "cloakroom"))); err != nil {
+		t.Fatal(err)
+	}
+	r.save(t, "state", "")
+	dev := r.command(cloakroom, "dev", "--nodes", "3", "--listen", addrs[0], "--token", token, "--memory-lock", "off", "--memory-limit", "64MiB")
+	start(t, dev).AwaitLine(t, "ready http", patience)
+	return r
+}
+
+func (r *guideReader) command(name string, args ...string) *exec.Cmd {
+	cmd := exec.Command(name, args...)
+	cmd.Dir, cmd.Env = r.folder, append(os.Environ(), r.env...)
+	return cmd
+}
+
+func (r *guideReader) save(t *testing.T, name, text string) {
+	if err := os.WriteFile(filepath.Join(r.folder, name), []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// blocks returns the code blocks of a page, joined by language.
+func (r *guideReader) blocks(t *testing.T, page string) map[string]string {
+	text, err := os.ReadFile("../../docs/" + page)
+	if err != nil {
+		t.Fatal(err)
+	}
+	blocks := map[string]string{}
+	for _, block := range fenced.FindAllStringSubmatch(r.local.Replace(string(text)), -1) {
+		if block[1] != "go" && block[1] != "console" && block[1] != "nginx" {
+			t.Fatalf("%s: nothing runs a block of %q", page, block[1])
+		}
+		blocks[block[1]] += block[2]
+	}
+	return blocks
+}
+
+// enter runs a command with its indented lines. The other lines are its output,
+// where … stands for any text. On a stalled machine a page rightly shows labels,
+// so the command is repeated until the output matches.
+func (r *guideReader) enter(t *testing.T, entry string) {
+	command := regexp.MustCompile(`^.*(\n .*)*`).FindString(entry)
+	output := strings.TrimSpace(entry[len(command):])
+	want := regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(output), "…", ".*") + "$")
+	script := ". ./state\n{ " + command + "\n} || exit\n{ declare -p TOKEN NODES ADA GRACE; declare -f; set +o; } > state 2> /dev/null"
+	Await(t, patience, func() error {
+		stdout, stderr, code := run(t.Context(), r.command("bash", "-c", script))
+		if code != 0 || !want.MatchString(strings.TrimSpace(stdout)) {
+			return fmt.Errorf("$ %s\ngot exit code %d and\n%s%s", entry, code, stdout, stderr)
+		}
+		return nil
+	})
+}
+
+// startProxy runs nginx as integrate.md configures it, with its files in the folder.
+func (r *guideReader) startProxy(t *testing.T) {
+	nginx, err := exec.LookPath("nginx")
+	if err != nil {
+		t.Skip(err)
+	}
+	config := "daemon off; master_process off; pid nginx.pid; error_log stderr; events {}\nhttp { access_log off;\n"
+	for _, kind := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
+		config += kind + "_temp_path temp;\n"
+	}
+	r.save(t, "nginx.conf", config+r.blocks(t, "integrate.md")["nginx"]+"}\n")
+	p := start(t, r.command(nginx, "-p", r.folder, "-c", "nginx.conf"))
+	t.Cleanup(func() { t.Log(p.Log()) })
+}
