@@ -69,13 +69,11 @@ func (p *Page) Name(id, field, noun string) string {
 
 // Label returns what to show in place of a name: the noun and the id's first
 // four hex digits in lower case, such as "Customer 63b6". It is stable, but not
-// unique. An id without a hex digit gives the noun alone.
+// unique. An id that does not look like a UUID gives the noun alone.
 func Label(noun, id string) string {
-	digits := make([]byte, 0, 4)
-	for i := 0; i < len(id) && len(digits) < cap(digits); i++ {
-		if strings.IndexByte("0123456789abcdefABCDEF", id[i]) >= 0 {
-			digits = append(digits, id[i])
-		}
+	id = strings.ToLower(strings.TrimSuffix(strings.TrimPrefix(id, "{"), "}"))
+	if len(id) < 32 || len(id) > cloakroom.PseudonymTextLen || strings.Trim(id, "0123456789abcdef-") != "" || strings.Contains(id[:4], "-") {
+		return noun
 	}
-	return strings.TrimSpace(noun + " " + strings.ToLower(string(digits)))
+	return noun + " " + id[:4]
 }

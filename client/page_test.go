@@ -22,7 +22,7 @@ func TestOddIDsLeaveTheNamesOnAPage(t *testing.T) {
 	if err != nil || !slices.Equal(page.Missing, ids[2:3]) || len(page.Invalid) != 3 || page.Invalid[0].Position != 4 {
 		t.Fatalf("got %v, %v", page, err)
 	}
-	for i, want := range []string{name, name, "Customer ab12", "Customer ab12", "Customer", "Customer 4711", "Customer 0189"} {
+	for i, want := range []string{name, name, "Customer ab12", "Customer ab12", "Customer", "Customer", "Customer 0189"} {
 		if page.Name(ids[i], "display_name", "Customer") != want {
 			t.Errorf("id %d has the wrong name", i)
 		}
