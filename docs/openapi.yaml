@@ -11,6 +11,9 @@ info:
     too slowly or is not read to its end, the node closes the connection after the answer. A malformed `traceparent`
     is ignored. Errors are `application/problem+json` (RFC 9457) and repeat nothing from the request.
 
+    Every path answers OPTIONS without a token, and HEAD if it answers GET. `/livez`, `/readyz` and `/metrics` ignore
+    unknown query parameters. A GET of a problem's `type` explains it in plain text.
+
     With `api.tls: internal`, the cluster's own CA signs each node's certificate. `cloakroom nodes ca > ca.pem`
     saves the CA certificate, for `curl --cacert`, the Go client's `CACert` or `NODE_EXTRA_CA_CERTS`. It verifies
     all nodes at their configured addresses.
@@ -48,6 +51,7 @@ paths:
         "201":
           description: "Deposited under a new pseudonym."
           headers:
+            Location: { $ref: "#/components/headers/Location" }
             Cache-Control: { $ref: "#/components/headers/Cache-Control" }
             ETag: { $ref: "#/components/headers/ETag" }
             Cloakroom-Index: { $ref: "#/components/headers/Cloakroom-Index" }
@@ -132,6 +136,7 @@ paths:
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/IdempotencyKey" }
         - { $ref: "#/components/parameters/IfMatch" }
+        - { $ref: "#/components/parameters/IfAbsent" }
       requestBody:
         required: true
         content:
@@ -140,6 +145,7 @@ paths:
         "201":
           description: "A new pseudonym."
           headers:
+            Location: { $ref: "#/components/headers/Location" }
             Cache-Control: { $ref: "#/components/headers/Cache-Control" }
             ETag: { $ref: "#/components/headers/ETag" }
             Cloakroom-Index: { $ref: "#/components/headers/Cloakroom-Index" }
@@ -189,6 +195,7 @@ paths:
         "201":
           description: "A new pseudonym."
           headers:
+            Location: { $ref: "#/components/headers/Location" }
             Cache-Control: { $ref: "#/components/headers/Cache-Control" }
             ETag: { $ref: "#/components/headers/ETag" }
             Cloakroom-Index: { $ref: "#/components/headers/Cloakroom-Index" }
@@ -309,6 +316,7 @@ paths:
         A subject that is absent, expired, erased or in a domain outside the grant gets the same 404.
       parameters:
         - { $ref: "#/components/parameters/Fields" }
+        - { $ref: "#/components/parameters/IfNoneMatch" }
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Index" }
@@ -321,6 +329,11 @@ paths:
             ETag: { $ref: "#/components/headers/ETag" }
           content:
             application/json: { schema: { $ref: "#/components/schemas/Subject" } }
+        "304":
+          description: "The subject still has a version that If-None-Match names."
+          headers:
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+            ETag: { $ref: "#/components/headers/ETag" }
         "400": { $ref: "#/components/responses/Malformed" }
         "401": { $ref: "#/components/responses/Unauthenticated" }
         "403": { $ref: "#/components/responses/Denied" }
@@ -344,6 +357,7 @@ paths:
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/IdempotencyKey" }
         - { $ref: "#/components/parameters/IfMatch" }
+        - { $ref: "#/components/parameters/IfAbsent" }
       requestBody:
         required: true
         content:
@@ -352,6 +366,7 @@ paths:
         "201":
           description: "Created."
           headers:
+            Location: { $ref: "#/components/headers/Location" }
             Cache-Control: { $ref: "#/components/headers/Cache-Control" }
             ETag: { $ref: "#/components/headers/ETag" }
             Cloakroom-Index: { $ref: "#/components/headers/Cloakroom-Index" }
@@ -804,7 +819,7 @@ components:
     Fields:
       name: fields
       in: query
-      description: "Field names, separated by commas. The default is all granted fields. No other parameter is accepted."
+      description: "Field names, as `fields=a,b` or `fields=a&fields=b`. The default is all granted fields. No other parameter is accepted."
       style: form
       explode: false
       schema: { type: array, minItems: 1, maxItems: 64, uniqueItems: true, items: { $ref: "#/components/schemas/Name" } }
@@ -849,20 +864,39 @@ components:
       description: |
         Identifies this write. A repetition does nothing and gets the same answer, even after another write. Of the
         PUTs and PATCHes that other writes have followed, a shard remembers the latest 4,096. An older one is
-        applied again if you repeat it without If-Match.
+        applied again if you repeat it without If-Match. The key may stand in double quotes, which are not part of it.
       schema: { type: string, pattern: '^[!-~]{1,255}$' }
     IfMatch:
       name: If-Match
       in: header
-      description: "The quoted version that the subject must still have. Weak tags, lists and * are refused."
-      schema: { type: string, pattern: '^"[0-9a-fA-F]{16}"$' }
+      description: "The quoted version that the subject must still have. Lists are refused."
+      schema:
+        type: string
+        x-go-type: string
+        anyOf:
+          - { type: string, pattern: '^"[0-9a-fA-F]{16}"$' }
+          - { type: string, pattern: '^(W/)?"[0-9a-fA-F]{16}(-gzip|-br|-zstd)?"$', description: "As a compressing proxy changes it." }
+          - { type: string, pattern: '^\*$', description: "Any version. Only for PATCH and DELETE." }
+    IfAbsent:
+      name: If-None-Match
+      in: header
+      description: "`*` creates the subject only if it does not exist. Otherwise the answer is 412."
+      schema: { type: string, pattern: '^\*$' }
+    IfNoneMatch:
+      name: If-None-Match
+      in: header
+      description: |
+        ETags of earlier answers. A field that expires does not change the version. To notice that too, name the
+        `fields`: the answer is then 304 only if all of them have a value.
+      schema: { type: string }
   headers:
     Cache-Control: { description: "The answer must not be cached.", required: true, schema: { type: string, const: no-store } }
     ETag: { description: "The quoted version.", required: true, schema: { type: string, pattern: '^"[0-9a-f]{16}"$' } }
     Cloakroom-Index: { description: "Opaque; give it to readers that must see this write.", schema: { type: string, minLength: 1, maxLength: 1536 } }
     Retry-After: { description: "Seconds to wait.", schema: { type: string, pattern: '^[1-9][0-9]*$' } }
+    Location: { description: "The path of the new subject.", required: true, schema: { type: string, pattern: '^/v1/subjects/' } }
     Allow: { description: "The allowed methods.", required: true, schema: { type: string } }
-    WWW-Authenticate: { description: "The authentication scheme.", required: true, schema: { type: string, const: Bearer } }
+    WWW-Authenticate: { description: "The challenge of RFC 6750.", required: true, schema: { type: string, pattern: '^Bearer realm="cloakroom"' } }
   responses:
     Malformed:
       description: "The request is malformed; `detail` says where."
@@ -880,6 +914,7 @@ components:
     Denied:
       description: "Not covered by the grant (`denied`), or not for this purpose (`purpose`)."
       headers:
+        WWW-Authenticate: { $ref: "#/components/headers/WWW-Authenticate" }
         Cache-Control: { $ref: "#/components/headers/Cache-Control" }
       content:
         application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } }
@@ -909,7 +944,8 @@ components:
       content:
         application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } }
     Version:
-      description: "The version in If-Match is no longer current."
+      x-go-name: VersionConflict # Version is also a schema
+      description: "The version in If-Match is no longer current, or `If-None-Match: *` found a subject."
       headers:
         Cache-Control: { $ref: "#/components/headers/Cache-Control" }
       content:
@@ -940,7 +976,7 @@ components:
       content:
         application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } }
     Internal:
-      description: "The node failed. An operator can look up the cause by `instance`."
+      description: "The node failed. An operator can look up the cause by `request`."
       headers:
         Cache-Control: { $ref: "#/components/headers/Cache-Control" }
       content:
@@ -962,6 +998,7 @@ components:
     Pseudonym:
       type: string
       format: uuid
+      x-go-type: string # a UUID type would lose the caller's capitals
       pattern: '^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-4[0-9a-fA-F]{3}-[89abAB][0-9a-fA-F]{3}-[0-9a-fA-F]{12}$'
       description: "A version-4 UUID (RFC 9562). Another UUID version gets 422, and any other text 400."
     Version: { type: string, pattern: '^[0-9a-f]{16}$', description: "Opaque. Versions have no order." }
@@ -1060,13 +1097,14 @@ components:
       type: object
       maxProperties: 64
       propertyNames: { $ref: "#/components/schemas/Name" }
-      additionalProperties: { type: [string, object, array, number, boolean] }
+      additionalProperties: { type: [string, object, array, number, boolean], additionalProperties: true }
       description: "Values by field name, at most 64 KiB in total."
     Changes:
+      x-go-type: "map[string]any"
       type: object
       maxProperties: 64
       propertyNames: { $ref: "#/components/schemas/Name" }
-      additionalProperties: { type: [string, object, array, number, boolean, "null"] }
+      additionalProperties: { type: [string, object, array, number, boolean, "null"], additionalProperties: true }
     Patch:
       type: object
       additionalProperties: false
@@ -1084,6 +1122,7 @@ components:
           minItems: 1
           maxItems: 10000
           items:
+            x-go-type-name: BatchItem
             type: object
             additionalProperties: false
             required: [fields]
@@ -1134,8 +1173,17 @@ components:
       type: object
       additionalProperties: false
       required: [ids, fields]
+      if: { required: [partial], properties: { partial: { const: true } } }
+      else:
+        type: object
+        properties:
+          ids: { type: array, minItems: 1, maxItems: 1000, items: { $ref: "#/components/schemas/Pseudonym" } }
       properties:
-        ids: { type: array, minItems: 1, maxItems: 1000, items: { $ref: "#/components/schemas/Pseudonym" } }
+        ids:
+          type: array
+          description: "1 to 1000 pseudonyms. With `partial`, up to 4000 entries of any kind."
+          items: { type: [string, number, "null"] }
+          x-go-type: "[]string"
         fields: { type: array, minItems: 1, maxItems: 64, uniqueItems: true, items: { $ref: "#/components/schemas/Name" } }
         form:
           type: string
@@ -1300,10 +1348,10 @@ components:
         erased: { type: integer, description: "Marks that keep erased pseudonyms from being used again." }
         schema_epoch: { type: integer }
         keyring_version: { type: integer }
-        memory: { type: object, description: "The memory backend, locking, and the result of each hardening step." }
-        arena: { type: object, description: "Record memory: limit, deposits (the use at which deposits are refused), mapped, used, free, fragmentation." }
-        pool: { type: object, description: "Guarded request and reply buffers: total, in_use, waiting, refused." }
-        audit: { type: object, description: "Entries written, requests denied and entries lost since the start." }
+        memory: { type: object, additionalProperties: true, description: "The memory backend, locking, and the result of each hardening step." }
+        arena: { type: object, additionalProperties: true, description: "Record memory: limit, deposits (the use at which deposits are refused), mapped, used, free, fragmentation." }
+        pool: { type: object, additionalProperties: true, description: "Guarded request and reply buffers: total, in_use, waiting, refused." }
+        audit: { type: object, additionalProperties: true, description: "Entries written, requests denied and entries lost since the start." }
         view_ms: { type: integer, description: "How much longer this node's view of the directory is valid." }
         directory: { $ref: "#/components/schemas/Group" }
         shards: { type: array, items: { $ref: "#/components/schemas/Group" } }
@@ -1400,7 +1448,8 @@ components:
         title: { type: string }
         status: { type: integer, minimum: 400, maximum: 599 }
         detail: { type: string, description: "What is wrong and where. It never quotes the request." }
-        instance: { type: string, pattern: '^[0-9a-f]{32}$', description: The id of the request. }
+        instance: { type: string, pattern: '^(/requests/)?[0-9a-f]{32}$', description: "The request id as a URI. Nodes of the first release send the bare id." }
+        request: { type: string, pattern: '^[0-9a-f]{32}$', description: "The request id, as in the logs." }
         faults:
           type: array
           items:

@@ -11,6 +11,9 @@ info:
     Duplicate and unknown members are refused. Errors are `application/problem+json` (RFC 9457). 503 means that
     nothing was done. 504 (`outcome-unknown`) means that it may have been done, so check the current state. The
     audit log records each change before and after it is made.
+
+    Every path answers OPTIONS without a token, and HEAD if it answers GET. `/livez`, `/readyz` and `/metrics` ignore
+    unknown query parameters. A GET of a problem's `type` explains it in plain text.
   license: { name: Apache 2.0, identifier: Apache-2.0 }
 servers:
   - url: /
@@ -863,4 +866,5 @@ components:
         title: { type: string }
         status: { type: integer, minimum: 400, maximum: 599 }
         detail: { type: string, description: "What to do next." }
-        instance: { type: string, pattern: '^[0-9a-f]{32}$', description: The id of the request. }
+        instance: { type: string, pattern: '^(/requests/)?[0-9a-f]{32}$', description: "The request id as a URI. Nodes of the first release send the bare id." }
+        request: { type: string, pattern: '^[0-9a-f]{32}$', description: "The request id, as in the logs." }

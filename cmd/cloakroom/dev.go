@@ -253,7 +253,7 @@ func (a *app) printReady(f *devFlags, nodes []placed, token []byte) {
 	path := "/v1/subjects"
 	if f.people > 0 {
 		crowd, _ := people.New(people.Config{Seed: 1})
-		path, data = "/v1/resolve", `'{"ids":["`+crowd.ID(0).String()+`"],"fields":["display_name"]}'`
+		path, data = "/v1/resolve", `'{"ids":["`+crowd.ID(0).String()+`"],"fields":["display_name"],"partial":true}'`
 		fmt.Fprintf(a.out, "people %d\n", f.people)
 	}
 	for _, n := range nodes[1:] {

@@ -146,6 +146,9 @@ func (r *routes) inside(at string, s *openapi3.Schema, visit func(string, *opena
 	for _, one := range slices.Concat(s.OneOf, s.AnyOf, s.AllOf) {
 		visit(at, one)
 	}
+	if s.Else != nil {
+		visit(at, s.Else)
+	}
 	if s.Items != nil {
 		visit(at+"[]", s.Items)
 	}

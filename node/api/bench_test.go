@@ -83,7 +83,14 @@ func BenchmarkGetCeiling(b *testing.B) {
 }
 
 func BenchmarkDecodeResolve100(b *testing.B) {
-	body := []byte(resolveBody(randomIDs(100), `"display_name"`))
+	decodeOften(b, []byte(resolveBody(randomIDs(100), `"display_name"`)))
+}
+
+func BenchmarkDecodeResolve100Partial(b *testing.B) {
+	decodeOften(b, []byte(partially(resolveBody(randomIDs(100), `"display_name"`))))
+}
+
+func decodeOften(b *testing.B, body []byte) {
 	var d decoder
 	var q Query
 	var purpose []byte

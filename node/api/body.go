@@ -43,6 +43,31 @@ func (x *exchange) readBody(limit int) ([]byte, error) {
 	return b, x.closeBody()
 }
 
+// refuseBody checks that the request has no body. Some proxies add an empty
+// chunked one to a DELETE.
+func (x *exchange) refuseBody() error {
+	if x.r.ContentLength == 0 {
+		return nil
+	}
+	if x.r.ContentLength < 0 && len(x.r.Trailer) == 0 {
+		n, err := x.readSome(x.sink[:], x.unwantedEnd())
+		clear(x.sink[:n])
+		if n == 0 && err == io.EOF {
+			return x.closeBody()
+		}
+	}
+	return malformed("this call takes no body")
+}
+
+// unwantedEnd is the deadline for a body that the call does not use.
+func (x *exchange) unwantedEnd() time.Time {
+	wait := x.server.limits.Stall
+	if x.req.Caller == nil {
+		wait = min(wait, strangerWait)
+	}
+	return time.Now().Add(wait)
+}
+
 // readChunked reads a body of unknown length into a buffer that grows.
 func (x *exchange) readChunked(limit int) ([]byte, error) {
 	buf, err := x.server.pool.Get(x.ctx, min(8<<10, limit))
@@ -136,11 +161,7 @@ func (x *exchange) settle() {
 		x.abandon()
 		return
 	}
-	wait := x.server.limits.Stall
-	if x.req.Caller == nil {
-		wait = min(wait, strangerWait)
-	}
-	end := time.Now().Add(wait)
+	end := x.unwantedEnd()
 	for total := 0; total <= maxDrain; {
 		n, err := x.readSome(x.sink[:], end)
 		clear(x.sink[:n])

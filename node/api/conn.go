@@ -10,12 +10,8 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/httpspec"
 	"cloakroom/internal/tlsrecord"
-)
-
-const (
-	lingerTime  = 500 * time.Millisecond // as net/http's rstAvoidanceDelay
-	lingerBytes = 1 << 20
 )
 
 var errNotGuarded = errors.New("only a guarded payload is written")
@@ -250,23 +246,11 @@ func (c *conn) Close() error {
 	return c.Conn.Close()
 }
 
-// drainAway reads and drops what the client still sends, for a moment: closing
-// with unread input resets the connection, and the client would lose our
-// answer (RFC 9112, 9.6).
+// drainAway lets the client finish a body that was refused. Only a caller with a
+// token gets more than a moment, and only until the server stops.
 func (c *conn) drainAway() {
-	if c.CloseWrite() != nil {
-		return
-	}
-	raw := c.socket
-	raw.SetReadDeadline(time.Now().Add(lingerTime)) //nolint:errcheck // a failed Read ends the loop
-	var drop [4 << 10]byte
-	for read := 0; read < lingerBytes; {
-		n, err := raw.Read(drop[:])
-		clear(drop[:n])
-		if err != nil {
-			return
-		}
-		read += n
+	if c.CloseWrite() == nil {
+		httpspec.Drain(c.socket.Conn, func() bool { return c.known.Load() && c.server.ending.Err() == nil })
 	}
 }
 

@@ -247,11 +247,11 @@ func TestOldAndBroken(t *testing.T) {
 func TestHeadIsAnswered(t *testing.T) {
 	f := start(t, new(fakeService))
 	c := f.dial()
-	if _, err := io.WriteString(c, request("HEAD", "/v1/keys", "")+request("GET", "/livez", "")); err != nil {
+	if _, err := io.WriteString(c, request("HEAD", "/v1/resolve", "")+request("GET", "/livez", "")); err != nil {
 		t.Fatal(err)
 	}
 	r := bufio.NewReader(c)
-	if a := readAnswer(t, r, "HEAD"); a.status != 405 || a.header.Get("Allow") != "GET" || a.body != "" {
+	if a := readAnswer(t, r, "HEAD"); a.status != 405 || a.header.Get("Allow") != "OPTIONS, POST" || a.body != "" {
 		t.Errorf("HEAD: %+v", a)
 	}
 	if a := readAnswer(t, r, "GET"); a.status != 200 || a.body != `{"live":true}` {

@@ -48,6 +48,11 @@ func (x *exchange) events() error {
 	}
 	defer stream.Close()
 	x.beginStream()
+	if x.r.Method == http.MethodHead {
+		x.conn.SetWriteDeadline(time.Now().Add(s.limits.Write)) //nolint:errcheck // as in socket
+		x.conn.flush()                                          //nolint:errcheck // the connection ends anyway
+		return nil
+	}
 	for err == nil {
 		if err = stream.Next(ctx, &x.eventReply); err != nil {
 			x.logCause(problem.Data.Of(err), err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/httpspec"
 	"cloakroom/internal/problem"
 	"cloakroom/securemem"
 )
@@ -45,8 +46,8 @@ type exchange struct {
 	payload   payload
 	length    [1]string
 	tag       [1]string
-	allow     []string // of a resource that knows other methods
-	plain     []byte   // an answer without values, headroom in front
+	location  [1]string
+	plain     []byte // an answer without values, headroom in front
 	sink      [4 << 10]byte
 }
 
@@ -138,15 +139,16 @@ func (x *exchange) prepare(call *call) error {
 		return err
 	}
 	if call.write {
-		if err := readWriteHeaders(h, &x.req, call.creates); err != nil {
+		var err error
+		if x.req.IdempotencyKey, err = idempotencyKey(h); err != nil {
+			return err
+		}
+		if err := x.readConditions(); err != nil {
 			return err
 		}
 	}
 	if call.body == 0 {
-		if x.r.ContentLength != 0 {
-			return malformed("this call takes no body")
-		}
-		return nil
+		return x.refuseBody()
 	}
 	if len(x.r.Trailer) > 0 {
 		return malformed("trailers are refused")
@@ -154,8 +156,8 @@ func (x *exchange) prepare(call *call) error {
 	if err := checkType(h, x.r.Method == http.MethodPatch); err != nil {
 		return err
 	}
-	var err error
-	x.req.Body, err = x.readBody(call.body)
+	body, err := x.readBody(call.body)
+	x.req.Body = httpspec.TrimBOM(body)
 	return err
 }
 
@@ -220,7 +222,7 @@ func (x *exchange) reset() {
 	x.req = Request{ReplyIndex: x.req.ReplyIndex[:0]}
 	x.query, x.subject = Query{}, Deposit{}
 	x.body, x.spare = nil, nil
-	x.id, x.allow = "", nil
+	x.id, x.location[0] = "", ""
 	x.payload.buf = nil
 	x.bodyDone, x.last, x.shed, x.sent, x.streaming = false, false, false, false, false
 }

@@ -5,6 +5,7 @@ import (
 	"mime"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 
 	"cloakroom"
@@ -47,7 +48,7 @@ func bearer(h http.Header) ([]byte, error) {
 			return nil, cloakroom.ErrUnauthenticated
 		}
 	}
-	token := bytesOf(value[len(scheme):])
+	token := bytesOf(strings.TrimLeft(value[len(scheme):], " "))
 	if !visible(token, MaxTokenBytes) {
 		return nil, cloakroom.ErrUnauthenticated
 	}
@@ -131,41 +132,42 @@ func parseTrace(text string) (trace [16]byte, ok bool) {
 	return trace, true
 }
 
-// readWriteHeaders fills req from the headers of a write. A precondition that
-// is not supported is refused: to ignore it could lose somebody's change.
-func readWriteHeaders(h http.Header, req *Request, creates bool) (err error) {
-	if req.IdempotencyKey, err = bounded(h, "Idempotency-Key", cloakroom.MaxIdempotencyKeyBytes); err != nil {
-		return err
-	}
-	if tags := h["If-None-Match"]; len(tags) > 0 {
-		if !creates || len(tags) > 1 || tags[0] != "*" || len(h["If-Match"]) > 0 {
-			return malformed("on a write, header If-None-Match must be *, on the PUT of a subject, and without If-Match")
-		}
-		req.IfAbsent = true
-	}
-	for _, name := range [...]string{"If-Unmodified-Since", "If-Modified-Since"} {
-		if len(h[name]) > 0 {
-			return malformed("header " + name + " is not supported")
+// idempotencyKey returns the key of a write, or nil. The header's specification
+// wants it in quotes, and most clients send it bare. Both mean the same key.
+func idempotencyKey(h http.Header) ([]byte, error) {
+	const name = "Idempotency-Key"
+	if values := h[name]; len(values) == 1 {
+		if key, ok := unquote(values[0]); ok && key != "" && len(key) <= cloakroom.MaxIdempotencyKeyBytes {
+			return bytesOf(key), nil
 		}
 	}
-	tag, there, err := single(h, "If-Match")
-	if err != nil || !there {
-		return err
-	}
-	if len(tag) < 2 || tag[0] != '"' || tag[len(tag)-1] != '"' {
-		return malformed("header If-Match must be one quoted version")
-	}
-	if req.IfMatch, err = cloakroom.ParseVersion(bytesOf(tag[1 : len(tag)-1])); err != nil {
-		return malformed("header If-Match must be one quoted version")
-	}
-	req.HasIfMatch = true
-	return nil
+	return bounded(h, name, cloakroom.MaxIdempotencyKeyBytes)
 }
 
-// checkType checks that a body is JSON of one of the accepted media types.
+// unquote reads a quoted string of printable ASCII, in which a backslash escapes
+// only a quote or itself (RFC 8941, 3.3.3).
+func unquote(text string) (string, bool) {
+	if !strings.HasPrefix(text, `"`) {
+		return "", false
+	}
+	escaped := false
+	for _, c := range bytesOf(text) {
+		if c < ' ' || c > '~' || escaped && c != '"' && c != '\\' {
+			return "", false
+		}
+		escaped = !escaped && c == '\\'
+	}
+	text, err := strconv.Unquote(text)
+	return text, err == nil
+}
+
+// checkType checks that a body is JSON of one of the accepted media types, in
+// UTF-8 and not compressed.
 func checkType(h http.Header, patch bool) error {
-	if len(h["Content-Encoding"]) > 0 {
-		return cloakroom.Because(cloakroom.ErrMediaType, "the body must not be compressed: Content-Encoding is refused")
+	for _, coding := range h["Content-Encoding"] {
+		if coding != "" && !strings.EqualFold(coding, "identity") {
+			return cloakroom.Because(cloakroom.ErrMediaType, "the body must not be compressed: Content-Encoding may only be identity")
+		}
 	}
 	value, there, err := single(h, "Content-Type")
 	if err != nil || !there {
@@ -175,7 +177,7 @@ func checkType(h http.Header, patch bool) error {
 		return nil
 	}
 	kind, params, err := mime.ParseMediaType(value) // in lower case
-	if charset, named := params["charset"]; err != nil || len(params) > 1 || len(params) == 1 && !named || named && !strings.EqualFold(charset, "utf-8") {
+	if charset, named := params["charset"]; err != nil || named && !strings.EqualFold(charset, "utf-8") && !strings.EqualFold(charset, "utf8") {
 		return cloakroom.ErrMediaType
 	}
 	if kind == "application/json" || patch && kind == mergePatch {

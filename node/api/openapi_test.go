@@ -63,6 +63,9 @@ func goodCalls() []goodCall {
 		{"GET", sub + "/receipt", "", nil, 202},
 		{"POST", "/v1/resolve", `{"ids":["` + testID + `","` + testID + `"],"fields":["name"],"form":"masked","purpose":"support"}`, nil, 200},
 		{"POST", "/v1/resolve", manyIDs(1000), []string{"Cloakroom-Purpose: support"}, 200},
+		{"POST", "/v1/resolve", partially(pageOf(quotedID, "null", "17", `"guest"`)), nil, 200},
+		{"POST", "/v1/resolve", partially(pageOf()), nil, 200},
+		{"GET", sub, "", []string{"If-None-Match: " + testTag}, 304},
 		{"GET", "/v1/events", "", []string{"Last-Event-ID: abc"}, 200},
 		{"GET", "/v1/events?cursor=abc", "", nil, 200},
 		{"GET", "/v1/schema", "", nil, 200},
@@ -137,7 +140,7 @@ func TestOpenAPIRefusesToo(t *testing.T) {
 	can := []string{"a malformed id", "an empty id", "the nil id", "a braced id", "an urn", "a version 1 id", "a version 7 id", "a foreign variant",
 		"1001 ids", "0 ids", "no ids", "no fields", "empty fields", "an unknown member", "a field twice", "an empty field name", "a long field name",
 		"ids of the wrong type", "null in a deposit", "a bad ttl", "an empty ttl", "a bad ttl of a field", "an id in a deposit", "an empty domain", "10001 subjects", "0 subjects",
-		"an unknown level", "a malformed id in the path", "a long idempotency key", "a weak If-Match", "an escaped NUL",
+		"an unknown level", "a malformed id in the path", "a long idempotency key", "a list in If-Match", "an escaped NUL",
 		"no issuer", "no subject", "an empty issuer", "an empty subject", "a long issuer", "a long subject", "a subject of the wrong type"}
 	tried := 0
 	for _, c := range append(bodyCases(), headerCases()...) {
@@ -173,7 +176,10 @@ func TestOpenAPIKnowsTheResources(t *testing.T) {
 	doc := loadAPI(t)
 	f := start(t, new(fakeService))
 	for path, item := range doc.Paths.Map() {
-		var methods []string
+		methods := []string{"OPTIONS"} // the introduction describes this and HEAD for all paths
+		if item.Get != nil && item.Head == nil {
+			methods = append(methods, "HEAD")
+		}
 		for method := range item.Operations() {
 			methods = append(methods, method)
 		}

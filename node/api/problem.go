@@ -27,7 +27,8 @@ func appendProblem(dst []byte, p problem.Kind, err error, id RequestID) []byte {
 		dst = append(dst, `,"detail":`...)
 		dst = appendQuoted(dst, []byte(why.Detail()))
 	}
-	dst = append(dst, `,"instance":"`...)
+	dst = append(dst, `,"instance":"`+problem.InstancePrefix...)
+	dst = append(id.AppendText(dst), `","request":"`...)
 	dst = id.AppendText(dst)
 	dst = append(dst, '"')
 	var faults cloakroom.Faults
@@ -38,7 +39,7 @@ func appendProblem(dst []byte, p problem.Kind, err error, id RequestID) []byte {
 }
 
 func appendProblemHead(dst []byte, p problem.Kind) []byte {
-	dst = append(dst, `{"type":"/problems/`...)
+	dst = append(dst, `{"type":"`+problem.TypePrefix...)
 	dst = append(dst, p.Name...)
 	dst = append(dst, `","title":`...)
 	dst = appendQuoted(dst, []byte(p.Err.Error()))

@@ -19,6 +19,7 @@ type problemBody struct {
 	Status   int
 	Detail   string
 	Instance string
+	Request  string
 	Faults   []struct {
 		Item   *int
 		Field  string
@@ -43,7 +44,7 @@ func checkProblem(t *testing.T, a answer, status int, name string) problemBody {
 	if got := a.header.Get("Cache-Control"); got != "no-store" {
 		t.Errorf("cache control %q", got)
 	}
-	if p.Title == "" || len(p.Instance) != 32 {
+	if p.Title == "" || len(p.Request) != 32 || p.Instance != "/requests/"+p.Request {
 		t.Errorf("title %q, instance %q", p.Title, p.Instance)
 	}
 	if strings.Contains(a.body, marker) || strings.Contains(fmt.Sprint(a.header), marker) {
@@ -214,7 +215,7 @@ func headerCases() []refusalCase {
 		{"a wrong method", "GET", resolve, "", nil, 405, "method-not-allowed"},
 		{"another wrong method", "POST", sub, okIDs, nil, 405, "method-not-allowed"},
 		{"an unknown method", "BREW", sub, "", nil, 405, "method-not-allowed"},
-		{"OPTIONS", "OPTIONS", resolve, "", nil, 405, "method-not-allowed"},
+		{"OPTIONS of an unknown path", "OPTIONS", "/v2", "", nil, 404, "no-route"},
 		{"an unknown path", "GET", "/" + marker, "", nil, 404, "no-route"},
 		{"an escaped path", "GET", "/v1/%73ubjects/" + testID, "", nil, 404, "no-route"},
 		{"an escaped slash", "GET", "/v1/subjects%2f" + testID, "", nil, 404, "no-route"},
@@ -229,9 +230,10 @@ func headerCases() []refusalCase {
 		{"an escape in the query", "GET", sub + "?fields=%61", "", nil, 400, "malformed"},
 		{"an empty name in the query", "GET", sub + "?fields=a,,b", "", nil, 400, "malformed"},
 		{"a name twice in the query", "GET", sub + "?fields=a,a", "", nil, 400, "malformed"},
-		{"a parameter of readyz", "GET", "/readyz?" + marker, "", nil, 400, "malformed"},
+		{"a parameter of keys", "GET", "/v1/keys?" + marker, "", nil, 400, "malformed"},
 		{"a body on GET", "GET", sub, `{"name":"` + marker + `"}`, nil, 400, "malformed"},
 		{"a body on DELETE", "DELETE", sub, `{"name":"` + marker + `"}`, nil, 400, "malformed"},
+		{"a chunked body on DELETE", "DELETE", sub, chunked(marker, 9), h("Transfer-Encoding: chunked"), 400, "malformed"},
 		{"an unknown level", "POST", resolve, okIDs, h("Cloakroom-Consistency: " + marker), 400, "malformed"},
 		{"two levels", "POST", resolve, okIDs, h("Cloakroom-Consistency: lease", "Cloakroom-Consistency: lease"), 400, "malformed"},
 		{"a malformed purpose", "POST", resolve, okIDs, h("Cloakroom-Purpose: to greet"), 400, "malformed"},
@@ -242,8 +244,8 @@ func headerCases() []refusalCase {
 		{"an empty idempotency key", "POST", "/v1/subjects", `{"fields":{}}`, h("Idempotency-Key: "), 400, "malformed"},
 		{"two idempotency keys", "POST", "/v1/subjects", `{"fields":{}}`, h("Idempotency-Key: a", "Idempotency-Key: b"), 400, "malformed"},
 		{"a bare If-Match", "PUT", sub, `{"fields":{}}`, h("If-Match: fe01020304050607"), 400, "malformed"},
-		{"a weak If-Match", "PUT", sub, `{"fields":{}}`, h(`If-Match: W/"fe01020304050607"`), 400, "malformed"},
-		{"any If-Match", "PATCH", sub, `{"fields":{}}`, h(`If-Match: *`), 400, "malformed"},
+		{"a list in If-Match", "PUT", sub, `{"fields":{}}`, h(`If-Match: "0000000000000001", W/"fe01020304050607"`), 400, "malformed"},
+		{"any If-Match", "PUT", sub, `{"fields":{}}`, h(`If-Match: *`), 400, "malformed"},
 		{"If-Match on POST", "POST", "/v1/subjects", `{"fields":{}}`, h(`If-Match: "fe01020304050607"`), 400, "malformed"},
 		{"If-Match on the schema", "PUT", "/v1/schema", `{"epoch":1,"fields":[]}`, h(`If-Match: "fe01020304050607"`), 400, "malformed"},
 		{"If-None-Match on PATCH", "PATCH", sub, `{"fields":{}}`, h(`If-None-Match: *`), 400, "malformed"},
@@ -285,7 +287,7 @@ func TestRefused(t *testing.T) {
 			if c.status == 405 && a.header.Get("Allow") == "" {
 				t.Error("no Allow header")
 			}
-			if c.status == 401 && a.header.Get("Www-Authenticate") != "Bearer" {
+			if c.status == 401 && !strings.HasPrefix(a.header.Get("Www-Authenticate"), "Bearer realm=") {
 				t.Error("no WWW-Authenticate header")
 			}
 			if service.calls != 0 {
@@ -314,7 +316,7 @@ func TestServiceErrors(t *testing.T) {
 	service.err = errors.New("disk on fire")
 	a := f.do("POST", "/v1/resolve", okIDs)
 	p := checkProblem(t, a, 500, "internal")
-	if strings.Contains(a.body, "fire") || !strings.Contains(f.log.String(), "disk on fire") || !strings.Contains(f.log.String(), p.Instance) {
+	if strings.Contains(a.body, "fire") || !strings.Contains(f.log.String(), "disk on fire") || !strings.Contains(f.log.String(), p.Request) {
 		t.Errorf("a cause belongs to the log, with the request id, and not to the answer: %s; %s", a.body, f.log)
 	}
 }

@@ -159,6 +159,7 @@ func AppendName(dst, name []byte) []byte {
 type SubjectReply struct {
 	reply
 	version cloakroom.Version
+	values  int
 }
 
 // NewSubjectReply takes guarded memory for one answer. The server makes its
@@ -170,7 +171,7 @@ func NewSubjectReply(ctx context.Context, pool *securemem.Pool) (*SubjectReply, 
 
 // Begin starts the answer.
 func (r *SubjectReply) Begin(id cloakroom.Pseudonym, version cloakroom.Version) {
-	r.version = version
+	r.version, r.values = version, 0
 	if !r.room(128) {
 		return
 	}
@@ -179,6 +180,12 @@ func (r *SubjectReply) Begin(id cloakroom.Pseudonym, version cloakroom.Version) 
 	buf = append(buf, `","version":"`...)
 	buf = appendVersion(buf, version)
 	r.buf = append(buf, `","fields":{`...)
+}
+
+// Value writes one field, and counts it.
+func (r *SubjectReply) Value(quotedName, value []byte, rawJSON bool) error {
+	r.values++
+	return r.reply.Value(quotedName, value, rawJSON)
 }
 
 // End closes the answer.

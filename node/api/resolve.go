@@ -53,28 +53,23 @@ func (x *exchange) get() error {
 	if reply.err != nil {
 		return reply.err
 	}
-	x.setTag(reply.version)
+	x.setTag(reply.version, nil)
+	if x.unchanged(reply) {
+		return x.send(http.StatusNotModified, nil, x.begin())
+	}
 	return x.send(http.StatusOK, typeJSON, reply.buf)
 }
 
-// setTag sets the ETag header to a version.
-func (x *exchange) setTag(v cloakroom.Version) {
-	var room [18]byte
-	tag := appendVersion(append(room[:0], '"'), v)
-	x.tag[0] = string(append(tag, '"'))
-	x.w.Header()["Etag"] = x.tag[:]
-}
-
-// fieldsOfQuery reads "fields=a,b", the one parameter there is. Of escapes only
-// that of the comma is decoded, which many libraries write: names need none, and
-// a query string is no place for other text.
+// fieldsOfQuery reads "fields=a,b" or "fields=a&fields=b", the only parameter. Of
+// escapes only that of the comma is decoded, which many libraries write: names need
+// none, and a query string is no place for other text.
 func (x *exchange) fieldsOfQuery(query string) error {
 	if query == "" {
 		return nil
 	}
 	list, ok := strings.CutPrefix(query, "fields=")
-	if strings.Contains(list, "%") {
-		list = strings.NewReplacer("%2C", ",", "%2c", ",").Replace(list)
+	for _, separator := range [...]string{"&fields=", "%2C", "%2c"} {
+		list = strings.ReplaceAll(list, separator, ",")
 	}
 	if !ok || strings.ContainsAny(list, "&%+=;") {
 		return malformed("the query string must be fields=name,name")

@@ -1,9 +1,12 @@
 package api
 
 import (
+	"cmp"
 	"net/http"
+	"slices"
 	"strings"
 
+	"cloakroom/internal/httpspec"
 	"cloakroom/internal/problem"
 )
 
@@ -20,79 +23,79 @@ type call struct {
 
 // resource is what stands at one path.
 type resource struct {
-	get, head, put, post, patch, delete *call
-	allow                               []string // the Allow header
+	get, put, post, patch, delete *call
+	options                       *call // nil: OPTIONS lists the methods and does nothing else
 }
 
 // The resources. Written out instead of a pattern router: a dozen paths, two
 // shapes, and nothing allocated per request.
 var (
 	resolveResource = resource{
-		post:  &call{name: "resolve", serve: (*exchange).resolve, body: MaxResolveBytes},
-		allow: []string{"POST"},
+		post: &call{name: "resolve", serve: (*exchange).resolve, body: MaxResolveBytes},
 	}
 	subjectsResource = resource{
-		post:  &call{name: "deposit", serve: (*exchange).deposit, body: MaxSubjectBody, write: true},
-		allow: []string{"POST"},
+		post: &call{name: "deposit", serve: (*exchange).deposit, body: MaxSubjectBody, write: true},
 	}
 	batchResource = resource{
-		post:  &call{name: "deposit-batch", serve: (*exchange).depositBatch, body: MaxBatchBody, write: true},
-		allow: []string{"POST"},
+		post: &call{name: "deposit-batch", serve: (*exchange).depositBatch, body: MaxBatchBody, write: true},
 	}
 	subjectResource = resource{
 		get:    &call{name: "get", serve: (*exchange).get, query: true},
 		put:    &call{name: "put", serve: (*exchange).put, body: MaxSubjectBody, write: true, creates: true},
 		patch:  &call{name: "patch", serve: (*exchange).patch, body: MaxSubjectBody, write: true},
 		delete: &call{name: "erase", serve: (*exchange).erase, write: true},
-		allow:  []string{"DELETE, GET, PATCH, PUT"},
 	}
 	receiptResource = reader(&call{name: "receipt", serve: (*exchange).receipt})
 	eventsResource  = reader(&call{name: "events", serve: (*exchange).events, query: true})
 	sourceResource  = resource{
-		put:   &call{name: "upsert", serve: (*exchange).upsert, body: MaxSubjectBody, write: true, creates: true},
-		post:  &call{name: "find-or-create", serve: (*exchange).findOrCreate, body: MaxSubjectBody, write: true},
-		allow: []string{"POST, PUT"},
+		put:  &call{name: "upsert", serve: (*exchange).upsert, body: MaxSubjectBody, write: true, creates: true},
+		post: &call{name: "find-or-create", serve: (*exchange).findOrCreate, body: MaxSubjectBody, write: true},
 	}
 	lookupResource = resource{
-		post:  &call{name: "lookup", serve: (*exchange).lookUp, body: MaxSubjectBody},
-		allow: []string{"POST"},
+		post: &call{name: "lookup", serve: (*exchange).lookUp, body: MaxSubjectBody},
 	}
 	tieResource = resource{
-		put:   &call{name: "tie", serve: (*exchange).tie, body: MaxSubjectBody, write: true},
-		allow: []string{"PUT"},
+		put: &call{name: "tie", serve: (*exchange).tie, body: MaxSubjectBody, write: true},
 	}
 	schemaResource = resource{
-		get:   &call{name: "schema-read", serve: (*exchange).schema},
-		put:   &call{name: "schema-write", serve: (*exchange).setSchema, body: MaxSchemaBody, write: true},
-		allow: []string{"GET, PUT"},
+		get: &call{name: "schema-read", serve: (*exchange).schema},
+		put: &call{name: "schema-write", serve: (*exchange).setSchema, body: MaxSchemaBody, write: true},
 	}
 	keysResource    = reader(&call{name: "keys", serve: (*exchange).keys, public: true})
 	statusResource  = reader(&call{name: "status", serve: (*exchange).status})
-	livezResource   = probe(&call{name: "livez", serve: (*exchange).livez, public: true})
+	livezResource   = probe(&call{name: "livez", serve: (*exchange).livez, public: true, query: true})
 	readyzResource  = probe(&call{name: "readyz", serve: (*exchange).readyz, public: true, query: true})
-	metricsResource = reader(&call{name: "metrics", serve: (*exchange).metrics})
+	metricsResource = reader(&call{name: "metrics", serve: (*exchange).metrics, query: true})
+	problemResource = reader(&call{name: "problem", serve: (*exchange).problemPage, public: true})
+
+	optionsCall = call{name: "options", serve: (*exchange).options, public: true, query: true}
 )
 
-func reader(get *call) resource { return resource{get: get, allow: []string{"GET"}} }
+func reader(get *call) resource { return resource{get: get} }
 
-// probe is a reader for health checks, some of which send HEAD.
-func probe(get *call) resource { return resource{get: get, head: get, allow: []string{"GET, HEAD"}} }
+// probe is a reader for health checks, some of which send OPTIONS.
+func probe(get *call) resource { return resource{get: get, options: get} }
 
-// findCall finds what the request asks for. It sets x.id, or x.allow when the
-// resource does not know the method.
+// findCall finds what the request asks for. It sets x.id, and the Allow header
+// for OPTIONS and for a method that the resource does not know.
 func (x *exchange) findCall() (*call, error) {
-	if x.r.URL.RawPath != "" { // an escape that the plain path does not need
-		return nil, problem.ErrNoRoute
-	}
-	res := x.findResource(x.r.URL.Path)
+	res := x.findResource(httpspec.Path(x.r))
 	if res == nil {
 		return nil, problem.ErrNoRoute
 	}
-	if c := res.method(x.r.Method); c != nil {
-		return c, nil
+	c := res.method(x.r.Method)
+	if c == nil || x.r.Method == http.MethodOptions {
+		x.w.Header().Set("Allow", res.allow())
 	}
-	x.allow = res.allow
-	return nil, problem.ErrMethod
+	if c == nil {
+		return nil, problem.ErrMethod
+	}
+	return c, nil
+}
+
+func (r *resource) allow() string {
+	methods := []string{http.MethodGet, http.MethodPut, http.MethodPost, http.MethodPatch, http.MethodDelete}
+	return httpspec.Allow(slices.DeleteFunc(methods, func(name string) bool { return r.method(name) == nil }))
 }
 
 func (x *exchange) findResource(path string) *resource {
@@ -122,6 +125,9 @@ func (x *exchange) findResource(path string) *resource {
 	case "/metrics":
 		return &metricsResource
 	}
+	if strings.HasPrefix(path, problem.TypePrefix) {
+		return &problemResource
+	}
 	id, ok := strings.CutPrefix(path, "/v1/subjects/")
 	id, part, below := strings.Cut(id, "/")
 	switch x.id = id; {
@@ -139,10 +145,10 @@ func (x *exchange) findResource(path string) *resource {
 
 func (r *resource) method(name string) *call {
 	switch name {
-	case http.MethodGet:
+	case http.MethodGet, http.MethodHead:
 		return r.get
-	case http.MethodHead:
-		return r.head
+	case http.MethodOptions:
+		return cmp.Or(r.options, &optionsCall)
 	case http.MethodPost:
 		return r.post
 	case http.MethodPut:

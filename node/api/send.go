@@ -8,29 +8,33 @@ import (
 	"strconv"
 	"time"
 
+	"cloakroom/internal/httpspec"
 	"cloakroom/internal/problem"
 )
 
 // Header values that never change, set by assignment: http.Header.Set would
 // make a slice per call.
 var (
-	typeJSON     = []string{"application/json"}
-	typeProblem  = []string{"application/problem+json"}
-	noStore      = []string{"no-store"}
-	closeValue   = []string{"close"}
-	soon         = []string{"1"}
-	bearerScheme = []string{"Bearer"}
+	typeJSON    = []string{"application/json"}
+	typeProblem = []string{"application/problem+json"}
+	typeText    = []string{"text/plain; charset=utf-8"}
+	noStore     = []string{"no-store"}
+	closeValue  = []string{"close"}
+	soon        = []string{"1"}
 )
 
 // send writes an answer: header and content in one write, from guarded memory
-// to the socket. buf has headroom in front. Other headers are set before.
+// to the socket. buf has headroom in front. Other headers are set before. An answer
+// without content has no contentType.
 func (x *exchange) send(status int, contentType []string, buf []byte) error {
 	x.settle()
 	x.sent, x.answer = true, status
 	h := x.w.Header()
-	x.length[0] = strconv.Itoa(len(buf) - headroom)
-	h["Content-Type"] = contentType
-	h["Content-Length"] = x.length[:]
+	if contentType != nil {
+		x.length[0] = strconv.Itoa(len(buf) - headroom)
+		h["Content-Type"] = contentType
+		h["Content-Length"] = x.length[:]
+	}
 	h["Cache-Control"] = noStore
 	if x.r.Close || !x.r.ProtoAtLeast(1, 1) || x.server.leaving.Load() {
 		x.last = true
@@ -46,7 +50,7 @@ func (x *exchange) send(status int, contentType []string, buf []byte) error {
 	c.hold = false
 	x.payload.buf = buf
 	var err error
-	if x.r.Method != http.MethodHead { // net/http would read the payload in order to drop it
+	if contentType != nil && x.r.Method != http.MethodHead { // net/http would read the payload in order to drop it
 		_, err = x.w.(io.ReaderFrom).ReadFrom(&x.payload)
 	}
 	if err == nil {
@@ -101,10 +105,8 @@ func (x *exchange) fail(err error) {
 	x.logCause(p, err)
 	h := x.w.Header()
 	switch p.Status {
-	case http.StatusUnauthorized:
-		h["Www-Authenticate"] = bearerScheme
-	case http.StatusMethodNotAllowed:
-		h["Allow"] = x.allow
+	case http.StatusUnauthorized, http.StatusForbidden:
+		h.Set("Www-Authenticate", httpspec.Challenge(p.Status, x.r.Header))
 	case http.StatusTooManyRequests, http.StatusServiceUnavailable:
 		h["Retry-After"] = retryAfter(err)
 	}

@@ -131,7 +131,11 @@ func (x *exchange) sendDeposited(status int, done *Deposited) error {
 	if done.Err != nil {
 		return done.Err
 	}
-	x.setTag(done.Version)
+	var created *cloakroom.Pseudonym
+	if status == http.StatusCreated {
+		created = &done.ID
+	}
+	x.setTag(done.Version, created)
 	x.setIndex()
 	return x.sendPlain(status, typeJSON, appendDeposited(x.begin(), done))
 }

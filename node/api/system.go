@@ -3,6 +3,9 @@ package api
 import (
 	"bytes"
 	"net/http"
+
+	"cloakroom/internal/httpspec"
+	"cloakroom/internal/problem"
 )
 
 // sendJSON sends what the service encoded; it holds no values.
@@ -52,16 +55,24 @@ func (x *exchange) status() error {
 	return x.sendJSON(content)
 }
 
+// options serves OPTIONS. The Allow header is set already.
+func (x *exchange) options() error { return x.send(http.StatusNoContent, nil, x.begin()) }
+
+// problemPage serves GET /problems/{name}, where the type of a problem points.
+func (x *exchange) problemPage() error {
+	page := problem.Data.Page(httpspec.Path(x.r))
+	if page == nil {
+		return problem.ErrNoRoute
+	}
+	return x.sendPlain(http.StatusOK, typeText, append(x.begin(), page...))
+}
+
 // livez serves GET /livez: the process answers.
 func (x *exchange) livez() error { return x.sendJSON([]byte(`{"live":true}`)) }
 
 // readyz serves GET /readyz and /readyz?verbose.
 func (x *exchange) readyz() error {
-	query := x.r.URL.RawQuery
-	if query != "" && query != "verbose" {
-		return malformed("the query string must be verbose")
-	}
-	content, err := x.server.service.Ready(query != "")
+	content, err := x.server.service.Ready(httpspec.Verbose(x.r.URL.RawQuery))
 	if err != nil {
 		return err
 	}
@@ -81,7 +92,7 @@ func (x *exchange) metrics() error {
 	handler.ServeHTTP(&page, x.r)
 	contentType := page.header["Content-Type"]
 	if contentType == nil {
-		contentType = []string{"text/plain; charset=utf-8"}
+		contentType = typeText
 	}
 	if encoding := page.header["Content-Encoding"]; encoding != nil {
 		x.w.Header()["Content-Encoding"] = encoding

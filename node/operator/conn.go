@@ -15,8 +15,9 @@ type connKey struct{}
 
 // visitor is a connection as the calls on it see it.
 type visitor interface {
-	retire()    // it forgets what came
-	recognise() // it is one of somebody known
+	retire()       // it forgets what came
+	recognise()    // it is one of somebody known
+	raw() net.Conn // below TLS
 }
 
 // buffered notes the buffers that somebody reads into, so that they can be
@@ -77,8 +78,9 @@ type plainConn struct {
 	at *place
 }
 
-func (c plainConn) retire()    { c.wipe() }
-func (c plainConn) recognise() { c.at.recognise() }
+func (c plainConn) retire()       { c.wipe() }
+func (c plainConn) raw() net.Conn { return c.at }
+func (c plainConn) recognise()    { c.at.recognise() }
 
 // secureConn is one above TLS.
 type secureConn struct {
@@ -88,7 +90,8 @@ type secureConn struct {
 	tls   *tls.Conn
 }
 
-func (c secureConn) recognise() { c.at.recognise() }
+func (c secureConn) raw() net.Conn { return c.at }
+func (c secureConn) recognise()    { c.at.recognise() }
 
 func (c secureConn) Write(p []byte) (int, error) { return tlsrecord.Write(c.tls, p) }
 

@@ -6,11 +6,13 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"strconv"
 	"strings"
 
 	strict "github.com/go-json-experiment/json"
 
 	"cloakroom"
+	"cloakroom/internal/httpspec"
 	"cloakroom/internal/problem"
 )
 
@@ -34,15 +36,23 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	x := &exchange{server: s, w: w, r: r, ctx: ctx}
 	s.cfg.Random(x.call.ID[:])
 	found, name, allow := s.find(r)
-	if found == nil {
-		err := problem.ErrNoRoute
-		if len(allow) > 0 {
-			w.Header().Set("Allow", strings.Join(allow, ", "))
-			err = problem.ErrMethod
-		}
-		x.fail(err)
-		return
+	if len(allow) > 0 && (found == nil || r.Method == http.MethodOptions) {
+		w.Header().Set("Allow", httpspec.Allow(allow))
 	}
+	switch {
+	case len(allow) == 0:
+		x.fail(problem.ErrNoRoute)
+	case found != nil:
+		x.run(found, name)
+	case r.Method == http.MethodOptions:
+		w.WriteHeader(http.StatusNoContent)
+	default:
+		x.fail(problem.ErrMethod)
+	}
+}
+
+// run serves a call, records how it ended, and answers.
+func (x *exchange) run(found *route, name string) {
 	x.name, x.call.Name, x.call.Any, x.call.Target = name, found.name, found.any, name
 	answer, err := x.serve(found)
 	if x.intent || err != nil && len(found.any) > 0 {
@@ -107,24 +117,37 @@ func wanted(any []Action) string {
 	return "one of the actions " + strings.Join(names, ", ")
 }
 
-// shape refuses what a call has no place for: a body, a query.
+// shape refuses what a call has no place for: a body, a query, a wish not to overwrite.
 func (x *exchange) shape(found *route) error {
 	if x.r.URL.RawQuery != "" && !found.query {
 		return malformed("this call takes no query")
 	}
+	if found.change && len(x.r.Header["If-None-Match"]) > 0 {
+		return malformed("header If-None-Match is not supported")
+	}
 	if !found.body {
-		if x.r.ContentLength != 0 {
+		if x.hasBody() {
 			return malformed("this call takes no body")
 		}
 		return nil
 	}
-	if kind, _, _ := strings.Cut(x.r.Header.Get("Content-Type"), ";"); strings.TrimSpace(kind) != "application/json" {
+	if kind, _, _ := strings.Cut(x.r.Header.Get("Content-Type"), ";"); !strings.EqualFold(strings.TrimSpace(kind), "application/json") {
 		return cloakroom.ErrMediaType
 	}
 	if x.r.ContentLength > maxBody {
 		return cloakroom.ErrTooLarge
 	}
 	return nil
+}
+
+// hasBody reports whether a body has at least one byte. Some proxies add an empty
+// chunked one to a DELETE.
+func (x *exchange) hasBody() bool {
+	if x.r.ContentLength >= 0 {
+		return x.r.ContentLength > 0
+	}
+	_, err := io.ReadFull(x.r.Body, make([]byte, 1))
+	return err != io.EOF
 }
 
 // record writes how a call ended and returns what the caller hears. A change
@@ -155,7 +178,7 @@ func (x *exchange) decode(into any) error {
 	if len(body) > maxBody {
 		return cloakroom.ErrTooLarge
 	}
-	if err := strict.Unmarshal(body, into, strict.RejectUnknownMembers(true)); err != nil {
+	if err := strict.Unmarshal(httpspec.TrimBOM(body), into, strict.RejectUnknownMembers(true)); err != nil {
 		return malformed("the body is not valid JSON for this call")
 	}
 	return nil
@@ -182,6 +205,7 @@ func (x *exchange) answer(value any) {
 func (x *exchange) send(status int, kind string, body []byte) {
 	h := x.w.Header()
 	h.Set("Content-Type", kind)
+	h.Set("Content-Length", strconv.Itoa(len(body)+len("\n")))
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Content-Type-Options", "nosniff")
 	x.w.WriteHeader(status)
@@ -197,6 +221,7 @@ func bearer(h http.Header) ([]byte, error) {
 		return nil, cloakroom.ErrUnauthenticated
 	}
 	scheme, token, found := strings.Cut(values[0], " ")
+	token = strings.TrimLeft(token, " ")
 	if !found || !strings.EqualFold(scheme, "bearer") || token == "" {
 		return nil, cloakroom.ErrUnauthenticated
 	}

@@ -5,15 +5,27 @@ import (
 	"net/http"
 
 	"cloakroom"
+	"cloakroom/internal/httpspec"
+	"cloakroom/internal/problem"
 )
 
 var healthRoutes = [...]route{
-	{method: "GET", path: "/livez", name: "livez", serve: (*exchange).livez},
-	{method: "GET", path: "/readyz", name: "readyz", query: true, serve: (*exchange).readyz},
-	{method: "GET", path: "/metrics", name: "metrics", any: []Action{Metrics, Operate}, serve: (*exchange).metrics},
+	{method: "GET", path: "/livez", name: "livez", query: true, probe: true, serve: (*exchange).livez},
+	{method: "GET", path: "/readyz", name: "readyz", query: true, probe: true, serve: (*exchange).readyz},
+	{method: "GET", path: "/metrics", name: "metrics", any: []Action{Metrics, Operate}, query: true, serve: (*exchange).metrics},
 	{method: "GET", path: "/v1/sys/status", name: "status", serve: (*exchange).status},
 	{method: "GET", path: "/v1/sys/ca", name: "ca", serve: (*exchange).authority},
 	{method: "GET", path: "/v1/sys/shards", name: "shards", any: []Action{Status, Operate}, serve: (*exchange).shards},
+	{method: "GET", path: "/problems/{name}", name: "problem", serve: (*exchange).problemPage},
+}
+
+// problemPage explains a problem type at the path that names it.
+func (x *exchange) problemPage() (any, error) {
+	page := problem.Operator.Page(problem.TypePrefix + x.name)
+	if page == nil {
+		return nil, problem.ErrNoRoute
+	}
+	return reply{http.StatusOK, "text/plain; charset=utf-8", page}, nil
 }
 
 func (x *exchange) livez() (any, error) { return map[string]bool{"live": true}, nil }
@@ -21,11 +33,7 @@ func (x *exchange) livez() (any, error) { return map[string]bool{"live": true}, 
 // readyz speaks of this node only; a shard without a quorum stands under
 // ?verbose, and empties no load balancer while another shard answers.
 func (x *exchange) readyz() (any, error) {
-	verbose := x.r.URL.RawQuery == "verbose"
-	if !verbose && x.r.URL.RawQuery != "" {
-		return nil, malformed("the query must be verbose, or none")
-	}
-	body, err := x.server.cfg.Health.Ready(verbose)
+	body, err := x.server.cfg.Health.Ready(httpspec.Verbose(x.r.URL.RawQuery))
 	if err != nil {
 		return nil, err
 	}

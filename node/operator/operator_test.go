@@ -260,7 +260,7 @@ func TestRefusals(t *testing.T) {
 		{"operate", "DELETE", "/v1/sys/nodes/n2?dead=yes", "", 400, "malformed"},
 		{"operate", "DELETE", "/v1/sys/nodes/n2", "{}", 400, "malformed"},
 		{"operate", "GET", "/v1/sys/nodes?x", "", 400, "malformed"},
-		{"", "GET", "/readyz?loud", "", 400, "malformed"},
+		{"", "GET", "/v1/sys/status?loud", "", 400, "malformed"},
 		{"operate", "POST", "/v1/sys/join-tokens", `{"ttl":"1s"}`, 400, "malformed"},
 		{"operate", "POST", "/v1/sys/join-tokens", `{"ttl":"soon"}`, 400, "malformed"},
 		{"operate", "POST", "/v1/sys/join-tokens", `{"count":65}`, 400, "malformed"},
@@ -273,11 +273,11 @@ func TestRefusals(t *testing.T) {
 		{"", "POST", "/v1/sys/unseal", `{"share":"` + strings.Repeat("a", 5000) + `"}`, 413, "too-large"},
 	} {
 		status, body := call(test.token, test.method, test.path, test.body)
-		var p struct{ Type, Title, Instance string }
+		var p struct{ Type, Title, Instance, Request string }
 		if err := json.Unmarshal([]byte(body), &p); err != nil {
 			t.Errorf("%s %s: %v", test.method, test.path, err)
 		}
-		if status != test.status || strings.TrimPrefix(p.Type, "/problems/") != test.problem || status > 299 && len(p.Instance) != 32 {
+		if status != test.status || strings.TrimPrefix(p.Type, "/problems/") != test.problem || status > 299 && (len(p.Request) != 32 || p.Instance != "/requests/"+p.Request) {
 			t.Errorf("%s %s %.60s: %d %s, want %d %s", test.method, test.path, test.body, status, body, test.status, test.problem)
 		}
 	}

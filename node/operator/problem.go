@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/httpspec"
 	"cloakroom/internal/problem"
 )
 
@@ -19,12 +20,14 @@ type failure struct {
 	Status   int    `json:"status"`
 	Detail   string `json:"detail,omitempty"`
 	Instance string `json:"instance"`
+	Request  string `json:"request"`
 }
 
 // failureOf describes err for the caller.
 func failureOf(err error, id [16]byte) failure {
 	kind := problem.Operator.Of(err)
-	p := failure{Type: "/problems/" + kind.Name, Title: kind.Err.Error(), Status: kind.Status, Instance: hex.EncodeToString(id[:])}
+	p := failure{Type: problem.TypePrefix + kind.Name, Title: kind.Err.Error(), Status: kind.Status, Request: hex.EncodeToString(id[:])}
+	p.Instance = problem.InstancePrefix + p.Request
 	var why interface{ Detail() string }
 	if errors.As(err, &why) && p.Status != http.StatusInternalServerError {
 		p.Detail = why.Detail()
@@ -53,14 +56,29 @@ func retryAfter(err error, status int) string {
 func (x *exchange) fail(err error) {
 	p := failureOf(err, x.call.ID)
 	if p.Status == http.StatusInternalServerError {
-		x.server.log.Error("operator call failed", "call", x.call.Name, "request", p.Instance, "error", err)
+		x.server.log.Error("operator call failed", "call", x.call.Name, "request", p.Request, "error", err)
 	}
 	if wait := retryAfter(err, p.Status); wait != "" {
 		x.w.Header().Set("Retry-After", wait)
+	}
+	if p.Status == http.StatusUnauthorized || p.Status == http.StatusForbidden {
+		x.w.Header().Set("Www-Authenticate", httpspec.Challenge(p.Status, x.r.Header))
 	}
 	body, err := json.Marshal(p)
 	if err != nil {
 		panic("operator: a problem cannot be encoded") // it is made of texts and numbers
 	}
+	if c, ours := x.r.Context().Value(connKey{}).(visitor); ours && (p.Status == http.StatusRequestEntityTooLarge || x.r.ContentLength > maxBody) {
+		x.w.Header().Set("Connection", "close")
+		defer x.dropBody(c)
+	}
 	x.send(p.Status, "application/problem+json", body)
+}
+
+// dropBody sends the answer off and lets the client finish a body that is too long.
+func (x *exchange) dropBody(c visitor) {
+	c.retire()
+	if http.NewResponseController(x.w).Flush() == nil {
+		httpspec.Drain(c.raw(), func() bool { return x.call.Caller != "" && x.ctx.Err() == nil })
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"cloakroom"
+	"cloakroom/internal/httpspec"
 )
 
 // route is one call. A part of the path in braces is the name of a node or a
@@ -17,6 +18,7 @@ type route struct {
 	change       bool // recorded before and after
 	body         bool
 	query        bool
+	probe        bool // a health check, which OPTIONS runs too
 	serve        func(*exchange) (any, error)
 }
 
@@ -63,21 +65,23 @@ func (s *Server) routes() []route {
 // find returns the route of a request, the name in its path, and the methods
 // of the path.
 func (s *Server) find(r *http.Request) (found *route, name string, allow []string) {
-	if r.URL.RawPath != "" { // an escape that the plain path does not need
-		return nil, "", nil
-	}
+	path := httpspec.Path(r)
 	for i := range s.table {
 		candidate := &s.table[i]
-		named, fits := match(candidate.path, r.URL.Path)
-		switch {
-		case !fits:
-		case candidate.method == r.Method:
-			return candidate, named, nil
-		default:
-			allow = append(allow, candidate.method)
+		named, fits := match(candidate.path, path)
+		if !fits {
+			continue
+		}
+		allow = append(allow, candidate.method)
+		if found == nil && candidate.takes(r.Method) {
+			found, name = candidate, named
 		}
 	}
-	return nil, "", allow
+	return found, name, allow
+}
+
+func (r *route) takes(method string) bool {
+	return method == r.method || method == http.MethodHead && r.method == http.MethodGet || method == http.MethodOptions && r.probe
 }
 
 // match compares a path with a pattern and returns what stands in its braces.

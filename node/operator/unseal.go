@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"cloakroom"
+	"cloakroom/internal/httpspec"
 )
 
 // keyRoutes need no token: a sealed node knows no caller, and a share is worth
@@ -46,7 +47,7 @@ func (x *exchange) withShare(use func(share []byte) (any, error)) (any, error) {
 	if err != nil {
 		return nil, malformed("the body is incomplete")
 	}
-	share, err := shareIn(body)
+	share, err := shareIn(httpspec.TrimBOM(body))
 	if err != nil {
 		return nil, err
 	}

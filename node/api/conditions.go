@@ -1,0 +1,75 @@
+package api
+
+import (
+	"net/http"
+	"strings"
+
+	"cloakroom"
+)
+
+// readConditions fills x.req from the preconditions of a write (RFC 9110, 13.1).
+// One that the call cannot check is refused: ignoring it could lose a change.
+func (x *exchange) readConditions() error {
+	h := x.r.Header
+	if len(h["If-Unmodified-Since"]) > 0 {
+		return malformed("header If-Unmodified-Since is not supported: use If-Match")
+	}
+	tag, there, err := single(h, "If-Match")
+	if tags := h["If-None-Match"]; len(tags) > 0 {
+		if !x.call.creates || len(tags) > 1 || tags[0] != "*" || there {
+			return malformed("on a write, header If-None-Match must be *, on the PUT of a subject, and without If-Match")
+		}
+		x.req.IfAbsent = true
+	}
+	if err != nil || !there {
+		return err
+	}
+	if tag == "*" && (x.r.Method == http.MethodPatch || x.r.Method == http.MethodDelete) {
+		return nil // these change only a subject that exists
+	}
+	if x.req.IfMatch, x.req.HasIfMatch = versionOf(tag); !x.req.HasIfMatch {
+		return malformed("header If-Match must be one quoted version")
+	}
+	return nil
+}
+
+// versionOf returns the version in an entity tag. A proxy that compresses an
+// answer makes the tag weak or appends the coding. It still names one version.
+func versionOf(tag string) (cloakroom.Version, bool) {
+	text, quoted := unquote(strings.TrimPrefix(tag, "W/"))
+	for _, coding := range [...]string{"-gzip", "-br", "-zstd"} {
+		text = strings.TrimSuffix(text, coding)
+	}
+	version, err := cloakroom.ParseVersion(bytesOf(text))
+	return version, quoted && err == nil
+}
+
+// unchanged reports whether the If-None-Match of a read names this answer.
+func (x *exchange) unchanged(reply *SubjectReply) bool {
+	if reply.values < len(x.query.Fields) {
+		return false // the field may have expired, which does not change the version
+	}
+	for _, line := range x.r.Header["If-None-Match"] {
+		for tag := range strings.SplitSeq(line, ",") {
+			if version, ok := versionOf(strings.TrimSpace(tag)); line == "*" || ok && version == reply.version {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// setTag sets the ETag header to a version, and Location to the subject that was
+// created, if any. Both share one allocation.
+func (x *exchange) setTag(v cloakroom.Version, created *cloakroom.Pseudonym) {
+	var room [80]byte
+	text := append(appendVersion(append(room[:0], '"'), v), '"')
+	n, h := len(text), x.w.Header()
+	if created != nil {
+		text = created.AppendText(append(text, "/v1/subjects/"...))
+		h["Location"] = x.location[:]
+	}
+	both := string(text)
+	x.tag[0], x.location[0] = both[:n], both[n:]
+	h["Etag"] = x.tag[:]
+}
