@@ -43,7 +43,7 @@ tool = "$$($(GO) tool -modfile=tools.mod -n $(1))"
 
 help: ## list these targets
 	@echo 'usage: make [target]'
-	@awk -F ':.*## ' '/^[a-z]+:.*## / { printf "  %-8s %s\n", $$1, $$2 }' Makefile
+	@awk -F ':.*## ' '/^[a-z]+:.*## / { printf "  %-9s %s\n", $$1, $$2 }' Makefile
 
 # The commit goes into the binary where git will tell it.
 STAMP = $(shell git rev-parse HEAD >/dev/null 2>&1 && echo true || echo false)
@@ -76,6 +76,10 @@ test: ## run every test, and some once more in a build that erases nothing
 root: ## run the tests that only root can run: dumps of a node, network namespaces, full disks
 	ROOT_ONLY=1 $(GO) test -p 1 -count=1 -vet=off -timeout 15m ./internal/dumptest ./internal/hosts
 	$(GO) test -p 1 -count=1 -vet=off -run 'InADump|AESKeyFind|EveryPage' ./securemem/... ./node/record ./snapshot
+
+.PHONY: generated
+generated: build ## generate Go and TypeScript clients from docs/openapi.yaml and call a node with them (needs Node.js)
+	GO='$(GO)' .ci/generated bin/cloakroom
 
 # BASE is a commit; without one it is the last that this branch shares with main.
 check: ## lint and test what differs from BASE, and what imports that, without the long tests
