@@ -88,9 +88,10 @@ paths:
     get:
       operationId: getAuthority
       tags: [system]
-      summary: "Get the cluster's CA certificate"
+      summary: "Get the cluster's CA certificates"
       description: |
-        With `api.tls: internal`, this certificate verifies the API of every node.
+        With `api.tls: internal`, these certificates verify the API of every node. The first has an Ed25519 key.
+        The second has a P-256 key, and is missing on a node that has not had the keys yet.
       security: []
       responses:
         "200":

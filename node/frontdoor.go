@@ -15,7 +15,7 @@ import (
 func (n *Node) Serve(listener net.Listener) error {
 	conf := n.cfg.TLS
 	if n.cfg.OwnTLS {
-		conf = n.door.TLS()
+		conf = n.door.APITLS()
 	}
 	server, err := api.New(api.Config{
 		Service: n.service(), Pool: n.memory.Pool(), Listener: listener, TLS: conf,

@@ -1,6 +1,6 @@
 // Package cert makes and reads the X.509 certificates of the cluster port: one
 // root per cluster, signed by the cluster CA key, and one certificate per node
-// that names node and cluster.
+// that names node and cluster. A second root, on P-256, is for the API alone.
 //
 // It holds no key: the CA signs through a [crypto.Signer], and only the public
 // half of a node's key comes here. It has no clock and no randomness of its own.
@@ -60,8 +60,12 @@ func NewRoot(signer crypto.Signer, cluster [16]byte, notBefore, notAfter time.Ti
 	if err := errors.Join(checkSigner(signer), checkLifetime(notBefore, notAfter, random)); err != nil {
 		return nil, fmt.Errorf("root: %w", err)
 	}
+	return signRoot(signer, "cloakroom cluster "+hex.EncodeToString(cluster[:]), notBefore, notAfter, random)
+}
+
+func signRoot(signer crypto.Signer, name string, notBefore, notAfter time.Time, random io.Reader) ([]byte, error) {
 	template := &x509.Certificate{
-		Subject:               pkix.Name{CommonName: "cloakroom cluster " + hex.EncodeToString(cluster[:])},
+		Subject:               pkix.Name{CommonName: name},
 		NotBefore:             notBefore,
 		NotAfter:              notAfter,
 		KeyUsage:              x509.KeyUsageCertSign,
@@ -107,6 +111,11 @@ func Issue(root *x509.Certificate, signer crypto.Signer, req Request) ([]byte, e
 		template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
 		template.DNSNames = []string{ServerName}
 	}
+	return signLeaf(template, root, signer, &req)
+}
+
+// signLeaf adds the hosts of req to template, and signs it.
+func signLeaf(template, root *x509.Certificate, signer crypto.Signer, req *Request) ([]byte, error) {
 	for _, host := range req.Hosts {
 		if ip := net.ParseIP(host); ip != nil {
 			template.IPAddresses = append(template.IPAddresses, ip)

@@ -139,6 +139,10 @@ func (f *foundation) enterByCA(t *testing.T) {
 	if code != 0 || !strings.HasPrefix(root, "-----BEGIN CERTIFICATE-----") || !strings.Contains(told, "fingerprint sha256:") {
 		t.Fatalf("nodes ca: %d %s%s", code, root, told)
 	}
+	_, second, _ := runHere("", "nodes", "ca", "--p256", "--addr", f.operator)
+	if strings.Count(root, "BEGIN C") != 2 || strings.Count(second, "BEGIN C") != 1 || !strings.HasSuffix(root, second) {
+		t.Errorf("want two authorities, and the second with --p256:\n%s\n%s", root, second)
+	}
 	file := filepath.Join(f.folder, "ca.pem")
 	if err := os.WriteFile(file, []byte(root), 0o600); err != nil {
 		t.Fatal(err)

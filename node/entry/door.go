@@ -36,6 +36,7 @@ type Config struct {
 	Folder    *folder.Folder // nil: nothing is on disk
 	JoinToken []byte
 	Settings  Settings
+	OwnTLS    bool // the API presents the certificates of the cluster
 	// CertificateLife is how long a certificate signed here is valid; default 90 days.
 	CertificateLife time.Duration
 
@@ -55,6 +56,8 @@ type Door struct {
 	id      directory.ID     // of the cluster; zero until the node has joined
 	cluster *cluster.Cluster // nil until Attach
 	papers  papers
+	// apiPapers are for the same TLS key under the P-256 root. They never reach the cluster port.
+	apiPapers papers
 
 	keys      *keyring.Keyring      // nil until UseKeys; the node owns them
 	giving    sync.RWMutex          // read-locked while another goroutine uses the keys
@@ -104,6 +107,7 @@ func New(cfg Config) (*Door, error) {
 	if err := d.papers.openKey(cfg.Folder, cfg.Random); err != nil {
 		return nil, err
 	}
+	d.recallAPIPapers()
 	return d, nil
 }
 

@@ -2,8 +2,10 @@ package entry
 
 import (
 	"context"
+	"crypto"
 	"crypto/x509"
 	"fmt"
+	"io"
 	"net"
 	"slices"
 	"time"
@@ -95,33 +97,42 @@ func (d *Door) issue(req cert.Request, spki []byte) (leaf, root []byte, err erro
 	if err != nil {
 		return nil, nil, fmt.Errorf("read public key: %w", err)
 	}
-	authority, err := d.authority()
+	authority, err := d.rootFor(&d.papers, d.keys.CA(), cert.NewRoot)
 	if err != nil {
 		return nil, nil, err
 	}
-	from := d.cfg.Now().Add(-certBefore)
-	until := d.cfg.Now().Add(d.certLife())
-	if until.After(authority.NotAfter) {
-		until = authority.NotAfter
-	}
-	req.Cluster, req.PublicKey, req.NotBefore, req.NotAfter, req.Rand = d.id, public, from, until, d.cfg.Random
-	leaf, err = cert.Issue(authority, d.keys.CA(), req)
+	leaf, err = cert.Issue(authority, d.keys.CA(), d.complete(req, public, authority))
 	return leaf, authority.Raw, err
 }
 
-// authority returns the root to sign under: the node's own as long as it has
-// the newest CA key and outlives a certificate, else a new one under that key.
+// complete adds key, cluster and lifetime to a request.
+func (d *Door) complete(req cert.Request, public crypto.PublicKey, root *x509.Certificate) cert.Request {
+	now := d.cfg.Now()
+	req.Cluster, req.PublicKey, req.Rand = d.id, public, d.cfg.Random
+	req.NotBefore, req.NotAfter = now.Add(-certBefore), now.Add(d.certLife())
+	if req.NotAfter.After(root.NotAfter) {
+		req.NotAfter = root.NotAfter
+	}
+	return req
+}
+
+// rootMaker is [cert.NewRoot] or [cert.NewAPIRoot].
+type rootMaker func(crypto.Signer, [16]byte, time.Time, time.Time, io.Reader) ([]byte, error)
+
+// rootFor returns the root to sign under: that of p as long as it has the
+// signer's key and outlives a certificate, else a new one under that key.
 // Roots of different nodes may differ in their bytes and hold the same key,
 // which is what verification uses.
-func (d *Door) authority() (*x509.Certificate, error) {
-	d.papers.mu.Lock()
-	root := d.papers.root
-	d.papers.mu.Unlock()
+func (d *Door) rootFor(p *papers, signer crypto.Signer, newRoot rootMaker) (*x509.Certificate, error) {
+	p.mu.Lock()
+	root := p.root
+	p.mu.Unlock()
 	now := d.cfg.Now()
-	if root != nil && d.keys.CAPublicKey().Equal(root.PublicKey) && root.NotAfter.After(now.Add(d.certLife())) && root.NotBefore.Before(now) {
+	key := signer.Public().(interface{ Equal(crypto.PublicKey) bool })
+	if root != nil && key.Equal(root.PublicKey) && root.NotAfter.After(now.Add(d.certLife())) && root.NotBefore.Before(now) {
 		return root, nil
 	}
-	der, err := cert.NewRoot(d.keys.CA(), d.id, now.Add(-certBefore), now.Add(rootLife), d.cfg.Random)
+	der, err := newRoot(signer, d.id, now.Add(-certBefore), now.Add(rootLife), d.cfg.Random)
 	if err != nil {
 		return nil, err
 	}

@@ -51,10 +51,14 @@ func (p *papers) openKey(f *folder.Folder, random io.Reader) error {
 		}
 		key = made
 	}
+	p.useKey(key)
+	return nil
+}
+
+func (p *papers) useKey(key *ecdsa.PrivateKey) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.key = key
-	return nil
 }
 
 // own returns the node's TLS key, nil as long as there is none.
@@ -138,12 +142,20 @@ func (p *papers) waits() bool {
 	return p.leaf != nil && cert.Waits(p.leaf)
 }
 
-// readChain takes over what node.crt holds: the certificate, then the root.
+// chainText returns certificates in PEM.
+func chainText(chain ...[]byte) (text []byte) {
+	for _, der := range chain {
+		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
+	}
+	return text
+}
+
+// readChain takes over what a file holds: the certificate, then the root.
 func (p *papers) readChain(text []byte) error {
 	leaf, rest := pem.Decode(text)
 	root, rest := pem.Decode(rest)
 	if leaf == nil || root == nil || len(rest) > 0 {
-		return errors.New("node.crt: want the certificate and behind it the root, in PEM")
+		return errors.New("want the certificate and behind it the root, in PEM")
 	}
 	return p.set(leaf.Bytes, root.Bytes)
 }

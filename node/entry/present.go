@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"math/big"
@@ -45,13 +44,17 @@ func (d *Door) ClusterFingerprint() string {
 	return cert.Fingerprint(cert.KeyDigest(d.papers.root))
 }
 
-// Authority returns the root certificate behind that of this node, PEM.
+// Authority returns the cluster's root certificate in PEM. The API's P-256 root
+// follows, unless this node has never had the keys to sign it.
 func (d *Door) Authority() ([]byte, error) {
 	own, _, err := d.papers.current()
 	if err != nil {
 		return nil, errors.Join(err, cloakroom.ErrStarting)
 	}
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: own.Certificate[1]}), nil
+	if second, _, err := d.apiPapers.current(); err == nil {
+		return chainText(own.Certificate[1], second.Certificate[1]), nil
+	}
+	return chainText(own.Certificate[1]), nil
 }
 
 // TLS presents the node's certificate, always the newest.

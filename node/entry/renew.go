@@ -2,7 +2,6 @@ package entry
 
 import (
 	"context"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"slices"
@@ -22,7 +21,10 @@ func (d *Door) openPapers() error {
 	if d.cfg.Folder != nil {
 		chain, err := d.cfg.Folder.Certificate()
 		if err == nil {
-			return d.papers.readChain(chain)
+			if err := d.papers.readChain(chain); err != nil {
+				return fmt.Errorf("node.crt: %w", err)
+			}
+			return nil
 		}
 		if !errors.Is(err, folder.ErrMissing) {
 			return err
@@ -39,7 +41,7 @@ func (d *Door) openPapers() error {
 	if err != nil {
 		return err
 	}
-	return d.keepPapers(leaf, root)
+	return errors.Join(d.keepPapers(leaf, root), d.renewAPIPapers())
 }
 
 // keepPapers puts a new certificate into force: into the folder, then at the
@@ -51,9 +53,7 @@ func (d *Door) keepPapers(leaf, root []byte) error {
 		return err
 	}
 	if d.cfg.Folder != nil {
-		text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: leaf})
-		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: root})...)
-		if err := d.cfg.Folder.SaveCertificate(text); err != nil {
+		if err := d.cfg.Folder.SaveCertificate(chainText(leaf, root)); err != nil {
 			return err
 		}
 		if err := d.cfg.Folder.Update(func(node *folder.Node) { node.CA = slices.Clone(root) }); err != nil {
@@ -78,7 +78,11 @@ func (d *Door) hosts() []string {
 	if d.cfg.Network == nil {
 		return nil
 	}
-	return hostsOf(d.cfg.Network.Advertise, d.cfg.Network.API)
+	addresses := []string{d.cfg.Network.Advertise, d.cfg.Network.API}
+	if d.cfg.OwnTLS {
+		addresses = append(addresses, "localhost:0", "127.0.0.1:0", "[::1]:0")
+	}
+	return hostsOf(addresses...)
 }
 
 // ShowNames gives this node the certificate that it signs for itself, with the
@@ -87,7 +91,7 @@ func (d *Door) hosts() []string {
 // long may have one that nobody accepts any more.
 func (d *Door) ShowNames(ctx context.Context) error {
 	if d.papers.named(d.hosts()) && d.outlives(d.keys) && !d.papers.due(d.cfg.Now()) {
-		return nil
+		return d.renewAPIPapers()
 	}
 	return d.Renew(ctx)
 }
@@ -138,7 +142,7 @@ func (d *Door) Renew(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		return d.keepPapers(leaf, root)
+		return errors.Join(d.keepPapers(leaf, root), d.renewAPIPapers())
 	}
 	d.giving.RUnlock()
 	var faults []error

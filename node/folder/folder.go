@@ -27,6 +27,7 @@ const (
 	nodeFile        = "node.json"
 	keyFile         = "node.key"
 	certificateFile = "node.crt"
+	apiFile         = "api.crt"
 	keyringFile     = "keyring.age"
 	foundingFile    = "founding.json"
 	membersFile     = "members.json"
@@ -207,6 +208,12 @@ func (f *Folder) Certificate() ([]byte, error) { return f.read(certificateFile) 
 
 // SaveCertificate replaces the certificate.
 func (f *Folder) SaveCertificate(pem []byte) error { return f.write(certificateFile, pem) }
+
+// APICertificate returns the certificate under the API's P-256 root, and that root, PEM.
+func (f *Folder) APICertificate() ([]byte, error) { return f.read(apiFile) }
+
+// SaveAPICertificate replaces it.
+func (f *Folder) SaveAPICertificate(pem []byte) error { return f.write(apiFile, pem) }
 
 // Keyring returns the encrypted keyring.
 func (f *Folder) Keyring() ([]byte, error) { return f.read(keyringFile) }

@@ -12,6 +12,7 @@ import (
 	"io"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -126,6 +127,7 @@ func beDumped(t *testing.T, leak bool) {
 	useFile(t, cfg, k)
 
 	tellKeys(k)
+	useAPICA(t, k) // last: one collection must be enough
 	if leak {
 		k.ring.Load().newest(dataKey).secret.Use(func(b []byte) {
 			leaked = make([]byte, len(b))
@@ -171,6 +173,24 @@ func useEverything(t *testing.T, k *Keyring) {
 				t.Fatal(err)
 			}
 		}
+	}
+}
+
+// useAPICA signs with the key on P-256, and tells it in both byte orders.
+func useAPICA(t *testing.T, k *Keyring) {
+	_ = k.derive(k.ring.Load().newest(caKey).secret, apiCAPurpose, []byte{0}, func(key []byte) error {
+		tell("key", apiCAPurpose, key)
+		slices.Reverse(key)
+		tell("state", "words of a big number", key)
+		return nil
+	})
+	signer, err := k.APICA()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { signer.Public() }) // it is alive in the dump
+	if _, err := signer.Sign(nil, make([]byte, 32), crypto.SHA256); err != nil {
+		t.Fatal(err)
 	}
 }
 

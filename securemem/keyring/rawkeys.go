@@ -53,6 +53,7 @@ func (k *Keyring) RawKeysForTest() []RawKey {
 			return nil
 		})
 	}
+	derived("key of the API's CA", r.newest(caKey), apiCAPurpose, 0)
 	derived("slot key", r.newest(indexKey), "slot")
 	derived("source key", r.newest(indexKey), "source")
 	derived("member key", r.newest(indexKey), "member")

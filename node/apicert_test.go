@@ -1,0 +1,81 @@
+package node_test
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"net"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"cloakroom/cluster/cert"
+	"cloakroom/node"
+)
+
+// reconfigure changes what a node is started with the next time.
+func (s *stead) reconfigure(name string, change func(*node.Config)) {
+	cfg := s.configs[name]
+	change(&cfg)
+	s.configs[name] = cfg
+}
+
+func TestTheAPIServesCallersWithoutEd25519OrTLS13(t *testing.T) {
+	t.Parallel()
+	s := newStead(t, 1)
+	text, err := s.nodes["n1"].node.Door().Authority()
+	roots := x509.NewCertPool()
+	if err != nil || !roots.AppendCertsFromPEM(text) {
+		t.Fatal("no authorities:", err)
+	}
+	cluster := s.nodes["n1"].node.ViewNow().ClusterID
+	verify := func(n *node.Node) {
+		t.Helper()
+		for scheme, want := range map[tls.SignatureScheme]x509.SignatureAlgorithm{tls.Ed25519: x509.PureEd25519, tls.PSSWithSHA256: x509.ECDSAWithSHA256} {
+			got, err := n.Door().APITLS().GetCertificate(&tls.ClientHelloInfo{SignatureSchemes: []tls.SignatureScheme{tls.ECDSAWithP256AndSHA256, scheme}})
+			if err != nil || got.Leaf.SignatureAlgorithm != want {
+				t.Fatalf("%s: no certificate signed with %v: %v", n.Stage(), want, err)
+			}
+			for _, host := range []string{"localhost", "127.0.0.1", "::1"} {
+				if _, err := got.Leaf.Verify(x509.VerifyOptions{Roots: roots, DNSName: host}); err != nil {
+					t.Errorf("%s, %v: %v", n.Stage(), want, err)
+				}
+			}
+			port, err := n.Door().Port()
+			if err != nil {
+				t.Fatal(err)
+			}
+			_, untrusted := got.Leaf.Verify(x509.VerifyOptions{Roots: port.Roots})
+			_, nobody := cert.NodeOf(got.Leaf, cluster)
+			if member := scheme == tls.Ed25519; (untrusted == nil) != member || (nobody == nil) != member {
+				t.Errorf("%v at the cluster port: %v, %v", want, untrusted, nobody)
+			}
+		}
+	}
+
+	// Without a usable file the node signs a root of its own, as every other node does.
+	s.kill("n1")
+	if err := os.WriteFile(filepath.Join(s.configs["n1"].Folder, "api.crt"), []byte("damaged"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s.reconfigure("n1", func(cfg *node.Config) { cfg.OwnTLS = true })
+	c := s.start("n1")
+	s.unseal(c)
+	c.in()
+	verify(c.node)
+
+	s.kill("n1")
+	c = s.start("n1")
+	c.staged(node.Sealed)
+	verify(c.node)
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := c.node.Serve(listener); err != nil {
+		t.Fatal(err)
+	}
+	s.await("a handshake with TLS 1.2", func() bool {
+		conn, err := tls.Dial("tcp", listener.Addr().String(), &tls.Config{RootCAs: roots, ServerName: "localhost", MaxVersion: tls.VersionTLS12})
+		return err == nil && conn.Close() == nil
+	})
+}

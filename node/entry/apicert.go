@@ -1,0 +1,79 @@
+package entry
+
+import (
+	"crypto/tls"
+	"errors"
+	"slices"
+
+	"cloakroom/cluster/cert"
+	"cloakroom/node/folder"
+)
+
+// APITLS returns the settings of an API with the cluster's own certificates. Unlike
+// [Door.TLS] it serves callers without TLS 1.3 or Ed25519.
+func (d *Door) APITLS() *tls.Config {
+	return &tls.Config{
+		MinVersion: tls.VersionTLS12, GetCertificate: d.apiCertificate,
+		CipherSuites: []uint16{ // of TLS 1.2; the default includes CBC
+			tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,
+			tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384,
+			tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256,
+		},
+	}
+}
+
+// apiCertificate chooses the certificate that the caller can verify.
+func (d *Door) apiCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+	if !slices.Contains(hello.SignatureSchemes, tls.Ed25519) {
+		if own, _, err := d.apiPapers.current(); err == nil {
+			own.Certificate = own.Certificate[:1] // the caller may have another node's copy of the root
+			return &own, nil
+		}
+	}
+	return d.ownCertificate(hello)
+}
+
+// recallAPIPapers reads api.crt, so that callers can verify this node while it is sealed.
+func (d *Door) recallAPIPapers() {
+	d.apiPapers.useKey(d.papers.own())
+	text, err := d.cfg.Folder.APICertificate()
+	if err == nil {
+		err = d.apiPapers.readChain(text)
+	}
+	if err != nil && !errors.Is(err, folder.ErrMissing) {
+		d.cfg.Logger.Warn("api.crt is ignored; the node replaces it once it has the keys", "error", err)
+	}
+}
+
+// renewAPIPapers signs this node's certificate under the P-256 root, if it has the keys.
+// A node with a folder does so whatever its API uses: any node may be asked for the root.
+func (d *Door) renewAPIPapers() error {
+	d.apiPapers.keeping.Lock()
+	defer d.apiPapers.keeping.Unlock()
+	d.giving.RLock()
+	defer d.giving.RUnlock()
+	if d.keyed.Load() == nil || d.cfg.Folder == nil && !d.cfg.OwnTLS {
+		return nil
+	}
+	signer, err := d.keys.APICA()
+	if err != nil {
+		return err
+	}
+	root, err := d.rootFor(&d.apiPapers, signer, cert.NewAPIRoot)
+	if err != nil {
+		return err
+	}
+	key := d.papers.own()
+	leaf, err := cert.IssueAPI(root, signer, d.complete(d.ownRequest(), key.Public(), root))
+	if err != nil {
+		return err
+	}
+	d.apiPapers.useKey(key)
+	if err := d.apiPapers.set(leaf, root.Raw); err != nil || d.cfg.Folder == nil {
+		return err
+	}
+	if err := d.cfg.Folder.SaveAPICertificate(chainText(leaf, root.Raw)); err != nil {
+		d.cfg.Logger.Warn("the API's certificate is in use, but not on disk", "error", err)
+	}
+	return nil
+}
