@@ -247,7 +247,7 @@ func tlsFailure(err error) error {
 // tlsRefused keeps the cause for the log.
 type tlsRefused struct{ cause error }
 
-func (t tlsRefused) Error() string   { return "TLS failed: " + t.cause.Error() }
+func (t tlsRefused) Error() string   { return "TLS failed: " + t.cause.Error() + clockHint(t.cause) }
 func (t tlsRefused) Unwrap() []error { return []error{refusedTLS, t.cause} }
 
 // turnedAway counts a failed handshake, and complains about it.

@@ -36,6 +36,9 @@ func (p *Port) dial(ctx context.Context, addr string, h hello) (*link, error) {
 	}
 	if err != nil {
 		l.cut(err)
+		if h.kind.proves() && clockHint(err) != "" && p.complaints.first(complaint{addr, "clock"}) {
+			p.cfg.Logger.Warn("another node's certificate is not valid by this node's clock: compare the clocks of both machines", "at", addr, "error", err)
+		}
 		return nil, fmt.Errorf("dial %s: %w", addr, asUnreachable(l.why(err)))
 	}
 	return l, nil
@@ -77,7 +80,7 @@ func (p *Port) introduce(ctx context.Context, l *link, h hello) error {
 		return fmt.Errorf("%w: %w", refusedCluster, err)
 	case peer.Node != h.wantNode && h.wantNode != "":
 		return refusedNode // before it learns anything
-	case !h.anyKey && !p.cfg.pinned(peer.Node, peer.Key), h.kind == overdue && l.past() && !p.cfg.pinnedSurely(peer.Node, peer.Key):
+	case !h.anyKey && !p.cfg.pinned(peer.Node, peer.Key), h.kind == overdue && l.untimely() && !p.cfg.pinnedSurely(peer.Node, peer.Key):
 		return refusedKey
 	case l.tls.ConnectionState().NegotiatedProtocol != h.kind.protocol():
 		return refusedMalformed

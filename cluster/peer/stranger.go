@@ -135,7 +135,7 @@ func (k Knock) Ask(ctx context.Context, question []byte) (answer []byte, root *x
 	conn := tls.Client(raw, k.settings(&root))
 	if err := conn.HandshakeContext(ctx); err != nil {
 		if !errors.Is(err, ErrPin) {
-			err = fmt.Errorf("%w: %w", ErrUnreachable, err)
+			err = fmt.Errorf("%w: %w%s", ErrUnreachable, err, clockHint(err))
 		}
 		return nil, nil, fmt.Errorf("ask %s: %w", k.Addr, err)
 	}

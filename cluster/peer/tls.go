@@ -103,7 +103,7 @@ func (p *Port) Trust(certificate tls.Certificate, roots *x509.CertPool) error {
 }
 
 // verifyLate verifies the other side's chain as TLS does, but lets the
-// certificate be past its end. A peer that is let in this way must have the very
+// certificate be expired or from the future. A peer that is let in this way must have the very
 // key that is registered for its node, and may say little: see
 // [Config.LateMethods].
 func verifyLate(state tls.ConnectionState, opts x509.VerifyOptions) error {
@@ -114,15 +114,27 @@ func verifyLate(state tls.ConnectionState, opts x509.VerifyOptions) error {
 	if opts.CurrentTime.After(leaf.NotAfter) {
 		opts.CurrentTime = leaf.NotAfter // its root was valid then: none outlives it
 	}
+	if opts.CurrentTime.Before(leaf.NotBefore) {
+		opts.CurrentTime = leaf.NotBefore
+	}
 	if _, err := leaf.Verify(opts); err != nil {
 		return &tls.CertificateVerificationError{UnverifiedCertificates: state.PeerCertificates, Err: err}
 	}
 	return nil
 }
 
-// past reports whether the other side's certificate is past its end.
-func (l *link) past() bool {
-	return l.port.cfg.Now().After(l.tls.ConnectionState().PeerCertificates[0].NotAfter)
+// untimely reports whether the other side's certificate is expired or from the future.
+func (l *link) untimely() bool {
+	now, leaf := l.port.cfg.Now(), l.tls.ConnectionState().PeerCertificates[0]
+	return now.After(leaf.NotAfter) || now.Before(leaf.NotBefore)
+}
+
+// clockHint returns advice to append to err if a certificate was refused for its dates, else "".
+func clockHint(err error) string {
+	if invalid, is := errors.AsType[x509.CertificateInvalidError](err); is && invalid.Reason == x509.Expired {
+		return "; compare the clocks of both machines"
+	}
+	return ""
 }
 
 // KeyOf returns the digest of a certificate's public key, SHA-256 of its

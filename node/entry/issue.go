@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	certBefore = time.Hour // clocks of nodes may differ
+	certBefore = 24 * time.Hour // covers a clock that is set to any time zone
 	// defaultCertLife is how long a certificate is good for. It is renewed when
 	// two thirds of that are over.
 	defaultCertLife = 90 * 24 * time.Hour
@@ -132,7 +132,11 @@ func (d *Door) rootFor(p *papers, signer crypto.Signer, newRoot rootMaker) (*x50
 	if root != nil && key.Equal(root.PublicKey) && root.NotAfter.After(now.Add(d.certLife())) && root.NotBefore.Before(now) {
 		return root, nil
 	}
-	der, err := newRoot(signer, d.id, now.Add(-certBefore), now.Add(rootLife), d.cfg.Random)
+	until := now.Add(rootLife)
+	if root != nil && root.NotAfter.After(until) {
+		until = root.NotAfter // a clock that is years behind must not leave an expired root
+	}
+	der, err := newRoot(signer, d.id, now.Add(-certBefore), until, d.cfg.Random)
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
+	"unicode"
 
 	"cloakroom"
 	"cloakroom/cluster"
@@ -95,7 +97,7 @@ func (d *Door) enterByToken(ctx context.Context) error {
 		return err
 	}
 	defer clear(request)
-	complained := false
+	var told string
 	for {
 		faults := make([]error, 0, len(token.Addresses))
 		for _, addr := range token.Addresses {
@@ -105,14 +107,19 @@ func (d *Door) enterByToken(ctx context.Context) error {
 			}
 			faults = append(faults, err)
 		}
-		if !complained {
-			complained = true
+		if why := digitless(errors.Join(faults...)); why != told {
+			told = why
 			d.cfg.Logger.Warn("not let in yet; trying on", "error", errors.Join(faults...))
 		}
 		if err := wait.For(ctx, askEvery); err != nil {
 			return errors.Join(append(faults, err)...)
 		}
 	}
+}
+
+// digitless returns the text of err without times and ports, which differ at every try.
+func digitless(err error) string {
+	return strings.Join(strings.FieldsFunc(fmt.Sprint(err), unicode.IsDigit), "")
 }
 
 // enterRequest says who this node is, and proves that it has its TLS key.

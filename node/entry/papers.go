@@ -76,7 +76,9 @@ func (p *papers) current() (tls.Certificate, *x509.CertPool, error) {
 		return tls.Certificate{}, nil, errNoPapers
 	}
 	roots := x509.NewCertPool()
-	roots.AddCert(p.root)
+	anchor := *p.root
+	anchor.NotBefore = time.Time{} // the node trusts this key, even if a fast clock dated the root
+	roots.AddCert(&anchor)
 	return tls.Certificate{Certificate: [][]byte{p.leaf.Raw, p.root.Raw}, PrivateKey: p.key, Leaf: p.leaf}, roots, nil
 }
 
@@ -120,7 +122,14 @@ func (p *papers) dueAt() (time.Time, bool) {
 // due reports whether the certificate should be replaced by now.
 func (p *papers) due(now time.Time) bool {
 	at, has := p.dueAt()
-	return has && !now.Before(at)
+	return has && !now.Before(at) || p.invalid(now)
+}
+
+// invalid reports whether the certificate has expired, or it or its root is from the future.
+func (p *papers) invalid(now time.Time) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.leaf != nil && (now.After(p.leaf.NotAfter) || now.Before(p.leaf.NotBefore) || now.Before(p.root.NotBefore))
 }
 
 // named reports whether the certificate is that of a server with those names

@@ -102,7 +102,7 @@ func (d *Door) Tend(ctx context.Context) {
 	life := d.certLife()
 	pause := time.NewTicker(min(max(life/100, 20*time.Millisecond), time.Second))
 	defer pause.Stop()
-	var next time.Time // not before then, however clocks differ
+	var next time.Time // no renewal before then, unless the clock was set and this node can sign
 	complained := false
 	for news := d.cluster.News(); ; {
 		select {
@@ -113,7 +113,9 @@ func (d *Door) Tend(ctx context.Context) {
 		}
 		news = d.cluster.News() // before the look, or what comes while it is written is missed
 		err := d.rememberOthers()
-		if err == nil && d.papers.due(d.cfg.Now()) && !d.cfg.Now().Before(next) {
+		now := d.cfg.Now()
+		if d.keyed.Load() != nil && (d.papers.invalid(now) || d.apiPapers.invalid(now)) ||
+			err == nil && d.papers.due(now) && !now.Before(next) {
 			if err = d.Renew(ctx); err == nil {
 				d.cfg.Logger.Info("renewed the certificate of this node")
 				next = d.cfg.Now().Add(life / 10)
