@@ -31,7 +31,8 @@ func (n *Node) openAuditFile() (err error) {
 	if err := os.MkdirAll(filepath.Dir(n.cfg.AuditFile), 0o700); err != nil {
 		return fmt.Errorf("open audit log: %w", err)
 	}
-	if n.cfg.Audit.File, n.cfg.Audit.After, err = audit.OpenFile(n.cfg.AuditFile); err != nil {
+	rotation := audit.Rotation{MaxBytes: n.cfg.AuditMaxSize, Keep: n.cfg.AuditKeep, Logger: n.cfg.Logger}
+	if n.cfg.Audit.File, n.cfg.Audit.After, err = audit.OpenRotating(n.cfg.AuditFile, rotation); err != nil {
 		return fmt.Errorf("open audit log: %w", err)
 	}
 	return nil

@@ -51,9 +51,12 @@ type Config struct {
 	Audit  audit.Config
 	// AuditFile is where the audit log is written, unless Audit.File says.
 	AuditFile string
-	Limits    api.Limits
-	TLS       *tls.Config // of the data listener; nil: no TLS
-	OwnTLS    bool        // the data listener presents the node's certificate of the cluster
+	// AuditMaxSize is the size in bytes at which AuditFile is rotated; 0: never.
+	AuditMaxSize int64
+	AuditKeep    int // rotated files that are kept; 0: all
+	Limits       api.Limits
+	TLS          *tls.Config // of the data listener; nil: no TLS
+	OwnTLS       bool        // the data listener presents the node's certificate of the cluster
 	// Shards and Replication are fixed when a cluster is founded. With a folder,
 	// 0 says nothing; another value than the cluster's is refused.
 	Shards      int   // data shards, 1 to 64, default 16

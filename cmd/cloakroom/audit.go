@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"compress/gzip"
 	"context"
 	"encoding/hex"
 	"encoding/json"
@@ -9,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"time"
@@ -73,6 +75,7 @@ func (a *app) auditVerify() *cobra.Command {
 		Short: "Check that the audit log of a node is complete and unchanged",
 		Long: `Verify checks the audit log of one node against its own hashes and the heads that
 the cluster keeps. If the log was rotated, name all its files, oldest first.
+Files that end in .gz are unpacked.
 
 Exit code 0: no entry was changed, removed or inserted between the first entry in
 the files and the last one that the cluster knows. Exit code 1: one was, and the
@@ -149,7 +152,14 @@ func checkFile(check *audit.Check, path string) error {
 		return err
 	}
 	defer f.Close()
-	return check.Read(f)
+	if filepath.Ext(path) != ".gz" {
+		return check.Read(f)
+	}
+	unpacked, err := gzip.NewReader(f)
+	if err != nil {
+		return fmt.Errorf("read %s: %w", path, err)
+	}
+	return check.Read(unpacked)
 }
 
 // tellReport prints r. The error says that the log can't be trusted.

@@ -2,36 +2,56 @@ package audit
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"os"
 	"sync"
+	"sync/atomic"
+	"time"
+
+	"cloakroom/internal/wait"
 )
 
 // diskFile appends to a file by name. When the file was moved or deleted, by
-// log rotation or by mistake, the next Sync starts a new one under the name.
+// log rotation or by mistake, it starts a new one under the name.
 type diskFile struct {
-	path string
+	path     string
+	rotation Rotation
+	looked   time.Time    // when Write last checked the name; only the writer uses it
+	size     atomic.Int64 // bytes that count towards the next rotation
 
-	mu sync.RWMutex // held shared by Write and fsync, alone by a change of file
-	f  *os.File
+	mu       sync.RWMutex // held shared by Write and fsync, alone by a change of file
+	f        *os.File
+	info     fs.FileInfo           // of f, when it was opened
+	unsynced atomic.Pointer[error] // why a former file may not be on disk; the next Sync reports it
 }
 
 // OpenFile opens the file at path for appending and creates it with mode 0600
 // if there is none. The mode of a file that is there stays as it is. It returns
 // the head that the log in it has: a node goes on where it was.
-func OpenFile(path string) (File, Head, error) {
-	f, err := openAppend(path)
-	if err != nil {
+func OpenFile(path string) (File, Head, error) { return OpenRotating(path, Rotation{}) }
+
+// OpenRotating is [OpenFile] for a file that rotates by itself.
+func OpenRotating(path string, rotation Rotation) (File, Head, error) {
+	if rotation.Logger == nil {
+		rotation.Logger = slog.New(slog.DiscardHandler)
+	}
+	d := &diskFile{path: path, rotation: rotation}
+	if err := d.open(); err != nil {
 		return nil, Head{}, err
 	}
-	head, err := lastHead(f)
-	if err != nil {
-		return nil, Head{}, errors.Join(fmt.Errorf("open audit file: %w", err), f.Close())
+	head, err := lastHead(d.f)
+	if err == nil && head.Seq == 0 && d.rotates() {
+		head, err = d.rotatedHead() // a crash came right after a rotation
 	}
-	return &diskFile{path: path, f: f}, head, nil
+	if err != nil {
+		return nil, Head{}, errors.Join(fmt.Errorf("open audit file: %w", err), d.f.Close())
+	}
+	return d, head, nil
 }
 
 // tailBytes is how much of a file is looked through for its last whole line.
@@ -92,10 +112,25 @@ func endLine(f *os.File) error {
 	return err
 }
 
+const (
+	// lookEvery is how long Write trusts the name. logrotate needs longer to start
+	// a compressor, after which lines in the old file would be lost.
+	lookEvery = time.Millisecond
+	// createWait is how long a missing file is left for logrotate to create.
+	createWait = 20 * time.Millisecond
+)
+
 func (d *diskFile) Write(lines []byte) (int, error) {
+	if now := time.Now(); now.Sub(d.looked) >= lookEvery {
+		d.looked = now
+		_ = d.follow() // the old file is better than none, and Sync reports the error
+	}
+	d.makeRoom(len(lines))
 	d.mu.RLock()
 	defer d.mu.RUnlock()
-	return d.f.Write(lines)
+	n, err := d.f.Write(lines)
+	d.size.Add(int64(n))
+	return n, err
 }
 
 // Sync makes what was written durable, then looks whether the name still
@@ -103,12 +138,12 @@ func (d *diskFile) Write(lines []byte) (int, error) {
 func (d *diskFile) Sync() error {
 	d.mu.RLock()
 	err := d.sync(d.f)
-	moved := d.moved()
 	d.mu.RUnlock()
-	if !moved {
-		return err
+	err = errors.Join(err, d.follow())
+	if former := d.unsynced.Swap(nil); former != nil {
+		return errors.Join(err, *former)
 	}
-	return errors.Join(err, d.reopen())
+	return err
 }
 
 // sync lets pipes and terminals pass, which have nothing to sync.
@@ -119,27 +154,40 @@ func (d *diskFile) sync(f *os.File) error {
 	return f.Sync()
 }
 
-func (d *diskFile) moved() bool {
+// follow changes to the file that has the name now, if that is another one.
+func (d *diskFile) follow() error {
+	d.mu.RLock()
 	there, err := os.Stat(d.path)
-	if err != nil {
-		return errors.Is(err, fs.ErrNotExist)
+	replaced := err == nil && !os.SameFile(there, d.info)
+	d.mu.RUnlock()
+	if errors.Is(err, fs.ErrNotExist) {
+		_ = wait.For(context.Background(), createWait) // never fails
+	} else if !replaced {
+		return nil
 	}
-	mine, err := d.f.Stat()
-	return err == nil && !os.SameFile(there, mine)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.open()
 }
 
-// reopen changes to a new file. What was written to the old one since its
-// last fsync is made durable before it is let go.
-func (d *diskFile) reopen() error {
+// open opens the name, and syncs and closes the former file. d.mu is held.
+func (d *diskFile) open() error {
 	next, err := openAppend(d.path)
 	if err != nil {
 		return err
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	old := d.f
-	d.f = next
-	return errors.Join(d.sync(old), old.Close())
+	info, err := next.Stat()
+	if err != nil {
+		return errors.Join(fmt.Errorf("open audit file: %w", err), next.Close())
+	}
+	if d.f != nil {
+		if err := errors.Join(d.sync(d.f), d.f.Close()); err != nil {
+			d.unsynced.Store(&err)
+		}
+	}
+	d.f, d.info = next, info
+	d.size.Store(info.Size())
+	return nil
 }
 
 func (d *diskFile) Close() error {

@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"cloakroom/node/audit"
 )
@@ -65,7 +67,26 @@ func TestFileThatEndsInHalfALineStartsANewOne(t *testing.T) {
 	}
 }
 
-func TestFileThatWasMovedIsOpenedAnew(t *testing.T) {
+// Lines went to the moved file until the next fsync, when logrotate had compressed it.
+func TestNoLineGoesToAFileThatWasMovedAMomentAgo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "audit.log")
+		f := openFile(t, path)
+		put(t, f, "one\n")
+		if err := os.Rename(path, path+".1"); err != nil {
+			t.Fatal(err)
+		}
+		<-time.After(time.Millisecond)
+		put(t, f, "two\n")
+		if old, now := content(t, path+".1"), content(t, path); old != "one\n" || now != "two\n" {
+			t.Errorf("moved file %q, new file %q", old, now)
+		}
+	})
+}
+
+func TestFileThatWasMovedIsOpenedAnew(t *testing.T) { synctest.Test(t, syncReopensAMovedFile) }
+
+func syncReopensAMovedFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.log")
 	f := openFile(t, path)
 	put(t, f, "one\n")
