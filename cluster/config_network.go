@@ -18,6 +18,8 @@ type Network struct {
 	Advertise string   // what others dial; default: what Listen came to
 	Zone      string   // what fails together with this node; may be empty
 	Seeds     []string // addresses of nodes to join; none: found a new cluster
+	// Moved returns the address that an operator says a node has moved to, or "". It may be nil.
+	Moved func(node string) string
 
 	Certificate tls.Certificate // of this node
 	Roots       *x509.CertPool  // the cluster's CA

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -59,7 +60,7 @@ func (j *joiner) acquaintances() []string {
 	view := j.known()
 	for i := range view.Nodes {
 		if n := &view.Nodes[i]; n.Seated() && n.Name != j.cfg.Node {
-			add(n.Address)
+			add(cmp.Or(j.net.moved(n.Name), n.Address))
 		}
 	}
 	for _, addr := range j.cfg.Network.Seeds {

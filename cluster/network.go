@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -133,15 +134,31 @@ func (n *network) locate(g directory.GroupID, addr string) (node, at, id string,
 	if g == directory.DirectoryGroup {
 		for _, m := range n.newer(view) {
 			if m.Address == addr {
-				return m.Node, m.NodeAddress, m.ID, true
+				return m.Node, cmp.Or(n.moved(m.Node), m.NodeAddress), m.ID, true
 			}
 		}
 	}
 	if group, r, there := n.known().ReplicaAt(addr); there {
 		at, life, known := n.resolve(r.Node)
+		if g == directory.DirectoryGroup {
+			at = cmp.Or(n.moved(r.Node), at)
+		}
 		return r.Node, at, r.ID, known && group == g && (r.Durable || life == r.Life)
 	}
 	return "", "", "", false
+}
+
+// moved returns the address that an operator has given for a node, or "". The directory
+// needs it to elect the leader that registers the address. It does not count while the
+// registered life is heard, so a forgotten entry cannot cut a running node off.
+func (n *network) moved(node string) string {
+	if n.alone() || n.cfg.Network.Moved == nil {
+		return ""
+	}
+	if info, _ := n.known().Node(node); n.pulse.there(&info) {
+		return ""
+	}
+	return n.cfg.Network.Moved(node)
 }
 
 // stream opens the stream layer of a replica.

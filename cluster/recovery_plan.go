@@ -114,6 +114,11 @@ func (rc *recoverer) checkGone(ctx context.Context, p *Plan) error {
 			continue
 		}
 		asked.Go(func() { // ends with its pings
+			if moved := *n; rc.net.moved(n.Name) != "" {
+				if moved.Address = rc.net.moved(n.Name); rc.listens(ctx, &moved) {
+					n = &moved
+				}
+			}
 			switch answers, gone := rc.listens(ctx, n), slices.Contains(p.order.Gone, n.Name); {
 			case answers && p.Alone:
 				faults[i] = fmt.Sprintf("%s answers at %s: if it has its folder, let it come up; if not, stop it and name it with --gone: what only its memory holds is lost then", n.Name, n.Address)

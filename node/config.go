@@ -28,6 +28,9 @@ type Config struct {
 	// Network is where this node meets the others of its cluster. nil: it is
 	// alone for good.
 	Network *Network
+	// Moved gives the new addresses (host:port) of nodes that have left their
+	// registered ones, by name.
+	Moved map[string]string
 	// Folder is where the node keeps its directory log, its keyring and who it
 	// is. Empty: nothing is on disk, and the node founds a cluster or joins that
 	// of the nodes Beside it, with Schema, Principals and Domains; with a folder

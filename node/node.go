@@ -85,6 +85,9 @@ func (n *Node) ClusterAddr() string {
 	return info.Address
 }
 
+// SetMoved replaces [Config.Moved] while the node runs.
+func (n *Node) SetMoved(addresses map[string]string) { n.door.SetMoved(addresses) }
+
 // Certificate returns the node's newest certificate with the cluster's root behind it.
 // It fits tls.Config.GetCertificate.
 func (n *Node) Certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {

@@ -36,7 +36,8 @@ type Config struct {
 	Folder    *folder.Folder // nil: nothing is on disk
 	JoinToken []byte
 	Settings  Settings
-	OwnTLS    bool // the API presents the certificates of the cluster
+	Moved     map[string]string // see [Door.SetMoved]
+	OwnTLS    bool              // the API presents the certificates of the cluster
 	// CertificateLife is how long a certificate signed here is valid; default 90 days.
 	CertificateLife time.Duration
 
@@ -66,7 +67,8 @@ type Door struct {
 	brought   chan *keyring.Keyring // the keys that custodians unsealed here
 	unsealing unsealing
 
-	remembered         atomic.Pointer[roster] // the other nodes, as the folder has them
+	remembered         atomic.Pointer[roster]            // the other nodes, as the folder has them
+	moved              atomic.Pointer[map[string]string] // see SetMoved
 	entries, handovers verdicts
 	turned             turned
 	rejoined           bool // by its token, after a removal
@@ -100,6 +102,7 @@ func (u *unsealing) close() {
 // can recognise the node while it waits to be let in.
 func New(cfg Config) (*Door, error) {
 	d := &Door{cfg: cfg, brought: make(chan *keyring.Keyring, 1)}
+	d.SetMoved(cfg.Moved)
 	if cfg.Folder == nil {
 		return d, nil
 	}

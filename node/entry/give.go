@@ -89,7 +89,7 @@ func (d *Door) mayHaveKeys(ctx context.Context, from cluster.Peer, req *wire.Key
 	case from.Waiting:
 		return wire.NotNow, "it was admitted, and has to renew its certificate first: with the present one nobody can call it back"
 	case req.Address != info.Address:
-		return wire.Differs, fmt.Sprintf("the node is registered at %s and says it is at %s: put cluster.advertise back, or remove the node and join it anew", info.Address, req.Address)
+		return d.mayMove(ctx, from, info, req.Address)
 	}
 	if verdict, text := d.isThere(ctx, from, &info); verdict != wire.Granted {
 		return verdict, text
@@ -139,8 +139,7 @@ func (d *Door) lately(info *directory.NodeInfo) bool {
 	if silent, heard := d.cluster.SilentFor(info.Name, info.Life); heard {
 		return silent < window
 	}
-	had := d.keyed.Load()
-	return had != nil && had.byPeople && d.cfg.Uptime()-had.at < window
+	return d.unsealedWithin(window)
 }
 
 // handoverWindow is how long after the end of its life a node gets the keys

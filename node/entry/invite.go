@@ -123,8 +123,14 @@ const answerTime = 2 * time.Second
 
 // Answers reports whether a node answers now, and in its registered life.
 func (d *Door) Answers(ctx context.Context, info *directory.NodeInfo) bool {
+	life, there := d.listener(ctx, info)
+	return there && life == info.Life
+}
+
+// listener returns the life of a node that answers at its registered address, sealed or not.
+func (d *Door) listener(ctx context.Context, info *directory.NodeInfo) (life string, there bool) {
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
 	who, err := d.cluster.Reach(ctx, info.Address)
-	return err == nil && who.Node == info.Name && who.Life == info.Life
+	return who.Life, err == nil && who.Node == info.Name
 }

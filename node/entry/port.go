@@ -18,11 +18,11 @@ func (d *Door) Port() (*cluster.Network, error) {
 		Certificate: own, Roots: roots, Gossip: true,
 		Gate: cluster.Gate{Welcome: d.welcome, Keys: d.giveKeys, Renew: d.serveRenew, Pin: d.pinned, Prove: d.proveKeys,
 			Unregistered: d.cfg.Folder == nil}, // those beside this one, in its process
-		API: d.cfg.Network.API,
+		API: d.cfg.Network.API, Moved: d.movedTo,
 	}
 	if d.cfg.Folder != nil {
 		conf.Boot = d.cfg.Folder.Node().Boot
-		conf.Seeds = d.cfg.Folder.Node().Peers // none: it founds its cluster, or was alone in it
+		conf.Seeds = d.withMoved(d.cfg.Folder.Node().Peers) // none: it founds its cluster, or was alone in it
 	}
 	return conf, nil
 }

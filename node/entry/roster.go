@@ -108,13 +108,13 @@ func (d *Door) addresses(nodes []directory.NodeInfo) []string {
 func (d *Door) Others() []string {
 	if d.cluster != nil {
 		if peers := d.addresses(d.cluster.Directory().Nodes); len(peers) > 0 {
-			return peers
+			return d.withMoved(peers)
 		}
 	}
 	if d.cfg.Folder == nil {
 		return nil
 	}
-	return d.cfg.Folder.Node().Peers
+	return d.withMoved(d.cfg.Folder.Node().Peers)
 }
 
 // pinned returns the TLS key of a node as the folder remembers it: anybody who could

@@ -16,6 +16,7 @@ import (
 // byPeople says which. The caller owns the keys.
 func (d *Door) AwaitKeys(ctx context.Context) (keys *keyring.Keyring, byPeople bool, err error) {
 	d.cfg.Stage.Set(stage.Sealed)
+	d.tellOfMoves()
 	pause := time.NewTicker(askEvery)
 	defer pause.Stop()
 	for asked := 1; ; asked++ {
