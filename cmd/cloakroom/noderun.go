@@ -70,7 +70,7 @@ func (a *app) runNode(ctx context.Context, path, joinToken string) error {
 	}
 	h := &host{app: a, file: file, running: *file, level: new(slog.LevelVar)}
 	h.log = newLog(a.err, file, h.level)
-	cfg, err := h.config(joinToken)
+	cfg, err := h.config(h.neededToken(joinToken))
 	if err != nil {
 		return err
 	}
@@ -259,6 +259,19 @@ func (h *host) config(joinToken string) (node.Config, error) {
 		return cfg, err
 	}
 	return cfg, cfg.RecordIn(f.Audit.File, f.Audit.OnFailure)
+}
+
+// neededToken returns path, or "" if the file is gone and the node has joined already.
+// Operators delete a used token and keep the command line.
+func (h *host) neededToken(path string) string {
+	if _, err := os.Stat(path); path == "" || path == "-" || !errors.Is(err, os.ErrNotExist) {
+		return path
+	}
+	if lacking, err := node.CheckFolder(h.file.Node.Data, h.file.Node.Name); lacking != nil || err != nil {
+		return path
+	}
+	h.log.Info("the join token's file is gone; this node has joined and does not need it")
+	return ""
 }
 
 // maxJoinToken bounds the text of a join token.
