@@ -24,16 +24,18 @@ func TestAClusterFoundedAheadTakesNodesOnceItsClockIsNearlyRight(t *testing.T) {
 	c.in()
 }
 
-func TestANodeComesBackWithACertificateFromTheFuture(t *testing.T) {
+func TestANodeComesBackAfterARunWithAFastClock(t *testing.T) {
 	t.Parallel()
 	s := newStead(t, 2)
 	s.kill("n2")
 	s.reconfigure("n2", func(cfg *node.Config) { cfg.Now = func() time.Time { return time.Now().Add(hundredDays) } })
 	c := s.start("n2")
-	s.await("it has signed one, and names the clocks", func() bool {
-		return strings.Contains(c.logs.String(), "not valid by this node's clock") && leaf(t, c.node).NotBefore.After(time.Now())
+	s.await("it has signed a certificate, and names the clocks", func() bool {
+		return strings.Contains(c.logs.String(), "not valid by this node's clock") && leaf(t, c.node).NotAfter.After(time.Now().Add(hundredDays))
 	})
 	s.kill("n2")
 	s.reconfigure("n2", func(cfg *node.Config) { cfg.Now = nil })
-	s.start("n2").in()
+	c = s.start("n2")
+	c.in()
+	s.await("a certificate of the usual length", func() bool { return leaf(t, c.node).NotAfter.Before(time.Now().Add(hundredDays)) })
 }

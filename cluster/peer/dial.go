@@ -80,7 +80,7 @@ func (p *Port) introduce(ctx context.Context, l *link, h hello) error {
 		return fmt.Errorf("%w: %w", refusedCluster, err)
 	case peer.Node != h.wantNode && h.wantNode != "":
 		return refusedNode // before it learns anything
-	case !h.anyKey && !p.cfg.pinned(peer.Node, peer.Key), h.kind == overdue && l.untimely() && !p.cfg.pinnedSurely(peer.Node, peer.Key):
+	case !h.anyKey && !p.cfg.pinned(peer.Node, peer.Key), h.kind == overdue && l.past() && !p.cfg.pinnedSurely(peer.Node, peer.Key):
 		return refusedKey
 	case l.tls.ConnectionState().NegotiatedProtocol != h.kind.protocol():
 		return refusedMalformed

@@ -103,7 +103,7 @@ func (p *Port) Trust(certificate tls.Certificate, roots *x509.CertPool) error {
 }
 
 // verifyLate verifies the other side's chain as TLS does, but lets the
-// certificate be expired or from the future. A peer that is let in this way must have the very
+// certificate be past its end. A peer that is let in this way must have the very
 // key that is registered for its node, and may say little: see
 // [Config.LateMethods].
 func verifyLate(state tls.ConnectionState, opts x509.VerifyOptions) error {
@@ -114,19 +114,15 @@ func verifyLate(state tls.ConnectionState, opts x509.VerifyOptions) error {
 	if opts.CurrentTime.After(leaf.NotAfter) {
 		opts.CurrentTime = leaf.NotAfter // its root was valid then: none outlives it
 	}
-	if opts.CurrentTime.Before(leaf.NotBefore) {
-		opts.CurrentTime = leaf.NotBefore
-	}
 	if _, err := leaf.Verify(opts); err != nil {
 		return &tls.CertificateVerificationError{UnverifiedCertificates: state.PeerCertificates, Err: err}
 	}
 	return nil
 }
 
-// untimely reports whether the other side's certificate is expired or from the future.
-func (l *link) untimely() bool {
-	now, leaf := l.port.cfg.Now(), l.tls.ConnectionState().PeerCertificates[0]
-	return now.After(leaf.NotAfter) || now.Before(leaf.NotBefore)
+// past reports whether the other side's certificate is past its end.
+func (l *link) past() bool {
+	return l.port.cfg.Now().After(l.tls.ConnectionState().PeerCertificates[0].NotAfter)
 }
 
 // clockHint returns advice to append to err if a certificate was refused for its dates, else "".

@@ -103,6 +103,7 @@ func (u *unsealing) close() {
 func New(cfg Config) (*Door, error) {
 	d := &Door{cfg: cfg, brought: make(chan *keyring.Keyring, 1)}
 	d.SetMoved(cfg.Moved)
+	d.papers.life = d.certLife()
 	if cfg.Folder == nil {
 		return d, nil
 	}

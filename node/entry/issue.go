@@ -101,7 +101,11 @@ func (d *Door) issue(req cert.Request, spki []byte) (leaf, root []byte, err erro
 	if err != nil {
 		return nil, nil, err
 	}
-	leaf, err = cert.Issue(authority, d.keys.CA(), d.complete(req, public, authority))
+	req = d.complete(req, public, authority)
+	if last := d.papers.signedAt(); req.Node == d.cfg.Name && !last.IsZero() && last.Before(d.cfg.Now()) {
+		req.NotBefore = last.Add(-certBefore) // still valid if this clock turns out to be fast
+	}
+	leaf, err = cert.Issue(authority, d.keys.CA(), req)
 	return leaf, authority.Raw, err
 }
 

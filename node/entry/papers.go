@@ -19,7 +19,8 @@ import (
 // papers are the node's TLS key and certificate, and the root behind it. The
 // key lies on the heap like any TLS key; the directory knows the node by it.
 type papers struct {
-	keeping sync.Mutex // held while new ones are put into force; taken before mu
+	life    time.Duration // of a certificate that this node signs, from then on
+	keeping sync.Mutex    // held while new ones are put into force; taken before mu
 
 	mu   sync.Mutex
 	key  *ecdsa.PrivateKey
@@ -115,8 +116,18 @@ func (p *papers) dueAt() (time.Time, bool) {
 	if p.leaf == nil {
 		return time.Time{}, false
 	}
-	life := p.leaf.NotAfter.Sub(p.leaf.NotBefore)
-	return p.leaf.NotBefore.Add(life * 2 / 3), true
+	life := min(p.leaf.NotAfter.Sub(p.leaf.NotBefore), certBefore+p.life)
+	return p.leaf.NotAfter.Add(-life / 3), true
+}
+
+// signedAt returns when the certificate was signed, judging by its end; zero without one.
+func (p *papers) signedAt() time.Time {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.leaf == nil {
+		return time.Time{}
+	}
+	return p.leaf.NotAfter.Add(-p.life)
 }
 
 // due reports whether the certificate should be replaced by now.

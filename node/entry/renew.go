@@ -114,8 +114,7 @@ func (d *Door) Tend(ctx context.Context) {
 		news = d.cluster.News() // before the look, or what comes while it is written is missed
 		err := d.rememberOthers()
 		now := d.cfg.Now()
-		if d.keyed.Load() != nil && (d.papers.invalid(now) || d.apiPapers.invalid(now)) ||
-			err == nil && d.papers.due(now) && !now.Before(next) {
+		if d.keyed.Load() != nil && d.misdated(now) || err == nil && d.papers.due(now) && !now.Before(next) {
 			if err = d.Renew(ctx); err == nil {
 				d.cfg.Logger.Info("renewed the certificate of this node")
 				next = d.cfg.Now().Add(life / 10)
@@ -128,6 +127,11 @@ func (d *Door) Tend(ctx context.Context) {
 		}
 		complained = err != nil
 	}
+}
+
+// misdated reports whether a certificate of this node does not fit its clock.
+func (d *Door) misdated(now time.Time) bool {
+	return d.papers.invalid(now) || d.apiPapers.invalid(now) || d.papers.signedAt().After(now.Add(certBefore))
 }
 
 // Renew gets a new certificate: signed here where the keys are, else by

@@ -17,6 +17,9 @@ import (
 func (d *Door) AwaitKeys(ctx context.Context) (keys *keyring.Keyring, byPeople bool, err error) {
 	d.cfg.Stage.Set(stage.Sealed)
 	d.tellOfMoves()
+	if own, _, err := d.papers.current(); err == nil && own.Leaf.NotBefore.After(d.cfg.Now()) {
+		d.cfg.Logger.Warn("this node's certificate is from the future: check the clock. If it is right, unseal this node with shares", "begins", own.Leaf.NotBefore)
+	}
 	pause := time.NewTicker(askEvery)
 	defer pause.Stop()
 	for asked := 1; ; asked++ {
