@@ -22,10 +22,12 @@ require (
 	github.com/rogpeppe/go-internal v1.16.0 // tests as scripts and archives anyone can read
 	github.com/spf13/cobra v1.10.2 // commands, flags, help and shell completion
 	github.com/vbauerster/mpb/v8 v8.12.0 // the progress bar of an import
+	github.com/xuri/excelize/v2 v2.11.1 // xlsx files of an import
 	go.uber.org/goleak v1.3.0 // tests fail when a goroutine is left behind
 	golang.org/x/crypto v0.58.0 // XChaCha20-Poly1305, for the log of the directory
 	golang.org/x/mod v0.41.0 // a test holds the tree to the rules by which the go command fetches modules
 	golang.org/x/sys v0.49.0 // memfd_secret, mlock, madvise and prctl
+	golang.org/x/text v0.43.0 // files in encodings other than UTF-8
 	pgregory.net/rapid v1.3.0 // property tests that shrink what fails
 )
 
@@ -63,11 +65,15 @@ require (
 	github.com/prometheus/client_model v0.6.3 // indirect
 	github.com/prometheus/common v0.72.0 // indirect
 	github.com/prometheus/procfs v0.22.0 // indirect
+	github.com/richardlehane/mscfb v1.0.9 // indirect
+	github.com/richardlehane/msoleps v1.0.6 // indirect
 	github.com/santhosh-tekuri/jsonschema/v6 v6.0.3 // indirect
 	github.com/sean-/seed v0.0.0-20170313163322-e2103e2c3529 // indirect
 	github.com/spf13/pflag v1.0.9 // indirect
-	golang.org/x/net v0.60.0 // indirect
-	golang.org/x/text v0.43.0 // indirect
+	github.com/tiendc/go-deepcopy v1.7.2 // indirect
+	github.com/xuri/efp v0.0.3-0.20260924042702-217b81952dec // indirect
+	github.com/xuri/nfp v0.0.2-0.20250530014748-2ddeb826f9a9 // indirect
+	golang.org/x/net v0.62.0 // indirect
 	golang.org/x/tools v0.51.0 // indirect
 	google.golang.org/protobuf v1.36.12 // indirect
 )

@@ -122,7 +122,7 @@ func (a *app) initConfig(f *initFlags, file *nodefile.File) (node.InitConfig, er
 		faults = append(faults, errors.New("--print-secrets and --custodian: shares go to one place or the other, not to both"))
 	}
 	if f.schema != "" {
-		text, err := a.input(f.schema, "schema")
+		text, err := a.readSchema(f.schema)
 		if err == nil {
 			cfg.Schema, err = node.ParseSchema(text)
 		}

@@ -1,9 +1,7 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/vbauerster/mpb/v8"
@@ -14,13 +12,14 @@ import (
 )
 
 // progress shows how far an import is, on a terminal only. stop removes it.
-func (a *app) progress(imp *importer.Importer, size int64) (stop func()) {
+func (a *app) progress(imp *importer.Importer, file *rows.File) (stop func()) {
 	if !isTerminal(a.err) {
 		return func() {}
 	}
+	_, size := file.Progress()
 	began := time.Now()
 	rate := func(decor.Statistics) string {
-		n, _ := imp.Progress()
+		n := imp.Progress()
 		return fmt.Sprintf("%d rows  %.0f/s  ", n, float64(n)/max(time.Since(began).Seconds(), 0.001))
 	}
 	bars := mpb.New(mpb.WithOutput(a.err), mpb.WithWidth(40), mpb.WithRefreshRate(200*time.Millisecond))
@@ -39,7 +38,7 @@ func (a *app) progress(imp *importer.Importer, size int64) (stop func()) {
 		for {
 			select {
 			case <-tick.C:
-				_, bytes := imp.Progress()
+				bytes, _ := file.Progress()
 				bar.SetCurrent(min(bytes, max(size-1, 0)))
 			case <-done:
 				bar.Abort(true)
@@ -52,10 +51,6 @@ func (a *app) progress(imp *importer.Importer, size int64) (stop func()) {
 		<-finished
 		bars.Wait()
 	}
-}
-
-func sortFaults(faults []rows.Fault) {
-	slices.SortFunc(faults, func(a, b rows.Fault) int { return cmp.Compare(a.Line, b.Line) })
 }
 
 // catchingUp shows how many groups of a dev process tolerate the loss of a

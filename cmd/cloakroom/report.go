@@ -97,7 +97,10 @@ var hints = []struct {
 }{
 	{cloakroom.ErrOutcomeUnknown, "It may or may not have been done: check the current state, and repeat the command if necessary. Repeating is safe for erase, import --key, and all nodes and principals commands."},
 	{errNoDev, "Is it running, with more than one node? Start it with `cloakroom dev --nodes 3`. If its first node is not at that port, name its address with --addr, or the socket with --control."},
-	{importer.ErrRejected, "Correct the rows and import the file again; with --key, rows that are already imported are skipped."},
+	{importer.ErrRejected, "Correct the rows and import the file again; with --key, rows that are already imported are skipped. --skip-bad-values imports a person without their bad values."},
+	{importer.ErrUntied, "The people are stored. Correct their sources; with --key, the same command then ties them."},
+	{importer.ErrLost, "Nothing was imported. Check that --addr is the right cluster. After a loss, add --restore to put the people back under their pseudonyms. If they have expired or were erased, add --trust-map."},
+	{importer.ErrResaved, "Nothing was imported, because people would get a second pseudonym. Use the original files. If the similar keys really are different people, add --trust-map."},
 	{importer.ErrStrict, "Correct the row and import the file again, or leave --strict out to import the good rows."},
 	{cloakroom.ErrUnauthenticated, "Name the file with your token: --token-file FILE or CLOAKROOM_TOKEN_FILE."},
 	{cloakroom.ErrPurpose, "Name a purpose that your grant covers: --purpose."},

@@ -10,11 +10,13 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
 	"cloakroom"
 	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/charset"
 )
 
 func (a *app) deposit() *cobra.Command {
@@ -92,6 +94,9 @@ func (a *app) runDeposit(c *cobra.Command, args []string, source *client.Source,
 	if err != nil {
 		return err
 	}
+	if text = charset.Decode(text); !utf8.Valid(text) {
+		return usagef("the fields are not UTF-8")
+	}
 	if json.Unmarshal(text, &s.Fields) != nil || len(s.Fields) == 0 {
 		return usagef("the fields are not a JSON object such as {\"display_name\":\"…\"}")
 	}
@@ -139,7 +144,7 @@ func (a *app) ids(args []string) ([]cloakroom.Pseudonym, error) {
 		if err != nil {
 			return nil, err
 		}
-		args = strings.Fields(string(text))
+		args = strings.Fields(string(charset.Decode(text)))
 	}
 	if len(args) == 0 {
 		return nil, usagef("no id given")

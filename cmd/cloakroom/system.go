@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -80,88 +79,6 @@ func (a *app) printShards(document json.RawMessage) error {
 		return cloakroom.ErrSealed
 	}
 	return printJSON(a.out, part)
-}
-
-func (a *app) schema() *cobra.Command {
-	show := &cobra.Command{
-		Use:   "show",
-		Short: "Show the declared fields and their rules",
-		Long: `Show prints the declared fields. With --json it prints the document that
-schema apply takes.`,
-		Args: cobra.NoArgs,
-		RunE: a.runSchemaShow,
-	}
-	apply := &cobra.Command{
-		Use:   "apply FILE",
-		Short: "Replace the schema with a JSON document",
-		Long: `Apply puts the schema in FILE (- for standard input) in force. Start from the
-output of schema show --json. A field that you leave out is retired.`,
-		Args: wantArgs(1, "want the file with the schema, - for standard input"),
-		RunE: a.runSchemaApply,
-	}
-	return group(&cobra.Command{Use: "schema", Short: "Show or change the declared fields"}, a.jsonFlag(show), a.jsonFlag(apply))
-}
-
-func (a *app) runSchemaShow(c *cobra.Command, _ []string) error {
-	server, err := a.client()
-	if err != nil {
-		return err
-	}
-	defer server.Close()
-	document, err := server.SchemaJSON(c.Context())
-	if err != nil {
-		return err
-	}
-	return a.printSchema(document)
-}
-
-func (a *app) runSchemaApply(c *cobra.Command, args []string) error {
-	document, err := a.input(args[0], "schema")
-	if err != nil {
-		return err
-	}
-	if !json.Valid(document) {
-		return usagef("the schema is not valid JSON")
-	}
-	server, err := a.client()
-	if err != nil {
-		return err
-	}
-	defer server.Close()
-	document, err = server.SetSchema(c.Context(), document)
-	if err != nil {
-		return err
-	}
-	return a.printSchema(document)
-}
-
-func (a *app) printSchema(document json.RawMessage) error {
-	if a.json {
-		return printJSON(a.out, document)
-	}
-	var schema struct {
-		Epoch  uint32
-		Fields []struct {
-			Number       int
-			Name, Type   string
-			Purposes     []string
-			MaxRetention string `json:"max_retention"`
-			Retired      bool
-		}
-	}
-	if json.Unmarshal(document, &schema) != nil {
-		return fmt.Errorf("read schema: the answer is not what the API promises: is this a Cloakroom server?")
-	}
-	rows := [][]string{{"number", "name", "type", "max retention", "purposes", ""}}
-	for _, f := range schema.Fields {
-		retired := ""
-		if f.Retired {
-			retired = "retired"
-		}
-		rows = append(rows, []string{fmt.Sprint(f.Number), f.Name, f.Type, f.MaxRetention, strings.Join(f.Purposes, ", "), retired})
-	}
-	fmt.Fprintf(a.out, "schema epoch %d\n", schema.Epoch)
-	return table(a.out, rows)
 }
 
 func (a *app) version() *cobra.Command {

@@ -60,11 +60,14 @@ var plan = map[string][]string{
 	"bench/replicas":    {"", "cluster", "cluster/*", "node/record", "securemem", "securemem/keyring"}, // three nodes without their front doors
 	"cmd/cloakroom":     {"", "node", "node/audit", "client", "bench", "internal/people", "internal/sysapi", "internal/problem", "cmd/cloakroom/*"},
 
-	"cmd/cloakroom/nodefile": {""},
+	"cmd/cloakroom/nodefile": {"", "cmd/cloakroom/charset"},
 	"securemem/recovery":     {"", "securemem", "securemem/hybrid", "internal/collector"},
 
-	"cmd/cloakroom/rows":     {""},
-	"cmd/cloakroom/importer": {"", "client", "cmd/cloakroom/rows"},
+	"cmd/cloakroom/charset":  {},
+	"cmd/cloakroom/values":   {},
+	"cmd/cloakroom/rows":     {"", "cmd/cloakroom/charset"},
+	"cmd/cloakroom/importer": {"", "client", "cmd/cloakroom/rows", "cmd/cloakroom/values", "internal/jsonscan"},
+	"cmd/cloakroom/exporter": {"", "client", "cmd/cloakroom/rows", "cmd/cloakroom/charset"},
 
 	"internal/described": {},
 	"internal/history":   {},
@@ -153,19 +156,21 @@ var owners = map[string][]string{
 	"github.com/cloudflare/circl":              {"securemem/recovery"},
 	"github.com/dgraph-io/ristretto/v2":        {"node/subjects"},
 	"github.com/getkin/kin-openapi":            {"internal/described", "internal/surface"},
-	"github.com/go-json-experiment/json":       {"node/subjects", "node/api", "node/operator", "node/record", "client", "cmd/cloakroom/rows"},
+	"github.com/go-json-experiment/json":       {"node/subjects", "node/api", "node/operator", "node/record", "client", "cmd/cloakroom", "cmd/cloakroom/rows"},
 	"github.com/goccy/go-yaml":                 {"cmd/cloakroom/nodefile"},
 	"github.com/hashicorp/go-hclog":            {"cluster/replica", "bench/bareraft"},
 	"github.com/hashicorp/memberlist":          {"cluster/gossip"}, // hints, and nobody else is to take them for more
 	"github.com/KimMachineGun/automemlimit":    {"node"},
 	"github.com/hashicorp/raft":                {"cluster/replica", "cluster/wal", "bench/bareraft"}, // nobody else knows how replicas agree, and what they keep; the third is what they are measured against
-	"github.com/nyaruka/phonenumbers":          {"client", "cmd/cloakroom"},
+	"github.com/nyaruka/phonenumbers":          {"cmd/cloakroom/values"},
 	"github.com/prometheus/client_golang":      {"node/metrics", "cmd/cloakroom"},
 	"github.com/rogpeppe/go-internal":          {"test"},
 	"github.com/santhosh-tekuri/jsonschema/v6": {"client", "cmd/cloakroom"},
 	"github.com/spf13/cobra":                   {"cmd/cloakroom"},
 	"github.com/spf13/pflag":                   {"cmd/cloakroom"},
 	"github.com/vbauerster/mpb/v8":             {"cmd/cloakroom", "bench"},
+	"github.com/xuri/excelize/v2":              {"cmd/cloakroom/rows"},
+	"golang.org/x/text":                        {"cmd/cloakroom/charset", "cmd/cloakroom/rows", "cmd/cloakroom/values"},
 	"go.uber.org/goleak":                       {"test"},
 	"golang.org/x/crypto":                      {"securemem", "node/record", "securemem/keyring"},
 	"golang.org/x/mod":                         {"test"},

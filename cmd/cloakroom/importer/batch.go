@@ -1,7 +1,9 @@
 package importer
 
 import (
-	"fmt"
+	"encoding/json"
+	"maps"
+	"slices"
 	"unicode/utf8"
 
 	"cloakroom"
@@ -15,26 +17,42 @@ const (
 
 // batch is a request body in the making. Its memory is used again.
 type batch struct {
-	body  []byte // bodyOpen, items with commas between, bodyClose once sealed
-	items []item
-	keys  []byte // of all items, one after the other
-	bytes int64  // of the file that it stands for
+	body   []byte // bodyOpen, items with commas between, bodyClose once sealed
+	items  []item
+	keys   []byte // of all items, one after the other
+	ties   []item // stored people who have yet to get their source
+	edited bool   // body has replacements of items at its end
 }
 
 // item is where one row stands in a batch.
 type item struct {
 	line         int
-	from, to     int // in body
-	keyFrom, key int // in keys
+	from, to     int                 // in body
+	keyFrom, key int                 // in keys
+	id           cloakroom.Pseudonym // zero if the server draws it
+	inMap        bool
 	settled      bool
+	needs        needs
+	subject      string       // of the source, or ""
+	leftOut      []rows.Fault // bad values, to be reported when the person is stored
 }
 
-func (b *batch) reset() { b.body, b.items, b.keys = b.body[:0], b.items[:0], b.keys[:0] }
+// needs is what a grant must cover for an item.
+type needs struct {
+	fields uint64 // a bit for each position in Config.Fields
+	domain uint64 // hash of the row's own domain, or 0
+}
+
+func (b *batch) reset() {
+	*b = batch{body: b.body[:0], items: b.items[:0], keys: b.keys[:0], ties: b.ties[:0]}
+}
+
+func (b *batch) rows() int { return len(b.items) + len(b.ties) }
 
 // assemble returns the body with these items of b, which is b's own when they
 // are all of them, else made in scratch.
 func (b *batch) assemble(items []item, scratch []byte) (body, newScratch []byte) {
-	if len(items) == len(b.items) {
+	if len(items) == len(b.items) && !b.edited {
 		return append(b.body, bodyClose...), scratch
 	}
 	body = append(scratch[:0], bodyOpen...)
@@ -48,92 +66,40 @@ func (b *batch) assemble(items []item, scratch []byte) (body, newScratch []byte)
 	return body, body
 }
 
-// admit appends a row to the batch, or says why not. A row whose key is in
-// the journal already is counted and left out.
-func (imp *Importer) admit(row *rows.Row, b *batch) *rows.Fault {
-	id, skip, reason := imp.name(row.Key)
-	switch {
-	case reason != "":
-		return &rows.Fault{Line: row.Line, Column: imp.cfg.Key, Reason: reason}
-	case skip:
-		imp.skipped.Add(1)
-		return nil
-	}
+// appendItem appends a converted row as {"id":…,"fields":{…}}.
+func (imp *Importer) appendItem(row *rows.Row, it *item, b *batch) {
+	body := append(b.body, ',')
 	if len(b.items) == 0 {
-		b.body = append(b.body[:0], bodyOpen...)
+		body = append(body[:0], bodyOpen...)
 	}
-	before := len(b.body)
-	if len(b.items) > 0 {
-		b.body = append(b.body, ',')
-	}
-	from := len(b.body)
-	if fault := imp.appendItem(row, id, b); fault != nil {
-		b.body = b.body[:before]
-		return fault
-	}
-	keyFrom := len(b.keys)
-	if imp.cfg.Journal != nil {
-		b.keys = append(b.keys, row.Key...)
-	}
-	b.items = append(b.items, item{line: row.Line, from: from, to: len(b.body), keyFrom: keyFrom, key: len(b.keys)})
-	if imp.cfg.Key != "" {
-		imp.seen[id] = struct{}{}
-	}
-	return nil
-}
-
-// name returns the pseudonym of a row, whether the row is done already, and
-// why its key can't be taken.
-func (imp *Importer) name(key []byte) (id cloakroom.Pseudonym, done bool, reason string) {
-	switch {
-	case imp.cfg.Key == "":
-		return id, false, ""
-	case imp.cfg.Journal != nil:
-		if reason := faultOfKey(key); reason != "" {
-			return id, false, reason
-		}
-		id, done = imp.cfg.Journal.name(key)
-	default:
-		var err error
-		if id, err = cloakroom.ParsePseudonym(key); err != nil {
-			return id, false, err.Error()
-		}
-	}
-	if _, again := imp.seen[id]; again {
-		return id, false, "an earlier row has the same value"
-	}
-	return id, done, ""
-}
-
-// appendItem appends {"id":…,"fields":{…}}.
-func (imp *Importer) appendItem(row *rows.Row, id cloakroom.Pseudonym, b *batch) *rows.Fault {
-	body := append(b.body, '{')
+	it.from = len(body)
+	body = append(body, '{')
 	if imp.cfg.Key != "" {
 		body = append(body, `"id":"`...)
-		body = id.AppendText(body)
+		body = it.id.AppendText(body)
 		body = append(body, `",`...)
 	}
 	body = imp.appendMember(body, `"domain":`, row.Domain, imp.cfg.Domain)
 	body = imp.appendMember(body, `"ttl":`, row.TTL, imp.cfg.TTL)
 	body = append(body, `"fields":{`...)
-	total := 0
-	for i := range row.Cells {
-		cell := &row.Cells[i]
+	for i, cell := range row.Cells {
 		if i > 0 {
 			body = append(body, ',')
 		}
-		body = append(body, imp.names[cell.Field]...)
-		var reason string
-		if body, reason = imp.appendValue(body, cell); reason != "" {
-			return &rows.Fault{Line: row.Line, Column: imp.cfg.Fields[cell.Field].Column, Reason: reason}
+		if body = append(body, imp.names[cell.Field]...); cell.Raw {
+			body = append(body, cell.Value...)
+		} else {
+			body = appendQuoted(body, cell.Value)
 		}
-		total += len(cell.Value)
+		it.needs.fields |= 1 << cell.Field
 	}
-	if total > cloakroom.MaxSubjectBytes {
-		return &rows.Fault{Line: row.Line, Reason: fmt.Sprintf("the values have more than %d bytes together", cloakroom.MaxSubjectBytes)}
+	if row.Domain != nil {
+		it.needs.domain = imp.hasher.sum(row.Domain)[1]
 	}
-	b.body = append(body, `}}`...)
-	return nil
+	it.keyFrom, it.leftOut = len(b.keys), append(it.leftOut, row.Bad...)
+	b.body, b.keys = append(body, `}}`...), append(b.keys, row.Key...)
+	it.to, it.key = len(b.body), len(b.keys)
+	b.items = append(b.items, *it)
 }
 
 // appendMember appends the row's own JSON string, or the one for all rows.
@@ -149,24 +115,26 @@ func (imp *Importer) appendMember(body []byte, name string, own []byte, forAll s
 	return append(body, ',')
 }
 
-// appendValue appends one value as JSON, or says why it can't.
-func (imp *Importer) appendValue(body []byte, cell *rows.Cell) (_ []byte, reason string) {
-	field := &imp.cfg.Fields[cell.Field]
-	if cell.Raw {
-		return append(body, cell.Value...), ""
-	}
-	value := cell.Value
-	if field.Normalize != nil {
-		var ok bool
-		if imp.text, ok = field.Normalize(imp.text[:0], value); !ok {
-			return body, "not a phone number of the region given"
+// appendObject appends a JSON object without changing a byte of its values.
+func appendObject(dst []byte, members map[string]json.RawMessage) []byte {
+	dst = append(dst, '{')
+	for i, name := range slices.Sorted(maps.Keys(members)) {
+		if i > 0 {
+			dst = append(dst, ',')
 		}
-		value = imp.text
+		dst = append(append(appendQuoted(dst, []byte(name)), ':'), members[name]...)
 	}
-	if field.MaxBytes > 0 && len(value) > field.MaxBytes {
-		return body, fmt.Sprintf("longer than %d bytes", field.MaxBytes)
+	return append(dst, '}')
+}
+
+// ttlOf returns a row's ttl for the fields that are kept.
+func ttlOf(ttl []byte, kept func(field string) bool) []byte {
+	var each map[string]json.RawMessage
+	if json.Unmarshal(ttl, &each) != nil {
+		return ttl // one duration for all
 	}
-	return appendQuoted(body, value), ""
+	maps.DeleteFunc(each, func(field string, _ json.RawMessage) bool { return !kept(field) })
+	return appendObject(nil, each)
 }
 
 // appendQuoted appends a JSON string. text is valid UTF-8.

@@ -39,7 +39,7 @@ func FuzzCell(f *testing.F) {
 		if faultOfKey([]byte(key)) != "" {
 			t.Skip()
 		}
-		line := append(appendCell(nil, []byte(key)), ",x\n"...)
+		line := append(rows.AppendCell(nil, []byte(key)), ",x\n"...)
 		csv, err := rows.NewCSV(io.MultiReader(strings.NewReader("a,b\n"), bytes.NewReader(line)), ',')
 		if err != nil {
 			t.Fatal(err)
@@ -53,7 +53,7 @@ func FuzzCell(f *testing.F) {
 }
 
 // sink takes every batch immediately.
-type sink struct{}
+type sink struct{ Server }
 
 func (sink) DepositBatchJSON(_ context.Context, _ string, _ []byte, n int, each func(int, client.Deposited)) error {
 	for i := range n {
@@ -76,9 +76,11 @@ func BenchmarkImport(b *testing.B) {
 		b.Run("key="+key, func(b *testing.B) {
 			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
-				cfg := Config{Server: sink{}, Key: key, Out: io.Discard, Open: func() (rows.Source, error) {
-					return rows.OpenCSV(bytes.NewReader(file.Bytes()), rows.Config{Fields: names, JSON: make([]bool, 3), Key: key, IgnoreUnknown: true})
-				}}
+				opened, err := rows.Open(bytes.NewReader(file.Bytes()), rows.Config{Fields: names, JSON: make([]bool, 3), Key: key, IgnoreUnknown: true})
+				if err != nil {
+					b.Fatal(err)
+				}
+				cfg := Config{Server: sink{}, Key: key, Out: io.Discard, File: opened}
 				for _, name := range names {
 					cfg.Fields = append(cfg.Fields, Field{Name: name, Column: name, MaxBytes: 4096})
 				}

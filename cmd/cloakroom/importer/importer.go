@@ -11,8 +11,10 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -24,38 +26,44 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/cmd/cloakroom/values"
 	"cloakroom/internal/wait"
 )
 
-// Depositor sends one batch; *client.Client does.
-type Depositor interface {
+// Server is what an import needs of *client.Client.
+type Server interface {
+	Resolve(context.Context, []cloakroom.Pseudonym, client.Query) (*client.Resolved, error)
+	FilesReceipt(context.Context, cloakroom.Pseudonym) (json.RawMessage, int, error)
+	TieSource(context.Context, cloakroom.Pseudonym, client.Source) (client.Deposited, error)
 	DepositBatchJSON(ctx context.Context, idempotencyKey string, body []byte, n int, each func(i int, d client.Deposited)) error
 }
 
 // Field is one field of the schema, as far as an import cares.
 type Field struct {
 	Name     string
-	Column   string // what the file calls it
-	MaxBytes int    // of a value; 0: the server decides
-	// Normalize, if set, appends what is to be stored for a value to dst, or
-	// says false when the value is none.
-	Normalize func(dst, value []byte) ([]byte, bool)
+	Column   string           // what the file calls it
+	MaxBytes int              // of a value; 0: the server decides
+	Convert  values.Converter // or nil
 }
 
-// Config says what to import and how. Server, Open and Fields must be set.
+// Config says what to import and how. Server, File and Fields must be set.
 type Config struct {
-	Server Depositor
-	// Open returns the rows from the beginning; a strict import opens twice.
-	Open   func() (rows.Source, error)
+	Server Server
+	File   *rows.File
 	Fields []Field
 	// Key is the column that names a row, for messages. With Journal it is a
 	// key, without it is the pseudonym. "" lets the server draw pseudonyms.
 	Key     string
 	Journal *Journal
+	// Restore deposits the people of the map whom the cluster does not have.
+	Restore bool
+	// TrustMap skips the comparison of the map with the file and the cluster.
+	TrustMap bool
 	// Out gets line,pseudonym of every deposited row when Key is "".
 	Out io.Writer
 
 	Domain, TTL string // of every row that brings none; "" leaves them out
+	Issuer      string // of the sources in the file
 
 	BatchRows  int // 2000, at most cloakroom.MaxBatchSubjects
 	BatchBytes int // of a body, 448 KiB; halved when the server says 413
@@ -67,6 +75,12 @@ type Config struct {
 	// Reject gets every row that is not taken, one at a time, in no
 	// particular order.
 	Reject func(rows.Fault)
+	// SkipBadValues stores a person without their bad values. LeaveOut gets
+	// those, never at the same time as Reject.
+	SkipBadValues bool
+	LeaveOut      func(rows.Fault)
+	// Note gets warnings about the map.
+	Note func(text string)
 
 	Rand  io.Reader
 	Sleep func(ctx context.Context, d time.Duration) error
@@ -79,6 +93,12 @@ type Summary struct {
 	Skipped   int64 `json:"skipped"` // their key stood in the map already
 	Rejected  int64 `json:"rejected"`
 	Unknown   int64 `json:"unknown"` // neither acknowledged nor refused when it stopped
+
+	Restored int64 `json:"restored,omitempty"` // deposited under the pseudonym of the map
+	Erased   int64 `json:"erased,omitempty"`   // not restored, because they were erased
+	LeftOut  int64 `json:"left_out,omitempty"` // values, not rows
+	Tied     int64 `json:"tied,omitempty"`
+	Untied   int64 `json:"untied,omitempty"` // the server refused their source
 }
 
 // ErrRejected means that the import is complete but for rejected rows.
@@ -89,27 +109,28 @@ var ErrStrict = errors.New("a row was rejected and the import is strict")
 
 // Importer is one import.
 type Importer struct {
-	cfg   Config
-	names [][]byte // `"display_name":` for every field
-	seen  map[cloakroom.Pseudonym]struct{}
-	text  []byte // normalized value
+	cfg    Config
+	names  [][]byte // `"display_name":` for every field
+	hasher hasher
+	seen   digestSet // keys of the rows so far
+	met    int       // how many of them the map has
 
 	limit  atomic.Int64 // present size of a body
 	failed context.CancelCauseFunc
 
 	read, deposited, skipped, rejected, sent atomic.Int64
-	bytes                                    atomic.Int64
+	restored, erased, leftOut, tied, untied  atomic.Int64
 	begun                                    atomic.Bool // something was sent
 
-	rejectMu sync.Mutex // of Config.Reject
+	rejectMu sync.Mutex // of Config.Reject and Config.LeaveOut
 	outMu    sync.Mutex // of Config.Out
 }
 
 // New checks the configuration.
 func New(cfg Config) (*Importer, error) {
-	cfg.BatchRows = cmpOr(cfg.BatchRows, 2000)
-	cfg.BatchBytes = cmpOr(cfg.BatchBytes, 448<<10)
-	cfg.Parallel = cmpOr(cfg.Parallel, 4)
+	cfg.BatchRows = cmp.Or(cfg.BatchRows, 2000)
+	cfg.BatchBytes = cmp.Or(cfg.BatchBytes, 448<<10)
+	cfg.Parallel = cmp.Or(cfg.Parallel, 4)
 	if cfg.Rand == nil {
 		cfg.Rand = rand.Reader
 	}
@@ -119,8 +140,17 @@ func New(cfg Config) (*Importer, error) {
 	if cfg.Reject == nil {
 		cfg.Reject = func(rows.Fault) {}
 	}
+	if cfg.LeaveOut == nil {
+		cfg.LeaveOut = func(rows.Fault) {}
+	}
+	if cfg.Note == nil {
+		cfg.Note = func(string) {}
+	}
 	var faults []error
-	if cfg.Server == nil || cfg.Open == nil || len(cfg.Fields) == 0 {
+	if cfg.Restore && cfg.Journal == nil {
+		faults = append(faults, errors.New("a restore needs a map"))
+	}
+	if cfg.Server == nil || cfg.File == nil || len(cfg.Fields) == 0 {
 		faults = append(faults, errors.New("server, file and fields must be given"))
 	}
 	if cfg.BatchRows < 1 || cfg.BatchRows > cloakroom.MaxBatchSubjects {
@@ -132,7 +162,7 @@ func New(cfg Config) (*Importer, error) {
 	if err := errors.Join(faults...); err != nil {
 		return nil, fmt.Errorf("configure import: %w", err)
 	}
-	imp := &Importer{cfg: cfg}
+	imp := &Importer{cfg: cfg, hasher: newHasher()}
 	imp.limit.Store(int64(cfg.BatchBytes))
 	for _, f := range cfg.Fields {
 		imp.names = append(imp.names, append(appendQuoted(nil, []byte(f.Name)), ':'))
@@ -140,17 +170,9 @@ func New(cfg Config) (*Importer, error) {
 	return imp, nil
 }
 
-func cmpOr(n, otherwise int) int {
-	if n == 0 {
-		return otherwise
-	}
-	return n
-}
-
-// Progress returns how many rows and how many bytes of the file are dealt
-// with. It may be called while Run runs.
-func (imp *Importer) Progress() (rows, bytes int64) {
-	return imp.deposited.Load() + imp.skipped.Load() + imp.rejected.Load(), imp.bytes.Load()
+// Progress returns how many rows are dealt with. It may be called while Run runs.
+func (imp *Importer) Progress() int64 {
+	return imp.deposited.Load() + imp.skipped.Load() + imp.rejected.Load() + imp.erased.Load()
 }
 
 // Run imports. When ctx ends it sends nothing new and waits for what is in
@@ -166,11 +188,17 @@ func (imp *Importer) Run(ctx context.Context) (Summary, error) {
 	err := imp.run(ctx)
 	summary := Summary{
 		Read: imp.read.Load(), Deposited: imp.deposited.Load(), Skipped: imp.skipped.Load(), Rejected: imp.rejected.Load(),
+		Restored: imp.restored.Load(), Erased: imp.erased.Load(), LeftOut: imp.leftOut.Load(), Tied: imp.tied.Load(), Untied: imp.untied.Load(),
 	}
 	summary.Unknown = imp.sent.Load()
 	complete := err == nil
 	if err == nil && summary.Rejected > 0 {
 		err = ErrRejected
+	} else if err == nil && summary.Untied > 0 {
+		err = ErrUntied
+	}
+	if complete && imp.cfg.Restore && imp.met < len(imp.cfg.Journal.done) {
+		imp.cfg.Note(fmt.Sprintf("%d people of the map are not in the file, so this run could not restore them.", len(imp.cfg.Journal.done)-imp.met))
 	}
 	if imp.cfg.Journal != nil {
 		unused := !imp.begun.Load() && !imp.cfg.Journal.resumed
@@ -182,12 +210,15 @@ func (imp *Importer) Run(ctx context.Context) (Summary, error) {
 }
 
 func (imp *Importer) run(ctx context.Context) error {
+	if err := imp.checkMap(ctx); err != nil {
+		return err
+	}
 	if imp.cfg.Strict {
 		if err := imp.rehearse(ctx); err != nil {
 			return err
 		}
 	}
-	source, err := imp.cfg.Open()
+	source, err := imp.cfg.File.Rows()
 	if err != nil {
 		return err
 	}
@@ -218,7 +249,7 @@ func (imp *Importer) run(ctx context.Context) error {
 
 // rehearse reads the whole file as a strict import does before it writes.
 func (imp *Importer) rehearse(ctx context.Context) error {
-	source, err := imp.cfg.Open()
+	source, err := imp.cfg.File.Rows()
 	if err != nil {
 		return err
 	}
@@ -248,26 +279,16 @@ func (imp *Importer) rehearse(ctx context.Context) error {
 }
 
 // forgetKeys starts looking for repeated keys from the beginning.
-func (imp *Importer) forgetKeys() { imp.seen = map[cloakroom.Pseudonym]struct{}{} }
+func (imp *Importer) forgetKeys() { imp.seen, imp.met = digestSet{}, 0 }
 
 // readAll cuts the rows into batches and hands them to the senders.
 func (imp *Importer) readAll(ctx context.Context, source rows.Source, free, work chan *batch) error {
 	var row rows.Row
 	b := <-free
-	from := source.Offset()
 	for n := 0; ; n++ {
-		before := len(b.items)
 		err := imp.next(source, &row, b)
-		if err != nil && err != io.EOF {
-			return err
-		}
-		if len(b.items) == 0 && (n%1024 == 0 || err == io.EOF) {
-			imp.bytes.Add(source.Offset() - from)
-			from = source.Offset()
-		}
-		full := len(b.items) >= imp.cfg.BatchRows || int64(len(b.body)) >= imp.limit.Load()*15/16
-		if full && len(b.items) > before || err == io.EOF && len(b.items) > 0 {
-			b.bytes, from = source.Offset()-from, source.Offset()
+		full := b.rows() >= imp.cfg.BatchRows || int64(len(b.body)) >= imp.limit.Load()*15/16
+		if (full || err != nil) && b.rows() > 0 {
 			select {
 			case work <- b:
 			case <-ctx.Done():
@@ -279,6 +300,9 @@ func (imp *Importer) readAll(ctx context.Context, source rows.Source, free, work
 		if err == io.EOF || n%256 == 0 && ctx.Err() != nil {
 			return nil
 		}
+		if err != nil {
+			return err
+		}
 	}
 }
 
@@ -287,14 +311,11 @@ func (imp *Importer) readAll(ctx context.Context, source rows.Source, free, work
 func (imp *Importer) next(source rows.Source, row *rows.Row, b *batch) error {
 	err := source.Next(row)
 	fault, bad := err.(*rows.Fault)
-	switch {
-	case err == nil:
-		fault = imp.admit(row, b)
-	case !bad:
+	if err != nil && !bad {
 		return err
 	}
 	imp.read.Add(1)
-	if fault != nil {
+	if fault = imp.admit(row, fault, b); fault != nil {
 		imp.reject(*fault)
 	}
 	return nil
@@ -303,14 +324,23 @@ func (imp *Importer) next(source rows.Source, row *rows.Row, b *batch) error {
 // reject reports a row that is not taken.
 func (imp *Importer) reject(fault rows.Fault) {
 	imp.rejected.Add(1)
+	imp.tell(imp.cfg.Reject, fault)
+}
+
+func (imp *Importer) tell(to func(rows.Fault), fault rows.Fault) {
 	imp.rejectMu.Lock()
 	defer imp.rejectMu.Unlock()
-	imp.cfg.Reject(fault)
+	to(fault)
+}
+
+// field returns the position of a field, or -1.
+func (imp *Importer) field(name string) int {
+	return slices.IndexFunc(imp.cfg.Fields, func(f Field) bool { return f.Name == name })
 }
 
 // column returns what the file calls a field.
 func (imp *Importer) column(field string) string {
-	i := slices.IndexFunc(imp.cfg.Fields, func(f Field) bool { return f.Name == field })
+	i := imp.field(field)
 	if i < 0 {
 		return ""
 	}

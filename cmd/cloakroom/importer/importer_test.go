@@ -61,12 +61,14 @@ func (b *bench) run(ctx context.Context, file, key string) (importer.Summary, er
 	b.rejected = nil
 	b.out.Reset()
 	mode, column, _ := strings.Cut(key, " ")
+	opened, err := rows.Open(strings.NewReader(file), rows.Config{Fields: []string{"display_name", "birth_date"}, JSON: make([]bool, 2), Key: column, IgnoreUnknown: column == ""})
+	if err != nil {
+		b.t.Fatal(err)
+	}
 	cfg := importer.Config{
 		Server: b.client, Key: column, Out: &b.out, BatchRows: 10, Parallel: 2, Sleep: noWait,
 		Fields: []importer.Field{{Name: "display_name", Column: "display_name"}, {Name: "birth_date", Column: "birth_date", MaxBytes: 40}},
-		Open: func() (rows.Source, error) {
-			return rows.OpenCSV(strings.NewReader(file), rows.Config{Fields: []string{"display_name", "birth_date"}, JSON: make([]bool, 2), Key: column, IgnoreUnknown: column == ""})
-		},
+		File:   opened,
 		Reject: func(f rows.Fault) { b.rejected = append(b.rejected, f.Error()) },
 	}
 	if mode == "key" {
@@ -167,7 +169,7 @@ func TestSecondRunChangesNothing(t *testing.T) {
 	if want := (importer.Summary{Read: 35, Skipped: 35}); err != nil || summary != want {
 		t.Fatalf("second run: %+v, %v", summary, err)
 	}
-	if n := len(b.server.Requests()); n != requests || read(t, b.mapPath) != before || b.seed() {
+	if n := len(b.server.Requests()); n != requests+1 || b.server.Requests()[requests].Path != "/v1/resolve" || read(t, b.mapPath) != before || b.seed() {
 		t.Errorf("the second run sent %d requests, or changed the map", n-requests)
 	}
 	summary, err = b.run(t.Context(), people(37), "key no")

@@ -9,9 +9,11 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"math"
 	"os"
 	"sync"
 	"syscall"
+	"unicode/utf8"
 
 	"cloakroom"
 	"cloakroom/cmd/cloakroom/rows"
@@ -29,21 +31,19 @@ import (
 // and the pseudonyms are as good as random to anyone without the map.
 type Journal struct {
 	path    string
+	column  string
 	file    *os.File
 	resumed bool // the seed is that of an earlier run
 	mac     hash.Hash
-	done    map[cloakroom.Pseudonym]struct{} // :: named as by this seed
+	hasher  hasher
+	done    map[digest]cloakroom.Pseudonym // the map when it was opened
 	sum     [sha256.Size]byte
 
 	mu  sync.Mutex
 	out *bufio.Writer
 }
 
-const (
-	seedSuffix  = ".unfinished"
-	pseudonym   = "pseudonym" // second column of a map
-	maxKeyBytes = 1024
-)
+const seedSuffix = ".unfinished"
 
 // OpenJournal opens or creates the map at path, for the key column named. It
 // takes up an unfinished import, and refuses a map of another column and one
@@ -61,8 +61,8 @@ func openJournal(path, column string, random io.Reader) (*Journal, error) {
 	if err != nil {
 		return nil, err
 	}
-	j := &Journal{path: path, file: file, done: map[cloakroom.Pseudonym]struct{}{}}
-	if err := j.start(column, random); err != nil {
+	j := &Journal{path: path, file: file, column: column, hasher: newHasher(), done: map[digest]cloakroom.Pseudonym{}}
+	if err := j.start(random); err != nil {
 		file.Close()
 		return nil, err
 	}
@@ -70,50 +70,80 @@ func openJournal(path, column string, random io.Reader) (*Journal, error) {
 	return j, nil
 }
 
-func (j *Journal) start(column string, random io.Reader) error {
+func (j *Journal) start(random io.Reader) error {
 	if err := syscall.Flock(int(j.file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		return errors.New("another import is writing it: wait for that one")
+	}
+	// The map comes first, so that a refused one leaves no seed behind.
+	_, err := os.Stat(j.path + seedSuffix)
+	j.resumed = err == nil
+	good, err := j.each(j.remember)
+	if err != nil {
+		return err
 	}
 	seed, resumed, err := loadSeed(j.path+seedSuffix, random)
 	if err != nil {
 		return err
 	}
 	j.mac, j.resumed = hmac.New(sha256.New, seed), resumed
-	return j.load(column, resumed)
+	return j.seekEnd(good)
 }
 
-// load reads the keys that are done, cuts off a row torn by a crash, and
-// leaves the file at its end.
-func (j *Journal) load(column string, resumed bool) error {
-	csv, err := rows.NewCSV(bufio.NewReader(j.file), ',')
-	if err != nil {
-		return err
+func (j *Journal) remember(key []byte, id cloakroom.Pseudonym, line int) error {
+	d := j.hasher.sum(key)
+	if other, twice := j.done[d]; twice && other != id {
+		return fmt.Errorf("%w: line %d repeats a key with another pseudonym", ErrResaved, line)
 	}
-	good := int64(0)
+	if !utf8.Valid(key) {
+		return fmt.Errorf("%w: line %d is not UTF-8", ErrResaved, line)
+	}
+	j.done[d] = id
+	return nil
+}
+
+// each visits the people of the map. It returns where the last of them ends in
+// the file, which is before a row that a crash has torn.
+func (j *Journal) each(visit func(key []byte, id cloakroom.Pseudonym, line int) error) (good int64, _ error) {
+	csv, err := rows.NewCSV(io.NewSectionReader(j.file, 0, math.MaxInt64), ',')
+	if err != nil {
+		return 0, err
+	}
+	errHeader := fmt.Errorf("its first line is not %s,%s: is it the map of another import", j.column, rows.PseudonymColumn)
+	ours := false // a map without people is of use for any key
 	for n := 0; ; n++ {
 		cells, line, _, err := csv.Record()
-		if err == io.EOF {
-			break
+		if _, bad := err.(*rows.Fault); err == io.EOF {
+			return good, nil
+		} else if err != nil && !bad {
+			return 0, err
+		}
+		id, person := personOf(cells)
+		switch {
+		case n == 0 && len(cells) == 2 && string(cells[1]) == rows.PseudonymColumn:
+			ours = rows.Fold(string(cells[0])) == rows.Fold(j.column)
+		case person && ours:
+			good, err = csv.Offset(), visit(cells[0], id, line)
+		case !person && j.resumed && !j.endsLine(csv.Offset()):
+			return good, nil // torn: this import names the row again, and in the same way
+		case n == 0 && len(cells) == 1 && bytes.HasSuffix(cells[0], []byte(rows.PseudonymColumn)):
+			err = fmt.Errorf("%w: its separator is not a comma", ErrResaved)
+		case !ours:
+			err = errHeader
+		case err == nil:
+			err = fmt.Errorf("line %d is not a key and a pseudonym", line)
 		}
 		if err != nil {
-			return err
+			return 0, err
 		}
-		if !j.endsLine(csv.Offset()) && resumed {
-			break // torn: this import names the row again, and in the same way
-		}
-		switch {
-		case len(cells) == 2 && n == 0 && string(cells[0]) == column && string(cells[1]) == pseudonym:
-		case n == 0:
-			return fmt.Errorf("its first line is not %s,%s: is it the map of another import", column, pseudonym)
-		case len(cells) != 2 || !isPseudonym(cells[1]):
-			return fmt.Errorf("line %d is not a key and a pseudonym", line)
-		default:
-			id, _ := j.name(cells[0])
-			j.done[id] = struct{}{}
-		}
-		good = csv.Offset()
 	}
-	return j.seekEnd(good, column)
+}
+
+func personOf(cells [][]byte) (id cloakroom.Pseudonym, ok bool) {
+	if len(cells) != 2 {
+		return id, false
+	}
+	id, err := cloakroom.ParsePseudonym(cells[1])
+	return id, err == nil
 }
 
 // endsLine reports whether the byte before offset is a line end.
@@ -125,7 +155,7 @@ func (j *Journal) endsLine(offset int64) bool {
 
 // seekEnd cuts the file to its good part and makes it end in a line end; an
 // empty one gets its header.
-func (j *Journal) seekEnd(good int64, column string) error {
+func (j *Journal) seekEnd(good int64) error {
 	if err := j.file.Truncate(good); err != nil {
 		return err
 	}
@@ -135,7 +165,7 @@ func (j *Journal) seekEnd(good int64, column string) error {
 	var text []byte
 	switch {
 	case good == 0:
-		text = append(appendCell(nil, []byte(column)), ","+pseudonym+"\n"...)
+		text = append(rows.AppendCell(nil, []byte(j.column)), ","+rows.PseudonymColumn+"\n"...)
 	case !j.endsLine(good):
 		text = []byte("\n")
 	}
@@ -143,20 +173,26 @@ func (j *Journal) seekEnd(good int64, column string) error {
 	return err
 }
 
-func isPseudonym(text []byte) bool {
-	_, err := cloakroom.ParsePseudonym(text)
-	return err == nil
+// find looks a row up in the map as it was when it was opened.
+func (j *Journal) find(row *rows.Row) (d digest, id cloakroom.Pseudonym, done bool) {
+	if len(row.WrittenKey) > len(row.Key) {
+		d = j.hasher.sum(row.WrittenKey)
+		if id, done = j.done[d]; done {
+			return d, id, true
+		}
+	}
+	d = j.hasher.sum(row.Key)
+	id, done = j.done[d]
+	return d, id, done
 }
 
-// name returns the pseudonym of a key under this seed, and whether the map
-// held the key when it was opened. It is for one goroutine.
-func (j *Journal) name(key []byte) (id cloakroom.Pseudonym, done bool) {
+// name returns the pseudonym of a new key. It is for one goroutine.
+func (j *Journal) name(key []byte) (id cloakroom.Pseudonym) {
 	j.mac.Reset()
 	j.mac.Write(key)
 	copy(id[:], j.mac.Sum(j.sum[:0]))
 	id.SetRandomForm()
-	_, done = j.done[id]
-	return id, done
+	return id
 }
 
 // Write appends whole rows of acknowledged deposits.
@@ -177,25 +213,4 @@ func (j *Journal) finish(complete bool) error {
 		return fmt.Errorf("finish map: %w", err)
 	}
 	return nil
-}
-
-// faultOfKey says why a key can't stand in the map.
-func faultOfKey(key []byte) string {
-	if len(key) > maxKeyBytes {
-		return fmt.Sprintf("longer than %d bytes", maxKeyBytes)
-	}
-	if bytes.IndexFunc(key, func(r rune) bool { return r < ' ' }) >= 0 {
-		return "holds a control character"
-	}
-	return ""
-}
-
-// appendCell appends a cell of CSV, quoted where it must be.
-func appendCell(dst, cell []byte) []byte {
-	if len(cell) > 0 && !bytes.ContainsAny(cell, "\",\r\n") {
-		return append(dst, cell...)
-	}
-	dst = append(dst, '"')
-	dst = append(dst, bytes.ReplaceAll(cell, []byte(`"`), []byte(`""`))...)
-	return append(dst, '"')
 }

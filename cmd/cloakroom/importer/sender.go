@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 	"unicode"
 
@@ -25,6 +27,7 @@ const maxAttempts = 6
 type sender struct {
 	imp     *Importer
 	scratch []byte
+	size    int    // of the last body
 	out     []byte // rows of the map
 }
 
@@ -35,53 +38,62 @@ func (s *sender) deliver(ctx context.Context, b *batch) {
 	if ctx.Err() != nil {
 		return
 	}
-	s.imp.begun.Store(true)
-	s.imp.sent.Add(int64(len(b.items)))
-	if err := s.send(context.WithoutCancel(ctx), b, b.items); err != nil {
-		s.imp.failed(err)
-		return
+	var err error
+	items := b.items
+	if s.imp.cfg.Restore {
+		items, err = s.absent(ctx, b)
 	}
-	s.imp.bytes.Add(b.bytes)
+	if len(items) > 0 {
+		s.imp.begun.Store(true)
+		s.imp.sent.Add(int64(len(items)))
+		err = s.send(context.WithoutCancel(ctx), b, items)
+	}
+	if err == nil {
+		err = s.imp.tie(ctx, b.ties)
+	}
+	if err != nil {
+		s.imp.failed(err)
+	}
 }
 
 // send sends these items of a batch, in pieces if the server wants smaller
 // bodies, and without those it refuses.
 func (s *sender) send(ctx context.Context, b *batch, items []item) error {
-	for len(items) > 0 {
-		key, err := s.newKey()
-		if err != nil {
-			return err
-		}
-		var body []byte
-		body, s.scratch = b.assemble(items, s.scratch)
-		err = s.post(ctx, key, body, b, items)
-		var p *client.Problem
-		switch {
-		case err == nil:
-			return nil
-		case errors.Is(err, cloakroom.ErrTooLarge) && len(items) == 1:
-			return s.refuse(&items[0], "", "larger than the server takes")
-		case errors.Is(err, cloakroom.ErrTooLarge):
-			s.shrink(len(body))
-			half := len(items) / 2
-			if err := s.send(ctx, b, items[:half]); err != nil {
-				return err
-			}
-			items = items[half:]
-		case errors.As(err, &p) && len(p.Faults) > 0:
-			left, err2 := s.refuseFaulty(items, p.Faults)
-			if err2 != nil {
-				return err2
-			}
-			if len(left) == len(items) { // it named none of ours
-				return err
-			}
-			items = left
-		default:
-			return err
-		}
+	if len(items) == 0 {
+		return nil
 	}
-	return nil
+	key, err := s.newKey()
+	if err != nil {
+		return err
+	}
+	var body []byte
+	body, s.scratch = b.assemble(items, s.scratch)
+	s.size = len(body)
+	err = s.post(ctx, key, body, b, items)
+	if err == nil || slices.ContainsFunc(items, func(it item) bool { return it.settled }) {
+		return err
+	}
+	return s.sendWithout(ctx, b, items, err)
+}
+
+// inParallel makes n calls that the API cannot take as a batch, eight at a time.
+// It stops at the first error.
+func inParallel(n int, call func(i int) error) error {
+	const width = 8
+	failed, fail := context.WithCancelCause(context.Background())
+	defer fail(nil)
+	var callers sync.WaitGroup
+	for first := range min(n, width) {
+		callers.Go(func() { // ends with its share of the calls
+			for i := first; i < n && failed.Err() == nil; i += width {
+				if err := call(i); err != nil {
+					fail(err)
+				}
+			}
+		})
+	}
+	callers.Wait()
+	return context.Cause(failed)
 }
 
 // shrink makes later bodies at most half as large as one that was too large.
@@ -95,45 +107,10 @@ func (s *sender) shrink(size int) {
 	}
 }
 
-// refuseFaulty rejects the items that do not fit the schema and returns the
-// others.
-func (s *sender) refuseFaulty(items []item, faults []client.Fault) ([]item, error) {
-	bad := make(map[int]bool, len(faults))
-	for _, f := range faults {
-		if f.Item < 0 || f.Item >= len(items) || bad[f.Item] {
-			continue
-		}
-		bad[f.Item] = true
-		if err := s.refuse(&items[f.Item], s.imp.column(f.Field), printable(f.Reason)); err != nil {
-			return nil, err
-		}
-	}
-	left := make([]item, 0, len(items)-len(bad))
-	for i, it := range items {
-		if !bad[i] {
-			left = append(left, it)
-		}
-	}
-	return left, nil
-}
-
-// refuse rejects one item, which stops a strict import.
-func (s *sender) refuse(it *item, column, reason string) error {
-	s.imp.sent.Add(-1)
-	s.imp.reject(rows.Fault{Line: it.line, Column: column, Reason: reason})
-	if s.imp.cfg.Strict {
-		return ErrStrict
-	}
-	return nil
-}
-
 // post sends one body, and the same body under the same key again while
 // single items of it could not be done: those that were done are only replayed
 // then, whoever drew their pseudonym.
 func (s *sender) post(ctx context.Context, key string, body []byte, b *batch, items []item) error {
-	for i := range items {
-		items[i].settled = false
-	}
 	for attempt := 1; ; attempt++ {
 		var later, fatal error
 		s.out = s.out[:0]
@@ -143,10 +120,14 @@ func (s *sender) post(ctx context.Context, key string, body []byte, b *batch, it
 			switch {
 			case it.settled:
 				return
-			case d.Err == nil || s.ours(d.Err):
+			case d.Err == nil || !it.inMap && s.ours(d.Err):
 				it.settled = true
 				done++
 				s.note(b, it, d.ID)
+			case it.inMap && errors.Is(d.Err, cloakroom.ErrErased):
+				it.settled = true
+				s.imp.erased.Add(1)
+				s.imp.sent.Add(-1)
 			case transient(d.Err):
 				later = d.Err
 			default:
@@ -203,11 +184,20 @@ func printable(text string) string {
 	return strings.ToValidUTF8(text[:min(len(text), 200)], "")
 }
 
-// note puts what the map says about a deposited row into out.
+// note records a deposited row, and puts its line of the map into out.
 func (s *sender) note(b *batch, it *item, id cloakroom.Pseudonym) {
+	it.id = id
+	b.tieLater(it)
+	for _, fault := range it.leftOut {
+		s.imp.leftOut.Add(1)
+		s.imp.tell(s.imp.cfg.LeaveOut, fault)
+	}
 	switch {
+	case it.inMap:
+		s.imp.restored.Add(1)
+		return
 	case s.imp.cfg.Journal != nil:
-		s.out = appendCell(s.out, b.keys[it.keyFrom:it.key])
+		s.out = rows.AppendCell(s.out, b.keys[it.keyFrom:it.key])
 	case s.imp.cfg.Key == "" && s.imp.cfg.Out != nil:
 		s.out = strconv.AppendInt(s.out, int64(it.line), 10)
 	default:

@@ -3,10 +3,13 @@ package nodefile
 import (
 	"errors"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/parser"
+
+	"cloakroom/cmd/cloakroom/charset"
 )
 
 // reader walks a document and notes what is wrong with it.
@@ -35,7 +38,7 @@ func (p *reader) fault(line int, key, text string) {
 
 // document reads the whole text.
 func (p *reader) document(text []byte) {
-	tree, err := parser.ParseBytes(text, 0, parser.AllowDuplicateMapKey())
+	tree, err := parser.ParseBytes(charset.Decode(text), 0, parser.AllowDuplicateMapKey())
 	if err != nil {
 		p.syntax(err)
 		return
@@ -98,7 +101,7 @@ func (p *reader) entry(section string, entry *ast.MappingValueNode) {
 		p.fault(line, key, "not in this version: leave it out")
 		return
 	case strings.Contains(name, ".") || !known && !p.sections[key]:
-		p.fault(line, key, "unknown key"+p.meant(key))
+		p.fault(line, key, "unknown key"+p.meant(strings.ToLower(key)))
 		return
 	}
 	if p.twice(line, key) {
@@ -127,6 +130,10 @@ func (p *reader) value(line int, s *setting, node ast.Node) {
 	text, plain := scalar(node)
 	if !plain {
 		p.fault(line, s.key, "want "+s.value.want)
+		return
+	}
+	if strings.ContainsRune(text, utf8.RuneError) { // what the parser makes of other encodings
+		p.fault(line, s.key, "is not UTF-8: save the file as UTF-8")
 		return
 	}
 	err := s.value.set(text)

@@ -70,8 +70,12 @@ func (b *buffer) line() (n int, ok bool) {
 		if from > MaxRecord {
 			return 0, false
 		}
-		if !b.fill() {
+		switch {
+		case b.fill():
+		case b.err == io.EOF:
 			return len(b.data), true
+		default: // a read error has cut the line off
+			return 0, true
 		}
 	}
 }

@@ -14,6 +14,11 @@ type CSV struct {
 	buf   *buffer
 	comma byte
 
+	// Deviations from RFC 4180:
+	lenient  bool // spaces may surround a quoted cell, and TSV may have quotes inside a plain one
+	escapes  bool // a backslash protects the next byte
+	noQuotes bool // with escapes: a quote is an ordinary character
+
 	line   int // of data[0], from 1
 	cells  [][]byte
 	text   []byte // unquoted cells, when they differ from the file
@@ -80,7 +85,7 @@ func (c *CSV) Record() (cells [][]byte, line, cell int, err error) {
 			c.line++
 			continue
 		}
-		if bytes.IndexByte(text, '"') < 0 {
+		if bytes.IndexByte(text, '"') < 0 && (!c.escapes || bytes.IndexByte(text, '\\') < 0) {
 			c.split(text)
 			c.buf.use(n)
 			c.line++
@@ -107,17 +112,17 @@ func trimEnd(line []byte, last bool) []byte {
 // split cuts a line without quotes.
 func (c *CSV) split(text []byte) {
 	c.cells = c.cells[:0]
-	from := 0
-	for i, b := range text {
-		if b == c.comma {
-			c.cells = append(c.cells, text[from:i])
-			from = i + 1
+	for {
+		i := bytes.IndexByte(text, c.comma)
+		if i < 0 {
+			c.cells = append(c.cells, text)
+			return
 		}
+		c.cells, text = append(c.cells, text[:i]), text[i+1:]
 	}
-	c.cells = append(c.cells, text[from:])
 }
 
-// quoted reads a record with quotes in its first line.
+// quoted reads a record with quotes or escapes in its first line.
 func (c *CSV) quoted() (cells [][]byte, line, cell int, err error) {
 	line = c.line
 	n, lines, outcome := c.scan()

@@ -1,4 +1,4 @@
-// Package rows reads the files that are imported: CSV (RFC 4180) and NDJSON.
+// Package rows reads the files that are imported: CSV, TSV, JSON and xlsx.
 // It owns the way from bytes to a [Row] of named cells, and says about every
 // bad row in which line it begins and in which column the fault lies.
 //
@@ -28,19 +28,22 @@ type Cell struct {
 
 // Row is one subject of a file.
 type Row struct {
-	Line   int    // where the row begins, from 1
-	Key    []byte // the cell of the key column, or the id
-	Cells  []Cell // cells with a value; empty ones are left out
-	Domain []byte // NDJSON only: raw JSON, or nil
-	TTL    []byte // NDJSON only: raw JSON, or nil
+	Line        int     // where the row begins, from 1
+	Key         []byte  // the key or the id; also set with a fault, if it could be read
+	WrittenKey  []byte  // the key before it was trimmed, as older maps have it
+	Subject     []byte  // an identity provider's name for the person
+	Cells       []Cell  // the good values; empty ones are left out
+	Bad         []Fault // the values that cannot be used
+	Domain, TTL []byte  // only from JSON: raw JSON, or nil
 }
+
+func (r *Row) reset(line int) { *r = Row{Line: line, Cells: r.Cells[:0], Bad: r.Bad[:0]} }
 
 // Source yields the rows of a file. Next returns io.EOF at the end, a *[Fault]
 // for a row that can't be read, after which it may be called again, and any
 // other error when there is no way on.
 type Source interface {
 	Next(*Row) error
-	Offset() int64 // bytes of the file used so far
 }
 
 // Fault is why a row can't be taken.
@@ -66,8 +69,8 @@ var (
 
 // The reasons of faults that more than one reader gives.
 const (
-	reasonTooLong  = "the record is too long, or a quote is opened and never closed"
-	reasonNotUTF8  = "not valid UTF-8: convert the file first, perhaps with iconv -f WINDOWS-1252 -t UTF-8"
-	reasonNoKey    = "the cell is empty, and it must name the row"
-	reasonNoValues = "no field has a value"
+	reasonTooLong = "the record is too long, or a quote is opened and never closed"
+	reasonNotUTF8 = "not valid UTF-8: name the file's encoding with --encoding, as in windows-1252"
+	reasonNoKey   = "the cell is empty, and it must name the row"
+	reasonNotJSON = "not a JSON value, and the field takes one: store text with --field FIELD.MEMBER=COLUMN"
 )

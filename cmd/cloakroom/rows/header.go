@@ -1,95 +1,142 @@
 package rows
 
 import (
-	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 )
 
-// Config says what a file holds.
-type Config struct {
-	// Fields are the names a row may give values for, and JSON says which of
-	// them take a JSON value.
-	Fields []string
-	JSON   []bool
-	// Columns names the column of a field where it is called differently.
-	Columns map[string]string
-	// Key is the column (in NDJSON: the member) that names a row, or "".
-	Key string
-	// Comma separates cells of CSV; ',' if 0.
-	Comma byte
-	// IgnoreUnknown leaves out columns and members that are no field.
-	IgnoreUnknown bool
+// maxTitleRows is how many records may stand above the header.
+const maxTitleRows = 30
+
+// header is the record of a table that names its columns. No message quotes it:
+// in a file without a header, it is a person.
+type header struct {
+	names   []string
+	line    int
+	matches int      // how many wanted columns it has
+	above   []string // the record on the line before
+	titled  bool     // there is text above it
+	broken  error    // the fault of the first record
 }
 
-// columns says what to do with each cell of a row.
-type columns struct {
-	names []string // as the configuration calls them, "" for unknown ones
-	field []int    // position in Config.Fields, or -1
-	key   int      // or -1
-}
-
-// column returns the name of the column of a field.
-func (cfg *Config) column(field string) string {
-	if name, ok := cfg.Columns[field]; ok {
-		return name
+// findHeader returns the first of the top records with the most wanted columns.
+func (cfg *Config) findHeader(src records) (best header) {
+	var last header
+	for n := range maxTitleRows + 1 {
+		cells, line, _, err := src.Record()
+		if n == 0 {
+			best.broken = unlessEnd(err)
+		}
+		if err != nil || blank(cells) {
+			continue
+		}
+		h := header{line: line, titled: last.line > 0}
+		folded := map[string]bool{}
+		for _, cell := range cells {
+			h.names = append(h.names, string(trim(cell)))
+			folded[Fold(string(cell))] = true
+		}
+		if n == 0 && sepLine.MatchString(h.names[0]) {
+			continue
+		}
+		for _, s := range newMapping(cfg, h.names).slots {
+			if folded[Fold(s.name)] {
+				h.matches++
+			}
+		}
+		if last.line == line-1 {
+			h.above = last.names
+		}
+		if h.matches > best.matches || best.line == 0 && best.broken == nil {
+			best = h
+		}
+		last = h
 	}
-	return field
+	return best
 }
 
-// readHeader matches the first record with the configuration and returns every
-// fault together. It prints no cell: without a header, the first record is a
-// person.
-func (cfg *Config) readHeader(header [][]byte) (*columns, error) {
+// find returns the columns with a name. The exact spelling goes first.
+func (h *header) find(name string) []int {
+	var exact, similar []int
+	folded := Fold(name)
+	for i, have := range h.names {
+		if have == name {
+			exact = append(exact, i)
+		} else if Fold(have) == folded {
+			similar = append(similar, i)
+		}
+	}
+	if exact != nil {
+		return exact
+	}
+	return similar
+}
+
+// check returns all faults of the header together.
+func (h *header) check(cfg *Config) error {
+	switch {
+	case h.broken != nil:
+		return fmt.Errorf("read header: %w", h.broken)
+	case h.line == 0:
+		return ErrEmpty
+	case h.personAbove():
+		return fmt.Errorf("line %d is the header, but the line above it looks like a person: move the header to the top", h.line)
+	}
 	var faults []error
-	cols := &columns{key: -1}
-	wanted := make(map[string]int, len(cfg.Fields))
-	for i, field := range cfg.Fields {
-		wanted[cfg.column(field)] = i
+	used, fields := make([]bool, len(h.names)), false
+	for _, s := range newMapping(cfg, h.names).slots {
+		at := h.find(s.name)
+		for _, i := range at {
+			used[i], fields = true, fields || s.field != ""
+		}
+		if len(at) > 1 {
+			faults = append(faults, fmt.Errorf("the header has the column %s twice: rename one, or give its exact spelling with --field", s.name))
+		} else if at == nil && s.named {
+			faults = append(faults, fmt.Errorf("the header has no column %s", s.describe()))
+		}
 	}
-	seen := map[string]bool{}
-	for i, cell := range header {
-		name := string(bytes.TrimSpace(cell))
-		field, isField := wanted[name]
-		isKey := cfg.Key != "" && name == cfg.Key
-		switch {
-		case (isField || isKey) && seen[name]:
-			faults = append(faults, fmt.Errorf("the header has the column %s twice", name))
-		case !isField && !isKey && !cfg.IgnoreUnknown:
-			faults = append(faults, fmt.Errorf("column %d of the header is not a field of the schema: give its field with --field FIELD=COLUMN, or leave such columns out with --ignore-unknown", i+1))
+	var unknown []string
+	for i, name := range h.names {
+		if !used[i] && name != "" && !cfg.IgnoreUnknown {
+			unknown = append(unknown, fmt.Sprint(i+1))
 		}
-		if !isField {
-			field = -1
-		}
-		if isKey {
-			cols.key = i
-		}
-		if !isField && !isKey {
-			name = ""
-		}
-		seen[name] = true
-		cols.names, cols.field = append(cols.names, name), append(cols.field, field)
 	}
-	faults = append(faults, cfg.missing(seen, wanted)...)
-	return cols, errors.Join(faults...)
+	faults = append(faults, unknownColumns(unknown))
+	if !fields && cfg.Subject == "" {
+		faults = append(faults, fmt.Errorf("no column of the header is a field of the schema (%s): name one with --field FIELD=COLUMN; is the first line a header, and is the separator right (--delimiter)",
+			strings.Join(cfg.Fields, ", ")))
+	}
+	return errors.Join(faults...)
 }
 
-// missing returns what the header lacks.
-func (cfg *Config) missing(seen map[string]bool, wanted map[string]int) (faults []error) {
-	if cfg.Key != "" && !seen[cfg.Key] {
-		faults = append(faults, fmt.Errorf("the header has no column %s", cfg.Key))
+func unknownColumns(numbers []string) error {
+	const advice = "name a column's field with --field FIELD=COLUMN, or leave such columns out with --ignore-unknown"
+	const shown = 12
+	switch n := len(numbers); {
+	case n == 0:
+		return nil
+	case n == 1:
+		return fmt.Errorf("column %s of the header is not a field of the schema: %s", numbers[0], advice)
+	case n > shown:
+		numbers = append(numbers[:shown], "…")
 	}
-	for field, column := range cfg.Columns {
-		if !seen[column] {
-			faults = append(faults, fmt.Errorf("the header has no column %s for the field %s", column, field))
+	return fmt.Errorf("columns %s of the header are not fields of the schema: %s", strings.Join(numbers, ", "), advice)
+}
+
+// personAbove recognises a table that was sorted together with its header.
+func (h *header) personAbove() bool {
+	filled := slices.DeleteFunc(slices.Clone(h.above), func(cell string) bool { return cell == "" })
+	return len(h.above) == len(h.names) && len(filled) > cmp.Or(len(h.names)/2, 1) && strings.ContainsAny(strings.Join(filled, ""), "@0123456789")
+}
+
+func blank(cells [][]byte) bool {
+	for _, cell := range cells {
+		if len(trim(cell)) > 0 {
+			return false
 		}
 	}
-	for column := range wanted {
-		if seen[column] {
-			return faults
-		}
-	}
-	return append(faults, fmt.Errorf("no column of the header is a field of the schema (%s): is the first line a header, and is the separator right (--delimiter)",
-		strings.Join(cfg.Fields, ", ")))
+	return true
 }

@@ -13,9 +13,12 @@ func (c *CSV) scan() (n, lines int, outcome scan) {
 	for at := 0; ; {
 		var end bool
 		var more int
-		if at < len(c.buf.data) && c.buf.data[at] == '"' {
-			at, more, end, outcome = c.scanQuoted(at + 1)
-		} else {
+		switch first := c.skipSpaces(at); {
+		case c.escapes:
+			at, more, end, outcome = c.scanEscaped(at)
+		case first < len(c.buf.data) && c.buf.data[first] == '"':
+			at, more, end, outcome = c.scanQuoted(first + 1)
+		default:
 			at, more, end, outcome = c.scanPlain(at)
 		}
 		lines += more
@@ -23,6 +26,14 @@ func (c *CSV) scan() (n, lines int, outcome scan) {
 			return at, lines, outcome
 		}
 	}
+}
+
+// skipSpaces returns the position after the spaces that may surround a quoted cell.
+func (c *CSV) skipSpaces(at int) int {
+	for c.lenient && c.comma != ' ' && at < len(c.buf.data) && c.buf.data[at] == ' ' {
+		at++
+	}
+	return at
 }
 
 // atEOF reports whether the window reaches to the end of the file.
@@ -68,7 +79,7 @@ func (c *CSV) scanPlain(at int) (next, lines int, end bool, outcome scan) {
 		case c.buf.data[at] == c.comma:
 			c.spans = append(c.spans, span{from: from, to: at})
 			return at + 1, 0, false, scanDone
-		case c.buf.data[at] == '"':
+		case c.buf.data[at] == '"' && !(c.lenient && (c.comma == '\t' || c.buf.data[from] == '=')): // ="017" keeps its zero in Excel
 			return at, 0, false, scanBare
 		}
 	}
@@ -92,6 +103,7 @@ func (c *CSV) scanQuoted(at int) (next, lines int, end bool, outcome scan) {
 			at++
 			continue
 		}
+		at = c.skipSpaces(at)
 		n, end, outcome := c.lineEnd(at)
 		switch {
 		case outcome != scanDone:

@@ -1,0 +1,165 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/charset"
+	"cloakroom/cmd/cloakroom/exporter"
+)
+
+// exportFlags are the flags of export.
+type exportFlags struct {
+	out, format string
+	bom         bool
+	query       client.Query
+}
+
+func (a *app) exportCommand() *cobra.Command {
+	var f exportFlags
+	c := &cobra.Command{
+		Use:   "export MAP|LIST|-",
+		Short: "Write the people of a map or a list to a file",
+		Long: `Export resolves the people of a map from import, or of a list with one pseudonym
+on each line, and writes them as CSV or NDJSON:
+
+  cloakroom export map.csv --field display_name --field email --out people.csv
+
+Each row has your key from the map, the pseudonym and the fields. People who are
+erased or unknown are left out and counted. You need the action resolve, and the
+audit log records every request.
+
+In CSV, a value that begins with =, +, - or @ gets an apostrophe in front, so that
+a spreadsheet keeps it as text. Import removes it again.`,
+		Args: wantArgs(1, "want a map or a list of pseudonyms, - for standard input"),
+		RunE: func(c *cobra.Command, args []string) error { return a.runExport(c.Context(), args[0], &f) },
+	}
+	flags := c.Flags()
+	flags.StringSliceVar(&f.query.Fields, "field", nil, "field to export; may be given several times; all fields if not given")
+	flags.StringVar(&f.query.Purpose, "purpose", "", "what the values are for")
+	flags.StringVar(&f.query.Form, "form", "", "\"masked\" for masked values")
+	flags.StringVar(&f.out, "out", "", "new file, created with mode 0600; standard output if not given")
+	flags.StringVar(&f.format, "format", "", "csv or ndjson; taken from the name of --out if not given")
+	flags.BoolVar(&f.bom, "bom", false, "begin CSV with a byte order mark, which Excel needs to recognise UTF-8")
+	return a.jsonFlag(c)
+}
+
+func (f *exportFlags) check() error {
+	if f.out == "-" {
+		f.out = ""
+	}
+	switch extension := strings.ToLower(filepath.Ext(f.out)); extension {
+	case ".ndjson", ".jsonl", ".json":
+		f.format = cmp.Or(f.format, "ndjson")
+	case ".xlsx", ".xls", ".tsv", ".gz":
+		f.format = cmp.Or(f.format, extension)
+	}
+	switch f.format = cmp.Or(f.format, "csv"); {
+	case f.format != "csv" && f.format != "ndjson":
+		return usagef("export writes csv or ndjson: check --format and the name of --out")
+	case f.bom && f.format != "csv":
+		return usagef("--bom is only for CSV")
+	}
+	return nil
+}
+
+func (a *app) runExport(ctx context.Context, path string, f *exportFlags) error {
+	if err := f.check(); err != nil {
+		return err
+	}
+	in, err := a.open(path, "pseudonyms")
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	list, err := exporter.OpenList(in)
+	if err != nil {
+		return fmt.Errorf("read pseudonyms: %w", err)
+	}
+	server, err := a.client()
+	if err != nil {
+		return err
+	}
+	defer server.Close()
+	cfg, err := f.config(ctx, server)
+	if err != nil {
+		return err
+	}
+	var summary exporter.Summary
+	err = a.writeExport(f.out, func(out io.Writer) (err error) {
+		if f.bom {
+			_, err = io.WriteString(out, charset.Mark)
+		}
+		if err == nil {
+			summary, err = exporter.Run(ctx, cfg, list, out)
+		}
+		return err
+	})
+	switch {
+	case err != nil:
+		return err
+	case a.json && f.out == "":
+		return printJSON(a.err, summary)
+	case a.json:
+		return printJSON(a.out, summary)
+	}
+	fmt.Fprintf(a.err, "%d exported, %d missing (erased, expired or unknown)\n", summary.Exported, summary.Missing)
+	return nil
+}
+
+// config matches the flags with the schema, if the grant allows reading that.
+func (f *exportFlags) config(ctx context.Context, server *client.Client) (exporter.Config, error) {
+	cfg := exporter.Config{Resolve: server.Resolve, Query: f.query, NDJSON: f.format == "ndjson"}
+	cfg.Query.Fields, cfg.Query.Level = nil, cloakroom.Linearizable // it includes people imported a moment ago
+	schema, err := server.Schema(ctx)
+	switch denied := errors.Is(err, cloakroom.ErrDenied); {
+	case denied && len(f.query.Fields) == 0:
+		return cfg, usagef("this token may not read the schema: name the fields with --field")
+	case err != nil && !denied:
+		return cfg, err
+	}
+	var all []string
+	for _, field := range liveFields(schema) {
+		if all = append(all, field.Name); field.Type == "json" {
+			cfg.JSON = append(cfg.JSON, field.Name)
+		}
+	}
+	for _, name := range f.query.Fields {
+		if all != nil && !slices.Contains(all, name) {
+			return cfg, usagef("--field: the schema has no field %s; it has %s", name, strings.Join(all, ", "))
+		}
+		if !slices.Contains(cfg.Query.Fields, name) {
+			cfg.Query.Fields = append(cfg.Query.Fields, name)
+		}
+	}
+	if cfg.Query.Fields == nil {
+		cfg.Query.Fields = all
+	}
+	return cfg, nil
+}
+
+// writeExport writes a new file, and removes it if it is not complete.
+func (a *app) writeExport(path string, write func(io.Writer) error) error {
+	if path == "" {
+		return write(a.out)
+	}
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return fmt.Errorf("create a new file for --out: %w", err)
+	}
+	if err = errors.Join(write(file), file.Sync(), file.Close()); err != nil {
+		return errors.Join(err, os.Remove(path))
+	}
+	return nil
+}

@@ -1,0 +1,76 @@
+package exporter
+
+import (
+	"encoding/json"
+	"slices"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/rows"
+)
+
+// format writes people in the shapes that import reads.
+type format struct {
+	*Config
+	columns []string // key, pseudonym, fields
+}
+
+func newFormat(cfg *Config, key string) *format {
+	columns := append([]string{rows.PseudonymColumn}, cfg.Query.Fields...)
+	for slices.ContainsFunc(columns, func(name string) bool { return rows.Fold(name) == rows.Fold(key) }) {
+		key = "key_" + key
+	}
+	if key != "" {
+		columns = slices.Insert(columns, 0, key)
+	}
+	return &format{cfg, columns}
+}
+
+func (f *format) header() (text []byte) {
+	if f.NDJSON {
+		return nil
+	}
+	for _, name := range f.columns {
+		text = appendCell(text, []byte(name))
+	}
+	return append(text[:len(text)-1], '\n')
+}
+
+func (f *format) appendPerson(text []byte, key string, id cloakroom.Pseudonym, fields client.Fields) []byte {
+	end := "\n"
+	if f.NDJSON {
+		text, end = append(text, '{'), "}\n"
+	}
+	for i, name := range f.columns {
+		value, has := fields[name]
+		switch len(f.columns) - len(f.Query.Fields) - i {
+		case 2:
+			value, has = client.Text(key), true
+		case 1:
+			value, has = client.Text(id.String()), true
+		}
+		switch {
+		case f.NDJSON && has:
+			member, _ := json.Marshal(client.Fields{name: value}) // the client has parsed the value
+			text = append(append(text, member[1:len(member)-1]...), ',')
+		case f.NDJSON:
+		case !has:
+			text = append(text, ',')
+		case slices.Contains(f.JSON, name):
+			raw, _ := value.MarshalJSON()
+			text = appendCell(text, raw)
+		default:
+			text = appendCell(text, []byte(value.Text()))
+		}
+	}
+	return append(text[:len(text)-1], end...)
+}
+
+// appendCell appends a cell and a comma. An apostrophe keeps a spreadsheet from
+// running the cell as a formula.
+func appendCell(text, cell []byte) []byte {
+	if rows.Formula(cell) {
+		cell = append([]byte("'"), cell...)
+	}
+	return append(rows.AppendCell(text, cell), ',')
+}

@@ -1,0 +1,116 @@
+package importer
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+
+	"cloakroom"
+	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/internal/jsonscan"
+)
+
+// admit appends a row to the batch, or says why not. unreadable is the reader's
+// fault, if any. A row whose key is in the map is counted and left out.
+func (imp *Importer) admit(row *rows.Row, unreadable *rows.Fault, b *batch) *rows.Fault {
+	it := item{line: row.Line, subject: string(row.Subject)}
+	// A bad row claims its key too. Otherwise a later person would get the key,
+	// and the next run would take the bad row for imported.
+	reason := imp.identify(row, &it)
+	switch {
+	case unreadable != nil:
+		return unreadable
+	case reason != "":
+		return &rows.Fault{Line: row.Line, Column: imp.cfg.Key, Reason: reason}
+	case len(it.subject) > cloakroom.MaxSourceBytes:
+		return &rows.Fault{Line: row.Line, Reason: fmt.Sprintf("the source is longer than %d bytes", cloakroom.MaxSourceBytes)}
+	}
+	onlySource := imp.cfg.Key != "" && imp.cfg.Journal == nil && it.subject != "" && len(row.Cells)+len(row.Bad) == 0
+	if it.inMap && !imp.cfg.Restore || onlySource {
+		imp.skipped.Add(1)
+		b.tieLater(&it)
+		return nil
+	}
+	if fault := imp.convert(row); fault != nil {
+		return fault
+	}
+	imp.appendItem(row, &it, b)
+	return nil
+}
+
+// identify finds the pseudonym of a row, or says why its key can't be taken.
+func (imp *Importer) identify(row *rows.Row, it *item) (reason string) {
+	var d digest
+	switch j := imp.cfg.Journal; {
+	case len(row.Key) == 0:
+		return ""
+	case j != nil:
+		if reason := faultOfKey(row.Key); reason != "" {
+			return reason
+		}
+		if d, it.id, it.inMap = j.find(row); !it.inMap {
+			it.id = j.name(row.Key)
+		}
+		if !it.inMap && rows.Rounded(row.Key) {
+			return "is a number that a spreadsheet has rounded: export the column as text"
+		}
+	default:
+		var err error
+		if it.id, err = cloakroom.ParsePseudonym(row.Key); err != nil {
+			return err.Error()
+		}
+		d = imp.hasher.sum(it.id[:])
+	}
+	if !imp.seen.add(d) {
+		return "an earlier row has the same value"
+	}
+	if it.inMap {
+		imp.met++
+	}
+	return ""
+}
+
+var duration = regexp.MustCompile(`^"(\d+[hms])+"$`)
+
+// convert turns the cells of a row into what is stored, and moves the bad ones
+// to row.Bad. It returns a fault if the row cannot go in.
+func (imp *Importer) convert(row *rows.Row) *rows.Fault {
+	good, total := row.Cells[:0], 0
+	for _, cell := range row.Cells {
+		field, reason := &imp.cfg.Fields[cell.Field], ""
+		if field.Convert != nil {
+			cell.Value, reason = field.Convert(cell.Value)
+		}
+		switch {
+		case reason != "":
+		case cell.Raw && jsonscan.Check(cell.Value) == jsonscan.TooDeep:
+			reason = fmt.Sprintf("has more than %d levels", jsonscan.MaxDepth)
+		case cell.Raw && len(cell.Value) > jsonscan.MaxOpenNames && jsonscan.Check(cell.Value) == jsonscan.TooMany:
+			reason = fmt.Sprintf("has more than %d members", jsonscan.MaxOpenNames)
+		case field.MaxBytes > 0 && len(cell.Value) > field.MaxBytes:
+			reason = fmt.Sprintf("longer than %d bytes", field.MaxBytes)
+		case len(cell.Value) > cloakroom.MaxSubjectBytes && imp.cfg.SkipBadValues:
+			reason = fmt.Sprintf("longer than %d bytes", cloakroom.MaxSubjectBytes)
+		default:
+			good, total = append(good, cell), total+len(cell.Value)
+			continue
+		}
+		row.Bad = append(row.Bad, rows.Fault{Line: row.Line, Column: field.Column, Reason: reason})
+	}
+	switch row.Cells = good; {
+	case len(row.Bad) > 0 && (!imp.cfg.SkipBadValues || len(good) == 0):
+		return &row.Bad[0]
+	case len(good) == 0:
+		return &rows.Fault{Line: row.Line, Reason: "no field has a value"}
+	case total > cloakroom.MaxSubjectBytes:
+		return &rows.Fault{Line: row.Line, Reason: fmt.Sprintf("the values have more than %d bytes together", cloakroom.MaxSubjectBytes)}
+	case row.TTL != nil && row.TTL[0] == '"' && !duration.Match(row.TTL):
+		return &rows.Fault{Line: row.Line, Column: "ttl", Reason: "is not a duration in hours, minutes and seconds, such as 8760h"}
+	case row.TTL != nil && len(row.Bad) > 0:
+		row.TTL = ttlOf(row.TTL, func(name string) bool {
+			field := imp.field(name) // an unknown name stays, for the server to refuse
+			return field < 0 || slices.ContainsFunc(good, func(c rows.Cell) bool { return c.Field == field })
+		})
+	}
+	return nil
+}

@@ -1,0 +1,150 @@
+package importer_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/importer"
+)
+
+func (b *bench) mustRun(file string) {
+	b.t.Helper()
+	if _, err := b.run(b.t.Context(), file, "key no"); err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+func (b *bench) editMap(old, edited string) {
+	b.t.Helper()
+	if err := os.WriteFile(b.mapPath, []byte(strings.ReplaceAll(read(b.t, b.mapPath), old, edited)), 0o600); err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+func person(key string) string { return "no,display_name\n" + key + ",Ada\n" }
+
+func TestRepeatedKeyIsToldInEveryRun(t *testing.T) {
+	b := newBench(t)
+	for range 2 {
+		summary, err := b.run(t.Context(), "no,display_name\n1,Ada\n1,Eve\n2,\n2,Bob\n", "key no")
+		if !errors.Is(err, importer.ErrRejected) || summary.Rejected != 3 || len(b.theMap()) != 1 {
+			t.Errorf("got %+v, %v", summary, err)
+		}
+	}
+}
+
+func TestKeysThatASpreadsheetChanged(t *testing.T) {
+	for _, pair := range [][2]string{
+		{"0042", "42"}, {"42", "42.0"}, {"2E3", "2000"}, {"1.50", "1.5"}, {"+4930", "4930"}, {"true", "TRUE"}, {"=2*3", "6"}, {"12345", `"12,345"`},
+		{"5/6", "2026/05/06"}, {"5-6", "06-May"}, {"SEPT2", "2-Sep"}, {"123456789012", "1.23457E+11"}, {"123456789012345678", "123456789012345000"},
+	} {
+		b := newBench(t)
+		b.mustRun(person(pair[0]))
+		_, inFile := b.run(t.Context(), person(pair[1]), "key no")
+		b.editMap("\n"+pair[0]+",", "\n"+pair[1]+",")
+		_, inMap := b.run(t.Context(), person(pair[0]), "key no")
+		if !errors.Is(inFile, importer.ErrResaved) || !errors.Is(inMap, importer.ErrResaved) || b.seed() || len(b.server.Subjects()) != 1 {
+			t.Errorf("%q: in the file: %v, in the map: %v", pair, inFile, inMap)
+		}
+	}
+}
+
+func TestNewKeysAreNoChangedKeys(t *testing.T) {
+	for _, pair := range [][2]string{{"41", "42"}, {"ab", "AB"}, {"42", "42,Eve\n042"}, {"2024-9", "2024-10"}, {"123456789012345678", "123456789012345679"}, {"mark", "jan5"}} {
+		b := newBench(t)
+		b.mustRun(person(pair[0]))
+		b.mustRun(person(pair[1]))
+	}
+}
+
+// The first release kept spaces and apostrophes in keys.
+func TestMapWithUntrimmedKeys(t *testing.T) {
+	for _, key := range []string{" k ", "'k"} {
+		b, file := newBench(t), "no,display_name\n"+key+",'Ada\n"
+		b.mustRun(file)
+		b.editMap("\nk,", "\n"+key+",")
+		if summary, err := b.run(t.Context(), file, "key no"); err != nil || summary.Skipped != 1 || b.theMap()[key] == "" {
+			t.Errorf("%q: got %+v, %v", key, summary, err)
+		}
+	}
+}
+
+func TestRefusedRunLeavesNothing(t *testing.T) {
+	b := newBench(t)
+	b.mustRun(people(2))
+	before := read(t, b.mapPath)
+	b.editMap(before, strings.TrimSpace(before))
+	if _, err := importer.OpenJournal(b.mapPath, "email", rand(t)); err == nil || b.seed() {
+		t.Errorf("%v, seed there: %v", err, b.seed())
+	}
+	// The first release did leave a seed.
+	if err := os.WriteFile(b.mapPath+".unfinished", fmt.Appendf(nil, "cloakroom import 1 %064d\n", 0), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if b.mustRun(people(2)); read(t, b.mapPath) != before {
+		t.Error("the last person has another pseudonym")
+	}
+}
+
+// afterLoss calls unknown people unavailable, and the person on a shard that is down.
+type afterLoss struct {
+	importer.Server
+	down cloakroom.Pseudonym
+}
+
+func (s afterLoss) Resolve(ctx context.Context, ids []cloakroom.Pseudonym, q client.Query) (*client.Resolved, error) {
+	if slices.Equal(ids, []cloakroom.Pseudonym{s.down}) {
+		return nil, cloakroom.ErrUnavailable
+	}
+	got, err := s.Server.Resolve(ctx, ids, q)
+	if err == nil {
+		got.Missing, got.Unavailable = nil, got.Missing
+	}
+	return got, err
+}
+
+func TestRestoreBeforeTheLossIsAccepted(t *testing.T) {
+	first, b := newBench(t), newBench(t)
+	first.mustRun(people(5))
+	b.mapPath = first.mapPath
+	server, restore := afterLoss{Server: b.client}, false
+	b.change = func(cfg *importer.Config) { cfg.Server, cfg.Restore = server, restore }
+	if _, err := b.run(t.Context(), people(5), "key no"); !errors.Is(err, importer.ErrLost) {
+		t.Errorf("without a restore: %v", err)
+	}
+	restore = true
+	server.down, _ = cloakroom.ParsePseudonym([]byte(first.theMap()["C1"]))
+	if _, err := b.run(t.Context(), people(5), "key no"); !errors.Is(err, cloakroom.ErrUnavailable) || len(b.server.Subjects()) > 0 {
+		t.Errorf("with a shard down: %v", err)
+	}
+	server.down = cloakroom.Pseudonym{}
+	summary, err := b.run(t.Context(), people(6), "key no")
+	if want := (importer.Summary{Read: 6, Deposited: 6, Restored: 5}); err != nil || summary != want || len(b.theMap()) != 6 {
+		t.Errorf("got %+v, %v", summary, err)
+	}
+}
+
+// depositOnly is a grant without the action resolve.
+type depositOnly struct{ importer.Server }
+
+func (depositOnly) Resolve(context.Context, []cloakroom.Pseudonym, client.Query) (*client.Resolved, error) {
+	return nil, cloakroom.ErrDenied
+}
+
+func TestSecondRunWithoutResolve(t *testing.T) {
+	b, note := newBench(t), ""
+	b.change = func(cfg *importer.Config) {
+		cfg.Server, cfg.Note = depositOnly{b.client}, func(text string) { note = text }
+	}
+	b.mustRun(people(2))
+	if b.mustRun(people(3)); !strings.Contains(note, "action resolve") {
+		t.Errorf("got the note %q", note)
+	}
+}

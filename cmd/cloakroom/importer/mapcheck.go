@@ -1,0 +1,111 @@
+package importer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/rows"
+)
+
+// ErrLost means that the map has people whom the cluster does not know.
+var ErrLost = errors.New("the cluster does not know people of the map")
+
+// sampleSize is how many people are asked for. They include somebody of a given
+// shard in 98 of 100 imports even if there are 64 shards.
+const sampleSize = 256
+
+// checkMap compares a map from an earlier run with the file and the cluster.
+func (imp *Importer) checkMap(ctx context.Context) error {
+	j := imp.cfg.Journal
+	switch {
+	case imp.cfg.Restore && len(j.done) == 0:
+		return errors.New("the map has no people to restore: check --out")
+	case j == nil || len(j.done) == 0 || imp.cfg.TrustMap:
+		return nil
+	}
+	var shared digestSet
+	var fresh strays
+	var sample []cloakroom.Pseudonym
+	err := imp.cfg.File.Preview(func(row *rows.Row) bool {
+		switch d, id, done := j.find(row); {
+		case len(row.Key) == 0:
+		case !done:
+			fresh.add(row.Key, j.hasher)
+		case !shared.add(d):
+		case len(sample) < sampleSize:
+			sample = append(sample, id)
+		case d[0]%uint64(shared.count) < sampleSize: // reservoir sampling: a digest is random
+			sample[d[0]%uint64(shared.count)] = id
+		}
+		return ctx.Err() == nil
+	})
+	if err == nil {
+		err = context.Cause(ctx)
+	}
+	if err == nil && shared.count < len(j.done) && fresh.values.count > 0 {
+		err = j.compareStrays(&shared, &fresh)
+	}
+	if err != nil || imp.cfg.Restore || len(sample) == 0 {
+		return err
+	}
+	return imp.checkSample(ctx, sample)
+}
+
+// compareStrays compares the keys that only the map has with the file's new ones.
+func (j *Journal) compareStrays(shared *digestSet, fresh *strays) error {
+	var old strays
+	_, err := j.each(func(key []byte, _ cloakroom.Pseudonym, line int) error {
+		if !shared.has(j.hasher.sum(key)) && fresh.values.has(old.add(key, j.hasher)) {
+			return fmt.Errorf("%w: line %d of the map has a key of the file in another spelling, such as 17 for 00017", ErrResaved, line)
+		}
+		return nil
+	})
+	if err == nil && (old.became(fresh) || fresh.became(&old)) {
+		return fmt.Errorf("%w: keys have become dates, rounded numbers or results of formulas", ErrResaved)
+	}
+	return err
+}
+
+// ask finds out which people the cluster has. It reads masked values only.
+func (imp *Importer) ask(ctx context.Context, ids []cloakroom.Pseudonym) (*client.Resolved, error) {
+	q := client.Query{Form: "masked", Level: cloakroom.Linearizable}
+	for _, f := range imp.cfg.Fields { // the grant may cover any one of them
+		q.Fields = append(q.Fields, f.Name)
+	}
+	return imp.cfg.Server.Resolve(ctx, ids, q)
+}
+
+func (imp *Importer) checkSample(ctx context.Context, sample []cloakroom.Pseudonym) error {
+	got, err := imp.ask(ctx, sample)
+	if errors.Is(err, cloakroom.ErrDenied) || errors.Is(err, cloakroom.ErrPurpose) {
+		imp.cfg.Note("Not checked: whether the cluster still has the people of the map. That needs the action resolve.")
+		return nil
+	}
+	if err == nil {
+		err = imp.confirmLost(ctx, got)
+	}
+	if err != nil {
+		return fmt.Errorf("check the map: %w", err)
+	}
+	// A resolve does not tell erased from unknown. A receipt does, if the grant allows it.
+	lost, unclear := len(got.Unavailable), 0
+	for i, id := range got.Missing {
+		_, _, err := imp.cfg.Server.FilesReceipt(ctx, id)
+		if p := (*client.Problem)(nil); errors.As(err, &p) && p.Name() == "not-found" {
+			lost++
+		} else if err != nil {
+			unclear = len(got.Missing) - i
+			break
+		}
+	}
+	if lost > 0 || unclear > len(sample)/2 {
+		return fmt.Errorf("%w: %d of the %d that were asked for", ErrLost, lost+unclear, len(sample))
+	}
+	if unclear > 0 {
+		imp.cfg.Note(fmt.Sprintf("The cluster does not know %d of %d people of the map that were asked for. If they are lost and not erased or expired, use --restore.", unclear, len(sample)))
+	}
+	return nil
+}

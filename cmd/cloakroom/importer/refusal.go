@@ -1,0 +1,130 @@
+package importer
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/rows"
+)
+
+// sendWithout finds the items for which the server has refused a whole body,
+// rejects them and sends the others. It returns the refusal if no item is to blame.
+func (s *sender) sendWithout(ctx context.Context, b *batch, items []item, refusal error) error {
+	var p *client.Problem
+	if !errors.As(refusal, &p) {
+		return refusal
+	}
+	tooLarge, inItem := errors.Is(p, cloakroom.ErrTooLarge), strings.HasPrefix(p.Detail, "subjects[")
+	switch {
+	case slices.ContainsFunc(p.Faults, func(f client.Fault) bool { return 0 <= f.Item && f.Item < len(items) }):
+		left, err := s.refuseFaulty(b, items, p.Faults)
+		if err != nil {
+			return err
+		}
+		return s.send(ctx, b, left)
+	case errors.Is(p, cloakroom.ErrDenied):
+		return s.sendAllowed(ctx, b, items, refusal)
+	case !tooLarge && !inItem:
+		return refusal
+	case len(items) == 1 && tooLarge:
+		return s.refuse(&items[0], "", "larger than the server takes")
+	case len(items) == 1:
+		_, reason, _ := strings.Cut(p.Detail, "]: ")
+		reason, _, _ = strings.Cut(reason, " at byte ")
+		return s.refuse(&items[0], "", printable(reason))
+	case !inItem:
+		s.shrink(s.size)
+	}
+	// The server names only the first malformed item. Taking them out one by one
+	// would send a batch of bad rows once for each row.
+	half := len(items) / 2
+	if err := s.send(ctx, b, items[:half]); err != nil {
+		return err
+	}
+	return s.send(ctx, b, items[half:])
+}
+
+// sendAllowed deals with a denied body. A grant decides by domain and fields, so
+// items that agree in both are allowed or denied together.
+func (s *sender) sendAllowed(ctx context.Context, b *batch, items []item, refusal error) error {
+	groups := map[needs][]item{}
+	for _, it := range items {
+		groups[it.needs] = append(groups[it.needs], it)
+	}
+	if len(groups) > 1 {
+		for _, group := range groups {
+			if err := s.send(ctx, b, group); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	if len(items) == len(b.items) && items[0].needs.domain == 0 && s.imp.deposited.Load()+s.imp.skipped.Load() == 0 {
+		s.imp.sent.Add(-int64(len(items)))
+		return refusal // nothing suggests that the token may deposit at all
+	}
+	for i := range items {
+		if err := s.refuse(&items[i], "", "denied: the grant does not allow a deposit with these fields in this domain"); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// refuseFaulty rejects the items that do not fit the schema, or takes their bad
+// values out. It returns what is left to send.
+func (s *sender) refuseFaulty(b *batch, items []item, faults []client.Fault) ([]item, error) {
+	byItem := map[int][]client.Fault{}
+	for _, f := range faults {
+		byItem[f.Item] = append(byItem[f.Item], f)
+	}
+	left := make([]item, 0, len(items))
+	for i, it := range items {
+		own := byItem[i]
+		if own == nil || s.imp.cfg.SkipBadValues && s.dropValues(b, &it, own) {
+			left = append(left, it)
+		} else if err := s.refuse(&it, s.imp.column(own[0].Field), printable(own[0].Reason)); err != nil {
+			return nil, err
+		}
+	}
+	return left, nil
+}
+
+// dropValues writes an item again without its faulty fields. It reports whether
+// that mends all faults and leaves a value.
+func (s *sender) dropValues(b *batch, it *item, faults []client.Fault) bool {
+	var members, fields map[string]json.RawMessage
+	if json.Unmarshal(b.body[it.from:it.to], &members) != nil || json.Unmarshal(members["fields"], &fields) != nil {
+		return false
+	}
+	for _, f := range faults {
+		if fields[f.Field] == nil || len(fields) == 1 {
+			return false
+		}
+		delete(fields, f.Field)
+		it.leftOut = append(it.leftOut, rows.Fault{Line: it.line, Column: s.imp.column(f.Field), Reason: printable(f.Reason)})
+	}
+	members["fields"] = appendObject(nil, fields)
+	if ttl := members["ttl"]; ttl != nil {
+		members["ttl"] = ttlOf(ttl, func(field string) bool { return fields[field] != nil })
+	}
+	it.from = len(b.body)
+	b.body, b.edited = appendObject(b.body, members), true
+	it.to = len(b.body)
+	return true
+}
+
+// refuse rejects one item, which stops a strict import.
+func (s *sender) refuse(it *item, column, reason string) error {
+	s.imp.sent.Add(-1)
+	s.imp.reject(rows.Fault{Line: it.line, Column: column, Reason: reason})
+	if s.imp.cfg.Strict {
+		return ErrStrict
+	}
+	return nil
+}

@@ -1,0 +1,51 @@
+package importer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/rows"
+)
+
+// ErrUntied means that all people are stored, but not all have their source.
+var ErrUntied = errors.New("some sources were not tied")
+
+// tieLater notes that a person is stored and can get their source.
+func (b *batch) tieLater(it *item) {
+	if it.subject != "" {
+		b.ties = append(b.ties, *it)
+	}
+}
+
+// tie gives the stored people of a batch their sources. The map does not record
+// ties, so every run repeats them, which changes nothing.
+func (imp *Importer) tie(ctx context.Context, items []item) error {
+	return inParallel(len(items), func(i int) error {
+		it := &items[i]
+		_, err := imp.cfg.Server.TieSource(ctx, it.id, client.Source{Issuer: imp.cfg.Issuer, Subject: it.subject})
+		var p *client.Problem
+		reason := ""
+		switch {
+		case err == nil:
+			imp.tied.Add(1)
+			return nil
+		case errors.Is(err, cloakroom.ErrConflict):
+			reason = "it belongs to another person, or this person has another source of that issuer"
+		case errors.Is(err, cloakroom.ErrErased), errors.As(err, &p) && p.Name() == "not-found":
+			reason = "the person is erased or unknown"
+		case errors.Is(err, cloakroom.ErrMalformed), errors.Is(err, cloakroom.ErrSchema), errors.Is(err, cloakroom.ErrTooLarge):
+			reason = printable(reasonOf(err))
+		default:
+			return fmt.Errorf("line %d: %w", it.line, err)
+		}
+		imp.untied.Add(1)
+		imp.tell(imp.cfg.Reject, rows.Fault{Line: it.line, Reason: "the source is not tied: " + reason})
+		if imp.cfg.Strict {
+			return ErrStrict
+		}
+		return nil
+	})
+}

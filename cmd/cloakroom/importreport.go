@@ -1,0 +1,121 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"cloakroom/cmd/cloakroom/importer"
+	"cloakroom/cmd/cloakroom/rows"
+)
+
+// printImported says what an import did.
+func printImported(w io.Writer, s importer.Summary, took time.Duration) {
+	rate := float64(s.Deposited) / max(took.Seconds(), 1e-9)
+	fmt.Fprintf(w, "%d rows: %d deposited, %d skipped (in the map already), %d rejected, in %v (%.0f/s)\n",
+		s.Read, s.Deposited, s.Skipped, s.Rejected, took.Round(time.Millisecond), rate)
+	for _, more := range []struct {
+		count int64
+		text  string
+	}{
+		{s.Restored, "restored under the pseudonyms of the map"},
+		{s.Erased, "erased, and so not restored"},
+		{s.LeftOut, "bad values left out"},
+		{s.Tied, "sources tied"},
+		{s.Untied, "sources not tied"},
+		{s.Unknown, "rows were in flight when the import stopped; they may or may not be stored"},
+	} {
+		if more.count > 0 {
+			fmt.Fprintf(w, "%d %s.\n", more.count, more.text)
+		}
+	}
+}
+
+// shownRejects is how many bad rows are listed on standard error.
+const shownRejects = 20
+
+// rejects keeps what is told about bad rows: the first by line, and all of
+// them in a file if one is named.
+type rejects struct {
+	first []rows.Fault // the lowest lines seen, unordered, at most shownRejects
+	count int
+	file  *os.File
+	line  []byte
+	err   error
+}
+
+func newRejects(path string) (*rejects, error) {
+	r := &rejects{}
+	if path == "" {
+		return r, nil
+	}
+	var err error
+	if r.file, err = os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600); err != nil {
+		return nil, fmt.Errorf("create rejects: %w", err)
+	}
+	_, err = r.file.WriteString("line,column,reason\n")
+	return r, err
+}
+
+// add takes one bad row. The importer calls it for one at a time.
+func (r *rejects) add(fault rows.Fault) {
+	r.count++
+	if r.file != nil && r.err == nil {
+		quote := func(s string) string { return `"` + strings.ReplaceAll(s, `"`, `""`) + `"` }
+		r.line = fmt.Appendf(r.line[:0], "%d,%s,%s\n", fault.Line, quote(fault.Column), quote(fault.Reason))
+		_, r.err = r.file.Write(r.line)
+	}
+	if len(r.first) < shownRejects {
+		r.first = append(r.first, fault)
+		return
+	}
+	last := 0
+	for i := range r.first {
+		if r.first[i].Line > r.first[last].Line {
+			last = i
+		}
+	}
+	if fault.Line < r.first[last].Line {
+		r.first[last] = fault
+	}
+}
+
+const leftOut = "left out: "
+
+// addValue takes a bad value of a person who is stored without it.
+func (r *rejects) addValue(fault rows.Fault) {
+	fault.Reason = leftOut + fault.Reason
+	r.add(fault)
+}
+
+// print lists the first bad rows.
+func (r *rejects) print(w io.Writer) {
+	slices.SortFunc(r.first, func(a, b rows.Fault) int { return cmp.Compare(a.Line, b.Line) })
+	var b bytes.Buffer
+	for i := range r.first {
+		if !strings.HasPrefix(r.first[i].Reason, leftOut) {
+			b.WriteString("rejected ")
+		}
+		fmt.Fprintln(&b, printable(r.first[i].Error()))
+	}
+	if more := r.count - len(r.first); more > 0 {
+		fmt.Fprintf(&b, "… and %d more (all of them: --rejects FILE)\n", more)
+	}
+	w.Write(b.Bytes())
+}
+
+func (r *rejects) close() error {
+	if r.file == nil {
+		return nil
+	}
+	if err := errors.Join(r.err, r.file.Close()); err != nil {
+		return fmt.Errorf("write rejects: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,106 @@
+package rows
+
+import (
+	"bytes"
+	"strings"
+)
+
+// Backslash says what a backslash in CSV or TSV is.
+type Backslash uint8
+
+// The meanings of a backslash.
+const (
+	BackslashText   Backslash = iota + 1 // an ordinary character, as in RFC 4180
+	BackslashEscape                      // as MySQL and PostgreSQL's text format write it
+	backslashUnclear
+)
+
+// separators can stand between cells.
+const separators = ",;\t|"
+
+// backslashes collects the evidence of a file.
+type backslashes struct {
+	null    bool // a cell is \N
+	quote   bool // \" stands where RFC 4180 allows no quote
+	escape  bool // there is something to unescape
+	foreign bool // no database would have written one of them
+}
+
+func (s *backslashes) add(lines []byte) {
+	edge := func(i int) bool {
+		return i < 0 || i >= len(lines) || strings.IndexByte(separators+"\r\n", lines[i]) >= 0
+	}
+	for at := 0; !s.foreign; at += 2 {
+		i := bytes.IndexByte(lines[at:], '\\')
+		if at += i; i < 0 || at+1 == len(lines) {
+			return
+		}
+		switch c := lines[at+1]; {
+		case c == 'N' && edge(at-1) && edge(at+2):
+			s.null = true
+		case c == '"' && !edge(at+2) && lines[at+2] != '"':
+			s.quote, s.escape = true, true
+		case edge(at+1) || strings.IndexByte(`\"0bfnrtv`, c) >= 0:
+			s.escape = true
+		default:
+			s.foreign = true
+		}
+	}
+}
+
+func (s *backslashes) meaning(comma byte) Backslash {
+	switch {
+	case s.foreign || !s.escape:
+		return BackslashText
+	case s.quote, s.null && comma == '\t':
+		return BackslashEscape
+	case s.null, comma == '\t':
+		return backslashUnclear
+	}
+	return BackslashText
+}
+
+// scanEscaped reads a cell in which a backslash protects the next byte.
+func (c *CSV) scanEscaped(at int) (next, lines int, end bool, outcome scan) {
+	data, from := c.buf.data, len(c.text)
+	inQuotes := !c.noQuotes && at < len(data) && data[at] == '"'
+	if inQuotes {
+		at++
+	}
+	for closed := false; ; at++ {
+		n, end, outcome := c.lineEnd(at)
+		switch {
+		case outcome != scanDone, at+1 == len(data) && !c.atEOF():
+			return at, lines, false, scanMore
+		case inQuotes && at == len(data):
+			return at, lines, false, scanUnclosed
+		case !inQuotes && end:
+			c.spans = append(c.spans, span{from, len(c.text), true})
+			return at + n, lines + 1, true, scanDone
+		case !inQuotes && data[at] == c.comma:
+			c.spans = append(c.spans, span{from, len(c.text), true})
+			return at + 1, lines, false, scanDone
+		case closed && data[at] == '"': // a doubled quote
+			c.text, inQuotes, closed = append(c.text, '"'), true, false
+		case closed:
+			return at, lines, false, scanQuote
+		case inQuotes && data[at] == '"':
+			inQuotes, closed = false, true
+		case data[at] == '\\' && at+1 < len(data) && data[at+1] != 'N':
+			at++
+			c.text = append(c.text, unescape(data[at]))
+		default:
+			c.text = append(c.text, data[at])
+		}
+		if data[at] == '\n' {
+			lines++
+		}
+	}
+}
+
+func unescape(c byte) byte {
+	if i := strings.IndexByte("0bfnrtv", c); i >= 0 {
+		return "\x00\b\f\n\r\t\v"[i]
+	}
+	return c
+}

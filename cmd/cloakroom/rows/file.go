@@ -1,0 +1,160 @@
+package rows
+
+import (
+	"bytes"
+	"compress/gzip"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+
+	"cloakroom/cmd/cloakroom/charset"
+)
+
+// Config says what a file holds. Only Fields and JSON must be set.
+type Config struct {
+	// Fields are the names a row may give values for, and JSON says which of
+	// them take a JSON value.
+	Fields []string
+	JSON   []bool
+	// Columns says where the value of FIELD or FIELD.MEMBER is: a column, a
+	// path such as profile.email, or a template such as "{First} {Last}".
+	// "" leaves the field out.
+	Columns map[string]string
+	// Key is the column that names a row. Subject is the column with an
+	// identity provider's name for the person.
+	Key, Subject string
+	// IgnoreUnknown leaves out columns and members that are not used.
+	IgnoreUnknown bool
+	// Null lists the texts that mean no value, besides \N.
+	Null []string
+
+	// Open finds these out if they are not set.
+	Format    Format
+	Encoding  charset.Encoding
+	Comma     byte
+	Backslash Backslash
+	Sheet     string // of a workbook
+	List      string // path to the list of people in a JSON document
+
+	// Note is told what was concluded about the file.
+	Note func(text string)
+}
+
+// Format is the kind of a text file.
+type Format uint8
+
+// The formats.
+const (
+	Delimited Format = iota + 1 // CSV or TSV
+	JSON                        // lines, an array, or a document that holds an array
+)
+
+// File is a file whose format is known.
+type File struct {
+	cfg  Config
+	in   *input
+	zip  bool                                // it is compressed with gzip
+	open func(raw io.Reader) (Source, error) // reads the file's bytes as rows
+}
+
+var jsonStart = regexp.MustCompile(`^\s*(\{\s*["}]|\[\s*[{\]])`)
+
+// Open examines a file and checks its columns against cfg. If src cannot seek,
+// it sees only the first [PipePreview] bytes.
+func Open(src io.Reader, cfg Config) (*File, error) {
+	if cfg.Note == nil {
+		cfg.Note = func(string) {}
+	}
+	in, err := newInput(src)
+	if err != nil {
+		return nil, err
+	}
+	f := &File{cfg: cfg, in: in}
+	f.zip = bytes.HasPrefix(head(in.preview(), 2), []byte("\x1f\x8b"))
+	magic := head(f.unpacked(in.preview()), 8)
+	begins := func(text string) bool { return bytes.HasPrefix(magic, []byte(text)) }
+	switch {
+	case begins("PK\x03\x04"):
+		err = f.examineWorkbook()
+	case begins("\xd0\xcf\x11\xe0"):
+		err = errors.New("the file is an .xls workbook or has a password: save it as .xlsx without a password")
+	case begins("\x28\xb5\x2f\xfd"), begins("\xfd7zXZ"), begins("BZh9"), begins("7z\xbc\xaf"):
+		err = errors.New("the file is compressed, but not with gzip: unpack it first")
+	default:
+		err = f.examineText()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
+func (f *File) examineText() error {
+	var guess charset.Guess
+	var slashes backslashes
+	empty := true
+	err := eachPiece(f.text(f.in.preview()), func(lines []byte) {
+		guess.Add(lines)
+		slashes.add(lines)
+		empty = empty && len(bytes.TrimSpace(lines)) == 0
+	})
+	switch {
+	case err != nil:
+		return err
+	case empty:
+		return ErrEmpty
+	case f.cfg.Encoding == nil && guess.Encoding() != nil:
+		f.cfg.Encoding = guess.Encoding()
+		f.cfg.Note("The file is not UTF-8 and is read as Windows-1252. --encoding names another encoding.")
+	}
+	if f.cfg.Format == JSON || f.cfg.Format == 0 && jsonStart.Match(head(f.text(f.in.preview()), 4<<10)) {
+		return f.examineJSON()
+	}
+	return f.examineDelimited(&slashes)
+}
+
+// Rows returns the rows from the beginning. A long pipe allows that only once.
+func (f *File) Rows() (Source, error) { return f.open(f.in.whole()) }
+
+// Preview calls visit for the rows, bad ones included, until it returns false.
+// It does not disturb a [Source]. Of a long pipe it sees only the beginning.
+func (f *File) Preview(visit func(*Row) bool) error {
+	source, err := f.open(f.in.preview())
+	if err != nil {
+		return err
+	}
+	return each(source, visit)
+}
+
+func each(source Source, visit func(*Row) bool) error {
+	var row Row
+	for {
+		err := source.Next(&row)
+		if _, bad := err.(*Fault); err != nil && !bad {
+			return unlessEnd(err)
+		}
+		if !visit(&row) {
+			return nil
+		}
+	}
+}
+
+// Progress returns how many bytes Rows has read, and the size of the file, which
+// is 0 if it is not known. It is safe for concurrent use.
+func (f *File) Progress() (read, size int64) { return f.in.read.Load(), f.in.total }
+
+func (f *File) unpacked(raw io.Reader) io.Reader {
+	if !f.zip {
+		return raw
+	}
+	r, err := gzip.NewReader(raw)
+	if err != nil {
+		return failing{fmt.Errorf("unpack the file: %w", err)}
+	}
+	return r
+}
+
+func (f *File) text(raw io.Reader) io.Reader {
+	return charset.NewReader(f.unpacked(raw), f.cfg.Encoding)
+}

@@ -1,0 +1,166 @@
+package rows
+
+import (
+	"bytes"
+	"compress/gzip"
+	"errors"
+	"io"
+	"strings"
+	"testing"
+	"testing/iotest"
+	"time"
+
+	"github.com/xuri/excelize/v2"
+)
+
+// content returns the rows of a file without their lines, or why it is refused.
+func content(t *testing.T, file string, cfg Config) string {
+	t.Helper()
+	cfg.Key = "no"
+	src, err := openAs(0, iotest.HalfReader(strings.NewReader(file)), cfg)
+	if err != nil {
+		return err.Error()
+	}
+	all := take(t, src)
+	for i := range all {
+		all[i] = strings.TrimLeft(all[i], "0123456789")
+	}
+	return strings.TrimSpace(strings.Join(all, ";"))
+}
+
+func zipped(text string) string {
+	var b bytes.Buffer
+	w := gzip.NewWriter(&b)
+	io.WriteString(w, text)
+	w.Close()
+	return b.String()
+}
+
+func TestOnePersonInManyFiles(t *testing.T) {
+	const object = `{"no":"07","displayName":"Jörg"}`
+	for _, file := range []string{
+		"No;Display Name\r\n07;J\xf6rg\r\n;\r\n", "NO\tDISPLAY-NAME\r07\tJörg\r", "sep=:\nno:display_name\n07:Jörg",
+		"Staff \"all\"\nas of,2020\n\nno,display_name,\n  \n 07 , \"Jörg\" ,\nno,display_name,\n", "no,display_name\n=\"07\",\u00a0Jörg\n",
+		"'no,'display_name,'email\n'07,'Jörg,'\n", "no|display_name|email|address\n07|Jörg|\\N|null\n", zipped("no,display_name\n07,Jörg"),
+		object, zipped(object), "[\n" + object + "\n]", "{\n" + object[1:], `{"no":1,"roles":[{"a":"]\""}],"users":[` + object + `],"z":1}`, `{"value":[` + object + `]}`,
+		`{"no":{"$oid":"07"},"display_name":[" J\u00f6rg"],"email":[],"address":null}`,
+	} {
+		if got := content(t, file, config()); got != "07: 0=Jörg" {
+			t.Errorf("%q: got %q", file, got)
+		}
+	}
+}
+
+func TestUnclearFiles(t *testing.T) {
+	const top, tabs = "no,display_name,email\n", "no\tdisplay_name\temail\n"
+	for file, want := range map[string]string{
+		top + "1,'t Hart,":                        "0='t Hart",
+		top + "1,'Aziz,\n2,Bo,":                   "0='Aziz",
+		top + "1,''t Hart,'a@x":                   "0='t Hart 1=a@x",
+		top + `1,"A \"B\", C\\",\N`:               `0=A "B", C\`,
+		top + `1,CORP\tom,`:                       `0=CORP\tom`,
+		top + `1,CORP\tom,\N`:                     "--backslash",
+		tabs + "1\t\"A\"\\n\\\\B\t\\N":            "0=\"A\"\n\\B",
+		tabs + "1\tA \"B\"\t":                     `0=A "B"`,
+		top + "1,NULL,":                           "--null",
+		top + "1,Null,":                           "0=Null",
+		top + "1,1.2E+11,":                        "rounded",
+		top + "1,\xc8\xe2\xe0\xed,":               "--encoding",
+		top + "1,Jörg,\n2,J\xf6rg,":               "0=Jörg;line 3",
+		"1,Ada,a@x\n" + top:                       "move the header",
+		"no,email,\n1,a@x,b@x":                    "no name",
+		"no,Email,E-Mail\n":                       "twice",
+		zipped(top + "1,Ada,")[:40]:               "cannot be read to its end",
+		"PK\x03\x04":                              "not an intact",
+		`{"no":1,"email":["a@x","b@x"]}`:          "emails.0",
+		`{"no":1,"Email":"a@x","EMAIL":"b@x"}`:    "two members",
+		`{"number":1}`:                            "no object has the member no",
+		`[{"no":1,"email":x},{"no":2,"email":3}]`: "UTF-8); 2: 1=3",
+	} {
+		if got := content(t, file, config()); !strings.Contains(got, want) {
+			t.Errorf("%q: got %q, want %q", file, got, want)
+		}
+	}
+}
+
+func TestColumns(t *testing.T) {
+	cfg := config()
+	cfg.List, cfg.Null = "data.all", []string{"-"}
+	cfg.Columns = map[string]string{"display_name": "{n.last}, {n.first}", "email": "mails.1", "address.name": "n.last", "address.zip": "zip"}
+	for _, file := range []string{
+		"no,N.First,n.last,mails.1,zip\n1,Ada,King,b@x,012\n2,Eve,-,,",
+		`{"data":{"all":[{"no":1,"n":{"first":"Ada","last":"King"},"mails":["a@x","b@x"],"zip":"012"}]}} {"data":{"all":[{"no":2,"n":{"first":"Eve"}}]}}`,
+	} {
+		if got, want := content(t, file, cfg), `1: 0=King, Ada 1=b@x 2={"name":"King","zip":"012"}; 2: 0=Eve`; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	cfg.Columns = map[string]string{"display_name": "email"}
+	if got := content(t, "no,email\n1,a@x", cfg); got != "1: 0=a@x 1=a@x" {
+		t.Errorf("one column for two fields: got %q", got)
+	}
+}
+
+func TestArrayWithLongRecordAndNoEnd(t *testing.T) {
+	file, err := Open(strings.NewReader(`[{"email":"`+strings.Repeat("x", 2*MaxRecord)+`"},{"email":"a@x"},{"email":"b@x"}`), config())
+	if err != nil {
+		t.Fatal(err)
+	}
+	cells := 0
+	if err := file.Preview(func(row *Row) bool { cells += len(row.Cells); return true }); err == nil || cells != 2 {
+		t.Errorf("got %d cells, %v", cells, err)
+	}
+}
+
+func TestLongPipe(t *testing.T) {
+	const size, count = 99_999, PipePreview/99_999 + 5
+	file, err := Open(io.MultiReader(strings.NewReader("email\n"), strings.NewReader(strings.Repeat(strings.Repeat("x", size)+"\n", count))), config())
+	if err != nil {
+		t.Fatal(err)
+	}
+	src, err := file.Rows()
+	bytes := 0
+	if err = errors.Join(err, each(src, func(row *Row) bool { bytes += len(row.Cells[0].Value); return true })); err != nil || bytes != size*count {
+		t.Errorf("got %d bytes, %v", bytes, err)
+	}
+}
+
+func TestWorkbook(t *testing.T) {
+	book := excelize.NewFile()
+	day := time.Date(1956, 2, 3, 0, 0, 0, 0, time.UTC)
+	book.NewSheet("People")
+	book.SetSheetRow("People", "A3", &[]any{"No", "Display Name", "Email"})
+	book.SetSheetRow("People", "A4", &[]any{7, day, 123456789012})
+	book.SetSheetRow("People", "A6", &[]any{8, day})
+	for cell, style := range map[string]excelize.Style{"A4": {CustomNumFmt: new("000")}, "B4": {CustomNumFmt: new("dd/mm/yy")}, "C4": {NumFmt: 11}, "B6": {NumFmt: 15}} {
+		id, _ := book.NewStyle(&style)
+		book.SetCellStyle("People", cell, cell, id)
+	}
+	check := func(sheet, want string) {
+		t.Helper()
+		cfg := config()
+		cfg.Sheet = sheet
+		file, err := book.WriteToBuffer()
+		if got := content(t, file.String(), cfg); err != nil || got != want {
+			t.Errorf("got %q, %v, want %q", got, err, want)
+		}
+	}
+	const people = "007: 0=1956-02-03 1=123456789012; 8: 0=1956-02-03"
+	check("", people)
+	book.SetSheetRow("Sheet1", "A1", &[]any{"no", "email"})
+	check("", "2 sheets have people: name one with --sheet")
+	check("people", people)
+}
+
+// FuzzFile checks that no file makes a reader panic or run for ever.
+func FuzzFile(f *testing.F) {
+	f.Add(`{"users":[{"no":{"$date":{"a":"1"}},"a":{"b":[1]}}]}`)
+	f.Add("sep=;\nno;a.b\n'1;=\"2\"\n")
+	f.Fuzz(func(t *testing.T, text string) {
+		cfg := config()
+		cfg.Key, cfg.IgnoreUnknown, cfg.Columns = "no", true, map[string]string{"address.x": "{a.b} {no}"}
+		if file, err := Open(strings.NewReader(text), cfg); err == nil {
+			file.Preview(func(*Row) bool { return true })
+		}
+	})
+}

@@ -1,0 +1,109 @@
+package rows
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"sync/atomic"
+)
+
+// PipePreview is how many bytes of a pipe stay in memory to be read again.
+const PipePreview = 32 << 20
+
+// errPreviewEnd ends the preview of a long pipe. Unlike io.EOF, it does not
+// make half a line pass for a whole one.
+var errPreviewEnd = errors.New("the rest of the pipe cannot be read twice: name a file")
+
+// input is the bytes of a file or a pipe.
+type input struct {
+	start *io.SectionReader // what can be read again
+	rest  io.Reader         // of a long pipe, or nil
+	total int64             // size, or 0 if it is not known
+	read  atomic.Int64
+}
+
+func newInput(src io.Reader) (*input, error) {
+	if file, ok := src.(interface {
+		io.ReaderAt
+		io.Seeker
+	}); ok {
+		if size, err := file.Seek(0, io.SeekEnd); err == nil && size > 0 {
+			return &input{start: io.NewSectionReader(file, 0, size), total: size}, nil
+		}
+	}
+	kept, err := io.ReadAll(io.LimitReader(src, PipePreview))
+	in := &input{start: io.NewSectionReader(bytes.NewReader(kept), 0, int64(len(kept)))}
+	if len(kept) == PipePreview {
+		in.rest = src
+	}
+	return in, err
+}
+
+// preview returns what can be read again.
+func (in *input) preview() io.Reader {
+	start := io.NewSectionReader(in.start.Outer())
+	if in.rest == nil {
+		return start
+	}
+	return io.MultiReader(start, failing{errPreviewEnd})
+}
+
+// whole returns all bytes, and counts them.
+func (in *input) whole() io.Reader {
+	var all io.Reader = io.NewSectionReader(in.start.Outer())
+	if in.rest != nil {
+		all, in.rest = io.MultiReader(all, in.rest), failing{errPreviewEnd}
+	}
+	in.read.Store(0)
+	return counting{all, &in.read}
+}
+
+type counting struct {
+	src  io.Reader
+	read *atomic.Int64
+}
+
+func (c counting) Read(p []byte) (int, error) {
+	n, err := c.src.Read(p)
+	c.read.Add(int64(n))
+	return n, err
+}
+
+type failing struct{ err error }
+
+func (f failing) Read([]byte) (int, error) { return 0, f.err }
+
+// unlessEnd returns nil for the end of a file or of its preview.
+func unlessEnd(err error) error {
+	if err == io.EOF || errors.Is(err, errPreviewEnd) {
+		return nil
+	}
+	return err
+}
+
+// head returns up to n bytes. The next full pass reports a read error.
+func head(src io.Reader, n int64) []byte {
+	text, _ := io.ReadAll(io.LimitReader(src, n))
+	return text
+}
+
+// eachPiece cuts a text into large pieces, at line ends where it has them.
+func eachPiece(src io.Reader, visit func(lines []byte)) error {
+	b := newBuffer(src)
+	for b.fill() {
+		n := bytes.LastIndexByte(b.data, '\n') + 1
+		if n == 0 && len(b.data) > window/4 {
+			n = len(b.data)
+		}
+		visit(b.data[:n])
+		b.use(n)
+	}
+	if b.err == io.EOF {
+		visit(b.data)
+	}
+	if err := unlessEnd(b.err); err != nil {
+		return fmt.Errorf("the file cannot be read to its end: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,146 @@
+package rows
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+
+	"golang.org/x/text/unicode/norm"
+)
+
+// mapping says how the columns of a file become fields. A reader fills the
+// slots for each record, and [mapping.build] makes a row of them.
+type mapping struct {
+	cfg          *Config
+	slots        []*slot
+	key, subject *slot // or nil
+	targets      []target
+	text         []byte // values of the row that are not in the file as they are
+}
+
+// slot is one use of a column or member, with its value in the current record.
+type slot struct {
+	name  string // as the configuration has it
+	field string // "" for key and subject
+	named bool   // the user asked for it, so the file must have it
+	json  bool   // it takes any JSON value
+
+	value []byte
+	raw   bool   // value is JSON
+	bad   string // why the value cannot be used
+}
+
+// target is a field: one template, or an object with a template for each member.
+type target struct {
+	field   int
+	members []string
+	from    []template
+}
+
+// template is slots with text before, between and after them. A plain column
+// has one slot and no texts.
+type template struct {
+	slots []*slot
+	texts []string
+}
+
+var placeholder = regexp.MustCompile(`\{[^{}]+\}`)
+
+// Check returns the faults of Columns.
+func (cfg *Config) Check() error {
+	var faults []error
+	for _, name := range slices.Sorted(maps.Keys(cfg.Columns)) {
+		field, member := cfg.split(name)
+		switch {
+		case field < 0:
+			faults = append(faults, fmt.Errorf("--field: the schema has no field %s; it has %s", name, strings.Join(cfg.Fields, ", ")))
+		case member != "" && !cfg.JSON[field]:
+			faults = append(faults, fmt.Errorf("--field %s: only a field of type json has members", name))
+		case member != "" && cfg.Columns[cfg.Fields[field]] != "":
+			faults = append(faults, fmt.Errorf("--field %s: give the whole field or its members, not both", name))
+		case strings.Contains(member, "."):
+			faults = append(faults, fmt.Errorf("--field %s: a member cannot have members", name))
+		}
+	}
+	return errors.Join(faults...)
+}
+
+// split reads FIELD or FIELD.MEMBER. The name of a field may contain dots.
+func (cfg *Config) split(name string) (field int, member string) {
+	for end := len(name); end > 0; end = strings.LastIndexByte(name[:end], '.') {
+		if field := slices.Index(cfg.Fields, name[:end]); field >= 0 && name[end:] != "." {
+			return field, name[min(end+1, len(name)):]
+		}
+	}
+	return -1, ""
+}
+
+// newMapping makes a mapping. A name in the header is never taken for a template.
+func newMapping(cfg *Config, header []string) *mapping {
+	m := &mapping{cfg: cfg}
+	if cfg.Key != "" {
+		m.key = m.add(slot{name: cfg.Key, named: true})
+	}
+	if cfg.Subject != "" {
+		m.subject = m.add(slot{name: cfg.Subject, named: true})
+	}
+	names := slices.Sorted(maps.Keys(cfg.Columns))
+	for i, field := range cfg.Fields {
+		t := target{field: i}
+		for _, name := range names {
+			if of, member := cfg.split(name); of == i && cfg.Columns[name] != "" {
+				t.from = append(t.from, m.parse(cfg.Columns[name], i, header))
+				if member != "" {
+					t.members = append(t.members, member)
+				}
+			}
+		}
+		if _, given := cfg.Columns[field]; !given && t.from == nil {
+			t.from = []template{{slots: []*slot{m.add(slot{name: field, field: field, json: cfg.JSON[i]})}}}
+		}
+		if t.from != nil {
+			m.targets = append(m.targets, t)
+		}
+	}
+	return m
+}
+
+func (m *mapping) add(s slot) *slot {
+	m.slots = append(m.slots, &s)
+	return &s
+}
+
+func (m *mapping) parse(text string, field int, header []string) (t template) {
+	names := placeholder.FindAllString(text, -1)
+	if names == nil || slices.Contains(header, text) {
+		return template{slots: []*slot{m.add(slot{name: text, field: m.cfg.Fields[field], named: true, json: m.cfg.JSON[field]})}}
+	}
+	for _, name := range names {
+		t.slots = append(t.slots, m.add(slot{name: name[1 : len(name)-1], field: m.cfg.Fields[field], named: true}))
+	}
+	t.texts = placeholder.Split(strings.ReplaceAll(text, `\n`, "\n"), -1)
+	return t
+}
+
+// describe names a slot in a message about a column that is missing.
+func (s *slot) describe() string {
+	if s.field == "" {
+		return s.name
+	}
+	return s.name + " for the field " + s.field
+}
+
+// Fold returns what two spellings of a column's name have in common. It ignores
+// letter case, spaces, underscores, hyphens and apostrophes.
+func Fold(name string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsSpace(r) || strings.ContainsRune("_-'\ufeff\u200b", r) {
+			return -1
+		}
+		return unicode.ToLower(r)
+	}, strings.ReplaceAll(norm.NFC.String(name), "ß", "ss"))
+}

@@ -1,0 +1,214 @@
+package rows
+
+import (
+	"bytes"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+const (
+	reasonSyntax = "not a valid JSON object (one a line, no member twice, valid UTF-8)"
+	reasonMember = "a member is unknown: name its field with --field FIELD=MEMBER, or leave such members out with --ignore-unknown"
+	reasonField  = "a member is no field of the schema: leave such members out with --ignore-unknown"
+)
+
+// objects reads JSON objects as rows. An object is flat, or it is written as a
+// subject of the API, with the key beside these members:
+//
+//	{"fields": {"display_name": "…"}, "domain": "…", "ttl": "…"}
+type objects struct {
+	*mapping
+	next func() (text []byte, line int, err error)
+	uses map[string]use // by the path of a member
+
+	// Of the current object:
+	top   [][2][]byte // names and values
+	flat  bool
+	found []match // for each slot
+	fault *Fault
+}
+
+// match is how well the name of a member fits a slot.
+type match uint8
+
+const (
+	absent match = iota
+	similar
+	exact
+)
+
+// use is what a member is wanted for.
+type use struct {
+	slots  []int
+	inside bool // a slot wants one of its members
+}
+
+func (u use) any() bool { return u.inside || u.slots != nil }
+
+func newObjects(cfg *Config, next func() ([]byte, int, error)) *objects {
+	m := newMapping(cfg, nil)
+	return &objects{mapping: m, next: next, uses: map[string]use{}, found: make([]match, len(m.slots))}
+}
+
+func (r *objects) useOf(path []byte) use {
+	u, known := r.uses[string(path)]
+	if known {
+		return u
+	}
+	folded := Fold(string(path))
+	for i, s := range r.slots {
+		if name := Fold(s.name); name == folded {
+			u.slots = append(u.slots, i)
+		} else if strings.HasPrefix(name, folded+".") {
+			u.inside = true
+		}
+	}
+	if len(r.uses) < 4096 && len(path) < 256 { // every object may have new names
+		r.uses[string(path)] = u
+	}
+	return u
+}
+
+// Next reads a row.
+func (r *objects) Next(row *Row) error {
+	text, line, err := r.next()
+	row.reset(line)
+	if err != nil {
+		return err
+	}
+	if text[0] != '{' || !jsontext.Value(text).IsValid() {
+		return &Fault{Line: line, Reason: reasonSyntax}
+	}
+	for i, s := range r.slots {
+		s.value, s.raw, s.bad, r.found[i] = nil, false, "", absent
+	}
+	r.top, r.text, r.flat, r.fault = r.top[:0], r.text[:0], true, nil
+	for name, value := range members(text) {
+		r.top = append(r.top, [2][]byte{name, value})
+		r.flat = r.flat && (string(name) != "fields" || value[0] != '{')
+	}
+	for _, m := range r.top {
+		r.member(m[0], m[1], row)
+	}
+	err = r.build(row, "the member is missing or empty, and it must name the row")
+	if r.fault != nil {
+		return r.fault
+	}
+	return err
+}
+
+// member reads one member at the top of an object.
+func (r *objects) member(name, value []byte, row *Row) {
+	refuse := func(column, reason string) {
+		if r.fault == nil {
+			r.fault = &Fault{row.Line, column, reason}
+		}
+	}
+	switch {
+	case string(name) == "fields" && !r.flat:
+		for name, value := range members(value) {
+			if !r.take(name, value, true, row) && !r.cfg.IgnoreUnknown {
+				refuse("fields", reasonField)
+			}
+		}
+	case r.take(name, value, false, row):
+	case string(name) == "ttl" && (value[0] == '"' || value[0] == '{'):
+		row.TTL = value
+	case r.flat && r.cfg.IgnoreUnknown: // another program's "domain" means something else
+	case string(name) == "domain" && value[0] == '"':
+		row.Domain = value
+	case string(name) == "domain" || string(name) == "ttl":
+		if value[0] != 'n' {
+			refuse(string(name), "not a string")
+		}
+	case string(name) == "fields":
+		refuse("fields", "not an object")
+	case !r.cfg.IgnoreUnknown:
+		refuse("", reasonMember)
+	}
+}
+
+// take gives a member to the slots that want it, and reports whether any does.
+func (r *objects) take(path, value []byte, inFields bool, row *Row) (used bool) {
+	u := r.useOf(path)
+	for _, i := range u.slots {
+		s, fit := r.slots[i], similar
+		if !r.flat && inFields != (s.field != "") {
+			continue
+		}
+		if used = true; string(path) == s.name {
+			fit = exact
+		}
+		if fit == r.found[i] {
+			s.bad = "two members have this name: give the exact spelling with --field"
+		} else if fit > r.found[i] {
+			r.found[i] = fit
+			r.setJSON(s, value, row)
+		}
+	}
+	if u.inside && (value[0] == '{' || value[0] == '[') {
+		r.takeMembers(path, value, inFields, row)
+	}
+	return used || u.inside
+}
+
+func (r *objects) takeMembers(path, value []byte, inFields bool, row *Row) {
+	for name, inner := range members(value) {
+		r.take(slices.Concat(path, []byte("."), name), inner, inFields, row)
+	}
+}
+
+// setJSON puts a JSON value into a slot.
+func (r *objects) setJSON(s *slot, value []byte, row *Row) {
+	if !s.json && r.flat && (value[0] == '{' || value[0] == '[') {
+		value = unwrap(value)
+	}
+	s.value, s.raw, s.bad = nil, false, ""
+	switch kind := jsontext.Value(value).Kind(); {
+	case kind == 'n':
+	case kind == '"':
+		from := len(r.text)
+		r.text = slices.Grow(r.text, len(value))[:from+len(value)]
+		text := unquote(r.text[from:from], value)
+		if r.setText(s, trim(text)); s == r.key {
+			row.WrittenKey = text
+		} else if s.json && len(s.value) > 0 {
+			s.value, s.raw = value, true
+		}
+	case s.json:
+		s.value, s.raw = value, true
+	case kind == '0' && (s == r.key || (r.flat || s == r.subject) && !bytes.ContainsAny(value, ".eE")):
+		r.setText(s, value)
+	case s == r.key:
+		s.bad = "neither a string nor a number, and it must name the row"
+	case kind == '[' || kind == '{':
+		s.bad = "not a string: name one of its parts with --field, as in emails.0 or name.first"
+	default:
+		s.bad = "not a string"
+	}
+}
+
+// unwrap returns the value in a list of one, as Keycloak writes attributes, or in
+// one of MongoDB's type wrappers.
+func unwrap(value []byte) []byte {
+	name, inner, count := "", []byte("null"), 0
+	for n, v := range members(value) {
+		name, inner, count = string(n), v, count+1
+	}
+	switch {
+	case count > 1:
+	case name == "$date" && inner[0] == '{':
+		for _, v := range members(inner) {
+			if ms, err := strconv.ParseInt(strings.Trim(string(v), `"`), 10, 64); err == nil {
+				return strconv.AppendQuote(nil, time.UnixMilli(ms).UTC().Format(time.RFC3339Nano))
+			}
+		}
+	case value[0] == '[', slices.Contains([]string{"$oid", "$date", "$uuid", "$numberInt", "$numberLong"}, name):
+		return inner
+	}
+	return value
+}

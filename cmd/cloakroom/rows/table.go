@@ -1,0 +1,144 @@
+package rows
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"sync"
+)
+
+// records is a table: a [CSV], or a sheet of a workbook.
+type records interface {
+	Record() (cells [][]byte, line, cell int, err error)
+	Rewind()
+}
+
+// sepLine is a first line that tells Excel the separator.
+var sepLine = regexp.MustCompile(`^"?(?i:sep)=([^"\r\n\x{80}-\x{10ffff}]?)`)
+
+// examineDelimited finds the separator, the header and the meaning of backslashes.
+func (f *File) examineDelimited(slashes *backslashes) error {
+	top := head(f.text(f.in.preview()), MaxRecord+2)
+	commas := []byte(separators)
+	if m := sepLine.FindSubmatch(top); f.cfg.Comma != 0 {
+		commas = []byte{f.cfg.Comma}
+	} else if m != nil {
+		commas = slices.Concat(m[1], commas)
+	}
+	var best header
+	for i, comma := range commas {
+		h := f.cfg.findHeader(&CSV{buf: newBuffer(bytes.NewReader(top)), comma: comma, line: 1, lenient: true})
+		if i == 0 || h.matches > best.matches || best.matches == 0 && len(h.names) > max(len(best.names), 1) {
+			best, f.cfg.Comma = h, comma
+		}
+	}
+	if f.cfg.Backslash == 0 {
+		if f.cfg.Backslash = slashes.meaning(f.cfg.Comma); f.cfg.Backslash == BackslashEscape {
+			f.cfg.Note("Backslashes are read as the escapes of MySQL or PostgreSQL. --backslash text keeps them.")
+		}
+	}
+	escapes := f.cfg.Backslash == BackslashEscape
+	noQuotes := escapes && f.cfg.Comma == '\t' && top[0] != '"'
+	return f.useTable(&best, func(raw io.Reader) records {
+		return &CSV{buf: newBuffer(f.text(raw)), comma: f.cfg.Comma, line: 1, lenient: true, escapes: escapes, noQuotes: noQuotes}
+	})
+}
+
+// useTable makes the records below a header the rows of the file.
+func (f *File) useTable(h *header, open func(raw io.Reader) records) error {
+	if err := h.check(&f.cfg); err != nil {
+		return err
+	}
+	if h.titled {
+		f.cfg.Note(fmt.Sprintf("Line %d is the header. The lines above it are left out.", h.line))
+	}
+	marked := sync.OnceValue(func() bool {
+		all := allMarked(open(f.in.preview()), h.line)
+		if all {
+			f.cfg.Note("Every text cell begins with an apostrophe, which is removed.")
+		}
+		return all
+	})
+	f.open = func(raw io.Reader) (Source, error) { return newTable(open(raw), h, &f.cfg, marked), nil }
+	return nil
+}
+
+// table reads records as rows.
+type table struct {
+	*mapping
+	src     records
+	header  *header
+	columns []int       // of each slot
+	unnamed []int       // columns that must stay empty
+	marked  func() bool // every text cell begins with an apostrophe
+	export  bool        // cloakroom export wrote the file
+}
+
+func newTable(src records, h *header, cfg *Config, marked func() bool) *table {
+	t := &table{mapping: newMapping(cfg, h.names), src: src, header: h, marked: marked, export: slices.Contains(h.names, PseudonymColumn)}
+	t.targets = slices.DeleteFunc(t.targets, func(t target) bool { return h.find(t.from[0].slots[0].name) == nil })
+	t.slots = slices.DeleteFunc(t.slots, func(s *slot) bool { return h.find(s.name) == nil })
+	for _, s := range t.slots {
+		t.columns = append(t.columns, h.find(s.name)[0])
+	}
+	if !cfg.IgnoreUnknown {
+		t.unnamed = h.find("")
+	}
+	return t
+}
+
+// Next reads a row.
+func (t *table) Next(row *Row) error {
+	cells, line, err := t.record()
+	row.reset(line)
+	if err != nil {
+		return err
+	}
+	t.text = t.text[:0]
+	for i, s := range t.slots {
+		t.setCell(s, cells[t.columns[i]])
+	}
+	if t.key != nil {
+		row.WrittenKey = cells[t.columns[0]]
+	}
+	if err := t.build(row, reasonNoKey); err != nil {
+		return err
+	}
+	for _, i := range t.unnamed {
+		if len(trim(cells[i])) > 0 {
+			return &Fault{Line: line, Reason: fmt.Sprintf("column %d has a value but no name: leave it out with --ignore-unknown", i+1)}
+		}
+	}
+	return nil
+}
+
+// record returns the next record that is neither empty nor the header.
+func (t *table) record() (cells [][]byte, line int, err error) {
+	for {
+		cells, line, at, err := t.src.Record()
+		fault, bad := err.(*Fault)
+		switch {
+		case err != nil && !bad:
+			return nil, line, err
+		case line <= t.header.line:
+		case bad:
+			if i := slices.Index(t.columns, at); i >= 0 {
+				fault.Column = t.slots[i].name
+			}
+			return nil, line, fault
+		case blank(cells):
+		case len(cells) != len(t.header.names):
+			t.src.Rewind()
+			return nil, line, &Fault{Line: line, Reason: fmt.Sprintf("%d cells where the header has %d", len(cells), len(t.header.names))}
+		case !t.repeatsHeader(cells):
+			return cells, line, nil
+		}
+	}
+}
+
+// repeatsHeader recognises the place where two exports were put together.
+func (t *table) repeatsHeader(cells [][]byte) bool {
+	return slices.EqualFunc(cells, t.header.names, func(cell []byte, name string) bool { return string(trim(cell)) == name })
+}

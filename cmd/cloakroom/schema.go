@@ -1,0 +1,130 @@
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	strict "github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+	"github.com/spf13/cobra"
+
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/charset"
+)
+
+func (a *app) schema() *cobra.Command {
+	show := &cobra.Command{
+		Use:   "show",
+		Short: "Show the declared fields and their rules",
+		Long: `Show prints the declared fields. With --json it prints the document that
+schema apply takes.`,
+		Args: cobra.NoArgs,
+		RunE: a.runSchemaShow,
+	}
+	apply := &cobra.Command{
+		Use:   "apply FILE",
+		Short: "Replace the schema with a JSON document",
+		Long: `Apply puts the schema in FILE (- for standard input) in force. Start from the
+output of schema show --json. A field that you leave out is retired.`,
+		Args: wantArgs(1, "want the file with the schema, - for standard input"),
+		RunE: a.runSchemaApply,
+	}
+	return group(&cobra.Command{Use: "schema", Short: "Show or change the declared fields"}, a.jsonFlag(show), a.jsonFlag(apply))
+}
+
+func (a *app) runSchemaShow(c *cobra.Command, _ []string) error {
+	server, err := a.client()
+	if err != nil {
+		return err
+	}
+	defer server.Close()
+	document, err := server.SchemaJSON(c.Context())
+	if err != nil {
+		return err
+	}
+	return a.printSchema(document)
+}
+
+func (a *app) runSchemaApply(c *cobra.Command, args []string) error {
+	document, err := a.readSchema(args[0])
+	if err != nil {
+		return err
+	}
+	server, err := a.client()
+	if err != nil {
+		return err
+	}
+	defer server.Close()
+	document, err = server.SetSchema(c.Context(), document)
+	if err != nil {
+		return err
+	}
+	return a.printSchema(document)
+}
+
+func (a *app) printSchema(document json.RawMessage) error {
+	if a.json {
+		return printJSON(a.out, document)
+	}
+	var schema struct {
+		Epoch  uint32
+		Fields []struct {
+			Number         int
+			Name, Type     string
+			Purposes       []string
+			MaxRetention   string `json:"max_retention"`
+			Retired, Lines bool
+		}
+	}
+	if json.Unmarshal(document, &schema) != nil {
+		return fmt.Errorf("read schema: the answer is not what the API promises: is this a Cloakroom server?")
+	}
+	rows := [][]string{{"number", "name", "type", "max retention", "purposes", ""}}
+	for _, f := range schema.Fields {
+		if f.Lines {
+			f.Type += " with lines"
+		}
+		retired := ""
+		if f.Retired {
+			retired = "retired"
+		}
+		rows = append(rows, []string{fmt.Sprint(f.Number), f.Name, f.Type, f.MaxRetention, strings.Join(f.Purposes, ", "), retired})
+	}
+	fmt.Fprintf(a.out, "schema epoch %d\n", schema.Epoch)
+	return table(a.out, rows)
+}
+
+// readSchema returns a schema file as UTF-8. It names the line of a fault, which
+// the server does not.
+func (a *app) readSchema(path string) ([]byte, error) {
+	text, err := a.input(path, "schema")
+	if err != nil {
+		return nil, err
+	}
+	text = charset.Decode(text)
+	line := func(offset int64) int { return 1 + bytes.Count(text[:min(int(offset), len(text))], []byte("\n")) }
+	var syntax *jsontext.SyntacticError
+	if errors.As(strict.Unmarshal(text, new(jsontext.Value)), &syntax) {
+		return nil, usagef("the schema is not valid JSON: line %d: %w", line(syntax.ByteOffset), syntax.Err)
+	}
+	var schema client.Schema
+	var meaning *strict.SemanticError
+	switch err := strict.Unmarshal(text, &schema, strict.RejectUnknownMembers(true)); {
+	case errors.As(err, &meaning) && errors.Is(err, strict.ErrUnknownName):
+		return nil, fmt.Errorf("read schema: line %d: unknown member %s: spell it as `schema show --json` does", line(meaning.ByteOffset), meaning.JSONPointer)
+	case meaning != nil && meaning.JSONPointer != "":
+		return nil, fmt.Errorf("read schema: line %d: %s has the wrong type: compare with `schema show --json`", line(meaning.ByteOffset), meaning.JSONPointer)
+	case schema.Fields == nil:
+		return nil, errors.New(`the schema is not an object with the list "fields"`)
+	}
+	return text, nil
+}
+
+// liveFields returns the fields that are not retired.
+func liveFields(schema client.Schema) []client.SchemaField {
+	return slices.DeleteFunc(slices.Clone(schema.Fields), func(f client.SchemaField) bool { return f.Retired })
+}

@@ -1,0 +1,117 @@
+package values
+
+import (
+	"bytes"
+	"regexp"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/nyaruka/phonenumbers"
+	"golang.org/x/text/width"
+)
+
+const (
+	reasonOneNumber = "is not one phone number: it has letters, an extension or a second number"
+	reasonFraction  = "is a decimal number, not a phone number: export the column as text"
+	reasonNoRegion  = "has no country code: name the country with --phone-region, as in DE"
+	reasonInvalid   = "is not a valid phone number of its region"
+	reasonNoPrefix  = "lacks its + or its area code, so it could be several phone numbers"
+)
+
+// The library reads letters as digits and drops what it does not understand, so
+// it gets only digits and punctuation.
+var (
+	dialled  = regexp.MustCompile(`^\(?\+?[\d ().-]*/?[\d ().-]*\d$`)
+	fraction = regexp.MustCompile(`^[^.]*\.(\d\d?|0+)$|\.\d$`)
+)
+
+// KnownRegion reports whether region is a country code such as DE.
+func KnownRegion(region string) bool { return phonenumbers.GetSupportedRegions()[region] }
+
+// Phone converts one valid phone number to E.164. A number without a country
+// code belongs to the region. If the region is "", such a number is bad, and one
+// that is E.164 already is left to the server.
+func Phone(region string) Converter {
+	return func(value []byte) ([]byte, string) {
+		if region == "" && string(bytes.TrimRight(value, "0123456789")) == "+" {
+			return value, ""
+		}
+		text := strings.Map(plainSign, width.Fold.String(string(value)))
+		text = strings.TrimSpace(strings.TrimPrefix(strings.TrimPrefix(text, "'"), "tel:"))
+		international := strings.Contains(text, "+")
+		switch {
+		case !dialled.MatchString(text):
+			return nil, reasonOneNumber
+		case strings.Contains(text, ".") && fraction.MatchString(text):
+			return nil, reasonFraction
+		case region == "" && !international:
+			return nil, reasonNoRegion
+		}
+		number := valid(text, region)
+		switch {
+		case number == nil:
+			return nil, reasonInvalid
+		case glued(text, number):
+			return nil, reasonOneNumber
+		case !international && lacksPrefix(phonenumbers.NormalizeDigitsOnly(text), number):
+			return nil, reasonNoPrefix
+		}
+		return []byte(phonenumbers.Format(number, phonenumbers.E164)), ""
+	}
+}
+
+// plainSign undoes what word processors and address books do to a number.
+func plainSign(r rune) rune {
+	switch {
+	case r <= unicode.MaxASCII:
+		return r
+	case unicode.Is(unicode.Cf, r):
+		return -1
+	case unicode.Is(unicode.Zs, r):
+		return ' '
+	case unicode.Is(unicode.Dash, r):
+		return '-'
+	case '٠' <= r && r <= '٩', '۰' <= r && r <= '۹':
+		return '0' + r&15
+	}
+	return r
+}
+
+func valid(text, region string) *phonenumbers.PhoneNumber {
+	number, err := phonenumbers.Parse(text, region)
+	if err != nil || number.GetExtension() != "" || !phonenumbers.IsValidNumber(number) {
+		return nil
+	}
+	return number
+}
+
+// glued reports whether text is two numbers. Where numbers vary in length, two
+// can pass for one. A slash may only follow the area code.
+func glued(text string, number *phonenumbers.PhoneNumber) bool {
+	length := len(phonenumbers.GetNationalSignificantNumber(number))
+	if _, rest, slash := strings.Cut(text, "/"); slash {
+		before := length - len(phonenumbers.NormalizeDigitsOnly(rest))
+		if before > max(phonenumbers.GetLengthOfNationalDestinationCode(number), 4) {
+			return true
+		}
+	}
+	const usualLength = 11
+	if i := strings.LastIndex(text, " 0"); i > 0 && length > usualLength {
+		region := phonenumbers.GetRegionCodeForNumber(number)
+		return valid(text[:i], region) != nil && valid(text[i:], region) != nil
+	}
+	return false
+}
+
+// lacksPrefix reports whether digits may have lost a + or be a local number.
+func lacksPrefix(digits string, number *phonenumbers.PhoneNumber) bool {
+	if digits[0] == '0' || digits != phonenumbers.GetNationalSignificantNumber(number) {
+		return false
+	}
+	if strings.HasPrefix(digits, strconv.Itoa(int(number.GetCountryCode()))) && valid("+"+digits, "") != nil {
+		return true
+	}
+	const longestLocal = 8
+	return len(digits) <= longestLocal && phonenumbers.NormalizeDigitsOnly(phonenumbers.Format(number, phonenumbers.NATIONAL))[0] == '0'
+}
