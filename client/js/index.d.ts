@@ -1,0 +1,170 @@
+export type Json = string | number | boolean | null | Json[] | { [member: string]: Json };
+
+/** A person's values by field name. */
+export type Fields = Record<string, Json>;
+
+/** All times are in milliseconds. */
+export interface Options {
+  /** URLs of the nodes or of a proxy, as a list or separated by commas. Only loopback may use `http:`. */
+  addresses: string | readonly string[];
+  token: string;
+  /** PEM certificates to trust instead of the default ones. `cloakroom nodes ca` prints the cluster's. */
+  ca?: string | Uint8Array;
+  /** Why you call. Required if the grant lists purposes. */
+  purpose?: string;
+  /** The first word of a fallback label. Default: "Customer". */
+  noun?: string;
+  /** Keeps resolved values in this process. The grant needs the action `events`. Default: off. */
+  cache?: boolean | CacheOptions;
+  /** Limits a read with all its attempts. Default: 6000. */
+  readTimeout?: number;
+  /** Limits a write with all its attempts. Default: 30000. */
+  writeTimeout?: number;
+  /**
+   * How long a node may be silent before the next one is asked too.
+   * Default: 300 for a read of up to 200 ids, and an equal share of `writeTimeout` for a write.
+   */
+  attemptTimeout?: number;
+  /** How often a call goes back to a node that it has already asked. Default: 4. */
+  retries?: number;
+  /** Receives the errors behind fallback labels and a stopped cache. It must not throw. Default: a process warning. */
+  onError?: (error: CloakroomError) => void;
+}
+
+export interface CacheOptions {
+  /** Limits the cache's memory. Default: 32 MiB. */
+  maxBytes?: number;
+  /** How long an answer is kept. Default: 60000. */
+  maxAge?: number;
+  /** The longest time for which an erased value can still be served. Default: 5000, at least 2000. */
+  silence?: number;
+}
+
+export interface CacheStats {
+  /** Hits and misses count ids. */
+  hits: number;
+  misses: number;
+  bytes: number;
+  /** The event stream is recent enough for the cache to serve. */
+  live: boolean;
+}
+
+export interface ReadOptions {
+  purpose?: string;
+  /** The `index` of a write that this read must see. Bypasses the cache. */
+  after?: string;
+  /** Sees every acknowledged write. Bypasses the cache. */
+  linearizable?: boolean;
+}
+
+export interface ResolveOptions extends ReadOptions {
+  /** Default: the fullest form that the grant allows. */
+  form?: "plain" | "masked";
+}
+
+export interface NameOptions extends ResolveOptions {
+  /** Default: "display_name". */
+  field?: string;
+  noun?: string;
+}
+
+export interface WriteOptions {
+  /** How long to keep the values, such as "8760h": for all fields, or by field name. */
+  ttl?: string | Record<string, string>;
+  /** Lets you repeat the call yourself. Default: a random key, which covers the client's own retries. */
+  idempotencyKey?: string;
+}
+
+/** Each distinct id is in exactly one member, spelled as you gave it. */
+export interface Resolved<Id = string> {
+  subjects: Map<Id, Fields>;
+  /** Unknown, expired, erased, or outside the grant. */
+  missing: Id[];
+  /** The cluster could not answer. Ask again later. */
+  unavailable: Id[];
+  /** Not a version-4 UUID. */
+  invalid: Id[];
+}
+
+/** A login identity: the identity provider's `iss` and `sub`. */
+export interface Source {
+  issuer: string;
+  subject: string;
+}
+
+export interface Found {
+  id: string;
+  version: string;
+}
+
+export interface Person extends Found {
+  fields: Fields;
+}
+
+export interface Written extends Found {
+  /** The pseudonym is new. */
+  created: boolean;
+  /** Pass it as `after` to read this write at any node. */
+  index: string | undefined;
+}
+
+/** The signed proof of an erasure. */
+export interface Receipt {
+  receipt: { format: number; cluster: string; id: string; erased: string; version: string; statement: string };
+  signed: string;
+  signature: string;
+  key: string;
+}
+
+export interface Fault {
+  field?: string;
+  reason: string;
+}
+
+/** A failed call. It holds no value, pseudonym or token. */
+export class CloakroomError extends Error {
+  /** The server's problem type, such as "denied", or "unreachable", "bad-answer" or "closed". */
+  code: string;
+  /** The HTTP status, or 0 if there was no answer. */
+  status: number;
+  /** The write may have been applied. */
+  outcomeUnknown: boolean;
+  /** How many milliseconds the server asks you to wait, or 0. */
+  retryAfter: number;
+  /** The request's id, which an operator can look up. */
+  instance: string | undefined;
+  /** The fields that do not fit the schema. */
+  faults: Fault[];
+}
+
+/** A client for one cluster. Create one for the whole process. */
+export class Cloakroom {
+  constructor(options: Options);
+  /** Returns the name, or the fallback label if there is none or the request fails. */
+  name(id: unknown, options?: NameOptions): Promise<string>;
+  /** Does the same for each id. */
+  names<Id>(ids: Iterable<Id>, options?: NameOptions): Promise<Map<Id, string>>;
+  /** Turns ids into values. Calls of one tick share a request. Rejects on a refusal, or if no id was answered. */
+  resolve<Id>(ids: Iterable<Id>, fields: readonly string[], options?: ResolveOptions): Promise<Resolved<Id>>;
+  /** Reads all granted fields and the version. Returns undefined if there is no such person. */
+  get(id: string, options?: ReadOptions): Promise<Person | undefined>;
+  /** Stores a person under a new pseudonym. */
+  deposit(fields: Fields, options?: WriteOptions & { domain?: string }): Promise<Written>;
+  /** Replaces the named fields; null erases one. With `version`, it fails if somebody else has written since. */
+  update(id: string, fields: Fields, options?: WriteOptions & { version?: string }): Promise<Written>;
+  /** Erases a person permanently. Repeating it returns the same receipt. */
+  erase(id: string): Promise<Receipt>;
+  /** Returns the pseudonym for a login. It stores the fields only if the person is new. */
+  findOrCreate(source: Source, fields: Fields, options?: WriteOptions & { domain?: string }): Promise<Written>;
+  /** Returns the pseudonym for a login, or undefined. It changes nothing. */
+  lookUp(source: Source, options?: { domain?: string }): Promise<Found | undefined>;
+  /** Ties a login to an existing person. */
+  tieSource(id: string, source: Source): Promise<Written>;
+  /** Returns undefined without a cache. */
+  cacheStats(): CacheStats | undefined;
+  /** Drops the cache and closes the connections. */
+  close(): void;
+}
+
+/** Returns the fallback label, such as "Customer 63b6". An id that is no UUID gets the noun alone. */
+export function label(id: unknown, noun?: string): string;

@@ -1,0 +1,55 @@
+/** @import { Answer, Call, Node } from "./node.js" */
+/** @typedef {{ node: Node } & ({ answer: Answer } | { error: import("./errors.js").CloakroomError })} Outcome */
+import { setMaxListeners } from "node:events";
+
+/** The requests that one call has under way, at most one for each node. */
+export class Attempts {
+  /** @type {Map<Node, Promise<Outcome>>} */
+  running = new Map();
+  #controller = new AbortController();
+  #lostAnswer = false;
+
+  constructor() {
+    setMaxListeners(Infinity, this.#controller.signal);
+  }
+
+  get mayHaveArrived() {
+    return this.#lostAnswer || this.running.size > 0;
+  }
+
+  /**
+   * @param {Node} node
+   * @param {Call} call
+   * @param {number} connectTimeout
+   */
+  start(node, call, connectTimeout) {
+    const outcome = node.ask(call, this.#controller.signal, connectTimeout).then(
+      (answer) => ({ node, answer }),
+      (error) => ({ node, error }),
+    );
+    this.running.set(node, outcome);
+  }
+
+  /**
+   * Returns the next outcome, or undefined after the timeout.
+   * @param {number} timeout
+   */
+  async next(timeout) {
+    let timer;
+    /** @type {Promise<undefined>} */
+    const expired = new Promise((resolve) => {
+      timer = setTimeout(() => resolve(undefined), Math.max(timeout, 1));
+    });
+    const outcome = await Promise.race([...this.running.values(), expired]);
+    clearTimeout(timer);
+    if (outcome) {
+      this.running.delete(outcome.node);
+      this.#lostAnswer ||= "error" in outcome && outcome.error.outcomeUnknown;
+    }
+    return outcome;
+  }
+
+  abort() {
+    if (this.running.size) this.#controller.abort();
+  }
+}

@@ -1,0 +1,65 @@
+/** @import * as api from "../index.js" */
+
+/** @implements {api.CloakroomError} */
+export class CloakroomError extends Error {
+  name = "CloakroomError";
+  status = 0;
+  outcomeUnknown = false;
+  retryAfter = 0;
+  /** @type {string | undefined} */
+  instance;
+  /** @type {api.Fault[]} */
+  faults = [];
+
+  /**
+   * @param {string} code
+   * @param {string} message
+   * @param {Partial<api.CloakroomError>} [details]
+   */
+  constructor(code, message, details) {
+    super(message);
+    this.code = code;
+    Object.assign(this, details);
+  }
+}
+
+/** @param {number} status */
+export function badAnswer(status) {
+  const outcomeUnknown = status < 300 || status >= 500;
+  return new CloakroomError("bad-answer", `the answer (${status}) is not Cloakroom's`, { status, outcomeUnknown });
+}
+
+/**
+ * Quotes only Cloakroom's own problems, because a proxy's page may repeat the request.
+ * @param {import("node:http").IncomingMessage} response
+ * @param {any} body
+ */
+export function problem({ statusCode: status = 0, headers }, body) {
+  const code = /\/problems\/([a-z-]+)$/.exec(body?.type)?.[1];
+  if (!code) return badAnswer(status);
+  return new CloakroomError(code, body.detail ? `${body.title}: ${body.detail}` : body.title, {
+    status,
+    outcomeUnknown: status >= 500 && status !== 503,
+    retryAfter: Number(headers["retry-after"]) * 1000 || 0,
+    instance: body.instance,
+    faults: body.faults ?? [],
+  });
+}
+
+/**
+ * Tells a failure of the node or the network from a refusal of the request.
+ * @param {CloakroomError} error
+ */
+export function isOutage({ code, status }) {
+  return code === "unreachable" || status > 501 || (status >= 200 && status < 300);
+}
+
+/** Returns the default `onError`, which warns of each code once a minute. */
+export function warner() {
+  const quietUntil = new Map();
+  return (/** @type {CloakroomError} */ error) => {
+    if (performance.now() < quietUntil.get(error.code)) return;
+    quietUntil.set(error.code, performance.now() + 60_000);
+    process.emitWarning(error);
+  };
+}

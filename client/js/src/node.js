@@ -1,0 +1,136 @@
+import http from "node:http";
+import https from "node:https";
+import { badAnswer, CloakroomError, problem } from "./errors.js";
+
+/**
+ * @typedef {object} Call
+ * @property {string} method
+ * @property {string} path
+ * @property {Record<string, string | undefined>} [headers]
+ * @property {string} [body]
+ * @property {string} [oldBody] The body for a node that does not know `partial`.
+ * @property {string} [expect] A member that every good answer has.
+ * @property {number} [reads] How many people it reads. A write has none.
+ * @property {boolean} [once] It is not safe to repeat.
+ * @property {number} [silence] It is a background stream, which ends after so long without data.
+ *
+ * @typedef {{ status: number, index: string | undefined, body: any }} Answer
+ */
+
+const MAX_ANSWER_BYTES = 80 << 20; // above 1,000 people of 64 KiB
+
+/** Speaks HTTP to one address. It uses node:http because `fetch` takes no private CA. */
+export class Node {
+  #url;
+  #token;
+  #http;
+  #agent;
+  #ca;
+  #oldUntil = 0;
+
+  /**
+   * @param {URL} url
+   * @param {string} token
+   * @param {string | Uint8Array} [ca]
+   */
+  constructor(url, token, ca) {
+    this.#url = url;
+    this.#token = token;
+    this.#ca = ca && Buffer.from(ca).toString();
+    this.#http = url.protocol === "https:" ? https : http;
+    this.#agent = new this.#http.Agent({ keepAlive: true, maxFreeSockets: 64, timeout: 30_000 });
+  }
+
+  /**
+   * @param {Call} call
+   * @param {AbortSignal} signal
+   * @param {number} connectTimeout
+   */
+  async ask(call, signal, connectTimeout) {
+    /** @param {string} [body] */
+    const send = async (body) => read(await this.open({ ...call, body }, signal, connectTimeout), call.expect);
+    if (call.oldBody && performance.now() < this.#oldUntil) return send(call.oldBody);
+    try {
+      return await send(call.body);
+    } catch (error) {
+      if (!(call.oldBody && error instanceof CloakroomError && error.status === 400)) throw error;
+      const answer = await send(call.oldBody);
+      this.#oldUntil = performance.now() + 60_000;
+      return answer;
+    }
+  }
+
+  /**
+   * A `once` call gets a new connection. If that cannot be made, nothing was sent, and another node may be asked.
+   * @param {Call} call
+   * @param {AbortSignal} signal
+   * @param {number} [connectTimeout] Applies to a `once` call.
+   * @returns {Promise<http.IncomingMessage>}
+   */
+  open({ method, path, headers = {}, body, once, silence }, signal, connectTimeout) {
+    const url = this.#url.href.replace(/\/$/, "") + path;
+    const all = { ...headers, Authorization: `Bearer ${this.#token}`, "Content-Type": body && "application/json" };
+    return new Promise((resolve, reject) => {
+      signal.throwIfAborted();
+      const request = this.#http.request(url, {
+        method,
+        headers: Object.fromEntries(Object.entries(all).filter(([, value]) => value)),
+        agent: once || silence ? false : this.#agent,
+        timeout: silence,
+        ca: this.#ca,
+      });
+      // The option `signal` would stay on the socket, and close it under a later request.
+      const abort = () => request.destroy(new Error());
+      signal.addEventListener("abort", abort);
+      const timer = once ? setTimeout(abort, connectTimeout) : undefined;
+      let sent = false;
+      const connected = () => {
+        sent = true;
+        clearTimeout(timer);
+      };
+      request.on("socket", (socket) => {
+        if (silence) socket.unref().on("timeout", abort);
+        if (request.reusedSocket) connected();
+        else socket.once(this.#http === https ? "secureConnect" : "connect", connected);
+      });
+      request.on("close", () => {
+        signal.removeEventListener("abort", abort);
+        clearTimeout(timer);
+      });
+      request.on("error", (/** @type {NodeJS.ErrnoException} */ { code = "ETIMEDOUT" }) => {
+        reject(
+          new CloakroomError("unreachable", `no answer from ${this.#url.host}: ${code}`, { outcomeUnknown: sent }),
+        );
+      });
+      request.on("response", resolve).end(body);
+    });
+  }
+
+  close() {
+    this.#agent.destroy();
+  }
+}
+
+/**
+ * @param {http.IncomingMessage} response
+ * @returns {Promise<Answer>}
+ */
+export async function read(response, expect = "id") {
+  const status = response.statusCode ?? 0;
+  const body = await readJson(response).catch(() => undefined); // a SyntaxError quotes the text
+  if (status >= 300) throw problem(response, body);
+  if (!body?.[expect]) throw badAnswer(status);
+  return { status, index: response.headers["cloakroom-index"]?.toString(), body };
+}
+
+/** @param {http.IncomingMessage} response */
+async function readJson(response) {
+  const chunks = [];
+  let bytes = 0;
+  for await (const chunk of response) {
+    bytes += chunk.length;
+    if (bytes > MAX_ANSWER_BYTES) return undefined;
+    chunks.push(chunk);
+  }
+  return JSON.parse(Buffer.concat(chunks).toString());
+}

@@ -1,0 +1,140 @@
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { test } from "node:test";
+import { inspect } from "node:util";
+import { Cloakroom, label } from "cloakroom-client";
+import { connect, everyoneIsAda, fake, hangUp, ID, json, problem, silent, stored, until } from "./fakes.js";
+
+test("a label shows four digits of a UUID and nothing of other text", () => {
+  assert.equal(label(ID.toUpperCase()), "Customer 63b6");
+  assert.equal(label(`{${ID}}`, "Guest"), "Guest 63b6");
+  for (const id of [null, 4711, "", "abed@example.org"]) assert.equal(label(id), "Customer");
+});
+
+test("bad options are refused without being quoted", () => {
+  const addresses = [[], "secret", "http://secret.invalid", "http://127.0.0.1.invalid", "https://a:secret@localhost"];
+  const others = [{ token: "secret\nx" }, { token: undefined }, { ca: "ca.pem" }, { readTimeout: NaN }];
+  for (const bad of [...addresses.map((addresses) => ({ addresses })), ...others]) {
+    assert.throws(
+      () => new Cloakroom({ addresses: "https://localhost", token: "t", ...bad }),
+      (error) => !inspect(error).includes("secret"),
+    );
+  }
+});
+
+test("the calls of one tick share a request for each query", async (t) => {
+  const node = await fake(t, everyoneIsAda);
+  const client = connect(t, [node]);
+  const calls = [ID, ID.toUpperCase(), randomUUID(), null].map((id) => client.name(id));
+  calls.push(client.name(ID, { form: "masked" }));
+  assert.deepEqual(await Promise.all(calls), ["Ada", "Ada", "Ada", "Customer", "Ada"]);
+  assert.deepEqual(node.requests.map(({ body }) => body.ids.length).sort(), [1, 2]);
+});
+
+test("a long list goes in parts on one connection, and an outage keeps what was answered", async (t) => {
+  const node = await fake(t, everyoneIsAda, problem(503, "sealed"));
+  const result = await connect(t, [node]).resolve(
+    Array.from({ length: 2500 }, () => randomUUID()),
+    ["display_name"],
+  );
+  assert.deepEqual([result.subjects.size, result.unavailable.length, node.requests.length], [1000, 1500, 2]);
+  assert.equal(node.requests[0].port, node.requests[1].port);
+});
+
+test("an old node is asked without partial for a minute", async (t) => {
+  let now = 0;
+  t.mock.method(performance, "now", () => now);
+  const node = await fake(t, problem(400, "malformed"), everyoneIsAda);
+  const client = connect(t, [node]);
+  for (now of [0, 59_000, 61_000]) assert.equal(await client.name(ID), "Ada");
+  assert.deepEqual(
+    node.requests.map(({ body }) => body.partial),
+    [true, undefined, undefined, true],
+  );
+});
+
+test("a slow node's answer counts after the next node was asked", async (t) => {
+  const second = await fake(t, silent);
+  const slow = await fake(t, (...request) => until(() => second.requests.length).then(() => everyoneIsAda(...request)));
+  assert.equal(await connect(t, [slow, second], { attemptTimeout: 1 }).name(ID), "Ada");
+  assert.equal(slow.requests.length, 1);
+});
+
+test("silence everywhere gives labels and one report", async (t) => {
+  const codes = [];
+  const client = connect(t, [await fake(t, silent)], { readTimeout: 20, onError: ({ code }) => codes.push(code) });
+  assert.deepEqual(await Promise.all([client.name(ID), client.name(ID)]), ["Customer 63b6", "Customer 63b6"]);
+  assert.deepEqual(codes, ["unreachable"]);
+  await assert.rejects(client.resolve([ID], ["email"]), { code: "unreachable", outcomeUnknown: false });
+});
+
+test("a deposit moves on with the same key, and the next call stays there", async (t) => {
+  for (const failure of [
+    hangUp,
+    json(502, ""),
+    problem(503, "sealed"),
+    problem(504, "outcome-unknown"),
+    problem(404, "no-route"),
+  ]) {
+    const nodes = [await fake(t, failure), await fake(t, stored)];
+    const client = connect(t, nodes);
+    await client.deposit({});
+    await client.deposit({});
+    const [first, second] = nodes.map(({ requests }) => requests.map(({ headers }) => headers["idempotency-key"]));
+    assert.deepEqual(first, [second[0]]);
+    assert.notEqual(second[0], second[1]);
+  }
+});
+
+test("an update that may have arrived is repeated only with a version", async (t) => {
+  const nodes = [await fake(t, hangUp), await fake(t, stored)];
+  await assert.rejects(connect(t, nodes).update(ID, {}), { outcomeUnknown: true });
+  assert.equal(nodes[1].requests.length, 0);
+  await connect(t, nodes).update(ID, {}, { version: "01" });
+});
+
+test("retries end, and a later 503 does not hide an unknown outcome", async (t) => {
+  const node = await fake(t, hangUp, problem(503, "overloaded", { "Retry-After": "1" }));
+  await assert.rejects(connect(t, [node], { retries: 1 }).deposit({}), { code: "overloaded", outcomeUnknown: true });
+  assert.equal(node.requests.length, 2);
+});
+
+test("a 429 is not retried, and a redirect is not followed", async (t) => {
+  const other = await fake(t, stored);
+  const node = await fake(t, problem(429, "rate", { "Retry-After": "1" }), json(307, "", { Location: other.url }));
+  const client = connect(t, [node, other]);
+  await assert.rejects(client.deposit({}), { code: "rate", retryAfter: 1000, outcomeUnknown: false });
+  await assert.rejects(client.deposit({}), { code: "bad-answer", status: 307 });
+  assert.equal(other.requests.length, 0);
+});
+
+test("errors and the client show no value or token", async (t) => {
+  for (const answer of [
+    (r) => r.end('{"id":secret'),
+    (r) => r.socket.end("secret\r\n"),
+    json(400, { title: "secret" }),
+  ]) {
+    const client = connect(t, [await fake(t, answer)], { retries: 0 });
+    await assert.rejects(
+      client.deposit({ email: "secret" }),
+      (error) => !inspect([error, client], true, 9).includes("secret"),
+    );
+  }
+});
+
+test("a closed client sends nothing", async (t) => {
+  const client = connect(t, [await fake(t, stored)]);
+  client.close();
+  await assert.rejects(client.deposit({}), { code: "closed" });
+});
+
+test("the stream resumes at its cursor, starts over if that is refused, and reports a denial", async (t) => {
+  const stream = (response) => response.end("event: reset\nid: c1\ndata: {}\n\nevent: alive\nid: cut-off\ndata: {}\n");
+  const node = await fake(t, stream, problem(400, "malformed"), problem(403, "denied"));
+  const error = await new Promise((onError) => connect(t, [node], { cache: { silence: 60_000 }, onError }));
+  assert.match(error.message, /"events": denied/);
+  assert.deepEqual(
+    node.requests.slice(0, 3).map(({ headers }) => headers["last-event-id"]),
+    [undefined, "c1", undefined],
+  );
+});

@@ -1,0 +1,7 @@
+// tsc checks that the declarations reach a user under the package's name.
+import { Cloakroom } from "cloakroom-client";
+
+const cloakroom = new Cloakroom({ addresses: [], token: "", ca: Buffer.alloc(0), cache: { maxAge: 1000 } });
+export const names: Map<string | null, string> = await cloakroom.names(["", null]);
+// @ts-expect-error: a source needs an issuer
+await cloakroom.lookUp({ subject: "" });
