@@ -1,0 +1,23 @@
+"""Client for Cloakroom: store personal data under pseudonyms, and turn them back into names."""
+
+from ._asyncio import AsyncCloakroom
+from ._cache import CacheOptions, CacheStats
+from ._client import Cloakroom
+from ._errors import CloakroomError
+from ._ids import label
+from ._types import Fields, Found, Person, Resolved, Source, Written
+
+__all__ = [
+    "AsyncCloakroom",
+    "CacheOptions",
+    "CacheStats",
+    "Cloakroom",
+    "CloakroomError",
+    "Fields",
+    "Found",
+    "Person",
+    "Resolved",
+    "Source",
+    "Written",
+    "label",
+]

@@ -1,0 +1,72 @@
+"""A request before it is sent, and its answer."""
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass
+from http.client import HTTPResponse
+from typing import Any, cast
+
+from ._errors import bad_answer, problem
+from ._options import check_visible
+
+_MAX_ANSWER_BYTES = 80 << 20  # above 1,000 people of 64 KiB
+
+
+@dataclass(frozen=True, repr=False)
+class Call:
+    method: str
+    path: str
+    headers: Mapping[str, str | None]
+    body: bytes | None = None
+    old_body: bytes | None = None
+    """The body for a node that does not know `partial`."""
+    expect: str = "version"
+    """A member that every good answer has."""
+    reads: int = 0
+    """How many people it reads. A write has none."""
+    once: bool = False
+    """It is not safe to repeat."""
+
+    def __post_init__(self) -> None:
+        for name, value in self.headers.items():
+            if value:
+                check_visible(name, value)
+
+
+@dataclass(frozen=True, repr=False)
+class Answer:
+    status: int
+    index: str | None
+    body: dict[str, Any]
+
+
+def encode(**members: object) -> bytes:
+    """Make a JSON object of the members that are not None."""
+    body = {name: value for name, value in members.items() if value is not None}
+    text = json.dumps(body, separators=(",", ":"), ensure_ascii=False, allow_nan=False)
+    return text.encode(errors="backslashreplace")  # a UnicodeEncodeError would hold the whole text
+
+
+def read_headers(purpose: str | None, after: str | None = None, linearizable: bool = False) -> dict[str, str | None]:
+    return {
+        "Cloakroom-Purpose": purpose,
+        "Cloakroom-Index": after,
+        "Cloakroom-Consistency": "linearizable" if linearizable else None,
+    }
+
+
+def read_answer(response: HTTPResponse, call: Call) -> Answer:
+    body = _decode(response.read(_MAX_ANSWER_BYTES))
+    if response.status >= 300:
+        raise problem(response.status, response.getheader("Retry-After", ""), body)
+    if body.get(call.expect) is None:
+        raise bad_answer(response.status)
+    return Answer(response.status, response.getheader("Cloakroom-Index"), body)
+
+
+def _decode(text: bytes) -> dict[str, Any]:
+    try:
+        body = json.loads(text)
+    except (ValueError, RecursionError):
+        return {}
+    return cast(dict[str, Any], body) if isinstance(body, dict) else {}

@@ -1,0 +1,218 @@
+"""The public calls."""
+
+import os
+from collections.abc import Hashable, Iterable
+from typing import Any
+from uuid import UUID, uuid4
+
+from ._cache import CacheOptions, CacheStats
+from ._call import Answer, Call, encode, read_headers
+from ._cluster import Limits
+from ._errors import CloakroomError, OnError, warner
+from ._ids import canonical
+from ._node import Node
+from ._options import check_at_least, check_visible, parse_addresses, tls_context
+from ._resolver import Query, distinct
+from ._session import Session
+from ._types import Fields, Form, Found, Id, Person, Resolved, Source, Ttl, Written
+
+
+class Cloakroom:
+    """A client for one cluster. Create one for the whole program: threads and forked processes may share it.
+
+    Args:
+        addresses: URLs of the nodes or of a proxy, as a list or separated by commas. Only loopback may use http.
+        token: The bearer token.
+        ca_file: PEM certificates to trust instead of the system's. `cloakroom nodes ca` prints the cluster's.
+        purpose: Why you call. Required if the grant lists purposes.
+        noun: The first word of a fallback label.
+        cache: Keeps resolved values in this process. The grant needs the action `events`.
+        read_timeout: Limits a read with all its attempts, in seconds.
+        write_timeout: Limits a write with all its attempts.
+        attempt_timeout: How long a node may be silent before the next one is asked too. The default is 0.3
+            for a read of up to 200 ids, and an equal share of `write_timeout` for a write.
+        retries: How often a call goes back to a node that it has already asked.
+        on_error: Receives the errors behind fallback labels and a stopped cache, in any thread. It must not raise.
+            The default writes a warning to the logger "cloakroom".
+    """
+
+    def __init__(
+        self,
+        addresses: str | Iterable[str],
+        token: str,
+        *,
+        ca_file: str | os.PathLike[str] | None = None,
+        purpose: str | None = None,
+        noun: str = "Customer",
+        cache: bool | CacheOptions = False,
+        read_timeout: float = 6,
+        write_timeout: float = 30,
+        attempt_timeout: float | None = None,
+        retries: int = 4,
+        on_error: OnError | None = None,
+    ) -> None:
+        check_at_least(0.001, read_timeout=read_timeout, write_timeout=write_timeout, attempt_timeout=attempt_timeout)
+        check_at_least(0, retries=retries)
+        token = check_visible("token", token.strip())
+        urls = parse_addresses(addresses)
+        tls = tls_context(ca_file) if any(url.scheme == "https" for url in urls) else None
+        self._purpose = purpose
+        self._noun = noun
+        self._on_error = on_error or warner()
+        self._session = Session(
+            lambda: [Node(url, token, tls) for url in urls],
+            Limits(read_timeout, write_timeout, attempt_timeout, retries),
+            CacheOptions() if cache is True else cache or None,
+            self._on_error,
+        )
+
+    def name(
+        self,
+        id: Hashable,
+        *,
+        field: str = "display_name",
+        noun: str | None = None,
+        form: Form | None = None,
+        purpose: str | None = None,
+        after: str | None = None,
+        linearizable: bool = False,
+    ) -> str:
+        """Return the name, or the fallback label. For a page use `names`, which makes one request."""
+        return self.names(
+            [id], field=field, noun=noun, form=form, purpose=purpose, after=after, linearizable=linearizable
+        )[id]
+
+    def names(
+        self,
+        ids: Iterable[Id],
+        *,
+        field: str = "display_name",
+        noun: str | None = None,
+        form: Form | None = None,
+        purpose: str | None = None,
+        after: str | None = None,
+        linearizable: bool = False,
+    ) -> dict[Id, str]:
+        """Return each id's name, or its fallback label if there is none or the request fails."""
+        asked = distinct(ids)
+        query = Query((field,), form, purpose or self._purpose, after, linearizable)
+        return self._session.fetch(asked, query).names(asked, field, noun or self._noun, self._on_error)
+
+    def resolve(
+        self,
+        ids: Iterable[Id],
+        fields: Iterable[str],
+        *,
+        form: Form | None = None,
+        purpose: str | None = None,
+        after: str | None = None,
+        linearizable: bool = False,
+    ) -> Resolved[Id]:
+        """Turn ids into values. Raise CloakroomError on a refusal, or if no id was answered.
+
+        `after` is the `index` of a write that this read must see. With `linearizable` it sees every
+        acknowledged write. Both bypass the cache.
+        """
+        asked = distinct(ids)
+        query = Query(distinct(fields), form, purpose or self._purpose, after, linearizable)
+        return self._session.fetch(asked, query).resolved(asked)
+
+    def get(
+        self, id: str | UUID, *, purpose: str | None = None, after: str | None = None, linearizable: bool = False
+    ) -> Person | None:
+        """Read all granted fields and the version. Return None if there is no such person."""
+        headers = read_headers(purpose or self._purpose, after, linearizable)
+        found = self._find(Call("GET", _path(id), headers, reads=1))
+        return Person(found["id"], found["version"], found["fields"]) if found else None
+
+    def deposit(
+        self, fields: Fields, *, domain: str | None = None, ttl: Ttl | None = None, idempotency_key: str | None = None
+    ) -> Written:
+        """Store a person under a new pseudonym.
+
+        `ttl` says how long to keep the values, such as "8760h": for all fields, or by field name.
+        With your own `idempotency_key` you can repeat the call. The client's retries need none.
+        """
+        body = encode(fields=dict(fields), domain=domain, ttl=ttl)
+        return _written(self._session.send(Call("POST", "/v1/subjects", self._keyed(idempotency_key), body)))
+
+    def update(
+        self,
+        id: str | UUID,
+        fields: Fields,
+        *,
+        version: str | None = None,
+        ttl: Ttl | None = None,
+        idempotency_key: str | None = None,
+    ) -> Written:
+        """Replace the named fields; None erases one. With `version`, fail if somebody else has written since."""
+        headers = {**self._keyed(idempotency_key), "If-Match": version and f'"{version}"'}
+        call = Call("PATCH", _path(id), headers, encode(fields=dict(fields), ttl=ttl), once=not version)
+        return _written(self._session.send(call, changes=str(id)))
+
+    def erase(self, id: str | UUID) -> dict[str, Any]:
+        """Erase a person permanently, and return the signed receipt. Repeating it returns the same receipt."""
+        call = Call("DELETE", _path(id), self._headers(), expect="receipt")
+        return self._session.send(call, changes=str(id)).body
+
+    def find_or_create(
+        self,
+        source: Source,
+        fields: Fields,
+        *,
+        domain: str | None = None,
+        ttl: Ttl | None = None,
+        idempotency_key: str | None = None,
+    ) -> Written:
+        """Return the pseudonym for a login. Store the fields only if the person is new."""
+        body = encode(issuer=source.issuer, subject=source.subject, fields=dict(fields), domain=domain, ttl=ttl)
+        return _written(self._session.send(Call("POST", "/v1/subjects/by-source", self._keyed(idempotency_key), body)))
+
+    def look_up(self, source: Source, *, domain: str | None = None) -> Found | None:
+        """Return the pseudonym for a login, or None. Change nothing."""
+        body = encode(issuer=source.issuer, subject=source.subject, domain=domain)
+        found = self._find(Call("POST", "/v1/subjects/by-source/lookup", self._headers(), body, reads=1))
+        return Found(found["id"], found["version"]) if found else None
+
+    def tie_source(self, id: str | UUID, source: Source) -> Written:
+        """Tie a login to an existing person."""
+        body = encode(issuer=source.issuer, subject=source.subject)
+        return _written(self._session.send(Call("PUT", f"{_path(id)}/source", self._headers(), body)))
+
+    def cache_stats(self) -> CacheStats | None:
+        """Return the state of the cache, or None without one."""
+        return self._session.cache.stats() if self._session.cache else None
+
+    def close(self) -> None:
+        """Drop the cache and close the connections."""
+        self._session.close()
+
+    def __enter__(self) -> "Cloakroom":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def _headers(self) -> dict[str, str | None]:
+        return {"Cloakroom-Purpose": self._purpose}
+
+    def _keyed(self, idempotency_key: str | None) -> dict[str, str | None]:
+        return {**self._headers(), "Idempotency-Key": idempotency_key or str(uuid4())}
+
+    def _find(self, call: Call) -> dict[str, Any] | None:
+        try:
+            return self._session.send(call).body
+        except CloakroomError as error:
+            if error.code == "not-found":
+                return None
+            raise
+
+
+def _path(id: str | UUID) -> str:
+    if pseudonym := canonical(id):
+        return f"/v1/subjects/{pseudonym}"
+    raise CloakroomError("malformed-id", "the id is not a version-4 UUID")
+
+
+def _written(answer: Answer) -> Written:
+    return Written(answer.body["id"], answer.body["version"], answer.status == 201, answer.index)

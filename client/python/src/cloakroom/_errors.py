@@ -1,0 +1,72 @@
+"""The error of a failed call, and how an answer becomes one."""
+
+import logging
+import math
+import re
+import time
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+
+@dataclass(eq=False)
+class CloakroomError(Exception):
+    """A failed call. It holds no value, pseudonym or token."""
+
+    code: str
+    """The server's problem type, such as "denied", or "unreachable", "bad-answer" or "closed"."""
+    message: str
+    status: int = 0
+    """The HTTP status, or 0 if there was no answer."""
+    outcome_unknown: bool = False
+    """The write may have been applied."""
+    retry_after: float = 0
+    """How many seconds the server asks you to wait."""
+    instance: str | None = None
+    """The request's id, which an operator can look up."""
+    faults: Sequence[Mapping[str, str]] = ()
+    """The `field` and `reason` of each value that does not fit the schema."""
+
+    def __str__(self) -> str:
+        return self.message
+
+
+OnError = Callable[[CloakroomError], object]
+
+
+def bad_answer(status: int) -> CloakroomError:
+    message = f"the answer ({status}) is not Cloakroom's"
+    return CloakroomError("bad-answer", message, status, outcome_unknown=not 300 <= status < 500)
+
+
+def problem(status: int, retry_after: str, body: Mapping[str, Any]) -> CloakroomError:
+    """Quote only Cloakroom's own problems, because a proxy's page may repeat the request."""
+    code = re.search(r"/problems/([a-z-]+)$", str(body.get("type")))
+    if not code:
+        return bad_answer(status)
+    return CloakroomError(
+        code[1],
+        ": ".join(str(body[part]) for part in ("title", "detail") if body.get(part)),
+        status,
+        outcome_unknown=status >= 500 and status != 503,
+        retry_after=float(retry_after) if retry_after.isdecimal() else 0,
+        instance=body.get("instance"),
+        faults=body.get("faults", ()),
+    )
+
+
+def is_outage(error: CloakroomError) -> bool:
+    """Tell a failure of the node or the network from a refusal of the request."""
+    return error.code == "unreachable" or error.status > 501 or 200 <= error.status < 300
+
+
+def warner() -> OnError:
+    """Return the default `on_error`, which logs each code once a minute."""
+    quiet_until: dict[str, float] = {}
+
+    def warn(error: CloakroomError) -> None:
+        if time.monotonic() >= quiet_until.get(error.code, -math.inf):
+            quiet_until[error.code] = time.monotonic() + 60
+            logging.getLogger("cloakroom").warning("cloakroom: %s", error.message)
+
+    return warn

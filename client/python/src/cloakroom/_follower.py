@@ -1,0 +1,65 @@
+"""Feeds the cache from /v1/events, in a thread that does not keep the process alive."""
+
+import itertools
+import random
+import threading
+
+from ._abort import Abort
+from ._cache import Cache
+from ._call import Call, read_answer
+from ._errors import CloakroomError, OnError, is_outage
+from ._node import Node
+from ._stream import now, read_events
+
+_FIRST_PAUSE = 0.1
+_MAX_PAUSE = 5
+_DENIED_PAUSE = 10
+
+
+class Follower:
+    def __init__(self, nodes: list[Node], cache: Cache, on_error: OnError) -> None:
+        self._cache = cache
+        self._on_error = on_error
+        self._abort = Abort()
+        self._cursor: str | None = None
+        self._pause = _FIRST_PAUSE
+        threading.Thread(target=self._run, args=(nodes,), name="cloakroom-events", daemon=True).start()
+
+    def close(self) -> None:
+        self._abort.fire()
+        self._cache.reset()
+
+    def _run(self, nodes: list[Node]) -> None:
+        for node in itertools.cycle(nodes):
+            try:
+                self._follow(node)
+            except CloakroomError as error:
+                if not is_outage(error):
+                    self._refused(error)
+            except (ValueError, TypeError, LookupError, AttributeError):
+                pass  # an event that cannot be used: resume before it
+            self._cache.trim()
+            if self._abort.fired.wait(self._pause * random.uniform(0.5, 1)):
+                return
+            self._pause = min(2 * self._pause, _MAX_PAUSE)
+
+    def _follow(self, node: Node) -> None:
+        call = Call("GET", "/v1/events", {"Accept": "text/event-stream", "Last-Event-ID": self._cursor})
+        begun, silence = now(), self._cache.options.silence
+        with node.open(call, self._abort, silence, silence) as response:
+            if response.status != 200:
+                read_answer(response, call)  # raises the problem
+            for event in read_events(response, begun):
+                self._cache.apply(event)
+                self._cursor = event.cursor or self._cursor
+                self._pause = _FIRST_PAUSE
+
+    def _refused(self, error: CloakroomError) -> None:
+        self._cache.reset()
+        if error.status == 400 and self._cursor:
+            self._cursor = None  # the cluster was replaced
+            return
+        if error.status in (401, 403):
+            self._pause = _DENIED_PAUSE
+        error.message = f'the cache cannot follow "events": {error.message}'
+        self._on_error(error)

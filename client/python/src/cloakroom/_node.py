@@ -1,0 +1,115 @@
+"""Speaks HTTP to one address, and keeps its connections."""
+
+import math
+import ssl
+import threading
+import time
+from collections.abc import Generator
+from contextlib import contextmanager
+from dataclasses import replace
+from http.client import HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
+from urllib.parse import SplitResult
+
+from ._abort import Abort
+from ._call import Answer, Call, read_answer
+from ._errors import CloakroomError
+
+_MAX_IDLE = 64
+_IDLE_SECONDS = 30
+
+
+class Node:
+    def __init__(self, url: SplitResult, token: str, tls: ssl.SSLContext | None) -> None:
+        self._url = url
+        self._token = token
+        self._tls = tls
+        self._old_until = -math.inf
+        self._lock = threading.Lock()
+        self._idle: list[tuple[HTTPConnection, float]] = []  # with the time of the last use, newest last
+        self._closed = False
+
+    def ask(self, call: Call, abort: Abort, connect_timeout: float, timeout: float) -> Answer:
+        def send(body: bytes | None) -> Answer:
+            with self.open(replace(call, body=body), abort, connect_timeout, timeout) as response:
+                return read_answer(response, call)
+
+        if call.old_body and time.monotonic() < self._old_until:
+            return send(call.old_body)
+        try:
+            return send(call.body)
+        except CloakroomError as error:
+            if not call.old_body or error.status != 400:
+                raise
+        answer = send(call.old_body)
+        self._old_until = time.monotonic() + 60
+        return answer
+
+    @contextmanager
+    def open(
+        self, call: Call, abort: Abort, connect_timeout: float, timeout: float
+    ) -> Generator[HTTPResponse, None, None]:
+        """Send the call, and yield the response.
+
+        A `once` call gets a new connection. If that cannot be made, nothing was sent, and another node may be asked.
+        """
+        connection = (None if call.once else self._take()) or self._new(connect_timeout)
+        sent = reusable = False
+        try:
+            if not connection.sock:
+                connection.connect()
+            connection.sock.settimeout(timeout)
+            with abort.watch(connection.sock):
+                sent = True
+                connection.request(call.method, self._url.path + call.path, call.body, self._headers(call))
+                with connection.getresponse() as response:
+                    try:
+                        yield response
+                    finally:
+                        reusable = response.isclosed() and not response.will_close
+            return
+        except (OSError, HTTPException) as error:
+            reusable = False
+            self._drop_idle()  # they are probably broken too
+            # An HTTPException may quote the answer, so only its type is shown.
+            reason = str(error) if isinstance(error, OSError) else type(error).__name__
+        finally:
+            self._release(connection, reusable and not abort.fired.is_set())
+        raise CloakroomError(
+            "unreachable", f"no answer from {self._url.netloc}: {reason}", outcome_unknown=sent
+        ) from None
+
+    def close(self) -> None:
+        self._closed = True
+        self._drop_idle()
+
+    def _headers(self, call: Call) -> dict[str, str]:
+        headers = {name: value for name, value in call.headers.items() if value}
+        headers["Authorization"] = f"Bearer {self._token}"
+        if call.body:
+            headers["Content-Type"] = "application/json"
+        return headers
+
+    def _new(self, timeout: float) -> HTTPConnection:
+        if self._url.scheme == "https":
+            return HTTPSConnection(self._url.netloc, timeout=timeout, context=self._tls)
+        return HTTPConnection(self._url.netloc, timeout=timeout)
+
+    def _take(self) -> HTTPConnection | None:
+        with self._lock:
+            while self._idle:
+                connection, used = self._idle.pop()
+                if time.monotonic() - used < _IDLE_SECONDS:
+                    return connection
+                connection.close()
+        return None
+
+    def _release(self, connection: HTTPConnection, reusable: bool) -> None:
+        with self._lock:
+            if reusable and not self._closed and len(self._idle) < _MAX_IDLE:
+                self._idle.append((connection, time.monotonic()))
+            else:
+                connection.close()
+
+    def _drop_idle(self) -> None:
+        while connection := self._take():
+            connection.close()

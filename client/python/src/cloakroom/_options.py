@@ -1,0 +1,52 @@
+"""Checks of the client's options. No message quotes an option, because it may hold a secret."""
+
+import ipaddress
+import math
+import os
+import re
+import ssl
+from collections.abc import Iterable
+from contextlib import suppress
+from urllib.parse import SplitResult, urlsplit
+
+
+def parse_addresses(addresses: str | Iterable[str]) -> list[SplitResult]:
+    texts = addresses.split(",") if isinstance(addresses, str) else list(addresses)
+    if not texts:
+        raise ValueError("addresses is empty")
+    return [_parse_address(text.strip().rstrip("/")) for text in texts]
+
+
+def _parse_address(address: str) -> SplitResult:
+    with suppress(ValueError):
+        url = urlsplit(check_visible("address", address))
+        well_formed = url.hostname and url.port != 0 and not re.search("[@?#]", address)
+        if well_formed and (url.scheme == "https" or (url.scheme == "http" and _is_loopback(url))):
+            return url
+    raise ValueError("an address must be https://host:port, or http:// on loopback")
+
+
+def _is_loopback(url: SplitResult) -> bool:
+    return url.hostname == "localhost" or ipaddress.ip_address(url.hostname or "").is_loopback
+
+
+def tls_context(ca_file: str | os.PathLike[str] | None) -> ssl.SSLContext:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # verifies the chain and the host name
+    if ca_file:
+        context.load_verify_locations(ca_file)
+    else:
+        context.load_default_certs()
+    return context
+
+
+def check_visible(name: str, value: str) -> str:
+    """Refuse a bad header before http.client does, whose error would quote it."""
+    if not re.fullmatch("[!-~]+", value):
+        raise ValueError(f"{name} must be visible ASCII")
+    return value
+
+
+def check_at_least(least: float, **options: float | None) -> None:
+    for name, value in options.items():
+        if value is not None and not least <= value < math.inf:
+            raise ValueError(f"{name} must be a number of at least {least}")

@@ -1,0 +1,107 @@
+"""Turns ids into values, from the cache or the cluster."""
+
+import json
+import time
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from ._cache import Cache
+from ._call import Call, encode, read_headers
+from ._cluster import Cluster
+from ._errors import CloakroomError, OnError, is_outage
+from ._ids import canonical, label
+from ._types import Form, Id, Resolved
+
+_MAX_IDS = 1000
+
+
+class Query(NamedTuple):
+    fields: tuple[str, ...]
+    form: Form | None
+    purpose: str | None
+    after: str | None
+    linearizable: bool
+
+
+@dataclass(repr=False)
+class Fetched:
+    """What is known about some ids. The calls of a batch share it."""
+
+    texts: dict[str, str | None]
+    """Fields as JSON, so that callers share no object. None means missing."""
+    error: CloakroomError | None = None
+    """Why the other ids are unavailable."""
+    reported: bool = False
+
+    def resolved(self, asked: Iterable[Id]) -> Resolved[Id]:
+        result = self._sort(asked)
+        answered = result.subjects or result.missing
+        if self.error and result.unavailable and not (answered and is_outage(self.error)):
+            raise self.error
+        return result
+
+    def names(self, asked: tuple[Id, ...], field: str, noun: str, on_error: OnError) -> dict[Id, str]:
+        if self.error and not self.reported:
+            self.reported = True
+            on_error(self.error)
+        subjects = self._sort(asked).subjects
+        values = {id: subjects.get(id, {}).get(field) for id in asked}
+        return {id: value if value and isinstance(value, str) else label(id, noun) for id, value in values.items()}
+
+    def _sort(self, asked: Iterable[Id]) -> Resolved[Id]:
+        result: Resolved[Id] = Resolved({}, [], [], [])
+        for given in asked:
+            id = canonical(given)
+            if not id:
+                result.invalid.append(given)
+            elif id not in self.texts:
+                result.unavailable.append(given)
+            elif text := self.texts[id]:
+                result.subjects[given] = json.loads(text)
+            else:
+                result.missing.append(given)
+        return result
+
+
+def distinct(items: Iterable[Id]) -> tuple[Id, ...]:
+    if isinstance(items, str):
+        raise TypeError("expected a list, not a string")
+    return tuple(dict.fromkeys(items))
+
+
+def fetch(cluster: Cluster, cache: Cache | None, asked: Iterable[object], query: Query) -> Fetched:
+    if query.after or query.linearizable:
+        cache = None
+    key = json.dumps(query)
+    ids = distinct(filter(None, map(canonical, asked)))
+    texts: dict[str, str | None] = {id: text for id in ids if cache and (text := cache.get(id, key))}
+    wanted = [id for id in ids if id not in texts]
+    for start in range(0, len(wanted), _MAX_IDS):
+        part = wanted[start : start + _MAX_IDS]
+        begun = time.monotonic()
+        try:
+            body = cluster.send(_resolve_call(part, query)).body
+        except CloakroomError as error:
+            return Fetched(texts, error)
+        found = {id: json.dumps(body["subjects"][id]) for id in part if id in body["subjects"]}
+        if cache:
+            cache.keep(found, key, begun)
+        texts.update(found)
+        texts.update(dict.fromkeys(body.get("missing", ())))
+    if len(texts) < len(ids):
+        return Fetched(texts, CloakroomError("unavailable", "a shard did not answer", 503))
+    return Fetched(texts)
+
+
+def _resolve_call(ids: list[str], query: Query) -> Call:
+    body = {"ids": ids, "fields": query.fields, "form": query.form, "purpose": query.purpose}
+    return Call(
+        "POST",
+        "/v1/resolve",
+        read_headers(None, query.after, query.linearizable),
+        body=encode(**body, partial=True),
+        old_body=encode(**body),
+        expect="subjects",
+        reads=len(ids),
+    )

@@ -1,0 +1,60 @@
+"""What the calls take and return. No repr shows personal data."""
+
+from collections.abc import Hashable, Mapping
+from dataclasses import dataclass, field
+from typing import Any, Generic, Literal, TypeVar
+
+Id = TypeVar("Id", bound=Hashable)
+Fields = Mapping[str, Any]
+Form = Literal["plain", "masked"]
+Ttl = str | dict[str, str]
+
+
+@dataclass(frozen=True, repr=False)
+class Source:
+    """A login identity: the identity provider's `iss` and `sub`."""
+
+    issuer: str
+    subject: str
+
+
+@dataclass(frozen=True)
+class Found:
+    """A pseudonym, and the current version of its person."""
+
+    id: str
+    version: str
+
+
+@dataclass(frozen=True)
+class Person(Found):
+    """A person with their values."""
+
+    fields: Fields = field(repr=False)
+
+
+@dataclass(frozen=True)
+class Written(Found):
+    """The result of a write."""
+
+    created: bool
+    """The pseudonym is new."""
+    index: str | None
+    """Pass it as `after` to read this write at any node."""
+
+
+@dataclass(frozen=True, repr=False)
+class Resolved(Generic[Id]):
+    """Each distinct id is in exactly one member, as you gave it."""
+
+    subjects: dict[Id, Fields]
+    missing: list[Id]
+    """Unknown, expired, erased, or outside the grant."""
+    unavailable: list[Id]
+    """The cluster could not answer. Ask again later."""
+    invalid: list[Id]
+    """Not a version-4 UUID."""
+
+    def __repr__(self) -> str:
+        counts = ", ".join(f"{len(ids)} {name}" for name, ids in vars(self).items())
+        return f"<Resolved: {counts}>"

@@ -1,0 +1,138 @@
+import asyncio
+import os
+import pickle
+import traceback
+from unittest.mock import patch
+from uuid import UUID, uuid4
+
+from fakes import ID, Case, answer, everyone_is_ada, hang_up, problem, silent, stored, until
+
+from cloakroom import AsyncCloakroom, CacheOptions, Person, Resolved, Source, label
+
+
+def shown(error):
+    return repr(error) + "".join(traceback.format_exception(error))
+
+
+class Reads(Case):
+    def test_a_label_shows_four_digits_of_a_uuid_and_nothing_of_other_text(self):
+        self.assertEqual(label(ID.upper()), "Customer 63b6")
+        self.assertEqual(label(UUID(ID), "Guest"), "Guest 63b6")
+        for id in None, 4711, "", "abed@example.org":
+            self.assertEqual(label(id), "Customer")
+
+    def test_the_calls_of_one_tick_share_a_request_even_if_one_is_cancelled(self):
+        node = self.fake(everyone_is_ada)
+
+        async def page():
+            async with AsyncCloakroom(self.connect(node)) as client:
+                calls = [asyncio.create_task(client.name(id)) for id in (ID, ID.upper(), uuid4(), None)]
+                asyncio.get_running_loop().call_soon(calls[0].cancel)
+                return await asyncio.gather(*calls[1:], client.name(ID, form="masked"))
+
+        self.assertEqual(asyncio.run(page()), ["Ada", "Ada", "Customer", "Ada"])
+        self.assertCountEqual([len(request.body["ids"]) for request in node.requests], [1, 2])
+
+    def test_a_long_list_goes_in_parts_and_an_outage_keeps_what_was_answered(self):
+        node = self.fake(everyone_is_ada, problem(503, "sealed"))
+        result = self.connect(node).resolve((uuid4() for _ in range(2500)), ["display_name"])
+        self.assertEqual((len(result.subjects), len(result.unavailable), len(node.requests)), (1000, 1500, 2))
+
+    def test_an_old_node_is_asked_without_partial_for_a_minute(self):
+        node = self.fake(problem(400, "malformed"), everyone_is_ada)
+        client = self.connect(node)
+        for now in 0, 59, 61:
+            with patch("time.monotonic", return_value=now):
+                self.assertEqual(client.name(ID), "Ada")
+        self.assertEqual([request.body.get("partial") for request in node.requests], [True, None, None, True])
+
+    def test_a_slow_nodes_answer_counts_after_the_next_node_was_asked(self):
+        second = self.fake(silent)
+        slow = self.fake(lambda handler: until(lambda: second.requests) and everyone_is_ada(handler))
+        self.assertEqual(self.connect(slow, second, attempt_timeout=0.001).name(ID), "Ada")
+        self.assertEqual(len(slow.requests), 1)
+
+    def test_silence_everywhere_gives_labels_and_one_warning(self):
+        client = self.connect(self.fake(silent), read_timeout=0.02)
+        with self.assertLogs("cloakroom") as logs:
+            self.assertEqual([client.name(ID), client.name(ID)], ["Customer 63b6"] * 2)
+        self.assertEqual(len(logs.output), 1)
+        self.assertEqual(self.failure(client.resolve, [ID], ["email"]).code, "unreachable")
+
+    def test_a_connection_is_reused_but_not_by_a_forked_process(self):
+        node = self.fake(everyone_is_ada)
+        client = self.connect(node)
+        client.name(ID)
+        if not (child := os.fork()):
+            try:
+                client.name(ID)
+            finally:
+                os._exit(0)
+        os.waitpid(child, 0)
+        client.name(ID)
+        self.assertEqual([request.port == node.requests[0].port for request in node.requests], [True, False, True])
+
+    def test_the_stream_resumes_starts_over_and_reports_a_denial(self):
+        stream = answer(200, "event: reset\nid: c1\ndata: {}\n\nevent: alive\nid: cut-off\ndata: {}\n")
+        node = self.fake(stream, problem(400, "malformed"), problem(403, "denied"))
+        errors = []
+        self.connect(node, cache=CacheOptions(silence=60), on_error=errors.append).names([])
+        self.assertIn('"events": denied', str(until(lambda: errors)[0]))
+        self.assertEqual([request.headers["Last-Event-ID"] for request in node.requests[:3]], [None, "c1", None])
+
+
+class Writes(Case):
+    def test_a_deposit_moves_on_with_the_same_key_and_the_next_call_stays_there(self):
+        problems = problem(503, "sealed"), problem(504, "outcome-unknown"), problem(404, "no-route")
+        for failure in hang_up, answer(502, ""), *problems:
+            nodes = self.fake(failure), self.fake(stored)
+            client = self.connect(*nodes)
+            client.deposit({})
+            client.deposit({})
+            first, second = ([request.headers["Idempotency-Key"] for request in node.requests] for node in nodes)
+            self.assertEqual(first, second[:1])
+            self.assertNotEqual(*second)
+
+    def test_an_update_that_may_have_arrived_is_repeated_only_with_a_version(self):
+        nodes = self.fake(hang_up), self.fake(stored)
+        self.assertTrue(self.failure(self.connect(*nodes).update, ID, {}).outcome_unknown)
+        self.assertEqual(len(nodes[1].requests), 0)
+        self.connect(*nodes).update(ID, {}, version="01")
+
+    def test_retries_end_and_a_later_503_does_not_hide_an_unknown_outcome(self):
+        node = self.fake(hang_up, problem(503, "overloaded", "Retry-After: 1\r\n"))
+        error = self.failure(self.connect(node, retries=1).deposit, {})
+        self.assertEqual((error.code, error.outcome_unknown, len(node.requests)), ("overloaded", True, 2))
+        self.assertEqual(vars(pickle.loads(pickle.dumps(error))), vars(error))  # as task queues pass it on
+
+    def test_a_429_is_not_retried_and_a_redirect_is_not_followed(self):
+        other = self.fake(stored)
+        node = self.fake(problem(429, "rate", "Retry-After: 1\r\n"), answer(307, "", f"Location: {other.url}\r\n"))
+        client = self.connect(node, other)
+        self.assertEqual(self.failure(client.deposit, {}).retry_after, 1)
+        self.assertEqual(self.failure(client.deposit, {}).status, 307)
+        self.assertEqual(len(other.requests), 0)
+
+    def test_a_closed_client_sends_nothing(self):
+        client = self.connect(self.fake(stored))
+        client.close()
+        self.assertEqual(self.failure(client.deposit, {}).code, "closed")
+
+
+class Secrets(Case):
+    def test_bad_options_are_refused_without_being_quoted(self):
+        addresses = [], "secret", "http://secret.invalid", "https://localhost:secret", "https://a:secret@localhost"
+        for bad in *({"addresses": address} for address in addresses), {"token": "secret\nx"}, {"read_timeout": 0}:
+            with self.assertRaises(ValueError) as caught:
+                self.connect(**{"addresses": "http://localhost", **bad})
+            self.assertNotIn("secret", shown(caught.exception))
+
+    def test_errors_show_no_value_or_token(self):
+        for reply in answer(200, '{"id":secret'), answer("secret", ""), answer(400, {"title": "secret"}):
+            client = self.connect(self.fake(reply), retries=0)
+            self.assertNotIn("secret", shown(self.failure(client.deposit, {"email": "secret"})) + repr(vars(client)))
+
+    def test_results_show_no_value(self):
+        fields = {"email": "secret"}
+        results = Source("secret", "secret"), Person(ID, "01", fields), Resolved({ID: fields}, [], [], ["secret"])
+        self.assertNotIn("secret", repr(results))
