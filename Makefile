@@ -39,7 +39,7 @@ ERASING = ./securemem/... ./node/record/...
 tool = "$$($(GO) tool -modfile=tools.mod -n $(1))"
 
 .DEFAULT_GOAL := help
-.PHONY: help build install run cluster test root check steady race chaos histories fuzz lint vuln bench clean
+.PHONY: help build install run cluster test clients root check steady race chaos histories fuzz lint vuln bench clean
 
 help: ## list these targets
 	@echo 'usage: make [target]'
@@ -72,6 +72,9 @@ test: ## run every test, and some once more in a build that erases nothing
 	$(GO) test -vet=off -timeout 15m ./securemem
 	$(GO) test $(TESTS)
 	$(GO) test -vet=off -tags noerasure $(ERASING)
+
+clients: ## lint, install and test client/js and client/python (needs Node.js, Python, and micromamba or ruff)
+	GO='$(GO)' .ci/clients/run $(ARGS)
 
 root: ## run the tests that only root can run: dumps of a node, network namespaces, full disks
 	ROOT_ONLY=1 $(GO) test -p 1 -count=1 -vet=off -timeout 15m ./internal/dumptest ./internal/hosts
