@@ -125,6 +125,7 @@ func parseProblem(status int, header http.Header, body []byte, now time.Time) *P
 		}
 	}
 	p.Status = status
+	p.Instance = strings.TrimPrefix(p.Instance, problem.InstancePrefix)
 	p.RetryAfter = retryAfter(header.Get("Retry-After"), now)
 	return p
 }
