@@ -105,6 +105,7 @@ func (s *Service) pseudonymIn(ctx context.Context, how sight, t *trail, domain c
 type standing struct {
 	lives   bool // neither erased nor expired
 	version cloakroom.Version
+	expiry  uint32
 	has     policy.Fields // of the fields that were asked about
 }
 
@@ -124,7 +125,7 @@ func (s *Service) standingOf(ctx context.Context, how sight, t *trail, fields ..
 	if err != nil || subject.Erased || expired(subject.Expiry, records.Time) {
 		return now, err
 	}
-	now.lives, now.version = true, subject.Version
+	now.lives, now.version, now.expiry = true, subject.Version, subject.Expiry
 	for i, number := range fields {
 		if header, err := record.ParseHeader(records.At(1 + i)); err == nil && !expired(header.Expiry, records.Time) {
 			now.has.Add(number)

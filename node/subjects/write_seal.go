@@ -82,6 +82,10 @@ func (w *write) draft(i int, now time.Time) {
 			continue
 		}
 		kept := &d.values[j]
+		if w.person != nil && w.person.now.has.Has(kept.field.Number) {
+			kept.expiry = w.person.now.expiry // a value that is not stored must not prolong the person
+			continue
+		}
 		kept.expiry, kept.fine = w.expiry(item, kept.field, now)
 		d.bytes += record.SealedSize(len(v.Value), kept.expiry, kept.fine)
 	}
