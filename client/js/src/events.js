@@ -29,6 +29,8 @@ export async function follow(nodes, cache, signal, onError) {
       if (response.statusCode !== 200) await read(response);
       for await (const message of messages(response.setEncoding("utf8"))) {
         signal.throwIfAborted();
+        // After a late start, every event of this stream would seem too old.
+        if (message.event === "hello" && performance.now() - begun.monotonic > cache.silence / 2) break;
         const event = toEvent(message, begun);
         cache.apply(event);
         cursor = event.cursor || cursor;

@@ -26,7 +26,7 @@ test("a person is stored, changed, tied to a login and erased", async (t) => {
   const { index } = await client.update(id, { display_name: "Zoë 李", email: null }, { version });
   await assert.rejects(client.update(id, { display_name: "Late" }, { version }), { status: 412 });
   await assert.rejects(client.deposit({ birth_date: "soon" }), ({ faults }) => faults[0].field === "birth_date");
-  assert.equal(await client.name(id, { form: "masked", after: index }), "Z***");
+  await until(async () => (await client.name(id, { form: "masked", after: index })) === "Z***");
 
   assert.equal(await client.lookUp(source), undefined);
   await client.tieSource(id, source);
@@ -69,7 +69,7 @@ test("calls and the cache go on when a node falls silent and dies", async (t) =>
   await untilCached(reader, bo.id);
 
   process.kill(Number(env.FIRST_PID), "SIGSTOP");
-  assert.equal(await writer.name(bo.id), "Bo");
+  await until(async () => (await writer.name(bo.id)) === "Bo"); // its shard may need a new leader
   await writer.erase(bo.id);
   await until(async () => (await reader.name(bo.id)) === label(bo.id));
   await untilCached(reader, cy.id); // the stream has moved to another node

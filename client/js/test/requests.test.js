@@ -138,3 +138,15 @@ test("the stream resumes at its cursor, starts over if that is refused, and repo
     [undefined, "c1", undefined],
   );
 });
+
+test("a stream that began late is replaced", async (t) => {
+  let now = 0;
+  t.mock.method(performance, "now", () => now);
+  const late = (response) => {
+    now = 400_000;
+    response.write("event: hello\ndata: {}\n\n");
+  };
+  const node = await fake(t, late, silent);
+  connect(t, [node], { cache: { silence: 600_000 } });
+  await until(() => node.requests.length > 1);
+});

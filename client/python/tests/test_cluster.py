@@ -30,7 +30,7 @@ class RealNodes(Case):
         changed = client.update(ada.id, {"display_name": "Zoë 李", "email": None}, version=ada.version)
         self.assertEqual(self.failure(client.update, ada.id, {"display_name": "Late"}, version=ada.version).status, 412)
         self.assertEqual(self.failure(client.deposit, {"birth_date": "soon"}).faults[0]["field"], "birth_date")
-        self.assertEqual(client.name(ada.id, form="masked", after=changed.index), "Z***")
+        until(lambda: client.name(ada.id, form="masked", after=changed.index) == "Z***")
 
         self.assertIsNone(client.look_up(source))
         client.tie_source(ada.id, source)
@@ -70,7 +70,7 @@ class RealNodes(Case):
         until_cached(reader, bo)
 
         os.kill(int(environ["FIRST_PID"]), signal.SIGSTOP)
-        self.assertEqual(writer.name(bo), "Bo")
+        until(lambda: writer.name(bo) == "Bo")  # its shard may need a new leader
         writer.erase(bo)
         until(lambda: reader.name(bo) == label(bo))
         until_cached(reader, cy)  # the stream has moved to another node

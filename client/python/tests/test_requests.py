@@ -8,6 +8,7 @@ from uuid import UUID, uuid4
 from fakes import ID, Case, answer, everyone_is_ada, hang_up, problem, silent, stored, until
 
 from cloakroom import AsyncCloakroom, CacheOptions, Person, Resolved, Source, label
+from cloakroom._stream import Moment
 
 
 def shown(error):
@@ -79,6 +80,13 @@ class Reads(Case):
         self.connect(node, cache=CacheOptions(silence=60), on_error=errors.append).names([])
         self.assertIn('"events": denied', str(until(lambda: errors)[0]))
         self.assertEqual([request.headers["Last-Event-ID"] for request in node.requests[:3]], [None, "c1", None])
+
+    def test_a_stream_that_began_late_is_replaced(self):
+        node = self.fake(lambda handler: handler.wfile.write(b"HTTP/1.1 200 -\r\n\r\n"), problem(403, "denied"))
+        errors = []
+        with patch("cloakroom._follower.now", lambda: Moment(400 * len(node.requests), 0)):
+            self.connect(node, cache=CacheOptions(silence=600), on_error=errors.append).names([])
+            until(lambda: errors)
 
 
 class Writes(Case):

@@ -49,6 +49,8 @@ class Follower:
         with node.open(call, self._abort, silence, silence) as response:
             if response.status != 200:
                 read_answer(response, call)  # raises the problem
+            if now().monotonic - begun.monotonic > silence / 2:
+                return  # after a late start, every event of this stream would seem too old
             for event in read_events(response, begun):
                 self._cache.apply(event)
                 self._cursor = event.cursor or self._cursor
