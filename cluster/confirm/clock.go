@@ -27,9 +27,10 @@ type reading struct {
 	said time.Time
 }
 
-// read makes a reading of an answer that was on its way between sent and got.
+// read makes a reading of an answer that was on its way between sent and got. It
+// counts at most a second for the way back: shard time may lag, but can never be set back.
 func read(sent, got time.Time, answer *Answer) reading {
-	return reading{got, answer.Now.Add(got.Sub(sent) / 2).Round(0)}
+	return reading{got, answer.Now.Add(min(got.Sub(sent)/2, time.Second)).Round(0)}
 }
 
 // seen returns what a reading comes to at a moment of this node's clock.

@@ -200,3 +200,12 @@ func TestNoMajorityNoTime(t *testing.T) {
 		}
 	})
 }
+
+// The whole delay may have been on the way there, or this node stood still before it sent.
+func TestALongRoundTripPutsNoClockAhead(t *testing.T) {
+	got := time.UnixMilli(1_800_000_000_000)
+	r := read(got.Add(-time.Minute), got, &Answer{Now: got})
+	if offset, _ := r.seen(got); offset > time.Second {
+		t.Errorf("a clock that is right seems %v ahead", offset)
+	}
+}
