@@ -47,7 +47,11 @@ func (h *house) shows(d deposited, values ...string) {
 
 func openShops(t *testing.T) *house {
 	t.Parallel()
-	return open(t, func(cfg *node.Config) { twoShops(cfg); cfg.Shards = 4 })
+	return open(t, func(cfg *node.Config) {
+		twoShops(cfg)
+		cfg.Shards = 4
+		cfg.Limits.Header, cfg.Limits.Body, cfg.Limits.Stall = time.Minute, time.Minute, time.Minute // nobody repeats after a 408
+	})
 }
 
 func TestALoginKeepsWhatThePersonChose(t *testing.T) {

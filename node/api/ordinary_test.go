@@ -153,7 +153,10 @@ func TestEveryProblemTypeHasAPage(t *testing.T) {
 // The client writes more than the socket buffers hold before it reads.
 func TestAHugeBodyIsTold413(t *testing.T) {
 	body := strings.Repeat(marker, 1<<20)
-	for _, f := range []*front{start(t, new(fakeService)), startTLS(t, new(fakeService))} {
+	patient := func(c *Config) {
+		c.Limits = Limits{Header: patience, Body: patience, Stall: patience, Request: patience, Write: patience}
+	}
+	for _, f := range []*front{start(t, new(fakeService), patient), startTLS(t, new(fakeService), patient)} {
 		checkProblem(t, f.do("POST", "/v1/subjects", body), 413, "too-large")
 		checkProblem(t, f.do("POST", "/v1/subjects", chunked(body, 1<<16), "Transfer-Encoding: chunked"), 413, "too-large")
 		if n := residue(f); n != 0 {

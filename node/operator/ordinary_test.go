@@ -2,7 +2,6 @@ package operator_test
 
 import (
 	"bufio"
-	"io"
 	"net"
 	"net/http"
 	"net/http/httputil"
@@ -42,6 +41,11 @@ func TestOrdinaryRequests(t *testing.T) {
 		{drain, json, huge, 413, "too-large"},
 		{drain, json + chunked, "1800000\r\n" + huge + "\r\n0\r\n\r\n", 413, "too-large"},
 	} {
+		if !strings.Contains(c.header, chunked) {
+			c.header += "Content-Length: " + strconv.Itoa(len(c.body)) + "\n"
+		}
+		// Copy the body before dialing, because the time for the header runs from then on.
+		request := append([]byte(strings.ReplaceAll(c.line+" HTTP/1.1\nHost: x\n"+c.header+"\n", "\n", "\r\n")), c.body...)
 		var addr string
 		open(t, &fake{sealed: c.status == 503}, func(cfg *operator.Config) { cfg.TLS, addr = nil, cfg.Listener.Addr().String() })
 		conn, err := net.Dial("tcp", addr)
@@ -49,10 +53,7 @@ func TestOrdinaryRequests(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		if !strings.Contains(c.header, chunked) {
-			c.header += "Content-Length: " + strconv.Itoa(len(c.body)) + "\n"
-		}
-		if _, err := io.WriteString(conn, strings.ReplaceAll(c.line+" HTTP/1.1\nHost: x\n"+c.header+"\n", "\n", "\r\n")+c.body); err != nil {
+		if _, err := conn.Write(request); err != nil {
 			t.Fatalf("%s: %v", c.line, err)
 		}
 		resp, err := http.ReadResponse(bufio.NewReader(conn), &http.Request{Method: strings.Fields(c.line)[0]})
