@@ -54,6 +54,11 @@ type trail struct {
 // changes, because the second handle is random and was bound before the forward.
 func (t *trail) deadEnd() bool { return !t.known && t.forward != nil }
 
+// mayBeLost reports whether a shard on the trail has a loss that nobody has accepted.
+func (s *Service) mayBeLost(t *trail) bool {
+	return s.mayHaveLost(t.slot) || !t.known && s.mayHaveLost(s.records.HandleSlot(t.handle))
+}
+
 func (s *Service) handleOf(source *api.Source) (handle cloakroom.Token) {
 	securemem.Do(func() { handle = s.records.Handle(source.Issuer, source.Subject) })
 	return handle

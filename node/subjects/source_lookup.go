@@ -50,7 +50,7 @@ func (s *Service) lookUp(ctx context.Context, how sight, source *api.Source, dom
 		return answer, err
 	case now.lives:
 		return api.Deposited{ID: id, Version: now.version}, nil
-	case s.mayHaveLost(t.slot):
+	case s.mayBeLost(&t):
 		return answer, errMayBeLost
 	}
 	return answer, cloakroom.ErrNotFound

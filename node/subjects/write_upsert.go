@@ -30,7 +30,7 @@ func (s *Service) meet(ctx context.Context, w *write) (err error) {
 		return err
 	}
 	switch {
-	case !p.bound && s.mayHaveLost(p.slot):
+	case !p.bound && s.mayBeLost(&p.trail):
 		return errMayBeLost // a new pseudonym would orphan every reference to the lost one
 	case !p.known && w.req.HasIfMatch:
 		return cloakroom.ErrVersion
