@@ -2,6 +2,7 @@ package charset
 
 import (
 	"bytes"
+	"encoding/binary"
 	"strings"
 	"unicode/utf8"
 
@@ -19,7 +20,7 @@ func (g *Guess) Add(lines []byte) {
 		return
 	}
 	if utf8.Valid(lines) {
-		g.unlikely = utf8.RuneCount(lines) < len(lines)
+		g.unlikely = !ascii(lines)
 		return
 	}
 	g.invalid = true
@@ -29,6 +30,17 @@ func (g *Guess) Add(lines []byte) {
 			return
 		}
 	}
+}
+
+func ascii(text []byte) bool {
+	var bits uint64
+	for ; len(text) >= 8; text = text[8:] {
+		bits |= binary.LittleEndian.Uint64(text)
+	}
+	for _, c := range text {
+		bits |= uint64(c)
+	}
+	return bits&0x8080808080808080 == 0
 }
 
 // Encoding returns Windows-1252 or nil.

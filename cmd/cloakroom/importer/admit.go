@@ -75,8 +75,9 @@ var duration = regexp.MustCompile(`^"(\d+[hms])+"$`)
 // convert turns the cells of a row into what is stored, and moves the bad ones
 // to row.Bad. It returns a fault if the row cannot go in.
 func (imp *Importer) convert(row *rows.Row) *rows.Fault {
-	good, total := row.Cells[:0], 0
-	for _, cell := range row.Cells {
+	total := 0
+	for i := range row.Cells {
+		cell := &row.Cells[i]
 		field, reason := &imp.cfg.Fields[cell.Field], ""
 		if field.Convert != nil {
 			cell.Value, reason = field.Convert(cell.Value)
@@ -92,12 +93,16 @@ func (imp *Importer) convert(row *rows.Row) *rows.Fault {
 		case len(cell.Value) > cloakroom.MaxSubjectBytes && imp.cfg.SkipBadValues:
 			reason = fmt.Sprintf("longer than %d bytes", cloakroom.MaxSubjectBytes)
 		default:
-			good, total = append(good, cell), total+len(cell.Value)
+			total += len(cell.Value)
 			continue
 		}
+		cell.Value = nil
 		row.Bad = append(row.Bad, rows.Fault{Line: row.Line, Column: field.Column, Reason: reason})
 	}
-	switch row.Cells = good; {
+	if len(row.Bad) > 0 {
+		row.Cells = slices.DeleteFunc(row.Cells, func(c rows.Cell) bool { return c.Value == nil })
+	}
+	switch good := row.Cells; {
 	case len(row.Bad) > 0 && (!imp.cfg.SkipBadValues || len(good) == 0):
 		return &row.Bad[0]
 	case len(good) == 0:

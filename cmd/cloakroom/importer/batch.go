@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
-	"unicode/utf8"
 
 	"cloakroom"
 	"cloakroom/cmd/cloakroom/rows"
@@ -82,7 +81,8 @@ func (imp *Importer) appendItem(row *rows.Row, it *item, b *batch) {
 	body = imp.appendMember(body, `"domain":`, row.Domain, imp.cfg.Domain)
 	body = imp.appendMember(body, `"ttl":`, row.TTL, imp.cfg.TTL)
 	body = append(body, `"fields":{`...)
-	for i, cell := range row.Cells {
+	for i := range row.Cells {
+		cell := &row.Cells[i]
 		if i > 0 {
 			body = append(body, ',')
 		}
@@ -143,7 +143,7 @@ func appendQuoted(dst, text []byte) []byte {
 	dst = append(dst, '"')
 	from := 0
 	for i, c := range text {
-		if c >= utf8.RuneSelf || c >= ' ' && c != '"' && c != '\\' {
+		if c > '\\' || c >= ' ' && c != '"' && c != '\\' {
 			continue
 		}
 		dst = append(dst, text[from:i]...)

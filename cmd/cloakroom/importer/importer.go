@@ -226,7 +226,7 @@ func (imp *Importer) run(ctx context.Context) error {
 	work := make(chan *batch)
 	free := make(chan *batch, 2*imp.cfg.Parallel)
 	for range imp.cfg.Parallel + 1 {
-		free <- &batch{}
+		free <- &batch{items: make([]item, 0, imp.cfg.BatchRows)}
 	}
 	var senders sync.WaitGroup
 	for range imp.cfg.Parallel {
@@ -279,7 +279,11 @@ func (imp *Importer) rehearse(ctx context.Context) error {
 }
 
 // forgetKeys starts looking for repeated keys from the beginning.
-func (imp *Importer) forgetKeys() { imp.seen, imp.met = digestSet{}, 0 }
+func (imp *Importer) forgetKeys() {
+	if imp.cfg.Key != "" {
+		imp.seen, imp.met = newDigestSet(imp.cfg.File.Lines()), 0
+	}
+}
 
 // readAll cuts the rows into batches and hands them to the senders.
 func (imp *Importer) readAll(ctx context.Context, source rows.Source, free, work chan *batch) error {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"hash/maphash"
+	"math/bits"
 )
 
 const maxKeyBytes = 1024
@@ -37,6 +38,11 @@ func faultOfKey(key []byte) string {
 type digestSet struct {
 	cells []digest // a power of two; the zero digest is an empty cell
 	count int
+}
+
+// newDigestSet makes room for about n digests, but takes at most 32 MiB on trust.
+func newDigestSet(n int) digestSet {
+	return digestSet{cells: make([]digest, 1<<min(bits.Len(uint(n+n/3)), 21))}
 }
 
 func (s *digestSet) cell(d digest) *digest {

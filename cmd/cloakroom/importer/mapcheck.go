@@ -26,7 +26,7 @@ func (imp *Importer) checkMap(ctx context.Context) error {
 	case j == nil || len(j.done) == 0 || imp.cfg.TrustMap:
 		return nil
 	}
-	var shared digestSet
+	shared := newDigestSet(len(j.done))
 	var fresh strays
 	var sample []cloakroom.Pseudonym
 	err := imp.cfg.File.Preview(func(row *rows.Row) bool {

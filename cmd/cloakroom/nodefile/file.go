@@ -110,8 +110,9 @@ func Parse(path string, text []byte) (*File, error) {
 	for _, s := range settings(f) {
 		p.add(&s)
 	}
-	p.document(text)
-	p.check()
+	if p.document(text) {
+		p.check()
+	}
 	if len(p.faults) > 0 {
 		return nil, Faults{Path: path, List: p.sorted()}
 	}

@@ -36,12 +36,14 @@ func (p *reader) fault(line int, key, text string) {
 	p.faults = append(p.faults, Fault{line, key, text})
 }
 
-// document reads the whole text.
-func (p *reader) document(text []byte) {
-	tree, err := parser.ParseBytes(charset.Decode(text), 0, parser.AllowDuplicateMapKey())
+// document reads the whole text, and reports whether it is YAML.
+func (p *reader) document(text []byte) bool {
+	text = charset.Decode(text)
+	tree, err := parser.ParseBytes(text, 0, parser.AllowDuplicateMapKey())
 	if err != nil {
 		p.syntax(err)
-		return
+		p.invisible(string(text))
+		return false
 	}
 	var root ast.Node
 	for _, doc := range tree.Docs {
@@ -50,12 +52,24 @@ func (p *reader) document(text []byte) {
 		}
 		if root != nil {
 			p.fault(lineOf(doc.Body), "", "a second document: want one")
-			return
+			return true
 		}
 		root = doc.Body
 	}
 	if root != nil {
 		p.section("", root)
+	}
+	return true
+}
+
+// invisible names the first character that looks like a space but breaks YAML.
+func (p *reader) invisible(text string) {
+	for i, line := range strings.Split(text, "\n") {
+		line, _, _ = strings.Cut(line, "#")
+		if strings.HasPrefix(strings.TrimLeft(line, " "), "\t") || strings.Contains(line, "\u00a0") {
+			p.fault(i+1, "", "has a tab or a no-break space: use ordinary spaces")
+			return
+		}
 	}
 }
 

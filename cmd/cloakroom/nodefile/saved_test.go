@@ -17,6 +17,11 @@ func TestFileAsEditorsSaveIt(t *testing.T) {
 			t.Errorf("%q: got %s, want %s", saved, got, want)
 		}
 	}
+	for _, saved := range []string{"node:\n\tname: n1\n", "node:\n  name:\u00a0n1\n  data: folder\n"} {
+		if got := faults(saved); !strings.Contains(got, "line 2: has a tab or") || strings.Contains(got, "missing") {
+			t.Errorf("%q: got %s", saved, got)
+		}
+	}
 	if got := faults(strings.Replace(text, "folder", "f\xf6lder", 1)); !strings.Contains(got, "not UTF-8") {
 		t.Errorf("a path in Windows-1252: got %s", got)
 	}

@@ -63,7 +63,9 @@ func (m *mapping) build(row *Row, noKey string) error {
 			value = m.join(&t.from[0], row)
 		}
 		if len(value) > 0 {
-			row.Cells = append(row.Cells, Cell{t.field, value, m.cfg.JSON[t.field]})
+			row.Cells = append(row.Cells, Cell{})
+			cell := &row.Cells[len(row.Cells)-1] // filled in place, which is faster than a copy
+			cell.Field, cell.Value, cell.Raw = t.field, value, m.cfg.JSON[t.field]
 		}
 	}
 	return nil

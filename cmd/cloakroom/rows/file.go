@@ -52,10 +52,11 @@ const (
 
 // File is a file whose format is known.
 type File struct {
-	cfg  Config
-	in   *input
-	zip  bool                                // it is compressed with gzip
-	open func(raw io.Reader) (Source, error) // reads the file's bytes as rows
+	cfg   Config
+	in    *input
+	lines int
+	zip   bool                                // it is compressed with gzip
+	open  func(raw io.Reader) (Source, error) // reads the file's bytes as rows
 }
 
 var jsonStart = regexp.MustCompile(`^\s*(\{\s*["}]|\[\s*[{\]])`)
@@ -95,6 +96,7 @@ func (f *File) examineText() error {
 	var slashes backslashes
 	empty := true
 	err := eachPiece(f.text(f.in.preview()), func(lines []byte) {
+		f.lines += bytes.Count(lines, []byte("\n"))
 		guess.Add(lines)
 		slashes.add(lines)
 		empty = empty && len(bytes.TrimSpace(lines)) == 0
@@ -139,6 +141,9 @@ func each(source Source, visit func(*Row) bool) error {
 		}
 	}
 }
+
+// Lines returns how many lines Open has seen, as an estimate of the rows.
+func (f *File) Lines() int { return f.lines }
 
 // Progress returns how many bytes Rows has read, and the size of the file, which
 // is 0 if it is not known. It is safe for concurrent use.

@@ -71,6 +71,8 @@ func TestUnclearFiles(t *testing.T) {
 		"no,email,\n1,a@x,b@x":                    "no name",
 		"no,Email,E-Mail\n":                       "twice",
 		zipped(top + "1,Ada,")[:40]:               "cannot be read to its end",
+		"// all\n[\n{\"no\":1}]":                  "looks like JSON",
+		tabs + "1\t" + `"A \"B\" C"` + "\t":       `0=A "B" C`,
 		"PK\x03\x04":                              "not an intact",
 		`{"no":1,"email":["a@x","b@x"]}`:          "emails.0",
 		`{"no":1,"Email":"a@x","EMAIL":"b@x"}`:    "two members",

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/go-json-experiment/json/jsontext"
 )
@@ -79,6 +80,9 @@ func (r *objects) Next(row *Row) error {
 	row.reset(line)
 	if err != nil {
 		return err
+	}
+	if !utf8.Valid(text) {
+		return &Fault{Line: line, Reason: reasonNotUTF8}
 	}
 	if text[0] != '{' || !jsontext.Value(text).IsValid() {
 		return &Fault{Line: line, Reason: reasonSyntax}

@@ -158,7 +158,7 @@ func TestNDJSONRows(t *testing.T) {
 			[]string{"line 1: " + reasonSyntax, `2 : 1=a@x`, "line 3: " + reasonSyntax, "line 4: " + reasonSyntax}},
 		{"two objects", `{"fields":{"email":"a@x"}} {"fields":{"email":"a@x"}}`, config(), []string{"line 1: " + reasonSyntax}},
 		{"twice", `{"fields":{"email":"a@x","email":"Lovelace"}}`, config(), []string{"line 1: " + reasonSyntax}},
-		{"not UTF-8", "{\"fields\":{\"email\":\"Lovelace\xff\"}}", config(), []string{"line 1: " + reasonSyntax}},
+		{"not UTF-8", "{\"fields\":{\"email\":\"Lovelace\xff\"}}", config(), []string{"line 1: " + reasonNotUTF8}},
 		{"unknown member", `{"Lovelace":1,"fields":{"email":"a@x"}}`, config(), []string{"line 1: " + reasonMember}},
 		{"unknown field", `{"fields":{"Lovelace":1}}`, config(), []string{"line 1, column fields: a member is no field of the schema: leave such members out with --ignore-unknown"}},
 		{"unknown left out", `{"x":{},"fields":{"y":1,"email":"a@x"}}`, loose, []string{`1 : 1=a@x`}},

@@ -2,6 +2,7 @@ package rows
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"regexp"
@@ -17,6 +18,8 @@ type records interface {
 
 // sepLine is a first line that tells Excel the separator.
 var sepLine = regexp.MustCompile(`^"?(?i:sep)=([^"\r\n\x{80}-\x{10ffff}]?)`)
+
+var jsonLine = regexp.MustCompile(`\n\[?\s*\{\s*"`)
 
 // examineDelimited finds the separator, the header and the meaning of backslashes.
 func (f *File) examineDelimited(slashes *backslashes) error {
@@ -34,13 +37,16 @@ func (f *File) examineDelimited(slashes *backslashes) error {
 			best, f.cfg.Comma = h, comma
 		}
 	}
+	if best.matches == 0 && f.cfg.Format == 0 && jsonLine.Match(top) {
+		return errors.New("the file looks like JSON with other text before it: remove that text")
+	}
 	if f.cfg.Backslash == 0 {
 		if f.cfg.Backslash = slashes.meaning(f.cfg.Comma); f.cfg.Backslash == BackslashEscape {
 			f.cfg.Note("Backslashes are read as the escapes of MySQL or PostgreSQL. --backslash text keeps them.")
 		}
 	}
 	escapes := f.cfg.Backslash == BackslashEscape
-	noQuotes := escapes && f.cfg.Comma == '\t' && top[0] != '"'
+	noQuotes := escapes && f.cfg.Comma == '\t' && !slashes.quote && !bytes.HasPrefix(top, []byte(`"`))
 	return f.useTable(&best, func(raw io.Reader) records {
 		return &CSV{buf: newBuffer(f.text(raw)), comma: f.cfg.Comma, line: 1, lenient: true, escapes: escapes, noQuotes: noQuotes}
 	})
