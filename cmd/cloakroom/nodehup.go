@@ -66,6 +66,7 @@ func (h *host) reload() {
 		}
 	}
 	setLevel(h.level, next)
+	h.node.SetMoved(next.Cluster.Moved)
 	l := &next.Limits
 	if err := h.node.LimitCallers(l.Connections, l.Requests, l.Streams, l.StreamsEach); err != nil {
 		h.log.Error("limits not taken over", "error", err)
@@ -80,5 +81,5 @@ func (h *host) reload() {
 		h.log.Warn("configuration changes that take a restart", "keys", strings.Join(restart, ", "))
 	}
 	h.running.Log.Level, h.running.API.Cert, h.running.API.Key = next.Log.Level, next.API.Cert, next.API.Key
-	h.running.Limits = next.Limits
+	h.running.Limits, h.running.Cluster.Moved = next.Limits, next.Cluster.Moved
 }

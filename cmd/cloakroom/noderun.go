@@ -27,8 +27,8 @@ func (a *app) nodeRun() *cobra.Command {
 		Short: "Run the node that a configuration file describes",
 		Long: `Run starts a node and stays in the foreground until it gets SIGTERM or SIGINT.
 It then hands its shards to other leaders and finishes its requests. On SIGHUP it
-reads the configuration file again and applies certificates, limits and the log
-level. It logs the changes that need a restart.
+reads the configuration file again and applies certificates, limits, cluster.moved
+and the log level. It logs the changes that need a restart.
 
 The first run after node init founds the cluster. Every further node joins with
 a token on its first run:
@@ -210,7 +210,7 @@ func (h *host) config(joinToken string) (node.Config, error) {
 	cfg := node.Config{
 		Name: f.Node.Name, Folder: f.Node.Data, Logger: h.log, KeepDumpable: h.app.keepDumpable,
 		Network: &node.Network{Listen: f.Cluster.Listen, Advertise: f.Cluster.Advertise, Zone: f.Node.Zone, API: f.API.Advertise},
-		OwnTLS:  f.API.TLS == "internal",
+		OwnTLS:  f.API.TLS == "internal", Moved: f.Cluster.Moved,
 	}
 	cfg.LimitCallers(f.Limits.Connections, f.Limits.Requests, f.Limits.Streams, f.Limits.StreamsEach)
 	if _, given := f.Given("recovery.mode"); given {
@@ -258,6 +258,7 @@ func (h *host) config(joinToken string) (node.Config, error) {
 	if cfg.JoinToken, err = h.app.readJoinToken(joinToken); err != nil {
 		return cfg, err
 	}
+	cfg.AuditMaxSize, cfg.AuditKeep = f.Audit.MaxSize, f.Audit.Keep
 	return cfg, cfg.RecordIn(f.Audit.File, f.Audit.OnFailure)
 }
 

@@ -20,6 +20,9 @@ func (p *reader) check() {
 	p.checkTLS()
 	p.checkAdvertise()
 	p.checkPorts()
+	if f.Audit.Keep > 0 && !p.given("audit.max_size") {
+		p.fault(p.line("audit.keep"), "audit.keep", "has no effect without audit.max_size")
+	}
 	if f.Audit.File == "" && f.Node.Data != "" {
 		f.Audit.File = filepath.Join(f.Node.Data, "audit.log")
 	}

@@ -40,7 +40,8 @@ type File struct {
 		Listen string // host:port, or unix:/path
 	}
 	Cluster struct {
-		Listen, Advertise string // host:port
+		Listen, Advertise string            // host:port
+		Moved             map[string]string // host:port by node
 		Replication       int
 		Shards            int
 		Installs          int // at the same time, to one node
@@ -56,6 +57,8 @@ type File struct {
 	}
 	Audit struct {
 		File      string
+		MaxSize   int64  // bytes; 0: no rotation
+		Keep      int    // 0: all
 		OnFailure string // "deny" or "count"
 	}
 	Limits struct {

@@ -45,6 +45,8 @@ func settings(f *File) []setting {
 			doc: "Where this node listens for other nodes, always with mutual TLS."},
 		{key: "cluster.advertise", value: optional(hostPort(&f.Cluster.Advertise)),
 			doc: "The address at which the other nodes reach this one. Needed if `cluster.listen` names no single address."},
+		{key: "cluster.moved", value: addresses(&f.Cluster.Moved), reload: true,
+			doc: "The new addresses of nodes that have [moved](operations.md#move-nodes-to-new-addresses). Delete it after the move."},
 		{key: "cluster.replication", value: oneOf(&f.Cluster.Replication, 1, 3), preset: "3", shared: true,
 			doc: "How many nodes hold each shard, if the cluster has that many. With 3 a shard survives the loss of one node; with 1 it does not."},
 		{key: "cluster.shards", value: number(&f.Cluster.Shards, 1, 64), preset: "16", shared: true,
@@ -66,6 +68,10 @@ func settings(f *File) []setting {
 
 		{key: "audit.file", value: path(&f.Audit.File),
 			doc: "The file with a line for every request. Default: `audit.log` in `node.data`."},
+		{key: "audit.max_size", value: size(&f.Audit.MaxSize, 64<<10, 1<<40),
+			doc: "The size at which the node renames the file and begins a new one. Default: it never does."},
+		{key: "audit.keep", value: number(&f.Audit.Keep, 1, 1_000_000),
+			doc: "How many renamed files the node keeps. It deletes older ones. Needs `audit.max_size`. Default: all."},
 		{key: "audit.on_failure", value: choice(&f.Audit.OnFailure, "deny", "count"), preset: "deny",
 			doc: "What happens to a request if its line can't be written: `deny` refuses it, `count` answers it and counts the missing line."},
 
