@@ -1422,6 +1422,7 @@ components:
         - /problems/slow-body
         - /problems/erased
         - /problems/conflict
+        - /problems/approval-needed
         - /problems/version
         - /problems/too-large
         - /problems/media-type

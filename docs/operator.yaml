@@ -436,6 +436,53 @@ paths:
           content:
             application/json: { schema: { $ref: "#/components/schemas/Requests" } }
         default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/approvals:
+    get:
+      operationId: listApprovals
+      tags: [principals]
+      summary: "List the actions that need a second person"
+      description: |
+        Needs one of the actions `access`, `custody`, `audit`, `schema-write`.
+      responses:
+        "200":
+          description: "The answer."
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Approvals" } }
+        default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/approvals/approve:
+    post:
+      operationId: approveAction
+      tags: [principals]
+      summary: "Let the asker repeat an action within 24 hours"
+      description: |
+        Needs one of the actions `access`, `custody`.
+      requestBody:
+        required: true
+        content:
+          application/json: { schema: { $ref: "#/components/schemas/Approval" } }
+      responses:
+        "200":
+          description: "Done."
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Empty" } }
+        default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/approvals/reject:
+    post:
+      operationId: rejectAction
+      tags: [principals]
+      summary: "Reject an action, or withdraw your own"
+      description: |
+        Needs one of the actions `access`, `custody`, `audit`, `schema-write`, `operate`.
+      requestBody:
+        required: true
+        content:
+          application/json: { schema: { $ref: "#/components/schemas/Approval" } }
+      responses:
+        "200":
+          description: "Done."
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Empty" } }
+        default: { $ref: "#/components/responses/Problem" }
   /v1/sys/domains:
     get:
       operationId: listDomains
@@ -752,6 +799,25 @@ components:
         token: { type: string, description: "Present if the principal exists and the node generated its token." }
         hash: { $ref: "#/components/schemas/Hash" }
         expires: { type: string, format: date-time, description: "When the request lapses." }
+    Approvals:
+      type: object
+      additionalProperties: false
+      required: [approvals]
+      properties:
+        approvals:
+          type: array
+          items:
+            type: object
+            additionalProperties: false
+            required: [hash, kind, description, by, at, expires]
+            properties:
+              hash: { $ref: "#/components/schemas/Hash" }
+              kind: { type: string }
+              description: { type: string, description: "What the action does. It may have several lines." }
+              by: { $ref: "#/components/schemas/Name" }
+              at: { type: string, format: date-time }
+              expires: { type: string, format: date-time }
+              approved_by: { $ref: "#/components/schemas/Name" }
     Approval:
       type: object
       additionalProperties: false
@@ -849,6 +915,7 @@ components:
             - /problems/no-principal
             - /problems/method-not-allowed
             - /problems/conflict
+            - /problems/approval-needed
             - /problems/state
             - /problems/too-large
             - /problems/media-type

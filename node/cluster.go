@@ -39,7 +39,7 @@ func (n *Node) openCluster(context.Context) (err error) {
 	}
 	cfg.Settings = directory.Settings{Replication: 1, RecoveryMode: "none", LeaseMillis: leaseMillis, SinglePerson: !n.cfg.Approvals}
 	if n.folder == nil { // its nodes share a process, so none is older
-		cfg.Settings.Level = directory.Level
+		cfg.Settings.Level, cfg.Settings.Strict = directory.Level, true
 	}
 	if n.cfg.Network != nil {
 		cfg.Settings.Replication = replication

@@ -115,7 +115,7 @@ func settingsOf(s directory.Settings, singlePerson bool) directory.Settings {
 	if s.RecoveryMode == "" {
 		s.RecoveryMode = directory.Continuous
 	}
-	s.SinglePerson, s.Level = singlePerson, directory.Level
+	s.SinglePerson, s.Level, s.Strict = singlePerson, directory.Level, true
 	return s
 }
 

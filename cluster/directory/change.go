@@ -34,6 +34,10 @@ func change(next *View, cmd *Command) Result {
 		return requestPrincipal(next, cmd.RequestPrincipal)
 	case cmd.ApprovePrincipal != nil:
 		return approvePrincipal(next, cmd.ApprovePrincipal)
+	case cmd.AskApproval != nil:
+		return askApproval(next, cmd.AskApproval)
+	case cmd.DecideApproval != nil:
+		return decideApproval(next, cmd.DecideApproval)
 	case cmd.PutDomain != nil:
 		return putDomain(next, cmd.PutDomain.Name)
 	case cmd.SetSettings != nil:
@@ -229,6 +233,9 @@ func setSettings(next *View, s Settings) Result {
 	if s.SinglePerson != next.Settings.SinglePerson {
 		return invalid("settings: whether one person may do everything is fixed when the cluster is founded")
 	}
+	if next.Settings.Strict && !s.Strict && !next.spend(KindLenient, Digest{}) {
+		return denied("settings: turning access.strict off needs a second person")
+	}
 	next.Settings = s
 	return Result{}
 }
@@ -302,6 +309,8 @@ func (s *Settings) fault() string {
 		return "settings: this program does not know the level"
 	case !slices.Contains([]string{Continuous, "periodic", "none"}, s.RecoveryMode):
 		return "settings: recovery mode must be continuous, periodic or none"
+	case s.Strict && s.Level == 0:
+		return "settings: access.strict needs level 1"
 	case s.DeadAfterSec > 24*3600:
 		return "settings: a node is not waited for longer than a day"
 	case s.LeaseMillis < 1000 || s.LeaseMillis > 60_000:

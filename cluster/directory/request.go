@@ -115,8 +115,7 @@ func (v *View) Approver(name string, at int64) bool {
 
 // holds reports whether name is a live principal that has an action.
 func (v *View) holds(name string, a Action, at int64) bool {
-	p := v.PrincipalNamed(name)
-	return p != nil && p.Live() && p.Grant.has(a) && (p.Grant.Expires == 0 || at < p.Grant.Expires)
+	return v.mayCall(name, at) && v.PrincipalNamed(name).Grant.has(a)
 }
 
 func denied(detail string) Result { return Result{Code: Denied, Detail: detail} }
@@ -282,6 +281,9 @@ func (v *View) accessors(except string) int {
 // requestsFault returns what is wrong with the requests of a decoded view, or
 // "".
 func (v *View) requestsFault() string {
+	if slices.Contains(v.Approvals, nil) {
+		return "an empty approval"
+	}
 	for i, r := range v.Requests {
 		if r == nil || i > 0 && r.Name <= v.Requests[i-1].Name {
 			return "requests out of order"

@@ -18,9 +18,10 @@ type View struct {
 
 	Settings   Settings     `json:"settings"`
 	Schema     *Schema      `json:"schema"`
-	Domains    []DomainInfo `json:"domains"`            // by number; 0 is "default"
-	Principals []*Principal `json:"principals"`         // by name, revoked ones included
-	Requests   []*Request   `json:"requests,omitempty"` // for principals, by name; some may be over
+	Domains    []DomainInfo `json:"domains"`             // by number; 0 is "default"
+	Principals []*Principal `json:"principals"`          // by name, revoked ones included
+	Requests   []*Request   `json:"requests,omitempty"`  // for principals, by name; some may be over
+	Approvals  []*Approval  `json:"approvals,omitempty"` // of actions, oldest first; some may be over
 
 	Nodes     []NodeInfo                          `json:"nodes"`     // by name
 	Directory GroupInfo                           `json:"directory"` // its own group
@@ -60,6 +61,8 @@ type Settings struct {
 	// ForgetSec is within how many seconds what was erased leaves the files; 0:
 	// [DefaultForget].
 	ForgetSec uint32 `json:"forget_s,omitempty"`
+	// Strict is access.strict: what cannot be taken back needs two people. It needs level 1.
+	Strict bool `json:"strict,omitempty"`
 }
 
 const (

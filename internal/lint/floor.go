@@ -45,9 +45,10 @@ var plan = map[string][]string{
 	"node/api":          {"", "securemem", "internal/httpspec", "internal/jsonscan", "internal/problem", "internal/tlsrecord"},
 	"node/stage":        {""},
 	"node/metrics":      {"cluster", "node/api", "node/audit", "securemem"},
-	"node/subjects":     {"", "cluster", "cluster/command", "cluster/directory", "internal/collector", "internal/problem", "node/api", "node/audit", "node/events", "node/policy", "node/record", "securemem", "securemem/keyring"},
+	"node/approval":     {"", "cluster/directory"},
+	"node/subjects":     {"", "cluster", "cluster/command", "cluster/directory", "internal/collector", "internal/problem", "node/api", "node/approval", "node/audit", "node/events", "node/policy", "node/record", "securemem", "securemem/keyring"},
 	"node/entry":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wire", "internal/collector", "node/audit", "node/folder", "internal/sysapi", "node/stage", "securemem", "securemem/*"},
-	"node/admin":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wal", "internal/problem", "internal/sysapi", "node/api", "node/audit", "node/entry", "node/folder", "node/metrics", "node/operator", "node/stage", "securemem", "securemem/keyring", "securemem/recovery"}, // not node/record: it opens no value
+	"node/admin":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wal", "internal/problem", "internal/sysapi", "node/api", "node/approval", "node/audit", "node/entry", "node/folder", "node/metrics", "node/operator", "node/stage", "securemem", "securemem/keyring", "securemem/recovery"}, // not node/record: it opens no value
 	"node/folder":       {"", "cluster/disk"},
 	"node/operator":     {"", "internal/httpspec", "internal/problem", "internal/sysapi", "internal/tlsrecord"},
 	"node":              {"", "cluster", "cluster/disk", "cluster/directory", "cluster/wal", "internal/collector", "node/*", "securemem", "securemem/keyring", "securemem/recovery", "snapshot"},

@@ -65,6 +65,7 @@ var table = [...]Kind{
 	{ErrSlowBody, 408, "slow-body", failed, Data},
 	{cloakroom.ErrErased, 409, "erased", "erased", Data},
 	{cloakroom.ErrConflict, 409, "conflict", "conflict", Both},
+	{cloakroom.ErrApproval, 409, "approval-needed", "approval-needed", Both},
 	{cloakroom.ErrState, 409, "state", failed, Operator},
 	{cloakroom.ErrVersion, 412, "version", "version", Data},
 	{cloakroom.ErrTooLarge, 413, "too-large", "too-large", Both},

@@ -10,6 +10,7 @@ import (
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
+	"cloakroom/node/approval"
 )
 
 // shared is a setting of the whole cluster, as its operators see it.
@@ -39,6 +40,7 @@ func sharedSettings() []shared {
 		{name: "cluster.handover_window", text: func(v *directory.View) string { return v.Settings.Handover().String() }, change: setHandover},
 		{name: "recovery.mode", text: func(v *directory.View) string { return v.Settings.RecoveryMode }, change: setRecoveryMode, final: logsOnDisk},
 		{name: "recovery.forget", text: func(v *directory.View) string { return v.Settings.Forget().String() }, change: setForget},
+		{name: "access.strict", text: func(v *directory.View) string { return strconv.FormatBool(v.Settings.Strict) }, change: setStrict},
 	}
 }
 
@@ -125,6 +127,17 @@ func setForget(s *directory.Settings, value string) error {
 	return nil
 }
 
+func setStrict(s *directory.Settings, value string) error {
+	switch {
+	case value != "true" && value != "false":
+		return wrong("want true or false")
+	case value == "true" && s.Level == 0:
+		return cluster.ErrLevelFirst
+	}
+	s.Strict = value == "true"
+	return nil
+}
+
 // Settings lists what all nodes of the cluster have in common.
 func (d *Desk) Settings(context.Context) ([]sysapi.Setting, error) {
 	if d.cluster == nil || d.cluster.Directory().Epoch == 0 {
@@ -161,8 +174,16 @@ func (d *Desk) ChangeSetting(ctx context.Context, caller, name, value string) er
 			return d.cluster.RaiseLevel(ctx, uint32(level))
 		}
 		settings := d.cluster.Directory().Settings
+		strict := settings.Strict
 		if err := s.change(&settings, value); err != nil {
 			return err
+		}
+		if strict && !settings.Strict {
+			err := approval.Require(ctx, d.cluster, d.cfg.Now(), approval.Action{Kind: directory.KindLenient, By: caller,
+				Description: "Turn access.strict off. One person can then loosen the schema, and create principals that change or erase anybody."})
+			if err != nil {
+				return err
+			}
 		}
 		if err := d.cluster.Order(ctx, &directory.Command{SetSettings: &settings}); err != nil {
 			return fmt.Errorf("change %s: %w", name, err)

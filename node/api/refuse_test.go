@@ -335,7 +335,7 @@ func TestAnUnknownOutcomeIsNeverNothingDone(t *testing.T) {
 func TestEverySentinelHasAProblem(t *testing.T) {
 	for _, err := range []error{
 		cloakroom.ErrMalformed, cloakroom.ErrMalformedID, cloakroom.ErrUnauthenticated, cloakroom.ErrDenied,
-		cloakroom.ErrPurpose, cloakroom.ErrNotFound, cloakroom.ErrErased, cloakroom.ErrConflict, cloakroom.ErrVersion,
+		cloakroom.ErrPurpose, cloakroom.ErrNotFound, cloakroom.ErrErased, cloakroom.ErrConflict, cloakroom.ErrVersion, cloakroom.ErrApproval,
 		cloakroom.ErrTooLarge, cloakroom.ErrMediaType, cloakroom.ErrSchema, cloakroom.ErrNotRandomID,
 		cloakroom.ErrIdempotency, cloakroom.ErrRate, cloakroom.ErrSealed, cloakroom.ErrStarting,
 		cloakroom.ErrOverloaded, cloakroom.ErrMemoryFull, cloakroom.ErrUnavailable, cloakroom.ErrDirectoryStale,

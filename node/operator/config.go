@@ -24,6 +24,8 @@ type Config struct {
 	Trail    Trail
 	Recovery Recovery
 
+	Approvals Approvals
+
 	Listener net.Listener // owned by the server from New on
 	TLS      *tls.Config  // nil: a unix socket
 	// Open needs no token for metrics: on a unix socket, whose file mode says

@@ -1,0 +1,139 @@
+package directory
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"cloakroom"
+)
+
+const (
+	// MaxApprovals bounds the approvals of a cluster, given or not.
+	MaxApprovals = 256
+	// MaxApprovalsEach bounds those that one principal has asked for.
+	MaxApprovalsEach = 32
+	// MaxDescriptionBytes bounds the description of an action.
+	MaxDescriptionBytes = 32 << 10
+	// ApprovedSeconds is how long an approval holds after it was given.
+	ApprovedSeconds = 24 * 3600
+)
+
+// KindLenient is the kind of the approval to turn [Settings.Strict] off.
+const KindLenient = "strict-off"
+
+// Approval is one principal's request to do one exact thing, and a second
+// person's consent to it. It needs level 1.
+type Approval struct {
+	Kind        string `json:"kind"`
+	Description string `json:"description"` // what the approver reads; no value, pseudonym or token
+	Content     Digest `json:"content"`     // hash of the exact action
+	By          string `json:"by"`          // the principal that asked, and that alone may act
+	At          int64  `json:"at"`          // unix seconds
+	Expires     int64  `json:"expires"`     // unix seconds
+	ApprovedBy  string `json:"approved_by,omitempty"`
+}
+
+// DecideApproval gives an approval, or rejects it.
+type DecideApproval struct {
+	Hash   Digest `json:"hash"` // see [View.ApprovalHash]
+	By     string `json:"by"`
+	At     int64  `json:"at"` // unix seconds
+	Reject bool   `json:"reject,omitempty"`
+}
+
+// ApprovalHash names a. It covers all that the approver sees, and stays the same
+// when the approval is given.
+func (v *View) ApprovalHash(a *Approval) Digest {
+	text, err := json.Marshal([]any{"cloakroom/approval/1", v.ClusterID, a.Kind, a.Description, a.Content, a.By, a.At})
+	if err != nil {
+		panic("directory: an approval that can't be written: " + err.Error())
+	}
+	return sha256.Sum256(text)
+}
+
+// ApprovalLike returns the approval with the kind, content and asker of ask that
+// stands at ask.At, given or not. It returns nil if there is none.
+func (v *View) ApprovalLike(ask *Approval) *Approval {
+	for _, a := range v.Approvals {
+		if a.Kind == ask.Kind && a.Content == ask.Content && a.By == ask.By && v.Stands(a, ask.At) {
+			return a
+		}
+	}
+	return nil
+}
+
+// Stands reports whether a still counts at that moment, in unix seconds. It stops
+// counting when it expires, or when the asker or the approver is shut out.
+func (v *View) Stands(a *Approval, at int64) bool {
+	return at < a.Expires && v.mayCall(a.By, at) && (a.ApprovedBy == "" || v.mayCall(a.ApprovedBy, at))
+}
+
+// mayCall reports whether name is a live principal whose grant has not expired.
+func (v *View) mayCall(name string, at int64) bool {
+	p := v.PrincipalNamed(name)
+	return p != nil && p.Live() && (p.Grant.Expires == 0 || at < p.Grant.Expires)
+}
+
+func askApproval(next *View, ask *Approval) Result {
+	switch {
+	case !cloakroom.ValidName(ask.Kind) || ask.ApprovedBy != "" || ask.Description == "" || len(ask.Description) > MaxDescriptionBytes:
+		return invalid("approval: malformed")
+	case ask.At <= 0 || ask.Expires <= ask.At || ask.Expires > ask.At+MaxRequestSeconds:
+		return invalid("approval: a request waits for 1 s to 30 days")
+	case !next.mayCall(ask.By, ask.At):
+		return denied("the asker is not a live principal")
+	case next.ApprovalLike(ask) != nil:
+		return already()
+	}
+	next.dropApprovals(func(a *Approval) bool { return !next.Stands(a, ask.At) })
+	own := 0
+	for _, a := range next.Approvals {
+		if a.By == ask.By {
+			own++
+		}
+	}
+	if own >= MaxApprovalsEach || len(next.Approvals) >= MaxApprovals {
+		return Result{Code: Exhausted, Detail: fmt.Sprintf("a principal can have %d approvals and a cluster %d: remove some with 'cloakroom approvals reject'", MaxApprovalsEach, MaxApprovals)}
+	}
+	next.Approvals = append(next.Approvals, ask)
+	return Result{}
+}
+
+func decideApproval(next *View, cmd *DecideApproval) Result {
+	at := slices.IndexFunc(next.Approvals, func(a *Approval) bool { return next.ApprovalHash(a) == cmd.Hash })
+	if at < 0 || !cmd.Reject && !next.Stands(next.Approvals[at], cmd.At) {
+		return notFound("nothing with that hash waits; 'cloakroom approvals list' shows what does")
+	}
+	a := *next.Approvals[at]
+	switch {
+	case a.By == cmd.By && !cmd.Reject:
+		return denied("you cannot approve your own request; another principal with the action access must")
+	case a.By != cmd.By && !next.Approver(cmd.By, cmd.At):
+		return denied("this takes a principal with the action access")
+	case cmd.Reject:
+		next.Approvals = slices.Delete(slices.Clone(next.Approvals), at, at+1)
+		return Result{}
+	case a.ApprovedBy != "":
+		return already()
+	}
+	a.ApprovedBy, a.Expires = cmd.By, cmd.At+ApprovedSeconds
+	next.Approvals = slices.Clone(next.Approvals)
+	next.Approvals[at] = &a
+	return Result{}
+}
+
+// dropApprovals removes the approvals that match, and reports whether there was one.
+func (v *View) dropApprovals(match func(*Approval) bool) bool {
+	before := len(v.Approvals)
+	v.Approvals = slices.DeleteFunc(slices.Clone(v.Approvals), match)
+	return len(v.Approvals) < before
+}
+
+// spend removes the given approvals of an action. It reports whether the action may
+// go ahead. The node that proposes the action has checked the asker and the time.
+func (v *View) spend(kind string, content Digest) bool {
+	return v.Settings.SinglePerson ||
+		v.dropApprovals(func(a *Approval) bool { return a.Kind == kind && a.Content == content && a.ApprovedBy != "" })
+}

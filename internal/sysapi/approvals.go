@@ -1,0 +1,17 @@
+package sysapi
+
+// Approval is an action that needs a second person.
+type Approval struct {
+	Hash        string `json:"hash"`
+	Kind        string `json:"kind"`
+	Description string `json:"description"`
+	By          string `json:"by"`
+	At          string `json:"at"`                    // RFC 3339
+	Expires     string `json:"expires"`               // RFC 3339
+	ApprovedBy  string `json:"approved_by,omitempty"` // empty while it waits
+}
+
+// DecideApproval is the body of POST /v1/sys/approvals/approve and /reject.
+type DecideApproval struct {
+	Hash string `json:"hash"`
+}

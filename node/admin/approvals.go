@@ -1,0 +1,49 @@
+package admin
+
+import (
+	"context"
+	"strings"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/sysapi"
+)
+
+// Approvals lists the actions that wait for a second person or have their
+// approval, oldest first.
+func (d *Desk) Approvals(context.Context) ([]sysapi.Approval, error) {
+	if err := d.cfg.Stage.Unsealed(); err != nil {
+		return nil, err
+	}
+	view, now := d.cluster.Directory(), d.cfg.Now().Unix()
+	list := []sysapi.Approval{}
+	for _, a := range view.Approvals {
+		if view.Stands(a, now) {
+			list = append(list, sysapi.Approval{Hash: hashText(view.ApprovalHash(a)), Kind: a.Kind, Description: a.Description,
+				By: a.By, At: moment(a.At), Expires: moment(a.Expires), ApprovedBy: a.ApprovedBy})
+		}
+	}
+	return list, nil
+}
+
+// Decide approves or rejects the action with that hash. It returns the action's
+// kind, asker and the start of its hash, if this node knows it.
+func (d *Desk) Decide(ctx context.Context, caller, hash string, reject bool) (target string, err error) {
+	cmd := &directory.DecideApproval{By: caller, At: d.cfg.Now().Unix(), Reject: reject}
+	if cmd.Hash.UnmarshalText([]byte(strings.TrimPrefix(hash, hashPrefix))) != nil {
+		return "", wrong("the hash is sha256: and 64 hex digits, as the list of approvals shows it")
+	}
+	view := d.cluster.Directory()
+	if view.Settings.Level == 0 {
+		return "", cloakroom.Because(cloakroom.ErrNoPrincipal, "the cluster is at level 0, which has no approvals of actions")
+	}
+	for _, a := range view.Approvals {
+		if view.ApprovalHash(a) == cmd.Hash {
+			target = a.Kind + "." + a.By + "." + strings.TrimPrefix(hashText(cmd.Hash), hashPrefix)[:16]
+		}
+	}
+	if reject {
+		return target, d.direct(ctx, &directory.Command{DecideApproval: cmd})
+	}
+	return target, d.insist(ctx, &directory.Command{DecideApproval: cmd})
+}

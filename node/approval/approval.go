@@ -1,0 +1,69 @@
+// Package approval holds an action back until a second person has approved it.
+//
+// The first attempt files a request in the directory and fails with the request's
+// hash. A principal with the action access approves that hash. The asker then
+// repeats the same call within a day, and it goes ahead. The package has no state.
+package approval
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+)
+
+// Life is how long a request waits for its approval.
+const Life = 7 * 24 * time.Hour
+
+// Cluster is the directory as a node reaches it.
+type Cluster interface {
+	Directory() *directory.View
+	ProposeDirectory(ctx context.Context, cmd *directory.Command) (directory.Result, error)
+}
+
+// Action is one exact thing that a principal wants to do.
+type Action struct {
+	Kind string // a name such as "schema"
+	By   string // the principal, whose right to the action the caller has checked
+	// Content is a hash of all that decides what the action does. It must be the same
+	// when the asker repeats the call, so it must not depend on the present time.
+	Content directory.Digest
+	// Description is what the approver reads, and may have several lines. The text of
+	// the first attempt stays. It holds no value, pseudonym or token.
+	Description string
+}
+
+// Require returns nil if a second person has approved the action, or if the cluster
+// has a single person. Otherwise it files a request and returns
+// [cloakroom.ErrApproval] with the next steps. At level 0 it returns [cloakroom.ErrState].
+func Require(ctx context.Context, c Cluster, now time.Time, action Action) error {
+	switch settings := c.Directory().Settings; {
+	case settings.SinglePerson:
+		return nil
+	case settings.Level == 0:
+		return cloakroom.Because(cloakroom.ErrState, "this needs a second person's approval, and approvals need level 1: update every node, then run 'cloakroom settings set level 1'")
+	case len(action.Description) > directory.MaxDescriptionBytes:
+		return cloakroom.Because(cloakroom.ErrTooLarge, "the change is too long for one approval: make it in several steps")
+	}
+	ask := &directory.Approval{Kind: action.Kind, Description: action.Description, Content: action.Content,
+		By: action.By, At: now.Unix(), Expires: now.Add(Life).Unix()}
+	// Always propose: the view here is then as new as any approval or rejection before it.
+	result, err := c.ProposeDirectory(ctx, &directory.Command{AskApproval: ask})
+	if err == nil {
+		err = result.Err()
+	}
+	if err != nil {
+		return err
+	}
+	view := c.Directory()
+	switch a := view.ApprovalLike(ask); {
+	case a == nil:
+		return cloakroom.Because(cloakroom.ErrConflict, "somebody has just rejected the request")
+	case a.ApprovedBy == "":
+		return cloakroom.Because(cloakroom.ErrApproval, fmt.Sprintf(
+			"%s\nAnother person with the action access runs 'cloakroom approvals approve sha256:%x'. Then repeat this within 24 hours", a.Description, view.ApprovalHash(a)))
+	}
+	return nil
+}

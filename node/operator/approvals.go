@@ -1,0 +1,37 @@
+package operator
+
+import (
+	"context"
+
+	"cloakroom/internal/sysapi"
+)
+
+// Approvals is about the actions that need a second person.
+type Approvals interface {
+	Approvals(ctx context.Context) ([]sysapi.Approval, error)
+	// Decide approves or rejects an action. target names it for the audit log.
+	Decide(ctx context.Context, caller, hash string, reject bool) (target string, err error)
+}
+
+// The directory decides when a custodian stands in, and who may reject.
+var approvalRoutes = [...]route{
+	{method: "GET", path: "/v1/sys/approvals", name: "list-approvals", any: []Action{Access, Custody, Audit, SchemaWrite}, serve: (*exchange).approvals},
+	{method: "POST", path: "/v1/sys/approvals/approve", name: "approve-action", any: []Action{Access, Custody}, change: true, body: true,
+		serve: func(x *exchange) (any, error) { return nil, x.decide(false) }},
+	{method: "POST", path: "/v1/sys/approvals/reject", name: "reject-action", any: []Action{Access, Custody, Audit, SchemaWrite, Operate}, change: true, body: true,
+		serve: func(x *exchange) (any, error) { return nil, x.decide(true) }},
+}
+
+func (x *exchange) approvals() (any, error) {
+	list, err := x.server.cfg.Approvals.Approvals(x.ctx)
+	return answerOf(map[string][]sysapi.Approval{"approvals": list}, err)
+}
+
+func (x *exchange) decide(reject bool) (err error) {
+	var body sysapi.DecideApproval
+	if err := x.decode(&body); err != nil {
+		return err
+	}
+	x.call.Target, err = x.server.cfg.Approvals.Decide(x.ctx, x.call.Caller, body.Hash, reject)
+	return err
+}
