@@ -8,3 +8,13 @@ import "unsafe"
 func ViewString(s string) []byte {
 	return unsafe.Slice(unsafe.StringData(s), len(s))
 }
+
+// OwnString returns the bytes of s so that the caller can overwrite them. s must have
+// been made from bytes at run time, and nobody may rely on its text afterwards. It
+// returns nil for a string of one byte, which Go keeps in a read-only table.
+func OwnString(s string) []byte {
+	if len(s) < 2 {
+		return nil
+	}
+	return ViewString(s)
+}

@@ -301,7 +301,7 @@ func (l *loadRun) badValue(ctx context.Context, _ uint64) (int, error) {
 }
 
 func (l *loadRun) unknownCaller(ctx context.Context, _ uint64) (int, error) {
-	return l.node.call(ctx, http.MethodPost, "/v1/subjects", `{"fields":`+fields(l.crowd, l.nobody())+`}`, "no-such-token", nil)
+	return l.node.call(ctx, http.MethodPost, "/v1/subjects", `{"fields":`+fields(l.crowd, l.nobody())+`}`, strangeToken, nil)
 }
 
 // halfBody promises more than it sends and hangs up.

@@ -33,6 +33,7 @@ type founded struct {
 
 	Cluster string   `json:"cluster_id"`
 	Shares  []string `json:"shares"`
+	Access  string   `json:"access_token"`
 	tokens  []string
 }
 
@@ -206,6 +207,14 @@ const control = "control"
 // judge dumps the node and wants nothing found but the control.
 func (c *founded) judge(t *testing.T, node *exec.Cmd, when string, patterns *Patterns) {
 	t.Helper()
+	for _, count := range c.search(t, node, when, patterns) {
+		t.Errorf("%s: %s", when, count)
+	}
+}
+
+// search dumps the node and returns what it holds beside the control.
+func (c *founded) search(t *testing.T, node *exec.Cmd, when string, patterns *Patterns) (left []Count) {
+	t.Helper()
 	skipWithoutSecretPages(t, node.Stderr.(*lockedBuffer).String())
 	core := dumpOrSkip(t, node.Process.Pid, "node")
 	defer os.Remove(core)
@@ -219,12 +228,13 @@ func (c *founded) judge(t *testing.T, node *exec.Cmd, when string, patterns *Pat
 		if count.Class == control {
 			seen = true
 		} else {
-			t.Errorf("%s: %s", when, count)
+			left = append(left, count)
 		}
 	}
 	if !seen {
 		t.Errorf("%s: what is public was not found: the search is blind", when)
 	}
+	return left
 }
 
 // TestNodeRunKeepsSharesAndKeys: after the first start, while custodians unseal,

@@ -42,7 +42,7 @@ var plan = map[string][]string{
 	"node/audit":        {""},
 	"node/events":       {""},
 	"node/record":       {"", "securemem", "securemem/keyring", "internal/jsonscan"},
-	"node/api":          {"", "securemem", "internal/httpspec", "internal/jsonscan", "internal/problem", "internal/tlsrecord"},
+	"node/api":          {"", "securemem", "internal/bearer", "internal/httpspec", "internal/jsonscan", "internal/problem", "internal/tlsrecord"},
 	"node/stage":        {""},
 	"node/metrics":      {"cluster", "node/api", "node/audit", "securemem"},
 	"node/approval":     {"", "cluster/directory"},
@@ -50,7 +50,7 @@ var plan = map[string][]string{
 	"node/entry":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wire", "internal/collector", "node/audit", "node/folder", "internal/sysapi", "node/stage", "securemem", "securemem/*"},
 	"node/admin":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wal", "internal/problem", "internal/sysapi", "node/api", "node/approval", "node/audit", "node/entry", "node/folder", "node/metrics", "node/operator", "node/stage", "securemem", "securemem/keyring", "securemem/recovery"}, // not node/record: it opens no value
 	"node/folder":       {"", "cluster/disk"},
-	"node/operator":     {"", "internal/httpspec", "internal/problem", "internal/sysapi", "internal/tlsrecord"},
+	"node/operator":     {"", "securemem", "internal/bearer", "internal/httpspec", "internal/problem", "internal/sysapi", "internal/tlsrecord"},
 	"node":              {"", "cluster", "cluster/disk", "cluster/directory", "cluster/wal", "internal/collector", "node/*", "securemem", "securemem/keyring", "securemem/recovery", "snapshot"},
 	"client":            {"", "internal/problem", "internal/sysapi"},
 	"bench":             {"", "client", "internal/*", "bench/*"},
@@ -70,6 +70,7 @@ var plan = map[string][]string{
 	"cmd/cloakroom/importer": {"", "client", "cmd/cloakroom/rows", "cmd/cloakroom/values", "internal/jsonscan"},
 	"cmd/cloakroom/exporter": {"", "client", "cmd/cloakroom/rows", "cmd/cloakroom/charset"},
 
+	"internal/bearer":    {"securemem"},
 	"internal/described": {},
 	"internal/history":   {},
 	"internal/hosts":     {"", "internal/history", "internal/people", "internal/ports"}, // it knows nodes from outside only

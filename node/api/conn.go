@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/bearer"
 	"cloakroom/internal/httpspec"
 	"cloakroom/internal/tlsrecord"
 )
@@ -22,11 +23,12 @@ var errNotGuarded = errors.New("only a guarded payload is written")
 //
 // All but Close is for the goroutine that serves the connection.
 type conn struct {
-	net.Conn          // a socket, or a tls.Conn
-	below    *records // below TLS, or nil
-	old      bool     // TLS 1.2
-	socket   *socket  // at the bottom
+	net.Conn                   // a socket, or a tls.Conn
+	below    *tlsrecord.Reader // below TLS, or nil
+	old      bool              // TLS 1.2
+	socket   *socket           // at the bottom
 	server   *Server
+	token    bearer.Guard
 
 	reader  []byte // net/http's read buffer, learnt at the first Read
 	header  int    // length of the request's header, 0: not known
@@ -66,6 +68,7 @@ func (c *conn) Read(p []byte) (int, error) {
 	}
 	clear(p)
 	n, err := c.Conn.Read(p)
+	c.token.Hide(p[:n])
 	c.count(p, n)
 	if n > 0 {
 		c.begun()
@@ -135,7 +138,7 @@ func (c *conn) bodyRead(length int) {
 	}
 	clear(c.reader)
 	if c.below != nil {
-		c.below.wipe()
+		c.below.Wipe()
 	}
 }
 
@@ -153,6 +156,7 @@ func (c *conn) isWatch(p []byte) bool {
 func (c *conn) Write(p []byte) (int, error) {
 	if c.hold && len(c.held) == 0 && len(p) <= len(c.room) {
 		c.held = append(c.room[:0], p...)
+		clear(p) // Location names a pseudonym
 		return len(p), nil
 	}
 	if err := c.flush(); err != nil {
@@ -172,6 +176,7 @@ func (c *conn) flush() error {
 		return nil
 	}
 	_, err := c.write(c.held)
+	clear(c.held)
 	c.held = nil
 	return err
 }
@@ -202,6 +207,7 @@ func (c *conn) ReadFrom(src io.Reader) (int64, error) {
 	}
 	start := headroom - len(c.held)
 	copy(body.buf[start:], c.held)
+	clear(c.held)
 	c.held = nil
 	n, err := c.write(body.buf[start:])
 	return max(0, int64(n-headroom+start)), err
@@ -215,7 +221,7 @@ func (c *conn) wipe() {
 		c.socket.ahead.drop()
 	}
 	if c.below != nil {
-		c.below.wipe()
+		c.below.Wipe()
 	}
 }
 

@@ -58,6 +58,7 @@ func tooMany(limit int, what string) error {
 // resolveMembers reads the body of a resolve once.
 func (d *decoder) resolveMembers(body []byte, q *Query, purpose *[]byte, strict bool) error {
 	d.Reset(body)
+	clear(d.ids)
 	d.ids, d.names = d.ids[:0], d.names[:0]
 	d.partial.reset()
 	var hasIDs, hasFields bool
@@ -121,7 +122,7 @@ func (d *decoder) idList(strict bool) error {
 				if hasCapitals((*[n]byte)(b[1:])) {
 					d.noteCapitals(b[1 : n+1])
 				}
-				d.ids = append(d.ids, id)
+				d.ids = appendWiping(d.ids, id)
 				return nil
 			}
 		}
@@ -136,7 +137,7 @@ func (d *decoder) idList(strict bool) error {
 		if err != nil {
 			return cloakroom.Because(err, "ids["+strconv.Itoa(i)+"]")
 		}
-		d.ids = append(d.ids, id)
+		d.ids = appendWiping(d.ids, id)
 		return nil
 	})
 }
@@ -384,7 +385,7 @@ func (d *decoder) batch(body []byte) ([]Deposit, error) {
 			}
 			var item Deposit
 			err := d.subject(&item, nil, true)
-			items = append(items, item)
+			items = appendWiping(items, item)
 			return inItem(i, err)
 		})
 	})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/bearer"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/tlsrecord"
 	"cloakroom/securemem"
@@ -97,6 +98,8 @@ var (
 func (x *exchange) beginStream() {
 	s := x.server
 	x.settle()
+	bearer.Wipe(x.r.Header) // a stream lasts for an hour
+	x.conn.retire()
 	x.sent, x.last, x.answer, x.streaming = true, true, http.StatusOK, true
 	s.streams.open.Add(1)
 	s.inFlight.Add(-1)

@@ -8,13 +8,14 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/bearer"
 	"cloakroom/internal/httpspec"
 	"cloakroom/internal/problem"
 	"cloakroom/securemem"
 )
 
 // exchange is one request and its answer. Exchanges are pooled; what one holds
-// between requests is memory for positions and ids, never a value.
+// between requests is empty memory for positions and ids.
 type exchange struct {
 	server *Server
 	conn   *conn
@@ -62,6 +63,7 @@ func newExchange(s *Server) *exchange {
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c := r.Context().Value(connKey{}).(*conn)
 	c.serving = true
+	c.token.Reveal(r.Header)
 	c.asked() // it may have come with the request before, or with the handshake
 	s.requests.Add(1)
 	x := s.exchanges.Get().(*exchange)
@@ -99,6 +101,12 @@ func (x *exchange) serve() error {
 	if err := x.prepare(x.call); err != nil {
 		return err
 	}
+	// The client decides how long a body takes, and may have been revoked meanwhile.
+	if x.r.ContentLength != 0 {
+		if err := x.authenticate(); err != nil {
+			return err
+		}
+	}
 	if !x.call.write {
 		x.ctx.shorten(time.Now().Add(x.server.limits.Read))
 	}
@@ -117,20 +125,30 @@ func (x *exchange) recorded(why error) error {
 	return why
 }
 
+// authenticate finds the caller with its present rights. After a failure the caller
+// that was found before stays, so that the audit entry names it.
+func (x *exchange) authenticate() error {
+	if x.call.public {
+		return nil
+	}
+	token, err := bearerToken(x.r.Header)
+	if err != nil {
+		return err
+	}
+	caller, err := x.server.service.Authenticate(token)
+	x.conn.known.Store(err == nil)
+	if err == nil {
+		x.req.Caller = caller
+	}
+	return err
+}
+
 // prepare does what calls have in common before the body is read: who calls,
 // which headers, whether there may be a body.
 func (x *exchange) prepare(call *call) error {
 	h := x.r.Header
-	if !call.public {
-		token, err := bearer(h)
-		if err != nil {
-			return err
-		}
-		x.req.Caller, err = x.server.service.Authenticate(token)
-		x.conn.known.Store(err == nil)
-		if err != nil {
-			return err
-		}
+	if err := x.authenticate(); err != nil {
+		return err
 	}
 	if x.r.URL.RawQuery != "" && !call.query {
 		return malformed("this resource takes no query string")
@@ -174,6 +192,8 @@ func (x *exchange) end() {
 	}
 	c, s := x.conn, x.server
 	x.ctx.end()
+	bearer.Wipe(x.r.Header)
+	x.wipePseudonyms()
 	for _, buf := range [...]*securemem.Buffer{x.body, x.spare} {
 		if buf != nil {
 			buf.Release()

@@ -29,8 +29,8 @@ func single(h http.Header, name string) (value string, there bool, err error) {
 	return "", true, malformed("header " + name + " is there twice")
 }
 
-// bearer returns the token of the Authorization header.
-func bearer(h http.Header) ([]byte, error) {
+// bearerToken returns the token of the Authorization header.
+func bearerToken(h http.Header) ([]byte, error) {
 	value, there, err := single(h, "Authorization")
 	if err != nil || !there {
 		return nil, cloakroom.ErrUnauthenticated

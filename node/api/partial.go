@@ -64,7 +64,7 @@ func (d *decoder) anyID(position int) (err error) {
 		switch id, err := cloakroom.ParsePseudonym(text); {
 		case err == nil:
 			d.noteCapitals(text)
-			d.ids = append(d.ids, id)
+			d.ids = appendWiping(d.ids, id)
 		case errors.Is(err, cloakroom.ErrNotRandomID):
 			reason = "not-random-id"
 		default:
@@ -114,7 +114,7 @@ func (p *partial) collectSpellings(ids []cloakroom.Pseudonym) {
 		return
 	}
 	for _, id := range ids {
-		p.spellings = append(p.spellings, spelling{id: id})
+		p.spellings = appendWiping(p.spellings, spelling{id: id})
 	}
 	for _, c := range p.capitals {
 		p.spellings[c.at].capitals = c.capitals

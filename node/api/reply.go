@@ -263,11 +263,11 @@ func (r *ResolveReply) End() {
 }
 
 // Missing lists id as one the caller gets nothing of.
-func (r *ResolveReply) Missing(id cloakroom.Pseudonym) { r.missing = append(r.missing, id) }
+func (r *ResolveReply) Missing(id cloakroom.Pseudonym) { r.missing = appendWiping(r.missing, id) }
 
 // Unavailable lists id as one whose shard could not answer in time.
 func (r *ResolveReply) Unavailable(id cloakroom.Pseudonym) {
-	r.unavailable = append(r.unavailable, id)
+	r.unavailable = appendWiping(r.unavailable, id)
 }
 
 // Content closes the answer and returns it, in guarded memory that dies with

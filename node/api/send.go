@@ -75,6 +75,7 @@ func (x *exchange) sendPlain(status int, contentType []string, buf []byte) error
 	if cap(buf) <= 64<<10 {
 		x.plain = buf[:headroom]
 	}
+	defer clear(buf) // it may name pseudonyms
 	return x.send(status, contentType, buf)
 }
 

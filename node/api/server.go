@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"cloakroom/internal/tlsrecord"
 	"cloakroom/securemem"
 )
 
@@ -155,6 +156,9 @@ func baseConn(c net.Conn) *conn {
 // onState wipes what net/http has read from a connection that it is about to
 // close because the server closes: it does so without a further Read.
 func (s *Server) onState(c net.Conn, state http.ConnState) {
+	if state == http.StateIdle || state == http.StateClosed {
+		baseConn(c).token.Reset()
+	}
 	switch {
 	case state != http.StateActive && state != http.StateIdle:
 	case s.closing.Load():
@@ -235,7 +239,7 @@ func (s *Server) wrap(raw net.Conn) (*conn, net.Conn) {
 		c.Conn = c.socket
 		return c, c
 	}
-	c.below = &records{Conn: c.socket, came: c.begun} // reads ahead by itself
+	c.below = &tlsrecord.Reader{Conn: c.socket, Came: c.begun} // reads ahead by itself
 	secure := tls.Server(c.below, s.tls)
 	c.Conn = secure
 	return c, secureConn{c, secure}

@@ -2,6 +2,7 @@ package api
 
 import (
 	"net/http"
+	"slices"
 	"strconv"
 
 	"cloakroom"
@@ -109,15 +110,17 @@ func (x *exchange) depositBatch() error {
 	var items []Deposit
 	var err error
 	securemem.Do(func() { items, err = x.decoder.batch(x.req.Body) })
+	defer clear(items)
 	if err != nil {
 		return err
 	}
 	results := make([]Deposited, len(items))
+	defer clear(results)
 	if err := x.server.service.DepositBatch(x.ctx, &x.req, items, results); err != nil {
 		return err
 	}
 	x.setIndex()
-	buf := append(x.begin(), `{"results":[`...)
+	buf := append(slices.Grow(x.begin(), 96*len(results)), `{"results":[`...) // growing later would leave ids behind
 	for i := range results {
 		if i > 0 {
 			buf = append(buf, ',')

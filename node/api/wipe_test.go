@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 	"unsafe"
+
+	"cloakroom/internal/tlsrecord"
 )
 
 // residue looks for the marker in what net/http and crypto/tls read into on
@@ -33,7 +35,7 @@ func input(c *conn) []byte {
 	if c.below == nil {
 		return nil
 	}
-	return c.below.input
+	return c.below.Input()
 }
 
 // deposits are ways to send a value to a server, most of which end badly. Each
@@ -221,7 +223,7 @@ func TestTLSLeavesNothing(t *testing.T) {
 	for _, wiped := range []bool{true, false} {
 		serverTLS, clientTLS := testTLS(t)
 		client, server := tcpPair(t)
-		low := &records{Conn: server, came: func() {}}
+		low := &tlsrecord.Reader{Conn: server}
 		spy := &spyConn{Conn: low}
 		if !wiped {
 			spy.Conn = server
@@ -239,11 +241,28 @@ func TestTLSLeavesNothing(t *testing.T) {
 			t.Fatalf("read %d bytes, %v; want %d", n, err, want)
 		}
 		if wiped {
-			low.wipe()
+			low.Wipe()
 		}
 		if left := spy.residue() > 0; left == wiped {
 			t.Errorf("wiped %v: values left %v in %d buffers", wiped, left, len(spy.seen))
 		}
+	}
+}
+
+// crypto/tls moves to a larger buffer between the header and the rest of a record.
+func TestTheLastRecordIsWipedAfterTLSMovedItsBuffer(t *testing.T) {
+	serverTLS, clientTLS := testTLS(t)
+	clientTLS.DynamicRecordSizingDisabled = true
+	client, server := tcpPair(t)
+	low := &tlsrecord.Reader{Conn: server}
+	spy := &spyConn{Conn: low}
+	text := strings.Repeat(marker, 15_000/len(marker))
+	go io.WriteString(tls.Client(client, clientTLS), text)
+	if _, err := io.ReadFull(tls.Server(spy, serverTLS), make([]byte, len(text))); err != nil {
+		t.Fatal(err)
+	}
+	if low.Wipe(); spy.residue() > 0 {
+		t.Errorf("%d values are left", spy.residue())
 	}
 }
 

@@ -4,100 +4,92 @@ import (
 	"crypto/tls"
 	"io"
 	"net"
+	"net/http"
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/bearer"
 	"cloakroom/internal/tlsrecord"
 )
 
 // connKey finds the connection in a request's context.
 type connKey struct{}
 
-// visitor is a connection as the calls on it see it.
-type visitor interface {
-	retire()       // it forgets what came
-	recognise()    // it is one of somebody known
-	raw() net.Conn // below TLS
+// conn is a connection as net/http sees it, above TLS if there is TLS. It wipes tokens
+// and shares from the buffers of net/http and crypto/tls. All but Close is for the
+// goroutine that serves the connection.
+type conn struct {
+	net.Conn // at, or a tls.Conn
+	at       *place
+	below    *tlsrecord.Reader // nil without TLS
+	token    bearer.Guard
+	reader   []byte // net/http's read buffer, learnt at the first Read
+	dead     bool   // nothing more is read
 }
 
-// buffered notes the buffers that somebody reads into, so that they can be
-// wiped: below TLS those of crypto/tls, above it those of net/http. All but
-// Close is for the goroutine that serves the connection.
-type buffered struct {
-	net.Conn
-	into [][]byte // distinct, the whole of each as far as it was seen
-	dead bool     // nothing more is read
+func baseConn(c net.Conn) *conn {
+	if secure, ok := c.(secureConn); ok {
+		return secure.conn
+	}
+	return c.(*conn)
 }
 
-// maxNoted bounds the buffers of one connection; each layer has one or two.
-const maxNoted = 8
-
-// Read answers with nothing when net/http asks for the one byte by which it
+// Read clears p before it waits, so that an idle connection holds no request.
+//
+// It answers with nothing when net/http asks for the one byte by which it
 // learns early, beside the handler, that the caller went away: a buffer must
 // not be written to while it is wiped. A request is bounded by its deadline.
-func (b *buffered) Read(p []byte) (int, error) {
+func (c *conn) Read(p []byte) (int, error) {
 	switch {
-	case len(p) == 1 && cap(p) == 1:
+	case c.reader == nil:
+		c.reader = p[:cap(p)]
+	case len(p) == 1 && cap(p) == 1 && &p[0] != &c.reader[len(c.reader)-1]:
 		return 0, nil // on a goroutine of its own
-	case b.dead:
+	}
+	if c.dead {
 		return 0, io.EOF
 	}
-	b.note(p[:cap(p)])
-	return b.Conn.Read(p)
+	clear(p)
+	n, err := c.Conn.Read(p)
+	c.token.Hide(p[:n])
+	return n, err
 }
 
-// note remembers a buffer, unless one that holds it is there.
-func (b *buffered) note(p []byte) {
-	if len(p) == 0 {
-		return
+func (c *conn) Write(p []byte) (int, error) {
+	if c.below == nil {
+		return c.Conn.Write(p)
 	}
-	last := &p[len(p)-1]
-	for i, known := range b.into {
-		if &known[len(known)-1] == last { // slices of one array end in the same place
-			if len(p) > len(known) {
-				b.into[i] = p
-			}
-			return
-		}
-	}
-	if len(b.into) < maxNoted {
-		b.into = append(b.into, p)
+	return tlsrecord.Write(c.Conn, p)
+}
+
+// ReadFrom lets a handler write past the buffers of net/http.
+func (c *conn) ReadFrom(src io.Reader) (int64, error) { return io.Copy(struct{ io.Writer }{c}, src) }
+
+// retire wipes what came, and ends the reading.
+func (c *conn) retire() {
+	c.dead = true
+	clear(c.reader)
+	if c.below != nil {
+		c.below.Wipe()
 	}
 }
 
-func (b *buffered) wipe() {
-	for _, p := range b.into {
-		clear(p)
+// onState wipes what a request left. After a close it must not touch net/http's
+// buffer, which may serve another connection by then.
+func onState(wrapped net.Conn, state http.ConnState) {
+	c := baseConn(wrapped)
+	if state == http.StateIdle || state == http.StateClosed {
+		c.token.Reset()
 	}
-	b.dead = true
+	if state == http.StateClosed && c.below != nil {
+		c.below.Wipe()
+	}
 }
 
-// plainConn is a connection without TLS.
-type plainConn struct {
-	*buffered
-	at *place
-}
-
-func (c plainConn) retire()       { c.wipe() }
-func (c plainConn) raw() net.Conn { return c.at }
-func (c plainConn) recognise()    { c.at.recognise() }
-
-// secureConn is one above TLS.
+// secureConn is a conn above TLS.
 type secureConn struct {
-	*buffered
-	at    *place
-	below *buffered
-	tls   *tls.Conn
-}
-
-func (c secureConn) raw() net.Conn { return c.at }
-func (c secureConn) recognise()    { c.at.recognise() }
-
-func (c secureConn) Write(p []byte) (int, error) { return tlsrecord.Write(c.tls, p) }
-
-func (c secureConn) retire() {
-	c.wipe()
-	c.below.wipe()
+	*conn
+	tls *tls.Conn
 }
 
 // ConnectionState is asked by net/http when it begins to serve; it shakes hands
@@ -146,10 +138,10 @@ func (d *doorway) Accept() (net.Conn, error) {
 			continue
 		}
 		if d.tls == nil {
-			return plainConn{&buffered{Conn: at}, at}, nil
+			return &conn{Conn: at, at: at}, nil
 		}
-		below := &buffered{Conn: at}
+		below := &tlsrecord.Reader{Conn: at}
 		secure := tls.Server(below, d.tls)
-		return secureConn{&buffered{Conn: secure}, at, below, secure}, nil
+		return secureConn{&conn{Conn: secure, at: at, below: below}, secure}, nil
 	}
 }

@@ -12,13 +12,17 @@ import (
 	strict "github.com/go-json-experiment/json"
 
 	"cloakroom"
+	"cloakroom/internal/bearer"
 	"cloakroom/internal/httpspec"
 	"cloakroom/internal/problem"
+	"cloakroom/securemem"
 )
 
 // exchange is one request and its answer.
 type exchange struct {
 	server *Server
+	conn   *conn
+	route  *route
 	w      http.ResponseWriter
 	r      *http.Request
 	ctx    context.Context
@@ -33,7 +37,9 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer s.running.Done()
 	ctx, cancel := context.WithTimeout(r.Context(), s.cfg.Limits.Request)
 	defer cancel()
-	x := &exchange{server: s, w: w, r: r, ctx: ctx}
+	x := &exchange{server: s, conn: ctx.Value(connKey{}).(*conn), w: w, r: r, ctx: ctx}
+	x.conn.token.Reveal(r.Header)
+	defer x.wipe()
 	s.cfg.Random(x.call.ID[:])
 	found, name, allow := s.find(r)
 	if len(allow) > 0 && (found == nil || r.Method == http.MethodOptions) {
@@ -51,9 +57,18 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// wipe clears the caller's token.
+func (x *exchange) wipe() {
+	bearer.Wipe(x.r.Header)
+	if x.r.Close && x.r.ContentLength == 0 { // no Read follows that would clear a pipelined one
+		x.conn.retire()
+	}
+}
+
 // run serves a call, records how it ended, and answers.
 func (x *exchange) run(found *route, name string) {
 	x.name, x.call.Name, x.call.Any, x.call.Target = name, found.name, found.any, name
+	x.route = found
 	answer, err := x.serve(found)
 	if x.intent || err != nil && len(found.any) > 0 {
 		err = x.record(err)
@@ -83,21 +98,22 @@ func (x *exchange) serve(found *route) (any, error) {
 	return found.serve(x)
 }
 
-// authorize finds the caller and asks whether it may.
+// authorize finds the caller and asks whether it may. It runs again after a body has
+// arrived: the client decides how long that takes, and may have been revoked meanwhile.
 func (x *exchange) authorize(found *route) error {
 	if len(found.any) == 0 || found.name == "metrics" && x.server.cfg.Open {
 		return nil
 	}
-	token, err := bearer(x.r.Header)
+	token, err := bearerToken(x.r.Header)
 	if err != nil {
 		return err
 	}
-	if x.call.Caller, err = x.server.cfg.Gate.Authenticate(token); err != nil {
+	caller, err := x.server.cfg.Gate.Authenticate(token)
+	if err != nil {
 		return err
 	}
-	if c, ours := x.r.Context().Value(connKey{}).(visitor); ours {
-		c.recognise()
-	}
+	x.call.Caller = caller
+	x.conn.at.recognise()
 	err = x.server.cfg.Gate.Allow(&x.call)
 	if errors.Is(err, cloakroom.ErrDenied) {
 		return cloakroom.Because(err, "this takes the token of a principal with "+wanted(found.any))
@@ -128,6 +144,9 @@ func (x *exchange) shape(found *route) error {
 	if !found.body {
 		if x.hasBody() {
 			return malformed("this call takes no body")
+		}
+		if x.r.ContentLength < 0 {
+			return x.authorize(found)
 		}
 		return nil
 	}
@@ -178,6 +197,9 @@ func (x *exchange) decode(into any) error {
 	if len(body) > maxBody {
 		return cloakroom.ErrTooLarge
 	}
+	if err := x.authorize(x.route); err != nil {
+		return err
+	}
 	if err := strict.Unmarshal(httpspec.TrimBOM(body), into, strict.RejectUnknownMembers(true)); err != nil {
 		return malformed("the body is not valid JSON for this call")
 	}
@@ -185,6 +207,12 @@ func (x *exchange) decode(into any) error {
 }
 
 func (x *exchange) answer(value any) {
+	if asked, ok := value.(Asked); ok && asked.Token != "" {
+		if err := x.sendToken(asked); err != nil {
+			x.fail(errors.Join(problem.ErrInternal, err))
+		}
+		return
+	}
 	switch value := value.(type) {
 	case reply:
 		x.send(value.status, value.kind, value.body)
@@ -202,20 +230,24 @@ func (x *exchange) answer(value any) {
 	}
 }
 
-func (x *exchange) send(status int, kind string, body []byte) {
+func (x *exchange) sendHeader(status int, kind string, length int) {
 	h := x.w.Header()
 	h.Set("Content-Type", kind)
-	h.Set("Content-Length", strconv.Itoa(len(body)+len("\n")))
+	h.Set("Content-Length", strconv.Itoa(length))
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Content-Type-Options", "nosniff")
 	x.w.WriteHeader(status)
+}
+
+func (x *exchange) send(status int, kind string, body []byte) {
+	x.sendHeader(status, kind, len(body)+len("\n"))
 	if x.r.Method != http.MethodHead {
 		x.w.Write(append(body, '\n')) //nolint:errcheck // the caller went away
 	}
 }
 
-// bearer returns the token of the Authorization header.
-func bearer(h http.Header) ([]byte, error) {
+// bearerToken returns the token of the Authorization header.
+func bearerToken(h http.Header) ([]byte, error) {
 	values := h["Authorization"]
 	if len(values) != 1 {
 		return nil, cloakroom.ErrUnauthenticated
@@ -225,5 +257,5 @@ func bearer(h http.Header) ([]byte, error) {
 	if !found || !strings.EqualFold(scheme, "bearer") || token == "" {
 		return nil, cloakroom.ErrUnauthenticated
 	}
-	return []byte(token), nil
+	return securemem.ViewString(token), nil
 }

@@ -11,7 +11,8 @@ import (
 // asks, which the directory checks again when it carries the change out.
 type Rights interface {
 	// Ask asks for a principal. It exists immediately if nobody else has to
-	// approve it, with a token if none was named.
+	// approve it, with a token if none was named. The server overwrites that
+	// string after it has answered, so it must not be a constant.
 	Ask(ctx context.Context, caller string, want Grant) (Asked, error)
 	// Approve puts a request into force, that with this hash.
 	Approve(ctx context.Context, caller, name, hash string) error

@@ -68,17 +68,17 @@ func (x *exchange) fail(err error) {
 	if err != nil {
 		panic("operator: a problem cannot be encoded") // it is made of texts and numbers
 	}
-	if c, ours := x.r.Context().Value(connKey{}).(visitor); ours && (p.Status == http.StatusRequestEntityTooLarge || x.r.ContentLength > maxBody) {
+	if p.Status == http.StatusRequestEntityTooLarge || x.r.ContentLength > maxBody {
 		x.w.Header().Set("Connection", "close")
-		defer x.dropBody(c)
+		defer x.dropBody()
 	}
 	x.send(p.Status, "application/problem+json", body)
 }
 
 // dropBody sends the answer off and lets the client finish a body that is too long.
-func (x *exchange) dropBody(c visitor) {
-	c.retire()
+func (x *exchange) dropBody() {
+	x.conn.retire()
 	if http.NewResponseController(x.w).Flush() == nil {
-		httpspec.Drain(c.raw(), func() bool { return x.call.Caller != "" && x.ctx.Err() == nil })
+		httpspec.Drain(x.conn.at, func() bool { return x.call.Caller != "" && x.ctx.Err() == nil })
 	}
 }

@@ -49,9 +49,10 @@ func New(cfg Config) (*Server, error) {
 		IdleTimeout: cfg.Limits.Idle, MaxHeaderBytes: 8 << 10,
 		TLSNextProto: map[string]func(*http.Server, *tls.Conn, http.Handler){},
 		ErrorLog:     log.New(silent{s.log}, "", 0),
+		ConnState:    onState,
 		BaseContext:  func(net.Listener) context.Context { return s.ctx },
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
-			return context.WithValue(ctx, connKey{}, c)
+			return context.WithValue(ctx, connKey{}, baseConn(c))
 		},
 	}
 	return s, nil

@@ -41,11 +41,12 @@ func (x *exchange) withShare(use func(share []byte) (any, error)) (any, error) {
 	body := memory[:length]
 	_, err = io.ReadFull(x.r.Body, body)
 	x.w.Header().Set("Connection", "close")
-	if c, ours := x.r.Context().Value(connKey{}).(visitor); ours {
-		c.retire()
-	}
+	x.conn.retire()
 	if err != nil {
 		return nil, malformed("the body is incomplete")
+	}
+	if err := x.authorize(x.route); err != nil {
+		return nil, err
 	}
 	share, err := shareIn(httpspec.TrimBOM(body))
 	if err != nil {

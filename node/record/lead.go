@@ -27,7 +27,8 @@ type IssuerTag [8]byte
 func (r *Room) IssuerTag(id cloakroom.Pseudonym, issuer []byte) IssuerTag {
 	var sum [32]byte
 	r.keys.SourceMAC(&sum, contextIssuer, id[:], issuer)
-	sum[0] |= 1 // zero means unknown
+	clear(id[:]) // it is on the heap
+	sum[0] |= 1  // zero means unknown
 	return IssuerTag(sum[:])
 }
 

@@ -12,6 +12,12 @@ import (
 // an interface escapes, so it must not be a local variable of a hot path.
 type block struct{ in, out [16]byte }
 
+// release wipes b and returns it to the pool.
+func (r *Room) release(b *block) {
+	*b = block{}
+	r.blocks.Put(b)
+}
+
 // Token returns the token of an id's record of a field.
 func (r *Room) Token(f cloakroom.FieldNumber, id cloakroom.Pseudonym) (cloakroom.Token, error) {
 	c, err := r.keys.TokenCipher(f)
@@ -19,7 +25,7 @@ func (r *Room) Token(f cloakroom.FieldNumber, id cloakroom.Pseudonym) (cloakroom
 		return cloakroom.Token{}, err
 	}
 	b := r.blocks.Get().(*block)
-	defer r.blocks.Put(b)
+	defer r.release(b)
 	b.in = id
 	c.Encrypt(b.out[:], b.in[:])
 	return b.out, nil
@@ -47,7 +53,7 @@ func (r *Room) IDOf(f cloakroom.FieldNumber, tok cloakroom.Token) (cloakroom.Pse
 		return cloakroom.Pseudonym{}, err
 	}
 	b := r.blocks.Get().(*block)
-	defer r.blocks.Put(b)
+	defer r.release(b)
 	b.in = tok
 	c.Decrypt(b.out[:], b.in[:])
 	return b.out, nil
@@ -57,7 +63,7 @@ func (r *Room) IDOf(f cloakroom.FieldNumber, tok cloakroom.Token) (cloakroom.Pse
 // slot key.
 func (r *Room) Slot(id cloakroom.Pseudonym) cloakroom.Slot {
 	b := r.blocks.Get().(*block)
-	defer r.blocks.Put(b)
+	defer r.release(b)
 	b.in = id
 	r.keys.SlotCipher().Encrypt(b.out[:], b.in[:])
 	return b.slot()
@@ -67,7 +73,7 @@ func (r *Room) Slot(id cloakroom.Pseudonym) cloakroom.Slot {
 func (r *Room) Slots(ids []cloakroom.Pseudonym, dst []cloakroom.Slot) {
 	c := r.keys.SlotCipher()
 	b := r.blocks.Get().(*block)
-	defer r.blocks.Put(b)
+	defer r.release(b)
 	dst = dst[:len(ids)]
 	for i := range ids {
 		c.Encrypt(b.out[:], ids[i][:])

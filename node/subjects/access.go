@@ -14,6 +14,7 @@ import (
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
 	"cloakroom/node/api"
+	"cloakroom/securemem"
 	"cloakroom/securemem/keyring"
 )
 
@@ -48,8 +49,9 @@ func (a *access) Authenticate(token []byte) (api.Caller, error) {
 
 // credential returns the keyed hash under which the directory knows token.
 func (a *access) credential(token []byte) directory.Digest {
-	sum := sha256.Sum256(token)
-	slot := maphash.Bytes(a.credentials.seed, token)
+	var sum [sha256.Size]byte
+	securemem.Do(func() { sum = sha256.Sum256(token) }) // it copies the token to the stack
+	slot := maphash.Bytes(a.credentials.seed, sum[:])
 	if v, ok := a.credentials.cache.Get(slot); ok && subtle.ConstantTimeCompare(v.sum[:], sum[:]) == 1 {
 		return v.credential
 	}

@@ -70,7 +70,10 @@ func (p *reads) put(r *read) {
 	r.caller, r.entry = nil, audit.Entry{}
 	for _, b := range []*read{r.second, r.behind} {
 		b.caller, b.waits, b.fields, b.openers = nil, nil, nil, nil
+		clear(b.ids)
+		b.ids = b.ids[:0]
 	}
+	clear(r.single[:])
 	r.closeOpeners()
 	p.pool.Put(r)
 }

@@ -33,6 +33,7 @@ func (s *Service) DepositBatch(ctx context.Context, req *api.Request, items []ap
 // Patch changes some fields of a subject that is there.
 func (s *Service) Patch(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, d *api.Deposit) (api.Deposited, error) {
 	var result [1]api.Deposited
+	defer clear(result[:])
 	item := *d
 	item.ID, item.HasID = id, true
 	err := s.write(ctx, &write{req: req, action: policy.Update, items: []api.Deposit{item}, results: result[:]})
@@ -51,6 +52,7 @@ func (s *Service) FindOrCreate(ctx context.Context, req *api.Request, source *ap
 
 func (s *Service) sourceWrite(ctx context.Context, req *api.Request, p *person, d *api.Deposit) (api.Deposited, error) {
 	var result [1]api.Deposited
+	defer clear(result[:])
 	w := &write{req: req, action: policy.Deposit, person: p,
 		items: []api.Deposit{*d}, results: result[:]}
 	if err := s.write(ctx, w); err != nil {
@@ -62,6 +64,7 @@ func (s *Service) sourceWrite(ctx context.Context, req *api.Request, p *person, 
 // subjectWrite is a write of one subject.
 func (s *Service) subjectWrite(ctx context.Context, req *api.Request, item api.Deposit, creates bool) (api.Deposited, error) {
 	var result [1]api.Deposited
+	defer clear(result[:])
 	w := &write{req: req, action: policy.Deposit, creates: creates,
 		items: []api.Deposit{item}, results: result[:]}
 	if err := s.write(ctx, w); err != nil {
@@ -72,6 +75,7 @@ func (s *Service) subjectWrite(ctx context.Context, req *api.Request, item api.D
 
 // write takes items through authorize → seal → audit → propose → audit.
 func (s *Service) write(ctx context.Context, w *write) error {
+	defer w.wipe()
 	w.caller = w.req.Caller.(*caller)
 	w.rules = w.caller.rules
 	entry := entryOf(w.req, w.caller, w.action)

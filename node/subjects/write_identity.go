@@ -33,12 +33,13 @@ const (
 )
 
 // idempotency derives what the request's key stands for.
-func (s *Service) idempotency(req *api.Request, c *caller, action policy.Action, id cloakroom.Pseudonym) idempotency {
+func (s *Service) idempotency(req *api.Request, c *caller, action policy.Action, fixed cloakroom.Pseudonym) idempotency {
 	if len(req.IdempotencyKey) == 0 {
 		return idempotency{}
 	}
 	k := idempotency{given: true}
-	name := []byte(c.name)
+	name, id := []byte(c.name), fixed
+	defer clear(id[:]) // it is on the heap
 	var tag, body [32]byte
 	s.keys.RequestMAC(&tag, contextTag, name, req.IdempotencyKey)
 	k.tag = command.KeyTag(tag[:])
@@ -65,6 +66,8 @@ func (s *Service) identify(w *write) error {
 		return err
 	}
 	ids := make([]cloakroom.Pseudonym, len(w.items))
+	defer clear(ids)
+	defer clear(random)
 	derived := w.key.deriver()
 	for i := range w.items {
 		d := &w.drafts[i]

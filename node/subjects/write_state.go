@@ -42,6 +42,20 @@ type write struct {
 	at     []cloakroom.Index // where the shards' histories stand after it, each shard once
 }
 
+// wipe clears the pseudonyms of a write that is over. The items of a batch are the caller's.
+func (w *write) wipe() {
+	var none cloakroom.Pseudonym
+	for i := range w.drafts {
+		w.drafts[i].id, w.drafts[i].answer = none, none
+	}
+	if !w.batch {
+		clear(w.items)
+	}
+	if w.person != nil {
+		w.person.ID, w.person.answer = none, none
+	}
+}
+
 // draft is one item on its way to a shard.
 type draft struct {
 	id      cloakroom.Pseudonym // its records are kept under

@@ -1,4 +1,4 @@
-package api
+package tlsrecord
 
 import (
 	"io"
@@ -10,28 +10,32 @@ import (
 //	type 1 | version 2 | length 2
 const recordHeader = 5
 
-// records stands below a tls.Conn and wipes what it decrypts. crypto/tls
+// Reader stands below a tls.Conn and wipes what it decrypts. crypto/tls
 // decrypts in place, in the buffer it reads records into. When that buffer
 // holds a second record, it may be moved, and the old place with the first
 // record's plaintext is left to the garbage collector.
 //
-// So records hands out one record at a time, the header by itself. Then the
+// So Reader hands out one record at a time, the header by itself. Then the
 // buffer is always used up when the next header is asked for: Read gets all of
 // it and clears it before it waits, and no place with plaintext is ever left.
 // What was read ahead is ciphertext and stays here.
-type records struct {
+type Reader struct {
 	net.Conn
 	ahead    [8 << 10]byte
 	from, to int    // what of ahead is not handed out yet
 	left     int    // bytes of the current record still to hand out
-	came     func() // told that a record has begun
+	Came     func() // told that a record has begun; may be nil
 
-	input []byte // tls's buffer, as seen when it asked for the last header
+	input []byte // tls's buffer, where the last record went
+	fresh bool   // only the header of that record is handed out
 }
 
-func (c *records) Read(p []byte) (int, error) {
+func (c *Reader) Read(p []byte) (int, error) {
 	if c.left == 0 {
 		return c.readHeader(p)
+	}
+	if c.fresh { // tls may have moved to a larger buffer after it saw the length
+		c.input, c.fresh = p, false
 	}
 	p = p[:min(len(p), c.left)]
 	var n int
@@ -46,9 +50,9 @@ func (c *records) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (c *records) readHeader(p []byte) (int, error) {
+func (c *Reader) readHeader(p []byte) (int, error) {
 	clear(p)
-	c.input = p
+	c.input, c.fresh = p, true
 	if len(p) < recordHeader {
 		return 0, io.ErrShortBuffer // crypto/tls asks with 512 bytes or more
 	}
@@ -64,13 +68,18 @@ func (c *records) readHeader(p []byte) (int, error) {
 			return 0, err
 		}
 	}
-	c.came()
+	if c.Came != nil {
+		c.Came()
+	}
 	n := copy(p[:recordHeader], c.ahead[c.from:])
 	c.from += n
 	c.left = int(p[3])<<8 | int(p[4])
 	return n, nil
 }
 
-// wipe clears what the last record left in tls's buffer. Only the goroutine
+// Wipe clears what the last record left in tls's buffer. Only the goroutine
 // that reads may call it, and it must not read on.
-func (c *records) wipe() { clear(c.input) }
+func (c *Reader) Wipe() { clear(c.input) }
+
+// Input returns the memory that Wipe clears.
+func (c *Reader) Input() []byte { return c.input }
