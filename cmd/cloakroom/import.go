@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -182,7 +181,13 @@ func (f *importFlags) fields(schema []client.SchemaField, file *rows.File) (fiel
 		case "phone":
 			field.Convert = values.Phone(f.phoneRegion)
 		case "date":
-			field.Convert = values.Date(sync.OnceValue(func() values.Order { return f.orderOf(file, i) }))
+			orders := map[string]values.Order{}
+			field.Convert = values.Date(func(separator string) values.Order {
+				if _, known := orders[separator]; !known {
+					orders[separator] = f.orderOf(file, i, separator)
+				}
+				return orders[separator]
+			})
 		}
 		fields = append(fields, field)
 	}
@@ -190,14 +195,14 @@ func (f *importFlags) fields(schema []client.SchemaField, file *rows.File) (fiel
 }
 
 // orderOf returns the order of day and month: the flag's, or what the dates of a field prove.
-func (f *importFlags) orderOf(file *rows.File, field int) (order values.Order) {
+func (f *importFlags) orderOf(file *rows.File, field int, separator string) (order values.Order) {
 	if f.dateOrder != "" {
 		return dateOrders[f.dateOrder]
 	}
 	_ = file.Preview(func(row *rows.Row) bool { // the import reports a read error when it gets there
 		for _, cell := range row.Cells {
 			if cell.Field == field {
-				order |= values.OrderOf(cell.Value)
+				order |= values.OrderOf(cell.Value, separator)
 			}
 		}
 		return true

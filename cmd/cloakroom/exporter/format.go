@@ -1,8 +1,9 @@
 package exporter
 
 import (
-	"encoding/json"
 	"slices"
+
+	"github.com/go-json-experiment/json/jsontext"
 
 	"cloakroom"
 	"cloakroom/client"
@@ -51,14 +52,13 @@ func (f *format) appendPerson(text []byte, key string, id cloakroom.Pseudonym, f
 		}
 		switch {
 		case f.NDJSON && has:
-			member, _ := json.Marshal(client.Fields{name: value}) // the client has parsed the value
-			text = append(append(text, member[1:len(member)-1]...), ',')
+			text, _ = jsontext.AppendQuote(text, name)
+			text = append(appendJSON(append(text, ':'), value), ',')
 		case f.NDJSON:
 		case !has:
 			text = append(text, ',')
 		case slices.Contains(f.JSON, name):
-			raw, _ := value.MarshalJSON()
-			text = appendCell(text, raw)
+			text = appendCell(text, appendJSON(nil, value))
 		default:
 			text = appendCell(text, []byte(value.Text()))
 		}
@@ -66,10 +66,18 @@ func (f *format) appendPerson(text []byte, key string, id cloakroom.Pseudonym, f
 	return append(text[:len(text)-1], end...)
 }
 
+// appendJSON appends a value on one line and without needless escapes, so that
+// it is no longer than its field allows.
+func appendJSON(text []byte, value client.Value) []byte {
+	raw, _ := value.MarshalJSON() // the client has parsed the value
+	text, _ = jsontext.AppendFormat(text, raw)
+	return text
+}
+
 // appendCell appends a cell and a comma. An apostrophe keeps a spreadsheet from
-// running the cell as a formula.
+// running the cell as a formula, and an import from misreading it.
 func appendCell(text, cell []byte) []byte {
-	if rows.Formula(cell) {
+	if rows.NeedsApostrophe(cell) {
 		cell = append([]byte("'"), cell...)
 	}
 	return append(rows.AppendCell(text, cell), ',')

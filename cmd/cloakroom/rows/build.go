@@ -71,7 +71,10 @@ func (m *mapping) build(row *Row, noKey string) error {
 	return nil
 }
 
-// join fills in a template. An empty slot takes the text before it along.
+// closing signs in a template belong to the slot before them.
+const closing = `)]>"'”»`
+
+// join fills in a template. An empty slot drops the text before it and its closing signs.
 func (m *mapping) join(t *template, row *Row) []byte {
 	for _, s := range t.slots {
 		if s.bad != "" {
@@ -87,14 +90,17 @@ func (m *mapping) join(t *template, row *Row) []byte {
 		if len(s.value) == 0 {
 			continue
 		}
-		before := t.texts[i]
+		before, after := t.texts[i], t.texts[i+1]
+		if i > 0 {
+			before = strings.TrimLeft(before, closing)
+		}
 		if i > 0 && len(m.text) == from {
 			before = strings.TrimLeft(before, " ,;/-\n")
 		}
-		m.text = append(append(m.text, before...), s.value...)
-		if i == len(t.slots)-1 {
-			m.text = append(m.text, t.texts[i+1]...)
+		if i < len(t.slots)-1 {
+			after = strings.TrimSuffix(after, strings.TrimLeft(after, closing))
 		}
+		m.text = append(append(append(m.text, before...), s.value...), after...)
 	}
 	return m.text[from:]
 }

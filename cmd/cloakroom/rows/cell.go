@@ -3,7 +3,10 @@ package rows
 import (
 	"bytes"
 	"regexp"
+	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 )
 
 // PseudonymColumn names the pseudonyms in a map and in an export.
@@ -14,6 +17,8 @@ var (
 	notText = regexp.MustCompile(`^([-+]?\d[-+\d.,:/ TZ]*|(?i:true|false|null)|\\N|[\[{].*[\]}])$`)
 	// elided matches names such as 't Hooft and 's-Gravesande.
 	elided = regexp.MustCompile(`^'(?i:[tsn])[ -]`)
+	// cellError matches a spreadsheet's errors in its many languages.
+	cellError = regexp.MustCompile(`^#(N/[ABD]|NV|Н/Д|[¡¿]?[\p{Lu}/0]{3,}[!?]|#{3,})$`)
 	// rounded matches what a spreadsheet leaves of a long number.
 	rounded = regexp.MustCompile(`^\d([.,]\d+)?[Ee]\+\d\d+$`)
 )
@@ -23,7 +28,11 @@ func (t *table) setCell(s *slot, cell []byte) {
 	cell = trim(cell)
 	switch n := len(cell); {
 	case n == 0:
-	case cell[0] == '\'' && (t.export && Formula(cell) || t.marked()):
+	case cell[0] == '\'' && t.export && NeedsApostrophe(cell) && !t.marked():
+		t.setText(s, cell) // checks the encoding
+		s.value = trim(cell[1:])
+		return
+	case cell[0] == '\'' && t.marked():
 		cell = trim(cell[1:])
 	case cell[0] == '=' && n > 2 && cell[1] == '"' && bytes.IndexByte(cell[2:], '"') == n-3:
 		cell = cell[2 : n-1]
@@ -31,14 +40,11 @@ func (t *table) setCell(s *slot, cell []byte) {
 	if t.setText(s, cell); len(s.value) == 0 {
 		return
 	}
-	switch string(cell) {
-	case "NULL", "NaN", "#N/A", "#NV", "#REF!", "#VALUE!", "#WERT!", "#NAME?", "#DIV/0!", "#NUM!", "#NULL!", "#ERROR!":
-		if t.cfg.Null == nil && s != t.key {
-			s.bad = "is a program's word for a missing value: name it with --null TEXT, or keep it with --null ''"
-		}
-	}
 	switch {
-	case s.json || s == t.key:
+	case s == t.key:
+	case t.cfg.Null == nil && nullWord(cell), isCellError(cell) && !slices.Contains(t.cfg.Null, ""):
+		s.bad = "is a program's word for a missing value: name it with --null TEXT, or keep it with --null ''"
+	case s.json && strings.IndexByte(`{["`, cell[0]) >= 0, s.json && !s.named:
 	case t.cfg.Backslash == backslashUnclear && bytes.IndexByte(cell, '\\') >= 0:
 		s.bad = "has a backslash that may be an escape of MySQL or PostgreSQL: give --backslash escape or --backslash text"
 	case Rounded(cell):
@@ -46,17 +52,30 @@ func (t *table) setCell(s *slot, cell []byte) {
 	}
 }
 
+// nullWord knows exact spellings only, because Null and Nan are names.
+func nullWord(text []byte) bool {
+	switch string(text) {
+	case "NULL", "(null)", "(NULL)", "[NULL]", "<null>", "NaN", "<NA>":
+		return true
+	}
+	return false
+}
+
+func isCellError(text []byte) bool { return len(text) > 0 && text[0] == '#' && cellError.Match(text) }
+
 // Rounded reports whether text has the form 1.23457E+11.
 func Rounded(text []byte) bool {
 	n := len(text)
 	return n > 4 && (text[n-3] == '+' || text[n-4] == '+') && rounded.Match(text)
 }
 
-// Formula reports whether a spreadsheet could take text for a formula. It looks
-// past apostrophes, so that adding one to such a text can always be undone.
-func Formula(text []byte) bool {
-	text = bytes.TrimLeft(text, "' \t\r\n")
-	return len(text) > 0 && strings.IndexByte("=+-@", text[0]) >= 0
+// NeedsApostrophe reports whether a spreadsheet could take text for a formula, or
+// an import for a missing or damaged value. It looks past apostrophes, so that
+// adding one to such a text can always be undone.
+func NeedsApostrophe(text []byte) bool {
+	text = bytes.TrimLeftFunc(text, func(r rune) bool { return r == '\'' || unicode.IsSpace(r) })
+	first, _ := utf8.DecodeRune(text)
+	return strings.ContainsRune("=+-@＝＋－＠", first) || string(text) == `\N` || nullWord(text) || isCellError(text) || Rounded(text)
 }
 
 // allMarked reports whether every filled text cell below the header begins with

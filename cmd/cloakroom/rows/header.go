@@ -23,6 +23,7 @@ type header struct {
 }
 
 // findHeader returns the first of the top records with the most wanted columns.
+// It never prefers one to a header that has a row below it.
 func (cfg *Config) findHeader(src records) (best header) {
 	var last header
 	for n := range maxTitleRows + 1 {
@@ -52,6 +53,8 @@ func (cfg *Config) findHeader(src records) (best header) {
 		}
 		if h.matches > best.matches || best.line == 0 && best.broken == nil {
 			best = h
+		} else if best.matches > 1 && len(h.names) == len(best.names) {
+			break
 		}
 		last = h
 	}

@@ -28,8 +28,9 @@ func newInput(src io.Reader) (*input, error) {
 		io.ReaderAt
 		io.Seeker
 	}); ok {
-		if size, err := file.Seek(0, io.SeekEnd); err == nil && size > 0 {
-			return &input{start: io.NewSectionReader(file, 0, size), total: size}, nil
+		from, _ := file.Seek(0, io.SeekCurrent)
+		if end, err := file.Seek(0, io.SeekEnd); err == nil && end > from {
+			return &input{start: io.NewSectionReader(file, from, end-from), total: end - from}, nil
 		}
 	}
 	kept, err := io.ReadAll(io.LimitReader(src, PipePreview))

@@ -156,8 +156,20 @@ func (r *objects) take(path, value []byte, inFields bool, row *Row) (used bool) 
 	}
 	if u.inside && (value[0] == '{' || value[0] == '[') {
 		r.takeMembers(path, value, inFields, row)
+	} else if u.inside && u.slots == nil && value[0] == '"' && len(value) > len(`""`) {
+		r.refuseInside(path, inFields)
 	}
 	return used || u.inside
+}
+
+// refuseInside marks the slots that want a part of a member which is plain text.
+func (r *objects) refuseInside(path []byte, inFields bool) {
+	prefix := Fold(string(path)) + "."
+	for i, s := range r.slots {
+		if s.named && r.found[i] == absent && (r.flat || inFields == (s.field != "")) && strings.HasPrefix(Fold(s.name), prefix) {
+			s.bad = "the row has text where this path needs an object or a list"
+		}
+	}
 }
 
 func (r *objects) takeMembers(path, value []byte, inFields bool, row *Row) {

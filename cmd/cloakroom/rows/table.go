@@ -76,6 +76,7 @@ type table struct {
 	*mapping
 	src     records
 	header  *header
+	later   *laterHeaders
 	columns []int       // of each slot
 	unnamed []int       // columns that must stay empty
 	marked  func() bool // every text cell begins with an apostrophe
@@ -89,6 +90,7 @@ func newTable(src records, h *header, cfg *Config, marked func() bool) *table {
 	for _, s := range t.slots {
 		t.columns = append(t.columns, h.find(s.name)[0])
 	}
+	t.later = newLaterHeaders(h.names, t.slots[0].name)
 	if !cfg.IgnoreUnknown {
 		t.unnamed = h.find("")
 	}
@@ -134,17 +136,21 @@ func (t *table) record() (cells [][]byte, line int, err error) {
 				fault.Column = t.slots[i].name
 			}
 			return nil, line, fault
-		case blank(cells):
+		case blank(cells), line == t.header.line+1 && underline(cells):
+		case t.later.see(cells):
+		case t.later.other && len(cells) == len(t.header.names):
+			return nil, line, &Fault{Line: line, Reason: reasonOtherHeader}
 		case len(cells) != len(t.header.names):
 			t.src.Rewind()
 			return nil, line, &Fault{Line: line, Reason: fmt.Sprintf("%d cells where the header has %d", len(cells), len(t.header.names))}
-		case !t.repeatsHeader(cells):
+		default:
 			return cells, line, nil
 		}
 	}
 }
 
-// repeatsHeader recognises the place where two exports were put together.
-func (t *table) repeatsHeader(cells [][]byte) bool {
-	return slices.EqualFunc(cells, t.header.names, func(cell []byte, name string) bool { return string(trim(cell)) == name })
+// underline recognises the dashes that sqlcmd and SQL*Plus write below the header.
+func underline(cells [][]byte) bool {
+	text := bytes.Join(cells, nil)
+	return len(text) > len(cells) && len(bytes.Trim(text, "- ")) == 0
 }

@@ -34,14 +34,14 @@ var (
 
 // Date converts to YYYY-MM-DD. It calls order only for a date with the year
 // last. If that knows none, a date with dots begins with the day.
-func Date(order func() Order) Converter {
+func Date(order func(separator string) Order) Converter {
 	return func(value []byte) ([]byte, string) {
 		if len(value) == len(time.DateOnly) && value[4] == '-' && value[7] == '-' {
 			return value, "" // the server checks it
 		}
 		date, clock := cutClock(string(value))
 		if m := yearLast.FindStringSubmatch(date); m != nil {
-			switch o := order(); {
+			switch o := order(m[2]); {
 			case o == DayFirst, o == 0 && m[2] == ".", m[1] == m[3]:
 				date = m[4] + "-" + m[3] + "-" + m[1]
 			case o == MonthFirst:
@@ -72,11 +72,12 @@ func cutClock(text string) (date, clock string) {
 	return text, ""
 }
 
-// OrderOf returns the order that a date proves, as 27/03/1984 does, or 0.
-func OrderOf(value []byte) Order {
+// OrderOf returns the order that a date proves, as 27/03/1984 does, or 0. A date
+// with another separator proves nothing, because it may come from another country.
+func OrderOf(value []byte, separator string) Order {
 	date, _ := cutClock(string(value))
 	m := yearLast.FindStringSubmatch(date)
-	if m == nil {
+	if m == nil || m[2] != separator {
 		return 0
 	}
 	first, _ := strconv.Atoi(m[1])

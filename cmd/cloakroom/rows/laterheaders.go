@@ -1,0 +1,53 @@
+package rows
+
+import "slices"
+
+const reasonOtherHeader = "belongs to a second header with other columns: import that part as a separate file"
+
+// laterHeaders recognises the places where several exports were put together.
+type laterHeaders struct {
+	names  []string        // of the first header, folded
+	known  map[string]bool // the same as a set
+	ends   [256][256]bool  // their first and last bytes, which rule out most rows quickly
+	needed string          // every header has this name; a form's rows may repeat the names of check boxes
+	other  bool            // the latest header differs from the first
+}
+
+func newLaterHeaders(names []string, needed string) *laterHeaders {
+	l := &laterHeaders{known: map[string]bool{}, needed: Fold(needed)}
+	for _, name := range names {
+		if l.names = append(l.names, Fold(name)); name != "" {
+			l.known[Fold(name)], l.ends[name[0]|0x20][name[len(name)-1]|0x20] = true, true
+		}
+	}
+	return l
+}
+
+// see looks at the next record, and reports whether it repeats the first header.
+func (l *laterHeaders) see(cells [][]byte) (repeats bool) {
+	likely := 0
+	for _, cell := range cells {
+		if cell = trim(cell); len(cell) > 0 && l.ends[cell[0]|0x20][cell[len(cell)-1]|0x20] {
+			likely++
+		}
+	}
+	if likely <= len(l.known)/2 {
+		return false
+	}
+	return l.compare(cells)
+}
+
+func (l *laterHeaders) compare(cells [][]byte) (repeats bool) {
+	if slices.EqualFunc(cells, l.names, func(cell []byte, name string) bool { return Fold(string(cell)) == name }) {
+		l.other = false
+		return true
+	}
+	shared := map[string]bool{}
+	for _, cell := range cells {
+		if name := Fold(string(cell)); l.known[name] {
+			shared[name] = true
+		}
+	}
+	l.other = l.other || shared[l.needed] && len(shared) > max(len(l.known)/2, 1)
+	return false
+}
