@@ -98,6 +98,7 @@ func TestAFloodPushesOutItsOwn(t *testing.T) {
 		if err := conn.Handshake(); err != nil {
 			t.Error(err)
 		}
+		synctest.Wait()
 		if got := b.Stats().Connections; got != maxOutside {
 			t.Errorf("%d connections", got)
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"testing"
+	"testing/synctest"
 
 	"cloakroom"
 	"cloakroom/cluster/peer/peertest"
@@ -121,6 +122,7 @@ func TestAStolenKeyIsNoMember(t *testing.T) {
 				}
 			}
 		}
+		synctest.Wait() // the port counts a refusal after it has sent it
 		if n := b.Stats().Refused[refusedProof.words()]; n != 6 {
 			t.Error(n, "were refused for want of a proof")
 		}
