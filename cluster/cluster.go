@@ -169,6 +169,8 @@ func (c *Cluster) handle(ctx context.Context, from peer.Peer, method uint8, body
 		return c.serveProgress(body)
 	case wire.Changes:
 		return c.serveChanges(body)
+	case wire.Audit:
+		return c.serveAudit(ctx, body)
 	case wire.Lease:
 		return c.serveLease(ctx, from.Node, body)
 	case wire.Settle:

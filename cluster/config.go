@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -79,6 +80,8 @@ type Config struct {
 	// that are missing (then it returns none), and whether there are more. nil:
 	// other nodes are told of none.
 	Changes func(shard cloakroom.ShardID, after uint64, limit int) (changes []LoggedChange, reach uint64, gap, more bool)
+	// Audit answers [Cluster.AskAudit] of another node. nil: it is refused.
+	Audit func(ctx context.Context, question []byte) ([]byte, error)
 
 	// PrepareLevel makes what the node has on disk ready for a level of the
 	// directory ([directory.Level]), so that programs that don't know the level refuse

@@ -12,6 +12,7 @@ import (
 	"cloakroom"
 	"cloakroom/internal/wait"
 	"cloakroom/node/audit"
+	"cloakroom/node/audittrail"
 )
 
 func (n *Node) openAudit() (err error) {
@@ -19,6 +20,12 @@ func (n *Node) openAudit() (err error) {
 		return err
 	}
 	n.audit, err = audit.New(n.cfg.Audit)
+	restarted := n.folder != nil && n.folder.Node().Boot > 1
+	if len(n.cfg.Beside) > 0 {
+		_, restarted = n.cfg.Beside[0].cluster.Directory().Node(n.cfg.Name)
+	}
+	n.trail = audittrail.New(n.ctx, audittrail.Config{Node: n.cfg.Name, Log: n.audit, File: n.cfg.AuditFile, Restarted: restarted,
+		Logger: n.cfg.Logger, Now: n.cfg.Now})
 	return err
 }
 

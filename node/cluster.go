@@ -32,6 +32,7 @@ func (n *Node) openCluster(context.Context) (err error) {
 		SealBatch: n.sealBatch, OpenBatch: n.openBatch,
 		SealDirectory: n.sealDirectory, OpenDirectory: n.openDirectory,
 		Refounded:    n.recordRefounding,
+		Audit:        n.trail.Serve,
 		SealSnapshot: n.sealSnapshot, OpenSnapshot: n.openSnapshot, SnapshotSize: snapshot.Size,
 		MapLog:    func(size int) ([]byte, error) { return n.memory.MapPlain("log", size) },
 		UnmapLog:  n.memory.UnmapPlain,

@@ -103,6 +103,7 @@ func (n *Node) wipe() error {
 	}
 	var faults []error
 	if n.audit != nil {
+		n.trail.Close()
 		faults = append(faults, n.audit.Close())
 	}
 	if n.subjects != nil {

@@ -12,6 +12,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/node/admin"
 	"cloakroom/node/api"
+	"cloakroom/node/audittrail"
 	"cloakroom/node/entry"
 	"cloakroom/node/subjects"
 	"cloakroom/securemem"
@@ -59,6 +60,9 @@ func (n *Node) Pool() *securemem.Pool { return n.memory.Pool() }
 
 // AuditLines returns what the audit log keeps in memory.
 func (n *Node) AuditLines() string { return string(n.audit.Recent(nil)) }
+
+// Trail returns the record of reads.
+func (n *Node) Trail() *audittrail.Trail { return n.trail }
 
 // SweepOnce runs one round of the sweep over all shards.
 func (n *Node) SweepOnce(ctx context.Context) error {

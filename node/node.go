@@ -7,6 +7,8 @@
 //	admin     what operators do: status, members, principals, settings, recovery
 //	entry     the way in: joining, certificates, hand-over of keys, unsealing
 //
+// Room audittrail knows who has read whom.
+//
 // A [Node] is safe for concurrent use.
 package node
 
@@ -20,6 +22,7 @@ import (
 	"cloakroom/node/admin"
 	"cloakroom/node/api"
 	"cloakroom/node/audit"
+	"cloakroom/node/audittrail"
 	"cloakroom/node/entry"
 	"cloakroom/node/folder"
 	"cloakroom/node/metrics"
@@ -41,6 +44,7 @@ type Node struct {
 	folder  *folder.Folder // nil: nothing is on disk
 	memory  *securemem.Memory
 	audit   *audit.Log
+	trail   *audittrail.Trail
 	door    *entry.Door
 	desk    *admin.Desk
 

@@ -62,8 +62,11 @@ func (n *Node) fromFolder() []func(context.Context) error {
 
 // openSubjects builds the request path, once there are keys and a cluster.
 func (n *Node) openSubjects(context.Context) (err error) {
+	if err := n.trail.Attach(n.cluster, n.records, n.keys); err != nil {
+		return err
+	}
 	n.subjects, err = subjects.New(subjects.Config{
-		Cluster: n.cluster, Records: n.records, Keys: n.keys, Audit: n.audit, Feed: n.feed, Pool: n.memory.Pool(),
+		Cluster: n.cluster, Records: n.records, Keys: n.keys, Audit: n.audit, Trail: n.trail, Feed: n.feed, Pool: n.memory.Pool(),
 		Alone: n.cfg.Network == nil, Logger: n.cfg.Logger, Now: n.cfg.Now, Uptime: n.cfg.Uptime, Random: n.cfg.Random,
 	})
 	if err != nil {
@@ -108,6 +111,7 @@ func (n *Node) startShards(ctx context.Context) error {
 // finish starts the background work and declares the node ready.
 func (n *Node) finish(context.Context) error {
 	n.background(n.sweeper.Run, n.desk.WatchAbility)
+	n.background(n.trail.WriteCounts)
 	if n.cfg.Network != nil {
 		n.background(n.desk.WatchOthers, n.feed.Poll)
 	}

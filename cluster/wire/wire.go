@@ -64,16 +64,18 @@ const (
 	State Method = 19
 	// Copy asks what a node has of a shard that stands still.
 	Copy Method = 20
+	// Audit asks a node about its audit log. Package node/audittrail defines the messages.
+	Audit Method = 21
 
 	// Last is the highest of them.
-	Last = Copy
+	Last = Audit
 )
 
 var methodNames = [...]string{
 	Join: "join", Propose: "propose", Change: "change", Read: "read",
 	Confirm: "confirm", Progress: "progress", Ping: "ping",
 	Lease: "lease", Settle: "settle", Await: "await", Changes: "changes",
-	Keys: "keys", Renew: "renew", GiveLead: "give-lead",
+	Keys: "keys", Renew: "renew", GiveLead: "give-lead", Audit: "audit",
 	ViewLease: "view-lease", ViewAwait: "view-await", ViewSettle: "view-settle", Level: "level", State: "state", Copy: "copy",
 }
 

@@ -34,7 +34,7 @@ func (t *Tree) eachUse(f *File, visit func(sel *ast.SelectorExpr, imported strin
 // starters are the rooms that may start goroutines. Each such line says who
 // stops it.
 var starters = []string{
-	"securemem", "cluster/replica", "cluster/wal", "cluster/confirm", "cluster/peer", "cluster/gossip", "cluster", "node/audit", "node/api", "node/operator",
+	"securemem", "cluster/replica", "cluster/wal", "cluster/confirm", "cluster/peer", "cluster/gossip", "cluster", "node/audit", "node/audittrail", "node/api", "node/operator",
 	"node", "node/subjects", "node/admin",
 	"client", "bench", "bench/load", "bench/server", "bench/bareraft", "bench/replicas", "cmd/cloakroom", "internal/dumptest", "internal/hosts",
 }

@@ -70,6 +70,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	x.conn, x.w, x.r, x.start = c, w, r, time.Now()
 	binary.NativeEndian.PutUint64(x.req.ID[:8], rand.Uint64())
 	binary.NativeEndian.PutUint64(x.req.ID[8:], rand.Uint64())
+	x.req.Remote = r.RemoteAddr
 	x.ctx = &deadline{parent: r.Context(), at: x.start.Add(s.limits.Request)}
 	defer x.end()
 	if s.inFlight.Add(1) > s.most.Load() {

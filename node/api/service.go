@@ -108,6 +108,8 @@ type Request struct {
 	// Trace is the trace id of a well-formed traceparent header.
 	Trace    [16]byte
 	HasTrace bool
+	// Remote is the other end of the connection, as host:port.
+	Remote string
 	// Purpose is the Cloakroom-Purpose header or the member of the body.
 	Purpose []byte
 	// Level is the Cloakroom-Consistency header.

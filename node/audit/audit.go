@@ -4,7 +4,8 @@
 // It owns the format of the line and the promise about the sink: with a file,
 // [Log.Write] returns when the line has been handed to the operating system,
 // and it is on disk within a second; when that cannot be had, the request is
-// denied, or counted, as configured. It never sees a value or a pseudonym,
+// denied, or counted, as configured. It never sees a value, writes a pseudonym
+// only as a [Token] (see [Reads] and [Search]),
 // and takes no free text of a caller: every name in an [Entry] comes from the
 // schema or the directory. Lines are chained by hashes; [Check] holds a file
 // to them and to a [Head] that was kept elsewhere.
@@ -64,10 +65,12 @@ type Config struct {
 	RingBytes int  // size of that memory, in bytes, default 1 MiB
 	Sync      SyncMode
 	OnFailure OnFailure
+	// CountRepeats gives a read no line of its own if the log already names all its people.
+	CountRepeats bool
 
 	SyncEvery  time.Duration // pause between two fsyncs, default 500 ms, at most 1 s
 	Deadline   time.Duration // longest wait of one request for the file, default 2 s
-	MaxPending int           // bytes that may wait for the file, default 1 MiB
+	MaxPending int           // bytes that may wait for the file, default 32 MiB
 
 	Now    func() time.Time // default time.Now
 	Logger *slog.Logger     // default discards
@@ -84,7 +87,7 @@ func (c *Config) fill() error {
 		c.Deadline = 2 * time.Second
 	}
 	if c.MaxPending == 0 {
-		c.MaxPending = 1 << 20
+		c.MaxPending = 32 << 20 // a line that names 1,000 people has 25 kB
 	}
 	if c.Now == nil {
 		c.Now = time.Now
@@ -187,16 +190,23 @@ func New(cfg Config) (*Log, error) {
 // the line may reach the file later all the same: too much is recorded
 // rather than too little. Neither e nor what it points at is kept.
 func (l *Log) Write(ctx context.Context, e *Entry) error {
-	now := l.cfg.Now()
+	if l.writeAt(ctx, l.cfg.Now(), e) {
+		return nil
+	}
+	return l.failed()
+}
+
+// writeAt records e with that time, and reports whether the line was written for certain.
+func (l *Log) writeAt(ctx context.Context, now time.Time, e *Entry) bool {
 	l.mu.Lock()
 	if !l.ready(now) {
-		defer l.mu.Unlock()
-		return l.failed()
+		l.mu.Unlock()
+		return false
 	}
 	if l.cfg.File == nil {
 		l.keep(now, e)
 		l.mu.Unlock()
-		return nil
+		return true
 	}
 	w := l.waiters.Get().(*waiter)
 	l.batch.add(l.lines.line(now, e), w)
@@ -229,9 +239,18 @@ func (l *Log) ready(now time.Time) bool {
 	return !s.stalled && !s.syncFailed && !late && len(l.batch.bytes) < l.cfg.MaxPending
 }
 
+// works reports whether the file takes lines, and how many fsyncs have failed.
+func (l *Log) works(now time.Time) (ok bool, syncFailures uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.ready(now) && !l.state.failing, l.stats.SyncFailures
+}
+
 // failed counts a request that could not be recorded and says what it is
-// told. l.mu is held. A Log that was closed denies in either mode.
+// told. A Log that was closed denies in either mode.
 func (l *Log) failed() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	if l.cfg.OnFailure == Count && !l.state.closed {
 		l.stats.Lost++
 		return nil
@@ -273,6 +292,16 @@ func (l *Log) Head() (durable Head, all bool) {
 	defer l.mu.Unlock()
 	return l.state.durable, l.state.durable == l.state.head
 }
+
+// Written returns the head of all that is in the file, whether it is on disk yet or not.
+func (l *Log) Written() Head {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.state.head
+}
+
+// InMemory reports whether the log has no file.
+func (l *Log) InMemory() bool { return l.cfg.File == nil }
 
 // Stats returns the counters.
 func (l *Log) Stats() Stats {

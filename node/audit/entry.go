@@ -12,6 +12,7 @@ type Entry struct {
 	Request   []byte   // the request's own random id, as text
 	Trace     [16]byte // trace id; zero: none
 	Principal string
+	Address   string // the caller's IP address
 	Action    string
 	Target    string   // the node or principal that a call of an operator is about
 	Key       string   // fingerprint of the TLS key that a node had when it was let in, given the keys or a certificate
@@ -23,17 +24,28 @@ type Entry struct {
 	Missing   int
 	Outcome   string // "ok", "denied", "intent", …
 	Times     int    // how many requests a line stands for that tells of several; see WriteBounded
+
+	// [Reads] sets these.
+	since  time.Time // of the first request that Times counts
+	people []Token   // not nil in the line of a read, even if it names nobody new
 }
+
+const (
+	lineStart = `{"v":2,"time":"`
+	peopleKey = `,"people":[`
+)
 
 // encoder turns entries into lines, format 2:
 //
 //	{"v":2,"time":"2026-01-02T03:04:05.000006Z","request":"…",
 //	 "trace":"32 hex digits","principal":"…","action":"…","target":"…","key":"…","fields":["…"],
 //	 "form":"…","purpose":"…","asked":2,"found":1,"missing":1,"outcome":"…","times":300,
+//	 "since":"2026-01-02T03:03:05Z","address":"…","people":["22 characters"],
 //	 "seq":7,"hash":"64 hex digits"}
 //
 // all on one line. Members that would be empty are left out, except the
-// first three counts. Times are UTC. The last two members come from [chain],
+// first three counts and the people of a read.
+// Times are UTC. The last two members come from [chain],
 // once it is known which lines there are; seq counts from 1, across restarts.
 type encoder struct {
 	second int64  // unix time of prefix
@@ -43,7 +55,7 @@ type encoder struct {
 
 // line returns e as a line without its end; it is valid until the next call.
 func (c *encoder) line(now time.Time, e *Entry) []byte {
-	b := append(c.buf[:0], `{"v":2,"time":"`...)
+	b := append(c.buf[:0], lineStart...)
 	b = c.appendTime(b, now)
 	b = append(b, `","request":`...)
 	b = appendQuoted(b, e.Request)
@@ -70,8 +82,26 @@ func (c *encoder) line(now time.Time, e *Entry) []byte {
 		b = append(b, `,"times":`...)
 		b = strconv.AppendInt(b, int64(e.Times), 10)
 	}
-	c.buf = b
-	return b
+	if !e.since.IsZero() {
+		b = appendMember(b, `,"since":`, stamp(e.since))
+	}
+	b = appendMember(b, `,"address":`, e.Address)
+	c.buf = appendPeople(b, e.people)
+	return c.buf
+}
+
+func appendPeople(b []byte, people []Token) []byte {
+	if people == nil {
+		return b
+	}
+	b = append(b, peopleKey...)
+	for i := range people {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		b = people[i].appendQuoted(b)
+	}
+	return append(b, ']')
 }
 
 // appendTime writes RFC 3339 with microseconds. Formatting a date is most of

@@ -57,19 +57,14 @@ func (b *batch) link(dst []byte, c *chain) []byte {
 	return dst
 }
 
-// await waits for the writer's word on w.
-func (l *Log) await(ctx context.Context, w *waiter) error {
+// await reports whether the line of w was written in time.
+func (l *Log) await(ctx context.Context, w *waiter) bool {
 	w.timer.Reset(l.cfg.Deadline)
 	select {
 	case err := <-w.result:
 		w.timer.Stop()
 		l.waiters.Put(w)
-		if err == nil {
-			return nil
-		}
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		return l.failed()
+		return err == nil
 	case <-ctx.Done():
 		w.timer.Stop()
 		return l.gaveUp(w, false)
@@ -81,14 +76,12 @@ func (l *Log) await(ctx context.Context, w *waiter) error {
 // gaveUp ends a wait without the writer's word. w is not used again: the
 // writer still holds it. After a full deadline the requests that follow are
 // not made to wait as well, until the writer is back.
-func (l *Log) gaveUp(w *waiter, deadline bool) error {
+func (l *Log) gaveUp(w *waiter, deadline bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	select {
 	case err := <-w.result: // it came at the last moment
-		if err == nil {
-			return nil
-		}
+		return err == nil
 	default:
 		if deadline {
 			l.state.stalled = true
@@ -96,7 +89,7 @@ func (l *Log) gaveUp(w *waiter, deadline bool) error {
 			l.logFailing("audit file hangs", nil)
 		}
 	}
-	return l.failed()
+	return false
 }
 
 // writeLoop writes batches until Close, then what is left, and closes the file.

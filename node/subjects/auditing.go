@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
+	"net"
 	"slices"
 
 	"cloakroom"
@@ -11,6 +12,7 @@ import (
 	"cloakroom/internal/problem"
 	"cloakroom/node/api"
 	"cloakroom/node/audit"
+	"cloakroom/node/audittrail"
 	"cloakroom/node/policy"
 )
 
@@ -23,8 +25,36 @@ func entryOf(req *api.Request, c *caller, action policy.Action) audit.Entry {
 		Request:   hex.AppendEncode(nil, req.ID[:]),
 		Trace:     req.Trace,
 		Principal: c.name,
+		Address:   addressOf(req),
 		Action:    action.String(),
 	}
+}
+
+// addressOf returns the caller's IP address. It ignores headers, which the caller chooses.
+func addressOf(req *api.Request) (host string) {
+	if req.Remote != "" {
+		host, _, _ = net.SplitHostPort(req.Remote)
+	}
+	return host
+}
+
+// recordIn records a read together with the people that its answer will show.
+func (r *read) recordIn(t *audittrail.Trail) error {
+	var behind []cloakroom.Pseudonym
+	if len(r.alias.at) > 0 {
+		behind = r.behind.ids
+	}
+	if r.found == len(r.ids) {
+		return t.Record(&r.entry, r.ids, behind)
+	}
+	r.shown = r.shown[:0]
+	for i, id := range r.ids {
+		if r.states[i] != absent && r.states[i] != unreachable {
+			r.shown = append(r.shown, id)
+		}
+	}
+	defer clear(r.shown)
+	return t.Record(&r.entry, r.shown, behind)
 }
 
 // Refused records a request that never reached a Service: an unknown
@@ -34,6 +64,7 @@ func Refused(ctx context.Context, log *audit.Log, req *api.Request, call string,
 		Request: hex.AppendEncode(nil, req.ID[:]),
 		Trace:   req.Trace,
 		Action:  call,
+		Address: addressOf(req),
 		Outcome: problem.Outcome(why),
 	}
 	if c, known := req.Caller.(*caller); known {

@@ -135,6 +135,7 @@ func (s *Service) decideRead(r *read, req *api.Request, q *api.Query, action pol
 // read was authorized by.
 func (s *Service) route(ctx context.Context, r *read, req *api.Request, ids []cloakroom.Pseudonym, withSubject bool) error {
 	r.ids = ids
+	r.alias.begin()
 	r.columns = len(r.fields)
 	if withSubject {
 		r.columns++
@@ -331,5 +332,5 @@ func (s *Service) auditRead(r *read, asked int) error {
 	r.entry.Asked, r.entry.Found = asked, r.found
 	r.entry.Missing = len(r.ids) - r.found
 	r.entry.Outcome = "ok"
-	return s.record(&r.entry)
+	return r.recordIn(s.trail)
 }

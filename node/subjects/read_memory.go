@@ -37,6 +37,7 @@ type read struct {
 	found   int
 	openers []*record.Opener // by field
 	single  [1]cloakroom.Pseudonym
+	shown   []cloakroom.Pseudonym // see recordIn
 
 	second *read // for the few ids that have none of the fields: are they there?
 	behind *read // for those of them that are aliases: what the subjects have

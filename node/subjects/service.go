@@ -22,6 +22,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/node/audit"
+	"cloakroom/node/audittrail"
 	"cloakroom/node/events"
 	"cloakroom/node/record"
 	"cloakroom/securemem"
@@ -34,6 +35,7 @@ type Config struct {
 	Records *record.Room
 	Keys    *keyring.Keyring
 	Audit   *audit.Log
+	Trail   *audittrail.Trail
 	Feed    *Feed
 	Pool    *securemem.Pool // guarded memory for events
 	Alone   bool            // the node has no cluster port, so its answers are never old
@@ -51,6 +53,7 @@ type Service struct {
 	records *record.Room
 	keys    *keyring.Keyring
 	audit   *audit.Log
+	trail   *audittrail.Trail
 	feed    *events.Feed
 	pool    *securemem.Pool
 	opaque  Opaque
@@ -71,7 +74,7 @@ func New(cfg Config) (*Service, error) {
 	}
 	return &Service{
 		access:  &access{cluster: cfg.Cluster, keys: cfg.Keys, now: cfg.Now, credentials: credentials},
-		cluster: cfg.Cluster, records: cfg.Records, keys: cfg.Keys, audit: cfg.Audit, feed: cfg.Feed.rings, pool: cfg.Pool,
+		cluster: cfg.Cluster, records: cfg.Records, keys: cfg.Keys, audit: cfg.Audit, trail: cfg.Trail, feed: cfg.Feed.rings, pool: cfg.Pool,
 		opaque: Opaque{cfg.Keys}, alone: cfg.Alone,
 		log: cfg.Logger, now: cfg.Now, uptime: cfg.Uptime, random: cfg.Random,
 	}, nil

@@ -1,0 +1,300 @@
+package audit
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"cloakroom"
+)
+
+// Span is the time from From up to, but without, To. A zero end is open.
+type Span struct{ From, To time.Time }
+
+// WholeHours widens the span, because a line stands for all like reads in its hour.
+func (s Span) WholeHours() Span {
+	return Span{s.From.UTC().Truncate(time.Hour), s.To.UTC().Add(time.Hour - 1).Truncate(time.Hour)}
+}
+
+// Meets reports whether any time between a and b lies in the span.
+func (s Span) Meets(a, b time.Time) bool {
+	if b.Before(a) {
+		a, b = b, a
+	}
+	return !b.Before(s.From) && (s.To.IsZero() || a.Before(s.To))
+}
+
+// Anchor is a head that a node's log must contain, and the time at which it was reported.
+type Anchor struct {
+	Node string
+	Head Head
+	At   time.Time
+}
+
+// Query asks for the lines that name one of People, or else for all in which Principal read somebody.
+type Query struct {
+	Span
+	People    []cloakroom.Pseudonym
+	Principal string
+}
+
+// Line is a line that a [Search] found.
+type Line struct {
+	Time, Since                               time.Time
+	Principal, Address, Action, Form, Purpose string
+	Fields                                    []string
+	Times                                     int
+	// People is set in a search by principal, and valid until the next line.
+	People []cloakroom.Pseudonym `json:"-"`
+}
+
+// Search reads one log once, in constant memory. It checks the hash chain on the way, so it
+// can tell where lines are missing or were changed. Call Shelf or Memory, once.
+type Search struct {
+	Query
+	Keys  Keys
+	Found func(*Line)
+	// Anchors loses those that the search finds, and those in files outside the span.
+	Anchors []Anchor
+	// Gaps says in words why lines may be missing from the result.
+	Gaps []string
+
+	key      monthKey
+	chain    chain
+	last     time.Time // of the previous line
+	anchored bool      // the previous line is an anchor
+	by       []byte    // the principal, as it stands in a line
+	tokens   [][]byte  // People, as they stand in a line of this month
+	people   []cloakroom.Pseudonym
+	buffer   []byte
+	unnamed  int       // reads that an older program recorded
+	older    time.Time // of the last of them
+}
+
+// Shelf searches the files of a log. It skips those that lie over an hour outside the span.
+func (s *Search) Shelf(ctx context.Context, shelf Shelf) {
+	s.begin()
+	defer s.end()
+	list, faults := shelf.volumes(ctx)
+	for _, fault := range faults {
+		s.gap("%s", fault)
+	}
+	for ; len(list) > 1 && !s.From.IsZero() && list[1].at.Add(time.Hour).Before(s.From); list = list[1:] {
+		s.excuse(func(a Anchor) bool { return a.Head.Seq >= list[0].first.Seq && a.Head.Seq < list[1].first.Seq })
+	}
+	for _, v := range list {
+		if !s.To.IsZero() && v.at.After(s.To.Add(time.Hour)) {
+			s.follows(v.first.Seq, v.at)
+			s.excuse(func(a Anchor) bool { return !a.At.Before(v.at.Truncate(time.Second)) })
+			return
+		}
+		f, err := shelf.reopen(ctx, v.name, v.id())
+		if err == nil {
+			err = errors.Join(s.read(ctx, f), f.Close())
+		}
+		if ctx.Err() != nil {
+			s.gap("the search ran out of time in %s, at %s: ask for a shorter time", v.name, stamp(s.last))
+			s.Anchors = nil
+			return
+		} else if err != nil {
+			s.gap("%s cannot be read to its end: %v", v.name, err)
+		}
+	}
+}
+
+// Memory searches the lines of [Log.Recent].
+func (s *Search) Memory(ctx context.Context, lines []byte) {
+	s.begin()
+	defer s.end()
+	if err := s.read(ctx, bytes.NewReader(lines)); err != nil {
+		s.gap("the log cannot be read to its end: %v", err)
+	}
+}
+
+func (s *Search) begin() {
+	s.key, s.chain, s.buffer = monthKey{keys: s.Keys}, newChain(Head{}), make([]byte, 128<<10)
+	s.by = appendMember(nil, `,"principal":`, s.Principal)
+}
+
+func (s *Search) end() {
+	s.key.close()
+	if s.unnamed > 0 {
+		s.gap("%d reads up to %s were recorded by an older program, which names nobody", s.unnamed, stamp(s.older))
+	}
+}
+
+func (s *Search) gap(format string, args ...any) {
+	if len(s.Gaps) < maxFaults {
+		s.Gaps = append(s.Gaps, fmt.Sprintf(format, args...))
+	} else if len(s.Gaps) == maxFaults {
+		s.Gaps = append(s.Gaps, "the log has more gaps than these")
+	}
+}
+
+func (s *Search) excuse(which func(Anchor) bool) { s.Anchors = slices.DeleteFunc(s.Anchors, which) }
+
+func (s *Search) read(ctx context.Context, file io.Reader) error {
+	text, _, err := Unpack(file)
+	if err != nil {
+		return err
+	}
+	lines := bufio.NewScanner(text)
+	lines.Buffer(s.buffer, maxLine)
+	for ctx.Err() == nil && lines.Scan() {
+		covered, head, whole := cut(lines.Bytes())
+		if !whole { // never acknowledged, or the next number shows it
+			continue
+		}
+		s.link(covered, head)
+		if err := s.match(covered); err != nil {
+			s.gap("entry %d cannot be read: %v", head.Seq, err)
+		}
+	}
+	return errors.Join(lines.Err(), ctx.Err())
+}
+
+// link checks a line against the one before it.
+func (s *Search) link(covered []byte, head Head) {
+	at := timeOf(covered)
+	if s.follows(head.Seq, at) && s.chain.next(covered) != head {
+		s.gap("entry %d, or the one before it, was changed", head.Seq)
+	}
+	s.chain.head, s.last, s.anchored = head, at, false
+	for i := range s.Anchors {
+		s.anchored = s.anchored || s.Anchors[i].Head.Seq == head.Seq && s.Anchors[i].Head == head
+	}
+	if s.anchored {
+		s.excuse(func(a Anchor) bool { return a.Head == head })
+	}
+}
+
+// follows reports whether the chain leads to an entry, and notes what is missing before it.
+func (s *Search) follows(seq uint64, at time.Time) bool {
+	next := s.chain.head.Seq + 1
+	switch {
+	case seq == next:
+		return true
+	case !s.Meets(s.last, at), seq == 1 && s.anchored:
+	case seq > next:
+		s.gap("entries %d to %d, before %s, are missing", next, seq-1, stamp(at))
+	default:
+		s.gap("the log starts again with entry %d at %s, so entries after %s may be missing", seq, stamp(at), stamp(s.last))
+	}
+	s.chain.head = Head{}
+	return seq == 1
+}
+
+var errLine = errors.New("it is malformed")
+
+// match reports a line if the query asks for it. It decodes only those lines.
+func (s *Search) match(covered []byte) error {
+	front, people, names := bytes.Cut(covered, []byte(peopleKey))
+	if !names {
+		return s.matchUnnamed(covered)
+	}
+	people, _, _ = bytes.Cut(people, []byte("]"))
+	if len(people) == 0 || !s.Meets(s.last, s.last) || !bytes.Contains(front, s.by) {
+		return nil
+	}
+	if err := s.turnKey(); err != nil {
+		return err
+	}
+	if s.Principal == "" && !s.namesOne(people) {
+		return nil
+	}
+	line, err := decodeLine(front)
+	if err == nil && s.Principal != "" {
+		line.People, err = s.open(people)
+	}
+	if err == nil {
+		s.Found(line)
+	}
+	return err
+}
+
+// matchUnnamed notes a line that stands for reads of unknown people.
+func (s *Search) matchUnnamed(covered []byte) error {
+	_, action, _ := bytes.Cut(covered, []byte(`,"action":"`))
+	action, rest, _ := bytes.Cut(action, []byte(`"`))
+	switch string(action) {
+	case "resolve", "read":
+		if s.Meets(s.last, s.last) && bytes.Contains(covered, s.by) && bytes.Contains(rest, []byte(`"outcome":"ok"`)) && !bytes.Contains(rest, []byte(`"found":0,`)) {
+			s.unnamed, s.older = s.unnamed+1, s.last
+		}
+	case actionGap:
+		line, err := decodeLine(covered)
+		if err == nil && s.Meets(line.Since, line.Time) {
+			s.gap("%s", unrecorded(line.Times, line.Since, line.Time))
+		}
+		return err
+	}
+	return nil
+}
+
+// turnKey changes to the month of the current line.
+func (s *Search) turnKey() error {
+	changed, err := s.key.turnTo(s.last)
+	if changed {
+		s.tokens = s.tokens[:0]
+		for i := range s.People {
+			var token Token
+			s.key.cipher.Encrypt(token[:], s.People[i][:])
+			s.tokens = append(s.tokens, token.appendQuoted(nil))
+		}
+	}
+	return err
+}
+
+// namesOne reports whether a list of tokens has one that is wanted.
+func (s *Search) namesOne(list []byte) bool {
+	for _, token := range s.tokens {
+		for at := 0; at+quotedToken <= len(list); at += quotedToken + 1 {
+			if list[at+1] == token[1] && bytes.Equal(list[at:at+quotedToken], token) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// open turns a list of tokens back into pseudonyms.
+func (s *Search) open(list []byte) ([]cloakroom.Pseudonym, error) {
+	s.people = s.people[:0]
+	for quoted := range bytes.SplitSeq(list, []byte(",")) {
+		if len(quoted) != quotedToken {
+			return nil, errLine
+		}
+		s.people = append(s.people, cloakroom.Pseudonym{})
+		id := s.people[len(s.people)-1][:]
+		if _, err := base64.RawURLEncoding.Decode(id, quoted[1:quotedToken-1]); err != nil {
+			return nil, errLine
+		}
+		s.key.cipher.Decrypt(id, id)
+	}
+	return s.people, nil
+}
+
+// decodeLine decodes the first members of a line.
+func decodeLine(front []byte) (*Line, error) {
+	var line Line
+	if json.Unmarshal(append(slices.Clip(front), '}'), &line) != nil {
+		return nil, errLine
+	}
+	return &line, nil
+}
+
+// timeOf returns the time of a line, or the zero time.
+func timeOf(line []byte) (at time.Time) {
+	text, _, _ := bytes.Cut(bytes.TrimPrefix(line, []byte(lineStart)), []byte(`"`))
+	_ = at.UnmarshalText(text) // a damaged line fails its hash
+	return at
+}
+
+func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }

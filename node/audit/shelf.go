@@ -1,0 +1,180 @@
+package audit
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"compress/bzip2"
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Shelf is where the files of one log are.
+type Shelf struct {
+	Dir string
+	// Live is the name of the file that is being written. Rotated files add "." or "-" and a
+	// number or date to it. "": every file in Dir belongs to the log.
+	Live string
+}
+
+// volume is one file of a log, with its first entry.
+type volume struct {
+	name  string
+	first Head
+	at    time.Time
+	plain bool // not compressed
+}
+
+// id identifies the bytes of a file, even after it was renamed.
+func (v *volume) id() string {
+	if v.plain {
+		return fmt.Sprintf("%x", v.first.Hash[:16])
+	}
+	return fmt.Sprintf("%xz", v.first.Hash[:16])
+}
+
+// Unpack returns the text of a file that may be compressed with gzip or bzip2.
+func Unpack(file io.Reader) (text io.Reader, plain bool, err error) {
+	r := bufio.NewReader(file)
+	switch magic, err := r.Peek(2); {
+	case err != nil && err != io.EOF:
+		return nil, false, err
+	case string(magic) == "\x1f\x8b":
+		text, err = gzip.NewReader(r)
+		return text, false, err
+	case string(magic) == "BZ":
+		return bzip2.NewReader(r), false, nil
+	}
+	return r, true, nil
+}
+
+// holds reports whether a file of that name belongs to the log.
+func (s Shelf) holds(name string) bool {
+	rest, ours := strings.CutPrefix(name, s.Live)
+	rotated := len(rest) > 1 && (rest[0] == '.' || rest[0] == '-') && rest[1] >= '0' && rest[1] <= '9'
+	return ours && name == filepath.Base(name) && (s.Live == "" || rest == "" || rotated)
+}
+
+// open opens a file and reads its first entry. An empty file has the zero Head.
+func (s Shelf) open(name string) (*os.File, volume, error) {
+	path, v := filepath.Join(s.Dir, name), volume{name: name}
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+		return nil, v, errors.New("it is not a regular file") // reading a pipe would take lines out of it
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, v, err
+	}
+	if err := v.readFirst(io.NewSectionReader(f, 0, 2*maxLine)); err != nil {
+		return nil, v, errors.Join(err, f.Close())
+	}
+	return f, v, nil
+}
+
+func (v *volume) readFirst(file io.Reader) error {
+	text, plain, err := Unpack(file)
+	if err != nil {
+		return err
+	}
+	lines := bufio.NewScanner(io.LimitReader(text, maxLine))
+	for lines.Scan() {
+		if _, head, ok := cut(lines.Bytes()); ok {
+			v.first, v.at, v.plain = head, timeOf(lines.Bytes()), plain
+			return nil
+		}
+		if len(lines.Bytes()) > 0 && !bytes.HasPrefix(lines.Bytes(), []byte("{")) {
+			err = errors.New("it is not an audit log in plain text, gzip or bzip2")
+		}
+	}
+	return cmp.Or(err, lines.Err())
+}
+
+// volumes lists the files that have entries, oldest first, and says which cannot be read.
+func (s Shelf) volumes(ctx context.Context) (list []volume, faults []string) {
+	add := func(name string) {
+		f, v, err := s.open(name)
+		if err == nil {
+			err = f.Close()
+		}
+		if err != nil && !errors.Is(err, os.ErrNotExist) { // a missing file shows in the chain
+			faults = append(faults, fmt.Sprintf("%s cannot be read: %v", name, err))
+		} else if v.first.Seq > 0 {
+			list = append(list, v)
+		}
+	}
+	if s.Live != "" {
+		add(s.Live) // first, so that a rotation shows the file twice instead of never
+	}
+	entries, err := os.ReadDir(s.Dir)
+	for _, entry := range entries {
+		if name := entry.Name(); name != s.Live && s.holds(name) && ctx.Err() == nil {
+			add(name)
+		}
+	}
+	if err = cmp.Or(err, ctx.Err()); err != nil {
+		faults = append(faults, fmt.Sprintf("the files cannot be listed: %v", err))
+	}
+	// While a file is being compressed, the whole one has the shorter name.
+	slices.SortFunc(list, func(a, b volume) int {
+		return cmp.Or(a.at.Compare(b.at), cmp.Compare(a.first.Seq, b.first.Seq), cmp.Compare(len(a.name), len(b.name)))
+	})
+	return slices.CompactFunc(list, func(a, b volume) bool { return a.first == b.first }), faults
+}
+
+// reopen opens a file that was listed, and may have another name by now.
+func (s Shelf) reopen(ctx context.Context, name, id string) (*os.File, error) {
+	if f := s.openIf(name, id); f != nil {
+		return f, nil
+	}
+	list, _ := s.volumes(ctx)
+	if at := slices.IndexFunc(list, func(v volume) bool { return v.id() == id }); at >= 0 {
+		if f := s.openIf(list[at].name, id); f != nil {
+			return f, nil
+		}
+	}
+	return nil, errors.New("the file was deleted or compressed meanwhile: try again")
+}
+
+// openIf opens a file of the log if it has that id, and returns nil otherwise.
+func (s Shelf) openIf(name, id string) *os.File {
+	if !s.holds(name) {
+		return nil
+	}
+	f, v, err := s.open(name)
+	if err == nil && v.id() != id {
+		f.Close()
+		return nil
+	}
+	return f
+}
+
+// Files returns a handle for each file, oldest first.
+func (s Shelf) Files(ctx context.Context) (handles []string, err error) {
+	list, faults := s.volumes(ctx)
+	if len(faults) > 0 {
+		return nil, errors.New(faults[0])
+	}
+	for _, v := range list {
+		handles = append(handles, v.id()+":"+v.name)
+	}
+	return handles, nil
+}
+
+// Piece returns up to size bytes of a file as it is stored. Fewer mean that it ends there.
+func (s Shelf) Piece(ctx context.Context, handle string, offset, size int64) ([]byte, error) {
+	id, name, _ := strings.Cut(handle, ":")
+	f, err := s.reopen(ctx, name, id)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return io.ReadAll(io.NewSectionReader(f, offset, size))
+}

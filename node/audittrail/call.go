@@ -1,0 +1,116 @@
+package audittrail
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	"cloakroom"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node/audit"
+)
+
+// callFormat is the first byte of a call between nodes, and of its reply. The JSON of a
+// question or an answer follows, so the names of their fields must not change.
+const callFormat = 1
+
+// question is what one node asks of another: a piece of a file, or else a search.
+type question struct {
+	Export *sysapi.AuditExport
+
+	Query   audit.Query
+	Anchors []audit.Anchor
+	After   *cloakroom.Pseudonym // in a search by principal: only people after this one
+	Limit   int                  // rows in the answer
+	Within  time.Duration
+}
+
+// answer is what a node has found.
+type answer struct {
+	Piece   sysapi.AuditPiece
+	Refusal string // why there is no piece
+
+	Reads  []sysapi.Reading
+	People []sighting
+	More   bool // there are more rows than the limit
+	Logs   []searched
+}
+
+// searched describes one log that a node has read.
+type searched struct {
+	Node   string
+	Gaps   []string
+	Absent []audit.Anchor
+}
+
+func encode(message any) ([]byte, error) {
+	text, err := json.Marshal(message)
+	return append([]byte{callFormat}, text...), err
+}
+
+func decode(body []byte, message any) error {
+	if len(body) == 0 || body[0] != callFormat || json.Unmarshal(body[1:], message) != nil {
+		return cloakroom.ErrMalformed
+	}
+	return nil
+}
+
+// ask puts a question to a node, which may be this one.
+func (t *Trail) ask(ctx context.Context, node string, q *question) (*answer, error) {
+	if node == t.cfg.Node {
+		return t.answer(ctx, q)
+	}
+	body, err := encode(q)
+	if err == nil {
+		body, err = t.cluster.AskAudit(ctx, node, body)
+	}
+	if err != nil {
+		return nil, err
+	}
+	var a answer
+	return &a, decode(body, &a)
+}
+
+// Serve answers the call of another node.
+func (t *Trail) Serve(ctx context.Context, body []byte) ([]byte, error) {
+	var q question
+	if decode(body, &q) != nil || q.Export == nil && (q.Limit < 1 || q.Limit > maxRows) {
+		return nil, cloakroom.ErrMalformed
+	}
+	a, err := t.answer(ctx, &q)
+	if err != nil {
+		return nil, err
+	}
+	return encode(a)
+}
+
+// answer works in a goroutine of its own, because a read from a hung disk cannot be interrupted.
+func (t *Trail) answer(ctx context.Context, q *question) (*answer, error) {
+	if !t.attached.Load() {
+		return nil, cloakroom.ErrSealed
+	}
+	work, cancel := context.WithTimeout(t.ctx, q.Within)
+	defer cancel()
+	select {
+	case t.searches <- struct{}{}:
+	case <-work.Done():
+		return nil, cloakroom.ErrOverloaded
+	case <-ctx.Done():
+		return nil, cloakroom.ErrOverloaded
+	}
+	done := make(chan *answer, 1)
+	go func() { // ends with work; Close waits for it
+		defer func() { <-t.searches }()
+		if q.Export != nil {
+			done <- t.piece(work, q.Export)
+		} else {
+			done <- t.search(work, q)
+		}
+	}()
+	select {
+	case a := <-done:
+		return a, nil
+	case <-ctx.Done():
+		return nil, cloakroom.ErrUnavailable
+	}
+}

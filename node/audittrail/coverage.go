@@ -1,0 +1,80 @@
+package audittrail
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node/audit"
+)
+
+// afterAnchor is how long a node may have served after the last head that it reported.
+const afterAnchor = time.Minute
+
+// coverage works out what an answer lacks.
+type coverage struct {
+	sysapi.AuditCoverage
+	anchors []audit.Anchor // all that the cluster keeps
+	absent  []audit.Anchor // those that no node has found
+}
+
+func newCoverage(q *question) *coverage {
+	return &coverage{anchors: q.Anchors, absent: slices.Clone(q.Anchors),
+		AuditCoverage: sysapi.AuditCoverage{From: q.Query.From, To: q.Query.To, Complete: true, Logs: []string{}, Gaps: []sysapi.AuditGap{}}}
+}
+
+func (c *coverage) gap(node, format string, args ...any) {
+	if gap := (sysapi.AuditGap{Node: node, Detail: fmt.Sprintf(format, args...)}); !slices.Contains(c.Gaps, gap) {
+		c.Complete, c.Gaps = false, append(c.Gaps, gap)
+	}
+}
+
+// add notes the logs that one node has read.
+func (c *coverage) add(logs []searched) {
+	for _, log := range logs {
+		c.Logs = union(c.Logs, []string{log.Node})
+		for _, gap := range log.Gaps {
+			c.gap(log.Node, "%s", gap)
+		}
+		c.absent = slices.DeleteFunc(c.absent, func(a audit.Anchor) bool {
+			return a.Node == log.Node && !slices.ContainsFunc(log.Absent, func(b audit.Anchor) bool { return a.Head == b.Head })
+		})
+	}
+}
+
+// silent notes a node that did not answer.
+func (c *coverage) silent(node string, view *directory.View) {
+	c.gap(node, "%s", noAnswer(view))
+	c.absent = slices.DeleteFunc(c.absent, func(a audit.Anchor) bool { return a.Node == node })
+}
+
+func noAnswer(view *directory.View) string {
+	if view.Settings.Level == 0 {
+		return "the node did not answer; the cluster is at level 0, so it may run an older program"
+	}
+	return "the node did not answer"
+}
+
+// close reports the logs, and the ends of logs, that nobody has read.
+func (c *coverage) close(view *directory.View) {
+	const removed = "the node was removed, and no node has its log in " + removedDir + "/%s"
+	for _, a := range c.absent {
+		switch {
+		case a.At.Add(afterAnchor).Before(c.From):
+		case slices.Contains(c.Logs, a.Node):
+			c.gap(a.Node, "entry %d, which the node reported at %s, is in no file", a.Head.Seq, a.At.UTC().Format(time.RFC3339))
+		default:
+			c.gap(a.Node, removed, a.Node)
+		}
+	}
+	for _, n := range view.Nodes {
+		anchored := slices.ContainsFunc(c.anchors, func(a audit.Anchor) bool { return a.Node == n.Name && a.At.Add(afterAnchor).Before(c.From) })
+		if n.State == directory.Removed && n.LastLife() != "" && !anchored && !slices.Contains(c.Logs, n.Name) {
+			c.gap(n.Name, removed, n.Name)
+		}
+	}
+	slices.SortStableFunc(c.Gaps, func(a, b sysapi.AuditGap) int { return cmp.Compare(a.Node, b.Node) })
+}

@@ -1,0 +1,53 @@
+package audittrail
+
+import (
+	"context"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/sysapi"
+)
+
+// pieceBytes is how much of a file one call returns.
+const pieceBytes = 4 << 20
+
+// Export lists the audit files of any node, or returns a piece of one. It checks no rights.
+func (t *Trail) Export(ctx context.Context, want sysapi.AuditExport) (sysapi.AuditPiece, error) {
+	view := t.cluster.Directory()
+	if n, there := view.Node(want.Node); !there || n.State == directory.Removed {
+		return sysapi.AuditPiece{}, cloakroom.ErrNoNode
+	}
+	ctx, cancel := context.WithTimeout(ctx, searchTime)
+	defer cancel()
+	a, err := t.ask(ctx, want.Node, &question{Export: &want, Within: searchTime})
+	switch {
+	case err != nil:
+		return sysapi.AuditPiece{}, cloakroom.Because(cloakroom.ErrUnavailable, noAnswer(view))
+	case a.Refusal != "":
+		return sysapi.AuditPiece{}, cloakroom.Because(cloakroom.ErrConflict, a.Refusal)
+	}
+	return a.Piece, nil
+}
+
+// piece answers an export from this node's log.
+func (t *Trail) piece(ctx context.Context, want *sysapi.AuditExport) *answer {
+	var a answer
+	var err error
+	switch p := &a.Piece; {
+	case t.cfg.Log.InMemory() && want.File == "":
+		p.Files = []string{"memory"}
+	case t.cfg.Log.InMemory():
+		p.Data = t.cfg.Log.Recent(nil) // in one piece, because it moves
+	case t.cfg.File == "":
+		a.Refusal = noPath
+	case want.File == "":
+		p.Files, err = t.shelf().Files(ctx)
+	default:
+		p.Data, err = t.shelf().Piece(ctx, want.File, want.Offset, pieceBytes)
+		p.More = len(p.Data) == pieceBytes
+	}
+	if err != nil {
+		a.Refusal = err.Error()
+	}
+	return &a
+}

@@ -1,0 +1,104 @@
+package audittrail
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node/audit"
+)
+
+const (
+	// Together these stay below the 30 s of a call to the operator port.
+	lookupTime = 3 * time.Second
+	searchTime = 24 * time.Second
+
+	maxRows        = 100_000
+	maxAnswerBytes = 16 << 20 // half of what a call between nodes can carry
+	// The most JSON that a row takes, without its fields.
+	readingBytes  = 420
+	sightingBytes = 110
+)
+
+// Readers says who has read a person, under any of the person's pseudonyms and at any node.
+// It answers before ctx ends, and lists as gaps what it could not search. It checks no rights.
+func (t *Trail) Readers(ctx context.Context, id cloakroom.Pseudonym, from, to time.Time) sysapi.Readers {
+	p, err := t.personOf(ctx, id)
+	q := &question{Query: audit.Query{Span: audit.Span{From: from, To: to}, People: p.ids}, Limit: t.rows(readingBytes)}
+	found, c := t.askAll(ctx, q)
+	if err != nil {
+		c.gap("", "the person's shard did not answer, so reads under other pseudonyms are missing")
+	} else if !p.known {
+		c.gap("", "nobody has this id: it is wrong, or the person has expired or was lost; reads under other pseudonyms are missing")
+	}
+	if found.More {
+		c.gap("", "there are more than %d rows: ask for a shorter time", q.Limit)
+	}
+	return sysapi.Readers{Reads: found.Reads, AuditCoverage: c.AuditCoverage}
+}
+
+// Seen returns one page of the people whom a principal has read, at any node. after is nil
+// for the first page. It checks no rights.
+func (t *Trail) Seen(ctx context.Context, principal string, from, to time.Time, after *cloakroom.Pseudonym) sysapi.Seen {
+	q := &question{Query: audit.Query{Span: audit.Span{From: from, To: to}, Principal: principal}, After: after, Limit: t.rows(sightingBytes)}
+	found, c := t.askAll(ctx, q)
+	if t.cluster.Directory().PrincipalNamed(principal) == nil { // not an error: a recovery can lose one
+		c.gap("", "the cluster knows no principal of this name")
+	}
+	seen := sysapi.Seen{People: make([]sysapi.SeenPerson, len(found.People)), AuditCoverage: c.AuditCoverage}
+	for i, s := range found.People {
+		seen.People[i] = sysapi.SeenPerson{ID: s.ID.String(), First: time.UnixMicro(s.First).UTC(), Last: time.UnixMicro(s.Last).UTC(), Fields: s.Fields}
+		if found.More {
+			seen.Next = seen.People[i].ID
+		}
+	}
+	return seen
+}
+
+// rows returns how many rows fit into an answer, even if each names all fields.
+func (t *Trail) rows(rowBytes int) int {
+	for _, f := range t.cluster.Directory().Schema.Fields {
+		rowBytes += len(f.Name) + len(`"",`)
+	}
+	return min(maxRows, maxAnswerBytes/rowBytes)
+}
+
+// askAll puts a question to all nodes at the same time, and merges the answers.
+func (t *Trail) askAll(ctx context.Context, q *question) (*answer, *coverage) {
+	patience := searchTime
+	if end, limited := ctx.Deadline(); limited {
+		patience = min(patience, time.Until(end)/10*9)
+	}
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	q.Query.Span, q.Within = q.Query.WholeHours(), patience/10*9 // leaves time to send a partial answer
+	for _, h := range t.cluster.AuditHeads() {
+		q.Anchors = append(q.Anchors, audit.Anchor{Node: h.Node, Head: audit.Head{Seq: h.Seq, Hash: h.Hash}, At: time.UnixMilli(h.At)})
+	}
+	view, found, c := t.cluster.Directory(), newTally(q), newCoverage(q)
+	var merging sync.Mutex
+	var asked sync.WaitGroup
+	for _, n := range view.Nodes {
+		if n.State == directory.Removed || n.LastLife() == "" && n.Name != t.cfg.Node {
+			continue
+		}
+		asked.Go(func() { // ends with ctx
+			a, err := t.ask(ctx, n.Name, q)
+			merging.Lock()
+			defer merging.Unlock()
+			if err != nil {
+				t.cfg.Logger.Warn("a node did not answer an audit query", "node", n.Name, "error", err)
+				c.silent(n.Name, view)
+				return
+			}
+			found.addAnswer(a)
+			c.add(a.Logs)
+		})
+	}
+	asked.Wait()
+	c.close(view)
+	return found.answer(), c
+}

@@ -1,0 +1,65 @@
+package audittrail
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"cloakroom"
+	"cloakroom/node/audit"
+)
+
+// removedDir lies beside the audit file. It has a folder for each removed node whose log was kept.
+const removedDir = "audit-removed"
+
+const noPath = "the node writes its log to a place that it cannot read"
+
+func (t *Trail) shelf() audit.Shelf {
+	return audit.Shelf{Dir: filepath.Dir(t.cfg.File), Live: filepath.Base(t.cfg.File)}
+}
+
+// search reads this node's log, and the logs of removed nodes that it keeps.
+func (t *Trail) search(ctx context.Context, q *question) *answer {
+	found := newTally(q)
+	of := func(node string) *audit.Search {
+		anchors := slices.DeleteFunc(slices.Clone(q.Anchors), func(a audit.Anchor) bool { return a.Node != node })
+		return &audit.Search{Query: q.Query, Keys: t.keys, Found: found.addLine, Anchors: anchors}
+	}
+	logs := []searched{t.searchOwn(ctx, of(t.cfg.Node))}
+	if t.cfg.File != "" {
+		dir := filepath.Join(t.shelf().Dir, removedDir)
+		folders, _ := os.ReadDir(dir) // the asking node reports each log that nobody has read
+		for _, folder := range folders {
+			if node := folder.Name(); cloakroom.ValidName(node) {
+				s := of(node)
+				s.Shelf(ctx, audit.Shelf{Dir: filepath.Join(dir, node)})
+				logs = append(logs, searched{node, s.Gaps, s.Anchors})
+			}
+		}
+	}
+	a := found.answer()
+	a.Logs = logs
+	return a
+}
+
+func (t *Trail) searchOwn(ctx context.Context, s *audit.Search) searched {
+	gaps := t.reads.Gaps(s.Span)
+	switch {
+	case t.cfg.Log.InMemory():
+		s.Memory(ctx, t.cfg.Log.Recent(nil))
+		if t.cfg.Restarted {
+			gaps = append(gaps, "the log is in memory, and the node has restarted")
+		}
+	case t.cfg.File == "":
+		gaps = append(gaps, noPath)
+	default:
+		end := audit.Anchor{Head: t.cfg.Log.Written(), At: t.cfg.Now()}
+		s.Anchors = append(s.Anchors, end)
+		s.Shelf(ctx, t.shelf())
+		if end.Head.Seq > 0 && slices.Contains(s.Anchors, end) {
+			gaps = append(gaps, "the newest entries are not in the files")
+		}
+	}
+	return searched{t.cfg.Node, append(gaps, s.Gaps...), s.Anchors}
+}

@@ -1,0 +1,80 @@
+// Package audittrail knows who has read whom. It records reads in this node's audit log, answers
+// questions from the logs of all nodes, and raises the alarm when somebody reads a canary.
+//
+// It sees pseudonyms, and never a value. A [Trail] is safe for concurrent use.
+package audittrail
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster"
+	"cloakroom/internal/wait"
+	"cloakroom/node/audit"
+	"cloakroom/node/record"
+	"cloakroom/securemem/keyring"
+)
+
+// Config is what a Trail works with from the moment the node is open.
+type Config struct {
+	Node   string
+	Log    *audit.Log
+	File   string // the path of the log; "": it has none
+	Logger *slog.Logger
+	Now    func() time.Time
+
+	Restarted bool // the node has run before, so a log in memory lacks entries
+}
+
+// maxSearches bounds the questions that one node works on at the same time.
+const maxSearches = 2
+
+// Trail is one node's part of the record of reads.
+type Trail struct {
+	cfg      Config
+	ctx      context.Context // ends with the node
+	searches chan struct{}   // holds one for each question under way
+
+	attached atomic.Bool // the fields below are set
+	cluster  *cluster.Cluster
+	records  *record.Room
+	keys     audit.Keys
+	reads    *audit.Reads
+}
+
+// New makes the trail of a node that has no keys yet. ctx ends with the node.
+func New(ctx context.Context, cfg Config) *Trail {
+	return &Trail{cfg: cfg, ctx: ctx, searches: make(chan struct{}, maxSearches)}
+}
+
+// Attach gives the trail what exists once the node has its keys.
+func (t *Trail) Attach(c *cluster.Cluster, records *record.Room, keys *keyring.Keyring) (err error) {
+	t.cluster, t.records = c, records
+	t.keys = func(year int, month time.Month) (audit.Cipher, error) { return keys.AuditCipher(year, month) }
+	t.reads, err = audit.NewReads(t.cfg.Log, t.keys)
+	t.attached.Store(err == nil)
+	return err
+}
+
+// Record records a read before it is answered. shown are the pseudonyms in the answer, and
+// behind are the first pseudonyms of those that are aliases.
+func (t *Trail) Record(e *audit.Entry, shown, behind []cloakroom.Pseudonym) error {
+	return t.reads.Record(e, shown)
+}
+
+// WriteCounts writes the counted reads once a minute, until ctx ends.
+func (t *Trail) WriteCounts(ctx context.Context) { wait.Every(ctx, time.Minute, t.reads.Flush) }
+
+// Close waits for searches and writes what is left. Call it after the context of New has ended.
+func (t *Trail) Close() {
+	if !t.attached.Swap(false) {
+		return
+	}
+	for range maxSearches {
+		t.searches <- struct{}{}
+	}
+	t.reads.Close()
+}

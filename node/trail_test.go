@@ -1,0 +1,92 @@
+package node_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"cloakroom"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node"
+)
+
+func idOf(t *testing.T, text string) cloakroom.Pseudonym {
+	t.Helper()
+	id, err := cloakroom.ParsePseudonym([]byte(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return id
+}
+
+// wantReaders asks who has read somebody. It asks again while a stall causes other gaps.
+func (h *house) wantReaders(id, gap string, want ...string) {
+	h.t.Helper()
+	var got sysapi.Readers
+	defer func() {
+		if h.t.Failed() {
+			h.t.Logf("last answer: %+v", got)
+		}
+	}()
+	await(h.t, "the only gap is "+gap, func() bool {
+		got = h.node.Trail().Readers(h.t.Context(), idOf(h.t, id), time.Time{}, time.Time{})
+		return got.Complete == (gap == "") && len(got.Gaps) <= 1 && strings.Contains(fmt.Sprint(got.Gaps), gap)
+	})
+	var names []string
+	for _, r := range got.Reads {
+		names = append(names, r.Principal+"@"+r.Address)
+	}
+	if names = slices.Compact(names); !slices.Equal(names, want) {
+		h.t.Errorf("readers: got %v, want %v", names, want)
+	}
+}
+
+func TestReadersAreFoundOnAllNodesUnderAllPseudonyms(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	nodes := openMany(t, 3, func(cfg *node.Config) {
+		twoShops(cfg)
+		cfg.Shards, cfg.AuditFile, cfg.AuditMaxSize = 1, filepath.Join(dir, cfg.Name, "audit.log"), 1000
+	})
+	h := nodes[0]
+	first := h.upsert(201, source("ada", "shop", "Ada"), "Idempotency-Key", "1").ID
+	alias := h.upsert(201, source("ada", "clinic", "Ada"), "Idempotency-Key", "2").ID
+	unread := h.deposit(ada).ID
+	nodes[1].latest([]string{first, unread}, `["display_name"]`, asShop...) // unread is of another domain
+	nodes[2].latest([]string{alias}, `["display_name"]`, asClinic...)
+	both := []string{"shop@127.0.0.1", "clinic@127.0.0.1"}
+	h.wantReaders(first, "", both...)
+	h.wantReaders(alias, "", both...)
+	h.wantReaders(unread, "")
+	h.wantReaders(newID(), "nobody has this id")
+
+	await(t, "the clinic has seen its own pseudonym, and the log of its node can be exported", func() bool {
+		seen := h.node.Trail().Seen(t.Context(), "clinic", time.Time{}, time.Time{}, nil)
+		list, _ := h.node.Trail().Export(t.Context(), sysapi.AuditExport{Node: "n3"})
+		log := ""
+		for _, file := range list.Files {
+			piece, _ := h.node.Trail().Export(t.Context(), sysapi.AuditExport{Node: "n3", File: file})
+			log += string(piece.Data)
+		}
+		return seen.Complete && len(seen.People) == 1 && seen.People[0].ID == alias && strings.Contains(log, `"clinic"`) && !strings.Contains(log, alias)
+	})
+
+	h.insist("DELETE", "/v1/subjects/"+first, "").want(t, 200, "")
+	h.wantReaders(first, "", both...)
+	h.wantReaders(alias, "", both...)
+
+	if err := nodes[2].node.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	h.wantReaders(first, "n3 the node did not answer", both[0])
+	await(t, "n3 is removed", func() bool { return h.node.RemoveDead(t.Context(), "n3") == nil })
+	h.wantReaders(first, "n3 the node was removed", both[0])
+	if err := os.CopyFS(filepath.Join(dir, "n2", "audit-removed", "n3"), os.DirFS(filepath.Join(dir, "n3"))); err != nil {
+		t.Fatal(err)
+	}
+	h.wantReaders(first, "", both...)
+}
