@@ -37,6 +37,10 @@ var (
 	ErrIdempotency = errors.New("the idempotency key was used with another body")
 	// Too many requests (429).
 	ErrRate = errors.New("too many requests")
+	// The caller has read as many people as its budget allows (429), or the node cannot
+	// find out whether it has (503).
+	ErrBudgetExceeded    = errors.New("over the caller's budget")
+	ErrBudgetUnavailable = errors.New("the budget cannot be checked")
 	// The node cannot serve the request now, and did nothing (503).
 	ErrSealed           = errors.New("the node is sealed")
 	ErrStarting         = errors.New("the node is starting")

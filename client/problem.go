@@ -127,16 +127,22 @@ func parseProblem(status int, header http.Header, body []byte, now time.Time) *P
 	p.Status = status
 	p.Instance = strings.TrimPrefix(p.Instance, problem.InstancePrefix)
 	p.RetryAfter = retryAfter(header.Get("Retry-After"), now)
+	if status != http.StatusTooManyRequests {
+		p.RetryAfter = min(p.RetryAfter, time.Hour)
+	}
 	return p
 }
+
+// maxRetryAfter is longer than the window of any budget.
+const maxRetryAfter = 32 * 24 * time.Hour
 
 // retryAfter reads seconds or an HTTP date (RFC 9110, section 10.2.3).
 func retryAfter(text string, now time.Time) time.Duration {
 	if seconds, err := strconv.Atoi(text); err == nil {
-		return max(0, min(time.Duration(seconds), 3600)) * time.Second
+		return max(0, min(time.Duration(seconds), maxRetryAfter/time.Second)) * time.Second
 	}
 	if at, err := http.ParseTime(text); err == nil {
-		return max(0, min(at.Sub(now), time.Hour))
+		return max(0, min(at.Sub(now), maxRetryAfter))
 	}
 	return 0
 }

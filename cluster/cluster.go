@@ -113,7 +113,7 @@ func assemble(lo *local) *Cluster {
 	c.router = &router{groups: gs, net: c.net}
 	c.monitor = &monitor{groups: gs, pulse: c.pulse, net: c.net, router: c.router}
 	c.registrar = &registrar{groups: gs, net: c.net, router: c.router, monitor: c.monitor,
-		desk: newDesk(gs.dir, gs.sealDirectory), scribe: newScribe()}
+		desk: newDesk(gs.dir, gs.stampAndSeal), scribe: newScribe()}
 	c.replicas = &replicas{groups: gs, net: c.net, newReplica: replica.New, snapshotTurn: make(chan struct{}, 1)}
 	c.spent.ids, c.spent.settled = make(map[string]bool), make(map[string]bool)
 

@@ -97,6 +97,8 @@ func pressing(data []byte) bool {
 		cmd.AddReplica != nil, cmd.SetReplica != nil, cmd.DropReplica != nil, cmd.RefoundGroup != nil,
 		cmd.ReviveGroup != nil, cmd.Seeded != nil, cmd.AcceptLoss != nil:
 		return true
+	case cmd.Claim != nil: // reads go on
+		return cmd.Claim.Principal != ""
 	}
 	return false
 }

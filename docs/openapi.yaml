@@ -969,7 +969,7 @@ components:
       content:
         application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } }
     Rate:
-      description: "Too many requests."
+      description: "Too many requests (`rate`), or more people than the caller's budget allows (`budget`). Retry-After can be as long as the budget's window."
       headers:
         Cache-Control: { $ref: "#/components/headers/Cache-Control" }
         Retry-After: { $ref: "#/components/headers/Retry-After" }
@@ -1357,6 +1357,7 @@ components:
         shards: { type: array, items: { $ref: "#/components/schemas/Group" } }
         losses: { type: array, items: { $ref: "#/components/schemas/Loss" }, description: "Losses that no operator has accepted yet." }
         unwiped: { type: array, items: { type: string }, description: "Removed nodes whose disks may still hold files." }
+        no_budget: { type: array, items: { type: string }, description: "Live principals that may read any number of people." }
         ledger: { type: integer, description: "Erasures of subjects and fields in this node's replica of the directory; 0 without such a replica." }
     Group:
       type: object
@@ -1430,6 +1431,8 @@ components:
         - /problems/not-random-id
         - /problems/idempotency
         - /problems/rate
+        - /problems/budget
+        - /problems/budget-unavailable
         - /problems/sealed
         - /problems/starting
         - /problems/overloaded

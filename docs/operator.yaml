@@ -787,6 +787,18 @@ components:
         purposes: { type: array, items: { $ref: "#/components/schemas/Name" }, description: "If empty, the caller need not name a purpose." }
         issuers: { type: array, items: { type: string } }
         all_issuers: { type: boolean }
+        budgets: { type: array, maxItems: 4, items: { type: string }, description: "Limits on distinct people, such as 100/1m, or the word none alone. With access.strict, a grant that reads gets 20000/1h by default." }
+        used:
+          type: array
+          readOnly: true
+          items:
+            type: object
+            additionalProperties: false
+            required: [budget, people, reserved]
+            properties:
+              budget: { type: string }
+              people: { type: integer }
+              reserved: { type: integer, description: "Further places that nodes hold, or that a recovery has blocked." }
         expires: { type: string, description: "An RFC 3339 time. A request may also give a duration such as 720h." }
         token_hash: { $ref: "#/components/schemas/Hash" }
         state: { type: string, enum: [live, suspended, expired, revoked], readOnly: true, description: "Present once the principal has been created." }

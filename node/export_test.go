@@ -130,6 +130,9 @@ func (n *Node) OpenIndex(text string) ([]cloakroom.Index, error) {
 // Leads reports whether this node leads a shard.
 func (n *Node) Leads(shard cloakroom.ShardID) bool { return n.cluster.Leads(shard) }
 
+// LeadsDirectory reports whether the node leads the directory.
+func (n *Node) LeadsDirectory() bool { return n.cluster.Budgets().Leads() }
+
 // ShardOf returns the shard of a pseudonym.
 func (n *Node) ShardOf(id string) cloakroom.ShardID {
 	p, err := cloakroom.ParsePseudonym([]byte(id))

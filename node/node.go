@@ -23,6 +23,7 @@ import (
 	"cloakroom/node/api"
 	"cloakroom/node/audit"
 	"cloakroom/node/audittrail"
+	"cloakroom/node/budget"
 	"cloakroom/node/entry"
 	"cloakroom/node/folder"
 	"cloakroom/node/metrics"
@@ -56,6 +57,7 @@ type Node struct {
 	cluster  *cluster.Cluster
 	subjects *subjects.Service
 	sweeper  *subjects.Sweeper
+	budgets  *budget.Gate
 
 	front  frontDoor
 	server *api.Server

@@ -7,6 +7,7 @@ import (
 
 	"cloakroom/cluster"
 	"cloakroom/internal/collector"
+	"cloakroom/node/budget"
 	"cloakroom/node/subjects"
 )
 
@@ -65,9 +66,10 @@ func (n *Node) openSubjects(context.Context) (err error) {
 	if err := n.trail.Attach(n.cluster, n.records, n.keys); err != nil {
 		return err
 	}
+	n.budgets = budget.New(n.cluster.Budgets(), n.cfg.Uptime)
 	n.subjects, err = subjects.New(subjects.Config{
 		Cluster: n.cluster, Records: n.records, Keys: n.keys, Audit: n.audit, Trail: n.trail, Feed: n.feed, Pool: n.memory.Pool(),
-		Alone: n.cfg.Network == nil, Logger: n.cfg.Logger, Now: n.cfg.Now, Uptime: n.cfg.Uptime, Random: n.cfg.Random,
+		Budgets: n.budgets, Alone: n.cfg.Network == nil, Logger: n.cfg.Logger, Now: n.cfg.Now, Uptime: n.cfg.Uptime, Random: n.cfg.Random,
 	})
 	if err != nil {
 		return err
@@ -110,7 +112,7 @@ func (n *Node) startShards(ctx context.Context) error {
 
 // finish starts the background work and declares the node ready.
 func (n *Node) finish(context.Context) error {
-	n.background(n.sweeper.Run, n.desk.WatchAbility)
+	n.background(n.sweeper.Run, n.budgets.Run, n.desk.WatchAbility)
 	n.background(n.trail.WriteCounts)
 	if n.cfg.Network != nil {
 		n.background(n.desk.WatchOthers, n.feed.Poll)

@@ -30,6 +30,7 @@ type Machine struct {
 
 	holdings  atomic.Pointer[map[string]Holding] // never changed once stored
 	decisions atomic.Uint64                      // no part of the state
+	spending  Spending
 
 	// Owned by the writer.
 	index uint64
@@ -67,13 +68,15 @@ func (m *Machine) Apply(index uint64, data []byte) Result {
 	if err := Decode(data, &cmd); err != nil {
 		return Result{Code: Malformed, Epoch: m.Load().Epoch, Detail: err.Error()}
 	}
-	if cmd.CountOn == nil && cmd.NotePositions == nil && cmd.PutAuditHead == nil {
+	if cmd.Claim == nil && cmd.CountOn == nil && cmd.NotePositions == nil && cmd.PutAuditHead == nil {
 		m.decisions.Add(1)
 	}
 	if v := m.Load(); v.Epoch > 0 && cmd.needsLevel() <= v.Settings.Level {
 		switch {
 		case cmd.NotePositions != nil:
 			return m.notePositions(v, cmd.NotePositions).in(v)
+		case cmd.Claim != nil:
+			return m.spending.claim(v, cmd.Claim).in(v)
 		case cmd.NoteWiped != nil:
 			return m.noteWiped(v, cmd.NoteWiped).in(v)
 		case cmd.RecordErasures != nil:

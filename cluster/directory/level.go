@@ -35,7 +35,7 @@ type KeepReplica struct {
 // needsLevel returns the level whose rules a command belongs to.
 func (c *Command) needsLevel() uint32 {
 	if c.KeepReplica != nil || c.CountOn != nil || c.NotePositions != nil || c.NoteWiped != nil ||
-		c.ReviveGroup != nil || c.Seeded != nil || c.AcceptLoss != nil ||
+		c.ReviveGroup != nil || c.Seeded != nil || c.AcceptLoss != nil || c.aboutBudgets() ||
 		c.SetSchema != nil && slices.ContainsFunc(c.SetSchema.Fields, HasLines) ||
 		c.AskApproval != nil || c.DecideApproval != nil ||
 		c.SetSettings != nil && c.SetSettings.ForgetSec > 0 ||

@@ -74,6 +74,7 @@ func (m *Machine) GoOnAlone(s *Survivor) error {
 	if fault := next.fault(); fault != "" {
 		return fmt.Errorf("recover directory: %s", fault)
 	}
+	m.spending.exhaust(&next)
 	m.show(&next)
 	return nil
 }

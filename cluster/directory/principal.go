@@ -86,6 +86,7 @@ type Grant struct {
 	Purposes   []string                `json:"purposes,omitempty"`    // sorted; none: no purpose need be named
 	Issuers    []string                `json:"issuers,omitempty"`     // sorted; whose subjects it may name by source
 	AllIssuers bool                    `json:"all_issuers,omitempty"` // later ones too
+	Budgets    []Budget                `json:"budgets,omitempty"`     // the shortest window first
 	Expires    int64                   `json:"expires,omitempty"`     // unix seconds; 0: never
 }
 
@@ -133,7 +134,7 @@ func (p *Principal) fault(v *View) string {
 			return "the grant names an unknown domain"
 		}
 	}
-	return ""
+	return budgetsFault(g.Budgets)
 }
 
 // ValidIssuer reports whether name can be the name of an issuer: 1 to

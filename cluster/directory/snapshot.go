@@ -16,7 +16,7 @@ import (
 //	offset  bytes  what
 //	0       1      format, 1
 //	1       4      n, bytes of the JSON object, big-endian
-//	5       n      one JSON object: index, hash of the applied prefix, view, audit heads, holdings
+//	5       n      one JSON object: index, hash of the applied prefix, view, audit heads, holdings, spending
 //	5+n     4      rows of the ledger of erasures, big-endian
 //	9+n     38 …   the rows, in the order they came; see row
 //
@@ -45,15 +45,17 @@ type Image struct {
 
 	AuditHeads []AuditHead        `json:"audit_heads,omitempty"`
 	Holdings   map[string]Holding `json:"holdings,omitempty"` // from level 1 on
+	Spending   spendingImage      `json:"spending,omitzero"`  // from level 1 on
 
 	ledger frozen
 	format byte // as it was read
 }
 
-// Snapshot returns the present state. It copies nothing but the list of the
+// Snapshot returns the present state. It copies only the spending and the list of the
 // ledger's chunks: views are immutable, and so are chunks that an image holds.
 func (m *Machine) Snapshot() *Image {
-	return &Image{Index: m.index, Hash: m.hash, View: m.Load(), AuditHeads: m.AuditHeads(), Holdings: m.Holdings(), ledger: m.ledger.freeze()}
+	return &Image{Index: m.index, Hash: m.hash, View: m.Load(), AuditHeads: m.AuditHeads(), Holdings: m.Holdings(),
+		Spending: m.spending.image(), ledger: m.ledger.freeze()}
 }
 
 // WriteTo writes the image; the same state gives the same bytes.
@@ -105,6 +107,7 @@ func (m *Machine) Restore(r io.Reader) error {
 	m.ledger.replace(erasures)
 	m.heads.Store(&image.AuditHeads)
 	m.holdings.Store(&image.Holdings)
+	m.spending.restore(&image.Spending)
 	m.decisions.Add(1)
 	m.view.Store(image.View.indexed())
 	return nil
@@ -129,7 +132,7 @@ func readHead(r io.Reader) (*Image, error) {
 		return nil, fmt.Errorf("cut short: %w", cloakroom.ErrMalformed)
 	}
 	image := &Image{format: head[0]}
-	if err := json.Unmarshal(body, image); err != nil {
+	if err := json.Unmarshal(body, image); err != nil || !image.Spending.valid() {
 		return nil, cloakroom.ErrMalformed
 	}
 	if fault := image.View.fault(); fault != "" {

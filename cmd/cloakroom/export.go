@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -23,6 +24,7 @@ import (
 type exportFlags struct {
 	out, format string
 	bom         bool
+	maxWait     time.Duration
 	query       client.Query
 }
 
@@ -52,6 +54,7 @@ a spreadsheet keeps it as text. Import removes it again.`,
 	flags.StringVar(&f.out, "out", "", "new file, created with mode 0600; standard output if not given")
 	flags.StringVar(&f.format, "format", "", "csv or ndjson; taken from the name of --out if not given")
 	flags.BoolVar(&f.bom, "bom", false, "begin CSV with a byte order mark, which Excel needs to recognise UTF-8")
+	flags.DurationVar(&f.maxWait, "max-wait", 5*time.Minute, "the longest single pause for a budget; if it needs a longer one, the export fails")
 	return a.jsonFlag(c)
 }
 
@@ -95,6 +98,12 @@ func (a *app) runExport(ctx context.Context, path string, f *exportFlags) error 
 	cfg, err := f.config(ctx, server)
 	if err != nil {
 		return err
+	}
+	cfg.MaxWait = f.maxWait
+	cfg.Waiting = func(pause time.Duration) {
+		if !a.json {
+			fmt.Fprintf(a.err, "The budget is used up: waiting %v.\n", pause)
+		}
 	}
 	var summary exporter.Summary
 	err = a.writeExport(f.out, func(out io.Writer) (err error) {

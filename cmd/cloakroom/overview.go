@@ -53,6 +53,7 @@ func overview(document []byte) ([][]string, error) {
 	}
 	rows = append(rows, s.lossRows()...)
 	rows = append(rows, s.nearlyFull()...)
+	rows = append(rows, s.budgetRows()...)
 	if public.SinglePerson {
 		rows = append(rows, singlePerson)
 	}

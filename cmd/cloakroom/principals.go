@@ -49,7 +49,6 @@ func checkPrincipalName(name string) error {
 
 func (a *app) principalsCreate() *cobra.Command {
 	var grant client.Grant
-	var budgets []string
 	var out string
 	c := &cobra.Command{
 		Use:   "create NAME --action ACTION",
@@ -85,14 +84,12 @@ A principal has at most one duty, and none together with resolve or read.`,
 	flags.StringVar(&grant.Expires, "expires", "", "when it ends: a moment such as 2030-01-31T00:00:00Z, or a time from now such as 720h (default never)")
 	flags.StringVar(&grant.TokenHash, "token-hash", "", "hash of the token, which its holder gets from principals token")
 	flags.StringVar(&out, "out", "", "file to write the token to; it must not exist yet")
-	flags.StringArrayVar(&budgets, "budget", nil, "not in this version")
+	flags.StringArrayVar(&grant.Budgets, "budget", nil, "how many distinct people it may read in a window, such as 100/1m, or none; can be repeated (default 20000/1h with access.strict)")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		grant.Name = args[0]
 		switch err := checkPrincipalName(grant.Name); {
 		case err != nil:
 			return err
-		case len(budgets) > 0:
-			return usagef("--budget is not in this version: leave it out, and the principal may resolve without a limit")
 		case len(grant.Actions) == 0:
 			return usagef("name what it may do: --action resolve, for instance")
 		case len(grant.Fields) == 0 && !grant.AllFields && slices.ContainsFunc(grant.Actions, touchesValues):
@@ -246,9 +243,9 @@ func (a *app) principalsList() *cobra.Command {
 			if a.json {
 				return printJSON(a.out, map[string][]client.Principal{"principals": list})
 			}
-			rows := [][]string{{"principal", "state", "actions", "fields", "form", "domains", "purposes", "expires"}}
+			rows := [][]string{{"principal", "state", "actions", "fields", "form", "domains", "purposes", "expires", "budgets", "used"}}
 			for i := range list {
-				rows = append(rows, append([]string{list[i].Name, list[i].State}, grantCells(&list[i].Grant)...))
+				rows = append(rows, slices.Concat([]string{list[i].Name, list[i].State}, grantCells(&list[i].Grant), []string{usedCell(list[i].Used)}))
 			}
 			return table(a.out, rows)
 		})
@@ -302,12 +299,12 @@ func (a *app) printRequests(list []client.Request) error {
 }
 
 // requestLines say what the lines of a request are.
-var requestLines = [...]string{"may", "fields", "form", "domains", "purposes", "ends", "issuers", "token"}
+var requestLines = [...]string{"may", "fields", "form", "domains", "purposes", "ends", "budgets", "issuers", "token"}
 
 // grantCells shows a grant in the cells of a table.
 func grantCells(g *client.Grant) []string {
 	return []string{strings.Join(g.Actions, ","), orAll(g.Fields, g.AllFields), g.Form, orAll(g.Domains, g.AllDomains),
-		strings.Join(g.Purposes, ","), g.Expires}
+		strings.Join(g.Purposes, ","), g.Expires, strings.Join(g.Budgets, ",")}
 }
 
 func orAll(list []string, all bool) string {

@@ -119,6 +119,8 @@ var hints = []struct {
 	{cloakroom.ErrShare, "Each custodian must give a different share of this cluster: try another one."},
 	{cloakroom.ErrSealed, "The node has no keys yet. Run `cloakroom status` against its operator listener to see whether it waits for a custodian (nodes admit) or, after all nodes have stopped, for shares (unseal)."},
 	{cloakroom.ErrDirectoryStale, "The node has been cut off from the directory's majority for too long: check that two of three nodes run and reach each other."},
+	{cloakroom.ErrBudgetExceeded, "Wait, or ask somebody with the action access for a larger budget: `cloakroom principals budget`. An export waits longer with --max-wait."},
+	{cloakroom.ErrBudgetUnavailable, "The node cannot reach the directory's majority: check that two of three nodes run and reach each other."},
 	{cloakroom.ErrStarting, "The node is starting: try again in a few seconds."},
 	{cloakroom.ErrMemoryFull, "`cloakroom status` shows which node's memory or disk is full. Make room on the disk, or give the node more memory (`memory.limit` in its file, --memory-limit of dev), or erase subjects."},
 	{context.Canceled, "Interrupted. The cluster continues what it has started. To resume an import with --key, run the same command again."},

@@ -77,6 +77,8 @@ var table = [...]Kind{
 	{cloakroom.ErrNotRandomID, 422, "not-random-id", "malformed", Data},
 	{cloakroom.ErrIdempotency, 422, "idempotency", "idempotency", Data},
 	{cloakroom.ErrRate, 429, "rate", "rate", Both},
+	{cloakroom.ErrBudgetExceeded, 429, "budget", "budget", Data},
+	{cloakroom.ErrBudgetUnavailable, 503, "budget-unavailable", "budget-unavailable", Data},
 	{cloakroom.ErrSealed, 503, "sealed", "sealed", Both},
 	{cloakroom.ErrStarting, 503, "starting", "starting", Both},
 	{cloakroom.ErrOverloaded, 503, "overloaded", "overloaded", Both},

@@ -13,6 +13,9 @@ type Grant struct {
 	Issuers    []string `json:"issuers,omitempty"`
 	AllIssuers bool     `json:"all_issuers,omitempty"`
 	Expires    string   `json:"expires,omitempty"` // RFC 3339; in a request also a duration, "720h"
+	// Budgets limit the distinct people that it reads: "100/1m", "2000/24h", or "none" alone.
+	// Without any, a grant that reads gets the cluster's default.
+	Budgets []string `json:"budgets,omitempty"`
 	// TokenHash is "sha256:" and the token's SHA-256 in hex. The future holder
 	// generates the token, and nobody else sees it.
 	TokenHash string `json:"token_hash,omitempty"`
@@ -21,7 +24,15 @@ type Grant struct {
 // Principal is a present or former principal.
 type Principal struct {
 	Grant
-	State string `json:"state"` // live, suspended, expired or revoked
+	State string      `json:"state"` // live, suspended, expired or revoked
+	Used  []BudgetUse `json:"used,omitempty"`
+}
+
+// BudgetUse is how much of one budget a principal has used.
+type BudgetUse struct {
+	Budget   string `json:"budget"`
+	People   int    `json:"people"`
+	Reserved int    `json:"reserved"` // further places that nodes hold, or that a recovery has blocked
 }
 
 // Request is a grant that waits for approval.

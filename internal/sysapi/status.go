@@ -20,7 +20,8 @@ type Status[Memory any] struct {
 	Pool     PoolStatus   `json:"pool"`
 	Audit    AuditStatus  `json:"audit"`
 	Losses   []Loss       `json:"losses,omitempty"`
-	Unwiped  []string     `json:"unwiped,omitempty"` // removed nodes whose disks may hold files
+	NoBudget []string     `json:"no_budget,omitempty"` // principals that may read any number of people
+	Unwiped  []string     `json:"unwiped,omitempty"`   // removed nodes whose disks may hold files
 	GroupsStatus
 }
 

@@ -46,6 +46,10 @@ func (d *Desk) grantFrom(view *directory.View, want *sysapi.Grant) (directory.Gr
 	if mixes := g.Parted(); mixes != "" {
 		faults = append(faults, mixes)
 	}
+	budgets, err := budgetsFrom(view, &g, want.Budgets)
+	if g.Budgets = budgets; err != nil {
+		faults = append(faults, err.Error())
+	}
 	if want.Expires != "" {
 		at, err := d.expiryFrom(want.Expires)
 		if g.Expires = at; err != nil {
@@ -144,6 +148,7 @@ func namedGrant(view *directory.View, name string, g *directory.Grant) sysapi.Gr
 	for _, number := range g.Domains {
 		out.Domains = append(out.Domains, view.Domains[number].Name)
 	}
+	out.Budgets = namedBudgets(g)
 	if g.Expires != 0 {
 		out.Expires = moment(g.Expires)
 	}

@@ -163,6 +163,7 @@ func (d *Desk) Principals(context.Context) ([]sysapi.Principal, error) {
 	list := make([]sysapi.Principal, len(view.Principals))
 	for i, p := range view.Principals {
 		list[i] = sysapi.Principal{Grant: namedGrant(view, p.Name, &p.Grant), State: principalState(p, now)}
+		list[i].Used = budgetUse(d.cluster.Budgets().Spending(), p)
 	}
 	return list, nil
 }

@@ -14,6 +14,7 @@ func (d *Desk) Sample() *metrics.Sample {
 		LedgerLimit: view.LedgerLimit(), Principals: make(map[string]int),
 	}
 	s.Entries, s.Handovers = d.cfg.Door.Verdicts()
+	s.BudgetsUsed = fullestBudgets(d.cluster.Budgets().Spending(), view)
 	for _, node := range nodesOf(view, &s.Cluster) {
 		if node.Alive {
 			s.NodesAlive++

@@ -96,6 +96,7 @@ func (d *Desk) status() status {
 		Audit:        sysapi.AuditStatus{Entries: log.Entries, Denied: log.Denied, Lost: log.Lost},
 		GroupsStatus: groups(&all),
 	}
+	s.NoBudget = withoutBudget(view, d.cfg.Now().Unix())
 	for i := range s.Shards {
 		s.Subjects += s.Shards[i].Subjects
 		s.Erased += s.Shards[i].Erased

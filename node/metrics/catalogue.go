@@ -53,6 +53,16 @@ var catalogue = []topic{
 		{counter, "cloakroom_pool_refused_total", one(func(s *Sample) uint64 { return s.Pool.Refused }),
 			"Requests that were refused because the pool was empty."},
 	}},
+	{"Budgets", []metric{
+		{counter, "cloakroom_budget_refused_total", by("principal", func(s *Sample) map[string]uint64 { return s.Budgets.Refused }),
+			"Requests that this node refused because they were over a budget."},
+		{gauge, "cloakroom_budget_used_ratio", by("principal", func(s *Sample) map[string]float64 { return s.BudgetsUsed }),
+			"The share of the principal's fullest budget that is used or reserved, in the whole cluster."},
+		{counter, "cloakroom_budget_unavailable_total", one(func(s *Sample) uint64 { return s.Budgets.Unavailable }),
+			"Requests that this node refused because it could not check a budget."},
+		{counter, "cloakroom_budget_claims_total", one(func(s *Sample) uint64 { return s.Budgets.Claims }),
+			"Writes to the directory in which this node asked for a part of a budget, or reported on one."},
+	}},
 	{"Shards", []metric{
 		{gauge, "cloakroom_shard_subjects", perShard(func(s *cluster.ShardStatus) int { return s.Subjects }),
 			"Subjects in this node's replica that are not erased."},

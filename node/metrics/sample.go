@@ -11,6 +11,7 @@ import (
 	"cloakroom/cluster"
 	"cloakroom/node/api"
 	"cloakroom/node/audit"
+	"cloakroom/node/budget"
 	"cloakroom/securemem"
 )
 
@@ -28,6 +29,9 @@ type Sample struct {
 	Losses      []cluster.Loss
 	Refounded   uint64
 	LedgerLimit int
+
+	Budgets     budget.Stats
+	BudgetsUsed map[string]float64 // by principal
 
 	NodesAlive, NodesGone int
 	Principals            map[string]int // by state

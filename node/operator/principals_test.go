@@ -48,7 +48,7 @@ func TestCallsAboutPrincipals(t *testing.T) {
 		{"custody", "POST", "/v1/sys/principals", grant, 403, "denied"},
 		{"none", "POST", "/v1/sys/principals", grant, 401, "unauthenticated"},
 		{"access", "POST", "/v1/sys/principals", `{"name":"Renderer","actions":["resolve"]}`, 400, "lower-case"},
-		{"access", "POST", "/v1/sys/principals", `{"name":"renderer","budgets":["1/1m"]}`, 400, "malformed"},
+		{"access", "POST", "/v1/sys/principals", `{"name":"renderer","quotas":["1/1m"]}`, 400, "malformed"},
 		{"access", "POST", "/v1/sys/principals/renderer/approve", `{"hash":"sha256:aa"}`, 200, "{}"},
 		{"custody", "POST", "/v1/sys/principals/renderer/approve", `{"hash":"sha256:aa"}`, 200, "{}"},
 		{"operate", "POST", "/v1/sys/principals/renderer/approve", `{"hash":"sha256:aa"}`, 403, "denied"},

@@ -48,6 +48,10 @@ func (s *Service) fetchGranted(ctx context.Context, r *read, req *api.Request, q
 	if err := s.authorizeRead(ctx, r, req, q, action); err != nil {
 		return err
 	}
+	if err := s.meter.charge(ctx, r.caller, ids...); err != nil {
+		r.entry.Asked = len(ids)
+		return s.refused(r.entry, err)
+	}
 	err := s.route(ctx, r, req, ids, action == policy.Read)
 	for try := 0; try < writeRetries && errors.Is(err, cloakroom.ErrStaleSchema); try++ {
 		if err = s.readAnew(ctx, r, req, q, action); err == nil {

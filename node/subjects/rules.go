@@ -38,6 +38,7 @@ type caller struct {
 	name       string
 	credential directory.Digest
 	grant      policy.Grant
+	budgets    []directory.Budget
 	rules      *rules
 }
 
@@ -77,7 +78,7 @@ func compile(view *directory.View) *rules {
 	}
 	for _, p := range view.Principals {
 		if p.Live() {
-			r.callers[p.Credential] = &caller{name: p.Name, credential: p.Credential, grant: grantOf(&p.Grant, numbers), rules: r}
+			r.callers[p.Credential] = &caller{name: p.Name, budgets: p.Grant.Budgets, credential: p.Credential, grant: grantOf(&p.Grant, numbers), rules: r}
 		}
 	}
 	return r

@@ -1,7 +1,7 @@
 // Package subjects is the request path: it takes every call about a subject
 // through the same gates, in the same order.
 //
-//	read.go     authorize → route → current → audit → open → reply
+//	read.go     authorize → budget → route → current → audit → open → reply
 //	write.go    current → authorize → seal → audit → propose → audit
 //	erasure.go  authorize → current → audit → propose → ledger and barrier → audit
 //
@@ -23,6 +23,7 @@ import (
 	"cloakroom/cluster"
 	"cloakroom/node/audit"
 	"cloakroom/node/audittrail"
+	"cloakroom/node/budget"
 	"cloakroom/node/events"
 	"cloakroom/node/record"
 	"cloakroom/securemem"
@@ -37,6 +38,7 @@ type Config struct {
 	Audit   *audit.Log
 	Trail   *audittrail.Trail
 	Feed    *Feed
+	Budgets *budget.Gate
 	Pool    *securemem.Pool // guarded memory for events
 	Alone   bool            // the node has no cluster port, so its answers are never old
 
@@ -57,6 +59,7 @@ type Service struct {
 	feed    *events.Feed
 	pool    *securemem.Pool
 	opaque  Opaque
+	meter   *meter
 	reads   reads
 	alone   bool
 
@@ -76,7 +79,8 @@ func New(cfg Config) (*Service, error) {
 		access:  &access{cluster: cfg.Cluster, keys: cfg.Keys, now: cfg.Now, credentials: credentials},
 		cluster: cfg.Cluster, records: cfg.Records, keys: cfg.Keys, audit: cfg.Audit, trail: cfg.Trail, feed: cfg.Feed.rings, pool: cfg.Pool,
 		opaque: Opaque{cfg.Keys}, alone: cfg.Alone,
-		log: cfg.Logger, now: cfg.Now, uptime: cfg.Uptime, random: cfg.Random,
+		meter: &meter{gate: cfg.Budgets, records: cfg.Records},
+		log:   cfg.Logger, now: cfg.Now, uptime: cfg.Uptime, random: cfg.Random,
 	}, nil
 }
 

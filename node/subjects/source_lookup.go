@@ -1,6 +1,7 @@
 package subjects
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -27,6 +28,13 @@ func (s *Service) LookUp(ctx context.Context, req *api.Request, source *api.Sour
 	var answer api.Deposited
 	if err == nil {
 		answer, err = s.lookUp(ctx, how, source, number)
+		// A look-up and a read of the same person count once. A miss counts too, or a
+		// caller over its budget could still learn who exists.
+		counted := answer.ID
+		if err != nil {
+			counted = cloakroom.Pseudonym(s.handleOf(source))
+		}
+		err = cmp.Or(s.meter.charge(ctx, c, counted), err)
 	}
 	if err != nil {
 		return api.Deposited{}, s.refusedSource(entry, err, "the action deposit or read, this issuer and this domain")

@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"time"
 
 	"cloakroom"
 	"cloakroom/client"
@@ -18,6 +19,9 @@ type Config struct {
 	Query   client.Query
 	JSON    []string // the fields of type json
 	NDJSON  bool     // instead of CSV
+
+	MaxWait time.Duration       // the longest pause for a budget
+	Waiting func(time.Duration) // is called before each such pause
 }
 
 // Summary is what an export did, in people.
@@ -31,19 +35,20 @@ type Summary struct {
 func Run(ctx context.Context, cfg Config, list *List, out io.Writer) (Summary, error) {
 	var summary Summary
 	format := newFormat(&cfg, list.keyColumn)
-	for text := format.header(); ; text = text[:0] {
-		ids, keys, err := list.page(cloakroom.MaxResolveIDs)
-		if err != nil {
-			return summary, err
-		}
-		got, err := cfg.Resolve(ctx, ids, cfg.Query)
+	paced := pacer{cfg: &cfg, size: cloakroom.MaxResolveIDs}
+	ids, keys, err := list.page(cloakroom.MaxResolveIDs)
+	last := len(ids) < cloakroom.MaxResolveIDs
+	for text := format.header(); err == nil; text = text[:0] {
+		var got *client.Resolved
+		var done int
+		got, done, err = paced.resolve(ctx, ids)
 		if err != nil {
 			return summary, err
 		}
 		if n := len(got.Unavailable); n > 0 {
 			return summary, fmt.Errorf("resolve %d people: %w", n, cloakroom.ErrUnavailable)
 		}
-		for i, id := range ids {
+		for i, id := range ids[:done] {
 			if fields, found := got.Subjects[id]; found {
 				text = format.appendPerson(text, keys[i], id, fields)
 				summary.Exported++
@@ -51,8 +56,13 @@ func Run(ctx context.Context, cfg Config, list *List, out io.Writer) (Summary, e
 				summary.Missing++
 			}
 		}
-		if _, err := out.Write(text); err != nil || len(ids) < cloakroom.MaxResolveIDs {
+		if _, err := out.Write(text); err != nil || last && done == len(ids) {
 			return summary, err
 		}
+		if ids, keys = ids[done:], keys[done:]; len(ids) == 0 {
+			ids, keys, err = list.page(cloakroom.MaxResolveIDs)
+			last = len(ids) < cloakroom.MaxResolveIDs
+		}
 	}
+	return summary, err
 }

@@ -1,0 +1,113 @@
+package directory
+
+import (
+	"maps"
+	"slices"
+)
+
+const (
+	// sliceShare is the part of a budget's free places that one node may hold.
+	sliceShare = 32
+	// minSlice keeps small budgets exact: a smaller slice saves few claims, and another
+	// node would miss its places.
+	minSlice = 8
+)
+
+// account is what one principal has used.
+type account struct {
+	windows []*window        // one for each budget, the longest last; never empty
+	slices  map[string]slice // by holder
+}
+
+// slice reserves places in every window for people whom a node has not reported yet.
+type slice struct {
+	Seq    uint64 `json:"seq"` // of the holder's latest claim; 0: there is no holder
+	People int    `json:"people"`
+	Until  int64  `json:"until_ms"`
+}
+
+func (a *account) longest() *window { return a.windows[len(a.windows)-1] }
+
+// windowOf returns the window of a budget. If the budget has changed since the last
+// claim, it returns the window that knows most about that period.
+func (a *account) windowOf(b Budget) *window {
+	for _, w := range a.windows {
+		if w.length >= b.Seconds*1000 {
+			return w
+		}
+	}
+	return a.longest()
+}
+
+// reserved counts the places that slices take in a window.
+func (a *account) reserved(w *window, now int64) (people int) {
+	for _, s := range a.slices {
+		if s.Until+w.length > now {
+			people += s.People
+		}
+	}
+	return people
+}
+
+// decide answers a request for people by a node that keeps some places. It changes nothing.
+func (a *account) decide(budgets []Budget, want Persons, keep int, now int64) Allowance {
+	answer := Allowance{Slice: MaxSlice}
+	for _, b := range budgets {
+		w := a.windowOf(b)
+		free := b.People - w.used() - a.reserved(w, now) - w.strangers(want)
+		answer.Slice = min(answer.Slice, (free+keep)/sliceShare)
+		if free >= 0 {
+			continue
+		}
+		if wait := a.wait(w, want, -free, now); wait > answer.Wait {
+			answer.Wait, answer.Over = wait, b
+		}
+	}
+	if answer.Wait > 0 || answer.Slice < minSlice {
+		answer.Slice = 0
+	}
+	return answer
+}
+
+// wait returns how long it takes until a window has the places that it lacks for want.
+func (a *account) wait(w *window, want Persons, lacking int, now int64) int64 {
+	freed := make(map[int64]int) // by time
+	for until, people := range w.counts {
+		freed[until+w.length] = people
+	}
+	for _, person := range want {
+		if until, known := w.last[person]; known {
+			freed[until+w.length]-- // the request needs this place again
+		}
+	}
+	for _, s := range a.slices {
+		end := s.Until + w.length
+		if back := s.Until + ReportEvery.Milliseconds(); s.Seq > 0 && back > now {
+			end = min(end, back) // a running node returns what it has not spent
+		}
+		if end > now {
+			freed[end] += s.People
+		}
+	}
+	for _, at := range slices.Sorted(maps.Keys(freed)) {
+		if lacking -= freed[at]; lacking <= 0 {
+			return max(at-now, 1)
+		}
+	}
+	return w.length // the request is larger than the budget
+}
+
+// expire drops what no longer counts, and returns how many people it forgot.
+func (a *account) expire(now int64) (forgotten int) {
+	for _, w := range a.windows {
+		forgotten += w.expire(now)
+	}
+	maps.DeleteFunc(a.slices, func(_ string, s slice) bool {
+		return s.Until+a.longest().length <= now || s.People == 0 && s.Until <= now
+	})
+	return forgotten
+}
+
+func (a *account) empty() bool {
+	return len(a.slices) == 0 && !slices.ContainsFunc(a.windows, func(w *window) bool { return len(w.counts) > 0 })
+}

@@ -1,0 +1,106 @@
+package directory
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"cloakroom"
+)
+
+const (
+	// MaxSlice bounds how many people a node may show before it reports them.
+	MaxSlice = 8192
+	// MaxTerm bounds how long a node may act on one claim.
+	MaxTerm = time.Minute
+	// ReportEvery is how often nodes report what they have spent, and return old slices.
+	ReportEvery = 5 * time.Second
+)
+
+// Claim charges people to the budgets of a principal, and renews a node's slice: the
+// number of further people that the node may show without asking. A claim without a
+// principal only tells the time. node/budget/DESIGN.md explains the protocol.
+type Claim struct {
+	Principal string  `json:"principal,omitempty"`
+	Holder    string  `json:"holder,omitempty"` // the life of the node
+	Seq       uint64  `json:"seq,omitempty"`    // grows with each claim of the holder, from 1
+	Spent     Persons `json:"spent,omitempty"`  // paid from the slice
+	Keep      int     `json:"keep,omitempty"`   // what the node may still spend of the slice
+	Want      Persons `json:"want,omitempty"`   // distinct; all are granted, or none
+	For       int64   `json:"for_ms,omitempty"` // how long the node will show them and use the slice
+
+	// The directory's leader adds its life and its uptime; see [StampClaim].
+	Leader string `json:"leader,omitempty"`
+	Uptime int64  `json:"uptime_ms,omitempty"`
+}
+
+// Allowance answers a [Claim]. It travels as JSON in the detail of the result.
+type Allowance struct {
+	Slice int    `json:"slice,omitempty"`   // replaces Keep, if people were wanted
+	Wait  int64  `json:"wait_ms,omitempty"` // above 0: refused, and the people may fit after this time
+	Over  Budget `json:"over,omitzero"`     // the budget that refused
+}
+
+// Allowance returns the answer to a claim.
+func (r *Result) Allowance() (a Allowance, err error) {
+	if err = r.Err(); err == nil {
+		err = json.Unmarshal([]byte(r.Detail), &a)
+	}
+	return a, err
+}
+
+func (a Allowance) result() Result {
+	text, err := json.Marshal(a)
+	if err != nil {
+		panic("directory: an allowance that can't be written: " + err.Error())
+	}
+	return Result{Detail: string(text)}
+}
+
+// StampClaim adds the leader's life and uptime to an encoded claim. It returns other
+// commands unchanged.
+func StampClaim(data []byte, life string, uptime time.Duration) ([]byte, error) {
+	if len(data) == 0 || !bytes.HasPrefix(data[1:], []byte(`{"claim":`)) {
+		return data, nil
+	}
+	var cmd Command
+	if err := Decode(data, &cmd); err != nil {
+		return nil, fmt.Errorf("stamp claim: %w", err)
+	}
+	cmd.Claim.Leader, cmd.Claim.Uptime = life, uptime.Milliseconds()
+	return cmd.Append(nil)
+}
+
+func (c *Claim) valid() bool {
+	return c.Leader != "" && c.Keep >= 0 && c.Keep <= MaxSlice && c.For >= 0 && c.For <= MaxTerm.Milliseconds() &&
+		(c.Principal == "" || c.Holder != "" && c.Seq > 0)
+}
+
+// Persons lists people by a keyed 64-bit hash of their pseudonyms. Its text form is the
+// base64 of the big-endian numbers.
+type Persons []uint64
+
+// MarshalText returns the text form.
+func (p Persons) MarshalText() ([]byte, error) {
+	raw := make([]byte, 0, 8*len(p))
+	for _, person := range p {
+		raw = binary.BigEndian.AppendUint64(raw, person)
+	}
+	return base64.StdEncoding.AppendEncode(nil, raw), nil
+}
+
+// UnmarshalText reads what MarshalText wrote.
+func (p *Persons) UnmarshalText(text []byte) error {
+	raw, err := base64.StdEncoding.AppendDecode(nil, text)
+	if err != nil || len(raw)%8 != 0 {
+		return cloakroom.ErrMalformed
+	}
+	*p = make(Persons, len(raw)/8)
+	for i := range *p {
+		(*p)[i] = binary.BigEndian.Uint64(raw[8*i:])
+	}
+	return nil
+}

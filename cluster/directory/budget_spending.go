@@ -1,0 +1,170 @@
+package directory
+
+import (
+	"maps"
+	"slices"
+	"sync"
+)
+
+// Spending is what the principals have used of their budgets. It lies outside the view,
+// so a claim raises no epoch. Its exported methods may be called from anywhere.
+type Spending struct {
+	mu         sync.RWMutex
+	clock      budgetClock
+	accounts   map[string]*account // by principal
+	remembered int                 // people in all windows
+}
+
+// budgetClock adds up the uptime of the directory's leaders, so setting a wall clock does
+// not move it. It stands still from one leader's last claim to the next leader's first.
+type budgetClock struct {
+	Now    int64  `json:"now_ms"`
+	Leader string `json:"leader"`
+	Uptime int64  `json:"uptime_ms"`
+}
+
+func (c *budgetClock) advance(leader string, uptime int64) {
+	if leader != c.Leader {
+		c.Leader, c.Uptime = leader, uptime
+	}
+	if uptime > c.Uptime {
+		c.Now, c.Uptime = c.Now+uptime-c.Uptime, uptime
+	}
+}
+
+// Spending returns what the principals have used of their budgets.
+func (m *Machine) Spending() *Spending { return &m.spending }
+
+// Idle reports whether nothing counts against any budget.
+func (s *Spending) Idle() bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return len(s.accounts) == 0
+}
+
+// Used returns how many people count against a budget, and how many more places are reserved.
+func (s *Spending) Used(principal string, b Budget) (people, reserved int) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	a := s.accounts[principal]
+	if a == nil {
+		return 0, 0
+	}
+	w := a.windowOf(b)
+	return w.used(), min(a.reserved(w, s.clock.Now), max(b.People-w.used(), 0))
+}
+
+// Predict returns what this replica would answer to a claim. It grants nothing.
+func (s *Spending) Predict(principal string, budgets []Budget, want Persons) Allowance {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if a := s.accounts[principal]; a != nil {
+		return a.decide(budgets, want, 0, s.clock.Now)
+	}
+	return Allowance{}
+}
+
+func (s *Spending) claim(v *View, c *Claim) Result {
+	if !c.valid() {
+		return invalid("malformed claim")
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.clock.advance(c.Leader, c.Uptime)
+	switch p := v.PrincipalNamed(c.Principal); {
+	case c.Principal == "":
+		s.expireAll()
+	case p == nil:
+		return notFound("no such principal")
+	case len(p.Grant.Budgets) > 0:
+		return s.charge(p, c)
+	}
+	return Allowance{}.result()
+}
+
+func (s *Spending) expireAll() {
+	for name, a := range s.accounts {
+		if s.remembered -= a.expire(s.clock.Now); a.empty() {
+			delete(s.accounts, name)
+		}
+	}
+}
+
+// charge enters what the holder has spent, and then decides on what it wants.
+func (s *Spending) charge(p *Principal, c *Claim) Result {
+	a, now := s.accountOf(p), s.clock.Now
+	held, holds := a.slices[c.Holder]
+	if c.Seq <= held.Seq {
+		return conflict("a later claim of this node came first")
+	}
+	if holds {
+		s.add(a, c.Spent, held.Until)
+	}
+	s.remembered -= a.expire(now)
+	held.Seq, held.People = c.Seq, c.Keep
+	a.slices[c.Holder] = held
+	if len(c.Want) == 0 {
+		return Allowance{}.result()
+	}
+	answer := a.decide(p.Grant.Budgets, c.Want, c.Keep, now)
+	if answer.Wait == 0 {
+		held.People, held.Until = max(c.Keep, answer.Slice), max(held.Until, now+c.For)
+		a.slices[c.Holder] = held
+		s.add(a, c.Want, held.Until)
+	}
+	return answer.result()
+}
+
+func (s *Spending) add(a *account, people Persons, until int64) {
+	for _, w := range a.windows {
+		s.remembered += w.add(people, until, maxRemembered-s.remembered)
+	}
+}
+
+// accountOf returns an account with a window for each of p's budgets. A new window begins
+// with the people of an old one, so changing a budget does not reset it.
+func (s *Spending) accountOf(p *Principal) *account {
+	old := s.accounts[p.Name]
+	if old != nil && slices.EqualFunc(old.windows, p.Grant.Budgets, func(w *window, b Budget) bool { return w.length == b.Seconds*1000 }) {
+		return old
+	}
+	a := &account{slices: map[string]slice{}}
+	if old != nil {
+		a.slices = old.slices
+		for _, w := range old.windows {
+			s.remembered -= len(w.last)
+		}
+	}
+	for _, b := range p.Grant.Budgets {
+		w := newWindow(b.Seconds * 1000)
+		if old != nil {
+			from := old.windowOf(b)
+			if w.counts = maps.Clone(from.counts); s.remembered+len(from.last) <= maxRemembered {
+				w.last, w.peak = maps.Clone(from.last), from.peak
+			}
+		}
+		s.remembered += len(w.last)
+		a.windows = append(a.windows, w)
+	}
+	if s.accounts == nil {
+		s.accounts = make(map[string]*account)
+	}
+	s.accounts[p.Name] = a
+	return a
+}
+
+// lostClaims holds the slice that stands for the claims which a recovery may have lost.
+const lostClaims = "recovery"
+
+// exhaust counts every chosen budget as spent for one window. A default budget keeps the
+// count of the surviving copy: a limit that nobody chose must not prolong an outage.
+func (s *Spending) exhaust(v *View) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.clock.Leader = "" // the time before the recovery does not shorten that window
+	for _, p := range v.Principals {
+		if budgets := p.Grant.Budgets; !p.Revoked && len(budgets) > 0 && !budgets[0].Default {
+			s.accountOf(p).slices[lostClaims] = slice{People: MaxBudgetPeople, Until: s.clock.Now}
+		}
+	}
+}

@@ -1,0 +1,47 @@
+package cluster
+
+import (
+	"context"
+
+	"cloakroom/cluster/directory"
+)
+
+// Budgets is this node's way to the budgets that the directory keeps.
+type Budgets struct{ registrar *registrar }
+
+// Budgets returns the way to the budgets.
+func (rg *registrar) Budgets() Budgets { return Budgets{rg} }
+
+// Claim has the directory decide on a claim of this node.
+func (b Budgets) Claim(ctx context.Context, claim directory.Claim) (directory.Allowance, error) {
+	claim.Holder = b.registrar.life
+	result, err := b.registrar.change(ctx, &directory.Command{Claim: &claim})
+	if err != nil {
+		return directory.Allowance{}, err
+	}
+	return result.Allowance()
+}
+
+// Spending returns what was used, as far as this node's replica knows.
+func (b Budgets) Spending() *directory.Spending {
+	if m := b.registrar.dir.member.Load(); m != nil {
+		return m.ledger.Spending()
+	}
+	return new(directory.Spending)
+}
+
+// Leads reports whether this node leads the directory.
+func (b Budgets) Leads() bool {
+	m, _ := b.registrar.dir.lead()
+	return m != nil
+}
+
+// stampAndSeal seals a command for the directory's log. A claim first gets this leader's
+// uptime, by which budgets measure their windows.
+func (gs *groups) stampAndSeal(dst, data []byte) ([]byte, error) {
+	data, err := directory.StampClaim(data, gs.life, gs.uptime())
+	if err != nil {
+		return nil, err
+	}
+	return gs.sealDirectory(dst, data)
+}

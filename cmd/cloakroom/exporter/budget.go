@@ -1,0 +1,46 @@
+package exporter
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/internal/wait"
+)
+
+// pacer fits requests to the caller's budget, whose size it does not know.
+type pacer struct {
+	cfg    *Config
+	size   int // of the next request
+	fitted int // the largest size that was answered
+}
+
+// resolve resolves the first n of ids. Over a budget it halves the request, because one
+// that is larger than the budget never fits. It waits when not even one person does.
+func (p *pacer) resolve(ctx context.Context, ids []cloakroom.Pseudonym) (got *client.Resolved, n int, err error) {
+	for {
+		n = min(p.size, len(ids))
+		if got, err = p.cfg.Resolve(ctx, ids[:n], p.cfg.Query); err == nil {
+			p.fitted = max(p.fitted, n)
+		}
+		var refusal *client.Problem
+		switch {
+		case !errors.Is(err, cloakroom.ErrBudgetExceeded) || !errors.As(err, &refusal):
+			return got, n, err
+		case n > 1:
+			p.size = n / 2
+			continue
+		}
+		pause := max(refusal.RetryAfter, time.Second)
+		if pause > p.cfg.MaxWait {
+			return nil, 0, err
+		}
+		p.cfg.Waiting(pause)
+		if err := wait.For(ctx, pause); err != nil {
+			return nil, 0, err
+		}
+		p.size = min(max(2*p.fitted, 100), cloakroom.MaxResolveIDs)
+	}
+}

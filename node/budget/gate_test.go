@@ -1,0 +1,202 @@
+package budget
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"cloakroom"
+)
+
+func inWorld(t *testing.T, budget string, test func(*testing.T, *world)) {
+	synctest.Test(t, func(t *testing.T) { test(t, newWorld(t, 1, budget)) })
+}
+
+func (w *world) want(want error, node, first, count int) *Exceeded {
+	w.t.Helper()
+	err := w.read(node, first, count)
+	if !errors.Is(err, want) {
+		w.t.Fatalf("%d people from %d: got %v, want %v", count, first, err, want)
+	}
+	over, _ := errors.AsType[*Exceeded](err)
+	return over
+}
+
+// RUNS=100 tries more seeds.
+func TestNoPeriodShowsMorePeopleThanItsBudget(t *testing.T) {
+	runs, _ := strconv.Atoi(os.Getenv("RUNS"))
+	for seed := range uint64(cmp.Or(runs, 4)) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				race(t, newWorld(t, seed, [][]string{{"100/1m", "250/3m"}, {"1000/30s", "3000/2m"}}[seed%2]...))
+			})
+		})
+	}
+}
+
+// race has six callers read old and new people at random nodes, while nodes die. After
+// each answer it counts the people of the period that ends there.
+func race(t *testing.T, w *world) {
+	w.locked(func() { w.lossy = true })
+	shown, most := map[int]time.Time{}, make([]int, len(w.budgets))
+	note := func(first, count int) {
+		now := time.Now()
+		for i := range count {
+			shown[first+i] = now
+		}
+		for i, b := range w.budgets {
+			people, from := 0, now.Add(-b.Window())
+			for _, at := range shown {
+				if !at.Before(from) {
+					people++
+				}
+			}
+			most[i] = max(most[i], people)
+		}
+	}
+	var callers sync.WaitGroup
+	end, size := time.Now().Add(5*time.Minute), w.budgets[0].People
+	for range 6 {
+		callers.Go(func() {
+			for first, count := 0, 1; time.Now().Before(end); w.pass(time.Duration(w.draw(3)) * 500 * time.Millisecond) {
+				if w.draw(3) > 0 {
+					first, count = w.draw(6*size), 1+w.draw(size/30)
+				}
+				if w.read(w.draw(3), first, count) == nil {
+					w.locked(func() { note(first, count) })
+				}
+			}
+		})
+	}
+	for time.Now().Before(end) {
+		w.pass(time.Duration(w.draw(60_000)) * time.Millisecond)
+		w.restart(w.draw(3))
+	}
+	callers.Wait()
+	for i, b := range w.budgets {
+		if t.Logf("%v: at most %d", b, most[i]); most[i] > b.People || most[i] < b.People/2 {
+			t.Errorf("want at most the budget, and at least half of it")
+		}
+	}
+}
+
+func TestACallerBehindALoadBalancerGetsItsBudget(t *testing.T) {
+	for _, budget := range []string{"100/1m", "2000/24h", "20000/1h"} {
+		inWorld(t, budget, func(t *testing.T, w *world) {
+			all, got := w.budgets[0].People, 0
+			// Every node shows each page.
+			for w.read(0, got, 10) == nil && w.read(1, got, 10) == nil && w.read(2, got, 10) == nil {
+				got += 10
+			}
+			if t.Logf("%s: %d people, %d claims of one node", budget, got, w.nodes[0].gate.claims.Load()); got != all {
+				t.Errorf("want all")
+			}
+		})
+	}
+}
+
+func TestTheSamePeopleFitForEver(t *testing.T) {
+	inWorld(t, "100/1m", func(t *testing.T, w *world) {
+		for i := range 300 {
+			w.want(nil, i, 0, 100)
+			if w.pass(time.Second); i%100 == 0 {
+				w.restart(i % 3)
+			}
+		}
+		w.want(cloakroom.ErrBudgetExceeded, 0, 100, 1)
+	})
+}
+
+func TestACallerThatObeysRetryAfterKeepsNearItsRate(t *testing.T) {
+	inWorld(t, "100/1m", func(t *testing.T, w *world) {
+		got := 0
+		for end := time.Now().Add(time.Hour); time.Now().Before(end); got += 10 {
+			if over, refused := errors.AsType[*Exceeded](w.read(got, got, 10)); refused {
+				w.pass(over.RetryAfter())
+				w.want(nil, got+1, got, 10)
+			}
+		}
+		if t.Logf("%d of 6000 people in an hour", got); got < 5700 {
+			t.Error("want 95 %")
+		}
+	})
+}
+
+func TestIdleNodesReturnTheirSlicesAndAllIsForgotten(t *testing.T) {
+	inWorld(t, "1000/1h", func(t *testing.T, w *world) {
+		for node := range 3 {
+			w.want(nil, node, 0, 1)
+		}
+		over := w.want(cloakroom.ErrBudgetExceeded, 0, 0, 1000)
+		if over.Wait > 65*time.Second {
+			t.Errorf("got a wait of %v for slices that end in a minute", over.Wait)
+		}
+		w.pass(over.Wait)
+		w.want(nil, 0, 0, 1000)
+		if w.pass(63 * time.Minute); !w.Spending().Idle() || w.nodes[0].gate.paid.Load() != 0 {
+			t.Error("people are remembered after the window")
+		}
+	})
+}
+
+func TestWithoutAQuorumANodeSpendsWhatItHolds(t *testing.T) {
+	inWorld(t, "3300/1h", func(t *testing.T, w *world) {
+		w.want(nil, 0, 0, 100) // and a slice of 3200 / 32
+		w.locked(func() { w.noQuorum = true })
+		w.want(cloakroom.ErrBudgetUnavailable, 0, 100, 101)
+		w.want(nil, 0, 100, 100)
+		w.want(cloakroom.ErrBudgetUnavailable, 0, 200, 1)
+		w.want(nil, 0, 0, 200)
+		w.pass(time.Minute)
+		w.want(cloakroom.ErrBudgetUnavailable, 0, 0, 1)
+		w.locked(func() { w.noQuorum = false })
+		w.want(nil, 0, 0, 1)
+		if used, _ := w.Spending().Used("desk", w.budgets[0]); used != 200 {
+			t.Errorf("got %d people used, want 200", used)
+		}
+	})
+}
+
+func TestTheSliceOfADeadNodeStaysSpent(t *testing.T) {
+	inWorld(t, "3300/1h", func(t *testing.T, w *world) {
+		w.want(nil, 0, 0, 100)
+		w.want(nil, 0, 100, 100) // never reported
+		w.restart(0)
+		w.pass(59 * time.Minute)
+		w.want(cloakroom.ErrBudgetExceeded, 0, 200, 3101)
+		w.want(nil, 0, 200, 3100)
+	})
+}
+
+func TestRefusalsCostNothingAndRarelyWrite(t *testing.T) {
+	inWorld(t, "100/1m", func(t *testing.T, w *world) {
+		if !w.want(cloakroom.ErrBudgetExceeded, 0, 0, 101).Oversized {
+			t.Error("a request that can never fit is not told so")
+		}
+		w.want(nil, 0, 0, 99)
+		for i := range 100 {
+			w.want(cloakroom.ErrBudgetExceeded, 0, 100+i, 2)
+		}
+		w.want(nil, 0, 999, 1)
+		if got := w.nodes[0].gate.Stats(w.walk.View().Principals); got.Claims != 3 || got.Refused["desk"] != 101 {
+			t.Errorf("got %+v, want 3 claims and 101 refusals", got)
+		}
+	})
+}
+
+func TestAChangedBudgetKeepsWhatWasUsed(t *testing.T) {
+	inWorld(t, "10000/1h", func(t *testing.T, w *world) {
+		w.want(nil, 0, 0, 90)
+		w.grant("100/1m", "150/24h")
+		w.want(cloakroom.ErrBudgetExceeded, 0, 90, 11) // the old slice would have covered them
+		w.pass(2 * time.Hour)
+		w.want(cloakroom.ErrBudgetExceeded, 1, 90, 61)
+		w.want(nil, 1, 90, 60)
+	})
+}

@@ -1,0 +1,155 @@
+package budget
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"testing"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/directory/directorytest"
+	"cloakroom/internal/wait"
+)
+
+// world is three gates and the directory's real state machine, inside a synctest bubble.
+// A lock stands in for Raft.
+type world struct {
+	t       *testing.T
+	budgets []directory.Budget
+
+	mu       sync.Mutex
+	walk     *directorytest.Walk
+	nodes    [3]*life
+	leader   *life
+	random   *rand.Rand
+	lossy    bool              // claims and answers are delayed, lost and repeated
+	strays   []directory.Claim // may still arrive
+	noQuorum bool
+}
+
+// life is one run of a node.
+type life struct {
+	*world
+	name   string
+	booted time.Time
+	gate   *Gate
+	kill   context.CancelFunc
+}
+
+func newWorld(t *testing.T, seed uint64, budgets ...string) *world {
+	w := &world{t: t, random: rand.New(rand.NewPCG(seed, 0))}
+	w.walk = directorytest.New(1, 1, w.random.IntN)
+	w.walk.Apply(&directory.Command{RaiseLevel: &directory.RaiseLevel{Level: 1, Lives: w.walk.View().LivesSeated()}})
+	w.grant(budgets...)
+	for i := range w.nodes {
+		w.restart(i)
+	}
+	return w
+}
+
+func (w *world) grant(budgets ...string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	var err error
+	if w.budgets, err = directory.ParseBudgets(budgets); err != nil {
+		w.t.Fatal(err)
+	}
+	result := w.walk.Apply(&directory.Command{PutPrincipal: &directory.Principal{Name: "desk", Credential: directory.Digest{77},
+		Grant: directory.Grant{Actions: []directory.Action{directory.Resolve}, Form: directory.FormPlain, Budgets: w.budgets}}})
+	if err := result.Err(); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+// restart kills a node. Its next life has another uptime, and leads from a snapshot.
+func (w *world) restart(i int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if old := w.nodes[i]; old != nil {
+		old.kill()
+		var image bytes.Buffer
+		if _, err := w.walk.Machine.Snapshot().WriteTo(&image); err != nil {
+			w.t.Error(err)
+		}
+		if err := w.walk.Machine.Restore(&image); err != nil {
+			w.t.Error(err)
+		}
+	}
+	ctx, kill := context.WithCancel(w.t.Context())
+	l := &life{world: w, name: fmt.Sprint(w.random.Uint64()), kill: kill, booted: time.Now().Add(-time.Duration(w.random.IntN(1000)) * time.Hour)}
+	l.gate = New(l, func() time.Duration { return time.Since(l.booted) })
+	w.nodes[i], w.leader = l, l
+	go l.gate.Run(ctx) // ends with the life or the test
+}
+
+func (w *world) locked(do func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	do()
+}
+
+func (w *world) draw(n int) (drawn int) {
+	w.locked(func() { drawn = w.random.IntN(n) })
+	return drawn
+}
+
+func (w *world) pass(d time.Duration) { _ = wait.For(w.t.Context(), d) }
+
+// read charges count people, numbered from first, at a node.
+func (w *world) read(node, first, count int) error {
+	people := make(directory.Persons, count)
+	for i := range people {
+		people[i] = uint64(first + i)
+	}
+	var gate *Gate
+	w.locked(func() { gate = w.nodes[node%len(w.nodes)].gate })
+	ctx, cancel := context.WithTimeout(w.t.Context(), 5*time.Second)
+	defer cancel()
+	return gate.Charge(ctx, "desk", w.budgets, people)
+}
+
+func (w *world) Spending() *directory.Spending { return w.walk.Machine.Spending() }
+
+func (l *life) Leads() (leads bool) {
+	l.locked(func() { leads = l.leader == l })
+	return leads
+}
+
+func (l *life) Claim(_ context.Context, claim directory.Claim) (directory.Allowance, error) {
+	l.travel()
+	defer l.travel()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	claim.Holder = l.name
+	switch fault := l.random.IntN(12); {
+	case l.noQuorum:
+	case !l.lossy || fault > 2:
+		return l.commit(claim).Allowance()
+	case fault == 0:
+		l.commit(claim)
+	case fault == 1:
+		l.strays = append(l.strays, claim)
+	case len(l.strays) > 0:
+		l.commit(l.strays[l.random.IntN(len(l.strays))])
+	}
+	return directory.Allowance{}, cloakroom.ErrOutcomeUnknown
+}
+
+func (w *world) travel() {
+	var delay time.Duration
+	w.locked(func() {
+		if w.lossy && w.random.IntN(3) == 0 {
+			delay = time.Millisecond << w.random.IntN(12)
+		}
+	})
+	w.pass(delay)
+}
+
+func (w *world) commit(claim directory.Claim) *directory.Result {
+	claim.Leader, claim.Uptime = w.leader.name, time.Since(w.leader.booted).Milliseconds()
+	return new(w.walk.Apply(&directory.Command{Claim: &claim}))
+}

@@ -1,0 +1,171 @@
+package node_test
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/node"
+	"cloakroom/node/api"
+)
+
+var asReception = []string{"Authorization", "Bearer token-reception"}
+
+// reception adds a reader with a budget for each hour.
+func reception(people int) func(*node.Config) {
+	return func(cfg *node.Config) {
+		cfg.Principals = append(cfg.Principals, node.Principal{Name: "reception", Token: []byte("token-reception"), Grant: directory.Grant{
+			Actions: []directory.Action{directory.Resolve, directory.Read}, Form: directory.FormPlain,
+			AllFields: true, AllDomains: true, AllIssuers: true, Budgets: []directory.Budget{{People: people, Seconds: 3600}}}})
+	}
+}
+
+func TestEveryKindOfReadCountsAgainstABudget(t *testing.T) {
+	t.Parallel()
+	var shift atomic.Int64
+	h := open(t, func(cfg *node.Config) {
+		reception(4)(cfg)
+		cfg.Now = func() time.Time { return time.Now().Add(time.Duration(shift.Load())) }
+	})
+	resolve := func(ids ...string) answer {
+		list, _ := json.Marshal(ids)
+		return h.call("POST", "/v1/resolve", `{"ids":`+string(list)+`,"fields":["display_name"]}`, asReception...)
+	}
+	lookUp := func(who string) answer { return h.call("POST", bySource+"/lookup", named(issuer, who), asReception...) }
+	first, second, third := h.post("", 201, source("s1", "", "Ada")), h.deposit(ada), h.post("", 201, source("s3", "", "Grace"))
+
+	lookUp("s1").want(t, 200, "")
+	lookUp("nobody").want(t, 404, "not-found")
+	h.call("GET", "/v1/subjects/"+second.ID, "", asReception...).want(t, 200, "")
+	resolve(first.ID, second.ID, first.ID, newID()).want(t, 200, "")
+
+	for _, wrong := range []time.Duration{0, -48 * time.Hour, 48 * time.Hour} {
+		shift.Store(int64(wrong))
+		refused := resolve(first.ID, third.ID).want(t, 429, "budget")
+		if wait, _ := strconv.Atoi(refused.header.Get("Retry-After")); wait < 1800 || wait > 3720 || !strings.Contains(refused.body, "4/1h") {
+			t.Errorf("clock wrong by %v: got Retry-After %d and %s", wrong, wait, refused.body)
+		}
+		resolve(first.ID, second.ID).want(t, 200, "")
+	}
+	h.call("GET", "/v1/subjects/"+third.ID, "", asReception...).want(t, 429, "budget")
+	lookUp("s3").want(t, 429, "budget")
+	lookUp("nobody else").want(t, 429, "budget")
+
+	if !strings.Contains(h.node.AuditLines(), `"outcome":"budget"`) {
+		t.Error("the audit log has no refusal")
+	}
+	page := h.call("GET", "/metrics", "").want(t, 200, "").body
+	for _, line := range []string{`cloakroom_budget_refused_total{principal="reception"} 6`, `cloakroom_budget_used_ratio{principal="reception"} 1`} {
+		if !strings.Contains(page, line) {
+			t.Errorf("the metrics lack %s", line)
+		}
+	}
+	if status, _ := h.node.Desk().Status(); !strings.Contains(string(status), `"no_budget":["dev"`) || strings.Contains(string(status), "reception") {
+		t.Error("status does not name just the readers without a budget")
+	}
+}
+
+// RUNS=100 repeats it. Package budget tests windows that pass, on a fake clock.
+func TestABudgetHoldsOverThreeNodesWhoseLeaderDies(t *testing.T) {
+	long(t)
+	t.Parallel()
+	runs, _ := strconv.Atoi(os.Getenv("RUNS"))
+	for run := range cmp.Or(runs, 1) {
+		t.Run(fmt.Sprint(run), func(t *testing.T) {
+			t.Parallel()
+			drainBudget(t, []int{2000, 100}[run%2])
+		})
+	}
+}
+
+func drainBudget(t *testing.T, budget int) {
+	nodes := openMany(t, 3, func(cfg *node.Config) { reception(budget)(cfg); cfg.Shards = 1 })
+	leader := -1
+	await(t, "the directory has a leader", func() bool {
+		leader = slices.IndexFunc(nodes, func(h *house) bool { return h.node.LeadsDirectory() })
+		return leader >= 0
+	})
+	var shown atomic.Int64
+	var dead atomic.Bool
+	var callers sync.WaitGroup
+	for i := range 6 {
+		callers.Go(func() { // ends with the budget, or with its node
+			for status := 0; status != 429 && shown.Load() <= int64(budget) && !(i%3 == leader && dead.Load()); {
+				status = resolveTwoStrangers(nodes[i%3].url)
+				if status == 200 && shown.Add(2) == int64(budget/2) {
+					dead.Store(true)
+					nodes[leader].node.Kill()
+				}
+			}
+		})
+	}
+	callers.Wait()
+	if t.Logf("%d of %d people", shown.Load(), budget); shown.Load() > int64(budget) || !dead.Load() {
+		t.Error("want at most the budget, and at least half of it")
+	}
+}
+
+// resolveTwoStrangers returns the status of the answer, or 0 without one.
+func resolveTwoStrangers(url string) int {
+	req, _ := http.NewRequest("POST", url+"/v1/resolve", strings.NewReader(fmt.Sprintf(`{"ids":[%q,%q],"fields":["display_name"]}`, newID(), newID())))
+	req.Header.Set(asReception[0], asReception[1])
+	req.Header.Set("Content-Type", "application/json")
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return 0
+	}
+	defer resp.Body.Close()
+	_, _ = io.Copy(io.Discard, resp.Body) // keeps the connection
+	return resp.StatusCode
+}
+
+// BenchmarkBudget100 resolves pages of 100 out of 10,000 people, with and without the
+// default budget. The two take turns, so a busy machine slows both alike.
+func BenchmarkBudget100(b *testing.B) {
+	n, ctx := openBench(b), b.Context()
+	var cfg node.Config
+	reception(20_000)(&cfg)
+	if err := n.Declare(ctx, nil, cfg.Principals); err != nil {
+		b.Fatal(err)
+	}
+	limited, err := n.Front().Authenticate([]byte("token-reception"))
+	if err != nil {
+		b.Fatal(err)
+	}
+	ids := make([]cloakroom.Pseudonym, 10_000)
+	for i := range ids {
+		ids[i] = n.upsert(b, i, "default")
+	}
+	var took [2][]time.Duration
+	for page := 0; b.Loop(); page++ {
+		for i, caller := range []api.Caller{n.caller, limited} {
+			q := &api.Query{Asked: 100, Fields: [][]byte{[]byte("display_name")}, IDs: ids[(page+50*i)%100*100:][:100]}
+			reply, err := api.NewResolveReply(ctx, n.Pool(), q)
+			if err != nil {
+				b.Fatal(err)
+			}
+			begun := time.Now()
+			if err := n.Front().Resolve(ctx, &api.Request{Caller: caller}, q, reply); err != nil {
+				b.Fatal(err)
+			}
+			took[i] = append(took[i], time.Since(begun))
+			reply.Release()
+		}
+	}
+	for i, unit := range []string{"median-ns/without", "median-ns/with"} {
+		slices.Sort(took[i])
+		b.ReportMetric(float64(took[i][len(took[i])/2]), unit)
+	}
+}
