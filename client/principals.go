@@ -13,9 +13,6 @@ type Grant = sysapi.Grant
 // Principal is a present or former principal.
 type Principal = sysapi.Principal
 
-// BudgetUse is how much of one budget a principal has used.
-type BudgetUse = sysapi.BudgetUse
-
 // Request is a grant that waits for approval.
 type Request = sysapi.Request
 

@@ -378,6 +378,32 @@ paths:
           content:
             application/json: { schema: { $ref: "#/components/schemas/Empty" } }
         default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/principals/{name}/budgets:
+    post:
+      operationId: setBudgets
+      tags: [principals]
+      summary: "Change how many people a principal may read"
+      description: |
+        Needs the action `access` and level 1. A change that lets the principal read more needs a second
+        person's approval. The call returns when the change applies on every node.
+      parameters:
+        - { $ref: "#/components/parameters/Name" }
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                budgets: { type: array, maxItems: 4, items: { type: string }, description: "Replace all budgets: such as 100/1m, or the word none alone." }
+                unblock: { type: boolean, description: "Ends the block after a recovery." }
+      responses:
+        "200":
+          description: "Done."
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Empty" } }
+        default: { $ref: "#/components/responses/Problem" }
   /v1/sys/principals/{name}/suspend:
     post:
       operationId: suspendPrincipal

@@ -18,7 +18,7 @@ import (
 // metrics take no token. Close ends it.
 func (n *Node) ServeOperators(listener net.Listener) error {
 	cfg := operator.Config{
-		Keys: n.door, Entry: n.door, Approvals: n.desk,
+		Keys: n.door, Entry: n.door, Approvals: n.desk, Budgets: n.desk,
 		Gate: n.desk, Health: n.desk, Members: n.desk, Rights: n.desk, Roll: n.desk, Domains: n.desk,
 		Trail: n.desk, Settings: n.desk, Recovery: n.desk,
 		Listener: listener, Logger: n.cfg.Logger,

@@ -100,7 +100,7 @@ func (g *Grant) ReadsValues() bool { return g.has(Resolve) || g.has(Read) }
 
 // aboutBudgets reports whether a command needs a cluster that knows budgets.
 func (c *Command) aboutBudgets() bool {
-	return c.Claim != nil ||
+	return c.Claim != nil || c.SetBudgets != nil ||
 		c.PutPrincipal != nil && len(c.PutPrincipal.Grant.Budgets) > 0 ||
 		c.RequestPrincipal != nil && len(c.RequestPrincipal.Grant.Budgets) > 0
 }

@@ -42,6 +42,8 @@ func change(next *View, cmd *Command) Result {
 		return putDomain(next, cmd.PutDomain.Name)
 	case cmd.SetSettings != nil:
 		return setSettings(next, *cmd.SetSettings)
+	case cmd.SetBudgets != nil:
+		return setBudgets(next, cmd.SetBudgets)
 	case cmd.SetSlots != nil:
 		return setSlots(next, cmd.SetSlots)
 	case cmd.SetKeyring != nil:

@@ -92,6 +92,9 @@ func (m *Machine) Apply(index uint64, data []byte) Result {
 	if result.Code != Done {
 		return result.in(old)
 	}
+	if cmd.SetBudgets != nil {
+		m.spending.follow(&next, cmd.SetBudgets)
+	}
 	m.show(&next)
 	return result.in(&next)
 }

@@ -1,11 +1,55 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
+	"github.com/spf13/cobra"
+
+	"cloakroom"
 	"cloakroom/client"
 )
+
+func (a *app) principalsBudget() *cobra.Command {
+	var change client.BudgetChange
+	c := &cobra.Command{
+		Use:   "budget NAME BUDGET...",
+		Short: "Change how many people a principal may read",
+		Long: `Budget replaces all budgets of a principal. Each limits the distinct people that it
+reads in any period of that length, in the whole cluster:
+
+  cloakroom principals budget reception 100/1m 2000/24h
+  cloakroom principals budget nightly-export none
+
+You need the action access. A change that lets the principal read more also needs
+a second person's approval. Principals list shows the budgets and what was used.`,
+	}
+	c.Flags().BoolVar(&change.Unblock, "unblock", false, "let it read again after a recovery has counted its budgets as used up")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if len(args) == 0 || len(args) == 1 && !change.Unblock {
+			return usagef("want the name of a principal and its budgets, such as 100/1m, or none")
+		}
+		if err := checkPrincipalName(args[0]); err != nil {
+			return err
+		}
+		if !c.Flags().Changed("timeout") {
+			a.timeout = everywhere
+		}
+		change.Budgets = args[1:]
+		return a.withOperator(c.Context(), func(server *client.Client) error {
+			err := server.SetBudgets(c.Context(), args[0], change)
+			if errors.Is(err, cloakroom.ErrSchema) {
+				return usage(err)
+			}
+			if err == nil {
+				_, err = fmt.Fprintf(a.out, "The change to the budgets of %s is in force.\n", args[0])
+			}
+			return err
+		})
+	}
+	return c
+}
 
 // usedCell shows how many people count against each budget of a principal.
 func usedCell(used []client.BudgetUse) string {

@@ -27,7 +27,7 @@ may do. You need the action "access" to request a principal. A grant that gives
 values, keys or rights takes effect after a second person with that action approves
 it. In a single-person cluster every grant takes effect immediately.`,
 	}
-	return atOperator(group(c, a.principalsToken(), a.principalsCreate(), a.principalsApprove(), a.principalsList(), a.principalsRequests(),
+	return atOperator(group(c, a.principalsToken(), a.principalsCreate(), a.principalsApprove(), a.principalsList(), a.principalsBudget(), a.principalsRequests(),
 		a.principalsEnd("suspend", "suspended", "Block a principal until it is resumed",
 			`Suspend blocks a principal. Its token is refused like an unknown one until
 the principal is resumed.`, (*client.Client).SuspendPrincipal),
@@ -84,7 +84,7 @@ A principal has at most one duty, and none together with resolve or read.`,
 	flags.StringVar(&grant.Expires, "expires", "", "when it ends: a moment such as 2030-01-31T00:00:00Z, or a time from now such as 720h (default never)")
 	flags.StringVar(&grant.TokenHash, "token-hash", "", "hash of the token, which its holder gets from principals token")
 	flags.StringVar(&out, "out", "", "file to write the token to; it must not exist yet")
-	flags.StringArrayVar(&grant.Budgets, "budget", nil, "how many distinct people it may read in a window, such as 100/1m, or none; can be repeated (default 20000/1h with access.strict)")
+	flags.StringArrayVar(&grant.Budgets, "budget", nil, "how many distinct people it may read in a window, such as 100/1m, or none; can be repeated; with access.strict, 20000/1h if not given")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		grant.Name = args[0]
 		switch err := checkPrincipalName(grant.Name); {

@@ -28,6 +28,12 @@ type Principal struct {
 	Used  []BudgetUse `json:"used,omitempty"`
 }
 
+// BudgetChange is the body of POST /v1/sys/principals/{name}/budgets.
+type BudgetChange struct {
+	Budgets []string `json:"budgets,omitempty"` // replace all; without any, they stay
+	Unblock bool     `json:"unblock,omitempty"` // ends the block after a recovery
+}
+
 // BudgetUse is how much of one budget a principal has used.
 type BudgetUse struct {
 	Budget   string `json:"budget"`

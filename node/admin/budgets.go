@@ -1,11 +1,62 @@
 package admin
 
 import (
+	"cmp"
+	"context"
 	"errors"
+	"fmt"
+	"strings"
 
+	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
+	"cloakroom/node/approval"
 )
+
+const budgetsNeedLevel = "budgets need level 1, and the cluster is at level 0: update all nodes, then run 'cloakroom settings set level 1'"
+
+// SetBudgets changes the budgets of a principal, and waits until that holds on every node.
+func (d *Desk) SetBudgets(ctx context.Context, caller, name string, change sysapi.BudgetChange) error {
+	if err := d.cfg.Stage.Unsealed(); err != nil {
+		return err
+	}
+	view := d.cluster.Directory()
+	p := view.PrincipalNamed(name)
+	budgets, err := directory.ParseBudgets(change.Budgets)
+	switch {
+	case err != nil:
+		return cloakroom.Because(cloakroom.ErrSchema, err.Error())
+	case view.Settings.Level == 0:
+		return cloakroom.Because(cloakroom.ErrState, budgetsNeedLevel)
+	case p == nil:
+		return cloakroom.ErrNoPrincipal
+	case len(change.Budgets) == 0:
+		budgets = p.Grant.Budgets
+	}
+	cmd := &directory.SetBudgets{Name: name, Budgets: budgets, Unblock: change.Unblock, By: caller}
+	if old := p.Grant.Budgets; cmd.Loosens(old) && !p.Revoked {
+		action := approval.Action{Kind: directory.KindBudget, By: caller, Content: cmd.Content(old), Description: describeBudgets(cmd, old)}
+		if err := approval.Require(ctx, d.cluster, d.cfg.Now(), action); err != nil {
+			return err
+		}
+	}
+	return d.takeAway(ctx, &directory.Command{SetBudgets: cmd})
+}
+
+// describeBudgets tells the approver what changes.
+func describeBudgets(cmd *directory.SetBudgets, old []directory.Budget) string {
+	words := func(budgets []directory.Budget) string {
+		return cmp.Or(strings.Join(namedBudgets(&directory.Grant{Budgets: budgets}), ", "), directory.NoBudget)
+	}
+	var lines []string
+	if from, to := words(old), words(cmd.Budgets); from != to {
+		lines = append(lines, fmt.Sprintf("Change the budgets of %s from %s to %s.", cmd.Name, from, to))
+	}
+	if cmd.Unblock {
+		lines = append(lines, fmt.Sprintf("Let %s read again, although a recovery may have lost the count of its reads.", cmd.Name))
+	}
+	return strings.Join(lines, "\n")
+}
 
 // budgetsFrom reads the budgets that were asked for a grant, or chooses the default.
 func budgetsFrom(view *directory.View, g *directory.Grant, texts []string) ([]directory.Budget, error) {
@@ -14,7 +65,7 @@ func budgetsFrom(view *directory.View, g *directory.Grant, texts []string) ([]di
 	}
 	budgets, err := directory.ParseBudgets(texts)
 	if len(budgets) > 0 && view.Settings.Level == 0 {
-		return nil, errors.New("budgets need level 1, and the cluster is at level 0: update all nodes, then run 'cloakroom settings set level 1'")
+		return nil, errors.New(budgetsNeedLevel)
 	}
 	return budgets, err
 }
@@ -45,6 +96,9 @@ func fullestBudgets(spending *directory.Spending, view *directory.View) map[stri
 	for _, p := range view.Principals {
 		if p.Revoked {
 			continue
+		}
+		if p.Grant.ReadsValues() {
+			shares[p.Name] = 0
 		}
 		for _, b := range p.Grant.Budgets {
 			people, reserved := spending.Used(p.Name, b)

@@ -338,6 +338,7 @@ func TestEverySentinelHasAProblem(t *testing.T) {
 		cloakroom.ErrPurpose, cloakroom.ErrNotFound, cloakroom.ErrErased, cloakroom.ErrConflict, cloakroom.ErrVersion, cloakroom.ErrApproval,
 		cloakroom.ErrTooLarge, cloakroom.ErrMediaType, cloakroom.ErrSchema, cloakroom.ErrNotRandomID,
 		cloakroom.ErrIdempotency, cloakroom.ErrRate, cloakroom.ErrSealed, cloakroom.ErrStarting,
+		cloakroom.ErrBudgetExceeded, cloakroom.ErrBudgetUnavailable,
 		cloakroom.ErrOverloaded, cloakroom.ErrMemoryFull, cloakroom.ErrUnavailable, cloakroom.ErrDirectoryStale,
 		cloakroom.ErrAuditUnavailable, cloakroom.ErrOutcomeUnknown, cloakroom.ErrStaleSchema,
 	} {

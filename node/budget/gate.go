@@ -152,12 +152,12 @@ type Stats struct {
 	Refused             map[string]uint64 // requests, by principal
 }
 
-// Stats returns the counters. Each live principal with a budget has one from the start,
+// Stats returns the counters. Each reader has one from the start,
 // so that an alert sees its first increase.
 func (g *Gate) Stats(principals []*directory.Principal) Stats {
 	stats := Stats{Claims: g.claims.Load(), Unavailable: g.unavailable.Load(), Refused: map[string]uint64{}}
 	for _, p := range principals {
-		if !p.Revoked && len(p.Grant.Budgets) > 0 {
+		if !p.Revoked && (p.Grant.ReadsValues() || len(p.Grant.Budgets) > 0) {
 			stats.Refused[p.Name] = g.purseOf(p.Name).refusals.Load()
 		}
 	}

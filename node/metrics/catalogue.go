@@ -57,7 +57,7 @@ var catalogue = []topic{
 		{counter, "cloakroom_budget_refused_total", by("principal", func(s *Sample) map[string]uint64 { return s.Budgets.Refused }),
 			"Requests that this node refused because they were over a budget."},
 		{gauge, "cloakroom_budget_used_ratio", by("principal", func(s *Sample) map[string]float64 { return s.BudgetsUsed }),
-			"The share of the principal's fullest budget that is used or reserved, in the whole cluster."},
+			"The share of the principal's fullest budget that is used or reserved, in the whole cluster. 0 without a budget."},
 		{counter, "cloakroom_budget_unavailable_total", one(func(s *Sample) uint64 { return s.Budgets.Unavailable }),
 			"Requests that this node refused because it could not check a budget."},
 		{counter, "cloakroom_budget_claims_total", one(func(s *Sample) uint64 { return s.Budgets.Claims }),

@@ -25,6 +25,7 @@ type Config struct {
 	Recovery Recovery
 
 	Approvals Approvals
+	Budgets   Budgets
 
 	Listener net.Listener // owned by the server from New on
 	TLS      *tls.Config  // nil: a unix socket

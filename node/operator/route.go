@@ -44,6 +44,9 @@ func (s *Server) routes() []route {
 	if s.cfg.Rights != nil {
 		list = append(list, rightsRoutes[:]...)
 	}
+	if s.cfg.Budgets != nil {
+		list = append(list, budgetRoutes[:]...)
+	}
 	if s.cfg.Approvals != nil {
 		list = append(list, approvalRoutes[:]...)
 	}

@@ -108,6 +108,14 @@ test("a 429 is not retried, and a redirect is not followed", async (t) => {
   assert.equal(other.requests.length, 0);
 });
 
+test("a resolve over its budget fails without waiting or asking another node", async (t) => {
+  const other = await fake(t, everyoneIsAda);
+  const node = await fake(t, problem(429, "budget", { "Retry-After": "2678400" }));
+  const client = connect(t, [node, other], { attemptTimeout: 60_000 });
+  await assert.rejects(client.resolve([ID], ["display_name"]), { code: "budget", retryAfter: 2_678_400_000 });
+  assert.equal(other.requests.length, 0);
+});
+
 test("errors and the client show no value or token", async (t) => {
   for (const answer of [
     (r) => r.end('{"id":secret'),

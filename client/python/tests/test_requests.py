@@ -121,6 +121,12 @@ class Writes(Case):
         self.assertEqual(self.failure(client.deposit, {}).status, 307)
         self.assertEqual(len(other.requests), 0)
 
+    def test_a_resolve_over_its_budget_fails_without_waiting_or_asking_another_node(self):
+        other = self.fake(everyone_is_ada)
+        node = self.fake(problem(429, "budget", "Retry-After: 2678400\r\n"))
+        error = self.failure(self.connect(node, other, attempt_timeout=60).resolve, [ID], ["display_name"])
+        self.assertEqual((error.code, error.retry_after, len(other.requests)), ("budget", 2678400, 0))
+
     def test_a_closed_client_sends_nothing(self):
         client = self.connect(self.fake(stored))
         client.close()
