@@ -152,6 +152,9 @@ func (c *Client) request(ctx context.Context, to *endpoint, call *call, inUse *s
 	if !c.cfg.Token.IsZero() {
 		req.Header.Set("Authorization", "Bearer "+c.cfg.Token.text)
 	}
+	if c.cfg.Purpose != "" && call.path != "/v1/resolve" { // there it stands in the body
+		req.Header.Set("Cloakroom-Purpose", c.cfg.Purpose)
+	}
 	for _, h := range call.header {
 		if h[1] != "" {
 			req.Header.Set(h[0], h[1])

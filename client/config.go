@@ -31,6 +31,9 @@ type Config struct {
 	Addr string
 	// Token authenticates every call; the zero Token sends none.
 	Token Token
+	// Purpose says why the client calls. A grant that lists purposes needs one for
+	// writes and erasures too. [Query.Purpose] overrides it for one read.
+	Purpose string
 	// CACert is a PEM file with the certificates to trust instead of the
 	// system's, such as the cluster's own, which `cloakroom nodes ca` prints.
 	CACert string

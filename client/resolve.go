@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -82,7 +83,7 @@ func distinct(ids []cloakroom.Pseudonym) []cloakroom.Pseudonym {
 // resolvePart asks for at most MaxResolveIDs ids and adds what it learns.
 func (c *Client) resolvePart(ctx context.Context, ids []cloakroom.Pseudonym, q *Query, result *Resolved) error {
 	const verb = "resolve"
-	request := &resolveRequest{texts(ids), q.Fields, q.Form, q.Purpose, true}
+	request := &resolveRequest{texts(ids), q.Fields, q.Form, cmp.Or(q.Purpose, c.cfg.Purpose), true}
 	body, err := encode(request)
 	if err != nil {
 		return fmt.Errorf("%s: %w", verb, err)

@@ -58,7 +58,7 @@ type Deposited struct {
 type Query struct {
 	Fields  []string
 	Form    string // "masked", or "" for the fullest that is granted; only for Resolve
-	Purpose string // "" sends none
+	Purpose string // "": [Config.Purpose]
 	After   string // the Index of a write the answer must include
 	Level   cloakroom.Level
 }

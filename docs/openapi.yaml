@@ -650,6 +650,9 @@ paths:
 
         The answer comes when every shard has the schema. From then on no node uses an older one. After a 504 the
         schema may be in force without having reached every node: get it and put it again.
+
+        With `access.strict`, adding a purpose to a field, changing its retention, renaming it or retiring it gets 409
+        `approval-needed`. Put the same schema again after a second person has approved it.
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
@@ -938,7 +941,7 @@ components:
       content:
         application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } }
     Conflict:
-      description: "The subject was erased (`erased`), or the request conflicts with another write (`conflict`)."
+      description: "The subject was erased (`erased`), the request conflicts with another write (`conflict`), or it waits for a second person (`approval-needed`)."
       headers:
         Cache-Control: { $ref: "#/components/headers/Cache-Control" }
       content:
@@ -1355,6 +1358,16 @@ components:
         view_ms: { type: integer, description: "How much longer this node's view of the directory is valid." }
         directory: { $ref: "#/components/schemas/Group" }
         shards: { type: array, items: { $ref: "#/components/schemas/Group" } }
+        access:
+          type: object
+          additionalProperties: false
+          required: [strict, any_purpose, approvals_waiting]
+          properties:
+            strict: { type: boolean, description: "The setting access.strict." }
+            need_approval: { type: array, items: { type: string }, description: "Principals that one person made. With access.strict they can only add people." }
+            erase_some_fields: { type: array, items: { type: string }, description: "Erasers that lack a field. With access.strict they cannot erase a person." }
+            any_purpose: { type: integer, description: "Grants that reach people and name no purpose." }
+            approvals_waiting: { type: integer }
         losses: { type: array, items: { $ref: "#/components/schemas/Loss" }, description: "Losses that no operator has accepted yet." }
         unwiped: { type: array, items: { type: string }, description: "Removed nodes whose disks may still hold files." }
         no_budget: { type: array, items: { type: string }, description: "Live principals that may read any number of people." }

@@ -404,6 +404,21 @@ paths:
           content:
             application/json: { schema: { $ref: "#/components/schemas/Empty" } }
         default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/principals/{name}/confirm:
+    post:
+      operationId: confirmPrincipal
+      tags: [principals]
+      summary: "Let a principal that one person made change stored people"
+      description: |
+        Needs the action `access`. It answers 409 `approval-needed` until a second person has approved.
+      parameters:
+        - { $ref: "#/components/parameters/Name" }
+      responses:
+        "200":
+          description: "Done."
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Empty" } }
+        default: { $ref: "#/components/responses/Problem" }
   /v1/sys/principals/{name}/suspend:
     post:
       operationId: suspendPrincipal
@@ -811,6 +826,7 @@ components:
         domains: { type: array, items: { $ref: "#/components/schemas/Name" } }
         all_domains: { type: boolean }
         purposes: { type: array, items: { $ref: "#/components/schemas/Name" }, description: "If empty, the caller need not name a purpose." }
+        any_purpose: { type: boolean, description: "The grant reaches people and names no purpose." }
         issuers: { type: array, items: { type: string } }
         all_issuers: { type: boolean }
         budgets: { type: array, maxItems: 4, items: { type: string }, description: "Limits on distinct people, such as 100/1m, or the word none alone. With access.strict, a grant that reads gets 20000/1h by default." }

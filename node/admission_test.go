@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -143,6 +144,28 @@ func TestTwoCustodiansAdmitOneStart(t *testing.T) {
 		t.Error("another start is admitted")
 	}
 	c.in()
+}
+
+func TestAnUnusedAdmissionEnds(t *testing.T) {
+	t.Parallel()
+	var ahead atomic.Int64
+	clock := func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
+	e := foundEntranceAt(t, clock)
+	c := e.startAt(e.newcomerConfig("n2", e.token()), clock)
+	c.staged(node.Pending)
+	fingerprint := c.node.Fingerprint()
+	c.end()
+	insisted(t, func() error { return e.first.node.Door().Admit(t.Context(), "custodian-1", "n2", fingerprint) })
+	ahead.Store(int64(61 * time.Minute))
+	c = e.restart(c, nil)
+	await(t, "the node to wait for a custodian again", func() bool {
+		info, _ := e.first.node.ViewNow().Node("n2")
+		if info.Life != "" {
+			t.Fatal("the node got the keys")
+		}
+		return e.first.node.Door().Waits(&info)
+	})
+	e.admit(c)
 }
 
 // Too long after its end a node needs a person again, and the folder of one

@@ -177,6 +177,7 @@ func operatorCalls(share string) []operatorCall {
 		{"access", "POST", "/v1/sys/principals/renderer/revoke", "", 200},
 		{"access", "POST", "/v1/sys/principals/other/approve", `{"hash":"` + none + `"}`, 404},
 		{"access", "GET", "/v1/sys/requests", "", 200},
+		{"access", "POST", "/v1/sys/principals/other/confirm", "", 404},
 		{"access", "GET", "/v1/sys/approvals", "", 200},
 		{"access", "POST", "/v1/sys/approvals/approve", `{"hash":"` + none + `"}`, 404},
 		{"auditor", "POST", "/v1/sys/approvals/reject", `{"hash":"` + none + `"}`, 404},

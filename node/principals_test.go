@@ -110,9 +110,7 @@ func TestARendererIsAskedForAndApproved(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.call("POST", "/v1/resolve", page, as...).want(t, 401, "unauthenticated")
-	if err := rights.Suspend(t.Context(), "access-1", "renderer", true); err != nil {
-		t.Fatal(err)
-	}
+	h.byTwo(func() error { return rights.Suspend(t.Context(), "access-1", "renderer", true) })
 	h.call("POST", "/v1/resolve", page, as...).want(t, 200, "")
 	for range 2 { // asking again is always right
 		if err := rights.Revoke(t.Context(), "access-2", "renderer"); err != nil {

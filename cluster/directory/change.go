@@ -36,6 +36,8 @@ func change(next *View, cmd *Command) Result {
 		return approvePrincipal(next, cmd.ApprovePrincipal)
 	case cmd.AskApproval != nil:
 		return askApproval(next, cmd.AskApproval)
+	case cmd.ConfirmPrincipal != nil:
+		return confirmPrincipal(next, cmd.ConfirmPrincipal)
 	case cmd.DecideApproval != nil:
 		return decideApproval(next, cmd.DecideApproval)
 	case cmd.PutDomain != nil:
@@ -161,6 +163,10 @@ func setSchema(next *View, cmd *SetSchema) Result {
 	if len(faults) > 0 {
 		return invalid(describe(faults))
 	}
+	if lines, content := next.Review(cmd); len(lines) > 0 && !next.spend(KindSchema, content) {
+		return denied("this change of the schema needs a second person: repeat the call")
+	}
+	next.dropApprovals(func(a *Approval) bool { return a.Kind == KindSchema }) // they build on the old schema
 	next.Schema = schema
 	return Result{}
 }

@@ -54,6 +54,7 @@ type Command struct {
 	SuspendPrincipal *SuspendPrincipal `json:"suspend_principal,omitempty"`
 	AskApproval      *Approval         `json:"ask_approval,omitempty"`
 	DecideApproval   *DecideApproval   `json:"decide_approval,omitempty"`
+	ConfirmPrincipal *ConfirmPrincipal `json:"confirm_principal,omitempty"`
 
 	RaiseLevel    *RaiseLevel    `json:"raise_level,omitempty"`
 	KeepReplica   *KeepReplica   `json:"keep_replica,omitempty"`
@@ -156,7 +157,7 @@ func (c *Command) members() int {
 	for _, set := range []bool{c.Init != nil, c.SetSchema != nil, c.PutPrincipal != nil,
 		c.RevokePrincipal != nil, c.SuspendPrincipal != nil, c.RequestPrincipal != nil,
 		c.ApprovePrincipal != nil, c.PutDomain != nil, c.SetSettings != nil,
-		c.AskApproval != nil, c.DecideApproval != nil,
+		c.AskApproval != nil, c.DecideApproval != nil, c.ConfirmPrincipal != nil,
 		c.Claim != nil, c.SetBudgets != nil, c.SetSlots != nil, c.PutNode != nil, c.AdmitNode != nil, c.DrainNode != nil, c.RemoveNode != nil,
 		c.PutJoinToken != nil, c.UseJoinToken != nil, c.AddReplica != nil, c.SetReplica != nil,
 		c.DropReplica != nil, c.RefoundGroup != nil, c.SetKeyring != nil, c.SetRecovery != nil, c.NextSealing != nil,

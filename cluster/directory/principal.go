@@ -68,6 +68,7 @@ type Principal struct {
 	// Request is the hash of the request that was approved; none of the first
 	// principals has one.
 	Request   Digest `json:"request,omitzero"`
+	Seconded  bool   `json:"seconded,omitempty"`  // two people approved it; noted from level 1 on
 	Suspended bool   `json:"suspended,omitempty"` // until it is resumed
 	Revoked   bool   `json:"revoked,omitempty"`   // for good
 }

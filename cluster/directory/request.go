@@ -50,7 +50,7 @@ var needsSecond = [...]Action{Resolve, Read, SchemaWrite, Access, Operate, Custo
 // NeedsSecond reports whether a principal with grant g must be approved by
 // somebody else than who asked for it. In a cluster of a single person none is.
 func (v *View) NeedsSecond(g *Grant) bool {
-	return !v.Settings.SinglePerson && slices.ContainsFunc(needsSecond[:], g.has)
+	return !v.Settings.SinglePerson && (slices.ContainsFunc(needsSecond[:], g.has) || v.Settings.Strict && g.Alters())
 }
 
 // has reports whether the grant allows a.
@@ -110,7 +110,21 @@ func (v *View) Accessor(name string, at int64) bool { return v.holds(name, Acces
 // moment, in unix seconds. Where only one is left with the action access, the
 // others' tokens lost or stolen, one with the action custody stands in.
 func (v *View) Approver(name string, at int64) bool {
-	return v.holds(name, Access, at) || v.holds(name, Custody, at) && v.accessors("") < 2
+	short := v.Officers(at) < 2
+	if v.Settings.Level == 0 {
+		short = v.accessors("") < 2 // as older nodes decide: grants that end one day do not count
+	}
+	return v.holds(name, Access, at) || v.holds(name, Custody, at) && short
+}
+
+// Officers counts the principals that have the action access at that moment.
+func (v *View) Officers(at int64) (n int) {
+	for _, p := range v.Principals {
+		if p.Grant.has(Access) && v.mayCall(p.Name, at) {
+			n++
+		}
+	}
+	return n
 }
 
 // holds reports whether name is a live principal that has an action.
@@ -198,7 +212,8 @@ func approvePrincipal(next *View, cmd *ApprovePrincipal) Result {
 	case r.By != cmd.By && !next.Accessor(r.By, cmd.At):
 		return denied("who asked for it may not hand out rights any more")
 	}
-	result := putPrincipal(next, &Principal{Name: r.Name, Credential: r.Credential, Grant: r.Grant, Request: cmd.Hash})
+	result := putPrincipal(next, &Principal{Name: r.Name, Credential: r.Credential, Grant: r.Grant, Request: cmd.Hash,
+		Seconded: next.Settings.Level > 0 && r.By != cmd.By})
 	if result.Code == Done {
 		next.Requests = slices.Delete(slices.Clone(next.Requests), at, at+1)
 	}
@@ -218,12 +233,13 @@ func suspendPrincipal(next *View, cmd *SuspendPrincipal) Result {
 		return already()
 	case cmd.Suspended && next.lastAccess(next.Principals[at]):
 		return conflict("it is the last one with the action access: nobody could resume it")
+	case !cmd.Suspended && next.Settings.Strict && next.TakesTwo(next.Principals[at]) && !next.spend(KindResume, PrincipalContent(cmd.Name)):
+		return denied("resuming this principal needs a second person: repeat the command")
 	}
+	next.dropApprovals(func(a *Approval) bool { return a.Kind == KindResume && a.Content == PrincipalContent(cmd.Name) })
 	p := *next.Principals[at]
 	p.Suspended = cmd.Suspended
-	next.Principals = slices.Clone(next.Principals)
-	next.Principals[at] = &p
-	next.indexPrincipals()
+	next.replacePrincipal(at, &p)
 	return Result{}
 }
 
@@ -248,10 +264,14 @@ func revokePrincipal(next *View, cmd *RevokePrincipal) Result {
 		return conflict("it is the last one with the action access: make another one first")
 	}
 	p.Revoked = true
-	next.Principals = slices.Clone(next.Principals)
-	next.Principals[at] = &p
-	next.indexPrincipals()
+	next.replacePrincipal(at, &p)
 	return Result{}
+}
+
+func (v *View) replacePrincipal(at int, p *Principal) {
+	v.Principals = slices.Clone(v.Principals)
+	v.Principals[at] = p
+	v.indexPrincipals()
 }
 
 // liveAccessor is [View.Accessor] whatever the time is.

@@ -79,3 +79,29 @@ func (a *app) approvalsDecide(verb, short, done string, run func(*client.Client,
 	}
 	return c
 }
+
+func (a *app) principalsConfirm() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "confirm NAME",
+		Short: "Add a second person's approval to a principal that one person made",
+		Long: `With access.strict, a principal that one person made can only add new people. Confirm
+lets it replace, update and erase people and use its issuers, as far as its grant
+allows. It keeps its token. Another person must approve: see approvals --help.
+
+Before you turn access.strict on, confirm the principals that status lists.`,
+		Args: wantArgs(1, errPrincipalName.Error()),
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if err := checkPrincipalName(args[0]); err != nil {
+			return err
+		}
+		return a.withOperator(c.Context(), func(server *client.Client) error {
+			if err := server.ConfirmPrincipal(c.Context(), args[0]); err != nil {
+				return err
+			}
+			_, err := fmt.Fprintf(a.out, "%s is confirmed\n", args[0])
+			return err
+		})
+	}
+	return c
+}

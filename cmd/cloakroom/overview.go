@@ -57,6 +57,7 @@ func overview(document []byte) ([][]string, error) {
 	if public.SinglePerson {
 		rows = append(rows, singlePerson)
 	}
+	rows = append(rows, accessRows(s.Access)...)
 	if s.ClockSkew {
 		rows = append(rows, []string{"clocks", "no majority agrees: nothing expires"})
 	}

@@ -24,15 +24,18 @@ func (a *app) principals() *cobra.Command {
 		Short: "Manage who may do what: create, approve, list and revoke principals",
 		Long: `A principal is a caller: a service, an importer or a person. Its grant says what it
 may do. You need the action "access" to request a principal. A grant that gives
-values, keys or rights takes effect after a second person with that action approves
-it. In a single-person cluster every grant takes effect immediately.`,
+values, keys or rights, or that changes stored people, takes effect after a second
+person with that action approves it.
+
+In a single-person cluster every grant takes effect immediately.`,
 	}
-	return atOperator(group(c, a.principalsToken(), a.principalsCreate(), a.principalsApprove(), a.principalsList(), a.principalsBudget(), a.principalsRequests(),
+	return atOperator(group(c, a.principalsToken(), a.principalsCreate(), a.principalsApprove(), a.principalsConfirm(), a.principalsList(), a.principalsBudget(), a.principalsRequests(),
 		a.principalsEnd("suspend", "suspended", "Block a principal until it is resumed",
 			`Suspend blocks a principal. Its token is refused like an unknown one until
 the principal is resumed.`, (*client.Client).SuspendPrincipal),
 		a.principalsEnd("resume", "let in again", "Let a suspended principal in again",
-			`Resume lets a suspended principal in again, with the token it has.`, (*client.Client).ResumePrincipal),
+			`Resume lets a suspended principal in again, with the token it has. With access.strict, a
+grant that needs a second person needs one here too. See approvals --help.`, (*client.Client).ResumePrincipal),
 		a.principalsEnd("revoke", "revoked", "End a principal permanently, or withdraw the request for one",
 			`Revoke ends a principal permanently; its name cannot be used again. If the
 principal still waits for approval, the request is withdrawn.`, (*client.Client).RevokePrincipal)))
@@ -59,12 +62,15 @@ the token. The future holder therefore generates the token first and tells you i
 hash:
 
   cloakroom principals token renderer.token
-  cloakroom principals create renderer --action resolve --field display_name --token-hash sha256:…
+  cloakroom principals create renderer --action resolve --field display_name --purpose display --token-hash sha256:…
 
 Create prints the command that the approver must run. Other grants take effect
 immediately, as do all grants in a single-person cluster. For those you can leave
 out --token-hash. The token then goes to standard output, or with --out into a file
 that only you can read. It is never shown again.
+
+With access.strict, update, erase and deposit with an issuer need a second person too.
+A depositor that one person made adds new people, but replaces nobody.
 
 Actions: deposit, update, resolve, read, erase, events (subjects), schema-read,
 schema-write, status, metrics, and the duties operate, access, custody and audit.
@@ -78,7 +84,7 @@ A principal has at most one duty, and none together with resolve or read.`,
 	flags.StringVar(&grant.Form, "form", "plain", "the fullest form in which it is shown values: plain or masked")
 	flags.StringSliceVar(&grant.Domains, "domain", nil, "a domain whose subjects it may touch (default \"default\"); can be repeated")
 	flags.BoolVar(&grant.AllDomains, "all-domains", false, "all domains, also later ones")
-	flags.StringSliceVar(&grant.Purposes, "purpose", nil, "an allowed purpose; its requests must then name one; can be repeated")
+	flags.StringSliceVar(&grant.Purposes, "purpose", nil, "an allowed purpose, which its requests must then name, or \"any\"; can be repeated")
 	flags.StringSliceVar(&grant.Issuers, "issuer", nil, "an identity provider whose subjects it may deposit; can be repeated")
 	flags.BoolVar(&grant.AllIssuers, "all-issuers", false, "all issuers")
 	flags.StringVar(&grant.Expires, "expires", "", "when it ends: a moment such as 2030-01-31T00:00:00Z, or a time from now such as 720h (default never)")
@@ -108,10 +114,22 @@ A principal has at most one duty, and none together with resolve or read.`,
 			if err != nil {
 				return err
 			}
+			a.noteLimits(&grant)
 			return a.giveAsked(asked, out)
 		})
 	}
 	return a.jsonFlag(c)
+}
+
+// noteLimits says where a new grant may be wider or narrower than its maker thinks.
+func (a *app) noteLimits(g *client.Grant) {
+	erases := slices.Contains(g.Actions, "erase")
+	if len(g.Purposes) == 0 && (erases || slices.ContainsFunc(g.Actions, touchesValues)) {
+		fmt.Fprintf(a.err, "Note: %s may act for any purpose. Name a grant's purposes with --purpose, or say --purpose any.\n", g.Name)
+	}
+	if erases && len(g.Fields) > 0 {
+		fmt.Fprintf(a.err, "Note: with access.strict, %s can erase a person only while its grant has every field.\n", g.Name)
+	}
 }
 
 // touchesValues reports whether an action is one on fields.
@@ -304,7 +322,18 @@ var requestLines = [...]string{"may", "fields", "form", "domains", "purposes", "
 // grantCells shows a grant in the cells of a table.
 func grantCells(g *client.Grant) []string {
 	return []string{strings.Join(g.Actions, ","), orAll(g.Fields, g.AllFields), g.Form, orAll(g.Domains, g.AllDomains),
-		strings.Join(g.Purposes, ","), g.Expires, strings.Join(g.Budgets, ",")}
+		purposesCell(g), g.Expires, strings.Join(g.Budgets, ",")}
+}
+
+func purposesCell(g *client.Grant) string {
+	switch text := strings.Join(g.Purposes, ","); {
+	case g.AnyPurpose:
+		return "any"
+	case text == "any":
+		return `only "any"` // a purpose of the schema
+	default:
+		return text
+	}
 }
 
 func orAll(list []string, all bool) string {

@@ -27,6 +27,7 @@ type app struct {
 	addr, tokenFile, caCert string
 	door                    door   // to which addr leads
 	fingerprint             string // of the server
+	purpose                 string // of a write
 	timeout                 time.Duration
 	json                    bool
 	hasBar                  bool   // the command shows its progress itself
@@ -65,7 +66,7 @@ Exit codes: 0 done, 1 failed or the outcome is unknown, 2 wrong usage, 3 not now
 	flags.StringVar(&a.caCert, "cacert", os.Getenv("CLOAKROOM_CACERT"), "file with the CA certificate to trust, PEM (CLOAKROOM_CACERT)")
 	flags.DurationVar(&a.timeout, "timeout", 30*time.Second, "time limit for one request, including retries")
 	root.SetUsageTemplate(strings.Replace(root.UsageTemplate(), "{{if .Runnable}}", "{{if and .Runnable (not .Annotations.group)}}", 1))
-	root.AddCommand(a.dev(), a.deposit(), a.resolve(), a.get(), a.erase(), a.events(), a.importCommand(), a.exportCommand(),
+	root.AddCommand(a.dev(), a.purposeFlag(a.deposit()), a.resolve(), a.get(), a.erase(), a.events(), a.purposeFlag(a.importCommand()), a.exportCommand(),
 		a.node(), a.unseal(), a.recoverCommand(), a.nodes(), a.joinToken(), a.principals(), a.approvals(), a.domains(), a.settings(), a.audit(), a.status(), a.shards(), a.schema(), a.version(), a.man(root))
 	return root
 }
@@ -96,9 +97,15 @@ func (a *app) jsonFlag(c *cobra.Command) *cobra.Command {
 	return c
 }
 
+// purposeFlag gives a command that writes --purpose.
+func (a *app) purposeFlag(c *cobra.Command) *cobra.Command {
+	c.Flags().StringVar(&a.purpose, "purpose", "", "what the values are for, if your grant lists purposes")
+	return c
+}
+
 // client returns a client made from the flags.
 func (a *app) client() (*client.Client, error) {
-	cfg := client.Config{Addr: a.addr, CACert: a.caCert, Timeout: a.timeout, Total: a.timeout}
+	cfg := client.Config{Addr: a.addr, CACert: a.caCert, Purpose: a.purpose, Timeout: a.timeout, Total: a.timeout}
 	if isTerminal(a.err) && !a.hasBar {
 		var once sync.Once // per command, however many requests it sends
 		cfg.Slow = func() { once.Do(func() { fmt.Fprintln(a.err, "No answer yet: waiting for a leader…") }) }

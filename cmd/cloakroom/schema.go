@@ -29,7 +29,10 @@ schema apply takes.`,
 		Use:   "apply FILE",
 		Short: "Replace the schema with a JSON document",
 		Long: `Apply puts the schema in FILE (- for standard input) in force. Start from the
-output of schema show --json. A field that you leave out is retired.`,
+output of schema show --json. A field that you leave out is retired.
+
+With access.strict, a second person must approve a change that adds a purpose to a
+field, changes its retention, renames it or retires it. See approvals --help.`,
 		Args: wantArgs(1, "want the file with the schema, - for standard input"),
 		RunE: a.runSchemaApply,
 	}

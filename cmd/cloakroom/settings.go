@@ -64,6 +64,10 @@ run that version. You cannot undo this: the cluster then refuses older programs.
 the cluster keeps serving. "settings show" shows the progress. Until it is done,
 stopping all nodes still loses all subjects. You cannot undo this either.
 
+"settings set access.strict true" makes what cannot be taken back need two people.
+First look at "status", which lists the principals that lose rights by it. Turning it
+off again needs a second person.
+
 cluster.handover_window can only be made shorter. A node that is away for longer needs a
 custodian when it comes back.`,
 		Args: wantArgs(2, "want the name of a setting and its new value; `cloakroom settings show` lists them"),

@@ -15,3 +15,12 @@ type Approval struct {
 type DecideApproval struct {
 	Hash string `json:"hash"`
 }
+
+// AccessStatus reports the grants that deserve a look.
+type AccessStatus struct {
+	Strict          bool     `json:"strict"`
+	NeedApproval    []string `json:"need_approval,omitempty"`     // one person made them; with Strict they only add people
+	EraseSomeFields []string `json:"erase_some_fields,omitempty"` // with Strict they erase no whole person
+	AnyPurpose      int      `json:"any_purpose"`                 // grants that reach people and name no purpose
+	Waiting         int      `json:"approvals_waiting"`
+}

@@ -9,7 +9,8 @@ type Grant struct {
 	Form       string   `json:"form,omitempty"`       // plain, the default, or masked
 	Domains    []string `json:"domains,omitempty"`    // default: "default"
 	AllDomains bool     `json:"all_domains,omitempty"`
-	Purposes   []string `json:"purposes,omitempty"` // none: no purpose need be named
+	Purposes   []string `json:"purposes,omitempty"`    // none: no purpose need be named
+	AnyPurpose bool     `json:"any_purpose,omitempty"` // says that Purposes is empty
 	Issuers    []string `json:"issuers,omitempty"`
 	AllIssuers bool     `json:"all_issuers,omitempty"`
 	Expires    string   `json:"expires,omitempty"` // RFC 3339; in a request also a duration, "720h"

@@ -23,6 +23,8 @@ type Status[Memory any] struct {
 	NoBudget []string     `json:"no_budget,omitempty"` // principals that may read any number of people
 	Unwiped  []string     `json:"unwiped,omitempty"`   // removed nodes whose disks may hold files
 	GroupsStatus
+
+	Access *AccessStatus `json:"access,omitempty"`
 }
 
 // ArenaStatus is the memory of the sealed records.

@@ -15,6 +15,7 @@ import (
 // names what the caller wrote only where it is one of a few fixed words or was
 // found to be a well-formed name.
 func (d *Desk) grantFrom(view *directory.View, want *sysapi.Grant) (directory.Grant, error) {
+	spellOut(view, want)
 	g := directory.Grant{AllFields: want.AllFields, AllDomains: want.AllDomains, AllIssuers: want.AllIssuers,
 		Form: directory.Form(want.Form), Purposes: want.Purposes, Issuers: want.Issuers}
 	if g.Form == "" {
@@ -43,6 +44,7 @@ func (d *Desk) grantFrom(view *directory.View, want *sysapi.Grant) (directory.Gr
 		}
 	}
 	faults = append(faults, grantFaults(view, want)...)
+	faults = append(faults, contradictions(view, want)...)
 	if mixes := g.Parted(); mixes != "" {
 		faults = append(faults, mixes)
 	}
@@ -131,7 +133,7 @@ func (d *Desk) expiryFrom(text string) (int64, error) {
 // its name may be another's by now.
 func namedGrant(view *directory.View, name string, g *directory.Grant) sysapi.Grant {
 	out := sysapi.Grant{Name: name, AllFields: g.AllFields, AllDomains: g.AllDomains, AllIssuers: g.AllIssuers,
-		Form: string(g.Form), Purposes: g.Purposes, Issuers: g.Issuers}
+		Form: string(g.Form), Purposes: g.Purposes, AnyPurpose: forAnyPurpose(g), Issuers: g.Issuers}
 	for _, a := range g.Actions {
 		out.Actions = append(out.Actions, string(a))
 	}

@@ -14,6 +14,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
+	"cloakroom/node/approval"
 	"cloakroom/securemem"
 )
 
@@ -87,6 +88,10 @@ func (d *Desk) Approve(ctx context.Context, caller, name, hash string) error {
 	if digest.UnmarshalText([]byte(strings.TrimPrefix(hash, hashPrefix))) != nil {
 		return cloakroom.Because(cloakroom.ErrMalformed, "the hash is sha256: and 64 hex digits, as the list of requests shows it")
 	}
+	// The directory refuses this too, but only from level 1 on.
+	if view, now := d.cluster.Directory(), d.cfg.Now().Unix(); view.RequestNamed(name) != nil && !view.Accessor(caller, now) && view.Officers(now) >= 2 {
+		return cloakroom.Because(cloakroom.ErrDenied, "two principals have the action access, so one of them must approve")
+	}
 	return d.insist(ctx, &directory.Command{ApprovePrincipal: &directory.ApprovePrincipal{Name: name, Hash: digest, By: caller, At: d.cfg.Now().Unix()}})
 }
 
@@ -103,6 +108,13 @@ func (d *Desk) insist(ctx context.Context, cmd *directory.Command) error {
 
 // Suspend shuts a principal out, or lets it in again.
 func (d *Desk) Suspend(ctx context.Context, caller, name string, resume bool) error {
+	view := d.cluster.Directory()
+	if p := view.PrincipalNamed(name); resume && p != nil && p.Suspended && !p.Revoked && view.Settings.Strict && view.TakesTwo(p) {
+		action := actionOn(view, p, directory.KindResume, caller, "Resume "+name+", with the token that it has.")
+		if err := approval.Require(ctx, d.cluster, d.cfg.Now(), action); err != nil {
+			return err
+		}
+	}
 	return d.takeAway(ctx, &directory.Command{SuspendPrincipal: &directory.SuspendPrincipal{Name: name, By: caller, Suspended: !resume}})
 }
 

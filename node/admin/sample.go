@@ -28,6 +28,7 @@ func (d *Desk) Sample() *metrics.Sample {
 	for _, p := range view.Principals {
 		s.Principals[principalState(p, now)]++
 	}
+	s.ApprovalsWaiting = accessStatus(view, now).Waiting
 	for _, r := range view.Requests {
 		if r.Expires > now {
 			s.PrincipalRequests++

@@ -87,6 +87,7 @@ func (d *Desk) status() status {
 		Nodes:    nodesOf(view, &all),
 		Recovery: view.Settings.RecoveryMode, Schema: view.Schema.Epoch, Keyring: d.keys.Version(),
 		Ledger:  all.Erasures,
+		Access:  accessStatus(view, d.cfg.Now().Unix()),
 		Losses:  lossesOf(d.cluster.Losses()),
 		Unwiped: d.cluster.Unwiped(),
 		Memory:  d.cfg.Memory.Status(),

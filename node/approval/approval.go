@@ -63,7 +63,7 @@ func Require(ctx context.Context, c Cluster, now time.Time, action Action) error
 		return cloakroom.Because(cloakroom.ErrConflict, "somebody has just rejected the request")
 	case a.ApprovedBy == "":
 		return cloakroom.Because(cloakroom.ErrApproval, fmt.Sprintf(
-			"%s\nAnother person with the action access runs 'cloakroom approvals approve sha256:%x'. Then repeat this within 24 hours", a.Description, view.ApprovalHash(a)))
+			"nothing was done, because a second person must approve this:\n%s\nAnother person with the action access runs 'cloakroom approvals approve sha256:%x'. Then repeat this within 24 hours", a.Description, view.ApprovalHash(a)))
 	}
 	return nil
 }

@@ -124,19 +124,25 @@ func (d *Door) isThere(ctx context.Context, from cluster.Peer, info *directory.N
 	return wire.Granted, ""
 }
 
+// admissionLife is how long a node has to fetch the keys after its admission.
+const admissionLife = time.Hour
+
+// admitted reports whether a person's admission of the node holds now. One from a
+// clock that was far ahead does not, or it would hold until that day.
+func admitted(info *directory.NodeInfo, now time.Time) bool {
+	return info.Admitted != 0 && now.Sub(time.UnixMilli(info.Admitted)).Abs() < admissionLife
+}
+
 // lately reports whether no person is needed: one has admitted the node for
 // this life, or the life before ended within the window, by the clock of this
 // node. After a stop of the whole cluster nobody heard anybody: there the
 // custodians who unsealed this node have spoken, for as long as the window.
 func (d *Door) lately(info *directory.NodeInfo) bool {
-	if info.Admitted != 0 {
+	if admitted(info, d.cfg.Now()) {
 		return true
 	}
-	if info.Life == "" {
-		return true // it was admitted and never had a life: pending ones do not get here
-	}
 	window := d.handoverWindow()
-	if silent, heard := d.cluster.SilentFor(info.Name, info.Life); heard {
+	if silent, heard := d.cluster.SilentFor(info.Name, info.Life); heard && info.Life != "" {
 		return silent < window
 	}
 	return d.unsealedWithin(window)

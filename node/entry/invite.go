@@ -115,7 +115,7 @@ func (d *Door) Admit(ctx context.Context, caller, name, fingerprint string) erro
 // one that starts again late and asks this one for the keys.
 func (d *Door) Waits(info *directory.NodeInfo) bool {
 	return info.State == directory.Pending ||
-		info.State != directory.Removed && info.Admitted == 0 && d.turned.waits(info.Name, info.Life, d.cfg.Uptime())
+		info.State != directory.Removed && !admitted(info, d.cfg.Now()) && d.turned.waits(info.Name, info.Life, d.cfg.Uptime())
 }
 
 // answerTime is how long a node has to show that it is there.

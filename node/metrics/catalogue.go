@@ -108,6 +108,8 @@ var catalogue = []topic{
 			"Leases of its view that this node asked for and did not get."},
 		{gauge, "cloakroom_principals", by("state", func(s *Sample) map[string]int { return s.Principals }),
 			"Principals in the directory."},
+		{gauge, "cloakroom_approvals_waiting", one(func(s *Sample) int { return s.ApprovalsWaiting }),
+			"Actions that wait for a second person."},
 		{gauge, "cloakroom_principal_requests", one(func(s *Sample) int { return s.PrincipalRequests }),
 			"Requests for principals that wait for approval."},
 		{gauge, "cloakroom_ledger_erasures", one(func(s *Sample) int { return s.Cluster.Erasures }),

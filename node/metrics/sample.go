@@ -36,6 +36,7 @@ type Sample struct {
 	NodesAlive, NodesGone int
 	Principals            map[string]int // by state
 	PrincipalRequests     int
+	ApprovalsWaiting      int
 	Entries, Handovers    map[string]uint64 // by verdict
 
 	EventGaps, SnapshotsOpened  uint64

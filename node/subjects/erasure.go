@@ -28,6 +28,9 @@ import (
 func (s *Service) Erase(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) ([]byte, error) {
 	c := req.Caller.(*caller)
 	entry, err := s.authorizeErasure(req, c)
+	if err == nil && c.someFields {
+		err = errSomeFields
+	}
 	if err != nil {
 		return nil, s.refused(entry, err)
 	}

@@ -39,6 +39,8 @@ type caller struct {
 	credential directory.Digest
 	grant      policy.Grant
 	budgets    []directory.Budget
+	addsOnly   bool // it replaces nobody
+	someFields bool // it has the action erase, but not for whole people
 	rules      *rules
 }
 
@@ -79,6 +81,7 @@ func compile(view *directory.View) *rules {
 	for _, p := range view.Principals {
 		if p.Live() {
 			r.callers[p.Credential] = &caller{name: p.Name, budgets: p.Grant.Budgets, credential: p.Credential, grant: grantOf(&p.Grant, numbers), rules: r}
+			r.callers[p.Credential].tighten(view, p)
 		}
 	}
 	return r

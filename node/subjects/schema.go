@@ -67,6 +67,9 @@ func (s *Service) SetSchema(ctx context.Context, req *api.Request, body []byte) 
 	if err := s.intent(ctx, entry); err != nil {
 		return nil, err
 	}
+	if err := s.approveSchema(ctx, c, change); err != nil {
+		return nil, s.outcome(entry, err)
+	}
 	epoch, err := s.changeSchema(ctx, change)
 	if err == nil {
 		err = s.Warm()

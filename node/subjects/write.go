@@ -260,7 +260,9 @@ func (w *write) settle(at int, c *command.Command, result command.Result) {
 		// changed since. It stands, and is not written again.
 		out.Err = nil
 	}
-	switch {
+	switch refusal := w.outOfBounds(at, result); {
+	case refusal != nil:
+		out.Err = refusal
 	case w.person != nil:
 		w.person.settle(c, result, &out)
 	case w.req.IfAbsent && (result.Code == command.Exists || result.Code == command.Aliased):

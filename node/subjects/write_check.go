@@ -35,6 +35,9 @@ func (s *Service) authorizeWrite(w *write) error {
 	if err := s.current(w.rules, 0); err != nil {
 		return err
 	}
+	if w.caller.addsOnly && w.req.HasIfMatch {
+		return errAddsOnly
+	}
 	w.makeDrafts()
 	var faults cloakroom.Faults
 	var err error

@@ -63,7 +63,7 @@ func (w *write) draft(i int, now time.Time) {
 		c.Expected, c.Expiry, c.Domain = w.base.Version, w.base.Expiry, w.base.Domain
 	case w.person != nil:
 		w.person.draft(c)
-	case w.creates && !item.HasID, w.req.IfAbsent:
+	case w.creates && !item.HasID, w.req.IfAbsent, w.caller.addsOnly:
 		c.Flags = command.CreateOnly
 	default:
 		w.draftAlias(i)

@@ -1,0 +1,65 @@
+package directory
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// KindSchema is the kind of the approval of a schema change.
+const KindSchema = "schema"
+
+// Review lists, one a line, the parts of a change that need a second person. content
+// names the whole change in its approval. A change with faults has no such parts.
+func (v *View) Review(change *SetSchema) (lines []string, content Digest) {
+	after, faults := v.Schema.evolve(change.Fields)
+	if len(faults) > 0 || change.ExpectedEpoch != v.Schema.Epoch || !v.Settings.Strict || v.Settings.SinglePerson {
+		return nil, content
+	}
+	for i := range v.Schema.Fields { // a new field has no values yet
+		old := &v.Schema.Fields[i]
+		for _, what := range old.risks(after.Number(old.Number)) {
+			lines = append(lines, "The field "+old.Name+" "+what+".")
+		}
+	}
+	text, err := json.Marshal(after)
+	if err != nil {
+		panic("directory: a schema that can't be written: " + err.Error())
+	}
+	return lines, sha256.Sum256(text)
+}
+
+// risks lists the ways in which f shows more than old, keeps values longer, or loses them.
+func (old *Field) risks(f *Field) (list []string) {
+	if f.Retired && !old.Retired {
+		list = append(list, "is retired: nobody can read its values again")
+	}
+	if f.MaxRetention != old.MaxRetention {
+		list = append(list, fmt.Sprintf("is kept %s instead of %s", keptFor(f.MaxRetention), keptFor(old.MaxRetention)))
+	}
+	if f.Retired {
+		return list
+	}
+	if f.Name != old.Name { // a field with looser rules could take the name, and get its next values
+		list = append(list, "is renamed to "+f.Name+", so another field can take its name")
+	}
+	added := slices.DeleteFunc(slices.Clone(f.Purposes), func(p string) bool { return slices.Contains(old.Purposes, p) })
+	if len(added) > 0 {
+		list = append(list, "can also be read for: "+strings.Join(added, ", "))
+	}
+	return list
+}
+
+func keptFor(d time.Duration) string {
+	const day = 24 * time.Hour
+	switch {
+	case d == 0:
+		return "without a limit"
+	case d > day && d%day == 0:
+		return fmt.Sprintf("for %d days", d/day)
+	}
+	return "for " + d.String()
+}

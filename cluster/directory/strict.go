@@ -1,0 +1,65 @@
+package directory
+
+import (
+	"crypto/sha256"
+	"slices"
+)
+
+// The kinds of approvals about a principal. Their content is [PrincipalContent].
+const (
+	KindResume  = "resume"
+	KindConfirm = "confirm"
+)
+
+// PrincipalContent names a principal in an approval. The name is enough, because
+// it is never used again.
+func PrincipalContent(name string) Digest { return sha256.Sum256([]byte(name)) }
+
+// ConfirmPrincipal adds a second person's approval to a principal that one person
+// made. It spends an approval of [KindConfirm], and needs level 1.
+type ConfirmPrincipal struct {
+	Name string `json:"name"`
+}
+
+// Alters reports whether g is meant to change or remove people who are already
+// stored. A deposit by source finds them, in every domain.
+func (g *Grant) Alters() bool {
+	return g.has(Update) || g.has(Erase) || g.has(Deposit) && (g.AllIssuers || len(g.Issuers) > 0)
+}
+
+// MadeAlone reports whether one person made p, in a cluster of several people. With
+// [Settings.Strict], such a principal can only add new people.
+func (v *View) MadeAlone(p *Principal) bool {
+	return !v.Settings.SinglePerson && p.Request != (Digest{}) && !p.Seconded && !slices.ContainsFunc(needsSecond[:], p.Grant.has)
+}
+
+// TakesTwo reports whether giving the rights of p to somebody again takes two people.
+func (v *View) TakesTwo(p *Principal) bool {
+	return v.NeedsSecond(&p.Grant) || v.Settings.Strict && !v.Settings.SinglePerson && p.Grant.has(Deposit) && !v.MadeAlone(p)
+}
+
+// CoversPerson reports whether g has every live field. With [Settings.Strict],
+// erasing a person takes that.
+func (v *View) CoversPerson(g *Grant) bool {
+	return g.AllFields || !slices.ContainsFunc(v.Schema.Fields, func(f Field) bool {
+		return !f.Retired && !slices.Contains(g.Fields, f.Number)
+	})
+}
+
+func confirmPrincipal(next *View, cmd *ConfirmPrincipal) Result {
+	at, there := next.principalAt(cmd.Name)
+	switch {
+	case !there:
+		return notFound("no such principal")
+	case next.Principals[at].Revoked:
+		return conflict("the principal was revoked")
+	case !next.MadeAlone(next.Principals[at]):
+		return already()
+	case !next.spend(KindConfirm, PrincipalContent(cmd.Name)):
+		return denied("confirming a principal needs a second person: repeat the command")
+	}
+	p := *next.Principals[at]
+	p.Seconded = true
+	next.replacePrincipal(at, &p)
+	return Result{}
+}

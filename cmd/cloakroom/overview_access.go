@@ -1,0 +1,33 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+
+	"cloakroom/internal/sysapi"
+)
+
+// accessRows shows which grants deserve a look. An older node reports nothing.
+func accessRows(s *sysapi.AccessStatus) (rows [][]string) {
+	if s == nil {
+		return nil
+	}
+	state, when := "strict", ""
+	if !s.Strict {
+		state, when = "not strict: see `cloakroom settings set --help`", " once access is strict"
+	}
+	rows = append(rows, []string{"access", state})
+	if len(s.NeedApproval) > 0 {
+		rows = append(rows, []string{"need approval", strings.Join(s.NeedApproval, ", ") + ": cannot change stored people" + when + "; see `cloakroom principals confirm`"})
+	}
+	if len(s.EraseSomeFields) > 0 {
+		rows = append(rows, []string{"lack fields", strings.Join(s.EraseSomeFields, ", ") + ": cannot erase a person" + when + ", which takes all fields"})
+	}
+	if s.AnyPurpose > 0 {
+		rows = append(rows, []string{"any purpose", fmt.Sprintf("%d of the grants; see `cloakroom principals list`", s.AnyPurpose)})
+	}
+	if s.Waiting > 0 {
+		rows = append(rows, []string{"approvals", fmt.Sprintf("%d waiting; see `cloakroom approvals list`", s.Waiting)})
+	}
+	return rows
+}

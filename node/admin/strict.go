@@ -1,0 +1,63 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+
+	"cloakroom/cluster"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node/approval"
+)
+
+// Confirm adds a second person's approval to a principal that one person made.
+func (d *Desk) Confirm(ctx context.Context, caller, name string) error {
+	view := d.cluster.Directory()
+	if view.Settings.Level == 0 {
+		return cluster.ErrLevelFirst
+	}
+	if p := view.PrincipalNamed(name); p != nil && !p.Revoked && view.MadeAlone(p) {
+		action := actionOn(view, p, directory.KindConfirm, caller, "Let "+name+" change stored people, as far as its grant allows.")
+		if err := approval.Require(ctx, d.cluster, d.cfg.Now(), action); err != nil {
+			return err
+		}
+	}
+	return d.insist(ctx, &directory.Command{ConfirmPrincipal: &directory.ConfirmPrincipal{Name: name}})
+}
+
+// actionOn describes an action on p, with its whole grant.
+func actionOn(view *directory.View, p *directory.Principal, kind, caller, what string) approval.Action {
+	grant, err := json.Marshal(namedGrant(view, p.Name, &p.Grant))
+	if err != nil {
+		panic("a grant that can't be written") // it is made of texts and numbers
+	}
+	return approval.Action{Kind: kind, By: caller, Content: directory.PrincipalContent(p.Name), Description: what + "\nIts grant: " + string(grant)}
+}
+
+// accessStatus reports the grants that deserve a look, at that moment in unix seconds.
+// Suspended principals count, because they can be resumed.
+func accessStatus(view *directory.View, now int64) *sysapi.AccessStatus {
+	s := &sysapi.AccessStatus{Strict: view.Settings.Strict}
+	for _, p := range view.Principals {
+		g := &p.Grant
+		if p.Revoked || g.Expires != 0 && g.Expires <= now {
+			continue
+		}
+		if view.MadeAlone(p) && (g.Alters() || !s.Strict && slices.Contains(g.Actions, directory.Deposit)) {
+			s.NeedApproval = append(s.NeedApproval, p.Name)
+		}
+		if slices.Contains(g.Actions, directory.Erase) && !view.CoversPerson(g) {
+			s.EraseSomeFields = append(s.EraseSomeFields, p.Name)
+		}
+		if forAnyPurpose(g) {
+			s.AnyPurpose++
+		}
+	}
+	for _, a := range view.Approvals {
+		if a.ApprovedBy == "" && view.Stands(a, now) {
+			s.Waiting++
+		}
+	}
+	return s
+}

@@ -1,0 +1,174 @@
+package node_test
+
+import (
+	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"cloakroom"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node/operator"
+)
+
+// byTwo runs an action, which must be held back, has access-2 approve it, and runs it again.
+func (h *house) byTwo(action func() error) {
+	h.t.Helper()
+	if err := action(); !errors.Is(err, cloakroom.ErrApproval) {
+		h.t.Fatalf("by one person: got %v, want %v", err, cloakroom.ErrApproval)
+	}
+	h.approveNewest()
+	if err := action(); err != nil {
+		h.t.Fatal(err)
+	}
+}
+
+func (h *house) approveNewest() {
+	h.t.Helper()
+	list, err := h.node.Desk().Approvals(h.t.Context())
+	if err != nil || len(list) == 0 {
+		h.t.Fatalf("approvals: %v, %v", list, err)
+	}
+	if _, err := h.node.Desk().Decide(h.t.Context(), "access-2", list[len(list)-1].Hash, false); err != nil {
+		h.t.Fatal(err)
+	}
+}
+
+// grantedBy creates a principal, which must take that many people, and returns its header.
+func (h *house) grantedBy(persons int, g operator.Grant) []string {
+	h.t.Helper()
+	asked, err := h.node.Desk().Ask(h.t.Context(), "access-1", drawn(g, "token-"+g.Name))
+	if err == nil && asked.Hash != "" {
+		err = h.node.Desk().Approve(h.t.Context(), "access-2", g.Name, asked.Hash)
+	}
+	if err != nil || (asked.Hash != "") != (persons == 2) {
+		h.t.Fatalf("%s: %v; it waited: %v", g.Name, err, asked.Hash != "")
+	}
+	return []string{"Authorization", "Bearer token-" + g.Name}
+}
+
+func (h *house) accessStatus() sysapi.AccessStatus {
+	h.t.Helper()
+	var s struct{ Access sysapi.AccessStatus }
+	text, err := h.node.Desk().Status()
+	if err := errors.Join(err, json.Unmarshal(text, &s)); err != nil {
+		h.t.Fatal(err)
+	}
+	return s.Access
+}
+
+func TestOnePersonCannotGiveAFieldAnotherPurpose(t *testing.T) {
+	t.Parallel()
+	h := open(t, people)
+	as := h.grantedBy(2, operator.Grant{Name: "pages", Actions: []string{"read"}, AllFields: true, Purposes: []string{"display"}})
+	id := h.deposit(`{"fields":{"display_name":"Ada","national_id":"X-77"}}`).ID
+	shown := func() bool {
+		return strings.Contains(h.call("GET", "/v1/subjects/"+id, "", append(as, "Cloakroom-Purpose", "display")...).want(t, 200, "").body, "X-77")
+	}
+	schema := h.call("GET", "/v1/schema", "").body
+	with := func(purposes string) string {
+		return strings.Replace(schema, `"identity-check"`, `"identity-check",`+purposes, 1)
+	}
+	held := h.call("PUT", "/v1/schema", with(`"display"`)).want(t, 409, "approval-needed")
+	if !strings.Contains(held.body, "national_id can also be read for: display") || h.accessStatus().Waiting != 1 {
+		t.Error("the request is not described or counted:", held.body)
+	}
+	h.approveNewest()
+	h.call("PUT", "/v1/schema", with(`"display","ads"`)).want(t, 409, "approval-needed")
+	if shown() {
+		t.Fatal("the field is shown before the change")
+	}
+	h.call("PUT", "/v1/schema", with(`"display"`)).want(t, 200, "")
+	if !shown() || h.accessStatus().Waiting != 0 {
+		t.Error("the change is not in force, or a request for the old schema still waits")
+	}
+}
+
+func TestOnePersonsDepositorOnlyAddsPeople(t *testing.T) {
+	t.Parallel()
+	h := open(t, people)
+	as := h.grantedBy(1, operator.Grant{Name: "sign-up", Actions: []string{"deposit"}, AllFields: true})
+	const body, fresh = `{"fields":{"display_name":"Mallory"}}`, "/v1/subjects/7d1e6c52-3b0a-4f8e-9c47-5a2b1d0e8f63"
+	d := h.deposit(ada)
+	keyed := append([]string{"Idempotency-Key", newKey()}, as...)
+	h.call("PUT", fresh, body, keyed...).want(t, 201, "")
+	h.call("PUT", fresh, body, keyed...).want(t, 201, "") // a retry
+	h.call("PUT", "/v1/subjects/"+d.ID, body, as...).want(t, 409, "conflict")
+	h.call("PUT", "/v1/subjects/"+d.ID, body, keyed...).want(t, 409, "conflict")
+	h.call("PUT", "/v1/subjects/"+d.ID, body, append(as, "If-Match", `"`+d.Version+`"`)...).want(t, 403, "denied")
+	batch := h.call("POST", "/v1/subjects/batch", `{"subjects":[{"id":"`+d.ID+`",`+body[1:]+`]}`, as...).want(t, 200, "")
+	if !strings.Contains(batch.body, "conflict") || h.resolve([]string{d.ID}, `["display_name"]`).Subjects[d.ID]["display_name"] != "Ada Lovelace" {
+		t.Error("it replaced somebody")
+	}
+	h.byTwo(func() error { return h.node.Desk().Confirm(t.Context(), "access-1", "sign-up") })
+	h.call("PUT", "/v1/subjects/"+d.ID, body, as...).want(t, 200, "")
+}
+
+func TestErasingAPersonTakesAllFields(t *testing.T) {
+	t.Parallel()
+	h := open(t, people)
+	path := "/v1/subjects/" + h.deposit(ada).ID
+	some := h.grantedBy(2, operator.Grant{Name: "mail", Actions: []string{"erase"}, Fields: []string{"email"}})
+	h.call("DELETE", path, "", some...).want(t, 403, "denied")
+	h.call("GET", path, "").want(t, 200, "")
+	h.call("DELETE", path, "", h.grantedBy(2, operator.Grant{Name: "office", Actions: []string{"erase"}})...).want(t, 200, "")
+}
+
+func TestALenientClusterBecomesStrict(t *testing.T) {
+	t.Parallel()
+	h := open(t, people)
+	desk := h.node.Desk()
+	h.byTwo(func() error { return desk.ChangeSetting(t.Context(), "operator", "access.strict", "false") })
+	sync := h.grantedBy(1, operator.Grant{Name: "sync", Actions: []string{"deposit", "update", "erase"}, AllFields: true, AllIssuers: true})
+	mail := h.grantedBy(1, operator.Grant{Name: "mail", Actions: []string{"erase"}, Fields: []string{"email"}})
+	works := func(want bool) {
+		t.Helper()
+		path := "/v1/subjects/" + h.deposit(ada).ID
+		for _, c := range [][3]string{{"PUT", bySource, source("s", "", "Ada")}, {"PATCH", path, ada}, {"PUT", path, ada}, {"DELETE", path, ""}} {
+			if got := h.call(c[0], c[1], c[2], sync...).status; (got < 300) != want {
+				t.Errorf("%s: status %d, want it to work: %v", c[0], got, want)
+			}
+		}
+	}
+	works(true)
+	h.call("DELETE", "/v1/subjects/"+h.deposit(ada).ID, "", mail...).want(t, 200, "")
+	if s := h.accessStatus(); s.Strict || !slices.Equal(s.NeedApproval, []string{"mail", "sync"}) || !slices.Equal(s.EraseSomeFields, []string{"mail"}) {
+		t.Errorf("status: %+v", s)
+	}
+	if err := desk.ChangeSetting(t.Context(), "operator", "access.strict", "true"); err != nil {
+		t.Fatal(err)
+	}
+	works(false)
+	h.byTwo(func() error { return desk.Confirm(t.Context(), "access-1", "sync") })
+	works(true)
+	if s := h.accessStatus(); !s.Strict || !slices.Equal(s.NeedApproval, []string{"mail"}) {
+		t.Errorf("status: %+v", s)
+	}
+}
+
+func TestAnErasureInAnotherDomainDoesNotShow(t *testing.T) {
+	t.Parallel()
+	h := open(t, twoShops)
+	var ids []string
+	for _, who := range []string{"living", "living alias", "erased", "erased alias"} {
+		if strings.HasSuffix(who, "alias") {
+			h.upsert(201, source(who, "shop", "Ada"), asShop...)
+		}
+		id := h.upsert(201, source(who, "clinic", "Ada"), asClinic...).ID
+		if ids = append(ids, id); strings.HasPrefix(who, "erased") {
+			h.call("DELETE", "/v1/subjects/"+id, "", asClinic...).want(t, 200, "")
+			h.call("PUT", "/v1/subjects/"+id, `{"domain":"clinic",`+ada[1:], asClinic...).want(t, 409, "erased")
+		}
+	}
+	body := `{"domain":"shop",` + ada[1:]
+	for _, id := range ids {
+		h.call("PUT", "/v1/subjects/"+id, body, asShop...).want(t, 409, "conflict")
+		h.call("PUT", "/v1/subjects/"+id, body, append(asShop, "If-Match", `"00000000000000aa"`)...).want(t, 412, "version")
+		h.call("PUT", "/v1/subjects/"+id, body, append(asShop, "If-None-Match", "*")...).want(t, 412, "version")
+		batch := h.call("POST", "/v1/subjects/batch", `{"subjects":[{"id":"`+id+`",`+body[1:]+`]}`, asShop...).want(t, 200, "")
+		if !strings.Contains(batch.body, "/problems/conflict") {
+			t.Error("a batch does not answer with a conflict")
+		}
+	}
+}

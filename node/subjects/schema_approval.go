@@ -1,0 +1,23 @@
+package subjects
+
+import (
+	"context"
+	"strings"
+
+	"cloakroom/cluster/directory"
+	"cloakroom/node/approval"
+)
+
+// approveSchema holds a change back until it has the approval that it needs. The
+// directory checks that again.
+func (a *access) approveSchema(ctx context.Context, c *caller, change *directory.SetSchema) error {
+	if r := a.rulesNow(); change.ExpectedEpoch == r.view.Schema.Epoch+1 {
+		a.awaitSchema(ctx, r) // the caller may have it from another node
+	}
+	lines, content := a.cluster.Directory().Review(change)
+	if len(lines) == 0 {
+		return nil
+	}
+	return approval.Require(ctx, a.cluster, a.now(), approval.Action{
+		Kind: directory.KindSchema, By: c.name, Content: content, Description: strings.Join(lines, "\n")})
+}
