@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"io"
 
 	"cloakroom/internal/sysapi"
 )
@@ -14,4 +15,77 @@ type AuditHead = sysapi.AuditHead
 func (c *Client) AuditHeads(ctx context.Context) ([]AuditHead, error) {
 	var list struct{ Heads []AuditHead }
 	return list.Heads, c.ask(ctx, "list audit heads", "/v1/sys/audit/heads", &list)
+}
+
+type (
+	// AuditCoverage says whether an answer from the audit logs is complete.
+	AuditCoverage = sysapi.AuditCoverage
+	// AuditGap is one reason why reads may be missing from an answer.
+	AuditGap = sysapi.AuditGap
+	// ReadersQuery asks who has read a person.
+	ReadersQuery = sysapi.ReadersQuery
+	// Readers is the answer to it.
+	Readers = sysapi.Readers
+	// Reading stands for the reads of one person, of one kind, on one day in UTC.
+	Reading = sysapi.Reading
+	// SeenQuery asks whom a principal has read.
+	SeenQuery = sysapi.SeenQuery
+	// Seen is one page of the answer to it.
+	Seen = sysapi.Seen
+	// SeenPerson is somebody whom a principal has read.
+	SeenPerson = sysapi.SeenPerson
+)
+
+// AuditReaders says who has read a person. An answer with gaps is not an error: check Complete.
+func (c *Client) AuditReaders(ctx context.Context, q ReadersQuery) (readers Readers, err error) {
+	err = c.change(ctx, "query audit logs", "/v1/sys/audit/readers", q, &readers)
+	return readers, err
+}
+
+// AuditSeen returns one page of the people whom a principal has read. Pass Next as After
+// until it is empty, and check Complete on every page. The call fails with
+// [cloakroom.ErrApproval] until a second person has approved it.
+func (c *Client) AuditSeen(ctx context.Context, q SeenQuery) (seen Seen, err error) {
+	err = c.change(ctx, "query audit logs", "/v1/sys/audit/seen", q, &seen)
+	return seen, err
+}
+
+// AuditFiles returns the files of a node's audit log, oldest first. Rotated files may be
+// compressed. Each reader fetches its file piece by piece, as long as ctx lasts.
+func (c *Client) AuditFiles(ctx context.Context, node string) (files []io.Reader, err error) {
+	fetch := func(want sysapi.AuditExport) (piece sysapi.AuditPiece, err error) {
+		err = c.change(ctx, "export audit log", "/v1/sys/audit/export", want, &piece)
+		return piece, err
+	}
+	list, err := fetch(sysapi.AuditExport{Node: node})
+	for _, file := range list.Files {
+		files = append(files, &auditFile{fetch: fetch, next: sysapi.AuditExport{Node: node, File: file}})
+	}
+	return files, err
+}
+
+// auditFile reads one file of a log.
+type auditFile struct {
+	fetch func(sysapi.AuditExport) (sysapi.AuditPiece, error)
+	next  sysapi.AuditExport
+	rest  []byte
+	ended bool
+}
+
+func (f *auditFile) Read(p []byte) (int, error) {
+	if len(f.rest) == 0 && !f.ended {
+		piece, err := f.fetch(f.next)
+		if err != nil {
+			return 0, err
+		}
+		f.rest, f.ended = piece.Data, !piece.More
+		f.next.Offset += int64(len(piece.Data))
+	}
+	if len(f.rest) == 0 {
+		f.rest = nil // frees the last piece
+		return 0, io.EOF
+	}
+	n := copy(p, f.rest)
+	f.rest = f.rest[n:]
+	return n, nil
 }

@@ -585,6 +585,101 @@ paths:
           content:
             application/json: { schema: { $ref: "#/components/schemas/Setting" } }
         default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/audit/readers:
+    post:
+      operationId: queryReaders
+      tags: [audit]
+      summary: "Show who has read a person"
+      description: |
+        Needs the action `audit`. An answer with gaps is 200 too: check `complete`.
+      requestBody:
+        required: true
+        content:
+          application/json: { schema: { $ref: "#/components/schemas/ReadersQuery" } }
+      responses:
+        "200":
+          description: "The answer."
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Readers" } }
+        default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/audit/seen:
+    post:
+      operationId: querySeen
+      tags: [audit]
+      summary: "List the people whom a principal has read"
+      description: |
+        Needs the action `audit`. The first call asks for the approval of a second person. Check `complete` on every page.
+      requestBody:
+        required: true
+        content:
+          application/json: { schema: { $ref: "#/components/schemas/SeenQuery" } }
+      responses:
+        "200":
+          description: "The answer."
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Seen" } }
+        default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/audit/export:
+    post:
+      operationId: exportAudit
+      tags: [audit]
+      summary: "List or fetch the files of a node's audit log"
+      description: |
+        Needs the action `audit`. Without `file`, the answer lists the files.
+      requestBody:
+        required: true
+        content:
+          application/json: { schema: { $ref: "#/components/schemas/AuditExport" } }
+      responses:
+        "200":
+          description: "The answer."
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/AuditPiece" } }
+        default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/canaries:
+    get:
+      operationId: listCanaries
+      tags: [audit]
+      summary: "List the canaries"
+      description: |
+        Needs the action `audit`. The list has no pseudonyms.
+      responses:
+        "200":
+          description: "The answer."
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Canaries" } }
+        default: { $ref: "#/components/responses/Problem" }
+    post:
+      operationId: addCanary
+      tags: [audit]
+      summary: "Mark a stored person as a canary"
+      description: |
+        Needs the action `audit`. The cluster must be at level 1. The call is safe to repeat.
+      requestBody:
+        required: true
+        content:
+          application/json: { schema: { $ref: "#/components/schemas/AddCanary" } }
+      responses:
+        "200":
+          description: "The answer."
+          content:
+            application/json: { schema: { type: object } }
+        default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/canaries/{name}:
+    delete:
+      operationId: removeCanary
+      tags: [audit]
+      summary: "Remove the mark of a canary"
+      description: |
+        Needs the action `audit`. The person stays stored.
+      parameters:
+        - $ref: "#/components/parameters/Name"
+      responses:
+        "200":
+          description: "The answer."
+          content:
+            application/json: { schema: { type: object } }
+        default: { $ref: "#/components/responses/Problem" }
   /v1/sys/audit/heads:
     get:
       operationId: listAuditHeads
@@ -935,6 +1030,113 @@ components:
       required: [name]
       properties:
         name: { $ref: "#/components/schemas/Name" }
+    ReadersQuery:
+      type: object
+      additionalProperties: false
+      required: [subject]
+      properties:
+        subject: { type: string, format: uuid }
+        from: { type: string, format: date-time }
+        to: { type: string, format: date-time }
+    Readers:
+      type: object
+      additionalProperties: false
+      required: [reads, logs, complete, gaps]
+      properties:
+        reads: { type: array, items: { $ref: "#/components/schemas/Reading" } }
+        from: { type: string, format: date-time }
+        to: { type: string, format: date-time }
+        logs: { type: array, items: { type: string }, description: "The nodes whose logs were searched." }
+        complete: { type: boolean }
+        gaps: { type: array, items: { $ref: "#/components/schemas/AuditGap" } }
+    Reading:
+      type: object
+      additionalProperties: false
+      required: [first, hours, principal, address, action, fields, form, purpose]
+      properties:
+        first: { type: string, format: date-time }
+        hours: { type: array, items: { type: integer }, description: "The hours of that day, in UTC, with such a read." }
+        principal: { type: string }
+        address: { type: string }
+        action: { type: string }
+        fields: { type: array, items: { type: string } }
+        form: { type: string }
+        purpose: { type: string }
+    SeenQuery:
+      type: object
+      additionalProperties: false
+      required: [principal, from, to]
+      properties:
+        principal: { $ref: "#/components/schemas/Name" }
+        from: { type: string, format: date-time }
+        to: { type: string, format: date-time }
+        after: { type: string, description: "`next` of the previous page." }
+    Seen:
+      type: object
+      additionalProperties: false
+      required: [people, logs, complete, gaps]
+      properties:
+        people: { type: array, items: { $ref: "#/components/schemas/SeenPerson" } }
+        next: { type: string, description: "Absent on the last page." }
+        from: { type: string, format: date-time }
+        to: { type: string, format: date-time }
+        logs: { type: array, items: { type: string }, description: "The nodes whose logs were searched." }
+        complete: { type: boolean }
+        gaps: { type: array, items: { $ref: "#/components/schemas/AuditGap" } }
+    SeenPerson:
+      type: object
+      additionalProperties: false
+      required: [id, first, last, fields]
+      properties:
+        id: { type: string, format: uuid }
+        first: { type: string, format: date-time }
+        last: { type: string, format: date-time, description: "More reads may have followed in that hour." }
+        fields: { type: array, items: { type: string } }
+    AuditGap:
+      type: object
+      additionalProperties: false
+      required: [detail]
+      properties:
+        node: { type: string }
+        detail: { type: string }
+    AuditExport:
+      type: object
+      additionalProperties: false
+      required: [node]
+      properties:
+        node: { $ref: "#/components/schemas/Name" }
+        file: { type: string, description: "One of `files`." }
+        offset: { type: integer, format: int64, minimum: 0 }
+    AuditPiece:
+      type: object
+      additionalProperties: false
+      properties:
+        files: { type: array, items: { type: string }, description: "Oldest first." }
+        data: { type: string, format: byte, description: "As stored, so it may be compressed." }
+        more: { type: boolean, description: "The file goes on after this piece." }
+    Canaries:
+      type: object
+      additionalProperties: false
+      required: [canaries]
+      properties:
+        canaries: { type: array, items: { $ref: "#/components/schemas/Canary" } }
+    Canary:
+      type: object
+      additionalProperties: false
+      required: [name, suspend]
+      properties:
+        name: { $ref: "#/components/schemas/Name" }
+        suspend: { type: boolean }
+        spare: { type: array, items: { $ref: "#/components/schemas/Name" }, description: "Principals that are reported but not suspended." }
+    AddCanary:
+      type: object
+      additionalProperties: false
+      required: [name, subject]
+      properties:
+        subject: { type: string, format: uuid }
+        name: { $ref: "#/components/schemas/Name" }
+        suspend: { type: boolean }
+        spare: { type: array, items: { $ref: "#/components/schemas/Name" }, description: "Principals that are reported but not suspended." }
     AuditHeads:
       type: object
       additionalProperties: false

@@ -103,7 +103,9 @@ func (n *Node) wipe() error {
 	}
 	var faults []error
 	if n.audit != nil {
-		n.trail.Close()
+		if err := n.trail.Close(); err != nil {
+			return err
+		}
 		faults = append(faults, n.audit.Close())
 	}
 	if n.subjects != nil {

@@ -12,6 +12,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/node/admin"
 	"cloakroom/node/api"
+	"cloakroom/node/audit"
 	"cloakroom/node/audittrail"
 	"cloakroom/node/entry"
 	"cloakroom/node/subjects"
@@ -63,6 +64,11 @@ func (n *Node) AuditLines() string { return string(n.audit.Recent(nil)) }
 
 // Trail returns the record of reads.
 func (n *Node) Trail() *audittrail.Trail { return n.trail }
+
+// AuditCipher is the node's audit.Keys.
+func (n *Node) AuditCipher(year int, month time.Month) (audit.Cipher, error) {
+	return n.keys.AuditCipher(year, month)
+}
 
 // SweepOnce runs one round of the sweep over all shards.
 func (n *Node) SweepOnce(ctx context.Context) error {

@@ -184,6 +184,15 @@ func operatorCalls(share string) []operatorCall {
 		{"access", "GET", "/v1/sys/domains", "", 200},
 		{"auditor", "POST", "/v1/sys/domains", `{"name":"shop"}`, 200},
 		{"operator", "GET", "/v1/sys/audit/heads", "", 200},
+		{"auditor", "POST", "/v1/sys/audit/readers", `{"subject":"` + newID() + `"}`, 200},
+		{"operator", "POST", "/v1/sys/audit/readers", `{"subject":"` + newID() + `"}`, 403},
+		{"auditor", "POST", "/v1/sys/audit/seen", `{"principal":"renderer","from":"2026-01-01T00:00:00Z","to":"2026-01-02T00:00:00Z"}`, 200},
+		{"auditor", "POST", "/v1/sys/audit/seen", `{"principal":"renderer","from":"2026-01-02T00:00:00Z","to":"2026-01-01T00:00:00Z"}`, 400},
+		{"auditor", "POST", "/v1/sys/audit/export", `{"node":"n1"}`, 200},
+		{"auditor", "POST", "/v1/sys/audit/export", `{"node":"n2"}`, 404},
+		{"auditor", "GET", "/v1/sys/canaries", "", 200},
+		{"auditor", "POST", "/v1/sys/canaries", `{"name":"other","subject":"` + newID() + `"}`, 409},
+		{"auditor", "DELETE", "/v1/sys/canaries/other", "", 409},
 		{"", "GET", "/v1/sys/nodes", "", 401},
 	}
 }

@@ -113,7 +113,7 @@ func (n *Node) startShards(ctx context.Context) error {
 // finish starts the background work and declares the node ready.
 func (n *Node) finish(context.Context) error {
 	n.background(n.sweeper.Run, n.budgets.Run, n.desk.WatchAbility)
-	n.background(n.trail.WriteCounts)
+	n.background(n.trail.WriteCounts, n.trail.RaiseAlarms)
 	if n.cfg.Network != nil {
 		n.background(n.desk.WatchOthers, n.feed.Poll)
 	}

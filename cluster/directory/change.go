@@ -42,6 +42,10 @@ func change(next *View, cmd *Command) Result {
 		return decideApproval(next, cmd.DecideApproval)
 	case cmd.PutDomain != nil:
 		return putDomain(next, cmd.PutDomain.Name)
+	case cmd.PutCanary != nil:
+		return putCanary(next, cmd.PutCanary)
+	case cmd.DropCanary != nil:
+		return dropCanary(next, cmd.DropCanary.Name)
 	case cmd.SetSettings != nil:
 		return setSettings(next, *cmd.SetSettings)
 	case cmd.SetBudgets != nil:

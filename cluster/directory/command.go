@@ -48,6 +48,8 @@ type Command struct {
 	PutAuditHead    *PutAuditHead    `json:"put_audit_head,omitempty"`
 	Claim           *Claim           `json:"claim,omitempty"`
 	SetBudgets      *SetBudgets      `json:"set_budgets,omitempty"`
+	PutCanary       *Canary          `json:"put_canary,omitempty"`
+	DropCanary      *DropCanary      `json:"drop_canary,omitempty"`
 
 	RequestPrincipal *Request          `json:"request_principal,omitempty"`
 	ApprovePrincipal *ApprovePrincipal `json:"approve_principal,omitempty"`
@@ -159,6 +161,7 @@ func (c *Command) members() int {
 		c.ApprovePrincipal != nil, c.PutDomain != nil, c.SetSettings != nil,
 		c.AskApproval != nil, c.DecideApproval != nil, c.ConfirmPrincipal != nil,
 		c.Claim != nil, c.SetBudgets != nil, c.SetSlots != nil, c.PutNode != nil, c.AdmitNode != nil, c.DrainNode != nil, c.RemoveNode != nil,
+		c.PutCanary != nil, c.DropCanary != nil,
 		c.PutJoinToken != nil, c.UseJoinToken != nil, c.AddReplica != nil, c.SetReplica != nil,
 		c.DropReplica != nil, c.RefoundGroup != nil, c.SetKeyring != nil, c.SetRecovery != nil, c.NextSealing != nil,
 		c.RecordErasures != nil, c.PutAuditHead != nil, c.RaiseLevel != nil, c.KeepReplica != nil, c.CountOn != nil,

@@ -33,6 +33,8 @@ func samples() map[string]*Command {
 		"approve-principal": {ApprovePrincipal: &ApprovePrincipal{Name: "renderer", Hash: Digest{3}, By: "access-2", At: asked + 1}},
 		"suspend-principal": {SuspendPrincipal: &SuspendPrincipal{Name: "renderer", By: "access-1", Suspended: true}},
 		"put-domain":        {PutDomain: &PutDomain{Name: "research"}},
+		"put-canary":        {PutCanary: &Canary{Name: "ward-7", Subject: ID{7}, Suspend: true, Spare: []string{"renderer"}}},
+		"drop-canary":       {DropCanary: &DropCanary{Name: "ward-7"}},
 		"set-settings": {SetSettings: &Settings{Replication: 3, RecoveryMode: "continuous", LeaseMillis: 3000, RetentionSec: 7,
 			DeadAfterSec: 90, HandoverSec: 300, SinglePerson: true}},
 		"set-slots": {SetSlots: &SetSlots{Slots: slots}},

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 
 	"cloakroom"
 )
@@ -188,6 +189,9 @@ func (v *View) fault() string {
 	}
 	if fault := v.requestsFault(); fault != "" {
 		return fault
+	}
+	if len(v.Canaries) > MaxCanaries || slices.Contains(v.Canaries, nil) {
+		return "malformed list of canaries"
 	}
 	for i, d := range v.Domains {
 		if int(d.Number) != i {

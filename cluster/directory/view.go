@@ -29,6 +29,7 @@ type View struct {
 	SlotTable *[cloakroom.Slots]cloakroom.ShardID `json:"slot_table"`
 
 	JoinTokens []JoinToken `json:"join_tokens,omitempty"` // in the order they were made
+	Canaries   []*Canary   `json:"canaries,omitempty"`
 
 	KeyringVersion uint64                  `json:"keyring_version"`
 	KeyringHash    Digest                  `json:"keyring_hash"`

@@ -25,13 +25,13 @@ import (
 func (a *app) audit() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "audit",
-		Short: "Verify audit logs against the hashes that the cluster keeps",
-		Long: `Every request leaves an entry in the audit log of the node that served it.
+		Short: "Search, export and verify the audit logs",
+		Long: `Every request is recorded in the audit log of the node that served it.
 Entries are chained by hashes. Every ten seconds, and when it stops, a node reports
 its latest entry (its head) to the cluster. A later change to the file can
 therefore be detected.`,
 	}
-	return atOperator(group(c, a.auditHeads(), a.auditVerify()))
+	return atOperator(group(c, a.auditQuery(), a.auditExport(), a.auditHeads(), a.auditVerify()))
 }
 
 func (a *app) auditHeads() *cobra.Command {

@@ -259,6 +259,7 @@ func (h *host) config(joinToken string) (node.Config, error) {
 		return cfg, err
 	}
 	cfg.AuditMaxSize, cfg.AuditKeep = f.Audit.MaxSize, f.Audit.Keep
+	cfg.Audit.CountRepeats = !f.Audit.EachRequest
 	return cfg, cfg.RecordIn(f.Audit.File, f.Audit.OnFailure)
 }
 

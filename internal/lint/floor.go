@@ -41,7 +41,7 @@ var plan = map[string][]string{
 	"node/policy":       {""},
 	"node/budget":       {"", "cluster/directory"},
 	"node/audit":        {""},
-	"node/audittrail":   {"", "cluster", "cluster/command", "cluster/directory", "internal/sysapi", "node/audit", "node/record", "securemem", "securemem/keyring"},
+	"node/audittrail":   {"", "cluster", "cluster/command", "cluster/directory", "internal/problem", "internal/sysapi", "node/approval", "node/audit", "node/record", "securemem", "securemem/keyring"},
 	"node/events":       {""},
 	"node/record":       {"", "securemem", "securemem/keyring", "internal/jsonscan"},
 	"node/api":          {"", "securemem", "internal/bearer", "internal/httpspec", "internal/jsonscan", "internal/problem", "internal/tlsrecord"},

@@ -196,6 +196,10 @@ func (l *Log) Write(ctx context.Context, e *Entry) error {
 	return l.failed()
 }
 
+// Note records an entry that no request waits for, and reports whether it was written for
+// certain. The caller can try again later.
+func (l *Log) Note(e *Entry) bool { return l.writeAt(context.Background(), l.cfg.Now(), e) }
+
 // writeAt records e with that time, and reports whether the line was written for certain.
 func (l *Log) writeAt(ctx context.Context, now time.Time, e *Entry) bool {
 	l.mu.Lock()

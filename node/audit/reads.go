@@ -151,13 +151,13 @@ func (r *Reads) Flush() {
 	repeats, lost := r.repeats, r.lost
 	r.repeats = map[uint64]*Entry{}
 	r.mu.Unlock()
-	if lost.Times > 0 && r.log.writeAt(context.Background(), r.log.cfg.Now(), &lost) {
+	if lost.Times > 0 && r.log.Note(&lost) {
 		r.mu.Lock()
 		r.lost.Times -= lost.Times
 		r.mu.Unlock()
 	}
 	for kind, e := range repeats {
-		if !r.log.writeAt(context.Background(), r.log.cfg.Now(), e) {
+		if !r.log.Note(e) {
 			r.mu.Lock()
 			r.count(kind, e, e.since, e.Times)
 			r.mu.Unlock()

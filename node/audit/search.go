@@ -86,6 +86,9 @@ func (s *Search) Shelf(ctx context.Context, shelf Shelf) {
 	for _, fault := range faults {
 		s.gap("%s", fault)
 	}
+	if len(list) == 0 && shelf.Live == "" {
+		s.gap("the folder for its log has no entries")
+	}
 	for ; len(list) > 1 && !s.From.IsZero() && list[1].at.Add(time.Hour).Before(s.From); list = list[1:] {
 		s.excuse(func(a Anchor) bool { return a.Head.Seq >= list[0].first.Seq && a.Head.Seq < list[1].first.Seq })
 	}

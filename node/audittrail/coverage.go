@@ -76,5 +76,8 @@ func (c *coverage) close(view *directory.View) {
 			c.gap(n.Name, removed, n.Name)
 		}
 	}
+	if at := time.UnixMilli(view.Lineage.At); view.Lineage.Serial > 0 && c.From.Before(at) {
+		c.gap("", "the directory was recovered from a copy at %s, so it may not know all earlier nodes and where their logs end", at.UTC().Format(time.RFC3339))
+	}
 	slices.SortStableFunc(c.Gaps, func(a, b sysapi.AuditGap) int { return cmp.Compare(a.Node, b.Node) })
 }

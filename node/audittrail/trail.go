@@ -5,13 +5,16 @@
 package audittrail
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"sync/atomic"
 	"time"
 
 	"cloakroom"
 	"cloakroom/cluster"
+	"cloakroom/internal/problem"
 	"cloakroom/internal/wait"
 	"cloakroom/node/audit"
 	"cloakroom/node/record"
@@ -37,6 +40,8 @@ type Trail struct {
 	cfg      Config
 	ctx      context.Context // ends with the node
 	searches chan struct{}   // holds one for each question under way
+	watch    watch
+	alarms   atomic.Uint64
 
 	attached atomic.Bool // the fields below are set
 	cluster  *cluster.Cluster
@@ -47,7 +52,8 @@ type Trail struct {
 
 // New makes the trail of a node that has no keys yet. ctx ends with the node.
 func New(ctx context.Context, cfg Config) *Trail {
-	return &Trail{cfg: cfg, ctx: ctx, searches: make(chan struct{}, maxSearches)}
+	return &Trail{cfg: cfg, ctx: ctx, searches: make(chan struct{}, maxSearches),
+		watch: watch{heard: map[reader]hits{}, barred: map[string]uint64{}}}
 }
 
 // Attach gives the trail what exists once the node has its keys.
@@ -60,21 +66,47 @@ func (t *Trail) Attach(c *cluster.Cluster, records *record.Room, keys *keyring.K
 }
 
 // Record records a read before it is answered. shown are the pseudonyms in the answer, and
-// behind are the first pseudonyms of those that are aliases.
+// behind are the first pseudonyms of those that are aliases. It refuses a caller whom a canary
+// has suspended.
 func (t *Trail) Record(e *audit.Entry, shown, behind []cloakroom.Pseudonym) error {
-	return t.reads.Record(e, shown)
+	view := t.cluster.Directory()
+	if len(view.Canaries) == 0 {
+		return t.reads.Record(e, shown)
+	}
+	// The watch lets go of a principal after the view shows the suspension, so ask in this order.
+	if t.watch.bars(e.Principal) || t.suspended(e.Principal) {
+		e.Found, e.Missing, e.Outcome = 0, 0, problem.Outcome(cloakroom.ErrUnauthenticated)
+		_, err := t.cfg.Log.WriteBounded(context.Background(), e.Principal, e)
+		return cmp.Or(err, cloakroom.ErrUnauthenticated)
+	}
+	if err := t.reads.Record(e, shown); err != nil {
+		return err
+	}
+	return t.watch.note(view, t.records, e, shown, behind)
+}
+
+func (t *Trail) suspended(principal string) bool {
+	p := t.cluster.Directory().PrincipalNamed(principal)
+	return p != nil && p.Suspended
 }
 
 // WriteCounts writes the counted reads once a minute, until ctx ends.
 func (t *Trail) WriteCounts(ctx context.Context) { wait.Every(ctx, time.Minute, t.reads.Flush) }
 
 // Close waits for searches and writes what is left. Call it after the context of New has ended.
-func (t *Trail) Close() {
+// After an error, a search hangs on its disk and still needs the memory of its key.
+func (t *Trail) Close() error {
 	if !t.attached.Swap(false) {
-		return
-	}
-	for range maxSearches {
-		t.searches <- struct{}{}
+		return nil
 	}
 	t.reads.Close()
+	limit := time.After(searchTime)
+	for range maxSearches {
+		select {
+		case t.searches <- struct{}{}:
+		case <-limit:
+			return fmt.Errorf("end audit query: %w", cloakroom.ErrAuditUnavailable)
+		}
+	}
+	return nil
 }

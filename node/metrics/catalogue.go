@@ -164,6 +164,8 @@ var catalogue = []topic{
 			"How often a subscriber had missed changes and was told to drop everything."},
 		{counter, "cloakroom_audit_entries_total", one(func(s *Sample) uint64 { return s.Audit.Entries }),
 			"Audit entries written."},
+		{counter, "cloakroom_canary_alarms_total", one(func(s *Sample) uint64 { return s.CanaryAlarms }),
+			"Alarms because a caller read a canary. Alert on any increase."},
 		{counter, "cloakroom_audit_denied_total", one(func(s *Sample) uint64 { return s.Audit.Denied }),
 			"Requests denied because the audit log could not be written."},
 		{counter, "cloakroom_audit_lost_total", one(func(s *Sample) uint64 { return s.Audit.Lost }),

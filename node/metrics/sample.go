@@ -24,6 +24,8 @@ type Sample struct {
 	Audit   audit.Stats
 	Front   api.Stats
 
+	CanaryAlarms uint64
+
 	Cluster     cluster.Status
 	Traffic     cluster.Traffic
 	Losses      []cluster.Loss

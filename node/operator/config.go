@@ -22,6 +22,8 @@ type Config struct {
 	// Settings changes what all nodes have in common; nil: no such calls.
 	Settings Settings
 	Trail    Trail
+	Logs     Logs
+	Canaries Canaries
 	Recovery Recovery
 
 	Approvals Approvals

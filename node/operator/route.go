@@ -59,6 +59,12 @@ func (s *Server) routes() []route {
 	if s.cfg.Settings != nil {
 		list = append(list, settingRoutes[:]...)
 	}
+	if s.cfg.Logs != nil {
+		list = append(list, logRoutes[:]...)
+	}
+	if s.cfg.Canaries != nil {
+		list = append(list, canaryRoutes[:]...)
+	}
 	if s.cfg.Trail != nil {
 		list = append(list, trailRoutes[:]...)
 	}

@@ -3,7 +3,8 @@
 // whether the caller may, has every change recorded before and after it, and
 // turns errors into problem documents (RFC 9457).
 //
-// It never sees a value or a pseudonym. The one secret that comes in is a share
+// It never sees a value, and pseudonyms only in calls of the auditor.
+// The one secret that comes in is a share
 // of the recovery key: it is read into the buffer that [Config] lends, and what
 // net/http and crypto/tls hold of it is wiped before it is used.
 //

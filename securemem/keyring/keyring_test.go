@@ -118,6 +118,16 @@ func TestDerivationsAreHKDF(t *testing.T) {
 	if got != want {
 		t.Errorf("slot cipher: got %x, want %x", got, want)
 	}
+	audit, err := k.AuditCipher(2026, 3)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer audit.Destroy()
+	audit.Encrypt(got[:], in)
+	derive(index, "cloakroom/v1/audit\x00\x07\xea\x03").Encrypt(want[:], in)
+	if got != want {
+		t.Errorf("audit cipher: got %x, want %x", got, want)
+	}
 	token, err := k.TokenCipher(0x0203)
 	if err != nil {
 		t.Fatal(err)

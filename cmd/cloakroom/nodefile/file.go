@@ -56,10 +56,11 @@ type File struct {
 		Limit int64 // bytes
 	}
 	Audit struct {
-		File      string
-		MaxSize   int64  // bytes; 0: no rotation
-		Keep      int    // 0: all
-		OnFailure string // "deny" or "count"
+		File        string
+		MaxSize     int64  // bytes; 0: no rotation
+		Keep        int    // 0: all
+		OnFailure   string // "deny" or "count"
+		EachRequest bool
 	}
 	Limits struct {
 		Connections, Requests, Streams, StreamsEach int

@@ -68,6 +68,8 @@ func settings(f *File) []setting {
 
 		{key: "audit.file", value: path(&f.Audit.File),
 			doc: "The file with a line for every request. Default: `audit.log` in `node.data`."},
+		{key: "audit.each_request", value: boolean(&f.Audit.EachRequest), preset: "true",
+			doc: "With `false`, a read gets a line only if it shows somebody new in this hour. The others are [counted](audit.md#keep-the-log-small)."},
 		{key: "audit.max_size", value: size(&f.Audit.MaxSize, 64<<10, 1<<40),
 			doc: "The size at which the node renames the file and begins a new one. Default: it never does."},
 		{key: "audit.keep", value: number(&f.Audit.Keep, 1, 1_000_000),

@@ -69,6 +69,15 @@ func choice(into *string, of ...string) value {
 	return matching(into, wantOne(of), func(text string) bool { return slices.Contains(of, text) })
 }
 
+func boolean(into *bool) value {
+	return bind(into, "true or false", func(text string) (bool, error) {
+		if text != "true" && text != "false" {
+			return false, errWant
+		}
+		return text == "true", nil
+	})
+}
+
 func wantOne(of []string) string {
 	if len(of) == 1 {
 		return of[0]

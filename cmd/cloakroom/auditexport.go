@@ -1,0 +1,58 @@
+package main
+
+import (
+	"bufio"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom/client"
+	"cloakroom/node/audit"
+)
+
+func (a *app) auditExport() *cobra.Command {
+	var node string
+	c := &cobra.Command{
+		Use:   "export --node NAME",
+		Short: "Print the audit log of a node",
+		Long: `Export prints all that a node has kept of its audit log, oldest line first. It
+includes rotated and compressed files. You need the action audit, and can ask any node.
+Run 'audit verify' on the output to learn whether entries are missing.`,
+		Args: cobra.NoArgs,
+	}
+	c.Flags().StringVar(&node, "node", "", "`name` of the node whose log it is")
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		if node == "" {
+			return usagef("want --node with the name of the node that wrote the log")
+		}
+		return a.withOperator(c.Context(), func(server *client.Client) error {
+			files, err := server.AuditFiles(c.Context(), node)
+			for i := 0; i < len(files) && err == nil; i++ {
+				err = printLog(a.out, files[i])
+			}
+			return err
+		})
+	}
+	return c
+}
+
+// printLog prints one file. A last line that was cut short gets a newline, so that it
+// does not spoil the first line of the next file.
+func printLog(out io.Writer, file io.Reader) error {
+	text, _, err := audit.Unpack(file)
+	if err != nil {
+		return err
+	}
+	lines, w := bufio.NewScanner(text), bufio.NewWriter(out)
+	lines.Buffer(nil, 1<<20)
+	for lines.Scan() {
+		_, _ = w.Write(lines.Bytes()) // the next write repeats an error
+		if err := w.WriteByte('\n'); err != nil {
+			return err
+		}
+	}
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	return lines.Err()
+}

@@ -1,0 +1,194 @@
+package audit_test
+
+import (
+	"bytes"
+	"crypto/aes"
+	"crypto/cipher"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"cloakroom"
+	"cloakroom/node/audit"
+)
+
+type testCipher struct{ cipher.Block }
+
+func (testCipher) Destroy() {}
+
+func monthly(year int, month time.Month) (audit.Cipher, error) {
+	block, err := aes.NewCipher(fmt.Appendf(nil, "%16d%16d", year, month))
+	return testCipher{block}, err
+}
+
+func ids(numbers ...int) []cloakroom.Pseudonym {
+	list := make([]cloakroom.Pseudonym, len(numbers))
+	for i, n := range numbers {
+		binary.BigEndian.PutUint32(list[i][:], uint32(n))
+	}
+	return list
+}
+
+func aRead() *audit.Entry {
+	return &audit.Entry{Principal: "web", Address: "192.0.2.1", Action: "resolve", Fields: []string{"name"}, Asked: 1, Found: 1, Outcome: "ok"}
+}
+
+func newReads(t testing.TB, cfg audit.Config) (*audit.Reads, *audit.Log) {
+	t.Helper()
+	log, err := audit.New(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { log.Close() })
+	reads, err := audit.NewReads(log, monthly)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return reads, log
+}
+
+func read(t *testing.T, reads *audit.Reads, want error, people ...int) {
+	t.Helper()
+	if err := reads.Record(aRead(), ids(people...)); !errors.Is(err, want) {
+		t.Fatalf("Record = %v, want %v", err, want)
+	}
+}
+
+// wantNamed checks how many lines name a person, and the gap that the search reports.
+func wantNamed(t *testing.T, lines []byte, person, want int, gap string) {
+	t.Helper()
+	got := 0
+	s := audit.Search{Query: audit.Query{People: ids(person)}, Keys: monthly, Found: func(*audit.Line) { got++ }}
+	s.Memory(t.Context(), lines)
+	if got != want {
+		t.Errorf("%d lines name person %d, want %d", got, person, want)
+	}
+	wantGap(t, s.Gaps, gap)
+}
+
+func wantGap(t *testing.T, gaps []string, want string) {
+	t.Helper()
+	if (want == "") != (len(gaps) == 0) || !strings.Contains(fmt.Sprint(gaps), want) {
+		t.Errorf("gaps: got %q, want %q", gaps, want)
+	}
+}
+
+func TestAPersonIsNamedOnceAnHourForEachKindOfRead(t *testing.T) {
+	for counting, lines := range map[bool]int{false: 4, true: 3} {
+		now := time.Date(2026, 1, 31, 23, 30, 0, 0, time.UTC)
+		reads, log := newReads(t, audit.Config{CountRepeats: counting, Now: func() time.Time { return now }})
+		for _, page := range [][]int{{1}, {1, 2}, {2}, {1, 2}} {
+			read(t, reads, nil, page...)
+		}
+		reads.Flush()
+		if got := log.Recent(nil); bytes.Count(got, []byte("\n")) != lines || bytes.Contains(got, []byte(`"times":2`)) != counting {
+			t.Errorf("counting %v: got\n%s", counting, got)
+		}
+		e := aRead()
+		for i, change := range []func(){
+			func() {},
+			func() { e.Principal = "other" },
+			func() { e.Address = "192.0.2.2" },
+			func() { e.Purpose = "support" },
+			func() { e.Form = "masked" },
+			func() { e.Fields = []string{"na", "me"} },
+			func() { now = now.Add(time.Hour) },  // another month
+			func() { now = now.Add(-time.Hour) }, // the clock goes back
+		} {
+			change()
+			if err := reads.Record(e, ids(1)); err != nil {
+				t.Fatal(err)
+			}
+			wantNamed(t, log.Recent(nil), 1, i+1, "")
+		}
+	}
+}
+
+func TestAFullDiskLosesNoPerson(t *testing.T) {
+	f := &faulty{room: -1}
+	reads, _ := newReads(t, audit.Config{File: f, CountRepeats: true, Deadline: time.Hour})
+	read(t, reads, nil, 1)
+	read(t, reads, nil, 1)
+	f.set(func(f *faulty) { f.room = 30 })
+	for _, person := range []int{2, 2, 1} {
+		read(t, reads, cloakroom.ErrAuditUnavailable, person)
+	}
+	reads.Flush()
+	f.set(func(f *faulty) { f.room = -1 })
+	read(t, reads, nil, 2)
+	reads.Close()
+	wantNamed(t, f.bytes, 2, 1, "")
+	if !bytes.Contains(f.bytes, []byte(`"times":1`)) {
+		t.Error("the count from before the failure is lost")
+	}
+}
+
+func TestNoReadReliesOnALineThatASlowDiskStillHolds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &faulty{room: -1, hang: make(chan struct{})}
+		reads, _ := newReads(t, audit.Config{File: f, CountRepeats: true})
+		defer close(f.hang)
+		first := make(chan error, 1)
+		go func() { first <- reads.Record(aRead(), ids(1)) }()
+		synctest.Wait()
+		read(t, reads, cloakroom.ErrAuditUnavailable, 1)
+		if <-first == nil {
+			t.Error("the first read was answered")
+		}
+	})
+}
+
+func TestPeopleAreNamedAgainAfterAFailedSync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &faulty{room: -1, syncErr: syscall.EIO}
+		reads, _ := newReads(t, audit.Config{File: f, CountRepeats: true})
+		read(t, reads, nil, 1)
+		pass(time.Second)
+		f.set(func(f *faulty) { f.syncErr = nil })
+		pass(time.Second)
+		read(t, reads, nil, 1)
+		wantNamed(t, f.bytes, 1, 2, "")
+	})
+}
+
+func TestReadsWithoutARecordAreAGap(t *testing.T) {
+	f := &faulty{}
+	reads, log := newReads(t, audit.Config{File: f, OnFailure: audit.Count, CountRepeats: true, Deadline: time.Hour})
+	read(t, reads, nil, 1)
+	reads.Flush()
+	read(t, reads, nil, 1)
+	wantGap(t, reads.Gaps(audit.Span{}), "2 reads")
+	f.set(func(f *faulty) { f.room = -1 })
+	read(t, reads, nil, 1)
+	reads.Flush()
+	wantGap(t, reads.Gaps(audit.Span{}), "")
+	wantNamed(t, f.bytes, 1, 1, "2 reads")
+
+	restarted, _ := newReads(t, audit.Config{OnFailure: audit.Count, After: log.Written()})
+	wantGap(t, restarted.Gaps(audit.Span{}), "cannot tell")
+}
+
+// BenchmarkRecord100 records a page in memory: of 10,000 people whom the log names, and of new ones.
+func BenchmarkRecord100(b *testing.B) {
+	for name, people := range map[string]uint32{"named": 10_000, "new": 1 << 31} {
+		b.Run(name, func(b *testing.B) {
+			reads, _ := newReads(b, audit.Config{})
+			e, page, n := aRead(), make([]cloakroom.Pseudonym, 100), uint32(0)
+			b.ReportAllocs()
+			for b.Loop() {
+				for i := range page {
+					binary.BigEndian.PutUint32(page[i][:], n+uint32(i))
+				}
+				n = (n + 100) % people
+				if err := reads.Record(e, page); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
+	}
+}

@@ -1,0 +1,124 @@
+package audit_test
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"cloakroom/node/audit"
+)
+
+func day(n int) time.Time { return time.Date(2026, 1, 29+n, 0, 0, 0, 0, time.UTC) }
+
+// fiveDays returns a line for each day. At noon of day n, somebody reads person n.
+func fiveDays(t *testing.T) []string {
+	var now time.Time
+	reads, log := newReads(t, audit.Config{Now: func() time.Time { return now }})
+	for n := range 5 {
+		now = day(n).Add(12 * time.Hour)
+		read(t, reads, nil, n)
+	}
+	return slices.Collect(strings.Lines(string(log.Recent(nil))))
+}
+
+func packed(text string) string {
+	var b bytes.Buffer
+	w := gzip.NewWriter(&b)
+	w.Write([]byte(text))
+	w.Close()
+	return b.String()
+}
+
+type files map[string]string
+
+func (f files) shelf(t *testing.T) audit.Shelf {
+	dir := t.TempDir()
+	for name, text := range f {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return audit.Shelf{Dir: dir, Live: "log"}
+}
+
+func TestASearchFindsAllOrSaysWhatIsMissing(t *testing.T) {
+	l := fiveDays(t)
+	rest, all := l[2]+l[3]+l[4], []int{0, 1, 2, 3, 4}
+	check := audit.NewCheck(nil)
+	if err := check.Read(strings.NewReader(l[0] + l[1] + rest)); err != nil || len(check.Report().Faults) > 0 {
+		t.Fatalf("the lines do not verify: %v", err)
+	}
+	daily := files{"log.10.gz": packed(l[0]), "log.9": l[1], "log-20260131.gz": packed(l[2]), "log.000000001": l[3], "log": l[4], "log.txt": "notes"}
+	for name, c := range map[string]struct {
+		files  files
+		span   audit.Span
+		want   []int
+		gap    string
+		absent int
+	}{
+		"rotated":          {files: daily, want: all},
+		"one day":          {files: daily, span: audit.Span{From: day(2), To: day(3)}, want: []int{2}},
+		"late in the hour": {files: daily, span: audit.Span{From: day(4).Add(750 * time.Minute)}, want: []int{4}},
+		"being compressed": {files: files{"log.1": l[0] + l[1], "log.1.gz": packed(l[0]), "log": rest}, want: all},
+		"torn":             {files: files{"log.1": l[0] + l[1] + l[2][:40], "log": rest}, want: all},
+		"start deleted":    {files: files{"log": rest}, want: all[2:], gap: "entries 1 to 2"},
+		"deleted long ago": {files: files{"log": rest}, span: audit.Span{From: day(3)}, want: all[3:]},
+		"middle deleted":   {files: files{"log.2": l[0], "log": rest}, span: audit.Span{To: day(2)}, want: all[:1], gap: "entries 2 to 2"},
+		"end deleted":      {files: files{"log": l[0]}, want: all[:1], absent: 1},
+		"begun anew":       {files: files{"log": l[0] + l[0]}, want: []int{0, 0}, gap: "starts again", absent: 1},
+		"edited":           {files: files{"log": strings.Replace(l[0], "web", "bob", 1) + l[1] + rest}, want: all[1:], gap: "was changed"},
+		"unknown packing":  {files: files{"log.1.xz": "\xfd7zXZ", "log": l[1] + rest}, want: all[1:], gap: "log.1.xz cannot be read"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var got []int
+			s := audit.Search{Query: audit.Query{Principal: "web", Span: c.span.WholeHours()}, Keys: monthly,
+				Anchors: []audit.Anchor{{Head: check.Report().Last, At: day(5)}},
+				Found:   func(l *audit.Line) { got = append(got, slices.Index(ids(all...), l.People[0])) }}
+			s.Shelf(t.Context(), c.files.shelf(t))
+			if !slices.Equal(got, c.want) || len(s.Anchors) != c.absent {
+				t.Errorf("got %v and %d absent heads, want %v and %d", got, len(s.Anchors), c.want, c.absent)
+			}
+			wantGap(t, s.Gaps, c.gap)
+		})
+	}
+}
+
+func TestASearchThatRunsOutOfTimeSaysSo(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	s := audit.Search{Query: audit.Query{Principal: "web"}, Keys: monthly, Found: func(*audit.Line) { cancel() }}
+	s.Shelf(ctx, files{"log": strings.Join(fiveDays(t), "")}.shelf(t))
+	wantGap(t, s.Gaps, "ran out of time")
+}
+
+func TestReadsOfTheFirstReleaseAreAGap(t *testing.T) {
+	old, err := os.ReadFile("testdata/lines-v2.ndjson")
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantNamed(t, old, 1, 0, "older program")
+}
+
+func TestAnExportFollowsARotationAndStaysInTheLog(t *testing.T) {
+	l := fiveDays(t)
+	shelf := files{"log": l[0], "node.key": "secret"}.shelf(t)
+	handles, err := shelf.Files(t.Context())
+	if err != nil || len(handles) != 1 {
+		t.Fatal(handles, err)
+	}
+	rotated := files{"log.1": l[0], "log": l[1]}.shelf(t)
+	if got, err := rotated.Piece(t.Context(), handles[0], 5, 50); err != nil || string(got) != l[0][5:55] {
+		t.Errorf("got %q, %v", got, err)
+	}
+	for _, name := range []string{"node.key", "log.1/../node.key"} {
+		if _, err := shelf.Piece(t.Context(), strings.Repeat("0", 32)+"z:"+name, 0, 50); err == nil {
+			t.Errorf("%s was exported", name)
+		}
+	}
+}

@@ -1,0 +1,47 @@
+package audittrail
+
+import (
+	"context"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/sysapi"
+)
+
+// Canaries lists the canaries, without their pseudonyms.
+func (t *Trail) Canaries() []sysapi.Canary {
+	list := []sysapi.Canary{}
+	for _, c := range t.cluster.Directory().Canaries {
+		list = append(list, sysapi.Canary{Name: c.Name, Suspend: c.Suspend, Spare: c.Spare})
+	}
+	return list
+}
+
+// AddCanary marks a stored person as a canary, under all present and future pseudonyms.
+func (t *Trail) AddCanary(ctx context.Context, id cloakroom.Pseudonym, c sysapi.Canary) error {
+	p, err := t.personOf(ctx, id)
+	if err != nil {
+		return err
+	}
+	if p.first == (cloakroom.Token{}) {
+		return cloakroom.Because(cloakroom.ErrConflict, "nobody has this id: deposit the invented person first")
+	}
+	return t.changeCanaries(ctx, &directory.Command{
+		PutCanary: &directory.Canary{Name: c.Name, Subject: directory.ID(p.first), Suspend: c.Suspend, Spare: c.Spare}})
+}
+
+// RemoveCanary makes a canary an ordinary person again.
+func (t *Trail) RemoveCanary(ctx context.Context, name string) error {
+	return t.changeCanaries(ctx, &directory.Command{DropCanary: &directory.DropCanary{Name: name}})
+}
+
+// changeCanaries returns when the change holds on every node.
+func (t *Trail) changeCanaries(ctx context.Context, cmd *directory.Command) error {
+	if t.cluster.Directory().Settings.Level == 0 {
+		return cloakroom.Because(cloakroom.ErrState, "canaries need level 1: update every node, then run 'cloakroom settings set level 1'")
+	}
+	if err := t.cluster.Order(ctx, cmd); err != nil {
+		return err
+	}
+	return t.cluster.SettleView(ctx, t.cluster.Directory().Epoch)
+}

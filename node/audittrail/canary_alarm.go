@@ -1,0 +1,96 @@
+package audittrail
+
+import (
+	"context"
+	"maps"
+	"time"
+
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/wait"
+	"cloakroom/node/audit"
+)
+
+const (
+	alarmEvery  = 100 * time.Millisecond
+	alarmRepeat = time.Minute // the same alarm is raised at most this often
+	maxAlarms   = 10_000      // in that time; further ones are only counted
+	suspendTime = 2 * time.Second
+)
+
+// alarm says that a caller has read a canary.
+type alarm struct {
+	canary, principal, address string
+	suspends                   bool
+}
+
+// alarms acts on what the watch has noted. It belongs to one goroutine.
+type alarms struct {
+	trail    *Trail
+	recorded map[alarm]time.Time // zero: the audit entry is still due
+}
+
+// RaiseAlarms reports and suspends the readers of canaries, until ctx ends. It runs on a
+// timer, because waking it would cost the request time.
+func (t *Trail) RaiseAlarms(ctx context.Context) {
+	a := &alarms{trail: t, recorded: map[alarm]time.Time{}}
+	wait.Every(ctx, alarmEvery, a.round)
+	a.round() // for the last requests
+}
+
+// Alarms counts the alarms that this node has raised.
+func (t *Trail) Alarms() uint64 { return t.alarms.Load() }
+
+func (a *alarms) round() {
+	t := a.trail
+	raised, suspend := t.watch.take()
+	maps.DeleteFunc(a.recorded, func(_ alarm, at time.Time) bool { return !at.IsZero() && t.cfg.Now().Sub(at).Abs() >= alarmRepeat })
+	for _, one := range raised {
+		if at, lately := a.recorded[one]; lately && (at.IsZero() || !one.suspends) { // each suspension has its entry
+			continue
+		}
+		t.alarms.Add(1)
+		if len(a.recorded) < maxAlarms {
+			a.recorded[one] = time.Time{}
+			t.cfg.Logger.Error("a canary was read", "canary", one.canary, "principal", one.principal, "suspends", one.suspends)
+		}
+	}
+	if len(suspend) > 0 {
+		a.suspend(suspend)
+	}
+	a.record()
+}
+
+// suspend suspends principals on all nodes. If the directory does not answer, they stay
+// barred here and the next round tries again.
+func (a *alarms) suspend(principals []string) {
+	ctx, cancel := context.WithTimeout(context.Background(), suspendTime)
+	defer cancel()
+	for _, name := range principals {
+		result, err := a.trail.cluster.ProposeDirectory(ctx, &directory.Command{SuspendPrincipal: &directory.SuspendPrincipal{Name: name, Suspended: true}})
+		if err != nil {
+			return
+		}
+		if err := result.Err(); err != nil {
+			a.trail.cfg.Logger.Error("the reader of a canary cannot be suspended", "principal", name, "error", err)
+		}
+		a.trail.watch.release(name)
+	}
+}
+
+// record writes the entries that are due, as long as the log takes them.
+func (a *alarms) record() {
+	cfg := &a.trail.cfg
+	for one, at := range a.recorded {
+		if !at.IsZero() {
+			continue
+		}
+		e := &audit.Entry{Principal: one.principal, Address: one.address, Action: "canary", Target: one.canary, Outcome: "report"}
+		if one.suspends {
+			e.Outcome = "suspend"
+		}
+		if !cfg.Log.Note(e) {
+			return
+		}
+		a.recorded[one] = cfg.Now()
+	}
+}

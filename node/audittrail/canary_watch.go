@@ -1,0 +1,154 @@
+package audittrail
+
+import (
+	"hash/maphash"
+	"slices"
+	"sync"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/node/audit"
+	"cloakroom/node/record"
+)
+
+// hits has a bit for each canary of a table.
+type hits [directory.MaxCanaries / 64]uint64
+
+// tableSlots is so large that about one seed in 55 gives each of 256 canaries its own slot.
+const tableSlots = 8192
+
+// table recognises canaries by a perfect hash.
+type table struct {
+	canaries []*directory.Canary
+	seed     maphash.Seed
+	slots    [tableSlots]uint8             // a position in canaries
+	hashes   [directory.MaxCanaries]uint64 // by position
+	suspends map[string]hits               // by principal, filled as they come
+}
+
+func newTable(canaries []*directory.Canary, ids []cloakroom.Pseudonym) *table {
+	t := &table{canaries: canaries, suspends: map[string]hits{}}
+	for collides := true; collides; {
+		t.seed, t.slots = maphash.MakeSeed(), [tableSlots]uint8{}
+		for i := range ids {
+			t.hashes[i] = maphash.Bytes(t.seed, ids[i][:])
+			t.slots[t.hashes[i]%tableSlots] = uint8(i)
+		}
+		collides = slices.ContainsFunc(t.hashes[:len(ids)], func(h uint64) bool { return t.hashes[t.slots[h%tableSlots]] != h })
+	}
+	return t
+}
+
+// match adds the canaries among ids to found. No branch depends on whether an id is one.
+func (t *table) match(found *hits, ids []cloakroom.Pseudonym) {
+	for i := range ids {
+		h := maphash.Bytes(t.seed, ids[i][:])
+		at := t.slots[h%tableSlots]
+		differs := t.hashes[at] ^ h
+		found[at/64] |= ((differs|-differs)>>63 ^ 1) << (at % 64)
+	}
+}
+
+// suspending returns the canaries that suspend a principal.
+func (t *table) suspending(principal string) hits {
+	set, known := t.suspends[principal]
+	if !known {
+		for i, c := range t.canaries {
+			if c.Suspends(principal) {
+				set[i/64] |= 1 << (i % 64)
+			}
+		}
+		t.suspends[principal] = set
+	}
+	return set
+}
+
+// reader is a caller whose reads were matched against one table.
+type reader struct {
+	table              *table
+	principal, address string
+}
+
+// watch notes which canaries each caller has read. Every read does the same work here,
+// and [alarms] later finds out which of them matter.
+type watch struct {
+	mu     sync.Mutex
+	epoch  uint64 // of the view that table comes from
+	table  *table
+	heard  map[reader]hits
+	barred map[string]uint64 // by principal; not zero: its suspension is under way
+}
+
+// note matches one read against the canaries of a view.
+func (w *watch) note(view *directory.View, records *record.Room, e *audit.Entry, shown, behind []cloakroom.Pseudonym) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if view.Epoch > w.epoch {
+		if err := w.compile(view, records); err != nil {
+			return err
+		}
+	}
+	who := reader{w.table, e.Principal, e.Address}
+	found := w.heard[who]
+	w.table.match(&found, shown)
+	w.table.match(&found, behind)
+	var suspend uint64
+	for i, word := range w.table.suspending(e.Principal) {
+		suspend |= word & found[i]
+	}
+	w.heard[who] = found
+	w.barred[e.Principal] |= suspend
+	return nil
+}
+
+// compile brings the table up to date. w.mu is held.
+func (w *watch) compile(view *directory.View, records *record.Room) (err error) {
+	if w.table == nil || !slices.Equal(w.table.canaries, view.Canaries) {
+		ids := make([]cloakroom.Pseudonym, len(view.Canaries))
+		defer clear(ids)
+		for i, c := range view.Canaries {
+			if ids[i], err = records.IDOf(cloakroom.SubjectField, cloakroom.Token(c.Subject)); err != nil {
+				return err
+			}
+		}
+		w.table = newTable(view.Canaries, ids)
+	}
+	w.epoch = view.Epoch
+	return nil
+}
+
+// bars reports whether a principal's suspension is under way.
+func (w *watch) bars(principal string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.barred[principal] != 0
+}
+
+// release leaves a principal to the directory, which has decided on its suspension.
+func (w *watch) release(principal string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	delete(w.barred, principal)
+}
+
+// take returns the reads of canaries since its last call, and the principals to suspend.
+func (w *watch) take() (raised []alarm, suspend []string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for who, found := range w.heard {
+		for i, c := range who.table.canaries {
+			if found[i/64]>>(i%64)&1 != 0 {
+				raised = append(raised, alarm{c.Name, who.principal, who.address, c.Suspends(who.principal)})
+			}
+		}
+	}
+	clear(w.heard)
+	for principal, barred := range w.barred {
+		if barred != 0 {
+			suspend = append(suspend, principal)
+		} else {
+			delete(w.barred, principal)
+		}
+	}
+	return raised, suspend
+}
