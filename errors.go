@@ -16,6 +16,8 @@ var (
 	// The subject is not there (404), or its state forbids the write (409, 412).
 	ErrNotFound = errors.New("no such subject")
 	ErrErased   = errors.New("the subject was erased")
+	ErrHeld     = errors.New("the subject is under a legal hold")
+	ErrBlocked  = errors.New("the source is blocked")
 	ErrConflict = errors.New("another write holds this place")
 	ErrVersion  = errors.New("the version does not match")
 	// The node or principal does not exist (404), or its state forbids this (409).

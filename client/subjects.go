@@ -289,14 +289,7 @@ func fieldsQuery(names []string) (string, error) {
 // from then on no node serves anything of it. Erasing an erased subject returns
 // the same receipt again.
 func (c *Client) Erase(ctx context.Context, id cloakroom.Pseudonym) (receipt json.RawMessage, err error) {
-	answer, err := c.do(ctx, &call{
-		verb: "erase subject", method: http.MethodDelete, path: subjectPath(id), repeat: true,
-	})
-	c.forget(id) // whatever came of it
-	if err != nil {
-		return nil, err
-	}
-	return answer.body, nil
+	return c.EraseWith(ctx, id, Erasure{})
 }
 
 func subjectPath(id cloakroom.Pseudonym) string { return "/v1/subjects/" + id.String() }

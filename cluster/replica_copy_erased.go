@@ -29,6 +29,19 @@ func (rs *replicas) bury(p *shardCopy, shard cloakroom.ShardID, ledger *director
 			return err
 		}
 	}
+	return holdAgain(p, shard, ledger.Load())
+}
+
+// holdAgain brings the directory's legal holds into a copy. It ends none: the copy may be
+// newer than the directory.
+func holdAgain(p *shardCopy, shard cloakroom.ShardID, view *directory.View) error {
+	for f := range view.Flags.All() {
+		if f.Kind == directory.LegalHold && view.ShardOf(f.Slot) == shard {
+			if err := p.Hold(cloakroom.Token(f.Token)); err != nil {
+				return err
+			}
+		}
+	}
 	return nil
 }
 

@@ -459,6 +459,10 @@ paths:
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/IdempotencyKey" }
         - { $ref: "#/components/parameters/IfMatch" }
+        - name: block_source
+          in: query
+          description: "Also block every login identity of the person. Upserts and ties then get 409 `blocked`."
+          schema: { type: boolean }
       responses:
         "200":
           description: "The receipt, also if the subject was already erased."
@@ -517,6 +521,205 @@ paths:
         "429": { $ref: "#/components/responses/Rate" }
         "500": { $ref: "#/components/responses/Internal" }
         "503": { $ref: "#/components/responses/Unavailable" }
+  /v1/subjects/{id}/fields:
+    parameters:
+      - { $ref: "#/components/parameters/Id" }
+    delete:
+      operationId: eraseFields
+      tags: [subjects]
+      summary: "Erase fields and get a receipt"
+      description: |
+        Does what a PATCH with null does, and needs the action `update` for these fields. A repeated call erases
+        again and returns a new receipt.
+      parameters:
+        - name: fields
+          in: query
+          required: true
+          explode: false
+          schema: { type: array, minItems: 1, items: { $ref: "#/components/schemas/Name" } }
+        - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/IfMatch" }
+        - { $ref: "#/components/parameters/Traceparent" }
+      responses:
+        "200":
+          description: "The receipt."
+          headers:
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/FieldsReceipt" } }
+        "400": { $ref: "#/components/responses/Malformed" }
+        "401": { $ref: "#/components/responses/Unauthenticated" }
+        "403": { $ref: "#/components/responses/Denied" }
+        "404": { $ref: "#/components/responses/NotFound" }
+        "405": { $ref: "#/components/responses/MethodNotAllowed" }
+        "409": { $ref: "#/components/responses/Conflict" }
+        "412": { $ref: "#/components/responses/Version" }
+        "422": { $ref: "#/components/responses/Unprocessable" }
+        "429": { $ref: "#/components/responses/Rate" }
+        "500": { $ref: "#/components/responses/Internal" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+        "504": { $ref: "#/components/responses/OutcomeUnknown" }
+  /v1/subjects/{id}/report:
+    parameters:
+      - { $ref: "#/components/parameters/Id" }
+    get:
+      operationId: getReport
+      tags: [subjects]
+      summary: "Get everything that is held about a person"
+      description: |
+        Needs the actions `rights` and `read`. It shows the fields that the grant and the purpose cover, even if the
+        person is restricted. An erased person has a report without values.
+      parameters:
+        - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Traceparent" }
+      responses:
+        "200":
+          description: "The report."
+          headers:
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Report" } }
+        "400": { $ref: "#/components/responses/Malformed" }
+        "401": { $ref: "#/components/responses/Unauthenticated" }
+        "403": { $ref: "#/components/responses/Denied" }
+        "404": { $ref: "#/components/responses/NotFound" }
+        "405": { $ref: "#/components/responses/MethodNotAllowed" }
+        "422": { $ref: "#/components/responses/Unprocessable" }
+        "429": { $ref: "#/components/responses/Rate" }
+        "500": { $ref: "#/components/responses/Internal" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+        "504": { $ref: "#/components/responses/OutcomeUnknown" }
+  /v1/subjects/{id}/flags:
+    parameters:
+      - { $ref: "#/components/parameters/Id" }
+    get:
+      operationId: getFlags
+      tags: [subjects]
+      summary: "Get a person's restrictions, objections and legal hold"
+      description: |
+        Needs the action `rights`.
+      parameters:
+        - { $ref: "#/components/parameters/Traceparent" }
+      responses:
+        "200":
+          description: "The flags."
+          headers:
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Flags" } }
+        "400": { $ref: "#/components/responses/Malformed" }
+        "401": { $ref: "#/components/responses/Unauthenticated" }
+        "403": { $ref: "#/components/responses/Denied" }
+        "404": { $ref: "#/components/responses/NotFound" }
+        "405": { $ref: "#/components/responses/MethodNotAllowed" }
+        "422": { $ref: "#/components/responses/Unprocessable" }
+        "429": { $ref: "#/components/responses/Rate" }
+        "500": { $ref: "#/components/responses/Internal" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+        "504": { $ref: "#/components/responses/OutcomeUnknown" }
+    patch:
+      operationId: setFlags
+      tags: [subjects]
+      summary: "Place or lift restrictions, objections and the legal hold"
+      description: |
+        Needs the action `rights`. The answer comes when the change holds on every node. After a 504, repeat the call.
+        A restricted or objecting person is missing in reads for that purpose, and in reads that name no purpose.
+        A hold refuses erasures and writes with 409 `held`, and keeps expired values from being wiped.
+      parameters:
+        - { $ref: "#/components/parameters/Traceparent" }
+      requestBody:
+        required: true
+        content:
+          application/json: { schema: { $ref: "#/components/schemas/FlagChange" } }
+      responses:
+        "200":
+          description: "The flags after the change."
+          headers:
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Flags" } }
+        "400": { $ref: "#/components/responses/Malformed" }
+        "401": { $ref: "#/components/responses/Unauthenticated" }
+        "403": { $ref: "#/components/responses/Denied" }
+        "404": { $ref: "#/components/responses/NotFound" }
+        "405": { $ref: "#/components/responses/MethodNotAllowed" }
+        "408": { $ref: "#/components/responses/SlowBody" }
+        "409": { $ref: "#/components/responses/Conflict" }
+        "413": { $ref: "#/components/responses/TooLarge" }
+        "415": { $ref: "#/components/responses/MediaType" }
+        "422": { $ref: "#/components/responses/Unprocessable" }
+        "429": { $ref: "#/components/responses/Rate" }
+        "500": { $ref: "#/components/responses/Internal" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+        "504": { $ref: "#/components/responses/OutcomeUnknown" }
+  /v1/subjects/by-source/block:
+    post:
+      operationId: blockSource
+      tags: [subjects]
+      summary: "Refuse upserts for a login identity"
+      description: |
+        Needs the action `erase` and the issuer. 409 means that the identity still leads to a person.
+      parameters:
+        - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Traceparent" }
+      requestBody:
+        required: true
+        content:
+          application/json: { schema: { $ref: "#/components/schemas/Source" } }
+      responses:
+        "200":
+          description: "The identity is blocked."
+          headers:
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Block" } }
+        "400": { $ref: "#/components/responses/Malformed" }
+        "401": { $ref: "#/components/responses/Unauthenticated" }
+        "403": { $ref: "#/components/responses/Denied" }
+        "405": { $ref: "#/components/responses/MethodNotAllowed" }
+        "408": { $ref: "#/components/responses/SlowBody" }
+        "409": { $ref: "#/components/responses/Conflict" }
+        "413": { $ref: "#/components/responses/TooLarge" }
+        "415": { $ref: "#/components/responses/MediaType" }
+        "422": { $ref: "#/components/responses/Unprocessable" }
+        "429": { $ref: "#/components/responses/Rate" }
+        "500": { $ref: "#/components/responses/Internal" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+        "504": { $ref: "#/components/responses/OutcomeUnknown" }
+  /v1/subjects/by-source/unblock:
+    post:
+      operationId: unblockSource
+      tags: [subjects]
+      summary: "Let a blocked login identity get a new person"
+      description: |
+        Needs the action `rights` and the issuer.
+      parameters:
+        - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Traceparent" }
+      requestBody:
+        required: true
+        content:
+          application/json: { schema: { $ref: "#/components/schemas/Source" } }
+      responses:
+        "200":
+          description: "The identity is not blocked."
+          headers:
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Block" } }
+        "400": { $ref: "#/components/responses/Malformed" }
+        "401": { $ref: "#/components/responses/Unauthenticated" }
+        "403": { $ref: "#/components/responses/Denied" }
+        "405": { $ref: "#/components/responses/MethodNotAllowed" }
+        "408": { $ref: "#/components/responses/SlowBody" }
+        "409": { $ref: "#/components/responses/Conflict" }
+        "413": { $ref: "#/components/responses/TooLarge" }
+        "415": { $ref: "#/components/responses/MediaType" }
+        "422": { $ref: "#/components/responses/Unprocessable" }
+        "429": { $ref: "#/components/responses/Rate" }
+        "500": { $ref: "#/components/responses/Internal" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+        "504": { $ref: "#/components/responses/OutcomeUnknown" }
   /v1/resolve:
     post:
       operationId: resolve
@@ -941,7 +1144,7 @@ components:
       content:
         application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } }
     Conflict:
-      description: "The subject was erased (`erased`), the request conflicts with another write (`conflict`), or it waits for a second person (`approval-needed`)."
+      description: "The subject was erased (`erased`) or is under a legal hold (`held`), its source is blocked (`blocked`), the request conflicts with another write (`conflict`), or it waits for a second person (`approval-needed`)."
       headers:
         Cache-Control: { $ref: "#/components/headers/Cache-Control" }
       content:
@@ -1242,6 +1445,7 @@ components:
             erased: { type: string, format: date-time, description: "The time of the erasure, by the shard's clock." }
             version: { $ref: "#/components/schemas/Version" }
             statement: { type: string, const: no longer served }
+            blocked_sources: { type: integer, minimum: 0, description: "Only if the erasure had block_source." }
         signed: { type: string, contentEncoding: base64 }
         signature: { type: string, contentEncoding: base64, description: "64 bytes." }
         key: { $ref: "#/components/schemas/KeyID" }
@@ -1266,6 +1470,82 @@ components:
         signed: { type: string, contentEncoding: base64 }
         signature: { type: string, contentEncoding: base64 }
         key: { $ref: "#/components/schemas/KeyID" }
+    FieldsReceipt:
+      type: object
+      additionalProperties: false
+      required: [receipt, signed, signature, key]
+      description: "Verified like a Receipt, with the text `cloakroom/v1/fields-receipt`."
+      properties:
+        receipt:
+          type: object
+          additionalProperties: false
+          required: [format, cluster, id, erased, version, statement, fields]
+          properties:
+            format: { type: integer, const: 1 }
+            cluster: { type: string, pattern: '^[0-9a-f]{32}$' }
+            id: { $ref: "#/components/schemas/Pseudonym" }
+            erased: { type: string, format: date-time, description: "When the erasure was confirmed, by the node's clock." }
+            version: { $ref: "#/components/schemas/Version" }
+            statement: { type: string, const: fields no longer served }
+            fields: { type: array, items: { type: string } }
+        signed: { type: string, contentEncoding: base64 }
+        signature: { type: string, contentEncoding: base64 }
+        key: { $ref: "#/components/schemas/KeyID" }
+    Block:
+      type: object
+      required: [blocked]
+      properties:
+        blocked: { type: boolean }
+    FlagChange:
+      type: object
+      additionalProperties: false
+      description: "true places a flag and false lifts it. The keys of the objects are purposes, or `*` for all."
+      properties:
+        restrictions: { type: object, additionalProperties: { type: boolean } }
+        objections: { type: object, additionalProperties: { type: boolean } }
+        hold: { type: boolean }
+    Flags:
+      type: object
+      required: [restrictions, objections, hold]
+      description: "The objects say for each purpose since when its flag has applied."
+      properties:
+        restrictions: { type: object, additionalProperties: { type: string, format: date-time } }
+        objections: { type: object, additionalProperties: { type: string, format: date-time } }
+        hold: { type: boolean }
+        hold_since: { type: string, format: date-time }
+    Report:
+      type: object
+      required: [id, version, fields, made, state, form, about, withheld, flags, seen_by, gaps]
+      properties:
+        id: { $ref: "#/components/schemas/Pseudonym" }
+        version: { $ref: "#/components/schemas/Version" }
+        fields: { $ref: "#/components/schemas/Values" }
+        made: { type: string, format: date-time }
+        state: { type: string, description: "`stored`, `expired` or `erased`." }
+        erased: { type: string, format: date-time }
+        form: { type: string, description: "`plain` or `masked`." }
+        about: { type: object, additionalProperties: { $ref: "#/components/schemas/FieldReport" } }
+        withheld: { type: array, items: { type: string }, description: "Fields that the grant or the purpose does not cover." }
+        flags: { $ref: "#/components/schemas/Flags" }
+        seen_by: { type: array, items: { $ref: "#/components/schemas/SeenBy" } }
+        gaps: { type: array, items: { type: string }, description: "Why seen_by may be incomplete." }
+    FieldReport:
+      type: object
+      required: [purposes]
+      properties:
+        purposes: { type: array, items: { type: string } }
+        since: { type: string, format: date-time, description: "When the value was collected, if that was recorded." }
+        expires: { type: string, format: date-time }
+        expired: { type: boolean, description: "Only a legal hold keeps the value." }
+    SeenBy:
+      type: object
+      required: [principal, purpose, fields, first, last]
+      properties:
+        principal: { type: string }
+        purpose: { type: string, description: "Empty if the reads named none." }
+        fields: { type: array, items: { type: string } }
+        first: { type: string, format: date-time }
+        last: { type: string, format: date-time }
     FilesPending:
       type: object
       additionalProperties: false
@@ -1435,6 +1715,8 @@ components:
         - /problems/method-not-allowed
         - /problems/slow-body
         - /problems/erased
+        - /problems/held
+        - /problems/blocked
         - /problems/conflict
         - /problems/approval-needed
         - /problems/version

@@ -46,6 +46,7 @@ func (n *Node) LimitCallers(connections, requests, streams, each int) error {
 // Authenticate until then.
 type frontDoor struct {
 	*subjects.Service
+	subjects.Rights
 	node *Node
 }
 

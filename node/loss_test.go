@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"cloakroom"
+	"cloakroom/cluster/directory"
 	"cloakroom/node"
 	"cloakroom/node/operator"
 )
@@ -39,6 +40,9 @@ func newLone(t *testing.T, mode string, prepare ...func(folder string) error) *l
 	l.start().in()
 	callers := devConfig()
 	twoShops(&callers)
+	if all := &callers.Principals[0].Grant; l.node.ViewNow().Settings.Level == 0 {
+		all.Actions = slices.DeleteFunc(all.Actions, func(a directory.Action) bool { return a == directory.Rights })
+	}
 	l.must(l.node.Declare(t.Context(), callers.Domains, callers.Principals))
 	return l
 }

@@ -23,6 +23,9 @@ func TestDocumentsAreAsDescribed(t *testing.T) {
 	d := h.deposit(ada)
 	retire := `{"epoch":1,"fields":[{"name":"nick","type":"text","max_retention":"24h","purposes":["display"]}]}`
 	for _, c := range []struct{ schema, method, path, body string }{
+		{"Flags", "PATCH", "/v1/subjects/" + d.ID + "/flags", `{"objections":{"*":true}}`},
+		{"FieldsReceipt", "DELETE", "/v1/subjects/" + d.ID + "/fields?fields=email", ""},
+		{"Report", "GET", "/v1/subjects/" + d.ID + "/report", ""},
 		{"Schema", "GET", "/v1/schema", ""},
 		{"Schema", "PUT", "/v1/schema", retire},
 		{"Keys", "GET", "/v1/keys", ""},

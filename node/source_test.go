@@ -223,6 +223,11 @@ func TestTiesAndLinesBeginWithLevelOne(t *testing.T) {
 		return fmt.Sprintf(`{"epoch":%d,"fields":[{"name":"display_name",%s,"purposes":["display"],"max_retention":"87600h"}]}`, epoch, kind)
 	}
 	old := l.upsert(201, source("old", "", "Ada"))
+	for _, a := range []answer{l.on("DELETE", old, "?block_source=true", ""), l.on("PATCH", old, "/flags", `{"hold":true}`)} {
+		if !strings.Contains(a.body, "level 1") {
+			t.Errorf("got status %d, want a refusal that names the level", a.status)
+		}
+	}
 	l.tie(l.deposit(ada), named(issuer, "s")).want(t, 409, "conflict")
 	l.call("PUT", "/v1/schema", schema(1, `"type":"text","lines":true`)).want(t, 422, "schema")
 	l.call("PUT", bySource, source("old", "", `a\nb`)).want(t, 422, "schema")

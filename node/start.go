@@ -74,6 +74,7 @@ func (n *Node) openSubjects(context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	n.front.Rights = subjects.RightsOf(n.subjects)
 	n.front.Service, n.sweeper = n.subjects, subjects.NewSweeper(n.subjects)
 	n.desk.Attach(n.cluster, n.keys, n.subjects)
 	return nil

@@ -51,11 +51,15 @@ const (
 	Forward Kind = 11
 	// Unforward removes exactly that forward, or answers [NotFound]. Level 1.
 	Unforward Kind = 12
+	// Hold puts a subject under a legal hold if Value is 1, and ends the hold if it is 0. Level 1.
+	Hold Kind = 13
+	// Announce changes nothing, and tells watchers that the subject has changed. Level 1.
+	Announce Kind = 14
 )
 
 // String returns the kind's name, for logs and metrics.
 func (k Kind) String() string {
-	if k < Put || k > Unforward {
+	if k < Put || k > Announce {
 		return "unknown"
 	}
 	return kindNames[k]
@@ -64,7 +68,7 @@ func (k Kind) String() string {
 var kindNames = [...]string{
 	Put: "put", Merge: "merge", Erase: "erase", Expire: "expire", Touch: "touch",
 	Reseal: "reseal", Bind: "bind", Slice: "slice", Level: "level", Time: "time",
-	Forward: "forward", Unforward: "unforward",
+	Forward: "forward", Unforward: "unforward", Hold: "hold", Announce: "announce",
 }
 
 // Flags refine a command.

@@ -299,7 +299,7 @@ func TestNamesAndErrors(t *testing.T) {
 			t.Errorf("kind %d has no name", k)
 		}
 	}
-	for c := Created; c <= TooManyLinks; c++ {
+	for c := Created; c <= Held; c++ {
 		if c.String() == "" || c.String() == "unknown" {
 			t.Errorf("code %d has no name", c)
 		}

@@ -45,6 +45,8 @@ const (
 	Aliased Code = 16
 	// TooManyLinks: the subject would have more than MaxLinks; nothing changed.
 	TooManyLinks Code = 17
+	// Held: the subject is under a legal hold; nothing changed. Level 1.
+	Held Code = 18
 )
 
 var codeNames = [...]string{
@@ -52,11 +54,11 @@ var codeNames = [...]string{
 	Replayed: "replayed", AlreadyErased: "already-erased", NotFound: "not-found",
 	VersionMismatch: "version-mismatch", TagConflict: "tag-conflict", Exists: "exists",
 	StaleSchema: "stale-schema", Malformed: "malformed", Unsupported: "unsupported", Done: "done",
-	Bound: "bound", Aliased: "aliased", TooManyLinks: "too-many-links",
+	Bound: "bound", Aliased: "aliased", TooManyLinks: "too-many-links", Held: "held",
 }
 
 // Known reports whether c is one of the codes above.
-func (c Code) Known() bool { return c >= Created && c <= TooManyLinks }
+func (c Code) Known() bool { return c >= Created && c <= Held }
 
 // String returns the code's name, for logs and metrics.
 func (c Code) String() string {
@@ -96,6 +98,8 @@ func (r Result) Err(kind Kind) error {
 		return cloakroom.ErrConflict
 	case Bound, Aliased, TooManyLinks: // the proposer looks at the code
 		return fmt.Errorf("%s: %w", r.Code, cloakroom.ErrConflict)
+	case Held:
+		return cloakroom.ErrHeld
 	case StaleSchema:
 		return cloakroom.ErrStaleSchema
 	default: // the proposer made it wrong: internal to the caller

@@ -19,6 +19,7 @@ type SubjectRecord struct {
 	KeyTag  KeyTag // of the last request; zero: it carried no idempotency key
 	Expiry  uint32 // unix seconds, 0: none; with Erased: when it was erased
 	Erased  bool
+	Held    bool // under a legal hold
 	Alias   bool
 	Links   Links  // aliases what was decoded
 	Sealed  []byte // of an alias: the subject's pseudonym; aliases what was decoded
@@ -28,7 +29,7 @@ type SubjectRecord struct {
 // neither key tag nor expiry nor links and take 11 bytes.
 //
 //	offset  size  content
-//	0       1     bits 4–7: 1; bit 0 erased, 1 key tag, 2 expiry, 3 links
+//	0       1     bits 4–7: 1, or 9 if held (level 1); bit 0 erased, 1 key tag, 2 expiry, 3 links
 //	1       8     version
 //	9       2     domain
 //	11      8     [key tag, not zero]
@@ -56,6 +57,7 @@ const (
 	subjectHasTag    = 1 << 1
 	subjectHasExpiry = 1 << 2
 	subjectHasLinks  = 1 << 3
+	subjectHeld      = 1 << 7
 	subjectFixed     = 11
 	aliasFixed       = 3
 	// MaxSubjectRecord is the length of the longest subject record, those of
@@ -66,13 +68,13 @@ const (
 // IsZero reports whether there is no subject: no record decodes to this.
 func (s *SubjectRecord) IsZero() bool {
 	return s.Version == cloakroom.Version{} && s.Domain == 0 && s.KeyTag == KeyTag{} && s.Expiry == 0 &&
-		!s.Erased && !s.Alias && len(s.Links) == 0 && len(s.Sealed) == 0
+		!s.Erased && !s.Held && !s.Alias && len(s.Links) == 0 && len(s.Sealed) == 0
 }
 
 // Equal reports whether both records say the same.
 func (s *SubjectRecord) Equal(o *SubjectRecord) bool {
 	return s.Version == o.Version && s.Domain == o.Domain && s.KeyTag == o.KeyTag && s.Expiry == o.Expiry &&
-		s.Erased == o.Erased && s.Alias == o.Alias && bytes.Equal(s.Links, o.Links) && bytes.Equal(s.Sealed, o.Sealed)
+		s.Erased == o.Erased && s.Held == o.Held && s.Alias == o.Alias && bytes.Equal(s.Links, o.Links) && bytes.Equal(s.Sealed, o.Sealed)
 }
 
 // Size returns the number of bytes [SubjectRecord.Append] appends.
@@ -98,6 +100,9 @@ func (s *SubjectRecord) Append(dst []byte) []byte {
 		return append(dst, s.Sealed...)
 	}
 	head := byte(formatSubject << 4)
+	if s.Held {
+		head |= subjectHeld
+	}
 	if s.Erased {
 		head |= subjectErased
 	}
@@ -131,7 +136,7 @@ func DecodeSubject(b []byte) (SubjectRecord, error) {
 	if head == formatAlias<<4 {
 		return decodeAlias(&r)
 	}
-	s := SubjectRecord{Erased: head&subjectErased != 0}
+	s := SubjectRecord{Erased: head&subjectErased != 0, Held: head&subjectHeld != 0}
 	s.Version = cloakroom.Version(r.take(8))
 	s.Domain = cloakroom.Domain(r.uint16())
 	if head&subjectHasTag != 0 {
@@ -143,7 +148,7 @@ func DecodeSubject(b []byte) (SubjectRecord, error) {
 	if len(r.rest) != 0 {
 		s.Links = Links(r.rest)
 	}
-	if r.short || head>>4 != formatSubject || !s.Links.valid(s.Erased) ||
+	if r.short || (head&^subjectHeld)>>4 != formatSubject || s.Erased && s.Held || !s.Links.valid(s.Erased) ||
 		(head&subjectHasTag != 0) != (s.KeyTag != KeyTag{}) ||
 		(head&subjectHasExpiry != 0) != (s.Expiry != 0) ||
 		(head&subjectHasLinks != 0) != (s.Links != nil) {

@@ -50,6 +50,8 @@ func change(next *View, cmd *Command) Result {
 		return setSettings(next, *cmd.SetSettings)
 	case cmd.SetBudgets != nil:
 		return setBudgets(next, cmd.SetBudgets)
+	case cmd.SetFlags != nil:
+		return setFlags(next, cmd.SetFlags)
 	case cmd.SetSlots != nil:
 		return setSlots(next, cmd.SetSlots)
 	case cmd.SetKeyring != nil:

@@ -50,6 +50,7 @@ type Command struct {
 	SetBudgets      *SetBudgets      `json:"set_budgets,omitempty"`
 	PutCanary       *Canary          `json:"put_canary,omitempty"`
 	DropCanary      *DropCanary      `json:"drop_canary,omitempty"`
+	SetFlags        *SetFlags        `json:"set_flags,omitempty"`
 
 	RequestPrincipal *Request          `json:"request_principal,omitempty"`
 	ApprovePrincipal *ApprovePrincipal `json:"approve_principal,omitempty"`
@@ -158,7 +159,7 @@ func (c *Command) members() int {
 	n := 0
 	for _, set := range []bool{c.Init != nil, c.SetSchema != nil, c.PutPrincipal != nil,
 		c.RevokePrincipal != nil, c.SuspendPrincipal != nil, c.RequestPrincipal != nil,
-		c.ApprovePrincipal != nil, c.PutDomain != nil, c.SetSettings != nil,
+		c.ApprovePrincipal != nil, c.PutDomain != nil, c.SetSettings != nil, c.SetFlags != nil,
 		c.AskApproval != nil, c.DecideApproval != nil, c.ConfirmPrincipal != nil,
 		c.Claim != nil, c.SetBudgets != nil, c.SetSlots != nil, c.PutNode != nil, c.AdmitNode != nil, c.DrainNode != nil, c.RemoveNode != nil,
 		c.PutCanary != nil, c.DropCanary != nil,

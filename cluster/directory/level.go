@@ -37,6 +37,7 @@ func (c *Command) needsLevel() uint32 {
 	if c.KeepReplica != nil || c.CountOn != nil || c.NotePositions != nil || c.NoteWiped != nil ||
 		c.ReviveGroup != nil || c.Seeded != nil || c.AcceptLoss != nil || c.aboutBudgets() ||
 		c.PutCanary != nil || c.DropCanary != nil ||
+		c.SetFlags != nil ||
 		c.SetSchema != nil && slices.ContainsFunc(c.SetSchema.Fields, HasLines) ||
 		c.AskApproval != nil || c.DecideApproval != nil || c.ConfirmPrincipal != nil ||
 		c.SetSettings != nil && c.SetSettings.ForgetSec > 0 ||

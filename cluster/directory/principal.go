@@ -28,12 +28,13 @@ const (
 	Operate     Action = "operate"      // snapshots, nodes, seal
 	Custody     Action = "custody"      // let a node have the keys
 	Audit       Action = "audit"        // see what others did and may do
+	Rights      Action = "rights"       // restrict, hold and report on a person; level 1
 )
 
 // Actions lists every action there is.
 func Actions() []Action {
 	return []Action{Deposit, Update, Resolve, Read, Erase, SchemaRead, SchemaWrite,
-		Status, Metrics, Events, Access, Operate, Custody, Audit}
+		Status, Metrics, Events, Access, Operate, Custody, Audit, Rights}
 }
 
 // Form is how much of a value a grant shows at most.
@@ -113,6 +114,8 @@ func (p *Principal) fault(v *View) string {
 		return "the grant has no action"
 	case g.Form != FormPlain && g.Form != FormMasked:
 		return "the form must be plain or masked"
+	case g.has(Rights) && v.Settings.Level == 0:
+		return "the action rights needs level 1"
 	case g.Expires < 0:
 		return "the expiry is negative"
 	case len(g.Purposes) > MaxPurposes || !allValid(g.Purposes):

@@ -45,7 +45,7 @@ type SuspendPrincipal struct {
 
 // needsSecond lists what nobody hands out alone: what leads to values, to the
 // keys, or to more rights.
-var needsSecond = [...]Action{Resolve, Read, SchemaWrite, Access, Operate, Custody, Audit}
+var needsSecond = [...]Action{Resolve, Read, SchemaWrite, Access, Operate, Custody, Audit, Rights}
 
 // NeedsSecond reports whether a principal with grant g must be approved by
 // somebody else than who asked for it. In a cluster of a single person none is.

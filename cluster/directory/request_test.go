@@ -108,6 +108,10 @@ func TestWhoNeedsASecondOne(t *testing.T) {
 	alone := map[Action]bool{Deposit: true, Update: true, Erase: true, SchemaRead: true, Status: true, Metrics: true, Events: true}
 	for _, a := range Actions() {
 		l := two(t)
+		if a == Rights {
+			l.want(Invalid, ask(request("new", "access-1", a)))
+			l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 1, Lives: l.Load().LivesSeated()}})
+		}
 		l.want(Done, ask(request("new", "access-1", a)))
 		want := Denied
 		if alone[a] {

@@ -31,6 +31,8 @@ type View struct {
 	JoinTokens []JoinToken `json:"join_tokens,omitempty"` // in the order they were made
 	Canaries   []*Canary   `json:"canaries,omitempty"`
 
+	Flags Flags `json:"flags,omitzero"` // restrictions, holds and blocked sources; level 1
+
 	KeyringVersion uint64                  `json:"keyring_version"`
 	KeyringHash    Digest                  `json:"keyring_hash"`
 	Recovery       *Recovery               `json:"recovery,omitempty"`

@@ -87,6 +87,8 @@ func (m *Machine) applyCommand(c *command.Command) (command.Result, error) {
 		}
 		m.schema = max(m.schema, c.SchemaEpoch)
 		return command.Result{Code: command.Done}, nil
+	case command.Hold, command.Announce:
+		c.SchemaEpoch = m.schema // they name no field, so no schema is too old
 	case command.Forward, command.Unforward:
 		return m.forward(c)
 	case command.Put, command.Merge, command.Erase, command.Expire, command.Bind:
@@ -102,7 +104,7 @@ func (m *Machine) applyCommand(c *command.Command) (command.Result, error) {
 		return command.Result{Code: command.Malformed}, nil
 	}
 	b.first, b.repeated = m.passed.find(&c.Subject, c.KeyTag)
-	d := decide(c, &b, m.seconds())
+	d := underHold(c, &b, decide(c, &b, m.seconds()))
 	if d.refused {
 		r := result(d.code, &b.subject)
 		if d.code == command.Replayed {

@@ -45,6 +45,8 @@ func decide(c *command.Command, b *before, now uint32) decision {
 		return refuse(command.Aliased)
 	}
 	switch c.Kind {
+	case command.Hold, command.Announce:
+		return decideHold(c, b)
 	case command.Erase:
 		return decideErase(c, b, now)
 	case command.Expire:

@@ -73,7 +73,7 @@ With access.strict, update, erase and deposit with an issuer need a second perso
 A depositor that one person made adds new people, but replaces nobody.
 
 Actions: deposit, update, resolve, read, erase, events (subjects), schema-read,
-schema-write, status, metrics, and the duties operate, access, custody and audit.
+rights, schema-write, status, metrics, and the duties operate, access, custody and audit.
 A principal has at most one duty, and none together with resolve or read.`,
 		Args: wantArgs(1, errPrincipalName.Error()),
 	}

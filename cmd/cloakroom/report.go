@@ -107,6 +107,8 @@ var hints = []struct {
 	{cloakroom.ErrDenied, "Give another token with --token-file, or ask somebody with the action access for a principal that may do this: `cloakroom principals create`."},
 	{cloakroom.ErrNotFound, "Check the id: the subject may have been erased, or may live in another cluster (--addr)."},
 	{cloakroom.ErrErased, "An erased id takes no new values; deposit the person under a new one."},
+	{cloakroom.ErrHeld, "Nothing was changed. Somebody with the action rights can end the hold: `cloakroom hold --lift ID`."},
+	{cloakroom.ErrBlocked, "This person was erased and must not come back. If they ask to, somebody with the action rights runs `cloakroom sources unblock`."},
 	{cloakroom.ErrVersion, "Somebody changed the subject meanwhile: read it again."},
 	{errNotSafe, "Try again until it is safe; `cloakroom shards list` shows what is missing."},
 	{node.ErrTaken, "If the other process is stopping, wait until it has exited. It first hands its shards to other leaders, which takes a few seconds."},

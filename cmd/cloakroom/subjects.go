@@ -304,29 +304,44 @@ func (a *app) printFound(found client.Found) error {
 
 func (a *app) erase() *cobra.Command {
 	var yes bool
+	var what client.Erasure
 	c := &cobra.Command{
 		Use:   "erase [ID…]",
 		Short: "Erase subjects permanently and print the receipts",
 		Long: `Erase removes every value of the subjects permanently and prints one JSON receipt
 per line. Give the ids as arguments or one per line on standard input. At a
-terminal it asks for confirmation, unless you pass --yes.`,
+terminal it asks for confirmation, unless you pass --yes.
+
+With --field it erases only those fields, and needs the action update. With
+--block-source, later upserts for the person's sources are refused, so a nightly
+sync cannot bring the person back. A legal hold refuses every erasure.`,
 		RunE: func(c *cobra.Command, args []string) error {
+			question := "Erase %d subject(s) for good?"
+			if c.Flags().Changed("field") {
+				if len(what.Fields) == 0 || what.BlockSource {
+					return usagef("--field needs the name of a field, and does not go with --block-source")
+				}
+				question = "Erase these fields of %d subject(s) for good?"
+			}
 			ids, err := a.ids(args)
 			if err != nil {
 				return err
 			}
-			if !yes && a.attended() && !a.agrees(fmt.Sprintf("Erase %d subject(s) for good?", len(ids))) {
+			if !yes && a.attended() && !a.agrees(fmt.Sprintf(question, len(ids))) {
 				return errors.New("nothing was erased")
 			}
-			return a.runErase(c, ids)
+			return a.runErase(c, ids, what)
 		},
 	}
 	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	c.Flags().StringSliceVar(&what.Fields, "field", nil, "erase only this field; may be given several times")
+	c.Flags().BoolVar(&what.BlockSource, "block-source", false, "refuse later upserts for the person's sources")
+	c.Flags().StringVar(&what.Purpose, "purpose", "", "purpose, if your grant needs one")
 	return c
 }
 
 // runErase erases one after the other and goes on after a failure.
-func (a *app) runErase(c *cobra.Command, ids []cloakroom.Pseudonym) error {
+func (a *app) runErase(c *cobra.Command, ids []cloakroom.Pseudonym, what client.Erasure) error {
 	server, err := a.client()
 	if err != nil {
 		return err
@@ -336,7 +351,7 @@ func (a *app) runErase(c *cobra.Command, ids []cloakroom.Pseudonym) error {
 	count := 0
 	began := time.Now()
 	for i, id := range ids {
-		receipt, err := server.Erase(c.Context(), id)
+		receipt, err := server.EraseWith(c.Context(), id, what)
 		if err != nil {
 			count++
 			if failed == nil {

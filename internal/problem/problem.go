@@ -64,6 +64,8 @@ var table = [...]Kind{
 	{ErrMethod, 405, "method-not-allowed", failed, Both},
 	{ErrSlowBody, 408, "slow-body", failed, Data},
 	{cloakroom.ErrErased, 409, "erased", "erased", Data},
+	{cloakroom.ErrHeld, 409, "held", "held", Data},
+	{cloakroom.ErrBlocked, 409, "blocked", "blocked", Data},
 	{cloakroom.ErrConflict, 409, "conflict", "conflict", Both},
 	{cloakroom.ErrApproval, 409, "approval-needed", "approval-needed", Both},
 	{cloakroom.ErrState, 409, "state", failed, Operator},

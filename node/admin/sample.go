@@ -22,6 +22,7 @@ func (d *Desk) Sample() *metrics.Sample {
 			s.NodesGone++
 		}
 	}
+	s.Flags = view.Flags.Counts()
 	for _, state := range principalStates {
 		s.Principals[state] = 0
 	}

@@ -219,7 +219,7 @@ func headerCases() []refusalCase {
 		{"an unknown path", "GET", "/" + marker, "", nil, 404, "no-route"},
 		{"an escaped path", "GET", "/v1/%73ubjects/" + testID, "", nil, 404, "no-route"},
 		{"an escaped slash", "GET", "/v1/subjects%2f" + testID, "", nil, 404, "no-route"},
-		{"a path too long", "GET", sub + "/fields", "", nil, 404, "no-route"},
+		{"a path too long", "GET", sub + "/fields/name", "", nil, 404, "no-route"},
 		{"a slash too many", "POST", resolve + "/", okIDs, nil, 404, "no-route"},
 		{"a malformed id in the path", "GET", "/v1/subjects/" + marker, "", nil, 400, "malformed-id"},
 		{"a malformed id to erase", "DELETE", "/v1/subjects/" + marker, "", nil, 400, "malformed-id"},

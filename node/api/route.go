@@ -43,7 +43,7 @@ var (
 		get:    &call{name: "get", serve: (*exchange).get, query: true},
 		put:    &call{name: "put", serve: (*exchange).put, body: MaxSubjectBody, write: true, creates: true},
 		patch:  &call{name: "patch", serve: (*exchange).patch, body: MaxSubjectBody, write: true},
-		delete: &call{name: "erase", serve: (*exchange).erase, write: true},
+		delete: &call{name: "erase", serve: (*exchange).erase, write: true, query: true},
 	}
 	receiptResource = reader(&call{name: "receipt", serve: (*exchange).receipt})
 	eventsResource  = reader(&call{name: "events", serve: (*exchange).events, query: true})
@@ -112,6 +112,10 @@ func (x *exchange) findResource(path string) *resource {
 		return &sourceResource
 	case "/v1/subjects/by-source/lookup":
 		return &lookupResource
+	case "/v1/subjects/by-source/block":
+		return &blockResource
+	case "/v1/subjects/by-source/unblock":
+		return &unblockResource
 	case "/v1/schema":
 		return &schemaResource
 	case "/v1/keys":
@@ -137,6 +141,12 @@ func (x *exchange) findResource(path string) *resource {
 		return &subjectResource
 	case part == "receipt":
 		return &receiptResource
+	case part == "flags":
+		return &flagsResource
+	case part == "report":
+		return &reportResource
+	case part == "fields":
+		return &fieldsResource
 	case part == "source":
 		return &tieResource
 	}

@@ -69,6 +69,8 @@ type Service interface {
 	// JSON, or else how many nodes have yet to report that.
 	FilesReceipt(ctx context.Context, req *Request, id cloakroom.Pseudonym) (receipt []byte, missing int, err error)
 
+	Rights
+
 	// Events opens a stream of changes that goes on behind cursor, or with the
 	// present when it is empty. ctx is for the opening alone.
 	Events(ctx context.Context, req *Request, cursor []byte) (EventStream, error)
@@ -125,6 +127,8 @@ type Request struct {
 	// IfAbsent is "If-None-Match: *" on a Put or an Upsert. If the subject exists, the
 	// service writes nothing and returns [cloakroom.ErrVersion].
 	IfAbsent bool
+	// BlockSource has an Erase block the sources of the subject.
+	BlockSource bool
 	// Body is the body as received; decoded values never overwrite it.
 	Body []byte
 	// Recorded is set by the service once the request stands in its audit log.

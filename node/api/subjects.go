@@ -74,16 +74,10 @@ func (x *exchange) patch() error {
 
 // erase serves DELETE /v1/subjects/{id}.
 func (x *exchange) erase() error {
-	id, err := cloakroom.ParsePseudonym(bytesOf(x.id))
-	if err != nil {
+	if err := x.blockOfQuery(); err != nil {
 		return err
 	}
-	receipt, err := x.server.service.Erase(x.ctx, &x.req, id)
-	if err != nil {
-		return err
-	}
-	x.setIndex()
-	return x.sendJSON(receipt)
+	return x.sendAbout(func(id cloakroom.Pseudonym) ([]byte, error) { return x.server.service.Erase(x.ctx, &x.req, id) })
 }
 
 // receipt serves GET /v1/subjects/{id}/receipt.

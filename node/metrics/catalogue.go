@@ -114,6 +114,8 @@ var catalogue = []topic{
 			"Requests for principals that wait for approval."},
 		{gauge, "cloakroom_ledger_erasures", one(func(s *Sample) int { return s.Cluster.Erasures }),
 			"Erasures in this node's replica of the ledger."},
+		{gauge, "cloakroom_flags", by("kind", func(s *Sample) map[string]int { return s.Flags }),
+			"Restrictions, objections, legal holds and blocked sources. A cluster keeps 300,000 in all."},
 		{gauge, "cloakroom_ledger_limit", one(func(s *Sample) int { return s.LedgerLimit }),
 			"Erasures that the ledger can hold. When it is full, no erasure is acknowledged."},
 	}},

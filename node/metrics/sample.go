@@ -30,6 +30,7 @@ type Sample struct {
 	Traffic     cluster.Traffic
 	Losses      []cluster.Loss
 	Refounded   uint64
+	Flags       map[string]int // by kind
 	LedgerLimit int
 
 	Budgets     budget.Stats

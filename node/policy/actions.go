@@ -19,15 +19,16 @@ const (
 	Operate                       // run the nodes
 	Custody                       // let a node have the keys
 	Audit                         // see what others did and may do
+	Rights                        // restrict, hold and report on a person
 
-	lastAction = Audit
+	lastAction = Rights
 )
 
 var actionNames = [...]string{
 	Deposit: "deposit", Update: "update", Resolve: "resolve", Read: "read",
 	Erase: "erase", SchemaRead: "schema-read", SchemaWrite: "schema-write",
 	Status: "status", Metrics: "metrics", Events: "events",
-	Access: "access", Operate: "operate", Custody: "custody", Audit: "audit",
+	Access: "access", Operate: "operate", Custody: "custody", Audit: "audit", Rights: "rights",
 }
 
 // String returns the name of the action, "none" for what is no action.

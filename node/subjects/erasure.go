@@ -41,7 +41,9 @@ func (s *Service) Erase(ctx context.Context, req *api.Request, id cloakroom.Pseu
 	if err := s.outcome(entry, err); err != nil {
 		return nil, err
 	}
-	return s.sign(contextReceipt, s.receiptOf(id, result.Expiry, result.Version)), nil
+	body := s.receiptOf(id, result.Expiry, result.Version)
+	body.BlockedSources = sourcesBlocked(result.Version)
+	return s.sign(contextReceipt, body), nil
 }
 
 // FilesReceipt states that no file of the cluster holds an erased subject any more, or
@@ -81,7 +83,14 @@ func (s *Service) authorizeErasure(req *api.Request, c *caller) (audit.Entry, er
 // which was erased before as well: what came of the first try's end nobody
 // knows.
 func (s *Service) eraseForGood(ctx context.Context, req *api.Request, c *caller, id cloakroom.Pseudonym) (command.Result, error) {
-	done, err := s.proposeErase(ctx, req, c, id)
+	e := &erasure{req: req, caller: c, id: id}
+	done, err := s.proposeErase(ctx, e)
+	for try := 1; try < writeRetries && (errors.Is(err, cloakroom.ErrStaleSchema) || errors.Is(err, errKeepsMoving)); try++ {
+		done, err = s.proposeErase(ctx, e)
+	}
+	if len(e.blocks) > 0 && (errors.Is(err, cloakroom.ErrHeld) || errors.Is(err, cloakroom.ErrVersion)) {
+		_ = RightsOf(s).order(ctx, directory.SetFlags{Lift: e.blocks}) // if they stay, they wait for the person's end
+	}
 	if err != nil {
 		return done.Result, err
 	}
@@ -89,12 +98,27 @@ func (s *Service) eraseForGood(ctx context.Context, req *api.Request, c *caller,
 	if err != nil {
 		return done.Result, s.unconfirmed(done.at, err)
 	}
-	err = s.confirmErasure(ctx, done.at, rows...)
-	if err == nil {
-		s.opaque.answerIndex(req, []cloakroom.Index{done.at})
-		s.untie(ctx, done.leads)
+	if err := s.confirmErasure(ctx, done.at, rows...); err != nil {
+		return done.Result, err
 	}
-	return done.Result, err
+	s.opaque.answerIndex(req, []cloakroom.Index{done.at})
+	s.untie(ctx, e.leads)
+	RightsOf(s).forget(ctx, &e.person)
+	if req.BlockSource && sourcesBlocked(done.Version) == nil {
+		return done.Result, errSourcesGone
+	}
+	return done.Result, nil
+}
+
+// erasure carries one call of [Service.Erase] through its tries.
+type erasure struct {
+	req    *api.Request
+	caller *caller
+	id     cloakroom.Pseudonym
+
+	person flagged
+	leads  []ownLead        // of the person's sources
+	blocks []directory.Flag // that this call has placed; nil if it blocks nothing
 }
 
 // erased is what became of an erasure in its shard.
@@ -102,14 +126,14 @@ type erased struct {
 	command.Result
 	subject cloakroom.Token // whose mark stays
 	at      cloakroom.Index
-	leads   []ownLead // of its sources
 }
 
 // proposeErase removes every field ever declared, retired ones included. The
 // shard removes the subject's handles and aliases with it, whichever of its
-// pseudonyms id is.
-func (s *Service) proposeErase(ctx context.Context, req *api.Request, c *caller, id cloakroom.Pseudonym) (erased, error) {
-	base, err := s.find(ctx, c.rules, nil, id)
+// pseudonyms the caller named.
+func (s *Service) proposeErase(ctx context.Context, e *erasure) (erased, error) {
+	c, rights := e.caller, RightsOf(s)
+	base, err := s.find(ctx, c.rules, nil, e.id)
 	if err != nil {
 		return erased{}, err
 	}
@@ -117,24 +141,26 @@ func (s *Service) proposeErase(ctx context.Context, req *api.Request, c *caller,
 		// A caller can erase a subject that may be lost, so that no import brings it back.
 		granted := false
 		base.domain, granted = c.grant.Domains.First()
-		if err := s.unknown(id); !errors.Is(err, errMayBeLost) || !base.record.IsZero() || !granted || req.HasIfMatch {
+		if err := s.unknown(e.id); !errors.Is(err, errMayBeLost) || !base.record.IsZero() || !granted || e.req.HasIfMatch {
 			return erased{}, err
 		}
 	}
-	leads, _ := s.leadsOf(ctx, &base) // only for untie, so a failure must not stop the erasure
-	for try := 1; ; try++ {
-		rules := s.rulesNow()
-		done, err := s.eraseOnce(ctx, req, c, rules, id, base)
-		if !errors.Is(err, cloakroom.ErrStaleSchema) || try == writeRetries {
-			done.leads = leads
-			return done, err
-		}
-		s.awaitSchema(ctx, rules)
+	if e.person, err = rights.locate(base); err != nil {
+		return erased{}, err
 	}
+	if !base.record.Erased && rights.holdFlagged(&e.person) { // a shard that lost the person cannot refuse
+		return erased{}, cloakroom.ErrHeld
+	}
+	e.leads, _ = s.leadsOf(ctx, &base) // only for untie, so a failure must not stop the erasure
+	if e.req.BlockSource {
+		return rights.eraseAndBlock(ctx, e)
+	}
+	return s.eraseOnce(ctx, e)
 }
 
-func (s *Service) eraseOnce(ctx context.Context, req *api.Request, c *caller, rules *rules, id cloakroom.Pseudonym, base found) (erased, error) {
-	w := &write{req: req, caller: c, rules: rules, items: []api.Deposit{{ID: id, HasID: true}}, drafts: make([]draft, 1)}
+func (s *Service) eraseOnce(ctx context.Context, e *erasure) (erased, error) {
+	req, base, rules := e.req, e.person.found, s.rulesNow()
+	w := &write{req: req, caller: e.caller, rules: rules, items: []api.Deposit{{ID: e.id, HasID: true}}, drafts: make([]draft, 1)}
 	w.behind(0, base)
 	err := s.identify(w)
 	d := &w.drafts[0]
@@ -148,6 +174,10 @@ func (s *Service) eraseOnce(ctx context.Context, req *api.Request, c *caller, ru
 		d.command.Flags |= command.HasExpected
 		d.command.Expected = req.IfMatch
 	}
+	if e.blocks != nil {
+		d.command.Flags |= command.HasExpected
+		d.command.Expected, d.command.Version = base.record.Version, versionBlocking(len(e.blocks))
+	}
 	if rules.view.Settings.Level > 0 {
 		d.command.Flags |= command.KeepKin
 	}
@@ -160,6 +190,9 @@ func (s *Service) eraseOnce(ctx context.Context, req *api.Request, c *caller, ru
 		return erased{}, err
 	}
 	result := results[len(results)-1]
+	if result.Code == command.StaleSchema {
+		s.awaitSchema(ctx, rules)
+	}
 	if base.record.IsZero() && result.Code != command.Erased {
 		return erased{}, errMayBeLost // somebody was faster, maybe of another domain
 	}

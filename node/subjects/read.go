@@ -217,7 +217,7 @@ func (s *Service) fetch(ctx context.Context, r *read, req *api.Request) error {
 	if failed > 0 && failed == len(r.parts) {
 		return r.parts[0].Err
 	}
-	return nil
+	return r.dropRestricted(&s.cluster.Directory().Flags, s.records, req.Purpose)
 }
 
 // judge finds out which ids have something the caller may be told. What may

@@ -12,6 +12,7 @@ import (
 const (
 	contextReceipt = "erasure-receipt"
 	contextFiles   = "files-receipt"
+	contextFields  = "fields-receipt"
 )
 
 // receiptBody is what an erasure receipt states. It is built from what the
@@ -25,6 +26,9 @@ type receiptBody struct {
 	Version   string `json:"version"`
 	Statement string `json:"statement"`
 	Stated    string `json:"stated,omitempty"` // RFC 3339; only of the receipt about files
+
+	Fields         []string `json:"fields,omitempty"` // only of the receipt about fields
+	BlockedSources *int     `json:"blocked_sources,omitempty"`
 }
 
 // signedReceipt is the answer to DELETE. Signed is the exact text the

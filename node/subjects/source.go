@@ -131,6 +131,9 @@ func (s *Service) standingOf(ctx context.Context, how sight, t *trail, fields ..
 		return now, err
 	}
 	now.lives, now.version, now.expiry = true, subject.Version, subject.Expiry
+	if subject.Held {
+		now.has = policy.AllFields() // so a login adds nothing, and is not refused
+	}
 	for i, number := range fields {
 		if header, err := record.ParseHeader(records.At(1 + i)); err == nil && !expired(header.Expiry, records.Time) {
 			now.has.Add(number)

@@ -66,6 +66,9 @@ func (s *Service) tieOnce(ctx context.Context, t *tie) error {
 	}
 	t.version = person.record.Version
 	now, err := s.follow(ctx, newest, s.handleOf(t.source))
+	if err == nil {
+		err = RightsOf(s).admit(&now)
+	}
 	switch {
 	case err != nil:
 		return err

@@ -109,6 +109,9 @@ func (s *Service) write(ctx context.Context, w *write) error {
 	if err == nil && w.action == policy.Update {
 		err = s.confirmRemovals(ctx, w)
 	}
+	if err == nil {
+		err = RightsOf(s).renewHolds(ctx, w)
+	}
 	entry.Found = countDone(w.results)
 	entry.Missing = len(w.items) - entry.Found
 	s.opaque.answerIndex(w.req, w.at)

@@ -26,6 +26,9 @@ func (s *Service) meet(ctx context.Context, w *write) (err error) {
 	if p.trail, err = s.follow(ctx, how, s.handleOf(p.source)); err != nil {
 		return err
 	}
+	if err := RightsOf(s).admit(&p.trail); err != nil {
+		return err
+	}
 	if p.answer, p.bound, err = s.pseudonymIn(ctx, how, &p.trail, p.domain); err != nil {
 		return err
 	}

@@ -34,6 +34,8 @@ func (imp *Importer) tie(ctx context.Context, items []item) error {
 			return nil
 		case errors.Is(err, cloakroom.ErrConflict):
 			reason = "it belongs to another person, or this person has another source of that issuer"
+		case errors.Is(err, cloakroom.ErrBlocked):
+			reason = "it was blocked when its person was erased: erase this row's new pseudonym too"
 		case errors.Is(err, cloakroom.ErrErased), errors.As(err, &p) && p.Name() == "not-found":
 			reason = "the person is erased or unknown"
 		case errors.Is(err, cloakroom.ErrMalformed), errors.Is(err, cloakroom.ErrSchema), errors.Is(err, cloakroom.ErrTooLarge):

@@ -1,0 +1,74 @@
+package client
+
+import (
+	"crypto/ed25519"
+	"encoding/json"
+	"errors"
+	"reflect"
+	"time"
+)
+
+// Receipt is what a verified receipt states.
+type Receipt struct {
+	Cluster        string    `json:"cluster"`
+	ID             string    `json:"id"`
+	Erased         time.Time `json:"erased"`
+	Statement      string    `json:"statement"`
+	Fields         []string  `json:"fields,omitempty"` // none: the whole person
+	BlockedSources int       `json:"blocked_sources,omitempty"`
+}
+
+// receiptContexts gives the text that is signed in front of each statement.
+var receiptContexts = map[string]string{
+	"no longer served":                   "cloakroom/v1/erasure-receipt\x00",
+	"fields no longer served":            "cloakroom/v1/fields-receipt\x00",
+	"gone from the files of the cluster": "cloakroom/v1/files-receipt\x00",
+}
+
+// ReceiptKeys are a cluster's public signing keys, by id.
+type ReceiptKeys map[string]ed25519.PublicKey
+
+// ParseReceiptKeys reads what [Client.Keys] returned.
+func ParseReceiptKeys(document []byte) (ReceiptKeys, error) {
+	var list struct {
+		Keys []struct {
+			ID  string `json:"id"`
+			Key []byte `json:"key"`
+		} `json:"keys"`
+	}
+	if json.Unmarshal(document, &list) != nil || len(list.Keys) == 0 {
+		return nil, errors.New("not a list of signing keys")
+	}
+	keys := make(ReceiptKeys)
+	for _, k := range list.Keys {
+		keys[k.ID] = k.Key
+	}
+	return keys, nil
+}
+
+// Verify checks a receipt of any kind without a server, and returns what it states.
+func (keys ReceiptKeys) Verify(receipt []byte) (Receipt, error) {
+	var outer struct {
+		Signed    []byte `json:"signed"`
+		Signature []byte `json:"signature"`
+		Key       string `json:"key"`
+	}
+	var stated Receipt
+	var shown, signed map[string]any
+	if json.Unmarshal(receipt, &outer) != nil || json.Unmarshal(receipt, &shown) != nil ||
+		json.Unmarshal(outer.Signed, &stated) != nil || json.Unmarshal(outer.Signed, &signed) != nil {
+		return Receipt{}, errors.New("not a receipt")
+	}
+	context, known := receiptContexts[stated.Statement]
+	switch key := keys[outer.Key]; {
+	case len(key) != ed25519.PublicKeySize:
+		return Receipt{}, errors.New("signed with a key that is not among the given ones")
+	case !known:
+		return Receipt{}, errors.New("its statement is unknown to this program")
+	case !ed25519.Verify(key, append([]byte(context), outer.Signed...), outer.Signature):
+		return Receipt{}, errors.New("the signature is wrong")
+	case !reflect.DeepEqual(shown["receipt"], any(signed)):
+		return Receipt{}, errors.New("the readable part differs from what was signed")
+	}
+	return stated, nil
+}

@@ -1,0 +1,59 @@
+package directory
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"reflect"
+	"testing"
+
+	"cloakroom"
+)
+
+func TestFlagsChangeNoOlderViewAndKeepTheirFormat(t *testing.T) {
+	hold := Flag{Slot: 4095, Token: ID{1}, Kind: LegalHold, Since: 7}
+	objection := Flag{Slot: 4095, Token: ID{1}, Kind: Objection, Since: 8, Purpose: "ads"}
+	var old View
+	setFlags(&old, &SetFlags{Place: []Flag{hold, objection}})
+	next := old
+	hold.Since = 9
+	if got := setFlags(&next, &SetFlags{Place: []Flag{hold}}).Code; got != Already {
+		t.Errorf("placing a flag again: got code %d", got)
+	}
+	setFlags(&next, &SetFlags{Lift: []Flag{hold}})
+	if !old.Flags.Has(4095, cloakroom.Token{1}, LegalHold) || next.Flags.Has(4095, cloakroom.Token{1}, LegalHold) || next.Flags.Len() != 1 {
+		t.Error("want the hold in the old view only")
+	}
+	const golden = "D/8BAAAAAAAAAAAAAAAAAAAAAgAAAAgDYWRzD/8BAAAAAAAAAAAAAAAAAAAAAwAAAAcA"
+	if got, _ := old.Flags.MarshalText(); string(got) != golden {
+		t.Errorf("got %s, want %s", got, golden)
+	}
+	var read View
+	if text, _ := json.Marshal(&old); json.Unmarshal(text, &read) != nil || !reflect.DeepEqual(read.Flags, old.Flags) {
+		t.Error("the flags of a snapshot differ")
+	}
+	for _, bad := range []string{golden[:32], golden[:40], golden + golden, "/" + golden[1:], "?"} {
+		if read.Flags.UnmarshalText([]byte(bad)) == nil {
+			t.Errorf("%s was accepted", bad)
+		}
+	}
+}
+
+func TestBadFlagsAreRefused(t *testing.T) {
+	for _, f := range []Flag{{}, {Kind: 5}, {Kind: Restriction}, {Kind: LegalHold, Purpose: "ads"}, {Kind: LegalHold, Slot: 4096}} {
+		if got := setFlags(new(View), &SetFlags{Place: []Flag{f}}).Code; got != Invalid {
+			t.Errorf("%+v: got code %d", f, got)
+		}
+	}
+	var v View
+	v.Flags.counts[Objection] = MaxFlags - 1
+	for i, want := range []Code{Done, Exhausted} {
+		f := Flag{Kind: SourceBlock}
+		binary.BigEndian.PutUint16(f.Token[:], uint16(i))
+		if got := setFlags(&v, &SetFlags{Place: []Flag{f}}).Code; got != want {
+			t.Errorf("near the limit: got code %d, want %d", got, want)
+		}
+	}
+	if (&Command{SetFlags: &SetFlags{}}).needsLevel() != 1 {
+		t.Error("level 0 takes flags")
+	}
+}

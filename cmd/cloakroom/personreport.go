@@ -1,0 +1,94 @@
+package main
+
+import (
+	"bytes"
+	_ "embed"
+	"encoding/json"
+	"fmt"
+	"html/template"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom/client"
+)
+
+//go:embed personreport.html
+var reportPage string
+
+func (a *app) personReport() *cobra.Command {
+	var purpose string
+	var page bool
+	c := &cobra.Command{
+		Use:   "report ID",
+		Short: "Print everything that is held about one person",
+		Long: `Report prints a person's values, their purposes and expiry, any restriction or
+hold, and who has read them. It prints JSON, or with --html a page to print:
+
+  cloakroom report --html ID > report.html
+
+You need the actions rights and read. The output is personal data.`,
+		Args: wantArgs(1, "want one pseudonym, as deposit printed it"),
+		RunE: func(c *cobra.Command, args []string) error {
+			ids, err := a.ids(args)
+			switch {
+			case err != nil:
+				return err
+			case len(ids) != 1:
+				return usagef("want one id")
+			case page && a.json:
+				return usagef("give --html or --json, not both")
+			}
+			return a.withClient(func(server *client.Client) error {
+				report, err := server.Report(c.Context(), ids[0], purpose)
+				if err != nil {
+					return err
+				}
+				a.warnOfGaps(&report)
+				if page {
+					return writeReportPage(a.out, &report)
+				}
+				return printJSON(a.out, report)
+			})
+		},
+	}
+	c.Flags().BoolVar(&page, "html", false, "print a page for a browser or a printer")
+	c.Flags().StringVar(&purpose, "purpose", "", "purpose, if your grant needs one; it limits the report to its fields")
+	return a.jsonFlag(c)
+}
+
+func (a *app) warnOfGaps(report *client.Report) {
+	if len(report.Withheld) > 0 {
+		fmt.Fprintf(a.err, "Left out, because your grant or purpose does not cover them: %s.\n", printable(strings.Join(report.Withheld, ", ")))
+	}
+	for _, gap := range report.Gaps {
+		fmt.Fprintf(a.err, "The list of readers may be incomplete: %s.\n", printable(gap))
+	}
+}
+
+// writeReportPage writes a page that loads nothing and runs nothing.
+func writeReportPage(w io.Writer, report *client.Report) error {
+	page, err := template.New("report").Funcs(template.FuncMap{"when": minuteOf, "day": dayOf, "join": strings.Join, "value": readableValue}).Parse(reportPage)
+	if err != nil {
+		return err
+	}
+	return page.Execute(w, report)
+}
+
+// readableValue returns a text as it is, and JSON with indentation.
+func readableValue(v client.Value) string {
+	var indented bytes.Buffer
+	if v.IsText() || json.Indent(&indented, []byte(v.Text()), "", "  ") != nil {
+		return v.Text()
+	}
+	return indented.String()
+}
+
+func dayOf(t time.Time) string {
+	if t.IsZero() {
+		return minuteOf(t)
+	}
+	return t.UTC().Format(time.DateOnly)
+}

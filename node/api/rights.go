@@ -1,0 +1,181 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"strings"
+
+	"cloakroom"
+	"cloakroom/securemem"
+)
+
+// Rights is the part of a [Service] that carries out a person's rights. Documents are JSON.
+type Rights interface {
+	// Flags returns a person's restrictions, objections and hold.
+	Flags(ctx context.Context, req *Request, id cloakroom.Pseudonym) ([]byte, error)
+	// SetFlags changes them, and returns them as they are afterwards.
+	SetFlags(ctx context.Context, req *Request, id cloakroom.Pseudonym, changes []FlagChange) ([]byte, error)
+	// Report writes what the cluster holds about a person into reply.
+	Report(ctx context.Context, req *Request, id cloakroom.Pseudonym, reply *SubjectReply) error
+	// EraseFields erases fields of a person and returns the receipt.
+	EraseFields(ctx context.Context, req *Request, id cloakroom.Pseudonym, names [][]byte) ([]byte, error)
+	// BlockSource forbids or allows a new person for a source.
+	BlockSource(ctx context.Context, req *Request, source *Source, blocked bool) error
+}
+
+// FlagChange places or lifts one flag.
+type FlagChange struct {
+	Member  string // "restrictions", "objections" or "hold"
+	Purpose []byte // the caller's text; nil for a hold
+	On      bool
+}
+
+// maxFlagChanges is enough for a hold, and a restriction and an objection for every purpose.
+const maxFlagChanges = 129
+
+var (
+	flagsResource = resource{
+		get:   &call{name: "flags", serve: (*exchange).flags},
+		patch: &call{name: "set-flags", serve: (*exchange).setFlags, body: MaxSubjectBody, write: true},
+	}
+	reportResource  = reader(&call{name: "report", serve: (*exchange).report})
+	fieldsResource  = resource{delete: &call{name: "erase-fields", serve: (*exchange).eraseFields, write: true, query: true}}
+	blockResource   = resource{post: &call{name: "block-source", serve: (*exchange).block, body: MaxSubjectBody, write: true}}
+	unblockResource = resource{post: &call{name: "unblock-source", serve: (*exchange).unblock, body: MaxSubjectBody, write: true}}
+
+	errFlagVersion = malformed("header If-Match is not allowed here: flags have no version")
+)
+
+// flags serves GET /v1/subjects/{id}/flags.
+func (x *exchange) flags() error {
+	return x.sendAbout(func(id cloakroom.Pseudonym) ([]byte, error) { return x.server.service.Flags(x.ctx, &x.req, id) })
+}
+
+// setFlags serves PATCH /v1/subjects/{id}/flags.
+func (x *exchange) setFlags() error {
+	if x.req.HasIfMatch {
+		return errFlagVersion
+	}
+	changes, err := x.decoder.flagChanges(x.req.Body)
+	if err != nil {
+		return err
+	}
+	return x.sendAbout(func(id cloakroom.Pseudonym) ([]byte, error) {
+		return x.server.service.SetFlags(x.ctx, &x.req, id, changes)
+	})
+}
+
+// eraseFields serves DELETE /v1/subjects/{id}/fields.
+func (x *exchange) eraseFields() error {
+	if err := x.fieldsOfQuery(x.r.URL.RawQuery); err != nil {
+		return err
+	}
+	if len(x.query.Fields) == 0 {
+		return malformed("name the fields to erase, as in ?fields=email,phone")
+	}
+	return x.sendAbout(func(id cloakroom.Pseudonym) ([]byte, error) {
+		return x.server.service.EraseFields(x.ctx, &x.req, id, x.query.Fields)
+	})
+}
+
+// sendAbout answers with a document about the subject in the path. It must hold no value.
+func (x *exchange) sendAbout(ask func(cloakroom.Pseudonym) ([]byte, error)) error {
+	id, err := cloakroom.ParsePseudonym(bytesOf(x.id))
+	if err != nil {
+		return err
+	}
+	document, err := ask(id)
+	if err != nil {
+		return err
+	}
+	x.setIndex()
+	return x.sendJSON(document)
+}
+
+// report serves GET /v1/subjects/{id}/report.
+func (x *exchange) report() error {
+	id, err := cloakroom.ParsePseudonym(bytesOf(x.id))
+	if err != nil {
+		return err
+	}
+	reply := &x.subjectReply
+	if err := reply.begin(x.ctx, x.server.pool, 2<<10, false); err != nil {
+		return err
+	}
+	if err := x.server.service.Report(x.ctx, &x.req, id, reply); err != nil {
+		return err
+	}
+	if reply.err != nil {
+		return reply.err
+	}
+	return x.send(http.StatusOK, typeJSON, reply.buf)
+}
+
+// EndWith is End for an answer that also has the members of a JSON object, which is not empty.
+func (r *SubjectReply) EndWith(object []byte) {
+	if r.room(1 + len(object)) {
+		r.buf = append(append(r.buf, '}', ','), object[1:]...)
+	}
+}
+
+// block serves POST /v1/subjects/by-source/block.
+func (x *exchange) block() error { return x.setBlock(true, `{"blocked":true}`) }
+
+// unblock serves POST /v1/subjects/by-source/unblock.
+func (x *exchange) unblock() error { return x.setBlock(false, `{"blocked":false}`) }
+
+func (x *exchange) setBlock(blocked bool, answer string) (err error) {
+	if x.req.HasIfMatch {
+		return errFlagVersion
+	}
+	var source Source
+	if securemem.Do(func() { err = x.decoder.source(x.req.Body, &source, nil) }); err != nil {
+		return err
+	}
+	if err := x.server.service.BlockSource(x.ctx, &x.req, &source, blocked); err != nil {
+		return err
+	}
+	return x.sendJSON([]byte(answer))
+}
+
+// blockOfQuery reads the query string of an erasure. Python writes True and False.
+func (x *exchange) blockOfQuery() error {
+	switch strings.ToLower(x.r.URL.RawQuery) {
+	case "", "block_source=false":
+	case "block_source=true":
+		x.req.BlockSource = true
+	default:
+		return malformed("the query string must be block_source=true or block_source=false")
+	}
+	return nil
+}
+
+// flagChanges decodes {"restrictions"?:{purpose:bool},"objections"?:{purpose:bool},"hold"?:bool}.
+func (d *decoder) flagChanges(body []byte) (changes []FlagChange, err error) {
+	change := func(member string, purpose []byte) error {
+		if len(changes) == maxFlagChanges {
+			return d.Fail("too many purposes")
+		}
+		on, err := d.boolean()
+		changes = append(changes, FlagChange{member, purpose, on})
+		return err
+	}
+	d.Reset(body)
+	err = d.Object("an object", func(name []byte) error {
+		switch string(name) {
+		case "hold":
+			return change("hold", nil)
+		case "restrictions", "objections":
+			member := string(name)
+			return d.Object("an object of purposes", func(purpose []byte) error { return change(member, purpose) })
+		}
+		return d.Fail("unknown member")
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case len(changes) == 0:
+		return nil, malformed("name a restriction, an objection or the hold")
+	}
+	return changes, d.End()
+}

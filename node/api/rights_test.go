@@ -1,0 +1,53 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+
+	"cloakroom"
+)
+
+const fakeFlags = `{"restrictions":{},"objections":{},"hold":false}`
+
+func (f *fakeService) Flags(_ context.Context, req *Request, _ cloakroom.Pseudonym) ([]byte, error) {
+	return []byte(fakeFlags), f.called(req)
+}
+
+func (f *fakeService) SetFlags(_ context.Context, req *Request, _ cloakroom.Pseudonym, _ []FlagChange) ([]byte, error) {
+	return []byte(fakeFlags), f.called(req)
+}
+
+func (f *fakeService) Report(_ context.Context, req *Request, id cloakroom.Pseudonym, reply *SubjectReply) error {
+	reply.Begin(id, cloakroom.Version{})
+	reply.EndWith([]byte(`{"made":"2026-01-02T03:04:05Z","state":"stored","form":"plain","about":{},"withheld":[],"seen_by":[],"gaps":[],"flags":` + fakeFlags + `}`))
+	return f.called(req)
+}
+
+func (f *fakeService) EraseFields(_ context.Context, req *Request, _ cloakroom.Pseudonym, _ [][]byte) ([]byte, error) {
+	return []byte(strings.Replace(fakeReceipt, `"statement":"`, `"fields":["name"],"statement":"fields `, 1)), f.called(req)
+}
+
+func (f *fakeService) BlockSource(_ context.Context, req *Request, _ *Source, _ bool) error {
+	return f.called(req)
+}
+
+func TestMalformedCallsAboutRights(t *testing.T) {
+	f := start(t, new(fakeService))
+	many := `{"objections":{"p":true`
+	for i := range maxFlagChanges {
+		many += fmt.Sprintf(`,"p%d":true`, i)
+	}
+	for i, body := range []string{`{}`, `{"hold":1}`, `{"hold":true,"hold":false}`, `{"restrictions":["a"]}`,
+		`{"objections":{"a":true,"a":false}}`, `{"held":true}`, `{"hold":true} x`, many + "}}"} {
+		if a := f.do("PATCH", sub+"/flags", body); a.status != 400 {
+			t.Errorf("body %d: got %d, want 400", i, a.status)
+		}
+	}
+	for _, rest := range []string{"/fields", "/fields?fields=", "?fields=name", "?block_source=yes"} {
+		if a := f.do("DELETE", sub+rest, ""); a.status != 400 {
+			t.Errorf("DELETE %s: got %d, want 400", rest, a.status)
+		}
+	}
+}

@@ -1,0 +1,126 @@
+package subjects
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/node/api"
+	"cloakroom/node/policy"
+	"cloakroom/node/record"
+	"cloakroom/securemem"
+)
+
+// report is the part of a person's report that holds no value. Values go from their
+// records straight into the guarded reply.
+type report struct {
+	Made     time.Time              `json:"made"`
+	State    string                 `json:"state"` // "stored", "expired" or "erased"
+	Erased   time.Time              `json:"erased,omitzero"`
+	Form     string                 `json:"form"`
+	About    map[string]fieldReport `json:"about"`
+	Withheld []string               `json:"withheld"`
+	Flags    flagsDocument          `json:"flags"`
+	SeenBy   []seenBy               `json:"seen_by"`
+	Gaps     []string               `json:"gaps"`
+}
+
+type fieldReport struct {
+	Purposes []string  `json:"purposes"`
+	Since    time.Time `json:"since,omitzero"`
+	Expires  time.Time `json:"expires,omitzero"`
+	Expired  bool      `json:"expired,omitempty"` // only a hold keeps it
+}
+
+// Report writes what the cluster holds about a person. The caller needs the actions rights and
+// read, and sees the fields that a read would show. Restrictions do not hide them here.
+func (r Rights) Report(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, reply *api.SubjectReply) error {
+	if _, _, err := r.authorize(req, "report"); err != nil {
+		return err
+	}
+	rd := r.s.reads.get()
+	defer r.s.reads.put(rd)
+	if err := r.s.authorizeRead(ctx, rd, req, &api.Query{}, policy.Read); err != nil {
+		return err
+	}
+	rd.entry.Action, rd.entry.Asked = "report", 1
+	if err := r.s.meter.charge(ctx, rd.caller, id); err != nil {
+		return r.s.refused(rd.entry, err)
+	}
+	p, err := r.fetchReport(ctx, rd, id)
+	if err != nil {
+		return r.s.refused(rd.entry, err)
+	}
+	doc := r.judgeReport(rd, &p)
+	doc.SeenBy, doc.Gaps = r.seenBy(ctx, rd.caller, id)
+	rest := mustJSON(doc)
+	rd.entry.Outcome, rd.entry.Found = "ok", 1
+	if err := r.s.trail.Record(&rd.entry, []cloakroom.Pseudonym{id}, rd.ids); err != nil {
+		return err
+	}
+	securemem.Do(func() {
+		reply.Begin(id, p.record.Version)
+		err = rd.openFields(0, reply)
+		reply.EndWith(rest)
+	})
+	return err
+}
+
+// fetchReport reads the granted fields and the subject record at one moment.
+func (r Rights) fetchReport(ctx context.Context, rd *read, id cloakroom.Pseudonym) (flagged, error) {
+	p, err := r.find(ctx, rd.caller, id)
+	if err != nil {
+		return p, err
+	}
+	rd.single[0], rd.ids, rd.columns = p.id, rd.single[:], len(rd.fields)+1
+	if err := r.s.place(rd); err != nil {
+		return p, err
+	}
+	rd.records.Reset()
+	view, domain := rd.caller.rules.view, p.record.Domain
+	if err := r.s.cluster.Read(ctx, view.ShardOf(p.slot), cloakroom.Linearizable, cloakroom.Index{}, rd.tokens, &rd.records); err != nil {
+		return p, err
+	}
+	if rd.records.Schema > view.Schema.Epoch {
+		return p, cloakroom.ErrStaleSchema
+	}
+	p.record, err = command.DecodeSubject(rd.record(0, len(rd.fields)))
+	if errors.Is(err, cloakroom.ErrMalformed) || p.record.Domain != domain { // wiped, and maybe somebody else's by now
+		return p, r.s.unknown(id)
+	}
+	return p, err
+}
+
+// judgeReport describes what was fetched, and drops the values that have expired and are not held.
+func (r Rights) judgeReport(rd *read, p *flagged) report {
+	doc := report{Made: timeAt(uint32(r.s.now().Unix())), State: "stored", Form: rd.form.String(),
+		About: map[string]fieldReport{}, Withheld: []string{}, Flags: r.describe(p)}
+	switch {
+	case p.record.Erased:
+		doc.State, doc.Erased = "erased", timeAt(p.record.Expiry)
+		return doc
+	case expired(p.record.Expiry, rd.records.Time):
+		doc.State = "expired"
+	}
+	for _, number := range rd.caller.rules.live {
+		if f := rd.caller.rules.fields[number]; !slices.Contains(rd.fields, f) {
+			doc.Withheld = append(doc.Withheld, f.Name)
+		}
+	}
+	for c, f := range rd.fields {
+		header, err := record.ParseHeader(rd.record(0, c))
+		if err != nil {
+			continue // there is none, or opening it fails loudly
+		}
+		about := fieldReport{Purposes: append([]string{}, f.Purposes...), Expires: timeAt(header.Expiry), Expired: expired(header.Expiry, rd.records.Time)}
+		if about.Expired && !doc.Flags.Hold || header.Domain != p.record.Domain {
+			rd.records.Spans[c] = command.Span{}
+			continue
+		}
+		doc.About[f.Name] = about
+	}
+	return doc
+}

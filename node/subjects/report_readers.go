@@ -1,0 +1,70 @@
+package subjects
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"cloakroom"
+)
+
+// seenBy sums up the reads of one principal for one purpose.
+type seenBy struct {
+	Principal string    `json:"principal"`
+	Purpose   string    `json:"purpose"`
+	Fields    []string  `json:"fields"`
+	First     time.Time `json:"first"`
+	Last      time.Time `json:"last"`
+}
+
+// seenBy says who has read a person, and why the list may be incomplete. It leaves out the
+// readers' addresses, which are the personal data of others.
+func (r Rights) seenBy(ctx context.Context, c *caller, id cloakroom.Pseudonym) (rows []seenBy, gaps []string) {
+	found := r.s.trail.Readers(ctx, id, time.Time{}, time.Time{})
+	rows, gaps = []seenBy{}, []string{}
+	for _, gap := range found.Gaps {
+		gaps = append(gaps, strings.TrimPrefix(gap.Node+": "+gap.Detail, ": "))
+	}
+	all := c.coversAllDomains()
+	if !all {
+		gaps = append(gaps, "readers in other domains are left out")
+	}
+	places := make(map[[2]string]int)
+	for _, read := range found.Reads { // oldest first
+		if !all && !c.sharesDomain(read.Principal) {
+			continue // the name would reveal where else the person is known
+		}
+		key := [2]string{read.Principal, read.Purpose}
+		if _, known := places[key]; !known {
+			places[key] = len(rows)
+			rows = append(rows, seenBy{Principal: read.Principal, Purpose: read.Purpose, First: read.First, Last: read.First})
+		}
+		row := &rows[places[key]]
+		row.Fields = append(row.Fields, read.Fields...)
+		slices.Sort(row.Fields)
+		row.Fields = slices.Compact(row.Fields)
+		for _, hour := range read.Hours {
+			if at := read.First.Truncate(24 * time.Hour).Add(time.Duration(hour) * time.Hour); at.After(row.Last) {
+				row.Last = at
+			}
+		}
+	}
+	return rows, gaps
+}
+
+// coversAllDomains reports whether the grant covers every domain that exists.
+func (c *caller) coversAllDomains() bool {
+	for _, d := range c.rules.view.Domains {
+		if !c.grant.Domains.Has(d.Number) {
+			return false
+		}
+	}
+	return true
+}
+
+// sharesDomain reports whether another principal has one of the caller's domains.
+func (c *caller) sharesDomain(principal string) bool {
+	p := c.rules.view.PrincipalNamed(principal)
+	return p != nil && (p.Grant.AllDomains || slices.ContainsFunc(p.Grant.Domains, c.grant.Domains.Has))
+}

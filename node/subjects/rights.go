@@ -1,0 +1,240 @@
+package subjects
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/problem"
+	"cloakroom/node/api"
+	"cloakroom/node/audit"
+	"cloakroom/node/policy"
+)
+
+// Rights carries out a person's rights. It implements [api.Rights] and is safe for concurrent use.
+type Rights struct{ s *Service }
+
+// RightsOf returns the rights of the people that a service keeps.
+func RightsOf(s *Service) Rights { return Rights{s} }
+
+var errFlagLevel = cloakroom.Because(cloakroom.ErrConflict,
+	"restrictions, objections, holds and blocked sources need level 1: an operator runs 'cloakroom settings set level 1'")
+
+// flagged is a person with the place of their flags. All pseudonyms of a person share it.
+type flagged struct {
+	found
+	slot  cloakroom.Slot
+	token cloakroom.Token
+}
+
+func (r Rights) locate(f found) (flagged, error) {
+	token, err := r.s.records.Token(cloakroom.SubjectField, f.id)
+	return flagged{f, r.s.records.Slot(f.id), token}, err
+}
+
+// flagsOf returns a person's flags by the newest view.
+func (r Rights) flagsOf(p *flagged) []directory.Flag {
+	return r.s.cluster.Directory().Flags.Of(p.slot, p.token)
+}
+
+// find returns the person of a pseudonym, also an erased or expired one. Flags outlive a person
+// who was wiped or lost. No domain is known then, so only a grant for all domains finds them.
+func (r Rights) find(ctx context.Context, c *caller, id cloakroom.Pseudonym) (flagged, error) {
+	f, err := r.s.find(ctx, c.rules, nil, id)
+	if err != nil {
+		return flagged{}, err
+	}
+	p, err := r.locate(f)
+	if err != nil || f.mayKnow(c) || len(r.flagsOf(&p)) > 0 && c.coversAllDomains() {
+		return p, err
+	}
+	return p, r.s.unknown(id)
+}
+
+// authorize is the gate of the action rights. It records a refusal.
+func (r Rights) authorize(req *api.Request, call string) (*caller, audit.Entry, error) {
+	c := req.Caller.(*caller)
+	entry, err := r.s.operate(req, c, policy.Rights)
+	entry.Action, entry.Asked = call, 1
+	if errors.Is(err, cloakroom.ErrDenied) && c.rules.view.Settings.Level == 0 {
+		err = api.Because(cloakroom.ErrDenied, "it takes a grant with the action rights, which needs level 1")
+	}
+	return c, entry, err
+}
+
+// Flags returns a person's restrictions, objections and hold.
+func (r Rights) Flags(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) ([]byte, error) {
+	c, entry, err := r.authorize(req, "flags")
+	if err != nil {
+		return nil, err
+	}
+	p, err := r.find(ctx, c, id)
+	if err != nil {
+		return nil, r.s.refused(entry, err)
+	}
+	entry.Outcome, entry.Found = problem.Outcome(nil), 1
+	return mustJSON(r.describe(&p)), r.s.record(&entry)
+}
+
+// flagMembers gives the kind of flag for a member of the request, and the audit log's words
+// for placing and lifting it.
+var flagMembers = map[string]struct {
+	kind        directory.FlagKind
+	place, lift string
+}{
+	"restrictions": {directory.Restriction, "restrict", "lift-restriction"},
+	"objections":   {directory.Objection, "object", "lift-objection"},
+	"hold":         {directory.LegalHold, "hold", "lift-hold"},
+}
+
+// SetFlags places and lifts flags. It returns when they hold on every node.
+func (r Rights) SetFlags(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, changes []api.FlagChange) ([]byte, error) {
+	c, entry, err := r.authorize(req, "set-flags")
+	if err != nil {
+		return nil, err
+	}
+	p, err := r.find(ctx, c, id)
+	if err != nil {
+		return nil, r.s.refused(entry, err)
+	}
+	cmd, entries, err := r.plan(&p, changes, entry)
+	if err != nil {
+		return nil, r.s.refused(entry, err)
+	}
+	for _, entry := range entries {
+		if err := r.s.intent(ctx, entry); err != nil {
+			return nil, err
+		}
+	}
+	if err = r.order(ctx, cmd); err == nil {
+		err = r.tellShard(ctx, &p, cmd)
+	}
+	for _, entry := range entries {
+		err = r.s.outcome(entry, err)
+	}
+	return mustJSON(r.describe(&p)), err
+}
+
+// plan turns the changes into a command, with one audit entry for each.
+func (r Rights) plan(p *flagged, changes []api.FlagChange, entry audit.Entry) (cmd directory.SetFlags, entries []audit.Entry, err error) {
+	for _, change := range changes {
+		member := flagMembers[change.Member]
+		flag := directory.Flag{Slot: p.slot, Token: directory.ID(p.token), Kind: member.kind, Since: uint32(r.s.now().Unix())}
+		if member.kind != directory.LegalHold {
+			if flag.Purpose = r.purposeNamed(p, change.Purpose); flag.Purpose == "" {
+				return cmd, nil, cloakroom.Faults{{Item: -1, Reason: "names a purpose that the schema does not declare"}}
+			}
+		}
+		switch {
+		case !change.On:
+			cmd.Lift, entry.Action = append(cmd.Lift, flag), member.lift
+		case p.record.Erased:
+			return cmd, nil, cloakroom.ErrErased
+		case p.record.IsZero():
+			return cmd, nil, r.s.unknown(p.id)
+		default:
+			cmd.Place, entry.Action = append(cmd.Place, flag), member.place
+		}
+		entry.Purpose = flag.Purpose
+		entries = append(entries, entry)
+	}
+	return cmd, entries, nil
+}
+
+// purposeNamed returns the purpose that a caller's text names, or "". A purpose that has left
+// the schema counts while the person has a flag for it, so that it can be lifted.
+func (r Rights) purposeNamed(p *flagged, text []byte) string {
+	if string(text) == directory.AnyPurpose {
+		return directory.AnyPurpose
+	}
+	for _, f := range r.flagsOf(p) {
+		if f.Purpose == string(text) {
+			return f.Purpose
+		}
+	}
+	_, name := r.s.rulesNow().purpose(text)
+	return name
+}
+
+// order changes flags in the directory, and waits until no node decides by an older view.
+func (r Rights) order(ctx context.Context, cmd directory.SetFlags) error {
+	if r.s.cluster.Directory().Settings.Level == 0 {
+		return errFlagLevel
+	}
+	result, err := r.s.cluster.ProposeDirectory(ctx, &directory.Command{SetFlags: &cmd})
+	if err == nil {
+		err = result.Err()
+	}
+	if err != nil {
+		return err
+	}
+	return halfDone(r.s.cluster.SettleView(ctx, result.Epoch))
+}
+
+// halfDone is the error of a step that follows a change of the directory.
+func halfDone(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: flags changed, not confirmed: %v", cloakroom.ErrOutcomeUnknown, err)
+}
+
+// tellShard has the person's shard enforce a changed hold, and send an event for each pseudonym.
+// The event comes after the barrier, so a cache that asks again gets the new answer.
+func (r Rights) tellShard(ctx context.Context, p *flagged, cmd directory.SetFlags) (err error) {
+	var result command.Result
+	if changesHold(cmd) {
+		result, err = r.copyHold(ctx, p)
+	} else {
+		result, _, err = r.s.proposeOne(ctx, p.slot, command.Command{Kind: command.Announce, Subject: p.token})
+	}
+	if err != nil || result.Code == command.Done || len(cmd.Place) == 0 {
+		return halfDone(err)
+	}
+	r.forget(ctx, p) // an erasure or the sweep came first
+	return result.Err(command.Hold)
+}
+
+// forget frees the flags of a person who is gone. If that fails they stay, and do no harm.
+func (r Rights) forget(ctx context.Context, p *flagged) {
+	if flags := r.flagsOf(p); len(flags) > 0 {
+		ctx, cancel := context.WithTimeout(ctx, untieWait)
+		defer cancel()
+		_ = r.order(ctx, directory.SetFlags{Lift: flags})
+	}
+}
+
+// flagsDocument shows the flags of a person.
+type flagsDocument struct {
+	Restrictions map[string]time.Time `json:"restrictions"` // purpose → since when
+	Objections   map[string]time.Time `json:"objections"`
+	Hold         bool                 `json:"hold"`
+	HoldSince    time.Time            `json:"hold_since,omitzero"`
+}
+
+func (r Rights) describe(p *flagged) flagsDocument {
+	d := flagsDocument{Restrictions: map[string]time.Time{}, Objections: map[string]time.Time{}, Hold: p.record.Held}
+	for _, f := range r.flagsOf(p) {
+		switch f.Kind {
+		case directory.Restriction:
+			d.Restrictions[f.Purpose] = timeAt(f.Since)
+		case directory.Objection:
+			d.Objections[f.Purpose] = timeAt(f.Since)
+		case directory.LegalHold:
+			d.Hold, d.HoldSince = true, timeAt(f.Since)
+		}
+	}
+	return d
+}
+
+// timeAt turns unix seconds into a time, and 0 into none.
+func timeAt(seconds uint32) time.Time {
+	if seconds == 0 {
+		return time.Time{}
+	}
+	return time.Unix(int64(seconds), 0).UTC()
+}
