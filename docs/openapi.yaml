@@ -884,6 +884,34 @@ paths:
         "500": { $ref: "#/components/responses/Internal" }
         "503": { $ref: "#/components/responses/Unavailable" }
         "504": { $ref: "#/components/responses/OutcomeUnknown" }
+  /v1/token:
+    post:
+      operationId: exchangeCode
+      tags: [system]
+      summary: "Exchange a single-use code for a token"
+      description: |
+        Send the code as the bearer token. Generate and store the new token first. A repeat with the same hash succeeds.
+        One with another hash gets 409 and alerts the operators.
+      parameters:
+        - name: Cloakroom-Token-Hash
+          in: header
+          required: true
+          description: "The SHA-256 of the new token."
+          schema: { type: string, pattern: "^sha256:[0-9a-f]{64}$" }
+      responses:
+        "200":
+          description: "The token works."
+          headers:
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Exchanged" } }
+        "400": { $ref: "#/components/responses/Malformed" }
+        "401": { $ref: "#/components/responses/Unauthenticated" }
+        "405": { $ref: "#/components/responses/MethodNotAllowed" }
+        "409": { $ref: "#/components/responses/Conflict" }
+        "500": { $ref: "#/components/responses/Internal" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+        "504": { $ref: "#/components/responses/OutcomeUnknown" }
   /v1/keys:
     get:
       operationId: getKeys
@@ -1581,6 +1609,12 @@ components:
         max_bytes: { type: integer, description: "The size limit of one value, which can never shrink. If omitted, an existing field keeps its limit and a new one gets the type's." }
         lines: { type: boolean, description: "Values of this text field may hold line breaks, LF or CR LF. Needs level 1, and cannot be taken back." }
         retired: { type: boolean, description: "The field no longer takes values." }
+    Exchanged:
+      type: object
+      additionalProperties: false
+      required: [principal]
+      properties:
+        principal: { type: string }
     Keys:
       type: object
       additionalProperties: false

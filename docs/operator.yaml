@@ -419,6 +419,40 @@ paths:
           content:
             application/json: { schema: { $ref: "#/components/schemas/Empty" } }
         default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/principals/{name}/rotate:
+    post:
+      operationId: rotateToken
+      tags: [principals]
+      summary: "Give a principal a new token beside the old one"
+      description: |
+        Needs the action `access`. The call returns when the change applies on every node.
+      parameters:
+        - { $ref: "#/components/parameters/Name" }
+      requestBody:
+        required: true
+        content:
+          application/json: { schema: { $ref: "#/components/schemas/Rotation" } }
+      responses:
+        "200":
+          description: "Done."
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Tokens" } }
+        default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/principals/{name}/end-old-tokens:
+    post:
+      operationId: endOldTokens
+      tags: [principals]
+      summary: "End all tokens of a principal but the newest"
+      description: |
+        Needs the action `access`. The call returns when the change applies on every node.
+      parameters:
+        - { $ref: "#/components/parameters/Name" }
+      responses:
+        "200":
+          description: "Done."
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Empty" } }
+        default: { $ref: "#/components/responses/Problem" }
   /v1/sys/principals/{name}/suspend:
     post:
       operationId: suspendPrincipal
@@ -938,7 +972,25 @@ components:
               reserved: { type: integer, description: "Further places that nodes hold, or that a recovery has blocked." }
         expires: { type: string, description: "An RFC 3339 time. A request may also give a duration such as 720h." }
         token_hash: { $ref: "#/components/schemas/Hash" }
+        wrap: { type: string, description: "Makes token_hash the hash of a single-use code that lasts this long, such as 24h." }
+        tokens: { $ref: "#/components/schemas/Tokens" }
         state: { type: string, enum: [live, suspended, expired, revoked], readOnly: true, description: "Present once the principal has been created." }
+    Rotation:
+      type: object
+      additionalProperties: false
+      required: [token_hash]
+      properties:
+        token_hash: { $ref: "#/components/schemas/Hash" }
+        overlap: { type: string, description: "How long earlier tokens still work: 0 to 720h, by default 24h." }
+        wrap: { type: string, description: "Makes token_hash the hash of a single-use code that lasts this long, such as 24h." }
+    Tokens:
+      type: object
+      readOnly: true
+      additionalProperties: false
+      properties:
+        old_ends: { type: string, format: date-time, description: "Present while an earlier token works." }
+        code: { type: string, enum: [waiting, expired, exchanged, reused] }
+        code_ends: { type: string, format: date-time, description: "Present while the code is waiting." }
     Asked:
       type: object
       additionalProperties: false

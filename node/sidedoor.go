@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"cloakroom/cluster"
+	"cloakroom/node/admin"
 	"cloakroom/node/operator"
 )
 
@@ -23,6 +24,7 @@ func (n *Node) ServeOperators(listener net.Listener) error {
 		Gate: n.desk, Health: n.desk, Members: n.desk, Rights: n.desk, Roll: n.desk, Domains: n.desk,
 		Trail: n.desk, Settings: n.desk, Recovery: n.desk,
 		Listener: listener, Logger: n.cfg.Logger,
+		Tokens: admin.TokensOf(n.desk),
 		Lend:   n.lendGuarded,
 		Origin: cluster.Origin,
 		Random: func(id []byte) { rand.Read(id) }, //nolint:errcheck // it never fails

@@ -28,6 +28,12 @@ func change(next *View, cmd *Command) Result {
 		return putPrincipal(next, cmd.PutPrincipal)
 	case cmd.RevokePrincipal != nil:
 		return revokePrincipal(next, cmd.RevokePrincipal)
+	case cmd.RotateToken != nil:
+		return rotateToken(next, cmd.RotateToken)
+	case cmd.EndOldTokens != nil:
+		return endOldTokens(next, cmd.EndOldTokens)
+	case cmd.ExchangeCode != nil:
+		return exchangeCode(next, cmd.ExchangeCode)
 	case cmd.SuspendPrincipal != nil:
 		return suspendPrincipal(next, cmd.SuspendPrincipal)
 	case cmd.RequestPrincipal != nil:

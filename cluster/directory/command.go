@@ -59,6 +59,10 @@ type Command struct {
 	DecideApproval   *DecideApproval   `json:"decide_approval,omitempty"`
 	ConfirmPrincipal *ConfirmPrincipal `json:"confirm_principal,omitempty"`
 
+	RotateToken  *RotateToken  `json:"rotate_token,omitempty"`
+	EndOldTokens *EndOldTokens `json:"end_old_tokens,omitempty"`
+	ExchangeCode *ExchangeCode `json:"exchange_code,omitempty"`
+
 	RaiseLevel    *RaiseLevel    `json:"raise_level,omitempty"`
 	KeepReplica   *KeepReplica   `json:"keep_replica,omitempty"`
 	CountOn       *CountOn       `json:"count_on,omitempty"`
@@ -163,6 +167,7 @@ func (c *Command) members() int {
 		c.AskApproval != nil, c.DecideApproval != nil, c.ConfirmPrincipal != nil,
 		c.Claim != nil, c.SetBudgets != nil, c.SetSlots != nil, c.PutNode != nil, c.AdmitNode != nil, c.DrainNode != nil, c.RemoveNode != nil,
 		c.PutCanary != nil, c.DropCanary != nil,
+		c.RotateToken != nil, c.EndOldTokens != nil, c.ExchangeCode != nil,
 		c.PutJoinToken != nil, c.UseJoinToken != nil, c.AddReplica != nil, c.SetReplica != nil,
 		c.DropReplica != nil, c.RefoundGroup != nil, c.SetKeyring != nil, c.SetRecovery != nil, c.NextSealing != nil,
 		c.RecordErasures != nil, c.PutAuditHead != nil, c.RaiseLevel != nil, c.KeepReplica != nil, c.CountOn != nil,

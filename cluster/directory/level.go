@@ -35,6 +35,7 @@ type KeepReplica struct {
 // needsLevel returns the level whose rules a command belongs to.
 func (c *Command) needsLevel() uint32 {
 	if c.KeepReplica != nil || c.CountOn != nil || c.NotePositions != nil || c.NoteWiped != nil ||
+		c.RotateToken != nil || c.EndOldTokens != nil || c.ExchangeCode != nil || c.RequestPrincipal != nil && c.RequestPrincipal.WrapSec != 0 ||
 		c.ReviveGroup != nil || c.Seeded != nil || c.AcceptLoss != nil || c.aboutBudgets() ||
 		c.PutCanary != nil || c.DropCanary != nil ||
 		c.SetFlags != nil ||

@@ -72,6 +72,9 @@ type Principal struct {
 	Seconded  bool   `json:"seconded,omitempty"`  // two people approved it; noted from level 1 on
 	Suspended bool   `json:"suspended,omitempty"` // until it is resumed
 	Revoked   bool   `json:"revoked,omitempty"`   // for good
+
+	Old  []OldToken `json:"old,omitempty"` // oldest first
+	Wrap Wrap       `json:"wrap,omitzero"`
 }
 
 // Live reports whether the principal may call, its expiry apart.

@@ -25,6 +25,8 @@ type Request struct {
 	By         string `json:"by"`         // the principal that asked
 	At         int64  `json:"at"`         // unix seconds, by the clock of the node that was asked
 	Expires    int64  `json:"expires"`    // unix seconds: the first at which it can't be approved any more
+	// WrapSec makes the token a single-use code, which lasts this long after the approval.
+	WrapSec int64 `json:"wrap_sec,omitempty"`
 }
 
 // ApprovePrincipal puts a request into force. It must be approved by somebody
@@ -181,6 +183,9 @@ func (r *Request) fault(v *View) string {
 	if r.Token == (Digest{}) {
 		return "the hash of the token is missing"
 	}
+	if fault := wrapFault(r.WrapSec, &r.Grant); fault != "" {
+		return fault
+	}
 	if fault := r.Grant.Parted(); fault != "" {
 		return fault
 	}
@@ -213,7 +218,8 @@ func approvePrincipal(next *View, cmd *ApprovePrincipal) Result {
 		return denied("who asked for it may not hand out rights any more")
 	}
 	result := putPrincipal(next, &Principal{Name: r.Name, Credential: r.Credential, Grant: r.Grant, Request: cmd.Hash,
-		Seconded: next.Settings.Level > 0 && r.By != cmd.By})
+		Seconded: next.Settings.Level > 0 && r.By != cmd.By,
+		Wrap:     wrapOf(r.Credential, cmd.At, r.WrapSec)})
 	if result.Code == Done {
 		next.Requests = slices.Delete(slices.Clone(next.Requests), at, at+1)
 	}

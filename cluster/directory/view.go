@@ -135,7 +135,7 @@ func unhex(dst, text []byte) error {
 // none. It does not allocate. The comparison is a look-up in a map of HMACs
 // under a key the caller of the API doesn't have, so its time tells nothing.
 func (v *View) Principal(credential *Digest) *Principal {
-	if p := v.byCredential[*credential]; p != nil && p.Live() {
+	if p := v.byCredential[*credential]; p != nil && p.Live() && p.Credential == *credential && !p.Wrapped() {
 		return p
 	}
 	return nil
@@ -177,6 +177,12 @@ func (v *View) indexPrincipals() {
 	v.byCredential = make(map[Digest]*Principal, len(v.Principals))
 	for _, p := range v.Principals {
 		v.byCredential[p.Credential] = p
+		for _, old := range p.Old {
+			v.byCredential[old.Credential] = p
+		}
+		if p.Wrap != (Wrap{}) {
+			v.byCredential[p.Wrap.Credential] = p
+		}
 	}
 }
 

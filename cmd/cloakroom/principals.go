@@ -29,6 +29,7 @@ person with that action approves it.
 
 In a single-person cluster every grant takes effect immediately.`,
 	}
+	c.AddCommand(a.tokenCommands()...)
 	return atOperator(group(c, a.principalsToken(), a.principalsCreate(), a.principalsApprove(), a.principalsConfirm(), a.principalsList(), a.principalsBudget(), a.principalsRequests(),
 		a.principalsEnd("suspend", "suspended", "Block a principal until it is resumed",
 			`Suspend blocks a principal. Its token is refused like an unknown one until
@@ -77,7 +78,7 @@ rights, schema-write, status, metrics, and the duties operate, access, custody a
 A principal has at most one duty, and none together with resolve or read.`,
 		Args: wantArgs(1, errPrincipalName.Error()),
 	}
-	flags := c.Flags()
+	flags, wrap := c.Flags(), wrapFlags(c)
 	flags.StringSliceVar(&grant.Actions, "action", nil, "what it may do; can be given several times")
 	flags.StringSliceVar(&grant.Fields, "field", nil, "a field that it may read or write; can be repeated")
 	flags.BoolVar(&grant.AllFields, "all-fields", false, "all fields, also those declared later")
@@ -89,7 +90,7 @@ A principal has at most one duty, and none together with resolve or read.`,
 	flags.BoolVar(&grant.AllIssuers, "all-issuers", false, "all issuers")
 	flags.StringVar(&grant.Expires, "expires", "", "when it ends: a moment such as 2030-01-31T00:00:00Z, or a time from now such as 720h (default never)")
 	flags.StringVar(&grant.TokenHash, "token-hash", "", "hash of the token, which its holder gets from principals token")
-	flags.StringVar(&out, "out", "", "file to write the token to; it must not exist yet")
+	flags.StringVar(&out, "out", "", "file to write the token to, which must not exist yet, or the code of --wrap")
 	flags.StringArrayVar(&grant.Budgets, "budget", nil, "how many distinct people it may read in a window, such as 100/1m, or none; can be repeated; with access.strict, 20000/1h if not given")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		grant.Name = args[0]
@@ -105,6 +106,9 @@ A principal has at most one duty, and none together with resolve or read.`,
 		case grant.TokenHash != "" && out != "":
 			return usagef("--out and --token-hash: there is no token to write, because its holder generated it")
 		}
+		if err := wrap.prepare(c, out, &grant.TokenHash, &grant.Wrap); err != nil {
+			return err
+		}
 		return a.withOperator(c.Context(), func(server *client.Client) error {
 			asked, err := server.CreatePrincipal(c.Context(), grant)
 			var p *client.Problem
@@ -115,6 +119,9 @@ A principal has at most one duty, and none together with resolve or read.`,
 				return err
 			}
 			a.noteLimits(&grant)
+			if wrap.wanted {
+				return a.giveWrapped(asked, out)
+			}
 			return a.giveAsked(asked, out)
 		})
 	}
@@ -263,7 +270,7 @@ func (a *app) principalsList() *cobra.Command {
 			}
 			rows := [][]string{{"principal", "state", "actions", "fields", "form", "domains", "purposes", "expires", "budgets", "used"}}
 			for i := range list {
-				rows = append(rows, slices.Concat([]string{list[i].Name, list[i].State}, grantCells(&list[i].Grant), []string{usedCell(list[i].Used)}))
+				rows = append(rows, slices.Concat([]string{list[i].Name, list[i].State + tokenNotes(list[i].Tokens)}, grantCells(&list[i].Grant), []string{usedCell(list[i].Used)}))
 			}
 			return table(a.out, rows)
 		})
@@ -302,7 +309,7 @@ func (a *app) printRequests(list []client.Request) error {
 	for i := range list {
 		q := &list[i]
 		rows := [][]string{{q.Principal.Name, "asked for by " + q.By + ", waits until " + q.Expires}}
-		for j, cell := range append(grantCells(&q.Principal), orAll(q.Principal.Issuers, q.Principal.AllIssuers), q.Principal.TokenHash) {
+		for j, cell := range append(grantCells(&q.Principal), orAll(q.Principal.Issuers, q.Principal.AllIssuers), tokenCell(&q.Principal)) {
 			if cell != "" {
 				rows = append(rows, []string{"  " + requestLines[j], cell})
 			}

@@ -20,6 +20,8 @@ type Grant struct {
 	// TokenHash is "sha256:" and the token's SHA-256 in hex. The future holder
 	// generates the token, and nobody else sees it.
 	TokenHash string `json:"token_hash,omitempty"`
+	// Wrap makes TokenHash the hash of a single-use code that lasts this long, "24h".
+	Wrap string `json:"wrap,omitempty"`
 }
 
 // Principal is a present or former principal.
@@ -27,6 +29,8 @@ type Principal struct {
 	Grant
 	State string      `json:"state"` // live, suspended, expired or revoked
 	Used  []BudgetUse `json:"used,omitempty"`
+
+	Tokens Tokens `json:"tokens,omitzero"`
 }
 
 // BudgetChange is the body of POST /v1/sys/principals/{name}/budgets.

@@ -37,6 +37,9 @@ func (d *Desk) Ask(ctx context.Context, caller string, want sysapi.Grant) (sysap
 	now := d.cfg.Now()
 	ask := directory.Request{Name: want.Name, Grant: grant, Token: hash, Credential: d.callers.CredentialOf(hash),
 		By: caller, At: now.Unix(), Expires: now.Add(requestLife).Unix()}
+	if ask.WrapSec, err = wrapSeconds(view, want.Wrap, want.TokenHash); err != nil {
+		return sysapi.Asked{}, err
+	}
 	if err := d.insist(ctx, &directory.Command{RequestPrincipal: &ask}); err != nil {
 		return sysapi.Asked{}, err
 	}
@@ -149,6 +152,11 @@ func (d *Desk) direct(ctx context.Context, cmd *directory.Command) error {
 	if err != nil {
 		return err
 	}
+	return refusalOf(result)
+}
+
+// refusalOf turns a result of the directory into what the caller hears.
+func refusalOf(result directory.Result) (err error) {
 	switch result.Code {
 	case directory.Done, directory.Already:
 		return nil
@@ -174,7 +182,7 @@ func (d *Desk) Principals(context.Context) ([]sysapi.Principal, error) {
 	view, now := d.cluster.Directory(), d.cfg.Now().Unix()
 	list := make([]sysapi.Principal, len(view.Principals))
 	for i, p := range view.Principals {
-		list[i] = sysapi.Principal{Grant: namedGrant(view, p.Name, &p.Grant), State: principalState(p, now)}
+		list[i] = sysapi.Principal{Grant: namedGrant(view, p.Name, &p.Grant), State: principalState(p, now), Tokens: tokensOf(p, now)}
 		list[i].Used = budgetUse(d.cluster.Budgets().Spending(), p)
 	}
 	return list, nil
@@ -206,7 +214,7 @@ func (d *Desk) Requests(context.Context) ([]sysapi.Request, error) {
 	for _, q := range view.Requests {
 		if q.Expires > now {
 			grant := namedGrant(view, q.Name, &q.Grant)
-			grant.TokenHash = hashText(q.Token)
+			grant.TokenHash, grant.Wrap = hashText(q.Token), wrapText(q.WrapSec)
 			list = append(list, sysapi.Request{Principal: grant,
 				Hash: hashText(view.RequestHash(q)), By: q.By, At: moment(q.At), Expires: moment(q.Expires)})
 		}

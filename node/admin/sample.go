@@ -28,6 +28,9 @@ func (d *Desk) Sample() *metrics.Sample {
 	}
 	for _, p := range view.Principals {
 		s.Principals[principalState(p, now)]++
+		if p.Wrap.Reused && !p.Revoked {
+			s.CodesReused++
+		}
 	}
 	s.ApprovalsWaiting = accessStatus(view, now).Waiting
 	for _, r := range view.Requests {

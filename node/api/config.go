@@ -20,6 +20,8 @@ type Config struct {
 	Limits   Limits
 	Logger   *slog.Logger // nil: no log
 
+	ExchangeCode CodeExchanger // nil: there is no such call
+
 	// Observe is told of every call that was answered: its name, the status,
 	// and the time from its header to the last byte written. nil: nobody.
 	Observe func(call string, status int, took time.Duration)

@@ -361,7 +361,8 @@ func start(t testing.TB, service *fakeService, change ...func(*Config)) *front {
 	}
 	f := &front{t: t, service: service, addr: l.Addr().String(), log: new(bytes.Buffer)}
 	cfg := Config{Service: service, Pool: testPool(t), Listener: l,
-		Logger: slog.New(slog.NewTextHandler(f.log, &slog.HandlerOptions{Level: slog.LevelDebug}))}
+		ExchangeCode: func(context.Context, RequestID, []byte, string) (string, error) { return "renderer", nil },
+		Logger:       slog.New(slog.NewTextHandler(f.log, &slog.HandlerOptions{Level: slog.LevelDebug}))}
 	for _, c := range change {
 		c(&cfg)
 	}

@@ -77,6 +77,7 @@ func goodCalls() []goodCall {
 		{"GET", "/v1/events?cursor=abc", "", nil, 200},
 		{"GET", "/v1/schema", "", nil, 200},
 		{"PUT", "/v1/schema", `{"fields":[]}`, nil, 200},
+		{"POST", "/v1/token", "", []string{"Cloakroom-Token-Hash: sha256:" + strings.Repeat("0", 64)}, 200},
 		{"GET", "/v1/keys", "", nil, 200},
 		{"GET", "/v1/sys/status", "", nil, 200},
 		{"GET", "/livez", "", nil, 200},

@@ -118,6 +118,8 @@ func (x *exchange) findResource(path string) *resource {
 		return &unblockResource
 	case "/v1/schema":
 		return &schemaResource
+	case "/v1/token":
+		return &codeResource
 	case "/v1/keys":
 		return &keysResource
 	case "/v1/sys/status":

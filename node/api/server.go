@@ -28,6 +28,8 @@ type Server struct {
 	observe func(call string, status int, took time.Duration)
 	fixed   func(method, path string) []byte
 
+	exchangeCode CodeExchanger
+
 	streams streams
 	ending  context.Context // over when streams have to end
 	end     context.CancelFunc
@@ -81,6 +83,7 @@ func New(cfg Config) (*Server, error) {
 		conns:    make(map[*conn]struct{}),
 		accepted: make(chan struct{}),
 	}
+	s.exchangeCode = cfg.ExchangeCode
 	s.streams.named, s.places = make(map[string]int), cfg.Limits.Connections
 	s.streams.limit, s.streams.each = cfg.Limits.Streams, cfg.Limits.StreamsEach
 	s.most.Store(int64(cfg.Limits.Requests))

@@ -110,6 +110,8 @@ var catalogue = []topic{
 			"Principals in the directory."},
 		{gauge, "cloakroom_approvals_waiting", one(func(s *Sample) int { return s.ApprovalsWaiting }),
 			"Actions that wait for a second person."},
+		{gauge, "cloakroom_codes_reused", one(func(s *Sample) int { return s.CodesReused }),
+			"Principals whose single-use code was used twice. Alert above 0: a token may be stolen."},
 		{gauge, "cloakroom_principal_requests", one(func(s *Sample) int { return s.PrincipalRequests }),
 			"Requests for principals that wait for approval."},
 		{gauge, "cloakroom_ledger_erasures", one(func(s *Sample) int { return s.Cluster.Erasures }),

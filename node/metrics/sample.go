@@ -38,6 +38,7 @@ type Sample struct {
 
 	NodesAlive, NodesGone int
 	Principals            map[string]int // by state
+	CodesReused           int
 	PrincipalRequests     int
 	ApprovalsWaiting      int
 	Entries, Handovers    map[string]uint64 // by verdict

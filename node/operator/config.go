@@ -17,6 +17,7 @@ type Config struct {
 	Members Members
 	Entry   Entry
 	Rights  Rights
+	Tokens  Tokens
 	Roll    Roll
 	Domains Domains
 	// Settings changes what all nodes have in common; nil: no such calls.

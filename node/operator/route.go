@@ -50,6 +50,9 @@ func (s *Server) routes() []route {
 	if s.cfg.Approvals != nil {
 		list = append(list, approvalRoutes[:]...)
 	}
+	if s.cfg.Tokens != nil {
+		list = append(list, tokenRoutes[:]...)
+	}
 	if s.cfg.Roll != nil {
 		list = append(list, rollRoutes[:]...)
 	}

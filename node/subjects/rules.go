@@ -80,8 +80,9 @@ func compile(view *directory.View) *rules {
 	}
 	for _, p := range view.Principals {
 		if p.Live() {
-			r.callers[p.Credential] = &caller{name: p.Name, budgets: p.Grant.Budgets, credential: p.Credential, grant: grantOf(&p.Grant, numbers), rules: r}
-			r.callers[p.Credential].tighten(view, p)
+			c := &caller{name: p.Name, budgets: p.Grant.Budgets, credential: p.Credential, grant: grantOf(&p.Grant, numbers), rules: r}
+			c.tighten(view, p)
+			r.addTokens(p, c)
 		}
 	}
 	return r

@@ -1,0 +1,15 @@
+package sysapi
+
+// Rotation is the body of POST /v1/sys/principals/{name}/rotate.
+type Rotation struct {
+	TokenHash string `json:"token_hash"`        // as in [Grant]
+	Overlap   string `json:"overlap,omitempty"` // how long earlier tokens still work; default "24h"
+	Wrap      string `json:"wrap,omitempty"`    // as in [Grant]
+}
+
+// Tokens is what a principal has beside its present token.
+type Tokens struct {
+	OldEnds  string `json:"old_ends,omitempty"`  // RFC 3339; set while an earlier token works
+	Code     string `json:"code,omitempty"`      // waiting, expired, exchanged or reused
+	CodeEnds string `json:"code_ends,omitempty"` // RFC 3339; set while the code is waiting
+}

@@ -1,0 +1,207 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/problem"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node/api"
+	"cloakroom/node/approval"
+	"cloakroom/node/audit"
+	"cloakroom/securemem"
+)
+
+const (
+	defaultOverlap = "24h"
+	// spreadWait is how long an exchange waits for all nodes to learn the token.
+	spreadWait = time.Second
+)
+
+var errCodeReused = cloakroom.Because(cloakroom.ErrConflict,
+	"the code was already exchanged for another token, so somebody else may have used it. Tell the people who manage access")
+
+// Tokens replaces the tokens of principals. It is safe for concurrent use.
+type Tokens struct{ desk *Desk }
+
+// TokensOf returns the part of d that replaces tokens.
+func TokensOf(d *Desk) Tokens { return Tokens{d} }
+
+// Rotate gives a principal a new token, and returns when every node knows it. If the
+// grant needs two people, it returns [cloakroom.ErrApproval] until the second has agreed.
+func (t Tokens) Rotate(ctx context.Context, caller, name string, want sysapi.Rotation) (sysapi.Tokens, error) {
+	d := t.desk
+	cmd, err := t.rotationFrom(caller, name, &want)
+	if err != nil {
+		return sysapi.Tokens{}, err
+	}
+	view := d.cluster.Directory()
+	checked := view.CheckRotation(cmd)
+	if err := refusalOf(checked); err != nil {
+		return sysapi.Tokens{}, err
+	}
+	if p := view.PrincipalNamed(name); checked.Code == directory.Done && view.TokenTakesTwo(p) {
+		err = approval.Require(ctx, d.cluster, d.cfg.Now(), approval.Action{
+			Kind: directory.KindToken, By: caller, Content: cmd.Content(), Description: describeRotation(p, cmd, want.TokenHash)})
+	}
+	if err == nil {
+		err = d.takeAway(ctx, &directory.Command{RotateToken: cmd})
+	}
+	return tokensOf(d.cluster.Directory().PrincipalNamed(name), cmd.At), err
+}
+
+func (t Tokens) rotationFrom(caller, name string, want *sysapi.Rotation) (*directory.RotateToken, error) {
+	view := t.desk.cluster.Directory()
+	if view.Settings.Level == 0 {
+		return nil, cluster.ErrLevelFirst
+	}
+	credential, err := t.credentialFrom(want.TokenHash)
+	if err != nil {
+		return nil, err
+	}
+	overlap, err := time.ParseDuration(cmp.Or(want.Overlap, defaultOverlap))
+	if err != nil || overlap < 0 {
+		return nil, wrong("overlap is a time such as 24h, or 0")
+	}
+	wrap, err := wrapSeconds(view, want.Wrap, want.TokenHash)
+	return &directory.RotateToken{Name: name, Credential: credential, OverlapSec: int64(overlap / time.Second), WrapSec: wrap,
+		By: caller, At: t.desk.cfg.Now().Unix()}, err
+}
+
+func (t Tokens) credentialFrom(hash string) (directory.Digest, error) {
+	digest, _, err := t.desk.tokenOf(hash, false)
+	if err != nil {
+		return digest, wrong("the hash of the new token must be sha256: and 64 hex digits")
+	}
+	return t.desk.callers.CredentialOf(digest), nil
+}
+
+func describeRotation(p *directory.Principal, cmd *directory.RotateToken, hash string) string {
+	what := "the new token " + hash + ". Confirm this hash with its holder."
+	if cmd.WrapSec > 0 {
+		what = "a single-use code that lasts " + wrapText(cmd.WrapSec) + ". " + cmd.By + " knows the code."
+	}
+	return fmt.Sprintf("Give %s %v %s Earlier tokens end after %v.", p.Name, p.Grant.Actions, what, time.Duration(cmd.OverlapSec)*time.Second)
+}
+
+// EndOld ends all tokens of a principal but the newest, and returns when no node takes them.
+func (t Tokens) EndOld(ctx context.Context, caller, name string) error {
+	if t.desk.cluster.Directory().Settings.Level == 0 {
+		return cluster.ErrLevelFirst
+	}
+	return t.desk.takeAway(ctx, &directory.Command{EndOldTokens: &directory.EndOldTokens{Name: name, By: caller}})
+}
+
+// Exchange replaces a single-use code by the token with that hash, and returns the principal's
+// name. A repeat with the same hash succeeds. One with another hash fails and raises an alert.
+func (t Tokens) Exchange(ctx context.Context, id api.RequestID, code []byte, hash string) (string, error) {
+	d := t.desk
+	if err := d.cfg.Stage.Unsealed(); err != nil {
+		return "", err
+	}
+	credential, err := t.credentialFrom(hash)
+	if err != nil {
+		return "", err
+	}
+	var sum [sha256.Size]byte
+	securemem.Do(func() { sum = sha256.Sum256(code) })
+	cmd := &directory.ExchangeCode{Code: d.callers.CredentialOf(sum), Credential: credential, At: d.cfg.Now().Unix()}
+	entry := &audit.Entry{Request: []byte(id.String()), Action: "exchange-code"}
+	err = t.exchange(ctx, cmd, entry)
+	reused := errors.Is(err, errCodeReused)
+	if entry.Outcome = problem.Outcome(err); reused {
+		entry.Outcome = "code-reused"
+	}
+	// A spent code is no secret any more, so its holders must not fill the logs.
+	written, failed := d.cfg.Audit.WriteBounded(context.WithoutCancel(ctx), entry.Principal, entry)
+	if reused && written {
+		d.cfg.Logger.Error("a single-use code was used twice: the token may be a thief's", "principal", entry.Principal,
+			"next", "suspend the principal, then run 'cloakroom principals rotate' with --overlap 0")
+	}
+	if err == nil && failed != nil {
+		err = cloakroom.ErrOutcomeUnknown
+	}
+	return entry.Principal, err
+}
+
+// exchange proposes cmd, unless it can change nothing. It names the principal in entry.
+func (t Tokens) exchange(ctx context.Context, cmd *directory.ExchangeCode, entry *audit.Entry) error {
+	d := t.desk
+	shown := d.cluster.Shown()
+	if d.cluster.Stale(shown, 0) {
+		return cloakroom.ErrDirectoryStale
+	}
+	p := shown.View.CodeHolder(cmd.Code, cmd.At)
+	if p == nil {
+		return cloakroom.ErrUnauthenticated
+	}
+	entry.Principal, entry.Outcome = p.Name, "intent"
+	if p.Wrapped() || p.Credential != cmd.Credential && !p.Wrap.Reused {
+		if _, err := d.cfg.Audit.WriteBounded(ctx, p.Name, entry); err != nil {
+			return err
+		}
+		if err := d.insist(ctx, &directory.Command{ExchangeCode: cmd}); errors.Is(err, cloakroom.ErrNoPrincipal) {
+			return cloakroom.ErrUnauthenticated
+		} else if err != nil {
+			return err
+		}
+	}
+	view := d.cluster.Directory()
+	if view.PrincipalNamed(p.Name).Credential != cmd.Credential {
+		return errCodeReused
+	}
+	ctx, cancel := context.WithTimeout(ctx, spreadWait)
+	defer cancel()
+	d.cluster.SettleView(ctx, view.Epoch) //nolint:errcheck // a node that is down must not keep a service from starting
+	return nil
+}
+
+// wrapSeconds reads how long a code lasts. It returns 0 if no code is wanted.
+func wrapSeconds(view *directory.View, text, hash string) (int64, error) {
+	life, err := time.ParseDuration(text)
+	switch {
+	case text == "":
+		return 0, nil
+	case err != nil || life < time.Second || hash == "":
+		return 0, wrong("wrap is a time such as 24h, and needs the hash of the code in token_hash")
+	case view.Settings.Level == 0:
+		return 0, cluster.ErrLevelFirst
+	}
+	return int64(life / time.Second), nil
+}
+
+func wrapText(seconds int64) string {
+	if seconds == 0 {
+		return ""
+	}
+	return (time.Duration(seconds) * time.Second).String()
+}
+
+// tokensOf describes the old tokens and the code of p at that moment, in unix seconds.
+func tokensOf(p *directory.Principal, now int64) (t sysapi.Tokens) {
+	if p.Revoked {
+		return t
+	}
+	if ends := p.OldEnds(); ends > now {
+		t.OldEnds = moment(ends)
+	}
+	switch {
+	case p.Wrap == directory.Wrap{}:
+	case p.Wrap.Reused:
+		t.Code = "reused"
+	case !p.Wrapped():
+		t.Code = "exchanged"
+	case p.Wrap.Ends <= now:
+		t.Code = "expired"
+	default:
+		t.Code, t.CodeEnds = "waiting", moment(p.Wrap.Ends)
+	}
+	return t
+}

@@ -1,0 +1,35 @@
+package api
+
+import (
+	"context"
+
+	"cloakroom/internal/problem"
+)
+
+// CodeExchanger replaces a single-use code by the token with that hash, and records the
+// attempt. It must not keep code.
+type CodeExchanger func(ctx context.Context, id RequestID, code []byte, hash string) (principal string, err error)
+
+// codeResource is public because a code is no caller's token. It takes no body, so
+// strangers can hold neither guarded memory nor a place among the requests.
+var codeResource = resource{post: &call{name: "exchange-code", serve: (*exchange).exchangeCode, public: true}}
+
+// exchangeCode serves POST /v1/token.
+func (x *exchange) exchangeCode() error {
+	if x.server.exchangeCode == nil {
+		return problem.ErrNoRoute
+	}
+	code, err := bearerToken(x.r.Header)
+	if err != nil {
+		return err
+	}
+	hash, there, err := single(x.r.Header, "Cloakroom-Token-Hash")
+	if err != nil || !there {
+		return malformed("header Cloakroom-Token-Hash is required once")
+	}
+	name, err := x.server.exchangeCode(x.ctx, x.req.ID, code, hash)
+	if err != nil {
+		return err
+	}
+	return x.sendJSON([]byte(`{"principal":"` + name + `"}`)) // a name needs no escapes
+}
