@@ -23,6 +23,9 @@ type SchemaField struct {
 	MaxBytes     int             `json:"max_bytes,omitempty"` // 0: the type's own limit
 	Lines        bool            `json:"lines,omitzero"`      // a text may hold line breaks
 	Retired      bool            `json:"retired,omitempty"`
+
+	// RetentionFrom is "collection" or "last_write". In an answer, empty means "last_write".
+	RetentionFrom string `json:"retention_from,omitempty"`
 }
 
 // Schema reads the schema.

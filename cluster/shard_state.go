@@ -117,3 +117,9 @@ func (gs *groups) ShardTime(shard cloakroom.ShardID) uint64 {
 	}
 	return 0
 }
+
+// ReadTime returns the time by which reads here hide expired values, in Unix milliseconds.
+// It is ahead of [Cluster.ShardTime] in a shard that nobody writes to.
+func (rd *reader) ReadTime(shard cloakroom.ShardID) uint64 {
+	return max(rd.ShardTime(shard), uint64(rd.agreedTime()))
+}

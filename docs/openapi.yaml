@@ -179,7 +179,8 @@ paths:
       summary: "Find a subject by its login identity, or create it"
       description: |
         Use this for a login. It takes the same body and rights as PUT, but never replaces or removes a value. A known
-        pseudonym is answered with 200, and nothing is written, so no retention is renewed. A known person who is new in
+        pseudonym is answered with 200, and keeps its version. At level 1, the retention of the `last_write` fields in
+        the body starts again. A known person who is new in
         this domain gets a pseudonym and those fields of the body that they lack.
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
@@ -775,7 +776,7 @@ paths:
         |---|---|---|
         | `hello` | `{"lease_ms":3000}` | The first event. A read with the consistency `lease` is at most this old. |
         | `reset` | `{}` | Events were missed, or no cursor was given. Drop your cache. The stream is complete from here. |
-        | `changes` | `{"erased":["<id>"],"changed":["<id>"],"at_ms":1500}` | `erased` were erased, or expired and were wiped. `changed` have new values. An id may repeat. |
+        | `changes` | `{"erased":["<id>"],"changed":["<id>"],"at_ms":1500}` | `erased` were erased, or have expired. `changed` have new values, or one has expired. An id may repeat. |
         | `alive` | `{"at_ms":2500}` | Sent once a second when there is no other event. |
 
         `at_ms` is a time since the stream began. The stream has reported every erasure that any node acknowledged
@@ -841,7 +842,8 @@ paths:
       description: |
         Send the whole schema. A field that you leave out is retired permanently: it takes no values and is no
         longer served, but is still erased with its subject. `epoch` names the schema that you edited. If that is
-        not the current one, the answer is 409. A shorter `max_retention` applies only to later writes.
+        not the current one, the answer is 409. With `access.strict`, a shorter retention reaches stored
+        values after 24 hours. Without it, it applies only to later writes.
 
         These changes would strand stored values, and get 422. `faults` gives the field's position and an
         alternative.
@@ -912,6 +914,41 @@ paths:
         "500": { $ref: "#/components/responses/Internal" }
         "503": { $ref: "#/components/responses/Unavailable" }
         "504": { $ref: "#/components/responses/OutcomeUnknown" }
+  /v1/schema/preview:
+    post:
+      operationId: previewSchema
+      tags: [schema]
+      summary: "Count the stored values that a schema would end early"
+      description: |
+        This takes the body and the right of `PUT /v1/schema`, and changes nothing. It lists each field whose retention
+        would have yet to reach stored values. Without `access.strict` no change reaches them.
+      parameters:
+        - { $ref: "#/components/parameters/Consistency" }
+        - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Index" }
+        - { $ref: "#/components/parameters/Traceparent" }
+      requestBody:
+        required: true
+        content:
+          application/json: { schema: { $ref: "#/components/schemas/Schema" } }
+      responses:
+        "200":
+          description: "The counts."
+          headers:
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/SchemaPreview" } }
+        "400": { $ref: "#/components/responses/Malformed" }
+        "401": { $ref: "#/components/responses/Unauthenticated" }
+        "403": { $ref: "#/components/responses/Denied" }
+        "405": { $ref: "#/components/responses/MethodNotAllowed" }
+        "408": { $ref: "#/components/responses/SlowBody" }
+        "409": { $ref: "#/components/responses/Conflict" }
+        "413": { $ref: "#/components/responses/TooLarge" }
+        "415": { $ref: "#/components/responses/MediaType" }
+        "422": { $ref: "#/components/responses/Unprocessable" }
+        "500": { $ref: "#/components/responses/Internal" }
+        "503": { $ref: "#/components/responses/Unavailable" }
   /v1/keys:
     get:
       operationId: getKeys
@@ -1120,8 +1157,8 @@ components:
       name: If-None-Match
       in: header
       description: |
-        ETags of earlier answers. A field that expires does not change the version. To notice that too, name the
-        `fields`: the answer is then 304 only if all of them have a value.
+        ETags of earlier answers. The answer is not 304 if a value has expired since, or if one of the named `fields`
+        has no value. At level 0, name the `fields` to notice an expiry after the value is wiped.
       schema: { type: string }
   headers:
     Cache-Control: { description: "The answer must not be cached.", required: true, schema: { type: string, const: no-store } }
@@ -1589,6 +1626,21 @@ components:
         had: { type: integer, description: "The number of subjects last reported to the directory." }
         kept: { type: integer, description: "The number of subjects in the copy that the shard recovered from." }
         stopped: { type: boolean, description: "The shard has permanently lost its majority and serves nothing." }
+    SchemaPreview:
+      type: object
+      required: [fields, estimated]
+      properties:
+        estimated: { type: boolean, description: "The numbers come from a sample." }
+        fields: { type: array, items: { $ref: "#/components/schemas/FieldPreview" } }
+    FieldPreview:
+      type: object
+      required: [name, from, stored, shortened, hidden]
+      properties:
+        name: { type: string }
+        from: { type: string, format: date-time, description: "When the retention reaches stored values." }
+        stored: { type: integer, description: "Values that have not expired." }
+        shortened: { type: integer, description: "Those of them that would expire earlier." }
+        hidden: { type: integer, description: "Those of the shortened that would expire at `from`." }
     Schema:
       type: object
       additionalProperties: false
@@ -1605,6 +1657,12 @@ components:
         name: { type: string, pattern: '^[a-z][a-z0-9_]{0,63}$' }
         type: { type: string, enum: [text, email, phone, date, json], description: "Never changes." }
         purposes: { type: array, minItems: 1, items: { type: string, pattern: '^[a-z][a-z0-9_.-]{0,63}$' } }
+        retention_from:
+          type: string
+          enum: [collection, last_write]
+          description: |
+            Whether the retention counts from the field's first value or from its last write. If you leave it out, a
+            field keeps its setting, and a new one gets `collection` at level 1. An answer without it means `last_write`.
         max_retention: { type: string, description: "Hours, minutes, seconds; how long a value may be kept.", examples: [8760h] }
         max_bytes: { type: integer, description: "The size limit of one value, which can never shrink. If omitted, an existing field keeps its limit and a new one gets the type's." }
         lines: { type: boolean, description: "Values of this text field may hold line breaks, LF or CR LF. Needs level 1, and cannot be taken back." }

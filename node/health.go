@@ -89,6 +89,7 @@ func (n *Node) sample() *metrics.Sample {
 	s := n.desk.Sample()
 	s.Budgets = n.budgets.Stats(n.cluster.Directory().Principals)
 	s.CanaryAlarms = n.trail.Alarms()
+	s.ExpiredSubjects, s.ExpiredValues = n.sweeper.Wiped()
 	s.EventGaps, s.SnapshotsOpened, s.Certificate = n.feed.Gaps(), n.installed.Load(), expiryOf(n.Certificate)
 	if n.cfg.TLS != nil && n.cfg.TLS.GetCertificate != nil {
 		s.APICertificate = expiryOf(n.cfg.TLS.GetCertificate)

@@ -115,6 +115,7 @@ func (n *Node) startShards(ctx context.Context) error {
 func (n *Node) finish(context.Context) error {
 	n.background(n.sweeper.Run, n.budgets.Run, n.desk.WatchAbility)
 	n.background(n.trail.WriteCounts, n.trail.RaiseAlarms)
+	n.background(subjects.NewAnnouncer(n.subjects, n.feed).Run)
 	if n.cfg.Network != nil {
 		n.background(n.desk.WatchOthers, n.feed.Poll)
 	}

@@ -32,9 +32,11 @@ const (
 	// [HasExpected] it wipes the listed fields instead, if the subject is at that
 	// version, and leaves its record as it is: fields that expired before it.
 	Expire Kind = 4
-	// Touch is reserved: a new expiry.
+	// Touch reports to watchers that something of a subject at the expected version has
+	// expired. An Expiry that has passed becomes the subject's. Level 1.
 	Touch Kind = 5
-	// Reseal is reserved: the same value under a newer key.
+	// Reseal replaces records of a subject at the expected version by others with the same
+	// values. The subject keeps the later expiry. Level 1.
 	Reseal Kind = 6
 	// Bind is a put that also ties links to the subject: handles of its source
 	// and further pseudonyms. Their tokens must be free.
@@ -93,6 +95,10 @@ const (
 	KeepKin Flags = 1 << 7
 )
 
+// NewVersion, as the Value of an [Expire] of fields, gives the subject the command's
+// version. Level 1.
+const NewVersion = 1
+
 // KeyTag is the keyed PRF of principal and Idempotency-Key. Zero: the write
 // carried no key.
 type KeyTag [8]byte
@@ -109,7 +115,7 @@ type Command struct {
 	Expected    cloakroom.Version // only with HasExpected
 	KeyTag      KeyTag
 	Expiry      uint32 // unix seconds; 0: none
-	Value       uint64 // time: unix milliseconds; level: the level
+	Value       uint64 // time: unix milliseconds; level: the level; a write: an expiry that is near; expire: NewVersion
 	Fields      []Field
 	Links       []Link // a bind has some, a forward or unforward one handle, others none
 }

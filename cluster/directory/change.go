@@ -179,6 +179,7 @@ func setSchema(next *View, cmd *SetSchema) Result {
 		return denied("this change of the schema needs a second person: repeat the call")
 	}
 	next.dropApprovals(func(a *Approval) bool { return a.Kind == KindSchema }) // they build on the old schema
+	next.carryRetention(schema, cmd)
 	next.Schema = schema
 	return Result{}
 }

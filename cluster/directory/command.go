@@ -86,6 +86,8 @@ type Init struct {
 type SetSchema struct {
 	ExpectedEpoch uint32  `json:"expected_epoch"`
 	Fields        []Field `json:"fields"`
+	At            uint32  `json:"at,omitempty"`    // the shards' time in Unix seconds, for a changed retention; level 1
+	Clock         uint32  `json:"clock,omitempty"` // the proposer's; the notice counts from the later of the two
 }
 
 // RevokePrincipal ends a principal for good; its name and credential stay taken.

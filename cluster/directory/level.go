@@ -39,6 +39,7 @@ func (c *Command) needsLevel() uint32 {
 		c.ReviveGroup != nil || c.Seeded != nil || c.AcceptLoss != nil || c.aboutBudgets() ||
 		c.PutCanary != nil || c.DropCanary != nil ||
 		c.SetFlags != nil ||
+		c.SetSchema != nil && c.SetSchema.namesRetention() ||
 		c.SetSchema != nil && slices.ContainsFunc(c.SetSchema.Fields, HasLines) ||
 		c.AskApproval != nil || c.DecideApproval != nil || c.ConfirmPrincipal != nil ||
 		c.SetSettings != nil && c.SetSettings.ForgetSec > 0 ||

@@ -40,6 +40,12 @@ type Field struct {
 	MaxBytes     int                   `json:"max_bytes,omitempty"`     // of one value; never less than before. In a SetSchema 0 keeps it; new: the type's default
 	Retired      bool                  `json:"retired,omitempty"`       // takes no values any more, is still erased
 	Lines        bool                  `json:"lines,omitempty"`         // a text may hold line breaks; level 1
+
+	// Level 1. In a SetSchema an empty RetentionFrom keeps it, and a new field gets Collection.
+	// The directory keeps the other two itself.
+	RetentionFrom RetentionFrom `json:"retention_from,omitempty"` // empty: LastWrite
+	Cuts          []Cut         `json:"cuts,omitempty"`
+	Undated       uint32        `json:"undated,omitempty"` // the date assumed for values that have none
 }
 
 // HasLines reports whether the values of a field may hold line breaks.
@@ -222,6 +228,8 @@ func (f *Field) fault() string {
 		return fmt.Sprintf("max_bytes must be 1 to %d", cloakroom.MaxSubjectBytes)
 	case f.Lines && f.Type != Text:
 		return "can have lines only with the type text"
+	case f.RetentionFrom != "" && f.RetentionFrom != Collection && f.RetentionFrom != LastWrite:
+		return "retention_from must be collection or last_write"
 	case f.MaxRetention < 0:
 		return "max_retention must not be negative"
 	case f.Number != 0 && f.Number < cloakroom.FirstField:

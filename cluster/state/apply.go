@@ -92,6 +92,7 @@ func (m *Machine) applyCommand(c *command.Command) (command.Result, error) {
 	case command.Forward, command.Unforward:
 		return m.forward(c)
 	case command.Put, command.Merge, command.Erase, command.Expire, command.Bind:
+	case command.Touch, command.Reseal:
 	default:
 		return command.Result{Code: command.Unsupported}, nil
 	}

@@ -311,7 +311,7 @@ func TestMergeKeepsDomainAndExpiry(t *testing.T) {
 
 func TestReservedKindsAreUnsupported(t *testing.T) {
 	f := newFixture(t)
-	for _, kind := range []command.Kind{command.Touch, command.Reseal, command.Slice} {
+	for _, kind := range []command.Kind{command.Slice} {
 		wantCode(t, f.do(command.Command{Kind: kind, Subject: ada, SchemaEpoch: 99}), command.Unsupported)
 	}
 	wantCode(t, f.do(command.Command{Kind: command.Level, Value: 1, SchemaEpoch: 99}), command.Unsupported)

@@ -47,6 +47,8 @@ func decide(c *command.Command, b *before, now uint32) decision {
 	switch c.Kind {
 	case command.Hold, command.Announce:
 		return decideHold(c, b)
+	case command.Touch, command.Reseal:
+		return decideRetention(c, b, now)
 	case command.Erase:
 		return decideErase(c, b, now)
 	case command.Expire:
@@ -178,7 +180,7 @@ func decideExpire(c *command.Command, b *before, now uint32) decision {
 	case fields && c.Expected != b.subject.Version:
 		return refuse(command.VersionMismatch)
 	case fields:
-		return leave(command.Done, b.subject)
+		return leave(command.Done, afterWiping(c, b.subject))
 	case c.Expiry != b.subject.Expiry || !expired(&b.subject, now):
 		return refuse(command.VersionMismatch)
 	}

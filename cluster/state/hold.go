@@ -23,11 +23,13 @@ func decideHold(c *command.Command, b *before) decision {
 	return leave(command.Done, after)
 }
 
-// underHold overrules a decision that would change the values or the expiry of a held subject.
+// underHold overrules a decision that would change or wipe the values of a held subject.
 // Other refusals come first, so that a caller of another domain learns nothing of the hold.
 func underHold(c *command.Command, b *before, d decision) decision {
 	switch {
 	case !b.subject.Held, d.refused, c.Kind == command.Hold, c.Kind == command.Announce:
+		return d
+	case c.Kind == command.Touch, c.Kind == command.Reseal: // they change no value, and caches must hear of an expiry
 		return d
 	case d.stays && d.after.Domain != b.subject.Domain:
 		return refuse(command.Exists)

@@ -64,7 +64,7 @@ func (m *model) command(c *command.Command) command.Result {
 	case command.Level:
 		m.schema = max(m.schema, c.SchemaEpoch)
 		return command.Result{Code: command.Done}
-	case command.Touch, command.Reseal, command.Slice:
+	case command.Slice:
 		return command.Result{Code: command.Unsupported}
 	}
 	if c.SchemaEpoch < m.schema {
@@ -127,6 +127,9 @@ func (m *model) linksOf(subject cloakroom.Token) (tokens []cloakroom.Token) {
 func (m *model) write(c *command.Command, s command.SubjectRecord, there bool) command.Code {
 	gone := there && !s.Erased && s.Expiry != 0 && s.Expiry <= m.seconds()
 	puts := c.Kind == command.Put || c.Kind == command.Bind
+	if c.Kind == command.Touch || c.Kind == command.Reseal {
+		return m.retain(c, s, there, gone)
+	}
 	if code := m.refuse(c, s, there, gone); code != 0 {
 		return code
 	}
@@ -162,7 +165,7 @@ func (m *model) write(c *command.Command, s command.SubjectRecord, there bool) c
 		}
 	}
 	if puts && gone && s.Domain != c.Domain {
-		m.changes = append(m.changes, Change{c.Subject, s.Domain, Expired})
+		m.changes = append(m.changes, Change{c.Subject, s.Domain, Expired, 0})
 	}
 	m.subjects[c.Subject] = next
 	m.setFields(c, c.Kind != command.Erase)
@@ -178,10 +181,35 @@ func (m *model) write(c *command.Command, s command.SubjectRecord, there bool) c
 	for _, l := range c.Links {
 		m.links[l.Token] = modelLink{c.Subject, l}
 		if l.Kind == command.Alias {
-			m.changes = append(m.changes, Change{l.Token, l.Domain, Created})
+			m.changes = append(m.changes, Change{l.Token, l.Domain, Created, 0})
 		}
 	}
 	return code
+}
+
+// retain is write for a touch or a reseal.
+func (m *model) retain(c *command.Command, s command.SubjectRecord, there, gone bool) command.Code {
+	kind := Changed
+	switch {
+	case !there || s.Erased || gone && c.Kind == command.Reseal:
+		return command.NotFound
+	case c.Flags&command.HasExpected == 0 || c.Expected != s.Version:
+		return command.VersionMismatch
+	case c.Kind == command.Reseal:
+		m.setFields(c, true)
+		if c.Expiry == 0 || s.Expiry != 0 && c.Expiry > s.Expiry {
+			s.Expiry = c.Expiry
+		}
+	case len(c.Fields) > 0:
+		return command.Malformed
+	case gone:
+		kind = Expired
+	case c.Expiry != 0 && c.Expiry <= m.seconds():
+		s.Expiry, kind = c.Expiry, Expired
+	}
+	m.subjects[c.Subject] = s
+	m.note(c, s.Domain, kind)
+	return command.Done
 }
 
 // refuse returns why a command does nothing, 0 if it does.
@@ -269,10 +297,10 @@ func (m *model) unlink(c *command.Command, erased *command.SubjectRecord) {
 
 // note records the changes of a subject and of the aliases it has.
 func (m *model) note(c *command.Command, domain cloakroom.Domain, kind ChangeKind) {
-	m.changes = append(m.changes, Change{c.Subject, domain, kind})
+	m.changes = append(m.changes, Change{c.Subject, domain, kind, 0})
 	for _, token := range m.linksOf(c.Subject) {
 		if link := m.links[token]; link.Kind == command.Alias {
-			m.changes = append(m.changes, Change{token, link.Domain, kind})
+			m.changes = append(m.changes, Change{token, link.Domain, kind, 0})
 		}
 	}
 }

@@ -23,6 +23,7 @@ type Change struct {
 	Subject cloakroom.Token // of the subject or of an alias
 	Domain  cloakroom.Domain
 	Kind    ChangeKind
+	Due     uint32 // an expiry that the writer says is near, in Unix seconds; 0 for an alias
 }
 
 // ChangeKind says what happened to a subject.
@@ -33,14 +34,14 @@ const (
 	Changed ChangeKind = 1
 	// Erased: the subject was erased for good.
 	Erased ChangeKind = 2
-	// Expired: the subject was wiped after its expiry; readers hid it since.
+	// Expired: the subject has expired, or was wiped after that.
 	Expired ChangeKind = 3
 	// Created: the pseudonym is new, nobody can have been told its values.
 	Created ChangeKind = 4
 )
 
 // keptChanges is how much memory for changes is kept from one entry to the
-// next, in changes of 20 bytes.
+// next, in changes of 24 bytes.
 const keptChanges = 4096
 
 // note remembers what a command is about to change until its entry is applied.
@@ -53,6 +54,7 @@ func (m *Machine) note(c *command.Command, b *before, d *decision) {
 	switch {
 	case d.stays && d.after.Erased:
 		change.Kind = Erased
+	case c.Kind == command.Touch && expired(&d.after, m.seconds()):
 	case d.stays:
 		if b.there && b.subject.Domain != d.after.Domain {
 			m.changes = append(m.changes, change) // it had expired there
@@ -61,6 +63,10 @@ func (m *Machine) note(c *command.Command, b *before, d *decision) {
 		if !b.there {
 			change.Kind = Created
 		}
+	}
+	switch c.Kind {
+	case command.Put, command.Merge, command.Bind, command.Reseal:
+		change.Due = uint32(c.Value)
 	}
 	m.changes = append(m.changes, change)
 	for i := range b.subject.Links.Len() {

@@ -55,9 +55,9 @@ func TestWatcherIsToldWhatCanBeRead(t *testing.T) {
 	f.do(command.Command{Kind: command.Erase, Subject: ada, Version: one, Fields: []command.Field{field(name, "")}})
 
 	want := []seen{
-		{1, []Change{{ada, 4, Created}, {aliasA, 9, Created}}, "ada"},
-		{5, []Change{{ada, 4, Changed}, {aliasA, 9, Changed}, {bob, 0, Created}}, "Ada"},
-		{6, []Change{{ada, 4, Erased}, {aliasA, 9, Erased}}, ""},
+		{1, []Change{{ada, 4, Created, 0}, {aliasA, 9, Created, 0}}, "ada"},
+		{5, []Change{{ada, 4, Changed, 0}, {aliasA, 9, Changed, 0}, {bob, 0, Created, 0}}, "Ada"},
+		{6, []Change{{ada, 4, Erased, 0}, {aliasA, 9, Erased, 0}}, ""},
 	}
 	if !slices.EqualFunc(w.got, want, func(a, b seen) bool {
 		return a.index == b.index && slices.Equal(a.changes, b.changes) && a.name == b.name

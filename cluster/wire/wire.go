@@ -66,16 +66,18 @@ const (
 	Copy Method = 20
 	// Audit asks a node about its audit log. Package node/audittrail defines the messages.
 	Audit Method = 21
+	// Living asks the leader of a shard for the tokens of its subjects.
+	Living Method = 22
 
 	// Last is the highest of them.
-	Last = Audit
+	Last = Living
 )
 
 var methodNames = [...]string{
 	Join: "join", Propose: "propose", Change: "change", Read: "read",
 	Confirm: "confirm", Progress: "progress", Ping: "ping",
 	Lease: "lease", Settle: "settle", Await: "await", Changes: "changes",
-	Keys: "keys", Renew: "renew", GiveLead: "give-lead", Audit: "audit",
+	Keys: "keys", Renew: "renew", GiveLead: "give-lead", Audit: "audit", Living: "living",
 	ViewLease: "view-lease", ViewAwait: "view-await", ViewSettle: "view-settle", Level: "level", State: "state", Copy: "copy",
 }
 

@@ -105,6 +105,8 @@ var kinds = []func() message{
 	func() message { return &ViewSettleRequest{} },
 	func() message { return &GiveLeadRequest{} },
 	func() message { return &GiveLeadReply{} },
+	func() message { return &LivingRequest{} },
+	func() message { return &LivingReply{} },
 }
 
 func token(first byte) (t cloakroom.Token) {
@@ -210,6 +212,8 @@ func samples() []message {
 		&StateReply{Level: 1, Room: 5 << 30, Version: "v1.2.3"},
 		&CopyRequest{Group: 3},
 		&CopyReply{Votes: true, Generation: 2, Term: 3, Index: 4, Subjects: 5, Time: 6, Schema: 7, Replica: "r-a", Fault: "damaged"},
+		&LivingRequest{Group: 3, Generation: 2, After: cloakroom.Token{1}},
+		&LivingReply{Code: OK, Tokens: []cloakroom.Token{{2}, {3}}},
 	}
 }
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -36,7 +37,7 @@ field, changes its retention, renames it or retires it. See approvals --help.`,
 		Args: wantArgs(1, "want the file with the schema, - for standard input"),
 		RunE: a.runSchemaApply,
 	}
-	return group(&cobra.Command{Use: "schema", Short: "Show or change the declared fields"}, a.jsonFlag(show), a.jsonFlag(apply))
+	return group(&cobra.Command{Use: "schema", Short: "Show or change the declared fields"}, a.jsonFlag(show), schemaPreview(a), a.jsonFlag(apply))
 }
 
 func (a *app) runSchemaShow(c *cobra.Command, _ []string) error {
@@ -66,6 +67,9 @@ func (a *app) runSchemaApply(c *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
+	if preview, err := server.PreviewSchema(c.Context(), document); err == nil { // older nodes have none
+		printPreview(c.ErrOrStderr(), preview)
+	}
 	return a.printSchema(document)
 }
 
@@ -80,13 +84,14 @@ func (a *app) printSchema(document json.RawMessage) error {
 			Name, Type     string
 			Purposes       []string
 			MaxRetention   string `json:"max_retention"`
+			RetentionFrom  string `json:"retention_from"`
 			Retired, Lines bool
 		}
 	}
 	if json.Unmarshal(document, &schema) != nil {
 		return fmt.Errorf("read schema: the answer is not what the API promises: is this a Cloakroom server?")
 	}
-	rows := [][]string{{"number", "name", "type", "max retention", "purposes", ""}}
+	rows := [][]string{{"number", "name", "type", "max retention", "purposes", "retention from", ""}}
 	for _, f := range schema.Fields {
 		if f.Lines {
 			f.Type += " with lines"
@@ -95,7 +100,7 @@ func (a *app) printSchema(document json.RawMessage) error {
 		if f.Retired {
 			retired = "retired"
 		}
-		rows = append(rows, []string{fmt.Sprint(f.Number), f.Name, f.Type, f.MaxRetention, strings.Join(f.Purposes, ", "), retired})
+		rows = append(rows, []string{fmt.Sprint(f.Number), f.Name, f.Type, f.MaxRetention, strings.Join(f.Purposes, ", "), cmp.Or(f.RetentionFrom, "last_write"), retired})
 	}
 	fmt.Fprintf(a.out, "schema epoch %d\n", schema.Epoch)
 	return table(a.out, rows)

@@ -46,8 +46,8 @@ func versionOf(tag string) (cloakroom.Version, bool) {
 
 // unchanged reports whether the If-None-Match of a read names this answer.
 func (x *exchange) unchanged(reply *SubjectReply) bool {
-	if reply.values < len(x.query.Fields) {
-		return false // the field may have expired, which does not change the version
+	if reply.Lapsed || reply.values < len(x.query.Fields) {
+		return false // an expiry changes the version only when the value is wiped, and not at level 0
 	}
 	for _, line := range x.r.Header["If-None-Match"] {
 		for tag := range strings.SplitSeq(line, ",") {

@@ -280,6 +280,10 @@ func (f *fakeService) Schema(_ context.Context, req *Request) ([]byte, error) {
 	return []byte(`{"epoch":1,"fields":[]}`), f.called(req)
 }
 
+func (f *fakeService) PreviewSchema(_ context.Context, req *Request, _ []byte) ([]byte, error) {
+	return []byte(`{"fields":[],"estimated":false}`), f.called(req)
+}
+
 func (f *fakeService) SetSchema(_ context.Context, req *Request, body []byte) ([]byte, error) {
 	f.body = bytes.Clone(body)
 	return []byte(`{"epoch":2,"fields":[]}`), f.called(req)

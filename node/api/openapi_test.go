@@ -76,6 +76,7 @@ func goodCalls() []goodCall {
 		{"GET", "/v1/events", "", []string{"Last-Event-ID: abc"}, 200},
 		{"GET", "/v1/events?cursor=abc", "", nil, 200},
 		{"GET", "/v1/schema", "", nil, 200},
+		{"POST", "/v1/schema/preview", `{"fields":[]}`, nil, 200},
 		{"PUT", "/v1/schema", `{"fields":[]}`, nil, 200},
 		{"POST", "/v1/token", "", []string{"Cloakroom-Token-Hash: sha256:" + strings.Repeat("0", 64)}, 200},
 		{"GET", "/v1/keys", "", nil, 200},

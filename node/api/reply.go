@@ -160,6 +160,9 @@ type SubjectReply struct {
 	reply
 	version cloakroom.Version
 	values  int
+
+	// Lapsed says that a value has expired since the subject got this version. Set it after Begin.
+	Lapsed bool
 }
 
 // NewSubjectReply takes guarded memory for one answer. The server makes its
@@ -171,7 +174,7 @@ func NewSubjectReply(ctx context.Context, pool *securemem.Pool) (*SubjectReply, 
 
 // Begin starts the answer.
 func (r *SubjectReply) Begin(id cloakroom.Pseudonym, version cloakroom.Version) {
-	r.version, r.values = version, 0
+	r.version, r.values, r.Lapsed = version, 0, false
 	if !r.room(128) {
 		return
 	}

@@ -57,6 +57,9 @@ var (
 	tieResource = resource{
 		put: &call{name: "tie", serve: (*exchange).tie, body: MaxSubjectBody, write: true},
 	}
+	previewResource = resource{
+		post: &call{name: "schema-preview", serve: (*exchange).previewSchema, body: MaxSchemaBody},
+	}
 	schemaResource = resource{
 		get: &call{name: "schema-read", serve: (*exchange).schema},
 		put: &call{name: "schema-write", serve: (*exchange).setSchema, body: MaxSchemaBody, write: true},
@@ -116,6 +119,8 @@ func (x *exchange) findResource(path string) *resource {
 		return &blockResource
 	case "/v1/subjects/by-source/unblock":
 		return &unblockResource
+	case "/v1/schema/preview":
+		return &previewResource
 	case "/v1/schema":
 		return &schemaResource
 	case "/v1/token":

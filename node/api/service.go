@@ -79,6 +79,8 @@ type Service interface {
 	// syntax has been checked (strict, no duplicates).
 	Schema(ctx context.Context, req *Request) ([]byte, error)
 	SetSchema(ctx context.Context, req *Request, body []byte) ([]byte, error)
+	// PreviewSchema returns, as JSON, how many stored values that body would end early.
+	PreviewSchema(ctx context.Context, req *Request, body []byte) ([]byte, error)
 
 	// Refused is told of a request to a call that the front door turned away
 	// before the service was asked, so that it is recorded too. req.Caller is

@@ -37,6 +37,18 @@ func (x *exchange) setSchema() error {
 	return x.sendJSON(content)
 }
 
+// previewSchema serves POST /v1/schema/preview.
+func (x *exchange) previewSchema() error {
+	if err := x.decoder.whole(x.req.Body); err != nil {
+		return err
+	}
+	content, err := x.server.service.PreviewSchema(x.ctx, &x.req, x.req.Body)
+	if err != nil {
+		return err
+	}
+	return x.sendJSON(content)
+}
+
 // keys serves GET /v1/keys.
 func (x *exchange) keys() error {
 	content, err := x.server.service.PublicKeys()

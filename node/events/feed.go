@@ -23,7 +23,7 @@ const (
 	Changed Kind = 1
 	// Erased: its values are gone for good.
 	Erased Kind = 2
-	// Expired: its values were wiped when their time was over.
+	// Expired: the time of all its values is over.
 	Expired Kind = 3
 )
 

@@ -159,6 +159,12 @@ var catalogue = []topic{
 		{gauge, "cloakroom_api_certificate_expires_seconds", one(func(s *Sample) int64 { return s.APICertificate }),
 			"When your certificate for the API expires, in Unix time. You have to replace it. 0: you gave it none."},
 	}},
+	{"Retention", []metric{
+		{counter, "cloakroom_expired_subjects_total", one(func(s *Sample) uint64 { return s.ExpiredSubjects }),
+			"Expired subjects that were wiped while this node led their shard."},
+		{counter, "cloakroom_expired_values_total", one(func(s *Sample) uint64 { return s.ExpiredValues }),
+			"Expired values that were wiped while this node led their shard, alone or with their subject."},
+	}},
 	{"Events and audit", []metric{
 		{gauge, "cloakroom_event_streams", one(func(s *Sample) int { return s.Front.Streams }),
 			"Open streams of events."},

@@ -43,6 +43,8 @@ type Sample struct {
 	ApprovalsWaiting      int
 	Entries, Handovers    map[string]uint64 // by verdict
 
+	ExpiredSubjects             uint64
+	ExpiredValues               uint64
 	EventGaps, SnapshotsOpened  uint64
 	Certificate, APICertificate int64 // when each expires, in unix seconds
 }

@@ -40,8 +40,8 @@ const (
 	tagBytes    = 16
 	lengthBytes = 2
 
-	// MaxHeaderBytes is the longest header, expiry included.
-	MaxHeaderBytes = fixedHeader + 4
+	// MaxHeaderBytes is the longest header, with expiry and dates.
+	MaxHeaderBytes = fixedHeader + 3*4
 	// MaxRecordBytes is the longest sealed record.
 	MaxRecordBytes = MaxHeaderBytes + nonceBytes + maxClass + tagBytes
 
@@ -63,6 +63,10 @@ type Header struct {
 	Domain  cloakroom.Domain
 	Expiry  uint32 // Unix seconds, 0 when the record does not expire
 	Fine    bool   // the expiry counts seconds rather than whole days
+
+	// When the subject's field got a value, and when that was last written, in Unix
+	// seconds. 0 is unknown. Show only their day in UTC: it may be all that was kept.
+	Collected, Written uint32
 }
 
 // day0 is 2000-01-01T00:00:00Z in Unix seconds, from which coarse expiries
@@ -116,7 +120,7 @@ func headerSize(expiry uint32, fine bool) int {
 
 // append writes the header to dst.
 func (h *Header) append(dst []byte) []byte {
-	first := byte(format1 << 4)
+	first := h.format() << 4
 	switch {
 	case h.Expiry == 0:
 	case h.Fine:
@@ -134,7 +138,7 @@ func (h *Header) append(dst []byte) []byte {
 	case first&flagDays != 0:
 		dst = binary.BigEndian.AppendUint16(dst, coarse(h.Expiry))
 	}
-	return dst
+	return h.appendDates(dst)
 }
 
 // ParseHeader reads the header of a sealed record without opening it, so
@@ -147,20 +151,22 @@ func ParseHeader(rec []byte) (Header, error) {
 
 // parseHeader also returns the length of the header.
 func parseHeader(rec []byte) (h Header, n int, err error) {
-	if len(rec) < fixedHeader || rec[0]>>4 != format1 {
+	if len(rec) < fixedHeader || rec[0]>>4 < format1 || rec[0]>>4 > formatRewritten {
 		return Header{}, 0, ErrRecord
 	}
-	n = fixedHeader
+	n, width := fixedHeader, 2
 	flags := rec[0] & flagsMask
 	switch flags {
 	case 0:
 	case flagDays:
 		n += 2
 	case flagSeconds:
-		n += 4
+		n, width = n+4, 4
 	default:
 		return Header{}, 0, ErrRecord
 	}
+	dates := n
+	n += int(rec[0]>>4-format1) * width
 	if !isClass(len(rec) - n - nonceBytes - tagBytes) {
 		return Header{}, 0, ErrRecord
 	}
@@ -178,6 +184,9 @@ func parseHeader(rec []byte) (h Header, n int, err error) {
 		if h.Expiry == 0 { // would be written without the flag
 			return Header{}, 0, ErrRecord
 		}
+	}
+	if n > dates {
+		h.Written, h.Collected = parseDate(rec[dates:dates+width]), parseDate(rec[n-width:n])
 	}
 	return h, n, nil
 }

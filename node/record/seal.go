@@ -17,16 +17,52 @@ import (
 //
 // dst may be ordinary memory: only the ciphertext is ever in it.
 func (r *Room) Seal(dst []byte, tok cloakroom.Token, f cloakroom.FieldNumber, domain cloakroom.Domain, expiry uint32, fine bool, value []byte) ([]byte, error) {
+	return r.SealAs(dst, tok, f, Header{Domain: domain, Expiry: expiry, Fine: fine}, value)
+}
+
+// SealAs is [Room.Seal] with the domain, expiry and dates of h.
+func (r *Room) SealAs(dst []byte, tok cloakroom.Token, f cloakroom.FieldNumber, h Header, value []byte) ([]byte, error) {
 	if len(value) > MaxValueBytes {
 		return dst, fmt.Errorf("seal value of field %d: %w", f, cloakroom.ErrTooLarge)
 	}
+	return r.seal(dst, tok, f, h, len(value), func(pad []byte) error {
+		binary.BigEndian.PutUint16(pad, uint16(len(value)))
+		copy(pad[lengthBytes:], value)
+		return nil
+	})
+}
+
+// Reseal returns a record with the value of rec and the domain, expiry and dates of h.
+func (r *Room) Reseal(tok cloakroom.Token, f cloakroom.FieldNumber, rec []byte, h Header) ([]byte, error) {
+	old, n, err := parseHeader(rec)
+	if err != nil {
+		return nil, err
+	}
+	aead, err := r.keys.Opening(old.Epoch, old.Sealing)
+	if err != nil {
+		return nil, err
+	}
+	defer runtime.KeepAlive(aead)
+	o := r.Opener(f)
+	defer o.Close()
+	sealed := rec[n+nonceBytes:]
+	return r.seal(nil, tok, f, h, len(sealed)-tagBytes-lengthBytes, func(pad []byte) error {
+		if _, err := aead.Open(pad[:0], rec[n:n+nonceBytes], sealed, o.ad.of(rec[:n], &tok)); err != nil {
+			return ErrRecord
+		}
+		return nil
+	})
+}
+
+// seal encrypts the plaintext that fill writes into a pad for n bytes of value.
+func (r *Room) seal(dst []byte, tok cloakroom.Token, f cloakroom.FieldNumber, h Header, n int, fill func(pad []byte) error) ([]byte, error) {
 	epoch, number, aead, err := r.keys.Sealing(1)
 	if err != nil {
 		return dst, fmt.Errorf("seal value of field %d: %w", f, err)
 	}
-	h := Header{Epoch: epoch, Sealing: number, Domain: domain, Expiry: expiry, Fine: fine}
+	h.Epoch, h.Sealing = epoch, number
 	start := len(dst)
-	dst = h.append(slices.Grow(dst, SealedSize(len(value), expiry, fine)))
+	dst = h.append(slices.Grow(dst, h.SealedSize(n)))
 	nonceAt := len(dst)
 	dst = append(dst, zeroNonce[:]...)
 	nonce := dst[nonceAt:]
@@ -35,13 +71,16 @@ func (r *Room) Seal(dst []byte, tok cloakroom.Token, f cloakroom.FieldNumber, do
 	}
 	o := r.Opener(f)
 	ad := o.ad.of(dst[start:nonceAt], &tok)
-	r.pads.with(class(len(value)), func(pad []byte) {
-		binary.BigEndian.PutUint16(pad, uint16(len(value)))
-		copy(pad[lengthBytes:], value)
-		dst = aead.Seal(dst, nonce, pad, ad)
+	r.pads.with(class(n), func(pad []byte) {
+		if err = fill(pad); err == nil {
+			dst = aead.Seal(dst, nonce, pad, ad)
+		}
 	})
 	runtime.KeepAlive(aead) // see keyring.Opening
 	o.Close()
+	if err != nil {
+		return dst[:start], err
+	}
 	return dst, nil
 }
 

@@ -16,6 +16,7 @@ type Feed struct {
 	rings   *events.Feed
 	cluster func() *cluster.Cluster
 	uptime  func() time.Duration
+	agendas [cloakroom.MaxShards]agenda // for the [Announcer]
 }
 
 // NewFeed makes a feed. The cluster needs the feed to open, so the feed asks for it later.
@@ -24,12 +25,12 @@ func NewFeed(shards int, of func() *cluster.Cluster, uptime func() time.Duration
 	if err != nil {
 		return nil, err
 	}
-	return &Feed{rings, of, uptime}, nil
+	return &Feed{rings: rings, cluster: of, uptime: uptime}, nil
 }
 
 // Watcher returns where one replica of a shard reports its changes.
 func (f *Feed) Watcher(shard cloakroom.ShardID) cluster.Watcher {
-	return &watcher{feed: f.rings, shard: shard}
+	return &watcher{feed: f.rings, shard: shard, agenda: &f.agendas[shard]}
 }
 
 // Gaps counts how often a subscriber had missed changes.
@@ -38,9 +39,10 @@ func (f *Feed) Gaps() uint64 { return f.rings.Status().Gaps }
 // watcher hands what a shard's state tells to the ring of the shard. It is
 // called by one goroutine at a time, which applies the log: it must not wait.
 type watcher struct {
-	feed  *events.Feed
-	shard cloakroom.ShardID
-	batch []events.Change // used again
+	feed   *events.Feed
+	shard  cloakroom.ShardID
+	agenda *agenda
+	batch  []events.Change // used again
 }
 
 // keptBatch is how much of it is kept from one entry to the next.
@@ -51,6 +53,9 @@ const keptBatch = 4096
 func (w *watcher) Applied(index uint64, changes []cluster.Change) {
 	w.batch = w.batch[:0]
 	for i := range changes {
+		if changes[i].Due != 0 {
+			w.agenda.add(appointment{changes[i].Subject, changes[i].Due})
+		}
 		if kind := events.Kind(changes[i].Kind); kind.Valid() {
 			w.batch = append(w.batch, events.Change{Token: changes[i].Subject, Domain: changes[i].Domain, Kind: kind})
 		}
@@ -64,7 +69,10 @@ func (w *watcher) Applied(index uint64, changes []cluster.Change) {
 }
 
 // Restored implements cluster.Watcher.
-func (w *watcher) Restored(index uint64) { w.feed.Restored(w.shard, index) }
+func (w *watcher) Restored(index uint64) {
+	w.feed.Restored(w.shard, index)
+	w.agenda.drop()
+}
 
 // Changes tells another node what changed in a shard.
 func (f *Feed) Changes(shard cloakroom.ShardID, after uint64, limit int) (list []cluster.LoggedChange, reach uint64, gap, more bool) {

@@ -191,6 +191,7 @@ func (s *Service) fetch(ctx context.Context, r *read, req *api.Request) error {
 	r.states = grow(r.states, len(r.ids))
 	clear(r.states)
 	r.records.Reset()
+	r.lapsed = false
 	spans := r.records.Extend(len(r.tokens))
 	r.parts = r.parts[:0]
 	for shard := range r.caller.rules.view.Shards {

@@ -39,6 +39,9 @@ type read struct {
 	single  [1]cloakroom.Pseudonym
 	shown   []cloakroom.Pseudonym // see recordIn
 
+	lapsed   bool         // a value that was fetched has expired
+	recalled recollection // of a write that has borrowed this memory
+
 	second *read // for the few ids that have none of the fields: are they there?
 	behind *read // for those of them that are aliases: what the subjects have
 	alias  aliases
@@ -112,7 +115,7 @@ func (r *read) dropHidden(i int) (left int) {
 		rec := r.records.At(k)
 		switch {
 		case rec == nil:
-		case r.visible(rec):
+		case r.visible(r.fields[k-first], rec):
 			left++
 		default:
 			r.records.Spans[k] = command.Span{}
@@ -134,12 +137,16 @@ func (r *read) token(i, c int) *cloakroom.Token {
 // visible says whether a field record has not expired by shard time and
 // belongs to a domain of the grant. What stands in its header is proven only
 // when it is opened.
-func (r *read) visible(rec []byte) bool {
+func (r *read) visible(f *field, rec []byte) bool {
 	header, err := record.ParseHeader(rec)
 	if err != nil {
 		return true // let opening it fail loudly
 	}
-	return !expired(header.Expiry, r.records.Time) && r.covers(header.Domain)
+	if expired(f.end(&header), r.records.Time) {
+		r.lapsed = true
+		return false
+	}
+	return r.covers(header.Domain)
 }
 
 // expired says whether an expiry in unix seconds has passed at the time now,

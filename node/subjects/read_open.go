@@ -58,6 +58,7 @@ func (r *read) openSubject(id cloakroom.Pseudonym, reply *api.SubjectReply) erro
 		return cloakroom.ErrNotFound
 	}
 	reply.Begin(id, subject.Version)
+	reply.Lapsed = from.lapsed
 	if err := from.openFields(0, reply); err != nil {
 		return err
 	}

@@ -115,7 +115,9 @@ func (r Rights) judgeReport(rd *read, p *flagged) report {
 		if err != nil {
 			continue // there is none, or opening it fails loudly
 		}
-		about := fieldReport{Purposes: append([]string{}, f.Purposes...), Expires: timeAt(header.Expiry), Expired: expired(header.Expiry, rd.records.Time)}
+		end := f.end(&header)
+		about := fieldReport{Purposes: append([]string{}, f.Purposes...), Since: timeAt(header.Collected).Truncate(oneDay),
+			Expires: timeAt(end), Expired: expired(end, rd.records.Time)}
 		if about.Expired && !doc.Flags.Hold || header.Domain != p.record.Domain {
 			rd.records.Spans[c] = command.Span{}
 			continue

@@ -26,14 +26,15 @@ type schemaJSON struct {
 // fieldJSON is one field on the wire. PUT may leave the number out: a field of
 // that name keeps its own, a new one gets the next.
 type fieldJSON struct {
-	Number       cloakroom.FieldNumber `json:"number,omitempty"`
-	Name         string                `json:"name"`
-	Type         directory.FieldType   `json:"type"`
-	Purposes     []string              `json:"purposes"`
-	MaxRetention string                `json:"max_retention"` // a Go duration, "8760h"
-	MaxBytes     int                   `json:"max_bytes,omitempty"`
-	Lines        bool                  `json:"lines,omitzero"`
-	Retired      bool                  `json:"retired,omitempty"`
+	Number        cloakroom.FieldNumber   `json:"number,omitempty"`
+	Name          string                  `json:"name"`
+	Type          directory.FieldType     `json:"type"`
+	Purposes      []string                `json:"purposes"`
+	MaxRetention  string                  `json:"max_retention"` // a Go duration, "8760h"
+	RetentionFrom directory.RetentionFrom `json:"retention_from,omitempty"`
+	MaxBytes      int                     `json:"max_bytes,omitempty"`
+	Lines         bool                    `json:"lines,omitzero"`
+	Retired       bool                    `json:"retired,omitempty"`
 }
 
 // Schema returns every field ever declared.
@@ -67,7 +68,7 @@ func (s *Service) SetSchema(ctx context.Context, req *api.Request, body []byte) 
 	if err := s.intent(ctx, entry); err != nil {
 		return nil, err
 	}
-	if err := s.approveSchema(ctx, c, change); err != nil {
+	if err := s.approveSchema(ctx, c, change, func() []string { return describeReach(ctx, s, change) }); err != nil {
 		return nil, s.outcome(entry, err)
 	}
 	epoch, err := s.changeSchema(ctx, change)
@@ -91,6 +92,9 @@ func (s *Service) schemaFaults(change *directory.SetSchema) error {
 	if at := slices.IndexFunc(change.Fields, directory.HasLines); at >= 0 && view.Settings.Level == 0 {
 		return cloakroom.Faults{{Item: at, Reason: "has lines, which needs level 1: an operator runs 'cloakroom settings set level 1'"}}
 	}
+	if at := slices.IndexFunc(change.Fields, fromCollection); at >= 0 && view.Settings.Level == 0 {
+		return cloakroom.Faults{{Item: at, Reason: "counts from collection, which needs level 1: an operator runs 'cloakroom settings set level 1'"}}
+	}
 	schema := view.Schema
 	if schema.Epoch != change.ExpectedEpoch {
 		return nil
@@ -101,16 +105,19 @@ func (s *Service) schemaFaults(change *directory.SetSchema) error {
 	return nil
 }
 
+var errOtherEpoch = api.Because(cloakroom.ErrConflict, "the schema is at another epoch: get it, and build the change on what it says")
+
 // changeSchema has the directory carry out the change and returns the epoch of
 // the new schema. A refusal says why.
 func (s *Service) changeSchema(ctx context.Context, change *directory.SetSchema) (uint32, error) {
+	dateSchema(s, change)
 	result, err := s.cluster.ProposeDirectory(ctx, &directory.Command{SetSchema: change})
 	if err != nil {
 		return 0, err
 	}
 	switch result.Code {
 	case directory.Conflict:
-		err = api.Because(cloakroom.ErrConflict, "the schema is at another epoch: get it, and build the change on what it says")
+		err = errOtherEpoch
 	case directory.Invalid:
 		if err = s.schemaFaults(change); err == nil {
 			err = result.Err()
@@ -187,7 +194,7 @@ func parseSchema(body []byte) (*directory.SetSchema, error) {
 		}
 		change.Fields = append(change.Fields, directory.Field{
 			Number: f.Number, Name: f.Name, Type: f.Type, Purposes: f.Purposes,
-			MaxRetention: retention, MaxBytes: f.MaxBytes, Lines: f.Lines, Retired: f.Retired,
+			MaxRetention: retention, RetentionFrom: f.RetentionFrom, MaxBytes: f.MaxBytes, Lines: f.Lines, Retired: f.Retired,
 		})
 	}
 	if len(faults) > 0 {
@@ -201,7 +208,7 @@ func schemaText(s *directory.Schema) []byte {
 	for i, f := range s.Fields {
 		wire.Fields[i] = fieldJSON{
 			Number: f.Number, Name: f.Name, Type: f.Type, Purposes: f.Purposes,
-			MaxRetention: f.MaxRetention.String(), MaxBytes: f.MaxBytes, Lines: f.Lines, Retired: f.Retired,
+			MaxRetention: f.MaxRetention.String(), RetentionFrom: f.RetentionFrom, MaxBytes: f.MaxBytes, Lines: f.Lines, Retired: f.Retired,
 		}
 	}
 	return mustJSON(wire)

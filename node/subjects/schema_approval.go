@@ -9,8 +9,8 @@ import (
 )
 
 // approveSchema holds a change back until it has the approval that it needs. The
-// directory checks that again.
-func (a *access) approveSchema(ctx context.Context, c *caller, change *directory.SetSchema) error {
+// directory checks that again. reach says how many stored values the change ends earlier.
+func (a *access) approveSchema(ctx context.Context, c *caller, change *directory.SetSchema, reach func() []string) error {
 	if r := a.rulesNow(); change.ExpectedEpoch == r.view.Schema.Epoch+1 {
 		a.awaitSchema(ctx, r) // the caller may have it from another node
 	}
@@ -19,5 +19,5 @@ func (a *access) approveSchema(ctx context.Context, c *caller, change *directory
 		return nil
 	}
 	return approval.Require(ctx, a.cluster, a.now(), approval.Action{
-		Kind: directory.KindSchema, By: c.name, Content: content, Description: strings.Join(lines, "\n")})
+		Kind: directory.KindSchema, By: c.name, Content: content, Description: strings.Join(append(lines, reach()...), "\n")})
 }

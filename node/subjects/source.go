@@ -111,7 +111,8 @@ type standing struct {
 	lives   bool // neither erased nor expired
 	version cloakroom.Version
 	expiry  uint32
-	has     policy.Fields // of the fields that were asked about
+	has     policy.Fields    // of the fields that were asked about
+	records *command.Records // the subject's, then those of these fields
 }
 
 // standingOf reads the subject record of the person of a trail, and those fields.
@@ -134,8 +135,9 @@ func (s *Service) standingOf(ctx context.Context, how sight, t *trail, fields ..
 	if subject.Held {
 		now.has = policy.AllFields() // so a login adds nothing, and is not refused
 	}
+	now.records = records
 	for i, number := range fields {
-		if header, err := record.ParseHeader(records.At(1 + i)); err == nil && !expired(header.Expiry, records.Time) {
+		if _, lives := s.rulesNow().fields[number].living(records.At(1+i), records.Time); lives {
 			now.has.Add(number)
 		}
 	}

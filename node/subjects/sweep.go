@@ -3,6 +3,7 @@ package subjects
 import (
 	"context"
 	"math"
+	"sync/atomic"
 	"time"
 
 	"cloakroom"
@@ -29,6 +30,8 @@ type Sweeper struct {
 	cluster *cluster.Cluster
 	grace   grace
 	scrub   scrub
+
+	subjects, values atomic.Uint64 // wiped
 }
 
 // NewSweeper returns the sweeper for the subjects of a service.
@@ -89,24 +92,27 @@ func (s *Sweeper) sweepSome(ctx context.Context, shard cloakroom.ShardID, after 
 	if err != nil || len(tokens) == 0 {
 		return cloakroom.Token{}, err
 	}
-	var records command.Records
-	if err := s.cluster.Read(ctx, shard, cloakroom.Lease, cloakroom.Index{}, tokens, &records); err != nil {
+	k := stock{rules: s.service.rulesNow()}
+	if err := k.read(ctx, s.service, shard, cloakroom.Lease, tokens); err != nil {
 		return after, err
 	}
-	rules := s.service.rulesNow()
-	commands := make([]command.Command, 0, len(tokens))
+	var w wiping
 	for i, token := range tokens {
-		subject, err := command.DecodeSubject(records.At(i))
-		if err != nil || subject.Erased {
-			continue // erased since
+		subject, there := k.subject(i)
+		if !there || subject.Expiry == 0 || subject.Expiry > before {
+			continue // erased or written since
 		}
-		c, err := s.expire(rules, token, subject)
+		c, err := s.expire(k.rules, token, subject)
 		if err != nil {
 			return after, err
 		}
-		commands = append(commands, c)
+		var fields []*field
+		for v := range k.values(i) {
+			fields = append(fields, v.field)
+		}
+		w.add(c, fields)
 	}
-	if _, _, err := s.cluster.Propose(ctx, shard, commands); err != nil {
+	if err := s.wipe(ctx, shard, &w); err != nil {
 		return after, err
 	}
 	return tokens[len(tokens)-1], nil

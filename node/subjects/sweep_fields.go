@@ -2,11 +2,11 @@ package subjects
 
 import (
 	"context"
+	"io"
 	"sync"
 
 	"cloakroom"
 	"cloakroom/cluster/command"
-	"cloakroom/node/record"
 )
 
 // The scrub wipes fields that expired before their subject. A shard can't list
@@ -71,79 +71,58 @@ func (s *Sweeper) scrubShard(ctx context.Context, shard cloakroom.ShardID, befor
 func (s *Sweeper) Scrub(ctx context.Context, shard cloakroom.ShardID, before uint32, subjects []cloakroom.Token) error {
 	ctx, cancel := context.WithTimeout(ctx, sweepPatience)
 	defer cancel()
-	var heads, fields command.Records
-	if err := s.cluster.Read(ctx, shard, cloakroom.Lease, cloakroom.Index{}, subjects, &heads); err != nil {
+	k := stock{rules: s.service.rulesNow()}
+	if err := s.service.current(k.rules, 0); err != nil && k.rules.hasCuts() {
+		return err // a shorter retention may have been taken back
+	}
+	if err := k.read(ctx, s.service, shard, cloakroom.Linearizable, subjects); err != nil {
 		return err
 	}
-	rules := s.service.rulesNow()
-	tokens, err := s.fieldTokens(rules, subjects)
-	if err != nil {
-		return err
-	}
-	// Never older than the heads, whoever answers: a value that replaced an
-	// expired one must not be taken for it.
-	if err := s.cluster.Read(ctx, shard, cloakroom.Linearizable, cloakroom.Index{}, tokens, &fields); err != nil {
-		return err
-	}
-	var commands []command.Command
-	columns := len(rules.declared)
-	for i, subject := range subjects {
-		head, err := command.DecodeSubject(heads.At(i))
-		if err != nil || head.Erased || head.Alias {
-			continue // gone since
-		}
-		c := command.Command{Kind: command.Expire, Flags: command.HasExpected, Expected: head.Version,
-			Subject: subject, SchemaEpoch: rules.view.Schema.Epoch}
-		for k := i * columns; k < (i+1)*columns; k++ {
-			if expiredBefore(fields.At(k), before) {
-				c.Fields = append(c.Fields, command.Field{Token: tokens[k]})
-			}
-		}
-		if len(c.Fields) > 0 {
-			c.SortFields()
-			commands = append(commands, c)
+	var w wiping
+	for i := range subjects {
+		if err := s.scrubOne(&w, &k, i, before); err != nil {
+			return err
 		}
 	}
-	if _, _, err = s.cluster.Propose(ctx, shard, commands); err != nil {
+	if err := s.wipe(ctx, shard, &w); err != nil {
 		return err
 	}
 	for i, token := range subjects {
-		if command.IsForward(heads.At(i)) && s.service.tidy(ctx, token) != nil {
+		if command.IsForward(k.records.At(k.row(i))) && s.service.tidy(ctx, token) != nil {
 			break // another shard is down; that must not stop the walk through this one
 		}
 	}
 	return nil
 }
 
-// fieldTokens returns the tokens of every declared field of subjects, those of
-// a subject side by side.
-func (s *Sweeper) fieldTokens(rules *rules, subjects []cloakroom.Token) ([]cloakroom.Token, error) {
-	ids := make([]cloakroom.Pseudonym, len(subjects))
-	for i, token := range subjects {
-		var err error
-		if ids[i], err = s.service.records.IDOf(cloakroom.SubjectField, token); err != nil {
-			return nil, err
+// scrubOne adds the command that subject i needs, if any.
+func (s *Sweeper) scrubOne(w *wiping, k *stock, i int, before uint32) error {
+	head, there := k.subject(i)
+	if !there {
+		return nil
+	}
+	c := k.command(command.Expire, i, &head)
+	if end := k.outlived(i, &head); end != 0 { // the sweep then wipes it whole
+		c.Kind, c.Expiry = command.Touch, end
+		w.add(c, nil)
+		return nil
+	}
+	var fields []*field
+	for v := range k.values(i) {
+		if v.endedBy(before) {
+			c.Fields, fields = append(c.Fields, command.Field{Token: v.token}), append(fields, v.field)
 		}
 	}
-	columns := len(rules.declared)
-	tokens, column := make([]cloakroom.Token, len(ids)*columns), make([]cloakroom.Token, len(ids))
-	for c, number := range rules.declared {
-		if err := s.service.records.Tokens(number, ids, column); err != nil {
-			return nil, err
-		}
-		for i, token := range column {
-			tokens[i*columns+c] = token
+	if len(fields) == 0 {
+		return nil
+	}
+	if k.rules.view.Settings.Level > 0 { // nothing else would tell a conditional read of the change
+		c.Value = command.NewVersion
+		if _, err := io.ReadFull(s.service.random, c.Version[:]); err != nil {
+			return err
 		}
 	}
-	return tokens, nil
-}
-
-// expiredBefore reports whether a sealed record, nil if there is none, expired
-// at that time or earlier.
-func expiredBefore(sealed []byte, before uint32) bool {
-	if sealed == nil {
-		return false
-	}
-	header, err := record.ParseHeader(sealed)
-	return err == nil && header.Expiry != 0 && header.Expiry <= before
+	c.SortFields()
+	w.add(c, fields)
+	return nil
 }

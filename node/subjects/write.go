@@ -111,6 +111,7 @@ func (s *Service) write(ctx context.Context, w *write) error {
 	}
 	if err == nil {
 		err = RightsOf(s).renewHolds(ctx, w)
+		w.renew(ctx, s)
 	}
 	entry.Found = countDone(w.results)
 	entry.Missing = len(w.items) - entry.Found
@@ -131,7 +132,7 @@ func (s *Service) prepare(ctx context.Context, w *write) (err error) {
 	if err != nil {
 		return err
 	}
-	return s.sealItems(w)
+	return s.sealItems(ctx, w)
 }
 
 // proposeAgain takes what is still to do through the gates once more, under
@@ -230,7 +231,13 @@ func (s *Service) proposeGroup(ctx context.Context, w *write, group []int) (cloa
 	for i, at := range group {
 		commands[i] = w.drafts[at].command
 	}
-	results, end, err := s.cluster.Propose(ctx, w.drafts[group[0]].shard, commands)
+	var results []command.Result
+	var end cloakroom.Index
+	shard := w.drafts[group[0]].shard
+	err := w.unread[shard]
+	if err == nil {
+		results, end, err = s.cluster.Propose(ctx, shard, commands)
+	}
 	if err != nil {
 		for _, at := range group {
 			w.results[at] = api.Deposited{ID: w.drafts[at].answer, Err: err}

@@ -1,6 +1,7 @@
 package subjects
 
 import (
+	"context"
 	"math"
 	"time"
 
@@ -14,8 +15,11 @@ import (
 
 // sealItems turns every checked item into a command of sealed records. After
 // it nothing of the request's values is needed any more.
-func (s *Service) sealItems(w *write) error {
+func (s *Service) sealItems(ctx context.Context, w *write) error {
 	if err := s.identify(w); err != nil {
+		return err
+	}
+	if err := w.recall(ctx, s); err != nil {
 		return err
 	}
 	sealed := 0
@@ -56,7 +60,7 @@ func (w *write) draft(i int, now time.Time) {
 	item, d := &w.items[i], &w.drafts[i]
 	c := &d.command
 	c.SchemaEpoch = w.rules.view.Schema.Epoch
-	c.Kind, c.Flags = command.Put, 0
+	c.Kind, c.Flags, c.Value = command.Put, 0, 0
 	switch {
 	case w.action == policy.Update:
 		c.Kind, c.Flags = command.Merge, command.HasExpected
@@ -83,43 +87,53 @@ func (w *write) draft(i int, now time.Time) {
 		}
 		kept := &d.values[j]
 		if w.person != nil && w.person.now.has.Has(kept.field.Number) {
-			kept.expiry = w.person.now.expiry // a value that is not stored must not prolong the person
+			kept.header.Expiry = w.person.now.expiry // a value that is not stored must not prolong the person
 			continue
 		}
-		kept.expiry, kept.fine = w.expiry(item, kept.field, now)
-		d.bytes += record.SealedSize(len(v.Value), kept.expiry, kept.fine)
+		kept.header = w.headerOf(item, kept, now)
+		kept.header.Domain = c.Domain
+		d.bytes += kept.header.SealedSize(len(v.Value))
+		if kept.header.Written != 0 {
+			noteDue(c, kept.field.endOfNew(kept.header), now)
+		}
 	}
 	if c.Kind != command.Merge {
 		c.Expiry = d.subjectExpiry()
 	}
 }
 
-// expiry says until when a value may be kept, in unix seconds: its ttl, or as
-// long as the schema keeps the field, and in a PATCH no longer than the
-// subject. Whole days are enough unless somebody asked for less.
-func (w *write) expiry(item *api.Deposit, f *field, now time.Time) (at uint32, fine bool) {
-	const days = 2 * 24 * time.Hour
-	keep, asked := item.TTLOf(f.Name)
+// headerOf returns the expiry and the dates of a value. It is kept for its ttl, or as long
+// as the schema allows, and in a PATCH no longer than the subject. Whole days are enough
+// unless somebody asked for less.
+func (w *write) headerOf(item *api.Deposit, v *value, now time.Time) (h record.Header) {
+	keep, asked := item.TTLOf(v.field.Name)
 	if !asked {
-		keep = f.MaxRetention
+		keep = v.field.MaxRetention
 	}
 	if keep > 0 {
-		at, fine = unixAfter(now, keep), asked || keep < days
+		h.Expiry, h.Fine = unixAfter(now, keep), asked || keep < 2*oneDay
 	}
-	if bound := w.base.Expiry; bound != 0 && (at == 0 || bound < at) {
-		at, fine = bound, true
+	if w.rules.view.Settings.Level > 0 { // the first release opens no record with dates
+		h.Written = unixAfter(now, 0)
+		h.Collected = h.Written
 	}
-	return at, fine
+	if v.replaces {
+		v.field.inherit(&h, &v.header, asked)
+	}
+	if bound := w.base.Expiry; bound != 0 && (h.Expiry == 0 || bound < h.Expiry) {
+		h.Expiry, h.Fine = bound, true
+	}
+	return h
 }
 
 // subjectExpiry is the latest expiry of the item's fields, 0 if one has none.
 func (d *draft) subjectExpiry() uint32 {
 	latest := uint32(0)
 	for _, v := range d.values {
-		if v.expiry == 0 {
+		if v.header.Expiry == 0 {
 			return 0
 		}
-		latest = max(latest, v.expiry)
+		latest = max(latest, v.header.Expiry)
 	}
 	return latest
 }
@@ -171,7 +185,7 @@ func (s *Service) sealItem(w *write, i int, memory []byte) ([]byte, error) {
 			continue
 		}
 		from := len(memory)
-		memory, err = s.records.Seal(memory, token, f.Number, c.Domain, d.values[j].expiry, d.values[j].fine, v.Value)
+		memory, err = s.records.SealAs(memory, token, f.Number, d.values[j].header, v.Value)
 		if err != nil {
 			return memory, err
 		}

@@ -9,6 +9,7 @@ import (
 	"cloakroom/cluster/command"
 	"cloakroom/node/api"
 	"cloakroom/node/policy"
+	"cloakroom/node/record"
 )
 
 // write carries one deposit, of one subject or many, through its gates. It
@@ -35,6 +36,8 @@ type write struct {
 	// mains are the pseudonyms that the subjects of those items were made with
 	// whose id is an alias.
 	mains map[int]found
+
+	unread map[cloakroom.ShardID]error // shards that did not answer [write.recall]
 
 	drafts []draft
 	few    [4]value          // memory for the values of a small write
@@ -68,9 +71,9 @@ type draft struct {
 
 // value is what the gates have found out about one field of an item.
 type value struct {
-	field  *field // set by the check
-	expiry uint32 // unix seconds, 0 for none; set before sealing
-	fine   bool   // the expiry needs seconds, not only days
+	field    *field        // set by the check
+	header   record.Header // of the value that it replaces, and from the draft on its own
+	replaces bool          // there is such a value
 }
 
 // makeDrafts gives every item a draft with room for its values.

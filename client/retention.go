@@ -1,0 +1,34 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"time"
+)
+
+// SchemaPreview says which stored values a schema would end early.
+type SchemaPreview struct {
+	Fields    []FieldPreview `json:"fields"`    // those whose retention has yet to reach stored values
+	Estimated bool           `json:"estimated"` // the numbers come from a sample
+}
+
+// FieldPreview counts the values of one field.
+type FieldPreview struct {
+	Name      string    `json:"name"`
+	From      time.Time `json:"from"`      // when the retention reaches stored values
+	Stored    int       `json:"stored"`    // values that have not expired
+	Shortened int       `json:"shortened"` // those of them that would expire earlier
+	Hidden    int       `json:"hidden"`    // those of the shortened that would expire at From
+}
+
+// PreviewSchema checks a document as [Client.SetSchema] does, and counts the stored
+// values that it would end early. It changes nothing.
+func (c *Client) PreviewSchema(ctx context.Context, document json.RawMessage) (preview SchemaPreview, err error) {
+	const verb = "preview schema"
+	answer, err := c.do(ctx, &call{verb: verb, method: http.MethodPost, path: "/v1/schema/preview", body: document})
+	if err == nil {
+		err = decode(verb, answer.body, &preview)
+	}
+	return preview, err
+}

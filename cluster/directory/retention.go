@@ -1,0 +1,152 @@
+package directory
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+)
+
+// RetentionFrom says from when the retention of a value counts.
+type RetentionFrom string
+
+const (
+	// LastWrite: every write starts the retention again.
+	LastWrite RetentionFrom = "last_write"
+	// Collection: the retention starts when a subject's empty field gets a value.
+	Collection RetentionFrom = "collection"
+)
+
+// Notice is the time between a stricter retention and the first value that it hides.
+const Notice = 24 * time.Hour
+
+// Cut is a retention rule that applies to stored values for a period. A record's own
+// expiry is sealed, so a shorter retention cannot change it. Past cuts are kept, because
+// what they hid must stay hidden. Times are Unix seconds.
+type Cut struct {
+	Keep       uint32 `json:"keep"` // seconds
+	Collection bool   `json:"collection,omitempty"`
+	From       uint32 `json:"from"`
+	Until      uint32 `json:"until,omitempty"` // its last second; 0: it still applies
+}
+
+// End returns when a stored value expires, given the times in its record. A date of 0 is
+// unknown, and an expiry or result of 0 means never.
+func (f *Field) End(expiry, collected, written uint32) uint32 {
+	for _, cut := range f.Cuts {
+		start := written
+		if cut.Collection {
+			start = collected
+		}
+		at := max(cut.From, plus(cmp.Or(start, f.Undated), cut.Keep))
+		if (cut.Until == 0 || at <= cut.Until) && (expiry == 0 || at < expiry) {
+			expiry = at
+		}
+	}
+	return expiry
+}
+
+// Pending returns when the field's rule will reach stored values, or 0 if no rule waits.
+func (f *Field) Pending(now uint32) uint32 {
+	if n := len(f.Cuts); n > 0 && f.Cuts[n-1].From > now {
+		return f.Cuts[n-1].From
+	}
+	return 0
+}
+
+// WithoutPending returns f as if the rule that waits had never been set.
+func WithoutPending(f Field, now uint32) Field {
+	if from := f.Pending(now); from != 0 {
+		f.Cuts = slices.Clone(f.Cuts[:len(f.Cuts)-1])
+		if n := len(f.Cuts); n > 0 && f.Cuts[n-1].Until == from {
+			f.Cuts[n-1].Until = 0
+		}
+	}
+	return f
+}
+
+func plus(a, b uint32) uint32 { return uint32(min(uint64(a)+uint64(b), math.MaxUint32)) }
+
+// rule returns the field's retention as a cut without a period.
+func (f *Field) rule() Cut {
+	keep := uint32(math.MaxUint32)
+	if f.MaxRetention > 0 {
+		keep = uint32(min((f.MaxRetention-1)/time.Second+1, math.MaxUint32))
+	}
+	return Cut{Keep: keep, Collection: f.RetentionFrom == Collection}
+}
+
+// within reports whether c keeps no value longer than other does.
+func (c Cut) within(other Cut) bool {
+	return c.Keep <= other.Keep && (c.Collection || !other.Collection)
+}
+
+// namesRetention reports whether a change uses members that level 0 does not know.
+func (c *SetSchema) namesRetention() bool {
+	for _, f := range c.Fields {
+		if f.RetentionFrom != "" {
+			return true
+		}
+	}
+	return c.At != 0 || c.Clock != 0
+}
+
+// SchemaAfter returns the schema that a change would make, or nil if it has faults.
+func (v *View) SchemaAfter(cmd *SetSchema) *Schema {
+	schema, _ := v.Schema.evolve(cmd.Fields)
+	if schema != nil {
+		v.carryRetention(schema, cmd)
+	}
+	return schema
+}
+
+// carryRetention fills in the retention of the schema that follows v's.
+func (v *View) carryRetention(next *Schema, cmd *SetSchema) {
+	late := max(cmd.At, cmd.Clock)
+	for i := range next.Fields {
+		f := &next.Fields[i]
+		old := v.Schema.Number(f.Number)
+		if old == nil {
+			f.Cuts, f.Undated = nil, 0
+			if v.Settings.Level > 0 {
+				f.RetentionFrom = cmp.Or(f.RetentionFrom, Collection)
+			}
+			continue
+		}
+		f.RetentionFrom, f.Cuts, f.Undated = cmp.Or(f.RetentionFrom, old.RetentionFrom), old.Cuts, old.Undated
+		if cmd.At == 0 || f.Retired || f.rule() == old.rule() {
+			continue
+		}
+		f.Undated = cmp.Or(f.Undated, late)
+		// Without access.strict one person could destroy all values this way.
+		rule := f.rule()
+		if v.Settings.Strict && (len(old.Cuts) > 0 || !old.rule().within(rule)) {
+			rule.From = plus(late, uint32(Notice/time.Second))
+		}
+		f.Cuts = recut(old.Cuts, rule, cmd.At)
+	}
+}
+
+// recut returns the cuts after the rule has changed at that time. A cut that has not
+// begun is dropped, so the list grows by at most one a day. A rule without From does not
+// reach stored values.
+func recut(old []Cut, rule Cut, at uint32) (cuts []Cut) {
+	for _, cut := range old {
+		switch {
+		case cut.From > at:
+			continue
+		case cut.Until != 0 && cut.Until <= at:
+		case !rule.within(cut):
+			cut.Until = at
+		case cut.within(rule): // back to the rule that still applies
+			cut.Until, rule.From = 0, 0
+		default:
+			cut.Until = rule.From
+		}
+		cuts = append(cuts, cut)
+	}
+	if rule.From != 0 {
+		cuts = append(cuts, rule)
+	}
+	return cuts
+}

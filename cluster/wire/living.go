@@ -1,0 +1,66 @@
+package wire
+
+import (
+	"encoding/binary"
+
+	"cloakroom"
+)
+
+// MaxLiving bounds the tokens of one [LivingReply].
+const MaxLiving = 8192
+
+// LivingRequest asks the leader of a shard for its next subjects, in token order.
+//
+//	offset  size  content
+//	0       1     format, 1
+//	1       4     group
+//	5       4     generation
+//	9       16    the token to go on after
+type LivingRequest struct {
+	Group, Generation uint32
+	After             cloakroom.Token
+}
+
+// Append appends the message to dst.
+func (m *LivingRequest) Append(dst []byte) []byte {
+	dst = binary.BigEndian.AppendUint32(append(dst, format), m.Group)
+	return append(binary.BigEndian.AppendUint32(dst, m.Generation), m.After[:]...)
+}
+
+// Decode reads one message.
+func (m *LivingRequest) Decode(b []byte) error {
+	r := open(b)
+	*m = LivingRequest{r.uint32(), r.uint32(), cloakroom.Token(r.take(16))}
+	return r.end()
+}
+
+// LivingReply answers a [LivingRequest]. It has no token after the last subject.
+//
+//	offset  size  content
+//	0       1     format, 1
+//	1       1     code
+//	2       4     number of tokens, at most MaxLiving
+//	6       16 ×  token
+type LivingReply struct {
+	Code   Code
+	Tokens []cloakroom.Token
+}
+
+// Append appends the message to dst.
+func (m *LivingReply) Append(dst []byte) []byte {
+	dst = binary.BigEndian.AppendUint32(append(dst, format, byte(m.Code)), uint32(len(m.Tokens)))
+	for i := range m.Tokens {
+		dst = append(dst, m.Tokens[i][:]...)
+	}
+	return dst
+}
+
+// Decode reads one message and reuses its memory.
+func (m *LivingReply) Decode(b []byte) error {
+	r := open(b)
+	m.Code, m.Tokens = r.code(), m.Tokens[:0]
+	for range r.count(MaxLiving, 16) {
+		m.Tokens = append(m.Tokens, cloakroom.Token(r.take(16)))
+	}
+	return r.end()
+}

@@ -1,0 +1,66 @@
+package record
+
+import "encoding/binary"
+
+// Formats 2 and 3 say since when a value is held. They are format 1 with dates
+// between expiry and nonce, and belong to level 1:
+//
+//	format  dates
+//	     2  written, which is also when the value was collected
+//	     3  written, collected (0: unknown)
+//
+// A date has 4 bytes of Unix seconds if the expiry has, and otherwise 2 bytes of days
+// since 2000-01-01. Headers are not encrypted, and equal seconds would show which
+// records belong to one person.
+const (
+	formatCollected = 2
+	formatRewritten = 3
+)
+
+// format returns the shortest format that holds the header.
+func (h *Header) format() byte {
+	switch {
+	case h.Written == 0:
+		return format1
+	case h.Collected == h.Written, h.dateBytes() == 2 && coarse(h.Collected) == coarse(h.Written):
+		return formatCollected
+	}
+	return formatRewritten
+}
+
+func (h *Header) dateBytes() int {
+	if h.Fine && h.Expiry != 0 {
+		return 4
+	}
+	return 2
+}
+
+// SealedSize returns the length of a record with this header and a value of n bytes.
+func (h *Header) SealedSize(n int) int {
+	return SealedSize(n, h.Expiry, h.Fine) + int(h.format()-format1)*h.dateBytes()
+}
+
+func (h *Header) appendDates(dst []byte) []byte {
+	dates := [...]uint32{h.Written, h.Collected}
+	for _, at := range dates[:h.format()-format1] {
+		if h.dateBytes() == 4 {
+			dst = binary.BigEndian.AppendUint32(dst, at)
+		} else {
+			dst = binary.BigEndian.AppendUint16(dst, coarse(at))
+		}
+	}
+	return dst
+}
+
+// parseDate reads one date. A day becomes its last second, so that a time counted
+// from it never ends too early.
+func parseDate(b []byte) uint32 {
+	if len(b) == 4 {
+		return binary.BigEndian.Uint32(b)
+	}
+	days := uint64(binary.BigEndian.Uint16(b))
+	if days == 0 {
+		return 0
+	}
+	return uint32(min(day0+(days+1)*uint64(secondsPerDay)-1, 1<<32-1))
+}

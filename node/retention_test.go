@@ -1,0 +1,246 @@
+package node_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/cluster/directory"
+	"cloakroom/node"
+)
+
+// ageing is a node with one shard whose clocks the test moves. Names and e-mail addresses
+// are kept for ten hours, and only the names count from their last write.
+type ageing struct {
+	*house
+	wall clock
+	up   uptime
+}
+
+func openAgeing(t *testing.T) *ageing {
+	t.Parallel()
+	a := new(ageing)
+	a.house = open(t, func(cfg *node.Config) {
+		mayWatch(cfg)
+		cfg.Now, cfg.Uptime, cfg.Shards = a.wall.now, a.up.now, 1
+		cfg.Schema[0].MaxRetention, cfg.Schema[0].RetentionFrom = 10*time.Hour, directory.LastWrite
+		cfg.Schema[1].MaxRetention = 10 * time.Hour
+	})
+	return a
+}
+
+func (a *ageing) pass(hours time.Duration) {
+	a.wall.advance(hours * time.Hour)
+	now := a.wall.now()
+	await(a.t, "the shard has the time", func() bool { return a.node.ShardTime(0).After(now.Add(-10 * time.Minute)) })
+}
+
+// wipe lets the sweeper's hour of uptime pass.
+func (a *ageing) wipe() {
+	for _, d := range []time.Duration{2 * time.Minute, time.Hour, 0} {
+		a.up.advance(d)
+		sweep(a.t, a.house)
+	}
+}
+
+func (a *ageing) holds(d deposited, want string) {
+	a.t.Helper()
+	fields := a.resolve([]string{d.ID}, `["display_name","email","phone"]`).Subjects[d.ID]
+	var got []string
+	for _, name := range []string{"display_name", "email", "phone"} {
+		if fields[name] != nil {
+			got = append(got, name)
+		}
+	}
+	if strings.Join(got, " ") != want {
+		a.t.Errorf("the subject has %v, want %q", got, want)
+	}
+}
+
+const nameAndEmail = `"fields":{"display_name":"Ada","email":"ada@example.org"}`
+
+func loginOf(name, rest string) string {
+	return fmt.Sprintf(`{"issuer":%q,"subject":%q,%s}`, issuer, name, rest)
+}
+
+func TestRetentionIsRenewedOnlyForLastWrite(t *testing.T) {
+	a := openAgeing(t)
+	const body = "{" + nameAndEmail + "}"
+	const lasting = `{"fields":{"display_name":"Ada","email":"ada@example.org","national_id":"7"}}`
+	put, batch, patched, anew := a.deposit(body), a.deposit(body), a.deposit(lasting), a.deposit(lasting)
+	synced, user := a.post("", 201, loginOf("synced", nameAndEmail)), a.post("", 201, loginOf("user", nameAndEmail))
+	domain := fmt.Sprintf(`"domain":%q,`, a.node.ViewNow().Domains[1].Name)
+	a.post("", 201, loginOf("twice", nameAndEmail))
+	alias := a.post("", 201, loginOf("twice", domain+nameAndEmail))
+
+	a.pass(6)
+	a.call("PUT", "/v1/subjects/"+put.ID, body).want(t, 200, "")
+	a.call("PUT", "/v1/subjects/"+alias.ID, "{"+domain+nameAndEmail+"}").want(t, 200, "")
+	a.call("POST", "/v1/subjects/batch", `{"subjects":[`+body+`,{"id":"`+batch.ID+`","ttl":"9h",`+nameAndEmail+`}]}`).want(t, 200, "")
+	a.call("PATCH", "/v1/subjects/"+patched.ID, body).want(t, 200, "")
+	a.call("PATCH", "/v1/subjects/"+anew.ID, `{"fields":{"email":null}}`).want(t, 200, "")
+	a.call("PATCH", "/v1/subjects/"+anew.ID, body).want(t, 200, "")
+	a.call("PUT", bySource, loginOf("synced", nameAndEmail)).want(t, 200, "")
+	if got := a.post("", 200, loginOf("user", strings.Replace(nameAndEmail, "Ada", "Grace", 1))); got != user {
+		t.Error("the login changed the pseudonym or the version")
+	}
+	all := []deposited{put, alias, batch, patched, synced, user}
+	a.pass(3)
+	for _, d := range all {
+		a.holds(d, "display_name email")
+	}
+	a.pass(2)
+	for _, d := range all {
+		a.holds(d, "display_name")
+	}
+	a.holds(anew, "display_name email")
+	a.shows(user, "Ada")
+}
+
+func TestRetentionEndsWithAnEventAndIsCounted(t *testing.T) {
+	a := openAgeing(t)
+	part := a.deposit(`{` + nameAndEmail + `,"ttl":{"email":"2h"}}`)
+	whole := a.deposit(`{` + nameAndEmail + `,"ttl":"2h"}`)
+	conditional := func(status int) {
+		t.Helper()
+		if got := a.call("GET", "/v1/subjects/"+part.ID, "", "If-None-Match", `"`+part.Version+`"`).status; got != status {
+			t.Errorf("a conditional read gets %d, want %d", got, status)
+		}
+	}
+	conditional(304)
+	c := a.as(allToken, func(cfg *client.Config) { cfg.Cache = &client.CacheConfig{MaxAge: time.Hour} })
+	id, _ := cloakroom.ParsePseudonym([]byte(whole.ID))
+	cached := func() bool {
+		got, err := c.Resolve(t.Context(), []cloakroom.Pseudonym{id}, client.Query{Fields: []string{"email"}})
+		return err != nil || len(got.Subjects) == 1
+	}
+	await(t, "the cache answers", func() bool { return cached() && c.CacheStats().Hits > 0 })
+	s := subscribe(t, c, "")
+	s.caughtUp()
+
+	a.pass(4)
+	s.until("a walk has found both", func() bool { return s.changed[part.ID] && s.erased[whole.ID] })
+	await(t, "the cache has dropped it", func() bool { return !cached() })
+	soon := a.deposit(`{` + nameAndEmail + `,"ttl":{"email":"1s"}}`)
+	s.until("an expiry between two walks is told", func() bool { return s.changed[soon.ID] })
+	a.holds(soon, "display_name")
+	conditional(200)
+
+	a.wipe()
+	await(t, "it is counted", func() bool {
+		page := a.call("GET", "/metrics", "").body
+		return strings.Contains(page, "cloakroom_expired_subjects_total 1\n") && strings.Contains(page, "cloakroom_expired_values_total 3\n")
+	})
+	conditional(200)
+	if log := a.node.AuditLines(); !strings.Contains(log, `"expire-subjects"`) || !strings.Contains(log, `"expire-values"`) {
+		t.Error("the audit log lacks the expiry")
+	}
+}
+
+// keeping returns the present schema with another maximum for e-mail addresses.
+func (h *house) keeping(max string) string {
+	var schema client.Schema
+	h.insist("GET", "/v1/schema", "").want(h.t, 200, "").decode(h.t, &schema)
+	schema.Fields[1].MaxRetention = json.RawMessage(`"` + max + `"`)
+	text, _ := json.Marshal(schema)
+	return string(text)
+}
+
+func (h *house) previews(max string) (f client.FieldPreview) {
+	h.t.Helper()
+	var got client.SchemaPreview
+	h.insist("POST", "/v1/schema/preview", h.keeping(max)).want(h.t, 200, "").decode(h.t, &got)
+	if len(got.Fields) != 1 {
+		h.t.Fatalf("the preview has %d fields, want 1", len(got.Fields))
+	}
+	return got.Fields[0]
+}
+
+func TestRetentionThatIsShortenedReachesStoredValues(t *testing.T) {
+	a := openAgeing(t)
+	keep := func(max string) { a.call("PUT", "/v1/schema", a.keeping(max)).want(t, 200, "") }
+	const email, both = `{"fields":{"email":"ada@example.org"}}`, `{"fields":{"email":"ada@example.org","phone":"+4930123456"}}`
+	keep("1000h")
+	only, old := a.deposit(email), a.deposit(both)
+	keep("5s") // a mistake, and a sync before it is taken back
+	a.call("PUT", "/v1/subjects/"+old.ID, both).want(t, 200, "")
+	keep("1000h")
+	a.pass(200)
+	young := a.deposit(email)
+	a.deposit(`{"fields":{"email":"ada@example.org"},"ttl":"90h"}`)
+	for range 2 { // before the change, and while it waits
+		if f := a.previews("100h"); f.Stored != 4 || f.Shortened != 3 || f.Hidden != 2 {
+			t.Errorf("preview: %+v", f)
+		}
+		keep("100h")
+	}
+	a.pass(23)
+	a.wipe()
+	a.holds(only, "email")
+	a.holds(old, "email phone")
+	s := subscribe(t, a.as(allToken, nil), "")
+	s.caughtUp()
+	a.pass(3)
+	a.holds(old, "phone")
+	s.until("both are told", func() bool { return s.changed[old.ID] && s.erased[only.ID] })
+	a.call("GET", "/v1/subjects/"+only.ID, "").want(t, 404, "not-found")
+	keep("1000h")
+	a.pass(200)
+	a.holds(old, "phone")
+	a.wipe()
+	a.holds(young, "email")
+	await(t, "two subjects with one value each are left", func() bool { return a.node.Records() == 4 })
+}
+
+func TestRetentionOnEveryNode(t *testing.T) {
+	nodes := town(t)
+	s := subscribe(t, nodes[2].as(allToken, nil), "")
+	s.caughtUp()
+	d := nodes[0].deposit(`{` + nameAndEmail + `,"ttl":{"display_name":"1s"}}`)
+	s.until("the expiry is told", func() bool { return s.changed[d.ID] })
+	if nodes[2].latest([]string{d.ID}, `["display_name"]`).Subjects[d.ID]["display_name"] != nil {
+		t.Error("the value is served after its event")
+	}
+	for _, h := range nodes {
+		await(t, "the node counts the value", func() bool { return h.previews("1h").Shortened > 0 })
+	}
+}
+
+func TestRetentionChangesShowTheApproverNumbers(t *testing.T) {
+	t.Parallel()
+	h := open(t, func(cfg *node.Config) {
+		cfg.Approvals, cfg.Shards = true, 1
+		cfg.Principals[0].Grant.Actions = []directory.Action{directory.Deposit, directory.SchemaRead, directory.SchemaWrite}
+	})
+	h.deposit("{" + nameAndEmail + "}")
+	for schema, want := range map[string]string{
+		h.keeping("100h"): "1 expire earlier",
+		strings.Replace(h.keeping("87600h"), "collection", "last_write", 1): "counts its retention from last_write",
+		strings.Replace(h.keeping("87600h"), "collection", "birth", 1):      "must be collection or last_write",
+	} {
+		if got := h.call("PUT", "/v1/schema", schema); got.status == 200 || !strings.Contains(got.body, want) {
+			t.Errorf("got %d %s, want a refusal with %q", got.status, got.body, want)
+		}
+	}
+}
+
+func TestRetentionUnderAHold(t *testing.T) {
+	a := openAgeing(t)
+	d := a.post("", 201, loginOf("held", nameAndEmail))
+	a.call("PATCH", "/v1/subjects/"+d.ID+"/flags", `{"hold":true}`).want(t, 200, "")
+	a.pass(6)
+	a.post("", 200, loginOf("held", nameAndEmail))
+	s := subscribe(t, a.as(allToken, nil), "")
+	s.caughtUp()
+	records := a.node.Records()
+	a.pass(6)
+	s.until("the expiry is told", func() bool { return s.changed[d.ID] })
+	a.holds(d, "display_name")
+	if a.wipe(); a.node.Records() != records {
+		t.Error("a held value was wiped")
+	}
+}

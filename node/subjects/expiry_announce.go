@@ -1,0 +1,149 @@
+package subjects
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster"
+	"cloakroom/cluster/command"
+	"cloakroom/internal/wait"
+)
+
+const (
+	announceEvery = 500 * time.Millisecond
+	// walkStep bounds the subjects of one shard that a walk visits in one round.
+	walkStep = 2048
+)
+
+// Announcer makes an event of each expiry. Reads hide a value without any change in its
+// shard, so the leader writes an entry that only says so. It needs level 1.
+type Announcer struct {
+	service *Service
+	cluster *cluster.Cluster
+	agendas *[cloakroom.MaxShards]agenda
+	walks   [cloakroom.MaxShards]expiryWalk
+	stock   stock
+}
+
+// expiryWalk is how far a walk through a shard has come.
+type expiryWalk struct {
+	running bool
+	after   cloakroom.Token
+	from    uint32 // earlier expiries are in the agenda, or were announced
+}
+
+// NewAnnouncer returns the announcer for the subjects of a service.
+func NewAnnouncer(service *Service, feed *Feed) *Announcer {
+	return &Announcer{service: service, cluster: service.cluster, agendas: &feed.agendas}
+}
+
+// Run announces until ctx ends.
+func (a *Announcer) Run(ctx context.Context) {
+	wait.Every(ctx, announceEvery, func() {
+		a.stock = stock{rules: a.service.rulesNow()}
+		for _, shard := range a.stock.rules.view.Shards {
+			if !a.cluster.Leads(shard.ID) || a.stock.rules.view.Settings.Level == 0 {
+				a.agendas[shard.ID].drop()
+				a.walks[shard.ID] = expiryWalk{}
+			} else if err := a.round(ctx, shard.ID); err != nil && ctx.Err() == nil && !errors.Is(err, cloakroom.ErrUnavailable) {
+				a.service.log.Warn("expiries could not be announced", "shard", shard.ID, "error", err)
+			}
+		}
+		a.stock = stock{} // copies of records must not outlast an erasure
+	})
+}
+
+// round announces what is due in a shard, and walks on. The next round repeats what fails.
+func (a *Announcer) round(ctx context.Context, shard cloakroom.ShardID) error {
+	list, walk, now := &a.agendas[shard], &a.walks[shard], uint32(a.cluster.ReadTime(shard)/1000)
+	for due := list.take(now); len(due) > 0; due = list.take(now) {
+		if err := a.visit(ctx, shard, due); err != nil {
+			for _, missed := range due {
+				list.add(missed)
+			}
+			return err
+		}
+	}
+	if !walk.running {
+		if walk.from, walk.running = list.beginWalk(now); !walk.running {
+			return nil
+		}
+	}
+	tokens, err := a.cluster.Living(shard, walk.after, walkStep)
+	if err == nil && len(tokens) == 0 {
+		*walk = expiryWalk{}
+	}
+	for some := range slices.Chunk(tokens, sweepBatch) {
+		due := make([]appointment, len(some))
+		for i, token := range some {
+			due[i] = appointment{token, walk.from}
+		}
+		if err := a.visit(ctx, shard, due); err != nil {
+			return err
+		}
+		walk.after = some[len(some)-1]
+	}
+	return err
+}
+
+// visit announces the subjects of which something has expired at or after the appointed
+// time, and lists their next expiry.
+func (a *Announcer) visit(ctx context.Context, shard cloakroom.ShardID, due []appointment) error {
+	ctx, cancel := context.WithTimeout(ctx, sweepPatience)
+	defer cancel()
+	k, subjects := &a.stock, make([]cloakroom.Token, len(due))
+	for i := range due {
+		subjects[i] = due[i].subject
+	}
+	if err := k.read(ctx, a.service, shard, cloakroom.Lease, subjects); err != nil {
+		return err
+	}
+	// The time goes first, so that a replica that sends the event also hides the value.
+	commands := []command.Command{{Kind: command.Time, Value: k.records.Time}}
+	for i := range due {
+		head, there := k.subject(i)
+		if !there {
+			continue
+		}
+		last, next := k.expiriesAround(i, &head)
+		if next != 0 && next <= k.now()+agendaReach {
+			a.agendas[shard].add(appointment{subjects[i], next})
+		}
+		if last >= due[i].at {
+			c := k.command(command.Touch, i, &head)
+			if a.service.current(k.rules, 0) == nil { // an old view may hold a cut that was taken back
+				c.Expiry = k.outlived(i, &head)
+			}
+			commands = append(commands, c)
+		}
+	}
+	if len(commands) == 1 {
+		return nil
+	}
+	// A write that came between makes an event itself.
+	results, _, err := a.cluster.Propose(ctx, shard, commands)
+	if err == nil && slices.ContainsFunc(results, func(r command.Result) bool { return r.Code == command.StaleSchema }) {
+		return cloakroom.ErrStaleSchema
+	}
+	return err
+}
+
+// expiriesAround returns the last past and the first future expiry of subject i and its
+// values, 0 where there is none.
+func (k *stock) expiriesAround(i int, head *command.SubjectRecord) (last, next uint32) {
+	note := func(end uint32) {
+		if end <= k.now() {
+			last = max(last, end)
+		} else if next == 0 || end < next {
+			next = end
+		}
+	}
+	note(head.Expiry)
+	for v := range k.values(i) {
+		note(v.end)
+	}
+	return last, next
+}

@@ -1,0 +1,109 @@
+package subjects
+
+import (
+	"context"
+	"iter"
+	"slices"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/node/record"
+)
+
+// stock is what a shard holds of some subjects. Nothing of it is opened.
+type stock struct {
+	rules   *rules
+	tokens  []cloakroom.Token // for each subject its own, then that of every declared field
+	records command.Records
+}
+
+// read replaces the stock. A subject's record is read no later than its fields, so a
+// command that expects its version is refused if a field has changed since.
+func (k *stock) read(ctx context.Context, s *Service, shard cloakroom.ShardID, level cloakroom.Level, subjects []cloakroom.Token) (err error) {
+	ids, column := make([]cloakroom.Pseudonym, len(subjects)), make([]cloakroom.Token, len(subjects))
+	k.tokens = grow(k.tokens, k.row(len(subjects)))
+	for i, token := range subjects {
+		k.tokens[k.row(i)] = token
+		if ids[i], err = s.records.IDOf(cloakroom.SubjectField, token); err != nil {
+			return err
+		}
+	}
+	for c, number := range k.rules.declared {
+		if err := s.records.Tokens(number, ids, column); err != nil {
+			return err
+		}
+		for i, token := range column {
+			k.tokens[k.row(i)+1+c] = token
+		}
+	}
+	k.records.Reset()
+	return s.cluster.Read(ctx, shard, level, cloakroom.Index{}, k.tokens, &k.records)
+}
+
+// row returns the position of subject i among tokens and records.
+func (k *stock) row(i int) int { return i * (1 + len(k.rules.declared)) }
+
+// now returns the shard's time at the read, in Unix seconds.
+func (k *stock) now() uint32 { return uint32(k.records.Time / 1000) }
+
+// subject returns the record of subject i, unless it has gone since it was listed.
+func (k *stock) subject(i int) (command.SubjectRecord, bool) {
+	head, err := command.DecodeSubject(k.records.At(k.row(i)))
+	return head, err == nil && !head.Erased && !head.Alias
+}
+
+// storedValue is one value in a stock.
+type storedValue struct {
+	field  *field
+	token  cloakroom.Token
+	header record.Header
+	end    uint32 // 0: never
+}
+
+func (v *storedValue) endedBy(at uint32) bool { return v.end != 0 && v.end <= at }
+
+// values yields the stored values of subject i, expired or not.
+func (k *stock) values(i int) iter.Seq[storedValue] {
+	return func(yield func(storedValue) bool) {
+		for c, number := range k.rules.declared {
+			at := k.row(i) + 1 + c
+			sealed := k.records.At(at)
+			if sealed == nil {
+				continue
+			}
+			v := storedValue{field: k.rules.fields[number], token: k.tokens[at]}
+			if header, err := record.ParseHeader(sealed); err == nil {
+				v.header, v.end = header, v.field.end(&header)
+			}
+			if !yield(v) {
+				return
+			}
+		}
+	}
+}
+
+// command starts a command that holds only while subject i has that record.
+func (k *stock) command(kind command.Kind, i int, head *command.SubjectRecord) command.Command {
+	return command.Command{Kind: kind, Flags: command.HasExpected, Expected: head.Version,
+		Subject: k.tokens[k.row(i)], SchemaEpoch: k.rules.view.Schema.Epoch}
+}
+
+// outlived returns when the last value of subject i expired, if the subject's own expiry
+// is later because it dates from before a shorter retention. Otherwise it returns 0.
+func (k *stock) outlived(i int, head *command.SubjectRecord) (last uint32) {
+	for v := range k.values(i) {
+		if !v.endedBy(k.now()) {
+			return 0
+		}
+		last = max(last, v.end)
+	}
+	if expired(head.Expiry, k.records.Time) || !k.rules.hasCuts() {
+		return 0
+	}
+	return last
+}
+
+// hasCuts reports whether a shorter retention applies to stored values, or ever did.
+func (r *rules) hasCuts() bool {
+	return slices.ContainsFunc(r.declared, func(n cloakroom.FieldNumber) bool { return len(r.fields[n].Cuts) > 0 })
+}

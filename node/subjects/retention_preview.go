@@ -1,0 +1,161 @@
+package subjects
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/node/api"
+	"cloakroom/node/policy"
+)
+
+// censusTime is how long a census counts. It estimates the rest.
+const censusTime = 2 * time.Second
+
+// census counts the stored values that a change of the schema reaches.
+type census struct {
+	Fields    []censusField `json:"fields"`
+	Estimated bool          `json:"estimated"`
+
+	stock stock // of those fields only, under the rules that apply now
+}
+
+type censusField struct {
+	Name      string    `json:"name"`
+	From      time.Time `json:"from"`
+	Stored    int       `json:"stored"`
+	Shortened int       `json:"shortened"`
+	Hidden    int       `json:"hidden"`
+
+	after field
+}
+
+// PreviewSchema says how many stored values a schema would end early. It changes nothing.
+func (s *Service) PreviewSchema(ctx context.Context, req *api.Request, body []byte) ([]byte, error) {
+	entry, err := s.operate(req, req.Caller.(*caller), policy.SchemaWrite)
+	if err != nil {
+		return nil, err
+	}
+	entry.Action = "schema-preview"
+	var c census
+	change, err := parseSchema(body)
+	if err == nil {
+		if r := s.rulesNow(); change.ExpectedEpoch == r.view.Schema.Epoch+1 {
+			s.awaitSchema(ctx, r) // the caller may have it from another node
+		}
+		err = s.schemaFaults(change)
+	}
+	if err == nil {
+		err = c.take(ctx, s, change)
+	}
+	if err != nil {
+		return nil, s.refused(entry, err)
+	}
+	entry.Outcome = "ok"
+	return mustJSON(&c), s.record(&entry)
+}
+
+// take counts for every field whose rule, after the change, has yet to reach stored values.
+func (c *census) take(ctx context.Context, s *Service, change *directory.SetSchema) error {
+	dateSchema(s, change)
+	view := s.cluster.Directory()
+	after := view.SchemaAfter(change)
+	if after == nil || change.ExpectedEpoch != view.Schema.Epoch {
+		return errOtherEpoch
+	}
+	present := &rules{view: view}
+	c.Fields, c.stock.rules = []censusField{}, present
+	for _, f := range after.Fields {
+		if from := f.Pending(change.At); from != 0 {
+			present.declared = append(present.declared, f.Number)
+			present.fields[f.Number] = &field{Field: directory.WithoutPending(*view.Schema.Number(f.Number), change.At)}
+			c.Fields = append(c.Fields, censusField{Name: f.Name, From: time.Unix(int64(from), 0).UTC(), after: field{Field: f}})
+		}
+	}
+	for i := 0; i < len(view.Shards) && len(c.Fields) > 0; i++ {
+		if err := c.countShard(ctx, s, view.Shards[i].ID, s.uptime()+censusTime/time.Duration(len(view.Shards))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// countShard adds the values of one shard. Tokens are random, so the subjects that it has
+// seen when the time is over are a fair sample, and the last token tells their share.
+func (c *census) countShard(ctx context.Context, s *Service, shard cloakroom.ShardID, until time.Duration) error {
+	const leastSample = 2048
+	before, seen := slices.Clone(c.Fields), 0
+	var last cloakroom.Token
+	for {
+		tokens, err := s.cluster.ListLiving(ctx, shard, last)
+		if err != nil || len(tokens) == 0 {
+			return err
+		}
+		for some := range slices.Chunk(tokens, sweepBatch) {
+			if seen >= leastSample && s.uptime() > until {
+				c.extrapolate(before, last)
+				return nil
+			}
+			if err := c.stock.read(ctx, s, shard, cloakroom.Lease, some); err != nil {
+				return err
+			}
+			for i := range some {
+				c.count(i)
+			}
+			last, seen = some[len(some)-1], seen+len(some)
+		}
+	}
+}
+
+// count adds the living values of subject i of the stock.
+func (c *census) count(i int) {
+	for v := range c.stock.values(i) {
+		if v.endedBy(c.stock.now()) {
+			continue
+		}
+		at, _ := slices.BinarySearch(c.stock.rules.declared, v.field.Number)
+		f := &c.Fields[at]
+		f.Stored++
+		if end := f.after.end(&v.header); !v.endedBy(end) {
+			f.Shortened++
+			if int64(end) <= f.From.Unix() {
+				f.Hidden++
+			}
+		}
+	}
+}
+
+// extrapolate scales what was counted since before from the tokens up to last to all.
+func (c *census) extrapolate(before []censusField, last cloakroom.Token) {
+	share := (float64(binary.BigEndian.Uint32(last[:])) + 1) / (1 << 32)
+	scale := func(from, to int) int { return from + int(float64(to-from)/share) }
+	for i, b := range before {
+		f := &c.Fields[i]
+		f.Stored, f.Shortened, f.Hidden = scale(b.Stored, f.Stored), scale(b.Shortened, f.Shortened), scale(b.Hidden, f.Hidden)
+	}
+	c.Estimated = true
+}
+
+// describeReach tells an approver how many values a change reaches. A shard that is down
+// does not hold the change up, because it may be the one that takes a mistake back.
+func describeReach(ctx context.Context, s *Service, change *directory.SetSchema) (lines []string) {
+	ctx, cancel := context.WithTimeout(ctx, sweepPatience)
+	defer cancel()
+	var c census
+	if c.take(ctx, s, change) != nil {
+		return []string{"The stored values that this ends earlier could not be counted. Try 'cloakroom schema preview' before you approve."}
+	}
+	about := ""
+	if c.Estimated {
+		about = "about "
+	}
+	for _, f := range c.Fields {
+		lines = append(lines, fmt.Sprintf("The field %s has %s%d values. %d expire earlier, %d of them 24 hours after the change.",
+			f.Name, about, f.Stored, f.Shortened, f.Hidden))
+	}
+	return lines
+}

@@ -1,0 +1,59 @@
+package subjects
+
+import (
+	"context"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/node/audit"
+)
+
+// wiping is a list of commands, with the fields whose values each of them wipes.
+type wiping struct {
+	commands []command.Command
+	fields   [][]*field
+}
+
+func (w *wiping) add(c command.Command, fields []*field) {
+	w.commands, w.fields = append(w.commands, c), append(w.fields, fields)
+}
+
+// Wiped returns how many expired subjects and values this node has had wiped since it started.
+func (s *Sweeper) Wiped() (subjects, values uint64) { return s.subjects.Load(), s.values.Load() }
+
+// wipe proposes the commands, and counts and records what the shard carried out. A broken
+// audit log does not stop it: values must not stay longer for that.
+func (s *Sweeper) wipe(ctx context.Context, shard cloakroom.ShardID, w *wiping) error {
+	results, _, err := s.cluster.Propose(ctx, shard, w.commands)
+	if err != nil {
+		return err
+	}
+	subjects, values := 0, make(map[*field]int)
+	for i := range results {
+		if results[i].Code != command.Done {
+			continue
+		}
+		if w.commands[i].Flags&command.HasExpected == 0 {
+			subjects++
+		}
+		for _, f := range w.fields[i] {
+			values[f]++
+		}
+	}
+	for f, n := range values {
+		s.note(audit.Entry{Action: "expire-values", Fields: []string{f.Name}}, n)
+		s.values.Add(uint64(n))
+	}
+	if subjects > 0 {
+		s.note(audit.Entry{Action: "expire-subjects"}, subjects)
+		s.subjects.Add(uint64(subjects))
+	}
+	return nil
+}
+
+func (s *Sweeper) note(entry audit.Entry, count int) {
+	entry.Asked, entry.Found, entry.Outcome = count, count, "ok"
+	if err := s.service.record(&entry); err != nil {
+		s.service.log.Warn("an expiry could not be recorded", "error", err)
+	}
+}

@@ -1,0 +1,103 @@
+package subjects
+
+import (
+	"context"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster"
+	"cloakroom/cluster/command"
+)
+
+// recallPatience is how long a batch waits for the headers of one shard. The other shards
+// need the rest of its time.
+const recallPatience = 6 * time.Second
+
+// recollection is the working memory of [write.recall].
+type recollection struct {
+	tokens  [cloakroom.MaxShards][]cloakroom.Token
+	parts   []cluster.Part
+	records command.Records
+}
+
+// replaces reports whether item i may meet stored values.
+func (w *write) replaces(i int) bool {
+	if w.person != nil {
+		return w.person.known && !w.person.now.lives
+	}
+	return w.items[i].HasID && !w.req.IfAbsent && w.pending(i)
+}
+
+// recall reads the headers of the values that a write replaces, which say when they were
+// collected. In a batch, a shard that does not answer fails only its own items.
+func (w *write) recall(ctx context.Context, s *Service) error {
+	w.unread = nil
+	if w.rules.view.Settings.Level == 0 {
+		return nil
+	}
+	r := s.reads.get()
+	defer s.reads.put(r)
+	m := &r.recalled
+	if err := m.ask(s, w); err != nil || len(m.parts) == 0 {
+		return err
+	}
+	if w.batch {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, recallPatience)
+		defer cancel()
+	}
+	s.cluster.ReadParts(ctx, w.req.Level, m.parts, &m.records)
+	var next [cloakroom.MaxShards]int // position in the records
+	at := 0
+	for _, p := range m.parts {
+		if next[p.Shard], at = at, at+len(p.Tokens); p.Err != nil {
+			if w.unread == nil {
+				w.unread = make(map[cloakroom.ShardID]error)
+			}
+			w.unread[p.Shard] = p.Err
+		}
+	}
+	for i := range w.drafts {
+		if d := &w.drafts[i]; w.replaces(i) {
+			for j := range d.values {
+				v := &d.values[j]
+				v.header, v.replaces = v.field.living(m.records.At(next[d.shard]), m.records.Time)
+				next[d.shard]++
+			}
+		}
+	}
+	return nil
+}
+
+// ask lays out the tokens of all values that may be replaced, shard by shard.
+func (m *recollection) ask(s *Service, w *write) error {
+	shards, total := m.tokens[:len(w.rules.view.Shards)], 0
+	for shard := range shards {
+		shards[shard] = shards[shard][:0]
+	}
+	for i := range w.drafts {
+		d := &w.drafts[i]
+		for j := range d.values {
+			if d.values[j].replaces = false; !w.replaces(i) {
+				continue
+			}
+			token, err := s.records.Token(d.values[j].field.Number, d.id)
+			if err != nil {
+				return err
+			}
+			shards[d.shard], total = append(shards[d.shard], token), total+1
+		}
+	}
+	m.records.Reset()
+	m.parts = m.parts[:0]
+	spans := m.records.Extend(total)
+	for shard, tokens := range shards {
+		if len(tokens) > 0 {
+			wait := indexOf(w.waits, cloakroom.ShardID(shard))
+			m.parts = append(m.parts, cluster.Part{Shard: cloakroom.ShardID(shard),
+				Index: wait.Index, Generation: wait.Generation, Tokens: tokens, Spans: spans[:len(tokens)]})
+			spans = spans[len(tokens):]
+		}
+	}
+	return nil
+}
