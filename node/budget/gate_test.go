@@ -200,3 +200,12 @@ func TestAChangedBudgetKeepsWhatWasUsed(t *testing.T) {
 		w.want(nil, 1, 90, 60)
 	})
 }
+
+// BenchmarkStrangers100 charges pages of people who are new in their term. It includes one
+// replica's work on the claims, but neither network nor disk.
+func BenchmarkStrangers100(b *testing.B) {
+	w := newWorld(b, 1, "1000000000/1h")
+	for first := 0; b.Loop(); first += 100 {
+		w.want(nil, 0, first, 100)
+	}
+}

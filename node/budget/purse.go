@@ -30,12 +30,12 @@ type purse struct {
 	quietUntil time.Duration
 
 	mu       sync.Mutex
-	budgets  []directory.Budget  // under which the term began
-	ends     time.Duration       // of the term, by uptime
-	paid     map[uint64]struct{} // people who may be shown until then
-	left     int                 // of the slice
-	spent    directory.Persons   // paid from the slice, and not yet confirmed by the directory
-	reserved int                 // the most that the directory may have reserved for this node
+	budgets  []directory.Budget // under which the term began
+	ends     time.Duration      // of the term, by uptime
+	paid     set                // people who may be shown until then
+	left     int                // of the slice
+	spent    directory.Persons  // paid from the slice, and not yet confirmed by the directory
+	reserved int                // the most that the directory may have reserved for this node
 	seq      uint64
 }
 
@@ -60,7 +60,7 @@ func (p *purse) pay(budgets []directory.Budget, people directory.Persons) bool {
 
 func (p *purse) appendUnpaid(dst, people directory.Persons) directory.Persons {
 	for _, person := range people {
-		if _, paid := p.paid[person]; !paid {
+		if !p.paid.has(person) {
 			dst = append(dst, person)
 		}
 	}
@@ -68,16 +68,16 @@ func (p *purse) appendUnpaid(dst, people directory.Persons) directory.Persons {
 }
 
 func (p *purse) remember(people directory.Persons) {
-	before := len(p.paid)
+	before := p.paid.size
 	for _, person := range people {
-		p.paid[person] = struct{}{}
+		p.paid.add(person)
 	}
-	p.allPaid.Add(int64(len(p.paid) - before))
+	p.allPaid.Add(int64(p.paid.size - before))
 }
 
 func (p *purse) forget() {
-	p.allPaid.Add(-int64(len(p.paid)))
-	p.paid = make(map[uint64]struct{})
+	p.allPaid.Add(-int64(p.paid.size))
+	p.paid = set{}
 }
 
 // ask returns the claim for people whom the purse does not cover. It begins a new term if

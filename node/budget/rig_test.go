@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"math/bits"
 	"math/rand/v2"
 	"sync"
 	"testing"
@@ -18,7 +19,7 @@ import (
 // world is three gates and the directory's real state machine, inside a synctest bubble.
 // A lock stands in for Raft.
 type world struct {
-	t       *testing.T
+	t       testing.TB
 	budgets []directory.Budget
 
 	mu       sync.Mutex
@@ -40,7 +41,7 @@ type life struct {
 	kill   context.CancelFunc
 }
 
-func newWorld(t *testing.T, seed uint64, budgets ...string) *world {
+func newWorld(t testing.TB, seed uint64, budgets ...string) *world {
 	w := &world{t: t, random: rand.New(rand.NewPCG(seed, 0))}
 	w.walk = directorytest.New(1, 1, w.random.IntN)
 	w.walk.Apply(&directory.Command{RaiseLevel: &directory.RaiseLevel{Level: 1, Lives: w.walk.View().LivesSeated()}})
@@ -103,7 +104,7 @@ func (w *world) pass(d time.Duration) { _ = wait.For(w.t.Context(), d) }
 func (w *world) read(node, first, count int) error {
 	people := make(directory.Persons, count)
 	for i := range people {
-		people[i] = uint64(first + i)
+		people[i] = bits.RotateLeft64(uint64(first+i)*0x9e3779b97f4a7c15, 32) // spread like hashes
 	}
 	var gate *Gate
 	w.locked(func() { gate = w.nodes[node%len(w.nodes)].gate })
