@@ -135,7 +135,7 @@ func (n *fleetNode) start(ctx context.Context, until string, more ...string) (er
 func (f *fleet) admitCaller(ctx context.Context) error {
 	token := f.path("caller.token")
 	if _, err := f.order(ctx, "principals", "create", "bench", "--addr", f.nodes[0].operator(), "--token-file", f.path("init/access.token"), "--out", token,
-		"--all-fields", "--action", "deposit", "--action", "update", "--action", "resolve", "--action", "read", "--action", "schema-read"); err != nil {
+		"--budget", "none", "--all-fields", "--action", "deposit", "--action", "update", "--action", "resolve", "--action", "read", "--action", "schema-read"); err != nil {
 		return err
 	}
 	text, err := os.ReadFile(token)

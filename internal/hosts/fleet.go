@@ -340,6 +340,10 @@ func (f *Fleet) Join(at *Node, names ...string) {
 // Principal makes a principal that every node knows, and returns its token.
 func (f *Fleet) Principal(at *Node, name string, flags ...string) string {
 	f.t.Helper()
+	// Workers read everybody. The first release has no budgets, and refuses the flag.
+	if !slices.Contains(flags, "--budget") && strings.Contains(f.Do("principals", "--help"), "budget") {
+		flags = append([]string{"--budget", "none"}, flags...)
+	}
 	token := strings.TrimSpace(at.Do("access", append([]string{"principals", "create", name}, flags...)...))
 	f.write(name, token)
 	f.awaitKnown(token)

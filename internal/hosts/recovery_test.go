@@ -108,6 +108,7 @@ func TestThePageOnRecovery(t *testing.T) {
 			t.Fatalf("want %q in:\n%s", want, printed)
 		}
 	}
+	limited := &recoveryPage{Fleet: f, token: f.Principal(n1, "limited", append([]string{"--budget", "9/24h"}, workerGrant...)...)}
 	p.wants("PUT", kept, "200 201")
 	p.wants("PUT", erased, "200 201")
 	p.awaitCopy(2)
@@ -131,6 +132,9 @@ func TestThePageOnRecovery(t *testing.T) {
 	p.wants("GET", late, "200")
 	t.Logf("from the loss to the first answer: %v", time.Since(begun))
 	says(p.enter("cloakroom status"), "n2, n3: wipe each")
+	limited.wants("GET", late, "429")
+	f.Node("n1").Do("access", "principals", "budget", "limited", "--unblock")
+	limited.wants("GET", late, "200")
 
 	p.lose("shards", "n1")
 	p.enter("cloakroom node run --config n1.yaml")
