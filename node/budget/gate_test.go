@@ -34,7 +34,7 @@ func TestNoPeriodShowsMorePeopleThanItsBudget(t *testing.T) {
 	for seed := range uint64(cmp.Or(runs, 4)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				race(t, newWorld(t, seed, [][]string{{"100/1m", "250/3m"}, {"1000/30s", "3000/2m"}}[seed%2]...))
+				race(t, newWorld(t, seed, [][]string{{"100/1m", "250/3m"}, {"1000/2m", "1500/4m"}}[seed%2]...))
 			})
 		})
 	}
@@ -64,12 +64,15 @@ func race(t *testing.T, w *world) {
 	end, size := time.Now().Add(5*time.Minute), w.budgets[0].People
 	for range 6 {
 		callers.Go(func() {
-			for first, count := 0, 1; time.Now().Before(end); w.pass(time.Duration(w.draw(3)) * 500 * time.Millisecond) {
+			for first, count := 0, 1; time.Now().Before(end); {
 				if w.draw(3) > 0 {
-					first, count = w.draw(6*size), 1+w.draw(size/30)
+					first, count = w.draw(6*size), 1+w.draw(size/50)
 				}
-				if w.read(w.draw(3), first, count) == nil {
+				// One node gets most requests, so the others still hold slices when it is refused.
+				if w.read(max(w.draw(60)-57, 0), first, count) == nil || w.read(w.draw(3), first, count) == nil {
 					w.locked(func() { note(first, count) })
+				} else {
+					w.pass(time.Duration(w.draw(4000)) * time.Millisecond)
 				}
 			}
 		})

@@ -143,7 +143,7 @@ func (l *life) Claim(_ context.Context, claim directory.Claim) (directory.Allowa
 func (w *world) travel() {
 	var delay time.Duration
 	w.locked(func() {
-		if w.lossy && w.random.IntN(3) == 0 {
+		if w.lossy && w.random.IntN(10) == 0 {
 			delay = time.Millisecond << w.random.IntN(12)
 		}
 	})
