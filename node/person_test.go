@@ -2,10 +2,13 @@ package node_test
 
 import (
 	"fmt"
+	"io/fs"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 	"time"
 
 	"cloakroom/client"
@@ -156,11 +159,35 @@ func TestABlockedSourceStaysAway(t *testing.T) {
 	h.insist("PUT", bySource, source("s1", "", "Ada")).want(t, 409, "blocked")
 }
 
+// copyRunning copies the folder as it was at one moment: it reads until two looks agree.
+func (l *lone) copyRunning() string {
+	var files fstest.MapFS
+	await(l.t, "the folder stands still", func() bool {
+		var looks [2]fstest.MapFS
+		for i := range looks {
+			looks[i] = fstest.MapFS{}
+			if fs.WalkDir(os.DirFS(l.folder), ".", func(path string, e fs.DirEntry, err error) error {
+				if err == nil && e.Type().IsRegular() {
+					looks[i][path] = new(fstest.MapFile)
+					looks[i][path].Data, err = fs.ReadFile(os.DirFS(l.folder), path)
+				}
+				return err
+			}) != nil {
+				return false
+			}
+		}
+		files = looks[0]
+		return reflect.DeepEqual(looks[0], looks[1])
+	})
+	backup := l.t.TempDir()
+	l.must(os.CopyFS(backup, files))
+	return backup
+}
+
 func TestFlagsOutliveALostShardAndAnOlderBackup(t *testing.T) {
 	l := newLone(t, "continuous")
 	old, erased := l.deposit(ada), l.post("", 201, source("s1", "", "Ada"))
-	backup := t.TempDir()
-	l.restart(func() error { return os.CopyFS(backup, os.DirFS(l.folder)) })
+	backup := l.copyRunning() // after a restart, a flag would wait for the lease of the old view
 	lost := l.deposit(ada)
 	for _, d := range []deposited{old, lost} {
 		l.flag(d, `{"hold":true,"objections":{"display":true}}`)
@@ -199,7 +226,8 @@ func TestAReportShowsNoMoreThanItsGrantReads(t *testing.T) {
 	h.flag(d, `{"restrictions":{"*":true}}`)
 	r := h.reportOn(alias)
 	if about := r.About["display_name"]; r.ID != alias.ID || r.Fields["display_name"].Text() != "Ada Lovelace" ||
-		fmt.Sprint(about.Purposes) != "[display support]" || about.Expires.IsZero() || len(r.Flags.Restrictions) != 1 || !seenBy(r, "clinic") {
+		fmt.Sprint(about.Purposes) != "[display support]" || about.Expires.IsZero() || about.Since.IsZero() ||
+		len(r.Flags.Restrictions) != 1 || !seenBy(r, "clinic") {
 		t.Errorf("got %+v", r)
 	}
 	if r = h.reportOn(alias, masked...); r.Fields["display_name"].Text() == "Ada Lovelace" || len(r.Withheld) != 5 ||

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	_ "embed"
 	"encoding/json"
 	"fmt"
@@ -77,13 +76,38 @@ func writeReportPage(w io.Writer, report *client.Report) error {
 	return page.Execute(w, report)
 }
 
-// readableValue returns a text as it is, and JSON with indentation.
+// readableValue returns a text as it is, and JSON as an outline without quotes and escapes.
 func readableValue(v client.Value) string {
-	var indented bytes.Buffer
-	if v.IsText() || json.Indent(&indented, []byte(v.Text()), "", "  ") != nil {
+	values := json.NewDecoder(strings.NewReader(v.Text()))
+	values.UseNumber()
+	var out strings.Builder
+	if v.IsText() || outline(&out, values, "\n") != nil {
 		return v.Text()
 	}
-	return indented.String()
+	return strings.TrimPrefix(out.String(), "\n")
+}
+
+// outline writes the next JSON value. Each member or element gets a line that starts with margin.
+func outline(out *strings.Builder, values *json.Decoder, margin string) error {
+	first, err := values.Token()
+	if _, nested := first.(json.Delim); !nested {
+		if first != nil {
+			fmt.Fprint(out, first)
+		}
+		return err
+	}
+	for values.More() {
+		if first == json.Delim('[') {
+			out.WriteString(margin + "- ")
+		} else if name, err := values.Token(); err == nil { // an error comes again below
+			fmt.Fprintf(out, "%s%s: ", margin, name)
+		}
+		if err := outline(out, values, margin+"  "); err != nil {
+			return err
+		}
+	}
+	_, err = values.Token()
+	return err
 }
 
 func dayOf(t time.Time) string {

@@ -99,8 +99,8 @@ func (s *Sweeper) sweepSome(ctx context.Context, shard cloakroom.ShardID, after 
 	var w wiping
 	for i, token := range tokens {
 		subject, there := k.subject(i)
-		if !there || subject.Expiry == 0 || subject.Expiry > before {
-			continue // erased or written since
+		if !there || subject.Held || subject.Expiry == 0 || subject.Expiry > before {
+			continue // held, or erased or written since
 		}
 		c, err := s.expire(k.rules, token, subject)
 		if err != nil {
