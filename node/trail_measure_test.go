@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -34,9 +35,9 @@ func TestMeasureAMonthOfLogs(t *testing.T) {
 		}
 	}
 	for range 3 {
-		start := time.Now()
+		start, used := time.Now(), processorTime(t)
 		got := nodes[0].node.Trail().Readers(t.Context(), ids[0], time.Time{}, time.Time{})
-		t.Logf("the query took %v", time.Since(start))
+		t.Logf("the query took %v, and %v of processor time for all nodes", time.Since(start), processorTime(t)-used)
 		if !got.Complete || len(got.Logs) != 6 || len(got.Reads) != 30 || len(got.Reads[29].Hours) != 24 {
 			t.Fatalf("%d days, gaps %v", len(got.Reads), got.Gaps)
 		}
@@ -87,4 +88,12 @@ func writeMonth(t *testing.T, n *node.Node, path string, ids []cloakroom.Pseudon
 		t.Fatal(err)
 	}
 	return int(info.Size())
+}
+
+func processorTime(t *testing.T) time.Duration {
+	var usage syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
+		t.Fatal(err)
+	}
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }

@@ -11,6 +11,7 @@ const (
 type named struct {
 	slots []uint64
 	used  int
+	sum   uint64 // keeps the compiler from dropping the loads of prefetch
 }
 
 // slot returns where a mark is, or would go.
@@ -21,6 +22,18 @@ func (n *named) slot(mark uint64) *uint64 {
 		at = (at + 1) & mask
 	}
 	return &n.slots[at]
+}
+
+// prefetch loads the slots of marks in a loop without branches, so that the cache misses overlap.
+func (n *named) prefetch(marks []uint64) {
+	if n.used == 0 {
+		return
+	}
+	sum, mask := uint64(0), uint64(len(n.slots)-1)
+	for _, mark := range marks {
+		sum += n.slots[mark&mask] + n.slots[(mark+4)&mask] // a probe may reach the next cache line
+	}
+	n.sum = sum
 }
 
 func (n *named) has(mark uint64) bool { return n.used > 0 && *n.slot(mark) != 0 }

@@ -106,11 +106,16 @@ func (r *Reads) sift(f *firsts, e *Entry, people []cloakroom.Pseudonym) (counted
 	}
 	salt := kind ^ maphash.Comparable(r.seed, r.period) // a slow write adds its marks in a later period
 	for i := range people {
-		if mark := salt ^ maphash.Bytes(r.seed, people[i][:]); !r.named.has(mark) {
-			f.marks, f.tokens = append(f.marks, mark), append(f.tokens, Token{})
-			r.key.cipher.Encrypt(f.tokens[len(f.tokens)-1][:], people[i][:])
+		f.marks = append(f.marks, salt^maphash.Bytes(r.seed, people[i][:]))
+	}
+	r.named.prefetch(f.marks)
+	for i, mark := range f.marks {
+		if n := len(f.tokens); !r.named.has(mark) {
+			f.marks[n], f.tokens = mark, append(f.tokens, Token{})
+			r.key.cipher.Encrypt(f.tokens[n][:], people[i][:])
 		}
 	}
+	f.marks = f.marks[:len(f.tokens)]
 	return len(f.marks) == 0 && works && r.log.cfg.CountRepeats && r.count(kind, e, f.at, 1), nil
 }
 
