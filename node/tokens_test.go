@@ -105,3 +105,14 @@ func TestOnlyOneExchangeOfACodeWins(t *testing.T) {
 		}
 	}
 }
+
+// BenchmarkAuthenticate is the check that a request with a body passes twice.
+func BenchmarkAuthenticate(b *testing.B) {
+	front, token := openBench(b).Front(), []byte(allToken)
+	b.ReportAllocs()
+	for b.Loop() {
+		if _, err := front.Authenticate(token); err != nil {
+			b.Fatal(err)
+		}
+	}
+}

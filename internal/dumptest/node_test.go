@@ -83,7 +83,7 @@ type devNode struct {
 // url is that of one node after the other.
 func (n *devNode) url() string { return n.urls[n.turn.Add(1)%uint64(len(n.urls))] }
 
-// devToken is on the command line of the node, so dumps are searched for strangeToken,
+// devToken is on the command line of the node, so the measurement counts strangeToken,
 // which the load sends too.
 const devToken, strangeToken = "dump-test-token", "Vq7xKd2mZp9RwLc4HtB8nYs3JfG6uEa5"
 
@@ -243,7 +243,6 @@ func searched(crowd *people.People, keys []Key) *Patterns {
 		p.Add(names, crowd.Infix(i))
 	}
 	AddForms(p, "names", crowd.Marker())
-	p.Add(p.Class("token", Window), []byte(strangeToken))
 	AddKeys(p, keys)
 	return p
 }
@@ -277,10 +276,6 @@ const oneBody = 100
 // would be there in the dump after the load, too, which is taken next.
 func (v *verdict) add(found *Found, c Count, when string, secure bool) {
 	finding := when + ": " + c.String()
-	if c.Class == "token" && when == underAll {
-		v.flight = append(v.flight, finding)
-		return
-	}
 	if !strings.HasPrefix(c.Class, "names") || when == afterLoad {
 		v.memory = append(v.memory, finding)
 		return

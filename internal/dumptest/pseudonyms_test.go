@@ -22,6 +22,7 @@ func TestMeasureWhatIsLeft(t *testing.T) {
 		t.Fatal(err)
 	}
 	patterns := searched(crowd, nil)
+	patterns.Add(patterns.Class("token", Window), []byte(strangeToken))
 	raw, text := patterns.Class("pseudonyms, binary", 16), patterns.Class("pseudonyms, text", 36)
 	for i := range uint64(stored) {
 		id := crowd.ID(i)
