@@ -4,9 +4,13 @@ package hosts
 
 import (
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
 )
 
 // A cluster of the first release is updated node by node under load, its level is
@@ -19,6 +23,7 @@ func TestUpgradeFromTheFirstRelease(t *testing.T) {
 	today := program(t, "")
 	f := newFleet(t, nil)
 	f.Program, f.Mode = Released(t), "none"
+	withoutSecretPages(t)
 	n1 := f.Found("n1")
 	f.Join(n1, "n2", "n3")
 	f.AwaitSettled(3, time.Minute)
@@ -74,4 +79,25 @@ func TestUpgradeFromTheFirstRelease(t *testing.T) {
 	f.Program = today
 	n3.Run("")
 	f.AwaitSettled(3, time.Minute)
+}
+
+// withoutSecretPages gives the processes that this test starts a kernel without
+// memfd_secret. Newer kernels count such pages for all processes of a user together, and
+// the first release dies of SIGBUS if other tests hold them.
+func withoutSecretPages(t *testing.T) {
+	t.Helper()
+	runtime.LockOSThread() // for good: the filter belongs to the thread, which ends with the test
+	filter := []unix.SockFilter{
+		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}, // the number of the call
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.SYS_MEMFD_SECRET, Jf: 1},
+		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ERRNO | uint32(unix.ENOSYS)},
+		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW},
+	}
+	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
+		t.Fatal(err)
+	}
+	program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
+	if _, _, errno := unix.Syscall(unix.SYS_PRCTL, unix.PR_SET_SECCOMP, unix.SECCOMP_MODE_FILTER, uintptr(unsafe.Pointer(&program))); errno != 0 {
+		t.Log("no filter for system calls:", errno)
+	}
 }
