@@ -177,6 +177,8 @@ func operatorCalls(share string) []operatorCall {
 		{"access", "POST", "/v1/sys/principals/renderer/rotate", `{"token_hash":"` + none + `","overlap":"1h","wrap":"1h"}`, 200},
 		{"access", "GET", "/v1/sys/principals", "", 200},
 		{"access", "POST", "/v1/sys/principals/renderer/end-old-tokens", "", 200},
+		{"access", "POST", "/v1/sys/principals/renderer/budgets", `{"budgets":["100/1m"]}`, 200},
+		{"access", "POST", "/v1/sys/principals/renderer/budgets", `{}`, 400},
 		{"access", "POST", "/v1/sys/principals/renderer/suspend", "", 200},
 		{"access", "POST", "/v1/sys/principals/renderer/resume", "", 200},
 		{"access", "POST", "/v1/sys/principals/renderer/revoke", "", 200},
