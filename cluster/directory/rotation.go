@@ -91,6 +91,8 @@ func rotateToken(next *View, cmd *RotateToken) Result {
 	var ends int64
 	if cmd.OverlapSec > 0 {
 		ends = cmd.At + cmd.OverlapSec
+	} else { // the old token may be a thief's, whose approvals would count again after a resume
+		next.dropApprovals(func(a *Approval) bool { return a.By == p.Name || a.ApprovedBy == p.Name })
 	}
 	replaced := OldToken{p.Credential, ends}
 	if p.Wrapped() {

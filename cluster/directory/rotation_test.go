@@ -95,3 +95,31 @@ func TestOnePersonCannotTakeOverWhatTwoApproved(t *testing.T) {
 	l.want(Done, &Command{ApprovePrincipal: &ApprovePrincipal{Name: q.Name, Hash: l.Load().RequestHash(q), By: "access-2", At: asked}})
 	l.want(Denied, &Command{RotateToken: &RotateToken{Name: q.Name, Credential: Digest{31: 2}, By: q.By, At: asked}})
 }
+
+// The officer who knows the code could ask for a looser schema with it, and approve that.
+func TestASchemaWriterGetsNoCode(t *testing.T) {
+	q := &Request{Name: "deploy", Grant: Grant{Actions: []Action{SchemaWrite}, Form: FormPlain}, Token: Digest{31: 1},
+		Credential: Digest{31: 1}, WrapSec: 60, By: "access-1", At: asked, Expires: asked + 60}
+	l := raised(t)
+	l.want(Invalid, &Command{RequestPrincipal: q})
+	q.WrapSec = 0
+	l.want(Done, &Command{RequestPrincipal: q})
+}
+
+func TestApprovalsEndWithAStolenToken(t *testing.T) {
+	l := raised(t)
+	r := &RotateToken{Name: "access-2", Credential: Digest{31: 1}, By: "access-1", At: asked}
+	given, wanted, other := action("thing", "operate", Digest{1}), action("thing", r.Name, Digest{2}), action("thing", "operate", Digest{3})
+	rotation := action(KindToken, r.By, r.Content())
+	for _, a := range []*Approval{given, wanted, other, rotation} {
+		l.want(Done, &Command{AskApproval: a})
+	}
+	l.want(Done, l.decision(given, r.Name, false))
+	l.want(Done, &Command{SuspendPrincipal: &SuspendPrincipal{Name: r.Name, By: r.By, Suspended: true}})
+	l.want(Done, l.decision(rotation, "custody", false))
+	l.want(Done, &Command{RotateToken: r})
+	l.want(Done, &Command{SuspendPrincipal: &SuspendPrincipal{Name: r.Name, By: r.By}})
+	if v := l.Load(); len(v.Approvals) != 1 || v.ApprovalLike(other) == nil {
+		t.Errorf("got %d approvals, want only the one without the stolen token", len(v.Approvals))
+	}
+}

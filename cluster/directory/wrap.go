@@ -50,6 +50,8 @@ func wrapFault(seconds int64, g *Grant) string {
 	case seconds > 0 && slices.ContainsFunc([]Action{Operate, Access, Custody, Audit}, g.has):
 		// The asker knows the code, and could act as two people.
 		return "codes are for services: the holder of a duty generates a token with 'cloakroom principals token'"
+	case seconds > 0 && g.has(SchemaWrite):
+		return "a grant with schema-write cannot have a code, because its asker could approve their own schema: use 'cloakroom principals token'"
 	}
 	return ""
 }
