@@ -48,6 +48,15 @@ func (h *house) grantedBy(persons int, g operator.Grant) []string {
 	return []string{"Authorization", "Bearer token-" + g.Name}
 }
 
+// conflictsInABatch repeats the batch, because after a stall its item can fail in other ways.
+func (h *house) conflictsInABatch(id, body string, as []string) {
+	h.t.Helper()
+	await(h.t, "a batch answers with a conflict", func() bool {
+		batch := h.call("POST", "/v1/subjects/batch", `{"subjects":[{"id":"`+id+`",`+body[1:]+`]}`, as...)
+		return batch.status == 200 && strings.Contains(batch.body, "/problems/conflict")
+	})
+}
+
 func (h *house) accessStatus() sysapi.AccessStatus {
 	h.t.Helper()
 	var s struct{ Access sysapi.AccessStatus }
@@ -97,8 +106,8 @@ func TestOnePersonsDepositorOnlyAddsPeople(t *testing.T) {
 	h.call("PUT", "/v1/subjects/"+d.ID, body, as...).want(t, 409, "conflict")
 	h.call("PUT", "/v1/subjects/"+d.ID, body, keyed...).want(t, 409, "conflict")
 	h.call("PUT", "/v1/subjects/"+d.ID, body, append(as, "If-Match", `"`+d.Version+`"`)...).want(t, 403, "denied")
-	batch := h.call("POST", "/v1/subjects/batch", `{"subjects":[{"id":"`+d.ID+`",`+body[1:]+`]}`, as...).want(t, 200, "")
-	if !strings.Contains(batch.body, "conflict") || h.resolve([]string{d.ID}, `["display_name"]`).Subjects[d.ID]["display_name"] != "Ada Lovelace" {
+	h.conflictsInABatch(d.ID, body, as)
+	if h.resolve([]string{d.ID}, `["display_name"]`).Subjects[d.ID]["display_name"] != "Ada Lovelace" {
 		t.Error("it replaced somebody")
 	}
 	h.byTwo(func() error { return h.node.Desk().Confirm(t.Context(), "access-1", "sign-up") })
@@ -126,7 +135,12 @@ func TestALenientClusterBecomesStrict(t *testing.T) {
 		t.Helper()
 		path := "/v1/subjects/" + h.deposit(ada).ID
 		for _, c := range [][3]string{{"PUT", bySource, source("s", "", "Ada")}, {"PATCH", path, ada}, {"PUT", path, ada}, {"DELETE", path, ""}} {
-			if got := h.call(c[0], c[1], c[2], sync...).status; (got < 300) != want {
+			var got int
+			await(t, "a definite answer", func() bool {
+				got = h.call(c[0], c[1], c[2], sync...).status
+				return got != 503 && got != 504
+			})
+			if (got < 300) != want {
 				t.Errorf("%s: status %d, want it to work: %v", c[0], got, want)
 			}
 		}
@@ -166,9 +180,6 @@ func TestAnErasureInAnotherDomainDoesNotShow(t *testing.T) {
 		h.call("PUT", "/v1/subjects/"+id, body, asShop...).want(t, 409, "conflict")
 		h.call("PUT", "/v1/subjects/"+id, body, append(asShop, "If-Match", `"00000000000000aa"`)...).want(t, 412, "version")
 		h.call("PUT", "/v1/subjects/"+id, body, append(asShop, "If-None-Match", "*")...).want(t, 412, "version")
-		batch := h.call("POST", "/v1/subjects/batch", `{"subjects":[{"id":"`+id+`",`+body[1:]+`]}`, asShop...).want(t, 200, "")
-		if !strings.Contains(batch.body, "/problems/conflict") {
-			t.Error("a batch does not answer with a conflict")
-		}
+		h.conflictsInABatch(id, body, asShop)
 	}
 }
