@@ -103,18 +103,26 @@ func (r *guideReader) blocks(t *testing.T, page string) map[string]string {
 	return blocks
 }
 
-// enter runs a command with its indented lines. The other lines are its output,
-// where … stands for any text. On a stalled machine a page rightly shows labels,
-// so the command is repeated until the output matches.
+// splitEntry returns a command with its indented lines, and a pattern for the other
+// lines. They are its output, where … stands for any text.
+func splitEntry(entry string) (command, output string) {
+	command = regexp.MustCompile(`^.*(\n .*)*`).FindString(entry)
+	return command, strings.ReplaceAll(regexp.QuoteMeta(strings.TrimSpace(entry[len(command):])), "…", ".*")
+}
+
 func (r *guideReader) enter(t *testing.T, entry string) {
-	command := regexp.MustCompile(`^.*(\n .*)*`).FindString(entry)
-	output := strings.TrimSpace(entry[len(command):])
-	want := regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(output), "…", ".*") + "$")
+	command, output := splitEntry(entry)
+	r.await(t, command, regexp.MustCompile("^"+output+"$"))
+}
+
+// await repeats a command until its output matches, because on a stalled machine a page
+// rightly shows labels.
+func (r *guideReader) await(t *testing.T, command string, want *regexp.Regexp) {
 	script := ". ./state\n{ " + command + "\n} || exit\n{ declare -p TOKEN NODES ADA GRACE; declare -f; set +o; } > state 2> /dev/null"
 	Await(t, patience, func() error {
 		stdout, stderr, code := run(t.Context(), r.command("bash", "-c", script))
 		if code != 0 || !want.MatchString(strings.TrimSpace(stdout)) {
-			return fmt.Errorf("$ %s\ngot exit code %d and\n%s%s", entry, code, stdout, stderr)
+			return fmt.Errorf("$ %s\ngot exit code %d and\n%s%s", command, code, stdout, stderr)
 		}
 		return nil
 	})

@@ -1,0 +1,30 @@
+//go:build linux
+
+package hosts
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// The page is entered as written. Where it shows no output, only the exit code counts.
+func TestThePageOnPrivacy(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t, nil)
+	n1 := f.Found("n1")
+	r := &guideReader{folder: f.Dir, local: strings.NewReplacer(), env: []string{
+		"PATH=" + filepath.Dir(f.Program) + ":" + os.Getenv("PATH"), "HOME=" + f.Dir,
+		"CLOAKROOM_ADDR=" + n1.URL(), "CLOAKROOM_OPERATOR_ADDR=" + n1.Place.Address(Operator), "CLOAKROOM_FINGERPRINT=" + f.Fingerprint,
+	}}
+	r.save(t, "state", "")
+	for _, entry := range strings.Split("\n"+r.blocks(t, "privacy.md")["console"], "\n$ ")[1:] {
+		command, output := splitEntry(entry)
+		if output == "" {
+			output = ".*"
+		}
+		r.await(t, command, regexp.MustCompile("(?s)^"+output+"$"))
+	}
+}
