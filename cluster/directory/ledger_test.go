@@ -296,3 +296,12 @@ func BenchmarkApplyErasures(b *testing.B) {
 		})
 	}
 }
+
+func TestOnlyASnapshotOfLevelZeroCanBeTooLarge(t *testing.T) {
+	for format, want := range map[byte]error{SnapshotFormat: cloakroom.ErrTooLarge, snapshotMarked: cloakroom.ErrMalformed} {
+		cutShort := binary.BigEndian.AppendUint32([]byte{format}, MaxSnapshotBytes+1)
+		if err := New().Restore(bytes.NewReader(cutShort)); !errors.Is(err, want) {
+			t.Errorf("format %d: got %v, want %v", format, err, want)
+		}
+	}
+}

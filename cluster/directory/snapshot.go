@@ -35,7 +35,8 @@ func rowWidth(format byte) int {
 	return rowBytes
 }
 
-// MaxSnapshotBytes bounds the JSON object, and at level 0 the whole snapshot.
+// MaxSnapshotBytes bounds a snapshot at level 0. At level 1, flags and budgets can need
+// more, and a snapshot that was written must be readable.
 const MaxSnapshotBytes = 64 << 20
 
 // Image is the directory at one index, ready to be written.
@@ -124,7 +125,7 @@ func readHead(r io.Reader) (*Image, error) {
 	switch {
 	case head[0] != SnapshotFormat && head[0] != snapshotMarked:
 		return nil, fmt.Errorf("unknown format %d", head[0])
-	case size > MaxSnapshotBytes:
+	case size > MaxSnapshotBytes && head[0] == SnapshotFormat:
 		return nil, cloakroom.ErrTooLarge
 	}
 	// Read as it comes: a length that lies costs no memory.
