@@ -5,8 +5,10 @@ import (
 	"io/fs"
 	"os"
 	"reflect"
+	"runtime/debug"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/fstest"
 	"time"
@@ -82,6 +84,36 @@ func TestARestrictionHoldsOnEveryNodeAndForEveryPseudonym(t *testing.T) {
 	everywhere(false, "support")
 	h.flag(first, `{"restrictions":{"*":false}}`)
 	everywhere(true, "")
+}
+
+// A resolve looks a second time for the ids that it found nothing of, restricted ones too.
+func TestARestrictionHoldsWhenTheViewGoesStaleDuringARead(t *testing.T) {
+	t.Parallel()
+	var armed, lapsed atomic.Bool
+	start := time.Now().Add(-time.Hour)
+	h := openMany(t, 1, func(cfg *node.Config) {
+		cfg.Shards, cfg.Uptime = 1, func() time.Duration {
+			if armed.Load() {
+				if stack := string(debug.Stack()); strings.Contains(stack, ".lookForBare(") && strings.Contains(stack, ".Stale(") {
+					lapsed.Store(true)
+					return time.Since(start) + time.Hour
+				}
+			}
+			return time.Since(start)
+		}
+	})[0]
+	restricted, other := h.deposit(ada), h.deposit(ada)
+	h.flag(restricted, `{"restrictions":{"*":true}}`)
+	armed.Store(true)
+	defer armed.Store(false)
+	await(t, "the lease ends during the second look", func() bool {
+		var p page
+		a := h.call("POST", "/v1/resolve", `{"fields":["email"],"ids":["`+restricted.ID+`","`+other.ID+`"]}`, "Cloakroom-Consistency", "linearizable")
+		if a.decode(t, &p); p.Subjects[restricted.ID] != nil {
+			t.Fatal("the restricted person was served")
+		}
+		return lapsed.Load() && len(p.Subjects) == 1
+	})
 }
 
 func TestALegalHoldKeepsEveryValue(t *testing.T) {

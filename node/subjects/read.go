@@ -221,6 +221,22 @@ func (s *Service) fetch(ctx context.Context, r *read, req *api.Request) error {
 	return r.dropRestricted(&s.cluster.Directory().Flags, s.records, req.Purpose)
 }
 
+// fetchFurther fetches b, a further read for some ids of r. If that fails, these ids are
+// unreachable: their records may be there, but no restriction was applied to them.
+func (r *read) fetchFurther(ctx context.Context, s *Service, b *read, req *api.Request) error {
+	b.sharing(r)
+	if err := s.place(b); err != nil {
+		return err
+	}
+	if err := s.fetch(ctx, b, req); err == nil || len(b.ids) == len(r.ids) {
+		return err
+	}
+	for j := range b.states {
+		b.states[j] = unreachable
+	}
+	return nil
+}
+
 // judge finds out which ids have something the caller may be told. What may
 // not be told is dropped here, so that what is left can be opened.
 func (r *read) judge() {
@@ -273,12 +289,8 @@ func (s *Service) lookForBare(ctx context.Context, r *read, req *api.Request) er
 	if len(b.ids) == 0 {
 		return nil
 	}
-	b.sharing(r)
-	if err := s.place(b); err != nil {
+	if err := r.fetchFurther(ctx, s, b, req); err != nil {
 		return err
-	}
-	if err := s.fetch(ctx, b, req); err != nil && len(b.ids) == len(r.ids) {
-		return err // none could be answered; otherwise these alone are unreachable
 	}
 	r.alias.begin()
 	for j, i := range b.asked {
@@ -317,12 +329,8 @@ func (s *Service) readBehind(ctx context.Context, r *read, req *api.Request) err
 	if err != nil {
 		return err
 	}
-	b.sharing(r)
-	if err := s.place(b); err != nil {
+	if err := r.fetchFurther(ctx, s, b, req); err != nil {
 		return err
-	}
-	if err := s.fetch(ctx, b, req); err != nil && len(b.ids) == len(r.ids) {
-		return err // none could be answered; otherwise these alone are unreachable
 	}
 	for j, i := range r.alias.at {
 		if r.states[i] = b.stateBehind(j); r.states[i] == aliased || r.states[i] == bare {
