@@ -238,3 +238,13 @@ func (n *Node) ScrubAll(ctx context.Context, shard cloakroom.ShardID) error {
 	}
 	return n.sweeper.Scrub(ctx, shard, 1, tokens)
 }
+
+// HoldInDirectory is a legal hold whose node dies before the shard has it.
+func (n *Node) HoldInDirectory(ctx context.Context, id cloakroom.Pseudonym) error {
+	token, err := n.records.Token(cloakroom.SubjectField, id)
+	if err != nil {
+		return err
+	}
+	hold := directory.Flag{Slot: n.records.Slot(id), Token: directory.ID(token), Kind: directory.LegalHold}
+	return n.cluster.Order(ctx, &directory.Command{SetFlags: &directory.SetFlags{Place: []directory.Flag{hold}}})
+}

@@ -43,7 +43,7 @@ func (a *ageing) pass(hours time.Duration) {
 func (a *ageing) wipe() {
 	for _, d := range []time.Duration{2 * time.Minute, time.Hour, 0} {
 		a.up.advance(d)
-		sweep(a.t, a.house)
+		insisted(a.t, func() error { return a.node.SweepOnce(a.t.Context()) })
 	}
 }
 
@@ -59,6 +59,16 @@ func (a *ageing) holds(d deposited, want string) {
 	if strings.Join(got, " ") != want {
 		a.t.Errorf("the subject has %v, want %q", got, want)
 	}
+}
+
+// renew logs in until the name has more than five hours left. A login gives up its renewal
+// if the machine stalls.
+func (a *ageing) renew(login string) (d deposited) {
+	await(a.t, "a login renews the name", func() bool {
+		d = a.post("", 200, login)
+		return a.reportOn(d).About["display_name"].Expires.After(a.wall.now().Add(5 * time.Hour))
+	})
+	return d
 }
 
 const nameAndEmail = `"fields":{"display_name":"Ada","email":"ada@example.org"}`
@@ -85,7 +95,7 @@ func TestRetentionIsRenewedOnlyForLastWrite(t *testing.T) {
 	a.call("PATCH", "/v1/subjects/"+anew.ID, `{"fields":{"email":null}}`).want(t, 200, "")
 	a.call("PATCH", "/v1/subjects/"+anew.ID, body).want(t, 200, "")
 	a.call("PUT", bySource, loginOf("synced", nameAndEmail)).want(t, 200, "")
-	if got := a.post("", 200, loginOf("user", strings.Replace(nameAndEmail, "Ada", "Grace", 1))); got != user {
+	if got := a.renew(loginOf("user", strings.Replace(nameAndEmail, "Ada", "Grace", 1))); got != user {
 		t.Error("the login changed the pseudonym or the version")
 	}
 	all := []deposited{put, alias, batch, patched, synced, user}
@@ -233,7 +243,7 @@ func TestRetentionUnderAHold(t *testing.T) {
 	d := a.post("", 201, loginOf("held", nameAndEmail))
 	a.call("PATCH", "/v1/subjects/"+d.ID+"/flags", `{"hold":true}`).want(t, 200, "")
 	a.pass(6)
-	a.post("", 200, loginOf("held", nameAndEmail))
+	a.renew(loginOf("held", nameAndEmail))
 	s := subscribe(t, a.as(allToken, nil), "")
 	s.caughtUp()
 	records := a.node.Records()
@@ -243,4 +253,27 @@ func TestRetentionUnderAHold(t *testing.T) {
 	if a.wipe(); a.node.Records() != records {
 		t.Error("a held value was wiped")
 	}
+}
+
+func TestRetentionUnderAHoldThatOnlyTheDirectoryHas(t *testing.T) {
+	a := openAgeing(t)
+	for _, ttl := range []string{`"2h"`, `{"email":"2h"}`} {
+		id := idOf(t, a.deposit(`{`+nameAndEmail+`,"ttl":`+ttl+`}`).ID)
+		insisted(t, func() error { return a.node.HoldInDirectory(t.Context(), id) })
+	}
+	records := a.node.Records()
+	a.pass(4)
+	if a.wipe(); a.node.Records() != records {
+		t.Errorf("%d of %d held records are left", a.node.Records(), records)
+	}
+}
+
+func TestRetentionThatStillWaitsEndsNoSubject(t *testing.T) {
+	a := openAgeing(t)
+	d := a.deposit(`{` + nameAndEmail + `,"ttl":{"display_name":"2h"}}`)
+	a.on("PATCH", d, "", `{"fields":{"email":null}}`).want(t, 200, "")
+	a.call("PUT", "/v1/schema", a.keeping("5h")).want(t, 200, "")
+	a.pass(4)
+	a.wipe()
+	a.on("GET", d, "", "").want(t, 200, "")
 }

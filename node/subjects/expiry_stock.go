@@ -7,6 +7,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/cluster/directory"
 	"cloakroom/node/record"
 )
 
@@ -14,6 +15,7 @@ import (
 type stock struct {
 	rules   *rules
 	tokens  []cloakroom.Token // for each subject its own, then that of every declared field
+	slots   []cloakroom.Slot  // by subject
 	records command.Records
 }
 
@@ -28,6 +30,8 @@ func (k *stock) read(ctx context.Context, s *Service, shard cloakroom.ShardID, l
 			return err
 		}
 	}
+	k.slots = grow(k.slots, len(ids))
+	s.records.Slots(ids, k.slots)
 	for c, number := range k.rules.declared {
 		if err := s.records.Tokens(number, ids, column); err != nil {
 			return err
@@ -50,6 +54,12 @@ func (k *stock) now() uint32 { return uint32(k.records.Time / 1000) }
 func (k *stock) subject(i int) (command.SubjectRecord, bool) {
 	head, err := command.DecodeSubject(k.records.At(k.row(i)))
 	return head, err == nil && !head.Erased && !head.Alias
+}
+
+// held reports whether subject i is under a legal hold. After a call that failed halfway,
+// only the directory has it.
+func (k *stock) held(i int, head *command.SubjectRecord) bool {
+	return head.Held || k.rules.view.Flags.Has(k.slots[i], k.tokens[k.row(i)], directory.LegalHold)
 }
 
 // storedValue is one value in a stock.
@@ -97,13 +107,16 @@ func (k *stock) outlived(i int, head *command.SubjectRecord) (last uint32) {
 		}
 		last = max(last, v.end)
 	}
-	if expired(head.Expiry, k.records.Time) || !k.rules.hasCuts() {
+	if expired(head.Expiry, k.records.Time) || !k.rules.hasCuts(k.now()) {
 		return 0
 	}
 	return last
 }
 
-// hasCuts reports whether a shorter retention applies to stored values, or ever did.
-func (r *rules) hasCuts() bool {
-	return slices.ContainsFunc(r.declared, func(n cloakroom.FieldNumber) bool { return len(r.fields[n].Cuts) > 0 })
+// hasCuts reports whether a shorter retention has reached stored values by that time.
+func (r *rules) hasCuts(by uint32) bool {
+	return slices.ContainsFunc(r.declared, func(n cloakroom.FieldNumber) bool {
+		cuts := r.fields[n].Cuts
+		return len(cuts) > 0 && cuts[0].From <= by
+	})
 }

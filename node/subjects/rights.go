@@ -110,9 +110,7 @@ func (r Rights) SetFlags(ctx context.Context, req *api.Request, id cloakroom.Pse
 			return nil, err
 		}
 	}
-	if err = r.order(ctx, cmd); err == nil {
-		err = r.tellShard(ctx, &p, cmd)
-	}
+	err = r.carryOut(ctx, &p, cmd)
 	for _, entry := range entries {
 		err = r.s.outcome(entry, err)
 	}
@@ -160,19 +158,41 @@ func (r Rights) purposeNamed(p *flagged, text []byte) string {
 	return name
 }
 
+// carryOut changes a person's flags in the directory and in the shard.
+func (r Rights) carryOut(ctx context.Context, p *flagged, cmd directory.SetFlags) error {
+	epoch, err := r.propose(ctx, cmd)
+	if err != nil {
+		return err
+	}
+	if changesHold(cmd) && r.holdFlagged(p) {
+		// The barrier can outlast the call, and the hold already shows. tellShard reports a failure.
+		_, _ = r.copyHold(ctx, p)
+	}
+	if err := r.s.cluster.SettleView(ctx, epoch); err != nil {
+		return halfDone(err)
+	}
+	return r.tellShard(ctx, p, cmd)
+}
+
 // order changes flags in the directory, and waits until no node decides by an older view.
 func (r Rights) order(ctx context.Context, cmd directory.SetFlags) error {
+	epoch, err := r.propose(ctx, cmd)
+	if err != nil {
+		return err
+	}
+	return halfDone(r.s.cluster.SettleView(ctx, epoch))
+}
+
+// propose changes flags in the directory, and returns the epoch of a view that has them.
+func (r Rights) propose(ctx context.Context, cmd directory.SetFlags) (uint64, error) {
 	if r.s.cluster.Directory().Settings.Level == 0 {
-		return errFlagLevel
+		return 0, errFlagLevel
 	}
 	result, err := r.s.cluster.ProposeDirectory(ctx, &directory.Command{SetFlags: &cmd})
 	if err == nil {
 		err = result.Err()
 	}
-	if err != nil {
-		return err
-	}
-	return halfDone(r.s.cluster.SettleView(ctx, result.Epoch))
+	return result.Epoch, err
 }
 
 // halfDone is the error of a step that follows a change of the directory.

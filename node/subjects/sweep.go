@@ -99,7 +99,7 @@ func (s *Sweeper) sweepSome(ctx context.Context, shard cloakroom.ShardID, after 
 	var w wiping
 	for i, token := range tokens {
 		subject, there := k.subject(i)
-		if !there || subject.Held || subject.Expiry == 0 || subject.Expiry > before {
+		if !there || k.held(i, &subject) || subject.Expiry == 0 || subject.Expiry > before {
 			continue // held, or erased or written since
 		}
 		c, err := s.expire(k.rules, token, subject)

@@ -3,6 +3,7 @@ package subjects
 import (
 	"context"
 	"io"
+	"math"
 	"sync"
 
 	"cloakroom"
@@ -72,7 +73,7 @@ func (s *Sweeper) Scrub(ctx context.Context, shard cloakroom.ShardID, before uin
 	ctx, cancel := context.WithTimeout(ctx, sweepPatience)
 	defer cancel()
 	k := stock{rules: s.service.rulesNow()}
-	if err := s.service.current(k.rules, 0); err != nil && k.rules.hasCuts() {
+	if err := s.service.current(k.rules, 0); err != nil && k.rules.hasCuts(math.MaxUint32) {
 		return err // a shorter retention may have been taken back
 	}
 	if err := k.read(ctx, s.service, shard, cloakroom.Linearizable, subjects); err != nil {
@@ -113,7 +114,7 @@ func (s *Sweeper) scrubOne(w *wiping, k *stock, i int, before uint32) error {
 			c.Fields, fields = append(c.Fields, command.Field{Token: v.token}), append(fields, v.field)
 		}
 	}
-	if len(fields) == 0 {
+	if len(fields) == 0 || k.held(i, &head) {
 		return nil
 	}
 	if k.rules.view.Settings.Level > 0 { // nothing else would tell a conditional read of the change
