@@ -209,9 +209,14 @@ func TestRetentionThatIsShortenedReachesStoredValues(t *testing.T) {
 func TestRetentionOnEveryNode(t *testing.T) {
 	nodes := town(t)
 	s := subscribe(t, nodes[2].as(allToken, nil), "")
-	s.caughtUp()
-	d := nodes[0].deposit(`{` + nameAndEmail + `,"ttl":{"display_name":"1s"}}`)
-	s.until("the expiry is told", func() bool { return s.changed[d.ID] })
+	var d deposited
+	await(t, "an expiry is told", func() bool { // a reset rightly takes the place of an event
+		s.caughtUp()
+		resets := s.resets
+		d = nodes[0].deposit(`{` + nameAndEmail + `,"ttl":{"display_name":"1s"}}`)
+		s.until("the expiry is told", func() bool { return s.changed[d.ID] || s.resets > resets })
+		return s.changed[d.ID]
+	})
 	if nodes[2].latest([]string{d.ID}, `["display_name"]`).Subjects[d.ID]["display_name"] != nil {
 		t.Error("the value is served after its event")
 	}

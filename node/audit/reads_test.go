@@ -111,7 +111,7 @@ func TestAPersonIsNamedOnceAnHourForEachKindOfRead(t *testing.T) {
 
 func TestAFullDiskLosesNoPerson(t *testing.T) {
 	f := &faulty{room: -1}
-	reads, _ := newReads(t, audit.Config{File: f, CountRepeats: true, Deadline: time.Hour})
+	reads, _ := newReads(t, audit.Config{File: f, CountRepeats: true, Deadline: time.Hour, Now: func() time.Time { return time.Unix(1_800_000_000, 0) }})
 	read(t, reads, nil, 1)
 	read(t, reads, nil, 1)
 	f.set(func(f *faulty) { f.room = 30 })

@@ -50,12 +50,22 @@ func (r Rights) Report(ctx context.Context, req *api.Request, id cloakroom.Pseud
 	if err := r.s.meter.charge(ctx, rd.caller, id); err != nil {
 		return r.s.refused(rd.entry, err)
 	}
+	if _, err := r.find(ctx, rd.caller, id); err != nil { // a stranger's id costs no search
+		return r.s.refused(rd.entry, err)
+	}
+	// The search can take seconds, so the values and the caller are looked at after it.
+	readers, gaps := r.seenBy(ctx, rd.caller, id)
 	p, err := r.fetchReport(ctx, rd, id)
+	if rules := r.s.rulesNow(); rules.callers[rd.caller.credential] == nil {
+		err = cloakroom.ErrUnauthenticated
+	} else if err == nil {
+		err = r.s.current(rules, 0)
+	}
 	if err != nil {
 		return r.s.refused(rd.entry, err)
 	}
 	doc := r.judgeReport(rd, &p)
-	doc.SeenBy, doc.Gaps = r.seenBy(ctx, rd.caller, id)
+	doc.SeenBy, doc.Gaps = readers, gaps
 	rest := mustJSON(doc)
 	rd.entry.Outcome, rd.entry.Found = "ok", 1
 	if err := r.s.trail.Record(&rd.entry, []cloakroom.Pseudonym{id}, rd.ids); err != nil {
