@@ -149,7 +149,7 @@ func items(parts []part) int {
 	return n
 }
 
-// fail answers everybody who had a part in an entry with err. Whoever had something in an
+// fail answers everybody who had a part in an entry with err. A writer that had something in an
 // earlier entry gets an unknown outcome, since that was done. Only the batcher calls it:
 // it knows that nothing else is in flight.
 func (b *batcher) fail(parts []part, err error) {

@@ -91,7 +91,7 @@ func requestOf(info *directory.NodeInfo) cert.Request {
 }
 
 // issue signs a certificate for a node's public key, and returns it with the
-// root it is good under. Whoever calls holds d.giving, or has the keys to itself.
+// root it is good under. The caller holds d.giving, or has the keys to itself.
 func (d *Door) issue(req cert.Request, spki []byte) (leaf, root []byte, err error) {
 	public, err := x509.ParsePKIXPublicKey(spki)
 	if err != nil {

@@ -4,10 +4,17 @@ import (
 	"context"
 
 	"cloakroom"
+	"cloakroom/cluster"
 	"cloakroom/cluster/command"
 	"cloakroom/node/record"
 	"cloakroom/securemem"
 )
+
+// finder follows pseudonyms and sources to their subjects. It opens no value.
+type finder struct {
+	cluster *cluster.Cluster
+	records *record.Room
+}
 
 // found is a subject as one of its pseudonyms leads to it.
 type found struct {
@@ -28,7 +35,7 @@ func (f *found) mayKnow(c *caller) bool {
 
 // find reads the subject that a pseudonym stands for, as it is now. It says
 // nothing about rights. waits are writes that it must have seen.
-func (s *Service) find(ctx context.Context, r *rules, waits []cloakroom.Index, id cloakroom.Pseudonym) (found, error) {
+func (s *finder) find(ctx context.Context, r *rules, waits []cloakroom.Index, id cloakroom.Pseudonym) (found, error) {
 	record, at, err := s.subjectRecord(ctx, r, waits, id)
 	f := found{id, record.Domain, record, at}
 	if err != nil || !record.Alias {
@@ -43,7 +50,7 @@ func (s *Service) find(ctx context.Context, r *rules, waits []cloakroom.Index, i
 
 // findLiving finds a subject that a caller wants to change. One that the grant's domains
 // do not cover, or that has expired, is not there.
-func (s *Service) findLiving(ctx context.Context, c *caller, waits []cloakroom.Index, id cloakroom.Pseudonym) (found, error) {
+func (s *finder) findLiving(ctx context.Context, c *caller, waits []cloakroom.Index, id cloakroom.Pseudonym) (found, error) {
 	f, err := s.find(ctx, c.rules, waits, id)
 	switch {
 	case err != nil:
@@ -71,7 +78,7 @@ func openAlias(records *record.Room, alias cloakroom.Pseudonym, sealed []byte) (
 
 // subjectRecord reads the subject record of id, the zero record if there is
 // none, and the shard's time. It says nothing about rights.
-func (s *Service) subjectRecord(ctx context.Context, r *rules, waits []cloakroom.Index, id cloakroom.Pseudonym) (command.SubjectRecord, uint64, error) {
+func (s *finder) subjectRecord(ctx context.Context, r *rules, waits []cloakroom.Index, id cloakroom.Pseudonym) (command.SubjectRecord, uint64, error) {
 	token, err := s.records.Token(cloakroom.SubjectField, id)
 	if err != nil {
 		return command.SubjectRecord{}, 0, err

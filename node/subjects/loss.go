@@ -13,13 +13,13 @@ var errMayBeLost = cloakroom.Because(cloakroom.ErrUnavailable, "its shard has lo
 
 // mayHaveLost reports whether the shard of a slot is such a one. It is asked after the read:
 // the view of the request may be from before the loss.
-func (s *Service) mayHaveLost(slot cloakroom.Slot) bool {
+func (s *finder) mayHaveLost(slot cloakroom.Slot) bool {
 	view := s.cluster.Directory()
 	return view.Shards[view.ShardOf(slot)].Loss != nil
 }
 
 // unknown returns the answer about an id of which the caller may know nothing.
-func (s *Service) unknown(id cloakroom.Pseudonym) error {
+func (s *finder) unknown(id cloakroom.Pseudonym) error {
 	if s.mayHaveLost(s.records.Slot(id)) {
 		return errMayBeLost
 	}
@@ -27,7 +27,7 @@ func (s *Service) unknown(id cloakroom.Pseudonym) error {
 }
 
 // absence is the same for id i of a read whose last column holds the subject records.
-func (s *Service) absence(r *read, i int) idState {
+func (s *finder) absence(r *read, i int) idState {
 	if !s.mayHaveLost(r.slots[i]) {
 		return absent
 	}

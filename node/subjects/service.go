@@ -51,6 +51,7 @@ type Config struct {
 // Service answers requests about subjects. It is safe for concurrent use.
 type Service struct {
 	*access
+	finder
 	cluster *cluster.Cluster
 	records *record.Room
 	keys    *keyring.Keyring
@@ -77,6 +78,7 @@ func New(cfg Config) (*Service, error) {
 	}
 	return &Service{
 		access:  &access{cluster: cfg.Cluster, keys: cfg.Keys, now: cfg.Now, credentials: credentials},
+		finder:  finder{cfg.Cluster, cfg.Records},
 		cluster: cfg.Cluster, records: cfg.Records, keys: cfg.Keys, audit: cfg.Audit, trail: cfg.Trail, feed: cfg.Feed.rings, pool: cfg.Pool,
 		opaque: Opaque{cfg.Keys}, alone: cfg.Alone,
 		meter: &meter{gate: cfg.Budgets, records: cfg.Records},

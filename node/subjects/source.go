@@ -26,14 +26,14 @@ type sight struct {
 var newest = sight{level: cloakroom.Linearizable}
 
 // readSlot reads tokens from the shard that owns a slot.
-func (s *Service) readSlot(ctx context.Context, how sight, slot cloakroom.Slot, tokens ...cloakroom.Token) (*command.Records, error) {
+func (s *finder) readSlot(ctx context.Context, how sight, slot cloakroom.Slot, tokens ...cloakroom.Token) (*command.Records, error) {
 	shard := s.cluster.Directory().ShardOf(slot)
 	records := new(command.Records)
 	return records, s.cluster.Read(ctx, shard, how.level, indexOf(how.waits, shard), tokens, records)
 }
 
 // proposeOne proposes one command to the shard that owns a slot.
-func (s *Service) proposeOne(ctx context.Context, slot cloakroom.Slot, c command.Command) (command.Result, cloakroom.Index, error) {
+func (s *finder) proposeOne(ctx context.Context, slot cloakroom.Slot, c command.Command) (command.Result, cloakroom.Index, error) {
 	results, at, err := s.cluster.Propose(ctx, s.cluster.Directory().ShardOf(slot), []command.Command{c})
 	if err != nil {
 		return command.Result{}, at, err
@@ -55,17 +55,17 @@ type trail struct {
 func (t *trail) deadEnd() bool { return !t.known && t.forward != nil }
 
 // mayBeLost reports whether a shard on the trail has a loss that nobody has accepted.
-func (s *Service) mayBeLost(t *trail) bool {
+func (s *finder) mayBeLost(t *trail) bool {
 	return s.mayHaveLost(t.slot) || !t.known && s.mayHaveLost(s.records.HandleSlot(t.handle))
 }
 
-func (s *Service) handleOf(source *api.Source) (handle cloakroom.Token) {
+func (s *finder) handleOf(source *api.Source) (handle cloakroom.Token) {
 	securemem.Do(func() { handle = s.records.Handle(source.Issuer, source.Subject) })
 	return handle
 }
 
 // follow finds the person of a handle. It says nothing about rights.
-func (s *Service) follow(ctx context.Context, how sight, handle cloakroom.Token) (trail, error) {
+func (s *finder) follow(ctx context.Context, how sight, handle cloakroom.Token) (trail, error) {
 	t := trail{handle: handle, slot: s.records.HandleSlot(handle)}
 	records, err := s.readSlot(ctx, how, t.slot, handle)
 	if err != nil || records.At(0) == nil {
@@ -93,7 +93,7 @@ func (s *Service) follow(ctx context.Context, how sight, handle cloakroom.Token)
 }
 
 // pseudonymIn returns the pseudonym that the person of a trail has in a domain, if any.
-func (s *Service) pseudonymIn(ctx context.Context, how sight, t *trail, domain cloakroom.Domain) (id cloakroom.Pseudonym, has bool, err error) {
+func (s *finder) pseudonymIn(ctx context.Context, how sight, t *trail, domain cloakroom.Domain) (id cloakroom.Pseudonym, has bool, err error) {
 	if !t.known || t.Domain == domain {
 		return t.ID, t.known, nil
 	}
@@ -145,7 +145,7 @@ func (s *Service) standingOf(ctx context.Context, how sight, t *trail, fields ..
 }
 
 // openLead opens what a read found under a handle.
-func (s *Service) openLead(handle cloakroom.Token, stored []byte) (lead record.Lead, err error) {
+func (s *finder) openLead(handle cloakroom.Token, stored []byte) (lead record.Lead, err error) {
 	sealed, err := command.DecodeHandle(stored)
 	if err != nil {
 		return lead, fmt.Errorf("read handle: %v", err) // not the caller's fault
@@ -161,7 +161,7 @@ type ownLead struct {
 }
 
 // leadsOf returns one lead for each source of a person.
-func (s *Service) leadsOf(ctx context.Context, person *found) (leads []ownLead, err error) {
+func (s *finder) leadsOf(ctx context.Context, person *found) (leads []ownLead, err error) {
 	var handles []cloakroom.Token
 	for i := range person.record.Links.Len() {
 		if kind, token := person.record.Links.At(i); kind == command.Handle {
@@ -185,14 +185,14 @@ func (s *Service) leadsOf(ctx context.Context, person *found) (leads []ownLead, 
 }
 
 // unforward frees a handle that is a dead end.
-func (s *Service) unforward(ctx context.Context, t *trail) error {
+func (s *finder) unforward(ctx context.Context, t *trail) error {
 	_, _, err := s.proposeOne(ctx, s.records.HandleSlot(t.handle), command.Command{
 		Kind: command.Unforward, Links: []command.Link{{Kind: command.Handle, Token: t.handle, Record: t.forward}}})
 	return err // not-found means that somebody else was faster
 }
 
 // tidy frees a handle if it is a dead end, unless its person may be lost.
-func (s *Service) tidy(ctx context.Context, handle cloakroom.Token) error {
+func (s *finder) tidy(ctx context.Context, handle cloakroom.Token) error {
 	t, err := s.follow(ctx, sight{}, handle)
 	if err != nil || !t.deadEnd() || s.mayHaveLost(t.slot) {
 		return err
