@@ -82,4 +82,7 @@ func TestNoReplyIsLeftBehindByOldClients(t *testing.T) {
 			t.Fatalf("an answer of %d bytes was left behind in clear", n+10)
 		}
 	}
+	// The server closes with these buffers. A request orders that after the last look.
+	get(old, fromOld, 1)
+	get(now, fromNow, 1)
 }
