@@ -53,7 +53,11 @@ func FuzzDecodeSubject(f *testing.F) {
 		s, err := DecodeSubject(b)
 		if sealed, handle := DecodeHandle(b); handle == nil {
 			l := Link{Kind: Handle, Record: sealed}
-			if got := l.AppendStored(nil); !bytes.Equal(got, b) || err == nil {
+			got := l.AppendStored(nil)
+			if IsForward(b) {
+				got = AppendForward(nil, sealed)
+			}
+			if !bytes.Equal(got, b) || err == nil {
 				t.Errorf("a handle %x, again %x, is a subject: %v", b, got, err)
 			}
 		}

@@ -65,6 +65,15 @@ func FuzzParseHeader(f *testing.F) {
 			}
 			return
 		}
+		if rec[0]>>4 != format1 {
+			// Dates can be longer than need be: a clock before 2000 writes day 0, which is
+			// read as unknown. Known dates must keep their meaning.
+			again, _, err := parseHeader(append(h.append(nil), rec[n:]...))
+			if err != nil || h.Written != 0 && (again.Written != h.Written || again.Collected != h.Collected) {
+				t.Errorf("%+v comes back as %+v, %v", h, again, err)
+			}
+			return
+		}
 		beyond := n == fixedHeader+2 && h.Expiry == 1<<32-1 // a day that 32 bits of seconds do not reach
 		if again := h.append(nil); !bytes.Equal(again, rec[:n]) && !beyond {
 			t.Errorf("%x encodes to %x", rec[:n], again)
