@@ -107,7 +107,7 @@ func TestReadsOfTheFirstReleaseAreAGap(t *testing.T) {
 
 func TestAnExportFollowsARotationAndStaysInTheLog(t *testing.T) {
 	l := fiveDays(t)
-	shelf := files{"log": l[0], "node.key": "secret"}.shelf(t)
+	shelf := files{"log": l[0], "node.key": "secret", "log.1.json": `{"no":"entry"}`}.shelf(t)
 	handles, err := shelf.Files(t.Context())
 	if err != nil || len(handles) != 1 {
 		t.Fatal(handles, err)
@@ -116,7 +116,7 @@ func TestAnExportFollowsARotationAndStaysInTheLog(t *testing.T) {
 	if got, err := rotated.Piece(t.Context(), handles[0], 5, 50); err != nil || string(got) != l[0][5:55] {
 		t.Errorf("got %q, %v", got, err)
 	}
-	for _, name := range []string{"node.key", "log.1/../node.key"} {
+	for _, name := range []string{"node.key", "log.1/../node.key", "log.1.json"} {
 		if _, err := shelf.Piece(t.Context(), strings.Repeat("0", 32)+"z:"+name, 0, 50); err == nil {
 			t.Errorf("%s was exported", name)
 		}

@@ -149,7 +149,7 @@ func (s Shelf) openIf(name, id string) *os.File {
 		return nil
 	}
 	f, v, err := s.open(name)
-	if err == nil && v.id() != id {
+	if err == nil && (v.first.Seq == 0 || v.id() != id) { // without an entry, it may be any file
 		f.Close()
 		return nil
 	}
