@@ -50,6 +50,19 @@ func TestReadersOfACanaryAreReportedOrSuspended(t *testing.T) {
 	}
 }
 
+// A restriction hides the person behind an alias as an expiry does, and needs no clock.
+func TestAnAliasThatShowsNobodySuspendsNobody(t *testing.T) {
+	t.Parallel()
+	h := open(t, twoShops)
+	canary, alias := h.upsert(201, source("a", "shop", "Ada")), h.upsert(201, source("a", "clinic", "Ada"))
+	h.plant(canary.ID, sysapi.Canary{Name: "ward-7", Suspend: true})
+	h.flag(canary, `{"restrictions":{"*":true}}`)
+	for range 2 {
+		h.on("GET", canary, "", "", asShop...).want(t, 404, "")
+		h.on("GET", alias, "", "", asClinic...).want(t, 404, "")
+	}
+}
+
 // With MEASURE=1 it also compares the times of 100,000 answers.
 func TestACanaryLooksLikeAPerson(t *testing.T) {
 	t.Parallel()

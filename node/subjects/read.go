@@ -335,6 +335,8 @@ func (s *Service) readBehind(ctx context.Context, r *read, req *api.Request) err
 	for j, i := range r.alias.at {
 		if r.states[i] = b.stateBehind(j); r.states[i] == aliased || r.states[i] == bare {
 			r.found++
+		} else {
+			clear(b.ids[j][:]) // not shown, so it must not count as a canary
 		}
 	}
 	return nil
