@@ -27,7 +27,7 @@ var plan = map[string][]string{
 	"cluster/disk":      {},
 	"cluster/wal":       {"", "cluster/disk"},
 	"cluster/command":   {""},
-	"cluster/state":     {"", "cluster/command", "securemem"},
+	"cluster/state":     {"", "cluster/command", "internal/prefetch", "securemem"},
 	"cluster/directory": {"", "cluster/command"},
 	"cluster/placement": {"", "cluster/directory"},
 	"cluster/replica":   {"", "cluster/bell", "cluster/command", "snapshot"},
@@ -80,6 +80,7 @@ var plan = map[string][]string{
 	"internal/changed":   {},
 	"internal/collector": {},
 	"internal/ports":     {},
+	"internal/prefetch":  {},
 	"internal/problem":   {""},
 	"internal/httpspec":  {},
 	"internal/jsonscan":  {""},
@@ -216,7 +217,7 @@ func ownedModule(imported string) string {
 // packageOwners says which rooms may import a package of the standard library.
 // Tests are free: some look at memory that was given back.
 var packageOwners = map[string][]string{
-	"unsafe": {"securemem", "securemem/keyring"}, // where state is moved into guarded memory
+	"unsafe": {"securemem", "securemem/keyring", "internal/prefetch"}, // where state is moved into guarded memory, and to pass an address as a hint
 	"C":      {},
 }
 

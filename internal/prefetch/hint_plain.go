@@ -1,0 +1,9 @@
+//go:build !(amd64 || arm64) || purego
+
+package prefetch
+
+import "unsafe"
+
+func line(unsafe.Pointer) {}
+
+func lines(unsafe.Pointer, int) {}
