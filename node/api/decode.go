@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/idtext"
 	"cloakroom/internal/jsonscan"
 )
 
@@ -117,7 +118,8 @@ func (d *decoder) idList(strict bool) error {
 		d.Next()
 		const n = cloakroom.PseudonymTextLen
 		if b := d.Rest(); len(b) >= n+2 && b[0] == '"' && b[n+1] == '"' {
-			if id, err := cloakroom.ParsePseudonym(b[1 : n+1]); err == nil {
+			var id cloakroom.Pseudonym
+			if idtext.Parse(&id, (*idtext.Text)(b[1:])) {
 				d.Advance(n + 2)
 				if hasCapitals((*[n]byte)(b[1:])) {
 					d.noteCapitals(b[1 : n+1])
@@ -196,10 +198,10 @@ func isWord(text []byte) bool {
 var hashSeed = rand.Uint64() | 1
 
 // distinct removes repeated ids from d.ids and keeps their order. seen is an
-// open-addressing table of positions, at most half full.
+// open-addressing table of positions, at most an eighth full: each collision is a mispredicted branch.
 func (d *decoder) distinct() []cloakroom.Pseudonym {
 	size, shift := 16, 60
-	for size < 2*len(d.ids) {
+	for size < 8*len(d.ids) {
 		size, shift = 2*size, shift-1
 	}
 	if cap(d.seen) < size {

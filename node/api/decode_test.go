@@ -255,7 +255,7 @@ func FuzzQuote(f *testing.F) {
 	f.Add("a\"b\\c\n\r\t\x00\x1f\x7fé\u2028😀 and a tail that is longer")
 	f.Fuzz(func(t *testing.T, value string) {
 		value = strings.ToValidUTF8(value, "")
-		quoted := appendQuoted(nil, []byte(value))
+		quoted := appendQuoted(make([]byte, 0, 64), []byte(value))
 		var back string
 		if err := json.Unmarshal(quoted, &back); err != nil || back != value {
 			t.Fatalf("%q is quoted as %s: %v", value, quoted, err)

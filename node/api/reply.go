@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"cloakroom"
+	"cloakroom/internal/idtext"
 	"cloakroom/securemem"
 )
 
@@ -249,8 +250,8 @@ func (r *ResolveReply) Begin(id cloakroom.Pseudonym) {
 	}
 	r.subjects++
 	r.begun = len(buf)
-	buf = append(buf, '"')
-	buf = id.AppendText(buf)
+	buf = append(buf, '"')[:r.begun+1+cloakroom.PseudonymTextLen]
+	idtext.Format((*idtext.Text)(buf[r.begun+1:]), &id)
 	r.buf = append(buf, '"', ':', '{')
 }
 
