@@ -52,27 +52,41 @@ func (m *Machine) fail(err error) error {
 	return err
 }
 
-// applyStretch applies the next few items in one hold of the lock.
+// applyStretch applies the next few items in one hold of the lock. It decodes them before it
+// takes the lock, and their buckets come into the cache meanwhile. Only a holder of turn
+// changes which buckets the index has.
 func (m *Machine) applyStretch(items *command.Batch, results []command.Result) ([]command.Result, error) {
+	commands := m.commands[:min(items.Len(), stretch)]
+	defer forgetRecords(commands)
+	var valid [stretch]bool
+	for i := range commands {
+		item, _ := items.Next()
+		if valid[i] = command.Decode(item, &commands[i]) == nil; valid[i] {
+			m.index.prefetchCommand(&commands[i])
+		}
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for range stretch {
-		item, ok := items.Next()
-		if !ok {
-			break
-		}
-		c := &m.command
-		if command.Decode(item, c) != nil {
+	for i := range commands {
+		if !valid[i] {
 			results = append(results, command.Result{Code: command.Malformed})
 			continue
 		}
-		result, err := m.applyCommand(c)
+		result, err := m.applyCommand(&commands[i])
 		if err != nil {
 			return results, err
 		}
 		results = append(results, result)
 	}
 	return results, nil
+}
+
+// forgetRecords keeps reused commands from holding on to the batch that they point into.
+func forgetRecords(commands []command.Command) {
+	for i := range commands {
+		clear(commands[i].Fields)
+		clear(commands[i].Links)
+	}
 }
 
 // applyCommand carries one command out.

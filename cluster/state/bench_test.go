@@ -12,9 +12,9 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// nameRecord is the length of a sealed 25-byte name without expiry: header 9,
+// nameRecord is the length of a sealed 25-byte name without expiry: header 11,
 // nonce 12, padded plaintext 32, tag 16.
-const nameRecord = 69
+const nameRecord = 71
 
 // fill puts n subjects with one name each into m, in batches of up to 1,000,
 // and returns the tokens of the names.
@@ -22,8 +22,8 @@ func fill(t testing.TB, m *Machine, n int, r *rand.Rand) []cloakroom.Token {
 	t.Helper()
 	names := make([]cloakroom.Token, n)
 	record := make([]byte, nameRecord)
-	var batch []byte
-	var results []command.Result
+	batch := make([]byte, 0, 140*min(n, 1000))
+	results := make([]command.Result, 0, min(n, 1000))
 	index := m.Applied()
 	for at := 0; at < n; {
 		size := min(1000, n-at)
@@ -32,7 +32,8 @@ func fill(t testing.TB, m *Machine, n int, r *rand.Rand) []cloakroom.Token {
 			c := command.Command{Kind: command.Put, Flags: command.CreateOnly, Subject: randomToken(r)}
 			names[at] = randomToken(r)
 			c.Version[0] = byte(at)
-			copy(record, names[at][:])
+			record[6] = byte(at % 3) // three nodes, each with its sealing number
+			copy(record[11:], names[at][:])
 			c.Fields = []command.Field{{Token: names[at], Record: record}}
 			batch = command.AppendItem(batch, &c)
 			at++
@@ -52,17 +53,17 @@ func fill(t testing.TB, m *Machine, n int, r *rand.Rand) []cloakroom.Token {
 	return names
 }
 
-// BenchmarkRead100 reads 100 random names of a million subjects, from one
-// machine and spread over 16.
+// BenchmarkRead100 reads 100 random names from one machine and spread over 16.
 func BenchmarkRead100(b *testing.B) {
-	for _, shards := range []int{1, 16} {
-		b.Run(fmt.Sprintf("shards=%d", shards), func(b *testing.B) {
+	for _, size := range [][2]int{{1, 1}, {16, 1}, {16, 10}} {
+		shards, millions := size[0], size[1]
+		b.Run(fmt.Sprintf("shards=%d,millions=%d", shards, millions), func(b *testing.B) {
 			r := rand.New(rand.NewPCG(1, 2))
 			machines := make([]*Machine, shards)
 			names := make([][]cloakroom.Token, shards)
 			for i := range machines {
 				machines[i] = newMachine(b)
-				names[i] = fill(b, machines[i], 1_000_000/shards, r)
+				names[i] = fill(b, machines[i], millions*1_000_000/shards, r)
 			}
 			const pages = 4096 // distinct requests, far more than the caches hold
 			requests := make([][][]cloakroom.Token, pages)
@@ -101,6 +102,21 @@ func BenchmarkApply(b *testing.B) {
 	b.ReportAllocs()
 	b.ResetTimer()
 	fill(b, m, b.N, r)
+}
+
+// BenchmarkImport fills 16 machines in turns, so that each finds the caches cold. The
+// figure is for one subject.
+func BenchmarkImport(b *testing.B) {
+	r := rand.New(rand.NewPCG(1, 2))
+	var machines [16]*Machine
+	for i := range machines {
+		machines[i] = newMachine(b)
+	}
+	b.ResetTimer()
+	const batch = 300
+	for i := 0; i*batch < b.N; i++ {
+		fill(b, machines[i%len(machines)], batch, r)
+	}
 }
 
 // BenchmarkBind creates subjects with one name, a handle and an alias; the

@@ -66,12 +66,14 @@ func (b *bucket) set(i int, tag byte, ref securemem.Ref, m mark) {
 
 func (b *bucket) clear(i int) { b.set(i, 0, 0, 0) }
 
-// free returns a free place in the bucket, or -1.
+// free returns the last free place in the bucket, or -1. [segment.copyTo] fills from the front.
 func (b *bucket) free() int {
-	for i := range bucketEntries {
+	for m := b.match(0); m != 0; {
+		i := bits.Len32(m) - 1
 		if b.ref(i) == 0 {
 			return i
 		}
+		m &^= 1 << i
 	}
 	return -1
 }

@@ -22,7 +22,6 @@ type index struct {
 	depth     uint8
 	count     int // entries
 	pages     int // held by the segments of the directory
-	scratch   []entry
 }
 
 func newIndex(slab *securemem.Slab) (*index, error) {
@@ -59,9 +58,7 @@ func (x *index) join(segments []*segment) error {
 		}
 		s, err := x.newSegment(1, uint32(uint64(at)<<(32-x.depth)), depth)
 		if err != nil {
-			for _, s := range empty {
-				x.release(s)
-			}
+			x.releaseAll(empty)
 			return err
 		}
 		empty = append(empty, s)
@@ -131,13 +128,9 @@ func (x *index) remove(s *segment, at place, k *key) {
 }
 
 // shrink gives the pages of a sparse segment back. It is not worth an error.
-func (x *index) shrink(k *key) {
-	s := x.segment(k.prefix)
-	if !s.sparse() {
-		return
-	}
-	if fresh, err := x.rebuild(x.entries(s), pagesFor(s.count), s.prefix, s.depth); err == nil {
-		x.replace(s, fresh)
+func (x *index) shrink(prefix uint32) {
+	if s := x.segment(prefix); s.sparse() {
+		_ = x.rebuild(s, pagesFor(s.count))
 	}
 }
 
@@ -145,43 +138,45 @@ func (x *index) shrink(k *key) {
 // is large enough.
 func (x *index) grow(s *segment, more int) error {
 	want := max(pagesFor(s.count+more), len(s.pages)+1)
-	if want > maxPages && s.depth < maxDepth {
-		return x.split(s)
+	if want <= maxPages || s.depth == maxDepth {
+		return x.rebuild(s, want)
 	}
-	fresh, err := x.rebuild(x.entries(s), want, s.prefix, s.depth)
-	if err != nil {
+	half := pagesFor(s.count / 2)
+	if err := x.rebuild(s, half, half); err != nil {
 		return err
 	}
-	x.replace(s, fresh)
+	// Tokens that are not random may have left one half nearly empty.
+	x.shrink(s.prefix)
+	x.shrink(s.prefix | 1<<(31-s.depth))
 	return nil
 }
 
-// split rebuilds a segment as two by the next bit of its tokens.
-func (x *index) split(s *segment) error {
-	entries := x.entries(s)
-	prefix, depth := s.prefix|1<<(31-s.depth), s.depth+1
-	ones := countIn(entries, prefix, depth)
-	low, err := x.rebuild(entries, pagesFor(s.count-ones), s.prefix, depth)
-	if err != nil {
-		return err
+// rebuild replaces a segment by one or two with so many pages, or with more if the entries
+// find no room. It changes nothing if it fails.
+func (x *index) rebuild(old *segment, pages ...int) error {
+	depth := old.depth + uint8(len(pages)-1)
+	for {
+		fresh := make([]*segment, 0, 2)
+		for i, n := range pages {
+			s, err := x.newSegment(n, old.prefix|uint32(i)<<(31-old.depth), depth)
+			if err != nil {
+				x.releaseAll(fresh)
+				return err
+			}
+			s.earliest.Store(old.earliest.Load()) // still a lower bound, so no record is decoded
+			fresh = append(fresh, s)
+		}
+		full := old.copyTo(x.slab, fresh)
+		if full < 0 {
+			if depth > x.depth {
+				x.double()
+			}
+			x.replace(old, fresh...)
+			return nil
+		}
+		x.releaseAll(fresh)
+		pages[full] = max(pages[full]+1, pagesFor(old.count))
 	}
-	high, err := x.rebuild(entries, pagesFor(ones), prefix, depth)
-	if err != nil {
-		x.release(low)
-		return err
-	}
-	if s.depth == x.depth {
-		x.double()
-	}
-	x.replace(s, low, high)
-	return nil
-}
-
-// entries reads all entries of a segment, which costs a cache miss each, into
-// memory that the next call uses again.
-func (x *index) entries(s *segment) []entry {
-	x.scratch = s.appendEntries(x.slab, x.scratch[:0])
-	return x.scratch
 }
 
 // double makes the directory tell one more bit apart.
@@ -223,9 +218,9 @@ func (x *index) unshare(s *segment) error {
 	return nil
 }
 
-// rebuild makes a segment of those entries that share the prefix, with more
+// build makes a segment of entries that share the prefix, with more
 // pages than asked if they find no room.
-func (x *index) rebuild(entries []entry, pages int, prefix uint32, depth uint8) (*segment, error) {
+func (x *index) build(entries []entry, pages int, prefix uint32, depth uint8) (*segment, error) {
 	for ; ; pages++ {
 		s, err := x.newSegment(pages, prefix, depth)
 		if err != nil {
@@ -264,6 +259,12 @@ func (x *index) release(s *segment) {
 		x.slab.FreePages(p[:])
 	}
 	s.pages = nil
+}
+
+func (x *index) releaseAll(segments []*segment) {
+	for _, s := range segments {
+		x.release(s)
+	}
 }
 
 // segments returns the distinct segments in token order.

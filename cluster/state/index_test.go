@@ -53,7 +53,7 @@ func (m *indexModel) remove(token cloakroom.Token) {
 	}
 	m.x.slab.Free(s.bucket(at.bucket).ref(at.entry))
 	m.x.remove(s, at, &k)
-	m.x.shrink(&k)
+	m.x.shrink(k.prefix)
 	last := m.tokens[len(m.tokens)-1]
 	m.tokens[m.at[token]], m.at[last] = last, m.at[token]
 	m.tokens = m.tokens[:len(m.tokens)-1]

@@ -27,11 +27,11 @@ type Machine struct {
 
 	// turn is held while applying, taking a snapshot or restoring. It comes before
 	// mu.
-	turn    sync.Mutex
-	digest  digest          // guarded by turn
-	command command.Command // guarded by turn: scratch
-	plan    plan            // guarded by turn: scratch
-	changes []Change        // guarded by turn: of the entry that is being applied
+	turn     sync.Mutex
+	digest   digest                   // guarded by turn
+	commands [stretch]command.Command // guarded by turn: scratch
+	plan     plan                     // guarded by turn: scratch
+	changes  []Change                 // guarded by turn: of the entry that is being applied
 
 	// mu is held for writing in stretches of at most stretch commands.
 	mu      sync.RWMutex
@@ -42,9 +42,10 @@ type Machine struct {
 	schema  uint32   // highest epoch seen
 	counts  counts
 	passed  passed
-	views   int             // not yet released
-	parked  []securemem.Ref // freed while a view may read them
-	failed  error           // set once: the replica must stop
+	views   int          // not yet released
+	parked  []parkedSlot // freed while a view may read them
+	failed  error        // set once: the replica must stop
+	heads   heads
 }
 
 // New returns an empty machine.
@@ -56,7 +57,10 @@ func New(cfg Config) (*Machine, error) {
 	if err != nil {
 		return nil, fmt.Errorf("shard machine: %w", err)
 	}
-	return &Machine{slab: cfg.Slab, watch: cfg.Watch, index: x, digest: newDigest(), passed: passed{limit: passedKeys}}, nil
+	return &Machine{
+		slab: cfg.Slab, watch: cfg.Watch, index: x, digest: newDigest(), passed: passed{limit: passedKeys},
+		heads: heads{numbers: make(map[string]uint8)},
+	}, nil
 }
 
 // Stats are the counters of a machine at one moment.

@@ -7,9 +7,8 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// maxSubjectBytes is what a subject with one 25-byte name may take, all in:
-// what Redis takes for the same.
-const maxSubjectBytes = 137
+// maxSubjectBytes is what a subject with one 25-byte name may take, all in.
+const maxSubjectBytes = 129
 
 // TestMemoryOfASubject counts the chunks a shard has mapped, index and unused
 // slots included.

@@ -1,8 +1,6 @@
 package state
 
 import (
-	"fmt"
-
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/securemem"
@@ -57,7 +55,7 @@ func (p *plan) begin(m *Machine, c *command.Command) (b before) {
 		p.stored = c.Links[i].AppendStored(p.stored)
 		p.changes = append(p.changes, change{key: newKey(&c.Links[i].Token), record: p.stored[at:], mark: subject})
 	}
-	for i := range p.changes { // apart from making them, so that cache misses overlap
+	for i := range p.changes {
 		change := &p.changes[i]
 		s, at, ok := m.index.find(&change.key)
 		if !ok {
@@ -85,8 +83,8 @@ func (p *plan) meet(record []byte, b *before) {
 	}
 }
 
-// find returns the record under a token and its mark; the caller holds mu or
-// turn.
+// find returns the record under a token and its mark. Only a subject record is whole. The
+// caller holds mu or turn.
 func (m *Machine) find(k *key) ([]byte, mark, bool) {
 	s, at, ok := m.index.find(k)
 	if !ok {
@@ -116,7 +114,7 @@ func (p *plan) write(m *Machine) error {
 	}
 	for i := range p.changes { // entries move: only when all are done
 		if p.changes[i].record == nil && p.changes[i].there {
-			m.index.shrink(&p.changes[i].key)
+			m.index.shrink(p.changes[i].key.prefix)
 		}
 	}
 	return nil
@@ -216,7 +214,7 @@ func (p *plan) prepare(m *Machine) error {
 		if err := c.prepare(m, fresh); err != nil {
 			for j := range p.changes[:i+1] {
 				if ref := p.changes[j].ref; ref != 0 {
-					m.slab.Free(ref)
+					m.wipe(ref, p.changes[j].mark)
 				}
 			}
 			return err
@@ -227,12 +225,10 @@ func (p *plan) prepare(m *Machine) error {
 
 func (c *change) prepare(m *Machine, fresh int) error {
 	if c.record != nil {
-		ref, slot, err := m.slab.Alloc(slotHead + len(c.record))
-		if err != nil {
-			return fmt.Errorf("store record: %w", err)
+		var err error
+		if c.ref, c.mark, err = m.store(&c.key.token, c.record, c.mark); err != nil {
+			return err
 		}
-		c.ref = ref
-		c.mark |= fillSlot(slot, &c.key.token, c.record)
 	}
 	return m.index.reserve(&c.key, fresh)
 }
@@ -250,7 +246,7 @@ func (c *change) commit(m *Machine) error {
 		panic("state: an entry vanished")
 	}
 	b := s.bucket(at.bucket)
-	m.free(b.ref(at.entry))
+	m.free(b.ref(at.entry), b.mark(at.entry))
 	if c.record == nil {
 		m.index.remove(s, at, &c.key)
 		return nil

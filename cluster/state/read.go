@@ -1,12 +1,13 @@
 package state
 
 import (
+	"encoding/binary"
 	"math"
 	"math/bits"
-	"runtime"
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/internal/prefetch"
 	"cloakroom/securemem"
 )
 
@@ -75,37 +76,48 @@ type finding struct {
 	machine *Machine
 	token   *cloakroom.Token
 	span    *command.Span
-	bucket  *bucket       // nil: the token is not there
-	ref     securemem.Ref // 0: no candidate
+	bucket  *bucket
+	ref     securemem.Ref // the candidate: a slot with the token's tag; 0: none
 	mark    mark
 }
 
-// stages are the tokens that go together.
+// stages are the tokens that go together. Each stage prefetches what the next one reads.
 type stages struct {
 	findings [readStage]finding
 	n        int
-	touch    byte // of all lines touched, so that the loads are made
 	limit    int  // bytes of the buffer
 	full     bool // the next record would go beyond limit
 	answered int  // tokens that have their spans
 }
 
-// begin takes a token into the first stage and touches its bucket.
+// begin takes a token into the first stage and prefetches its bucket.
 func (r *stages) begin(m *Machine, token *cloakroom.Token, span *command.Span) {
-	k := newKey(token)
-	s := m.index.segment(k.prefix)
-	b := s.bucket(s.first(k.hash))
-	r.touch |= b.tag(0)
-	r.findings[r.n] = finding{machine: m, token: token, span: span, bucket: b}
+	f := &r.findings[r.n]
 	r.n++
+	f.machine, f.token, f.span, f.ref = m, token, span, 0
+	s := f.segment()
+	f.bucket = s.bucket(s.first(spread(token)))
+	prefetch.Line(f.bucket)
+}
+
+func (f *finding) segment() *segment {
+	return f.machine.index.segment(binary.BigEndian.Uint32(f.token[0:4]))
 }
 
 // finish takes all tokens through the other stages.
 func (r *stages) finish(dst *command.Records) {
+	strays := make([]uint8, 0, readStage) // the findings that need their second bucket
 	for i := range r.findings[:r.n] {
-		r.touch |= r.findings[i].candidate()
+		if f := &r.findings[i]; !f.candidate() && f.bucket.strays() != 0 {
+			s := f.segment()
+			f.bucket = s.bucket(s.second(spread(f.token)))
+			prefetch.Line(f.bucket)
+			strays = append(strays, uint8(i))
+		}
 	}
-	runtime.KeepAlive(r.touch)
+	for _, i := range strays {
+		r.findings[i].candidate()
+	}
 	for i := range r.findings[:r.n] {
 		if r.full = r.full || !r.findings[i].copyRecord(dst, r.limit); r.full {
 			break
@@ -115,56 +127,48 @@ func (r *stages) finish(dst *command.Records) {
 	r.n = 0
 }
 
-// candidate finds the first entry of the bucket with the token's tag and
-// touches both ends of its slot.
-func (f *finding) candidate() byte {
-	m := f.machine
-	match := f.bucket.match(tag(f.token))
-	if match == 0 {
-		if f.bucket.strays() == 0 {
-			f.bucket = nil
-			return 0
+// slotAhead is how many bytes of a slot are prefetched. The processor follows a longer copy.
+const slotAhead = 256
+
+// candidate prefetches every slot of the bucket with the token's tag, and reports whether
+// there is one.
+func (f *finding) candidate() bool {
+	for match := f.bucket.match(tag(f.token)); match != 0; match &= match - 1 {
+		i := bits.TrailingZeros32(match)
+		if ref := f.bucket.ref(i); ref != 0 {
+			f.ref, f.mark = ref, f.bucket.mark(i)
+			slot := f.machine.slab.Bytes(ref)
+			prefetch.Bytes(slot[:min(len(slot), slotAhead)])
 		}
-		k := newKey(f.token)
-		s := m.index.segment(k.prefix)
-		return s.bucket(s.second(k.hash)).tag(0)
 	}
-	i := bits.TrailingZeros32(match)
-	f.ref, f.mark = f.bucket.ref(i), f.bucket.mark(i)
-	if f.ref == 0 {
-		return 0
-	}
-	slot := m.slab.Bytes(f.ref)
-	return slot[0] | slot[len(slot)-1]
+	return f.ref != 0
 }
 
-// copyRecord copies the record of a token out, looking again if the candidate is
-// another's (1 in 20) or the token lives in its second bucket. It returns false
-// if the record does not fit within limit bytes of the buffer.
+// copyRecord copies the record of a token out. It takes the plain look-up if the candidate is
+// another token's. It returns false if the record does not fit within limit bytes of the buffer.
 func (f *finding) copyRecord(dst *command.Records, limit int) bool {
-	m, token := f.machine, f.token
-	var slot []byte
-	mark := f.mark
-	if f.ref != 0 {
-		slot = m.slab.Bytes(f.ref)
-	}
-	if f.bucket != nil && (slot == nil || !slotHolds(slot, token)) {
-		slot = nil
-		k := newKey(token)
-		if s, at, ok := m.index.find(&k); ok {
-			b := s.bucket(at.bucket)
-			slot, mark = m.slab.Bytes(b.ref(at.entry)), b.mark(at.entry)
-		}
-	}
-	if slot == nil {
+	m := f.machine
+	if f.ref == 0 {
 		*f.span = command.Span{}
 		return true
 	}
-	record := slotRecord(slot, mark)
-	if len(record) > limit-len(dst.Buf) {
+	slot, mark := m.slab.Bytes(f.ref), f.mark
+	if !slotHolds(slot, f.token) {
+		k := newKey(f.token)
+		s, at, ok := m.index.find(&k)
+		if !ok {
+			*f.span = command.Span{}
+			return true
+		}
+		b := s.bucket(at.bucket)
+		slot, mark = m.slab.Bytes(b.ref(at.entry)), b.mark(at.entry)
+	}
+	first, rest := m.heads.record(slot, mark)
+	length := len(first) + len(rest)
+	if length > limit-len(dst.Buf) {
 		return false
 	}
-	*f.span = command.Span{Off: uint32(len(dst.Buf)), Len: uint32(len(record))}
-	dst.Buf = append(dst.Buf, record...)
+	*f.span = command.Span{Off: uint32(len(dst.Buf)), Len: uint32(length)}
+	dst.Buf = append(append(dst.Buf, first...), rest...)
 	return true
 }

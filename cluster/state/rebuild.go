@@ -2,7 +2,6 @@ package state
 
 import (
 	"encoding/binary"
-	"runtime"
 
 	"cloakroom"
 	"cloakroom/securemem"
@@ -12,35 +11,50 @@ import (
 type entry struct {
 	token  cloakroom.Token
 	ref    securemem.Ref
-	expiry uint32 // of a living subject that expires, else 0
+	expiry uint32 // of a living subject that expires; only Restore sets it
 	mark   mark
 }
 
-// entries reads the entries of a bucket with their tokens into dst. It touches
-// the twelve slots first, so that their cache misses overlap.
+// entries reads the entries of a bucket with their tokens into dst.
 func (b *bucket) entries(slab *securemem.Slab, dst *[bucketEntries]entry) []entry {
-	touch := byte(0)
-	for i := range bucketEntries {
-		if ref := b.ref(i); ref != 0 {
-			touch |= slab.Bytes(ref)[0]
-		}
-	}
-	runtime.KeepAlive(touch)
 	n := 0
 	for i := range bucketEntries {
-		ref := b.ref(i)
-		if ref == 0 {
-			continue
+		if ref := b.ref(i); ref != 0 {
+			e := &dst[n]
+			readToken(&e.token, slab.Bytes(ref), b.tag(i))
+			e.ref, e.mark = ref, b.mark(i)
+			n++
 		}
-		slot, m := slab.Bytes(ref), b.mark(i)
-		e := &dst[n]
-		*e = entry{token: slotToken(slot, b.tag(i)), ref: ref, mark: m}
-		if m&subject != 0 {
-			e.expiry = livingExpiry(slotRecord(slot, m))
-		}
-		n++
 	}
 	return dst[:n]
+}
+
+// copyTo inserts all entries into one segment, or into two by the next bit of their tokens.
+// It returns which of them had no room for an entry, or -1.
+func (s *segment) copyTo(slab *securemem.Slab, fresh []*segment) (full int) {
+	var buf [bucketEntries]entry
+	// Fresh buckets fill from the front, so a count nearly always names a free place. That
+	// saves searching a bucket that was just written. A wrong count only costs the search.
+	var counts [2][maxPages * pageBuckets]uint8
+	for b := range s.buckets {
+		s.prefetchAfter(slab, b)
+		for i := range s.bucket(b).entries(slab, &buf) {
+			e := &buf[i]
+			half := int(binary.BigEndian.Uint32(e.token[0:4])>>(31-s.depth)) & (len(fresh) - 1)
+			to, hash := fresh[half], spread(&e.token)
+			first := to.first(hash)
+			count := &counts[half][first%(maxPages*pageBuckets)]
+			place := int(*count)
+			*count++
+			if home := to.bucket(first); place < bucketEntries && home.ref(place) == 0 {
+				home.set(place, tag(&e.token), e.ref, e.mark)
+				to.count++
+			} else if !to.insert(slab, &e.token, hash, e.ref, e.mark) {
+				return half
+			}
+		}
+	}
+	return -1
 }
 
 // covers reports whether a token starts with the first depth bits of prefix.
@@ -64,14 +78,10 @@ func countIn(entries []entry, prefix uint32, depth uint8) int {
 	return n
 }
 
-// insertAll inserts those entries that belong here. It returns false if one
-// finds no room.
+// insertAll inserts entries. It returns false if one finds no room.
 func (s *segment) insertAll(slab *securemem.Slab, entries []entry) bool {
 	for i := range entries {
 		e := &entries[i]
-		if !covers(s.prefix, s.depth, &e.token) {
-			continue
-		}
 		if !s.insert(slab, &e.token, spread(&e.token), e.ref, e.mark) {
 			return false
 		}
@@ -84,6 +94,7 @@ func (s *segment) insertAll(slab *securemem.Slab, entries []entry) bool {
 func (s *segment) appendEntries(slab *securemem.Slab, dst []entry) []entry {
 	var buf [bucketEntries]entry
 	for b := range s.buckets {
+		s.prefetchAfter(slab, b)
 		dst = append(dst, s.bucket(b).entries(slab, &buf)...)
 	}
 	return dst

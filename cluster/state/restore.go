@@ -58,7 +58,7 @@ func (m *Machine) dropSegments(x *index, segments []*segment) {
 		for b := range s.buckets {
 			for i := range bucketEntries {
 				if ref := s.bucket(b).ref(i); ref != 0 {
-					m.free(ref)
+					m.free(ref, s.bucket(b).mark(i))
 				}
 			}
 		}
@@ -194,11 +194,11 @@ func (l *loader) add(token *cloakroom.Token, m mark, expiry uint32) error {
 	}
 	l.machine.mu.Lock()
 	defer l.machine.mu.Unlock()
-	ref, slot, err := l.machine.slab.Alloc(slotHead + len(l.record))
+	ref, m, err := l.machine.store(token, l.record, m)
 	if err != nil {
 		return err
 	}
-	l.pending = append(l.pending, entry{token: *token, ref: ref, expiry: expiry, mark: m | fillSlot(slot, token, l.record)})
+	l.pending = append(l.pending, entry{token: *token, ref: ref, expiry: expiry, mark: m})
 	return nil
 }
 
@@ -225,7 +225,7 @@ func (l *loader) build(n int, depth uint8) error {
 	}
 	entries, prefix := l.pending[:n], prefixOf(&l.pending[0].token, depth)
 	if pages := pagesFor(n); pages <= maxPages || depth == maxDepth {
-		s, err := l.index.rebuild(entries, pages, prefix, depth)
+		s, err := l.index.build(entries, pages, prefix, depth)
 		if err == nil {
 			l.built, l.pending = append(l.built, s), l.pending[n:]
 		}
@@ -254,7 +254,7 @@ func (l *loader) drop() {
 	l.machine.mu.Lock()
 	defer l.machine.mu.Unlock()
 	for i := range l.pending {
-		l.machine.free(l.pending[i].ref)
+		l.machine.free(l.pending[i].ref, l.pending[i].mark)
 	}
 }
 

@@ -35,7 +35,7 @@ func (m *Machine) outside(kind command.Kind, subject cloakroom.Token, fields []c
 	defer m.turn.Unlock()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	c := &m.command
+	c := &m.commands[0]
 	*c = command.Command{Kind: kind, Flags: command.KeepKin, Subject: subject, Fields: c.Fields[:0]}
 	for _, token := range fields {
 		c.Fields = append(c.Fields, command.Field{Token: token})

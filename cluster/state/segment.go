@@ -97,13 +97,15 @@ func (b *bucket) find(slab *securemem.Slab, token *cloakroom.Token) int {
 // second choice if it must. It returns false, and has changed nothing that
 // matters, if there is no way: the segment must grow.
 func (s *segment) insert(slab *securemem.Slab, token *cloakroom.Token, hash uint64, ref securemem.Ref, m mark) bool {
-	first, second := s.first(hash), s.second(hash)
-	at := first
-	i := s.bucket(first).free()
-	if i < 0 {
-		at = second
-		i = s.bucket(second).free()
+	first := s.first(hash)
+	b := s.bucket(first)
+	if i := b.free(); i >= 0 {
+		b.set(i, tag(token), ref, m)
+		s.count++
+		return true
 	}
+	second := s.second(hash)
+	at, i := second, s.bucket(second).free()
 	for depth := 0; i < 0 && depth < 2; depth++ {
 		at = first
 		if i = s.vacate(slab, first, depth); i < 0 {
@@ -116,7 +118,7 @@ func (s *segment) insert(slab *securemem.Slab, token *cloakroom.Token, hash uint
 	}
 	s.bucket(at).set(i, tag(token), ref, m)
 	if at != first {
-		s.bucket(first).strayAdded()
+		b.strayAdded()
 	}
 	s.count++
 	return true
@@ -126,6 +128,7 @@ func (s *segment) insert(slab *securemem.Slab, token *cloakroom.Token, hash uint
 // place, which the caller overwrites, or -1. With depth 1 it makes room there in the same way first.
 func (s *segment) vacate(slab *securemem.Slab, at uint32, depth int) int {
 	b := s.bucket(at)
+	b.prefetchTokens(slab)
 	for i := range bucketEntries {
 		token := slotToken(slab.Bytes(b.ref(i)), b.tag(i))
 		hash := spread(&token)

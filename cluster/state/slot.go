@@ -12,15 +12,17 @@ import (
 //
 //	offset  size  content
 //	0       15    the token's first 15 bytes
-//	15      …     record
+//	15      …     record; of a field: the number of its head (heads.go), then the rest
 //	        …     [padding of p bytes: zeros, then p in the last byte;
 //	              from p = 255 on, p in two bytes (big-endian) before a last byte 255]
 const slotHead = 15
 
-// fillSlot writes token and record into a slot of its class's size.
-func fillSlot(slot []byte, token *cloakroom.Token, record []byte) mark {
+// fillSlot writes a token and the parts of a record into a slot of its class's size.
+func fillSlot(slot []byte, token *cloakroom.Token, parts ...[]byte) mark {
 	n := copy(slot, token[:slotHead])
-	n += copy(slot[n:], record)
+	for _, part := range parts {
+		n += copy(slot[n:], part)
+	}
 	pad := len(slot) - n
 	if pad == 0 {
 		return 0
@@ -35,7 +37,7 @@ func fillSlot(slot []byte, token *cloakroom.Token, record []byte) mark {
 	return padded
 }
 
-// slotRecord returns the record in a slot.
+// slotRecord returns what follows the token in a slot. For a field, use [heads.record].
 func slotRecord(slot []byte, m mark) []byte {
 	if m&padded == 0 {
 		return slot[slotHead:]
@@ -57,7 +59,13 @@ func slotHolds(slot []byte, token *cloakroom.Token) bool {
 
 // slotToken puts the token together again.
 func slotToken(slot []byte, tag byte) (token cloakroom.Token) {
-	*(*[slotHead]byte)(token[:]) = [slotHead]byte(slot)
-	token[slotHead] = tag
+	readToken(&token, slot, tag)
 	return token
+}
+
+// readToken is slotToken in place. It writes two words, as [spread] reads them: a load that
+// spans several recent stores has to wait for all of them.
+func readToken(token *cloakroom.Token, slot []byte, tag byte) {
+	binary.LittleEndian.PutUint64(token[0:8], binary.LittleEndian.Uint64(slot[0:8]))
+	binary.LittleEndian.PutUint64(token[8:16], binary.LittleEndian.Uint64(slot[7:15])>>8|uint64(tag)<<56)
 }

@@ -89,15 +89,14 @@ func decodeHeader(b *[headerBytes]byte) (h header, ok bool) {
 	return h, h.living <= h.records && h.erased <= h.records-h.living && h.passed <= passedKeys
 }
 
-// appendRecord appends one record of the stream to dst.
-func appendRecord(dst []byte, token *cloakroom.Token, record []byte, m mark) []byte {
-	n := uint32(len(record))
+// appendRecordHead appends what stands before a record of that length in the stream.
+func appendRecordHead(dst []byte, token *cloakroom.Token, length int, m mark) []byte {
+	n := uint32(length)
 	if m&subject != 0 {
 		n |= subjectBit
 	}
 	dst = append(dst, token[:]...)
-	dst = binary.BigEndian.AppendUint32(dst, n)
-	return append(dst, record...)
+	return binary.BigEndian.AppendUint32(dst, n)
 }
 
 // decodeRecordHead reads the head of a record and refuses lengths that no

@@ -298,3 +298,7 @@ func FuzzRestore(f *testing.F) {
 }
 
 var _ io.WriterTo = (*View)(nil)
+
+func appendRecord(dst []byte, token *cloakroom.Token, record []byte, m mark) []byte {
+	return append(appendRecordHead(dst, token, len(record), m), record...)
+}

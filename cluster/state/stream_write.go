@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"hash"
 	"io"
-
-	"cloakroom/securemem"
 )
 
 // copyAtOnce is how many records are copied out in one hold of the read lock.
@@ -47,24 +45,26 @@ func (v *View) WriteTo(w io.Writer) (int64, error) {
 	return out.n, nil
 }
 
-// Size returns how many bytes WriteTo writes. It reads no record.
+// Size returns how many bytes WriteTo writes. It copies no record.
 func (v *View) Size() int64 {
 	n := int64(headerBytes + len(v.passed)*passedBytes + sha256.Size)
 	for _, s := range v.segments {
 		v.machine.mu.RLock()
-		n += s.streamed(v.machine.slab)
+		n += v.machine.streamed(s)
 		v.machine.mu.RUnlock()
 	}
 	return n
 }
 
 // streamed returns how many bytes the entries of the segment take in a stream.
-func (s *segment) streamed(slab *securemem.Slab) (bytes int64) {
+func (m *Machine) streamed(s *segment) (bytes int64) {
 	for at := range s.buckets {
+		s.prefetchAfter(m.slab, at)
 		b := s.bucket(at)
 		for i := range bucketEntries {
 			if ref := b.ref(i); ref != 0 {
-				bytes += int64(recordHead + len(slotRecord(slab.Bytes(ref), b.mark(i))))
+				first, rest := m.heads.record(m.slab.Bytes(ref), b.mark(i))
+				bytes += int64(recordHead + len(first) + len(rest))
 			}
 		}
 	}
@@ -84,7 +84,9 @@ func (v *View) appendRecords(dst []byte, entries []entry) []byte {
 	defer v.machine.mu.RUnlock()
 	for i := range entries {
 		e := &entries[i]
-		dst = appendRecord(dst, &e.token, slotRecord(v.machine.slab.Bytes(e.ref), e.mark), e.mark)
+		first, rest := v.machine.heads.record(v.machine.slab.Bytes(e.ref), e.mark)
+		dst = appendRecordHead(dst, &e.token, len(first)+len(rest), e.mark)
+		dst = append(append(dst, first...), rest...)
 	}
 	return dst
 }

@@ -1,9 +1,5 @@
 package state
 
-import (
-	"cloakroom/securemem"
-)
-
 // View is the state at one moment, for a snapshot. While it lives, the machine
 // goes on: what the view refers to is copied before it is changed, and slots
 // that are freed stay as they are. Its methods are for one goroutine.
@@ -45,9 +41,7 @@ func (v *View) Counts() (records, living, erased uint64) {
 func (v *View) Release() {
 	m := v.machine
 	m.mu.Lock()
-	for _, s := range v.segments {
-		m.index.release(s)
-	}
+	m.index.releaseAll(v.segments)
 	if v.segments != nil {
 		m.views--
 	}
@@ -61,15 +55,6 @@ func (v *View) Release() {
 // about 50 ns each.
 const wipeAtOnce = 4096
 
-// free gives a slot back and wipes it, or parks it while a view may read it.
-func (m *Machine) free(ref securemem.Ref) {
-	if m.views > 0 {
-		m.parked = append(m.parked, ref)
-		return
-	}
-	m.slab.Free(ref)
-}
-
 // wipeParked wipes some parked slots, unless a view lives. It reports whether
 // there are more to wipe now.
 func (m *Machine) wipeParked() bool {
@@ -79,8 +64,8 @@ func (m *Machine) wipeParked() bool {
 		return false
 	}
 	rest := max(len(m.parked)-wipeAtOnce, 0)
-	for _, ref := range m.parked[rest:] {
-		m.slab.Free(ref)
+	for _, slot := range m.parked[rest:] {
+		m.wipe(slot.ref, slot.mark)
 	}
 	m.parked = m.parked[:rest]
 	if rest == 0 {

@@ -1,0 +1,72 @@
+package state
+
+// A head is the first bytes of a field's record. Sealed records begin with a header that
+// millions of them have in common, so a machine keeps each head once and a slot holds its
+// number. That saves 10 bytes of a name's 86.
+//
+// The lengths suit the header of node/record. Any other bytes come back unchanged as well.
+const (
+	shortHead = 9  // format, key epoch, sealing number and domain
+	longHead  = 11 // also a day: of the expiry, or else of the write
+
+	maxHeads = 255
+	// New long heads appear every day. They get a number only while fewer than roomForLong
+	// are in use, which leaves the other numbers to the short ones.
+	roomForLong = 64
+)
+
+// heads numbers the heads that slots refer to. Number 0 is the empty head. Numbers never
+// leave the machine, so replicas may differ in them.
+type heads struct {
+	table   [maxHeads + 1]string
+	uses    [maxHeads + 1]uint32 // slots, parked ones included
+	numbers map[string]uint8
+}
+
+// take returns the number of a record's head and the rest of the record. It counts one use.
+func (h *heads) take(record []byte) (number uint8, rest []byte) {
+	if len(record) < longHead {
+		return 0, record
+	}
+	if number = h.number(record[:longHead], roomForLong); number == 0 {
+		number = h.number(record[:shortHead], maxHeads)
+	}
+	if number != 0 {
+		h.uses[number]++
+	}
+	return number, record[len(h.table[number]):]
+}
+
+// number finds a head, or adds it if fewer than limit are in use. Otherwise it returns 0.
+func (h *heads) number(bytes []byte, limit int) uint8 {
+	number := h.numbers[string(bytes)]
+	if number != 0 || len(h.numbers) >= limit {
+		return number
+	}
+	for number = 1; h.uses[number] != 0; {
+		number++
+	}
+	head := string(bytes)
+	h.table[number], h.numbers[head] = head, number
+	return number
+}
+
+// release ends one use of a head, and forgets the head with the last.
+func (h *heads) release(number uint8) {
+	if number == 0 {
+		return
+	}
+	if h.uses[number]--; h.uses[number] == 0 {
+		delete(h.numbers, h.table[number])
+		h.table[number] = ""
+	}
+}
+
+// record returns the record in a slot of any kind, in two parts.
+func (h *heads) record(slot []byte, m mark) (head string, rest []byte) {
+	stored := slotRecord(slot, m)
+	if m&subject != 0 {
+		return "", stored
+	}
+	return h.table[stored[0]], stored[1:]
+}

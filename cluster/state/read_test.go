@@ -1,0 +1,29 @@
+package state
+
+import (
+	"testing"
+
+	"cloakroom/cluster/command"
+)
+
+// The index passes through every load, so tokens meet false tags and second buckets.
+func TestStagesFindWhatThePlainLookUpFinds(t *testing.T) {
+	m, r := newMachine(t), seeded(t)
+	for range 20 {
+		tokens := fill(t, m, 500, r)
+		for range 500 {
+			tokens = append(tokens, randomToken(r))
+		}
+		var got command.Records
+		m.Read(tokens, &got)
+		for i := range tokens {
+			k, want := newKey(&tokens[i]), ""
+			if stored, _, ok := m.find(&k); ok {
+				want = m.heads.table[stored[0]] + string(stored[1:])
+			}
+			if string(got.At(i)) != want {
+				t.Fatalf("token %d: the look-ups disagree", i)
+			}
+		}
+	}
+}
