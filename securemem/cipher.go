@@ -13,6 +13,9 @@ const (
 	NonceBytes = 12
 	// TagBytes is what sealing adds.
 	TagBytes = 16
+
+	// maxShort is the most text, and the most additional data, that our own GCM takes.
+	maxShort = 64
 )
 
 var errKeyLength = fmt.Errorf("key must have %d bytes", KeyBytes)
@@ -23,7 +26,7 @@ var errKeyLength = fmt.Errorf("key must have %d bytes", KeyBytes)
 // hot loop. It prints as "[secret]".
 type AEAD struct {
 	concealed
-	// Method values of the moved state. They are not an interface because fmt,
+	// Functions over the state. They are not an interface because fmt,
 	// given a wrong verb and a holder of a private AEAD, follows one of those
 	// and prints the round keys; of a func it prints the address.
 	seal func(dst, nonce, plaintext, ad []byte) []byte
@@ -35,18 +38,19 @@ type AEAD struct {
 // region and wipes what was built on the heap. The caller wipes key, and calls
 // runtime.GC twice when done with a load of keys.
 func (m *Memory) NewAEAD(key []byte) (a *AEAD, err error) {
-	Do(func() { a, err = m.newAEAD(key) })
+	if len(key) != KeyBytes {
+		return nil, fmt.Errorf("new aead: %w", errKeyLength)
+	}
+	Do(func() { a, err = m.fastestAEAD((*[KeyBytes]byte)(key)) })
 	if err != nil {
 		return nil, fmt.Errorf("new aead: %w", err)
 	}
 	return a, nil
 }
 
-func (m *Memory) newAEAD(key []byte) (*AEAD, error) {
-	if len(key) != KeyBytes {
-		return nil, errKeyLength
-	}
-	block, err := aes.NewCipher(key)
+// libraryAEAD is the standard library's cipher, moved into the key region.
+func (m *Memory) libraryAEAD(key *[KeyBytes]byte) (*AEAD, error) {
+	block, err := aes.NewCipher(key[:])
 	if err != nil {
 		return nil, err
 	}
@@ -100,24 +104,25 @@ func (a *AEAD) Destroy() {
 // only. It is safe for concurrent use and prints as "[secret]".
 type Block struct {
 	concealed
-	encrypt, decrypt func(dst, src []byte) // method values, as in AEAD
+	encrypt, decrypt func(dst, src []byte) // of whole blocks; functions, as in AEAD
 	free             func()
 }
 
 // NewBlock expands key (32 bytes) like [Memory.NewAEAD].
 func (m *Memory) NewBlock(key []byte) (b *Block, err error) {
-	Do(func() { b, err = m.newBlock(key) })
+	if len(key) != KeyBytes {
+		return nil, fmt.Errorf("new block cipher: %w", errKeyLength)
+	}
+	Do(func() { b, err = m.fastestBlock((*[KeyBytes]byte)(key)) })
 	if err != nil {
 		return nil, fmt.Errorf("new block cipher: %w", err)
 	}
 	return b, nil
 }
 
-func (m *Memory) newBlock(key []byte) (*Block, error) {
-	if len(key) != KeyBytes {
-		return nil, errKeyLength
-	}
-	block, err := aes.NewCipher(key)
+// libraryBlock is the standard library's cipher, moved into the key region.
+func (m *Memory) libraryBlock(key *[KeyBytes]byte) (*Block, error) {
+	block, err := aes.NewCipher(key[:])
 	if err != nil {
 		return nil, err
 	}
@@ -127,24 +132,44 @@ func (m *Memory) newBlock(key []byte) (*Block, error) {
 		return nil, err
 	}
 	state := moved.(cipher.Block)
-	return &Block{encrypt: state.Encrypt, decrypt: state.Decrypt, free: func() { m.keys.give(mem) }}, nil
+	return &Block{encrypt: oneByOne(state.Encrypt), decrypt: oneByOne(state.Decrypt), free: func() { m.keys.give(mem) }}, nil
+}
+
+func oneByOne(crypt func(dst, src []byte)) func(dst, src []byte) {
+	return func(dst, src []byte) {
+		for i := 0; i < len(src); i += aes.BlockSize {
+			crypt(dst[i:i+aes.BlockSize], src[i:i+aes.BlockSize])
+		}
+	}
 }
 
 // Encrypt encrypts one block of 16 bytes; dst and src may be the same.
-func (b *Block) Encrypt(dst, src []byte) { b.encrypt(dst, src) }
+func (b *Block) Encrypt(dst, src []byte) { b.EncryptAll(firstBlock(dst), firstBlock(src)) }
 
 // Decrypt decrypts one block of 16 bytes; dst and src may be the same.
-func (b *Block) Decrypt(dst, src []byte) { b.decrypt(dst, src) }
+func (b *Block) Decrypt(dst, src []byte) { b.DecryptAll(firstBlock(dst), firstBlock(src)) }
+
+// firstBlock panics if b is shorter than a block, whatever its capacity.
+func firstBlock(b []byte) []byte { return (*[aes.BlockSize]byte)(b)[:] }
 
 // EncryptAll encrypts src block by block (ECB: each block on its own, which is
 // right for ids that are random and distinct and for nothing else). Both have
-// the same length, a multiple of 16.
+// the same length, a multiple of 16, and may be the same. [ViewBlocks] turns a
+// slice of ids into such bytes.
 func (b *Block) EncryptAll(dst, src []byte) {
-	if len(dst) != len(src) || len(src)%aes.BlockSize != 0 {
-		panic("securemem: EncryptAll needs whole blocks and equal lengths")
-	}
-	for i := 0; i < len(src); i += aes.BlockSize {
-		b.encrypt(dst[i:i+aes.BlockSize], src[i:i+aes.BlockSize])
+	checkBlocks(dst, src)
+	b.encrypt(dst, src)
+}
+
+// DecryptAll reverses [Block.EncryptAll].
+func (b *Block) DecryptAll(dst, src []byte) {
+	checkBlocks(dst, src)
+	b.decrypt(dst, src)
+}
+
+func checkBlocks(dst, src []byte) {
+	if len(dst) != len(src) || len(src)%aes.BlockSize != 0 || shifted(dst, src) {
+		panic("securemem: want whole blocks, equal lengths, and buffers that are the same or apart")
 	}
 }
 

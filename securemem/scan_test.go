@@ -68,6 +68,7 @@ func loadKeys() (*Memory, error) {
 			faults = append(faults, err)
 			if aead != nil && block != nil {
 				aead.Seal(nil, make([]byte, NonceBytes), make([]byte, 40), nil)
+				aead.Seal(make([]byte, 0, 48), make([]byte, NonceBytes), make([]byte, 32), make([]byte, 43))
 				block.Encrypt(make([]byte, 16), make([]byte, 16))
 			}
 		}

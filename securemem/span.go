@@ -22,3 +22,12 @@ func (s span) addr() uintptr { return uintptr(s.at) }
 
 // has reports whether p points into the span.
 func (s span) has(p unsafe.Pointer) bool { return uintptr(p)-s.addr() < uintptr(s.n) }
+
+// overlap reports whether a starts inside b, or b inside a.
+func overlap(a, b []byte) bool {
+	distance := uintptr(unsafe.Pointer(unsafe.SliceData(a))) - uintptr(unsafe.Pointer(unsafe.SliceData(b)))
+	return distance < uintptr(len(b)) || -distance < uintptr(len(a))
+}
+
+// shifted reports whether a and b overlap but start at different addresses.
+func shifted(a, b []byte) bool { return overlap(a, b) && unsafe.SliceData(a) != unsafe.SliceData(b) }

@@ -1,6 +1,8 @@
 package record
 
 import (
+	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"cloakroom"
@@ -47,7 +49,7 @@ func BenchmarkOpen100(b *testing.B) {
 		securemem.Do(func() {
 			o := room.Opener(2)
 			for i := range recs {
-				if _, _, err := o.Open(dst, &toks[i], recs[i]); err != nil {
+				if _, err := o.Value(dst, &toks[i], recs[i]); err != nil {
 					b.Fatal(err)
 				}
 			}
@@ -111,5 +113,60 @@ func BenchmarkCheck(b *testing.B) {
 				}
 			}
 		})
+	}
+}
+
+func BenchmarkSlots100(b *testing.B) {
+	room, _ := newTestRoom(b, false)
+	ids, _, _ := benchRecords(b, room, 100)
+	slots := make([]cloakroom.Slot, len(ids))
+	for b.Loop() {
+		room.Slots(ids, slots)
+	}
+}
+
+// mixedRecords seals n values of 10 to 25 bytes under so many keys, and shuffles them.
+func mixedRecords(t testing.TB, n, keys int) (*Room, [][]byte) {
+	t.Helper()
+	room, ring := newTestRoom(t, false)
+	random := rand.New(rand.NewPCG(1, 2))
+	recs := make([][]byte, n)
+	for i := range recs {
+		var err error
+		if i%(n/keys) == 0 {
+			if _, _, _, err = ring.Sealing(1<<31 - n/keys); err != nil { // too many for the key in use
+				t.Fatal(err)
+			}
+		}
+		value := []byte("Ada Augusta King-Lovelace")[:10+random.IntN(16)]
+		if recs[i], err = room.SealAs(nil, cloakroom.Token{}, 2, Header{Written: 2 * day0}, value); err != nil {
+			t.Fatal(err)
+		}
+	}
+	random.Shuffle(n, func(i, j int) { recs[i], recs[j] = recs[j], recs[i] })
+	for i := range recs {
+		recs[i] = slices.Clone(recs[i]) // in order in memory, as in a page
+	}
+	return room, recs
+}
+
+// BenchmarkMixedPage reads headers and opens values as a page of 100 does. There are too
+// many pages for the processor to learn their branches.
+func BenchmarkMixedPage(b *testing.B) {
+	room, recs := mixedRecords(b, 30_000, 6)
+	dst, at := make([]byte, 0, 1024), 0
+	var h Header
+	for b.Loop() {
+		o := room.Opener(2)
+		for _, rec := range recs[at : at+100] {
+			_ = h.Parse(rec)
+		}
+		for _, rec := range recs[at : at+100] {
+			if _, err := o.Value(dst, &cloakroom.Token{}, rec); err != nil {
+				b.Fatal(err)
+			}
+		}
+		o.Close()
+		at = (at + 100) % len(recs)
 	}
 }

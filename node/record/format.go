@@ -44,6 +44,7 @@ const (
 	MaxHeaderBytes = fixedHeader + 3*4
 	// MaxRecordBytes is the longest sealed record.
 	MaxRecordBytes = MaxHeaderBytes + nonceBytes + maxClass + tagBytes
+	minRecordBytes = fixedHeader + nonceBytes + minClass + tagBytes
 
 	minClass = 16
 	maxClass = 64 << 10
@@ -97,9 +98,10 @@ func class(n int) int {
 	return (n + 63) &^ 63
 }
 
-// isClass reports whether a plaintext can have n bytes.
+// isClass reports whether a plaintext can have n bytes. A page mixes 16 and 32 at random,
+// so one test covers both: a branch between them would often be mispredicted.
 func isClass(n int) bool {
-	return n == minClass || n == 2*minClass || n > 0 && n%64 == 0 && n <= maxClass
+	return (n-minClass)&^minClass == 0 || n > 0 && n%64 == 0 && n <= maxClass
 }
 
 // SealedSize returns the length of the record of a value of n bytes with that
@@ -144,49 +146,67 @@ func (h *Header) append(dst []byte) []byte {
 // ParseHeader reads the header of a sealed record without opening it, so
 // nothing of it is proven yet. It returns [ErrRecord] for anything that cannot
 // be a record of a known format.
-func ParseHeader(rec []byte) (Header, error) {
-	h, _, err := parseHeader(rec)
+func ParseHeader(rec []byte) (h Header, err error) {
+	err = h.Parse(rec)
 	return h, err
 }
 
-// parseHeader also returns the length of the header.
-func parseHeader(rec []byte) (h Header, n int, err error) {
-	if len(rec) < fixedHeader || rec[0]>>4 < format1 || rec[0]>>4 > formatRewritten {
-		return Header{}, 0, ErrRecord
+// Parse is [ParseHeader] in place. Loops use it, because returning a Header costs more
+// than reading it. After an error, h is unchanged.
+func (h *Header) Parse(rec []byte) error {
+	n := headerLen(rec)
+	if n == 0 {
+		return ErrRecord
 	}
-	n, width := fixedHeader, 2
-	flags := rec[0] & flagsMask
-	switch flags {
-	case 0:
-	case flagDays:
-		n += 2
-	case flagSeconds:
-		n, width = n+4, 4
-	default:
-		return Header{}, 0, ErrRecord
-	}
-	dates := n
-	n += int(rec[0]>>4-format1) * width
-	if !isClass(len(rec) - n - nonceBytes - tagBytes) {
-		return Header{}, 0, ErrRecord
-	}
-	h.Epoch = cloakroom.Epoch(binary.BigEndian.Uint16(rec[1:]))
-	h.Sealing = cloakroom.SealingNumber(binary.BigEndian.Uint32(rec[3:]))
-	h.Domain = cloakroom.Domain(binary.BigEndian.Uint16(rec[7:]))
-	switch flags {
+	*h = Header{}
+	h.Epoch, h.Sealing = keyOf(rec)
+	h.Domain = cloakroom.Domain(binary.BigEndian.Uint16(rec[7:9]))
+	dates, width := fixedHeader, 2
+	switch rec[0] & flagsMask {
 	case flagDays:
 		// The largest day number is in 2179, beyond Unix seconds in 32 bits.
-		at := day0 + uint64(binary.BigEndian.Uint16(rec[9:]))*uint64(secondsPerDay)
+		at := day0 + uint64(binary.BigEndian.Uint16(rec[9:11]))*uint64(secondsPerDay)
 		h.Expiry = uint32(min(at, 1<<32-1))
+		dates += 2
 	case flagSeconds:
-		h.Expiry = binary.BigEndian.Uint32(rec[9:])
-		h.Fine = true
-		if h.Expiry == 0 { // would be written without the flag
-			return Header{}, 0, ErrRecord
-		}
+		h.Expiry, h.Fine = binary.BigEndian.Uint32(rec[9:13]), true
+		dates, width = dates+4, 4
 	}
 	if n > dates {
-		h.Written, h.Collected = parseDate(rec[dates:dates+width]), parseDate(rec[n-width:n])
+		h.Written = parseDate(rec[dates : dates+width])
+		h.Collected = h.Written
 	}
-	return h, n, nil
+	if n > dates+width {
+		h.Collected = parseDate(rec[n-width : n])
+	}
+	return nil
+}
+
+// headerLen returns the length of a record's header, or 0 if rec cannot be a record.
+func headerLen(rec []byte) (n int) {
+	if len(rec) < minRecordBytes || rec[0]>>4 < format1 || rec[0]>>4 > formatRewritten {
+		return 0
+	}
+	switch dates := int(rec[0]>>4 - format1); rec[0] & flagsMask {
+	case 0:
+		n = fixedHeader + 2*dates
+	case flagDays:
+		n = fixedHeader + 2 + 2*dates
+	case flagSeconds:
+		if binary.BigEndian.Uint32(rec[9:]) == 0 { // would be written without the flag
+			return 0
+		}
+		n = fixedHeader + 4 + 4*dates
+	default:
+		return 0
+	}
+	if !isClass(len(rec) - n - nonceBytes - tagBytes) {
+		return 0
+	}
+	return n
+}
+
+// keyOf returns what names the sealing key of a record.
+func keyOf(rec []byte) (cloakroom.Epoch, cloakroom.SealingNumber) {
+	return cloakroom.Epoch(binary.BigEndian.Uint16(rec[1:3])), cloakroom.SealingNumber(binary.BigEndian.Uint32(rec[3:7]))
 }

@@ -58,7 +58,8 @@ func FuzzParseHeader(f *testing.F) {
 	f.Add(append((&Header{Epoch: 1, Sealing: 7, Domain: 3, Expiry: 1_800_000_000}).append(nil), make([]byte, 44)...))
 	f.Add(append((&Header{Epoch: 1, Sealing: 7, Domain: 3, Expiry: 1_800_000_000, Fine: true}).append(nil), make([]byte, 92)...))
 	f.Fuzz(func(t *testing.T, rec []byte) {
-		h, n, err := parseHeader(rec)
+		n := headerLen(rec)
+		h, err := ParseHeader(rec)
 		if err != nil {
 			if !errors.Is(err, ErrRecord) {
 				t.Fatalf("ParseHeader: %v", err)
@@ -68,7 +69,7 @@ func FuzzParseHeader(f *testing.F) {
 		if rec[0]>>4 != format1 {
 			// Dates can be longer than need be: a clock before 2000 writes day 0, which is
 			// read as unknown. Known dates must keep their meaning.
-			again, _, err := parseHeader(append(h.append(nil), rec[n:]...))
+			again, err := ParseHeader(append(h.append(nil), rec[n:]...))
 			if err != nil || h.Written != 0 && (again.Written != h.Written || again.Collected != h.Collected) {
 				t.Errorf("%+v comes back as %+v, %v", h, again, err)
 			}

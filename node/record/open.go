@@ -9,12 +9,18 @@ import (
 )
 
 // Opener opens records of one field, many in a row: it remembers the sealing
-// key and the additional data that they share. It serves one goroutine, holds
+// keys and the additional data that they share. It serves one goroutine, holds
 // nothing secret, and goes back with Close.
 type Opener struct {
 	room *Room
 	ad   additional
 
+	// A page mixes the keys of all nodes and their restarts. The directory counts sealing
+	// numbers up, so the low bits give recent keys a place each.
+	keys [16]openingKey
+}
+
+type openingKey struct {
 	aead   *securemem.AEAD // of epoch and number; nil at first
 	epoch  cloakroom.Epoch
 	number cloakroom.SealingNumber
@@ -35,7 +41,7 @@ func (r *Room) Opener(f cloakroom.FieldNumber) *Opener {
 
 // Close gives the opener back. It must not be used any more.
 func (o *Opener) Close() {
-	o.aead = nil // so that the keyring can drop the key
+	clear(o.keys[:]) // so that the keyring can drop them
 	o.room.openers.Put(o)
 }
 
@@ -47,32 +53,43 @@ func (o *Opener) Close() {
 // wrong with a record is [ErrRecord]; when its key is not in the keyring, the
 // error is the keyring's.
 //
-// It takes 100 to 200 ns for a short value and does not allocate.
+// It does not allocate.
 func (o *Opener) Open(dst []byte, tok *cloakroom.Token, rec []byte) (value []byte, h Header, err error) {
-	h, n, err := parseHeader(rec)
-	if err != nil {
-		return nil, Header{}, err
+	if value, err = o.Value(dst, tok, rec); err == nil {
+		err = h.Parse(rec)
+	}
+	return value, h, err
+}
+
+// Value is [Opener.Open] for a caller that does not need the header.
+func (o *Opener) Value(dst []byte, tok *cloakroom.Token, rec []byte) ([]byte, error) {
+	n := headerLen(rec)
+	if n == 0 {
+		return nil, ErrRecord
 	}
 	if cap(dst)-len(dst) < len(rec) {
-		return nil, Header{}, cloakroom.ErrTooLarge
+		return nil, cloakroom.ErrTooLarge
 	}
-	if o.aead == nil || h.Sealing != o.number || h.Epoch != o.epoch {
-		if o.aead, err = o.room.keys.Opening(h.Epoch, h.Sealing); err != nil {
-			return nil, Header{}, err
+	ad := o.ad.of(rec[:n], tok)
+	epoch, number := keyOf(rec)
+	key := &o.keys[uint(number)%uint(len(o.keys))]
+	if key.aead == nil || key.number != number || key.epoch != epoch {
+		aead, err := o.room.keys.Opening(epoch, number)
+		if err != nil {
+			return nil, err
 		}
-		o.epoch, o.number = h.Epoch, h.Sealing
+		*key = openingKey{aead, epoch, number}
 	}
-	sealed := rec[n+nonceBytes:]
-	plain, err := o.aead.Open(dst, rec[n:n+nonceBytes], sealed, o.ad.of(rec[:n], tok))
+	plain, err := key.aead.Open(dst[len(dst):], rec[n:n+nonceBytes], rec[n+nonceBytes:], ad)
 	runtime.KeepAlive(o)
 	if err != nil {
-		return nil, Header{}, ErrRecord
+		return nil, ErrRecord
 	}
-	value, ok := unpad(plain[len(dst):])
+	value, ok := unpad(plain)
 	if !ok {
-		return nil, Header{}, ErrRecord
+		return nil, ErrRecord
 	}
-	return value, h, nil
+	return value, nil
 }
 
 // Open opens one record, see [Opener.Open]. For more than one record of a
@@ -91,9 +108,12 @@ func unpad(plain []byte) (value []byte, ok bool) {
 	if class(n) != len(plain) {
 		return nil, false
 	}
-	var rest byte
-	for _, c := range plain[lengthBytes+n:] {
-		rest |= c
+	// The padding lies in the last 64 bytes. Shifting the value out of each word makes the
+	// loop as long for every value of a class, so the processor predicts its end.
+	end := lengthBytes + n
+	var rest uint64
+	for at := max(len(plain)-64, 0); at < len(plain); at += 8 {
+		rest |= binary.LittleEndian.Uint64(plain[at:at+8]) >> uint(8*max(end-at, 0))
 	}
-	return plain[lengthBytes : lengthBytes+n : lengthBytes+n], rest == 0
+	return plain[lengthBytes:end:end], rest == 0
 }

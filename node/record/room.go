@@ -88,6 +88,6 @@ func (a *additional) setField(f cloakroom.FieldNumber) {
 
 // of completes the data with a record's own parts and returns it.
 func (a *additional) of(header []byte, tok *cloakroom.Token) []byte {
-	copy(a[MaxHeaderBytes+16:], tok[:])
+	*(*cloakroom.Token)(a[MaxHeaderBytes+16:]) = *tok
 	return a[MaxHeaderBytes-copy(a[MaxHeaderBytes-len(header):], header):]
 }

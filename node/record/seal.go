@@ -34,11 +34,11 @@ func (r *Room) SealAs(dst []byte, tok cloakroom.Token, f cloakroom.FieldNumber, 
 
 // Reseal returns a record with the value of rec and the domain, expiry and dates of h.
 func (r *Room) Reseal(tok cloakroom.Token, f cloakroom.FieldNumber, rec []byte, h Header) ([]byte, error) {
-	old, n, err := parseHeader(rec)
-	if err != nil {
-		return nil, err
+	n := headerLen(rec)
+	if n == 0 {
+		return nil, ErrRecord
 	}
-	aead, err := r.keys.Opening(old.Epoch, old.Sealing)
+	aead, err := r.keys.Opening(keyOf(rec))
 	if err != nil {
 		return nil, err
 	}

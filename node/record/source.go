@@ -56,28 +56,29 @@ func (r *Room) HandleSlot(handle cloakroom.Token) cloakroom.Slot {
 // Drawing ids until one falls into the slot takes 4,096 of them. The slot is the
 // beginning of the id's block under the slot key, which is a permutation: so
 // this draws among the blocks that begin with the slot, turns each back, and
-// takes the first that has the form of a version-4 UUID, one in 64. It takes some 10 µs.
+// takes the first that has the form of a version-4 UUID, one in 64.
 func (r *Room) Draw(slot cloakroom.Slot, random io.Reader) (cloakroom.Pseudonym, error) {
 	c := r.keys.SlotCipher()
 	b := r.draws.Get().(*draws)
 	defer r.draws.Put(b)
+	defer clear(b[:])
 	for {
 		if _, err := io.ReadFull(random, b[:]); err != nil {
 			return cloakroom.Pseudonym{}, fmt.Errorf("draw pseudonym: %w", err)
 		}
 		for at := 0; at < len(b); at += 16 {
-			id := (*cloakroom.Pseudonym)(b[at:])
-			id[0] = byte(slot >> 4)
-			id[1] = byte(slot<<4) | id[1]&0x0f
-			c.Decrypt(id[:], id[:])
-			if formed := *id; id[6]>>4 == 4 && id[8]>>6 == 2 {
-				return formed, nil
+			b[at], b[at+1] = byte(slot>>4), byte(slot<<4)|b[at+1]&0x0f
+		}
+		c.DecryptAll(b[:], b[:])
+		for at := 0; at < len(b); at += 16 {
+			if id := b[at:]; id[6]>>4 == 4 && id[8]>>6 == 2 {
+				return cloakroom.Pseudonym(id), nil
 			}
 		}
 	}
 }
 
-// draws is memory for 32 candidates of one Draw, or for one record to open.
+// draws is memory for 32 blocks of Draw or Slots, or for one record to open.
 type draws [32 * 16]byte
 
 // SealedPseudonym is the length of the record of a pseudonym, in bytes.

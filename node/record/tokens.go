@@ -2,6 +2,7 @@ package record
 
 import (
 	"cloakroom"
+	"cloakroom/securemem"
 )
 
 // A token is one AES-256 block: the id under the token key of the field. That
@@ -31,17 +32,14 @@ func (r *Room) Token(f cloakroom.FieldNumber, id cloakroom.Pseudonym) (cloakroom
 	return b.out, nil
 }
 
-// Tokens writes the tokens of ids to dst, which has room for as many. It takes
-// about 16 ns an id and does not allocate.
+// Tokens writes the tokens of ids to dst, which has room for as many. It does
+// not allocate.
 func (r *Room) Tokens(f cloakroom.FieldNumber, ids []cloakroom.Pseudonym, dst []cloakroom.Token) error {
 	c, err := r.keys.TokenCipher(f)
 	if err != nil {
 		return err
 	}
-	dst = dst[:len(ids)]
-	for i := range ids {
-		c.Encrypt(dst[i][:], ids[i][:])
-	}
+	c.EncryptAll(securemem.ViewBlocks(dst[:len(ids)]), securemem.ViewBlocks(ids))
 	return nil
 }
 
@@ -66,21 +64,25 @@ func (r *Room) Slot(id cloakroom.Pseudonym) cloakroom.Slot {
 	defer r.release(b)
 	b.in = id
 	r.keys.SlotCipher().Encrypt(b.out[:], b.in[:])
-	return b.slot()
+	return slotOf(b.out[:])
 }
 
 // Slots writes the slots of ids to dst, which has room for as many.
 func (r *Room) Slots(ids []cloakroom.Pseudonym, dst []cloakroom.Slot) {
-	c := r.keys.SlotCipher()
-	b := r.blocks.Get().(*block)
-	defer r.release(b)
-	dst = dst[:len(ids)]
-	for i := range ids {
-		c.Encrypt(b.out[:], ids[i][:])
-		dst[i] = b.slot()
+	b := r.draws.Get().(*draws)
+	out := b[:min(len(b), 16*len(ids))]
+	for dst = dst[:len(ids)]; len(ids) > 0; {
+		n := min(len(ids), len(out)/16)
+		r.keys.SlotCipher().EncryptAll(out[:16*n], securemem.ViewBlocks(ids[:n]))
+		for i := range dst[:n] {
+			dst[i] = slotOf(out[16*i : 16*i+2])
+		}
+		ids, dst = ids[n:], dst[n:]
 	}
+	clear(out)
+	r.draws.Put(b)
 }
 
-func (b *block) slot() cloakroom.Slot {
-	return cloakroom.Slot(b.out[0])<<4 | cloakroom.Slot(b.out[1]>>4)
+func slotOf(encrypted []byte) cloakroom.Slot {
+	return cloakroom.Slot(encrypted[0])<<4 | cloakroom.Slot(encrypted[1]>>4)
 }

@@ -138,8 +138,8 @@ func (r *read) token(i, c int) *cloakroom.Token {
 // belongs to a domain of the grant. What stands in its header is proven only
 // when it is opened.
 func (r *read) visible(f *field, rec []byte) bool {
-	header, err := record.ParseHeader(rec)
-	if err != nil {
+	var header record.Header
+	if header.Parse(rec) != nil {
 		return true // let opening it fail loudly
 	}
 	if expired(f.end(&header), r.records.Time) {

@@ -83,7 +83,7 @@ func (r *read) openFields(i int, reply valueWriter) error {
 		if scratch == nil {
 			return cloakroom.ErrOverloaded
 		}
-		value, _, err := r.openers[c].Open(scratch, r.token(i, c), rec)
+		value, err := r.openers[c].Value(scratch, r.token(i, c), rec)
 		if err != nil {
 			return err
 		}

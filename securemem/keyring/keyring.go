@@ -41,7 +41,7 @@ const (
 	// nonces the chance that two of them are equal is then below 2^-35.
 	maxSeals = 1 << 31
 	// maxOpenings bounds the sealing keys that are kept ready to open with; a
-	// cluster uses a few of them at a time. 256 take 192 KiB of key memory.
+	// cluster uses a few of them at a time. 256 take up to 288 KiB of key memory.
 	maxOpenings = 256
 	// maxTokenCiphers bounds the token ciphers: a schema's fields, the subject
 	// record and the alias record.

@@ -1,0 +1,132 @@
+//go:build !purego && !stdaes
+
+package securemem
+
+import (
+	"crypto/aes"
+	"crypto/fips140"
+	"errors"
+	"unsafe"
+
+	"golang.org/x/sys/cpu"
+)
+
+// haveOwnAES reports whether the assembly of this room may run. In FIPS mode, all AES has
+// to come from Go's validated module.
+func haveOwnAES() bool {
+	return cpu.X86.HasAES && cpu.X86.HasPCLMULQDQ && cpu.X86.HasAVX && !fips140.Enabled()
+}
+
+// These lie in the key region only. The assembly needs enc at the start of gcmKeys.
+type (
+	roundKeys [15][aes.BlockSize]byte
+	blockKeys struct{ enc, dec roundKeys }
+	gcmKeys   struct {
+		enc    roundKeys
+		powers [2*maxShort/aes.BlockSize + 1][aes.BlockSize]byte // of the hash key, one for each hashed block
+	}
+)
+
+// takeKeys returns a zeroed T in the key region, and the function that wipes and frees it.
+func takeKeys[T blockKeys | gcmKeys](heap *keyHeap) (keys *T, free func(), err error) {
+	mem, err := heap.take(int(unsafe.Sizeof(*keys)))
+	if err != nil {
+		return nil, nil, err
+	}
+	return (*T)(unsafe.Pointer(&mem[0])), func() { heap.give(mem) }, nil
+}
+
+// fastestBlock works on eight blocks at a time where it can. The standard library takes
+// one for each call. DESIGN.md has the figures.
+func (m *Memory) fastestBlock(key *[KeyBytes]byte) (*Block, error) {
+	if !haveOwnAES() {
+		return m.libraryBlock(key)
+	}
+	k, free, err := takeKeys[blockKeys](m.keys)
+	if err != nil {
+		return nil, err
+	}
+	expandKey(&k.enc, key)
+	invertKeys(&k.dec, &k.enc)
+	return &Block{
+		encrypt: func(dst, src []byte) { encryptBlocks(&k.enc, unsafe.SliceData(dst), unsafe.SliceData(src), len(src)) },
+		decrypt: func(dst, src []byte) { decryptBlocks(&k.dec, unsafe.SliceData(dst), unsafe.SliceData(src), len(src)) },
+		free:    free,
+	}, nil
+}
+
+var errTag = errors.New("cipher: message authentication failed") // the standard library's words
+
+// fastestAEAD takes short messages through the assembly where it can. Everything else goes
+// to the standard library, which also panics on misuse.
+func (m *Memory) fastestAEAD(key *[KeyBytes]byte) (*AEAD, error) {
+	library, err := m.libraryAEAD(key)
+	if err != nil || !haveOwnAES() {
+		return library, err
+	}
+	k, free, err := takeKeys[gcmKeys](m.keys)
+	if err != nil {
+		library.Destroy()
+		return nil, err
+	}
+	expandKey(&k.enc, key)
+	hashPowers(k)
+	seal := func(dst, nonce, text, ad []byte) []byte {
+		n := len(text)
+		end := len(dst) + n + TagBytes
+		if !isShort(nonce, n, ad) || end > cap(dst) || shifted(dst[len(dst):end], text) || overlap(dst[len(dst):end], ad) {
+			return library.seal(dst, nonce, text, ad)
+		}
+		sealShort(k, &dst[:end][len(dst)], &nonce[0], &text[0], n, &ad[0], len(ad))
+		return dst[:end]
+	}
+	open := func(dst, nonce, sealed, ad []byte) ([]byte, error) {
+		n := len(sealed) - TagBytes
+		end := len(dst) + n
+		if !isShort(nonce, n, ad) || end > cap(dst) || shifted(dst[len(dst):end], sealed) || overlap(dst[len(dst):end], ad) {
+			return library.open(dst, nonce, sealed, ad)
+		}
+		if !openShort(k, &dst[:end][len(dst)], &nonce[0], &sealed[0], n, &ad[0], len(ad)) {
+			clear(dst[len(dst):end]) // nothing was written, but the library leaves zeros
+			return nil, errTag
+		}
+		return dst[:end], nil
+	}
+	return &AEAD{seal: seal, open: open, free: func() { free(); library.Destroy() }}, nil
+}
+
+// isShort reports whether the assembly takes a message with n bytes of text.
+func isShort(nonce []byte, n int, ad []byte) bool {
+	return len(nonce) == NonceBytes &&
+		n >= aes.BlockSize && n <= maxShort && n%aes.BlockSize == 0 &&
+		len(ad) >= aes.BlockSize && len(ad) <= maxShort
+}
+
+//go:noescape
+func expandKey(enc *roundKeys, key *[KeyBytes]byte)
+
+// invertKeys makes the keys of the equivalent inverse cipher (FIPS 197, section 5.3.5).
+//
+//go:noescape
+func invertKeys(dec, enc *roundKeys)
+
+//go:noescape
+func encryptBlocks(enc *roundKeys, dst, src *byte, n int)
+
+//go:noescape
+func decryptBlocks(dec *roundKeys, dst, src *byte, n int)
+
+// hashPowers computes k.powers from k.enc.
+//
+//go:noescape
+func hashPowers(k *gcmKeys)
+
+// sealShort writes n bytes of ciphertext and the tag to dst.
+//
+//go:noescape
+func sealShort(k *gcmKeys, dst, nonce, src *byte, n int, ad *byte, adLen int)
+
+// openShort reads n bytes of ciphertext and the tag. It writes to dst only if the tag is right.
+//
+//go:noescape
+func openShort(k *gcmKeys, dst, nonce, src *byte, n int, ad *byte, adLen int) (ok bool)
