@@ -297,3 +297,17 @@ func TestKeyMemoryFull(t *testing.T) {
 		t.Errorf("%d bytes are left in use", got)
 	}
 }
+
+func TestUseInLoopAlwaysRunsInsideDo(t *testing.T) {
+	s, calls := must(keysOnly(4096).NewSecret(32)), 0
+	use := func([]byte) {
+		if calls++; insideDo() != ErasureOn() {
+			t.Errorf("call %d runs outside Do", calls)
+		}
+	}
+	s.UseInLoop(use)
+	Do(func() { s.UseInLoop(use) })
+	if calls != 2 {
+		t.Errorf("got %d calls, want 2", calls)
+	}
+}

@@ -8,3 +8,5 @@ func Do(f func()) { f() }
 
 // ErasureOn reports whether [Do] erases anything in this build.
 func ErasureOn() bool { return false }
+
+func insideDo() bool { return false }

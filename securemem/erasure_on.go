@@ -18,3 +18,6 @@ func Do(f func()) { secret.Do(f) }
 func ErasureOn() bool {
 	return runtime.GOOS == "linux" && (runtime.GOARCH == "amd64" || runtime.GOARCH == "arm64")
 }
+
+// insideDo reports whether the goroutine runs inside [Do].
+func insideDo() bool { return secret.Enabled() }

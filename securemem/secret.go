@@ -34,16 +34,27 @@ func (m *Memory) NewSecret(n int) (*Secret, error) {
 }
 
 // Use calls f with the bytes of the secret, inside [Do]. They must not outlive
-// f. It is the only way in, so that a search for it lists every reader.
+// f. Use and UseInLoop are the only ways in, so a search for them lists every reader.
 // Use after Destroy panics.
-func (s *Secret) Use(f func(b []byte)) {
+func (s *Secret) Use(f func(b []byte)) { s.use(f, true) }
+
+// UseInLoop is [Secret.Use], except that it leaves the erasing to a surrounding [Do] if there
+// is one. A loop then clears its stack once, not in every round. It is meant for scratch
+// memory: read keys with Use.
+func (s *Secret) UseInLoop(f func(b []byte)) { s.use(f, !insideDo()) }
+
+func (s *Secret) use(f func(b []byte), erase bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if s.at == nil {
 		panic("securemem: use of a destroyed secret")
 	}
 	b := unsafe.Slice((*byte)(s.at), s.n)
-	Do(func() { f(b) })
+	if erase {
+		Do(func() { f(b) })
+	} else {
+		f(b)
+	}
 }
 
 // Len is the length of the secret in bytes.

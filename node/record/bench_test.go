@@ -170,3 +170,19 @@ func BenchmarkMixedPage(b *testing.B) {
 		at = (at + 100) % len(recs)
 	}
 }
+
+// BenchmarkSeal100 seals as a batch of deposits does: in one Do.
+func BenchmarkSeal100(b *testing.B) {
+	room, _ := newTestRoom(b, false)
+	dst, value := make([]byte, 0, 1024), []byte("Ada Augusta King-Lovelace")
+	b.ReportAllocs()
+	for b.Loop() {
+		securemem.Do(func() {
+			for range 100 {
+				if _, err := room.Seal(dst, cloakroom.Token{1}, 2, 0, 0, false, value); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
+	}
+}

@@ -57,7 +57,7 @@ func (p *pads) with(n int, f func(pad []byte)) {
 	}
 	s := <-p.small
 	defer func() { p.small <- s }()
-	s.Use(func(b []byte) { sealFrom(b[:n], f) })
+	s.UseInLoop(func(b []byte) { sealFrom(b[:n], f) })
 }
 
 func sealFrom(pad []byte, f func(pad []byte)) {
