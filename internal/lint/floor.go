@@ -39,8 +39,8 @@ var plan = map[string][]string{
 	"cluster/gossip":    {},
 	"cluster":           {"", "cluster/*", "snapshot"},
 	"node/policy":       {""},
-	"node/budget":       {"", "cluster/directory"},
-	"node/audit":        {""},
+	"node/budget":       {"", "cluster/directory", "internal/hashset"},
+	"node/audit":        {"", "internal/hashset"},
 	"node/audittrail":   {"", "cluster", "cluster/command", "cluster/directory", "internal/problem", "internal/sysapi", "node/approval", "node/audit", "node/record", "securemem", "securemem/keyring"},
 	"node/events":       {""},
 	"node/record":       {"", "securemem", "securemem/keyring", "internal/jsonscan"},
@@ -90,6 +90,7 @@ var plan = map[string][]string{
 	"internal/simnet":    {},
 	"internal/tlsrecord": {},
 	"internal/surface":   {},
+	"internal/hashset":   {"internal/prefetch"},
 	"internal/wait":      {},
 	"internal/dumptest":  {"", "client", "internal/people"},
 }
