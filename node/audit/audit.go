@@ -19,6 +19,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"cloakroom"
@@ -117,19 +118,24 @@ func (c *Config) fill() error {
 // Log records requests. See the package comment for what it promises.
 type Log struct {
 	cfg     Config
+	started time.Time     // by the clock of timers
 	waiters sync.Pool     // of *waiter
 	wake    chan struct{} // holds one when there are pending lines
 	stop    chan struct{} // closed by Close
 	stopped chan struct{} // closed when both goroutines ended and the file is closed
 
-	mu    sync.Mutex
-	lines encoder
-	chain chain // of the lines in memory; with a file the writer has it
-	whole []byte
-	ring  ring
-	batch batch // what the writer takes next
-	state health
-	stats Stats
+	syncFailures atomic.Uint64 // every read looks at it
+
+	mu      sync.Mutex
+	lines   encoder
+	chain   chain // of the lines in memory; with a file the writer has it
+	whole   []byte
+	ring    ring
+	pending batch       // what the writer takes next
+	writing batch       // what it has taken
+	alarm   *time.Timer // calls endOverdue; nil: it is not set
+	state   health
+	stats   Stats
 
 	crowds map[kind]*crowd
 }
@@ -143,6 +149,7 @@ type health struct {
 	written    uint64    // bytes written so far
 	head       Head      // of what was written
 	durable    Head      // of what is on disk for certain
+	doubted    uint64    // the last entry that a failed fsync may have dropped
 	failing    bool      // the latest thing logged was that the file fails
 	unwritten  time.Time // when a write failed, if none was done since; zero: none
 }
@@ -167,6 +174,7 @@ func New(cfg Config) (*Log, error) {
 	}
 	l := &Log{
 		cfg:     cfg,
+		started: time.Now(),
 		wake:    make(chan struct{}, 1),
 		stop:    make(chan struct{}),
 		stopped: make(chan struct{}),
@@ -178,7 +186,6 @@ func New(cfg Config) (*Log, error) {
 		close(l.stopped)
 		return l, nil
 	}
-	l.waiters.New = func() any { return newWaiter(cfg.Deadline) }
 	synced := make(chan struct{})
 	go l.syncLoop(synced) // Close stops it, writeLoop waits for it
 	go l.writeLoop(synced)
@@ -202,23 +209,24 @@ func (l *Log) Note(e *Entry) bool { return l.writeAt(context.Background(), l.cfg
 
 // writeAt records e with that time, and reports whether the line was written for certain.
 func (l *Log) writeAt(ctx context.Context, now time.Time, e *Entry) bool {
+	if l.cfg.File == nil {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if !l.state.closed {
+			l.keep(now, e)
+		}
+		return !l.state.closed
+	}
+	w := l.waiterFor(now, e)
 	l.mu.Lock()
 	if !l.ready(now) {
 		l.mu.Unlock()
+		l.waiters.Put(w)
 		return false
 	}
-	if l.cfg.File == nil {
-		l.keep(now, e)
-		l.mu.Unlock()
-		return true
-	}
-	w := l.waiters.Get().(*waiter)
-	l.batch.add(l.lines.line(now, e), w)
+	l.enqueue(w)
 	l.mu.Unlock()
-	select {
-	case l.wake <- struct{}{}:
-	default: // the writer is called already
-	}
+	l.callWriter()
 	return l.await(ctx, w)
 }
 
@@ -240,14 +248,14 @@ func (l *Log) ready(now time.Time) bool {
 	}
 	// An fsync that hangs shows as lines that stay dirty for too long.
 	late := !s.dirtySince.IsZero() && now.Sub(s.dirtySince) > time.Second+l.cfg.Deadline
-	return !s.stalled && !s.syncFailed && !late && len(l.batch.bytes) < l.cfg.MaxPending
+	return !s.stalled && !s.syncFailed && !late && l.stats.PendingBytes < l.cfg.MaxPending
 }
 
-// works reports whether the file takes lines, and how many fsyncs have failed.
-func (l *Log) works(now time.Time) (ok bool, syncFailures uint64) {
+// works reports whether the file takes lines.
+func (l *Log) works(now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.ready(now) && !l.state.failing, l.stats.SyncFailures
+	return l.ready(now) && !l.state.failing
 }
 
 // failed counts a request that could not be recorded and says what it is
@@ -313,7 +321,7 @@ func (l *Log) Stats() Stats {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := l.stats
-	s.PendingBytes = len(l.batch.bytes)
+	s.SyncFailures = l.syncFailures.Load()
 	if !l.state.dirtySince.IsZero() {
 		s.Unsynced = max(0, now.Sub(l.state.dirtySince))
 	}

@@ -47,7 +47,7 @@ func (c *chain) append(dst, line []byte) []byte {
 	dst = strconv.AppendUint(dst, c.head.Seq+1, 10)
 	c.head = c.next(dst[start:])
 	dst = append(dst, hashKey...)
-	dst = appendHex(dst, c.head.Hash[:])
+	dst = hex.AppendEncode(dst, c.head.Hash[:])
 	return append(dst, lineEnd+"\n"...)
 }
 

@@ -83,10 +83,7 @@ func (l *Log) tellCrowds(now time.Time, all bool) {
 			l.keep(now, e)
 			continue
 		}
-		l.batch.add(l.lines.line(now, e), newWaiter(l.cfg.Deadline)) // nobody waits
-		select {
-		case l.wake <- struct{}{}:
-		default: // the writer is called already
-		}
+		l.enqueue(l.waiterFor(now, e)) // nobody waits
+		l.callWriter()
 	}
 }

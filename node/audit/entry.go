@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"encoding/hex"
 	"strconv"
 	"time"
 	"unicode/utf8"
@@ -10,6 +11,7 @@ import (
 // the schema, the directory or this program gave; none is the caller's text.
 type Entry struct {
 	Request   []byte   // the request's own random id, as text
+	RequestID [16]byte // the same as bytes, which saves making the text; zero: Request counts
 	Trace     [16]byte // trace id; zero: none
 	Principal string
 	Address   string // the caller's IP address
@@ -27,7 +29,7 @@ type Entry struct {
 
 	// [Reads] sets these.
 	since  time.Time // of the first request that Times counts
-	people []Token   // not nil in the line of a read, even if it names nobody new
+	people []byte    // their tokens; not nil in the line of a read, even if it names nobody new
 }
 
 const (
@@ -58,10 +60,14 @@ func (c *encoder) line(now time.Time, e *Entry) []byte {
 	b := append(c.buf[:0], lineStart...)
 	b = c.appendTime(b, now)
 	b = append(b, `","request":`...)
-	b = appendQuoted(b, e.Request)
+	if e.RequestID != [16]byte{} {
+		b = append(hex.AppendEncode(append(b, '"'), e.RequestID[:]), '"')
+	} else {
+		b = appendQuoted(b, e.Request)
+	}
 	if e.Trace != [16]byte{} {
 		b = append(b, `,"trace":"`...)
-		b = appendHex(b, e.Trace[:])
+		b = hex.AppendEncode(b, e.Trace[:])
 		b = append(b, '"')
 	}
 	b = appendMember(b, `,"principal":`, e.Principal)
@@ -90,16 +96,16 @@ func (c *encoder) line(now time.Time, e *Entry) []byte {
 	return c.buf
 }
 
-func appendPeople(b []byte, people []Token) []byte {
+func appendPeople(b, people []byte) []byte {
 	if people == nil {
 		return b
 	}
 	b = append(b, peopleKey...)
-	for i := range people {
+	for i := 0; i < len(people); i += len(Token{}) {
 		if i > 0 {
 			b = append(b, ',')
 		}
-		b = people[i].appendQuoted(b)
+		b = (*Token)(people[i:]).appendQuoted(b)
 	}
 	return append(b, ']')
 }
@@ -111,12 +117,11 @@ func (c *encoder) appendTime(b []byte, now time.Time) []byte {
 		c.second = second
 		c.prefix = now.UTC().AppendFormat(c.prefix[:0], "2006-01-02T15:04:05.")
 	}
-	b = append(b, c.prefix...)
-	micros := now.Nanosecond() / 1000
-	for unit := 100_000; unit > 0; unit /= 10 {
-		b = append(b, byte('0'+micros/unit%10))
+	b = append(append(b, c.prefix...), "000000Z"...)
+	for at, micros := len(b)-2, now.Nanosecond()/1000; micros > 0; at, micros = at-1, micros/10 {
+		b[at] = byte('0' + micros%10)
 	}
-	return append(b, 'Z')
+	return b
 }
 
 func appendMember(b []byte, key, value string) []byte {
@@ -141,13 +146,6 @@ func appendFields(b []byte, names []string) []byte {
 }
 
 const hexDigits = "0123456789abcdef"
-
-func appendHex(b, raw []byte) []byte {
-	for _, c := range raw {
-		b = append(b, hexDigits[c>>4], hexDigits[c&15])
-	}
-	return b
-}
 
 // appendQuoted writes s as a JSON string. Names are plain ASCII; whatever
 // else might come is escaped so that it can end neither string nor line.

@@ -27,6 +27,7 @@ type diskFile struct {
 	mu       sync.RWMutex // held shared by Write and fsync, alone by a change of file
 	f        *os.File
 	info     fs.FileInfo           // of f, when it was opened
+	syncer   *syncer               // of f
 	unsynced atomic.Pointer[error] // why a former file may not be on disk; the next Sync reports it
 }
 
@@ -49,7 +50,7 @@ func OpenRotating(path string, rotation Rotation) (File, Head, error) {
 		head, err = d.rotatedHead() // a crash came right after a rotation
 	}
 	if err != nil {
-		return nil, Head{}, errors.Join(fmt.Errorf("open audit file: %w", err), d.f.Close())
+		return nil, Head{}, errors.Join(fmt.Errorf("open audit file: %w", err), d.syncer.close())
 	}
 	return d, head, nil
 }
@@ -137,21 +138,13 @@ func (d *diskFile) Write(lines []byte) (int, error) {
 // belongs to the file.
 func (d *diskFile) Sync() error {
 	d.mu.RLock()
-	err := d.sync(d.f)
+	err := d.syncer.sync()
 	d.mu.RUnlock()
 	err = errors.Join(err, d.follow())
 	if former := d.unsynced.Swap(nil); former != nil {
 		return errors.Join(err, *former)
 	}
 	return err
-}
-
-// sync lets pipes and terminals pass, which have nothing to sync.
-func (d *diskFile) sync(f *os.File) error {
-	if info, err := f.Stat(); err == nil && !info.Mode().IsRegular() {
-		return nil
-	}
-	return f.Sync()
 }
 
 // follow changes to the file that has the name now, if that is another one.
@@ -181,11 +174,11 @@ func (d *diskFile) open() error {
 		return errors.Join(fmt.Errorf("open audit file: %w", err), next.Close())
 	}
 	if d.f != nil {
-		if err := errors.Join(d.sync(d.f), d.f.Close()); err != nil {
+		if err := errors.Join(d.syncer.sync(), d.syncer.close()); err != nil {
 			d.unsynced.Store(&err)
 		}
 	}
-	d.f, d.info = next, info
+	d.f, d.info, d.syncer = next, info, newSyncer(next, info)
 	d.size.Store(info.Size())
 	return nil
 }
@@ -193,5 +186,5 @@ func (d *diskFile) open() error {
 func (d *diskFile) Close() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.f.Close()
+	return d.syncer.close()
 }

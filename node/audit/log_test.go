@@ -402,3 +402,49 @@ func TestOnFailureNames(t *testing.T) {
 		t.Error(`"ignore" was accepted`)
 	}
 }
+
+func TestALineWhoseSyncFailedIsNeverTheDurableHead(t *testing.T) {
+	for mode, answer := range map[audit.SyncMode]error{audit.SyncWithin: nil, audit.SyncEach: cloakroom.ErrAuditUnavailable} {
+		synctest.Test(t, func(t *testing.T) {
+			f := &faulty{room: -1, syncErr: syscall.EIO}
+			log := open(t, f, audit.Config{Sync: mode})
+			defer closeLog(t, log)
+			write(t, log, answer)
+			pass(time.Second)
+			f.set(func(f *faulty) { f.syncErr, f.room = nil, 0 })
+			pass(time.Second)
+			write(t, log, cloakroom.ErrAuditUnavailable)
+			if head, all := log.Head(); head.Seq != 0 || all {
+				t.Errorf("mode %d: got entry %d as the head, want none", mode, head.Seq)
+			}
+			f.set(func(f *faulty) { f.room = -1 })
+			write(t, log, nil)
+			pass(time.Second)
+			if head, all := log.Head(); head.Seq != 2 || !all {
+				t.Errorf("mode %d: got entry %d as the head, want 2", mode, head.Seq)
+			}
+		})
+	}
+}
+
+func TestEachRequestGetsTheWholeDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &faulty{room: -1}
+		log := open(t, f, audit.Config{})
+		write(t, log, nil)
+		f.set(func(f *faulty) { f.hang = make(chan struct{}) })
+		var group sync.WaitGroup
+		for range 3 {
+			pass(300 * time.Millisecond)
+			group.Go(func() {
+				start := time.Now()
+				if write(t, log, cloakroom.ErrAuditUnavailable); time.Since(start) != 2*time.Second {
+					t.Errorf("waited %v, want 2s", time.Since(start))
+				}
+			})
+		}
+		group.Wait()
+		close(f.hang)
+		closeLog(t, log)
+	})
+}

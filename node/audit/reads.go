@@ -6,9 +6,11 @@ import (
 	"hash/maphash"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/hashset"
 )
 
 // maxCounted bounds the kinds of reads that are counted between two calls of Flush.
@@ -25,12 +27,11 @@ type Reads struct {
 	log     *Log
 	started time.Time
 	seed    maphash.Seed
-	scratch sync.Pool // of *firsts
+	scratch sync.Pool             // of *firsts
+	named   atomic.Pointer[named] // changes, and gains marks, under mu
 
 	mu      sync.Mutex // comes before Log.mu
 	key     monthKey
-	period  period
-	named   named
 	repeats map[uint64]*Entry // by kind
 	lost    Entry             // the next line of actionGap
 }
@@ -42,17 +43,27 @@ type period struct {
 	syncFailures uint64
 }
 
+// named has a mark for each person whom the log names in a period. A mark is a hash of the
+// person and the kind of read. If the set forgets a mark, the person is named again.
+type named struct {
+	period period
+	marks  hashset.Set
+}
+
+// namedBytes is room for 1.5 million marks.
+const namedBytes = 16 << 20
+
 // firsts are the people of one read whom the log does not name yet.
 type firsts struct {
 	at     time.Time
 	marks  []uint64
-	tokens []Token // never nil
+	tokens []byte // never nil
 }
 
 // NewReads returns a recorder that writes to log. Close it before the log and the keys.
 func NewReads(log *Log, keys Keys) (*Reads, error) {
 	r := &Reads{log: log, started: log.cfg.Now(), seed: maphash.MakeSeed(), key: monthKey{keys: keys}, repeats: map[uint64]*Entry{}}
-	r.scratch.New = func() any { return &firsts{tokens: []Token{}} }
+	r.scratch.New = func() any { return &firsts{tokens: []byte{}} }
 	if _, err := r.key.turnTo(r.started); err != nil {
 		return nil, fmt.Errorf("make audit key: %w", err)
 	}
@@ -63,8 +74,14 @@ func NewReads(log *Log, keys Keys) (*Reads, error) {
 func (r *Reads) Record(e *Entry, people []cloakroom.Pseudonym) error {
 	f := r.scratch.Get().(*firsts)
 	defer r.scratch.Put(f)
-	if counted, err := r.sift(f, e, people); counted || err != nil {
-		return err
+	named, kind := r.namedNow(f), r.kindOf(e)
+	r.sift(f, named, kind, people)
+	if len(f.marks) > 0 {
+		if err := r.encrypt(f); err != nil {
+			return err
+		}
+	} else if r.log.cfg.CountRepeats && r.countRepeat(kind, e, f.at) {
+		return nil
 	}
 	line := *e
 	line.people = f.tokens
@@ -76,7 +93,7 @@ func (r *Reads) Record(e *Entry, people []cloakroom.Pseudonym) error {
 	defer r.mu.Unlock()
 	if written { // only now may another read rely on the line
 		for _, mark := range f.marks {
-			r.named.add(mark)
+			named.marks.Add(mark)
 		}
 		return nil
 	}
@@ -90,33 +107,49 @@ func (r *Reads) Record(e *Entry, people []cloakroom.Pseudonym) error {
 	return err
 }
 
-// sift fills f with the people who have to be named. If there are none, it may count the read.
-func (r *Reads) sift(f *firsts, e *Entry, people []cloakroom.Pseudonym) (counted bool, err error) {
-	kind := r.kindOf(e)
+// namedNow sets the time of a read, and returns who is named in its period.
+func (r *Reads) namedNow(f *firsts) *named {
+	look := func() period {
+		f.at = r.log.cfg.Now()
+		return period{f.at.Unix() / 3600, r.log.syncFailures.Load()}
+	}
+	if n := r.named.Load(); n != nil && n.period == look() {
+		return n
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	f.at, f.marks, f.tokens = r.log.cfg.Now(), f.marks[:0], f.tokens[:0]
-	works, syncFailures := r.log.works(f.at)
-	if now := (period{f.at.Unix() / 3600, syncFailures}); now != r.period || r.key.cipher == nil {
-		if _, err := r.key.turnTo(f.at); err != nil {
-			return false, fmt.Errorf("%w: make audit key: %v", cloakroom.ErrAuditUnavailable, err)
-		}
-		r.period = now
-		r.named.forget()
+	// Look again, or a read that was held up would bring the former hour back.
+	if n, now := r.named.Load(), look(); n == nil || n.period != now {
+		r.named.Store(&named{now, hashset.Set{MaxBytes: namedBytes}})
 	}
-	salt := kind ^ maphash.Comparable(r.seed, r.period) // a slow write adds its marks in a later period
+	return r.named.Load()
+}
+
+// sift fills f with the people who have to be named. Their tokens are still pseudonyms.
+func (r *Reads) sift(f *firsts, n *named, kind uint64, people []cloakroom.Pseudonym) {
+	marks := slices.Grow(f.marks[:0], len(people))[:len(people)]
 	for i := range people {
-		f.marks = append(f.marks, salt^maphash.Bytes(r.seed, people[i][:]))
+		marks[i] = kind ^ maphash.Bytes(r.seed, people[i][:])
 	}
-	r.named.prefetch(f.marks)
-	for i, mark := range f.marks {
-		if n := len(f.tokens); !r.named.has(mark) {
-			f.marks[n], f.tokens = mark, append(f.tokens, Token{})
-			r.key.cipher.Encrypt(f.tokens[n][:], people[i][:])
+	n.marks.Prefetch(marks)
+	f.marks, f.tokens = marks[:0], f.tokens[:0]
+	for i, mark := range marks {
+		if !n.marks.Has(mark) {
+			f.marks, f.tokens = append(f.marks, mark), append(f.tokens, people[i][:]...)
 		}
 	}
-	f.marks = f.marks[:len(f.tokens)]
-	return len(f.marks) == 0 && works && r.log.cfg.CountRepeats && r.count(kind, e, f.at, 1), nil
+}
+
+// encrypt turns the pseudonyms in f into tokens.
+func (r *Reads) encrypt(f *firsts) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if _, err := r.key.turnTo(f.at); err != nil {
+		clear(f.tokens)
+		return fmt.Errorf("%w: make audit key: %v", cloakroom.ErrAuditUnavailable, err)
+	}
+	r.key.cipher.EncryptAll(f.tokens, f.tokens)
+	return nil
 }
 
 func (r *Reads) kindOf(e *Entry) uint64 {
@@ -131,6 +164,13 @@ func (r *Reads) kindOf(e *Entry) uint64 {
 	return h.Sum64()
 }
 
+// countRepeat counts a read that shows nobody new, and reports whether it could.
+func (r *Reads) countRepeat(kind uint64, e *Entry, at time.Time) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.log.works(at) && r.count(kind, e, at, 1)
+}
+
 // count adds reads to the repeats of their kind, if there is room. r.mu is held.
 func (r *Reads) count(kind uint64, e *Entry, since time.Time, times int) bool {
 	sum := r.repeats[kind]
@@ -139,7 +179,7 @@ func (r *Reads) count(kind uint64, e *Entry, since time.Time, times int) bool {
 			return false
 		}
 		sum = &Entry{Principal: e.Principal, Address: e.Address, Action: e.Action, Fields: slices.Clone(e.Fields),
-			Form: e.Form, Purpose: e.Purpose, Outcome: e.Outcome, since: since, people: []Token{}}
+			Form: e.Form, Purpose: e.Purpose, Outcome: e.Outcome, since: since, people: []byte{}}
 		r.repeats[kind] = sum
 	}
 	if since.Before(sum.since) {

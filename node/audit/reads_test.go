@@ -21,6 +21,12 @@ type testCipher struct{ cipher.Block }
 
 func (testCipher) Destroy() {}
 
+func (c testCipher) EncryptAll(dst, src []byte) {
+	for i := 0; i < len(src); i += aes.BlockSize {
+		c.Encrypt(dst[i:], src[i:])
+	}
+}
+
 func monthly(year int, month time.Month) (audit.Cipher, error) {
 	block, err := aes.NewCipher(fmt.Appendf(nil, "%16d%16d", year, month))
 	return testCipher{block}, err

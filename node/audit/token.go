@@ -19,6 +19,7 @@ func (t *Token) appendQuoted(b []byte) []byte {
 // Cipher is a block cipher under the key of one month.
 type Cipher interface {
 	Encrypt(dst, src []byte)
+	EncryptAll(dst, src []byte) // each block on its own
 	Decrypt(dst, src []byte)
 	Destroy()
 }

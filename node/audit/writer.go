@@ -1,8 +1,7 @@
 package audit
 
 import (
-	"bytes"
-	"context"
+	"runtime"
 	"slices"
 	"time"
 )
@@ -19,77 +18,16 @@ import (
 // for SyncEach). No request touches the file itself: a write(2) that hangs
 // cannot be interrupted, waiting for a channel can.
 
-// waiter is one request that waits for its line to be written.
-type waiter struct {
-	end    int        // offset of the end of its line in what is written
-	head   Head       // of the log with its line
-	result chan error // holds one, so that the writer never waits for a request
-	timer  *time.Timer
-}
-
-func newWaiter(deadline time.Duration) *waiter {
-	w := &waiter{result: make(chan error, 1), timer: time.NewTimer(deadline)}
-	w.timer.Stop()
-	return w
-}
-
-// batch is what the writer takes in one turn: a line for each waiter, without its
-// end, and a newline after each.
-type batch struct {
-	bytes   []byte
-	waiters []*waiter
-}
-
-func (b *batch) add(line []byte, w *waiter) {
-	b.bytes = append(append(b.bytes, line...), '\n')
-	b.waiters = append(b.waiters, w)
-}
+// batch is what the writer takes in one turn.
+type batch []*waiter
 
 // link appends the lines of b to dst, whole.
-func (b *batch) link(dst []byte, c *chain) []byte {
-	rest := b.bytes
-	for _, w := range b.waiters {
-		end := bytes.IndexByte(rest, '\n') // no line has one inside
-		dst = c.append(dst, rest[:end])
-		rest = rest[end+1:]
+func (b batch) link(dst []byte, c *chain) []byte {
+	for _, w := range b {
+		dst = c.append(dst, w.line)
 		w.end, w.head = len(dst), c.head
 	}
 	return dst
-}
-
-// await reports whether the line of w was written in time.
-func (l *Log) await(ctx context.Context, w *waiter) bool {
-	w.timer.Reset(l.cfg.Deadline)
-	select {
-	case err := <-w.result:
-		w.timer.Stop()
-		l.waiters.Put(w)
-		return err == nil
-	case <-ctx.Done():
-		w.timer.Stop()
-		return l.gaveUp(w, false)
-	case <-w.timer.C:
-		return l.gaveUp(w, true)
-	}
-}
-
-// gaveUp ends a wait without the writer's word. w is not used again: the
-// writer still holds it. After a full deadline the requests that follow are
-// not made to wait as well, until the writer is back.
-func (l *Log) gaveUp(w *waiter, deadline bool) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	select {
-	case err := <-w.result: // it came at the last moment
-		return err == nil
-	default:
-		if deadline {
-			l.state.stalled = true
-			l.stats.Stalls++
-			l.logFailing("audit file hangs", nil)
-		}
-	}
-	return false
 }
 
 // writeLoop writes batches until Close, then what is left, and closes the file.
@@ -100,14 +38,19 @@ func (l *Log) writeLoop(synced <-chan struct{}) {
 	for open := true; open; {
 		select {
 		case <-l.wake:
+			// Go runs a goroutine that was just woken before all others, so nearly every line
+			// would get a write of its own. Let the requests that are ready add theirs first.
+			runtime.Gosched()
 		case <-l.stop:
 			open = false
 		}
 		l.mu.Lock()
-		mine, l.batch = l.batch, batch{bytes: mine.bytes[:0], waiters: mine.waiters[:0]}
+		mine, l.pending = l.pending, mine[:0]
+		l.writing, l.stats.PendingBytes = mine, 0
 		l.mu.Unlock()
-		if len(mine.bytes) > 0 {
-			l.writeBatch(&mine, &out)
+		if len(mine) > 0 {
+			l.writeBatch(mine, &out)
+			clear(mine)
 		}
 	}
 	<-synced
@@ -130,7 +73,7 @@ type output struct {
 // middle of a line the batch starts a new one, so that no whole line is ever
 // glued to half of another. Lines that were not written whole are no part of
 // the chain: the next one follows the last that was.
-func (l *Log) writeBatch(b *batch, out *output) {
+func (l *Log) writeBatch(b batch, out *output) {
 	before := out.chain.head
 	out.lines = b.link(out.lines[:0], &out.chain)
 	written, err := 0, error(nil)
@@ -151,13 +94,20 @@ func (l *Log) writeBatch(b *batch, out *output) {
 	}
 	out.chain.head = b.head(written, before)
 	l.report(b, written, out.chain.head, err, syncErr)
+	for _, w := range b {
+		if w.end > written {
+			w.tell(err)
+		} else {
+			w.tell(syncErr)
+		}
+	}
 }
 
 // head returns the head of the log when the first written bytes of b's lines
 // are in the file. A line that lacks only its newline is there: it gets that
 // with the next one.
-func (b *batch) head(written int, before Head) Head {
-	for _, w := range slices.Backward(b.waiters) {
+func (b batch) head(written int, before Head) Head {
+	for _, w := range slices.Backward(b) {
 		if w.end-1 <= written {
 			return w.head
 		}
@@ -165,17 +115,16 @@ func (b *batch) head(written int, before Head) Head {
 	return before
 }
 
-// report tells each waiter of b whether its line is among the first written
-// bytes, and notes how the file is.
-func (l *Log) report(b *batch, written int, head Head, err, syncErr error) {
+// report notes how the file is, and counts the lines of b that are among the first written bytes.
+func (l *Log) report(b batch, written int, head Head, err, syncErr error) {
 	now := l.cfg.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.state.stalled = false
+	l.writing, l.state.stalled = nil, false
 	l.state.written += uint64(written)
 	l.state.head = head
-	if l.cfg.Sync == SyncEach && syncErr == nil {
-		l.state.durable = head
+	if l.cfg.Sync == SyncEach && written > 0 {
+		l.noteSync(head, syncErr)
 	}
 	if written > 0 && l.state.dirtySince.IsZero() && l.cfg.Sync == SyncWithin {
 		l.state.dirtySince = now
@@ -187,21 +136,27 @@ func (l *Log) report(b *batch, written int, head Head, err, syncErr error) {
 		l.logFailing("audit file cannot be written", err)
 	case syncErr != nil:
 		l.state.unwritten = time.Time{}
-		l.stats.SyncFailures++
 		l.logFailing("audit file cannot be synced", syncErr)
 	default:
 		l.state.unwritten = time.Time{}
 		l.logRecovered()
 	}
-	for _, w := range b.waiters {
-		result := syncErr
-		if w.end > written {
-			result = err
-		}
-		if result == nil {
+	for _, w := range b {
+		if w.end <= written && syncErr == nil {
 			l.stats.Entries++
 		}
-		w.result <- result
+	}
+}
+
+// noteSync takes the result of an fsync that began when the log stood at head. A line that
+// was written before a failure never becomes the durable head: the kernel may have dropped
+// it before the file could write it again. l.mu is held.
+func (l *Log) noteSync(head Head, err error) {
+	if err != nil {
+		l.syncFailures.Add(1)
+		l.state.doubted = l.state.head.Seq + uint64(len(l.writing))
+	} else if head.Seq > l.state.doubted {
+		l.state.durable = head
 	}
 }
 
@@ -238,13 +193,12 @@ func (l *Log) sync() {
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.noteSync(head, err)
 	l.state.syncFailed = err != nil
 	if err != nil {
-		l.stats.SyncFailures++
 		l.logFailing("audit file cannot be synced", err)
 		return
 	}
-	l.state.durable = head
 	if l.state.written == before {
 		l.state.dirtySince = time.Time{}
 	} else {

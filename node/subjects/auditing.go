@@ -2,7 +2,6 @@ package subjects
 
 import (
 	"context"
-	"encoding/hex"
 	"errors"
 	"net"
 	"slices"
@@ -22,7 +21,7 @@ import (
 func entryOf(req *api.Request, c *caller, action policy.Action) audit.Entry {
 	req.Recorded = true // by whoever asked for the entry, before the answer
 	return audit.Entry{
-		Request:   hex.AppendEncode(nil, req.ID[:]),
+		RequestID: req.ID,
 		Trace:     req.Trace,
 		Principal: c.name,
 		Address:   addressOf(req),
@@ -61,11 +60,11 @@ func (r *read) recordIn(t *audittrail.Trail) error {
 // caller, a body that cannot be read.
 func Refused(ctx context.Context, log *audit.Log, req *api.Request, call string, why error) error {
 	entry := audit.Entry{
-		Request: hex.AppendEncode(nil, req.ID[:]),
-		Trace:   req.Trace,
-		Action:  call,
-		Address: addressOf(req),
-		Outcome: problem.Outcome(why),
+		RequestID: req.ID,
+		Trace:     req.Trace,
+		Action:    call,
+		Address:   addressOf(req),
+		Outcome:   problem.Outcome(why),
 	}
 	if c, known := req.Caller.(*caller); known {
 		entry.Principal = c.name
