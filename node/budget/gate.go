@@ -32,18 +32,24 @@ type Gate struct {
 	uptime    func() time.Duration
 	purses    sync.Map     // principal → *purse
 	paid      atomic.Int64 // people that all purses remember
+	low       chan *purse  // those that wait for a refill
 
 	claims, unavailable atomic.Uint64
 }
 
+// maxRefills bounds the purses that wait for a refill.
+const maxRefills = 64
+
 // New returns a gate that holds nothing. uptime must go on while the machine sleeps.
-func New(d Directory, uptime func() time.Duration) *Gate { return &Gate{directory: d, uptime: uptime} }
+func New(d Directory, uptime func() time.Duration) *Gate {
+	return &Gate{directory: d, uptime: uptime, low: make(chan *purse, maxRefills)}
+}
 
 // Charge counts all of the people against a principal's budgets, or none of them. There
 // must be a budget. The error is an [*Exceeded] or [cloakroom.ErrBudgetUnavailable].
 func (g *Gate) Charge(ctx context.Context, principal string, budgets []directory.Budget, people directory.Persons) error {
 	p := g.purseOf(principal)
-	if p.pay(budgets, people) {
+	if p.hasPaid(budgets, people) || p.pay(budgets, people) {
 		return nil
 	}
 	err := g.claimFor(ctx, p, budgets, people)
@@ -58,7 +64,7 @@ func (g *Gate) Charge(ctx context.Context, principal string, budgets []directory
 func (g *Gate) purseOf(principal string) *purse {
 	p, known := g.purses.Load(principal)
 	if !known {
-		p, _ = g.purses.LoadOrStore(principal, &purse{principal: principal, uptime: g.uptime, allPaid: &g.paid, turn: make(chan struct{}, 1)})
+		p, _ = g.purses.LoadOrStore(principal, &purse{principal: principal, uptime: g.uptime, allPaid: &g.paid, low: g.low, turn: make(chan struct{}, 1)})
 	}
 	return p.(*purse)
 }
@@ -118,11 +124,23 @@ func (g *Gate) send(ctx context.Context, p *purse, claim directory.Claim) (direc
 	return answer, err
 }
 
-// Run reports what was spent and returns old slices, until ctx ends. On the directory's
-// leader it also tells the time, while anything counts against a budget.
+// Run refills slices, reports what was spent and returns old slices, until ctx ends. On the
+// directory's leader it also tells the time, while anything counts against a budget.
 func (g *Gate) Run(ctx context.Context) {
-	for wait.For(ctx, directory.ReportEvery) == nil {
-		g.report(ctx)
+	due := time.NewTimer(directory.ReportEvery)
+	defer due.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case p := <-g.low:
+			ctx, cancel := context.WithTimeout(ctx, directory.ReportEvery)
+			g.sendIfDue(ctx, p, p.refill)
+			cancel()
+		case <-due.C:
+			g.report(ctx)
+			due.Reset(directory.ReportEvery)
+		}
 	}
 }
 
@@ -135,14 +153,19 @@ func (g *Gate) report(ctx context.Context) {
 	}
 	for _, value := range g.purses.Range {
 		p := value.(*purse)
-		select {
-		case p.turn <- struct{}{}:
-			if claim, due := p.report(); due && ctx.Err() == nil {
-				_, _ = g.send(ctx, p, claim)
-			}
-			<-p.turn
-		default: // a request is reporting it
+		g.sendIfDue(ctx, p, p.report)
+	}
+}
+
+// sendIfDue sends a claim that no request waits for.
+func (g *Gate) sendIfDue(ctx context.Context, p *purse, next func() (directory.Claim, bool)) {
+	select {
+	case p.turn <- struct{}{}:
+		if claim, due := next(); due && ctx.Err() == nil {
+			_, _ = g.send(ctx, p, claim)
 		}
+		<-p.turn
+	default: // a request is sending one
 	}
 }
 

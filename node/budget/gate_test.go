@@ -212,3 +212,53 @@ func BenchmarkStrangers100(b *testing.B) {
 		w.want(nil, 0, first, 100)
 	}
 }
+
+func TestALargeSliceIsRefilledBeforeARequestHasToWait(t *testing.T) {
+	inWorld(t, "20000/1h", func(t *testing.T, w *world) {
+		w.want(nil, 0, 0, 100)
+		for first := 100; first < 5000; first += 100 {
+			w.want(nil, 0, first, 100)
+			synctest.Wait()
+			if left := w.nodes[0].gate.purseOf("desk").left; left < 200 {
+				t.Fatalf("got a slice of %d after %d people, want room for two pages", left, first+100)
+			}
+		}
+		w.pass(2 * time.Minute)
+		if used, reserved := w.Spending().Used("desk", w.budgets[0]); used != 5000 || reserved != 0 {
+			t.Errorf("got %d used and %d reserved, want 5000 and 0", used, reserved)
+		}
+	})
+}
+
+func TestRefillsShowNoMorePeopleThanTheBudget(t *testing.T) {
+	inWorld(t, "50000/24h", func(t *testing.T, w *world) {
+		w.locked(func() { w.lossy = true })
+		shown := 0
+		for page := range 800 {
+			if w.read(page, 100*page, 100) == nil {
+				shown += 100
+			}
+			if w.pass(time.Millisecond); page%200 == 100 {
+				w.restart(w.draw(3))
+			}
+		}
+		if shown > 50_000 || shown < 25_000 {
+			t.Errorf("got %d people, want at most the budget, and at least half of it", shown)
+		}
+	})
+}
+
+func TestATermRunsExactlyAsLongAsItsUptimeSays(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		term := &term{began: time.Now(), ends: 1100*time.Millisecond + 300*time.Microsecond}
+		uptime := func() time.Duration { return time.Since(term.began) }
+		for ; uptime() < 1200*time.Millisecond; <-time.After(250 * time.Microsecond) {
+			if got := term.runs(uptime); got != term.holds(nil, uptime()) {
+				t.Fatalf("got %v at %v", got, uptime())
+			}
+			if uptime()%time.Millisecond == 750*time.Microsecond && term.runs(func() time.Duration { return time.Hour }) != (uptime() < 101*time.Millisecond) {
+				t.Fatalf("at %v, want a shared reading only before the last second", uptime())
+			}
+		}
+	})
+}
