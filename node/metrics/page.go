@@ -3,6 +3,7 @@ package metrics
 import (
 	"net/http"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -14,6 +15,14 @@ type Page struct {
 	http.Handler
 	seconds *prometheus.HistogramVec
 	total   *prometheus.CounterVec
+	byRoute sync.Map // route → *succeeded
+}
+
+// succeeded are the series of a route's answers with status 200. Finding them by their labels
+// takes two locks that all requests share.
+type succeeded struct {
+	seconds prometheus.Observer
+	total   prometheus.Counter
 }
 
 // New makes a page that takes one sample for each visit. It has a registry of its own,
@@ -37,22 +46,24 @@ func New(sample func() *Sample) *Page {
 
 // Observe counts one answered request.
 func (p *Page) Observe(route string, status int, took time.Duration) {
-	p.seconds.WithLabelValues(route).Observe(took.Seconds())
-	p.total.WithLabelValues(route, statusText(status)).Inc()
+	if status != http.StatusOK {
+		p.seconds.WithLabelValues(route).Observe(took.Seconds())
+		p.total.WithLabelValues(route, strconv.Itoa(status)).Inc()
+		return
+	}
+	found, known := p.byRoute.Load(route)
+	if !known {
+		found = &succeeded{p.seconds.WithLabelValues(route), p.total.WithLabelValues(route, "200")}
+		p.byRoute.Store(route, found)
+	}
+	series := found.(*succeeded)
+	series.seconds.Observe(took.Seconds())
+	series.total.Inc()
 }
 
 // requestBuckets are in seconds, four to a power of ten where answers lie.
 var requestBuckets = []float64{25e-6, 50e-6, 75e-6, 100e-6, 150e-6, 200e-6, 300e-6, 400e-6, 500e-6, 750e-6,
 	1e-3, 1.5e-3, 2.5e-3, 5e-3, 10e-3, 25e-3, 50e-3, 100e-3, 250e-3, 1, 2.5, 10}
-
-// statusText is the status in digits; 200, by far the most frequent, without
-// making a string.
-func statusText(status int) string {
-	if status == http.StatusOK {
-		return "200"
-	}
-	return strconv.Itoa(status)
-}
 
 // sampler turns a sample into the metrics of the catalogue.
 type sampler struct {
