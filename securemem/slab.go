@@ -111,9 +111,12 @@ func (s *Slab) Alloc(n int) (Ref, []byte, error) {
 	return ref, s.Bytes(ref), nil
 }
 
-// Bytes returns the whole slot, as long as its class.
+// Bytes returns the whole slot, as long as its class. It touches no byte of the chunk.
 func (s *Slab) Bytes(ref Ref) []byte {
 	r := &s.table[ref>>slotBits]
+	if r.base == nil { // the compiler's own check would load the chunk's first byte: a cache miss
+		panic("securemem: slot of no chunk")
+	}
 	// Slicing a chunk-sized array keeps a wrong slot number inside the chunk.
 	at := uint32(ref) & slotMask * r.size
 	return (*[chunkBytes]byte)(r.base)[at : at+r.size : at+r.size]

@@ -3,6 +3,8 @@ package state
 import (
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"cloakroom/cluster/command"
 )
 
@@ -25,5 +27,18 @@ func TestStagesFindWhatThePlainLookUpFinds(t *testing.T) {
 				t.Fatalf("token %d: the look-ups disagree", i)
 			}
 		}
+	}
+}
+
+// A hidden load would make a look-up wait before it can prefetch. Here it would fault.
+func TestFindingABucketDoesNotTouchItsPage(t *testing.T) {
+	mem, err := unix.Mmap(-1, 0, pageBytes, unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANON)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Munmap(mem)
+	s := segment{pages: []*page{(*page)(mem)}}
+	if s.bucket(1) != (*bucket)(mem[bucketBytes:]) {
+		t.Error("the bucket is at the wrong address")
 	}
 }

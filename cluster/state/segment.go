@@ -54,9 +54,13 @@ func (s *segment) second(hash uint64) uint32 {
 	return b
 }
 
+// bucket returns the address of a bucket and touches no byte of its page.
 func (s *segment) bucket(b uint32) *bucket {
-	at := b % pageBuckets * bucketBytes
-	return (*bucket)(s.pages[b/pageBuckets][at : at+bucketBytes])
+	p, at := s.pages[b/pageBuckets], b%pageBuckets*bucketBytes
+	if p == nil { // the compiler's own check would load the page's first byte: a cache miss
+		panic("state: a segment lacks a page")
+	}
+	return (*bucket)(p[at : at+bucketBytes])
 }
 
 // place is where an entry stands in its segment.

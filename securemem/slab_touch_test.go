@@ -1,0 +1,21 @@
+package securemem
+
+import (
+	"testing"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// A hidden load would make a look-up wait before it can prefetch. Here it would fault.
+func TestBytesDoesNotTouchTheChunk(t *testing.T) {
+	mem, err := unix.Mmap(-1, 0, chunkBytes, unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANON)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Munmap(mem)
+	s := Slab{table: []row{{base: unsafe.Pointer(&mem[0]), size: minSlot}}}
+	if &s.Bytes(1)[0] != &mem[minSlot] {
+		t.Error("the slot is at the wrong address")
+	}
+}
