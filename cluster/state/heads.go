@@ -2,18 +2,22 @@ package state
 
 // A head is the first bytes of a field's record. Sealed records begin with a header that
 // millions of them have in common, so a machine keeps each head once and a slot holds its
-// number. That saves 10 bytes of a name's 86.
+// number. That saves 12 bytes of a name's 88.
 //
 // The lengths suit the header of node/record. Any other bytes come back unchanged as well.
 const (
-	shortHead = 9  // format, key epoch, sealing number and domain
-	longHead  = 11 // also a day: of the expiry, or else of the write
+	shortHead = 9 // format, key epoch, sealing number and domain
 
 	maxHeads = 255
 	// New long heads appear every day. They get a number only while fewer than roomForLong
 	// are in use, which leaves the other numbers to the short ones.
 	roomForLong = 64
 )
+
+// longHead returns the length of the whole header, with its days of expiry and writing. Behind
+// it come a nonce of 12 bytes and blocks of 16. A header with dates in seconds has 17 or 21
+// bytes and comes out below shortHead, which suits: few records share it.
+func longHead(record []byte) int { return (len(record) - 12) % 16 }
 
 // heads numbers the heads that slots refer to. Number 0 is the empty head. Numbers never
 // leave the machine, so replicas may differ in them.
@@ -25,10 +29,13 @@ type heads struct {
 
 // take returns the number of a record's head and the rest of the record. It counts one use.
 func (h *heads) take(record []byte) (number uint8, rest []byte) {
-	if len(record) < longHead {
+	if len(record) < shortHead {
 		return 0, record
 	}
-	if number = h.number(record[:longHead], roomForLong); number == 0 {
+	if n := longHead(record); n > shortHead {
+		number = h.number(record[:n], roomForLong)
+	}
+	if number == 0 {
 		number = h.number(record[:shortHead], maxHeads)
 	}
 	if number != 0 {
