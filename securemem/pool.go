@@ -81,17 +81,35 @@ func (p *Pool) Get(ctx context.Context, n int) (*Buffer, error) { return p.get(c
 // More is Get for a caller that holds a buffer of this pool already.
 func (p *Pool) More(ctx context.Context, n int) (*Buffer, error) { return p.get(ctx, n, false) }
 
+// GetInto is Get without an allocation. It fills b, which is zero or released.
+func (p *Pool) GetInto(ctx context.Context, b *Buffer, n int) error { return p.fill(ctx, b, n, true) }
+
+// MoreInto is More without an allocation. It fills b, which is zero or released.
+func (p *Pool) MoreInto(ctx context.Context, b *Buffer, n int) error { return p.fill(ctx, b, n, false) }
+
 func (p *Pool) get(ctx context.Context, n int, first bool) (*Buffer, error) {
+	b := new(Buffer)
+	if err := p.fill(ctx, b, n, first); err != nil {
+		return nil, err
+	}
+	return b, nil
+}
+
+func (p *Pool) fill(ctx context.Context, b *Buffer, n int, first bool) error {
+	if b.at != nil {
+		panic("securemem: buffer filled before its release")
+	}
 	if n < 0 || n > p.MaxBuffer() {
-		return nil, fmt.Errorf("get buffer of %d bytes: %w", n, cloakroom.ErrTooLarge)
+		return fmt.Errorf("get buffer of %d bytes: %w", n, cloakroom.ErrTooLarge)
 	}
 	order := orderFor(n)
 	leaf, err := p.take(ctx, order, first)
 	if err != nil {
-		return nil, fmt.Errorf("get buffer: %w", err)
+		return fmt.Errorf("get buffer: %w", err)
 	}
 	at := unsafe.Add(p.mem.at, int(leaf)*leafBytes)
-	return &Buffer{pool: p, at: at, n: n, order: order, first: first}, nil
+	*b = Buffer{pool: p, at: at, n: n, order: order, first: first}
+	return nil
 }
 
 // take reserves a block or waits for one.

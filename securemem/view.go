@@ -9,6 +9,9 @@ func ViewString(s string) []byte {
 	return unsafe.Slice(unsafe.StringData(s), len(s))
 }
 
+// ViewBytes views b as a string without a copy. Nobody may use the string once b has changed.
+func ViewBytes(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
+
 // OwnString returns the bytes of s so that the caller can overwrite them. s must have
 // been made from bytes at run time, and nobody may rely on its text afterwards. It
 // returns nil for a string of one byte, which Go keeps in a read-only table.

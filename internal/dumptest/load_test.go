@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"slices"
@@ -71,6 +72,9 @@ func (n *devNode) call(ctx context.Context, method, path, body, token string, wa
 	req.Header.Set("Authorization", "Bearer "+token)
 	if body != "" {
 		req.Header.Set("Content-Type", "application/json")
+	}
+	if rand.N(2) == 0 {
+		req.Header.Set("Pragma", "no-cache") // the node leaves such a read to net/http, and answers the others directly
 	}
 	resp, err := n.client.Do(req)
 	if err != nil {

@@ -65,7 +65,7 @@ func head(call, token string) string {
 
 // showTokens sends tokens in all the ways in which a request can go. Each way has a token
 // and a class of its own, so that a failure names it.
-func (p port) showTokens(t *testing.T, patterns *Patterns) {
+func (p port) showTokens(t *testing.T, patterns *Patterns, call string) {
 	t.Helper()
 	for way, shape := range map[string]string{ // @ is the head, and | separates writes
 		"kept alive":       "@\r\n",
@@ -79,8 +79,8 @@ func (p port) showTokens(t *testing.T, patterns *Patterns) {
 		"given up":         "@",
 	} {
 		token := rand.Text()
-		patterns.Add(patterns.Class("token, "+p.name+", "+way, 12), []byte(token))
-		conn := p.send(t, strings.Split(strings.ReplaceAll(shape, "@", head("GET /v1/sys/status", token)), "|")...)
+		patterns.Add(patterns.Class("token, "+p.name+", "+call+", "+way, 12), []byte(token))
+		conn := p.send(t, strings.Split(strings.ReplaceAll(shape, "@", head(call, token)), "|")...)
 		if way == "given up" {
 			conn.(interface{ CloseWrite() error }).CloseWrite()
 		}
@@ -109,8 +109,11 @@ func TestNoTokenStaysInANode(t *testing.T) {
 			api.insist(t, func() string { return head("GET /v1/events", made.Token) + "\r\n" })
 			for _, p := range []port{api, operator} {
 				p.insist(t, func() string { return head("GET /v1/sys/status", made.Token) + "\r\n" })
-				p.showTokens(t, patterns)
+				p.showTokens(t, patterns, "GET /v1/sys/status")
 			}
+			// The API parses these itself, and hands the odd ones over to net/http.
+			api.showTokens(t, patterns, "GET /v1/subjects/0b5d8a3e-8c3f-4a1e-9d7a-0f6f3c1b2a4d")
+			api.showTokens(t, patterns, "POST /v1/resolve")
 			// The node wipes a token just after its answer, so a dump can come too early.
 			// What is really left behind is in the second dump too.
 			if len(c.search(t, node, "first dump", patterns)) > 0 {

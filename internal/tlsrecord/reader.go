@@ -16,8 +16,8 @@ const recordHeader = 5
 // record's plaintext is left to the garbage collector.
 //
 // So Reader hands out one record at a time, the header by itself. Then the
-// buffer is always used up when the next header is asked for: Read gets all of
-// it and clears it before it waits, and no place with plaintext is ever left.
+// buffer is always used up when the next header is asked for: Read clears the
+// last record before it waits, and no place with plaintext is ever left.
 // What was read ahead is ciphertext and stays here.
 type Reader struct {
 	net.Conn
@@ -27,6 +27,7 @@ type Reader struct {
 	Came     func() // told that a record has begun; may be nil
 
 	input []byte // tls's buffer, where the last record went
+	dirty int    // bytes at the start of input that the record takes, until they are wiped
 	fresh bool   // only the header of that record is handed out
 }
 
@@ -35,7 +36,7 @@ func (c *Reader) Read(p []byte) (int, error) {
 		return c.readHeader(p)
 	}
 	if c.fresh { // tls may have moved to a larger buffer after it saw the length
-		c.input, c.fresh = p, false
+		c.input, c.dirty, c.fresh = p, min(c.left, len(p)), false // it makes room for the whole record
 	}
 	p = p[:min(len(p), c.left)]
 	var n int
@@ -51,7 +52,7 @@ func (c *Reader) Read(p []byte) (int, error) {
 }
 
 func (c *Reader) readHeader(p []byte) (int, error) {
-	clear(p)
+	c.Wipe()
 	c.input, c.fresh = p, true
 	if len(p) < recordHeader {
 		return 0, io.ErrShortBuffer // crypto/tls asks with 512 bytes or more
@@ -78,8 +79,13 @@ func (c *Reader) readHeader(p []byte) (int, error) {
 }
 
 // Wipe clears what the last record left in tls's buffer. Only the goroutine
-// that reads may call it, and it must not read on.
-func (c *Reader) Wipe() { clear(c.input) }
+// that reads may call it, and it may read on only if it has read the whole record.
+func (c *Reader) Wipe() {
+	clear(c.input[:c.dirty])
+	if c.left == 0 {
+		c.dirty = 0
+	}
+}
 
-// Input returns the memory that Wipe clears.
+// Input returns the buffer of crypto/tls, from the last record on.
 func (c *Reader) Input() []byte { return c.input }

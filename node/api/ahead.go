@@ -26,6 +26,8 @@ type ahead struct {
 	from  int
 	to    int
 
+	streak int // direct requests since a read last had to wait
+
 	into []byte // of the Read under way
 	n    int
 	err  error
@@ -49,7 +51,7 @@ func (a *ahead) read(c net.Conn, p []byte) (int, error) {
 	if a.block != nil {
 		return a.take(p), nil
 	}
-	if a.raw == nil || len(p) == 0 || len(p) >= aheadBytes {
+	if a.raw == nil || len(p) == 0 {
 		return c.Read(p)
 	}
 	a.into, a.n, a.err = p, 0, nil
@@ -68,19 +70,18 @@ func (a *ahead) read(c net.Conn, p []byte) (int, error) {
 
 // once reads once, without waiting; false means that nothing was there.
 func (a *ahead) once(fd uintptr) bool {
-	block := aheadBlocks.Get().(*aheadBlock)
-	n, again, err := pull(fd, block[:])
-	if n <= 0 {
-		aheadBlocks.Put(block)
-		if again {
-			return false
-		}
-		a.err = err
-		return true
+	var again bool
+	if len(a.into) >= aheadBytes/2 { // large enough by itself
+		a.n, again, a.err = pull(fd, a.into)
+	} else {
+		a.block, a.from = aheadBlocks.Get().(*aheadBlock), 0
+		a.to, again, a.err = pull(fd, a.block[:])
+		a.n = a.take(a.into)
 	}
-	a.block, a.from, a.to = block, 0, n
-	a.n = a.take(a.into)
-	return true
+	if again {
+		a.streak = 0
+	}
+	return !again
 }
 
 // take hands on what the block holds, and wipes it when it is empty.

@@ -11,7 +11,7 @@ func pull(fd uintptr, p []byte) (n int, again bool, err error) {
 	for {
 		n, err = syscall.Read(int(fd), p)
 		if err != syscall.EINTR {
-			return n, err == syscall.EAGAIN, err
+			return max(n, 0), err == syscall.EAGAIN, err
 		}
 	}
 }

@@ -19,7 +19,7 @@ func roundTrips(b *testing.B, f *front, text string) {
 		c := f.dial()
 		r := bufio.NewReaderSize(c, 32<<10)
 		for pb.Next() {
-			if err := roundTrip(c, r, []byte(text)); err != nil {
+			if err := roundTrip(c, r, bytesOf(text)); err != nil {
 				b.Error(err)
 				return
 			}
@@ -55,6 +55,10 @@ func fastService() *fakeService {
 func fixedBytes(n int) func(*Config) {
 	content := bytes.Repeat([]byte{'x'}, n)
 	return func(c *Config) { c.Fixed = func(string, string) []byte { return content } }
+}
+
+func BenchmarkResolve1(b *testing.B) {
+	roundTrips(b, start(b, fastService()), request("POST", "/v1/resolve", okIDs))
 }
 
 func BenchmarkResolve100(b *testing.B) {

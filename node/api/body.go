@@ -12,8 +12,8 @@ import (
 	"cloakroom/securemem"
 )
 
-// readBody reads the request body into guarded memory, straight from
-// net/http: at most limit bytes, within the deadlines. It returns
+// readBody reads the request body into guarded memory:
+// at most limit bytes, within the deadlines. It returns
 // [cloakroom.ErrTooLarge] for more, and the body is settled later.
 func (x *exchange) readBody(limit int) ([]byte, error) {
 	limit = min(limit, x.server.pool.MaxBuffer())
@@ -26,12 +26,11 @@ func (x *exchange) readBody(limit int) ([]byte, error) {
 	case length < 0:
 		return x.readChunked(limit)
 	}
-	buf, err := x.server.pool.Get(x.ctx, int(length))
-	if err != nil {
+	if err := x.server.pool.GetInto(x.ctx, &x.own, int(length)); err != nil {
 		return nil, err
 	}
-	x.body = buf
-	b := buf.Bytes()
+	x.body = &x.own
+	b := x.body.Bytes()
 	for n := 0; n < len(b); {
 		m, err := x.readSome(b[n:], x.bodyEnd(n))
 		n += m
@@ -111,7 +110,10 @@ func (x *exchange) bodyEnd(n int) time.Time {
 // readSome reads once, until end or for as long as the client may stall. It
 // returns io.EOF after the last byte; any other error ends the connection.
 func (x *exchange) readSome(p []byte, end time.Time) (int, error) {
-	stall := time.Now().Add(x.server.limits.Stall)
+	if x.arrived {
+		return x.r.Body.Read(p) // cannot wait or fail
+	}
+	stall := x.now().Add(x.server.limits.Stall)
 	if stall.After(end) {
 		stall = end
 	}
@@ -119,7 +121,7 @@ func (x *exchange) readSome(p []byte, end time.Time) (int, error) {
 	n, err := x.r.Body.Read(p)
 	switch {
 	case err == nil:
-		if time.Now().After(end) && n == 0 {
+		if n == 0 && x.now().After(end) {
 			err = os.ErrDeadlineExceeded
 		}
 	case err == io.EOF:

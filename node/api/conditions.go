@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"cloakroom"
+	"cloakroom/securemem"
 )
 
 // readConditions fills x.req from the preconditions of a write (RFC 9110, 13.1).
@@ -60,16 +61,15 @@ func (x *exchange) unchanged(reply *SubjectReply) bool {
 }
 
 // setTag sets the ETag header to a version, and Location to the subject that was
-// created, if any. Both share one allocation.
+// created, if any.
 func (x *exchange) setTag(v cloakroom.Version, created *cloakroom.Pseudonym) {
-	var room [80]byte
-	text := append(appendVersion(append(room[:0], '"'), v), '"')
-	n, h := len(text), x.w.Header()
+	text := append(appendVersion(append(x.tagText[:0], '"'), v), '"')
+	n, h := len(text), x.header()
 	if created != nil {
 		text = created.AppendText(append(text, "/v1/subjects/"...))
 		h["Location"] = x.location[:]
 	}
-	both := string(text)
+	both := securemem.ViewBytes(text)
 	x.tag[0], x.location[0] = both[:n], both[n:]
 	h["Etag"] = x.tag[:]
 }

@@ -29,6 +29,8 @@ type conn struct {
 	socket   *socket           // at the bottom
 	server   *Server
 	token    bearer.Guard
+	direct   direct
+	phase    phase
 
 	reader  []byte // net/http's read buffer, learnt at the first Read
 	header  int    // length of the request's header, 0: not known
@@ -47,6 +49,27 @@ type conn struct {
 	closed atomic.Bool
 }
 
+// phase says whether net/http is between two requests. An empty buffer does not prove that:
+// net/http may have parsed the first lines of a pipelined request. But it replaces the idle
+// deadline by that of the header before it takes a byte from its buffer.
+type phase uint8
+
+const (
+	inRequest  phase = iota
+	turnedIdle       // it has finished a request
+	awaiting         // it has set the idle deadline, and done nothing else
+)
+
+// SetReadDeadline also follows the phase.
+func (c *conn) SetReadDeadline(t time.Time) error {
+	if c.phase == turnedIdle {
+		c.phase = awaiting
+	} else {
+		c.phase = inRequest
+	}
+	return c.Conn.SetReadDeadline(t)
+}
+
 // payload is a reply in guarded memory: content with headroom in front. It is
 // handed through net/http, which must see an io.Reader, to conn.ReadFrom.
 type payload struct{ buf []byte }
@@ -57,9 +80,11 @@ func (*payload) Read([]byte) (int, error) { return 0, errNotGuarded }
 // Read clears p before it waits, so that a connection that is kept alive does
 // not hold the body before. A failed Read clears all of net/http's buffer,
 // since net/http puts it back into a pool before it closes the connection.
-func (c *conn) Read(p []byte) (int, error) {
+//
+// Between two requests, Read answers plain reads itself. net/http never sees them.
+func (c *conn) Read(p []byte) (n int, err error) {
 	if c.reader == nil {
-		c.reader = p[:cap(p)]
+		c.reader, c.phase = p[:cap(p)], awaiting
 	} else if c.isWatch(p) {
 		return 0, nil
 	}
@@ -67,7 +92,13 @@ func (c *conn) Read(p []byte) (int, error) {
 		return 0, io.EOF
 	}
 	clear(p)
-	n, err := c.Conn.Read(p)
+	between := c.phase == awaiting && len(p) == len(c.reader)
+	c.phase = inRequest
+	if between && c.server.direct {
+		n, err = c.direct.serve()
+	} else {
+		n, err = c.receive(p)
+	}
 	c.token.Hide(p[:n])
 	c.count(p, n)
 	if n > 0 {
@@ -79,20 +110,27 @@ func (c *conn) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// receive reads from the socket, or from TLS.
+func (c *conn) receive(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	c.drained = n < len(p)
+	return n, err
+}
+
 // longAgo is until when a request is waited for on a connection that was
 // answered before.
 const longAgo = 1
 
 // awaitFirst has the end of the server wait for a first request.
 func (c *conn) awaitFirst() {
-	c.until.Store(c.socket.since(time.Now().Add(c.server.limits.First)))
+	c.until.Store(c.socket.in(c.server.limits.First))
 }
 
 // begun has the end of the server wait for the rest of a request, for as long as
 // its header may take.
 func (c *conn) begun() {
 	if c.until.Load() > 0 {
-		c.until.Store(-c.socket.since(time.Now().Add(c.server.limits.Header)))
+		c.until.Store(-c.socket.in(c.server.limits.Header))
 	}
 }
 
@@ -114,20 +152,26 @@ func (c *conn) silent() bool {
 // count keeps account of a Read, so that bodyRead knows whether net/http's
 // buffer holds anything of another request.
 func (c *conn) count(p []byte, n int) {
-	c.drained = n < len(p)
 	if c.serving {
 		c.came += n
 		return
 	}
 	c.came, c.header = n, 0
 	if n > 0 && &p[0] == &c.reader[0] { // the buffer was empty
-		if end := bytes.Index(p[:n], headerEnd); end >= 0 {
-			c.header = end + len(headerEnd)
-		}
+		c.header = headerLength(p[:n])
 	}
 }
 
-var headerEnd = []byte("\r\n\r\n")
+// headerLength returns the length of text up to and with its first empty line, or 0.
+// Like net/http, it accepts lines that end without CR.
+func headerLength(text []byte) (n int) {
+	for line := range bytes.Lines(text) {
+		if n += len(line); string(line) == "\r\n" || string(line) == "\n" {
+			return n
+		}
+	}
+	return 0
+}
 
 // bodyRead wipes what a body of that length left in net/http's buffer and in
 // that of crypto/tls, once all of it was copied out, unless the client sent

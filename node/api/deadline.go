@@ -29,6 +29,13 @@ func (d *deadline) shorten(at time.Time) {
 	}
 }
 
+// waitedFor reports whether anybody has called Done, as every derived context does.
+func (d *deadline) waitedFor() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.timed != nil
+}
+
 func (d *deadline) Done() <-chan struct{} {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -65,7 +72,7 @@ func (d *deadline) Value(key any) any {
 	return ctx.Value(key)
 }
 
-// end releases the timer. The parent ends right after it.
+// end releases the timer.
 func (d *deadline) end() {
 	d.mu.Lock()
 	defer d.mu.Unlock()

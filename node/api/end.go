@@ -43,7 +43,8 @@ func (s *Server) Close(ctx context.Context) error {
 		close(s.accepted)
 	}
 	s.closing.Store(true)
-	err := s.http.Shutdown(ctx)
+	// net/http takes a connection on the direct path for idle, and would not wait for it.
+	err := errors.Join(s.Quiesce(ctx), s.http.Shutdown(ctx))
 	s.listener.Close() //nolint:errcheck // closed already unless Serve never ran
 	if err != nil && ctx.Err() != nil {
 		s.http.Close() //nolint:errcheck // the listener is closed; connections are on their own

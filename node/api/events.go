@@ -104,7 +104,7 @@ func (x *exchange) beginStream() {
 	s.streams.open.Add(1)
 	s.inFlight.Add(-1)
 	x.observe()
-	h := x.w.Header()
+	h := x.header()
 	h["Content-Type"] = typeEvents
 	h["Cache-Control"] = noStore
 	h["Transfer-Encoding"] = unchunked

@@ -19,9 +19,10 @@ import (
 type exchange struct {
 	server *Server
 	conn   *conn
-	w      http.ResponseWriter
+	w      http.ResponseWriter // nil on the direct path
 	r      *http.Request
 	start  time.Time
+	ended  time.Time
 	call   *call // nil: none was found
 	answer int   // status of the answer
 	ctx    *deadline
@@ -34,11 +35,13 @@ type exchange struct {
 
 	body  *securemem.Buffer // of the request
 	spare *securemem.Buffer // for strings that held escapes
+	own   securemem.Buffer  // what body points to, if its length was known
 
 	subjectReply SubjectReply
 	resolveReply ResolveReply
 	eventReply   EventReply
 
+	arrived   bool // the whole body was here before the token was checked
 	bodyDone  bool // the request body was read to its end
 	last      bool // the connection ends with this answer
 	shed      bool // refused before anything was looked at
@@ -48,30 +51,45 @@ type exchange struct {
 	length    [1]string
 	tag       [1]string
 	location  [1]string
-	plain     []byte // an answer without values, headroom in front
-	sink      [4 << 10]byte
+	plain     []byte   // an answer without values, headroom in front
+	tagText   [80]byte // of tag and location
+
+	// What net/http would allocate for each request, kept for the direct path.
+	directCtx    *deadline
+	directHeader http.Header // of the answer
+	date         date
+	head         head
+
+	sink [4 << 10]byte
 }
 
 func newExchange(s *Server) *exchange {
-	x := &exchange{server: s}
+	x := &exchange{server: s, directHeader: make(http.Header)}
 	x.decoder.Spare = x.getSpare
 	return x
 }
 
-// ServeHTTP serves one request. It is the only handler of the server, and it
-// has written the whole answer when it returns.
+// ServeHTTP serves a request that net/http has read. It is the only handler of the server.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c := r.Context().Value(connKey{}).(*conn)
-	c.serving = true
 	c.token.Reveal(r.Header)
+	x := s.exchanges.Get().(*exchange)
+	x.w = w
+	x.run(c, r, &deadline{parent: r.Context()})
+	s.exchanges.Put(x)
+}
+
+// run serves a request of either path. It has written the whole answer when it returns.
+func (x *exchange) run(c *conn, r *http.Request, ctx *deadline) {
+	s := x.server
+	c.serving = true
 	c.asked() // it may have come with the request before, or with the handshake
 	s.requests.Add(1)
-	x := s.exchanges.Get().(*exchange)
-	x.conn, x.w, x.r, x.start = c, w, r, time.Now()
+	x.conn, x.r, x.ctx, x.start = c, r, ctx, time.Now()
 	binary.NativeEndian.PutUint64(x.req.ID[:8], rand.Uint64())
 	binary.NativeEndian.PutUint64(x.req.ID[8:], rand.Uint64())
 	x.req.Remote = r.RemoteAddr
-	x.ctx = &deadline{parent: r.Context(), at: x.start.Add(s.limits.Request)}
+	ctx.at = x.start.Add(s.limits.Request)
 	defer x.end()
 	if s.inFlight.Add(1) > s.most.Load() {
 		s.shed.Add(1)
@@ -83,6 +101,9 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		x.fail(x.recorded(err))
 	}
 }
+
+// now reads only the monotonic clock, which costs half as much as time.Now.
+func (x *exchange) now() time.Time { return x.start.Add(time.Since(x.start)) }
 
 // serve answers the request or says why not; then nothing was written.
 func (x *exchange) serve() error {
@@ -103,13 +124,16 @@ func (x *exchange) serve() error {
 		return err
 	}
 	// The client decides how long a body takes, and may have been revoked meanwhile.
-	if x.r.ContentLength != 0 {
+	// The same goes for a wait for guarded memory.
+	ready := x.start
+	if x.r.ContentLength != 0 && (!x.arrived || x.ctx.waitedFor()) {
 		if err := x.authenticate(); err != nil {
 			return err
 		}
+		ready = x.now()
 	}
 	if !x.call.write {
-		x.ctx.shorten(time.Now().Add(x.server.limits.Read))
+		x.ctx.shorten(ready.Add(x.server.limits.Read))
 	}
 	return x.call.serve(x)
 }
@@ -180,8 +204,8 @@ func (x *exchange) prepare(call *call) error {
 	return err
 }
 
-// end wipes what the request left and returns the exchange to the pool. A
-// panic of the service is an internal error; its text may hold anything and is
+// end wipes what the request left.
+// A panic of the service is an internal error; its text may hold anything and is
 // not logged.
 func (x *exchange) end() {
 	if recover() != nil {
@@ -206,6 +230,7 @@ func (x *exchange) end() {
 	if x.last {
 		c.retire()
 	}
+	x.ended = x.now()
 	under := &s.inFlight
 	if x.streaming {
 		under = &s.streams.open
@@ -213,7 +238,6 @@ func (x *exchange) end() {
 		x.observe()
 	}
 	x.reset()
-	s.exchanges.Put(x)
 	under.Add(-1)
 	c.serving = false
 }
@@ -221,7 +245,7 @@ func (x *exchange) end() {
 // observe tells how long a call took, from its header to its answer.
 func (x *exchange) observe() {
 	if x.server.observe != nil && x.call != nil {
-		x.server.observe(x.call.name, x.answer, time.Since(x.start))
+		x.server.observe(x.call.name, x.answer, x.ended.Sub(x.start))
 	}
 }
 
@@ -244,7 +268,7 @@ func (x *exchange) reset() {
 	x.query, x.subject = Query{}, Deposit{}
 	x.body, x.spare = nil, nil
 	x.id, x.location[0] = "", ""
-	x.payload.buf = nil
+	x.payload.buf, x.arrived = nil, false
 	x.bodyDone, x.last, x.shed, x.sent, x.streaming = false, false, false, false, false
 }
 

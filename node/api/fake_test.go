@@ -350,6 +350,7 @@ type front struct {
 	addr    string
 	log     *bytes.Buffer
 	client  *tls.Config
+	handled atomic.Int64 // requests that net/http has served
 
 	mu    sync.Mutex
 	conns []*conn // all that were accepted
@@ -374,6 +375,11 @@ func start(t testing.TB, service *fakeService, change ...func(*Config)) *front {
 	if err != nil {
 		t.Fatal(err)
 	}
+	f.server.direct = !strings.HasPrefix(t.Name(), "TestWithoutTheDirectPath/")
+	f.server.http.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		f.handled.Add(1)
+		f.server.ServeHTTP(w, r)
+	})
 	connContext := f.server.http.ConnContext
 	f.server.http.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
 		f.mu.Lock()

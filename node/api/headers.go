@@ -173,7 +173,7 @@ func checkType(h http.Header, patch bool) error {
 	if err != nil || !there {
 		return cloakroom.ErrMediaType
 	}
-	if value == "application/json" {
+	if value == "application/json" || value == "application/json; charset=utf-8" {
 		return nil
 	}
 	kind, params, err := mime.ParseMediaType(value) // in lower case

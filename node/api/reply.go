@@ -33,24 +33,25 @@ type reply struct {
 	first *securemem.Buffer // holds the scratch, and the JSON until it grows
 	grown *securemem.Buffer // holds the JSON once it has grown
 	wide  *securemem.Buffer // a larger scratch
+	own   securemem.Buffer  // what first points to
 }
 
 // begin takes memory for about size bytes of JSON. holding says that the
 // request holds a buffer already, its body.
 func (r *reply) begin(ctx context.Context, pool *securemem.Pool, size int, holding bool) error {
 	size = min(size, pool.MaxBuffer()-scratchSize-headroom)
-	get := pool.Get
+	get := pool.GetInto
 	if holding {
-		get = pool.More
+		get = pool.MoreInto
 	}
-	first, err := get(ctx, scratchSize+headroom+size)
-	if err != nil {
+	first := &r.own
+	if err := get(ctx, first, scratchSize+headroom+size); err != nil {
 		return err
 	}
 	b := first.Bytes()
 	b = b[:cap(b)]
 	*r = reply{
-		ctx: ctx, pool: pool, first: first,
+		ctx: ctx, pool: pool, first: first, own: r.own,
 		scratch: b[:0:scratchSize],
 		buf:     b[scratchSize : scratchSize+headroom],
 	}

@@ -29,7 +29,7 @@ func (x *exchange) resolve() error {
 		return err
 	}
 	if len(reply.unavailable) > 0 {
-		x.w.Header()["Retry-After"] = soon
+		x.header()["Retry-After"] = soon
 	}
 	return x.send(http.StatusOK, typeJSON, reply.buf)
 }

@@ -88,7 +88,7 @@ func (x *exchange) findCall() (*call, error) {
 	}
 	c := res.method(x.r.Method)
 	if c == nil || x.r.Method == http.MethodOptions {
-		x.w.Header().Set("Allow", res.allow())
+		x.header().Set("Allow", res.allow())
 	}
 	if c == nil {
 		return nil, problem.ErrMethod

@@ -29,37 +29,54 @@ var (
 func (x *exchange) send(status int, contentType []string, buf []byte) error {
 	x.settle()
 	x.sent, x.answer = true, status
-	h := x.w.Header()
-	if contentType != nil {
-		x.length[0] = strconv.Itoa(len(buf) - headroom)
-		h["Content-Type"] = contentType
-		h["Content-Length"] = x.length[:]
-	}
-	h["Cache-Control"] = noStore
 	if x.r.Close || !x.r.ProtoAtLeast(1, 1) || x.server.leaving.Load() {
 		x.last = true
 	}
-	if x.last {
-		h["Connection"] = closeValue
-	}
-	c := x.conn
-	c.SetWriteDeadline(time.Now().Add(x.server.limits.Write)) //nolint:errcheck // as in socket
-	c.hold = true
-	x.w.WriteHeader(status)
-	x.w.(http.Flusher).Flush() // the header, to conn.Write, which holds it back
-	c.hold = false
+	now := x.now()
+	x.conn.socket.SetWriteDeadline(now.Add(x.server.limits.Write)) //nolint:errcheck // as in socket
 	x.payload.buf = buf
 	var err error
-	if contentType != nil && x.r.Method != http.MethodHead { // net/http would read the payload in order to drop it
-		_, err = x.w.(io.ReaderFrom).ReadFrom(&x.payload)
-	}
-	if err == nil {
-		err = c.flush()
+	if x.w == nil {
+		err = x.sendDirect(status, contentType, now)
+	} else {
+		err = x.sendHTTP(status, contentType)
 	}
 	if err != nil { // the client is gone, and net/http closes without a Read
 		x.last = true
 	}
 	return nil
+}
+
+// header returns the header of the answer.
+func (x *exchange) header() http.Header {
+	if x.w == nil {
+		return x.directHeader
+	}
+	return x.w.Header()
+}
+
+// sendHTTP writes the header and x.payload through net/http.
+func (x *exchange) sendHTTP(status int, contentType []string) error {
+	c, h := x.conn, x.header()
+	if contentType != nil {
+		x.length[0] = strconv.Itoa(len(x.payload.buf) - headroom)
+		h["Content-Type"] = contentType
+		h["Content-Length"] = x.length[:]
+	}
+	h["Cache-Control"] = noStore
+	if x.last {
+		h["Connection"] = closeValue
+	}
+	c.hold = true
+	x.w.WriteHeader(status)
+	x.w.(http.Flusher).Flush() // the header, to conn.Write, which holds it back
+	c.hold = false
+	if contentType != nil && x.r.Method != http.MethodHead { // net/http would read the payload in order to drop it
+		if _, err := x.w.(io.ReaderFrom).ReadFrom(&x.payload); err != nil {
+			return err
+		}
+	}
+	return c.flush()
 }
 
 // begin starts an answer without values, in memory of the exchange.
@@ -104,7 +121,7 @@ func (x *exchange) logCause(p problem.Kind, err error) {
 func (x *exchange) fail(err error) {
 	p := problem.Data.Of(err)
 	x.logCause(p, err)
-	h := x.w.Header()
+	h := x.header()
 	switch p.Status {
 	case http.StatusUnauthorized, http.StatusForbidden:
 		h.Set("Www-Authenticate", httpspec.Challenge(p.Status, x.r.Header))

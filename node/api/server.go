@@ -27,6 +27,7 @@ type Server struct {
 	log     *slog.Logger
 	observe func(call string, status int, took time.Duration)
 	fixed   func(method, path string) []byte
+	direct  bool // plain reads take the direct path; only tests turn it off
 
 	exchangeCode CodeExchanger
 
@@ -79,6 +80,7 @@ func New(cfg Config) (*Server, error) {
 		log:      cfg.Logger,
 		observe:  cfg.Observe,
 		fixed:    cfg.Fixed,
+		direct:   true,
 		listener: cfg.Listener,
 		conns:    make(map[*conn]struct{}),
 		accepted: make(chan struct{}),
@@ -168,6 +170,7 @@ func (s *Server) onState(c net.Conn, state http.ConnState) {
 		baseConn(c).retire()
 	case state == http.StateIdle:
 		baseConn(c).until.Store(longAgo)
+		baseConn(c).phase = turnedIdle
 	}
 }
 
@@ -236,9 +239,10 @@ func (s *Server) stranger() *conn {
 // wrap returns the connection as this room knows it and as net/http does.
 func (s *Server) wrap(raw net.Conn) (*conn, net.Conn) {
 	c := &conn{server: s, socket: newSocket(raw)}
+	c.direct.conn = c
 	c.awaitFirst()
+	c.socket.ahead.attach(raw)
 	if s.tls == nil {
-		c.socket.ahead.attach(raw)
 		c.Conn = c.socket
 		return c, c
 	}

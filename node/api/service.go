@@ -27,7 +27,8 @@ type Caller interface {
 
 // Service is what the front door asks of the node. Every []byte in a request
 // aliases guarded memory (or a header) and dies when the call returns: the
-// service copies what it keeps, and only into guarded memory.
+// service copies what it keeps, and only into guarded memory. The ctx of Get and
+// Resolve may serve another request afterwards, unless its Done was called.
 //
 // Errors are the sentinels of package cloakroom (wrapped is fine); an error
 // with a method RetryAfter() time.Duration sets the Retry-After header.

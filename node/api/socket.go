@@ -43,6 +43,12 @@ func (s *socket) SetWriteDeadline(t time.Time) error {
 	return nil
 }
 
+// readWithin sets the read deadline to d from now.
+func (s *socket) readWithin(d time.Duration) { s.readWant.Store(s.in(d)) }
+
+// in returns the time d from now, in nanoseconds since base.
+func (s *socket) in(d time.Duration) int64 { return int64(time.Since(s.base) + d) }
+
 // since turns a deadline into nanoseconds since base; a time before base is
 // long past.
 func (s *socket) since(t time.Time) int64 {

@@ -140,7 +140,7 @@ func (x *exchange) sendDeposited(status int, done *Deposited) error {
 // setIndex sets the Cloakroom-Index header to what the service said.
 func (x *exchange) setIndex() {
 	if len(x.req.ReplyIndex) > 0 {
-		x.w.Header()["Cloakroom-Index"] = []string{string(x.req.ReplyIndex)}
+		x.header()["Cloakroom-Index"] = []string{string(x.req.ReplyIndex)}
 	}
 }
 

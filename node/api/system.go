@@ -107,7 +107,7 @@ func (x *exchange) metrics() error {
 		contentType = typeText
 	}
 	if encoding := page.header["Content-Encoding"]; encoding != nil {
-		x.w.Header()["Content-Encoding"] = encoding
+		x.header()["Content-Encoding"] = encoding
 	}
 	return x.sendPlain(page.status, contentType, append(x.begin(), page.body.Bytes()...))
 }

@@ -112,6 +112,24 @@ var deposits = map[string]func(f *front, c net.Conn){
 			return now.Requests > 0 && now.Connections == 0 // before it is accepted there is none either
 		})
 	},
+	"behind a direct read": func(f *front, c net.Conn) {
+		io.WriteString(c, request("GET", sub, "")+request("POST", "/v1/subjects", depositBody, "Connection: close"))
+		io.Copy(io.Discard, c)
+	},
+	"behind a direct read that panics": func(f *front, c net.Conn) {
+		f.service.panicNow = true
+		io.WriteString(c, request("GET", sub, "")+request("POST", "/v1/subjects", depositBody))
+		io.Copy(io.Discard, c)
+	},
+	"as a direct read without token": func(f *front, c net.Conn) {
+		io.WriteString(c, request("POST", "/v1/resolve", depositBody, "Authorization:"))
+		readAnswer(f.t, bufio.NewReader(c), "POST")
+	},
+	"as half a direct read": func(f *front, c net.Conn) {
+		io.WriteString(c, request("POST", "/v1/resolve", depositBody, "Content-Length: 100000"))
+		closeWrite(c)
+		io.Copy(io.Discard, c)
+	},
 	"a panic": func(f *front, c net.Conn) {
 		f.service.panicNow = true
 		io.WriteString(c, request("POST", "/v1/subjects", depositBody))
@@ -286,7 +304,7 @@ func TestRequestTLS(t *testing.T) {
 		state = r.TLS
 		f.server.ServeHTTP(w, r)
 	})
-	f.do("GET", sub, "")
+	f.do("GET", "/livez", "")
 	if state == nil || !state.HandshakeComplete {
 		t.Errorf("TLS state %+v", state)
 	}

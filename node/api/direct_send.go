@@ -1,0 +1,54 @@
+package api
+
+import (
+	"net/http"
+	"time"
+)
+
+// sendDirect writes the same bytes as [exchange.sendHTTP], without net/http. No header
+// of a read repeats the caller's text, so all are valid and fit the headroom.
+func (x *exchange) sendDirect(status int, contentType []string, now time.Time) error {
+	c := x.conn
+	h := appendInt(append(c.room[:0], "HTTP/1.1 "...), status)
+	h = append(append(h, ' '), http.StatusText(status)...)
+	h = appendField(h, "Cache-Control", noStore)
+	if x.last {
+		h = appendField(h, "Connection", closeValue)
+	}
+	if contentType != nil {
+		h = appendInt(append(h, "\r\nContent-Length: "...), len(x.payload.buf)-headroom)
+		h = appendField(h, "Content-Type", contentType)
+	}
+	for name, values := range x.directHeader {
+		h = appendField(h, name, values)
+	}
+	h = append(append(h, "\r\nDate: "...), x.date.of(now)...)
+	c.held = append(h, headerEnd...)
+	if contentType == nil {
+		return c.flush()
+	}
+	_, err := c.ReadFrom(&x.payload)
+	return err
+}
+
+// appendField ends the line before, and appends a header field.
+func appendField(dst []byte, name string, values []string) []byte {
+	for _, value := range values {
+		dst = append(append(dst, "\r\n"...), name...)
+		dst = append(append(dst, ": "...), value...)
+	}
+	return dst
+}
+
+// date keeps the text of the Date header for a second, since formatting it takes 0.6 µs.
+type date struct {
+	second int64
+	text   []byte
+}
+
+func (d *date) of(now time.Time) []byte {
+	if d.text == nil || now.Unix() != d.second {
+		d.second, d.text = now.Unix(), now.UTC().AppendFormat(d.text[:0], http.TimeFormat)
+	}
+	return d.text
+}
