@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"io"
 	"sync"
 )
@@ -14,9 +15,14 @@ type body struct {
 	inUse  *sync.WaitGroup
 }
 
-func newBody(b []byte, inUse *sync.WaitGroup) *body {
+func newBody(call *call, inUse *sync.WaitGroup) io.ReadCloser {
+	if call.path == "/v1/resolve" {
+		// net/http sends header and body in one write only for the readers that it knows.
+		// They do not report their end, so this one gets a copy.
+		return io.NopCloser(bytes.NewReader(bytes.Clone(call.body)))
+	}
 	inUse.Add(1)
-	return &body{left: b, inUse: inUse}
+	return &body{left: call.body, inUse: inUse}
 }
 
 func (b *body) Read(p []byte) (int, error) {

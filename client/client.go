@@ -144,9 +144,9 @@ func (c *Client) request(ctx context.Context, to *endpoint, call *call, inUse *s
 		return nil, errors.New("the request cannot be built")
 	}
 	if call.body != nil {
-		req.Body = newBody(call.body, inUse)
+		req.Body = newBody(call, inUse)
 		req.ContentLength = int64(len(call.body))
-		req.GetBody = func() (io.ReadCloser, error) { return newBody(call.body, inUse), nil }
+		req.GetBody = func() (io.ReadCloser, error) { return newBody(call, inUse), nil }
 		req.Header.Set("Content-Type", "application/json")
 	}
 	if !c.cfg.Token.IsZero() {
