@@ -1,177 +1,157 @@
-// Package bench measures Cloakroom beside Redis on one machine: the same
-// people, the same ids asked for in the same order, the same load generator,
-// rounds that take turns. It prints a table and writes it as Markdown and
-// JSON. What a figure means and how it came about is in README.md.
+// Package bench measures Cloakroom beside a peer, Valkey or Redis, on one machine. Both
+// hold the same people and get the same requests from the same generator, in turns.
+// README.md explains the method and the figures.
 //
-// The servers are child processes on loopback, stopped by their own process
-// id. Nothing here runs inside a node.
+// The servers are child processes on loopback, stopped by their own process id.
 package bench
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"os/exec"
+	"os"
+	"runtime/debug"
 	"slices"
-	"strings"
+	"sync"
 	"time"
 
+	"cloakroom/bench/server"
 	"cloakroom/internal/people"
 )
 
-// Config says what to measure, and how long.
-type Config struct {
-	Cloakroom []string // program and first arguments; required
-	Redis     string   // program; "" leaves Redis out
-	Ceiling   []string // program and first arguments of the fixed server; nil leaves it out
-	Out       string   // folder for bench.md and bench.json; "" writes no files
-	Log       io.Writer
-
-	People       int // subjects that are loaded
-	MemoryFrom   int // subjects at the lower end of the memory slope
-	ImportRows   int
-	Seed         uint64
-	Connections  int
-	Rounds       int
-	Round        time.Duration
-	WarmUp       time.Duration
-	Settle       time.Duration // memory must stand still so long before it is read
-	Batches      []int         // ids in one resolve
-	DepositSizes []int         // subjects in one deposit
-	Starts       int           // times the server is started for the time to ready
-	Clients      int           // that write to three nodes at the same time
-	Deaths       int           // of a node
-	Idle         time.Duration // three nodes are left alone for so long
-	SingleWrites int           // of one kind, one after the other
-	Alone        []int         // subjects of a node that stands alone and loses its power
-	Missed       int           // writes, by a node that comes back
-	Watch        time.Duration // single writes are timed beside snapshots for so long at most
-	Only         []string
+// scenario measures one part of the report, with servers of its own.
+type scenario struct {
+	name    string
+	measure func(*run, context.Context) error
 }
 
-// Scenarios are the parts of a run, in order; Config.Only picks some.
-var Scenarios = []string{"http", "https", "memory", "deposits", "import", "start", "nodes", "replicas", "consistency", "recovery"}
-
-// Full returns the configuration of the published figures.
-func Full() Config {
-	return Config{
-		People: 1_000_000, MemoryFrom: 100_000, ImportRows: 1_000_000, Seed: 1, Connections: 32,
-		Rounds: 5, Round: 2 * time.Second, WarmUp: 300 * time.Millisecond, Settle: 15 * time.Second,
-		Batches: []int{1, 10, 100, 1000}, DepositSizes: []int{1, 10, 100, 1000, 10_000}, Starts: 5,
-		Clients: 256, Deaths: 10, Idle: 20 * time.Second, SingleWrites: 5000,
-		Alone: []int{1_000_000, 10_000_000}, Missed: 10_000, Watch: 2 * time.Minute,
-	}
+// scenarios are in the order of a run. The first five fill the headline table.
+var scenarios = []scenario{
+	{"http", (*run).plainReads}, {"https", (*run).tlsReads}, {"memory", (*run).memory}, {"import", (*run).imports}, {"people", (*run).byPeople},
+	{"cores", (*run).byCores}, {"shards", (*run).byShards}, {"fields", (*run).byFields}, {"cluster", (*run).byNodes},
+	{"pages", (*run).pages}, {"tail", (*run).tail}, {"deposits", (*run).deposits}, {"start", (*run).starts},
+	{"nodes", (*run).nodes}, {"replicas", (*run).replicated}, {"consistency", (*run).consistency}, {"recovery", (*run).recovery},
+	{"against", (*run).against},
 }
 
-// Quick returns a configuration that does everything once in under a minute;
-// its figures only tell whether it works.
-func Quick() Config {
-	return Config{
-		People: 20_000, MemoryFrom: 5_000, ImportRows: 5_000, Seed: 1, Connections: 8,
-		Rounds: 2, Round: 150 * time.Millisecond, WarmUp: 50 * time.Millisecond, Settle: 200 * time.Millisecond,
-		Batches: []int{1, 100}, DepositSizes: []int{1, 1000}, Starts: 2,
-		Clients: 16, Deaths: 1, Idle: 500 * time.Millisecond, SingleWrites: 100,
-		Alone: []int{20_000}, Missed: 500, Watch: time.Second,
+// Scenarios returns the names that Config.Only may hold.
+func Scenarios() (names []string) {
+	for _, s := range scenarios {
+		names = append(names, s.name)
 	}
+	return names
 }
 
-func (c *Config) complete() error {
-	if c.Log == nil {
-		c.Log = io.Discard
-	}
-	if len(c.Only) == 0 {
-		c.Only = Scenarios
-	}
-	var faults []error
-	if len(c.Cloakroom) == 0 {
-		faults = append(faults, errors.New("no program to measure"))
-	}
-	for _, n := range []int{c.People, c.MemoryFrom, c.ImportRows, c.Connections, c.Rounds, c.Starts, c.Clients, c.Deaths, c.SingleWrites, c.Missed} {
-		if n <= 0 {
-			faults = append(faults, errors.New("counts must be above zero"))
-			break
-		}
-	}
-	if c.MemoryFrom >= c.People {
-		faults = append(faults, errors.New("the memory slope must begin below the number of people"))
-	}
-	if c.Round <= 0 || c.WarmUp < 0 || c.Watch <= 0 {
-		faults = append(faults, errors.New("rounds must last"))
-	}
-	for _, name := range c.Only {
-		if !slices.Contains(Scenarios, name) {
-			faults = append(faults, fmt.Errorf("no scenario %q, there are %s", name, strings.Join(Scenarios, ", ")))
-		}
-	}
-	for _, n := range slices.Concat(c.Batches, c.DepositSizes) {
-		if n <= 0 || n > c.People {
-			faults = append(faults, fmt.Errorf("batch of %d", n))
-		}
-	}
-	if slices.ContainsFunc(c.Alone, func(n int) bool { return n <= 0 }) {
-		faults = append(faults, errors.New("a node that stands alone wants people"))
-	}
-	return errors.Join(faults...)
-}
-
-// run is one run of the benchmark.
+// run is one run of one scenario.
 type run struct {
 	Config
-	crowd  *people.People
-	token  string
-	report Report
+	crowd *people.People
+	part  Part
+
+	mu    sync.Mutex
+	stops []func() // end the servers and remove their files
 }
 
-// Run measures what cfg asks for. The report holds what was measured up to an
-// error, too.
-func Run(ctx context.Context, cfg Config) (*Report, error) {
+// Run measures the scenarios of cfg, and saves the part of each as it ends. It goes on
+// after a failure, and returns this run's parts together with all errors.
+func Run(ctx context.Context, cfg Config) (Report, error) {
 	if err := cfg.complete(); err != nil {
-		return nil, fmt.Errorf("bench: %w", err)
+		return nil, err
 	}
+	return runAll(ctx, cfg, slices.DeleteFunc(slices.Clone(scenarios), func(s scenario) bool { return !slices.Contains(cfg.Only, s.name) }))
+}
+
+func runAll(ctx context.Context, cfg Config, chosen []scenario) (report Report, failures error) {
 	crowd, err := people.New(people.Config{Seed: cfg.Seed})
 	if err != nil {
-		return nil, fmt.Errorf("bench: %w", err)
+		return nil, err
 	}
-	r := &run{Config: cfg, crowd: crowd, token: newToken()}
-	r.report = Report{Started: time.Now().UTC(), Machine: machine(ctx, cfg), People: cfg.People,
-		Rounds: cfg.Rounds, RoundSeconds: cfg.Round.Seconds(), Connections: cfg.Connections}
-	scenarios := map[string]func(context.Context) error{
-		"http":        func(ctx context.Context) error { return r.reads(ctx, false) },
-		"https":       func(ctx context.Context) error { return r.reads(ctx, true) },
-		"memory":      r.memory,
-		"deposits":    r.deposits,
-		"import":      r.imports,
-		"start":       r.starts,
-		"nodes":       r.nodes,
-		"replicas":    r.replicated,
-		"consistency": r.consistency,
-		"recovery":    r.recovery,
-	}
-	for _, name := range cfg.Only {
-		r.logf("== %s", name)
-		if err := scenarios[name](ctx); err != nil {
-			return &r.report, fmt.Errorf("bench %s: %w", name, err)
+	setting := describe(ctx, cfg)
+	for _, s := range chosen {
+		r := &run{Config: cfg, crowd: crowd, part: Part{Scenario: s.name, Started: time.Now().UTC(), Setting: setting}}
+		r.logf("== %s", s.name)
+		part, err := r.supervise(ctx, s)
+		if ctx.Err() != nil { // an interrupted scenario does not replace its saved part
+			return report, errors.Join(failures, ctx.Err())
 		}
-	}
-	r.report.Seconds = time.Since(r.report.Started).Seconds()
-	if cfg.Out != "" {
-		if err := r.report.Save(cfg.Out); err != nil {
-			return &r.report, fmt.Errorf("bench: %w", err)
+		part.Seconds = time.Since(part.Started).Seconds()
+		if err != nil {
+			part.Failure = err.Error()
+			failures = errors.Join(failures, fmt.Errorf("%s failed: %w", s.name, err))
+			r.logf("== %s FAILED: %v", s.name, err)
 		}
+		r.logf("== %s took %.0f s", s.name, part.Seconds)
+		report = append(report, part)
+		failures = errors.Join(failures, part.save(cfg.Out))
 	}
-	return &r.report, nil
+	return report, failures
+}
+
+// grace is how long a scenario may take to notice that its time is over.
+const grace = 10 * time.Second
+
+// supervise runs a scenario within its time limit, and ends its servers whatever happens.
+func (r *run) supervise(ctx context.Context, s scenario) (Part, error) {
+	defer r.stopServers()
+	ctx, cancel := context.WithTimeout(ctx, r.Limit)
+	defer cancel()
+	empty, done := r.part, make(chan error, 1)
+	go func() { // ends with ctx, or is abandoned
+		defer func() {
+			if p := recover(); p != nil {
+				done <- fmt.Errorf("panic: %v\n%s", p, debug.Stack())
+			}
+		}()
+		done <- s.measure(r, ctx)
+	}()
+	select {
+	case err := <-done:
+		return r.part, err
+	case <-ctx.Done():
+	}
+	late := fmt.Errorf("not done after %v", r.Limit)
+	select {
+	case err := <-done:
+		return r.part, errors.Join(late, err)
+	case <-time.After(grace):
+		return empty, late // the scenario may still write to r.part
+	}
+}
+
+// launch starts a server that ends with the scenario.
+func (r *run) launch(ctx context.Context, cfg server.Config) (*server.Server, error) {
+	s, err := server.Start(ctx, cfg)
+	if err == nil {
+		r.atEnd(s.Kill)
+	}
+	return s, err
+}
+
+// tempDir makes a folder that is removed with the scenario's servers.
+func (r *run) tempDir() (string, error) {
+	dir, err := os.MkdirTemp("", "cloakroom-bench-")
+	if err == nil {
+		r.atEnd(func() { os.RemoveAll(dir) })
+	}
+	return dir, err
+}
+
+func (r *run) atEnd(stop func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.stops = append(r.stops, stop)
+}
+
+// stopServers ends all that the scenario has started so far.
+func (r *run) stopServers() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, stop := range slices.Backward(r.stops) {
+		stop()
+	}
+	r.stops = nil
 }
 
 func (r *run) logf(format string, args ...any) {
 	fmt.Fprintf(r.Log, format+"\n", args...)
-}
-
-// FindRedis returns the Redis server of this machine, or "".
-func FindRedis() string {
-	path, err := exec.LookPath("redis-server")
-	if err != nil {
-		return ""
-	}
-	return path
 }

@@ -1,132 +1,131 @@
 package bench
 
 import (
-	"encoding/json"
+	"bytes"
+	"context"
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"cloakroom/bench/load"
 )
 
-// quick returns a configuration small enough for a test.
-func quick(t *testing.T) Config {
+// mock returns a contender whose server gives this name to person 0.
+func mock(t *testing.T, r *run, name []byte, busy int32) (*contender, *httptest.Server) {
+	var requests atomic.Int32
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if requests.Add(1) <= busy {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+		fmt.Fprintf(w, `{"subjects":{"%s":{"display_name":"%s"}}}`, r.crowd.ID(0).String(), name)
+	}))
+	t.Cleanup(s.Close)
+	addr := s.Listener.Addr().String()
+	return &contender{reader: &cloakroomProtocol{crowd: r.crowd, addr: addr}, dial: load.Config{Addr: addr, Connections: 2}}, s
+}
+
+// A server that is fast because it lies must not get a figure.
+func TestWrongAnswersEndTheScenario(t *testing.T) {
+	r := testRun(t)
+	c, _ := mock(t, r, []byte("somebody else"), 0)
+	_, err := r.compare(t.Context(), "", resolving([][]uint32{{0}}, []*contender{c}))
+	if err == nil || !strings.Contains(err.Error(), "another name") || len(r.part.Rows) != 0 {
+		t.Errorf("got %v and the rows %+v", err, r.part.Rows)
+	}
+}
+
+func TestAServerMayCloseConnectionsBetweenSteps(t *testing.T) {
+	r := testRun(t)
+	c, s := mock(t, r, r.crowd.AppendName(nil, 0), 0)
+	for range 2 {
+		if _, err := r.once(t.Context(), c, resolvePlan(c, [][]uint32{{0}, {0}})); err != nil {
+			t.Fatal(err)
+		}
+		s.CloseClientConnections()
+	}
+}
+
+func TestABusyServerIsAskedAgain(t *testing.T) {
+	r := testRun(t)
+	c, _ := mock(t, r, r.crowd.AppendName(nil, 0), 1)
+	if _, err := r.once(t.Context(), c, resolvePlan(c, [][]uint32{{0}})); err != nil || r.part.Repeated != 1 {
+		t.Errorf("got %v after %d repeats", err, r.part.Repeated)
+	}
+}
+
+// drawing is a scenario that measures one point.
+func drawing(r *run, _ context.Context) error {
+	r.curve("a < b", "things").draw("7", ours, Row{PerSecond: Spread{1234, 1000, 2000}})
+	return nil
+}
+
+func TestScenariosGoOnAndKeepTheirParts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg, killed := Config{Out: t.TempDir(), Log: io.Discard, Limit: time.Minute}, make(chan struct{})
+		if _, err := runAll(t.Context(), cfg, []scenario{{"fields", drawing}}); err != nil {
+			t.Fatal(err)
+		}
+		_, err := runAll(t.Context(), cfg, []scenario{
+			{"http", func(*run, context.Context) error { return io.EOF }},
+			{"https", func(*run, context.Context) error { panic("oops") }},
+			{"memory", func(r *run, _ context.Context) error { r.atEnd(func() { close(killed) }); <-killed; return nil }},
+			{"shards", drawing},
+		})
+		if !errors.Is(err, io.EOF) {
+			t.Errorf("got %v", err)
+		}
+		ctx, interrupt := context.WithCancel(t.Context())
+		interrupt()
+		if _, err := runAll(ctx, cfg, []scenario{{"shards", func(*run, context.Context) error { return ctx.Err() }}}); err == nil {
+			t.Error("an interrupted run succeeded")
+		}
+		holds(t, filepath.Join(cfg.Out, "bench.md"), "`http` failed", "panic: oops", "not done after 1m", "curves/shards.svg", "curves/fields.svg")
+	})
+}
+
+func TestPublishFillsOnlyWhatWasMeasured(t *testing.T) {
+	cfg, dir := Config{Out: t.TempDir(), Log: io.Discard, Limit: time.Hour}, t.TempDir()
+	_, _ = runAll(t.Context(), cfg, []scenario{{"shards", drawing}, {"tail", func(*run, context.Context) error { return io.EOF }}})
+	file, kept := filepath.Join(dir, "page.md"), "<!-- /bench -->prose<!-- bench:tail -->old<!-- /bench -->"
+	if err := writeFile(file, []byte("<!-- bench:shards -->old"+kept)); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		if err := Publish(cfg.Out, file); err == nil || !strings.Contains(err.Error(), "-only tail") {
+			t.Errorf("got %v", err)
+		}
+		holds(t, file, "shards -->\n\n| things | 7 |", "| 1,234 |", kept)
+	}
+	if err := xml.Unmarshal(holds(t, filepath.Join(dir, "curves/shards.svg"), "<circle"), new(struct{})); err != nil {
+		t.Error(err)
+	}
+}
+
+// holds returns a file that must contain all the texts.
+func holds(t *testing.T, file string, texts ...string) []byte {
 	t.Helper()
-	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
-	cfg := Quick()
-	cfg.Cloakroom, cfg.Ceiling = []string{self, "fake-cloakroom"}, []string{self, "fixed-server"}
-	cfg.Redis, cfg.Out, cfg.Log = FindRedis(), t.TempDir(), t.Output()
-	cfg.People, cfg.MemoryFrom, cfg.ImportRows, cfg.Rounds = 4000, 1000, 500, 1
-	// Long enough for one reply on a machine with other work.
-	cfg.Round, cfg.WarmUp = 120*time.Millisecond, 10*time.Millisecond
-	return cfg
-}
-
-// TestSmoke runs every scenario but recovery against a store that answers as the
-// API does, and against Redis where there is one.
-func TestSmoke(t *testing.T) {
-	if _, err := os.Stat("/proc/self/stat"); err != nil {
-		t.Skip("no /proc to measure processes with")
-	}
-	needsLock(t)
-	cfg := quick(t)
-	cfg.Only = slices.DeleteFunc(slices.Clone(Scenarios), func(name string) bool { return name == "recovery" })
-	report, err := Run(t.Context(), cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	checkRows(t, report, cfg)
-	if report.Import == nil || report.Start == nil || report.Start.Median <= 0 {
-		t.Errorf("import %v, start %v", report.Import, report.Start)
-	}
-	for _, l := range report.Latencies {
-		if l.P50 <= 0 || l.P50 > l.P99 || l.P99 > l.Max {
-			t.Errorf("latency %+v", l)
-		}
-		if (l.Server != "Redis") != (l.ServerP99 > 0) {
-			t.Errorf("latency inside %s: %v", l.Server, l.ServerP99)
+	content, err := os.ReadFile(file)
+	for _, want := range texts {
+		if !bytes.Contains(content, []byte(want)) {
+			t.Errorf("%s lacks %q: %v\n%s", file, want, err, content)
 		}
 	}
-	if len(report.Writes) != 8 {
-		t.Errorf("single writes %+v", report.Writes)
-	}
-	if n := report.Nodes; n == nil || n.Import == nil || n.IdleRSS <= 0 {
-		t.Errorf("nodes %+v", n)
-	}
-	if p := report.Replicas; p == nil || p.AtLeader.Min <= 0 || p.AtEveryNode.Min <= 0 || p.BareRaft.Min <= 0 || p.BackAfter.Max <= 0 {
-		t.Errorf("replicas %+v", p)
-	}
-	// The others may do without the node that stands still; they can't know
-	// before its lease is over.
-	if e := report.Erasures; e == nil || e.AllWell.Min <= 0 || e.OneStandsStill.Min < 1 || e.ReadsThroughDeaths == 0 {
-		t.Errorf("erasures %+v", e)
-	}
-	for _, m := range report.Memory {
-		if m.Empty <= 0 || m.RSSTo < m.Empty {
-			t.Errorf("memory %+v", m)
-		}
-	}
-	text, err := os.ReadFile(filepath.Join(cfg.Out, "bench.json"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	var saved Report
-	if err := json.Unmarshal(text, &saved); err != nil || len(saved.Rows) != len(report.Rows) {
-		t.Errorf("bench.json holds %d rows, %v, want %d", len(saved.Rows), err, len(report.Rows))
-	}
-	tables, err := os.ReadFile(filepath.Join(cfg.Out, "bench.md"))
-	if err != nil || !strings.Contains(string(tables), "| Cloakroom, HTTPS | 100 |") {
-		t.Errorf("bench.md: %v:\n%s", err, tables)
-	}
-}
-
-func checkRows(t *testing.T, report *Report, cfg Config) {
-	t.Helper()
-	for _, row := range report.Rows {
-		if row.PerSecond.Median <= 0 || row.PerSecond.Min > row.PerSecond.Max || row.PerCPUSecond.Median <= 0 {
-			t.Errorf("row %+v", row)
-		}
-		if row.Checked == 0 && !strings.HasPrefix(row.Scenario, "ceiling") {
-			t.Errorf("no reply checked: %+v", row)
-		}
-	}
-	servers := []string{"Cloakroom, HTTP", "Cloakroom, HTTPS"}
-	if cfg.Redis != "" {
-		servers = append(servers, "Redis")
-	}
-	for _, server := range servers {
-		for _, batch := range cfg.Batches {
-			if !slices.ContainsFunc(report.Rows, func(r Row) bool {
-				return strings.HasPrefix(r.Scenario, uniform) && r.Server == server && r.Batch == batch
-			}) {
-				t.Errorf("no row for %s with batches of %d", server, batch)
-			}
-		}
-	}
-}
-
-// TestWrongAnswersEndTheRun: a server that is fast because it lies must not
-// get a figure.
-func TestWrongAnswersEndTheRun(t *testing.T) {
-	cfg := quick(t)
-	cfg.Cloakroom = append(cfg.Cloakroom, "lie")
-	cfg.Redis, cfg.Only = "", []string{"http"}
-	report, err := Run(t.Context(), cfg)
-	if err == nil || !strings.Contains(err.Error(), "another name") {
-		t.Fatalf("got %v", err)
-	}
-	if len(report.Rows) != 0 {
-		t.Errorf("got rows %+v", report.Rows)
-	}
+	return content
 }
 
 func TestConfigIsChecked(t *testing.T) {
 	for name, spoil := range map[string]func(*Config){
-		"no program":      func(c *Config) { c.Cloakroom = nil },
+		"no program":      func(c *Config) { c.Cloakroom = "" },
 		"no people":       func(c *Config) { c.People = 0 },
 		"no rounds":       func(c *Config) { c.Rounds = 0 },
 		"no time":         func(c *Config) { c.Round = 0 },
@@ -135,7 +134,10 @@ func TestConfigIsChecked(t *testing.T) {
 		"batch too large": func(c *Config) { c.Batches = []int{c.People + 1} },
 	} {
 		cfg := Quick()
-		cfg.Cloakroom = []string{"/no/such/program"}
+		cfg.Cloakroom, cfg.Out = "/no/such/program", "out"
+		if err := cfg.complete(); err != nil {
+			t.Fatal(err)
+		}
 		spoil(&cfg)
 		if err := cfg.complete(); err == nil {
 			t.Errorf("%s: taken", name)

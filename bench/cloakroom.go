@@ -5,8 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
-	"strconv"
+	"slices"
 
 	"cloakroom/bench/load"
 	"cloakroom/internal/people"
@@ -17,8 +16,9 @@ type cloakroomProtocol struct {
 	crowd *people.People
 	addr  string
 	token string
-	get   bool // one id is asked for with GET
-	extra string
+	get   bool     // one id is asked for with GET
+	extra string   // header lines
+	more  []string // fields beside display_name; each holds the name again
 }
 
 func (p *cloakroomProtocol) frame(reply []byte) (int, error) { return load.HTTP(reply) }
@@ -36,7 +36,7 @@ func (p *cloakroomProtocol) resolve(dst []byte, who []uint32) []byte {
 		path := p.crowd.ID(uint64(who[0])).AppendText([]byte("/v1/subjects/"))
 		return p.request(dst, "GET", string(path)+"?fields=display_name", nil)
 	}
-	body := []byte(`{"ids":[`)
+	body := append(make([]byte, 0, 64+40*len(who)), `{"ids":[`...)
 	for i, one := range who {
 		if i > 0 {
 			body = append(body, ',')
@@ -45,7 +45,11 @@ func (p *cloakroomProtocol) resolve(dst []byte, who []uint32) []byte {
 		body = p.crowd.ID(uint64(one)).AppendText(body)
 		body = append(body, '"')
 	}
-	body = append(body, `],"fields":["display_name"]}`...)
+	body = append(body, `],"fields":["display_name`...)
+	for _, field := range p.more {
+		body = append(append(body, `","`...), field...)
+	}
+	body = append(body, `"]}`...)
 	return p.request(dst, "POST", "/v1/resolve", body)
 }
 
@@ -60,9 +64,7 @@ func (p *cloakroomProtocol) checkResolve(who []uint32, reply []byte) error {
 	for _, one := range who {
 		want = append(want[:0], '"')
 		want = p.crowd.ID(uint64(one)).AppendText(want)
-		want = append(want, `":{"display_name":"`...)
-		want = p.crowd.AppendName(want, uint64(one))
-		want = append(want, `"}`...)
+		want = p.appendFields(append(want, `":`...), uint64(one))
 		at := bytes.Index(rest, want)
 		if at < 0 {
 			return p.parseResolve(who, body)
@@ -80,12 +82,16 @@ func (p *cloakroomProtocol) parseResolve(who []uint32, body []byte) error {
 	if err := json.Unmarshal(body, &answer); err != nil {
 		return errors.New("the answer is no JSON")
 	}
-	if len(answer.Missing)+len(answer.Unavailable) > 0 {
-		return fmt.Errorf("%d ids missing, %d unavailable", len(answer.Missing), len(answer.Unavailable))
+	if len(answer.Missing) > 0 {
+		return fmt.Errorf("%d ids missing", len(answer.Missing))
 	}
+	if len(answer.Unavailable) > 0 {
+		return fmt.Errorf("%d ids unavailable: %w", len(answer.Unavailable), load.ErrBusy)
+	}
+	fields := append([]string{"display_name"}, p.more...)
 	for _, one := range who {
-		name, found := answer.Subjects[p.crowd.ID(uint64(one)).String()]["display_name"]
-		if !found || name != string(p.crowd.AppendName(nil, uint64(one))) {
+		values, name := answer.Subjects[p.crowd.ID(uint64(one)).String()], string(p.crowd.AppendName(nil, uint64(one)))
+		if slices.ContainsFunc(fields, func(field string) bool { return values[field] != name }) {
 			return fmt.Errorf("person %d has another name or none", one)
 		}
 	}
@@ -137,7 +143,7 @@ func checkReceipt(reply []byte) error {
 }
 
 func (p *cloakroomProtocol) subjects(from, n int, withID bool) []byte {
-	body := []byte(`{"subjects":[`)
+	body := append(make([]byte, 0, 110*n), `{"subjects":[`...)
 	for i := range n {
 		if i > 0 {
 			body = append(body, ',')
@@ -154,9 +160,8 @@ func (p *cloakroomProtocol) subject(body []byte, i int, withID bool) []byte {
 		body = p.crowd.ID(uint64(i)).AppendText(body)
 		body = append(body, `",`...)
 	}
-	body = append(body, `"fields":{"display_name":"`...)
-	body = p.crowd.AppendName(body, uint64(i))
-	return append(body, `"}}`...)
+	body = p.appendFields(append(body, `"fields":`...), uint64(i))
+	return append(body, '}')
 }
 
 // checkDeposit wants n versions, or any number of them when n is 0.
@@ -165,6 +170,9 @@ func (p *cloakroomProtocol) checkDeposit(n int, reply []byte) error {
 	if bytes.Contains(body, []byte(`"problem"`)) {
 		_, problem, _ := bytes.Cut(body, []byte(`"/problems/`))
 		kind, _, _ := bytes.Cut(problem, []byte{'"'})
+		if bytes.Contains(problem, []byte(`"status":503`)) || bytes.Contains(problem, []byte(`"status":504`)) {
+			return fmt.Errorf("a subject was refused: %s: %w", kind, load.ErrBusy)
+		}
 		return fmt.Errorf("a subject was refused: %s", kind)
 	}
 	if got := bytes.Count(body, []byte(`"version"`)); got == 0 || n > 0 && got != n {
@@ -173,10 +181,15 @@ func (p *cloakroomProtocol) checkDeposit(n int, reply []byte) error {
 	return nil
 }
 
-func port(addr string) string {
-	_, p, err := net.SplitHostPort(addr)
-	if err != nil {
-		return strconv.Itoa(0)
+// appendFields writes the values of person i as a JSON object.
+func (p *cloakroomProtocol) appendFields(dst []byte, i uint64) []byte {
+	dst = append(dst, `{"display_name":"`...)
+	start := len(dst)
+	dst = p.crowd.AppendName(dst, i)
+	name := dst[start:]
+	for _, field := range p.more {
+		dst = append(append(dst, `","`...), field...)
+		dst = append(append(dst, `":"`...), name...)
 	}
-	return p
+	return append(dst, `"}`...)
 }

@@ -2,18 +2,13 @@ package bench
 
 import (
 	"context"
-	"crypto/rand"
-	"crypto/tls"
-	"encoding/hex"
+	"errors"
 	"fmt"
-	"os"
-	"strconv"
 	"time"
 
 	"cloakroom/bench/load"
 	"cloakroom/bench/server"
-	"cloakroom/internal/people"
-	"cloakroom/internal/ports"
+	"cloakroom/internal/wait"
 )
 
 // protocol is how one kind of server is spoken to.
@@ -30,166 +25,144 @@ type protocol interface {
 	checkDeposit(n int, reply []byte) error
 }
 
-// contender is one server under measurement.
+// contender is a server under measurement, and the way to call it.
 type contender struct {
-	name string
-	addr string // of one of several nodes of the server; "": the server's
-	protocol
-	server *server.Server
-	tls    *tls.Config
-	gen    *load.Generator
-
-	awake bool // never stopped: replicas that wake from it elect new leaders
+	name           string
+	reader, writer protocol
+	dial           load.Config
+	cores          []int            // the generator stays on these; nil: on any
+	servers        []*server.Server // all processes that work for it
+	node           *fleetNode       // nil for the peer
+	stored         float64          // people a second, when it was filled
 }
 
-// options of a Cloakroom child.
-type options struct {
-	tls     bool
-	ceiling int // answer everything with so many bytes
-	nodes   int // default 1
+// with returns a copy that uses so many connections.
+func (c contender) with(connections int) *contender {
+	c.dial.Connections = connections
+	return &c
 }
 
-func (r *run) startCloakroom(ctx context.Context, crowd *people.People, o options) (*contender, error) {
-	addrs, err := ports.Free(max(1, o.nodes))
+// reading returns a copy of a node's contender that reads in another way.
+func (c contender) reading(name string, change func(*cloakroomProtocol)) *contender {
+	p := *c.reader.(*cloakroomProtocol)
+	change(&p)
+	c.name, c.reader = name, &p
+	return &c
+}
+
+// connect gives use a generator with new connections. They are never kept for later,
+// because a node closes a new connection that stays silent for five seconds.
+func (c *contender) connect(ctx context.Context, use func(*load.Generator) error) error {
+	gen, err := load.Dial(ctx, c.dial)
 	if err != nil {
-		return nil, err
-	}
-	addr := addrs[0]
-	c := &contender{name: "Cloakroom, HTTP", protocol: &cloakroomProtocol{crowd: crowd, addr: addr, token: r.token}}
-	args := append(r.Cloakroom[:len(r.Cloakroom):len(r.Cloakroom)],
-		"dev", "--listen", addr, "--token", r.token, "--people", "0", "--nodes", strconv.Itoa(max(1, o.nodes)))
-	if o.tls {
-		c.name = "Cloakroom, HTTPS"
-		args = append(args, "--tls", "--ca-out", os.DevNull)
-		// The certificate is the child's own, made a moment ago, and nothing
-		// but loopback lies between.
-		c.tls = &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"http/1.1"}}
-	}
-	if o.ceiling > 0 {
-		c.name += ", front door alone"
-		args = append(args, "--bench-ceiling", strconv.Itoa(o.ceiling))
-	}
-	return c, r.launch(ctx, c, server.Config{Name: c.name, Command: args, Addr: addr})
-}
-
-func (r *run) startRedis(ctx context.Context, crowd *people.People) (*contender, error) {
-	addrs, err := ports.Free(1)
-	if err != nil {
-		return nil, err
-	}
-	addr := addrs[0]
-	c := &contender{name: "Redis", protocol: &redisProtocol{crowd: crowd}}
-	return c, r.launch(ctx, c, server.Config{Name: c.name, Addr: addr, Command: []string{
-		r.Redis, "--bind", "127.0.0.1", "--port", port(addr), "--save", "", "--appendonly", "no", "--daemonize", "no"}})
-}
-
-func (r *run) launch(ctx context.Context, c *contender, cfg server.Config) (err error) {
-	if c.server, err = server.Start(ctx, cfg); err != nil {
 		return err
 	}
-	r.logf("%s: ready after %v", c.name, c.server.ReadyAfter().Round(time.Millisecond))
-	if err := c.dial(ctx, r.Connections); err != nil {
-		c.stop()
-		return err
-	}
-	return nil
+	defer gen.Close()
+	return load.OnCores(c.cores, func() error { return use(gen) })
 }
 
-// startAll starts the servers that are compared, with one crowd.
-func (r *run) startAll(ctx context.Context, crowd *people.People, o options) (all []*contender, err error) {
-	ours, err := r.startCloakroom(ctx, crowd, o)
-	if err != nil {
-		return nil, err
-	}
-	if all = append(all, ours); r.Redis == "" {
-		return all, nil
-	}
-	redis, err := r.startRedis(ctx, crowd)
-	if err != nil {
-		stopAll(all)
-		return nil, err
-	}
-	return append(all, redis), nil
-}
+// attempts bounds how often a step is tried while the server is busy.
+const attempts = 8
 
-func stopAll(all []*contender) {
-	for _, c := range all {
-		c.stop()
-	}
-}
-
-func (c *contender) dial(ctx context.Context, connections int) (err error) {
-	if c.gen != nil {
-		c.gen.Close()
-	}
-	c.gen, err = load.Dial(ctx, load.Config{Addr: c.address(), Connections: connections, TLS: c.tls})
-	return err
-}
-
-// address returns where c is called.
-func (c *contender) address() string {
-	if c.addr != "" {
-		return c.addr
-	}
-	return c.server.Addr()
-}
-
-func (c *contender) stop() {
-	if c.gen != nil {
-		c.gen.Close()
-	}
-	c.server.Stop()
-}
-
-// pauseOthers lets one contender run and stops all others.
-func pauseOthers(all []*contender, one *contender) error {
-	for _, c := range all {
-		if c.server != one.server && !c.awake {
-			if err := c.server.Pause(); err != nil {
-				return fmt.Errorf("pause %s: %w", c.name, err)
-			}
+// patiently repeats a step for which the server was too busy, and counts that in the report.
+func (r *run) patiently(ctx context.Context, step func() error) error {
+	for attempt := 1; ; attempt++ {
+		err := step()
+		if !errors.Is(err, load.ErrBusy) || attempt == attempts {
+			return err
+		}
+		r.mu.Lock()
+		r.part.Repeated++
+		r.mu.Unlock()
+		r.logf("repeating a step: %v", err)
+		if err := wait.For(ctx, time.Duration(attempt)*200*time.Millisecond); err != nil {
+			return err
 		}
 	}
-	if err := one.server.Resume(); err != nil {
-		return fmt.Errorf("resume %s: %w", one.name, err)
+}
+
+// drive connects patiently.
+func (r *run) drive(ctx context.Context, c *contender, use func(*load.Generator) error) error {
+	if err := r.patiently(ctx, func() error { return c.connect(ctx, use) }); err != nil {
+		return fmt.Errorf("%s: %w", c.name, err)
 	}
 	return nil
 }
 
-func resumeAll(all []*contender) {
-	for _, c := range all {
-		c.server.Resume()
-	}
+// once sends each request of the plan, and checks every reply.
+func (r *run) once(ctx context.Context, c *contender, plan *load.Plan) (res load.Result, err error) {
+	checked := c.with(min(c.dial.Connections, len(plan.Requests))) // none stays silent
+	checked.dial.CheckEvery = 1
+	err = r.drive(ctx, checked, func(gen *load.Generator) (err error) {
+		res, err = gen.Once(ctx, plan)
+		return err
+	})
+	return res, err
 }
 
-// storeBatch is how many people one storing request carries.
-const storeBatch = 1000
+const (
+	storeBatch       = 1000 // people in one storing request
+	storeChunk       = 200  // requests that are built at a time
+	storeConnections = 8
+)
 
-// storeChunk bounds how many requests are built at a time.
-const storeChunk = 100
-
-// store loads people from to to-1 under their own ids.
-func (c *contender) store(ctx context.Context, from, to int) (load.Result, error) {
+// store loads people from to to-1 under their own ids, and returns how many a second.
+func (r *run) store(ctx context.Context, c *contender, from, to int) (float64, error) {
 	total := load.Result{Items: int64(to - from)}
 	for from < to {
-		plan := &load.Plan{Items: storeBatch, Frame: c.frame}
-		plan.Check = func(i int, reply []byte) error { return c.checkDeposit(0, reply) }
-		for len(plan.Requests) < storeChunk && from < to {
-			n := min(storeBatch, to-from)
-			plan.Requests = append(plan.Requests, c.protocol.store(nil, from, n))
-			from += n
+		plan := &load.Plan{Frame: c.writer.frame, Check: func(_ int, reply []byte) error { return c.writer.checkDeposit(0, reply) }}
+		for ; len(plan.Requests) < storeChunk && from < to; from += storeBatch {
+			plan.Requests = append(plan.Requests, c.writer.store(nil, from, min(storeBatch, to-from)))
 		}
-		res, err := c.gen.Once(ctx, plan)
+		res, err := r.once(ctx, c.with(storeConnections), plan)
 		if err != nil {
-			return total, fmt.Errorf("store people in %s: %w", c.name, err)
+			return 0, fmt.Errorf("store people: %w", err)
 		}
 		total.Elapsed += res.Elapsed
 	}
-	return total, nil
+	return total.ItemsPerSecond(), nil
 }
 
-func newToken() string {
-	var b [16]byte
-	rand.Read(b[:])
-	return "bench-" + hex.EncodeToString(b[:])
+// fill stores the first people in each contender.
+func (r *run) fill(ctx context.Context, people int, all ...*contender) (err error) {
+	for _, c := range all {
+		if c.stored, err = r.store(ctx, c, 0, people); err != nil {
+			return err
+		}
+		r.logf("%s: stored %s people, %s a second", c.name, thousands(people), thousands(c.stored))
+	}
+	return nil
+}
+
+// filled returns the first node of a new cluster with so many people.
+func (r *run) filled(ctx context.Context, name string, o options, people int) (*contender, error) {
+	f, err := r.found(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	c := f.nodes[0].contender(name)
+	return c, r.fill(ctx, people, c)
+}
+
+// ours names the node that stands beside the peer.
+const ours = "Cloakroom"
+
+// pair returns a node and, if there is one, the peer. Each has so many people.
+func (r *run) pair(ctx context.Context, o options, people int) ([]*contender, error) {
+	f, err := r.found(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	all := []*contender{f.nodes[0].contender(ours)}
+	if r.Peer != "" {
+		peer, err := r.startPeer(ctx)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, peer)
+	}
+	if people == 0 {
+		return all, nil
+	}
+	return all, r.fill(ctx, people, all...)
 }

@@ -2,12 +2,10 @@ package bench
 
 import (
 	"bytes"
+	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
+	"crypto/tls"
 	"fmt"
-	"net"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,89 +13,131 @@ import (
 	"strings"
 	"time"
 
+	"cloakroom/bench/load"
 	"cloakroom/bench/server"
 	"cloakroom/internal/ports"
-	"cloakroom/internal/wait"
 )
 
 // fleet is a cluster of processes, each with a configuration file and a folder of its
 // own, founded and joined by the command line as operators do it.
 type fleet struct {
-	run   *run
-	name  string // in tables
-	mode  string // of recovery
-	dir   string
-	token string // of a caller who may do what the benchmark does
-	nodes []*fleetNode
+	options
+	run            *run
+	dir            string
+	reader, writer string // tokens
+	nodes          []*fleetNode
+}
+
+// options say how a fleet differs from one node with default settings.
+type options struct {
+	program       string
+	nodes, shards int
+	more          []string // fields beside display_name; if given, the schema has no others
+	mode          string   // of recovery
+	tls           bool
 }
 
 // fleetNode is one node of a fleet.
 type fleetNode struct {
-	fleet   *fleet
-	name    string
-	api     string // addresses
-	cluster string
-	server  *server.Server // the last process
+	fleet    *fleet
+	name     string
+	api      string // addresses
+	cluster  string
+	server   *server.Server // the last process
+	verified bool           // its protections were seen to be on
 }
 
 // fleetStart bounds how long a node may take until it is ready: ten million people are
 // read from its disk first.
 const fleetStart = 10 * time.Minute
 
-// found makes a cluster of that many nodes, which are ready.
-func (r *run) found(ctx context.Context, mode string, nodes int) (_ *fleet, err error) {
-	f := &fleet{run: r, name: mode, mode: mode}
-	if f.dir, err = os.MkdirTemp("", "cloakroom-bench-"); err != nil {
+// found makes a cluster that is ready and knows its callers.
+func (r *run) found(ctx context.Context, o options) (_ *fleet, err error) {
+	o.program, o.mode = cmp.Or(o.program, r.Cloakroom), cmp.Or(o.mode, "continuous")
+	o.shards = cmp.Or(o.shards, r.fewShards)
+	f := &fleet{run: r, options: o}
+	if f.dir, err = r.tempDir(); err != nil {
 		return nil, err
 	}
-	defer func() {
-		if err != nil {
-			f.close()
-		}
-	}()
-	for i := range nodes {
-		if err := f.add(fmt.Sprintf("n%d", i+1)); err != nil {
+	first, err := f.add()
+	if err != nil {
+		return nil, err
+	}
+	args := []string{"node", "init", "--config", first.config(), "--single-person", "--print-secrets", "--out", f.path("init")}
+	if len(o.more) > 0 {
+		if err := os.WriteFile(f.path("schema.json"), f.schema(), 0o600); err != nil {
 			return nil, err
 		}
+		args = append(args, "--schema", f.path("schema.json"))
 	}
-	first := f.nodes[0]
-	if _, err := f.order(ctx, "node", "init", "--config", first.config(), "--single-person", "--print-secrets", "--out", f.path("init")); err != nil {
+	if _, err := f.order(ctx, args...); err != nil {
 		return nil, err
 	}
 	if err := first.start(ctx, ""); err != nil {
 		return nil, err
 	}
-	for _, n := range f.nodes[1:] {
-		token := f.path(n.name + ".join")
-		if _, err := f.order(ctx, "join-token", "create", "--addr", first.operator(), "--token-file", f.path("init/operator.token"), "--out", token); err != nil {
-			return nil, err
-		}
-		if err := n.start(ctx, "", "--join-token-file", token); err != nil {
-			return nil, err
-		}
-	}
-	if err := f.admitCaller(ctx); err != nil {
+	if f.reader, err = f.admitReader(ctx, "reader", "resolve", "--budget", wideBudget); err != nil {
 		return nil, err
 	}
-	return f, f.settled(ctx)
+	if f.writer, err = f.admit(ctx, "writer", "--all-fields", "--all-issuers", "--action", "deposit,update,erase,schema-read"); err != nil {
+		return nil, err
+	}
+	return f, f.grow(ctx, o.nodes)
+}
+
+func (f *fleet) fields() []string { return append([]string{"display_name"}, f.more...) }
+
+func (f *fleet) schema() []byte {
+	var fields []string
+	for _, name := range f.fields() {
+		fields = append(fields, fmt.Sprintf(`{"name":%q,"type":"text","purposes":["display"],"max_retention":"87600h"}`, name))
+	}
+	return fmt.Appendf(nil, `{"fields":[%s]}`, strings.Join(fields, ","))
+}
+
+// grow lets nodes join until there are so many, and waits for their replicas.
+func (f *fleet) grow(ctx context.Context, nodes int) error {
+	for len(f.nodes) < nodes {
+		n, err := f.add()
+		if err != nil {
+			return err
+		}
+		token := f.path(n.name + ".join")
+		if _, err := f.nodes[0].ask(ctx, "operator", "join-token", "create", "--out", token); err != nil {
+			return err
+		}
+		if err := n.start(ctx, "", "--join-token-file", token); err != nil {
+			return err
+		}
+	}
+	return f.settled(ctx)
 }
 
 // add writes the configuration of one more node.
-func (f *fleet) add(name string) error {
+func (f *fleet) add() (*fleetNode, error) {
 	addrs, err := ports.Free(2)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	n := &fleetNode{fleet: f, name: name, api: addrs[0], cluster: addrs[1]}
+	n := &fleetNode{fleet: f, name: fmt.Sprintf("n%d", len(f.nodes)+1), api: addrs[0], cluster: addrs[1]}
 	f.nodes = append(f.nodes, n)
-	return n.configure(n.cluster)
+	return n, n.configure(n.cluster)
 }
 
 // configure writes the configuration file. Others go to the node's own address, which
 // is where it listens unless something stands between.
 func (n *fleetNode) configure(listen string) error {
-	text := fmt.Sprintf("node: { name: %s, data: %s }\napi: { listen: %q }\noperator: { listen: %q }\ncluster: { listen: %q, advertise: %q }\nrecovery: { mode: %s }\n",
-		n.name, n.name, n.api, n.operator(), listen, n.cluster, n.fleet.mode)
+	text := fmt.Sprintf("node: { name: %s, data: %[1]s }\noperator: { listen: %q }\nrecovery: { mode: %s }\napi:\n  listen: %q\n", n.name, n.operator(), n.fleet.mode, n.api)
+	if n.fleet.tls {
+		text += "  tls: internal\n"
+	}
+	text += fmt.Sprintf("cluster:\n  listen: %q\n  advertise: %q\n", listen, n.cluster)
+	if n.fleet.shards > 0 {
+		text += fmt.Sprintf("  shards: %d\n", n.fleet.shards)
+	}
+	if n.fleet.run.unlocked {
+		text += "memory: { lock: \"off\" }\n"
+	}
 	return os.WriteFile(n.config(), []byte(text), 0o600)
 }
 
@@ -106,15 +146,22 @@ func (n *fleetNode) config() string      { return n.fleet.path(n.name + ".yaml")
 func (n *fleetNode) folder() string      { return n.fleet.path(n.name) }
 func (n *fleetNode) socket() string      { return n.fleet.path(n.name + ".sock") }
 func (n *fleetNode) operator() string    { return "unix:" + n.socket() }
+func (n *fleetNode) auditLog() string    { return filepath.Join(n.folder(), "audit.log") }
+
+// environment overrides the user's settings for the program and for Go's runtime.
 func (f *fleet) environment() []string {
-	return append(slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "CLOAKROOM_") }), "XDG_CONFIG_HOME="+f.dir)
+	return []string{"XDG_CONFIG_HOME=" + f.dir, "GOGC=", "GOMEMLIMIT=", "GOMAXPROCS="}
+}
+
+// ask gives a command to the node's operator socket, in one of the founding roles.
+func (n *fleetNode) ask(ctx context.Context, role string, args ...string) ([]byte, error) {
+	return n.fleet.order(ctx, append(args, "--addr", n.operator(), "--token-file", n.fleet.path("init/"+role+".token"))...)
 }
 
 // order gives a command and returns what it prints.
 func (f *fleet) order(ctx context.Context, args ...string) ([]byte, error) {
-	all := append(slices.Clone(f.run.Cloakroom), args...)
-	cmd := exec.CommandContext(ctx, all[0], all[1:]...)
-	cmd.Env = f.environment()
+	cmd := exec.CommandContext(ctx, f.program, args...)
+	cmd.Env = append(slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "CLOAKROOM_") }), f.environment()...)
 	var out, trouble bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &trouble
 	if err := cmd.Run(); err != nil {
@@ -125,111 +172,41 @@ func (f *fleet) order(ctx context.Context, args ...string) ([]byte, error) {
 
 // start runs the node and returns when it is ready, or when it prints until.
 func (n *fleetNode) start(ctx context.Context, until string, more ...string) (err error) {
-	command := append(slices.Clone(n.fleet.run.Cloakroom), "node", "run", "--config", n.config())
-	n.server, err = server.Start(ctx, server.Config{Name: n.fleet.name + " " + n.name, Command: append(command, more...),
-		Env: []string{"XDG_CONFIG_HOME=" + n.fleet.dir}, Addr: n.api, Until: until, ReadyTimeout: fleetStart})
+	command := append([]string{n.fleet.program, "node", "run", "--config", n.config()}, more...)
+	n.server, err = n.fleet.run.launch(ctx, server.Config{Name: n.name, Command: command, Env: n.fleet.environment(), Until: until, ReadyTimeout: fleetStart})
 	return err
 }
 
-// admitCaller makes the principal that the benchmark calls as.
-func (f *fleet) admitCaller(ctx context.Context) error {
-	token := f.path("caller.token")
-	if _, err := f.order(ctx, "principals", "create", "bench", "--addr", f.nodes[0].operator(), "--token-file", f.path("init/access.token"), "--out", token,
-		"--budget", "none", "--all-fields", "--action", "deposit", "--action", "update", "--action", "resolve", "--action", "read", "--action", "schema-read"); err != nil {
-		return err
-	}
-	text, err := os.ReadFile(token)
-	f.token = strings.TrimSpace(string(text))
-	return err
+// wideBudget is the largest budget there is. A node counts it like any other. The default
+// would last for a few milliseconds, and people whom a node has forgotten count again.
+const wideBudget = "1000000000/1h"
+
+// admitReader makes a principal with one action, one purpose and the measured fields.
+func (f *fleet) admitReader(ctx context.Context, name, action string, more ...string) (token string, err error) {
+	return f.admit(ctx, name, append(more, "--action", action, "--purpose", "display", "--field", strings.Join(f.fields(), ","))...)
 }
 
-// settleTime bounds how long replicas may take to be where they belong.
-const settleTime = 2 * time.Minute
-
-// settled waits until every node could be stopped without harm, where there are
-// several, and knows the caller.
-func (f *fleet) settled(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, settleTime)
-	defer cancel()
-	for _, n := range f.nodes {
-		for len(f.nodes) > 1 {
-			_, err := f.order(ctx, "nodes", "safe-to-stop", n.name, "--addr", n.operator(), "--token-file", f.path("init/operator.token"))
-			if err == nil {
-				break
-			}
-			if waited := wait.For(ctx, 200*time.Millisecond); waited != nil {
-				return errors.Join(err, waited)
-			}
-		}
+func (f *fleet) admit(ctx context.Context, name string, grant ...string) (token string, err error) {
+	file := f.path(name + ".token")
+	if _, err := f.nodes[0].ask(ctx, "access", append([]string{"principals", "create", name, "--out", file}, grant...)...); err != nil {
+		return "", err
 	}
-	return nil
+	text, err := os.ReadFile(file)
+	return strings.TrimSpace(string(text)), err
 }
 
-// close ends all nodes and removes what they wrote.
-func (f *fleet) close() {
-	for _, n := range f.nodes {
-		if n.server != nil {
-			n.server.Kill()
-		}
-	}
-	os.RemoveAll(f.dir)
-}
-
-// contender is a node as the tables have it.
+// contender calls the fleet through this node.
 func (n *fleetNode) contender(name string) *contender {
-	return &contender{name: name, server: n.server, awake: true,
-		protocol: &cloakroomProtocol{crowd: n.fleet.run.crowd, addr: n.api, token: n.fleet.token}}
-}
-
-// importPeople has the command line store people from to to-1 under their own ids
-// through the node, and returns how long it took.
-func (n *fleetNode) importPeople(ctx context.Context, from, to int) (time.Duration, error) {
 	f := n.fleet
-	file := f.path("people.csv")
-	if err := writeCSV(file, f.run.crowd, "id", func(i uint64) string { return f.run.crowd.ID(i).String() }, from, to); err != nil {
-		return 0, fmt.Errorf("write people: %w", err)
+	c := &contender{name: name, node: n, dial: load.Config{Addr: n.api, Connections: f.run.Connections},
+		reader: &cloakroomProtocol{crowd: f.run.crowd, addr: n.api, more: f.more, token: f.reader, extra: "Cloakroom-Purpose: display\r\n"},
+		writer: &cloakroomProtocol{crowd: f.run.crowd, addr: n.api, more: f.more, token: f.writer}}
+	for _, member := range f.nodes {
+		c.servers = append(c.servers, member.server)
 	}
-	start := time.Now()
-	out, err := f.order(ctx, "import", file, "--id", "id", "--json", "--addr", "http://"+n.api, "--token-file", f.path("caller.token"))
-	took := time.Since(start)
-	if err != nil {
-		return 0, err
+	if f.tls {
+		// The certificate is the child's own, made a moment ago, and only loopback lies between.
+		c.dial.TLS = &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"http/1.1"}, DynamicRecordSizingDisabled: true}
 	}
-	var said struct{ Deposited int }
-	if err := json.Unmarshal(out, &said); err != nil || said.Deposited != to-from {
-		return 0, fmt.Errorf("import: %d rows were stored of %d, %w", said.Deposited, to-from, err)
-	}
-	return took, nil
-}
-
-// gauges reads what the node counts of itself, by name; one that is there for every
-// shard by name and labels.
-func (n *fleetNode) gauges(ctx context.Context) (map[string]float64, error) {
-	token, err := os.ReadFile(n.fleet.path("init/operator.token"))
-	if err != nil {
-		return nil, err
-	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://node/metrics", nil)
-	if err != nil {
-		return nil, err
-	}
-	req.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
-	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", n.socket())
-	}}}
-	resp, err := client.Do(req)
-	if err != nil {
-		return nil, err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("read metrics of %s: %s", n.name, resp.Status)
-	}
-	return parseGauges(resp.Body), nil
-}
-
-// memory returns the bytes that records and their index take at the node.
-func (n *fleetNode) memory(ctx context.Context) (int64, error) {
-	all, err := n.gauges(ctx)
-	return int64(all["cloakroom_arena_used_bytes"]), err
+	return c
 }

@@ -1,66 +1,80 @@
 package bench
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"encoding/csv"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"strconv"
 	"time"
 
 	"cloakroom/internal/people"
 )
 
-// imports measures the command line reading a file of people into one node.
-func (r *run) imports(ctx context.Context) (err error) {
-	r.report.Import, err = r.importInto(ctx, 1)
-	return err
+// imports measures `cloakroom import` into one node and into three.
+func (r *run) imports(ctx context.Context) error {
+	return r.importWith(ctx, build{ours, r.Cloakroom})
 }
 
-// importInto measures an import into a cluster of that many nodes.
-func (r *run) importInto(ctx context.Context, nodes int) (*Import, error) {
-	dir, err := os.MkdirTemp("", "cloakroom-bench-")
-	if err != nil {
-		return nil, err
+// build is a program under the name that the tables give it.
+type build struct{ name, program string }
+
+// importWith lets the builds take turns. Each imports into a cluster of its own nodes.
+func (r *run) importWith(ctx context.Context, builds ...build) (err error) {
+	for _, nodes := range []int{1, theNodes} {
+		fleets, rates := make([]*fleet, len(builds)), make([][]float64, len(builds))
+		for i, b := range builds {
+			if fleets[i], err = r.found(ctx, options{program: b.program, nodes: nodes}); err != nil {
+				return err
+			}
+		}
+		file := fleets[0].path("people.csv")
+		key := func(i uint64) string { return "employee-" + strconv.FormatUint(i, 10) }
+		if err := writeCSV(file, r.crowd, "key", key, 0, r.ImportRows); err != nil {
+			return fmt.Errorf("write people: %w", err)
+		}
+		for round, i := range turns(r.Repeats, len(builds)) {
+			took, err := fleets[i].nodes[0].importFile(ctx, file, r.ImportRows, "--key", "key", "--out", fleets[i].path(fmt.Sprintf("map%d.csv", round)))
+			if err != nil {
+				return err
+			}
+			rates[i] = append(rates[i], float64(r.ImportRows)/took.Seconds())
+		}
+		for i, b := range builds {
+			r.part.Imports = append(r.part.Imports, Import{Server: b.name, Nodes: nodes, Rows: r.ImportRows, PerSecond: *spreadOf(rates[i])})
+			r.logf("import, %s, %d nodes: %.0f rows/s", b.name, nodes, rates[i])
+		}
+		r.stopServers()
 	}
-	defer os.RemoveAll(dir)
-	file := filepath.Join(dir, "people.csv")
-	named := func(i uint64) string { return "employee-" + strconv.FormatUint(i, 10) }
-	if err := writeCSV(file, r.crowd, "key", named, 0, r.ImportRows); err != nil {
-		return nil, fmt.Errorf("write people: %w", err)
+	return nil
+}
+
+// importPeople has the command line store people from to to-1 under their own ids
+// through the node, and returns how long it took.
+func (n *fleetNode) importPeople(ctx context.Context, from, to int) (time.Duration, error) {
+	f := n.fleet
+	file := f.path("people.csv")
+	if err := writeCSV(file, f.run.crowd, "id", func(i uint64) string { return f.run.crowd.ID(i).String() }, from, to); err != nil {
+		return 0, fmt.Errorf("write people: %w", err)
 	}
-	tokenFile := filepath.Join(dir, "token")
-	if err := os.WriteFile(tokenFile, []byte(r.token), 0o600); err != nil {
-		return nil, err
-	}
-	c, err := r.startCloakroom(ctx, r.crowd, options{nodes: nodes})
-	if err != nil {
-		return nil, err
-	}
-	defer c.stop()
-	args := append(r.Cloakroom[1:len(r.Cloakroom):len(r.Cloakroom)],
-		"import", file, "--key", "key", "--out", filepath.Join(dir, "map.csv"))
-	cmd := exec.CommandContext(ctx, r.Cloakroom[0], args...)
-	cmd.Env = append(os.Environ(), "CLOAKROOM_ADDR=http://"+c.server.Addr(), "CLOAKROOM_TOKEN_FILE="+tokenFile)
+	return n.importFile(ctx, file, to-from, "--id", "id")
+}
+
+// importFile times an import, which must store so many rows.
+func (n *fleetNode) importFile(ctx context.Context, file string, rows int, flags ...string) (time.Duration, error) {
 	start := time.Now()
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("import: %w: %s", err, bytes.TrimSpace(out))
-	}
+	out, err := n.fleet.order(ctx, append([]string{"import", file, "--json", "--addr", "http://" + n.api, "--token-file", n.fleet.path("writer.token")}, flags...)...)
 	took := time.Since(start)
-	rows, err := countLines(filepath.Join(dir, "map.csv"))
 	if err != nil {
-		return nil, err
+		return 0, err
 	}
-	if rows < r.ImportRows {
-		return nil, fmt.Errorf("import: %d rows came back of %d", rows, r.ImportRows)
+	var said struct{ Deposited int }
+	if err := json.Unmarshal(out, &said); err != nil || said.Deposited != rows {
+		return 0, errors.Join(fmt.Errorf("import: %d rows were stored of %d", said.Deposited, rows), err)
 	}
-	result := &Import{Nodes: nodes, Rows: r.ImportRows, Columns: importColumns, Seconds: took.Seconds(), RowsPerSecond: float64(r.ImportRows) / took.Seconds()}
-	r.logf("%-28s %d rows into %d nodes in %v, %.0f rows/s", "import", r.ImportRows, nodes, took.Round(time.Millisecond), result.RowsPerSecond)
-	return result, nil
+	return took, nil
 }
 
 // importColumns are the fields in a file of people.
@@ -82,18 +96,4 @@ func writeCSV(path string, crowd *people.People, column string, name func(i uint
 	}
 	out.Flush()
 	return out.Error()
-}
-
-func countLines(path string) (int, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return 0, err
-	}
-	defer file.Close()
-	n := 0
-	lines := bufio.NewScanner(file)
-	for lines.Scan() {
-		n++
-	}
-	return n, lines.Err()
 }

@@ -2,15 +2,17 @@ package bench
 
 import (
 	"bufio"
+	"bytes"
 	"context"
+	"fmt"
 	"io"
 	"maps"
 	"math"
+	"net"
 	"net/http"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 )
 
 // requestSeconds is the server's own histogram of the time requests took.
@@ -20,29 +22,45 @@ const requestSeconds = "cloakroom_request_seconds"
 // count, over all label sets.
 type buckets map[float64]float64
 
-// serverLatency reads the server's own histogram; nil when it has none.
-func (r *run) serverLatency(ctx context.Context, c *contender) buckets {
-	if _, ours := c.protocol.(*cloakroomProtocol); !ours {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
-	scheme := "http"
-	if c.tls != nil {
-		scheme = "https"
-	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+"://"+c.address()+"/metrics", nil)
+// metrics returns the node's page of metrics. Its operator socket asks for no token.
+func (n *fleetNode) metrics(ctx context.Context) ([]byte, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://node/metrics", nil)
 	if err != nil {
-		return nil
+		return nil, err
 	}
-	req.Header.Set("Authorization", "Bearer "+r.token)
-	client := &http.Client{Transport: &http.Transport{TLSClientConfig: c.tls, DisableKeepAlives: true}}
+	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", n.socket())
+	}}}
 	resp, err := client.Do(req)
 	if err != nil {
-		return nil
+		return nil, err
 	}
 	defer resp.Body.Close()
-	return parseBuckets(resp.Body, requestSeconds)
+	if resp.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("read metrics of %s: %s", n.name, resp.Status)
+	}
+	return io.ReadAll(resp.Body)
+}
+
+// gauges returns the node's metrics by name and labels.
+func (n *fleetNode) gauges(ctx context.Context) (map[string]float64, error) {
+	text, err := n.metrics(ctx)
+	return parseGauges(bytes.NewReader(text)), err
+}
+
+// memory returns the bytes that records and their index take at the node.
+func (n *fleetNode) memory(ctx context.Context) (int64, error) {
+	all, err := n.gauges(ctx)
+	return int64(all["cloakroom_arena_used_bytes"]), err
+}
+
+// serverLatency reads the server's own histogram; nil when it has none.
+func (c *contender) serverLatency(ctx context.Context) buckets {
+	if c.node == nil {
+		return nil
+	}
+	text, _ := c.node.metrics(ctx) // the table then shows no figure
+	return parseBuckets(bytes.NewReader(text), requestSeconds)
 }
 
 // parseBuckets reads one histogram from the text format of Prometheus.

@@ -2,8 +2,12 @@ package bench
 
 import (
 	"math"
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"cloakroom/internal/people"
 )
@@ -14,7 +18,7 @@ func testRun(t *testing.T) *run {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &run{Config: Config{People: 5000, Seed: 1}, crowd: crowd}
+	return &run{Config: Config{People: 5000, Seed: 1, PlanIDs: 100_000, Rounds: 2, Round: time.Millisecond, WarmUp: time.Millisecond, Log: t.Output()}, crowd: crowd}
 }
 
 func TestDraws(t *testing.T) {
@@ -22,7 +26,7 @@ func TestDraws(t *testing.T) {
 	for _, zipf := range []bool{false, true} {
 		counts := map[uint32]int{}
 		total := 0
-		for _, who := range r.draws(100, zipf) {
+		for _, who := range r.draws(r.People, 100, zipf) {
 			seen := map[uint32]bool{}
 			for _, one := range who {
 				if int(one) >= r.People || seen[one] {
@@ -33,7 +37,7 @@ func TestDraws(t *testing.T) {
 				total++
 			}
 		}
-		if total < planIDs {
+		if total < r.PlanIDs {
 			t.Errorf("zipf %v: %d ids", zipf, total)
 		}
 		share := float64(counts[0]) / float64(total)
@@ -41,7 +45,7 @@ func TestDraws(t *testing.T) {
 			t.Errorf("zipf %v: person 0 has a share of %v", zipf, share)
 		}
 	}
-	if got := len(r.draws(1000, true)[0]); got != 1000 {
+	if got := len(r.draws(r.People, 1000, true)[0]); got != 1000 {
 		t.Errorf("got %d people in a batch of 1000", got)
 	}
 }
@@ -140,6 +144,34 @@ func TestSpreadAndThousands(t *testing.T) {
 	for f, want := range map[float64]string{0: "0", 999.4: "999", 1000: "1,000", 1234567: "1,234,567", -1234: "-1,234"} {
 		if got := thousands(f); got != want {
 			t.Errorf("%v: got %s, want %s", f, got, want)
+		}
+	}
+}
+
+func TestEverybodyIsShownOnce(t *testing.T) {
+	shown := slices.Concat(testRun(t).everybody(10, 260)...)
+	if slices.IsSorted(shown) {
+		t.Error("the order is not random")
+	}
+	slices.Sort(shown)
+	if len(shown) != 250 || shown[0] != 10 || shown[249] != 259 || len(slices.Compact(shown)) != 250 {
+		t.Errorf("got %v", shown)
+	}
+}
+
+func TestValkeyComesBeforeRedis(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("PATH", dir)
+	for _, name := range []string{"Redis", "Valkey"} {
+		path := filepath.Join(dir, strings.ToLower(name)+"-server")
+		if err := os.WriteFile(path, nil, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if got := FindPeer(); got != path {
+			t.Errorf("got %s, want %s", got, path)
+		}
+		if got := peerName(name + " server v=9.1.0 sha=0:0"); got != name+" 9.1.0" {
+			t.Errorf("got the name %q", got)
 		}
 	}
 }

@@ -4,109 +4,130 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 )
 
-// reads loads the people and measures resolving them, over HTTP or HTTPS,
-// beside Redis.
-func (r *run) reads(ctx context.Context, useTLS bool) error {
-	all, err := r.startAll(ctx, r.crowd, options{tls: useTLS})
+// recurring is the title of the rows that the headline table shows.
+const recurring = "Resolves"
+
+// plainReads measures resolves of each size beside the peer, and a page's latency at half load.
+func (r *run) plainReads(ctx context.Context) error {
+	all, err := r.pair(ctx, options{}, r.People)
 	if err != nil {
 		return err
 	}
-	defer func() { stopAll(all) }()
-	for _, c := range all {
-		res, err := c.store(ctx, 0, r.People)
-		if err != nil {
-			return err
-		}
-		r.logf("%s: stored %d people, %.0f/s", c.name, r.People, res.ItemsPerSecond())
-	}
-	over := ""
-	if useTLS {
-		over = " over TLS" // Redis stays without
-	}
-	for _, batch := range r.Batches {
-		if _, err := r.resolveRow(ctx, uniform+over, batch, false, all); err != nil {
-			return err
-		}
-	}
-	middle := r.Batches[len(r.Batches)/2]
-	if slices.Contains(r.Batches, 100) {
-		middle = 100
-	}
-	if _, err := r.resolveRow(ctx, "resolve, Zipf ids"+over, middle, true, all); err != nil {
+	if err := r.batches(ctx, r.Batches, all); err != nil {
 		return err
 	}
-	if err := r.getRow(ctx, "GET one subject"+over, all); err != nil {
-		return err
-	}
-	if err := r.latencies(ctx, uniform+over, middle, all); err != nil {
-		return err
-	}
-	return r.ceilings(ctx, "ceiling, fixed bytes"+over, middle, all)
-}
-
-// uniform is the scenario whose rates the latency runs go by.
-const uniform = "resolve, uniform ids"
-
-func (r *run) resolveRow(ctx context.Context, scenario string, batch int, zipf bool, all []*contender) ([]Row, error) {
-	draws := r.draws(batch, zipf)
-	var entries []entry
-	for _, c := range all {
-		entries = append(entries, entry{c, resolvePlan(c, draws)})
-	}
-	return r.compare(ctx, scenario, batch, all, entries)
-}
-
-// getRow measures GET of one subject beside GET of one key.
-func (r *run) getRow(ctx context.Context, scenario string, all []*contender) error {
-	draws := r.draws(1, false)
-	var entries []entry
-	for _, c := range all {
-		single := *c
-		if ours, is := c.protocol.(*cloakroomProtocol); is {
-			one := *ours
-			one.get = true
-			single.protocol = &one
-		}
-		entries = append(entries, entry{c, resolvePlan(&single, draws)})
-	}
-	_, err := r.compare(ctx, scenario, 1, all, entries)
-	return err
-}
-
-// latencies sends batches at half the rate that each contender can do, and,
-// to compare at the same load, at half of what the slowest can do.
-func (r *run) latencies(ctx context.Context, scenario string, batch int, all []*contender) error {
-	defer resumeAll(all)
-	rows := r.report.find(scenario, batch, all)
-	if len(rows) != len(all) {
-		return fmt.Errorf("no rates for batches of %d", batch)
-	}
-	lowest := rows[0].RequestsPerSecond
-	for _, row := range rows {
-		lowest = min(lowest, row.RequestsPerSecond)
-	}
-	draws := r.draws(batch, false)
-	for i, c := range all {
-		plan := resolvePlan(c, draws)
-		if err := pauseOthers(all, c); err != nil {
+	for i, row := range r.part.rows(recurring, page) {
+		if err := r.latency(ctx, all[i], all, row.RequestsPerSecond/2, r.Observe); err != nil {
 			return err
-		}
-		rates := []float64{rows[i].RequestsPerSecond / 2, lowest / 2}
-		for _, rate := range slices.Compact(rates) {
-			before := r.serverLatency(ctx, c)
-			res, err := c.gen.Open(ctx, plan, r.WarmUp, time.Duration(r.Rounds)*r.Round, rate)
-			if err != nil {
-				return fmt.Errorf("latency of %s: %w", c.name, err)
-			}
-			l := Latency{Server: c.name, Batch: batch, RequestsPerSecond: rate, Requests: res.Requests,
-				ServerP99: r.serverLatency(ctx, c).quantileSince(before, 0.99)}
-			l.fill(res.Latency)
-			r.report.Latencies = append(r.report.Latencies, l)
-			r.logf("%-28s %-18s at %.0f/s: p50 %.0f µs, p99 %.0f µs, max %.0f µs", "latency", c.name, rate, l.P50, l.P99, l.Max)
 		}
 	}
 	return nil
+}
+
+// tlsReads measures a node with TLS beside the peer without.
+func (r *run) tlsReads(ctx context.Context) error {
+	all, err := r.pair(ctx, options{tls: true}, r.People)
+	if err != nil {
+		return err
+	}
+	return r.batches(ctx, []int{1, page}, all)
+}
+
+// against compares two builds.
+func (r *run) against(ctx context.Context) error {
+	builds := []build{{r.Cloakroom, r.Cloakroom}, {r.Against, r.Against}}
+	var all []*contender
+	for _, b := range builds {
+		c, err := r.filled(ctx, b.name, options{program: b.program}, r.People)
+		if err != nil {
+			return err
+		}
+		all = append(all, c)
+	}
+	if err := r.batches(ctx, r.Batches, all); err != nil {
+		return err
+	}
+	r.stopServers()
+	return r.importWith(ctx, builds...)
+}
+
+func (r *run) batches(ctx context.Context, sizes []int, all []*contender) error {
+	for _, batch := range sizes {
+		if _, err := r.resolves(ctx, recurring, r.draws(r.People, batch, false), all); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// resolves compares reads of people who recur. Every node has shown them once before
+// the rounds, and must then prove that its protections are on.
+func (r *run) resolves(ctx context.Context, title string, draws [][]uint32, all []*contender) ([]Row, error) {
+	entries := resolving(draws, all)
+	for _, e := range entries {
+		for _, addr := range append([]string{e.dial.Addr}, e.dial.Others...) {
+			one := *e.contender
+			one.dial.Addr, one.dial.Others = addr, nil
+			if _, err := r.once(ctx, &one, e.plan); err != nil {
+				return nil, fmt.Errorf("%s: %w", title, err)
+			}
+		}
+		if e.node != nil {
+			if err := r.verify(ctx, e.node); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return r.compare(ctx, title, entries)
+}
+
+func resolving(draws [][]uint32, all []*contender) (entries []entry) {
+	for _, c := range all {
+		entries = append(entries, entry{contender: c, plan: resolvePlan(c, draws)})
+	}
+	return entries
+}
+
+// defaultBudgetPeople fit into the default budget, with room for what a node reserves.
+const defaultBudgetPeople = 15_000
+
+// pages measures other ways to read than the headline's. Each has a principal of its own.
+func (r *run) pages(ctx context.Context) error {
+	all, err := r.pair(ctx, options{}, r.People)
+	if err != nil {
+		return err
+	}
+	node, few := all[0], min(r.People, defaultBudgetPeople)
+	for i, kind := range []struct {
+		title, action string
+		budget        []string
+		draws         [][]uint32
+	}{
+		{"Resolves of " + thousands(few) + " people, under the default budget", "resolve", nil, r.draws(few, page, false)},
+		{"Resolves with a Zipf distribution", "resolve", []string{"--budget", wideBudget}, r.draws(r.People, page, true)},
+		{"`GET` of one person", "read", []string{"--budget", wideBudget}, r.draws(r.People, 1, false)},
+	} {
+		token, err := node.node.fleet.admitReader(ctx, fmt.Sprintf("reader-%d", i), kind.action, kind.budget...)
+		if err != nil {
+			return err
+		}
+		all[0] = node.reading(ours, func(p *cloakroomProtocol) { p.token, p.get = token, kind.action == "read" })
+		if _, err := r.resolves(ctx, kind.title, kind.draws, all); err != nil {
+			return err
+		}
+	}
+	return r.newPeople(ctx, node)
+}
+
+// newPeople shows everybody once, to a principal that has read nobody yet.
+func (r *run) newPeople(ctx context.Context, c *contender) error {
+	pages := r.everybody(0, r.People)
+	e := entry{contender: c, plan: resolvePlan(c, pages[:1])}
+	for share := range slices.Chunk(pages, len(pages)/r.Rounds) {
+		e.fresh = append(e.fresh, resolvePlan(c, share))
+	}
+	_, err := r.compare(ctx, "Resolves of people who are new to the budget and the audit log", []entry{e})
+	return err
 }

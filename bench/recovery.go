@@ -18,12 +18,13 @@ import (
 // three nodes that keep them beside three that don't, a node of them that missed
 // writes, and nodes that stand alone and come back after a power cut.
 func (r *run) recovery(ctx context.Context) error {
-	r.report.Recovery = &Recovery{}
-	if err := r.withAndWithoutDisks(ctx, r.report.Recovery); err != nil {
+	r.part.Recovery = &Recovery{}
+	if err := r.withAndWithoutDisks(ctx, r.part.Recovery); err != nil {
 		return err
 	}
 	for _, people := range r.Alone {
-		if err := r.powerCuts(ctx, r.report.Recovery, people); err != nil {
+		r.stopServers()
+		if err := r.powerCuts(ctx, r.part.Recovery, people); err != nil {
 			return err
 		}
 	}
@@ -35,35 +36,24 @@ const importParts = 4
 
 // withAndWithoutDisks compares two clusters, and goes on with the one on disk.
 func (r *run) withAndWithoutDisks(ctx context.Context, out *Recovery) error {
-	none, err := r.found(ctx, "none", theNodes)
+	none, err := r.found(ctx, options{mode: "none", nodes: theNodes})
 	if err != nil {
 		return err
 	}
-	defer func() { none.close() }()
-	kept, err := r.found(ctx, "continuous", theNodes)
+	kept, err := r.found(ctx, options{nodes: theNodes})
 	if err != nil {
 		return err
 	}
-	defer func() { kept.close() }()
 	if err := r.importInTurns(ctx, out, none, kept); err != nil {
 		return err
 	}
-	var all []*contender
-	for _, f := range []*fleet{none, kept} {
-		c := f.nodes[0].contender("three nodes, recovery " + f.mode)
-		if err := c.dial(ctx, r.Connections); err != nil {
-			return err
-		}
-		defer c.gen.Close()
-		all = append(all, c)
-	}
-	rows, err := r.resolveRow(ctx, "resolve, by recovery mode", 100, false, all)
-	if err != nil {
+	all := []*contender{kept.nodes[0].contender("`continuous`"), none.nodes[0].contender("`none`")}
+	if _, err := r.resolves(ctx, "Resolves at three nodes, by `recovery.mode`", r.draws(r.FewerPeople, page, false), all); err != nil {
 		return err
 	}
-	out.ResolveRatio = rows[1].PerSecond.Median / rows[0].PerSecond.Median
-	r.logf("%-28s continuous does %.3f of none", "resolve", out.ResolveRatio)
-	none.close()
+	for _, n := range none.nodes {
+		n.server.Kill()
+	}
 	if err := r.diskUnderWrites(ctx, out, kept); err != nil {
 		return err
 	}
@@ -75,7 +65,7 @@ func (r *run) withAndWithoutDisks(ctx context.Context, out *Recovery) error {
 func (r *run) importInTurns(ctx context.Context, out *Recovery, none, kept *fleet) error {
 	took := map[*fleet]time.Duration{}
 	for part := range importParts {
-		from, to := r.People*part/importParts, r.People*(part+1)/importParts
+		from, to := r.FewerPeople*part/importParts, r.FewerPeople*(part+1)/importParts
 		order := []*fleet{none, kept}
 		if part%2 == 1 {
 			slices.Reverse(order)
@@ -89,8 +79,8 @@ func (r *run) importInTurns(ctx context.Context, out *Recovery, none, kept *flee
 			r.logf("%-28s %-12s %d rows in %v, %.0f rows/s", "import into three nodes", f.mode, to-from, d.Round(time.Millisecond), float64(to-from)/d.Seconds())
 		}
 	}
-	out.People = r.People
-	out.ImportNone, out.ImportContinuous = float64(r.People)/took[none].Seconds(), float64(r.People)/took[kept].Seconds()
+	out.People = r.FewerPeople
+	out.ImportNone, out.ImportContinuous = float64(r.FewerPeople)/took[none].Seconds(), float64(r.FewerPeople)/took[kept].Seconds()
 	r.logf("%-28s continuous does %.2f of none", "import", out.ImportContinuous/out.ImportNone)
 	return nil
 }
@@ -112,7 +102,7 @@ func (r *run) diskUnderWrites(ctx context.Context, out *Recovery, f *fleet) erro
 	most := f.watchDisks()
 	var err error
 	for i := 0; i < overImports && err == nil; i++ {
-		_, err = f.nodes[i%len(f.nodes)].importPeople(ctx, 0, r.People)
+		_, err = f.nodes[i%len(f.nodes)].importPeople(ctx, 0, r.FewerPeople)
 	}
 	var watched error
 	out.MostOnDisk, watched = most()
@@ -160,15 +150,11 @@ func (r *run) missedWrites(ctx context.Context, out *Recovery, f *fleet) error {
 	back, first := f.nodes[theNodes-1], f.nodes[0]
 	back.server.Stop()
 	c := first.contender("the two that are left")
-	if err := c.dial(ctx, r.Connections); err != nil {
-		return err
-	}
-	defer func() { c.gen.Close() }()
-	plan := &load.Plan{Items: 1, Frame: c.frame, Check: func(_ int, reply []byte) error { return c.checkDeposit(1, reply) }}
+	plan := &load.Plan{Items: 1, Frame: c.writer.frame, Check: func(_ int, reply []byte) error { return c.writer.checkDeposit(1, reply) }}
 	for i := range r.Missed {
-		plan.Requests = append(plan.Requests, c.protocol.store(nil, r.People+i, 1))
+		plan.Requests = append(plan.Requests, c.writer.store(nil, r.FewerPeople+i, 1))
 	}
-	if _, err := c.gen.Once(ctx, plan); err != nil {
+	if _, err := r.once(ctx, c, plan); err != nil {
 		return fmt.Errorf("write what a node misses: %w", err)
 	}
 	goal, err := first.gauges(ctx)
@@ -197,7 +183,7 @@ func (r *run) missedWrites(ctx context.Context, out *Recovery, f *fleet) error {
 	out.SentToIt = counter.bytes.Load()
 	r.logf("%-28s %d writes missed, ready after %.2f s, %.2f MiB were sent: %.1f %% of the data", "a node comes back", r.Missed, out.BackAfter,
 		mib(out.SentToIt), 100*float64(out.SentToIt)/float64(out.Memory))
-	return r.asks(ctx, back, r.People, r.People+r.Missed)
+	return r.asks(ctx, back, r.FewerPeople, r.FewerPeople+r.Missed)
 }
 
 // caughtUp waits until the node has applied what goal says of every shard.
@@ -224,34 +210,10 @@ func (n *fleetNode) caughtUp(ctx context.Context, goal map[string]float64) error
 	}
 }
 
-// askAtOnce bounds the requests that are built at a time.
-const askAtOnce = 1_000_000
-
 // asks has a node name people from to to-1, each page of which must be right.
 func (r *run) asks(ctx context.Context, n *fleetNode, from, to int) error {
-	for ; to-from > askAtOnce; from += askAtOnce {
-		if err := r.asks(ctx, n, from, from+askAtOnce); err != nil {
-			return err
-		}
-	}
 	c := n.contender(n.name)
-	plan := &load.Plan{Items: 1, Frame: c.frame}
-	var pages [][]uint32
-	for i := from; i < to; i += 100 {
-		var page []uint32
-		for one := i; one < min(i+100, to); one++ {
-			page = append(page, uint32(one))
-		}
-		pages = append(pages, page)
-		plan.Requests = append(plan.Requests, c.resolve(nil, page))
-	}
-	plan.Check = func(i int, reply []byte) error { return c.checkResolve(pages[i], reply) }
-	gen, err := load.Dial(ctx, load.Config{Addr: n.api, Connections: r.Connections, CheckEvery: 1})
-	if err != nil {
-		return err
-	}
-	defer gen.Close()
-	if _, err := gen.Once(ctx, plan); err != nil {
+	if _, err := r.once(ctx, c, resolvePlan(c, r.everybody(from, to))); err != nil {
 		return fmt.Errorf("ask %s for %d people: %w", n.name, to-from, err)
 	}
 	return nil
@@ -260,24 +222,13 @@ func (r *run) asks(ctx context.Context, n *fleetNode, from, to int) error {
 // powerCuts kills a node that stands alone with so many people, and counts from the
 // last share until it is ready.
 func (r *run) powerCuts(ctx context.Context, out *Recovery, people int) error {
-	f, err := r.found(ctx, "continuous", 1)
+	c, err := r.filled(ctx, "one node", options{}, people)
 	if err != nil {
 		return err
 	}
-	defer f.close()
-	n := f.nodes[0]
-	c := n.contender("one node alone")
-	if err := c.dial(ctx, fillConnections); err != nil {
-		return err
-	}
-	stored, err := c.store(ctx, 0, people)
-	c.gen.Close()
-	if err != nil {
-		return err
-	}
-	r.logf("%-28s %d people stored, %.0f/s", "one node alone", people, stored.ItemsPerSecond())
+	n, f := c.node, c.node.fleet
 	var took []float64
-	for range r.Starts {
+	for range r.Repeats {
 		n.server.Kill()
 		if err := n.start(ctx, "stage=sealed"); err != nil {
 			return err

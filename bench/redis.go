@@ -2,12 +2,16 @@ package bench
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
+	"net"
 	"strconv"
 
 	"cloakroom/bench/load"
+	"cloakroom/bench/server"
 	"cloakroom/internal/people"
+	"cloakroom/internal/ports"
 )
 
 // redisProtocol speaks RESP 2. Keys are the text form of the id, as a program
@@ -87,4 +91,25 @@ func appendBulk(dst, b []byte) []byte {
 	dst = append(dst, "\r\n"...)
 	dst = append(dst, b...)
 	return append(dst, "\r\n"...)
+}
+
+// startPeer starts an empty peer without persistence.
+func (r *run) startPeer(ctx context.Context, flags ...string) (*contender, error) {
+	addrs, err := ports.Free(1)
+	if err != nil {
+		return nil, err
+	}
+	dir, err := r.tempDir() // it would load a dump that lies in the current folder
+	if err != nil {
+		return nil, err
+	}
+	host, port, _ := net.SplitHostPort(addrs[0])
+	command := []string{r.Peer, "--bind", host, "--port", port, "--dir", dir, "--save", "", "--appendonly", "no"}
+	s, err := r.launch(ctx, server.Config{Name: r.part.Setting.Peer, Command: append(command, flags...)})
+	if err != nil {
+		return nil, err
+	}
+	p := &redisProtocol{crowd: r.crowd}
+	return &contender{name: s.Name(), reader: p, writer: p, servers: []*server.Server{s},
+		dial: load.Config{Addr: addrs[0], Connections: r.Connections}}, nil
 }

@@ -1,35 +1,35 @@
 package bench
 
 import (
-	"encoding/json"
-	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// Report is what a run measured; bench.json holds it.
-type Report struct {
-	Started      time.Time `json:"started"`
-	Seconds      float64   `json:"seconds"`
-	Machine      Machine   `json:"machine"`
-	People       int       `json:"people"`
-	Rounds       int       `json:"rounds"`
-	RoundSeconds float64   `json:"round_seconds"`
-	Connections  int       `json:"connections"`
-	Rows         []Row     `json:"rows"`
-	Latencies    []Latency `json:"latencies"`
-	Writes       []Latency `json:"single_writes,omitempty"` // one after the other
-	Memory       []Memory  `json:"memory"`
-	Import       *Import   `json:"import,omitempty"`
-	Start        *Spread   `json:"start_seconds,omitempty"`
-	Nodes        *Nodes    `json:"nodes,omitempty"`
-	Replicas     *Replicas `json:"replicas,omitempty"`
-	Erasures     *Erasures `json:"erasures,omitempty"`
-	Recovery     *Recovery `json:"recovery,omitempty"`
+// Report is the parts of some scenarios, in the order of a run.
+type Report []Part
+
+// Part is what one scenario measured, up to its failure if it had one.
+type Part struct {
+	Scenario    string       `json:"scenario"`
+	Started     time.Time    `json:"started"`
+	Seconds     float64      `json:"seconds"`
+	Setting     Setting      `json:"setting"`
+	Failure     string       `json:"failure,omitempty"`
+	Repeated    int          `json:"repeated_steps,omitempty"` // because a server was busy
+	Protections []Protection `json:"protections,omitempty"`
+	Curve       *Curve       `json:"curve,omitempty"`
+	Rows        []Row        `json:"rows"`
+	Latencies   []Latency    `json:"latencies"`
+	Writes      []Latency    `json:"single_writes,omitempty"` // one after the other
+	Memory      []Memory     `json:"memory"`
+	Imports     []Import     `json:"imports,omitempty"`
+	Start       *Spread      `json:"start_seconds,omitempty"`
+	Nodes       *Nodes       `json:"nodes,omitempty"`
+	Replicas    *Replicas    `json:"replicas,omitempty"`
+	Erasures    *Erasures    `json:"erasures,omitempty"`
+	Recovery    *Recovery    `json:"recovery,omitempty"`
 }
 
 // Spread is a figure over rounds.
@@ -39,10 +39,10 @@ type Spread struct {
 	Max    float64 `json:"max"`
 }
 
-// Row is one server in one scenario with one batch size. Items are ids or
+// Row is one server in one table with one batch size. Items are ids or
 // subjects.
 type Row struct {
-	Scenario          string  `json:"scenario"`
+	Title             string  `json:"title"`
 	Server            string  `json:"server"`
 	Batch             int     `json:"batch"`
 	PerSecond         Spread  `json:"items_per_second"`
@@ -50,9 +50,11 @@ type Row struct {
 	RequestsPerSecond float64 `json:"requests_per_second"`
 	ServerCores       float64 `json:"server_cores"`
 	GeneratorCores    float64 `json:"generator_cores"`
+	AuditBytes        float64 `json:"audit_bytes_per_request"`
+	Ratio             float64 `json:"ratio,omitempty"` // to the last server that took turns with it
 	Checked           int64   `json:"replies_checked"`
 
-	rates, perCPU, cores, ownCores, requests []float64
+	rates, perCPU, cores, ownCores, requests, audit []float64
 }
 
 // Latency is one open run; times in µs from the intended start.
@@ -75,28 +77,23 @@ type Memory struct {
 	NameBytes       int     `json:"name_bytes"`
 	From            int     `json:"from_subjects"`
 	To              int     `json:"to_subjects"`
-	Empty           int64   `json:"rss_empty"`
 	RSSFrom         int64   `json:"rss_from"`
 	RSSTo           int64   `json:"rss_to"`
 	BytesPerSubject float64 `json:"bytes_per_subject"`
 }
 
-// Import is one run of `cloakroom import`.
+// Import is the rate of `cloakroom import` for files of so many rows.
 type Import struct {
-	Nodes         int      `json:"nodes"`
-	Rows          int      `json:"rows"`
-	Columns       []string `json:"columns"`
-	Seconds       float64  `json:"seconds"`
-	RowsPerSecond float64  `json:"rows_per_second"`
+	Server    string `json:"server"`
+	Nodes     int    `json:"nodes"`
+	Rows      int    `json:"rows"`
+	PerSecond Spread `json:"rows_per_second"`
 }
 
-// Nodes is what three nodes in one process cost while nobody calls, and how
-// fast a file gets into them.
+// Nodes is what three nodes cost while nobody calls.
 type Nodes struct {
-	IdleSeconds float64 `json:"idle_seconds"`
-	IdleCores   float64 `json:"idle_cores"`
-	IdleRSS     int64   `json:"idle_rss"`
-	Import      *Import `json:"import,omitempty"`
+	IdleCores float64 `json:"idle_cores"` // together
+	IdleRSS   int64   `json:"idle_rss"`   // of the largest
 }
 
 // Replicas is three nodes without their front doors, beside bare raft;
@@ -133,7 +130,6 @@ type Recovery struct {
 	People           int     `json:"people"`
 	ImportNone       float64 `json:"import_none"`
 	ImportContinuous float64 `json:"import_continuous"`
-	ResolveRatio     float64 `json:"resolve_continuous_to_none"`
 
 	Memory     int64 `json:"memory"`
 	MostOnDisk int64 `json:"most_on_disk"`
@@ -166,7 +162,7 @@ type Waits struct {
 
 func (row *Row) summarise() {
 	row.PerSecond, row.PerCPUSecond = *spreadOf(row.rates), *spreadOf(row.perCPU)
-	row.RequestsPerSecond = spreadOf(row.requests).Median
+	row.RequestsPerSecond, row.AuditBytes = spreadOf(row.requests).Median, spreadOf(row.audit).Median
 	row.ServerCores, row.GeneratorCores = spreadOf(row.cores).Median, spreadOf(row.ownCores).Median
 }
 
@@ -184,32 +180,15 @@ func (l *Latency) fill(h *hdrhistogram.Histogram) {
 	l.P50, l.P90, l.P99, l.P999, l.Max = at(50), at(90), at(99), at(99.9), float64(h.Max())/1e3
 }
 
-// find returns the rows of a scenario for the contenders, in their order.
-func (r *Report) find(scenario string, batch int, all []*contender) (found []Row) {
-	for _, c := range all {
-		for _, row := range slices.Backward(r.Rows) {
-			if row.Scenario == scenario && row.Batch == batch && row.Server == c.name {
-				found = append(found, row)
-				break
-			}
-		}
+// part returns a scenario's part, or an empty one.
+func (r Report) part(scenario string) *Part {
+	if i := slices.IndexFunc(r, func(p Part) bool { return p.Scenario == scenario }); i >= 0 {
+		return &r[i]
 	}
-	return found
+	return &Part{}
 }
 
-// Save writes bench.json and bench.md into the folder.
-func (r *Report) Save(dir string) error {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("save report: %w", err)
-	}
-	text, err := json.MarshalIndent(r, "", "  ")
-	if err != nil {
-		return fmt.Errorf("save report: %w", err)
-	}
-	for name, content := range map[string][]byte{"bench.json": text, "bench.md": r.Markdown()} {
-		if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
-			return fmt.Errorf("save report: %w", err)
-		}
-	}
-	return nil
+// rows returns the rows of the servers that took turns under a title.
+func (p *Part) rows(title string, batch int) []Row {
+	return slices.DeleteFunc(slices.Clone(p.Rows), func(row Row) bool { return row.Title != title || row.Batch != batch })
 }

@@ -3,7 +3,9 @@ package bench
 import (
 	"context"
 	"fmt"
+	"iter"
 	"os"
+	"runtime"
 	"slices"
 	"time"
 
@@ -11,84 +13,132 @@ import (
 	"cloakroom/bench/server"
 )
 
-// entry is a contender with the plan it gets in one row of a table.
+// entry is a contender with the requests that it gets in one row of a table.
 type entry struct {
 	*contender
-	plan *load.Plan
+	plan  *load.Plan   // repeated for the length of a round
+	fresh []*load.Plan // if given, each round sends one of these once instead
 }
 
-// compare lets the entries take turns for all rounds and adds a row for each.
-// The order turns around every round, so that nobody always goes first.
-func (r *run) compare(ctx context.Context, scenario string, batch int, all []*contender, entries []entry) ([]Row, error) {
-	defer resumeAll(all)
-	rows := make([]Row, len(entries))
-	for i, e := range entries {
-		rows[i] = Row{Scenario: scenario, Server: e.name, Batch: batch}
+// turns yields the round and whose turn it is. The order turns around in every round,
+// so that nobody always goes first.
+func turns(rounds, contenders int) iter.Seq2[int, int] {
+	return func(yield func(int, int) bool) {
+		for n := range rounds * contenders {
+			round, i := n/contenders, n%contenders
+			if round%2 == 1 {
+				i = contenders - 1 - i
+			}
+			if !yield(round, i) {
+				return
+			}
+		}
 	}
-	for round := range r.Rounds {
-		order := make([]int, len(entries))
-		for i := range order {
-			order[i] = i
-		}
-		if round%2 == 1 {
-			slices.Reverse(order)
-		}
-		for _, i := range order {
-			if err := pauseOthers(all, entries[i].contender); err != nil {
-				return nil, err
-			}
-			if err := r.round(ctx, entries[i], &rows[i]); err != nil {
-				return nil, fmt.Errorf("%s, %s, batch %d: %w", scenario, entries[i].name, batch, err)
-			}
+}
+
+// compare lets the entries take turns for all rounds, and adds a row for each.
+func (r *run) compare(ctx context.Context, title string, entries []entry) ([]Row, error) {
+	rows, all := make([]Row, len(entries)), make([]*contender, len(entries))
+	for i, e := range entries {
+		rows[i], all[i] = Row{Title: title, Server: e.name, Batch: e.plan.Items}, e.contender
+	}
+	runtime.GC() // what building the plans has left, rather than during a round
+	for round, i := range turns(r.Rounds, len(entries)) {
+		err := r.turn(ctx, all[i], all, func(gen *load.Generator) error { return r.round(ctx, gen, entries[i], round, &rows[i]) })
+		if err != nil {
+			return nil, fmt.Errorf("%s, batch %d: %w", title, rows[i].Batch, err)
 		}
 	}
 	for i := range rows {
 		rows[i].summarise()
-		r.logf("%-28s %-18s %6d  %11.0f items/s  %11.0f /CPU-s  server %.2f generator %.2f cores", scenario, rows[i].Server, batch,
-			rows[i].PerSecond.Median, rows[i].PerCPUSecond.Median, rows[i].ServerCores, rows[i].GeneratorCores)
+		r.logf("%s, %s, batch %d: %s/s, %s µs of CPU", title, rows[i].Server, rows[i].Batch, figure(rows[i].PerSecond.Median), figure(rows[i].micros()))
 	}
-	r.report.Rows = append(r.report.Rows, rows...)
+	for i := range len(rows) - 1 {
+		rows[i].Ratio = rows[i].PerSecond.Median / rows[len(rows)-1].PerSecond.Median
+	}
+	r.part.Rows = append(r.part.Rows, rows...)
 	return rows, nil
 }
 
-// round measures one entry once. The processor time of the server is taken
-// over the same span as its answers.
-func (r *run) round(ctx context.Context, e entry, row *Row) error {
-	if r.WarmUp > 0 {
-		if _, err := e.gen.Closed(ctx, e.plan, 0, r.WarmUp); err != nil {
-			return err
+// turn drives one contender while the others are paused. Clusters are never paused,
+// because they would wake up to elections.
+func (r *run) turn(ctx context.Context, one *contender, all []*contender, use func(*load.Generator) error) error {
+	for _, c := range all {
+		if len(c.servers) == 1 && !slices.Equal(c.servers, one.servers) {
+			if err := c.servers[0].Pause(); err != nil {
+				return fmt.Errorf("pause %s: %w", c.name, err)
+			}
+			defer c.servers[0].Resume()
 		}
 	}
-	before, err := e.server.CPU()
+	return r.drive(ctx, one, use)
+}
+
+// round measures one entry once.
+func (r *run) round(ctx context.Context, gen *load.Generator, e entry, round int, row *Row) error {
+	res, err := gen.Closed(ctx, e.plan, 0, r.WarmUp)
 	if err != nil {
 		return err
 	}
-	ownBefore, err := server.CPUOf(os.Getpid())
+	before, err := e.usage()
 	if err != nil {
 		return err
 	}
-	res, err := e.gen.Closed(ctx, e.plan, 0, r.Round)
+	row.Checked += res.Checked
+	if e.fresh != nil {
+		res, err = gen.Once(ctx, e.fresh[round])
+	} else {
+		res, err = gen.Closed(ctx, e.plan, 0, r.Round)
+	}
 	if err != nil {
 		return err
 	}
-	after, err := e.server.CPU()
+	after, err := e.usage()
 	if err != nil {
 		return err
 	}
-	ownAfter, err := server.CPUOf(os.Getpid())
-	if err != nil {
-		return err
-	}
-	row.add(res, after-before, ownAfter-ownBefore)
+	row.add(res, usage{after.server - before.server, after.generator - before.generator, after.audit - before.audit})
 	return nil
 }
 
-func (row *Row) add(res load.Result, cpu, own time.Duration) {
+// usage is processor time, and bytes of audit log.
+type usage struct {
+	server, generator time.Duration
+	audit             int64
+}
+
+// usage returns what the contender has used so far.
+func (c *contender) usage() (u usage, err error) {
+	for _, s := range c.servers {
+		cpu, err := s.CPU()
+		if err != nil {
+			return u, err
+		}
+		u.server += cpu
+	}
+	if c.node != nil {
+		for _, n := range c.node.fleet.nodes {
+			info, err := os.Stat(n.auditLog())
+			if err != nil {
+				return u, err
+			}
+			u.audit += info.Size()
+		}
+	}
+	u.generator, err = server.CPUOf(os.Getpid())
+	return u, err
+}
+
+func (row *Row) add(res load.Result, used usage) {
 	row.rates = append(row.rates, res.ItemsPerSecond())
 	// The clock of the process ticks 100 times a second.
-	row.perCPU = append(row.perCPU, float64(res.Items)/max(cpu, 10*time.Millisecond).Seconds())
-	row.cores = append(row.cores, cpu.Seconds()/res.Elapsed.Seconds())
-	row.ownCores = append(row.ownCores, own.Seconds()/res.Elapsed.Seconds())
+	row.perCPU = append(row.perCPU, float64(res.Items)/max(used.server, 10*time.Millisecond).Seconds())
+	row.cores = append(row.cores, used.server.Seconds()/res.Elapsed.Seconds())
+	row.ownCores = append(row.ownCores, used.generator.Seconds()/res.Elapsed.Seconds())
 	row.requests = append(row.requests, res.RequestsPerSecond())
+	row.audit = append(row.audit, float64(used.audit)/float64(res.Requests))
 	row.Checked += res.Checked
 }
+
+// micros returns the server's processor time for one request, in µs.
+func (row *Row) micros() float64 { return 1e6 * float64(row.Batch) / row.PerCPUSecond.Median }

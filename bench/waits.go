@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 	"time"
 
-	"cloakroom/bench/load"
-
-	"cloakroom/internal/wait"
 	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"cloakroom/bench/load"
+	"cloakroom/internal/wait"
 )
 
 // watchedWrites is how many writes have to meet a snapshot.
@@ -20,11 +20,16 @@ const watchedWrites = 2000
 // snapshots, and otherwise. Another one stores everybody again meanwhile, a thousand at a
 // time and with a pause after each, so that logs get full.
 func (r *run) beside(ctx context.Context, n *fleetNode, people int) (*Waits, error) {
-	ctx, cancel := context.WithTimeout(ctx, r.Watch)
+	watch, cancel := context.WithTimeout(ctx, r.Watch)
 	defer cancel()
 	filled := make(chan error, 1)
-	go func() { filled <- r.refill(ctx, n, people) }() // ends with ctx
-	waits, err := r.singleWrites(ctx, n, people)
+	go func() { filled <- r.refill(watch, n, people) }() // ends with watch
+	var waits *Waits
+	c := n.contender("a writer").with(1)
+	err := r.drive(ctx, c, func(gen *load.Generator) (err error) {
+		waits, err = r.singleWrites(watch, c, gen, people)
+		return err
+	})
 	cancel()
 	return waits, errors.Join(err, <-filled)
 }
@@ -32,13 +37,13 @@ func (r *run) beside(ctx context.Context, n *fleetNode, people int) (*Waits, err
 // refill stores people again until ctx ends.
 func (r *run) refill(ctx context.Context, n *fleetNode, people int) error {
 	c := n.contender("one who fills the logs")
-	if err := c.dial(ctx, 1); err != nil {
-		return err
-	}
-	defer c.gen.Close()
+	// A dial can reach the deadline before ctx says so. The writes therefore get only its cancellation.
+	writes, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	defer context.AfterFunc(ctx, cancel)()
 	for from := 0; ctx.Err() == nil; from = (from + storeBatch) % people {
 		begin := time.Now()
-		if _, err := c.store(ctx, from, min(from+storeBatch, people)); err != nil && ctx.Err() == nil {
+		if _, err := r.store(writes, c, from, min(from+storeBatch, people)); err != nil && ctx.Err() == nil {
 			return err
 		}
 		if wait.For(ctx, time.Since(begin)) != nil { // half of the time is the other's
@@ -49,17 +54,12 @@ func (r *run) refill(ctx context.Context, n *fleetNode, people int) error {
 }
 
 // singleWrites stores one person after the other until enough have met a snapshot.
-func (r *run) singleWrites(ctx context.Context, n *fleetNode, people int) (*Waits, error) {
-	c := n.contender("a writer")
-	if err := c.dial(ctx, 1); err != nil {
-		return nil, err
-	}
-	defer c.gen.Close()
+func (r *run) singleWrites(ctx context.Context, c *contender, gen *load.Generator, people int) (*Waits, error) {
 	during, others := newWaits(), newWaits()
 	for i := 0; during.TotalCount() < watchedWrites && ctx.Err() == nil; i++ {
-		plan := &load.Plan{Items: 1, Frame: c.frame, Requests: [][]byte{c.protocol.store(nil, i%people, 1)}}
-		before := n.takesSnapshot()
-		res, err := c.gen.Once(ctx, plan)
+		plan := &load.Plan{Items: 1, Frame: c.writer.frame, Requests: [][]byte{c.writer.store(nil, i%people, 1)}}
+		before := c.node.takesSnapshot()
+		res, err := gen.Once(ctx, plan)
 		if ctx.Err() != nil {
 			break
 		}
@@ -67,7 +67,7 @@ func (r *run) singleWrites(ctx context.Context, n *fleetNode, people int) (*Wait
 			return nil, fmt.Errorf("write beside snapshots: %w", err)
 		}
 		into := others
-		if n.takesSnapshot() || before {
+		if c.node.takesSnapshot() || before {
 			into = during
 		}
 		if err := into.RecordValue(int64(res.Elapsed)); err != nil {

@@ -3,7 +3,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -14,9 +16,6 @@ import (
 
 	"cloakroom/bench"
 )
-
-// fixedServer makes this program play the server that answers fixed bytes.
-const fixedServer = "fixed-server"
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -29,33 +28,33 @@ func main() {
 }
 
 func run(ctx context.Context, args []string) error {
-	if len(args) == 2 && args[0] == fixedServer {
-		return bench.ServeFixed(args[1], os.Stdout)
+	cfg, publish, err := parse(args)
+	if errors.Is(err, flag.ErrHelp) {
+		return nil
 	}
-	cfg, err := parse(args)
 	if err != nil {
 		return err
 	}
-	self, err := os.Executable()
-	if err != nil {
-		return err
+	if publish {
+		return bench.Publish(cfg.Out, "bench/README.md")
 	}
-	cfg.Ceiling = []string{self, fixedServer}
 	report, err := bench.Run(ctx, cfg)
-	if report != nil {
-		os.Stdout.Write(report.Markdown())
-	}
+	os.Stdout.Write(report.Markdown())
 	return err
 }
 
-func parse(args []string) (bench.Config, error) {
+func parse(args []string) (cfg bench.Config, publish bool, err error) {
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
-	quick := flags.Bool("quick", false, "everything once, in under a minute; the figures mean nothing")
+	flags.BoolVar(&publish, "publish", false, "measure nothing, but write the saved parts into bench/README.md")
+	quick := flags.Bool("quick", false, "only try the scenarios; the figures mean nothing")
 	cloakroom := flags.String("cloakroom", "bin/cloakroom", "program to measure")
-	redis := flags.String("redis", bench.FindRedis(), "redis-server to compare with; empty for none")
-	out := flags.String("out", "bench/out", "folder for bench.md and bench.json")
-	only := flags.String("only", "", "scenarios, separated by commas: "+strings.Join(bench.Scenarios, ", "))
-	people := flags.Int("people", 0, "subjects to load; 0: the usual number")
+	against := flags.String("against", "", "another build of the program, to compare resolves and imports with")
+	peer := flags.String("peer", bench.FindPeer(), "valkey-server or redis-server to compare with; empty for none")
+	flags.StringVar(peer, "redis", *peer, "the same as -peer")
+	out := flags.String("out", "", "folder for the parts and the report (default bench/out, or bench/out/quick)")
+	limit := flags.Duration("limit", bench.Full().Limit, "time after which a scenario has failed")
+	only := flags.String("only", "", "scenarios, separated by commas: "+strings.Join(bench.Scenarios(), ", "))
+	people := flags.Int("people", 0, "people in a single node, from which the other sizes follow; 0: the usual number")
 	rounds := flags.Int("rounds", 0, "rounds for each server; 0: the usual number")
 	round := flags.Duration("round", 0, "length of a round; 0: the usual one")
 	var alone []int
@@ -73,15 +72,20 @@ func parse(args []string) (bench.Config, error) {
 		return nil
 	})
 	if err := flags.Parse(args); err != nil {
-		return bench.Config{}, err
+		return cfg, false, err
 	}
-	cfg := bench.Full()
+	if flags.NArg() > 0 {
+		return cfg, false, fmt.Errorf("unexpected %q: choose scenarios with -only", flags.Arg(0))
+	}
+	cfg, folder := bench.Full(), "bench/out"
 	if *quick {
-		cfg = bench.Quick()
+		cfg, folder = bench.Quick(), "bench/out/quick"
 	}
-	cfg.Cloakroom, cfg.Redis, cfg.Out, cfg.Log = []string{*cloakroom}, *redis, *out, os.Stderr
-	if *people > 0 {
-		cfg.People, cfg.MemoryFrom, cfg.ImportRows = *people, max(1, *people/10), *people
+	cfg.Cloakroom, cfg.Against, cfg.Peer = *cloakroom, *against, *peer
+	cfg.Out, cfg.Log, cfg.Limit = cmp.Or(*out, folder), os.Stderr, *limit
+	if n := *people; n > 0 {
+		cfg.People, cfg.FewerPeople, cfg.MemoryFrom, cfg.ImportRows = n, n/4, n/10, n/4
+		cfg.Sizes = []int{n / 10, n, n * 10}
 	}
 	if alone != nil {
 		cfg.Alone = alone
@@ -95,5 +99,5 @@ func parse(args []string) (bench.Config, error) {
 	if *only != "" {
 		cfg.Only = strings.Split(*only, ",")
 	}
-	return cfg, nil
+	return cfg, publish, nil
 }

@@ -18,8 +18,8 @@ type connDriver struct {
 
 func newConnDriver(ctx context.Context, cfg Config) (driver, error) {
 	d := &connDriver{}
-	for range cfg.Connections {
-		conn, err := dialOne(ctx, cfg)
+	for i := range cfg.Connections {
+		conn, err := dialOne(ctx, cfg, cfg.addr(i))
 		if err != nil {
 			d.close()
 			return nil, err
@@ -29,11 +29,11 @@ func newConnDriver(ctx context.Context, cfg Config) (driver, error) {
 	return d, nil
 }
 
-func dialOne(ctx context.Context, cfg Config) (net.Conn, error) {
+func dialOne(ctx context.Context, cfg Config, addr string) (net.Conn, error) {
 	if cfg.TLS == nil {
-		return (&net.Dialer{}).DialContext(ctx, "tcp", cfg.Addr)
+		return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
 	}
-	return (&tls.Dialer{Config: cfg.TLS}).DialContext(ctx, "tcp", cfg.Addr)
+	return (&tls.Dialer{Config: cfg.TLS}).DialContext(ctx, "tcp", addr)
 }
 
 func (d *connDriver) close() {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -19,7 +18,7 @@ type epollDriver struct {
 }
 
 type epollConn struct {
-	fd       int
+	*socket
 	out      []byte    // what is left of the request
 	in       []byte    // the reply so far
 	request  int       // number of the request in flight; -1: idle
@@ -28,20 +27,16 @@ type epollConn struct {
 }
 
 func newDriver(ctx context.Context, cfg Config) (driver, error) {
-	if cfg.TLS != nil || cfg.Goroutines {
+	if cfg.Goroutines {
 		return newConnDriver(ctx, cfg)
-	}
-	addr, err := netip.ParseAddrPort(cfg.Addr)
-	if err != nil {
-		return nil, err
 	}
 	epoll, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {
 		return nil, err
 	}
 	d := &epollDriver{epoll: epoll}
-	for range cfg.Connections {
-		if err := d.connect(addr); err != nil {
+	for i := range cfg.Connections {
+		if err := d.connect(ctx, cfg, cfg.addr(i)); err != nil {
 			d.close()
 			return nil, err
 		}
@@ -49,22 +44,13 @@ func newDriver(ctx context.Context, cfg Config) (driver, error) {
 	return d, nil
 }
 
-func (d *epollDriver) connect(addr netip.AddrPort) error {
-	family, sockaddr := unix.AF_INET6, unix.Sockaddr(&unix.SockaddrInet6{Port: int(addr.Port()), Addr: addr.Addr().As16()})
-	if addr.Addr().Is4() {
-		family, sockaddr = unix.AF_INET, &unix.SockaddrInet4{Port: int(addr.Port()), Addr: addr.Addr().As4()}
-	}
-	fd, err := unix.Socket(family, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+func (d *epollDriver) connect(ctx context.Context, cfg Config, addr string) error {
+	s, err := dialSocket(ctx, addr, cfg.TLS)
 	if err != nil {
 		return err
 	}
-	d.conns = append(d.conns, epollConn{fd: fd, request: -1, in: make([]byte, 0, 64<<10)})
-	return errors.Join(
-		unix.Connect(fd, sockaddr),
-		unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, 1),
-		unix.SetNonblock(fd, true),
-		unix.EpollCtl(d.epoll, unix.EPOLL_CTL_ADD, fd, &unix.EpollEvent{Events: unix.EPOLLIN, Fd: int32(len(d.conns) - 1)}),
-	)
+	d.conns = append(d.conns, epollConn{socket: s, request: -1, in: make([]byte, 0, 16<<10)})
+	return unix.EpollCtl(d.epoll, unix.EPOLL_CTL_ADD, s.fd, &unix.EpollEvent{Events: unix.EPOLLIN, Fd: int32(len(d.conns) - 1)})
 }
 
 func (d *epollDriver) close() {
@@ -114,7 +100,7 @@ func (r *epollRun) loop(ctx context.Context) error {
 			return err
 		}
 		if r.now.After(r.stop.Add(drainTime)) {
-			return fmt.Errorf("%d replies missing %v after the last request", r.busy, drainTime)
+			return fmt.Errorf("%d replies missing %v after the last request: %w", r.busy, drainTime, ErrBusy)
 		}
 		n, err := epollWait(r.epoll, events, wait)
 		if err != nil {
@@ -166,7 +152,11 @@ func (r *epollRun) begin(conn int, intended time.Time) error {
 	c := &r.conns[conn]
 	c.request = (r.first + r.sent) % len(r.plan.Requests)
 	c.intended = intended
-	c.out, c.in = r.plan.Requests[c.request], c.in[:0]
+	out, err := c.encode(r.plan.Requests[c.request])
+	if err != nil {
+		return fmt.Errorf("write: %w", err)
+	}
+	c.out, c.in = out, c.in[:0]
 	r.sent++
 	r.busy++
 	return r.write(conn)
@@ -213,21 +203,21 @@ func (r *epollRun) read(conn int) error {
 	if len(c.in) == cap(c.in) {
 		c.in = append(make([]byte, 0, 2*cap(c.in)), c.in...)
 	}
-	n, err := unix.Read(c.fd, c.in[len(c.in):cap(c.in)])
+	n, err := c.receive(c.in[len(c.in):cap(c.in)])
 	if errors.Is(err, unix.EAGAIN) {
 		return nil
 	}
 	if err != nil {
 		return fmt.Errorf("read: %w", err)
 	}
-	if n == 0 {
-		return errors.New("read: the server closed the connection")
-	}
 	if c.request < 0 {
 		return errors.New("read: bytes that nobody asked for")
 	}
 	c.in = c.in[:len(c.in)+n]
 	size, err := r.plan.Frame(c.in)
+	if size == 0 && err == nil && c.tls != nil {
+		return r.read(conn) // TLS may hold further records, of which epoll knows nothing
+	}
 	if size == 0 || err != nil {
 		return err
 	}

@@ -4,8 +4,8 @@
 // ends, and checks some replies as a whole. It is kept lean because it shares
 // the machine with the server it measures.
 //
-// Plain TCP is driven by one thread around epoll, as wrk and redis-benchmark
-// do it; TLS, and everything on other systems than Linux, by one goroutine a
+// On Linux one thread drives all connections with epoll, as wrk and
+// redis-benchmark do. Other systems use one goroutine for each
 // connection. A [Generator] is not safe for concurrent use.
 package load
 
@@ -32,15 +32,21 @@ type Plan struct {
 	Frame    Framer
 	// Check judges one whole reply to request number i; nil checks nothing.
 	Check func(i int, reply []byte) error
+
+	next int // request to go on with, so that runs do not repeat themselves
 }
+
+// ErrBusy means that the server could not answer just now. It may do so later.
+var ErrBusy = errors.New("the server is busy")
 
 // Config says where a generator connects to.
 type Config struct {
 	Addr        string
+	Others      []string    // further servers, which get an equal share of the connections
 	Connections int         // default 32
 	TLS         *tls.Config // nil: plain TCP
 	CheckEvery  int         // check one reply in so many; default 64
-	Goroutines  bool        // drive plain TCP by goroutines too (tests)
+	Goroutines  bool        // use goroutines on Linux too (tests)
 }
 
 // MaxConnections bounds Config.Connections.
@@ -64,6 +70,14 @@ func (c *Config) complete() error {
 		faults = append(faults, fmt.Errorf("check one in %d", c.CheckEvery))
 	}
 	return errors.Join(faults...)
+}
+
+// addr returns where connection i goes.
+func (c *Config) addr(i int) string {
+	if i %= 1 + len(c.Others); i > 0 {
+		return c.Others[i-1]
+	}
+	return c.Addr
 }
 
 // Result is what one run did.
@@ -112,7 +126,6 @@ type pace struct {
 type Generator struct {
 	cfg    Config
 	driver driver
-	next   int // request to go on with, so that runs do not repeat themselves
 }
 
 // Dial connects to the server. The caller closes the generator.
@@ -151,14 +164,14 @@ func (g *Generator) run(ctx context.Context, plan *Plan, warmUp, d, interval tim
 		return Result{}, errors.New("run: empty plan")
 	}
 	start := time.Now()
-	p := pace{first: g.next, start: start, measure: start.Add(warmUp), stop: start.Add(warmUp + d), interval: interval, every: g.cfg.CheckEvery}
+	p := pace{first: plan.next, start: start, measure: start.Add(warmUp), stop: start.Add(warmUp + d), interval: interval, every: g.cfg.CheckEvery}
 	res, err := g.driver.run(ctx, plan, p)
 	if err != nil {
 		return Result{}, fmt.Errorf("run: %w", err)
 	}
-	g.next += int(res.Requests)
+	plan.next += int(res.Requests)
 	if res.Requests == 0 {
-		return Result{}, errors.New("run: not one reply in time")
+		return Result{}, fmt.Errorf("run: not one reply in time: %w", ErrBusy)
 	}
 	return res, nil
 }

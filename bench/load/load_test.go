@@ -19,18 +19,21 @@ import (
 
 // drivers are the ways to drive connections; every behaviour holds for all.
 var drivers = map[string]func(*Config, *httptest.Server){
-	"epoll":      func(*Config, *httptest.Server) {},
-	"goroutines": func(c *Config, _ *httptest.Server) { c.Goroutines = true },
-	"tls": func(c *Config, s *httptest.Server) {
-		c.TLS = &tls.Config{RootCAs: s.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs, ServerName: "example.com"}
-	},
+	"epoll":             func(*Config, *httptest.Server) {},
+	"goroutines":        func(c *Config, _ *httptest.Server) { c.Goroutines = true },
+	"tls":               trust,
+	"tls by goroutines": func(c *Config, s *httptest.Server) { trust(c, s); c.Goroutines = true },
+}
+
+func trust(c *Config, s *httptest.Server) {
+	c.TLS = &tls.Config{RootCAs: s.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs, ServerName: "example.com"}
 }
 
 func forEachDriver(t *testing.T, handler http.HandlerFunc, test func(t *testing.T, g *Generator)) {
 	for name, set := range drivers {
 		t.Run(name, func(t *testing.T) {
 			server := httptest.NewUnstartedServer(handler)
-			if name == "tls" {
+			if strings.HasPrefix(name, "tls") {
 				server.StartTLS()
 			} else {
 				server.Start()

@@ -66,36 +66,28 @@ func parseStatus(status []byte, key string) (int64, error) {
 	return 0, fmt.Errorf("read rss: no %s", key)
 }
 
-// Memory stands still when it stays within settleBand of itself; nobody waits
-// longer than settleLimit for that.
-const (
-	settleStep  = 100 * time.Millisecond
-	settleLimit = 30 * time.Second
-	settleBand  = 0.002
-)
-
-// SettledRSS returns the resident memory once it has stood still for so long.
-func (s *Server) SettledRSS(ctx context.Context, still time.Duration) (int64, error) {
-	tick := time.NewTicker(settleStep)
+// LowestRSS watches the servers for so long, and returns the least resident memory of each.
+func LowestRSS(ctx context.Context, d time.Duration, servers ...*Server) ([]int64, error) {
+	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
-	start := time.Now()
-	var base int64
-	since := start
-	for {
-		rss, err := s.RSS()
-		if err != nil {
-			return 0, err
+	lowest := make([]int64, len(servers))
+	for end := time.Now().Add(d); ; {
+		for i, s := range servers {
+			rss, err := s.RSS()
+			if err != nil {
+				return nil, err
+			}
+			if lowest[i] == 0 || rss < lowest[i] {
+				lowest[i] = rss
+			}
 		}
-		if diff := rss - base; max(diff, -diff) > int64(settleBand*float64(base)) {
-			base, since = rss, time.Now()
-		}
-		if time.Since(since) >= still || time.Since(start) >= settleLimit {
-			return rss, nil
+		if time.Now().After(end) {
+			return lowest, nil
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return 0, ctx.Err()
+			return nil, ctx.Err()
 		}
 	}
 }

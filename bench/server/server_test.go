@@ -134,7 +134,7 @@ func TestParseStat(t *testing.T) {
 	}
 }
 
-func TestSettledRSS(t *testing.T) {
+func TestLowestRSS(t *testing.T) {
 	if _, err := exec.LookPath("sh"); err != nil {
 		t.Skip("no shell")
 	}
@@ -142,7 +142,7 @@ func TestSettledRSS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if rss, err := s.SettledRSS(t.Context(), 200*time.Millisecond); err != nil || rss <= 0 {
+	if rss, err := LowestRSS(t.Context(), 100*time.Millisecond, s); err != nil || rss[0] <= 0 {
 		t.Errorf("got %d, %v", rss, err)
 	}
 }

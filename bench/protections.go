@@ -1,0 +1,98 @@
+package bench
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"cloakroom/bench/load"
+)
+
+// Protection is one safeguard, as a running node showed it.
+type Protection struct {
+	Name     string `json:"name"`
+	On       bool   `json:"on"`
+	Evidence string `json:"evidence"`
+
+	waived bool // the configuration has turned it off
+}
+
+// verify fails unless every protection is on at a node that has answered reads.
+func (r *run) verify(ctx context.Context, n *fleetNode) error {
+	if n.verified {
+		return nil
+	}
+	return r.patiently(ctx, func() error {
+		all, err := n.protections(ctx)
+		if err != nil {
+			return err
+		}
+		for _, p := range all {
+			if !p.On && !p.waived {
+				return fmt.Errorf("the node runs without %s: %s", p.Name, p.Evidence)
+			}
+		}
+		if n.verified = true; r.part.Protections == nil {
+			r.part.Protections = all
+		}
+		return nil
+	})
+}
+
+func (n *fleetNode) protections(ctx context.Context) ([]Protection, error) {
+	s, err := n.status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	leases := s.count(func(s shardStatus) bool { return s.Lease > 0 })
+	if leases == 0 { // a stall lets them run out
+		return nil, fmt.Errorf("the node holds no lease: %w", load.ErrBusy)
+	}
+	g, err := n.busiestReader(ctx)
+	if err != nil {
+		return nil, err
+	}
+	log, err := os.ReadFile(n.auditLog())
+	if err != nil {
+		return nil, err
+	}
+	naming, locked := bytes.Count(log, []byte(`"people":`)), s.Memory.Locked
+	return []Protection{
+		{Name: "guarded memory", On: locked.Keys > 0 && locked.Pool > 0, waived: n.fleet.run.unlocked,
+			Evidence: fmt.Sprintf("`%s`; locked: %.1f MiB of keys, %.1f MiB of buffers, %.0f MiB of records", s.Memory.Backend, mib(locked.Keys), mib(locked.Pool), mib(locked.Arena))},
+		{Name: "erasure of registers and stacks", On: s.Memory.Erasure == "on", Evidence: "`erasure: " + s.Memory.Erasure + "`"},
+		{Name: "shards on disk", On: s.Recovery == "continuous", waived: n.fleet.mode == "none", Evidence: "`recovery: " + s.Recovery + "`"},
+		{Name: "narrow rights", On: s.Access.Strict && len(g.Actions) == 1 && len(g.Purposes) == 1 && len(g.Fields) > 0,
+			Evidence: fmt.Sprintf("the caller may `%s` `%s` for the purpose `%s`", strings.Join(g.Actions, ", "), strings.Join(g.Fields, ", "), strings.Join(g.Purposes, ", "))},
+		{Name: "a budget", On: g.Used[0].People > 0, Evidence: fmt.Sprintf("%s people counted against `%s`", thousands(g.Used[0].People), g.Used[0].Budget)},
+		{Name: "the audit log by person", On: naming > 0 && s.Audit.Lost == 0,
+			Evidence: fmt.Sprintf("%s lines, of which %s name people; %d lost", thousands(s.Audit.Entries), thousands(naming), s.Audit.Lost)},
+		{Name: "leases", On: true, Evidence: fmt.Sprintf("held for %d of %d shards", leases, len(s.Shards))},
+	}, nil
+}
+
+// grant is what the benchmark needs of `cloakroom principals list --json`.
+type grant struct {
+	Actions, Fields, Purposes []string
+	Used                      [1]struct {
+		Budget string
+		People int
+	}
+}
+
+// busiestReader returns the principal with most people counted against its budget.
+func (n *fleetNode) busiestReader(ctx context.Context) (grant, error) {
+	out, err := n.fleet.nodes[0].ask(ctx, "access", "principals", "list", "--json")
+	if err != nil {
+		return grant{}, err
+	}
+	var list struct{ Principals []grant }
+	if err := json.Unmarshal(out, &list); err != nil {
+		return grant{}, err
+	}
+	return slices.MaxFunc(list.Principals, func(a, b grant) int { return a.Used[0].People - b.Used[0].People }), nil
+}

@@ -1,0 +1,65 @@
+package bench
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"regexp"
+	"runtime"
+	"strings"
+)
+
+// Setting says on what and how a part was measured.
+type Setting struct {
+	CPU          string  `json:"cpu"`
+	Cores        int     `json:"cores"`
+	Kernel       string  `json:"kernel"`
+	Go           string  `json:"go"`
+	Peer         string  `json:"peer"` // name and version
+	People       int     `json:"people"`
+	Connections  int     `json:"connections"`
+	Rounds       int     `json:"rounds"`
+	RoundSeconds float64 `json:"round_seconds"`
+}
+
+func (s Setting) String() string {
+	return fmt.Sprintf("%d cores of %s, Linux %s, %s, %s. %s people unless stated, %d connections, medians of %d rounds of %g s",
+		s.Cores, s.CPU, s.Kernel, s.Go, s.Peer, thousands(s.People), s.Connections, s.Rounds, s.RoundSeconds)
+}
+
+func describe(ctx context.Context, cfg Config) Setting {
+	s := Setting{CPU: "an unknown processor", Cores: runtime.NumCPU(), Kernel: "unknown", Go: runtime.Version(), Peer: "no peer",
+		People: cfg.People, Connections: cfg.Connections, Rounds: cfg.Rounds, RoundSeconds: cfg.Round.Seconds()}
+	info, _ := os.ReadFile("/proc/cpuinfo")
+	if model := regexp.MustCompile(`model name\s*: (.*)`).FindSubmatch(info); model != nil {
+		s.CPU = string(model[1])
+	}
+	if release, err := os.ReadFile("/proc/sys/kernel/osrelease"); err == nil {
+		s.Kernel, _, _ = strings.Cut(strings.TrimSpace(string(release)), "-")
+	}
+	if cfg.Peer != "" {
+		out, _ := exec.CommandContext(ctx, cfg.Peer, "--version").Output() // its start will tell what is wrong
+		s.Peer = peerName(string(out))
+	}
+	return s
+}
+
+// peerName reads the output of --version. The file name does not tell, because Valkey
+// also installs itself as redis-server.
+func peerName(version string) string {
+	if found := regexp.MustCompile(`^(\w+) .*?v=(\S+)`).FindStringSubmatch(version); found != nil {
+		return found[1] + " " + found[2]
+	}
+	return "an unknown peer"
+}
+
+// FindPeer returns the path of valkey-server, or else of redis-server, or "".
+func FindPeer() string {
+	for _, name := range []string{"valkey-server", "redis-server"} {
+		if path, err := exec.LookPath(name); err == nil {
+			return path
+		}
+	}
+	return ""
+}

@@ -1,0 +1,97 @@
+package bench
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"cloakroom/bench/load"
+	"cloakroom/internal/wait"
+)
+
+// status is what the benchmark needs of `cloakroom status --json`.
+type status struct {
+	Recovery string
+	Access   struct{ Strict bool }
+	Audit    struct{ Entries, Lost int }
+	Memory   struct {
+		Backend, Erasure string
+		Locked           struct{ Keys, Pool, Arena int64 }
+	}
+	Shards []shardStatus
+}
+
+type shardStatus struct {
+	Leading bool
+	Lease   int `json:"lease_ms"`
+	Members []struct{ Node, State string }
+}
+
+func (n *fleetNode) status(ctx context.Context) (s status, err error) {
+	out, err := n.ask(ctx, "operator", "status", "--json")
+	if err != nil {
+		return s, fmt.Errorf("%w: %w", load.ErrBusy, err)
+	}
+	err = json.Unmarshal(out, &s)
+	return s, err
+}
+
+func (s status) count(is func(shardStatus) bool) (shards int) {
+	for _, shard := range s.Shards {
+		if is(shard) {
+			shards++
+		}
+	}
+	return shards
+}
+
+// settleTime bounds how long replicas may take to be where they belong.
+const settleTime = 2 * time.Minute
+
+// settled waits until the replicas are in place.
+func (f *fleet) settled(ctx context.Context) error {
+	for end := time.Now().Add(settleTime); len(f.nodes) > 1; {
+		if err := f.placed(ctx); err == nil || time.Now().After(end) {
+			return err
+		}
+		if err := wait.For(ctx, 250*time.Millisecond); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// placed wants all replicas of each shard, spread evenly. With three nodes or more, the
+// leads must be spread too, and it must be safe to stop any of them.
+func (f *fleet) placed(ctx context.Context) error {
+	s, err := f.nodes[0].status(ctx)
+	if err != nil {
+		return err
+	}
+	if led := s.count(func(s shardStatus) bool { return s.Leading }); len(f.nodes) >= theNodes && led > len(s.Shards)/len(f.nodes)+1 {
+		return fmt.Errorf("the first node leads %d shards", led)
+	}
+	copies, held := min(len(f.nodes), theNodes), map[string]int{}
+	for _, shard := range s.Shards {
+		if len(shard.Members) != copies {
+			return fmt.Errorf("a shard has the replicas %v", shard.Members)
+		}
+		for _, m := range shard.Members {
+			held[m.Node]++
+		}
+	}
+	for _, n := range f.nodes {
+		if held[n.name] < copies*len(s.Shards)/len(f.nodes) {
+			return fmt.Errorf("the replicas are spread as %v", held)
+		}
+	}
+	for _, n := range f.nodes {
+		if copies == theNodes {
+			if _, err := n.ask(ctx, "operator", "nodes", "safe-to-stop", n.name); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
