@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"time"
 
@@ -386,9 +387,18 @@ func (d *decoder) batch(body []byte) ([]Deposit, error) {
 				return tooMany(cloakroom.MaxBatchSubjects, "subjects")
 			}
 			var item Deposit
-			err := d.subject(&item, nil, true)
+			from := d.Rest()
+			if err := d.subject(&item, nil, true); err != nil {
+				return inItem(i, err)
+			}
+			if i == 0 {
+				// The other items are probably like the first. Every array that a list
+				// outgrows inside securemem.Do has to be tracked and wiped.
+				n := min(len(from)/len(d.Since(from))*9/8, cloakroom.MaxBatchSubjects)
+				items, d.fields = make([]Deposit, 0, n), slices.Grow(d.fields, (n-1)*len(item.Fields))
+			}
 			items = appendWiping(items, item)
-			return inItem(i, err)
+			return nil
 		})
 	})
 	if err == nil {

@@ -52,6 +52,7 @@ type Config struct {
 type Service struct {
 	*access
 	finder
+	workspaces
 	cluster *cluster.Cluster
 	records *record.Room
 	keys    *keyring.Keyring

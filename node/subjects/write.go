@@ -75,6 +75,8 @@ func (s *Service) subjectWrite(ctx context.Context, req *api.Request, item api.D
 
 // write takes items through authorize → seal → audit → propose → audit.
 func (s *Service) write(ctx context.Context, w *write) error {
+	w.space = s.borrowWorkspace()
+	defer s.returnWorkspace(w.space)
 	defer w.wipe()
 	w.caller = w.req.Caller.(*caller)
 	w.rules = w.caller.rules
@@ -170,21 +172,16 @@ func (s *Service) propose(ctx context.Context, w *write) error {
 	if w.answerKnown() {
 		return w.results[0].Err
 	}
+	commands := resize(&w.space.commands, len(w.drafts))
 	if !w.batch {
-		at, err := s.proposeGroup(ctx, w, []int{0})
+		at, err := s.proposeGroup(ctx, w, []int{0}, commands)
 		w.reached(at)
 		return err
 	}
-	order := make([]int, 0, len(w.drafts))
-	for i := range w.drafts {
-		if w.pending(i) {
-			order = append(order, i)
-		}
-	}
+	order := w.pendingByShard()
 	if len(order) == 0 {
 		return nil // what was still to do turned out to be refused
 	}
-	slices.SortStableFunc(order, func(a, b int) int { return int(w.drafts[a].shard) - int(w.drafts[b].shard) })
 	var wait sync.WaitGroup
 	var errs [cloakroom.MaxShards]error
 	var ends [cloakroom.MaxShards]cloakroom.Index
@@ -195,15 +192,37 @@ func (s *Service) propose(ctx context.Context, w *write) error {
 		if end < 0 {
 			end = len(order)
 		}
-		group, at, failed := order[:end], &ends[groups], &errs[groups]
-		wait.Go(func() { *at, *failed = s.proposeGroup(ctx, w, group) }) // ends with the shard's answer or ctx
-		order, groups = order[end:], groups+1
+		group, room, at, failed := order[:end], commands[:end], &ends[groups], &errs[groups]
+		wait.Go(func() { *at, *failed = s.proposeGroup(ctx, w, group, room) }) // ends with the shard's answer or ctx
+		order, commands, groups = order[end:], commands[end:], groups+1
 	}
 	wait.Wait()
 	for _, at := range ends[:groups] {
 		w.reached(at)
 	}
 	return batchError(errs[:groups])
+}
+
+// pendingByShard returns the positions of the items that are still to do, sorted by
+// shard. The items of one shard keep their order.
+func (w *write) pendingByShard() []int {
+	var next [cloakroom.MaxShards + 1]int
+	for i := range w.drafts {
+		if w.pending(i) {
+			next[w.drafts[i].shard+1]++
+		}
+	}
+	for shard := range cloakroom.MaxShards {
+		next[shard+1] += next[shard]
+	}
+	order := make([]int, next[cloakroom.MaxShards])
+	for i := range w.drafts {
+		if shard := w.drafts[i].shard; w.pending(i) {
+			order[next[shard]] = i
+			next[shard]++
+		}
+	}
+	return order
 }
 
 // batchError is what a batch as a whole is told. As soon as one shard did its
@@ -225,9 +244,8 @@ func batchError(errs []error) error {
 
 // proposeGroup proposes the items of one shard, fills in their results, and
 // returns where the shard's history stands then. It returns an error when all
-// of them share it.
-func (s *Service) proposeGroup(ctx context.Context, w *write, group []int) (cloakroom.Index, error) {
-	commands := make([]command.Command, len(group))
+// of them share it. commands is memory for one command of each item.
+func (s *Service) proposeGroup(ctx context.Context, w *write, group []int, commands []command.Command) (cloakroom.Index, error) {
 	for i, at := range group {
 		commands[i] = w.drafts[at].command
 	}

@@ -69,13 +69,17 @@ func (s *Service) identify(w *write) error {
 	defer clear(ids)
 	defer clear(random)
 	derived := w.key.deriver()
+	defer clear(derived.buf)
 	for i := range w.items {
 		d := &w.drafts[i]
 		d.id = cloakroom.Pseudonym(random[i*perItem:])
 		d.command.Version = cloakroom.Version(random[i*perItem+16:])
 		d.command.KeyTag = w.key.tag
 		if w.key.given {
-			derived.replace(i, d)
+			d.command.Version = cloakroom.Version(derived.sum(derived.versions, i))
+			if !w.items[i].HasID {
+				d.id = cloakroom.Pseudonym(derived.sum(derived.ids, i))
+			}
 		}
 		d.id.SetRandomForm()
 		if w.items[i].HasID {
@@ -100,26 +104,21 @@ func (s *Service) identify(w *write) error {
 
 // deriver makes the ids and versions of the items of one idempotent request:
 // HMAC-SHA-256 of the position, so that a retry finds the same again.
-type deriver struct{ ids, versions hash.Hash }
+type deriver struct {
+	ids, versions hash.Hash
+	buf           []byte // for a position, and then for its sum
+}
 
 func (k *idempotency) deriver() deriver {
 	if !k.given {
 		return deriver{}
 	}
-	return deriver{hmac.New(sha256.New, k.ids[:]), hmac.New(sha256.New, k.body[:])}
+	return deriver{hmac.New(sha256.New, k.ids[:]), hmac.New(sha256.New, k.body[:]), make([]byte, sha256.Size)}
 }
 
-// replace puts the derived id and version of item i in place of random ones.
-func (v *deriver) replace(i int, d *draft) {
-	var position [4]byte
-	binary.BigEndian.PutUint32(position[:], uint32(i))
-	var sum [32]byte
-	d.id = cloakroom.Pseudonym(macOf(v.ids, position[:], sum[:0]))
-	d.command.Version = cloakroom.Version(macOf(v.versions, position[:], sum[:0]))
-}
-
-func macOf(h hash.Hash, message, dst []byte) []byte {
+// sum returns what h makes of position i. It is good until the next call.
+func (v *deriver) sum(h hash.Hash, i int) []byte {
 	h.Reset()
-	h.Write(message)
-	return h.Sum(dst)
+	h.Write(binary.BigEndian.AppendUint32(v.buf[:0], uint32(i)))
+	return h.Sum(v.buf[:0])
 }

@@ -22,13 +22,7 @@ func (s *Service) sealItems(ctx context.Context, w *write) error {
 	if err := w.recall(ctx, s); err != nil {
 		return err
 	}
-	sealed := 0
-	for i := range w.items {
-		w.draft(i, s.timeOf(w.rules, w.drafts[i].shard))
-		w.keepOthers(i)
-		sealed += w.drafts[i].bytes
-	}
-	memory := make([]byte, 0, sealed)
+	memory := s.draftItems(w)
 	var err error
 	securemem.Do(func() {
 		for i := range w.items {
@@ -38,6 +32,52 @@ func (s *Service) sealItems(ctx context.Context, w *write) error {
 		}
 	})
 	return err
+}
+
+// draftItems drafts every command and gives it room for its fields. It returns room for
+// all sealed records, so that sealing allocates nothing: inside securemem.Do, growing
+// the list of three fields took 1.5 µs.
+func (s *Service) draftItems(w *write) (memory []byte) {
+	granted := 0
+	for _, number := range w.rules.declared {
+		if w.caller.grant.Fields.Has(number) {
+			granted++
+		}
+	}
+	var times [cloakroom.MaxShards]time.Time
+	sealed, listed := 0, 0
+	for i := range w.drafts {
+		d := &w.drafts[i]
+		if times[d.shard].IsZero() {
+			times[d.shard] = s.timeOf(w.rules, d.shard)
+		}
+		w.draft(i, times[d.shard])
+		if d.replacesAll() && granted < len(w.rules.declared) {
+			// The fields outside the grant keep their time, and the subject
+			// lives as long as the last of its fields.
+			d.command.Flags |= command.LaterExpiry
+		}
+		sealed, listed = sealed+d.bytes, listed+d.lists(granted)
+	}
+	fields := resize(&w.space.fields, listed)
+	for i := range w.drafts {
+		n := w.drafts[i].lists(granted)
+		w.drafts[i].command.Fields, fields = fields[:0:n], fields[n:]
+	}
+	return resize(&w.space.sealed, sealed)[:0:sealed]
+}
+
+// replacesAll reports whether the command removes the granted fields that it does not write.
+func (d *draft) replacesAll() bool {
+	return d.command.Kind != command.Merge && d.command.Flags&command.CreateOnly == 0
+}
+
+// lists returns how many fields the command lists at most.
+func (d *draft) lists(granted int) int {
+	if d.replacesAll() {
+		return granted
+	}
+	return len(d.values)
 }
 
 // timeOf returns how late it is for a deposit into a shard: what the clock here
@@ -138,21 +178,6 @@ func (d *draft) subjectExpiry() uint32 {
 	return latest
 }
 
-// keepOthers has a put by somebody whose grant does not cover every field leave
-// the others their time: the subject lives as long as the last of its fields.
-func (w *write) keepOthers(i int) {
-	c := &w.drafts[i].command
-	if c.Kind == command.Merge || c.Flags&command.CreateOnly != 0 {
-		return
-	}
-	for _, number := range w.rules.declared {
-		if !w.caller.grant.Fields.Has(number) {
-			c.Flags |= command.LaterExpiry
-			return
-		}
-	}
-}
-
 func unixAfter(now time.Time, d time.Duration) uint32 {
 	return uint32(min(now.Add(d).Unix(), math.MaxUint32))
 }
@@ -191,7 +216,7 @@ func (s *Service) sealItem(w *write, i int, memory []byte) ([]byte, error) {
 		}
 		c.Fields = append(c.Fields, command.Field{Token: token, Record: memory[from:len(memory):len(memory)]})
 	}
-	if c.Kind != command.Merge && c.Flags&command.CreateOnly == 0 && !adds {
+	if d.replacesAll() && !adds {
 		if err := s.removeOthers(w.rules, d, written, w.caller.grant.Fields); err != nil {
 			return memory, err
 		}

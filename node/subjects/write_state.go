@@ -40,17 +40,15 @@ type write struct {
 	unread map[cloakroom.ShardID]error // shards that did not answer [write.recall]
 
 	drafts []draft
-	few    [4]value          // memory for the values of a small write
+	space  *workspace
 	named  policy.Fields     // fields that some item names
 	at     []cloakroom.Index // where the shards' histories stand after it, each shard once
 }
 
-// wipe clears the pseudonyms of a write that is over. The items of a batch are the caller's.
+// wipe clears the pseudonyms of a write that is over. The items of a batch are the caller's,
+// and the drafts are wiped with their workspace.
 func (w *write) wipe() {
 	var none cloakroom.Pseudonym
-	for i := range w.drafts {
-		w.drafts[i].id, w.drafts[i].answer = none, none
-	}
 	if !w.batch {
 		clear(w.items)
 	}
@@ -78,12 +76,12 @@ type value struct {
 
 // makeDrafts gives every item a draft with room for its values.
 func (w *write) makeDrafts() {
-	w.drafts = grow(w.drafts, len(w.items))
+	w.drafts = resize(&w.space.drafts, len(w.items))
 	total := 0
 	for i := range w.items {
 		total += len(w.items[i].Fields)
 	}
-	values := grow(w.few[:], total)
+	values := resize(&w.space.values, total)
 	for i := range w.items {
 		n := len(w.items[i].Fields)
 		w.drafts[i].values, values = values[:n], values[n:]
