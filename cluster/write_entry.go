@@ -23,7 +23,7 @@ type batcher struct {
 
 	told    atomic.Int64  // newest shard time proposed, unix milliseconds
 	telling atomic.Bool   // a time command is on its way
-	timed   atomic.Uint64 // index of the last one
+	timed   atomic.Uint64 // index of the last one; 0 if a write came with it or after it
 	pace    pace          // of the times told
 }
 
@@ -83,8 +83,11 @@ func (b *batcher) write() {
 			b.leave(slices.Clone(parts), lost)
 		} else if err != nil {
 			b.fail(parts, err)
-		} else if awaited && b.queue.rests() {
-			m.replica.Nudge() // the others learn of the commit immediately
+		} else if awaited {
+			b.timed.Store(0) // a time may have shared the entry
+			if b.queue.rests() {
+				m.replica.Announce()
+			}
 		}
 		if cap(batch) > 2*cloakroom.MaxEntryBytes {
 			batch, sealed = nil, nil

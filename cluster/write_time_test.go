@@ -42,7 +42,7 @@ func TestAnIdleShardIsLeftAlone(t *testing.T) {
 		if behind := time.Now().UnixMilli() - int64(h.node(leader).ShardTime(0)); behind > 2500 {
 			t.Errorf("a write was decided by a time of %d ms ago", behind)
 		}
-		<-time.After(2 * time.Minute)
+		<-time.After(2*time.Minute + 10*time.Second) // the write, a time right after it, and one a minute
 		if now := m.replica.Progress().Last; now < before+4 {
 			t.Error("time stands still")
 		}

@@ -87,3 +87,18 @@ func TestAFullLogGetsOneSnapshot(t *testing.T) {
 		t.Errorf("got %d snapshots, want 1", n)
 	}
 }
+
+func TestALoneReplicaKeepsNoLogForFollowers(t *testing.T) {
+	turn := make(chan struct{}, 1)
+	d := newDurable(t, func(c *Config) { c.LogBudget, c.SnapshotTurn = 256<<10, turn }, "a")
+	a := d.peers["a"]
+	turn <- struct{}{} // another's
+	for a.Status().LogBytes < 200<<10 {
+		d.write(a, 10<<10)
+	}
+	<-turn
+	d.await("it has its turn", func() bool { return a.Status().Compactions > 0 })
+	if first, _ := a.log.FirstIndex(); first != a.Progress().Last {
+		t.Errorf("the log begins at %d, want only entry %d", first, a.Progress().Last)
+	}
+}

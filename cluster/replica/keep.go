@@ -60,6 +60,9 @@ func (r *Replica) compact(upTo uint64) bool {
 	}
 	last, _ := r.log.LastIndex()
 	trailing := min(r.log.rest(), last-min(last, upTo))
+	if r.alone() && r.cfg.Store != nil {
+		trailing = min(trailing, 1) // no follower needs more, and the next snapshot comes later
+	}
 	r.reload(func(c *raft.ReloadableConfig) { c.TrailingLogs = trailing })
 	err := r.takeMark()
 	if err == nil {

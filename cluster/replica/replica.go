@@ -338,6 +338,7 @@ func (r *Replica) shut() {
 	r.lastTurn()
 	r.loud.hush()
 	r.streams.cut()
+	defer r.trans.notices.close()
 	if err := r.raft.Shutdown().Error(); err != nil {
 		r.cfg.Logger.Warn("raft did not stop cleanly", "group", r.cfg.Group, "error", err)
 	}

@@ -37,7 +37,7 @@ func settings(id string, logger hclog.Logger) *raft.Config {
 		ElectionTimeout:    silence,
 		LeaderLeaseTimeout: silence,
 		// How late followers of an idle group learn of a commit without a
-		// Nudge, and how soon a failed replication is tried again.
+		// Announce or Nudge, and how soon a failed replication is tried again.
 		CommitTimeout: 500 * time.Millisecond,
 		// An entry is a batch already, so few are enough: at most 8 MiB have to
 		// pass within answerTimeout. raft allocates a slice of this length for

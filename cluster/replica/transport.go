@@ -32,6 +32,7 @@ type transport struct {
 	*raft.NetworkTransport
 	streams *streams
 	votes   func() // called before a vote is asked for; nil: nobody wants to know
+	notices notices
 
 	mu    sync.Mutex
 	lanes map[raft.ServerAddress]chan struct{} // hold a token while the one connection is in use
@@ -78,6 +79,7 @@ func (t *transport) AppendEntries(id raft.ServerID, at raft.ServerAddress,
 	}
 	err := t.again(at, func() error { return t.NetworkTransport.AppendEntries(id, at, req, resp) })
 	if err == nil {
+		t.noteAnswer(id, at, req, resp)
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		t.heard[id] = true

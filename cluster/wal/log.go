@@ -21,12 +21,16 @@ type log struct {
 	left      []string   // files that count no more, in the order in which they are to go
 	number    uint64     // of the newest segment
 	recovered []record   // until Replay
+	buffer    []byte     // empty; room for the records of one write
 
 	mu    sync.Mutex
 	first uint64
 	runs  []position // where each term begins, ascending; empty if the log is
 	last  uint64
 }
+
+// keptBuffer bounds log.buffer. The entries of an import fit.
+const keptBuffer = 256 << 10
 
 // span returns the first and the last index, 0 and 0 if there is none.
 func (l *log) span() (first, last uint64) {
@@ -123,7 +127,11 @@ func (l *log) append(logs []*raft.Log, keep bool) error {
 	if tail.f == nil || tail.used+size > tail.size || !keep && tail.base != logs[0].Index {
 		return l.roll(logs[0].Index, keep, logs)
 	}
-	records := make([]byte, 0, size)
+	records := slices.Grow(l.buffer, size)
+	if cap(records) <= keptBuffer {
+		l.buffer = records
+	}
+	defer clear(records[:size]) // an idle log must not keep what is erased later
 	for _, entry := range logs {
 		records = tail.appendRecord(records, entry, logs[0].Index)
 	}

@@ -1,0 +1,105 @@
+package replica
+
+import (
+	"sync"
+
+	"github.com/hashicorp/raft"
+)
+
+// Announce tells the followers of the last commit now, and waits for nothing. raft would tell
+// them with the next entry, or after a commit timeout. Unlike [Replica.Nudge] it adds no entry,
+// and so costs no fsync. A follower that lacks the committed entry is told when it has stored it.
+func (r *Replica) Announce() {
+	commit := r.raft.CommitIndex() // first: read later, it could be that of a newer leader's log
+	if term, leads := r.Lead(); leads {
+		r.trans.announce(term, commit)
+	}
+}
+
+// notices is what a leader's transport knows in order to announce commits.
+//
+// A notice is the request that raft sends after a commit timeout: no entries, the position
+// that the follower has acknowledged in this term, and a commit index. That index is never above
+// the position, so a notice commits only entries that the follower has checked. It is safe
+// however late it comes, and if it is lost, raft's own follows.
+type notices struct {
+	sending sync.WaitGroup
+
+	mu        sync.Mutex
+	term      uint64 // of commit and followers
+	commit    uint64 // what is to be announced
+	followers map[raft.ServerID]*follower
+	closed    bool
+}
+
+type follower struct {
+	at     raft.ServerAddress
+	notice raft.AppendEntriesRequest // with the highest commit index that it was sent
+	busy   bool                      // a notice is on its way
+}
+
+// enter forgets earlier terms, and reports whether term is the newest.
+func (n *notices) enter(term uint64) bool {
+	if term > n.term {
+		n.term, n.commit, n.followers = term, 0, make(map[raft.ServerID]*follower)
+	}
+	return term == n.term
+}
+
+// close sends no more notices. It waits for those on their way, so close the streams first.
+func (n *notices) close() {
+	n.mu.Lock()
+	n.closed = true
+	n.mu.Unlock()
+	n.sending.Wait()
+}
+
+func (t *transport) announce(term, commit uint64) {
+	n := &t.notices
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.enter(term) {
+		n.commit = max(n.commit, commit)
+		for id, f := range n.followers {
+			t.notify(id, f)
+		}
+	}
+}
+
+// noteAnswer remembers up to which entry a follower's log is the leader's.
+func (t *transport) noteAnswer(id raft.ServerID, at raft.ServerAddress,
+	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
+	n := &t.notices
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !resp.Success || len(req.Entries) == 0 || !n.enter(req.Term) {
+		return
+	}
+	f := n.followers[id]
+	if f == nil {
+		f = new(follower)
+		n.followers[id] = f
+	}
+	last := req.Entries[len(req.Entries)-1]
+	f.at, f.notice = at, *req
+	f.notice.Entries, f.notice.PrevLogEntry, f.notice.PrevLogTerm = nil, last.Index, last.Term
+	t.notify(id, f)
+}
+
+// notify sends a follower a notice if one is due. The caller holds notices.mu.
+func (t *transport) notify(id raft.ServerID, f *follower) {
+	n := &t.notices
+	due := f.notice.Term == n.term && f.notice.LeaderCommitIndex < n.commit && n.commit <= f.notice.PrevLogEntry
+	if !due || f.busy || n.closed {
+		return
+	}
+	f.notice.LeaderCommitIndex, f.busy = n.commit, true
+	at, notice := f.at, f.notice
+	n.sending.Go(func() { // ends with the answer or the connection; close waits for it
+		t.AppendEntries(id, at, &notice, new(raft.AppendEntriesResponse)) //nolint:errcheck // raft's own follows
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		f.busy = false
+		t.notify(id, f)
+	})
+}
