@@ -21,6 +21,8 @@ func TestAWorkspaceKeepsNothingOfAWrite(t *testing.T) {
 	resize(&m.values, 3)[2].replaces = true
 	resize(&m.fields, 3)[2].Token[0] = 1
 	resize(&m.commands, 3)[2].Subject[0] = 1
+	m.takeIDs()
+	m.columns, m.tokens = append(m.columns, 1), append(m.tokens, cloakroom.Token{1})
 	if resize(&m.drafts, 3)[2].id[0] != 1 {
 		t.Error("a retry lost its drafts")
 	}

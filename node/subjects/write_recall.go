@@ -81,7 +81,7 @@ func (m *recollection) ask(s *Service, w *write) error {
 			if d.values[j].replaces = false; !w.replaces(i) {
 				continue
 			}
-			token, err := s.records.Token(d.values[j].field.Number, d.id)
+			token, err := w.space.token(s.records, d.values[j].field.Number, i)
 			if err != nil {
 				return err
 			}

@@ -19,6 +19,7 @@ func (s *Service) sealItems(ctx context.Context, w *write) error {
 	if err := s.identify(w); err != nil {
 		return err
 	}
+	w.space.takeIDs()
 	if err := w.recall(ctx, s); err != nil {
 		return err
 	}
@@ -187,7 +188,8 @@ func unixAfter(now time.Time, d time.Duration) uint32 {
 func (s *Service) sealItem(w *write, i int, memory []byte) ([]byte, error) {
 	item, d := &w.items[i], &w.drafts[i]
 	c := &d.command
-	subject, err := s.records.Token(cloakroom.SubjectField, d.id)
+	tokenOf := func(f cloakroom.FieldNumber) (cloakroom.Token, error) { return w.space.token(s.records, f, i) }
+	subject, err := tokenOf(cloakroom.SubjectField)
 	if err != nil {
 		return memory, err
 	}
@@ -201,7 +203,7 @@ func (s *Service) sealItem(w *write, i int, memory []byte) ([]byte, error) {
 			continue
 		}
 		written.Add(f.Number)
-		token, err := s.records.Token(f.Number, d.id)
+		token, err := tokenOf(f.Number)
 		if err != nil {
 			return memory, err
 		}
@@ -217,7 +219,7 @@ func (s *Service) sealItem(w *write, i int, memory []byte) ([]byte, error) {
 		c.Fields = append(c.Fields, command.Field{Token: token, Record: memory[from:len(memory):len(memory)]})
 	}
 	if d.replacesAll() && !adds {
-		if err := s.removeOthers(w.rules, d, written, w.caller.grant.Fields); err != nil {
+		if err := d.removeOthers(w.rules, written, w.caller.grant.Fields, tokenOf); err != nil {
 			return memory, err
 		}
 	}
@@ -233,12 +235,12 @@ func (s *Service) sealItem(w *write, i int, memory []byte) ([]byte, error) {
 // removeOthers lists every declared field within the given ones that is not
 // written. A put replaces what its grant covers of a subject; the rest is not
 // its caller's to remove.
-func (s *Service) removeOthers(r *rules, d *draft, written, within policy.Fields) error {
+func (d *draft) removeOthers(r *rules, written, within policy.Fields, tokenOf func(cloakroom.FieldNumber) (cloakroom.Token, error)) error {
 	for _, number := range r.declared {
 		if written.Has(number) || !within.Has(number) {
 			continue
 		}
-		token, err := s.records.Token(number, d.id)
+		token, err := tokenOf(number)
 		if err != nil {
 			return err
 		}
@@ -250,13 +252,14 @@ func (s *Service) removeOthers(r *rules, d *draft, written, within policy.Fields
 // listAll makes d the command of that kind that removes every field ever
 // declared.
 func (s *Service) listAll(r *rules, d *draft, kind command.Kind) error {
-	subject, err := s.records.Token(cloakroom.SubjectField, d.id)
+	tokenOf := func(f cloakroom.FieldNumber) (cloakroom.Token, error) { return s.records.Token(f, d.id) }
+	subject, err := tokenOf(cloakroom.SubjectField)
 	if err != nil {
 		return err
 	}
 	d.command.Kind, d.command.Subject = kind, subject
 	d.command.SchemaEpoch = r.view.Schema.Epoch
-	if err := s.removeOthers(r, d, noFields, policy.AllFields()); err != nil {
+	if err := d.removeOthers(r, noFields, policy.AllFields(), tokenOf); err != nil {
 		return err
 	}
 	d.command.SortFields()
