@@ -33,6 +33,7 @@ build install test check steady lint vuln: export GOGC := $(or $(GOGC),400)
 
 # Rooms that differ in a build that erases nothing. The tag makes one out of what
 # is compiled already; a plain build would compile the standard library anew.
+# The same runs take the tag stdaes, which leaves out our own AES.
 ERASING = ./securemem/... ./node/record/...
 
 # Tools have a module file of their own.
@@ -71,7 +72,7 @@ TESTS = -p $(AT_ONCE) -vet=off -timeout 15m ./node ./cluster ./internal/hosts ./
 test: ## run every test, and some once more in a build that erases nothing
 	$(GO) test -vet=off -timeout 15m ./securemem
 	$(GO) test $(TESTS)
-	$(GO) test -vet=off -tags noerasure $(ERASING)
+	$(GO) test -vet=off -tags noerasure,stdaes $(ERASING)
 
 clients: ## lint, install and test client/js and client/python (needs Node.js, Python, and micromamba or ruff)
 	GO='$(GO)' .ci/clients/run $(ARGS)
@@ -122,8 +123,8 @@ lint: ## vet and staticcheck, in both build modes where they differ, and the rul
 	$(GO) vet ./...
 	$(GO) vet -tags dumptest $(HOOKED)
 	$(call tool,staticcheck) ./...
-	$(GO) vet -tags noerasure $(ERASING)
-	$(call tool,staticcheck) -tags noerasure $(ERASING)
+	$(GO) vet -tags noerasure,stdaes $(ERASING)
+	$(call tool,staticcheck) -tags noerasure,stdaes $(ERASING)
 	GOEXPERIMENT= $(GO) vet ./securemem
 	$(GO) test ./internal/lint
 	@$(MAKE) --no-print-directory vuln
