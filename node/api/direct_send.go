@@ -40,7 +40,7 @@ func appendField(dst []byte, name string, values []string) []byte {
 	return dst
 }
 
-// date keeps the text of the Date header for a second, since formatting it takes 0.6 µs.
+// date keeps the text of the Date header for a second, so that few answers pay for formatting it.
 type date struct {
 	second int64
 	text   []byte
