@@ -132,7 +132,8 @@ func (r *Reads) sift(f *firsts, n *named, kind uint64, people []cloakroom.Pseudo
 		marks[i] = kind ^ maphash.Bytes(r.seed, people[i][:])
 	}
 	n.marks.Prefetch(marks)
-	f.marks, f.tokens = marks[:0], f.tokens[:0]
+	// Growing later would leave pseudonyms behind in the old array.
+	f.marks, f.tokens = marks[:0], slices.Grow(f.tokens[:0], len(people)*len(Token{}))
 	for i, mark := range marks {
 		if !n.marks.Has(mark) {
 			f.marks, f.tokens = append(f.marks, mark), append(f.tokens, people[i][:]...)
