@@ -311,8 +311,8 @@ type secureConn struct {
 }
 
 // ConnectionState is asked by net/http when it begins to serve the connection;
-// it shakes hands first, so that Request.TLS says who the client is. A failed
-// handshake fails the first Read as well.
+// it shakes hands first. A failed handshake fails the first Read as well.
+// No handler may rely on Request.TLS, because the direct path does not set it.
 func (c secureConn) ConnectionState() tls.ConnectionState {
 	c.SetDeadline(time.Now().Add(c.server.limits.Header)) //nolint:errcheck // as in socket
 	c.begun()                                             // a stop waits for the handshake, too
