@@ -65,7 +65,7 @@ func (m *member) votes() bool {
 
 // grantIndex is the index of the lease that m grants: every acknowledged write is at or
 // below it. The last time command is left out: no caller waits for it, and followers hear
-// of it as much as a second late (they are not nudged for it): a lease that waited for it
+// of it as much as a second late (its commit is not announced): a lease that waited for it
 // would come with half of it gone.
 func (m *member) grantIndex() uint64 {
 	if written := m.written.Load(); written > 0 {

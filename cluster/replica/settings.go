@@ -36,7 +36,7 @@ func settings(id string, logger hclog.Logger) *raft.Config {
 		HeartbeatTimeout:   silence,
 		ElectionTimeout:    silence,
 		LeaderLeaseTimeout: silence,
-		// How late followers of an idle group learn of a commit without a
+		// How late followers of an idle group learn of a commit without
 		// Announce or Nudge, and how soon a failed replication is tried again.
 		CommitTimeout: 500 * time.Millisecond,
 		// An entry is a batch already, so few are enough: at most 8 MiB have to

@@ -57,7 +57,7 @@ func (m *Machine) fail(err error) error {
 // changes which buckets the index has.
 func (m *Machine) applyStretch(items *command.Batch, results []command.Result) ([]command.Result, error) {
 	commands := m.commands[:min(items.Len(), stretch)]
-	defer forgetRecords(commands)
+	defer forgetCommands(commands)
 	var valid [stretch]bool
 	for i := range commands {
 		item, _ := items.Next()
@@ -81,11 +81,14 @@ func (m *Machine) applyStretch(items *command.Batch, results []command.Result) (
 	return results, nil
 }
 
-// forgetRecords keeps reused commands from holding on to the batch that they point into.
-func forgetRecords(commands []command.Command) {
+// forgetCommands wipes commands and keeps the room of their lists. Otherwise they would hold
+// on to their batch, and show which subjects arrived together.
+func forgetCommands(commands []command.Command) {
 	for i := range commands {
-		clear(commands[i].Fields)
-		clear(commands[i].Links)
+		c := &commands[i]
+		clear(c.Fields)
+		clear(c.Links)
+		*c = command.Command{Fields: c.Fields[:0], Links: c.Links[:0]}
 	}
 }
 

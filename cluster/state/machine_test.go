@@ -89,3 +89,21 @@ func seeded(t testing.TB) *rand.Rand {
 	})
 	return rand.New(rand.NewPCG(seed, 0))
 }
+
+// A dump must not show which subjects arrived together, long after their entry.
+func TestAppliedCommandsAreForgotten(t *testing.T) {
+	f, r := newFixture(t), seeded(t)
+	puts := make([]command.Command, stretch+1)
+	for i := range puts {
+		puts[i] = command.Command{Kind: command.Put, Subject: randomToken(r),
+			Fields: []command.Field{{Token: randomToken(r), Record: sealedOn(1, 1)}}}
+	}
+	f.all(puts...)
+	var none cloakroom.Token
+	for i := range f.commands {
+		c := &f.commands[i]
+		if field := c.Fields[:1][0]; c.Subject != none || field.Token != none || field.Record != nil {
+			t.Fatalf("command %d is still there", i)
+		}
+	}
+}
