@@ -165,7 +165,10 @@ func OpenFile(cfg Config, file []byte, identity age.Identity) (*Keyring, FileHea
 	if err != nil {
 		return nil, FileHeader{}, fmt.Errorf("open keyring file: %w", err)
 	}
-	room, err := cfg.Memory.NewSecret(min(len(file), securemem.MaxSecret))
+	// The plaintext is shorter than what follows age's "---". The whole file has over
+	// 4 KiB, and a running node may have no such gap between its ciphers.
+	payload := end + max(bytes.Index(file[end:], []byte("\n--- ")), 0)
+	room, err := cfg.Memory.NewSecret(min(len(file)-payload+1, securemem.MaxSecret))
 	if err != nil {
 		return nil, FileHeader{}, fmt.Errorf("open keyring file: %w", err)
 	}

@@ -5,11 +5,13 @@ import (
 	"crypto/sha256"
 	"errors"
 	"os"
+	"reflect"
 	"strings"
 	"testing"
 
 	"filippo.io/age"
 
+	"cloakroom/securemem"
 	"cloakroom/securemem/recovery"
 )
 
@@ -206,4 +208,29 @@ func FuzzReadFileHeader(f *testing.F) {
 			t.Errorf("%q is written %q, %v", file, line, err)
 		}
 	})
+}
+
+// A running node opens its file for a recovery order. Its ciphers lie all over the key
+// memory by then, and leave only short gaps.
+func TestOpenFileFitsBetweenScatteredKeys(t *testing.T) {
+	const gap = 2 << 10
+	cfg := testConfig(t)
+	file, id := sealFile(t, newTestKeyring(t, cfg))
+	var all []*securemem.Secret
+	for s, err := cfg.Memory.NewSecret(1); err == nil; s, err = cfg.Memory.NewSecret(1) {
+		all = append(all, s)
+	}
+	for _, s := range all {
+		var at uintptr
+		if s.Use(func(b []byte) { at = reflect.ValueOf(b).Pointer() }); at%gap == 0 {
+			t.Cleanup(s.Destroy)
+		} else {
+			s.Destroy()
+		}
+	}
+	k, _, err := OpenFile(cfg, file, id)
+	if err != nil {
+		t.Fatal(err)
+	}
+	k.Close()
 }
