@@ -24,7 +24,7 @@ type Config struct {
 	fewShards int  // instead of the default number
 
 	People      int // in a single node
-	FewerPeople int // where each is stored several times: in clusters, and with several fields
+	FewerPeople int // in clusters, and in the curves that fill many servers
 	MemoryFrom  int // people at the lower end of the memory slope
 	PlanIDs     int // ids in the requests that a round repeats
 	ImportRows  int // in one file

@@ -102,8 +102,8 @@ func (r *run) once(ctx context.Context, c *contender, plan *load.Plan) (res load
 
 const (
 	storeBatch       = 1000 // people in one storing request
-	storeChunk       = 200  // requests that are built at a time
-	storeConnections = 8
+	storeChunk       = 500  // requests that are built at a time
+	storeConnections = 20   // divided by the nodes, which lose their leads to more
 )
 
 // store loads people from to to-1 under their own ids, and returns how many a second.
@@ -114,7 +114,7 @@ func (r *run) store(ctx context.Context, c *contender, from, to int) (float64, e
 		for ; len(plan.Requests) < storeChunk && from < to; from += storeBatch {
 			plan.Requests = append(plan.Requests, c.writer.store(nil, from, min(storeBatch, to-from)))
 		}
-		res, err := r.once(ctx, c.with(storeConnections), plan)
+		res, err := r.once(ctx, c.with(max(storeConnections/len(c.servers), 1)), plan)
 		if err != nil {
 			return 0, fmt.Errorf("store people: %w", err)
 		}

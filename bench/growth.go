@@ -54,12 +54,12 @@ func (r *run) byPeople(ctx context.Context) error {
 
 // byShards measures pages as one node's people are cut into more shards.
 func (r *run) byShards(ctx context.Context) error {
-	return r.variants(ctx, "shards", r.Shards, r.People, func(n int) options { return options{shards: n} })
+	return r.variants(ctx, "shards", r.Shards, func(n int) options { return options{shards: n} })
 }
 
 // byFields measures pages as each person has more fields, all of which are read.
 func (r *run) byFields(ctx context.Context) error {
-	return r.variants(ctx, "fields", r.Fields, r.FewerPeople, func(n int) (o options) {
+	return r.variants(ctx, "fields", r.Fields, func(n int) (o options) {
 		for i := 2; i <= n; i++ {
 			o.more = append(o.more, fmt.Sprintf("field_%02d", i))
 		}
@@ -68,7 +68,8 @@ func (r *run) byFields(ctx context.Context) error {
 }
 
 // variants draws a curve from single nodes that differ in one number, and take turns.
-func (r *run) variants(ctx context.Context, axis string, points []int, people int, vary func(int) options) error {
+func (r *run) variants(ctx context.Context, axis string, points []int, vary func(int) options) error {
+	people := r.FewerPeople
 	var all []*contender
 	for _, n := range points {
 		c, err := r.filled(ctx, fmt.Sprintf("%s: %d", axis, n), vary(n), people)
@@ -130,7 +131,7 @@ func (r *run) byNodes(ctx context.Context) error {
 // byCores measures pages with the servers pinned to one core and to two. On two, the
 // peer also runs with a second thread for its sockets.
 func (r *run) byCores(ctx context.Context) error {
-	curve := r.curve("Resolves of 100 ids by the number of cores", "cores of the server")
+	curve := r.curve("Resolves of 100 ids by the number of cores, "+thousands(r.FewerPeople)+" people", "cores of the server")
 	for _, place := range []struct {
 		name              string
 		server, generator []int
@@ -149,7 +150,7 @@ func (r *run) byCores(ctx context.Context) error {
 		for _, c := range all {
 			c.cores = place.generator
 		}
-		rows, err := r.resolves(ctx, "Resolves, cores: "+place.name, r.draws(r.People, page, false), all)
+		rows, err := r.resolves(ctx, "Resolves, cores: "+place.name, r.draws(r.FewerPeople, page, false), all)
 		if err != nil {
 			return err
 		}
@@ -179,5 +180,5 @@ func (r *run) pinned(ctx context.Context, cores []int) (all []*contender, err er
 	if err != nil {
 		return nil, err
 	}
-	return all, r.fill(ctx, r.People, all...)
+	return all, r.fill(ctx, r.FewerPeople, all...)
 }

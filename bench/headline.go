@@ -48,6 +48,7 @@ func (r Report) claims() []claim {
 		{"100, per CPU-second of the server", "0.8", each(plain.rows(recurring, page), func(row Row) float64 { return row.PerCPUSecond.Median })},
 		{"100, with " + most + " people", "1.4", rates(growth, someOf+most, page)},
 		{"bytes a person", "at most 1.1", each(r.part("memory").Memory, func(m Memory) float64 { return m.BytesPerSubject })},
+		{"bytes a person, counting the whole process", "–", each(r.part("memory").Memory, func(m Memory) float64 { return float64(m.RSSTo) / float64(m.To) })},
 		{"100, going through all " + most + " people", "–", rates(growth, allOf+most, page)},
 		{"100, with TLS (the peer without)", "1.0", rates(r.part("https"), recurring, page)},
 		{"p99 of 100 at the client, at half load, in µs", "under 1,000 µs", each(plain.Latencies, func(l Latency) float64 { return l.P99 })},

@@ -32,7 +32,7 @@ func (r *run) tlsReads(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return r.batches(ctx, []int{1, page}, all)
+	return r.batches(ctx, []int{page}, all)
 }
 
 // against compares two builds.
