@@ -250,6 +250,10 @@ func TestALogAboveItsBudgetIsLoaded(t *testing.T) {
 	for range 900 {
 		d.write(d.peers["a"], 1000)
 	}
+	d.await("it has a snapshot", func() bool { return d.peers["a"].Status().Compactions > 0 })
+	for range 300 { // a lone replica keeps no log behind its snapshot
+		d.write(d.peers["a"], 1000)
+	}
 	if used := d.peers["a"].Status().LogBytes; used < 3*minLogBudget {
 		t.Fatalf("the log has %d bytes: the test shows nothing", used)
 	}

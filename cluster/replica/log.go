@@ -28,13 +28,14 @@ import (
 //	offset 4      where the entry begins
 //
 // Deleted segments are kept for reuse: a log that has seen its budget once
-// maps no more memory.
+// maps no more memory. A log with a copy on disk is different; see keepLean.
 type memLog struct {
 	mapMem   func(n int) ([]byte, error)
 	unmapMem func([]byte)
 	budget   int
 	limit    int           // bytes above which nothing is stored
 	segment  int           // bytes of an ordinary segment
+	lean     bool          // deleted segments are unmapped
 	full     chan struct{} // gets a token when the log passes three quarters of its budget
 
 	mu      sync.RWMutex
@@ -74,6 +75,10 @@ func newMemLog(mapMem func(int) ([]byte, error), unmapMem func([]byte), budget i
 	return &memLog{mapMem: mapMem, unmapMem: unmapMem, budget: budget, limit: 2 * budget, bounds: inMemory(budget),
 		segment: pages(segment), full: make(chan struct{}, 1)}
 }
+
+// keepLean makes an empty log take small segments and keep no deleted ones. That suits a log
+// on disk: it stays far below its budget, and a page fault costs little beside an fsync.
+func (l *memLog) keepLean() { l.lean, l.segment = true, min(l.segment, 1<<20) }
 
 // pages rounds n up to whole pages.
 func pages(n int) int { return (n + pageBytes - 1) &^ (pageBytes - 1) }
@@ -234,7 +239,7 @@ func (l *memLog) take(n int) ([]byte, error) {
 
 // give keeps an ordinary segment's memory for the next one, up to the budget.
 func (l *memLog) give(mem []byte) {
-	if len(mem) == l.segment && l.mapped <= l.budget+l.segment {
+	if !l.lean && len(mem) == l.segment && l.mapped <= l.budget+l.segment {
 		l.spare = append(l.spare, mem)
 		return
 	}

@@ -184,6 +184,9 @@ func New(cfg Config) (*Replica, error) {
 		started: make(chan struct{}), halted: make(chan struct{}), down: make(chan struct{}), gone: make(chan struct{})}
 	r.members = &roster{changed: r.changed.Ring}
 	r.log = newMemLog(cfg.MapLog, cfg.UnmapLog, cfg.LogBudget)
+	if cfg.Store != nil {
+		r.log.keepLean()
+	}
 	r.fsm = &fsm{turn: newTurn(), machine: cfg.Machine, park: r.park, termAt: r.log.term, members: r.members, fates: &r.fates, keeps: cfg.Store != nil}
 	r.snaps = newSnapshots(&r.cfg, r.fsm)
 	r.streams = newStreams(cfg.Identity.Addr, cfg.Stream)
