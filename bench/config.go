@@ -59,7 +59,7 @@ func Full() Config {
 	return Config{
 		Limit: 5 * time.Minute, Seed: 1, Connections: 32,
 		People: 1_000_000, FewerPeople: 250_000, MemoryFrom: 100_000, PlanIDs: 400_000, ImportRows: 250_000,
-		Rounds: 5, Round: 500 * time.Millisecond, WarmUp: 100 * time.Millisecond, Observe: 10500 * time.Millisecond, Tail: time.Minute,
+		Rounds: 7, Round: 500 * time.Millisecond, WarmUp: 100 * time.Millisecond, Observe: 10500 * time.Millisecond, Tail: time.Minute,
 		Batches: []int{1, 10, page, 1000}, DepositSizes: []int{1, 10, 100, 1000, 5000},
 		Sizes: []int{100_000, 1_000_000, 10_000_000}, Shards: []int{1, 4, 16, 64}, Nodes: []int{1, 2, 3, 4, 5}, Fields: []int{1, 2, 5, 10},
 		Repeats: 3, Clients: 256, SingleWrites: 1000, Alone: []int{1_000_000}, Missed: 10_000, Watch: 15 * time.Second,

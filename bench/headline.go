@@ -47,7 +47,7 @@ func (r Report) claims() []claim {
 		{"1,000", "1.6", rates(plain, recurring, 1000)},
 		{"100, per CPU-second of the server", "0.8", each(plain.rows(recurring, page), func(row Row) float64 { return row.PerCPUSecond.Median })},
 		{"100, with " + most + " people", "1.4", rates(growth, someOf+most, page)},
-		{"bytes a person", "at most 1.1", each(r.part("memory").Memory, func(m Memory) float64 { return m.BytesPerSubject })},
+		{"bytes a person, in records and index", "at most 1.1", each(r.part("memory").Memory, func(m Memory) float64 { return m.BytesPerSubject })},
 		{"bytes a person, counting the whole process", "–", each(r.part("memory").Memory, func(m Memory) float64 { return float64(m.RSSTo) / float64(m.To) })},
 		{"100, going through all " + most + " people", "–", rates(growth, allOf+most, page)},
 		{"100, with TLS (the peer without)", "1.0", rates(r.part("https"), recurring, page)},
