@@ -119,13 +119,14 @@ fuzz: ## fuzz each target for FUZZTIME=5m
 # The rooms with files that only the build of the dump test has.
 HOOKED = $(shell grep -rl --include='*.go' --exclude-dir=.cache '^//go:build dumptest' . | xargs -n1 dirname | sort -u)
 
-lint: ## vet and staticcheck, in both build modes where they differ, and the rules of the house
+lint: ## vet and staticcheck, in both build modes where they differ, a build for arm64, and the rules of the house
 	$(GO) vet ./...
 	$(GO) vet -tags dumptest $(HOOKED)
 	$(call tool,staticcheck) ./...
 	$(GO) vet -tags noerasure,stdaes $(ERASING)
 	$(call tool,staticcheck) -tags noerasure,stdaes $(ERASING)
 	GOEXPERIMENT= $(GO) vet ./securemem
+	GOARCH=arm64 $(GO) build -o /dev/null ./cmd/cloakroom
 	$(GO) test ./internal/lint
 	@$(MAKE) --no-print-directory vuln
 
