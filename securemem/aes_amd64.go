@@ -22,7 +22,8 @@ type (
 	roundKeys [15][aes.BlockSize]byte
 	blockKeys struct{ enc, dec roundKeys }
 	gcmKeys   struct {
-		enc    roundKeys
+		enc roundKeys
+		//lint:ignore U1000 the assembly reads it
 		powers [2*maxShort/aes.BlockSize + 1][aes.BlockSize]byte // of the hash key, one for each hashed block
 	}
 )
