@@ -185,5 +185,14 @@ func (v *vault) allAreFull() {
 	for _, d := range v.disks {
 		d.clear()
 	}
+	// Nodes ask each other for their room once a second, and refuse deposits until then.
+	Await(v.t, time.Minute, func() error {
+		a := v.Node("n1").ask(client, v.clerk, "POST", "/v1/subjects/batch", batch)
+		if taken := strings.Count(string(a.body), `"version"`); taken < 500 {
+			return fmt.Errorf("%d of 500 deposits are taken", taken)
+		}
+		return nil
+	})
+	v.load.awaitRequests(v.t, v.load.Tally().Asked+200) // a node that leads nothing must hear it too
 	v.sound("all disks have room again")
 }
