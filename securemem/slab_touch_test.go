@@ -1,3 +1,5 @@
+//go:build !race
+
 package securemem
 
 import (
@@ -8,6 +10,7 @@ import (
 )
 
 // A hidden load would make a look-up wait before it can prefetch. Here it would fault.
+// A build for the race detector keeps that load.
 func TestBytesDoesNotTouchTheChunk(t *testing.T) {
 	mem, err := unix.Mmap(-1, 0, chunkBytes, unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANON)
 	if err != nil {

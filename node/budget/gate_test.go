@@ -219,7 +219,11 @@ func TestALargeSliceIsRefilledBeforeARequestHasToWait(t *testing.T) {
 		for first := 100; first < 5000; first += 100 {
 			w.want(nil, 0, first, 100)
 			synctest.Wait()
-			if left := w.nodes[0].gate.purseOf("desk").left; left < 200 {
+			p := w.nodes[0].gate.purseOf("desk")
+			p.mu.Lock()
+			left := p.left
+			p.mu.Unlock()
+			if left < 200 {
 				t.Fatalf("got a slice of %d after %d people, want room for two pages", left, first+100)
 			}
 		}
