@@ -17,6 +17,7 @@ func TestTheLogOnDiskFollowsTheState(t *testing.T) {
 	if a.Status().Compactions == 0 {
 		t.Fatal("no snapshot was taken")
 	}
+	d.await("no snapshot is due", func() bool { return a.Status().LogBytes < leastFull })
 	d.kill("a")
 	a = d.start("a", roomy)
 	d.await("it leads", a.Leads)
