@@ -222,10 +222,11 @@ func FuzzMask(f *testing.F) {
 		if err != nil {
 			t.Fatalf("Mask: %v", err)
 		}
-		if len(got) > cap(dst) {
+		valid := Check(Type(typ), value, 0) == nil
+		if len(got) > cap(dst) && (valid || Type(typ) != JSON) {
 			t.Fatalf("%d bytes, bound %d", len(got), cap(dst))
 		}
-		if Check(Type(typ), value, 0) != nil {
+		if !valid {
 			return
 		}
 		switch Type(typ) {

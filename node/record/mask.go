@@ -27,7 +27,7 @@ const fullMask = "***"
 const minShown = 4
 
 // MaskBound is the room that [Mask] wants behind len(dst) for a value of n
-// bytes.
+// bytes. A JSON value must have passed [Check], as every stored one has.
 func MaskBound(t Type, n int) int {
 	if t == JSON {
 		return 2*n + 8 // "" becomes "***", and a comma comes with it
