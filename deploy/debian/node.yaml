@@ -1,0 +1,26 @@
+# The configuration of this node. Fill in the two empty values, then check it with
+#
+#   cloakroom node check-config --config /etc/cloakroom/node.yaml
+#
+# In /usr/share/doc/cloakroom/docs, production.md explains the first start and
+# configuration.md lists every key.
+
+node:
+  name: "" # such as n1; unique in the cluster, and permanent
+  data: /var/lib/cloakroom
+
+cluster:
+  advertise: "" # such as n1.example.org:8202; where the other nodes reach this one
+
+api:
+  listen: 0.0.0.0:8200
+  tls: internal
+
+operator:
+  listen: 0.0.0.0:8201
+
+# The node rotates its audit log by itself, and deletes the oldest file beyond these
+# 20 GiB. That is eight days at 100 requests a second. Export what you must keep longer.
+audit:
+  max_size: 256MiB
+  keep: 80
