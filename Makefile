@@ -12,6 +12,8 @@ MANY     ?= 500
 RUNS     ?= 20
 FIRST    ?= 8200
 ARGS     ?=
+DIST     ?= dist
+ARCHES   ?= amd64 arm64
 
 # The Go command needs a home for its caches. Where there is none, one is made here.
 ifeq ($(strip $(HOME)),)
@@ -29,7 +31,7 @@ export GOFLAGS     := $(strip $(GOFLAGS) -trimpath -buildvcs=false)
 
 # Compilers, checkers and tests collect garbage less often: a sixth of the time for
 # some memory. What `make run` and `make cluster` start keeps Go's own setting.
-build install test check steady lint vuln: export GOGC := $(or $(GOGC),400)
+build install dist packages test check steady lint vuln: export GOGC := $(or $(GOGC),400)
 
 # Rooms that differ in a build that erases nothing. The tag makes one out of what
 # is compiled already; a plain build would compile the standard library anew.
@@ -40,7 +42,7 @@ ERASING = ./securemem/... ./node/record/...
 tool = "$$($(GO) tool -modfile=tools.mod -n $(1))"
 
 .DEFAULT_GOAL := help
-.PHONY: help build install run cluster test clients root check steady race chaos histories fuzz lint vuln bench clean
+.PHONY: help build install dist packages released-deb run cluster test clients root check steady race chaos histories fuzz lint vuln bench clean
 
 help: ## list these targets
 	@echo 'usage: make [target]'
@@ -54,6 +56,27 @@ build: ## build bin/cloakroom
 
 install: ## build the same program into GOBIN, by default ~/go/bin
 	$(GO) install -buildvcs=$(STAMP) ./cmd/cloakroom
+
+# deploy/pack is a module of its own, and runs in its own folder.
+PACK         = $(GO) -C deploy/pack run . -go '$(GO)'
+DIST_PATH    = $(if $(filter /%,$(firstword $(DIST))),,$(CURDIR)/)$(or $(DIST),dist)
+RELEASED_DEB = bin/cloakroom_first-release.deb
+
+dist: ## build packages, archives, the image and SBOMs into DIST=dist; ARCHES=amd64 builds fewer, VERSION=1.2.3 names them
+	$(PACK) -out '$(DIST_PATH)' -arches '$(ARCHES)'
+
+# The first release as a package, for tests of upgrades. There is none without its source.
+released-deb:
+	@mkdir -p bin && rm -f $(RELEASED_DEB)
+	$(PACK) -first-release '$(CURDIR)/$(RELEASED_DEB)'
+
+PACKAGED = DIST='$(DIST_PATH)' RELEASED_DEB="$$(ls '$(CURDIR)/$(RELEASED_DEB)' 2>/dev/null)" $(GO)
+
+packages: dist released-deb ## test what dist builds and the rest of deploy (needs root, and the programs that .ci/run lists)
+	shellcheck deploy/debian/postinst deploy/debian/prerm deploy/debian/postrm
+	$(PACKAGED) -C deploy/pack test -count=1 -vet=off ./...
+	$(PACKAGED) test -count=1 -vet=off ./deploy/... ./internal/ports
+	$(PACKAGED) test -count=1 -vet=off -run '^TestPackaged' ./internal/hosts
 
 run: build ## start a throw-away cluster of three nodes with PEOPLE=1000 sample people; ARGS="--listen …" goes along
 	./bin/cloakroom dev --nodes 3 --people $(PEOPLE) $(ARGS)
@@ -125,6 +148,8 @@ lint: ## vet and staticcheck, in both build modes where they differ, a build for
 	$(call tool,staticcheck) ./...
 	$(GO) vet -tags noerasure,stdaes $(ERASING)
 	$(call tool,staticcheck) -tags noerasure,stdaes $(ERASING)
+	$(GO) -C deploy/pack vet ./...
+	staticcheck=$(call tool,staticcheck) && cd deploy/pack && "$$staticcheck" ./...
 	GOEXPERIMENT= $(GO) vet ./securemem
 	GOARCH=arm64 $(GO) build -o /dev/null ./cmd/cloakroom
 	$(GO) test ./internal/lint
@@ -141,4 +166,4 @@ bench: build ## measure beside Valkey or Redis, tables in bench/out; ARGS="-quic
 	$(GO) run ./bench/cmd $(ARGS)
 
 clean: ## remove what was built
-	rm -rf bin
+	rm -rf bin dist

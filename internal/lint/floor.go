@@ -72,6 +72,8 @@ var plan = map[string][]string{
 	"cmd/cloakroom/importer": {"", "client", "cmd/cloakroom/rows", "cmd/cloakroom/values", "internal/jsonscan"},
 	"cmd/cloakroom/exporter": {"", "client", "cmd/cloakroom/rows", "cmd/cloakroom/charset"},
 
+	"deploy/pack": {}, // a module of its own
+
 	"internal/bearer":    {"securemem"},
 	"internal/described": {},
 	"internal/history":   {},
@@ -172,7 +174,7 @@ var owners = map[string][]string{
 	"github.com/nyaruka/phonenumbers":          {"cmd/cloakroom/values"},
 	"github.com/prometheus/client_golang":      {"node/metrics", "cmd/cloakroom"},
 	"github.com/rogpeppe/go-internal":          {"test"},
-	"github.com/santhosh-tekuri/jsonschema/v6": {"client", "cmd/cloakroom"},
+	"github.com/santhosh-tekuri/jsonschema/v6": {"client", "cmd/cloakroom", "test"},
 	"github.com/spf13/cobra":                   {"cmd/cloakroom"},
 	"github.com/spf13/pflag":                   {"cmd/cloakroom"},
 	"github.com/vbauerster/mpb/v8":             {"cmd/cloakroom", "bench"},
@@ -180,10 +182,17 @@ var owners = map[string][]string{
 	"golang.org/x/text":                        {"cmd/cloakroom/charset", "cmd/cloakroom/rows", "cmd/cloakroom/values"},
 	"go.uber.org/goleak":                       {"test"},
 	"golang.org/x/crypto":                      {"securemem", "node/record", "securemem/keyring"},
-	"golang.org/x/mod":                         {"test"},
+	"golang.org/x/mod":                         {"deploy/pack", "test"},
 	"golang.org/x/sys":                         {"securemem", "cluster/disk", "node", "node/api", "bench/load", "internal/dumptest", "internal/hosts", "internal/idtext", "test"},
 	"golang.org/x/time":                        {"node/api", "node"},
 	"pgregory.net/rapid":                       {"test"},
+
+	"github.com/CycloneDX/cyclonedx-go":      {"deploy/pack"},
+	"github.com/distribution/reference":      {"deploy/pack"},
+	"github.com/google/go-containerregistry": {"deploy/pack"},
+	"github.com/google/licensecheck":         {"deploy/pack"},
+	"github.com/google/uuid":                 {"deploy/pack"},
+	"github.com/goreleaser/nfpm/v2":          {"deploy/pack"},
 }
 
 func moduleOwner(t *Tree, report func(string, int, string)) {

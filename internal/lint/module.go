@@ -2,7 +2,7 @@ package lint
 
 import (
 	"fmt"
-	"slices"
+	"path"
 	"strings"
 )
 
@@ -15,32 +15,48 @@ type required struct {
 
 func (r required) indirect() bool { return strings.HasPrefix(r.comment, "indirect") }
 
-// moduleReason holds go.mod to three things: whoever is imported is required
+// moduleReason holds each go.mod to three things: whoever is imported is required
 // directly, whoever is required directly is imported, and says what for.
 func moduleReason(t *Tree, report func(string, int, string)) {
-	at := slices.IndexFunc(t.Files, func(f *File) bool { return f.Path == "go.mod" })
-	if at < 0 {
-		return
-	}
-	imported := t.importedFrom()
-	for _, r := range parseRequired(t.Files[at].Text) {
-		user := imported(r.path)
-		switch {
-		case user == "" && !r.indirect():
-			report("go.mod", r.line, r.path+" is imported by nobody")
-		case user != "" && r.indirect():
-			report("go.mod", r.line, fmt.Sprintf("%s is marked indirect, but %s imports it", r.path, user))
-		case user != "" && r.comment == "":
-			report("go.mod", r.line, r.path+" has no reason")
+	for _, f := range t.Files {
+		if path.Base(f.Path) == "go.mod" && !strings.Contains(f.Path, "testdata/") {
+			t.checkRequired(f, report)
 		}
 	}
 }
 
-// importedFrom returns a func that names a file that imports the module, ""
-// if none does.
-func (t *Tree) importedFrom() func(module string) string {
+func (t *Tree) checkRequired(mod *File, report func(string, int, string)) {
+	imported := t.importedFrom(mod.Path)
+	for _, r := range parseRequired(mod.Text) {
+		user := imported(r.path)
+		switch {
+		case user == "" && !r.indirect():
+			report(mod.Path, r.line, r.path+" is imported by nobody")
+		case user != "" && r.indirect():
+			report(mod.Path, r.line, fmt.Sprintf("%s is marked indirect, but %s imports it", r.path, user))
+		case user != "" && r.comment == "":
+			report(mod.Path, r.line, r.path+" has no reason")
+		}
+	}
+}
+
+// goModOf returns the path of the go.mod that a file belongs to.
+func (t *Tree) goModOf(f *File) string {
+	dir := path.Dir(f.Path)
+	for dir != "." && !t.paths[dir+"/go.mod"] {
+		dir = path.Dir(dir)
+	}
+	return path.Join(dir, "go.mod")
+}
+
+// importedFrom returns a func that names a file of goMod that imports the module,
+// "" if none does.
+func (t *Tree) importedFrom(goMod string) func(module string) string {
 	users := map[string]string{}
 	for _, f := range t.goFiles(true) {
+		if t.goModOf(f) != goMod {
+			continue
+		}
 		for _, spec := range f.AST.Imports {
 			users[importPath(spec)] = f.Path
 		}

@@ -1,0 +1,108 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"regexp"
+	"runtime/debug"
+	"slices"
+	"strings"
+
+	"github.com/google/licensecheck"
+)
+
+// A library is a module that is linked into the program.
+type library struct {
+	debug.Module
+	texts    folder   // its licences and notices
+	licences []string // their SPDX identifiers
+}
+
+var licenceName = regexp.MustCompile(`(?i)^((un)?licen[cs]e|copying|copyright|notice|patents)(-\w+)?(\.txt|\.md)?$`)
+
+// libraries returns Go's standard library and the modules that the binary names. It
+// fails if one of them has no known licence.
+func (r *release) libraries(source, arch string, info *debug.BuildInfo) ([]library, error) {
+	list, err := output(source, buildEnvironment("linux", arch), r.goCommand, "list", "-deps",
+		"-f", "{{if .Module}}{{.ImportPath}} {{.Module.Path}} {{.Module.Dir}}{{end}}", mainPackage)
+	if err != nil {
+		return nil, err
+	}
+	texts := map[string]folder{}
+	for line := range strings.Lines(string(list)) {
+		words := strings.SplitN(strings.TrimSpace(line), " ", 3)
+		imported, module, dir := words[0], words[1], words[2]
+		if texts[module] == nil {
+			texts[module] = folder{}
+		}
+		if err := readLicences(texts[module], os.DirFS(dir), path.Join(".", imported[len(module):])); err != nil {
+			return nil, err
+		}
+	}
+
+	// Distributions move Go's licence out of GOROOT. The x modules have the same text.
+	goVersion, _, _ := strings.Cut(strings.TrimPrefix(info.GoVersion, "go"), "-")
+	libraries := []library{{Module: debug.Module{Path: "stdlib", Version: "v" + goVersion}, texts: texts["golang.org/x/sys"]}}
+	for _, module := range info.Deps {
+		libraries = append(libraries, library{Module: *cmp.Or(module.Replace, module), texts: texts[module.Path]})
+	}
+	for i := range libraries {
+		l := &libraries[i]
+		if l.licences = recognize(l.texts); len(l.licences) == 0 {
+			return nil, fmt.Errorf("%s has no known licence, so it cannot be distributed", l.Path)
+		}
+	}
+	return libraries, nil
+}
+
+// readLicences reads those in a package's folder, and in every folder above it.
+func readLicences(into folder, module fs.FS, dir string) error {
+	entries, err := fs.ReadDir(module, dir)
+	if err != nil {
+		return err
+	}
+	for _, entry := range entries {
+		if !entry.IsDir() && licenceName.MatchString(entry.Name()) {
+			if err := into.read(module, path.Join(dir, entry.Name())); err != nil {
+				return err
+			}
+		}
+	}
+	if dir == "." {
+		return nil
+	}
+	return readLicences(into, module, path.Dir(dir))
+}
+
+func recognize(texts folder) []string {
+	var ids []string
+	for name, text := range texts {
+		if path.Base(name) == "PATENTS" { // a grant that has no SPDX identifier
+			continue
+		}
+		for _, match := range licensecheck.Scan(text.data).Match {
+			if !match.IsURL {
+				ids = append(ids, match.ID)
+			}
+		}
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+func notices(libraries []library) []byte {
+	out := []byte(`The program cloakroom contains Go's standard library and the Go modules below,
+unchanged. "go mod download MODULE@VERSION" fetches the source code of a module.
+`)
+	for _, l := range libraries {
+		for _, name := range l.texts.names() {
+			out = fmt.Appendf(out, "\n%s\n%s@%s: %s\n%[1]s\n\n%[5]s\n",
+				strings.Repeat("=", 80), l.Path, l.Version, name, bytes.Trim(l.texts[name].data, "\r\n"))
+		}
+	}
+	return out
+}

@@ -1,0 +1,111 @@
+// Pack builds the files of a release: Debian packages, archives, a container image,
+// SBOMs and checksums. `make dist` runs it, and ../README.md describes the files.
+//
+// Its output depends only on the source, the version of Go and its flags. It is a
+// module of its own, so that users of the Go client get none of its dependencies.
+package main
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+)
+
+// A release is one run of pack.
+type release struct {
+	identity
+	tree       string // the top of the source tree
+	work       string // a temporary folder
+	goCommand  string
+	maintainer string
+}
+
+const summary = "pseudonymization cluster that keeps personal data encrypted in memory"
+
+func main() {
+	if err := run(); err != nil {
+		fmt.Fprintln(os.Stderr, "pack:", err)
+		os.Exit(1)
+	}
+}
+
+func run() (err error) {
+	r := &release{maintainer: cmp.Or(os.Getenv("MAINTAINER"), "Cloakroom maintainers")}
+	flag.StringVar(&r.tree, "tree", "../..", "the top of the source tree")
+	flag.StringVar(&r.goCommand, "go", "go", "the go command")
+	out := flag.String("out", "../../dist", "the folder for the files")
+	list := flag.String("arches", "amd64 arm64", "the architectures")
+	first := flag.String("first-release", "", "write only the package of the first release, to this `file`")
+	flag.Parse()
+
+	arches, err := parseArches(*list)
+	if err != nil {
+		return err
+	}
+	if r.work, err = os.MkdirTemp("", "pack"); err != nil {
+		return err
+	}
+	defer os.RemoveAll(r.work)
+	if *first != "" {
+		return r.packFirstRelease(*first)
+	}
+	if r.identity, err = identify(r.tree, os.Getenv); err != nil {
+		return err
+	}
+	files, err := r.pack(arches)
+	if err != nil {
+		return err
+	}
+	return publish(*out, files)
+}
+
+func parseArches(list string) ([]string, error) {
+	arches := strings.Fields(strings.ReplaceAll(list, ",", " "))
+	if len(arches) == 0 || slices.ContainsFunc(arches, func(arch string) bool { return arch != "amd64" && arch != "arm64" }) {
+		return nil, fmt.Errorf("ARCHES is %q: want amd64, arm64 or both", list)
+	}
+	slices.Sort(arches)
+	return slices.Compact(arches), nil
+}
+
+// pack returns the files of the release by name.
+func (r *release) pack(arches []string) (map[string][]byte, error) {
+	m, err := r.manual(r.tree)
+	if err != nil {
+		return nil, err
+	}
+	files := map[string][]byte{}
+	prefix := "cloakroom_" + r.version + "_"
+	var programs []*program
+	for _, arch := range arches {
+		p, err := r.program(r.tree, arch)
+		if err != nil {
+			return nil, err
+		}
+		programs = append(programs, p)
+		if files[prefix+arch+".deb"], err = r.deb(p, m); err != nil {
+			return nil, fmt.Errorf("make the package for %s: %w", arch, err)
+		}
+		name := prefix + "linux_" + arch
+		files[name+".tar.gz"] = r.archive(name, p, m)
+		files[name+".cdx.json"] = p.sbom
+	}
+	files[prefix+"oci.tar"], err = r.image(programs, m)
+	return files, err
+}
+
+// archive returns the .tar.gz file, which unpacks into one folder.
+func (r *release) archive(name string, p *program, m *manual) []byte {
+	all := folder{"cloakroom": {data: p.binary, mode: 0o755}}
+	all.add("", m.pages)
+	all.add("", p.papers())
+	all.add("deploy", m.examples)
+	all.add("man/man1", m.man)
+	all.add("completions", m.completions)
+	top := folder{}
+	top.add(name, all)
+	return compress(top.tar(r.date))
+}

@@ -1,0 +1,76 @@
+package main
+
+import (
+	"bytes"
+	"debug/buildinfo"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+)
+
+const mainPackage = "./cmd/cloakroom"
+
+// A program is the binary for one architecture, and what describes it.
+type program struct {
+	arch    string
+	binary  []byte
+	sbom    []byte
+	notices []byte // the licences of what is linked in
+}
+
+// papers returns the files that go with every copy of the binary.
+func (p *program) papers() folder {
+	return folder{"THIRD-PARTY-NOTICES": {data: p.notices}, "sbom.cdx.json": {data: p.sbom}}
+}
+
+// program builds the source in a folder for Linux.
+func (r *release) program(source, arch string) (*program, error) {
+	path, err := r.compile(source, "linux", arch)
+	if err != nil {
+		return nil, err
+	}
+	p := &program{arch: arch}
+	if p.binary, err = os.ReadFile(path); err != nil {
+		return nil, err
+	}
+	info, err := buildinfo.Read(bytes.NewReader(p.binary))
+	if err != nil {
+		return nil, err
+	}
+	libraries, err := r.libraries(source, arch, info)
+	if err != nil {
+		return nil, err
+	}
+	p.notices = notices(libraries)
+	p.sbom, err = r.sbom(p, info, libraries)
+	return p, err
+}
+
+// compile returns the path of the binary. It has no debug information, but stack
+// traces and profiles still name functions and lines.
+func (r *release) compile(source, system, arch string) (string, error) {
+	path := filepath.Join(r.work, "cloakroom-"+system+"-"+arch)
+	_, err := output(source, buildEnvironment(system, arch), r.goCommand,
+		"build", "-ldflags", "-s -w -X cloakroom/node.stamp="+r.version, "-o", path, mainPackage)
+	return path, err
+}
+
+// buildEnvironment has the Makefile's settings, so both share the build cache. It
+// overrides the user's, which could turn erasure off or demand a newer processor.
+func buildEnvironment(system, arch string) []string {
+	return append(os.Environ(), "GOOS="+system, "GOARCH="+arch, "GOAMD64=v1", "GOARM64=v8.0", "GOFIPS140=off",
+		"GOEXPERIMENT=runtimesecret", "CGO_ENABLED=0", "GOFLAGS=-trimpath -buildvcs=false", "GOWORK=off")
+}
+
+// output runs a command in a folder, and returns what it prints.
+func output(dir string, env []string, name string, args ...string) ([]byte, error) {
+	var complaint bytes.Buffer
+	cmd := exec.Command(name, args...)
+	cmd.Dir, cmd.Env, cmd.Stderr = dir, env, &complaint
+	out, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("run %s: %w\n%s", cmd, err, bytes.TrimSpace(complaint.Bytes()))
+	}
+	return out, nil
+}
