@@ -102,7 +102,7 @@ clients: ## lint, install and test client/js and client/python (needs Node.js, P
 
 root: ## run the tests that only root can run: dumps of a node, network namespaces, full disks
 	ROOT_ONLY=1 $(GO) test -p 1 -count=1 -vet=off -timeout 15m ./internal/dumptest ./internal/hosts
-	$(GO) test -p 1 -count=1 -vet=off -run 'InADump|AESKeyFind|EveryPage' ./securemem/... ./node/record ./snapshot
+	$(GO) test -p 1 -count=1 -vet=off -run 'InADump|AESKeyFind|EveryPage|TestSudo' ./cmd/cloakroom ./securemem/... ./node/record ./snapshot
 
 .PHONY: generated
 generated: build ## generate Go and TypeScript clients from docs/openapi.yaml and call a node with them (needs Node.js)

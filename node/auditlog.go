@@ -13,6 +13,7 @@ import (
 	"cloakroom/internal/wait"
 	"cloakroom/node/audit"
 	"cloakroom/node/audittrail"
+	"cloakroom/node/folder"
 )
 
 func (n *Node) openAudit() (err error) {
@@ -40,6 +41,9 @@ func (n *Node) openAuditFile() (err error) {
 	}
 	rotation := audit.Rotation{MaxBytes: n.cfg.AuditMaxSize, Keep: n.cfg.AuditKeep, Logger: n.cfg.Logger}
 	if n.cfg.Audit.File, n.cfg.Audit.After, err = audit.OpenRotating(n.cfg.AuditFile, rotation); err != nil {
+		if filepath.Dir(n.cfg.AuditFile) == filepath.Clean(n.cfg.Folder) {
+			err = folder.Advise(n.cfg.Folder, err)
+		}
 		return fmt.Errorf("open audit log: %w", err)
 	}
 	return nil

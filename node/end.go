@@ -121,7 +121,7 @@ func (n *Node) wipe() error {
 		faults = append(faults, n.memory.Close())
 	}
 	if n.folder != nil {
-		faults = append(faults, n.folder.Close())
+		faults = append(faults, n.closeFolder())
 	}
 	return errors.Join(faults...)
 }

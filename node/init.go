@@ -138,9 +138,10 @@ func (p *initPlan) deliver(made *Initialised) error {
 // write makes the folder. What it has written when something fails is removed:
 // the folder held no node before.
 func (p *initPlan) write(key, founding []byte) error {
+	owner := folder.Borrowed(p.cfg.Folder)
 	f, err := folder.Create(p.cfg.FS, p.cfg.Folder, folder.Node{Name: p.cfg.Name, Cluster: folder.Cluster(p.foundation.Cluster)})
 	if err != nil {
-		return err
+		return folder.Advise(p.cfg.Folder, err)
 	}
 	if err = f.SaveKey(key); err == nil {
 		err = f.SaveFounding(founding)
@@ -150,5 +151,6 @@ func (p *initPlan) write(key, founding []byte) error {
 			_ = p.cfg.FS.Remove(filepath.Join(p.cfg.Folder, name))
 		}
 	}
+	_ = owner.Return(p.cfg.Folder, "") // without CAP_CHOWN, the owner's first start names the remedy
 	return errors.Join(err, f.Close())
 }

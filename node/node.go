@@ -43,6 +43,7 @@ type Node struct {
 	// Open builds these, in this order.
 	metrics *metrics.Page
 	folder  *folder.Folder // nil: nothing is on disk
+	owner   *folder.Owner  // of the folder, if root has borrowed it
 	memory  *securemem.Memory
 	audit   *audit.Log
 	trail   *audittrail.Trail
@@ -78,6 +79,9 @@ type Node struct {
 
 // Stage returns how far the node has come.
 func (n *Node) Stage() Stage { return n.stage.Get() }
+
+// Able returns nil if the node can answer requests now, as /readyz does.
+func (n *Node) Able() error { return n.able() }
 
 // Name returns the name of the node, the same in all its lives.
 func (n *Node) Name() string { return n.cfg.Name }

@@ -22,17 +22,25 @@ func (n *Node) openFolder() error {
 	if n.cfg.Folder == "" {
 		return nil
 	}
-	goal, err := entry.Goal(n.cfg.JoinToken, n.cfg.Network)
+	if err := folder.CheckAccess(n.cfg.Folder); err != nil {
+		return err
+	}
+	goal, err := n.goal()
 	if err != nil {
 		return err
 	}
+	n.owner = folder.Borrowed(n.cfg.Folder)
 	n.folder, err = folder.Open(n.cfg.FS, n.cfg.Folder)
 	if errors.Is(err, ErrNone) && len(n.cfg.JoinToken) > 0 {
 		n.cfg.Logger.Info("a new node is made to join with the token", "node", n.cfg.Name, "because", err)
 		n.folder, err = folder.Create(n.cfg.FS, n.cfg.Folder, folder.Node{Name: n.cfg.Name})
 	}
 	if err != nil {
-		return err
+		return folder.Advise(n.cfg.Folder, err)
+	}
+	if n.owner != nil {
+		n.cfg.Logger.Warn("root runs a node whose folder belongs to another user, who gets the new files when the node stops",
+			"after_a_crash_run", fmt.Sprintf("chown -R %s %s", n.owner, n.cfg.Folder))
 	}
 	if err := isOf(n.cfg.Folder, n.folder.Node().Name, n.cfg.Name); err != nil {
 		return err
@@ -47,6 +55,28 @@ func (n *Node) openFolder() error {
 		return err
 	}
 	return n.folder.Update(func(node *folder.Node) { node.Boot = max(node.DirectoryBoot+1, count+1, latestBoot(n.folder)) })
+}
+
+// goal returns the cluster of the join token. A member drops a token that is malformed.
+func (n *Node) goal() (directory.ID, error) {
+	goal, err := entry.Goal(n.cfg.JoinToken, n.cfg.Network)
+	if !errors.Is(err, entry.ErrToken) {
+		return goal, err
+	}
+	if node, unknown := folder.Look(n.cfg.FS, n.cfg.Folder); unknown != nil || !node.Joined() {
+		return goal, err
+	}
+	n.cfg.Logger.Info("this node is in a cluster already, and ignores its malformed join token")
+	n.cfg.JoinToken = nil
+	return directory.ID{}, nil
+}
+
+// closeFolder leaves the folder as its owner can use it.
+func (n *Node) closeFolder() error {
+	if err := n.owner.Return(n.cfg.Folder, n.cfg.AuditFile); err != nil {
+		n.cfg.Logger.Warn("the folder's owner cannot use the files that root has written", "error", err)
+	}
+	return n.folder.Close()
 }
 
 // latestBoot returns the latest start that a log in the folder knows, 0 if there is no
@@ -82,6 +112,9 @@ func isOf(dir, its, name string) error {
 // nothing. lacking says what keeps the node from starting without a join token, err
 // what keeps it from starting at all.
 func CheckFolder(dir, name string) (lacking, err error) {
+	if err := folder.CheckAccess(dir); err != nil {
+		return nil, err
+	}
 	node, err := folder.Look(disk.OS(), dir)
 	switch {
 	case errors.Is(err, ErrNone):

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"syscall"
 
 	"cloakroom/client"
 )
@@ -17,7 +18,8 @@ import (
 // address. It holds nothing secret; whoever could change it could have a token
 // sent to the wrong place, so it is for its owner only.
 type known struct {
-	path string
+	path  string            // "": this user has no folder for settings
+	local map[string]server // see localServers; for addresses that the file lacks
 
 	mu      sync.Mutex
 	servers map[string]server
@@ -39,16 +41,14 @@ type knownFile struct {
 
 const maxKnown = 1 << 20 // bytes
 
-// errNoSettings says that this user has no folder for settings, as a service has none.
-var errNoSettings = errors.New("find the folder for settings")
-
 // readKnown reads the file; none is an empty one.
 func readKnown() (*known, error) {
+	k := &known{local: localServers(), servers: map[string]server{}}
 	folder, err := os.UserConfigDir()
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w (set XDG_CONFIG_HOME)", errNoSettings, err)
+		return k, nil // a service has no home
 	}
-	k := &known{path: filepath.Join(folder, "cloakroom", "known.json"), servers: map[string]server{}}
+	k.path = filepath.Join(folder, "cloakroom", "known.json")
 	info, err := os.Stat(k.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return k, nil
@@ -91,6 +91,8 @@ func (k *known) peer(addr, given string) func(node, cluster string) error {
 			if err := client.Pin(addr, before.Node)(node, ""); err != nil {
 				return err
 			}
+		case node != "" && node == k.local[addr].Node:
+			return nil
 		case cluster == "" || !k.hasCluster(cluster):
 			return client.Pin(addr, "")(node, cluster)
 		}
@@ -106,9 +108,11 @@ func (k *known) peer(addr, given string) func(node, cluster string) error {
 }
 
 func (k *known) hasCluster(fingerprint string) bool {
-	for _, s := range k.servers {
-		if s.Cluster == fingerprint {
-			return true
+	for _, servers := range []map[string]server{k.servers, k.local} {
+		for _, s := range servers {
+			if s.Cluster == fingerprint {
+				return true
+			}
 		}
 	}
 	return false
@@ -119,7 +123,7 @@ func (k *known) has(addr string) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	_, there := k.servers[addr]
-	return there
+	return there || k.local[addr] != server{}
 }
 
 // hasHost reports whether the cluster of a server on that host is known, at
@@ -149,26 +153,38 @@ func (k *known) remember(addr, node, cluster string) error {
 	return k.save()
 }
 
-// save replaces the file atomically, so that nobody reads half of it.
+// save writes the file. A user without a writable home, as in a container, remembers nothing.
 func (k *known) save() error {
-	if err := os.MkdirAll(filepath.Dir(k.path), 0o700); err != nil {
-		return fmt.Errorf("write known servers: %w", err)
+	if k.path == "" {
+		return nil
 	}
-	text, err := json.MarshalIndent(knownFile{1, k.servers}, "", "  ")
+	err := os.MkdirAll(filepath.Dir(k.path), 0o700)
+	if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS) {
+		return nil
+	}
+	if err == nil {
+		err = writeServers(k.path, k.servers, 0o600)
+	}
 	if err != nil {
-		return fmt.Errorf("write known servers: %w", err)
-	}
-	f, err := os.CreateTemp(filepath.Dir(k.path), "known-*") // 0600
-	if err != nil {
-		return fmt.Errorf("write known servers: %w", err)
-	}
-	defer os.Remove(f.Name()) //nolint:errcheck // it is gone if all went well
-	_, err = f.Write(append(text, '\n'))
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return fmt.Errorf("write known servers: %w", err)
-	}
-	if err := os.Rename(f.Name(), k.path); err != nil {
 		return fmt.Errorf("write known servers: %w", err)
 	}
 	return nil
+}
+
+// writeServers replaces a file atomically, so that nobody reads half of it.
+func writeServers(path string, servers map[string]server, mode fs.FileMode) error {
+	text, err := json.MarshalIndent(knownFile{1, servers}, "", "  ")
+	if err != nil {
+		return err
+	}
+	f, err := os.CreateTemp(filepath.Dir(path), "known-*")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(f.Name()) //nolint:errcheck // it is gone if all went well
+	_, err = f.Write(append(text, '\n'))
+	if err := errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return os.Rename(f.Name(), path)
 }

@@ -14,11 +14,27 @@ import (
 )
 
 func main() {
+	a := &app{streams: streams{os.Stdin, os.Stdout, os.Stderr}}
+	os.Exit(a.run(a.untilSignal(), os.Args[1:]))
+}
+
+// untilSignal returns a context that ends with the first SIGINT or SIGTERM. The second
+// ends the process immediately.
+func (a *app) untilSignal() context.Context {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop) // the second Ctrl-C ends the process immediately
-	code := (&app{streams: streams{os.Stdin, os.Stdout, os.Stderr}}).run(ctx, os.Args[1:])
-	stop()
-	os.Exit(code)
+	signals := make(chan os.Signal, 2)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	go func() { // ends with the process
+		<-signals
+		second := <-signals
+		stop()
+		signal.Stop(signals)
+		if log := a.log.Load(); log != nil {
+			log.Warn("a second signal ends the node immediately", "signal", second.String())
+		}
+		_ = syscall.Kill(os.Getpid(), second.(syscall.Signal)) // the parent sees the signal as the cause
+	}()
+	return ctx
 }
 
 // streams are where a command reads and writes.

@@ -23,7 +23,11 @@ func needs(f *nodefile.File) (faults []nodefile.Fault) {
 		}
 	}
 	_, foreign := node.CheckFolder(f.Node.Data, f.Node.Name)
-	check("node.data", cmp.Or(folderFits(f.Node.Data),
+	var denied error // it comes first, because it names the remedy
+	if errors.Is(foreign, fs.ErrPermission) {
+		denied = foreign
+	}
+	check("node.data", cmp.Or(denied, folderFits(f.Node.Data),
 		fileFits(filepath.Join(f.Node.Data, "node.json"), os.O_RDONLY), fileFits(filepath.Join(f.Node.Data, "node.key"), os.O_RDONLY), foreign))
 	if f.TLSFiles() {
 		certs := &certificates{cert: f.API.Cert, key: f.API.Key}

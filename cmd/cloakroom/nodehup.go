@@ -29,7 +29,7 @@ func (h *host) onHangup(ctx context.Context, hangup <-chan os.Signal) (stop func
 		for {
 			select {
 			case <-hangup:
-				h.reload()
+				h.whileReloading(h.reload)
 			case <-ctx.Done():
 				return
 			}

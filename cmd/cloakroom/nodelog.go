@@ -1,52 +1,48 @@
 package main
 
 import (
-	"io"
 	"log/slog"
-	"net"
-	"os"
 
 	"cloakroom/cmd/cloakroom/nodefile"
+	"cloakroom/cmd/cloakroom/systemd"
 )
 
-// newLog makes the log of a node. Under systemd the journal keeps the time.
-func newLog(w io.Writer, f *nodefile.File, level *slog.LevelVar) *slog.Logger {
-	setLevel(level, f)
-	options := &slog.HandlerOptions{Level: level}
-	if os.Getenv("JOURNAL_STREAM") != "" {
-		options.ReplaceAttr = func(groups []string, attr slog.Attr) slog.Attr {
-			if len(groups) == 0 && attr.Key == slog.TimeKey {
-				return slog.Attr{}
-			}
-			return attr
-		}
+// openLog makes the log of a node, on standard error.
+func (a *app) openLog(format string, level slog.Leveler) *slog.Logger {
+	w, options := a.err, &slog.HandlerOptions{Level: level}
+	if systemd.IsJournal(w) {
+		w, options.ReplaceAttr, a.onlyLog = systemd.Journal{To: w}, withoutTime, true
 	}
-	if f.Log.Format == "json" {
-		return slog.New(slog.NewJSONHandler(w, options))
+	log := slog.New(slog.NewTextHandler(w, options))
+	if format == "json" {
+		log, a.onlyLog = slog.New(slog.NewJSONHandler(w, options)), true
 	}
-	return slog.New(slog.NewTextHandler(w, options))
+	a.log.Store(log)
+	return log
+}
+
+// withoutTime drops the time of a line, which the journal keeps itself.
+func withoutTime(groups []string, attr slog.Attr) slog.Attr {
+	if len(groups) == 0 && attr.Key == slog.TimeKey {
+		return slog.Attr{}
+	}
+	return attr
+}
+
+// logFailure writes the last lines of a node that fails.
+func logFailure(log *slog.Logger, err error, hint string, code int) {
+	for _, fault := range faultsOf(err) {
+		log.Error("configuration fault", "fault", fault)
+	}
+	attrs := []any{"error", err.Error(), "exit_code", code}
+	if hint != "" {
+		attrs = append(attrs, "hint", hint)
+	}
+	log.Error("node failed", attrs...)
 }
 
 func setLevel(level *slog.LevelVar, f *nodefile.File) {
 	if level.UnmarshalText([]byte(f.Log.Level)) != nil {
 		panic("main: a log level that slog does not know") // nodefile takes none
 	}
-}
-
-// tellSupervisor tells systemd how the service is (sd_notify), where it asked.
-func tellSupervisor(state string) error {
-	path := os.Getenv("NOTIFY_SOCKET")
-	if path == "" {
-		return nil
-	}
-	if path[0] == '@' {
-		path = "\x00" + path[1:]
-	}
-	c, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: path, Net: "unixgram"})
-	if err != nil {
-		return err
-	}
-	defer c.Close() //nolint:errcheck // all was said
-	_, err = c.Write([]byte(state))
-	return err
 }

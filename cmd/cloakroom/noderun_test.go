@@ -27,6 +27,7 @@ import (
 type foundation struct {
 	folder, config, fingerprint string
 	operator, api, cluster      string // addresses
+	share                       string // its file
 	tokens                      map[string]string
 	front                       string // more of the section api
 }
@@ -37,13 +38,14 @@ func found(t *testing.T, more string) *foundation {
 	t.Helper()
 	f := &foundation{folder: t.TempDir(), tokens: map[string]string{}}
 	f.config, f.operator, f.api = filepath.Join(f.folder, "n1.yaml"), freePort(t), freePort(t)
-	init := node.InitConfig{Folder: filepath.Join(f.folder, "data"), Name: "n1", SinglePerson: true}
+	init := node.InitConfig{Folder: filepath.Join(f.folder, "data"), Name: "n1", Shards: 2, SinglePerson: true}
 	init.Memory.Lock = securemem.LockOff
 	made, err := node.Init(init)
 	if err != nil {
 		t.Fatal(err)
 	}
 	f.fingerprint = made.Fingerprint
+	made.Shares[0].Use(func(text []byte) { f.share = f.file(t, "share", string(text)) })
 	for _, token := range made.Tokens {
 		name := filepath.Join(f.folder, token.Principal+".token")
 		token.Token.Use(func(text []byte) { err = os.WriteFile(name, text, 0o600) })
@@ -282,6 +284,30 @@ func TestAUsedJoinTokenNamesTheDisk(t *testing.T) {
 		disk, token := strings.Index(hint, "see that its disk is mounted"), strings.Index(hint, "join-token create")
 		if disk < 0 || token < disk {
 			t.Errorf("%v: %s", why, hint)
+		}
+	}
+}
+
+// file writes a file beside the configuration, and returns its path.
+func (f *foundation) file(t *testing.T, name, text string) string {
+	t.Helper()
+	path := filepath.Join(f.folder, name)
+	must(t, os.WriteFile(path, []byte(text), 0o600))
+	return path
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func wantParts(t *testing.T, text string, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if !strings.Contains(text, part) {
+			t.Errorf("no %q in:\n%s", part, text)
 		}
 	}
 }

@@ -120,6 +120,8 @@ func (a *app) recognise(ctx context.Context, cfg *client.Config) error {
 		if err := client.CheckFingerprint(a.fingerprint); err != nil {
 			return usagef("--fingerprint: %w", err)
 		}
+	} else if cfg.Peer = localPeer(hostOf(cfg.Addr)); cfg.Peer != nil {
+		return nil
 	}
 	servers, err := readKnown()
 	if err != nil {
@@ -138,16 +140,16 @@ func (a *app) recognise(ctx context.Context, cfg *client.Config) error {
 // the cluster's own authority. Other certificates are checked in the usual way.
 func (a *app) pinFrontDoor(cfg *client.Config) error {
 	host := hostOf(cfg.Addr)
-	if cfg.CACert != "" || isPlain(cfg.Addr) || a.fingerprint == "" && cfg.Addr == host && isLoopback(host) {
+	if cfg.CACert != "" || isPlain(cfg.Addr) {
 		return nil
 	}
 	if a.fingerprint != "" {
 		return a.recognise(context.Background(), cfg)
 	}
-	servers, err := readKnown()
-	if errors.Is(err, errNoSettings) {
+	if cfg.Peer = localPeer(host); cfg.Peer != nil || cfg.Addr == host && isLoopback(host) {
 		return nil
 	}
+	servers, err := readKnown()
 	if err != nil {
 		return err // who was known may be in it
 	}

@@ -44,6 +44,10 @@ func (a *app) report(err error) int {
 		return exitDone
 	}
 	code := exitCode(err)
+	if log := a.log.Load(); log != nil && a.onlyLog {
+		logFailure(log, err, a.hintOf(err, code), code)
+		return code
+	}
 	if err != errReported {
 		fmt.Fprintf(a.err, "cloakroom: %s\n", printable(err.Error()))
 		for _, fault := range faultsOf(err) {
@@ -58,7 +62,7 @@ func (a *app) report(err error) int {
 
 func exitCode(err error) int {
 	var u *usageError
-	if errors.As(err, &u) {
+	if errors.As(err, &u) || errors.As(err, new(*lastingError)) {
 		return exitUsage
 	}
 	var order *orderError
@@ -112,6 +116,7 @@ var hints = []struct {
 	{cloakroom.ErrVersion, "Somebody changed the subject meanwhile: read it again."},
 	{errNotSafe, "Try again until it is safe; `cloakroom shards list` shows what is missing."},
 	{node.ErrTaken, "If the other process is stopping, wait until it has exited. It first hands its shards to other leaders, which takes a few seconds."},
+	{errNoJoinToken, "If this node was in a cluster before, see that its disk is mounted. A new node needs a token in that file: make one on a node of the cluster with `cloakroom join-token create`. The first node of a cluster needs `cloakroom node init` instead."},
 	{node.ErrNone, "A node that ran here before has its folder elsewhere: see that its disk is mounted, and start it again. Only a node that is new begins without a folder: it joins a cluster with --join-token-file, or founds one with `cloakroom node init`."},
 	{errNowhere, "Add a node and drain again, or move only the leaders with --leaders-only; `nodes drain NAME --cancel` ends it."},
 	{cloakroom.ErrNoNode, "`cloakroom nodes list` shows all nodes."},
@@ -166,10 +171,12 @@ func (a *app) hintOf(err error, code int) string {
 	if errors.As(err, &stranger) {
 		return cmp.Or(a.door.portHint(stranger.Host), fingerprintHint(stranger))
 	}
-	switch code {
-	case exitUsage:
+	switch {
+	case errors.As(err, new(*lastingError)):
+		return "Correct that, and start the node again."
+	case code == exitUsage:
 		return "Run the command with --help to see how it is used."
-	case exitNotNow:
+	case code == exitNotNow:
 		return "Nothing was done: try again later."
 	}
 	return ""

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -32,6 +34,9 @@ type app struct {
 	json                    bool
 	hasBar                  bool   // the command shows its progress itself
 	control                 string // socket of a dev process
+
+	log     atomic.Pointer[slog.Logger] // of `node run`
+	onlyLog bool                        // a program reads standard error, so the last error goes to log too
 
 	keepDumpable bool // dev leaves the process as it is; for tests, which share it
 }

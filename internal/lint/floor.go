@@ -67,6 +67,7 @@ var plan = map[string][]string{
 	"securemem/recovery":     {"", "securemem", "securemem/hybrid", "internal/collector"},
 
 	"cmd/cloakroom/charset":  {},
+	"cmd/cloakroom/systemd":  {},
 	"cmd/cloakroom/values":   {},
 	"cmd/cloakroom/rows":     {"", "cmd/cloakroom/charset"},
 	"cmd/cloakroom/importer": {"", "client", "cmd/cloakroom/rows", "cmd/cloakroom/values", "internal/jsonscan"},
@@ -183,7 +184,7 @@ var owners = map[string][]string{
 	"go.uber.org/goleak":                       {"test"},
 	"golang.org/x/crypto":                      {"securemem", "node/record", "securemem/keyring"},
 	"golang.org/x/mod":                         {"deploy/pack", "test"},
-	"golang.org/x/sys":                         {"securemem", "cluster/disk", "node", "node/api", "bench/load", "internal/dumptest", "internal/hosts", "internal/idtext", "test"},
+	"golang.org/x/sys":                         {"securemem", "cluster/disk", "cmd/cloakroom/systemd", "node", "node/api", "bench/load", "internal/dumptest", "internal/hosts", "internal/idtext", "test"},
 	"golang.org/x/time":                        {"node/api", "node"},
 	"pgregory.net/rapid":                       {"test"},
 

@@ -57,7 +57,7 @@ func (s *Source) inRoom(room string, visit func(ast.Node)) {
 // Environment lists the variables that the program reads.
 func (s *Source) Environment() []string {
 	lines := map[string]bool{}
-	s.inRoom("cmd/cloakroom", func(node ast.Node) {
+	note := func(node ast.Node) {
 		call, ok := node.(*ast.CallExpr)
 		if !ok || len(call.Args) != 1 {
 			return
@@ -67,7 +67,9 @@ func (s *Source) Environment() []string {
 				lines["environment "+name] = true
 			}
 		}
-	})
+	}
+	s.inRoom("cmd/cloakroom", note)
+	s.inRoom("cmd/cloakroom/systemd", note)
 	return sorted(lines)
 }
 

@@ -30,6 +30,8 @@ func (f Fault) String() string {
 type Faults struct {
 	Path string
 	List []Fault // by line, those of no line last
+	// LogFormat is log.format, as far as the file could be read.
+	LogFormat string
 }
 
 // Error says how many there are; [Faults.Lines] lists them.

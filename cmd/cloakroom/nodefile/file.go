@@ -118,7 +118,7 @@ func Parse(path string, text []byte) (*File, error) {
 		p.check()
 	}
 	if len(p.faults) > 0 {
-		return nil, Faults{Path: path, List: p.sorted()}
+		return nil, Faults{Path: path, List: p.sorted(), LogFormat: f.Log.Format}
 	}
 	if err := f.anchor(); err != nil {
 		return nil, fmt.Errorf("read configuration: %w", err)

@@ -1,0 +1,52 @@
+package main
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"testing/fstest"
+)
+
+func TestANoticeThatOthersCanWriteIsIgnored(t *testing.T) {
+	folder := t.TempDir()
+	t.Setenv("RUNTIME_DIRECTORY", folder)
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	const own, far = "127.0.0.1:1", "n9.example.org:1"
+	path, servers := filepath.Join(folder, noticePrefix+"1"), map[string]server{own: {"n1", "c"}, far: {"n1", "c"}}
+	for _, mode := range []fs.FileMode{0o666, 0o664, 0o644} {
+		must(t, writeServers(path, servers, mode))
+		if trusted := localPeer(own) != nil; trusted != (mode == 0o644) {
+			t.Fatalf("mode %o: trusted is %v", mode, trusted)
+		}
+	}
+	if localPeer(own)("n2", "c") == nil {
+		t.Error("another node passes at this node's address")
+	}
+	k, err := readKnown()
+	must(t, err)
+	must(t, k.peer("n2.example.org:1", "")("n2", "c"))
+	must(t, k.remember(far, "n9", "d"))
+	if localPeer(far) != nil || k.peer(far, "")("n1", "c") == nil {
+		t.Error("a notice overrides what is known of another machine")
+	}
+}
+
+func TestOnlyRootGivesARuntimeFolderAway(t *testing.T) {
+	uid := os.Geteuid() + 1
+	folder := func(uid int, mode fs.FileMode) *fstest.MapFile {
+		return &fstest.MapFile{Mode: fs.ModeDir | mode, Sys: &syscall.Stat_t{Uid: uint32(uid)}}
+	}
+	tree := fstest.MapFS{
+		"r": folder(0, 0o755), "r/run": folder(0, 0o755), "r/run/own": folder(uid, 0o755),
+		"r/run/open": folder(uid, 0o775), "r/run/other": folder(uid+1, 0o755), "r/run/other/own": folder(uid, 0o755),
+		"r/tmp": folder(0, fs.ModeSticky|0o777), "r/tmp/own": folder(uid, 0o755),
+	}
+	lstat := func(path string) (fs.FileInfo, error) { return tree.Lstat(filepath.Join("r", path)) }
+	for name := range tree {
+		if got := givenTo(uid, name[1:], lstat); got != (name == "r/run/own") {
+			t.Errorf("%s: got %v", name[1:], got)
+		}
+	}
+}

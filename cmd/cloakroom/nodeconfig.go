@@ -1,0 +1,66 @@
+package main
+
+import (
+	"crypto/tls"
+
+	"cloakroom/node"
+)
+
+// config makes of the file what a node is made of.
+func (h *host) config() (node.Config, error) {
+	f := h.file
+	cfg := node.Config{
+		Name: f.Node.Name, Folder: f.Node.Data, Logger: h.log, KeepDumpable: h.app.keepDumpable,
+		Network: &node.Network{Listen: f.Cluster.Listen, Advertise: f.Cluster.Advertise, Zone: f.Node.Zone, API: f.API.Advertise},
+		OwnTLS:  f.API.TLS == "internal", Moved: f.Cluster.Moved,
+	}
+	cfg.LimitCallers(f.Limits.Connections, f.Limits.Requests, f.Limits.Streams, f.Limits.StreamsEach)
+	if _, given := f.Given("recovery.mode"); given {
+		cfg.RecoveryMode = f.Recovery.Mode
+	}
+	if _, given := f.Given("cluster.shards"); given {
+		cfg.Shards = f.Cluster.Shards
+	}
+	if _, given := f.Given("cluster.replication"); given {
+		cfg.Replication = f.Cluster.Replication
+	}
+	if _, given := f.Given("cluster.dead_after"); given {
+		cfg.DeadAfter = f.Cluster.DeadAfter
+	}
+	if _, given := f.Given("cluster.handover_window"); given {
+		cfg.HandoverWindow = f.Cluster.HandoverWindow
+	}
+	cfg.Installs = f.Cluster.Installs
+	if err := cfg.LimitMemory(f.Memory.Lock, f.Memory.Limit); err != nil {
+		return cfg, err
+	}
+	budget, err := node.FindBudget()
+	if err == nil {
+		if text := tooHigh(f.Memory.Limit, &budget); text != "" {
+			h.log.Warn("memory.limit is too high", "reason", text)
+		}
+	}
+	if f.Memory.Limit == 0 {
+		if err != nil {
+			return cfg, err
+		}
+		cfg.FitMemory(budget)
+		h.log.Info("memory for records follows from what there is", "records_mib", budget.Records>>20, "of_mib", budget.Total>>20, "control_group", budget.Bounded)
+	}
+	if f.TLSFiles() {
+		h.certs = &certificates{cert: f.API.Cert, key: f.API.Key}
+		if err := h.certs.load(); err != nil {
+			return cfg, err
+		}
+		if err := h.certs.check(); err != nil { // the cluster needs the node all the same
+			h.log.Error("clients will refuse this node", "reason", err)
+		}
+		cfg.TLS = &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: h.certs.get}
+	}
+	if cfg.JoinToken, err = h.joinToken(); err != nil {
+		return cfg, err
+	}
+	cfg.AuditMaxSize, cfg.AuditKeep = f.Audit.MaxSize, f.Audit.Keep
+	cfg.Audit.CountRepeats = !f.Audit.EachRequest
+	return cfg, cfg.RecordIn(f.Audit.File, f.Audit.OnFailure)
+}

@@ -1,0 +1,65 @@
+package main
+
+import (
+	"errors"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"cloakroom"
+	"cloakroom/cmd/cloakroom/systemd"
+	"cloakroom/node"
+)
+
+// startError is why a node did not come up, or does not go on, for good. What it wraps is told,
+// but is no answer to a caller.
+type startError struct {
+	err     error
+	removed bool
+	joining bool // it was in no cluster
+}
+
+func (e *startError) Error() string { return e.err.Error() }
+
+// hint says what to do next.
+func (e *startError) hint() string {
+	if errors.Is(e.err, node.ErrSuperseded) {
+		return "Repeat the erasures and revocations that only this node has seen. Then wipe its folder, and join it again with a token."
+	}
+	if e.joining && (errors.Is(e.err, node.ErrNotJoined) || errors.Is(e.err, cloakroom.ErrJoinToken)) {
+		return "If this node was in the cluster before, its folder is elsewhere: see that its disk is mounted, and start it again. A new node needs a token: make one on a node of the cluster with `cloakroom join-token create`, and start this one with --join-token-file."
+	}
+	if e.removed || errors.Is(e.err, cloakroom.ErrJoinToken) {
+		return "Make a token on a node of the cluster with `cloakroom join-token create`, and start this one again with --join-token-file."
+	}
+	return "The log above says how far the node got. It is safe to start it again."
+}
+
+// needsPerson reports whether another start would fail in the same way.
+func needsPerson(err error) bool {
+	var start *startError
+	if errors.As(err, &start) {
+		return start.removed || needsPerson(start.err)
+	}
+	lasting := []error{errNoJoinToken, cloakroom.ErrJoinToken, node.ErrNotJoined, fs.ErrPermission}
+	return slices.ContainsFunc(lasting, func(cause error) bool { return errors.Is(err, cause) })
+}
+
+// failed tells systemd why the node ends. If another start cannot help, systemd gets exit
+// code 2, so that a unit can stop trying. Scripts rely on code 1 for the same faults.
+func (a *app) failed(err error) error {
+	if err == nil || !systemd.Listens() {
+		return err
+	}
+	text := strings.Join(append([]string{err.Error()}, faultsOf(err)...), "; ")
+	_ = systemd.Notify(systemd.Status("Failed: " + text + ". " + a.hintOf(err, exitFailed))) // the log has it too
+	if needsPerson(err) {
+		return &lastingError{err}
+	}
+	return err
+}
+
+// lastingError ends the program with exit code 2, although the command was used correctly.
+type lastingError struct{ error }
+
+func (e *lastingError) Unwrap() error { return e.error }

@@ -1,0 +1,104 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"cloakroom/cmd/cloakroom/systemd"
+	"cloakroom/internal/wait"
+	"cloakroom/node"
+)
+
+// joinPatience is how long a node that has not joined yet holds back READY=1. If the
+// cluster refuses its token in that time, `systemctl start` fails.
+const joinPatience = 10 * time.Second
+
+// supervise keeps systemd and the node's notice up to date until stop is called.
+func (h *host) supervise(ctx context.Context, notice *notice) (stop func()) {
+	notice.update()
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { // ends with stop
+		wait.Until(ctx, joinPatience, func() bool { return h.node.Stage() > node.Joining })
+		notice.update()
+		if systemd.Listens() {
+			h.keepNotifying(ctx)
+		}
+	})
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+// keepNotifying says that the node has started, then each change of its state. A node that
+// waits counts as started and feeds the watchdog: a restart would lose the shares it was given.
+func (h *host) keepNotifying(ctx context.Context) {
+	interval, watchdog := 250*time.Millisecond, systemd.Watchdog()
+	if watchdog > 0 {
+		interval = min(interval, watchdog/4)
+	}
+	var told string
+	var fed time.Time
+	for failing := false; ctx.Err() == nil; _ = wait.For(ctx, interval) {
+		var news []string
+		if told == "" {
+			h.started.Store(true)
+			news = append(news, "READY=1")
+		}
+		state := h.state()
+		if state != told {
+			news = append(news, systemd.Status(state))
+		}
+		if watchdog > 0 && time.Since(fed) >= watchdog/4 {
+			news, fed = append(news, "WATCHDOG=1"), time.Now()
+		}
+		if len(news) == 0 {
+			continue
+		}
+		err := systemd.Notify(news...)
+		if err == nil {
+			told = state
+		} else if !failing {
+			h.log.Warn("the supervisor could not be told", "error", err)
+		}
+		failing = err != nil
+	}
+}
+
+// state says in one line what the node does, and what a person can do about it.
+func (h *host) state() string {
+	switch h.node.Stage() {
+	case node.Joining:
+		return "Joining: no node at the token's addresses has let it in yet. The log says why"
+	case node.Sealed:
+		return "Sealed: waits for the keys from another node. If all nodes have stopped, custodians run: cloakroom unseal"
+	case node.Pending:
+		return fmt.Sprintf("Waits for admission. At another node, a custodian runs: cloakroom nodes admit %s %s", h.node.Name(), h.node.Fingerprint())
+	case node.Removed:
+		return "Removed from the cluster: needs a new join token"
+	case node.Ready:
+		if h.node.Able() != nil {
+			return "Not serving: check that most nodes run and reach each other. For details, run: cloakroom status"
+		}
+		return "Serving at " + h.apiURL()
+	}
+	return "Starting: loads its data, and waits until most nodes run"
+}
+
+// whileReloading tells systemd when a reload begins and ends.
+func (h *host) whileReloading(reload func()) {
+	if h.started.Load() {
+		h.notify(systemd.Reloading()...)
+		defer h.notify("READY=1")
+	}
+	reload()
+}
+
+func (h *host) notify(assignments ...string) {
+	if err := systemd.Notify(assignments...); err != nil {
+		h.log.Warn("the supervisor could not be told", "error", err)
+	}
+}

@@ -1,0 +1,62 @@
+package main
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+
+	"cloakroom/node"
+)
+
+// maxJoinToken bounds the text of a join token.
+const maxJoinToken = 16 << 10
+
+var errNoJoinToken = errors.New("this node is in no cluster yet, and has no join token")
+
+// joinToken returns the token of --join-token-file. A unit names that file at every start,
+// so only a node that is in no cluster fails without it.
+func (h *host) joinToken() ([]byte, error) {
+	path := h.flags.joinToken
+	if path == "" {
+		return nil, nil
+	}
+	token, err := h.app.readJoinToken(path)
+	if err == nil {
+		return token, nil
+	}
+	lacking, broken := node.CheckFolder(h.file.Node.Data, h.file.Node.Name)
+	switch {
+	case broken != nil:
+		return nil, broken
+	case lacking == nil:
+		h.log.Info("this node is in a cluster already, and starts without a join token")
+		h.noToken = err
+		return nil, nil
+	}
+	return nil, fmt.Errorf("%w: %w", errNoJoinToken, err)
+}
+
+// readJoinToken reads one token from a file, or from standard input for "-".
+func (a *app) readJoinToken(path string) ([]byte, error) {
+	what := "join token"
+	if filepath.IsAbs(path) { // anything else may be the token itself
+		what += " " + path
+	}
+	in, err := a.open(path, what)
+	if err != nil {
+		return nil, err
+	}
+	defer in.Close() //nolint:errcheck // it was read only
+	text, err := io.ReadAll(io.LimitReader(in, maxJoinToken+1))
+	switch text = bytes.TrimSpace(bytes.TrimPrefix(text, []byte("\ufeff"))); {
+	case err != nil:
+		return nil, fmt.Errorf("read join token: %w", err)
+	case len(text) == 0:
+		return nil, usagef("%s is empty: want a token of `cloakroom join-token create`", path)
+	case len(text) > maxJoinToken || bytes.ContainsAny(text, " \n\t"):
+		return nil, usagef("%s holds more than one token: each node joins with one of its own", path)
+	}
+	return text, nil
+}

@@ -1,0 +1,175 @@
+//go:build linux
+
+package main
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// service is `node run` in a process of its own. The test plays systemd.
+type service struct {
+	t        *testing.T
+	cmd      *exec.Cmd
+	socket   net.PacketConn
+	heard    string
+	out, log lockedText
+}
+
+// service prepares one, without a home.
+func (f *foundation) service(t *testing.T, args ...string) *service {
+	t.Helper()
+	name := "@cloakroom-test-" + rand.Text()
+	socket, err := net.ListenPacket("unixgram", name)
+	must(t, err)
+	t.Cleanup(func() { socket.Close() })
+	s := &service{t: t, socket: socket}
+	s.cmd = exec.CommandContext(t.Context(), "cloakroom", append([]string{"node", "run", "--config", f.config}, args...)...)
+	s.cmd.Env = append(os.Environ(), "HOME=", "XDG_CONFIG_HOME=", "NOTIFY_SOCKET="+name, "RUNTIME_DIRECTORY="+f.folder)
+	s.cmd.Stdout, s.cmd.Stderr = &s.out, &s.log
+	return s
+}
+
+func (s *service) start(env ...string) *service {
+	s.cmd.Env = append(s.cmd.Env, env...)
+	must(s.t, s.cmd.Start())
+	s.t.Cleanup(func() { s.cmd.Wait() })
+	return s
+}
+
+// await reads notifications until one contains want, and returns it.
+func (s *service) await(want string) string {
+	s.t.Helper()
+	must(s.t, s.socket.SetReadDeadline(time.Now().Add(2*time.Minute)))
+	for buf := make([]byte, 4096); ; {
+		n, _, err := s.socket.ReadFrom(buf)
+		message := string(buf[:n])
+		s.heard += message + "\n"
+		if strings.Contains(message, want) {
+			return message
+		}
+		if err != nil || strings.Contains(message, "STATUS=Failed") {
+			s.t.Fatalf("no %q: %v\n%s%s", want, err, s.heard, &s.log)
+		}
+	}
+}
+
+func (s *service) ends(code int) {
+	s.t.Helper()
+	if err := s.cmd.Wait(); s.cmd.ProcessState.ExitCode() != code {
+		s.t.Fatalf("%v, want exit code %d:\n%s", err, code, &s.log)
+	}
+}
+
+func (s *service) stop() {
+	s.t.Helper()
+	must(s.t, s.cmd.Process.Signal(syscall.SIGTERM))
+	s.await("STOPPING=1")
+	s.ends(0)
+}
+
+// succeeds runs a command and returns its output.
+func succeeds(t *testing.T, args ...string) string {
+	t.Helper()
+	code, out, trouble := runHere("", args...)
+	if code != 0 {
+		t.Fatalf("%v: exit code %d: %s", args, code, trouble)
+	}
+	return out
+}
+
+func wantJSONLines(t *testing.T, log string, parts ...string) {
+	t.Helper()
+	for line := range strings.Lines(log) {
+		if !json.Valid([]byte(line)) {
+			t.Errorf("not JSON: %s", line)
+		}
+	}
+	wantParts(t, log, parts...)
+}
+
+func TestASealedNodeCountsAsStarted(t *testing.T) {
+	f := found(t, "")
+	f.front = ", tls: internal"
+	f.write(t, "log: { format: json }\n")
+	s := f.service(t, "--join-token-file", f.file(t, "join.token", "used"), "--quiet").start()
+	s.await("STATUS=Serving at https://")
+	t.Setenv("HOME", "") // the commands know the node by its notice alone
+	t.Setenv("XDG_CONFIG_HOME", "")
+	t.Setenv("RUNTIME_DIRECTORY", f.folder)
+	succeeds(t, "schema", "show", "--addr", f.api, "--token-file", f.tokens["auditor"])
+	s.stop()
+	wantJSONLines(t, s.out.String()+s.log.String(), "node stopped")
+	if localPeer(f.api) != nil {
+		t.Error("the notice outlives the node")
+	}
+
+	s = f.service(t, "--join-token-file", filepath.Join(f.folder, "gone")).start("WATCHDOG_USEC=1000000")
+	s.await("cloakroom unseal")
+	wantParts(t, s.heard, "READY=1")
+	s.await("WATCHDOG=1")
+	must(t, s.cmd.Process.Signal(syscall.SIGHUP))
+	s.await("RELOADING=1\nMONOTONIC_USEC=")
+	s.await("READY=1")
+	if s.out.String() != "" {
+		t.Errorf("a sealed node prints %s", &s.out)
+	}
+	succeeds(t, "unseal", "--addr", f.operator, "--share-file", f.share)
+	s.await("STATUS=Serving")
+	s.stop()
+	wantParts(t, s.out.String(), "ready https://")
+}
+
+func TestAFailedStartIsJSONToo(t *testing.T) {
+	f := found(t, "log: { format: json }\n")
+	must(t, os.RemoveAll(filepath.Join(f.folder, "data")))
+	token := []string{"--join-token-file", filepath.Join(f.folder, "gone")}
+	s := f.service(t, token...).start()
+	s.await("join-token create")
+	s.ends(exitUsage)
+	wantJSONLines(t, s.log.String(), `"hint":`, "node init")
+	if strings.Contains(s.heard, "READY") {
+		t.Errorf("systemd heard %s", s.heard)
+	}
+	f.service(t, token...).start("NOTIFY_SOCKET=").ends(exitFailed)
+
+	f.write(t, "colour: red\nlog: { format: json }\n")
+	s = f.service(t).start()
+	s.ends(exitUsage)
+	wantJSONLines(t, s.log.String(), "configuration fault", "colour")
+}
+
+func TestOnlyTheJournalGetsPriorities(t *testing.T) {
+	for _, format := range []string{"text", "json"} {
+		stream, err := os.Create(filepath.Join(t.TempDir(), "stream"))
+		must(t, err)
+		defer stream.Close()
+		var stat syscall.Stat_t
+		must(t, syscall.Stat(stream.Name(), &stat))
+		a := &app{streams: streams{err: stream}}
+		t.Setenv("JOURNAL_STREAM", "1:1") // inherited
+		a.openLog(format, nil).Info("a")
+		t.Setenv("JOURNAL_STREAM", fmt.Sprintf("%d:%d", stat.Dev, stat.Ino))
+		log := a.openLog(format, slog.LevelDebug)
+		log.Debug("b")
+		log.Info("level=ERROR")
+		log.Warn("d")
+		a.report(errors.New("two\nlines"))
+		text, err := os.ReadFile(stream.Name())
+		if !regexp.MustCompile(`^(\{")?time.*\n<7>.*\n<6>.*\n<4>.*\n<3>.*\n$`).Match(text) {
+			t.Errorf("%s: %v\n%s", format, err, text)
+		}
+	}
+}

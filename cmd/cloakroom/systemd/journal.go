@@ -1,0 +1,43 @@
+package systemd
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"os"
+	"syscall"
+)
+
+// IsJournal reports whether w leads to the journal. The variable alone does not say so:
+// a process whose output is redirected inherits it too (systemd.exec(5)).
+func IsJournal(w io.Writer) bool {
+	file, ok := w.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := file.Stat()
+	if err != nil {
+		return false
+	}
+	stat := info.Sys().(*syscall.Stat_t)
+	return os.Getenv("JOURNAL_STREAM") == fmt.Sprintf("%d:%d", stat.Dev, stat.Ino)
+}
+
+// Journal puts a priority before each line, which the journal takes off again (sd-daemon(3)).
+type Journal struct{ To io.Writer }
+
+// Write takes one line of log/slog, text or JSON, that begins with its level.
+func (j Journal) Write(line []byte) (int, error) {
+	level := bytes.TrimPrefix(bytes.TrimPrefix(line, []byte("level=")), []byte(`{"level":"`))
+	priority := "<6>"
+	switch {
+	case bytes.HasPrefix(level, []byte("ERROR")):
+		priority = "<3>"
+	case bytes.HasPrefix(level, []byte("WARN")):
+		priority = "<4>"
+	case bytes.HasPrefix(level, []byte("DEBUG")):
+		priority = "<7>"
+	}
+	n, err := j.To.Write(append([]byte(priority), line...))
+	return max(n-len(priority), 0), err
+}

@@ -1,0 +1,134 @@
+package folder
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/user"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+)
+
+// This file is about the users of the machine, so it bypasses [disk.FS].
+
+// Owner is the user and group that a file belongs to.
+type Owner struct{ uid, gid int }
+
+func ownerOf(info fs.FileInfo) Owner {
+	stat := info.Sys().(*syscall.Stat_t)
+	return Owner{int(stat.Uid), int(stat.Gid)}
+}
+
+// String returns the user's name, or the number if there is none.
+func (o Owner) String() string {
+	if known, err := user.LookupId(strconv.Itoa(o.uid)); err == nil {
+		return known.Username
+	}
+	return strconv.Itoa(o.uid)
+}
+
+// ownFiles begin the names of what a node writes. Temporary and set-aside files add a suffix.
+func ownFiles() []string {
+	return []string{nodeFile, keyFile, certificateFile, apiFile, keyringFile, foundingFile, membersFile, countFile, lockFile, directoryDir, shardsDir}
+}
+
+// walk opens and visits the files and folders with those names in dir, and all below them.
+// It never leaves dir, whatever links the folder's owner makes meanwhile.
+func walk(dir string, names []string, visit func(*os.File, fs.FileInfo) error) error {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close() //nolint:errcheck // it was read only
+	return fs.WalkDir(root.FS(), ".", func(path string, entry fs.DirEntry, err error) error {
+		top, _, _ := strings.Cut(path, "/")
+		named := slices.ContainsFunc(names, func(name string) bool { return top == name || strings.HasPrefix(top, name+".") })
+		switch {
+		case err != nil || path == ".":
+		case !named && entry.IsDir():
+			return fs.SkipDir
+		case named && (entry.IsDir() || entry.Type().IsRegular()):
+			err = visitFile(root, path, visit)
+		}
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil // a running node has removed it
+		}
+		return err
+	})
+}
+
+func visitFile(root *os.Root, path string, visit func(*os.File, fs.FileInfo) error) error {
+	file, err := root.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return err
+	}
+	defer file.Close() //nolint:errcheck // it was read only
+	info, err := file.Stat()
+	if err != nil {
+		return err
+	}
+	return visit(file, info)
+}
+
+// Borrowed returns the owner of dir if this process is root and the node there is another
+// user's, as under sudo. Otherwise it returns nil. Call it before anything is written.
+func Borrowed(dir string) *Owner {
+	info, err := os.Stat(dir)
+	if err != nil || os.Geteuid() != 0 || ownerOf(info).uid == 0 {
+		return nil
+	}
+	if key, err := os.Stat(filepath.Join(dir, keyFile)); err == nil && ownerOf(key).uid == 0 {
+		return nil // the node has always been root's, as in a container with a folder of the host
+	}
+	return new(ownerOf(info))
+}
+
+// Return gives o the files that root has written in the node's folder, and the audit logs
+// if their folder is o's too. A nil Owner gets nothing.
+func (o *Owner) Return(dir, auditFile string) error {
+	if o == nil {
+		return nil
+	}
+	give := func(file *os.File, info fs.FileInfo) error {
+		if ownerOf(info).uid != 0 || !info.IsDir() && info.Sys().(*syscall.Stat_t).Nlink > 1 {
+			return nil // a hard link may lead to any file of root
+		}
+		return file.Chown(o.uid, o.gid)
+	}
+	err := walk(dir, ownFiles(), give)
+	if info, missing := os.Stat(filepath.Dir(auditFile)); auditFile != "" && missing == nil && ownerOf(info).uid == o.uid {
+		err = errors.Join(err, walk(filepath.Dir(auditFile), []string{filepath.Base(auditFile)}, give))
+	}
+	if err != nil {
+		return fmt.Errorf("%w: run `sudo chown -R %s %s`", err, o, dir)
+	}
+	return nil
+}
+
+// CheckAccess returns an [fs.ErrPermission] if this user cannot open one of the node's files.
+// Later, a log that cannot be read would look like a fault of the disk.
+func CheckAccess(dir string) error {
+	if err := walk(dir, ownFiles(), func(*os.File, fs.FileInfo) error { return nil }); errors.Is(err, fs.ErrPermission) {
+		return Advise(dir, err)
+	}
+	return nil // Open reports other errors
+}
+
+// Advise adds the remedy to an [fs.ErrPermission] about the node's folder or its files.
+func Advise(dir string, err error) error {
+	if !errors.Is(err, fs.ErrPermission) {
+		return err
+	}
+	me := Owner{uid: os.Geteuid()}
+	remedy := fmt.Sprintf("run `sudo chown -R %s %s`", me, dir)
+	if info, missing := os.Stat(dir); missing != nil {
+		remedy = fmt.Sprintf("run `sudo install -d -m 700 -o %s %s`, and check the folders above it", me, dir)
+	} else if owner := ownerOf(info); owner.uid != 0 && owner.uid != me.uid {
+		remedy = fmt.Sprintf("run this command as its owner %s. Only if %s is to run the node from now on, %s", owner, me, remedy)
+	}
+	return fmt.Errorf("user %s cannot use the folder %s (%w): %s", me, dir, err, remedy)
+}
