@@ -23,6 +23,12 @@ type State struct {
 	Memory, Limit int64
 }
 
+// OwnState returns what this node tells others about itself.
+func (mo *monitor) OwnState() State {
+	s, _ := mo.state(context.Background(), mo.cfg.Node)
+	return s
+}
+
 // stateTime is how long a node has to say how it is.
 const stateTime = time.Second
 

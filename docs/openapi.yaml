@@ -1067,7 +1067,7 @@ paths:
         - { $ref: "#/components/parameters/Traceparent" }
       responses:
         "200":
-          description: "The metrics."
+          description: "The metrics. A node that cannot check the token, such as a sealed one, shows only its state."
           headers:
             Cache-Control: { $ref: "#/components/headers/Cache-Control" }
           content:

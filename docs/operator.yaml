@@ -62,6 +62,7 @@ paths:
       summary: "Metrics in the Prometheus text format"
       description: |
         Needs one of the actions `metrics`, `operate`. On a unix socket no token is needed.
+        A node that cannot check the token, such as a sealed one, shows only its state.
       security: [{}, { token: [] }]
       responses:
         "200":

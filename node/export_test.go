@@ -151,6 +151,9 @@ func (n *Node) ShardOf(id string) cloakroom.ShardID {
 // ViewNow returns the newest view of the directory.
 func (n *Node) ViewNow() *directory.View { return n.cluster.Directory() }
 
+// ShowStage makes the node report a stage.
+func (n *Node) ShowStage(s Stage) { n.stage.Set(s) }
+
 // ShowSealed puts an opened node into the stage Sealed, as Run does on its way.
 func (n *Node) ShowSealed() { n.stage.Set(Sealed) }
 

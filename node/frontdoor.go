@@ -21,7 +21,7 @@ func (n *Node) Serve(listener net.Listener) error {
 	server, err := api.New(api.Config{
 		Service: n.service(), Pool: n.memory.Pool(), Listener: listener, TLS: conf,
 		Limits: n.cfg.Limits, Logger: n.cfg.Logger, Fixed: n.cfg.Fixed,
-		Observe: n.metrics.Observe, ExchangeCode: admin.TokensOf(n.desk).Exchange,
+		Observe: n.metrics.Observe, PublicMetrics: n.publicMetrics, ExchangeCode: admin.TokensOf(n.desk).Exchange,
 	})
 	if err != nil {
 		return err

@@ -87,6 +87,8 @@ func (n *Node) able() error {
 // sample reads the counters of all rooms, for the page of metrics.
 func (n *Node) sample() *metrics.Sample {
 	s := n.desk.Sample()
+	s.Public = n.publicSample().Public
+	s.OperatorRefused, s.OperatorEvicted = n.shed.Refused.Load(), n.shed.Evicted.Load()
 	s.Budgets = n.budgets.Stats(n.cluster.Directory().Principals)
 	s.CanaryAlarms = n.trail.Alarms()
 	s.ExpiredSubjects, s.ExpiredValues = n.sweeper.Wiped()

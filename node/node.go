@@ -64,6 +64,7 @@ type Node struct {
 	server *api.Server
 	served chan error       // what Serve of the front door returned
 	side   *operator.Server // nil: operators come through the front door only
+	shed   operator.Shed    // by side
 
 	ctx       context.Context // ends with Close and Kill
 	cancel    context.CancelFunc

@@ -21,7 +21,7 @@ func Open(_ context.Context, cfg Config) (*Node, error) {
 	}
 	n := &Node{cfg: cfg, served: make(chan error, 1), gone: make(chan struct{})}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
-	n.stage.Logger, n.front.node, n.metrics = cfg.Logger, n, metrics.New(n.sample)
+	n.stage.Logger, n.front.node, n.metrics = cfg.Logger, n, metrics.New(n.sample, n.publicSample)
 	for _, room := range []func() error{n.openFolder, n.openMemory, n.openAudit, n.openDoors} {
 		if err := room(); err != nil {
 			return nil, errors.Join(fmt.Errorf("start node: %w", err), n.Close())

@@ -431,9 +431,10 @@ func TestASealedNodeSaysSoOnEveryRoute(t *testing.T) {
 	l := newLone(t, "none")
 	l.stead.kill("n1")
 	l.sealed()
-	for _, path := range []string{"/v1/keys", "/readyz", "/readyz?verbose", "/metrics", "/v1/schema", "/v1/sys/status", "/v1/events"} {
+	for _, path := range []string{"/v1/keys", "/readyz", "/readyz?verbose", "/v1/schema", "/v1/sys/status", "/v1/events"} {
 		l.call("GET", path, "").want(t, 503, "sealed")
 	}
+	wantLines(t, l.call("GET", "/metrics", "").want(t, 200, "").body, "cloakroom_sealed 1")
 	if lines := l.node.AuditLines(); strings.Contains(lines, `"outcome":"failed"`) || !strings.Contains(lines, `"outcome":"sealed"`) {
 		t.Errorf("the audit log does not name the cause:\n%s", lines)
 	}

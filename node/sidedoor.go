@@ -23,7 +23,7 @@ func (n *Node) ServeOperators(listener net.Listener) error {
 		Logs: n.trail, Canaries: n.trail,
 		Gate: n.desk, Health: n.desk, Members: n.desk, Rights: n.desk, Roll: n.desk, Domains: n.desk,
 		Trail: n.desk, Settings: n.desk, Recovery: n.desk,
-		Listener: listener, Logger: n.cfg.Logger,
+		Listener: listener, Logger: n.cfg.Logger, PublicMetrics: n.publicMetrics, Shed: &n.shed,
 		Tokens: admin.TokensOf(n.desk),
 		Lend:   n.lendGuarded,
 		Origin: cluster.Origin,

@@ -63,7 +63,12 @@ func TestANodeWithAnOldViewAnswersNobody(t *testing.T) {
 	})
 	u[2].advance(28 * time.Second)
 	last.call("GET", "/v1/sys/status", "").want(t, 200, "")
-	last.call("GET", "/metrics", "").want(t, 200, "")
+	wantLines(t, last.call("GET", "/metrics", "").want(t, 200, "").body, "cloakroom_nodes_waiting 0")
+	await(t, "an unknown scraper gets the public metrics", func() bool {
+		u[2].advance(28 * time.Second)
+		got := last.call("GET", "/metrics", "", "Authorization", "Bearer nobody")
+		return got.status == 200 && onlyPublic(got.body)
+	})
 	await(t, "it goes on", func() bool { return last.call("POST", "/v1/resolve", page).status == 200 })
 	if !strings.Contains(last.node.AuditLines(), `"outcome":"directory-stale"`) {
 		t.Error("no refusal is recorded")

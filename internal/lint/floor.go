@@ -46,7 +46,7 @@ var plan = map[string][]string{
 	"node/record":       {"", "securemem", "securemem/keyring", "internal/jsonscan"},
 	"node/api":          {"", "securemem", "internal/bearer", "internal/httpspec", "internal/idtext", "internal/jsonscan", "internal/problem", "internal/tlsrecord"},
 	"node/stage":        {""},
-	"node/metrics":      {"cluster", "node/api", "node/audit", "node/budget", "securemem"},
+	"node/metrics":      {"cluster", "node/api", "node/audit", "node/budget", "node/stage", "securemem"},
 	"node/approval":     {"", "cluster/directory"},
 	"node/subjects":     {"", "cluster", "cluster/command", "cluster/directory", "internal/collector", "internal/problem", "node/api", "node/approval", "node/audit", "node/budget", "node/events", "node/policy", "node/record", "node/audittrail", "securemem", "securemem/keyring"},
 	"node/entry":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wire", "internal/collector", "node/audit", "node/folder", "internal/sysapi", "node/stage", "securemem", "securemem/*"},

@@ -11,7 +11,8 @@ func (d *Desk) Sample() *metrics.Sample {
 		Version: d.cfg.Version, Audit: d.cfg.Audit.Stats(),
 		Memory: memory.Status(), Arena: memory.Arena().Stats(), Pool: memory.Pool().Stats(),
 		Cluster: d.cluster.Status(), Traffic: d.cluster.Traffic(), Losses: d.cluster.Losses(), Refounded: d.cluster.Refounded(),
-		LedgerLimit: view.LedgerLimit(), Principals: make(map[string]int),
+		LedgerLimit: view.LedgerLimit(), Principals: make(map[string]int), GrantEnds: make(map[string]int64),
+		Own: d.cluster.OwnState(), AuditDenies: d.cfg.Audit.Denies(),
 	}
 	s.Entries, s.Handovers = d.cfg.Door.Verdicts()
 	s.BudgetsUsed = fullestBudgets(d.cluster.Budgets().Spending(), view)
@@ -22,12 +23,21 @@ func (d *Desk) Sample() *metrics.Sample {
 			s.NodesGone++
 		}
 	}
+	for i := range view.Nodes {
+		if d.cfg.Door.Waits(&view.Nodes[i]) {
+			s.NodesWaiting++
+		}
+	}
 	s.Flags = view.Flags.Counts()
 	for _, state := range principalStates {
 		s.Principals[state] = 0
 	}
 	for _, p := range view.Principals {
-		s.Principals[principalState(p, now)]++
+		state := principalState(p, now)
+		s.Principals[state]++
+		if state == "live" {
+			s.GrantEnds[p.Name] = p.Grant.Expires
+		}
 		if p.Wrap.Reused && !p.Revoked {
 			s.CodesReused++
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"net/http"
 	"time"
 
 	"cloakroom/securemem"
@@ -21,6 +22,10 @@ type Config struct {
 	Logger   *slog.Logger // nil: no log
 
 	ExchangeCode CodeExchanger // nil: there is no such call
+
+	// PublicMetrics returns the page that takes the place of a refusal at /metrics, or nil
+	// if the refusal stands. It may be nil.
+	PublicMetrics func(refusal error) http.Handler
 
 	// Observe is told of every call that was answered: its name, the status,
 	// and the time from its header to the last byte written. nil: nobody.

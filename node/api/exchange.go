@@ -92,12 +92,18 @@ func (x *exchange) run(c *conn, r *http.Request, ctx *deadline) {
 	ctx.at = x.start.Add(s.limits.Request)
 	defer x.end()
 	if s.inFlight.Add(1) > s.most.Load() {
-		s.shed.Add(1)
-		x.shed = true
-		x.fail(cloakroom.ErrOverloaded)
+		x.overLimit()
 		return
 	}
+	x.respond()
+}
+
+// respond serves the request, or sends the problem that prevents it.
+func (x *exchange) respond() {
 	if err := x.serve(); err != nil {
+		if congested(err) {
+			x.server.congested.Add(1)
+		}
 		x.fail(x.recorded(err))
 	}
 }
@@ -121,7 +127,7 @@ func (x *exchange) serve() error {
 		return err
 	}
 	if err := x.prepare(x.call); err != nil {
-		return err
+		return x.publicMetricsOr(err)
 	}
 	// The client decides how long a body takes, and may have been revoked meanwhile.
 	// The same goes for a wait for guarded memory.

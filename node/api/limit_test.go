@@ -86,6 +86,9 @@ func TestStrangersGiveWayToCallers(t *testing.T) {
 	if a := readAnswer(t, bufio.NewReader(f.dial()), "GET"); a.status != 503 {
 		t.Errorf("one more beside two callers: %d", a.status)
 	}
+	if stats := f.server.Stats(); stats.Evicted != 1 || stats.Refused != 1 {
+		t.Errorf("got %+v, want one connection evicted and one refused", stats)
+	}
 }
 
 // A handshake that stands still is no answer that somebody waits for.

@@ -19,6 +19,8 @@ type call struct {
 	creates bool // takes "If-None-Match: *"
 	query   bool // takes a query string
 	public  bool // takes no token
+
+	monitors bool // a health check or a scrape
 }
 
 // resource is what stands at one path.
@@ -66,9 +68,9 @@ var (
 	}
 	keysResource    = reader(&call{name: "keys", serve: (*exchange).keys, public: true})
 	statusResource  = reader(&call{name: "status", serve: (*exchange).status})
-	livezResource   = probe(&call{name: "livez", serve: (*exchange).livez, public: true, query: true})
-	readyzResource  = probe(&call{name: "readyz", serve: (*exchange).readyz, public: true, query: true})
-	metricsResource = reader(&call{name: "metrics", serve: (*exchange).metrics, query: true})
+	livezResource   = probe(&call{name: "livez", serve: (*exchange).livez, public: true, query: true, monitors: true})
+	readyzResource  = probe(&call{name: "readyz", serve: (*exchange).readyz, public: true, query: true, monitors: true})
+	metricsResource = reader(&call{name: "metrics", serve: (*exchange).metrics, query: true, monitors: true})
 	problemResource = reader(&call{name: "problem", serve: (*exchange).problemPage, public: true})
 
 	optionsCall = call{name: "options", serve: (*exchange).options, public: true, query: true}

@@ -29,7 +29,8 @@ type Server struct {
 	fixed   func(method, path string) []byte
 	direct  bool // plain reads take the direct path; only tests turn it off
 
-	exchangeCode CodeExchanger
+	exchangeCode  CodeExchanger
+	publicMetrics func(refusal error) http.Handler
 
 	streams streams
 	ending  context.Context // over when streams have to end
@@ -50,6 +51,9 @@ type Server struct {
 	shed     atomic.Uint64
 	refused  atomic.Uint64
 
+	evicted, congested atomic.Uint64
+	monitoring         atomic.Int64 // health checks and scrapes that are over the limit
+
 	mu     sync.Mutex
 	conns  map[*conn]struct{} // open
 	places int                // for connections
@@ -64,6 +68,11 @@ type Stats struct {
 	Refused     uint64 // connections refused because too many were open
 	Streams     int    // of events, being served
 	Dropped     uint64 // streams ended because the caller did not read
+
+	Congested        uint64 // requests that failed, in whole or in part, because guarded memory or a queue was full
+	Evicted          uint64 // connections without a token that were closed to make room
+	StreamsOverLimit uint64 // refused by Limits.Streams
+	StreamsOverEach  uint64 // refused by Limits.StreamsEach
 }
 
 // New builds a front door; [Server.Serve] opens it.
@@ -85,7 +94,7 @@ func New(cfg Config) (*Server, error) {
 		conns:    make(map[*conn]struct{}),
 		accepted: make(chan struct{}),
 	}
-	s.exchangeCode = cfg.ExchangeCode
+	s.exchangeCode, s.publicMetrics = cfg.ExchangeCode, cfg.PublicMetrics
 	s.streams.named, s.places = make(map[string]int), cfg.Limits.Connections
 	s.streams.limit, s.streams.each = cfg.Limits.Streams, cfg.Limits.StreamsEach
 	s.most.Store(int64(cfg.Limits.Requests))
@@ -145,6 +154,11 @@ func (s *Server) Stats() Stats {
 		Refused:     s.refused.Load(),
 		Streams:     int(s.streams.open.Load()),
 		Dropped:     s.streams.dropped.Load(),
+
+		Congested:        s.congested.Load(),
+		Evicted:          s.evicted.Load(),
+		StreamsOverLimit: s.streams.overLimit.Load(),
+		StreamsOverEach:  s.streams.overEach.Load(),
 	}
 }
 
@@ -213,7 +227,7 @@ func (s *Server) admit(raw net.Conn) net.Conn {
 	}
 	s.mu.Unlock()
 	if out != nil {
-		s.refused.Add(1)
+		s.evicted.Add(1)
 		out.socket.Conn.Close() //nolint:errcheck // its goroutine finds out, and wipes
 	}
 	if !room {

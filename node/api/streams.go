@@ -16,10 +16,14 @@ type streams struct {
 	open    atomic.Int64  // past their header
 	dropped atomic.Uint64 // since the start, because the caller did not read
 
+	overLimit, overEach atomic.Uint64 // refused since the start
+
 	mu    sync.Mutex
 	all   int
 	named map[string]int // by principal, none at 0
 }
+
+var errNoStream = fmt.Errorf("open stream: %w", cloakroom.ErrOverloaded)
 
 // enter takes a place. It returns [cloakroom.ErrOverloaded] when the node has
 // none left, [cloakroom.ErrRate] when the principal has all it may have.
@@ -28,8 +32,10 @@ func (s *streams) enter(principal string) error {
 	defer s.mu.Unlock()
 	switch {
 	case s.all >= s.limit:
-		return fmt.Errorf("open stream: %w", cloakroom.ErrOverloaded)
+		s.overLimit.Add(1)
+		return errNoStream
 	case s.named[principal] >= s.each:
+		s.overEach.Add(1)
 		return cloakroom.Because(cloakroom.ErrRate, "this principal has reached its limit of open streams")
 	}
 	s.all++

@@ -113,6 +113,12 @@ func (x *exchange) depositBatch() error {
 	if err := x.server.service.DepositBatch(x.ctx, &x.req, items, results); err != nil {
 		return err
 	}
+	for i := range results {
+		if congested(results[i].Err) {
+			x.server.congested.Add(1)
+			break
+		}
+	}
 	x.setIndex()
 	buf := append(slices.Grow(x.begin(), 96*len(results)), `{"results":[`...) // growing later would leave ids behind
 	for i := range results {

@@ -100,6 +100,21 @@ func (x *exchange) metrics() error {
 	if err != nil {
 		return err
 	}
+	return x.sendPage(handler)
+}
+
+// publicMetricsOr answers a refused scrape with the public metrics, if the node offers them.
+// Otherwise it returns the refusal.
+func (x *exchange) publicMetricsOr(refusal error) error {
+	if x.call == metricsResource.get && x.server.publicMetrics != nil {
+		if page := x.server.publicMetrics(refusal); page != nil {
+			return x.sendPage(page)
+		}
+	}
+	return refusal
+}
+
+func (x *exchange) sendPage(handler http.Handler) error {
 	page := capture{header: make(http.Header), status: http.StatusOK}
 	handler.ServeHTTP(&page, x.r)
 	contentType := page.header["Content-Type"]

@@ -1,16 +1,19 @@
 package metrics
 
 import (
+	"math"
 	"runtime"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"cloakroom/cluster"
+	"cloakroom/node/stage"
 )
 
 const (
 	gauge   = prometheus.GaugeValue
 	counter = prometheus.CounterValue
+	untyped = prometheus.UntypedValue // a released gauge with the name of a counter
 )
 
 // Requests feed these two as they end.
@@ -27,8 +30,31 @@ type topic struct {
 	metrics []metric
 }
 
+// public lists the metrics that a node also shows when it cannot check a token.
+var public = topic{"State of the node", []metric{
+	{gauge, "cloakroom_stage", source{[]string{"stage"}, stages},
+		"1 for the node's stage: joining, sealed, pending (waits for admission), starting, ready, stopping or removed."},
+	{gauge, "cloakroom_sealed", one(func(s *Sample) int { return oneIf(s.Stage == stage.Sealed || s.Stage == stage.Pending) }),
+		"1 while the node waits for its keys, in the stages sealed and pending."},
+	{gauge, "cloakroom_ready", one(func(s *Sample) int { return oneIf(s.Ready) }),
+		"1 if /readyz answers 200. In the stage ready it is 0 without a majority, or while the audit log denies requests."},
+}}
+
 // catalogue lists the metrics that are read from a sample.
 var catalogue = []topic{
+	public,
+	{"Load and shedding", []metric{
+		{gauge, "cloakroom_requests_in_flight", one(func(s *Sample) int { return s.Front.InFlight }),
+			"Requests that the API is serving."},
+		{gauge, "cloakroom_api_connections", one(func(s *Sample) int { return s.Front.Connections }),
+			"Open connections at the API port."},
+		{counter, "cloakroom_requests_shed_total", source{[]string{"reason"}, shedRequests},
+			"Requests refused as overloaded. limit: over limits.requests. congested: the buffer pool or a queue of writes was full, for the request or a part of a batch."},
+		{counter, "cloakroom_connections_shed_total", source{[]string{"port", "reason"}, shedConnections},
+			"Connections closed at the limit of the api or operator port. limit: a new one found no room. evicted: one without a token made room."},
+		{counter, "cloakroom_event_streams_shed_total", source{[]string{"reason"}, shedStreams},
+			"Streams of events that were refused. limit: over limits.streams. principal: over limits.streams_each."},
+	}},
 	{"Process and memory", []metric{
 		{gauge, "cloakroom_info", source{[]string{"version", "backend", "lock", "erasure"}, info},
 			"Always 1. The labels say how this node protects its memory."},
@@ -44,6 +70,8 @@ var catalogue = []topic{
 			"The most bytes that sealed records and their index may take."},
 		{gauge, "cloakroom_arena_used_bytes", one(func(s *Sample) int64 { return s.Arena.Used }),
 			"Bytes of live records and index pages."},
+		{gauge, "cloakroom_arena_available_bytes", one(func(s *Sample) int64 { return s.Own.Memory }),
+			"Bytes of record memory that deposits may still fill."},
 		{gauge, "cloakroom_arena_mapped_bytes", one(func(s *Sample) int64 { return s.Arena.Mapped }),
 			"Bytes of the chunks that shards hold."},
 		{gauge, "cloakroom_pool_bytes", one(func(s *Sample) int { return s.Pool.Total }),
@@ -96,8 +124,10 @@ var catalogue = []topic{
 			"Committed entries that this node has not applied yet."},
 		{gauge, "cloakroom_shard_log_bytes", perGroup(func(g *cluster.GroupStatus) int { return g.LogBytes }),
 			"Bytes of the log in memory."},
-		{gauge, "cloakroom_shard_snapshots_total", perGroup(func(g *cluster.GroupStatus) uint64 { return g.Compactions }),
+		{counter, "cloakroom_shard_compactions_total", perGroup(func(g *cluster.GroupStatus) uint64 { return g.Compactions }),
 			"Snapshots taken to shorten the log."},
+		{untyped, "cloakroom_shard_snapshots_total", perGroup(func(g *cluster.GroupStatus) uint64 { return g.Compactions }),
+			"The older name of cloakroom_shard_compactions_total."},
 		{counter, "cloakroom_snapshots_opened_total", one(func(s *Sample) uint64 { return s.SnapshotsOpened }),
 			"Sealed snapshots that this node has opened and verified."},
 	}},
@@ -108,6 +138,8 @@ var catalogue = []topic{
 			"Leases of its view that this node asked for and did not get."},
 		{gauge, "cloakroom_principals", by("state", func(s *Sample) map[string]int { return s.Principals }),
 			"Principals in the directory."},
+		{gauge, "cloakroom_grant_expiry_timestamp_seconds", by("principal", func(s *Sample) map[string]int64 { return s.GrantEnds }),
+			"When the grant of a live principal expires, in Unix time. 0: never."},
 		{gauge, "cloakroom_approvals_waiting", one(func(s *Sample) int { return s.ApprovalsWaiting }),
 			"Actions that wait for a second person."},
 		{gauge, "cloakroom_codes_reused", one(func(s *Sample) int { return s.CodesReused }),
@@ -122,6 +154,8 @@ var catalogue = []topic{
 			"Erasures that the ledger can hold. When it is full, no erasure is acknowledged."},
 	}},
 	{"Disk and loss", []metric{
+		{gauge, "cloakroom_disk_free_bytes", one(diskFree),
+			"Free bytes on the disk of node.data. +Inf if the node has no folder or cannot tell."},
 		{gauge, "cloakroom_disk_full", one(func(s *Sample) int { return oneIf(s.Cluster.DiskFull) }),
 			"1 if the disk of the directory's log is nearly full. As its leader, this node then takes only erasures and repairs of the cluster."},
 		{counter, "cloakroom_shards_refounded_total", one(func(s *Sample) uint64 { return s.Refounded }),
@@ -134,6 +168,8 @@ var catalogue = []topic{
 	{"Other nodes", []metric{
 		{gauge, "cloakroom_nodes", by("alive", func(s *Sample) map[string]int { return map[string]int{"yes": s.NodesAlive, "no": s.NodesGone} }),
 			"Registered nodes, by whether this node heard of them recently."},
+		{gauge, "cloakroom_nodes_waiting", one(func(s *Sample) int { return s.NodesWaiting }),
+			"Nodes that wait for a custodian to admit them, as far as this node knows."},
 		{gauge, "cloakroom_clock_skew", one(func(s *Sample) int { return oneIf(s.Cluster.ClockSkew) }),
 			"1 if no majority of clocks agrees in a shard that this node leads, or its only clock was set. Nothing expires there."},
 		{gauge, "cloakroom_clock_ahead_seconds", source{[]string{"node"}, clocks},
@@ -154,10 +190,12 @@ var catalogue = []topic{
 			"Requests to join with a token. The verdict used-token means that somebody has a token who should not."},
 		{counter, "cloakroom_key_handovers_total", by("verdict", func(s *Sample) map[string]uint64 { return s.Handovers }),
 			"Requests of other nodes for the keys. You should know the cause of each granted one."},
+		{gauge, "cloakroom_certificate_expiry_timestamp_seconds", source{[]string{"certificate"}, certificates},
+			"When a certificate expires, in Unix time. node: the node renews it 30 days before. api: the one in api.tls.cert, which you must replace."},
 		{gauge, "cloakroom_certificate_expires_seconds", one(func(s *Sample) int64 { return s.Certificate }),
-			"When this node's certificate expires, in Unix time. The node renews it long before. 0: it has none."},
+			"The older name for the expiry of the node's certificate, in Unix time. 0: it has none."},
 		{gauge, "cloakroom_api_certificate_expires_seconds", one(func(s *Sample) int64 { return s.APICertificate }),
-			"When your certificate for the API expires, in Unix time. You have to replace it. 0: you gave it none."},
+			"The older name for the expiry of api.tls.cert, in Unix time. 0: there is none."},
 	}},
 	{"Retention", []metric{
 		{counter, "cloakroom_expired_subjects_total", one(func(s *Sample) uint64 { return s.ExpiredSubjects }),
@@ -176,11 +214,61 @@ var catalogue = []topic{
 			"Audit entries written."},
 		{counter, "cloakroom_canary_alarms_total", one(func(s *Sample) uint64 { return s.CanaryAlarms }),
 			"Alarms because a caller read a canary. Alert on any increase."},
+		{gauge, "cloakroom_audit_denying", one(func(s *Sample) int { return oneIf(s.AuditDenies) }),
+			"1 while the node denies requests because it cannot write the audit log."},
+		{counter, "cloakroom_audit_failures_total", source{[]string{"operation"}, auditFailures},
+			"Failures of the audit log's file: a write, a sync, or a wait that took too long."},
 		{counter, "cloakroom_audit_denied_total", one(func(s *Sample) uint64 { return s.Audit.Denied }),
 			"Requests denied because the audit log could not be written."},
 		{counter, "cloakroom_audit_lost_total", one(func(s *Sample) uint64 { return s.Audit.Lost }),
 			"Requests answered although their audit entry may be lost (on_failure: count)."},
 	}},
+}
+
+func stages(s *Sample, put emit) {
+	for at := stage.Joining; at <= stage.Removed; at++ {
+		put(float64(oneIf(!s.Stopping && at.String() == s.Stage.String())), at.String()) // Opening has the name of Starting
+	}
+	put(float64(oneIf(s.Stopping)), "stopping")
+}
+
+func shedRequests(s *Sample, put emit) {
+	put(float64(s.Front.Shed), "limit")
+	put(float64(s.Front.Congested), "congested")
+}
+
+func shedConnections(s *Sample, put emit) {
+	put(float64(s.Front.Refused), "api", "limit")
+	put(float64(s.Front.Evicted), "api", "evicted")
+	put(float64(s.OperatorRefused), "operator", "limit")
+	put(float64(s.OperatorEvicted), "operator", "evicted")
+}
+
+func shedStreams(s *Sample, put emit) {
+	put(float64(s.Front.StreamsOverLimit), "limit")
+	put(float64(s.Front.StreamsOverEach), "principal")
+}
+
+func diskFree(s *Sample) float64 {
+	if s.Own.Room == math.MaxUint64 {
+		return math.Inf(1)
+	}
+	return float64(s.Own.Room)
+}
+
+func certificates(s *Sample, put emit) {
+	if s.Certificate != 0 {
+		put(float64(s.Certificate), "node")
+	}
+	if s.APICertificate != 0 {
+		put(float64(s.APICertificate), "api")
+	}
+}
+
+func auditFailures(s *Sample, put emit) {
+	put(float64(s.Audit.WriteFailures), "write")
+	put(float64(s.Audit.SyncFailures), "sync")
+	put(float64(s.Audit.Stalls), "wait")
 }
 
 func info(s *Sample, put emit) { put(1, s.Version, s.Memory.Backend, s.Memory.Lock, s.Memory.Erasure) }

@@ -7,12 +7,16 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
 // Page serves the metrics in the format of Prometheus. It is safe for concurrent use.
 type Page struct {
 	http.Handler
+	// Public serves only the metrics that need no token.
+	Public http.Handler
+
 	seconds *prometheus.HistogramVec
 	total   *prometheus.CounterVec
 	byRoute sync.Map // route → *succeeded
@@ -25,23 +29,23 @@ type succeeded struct {
 	total   prometheus.Counter
 }
 
-// New makes a page that takes one sample for each visit. It has a registry of its own,
-// because the default one would mix the nodes of one process.
-func New(sample func() *Sample) *Page {
+// New makes a page that takes one sample for each visit. publicSample need only fill Sample.Public.
+func New(sample, publicSample func() *Sample) *Page {
 	p := &Page{
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: requestSeconds.name, Help: requestSeconds.help, Buckets: requestBuckets}, requestSeconds.labels),
 		total:   prometheus.NewCounterVec(prometheus.CounterOpts{Name: requestsTotal.name, Help: requestsTotal.help}, requestsTotal.labels),
 	}
-	c := &sampler{sample: sample}
-	for _, part := range catalogue {
-		for _, m := range part.metrics {
-			c.metrics, c.descs = append(c.metrics, m), append(c.descs, prometheus.NewDesc(m.name, m.help, m.labels, nil))
-		}
-	}
-	registry := prometheus.NewRegistry()
-	registry.MustRegister(c, p.seconds, p.total)
-	p.Handler = promhttp.HandlerFor(registry, promhttp.HandlerOpts{})
+	p.Public = handlerOf(newSampler(publicSample, public))
+	p.Handler = handlerOf(newSampler(sample, catalogue...), p.seconds, p.total,
+		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return p
+}
+
+// handlerOf uses a registry of its own, because the default one would mix the nodes of one process.
+func handlerOf(all ...prometheus.Collector) http.Handler {
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(all...)
+	return promhttp.HandlerFor(registry, promhttp.HandlerOpts{})
 }
 
 // Observe counts one answered request.
@@ -70,6 +74,16 @@ type sampler struct {
 	sample  func() *Sample
 	metrics []metric
 	descs   []*prometheus.Desc // in the order of metrics
+}
+
+func newSampler(sample func() *Sample, topics ...topic) *sampler {
+	c := &sampler{sample: sample}
+	for _, part := range topics {
+		for _, m := range part.metrics {
+			c.metrics, c.descs = append(c.metrics, m), append(c.descs, prometheus.NewDesc(m.name, m.help, m.labels, nil))
+		}
+	}
+	return c
 }
 
 // Describe implements prometheus.Collector.

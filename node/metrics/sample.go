@@ -12,11 +12,20 @@ import (
 	"cloakroom/node/api"
 	"cloakroom/node/audit"
 	"cloakroom/node/budget"
+	"cloakroom/node/stage"
 	"cloakroom/securemem"
 )
 
+// Public is the part of a sample that any caller can learn from /readyz.
+type Public struct {
+	Stage           stage.Stage
+	Stopping, Ready bool
+}
+
 // Sample holds the counters of all rooms at one moment.
 type Sample struct {
+	Public
+
 	Version string
 	Memory  securemem.Status
 	Arena   securemem.ArenaStats
@@ -25,8 +34,12 @@ type Sample struct {
 	Front   api.Stats
 
 	CanaryAlarms uint64
+	AuditDenies  bool
+
+	OperatorRefused, OperatorEvicted uint64 // connections
 
 	Cluster     cluster.Status
+	Own         cluster.State
 	Traffic     cluster.Traffic
 	Losses      []cluster.Loss
 	Refounded   uint64
@@ -37,7 +50,9 @@ type Sample struct {
 	BudgetsUsed map[string]float64 // by principal
 
 	NodesAlive, NodesGone int
-	Principals            map[string]int // by state
+	NodesWaiting          int
+	Principals            map[string]int   // by state
+	GrantEnds             map[string]int64 // by live principal, in unix seconds
 	CodesReused           int
 	PrincipalRequests     int
 	ApprovalsWaiting      int

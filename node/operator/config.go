@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"net/http"
 	"time"
 )
 
@@ -35,6 +36,9 @@ type Config struct {
 	// Open needs no token for metrics: on a unix socket, whose file mode says
 	// who may come.
 	Open bool
+	// PublicMetrics returns the page that takes the place of a refusal at /metrics, or nil
+	// if the refusal stands. It may be nil.
+	PublicMetrics func(refusal error) http.Handler
 	// Lend returns memory that is wiped and taken back by release: for shares.
 	Lend func(size int) (memory []byte, release func(), err error)
 	// Origin says what the connections of one caller have in common: a host. nil:
@@ -44,6 +48,7 @@ type Config struct {
 	Random func(id []byte)
 
 	Limits Limits
+	Shed   *Shed        // nil: nobody reads the counts
 	Logger *slog.Logger // nil: no log
 }
 
@@ -65,6 +70,9 @@ func (cfg Config) fill() (Config, error) {
 	}
 	if cfg.Limits.Each == 0 {
 		cfg.Limits.Each = max(cfg.Limits.Connections/4, 1)
+	}
+	if cfg.Shed == nil {
+		cfg.Shed = new(Shed)
 	}
 	if cfg.Origin == nil {
 		cfg.Origin = func(net.Addr) string { return "" }

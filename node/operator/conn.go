@@ -116,7 +116,7 @@ type doorway struct {
 
 func newDoorway(cfg Config) *doorway {
 	d := &doorway{Listener: cfg.Listener, tls: cfg.TLS,
-		places: &places{most: cfg.Limits.Connections, each: cfg.Limits.Each, origin: cfg.Origin}}
+		places: &places{most: cfg.Limits.Connections, each: cfg.Limits.Each, origin: cfg.Origin, shed: cfg.Shed}}
 	if d.tls != nil {
 		d.tls = d.tls.Clone()
 		d.tls.NextProtos = []string{"http/1.1"}

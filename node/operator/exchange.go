@@ -70,6 +70,9 @@ func (x *exchange) run(found *route, name string) {
 	x.name, x.call.Name, x.call.Any, x.call.Target = name, found.name, found.any, name
 	x.route = found
 	answer, err := x.serve(found)
+	if page := x.publicMetrics(err); page != nil {
+		answer, err = page, nil
+	}
 	if x.intent || err != nil && len(found.any) > 0 {
 		err = x.record(err)
 	}

@@ -51,6 +51,14 @@ func (x *exchange) metrics() (any, error) {
 	return page, nil
 }
 
+// publicMetrics returns the page that answers a refused scrape, or nil.
+func (x *exchange) publicMetrics(refusal error) http.Handler {
+	if refusal == nil || x.route.name != "metrics" || x.server.cfg.PublicMetrics == nil {
+		return nil
+	}
+	return x.server.cfg.PublicMetrics(refusal)
+}
+
 // status answers what anybody may know; a token of an operator gets all.
 func (x *exchange) status() (any, error) {
 	public := x.server.cfg.Health.Public()

@@ -13,9 +13,16 @@ import (
 type places struct {
 	most, each int
 	origin     func(net.Addr) string
+	shed       *Shed
 
 	mu    sync.Mutex
 	taken []*place // oldest first
+}
+
+// Shed counts the connections that were closed because of a limit.
+type Shed struct {
+	Refused atomic.Uint64 // new ones that found no room
+	Evicted atomic.Uint64 // those without a token that made room
 }
 
 // place is one connection.
@@ -36,9 +43,11 @@ func (p *places) take(conn net.Conn) *place {
 	}
 	p.mu.Unlock()
 	if oldest != nil {
+		p.shed.Evicted.Add(1)
 		oldest.Close() //nolint:errcheck // it makes room
 	}
 	if !room {
+		p.shed.Refused.Add(1)
 		conn.Close() //nolint:errcheck // nothing was promised
 		return nil
 	}

@@ -15,9 +15,10 @@ func TestHeldConnectionsKeepNobodyOut(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			addr := ""
+			var shed operator.Shed
 			call := open(t, &fake{}, func(cfg *operator.Config) {
 				cfg.Limits.Connections, cfg.Limits.Each, cfg.Origin = 8, 4, origin
-				addr = cfg.Listener.Addr().String()
+				addr, cfg.Shed = cfg.Listener.Addr().String(), &shed
 			})
 			for range 2 { // by a new connection, then by one whose caller is known
 				for range 20 {
@@ -31,6 +32,26 @@ func TestHeldConnectionsKeepNobodyOut(t *testing.T) {
 					t.Error(status, body)
 				}
 			}
+			if shed.Evicted.Load() == 0 {
+				t.Error("no evicted connection was counted")
+			}
 		})
+	}
+}
+
+func TestARefusedConnectionIsCounted(t *testing.T) {
+	addr := ""
+	var shed operator.Shed
+	call := open(t, &fake{}, func(cfg *operator.Config) {
+		addr, cfg.Shed, cfg.Limits.Connections = cfg.Listener.Addr().String(), &shed, 1
+	})
+	call("operate", "GET", "/v1/sys/nodes", "") // its connection stays open
+	conn, err := net.Dial("tcp", addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	if _, err := conn.Read(make([]byte, 1)); err == nil || shed.Refused.Load() != 1 {
+		t.Errorf("read: %v; %d refused, want 1", err, shed.Refused.Load())
 	}
 }

@@ -1,0 +1,231 @@
+# Alerts for Cloakroom. The labels job and cluster keep clusters apart.
+# After a change, run: promtool test rules cloakroom-alerts.test.yml
+#
+# increase() misses what a node counted before its first scrape. Rules about single
+# events therefore also read the counter itself in the first hour of a process.
+
+groups:
+  - name: cloakroom-availability
+    rules:
+      # This fires before cluster.handover_window (10 minutes) ends.
+      - alert: CloakroomNodeDown
+        expr: up{job=~"cloakroom.*"} == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} is down, or the scrape fails on its token or certificate."
+          runbook: docs/production.md#cloakroomnodedown
+
+      - alert: CloakroomNodeNotReady
+        expr: cloakroom_ready == 0 unless cloakroom_sealed == 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} runs but answers no requests."
+          runbook: docs/production.md#cloakroomnodenotready
+
+      # "up" stands in for nodes that are down or run the first release.
+      - alert: CloakroomNoNodeReady
+        expr: max by (job, cluster) (cloakroom_ready or up{job=~"cloakroom.*"}) == 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No node of cluster {{ $labels.cluster }} is ready, or all refuse the metrics token."
+          runbook: docs/production.md#cloakroomnonodeready
+
+      # The best view counts, because a node that is cut off sees no majority anywhere.
+      - alert: CloakroomNoMajority
+        expr: count by (job, cluster) (max by (job, cluster, shard) (cloakroom_shard_majority) == 0)
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A shard or the directory of cluster {{ $labels.cluster }} has no majority."
+          runbook: docs/production.md#cloakroomnomajority
+
+      # The condition holds during most of a rolling restart. Raise "for" if yours takes longer.
+      - alert: CloakroomToleratesNoLoss
+        expr: |
+          count by (job, cluster) (
+            max by (job, cluster, shard) (cloakroom_shard_tolerates) == 0
+            and max by (job, cluster, shard) (cloakroom_shard_majority) == 1
+          )
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Parts of cluster {{ $labels.cluster }} stop if one more node fails."
+          runbook: docs/production.md#cloakroomtoleratesnoloss
+
+      - alert: CloakroomSealed
+        expr: cloakroom_stage{stage="sealed"} == 1
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} is sealed, and no other node gives it the keys."
+          runbook: docs/production.md#cloakroomsealed
+
+      # A new node has no certificate that Prometheus accepts, so the others report it.
+      - alert: CloakroomWaitsForAdmission
+        expr: max by (job, cluster) (cloakroom_nodes_waiting or cloakroom_stage{stage="pending"}) > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A node of cluster {{ $labels.cluster }} waits for a custodian to admit it."
+          runbook: docs/production.md#cloakroomwaitsforadmission
+
+      - alert: CloakroomDataLost
+        expr: |
+          max by (job, cluster) (
+            cloakroom_shards_with_loss > 0
+            or increase(cloakroom_shards_refounded_total[1h]) > 0
+            or (cloakroom_shards_refounded_total > 0 and on (job, cluster, instance) time() - process_start_time_seconds < 3600)
+          )
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A shard of cluster {{ $labels.cluster }} may have lost subjects."
+          runbook: docs/production.md#cloakroomdatalost
+
+      - alert: CloakroomRequestsFail
+        expr: |
+          sum by (job, cluster, instance) (rate(cloakroom_requests_total{route!~"livez|readyz|metrics", status=~"5.."}[5m]))
+          / sum by (job, cluster, instance) (rate(cloakroom_requests_total{route!~"livez|readyz|metrics"}[5m]))
+          > 0.05
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} fails more than 5% of its requests."
+          runbook: docs/production.md#cloakroomrequestsfail
+
+  - name: cloakroom-resources
+    rules:
+      - alert: CloakroomShedsRequests
+        expr: |
+          max by (job, cluster, instance) (
+            rate(cloakroom_requests_shed_total[5m]) > 0
+            or rate(cloakroom_connections_shed_total{reason="limit"}[5m]) > 0
+            or rate(cloakroom_event_streams_shed_total[5m]) > 0
+          )
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} keeps refusing requests, connections or streams at a limit."
+          runbook: docs/production.md#cloakroomshedsrequests
+
+      - alert: CloakroomDiskLow
+        expr: cloakroom_disk_free_bytes < 2 * 1024^3 or cloakroom_disk_full == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has less than 2 GiB of free disk space."
+          runbook: docs/production.md#cloakroomdisklow
+
+      - alert: CloakroomMemoryLow
+        expr: cloakroom_arena_available_bytes / cloakroom_arena_limit_bytes < 0.1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has less than 10% of its record memory left."
+          runbook: docs/production.md#cloakroommemorylow
+
+      - alert: CloakroomLedgerNearlyFull
+        expr: max by (job, cluster) (cloakroom_ledger_erasures / cloakroom_ledger_limit) > 0.8
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The ledger of erasures of cluster {{ $labels.cluster }} is more than 80% full."
+          runbook: docs/production.md#cloakroomledgernearlyfull
+
+      - alert: CloakroomCertificateEnds
+        expr: cloakroom_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} ends within 14 days, or has ended."
+          runbook: docs/production.md#cloakroomcertificateends
+
+      # This covers Prometheus's own token too.
+      - alert: CloakroomGrantEnds
+        expr: max by (job, cluster, principal) (cloakroom_grant_expiry_timestamp_seconds > 0) - time() < 7 * 86400
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The grant of {{ $labels.principal }} in cluster {{ $labels.cluster }} ends within 7 days."
+          runbook: docs/production.md#cloakroomgrantends
+
+      - alert: CloakroomClockOff
+        expr: abs(cloakroom_clock_offset_seconds) > 10 or cloakroom_clock_skew == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The clock of {{ $labels.instance }} disagrees with the other nodes."
+          runbook: docs/production.md#cloakroomclockoff
+
+  - name: cloakroom-security
+    rules:
+      - alert: CloakroomAuditLogFails
+        expr: |
+          max by (job, cluster, instance) (
+            cloakroom_audit_denying == 1
+            or increase(cloakroom_audit_failures_total[10m]) > 0
+            or increase(cloakroom_audit_denied_total[10m]) > 0
+            or increase(cloakroom_audit_lost_total[10m]) > 0
+          )
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} fails to write its audit log."
+          runbook: docs/production.md#cloakroomauditlogfails
+
+      - alert: CloakroomCanaryRead
+        expr: |
+          max by (job, cluster) (
+            increase(cloakroom_canary_alarms_total[1h]) > 0
+            or (cloakroom_canary_alarms_total > 0 and on (job, cluster, instance) time() - process_start_time_seconds < 3600)
+          )
+        labels:
+          severity: critical
+        annotations:
+          summary: "A caller read a canary in cluster {{ $labels.cluster }}. A token may be stolen."
+          runbook: docs/production.md#cloakroomcanaryread
+
+      - alert: CloakroomSecretUsedTwice
+        expr: |
+          max by (job, cluster) (
+            cloakroom_codes_reused > 0
+            or increase(cloakroom_entries_total{verdict="used-token"}[1h]) > 0
+            or (cloakroom_entries_total{verdict="used-token"} > 0 and on (job, cluster, instance) time() - process_start_time_seconds < 3600)
+          )
+        labels:
+          severity: critical
+        annotations:
+          summary: "A single-use code or a join token of cluster {{ $labels.cluster }} was used twice."
+          runbook: docs/production.md#cloakroomsecretusedtwice
+
+      - alert: CloakroomBudgetExceeded
+        expr: |
+          max by (job, cluster, principal) (
+            increase(cloakroom_budget_refused_total[1h]) > 0
+            or (cloakroom_budget_refused_total > 0 and on (job, cluster, instance) time() - process_start_time_seconds < 3600)
+          )
+        labels:
+          severity: warning
+        annotations:
+          summary: "The principal {{ $labels.principal }} of cluster {{ $labels.cluster }} asked for more people than its budget allows."
+          runbook: docs/production.md#cloakroombudgetexceeded
