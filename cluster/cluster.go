@@ -195,6 +195,10 @@ func (c *Cluster) handle(ctx context.Context, from peer.Peer, method uint8, body
 		return c.serveLevel(body)
 	case wire.State:
 		return c.serveState(body)
+	case wire.Ready:
+		return c.serveReady(body)
+	case wire.Farewell:
+		return c.serveFarewell(from, body)
 	case wire.Copy:
 		return c.serveCopy(body)
 	case wire.Ping:
@@ -227,6 +231,7 @@ func (c *Cluster) Leave() {
 	if table := c.shards.Load(); table != nil {
 		c.handOver(*table)
 	}
+	c.sayFarewell()
 }
 
 // Close refuses new work, finishes what is queued, and stops every group. It

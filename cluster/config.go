@@ -30,6 +30,7 @@ type Config struct {
 	Node       string             // this node's name
 	ClusterID  directory.ID       // random, not zero
 	Version    string             // of the program, for people
+	Refusal    func() string      // the problem type with which the node refuses callers, or ""; may be nil
 	Shards     int                // data shards, 1 to 64; default 16; fixed for the cluster's life
 	Generation uint32             // of all groups; default 1
 	Settings   directory.Settings // default: one voter, recovery mode none, lease 3 s

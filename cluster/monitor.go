@@ -19,6 +19,8 @@ type monitor struct {
 	router *router
 
 	rounds *confirm.Rounds // nil if the node is alone
+
+	farewells sync.Map // :: node → farewell
 }
 
 // openRounds prepares the confirm rounds. The caller closes them.

@@ -1741,6 +1741,25 @@ components:
             any_purpose: { type: integer, description: "Grants that reach people and name no purpose." }
             approvals_waiting: { type: integer }
         losses: { type: array, items: { $ref: "#/components/schemas/Loss" }, description: "Losses that no operator has accepted yet." }
+        checkup:
+          type: object
+          description: "What the nodes answered during this request. Only the operator port has it."
+          required: [replication, nodes]
+          properties:
+            replication: { type: integer, description: "The setting cluster.replication." }
+            nodes:
+              type: array
+              items:
+                type: object
+                required: [name, answers]
+                properties:
+                  name: { type: string }
+                  answers: { type: boolean }
+                  refusal: { type: string, description: "The problem type of its /readyz; absent if it is ready or too old to say." }
+                  unheard: { type: array, items: { type: string }, description: "Nodes that it does not hear." }
+                  behind: { type: integer, description: "Its voting replicas that are out of service or have not caught up." }
+                  stopped: { type: boolean, description: "It stopped in order a short while ago." }
+                  missed: { type: boolean, description: "It has been away for longer than a restart takes." }
         unwiped: { type: array, items: { type: string }, description: "Removed nodes whose disks may still hold files." }
         no_budget: { type: array, items: { type: string }, description: "Live principals that may read any number of people." }
         ledger: { type: integer, description: "Erasures of subjects and fields in this node's replica of the directory; 0 without such a replica." }

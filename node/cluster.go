@@ -22,7 +22,7 @@ func (n *Node) openCluster(context.Context) (err error) {
 		return err
 	}
 	cfg := cluster.Config{
-		Node: n.cfg.Name, ClusterID: n.door.ClusterID(), Shards: n.cfg.Shards, Version: Version(),
+		Node: n.cfg.Name, ClusterID: n.door.ClusterID(), Shards: n.cfg.Shards, Version: Version(), Refusal: n.refusal,
 		Clock: wallClock{n.cfg.Now}, Uptime: n.cfg.Uptime, Rand: n.cfg.Random, Logger: n.cfg.Logger,
 		Machine: func(shard cloakroom.ShardID) (cluster.Machine, error) {
 			return cluster.StateMachine(cluster.StateConfig{

@@ -7,6 +7,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/problem"
 	"cloakroom/node/metrics"
 )
 
@@ -82,6 +83,14 @@ func (n *Node) able() error {
 		return errNoShard
 	}
 	return nil
+}
+
+// refusal is the problem type of what able returns, or "".
+func (n *Node) refusal() string {
+	if err := n.able(); err != nil {
+		return problem.Operator.Of(err).Name
+	}
+	return ""
 }
 
 // sample reads the counters of all rooms, for the page of metrics.

@@ -68,14 +68,18 @@ const (
 	Audit Method = 21
 	// Living asks the leader of a shard for the tokens of its subjects.
 	Living Method = 22
+	// Ready asks whether a node serves its callers.
+	Ready Method = 23
+	// Farewell says that the caller stops in order.
+	Farewell Method = 24
 
 	// Last is the highest of them.
-	Last = Living
+	Last = Farewell
 )
 
 var methodNames = [...]string{
 	Join: "join", Propose: "propose", Change: "change", Read: "read",
-	Confirm: "confirm", Progress: "progress", Ping: "ping",
+	Confirm: "confirm", Progress: "progress", Ping: "ping", Ready: "ready", Farewell: "farewell",
 	Lease: "lease", Settle: "settle", Await: "await", Changes: "changes",
 	Keys: "keys", Renew: "renew", GiveLead: "give-lead", Audit: "audit", Living: "living",
 	ViewLease: "view-lease", ViewAwait: "view-await", ViewSettle: "view-settle", Level: "level", State: "state", Copy: "copy",

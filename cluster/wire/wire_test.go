@@ -107,6 +107,8 @@ var kinds = []func() message{
 	func() message { return &GiveLeadReply{} },
 	func() message { return &LivingRequest{} },
 	func() message { return &LivingReply{} },
+	func() message { return &Empty{} },
+	func() message { return &ReadyReply{} },
 }
 
 func token(first byte) (t cloakroom.Token) {
@@ -136,7 +138,7 @@ func samples() []message {
 			Term    uint64
 		}{uint32(i), strings.Repeat("r", i), uint64(i) << 40})
 	}
-	return []message{
+	return append([]message{
 		&JoinRequest{Node: "n2", Life: "0011", Address: "host:7000", Zone: "z", Replica: Identity{"r2", "v2"}, API: "host:8200", Boot: 3, Kept: true},
 		&JoinRequest{},
 		&JoinReply{Code: OK, Generation: 1, Epoch: 7, Members: []Member{{"r1", "v1", "n1", "00", "host:1"}, {ID: "r2"}}},
@@ -202,6 +204,12 @@ func samples() []message {
 		&KeysRequest{Boot: 7, SealEpoch: 2, Key: bytes.Repeat([]byte{9}, SealKeyBytes), Address: "host:8202"},
 		&KeysReply{Verdict: Granted, Version: 4, SealEpoch: 2, Hash: [32]byte{5}, Encapsulated: bytes.Repeat([]byte{6}, EncapsulationBytes), Sealed: []byte("sealed")},
 		&KeysReply{Verdict: Unadmitted, Text: "admit it"},
+	}, laterSamples()...)
+}
+
+// laterSamples continues samples. The golden file fixes the order, so new ones go last.
+func laterSamples() []message {
+	return []message{
 		&RenewRequest{PublicKey: []byte("key")},
 		&RenewReply{Verdict: Granted, Certificate: []byte("cert"), Root: []byte("root")},
 		&RenewReply{Verdict: NotNow, Text: "sealed"},
@@ -214,6 +222,8 @@ func samples() []message {
 		&CopyReply{Votes: true, Generation: 2, Term: 3, Index: 4, Subjects: 5, Time: 6, Schema: 7, Replica: "r-a", Fault: "damaged"},
 		&LivingRequest{Group: 3, Generation: 2, After: cloakroom.Token{1}},
 		&LivingReply{Code: OK, Tokens: []cloakroom.Token{{2}, {3}}},
+		&Empty{},
+		&ReadyReply{Refusal: "starting", Unheard: []string{"n2", "n3"}},
 	}
 }
 

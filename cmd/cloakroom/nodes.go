@@ -19,9 +19,6 @@ func (a *app) nodes() *cobra.Command {
 		a.nodesList(), a.nodesAdmit(), a.nodesDrain(), a.nodesRemove(), a.nodesWiped(), a.nodesSafeToStop(), a.nodesCA()))
 }
 
-// errNotSafe means that a node can't be stopped now.
-var errNotSafe = errors.New("not safe to stop now")
-
 // errNowhere means that a drain has done what it can.
 var errNowhere = errors.New("there is no other node for the replicas: only its leaders were moved")
 
@@ -169,50 +166,6 @@ log records your confirmation.`,
 			return nil
 		}),
 	}
-}
-
-func (a *app) nodesSafeToStop() *cobra.Command {
-	c := &cobra.Command{
-		Use:   "safe-to-stop NAME",
-		Short: "Ask whether a node can be stopped without harm",
-		Long: `Safe-to-stop exits with 0 if every shard keeps its majority without this node.
-Otherwise it prints the reasons and exits with 3. Run it before you stop each node
-in a rolling restart:
-
-  until cloakroom nodes safe-to-stop n2; do sleep 1; done`,
-		Args: wantArgs(1, errNodeName.Error()),
-	}
-	c.RunE = func(c *cobra.Command, args []string) error {
-		return a.named(func(ctx context.Context, server *client.Client, name string) error {
-			safe, reasons, err := server.SafeToStop(ctx, name)
-			if err != nil {
-				return err
-			}
-			return a.printSafe(name, safe, reasons)
-		})(c, args)
-	}
-	return a.jsonFlag(c)
-}
-
-func (a *app) printSafe(name string, safe bool, reasons []string) error {
-	if a.json {
-		if reasons == nil {
-			reasons = []string{}
-		}
-		if err := printJSON(a.out, map[string]any{"node": name, "safe": safe, "reasons": reasons}); err != nil {
-			return err
-		}
-	}
-	if safe {
-		if !a.json {
-			fmt.Fprintf(a.out, "%s is safe to stop\n", name)
-		}
-		return nil
-	}
-	for _, reason := range reasons {
-		fmt.Fprintf(a.err, "%s\n", printable(reason))
-	}
-	return fmt.Errorf("%s: %w", name, errNotSafe)
 }
 
 func (a *app) nodesDrain() *cobra.Command {

@@ -34,7 +34,7 @@ func overview(document []byte) ([][]string, error) {
 		return nil, err
 	}
 	if s.Shards == nil {
-		return publicRows(&public), nil
+		return append(publicRows(&public), healthRow), nil
 	}
 	rows := [][]string{
 		{"ready", yesNo(s.Ready)},
@@ -68,8 +68,10 @@ func overview(document []byte) ([][]string, error) {
 		}
 		rows = append(rows, []string{"hardening: " + check.Name, state + ": " + check.Detail})
 	}
-	return rows, nil
+	return append(rows, healthRow), nil
 }
+
+var healthRow = []string{"health", "`cloakroom health` says whether the cluster is well, also by its exit code"}
 
 var singlePerson = []string{"single person", "one person can read everything: no second approval, no custodian"}
 

@@ -48,6 +48,9 @@ func (a *app) report(err error) int {
 		logFailure(log, err, a.hintOf(err, code), code)
 		return code
 	}
+	if err == errUnwell {
+		return code
+	}
 	if err != errReported {
 		fmt.Fprintf(a.err, "cloakroom: %s\n", printable(err.Error()))
 		for _, fault := range faultsOf(err) {
@@ -72,7 +75,7 @@ func exitCode(err error) int {
 	if errors.Is(err, cloakroom.ErrOutcomeUnknown) {
 		return exitFailed // whatever else it says: it may have been done
 	}
-	if problem.Temporary(err) || errors.Is(err, errNotSafe) || errors.Is(err, errNowhere) || errors.Is(err, node.ErrTaken) {
+	if problem.Temporary(err) || err == errUnwell || errors.Is(err, errNotSafe) || errors.Is(err, errNowhere) || errors.Is(err, node.ErrTaken) {
 		return exitNotNow
 	}
 	return exitFailed
@@ -114,7 +117,9 @@ var hints = []struct {
 	{cloakroom.ErrHeld, "Nothing was changed. Somebody with the action rights can end the hold: `cloakroom hold --lift ID`."},
 	{cloakroom.ErrBlocked, "This person was erased and must not come back. If they ask to, somebody with the action rights runs `cloakroom sources unblock`."},
 	{cloakroom.ErrVersion, "Somebody changed the subject meanwhile: read it again."},
-	{errNotSafe, "Try again until it is safe; `cloakroom shards list` shows what is missing."},
+	{errNeeded, ""},
+	{errNotSafe, "`cloakroom health` says what is missing. If a node is restarting or replicas are catching up, --wait waits for that."},
+	{errHealthToken, "Name its file with --token-file or CLOAKROOM_TOKEN_FILE. `cloakroom health --node` asks about one node and needs no token."},
 	{node.ErrTaken, "If the other process is stopping, wait until it has exited. It first hands its shards to other leaders, which takes a few seconds."},
 	{errNoJoinToken, "If this node was in a cluster before, see that its disk is mounted. A new node needs a token in that file: make one on a node of the cluster with `cloakroom join-token create`. The first node of a cluster needs `cloakroom node init` instead."},
 	{node.ErrNone, "A node that ran here before has its folder elsewhere: see that its disk is mounted, and start it again. Only a node that is new begins without a folder: it joins a cluster with --join-token-file, or founds one with `cloakroom node init`."},
@@ -128,7 +133,9 @@ var hints = []struct {
 	{cloakroom.ErrDirectoryStale, "The node has been cut off from the directory's majority for too long: check that two of three nodes run and reach each other."},
 	{cloakroom.ErrBudgetExceeded, "Wait, or ask somebody with the action access for a larger budget: `cloakroom principals budget`. An export waits longer with --max-wait."},
 	{cloakroom.ErrBudgetUnavailable, "The node cannot reach the directory's majority: check that two of three nodes run and reach each other."},
-	{cloakroom.ErrStarting, "The node is starting: try again in a few seconds."},
+	{cloakroom.ErrStarting, "The node is starting or stopping: try again in a few seconds. If this lasts, `cloakroom health` says what it waits for."},
+	{cloakroom.ErrAuditUnavailable, "The node cannot write its audit log: make room on that disk or repair it. Meanwhile, ask another node with --addr."},
+	{cloakroom.ErrUnavailable, "Nothing was done. `cloakroom health` says whether to try again later, or what must be repaired first."},
 	{cloakroom.ErrMemoryFull, "`cloakroom status` shows which node's memory or disk is full. Make room on the disk, or give the node more memory (`memory.limit` in its file, --memory-limit of dev), or erase subjects."},
 	{context.Canceled, "Interrupted. The cluster continues what it has started. To resume an import with --key, run the same command again."},
 }

@@ -17,7 +17,9 @@ func (a *app) status() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "status",
 		Short: "Show the status of a node",
-		Args:  cobra.NoArgs,
+		Long: `Status shows what the node at --addr knows. It exits with 0 whenever the node
+answers, even if it is sealed. Scripts that need a verdict use "cloakroom health".`,
+		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return a.showStatus(c.Context(), func(document json.RawMessage) error { return printJSON(a.out, document) }, overview)
 		},

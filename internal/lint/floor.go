@@ -53,7 +53,7 @@ var plan = map[string][]string{
 	"node/admin":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wal", "internal/problem", "internal/sysapi", "node/api", "node/approval", "node/audit", "node/entry", "node/folder", "node/metrics", "node/operator", "node/stage", "securemem", "securemem/keyring", "securemem/recovery"}, // not node/record: it opens no value
 	"node/folder":       {"", "cluster/disk"},
 	"node/operator":     {"", "securemem", "internal/bearer", "internal/httpspec", "internal/problem", "internal/sysapi", "internal/tlsrecord"},
-	"node":              {"", "cluster", "cluster/disk", "cluster/directory", "cluster/wal", "internal/collector", "node/*", "securemem", "securemem/keyring", "securemem/recovery", "snapshot"},
+	"node":              {"", "cluster", "cluster/disk", "cluster/directory", "cluster/wal", "internal/collector", "internal/problem", "node/*", "securemem", "securemem/keyring", "securemem/recovery", "snapshot"},
 	"client":            {"", "internal/problem", "internal/sysapi"},
 	"bench":             {"", "client", "internal/*", "bench/*"},
 	"bench/load":        {},
@@ -68,6 +68,7 @@ var plan = map[string][]string{
 
 	"cmd/cloakroom/charset":  {},
 	"cmd/cloakroom/systemd":  {},
+	"cmd/cloakroom/health":   {"internal/sysapi"},
 	"cmd/cloakroom/values":   {},
 	"cmd/cloakroom/rows":     {"", "cmd/cloakroom/charset"},
 	"cmd/cloakroom/importer": {"", "client", "cmd/cloakroom/rows", "cmd/cloakroom/values", "internal/jsonscan"},

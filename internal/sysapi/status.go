@@ -25,6 +25,8 @@ type Status[Memory any] struct {
 	GroupsStatus
 
 	Access *AccessStatus `json:"access,omitempty"`
+
+	Checkup *Checkup `json:"checkup,omitempty"` // only at the operator port
 }
 
 // ArenaStatus is the memory of the sealed records.

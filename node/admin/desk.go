@@ -10,6 +10,7 @@ import (
 	"crypto/sha256"
 	"log/slog"
 	"net/http"
+	"sync"
 	"time"
 
 	"cloakroom/cluster"
@@ -58,6 +59,7 @@ type Desk struct {
 	cfg        Config
 	ctx        context.Context // ends with the node
 	recovering recovering
+	missed     sync.Map // the names of the nodes whose absence the log has reported
 
 	// Attach sets these before the stage is Starting.
 	cluster *cluster.Cluster

@@ -67,11 +67,16 @@ func (d *Desk) FullStatus(ctx context.Context) ([]byte, error) {
 	if err := d.cfg.Stage.Unsealed(); err != nil {
 		return nil, err
 	}
-	s := d.status()
+	var conditions map[string]sysapi.Condition
+	var checkup *sysapi.Checkup
 	var asked sync.WaitGroup
-	asked.Go(func() { s.tell(d.conditions(ctx)) }) // ends with its time
+	asked.Go(func() { conditions = d.conditions(ctx) }) // ends with its time
+	asked.Go(func() { checkup = d.checkup(ctx) })       // ends with its time
 	gone := d.vanished(ctx)
 	asked.Wait()
+	s := d.status()
+	s.Checkup = checkup
+	s.tell(conditions)
 	s.forget(gone)
 	return json.Marshal(s)
 }

@@ -47,11 +47,13 @@ func (a unheard) look(away []string) (missed, back []string) {
 func (d *Desk) WatchOthers(ctx context.Context) {
 	away := unheard{}
 	wait.Every(ctx, time.Second, func() {
-		missed, back := away.look(d.away())
+		missed, back := away.look(slices.DeleteFunc(d.away(), d.cluster.ExpectedBack))
 		for _, name := range missed {
+			d.missed.Store(name, true)
 			d.cfg.Logger.Warn("a node is not heard of: start it. If it is lost for good, take it out with 'cloakroom nodes remove --dead "+name+"'", "node", name)
 		}
 		for _, name := range back {
+			d.missed.Delete(name)
 			d.cfg.Logger.Info("a node is heard of again, or was taken out", "node", name)
 		}
 	})

@@ -1,0 +1,126 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/replica"
+	"cloakroom/cluster/wire"
+	"cloakroom/internal/wait"
+)
+
+// Checkup is what a node and its replicas answered just now.
+type Checkup struct {
+	wire.ReadyReply     // empty for a node of an earlier release
+	Behind          int // its voters that are out of service or have not caught up
+}
+
+// catchUpTime is how long a replica gets to apply what was committed before a checkup.
+// Under load a sound replica is always a little behind.
+const catchUpTime = 500 * time.Millisecond
+
+// Checkups asks every node and every voter how it is. A node that does not answer is
+// missing from the result.
+func (mo *monitor) Checkups(ctx context.Context) map[string]*Checkup {
+	view, all := mo.Directory(), map[string]*Checkup{}
+	var mu sync.Mutex
+	var asked sync.WaitGroup
+	for i := range view.Nodes {
+		if n := &view.Nodes[i]; n.Seated() {
+			asked.Go(func() { // ends within stateTime
+				if reply, there := mo.askReady(ctx, n.Name); there {
+					mu.Lock()
+					defer mu.Unlock()
+					all[n.Name] = &Checkup{ReadyReply: reply}
+				}
+			})
+		}
+	}
+	asked.Wait()
+	for g := range view.Groups() {
+		asked.Go(func() { // ends with its questions
+			late := mo.lateVoters(ctx, view, g, all)
+			mu.Lock()
+			defer mu.Unlock()
+			for _, node := range late {
+				all[node].Behind++
+			}
+		})
+	}
+	asked.Wait()
+	return all
+}
+
+// askReady asks one node. It also renews what the pulse knows of that node's leads.
+func (mo *monitor) askReady(ctx context.Context, node string) (reply wire.ReadyReply, there bool) {
+	if node == mo.cfg.Node {
+		return mo.readyHere(), true
+	}
+	ctx, cancel := context.WithTimeout(ctx, stateTime)
+	defer cancel()
+	if mo.alone() || !mo.Speaks(ctx, node) {
+		return reply, false
+	}
+	err := mo.net.ask(ctx, node, wire.Ready, new(wire.Empty).Append(nil), &reply)
+	return reply, err == nil || errors.Is(err, cloakroom.ErrMalformed) // an earlier release lacks the call
+}
+
+func (mo *monitor) serveReady(body []byte) ([]byte, error) {
+	if err := new(wire.Empty).Decode(body); err != nil {
+		return nil, err
+	}
+	reply := mo.readyHere()
+	return reply.Append(nil), nil
+}
+
+func (mo *monitor) readyHere() (reply wire.ReadyReply) {
+	if mo.cfg.Refusal != nil {
+		reply.Refusal = mo.cfg.Refusal()
+	}
+	nodes := mo.Directory().Nodes
+	for i := range nodes {
+		if n := &nodes[i]; n.Seated() && !mo.pulse.there(n) {
+			reply.Unheard = append(reply.Unheard, n.Name)
+		}
+	}
+	return reply
+}
+
+// lateVoters returns those of the answering nodes whose voter of g is out of service, or
+// lacks what another voter knew to be committed when the call began.
+func (mo *monitor) lateVoters(ctx context.Context, view *directory.View, g directory.GroupID, answering map[string]*Checkup) (late []string) {
+	if mo.group(g) == nil {
+		return nil // this node is starting, and says so
+	}
+	group, _ := view.Group(g)
+	var newest replica.Progress
+	found := map[*directory.ReplicaInfo]replica.Progress{}
+	for i := range group.Replicas {
+		r := &group.Replicas[i]
+		if r.State != directory.Voter || !view.Lives(r) || answering[r.Node] == nil {
+			continue
+		}
+		p, err := mo.router.progressOf(ctx, g, r)
+		if err != nil {
+			late = append(late, r.Node)
+			continue
+		}
+		found[r], newest.Term, newest.Commit = p, max(newest.Term, p.Term), max(newest.Commit, p.Commit)
+	}
+	ctx, cancel := context.WithTimeout(ctx, catchUpTime)
+	defer cancel()
+	for r, p := range found {
+		for p.Term < newest.Term || p.Applied+maxLag < newest.Commit {
+			if wait.For(ctx, catchUpTime/10) != nil {
+				late = append(late, r.Node)
+				break
+			}
+			p, _ = mo.router.progressOf(ctx, g, r) // no answer is no progress
+		}
+	}
+	return late
+}

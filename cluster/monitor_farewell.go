@@ -1,0 +1,57 @@
+package cluster
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"cloakroom/cluster/wire"
+)
+
+// A node that stops in order says farewell, so that the others do not warn about a planned
+// reboot. This changes only what operators are told. Placement and keys ignore it.
+
+// rebootTime is how long such a node is expected back.
+const rebootTime = 5 * time.Minute
+
+// farewell is the last one of a node.
+type farewell struct {
+	life string
+	tick int64
+}
+
+// sayFarewell tells the nodes that are there that this one stops in order.
+func (mo *monitor) sayFarewell() {
+	ctx, cancel := context.WithTimeout(context.Background(), askTime)
+	defer cancel()
+	var told sync.WaitGroup
+	for _, n := range mo.Directory().Nodes {
+		if n.Name != mo.cfg.Node && mo.pulse.Alive(n.Name) {
+			told.Go(func() { // ends with ctx
+				mo.net.ask(ctx, n.Name, wire.Farewell, new(wire.Empty).Append(nil), new(wire.Empty)) //nolint:errcheck // it only warns sooner
+			})
+		}
+	}
+	told.Wait()
+}
+
+func (mo *monitor) serveFarewell(from Peer, body []byte) ([]byte, error) {
+	if err := new(wire.Empty).Decode(body); err != nil {
+		return nil, err
+	}
+	mo.farewells.Store(from.Node, farewell{from.Life, mo.ticked.Load()})
+	mo.cfg.Logger.Info("a node stops in order", "node", from.Node)
+	return new(wire.Empty).Append(nil), nil
+}
+
+// ExpectedBack reports whether a node stopped in order a short while ago. That ends after
+// half the handover window at the latest: a warning must come while the node can still get
+// the keys without a custodian.
+func (mo *monitor) ExpectedBack(node string) bool {
+	view := mo.Directory()
+	info, _ := view.Node(node)
+	stored, _ := mo.farewells.Load(node)
+	last, said := stored.(farewell)
+	return said && last.life == info.LastLife() &&
+		time.Duration(mo.ticked.Load()-last.tick)*timeStep < min(rebootTime, view.Settings.Handover()/2)
+}

@@ -1,0 +1,116 @@
+package health
+
+import (
+	"iter"
+	"slices"
+
+	"cloakroom/internal/sysapi"
+)
+
+// Cluster is what one node says about its cluster.
+type Cluster struct {
+	sysapi.Status[struct{}]
+	Stage string `json:"stage"` // "": the status came from the API port
+
+	List      []sysapi.Node `json:"-"` // nil if the node could not list the others
+	Refusal   string        `json:"-"` // the problem type of its /readyz
+	LeastRoom int64         `json:"-"` // free bytes below which a disk takes no deposits
+}
+
+// Judge says whether the cluster is well.
+func (c *Cluster) Judge() Report {
+	r := newReport(c.Node)
+	for i := range c.Nodes {
+		c.judgeNode(&r, &c.Nodes[i])
+	}
+	if !c.Ready && r.Well {
+		r.refuses(c.Node, c.Refusal)
+	}
+	c.judgeLosses(&r)
+	c.judgeGroups(&r)
+	c.judgeRoom(&r)
+	c.addWarnings(&r)
+	return r
+}
+
+// Certain reports whether one look is enough to call the cluster well. The API port asks no
+// other node. The first release does not say whether a single replica is all that it wants.
+func (c *Cluster) Certain() bool {
+	return len(c.Nodes) == 1 || c.Checkup != nil || c.Stage != "" && c.replication() > 1
+}
+
+// Down reports whether a node belongs to the cluster and does not answer.
+func (c *Cluster) Down(name string) bool {
+	i := slices.IndexFunc(c.Nodes, func(n sysapi.NodeStatus) bool { return n.Name == name })
+	return i >= 0 && (!c.Nodes[i].Alive || c.Checkup != nil && !c.checkup(name).Answers)
+}
+
+func (c *Cluster) checkup(name string) sysapi.NodeCheckup {
+	if c.Checkup != nil {
+		for _, n := range c.Checkup.Nodes {
+			if n.Name == name {
+				return n
+			}
+		}
+	}
+	return sysapi.NodeCheckup{}
+}
+
+func (c *Cluster) listed(name string) sysapi.Node {
+	for _, n := range c.List {
+		if n.Name == name {
+			return n
+		}
+	}
+	return sysapi.Node{}
+}
+
+// emptying reports whether a drain takes the replicas off a node.
+func (c *Cluster) emptying(name string) bool {
+	d := c.listed(name).Drain
+	return d != nil && !d.LeadersOnly
+}
+
+// members counts the nodes that were admitted.
+func (c *Cluster) members() (count int) {
+	for _, n := range c.Nodes {
+		if c.listed(n.Name).State != "pending" {
+			count++
+		}
+	}
+	return count
+}
+
+// replication is 1 or 3. For an older node it is guessed from the voters.
+func (c *Cluster) replication() int {
+	if c.Checkup != nil {
+		return c.Checkup.Replication
+	}
+	for _, g := range c.groups() {
+		if len(voters(g)) > 1 {
+			return 3
+		}
+	}
+	if c.members() == 1 {
+		return 3
+	}
+	return 1
+}
+
+func (c *Cluster) groups() iter.Seq2[int, *sysapi.GroupStatus] {
+	return func(yield func(int, *sysapi.GroupStatus) bool) {
+		more := yield(theDirectory, &c.Directory)
+		for i := 0; more && i < len(c.Shards); i++ {
+			more = yield(c.Shards[i].Shard, &c.Shards[i].GroupStatus)
+		}
+	}
+}
+
+func voters(g *sysapi.GroupStatus) (nodes []string) {
+	for _, m := range g.Members {
+		if m.State == "voter" {
+			nodes = append(nodes, m.Node)
+		}
+	}
+	return nodes
+}

@@ -1,0 +1,132 @@
+package health
+
+import (
+	"slices"
+	"strings"
+
+	"cloakroom/internal/sysapi"
+)
+
+// judgeNode reports the worst problem of one node.
+func (c *Cluster) judgeNode(r *Report, n *sysapi.NodeStatus) {
+	name, said, listed := n.Name, c.checkup(n.Name), c.listed(n.Name)
+	unheard := slices.DeleteFunc(slices.Clone(said.Unheard), c.Down)
+	switch down := c.Down(name); {
+	case listed.Waits:
+		r.waits(name)
+	case down && c.emptying(name) && listed.Replicas == 0:
+		r.problem("node-down", name, name+" is drained and down", "run `cloakroom nodes remove "+name+"`, or start it")
+	case down && said.Stopped:
+		r.problem("node-down", name, name+" was stopped and is not back yet", "start it, unless it is restarting")
+	case down && !c.Directory.Majority:
+		r.problem("node-down", name, name+" does not answer "+c.Node, "start it, or repair the network")
+	case down:
+		r.problem("node-down", name, name+" does not answer "+c.Node, "start it; if it is gone for good, run `cloakroom nodes remove "+name+" --dead`")
+	case said.Stopped || name == c.Node && c.Stage == "ready" && c.Refusal == "starting":
+		r.stopping(name)
+	case said.Refusal != "":
+		r.refuses(name, said.Refusal)
+	case len(unheard) > 0:
+		r.problem("link-down", name, name+" does not hear "+strings.Join(unheard, ", "), "if this lasts, check the network between their cluster ports")
+	case said.Behind > 0:
+		r.problem("catching-up", name, "replicas on "+name+" have not caught up", "wait; if this lasts, check its disk and its log")
+	}
+}
+
+func (c *Cluster) judgeLosses(r *Report) {
+	var stopped, lost groups
+	for _, l := range c.Losses {
+		if l.Stopped {
+			stopped.add(l.Shard)
+		} else {
+			lost.add(l.Shard)
+		}
+	}
+	if stopped.some() {
+		r.problem("shard-stopped", "", "the majority of "+stopped.String()+" is lost for good", "run `cloakroom recover`, or give the data up with `cloakroom shards accept-loss`")
+	}
+	if lost.some() {
+		r.problem("loss", "", lost.String()+" may have lost subjects", "restore what you can (docs/recovery.md), then run `cloakroom shards accept-loss`")
+	}
+}
+
+// judgeGroups reports the worst problem of each group.
+func (c *Cluster) judgeGroups(r *Report) {
+	var stuck, parked, leaderless, moving, missing groups
+	wanted := min(c.replication(), c.members())
+	for shard, g := range c.groups() {
+		switch {
+		case slices.ContainsFunc(c.Losses, func(l sysapi.Loss) bool { return l.Stopped && l.Shard == shard }):
+		case !g.Majority:
+			stuck.add(shard)
+		case g.Role == "parked":
+			parked.add(shard)
+		case g.Leader == "" && (g.Role != "absent" || c.Checkup != nil): // an older node may not know without a replica
+			leaderless.add(shard)
+		case c.moves(shard, g) || len(voters(g)) > wanted:
+			moving.add(shard)
+		case len(voters(g)) < wanted:
+			missing.add(shard)
+		}
+	}
+	if stuck.some() {
+		r.problem("no-majority", "", c.Node+" reaches no majority of "+stuck.String(), "bring the other nodes back; if they are gone for good, see `cloakroom recover --help`")
+	}
+	if parked.some() {
+		r.problem("replica-stopped", c.Node, c.Node+" has taken its replica of "+parked.String()+" out of service", "`cloakroom shards list` says why")
+	}
+	if leaderless.some() {
+		r.problem("no-leader", "", "nobody leads "+leaderless.String(), "wait for the election")
+	}
+	if moving.some() {
+		r.problem("catching-up", "", "replicas of "+moving.String()+" are being copied or moved", "wait; `cloakroom shards list` shows them")
+	}
+	if missing.some() {
+		r.problem("replicas-missing", "", "replicas of "+missing.String()+" are missing", "the cluster makes them once enough nodes run")
+	}
+}
+
+// moves reports whether a group is getting or losing a replica.
+func (c *Cluster) moves(shard int, g *sysapi.GroupStatus) bool {
+	return slices.ContainsFunc(g.Members, func(m sysapi.MemberStatus) bool {
+		if m.State == "preparing" {
+			return shard != theDirectory // every node has a replica of it, and only three vote
+		}
+		return m.State == "leaving" || !m.Alive && !c.Down(m.Node)
+	})
+}
+
+// leastMemory is the free record memory below which a full batch of deposits may not fit.
+const leastMemory = 1 << 20
+
+// judgeRoom follows the rules of the nodes: deposits need memory on every node of their
+// shard, and room on a majority of its disks.
+func (c *Cluster) judgeRoom(r *Report) {
+	full, refusing := map[string]bool{}, map[string]bool{}
+	for _, n := range c.Nodes {
+		full[n.Name] = n.DiskLow && n.DiskFree < c.LeastRoom
+	}
+	for shard, g := range c.groups() {
+		all := voters(g)
+		without := slices.DeleteFunc(voters(g), func(node string) bool { return !full[node] })
+		roomy := len(all) - len(without)
+		if shard == theDirectory && roomy == 0 || shard != theDirectory && c.Recovery == "continuous" && roomy <= len(all)/2 {
+			for _, node := range without {
+				refusing[node] = true
+			}
+		}
+	}
+	const moreMemory = "raise its memory.limit and restart it, or erase subjects"
+	for _, n := range c.Nodes {
+		if refusing[n.Name] {
+			r.problem("disk-full", n.Name, "writes are refused because the disk of "+n.Name+" is too full", "make room in its node.data")
+		} else if n.DiskLow {
+			r.warn("disk-low", n.Name, "the disk of "+n.Name+" is nearly full", "make room in its node.data")
+		}
+		if n.MemoryLow && n.MemoryFree < leastMemory {
+			r.problem("memory-full", n.Name, "deposits are refused because the record memory of "+n.Name+" is full", moreMemory)
+		} else if n.MemoryLow {
+			r.warn("memory-low", n.Name, "the record memory of "+n.Name+" is nearly full", moreMemory)
+		}
+	}
+}

@@ -1,0 +1,141 @@
+// Package health judges whether a cluster is well, from what one node says about it.
+//
+// The command line judges, and not the node, because an upgrade needs the answer while the
+// nodes still run an older release. Nothing here does input or output.
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"cloakroom/internal/sysapi"
+)
+
+// Report is the answer. Problems make it "not well", and warnings do not.
+type Report struct {
+	Well     bool      `json:"well"`
+	Node     string    `json:"node,omitempty"` // that was asked
+	Problems []Finding `json:"problems"`
+	Warnings []Finding `json:"warnings"`
+}
+
+// Finding is one problem or warning. Scripts rely on the codes, which docs/health.md lists.
+type Finding struct {
+	Code   string `json:"code"`
+	Node   string `json:"node,omitempty"` // that it is about
+	Text   string `json:"text"`
+	Action string `json:"action"`
+}
+
+// String returns the finding as one line.
+func (f Finding) String() string { return f.Text + ": " + f.Action }
+
+func newReport(node string) Report {
+	return Report{Well: true, Node: node, Problems: []Finding{}, Warnings: []Finding{}}
+}
+
+func (r *Report) problem(code, node, text, action string) {
+	r.Well, r.Problems = false, append(r.Problems, Finding{code, node, text, action})
+}
+
+func (r *Report) warn(code, node, text, action string) {
+	r.Warnings = append(r.Warnings, Finding{code, node, text, action})
+}
+
+// Has reports whether there is a problem with that code.
+func (r *Report) Has(code string) bool {
+	return slices.ContainsFunc(r.Problems, func(f Finding) bool { return f.Code == code })
+}
+
+// Unreachable is the report about an address that gave no answer.
+func Unreachable(addr, cause string) Report {
+	r := newReport("")
+	r.problem("unreachable", "", fmt.Sprintf("no answer from %s (%s)", addr, cause), "start the node, or name another operator port with --addr")
+	return r
+}
+
+// OfNode judges one node by its public status and the problem type of its /readyz.
+func OfNode(p *sysapi.Public, refusal string) Report {
+	r, name := newReport(p.Node), p.Node
+	switch {
+	case p.Ready:
+	case p.Stage == "pending":
+		r.waits(name)
+	case p.Sealed:
+		text := name + " is sealed"
+		if u := p.Unseal; u != nil && u.Given > 0 {
+			text += fmt.Sprintf(" and has %d of %d shares", u.Given, u.Needed)
+		}
+		r.problem("sealed", name, text, "running nodes give it the keys; if most nodes have stopped, run `cloakroom unseal`")
+	case p.Stage == "removed":
+		r.problem("removed", name, name+" was removed from the cluster", "ask another node")
+	case p.Stage == "ready" && refusal == "starting":
+		r.stopping(name)
+	case p.Stage == "joining" || p.Stage == "starting":
+		r.refuses(name, "starting")
+	default:
+		r.refuses(name, refusal)
+	}
+	return r
+}
+
+func (r *Report) waits(node string) {
+	r.problem("node-waits", node, node+" waits for a custodian", "run `cloakroom nodes admit "+node+" FINGERPRINT` at another node, with the fingerprint from the log of "+node)
+}
+
+func (r *Report) stopping(node string) {
+	r.problem("stopping", node, node+" is stopping", "start it again when it has ended")
+}
+
+// refuses reports a node that refuses requests with a problem type.
+func (r *Report) refuses(node, refusal string) {
+	who := node
+	if who == "" {
+		who = "the node"
+	}
+	switch refusal {
+	case "starting", "sealed":
+		r.problem("starting", node, who+" is starting", "wait; if this lasts, check that most nodes run, and read its log")
+	case "audit-unavailable":
+		r.problem("audit-unavailable", node, who+" refuses requests because it cannot write its audit log", "make room on that disk, or repair it")
+	case "directory-stale", "unavailable":
+		r.problem("cut-off", node, who+" refuses requests because it reaches no majority", "start the other nodes, or repair the network")
+	default:
+		r.problem("not-ready", node, who+" is not ready", "if this lasts, read its log")
+	}
+}
+
+// groups collects the Raft groups that share a finding.
+type groups struct {
+	directory bool
+	shards    []string
+}
+
+const theDirectory = -1
+
+func (g *groups) add(shard int) {
+	if shard == theDirectory {
+		g.directory = true
+	} else {
+		g.shards = append(g.shards, fmt.Sprint(shard))
+	}
+}
+
+func (g *groups) some() bool { return g.directory || len(g.shards) > 0 }
+
+func (g *groups) String() string {
+	var parts []string
+	if g.directory {
+		parts = append(parts, "the directory")
+	}
+	switch n := len(g.shards); {
+	case n == 1:
+		parts = append(parts, "shard "+g.shards[0])
+	case n > 4:
+		parts = append(parts, fmt.Sprintf("%d shards", n))
+	case n > 1:
+		parts = append(parts, "shards "+strings.Join(g.shards, ", "))
+	}
+	return strings.Join(parts, " and ")
+}

@@ -1,0 +1,43 @@
+package health
+
+import "strings"
+
+// addWarnings reports what needs attention but must not hold up a rolling restart.
+func (c *Cluster) addWarnings(r *Report) {
+	switch {
+	case c.replication() == 1:
+		r.warn("no-redundancy", "", "cluster.replication is 1, so each shard stops with its node", "drain a node before you stop it")
+	case c.members() < 3:
+		r.warn("no-redundancy", "", "the cluster is too small to lose a node", "join nodes until there are three")
+	}
+	if c.Recovery == "none" && c.Stage != "" {
+		r.warn("memory-only", "", "recovery.mode is none, so a stop of all nodes loses every subject", "if you did not choose that, see docs/upgrade.md")
+	}
+	if c.ClockSkew {
+		r.warn("clock", "", "the clocks disagree, so nothing expires", "synchronize them")
+	}
+	c.warnOfVersions(r)
+	for _, n := range c.List {
+		if n.Drain != nil {
+			r.warn("draining", n.Name, n.Name+" is set to drain", "remove it when it is empty, or run `cloakroom nodes drain "+n.Name+" --cancel`")
+		}
+	}
+	for _, name := range c.Unwiped {
+		r.warn("unwiped", name, "the disk of the removed node "+name+" may still hold files", "wipe it, then run `cloakroom nodes wiped "+name+"`")
+	}
+}
+
+func (c *Cluster) warnOfVersions(r *Report) {
+	if c.Checkup == nil && c.Stage != "" {
+		r.warn("older-node", c.Node, c.Node+" runs an older release, which knows less about the other nodes", "ask an upgraded node for a full answer")
+	}
+	var others []string
+	for _, n := range c.Nodes {
+		if n.Version != "" && n.Version != c.Version {
+			others = append(others, n.Name+" runs "+n.Version)
+		}
+	}
+	if len(others) > 0 {
+		r.warn("mixed-versions", "", c.Node+" runs "+c.Version+", but "+strings.Join(others, ", "), "finish the upgrade")
+	}
+}

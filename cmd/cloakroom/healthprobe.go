@@ -1,0 +1,169 @@
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"time"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/health"
+	"cloakroom/internal/problem"
+	"cloakroom/internal/wait"
+	"cloakroom/node"
+)
+
+// probe fetches what package health judges. It never retries: a refusal is an answer.
+type probe struct {
+	addr     string
+	public   *client.Client // sends no token
+	operator *client.Client // nil: only the node itself is judged
+}
+
+func anyPeer(_, _ string) error { return nil }
+
+// probe prepares the questions. Without a token it sends nothing secret, so it verifies
+// the server only on request, and neither reads nor writes the known servers.
+func (a *app) probe(ctx context.Context, withToken bool) (p *probe, err error) {
+	cfg := client.Config{Addr: a.addr, CACert: a.caCert, Timeout: a.timeout, Retries: -1}
+	switch {
+	case a.caCert != "" || isPlain(a.addr):
+	case withToken:
+		if err := a.recognise(ctx, &cfg); err != nil {
+			return nil, err
+		}
+	case a.fingerprint == "":
+		cfg.Peer = anyPeer
+	default:
+		if err := client.CheckFingerprint(a.fingerprint); err != nil {
+			return nil, usagef("--fingerprint: %w", err)
+		}
+		cfg.Peer = client.Pin(hostOf(a.addr), a.fingerprint)
+	}
+	p = &probe{addr: a.addr}
+	if p.public, err = client.New(cfg); err != nil {
+		return nil, usage(err)
+	}
+	if !withToken {
+		return p, nil
+	}
+	if a.tokenFile != "" {
+		cfg.Token, err = a.readToken()
+	}
+	if err == nil {
+		p.operator, err = client.New(cfg)
+	}
+	if err != nil {
+		p.close()
+		return nil, err
+	}
+	return p, nil
+}
+
+func (p *probe) close() {
+	p.public.Close()
+	if p.operator != nil {
+		p.operator.Close()
+	}
+}
+
+// noticeTime is longer than a node takes to notice that another is gone.
+const noticeTime = 4 * time.Second
+
+// judge returns a report, or an error that waiting cannot mend.
+func (p *probe) judge(ctx context.Context) (health.Report, error) {
+	report, cluster, err := p.look(ctx)
+	if err == nil && report.Well && cluster != nil && !cluster.Certain() {
+		if err = wait.For(ctx, noticeTime); err == nil {
+			report, _, err = p.look(ctx)
+		}
+	}
+	if err != nil {
+		return p.explain(ctx, err)
+	}
+	return report, nil
+}
+
+// look asks once. The cluster is nil if only the node was judged. The token goes only to a
+// node that has started: before that, it may not know a valid one.
+func (p *probe) look(ctx context.Context) (health.Report, *health.Cluster, error) {
+	public, err := p.public.PublicStatus(ctx)
+	if err != nil && !errors.Is(err, cloakroom.ErrUnauthenticated) { // the API port has no public status
+		return health.Report{}, nil, err
+	}
+	if err == nil && public.Stage == "" {
+		return health.Report{}, nil, errNoStatus
+	}
+	started, refusal := public.Stage == "ready" || public.Stage == "", ""
+	if started && !public.Ready {
+		err := p.public.Ready(ctx)
+		if err != nil && !problem.Temporary(err) {
+			return health.Report{}, nil, err
+		}
+		public.Ready, refusal = err == nil, problemName(err)
+	}
+	if !started || p.operator == nil {
+		return health.OfNode(&public, refusal), nil, nil
+	}
+	cluster, err := readCluster(ctx, p.operator)
+	if err != nil {
+		return health.Report{}, nil, err
+	}
+	cluster.Refusal = refusal
+	return cluster.Judge(), cluster, nil
+}
+
+var errNoStatus = errors.New("read status: the answer is not the status of a node; check --addr")
+
+// readCluster reads the status last, so that the verdict rests on the newest answer.
+func readCluster(ctx context.Context, server *client.Client) (*health.Cluster, error) {
+	list, err := server.Nodes(ctx)
+	if err != nil && problemName(err) == "" { // the API port refuses, and so does a node that cannot audit
+		return nil, err
+	}
+	document, err := server.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	cluster := &health.Cluster{List: list, LeastRoom: node.LeastRoom}
+	if json.Unmarshal(document, cluster) != nil {
+		return nil, errNoStatus
+	}
+	if len(cluster.Shards) == 0 {
+		return nil, cloakroom.ErrStarting
+	}
+	return cluster, nil
+}
+
+// explain turns an error that may pass into a report, and returns any other.
+func (p *probe) explain(ctx context.Context, err error) (health.Report, error) {
+	var silent *client.UnreachableError
+	var notTLS tls.RecordHeaderError
+	var untrusted *tls.CertificateVerificationError
+	var refused *client.Problem
+	switch {
+	case problem.Temporary(err) || errors.As(err, &refused) && refused.Status >= 500:
+		return health.OfNode(&client.Public{}, problemName(err)), nil
+	case !errors.As(err, &silent) || errors.As(err, &untrusted) || operatorDoor.portHint(silent.Host) != "":
+		return health.Report{}, err
+	case errors.Is(err, context.DeadlineExceeded):
+		return health.Unreachable(p.addr, "timeout"), nil
+	case !silent.NothingSent() && !isPlain(p.addr) && errors.As(shake(ctx, hostOf(p.addr), anyPeer), &notTLS):
+		return health.Report{}, &plainError{hostOf(p.addr)}
+	}
+	for errors.Unwrap(err) != nil { // the outer errors name a local port, which changes each time
+		err = errors.Unwrap(err)
+	}
+	return health.Unreachable(p.addr, err.Error()), nil
+}
+
+// problemName returns the type of a server's refusal, or "".
+func problemName(err error) string {
+	var p *client.Problem
+	if errors.As(err, &p) {
+		return p.Name()
+	}
+	return ""
+}

@@ -1,0 +1,141 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/health"
+)
+
+// errNotSafe means that a node can't be stopped now, and errNeeded that this stays so until
+// somebody acts.
+var (
+	errNotSafe = errors.New("not safe to stop now")
+	errNeeded  = fmt.Errorf("%w, and waiting will not change that", errNotSafe)
+)
+
+// stopAnswer says whether one node is safe to stop.
+type stopAnswer struct {
+	Node    string   `json:"node"`
+	Safe    bool     `json:"safe"`
+	Reasons []string `json:"reasons"`
+	Down    bool     `json:"down,omitempty"`   // already
+	Action  string   `json:"action,omitempty"` // what must be done, if waiting does not help
+
+	problems []health.Finding // of the cluster
+}
+
+func (a *app) nodesSafeToStop() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "safe-to-stop NAME",
+		Short: "Ask whether the cluster can do without one node",
+		Long: `Safe-to-stop exits with 0 if every shard keeps its majority without this one node.
+Otherwise it prints the reasons and exits with 3. It does not say that the cluster
+is well: "cloakroom health" does. In a rolling restart, run for each node:
+
+  cloakroom nodes safe-to-stop n2 --wait
+  (restart n2)
+  cloakroom health --wait
+
+If waiting cannot help, as in a cluster of two nodes, --wait ends immediately and
+says what would.`,
+	}
+	return a.jsonFlag(a.waitable(c, 1, errNodeName.Error(), func(ctx context.Context, w *waitFlag, args []string) error {
+		if err := checkNodeName(args[0]); err != nil {
+			return usage(err)
+		}
+		if w.limit > 0 {
+			return a.awaitSafe(ctx, w, args[0])
+		}
+		return a.withOperator(ctx, func(server *client.Client) error {
+			answer, err := askSafe(ctx, server, args[0])
+			if err != nil {
+				return err
+			}
+			return a.printSafe(answer)
+		})
+	}))
+}
+
+// askSafe gets the verdict from the node. The status only explains it.
+func askSafe(ctx context.Context, server *client.Client, name string) (stopAnswer, error) {
+	safe, reasons, err := server.SafeToStop(ctx, name)
+	if err != nil {
+		return stopAnswer{}, err
+	}
+	answer := stopAnswer{Node: name, Safe: safe, Reasons: append([]string{}, reasons...)}
+	if cluster, err := readCluster(ctx, server); err == nil {
+		answer.Down, answer.problems = cluster.Down(name), cluster.Judge().Problems
+		if !safe {
+			answer.Action = cluster.Obstacle(name)
+		}
+	}
+	return answer, ctx.Err()
+}
+
+func (a *app) awaitSafe(ctx context.Context, w *waitFlag, name string) error {
+	p, err := a.probe(ctx, true)
+	if err != nil {
+		return err
+	}
+	defer p.close()
+	answer := stopAnswer{Node: name, Reasons: findingLines(health.Unreachable(a.addr, "timeout").Problems)}
+	err = w.repeat(ctx, a.err, func(ctx context.Context) ([]string, error) {
+		now, err := p.safe(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		if answer = now; answer.Safe || answer.Action != "" {
+			return nil, nil
+		}
+		return answer.Reasons, nil
+	})
+	if err != nil {
+		return err
+	}
+	return a.printSafe(answer)
+}
+
+// safe is askSafe at a node that may be down or starting.
+func (p *probe) safe(ctx context.Context, name string) (answer stopAnswer, err error) {
+	public, err := p.public.PublicStatus(ctx)
+	if err == nil && public.Stage == "ready" {
+		if answer, err = askSafe(ctx, p.operator, name); err == nil {
+			return answer, nil
+		}
+	}
+	report := health.OfNode(&public, "")
+	if err != nil {
+		report, err = p.explain(ctx, err)
+	}
+	return stopAnswer{Node: name, Reasons: findingLines(report.Problems)}, err
+}
+
+func (a *app) printSafe(answer stopAnswer) error {
+	if a.json {
+		if err := printJSON(a.out, answer); err != nil {
+			return err
+		}
+	} else if answer.Safe {
+		fmt.Fprintf(a.out, "%s is safe to stop: every shard can do without this one node\n", answer.Node)
+	}
+	if answer.Down {
+		fmt.Fprintf(a.err, "%s is down already, or cut off.\n", answer.Node)
+	}
+	for _, reason := range answer.Reasons {
+		fmt.Fprintln(a.err, printable(reason))
+	}
+	switch {
+	case answer.Action != "":
+		return fmt.Errorf("%s: %w\n%s", answer.Node, errNeeded, answer.Action)
+	case !answer.Safe:
+		return fmt.Errorf("%s: %w", answer.Node, errNotSafe)
+	case len(answer.problems) > 0:
+		fmt.Fprintf(a.err, "The cluster is not well: %s. `cloakroom health` says more.\n", printable(answer.problems[0].Text))
+	}
+	return nil
+}

@@ -1,0 +1,101 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom/internal/wait"
+)
+
+const (
+	defaultWait = 5 * time.Minute
+	waitPause   = 500 * time.Millisecond // between two questions
+)
+
+// waitFlag is --wait. People write its time in three ways: --wait=2m, --wait 2m and
+// --wait --timeout 2m.
+type waitFlag struct {
+	limit time.Duration // 0: ask once
+	bare  bool          // no time came with the flag
+}
+
+func (w *waitFlag) String() string   { return fmt.Sprint(w.limit > 0) }
+func (w *waitFlag) Type() string     { return "bool" }
+func (w *waitFlag) IsBoolFlag() bool { return true }
+
+func (w *waitFlag) Set(text string) error {
+	limit, err := time.ParseDuration(text)
+	switch {
+	case text == "true":
+		limit = defaultWait
+	case text != "false" && (err != nil || limit < 0):
+		return errors.New("want a time such as 90s or 2m")
+	}
+	*w = waitFlag{limit, text == "true"}
+	return nil
+}
+
+// waitable gives a command with n arguments the flag --wait, and sets how it runs.
+func (a *app) waitable(c *cobra.Command, n int, want string, run func(ctx context.Context, w *waitFlag, args []string) error) *cobra.Command {
+	w := &waitFlag{}
+	c.Flags().VarPF(w, "wait", "", "ask until the answer is yes, for 5 minutes or as in --wait=2m").NoOptDefVal = "true"
+	c.RunE = func(c *cobra.Command, args []string) error {
+		for i := len(args) - 1; i >= 0 && len(args) > n && w.bare; i-- {
+			if w.Set(args[i]) == nil {
+				args = slices.Delete(args, i, i+1)
+			}
+		}
+		switch {
+		case len(args) > n && w.bare:
+			return usagef("--wait: want a time such as 90s or 2m")
+		case len(args) != n:
+			return usage(errors.New(want))
+		case w.bare && c.Flags().Changed("timeout"):
+			w.limit, a.timeout = a.timeout, min(a.timeout, 30*time.Second)
+		}
+		return run(c.Context(), w, args)
+	}
+	return c
+}
+
+// errWaitOver is why a question ends that was still open at the limit.
+var errWaitOver = errors.New("the time of --wait is over")
+
+// repeat asks until the answer is final or the time is over. ask returns what it waits
+// for, or nothing. Each such line goes to progress when it is new.
+func (w *waitFlag) repeat(ctx context.Context, progress io.Writer, ask func(context.Context) (open []string, err error)) error {
+	if w.limit == 0 {
+		_, err := ask(ctx)
+		return err
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, w.limit, errWaitOver)
+	defer cancel()
+	var shown []string
+	for ctx.Err() == nil {
+		open, err := ask(ctx)
+		if err != nil && ctx.Err() != nil {
+			break
+		}
+		if err != nil || len(open) == 0 {
+			return err
+		}
+		for _, line := range open {
+			if !slices.Contains(shown, line) {
+				fmt.Fprintf(progress, "waiting: %s\n", printable(line))
+			}
+		}
+		shown = open
+		wait.For(ctx, waitPause) //nolint:errcheck // the loop looks at ctx
+	}
+	if context.Cause(ctx) != errWaitOver {
+		return errInterrupted
+	}
+	fmt.Fprintf(progress, "gave up after %v\n", w.limit)
+	return nil
+}

@@ -1,0 +1,18 @@
+package sysapi
+
+// Checkup is what the nodes answered while a status was made.
+type Checkup struct {
+	Replication int           `json:"replication"`
+	Nodes       []NodeCheckup `json:"nodes"`
+}
+
+// NodeCheckup is one node's part of it.
+type NodeCheckup struct {
+	Name    string   `json:"name"`
+	Answers bool     `json:"answers"`
+	Refusal string   `json:"refusal,omitempty"` // the problem type of its /readyz
+	Unheard []string `json:"unheard,omitempty"` // nodes that it does not hear
+	Behind  int      `json:"behind,omitempty"`  // its voters that are out of service or have not caught up
+	Stopped bool     `json:"stopped,omitempty"` // in order, a short while ago
+	Missed  bool     `json:"missed,omitempty"`  // it has been away for longer than a restart takes
+}
