@@ -107,6 +107,9 @@ func (all mappings) missing(reg *region, want []string) string {
 
 // checkSelfRead reads keys and buffers the way an attacker would. It must fail.
 func (m *Memory) checkSelfRead() Check {
+	if m.filtered != nil {
+		return Check{Name: "self_read", Detail: "root can read keys and buffers, because " + m.filtered.Error()}
+	}
 	c := Check{Name: "self_read", OK: true, Detail: "the kernel refuses to read keys and buffers through /proc/PID/mem"}
 	for reg := range m.regions {
 		if reg.purpose != purposeKeys && reg.purpose != purposePool {
@@ -146,7 +149,10 @@ func checkDumpable() Check {
 func checkPtraceScope() Check {
 	c := Check{Name: "ptrace_scope", Detail: "root can attach: kernel.yama.ptrace_scope is not 3"}
 	text, err := os.ReadFile("/proc/sys/kernel/yama/ptrace_scope")
+	_, hidden := os.Stat("/proc/sys")
 	switch {
+	case hidden != nil:
+		c.Detail = "kernel.yama.ptrace_scope cannot be checked: /proc/sys is hidden (systemd: set ProcSubset=all)"
 	case err != nil:
 		c.Detail = "root can attach: the kernel has no kernel.yama.ptrace_scope"
 	case strings.TrimSpace(string(text)) == "3":
@@ -160,11 +166,12 @@ func checkPtraceScope() Check {
 // process may be swapped out.
 func (m *Memory) checkSwap() Check {
 	c := Check{Name: "swap"}
-	text, err := os.ReadFile("/proc/swaps")
+	var machine unix.Sysinfo_t // ProcSubset=pid hides /proc/swaps
+	err := unix.Sysinfo(&machine)
 	switch {
 	case err != nil:
-		c.Detail = fmt.Sprintf("read /proc/swaps: %v", err)
-	case strings.Count(strings.TrimSpace(string(text)), "\n") == 0:
+		c.Detail = fmt.Sprintf("sysinfo: %v", err)
+	case machine.Totalswap == 0:
 		c.OK, c.Detail = true, "no swap"
 	case m.mode == LockOff:
 		c.Detail = "swap is on and memory is not locked"

@@ -23,6 +23,7 @@ type Memory struct {
 	mode     LockMode
 	backend  string
 	lockable int64 // bytes the process could lock when Open was called; MaxInt64: no limit
+	filtered error // see plan
 	logger   *slog.Logger
 
 	keys  *keyHeap
@@ -63,7 +64,7 @@ func Open(cfg Config) (*Memory, error) {
 // openPlanned opens what a plan asks for.
 func openPlanned(cfg Config, p plan) (*Memory, error) {
 	m := &Memory{
-		mode: cfg.Lock, backend: p.backend, lockable: p.lockable, logger: cfg.Logger,
+		mode: cfg.Lock, backend: p.backend, lockable: p.lockable, filtered: p.filtered, logger: cfg.Logger,
 		regions: make(map[*region]struct{}), plain: make(map[unsafe.Pointer]*region),
 	}
 	if err := m.mapAll(cfg, p); err != nil {
@@ -95,6 +96,9 @@ func (m *Memory) mapAll(cfg Config, p plan) error {
 
 // report tells the operator once what could not be had.
 func (m *Memory) report(p plan) {
+	if p.filtered != nil {
+		m.logger.Warn("keys and buffers are locked, but root can read them", "reason", p.filtered)
+	}
 	if _, pool := smallParts(p.lockable); p.poolBytes < pool && m.mode != LockOff {
 		m.logger.Info("request buffers are small: this kernel holds memfd_secret to RLIMIT_MEMLOCK, with CAP_IPC_LOCK too; raise it for larger batches", "bytes", p.poolBytes)
 	}

@@ -50,3 +50,8 @@ func backends(t *testing.T, f func(t *testing.T, m *Memory)) {
 		})
 	}
 }
+
+func haveSecretmem() bool {
+	have, _ := probeSecretmem()
+	return have
+}

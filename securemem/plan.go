@@ -25,6 +25,7 @@ type plan struct {
 	arena     protection
 	keyBytes  int
 	poolBytes int
+	filtered  error // why a seccomp filter leaves only memguard
 }
 
 // CheckLock returns why [Open] would refuse cfg for what can be locked now, nil
@@ -35,6 +36,15 @@ func (cfg Config) CheckLock() error {
 		_, err = makePlan(cfg)
 	}
 	return err
+}
+
+// CheckFilter returns an error if a seccomp filter makes [Open] fall back from memfd_secret
+// to locked pages, which root can read. The error says what to allow.
+func (cfg Config) CheckFilter() (filtered error) {
+	if cfg.Lock != LockOff && cfg.Backend != BackendMemguard {
+		_, filtered = probeSecretmem()
+	}
+	return filtered
 }
 
 // makePlan decides by the lock mode, the kernel and RLIMIT_MEMLOCK.
@@ -59,11 +69,17 @@ func planWith(cfg Config, lockable int64) (plan, error) {
 	}
 	p := plan{lockable: lockable}
 	p.keyBytes, p.poolBytes = smallParts(lockable)
+	have := false
+	if cfg.Backend != BackendMemguard {
+		have, p.filtered = probeSecretmem()
+	}
 	switch {
-	case cfg.Backend == BackendMemguard || cfg.Backend == "" && !haveSecretmem():
-		p.backend, p.small = BackendMemguard, memguardPages
-	case haveSecretmem():
+	case have:
 		p.backend, p.small = BackendSecretmem, secretPages
+	case cfg.Backend != BackendSecretmem:
+		p.backend, p.small = BackendMemguard, memguardPages
+	case p.filtered != nil:
+		return plan{}, p.filtered
 	default:
 		return plan{}, errors.New("memfd_secret is not available: it needs Linux 5.14 and secretmem.enable=1")
 	}

@@ -10,17 +10,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// haveSecretmem reports whether the kernel offers memfd_secret(2): Linux 5.14,
-// and not switched off with secretmem.enable=0.
-func haveSecretmem() bool {
-	fd, err := unix.MemfdSecret(unix.O_CLOEXEC)
-	if err != nil {
-		return false
-	}
-	_ = unix.Close(fd)
-	return true
-}
-
 // mapSecret maps n bytes of memfd_secret(2) at p, all of which can be used.
 func mapSecret(p unsafe.Pointer, n int) error {
 	mem, err := mapSecretFile(p, n, unix.MAP_FIXED)

@@ -120,6 +120,7 @@ func (a *app) runDev(ctx context.Context, f *devFlags) error {
 	if err := a.lockWhatCanBe(&cfg, int(f.nodes)); err != nil {
 		return err
 	}
+	a.warnOfFilter(cfg.Memory.CheckFilter())
 	nodes, err := newFleet(int(f.nodes), f.listen)
 	if err != nil {
 		return usage(err)

@@ -74,6 +74,7 @@ func (a *app) runInit(f *initFlags) error {
 	if err != nil {
 		return err
 	}
+	a.warnOfFilter(cfg.Memory.CheckFilter())
 	made, err := node.Init(cfg)
 	if err != nil {
 		return usage(err)

@@ -56,6 +56,9 @@ func littleToLock(f *nodefile.File, budget *node.Budget) string {
 	if err := cfg.Memory.CheckLock(); err != nil {
 		return "started from here, the node would refuse to run: " + err.Error()
 	}
+	if err := cfg.Memory.CheckFilter(); err != nil {
+		return "started from here, the node could not hide its keys from root: " + err.Error()
+	}
 	return ""
 }
 
@@ -66,4 +69,11 @@ func tooHigh(limit int64, budget *node.Budget) string {
 	}
 	return fmt.Sprintf("%s is more than the %s of %s: the kernel kills the node before it refuses deposits. Without memory.limit it would take %s",
 		size(limit), size(budget.There), budget.Whose(), size(budget.Records))
+}
+
+// warnOfFilter prints what [node.Config]'s Memory.CheckFilter has found, for commands without a log.
+func (a *app) warnOfFilter(filtered error) {
+	if filtered != nil {
+		fmt.Fprintf(a.err, "cloakroom: warning: root can read the keys in memory, because %v.\n", filtered)
+	}
 }

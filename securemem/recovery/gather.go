@@ -121,14 +121,8 @@ func (g *Gathering) take(room, text []byte) error {
 	if err != nil {
 		return err
 	}
-	public := &g.cfg.Public
-	if s.fingerprint != public.fingerprint() {
-		return fmt.Errorf("it is of another cluster, or of shares that were replaced: its fingerprint is %x, wanted is %s",
-			s.fingerprint, public.Fingerprint())
-	}
-	at := int(s.index) - 1
-	if at < 0 || at >= len(public.Shares) || public.Shares[at] != hash || int(s.threshold) != public.Threshold {
-		return fmt.Errorf("share %d is not the one that was given out", s.index)
+	if err := g.cfg.Public.gaveOut(&s, hash); err != nil {
+		return err
 	}
 	if slices.Contains(g.indexes, s.index) {
 		return fmt.Errorf("share %d is here already: bring another one", s.index)

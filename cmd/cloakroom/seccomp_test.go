@@ -1,0 +1,81 @@
+//go:build linux
+
+package main
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+
+	"cloakroom/securemem"
+)
+
+// startFiltered starts cmd under a seccomp filter that answers memfd_secret with action.
+func startFiltered(t *testing.T, cmd *exec.Cmd, action uint32) {
+	t.Helper()
+	filter := []unix.SockFilter{
+		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}, // the number of the call
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.SYS_MEMFD_SECRET, Jf: 1},
+		{Code: unix.BPF_RET | unix.BPF_K, K: action},
+		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW},
+	}
+	program := &unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
+	started := make(chan error)
+	go func() { // its thread ends with it, and takes the filter along
+		runtime.LockOSThread()
+		err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
+		if _, _, errno := unix.Syscall(unix.SYS_PRCTL, unix.PR_SET_SECCOMP, unix.SECCOMP_MODE_FILTER, uintptr(unsafe.Pointer(program))); errno != 0 {
+			err = errno
+		}
+		started <- errors.Join(err, cmd.Start())
+	}()
+	must(t, <-started)
+	t.Cleanup(func() { cmd.Wait() })
+}
+
+func TestASeccompFilterKillsNoCommand(t *testing.T) {
+	const remedy = "SystemCallFilter=memfd_secret"
+	memory := securemem.Config{Lock: securemem.LockRequired, Limit: 4 << 20}
+	if err := errors.Join(memory.CheckLock(), memory.CheckFilter()); err != nil {
+		t.Skip(err)
+	}
+	f := found(t, "")
+	f.rewrite(t, "memory: { lock: auto, limit: 64MiB }\n")
+	run := func(action uint32, args ...string) string {
+		var told strings.Builder
+		cmd := exec.CommandContext(t.Context(), "cloakroom", append(args, "--config", f.config)...)
+		cmd.Stderr = &told
+		startFiltered(t, cmd, action)
+		if err := cmd.Wait(); err != nil {
+			t.Fatalf("%v under %#x: %v: %s", args, action, err, &told)
+		}
+		return told.String()
+	}
+	for _, action := range []uint32{unix.SECCOMP_RET_KILL_THREAD, unix.SECCOMP_RET_TRAP,
+		unix.SECCOMP_RET_ERRNO | uint32(unix.EPERM), unix.SECCOMP_RET_ERRNO | uint32(unix.ENOSYS)} {
+		wantParts(t, run(action, "node", "check-config"), remedy)
+	}
+	if told := run(unix.SECCOMP_RET_ALLOW, "node", "check-config"); strings.Contains(told, "forbid") {
+		t.Errorf("a filter that allows the call: %s", told)
+	}
+	must(t, os.RemoveAll(filepath.Join(f.folder, "data")))
+	wantParts(t, run(unix.SECCOMP_RET_KILL_PROCESS, "node", "init", "--single-person", "--print-secrets"), remedy)
+
+	s := f.service(t)
+	startFiltered(t, s.cmd, unix.SECCOMP_RET_KILL_PROCESS)
+	s.await("READY=1")
+	s.stop()
+	wantParts(t, s.log.String(), remedy)
+
+	f.rewrite(t, "memory: { lock: required, limit: 4MiB }\n")
+	s = f.service(t)
+	startFiltered(t, s.cmd, unix.SECCOMP_RET_KILL_PROCESS)
+	wantParts(t, s.await("STATUS=Failed"), remedy)
+}

@@ -1,0 +1,41 @@
+package recovery
+
+import (
+	"fmt"
+
+	"cloakroom"
+	"cloakroom/securemem"
+)
+
+// CheckShare returns the number of the share in text, which is in guarded memory. It returns
+// [cloakroom.ErrShare] if the share is malformed, or if public is not nil and does not list it.
+func CheckShare(memory *securemem.Memory, public *Public, text []byte) (number int, err error) {
+	room, err := memory.NewSecret(shareBytes)
+	if err != nil {
+		return 0, fmt.Errorf("check share: %w", err)
+	}
+	defer room.Destroy()
+	room.Use(func(room []byte) {
+		s, hash, fault := readShare(room, text)
+		if number, err = int(s.index), fault; err == nil && public != nil {
+			err = public.gaveOut(&s, hash)
+		}
+	})
+	if err != nil {
+		return 0, cloakroom.Because(cloakroom.ErrShare, err.Error())
+	}
+	return number, nil
+}
+
+// gaveOut returns an error unless s is one of the shares that p lists.
+func (p *Public) gaveOut(s *share, hash Hash) error {
+	if s.fingerprint != p.fingerprint() {
+		return fmt.Errorf("it is of another cluster, or of shares that were replaced: its fingerprint is %x, wanted is %s",
+			s.fingerprint, p.Fingerprint())
+	}
+	at := int(s.index) - 1
+	if at < 0 || at >= len(p.Shares) || p.Shares[at] != hash || int(s.threshold) != p.Threshold {
+		return fmt.Errorf("share %d is not the one that was given out", s.index)
+	}
+	return nil
+}
