@@ -15,6 +15,9 @@ var firstRelease = identity{version: "0.0.0-20261222232006-ddb4a28", commit: "dd
 // auditSection matches the part of node.yaml that the first release refuses, with its comment.
 var auditSection = regexp.MustCompile(`(?m)^(#.*\n)*audit:.*\n( .*\n)*`)
 
+// recoverySection takes its place, because the first release has no default for it.
+const recoverySection = "recovery:\n  mode: none\n"
+
 // packFirstRelease writes a package with the old program and today's unit and scripts.
 // The source comes from the archive that RELEASED names, or from git. Without either,
 // it writes nothing.
@@ -39,7 +42,7 @@ func (r *release) packFirstRelease(to string) error {
 	if err != nil {
 		return err
 	}
-	m.pages[configPath] = file{data: auditSection.ReplaceAll(m.pages[configPath].data, nil)}
+	m.pages[configPath] = file{data: auditSection.ReplaceAll(m.pages[configPath].data, []byte(recoverySection))}
 	p, err := r.program(source, runtime.GOARCH)
 	if err != nil {
 		return err

@@ -12,6 +12,8 @@ require (
 	golang.org/x/mod v0.41.0 // versions of commits that have no tag
 )
 
+require github.com/santhosh-tekuri/jsonschema/v6 v6.0.3 // a test checks the SBOM against its schema
+
 require (
 	dario.cat/mergo v1.0.2 // indirect
 	github.com/AlekSi/pointer v1.2.0 // indirect
@@ -50,5 +52,6 @@ require (
 	golang.org/x/crypto v0.50.0 // indirect
 	golang.org/x/net v0.52.0 // indirect
 	golang.org/x/sys v0.47.0 // indirect
+	golang.org/x/text v0.36.0 // indirect
 	gopkg.in/warnings.v0 v0.1.2 // indirect
 )
