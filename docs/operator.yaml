@@ -49,6 +49,13 @@ paths:
       security: []
       parameters:
         - { $ref: "#/components/parameters/Verbose" }
+        - name: caught-up
+          in: query
+          description: |
+            Also answer 503 until the node's replicas vote and are up to date, once after each start.
+            A rolling update may then stop the next node.
+          allowEmptyValue: true
+          schema: { type: string, maxLength: 0 }
       responses:
         "200":
           description: "The answer."
@@ -793,6 +800,7 @@ components:
         version: { type: string }
         node: { $ref: "#/components/schemas/Name" }
         stage: { type: string, enum: [joining, pending, sealed, starting, ready, removed] }
+        empty: { type: boolean, description: "The node runs with `--wait`, and its folder is in no cluster." }
         sealed: { type: boolean, description: "The node does not have the keys." }
         ready: { type: boolean }
         cluster: { type: string, description: "The cluster id, 32 hex digits." }

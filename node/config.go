@@ -60,6 +60,7 @@ type Config struct {
 	Limits       api.Limits
 	TLS          *tls.Config // of the data listener; nil: no TLS
 	OwnTLS       bool        // the data listener presents the node's certificate of the cluster
+	APINames     []string    // further hosts in that certificate
 	// Shards and Replication are fixed when a cluster is founded. With a folder,
 	// 0 says nothing; another value than the cluster's is refused.
 	Shards      int   // data shards, 1 to 64, default 16

@@ -71,6 +71,7 @@ type Node struct {
 	running   sync.WaitGroup // Run, and what goes on beside it until the node ends
 	gone      chan struct{}  // see Gone
 	ready     atomic.Bool
+	catchUp   catchUp
 	shut      atomic.Bool
 	installed atomic.Uint64 // snapshots that were opened and verified
 

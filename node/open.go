@@ -56,7 +56,7 @@ func (n *Node) openDoors() (err error) {
 	cfg := &n.cfg
 	n.door, err = entry.New(entry.Config{
 		Name: cfg.Name, Network: cfg.Network, Folder: n.folder, JoinToken: cfg.JoinToken, Settings: cfg.settings(),
-		Moved: cfg.Moved, OwnTLS: cfg.OwnTLS, CertificateLife: cfg.CertificateLife, Stage: &n.stage, Memory: n.memory, Audit: n.audit,
+		Moved: cfg.Moved, OwnTLS: cfg.OwnTLS, APINames: cfg.APINames, CertificateLife: cfg.CertificateLife, Stage: &n.stage, Memory: n.memory, Audit: n.audit,
 		Logger: cfg.Logger, Now: cfg.Now, Uptime: cfg.Uptime, Random: cfg.Random,
 	})
 	if err != nil {

@@ -20,7 +20,7 @@ import (
 func (n *Node) ServeOperators(listener net.Listener) error {
 	cfg := operator.Config{
 		Keys: n.door, Entry: n.door, Approvals: n.desk, Budgets: n.desk,
-		Logs: n.trail, Canaries: n.trail,
+		Logs: n.trail, Canaries: n.trail, CaughtUp: n.caughtUp,
 		Gate: n.desk, Health: n.desk, Members: n.desk, Rights: n.desk, Roll: n.desk, Domains: n.desk,
 		Trail: n.desk, Settings: n.desk, Recovery: n.desk,
 		Listener: listener, Logger: n.cfg.Logger, PublicMetrics: n.publicMetrics, Shed: &n.shed,

@@ -18,6 +18,19 @@ import (
 // devTLS makes a certificate for one run of dev and writes it to caOut, so
 // that clients can trust it. The private key stays in memory.
 func devTLS(listen, caOut string) (*tls.Config, error) {
+	secure, err := selfSigned("cloakroom dev", listen)
+	if err != nil {
+		return nil, err
+	}
+	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: secure.Certificates[0].Certificate[0]})
+	if err := os.WriteFile(caOut, text, 0o644); err != nil {
+		return nil, fmt.Errorf("write certificate: %w (another place: --ca-out)", err)
+	}
+	return secure, nil
+}
+
+// selfSigned makes a key and a certificate for the host of listen.
+func selfSigned(name, listen string) (*tls.Config, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, fmt.Errorf("make certificate: %w", err)
@@ -26,7 +39,7 @@ func devTLS(listen, caOut string) (*tls.Config, error) {
 	now := time.Now()
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(now.UnixNano()),
-		Subject:      pkix.Name{CommonName: "cloakroom dev"},
+		Subject:      pkix.Name{CommonName: name},
 		NotBefore:    now.Add(-time.Hour), NotAfter: now.Add(30 * 24 * time.Hour),
 		KeyUsage:    x509.KeyUsageDigitalSignature | x509.KeyUsageCertSign,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
@@ -42,10 +55,6 @@ func devTLS(listen, caOut string) (*tls.Config, error) {
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
 		return nil, fmt.Errorf("make certificate: %w", err)
-	}
-	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
-	if err := os.WriteFile(caOut, text, 0o644); err != nil {
-		return nil, fmt.Errorf("write certificate: %w (another place: --ca-out)", err)
 	}
 	return &tls.Config{
 		MinVersion:   tls.VersionTLS13,

@@ -14,7 +14,7 @@ import (
 // node are the commands that work on the configuration and the folder of a
 // node on this machine.
 func (a *app) node() *cobra.Command {
-	return group(&cobra.Command{Use: "node", Short: "Make and run a node on this machine"}, a.nodeInit(), a.nodeRun(), a.checkConfig())
+	return group(&cobra.Command{Use: "node", Short: "Make and run a node on this machine"}, a.nodeInit(), a.nodeJoin(), a.nodeRun(), a.checkConfig())
 }
 
 // configFlag gives a command --config.

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -23,6 +24,7 @@ type initFlags struct {
 	custodians, access     []string
 	shares, threshold      int
 	singlePerson, printing bool
+	tar                    bool
 }
 
 func (a *app) nodeInit() *cobra.Command {
@@ -47,7 +49,13 @@ goes to a custodian, who passes it on. Nobody should hold two of them.
 
 For a trial, one person can hold every role; status then shows that:
 
-  cloakroom node init --config n1.yaml --single-person --print-secrets --out init/`,
+  cloakroom node init --config n1.yaml --single-person --print-secrets --out init/
+
+In a container, --tar takes the place of --out. It writes the files to standard
+output, and the report to standard error. Run it with exec, never as the container's
+own command, whose output is logged:
+
+  mkdir init && kubectl exec cloakroom-0 -- cloakroom node init … --tar | tar -xf - -C init`,
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error { return a.runInit(&f) },
 	}
@@ -55,6 +63,7 @@ For a trial, one person can hold every role; status then shows that:
 	flags.StringArrayVar(&f.custodians, "custodian", nil, "age recipient of a share; once for each custodian")
 	flags.IntVar(&f.threshold, "threshold", 0, "number of shares needed to unseal, at least 2; a majority if not given")
 	flags.StringVar(&f.out, "out", "", "new folder for the encrypted files, or with --print-secrets for files in clear")
+	flags.BoolVar(&f.tar, "tar", false, "write the files to standard output as a tar archive, instead of into --out")
 	flags.StringVar(&f.operator, "operator", "", "age recipient of the operator's token")
 	flags.StringArrayVar(&f.access, "access", nil, "age recipient of an access token; give it twice")
 	flags.StringVar(&f.auditor, "auditor", "", "age recipient of the auditor's token")
@@ -84,15 +93,27 @@ func (a *app) runInit(f *initFlags) error {
 	if f.out != "" {
 		report.Out = f.out
 	}
-	if f.out != "" && f.printing {
-		if err := report.writeOut(); err != nil {
+	if (f.out != "" || f.tar) && f.printing {
+		if err := a.deliver(f, report.intoFiles()); err != nil {
 			return fmt.Errorf("%w (the cluster is not usable without these: remove %s and found it again)", err, file.Node.Data)
 		}
 	}
-	if a.json {
-		return printJSON(a.out, report.json())
+	out := a.out
+	if f.tar {
+		out = a.err
 	}
-	return a.printInit(report, f.config)
+	if a.json {
+		return printJSON(out, report.json())
+	}
+	return report.print(out, f.config)
+}
+
+// deliver writes the files where the flags say.
+func (a *app) deliver(f *initFlags, files []node.Delivery) error {
+	if f.tar {
+		return writeTar(a.out, files)
+	}
+	return writeDeliveries(f.out, files)
 }
 
 // initConfig makes a configuration of the flags, or tells all that is wrong
@@ -129,11 +150,16 @@ func (a *app) initConfig(f *initFlags, file *nodefile.File) (node.InitConfig, er
 		}
 		faults = append(faults, err)
 	}
-	if f.out != "" {
+	switch {
+	case f.tar && f.out != "":
+		faults = append(faults, errors.New("--tar and --out: choose one place for the files"))
+	case f.tar && isTerminal(a.out):
+		faults = append(faults, errors.New("--tar would lose the shares in a terminal: pipe it into tar, and use `kubectl exec` without -t or `docker compose exec -T`"))
+	case f.out != "":
 		faults = append(faults, checkEmpty(f.out))
 	}
-	if f.out != "" && !f.printing {
-		cfg.Deliver = func(_, _ string, files []node.Delivery) error { return writeDeliveries(f.out, files) }
+	if (f.out != "" || f.tar) && !f.printing {
+		cfg.Deliver = func(_, _ string, files []node.Delivery) error { return a.deliver(f, files) }
 	}
 	if err := errors.Join(faults...); err != nil {
 		return cfg, usage(err)
@@ -157,7 +183,7 @@ func checkEmpty(folder string) error {
 	return nil
 }
 
-// writeDeliveries writes the encrypted files, and is sure that they are on disk.
+// writeDeliveries writes the files, and is sure that they are on disk.
 func writeDeliveries(folder string, files []node.Delivery) error {
 	if err := os.MkdirAll(folder, 0o700); err != nil {
 		return fmt.Errorf("make folder: %w", err)
@@ -220,24 +246,19 @@ func newInitReport(made *node.Initialised) *initReport {
 	return r
 }
 
-// writeOut writes the secrets into files of their own instead of showing them.
-func (r *initReport) writeOut() error {
-	if err := os.MkdirAll(r.Out, 0o700); err != nil {
-		return fmt.Errorf("make folder: %w", err)
+// intoFiles moves the secrets into files of their own, so that the report does not show them.
+func (r *initReport) intoFiles() []node.Delivery {
+	add := func(name, who, what, secret string) {
+		r.Files = append(r.Files, node.Delivery{Name: name, For: who, What: what, Data: []byte(secret + "\n")})
 	}
-	write := func(name, who, what, secret string) error {
-		r.Files = append(r.Files, node.Delivery{Name: name, For: who, What: what})
-		return writeNew(filepath.Join(r.Out, name), []byte(secret+"\n"))
-	}
-	var faults []error
 	for i, share := range r.Shares {
-		faults = append(faults, write(fmt.Sprintf("share-%d", i+1), "a custodian", "a share, to unseal the cluster with", share))
+		add(fmt.Sprintf("share-%d", i+1), "a custodian", "a share, to unseal the cluster with", share)
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.Tokens)) {
-		faults = append(faults, write(name+".token", name, "the token of "+name, r.Tokens[name]))
+		add(name+".token", name, "the token of "+name, r.Tokens[name])
 	}
 	r.Shares, r.Tokens, r.clear = nil, nil, true
-	return errors.Join(append(faults, syncFolder(r.Out))...)
+	return r.Files
 }
 
 // json is the report for programs.
@@ -261,22 +282,22 @@ func (r *initReport) json() map[string]any {
 	return m
 }
 
-// printInit is the report for people.
-func (a *app) printInit(r *initReport, config string) error {
-	fmt.Fprintf(a.out, "cluster %s\nfingerprint %s\n", r.Cluster, r.Fingerprint)
+// print is the report for people.
+func (r *initReport) print(out io.Writer, config string) error {
+	fmt.Fprintf(out, "cluster %s\nfingerprint %s\n", r.Cluster, r.Fingerprint)
 	for i, s := range r.Shares {
-		fmt.Fprintf(a.out, "share %d %s\n", i+1, s)
+		fmt.Fprintf(out, "share %d %s\n", i+1, s)
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.Tokens)) {
-		fmt.Fprintf(a.out, "token %s %s\n", name, r.Tokens[name])
+		fmt.Fprintf(out, "token %s %s\n", name, r.Tokens[name])
 	}
 	rows := [][]string{{"FILE", "FOR", "WHAT"}}
 	for _, f := range r.Files {
 		rows = append(rows, []string{filepath.Join(r.Out, f.Name), f.For, f.What})
 	}
 	if len(rows) > 1 {
-		fmt.Fprintln(a.out)
-		if err := table(a.out, rows); err != nil {
+		fmt.Fprintln(out)
+		if err := table(out, rows); err != nil {
 			return err
 		}
 	}
@@ -287,11 +308,11 @@ func (a *app) printInit(r *initReport, config string) error {
 	if len(r.Shares) > 0 {
 		where = "Keep shares and tokens now, in different places: there is no other copy."
 	}
-	_, err := fmt.Fprintf(a.out, `
+	_, err := fmt.Fprintf(out, `
 %s
 Any %d of %d shares bring the cluster back after all nodes have stopped; with fewer,
 everything is lost. The fingerprint is how this node is recognised at the first
-contact. Next:
+contact. Next, unless the node already runs with --wait:
 
   cloakroom node run --config %s
 `, where, r.Threshold, r.Count, printable(config))

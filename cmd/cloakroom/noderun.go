@@ -21,7 +21,7 @@ import (
 // runFlags are the flags of node run.
 type runFlags struct {
 	config, joinToken string
-	quiet             bool
+	quiet, wait       bool
 }
 
 func (a *app) nodeRun() *cobra.Command {
@@ -39,7 +39,8 @@ a token on its first run:
 
   cloakroom node run --config n2.yaml --join-token-file join.token
 
-Later runs need no token, and the file may be gone.
+Later runs need no token, and the file may be gone. With --wait, as in a
+container, a node with an empty folder waits until you run node init or node join.
 
 Once the node answers requests, "ready" and its addresses are printed. Until then
 its operator listener says what it waits for: cloakroom status.`,
@@ -48,6 +49,7 @@ its operator listener says what it waits for: cloakroom status.`,
 	}
 	c.Flags().StringVar(&f.joinToken, "join-token-file", "", "file with a token to join with, - for standard input")
 	c.Flags().BoolVar(&f.quiet, "quiet", false, "print nothing on standard output, for logs that merge it with standard error")
+	c.Flags().BoolVar(&f.wait, "wait", false, "with an empty folder, wait for node init or node join instead of failing")
 	return configFlag(c, &f.config)
 }
 
@@ -87,6 +89,9 @@ func (a *app) runNode(ctx context.Context, flags runFlags) error {
 	}
 	cfg, err := h.config()
 	if err != nil {
+		return err
+	}
+	if err := h.awaitFolder(ctx, &cfg); err != nil || ctx.Err() != nil {
 		return err
 	}
 	if h.node, err = node.Open(ctx, cfg); errors.Is(err, cloakroom.ErrJoinToken) {

@@ -34,6 +34,9 @@ func (h *host) joinToken() ([]byte, error) {
 		h.log.Info("this node is in a cluster already, and starts without a join token")
 		h.noToken = err
 		return nil, nil
+	case h.flags.wait:
+		h.log.Info("there is no join token", "reason", err)
+		return nil, nil
 	}
 	return nil, fmt.Errorf("%w: %w", errNoJoinToken, err)
 }

@@ -86,6 +86,9 @@ func publicRows(s *client.Public) [][]string {
 	if s.SinglePerson {
 		rows = append(rows, singlePerson)
 	}
+	if s.Empty {
+		rows = append(rows, []string{"empty", noNodeYet})
+	}
 	if s.Stage == "pending" {
 		rows = append(rows, []string{"waits for", fmt.Sprintf("a custodian to run this against another node: cloakroom nodes admit %s %s", s.Node, s.Fingerprint)})
 	}

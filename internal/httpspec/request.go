@@ -38,9 +38,12 @@ func Allow(methods []string) string {
 
 // Verbose reports whether a query string asks for "verbose". It ignores other
 // members, which probes add to get past caches.
-func Verbose(query string) bool {
+func Verbose(query string) bool { return Flag(query, "verbose") }
+
+// Flag reports whether a query has that parameter, with any value but 0 and false.
+func Flag(query, flag string) bool {
 	for member := range strings.SplitSeq(query, "&") {
-		if name, value, _ := strings.Cut(member, "="); name == "verbose" {
+		if name, value, _ := strings.Cut(member, "="); name == flag {
 			return value != "0" && !strings.EqualFold(value, "false")
 		}
 	}

@@ -168,7 +168,7 @@ var owners = map[string][]string{
 	"github.com/dgraph-io/ristretto/v2":        {"node/subjects"},
 	"github.com/getkin/kin-openapi":            {"internal/described", "internal/surface"},
 	"github.com/go-json-experiment/json":       {"node/subjects", "node/api", "node/operator", "node/record", "client", "cmd/cloakroom", "cmd/cloakroom/rows", "cmd/cloakroom/exporter"},
-	"github.com/goccy/go-yaml":                 {"cmd/cloakroom/nodefile"},
+	"github.com/goccy/go-yaml":                 {"cmd/cloakroom/nodefile", "test"},
 	"github.com/hashicorp/go-hclog":            {"cluster/replica", "bench/bareraft"},
 	"github.com/hashicorp/memberlist":          {"cluster/gossip"}, // hints, and nobody else is to take them for more
 	"github.com/KimMachineGun/automemlimit":    {"node"},

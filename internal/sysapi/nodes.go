@@ -11,6 +11,7 @@ type Public struct {
 	Cluster     string        `json:"cluster,omitempty"`     // id
 	Fingerprint string        `json:"fingerprint,omitempty"` // of this node's TLS key
 	Unseal      *UnsealStatus `json:"unseal,omitempty"`      // of a sealed node
+	Empty       bool          `json:"empty,omitempty"`       // it waits for `node init` or `node join`
 	// SinglePerson says that one person alone can read everything.
 	SinglePerson bool `json:"single_person,omitempty"`
 }

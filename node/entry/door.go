@@ -38,6 +38,7 @@ type Config struct {
 	Settings  Settings
 	Moved     map[string]string // see [Door.SetMoved]
 	OwnTLS    bool              // the API presents the certificates of the cluster
+	APINames  []string          // further hosts in them
 	// CertificateLife is how long a certificate signed here is valid; default 90 days.
 	CertificateLife time.Duration
 

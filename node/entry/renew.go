@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"time"
 
@@ -81,6 +82,9 @@ func (d *Door) hosts() []string {
 	addresses := []string{d.cfg.Network.Advertise, d.cfg.Network.API}
 	if d.cfg.OwnTLS {
 		addresses = append(addresses, "localhost:0", "127.0.0.1:0", "[::1]:0")
+		for _, name := range d.cfg.APINames {
+			addresses = append(addresses, net.JoinHostPort(name, "0"))
+		}
 	}
 	return hostsOf(addresses...)
 }

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"log/slog"
@@ -30,6 +31,8 @@ type Config struct {
 
 	Approvals Approvals
 	Budgets   Budgets
+	// CaughtUp returns why the other nodes cannot rely on this ready node yet. nil: they always can.
+	CaughtUp func(context.Context) error
 
 	Listener net.Listener // owned by the server from New on
 	TLS      *tls.Config  // nil: a unix socket

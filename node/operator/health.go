@@ -34,6 +34,9 @@ func (x *exchange) livez() (any, error) { return map[string]bool{"live": true}, 
 // ?verbose, and empties no load balancer while another shard answers.
 func (x *exchange) readyz() (any, error) {
 	body, err := x.server.cfg.Health.Ready(httpspec.Verbose(x.r.URL.RawQuery))
+	if err == nil && x.server.cfg.CaughtUp != nil && httpspec.Flag(x.r.URL.RawQuery, "caught-up") {
+		err = x.server.cfg.CaughtUp(x.r.Context())
+	}
 	if err != nil {
 		return nil, err
 	}

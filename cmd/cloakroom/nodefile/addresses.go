@@ -1,6 +1,10 @@
 package nodefile
 
 import (
+	"fmt"
+	"net"
+	"regexp"
+	"slices"
 	"strings"
 
 	"cloakroom"
@@ -17,6 +21,25 @@ func addresses(into *map[string]string) value {
 				return nil, errWant
 			}
 			all[node] = address
+		}
+		return all, nil
+	})
+}
+
+// maxHosts bounds the further names in a certificate.
+const maxHosts = 32
+
+var hostName = regexp.MustCompile(`^[a-z0-9][a-z0-9_-]{0,62}(\.[a-z0-9][a-z0-9_-]{0,62})*$`)
+
+// hosts reads names for a certificate.
+func hosts(into *[]string) value {
+	want := fmt.Sprintf("one text with up to %d DNS names or IP addresses, without ports, separated by spaces or commas", maxHosts)
+	return bind(into, want, func(text string) ([]string, error) {
+		all := strings.Fields(strings.ToLower(strings.ReplaceAll(text, ",", " ")))
+		if len(all) > maxHosts || slices.ContainsFunc(all, func(host string) bool {
+			return len(host) > 253 || isEverywhere(host) || net.ParseIP(host) == nil && !hostName.MatchString(host)
+		}) {
+			return nil, errWant
 		}
 		return all, nil
 	})

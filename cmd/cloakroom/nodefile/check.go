@@ -43,6 +43,9 @@ func (p *reader) checkTLS() {
 	if (f.API.Cert == "") != (f.API.Key == "") {
 		p.fault(p.line("api.tls"), "api.tls", "want both cert and key")
 	}
+	if len(f.API.Names) > 0 && f.API.TLS == "" {
+		p.fault(p.line("api.names"), "api.names", "has no effect without `api.tls: internal`")
+	}
 	if f.API.TLS == "" && !p.given("api.tls") && !loopback(f.API.Listen) {
 		p.fault(p.line("api.listen"), "api.listen",
 			"beyond the loopback interface, tokens and values would travel in clear: add `api.tls`, `internal` or a section with cert and key")

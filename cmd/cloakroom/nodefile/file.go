@@ -30,10 +30,11 @@ type File struct {
 		Data       string // folder
 	}
 	API struct {
-		Listen    string // host:port
-		Advertise string // URL or host:port for callers; may be empty
-		TLS       string // "internal" or ""; "" with a certificate, or without TLS
-		Cert, Key string // PEM files
+		Listen    string   // host:port
+		Advertise string   // URL or host:port for callers; may be empty
+		TLS       string   // "internal" or ""; "" with a certificate, or without TLS
+		Cert, Key string   // PEM files
+		Names     []string // further hosts in the internal certificate
 		Linger    time.Duration
 	}
 	Operator struct {

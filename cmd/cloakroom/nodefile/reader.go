@@ -141,16 +141,14 @@ func (p *reader) twice(line int, key string) bool {
 }
 
 func (p *reader) value(line int, s *setting, node ast.Node) {
-	text, plain := scalar(node)
-	if !plain {
-		p.fault(line, s.key, "want "+s.value.want)
-		return
-	}
+	text, err := valueText(node)
 	if strings.ContainsRune(text, utf8.RuneError) { // what the parser makes of other encodings
 		p.fault(line, s.key, "is not UTF-8: save the file as UTF-8")
 		return
 	}
-	err := s.value.set(text)
+	if err == nil {
+		err = s.value.set(text)
+	}
 	switch {
 	case errors.Is(err, errWant):
 		p.fault(line, s.key, "want "+s.value.want)

@@ -26,7 +26,7 @@ const referenceHead = `# The configuration file of a node
 
 Generated from the code (` + "`go test ./cmd/cloakroom/nodefile -update`" + `): do not edit it here.
 
-Each node has one YAML file, without anchors or tags. Unknown and repeated keys are errors.
+Each node has one YAML file, without anchors. Unknown and repeated keys are errors.
 ` + "`cloakroom node check-config --config FILE`" + ` lists all faults with their lines, and then what ` + "`node run`" + `
 would miss on this machine; it changes nothing. It also warns of an empty folder and of low disk space or memory. The file holds no secret.
 
@@ -37,6 +37,10 @@ operator: { listen: 127.0.0.1:8201 }
 cluster:  { listen: 0.0.0.0:8202, advertise: n1.example.org:8202 }
 recovery: { mode: continuous }
 ` + "```" + `
+
+Several nodes can share one file. In a value with the tag ` + "`!env`, each `${NAME}`" + ` is replaced by that environment
+variable: ` + "`advertise: !env \"${POD_NAME}.example.org:8202\"`" + `. A variable that is empty or not set is a fault. Values
+without the tag are taken literally, and there are no other tags.
 
 **shared** keys are the same on all nodes of a cluster: ` + "`cloakroom node init`" + ` takes them from the founder's file, and a node that
 joins with other values is refused. One that leaves them out takes them from the cluster. After that, the cluster's values apply:

@@ -22,7 +22,7 @@ func settings(f *File) []setting {
 		{key: "node.zone", value: optional(name(&f.Node.Zone)),
 			doc: "The failure domain of this node: a rack, a room or an availability zone. Replicas are spread over zones if there are at least three."},
 		{key: "node.data", value: path(&f.Node.Data), needed: true,
-			doc: "The folder of this node: its identity, its TLS key, the encrypted keyring and the log of the directory. Made by `node init`, or by the first `node run --join-token-file`. Never copy it to a second machine."},
+			doc: "The folder of this node: its identity, its TLS key, the encrypted keyring and the log of the directory. Made by `node init`, `node join`, or the first `node run --join-token-file`. Never copy it to a second machine."},
 
 		{key: "api.listen", value: hostPort(&f.API.Listen), preset: "127.0.0.1:8200",
 			doc: "Where the HTTP API for services listens. Beyond the loopback interface it needs `api.tls`."},
@@ -34,6 +34,8 @@ func settings(f *File) []setting {
 			doc: "PEM file with the certificate and its intermediate certificates."},
 		{key: "api.tls.key", value: path(&f.API.Key), reload: true,
 			doc: "PEM file with the private key."},
+		{key: "api.names", value: hosts(&f.API.Names),
+			doc: "Further names for the certificate of `api.tls: internal`, such as those of a load balancer or a Kubernetes Service."},
 
 		{key: "api.linger", value: duration(&f.API.Linger, 0, time.Minute), preset: "2s",
 			doc: "How long a stopping node keeps answering after `/readyz` turns negative, so that callers and load balancers can move elsewhere. It stops sooner if nobody is connected."},

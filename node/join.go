@@ -1,0 +1,39 @@
+package node
+
+import (
+	"context"
+	"errors"
+
+	"cloakroom/cluster/disk"
+	"cloakroom/node/folder"
+)
+
+// Join makes the folder of a node, registers it in the cluster of cfg.JoinToken, and
+// returns its fingerprint. It opens no port and gets no keys: the node asks for them
+// when it runs. After an error it can be called again.
+func Join(ctx context.Context, cfg Config) (fingerprint string, err error) {
+	if cfg.Folder == "" {
+		return "", errors.New("a node that joins needs a folder")
+	}
+	n, err := Open(ctx, cfg)
+	if err != nil {
+		return "", err
+	}
+	err = n.door.Join(ctx)
+	return n.Fingerprint(), errors.Join(err, n.Close())
+}
+
+// Prepared reports whether [Init] or [Join] has finished with a folder.
+func Prepared(dir, name string) (bool, error) {
+	if lacking, err := CheckFolder(dir, name); lacking != nil || err != nil {
+		return false, err // without taking the lock, which they need
+	}
+	f, err := folder.Open(disk.OS(), dir)
+	if errors.Is(err, folder.ErrTaken) || errors.Is(err, ErrNone) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	return true, f.Close()
+}
