@@ -48,8 +48,17 @@ func (c *Cluster) Traffic() Traffic {
 		spoken := c.net.gossip.Stats()
 		t.Spoken, t.GossipDropped = spoken.Alive, spoken.Dropped
 	}
-	for _, r := range c.rounds.Clocks() {
-		t.Clocks = append(t.Clocks, ClockStatus{Node: r.Node, Ahead: r.Offset, Before: r.Age})
-	}
+	t.Clocks = c.Clocks()
 	return t
+}
+
+// Clocks returns the last reading of every node that ever answered.
+func (c *Cluster) Clocks() (all []ClockStatus) {
+	if c.alone() {
+		return nil
+	}
+	for _, r := range c.rounds.Clocks() {
+		all = append(all, ClockStatus{Node: r.Node, Ahead: r.Offset, Before: r.Age})
+	}
+	return all
 }

@@ -51,6 +51,9 @@ type Config struct {
 	SealDirectory func(dst []byte, group, generation uint32, command []byte) ([]byte, error)
 	OpenDirectory func(dst []byte, group, generation uint32, sealed []byte) ([]byte, error)
 
+	// Warnings returns what this node adds to its [State]. It may be nil.
+	Warnings func() []Warning
+
 	Clock Clock
 	// Uptime is the time since this machine was started. It is never set and
 	// goes on while the machine sleeps (CLOCK_BOOTTIME), and two nodes' must

@@ -21,6 +21,17 @@ type State struct {
 	// Memory is how many bytes of records deposits may still bring to it, and Limit
 	// what it has for records; 0: not known.
 	Memory, Limit int64
+	Warnings      []Warning
+}
+
+// Warning is something on a node that a person should put right.
+type Warning = wire.Warning
+
+func (mo *monitor) warnings() []Warning {
+	if mo.cfg.Warnings == nil {
+		return nil
+	}
+	return mo.cfg.Warnings()
 }
 
 // OwnState returns what this node tells others about itself.
@@ -61,7 +72,8 @@ func (mo *monitor) States(ctx context.Context) map[string]State {
 func (mo *monitor) state(ctx context.Context, node string) (s State, there bool) {
 	if node == mo.cfg.Node {
 		free, limit := mo.cfg.RecordMemory()
-		return State{Version: mo.cfg.Version, Level: directory.Level, Room: mo.room(), Memory: max(free-mo.pulse.reserve(limit), 0), Limit: limit}, true
+		return State{Version: mo.cfg.Version, Level: directory.Level, Room: mo.room(), Memory: max(free-mo.pulse.reserve(limit), 0), Limit: limit,
+			Warnings: mo.warnings()}, true
 	}
 	if mo.alone() {
 		return s, false
@@ -75,7 +87,7 @@ func (mo *monitor) state(ctx context.Context, node string) (s State, there bool)
 	if err != nil {
 		return s, false
 	}
-	s = State{Version: reply.Version, Level: reply.Level, Room: reply.Room}
+	s = State{Version: reply.Version, Level: reply.Level, Room: reply.Room, Warnings: reply.Warnings}
 	s.Memory, s.Limit = mo.pulse.memoryOf(node)
 	return s, true
 }
@@ -86,7 +98,7 @@ func (mo *monitor) serveState(body []byte) ([]byte, error) {
 	if err := req.Decode(body); err != nil {
 		return nil, err
 	}
-	return (&wire.StateReply{Level: directory.Level, Room: mo.room(), Version: mo.cfg.Version}).Append(nil), nil
+	return (&wire.StateReply{Level: directory.Level, Room: mo.room(), Version: mo.cfg.Version, Warnings: mo.warnings()}).Append(nil), nil
 }
 
 // refusedForRoom says whether a node that leads the directory and did not take a change

@@ -25,6 +25,7 @@ type batcher struct {
 	telling atomic.Bool   // a time command is on its way
 	timed   atomic.Uint64 // index of the last one; 0 if a write came with it or after it
 	pace    pace          // of the times told
+	overrun overrun
 }
 
 // propose queues p and waits for its results. The claim of p is released here, or left to

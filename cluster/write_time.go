@@ -36,6 +36,9 @@ func (w *writer) moveTime(now time.Time) {
 			continue
 		}
 		at, voters, heard, agreed := w.shardTime(m, now, clocks)
+		if agreed {
+			w.rewindTime(s, m, at, now, voters)
+		}
 		if lead, _ := s.lead(); lead != m {
 			if agreed && voters > 1 && m.store != nil {
 				w.noteTime(at)

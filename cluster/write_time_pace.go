@@ -13,7 +13,7 @@ const steady = time.Hour
 
 // pace holds shard time to the pace of this node's monotonic clock where one
 // wall clock decides alone: no other clock outvotes it when it is set wrong,
-// and shard time never goes back. A moment is a time of Config.Clock with its
+// and shard time is slow to go back. A moment is a time of Config.Clock with its
 // monotonic reading; without one, wall time stands in and no step is seen.
 type pace struct {
 	mu   sync.Mutex

@@ -1716,6 +1716,15 @@ components:
               memory_free: { type: integer, description: "Bytes of record memory left for deposits." }
               disk_low: { type: boolean, description: "Its disk is nearly full." }
               memory_low: { type: boolean, description: "Its record memory is nearly full." }
+              warnings:
+                type: array
+                description: What a person should put right on this node.
+                items:
+                  type: object
+                  properties:
+                    kind: { type: string, description: "`clock`, `certificate` or `audit`. Later releases may add more." }
+                    text: { type: string }
+                    action: { type: string }
         ready: { type: boolean }
         recovery: { type: string, enum: [continuous, periodic, none] }
         clock_skew: { type: boolean, description: "In a shard that this node leads, no majority of clocks agrees, so nothing expires there." }

@@ -1,11 +1,14 @@
 package node_test
 
 import (
+	"crypto/x509"
+	"math"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"cloakroom/internal/wait"
 	"cloakroom/node"
 )
 
@@ -38,4 +41,101 @@ func TestANodeComesBackAfterARunWithAFastClock(t *testing.T) {
 	c = s.start("n2")
 	c.in()
 	s.await("a certificate of the usual length", func() bool { return leaf(t, c.node).NotAfter.Before(time.Now().Add(hundredDays)) })
+}
+
+// shifted is a wall clock that a test sets.
+type shifted struct{ ahead atomic.Int64 }
+
+func (c *shifted) set(ahead time.Duration) { c.ahead.Store(int64(ahead)) }
+func (c *shifted) now() time.Time          { return time.Now().Add(time.Duration(c.ahead.Load())) }
+
+// says waits until the node's log has that text.
+func (c *newcomer) says(text string) {
+	c.t.Helper()
+	if !wait.Until(c.t.Context(), time.Minute, func() bool { return strings.Contains(c.logs.String(), text) }) {
+		c.t.Fatalf("the log lacks %q:\n%s", text, c.logs)
+	}
+}
+
+// warns waits until the node's status has that text, or until it lacks it.
+func (c *newcomer) warns(want bool, text string) {
+	c.t.Helper()
+	var status []byte
+	if !wait.Until(c.t.Context(), time.Minute, func() bool {
+		status, _ = c.node.Desk().FullStatus(c.t.Context())
+		return status != nil && strings.Contains(string(status), text) == want
+	}) {
+		c.t.Fatalf("%q in the status: want %v:\n%s", text, want, status)
+	}
+}
+
+func TestAJoinerWithAWrongClockIsToldByHowMuch(t *testing.T) {
+	t.Parallel()
+	e := openEntrance(t, nil)
+	var clock shifted
+	clock.set(hundredDays)
+	c := e.startAt(e.newcomerConfig("n2", e.token()), clock.now)
+	c.says("the clock of n1 is 100 days behind this node's")
+	clock.set(time.Until(time.Unix(60, 0)))
+	c.says("years ahead of this node's")
+	clock.set(0)
+	c.in()
+}
+
+func TestAClockThatDisagreesIsNamedUntilItIsRight(t *testing.T) {
+	long(t)
+	t.Parallel()
+	s := newStead(t, 3)
+	var clock shifted
+	clock.set(time.Until(time.Unix(60, 0)))
+	s.kill("n3")
+	s.reconfigure("n3", func(cfg *node.Config) { cfg.Now = clock.now })
+	first, c := s.nodes["n1"], s.start("n3")
+	c.says("the clock of n3 shows 1970-01-01")
+	first.says("years behind the other nodes") // although n3 accepts no certificate
+	clock.set(0)
+	c.in()
+	first.says(`msg="a clock agrees again" node=n3`)
+
+	clock.set(2 * time.Hour)
+	first.warns(true, "the clock of n3 is 2 hours ahead of the other nodes")
+	s.await("only the gauge of n3 shows it", func() bool {
+		return c.node.Desk().Sample().ClockOffset > 7100 && math.Abs(first.node.Desk().Sample().ClockOffset) < 100
+	})
+	clock.set(0)
+	first.warns(false, `"warnings"`)
+}
+
+// With certificates from the future, each node had to be unsealed by itself.
+func TestOneUnsealIsEnoughAfterAllClocksWereWrongOrAllNodesWereOffForLong(t *testing.T) {
+	long(t)
+	t.Parallel()
+	s := newSteadIn(t, 2, "continuous")
+	for _, ahead := range []time.Duration{4 * hundredDays, 8 * hundredDays, 0} {
+		s.kill("n1", "n2")
+		for _, name := range []string{"n1", "n2"} {
+			s.reconfigure(name, func(cfg *node.Config) { cfg.Now = func() time.Time { return time.Now().Add(ahead) } })
+		}
+		first, second := s.start("n1"), s.start("n2")
+		s.unseal(second)
+		first.in()
+		second.in()
+		s.await("the shard has the time", func() bool { return time.Until(first.node.ShardTime(0)) > ahead-time.Hour })
+	}
+	s.nodes["n1"].warns(true, "expire by a time that is 800 days ahead of the clocks")
+}
+
+func TestTheCAOfAClusterFoundedAheadStaysValid(t *testing.T) {
+	t.Parallel()
+	var clock shifted
+	clock.set(4 * hundredDays)
+	n := openEntrance(t, func(cfg *node.Config) { cfg.Now = clock.now }).first.node
+	text, _ := n.Door().Authority()
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(text)
+	clock.set(0)
+	await(t, "the CA from before verifies the node", func() bool {
+		_, err := leaf(t, n).Verify(x509.VerifyOptions{Roots: roots})
+		return err == nil
+	})
 }

@@ -32,6 +32,7 @@ func (n *Node) openCluster(context.Context) (err error) {
 		SealBatch: n.sealBatch, OpenBatch: n.openBatch,
 		SealDirectory: n.sealDirectory, OpenDirectory: n.openDirectory,
 		Refounded:    n.recordRefounding,
+		Warnings:     n.desk.OwnWarnings,
 		Audit:        n.trail.Serve,
 		SealSnapshot: n.sealSnapshot, OpenSnapshot: n.openSnapshot, SnapshotSize: snapshot.Size,
 		MapLog:    func(size int) ([]byte, error) { return n.memory.MapPlain("log", size) },
@@ -61,7 +62,9 @@ func (n *Node) openCluster(context.Context) (err error) {
 		return err
 	}
 	n.door.Attach(n.cluster)
+	n.background(n.desk.WatchDates)
 	if cfg.Network != nil {
+		n.background(n.door.AskClocks, n.desk.WatchClocks)
 		n.background(n.door.Tend)
 	}
 	return nil

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"crypto/tls"
 	"net"
 	"net/http"
 
@@ -28,6 +29,20 @@ func (n *Node) Serve(listener net.Listener) error {
 	}
 	n.server = server
 	go func() { n.served <- server.Serve() }() // Close ends the server and waits
+	return nil
+}
+
+// apiChain returns the certificates that Config.TLS presents, in DER.
+func (n *Node) apiChain() [][]byte {
+	switch conf := n.cfg.TLS; {
+	case conf == nil:
+	case conf.GetCertificate != nil:
+		if shown, err := conf.GetCertificate(&tls.ClientHelloInfo{}); err == nil && shown != nil {
+			return shown.Certificate
+		}
+	case len(conf.Certificates) > 0:
+		return conf.Certificates[0].Certificate
+	}
 	return nil
 }
 

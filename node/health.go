@@ -7,6 +7,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/dates"
 	"cloakroom/internal/problem"
 	"cloakroom/node/metrics"
 )
@@ -102,8 +103,8 @@ func (n *Node) sample() *metrics.Sample {
 	s.CanaryAlarms = n.trail.Alarms()
 	s.ExpiredSubjects, s.ExpiredValues = n.sweeper.Wiped()
 	s.EventGaps, s.SnapshotsOpened, s.Certificate = n.feed.Gaps(), n.installed.Load(), expiryOf(n.Certificate)
-	if n.cfg.TLS != nil && n.cfg.TLS.GetCertificate != nil {
-		s.APICertificate = expiryOf(n.cfg.TLS.GetCertificate)
+	if first := dates.FirstToEnd(n.apiChain()); first != nil {
+		s.APICertificate = first.NotAfter.Unix()
 	}
 	if n.server != nil {
 		s.Front = n.server.Stats()

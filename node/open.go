@@ -65,7 +65,8 @@ func (n *Node) openDoors() (err error) {
 	n.desk = admin.New(n.ctx, admin.Config{
 		Name: cfg.Name, Version: Version(), Folder: n.folder, Path: cfg.Folder, SpareMemory: cfg.spareMemory,
 		Stage: &n.stage, Door: n.door, Memory: n.memory, Audit: n.audit,
-		Able: n.able, RecordOwn: n.recordOwn, Metrics: n.metrics,
+		APIChain: n.apiChain,
+		Able:     n.able, RecordOwn: n.recordOwn, Metrics: n.metrics,
 		Logger: cfg.Logger, Now: cfg.Now, Uptime: cfg.Uptime,
 	})
 	return nil

@@ -57,11 +57,13 @@ const (
 	Hold Kind = 13
 	// Announce changes nothing, and tells watchers that the subject has changed. Level 1.
 	Announce Kind = 14
+	// Rewind sets the shard's clock back to Value, in unix milliseconds. Level 1.
+	Rewind Kind = 15
 )
 
 // String returns the kind's name, for logs and metrics.
 func (k Kind) String() string {
-	if k < Put || k > Announce {
+	if k < Put || k > Rewind {
 		return "unknown"
 	}
 	return kindNames[k]
@@ -70,7 +72,7 @@ func (k Kind) String() string {
 var kindNames = [...]string{
 	Put: "put", Merge: "merge", Erase: "erase", Expire: "expire", Touch: "touch",
 	Reseal: "reseal", Bind: "bind", Slice: "slice", Level: "level", Time: "time",
-	Forward: "forward", Unforward: "unforward", Hold: "hold", Announce: "announce",
+	Forward: "forward", Unforward: "unforward", Hold: "hold", Announce: "announce", Rewind: "rewind",
 }
 
 // Flags refine a command.

@@ -154,7 +154,7 @@ func Decode(b []byte, c *Command) error {
 	if flags&hasValue != 0 {
 		c.Value = r.uint64()
 	}
-	if r.short || kind < Put || kind > Announce || flags&KeepKin != 0 && kind != Erase || c.wireFlags() != flags {
+	if r.short || kind < Put || kind > Rewind || flags&KeepKin != 0 && kind != Erase || c.wireFlags() != flags {
 		return cloakroom.ErrMalformed
 	}
 	if err := c.decodeFields(&r); err != nil {

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 
+	"cloakroom/internal/dates"
 	"cloakroom/internal/tlsrecord"
 )
 
@@ -37,7 +38,7 @@ func (p *Port) dial(ctx context.Context, addr string, h hello) (*link, error) {
 	if err != nil {
 		l.cut(err)
 		if h.kind.proves() && clockHint(err) != "" && p.complaints.first(complaint{addr, "clock"}) {
-			p.cfg.Logger.Warn("another node's certificate is not valid by this node's clock: compare the clocks of both machines", "at", addr, "error", err)
+			p.cfg.Logger.Warn("another node's certificate is not valid by this node's clock: compare the clocks of both machines", "at", addr, "reason", dates.Refusal(err, p.cfg.Now()))
 		}
 		return nil, fmt.Errorf("dial %s: %w", addr, asUnreachable(l.why(err)))
 	}

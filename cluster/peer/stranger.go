@@ -107,6 +107,8 @@ type Knock struct {
 	Pin     [32]byte // of the cluster's CA key, as KeyOf makes it
 	Carrier Carrier  // default: TCP
 	Now     func() time.Time
+	// AnyDate accepts a certificate whatever its dates. It is for questions that hold no secret.
+	AnyDate bool
 	// Sign puts into the question what is good on this connection alone: bound
 	// is [Stranger.Bound] at the other end. nil: nothing.
 	Sign func(bound [32]byte, question []byte)
@@ -184,8 +186,12 @@ func (k Knock) settings(root **x509.Certificate) *tls.Config {
 				return ErrPin
 			}
 			roots := x509.NewCertPool()
-			roots.AddCert(last)
-			_, err := chain[0].Verify(x509.VerifyOptions{Roots: roots, DNSName: cert.ServerName, CurrentTime: k.Now(),
+			anchor, now := *last, k.Now()
+			if k.AnyDate {
+				anchor.NotBefore, now = time.Time{}, chain[0].NotAfter
+			}
+			roots.AddCert(&anchor)
+			_, err := chain[0].Verify(x509.VerifyOptions{Roots: roots, DNSName: cert.ServerName, CurrentTime: now,
 				KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})
 			if err != nil {
 				return &tls.CertificateVerificationError{UnverifiedCertificates: chain, Err: err}

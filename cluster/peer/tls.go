@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"cloakroom/cluster/cert"
+	"cloakroom/internal/dates"
 )
 
 // papers are what a port shows and whom it trusts. They are never changed,
@@ -127,8 +128,8 @@ func (l *link) past() bool {
 
 // clockHint returns advice to append to err if a certificate was refused for its dates, else "".
 func clockHint(err error) string {
-	if invalid, is := errors.AsType[x509.CertificateInvalidError](err); is && invalid.Reason == x509.Expired {
-		return "; compare the clocks of both machines"
+	if c := dates.Refused(err); c != nil {
+		return fmt.Sprintf("; compare the clocks of this machine and %.64q", c.Subject.CommonName)
 	}
 	return ""
 }

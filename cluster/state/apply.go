@@ -98,6 +98,9 @@ func (m *Machine) applyCommand(c *command.Command) (command.Result, error) {
 	case command.Time:
 		m.time = max(m.time, c.Value)
 		return command.Result{Code: command.Done}, nil
+	case command.Rewind:
+		m.time = min(m.time, c.Value)
+		return command.Result{Code: command.Done}, nil
 	case command.Level:
 		if c.Value != 0 {
 			return command.Result{Code: command.Unsupported}, nil

@@ -24,21 +24,35 @@ func (m *StateRequest) Decode(b []byte) error {
 //	1       4     level that the program knows
 //	5       8     bytes that are free in the node's folder; all ones: not known
 //	13      2+…   version of the program, for people
+//	…       …     up to 16 warnings, each with kind, text and action as 2+…
 type StateReply struct {
-	Level   uint32
-	Room    uint64
-	Version string
+	Level    uint32
+	Room     uint64
+	Version  string
+	Warnings []Warning
 }
+
+// Warning is something on a node that a person should put right.
+type Warning struct{ Kind, Text, Action string }
+
+const maxWarnings = 16
 
 // Append appends the message to dst.
 func (m *StateReply) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(append(dst, format), m.Level)
-	return appendString(binary.BigEndian.AppendUint64(dst, m.Room), m.Version)
+	dst = appendString(binary.BigEndian.AppendUint64(dst, m.Room), m.Version)
+	for _, w := range m.Warnings[:min(len(m.Warnings), maxWarnings)] {
+		dst = appendString(appendString(appendString(dst, w.Kind), w.Text), w.Action)
+	}
+	return dst
 }
 
 // Decode reads one message.
 func (m *StateReply) Decode(b []byte) error {
 	r := open(b)
 	m.Level, m.Room, m.Version = r.uint32(), r.uint64(), r.string()
+	for m.Warnings = nil; len(r.rest) > 0 && len(m.Warnings) < maxWarnings; {
+		m.Warnings = append(m.Warnings, Warning{r.string(), r.string(), r.string()})
+	}
 	return r.end()
 }

@@ -109,6 +109,8 @@ var kinds = []func() message{
 	func() message { return &LivingReply{} },
 	func() message { return &Empty{} },
 	func() message { return &ReadyReply{} },
+	func() message { return &ClockRequest{} },
+	func() message { return &ClockReply{} },
 }
 
 func token(first byte) (t cloakroom.Token) {
@@ -224,6 +226,8 @@ func laterSamples() []message {
 		&LivingReply{Code: OK, Tokens: []cloakroom.Token{{2}, {3}}},
 		&Empty{},
 		&ReadyReply{Refusal: "starting", Unheard: []string{"n2", "n3"}},
+		&ClockRequest{},
+		&ClockReply{Now: 1_800_000_000_123, Node: "n2"},
 	}
 }
 

@@ -58,6 +58,11 @@ func overview(document []byte) ([][]string, error) {
 		rows = append(rows, singlePerson)
 	}
 	rows = append(rows, accessRows(s.Access)...)
+	for _, n := range s.Nodes {
+		for _, w := range n.Warnings {
+			rows = append(rows, []string{printable(w.Kind), printable(w.Text + ": " + w.Action)})
+		}
+	}
 	if s.ClockSkew {
 		rows = append(rows, []string{"clocks", "no majority agrees: nothing expires"})
 	}

@@ -77,6 +77,7 @@ var plan = map[string][]string{
 	"deploy/pack": {}, // a module of its own
 
 	"internal/bearer":    {"securemem"},
+	"internal/dates":     {},
 	"internal/described": {},
 	"internal/history":   {},
 	"internal/hosts":     {"", "internal/history", "internal/people", "internal/ports"}, // it knows nodes from outside only
@@ -99,8 +100,8 @@ var plan = map[string][]string{
 	"internal/dumptest":  {"", "client", "internal/people"},
 }
 
-// forAll is the one room that every other may import.
-const forAll = "internal/wait"
+// forAll are the rooms that every other may import.
+var forAll = []string{"internal/dates", "internal/wait"}
 
 func floorPlan(t *Tree, report func(string, int, string)) {
 	for _, f := range t.goFiles(false) {
@@ -111,7 +112,7 @@ func floorPlan(t *Tree, report func(string, int, string)) {
 		}
 		for _, spec := range f.AST.Imports {
 			room, ours := roomOf(importPath(spec))
-			if ours && room != forAll && !covers(allowed, room) {
+			if ours && !covers(forAll, room) && !covers(allowed, room) {
 				report(f.Path, t.line(spec), fmt.Sprintf("%q may not import %q", f.Room, room))
 			}
 		}

@@ -106,7 +106,7 @@ type ShardStatus struct {
 }
 
 // Condition is what a node says of itself when it is asked; of one that does not answer
-// nothing is known.
+// only a wrong clock may be known.
 type Condition struct {
 	Version    string `json:"version,omitempty"`     // of its program
 	Level      uint32 `json:"level,omitempty"`       // the newest that its program knows
@@ -114,4 +114,6 @@ type Condition struct {
 	MemoryFree int64  `json:"memory_free,omitempty"` // bytes of records that deposits may still bring
 	DiskLow    bool   `json:"disk_low,omitempty"`    // it is nearly full
 	MemoryLow  bool   `json:"memory_low,omitempty"`  // the same
+
+	Warnings []Warning `json:"warnings,omitempty"`
 }

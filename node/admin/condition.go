@@ -23,6 +23,11 @@ func (d *Desk) conditions(ctx context.Context) map[string]sysapi.Condition {
 	for name, state := range d.cluster.States(ctx) {
 		all[name] = conditionOf(&state)
 	}
+	for name, w := range d.clocks().wrong() {
+		c := all[name]
+		c.Warnings = append(c.Warnings, w)
+		all[name] = c
+	}
 	return all
 }
 
@@ -33,6 +38,9 @@ func conditionOf(s *cluster.State) sysapi.Condition {
 	}
 	if s.Limit > 0 {
 		c.MemoryFree, c.MemoryLow = s.Memory, s.Memory < s.Limit/memoryLeft
+	}
+	for _, w := range s.Warnings {
+		c.Warnings = append(c.Warnings, sysapi.Warning(w))
 	}
 	return c
 }

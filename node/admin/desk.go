@@ -38,6 +38,8 @@ type Config struct {
 
 	// Able returns why the node answers no requests about subjects, or nil.
 	Able func() error
+	// APIChain returns the operator's own certificate for the API and its issuers, in DER.
+	APIChain func() [][]byte
 	// RecordOwn writes an audit entry in the name of the node.
 	RecordOwn func(action, target, outcome string) error
 	// Metrics serves the page of metrics.

@@ -15,6 +15,7 @@ func (d *Desk) Sample() *metrics.Sample {
 		Own: d.cluster.OwnState(), AuditDenies: d.cfg.Audit.Denies(),
 	}
 	s.Entries, s.Handovers = d.cfg.Door.Verdicts()
+	s.ClockOffset = d.clocks().offset(d.cfg.Name).Seconds()
 	s.BudgetsUsed = fullestBudgets(d.cluster.Budgets().Spending(), view)
 	for _, node := range nodesOf(view, &s.Cluster) {
 		if node.Alive {

@@ -60,6 +60,9 @@ type Door struct {
 	papers  papers
 	// apiPapers are for the same TLS key under the P-256 root. They never reach the cluster port.
 	apiPapers papers
+	unrenewed atomic.Bool // the last renewal failed
+
+	askedClocks atomic.Pointer[[]clockReading] // of silent nodes
 
 	keys      *keyring.Keyring      // nil until UseKeys; the node owns them
 	giving    sync.RWMutex          // read-locked while another goroutine uses the keys

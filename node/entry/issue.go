@@ -14,6 +14,7 @@ import (
 	"cloakroom/cluster/cert"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/wire"
+	"cloakroom/internal/dates"
 )
 
 const (
@@ -23,6 +24,9 @@ const (
 	defaultCertLife = 90 * 24 * time.Hour
 	// rootLife is how long a root is good for; no certificate outlives its own.
 	rootLife = 10 * 365 * 24 * time.Hour
+	// nextRootLife is how long a root outlives the one before it. It differs from rootLife,
+	// so that a root shows whether there is a former one and when that ends.
+	nextRootLife = 2 * rootLife
 )
 
 // serveRenew signs a new certificate for a registered node, by the key of the
@@ -102,8 +106,9 @@ func (d *Door) issue(req cert.Request, spki []byte) (leaf, root []byte, err erro
 		return nil, nil, err
 	}
 	req = d.complete(req, public, authority)
-	if last := d.papers.signedAt(); req.Node == d.cfg.Name && !last.IsZero() && last.Before(d.cfg.Now()) {
-		req.NotBefore = last.Add(-certBefore) // still valid if this clock turns out to be fast
+	if req.Node == d.cfg.Name && len(d.Others()) > 0 {
+		// If this clock turns out to be fast, the node must still get the keys with this certificate.
+		req.NotBefore = longAgo(d.cfg.Now())
 	}
 	leaf, err = cert.Issue(authority, d.keys.CA(), req)
 	return leaf, authority.Raw, err
@@ -136,15 +141,30 @@ func (d *Door) rootFor(p *papers, signer crypto.Signer, newRoot rootMaker) (*x50
 	if root != nil && key.Equal(root.PublicKey) && root.NotAfter.After(now.Add(d.certLife())) && root.NotBefore.Before(now) {
 		return root, nil
 	}
-	until := now.Add(rootLife)
-	if root != nil && root.NotAfter.After(until) {
-		until = root.NotAfter // a clock that is years behind must not leave an expired root
-	}
-	der, err := newRoot(signer, d.id, now.Add(-certBefore), until, d.cfg.Random)
+	der, err := newRoot(signer, d.id, longAgo(now), d.rootEnd(root, now), d.cfg.Random)
 	if err != nil {
 		return nil, err
 	}
 	return x509.ParseCertificate(der)
+}
+
+// rootEnd returns when a root ends that replaces former, which may be nil. A clock that is
+// years behind must not leave an expired root.
+func (d *Door) rootEnd(former *x509.Certificate, now time.Time) time.Time {
+	ends := []time.Time{now.Add(rootLife), dates.Earliest().Add(rootLife)}
+	switch {
+	case former == nil:
+	case former.NotAfter.After(now.Add(d.certLife())):
+		return former.NotAfter // it is not replaced for its end
+	default:
+		ends = append(ends, former.NotAfter.Add(nextRootLife))
+	}
+	return slices.MaxFunc(ends, time.Time.Compare)
+}
+
+// longAgo is a beginning that lies in the past by this clock, and by any that is right.
+func longAgo(now time.Time) time.Time {
+	return slices.MinFunc([]time.Time{now.Add(-certBefore), dates.Earliest()}, time.Time.Compare)
 }
 
 func (d *Door) certLife() time.Duration {

@@ -146,7 +146,7 @@ func (d *Door) enterAt(ctx context.Context, token *Token, addr string, request [
 		if errors.Is(err, cluster.ErrPin) {
 			return true, fmt.Errorf("the join token is of another cluster, or somebody is in between: %w", err)
 		}
-		return false, err
+		return false, d.blameClock(ctx, err, addr, token.Pin)
 	}
 	var reply wire.EnterReply
 	if err := reply.Decode(body); err != nil {

@@ -10,9 +10,11 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"cloakroom/cluster/cert"
+	"cloakroom/internal/dates"
 	"cloakroom/node/folder"
 )
 
@@ -21,6 +23,7 @@ import (
 type papers struct {
 	life    time.Duration // of a certificate that this node signs, from then on
 	keeping sync.Mutex    // held while new ones are put into force; taken before mu
+	unsaved atomic.Bool   // the folder has older ones
 
 	mu   sync.Mutex
 	key  *ecdsa.PrivateKey
@@ -104,6 +107,20 @@ func (p *papers) set(leafDER, rootDER []byte) error {
 	}
 	p.leaf, p.root = leaf, root
 	return nil
+}
+
+// pin returns the digest of the CA key. The node must have a certificate.
+func (p *papers) pin() [32]byte {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return cert.KeyDigest(p.root)
+}
+
+// backdated reports whether the certificate has begun by any clock that was set.
+func (p *papers) backdated() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.leaf != nil && !p.leaf.NotBefore.After(dates.Earliest())
 }
 
 // spki returns the public key in DER.

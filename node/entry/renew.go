@@ -46,29 +46,33 @@ func (d *Door) openPapers() error {
 }
 
 // keepPapers puts a new certificate into force: into the folder, then at the
-// port. Connections that are open stay.
+// port, even if the folder fails. Connections that are open stay.
 func (d *Door) keepPapers(leaf, root []byte) error {
 	d.papers.keeping.Lock() // a start and Tend may both renew
 	defer d.papers.keeping.Unlock()
 	if err := d.papers.set(leaf, root); err != nil {
 		return err
 	}
-	if d.cfg.Folder != nil {
-		if err := d.cfg.Folder.SaveCertificate(chainText(leaf, root)); err != nil {
-			return err
-		}
-		if err := d.cfg.Folder.Update(func(node *folder.Node) { node.CA = slices.Clone(root) }); err != nil {
-			return err
-		}
-	}
+	unsaved := d.savePapers(leaf, root)
+	d.papers.unsaved.Store(unsaved != nil)
 	if d.cluster == nil {
-		return nil
+		return unsaved
 	}
 	own, roots, err := d.papers.current()
 	if err != nil {
 		return err
 	}
-	return d.cluster.Trust(own, roots)
+	return errors.Join(unsaved, d.cluster.Trust(own, roots))
+}
+
+func (d *Door) savePapers(leaf, root []byte) error {
+	if d.cfg.Folder == nil {
+		return nil
+	}
+	if err := d.cfg.Folder.SaveCertificate(chainText(leaf, root)); err != nil {
+		return err
+	}
+	return d.cfg.Folder.Update(func(node *folder.Node) { node.CA = slices.Clone(root) })
 }
 
 // ownRequest is that for a certificate of this node, which it signs itself.
@@ -118,10 +122,10 @@ func (d *Door) Tend(ctx context.Context) {
 		news = d.cluster.News() // before the look, or what comes while it is written is missed
 		err := d.rememberOthers()
 		now := d.cfg.Now()
-		if d.keyed.Load() != nil && d.misdated(now) || err == nil && d.papers.due(now) && !now.Before(next) {
+		if d.keyed.Load() != nil && d.misdated(now) || (d.papers.due(now) || d.papers.unsaved.Load()) && !now.Before(next) {
 			if err = d.Renew(ctx); err == nil {
 				d.cfg.Logger.Info("renewed the certificate of this node")
-				next = d.cfg.Now().Add(life / 10)
+				next = d.cfg.Now().Add(min(life/10, time.Hour))
 			} else {
 				next = d.cfg.Now().Add(min(life/100, time.Minute))
 			}
@@ -129,18 +133,21 @@ func (d *Door) Tend(ctx context.Context) {
 		if err != nil && !complained {
 			d.cfg.Logger.Warn("cannot tend to the papers of this node", "error", err)
 		}
-		complained = err != nil
+		complained = err != nil || d.unrenewed.Load()
 	}
 }
 
-// misdated reports whether a certificate of this node does not fit its clock.
+// misdated reports whether a certificate of this node does not fit its clock, or might
+// keep it from the others once the clock is set back.
 func (d *Door) misdated(now time.Time) bool {
-	return d.papers.invalid(now) || d.apiPapers.invalid(now) || d.papers.signedAt().After(now.Add(certBefore))
+	return d.papers.invalid(now) || d.apiPapers.invalid(now) || d.papers.signedAt().After(now.Add(certBefore)) ||
+		!d.papers.backdated() && len(d.Others()) > 0
 }
 
 // Renew gets a new certificate: signed here where the keys are, else by
 // another node.
-func (d *Door) Renew(ctx context.Context) error {
+func (d *Door) Renew(ctx context.Context) (err error) {
+	defer func() { d.unrenewed.Store(err != nil) }()
 	spki, err := d.papers.spki()
 	if err != nil {
 		return err

@@ -17,6 +17,9 @@ import (
 // welcome answers somebody who has a join token and no certificate, or has
 // neither: request may be anything.
 func (d *Door) welcome(ctx context.Context, from cluster.Stranger, request []byte) []byte {
+	if answer := d.tellClock(request); answer != nil {
+		return answer
+	}
 	var req wire.EnterRequest
 	defer func() { clear(req.Ticket[:]) }()
 	reply := wire.EnterReply{Verdict: wire.Unreadable, Text: "this version cannot read the request: are both of one release?"}

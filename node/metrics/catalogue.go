@@ -172,6 +172,8 @@ var catalogue = []topic{
 			"Nodes that wait for a custodian to admit them, as far as this node knows."},
 		{gauge, "cloakroom_clock_skew", one(func(s *Sample) int { return oneIf(s.Cluster.ClockSkew) }),
 			"1 if no majority of clocks agrees in a shard that this node leads, or its only clock was set. Nothing expires there."},
+		{gauge, "cloakroom_clock_offset_seconds", one(func(s *Sample) float64 { return s.ClockOffset }),
+			"How far this node's clock is ahead of the median of the others. Negative: behind. 0 if it hears none."},
 		{gauge, "cloakroom_clock_ahead_seconds", source{[]string{"node"}, clocks},
 			"How far another node's clock was ahead of this one when it last answered."},
 		{gauge, "cloakroom_cluster_connections", one(func(s *Sample) int { return s.Traffic.Connections }),

@@ -38,6 +38,8 @@ type Sample struct {
 
 	OperatorRefused, OperatorEvicted uint64 // connections
 
+	ClockOffset float64 // seconds
+
 	Cluster     cluster.Status
 	Own         cluster.State
 	Traffic     cluster.Traffic

@@ -51,7 +51,8 @@ func (a *agenda) drop() {
 func (a *agenda) beginWalk(now uint32) (from uint32, due bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.earliest == nil { // nobody knows what the last leader has announced
+	// Nobody knows what the last leader has announced, or what holds after the time was set back.
+	if a.earliest == nil || a.nextWalk > now+agendaReach/2 {
 		a.earliest, a.covered, a.nextWalk = make(map[cloakroom.Token]uint32), 0, 0
 	}
 	if now < a.nextWalk {

@@ -61,6 +61,8 @@ func (s *Sweeper) Shard(ctx context.Context, shard cloakroom.ShardID) error {
 	if time == 0 {
 		return nil // no replica, or none that knows
 	}
+	// A fast clock may have left shard time in the future.
+	time -= min(time, uint32(s.cluster.TimeAhead().Seconds()))
 	now := s.service.uptime()
 	s.grace.note(shard, now, time)
 	before := s.grace.before(shard, now, time)

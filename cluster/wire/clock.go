@@ -1,0 +1,49 @@
+package wire
+
+import "encoding/binary"
+
+// clockWord tells the messages about clocks from an [EnterRequest] and its reply.
+const clockWord = "clock"
+
+// ClockRequest is a stranger's question for the time. Earlier releases answer with an [EnterReply].
+//
+//	offset  size  content
+//	0       1     format, 1
+//	1       2+5   "clock"
+type ClockRequest struct{}
+
+// Append appends the message to dst.
+func (m *ClockRequest) Append(dst []byte) []byte { return appendString(append(dst, format), clockWord) }
+
+// Decode reads one message.
+func (m *ClockRequest) Decode(b []byte) error {
+	r := open(b)
+	r.demand(string(r.raw()) == clockWord)
+	return r.end()
+}
+
+// ClockReply answers a [ClockRequest].
+//
+//	offset  size  content
+//	0       1     format, 1
+//	1       2+5   "clock"
+//	8       8     the node's clock, Unix milliseconds
+//	16      2+…   the node's name
+type ClockReply struct {
+	Now  int64
+	Node string
+}
+
+// Append appends the message to dst.
+func (m *ClockReply) Append(dst []byte) []byte {
+	dst = appendString(append(dst, format), clockWord)
+	return appendString(binary.BigEndian.AppendUint64(dst, uint64(m.Now)), m.Node)
+}
+
+// Decode reads one message.
+func (m *ClockReply) Decode(b []byte) error {
+	r := open(b)
+	r.demand(string(r.raw()) == clockWord)
+	m.Now, m.Node = int64(r.uint64()), r.string()
+	return r.end()
+}

@@ -1,0 +1,91 @@
+package cluster
+
+import (
+	"sync/atomic"
+	"time"
+
+	"cloakroom/cluster/command"
+	"cloakroom/internal/dates"
+)
+
+const (
+	// farAhead is the lead from which shard time is set back. It waits out a smaller one.
+	farAhead = time.Minute
+	// rewindAfter is how long the clocks must agree that shard time is far ahead.
+	rewindAfter = time.Minute
+)
+
+// overrun watches for shard time that a fast clock has left in the future. Until it is set
+// back, values are hidden too early and new ones expire too late.
+type overrun struct {
+	by atomic.Int64 // a time.Duration; 0 unless it is farAhead
+
+	// Only the tick uses these.
+	lasted time.Duration
+	found  time.Time // shard time before this process first moved it; zero: it has not
+}
+
+// patience returns how long the clocks must show at before shard time goes back to it. A
+// single clock may be the one that is wrong now, so it needs as long as for a step forward.
+// The exception is a clock that is corrected soon after the start, and takes back only what
+// it has added since.
+func (o *overrun) patience(at time.Time, voters int, running time.Duration) time.Duration {
+	if voters > 1 || running < steady && !at.Before(o.found) {
+		return rewindAfter
+	}
+	return steady
+}
+
+// rewindTime sets a shard's time back to at, on which its clocks agree, if that is due. The
+// leader does it for the log, and every node for its own reads.
+func (w *writer) rewindTime(s *shard, m *member, at, moment time.Time, voters int) {
+	machine, timed := m.machine.(sweeping)
+	if !timed {
+		return
+	}
+	b, logged := w.batchers[s.shard], int64(machine.Time())
+	o := &b.overrun
+	if b.told.Load() == 0 {
+		o.found = time.UnixMilli(logged)
+	}
+	ahead := time.UnixMilli(max(logged, b.told.Load(), w.agreed.Load())).Sub(at)
+	if ahead < farAhead {
+		o.by.Store(0)
+		o.lasted = 0
+		return
+	}
+	o.by.Store(int64(ahead))
+	if at.Before(dates.Earliest()) || w.Directory().Settings.Level == 0 {
+		o.lasted = 0
+		return
+	}
+	if o.lasted += timeStep; o.lasted < o.patience(at, voters, time.Duration(w.ticked.Load())*timeStep) {
+		return
+	}
+	o.lasted = 0 // if the entry is lost, the wait begins again
+	w.agreed.Store(min(w.agreed.Load(), at.UnixMilli()))
+	b.told.Store(at.UnixMilli())
+	b.pace.note(at, moment)
+	if lead, _ := s.lead(); lead != m {
+		return
+	}
+	w.cfg.Logger.Info("the time of a shard is set back to what the clocks show", "group", s.id.String(), "by", dates.Amount(ahead))
+	p := w.newProposal([]command.Command{{Kind: command.Rewind, Value: uint64(at.UnixMilli())}})
+	p.forget = func() {}
+	if b.queue.push(p) != nil {
+		p.answer()
+	}
+}
+
+// TimeAhead returns how far the time of the shards here is ahead of what their clocks agree
+// on, or 0 if that is less than a minute.
+func (w *writer) TimeAhead() (most time.Duration) {
+	if shards := w.shards.Load(); shards != nil {
+		for _, s := range *shards {
+			if s.member.Load() != nil {
+				most = max(most, time.Duration(w.batchers[s.shard].overrun.by.Load()))
+			}
+		}
+	}
+	return most
+}

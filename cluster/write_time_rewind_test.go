@@ -1,0 +1,71 @@
+package cluster
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// setClock is a wall clock that a test sets, counted from the time of its bubble.
+type setClock struct{ ahead atomic.Int64 }
+
+func (c *setClock) Now() time.Time                         { return time.Now().Add(time.Duration(c.ahead.Load())) }
+func (c *setClock) After(d time.Duration) <-chan time.Time { return time.After(d) }
+
+// Shard time stayed a year ahead, so nothing expired for a year.
+func TestShardTimeComesBackFromAFoundingInTheFuture(t *testing.T) {
+	const today = 30 * year // a bubble begins in 2000
+	for name, test := range map[string]struct {
+		level  uint32
+		clocks []time.Duration // after the founding
+		want   time.Duration
+	}{
+		"the only clock is corrected": {1, []time.Duration{today}, today},
+		"two of three are corrected":  {1, []time.Duration{today + year, today, today}, today},
+		"one of three is set back":    {1, []time.Duration{today, today + year, today + year}, today + year},
+		"the clock was never set":     {1, []time.Duration{0}, today + year},
+		"older programs may follow":   {0, []time.Duration{today}, today + year},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				c, clocks := newCellar(t), make([]setClock, len(test.clocks))
+				h := newHouse(t, len(clocks), 1, func(name string, cfg *Config) {
+					c.change(name, cfg)
+					clock := &clocks[name[1]-'1']
+					clock.ahead.Store(int64(today + year))
+					cfg.Clock, cfg.Settings.Level = clock, test.level
+				})
+				c.settle(h)
+				for i, ahead := range test.clocks {
+					clocks[i].ahead.Store(int64(ahead))
+				}
+				<-time.After(rewindAfter / 2)
+				if got := time.UnixMilli(int64(h.node("n1").ReadTime(0))); time.Until(got) < today+year/2 {
+					t.Error("the time went back without a wait")
+				}
+				<-time.After(rewindAfter)
+				for name, n := range h.nodes {
+					if off := time.Until(time.UnixMilli(int64(n.ReadTime(0)))) - test.want; off.Abs() > 2*rewindAfter {
+						t.Errorf("%s reads by a time that is off by %v", name, off)
+					}
+					if stuck := test.want != test.clocks[len(clocks)/2]; stuck != (n.TimeAhead() > 0) {
+						t.Errorf("%s says that shard time is %v ahead", name, n.TimeAhead())
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestASingleClockQuicklyTakesBackOnlyItsOwnLeap(t *testing.T) {
+	o := overrun{found: time.Unix(1_800_000_000, 0)}
+	for _, test := range []struct{ after, running, want time.Duration }{
+		{time.Minute, time.Minute, rewindAfter},
+		{-time.Hour, time.Minute, steady},
+		{time.Minute, year, steady},
+	} {
+		if got := o.patience(o.found.Add(test.after), 1, test.running); got != test.want {
+			t.Errorf("%+v: waits %v", test, got)
+		}
+	}
+}

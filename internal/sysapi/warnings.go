@@ -1,0 +1,15 @@
+package sysapi
+
+// The kinds of a [Warning].
+const (
+	WarnClock       = "clock"
+	WarnCertificate = "certificate"
+	WarnAudit       = "audit"
+)
+
+// Warning is something on one node that a person should put right.
+type Warning struct {
+	Kind   string `json:"kind"`
+	Text   string `json:"text"` // names the node and the fault
+	Action string `json:"action"`
+}

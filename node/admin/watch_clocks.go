@@ -1,0 +1,90 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"time"
+
+	"cloakroom/internal/dates"
+	"cloakroom/internal/sysapi"
+	"cloakroom/internal/wait"
+)
+
+const (
+	// clockTolerance is the difference from which a clock is named. Shard time allows the same.
+	clockTolerance = 10 * time.Second
+	// wrongLooks is how often in a row a clock must look wrong before the log names it. A
+	// stall can spoil one reading.
+	wrongLooks = 3
+)
+
+// clocks holds how far the clock of each node is ahead of this one's.
+type clocks map[string]time.Duration
+
+// offset returns how far a node's clock is ahead of the median of the others. Of two in the
+// middle it takes the nearer, so one wrong clock among three blames only itself.
+func (c clocks) offset(node string) time.Duration {
+	var apart []time.Duration
+	for name, ahead := range c {
+		if name != node {
+			apart = append(apart, c[node]-ahead)
+		}
+	}
+	if len(apart) == 0 {
+		return 0
+	}
+	slices.Sort(apart)
+	low, high := apart[(len(apart)-1)/2], apart[len(apart)/2]
+	if low.Abs() < high.Abs() {
+		return low
+	}
+	return high
+}
+
+// wrong names the clocks that disagree.
+func (c clocks) wrong() map[string]sysapi.Warning {
+	list := map[string]sysapi.Warning{}
+	names := slices.Sorted(maps.Keys(c))
+	for i, name := range names {
+		others := "the other nodes"
+		if len(names) == 2 {
+			others = names[1-i]
+		}
+		if offset := c.offset(name); offset.Abs() > clockTolerance {
+			list[name] = sysapi.Warning{Kind: sysapi.WarnClock, Action: "check its time synchronization",
+				Text: fmt.Sprintf("the clock of %s is %s %s", name, dates.Offset(offset), others)}
+		}
+	}
+	return list
+}
+
+func (d *Desk) clocks() clocks { return d.cfg.Door.Clocks() }
+
+// WatchClocks logs each clock that disagrees, and when it agrees again, until ctx ends. It
+// needs no keys.
+func (d *Desk) WatchClocks(ctx context.Context) {
+	seen := wrongClocks{}
+	wait.Every(ctx, time.Second, func() { seen.look(d.cfg.Logger, d.clocks()) })
+}
+
+// wrongClocks counts how often in a row the clock of each node looked wrong.
+type wrongClocks map[string]int
+
+func (seen wrongClocks) look(log *slog.Logger, now clocks) {
+	for name, w := range now.wrong() {
+		if seen[name]++; seen[name] == wrongLooks {
+			log.Warn("a clock disagrees: check its time synchronization", "node", name, "reason", w.Text)
+		}
+	}
+	for name, looks := range seen {
+		if _, heard := now[name]; heard && len(now) > 1 && now.offset(name).Abs() < clockTolerance/2 {
+			delete(seen, name)
+			if looks >= wrongLooks {
+				log.Info("a clock agrees again", "node", name)
+			}
+		}
+	}
+}

@@ -1,0 +1,128 @@
+package entry
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"cloakroom/cluster"
+	"cloakroom/cluster/cert"
+	"cloakroom/cluster/wire"
+	"cloakroom/internal/dates"
+	"cloakroom/internal/wait"
+)
+
+// Members tell each other the time every second. But a clock that is far off keeps them from
+// connecting, just when it must be named. So a node also tells the time to strangers. Such a
+// reading goes into messages and metrics, and decides nothing.
+const (
+	// askClocksEvery is the pause between two rounds of questions to silent nodes.
+	askClocksEvery = 5 * time.Second
+	// clockFresh is how long a reading counts.
+	clockFresh = 3 * askClocksEvery
+	// clockWait bounds one question, and with it the error of the reading.
+	clockWait = 3 * time.Second
+)
+
+// clockReading is what a node's clock showed at a moment of this node's uptime.
+type clockReading struct {
+	node string // "": the node runs a program that does not tell the time
+	said time.Time
+	at   time.Duration
+}
+
+// ahead returns how far the clock that was read is ahead of this node's now.
+func (d *Door) ahead(r clockReading) time.Duration {
+	return r.said.Add(d.cfg.Uptime() - r.at).Sub(d.cfg.Now())
+}
+
+// tellClock answers a stranger who asks for the time, and returns nil for other requests.
+func (d *Door) tellClock(request []byte) []byte {
+	if new(wire.ClockRequest).Decode(request) != nil {
+		return nil
+	}
+	return (&wire.ClockReply{Now: d.cfg.Now().UnixMilli(), Node: d.cfg.Name}).Append(nil)
+}
+
+// askClock reads the clock of the node at addr, which must belong to the cluster with that CA key.
+func (d *Door) askClock(ctx context.Context, addr string, pin [32]byte) (clockReading, error) {
+	ctx, cancel := context.WithTimeout(ctx, clockWait)
+	defer cancel()
+	body, _, err := cluster.Knock{Addr: addr, Pin: pin, Now: d.cfg.Now, AnyDate: true}.Ask(ctx, new(wire.ClockRequest).Append(nil))
+	var reply wire.ClockReply
+	if err != nil || reply.Decode(body) != nil || cert.CheckNode(reply.Node) != nil {
+		return clockReading{}, err
+	}
+	return clockReading{reply.Node, time.UnixMilli(reply.Now), d.cfg.Uptime()}, nil
+}
+
+// blameClock adds the difference of the clocks to an error about the dates of a certificate.
+func (d *Door) blameClock(ctx context.Context, err error, addr string, pin [32]byte) error {
+	if dates.Refused(err) == nil {
+		return err
+	}
+	r, _ := d.askClock(ctx, addr, pin) // without an answer, err says enough
+	if r.node == "" || d.ahead(r).Abs() < time.Minute {
+		return err
+	}
+	return fmt.Errorf("the clock of %s is %s this node's: %w", r.node, dates.Offset(d.ahead(r)), err)
+}
+
+// Clocks returns how far the clock of each node is ahead of this one's, as far as it was read
+// lately. This node is among them. Call it after [Door.Attach].
+func (d *Door) Clocks() map[string]time.Duration {
+	all := map[string]time.Duration{}
+	if asked := d.askedClocks.Load(); asked != nil {
+		for _, r := range *asked {
+			if r.node != "" && d.cfg.Uptime()-r.at < clockFresh {
+				all[r.node] = d.ahead(r)
+			}
+		}
+	}
+	for _, c := range d.cluster.Clocks() {
+		if _, asked := all[c.Node]; c.Before >= 0 && (c.Before < askClocksEvery || c.Before < clockFresh && !asked) {
+			all[c.Node] = c.Ahead
+		}
+	}
+	all[d.cfg.Name] = 0
+	return all
+}
+
+// AskClocks reads the clocks of the nodes that stay silent for two rounds, until ctx ends.
+func (d *Door) AskClocks(ctx context.Context) {
+	var before []string // silent in the previous round
+	var mute sync.Map   // addresses of older programs, which log each question as a failed join
+	wait.Every(ctx, askClocksEvery, func() {
+		silent, pin := d.silent(), d.papers.pin()
+		readings := make([]clockReading, len(silent))
+		var asking sync.WaitGroup
+		for i, addr := range silent {
+			if !slices.Contains(before, addr) {
+				mute.Delete(addr)
+			} else if _, older := mute.Load(addr); !older {
+				asking.Go(func() { // ends with ctx, or after clockWait
+					var err error
+					if readings[i], err = d.askClock(ctx, addr, pin); err == nil && readings[i].node == "" {
+						mute.Store(addr, true)
+					}
+				})
+			}
+		}
+		asking.Wait()
+		before = silent
+		d.askedClocks.Store(&readings)
+	})
+}
+
+// silent returns the addresses of the other nodes that were not heard lately.
+func (d *Door) silent() []string {
+	addrs := slices.Clone(d.Others())
+	for _, n := range d.cluster.Directory().Nodes {
+		if !n.Seated() || d.cluster.Alive(n.Name) {
+			addrs = slices.DeleteFunc(addrs, func(addr string) bool { return addr == n.Address })
+		}
+	}
+	return addrs
+}

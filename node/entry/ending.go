@@ -1,0 +1,45 @@
+package entry
+
+import (
+	"fmt"
+	"time"
+
+	"cloakroom/internal/dates"
+	"cloakroom/internal/sysapi"
+)
+
+// rootNotice is how long before a root expires operators are told to hand out its successor.
+// A running node has made the successor by then.
+const rootNotice = 30 * 24 * time.Hour
+
+// EndingCertificates says which of the cluster's own certificates need a person on this node.
+func (d *Door) EndingCertificates() (list []sysapi.Warning) {
+	warn := func(text, action string) {
+		list = append(list, sysapi.Warning{Kind: sysapi.WarnCertificate, Text: text, Action: action})
+	}
+	now := d.cfg.Now()
+	if own, _, err := d.papers.current(); d.papers.unsaved.Load() {
+		warn(d.cfg.Name+" has renewed its certificate but cannot save it", "check its node.data; its log says why")
+	} else if err == nil && d.unrenewed.Load() && dates.Ending(own.Leaf, now) != "" {
+		warn(fmt.Sprintf("the node certificate of %s %s, and its renewal fails", d.cfg.Name, dates.Ending(own.Leaf, now)), "check its clock, and see that it gets its keys")
+	}
+	for _, p := range []*papers{&d.papers, &d.apiPapers} {
+		if end := p.formerRootEnd(); end.After(now) && end.Sub(now) < rootNotice {
+			warn(fmt.Sprintf("the former CA certificate of %s expires on %s, in %s", d.cfg.Name, dates.Stamp(end), dates.Amount(end.Sub(now))),
+				"give your services the output of `cloakroom nodes ca` again")
+			break
+		}
+	}
+	return list
+}
+
+// formerRootEnd returns when the root before the present one ends. For a first root that
+// lies years in the past.
+func (p *papers) formerRootEnd() time.Time {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.root == nil {
+		return time.Time{}
+	}
+	return p.root.NotAfter.Add(-nextRootLife)
+}

@@ -1,0 +1,84 @@
+package node_test
+
+import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"cloakroom/node"
+)
+
+// unsyncable is an audit file whose fsync fails on demand.
+type unsyncable struct{ fails atomic.Bool }
+
+func (*unsyncable) Write(p []byte) (int, error) { return len(p), nil }
+func (*unsyncable) Close() error                { return nil }
+
+func (u *unsyncable) Sync() error {
+	if u.fails.Load() {
+		return syscall.EIO
+	}
+	return nil
+}
+
+func TestStatusShowsTheCertificatesAndAuditLogOfAnotherNode(t *testing.T) {
+	t.Parallel()
+	public, key, _ := ed25519.GenerateKey(nil)
+	template := &x509.Certificate{NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour)}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, public, key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, file := newStead(t, 2), new(unsyncable)
+	s.kill("n2")
+	s.reconfigure("n2", func(cfg *node.Config) {
+		cfg.TLS = &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}}
+		cfg.AuditFile, cfg.Audit.File = "", file
+	})
+	first, c := s.nodes["n1"], s.start("n2")
+	c.in()
+	c.says("in api.tls.cert of n2, the certificate expires on")
+	first.warns(true, "in api.tls.cert of n2, the certificate expires on")
+	for _, fails := range []bool{true, false} {
+		file.fails.Store(fails)
+		first.warns(fails, "the audit log of n2 cannot be written")
+	}
+}
+
+// The cluster port kept the old certificate until it expired, and nothing tried again.
+func TestACertificateThatCannotBeSavedIsUsedAndSavedLater(t *testing.T) {
+	t.Parallel()
+	var clock shifted
+	s := newStead(t, 1)
+	s.kill("n1")
+	s.reconfigure("n1", func(cfg *node.Config) { cfg.Now = clock.now })
+	c := s.start("n1")
+	s.unseal(c)
+	c.in()
+	path := filepath.Join(c.cfg.Folder, "node.crt")
+	if os.Remove(path) != nil || os.Mkdir(path, 0o700) != nil {
+		t.Fatal("node.crt cannot be blocked")
+	}
+	clock.set(70 * 24 * time.Hour)
+	c.says("cannot tend to the papers")
+	c.warns(true, "n1 has renewed its certificate but cannot save it")
+	s.await("the cluster port shows the new one", func() bool {
+		conn, err := tls.Dial("tcp", c.node.ClusterAddr(), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"cloakroom-join"}})
+		return err == nil && conn.Close() == nil && conn.ConnectionState().PeerCertificates[0].NotAfter.After(time.Now().Add(hundredDays))
+	})
+	if err := os.Remove(path); err != nil {
+		t.Fatal(err)
+	}
+	clock.set(71 * 24 * time.Hour)
+	c.warns(false, `"certificate"`)
+
+	clock.set((3650 - 20) * 24 * time.Hour)
+	c.warns(true, "the former CA certificate of n1 expires on")
+}
