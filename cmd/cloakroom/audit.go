@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"compress/gzip"
 	"context"
 	"encoding/hex"
 	"encoding/json"
@@ -10,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"time"
@@ -74,8 +72,8 @@ func (a *app) auditVerify() *cobra.Command {
 		Use:   "verify --node NAME FILE…",
 		Short: "Check that the audit log of a node is complete and unchanged",
 		Long: `Verify checks the audit log of one node against its own hashes and the heads that
-the cluster keeps. If the log was rotated, name all its files, oldest first.
-Files that end in .gz are unpacked.
+the cluster keeps. If the log was rotated, name all its files, in any order.
+They may be compressed with gzip or bzip2. Lines are counted from the oldest file on.
 
 Exit code 0: no entry was changed, removed or inserted between the first entry in
 the files and the last one that the cluster knows. Exit code 1: one was, and the
@@ -137,6 +135,18 @@ func verifyLog(files []string, node string, heads []client.AuditHead) (audit.Rep
 	if len(kept) == 0 {
 		return audit.Report{}, fmt.Errorf("no head is known of a node %q: see 'cloakroom audit heads'", node)
 	}
+	sorted := audit.InOrder(files)
+	report, err := checkFiles(sorted, kept)
+	if err == nil && len(report.Faults) > 0 && !slices.Equal(sorted, files) {
+		// The caller may know better, if the log began anew or under a wrong clock.
+		if given, err := checkFiles(files, kept); err == nil && len(given.Faults) == 0 {
+			return given, nil
+		}
+	}
+	return report, err
+}
+
+func checkFiles(files []string, kept []audit.Head) (audit.Report, error) {
 	check := audit.NewCheck(kept)
 	for _, path := range files {
 		if err := checkFile(check, path); err != nil {
@@ -152,10 +162,7 @@ func checkFile(check *audit.Check, path string) error {
 		return err
 	}
 	defer f.Close()
-	if filepath.Ext(path) != ".gz" {
-		return check.Read(f)
-	}
-	unpacked, err := gzip.NewReader(f)
+	unpacked, _, err := audit.Unpack(f)
 	if err != nil {
 		return fmt.Errorf("read %s: %w", path, err)
 	}
@@ -174,6 +181,9 @@ func (a *app) tellReport(r audit.Report) error {
 		}
 	} else {
 		tellWords(a.out, r)
+	}
+	if r.Between > 0 && r.Between == len(r.Faults)+r.More {
+		return errors.New("entries are missing between files. The usual causes are a file that was left out or deleted, and logrotate's copytruncate, which drops what is written during the copy")
 	}
 	if len(r.Faults)+len(r.Absent) > 0 {
 		return errors.New("the audit log is not as it was written")

@@ -22,6 +22,10 @@ type Check struct {
 	known  bool          // one was found since the log began, or began anew
 	since  uint64        // entries that the next head proves
 	report Report
+
+	repeats repeats
+	lines   uint64 // read so far
+	opening bool   // the file has had no entry yet
 }
 
 // Report is what a [Check] found.
@@ -35,6 +39,7 @@ type Report struct {
 	Absent  []Head // heads that were kept and are not in the files
 	Faults  []Fault
 	More    int // faults beyond those listed
+	Between int // faults that are only entries missing between two files
 }
 
 // Fault is a place where entries were changed, taken out or put in.
@@ -58,13 +63,14 @@ func NewCheck(kept []Head) *Check {
 func (c *Check) Read(r io.Reader) error {
 	lines := bufio.NewScanner(r)
 	lines.Buffer(make([]byte, 64<<10), maxLine)
-	number := c.report.Entries + uint64(c.report.Torn)
+	c.opening = true
 	for lines.Scan() {
-		number++
-		c.line(number, lines.Bytes())
+		if c.lines++; !c.repeats.skip(&c.chain, lines.Bytes()) {
+			c.line(c.lines, lines.Bytes())
+		}
 	}
 	if err := lines.Err(); errors.Is(err, bufio.ErrTooLong) {
-		return fmt.Errorf("check audit log: line %d has more than %d bytes: this is no audit log", number+1, maxLine)
+		return fmt.Errorf("check audit log: line %d has more than %d bytes: this is no audit log", c.lines+1, maxLine)
 	} else if err != nil {
 		return fmt.Errorf("check audit log: %w", err)
 	}
@@ -87,6 +93,9 @@ func (c *Check) line(number uint64, line []byte) {
 		if c.chain.next(covered) != stated {
 			c.fault(number, "the entry was changed")
 		}
+	case stated.Seq > expected.Seq && c.opening:
+		c.report.Between++
+		c.fault(number, fmt.Sprintf("entries %d to %d are missing before it, between two files", expected.Seq, stated.Seq-1))
 	case stated.Seq > expected.Seq:
 		c.fault(number, fmt.Sprintf("entries %d to %d are missing before it, or were changed", expected.Seq, stated.Seq-1))
 	default:
@@ -95,7 +104,7 @@ func (c *Check) line(number uint64, line []byte) {
 	if c.report.Entries++; c.report.Entries == 1 {
 		c.report.First = stated.Seq
 	}
-	c.chain.head = stated
+	c.chain.head, c.opening = stated, false
 	if _, kept := c.heads[stated]; kept {
 		c.heads[stated], c.known = true, c.known || c.since > 0
 		c.report.Proven += c.since

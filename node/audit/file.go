@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,15 +20,17 @@ import (
 // diskFile appends to a file by name. When the file was moved or deleted, by
 // log rotation or by mistake, it starts a new one under the name.
 type diskFile struct {
-	path     string
-	rotation Rotation
-	looked   time.Time    // when Write last checked the name; only the writer uses it
-	size     atomic.Int64 // bytes that count towards the next rotation
+	path      string
+	rotation  Rotation
+	looked    time.Time    // when Write last checked the name; only the writer uses it
+	size      atomic.Int64 // bytes that count towards the next rotation
+	truncated atomic.Bool  // somebody has cut the file short while it was open
 
 	mu       sync.RWMutex // held shared by Write and fsync, alone by a change of file
 	f        *os.File
 	info     fs.FileInfo           // of f, when it was opened
 	syncer   *syncer               // of f
+	refused  time.Time             // when ownerWait last passed in vain
 	unsynced atomic.Pointer[error] // why a former file may not be on disk; the next Sync reports it
 }
 
@@ -46,8 +49,8 @@ func OpenRotating(path string, rotation Rotation) (File, Head, error) {
 		return nil, Head{}, err
 	}
 	head, err := lastHead(d.f)
-	if err == nil && head.Seq == 0 && d.rotates() {
-		head, err = d.rotatedHead() // a crash came right after a rotation
+	if err == nil && head.Seq == 0 && d.info.Mode().IsRegular() { // nothing was written since a rotation
+		head = Shelf{Dir: filepath.Dir(path), Live: filepath.Base(path)}.lastHead()
 	}
 	if err != nil {
 		return nil, Head{}, errors.Join(fmt.Errorf("open audit file: %w", err), d.syncer.close())
@@ -119,6 +122,8 @@ const (
 	lookEvery = time.Millisecond
 	// createWait is how long a missing file is left for logrotate to create.
 	createWait = 20 * time.Millisecond
+	// ownerWait is how long a new file may belong to somebody else.
+	ownerWait = 500 * time.Millisecond
 )
 
 func (d *diskFile) Write(lines []byte) (int, error) {
@@ -127,11 +132,24 @@ func (d *diskFile) Write(lines []byte) (int, error) {
 		_ = d.follow() // the old file is better than none, and Sync reports the error
 	}
 	d.makeRoom(len(lines))
+	return d.write(lines)
+}
+
+// write is the part of Write that trusts the name.
+func (d *diskFile) write(lines []byte) (int, error) {
+	n, missed, err := d.append(lines)
+	if missed {
+		d.repeat(lines)
+	}
+	return n, err
+}
+
+func (d *diskFile) append(lines []byte) (n int, missed bool, err error) {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
-	n, err := d.f.Write(lines)
+	n, err = d.f.Write(lines)
 	d.size.Add(int64(n))
-	return n, err
+	return n, err == nil && d.missed(), err
 }
 
 // Sync makes what was written durable, then looks whether the name still
@@ -150,8 +168,15 @@ func (d *diskFile) Sync() error {
 // follow changes to the file that has the name now, if that is another one.
 func (d *diskFile) follow() error {
 	d.mu.RLock()
+	written := d.size.Load()
 	there, err := os.Stat(d.path)
 	replaced := err == nil && !os.SameFile(there, d.info)
+	if err == nil && !replaced && there.Mode().IsRegular() && there.Size() < written {
+		d.size.CompareAndSwap(written, there.Size())
+		if !d.truncated.Swap(true) {
+			d.rotation.Logger.Error("audit file was truncated: take copytruncate out of logrotate's rule, because it loses entries", "file", d.path)
+		}
+	}
 	d.mu.RUnlock()
 	if errors.Is(err, fs.ErrNotExist) {
 		_ = wait.For(context.Background(), createWait) // never fails
@@ -160,7 +185,14 @@ func (d *diskFile) follow() error {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.open()
+	if err = d.open(); errors.Is(err, fs.ErrPermission) && time.Since(d.refused) > time.Minute {
+		// logrotate creates the file as root, and hands it over a moment later.
+		wait.Until(context.Background(), ownerWait, func() bool { err = d.open(); return err == nil })
+		if err != nil {
+			d.refused = time.Now()
+		}
+	}
+	return err
 }
 
 // open opens the name, and syncs and closes the former file. d.mu is held.

@@ -85,22 +85,6 @@ func (d *diskFile) rotated() (numbers []int, err error) {
 	return slices.Compact(numbers), err
 }
 
-// rotatedHead returns the head of the newest rotated file, the zero Head without one.
-func (d *diskFile) rotatedHead() (Head, error) {
-	numbers, err := d.rotated()
-	if err != nil || len(numbers) == 0 {
-		return Head{}, err
-	}
-	f, err := os.Open(d.rotatedPath(numbers[len(numbers)-1]))
-	if errors.Is(err, os.ErrNotExist) {
-		return Head{}, nil
-	} else if err != nil {
-		return Head{}, err
-	}
-	defer f.Close()
-	return lastHead(f)
-}
-
 func syncDir(path string) error {
 	dir, err := os.Open(path)
 	if err != nil {

@@ -1,9 +1,14 @@
 package audit_test
 
 import (
+	"errors"
+	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -58,5 +63,115 @@ func TestRotationKeepsTheChainAndTheNewestFiles(t *testing.T) {
 		if content(t, path+".1") != "of logrotate" {
 			t.Error("a foreign file was changed")
 		}
+	}
+}
+
+// checkAll checks the files of a log as a shell lists them.
+func checkAll(t *testing.T, path string, kept ...audit.Head) audit.Report {
+	t.Helper()
+	files, _ := filepath.Glob(path + "*")
+	check := audit.NewCheck(kept)
+	for _, file := range audit.InOrder(files) {
+		text, _, err := audit.Unpack(strings.NewReader(content(t, file)))
+		if err != nil || check.Read(text) != nil {
+			t.Fatal(file, "cannot be read", err)
+		}
+	}
+	return check.Report()
+}
+
+func TestAfterOldFilesAreDeletedTheRestVerifiesAndASearchHasAGap(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "audit.log")
+	writeRotating(t, path, 1)
+	deleted := checkAll(t, path).Last
+	writeRotating(t, path, 1)
+	r := checkAll(t, path, deleted, checkAll(t, path).Last)
+	if len(r.Faults)+len(r.Absent) > 0 || r.First <= deleted.Seq || r.Proven != r.Entries-1 {
+		t.Errorf("%+v", r)
+	}
+	for _, span := range []audit.Span{{}, {From: time.Now().Add(-time.Hour)}, {To: time.Now().Add(-48 * time.Hour)}} {
+		s := audit.Search{Query: audit.Query{Principal: "web", Span: span}, Keys: monthly}
+		if s.Shelf(t.Context(), audit.Shelf{Dir: filepath.Dir(path), Live: "audit.log"}); len(s.Gaps) == 0 {
+			t.Errorf("%v is called complete", span)
+		}
+	}
+}
+
+func TestAStartAfterLogrotateContinuesTheChain(t *testing.T) {
+	l := fiveDays(t)
+	for _, f := range []files{{"log.2.gz": packed(l[0]), "log.1.gz": packed(l[1] + l[2]), "log": ""}, {"log-20260201": l[2]}} {
+		file, head, err := audit.OpenFile(filepath.Join(f.shelf(t).Dir, "log"))
+		if err != nil || file.Close() != nil || head.Seq != 3 {
+			t.Errorf("goes on after entry %d, want 3: %v", head.Seq, err)
+		}
+	}
+}
+
+func TestOnlyAnExactRepeatIsSkipped(t *testing.T) {
+	l := fiveDays(t)
+	for repeat, sound := range map[string]bool{"\n" + l[0] + l[1]: true, "\n": true, l[1]: false, "\n" + strings.Replace(l[1], "web", "bob", 1): false} {
+		r := checkAll(t, filepath.Join(files{"log": l[0] + l[1] + repeat + l[2]}.shelf(t).Dir, "log"))
+		if sound != (len(r.Faults) == 0) || sound && (r.Entries != 3 || r.Torn != 0) {
+			t.Errorf("%q: %+v", repeat, r)
+		}
+	}
+}
+
+func TestLogrotateUnderLoadLosesNoEntry(t *testing.T) {
+	t.Setenv("PATH", os.Getenv("PATH")+":/usr/sbin")
+	if _, err := exec.LookPath("logrotate"); err != nil {
+		t.Skip("needs logrotate")
+	}
+	for name, rule := range map[string]string{"nocreate": "nocreate", "create": "create 0600", "dateext": "create\ndateext\ndateformat -%Y%m%d-ROUND"} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			path := filepath.Join(dir, "audit.log")
+			file, _, err := audit.OpenFile(path)
+			if err != nil || os.Chmod(dir, 0o700) != nil {
+				t.Fatal(err)
+			}
+			log, _ := audit.New(audit.Config{File: file, Deadline: time.Hour})
+			write := func() {
+				if err := log.Write(t.Context(), &audit.Entry{Principal: "app", Action: "resolve", Outcome: "ok"}); err != nil {
+					t.Error(err)
+				}
+			}
+			for round := range 4 {
+				text := fmt.Sprintf("%s {\nrotate 99\ncompress\n%s\n}\n", path, strings.Replace(rule, "ROUND", fmt.Sprint(round), 1))
+				if err := errors.Join(os.WriteFile(dir+"/rule", []byte(text), 0o600), file.Sync()); err != nil {
+					t.Fatal(err)
+				}
+				for range 500 {
+					write()
+				}
+				var rotated atomic.Bool
+				var load sync.WaitGroup
+				load.Go(func() {
+					for i := 0; i < 1500 && !rotated.Load(); i++ {
+						write()
+					}
+				})
+				out, err := exec.Command("logrotate", "-f", "-s", dir+"/state", dir+"/rule").CombinedOutput()
+				rotated.Store(true)
+				load.Wait()
+				t.Logf("logrotate: %v %s", err, out) // it complains if one side stalls
+				// If the log was first to create the file, logrotate has moved that aside, under a name for this hour.
+				aside, _ := filepath.Glob(path + "-*.backup")
+				for _, name := range aside {
+					if err := os.Rename(name, fmt.Sprint(name, round)); err != nil {
+						t.Fatal(err)
+					}
+				}
+			}
+			if packed, _ := filepath.Glob(path + "*.gz"); len(packed) == 0 {
+				t.Error("logrotate has compressed nothing")
+			}
+			if err := log.Close(); err != nil {
+				t.Fatal(err)
+			}
+			if r := checkAll(t, path, log.Written()); len(r.Faults) > 0 || r.Proven != log.Written().Seq {
+				t.Errorf("%d entries were written: %+v", log.Written().Seq, r)
+			}
+		})
 	}
 }

@@ -60,6 +60,7 @@ type Line struct {
 type Search struct {
 	Query
 	Keys  Keys
+	Now   time.Time // zero: not known
 	Found func(*Line)
 	// Anchors loses those that the search finds, and those in files outside the span.
 	Anchors []Anchor
@@ -68,6 +69,7 @@ type Search struct {
 
 	key      monthKey
 	chain    chain
+	repeats  repeats
 	last     time.Time // of the previous line
 	anchored bool      // the previous line is an anchor
 	by       []byte    // the principal, as it stands in a line
@@ -89,11 +91,13 @@ func (s *Search) Shelf(ctx context.Context, shelf Shelf) {
 	if len(list) == 0 && shelf.Live == "" {
 		s.gap("the folder for its log has no entries")
 	}
-	for ; len(list) > 1 && !s.From.IsZero() && list[1].at.Add(time.Hour).Before(s.From); list = list[1:] {
+	// A file that a wrong clock has dated may hold entries of any time.
+	dated := slices.IsSortedFunc(list, byTime) && (s.Now.IsZero() || len(list) == 0 || list[len(list)-1].at.Before(s.Now.Add(time.Hour)))
+	for ; dated && len(list) > 1 && !s.From.IsZero() && list[1].at.Add(time.Hour).Before(s.From); list = list[1:] {
 		s.excuse(func(a Anchor) bool { return a.Head.Seq >= list[0].first.Seq && a.Head.Seq < list[1].first.Seq })
 	}
 	for _, v := range list {
-		if !s.To.IsZero() && v.at.After(s.To.Add(time.Hour)) {
+		if dated && !s.To.IsZero() && v.at.After(s.To.Add(time.Hour)) {
 			s.follows(v.first.Seq, v.at)
 			s.excuse(func(a Anchor) bool { return !a.At.Before(v.at.Truncate(time.Second)) })
 			return
@@ -151,6 +155,9 @@ func (s *Search) read(ctx context.Context, file io.Reader) error {
 	lines := bufio.NewScanner(text)
 	lines.Buffer(s.buffer, maxLine)
 	for ctx.Err() == nil && lines.Scan() {
+		if s.repeats.skip(&s.chain, lines.Bytes()) {
+			continue
+		}
 		covered, head, whole := cut(lines.Bytes())
 		if !whole { // never acknowledged, or the next number shows it
 			continue

@@ -66,6 +66,8 @@ func TestASearchFindsAllOrSaysWhatIsMissing(t *testing.T) {
 		"one day":          {files: daily, span: audit.Span{From: day(2), To: day(3)}, want: []int{2}},
 		"late in the hour": {files: daily, span: audit.Span{From: day(4).Add(750 * time.Minute)}, want: []int{4}},
 		"being compressed": {files: files{"log.1": l[0] + l[1], "log.1.gz": packed(l[0]), "log": rest}, want: all},
+		"repeated":         {files: files{"log.1.gz": packed(l[0] + l[1] + l[2]), "log": "\n" + l[1] + rest}, want: all},
+		"all repeated":     {files: files{"log.1.gz": packed(l[0]), "log.2.gz": packed("\n" + l[0] + l[1]), "log": rest}, want: all},
 		"torn":             {files: files{"log.1": l[0] + l[1] + l[2][:40], "log": rest}, want: all},
 		"start deleted":    {files: files{"log": rest}, want: all[2:], gap: "entries 1 to 2"},
 		"deleted long ago": {files: files{"log": rest}, span: audit.Span{From: day(3)}, want: all[3:]},
@@ -119,6 +121,24 @@ func TestAnExportFollowsARotationAndStaysInTheLog(t *testing.T) {
 	for _, name := range []string{"node.key", "log.1/../node.key", "log.1.json"} {
 		if _, err := shelf.Piece(t.Context(), strings.Repeat("0", 32)+"z:"+name, 0, 50); err == nil {
 			t.Errorf("%s was exported", name)
+		}
+	}
+}
+
+// The search stopped at the file from the future, and called its answer complete.
+func TestAFileThatBeginsUnderAWrongClockIsSearched(t *testing.T) {
+	var now time.Time
+	reads, log := newReads(t, audit.Config{Now: func() time.Time { return now }})
+	for n, date := range []int{0, 100, 2, 3} {
+		now = day(date)
+		read(t, reads, nil, n)
+	}
+	l := slices.Collect(strings.Lines(string(log.Recent(nil))))
+	for _, f := range []files{{"log.1": l[0], "log": l[1] + l[2] + l[3]}, {"log.2": l[0], "log.1": l[1] + l[2], "log": l[3]}} {
+		found := 0
+		s := audit.Search{Query: audit.Query{Principal: "web", Span: audit.Span{To: day(5)}}, Keys: monthly, Now: day(5), Found: func(*audit.Line) { found++ }}
+		if s.Shelf(t.Context(), f.shelf(t)); found != 3 || len(s.Gaps) > 0 {
+			t.Errorf("found %d of 3 reads, gaps %q", found, s.Gaps)
 		}
 	}
 }

@@ -27,18 +27,23 @@ type Shelf struct {
 
 // volume is one file of a log, with its first entry.
 type volume struct {
-	name  string
-	first Head
-	at    time.Time
-	plain bool // not compressed
+	name   string
+	first  Head
+	at     time.Time
+	plain  bool // not compressed
+	blanks int  // empty lines before the first entry: it may be a repeat
 }
 
 // id identifies the bytes of a file, even after it was renamed.
 func (v *volume) id() string {
-	if v.plain {
-		return fmt.Sprintf("%x", v.first.Hash[:16])
+	id := fmt.Sprintf("%x", v.first.Hash[:16])
+	if v.blanks > 0 {
+		id += "r"
 	}
-	return fmt.Sprintf("%xz", v.first.Hash[:16])
+	if !v.plain {
+		id += "z"
+	}
+	return id
 }
 
 // Unpack returns the text of a file that may be compressed with gzip or bzip2.
@@ -90,7 +95,9 @@ func (v *volume) readFirst(file io.Reader) error {
 			v.first, v.at, v.plain = head, timeOf(lines.Bytes()), plain
 			return nil
 		}
-		if len(lines.Bytes()) > 0 && !bytes.HasPrefix(lines.Bytes(), []byte("{")) {
+		if len(lines.Bytes()) == 0 {
+			v.blanks++
+		} else if !bytes.HasPrefix(lines.Bytes(), []byte("{")) {
 			err = errors.New("it is not an audit log in plain text, gzip or bzip2")
 		}
 	}
@@ -122,11 +129,8 @@ func (s Shelf) volumes(ctx context.Context) (list []volume, faults []string) {
 	if err = cmp.Or(err, ctx.Err()); err != nil {
 		faults = append(faults, fmt.Sprintf("the files cannot be listed: %v", err))
 	}
-	// While a file is being compressed, the whole one has the shorter name.
-	slices.SortFunc(list, func(a, b volume) int {
-		return cmp.Or(a.at.Compare(b.at), cmp.Compare(a.first.Seq, b.first.Seq), cmp.Compare(len(a.name), len(b.name)))
-	})
-	return slices.CompactFunc(list, func(a, b volume) bool { return a.first == b.first }), faults
+	sortVolumes(list)
+	return slices.CompactFunc(list, func(a, b volume) bool { return a.first == b.first && a.blanks == b.blanks }), faults
 }
 
 // reopen opens a file that was listed, and may have another name by now.

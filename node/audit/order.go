@@ -1,0 +1,80 @@
+package audit
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"slices"
+)
+
+// sortVolumes puts files in the order in which they were written. A clock can be wrong, so the
+// numbers of their first entries decide, unless the log began anew and numbers come twice.
+func sortVolumes(list []volume) {
+	byNumber := func(a, b volume) int {
+		return cmp.Or(cmp.Compare(a.first.Seq, b.first.Seq), cmp.Compare(a.blanks, b.blanks))
+	}
+	// While a file is being compressed, the whole one has the shorter name.
+	slices.SortFunc(list, func(a, b volume) int {
+		return cmp.Or(byTime(a, b), byNumber(a, b), cmp.Compare(len(a.name), len(b.name)))
+	})
+	if !slices.ContainsFunc(list, func(v volume) bool { return v.first.Seq == 1 && v.first != list[0].first }) {
+		slices.SortStableFunc(list, byNumber)
+	}
+}
+
+func byTime(a, b volume) int { return a.at.Compare(b.at) }
+
+// InOrder returns the files of one log oldest first, whatever their names. It keeps the given
+// order if one of them cannot be read, or is a pipe and can be read only once.
+func InOrder(paths []string) []string {
+	var list []volume
+	var empty, sorted []string
+	for _, path := range paths {
+		f, v, err := Shelf{}.open(path)
+		switch {
+		case err != nil || f.Close() != nil:
+			return paths
+		case v.first.Seq == 0:
+			empty = append(empty, path)
+		default:
+			list = append(list, v)
+		}
+	}
+	sortVolumes(list)
+	for _, v := range list {
+		sorted = append(sorted, v.name)
+	}
+	return append(sorted, empty...)
+}
+
+// lastHead returns the head of the newest file that has entries. It returns the zero Head if
+// there is none, or if it cannot be read.
+func (s Shelf) lastHead() (head Head) {
+	list, _ := s.volumes(context.Background())
+	if len(list) == 0 {
+		return Head{}
+	}
+	f, newest, err := s.open(list[len(list)-1].name)
+	if err != nil {
+		return Head{}
+	}
+	defer f.Close()
+	if newest.plain {
+		head, _ = lastHead(f)
+		return head
+	}
+	text, _, err := Unpack(f)
+	if err != nil {
+		return Head{}
+	}
+	lines := bufio.NewScanner(text)
+	for lines.Buffer(nil, maxLine); lines.Scan(); {
+		if _, stated, whole := cut(lines.Bytes()); whole {
+			head = stated
+		}
+	}
+	if lines.Err() != nil {
+		return Head{}
+	}
+	return head
+}

@@ -1,0 +1,96 @@
+package audit
+
+import (
+	"crypto/sha256"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+)
+
+// A process can stall between checking the file's name and writing, while logrotate renames,
+// compresses and deletes the file. Nobody can tell afterwards whether the compressor has read
+// that write. So the writer repeats its lines in the new file, after an empty line, and readers
+// skip those that they have seen.
+
+// missed reports whether a compressor may have missed the write that has just ended. d.mu is
+// held. If all is well, this check takes the place of the one before the next write.
+func (d *diskFile) missed() bool {
+	now := time.Now()
+	if now.Sub(d.looked) < lookEvery || !d.info.Mode().IsRegular() {
+		return false
+	}
+	there, err := os.Stat(d.path)
+	if err == nil && os.SameFile(there, d.info) || err != nil && !errors.Is(err, fs.ErrNotExist) {
+		d.looked = now
+		return false
+	}
+	return !untouched(filepath.Dir(d.path), d.info)
+}
+
+// untouched reports whether a file is in dir, with no compressed copy such as NAME.gz beside it.
+// A compressor's output exists before it reads.
+func untouched(dir string, file fs.FileInfo) bool {
+	entries, _ := os.ReadDir(dir) // in doubt, it is not
+	for _, entry := range entries {
+		if info, err := entry.Info(); err == nil && os.SameFile(info, file) {
+			return !slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return strings.HasPrefix(e.Name(), entry.Name()+".") })
+		}
+	}
+	return false
+}
+
+// repeat writes lines again, into the file that has the name now. The next Sync reports a failure.
+func (d *diskFile) repeat(lines []byte) {
+	lines = append([]byte{'\n'}, lines...)
+	for again := true; again; {
+		d.looked = time.Now()
+		err := d.follow()
+		if err == nil {
+			_, again, err = d.append(lines)
+		}
+		if err != nil {
+			d.mu.RLock()
+			err = errors.Join(err, endLine(d.f))
+			d.mu.RUnlock()
+			d.unsynced.Store(&err)
+			return
+		}
+	}
+}
+
+// maxRepeated bounds the lines of one write that a reader recognises. A write has one line
+// for each request that waits.
+const maxRepeated = 1 << 16
+
+// repeats recognises the lines that the writer has repeated.
+type repeats struct {
+	hashes   [][sha256.Size]byte // of the latest entries, up to the head of the chain
+	expected bool                // no new entry has come since an empty line
+}
+
+// skip reports whether a line is empty, or an exact copy of a recent entry that follows an
+// empty line. It must see every line, before c does.
+func (r *repeats) skip(c *chain, line []byte) bool {
+	if len(r.hashes) == 2*maxRepeated {
+		r.hashes = append(r.hashes[:0], r.hashes[maxRepeated:]...)
+	}
+	if n := len(r.hashes); n == 0 || r.hashes[n-1] != c.head.Hash {
+		r.hashes = append(r.hashes, c.head.Hash)
+	}
+	r.expected = len(line) == 0 || r.expected && r.known(c, line)
+	return r.expected
+}
+
+func (r *repeats) known(c *chain, line []byte) bool {
+	covered, stated, whole := cut(line)
+	if !whole || stated.Seq > c.head.Seq || c.head.Seq-stated.Seq >= uint64(len(r.hashes)-1) {
+		return false
+	}
+	at := len(r.hashes) - 1 - int(c.head.Seq-stated.Seq)
+	before := newChain(Head{Seq: stated.Seq - 1, Hash: r.hashes[at-1]})
+	return r.hashes[at] == stated.Hash && before.next(covered) == stated
+}
