@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/dates"
 )
 
 // maxReply bounds an answer. The largest legitimate one is 1000 subjects of
@@ -217,6 +218,8 @@ func (c *Client) transportError(ctx context.Context, to *url.URL, limit time.Dur
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		err = fmt.Errorf("%w after %v", err, limit.Round(time.Millisecond))
+	case errors.As(err, &pin) && dates.Refused(err) != nil:
+		return err
 	case errors.As(err, &pin):
 		return pin
 	case errors.As(err, &authority):

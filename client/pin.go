@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"cloakroom/internal/dates"
 )
 
 // Fingerprint is how a node or a cluster is recognised: "sha256:" and the
@@ -75,20 +77,29 @@ func PeerTLS(host string, peer func(node, cluster string) error) *tls.Config {
 func verifyPeer(host string, peer func(node, cluster string) error) func(tls.ConnectionState) error {
 	return func(state tls.ConnectionState) error {
 		leaf := state.PeerCertificates[0] // TLS 1.3: a server has one
-		cluster := ""
+		cluster, claimed, misdated := "", "", error(nil)
 		for _, root := range state.PeerCertificates[1:] {
-			if root.IsCA && signedBy(leaf, root) && leaf.VerifyHostname(host) == nil {
+			if !root.IsCA || leaf.VerifyHostname(host) != nil {
+				continue
+			}
+			if err := verifyBy(leaf, root); err == nil {
 				cluster = Fingerprint(root)
+			} else if dates.Refused(err) != nil && leaf.CheckSignatureFrom(root) == nil {
+				misdated, claimed = err, Fingerprint(root)
 			}
 		}
-		return peer(Fingerprint(leaf), cluster)
+		err := peer(Fingerprint(leaf), cluster)
+		if pin, is := errors.AsType[*FingerprintError](err); is && misdated != nil && (pin.Want == "" || pin.Want == claimed) {
+			return fmt.Errorf("%w: %w", err, misdated) // a wrong clock must not look like an impostor
+		}
+		return err
 	}
 }
 
-// signedBy verifies the leaf against one root, its time included.
-func signedBy(leaf, root *x509.Certificate) bool {
+// verifyBy verifies the leaf against one root, its time included.
+func verifyBy(leaf, root *x509.Certificate) error {
 	roots := x509.NewCertPool()
 	roots.AddCert(root)
 	_, err := leaf.Verify(x509.VerifyOptions{Roots: roots, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})
-	return err == nil
+	return err
 }

@@ -185,3 +185,15 @@ func TestUnixSocket(t *testing.T) {
 		t.Error("CACert and Peer were taken together")
 	}
 }
+
+func TestAPinnedClusterWithAnExpiredCertificateIsNoImpostor(t *testing.T) {
+	own, other := newAuthority(t), newAuthority(t)
+	for _, server := range []struct{ signer, shown authority }{{own, own}, {other, own}, {other, other}} {
+		addr, _ := server.signer.serveUntil(t, time.Now().Add(-time.Minute), net.IPv4(127, 0, 0, 1), server.shown.cert)
+		err := greet(t, client.Config{Addr: "https://" + addr, Peer: client.Pin(addr, client.Fingerprint(own.cert))})
+		_, refused := errors.AsType[*client.FingerprintError](err)
+		if _, dated := errors.AsType[x509.CertificateInvalidError](err); !refused || dated != (server.signer.cert == own.cert) {
+			t.Error(err)
+		}
+	}
+}

@@ -47,7 +47,8 @@ node's folder, and the paths of the audit log and the socket. It changes nothing
 and opens no port, so you can use it while the node runs.
 
 It warns if the folder holds no node yet, the disk is nearly full, memory is short,
-or too little memory can be locked. Warnings leave the exit code at 0.`,
+too little memory can be locked, or a certificate ends soon.
+Warnings leave the exit code at 0.`,
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			file, err := readConfig(path)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"cloakroom/cmd/cloakroom/nodefile"
 )
@@ -19,17 +20,23 @@ func hangups() (hangup chan os.Signal, stop func()) {
 	return hangup, func() { signal.Stop(hangup) }
 }
 
-// onHangup has each hangup read the configuration file again, until stop is
-// called.
+// onHangup has each hangup read the configuration file again, and follows the files of
+// api.tls, until stop is called.
 func (h *host) onHangup(ctx context.Context, hangup <-chan os.Signal) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	go func() { // ends with stop
 		defer close(done)
+		look := time.NewTicker(certificatesEvery)
+		defer look.Stop()
 		for {
 			select {
 			case <-hangup:
 				h.whileReloading(h.reload)
+			case <-look.C:
+				if h.certs != nil {
+					h.certs.follow(h.log)
+				}
 			case <-ctx.Done():
 				return
 			}
@@ -54,14 +61,10 @@ func (h *host) reload() {
 	}
 	taken, restart := h.running.Compare(next)
 	if h.certs != nil && next.TLSFiles() {
-		fresh := &certificates{cert: next.API.Cert, key: next.API.Key}
-		err := fresh.load()
-		if err == nil {
-			err = fresh.check()
-		}
-		if err != nil {
-			h.log.Error("certificate not taken over: the previous one stays in use", "error", err)
-		} else if before := h.certs.now.Swap(fresh.now.Load()); !before.Leaf.Equal(fresh.now.Load().Leaf) {
+		h.certs.cert, h.certs.key = next.API.Cert, next.API.Key
+		if changed, err := h.certs.replace(h.log); err != nil {
+			h.log.Error(certificateKept, "error", err)
+		} else if changed {
 			taken = append(taken, "api.tls")
 		}
 	}

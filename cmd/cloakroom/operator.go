@@ -179,7 +179,7 @@ func (a *app) firstContact(ctx context.Context, cfg *client.Config, servers *kno
 	case !errors.As(err, &stranger):
 		return nil // the call itself will tell, or all is well
 	case !isTerminal(a.in) || !isTerminal(a.err) || a.tokenFile == "-":
-		return stranger
+		return err
 	}
 	fmt.Fprintf(a.err, "%s is not known yet. It shows the fingerprint\n\n  %s\n\nIs that the one that `node init`, or the log of that node, shows? (yes/no) ", printable(host), stranger.Node)
 	answer, err := bufio.NewReader(io.LimitReader(a.typed(), 64)).ReadString('\n')

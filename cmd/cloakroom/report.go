@@ -7,12 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 	"unicode"
 
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/importer"
 	"cloakroom/cmd/cloakroom/nodefile"
+	"cloakroom/internal/dates"
 	"cloakroom/internal/problem"
 	"cloakroom/node"
 )
@@ -195,6 +197,9 @@ func certificateHint(err error) string {
 	var authority x509.UnknownAuthorityError
 	var name x509.HostnameError
 	switch {
+	case dates.Refusal(err, time.Now()) != "":
+		return "Nothing was sent, because " + dates.Refusal(err, time.Now()) + ". Compare the clocks of both machines. If they are right, renew the node's api.tls.cert. " +
+			"A sealed node cannot renew its own certificate: reach it with --fingerprint and the fingerprint in its log."
 	case errors.As(err, &authority):
 		return "Nothing was sent. If the node has `api.tls: internal`, have `cloakroom nodes ca` print the certificate of its authority and name the file: --cacert FILE or CLOAKROOM_CACERT."
 	case errors.As(err, &name):

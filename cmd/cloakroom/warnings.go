@@ -24,6 +24,9 @@ func warnings(f *nodefile.File, budget *node.Budget) (list []nodefile.Fault) {
 	warn("node.data", littleRoom(f.Node.Data, node.FreeSpace))
 	warn("memory.lock", littleToLock(f, budget))
 	warn("memory.limit", tooHigh(f.Memory.Limit, budget))
+	if certs := (&certificates{cert: f.API.Cert, key: f.API.Key}); f.TLSFiles() && certs.load() == nil {
+		warn("api.tls", certs.ending())
+	}
 	return list
 }
 

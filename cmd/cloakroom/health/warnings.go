@@ -16,6 +16,11 @@ func (c *Cluster) addWarnings(r *Report) {
 	if c.ClockSkew {
 		r.warn("clock", "", "the clocks disagree, so nothing expires", "synchronize them")
 	}
+	for _, n := range c.Nodes {
+		for _, w := range n.Warnings {
+			r.warn(w.Kind, n.Name, w.Text, w.Action)
+		}
+	}
 	c.warnOfVersions(r)
 	for _, n := range c.List {
 		if n.Drain != nil {
