@@ -28,7 +28,7 @@ type reading struct {
 }
 
 // read makes a reading of an answer that was on its way between sent and got. It
-// counts at most a second for the way back: shard time may lag, but can never be set back.
+// counts at most a second for the way back: shard time may lag, but is slow to go back.
 func read(sent, got time.Time, answer *Answer) reading {
 	return reading{got, answer.Now.Add(min(got.Sub(sent)/2, time.Second)).Round(0)}
 }
