@@ -185,6 +185,12 @@ func (c *Cluster) handle(ctx context.Context, from peer.Peer, method uint8, body
 		return atGate(ctx, c.cfg.Network.Gate.Keys, from, body)
 	case wire.Renew:
 		return atGate(ctx, c.cfg.Network.Gate.Renew, from, body)
+	case wire.Meet:
+		return atGate(ctx, c.cfg.Network.Gate.Meet, from, body)
+	case wire.Beckon:
+		return atGate(ctx, c.cfg.Network.Gate.Beckon, from, body)
+	case wire.Retire:
+		return nil, c.serveRetire(ctx)
 	case wire.ViewLease:
 		return c.serveViewLease(ctx, from.Node, from.Life, body)
 	case wire.ViewAwait:

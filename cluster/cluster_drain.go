@@ -2,11 +2,14 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/wire"
 )
 
 // DrainStatus is how far a node is on its way to being empty, as this node
@@ -35,7 +38,8 @@ func (c *Cluster) Drain(ctx context.Context, node string, leadersOnly, cancel bo
 
 // Remove ends a node's membership. One that is not dead must be empty; one that
 // is dead must not answer, since a living node that was removed could do
-// nothing about the requests it is in the middle of.
+// nothing about the requests it is in the middle of. For the same reason a drained
+// node first finishes its requests.
 //
 // [cloakroom.ErrNotFound]: no such node. [cloakroom.ErrConflict]: it holds
 // something, or lives, or is the last; the text says which and what to do.
@@ -47,8 +51,40 @@ func (c *Cluster) Remove(ctx context.Context, node string, dead bool) error {
 	case dead && info.Seated() && (node == c.cfg.Node || c.answers(ctx, &info)):
 		return fmt.Errorf("remove %s: %w", node, cloakroom.Because(cloakroom.ErrConflict,
 			"it lives at "+info.Address+": stop it first, or drain it and remove it without dead"))
+	case !dead && !c.alone() && info.Seated() && info.Emptying() && c.Directory().Holds(node) == 0:
+		if err := c.askToRetire(ctx, node); err != nil {
+			return fmt.Errorf("remove %s: %w", node, err)
+		}
 	}
 	return c.propose(ctx, "remove "+node, &directory.Command{RemoveNode: &directory.RemoveNode{Name: node, Dead: dead}})
+}
+
+// retireTime is how long a removal waits for a node's callers. An operator's call has 30 s.
+const retireTime = 20 * time.Second
+
+// askToRetire waits until a drained node has finished its callers' requests. A node that is
+// off has none, and the first release does not know the call.
+func (c *Cluster) askToRetire(ctx context.Context, node string) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, retireTime)
+	defer cancel()
+	if node == c.cfg.Node {
+		err = c.serveRetire(ctx)
+	} else {
+		c.net.calls.count(wire.Retire)
+		_, err = c.net.Call(ctx, node, uint8(wire.Retire), nil)
+	}
+	if err != nil && (ctx.Err() != nil || errors.Is(err, cloakroom.ErrOverloaded)) {
+		return cloakroom.Because(cloakroom.ErrUnavailable, "it is still sending its callers elsewhere (api.linger), and then leaves the cluster by itself")
+	}
+	return nil
+}
+
+// serveRetire returns [cloakroom.ErrOverloaded] if this node still has callers when ctx ends.
+func (c *Cluster) serveRetire(ctx context.Context) error {
+	if retire := c.cfg.Network.Retire; retire != nil && retire(ctx) != nil {
+		return cloakroom.ErrOverloaded
+	}
+	return nil
 }
 
 // DrainStatus returns how far a node is on its way to being empty.

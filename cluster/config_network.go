@@ -18,8 +18,13 @@ type Network struct {
 	Advertise string   // what others dial; default: what Listen came to
 	Zone      string   // what fails together with this node; may be empty
 	Seeds     []string // addresses of nodes to join; none: found a new cluster
-	// Moved returns the address that an operator says a node has moved to, or "". It may be nil.
+	// Moved returns the address that a node has moved to, or "". It may be nil.
 	Moved func(node string) string
+	// Found returns further addresses at which nodes were met. It may be nil.
+	Found func() []string
+	// Retire has this node finish its callers' requests, because it is about to be removed.
+	// It returns when that is done or ctx ends. It may be nil.
+	Retire func(ctx context.Context) error
 
 	Certificate tls.Certificate // of this node
 	Roots       *x509.CertPool  // the cluster's CA
@@ -68,9 +73,9 @@ func (n *Network) self(node directory.NodeInfo, addr string) (directory.NodeInfo
 type Gate struct {
 	// Welcome answers a caller that has no certificate yet; see [peer.Config].
 	Welcome func(ctx context.Context, from Stranger, request []byte) (reply []byte)
-	// Keys and Renew answer the methods of these names. The caller has a
+	// Keys, Renew, Meet and Beckon answer the methods of these names. The caller has a
 	// certificate of the cluster, and the key that is registered for its node.
-	Keys, Renew func(ctx context.Context, from Peer, request []byte) (reply []byte, err error)
+	Keys, Renew, Meet, Beckon func(ctx context.Context, from Peer, request []byte) (reply []byte, err error)
 	// Pin returns the digest of a node's TLS key as this node remembers it. It
 	// counts only while the directory is not here.
 	Pin func(node string) (key [32]byte, ok bool)
@@ -97,3 +102,6 @@ type Knock = peer.Knock
 
 // ErrPin means that whoever answered a [Knock] is of another cluster.
 var ErrPin = peer.ErrPin
+
+// ErrRefused means that something answered at an address, and the handshake failed.
+var ErrRefused = peer.ErrRefused

@@ -125,11 +125,13 @@ func (rg *registrar) fits(ctx context.Context, node, addr string, level uint32) 
 	ctx, cancel := context.WithTimeout(ctx, pingTime)
 	defer cancel()
 	rg.net.calls.count(wire.Level)
-	body, _, err := rg.net.CallNew(ctx, addr, uint8(wire.Level), (&wire.LevelRequest{}).Append(nil))
+	body, who, err := rg.net.CallNew(ctx, addr, uint8(wire.Level), (&wire.LevelRequest{}).Append(nil))
 	reply, err := levelIn(body, err)
 	switch {
 	case err != nil:
 		return fmt.Errorf("ask %s which level it knows: %w: %w", node, cloakroom.ErrUnavailable, err)
+	case who.Node != node:
+		return fmt.Errorf("%s leads to %s, and not yet to %s: %w", addr, who.Node, node, cloakroom.ErrUnavailable)
 	case reply.Level < level:
 		rg.cfg.Logger.Error("a node was refused: its program is too old", "node", node, "version", reply.Version, "needs", rg.cfg.Version)
 		return fmt.Errorf("this cluster is at level %d, and the program of %s knows %d: start %s or later there: %w",

@@ -32,7 +32,7 @@ type joiner struct {
 // directory's own view, which is here by then, says so.
 func (j *joiner) join(ctx context.Context, self replica.Identity) error {
 	for {
-		if err := j.knock(ctx, j.acquaintances(), self); err != nil {
+		if err := j.knock(ctx, self); err != nil {
 			return err
 		}
 		soon, cancel := context.WithTimeout(ctx, shownTime)
@@ -63,6 +63,11 @@ func (j *joiner) acquaintances() []string {
 			add(cmp.Or(j.net.moved(n.Name), n.Address))
 		}
 	}
+	if found := j.cfg.Network.Found; found != nil {
+		for _, addr := range found() {
+			add(addr)
+		}
+	}
 	for _, addr := range j.cfg.Network.Seeds {
 		add(addr)
 	}
@@ -76,7 +81,7 @@ func (j *joiner) others() []string {
 	_, voters := directoryVoters(j.Directory())
 	for _, m := range voters {
 		if m.Node != j.cfg.Node {
-			addrs = append(addrs, m.NodeAddress)
+			addrs = append(addrs, cmp.Or(j.net.moved(m.Node), m.NodeAddress))
 		}
 	}
 	return addrs
@@ -84,10 +89,10 @@ func (j *joiner) others() []string {
 
 // knock asks at each address to be taken in until one does, one refuses, or
 // ctx ends.
-func (j *joiner) knock(ctx context.Context, addrs []string, self replica.Identity) error {
+func (j *joiner) knock(ctx context.Context, self replica.Identity) error {
 	for {
 		var faults []error
-		for _, addr := range addrs {
+		for _, addr := range j.acquaintances() {
 			err := j.knockAt(ctx, addr, self)
 			if err == nil || sentAway(err) {
 				return err
@@ -108,6 +113,9 @@ func (j *joiner) knockAt(ctx context.Context, addr string, self replica.Identity
 	body, who, err := j.net.CallNew(ctx, addr, uint8(wire.Join), req.Append(nil))
 	if err != nil {
 		return fmt.Errorf("join at %s: %w", addr, err)
+	}
+	if who.Life == j.life {
+		return fmt.Errorf("join at %s: it leads to this node itself: %w", addr, cloakroom.ErrUnavailable)
 	}
 	var reply wire.JoinReply
 	if err := reply.Decode(body); err != nil {

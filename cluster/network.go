@@ -49,12 +49,16 @@ func (n *network) open(handle func(context.Context, Peer, uint8, []byte) ([]byte
 
 // guests are the methods that are open to a caller that has only a certificate, also when
 // that is past its end.
-func guests() []uint8 { return []uint8{uint8(wire.Ping), uint8(wire.Keys), uint8(wire.Renew)} }
+func guests() []uint8 {
+	return []uint8{uint8(wire.Ping), uint8(wire.Keys), uint8(wire.Renew), uint8(wire.Beckon)}
+}
 
 // newcomers are those that are open to a node that has the keys, and is not a member in
 // this life. A node without the keys is never registered. Otherwise one that was refused
 // the keys could be heard, restart, and ask for them as a member that has just restarted.
-func newcomers() []uint8 { return []uint8{uint8(wire.Join), uint8(wire.Ping), uint8(wire.Level)} }
+func newcomers() []uint8 {
+	return []uint8{uint8(wire.Join), uint8(wire.Ping), uint8(wire.Level), uint8(wire.Meet)}
+}
 
 // book lists the voters of the directory, as another node reported them. It serves where
 // the directory itself can't yet: before the first view, and for a replica that has lost
@@ -148,7 +152,7 @@ func (n *network) locate(g directory.GroupID, addr string) (node, at, id string,
 	return "", "", "", false
 }
 
-// moved returns the address that an operator has given for a node, or "". The directory
+// moved returns the address that a node has moved to, or "". The directory
 // needs it to elect the leader that registers the address. It does not count while the
 // registered life is heard, so a forgotten entry cannot cut a running node off.
 func (n *network) moved(node string) string {

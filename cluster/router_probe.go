@@ -44,6 +44,23 @@ func (rt *router) AskAt(ctx context.Context, addr string, method wire.Method, re
 	return reply, who, err
 }
 
+// AskKeyHolder asks the node at an address. Both prove that they have the keys, and
+// neither needs to be registered in its present life.
+func (rt *router) AskKeyHolder(ctx context.Context, addr string, method wire.Method, request []byte) ([]byte, Peer, error) {
+	rt.net.calls.count(method)
+	return rt.net.CallNew(ctx, addr, uint8(method), request)
+}
+
+// Known returns the view, or the directory as the log on disk has it if that is newer.
+// No majority may have confirmed it.
+func (rt *router) Known() *directory.View { return rt.known() }
+
+// HeardByAny reports whether this node, or by gossip another, has lately heard a node.
+func (rt *router) HeardByAny(node string) bool {
+	info, _ := rt.Directory().Node(node)
+	return rt.net.pulse.there(&info) || rt.net.spokenOf(&info)
+}
+
 // Reach dials an address and returns who answers there.
 func (rt *router) Reach(ctx context.Context, addr string) (Peer, error) {
 	body, who, err := rt.AskAt(ctx, addr, wire.Ping, (&wire.PingRequest{}).Append(nil))

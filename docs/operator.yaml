@@ -285,6 +285,25 @@ paths:
           content:
             application/json: { schema: { $ref: "#/components/schemas/Empty" } }
         default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/addresses:
+    post:
+      operationId: setAddresses
+      tags: [nodes]
+      summary: "Name the new addresses of nodes"
+      description: |
+        Needs the action `operate` or `custody`. This node gives the keys at an address that a principal of each kind has
+        named here within an hour. In a single-person cluster, one call is enough. A node that was unsealed takes the
+        call without a majority.
+      requestBody:
+        required: true
+        content:
+          application/json: { schema: { $ref: "#/components/schemas/Addresses" } }
+      responses:
+        "200":
+          description: "The addresses are noted."
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Moves" } }
+        default: { $ref: "#/components/responses/Problem" }
   /v1/sys/nodes/{name}/drain:
     post:
       operationId: drainNode
@@ -806,6 +825,7 @@ components:
         cluster: { type: string, description: "The cluster id, 32 hex digits." }
         fingerprint: { $ref: "#/components/schemas/Fingerprint" }
         unseal: { $ref: "#/components/schemas/Unseal" }
+        advice: { type: string, description: "What keeps this node or a moved one out of the cluster, and which command helps." }
         single_person: { type: boolean, description: "One person alone can read everything." }
     Shards:
       type: object
@@ -903,6 +923,7 @@ components:
         boot: { type: integer, description: "The number of its latest start." }
         replicas: { type: integer }
         leads: { type: integer }
+        asks_from: { type: string, description: "A new address from which the node asks for the keys." }
         waits: { type: boolean, description: "The node waits for a custodian to admit it." }
         drain:
           type: object
@@ -920,6 +941,33 @@ components:
         memory_free: { type: integer, description: "Bytes of record memory left for deposits." }
         disk_low: { type: boolean, description: "Its disk is nearly full." }
         memory_low: { type: boolean, description: "Its record memory is nearly full." }
+    Addresses:
+      type: object
+      additionalProperties: false
+      required: [addresses]
+      properties:
+        addresses:
+          type: object
+          description: "host:port of the cluster port, by node."
+          minProperties: 1
+          maxProperties: 64
+          additionalProperties: { type: string }
+    Moves:
+      type: object
+      additionalProperties: false
+      required: [moves]
+      properties:
+        moves:
+          type: array
+          items:
+            type: object
+            additionalProperties: false
+            required: [node, registered, address]
+            properties:
+              node: { $ref: "#/components/schemas/Name" }
+              registered: { type: string, description: "The address until now." }
+              address: { type: string }
+              needs: { type: string, enum: [operator, custodian], description: "Who must still name the same address." }
     Admission:
       type: object
       additionalProperties: false

@@ -197,9 +197,7 @@ func TestANodeThatWasAwayTooLong(t *testing.T) {
 	e.settled(3)
 
 	elsewhere := e.restart(c, func(cfg *node.Config) { cfg.Network = &node.Network{Listen: freePort(t)} })
-	if err := elsewhere.out(); !strings.Contains(err.Error(), "is registered at "+c.cfg.Network.Listen) {
-		t.Error("at another address:", err)
-	}
+	elsewhere.waitsWith("is registered at " + c.cfg.Network.Listen + " and says")
 	elsewhere.end()
 	old := e.restart(c, func(cfg *node.Config) { cfg.Folder = copied })
 	if err := old.out(); !strings.Contains(err.Error(), "it is a copy, or was put back from a backup") {

@@ -51,6 +51,7 @@ func (n *Node) openCluster(context.Context) (err error) {
 		if cfg.Network, err = n.door.Port(); err != nil {
 			return err
 		}
+		cfg.Network.Retire = n.awaitRetirement
 		for _, other := range n.cfg.Beside {
 			cfg.Network.Seeds = append(cfg.Network.Seeds, other.ClusterAddr())
 		}
@@ -66,6 +67,9 @@ func (n *Node) openCluster(context.Context) (err error) {
 	if cfg.Network != nil {
 		n.background(n.door.AskClocks, n.desk.WatchClocks)
 		n.background(n.door.Tend)
+	}
+	if n.folder != nil {
+		n.background(n.door.FindOthers)
 	}
 	return nil
 }

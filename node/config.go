@@ -31,6 +31,8 @@ type Config struct {
 	// Moved gives the new addresses (host:port) of nodes that have left their
 	// registered ones, by name.
 	Moved map[string]string
+	// Linger is what the node gives [Node.Leave] before it is removed from its cluster.
+	Linger time.Duration
 	// Folder is where the node keeps its directory log, its keyring and who it
 	// is. Empty: nothing is on disk, and the node founds a cluster or joins that
 	// of the nodes Beside it, with Schema, Principals and Domains; with a folder

@@ -1,10 +1,13 @@
 package node_test
 
 import (
+	"os"
 	"strings"
 	"testing"
 
 	"cloakroom/node"
+	"cloakroom/node/admin"
+	"cloakroom/node/operator"
 )
 
 func TestAllNodesMoveToNewAddresses(t *testing.T) {
@@ -39,12 +42,128 @@ func TestAMovedNodeNeedsAnOperatorAndACustodian(t *testing.T) {
 	e.settled(3)
 	moved := map[string]string{"n2": freePort(t)}
 	c = e.restart(c, func(cfg *node.Config) { cfg.Network, cfg.Moved = &node.Network{Listen: moved["n2"]}, moved })
-	if err := c.out(); !strings.Contains(err.Error(), "cluster.moved on the other nodes") {
-		t.Error("with only its own word:", err)
-	}
+	c.waitsWith("If you moved it") // its own word is not enough
 	e.first.node.SetMoved(moved)
 	third.node.SetMoved(moved)
 	c = e.restart(c, nil)
 	c.staged(node.Pending)
 	e.admit(c)
+}
+
+// waitsWith waits until the node has asked again and been refused, with that text in its log.
+func (c *newcomer) waitsWith(text string) {
+	c.t.Helper()
+	before := strings.Count(c.logs.String(), text)
+	await(c.t, text, func() bool {
+		if at := c.node.Stage(); at >= node.Starting {
+			c.t.Fatalf("the node is %s:\n%s", at, c.logs)
+		}
+		return strings.Count(c.logs.String(), text) >= before+refusals
+	})
+}
+
+// refusals is more lines than one round of asking two nodes logs.
+const refusals = 4
+
+// nameAddresses is a principal's set-address at a node. It returns who must still agree.
+func nameAddresses(t *testing.T, at *node.Node, caller string, addresses map[string]string) string {
+	t.Helper()
+	moves, err := admin.Moves{Desk: at.Desk()}.SetAddresses(t.Context(), operator.Call{Caller: caller, Name: "set-addresses"}, addresses)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return moves[0].Needs
+}
+
+func TestWithCustodiansNobodyMovesOrReplacesANodeAlone(t *testing.T) {
+	long(t)
+	t.Parallel()
+	e := foundEntrance(t)
+	e.admit(e.start(e.newcomerConfig("n3", e.token())))
+	c := e.start(e.newcomerConfig("n2", e.token()))
+	e.admit(c)
+	e.settled(3)
+	to, other := freePort(t), freePort(t)
+	c = e.restart(c, func(cfg *node.Config) { cfg.Network = &node.Network{Listen: to} })
+	for _, step := range []struct{ who, address, needs string }{
+		{"operator", to, "custodian"},
+		{"operator", other, "custodian"},
+		{"custodian-1", to, "operator"},
+		{"custodian-2", to, "operator"},
+		{"operator", to, ""},
+	} {
+		if got := nameAddresses(t, e.first.node, step.who, map[string]string{"n2": step.address}); got != step.needs {
+			t.Fatalf("%+v: needs %q", step, got)
+		}
+		if step.needs != "" {
+			c.waitsWith("If you moved it")
+		}
+	}
+	c.in()
+	e.settled(3)
+	if audit := e.first.node.AuditLines(); !strings.Contains(audit, `"target":"n2=`+to) {
+		t.Error("the address is not in the audit log:\n", audit)
+	}
+
+	token := e.token()
+	c.end()
+	if err := os.RemoveAll(c.cfg.Folder); err != nil {
+		t.Fatal(err)
+	}
+	c = e.restart(c, func(cfg *node.Config) { cfg.JoinToken = token })
+	await(t, "the command", func() bool {
+		return strings.Contains(c.node.Desk().Public().Advice, "cloakroom nodes remove n2 --dead")
+	})
+	insisted(t, func() error { return e.first.node.RemoveDead(t.Context(), "n2") })
+	e.admit(c)
+}
+
+func TestNodesAreFoundByTheirKeys(t *testing.T) {
+	long(t)
+	t.Parallel()
+	s := newStead(t, 3)
+	at := func(name string) string { return s.configs[name].Network.Listen }
+	restart := func(addresses map[string]string) {
+		s.kill("n1", "n2", "n3")
+		for name, addr := range addresses {
+			s.reconfigure(name, func(cfg *node.Config) { cfg.Network = &node.Network{Listen: addr} })
+			s.start(name)
+		}
+	}
+	up := func() {
+		t.Helper()
+		for name, c := range s.nodes {
+			if c.in(); c.node.ClusterAddr() != at(name) {
+				t.Errorf("%s is registered at %s, want %s", name, c.node.ClusterAddr(), at(name))
+			}
+		}
+		s.settle()
+	}
+	swapped := map[string]string{"n1": at("n2"), "n2": at("n3"), "n3": at("n1")}
+	restart(swapped)
+	s.unseal(s.nodes["n1"])
+	s.await("the whole command", func() bool {
+		return strings.HasSuffix(s.nodes["n1"].node.Desk().Public().Advice, "set-address n2="+at("n2")+" n3="+at("n3"))
+	})
+	s.nodes["n2"].waitsWith("If you moved it") // an unseal is not enough
+	nameAddresses(t, s.nodes["n1"].node, "operator", swapped)
+	up()
+
+	// Two with the keys know only where the third is, which is sealed and knows neither.
+	restart(map[string]string{"n1": freePort(t), "n2": freePort(t), "n3": at("n3")})
+	s.unseal(s.nodes["n1"])
+	s.unseal(s.nodes["n2"])
+	up()
+}
+
+// It joined under the name, asked for the keys under its IP address, and was refused.
+func TestANameInListenIsAdvertised(t *testing.T) {
+	t.Parallel()
+	e := openEntrance(t, nil)
+	cfg := e.newcomerConfig("n2", e.token())
+	cfg.Network.Listen = strings.Replace(cfg.Network.Listen, "127.0.0.1", "localhost", 1)
+	c := e.start(cfg)
+	if c.in(); !strings.HasPrefix(c.node.ClusterAddr(), "localhost:") {
+		t.Error("registered at", c.node.ClusterAddr())
+	}
 }

@@ -75,6 +75,8 @@ type Node struct {
 	shut      atomic.Bool
 	installed atomic.Uint64 // snapshots that were opened and verified
 
+	retirement retirement
+
 	//lint:ignore U1000 only builds with that tag use it
 	hooks // of the dump test; empty in every other build
 }

@@ -3,8 +3,22 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
 	"time"
+
+	"cloakroom"
+	"cloakroom/internal/wait"
 )
+
+// retirement is how a drained node ends its service before it is removed. Afterwards
+// the others refuse its calls, so a request that was still open would fail.
+type retirement struct {
+	once        sync.Once
+	asked, done chan struct{}
+	refused     error // why the removal did not follow; set before Node.gone is closed
+}
 
 // Gone is closed when a node that was up finds that the cluster has removed it.
 // It answers nobody any more, and only Close helps.
@@ -15,6 +29,9 @@ func (n *Node) WhyGone() error {
 	if n.cluster.Superseded() {
 		return ErrSuperseded
 	}
+	if err := n.retirement.refused; err != nil {
+		return fmt.Errorf("this node closed its API to be removed, and is still a member: start it again: %w", err)
+	}
 	return errors.New("this node was removed from the cluster")
 }
 
@@ -24,8 +41,15 @@ func (n *Node) WhyGone() error {
 func (n *Node) watchMembership(ctx context.Context) {
 	look := time.NewTicker(time.Second)
 	defer look.Stop()
-	for !n.cluster.Removed() {
+	level := slog.LevelError
+	for retired := false; !retired && !n.cluster.Removed(); {
 		select {
+		case <-n.retirement.asked:
+			level = slog.LevelInfo
+			if n.retirement.refused = n.retire(ctx); ctx.Err() != nil {
+				return
+			}
+			retired = true
 		case <-n.cluster.News():
 		case <-look.C:
 		case <-ctx.Done():
@@ -34,9 +58,52 @@ func (n *Node) watchMembership(ctx context.Context) {
 	}
 	n.ready.Store(false)
 	n.stage.Set(Removed)
-	n.cfg.Logger.Error("this node was removed from the cluster, and ends", "node", n.cfg.Name)
+	if n.retirement.refused == nil {
+		n.cfg.Logger.Log(ctx, level, "this node was removed from the cluster, and ends", "node", n.cfg.Name)
+	}
 	if n.server != nil {
 		n.server.Farewell()
 	}
 	close(n.gone)
+}
+
+// awaitRetirement has watchMembership end the service, and waits until it has.
+func (n *Node) awaitRetirement(ctx context.Context) error {
+	if n.folder == nil || n.Stage() != Ready {
+		return nil
+	}
+	r := &n.retirement
+	r.once.Do(func() { close(r.asked) })
+	select {
+	case <-r.done:
+	case <-n.gone:
+	case <-n.ctx.Done():
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	return nil
+}
+
+// removalWait is how long a retired node waits for its removal before it proposes that itself.
+const removalWait = 5 * time.Second
+
+// retire sends callers elsewhere, finishes their requests, and returns when this node is
+// removed. The node that asked may have ended or given up meanwhile.
+func (n *Node) retire(ctx context.Context) error {
+	n.cfg.Logger.Info("this node is about to be removed: callers are sent elsewhere, requests end")
+	n.Leave(n.cfg.Linger)
+	if err := n.Shut(); err != nil {
+		n.cfg.Logger.Warn("not all requests ended in time", "error", err)
+	}
+	n.keepLastHead()
+	close(n.retirement.done)
+	for !wait.Until(ctx, removalWait, n.cluster.Removed) && ctx.Err() == nil {
+		soon, cancel := context.WithTimeout(ctx, time.Second)
+		err := n.cluster.Remove(soon, n.cfg.Name, false)
+		cancel()
+		if errors.Is(err, cloakroom.ErrConflict) {
+			return err
+		}
+	}
+	return nil
 }

@@ -25,6 +25,7 @@ func (n *Node) ServeOperators(listener net.Listener) error {
 		Trail: n.desk, Settings: n.desk, Recovery: n.desk,
 		Listener: listener, Logger: n.cfg.Logger, PublicMetrics: n.publicMetrics, Shed: &n.shed,
 		Tokens: admin.TokensOf(n.desk),
+		Moves:  admin.Moves{Desk: n.desk},
 		Lend:   n.lendGuarded,
 		Origin: cluster.Origin,
 		Random: func(id []byte) { rand.Read(id) }, //nolint:errcheck // it never fails

@@ -93,7 +93,7 @@ func TestACopiedFolderIsNotTheNode(t *testing.T) {
 	}
 	for method := range wire.Method(64) {
 		_, _, err := port.CallAt(ctx, n.ClusterAddr(), uint8(method), change)
-		open := method == wire.Ping || method == wire.Keys || method == wire.Renew
+		open := method == wire.Ping || method == wire.Keys || method == wire.Renew || method == wire.Beckon
 		if errors.Is(err, cloakroom.ErrDenied) == open {
 			t.Errorf("%s as a guest: %v", method, err)
 		}

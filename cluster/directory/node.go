@@ -202,11 +202,11 @@ func (n *NodeInfo) fault() string {
 		return "node: the name must be lower-case letters, digits, '_', '-' and '.', a letter first"
 	case n.Life != "" && !validLife(n.Life), n.Last != "" && !validLife(n.Last):
 		return "node: the life must be 32 lower-case hex digits"
-	case n.Address != "" && !validAddress(n.Address):
+	case n.Address != "" && !ValidAddress(n.Address):
 		return "node: the address must be host:port"
 	case n.Zone != "" && !cloakroom.ValidName(n.Zone):
 		return "node: malformed zone"
-	case n.API != "" && !validAddress(n.API):
+	case n.API != "" && !ValidAddress(n.API):
 		return "node: the API's address must be host:port"
 	}
 	return n.stateFault()
@@ -264,10 +264,10 @@ func validLife(life string) bool {
 
 const maxAddressBytes = 261 // a host name of 255, ":65535"
 
-// validAddress reports whether a is host:port: a name, an IPv4 address or an
+// ValidAddress reports whether a is host:port: a name, an IPv4 address or an
 // IPv6 address in brackets, and a port that can be dialled. Spelt out, so that
 // every release judges alike.
-func validAddress(a string) bool {
+func ValidAddress(a string) bool {
 	at := strings.LastIndexByte(a, ':')
 	if at <= 0 || len(a) > maxAddressBytes {
 		return false

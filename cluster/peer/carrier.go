@@ -2,7 +2,10 @@ package peer
 
 import (
 	"context"
+	"errors"
 	"net"
+	"net/netip"
+	"time"
 )
 
 // Carrier is where the bytes between nodes travel. Its connections must be
@@ -13,16 +16,72 @@ type Carrier interface {
 }
 
 // TCP returns the carrier of real clusters.
-func TCP() Carrier { return tcp{} }
+func TCP() Carrier {
+	var dial net.Dialer // with keep-alive probes and no delay of small writes
+	return &tcp{connect: dial.DialContext, names: names{lookup: net.DefaultResolver.LookupHost}}
+}
 
-type tcp struct{}
+type tcp struct {
+	connect func(ctx context.Context, network, addr string) (net.Conn, error)
+	names   names
+}
 
-func (tcp) Listen(addr string) (net.Listener, error) {
+func (*tcp) Listen(addr string) (net.Listener, error) {
 	var listen net.ListenConfig // with keep-alive probes
 	return listen.Listen(context.Background(), "tcp", addr)
 }
 
-func (tcp) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	var dial net.Dialer // with keep-alive probes and no delay of small writes
-	return dial.DialContext(ctx, "tcp", addr)
+func (t *tcp) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	host, port, _ := net.SplitHostPort(addr)
+	if _, err := netip.ParseAddr(host); err == nil || host == "" {
+		return t.connect(ctx, "tcp", addr)
+	}
+	ips, err := t.names.resolve(ctx, host)
+	if err != nil {
+		return nil, err
+	}
+	return t.race(ctx, ips, port)
+}
+
+// headStart is how long one address of a name is tried alone.
+const headStart = 250 * time.Millisecond
+
+// race returns the first connection to any of the addresses. net.Dialer gives each address
+// of a family at least 2 s, so a dead one would use up the whole handshake.
+func (t *tcp) race(ctx context.Context, ips []string, port string) (won net.Conn, faults error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	type result struct {
+		conn net.Conn
+		err  error
+	}
+	results, next := make(chan result), time.NewTicker(headStart)
+	defer next.Stop()
+	for running := 0; running > 0 || len(ips) > 0; {
+		if len(ips) > 0 {
+			addr := net.JoinHostPort(ips[0], port)
+			ips, running = ips[1:], running+1
+			go func() { // ends with ctx, and the loop waits for it
+				conn, err := t.connect(ctx, "tcp", addr)
+				results <- result{conn, err}
+			}()
+		}
+		select {
+		case <-next.C:
+		case r := <-results:
+			switch running--; {
+			case r.err != nil:
+				faults = errors.Join(faults, r.err)
+			case won != nil:
+				r.conn.Close()
+			default:
+				won, ips = r.conn, nil
+				cancel()
+			}
+		}
+	}
+	if won == nil {
+		return nil, faults
+	}
+	return won, nil
 }

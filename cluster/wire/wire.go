@@ -72,9 +72,16 @@ const (
 	Ready Method = 23
 	// Farewell says that the caller stops in order.
 	Farewell Method = 24
+	// Meet exchanges [Addresses] between two nodes that have the keys.
+	Meet Method = 25
+	// Beckon tells a sealed node where it can ask for the keys. The reply is empty.
+	Beckon Method = 26
+	// Retire asks a drained node to finish its callers' requests before it is removed.
+	// Request and reply are empty.
+	Retire Method = 27
 
 	// Last is the highest of them.
-	Last = Farewell
+	Last = Retire
 )
 
 var methodNames = [...]string{
@@ -83,6 +90,7 @@ var methodNames = [...]string{
 	Lease: "lease", Settle: "settle", Await: "await", Changes: "changes",
 	Keys: "keys", Renew: "renew", GiveLead: "give-lead", Audit: "audit", Living: "living",
 	ViewLease: "view-lease", ViewAwait: "view-await", ViewSettle: "view-settle", Level: "level", State: "state", Copy: "copy",
+	Meet: "meet", Beckon: "beckon", Retire: "retire",
 }
 
 // String returns the method's name, for logs and metrics.

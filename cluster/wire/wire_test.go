@@ -111,6 +111,7 @@ var kinds = []func() message{
 	func() message { return &ReadyReply{} },
 	func() message { return &ClockRequest{} },
 	func() message { return &ClockReply{} },
+	func() message { return &Addresses{} },
 }
 
 func token(first byte) (t cloakroom.Token) {
@@ -228,6 +229,7 @@ func laterSamples() []message {
 		&ReadyReply{Refusal: "starting", Unheard: []string{"n2", "n3"}},
 		&ClockRequest{},
 		&ClockReply{Now: 1_800_000_000_123, Node: "n2"},
+		&Addresses{Own: "n1.example.org:8202", Others: []string{"[fd00::2]:8202"}},
 	}
 }
 

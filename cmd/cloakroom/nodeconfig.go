@@ -12,7 +12,7 @@ func (h *host) config() (node.Config, error) {
 	cfg := node.Config{
 		Name: f.Node.Name, Folder: f.Node.Data, Logger: h.log, KeepDumpable: h.app.keepDumpable,
 		Network: &node.Network{Listen: f.Cluster.Listen, Advertise: f.Cluster.Advertise, Zone: f.Node.Zone, API: f.API.Advertise},
-		OwnTLS:  f.API.TLS == "internal", APINames: f.API.Names, Moved: f.Cluster.Moved,
+		OwnTLS:  f.API.TLS == "internal", APINames: f.API.Names, Moved: f.Cluster.Moved, Linger: f.API.Linger,
 	}
 	cfg.LimitCallers(f.Limits.Connections, f.Limits.Requests, f.Limits.Streams, f.Limits.StreamsEach)
 	if _, given := f.Given("recovery.mode"); given {

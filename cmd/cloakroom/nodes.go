@@ -16,7 +16,7 @@ import (
 // nodes are the commands about the nodes of a cluster.
 func (a *app) nodes() *cobra.Command {
 	return atOperator(group(&cobra.Command{Use: "nodes", Short: "List, admit, drain and remove the nodes of a cluster"},
-		a.nodesList(), a.nodesAdmit(), a.nodesDrain(), a.nodesRemove(), a.nodesWiped(), a.nodesSafeToStop(), a.nodesCA()))
+		a.nodesList(), a.nodesAdmit(), a.nodesSetAddress(), a.nodesDrain(), a.nodesRemove(), a.nodesWiped(), a.nodesSafeToStop(), a.nodesCA()))
 }
 
 // errNowhere means that a drain has done what it can.
@@ -89,6 +89,7 @@ func (a *app) printNodeList(list []client.Node) error {
 	if err := table(a.out, rows); err != nil {
 		return err
 	}
+	a.printAsking(list)
 	if len(waiting) == 0 {
 		return nil
 	}

@@ -51,6 +51,7 @@ func overview(document []byte) ([][]string, error) {
 		{"request buffers", fmt.Sprintf("%s of %s in use, %d requests refused", size(int64(s.Pool.InUse)), size(int64(s.Pool.Total)), s.Pool.Refused)},
 		{"register erasure", s.Memory.Erasure},
 	}
+	rows = append(rows, adviceRows(&public)...)
 	rows = append(rows, s.lossRows()...)
 	rows = append(rows, s.nearlyFull()...)
 	rows = append(rows, s.budgetRows()...)
@@ -94,10 +95,11 @@ func publicRows(s *client.Public) [][]string {
 	if s.Empty {
 		rows = append(rows, []string{"empty", noNodeYet})
 	}
+	rows = append(rows, adviceRows(s)...)
 	if s.Stage == "pending" {
 		rows = append(rows, []string{"waits for", fmt.Sprintf("a custodian to run this against another node: cloakroom nodes admit %s %s", s.Node, s.Fingerprint)})
 	}
-	if s.Stage == "starting" {
+	if s.Stage == "starting" && s.Advice == "" {
 		rows = append(rows, []string{"waits for", "the other nodes, if this takes longer than some seconds: most of them have to run; if they are gone for good, see `recover`"})
 	}
 	if u := s.Unseal; s.Sealed && u != nil && u.Needed > 0 {

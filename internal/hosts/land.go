@@ -28,6 +28,8 @@ type Land struct {
 	t      testing.TB
 	prefix string
 	names  string // a file: where hosts find each other's names
+	// resolver is the resolv.conf of all hosts; "": this machine's.
+	resolver string
 
 	mu    sync.Mutex
 	hosts map[string]*Host
@@ -169,6 +171,9 @@ func (l *Land) Heal(a, b string) { l.t.Helper(); l.HealOneWay(a, b); l.HealOneWa
 // known as NAME.example.org. (ip gives it mounts of its own.)
 func (h *Host) Command(ctx context.Context, program string, args ...string) *exec.Cmd {
 	const named = `mount --bind "$0" /etc/hosts && exec "$@"`
+	if file := h.land.resolver; file != "" {
+		program, args = "sh", append([]string{"-c", `mount --bind "$0" /etc/resolv.conf && exec "$@"`, file, program}, args...)
+	}
 	return exec.CommandContext(ctx, "ip", append([]string{"netns", "exec", h.ns, "sh", "-c", named, h.land.names, program}, args...)...)
 }
 

@@ -35,7 +35,7 @@ func (t *Tree) eachUse(f *File, visit func(sel *ast.SelectorExpr, imported strin
 // stops it.
 var starters = []string{
 	"securemem", "cluster/replica", "cluster/wal", "cluster/confirm", "cluster/peer", "cluster/gossip", "cluster", "node/audit", "node/audittrail", "node/api", "node/operator",
-	"node", "node/subjects", "node/admin",
+	"node", "node/subjects", "node/admin", "node/entry",
 	"client", "bench", "bench/load", "bench/server", "bench/bareraft", "bench/replicas", "cmd/cloakroom", "internal/dumptest", "internal/hosts",
 }
 

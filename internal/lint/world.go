@@ -43,7 +43,7 @@ var worldly = map[string]world{
 // carriers are the files through which the bytes of a real cluster leave, onto
 // the network or the disk: what Config falls back to, and nothing else.
 var carriers = map[string][]string{
-	"cluster/peer/carrier.go":  {"Dialer", "ListenConfig"},
+	"cluster/peer/carrier.go":  {"Dialer", "ListenConfig", "DefaultResolver"},
 	"cluster/disk/os.go":       {"File", "O_*", "OpenFile", "ReadFile", "Rename", "Remove", "RemoveAll", "MkdirAll", "ReadDir", "Stat", "Open"},
 	"cluster/disk/os_linux.go": {"OpenFile", "O_*"},
 }

@@ -12,6 +12,8 @@ type Public struct {
 	Fingerprint string        `json:"fingerprint,omitempty"` // of this node's TLS key
 	Unseal      *UnsealStatus `json:"unseal,omitempty"`      // of a sealed node
 	Empty       bool          `json:"empty,omitempty"`       // it waits for `node init` or `node join`
+	// Advice says what keeps this node or a moved one out of the cluster, and which command helps.
+	Advice string `json:"advice,omitempty"`
 	// SinglePerson says that one person alone can read everything.
 	SinglePerson bool `json:"single_person,omitempty"`
 }
@@ -39,7 +41,8 @@ type Node struct {
 	Boot        uint64 `json:"boot,omitempty"`
 	Replicas    int    `json:"replicas"`
 	Leads       int    `json:"leads"`
-	Waits       bool   `json:"waits,omitempty"` // until a custodian admits it
+	Waits       bool   `json:"waits,omitempty"`     // until a custodian admits it
+	AsksFrom    string `json:"asks_from,omitempty"` // a new address that nobody has agreed to
 	Drain       *Drain `json:"drain,omitempty"`
 
 	Version    string `json:"version,omitempty"`     // of its program; "": it did not answer

@@ -14,11 +14,11 @@ import (
 // Authenticate finds the principal whose token this is.
 func (d *Desk) Authenticate(token []byte) (string, error) {
 	if err := d.cfg.Stage.Unsealed(); err != nil {
-		return "", err
+		return "", d.advised(err)
 	}
 	c, err := d.callers.Authenticate(token)
 	if err != nil {
-		return "", err
+		return "", d.advised(err)
 	}
 	return c.Name(), nil
 }

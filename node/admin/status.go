@@ -18,7 +18,7 @@ func (d *Desk) Public() sysapi.Public {
 	p := sysapi.Public{
 		Version: d.cfg.Version, Node: d.cfg.Name, Stage: at.String(),
 		Sealed: at == stage.Sealed || at == stage.Pending, Ready: at == stage.Ready && d.cfg.Able() == nil,
-		Fingerprint: d.cfg.Door.Fingerprint(),
+		Fingerprint: d.cfg.Door.Fingerprint(), Advice: d.cfg.Door.Advice(),
 	}
 	if p.Sealed {
 		unseal := d.cfg.Door.UnsealProgress()

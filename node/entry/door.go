@@ -3,9 +3,10 @@
 // custodians. Each step has two sides:
 //
 //	               this node asks    this node answers
-//	join           join.go           welcome.go, invite.go
+//	join           join.go           welcome.go, invite.go, replace.go
 //	certificate    renew.go          issue.go
 //	keys           take.go           give.go
+//	addresses      find.go           move.go, move_order.go
 //	shares         unseal.go
 //
 // The secret of a join token is on the heap while its holder keeps it. The keyring
@@ -73,6 +74,8 @@ type Door struct {
 
 	remembered         atomic.Pointer[roster]            // the other nodes, as the folder has them
 	moved              atomic.Pointer[map[string]string] // see SetMoved
+	where              whereabouts
+	refusal            atomic.Pointer[Refusal] // why another node has this one wait
 	entries, handovers verdicts
 	turned             turned
 	rejoined           bool // by its token, after a removal
@@ -106,6 +109,7 @@ func (u *unsealing) close() {
 // can recognise the node while it waits to be let in.
 func New(cfg Config) (*Door, error) {
 	d := &Door{cfg: cfg, brought: make(chan *keyring.Keyring, 1)}
+	d.where = whereabouts{claims: map[string]claim{}, met: map[string]meeting{}, orders: map[string]order{}}
 	d.SetMoved(cfg.Moved)
 	d.papers.life = d.certLife()
 	if cfg.Folder == nil {

@@ -2,7 +2,9 @@ package entry
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net"
 	"time"
 
 	"cloakroom/cluster"
@@ -20,6 +22,9 @@ func (d *Door) giveKeys(ctx context.Context, from cluster.Peer, body []byte) ([]
 	var req wire.KeysRequest
 	if err := req.Decode(body); err != nil {
 		return nil, err
+	}
+	if d.keyed.Load() != nil {
+		d.noteClaim(from.Node, req.Address)
 	}
 	ctx, cancel := context.WithTimeout(ctx, giveTime)
 	defer cancel()
@@ -64,7 +69,7 @@ func (d *Door) recordHandover(ctx context.Context, from cluster.Peer, reply *wir
 // it or its life before ended a short while ago.
 func (d *Door) mayHaveKeys(ctx context.Context, from cluster.Peer, req *wire.KeysRequest) (wire.Verdict, string) {
 	if !d.mayGive() {
-		return wire.NotNow, "this node is sealed or starting"
+		return wire.NotNow, sealedText
 	}
 	info, there := d.registered(from.Node)
 	switch {
@@ -113,7 +118,7 @@ func (d *Door) isThere(ctx context.Context, from cluster.Peer, info *directory.N
 	who, err := d.cluster.Reach(ctx, info.Address)
 	switch {
 	case err != nil:
-		return wire.NotNow, fmt.Sprintf("it was not reached at its registered address %s", info.Address)
+		return wire.NotNow, fmt.Sprintf("it was not reached at its registered address %s: %v", info.Address, cause(err))
 	case who.Node == from.Node && who.Life == info.Life:
 		return wire.Alive, fmt.Sprintf("a node called %s runs at %s", info.Name, info.Address)
 	case who.Node != from.Node || who.Life != from.Life || who.Key != from.Key:
@@ -123,6 +128,20 @@ func (d *Door) isThere(ctx context.Context, from cluster.Peer, info *directory.N
 	}
 	return wire.Granted, ""
 }
+
+// cause says in a few words why a dial failed.
+func cause(err error) string {
+	if _, ok := errors.AsType[*net.DNSError](err); ok {
+		return "the name does not resolve"
+	}
+	if errors.Is(err, cluster.ErrRefused) {
+		return "the handshake there fails"
+	}
+	return "nothing answers there"
+}
+
+// sealedText is the answer of a node that has no keys to give. Every release says the same.
+const sealedText = "this node is sealed or starting"
 
 // admissionLife is how long a node has to fetch the keys after its admission.
 const admissionLife = time.Hour

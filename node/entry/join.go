@@ -99,13 +99,29 @@ func (d *Door) enterByToken(ctx context.Context) error {
 	defer clear(request)
 	var told string
 	for {
-		faults := make([]error, 0, len(token.Addresses))
+		var faults []error
+		var refusal *Refusal
+		foreign := 0
 		for _, addr := range token.Addresses {
 			done, err := d.enterAt(ctx, token, addr, request)
+			if errors.Is(err, cluster.ErrPin) { // one old address may lead into another cluster by now
+				foreign++
+				done = foreign == len(token.Addresses)
+			}
 			if done {
+				d.refusal.Store(nil)
 				return err
 			}
+			if r, ok := errors.AsType[*Refusal](err); ok && (refusal == nil || refusal.Text == sealedText) {
+				refusal = r
+			}
 			faults = append(faults, err)
+		}
+		if refusal == nil && ctx.Err() != nil {
+			refusal = d.refusal.Load() // this round was cut short
+		}
+		if d.refusal.Store(refusal); refusal != nil {
+			faults = []error{refusal} // it says more than the addresses that are silent
 		}
 		if why := digitless(errors.Join(faults...)); why != told {
 			told = why

@@ -42,7 +42,7 @@ func (d *Door) tellOfMoves() {
 	}
 	for _, info := range m.Nodes {
 		if now := d.cluster.Addr(); info.Name == d.cfg.Name && now != info.Address {
-			d.cfg.Logger.Warn("this node is registered at another address: every node needs the new addresses in cluster.moved, or put cluster.advertise back",
+			d.cfg.Logger.Info("this node is registered at another address: it gets the keys after '"+setAddress+info.Name+"="+now+"'",
 				"registered", info.Address, "now", now)
 		}
 		if now := d.movedTo(info.Name); now != "" && now != info.Address {
@@ -52,11 +52,15 @@ func (d *Door) tellOfMoves() {
 }
 
 // mayMove decides about the keys for a node that is not at its registered address. A
-// copied folder looks just the same, so it takes two acts of people: an operator has
-// named the address here, and custodians have admitted the node or unsealed this one.
+// copied folder looks just the same, so it takes two people. Either both have named the
+// address, or cluster.moved names it and custodians have admitted the node or unsealed this one.
 func (d *Door) mayMove(ctx context.Context, from cluster.Peer, info directory.NodeInfo, to string) (wire.Verdict, string) {
-	if to == "" || to != d.movedTo(info.Name) {
-		return wire.Differs, fmt.Sprintf("the node is registered at %s and says it is at %s: put cluster.advertise back, or name the new address in cluster.moved on the other nodes", info.Address, to)
+	if !directory.ValidAddress(to) {
+		return wire.Unreadable, "its address is not host:port"
+	}
+	agreed := d.agreed(&info, to)
+	if !agreed && to != d.movedTo(info.Name) {
+		return wire.Differs, fmt.Sprintf("the node is registered at %s and says it is at %s. If you moved it, run at a node that has the keys: %s%s=%s", info.Address, to, setAddress, info.Name, to)
 	}
 	if life, there := d.listener(ctx, &info); there && life != from.Life {
 		return wire.Alive, fmt.Sprintf("a node called %s still runs at %s: has its folder been copied?", info.Name, info.Address)
@@ -65,10 +69,16 @@ func (d *Door) mayMove(ctx context.Context, from cluster.Peer, info directory.No
 	if verdict, text := d.isThere(ctx, from, &info); verdict != wire.Granted {
 		return verdict, text
 	}
-	if !admitted(&info, d.cfg.Now()) && !d.unsealedWithin(d.handoverWindow()) {
+	if !agreed && !admitted(&info, d.cfg.Now()) && !d.unsealedWithin(d.handoverWindow()) {
 		return wire.Unadmitted, admitText(&info)
 	}
 	return wire.Granted, ""
+}
+
+// agreed reports whether an operator and a custodian have named that address for a node.
+func (d *Door) agreed(info *directory.NodeInfo, address string) bool {
+	o := d.orderFor(info)
+	return o.Address == address && o.lacks() == ""
 }
 
 // unsealedWithin reports whether custodians brought this node its keys that recently.

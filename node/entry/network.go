@@ -26,3 +26,20 @@ func (c *Network) reachable() (string, error) {
 	}
 	return address, nil
 }
+
+// advertised returns what others dial, or "" for the address that the listener gets. A
+// host name in Listen stays a name, unless this node is registered with an IP address.
+func (d *Door) advertised() string {
+	conf := d.cfg.Network
+	address, err := conf.reachable()
+	if conf.Advertise != "" || err != nil {
+		return conf.Advertise
+	}
+	if m := d.remembered.Load(); m != nil {
+		info, _ := m.node(d.cfg.Name)
+		if host, _, _ := net.SplitHostPort(info.Address); info.Address != address && net.ParseIP(host) != nil {
+			return ""
+		}
+	}
+	return address
+}

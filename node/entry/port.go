@@ -14,11 +14,11 @@ func (d *Door) Port() (*cluster.Network, error) {
 		return nil, err
 	}
 	conf := &cluster.Network{
-		Listen: d.cfg.Network.Listen, Advertise: d.cfg.Network.Advertise, Zone: d.cfg.Network.Zone,
+		Listen: d.cfg.Network.Listen, Advertise: d.advertised(), Zone: d.cfg.Network.Zone,
 		Certificate: own, Roots: roots, Gossip: true,
 		Gate: cluster.Gate{Welcome: d.welcome, Keys: d.giveKeys, Renew: d.serveRenew, Pin: d.pinned, Prove: d.proveKeys,
-			Unregistered: d.cfg.Folder == nil}, // those beside this one, in its process
-		API: d.cfg.Network.API, Moved: d.movedTo,
+			Meet: d.serveMeet, Beckon: d.serveBeckon, Unregistered: d.cfg.Folder == nil}, // those beside this one, in its process
+		API: d.cfg.Network.API, Moved: d.foundAt, Found: d.metAddresses,
 	}
 	if d.cfg.Folder != nil {
 		conf.Boot = d.cfg.Folder.Node().Boot

@@ -1,9 +1,12 @@
 package entry
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,7 +25,8 @@ func (d *Door) AwaitKeys(ctx context.Context) (keys *keyring.Keyring, byPeople b
 	}
 	pause := time.NewTicker(askEvery)
 	defer pause.Stop()
-	for asked := 1; ; asked++ {
+	var waiting waitLog
+	for {
 		keys, err := d.askForKeys(ctx)
 		if errors.Is(err, errRemoved) {
 			d.cfg.Stage.Set(stage.Removed)
@@ -34,10 +38,7 @@ func (d *Door) AwaitKeys(ctx context.Context) (keys *keyring.Keyring, byPeople b
 		if keys != nil {
 			return keys, false, nil
 		}
-		if asked == tellAfter && d.cfg.Stage.Get() == stage.Sealed {
-			d.cfg.Logger.Warn("this node is sealed and waits for its keys: another node gives them as soon as it has them; if all nodes stood still, give one of them the shares with 'cloakroom unseal'",
-				"asked", strings.Join(d.Others(), ", "))
-		}
+		d.tellOfWaiting(&waiting)
 		select {
 		case keys := <-d.brought:
 			return keys, true, nil
@@ -48,12 +49,56 @@ func (d *Door) AwaitKeys(ctx context.Context) (keys *keyring.Keyring, byPeople b
 	}
 }
 
+// waitLog is what the log has said of the wait for the keys.
+type waitLog struct {
+	alone   int           // rounds in which no node with keys answered
+	refused bool          // one has answered "not now"
+	since   time.Duration // when first, of Config.Uptime
+	warned  bool
+}
+
+// refusedPatience is how long "not now" needs nobody. Name servers may give an old address for 30 s.
+const refusedPatience = time.Minute
+
+// tellOfWaiting logs why a round of asking brought no keys, once for each kind of reason.
+func (d *Door) tellOfWaiting(w *waitLog) {
+	switch r := d.refusal.Load(); {
+	case d.cfg.Stage.Get() != stage.Sealed:
+	case r == nil:
+		if w.alone++; w.alone == tellAfter {
+			d.cfg.Logger.Warn("this node is sealed and waits for its keys: another node gives them as soon as it has them; if all nodes stood still, give one of them the shares with 'cloakroom unseal'",
+				"asked", strings.Join(d.Others(), ", "))
+		}
+	case !w.refused:
+		w.refused, w.since = true, d.cfg.Uptime()
+		d.cfg.Logger.Info("this node does not get its keys yet, and asks again", "reason", r.Error())
+	case !w.warned && d.cfg.Uptime()-w.since >= refusedPatience:
+		w.warned = true
+		d.cfg.Logger.Warn("this node still does not get its keys", "reason", r.Error())
+	}
+}
+
+// givers lists where to ask for the keys: first the addresses that callers have claimed,
+// then the known ones, then the one that this node has left.
+func (d *Door) givers(known []string) []string {
+	var all []string
+	for _, addr := range slices.Concat(slices.Sorted(maps.Values(d.claimed())), known, []string{d.leftAddress()}) {
+		if addr != "" && addr != d.cluster.Addr() && !slices.Contains(all, addr) {
+			all = append(all, addr)
+		}
+	}
+	return all
+}
+
 // askForKeys asks each of the others once for the keys. It returns no keys if
 // nobody gives them now, and an error where asking again can't help.
 func (d *Door) askForKeys(ctx context.Context) (*keyring.Keyring, error) {
-	var pending, final, other *Refusal
+	var pending, final, other, telling *Refusal
 	others := d.Others()
-	for _, addr := range others {
+	for _, addr := range d.givers(others) {
+		if len(d.brought) > 0 {
+			return nil, nil // custodians must not wait for dead addresses
+		}
 		keys, err := d.askKeysAt(ctx, addr)
 		if err == nil {
 			return keys, nil
@@ -64,12 +109,15 @@ func (d *Door) askForKeys(ctx context.Context) (*keyring.Keyring, error) {
 		case !errors.As(err, &refusal):
 		case refusal.Verdict == wire.Unadmitted:
 			pending = refusal
-		case refusal.Verdict.Final():
-			final = refusal
-		default:
+		case refusal.Verdict.Final() && refusal.Verdict != wire.Differs && slices.Contains(others, addr):
+			final = refusal // people can agree to a new address, and a claimed one has no last word
+		case refusal.Text == sealedText:
 			other = refusal
+		default:
+			other, telling = refusal, cmp.Or(telling, refusal)
 		}
 	}
+	d.refusal.Store(telling)
 	switch {
 	case final != nil && final.Verdict == wire.Stranger:
 		return nil, d.removed(ctx, final)

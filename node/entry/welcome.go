@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"crypto/x509"
-	"fmt"
 	"time"
 
 	"cloakroom/cluster"
@@ -64,7 +63,7 @@ func (d *Door) letIn(ctx context.Context, req *wire.EnterRequest, signed func(se
 	secret, ok := d.joinSecret(&req.Ticket)
 	defer clear(secret[:])
 	if !ok || d.cluster.Directory().Epoch == 0 {
-		return refuse(wire.NotNow, "this node is sealed or starting")
+		return refuse(wire.NotNow, sealedText)
 	}
 	hash := directory.Digest(sha256.Sum256(secret[:]))
 	if !signed(&secret) || !d.knowsToken(ctx, hash) {
@@ -108,8 +107,19 @@ func (d *Door) register(ctx context.Context, hash directory.Digest, req *wire.En
 		return wire.Unreadable, "the request for a certificate is malformed, or its signature is wrong", none
 	}
 	info := directory.NodeInfo{Name: req.Node, Address: req.Address, Zone: req.Zone, API: req.API, Key: directory.Digest(cert.KeyDigest(csr))}
-	result, err := d.cluster.ProposeDirectory(ctx, &directory.Command{UseJoinToken: &directory.UseJoinToken{
-		Hash: hash, At: d.cfg.Now().UnixMilli(), Node: info}})
+	holder, taken := d.holderOf(hash, &info)
+	if taken {
+		if verdict, text := d.mayReplace(ctx, &holder, &info); verdict != wire.Granted {
+			return verdict, text, none
+		}
+	}
+	use := &directory.Command{UseJoinToken: &directory.UseJoinToken{Hash: hash, At: d.cfg.Now().UnixMilli(), Node: info}}
+	result, err := d.cluster.ProposeDirectory(ctx, use)
+	if err == nil && taken && result.Code == directory.Conflict { // the leader confirms that the token is good
+		if err = d.replace(ctx, &holder, &info); err == nil {
+			result, err = d.cluster.ProposeDirectory(ctx, use)
+		}
+	}
 	if err != nil {
 		return wire.NotNow, "the directory cannot be changed now", none
 	}
@@ -129,7 +139,7 @@ func (d *Door) register(ctx context.Context, hash directory.Digest, req *wire.En
 		return wire.OldToken, result.Detail + ". Make a new one with 'cloakroom join-token create'", none
 	case directory.Conflict, directory.Exhausted:
 		if there, known := d.cluster.Directory().Node(req.Node); known && there.Joined() && there.Key != info.Key {
-			return wire.Taken, takenText(req.Node), none
+			return wire.NotNow, "another node has just taken the name", none
 		}
 		return wire.Taken, result.Detail, none
 	case directory.NotFound:
@@ -137,12 +147,6 @@ func (d *Door) register(ctx context.Context, hash directory.Digest, req *wire.En
 	default:
 		return wire.Unreadable, result.Detail, none
 	}
-}
-
-// takenText tells a newcomer whose name is taken what to do. It may be the node that
-// has the name, started without its disk.
-func takenText(name string) string {
-	return fmt.Sprintf("a node called %s is in the cluster, and has a folder of its own: if this is that node, see that its disk is mounted. A different node needs a different name. If that folder is lost, remove %s first: cloakroom nodes remove %s --dead", name, name, name)
 }
 
 // disagrees holds what a node's file says to what the cluster has decided.

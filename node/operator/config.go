@@ -18,6 +18,7 @@ type Config struct {
 	Keys    Keys
 	Members Members
 	Entry   Entry
+	Moves   Moves
 	Rights  Rights
 	Tokens  Tokens
 	Roll    Roll

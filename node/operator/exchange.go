@@ -111,13 +111,13 @@ func (x *exchange) authorize(found *route) error {
 	if err != nil {
 		return err
 	}
-	caller, err := x.server.cfg.Gate.Authenticate(token)
+	caller, err := x.server.gateOf(found).Authenticate(token)
 	if err != nil {
 		return err
 	}
 	x.call.Caller = caller
 	x.conn.at.recognise()
-	err = x.server.cfg.Gate.Allow(&x.call)
+	err = x.server.gateOf(found).Allow(&x.call)
 	if errors.Is(err, cloakroom.ErrDenied) {
 		return cloakroom.Because(err, "this takes the token of a principal with "+wanted(found.any))
 	}

@@ -41,6 +41,9 @@ func (s *Server) routes() []route {
 	if s.cfg.Entry != nil {
 		list = append(list, entryRoutes[:]...)
 	}
+	if s.cfg.Moves != nil {
+		list = append(list, moveRoutes[:]...)
+	}
 	if s.cfg.Rights != nil {
 		list = append(list, rightsRoutes[:]...)
 	}

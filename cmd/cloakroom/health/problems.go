@@ -12,6 +12,8 @@ func (c *Cluster) judgeNode(r *Report, n *sysapi.NodeStatus) {
 	name, said, listed := n.Name, c.checkup(n.Name), c.listed(n.Name)
 	unheard := slices.DeleteFunc(slices.Clone(said.Unheard), c.Down)
 	switch down := c.Down(name); {
+	case listed.AsksFrom != "":
+		r.problem("kept-out", name, name+" is registered at "+listed.Address+" and asks for the keys from a new address", "if you moved it, run `cloakroom nodes set-address "+name+"="+listed.AsksFrom+"`")
 	case listed.Waits:
 		r.waits(name)
 	case down && c.emptying(name) && listed.Replicas == 0:

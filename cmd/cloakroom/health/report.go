@@ -58,6 +58,9 @@ func Unreachable(addr, cause string) Report {
 // OfNode judges one node by its public status and the problem type of its /readyz.
 func OfNode(p *sysapi.Public, refusal string) Report {
 	r, name := newReport(p.Node), p.Node
+	if !p.Ready && p.Advice != "" {
+		r.keptOut(name, p.Advice)
+	}
 	switch {
 	case p.Ready:
 	case p.Stage == "pending":
@@ -82,6 +85,16 @@ func OfNode(p *sysapi.Public, refusal string) Report {
 
 func (r *Report) waits(node string) {
 	r.problem("node-waits", node, node+" waits for a custodian", "run `cloakroom nodes admit "+node+" FINGERPRINT` at another node, with the fingerprint from the log of "+node)
+}
+
+// keptOut passes on a node's own advice, which may end in a command.
+func (r *Report) keptOut(node, advice string) {
+	action := "wait; if this lasts, read the log of " + node
+	text, command, found := strings.Cut(advice, ": cloakroom ")
+	if found {
+		action = "`cloakroom " + command + "`"
+	}
+	r.problem("kept-out", node, text, action)
 }
 
 func (r *Report) stopping(node string) {

@@ -1,0 +1,93 @@
+package peer
+
+import (
+	"context"
+	"errors"
+	"net"
+	"sync"
+	"time"
+)
+
+const (
+	// lookupTime bounds a look-up. It is longer than a dial, because a resolver waits 5 s
+	// for a dead name server before it asks the next one.
+	lookupTime = 20 * time.Second
+	// lookupPatience is how long a dial waits for a look-up before it uses the last answer.
+	lookupPatience = 250 * time.Millisecond
+	// maxNames bounds the names whose last answer is kept.
+	maxNames = 1024
+)
+
+// names resolves host names. It asks anew for every dial, and uses the last answer while
+// the name servers fail or are slow. An old answer does no harm, because the handshake
+// checks who is there.
+type names struct {
+	lookup func(ctx context.Context, host string) ([]string, error)
+
+	mu    sync.Mutex
+	hosts map[string]*answers
+}
+
+// answers is what is known of one name. names.mu guards it.
+type answers struct {
+	ips     []string
+	err     error         // of the last look-up
+	pending chan struct{} // closed when the running look-up ends; nil: none runs
+}
+
+// resolve returns at least one IP address of a host, or an error.
+func (n *names) resolve(ctx context.Context, host string) ([]string, error) {
+	a, done, known := n.ask(host)
+	var impatient <-chan time.Time
+	if known {
+		timer := time.NewTimer(lookupPatience)
+		defer timer.Stop()
+		impatient = timer.C
+	}
+	select {
+	case <-done:
+	case <-impatient:
+	case <-ctx.Done():
+		return nil, &net.DNSError{Name: host, Err: "no answer in time", IsTimeout: true, UnwrapErr: ctx.Err()}
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if len(a.ips) == 0 {
+		return nil, a.err
+	}
+	return a.ips, nil
+}
+
+// ask starts a look-up unless one runs. known says that there is an earlier answer.
+func (n *names) ask(host string) (a *answers, done <-chan struct{}, known bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if a = n.hosts[host]; a == nil {
+		if n.hosts == nil || len(n.hosts) >= maxNames {
+			n.hosts = map[string]*answers{}
+		}
+		a = new(answers)
+		n.hosts[host] = a
+	}
+	if a.pending == nil {
+		a.pending = make(chan struct{})
+		go n.refresh(host, a) // ends after lookupTime; it holds nothing of the port, so nobody waits
+	}
+	return a, a.pending, len(a.ips) > 0
+}
+
+func (n *names) refresh(host string, a *answers) {
+	ctx, cancel := context.WithTimeout(context.Background(), lookupTime)
+	defer cancel()
+	ips, err := n.lookup(ctx, host)
+	if err == nil && len(ips) == 0 {
+		err = &net.DNSError{Name: host, Err: "no address", IsNotFound: true}
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if refusal, ok := errors.AsType[*net.DNSError](err); err == nil || ok && refusal.IsNotFound {
+		a.ips = ips
+	}
+	close(a.pending)
+	a.err, a.pending = err, nil
+}

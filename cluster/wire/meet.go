@@ -1,0 +1,35 @@
+package wire
+
+import "encoding/binary"
+
+// Addresses says where the sender is, and where it has last known other nodes to be. It
+// is the request of [Beckon], and both request and reply of [Meet].
+//
+//	offset  size  content
+//	0       1     format, 1
+//	1       2+…   address of the sender's cluster port
+//	…       4     number of other addresses, at most MaxPeers
+//	…       2+…   each of them
+type Addresses struct {
+	Own    string
+	Others []string
+}
+
+// Append appends the message to dst.
+func (m *Addresses) Append(dst []byte) []byte {
+	dst = binary.BigEndian.AppendUint32(appendString(append(dst, format), m.Own), uint32(len(m.Others)))
+	for _, addr := range m.Others {
+		dst = appendString(dst, addr)
+	}
+	return dst
+}
+
+// Decode reads one message.
+func (m *Addresses) Decode(b []byte) error {
+	r := open(b)
+	*m = Addresses{Own: r.string()}
+	for range r.count(MaxPeers, 2) {
+		m.Others = append(m.Others, r.string())
+	}
+	return r.end()
+}

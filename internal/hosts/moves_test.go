@@ -1,0 +1,109 @@
+//go:build linux
+
+package hosts
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+)
+
+// says waits until a command prints a text, whatever its exit code.
+func (n *Node) says(text string, args ...string) {
+	n.fleet.t.Helper()
+	Await(n.fleet.t, patience, func() error {
+		if out, trouble, _ := n.As("operator", args...); !strings.Contains(out+trouble, text) {
+			return fmt.Errorf("%v at %s does not say %q:\n%s%s", args, n.Name, text, out, trouble)
+		}
+		return nil
+	})
+}
+
+func TestSetAddress(t *testing.T) {
+	t.Parallel()
+	f, n1 := three(t, NewLand(t))
+	n2, n3 := f.Node("n2"), f.Node("n3")
+	at := func(n *Node, port string) string { return n.Name + "=" + n.Place.(*Host).IP + port }
+	all := []*Node{n1, n2, n3}
+	for _, n := range all {
+		n.Process().Kill()
+		n.rewrite(":8202", ":8302")
+	}
+	for _, n := range all {
+		n.Start("")
+	}
+	n1.giveShare()
+	const command = "cloakroom nodes set-address "
+	n1.Process().AwaitLine(t, command+"n2=HOST:PORT n3=HOST:PORT", patience)
+	for _, ask := range [][]string{{"status", "--timeout", "1s"}, {"nodes", "list", "--timeout", "1s"}, {"health"}} {
+		n1.says(command+"n2=HOST:PORT n3=HOST:PORT", ask...)
+		n2.says(command+at(n2, ":8302"), ask...)
+	}
+	if _, _, code := n1.As("auditor", "nodes", "set-address", at(n2, ":8302")); code == 0 {
+		t.Error("an auditor has moved a node")
+	}
+	n1.Do("operator", "nodes", "set-address", at(n2, ":8302"), at(n3, ":8302"))
+	t.Log("all have moved after", f.AwaitSettled(3, patience))
+
+	n2.Process().Kill()
+	n2.rewrite(":8302", ":8402")
+	n2.Start("")
+	for _, ask := range [][]string{{"status"}, {"nodes", "list", "--timeout", "1s"}, {"health"}} {
+		n3.says(command+at(n2, ":8402"), ask...)
+	}
+	n3.says("n2 may move", "nodes", "set-address", at(n2, ":8402"))
+	f.AwaitSettled(3, patience)
+}
+
+// Callers use a drained node until it refuses their connections.
+func TestRemoveOrStopRightAfterDrain(t *testing.T) {
+	t.Parallel()
+	f, n1 := three(t, NewLand(t))
+	f.Join(n1, "n4", "n5", "n6")
+	load := f.Work(f.Principal(n1, "worker", workerGrant...), 8, 20*time.Millisecond, f.Serving)
+	load.awaitRequests(t, 100)
+	for _, c := range []struct{ name, asked string }{{"n2", "n4"}, {"n1", "n1"}, {"n3", ""}} {
+		at, n := load.Tally(), f.Node(c.name)
+		f.Node("n4").Do("operator", "nodes", "drain", c.name)
+		begun := time.Now()
+		if c.asked == "" {
+			n.Process().Terminate()
+		} else {
+			f.Node(c.asked).Do("operator", "nodes", "remove", c.name)
+		}
+		t.Log("the command took", time.Since(begun))
+		n.Process().AwaitEnd(t, patience)
+		if c.asked == "" {
+			f.Node("n4").Do("operator", "nodes", "remove", c.name)
+		} else if !strings.Contains(n.Process().Log(), "about to be removed") {
+			t.Errorf("%s was removed in the middle of its requests", c.name)
+		}
+		load.awaitRequests(t, load.Tally().Asked+200)
+		load.fine(t, c.name+" goes", at)
+	}
+	tally := load.Stop()
+	t.Log("slowest request:", tally.Slowest)
+	report(t, "wrong", append(tally.Wrong, load.Verify()...))
+}
+
+func TestANodeWithoutItsDiskTakesItsOldPlace(t *testing.T) {
+	t.Parallel()
+	f, n1 := three(t, NewLand(t))
+	load := f.Work(f.Principal(n1, "worker", workerGrant...), 2, 20*time.Millisecond, f.Serving)
+	load.awaitRequests(t, 50)
+	tally, n2, n3 := load.Stop(), f.Node("n2"), f.Node("n3")
+	token := f.JoinToken(n1, "n2")
+	n2.Process().Kill()
+	n3.Process().Kill()
+	if err := os.RemoveAll(n2.Data()); err != nil {
+		t.Fatal(err)
+	}
+	n2.Start(token).AwaitLine(t, "cannot do without it now", patience)
+	n3.Run("")
+	n2.Process().AwaitLine(t, ready, patience)
+	f.AwaitSettled(3, patience)
+	n1.says("counts as wiped", "nodes", "wiped", "n2")
+	report(t, "wrong", append(tally.Wrong, load.Verify()...))
+}

@@ -1,0 +1,90 @@
+package entry
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"cloakroom/cluster/directory"
+	"cloakroom/node/stage"
+)
+
+const setAddress = "cloakroom nodes set-address "
+
+// Advice says what keeps this node or a moved one out of the cluster, and which command
+// helps. It is "" if nothing of that kind is known.
+func (d *Door) Advice() string {
+	if advice := d.moveAdvice(); advice != "" {
+		return "addresses have changed: " + advice
+	}
+	if r := d.refusal.Load(); r != nil && d.keyed.Load() == nil {
+		return r.Error()
+	}
+	return ""
+}
+
+// moveAdvice names the nodes that are not at their registered addresses and need a person.
+func (d *Door) moveAdvice() string {
+	at := d.cfg.Stage.Get()
+	if at < stage.Sealed || at == stage.Removed {
+		return ""
+	}
+	var facts, pairs []string
+	left, own := d.leftAddress(), d.cluster.Addr()
+	if left != "" {
+		facts = append(facts, fmt.Sprintf("this node is registered at %s and runs at %s", left, own))
+	}
+	if at < stage.Starting {
+		if left == "" {
+			return ""
+		}
+		return facts[0] + ". Put cluster.advertise back, or run this at a node that has the keys (unseal one if none has): " + setAddress + d.cfg.Name + "=" + own
+	}
+	claimed := d.claimed()
+	for _, info := range d.roll() {
+		if info.Name == d.cfg.Name || !info.Joined() {
+			continue
+		}
+		if now := d.AsksFrom(&info); now != "" {
+			facts = append(facts, fmt.Sprintf("%s is registered at %s and asks for the keys from %s", info.Name, info.Address, now))
+			pairs = append(pairs, info.Name+"="+now)
+		} else if left != "" && claimed[info.Name] == "" && !d.hasMet(info.Name) {
+			facts = append(facts, fmt.Sprintf("%s is not found at %s", info.Name, cmp.Or(d.orderFor(&info).Address, info.Address)))
+			pairs = append(pairs, info.Name+"=HOST:PORT")
+		}
+	}
+	if len(pairs) == 0 {
+		return ""
+	}
+	who := "an operator and a custodian each run"
+	if d.cluster.Known().Settings.SinglePerson {
+		who = "run"
+	}
+	return fmt.Sprintf("%s. If you moved these nodes, %s this at %s: %s%s", strings.Join(facts, "; "), who, d.cfg.Name, setAddress, strings.Join(pairs, " "))
+}
+
+// AsksFrom returns the address from which a silent node asks for the keys, if it is
+// neither registered nor agreed.
+func (d *Door) AsksFrom(info *directory.NodeInfo) string {
+	now := d.claimed()[info.Name]
+	if now == info.Address || !info.Joined() || d.cluster.Alive(info.Name) || d.agreed(info, now) || now == d.foundAt(info.Name) {
+		return ""
+	}
+	return now
+}
+
+// leftAddress returns this node's registered address, if it runs at another one.
+func (d *Door) leftAddress() string {
+	for _, info := range d.roll() {
+		if info.Name == d.cfg.Name && info.Joined() && info.Address != d.cluster.Addr() {
+			return info.Address
+		}
+	}
+	return ""
+}
+
+func (d *Door) hasMet(name string) bool {
+	d.where.mu.Lock()
+	defer d.where.mu.Unlock()
+	return d.where.met[name].Own != ""
+}

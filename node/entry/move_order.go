@@ -1,0 +1,124 @@
+package entry
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/sysapi"
+)
+
+// Consent is one caller's word for new addresses.
+type Consent struct {
+	Operator, Custodian string // the caller's name, under the duties that it has
+}
+
+// order is a new address that people have named for the next start of one node.
+type order struct {
+	Consent
+	Address string
+	key     directory.Digest
+	life    string        // that was registered then
+	at      time.Duration // of Config.Uptime
+}
+
+// lacks says whose word is missing: "operator", "custodian" or "".
+func (o order) lacks() string {
+	switch {
+	case o.Operator == "":
+		return "operator"
+	case o.Custodian == "":
+		return "custodian"
+	}
+	return ""
+}
+
+// holds reports whether the order is recent, and the node has not started since.
+func (o order) holds(info *directory.NodeInfo, now time.Duration) bool {
+	return o.key == info.Key && o.life == info.Life && now-o.at < admissionLife
+}
+
+// orderFor returns the order that holds for a node, or the zero order.
+func (d *Door) orderFor(info *directory.NodeInfo) order {
+	d.where.mu.Lock()
+	defer d.where.mu.Unlock()
+	if o := d.where.orders[info.Name]; o.holds(info, d.cfg.Uptime()) {
+		return o
+	}
+	return order{}
+}
+
+// SetAddresses notes a caller's word for new addresses, by node: for all of them, or for
+// none. This node gives the keys at an address that an operator and a custodian have both
+// named. A node's registered address takes back what was said of it before. record
+// writes the audit entry for one node.
+func (d *Door) SetAddresses(by Consent, addresses map[string]string, record func(name string) error) ([]sysapi.Move, error) {
+	if !d.mayGive() {
+		return nil, cloakroom.Because(cloakroom.ErrStarting, "this node cannot give the keys yet: ask a ready node, or the one that was unsealed")
+	}
+	var nodes []directory.NodeInfo
+	taken := map[string]bool{}
+	for _, name := range slices.Sorted(maps.Keys(addresses)) {
+		info, err := d.checkAddress(name, addresses[name])
+		if err != nil {
+			return nil, err
+		}
+		if taken[addresses[name]] {
+			return nil, cloakroom.Because(cloakroom.ErrMalformed, "two nodes cannot both be at "+addresses[name])
+		}
+		if err := record(name); err != nil {
+			return nil, err
+		}
+		nodes, taken[addresses[name]] = append(nodes, info), true
+	}
+	moves := make([]sysapi.Move, len(nodes))
+	for i := range nodes {
+		m := &moves[i]
+		*m = sysapi.Move{Node: nodes[i].Name, Registered: nodes[i].Address, Address: addresses[nodes[i].Name]}
+		m.Needs = d.noteOrder(by, &nodes[i], m.Address)
+		d.cfg.Logger.Info("an address was named for a node", "node", m.Node, "registered", m.Registered, "now", m.Address, "needs", m.Needs)
+	}
+	return moves, nil
+}
+
+func (d *Door) checkAddress(name, address string) (directory.NodeInfo, error) {
+	info, there := d.registered(name)
+	host, _, _ := net.SplitHostPort(address)
+	switch {
+	case !cloakroom.ValidName(name) || !directory.ValidAddress(address) || net.ParseIP(host).IsUnspecified():
+		return info, cloakroom.Because(cloakroom.ErrMalformed, "want the name of a node, and the host:port at which others reach its cluster port")
+	case !there || info.State == directory.Removed:
+		return info, cloakroom.Because(cloakroom.ErrNoNode, "the cluster has no node called "+name)
+	case name == d.cfg.Name && address != d.cluster.Addr():
+		return info, cloakroom.Because(cloakroom.ErrConflict, fmt.Sprintf("this is %s itself, and it runs at %s: tell another node where it moves to", name, d.cluster.Addr()))
+	}
+	return info, nil
+}
+
+// noteOrder returns whose word is still missing.
+func (d *Door) noteOrder(by Consent, info *directory.NodeInfo, address string) (lacks string) {
+	d.where.mu.Lock()
+	defer d.where.mu.Unlock()
+	if info.Name == d.cfg.Name || address == info.Address {
+		delete(d.where.orders, info.Name)
+		return ""
+	}
+	o, now := d.where.orders[info.Name], d.cfg.Uptime()
+	if o.Address != address || !o.holds(info, now) || by.Operator == by.Custodian {
+		o = order{Address: address, key: info.Key, life: info.Life, at: now}
+	}
+	o.Operator, o.Custodian = cmp.Or(by.Operator, o.Operator), cmp.Or(by.Custodian, o.Custodian)
+	d.where.orders[info.Name] = o
+	return o.lacks()
+}
+
+// UnsealedHere reports whether custodians brought this node its keys.
+func (d *Door) UnsealedHere() bool {
+	had := d.keyed.Load()
+	return had != nil && had.byPeople
+}

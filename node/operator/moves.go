@@ -1,0 +1,43 @@
+package operator
+
+import (
+	"context"
+
+	"cloakroom/internal/sysapi"
+)
+
+// Moves is about new addresses of nodes. It has a gate of its own, because a cluster
+// that has moved has no majority to confirm who the callers are.
+type Moves interface {
+	Gate
+	SetAddresses(ctx context.Context, call Call, addresses map[string]string) ([]sysapi.Move, error)
+}
+
+const (
+	setAddresses = "set-addresses"
+	maxAddresses = 64
+)
+
+var moveRoutes = [...]route{
+	{method: "POST", path: "/v1/sys/addresses", name: setAddresses, any: []Action{Operate, Custody}, change: true, body: true, serve: (*exchange).setAddresses},
+}
+
+func (x *exchange) setAddresses() (any, error) {
+	var body sysapi.SetAddresses
+	if err := x.decode(&body); err != nil {
+		return nil, err
+	}
+	if len(body.Addresses) == 0 || len(body.Addresses) > maxAddresses {
+		return nil, malformed("addresses must name 1 to 64 nodes")
+	}
+	moves, err := x.server.cfg.Moves.SetAddresses(x.ctx, x.call, body.Addresses)
+	return sysapi.Moves{Moves: moves}, err
+}
+
+// gateOf returns the gate that decides about the callers of a route.
+func (s *Server) gateOf(r *route) Gate {
+	if r.name == setAddresses {
+		return s.cfg.Moves
+	}
+	return s.cfg.Gate
+}
