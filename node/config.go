@@ -41,6 +41,11 @@ type Config struct {
 	FS     disk.FS // of the folder; default: the machine's
 	// JoinToken has a node without a cluster taken into one.
 	JoinToken []byte
+	// ShareFiles hold one share each, in clear. They count toward every unseal of this
+	// node. With enough of them, it unseals itself when no other node gives it the keys.
+	ShareFiles []string
+	// SecretFiles are further files that status names if other users can read them.
+	SecretFiles []string
 	// CertificateLife is how long a certificate signed here is good for; default
 	// 90 days. It is replaced when two thirds of it are over.
 	CertificateLife time.Duration

@@ -14,6 +14,8 @@ import (
 type (
 	// Network is where a node meets the others of its cluster.
 	Network = entry.Network
+	// ShareFileError says why one of Config.ShareFiles is of no use.
+	ShareFileError = entry.ShareFileError
 	// Stage is how far a node has come since it started.
 	Stage = stage.Stage
 )

@@ -58,7 +58,7 @@ func (n *Node) openDoors() (err error) {
 	n.door, err = entry.New(entry.Config{
 		Name: cfg.Name, Network: cfg.Network, Folder: n.folder, JoinToken: cfg.JoinToken, Settings: cfg.settings(),
 		Moved: cfg.Moved, OwnTLS: cfg.OwnTLS, APINames: cfg.APINames, CertificateLife: cfg.CertificateLife, Stage: &n.stage, Memory: n.memory, Audit: n.audit,
-		Logger: cfg.Logger, Now: cfg.Now, Uptime: cfg.Uptime, Random: cfg.Random,
+		Logger: cfg.Logger, Now: cfg.Now, Uptime: cfg.Uptime, Random: cfg.Random, ShareFiles: cfg.ShareFiles,
 	})
 	if err != nil {
 		return err
@@ -70,5 +70,5 @@ func (n *Node) openDoors() (err error) {
 		Able:     n.able, RecordOwn: n.recordOwn, Metrics: n.metrics,
 		Logger: cfg.Logger, Now: cfg.Now, Uptime: cfg.Uptime,
 	})
-	return nil
+	return n.door.ReadShareFiles()
 }

@@ -37,6 +37,7 @@ func readConfig(path string) (*nodefile.File, error) {
 }
 
 func (a *app) checkConfig() *cobra.Command {
+	var run runFlags
 	var path string
 	c := &cobra.Command{
 		Use:   "check-config",
@@ -47,8 +48,8 @@ node's folder, and the paths of the audit log and the socket. It changes nothing
 and opens no port, so you can use it while the node runs.
 
 It warns if the folder holds no node yet, the disk is nearly full, memory is short,
-too little memory can be locked, or a certificate ends soon.
-Warnings leave the exit code at 0.`,
+too little memory can be locked, a certificate ends soon, or other users can read
+a secret file. Warnings leave the exit code at 0.`,
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			file, err := readConfig(path)
@@ -69,11 +70,13 @@ Warnings leave the exit code at 0.`,
 			if err != nil {
 				budget.There = math.MaxInt64 // nobody knows
 			}
-			for _, warning := range warnings(file, &budget) {
+			for _, warning := range append(warnings(file, &budget), exposed(file, &run)...) {
 				fmt.Fprintf(a.err, "warning: %s\n", printable(warning.String()))
 			}
 			return nil
 		},
 	}
+	c.Flags().StringVar(&run.joinToken, "join-token-file", "", "check who can read this file; join.token beside the configuration if not given")
+	c.Flags().StringArrayVar(&run.shares, "share-file", nil, "check who can read this file; once for each share")
 	return configFlag(c, &path)
 }

@@ -30,6 +30,7 @@ func (h *host) config() (node.Config, error) {
 	if _, given := f.Given("cluster.handover_window"); given {
 		cfg.HandoverWindow = f.Cluster.HandoverWindow
 	}
+	cfg.ShareFiles, cfg.SecretFiles = h.flags.shares, []string{f.API.Key, h.flags.joinToken}
 	cfg.Installs = f.Cluster.Installs
 	if err := cfg.LimitMemory(f.Memory.Lock, f.Memory.Limit); err != nil {
 		return cfg, err

@@ -23,10 +23,7 @@ func hangups() (hangup chan os.Signal, stop func()) {
 // onHangup has each hangup read the configuration file again, and follows the files of
 // api.tls, until stop is called.
 func (h *host) onHangup(ctx context.Context, hangup <-chan os.Signal) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	done := make(chan struct{})
-	go func() { // ends with stop
-		defer close(done)
+	return inBackground(ctx, func(ctx context.Context) {
 		look := time.NewTicker(certificatesEvery)
 		defer look.Stop()
 		for {
@@ -41,11 +38,7 @@ func (h *host) onHangup(ctx context.Context, hangup <-chan os.Signal) (stop func
 				return
 			}
 		}
-	}()
-	return func() {
-		cancel()
-		<-done
-	}
+	})
 }
 
 // reload takes over what a running node can, and says what it cannot. A file

@@ -18,15 +18,18 @@ const joinPatience = 10 * time.Second
 // supervise keeps systemd and the node's notice up to date until stop is called.
 func (h *host) supervise(ctx context.Context, notice *notice) (stop func()) {
 	notice.update()
-	ctx, cancel := context.WithCancel(ctx)
-	var running sync.WaitGroup
-	running.Go(func() { // ends with stop
+	return inBackground(ctx, func(ctx context.Context) {
 		wait.Until(ctx, joinPatience, func() bool { return h.node.Stage() > node.Joining })
 		notice.update()
-		if systemd.Listens() {
-			h.keepNotifying(ctx)
-		}
+		h.keepNotifying(ctx, h.state)
 	})
+}
+
+// inBackground runs job until stop is called, which waits for it.
+func inBackground(ctx context.Context, job func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { job(ctx) }) // ends with stop
 	return func() {
 		cancel()
 		running.Wait()
@@ -35,7 +38,10 @@ func (h *host) supervise(ctx context.Context, notice *notice) (stop func()) {
 
 // keepNotifying says that the node has started, then each change of its state. A node that
 // waits counts as started and feeds the watchdog: a restart would lose the shares it was given.
-func (h *host) keepNotifying(ctx context.Context) {
+func (h *host) keepNotifying(ctx context.Context, describe func() string) {
+	if !systemd.Listens() {
+		return
+	}
 	interval, watchdog := 250*time.Millisecond, systemd.Watchdog()
 	if watchdog > 0 {
 		interval = min(interval, watchdog/4)
@@ -48,7 +54,7 @@ func (h *host) keepNotifying(ctx context.Context) {
 			h.started.Store(true)
 			news = append(news, "READY=1")
 		}
-		state := h.state()
+		state := describe()
 		if state != told {
 			news = append(news, systemd.Status(state))
 		}

@@ -21,6 +21,7 @@ import (
 // runFlags are the flags of node run.
 type runFlags struct {
 	config, joinToken string
+	shares            []string
 	quiet, wait       bool
 }
 
@@ -42,12 +43,16 @@ a token on its first run:
 Later runs need no token, and the file may be gone. With --wait, as in a
 container, a node with an empty folder waits until you run node init or node join.
 
+With enough shares in --share-file, a node comes back from a power cut without
+people. Anybody who gets those files and the node's folder can read all its data.
+
 Once the node answers requests, "ready" and its addresses are printed. Until then
 its operator listener says what it waits for: cloakroom status.`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return a.failed(a.runNode(c.Context(), f)) },
 	}
 	c.Flags().StringVar(&f.joinToken, "join-token-file", "", "file with a token to join with, - for standard input")
+	c.Flags().StringArrayVar(&f.shares, "share-file", nil, "file with a share in clear, to unseal this node with; once for each share")
 	c.Flags().BoolVar(&f.quiet, "quiet", false, "print nothing on standard output, for logs that merge it with standard error")
 	c.Flags().BoolVar(&f.wait, "wait", false, "with an empty folder, wait for node init or node join instead of failing")
 	return configFlag(c, &f.config)
@@ -99,6 +104,9 @@ func (a *app) runNode(ctx context.Context, flags runFlags) error {
 	} else if err != nil {
 		return err
 	}
+	for _, text := range cfg.Exposed() {
+		h.log.Warn("file permissions are too wide", "reason", text)
+	}
 	if err := h.serve(ctx, hangup); err != nil {
 		return errors.Join(err, h.node.Close())
 	}
@@ -130,6 +138,9 @@ func (h *host) serve(ctx context.Context, hangup <-chan os.Signal) error {
 	if err := h.node.Run(ctx); err != nil {
 		if ctx.Err() != nil {
 			return nil // told to stop before it was up
+		}
+		if errors.As(err, new(*node.ShareFileError)) {
+			return err
 		}
 		if h.node.Stage() == node.Removed {
 			err = errors.Join(err, h.noToken)

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"os"
 	"path/filepath"
 
 	"cloakroom/node"
@@ -27,12 +29,14 @@ func (h *host) joinToken() ([]byte, error) {
 		return token, nil
 	}
 	lacking, broken := node.CheckFolder(h.file.Node.Data, h.file.Node.Name)
-	switch {
+	switch _, missing := os.Stat(path); {
 	case broken != nil:
 		return nil, broken
 	case lacking == nil:
 		h.log.Info("this node is in a cluster already, and starts without a join token")
 		h.noToken = err
+		return nil, nil
+	case h.flags.wait && errors.Is(missing, fs.ErrNotExist):
 		return nil, nil
 	case h.flags.wait:
 		h.log.Info("there is no join token", "reason", err)

@@ -41,6 +41,9 @@ func (h *host) awaitFolder(ctx context.Context, cfg *node.Config) error {
 		return err
 	}
 	defer stop()
+	defer inBackground(ctx, func(ctx context.Context) {
+		h.keepNotifying(ctx, func() string { return "Empty: " + noNodeYet })
+	})()
 	h.notify("READY=1", systemd.Status(noNodeYet))
 	h.log.Warn(noNodeYet, "node", cfg.Name, "because", lacking)
 	for {

@@ -104,7 +104,7 @@ func publicRows(s *client.Public) [][]string {
 	}
 	if u := s.Unseal; s.Sealed && u != nil && u.Needed > 0 {
 		text := fmt.Sprintf("%d of %d shares given, needed if all nodes have stopped or too few run to admit this one", u.Given, u.Needed)
-		if u.Given > 0 {
+		if u.LapsesSec > 0 {
 			text += fmt.Sprintf(", forgotten in %v", time.Duration(u.LapsesSec)*time.Second)
 		}
 		rows = append(rows, []string{"unseal", text})

@@ -67,7 +67,7 @@ func (a *app) report(err error) int {
 
 func exitCode(err error) int {
 	var u *usageError
-	if errors.As(err, &u) || errors.As(err, new(*lastingError)) {
+	if errors.As(err, &u) || errors.As(err, new(*lastingError)) || errors.As(err, new(*node.ShareFileError)) {
 		return exitUsage
 	}
 	var order *orderError
@@ -181,6 +181,8 @@ func (a *app) hintOf(err error, code int) string {
 		return cmp.Or(a.door.portHint(stranger.Host), fingerprintHint(stranger))
 	}
 	switch {
+	case errors.As(err, new(*node.ShareFileError)):
+		return "Correct the file, or start the node without that --share-file."
 	case errors.As(err, new(*lastingError)):
 		return "Correct that, and start the node again."
 	case code == exitUsage:

@@ -144,6 +144,7 @@ func TestAFailedStartIsJSONToo(t *testing.T) {
 		t.Errorf("systemd heard %s", s.heard)
 	}
 	f.service(t, token...).start("NOTIFY_SOCKET=").ends(exitFailed)
+	f.service(t, append(token, "--wait")...).start().await("READY=1\nSTATUS=Empty")
 
 	f.write(t, "colour: red\nlog: { format: json }\n")
 	s = f.service(t).start()

@@ -50,7 +50,7 @@ func (a *app) readShare(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	share := bytes.TrimSpace(all)
+	share := bytes.TrimSpace(bytes.TrimPrefix(all, []byte("\ufeff")))
 	if len(share) == 0 || len(share) > 200 || bytes.ContainsFunc(share, notOfAShare) {
 		clear(all)
 		return nil, usage(errors.New("that is not a share: give one share, a line that begins with cloakroom-share-1"))

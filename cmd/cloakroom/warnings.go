@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -79,4 +80,14 @@ func (a *app) warnOfFilter(filtered error) {
 	if filtered != nil {
 		fmt.Fprintf(a.err, "cloakroom: warning: root can read the keys in memory, because %v.\n", filtered)
 	}
+}
+
+// exposed lists the node's files that other users can read. flags are those of `node run`.
+func exposed(f *nodefile.File, flags *runFlags) (list []nodefile.Fault) {
+	token := cmp.Or(flags.joinToken, filepath.Join(filepath.Dir(f.Path), "join.token")) // as the package has it
+	cfg := node.Config{Folder: f.Node.Data, ShareFiles: flags.shares, SecretFiles: []string{f.API.Key, token}}
+	for _, text := range cfg.Exposed() {
+		list = append(list, nodefile.Fault{Text: text})
+	}
+	return list
 }

@@ -71,9 +71,9 @@ func initCluster(t *testing.T, program string) *founded {
 }
 
 // run starts the node and waits until it is in a stage.
-func (c *founded) run(t *testing.T, stage string) *exec.Cmd {
+func (c *founded) run(t *testing.T, stage string, flags ...string) *exec.Cmd {
 	t.Helper()
-	node := exec.CommandContext(t.Context(), c.program, "node", "run", "--config", c.config)
+	node := exec.CommandContext(t.Context(), c.program, append([]string{"node", "run", "--config", c.config}, flags...)...)
 	node.Stderr = &lockedBuffer{}
 	if err := node.Start(); err != nil {
 		t.Fatal(err)
@@ -259,4 +259,15 @@ func TestNodeRunKeepsSharesAndKeys(t *testing.T) {
 	c.unseal(t, c.Shares[0])
 	c.await(t, "ready")
 	c.judge(t, node, "after unseal", patterns)
+	_, _ = node.Process.Kill(), node.Wait()
+
+	var flags []string
+	for i, share := range c.Shares {
+		path := filepath.Join(c.folder, fmt.Sprint("share-", i))
+		if err := os.WriteFile(path, []byte(share), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		flags = append(flags, "--share-file", path)
+	}
+	c.judge(t, c.run(t, "ready", flags...), "after share files", patterns)
 }

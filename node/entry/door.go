@@ -42,6 +42,8 @@ type Config struct {
 	APINames  []string          // further hosts in them
 	// CertificateLife is how long a certificate signed here is valid; default 90 days.
 	CertificateLife time.Duration
+	// ShareFiles hold one share each; see [Door.ReadShareFiles].
+	ShareFiles []string
 
 	Stage  *stage.Tracker
 	Memory *securemem.Memory
@@ -92,6 +94,7 @@ type unsealing struct {
 	mu        sync.Mutex
 	gathering *recovery.Gathering // nil before the first share
 	file      []byte              // the keyring file it is for
+	own       ownShares
 	closed    bool
 }
 
@@ -100,6 +103,7 @@ func (u *unsealing) close() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.closed = true
+	u.own.wipe()
 	if u.gathering != nil {
 		u.gathering.Close()
 	}

@@ -15,6 +15,7 @@ import (
 // UseKeys tells the door that the node has its keys. byPeople: custodians brought them.
 func (d *Door) UseKeys(keys *keyring.Keyring, byPeople bool) error {
 	d.keys = keys
+	d.dropShares()
 	if err := d.prove(); err != nil {
 		return err
 	}
@@ -88,13 +89,14 @@ func (d *Door) nextSealing() (cloakroom.SealingNumber, error) {
 const sealingWait = 5 * time.Second
 
 // SaveKeyring writes the keyring file of keys, sealed to the cluster's recovery
-// recipient. It is on disk when SaveKeyring returns.
+// recipient. It is on disk when SaveKeyring returns. A new node checks its share files here.
 func (d *Door) SaveKeyring(keys *keyring.Keyring, public recovery.Public) error {
 	file, err := keys.SealFile(public)
 	if err != nil {
 		return err
 	}
-	return d.cfg.Folder.SaveKeyring(file)
+	defer d.dropShares()
+	return errors.Join(d.cfg.Folder.SaveKeyring(file), d.checkOwnShares(&public))
 }
 
 // KeepKeyring writes the keyring file anew, of the version and to the recipient that

@@ -38,6 +38,9 @@ func (d *Door) AwaitKeys(ctx context.Context) (keys *keyring.Keyring, byPeople b
 		if keys != nil {
 			return keys, false, nil
 		}
+		if d.unsealItself(ctx) {
+			return <-d.brought, true, nil
+		}
 		d.tellOfWaiting(&waiting)
 		select {
 		case keys := <-d.brought:

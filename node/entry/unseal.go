@@ -21,7 +21,7 @@ import (
 // the keyring file of this node and gives it the keys. A share that does not
 // help is [cloakroom.ErrShare], with the reason, and changes nothing. A node
 // that has its keys says so and looks at no share.
-func (d *Door) Unseal(_ context.Context, share []byte) (sysapi.UnsealStatus, error) {
+func (d *Door) Unseal(ctx context.Context, share []byte) (sysapi.UnsealStatus, error) {
 	switch d.cfg.Stage.Get() {
 	case stage.Sealed, stage.Pending:
 	case stage.Starting, stage.Ready:
@@ -35,22 +35,40 @@ func (d *Door) Unseal(_ context.Context, share []byte) (sysapi.UnsealStatus, err
 	if err := d.beginUnseal(); err != nil {
 		return sysapi.UnsealStatus{Sealed: true}, err
 	}
+	if u.own.has(share) {
+		return d.gathered(), cloakroom.Because(cloakroom.ErrShare, "this node has that share in a file: bring another one")
+	}
 	have, seed, err := u.gathering.Offer(share)
+	if err == nil && seed == nil {
+		have, seed, err = u.own.addTo(u.gathering) // each time, because a gathering lapses
+	}
 	status := d.UnsealStatus(have)
 	if err != nil || seed == nil {
 		return status, err
 	}
-	keys, err := d.OpenKeyring(u.file, seed)
-	if err != nil {
+	if err := d.openWith(ctx, seed, "custodians"); err != nil {
 		return status, err
+	}
+	status.Sealed, status.LapsesSec = false, 0
+	return status, nil
+}
+
+// openWith gives the node the keys that seed opens, and destroys the seed. The mutex of unsealing is held.
+func (d *Door) openWith(ctx context.Context, seed *securemem.Secret, by string) error {
+	defer seed.Destroy()
+	if err := d.recordOwnShares(ctx); err != nil {
+		return err
+	}
+	keys, err := d.OpenKeyring(d.unsealing.file, seed)
+	if err != nil {
+		return err
 	}
 	version := keys.Version()
 	if !d.Bring(keys) {
 		keys.Close()
 	}
-	d.cfg.Logger.Info("unsealed by its custodians", "version", version)
-	status.Sealed, status.LapsesSec = false, 0
-	return status, nil
+	d.cfg.Logger.Info("unsealed by its "+by, "version", version)
+	return nil
 }
 
 // OpenKeyring opens a keyring file with the seed that shares made, and destroys the seed.
@@ -118,7 +136,14 @@ func (d *Door) UnsealProgress() sysapi.UnsealStatus {
 	if d.beginUnseal() != nil {
 		return sysapi.UnsealStatus{Sealed: true}
 	}
-	return d.UnsealStatus(u.gathering.Progress())
+	return d.gathered()
+}
+
+// gathered counts the share files too. The mutex of unsealing is held.
+func (d *Door) gathered() sysapi.UnsealStatus {
+	p := d.unsealing.gathering.Progress()
+	p.Have = max(p.Have, min(len(d.unsealing.own.list), p.Threshold))
+	return d.UnsealStatus(p)
 }
 
 // UnsealStatus says for operators how far a gathering is.

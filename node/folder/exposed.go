@@ -1,0 +1,77 @@
+package folder
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"os/user"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+)
+
+// Exposed names what other users can read or change, each with its remedy: the node's folder
+// dir, its TLS key, and the files in secrets. It skips what does not exist.
+func Exposed(dir string, secrets []string) (list []string) {
+	groups := ownGroups(dir)
+	for _, path := range append([]string{dir, filepath.Join(dir, keyFile)}, secrets...) {
+		info, err := os.Stat(path)
+		if err != nil || !info.IsDir() && (!info.Mode().IsRegular() || info.Size() == 0) {
+			continue
+		}
+		if who := strangers(info, groups); who != "" && !projected(path) && !volume(path, info) {
+			list = append(list, fmt.Sprintf("other users have access to %s (mode %04o): run `chmod %s-rwx %s`", path, info.Mode().Perm(), who, path))
+		}
+	}
+	return list
+}
+
+// strangers returns who must lose access, in the letters of chmod.
+func strangers(info fs.FileInfo, groups []int) (who string) {
+	if info.Mode()&0o060 != 0 && !slices.Contains(groups, ownerOf(info).gid) {
+		who = "g"
+	}
+	if info.Mode()&0o006 != 0 {
+		who += "o"
+	}
+	return who
+}
+
+// ownGroups lists the groups through which the node itself gets at files: those of this process,
+// such as a pod's fsGroup; root's, which systemd's credentials have; and those of the
+// folder's owner, for a check that root runs.
+func ownGroups(dir string) []int {
+	groups, _ := os.Getgroups()
+	groups = append(groups, 0, os.Getegid())
+	owner := Borrowed(dir)
+	if owner == nil {
+		return groups
+	}
+	if known, err := user.LookupId(strconv.Itoa(owner.uid)); err == nil {
+		names, _ := known.GroupIds()
+		for _, name := range names {
+			gid, _ := strconv.Atoi(name)
+			groups = append(groups, gid)
+		}
+	}
+	return append(groups, owner.gid)
+}
+
+// projected reports whether path is in a Kubernetes secret volume, where links lead to a folder
+// such as ..2026_01_02_03_04_05.678. Its files are 0644 by default, and only the pod sees them.
+func projected(path string) bool {
+	target, err := filepath.EvalSymlinks(path)
+	return err == nil && strings.Contains(target, "/..2")
+}
+
+// volume reports whether path is a folder that a container's platform has mounted and keeps for
+// root. The node cannot change its mode, and the platform would change it back.
+func volume(path string, info fs.FileInfo) bool {
+	if !info.IsDir() || ownerOf(info).uid != 0 || os.Geteuid() == 0 {
+		return false
+	}
+	above, err := os.Stat(filepath.Dir(path))
+	return info.Mode()&fs.ModeSetgid != 0 || err == nil && above.Sys().(*syscall.Stat_t).Dev != info.Sys().(*syscall.Stat_t).Dev
+}

@@ -1,0 +1,120 @@
+package node_test
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"cloakroom"
+	"cloakroom/node"
+)
+
+func shareFiles(t *testing.T, texts ...string) (paths []string) {
+	t.Helper()
+	for _, text := range texts {
+		path := filepath.Join(t.TempDir(), "share")
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		paths = append(paths, path)
+	}
+	return paths
+}
+
+func TestNodesWithShareFilesComeBackWithoutPeople(t *testing.T) {
+	t.Parallel()
+	s := newStead(t, 3)
+	all := []string{"n1", "n2", "n3"}
+	var ahead atomic.Int64
+	began := time.Now()
+	for name, cfg := range s.configs {
+		cfg.ShareFiles = shareFiles(t, "\ufeff"+text(s.made.Shares[0])+"\r\n")
+		cfg.Uptime = func() time.Duration { return time.Hour + time.Since(began) + time.Duration(ahead.Load()) }
+		s.configs[name] = cfg
+	}
+	for _, apart := range []time.Duration{0, 3 * time.Hour} {
+		s.kill(all...)
+		for _, name := range all {
+			ahead.Add(int64(apart))
+			if n := s.start(name).node; apart > 0 {
+				s.await(name+" has its keys", func() bool { return n.Stage() >= node.Starting })
+			}
+		}
+		for _, name := range all {
+			s.nodes[name].in()
+		}
+		s.settle()
+	}
+
+	s.kill("n3")
+	s.await("n3 is removed", func() bool {
+		err := s.nodes["n1"].node.RemoveDead(t.Context(), "n3")
+		return err == nil || errors.Is(err, cloakroom.ErrNoNode)
+	})
+	s.settle()
+	s.kill("n1", "n2")
+	removed := s.start("n3") // first, so that nobody can tell it
+	s.await("n3 has its keys", func() bool { return removed.node.Stage() == node.Starting })
+	s.start("n1")
+	s.start("n2").in()
+	if err := removed.out(); removed.node.Stage() != node.Removed {
+		t.Errorf("a removed node is %s: %v", removed.node.Stage(), err)
+	}
+}
+
+func TestShareFilesCountTowardAnUnseal(t *testing.T) {
+	t.Parallel()
+	init := initConfig(t)
+	init.Shards, init.Shares, init.Threshold = 1, 3, 3
+	made, cfg := initialise(t, init), folderConfig(init)
+	share, foreign := text(made.Shares[0]), text(initialise(t, initConfig(t)).Shares[0])
+	cfg.Network, cfg.AuditFile = &node.Network{Listen: freePort(t)}, filepath.Join(cfg.Folder, "audit.log")
+	cfg.ShareFiles = shareFiles(t, foreign)
+	c := launch(t, cfg)
+	if err := c.out(); !errors.As(err, new(*node.ShareFileError)) {
+		t.Fatalf("a first start with a foreign share: %v", err)
+	}
+	c.end()
+	cfg.ShareFiles = shareFiles(t, share)
+	c = launch(t, cfg)
+	c.in()
+	c.end()
+
+	for want, files := range map[string][]string{
+		"another cluster": shareFiles(t, foreign), "empty": shareFiles(t, "\n"), "share 1 too": shareFiles(t, share, share),
+		"age -d": shareFiles(t, "age-encryption.org/v1\n"+strings.Repeat("x", 4000)), "several": shareFiles(t, share+"\n"+foreign),
+		"UTF-16": shareFiles(t, "\xff\xfec\x00"), "copy all of it": shareFiles(t, share[:70]),
+		"gone: no such file": {filepath.Join(cfg.Folder, "gone")}, "not the share itself": {share},
+	} {
+		wrong := cfg
+		wrong.ShareFiles = files
+		if _, err := node.Open(t.Context(), wrong); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), share[40:60]) {
+			t.Fatalf("want an error with %q and without the share", want)
+		}
+	}
+
+	c = launch(t, cfg)
+	c.staged(node.Sealed)
+	door := c.node.Door()
+	if _, err := door.Unseal(t.Context(), []byte(share)); !errors.Is(err, cloakroom.ErrShare) {
+		t.Errorf("the share of the file counts twice: %v", err)
+	}
+	if got := door.UnsealProgress(); got.Given != 1 || got.LapsesSec != 0 {
+		t.Errorf("got %+v, want one share that does not lapse", got)
+	}
+	for i, share := range made.Shares[1:] {
+		if got, err := door.Unseal(t.Context(), []byte(text(share))); err != nil || got.Given != i+2 {
+			t.Fatalf("share %d: %+v, %v", i+2, got, err)
+		}
+	}
+	c.in()
+	c.end()
+	if log, err := os.ReadFile(cfg.AuditFile); bytes.Count(log, []byte(`"unseal-files"`)) != 1 {
+		t.Errorf("the audit log lacks the unseal: %v\n%s", err, log)
+	}
+}
