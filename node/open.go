@@ -67,7 +67,7 @@ func (n *Node) openDoors() (err error) {
 		Name: cfg.Name, Version: Version(), Folder: n.folder, Path: cfg.Folder, SpareMemory: cfg.spareMemory,
 		Stage: &n.stage, Door: n.door, Memory: n.memory, Audit: n.audit,
 		APIChain: n.apiChain,
-		Able:     n.able, RecordOwn: n.recordOwn, Metrics: n.metrics,
+		Able:     n.able, RecordOwn: n.recordOwn, Exposed: cfg.exposures, Metrics: n.metrics,
 		Logger: cfg.Logger, Now: cfg.Now, Uptime: cfg.Uptime,
 	})
 	return n.door.ReadShareFiles()

@@ -51,6 +51,11 @@ func TestNodesWithShareFilesComeBackWithoutPeople(t *testing.T) {
 		s.settle()
 	}
 
+	s.await("n1 says that n3 can open itself", func() bool {
+		status, _ := s.nodes["n1"].node.Desk().FullStatus(t.Context())
+		return bytes.Contains(status, []byte("n3 can open itself"))
+	})
+
 	s.kill("n3")
 	s.await("n3 is removed", func() bool {
 		err := s.nodes["n1"].node.RemoveDead(t.Context(), "n3")

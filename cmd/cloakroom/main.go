@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 )
 
 func main() {
@@ -27,12 +28,16 @@ func (a *app) untilSignal() context.Context {
 	go func() { // ends with the process
 		<-signals
 		second := <-signals
-		stop()
-		signal.Stop(signals)
+		die := func() {
+			stop()
+			signal.Stop(signals)
+			_ = syscall.Kill(os.Getpid(), second.(syscall.Signal)) // the parent sees the signal as the cause
+		}
 		if log := a.log.Load(); log != nil {
+			time.AfterFunc(10*time.Second, die) // standard error may be blocked
 			log.Warn("a second signal ends the node immediately", "signal", second.String())
 		}
-		_ = syscall.Kill(os.Getpid(), second.(syscall.Signal)) // the parent sees the signal as the cause
+		die()
 	}()
 	return ctx
 }

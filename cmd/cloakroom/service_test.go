@@ -17,6 +17,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"cloakroom/internal/wait"
 )
 
 // service is `node run` in a process of its own. The test plays systemd.
@@ -173,4 +175,38 @@ func TestOnlyTheJournalGetsPriorities(t *testing.T) {
 			t.Errorf("%s: %v\n%s", format, err, text)
 		}
 	}
+}
+
+func TestFilesThatOthersCanReadAreNamed(t *testing.T) {
+	f := found(t, "")
+	t.Setenv("RUNTIME_DIRECTORY", f.folder)
+	token := f.file(t, "join.token", "used")
+	var remedies []string
+	for _, path := range []string{filepath.Join(f.folder, "data"), filepath.Join(f.folder, "data", "node.key"), f.share, token} {
+		must(t, os.Chmod(path, 0o704))
+		remedies = append(remedies, "`chmod o-rwx "+path+"`")
+	}
+	_, _, told := runHere("", "node", "check-config", "--config", f.config, "--share-file", f.share)
+	wantParts(t, told, remedies...)
+	f.service(t, "--share-file", token).start("NOTIFY_SOCKET=").ends(exitUsage)
+	s := f.service(t, "--share-file", f.share, "--join-token-file", token).start()
+	s.await("STATUS=Serving")
+	wantParts(t, succeeds(t, "status", "--addr", f.operator, "--token-file", f.tokens["operator"]), append(remedies, "n1 can open itself")...)
+	s.stop()
+	wantParts(t, s.log.String(), remedies...)
+}
+
+func TestASecondSignalIsLogged(t *testing.T) {
+	f := found(t, "log: { format: json }\n")
+	pipe := filepath.Join(f.folder, "pipe")
+	must(t, syscall.Mkfifo(pipe, 0o600))
+	s := f.service(t, "--join-token-file", pipe).start()
+	silent, err := os.OpenFile(pipe, os.O_WRONLY, 0) // from now on the node hangs in a read
+	must(t, err)
+	defer silent.Close()
+	wait.Until(t.Context(), time.Minute, func() bool { // the kernel merges signals that come together
+		return s.cmd.Process.Signal(syscall.SIGTERM) != nil || strings.Contains(s.log.String(), "second signal")
+	})
+	s.ends(-1)
+	wantJSONLines(t, s.log.String(), "second signal")
 }

@@ -5,6 +5,8 @@ const (
 	WarnClock       = "clock"
 	WarnCertificate = "certificate"
 	WarnAudit       = "audit"
+	WarnPermissions = "permissions"
+	WarnShareFiles  = "share-files"
 )
 
 // Warning is something on one node that a person should put right.

@@ -40,6 +40,7 @@ type Config struct {
 	Able func() error
 	// APIChain returns the operator's own certificate for the API and its issuers, in DER.
 	APIChain func() [][]byte
+	Exposed  func() []folder.Exposure // files that other users have access to
 	// RecordOwn writes an audit entry in the name of the node.
 	RecordOwn func(action, target, outcome string) error
 	// Metrics serves the page of metrics.

@@ -23,7 +23,7 @@ func (d *Desk) OwnWarnings() (list []cluster.Warning) {
 	if trouble := d.cfg.Audit.Trouble(); trouble != "" {
 		list = append(list, cluster.Warning{Kind: sysapi.WarnAudit, Text: "the audit log of " + d.cfg.Name + " " + trouble, Action: "make room on its disk, or repair it"})
 	}
-	return list
+	return append(list, d.fileWarnings()...)
 }
 
 func (d *Desk) wrongTime() []sysapi.Warning {

@@ -12,9 +12,12 @@ import (
 	"syscall"
 )
 
+// Exposure is a file that other users have access to, and the remedy.
+type Exposure struct{ Text, Action string }
+
 // Exposed names what other users can read or change, each with its remedy: the node's folder
 // dir, its TLS key, and the files in secrets. It skips what does not exist.
-func Exposed(dir string, secrets []string) (list []string) {
+func Exposed(dir string, secrets []string) (list []Exposure) {
 	groups := ownGroups(dir)
 	for _, path := range append([]string{dir, filepath.Join(dir, keyFile)}, secrets...) {
 		info, err := os.Stat(path)
@@ -22,7 +25,10 @@ func Exposed(dir string, secrets []string) (list []string) {
 			continue
 		}
 		if who := strangers(info, groups); who != "" && !projected(path) && !volume(path, info) {
-			list = append(list, fmt.Sprintf("other users have access to %s (mode %04o): run `chmod %s-rwx %s`", path, info.Mode().Perm(), who, path))
+			list = append(list, Exposure{
+				Text:   fmt.Sprintf("other users have access to %s (mode %04o)", path, info.Mode().Perm()),
+				Action: fmt.Sprintf("run `chmod %s-rwx %s`", who, path),
+			})
 		}
 	}
 	return list

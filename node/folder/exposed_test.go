@@ -30,7 +30,7 @@ func TestOnlyFilesThatStrangersCanReadAreNamed(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := Exposed(dir, []string{share, secret, "", "-", os.DevNull})
-		if len(got) != min(len(c.want), 1) || len(got) == 1 && !strings.HasSuffix(got[0], "`chmod o-rwx "+c.want+"`") {
+		if len(got) != min(len(c.want), 1) || len(got) == 1 && !strings.HasSuffix(got[0].Action, "`chmod o-rwx "+c.want+"`") {
 			t.Errorf("%+v: got %q", c, got)
 		}
 	}

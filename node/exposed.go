@@ -7,7 +7,14 @@ import (
 )
 
 // Exposed names the node's folder and each secret file that other users can read, with the remedy.
-func (cfg *Config) Exposed() []string {
+func (cfg *Config) Exposed() (list []string) {
+	for _, e := range cfg.exposures() {
+		list = append(list, e.Text+": "+e.Action)
+	}
+	return list
+}
+
+func (cfg *Config) exposures() []folder.Exposure {
 	if cfg.Folder == "" {
 		return nil
 	}
