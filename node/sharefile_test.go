@@ -57,6 +57,14 @@ func TestNodesWithShareFilesComeBackWithoutPeople(t *testing.T) {
 	})
 
 	s.kill("n3")
+	elsewhere := s.configs["n3"]
+	elsewhere.Network = &node.Network{Listen: freePort(t)}
+	clone := launch(t, elsewhere)
+	s.await("a clone keeps asking", func() bool { return strings.Count(clone.logs.String(), "no keys yet") > 3 })
+	if clone.end(); strings.Contains(clone.logs.String(), "unsealed by") {
+		t.Fatal("a node at a new address has unsealed itself")
+	}
+
 	s.await("n3 is removed", func() bool {
 		err := s.nodes["n1"].node.RemoveDead(t.Context(), "n3")
 		return err == nil || errors.Is(err, cloakroom.ErrNoNode)

@@ -133,6 +133,9 @@ func (d *Door) unsealItself(ctx context.Context) bool {
 	if d.rejoined || d.papers.waits() {
 		return false // a new member, whose keyring file is from before its removal
 	}
+	if r := d.refusal.Load(); r != nil && r.Verdict.Final() || d.leftAddress() != "" {
+		return false // this may be a clone of the machine, so people decide
+	}
 	u := &d.unsealing
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -35,7 +35,7 @@ func (d *Door) Unseal(ctx context.Context, share []byte) (sysapi.UnsealStatus, e
 	if err := d.beginUnseal(); err != nil {
 		return sysapi.UnsealStatus{Sealed: true}, err
 	}
-	if u.own.has(share) {
+	if len(u.own.list) < u.own.needed && u.own.has(share) {
 		return d.gathered(), cloakroom.Because(cloakroom.ErrShare, "this node has that share in a file: bring another one")
 	}
 	have, seed, err := u.gathering.Offer(share)
