@@ -75,7 +75,7 @@ PACKAGED = DIST='$(DIST_PATH)' RELEASED_DEB="$$(ls '$(CURDIR)/$(RELEASED_DEB)' 2
 packages: dist released-deb ## test what dist builds and the rest of deploy (needs root, and the programs that .ci/run lists)
 	shellcheck deploy/debian/postinst deploy/debian/prerm deploy/debian/postrm deploy/pack/testdata/*.sh
 	$(PACKAGED) -C deploy/pack test -count=1 -vet=off ./...
-	$(PACKAGED) test -count=1 -vet=off ./deploy/... ./internal/ports
+	$(PACKAGED) test -count=1 -vet=off ./deploy/...
 	$(PACKAGED) test -count=1 -vet=off -run '^TestPackaged' ./internal/hosts
 
 run: build ## start a throw-away cluster of three nodes with PEOPLE=1000 sample people; ARGS="--listen …" goes along
