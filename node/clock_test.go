@@ -139,3 +139,15 @@ func TestTheCAOfAClusterFoundedAheadStaysValid(t *testing.T) {
 		return err == nil
 	})
 }
+
+func TestNothingIsWipedOnceAFastClockIsCorrected(t *testing.T) {
+	a := openAgeing(t)
+	a.deposit(`{"fields":{"display_name":"Ada Lovelace"}}`)
+	a.pass(100)
+	a.wall.advance(-100 * time.Hour)
+	await(t, "the node notices", func() bool { return len(a.node.Desk().OwnWarnings()) > 0 })
+	a.wipe()
+	if a.node.Subjects() != 1 {
+		t.Error("the subject was wiped")
+	}
+}
