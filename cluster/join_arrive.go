@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"cloakroom"
@@ -169,7 +170,7 @@ func (j *joiner) report(ctx context.Context, self replica.Identity) error {
 
 // beginAnew gives up the replica that was kept, and joins with a new one.
 func (j *joiner) beginAnew(ctx context.Context, reason error) error {
-	j.cfg.Logger.Warn("this node begins anew", "error", reason)
+	j.cfg.Logger.Log(ctx, unlessMoved(slog.LevelWarn, reason), "this node begins anew", "error", reason)
 	if errors.Is(reason, errRolledBack) {
 		if err := j.cfg.Disk.retireShards(reason); err != nil {
 			return err // before the start is counted: the next one must find it as well
@@ -181,7 +182,7 @@ func (j *joiner) beginAnew(ctx context.Context, reason error) error {
 		j.started.Store(boot)
 		j.net.SetBoot(boot)
 	}
-	j.replicas.dismiss(j.dir, reason.Error())
+	j.replicas.dismiss(j.dir, reason)
 	j.recalled.Store(nil)
 	self, err := newIdentity(j.cfg.Rand)
 	if err != nil {

@@ -83,7 +83,7 @@ func (k *keeping) keep(ctx context.Context) time.Duration {
 	case !m.serves():
 		return k.replace(ctx, m)
 	case k.over(m.self.ID, want, listed, g.id != directory.DirectoryGroup || m.votes()):
-		k.replicas.dismiss(g, "the directory has it no more")
+		k.replicas.dismiss(g, errReplicaLeft)
 		return immediately
 	case g.id == directory.DirectoryGroup:
 		return k.seek(ctx, m)
@@ -241,7 +241,7 @@ func (k *keeping) replace(ctx context.Context, m *member) time.Duration {
 	if k.g.id == directory.DirectoryGroup {
 		if len(k.joiner.others()) > 0 {
 			k.replaced()
-			k.replicas.dismiss(k.g, "the replica was parked")
+			k.replicas.dismiss(k.g, errors.New("the replica was parked"))
 			return immediately
 		}
 		return whenever
@@ -293,7 +293,7 @@ func (k *keeping) seek(ctx context.Context, m *member) time.Duration {
 	if k.silent++; k.silent >= maxSilence {
 		k.silent = 0
 		if errors.Is(k.visit(ctx, m.self), errReplicaLeft) && m.self.ID == k.known {
-			k.replicas.dismiss(k.g, "the replica has left the directory, and was not told")
+			k.replicas.dismiss(k.g, errReplicaLeft)
 			return immediately
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"path/filepath"
 
 	"cloakroom/cluster/directory"
@@ -95,13 +96,13 @@ func (l *shardLog) snapshot(from io.Reader, of wal.Snapshot) error {
 
 // dismiss ends the group's member for good: its identity is not used again. Its
 // folder goes with it.
-func (rs *replicas) dismiss(g *group, reason string) {
+func (rs *replicas) dismiss(g *group, reason error) {
 	m := g.member.Load()
 	rs.retire(g)
 	if m == nil || m.store == nil {
 		return
 	}
-	if err := rs.discard(g, m.self.ID, errors.New(reason)); err != nil {
+	if err := rs.discard(g, m.self.ID, reason); err != nil {
 		rs.cfg.Logger.Error("folder of a replica not taken away", "group", g.id.String(), "replica", m.self.ID, "error", err)
 	}
 }
@@ -113,8 +114,17 @@ func (rs *replicas) discard(g *group, id string, reason error) error {
 	if g.id == directory.DirectoryGroup {
 		return rs.setAside(id, reason)
 	}
-	rs.cfg.Logger.Warn("log of a shard's replica removed", "group", g.id.String(), "replica", id, "reason", reason)
+	rs.cfg.Logger.Log(rs.ctx, unlessMoved(slog.LevelWarn, reason), "log of a shard's replica removed", "group", g.id.String(), "replica", id, "reason", reason)
 	return wal.Remove(rs.cfg.Disk.FS, rs.cfg.Disk.folderOf(g.id, id))
+}
+
+// unlessMoved is the log level for giving up a replica. Nobody needs to act if the cluster
+// has moved it elsewhere, as it does after a join or during a long reboot.
+func unlessMoved(level slog.Level, reason error) slog.Level {
+	if errors.Is(reason, errReplicaLeft) {
+		return slog.LevelInfo
+	}
+	return level
 }
 
 // stampShards notes this start in the log of every shard, before the start is noted in

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -74,7 +75,7 @@ func (rs *replicas) setAside(id string, reason error) error {
 	if errors.Is(reason, wal.ErrDamaged) && len(rs.cfg.Network.Seeds) == 0 {
 		return fmt.Errorf("%w: %w", ErrDamaged, reason)
 	}
-	rs.cfg.Logger.Error("replica of the directory set aside", "replica", id, "error", reason)
+	rs.cfg.Logger.Log(rs.ctx, unlessMoved(slog.LevelError, reason), "replica of the directory set aside", "replica", id, "error", reason)
 	return wal.SetAside(d.FS, filepath.Join(d.Dir, id), rs.boot())
 }
 

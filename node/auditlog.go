@@ -79,14 +79,15 @@ const (
 // keepHeads tells the directory where the audit log stands, until ctx ends.
 func (n *Node) keepHeads(ctx context.Context) {
 	var kept audit.Head
-	failed := false
+	failed := 0
 	wait.Every(ctx, headsEvery, func() {
 		var err error
 		kept, err = n.keepHead(ctx, kept)
-		if err != nil && !failed { // not each time: a full disk may last
+		if err == nil {
+			failed = 0
+		} else if failed++; failed == 2 { // a change of leader costs one try, and a full disk may last
 			n.cfg.Logger.Warn("the directory does not know where the audit log stands", "error", err)
 		}
-		failed = err != nil
 	})
 }
 

@@ -46,13 +46,16 @@ func (n *Node) useKeys(keys *keyring.Keyring, byPeople bool) (err error) {
 // takeSealing takes the key that this node seals under. The first write would
 // wait for the directory otherwise, and all others behind it.
 func (n *Node) takeSealing(ctx context.Context) error {
-	for {
+	const patience = 5 // tries; an election costs one or two
+	for try := 1; ; try++ {
 		_, _, _, err := n.keys.Sealing(1)
 		passes := errors.Is(err, cloakroom.ErrUnavailable) || errors.Is(err, cloakroom.ErrOverloaded) || errors.Is(err, cloakroom.ErrOutcomeUnknown)
 		if !passes {
 			return err
 		}
-		n.cfg.Logger.Warn("no sealing number yet; trying on", "error", err)
+		if try%patience == 0 {
+			n.cfg.Logger.Warn("no sealing number yet; trying on", "error", err)
+		}
 		if wait.For(ctx, time.Second) != nil {
 			return err
 		}

@@ -45,7 +45,7 @@ func (s *Sweeper) Run(ctx context.Context) {
 		// Only a collection wipes what securemem.Do has allocated, so an idle node needs one too.
 		collector.Tidy(sweepEvery / 2)
 		for _, shard := range s.cluster.Directory().Shards {
-			if err := s.Shard(ctx, shard.ID); err != nil && ctx.Err() == nil {
+			if err := s.Shard(ctx, shard.ID); err != nil && ctx.Err() == nil && s.cluster.Leads(shard.ID) { // else the next leader sweeps
 				s.service.log.Warn("sweep failed", "shard", shard.ID, "error", err)
 			}
 		}
