@@ -228,14 +228,14 @@ func (c *Cluster) behind(ctx context.Context, view *directory.View, g directory.
 		switch p, err := c.progressOf(ctx, g, r); { // later: it may only have got further
 		case err == nil && p.Last+maxLag >= known:
 			ready++
-		case err == nil:
+		default: // also one that is still read from its disk, or whose node is stopping
 			late = r.Node
 		}
 	}
 	if late == "" || ready > voters/2 {
 		return ""
 	}
-	return "the replica on " + late + " has not kept up: wait, or see whether the disk there is full"
+	return "the replica on " + late + " has not kept up or is out of service: if that lasts, check the disk and the log there"
 }
 
 // Mending reports whether some group is about to get another vote: a node that is

@@ -139,6 +139,10 @@ func readCluster(ctx context.Context, server *client.Client) (*health.Cluster, e
 
 // explain turns an error that may pass into a report, and returns any other.
 func (p *probe) explain(ctx context.Context, err error) (health.Report, error) {
+	if end, limited := ctx.Deadline(); limited && time.Until(end) <= 0 {
+		<-ctx.Done() // the end of --wait says nothing about the node
+		return health.Report{}, err
+	}
 	var silent *client.UnreachableError
 	var notTLS tls.RecordHeaderError
 	var untrusted *tls.CertificateVerificationError

@@ -223,7 +223,7 @@ func (a *app) waitForDrain(ctx context.Context, server *client.Client, name stri
 	}
 	show := a.countdown(what + " moved")
 	defer show(0, 0)
-	most, answered := 0, time.Now()
+	most, answered, checked := 0, time.Now(), time.Now()
 	for {
 		n, err := server.Node(ctx, name)
 		switch {
@@ -242,10 +242,27 @@ func (a *app) waitForDrain(ctx context.Context, server *client.Client, name stri
 			most = max(most, n.Drain.Left)
 			show(most-n.Drain.Left, most)
 		}
+		if time.Since(checked) > drainPatience {
+			if err := drainObstacle(ctx, server, name); err != nil {
+				return fmt.Errorf("%s: %w", name, err)
+			}
+			checked = time.Now()
+		}
 		if err := wait.For(ctx, drainPoll); err != nil {
 			return fmt.Errorf("%w: the drain of %s goes on; `nodes drain %s --cancel` ends it", err, name, name)
 		}
 	}
+}
+
+// errDrainStuck means that a drain cannot end until somebody acts.
+var errDrainStuck = errors.New("the drain cannot finish")
+
+// drainObstacle returns why waiting for a drain does not help, or nil.
+func drainObstacle(ctx context.Context, server *client.Client, name string) error {
+	if cluster, err := readCluster(ctx, server); err == nil && cluster.Stuck(name) {
+		return errDrainStuck
+	}
+	return nil
 }
 
 // drained says how a drain ended.

@@ -77,7 +77,7 @@ func exitCode(err error) int {
 	if errors.Is(err, cloakroom.ErrOutcomeUnknown) {
 		return exitFailed // whatever else it says: it may have been done
 	}
-	if problem.Temporary(err) || err == errUnwell || errors.Is(err, errNotSafe) || errors.Is(err, errNowhere) || errors.Is(err, node.ErrTaken) {
+	if problem.Temporary(err) || err == errUnwell || errors.Is(err, errNotSafe) || errors.Is(err, errNowhere) || errors.Is(err, errDrainStuck) || errors.Is(err, node.ErrTaken) {
 		return exitNotNow
 	}
 	return exitFailed
@@ -125,6 +125,7 @@ var hints = []struct {
 	{node.ErrTaken, "If the other process is stopping, wait until it has exited. It first hands its shards to other leaders, which takes a few seconds."},
 	{errNoJoinToken, "If this node was in a cluster before, see that its disk is mounted. A new node needs a token in that file: make one on a node of the cluster with `cloakroom join-token create`. The first node of a cluster needs `cloakroom node init` instead."},
 	{node.ErrNone, "A node that ran here before has its folder elsewhere: see that its disk is mounted, and start it again. Only a node that is new begins without a folder: it joins a cluster with --join-token-file, or founds one with `cloakroom node init`."},
+	{errDrainStuck, "A shard without a majority cannot move: `cloakroom health` says what to do. The drain then continues by itself, unless you run `nodes drain NAME --cancel`."},
 	{errNowhere, "Add a node and drain again, or move only the leaders with --leaders-only; `nodes drain NAME --cancel` ends it."},
 	{cloakroom.ErrNoNode, "`cloakroom nodes list` shows all nodes."},
 	{cloakroom.ErrNoPrincipal, "`cloakroom principals list` shows all principals, and `cloakroom principals requests` those that wait for approval."},

@@ -28,6 +28,10 @@ func TestAllStandStillAndComeBack(t *testing.T) {
 		f.Node(name).Process().AwaitLine(t, "stage=sealed", patience)
 	}
 	at := f.Node("n2")
+	at.unwell(t, "sealed")
+	if out := at.Do("operator", "status"); !strings.Contains(out, "cloakroom health") {
+		t.Errorf("status exits with 0 and does not point to health:\n%s", out)
+	}
 	give := func(i int) (out, complaint string, code int) {
 		path := filepath.Join(f.Dir, "share")
 		if err := os.WriteFile(path, []byte(f.Shares[i]+"\n"), 0o600); err != nil {

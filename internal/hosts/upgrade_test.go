@@ -42,7 +42,12 @@ func TestUpgradeFromTheFirstRelease(t *testing.T) {
 		if err := n.Process().Stop(30 * time.Second); err != nil {
 			t.Fatalf("stop %s: %v\n%s", name, err, n.Process().Log())
 		}
+		f.Program = today // it asks old nodes and new ones
+		n1.unwell(t, map[bool]string{true: "unreachable", false: "node-down"}[n == n1])
+		f.Program = by
 		n.Run("")
+		f.Program = today
+		n1.Do("operator", "health", "--wait")
 		f.AwaitSettled(3, time.Minute)
 	}
 	old := f.Program

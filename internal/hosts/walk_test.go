@@ -82,6 +82,7 @@ func TestTheGuideToThreeMachines(t *testing.T) {
 	t.Logf("killed and back: settled after %v", f.AwaitSettled(3, time.Minute))
 	land.Cut("n3", "n1")
 	land.Cut("n3", "n2")
+	f.Node("n3").unwell(t, "no-majority")
 	Await(t, 30*time.Second, func() error {
 		if list, err := n1.List(); err != nil || list["n3"].Alive {
 			return fmt.Errorf("n3 is cut off: %v, %v", list["n3"], err)
@@ -111,39 +112,6 @@ func TestTheGuideToThreeMachines(t *testing.T) {
 	t.Logf("replaced: settled after %v", f.AwaitSettled(3, time.Minute))
 	tally := load.Stop()
 	t.Logf("%d requests of %d subjects, %d failed, slowest %v", tally.Asked, tally.Subjects, len(tally.Failed), tally.Slowest)
-	report(t, "wrong", append(tally.Wrong, load.Verify()...))
-}
-
-// All nodes are restarted, one after the other, as for an upgrade, with another
-// build. It costs no request and loses nothing.
-func TestRollingUpgrade(t *testing.T) {
-	t.Parallel() // most of the time it waits
-	f, n1 := three(t, nil)
-	load := f.Work(f.Principal(n1, "worker", workerGrant...), 4, 40*time.Millisecond, f.Serving)
-	load.awaitRequests(t, 30)
-	at := load.fine(t, "at rest", Tally{})
-	begun := time.Now()
-	f.Program = program(t, "v0.0.0-next")
-	for _, name := range []string{"n1", "n2", "n3"} {
-		n := f.Node(name)
-		Await(t, time.Minute, func() error {
-			if _, trouble, code := n1.As("operator", "nodes", "safe-to-stop", name); code != 0 {
-				return fmt.Errorf("exit code %d: %s", code, trouble)
-			}
-			return nil
-		})
-		if err := n.Process().Stop(30 * time.Second); err != nil {
-			t.Fatalf("stop %s: %v\n%s", name, err, n.Process().Log())
-		}
-		n.Run("")
-		f.AwaitSettled(3, time.Minute)
-		at = load.fine(t, name+" is restarted", at)
-	}
-	t.Logf("three nodes upgraded in %v", time.Since(begun))
-	if out := n1.Do("operator", "status"); !strings.Contains(out, "v0.0.0-next") {
-		t.Errorf("not the new version:\n%s", out)
-	}
-	tally := load.Stop()
 	report(t, "wrong", append(tally.Wrong, load.Verify()...))
 }
 

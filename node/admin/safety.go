@@ -25,7 +25,7 @@ func (d *Desk) SafeToStop(ctx context.Context, name string) (safe bool, reasons 
 		return false, nil, fmt.Errorf("no node called %s: %w", name, cloakroom.ErrNotFound)
 	}
 	for _, silent := range d.silent(ctx, beside(view, name)) {
-		reasons = append(reasons, silent+" does not answer now: start it, or wait until others have its replicas")
+		reasons = append(reasons, silent+" does not answer now: start it, unless it is restarting")
 	}
 	_, needs := d.cluster.SafeToStop(name)
 	if len(reasons) == 0 && len(needs) == 0 {

@@ -2,6 +2,9 @@ package admin
 
 import (
 	"context"
+	"slices"
+	"sync"
+	"time"
 
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
@@ -10,18 +13,35 @@ import (
 // checkup asks all nodes how they are. `cloakroom health` judges the answers.
 func (d *Desk) checkup(ctx context.Context) *sysapi.Checkup {
 	answers, view := d.cluster.Checkups(ctx), d.cluster.Directory()
-	all := &sysapi.Checkup{Replication: view.Settings.Replication, Nodes: []sysapi.NodeCheckup{}}
-	for _, info := range view.Nodes {
-		if info.State == directory.Removed {
-			continue
-		}
-		n := sysapi.NodeCheckup{Name: info.Name, Stopped: d.cluster.ExpectedBack(info.Name)}
+	nodes := slices.DeleteFunc(slices.Clone(view.Nodes), func(info directory.NodeInfo) bool { return info.State == directory.Removed })
+	all := &sysapi.Checkup{Replication: view.Settings.Replication, Nodes: make([]sysapi.NodeCheckup, len(nodes))}
+	var asked sync.WaitGroup
+	for i, info := range nodes {
+		n := &all.Nodes[i]
+		n.Name, n.Stopped = info.Name, d.cluster.ExpectedBack(info.Name)
 		if a := answers[info.Name]; a != nil {
 			n.Answers, n.Refusal, n.Unheard, n.Behind = true, a.Refusal, a.Unheard, a.Behind
-		} else {
-			_, n.Missed = d.missed.Load(info.Name)
+			continue
 		}
-		all.Nodes = append(all.Nodes, n)
+		asked.Go(func() { // ends with its time
+			if d.restarted(ctx, &info) {
+				n.Refusal = "starting"
+			} else {
+				_, n.Missed = d.missed.Load(info.Name)
+			}
+		})
 	}
+	asked.Wait()
 	return all
+}
+
+// restarted reports whether a new process of a node runs that is not registered yet.
+func (d *Desk) restarted(ctx context.Context, info *directory.NodeInfo) bool {
+	if info.Address == "" || d.cluster.Addr() == "" {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second/2)
+	defer cancel()
+	who, err := d.cluster.Reach(ctx, info.Address)
+	return err == nil && who.Node == info.Name && who.Life != info.Life
 }

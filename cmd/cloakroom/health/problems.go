@@ -16,6 +16,8 @@ func (c *Cluster) judgeNode(r *Report, n *sysapi.NodeStatus) {
 		r.problem("kept-out", name, name+" is registered at "+listed.Address+" and asks for the keys from a new address", "if you moved it, run `cloakroom nodes set-address "+name+"="+listed.AsksFrom+"`")
 	case listed.Waits:
 		r.waits(name)
+	case down && said.Refusal != "":
+		r.refuses(name, said.Refusal)
 	case down && c.emptying(name) && listed.Replicas == 0:
 		r.problem("node-down", name, name+" is drained and down", "run `cloakroom nodes remove "+name+"`, or start it")
 	case down && said.Stopped:

@@ -12,12 +12,12 @@ func (c *Cluster) Obstacle(name string) string {
 	if c.Recovery == "none" {
 		cost = "If you stop it anyway, subjects are lost, because recovery.mode is none."
 	}
-	var absent []string // nodes that will not come back by themselves
-	spare := 0          // other nodes that can hold replicas
+	var absent []string
+	spare := 0 // other nodes that can hold replicas
 	for _, n := range c.Nodes {
 		switch {
 		case n.Name == name:
-		case c.checkup(n.Name).Missed || c.listed(n.Name).Waits:
+		case c.absent(n.Name):
 			absent = append(absent, n.Name)
 		default:
 			spare++
@@ -26,8 +26,10 @@ func (c *Cluster) Obstacle(name string) string {
 	switch {
 	case c.holdsStoppedShard(name):
 		return "A shard on " + name + " has lost its majority for good. Run `cloakroom recover` first."
-	case len(absent) > 0 && (spare < 2 && c.replication() > 1 || c.needs(absent)):
-		return "First start or admit " + strings.Join(absent, " and ") + ". If a node is gone for good, replace it: `cloakroom health` says how."
+	case len(absent) > 0 && (spare < 2 && c.replication() > 1 || c.Stuck(name)):
+		return "The cluster needs " + strings.Join(absent, " and ") + " first, or a replacement. `cloakroom health` says what to do."
+	case c.replication() == 1 && c.absent(name):
+		return "Only " + name + " has its shards: start it again."
 	case c.replication() == 1 && spare == 0:
 		return "cluster.replication is 1. Join another node, then run `cloakroom nodes drain " + name + "`. " + cost
 	case c.replication() == 1 && !c.emptying(name):
@@ -47,13 +49,17 @@ func (c *Cluster) holdsStoppedShard(name string) bool {
 	return false
 }
 
-// needs reports whether a group has no majority without those nodes. It cannot replace them then.
-func (c *Cluster) needs(nodes []string) bool {
-	for _, g := range c.groups() {
-		left := slices.DeleteFunc(voters(g), func(node string) bool { return slices.Contains(nodes, node) })
-		if len(left) <= len(voters(g))/2 {
+// Stuck reports whether the directory, or a shard on that node, has no majority until
+// somebody acts. No replica can move then.
+func (c *Cluster) Stuck(name string) bool {
+	for shard, g := range c.groups() {
+		all, left := voters(g), slices.DeleteFunc(voters(g), c.absent)
+		if len(left) <= len(all)/2 && (shard == theDirectory || slices.Contains(all, name)) {
 			return true
 		}
 	}
-	return false
+	return c.holdsStoppedShard(name)
 }
+
+// absent reports whether a node will not come back by itself.
+func (c *Cluster) absent(name string) bool { return c.checkup(name).Missed || c.listed(name).Waits }

@@ -1,0 +1,142 @@
+package health
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"cloakroom/internal/sysapi"
+)
+
+// sound is a cluster of one shard, as n1 sees it.
+func sound(nodes, replication int) *Cluster {
+	c := &Cluster{Stage: "ready", LeastRoom: 100}
+	c.Node, c.Ready, c.Version, c.Recovery = "n1", true, "v1", "continuous"
+	c.Checkup = &sysapi.Checkup{Replication: replication}
+	c.Directory = sysapi.GroupStatus{Leader: "n1", Role: "leader", Majority: true}
+	c.Shards = []sysapi.ShardStatus{{GroupStatus: c.Directory}}
+	for i := range nodes {
+		name := fmt.Sprint("n", i+1)
+		c.Nodes = append(c.Nodes, sysapi.NodeStatus{Name: name, Alive: true})
+		c.List = append(c.List, sysapi.Node{Name: name, State: "member"})
+		c.Checkup.Nodes = append(c.Checkup.Nodes, sysapi.NodeCheckup{Name: name, Answers: true})
+		m := sysapi.MemberStatus{Node: name, State: "preparing", Alive: true}
+		if i < replication {
+			m.State = "voter"
+			c.Shards[0].Members = append(c.Shards[0].Members, m)
+		}
+		c.Directory.Members = append(c.Directory.Members, m)
+	}
+	return c
+}
+
+// check compares the codes with "PROBLEMS/WARNINGS", and looks each up in the docs.
+func check(t *testing.T, what string, r Report, want string) {
+	t.Helper()
+	page, err := os.ReadFile("../../../docs/health.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	codes := func(findings []Finding) string {
+		var all []string
+		for _, f := range findings {
+			all = append(all, f.Code)
+			if f.Action == "" || !strings.Contains(string(page), "`"+f.Code+"`") {
+				t.Errorf("%s lacks an action, or its row in the docs", f.Code)
+			}
+		}
+		return strings.Join(slices.Compact(all), " ")
+	}
+	if got := codes(r.Problems) + "/" + codes(r.Warnings); got != want || r.Well != (want[0] == '/') {
+		t.Errorf("%s: got %q and well %v, want %q", what, got, r.Well, want)
+	}
+}
+
+func TestFindingsOfACluster(t *testing.T) {
+	for _, tt := range []struct {
+		what, want string
+		change     func(*Cluster)
+	}{
+		{"three nodes", "/", func(*Cluster) {}},
+		{"five nodes", "/", func(c *Cluster) { *c = *sound(5, 3) }},
+		{"two nodes", "/no-redundancy", func(c *Cluster) { *c = *sound(2, 3) }},
+		{"one replica", "/no-redundancy", func(c *Cluster) { *c = *sound(3, 1) }},
+		{"just killed", "node-down/", func(c *Cluster) { c.Checkup.Nodes[2].Answers = false }},
+		{"started again", "starting/", func(c *Cluster) {
+			c.Checkup.Nodes[2] = sysapi.NodeCheckup{Name: "n3", Stopped: true, Refusal: "starting"}
+		}},
+		{"stopping", "stopping/", func(c *Cluster) { c.Checkup.Nodes[2].Stopped = true }},
+		{"not admitted", "node-waits/", func(c *Cluster) { c.List[2].Waits = true }},
+		{"another's audit log", "audit-unavailable/", func(c *Cluster) { c.Checkup.Nodes[1].Refusal = "audit-unavailable" }},
+		{"a broken link", "link-down/", func(c *Cluster) { c.Checkup.Nodes[1].Unheard = []string{"n3"} }},
+		{"a late voter", "catching-up/", func(c *Cluster) { c.Checkup.Nodes[1].Behind = 1 }},
+		{"a new replica", "catching-up/", func(c *Cluster) { c.Shards[0].Members[2].State = "preparing" }},
+		{"a replica of an old process", "catching-up/older-node", func(c *Cluster) { c.Checkup, c.Shards[0].Members[2].Alive = nil, false }},
+		{"an old node that refuses", "cut-off/older-node", func(c *Cluster) { c.Checkup, c.Ready, c.Refusal = nil, false, "directory-stale" }},
+		{"two replicas", "replicas-missing/", func(c *Cluster) { c.Shards[0].Members = c.Shards[0].Members[:2] }},
+		{"parked", "replica-stopped/", func(c *Cluster) { c.Shards[0].Role = "parked" }},
+		{"an election", "no-leader/", func(c *Cluster) { c.Directory.Leader = "" }},
+		{"no majority", "no-majority/", func(c *Cluster) { c.Shards[0].Majority = false }},
+		{"a loss", "loss/", func(c *Cluster) { c.Losses = []sysapi.Loss{{}} }},
+		{"a stopped shard", "shard-stopped/", func(c *Cluster) { c.Losses, c.Shards[0].Majority = []sysapi.Loss{{Stopped: true}}, false }},
+		{"one full disk", "/disk-low", func(c *Cluster) { c.Nodes[0].DiskLow = true }},
+		{"two full disks", "disk-full/", func(c *Cluster) { c.Nodes[0].DiskLow, c.Nodes[1].DiskLow = true, true }},
+		{"two, without logs", "/disk-low memory-only", func(c *Cluster) { c.Nodes[0].DiskLow, c.Nodes[1].DiskLow, c.Recovery = true, true, "none" }},
+		{"little memory", "/memory-low", func(c *Cluster) { c.Nodes[1].MemoryLow, c.Nodes[1].MemoryFree = true, 2<<20 }},
+		{"no memory", "memory-full/", func(c *Cluster) { c.Nodes[1].MemoryLow = true }},
+		{"an upgrade", "/mixed-versions", func(c *Cluster) { c.Nodes[1].Version = "v2" }},
+		{"clocks", "/clock", func(c *Cluster) { c.ClockSkew = true }},
+		{"leftovers", "/draining unwiped", func(c *Cluster) { c.List[0].Drain, c.Unwiped = &sysapi.Drain{}, []string{"n9"} }},
+	} {
+		c := sound(3, 3)
+		tt.change(c)
+		check(t, tt.what, c.Judge(), tt.want)
+	}
+}
+
+func TestFindingsOfOneNode(t *testing.T) {
+	for stage, want := range map[string]string{"joining": "starting/", "pending": "node-waits/", "sealed": "sealed/", "starting": "starting/", "removed": "removed/", "ready": "not-ready/"} {
+		check(t, stage, OfNode(&sysapi.Public{Stage: stage, Sealed: stage == "sealed" || stage == "pending"}, ""), want)
+	}
+	check(t, "stopping", OfNode(&sysapi.Public{Stage: "ready"}, "starting"), "stopping/")
+	check(t, "serving", OfNode(&sysapi.Public{Stage: "ready", Ready: true}, ""), "/")
+}
+
+func TestAStatusThatMayBeOldIsNotCertain(t *testing.T) {
+	api, joined := sound(3, 3), sound(2, 1)
+	api.Checkup, api.Stage, joined.Checkup = nil, "", nil
+	if api.Certain() || joined.Certain() || !sound(2, 1).Certain() {
+		t.Error("only a checkup makes these certain")
+	}
+}
+
+func TestWaitingIsAdvisedOnlyIfItCanHelp(t *testing.T) {
+	dead := func(c *Cluster) { c.Checkup.Nodes[1].Missed = true }
+	for _, tt := range []struct {
+		nodes, replication int
+		change             func(*Cluster)
+		want               string
+	}{
+		{1, 3, nil, "Join more nodes"},
+		{2, 3, func(c *Cluster) { c.Recovery = "none" }, "subjects are lost"},
+		{1, 1, nil, "Join another node"},
+		{3, 1, nil, "nodes drain n1"},
+		{3, 1, func(c *Cluster) { c.List[0].Drain = &sysapi.Drain{} }, ""},
+		{3, 3, func(c *Cluster) { c.Nodes[1].Alive = false }, ""}, // it may be restarting
+		{3, 3, dead, "needs n2"},
+		{3, 3, func(c *Cluster) { c.List[2].Waits = true }, "needs n3"},
+		{4, 3, dead, ""}, // n4 gets its replicas
+		{5, 3, func(c *Cluster) { dead(c); c.Checkup.Nodes[2].Missed = true }, "needs n2 and n3"},
+		{3, 3, func(c *Cluster) { c.Losses = []sysapi.Loss{{Stopped: true}} }, "cloakroom recover"},
+	} {
+		c := sound(tt.nodes, tt.replication)
+		if tt.change != nil {
+			tt.change(c)
+		}
+		if got := c.Obstacle("n1"); !strings.Contains(got, tt.want) || tt.want == "" && got != "" {
+			t.Errorf("%d nodes, replication %d: got %q, want %q", tt.nodes, tt.replication, got, tt.want)
+		}
+	}
+}

@@ -1,0 +1,131 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom/client"
+)
+
+// loneNode plays the operator port of a cluster of one node, which is draining.
+type loneNode struct{ stage, more string }
+
+func (n loneNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	const group = `{"leader":"n1","majority":true,"members":[{"node":"n1","state":"voter","alive":true}]}`
+	switch token := r.Header.Get("Authorization"); {
+	case token != "" && (token != "Bearer good" || n.stage != "ready"):
+		w.Header().Set("Content-Type", "application/problem+json")
+		w.WriteHeader(http.StatusUnauthorized)
+		fmt.Fprint(w, `{"type":"/problems/unauthenticated","status":401}`)
+	case strings.HasSuffix(r.URL.Path, "/safe-to-stop"):
+		fmt.Fprint(w, `{"safe":false,"reasons":["the only replica is there"]}`)
+	case strings.HasSuffix(r.URL.Path, "/n1"):
+		fmt.Fprint(w, `{"name":"n1","drain":{"left":1}}`)
+	default:
+		fmt.Fprintf(w, `{"node":"n1","stage":%q,"ready":%v,"nodes":[{"name":"n1","alive":true}],"directory":%s,"shards":[%[3]s]%s}`, n.stage, n.stage == "ready", group, n.more)
+	}
+}
+
+func (n loneNode) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	n.ServeHTTP(w, r)
+	return w.Result(), nil
+}
+
+func TestExitCodesOfHealth(t *testing.T) {
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	other := client.Fingerprint(testCertificate(t).Leaf)
+	for _, tt := range []struct {
+		stage, token, args string
+		code               int
+		want               string
+	}{
+		{"ready", "good", "health", 0, "the cluster is well\nwarning: the cluster is too small"},
+		{"ready", "good", "health --wait 1h --json", 0, `"problems": []`},
+		{"ready", "bad", "health --wait", 1, "--token-file"},
+		{"ready", "good", "health --wait --fingerprint " + other, 1, "Nothing was sent"},
+		{"starting", "good", "health", 3, "problem: n1 is starting"}, // it knows no token yet
+		{"starting", "good", "health --wait=1ms", 3, "gave up after 1ms"},
+		{"ready", "", "health", 1, "n1 serves requests, but"},
+		{"starting", "", "health", 3, "n1 is starting"},
+		{"starting", "", "health --wait", 1, "health --node"},
+		{"ready", "", "health --node", 0, "n1 is well"},
+		{"ready", "bad", "health --node", 0, "n1 is well"},
+		{"ready", "", "health --node --fingerprint " + other, 1, "Nothing was sent"},
+		{"ready", "", "health --node n2", 2, "--addr"},
+		{"ready", "good", "nodes safe-to-stop n1", 3, "waiting will not change that"},
+		{"ready", "good", "nodes safe-to-stop n1 --wait=1h --json", 3, `"action": "A cluster needs three nodes`},
+		{"ready", "bad", "nodes safe-to-stop n1 --wait", 1, "--token-file"},
+	} {
+		server := httptest.NewTLSServer(loneNode{stage: tt.stage})
+		args := []string{"--addr", server.Listener.Addr().String(), "--token-file="}
+		if tt.token != "" {
+			args = append(args, "--token-file=-", "--fingerprint", client.Fingerprint(server.Certificate()))
+		}
+		code, out, trouble := runHere(tt.token, append(args, strings.Fields(tt.args)...)...)
+		server.Close()
+		if code != tt.code || !strings.Contains(out+trouble, tt.want) || strings.Contains(strings.ToLower(trouble), "try again") {
+			t.Errorf("%+v: got %d\n%s%s", tt, code, out, trouble)
+		}
+	}
+}
+
+func TestTheWaysToWriteWait(t *testing.T) {
+	for args, want := range map[string]string{
+		"n1": "n1 0s", "n1 --wait": "n1 5m0s", "--wait n1": "n1 5m0s", "n1 --wait=false": "n1 0s",
+		"n1 --wait=2m": "n1 2m0s", "n1 --wait 2m": "n1 2m0s", "--wait 2m n1": "n1 2m0s",
+		"n1 --wait --timeout 2m": "n1 2m0s", "n1 --wait 5m --timeout 2s": "n1 5m0s",
+		"n1 --wait 120": "", "n1 --wait=-1s": "", "n1 2m": "", "--wait": "",
+	} {
+		a, got := &app{}, ""
+		c := a.waitable(&cobra.Command{SilenceErrors: true, SilenceUsage: true}, 1, "want a name", func(_ context.Context, w *waitFlag, args []string) error {
+			got = fmt.Sprint(args[0], " ", w.limit)
+			return nil
+		})
+		c.Flags().DurationVar(&a.timeout, "timeout", time.Second, "")
+		c.SetArgs(strings.Fields(args))
+		if err := c.Execute(); got != want || (err != nil) != (want == "") {
+			t.Errorf("%s: got %q, %v, want %q", args, got, err, want)
+		}
+	}
+}
+
+func TestWaitPrintsOnlyChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out strings.Builder
+		asked := 0
+		err := (&waitFlag{limit: time.Minute}).repeat(t.Context(), &out, func(context.Context) ([]string, error) {
+			asked++
+			return []string{"a", "b"}[:min(2, 1+asked/5)], nil
+		})
+		if want := "waiting: a\nwaiting: b\ngave up after 1m0s\n"; err != nil || out.String() != want {
+			t.Errorf("got %q, %v, want %q", out.String(), err, want)
+		}
+	})
+}
+
+func TestADrainDoesNotWaitForAStoppedShard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server, err := client.New(client.Config{Addr: "http://127.0.0.1:1", Transport: loneNode{"ready", `,"losses":[{"stopped":true}]`}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer server.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), 2*drainPatience)
+		defer cancel()
+		a := &app{streams: streams{out: io.Discard, err: io.Discard}}
+		if err := a.waitForDrain(ctx, server, "n1", false); !errors.Is(err, errDrainStuck) || exitCode(err) != exitNotNow {
+			t.Errorf("got %v, want %v", err, errDrainStuck)
+		}
+	})
+}
