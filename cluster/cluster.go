@@ -233,11 +233,11 @@ func (c *Cluster) Leave() {
 	if c.alone() {
 		return
 	}
+	c.sayFarewell()
 	c.leaving.Store(true)
 	if table := c.shards.Load(); table != nil {
 		c.handOver(*table)
 	}
-	c.sayFarewell()
 }
 
 // Close refuses new work, finishes what is queued, and stops every group. It

@@ -75,6 +75,9 @@ const noticeTime = 4 * time.Second
 // judge returns a report, or an error that waiting cannot mend.
 func (p *probe) judge(ctx context.Context) (health.Report, error) {
 	report, cluster, err := p.look(ctx)
+	for try := 0; try < 3 && report.OnlyElecting() && wait.For(ctx, waitPause/2) == nil; try++ {
+		report, cluster, err = p.look(ctx)
+	}
 	if err == nil && report.Well && cluster != nil && !cluster.Certain() {
 		if err = wait.For(ctx, noticeTime); err == nil {
 			report, _, err = p.look(ctx)

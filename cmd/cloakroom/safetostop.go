@@ -69,7 +69,10 @@ func askSafe(ctx context.Context, server *client.Client, name string) (stopAnswe
 	}
 	answer := stopAnswer{Node: name, Safe: safe, Reasons: append([]string{}, reasons...)}
 	if cluster, err := readCluster(ctx, server); err == nil {
-		answer.Down, answer.problems = cluster.Down(name), cluster.Judge().Problems
+		answer.Down = cluster.Down(name)
+		if report := cluster.Judge(); !report.OnlyElecting() {
+			answer.problems = report.Problems
+		}
 		if !safe {
 			answer.Action = cluster.Obstacle(name)
 		}

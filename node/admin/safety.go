@@ -135,12 +135,21 @@ func (d *Desk) AwaitOthers(ctx context.Context) (reasons []string) {
 			patience = mendTime
 		} else if len(d.away()) > 0 || len(d.vanished(ctx)) > 0 {
 			patience = awayTime // one that was heard a moment ago may have ended since, to start again
+		} else if d.othersLag() {
+			patience = awayTime
 		}
 		if d.cfg.Uptime()-begun >= patience || wait.For(ctx, 20*time.Millisecond) != nil {
 			return reasons
 		}
 
 	}
+}
+
+// othersLag reports whether enough other voters are there and none is stopping. If this node
+// is needed all the same, they only have to catch up.
+func (d *Desk) othersLag() bool {
+	enough, _ := d.cluster.SafeToStop(d.cfg.Name)
+	return enough && !slices.ContainsFunc(d.cluster.Directory().Nodes, func(n directory.NodeInfo) bool { return d.cluster.ExpectedBack(n.Name) })
 }
 
 // away returns the nodes of the cluster that were not heard lately.

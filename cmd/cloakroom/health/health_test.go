@@ -88,6 +88,9 @@ func TestFindingsOfACluster(t *testing.T) {
 		{"no memory", "memory-full/", func(c *Cluster) { c.Nodes[1].MemoryLow = true }},
 		{"an upgrade", "/mixed-versions", func(c *Cluster) { c.Nodes[1].Version = "v2" }},
 		{"clocks", "/clock", func(c *Cluster) { c.ClockSkew = true }},
+		{"a node's own warnings", "/certificate audit", func(c *Cluster) {
+			c.Nodes[1].Warnings = []sysapi.Warning{{Kind: sysapi.WarnCertificate, Action: "renew"}, {Kind: sysapi.WarnAudit, Action: "repair"}}
+		}},
 		{"leftovers", "/draining unwiped", func(c *Cluster) { c.List[0].Drain, c.Unwiped = &sysapi.Drain{}, []string{"n9"} }},
 	} {
 		c := sound(3, 3)

@@ -48,6 +48,10 @@ func (r *Report) Has(code string) bool {
 	return slices.ContainsFunc(r.Problems, func(f Finding) bool { return f.Code == code })
 }
 
+// OnlyElecting reports whether a change of leader is the only problem. A sound cluster
+// moves leaders for balance, which takes a moment.
+func (r *Report) OnlyElecting() bool { return len(r.Problems) == 1 && r.Has("no-leader") }
+
 // Unreachable is the report about an address that gave no answer.
 func Unreachable(addr, cause string) Report {
 	r := newReport("")
