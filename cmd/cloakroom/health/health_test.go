@@ -69,7 +69,9 @@ func TestFindingsOfACluster(t *testing.T) {
 		}},
 		{"stopping", "stopping/", func(c *Cluster) { c.Checkup.Nodes[2].Stopped = true }},
 		{"not admitted", "node-waits/", func(c *Cluster) { c.List[2].Waits = true }},
-		{"another's audit log", "audit-unavailable/", func(c *Cluster) { c.Checkup.Nodes[1].Refusal = "audit-unavailable" }},
+		{"another's audit log", "audit-unavailable/", func(c *Cluster) {
+			c.Checkup.Nodes[1].Refusal, c.Nodes[1].Warnings = "audit-unavailable", []sysapi.Warning{{Kind: sysapi.WarnAudit}}
+		}},
 		{"a broken link", "link-down/", func(c *Cluster) { c.Checkup.Nodes[1].Unheard = []string{"n3"} }},
 		{"a late voter", "catching-up/", func(c *Cluster) { c.Checkup.Nodes[1].Behind = 1 }},
 		{"a new replica", "catching-up/", func(c *Cluster) { c.Shards[0].Members[2].State = "preparing" }},

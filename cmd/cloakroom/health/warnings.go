@@ -1,6 +1,10 @@
 package health
 
-import "strings"
+import (
+	"strings"
+
+	"cloakroom/internal/sysapi"
+)
 
 // addWarnings reports what needs attention but must not hold up a rolling restart.
 func (c *Cluster) addWarnings(r *Report) {
@@ -18,7 +22,9 @@ func (c *Cluster) addWarnings(r *Report) {
 	}
 	for _, n := range c.Nodes {
 		for _, w := range n.Warnings {
-			r.warn(w.Kind, n.Name, w.Text, w.Action)
+			if w.Kind != sysapi.WarnAudit || c.checkup(n.Name).Refusal != "audit-unavailable" { // that is a problem already
+				r.warn(w.Kind, n.Name, w.Text, w.Action)
+			}
 		}
 	}
 	c.warnOfVersions(r)
