@@ -20,6 +20,7 @@ require (
 	github.com/nyaruka/phonenumbers v1.8.1 // phone numbers as E.164 when a file is imported
 	github.com/prometheus/client_golang v1.25.0 // metrics in the form everybody scrapes
 	github.com/rogpeppe/go-internal v1.16.0 // tests as scripts and archives anyone can read
+	github.com/santhosh-tekuri/jsonschema/v6 v6.0.3 // tests check the manifests against their published schemas
 	github.com/spf13/cobra v1.10.2 // commands, flags, help and shell completion
 	github.com/vbauerster/mpb/v8 v8.12.0 // the progress bar of an import
 	github.com/xuri/excelize/v2 v2.11.1 // xlsx files of an import
@@ -67,7 +68,6 @@ require (
 	github.com/prometheus/procfs v0.22.0 // indirect
 	github.com/richardlehane/mscfb v1.0.9 // indirect
 	github.com/richardlehane/msoleps v1.0.6 // indirect
-	github.com/santhosh-tekuri/jsonschema/v6 v6.0.3 // indirect
 	github.com/sean-/seed v0.0.0-20170313163322-e2103e2c3529 // indirect
 	github.com/spf13/pflag v1.0.9 // indirect
 	github.com/tiendc/go-deepcopy v1.7.2 // indirect

@@ -143,7 +143,8 @@ func open(t *testing.T, f *fake, change func(*operator.Config)) func(token, meth
 	t.Cleanup(secure.Close)
 	cfg := operator.Config{
 		Gate: f, Health: f, Keys: f, Members: f, Entry: f, Listener: listener, TLS: secure.TLS,
-		Lend: f.lend, Random: func(id []byte) { id[0]++ },
+		CaughtUp: func(context.Context) error { return cloakroom.ErrStarting },
+		Lend:     f.lend, Random: func(id []byte) { id[0]++ },
 	}
 	if change != nil {
 		change(&cfg)
@@ -199,6 +200,7 @@ func TestCalls(t *testing.T) {
 	}{
 		{"", "GET", "/livez", "", 200, `{"live":true}`, ""},
 		{"", "GET", "/readyz", "", 200, `{"ready":true}`, ""},
+		{"", "GET", "/readyz?caught-up", "", 503, "starting", ""},
 		{"", "GET", "/readyz?verbose", "", 200, `"shards":[]`, ""},
 		{"", "GET", "/v1/sys/status", "", 200, `"fingerprint":"sha256:x"`, ""},
 		{"status", "GET", "/v1/sys/status", "", 200, `"subjects":7`, ""},

@@ -67,6 +67,8 @@ func OfNode(p *sysapi.Public, refusal string) Report {
 	}
 	switch {
 	case p.Ready:
+	case p.Empty:
+		r.problem("empty", name, name+" is in no cluster yet", "run `cloakroom node join` there, or `cloakroom node init` for the first node of a new cluster")
 	case p.Stage == "pending":
 		r.waits(name)
 	case p.Sealed:

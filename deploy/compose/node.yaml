@@ -1,0 +1,25 @@
+# The configuration of all three nodes. docs/configuration.md lists every key.
+
+node:
+  name: !env "${NODE_NAME}"
+  data: /var/lib/cloakroom/node
+
+cluster:
+  advertise: !env "${NODE_NAME}:8202"
+
+api:
+  listen: 0.0.0.0:8200
+  advertise: !env "${NODE_NAME}:8200"
+  tls: internal
+  names: cloakroom # the alias of all three containers
+
+operator:
+  listen: 0.0.0.0:8201
+
+memory:
+  lock: auto
+
+# The node deletes the oldest file beyond these 5 GiB. Export what you must keep longer.
+audit:
+  max_size: 256MiB
+  keep: 20

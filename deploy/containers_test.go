@@ -1,0 +1,122 @@
+package deploy_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/goccy/go-yaml"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// documents reads YAML files into the types of encoding/json.
+func documents(t *testing.T, pattern string) (all []map[string]any) {
+	files, _ := filepath.Glob(pattern)
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		must(t, err)
+		for part := range strings.SplitSeq(string(text), "\n---\n") {
+			var read, document map[string]any
+			must(t, yaml.Unmarshal([]byte(part), &read))
+			text, err := json.Marshal(read)
+			must(t, err)
+			must(t, json.Unmarshal(text, &document))
+			all = append(all, document)
+		}
+	}
+	return all
+}
+
+// at follows keys and indexes, separated by spaces. It returns nil if one is missing.
+func at(value any, path string) any {
+	for key := range strings.FieldsSeq(path) {
+		object, _ := value.(map[string]any)
+		list, _ := value.([]any)
+		value = object[key]
+		if i, err := strconv.Atoi(key); err == nil && i < len(list) {
+			value = list[i]
+		}
+	}
+	return value
+}
+
+func expect(t *testing.T, value any, wants map[string]any) {
+	t.Helper()
+	for path, want := range wants {
+		if got := at(value, path); got == nil || fmt.Sprint(got) != fmt.Sprint(want) {
+			t.Errorf("%s: got %v, want %v", path, got, want)
+		}
+	}
+}
+
+func TestManifestsKeepWhatAClusterNeeds(t *testing.T) {
+	all := map[string]any{}
+	for _, m := range documents(t, "kubernetes/*.yaml") {
+		all[fmt.Sprint(m["kind"], "/", at(m, "metadata name"))] = m
+	}
+	set := at(all, "StatefulSet/cloakroom spec")
+	labels, pod := at(set, "template metadata labels"), at(set, "template spec")
+	expect(t, set, map[string]any{"podManagementPolicy": "Parallel", "replicas": 3, "selector matchLabels": labels})
+	expect(t, at(all, fmt.Sprint("Service/", at(set, "serviceName"), " spec")), map[string]any{
+		"clusterIP": "None", "publishNotReadyAddresses": true, "selector": labels,
+	})
+	expect(t, all, map[string]any{
+		"Namespace/cloakroom metadata labels pod-security.kubernetes.io/enforce": "restricted",
+
+		"Service/cloakroom spec selector":                         labels,
+		"PodDisruptionBudget/cloakroom spec maxUnavailable":       1,
+		"PodDisruptionBudget/cloakroom spec selector matchLabels": labels,
+	})
+	if at(all, "Service/cloakroom spec publishNotReadyAddresses") != nil {
+		t.Error("the API's Service leads to sealed pods")
+	}
+	expect(t, at(all, "NetworkPolicy/cloakroom spec"), map[string]any{
+		"podSelector matchLabels":                  labels,
+		"ingress 0 from 0 podSelector matchLabels": labels,
+		"egress 0 to 0 podSelector matchLabels":    labels,
+		"ingress 0 ports 2 port":                   8202,
+		"ingress 1 ports":                          "[map[port:8200]]",
+		"ingress 2 ports":                          "[map[port:8201]]",
+	})
+	expect(t, at(pod, "affinity podAntiAffinity requiredDuringSchedulingIgnoredDuringExecution 0"), map[string]any{
+		"topologyKey": "kubernetes.io/hostname", "labelSelector matchLabels": labels,
+	})
+	expect(t, pod, map[string]any{
+		"automountServiceAccountToken":        false,
+		"enableServiceLinks":                  false,
+		"terminationGracePeriodSeconds":       180, // a node takes up to 150
+		"securityContext runAsNonRoot":        true,
+		"securityContext seccompProfile type": "RuntimeDefault",
+		"volumes 0 configMap name":            at(all, "ConfigMap/cloakroom metadata name"),
+	})
+	expect(t, at(pod, "containers 0"), map[string]any{
+		"resources requests memory":                at(pod, "containers 0 resources limits memory"),
+		"livenessProbe httpGet path":               "/livez",
+		"readinessProbe httpGet path":              "/readyz?caught-up",
+		"securityContext readOnlyRootFilesystem":   true,
+		"securityContext allowPrivilegeEscalation": false,
+		"securityContext capabilities drop":        "[ALL]",
+	})
+}
+
+func TestComposeFileConfinesEachNode(t *testing.T) {
+	file := documents(t, "compose/compose.yaml")[0]
+	for i := range 3 {
+		service := at(file, fmt.Sprint("services cloakroom-", i))
+		expect(t, service, map[string]any{
+			"read_only": true, "user": "65532:65532", "cap_drop": "[ALL]", "stop_grace_period": "180s",
+			"memswap_limit": at(service, "mem_limit"), "ulimits memlock": -1, "ulimits core": 0,
+			"ports": fmt.Sprintf("[127.0.0.1:82%d0:8200]", i),
+		})
+	}
+}

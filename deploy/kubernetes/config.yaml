@@ -1,0 +1,36 @@
+# The configuration of all pods. docs/configuration.md lists every key.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: cloakroom
+  namespace: cloakroom
+data:
+  node.yaml: |
+    node:
+      name: !env "${POD_NAME}"
+      # The top of a volume belongs to root. This folder is the node's own.
+      data: /var/lib/cloakroom/node
+
+    cluster:
+      # A pod keeps this name when its IP address changes.
+      advertise: !env "${POD_NAME}.cloakroom-nodes.${POD_NAMESPACE}.svc:8202"
+
+    api:
+      listen: 0.0.0.0:8200
+      advertise: !env "${POD_NAME}.cloakroom-nodes.${POD_NAMESPACE}.svc:8200"
+      tls: internal
+      names: !env "cloakroom cloakroom.${POD_NAMESPACE} cloakroom.${POD_NAMESPACE}.svc cloakroom.${POD_NAMESPACE}.svc.cluster.local"
+
+    operator:
+      listen: 0.0.0.0:8201
+
+    memory:
+      lock: auto
+
+    # The node deletes the oldest file beyond these 10 GiB. Export what you must keep longer.
+    audit:
+      max_size: 256MiB
+      keep: 40
+
+    log:
+      format: json

@@ -1,0 +1,13 @@
+# A patch for the StatefulSet, with which pods unseal themselves. Read docs/kubernetes.md first.
+spec:
+  template:
+    spec:
+      containers:
+        - name: cloakroom
+          args: [node, run, --wait, --quiet, --config, /etc/cloakroom/node.yaml,
+            --share-file, /run/shares/1, --share-file, /run/shares/2]
+          volumeMounts:
+            - { name: shares, mountPath: /run/shares, readOnly: true }
+      volumes:
+        - name: shares
+          secret: { secretName: cloakroom-shares, defaultMode: 0440 }

@@ -1,0 +1,26 @@
+# The API, at the pods that are ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: cloakroom
+  namespace: cloakroom
+  labels: { app.kubernetes.io/name: cloakroom }
+spec:
+  selector: { app.kubernetes.io/name: cloakroom }
+  ports:
+    - { name: api, port: 8200, targetPort: api }
+---
+# A DNS name for each pod. A sealed pod needs its name, because the others bring it the keys.
+apiVersion: v1
+kind: Service
+metadata:
+  name: cloakroom-nodes
+  namespace: cloakroom
+  labels: { app.kubernetes.io/name: cloakroom }
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: { app.kubernetes.io/name: cloakroom }
+  ports:
+    - { name: operator, port: 8201, targetPort: operator }
+    - { name: cluster, port: 8202, targetPort: cluster }

@@ -1,0 +1,190 @@
+//go:build linux
+
+package hosts
+
+import (
+	"encoding/json"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// workload is what a manifest asks of a container runtime.
+type workload struct {
+	args, env []string
+	uid, gid  int
+	readOnly  bool
+	memory    int64
+	mounts    []ociMount
+	dnsNames  []string
+}
+
+type ociMount struct {
+	Destination string   `json:"destination"`
+	Type        string   `json:"type"`
+	Source      string   `json:"source"`
+	Options     []string `json:"options"`
+}
+
+func bindMount(from, to string, readOnly bool) ociMount {
+	return ociMount{to, "bind", from, []string{"bind", map[bool]string{true: "ro", false: "rw"}[readOnly]}}
+}
+
+// engine runs the image of `make dist` under runc. Each start gets a new IP address.
+type engine struct {
+	t        *testing.T
+	land     *Land
+	dir      string
+	image    struct{ Entrypoint, Env []string }
+	lockable int // bytes
+	started  []*instance
+	running  map[string]*instance
+}
+
+// instance is one run of a container.
+type instance struct {
+	*Process
+	workload
+	host *Host
+}
+
+func newEngine(t *testing.T) *engine {
+	if os.Getenv("DIST") == "" {
+		t.Skip("`make packages` runs this test")
+	}
+	archives, _ := filepath.Glob(filepath.Join(os.Getenv("DIST"), "cloakroom_*_oci.tar"))
+	if len(archives) != 1 {
+		t.Fatalf("got the images %q, want one", archives)
+	}
+	e := &engine{t: t, land: NewLand(t), dir: t.TempDir(), lockable: 8 << 20, running: map[string]*instance{}}
+	layout := e.path("layout:image")
+	e.tool("skopeo", "copy", "oci-archive:"+archives[0], "oci:"+layout)
+	e.tool("umoci", "raw", "unpack", "--image", layout, e.path("rootfs"))
+	e.must(json.Unmarshal([]byte(e.tool("skopeo", "inspect", "--config", "oci:"+layout)), &struct{ Config any }{&e.image}))
+	t.Cleanup(func() {
+		for _, c := range e.started {
+			if t.Failed() {
+				t.Logf("log of %s:\n%s", c.host.name, c.Log())
+			}
+		}
+	})
+	return e
+}
+
+func (e *engine) path(parts ...string) string { return filepath.Join(e.dir, filepath.Join(parts...)) }
+
+func (e *engine) must(err error) {
+	e.t.Helper()
+	if err != nil {
+		e.t.Fatal(err)
+	}
+}
+
+func (e *engine) tool(name string, args ...string) string {
+	e.t.Helper()
+	out, trouble, code := run(e.t.Context(), exec.Command(name, args...))
+	if code != 0 {
+		e.t.Fatalf("%s %s: exit code %d: %s", name, args, code, trouble)
+	}
+	return out
+}
+
+func (e *engine) write(path, text string, mode fs.FileMode) {
+	e.t.Helper()
+	e.must(os.MkdirAll(filepath.Dir(path), 0o755))
+	e.must(os.WriteFile(path, []byte(text), mode))
+	e.must(os.Chmod(path, mode))
+}
+
+func (e *engine) runc(args ...string) *exec.Cmd {
+	return exec.Command("runc", append([]string{"--root", e.path("state")}, args...)...)
+}
+
+// launch starts a container, and points its DNS names at it.
+func (e *engine) launch(name string, w workload) *instance {
+	c := &instance{workload: w, host: e.land.Host(fmt.Sprint(name, ".", len(e.started)))}
+	e.running[name] = c
+	names := "127.0.0.1 localhost\n"
+	for _, c := range e.running {
+		names += c.host.IP + " " + strings.Join(c.dnsNames, " ") + "\n"
+	}
+	e.write(e.path("hosts"), names, 0o644)
+	e.write(e.path(name, "config.json"), e.runtimeSpec(c), 0o600)
+	// If the test is killed, runc must live to pass a signal on.
+	runc := e.runc("run", "--bundle", e.path(name), "--pid-file", e.path(name, "pid"), name)
+	c.Process = start(e.t, exec.Command("setpriv", append([]string{"--pdeathsig", "QUIT"}, runc.Args...)...))
+	e.started = append(e.started, c)
+	e.t.Cleanup(func() { e.kill(name) })
+	Await(e.t, patience, func() error {
+		if c.Log() == "" {
+			return fmt.Errorf("%s has not started", name)
+		}
+		return nil
+	})
+	return c
+}
+
+func (e *engine) runtimeSpec(c *instance) string {
+	type object = map[string]any
+	text, err := json.Marshal(object{
+		"ociVersion": "1.0.2",
+		"root":       object{"path": e.path("rootfs"), "readonly": c.readOnly},
+		"process": object{
+			"args": slices.Concat(e.image.Entrypoint, c.args), "env": slices.Concat(e.image.Env, c.env), "cwd": "/",
+			"user": object{"uid": c.uid, "gid": c.gid}, "noNewPrivileges": true, "capabilities": object{},
+			"rlimits": []object{{"type": "RLIMIT_MEMLOCK", "soft": e.lockable, "hard": e.lockable}},
+		},
+		"mounts": append([]ociMount{
+			{"/proc", "proc", "proc", nil}, {"/dev", "tmpfs", "tmpfs", []string{"mode=755"}},
+			{"/sys", "sysfs", "sysfs", []string{"ro"}}, {"/sys/fs/cgroup", "cgroup", "cgroup", []string{"ro"}},
+			bindMount(e.path("hosts"), "/etc/hosts", true),
+		}, c.mounts...),
+		"linux": object{
+			"cgroupsPath": c.host.ns, // relative, so the test's own limits still apply
+			"resources":   object{"memory": object{"limit": c.memory}},
+			"namespaces": []object{
+				{"type": "pid"}, {"type": "mount"}, {"type": "ipc"}, {"type": "network", "path": "/run/netns/" + c.host.ns},
+			},
+		},
+	})
+	e.must(err)
+	return string(text)
+}
+
+// stop sends SIGTERM, and wants exit code 0.
+func (e *engine) stop(name string) {
+	e.must(e.running[name].Stop(3 * patience))
+	e.unplug(name)
+}
+
+func (e *engine) kill(name string) {
+	if c := e.running[name]; c != nil {
+		e.runc("kill", name, "KILL").Run() //nolint:errcheck // it may have ended
+		c.AwaitEnd(e.t, patience)
+		e.unplug(name)
+	}
+}
+
+// unplug makes a container's address fall silent.
+func (e *engine) unplug(name string) {
+	e.land.ip("-n", e.running[name].host.ns, "link", "set", "eth0", "down")
+	delete(e.running, name)
+}
+
+func (e *engine) cutPower() {
+	for name := range e.running {
+		e.kill(name)
+	}
+}
+
+// gibibytes reads a size such as 2Gi or 1g.
+func (e *engine) gibibytes(text, unit string) (n int64) {
+	_, err := fmt.Sscanf(text, "%d"+unit, &n)
+	e.must(err)
+	return n << 30
+}
