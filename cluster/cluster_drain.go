@@ -74,7 +74,7 @@ func (c *Cluster) askToRetire(ctx context.Context, node string) (err error) {
 		_, err = c.net.Call(ctx, node, uint8(wire.Retire), nil)
 	}
 	if err != nil && (ctx.Err() != nil || errors.Is(err, cloakroom.ErrOverloaded)) {
-		return cloakroom.Because(cloakroom.ErrUnavailable, "it is still sending its callers elsewhere (api.linger), and then leaves the cluster by itself")
+		return cloakroom.Because(cloakroom.ErrOutcomeUnknown, "it is still sending its callers elsewhere (api.linger), and then leaves the cluster by itself")
 	}
 	return nil
 }

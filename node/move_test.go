@@ -85,7 +85,7 @@ func TestWithCustodiansNobodyMovesOrReplacesANodeAlone(t *testing.T) {
 	e.settled(3)
 	to, other := freePort(t), freePort(t)
 	c = e.restart(c, func(cfg *node.Config) { cfg.Network = &node.Network{Listen: to} })
-	for _, step := range []struct{ who, address, needs string }{
+	for i, step := range []struct{ who, address, needs string }{
 		{"operator", to, "custodian"},
 		{"operator", other, "custodian"},
 		{"custodian-1", to, "operator"},
@@ -95,7 +95,7 @@ func TestWithCustodiansNobodyMovesOrReplacesANodeAlone(t *testing.T) {
 		if got := nameAddresses(t, e.first.node, step.who, map[string]string{"n2": step.address}); got != step.needs {
 			t.Fatalf("%+v: needs %q", step, got)
 		}
-		if step.needs != "" {
+		if i == 0 || i == 3 { // the operator alone, and custodians alone
 			c.waitsWith("If you moved it")
 		}
 	}
