@@ -171,8 +171,11 @@ func TestWrongNamesAreFound(t *testing.T) {
 }
 
 func TestEveryAlertIsComplete(t *testing.T) {
-	tests := read(t, ruleTestsFile)
+	tests, page := read(t, ruleTestsFile), read(t, "../../docs/production.md")
 	for _, r := range rules(t) {
+		if !strings.Contains(page, "\n### "+r.Alert+"\n") {
+			t.Errorf("production.md does not say what to do about %s", r.Alert)
+		}
 		if !slices.Contains([]string{"warning", "critical"}, r.Labels["severity"]) || r.Annotations["summary"] == "" {
 			t.Errorf("%s lacks a severity or a summary", r.Alert)
 		}

@@ -27,8 +27,9 @@ type Load struct {
 	t      testing.TB
 	token  string
 	client *http.Client
-	nodes  func() []*Node // that are to be asked
-	pace   time.Duration  // between two requests of a client
+	nodes  func() []*Node    // that are to be asked
+	pace   time.Duration     // between two requests of a client
+	again  func(answer) bool // whether to try the next node
 
 	stop    chan struct{}
 	running sync.WaitGroup
@@ -43,7 +44,18 @@ type Load struct {
 
 // Work starts so many clients, each with a request every so often at most.
 func (f *Fleet) Work(token string, clients int, pace time.Duration, nodes func() []*Node) *Load {
-	l := &Load{t: f.t, token: token, client: f.Client(), nodes: nodes, pace: pace, stop: make(chan struct{})}
+	return f.work(token, clients, pace, nodes, func(a answer) bool { return away(a.err) })
+}
+
+// WorkUnguided is Work for clients without a load balancer. They do not know which nodes are
+// ready, and try the next after a 503 or a broken connection. They try no node twice.
+func (f *Fleet) WorkUnguided(token string, clients int, pace time.Duration, nodes []*Node) *Load {
+	return f.work(token, clients, pace, func() []*Node { return slices.Clone(nodes) },
+		func(a answer) bool { return a.err != nil || a.code == http.StatusServiceUnavailable })
+}
+
+func (f *Fleet) work(token string, clients int, pace time.Duration, nodes func() []*Node, again func(answer) bool) *Load {
+	l := &Load{t: f.t, token: token, client: f.Client(), nodes: nodes, pace: pace, again: again, stop: make(chan struct{})}
 	seed := rand.Uint64()
 	f.t.Logf("load: seed %d", seed)
 	for i := range clients {
@@ -328,7 +340,7 @@ func (w *worker) ask(method, path, body string) (a answer) {
 	w.rng.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 	a = answer{what: method, err: errors.New("there is no node")}
 	for _, n := range nodes {
-		if a = w.askAt(n, method, path, body); !away(a.err) {
+		if a = w.askAt(n, method, path, body); !w.again(a) {
 			break
 		}
 	}
