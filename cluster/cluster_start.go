@@ -185,6 +185,7 @@ func (c *Cluster) startShard(ctx context.Context, s *shard, self replica.Identit
 func (c *Cluster) tick() {
 	var listening sync.WaitGroup
 	defer listening.Wait()
+	defer c.rewinding.Wait()
 	var busy atomic.Bool // a silent node must not hold up the next tick
 	listen := func() {
 		if !c.alone() && busy.CompareAndSwap(false, true) {

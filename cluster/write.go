@@ -30,6 +30,8 @@ type writer struct {
 
 	skewed atomic.Bool  // clocks disagree in a shard led here
 	agreed atomic.Int64 // see noteTime, unix milliseconds
+
+	rewinding sync.WaitGroup // the tick starts these, and waits for them
 }
 
 // Propose has shard carry out commands and returns one result for each, in

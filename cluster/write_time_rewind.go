@@ -1,10 +1,12 @@
 package cluster
 
 import (
+	"context"
 	"sync/atomic"
 	"time"
 
 	"cloakroom/cluster/command"
+	"cloakroom/cluster/wire"
 	"cloakroom/internal/dates"
 )
 
@@ -66,10 +68,28 @@ func (w *writer) rewindTime(s *shard, m *member, at, moment time.Time, voters in
 	w.agreed.Store(min(w.agreed.Load(), at.UnixMilli()))
 	b.told.Store(at.UnixMilli())
 	b.pace.note(at, moment)
-	if lead, _ := s.lead(); lead != m {
-		return
+	if lead, _ := s.lead(); lead == m {
+		w.rewinding.Go(func() { w.proposeRewind(b, at, ahead) }) // ends with its questions
 	}
-	w.cfg.Logger.Info("the time of a shard is set back to what the clocks show", "group", s.id.String(), "by", dates.Amount(ahead))
+}
+
+// proposeRewind queues a Rewind if every node knows the command. Earlier programs of level 1
+// would skip it, and then decide writes differently from the other replicas. They also lack
+// the call wire.Ready, which tells them apart.
+func (w *writer) proposeRewind(b *batcher, at time.Time, ahead time.Duration) {
+	for _, n := range w.Directory().Nodes {
+		if !n.Seated() || n.Name == w.cfg.Node || w.alone() {
+			continue
+		}
+		ctx, cancel := context.WithTimeout(w.ctx, stateTime)
+		err := w.net.ask(ctx, n.Name, wire.Ready, new(wire.Empty).Append(nil), new(wire.ReadyReply))
+		cancel()
+		if err != nil {
+			w.cfg.Logger.Warn("the time of a shard cannot go back while a node is down or runs an older program", "group", b.id.String(), "node", n.Name)
+			return
+		}
+	}
+	w.cfg.Logger.Info("the time of a shard is set back to what the clocks show", "group", b.id.String(), "by", dates.Amount(ahead))
 	p := w.newProposal([]command.Command{{Kind: command.Rewind, Value: uint64(at.UnixMilli())}})
 	p.forget = func() {}
 	if b.queue.push(p) != nil {

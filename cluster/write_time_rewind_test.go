@@ -57,6 +57,32 @@ func TestShardTimeComesBackFromAFoundingInTheFuture(t *testing.T) {
 	}
 }
 
+// Earlier programs of level 1 skip a Rewind, and then decide writes by another time.
+func TestShardTimeGoesBackOnlyWhenEveryNodeKnowsHow(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c, clock := newCellar(t), new(setClock)
+		clock.ahead.Store(int64(31 * year))
+		h := newHouse(t, 3, 1, func(name string, cfg *Config) {
+			c.change(name, cfg)
+			cfg.Clock, cfg.Settings.Level = clock, 1
+		})
+		c.settle(h)
+		h.end("n3", (*Cluster).Close)
+		clock.ahead.Store(int64(30 * year))
+		passes(rewindAfter * 3 / 2)
+		if h.node("n1").TimeAhead() == 0 {
+			t.Fatal("the time went back, and nobody knows which program n3 runs")
+		}
+		h.all("n3")
+		passes(2 * rewindAfter)
+		for name, n := range h.nodes {
+			if n.TimeAhead() > 0 {
+				t.Errorf("shard time on %s is still %v ahead", name, n.TimeAhead())
+			}
+		}
+	})
+}
+
 func TestASingleClockQuicklyTakesBackOnlyItsOwnLeap(t *testing.T) {
 	o := overrun{found: time.Unix(1_800_000_000, 0)}
 	for _, test := range []struct{ after, running, want time.Duration }{

@@ -61,6 +61,11 @@ func (m *model) command(c *command.Command) command.Result {
 			m.time = c.Value
 		}
 		return command.Result{Code: command.Done}
+	case command.Rewind:
+		if c.Value < m.time {
+			m.time = c.Value
+		}
+		return command.Result{Code: command.Done}
 	case command.Level:
 		m.schema = max(m.schema, c.SchemaEpoch)
 		return command.Result{Code: command.Done}

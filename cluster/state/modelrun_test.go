@@ -57,7 +57,7 @@ func drawCommand(t *rapid.T, now uint32) command.Command {
 	c := command.Command{
 		Kind: rapid.SampledFrom([]command.Kind{
 			command.Put, command.Put, command.Put, command.Merge, command.Merge, command.Erase, command.Expire,
-			command.Time, command.Touch, command.Reseal, command.Level, command.Bind, command.Bind, command.Bind,
+			command.Time, command.Rewind, command.Touch, command.Reseal, command.Level, command.Bind, command.Bind, command.Bind,
 		}).Draw(t, "kind"),
 		Flags:       command.Flags(rapid.SampledFrom([]int{0, 0, 0, 1, 2, 3, 32, 34, 64, 66}).Draw(t, "flags")),
 		Domain:      cloakroom.Domain(small.Draw(t, "domain")),
@@ -69,7 +69,7 @@ func drawCommand(t *rapid.T, now uint32) command.Command {
 	if small.Draw(t, "expires") == 0 {
 		c.Expiry = now + uint32(rapid.IntRange(0, 5).Draw(t, "expiry"))
 	}
-	if c.Kind == command.Time {
+	if c.Kind == command.Time || c.Kind == command.Rewind {
 		c.Value = uint64(rapid.IntRange(0, 30_000).Draw(t, "time"))
 	}
 	if c.Flags&command.HasExpected != 0 {

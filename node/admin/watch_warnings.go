@@ -33,7 +33,7 @@ func (d *Desk) wrongTime() []sysapi.Warning {
 	if d.cfg.Stage.Get() != stage.Ready {
 		return nil
 	}
-	ahead, remedy := d.cluster.TimeAhead(), "that time goes back by itself within an hour"
+	ahead, remedy := d.cluster.TimeAhead(), "that time goes back within an hour, once all nodes are up and upgraded"
 	if ahead == 0 {
 		return nil
 	}

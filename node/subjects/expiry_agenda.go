@@ -53,7 +53,7 @@ func (a *agenda) beginWalk(now uint32) (from uint32, due bool) {
 	defer a.mu.Unlock()
 	// Nobody knows what the last leader has announced, or what holds after the time was set back.
 	if a.earliest == nil || a.nextWalk > now+agendaReach/2 {
-		a.earliest, a.covered, a.nextWalk = make(map[cloakroom.Token]uint32), 0, 0
+		a.earliest, a.queue, a.covered, a.nextWalk = make(map[cloakroom.Token]uint32), nil, 0, 0
 	}
 	if now < a.nextWalk {
 		return 0, false
