@@ -70,10 +70,11 @@ const maxRepeated = 1 << 16
 type repeats struct {
 	hashes   [][sha256.Size]byte // of the latest entries, up to the head of the chain
 	expected bool                // no new entry has come since an empty line
+	last     uint64              // number of the last copy since that line; 0: none
 }
 
 // skip reports whether a line is empty, or an exact copy of a recent entry that follows an
-// empty line. It must see every line, before c does.
+// empty line. Copies must come in order. It must see every line, before c does.
 func (r *repeats) skip(c *chain, line []byte) bool {
 	if len(r.hashes) == 2*maxRepeated {
 		r.hashes = append(r.hashes[:0], r.hashes[maxRepeated:]...)
@@ -81,7 +82,11 @@ func (r *repeats) skip(c *chain, line []byte) bool {
 	if n := len(r.hashes); n == 0 || r.hashes[n-1] != c.head.Hash {
 		r.hashes = append(r.hashes, c.head.Hash)
 	}
-	r.expected = len(line) == 0 || r.expected && r.known(c, line)
+	if len(line) == 0 {
+		r.expected, r.last = true, 0
+	} else if r.expected {
+		r.expected = r.known(c, line)
+	}
 	return r.expected
 }
 
@@ -90,6 +95,10 @@ func (r *repeats) known(c *chain, line []byte) bool {
 	if !whole || stated.Seq > c.head.Seq || c.head.Seq-stated.Seq >= uint64(len(r.hashes)-1) {
 		return false
 	}
+	if r.last != 0 && stated.Seq != r.last+1 {
+		return false
+	}
+	r.last = stated.Seq
 	at := len(r.hashes) - 1 - int(c.head.Seq-stated.Seq)
 	before := newChain(Head{Seq: stated.Seq - 1, Hash: r.hashes[at-1]})
 	return r.hashes[at] == stated.Hash && before.next(covered) == stated

@@ -109,7 +109,10 @@ func TestAStartAfterLogrotateContinuesTheChain(t *testing.T) {
 
 func TestOnlyAnExactRepeatIsSkipped(t *testing.T) {
 	l := fiveDays(t)
-	for repeat, sound := range map[string]bool{"\n" + l[0] + l[1]: true, "\n": true, l[1]: false, "\n" + strings.Replace(l[1], "web", "bob", 1): false} {
+	for repeat, sound := range map[string]bool{
+		"\n" + l[0] + l[1]: true, "\n": true, l[1]: false, "\n" + strings.Replace(l[1], "web", "bob", 1): false,
+		"\n" + l[1] + l[0]: false, "\n" + l[1] + l[1]: false, "\n" + l[0] + "\n" + l[0] + l[1]: true,
+	} {
 		r := checkAll(t, filepath.Join(files{"log": l[0] + l[1] + repeat + l[2]}.shelf(t).Dir, "log"))
 		if sound != (len(r.Faults) == 0) || sound && (r.Entries != 3 || r.Torn != 0) {
 			t.Errorf("%q: %+v", repeat, r)
