@@ -53,6 +53,8 @@ func (c *Cluster) lags(ctx context.Context, view *directory.View, g directory.Gr
 		return "a replica is still to be made"
 	case own == nil || own.State == directory.Leaving:
 		return ""
+	case own.State == directory.Preparing && g == directory.DirectoryGroup && living >= view.Wanted():
+		return "" // every node has a replica of the directory, but only some vote
 	case own.State == directory.Preparing:
 		return "the replica here has no vote yet"
 	}

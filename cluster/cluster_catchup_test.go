@@ -58,3 +58,14 @@ func TestANodeLagsByItsOwnReplicasOnly(t *testing.T) {
 		h.awaitCatchUp(slow)
 	})
 }
+
+// Only three nodes ever vote in the directory.
+func TestAFourthNodeCatchesUp(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		h := newHouse(t, 4, 1, nil)
+		h.awaitTolerance(1)
+		for _, name := range []string{"n1", "n2", "n3", "n4"} {
+			h.awaitCatchUp(name)
+		}
+	})
+}
