@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	"cloakroom/cluster/disk"
 )
 
 // This file is about the users of the machine, so it bypasses [disk.FS].
@@ -31,22 +33,27 @@ func (o Owner) String() string {
 	return strconv.Itoa(o.uid)
 }
 
-// ownFiles begin the names of what a node writes. Temporary and set-aside files add a suffix.
-func ownFiles() []string {
-	return []string{nodeFile, keyFile, certificateFile, apiFile, keyringFile, foundingFile, membersFile, countFile, lockFile, directoryDir, shardsDir}
+// ownFile reports whether a node writes a file or folder of that name.
+func ownFile(name string) bool {
+	own := []string{nodeFile, keyFile, certificateFile, apiFile, keyringFile, foundingFile, membersFile, countFile, lockFile, directoryDir, shardsDir}
+	return slices.Contains(own, strings.TrimSuffix(name, disk.TempSuffix))
 }
 
-// walk opens and visits the files and folders with those names in dir, and all below them.
-// It never leaves dir, whatever links the folder's owner makes meanwhile.
-func walk(dir string, names []string, visit func(*os.File, fs.FileInfo) error) error {
+// walk opens and visits the wanted files and folders in dir, and all below them. It never
+// leaves dir, whatever links the folder's owner makes meanwhile. If owner is not nil, it
+// skips a dir that is somebody else's.
+func walk(dir string, owner *Owner, wanted func(name string) bool, visit func(*os.File, fs.FileInfo) error) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
 	}
 	defer root.Close() //nolint:errcheck // it was read only
+	if info, err := root.Stat("."); err != nil || owner != nil && ownerOf(info).uid != owner.uid {
+		return err
+	}
 	return fs.WalkDir(root.FS(), ".", func(path string, entry fs.DirEntry, err error) error {
 		top, _, _ := strings.Cut(path, "/")
-		named := slices.ContainsFunc(names, func(name string) bool { return top == name || strings.HasPrefix(top, name+".") })
+		named := wanted(top)
 		switch {
 		case err != nil || path == ".":
 		case !named && entry.IsDir():
@@ -99,9 +106,10 @@ func (o *Owner) Return(dir, auditFile string) error {
 		}
 		return file.Chown(o.uid, o.gid)
 	}
-	err := walk(dir, ownFiles(), give)
-	if info, missing := os.Stat(filepath.Dir(auditFile)); auditFile != "" && missing == nil && ownerOf(info).uid == o.uid {
-		err = errors.Join(err, walk(filepath.Dir(auditFile), []string{filepath.Base(auditFile)}, give))
+	err := walk(dir, o, ownFile, give)
+	if _, missing := os.Stat(auditFile); missing == nil {
+		isLog := func(name string) bool { return strings.HasPrefix(name+".", filepath.Base(auditFile)+".") }
+		err = errors.Join(err, walk(filepath.Dir(auditFile), o, isLog, give))
 	}
 	if err != nil {
 		return fmt.Errorf("%w: run `sudo chown -R %s %s`", err, o, dir)
@@ -112,7 +120,7 @@ func (o *Owner) Return(dir, auditFile string) error {
 // CheckAccess returns an [fs.ErrPermission] if this user cannot open one of the node's files.
 // Later, a log that cannot be read would look like a fault of the disk.
 func CheckAccess(dir string) error {
-	if err := walk(dir, ownFiles(), func(*os.File, fs.FileInfo) error { return nil }); errors.Is(err, fs.ErrPermission) {
+	if err := walk(dir, nil, ownFile, func(*os.File, fs.FileInfo) error { return nil }); errors.Is(err, fs.ErrPermission) {
 		return Advise(dir, err)
 	}
 	return nil // Open reports other errors
