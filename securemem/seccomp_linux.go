@@ -15,7 +15,7 @@ const allowSecretmem = "add SystemCallFilter=memfd_secret to the systemd unit, o
 // probeSecretmem reports whether this process can use memfd_secret(2). filtered says why not,
 // if a seccomp filter may be the reason.
 func probeSecretmem() (have bool, filtered error) {
-	if mode, err := unix.PrctlRetInt(unix.PR_GET_SECCOMP, 0, 0, 0, 0); mode == 0 || err == unix.EINVAL {
+	if mode, err := unix.PrctlRetInt(unix.PR_GET_SECCOMP, 0, 0, 0, 0); err == nil && mode == 0 || err == unix.EINVAL {
 		return trySecretmem() == nil, nil
 	}
 	survived, err := childSurvivesSecretmem()
@@ -27,7 +27,8 @@ func probeSecretmem() (have bool, filtered error) {
 		case nil:
 			return true, nil
 		case unix.ENOSYS:
-			return false, errors.New("a seccomp filter hides memfd_secret, or the kernel lacks it: " + allowSecretmem)
+			return false, errors.New("the kernel lacks memfd_secret, or a seccomp filter hides it: " +
+				"boot Linux 5.14 to 6.4 with secretmem.enable=1, or " + allowSecretmem)
 		}
 	}
 	return false, errors.New("a seccomp filter forbids memfd_secret: " + allowSecretmem)

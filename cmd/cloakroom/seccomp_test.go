@@ -58,10 +58,11 @@ func TestASeccompFilterKillsNoCommand(t *testing.T) {
 		}
 		return told.String()
 	}
-	for _, action := range []uint32{unix.SECCOMP_RET_KILL_THREAD, unix.SECCOMP_RET_TRAP,
-		unix.SECCOMP_RET_ERRNO | uint32(unix.EPERM), unix.SECCOMP_RET_ERRNO | uint32(unix.ENOSYS)} {
+	for _, action := range []uint32{unix.SECCOMP_RET_KILL_THREAD, unix.SECCOMP_RET_TRAP, unix.SECCOMP_RET_ERRNO | uint32(unix.EPERM)} {
 		wantParts(t, run(action, "node", "check-config"), remedy)
 	}
+	// Debian 12's kernel gives this answer under the package's unit, which allows the call.
+	wantParts(t, run(unix.SECCOMP_RET_ERRNO|uint32(unix.ENOSYS), "node", "check-config"), remedy, "secretmem.enable=1")
 	if told := run(unix.SECCOMP_RET_ALLOW, "node", "check-config"); strings.Contains(told, "forbid") {
 		t.Errorf("a filter that allows the call: %s", told)
 	}
