@@ -80,6 +80,7 @@ func (k *known) peer(addr, given string) func(node, cluster string) error {
 	return func(node, cluster string) error {
 		k.mu.Lock()
 		defer k.mu.Unlock()
+		k.local = localServers() // the node may have started while this command waited
 		met := server{node, cluster}
 		before, there := k.servers[addr]
 		switch {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"io"
 	"io/fs"
@@ -84,8 +85,11 @@ func ownerOf(info fs.FileInfo) int { return int(info.Sys().(*syscall.Stat_t).Uid
 // localPeer returns the check for a node of this machine at a loopback address, nil if there
 // is none. Its notice is newer than known.json, which is then neither read nor written.
 func localPeer(addr string) func(node, cluster string) error {
-	if own, there := localServers()[addr]; there && isLoopback(addr) {
-		return client.Pin(addr, own.Node)
+	first, there := localServers()[addr]
+	if !there || !isLoopback(addr) {
+		return nil
 	}
-	return nil
+	return func(node, cluster string) error { // an empty node gets another key when it joins
+		return client.Pin(addr, cmp.Or(localServers()[addr].Node, first.Node))(node, cluster)
+	}
 }

@@ -50,3 +50,23 @@ func TestOnlyRootGivesARuntimeFolderAway(t *testing.T) {
 		}
 	}
 }
+
+// `health --wait` may begin before the node runs, or while an empty node shows a temporary key.
+func TestACommandThatWaitsFollowsTheNotice(t *testing.T) {
+	folder := t.TempDir()
+	t.Setenv("RUNTIME_DIRECTORY", folder)
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	const own = "127.0.0.1:1"
+	k, err := readKnown()
+	must(t, err)
+	checks := []func(node, cluster string) error{k.peer(own, "")}
+	for _, key := range []string{"temporary", "lasting"} {
+		must(t, writeServers(filepath.Join(folder, noticePrefix+"1"), map[string]server{own: {Node: key}}, 0o644))
+		checks = append(checks, localPeer(own))
+		for i, check := range checks {
+			if check(key, "") != nil || check("other", "") == nil {
+				t.Errorf("check %d does not accept exactly the %s key", i, key)
+			}
+		}
+	}
+}

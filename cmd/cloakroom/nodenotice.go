@@ -51,7 +51,13 @@ func (n *notice) update() {
 	}
 }
 
-func (n *notice) remove() { _ = os.Remove(n.path) } // there may be none
+// remove deletes what update has written. If this node did not get its ports, the file
+// may be another node's.
+func (n *notice) remove() {
+	if n.told != (server{}) {
+		_ = os.Remove(n.path) // there may be no runtime folder
+	}
+}
 
 // ownAddresses lists how this machine reaches a listener, the usual way first. advertised is
 // the node's cluster address. A unix socket needs no fingerprint, and has none.

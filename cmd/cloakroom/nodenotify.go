@@ -17,7 +17,6 @@ const joinPatience = 10 * time.Second
 
 // supervise keeps systemd and the node's notice up to date until stop is called.
 func (h *host) supervise(ctx context.Context, notice *notice) (stop func()) {
-	notice.update()
 	return inBackground(ctx, func(ctx context.Context) {
 		wait.Until(ctx, joinPatience, func() bool { return h.node.Stage() > node.Joining })
 		notice.update()

@@ -107,19 +107,22 @@ func (a *app) runNode(ctx context.Context, flags runFlags) error {
 	for _, text := range cfg.Exposed() {
 		h.log.Warn("file permissions are too wide", "reason", text)
 	}
-	if err := h.serve(ctx, hangup); err != nil {
+	notice := h.newNotice()
+	defer notice.remove() // commands also reach a node that is stopping
+	if err := h.serve(ctx, hangup, notice); err != nil {
 		return errors.Join(err, h.node.Close())
 	}
 	return h.end()
 }
 
 // serve opens both doors, brings the node up and keeps it up until ctx ends.
-func (h *host) serve(ctx context.Context, hangup <-chan os.Signal) error {
+func (h *host) serve(ctx context.Context, hangup <-chan os.Signal, notice *notice) error {
 	doors, err := openDoors(h.file)
 	if err != nil {
 		return err
 	}
 	defer doors.close()
+	notice.update() // before the first handshake
 	if err := h.node.ServeOperators(doors.operator); err != nil {
 		return err
 	}
@@ -132,8 +135,6 @@ func (h *host) serve(ctx context.Context, hangup <-chan os.Signal) error {
 	defer stop()
 	h.log.Info("node started", "node", h.file.Node.Name, "version", node.Version(), "operators", h.file.Operator.Listen,
 		"api", h.file.API.Listen, "cluster", h.file.Cluster.Listen, "fingerprint", h.node.Fingerprint())
-	notice := h.newNotice()
-	defer notice.remove()
 	defer h.supervise(ctx, notice)()
 	if err := h.node.Run(ctx); err != nil {
 		if ctx.Err() != nil {

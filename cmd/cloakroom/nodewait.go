@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"os"
 	"time"
 
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/systemd"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
@@ -44,13 +44,11 @@ func (h *host) awaitFolder(ctx context.Context, cfg *node.Config) error {
 	defer inBackground(ctx, func(ctx context.Context) {
 		h.keepNotifying(ctx, func() string { return "Empty: " + noNodeYet })
 	})()
-	h.notify("READY=1", systemd.Status(noNodeYet))
 	h.log.Warn(noNodeYet, "node", cfg.Name, "because", lacking)
 	for {
 		if done, err := node.Prepared(cfg.Folder, cfg.Name); done || err != nil {
 			return err
 		}
-		h.notify("WATCHDOG=1")
 		if wait.For(ctx, 200*time.Millisecond) != nil {
 			return nil
 		}
@@ -96,7 +94,7 @@ func (h *host) answerProbes() (stop func(), err error) {
 	return func() {
 		server.Close() //nolint:errcheck // a probe comes again
 		<-done
-		notice.remove()
+		_ = os.Remove(notice.path)
 	}, nil
 }
 
