@@ -45,21 +45,21 @@ func needsPerson(err error) bool {
 	return slices.ContainsFunc(lasting, func(cause error) bool { return errors.Is(err, cause) })
 }
 
-// failed tells systemd why the node ends. If another start cannot help, systemd gets exit
-// code 2, so that a unit can stop trying. Scripts rely on code 1 for the same faults.
+// failed tells systemd why the node ends. If another start cannot help, systemd gets
+// exitLasting, so that a unit can stop trying. Scripts rely on codes 1 and 2 for the same faults.
 func (a *app) failed(err error) error {
 	if err == nil || !systemd.Listens() {
 		return err
 	}
 	text := strings.Join(append([]string{err.Error()}, faultsOf(err)...), "; ")
 	_ = systemd.Notify(systemd.Status("Failed: " + text + ". " + a.hintOf(err, exitFailed))) // the log has it too
-	if needsPerson(err) {
+	if needsPerson(err) || exitCode(err) == exitUsage {
 		return &lastingError{err}
 	}
 	return err
 }
 
-// lastingError ends the program with exit code 2, although the command was used correctly.
+// lastingError ends the program with exitLasting.
 type lastingError struct{ error }
 
 func (e *lastingError) Unwrap() error { return e.error }

@@ -7,9 +7,11 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -111,6 +113,9 @@ func (a *app) runInit(f *initFlags) error {
 // deliver writes the files where the flags say.
 func (a *app) deliver(f *initFlags, files []node.Delivery) error {
 	if f.tar {
+		broken := make(chan os.Signal, 1) // otherwise a closed pipe ends the process without a word
+		signal.Notify(broken, syscall.SIGPIPE)
+		defer signal.Stop(broken)
 		return writeTar(a.out, files)
 	}
 	return writeDeliveries(f.out, files)

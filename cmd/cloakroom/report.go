@@ -25,6 +25,9 @@ const (
 	exitFailed = 1
 	exitUsage  = 2
 	exitNotNow = 3
+
+	// exitLasting is EX_CONFIG. It cannot be 2, because a Go program that crashes exits with 2.
+	exitLasting = 78
 )
 
 // usageError is a fault in how the command was called.
@@ -66,8 +69,11 @@ func (a *app) report(err error) int {
 }
 
 func exitCode(err error) int {
+	if errors.As(err, new(*lastingError)) {
+		return exitLasting
+	}
 	var u *usageError
-	if errors.As(err, &u) || errors.As(err, new(*lastingError)) || errors.As(err, new(*node.ShareFileError)) {
+	if errors.As(err, &u) || errors.As(err, new(*node.ShareFileError)) {
 		return exitUsage
 	}
 	var order *orderError

@@ -30,13 +30,14 @@ func TestSudoLeavesAFolderThatTheServiceCanUse(t *testing.T) {
 		s.cmd.Path, s.cmd.SysProcAttr = run, &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: user, Gid: user}}
 		return s.start()
 	}
-	must(t, os.Symlink(f.share, filepath.Join(data, "count.soft")))
-	must(t, os.Link(f.share, filepath.Join(data, "count.hard")))
+	must(t, os.Symlink(f.share, filepath.Join(data, "api.crt.tmp")))
+	must(t, os.Link(f.share, filepath.Join(data, "count.tmp")))
 	succeeds(t, "node", "init", "--config", f.config, "--single-person", "--print-secrets")
 	if info, err := os.Stat(f.share); err != nil || ownerOf(info) != 0 {
 		t.Fatalf("a link has given a file of root away: %v", err)
 	}
-	must(t, os.Remove(filepath.Join(data, "count.hard")))
+	must(t, os.Remove(filepath.Join(data, "count.tmp")))
+	must(t, os.Remove(filepath.Join(data, "api.crt.tmp")))
 
 	s := f.service(t).start()
 	s.await("STATUS=Serving")
@@ -49,7 +50,7 @@ func TestSudoLeavesAFolderThatTheServiceCanUse(t *testing.T) {
 	for _, name := range []string{"audit.log", "shards", "."} {
 		must(t, os.Chown(filepath.Join(data, name), 0, 0))
 		s = asUser()
-		s.ends(exitUsage)
+		s.ends(exitLasting)
 		wantParts(t, s.log.String(), "sudo chown -R ")
 		must(t, os.Chown(filepath.Join(data, name), user, user))
 	}

@@ -140,7 +140,7 @@ func TestAFailedStartIsJSONToo(t *testing.T) {
 	token := []string{"--join-token-file", filepath.Join(f.folder, "gone")}
 	s := f.service(t, token...).start()
 	s.await("join-token create")
-	s.ends(exitUsage)
+	s.ends(exitLasting)
 	wantJSONLines(t, s.log.String(), `"hint":`, "node init")
 	if strings.Contains(s.heard, "READY") {
 		t.Errorf("systemd heard %s", s.heard)
@@ -150,7 +150,7 @@ func TestAFailedStartIsJSONToo(t *testing.T) {
 
 	f.write(t, "colour: red\nlog: { format: json }\n")
 	s = f.service(t).start()
-	s.ends(exitUsage)
+	s.ends(exitLasting)
 	wantJSONLines(t, s.log.String(), "configuration fault", "colour")
 }
 
@@ -209,4 +209,31 @@ func TestASecondSignalIsLogged(t *testing.T) {
 	})
 	s.ends(-1)
 	wantJSONLines(t, s.log.String(), "second signal")
+}
+
+func TestTheUnitRestartsANodeThatCrashes(t *testing.T) {
+	unit, err := os.ReadFile("../../deploy/debian/cloakroom.service")
+	must(t, err)
+	wantParts(t, string(unit), fmt.Sprintf("\nRestartPreventExitStatus=%d\n", exitLasting))
+	s := found(t, "").service(t).start("GOTRACEBACK=none")
+	s.await("READY=1")
+	must(t, s.cmd.Process.Signal(syscall.SIGABRT)) // as the watchdog does
+	if err := s.cmd.Wait(); err == nil || s.cmd.ProcessState.ExitCode() == exitLasting {
+		t.Errorf("the unit would not restart after %v", err)
+	}
+}
+
+func TestInitSaysThatItsArchiveDidNotArrive(t *testing.T) {
+	f := found(t, "")
+	must(t, os.RemoveAll(filepath.Join(f.folder, "data")))
+	reader, writer, err := os.Pipe()
+	must(t, errors.Join(err, reader.Close()))
+	defer writer.Close()
+	var told strings.Builder
+	cmd := exec.CommandContext(t.Context(), "cloakroom", "node", "init", "--config", f.config, "--single-person", "--print-secrets", "--tar")
+	cmd.Stdout, cmd.Stderr = writer, &told
+	if cmd.Run() == nil {
+		t.Error("init succeeds")
+	}
+	wantParts(t, told.String(), "found it again")
 }
