@@ -106,7 +106,7 @@ func TestWaitPrintsOnlyChanges(t *testing.T) {
 		asked := 0
 		err := (&waitFlag{limit: time.Minute}).repeat(t.Context(), &out, func(context.Context) ([]string, error) {
 			asked++
-			return []string{"a", "b"}[:min(2, 1+asked/5)], nil
+			return []string{strings.Repeat("passing", asked/2), "a", "b"}[:min(3, 2+asked/5)], nil
 		})
 		if want := "waiting: a\nwaiting: b\ngave up after 1m0s\n"; err != nil || out.String() != want {
 			t.Errorf("got %q, %v, want %q", out.String(), err, want)

@@ -11,7 +11,7 @@ func (h *host) config() (node.Config, error) {
 	f := h.file
 	cfg := node.Config{
 		Name: f.Node.Name, Folder: f.Node.Data, Logger: h.log, KeepDumpable: h.app.keepDumpable,
-		Network: &node.Network{Listen: f.Cluster.Listen, Advertise: f.Cluster.Advertise, Zone: f.Node.Zone, API: f.API.Advertise},
+		Network: &node.Network{Listen: f.Cluster.Listen, Advertise: f.Cluster.Advertise, Zone: f.Node.Zone, API: f.APIAddress()},
 		OwnTLS:  f.API.TLS == "internal", APINames: f.API.Names, Moved: f.Cluster.Moved, Linger: f.API.Linger,
 	}
 	cfg.LimitCallers(f.Limits.Connections, f.Limits.Requests, f.Limits.Streams, f.Limits.StreamsEach)

@@ -317,9 +317,10 @@ func (r *initReport) print(out io.Writer, config string) error {
 %s
 Any %d of %d shares bring the cluster back after all nodes have stopped; with fewer,
 everything is lost. The fingerprint is how this node is recognised at the first
-contact. Next, unless the node already runs with --wait:
+contact. Next, start the node, unless it already runs with --wait:
 
-  cloakroom node run --config %s
+  systemctl enable --now cloakroom      # with the Debian package
+  cloakroom node run --config %s      # without it
 `, where, r.Threshold, r.Count, printable(config))
 	return err
 }

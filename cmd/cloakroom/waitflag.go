@@ -16,6 +16,9 @@ import (
 const (
 	defaultWait = 5 * time.Minute
 	waitPause   = 500 * time.Millisecond // between two questions
+	// lasting is how many answers in a row must have a line before it is shown. An ordinary
+	// start goes through a dozen states, and each comes with advice that nobody needs.
+	lasting = 6
 )
 
 // waitFlag is --wait. People write its time in three ways: --wait=2m, --wait 2m and
@@ -68,7 +71,7 @@ func (a *app) waitable(c *cobra.Command, n int, want string, run func(ctx contex
 var errWaitOver = errors.New("the time of --wait is over")
 
 // repeat asks until the answer is final or the time is over. ask returns what it waits
-// for, or nothing. Each such line goes to progress when it is new.
+// for, or nothing. Each such line goes to progress once, if it lasts.
 func (w *waitFlag) repeat(ctx context.Context, progress io.Writer, ask func(context.Context) (open []string, err error)) error {
 	if w.limit == 0 {
 		_, err := ask(ctx)
@@ -76,7 +79,7 @@ func (w *waitFlag) repeat(ctx context.Context, progress io.Writer, ask func(cont
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, w.limit, errWaitOver)
 	defer cancel()
-	var shown []string
+	var before map[string]int
 	for ctx.Err() == nil {
 		open, err := ask(ctx)
 		if err != nil && ctx.Err() != nil {
@@ -85,12 +88,13 @@ func (w *waitFlag) repeat(ctx context.Context, progress io.Writer, ask func(cont
 		if err != nil || len(open) == 0 {
 			return err
 		}
+		inRow := map[string]int{}
 		for _, line := range open {
-			if !slices.Contains(shown, line) {
+			if inRow[line] = before[line] + 1; inRow[line] == lasting {
 				fmt.Fprintf(progress, "waiting: %s\n", printable(line))
 			}
 		}
-		shown = open
+		before = inRow
 		wait.For(ctx, waitPause) //nolint:errcheck // the loop looks at ctx
 	}
 	if context.Cause(ctx) != errWaitOver {

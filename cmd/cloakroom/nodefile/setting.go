@@ -27,7 +27,7 @@ func settings(f *File) []setting {
 		{key: "api.listen", value: hostPort(&f.API.Listen), preset: "127.0.0.1:8200",
 			doc: "Where the HTTP API for services listens. Beyond the loopback interface it needs `api.tls`."},
 		{key: "api.advertise", value: optional(hostPort(&f.API.Advertise)),
-			doc: "The address at which services reach the API, as `nodes list` shows it. Default: `api.listen`."},
+			doc: "The address at which services reach the API, as `nodes list` shows it. Default: `api.listen`, with the host of `cluster.advertise` in place of 0.0.0.0."},
 		{key: "api.tls", value: choice(&f.API.TLS, "internal"),
 			doc: "`internal`: a certificate of the cluster's own authority, which `cloakroom nodes ca` prints for callers. Or a section with `cert` and `key`. Without this key the API has no TLS and may listen only on the loopback interface."},
 		{key: "api.tls.cert", value: path(&f.API.Cert), reload: true,
