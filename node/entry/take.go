@@ -96,6 +96,9 @@ func (d *Door) givers(known []string) []string {
 // askForKeys asks each of the others once for the keys. It returns no keys if
 // nobody gives them now, and an error where asking again can't help.
 func (d *Door) askForKeys(ctx context.Context) (*keyring.Keyring, error) {
+	if len(d.brought) > 0 {
+		return nil, nil
+	}
 	var pending, final, other, telling *Refusal
 	others := d.Others()
 	for _, addr := range d.givers(others) {
