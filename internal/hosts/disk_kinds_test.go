@@ -106,6 +106,10 @@ func (m *medium) breakDown() {
 func (m *medium) mountAgain() {
 	m.t.Helper()
 	m.must("umount", m.folder)
+	// The hosts of other tests have copied the mount into their namespaces, which keeps the
+	// broken file system alive. Removing the folder detaches those copies.
+	m.must("rmdir", m.folder)
+	m.must("mkdir", m.folder)
 	if out, err := m.mount(); err != nil {
 		m.t.Fatalf("mount %s again: %v: %s", m.kind, err, out)
 	}
