@@ -75,7 +75,7 @@ func (p *Port) receive(l *link) {
 
 // welcome is the accepting side of both handshakes.
 func (p *Port) welcome(ctx context.Context, l *link) error {
-	l.tls = tls.Server(l.raw, p.server)
+	l.tls, l.waiting = tls.Server(l.raw, p.server), p.papers.Load().waiting
 	if err := l.tls.HandshakeContext(ctx); err != nil {
 		return tlsFailure(err)
 	}

@@ -426,6 +426,23 @@ func TestComplaintsAreFew(t *testing.T) {
 	})
 }
 
+// Others look for a node as soon as it is admitted, before it has renewed its certificate.
+func TestANodeThatWaitsDoesNotWarnOfCallers(t *testing.T) {
+	bubbled(t, func(t *testing.T, r *rig) {
+		a := r.start("a")
+		r.start("b", func(cfg *Config) {
+			cfg.Certificate = r.ca.Issue(cert.Request{Node: "b", Waiting: true, NotBefore: time.Now(), NotAfter: time.Now().Add(time.Hour)})
+		})
+		if err := callErr(a.Call(t.Context(), "b", 1, nil)); !errors.Is(err, ErrRefused) {
+			t.Fatal(err)
+		}
+		after(time.Second)
+		if log := r.log.String(); !strings.Contains(log, `DEBUG msg="refused a connection"`) || strings.Contains(log, "WARN") {
+			t.Error(log)
+		}
+	})
+}
+
 // tlsServer is the accepting side of a node's TLS.
 func (r *rig) tlsServer(raw net.Conn, node string) *tls.Conn {
 	return tls.Server(raw, &tls.Config{Certificates: []tls.Certificate{r.ca.Node(node)},

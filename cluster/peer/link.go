@@ -19,6 +19,7 @@ type link struct {
 	tls      *tls.Conn
 	accepted bool   // by the listener, else dialled
 	origin   string // of who dialled, as Origin has it; accepted only
+	waiting  bool   // accepted while this node had the certificate of one that waits
 	ctx      context.Context
 	cancel   context.CancelFunc
 

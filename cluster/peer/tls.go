@@ -16,6 +16,7 @@ import (
 type papers struct {
 	member, stranger, late *tls.Config // accepting, by what the dialler wants
 	client, lateClient     *tls.Config // dialling
+	waiting                bool        // see [cert.Waits]
 }
 
 // newPapers makes the settings of all ends. Nodes verify each other's chain up to
@@ -35,6 +36,7 @@ func (c *Config) newPapers(certificate tls.Certificate, roots *x509.CertPool) *p
 		DynamicRecordSizingDisabled: true, // for web pages; here it costs throughput
 	}
 	p := &papers{member: common.Clone(), stranger: common.Clone(), late: common.Clone(), client: common.Clone(), lateClient: common.Clone()}
+	p.waiting = cert.Waits(certificate.Leaf)
 
 	p.member.NextProtos = c.memberProtocols()
 	p.member.ClientAuth = tls.RequireAndVerifyClientCert

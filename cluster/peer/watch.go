@@ -2,7 +2,9 @@ package peer
 
 import (
 	"context"
+	"errors"
 	"log/slog"
+	"net"
 	"sync"
 	"time"
 )
@@ -88,9 +90,16 @@ func (p *Port) complain(l *link, why refusal, err error) {
 	}
 	if p.complaints.first(complaint{node, why.words()}) {
 		at := slog.LevelWarn
-		if why == refusedGone || node != "" && why.passing() {
+		if why == refusedGone || node != "" && why.passing() || l.refusedAsWaiting(err) {
 			at = slog.LevelDebug
 		}
 		p.cfg.Logger.Log(context.Background(), at, "refused a connection", "node", node, "from", l.raw.RemoteAddr().String(), "reason", why.words(), "error", err)
 	}
+}
+
+// refusedAsWaiting reports whether the dialler ended the handshake while this node still
+// showed the certificate from before its admission, which no dialler accepts.
+func (l *link) refusedAsWaiting(err error) bool {
+	op, is := errors.AsType[*net.OpError](err)
+	return is && op.Op == "remote error" && l.waiting
 }
