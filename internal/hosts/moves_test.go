@@ -21,9 +21,20 @@ func (n *Node) says(text string, args ...string) {
 	})
 }
 
+// small starts three nodes with two shards, which settle sooner than four.
+func small(t *testing.T) (*Fleet, *Node) {
+	t.Helper()
+	f := newFleet(t, NewLand(t))
+	f.Shards = 2
+	n1 := f.Found("n1")
+	f.Join(n1, "n2", "n3")
+	f.AwaitSettled(3, patience)
+	return f, n1
+}
+
 func TestSetAddress(t *testing.T) {
 	t.Parallel()
-	f, n1 := three(t, NewLand(t))
+	f, n1 := small(t)
 	n2, n3 := f.Node("n2"), f.Node("n3")
 	at := func(n *Node, port string) string { return n.Name + "=" + n.Place.(*Host).IP + port }
 	all := []*Node{n1, n2, n3}
@@ -60,20 +71,23 @@ func TestSetAddress(t *testing.T) {
 // Callers use a drained node until it refuses their connections.
 func TestRemoveOrStopRightAfterDrain(t *testing.T) {
 	t.Parallel()
-	f, n1 := three(t, NewLand(t))
+	f, n1 := small(t)
 	f.Join(n1, "n4", "n5", "n6")
 	load := f.Work(f.Principal(n1, "worker", workerGrant...), 8, 20*time.Millisecond, f.Serving)
 	load.awaitRequests(t, 100)
 	for _, c := range []struct{ name, asked string }{{"n2", "n4"}, {"n1", "n1"}, {"n3", ""}} {
 		at, n := load.Tally(), f.Node(c.name)
 		f.Node("n4").Do("operator", "nodes", "drain", c.name)
-		begun := time.Now()
 		if c.asked == "" {
 			n.Process().Terminate()
 		} else {
+			idle := f.Client() // its connection makes the node linger
+			n.ask(idle, "", "GET", "/readyz", "")
 			f.Node(c.asked).Do("operator", "nodes", "remove", c.name)
+			if a := n.ask(idle, "", "GET", "/readyz", ""); a.err == nil {
+				t.Errorf("%s was removed before it closed its API: %v", c.name, a)
+			}
 		}
-		t.Log("the command took", time.Since(begun))
 		n.Process().AwaitEnd(t, patience)
 		if c.asked == "" {
 			f.Node("n4").Do("operator", "nodes", "remove", c.name)
@@ -90,7 +104,7 @@ func TestRemoveOrStopRightAfterDrain(t *testing.T) {
 
 func TestANodeWithoutItsDiskTakesItsOldPlace(t *testing.T) {
 	t.Parallel()
-	f, n1 := three(t, NewLand(t))
+	f, n1 := small(t)
 	load := f.Work(f.Principal(n1, "worker", workerGrant...), 2, 20*time.Millisecond, f.Serving)
 	load.awaitRequests(t, 50)
 	tally, n2, n3 := load.Stop(), f.Node("n2"), f.Node("n3")
