@@ -1,10 +1,13 @@
 package node_test
 
 import (
+	"errors"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
+	"cloakroom"
 	"cloakroom/node"
 	"cloakroom/node/admin"
 	"cloakroom/node/operator"
@@ -166,4 +169,55 @@ func TestANameInListenIsAdvertised(t *testing.T) {
 	if c.in(); !strings.HasPrefix(c.node.ClusterAddr(), "localhost:") {
 		t.Error("registered at", c.node.ClusterAddr())
 	}
+}
+
+func TestCustodiansMoveAClusterThatHasNoMajority(t *testing.T) {
+	long(t)
+	t.Parallel()
+	init := initConfig(t)
+	init.SinglePerson, init.Shards = false, 1
+	made, cfg := initialise(t, init), folderConfig(init)
+	cfg.Network.Listen = freePort(t)
+	n1 := launch(t, cfg)
+	n1.in()
+	e := &entrance{t: t, first: &house{t: t, node: n1.node}}
+	n2, n3 := e.start(e.newcomerConfig("n2", e.token())), e.start(e.newcomerConfig("n3", e.token()))
+	e.admit(n2)
+	e.admit(n3)
+	e.settled(3)
+	for _, c := range []*newcomer{n1, n2, n3} {
+		c.end()
+	}
+	move := func(cfg *node.Config) { cfg.Network = &node.Network{Listen: freePort(t)} }
+	n1, n2 = e.restart(n1, move), e.restart(n2, move)
+	n1.staged(node.Sealed)
+	for _, share := range made.Shares[:2] {
+		if _, err := n1.node.Door().Unseal(t.Context(), []byte(text(share))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	gate := admin.Moves{Desk: n1.node.Desk()}
+	await(t, "n1 refuses a wrong token", func() bool {
+		_, err := gate.Authenticate([]byte("wrong"))
+		return errors.Is(err, cloakroom.ErrUnauthenticated)
+	})
+	agree := func(who, needs string) {
+		t.Helper()
+		at := slices.IndexFunc(made.Tokens, func(r node.RoleToken) bool { return r.Principal == who })
+		caller, err := gate.Authenticate([]byte(text(made.Tokens[at].Token)))
+		if err == nil {
+			err = gate.Allow(&operator.Call{Caller: caller, Any: []operator.Action{operator.Operate, operator.Custody}})
+		}
+		if err != nil {
+			t.Fatal(who, err)
+		}
+		if got := nameAddresses(t, n1.node, caller, map[string]string{"n2": n2.cfg.Network.Listen}); got != needs {
+			t.Fatalf("after %s it needs %q, want %q", who, got, needs)
+		}
+	}
+	agree("operator", "custodian")
+	n2.waitsWith("If you moved it") // the unseal does not replace the custodian
+	agree("custodian-1", "")
+	n1.in()
+	n2.in()
 }

@@ -59,6 +59,7 @@ func (n *Node) watchMembership(ctx context.Context) {
 	n.ready.Store(false)
 	n.stage.Set(Removed)
 	if n.retirement.refused == nil {
+		n.door.NoteRemoval()
 		n.cfg.Logger.Log(ctx, level, "this node was removed from the cluster, and ends", "node", n.cfg.Name)
 	}
 	if n.server != nil {

@@ -78,6 +78,24 @@ func TestNodesWithShareFilesComeBackWithoutPeople(t *testing.T) {
 	if err := removed.out(); removed.node.Stage() != node.Removed {
 		t.Errorf("a removed node is %s: %v", removed.node.Stage(), err)
 	}
+
+	s.nodes["n1"].in()
+	s.kill(all...)
+	removed = s.start("n3")
+	s.await("n3 remembers its removal", func() bool {
+		if removed.node.Stage() == node.Starting {
+			t.Fatal("a node that knows of its removal has unsealed itself")
+		}
+		return strings.Contains(removed.logs.String(), "does not unseal itself")
+	})
+	s.kill("n3")
+	s.start("n1")
+	s.start("n2").in()
+	s.nodes["n1"].in()
+	s.invite("n3")
+	s.start("n3").in()
+	s.kill(all...)
+	s.start("n3").staged(node.Starting) // a member again
 }
 
 func TestShareFilesCountTowardAnUnseal(t *testing.T) {
@@ -130,4 +148,30 @@ func TestShareFilesCountTowardAnUnseal(t *testing.T) {
 	if log, err := os.ReadFile(cfg.AuditFile); bytes.Count(log, []byte(`"unseal-files"`)) != 1 {
 		t.Errorf("the audit log lacks the unseal: %v\n%s", err, log)
 	}
+}
+
+func TestARemovedNodeWithShareFilesUnsealsNoMember(t *testing.T) {
+	long(t)
+	t.Parallel()
+	s := newStead(t, 3)
+	s.kill("n3")
+	s.await("n3 is removed", func() bool {
+		err := s.nodes["n1"].node.RemoveDead(t.Context(), "n3")
+		return err == nil || errors.Is(err, cloakroom.ErrNoNode)
+	})
+	s.await("n1 has saved that", func() bool {
+		file, err := os.ReadFile(filepath.Join(s.configs["n1"].Folder, "node.json"))
+		return err == nil && !bytes.Contains(file, []byte(s.configs["n3"].Network.Listen))
+	})
+	s.kill("n1", "n2")
+	s.reconfigure("n3", func(cfg *node.Config) { cfg.ShareFiles = shareFiles(t, text(s.made.Shares[0])) })
+	member := s.start("n1")
+	member.staged(node.Sealed)
+	removed := s.start("n3")
+	s.await("n1 turns n3 away", func() bool {
+		if member.node.Stage() != node.Sealed {
+			t.Fatalf("a member took the keys from a removed node:\n%s", member.logs)
+		}
+		return strings.Contains(removed.logs.String(), cloakroom.ErrDenied.Error())
+	})
 }

@@ -86,6 +86,7 @@ func (n *Node) enter(ctx context.Context) error {
 	defer n.desk.TellIfAlone()()
 	err := n.cluster.Enter(ctx)
 	if errors.Is(err, cluster.ErrRemoved) || errors.Is(err, ErrSuperseded) {
+		n.door.NoteRemoval()
 		n.stage.Set(Removed)
 	}
 	return err
@@ -100,7 +101,7 @@ func (n *Node) resume(context.Context) error {
 	if err := n.cfg.settings().Against(len(view.Shards), &view.Settings); err != nil {
 		n.cfg.Logger.Warn("the cluster's settings count, and this node's file says otherwise", "differences", err)
 	}
-	if err := n.door.KeepKeyring(n.cluster.Directory()); err != nil {
+	if err := errors.Join(n.door.KeepKeyring(n.cluster.Directory()), n.folder.MarkMember()); err != nil {
 		return err
 	}
 	return n.subjects.Warm()

@@ -130,8 +130,8 @@ func (d *Door) knownAddresses() []byte {
 
 // serveMeet answers a node that has proven the cluster's keys.
 func (d *Door) serveMeet(_ context.Context, from cluster.Peer, body []byte) ([]byte, error) {
-	if err := d.cfg.Stage.Unsealed(); err != nil {
-		return nil, err
+	if d.cfg.Stage.Unsealed() != nil {
+		return nil, cloakroom.ErrUnavailable
 	}
 	if err := d.noteMeeting(from, body); err != nil {
 		return nil, err
@@ -144,18 +144,20 @@ func (d *Door) noteMeeting(with cluster.Peer, body []byte) error {
 	if err := m.Decode(body); err != nil {
 		return err
 	}
-	nodes := d.roll()
-	foreign := func(name string, _ meeting) bool {
-		return name == d.cfg.Name || !slices.ContainsFunc(nodes, func(info directory.NodeInfo) bool { return info.Name == name && info.Joined() })
-	}
-	if len(nodes) > 0 && foreign(with.Node, m) {
+	if d.foreign(with.Node) {
 		return cloakroom.ErrDenied
 	}
 	d.where.mu.Lock()
 	defer d.where.mu.Unlock()
-	maps.DeleteFunc(d.where.met, foreign)
+	maps.DeleteFunc(d.where.met, func(name string, _ meeting) bool { return d.foreign(name) })
 	d.where.met[with.Node] = m
 	return nil
+}
+
+// foreign reports whether this node knows the members, and no other one has that name.
+func (d *Door) foreign(name string) bool {
+	nodes := d.roll()
+	return name == d.cfg.Name || len(nodes) > 0 && !slices.ContainsFunc(nodes, func(info directory.NodeInfo) bool { return info.Name == name && info.Joined() })
 }
 
 // metAt returns where a node was met in a later start than the registered one, or "".
@@ -187,14 +189,19 @@ func (d *Door) metAddresses() (addrs []string) {
 	return addrs
 }
 
-// serveBeckon notes where another node says that it can be asked for the keys.
+// serveBeckon notes where another member says that it can be asked for the keys.
 func (d *Door) serveBeckon(_ context.Context, from cluster.Peer, body []byte) ([]byte, error) {
 	var said wire.Addresses
-	err := said.Decode(body)
-	if err == nil && d.keyed.Load() == nil && !from.Waiting {
+	if err := said.Decode(body); err != nil {
+		return nil, err
+	}
+	if d.foreign(from.Node) {
+		return nil, cloakroom.ErrDenied // a removed node must not unseal the cluster
+	}
+	if d.keyed.Load() == nil && !from.Waiting {
 		d.noteClaim(from.Node, said.Own)
 	}
-	return nil, err
+	return nil, nil
 }
 
 func (d *Door) noteClaim(name, address string) {

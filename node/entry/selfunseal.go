@@ -23,7 +23,7 @@ import (
 type ownShares struct {
 	list   []ownShare // nil once the node has its keys and has checked them
 	needed int        // the cluster's threshold; 0 until they are checked
-	failed bool       // an unseal with them has failed, and the log says so
+	failed bool       // the node cannot unseal itself with them, and the log says why
 }
 
 func (o *ownShares) wipe() {
@@ -142,6 +142,10 @@ func (d *Door) unsealItself(ctx context.Context) bool {
 	if u.own.failed {
 		return false
 	}
+	if u.own.failed = d.cfg.Folder.Removed(); u.own.failed {
+		d.cfg.Logger.Warn("this node was removed from the cluster, so it does not unseal itself")
+		return false
+	}
 	err := d.beginUnseal()
 	var seed *securemem.Secret
 	if err == nil {
@@ -157,6 +161,17 @@ func (d *Door) unsealItself(ctx context.Context) bool {
 		d.cfg.Logger.Error("this node cannot unseal itself, and waits for the keys from another", "error", err)
 	}
 	return err == nil
+}
+
+// NoteRemoval keeps this node from unsealing itself until it is a member again. Otherwise
+// the nodes that a recovery left out would serve their old data whenever the survivor is off.
+func (d *Door) NoteRemoval() {
+	if len(d.cfg.ShareFiles) == 0 {
+		return
+	}
+	if err := d.cfg.Folder.MarkRemoved(); err != nil {
+		d.cfg.Logger.Error("cannot note the removal of this node: take its share files away", "error", err)
+	}
 }
 
 // recordOwnShares writes into the audit log which share files are about to be used.

@@ -184,6 +184,7 @@ func (d *Door) askKeysAt(ctx context.Context, addr string) (*keyring.Keyring, er
 // removed is what becomes of a node that the cluster has removed: with a new
 // token it joins anew, in its old folder.
 func (d *Door) removed(ctx context.Context, why *Refusal) error {
+	d.NoteRemoval()
 	if len(d.cfg.JoinToken) == 0 || d.rejoined {
 		return errors.Join(errRemoved, why)
 	}

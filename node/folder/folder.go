@@ -31,6 +31,7 @@ const (
 	keyringFile     = "keyring.age"
 	foundingFile    = "founding.json"
 	membersFile     = "members.json"
+	removedFile     = "removed"
 	countFile       = "count"
 	lockFile        = "lock"
 	directoryDir    = "directory"
@@ -256,12 +257,32 @@ func (f *Folder) Founding() ([]byte, error) { return f.read(foundingFile) }
 func (f *Folder) SaveFounding(data []byte) error { return f.write(foundingFile, data) }
 
 // DropFounding removes it; it is no error if it is gone.
-func (f *Folder) DropFounding() error {
-	if err := f.fs.Remove(filepath.Join(f.dir, foundingFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("remove %s: %w", foundingFile, err)
+func (f *Folder) DropFounding() error { return f.drop(foundingFile) }
+
+// Removed reports whether the folder has the mark of [Folder.MarkRemoved], or may have it.
+func (f *Folder) Removed() bool {
+	_, err := f.read(removedFile)
+	return !errors.Is(err, ErrMissing)
+}
+
+// MarkRemoved notes that the cluster goes on without this node.
+func (f *Folder) MarkRemoved() error { return f.write(removedFile, nil) }
+
+// MarkMember takes that mark away, if it is there.
+func (f *Folder) MarkMember() error {
+	if !f.Removed() {
+		return nil
+	}
+	return f.drop(removedFile)
+}
+
+// drop removes a file; that is on disk when drop returns.
+func (f *Folder) drop(name string) error {
+	if err := f.fs.Remove(filepath.Join(f.dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("remove %s: %w", name, err)
 	}
 	if err := f.fs.SyncDir(f.dir); err != nil {
-		return fmt.Errorf("remove %s: %w", foundingFile, err)
+		return fmt.Errorf("remove %s: %w", name, err)
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ func (o Owner) String() string {
 
 // ownFile reports whether a node writes a file or folder of that name.
 func ownFile(name string) bool {
-	own := []string{nodeFile, keyFile, certificateFile, apiFile, keyringFile, foundingFile, membersFile, countFile, lockFile, directoryDir, shardsDir}
+	own := []string{nodeFile, keyFile, certificateFile, apiFile, keyringFile, foundingFile, membersFile, removedFile, countFile, lockFile, directoryDir, shardsDir}
 	return slices.Contains(own, strings.TrimSuffix(name, disk.TempSuffix))
 }
 
