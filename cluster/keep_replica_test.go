@@ -116,3 +116,20 @@ func TestALeavingVoterStaysUntilItIsRemoved(t *testing.T) {
 		}
 	}
 }
+
+// A recovery drops the old replica while its keeper, a view behind, still tries to start it.
+// It used to start empty and in memory then, and the shard went on from it instead of the backup.
+func TestADroppedReplicaDoesNotStartEmpty(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newWreck(t, directory.Continuous).node("n1").Cluster
+		unlisted, err := newIdentity(c.cfg.Rand)
+		if err != nil {
+			t.Fatal(err)
+		}
+		g := &group{id: 1}
+		g.generation.Store(1)
+		if _, err := c.startMember(g, unlisted, false); !errors.Is(err, errReplicaLeft) {
+			t.Errorf("got %v, want %v", err, errReplicaLeft)
+		}
+	})
+}

@@ -87,7 +87,14 @@ func (rs *replicas) launch(g *group, m *member, conf replica.Config) (err error)
 			rs.unspent(m.self.ID) // it never ran
 		}
 	}()
-	if rs.keepsLog(g, m.self.ID) {
+	// The caller's view may be older. Only a listed replica is known to be in memory, and an
+	// empty one under the name of a log on disk would pass for that copy in a recovery.
+	_, info, listed := rs.Directory().Replica(m.self.ID)
+	ofShard := g.id != directory.DirectoryGroup
+	if ofShard && !listed && !conf.Found {
+		return fmt.Errorf("start replica of %s: %w", g.id, errReplicaLeft)
+	}
+	if rs.cfg.Disk != nil && (!ofShard || listed && info.Durable || rs.isSettled(m.self.ID)) {
 		if m.store, err = rs.openStore(g, m.self); err != nil {
 			return err
 		}

@@ -12,15 +12,6 @@ import (
 	"cloakroom/cluster/wal"
 )
 
-// keepsLog reports whether a replica of this node has its log on disk.
-func (rs *replicas) keepsLog(g *group, id string) bool {
-	if rs.cfg.Disk == nil || g.id == directory.DirectoryGroup {
-		return rs.cfg.Disk != nil
-	}
-	_, r, there := rs.Directory().Replica(id)
-	return there && r.Durable || rs.isSettled(id)
-}
-
 // logConfig says where the log of a replica of this node is, and whose.
 func (rs *replicas) logConfig(g *group, self replica.Identity) wal.Config {
 	d := rs.cfg.Disk
