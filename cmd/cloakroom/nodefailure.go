@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"io/fs"
+	"os"
 	"slices"
 	"strings"
 
@@ -45,15 +46,15 @@ func needsPerson(err error) bool {
 	return slices.ContainsFunc(lasting, func(cause error) bool { return errors.Is(err, cause) })
 }
 
-// failed tells systemd why the node ends. If another start cannot help, systemd gets
-// exitLasting, so that a unit can stop trying. Scripts rely on codes 1 and 2 for the same faults.
+// failed tells systemd why the node ends. If another start cannot help, a unit that asks for it
+// gets exitLasting, and can stop trying. Others rely on codes 1 and 2 for the same faults.
 func (a *app) failed(err error) error {
 	if err == nil || !systemd.Listens() {
 		return err
 	}
 	text := strings.Join(append([]string{err.Error()}, faultsOf(err)...), "; ")
 	_ = systemd.Notify(systemd.Status("Failed: " + text + ". " + a.hintOf(err, exitFailed))) // the log has it too
-	if needsPerson(err) || exitCode(err) == exitUsage {
+	if os.Getenv("CLOAKROOM_EXIT_78") == "1" && (needsPerson(err) || exitCode(err) == exitUsage) {
 		return &lastingError{err}
 	}
 	return err

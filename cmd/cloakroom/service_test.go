@@ -39,7 +39,7 @@ func (f *foundation) service(t *testing.T, args ...string) *service {
 	t.Cleanup(func() { socket.Close() })
 	s := &service{t: t, socket: socket}
 	s.cmd = exec.CommandContext(t.Context(), "cloakroom", append([]string{"node", "run", "--config", f.config}, args...)...)
-	s.cmd.Env = append(os.Environ(), "HOME=", "XDG_CONFIG_HOME=", "NOTIFY_SOCKET="+name, "RUNTIME_DIRECTORY="+f.folder)
+	s.cmd.Env = append(os.Environ(), "HOME=", "XDG_CONFIG_HOME=", "CLOAKROOM_EXIT_78=1", "NOTIFY_SOCKET="+name, "RUNTIME_DIRECTORY="+f.folder)
 	s.cmd.Stdout, s.cmd.Stderr = &s.out, &s.log
 	return s
 }
@@ -188,7 +188,7 @@ func TestFilesThatOthersCanReadAreNamed(t *testing.T) {
 	}
 	_, _, told := runHere("", "node", "check-config", "--config", f.config, "--share-file", f.share)
 	wantParts(t, told, remedies...)
-	f.service(t, "--share-file", token).start("NOTIFY_SOCKET=").ends(exitUsage)
+	f.service(t, "--share-file", token).start("CLOAKROOM_EXIT_78=").ends(exitUsage)
 	s := f.service(t, "--share-file", f.share, "--join-token-file", token).start()
 	s.await("STATUS=Serving")
 	wantParts(t, succeeds(t, "status", "--addr", f.operator, "--token-file", f.tokens["operator"]), append(remedies, "n1 can open itself")...)
@@ -214,7 +214,7 @@ func TestASecondSignalIsLogged(t *testing.T) {
 func TestTheUnitRestartsANodeThatCrashes(t *testing.T) {
 	unit, err := os.ReadFile("../../deploy/debian/cloakroom.service")
 	must(t, err)
-	wantParts(t, string(unit), fmt.Sprintf("\nRestartPreventExitStatus=%d\n", exitLasting))
+	wantParts(t, string(unit), fmt.Sprintf("\nEnvironment=CLOAKROOM_EXIT_78=1\nRestartPreventExitStatus=%d\n", exitLasting))
 	s := found(t, "").service(t).start("GOTRACEBACK=none")
 	s.await("READY=1")
 	must(t, s.cmd.Process.Signal(syscall.SIGABRT)) // as the watchdog does
