@@ -20,7 +20,7 @@ operator:
   listen: 0.0.0.0:8201
 
 # The node rotates its audit log by itself, and deletes the oldest file beyond these
-# 20 GiB. That is eight days at 100 requests a second. Export what you must keep longer.
+# 20 GiB. That is a week at 100 requests a second. Export what you must keep longer.
 audit:
   max_size: 256MiB
   keep: 80

@@ -60,6 +60,7 @@ func (s *site) deliver(server *Server) {
 	if len(debs) != 1 {
 		s.t.Fatalf("DIST has %d packages for this machine, want one", len(debs))
 	}
+	s.blanks["VERSION_ARCH"] = strings.TrimSuffix(strings.TrimPrefix(filepath.Base(debs[0]), "cloakroom_"), ".deb")
 	server.Receive(debs[0], filepath.Base(debs[0]))
 	server.Receive(filepath.Join(os.Getenv("DIST"), "SHA256SUMS"), "SHA256SUMS")
 }
@@ -81,7 +82,7 @@ func (s *site) home(actor string) (*Server, string) {
 	return s.monitor, "/home/" + actor
 }
 
-var capitals = regexp.MustCompile(`\b[A-Z][A-Z0-9_-]*\b`)
+var capitals = regexp.MustCompile(`[A-Z][A-Z0-9_-]*\b`)
 
 // try runs a script for an actor, whose exported variables last until the next.
 func (s *site) try(actor, script string) (stdout, stderr string, code int) {

@@ -86,7 +86,6 @@ func ordinaryDays(s *site) {
 		s.t.Errorf("a rolling restart has added warnings:\n%s", after)
 	}
 	s.follow("Back up", 1)
-	s.find(s.do("operator", "tar -tf n3-backup.tar"), "keyring.age")
 
 	s.answerAlerts()
 	report(s.t, "wrong after the alerts", load.Verify())
@@ -99,6 +98,31 @@ func ordinaryDays(s *site) {
 	s.do("operator", "cloakroom health --wait=2m")
 	s.find(s.do("operator", "cloakroom status"), "open itself")
 	report(s.t, "wrong after the night", load.Verify())
+
+	s.restoreBackup()
+	last := load.nodes()[2:]
+	load.nodes = func() []*Node { return last }
+	report(s.t, "wrong in the backup", load.Verify())
+}
+
+func (s *site) restoreBackup() {
+	for _, server := range s.nodes() {
+		server.CutPower()
+	}
+	s.installAnew("n3")
+	s.send("operator", "n3-backup.tar", "n3")
+	s.follow("Recover", 1)
+	s.blanks["TICKET"] = s.find(s.follow("Recover", 2), `--confirm (\S+)`)
+	s.follow("Recover", 3)
+	s.follow("Recover", 4)
+}
+
+// installAnew boots a server that is off from a fresh disk, and installs the package.
+func (s *site) installAnew(name string) {
+	s.servers[name].ReplaceDisk()
+	Boot(s.servers[name])
+	s.provide(s.servers[name])
+	s.do(name, s.page.Take(s.t, "Install", 1).Script+s.page.Take(s.t, "Install", 2).Script)
 }
 
 func (s *site) firstStart() {
@@ -144,7 +168,7 @@ func (s *site) connectServices() {
 // awaitToken waits until each node has heard of a new token.
 func (s *site) awaitToken(person, file string) {
 	for _, name := range siteNodes {
-		s.await(person, `echo '{"display_name":"Ada"}' | cloakroom deposit --cacert cloakroom-ca.pem --token-file `+file+" --addr https://"+name+".example.org:8200")
+		s.await(person, `echo '{"display_name":"Ada"}' | cloakroom deposit --purpose display --cacert cloakroom-ca.pem --token-file `+file+" --addr https://"+name+".example.org:8200")
 	}
 }
 
@@ -199,10 +223,7 @@ func (s *site) answerAlerts() {
 // replaceMachine puts a fresh server in the place of n3.
 func (s *site) replaceMachine() {
 	s.await("operator", s.page.Take(s.t, "CloakroomToleratesNoLoss", 1).Script) // the alert would fire only minutes later
-	s.servers["n3"].ReplaceDisk()
-	Boot(s.servers["n3"])
-	s.provide(s.servers["n3"])
-	s.do("n3", s.page.Take(s.t, "Install", 1).Script+s.page.Take(s.t, "Install", 2).Script)
+	s.installAnew("n3")
 	join := s.page.Take(s.t, "Join the other nodes", 1)
 	join.Script = strings.Replace(join.Script, "n2 n3", "n3", 1)
 	s.noteFingerprints(s.enter(join), "n3")
