@@ -76,7 +76,7 @@ packages: dist released-deb ## test what dist builds and the rest of deploy (nee
 	shellcheck deploy/debian/postinst deploy/debian/prerm deploy/debian/postrm deploy/pack/testdata/*.sh
 	$(PACKAGED) -C deploy/pack test -count=1 -vet=off ./...
 	$(PACKAGED) test -count=1 -vet=off ./deploy/...
-	$(PACKAGED) test -count=1 -vet=off -timeout 15m -run '^TestPackaged' ./internal/hosts
+	$(PACKAGED) test -count=1 -vet=off -timeout 15m -v -run '^TestPackaged' ./internal/hosts
 
 run: build ## start a throw-away cluster of three nodes with PEOPLE=1000 sample people; ARGS="--listen …" goes along
 	./bin/cloakroom dev --nodes 3 --people $(PEOPLE) $(ARGS)
