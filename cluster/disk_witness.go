@@ -40,7 +40,7 @@ func (ja *janitor) tellOfDisk() {
 		if err == nil {
 			failures = 0
 		} else if failures++; failures == toldAfter && ja.ctx.Err() == nil {
-			ja.cfg.Logger.Warn("the directory does not hear how far this node's disk has come: until it does, a copy of the disk can pass for the disk", "error", err)
+			ja.cfg.Logger.Warn("cannot report this disk's progress to the cluster: until that works, the cluster would not notice if an older copy replaced the disk", "error", err)
 		}
 	}
 }

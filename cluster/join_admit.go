@@ -208,7 +208,7 @@ func (ad *admitter) forsaken(node, replica string) error {
 	}
 	if !g.told {
 		g.told = true
-		ad.cfg.Logger.Error("directory lost", "error", errForsaken, "voters", voters, "left", left)
+		ad.cfg.Logger.Error("the cluster's metadata (the directory) has lost its majority", "error", errForsaken, "voters", voters, "left", left)
 	}
 	return errForsaken
 }

@@ -196,7 +196,7 @@ func (k *keeping) revive(ctx context.Context) time.Duration {
 	}
 	k.replicas.spend(self.ID)
 	if err := k.replicas.setAside(self.ID, err); err != nil {
-		k.trouble(k.g, "folder of a replica not taken away", err)
+		k.trouble(k.g, "cannot delete the folder of a replica", err)
 	}
 	return immediately
 }
@@ -249,7 +249,7 @@ func (k *keeping) replace(ctx context.Context, m *member) time.Duration {
 	err := k.registrar.step(ctx, &directory.Command{SetReplica: &directory.SetReplica{
 		Group: k.g.id, ID: m.self.ID, State: directory.Leaving}})
 	if err != nil && !errors.Is(err, cloakroom.ErrNotFound) {
-		k.trouble(k.g, "parked replica stays", err)
+		k.trouble(k.g, "a replica is out of service and cannot be replaced yet", err)
 		return whenever
 	}
 	k.replaced()
@@ -310,7 +310,7 @@ func (k *keeping) visit(ctx context.Context, self replica.Identity) error {
 			return last
 		}
 		if ctx.Err() == nil {
-			k.trouble(k.g, "directory not found", last)
+			k.trouble(k.g, "another node does not answer this node's request to rejoin the cluster", last)
 		}
 	}
 	return last

@@ -81,7 +81,7 @@ func (k *keeping) sow(ctx context.Context, view *directory.View, want *directory
 	if err != nil {
 		k.sowing.next = k.ticked.Load() + sowPause
 		k.g.lost.Store(k.sowing.copy == nil)
-		k.trouble(k.g, "a shard cannot go on here yet", err)
+		k.trouble(k.g, "cannot restart a shard from the copy on this node yet", err)
 		return whenever
 	}
 	return immediately

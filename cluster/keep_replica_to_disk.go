@@ -42,7 +42,7 @@ func (k *keeping) settle(ctx context.Context, view *directory.View, m *member) t
 	if term, leads := m.replica.Lead(); leads && term > 0 {
 		if heirs := k.heirs(m, nil); len(heirs) > 0 {
 			if err := k.passOn(ctx, g, m, heirs); err != nil && !errors.Is(err, errUnwilling) {
-				k.trouble(g, "lead not handed over", err)
+				k.trouble(g, "cannot transfer the leadership to another node", err)
 			}
 			return catchUp
 		}
@@ -106,7 +106,7 @@ func (k *keeping) rewrite(ctx context.Context) time.Duration {
 		k.forget()
 		return k.lost(ctx, m.self.ID, err)
 	case err != nil:
-		k.trouble(g, "log not brought onto the disk; the replica stands still until it is", err)
+		k.trouble(g, "cannot write a replica's log to disk; the replica is paused until that works", err)
 		return whenever
 	}
 	k.forget()

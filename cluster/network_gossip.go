@@ -70,7 +70,7 @@ func (n *network) runGossip() {
 	g := n.gossip
 	defer g.Close()
 	if err := g.Start(); err != nil {
-		n.cfg.Logger.Warn("no gossip: nodes are known by their own answers alone", "error", err)
+		n.cfg.Logger.Warn("gossip did not start: this node detects failed nodes only by asking them directly", "error", err)
 		return
 	}
 	left := false

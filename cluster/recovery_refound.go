@@ -36,7 +36,7 @@ func (rc *recoverer) refound(ctx context.Context) time.Duration {
 			return whenever
 		}
 		if err := rc.refoundOn(ctx, m, view, &view.Shards[i], node); err != nil {
-			rc.trouble(rc.dir, "lost shard not founded anew", err)
+			rc.trouble(rc.dir, "cannot restart a lost shard as an empty one", err)
 			return whenever
 		}
 		return immediately
@@ -168,7 +168,7 @@ func (rc *recoverer) unstick(ctx context.Context, view *directory.View) {
 		}
 		rc.cfg.Logger.Warn("a removal cannot be committed: the shard goes on from the newest log of its majority", "shard", s.ID, "node", f.Node)
 		if err := rc.revive(ctx, view, &f, nil); err != nil {
-			rc.trouble(rc.dir, "a shard whose removal is stuck does not go on", err)
+			rc.trouble(rc.dir, "cannot restart a shard that is stuck removing a replica", err)
 		}
 	}
 }

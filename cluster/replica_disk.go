@@ -94,7 +94,7 @@ func (rs *replicas) dismiss(g *group, reason error) {
 		return
 	}
 	if err := rs.discard(g, m.self.ID, reason); err != nil {
-		rs.cfg.Logger.Error("folder of a replica not taken away", "group", g.id.String(), "replica", m.self.ID, "error", err)
+		rs.cfg.Logger.Error("cannot delete the folder of a replica", "group", g.id.String(), "replica", m.self.ID, "error", err)
 	}
 }
 

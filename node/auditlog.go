@@ -86,7 +86,7 @@ func (n *Node) keepHeads(ctx context.Context) {
 		if err == nil {
 			failed = 0
 		} else if failed++; failed == 2 { // a change of leader costs one try, and a full disk may last
-			n.cfg.Logger.Warn("the directory does not know where the audit log stands", "error", err)
+			n.cfg.Logger.Warn("cannot report the newest audit entry to the cluster: 'audit verify' cannot prove recent entries yet", "error", err)
 		}
 	})
 }
@@ -121,6 +121,6 @@ func (n *Node) keepLastHead() {
 		return
 	}
 	if _, err := n.keepHead(ctx, audit.Head{}); err != nil {
-		n.cfg.Logger.Warn("the directory does not know where the audit log ends", "error", err)
+		n.cfg.Logger.Warn("cannot report the last audit entry to the cluster: 'audit verify' cannot prove recent entries yet", "error", err)
 	}
 }

@@ -54,7 +54,7 @@ func (n *Node) takeSealing(ctx context.Context) error {
 			return err
 		}
 		if try%patience == 0 {
-			n.cfg.Logger.Warn("no sealing number yet; trying on", "error", err)
+			n.cfg.Logger.Warn("the cluster has not yet given this node the number that it needs to encrypt records; trying again", "error", err)
 		}
 		if wait.For(ctx, time.Second) != nil {
 			return err

@@ -99,7 +99,7 @@ func (n *Node) resume(context.Context) error {
 	}
 	view := n.cluster.Directory()
 	if err := n.cfg.settings().Against(len(view.Shards), &view.Settings); err != nil {
-		n.cfg.Logger.Warn("the cluster's settings count, and this node's file says otherwise", "differences", err)
+		n.cfg.Logger.Warn("this node's configuration differs from the cluster's settings, which apply", "differences", err)
 	}
 	if err := errors.Join(n.door.KeepKeyring(n.cluster.Directory()), n.folder.MarkMember()); err != nil {
 		return err

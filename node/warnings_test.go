@@ -67,7 +67,7 @@ func TestACertificateThatCannotBeSavedIsUsedAndSavedLater(t *testing.T) {
 		t.Fatal("node.crt cannot be blocked")
 	}
 	clock.set(70 * 24 * time.Hour)
-	c.says("cannot tend to the papers")
+	c.says("cannot renew this node's certificate, or save it")
 	c.warns(true, "n1 has renewed its certificate but cannot save it")
 	s.await("the cluster port shows the new one", func() bool {
 		conn, err := tls.Dial("tcp", c.node.ClusterAddr(), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"cloakroom-join"}})

@@ -12,7 +12,7 @@ import (
 func (r *Replica) park(reason error) {
 	r.parkOnce.Do(func() {
 		r.parked.Store(&reason)
-		r.cfg.Logger.Error("replica parked", "group", r.cfg.Group, "replica", r.cfg.Identity.ID, "error", reason)
+		r.cfg.Logger.Error("a replica was taken out of service", "group", r.cfg.Group, "replica", r.cfg.Identity.ID, "error", reason)
 		r.halt()
 		r.changed.Ring()
 		r.snapshot.Ring()

@@ -300,7 +300,7 @@ func (r *Replica) alone() bool {
 // elect has a founder lead immediately.
 func (r *Replica) elect() {
 	if err := r.trans.elect(r.cfg.Identity); err != nil && r.stopped() == nil {
-		r.cfg.Logger.Warn("founder waits for a timeout to be elected", "group", r.cfg.Group, "error", err)
+		r.cfg.Logger.Warn("the first replica of a group waits for an election timeout before it leads", "group", r.cfg.Group, "error", err)
 	}
 }
 

@@ -57,7 +57,7 @@ func openTerm(s *Store) (*termFile, error) {
 	// A crash may have come between the two places, or an fsync failed: then what is
 	// read is in memory only, and a vote that counts on it could be forgotten.
 	if file.sound != [2]bool{true, true} {
-		s.cfg.Logger.Warn("one of two places for the term is not up to date; written again", "group", s.self.Group)
+		s.cfg.Logger.Warn("one of the two copies of the Raft term on disk was out of date, and was rewritten", "group", s.self.Group)
 	}
 	if err := file.renew(s.cfg.FS, filepath.Join(s.cfg.Dir, termName), value); err != nil {
 		return nil, errors.Join(s.failed("write term", err), file.close())

@@ -265,9 +265,9 @@ func (s *Store) retire(reason error) error {
 	if !s.retired.CompareAndSwap(nil, &reason) {
 		return *s.retired.Load()
 	}
-	s.cfg.Logger.Error("replica's identity retired", "group", s.self.Group, "replica", s.self.ID, "error", reason)
+	s.cfg.Logger.Error("a replica's log on disk cannot be trusted, so the replica must be replaced", "group", s.self.Group, "replica", s.self.ID, "error", reason)
 	if err := noteRetired(s.cfg.FS, s.cfg.Dir, reason); err != nil {
-		s.cfg.Logger.Error("retirement not noted on disk", "group", s.self.Group, "replica", s.self.ID, "error", err)
+		s.cfg.Logger.Error("cannot mark a replica's log on disk as unusable", "group", s.self.Group, "replica", s.self.ID, "error", err)
 	}
 	return reason
 }

@@ -49,7 +49,7 @@ func (h *host) reload() {
 		for _, fault := range faultsOf(err) {
 			h.log.Error("configuration fault", "file", h.file.Path, "fault", fault)
 		}
-		h.log.Error("configuration not taken over: correct it and send SIGHUP again", "error", err)
+		h.log.Error("the new configuration was not applied: correct it and send SIGHUP again", "error", err)
 		return
 	}
 	taken, restart := h.running.Compare(next)
@@ -65,7 +65,7 @@ func (h *host) reload() {
 	h.node.SetMoved(next.Cluster.Moved)
 	l := &next.Limits
 	if err := h.node.LimitCallers(l.Connections, l.Requests, l.Streams, l.StreamsEach); err != nil {
-		h.log.Error("limits not taken over", "error", err)
+		h.log.Error("the new limits were not applied", "error", err)
 	}
 	h.log.Info("configuration read again", "taken_over", strings.Join(taken, ", "))
 	shared := slices.DeleteFunc(slices.Clone(restart), func(key string) bool { return !nodefile.Shared(key) })

@@ -235,7 +235,7 @@ func TestHangup(t *testing.T) {
 	}
 	hangup("the next start would fail; put them back\" keys=cluster.shards")
 	f.rewrite(t, "log: { level: loud }\nmemory: { lock: off, limit: 64MiB }\n")
-	hangup("configuration not taken over")
+	hangup("configuration was not applied")
 	if !strings.Contains(log.String(), `msg="configuration fault"`) || !strings.Contains(log.String(), "log.level: want debug, info, warn or error") {
 		t.Errorf("the log does not say what is wrong:\n%s", log)
 	}

@@ -33,7 +33,7 @@ func (d *Desk) WatchDisk(ctx context.Context) {
 func tellRoom(log *slog.Logger, folder string, free uint64, before bool) (low bool) {
 	switch low = free < wal.DefaultFloor; {
 	case low && !before:
-		log.Error("the disk of this node is nearly full: make room. Others lead what it led, and with no room left it stands still",
+		log.Error("the disk of this node is nearly full: make room. Other nodes take over as leaders, and this one stalls when the disk is full",
 			"folder", folder, "free_mib", free>>20, "wanted_mib", uint64(wal.DefaultFloor)>>20)
 	case before && !low:
 		log.Info("the disk of this node has room again", "folder", folder, "free_mib", free>>20)

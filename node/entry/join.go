@@ -125,7 +125,7 @@ func (d *Door) enterByToken(ctx context.Context) error {
 		}
 		if why := digitless(errors.Join(faults...)); why != told {
 			told = why
-			d.cfg.Logger.Warn("not let in yet; trying on", "error", errors.Join(faults...))
+			d.cfg.Logger.Warn("this node was not let in to the cluster yet; trying again", "error", errors.Join(faults...))
 		}
 		if err := wait.For(ctx, askEvery); err != nil {
 			return errors.Join(append(faults, err)...)

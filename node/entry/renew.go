@@ -131,7 +131,7 @@ func (d *Door) Tend(ctx context.Context) {
 			}
 		}
 		if err != nil && !complained {
-			d.cfg.Logger.Warn("cannot tend to the papers of this node", "error", err)
+			d.cfg.Logger.Warn("cannot renew this node's certificate, or save it or the list of members", "error", err)
 		}
 		complained = err != nil || d.unrenewed.Load()
 	}

@@ -22,7 +22,7 @@ func (d *Door) recall() error {
 	}
 	m, err := parseRoster(data)
 	if err != nil {
-		d.cfg.Logger.Warn("what this node remembers of the others cannot be read; it is ignored", "error", err)
+		d.cfg.Logger.Warn("members.json cannot be read; it is ignored", "error", err)
 		return nil
 	}
 	if m.Cluster == d.id {

@@ -49,7 +49,7 @@ func (d *Door) tellOfEntry(req *wire.EnterRequest, reply *wire.EnterReply, from 
 	case wire.Granted:
 		d.cfg.Logger.Info("a node has joined", "node", req.Node, "from", from, "pending", reply.Pending)
 	case wire.UsedToken:
-		d.cfg.Logger.Warn("a join token was used a second time: whoever has it should not", "from", from)
+		d.cfg.Logger.Warn("a join token was used a second time: it may have been stolen", "from", from)
 	case wire.NotNow:
 	default:
 		d.cfg.Logger.Warn("a node was not let in", "from", from, "verdict", reply.Verdict.String())

@@ -46,7 +46,7 @@ func (s *Sweeper) Run(ctx context.Context) {
 		collector.Tidy(sweepEvery / 2)
 		for _, shard := range s.cluster.Directory().Shards {
 			if err := s.Shard(ctx, shard.ID); err != nil && ctx.Err() == nil && s.cluster.Leads(shard.ID) { // else the next leader sweeps
-				s.service.log.Warn("sweep failed", "shard", shard.ID, "error", err)
+				s.service.log.Warn("cannot delete expired values", "shard", shard.ID, "error", err)
 			}
 		}
 	})
