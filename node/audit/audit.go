@@ -271,11 +271,6 @@ func (l *Log) failed() error {
 	return cloakroom.ErrAuditUnavailable
 }
 
-// failureCounts is for how long a failed write says that the next one fails too.
-// Without this limit, a client that checks first would never send a request
-// again.
-const failureCounts = 10 * time.Second
-
 // Denies reports whether requests are denied now, because they can't be recorded.
 func (l *Log) Denies() bool {
 	now := l.cfg.Now()
@@ -284,7 +279,7 @@ func (l *Log) Denies() bool {
 	if l.cfg.OnFailure == Count {
 		return l.state.closed
 	}
-	return !l.ready(now) || !l.state.unwritten.IsZero() && now.Sub(l.state.unwritten) < failureCounts
+	return !l.ready(now) || !l.state.unwritten.IsZero()
 }
 
 // Recent appends the latest lines kept in memory to dst, oldest first. With a

@@ -226,13 +226,20 @@ func TestAFullDiskIsToldOnce(t *testing.T) {
 			}
 			pass(time.Second)
 		}
-		pass(10 * time.Second)
-		if log.Denies() {
-			t.Error("without requests nobody would see that there is room again")
+		pass(time.Minute)
+		if !log.Denies() {
+			t.Error("it forgets that the disk is full")
 		}
 		f.set(func(f *faulty) { f.room = -1 })
+		pass(10 * time.Second)
+		if log.Denies() || log.Trouble() != "" {
+			t.Error("without requests nobody would see that there is room again")
+		}
 		write(t, log, nil)
 		closeLog(t, log)
+		if whole, broken := f.sequence(); len(whole) != 2 || whole[1] != 2 || broken != 0 || log.Stats().Denied != 5 {
+			t.Errorf("whole lines %v, %d broken, %+v; want one line of its own and one of the request", whole, broken, log.Stats())
+		}
 		if text := said.String(); strings.Count(text, "cannot be written") != 1 || strings.Count(text, "works again") != 1 {
 			t.Errorf("it said:\n%s", text)
 		}

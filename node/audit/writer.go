@@ -171,6 +171,7 @@ func (l *Log) syncLoop(synced chan<- struct{}) {
 			now := l.cfg.Now()
 			l.mu.Lock()
 			l.tellCrowds(now, false)
+			l.retry(now)
 			l.mu.Unlock()
 			if l.cfg.Sync == SyncWithin { // otherwise the writer syncs
 				l.sync()
@@ -178,6 +179,18 @@ func (l *Log) syncLoop(synced chan<- struct{}) {
 		case <-l.stop:
 			return
 		}
+	}
+}
+
+// retryAfter is the pause between a failed write and the log's own next try.
+const retryAfter = 2 * time.Second
+
+// retry writes an entry to find out whether a file that failed works again. No request may
+// come to do that, because load balancers avoid a node that is not ready. l.mu is held.
+func (l *Log) retry(now time.Time) {
+	if failed := l.state.unwritten; !failed.IsZero() && now.Sub(failed).Abs() >= retryAfter && len(l.pending)+len(l.writing) == 0 && l.ready(now) {
+		l.enqueue(l.waiterFor(now, &Entry{Action: "audit-resumed", Outcome: "ok"})) // nobody waits
+		l.callWriter()
 	}
 }
 
