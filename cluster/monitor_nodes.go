@@ -68,6 +68,18 @@ func (mo *monitor) States(ctx context.Context) map[string]State {
 	return all
 }
 
+// Ability asks a node for the problem type with which it refuses requests, and for the free
+// bytes on its disk. If it does not say, they are "" and math.MaxUint64.
+func (mo *monitor) Ability(ctx context.Context, node string) (refusal string, room uint64) {
+	ready, _ := mo.askReady(ctx, node)
+	ctx, cancel := context.WithTimeout(ctx, stateTime)
+	defer cancel()
+	if s, there := mo.state(ctx, node); there {
+		return ready.Refusal, s.Room
+	}
+	return ready.Refusal, math.MaxUint64
+}
+
 // state asks one node. false: it does not answer.
 func (mo *monitor) state(ctx context.Context, node string) (s State, there bool) {
 	if node == mo.cfg.Node {

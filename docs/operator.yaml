@@ -825,6 +825,7 @@ components:
         cluster: { type: string, description: "The cluster id, 32 hex digits." }
         fingerprint: { $ref: "#/components/schemas/Fingerprint" }
         unseal: { $ref: "#/components/schemas/Unseal" }
+        reason: { type: string, description: "Why a node that has its keys is not ready, if it knows." }
         advice: { type: string, description: "What keeps this node or a moved one out of the cluster, and which command helps." }
         single_person: { type: boolean, description: "One person alone can read everything." }
     Shards:
@@ -923,6 +924,7 @@ components:
         boot: { type: integer, description: "The number of its latest start." }
         replicas: { type: integer }
         leads: { type: integer }
+        move_needs: { type: string, description: "Who must still agree to `asks_from`, once somebody has: `operator` or `custodian`." }
         asks_from: { type: string, description: "A new address from which the node asks for the keys." }
         waits: { type: boolean, description: "The node waits for a custodian to admit it." }
         drain:

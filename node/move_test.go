@@ -100,6 +100,7 @@ func TestWithCustodiansNobodyMovesOrReplacesANodeAlone(t *testing.T) {
 		}
 		if i == 0 || i == 3 { // the operator alone, and custodians alone
 			c.waitsWith("If you moved it")
+			await(t, "who is next", func() bool { return strings.Contains(e.first.node.Desk().Public().Advice, "only the "+step.needs) })
 		}
 	}
 	c.in()

@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -36,7 +37,7 @@ func TestStatusShowsTheCertificatesAndAuditLogOfAnotherNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, file := newStead(t, 2), new(unsyncable)
+	s, file := newStead(t, 3), new(unsyncable)
 	s.kill("n2")
 	s.reconfigure("n2", func(cfg *node.Config) {
 		cfg.TLS = &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}}
@@ -49,6 +50,11 @@ func TestStatusShowsTheCertificatesAndAuditLogOfAnotherNode(t *testing.T) {
 	for _, fails := range []bool{true, false} {
 		file.fails.Store(fails)
 		first.warns(fails, "the audit log of n2 cannot be written")
+		s.await("n2 counts for a stop of n1 only while it serves", func() bool {
+			safe, why, _ := first.node.Desk().SafeToStop(t.Context(), "n1")
+			return safe != fails && strings.Contains(strings.Join(why, ""), "n2 refuses") == fails &&
+				strings.Contains(c.node.Desk().Public().Reason, "audit log") == fails
+		})
 	}
 }
 
@@ -81,4 +87,27 @@ func TestACertificateThatCannotBeSavedIsUsedAndSavedLater(t *testing.T) {
 
 	clock.set((3650 - 20) * 24 * time.Hour)
 	c.warns(true, "the former CA certificate of n1 expires on")
+}
+
+func TestANodeWithoutAMajorityNamesTheOthers(t *testing.T) {
+	t.Parallel()
+	s := newStead(t, 3)
+	s.kill("n1", "n2", "n3")
+	c := s.start("n1")
+	s.unseal(c)
+	s.await("the names", func() bool { return c.node.Desk().Public().Reason == "it has not reached n2, n3" })
+}
+
+func TestAnAdmittedNodeAtAWrongAddressAsksForNoAdmission(t *testing.T) {
+	t.Parallel()
+	e := foundEntrance(t)
+	cfg := e.newcomerConfig("n2", e.token())
+	cfg.Network.Advertise = freePort(t)
+	c := e.start(cfg)
+	c.staged(node.Pending)
+	insisted(t, func() error { return e.first.node.Door().Admit(t.Context(), "custodian-1", "n2", c.node.Fingerprint()) })
+	c.staged(node.Sealed)
+	await(t, "the reason", func() bool {
+		return strings.Contains(c.node.Desk().Public().Advice, "not reached at its registered address")
+	})
 }

@@ -208,10 +208,21 @@ func tellWords(w io.Writer, r audit.Report) {
 	if r.First > 1 {
 		fmt.Fprintf(w, "it begins with entry %d, which is not proven without the earlier file\n", r.First)
 	}
-	if r.Torn > 0 {
+	if r.Torn == 1 {
+		fmt.Fprintln(w, "1 line was cut short by a crash or a full disk; its request got no answer")
+	} else if r.Torn > 1 {
 		fmt.Fprintf(w, "%d lines were cut short by a crash or a full disk; their requests got no answer\n", r.Torn)
 	}
-	fmt.Fprintf(w, "%d entries, %d of them proven, %d not: the cluster knows no later head\n", r.Entries, r.Proven, r.Entries-r.Proven)
+	fmt.Fprintf(w, "%d entries, %d of them proven, %d not\n", r.Entries, r.Proven, r.Entries-r.Proven)
+	switch {
+	case len(r.Faults)+len(r.Absent) > 0:
+	case r.Proven == 0:
+		fmt.Fprintln(w, "passed, but nothing is proven: the node has reported none of these entries to the cluster")
+	case r.Proven < r.Entries:
+		fmt.Fprintln(w, "passed: the proven entries are as they were written. Newer ones are proven once the node reports them, every ten seconds")
+	default:
+		fmt.Fprintln(w, "passed: all entries are as they were written")
+	}
 }
 
 // verdict is a report as --json prints it.

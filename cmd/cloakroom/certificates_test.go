@@ -90,7 +90,7 @@ func TestACertificateThatEndsSoonIsNamedByCheckConfigAndAReload(t *testing.T) {
 		var f nodefile.File
 		f.Node.Data, f.API.Cert, f.API.Key = t.TempDir(), folder+"/tls.crt", folder+"/tls.key"
 		var checked, logged strings.Builder
-		for _, w := range warnings(&f, &node.Budget{}) {
+		for _, w := range warnings(t.Context(), &f, &node.Budget{}) {
 			if w.Key == "api.tls" {
 				checked.WriteString(w.Text)
 			}

@@ -43,11 +43,14 @@ func (d door) unreachableHint(e *client.UnreachableError) string {
 	if !e.NothingSent() {
 		return "The request got no answer. If it was a change, it may or may not have been done. Check the current state, if necessary at another node (--addr). If this happens again, check the port: by default the API uses 8200 and the operator listener 8201."
 	}
-	hint := "Is the server running there? Start one with `cloakroom dev`, or name another address: --addr or CLOAKROOM_ADDR."
+	hint := "Is the server running there? Check it with `systemctl status cloakroom` on that machine, or name another address: --addr or CLOAKROOM_ADDR."
 	if d != frontDoor {
-		hint = "Is the node running there (`cloakroom node run`)? Otherwise name the address of its operator listener: --addr or CLOAKROOM_OPERATOR_ADDR."
+		hint = "Is the node running there? Check it with `systemctl status cloakroom` on that machine, or name the operator listener of another node: --addr or CLOAKROOM_OPERATOR_ADDR."
 	}
-	if d == eitherDoor {
+	if d == frontDoor && isLoopback(e.Host) {
+		hint += " To try Cloakroom without a cluster, start `cloakroom dev`."
+	}
+	if d == eitherDoor && isLoopback(e.Host) {
 		hint += " A `cloakroom dev` answers this command, too: --addr http://" + defaultAddr
 	}
 	return cmp.Or(d.portHint(e.Host), hint)

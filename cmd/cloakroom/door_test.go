@@ -25,7 +25,9 @@ func TestUnreachableHints(t *testing.T) {
 		{frontDoor, "127.0.0.1:8201", "CLOAKROOM_ADDR", "operator"},
 		{operatorDoor, "n1", "has no port, .* port is 8201: --addr n1:8201", "running"},
 		{frontDoor, "[::1]", "port is 8200: --addr [::1]:8200", "running"},
-		{operatorDoor, "unix:/run/cloakroom", "cloakroom node run", "port"},
+		{operatorDoor, "unix:/run/cloakroom", "systemctl status cloakroom", "port"},
+		{eitherDoor, "n1:8201", "systemctl status cloakroom.*--addr", "cloakroom dev"},
+		{frontDoor, "n1:8200", "systemctl status cloakroom.*--addr", "cloakroom dev"},
 	} {
 		hint := test.to.unreachableHint(&client.UnreachableError{Host: test.host, Err: nobody})
 		for _, want := range strings.Split(test.want, ".*") {

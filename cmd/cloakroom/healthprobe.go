@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"errors"
+	"strings"
 	"time"
 
 	"cloakroom"
@@ -30,6 +31,8 @@ func (a *app) probe(ctx context.Context, withToken bool) (p *probe, err error) {
 	cfg := client.Config{Addr: a.addr, CACert: a.caCert, Timeout: a.timeout, Retries: -1}
 	switch {
 	case a.caCert != "" || isPlain(a.addr):
+	case strings.Contains(a.addr, ","):
+		return nil, errAddressList
 	case withToken:
 		if err := a.recognise(ctx, &cfg); err != nil {
 			return nil, err

@@ -89,8 +89,8 @@ func (k *known) peer(addr, given string) func(node, cluster string) error {
 				return err
 			}
 		case there:
-			if err := client.Pin(addr, before.Node)(node, ""); err != nil {
-				return err
+			if node == "" || node != before.Node {
+				return &client.FingerprintError{Host: addr, Node: node, Cluster: cluster, Want: before.Node}
 			}
 		case node != "" && node == k.local[addr].Node:
 			return nil
@@ -117,6 +117,14 @@ func (k *known) hasCluster(fingerprint string) bool {
 		}
 	}
 	return false
+}
+
+// replaced reports whether a refused server has a certificate, for its address, of the
+// cluster that was there before.
+func (k *known) replaced(e *client.FingerprintError) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return e.Cluster != "" && k.servers[e.Host] == server{e.Want, e.Cluster}
 }
 
 // has reports whether anything is known of addr.

@@ -62,6 +62,8 @@ func (a *app) runAcceptLoss(ctx context.Context, server *client.Client, shards [
 	return nil
 }
 
+const uncounted = "Equal numbers do not mean that nothing was lost: writes after the time of the copy or backup may not be counted."
+
 func (a *app) printLosses(losses []client.Loss) error {
 	if a.json {
 		return printJSON(a.out, map[string][]client.Loss{"losses": losses})
@@ -78,7 +80,11 @@ func (a *app) printLosses(losses []client.Loss) error {
 		}
 		rows = append(rows, []string{fmt.Sprint(l.Shard), fmt.Sprint(l.Had), fmt.Sprint(l.Kept), then})
 	}
-	return table(a.out, rows)
+	if err := table(a.out, rows); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintln(a.out, "\n"+uncounted)
+	return err
 }
 
 // lossRows are the rows of the status about what is lost, and what to do next.
@@ -87,7 +93,7 @@ func (s *nodeStatus) lossRows() (rows [][]string) {
 		rows = append(rows, []string{"stopped", fmt.Sprintf("shard %s, with %d subjects: go on from a copy with `recover`, or without one with `shards accept-loss`", shards, had)})
 	}
 	if shards, had, kept := sumLosses(s.Losses, false); shards != "" {
-		rows = append(rows, []string{"loss", fmt.Sprintf("shard %s had %d subjects and kept %d: unknown ids are unavailable until `shards accept-loss`", shards, had, kept)})
+		rows = append(rows, []string{"loss", fmt.Sprintf("shard %s had %d subjects and kept %d: later writes may be lost too, and unknown ids are unavailable until `shards accept-loss`", shards, had, kept)})
 	}
 	var held []string
 	for i := range s.Shards {
@@ -102,7 +108,7 @@ func (s *nodeStatus) lossRows() (rows [][]string) {
 		rows = append(rows, []string{"no majority", "start the other nodes; if they are gone for good, `recover` goes on without them"})
 	}
 	if len(s.Unwiped) > 0 {
-		rows = append(rows, []string{"old disks", strings.Join(s.Unwiped, ", ") + ": wipe each that no node of the cluster runs on, then run `nodes wiped NAME`"})
+		rows = append(rows, []string{"old disks", strings.Join(s.Unwiped, ", ") + ": wipe each earlier disk of these nodes, never one that a node of the cluster uses now, then run `nodes wiped NAME`"})
 	}
 	return rows
 }

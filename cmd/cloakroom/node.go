@@ -48,10 +48,11 @@ node's folder, and the paths of the audit log and the socket. It changes nothing
 and opens no port, so you can use it while the node runs.
 
 It warns if the folder holds no node yet, the disk is nearly full, memory is short,
-too little memory can be locked, a certificate ends soon, or other users can read
-a secret file. Warnings leave the exit code at 0.`,
+too little memory can be locked, a certificate ends soon, the name in
+cluster.advertise does not resolve, or other users can read a secret file.
+Warnings leave the exit code at 0.`,
 		Args: cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error {
+		RunE: func(c *cobra.Command, _ []string) error {
 			file, err := readConfig(path)
 			if err != nil {
 				return err
@@ -70,7 +71,7 @@ a secret file. Warnings leave the exit code at 0.`,
 			if err != nil {
 				budget.There = math.MaxInt64 // nobody knows
 			}
-			for _, warning := range append(warnings(file, &budget), exposed(file, &run)...) {
+			for _, warning := range append(warnings(c.Context(), file, &budget), exposed(file, &run)...) {
 				fmt.Fprintf(a.err, "warning: %s\n", printable(warning.String()))
 			}
 			return nil

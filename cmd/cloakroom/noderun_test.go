@@ -181,7 +181,8 @@ func TestNodeRun(t *testing.T) {
 	ask(0, "n1 (this one)", "status")
 	ask(0, "directory", "shards", "list")
 	f.standIn(t)
-	ask(1, "Somebody may be intercepting the connection", "status")
+	ask(1, "The node seems to have been replaced", "status")
+	ask(1, "somebody may be intercepting the connection", "status")
 	ask(0, "n1 (this one)", "status", "--fingerprint", f.fingerprint)
 	// Every role may do its own and no more.
 	operator[3] = f.tokens["access"]

@@ -157,7 +157,10 @@ func (a *app) nodesWiped() *cobra.Command {
 		Short: "Record that the disk of a removed node is wiped or destroyed",
 		Long: `A node that was removed as dead cannot report that its files are gone. Until you
 confirm that with this command, no erasure gets its receipt about files. The audit
-log records your confirmation.`,
+log records your confirmation.
+
+After a recovery or a replacement, a running node may have the same name. The
+command then means that node's earlier disk. Do not wipe the one that it uses now.`,
 		Args: wantArgs(1, errNodeName.Error()),
 		RunE: a.named(func(ctx context.Context, server *client.Client, name string) error {
 			if err := server.NoteWiped(ctx, name); err != nil {

@@ -97,12 +97,20 @@ func (a *app) printAsking(list []client.Node) {
 	if pairs != "" {
 		fmt.Fprintf(a.out, "\nThese nodes ask for the keys from a new address. If you moved them, run:\n\n  cloakroom nodes set-address%s\n", printable(pairs))
 	}
+	for _, n := range list {
+		if n.MoveNeeds != "" {
+			fmt.Fprintln(a.out, printable("\nFor "+n.Name+", only the "+n.MoveNeeds+" has yet to run it."))
+		}
+	}
 }
 
-// adviceRows is the row of a status that says what keeps a node out of its cluster.
-func adviceRows(s *client.Public) [][]string {
-	if s.Advice == "" {
-		return nil
+// adviceRows are the rows of a status that say what keeps a node from serving, or out of its cluster.
+func adviceRows(s *client.Public) (rows [][]string) {
+	if s.Reason != "" {
+		rows = append(rows, []string{"not serving", s.Reason})
 	}
-	return [][]string{{"attention", s.Advice}}
+	if s.Advice != "" {
+		rows = append(rows, []string{"attention", s.Advice})
+	}
+	return rows
 }

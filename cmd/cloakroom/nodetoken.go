@@ -7,7 +7,9 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"os/user"
 	"path/filepath"
+	"strconv"
 
 	"cloakroom/node"
 )
@@ -53,7 +55,7 @@ func (a *app) readJoinToken(path string) ([]byte, error) {
 	}
 	in, err := a.open(path, what)
 	if err != nil {
-		return nil, err
+		return nil, withChown(err, path)
 	}
 	defer in.Close() //nolint:errcheck // it was read only
 	text, err := io.ReadAll(io.LimitReader(in, maxJoinToken+1))
@@ -66,4 +68,16 @@ func (a *app) readJoinToken(path string) ([]byte, error) {
 		return nil, usagef("%s holds more than one token: each node joins with one of its own", path)
 	}
 	return text, nil
+}
+
+// withChown adds the remedy to the error about a file that this user may not read.
+func withChown(err error, path string) error {
+	if _, hidden := os.Stat(path); !errors.Is(err, fs.ErrPermission) || hidden != nil {
+		return err
+	}
+	owner := strconv.Itoa(os.Geteuid())
+	if u, unknown := user.LookupId(owner); unknown == nil {
+		owner = u.Username
+	}
+	return fmt.Errorf("%w: run `sudo chown %s %s`", err, owner, shellWord(path))
 }

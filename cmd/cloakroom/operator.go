@@ -114,8 +114,13 @@ func isPlain(addr string) bool {
 	return strings.HasPrefix(addr, "unix:") || strings.HasPrefix(addr, "http://")
 }
 
+var errAddressList = usagef("this command talks to one node: give --addr one address, not a list")
+
 // recognise makes a client take the right server for what it is and no other.
 func (a *app) recognise(ctx context.Context, cfg *client.Config) error {
+	if strings.Contains(cfg.Addr, ",") {
+		return errAddressList
+	}
 	if a.fingerprint != "" {
 		if err := client.CheckFingerprint(a.fingerprint); err != nil {
 			return usagef("--fingerprint: %w", err)

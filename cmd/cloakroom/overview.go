@@ -34,7 +34,11 @@ func overview(document []byte) ([][]string, error) {
 		return nil, err
 	}
 	if s.Shards == nil {
-		return append(publicRows(&public), healthRow), nil
+		rows := publicRows(&public)
+		if !public.Sealed {
+			rows = append(rows, []string{"more", "with the token of an operator: --token-file"})
+		}
+		return append(rows, healthRow), nil
 	}
 	rows := [][]string{
 		{"ready", yesNo(s.Ready)},
@@ -108,9 +112,6 @@ func publicRows(s *client.Public) [][]string {
 			text += fmt.Sprintf(", forgotten in %v", time.Duration(u.LapsesSec)*time.Second)
 		}
 		rows = append(rows, []string{"unseal", text})
-	}
-	if !s.Sealed {
-		rows = append(rows, []string{"more", "with the token of an operator: --token-file"})
 	}
 	return rows
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,6 +19,7 @@ type recoverFlags struct {
 	order             client.RecoveryOrder
 	shareFile, ticket string
 	yes               bool
+	connection        string // the flags that reach the same node again
 }
 
 func (a *app) recoverCommand() *cobra.Command {
@@ -50,6 +52,7 @@ newest copy of the directory knows.`,
 		if err := f.check(); err != nil {
 			return err
 		}
+		f.connection = connectionFlags(c)
 		return a.withOperator(c.Context(), func(server *client.Client) error {
 			if f.ticket != "" {
 				return a.confirmRecovery(c.Context(), server, f.ticket)
@@ -58,6 +61,24 @@ newest copy of the directory knows.`,
 		})
 	}
 	return a.jsonFlag(atOperator(c))
+}
+
+// connectionFlags repeats the given flags that choose the node, for a command to copy.
+func connectionFlags(c *cobra.Command) (text string) {
+	for _, name := range []string{"addr", "cacert", "fingerprint"} {
+		if flag := c.Flags().Lookup(name); flag.Changed {
+			text += " --" + name + " " + shellWord(flag.Value.String())
+		}
+	}
+	return text
+}
+
+// shellWord quotes a text if a shell would change it.
+func shellWord(text string) string {
+	if text != "" && !strings.ContainsAny(text, " \t\n!\"#$&'()*;<>?[\\]^`{|}~") {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
 func (f *recoverFlags) check() error {
@@ -106,7 +127,7 @@ func (a *app) orderRecovery(ctx context.Context, server *client.Client, f *recov
 	case a.json:
 		return printJSON(a.out, map[string]any{"state": p.State, "plan": p.Plan, "ticket": given.Ticket})
 	}
-	_, err = fmt.Fprintf(a.out, "\nNothing is changed yet. To continue, run this against the same node within 15 minutes:\n\n  cloakroom recover --confirm %s\n", printable(given.Ticket))
+	_, err = fmt.Fprintf(a.out, "\nNothing is changed yet. To continue, run this against the same node within 15 minutes:\n\n  cloakroom recover --confirm %s\n", printable(given.Ticket+f.connection))
 	return err
 }
 

@@ -139,7 +139,7 @@ var hints = []struct {
 	{cloakroom.ErrJoinToken, "Make a new one on a node of the cluster: cloakroom join-token create."},
 	{cloakroom.ErrShare, "Each custodian must give a different share of this cluster: try another one."},
 	{cloakroom.ErrSealed, "The node has no keys yet. Run `cloakroom status` against its operator listener to see whether it waits for a custodian (nodes admit) or, after all nodes have stopped, for shares (unseal)."},
-	{cloakroom.ErrDirectoryStale, "The node has been cut off from the directory's majority for too long: check that two of three nodes run and reach each other."},
+	{cloakroom.ErrDirectoryStale, "The node has been cut off from the directory's majority for too long: check that two of three nodes run and reach each other. If most are gone for good, see `cloakroom recover --help`."},
 	{cloakroom.ErrBudgetExceeded, "Wait, or ask somebody with the action access for a larger budget: `cloakroom principals budget`. An export waits longer with --max-wait."},
 	{cloakroom.ErrBudgetUnavailable, "The node cannot reach the directory's majority: check that two of three nodes run and reach each other."},
 	{cloakroom.ErrStarting, "The node is starting or stopping: try again in a few seconds. If this lasts, `cloakroom health` says what it waits for."},
@@ -211,6 +211,9 @@ func certificateHint(err error) string {
 			"A sealed node cannot renew its own certificate: reach it with --fingerprint and the fingerprint in its log."
 	case errors.As(err, &authority):
 		return "Nothing was sent. If the node has `api.tls: internal`, have `cloakroom nodes ca` print the certificate of its authority and name the file: --cacert FILE or CLOAKROOM_CACERT."
+	case errors.As(err, &name) && len(name.Certificate.DNSNames)+len(name.Certificate.IPAddresses) == 0:
+		return "Nothing was sent. A node's certificate names no host until a custodian has admitted the node: ask another one with --addr, and see `cloakroom nodes list`. " +
+			"If the certificate is your own api.tls.cert, it needs subject alternative names."
 	case errors.As(err, &name):
 		return "Nothing was sent. Use the address that the node is configured with, api.advertise: its certificate names no other."
 	}
@@ -221,6 +224,11 @@ func certificateHint(err error) string {
 func fingerprintHint(e *client.FingerprintError) string {
 	if e.Want == "" {
 		return "Nothing was sent. Compare that fingerprint with the one that `node init` printed, or that the node's log shows; if they are the same, give it once: --fingerprint " + e.Node
+	}
+	if servers, err := readKnown(); err == nil && servers.replaced(e) {
+		return "Nothing was sent. The node seems to have been replaced: the same cluster has certified the new key for this address. " +
+			"Check that `cloakroom nodes list`, asked at another node, shows the new fingerprint for it. " +
+			"If not, somebody may be intercepting the connection. If it does, give it once: --fingerprint " + e.Node
 	}
 	return "Nothing was sent. Somebody may be intercepting the connection. If the node at this address was set up again, give its new fingerprint once with --fingerprint: `node init` printed it, its own log shows it, and so does `cloakroom nodes list`, asked at another node."
 }

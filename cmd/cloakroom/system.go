@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/internal/problem"
 	"cloakroom/node"
 )
 
@@ -17,14 +19,30 @@ func (a *app) status() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "status",
 		Short: "Show the status of a node",
-		Long: `Status shows what the node at --addr knows. It exits with 0 whenever the node
-answers, even if it is sealed. Scripts that need a verdict use "cloakroom health".`,
+		Long: `Status shows what the node at --addr knows. It exits with 0 even if the node is
+sealed. If an unsealed node cannot check your token yet, it shows what is public and
+exits with 3. Scripts that need a verdict use "cloakroom health".`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			return a.showStatus(c.Context(), func(document json.RawMessage) error { return printJSON(a.out, document) }, overview)
+			err := a.showStatus(c.Context(), func(document json.RawMessage) error { return printJSON(a.out, document) }, overview)
+			if problem.Temporary(err) && !a.json && a.showPublic(c.Context()) {
+				return fmt.Errorf("the node shows only its public status now: %w", err)
+			}
+			return err
 		},
 	}
 	return a.jsonFlag(atEither(c))
+}
+
+// showPublic prints what a node tells without a token, and reports whether it could.
+func (a *app) showPublic(ctx context.Context) bool {
+	server, err := a.operatorFor(ctx, client.Token{})
+	if err != nil {
+		return false
+	}
+	defer server.Close()
+	public, err := server.PublicStatus(ctx)
+	return err == nil && public.Stage != "" && table(a.out, publicRows(&public)) == nil
 }
 
 // showStatus fetches the status document and prints it, whole as asJSON does or

@@ -51,6 +51,9 @@ func (a *app) readShare(path string) ([]byte, error) {
 		return nil, err
 	}
 	share := bytes.TrimSpace(bytes.TrimPrefix(all, []byte("\ufeff")))
+	if bytes.HasPrefix(share, []byte("age-encryption.org/")) || bytes.HasPrefix(share, []byte("-----BEGIN AGE ENCRYPTED FILE")) {
+		return nil, usagef("that share is still encrypted: pipe the output of `age -d -i KEY FILE` into this command, without --share-file")
+	}
 	if len(share) == 0 || len(share) > 200 || bytes.ContainsFunc(share, notOfAShare) {
 		clear(all)
 		return nil, usage(errors.New("that is not a share: give one share, a line that begins with cloakroom-share-1"))

@@ -2,9 +2,13 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
+	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
+	"time"
 
 	"cloakroom/cmd/cloakroom/nodefile"
 	"cloakroom/node"
@@ -12,7 +16,7 @@ import (
 
 // warnings lists what is no fault of a file and may keep `node run` from starting, or
 // from going on: it depends on how and where the node is started.
-func warnings(f *nodefile.File, budget *node.Budget) (list []nodefile.Fault) {
+func warnings(ctx context.Context, f *nodefile.File, budget *node.Budget) (list []nodefile.Fault) {
 	warn := func(key, text string) {
 		if text != "" {
 			line, _ := f.Given(key)
@@ -23,12 +27,27 @@ func warnings(f *nodefile.File, budget *node.Budget) (list []nodefile.Fault) {
 		warn("node.data", lacking.Error()+". A node that ran here before has its folder elsewhere: is its disk mounted? A new one needs `node init`, or `node run --join-token-file`")
 	}
 	warn("node.data", littleRoom(f.Node.Data, node.FreeSpace))
+	warn("cluster.advertise", unknownHost(ctx, f.Cluster.Advertise, net.DefaultResolver.LookupHost))
 	warn("memory.lock", littleToLock(f, budget))
 	warn("memory.limit", tooHigh(f.Memory.Limit, budget))
 	if certs := (&certificates{cert: f.API.Cert, key: f.API.Key}); f.TLSFiles() && certs.load() == nil {
 		warn("api.tls", certs.ending())
 	}
 	return list
+}
+
+// unknownHost says that the host name in an address does not resolve, "" if it does.
+func unknownHost(ctx context.Context, address string, lookup func(context.Context, string) ([]string, error)) string {
+	host, _, _ := net.SplitHostPort(address)
+	if _, err := netip.ParseAddr(host); err == nil || host == "" || host == "localhost" {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	if _, err := lookup(ctx, host); err == nil {
+		return ""
+	}
+	return host + " does not resolve on this machine. Check its spelling: the other nodes must reach this one by that name"
 }
 
 // littleRoom says that the disk of a node is nearly full, "" if it is not.

@@ -1,5 +1,8 @@
 package sysapi
 
+// FullDisk is the number of free bytes below which a replica cannot begin the next file of its log.
+const FullDisk = 4 << 20
+
 // Checkup is what the nodes answered while a status was made.
 type Checkup struct {
 	Replication int           `json:"replication"`
@@ -15,4 +18,6 @@ type NodeCheckup struct {
 	Behind  int      `json:"behind,omitempty"`  // its voters that are out of service or have not caught up
 	Stopped bool     `json:"stopped,omitempty"` // in order, a short while ago
 	Missed  bool     `json:"missed,omitempty"`  // it has been away for longer than a restart takes
+
+	Unresolved bool `json:"unresolved,omitempty"` // the host name in its address does not resolve
 }

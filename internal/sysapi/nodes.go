@@ -14,6 +14,8 @@ type Public struct {
 	Empty       bool          `json:"empty,omitempty"`       // it waits for `node init` or `node join`
 	// Advice says what keeps this node or a moved one out of the cluster, and which command helps.
 	Advice string `json:"advice,omitempty"`
+	// Reason says why a node that has its keys is not ready, if it knows.
+	Reason string `json:"reason,omitempty"`
 	// SinglePerson says that one person alone can read everything.
 	SinglePerson bool `json:"single_person,omitempty"`
 }
@@ -41,8 +43,9 @@ type Node struct {
 	Boot        uint64 `json:"boot,omitempty"`
 	Replicas    int    `json:"replicas"`
 	Leads       int    `json:"leads"`
-	Waits       bool   `json:"waits,omitempty"`     // until a custodian admits it
-	AsksFrom    string `json:"asks_from,omitempty"` // a new address that nobody has agreed to
+	Waits       bool   `json:"waits,omitempty"`      // until a custodian admits it
+	AsksFrom    string `json:"asks_from,omitempty"`  // a new address that nobody has agreed to
+	MoveNeeds   string `json:"move_needs,omitempty"` // "operator" or "custodian", once the other has agreed
 	Drain       *Drain `json:"drain,omitempty"`
 
 	Version    string `json:"version,omitempty"`     // of its program; "": it did not answer

@@ -29,7 +29,7 @@ func (d *Desk) Nodes(ctx context.Context) ([]sysapi.Node, error) {
 			Fingerprint: keyFingerprint(info.Key), Alive: d.cluster.Alive(info.Name), Here: info.Name == d.cfg.Name,
 			Boot: info.Started(), Replicas: view.Holds(info.Name), Leads: leads[info.Name], Waits: d.cfg.Door.Waits(info),
 			Version: c.Version, Level: c.Level, DiskFree: c.DiskFree, DiskLow: c.DiskLow, MemoryFree: c.MemoryFree, MemoryLow: c.MemoryLow}
-		node.AsksFrom = d.cfg.Door.AsksFrom(info)
+		node.AsksFrom, node.MoveNeeds = d.cfg.Door.AsksFrom(info), d.cfg.Door.MoveNeeds(info)
 		if info.State == directory.Draining {
 			status, err := d.cluster.DrainStatus(info.Name)
 			if err != nil {

@@ -10,13 +10,41 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
 )
 
-// SafeToStop reports whether every group goes on without a node, and if not,
+// SafeToStop reports whether the cluster goes on without a node, and if not, why. Another
+// node counts only if it serves requests and can write.
+func (d *Desk) SafeToStop(ctx context.Context, name string) (safe bool, reasons []string, err error) {
+	if safe, reasons, err = d.keepsMajorities(ctx, name); !safe {
+		return false, reasons, err
+	}
+	for _, other := range beside(d.cluster.Directory(), name) {
+		if why := unfit(d.cluster.Ability(ctx, other.Name)); why != "" {
+			reasons = append(reasons, other.Name+" "+why)
+		}
+	}
+	return len(reasons) == 0, reasons, nil
+}
+
+// unfit says why a node that answers cannot stand in for another, or returns "".
+func unfit(refusal string, room uint64) string {
+	switch {
+	case room < sysapi.FullDisk:
+		return "has a full disk: make room there first"
+	case refusal == "audit-unavailable":
+		return "refuses requests because it cannot write its audit log: make room on that disk, or repair it"
+	case refusal != "":
+		return "does not serve requests now (" + refusal + ")"
+	}
+	return ""
+}
+
+// keepsMajorities reports whether every group goes on without a node, and if not,
 // why. What this node heard lately may be some seconds old, and another node
 // gone since: so those that are to go on are asked now.
-func (d *Desk) SafeToStop(ctx context.Context, name string) (safe bool, reasons []string, err error) {
+func (d *Desk) keepsMajorities(ctx context.Context, name string) (safe bool, reasons []string, err error) {
 	if d.cluster == nil {
 		return false, nil, cloakroom.ErrStarting
 	}
@@ -126,7 +154,7 @@ const (
 func (d *Desk) AwaitOthers(ctx context.Context) (reasons []string) {
 	begun := d.cfg.Uptime()
 	for {
-		safe, reasons, err := d.SafeToStop(ctx, d.cfg.Name)
+		safe, reasons, err := d.keepsMajorities(ctx, d.cfg.Name)
 		if safe || err != nil {
 			return nil
 		}

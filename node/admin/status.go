@@ -3,10 +3,13 @@ package admin
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"runtime"
+	"strings"
 	"sync"
 
+	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/stage"
@@ -17,9 +20,10 @@ func (d *Desk) Public() sysapi.Public {
 	at := d.cfg.Stage.Get()
 	p := sysapi.Public{
 		Version: d.cfg.Version, Node: d.cfg.Name, Stage: at.String(),
-		Sealed: at == stage.Sealed || at == stage.Pending, Ready: at == stage.Ready && d.cfg.Able() == nil,
+		Sealed:      at == stage.Sealed || at == stage.Pending,
 		Fingerprint: d.cfg.Door.Fingerprint(), Advice: d.cfg.Door.Advice(),
 	}
+	p.Ready, p.Reason = d.readiness(at)
 	if p.Sealed {
 		unseal := d.cfg.Door.UnsealProgress()
 		p.Unseal = &unseal
@@ -33,6 +37,31 @@ func (d *Desk) Public() sysapi.Public {
 		}
 	}
 	return p
+}
+
+// readiness reports whether this node serves requests. If not, it gives the reason that
+// its stage does not show.
+func (d *Desk) readiness(at stage.Stage) (ready bool, reason string) {
+	if at == stage.Starting {
+		if missing := d.cfg.Door.Unreached(); len(missing) > 0 {
+			return false, "it has not reached " + strings.Join(missing, ", ")
+		}
+	}
+	if at != stage.Ready {
+		return false, ""
+	}
+	switch err := d.cfg.Able(); {
+	case err == nil:
+		return true, ""
+	case errors.Is(err, cloakroom.ErrStarting):
+		return false, "it is stopping"
+	case errors.Is(err, cloakroom.ErrAuditUnavailable):
+		return false, "it cannot write its audit log"
+	}
+	if away := d.away(); len(away) > 0 {
+		return false, "it reaches no majority, and does not hear " + strings.Join(away, ", ")
+	}
+	return false, "it reaches no majority"
 }
 
 // Authority returns the root certificate of this node, as PEM.

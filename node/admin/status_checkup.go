@@ -2,6 +2,8 @@ package admin
 
 import (
 	"context"
+	"errors"
+	"net"
 	"slices"
 	"sync"
 	"time"
@@ -24,10 +26,11 @@ func (d *Desk) checkup(ctx context.Context) *sysapi.Checkup {
 			continue
 		}
 		asked.Go(func() { // ends with its time
-			if d.restarted(ctx, &info) {
+			if again, err := d.restarted(ctx, &info); again {
 				n.Refusal = "starting"
 			} else {
 				_, n.Missed = d.missed.Load(info.Name)
+				n.Unresolved = unresolved(err)
 			}
 		})
 	}
@@ -36,12 +39,18 @@ func (d *Desk) checkup(ctx context.Context) *sysapi.Checkup {
 }
 
 // restarted reports whether a new process of a node runs that is not registered yet.
-func (d *Desk) restarted(ctx context.Context, info *directory.NodeInfo) bool {
+func (d *Desk) restarted(ctx context.Context, info *directory.NodeInfo) (bool, error) {
 	if info.Address == "" || d.cluster.Addr() == "" {
-		return false
+		return false, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second/2)
 	defer cancel()
 	who, err := d.cluster.Reach(ctx, info.Address)
-	return err == nil && who.Node == info.Name && who.Life != info.Life
+	return err == nil && who.Node == info.Name && who.Life != info.Life, err
+}
+
+// unresolved reports whether a dial failed for its host name. A slow name server proves nothing.
+func unresolved(err error) bool {
+	lookup, failed := errors.AsType[*net.DNSError](err)
+	return failed && !lookup.IsTimeout
 }

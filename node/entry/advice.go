@@ -48,6 +48,9 @@ func (d *Door) moveAdvice() string {
 		if now := d.AsksFrom(&info); now != "" {
 			facts = append(facts, fmt.Sprintf("%s is registered at %s and asks for the keys from %s", info.Name, info.Address, now))
 			pairs = append(pairs, info.Name+"="+now)
+			if needs := d.MoveNeeds(&info); needs != "" {
+				facts = append(facts, "only the "+needs+" has yet to agree")
+			}
 		} else if left != "" && claimed[info.Name] == "" && !d.hasMet(info.Name) {
 			facts = append(facts, fmt.Sprintf("%s is not found at %s", info.Name, cmp.Or(d.orderFor(&info).Address, info.Address)))
 			pairs = append(pairs, info.Name+"=HOST:PORT")
@@ -71,6 +74,25 @@ func (d *Door) AsksFrom(info *directory.NodeInfo) string {
 		return ""
 	}
 	return now
+}
+
+// MoveNeeds returns who must still agree to the address from which a node asks, once
+// somebody has: "operator" or "custodian".
+func (d *Door) MoveNeeds(info *directory.NodeInfo) string {
+	if o := d.orderFor(info); o.Address != "" && o.Address == d.AsksFrom(info) {
+		return o.lacks()
+	}
+	return ""
+}
+
+// Unreached names the members that this node has not found with the keys since it started.
+func (d *Door) Unreached() (names []string) {
+	for _, info := range d.roll() {
+		if info.Name != d.cfg.Name && info.Joined() && !d.cluster.Alive(info.Name) && !d.hasMet(info.Name) {
+			names = append(names, info.Name)
+		}
+	}
+	return names
 }
 
 // leftAddress returns this node's registered address, if it runs at another one.

@@ -134,6 +134,7 @@ func (d *Door) askForKeys(ctx context.Context) (*keyring.Keyring, error) {
 		d.cfg.Logger.Warn("this node waits to be admitted", "fingerprint", d.Fingerprint(), "reason", pending.Text)
 	case pending == nil && other != nil && d.papers.waits():
 		if err := d.Renew(ctx); err == nil && !d.papers.waits() {
+			d.cfg.Stage.Set(stage.Sealed)
 			return d.askForKeys(ctx) // admitted: now it can be called back
 		}
 	}

@@ -12,14 +12,14 @@ import (
 
 // sound is a cluster of one shard, as n1 sees it.
 func sound(nodes, replication int) *Cluster {
-	c := &Cluster{Stage: "ready", LeastRoom: 100}
+	c := &Cluster{Stage: "ready", LeastRoom: 256 << 20}
 	c.Node, c.Ready, c.Version, c.Recovery = "n1", true, "v1", "continuous"
 	c.Checkup = &sysapi.Checkup{Replication: replication}
 	c.Directory = sysapi.GroupStatus{Leader: "n1", Role: "leader", Majority: true}
 	c.Shards = []sysapi.ShardStatus{{GroupStatus: c.Directory}}
 	for i := range nodes {
 		name := fmt.Sprint("n", i+1)
-		c.Nodes = append(c.Nodes, sysapi.NodeStatus{Name: name, Alive: true})
+		c.Nodes = append(c.Nodes, sysapi.NodeStatus{Name: name, Alive: true, Condition: sysapi.Condition{DiskFree: 100 << 20}})
 		c.List = append(c.List, sysapi.Node{Name: name, State: "member"})
 		c.Checkup.Nodes = append(c.Checkup.Nodes, sysapi.NodeCheckup{Name: name, Answers: true})
 		m := sysapi.MemberStatus{Node: name, State: "preparing", Alive: true}
@@ -83,7 +83,8 @@ func TestFindingsOfACluster(t *testing.T) {
 		{"no majority", "no-majority/", func(c *Cluster) { c.Shards[0].Majority = false }},
 		{"a loss", "loss/", func(c *Cluster) { c.Losses = []sysapi.Loss{{}} }},
 		{"a stopped shard", "shard-stopped/", func(c *Cluster) { c.Losses, c.Shards[0].Majority = []sysapi.Loss{{Stopped: true}}, false }},
-		{"one full disk", "/disk-low", func(c *Cluster) { c.Nodes[0].DiskLow = true }},
+		{"no byte left on one disk", "disk-full/", func(c *Cluster) { c.Nodes[1].DiskLow, c.Nodes[1].DiskFree = true, 0 }},
+		{"one nearly full disk", "/disk-low", func(c *Cluster) { c.Nodes[0].DiskLow = true }},
 		{"two full disks", "disk-full/", func(c *Cluster) { c.Nodes[0].DiskLow, c.Nodes[1].DiskLow = true, true }},
 		{"two, without logs", "/disk-low memory-only", func(c *Cluster) { c.Nodes[0].DiskLow, c.Nodes[1].DiskLow, c.Recovery = true, true, "none" }},
 		{"little memory", "/memory-low", func(c *Cluster) { c.Nodes[1].MemoryLow, c.Nodes[1].MemoryFree = true, 2<<20 }},
@@ -98,6 +99,24 @@ func TestFindingsOfACluster(t *testing.T) {
 		c := sound(3, 3)
 		tt.change(c)
 		check(t, tt.what, c.Judge(), tt.want)
+	}
+}
+
+func TestFindingsNameTheRightNextStep(t *testing.T) {
+	for want, change := range map[string]func(*Cluster){
+		"do not wipe the disk that n3 uses now": func(c *Cluster) { c.Unwiped = []string{"n3"} },
+		"the disk of the removed node n9":       func(c *Cluster) { c.Unwiped = []string{"n9"} },
+		"does not resolve on n1":                func(c *Cluster) { c.Checkup.Nodes[2] = sysapi.NodeCheckup{Name: "n3", Unresolved: true} },
+		"a custodian must now run":              func(c *Cluster) { c.List[2].AsksFrom, c.List[2].MoveNeeds = "n3:8202", "custodian" },
+	} {
+		c := sound(3, 3)
+		if change(c); !strings.Contains(fmt.Sprint(c.Judge()), want) {
+			t.Errorf("no %q in %v", want, c.Judge())
+		}
+	}
+	alone := fmt.Sprint(OfNode(&sysapi.Public{Node: "n3", Stage: "starting", Reason: "it has not reached n1, n2"}, ""))
+	if !strings.Contains(alone, "n1, n2") || !strings.Contains(alone, "cloakroom recover") {
+		t.Error(alone)
 	}
 }
 

@@ -13,7 +13,7 @@ func (c *Cluster) judgeNode(r *Report, n *sysapi.NodeStatus) {
 	unheard := slices.DeleteFunc(slices.Clone(said.Unheard), c.Down)
 	switch down := c.Down(name); {
 	case listed.AsksFrom != "":
-		r.problem("kept-out", name, name+" is registered at "+listed.Address+" and asks for the keys from a new address", "if you moved it, run `cloakroom nodes set-address "+name+"="+listed.AsksFrom+"`")
+		r.problem("kept-out", name, name+" is registered at "+listed.Address+" and asks for the keys from a new address", c.nextToMove(listed.MoveNeeds)+" `cloakroom nodes set-address "+name+"="+listed.AsksFrom+"`")
 	case listed.Waits:
 		r.waits(name)
 	case down && said.Refusal != "":
@@ -22,6 +22,9 @@ func (c *Cluster) judgeNode(r *Report, n *sysapi.NodeStatus) {
 		r.problem("node-down", name, name+" is drained and down", "run `cloakroom nodes remove "+name+"`, or start it")
 	case down && said.Stopped:
 		r.problem("node-down", name, name+" was stopped and is not back yet", "start it, unless it is restarting")
+	case down && said.Unresolved:
+		r.problem("node-down", name, name+" is registered at "+n.Address+", and that name does not resolve on "+c.Node,
+			"if the name is wrong, correct cluster.advertise on "+name+" and restart it; otherwise start "+name+", or repair DNS")
 	case down && !c.Directory.Majority:
 		r.problem("node-down", name, name+" does not answer "+c.Node, "start it, or repair the network")
 	case down:
@@ -35,6 +38,17 @@ func (c *Cluster) judgeNode(r *Report, n *sysapi.NodeStatus) {
 	case said.Behind > 0:
 		r.problem("catching-up", name, "replicas on "+name+" have not caught up", "wait; if this lasts, check its disk and its log")
 	}
+}
+
+// nextToMove says who has to run set-address.
+func (c *Cluster) nextToMove(needs string) string {
+	switch needs {
+	case "custodian":
+		return "an operator has agreed; a custodian must now run, at " + c.Node + ","
+	case "operator":
+		return "a custodian has agreed; an operator must now run, at " + c.Node + ","
+	}
+	return "if you moved it, run"
 }
 
 func (c *Cluster) judgeLosses(r *Report) {
@@ -124,6 +138,8 @@ func (c *Cluster) judgeRoom(r *Report) {
 	for _, n := range c.Nodes {
 		if refusing[n.Name] {
 			r.problem("disk-full", n.Name, "writes are refused because the disk of "+n.Name+" is too full", "make room in its node.data")
+		} else if n.DiskLow && n.DiskFree < sysapi.FullDisk {
+			r.problem("disk-full", n.Name, "the disk of "+n.Name+" is full, so its replicas cannot write", "make room in its node.data")
 		} else if n.DiskLow {
 			r.warn("disk-low", n.Name, "the disk of "+n.Name+" is nearly full", "make room in its node.data")
 		}

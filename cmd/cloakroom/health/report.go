@@ -81,6 +81,8 @@ func OfNode(p *sysapi.Public, refusal string) Report {
 		r.problem("removed", name, name+" was removed from the cluster", "ask another node")
 	case p.Stage == "ready" && refusal == "starting":
 		r.stopping(name)
+	case p.Stage == "starting" && p.Reason != "":
+		r.problem("starting", name, name+" is starting, and "+p.Reason, "it needs most nodes, so start them; if most are gone for good, see `cloakroom recover --help`")
 	case p.Stage == "joining" || p.Stage == "starting":
 		r.refuses(name, "starting")
 	default:
@@ -119,7 +121,7 @@ func (r *Report) refuses(node, refusal string) {
 	case "audit-unavailable":
 		r.problem("audit-unavailable", node, who+" refuses requests because it cannot write its audit log", "make room on that disk, or repair it")
 	case "directory-stale", "unavailable":
-		r.problem("cut-off", node, who+" refuses requests because it reaches no majority", "start the other nodes, or repair the network")
+		r.problem("cut-off", node, who+" refuses requests because it reaches no majority", "start the other nodes, or repair the network; if they are gone for good, see `cloakroom recover --help`")
 	default:
 		r.problem("not-ready", node, who+" is not ready", "if this lasts, read its log")
 	}

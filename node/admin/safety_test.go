@@ -1,0 +1,28 @@
+package admin
+
+import (
+	"fmt"
+	"math"
+	"net"
+	"testing"
+)
+
+func TestOnlyANodeThatServesAndWritesStandsInForAnother(t *testing.T) {
+	for _, tt := range []struct {
+		refusal string
+		room    uint64
+		fit     bool
+	}{{"", math.MaxUint64, true}, {"", 100 << 20, true}, {"", 0, false}, {"audit-unavailable", 1 << 30, false}, {"starting", 1 << 30, false}} {
+		if why := unfit(tt.refusal, tt.room); (why == "") != tt.fit {
+			t.Errorf("%+v: %q", tt, why)
+		}
+	}
+}
+
+func TestOnlyAFailedLookupBlamesTheName(t *testing.T) {
+	for err, want := range map[error]bool{&net.DNSError{IsNotFound: true}: true, &net.DNSError{IsTimeout: true}: false, net.ErrClosed: false} {
+		if unresolved(fmt.Errorf("dial: %w", err)) != want {
+			t.Errorf("%#v: want %v", err, want)
+		}
+	}
+}
