@@ -21,7 +21,8 @@ func (p *Port) dial(ctx context.Context, addr string, h hello) (*link, error) {
 	if err != nil {
 		return nil, fmt.Errorf("dial %s: %w: %w", addr, ErrUnreachable, err)
 	}
-	defer leave()
+	late := false
+	defer func() { leave(late) }()
 	raw, err := p.cfg.Carrier.Dial(ctx, addr)
 	if err != nil {
 		return nil, fmt.Errorf("dial %s: %w: %w", addr, ErrUnreachable, err)
@@ -37,6 +38,7 @@ func (p *Port) dial(ctx context.Context, addr string, h hello) (*link, error) {
 	}
 	if err != nil {
 		l.cut(err)
+		late = ctx.Err() == context.DeadlineExceeded
 		if h.kind.proves() && clockHint(err) != "" && p.complaints.first(complaint{addr, "clock"}) {
 			p.cfg.Logger.Warn("another node's certificate is not valid by this node's clock: compare the clocks of both machines", "at", addr, "reason", dates.Refusal(err, p.cfg.Now()))
 		}

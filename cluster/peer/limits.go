@@ -53,6 +53,9 @@ const (
 	// most expensive thing a port does. On a busy processor a hundred together would
 	// all time out, again and again, while a few at a time succeed.
 	maxDialling = 8
+	// maxDiallingSlow takes its place where even that is too many. It is not the rule,
+	// because it would delay elections over a long line.
+	maxDiallingSlow = 2
 	// maxIdleWorkers is the most goroutines of a connection that wait for
 	// another call.
 	maxIdleWorkers = 256

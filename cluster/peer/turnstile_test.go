@@ -76,3 +76,48 @@ func TestDialsToOneAddressQueue(t *testing.T) {
 		t.Errorf("%d addresses are remembered that nobody dials", n)
 	}
 }
+
+// deaf is a carrier whose connections nobody reads.
+type deaf struct {
+	Carrier
+	dialled bool
+}
+
+func (d *deaf) Dial(context.Context, string) (net.Conn, error) {
+	d.dialled = true
+	conn, _ := net.Pipe()
+	return conn, nil
+}
+
+// After a stall, nodes that were short of processor time began handshakes for ever, and finished none.
+func TestALateHandshakeNarrowsTheQueue(t *testing.T) {
+	carrier := &deaf{Carrier: TCP()}
+	p := newRig(t, nil).start("a", func(cfg *Config) { cfg.Carrier, cfg.Handshake = carrier, time.Hour })
+	enter := func(limit time.Duration) error {
+		ctx, cancel := context.WithTimeout(t.Context(), limit)
+		defer cancel()
+		leave, err := p.enter(ctx, "busy:1")
+		if err == nil {
+			t.Cleanup(func() { leave(false) })
+		}
+		return err
+	}
+	if err := enter(time.Hour); err != nil { // keeps the address in use
+		t.Fatal(err)
+	}
+	for !carrier.dialled {
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+		_, err := p.dial(ctx, "busy:1", hello{kind: calls})
+		if cancel(); !errors.Is(err, ErrUnreachable) {
+			t.Fatalf("got %v", err)
+		}
+	}
+	for range maxDiallingSlow {
+		if err := enter(time.Hour); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if enter(40*time.Millisecond) == nil {
+		t.Errorf("more than %d dials got a place", maxDiallingSlow)
+	}
+}
