@@ -177,12 +177,12 @@ func (s *site) work() *Load {
 	return load
 }
 
-// finish stops the clients. None of their requests may have failed.
+// finish stops the clients, and checks what they were told.
 func (s *site) finish(load *Load) {
 	s.t.Helper()
 	tally := load.Stop()
 	s.t.Logf("%d requests about %d people, %d failed, the slowest took %v", tally.Asked, tally.Subjects, len(tally.Failed), tally.Slowest)
-	report(s.t, "failed", tally.Failed)
+	load.fine(s.t, "in all", Tally{})
 	report(s.t, "wrong", append(tally.Wrong, load.Verify()...))
 }
 
