@@ -111,3 +111,25 @@ func TestAnAdmittedNodeAtAWrongAddressAsksForNoAdmission(t *testing.T) {
 		return strings.Contains(c.node.Desk().Public().Advice, "not reached at its registered address")
 	})
 }
+
+func TestNodesWithTheSameDiskFaultDoNotWaitForEachOther(t *testing.T) {
+	long(t)
+	t.Parallel()
+	s, files := newStead(t, 3), map[string]*unsyncable{"n2": {}, "n3": {}}
+	for name, file := range files {
+		s.kill(name)
+		s.reconfigure(name, func(cfg *node.Config) { cfg.AuditFile, cfg.Audit.File = "", file })
+		s.start(name).in()
+		s.settle()
+	}
+	for _, file := range files {
+		file.fails.Store(true)
+		defer file.fails.Store(false)
+	}
+	desk := s.nodes["n1"].node.Desk()
+	s.await("n2 may stop, and n1 may not", func() bool {
+		_, why, _ := desk.SafeToStop(t.Context(), "n1")
+		safe, _, _ := desk.SafeToStop(t.Context(), "n2")
+		return safe && strings.Count(strings.Join(why, ""), "audit log") == 2
+	})
+}

@@ -20,21 +20,31 @@ func (d *Desk) SafeToStop(ctx context.Context, name string) (safe bool, reasons 
 	if safe, reasons, err = d.keepsMajorities(ctx, name); !safe {
 		return false, reasons, err
 	}
+	own := unfit(d.cluster.Ability(ctx, name))
 	for _, other := range beside(d.cluster.Directory(), name) {
-		if why := unfit(d.cluster.Ability(ctx, other.Name)); why != "" {
+		if why := unfit(d.cluster.Ability(ctx, other.Name)); why != "" && !repairs(own, why) {
 			reasons = append(reasons, other.Name+" "+why)
 		}
 	}
 	return len(reasons) == 0, reasons, nil
 }
 
+const (
+	diskIsFull = "has a full disk: make room there first"
+	auditFails = "refuses requests because it cannot write its audit log: make room on that disk, or repair it"
+)
+
+// repairs reports whether a node shares another's disk fault. Equal disks fill together and a
+// repair may need a stop, so neither must wait for the other.
+func repairs(own, other string) bool { return own == other && (own == diskIsFull || own == auditFails) }
+
 // unfit says why a node that answers cannot stand in for another, or returns "".
 func unfit(refusal string, room uint64) string {
 	switch {
 	case room < sysapi.FullDisk:
-		return "has a full disk: make room there first"
+		return diskIsFull
 	case refusal == "audit-unavailable":
-		return "refuses requests because it cannot write its audit log: make room on that disk, or repair it"
+		return auditFails
 	case refusal != "":
 		return "does not serve requests now (" + refusal + ")"
 	}
