@@ -19,11 +19,13 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/disk"
 	"cloakroom/cluster/peer"
 	"cloakroom/cluster/peer/peertest"
 	"cloakroom/cluster/wire"
 	"cloakroom/node"
 	"cloakroom/node/entry"
+	"cloakroom/node/folder"
 )
 
 // thief opens a port with the TLS key and the certificate of a copied folder.
@@ -161,8 +163,16 @@ func TestACopyBesideItsNodeGetsNoKeys(t *testing.T) {
 	c.in()
 	e.settled(2)
 
-	cfg.Folder = filepath.Join(t.TempDir(), "copied")
-	if err := os.CopyFS(cfg.Folder, os.DirFS(c.cfg.Folder)); err != nil {
+	await(t, "a copy during which no file was renamed", func() bool {
+		cfg.Folder = filepath.Join(t.TempDir(), "copied")
+		return os.CopyFS(cfg.Folder, os.DirFS(c.cfg.Folder)) == nil
+	})
+	// The running node keeps raising its start number, which would give the copy away sooner.
+	copied, err := folder.Open(disk.OS(), cfg.Folder)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(copied.Update(func(n *folder.Node) { n.Boot, n.DirectoryBoot = 1<<40, 1<<40 }), copied.Close()); err != nil {
 		t.Fatal(err)
 	}
 	cfg.Network = &node.Network{Listen: freePort(t), Advertise: cfg.Network.Advertise}
