@@ -13,11 +13,15 @@ import (
 	"testing"
 )
 
-// The first release wrote down histories and what its directory came to, commands
-// among them that it did not know. As long as the level is 0, this program comes to
-// the same, byte for byte: so old and new nodes serve in one cluster.
-func TestHistoriesOfTheFirstRelease(t *testing.T) {
-	file, err := os.Open(filepath.Join("testdata", "history-0.golden.gz"))
+// Each release recorded random histories at its level, with the state that they led to.
+// This program reaches the same state, byte for byte, so old and new nodes can share a cluster.
+func TestHistoriesOfReleases(t *testing.T) {
+	t.Run("ddb4a28", func(t *testing.T) { replay(t, "history-0.golden.gz") })
+	t.Run("e43c20e", func(t *testing.T) { replay(t, "history-1.golden.gz") })
+}
+
+func replay(t *testing.T, name string) {
+	file, err := os.Open(filepath.Join("testdata", name))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +41,7 @@ func TestHistoriesOfTheFirstRelease(t *testing.T) {
 			}
 			index, hash := m.Applied()
 			if got := fmt.Sprintf("%d %x %x", index, hash, sha256.Sum256(image.Bytes())); got != want {
-				t.Errorf("history %d: came to %s, the first release to %s", histories, got, want)
+				t.Errorf("history %d: got %s, want %s", histories, got, want)
 			}
 			m, fed = New(), 0
 			histories++

@@ -40,7 +40,15 @@ func seed(t *testing.T, target, name string, data []byte) {
 }
 
 // The files of format 1 are what they were.
-func TestFormat1(t *testing.T) {
+func TestFormat1(t *testing.T) { compareFiles(t, "") }
+
+// Format 2 is the signed log of level 1.
+func TestFormat2(t *testing.T) {
+	signed(t, func(t *testing.T) { compareFiles(t, "signed-") })
+}
+
+// compareFiles writes a small log and compares its files with the golden ones of that prefix.
+func compareFiles(t *testing.T, prefix string) {
 	fsys := newFS(t)
 	s := made(t, fsys)
 	s.mark.halt() // it is written once, below, and not when it pleases
@@ -63,8 +71,8 @@ func TestFormat1(t *testing.T) {
 		if target == "FuzzSlot" { // two places, of which the first tells all
 			data = data[:slotBytes]
 		}
-		golden(t, base, data)
-		seed(t, target, base, bytes.TrimRight(data, "\x00"))
+		golden(t, prefix+base, data)
+		seed(t, target, prefix+base, bytes.TrimRight(data, "\x00"))
 	}
 }
 

@@ -11,8 +11,15 @@ import (
 var update = flag.Bool("update", false, "write the golden file")
 
 func TestGolden(t *testing.T) {
+	compareGolden(t, 1, "node-1.golden")
+	compareGolden(t, 2, "node-2.golden")
+}
+
+func compareGolden(t *testing.T, format int, name string) {
+	t.Helper()
 	node := testNode()
-	path := filepath.Join("testdata", "node-1.golden")
+	node.Format = format
+	path := filepath.Join("testdata", name)
 	if *update {
 		if err := os.WriteFile(path, encoded(t, &node), 0o600); err != nil {
 			t.Fatal(err)
