@@ -119,6 +119,9 @@ func (rg *registrar) askLevel(ctx context.Context, node string, level, prepare u
 // fits says why a node that asks to be registered may not be: its program does not
 // know the rules of the cluster's level.
 func (rg *registrar) fits(ctx context.Context, node, addr string, level uint32) error {
+	if node == rg.cfg.Node && level > directory.Level {
+		return fmt.Errorf("this cluster is at level %d, and this program knows %d: upgrade it: %w", level, directory.Level, cloakroom.ErrConflict)
+	}
 	if level == 0 || node == rg.cfg.Node {
 		return nil
 	}

@@ -101,7 +101,10 @@ func (m *directoryMachine) Apply(index uint64, data []byte) (any, error) {
 		return nil, fmt.Errorf("open command: %w", err)
 	}
 	m.opened = opened
-	result := m.Machine.Apply(index, opened)
+	result, err := m.ApplyKnown(index, opened)
+	if err != nil {
+		return nil, err
+	}
 	m.publish(m.Load())
 	return result, nil
 }

@@ -23,6 +23,7 @@ type batcher struct {
 
 	told    atomic.Int64  // newest shard time proposed, unix milliseconds
 	telling atomic.Bool   // a time command is on its way
+	raising atomic.Bool   // a level command is on its way
 	timed   atomic.Uint64 // index of the last one; 0 if a write came with it or after it
 	pace    pace          // of the times told
 	overrun overrun

@@ -46,6 +46,7 @@ func (w *writer) moveTime(now time.Time) {
 			continue
 		}
 		b := w.batchers[s.shard]
+		w.raiseShardLevel(b, m)
 		if !agreed || voters == 1 && !b.pace.keeps(at, now) {
 			skewed = skewed || heard > voters/2 // a new leader may have heard nobody yet
 			continue

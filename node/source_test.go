@@ -217,7 +217,7 @@ func TestTiesAndLinesBeginWithLevelOne(t *testing.T) {
 	l := newLone(t, "none", func(folder string) error {
 		path := filepath.Join(folder, "founding.json")
 		text, err := os.ReadFile(path)
-		return errors.Join(err, os.WriteFile(path, []byte(strings.NewReplacer(`"level": 1`, `"level": 0`, `"strict": true`, `"strict": false`).Replace(string(text))), 0o600))
+		return errors.Join(err, os.WriteFile(path, []byte(strings.NewReplacer(`"level": 2`, `"level": 0`, `"strict": true`, `"strict": false`).Replace(string(text))), 0o600))
 	})
 	schema := func(epoch int, kind string) string {
 		return fmt.Sprintf(`{"epoch":%d,"fields":[{"name":"display_name",%s,"purposes":["display"],"max_retention":"87600h"}]}`, epoch, kind)

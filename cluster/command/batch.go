@@ -86,6 +86,9 @@ func OpenBatch(b []byte) (Batch, error) {
 	return batch, nil
 }
 
+// UnknownBatch reports whether an encoded batch has a format that this program lacks.
+func UnknownBatch(b []byte) bool { return len(b) > 0 && b[0] != formatBatch }
+
 // Len returns how many items are left.
 func (b *Batch) Len() int { return b.items }
 

@@ -44,7 +44,7 @@ const (
 	// Slice is reserved: parts of a budget.
 	Slice Kind = 8
 	// Level tells the shard the schema epoch, so that whoever works by an older
-	// one learns of it. Its Value is reserved for a feature level: 0.
+	// one learns of it. A Value other than 0 raises the shard to that level. Level 2.
 	Level Kind = 9
 	// Time moves the shard's clock forward to Value, in unix milliseconds.
 	Time Kind = 10
@@ -59,6 +59,12 @@ const (
 	Announce Kind = 14
 	// Rewind sets the shard's clock back to Value, in unix milliseconds. Level 1.
 	Rewind Kind = 15
+)
+
+// The levels that a [Level] command can name. Shards below FirstLevel store no level.
+const (
+	FirstLevel = 2
+	LastLevel  = 2
 )
 
 // String returns the kind's name, for logs and metrics.

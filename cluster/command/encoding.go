@@ -127,6 +127,11 @@ func KindOf(encoded []byte) Kind {
 	return Kind(encoded[1])
 }
 
+// Unknown reports whether an encoded command has a format or kind that this program lacks.
+func Unknown(encoded []byte) bool {
+	return len(encoded) > 1 && (encoded[0] != formatCommand || Kind(encoded[1]) > Rewind)
+}
+
 // Decode reads one command in format 1 into c, whose Fields and Links it
 // reuses; the records alias b. It accepts exactly what [Command.Append] writes for a
 // well-formed command, so accepted bytes encode to themselves again, and

@@ -97,10 +97,3 @@ func budgetsFault(budgets []Budget) string {
 
 // ReadsValues reports whether the grant has an action that shows values.
 func (g *Grant) ReadsValues() bool { return g.has(Resolve) || g.has(Read) }
-
-// aboutBudgets reports whether a command needs a cluster that knows budgets.
-func (c *Command) aboutBudgets() bool {
-	return c.Claim != nil || c.SetBudgets != nil ||
-		c.PutPrincipal != nil && len(c.PutPrincipal.Grant.Budgets) > 0 ||
-		c.RequestPrincipal != nil && len(c.RequestPrincipal.Grant.Budgets) > 0
-}

@@ -18,8 +18,8 @@ func change(next *View, cmd *Command) Result {
 	if next.Epoch == 1 {
 		return invalid("the first command must be init")
 	}
-	if level := cmd.needsLevel(); level > next.Settings.Level {
-		return invalid(fmt.Sprintf("the cluster is at level %d, and the command needs %d", next.Settings.Level, level))
+	if !next.allows(cmd) {
+		return invalid(fmt.Sprintf("the cluster is at level %d, and the command needs %d", next.Settings.Level, cmd.needsLevel()))
 	}
 	switch {
 	case cmd.SetSchema != nil:

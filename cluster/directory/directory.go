@@ -71,7 +71,7 @@ func (m *Machine) Apply(index uint64, data []byte) Result {
 	if cmd.Claim == nil && cmd.CountOn == nil && cmd.NotePositions == nil && cmd.PutAuditHead == nil {
 		m.decisions.Add(1)
 	}
-	if v := m.Load(); v.Epoch > 0 && cmd.needsLevel() <= v.Settings.Level {
+	if v := m.Load(); v.Epoch > 0 && v.allows(&cmd) {
 		switch {
 		case cmd.NotePositions != nil:
 			return m.notePositions(v, cmd.NotePositions).in(v)

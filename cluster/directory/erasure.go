@@ -38,9 +38,6 @@ type Erasure struct {
 	Domain  cloakroom.Domain
 }
 
-// marked reports whether e says what only level 1 knows.
-func (e Erasure) marked() bool { return e.Version != cloakroom.Version{} || e.Domain != 0 }
-
 // recordJSON is a RecordErasures as a command spells it.
 type recordJSON struct {
 	Entries []erasureJSON `json:"entries"`

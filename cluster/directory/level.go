@@ -1,6 +1,11 @@
 package directory
 
-import "slices"
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"slices"
+)
 
 // Level is the newest level that this program knows. A level is a set of rules of
 // the directory and the shards. All nodes of a cluster go by one of them, and from
@@ -9,7 +14,10 @@ import "slices"
 //	0  the first release
 //	1  the logs of shards can be on disk; the directory hears how far each disk has come;
 //	   a shard goes on from one copy, and its loss shows; the ledger keeps whole marks
-const Level = 1
+//	2  a replica stops at a command that it does not know; docs/upgrade.md has the other rules
+//
+// Levels 0 and 1 are released and never change. Level 2 can grow until the next release.
+const Level = 2
 
 // Continuous is the recovery mode in which shards keep their logs on disk.
 const Continuous = "continuous"
@@ -32,21 +40,36 @@ type KeepReplica struct {
 	Life  string  `json:"life"` // of the node, in which the log was brought there
 }
 
-// needsLevel returns the level whose rules a command belongs to.
-func (c *Command) needsLevel() uint32 {
-	if c.KeepReplica != nil || c.CountOn != nil || c.NotePositions != nil || c.NoteWiped != nil ||
-		c.RotateToken != nil || c.EndOldTokens != nil || c.ExchangeCode != nil || c.RequestPrincipal != nil && c.RequestPrincipal.WrapSec != 0 ||
-		c.ReviveGroup != nil || c.Seeded != nil || c.AcceptLoss != nil || c.aboutBudgets() ||
-		c.PutCanary != nil || c.DropCanary != nil ||
-		c.SetFlags != nil ||
-		c.SetSchema != nil && c.SetSchema.namesRetention() ||
-		c.SetSchema != nil && slices.ContainsFunc(c.SetSchema.Fields, HasLines) ||
-		c.AskApproval != nil || c.DecideApproval != nil || c.ConfirmPrincipal != nil ||
-		c.SetSettings != nil && c.SetSettings.ForgetSec > 0 ||
-		c.RecordErasures != nil && slices.ContainsFunc(c.RecordErasures.Entries, Erasure.marked) {
-		return 1
+// ErrUnknownCommand means that a newer program wrote a command.
+var ErrUnknownCommand = errors.New("this program does not know the command: upgrade it")
+
+// ApplyKnown is [Machine.Apply] for a replica. From level 2 on, it returns
+// [ErrUnknownCommand] for a command that other replicas may have carried out while this
+// one refused it. The replica must then stop.
+func (m *Machine) ApplyKnown(index uint64, data []byte) (Result, error) {
+	result := m.Apply(index, data)
+	if (result.Code == Malformed || result.Code == Invalid) && m.Load().Settings.Level >= 2 && unknown(data) {
+		return result, ErrUnknownCommand
 	}
-	return 0
+	return result, nil
+}
+
+// unknown reports whether a command has a format, member or level that this program lacks.
+// No input can make this program write such a command, so none can stop all replicas.
+func unknown(data []byte) bool {
+	if len(data) == 0 {
+		return false
+	}
+	if data[0] != Format {
+		return true
+	}
+	var cmd Command
+	if json.Unmarshal(data[1:], &cmd) != nil {
+		return false
+	}
+	strict := json.NewDecoder(bytes.NewReader(data[1:]))
+	strict.DisallowUnknownFields()
+	return strict.Decode(&cmd) != nil || cmd.RaiseLevel != nil && cmd.RaiseLevel.Level > Level
 }
 
 func raiseLevel(next *View, cmd *RaiseLevel) Result {

@@ -81,16 +81,6 @@ func (c Cut) within(other Cut) bool {
 	return c.Keep <= other.Keep && (c.Collection || !other.Collection)
 }
 
-// namesRetention reports whether a change uses members that level 0 does not know.
-func (c *SetSchema) namesRetention() bool {
-	for _, f := range c.Fields {
-		if f.RetentionFrom != "" {
-			return true
-		}
-	}
-	return c.At != 0 || c.Clock != 0
-}
-
 // SchemaAfter returns the schema that a change would make, or nil if it has faults.
 func (v *View) SchemaAfter(cmd *SetSchema) *Schema {
 	schema, _ := v.Schema.evolve(cmd.Fields)

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"errors"
 	"fmt"
 	"math"
 
@@ -11,13 +12,17 @@ import (
 // wait about 50 µs for it.
 const stretch = 32
 
+// ErrUnknownCommand means that a newer program wrote a command. From level 2 on it stops the
+// machine, because other replicas may have carried the command out.
+var ErrUnknownCommand = errors.New("this program does not know the command: upgrade it")
+
 // Apply applies one entry of the log, an opened batch, and appends one result
 // for each of its items to results; a batch whose frame is broken is answered
 // with a single Malformed. What it does depends on the log alone.
 //
 // index must be above that of the entry before. An error means that this
-// replica could not do what the others did, for want of memory or because the
-// log goes backwards, and must stop: from then on Apply returns that error.
+// replica could not do what the others did, because it lacks memory, does not know a
+// command, or the log goes backwards. It must stop: from then on Apply returns that error.
 func (m *Machine) Apply(index uint64, batch []byte, results []command.Result) ([]command.Result, error) {
 	m.turn.Lock()
 	defer m.turn.Unlock()
@@ -28,6 +33,9 @@ func (m *Machine) Apply(index uint64, batch []byte, results []command.Result) ([
 		return results, m.fail(fmt.Errorf("apply entry %d: the log went back from %d", index, m.applied))
 	}
 	hash := m.digest.next(m.hash, index, batch)
+	if m.level > 0 && command.UnknownBatch(batch) {
+		return results, m.fail(fmt.Errorf("apply entry %d: %w", index, ErrUnknownCommand))
+	}
 	items, err := command.OpenBatch(batch)
 	if err != nil {
 		results = append(results, command.Result{Code: command.Malformed})
@@ -58,21 +66,25 @@ func (m *Machine) fail(err error) error {
 func (m *Machine) applyStretch(items *command.Batch, results []command.Result) ([]command.Result, error) {
 	commands := m.commands[:min(items.Len(), stretch)]
 	defer forgetCommands(commands)
-	var valid [stretch]bool
+	var valid, unknown [stretch]bool
 	for i := range commands {
 		item, _ := items.Next()
 		if valid[i] = command.Decode(item, &commands[i]) == nil; valid[i] {
 			m.index.prefetchCommand(&commands[i])
+		} else {
+			unknown[i] = command.Unknown(item)
 		}
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for i := range commands {
-		if !valid[i] {
-			results = append(results, command.Result{Code: command.Malformed})
-			continue
+		result, err := command.Result{Code: command.Malformed}, error(nil)
+		if valid[i] {
+			result, err = m.applyCommand(&commands[i])
 		}
-		result, err := m.applyCommand(&commands[i])
+		if m.level > 0 && (unknown[i] || result.Code == command.Unsupported) {
+			err = ErrUnknownCommand
+		}
 		if err != nil {
 			return results, err
 		}
@@ -102,10 +114,10 @@ func (m *Machine) applyCommand(c *command.Command) (command.Result, error) {
 		m.time = min(m.time, c.Value)
 		return command.Result{Code: command.Done}, nil
 	case command.Level:
-		if c.Value != 0 {
+		if c.Value != 0 && (c.Value < command.FirstLevel || c.Value > command.LastLevel) {
 			return command.Result{Code: command.Unsupported}, nil
 		}
-		m.schema = max(m.schema, c.SchemaEpoch)
+		m.schema, m.level = max(m.schema, c.SchemaEpoch), max(m.level, uint32(c.Value))
 		return command.Result{Code: command.Done}, nil
 	case command.Hold, command.Announce:
 		c.SchemaEpoch = m.schema // they name no field, so no schema is too old

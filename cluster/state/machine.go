@@ -40,6 +40,7 @@ type Machine struct {
 	hash    [32]byte // over all entries applied
 	time    uint64   // unix milliseconds
 	schema  uint32   // highest epoch seen
+	level   uint32   // 0 below [command.FirstLevel]; written under turn too
 	counts  counts
 	passed  passed
 	views   int          // not yet released
@@ -115,6 +116,13 @@ func (m *Machine) Time() uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.time
+}
+
+// Level returns the level that the shard was raised to, 0 if it never was.
+func (m *Machine) Level() uint32 {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.level
 }
 
 // Err returns why the machine stopped, nil while it runs. Once it stopped,

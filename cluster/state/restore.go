@@ -38,6 +38,7 @@ func (m *Machine) Restore(r io.Reader) error {
 	m.mu.Lock()
 	old, h := m.index, &l.header
 	m.index, m.applied, m.hash, m.time, m.schema = l.index, h.applied, h.hash, h.time, h.schema
+	m.level = h.level
 	m.counts, m.passed = l.counts, l.passed
 	m.mu.Unlock()
 	if m.watch != nil {
@@ -87,14 +88,28 @@ type loader struct {
 	links  [command.Alias + 1]int // by kind: those that subjects list, less those that are there
 }
 
-func (l *loader) load() error {
+func (l *loader) loadHeader() error {
 	var head [headerBytes]byte
 	if err := l.read(head[:]); err != nil {
 		return err
 	}
 	var ok bool
-	if l.header, ok = decodeHeader(&head); !ok {
+	if l.header, ok = decodeHeader(&head); ok && hasLevel(&head) {
+		var more [levelBytes]byte
+		if err := l.read(more[:]); err != nil {
+			return err
+		}
+		l.header.level, ok = decodeLevel(&more)
+	}
+	if !ok {
 		return fmt.Errorf("%w: header", ErrStream)
+	}
+	return nil
+}
+
+func (l *loader) load() error {
+	if err := l.loadHeader(); err != nil {
+		return err
 	}
 	for l.depth < maxDepth && l.header.records>>l.depth > loadedEntries {
 		l.depth++

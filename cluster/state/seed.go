@@ -53,12 +53,13 @@ func (m *Machine) outside(kind command.Kind, subject cloakroom.Token, fields []c
 }
 
 // Rebase makes the state the first of a log that goes on behind index, under that schema
-// epoch, at the time now (unix milliseconds) or later.
+// epoch, at the time now (unix milliseconds) or later. It clears the level, which the
+// new leader raises again: the directory may be an older one.
 func (m *Machine) Rebase(index uint64, schema uint32, now uint64) {
 	m.turn.Lock()
 	defer m.turn.Unlock()
 	m.mu.Lock()
-	m.applied, m.schema, m.time = index, schema, max(m.time, now)
+	m.applied, m.schema, m.time, m.level = index, schema, max(m.time, now), 0
 	m.mu.Unlock()
 	if m.watch != nil {
 		m.watch.Restored(index)

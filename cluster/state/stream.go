@@ -7,11 +7,12 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// Format 2 of the state stream. Integers are big-endian.
+// Formats 2 and 3 of the state stream. A shard writes format 3 once it has a level.
+// Integers are big-endian.
 //
 //	offset  size  content
 //	0       8     "CLKSTATE"
-//	8       2     format, 2
+//	8       2     format
 //	10      8     log index of the last entry applied
 //	18      32    rolling hash of the applied prefix
 //	50      8     shard time, unix milliseconds
@@ -20,7 +21,9 @@ import (
 //	70      8     of them living subjects
 //	78      8     of them erased marks
 //	86      4     number of passed keys
-//	90      …     records, tokens strictly ascending:
+//	90      4     [format 3: level, 2 or higher]
+//	94      4     [format 3: lowest key epoch that a record may have; 0, since keys never change]
+//	        …     records, tokens strictly ascending:
 //	                16  token
 //	                4   bit 31: subject record, also of an alias or a handle;
 //	                    bits 0–30: length
@@ -33,7 +36,9 @@ import (
 const (
 	streamMagic  = "CLKSTATE"
 	streamFormat = 2
+	levelFormat  = 3
 	headerBytes  = 90
+	levelBytes   = 8
 	recordHead   = 16 + 4
 	subjectBit   = 1 << 31
 )
@@ -48,6 +53,7 @@ type header struct {
 	living  uint64
 	erased  uint64
 	passed  uint32
+	level   uint32
 }
 
 // header returns the header of the present state; the caller holds mu.
@@ -55,13 +61,16 @@ func (m *Machine) header() header {
 	return header{
 		applied: m.applied, hash: m.hash, time: m.time, schema: m.schema,
 		records: uint64(m.index.count), living: uint64(m.counts.living), erased: uint64(m.counts.erased),
-		passed: uint32(len(m.passed.writes)),
+		passed: uint32(len(m.passed.writes)), level: m.level,
 	}
 }
 
 func (h *header) append(dst []byte) []byte {
-	dst = append(dst, streamMagic...)
-	dst = binary.BigEndian.AppendUint16(dst, streamFormat)
+	format := uint16(streamFormat)
+	if h.level > 0 {
+		format = levelFormat
+	}
+	dst = binary.BigEndian.AppendUint16(append(dst, streamMagic...), format)
 	dst = binary.BigEndian.AppendUint64(dst, h.applied)
 	dst = append(dst, h.hash[:]...)
 	dst = binary.BigEndian.AppendUint64(dst, h.time)
@@ -69,13 +78,26 @@ func (h *header) append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, h.records)
 	dst = binary.BigEndian.AppendUint64(dst, h.living)
 	dst = binary.BigEndian.AppendUint64(dst, h.erased)
-	return binary.BigEndian.AppendUint32(dst, h.passed)
+	dst = binary.BigEndian.AppendUint32(dst, h.passed)
+	if h.level > 0 {
+		dst = append(binary.BigEndian.AppendUint32(dst, h.level), 0, 0, 0, 0)
+	}
+	return dst
+}
+
+// hasLevel reports whether the bytes for [decodeLevel] follow a header.
+func hasLevel(b *[headerBytes]byte) bool { return binary.BigEndian.Uint16(b[8:]) == levelFormat }
+
+// decodeLevel reads what format 3 adds to the header.
+func decodeLevel(b *[levelBytes]byte) (level uint32, ok bool) {
+	level = binary.BigEndian.Uint32(b[:])
+	return level, level >= command.FirstLevel && level <= command.LastLevel && binary.BigEndian.Uint32(b[4:]) == 0
 }
 
 // decodeHeader reads a header; it refuses other formats and counts that can't
 // be.
 func decodeHeader(b *[headerBytes]byte) (h header, ok bool) {
-	if string(b[:8]) != streamMagic || binary.BigEndian.Uint16(b[8:]) != streamFormat {
+	if string(b[:8]) != streamMagic || binary.BigEndian.Uint16(b[8:]) != streamFormat && !hasLevel(b) {
 		return header{}, false
 	}
 	h.applied = binary.BigEndian.Uint64(b[10:])

@@ -10,7 +10,7 @@ import (
 // copyAtOnce is how many records are copied out in one hold of the read lock.
 const copyAtOnce = 512
 
-// WriteTo writes the view as a state stream (format 2, records in token
+// WriteTo writes the view as a state stream (records in token
 // order). It holds the machine's read lock for one segment's tokens, or for a
 // few hundred records, at a time and never while it writes.
 func (v *View) WriteTo(w io.Writer) (int64, error) {
@@ -47,7 +47,7 @@ func (v *View) WriteTo(w io.Writer) (int64, error) {
 
 // Size returns how many bytes WriteTo writes. It copies no record.
 func (v *View) Size() int64 {
-	n := int64(headerBytes + len(v.passed)*passedBytes + sha256.Size)
+	n := int64(len(v.header.append(nil)) + len(v.passed)*passedBytes + sha256.Size)
 	for _, s := range v.segments {
 		v.machine.mu.RLock()
 		n += v.machine.streamed(s)

@@ -157,11 +157,13 @@ func (f *Folder) Update(change func(*Node)) error {
 func (f *Folder) Raise(level uint32) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if level == 0 || f.node.Format == formatLevel1 {
+	next := f.node
+	if next.Format = Format + int(level); next.Format <= f.node.Format {
 		return nil
 	}
-	next := f.node
-	next.Format = formatLevel1
+	if err := next.check(); err != nil {
+		return fmt.Errorf("change %s: %w", nodeFile, err)
+	}
 	return f.save(next)
 }
 

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk"
 )
 
@@ -250,7 +251,7 @@ func TestRefusesWhatItCantRead(t *testing.T) {
 		"nothing":        "",
 		"half":           string(encoded(t, &good)[:40]),
 		"two":            string(encoded(t, &good)) + "{}",
-		"a newer format": `{"format":3,"name":"n1"}`,
+		"a newer format": `{"format":4,"name":"n1"}`,
 		"more members":   `{"format":1,"name":"n1","wings":2}`,
 		"no name":        `{"format":1}`,
 		"a short id":     `{"format":1,"name":"n1","cluster":"5e"}`,
@@ -275,5 +276,24 @@ func TestUpdateRefusesFaults(t *testing.T) {
 	}
 	if got := f.Node().Name; got != "n1" {
 		t.Errorf("a refused change changed the name to %q", got)
+	}
+}
+
+func TestTheFormatFollowsTheLevel(t *testing.T) {
+	dir := t.TempDir()
+	f, err := Create(disk.OS(), dir, testNode())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, step := range [][2]int{{0, 1}, {1, 2}, {directory.Level, directory.Level + 1}, {1, directory.Level + 1}} {
+		if err := errors.Join(f.Raise(uint32(step[0])), f.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if f, err = Open(disk.OS(), dir); err != nil || f.Node().Format != step[1] {
+			t.Fatalf("level %d: got %v, want format %d", step[0], err, step[1])
+		}
+	}
+	if err := f.Close(); err != nil {
+		t.Fatal(err)
 	}
 }

@@ -13,6 +13,7 @@ var update = flag.Bool("update", false, "write the golden file")
 func TestGolden(t *testing.T) {
 	compareGolden(t, 1, "node-1.golden")
 	compareGolden(t, 2, "node-2.golden")
+	compareGolden(t, 3, "node-3.golden")
 }
 
 func compareGolden(t *testing.T, format int, name string) {

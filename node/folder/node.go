@@ -9,12 +9,12 @@ import (
 	"io"
 )
 
-// The formats of node.json: one JSON object with the members of [Node] and no
-// others. They differ in their number alone: a program that knows the first only
-// must not touch a folder whose logs are of a higher level of the cluster.
+// The formats of node.json: one JSON object with the members of [Node] and no others.
+// The number is the cluster's level plus one, and is all that differs. It keeps a program
+// from opening a folder whose logs have a level that the program does not know.
 const (
-	Format       = 1 // of a cluster at level 0, and before there is one
-	formatLevel1 = 2
+	Format     = 1 // of a cluster at level 0, and before there is one
+	lastFormat = 3
 )
 
 // maxNodeBytes bounds node.json.
@@ -69,8 +69,8 @@ func (n *Node) Joined() bool { return n.Cluster != Cluster{} }
 
 func (n *Node) check() error {
 	var faults []error
-	if n.Format != Format && n.Format != formatLevel1 {
-		faults = append(faults, fmt.Errorf("format %d is not known to this version: want %d or %d", n.Format, Format, formatLevel1))
+	if n.Format < Format || n.Format > lastFormat {
+		faults = append(faults, fmt.Errorf("format %d is not known to this version: want %d to %d", n.Format, Format, lastFormat))
 	}
 	if n.Name == "" {
 		faults = append(faults, errors.New("the name of the node is missing"))

@@ -1,0 +1,119 @@
+package directory
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+)
+
+// byLevel holds, for each level, the names of the members that it added to a type.
+type byLevel [Level + 1]string
+
+// memberLevels has every member of every type that a command can hold. A command that
+// sets a member needs that member's level. The names of a released level never change.
+var memberLevels = map[string]byLevel{
+	"Command": {
+		0: `Init SetSchema PutPrincipal RevokePrincipal PutDomain SetSettings SetSlots PutNode AdmitNode DrainNode
+			RemoveNode PutJoinToken UseJoinToken AddReplica SetReplica DropReplica RefoundGroup SetKeyring SetRecovery
+			NextSealing RecordErasures PutAuditHead RequestPrincipal ApprovePrincipal SuspendPrincipal RaiseLevel`,
+		1: `Claim SetBudgets PutCanary DropCanary SetFlags AskApproval DecideApproval ConfirmPrincipal RotateToken
+			EndOldTokens ExchangeCode KeepReplica CountOn NotePositions NoteWiped ReviveGroup Seeded AcceptLoss`,
+	},
+	"AcceptLoss":       {1: "Shard Generation"},
+	"AddReplica":       {0: "Group Seen Replica"},
+	"AdmitNode":        {0: "Name Key At"},
+	"Approval":         {1: "Kind Description Content By At Expires ApprovedBy"},
+	"ApprovePrincipal": {0: "Name Hash By At"},
+	"AuditHead":        {0: "Node Life Seq Hash At"},
+	"Budget":           {1: "People Seconds Default"},
+	"Canary":           {1: "Name Subject Suspend Spare"},
+	"Claim":            {1: "Principal Holder Seq Spent Keep Want For Leader Uptime"},
+	"ConfirmPrincipal": {1: "Name"},
+	"CountOn":          {1: "Node Life Boot"},
+	"Cut":              {1: "Keep Collection From Until"},
+	"DecideApproval":   {1: "Hash By At Reject"},
+	"DrainNode":        {0: "Name LeadersOnly Cancel"},
+	"DropCanary":       {1: "Name"},
+	"DropReplica":      {0: "Group ID"},
+	"EndOldTokens":     {1: "Name By"},
+	"Erasure":          {0: "Subject Fields Shard Generation Index At", 1: "Version Domain"},
+	"ExchangeCode":     {1: "Code Credential At"},
+	"Field":            {0: "Number Name Type Purposes MaxRetention MaxBytes Retired", 1: "Lines RetentionFrom Cuts Undated"},
+	"Flag":             {1: "Slot Token Kind Since Purpose"},
+	"Grant":            {0: "Actions Fields AllFields Form Domains AllDomains Purposes Issuers AllIssuers Expires", 1: "Budgets"},
+	"GroupInfo":        {0: "Generation Changed Replicas"},
+	"Init":             {0: "ClusterID Settings Nodes Directory Shards"},
+	"JoinToken":        {0: "Hash Expires By UsedBy"},
+	"KeepReplica":      {1: "Group ID Life"},
+	"Loss":             {1: "Had Kept"},
+	"NodeInfo":         {0: "Name Life Address Zone API Key Boot State LeadersOnly Admitted Last Removed", 1: "Starts"},
+	"NotePositions":    {1: "Node Life Positions Gone At"},
+	"NoteWiped":        {1: "Node"},
+	"OldToken":         {1: "Credential Ends"},
+	"Position":         {1: "Term Index Forgotten Subjects"},
+	"Principal":        {0: "Name Credential Grant Request Suspended Revoked", 1: "Seconded Old Wrap"},
+	"PutAuditHead":     {0: "Head"},
+	"PutDomain":        {0: "Name"},
+	"PutJoinToken":     {0: "Token At"},
+	"PutNode":          {0: "Node Replaces", 1: "Level"},
+	"RaiseLevel":       {0: "Level Lives"},
+	"RecordErasures":   {0: "Entries"},
+	"Recovery":         {0: "Recipient Threshold Shares"},
+	"RefoundGroup":     {0: "Group Seen Replica"},
+	"RemoveNode":       {0: "Name Dead"},
+	"ReplicaInfo":      {0: "ID Address Node Life State Durable", 1: "Kept"},
+	"Request":          {0: "Name Grant Token Credential By At Expires", 1: "WrapSec"},
+	"ReviveGroup":      {1: "Group Seen Generation Replica Seed Loss"},
+	"RevokePrincipal":  {0: "Name By"},
+	"RotateToken":      {1: "Name Credential OverlapSec WrapSec By At"},
+	"Seed":             {1: "Copy Backup"},
+	"Seeded":           {1: "Group ID Life"},
+	"SetBudgets":       {1: "Name Budgets Unblock By"},
+	"SetFlags":         {1: "Lift Place"},
+	"SetKeyring":       {0: "Version Hash"},
+	"SetReplica":       {0: "Group ID State Seen"},
+	"SetSchema":        {0: "ExpectedEpoch Fields", 1: "At Clock"},
+	"SetSlots":         {0: "Slots"},
+	"Settings":         {0: "Replication RecoveryMode LeaseMillis RetentionSec DeadAfterSec HandoverSec SinglePerson", 1: "Level ForgetSec Strict"},
+	"ShardInfo":        {0: "ID GroupInfo", 1: "Seed Loss"},
+	"SuspendPrincipal": {0: "Name By Suspended"},
+	"UseJoinToken":     {0: "Hash At Node"},
+	"Wrap":             {1: "Credential Ends Reused"},
+}
+
+// allows reports whether the view's level has every member that a command sets.
+func (v *View) allows(cmd *Command) bool {
+	return v.Settings.Level == Level || cmd.needsLevel() <= v.Settings.Level
+}
+
+// needsLevel returns the highest level of the members that c sets.
+func (c *Command) needsLevel() uint32 { return levelOf(reflect.ValueOf(c)) }
+
+func levelOf(v reflect.Value) (level uint32) {
+	switch v.Kind() {
+	case reflect.Pointer:
+		return levelOf(v.Elem())
+	case reflect.Slice, reflect.Map:
+		for _, item := range v.Seq2() {
+			level = max(level, levelOf(item))
+		}
+	case reflect.Struct:
+		for member, value := range v.Fields() {
+			if !value.IsZero() {
+				own, _ := memberLevel(v.Type().Name(), member.Name)
+				level = max(level, own, levelOf(value))
+			}
+		}
+	}
+	return level
+}
+
+// memberLevel looks a member up in the table. A missing one counts as the newest level.
+func memberLevel(typ, member string) (level uint32, listed bool) {
+	for level, names := range memberLevels[typ] {
+		if slices.Contains(strings.Fields(names), member) {
+			return uint32(level), true
+		}
+	}
+	return Level, false
+}
