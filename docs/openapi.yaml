@@ -224,6 +224,41 @@ paths:
         "500": { $ref: "#/components/responses/Internal" }
         "503": { $ref: "#/components/responses/Unavailable" }
         "504": { $ref: "#/components/responses/OutcomeUnknown" }
+  /v1/subjects/check:
+    post:
+      operationId: checkSubjects
+      tags: [subjects]
+      summary: "Ask what a deposit would meet"
+      description: |
+        Changes nothing and reads no value. The grant needs the action `deposit`, and the issuer if one is named.
+        Nodes up to version 0.2.0 answer 405.
+      parameters:
+        - { $ref: "#/components/parameters/Consistency" }
+        - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Index" }
+        - { $ref: "#/components/parameters/Traceparent" }
+      requestBody:
+        required: true
+        content:
+          application/json: { schema: { $ref: "#/components/schemas/Check" } }
+      responses:
+        "200":
+          description: "One state per subject, in order."
+          headers:
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/CheckResults" } }
+        "400": { $ref: "#/components/responses/Malformed" }
+        "401": { $ref: "#/components/responses/Unauthenticated" }
+        "403": { $ref: "#/components/responses/Denied" }
+        "405": { $ref: "#/components/responses/MethodNotAllowed" }
+        "408": { $ref: "#/components/responses/SlowBody" }
+        "413": { $ref: "#/components/responses/TooLarge" }
+        "415": { $ref: "#/components/responses/MediaType" }
+        "422": { $ref: "#/components/responses/Unprocessable" }
+        "429": { $ref: "#/components/responses/Rate" }
+        "500": { $ref: "#/components/responses/Internal" }
+        "503": { $ref: "#/components/responses/Unavailable" }
   /v1/subjects/by-source/lookup:
     post:
       operationId: lookUpSubject
@@ -1383,11 +1418,44 @@ components:
       properties:
         fields: { $ref: "#/components/schemas/Changes" }
         ttl: { $ref: "#/components/schemas/TTL" }
+    Check:
+      type: object
+      additionalProperties: false
+      required: [subjects]
+      properties:
+        issuer: { type: string, minLength: 1, maxLength: 255, description: "Required if an item has `subject`." }
+        subjects:
+          type: array
+          minItems: 1
+          maxItems: 1000
+          items:
+            x-go-type-name: CheckItem
+            type: object
+            additionalProperties: false
+            minProperties: 1
+            properties:
+              id: { $ref: "#/components/schemas/Pseudonym" }
+              subject: { type: string, minLength: 1, maxLength: 1024, description: "What the issuer calls the person." }
+    CheckResults:
+      type: object
+      required: [states]
+      properties:
+        states:
+          type: array
+          items:
+            type: string
+            description: |
+              The first that applies. `stored`: the id has a person, who may be restricted, or expired and not yet wiped.
+              `erased`: the id was erased. `blocked`: the source is blocked. `restricted`: the source belongs to a person
+              with a restriction or an objection. Otherwise `absent`, as is an id outside the grant's domains.
     Batch:
       type: object
       additionalProperties: false
       required: [subjects]
       properties:
+        if_absent:
+          type: boolean
+          description: "Only create. An item whose id has a subject gets the problem `version`. Nodes up to version 0.2.0 answer 400."
         subjects:
           type: array
           minItems: 1

@@ -150,6 +150,7 @@ func (s *Server) batch(w http.ResponseWriter, r *http.Request) {
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	var batch struct {
 		Subjects []deposit `json:"subjects"`
+		IfAbsent bool      `json:"if_absent"`
 	}
 	if !decode(w, r, &batch) {
 		return
@@ -176,7 +177,7 @@ func (s *Server) batch(w http.ResponseWriter, r *http.Request) {
 	if s.once(w, key, string(body)) {
 		return
 	}
-	s.remember(w, key, string(body), http.StatusOK, map[string]any{"results": s.storeAll(ids, batch.Subjects)})
+	s.remember(w, key, string(body), http.StatusOK, map[string]any{"results": s.storeAll(ids, batch.Subjects, batch.IfAbsent)})
 }
 
 type result struct {
@@ -186,13 +187,17 @@ type result struct {
 }
 
 // storeAll writes a batch. The caller holds mu.
-func (s *Server) storeAll(ids []cloakroom.Pseudonym, deposits []deposit) []result {
+func (s *Server) storeAll(ids []cloakroom.Pseudonym, deposits []deposit, ifAbsent bool) []result {
 	results := make([]result, len(ids))
 	for i, id := range ids {
 		if id == (cloakroom.Pseudonym{}) {
 			id = s.id()
 		}
 		results[i].ID = id.String()
+		if old := s.subjects[id]; ifAbsent && old != nil && !old.Erased {
+			results[i].Problem = problem(http.StatusPreconditionFailed, "version")
+			continue
+		}
 		status, version := s.store(id, &deposits[i])
 		if status == http.StatusConflict {
 			results[i].Problem = problem(status, "erased")

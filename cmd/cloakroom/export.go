@@ -39,8 +39,8 @@ on each line, and writes them as CSV or NDJSON:
   cloakroom export map.csv --field display_name --field email --out people.csv
 
 Each row has your key from the map, the pseudonym and the fields. People who are
-erased or unknown are left out and counted. You need the action resolve, and the
-audit log records every request.
+erased, restricted or unknown are left out and counted. You need the action resolve,
+and the audit log records every request.
 
 In CSV, a value that begins with =, +, - or @ gets an apostrophe in front, so that
 a spreadsheet keeps it as text. Import removes it again.`,
@@ -123,7 +123,7 @@ func (a *app) runExport(ctx context.Context, path string, f *exportFlags) error 
 	case a.json:
 		return printJSON(a.out, summary)
 	}
-	fmt.Fprintf(a.err, "%d exported, %d missing (erased, expired or unknown)\n", summary.Exported, summary.Missing)
+	fmt.Fprintf(a.err, "%d exported, %d missing (erased, expired, restricted or unknown)\n", summary.Exported, summary.Missing)
 	return nil
 }
 

@@ -24,7 +24,8 @@ type decoder struct {
 	ttls   []FieldTTL
 	seen   []uint16 // see distinct
 
-	partial partial
+	partial  partial
+	ifAbsent bool // of a batch
 }
 
 // resolve decodes {"ids":[…],"fields":[…],"form"?,"purpose"?,"partial"?} into q,
@@ -373,12 +374,17 @@ func (d *decoder) patch(body []byte, out *Deposit) error {
 	return err
 }
 
-// batch decodes {"subjects":[…]}.
+// batch decodes {"subjects":[…],"if_absent"?}. The second member goes to d.ifAbsent.
 func (d *decoder) batch(body []byte) ([]Deposit, error) {
 	d.Reset(body)
 	d.fields, d.ttls = d.fields[:0], d.ttls[:0]
+	d.ifAbsent = false
 	var items []Deposit
-	err := d.Object("an object", func(name []byte) error {
+	err := d.Object("an object", func(name []byte) (err error) {
+		if string(name) == "if_absent" {
+			d.ifAbsent, err = d.boolean()
+			return err
+		}
 		if string(name) != "subjects" {
 			return d.Fail("unknown member")
 		}

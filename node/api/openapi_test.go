@@ -51,6 +51,8 @@ func goodCalls() []goodCall {
 		{"PUT", bySource, `{"issuer":"https://login.example.org","subject":"248289761001","domain":"shop","fields":{"name":"Ada"},"ttl":"8760h"}`, []string{"Idempotency-Key: k1"}, 200},
 		{"POST", bySource, `{"issuer":"i","subject":"s","fields":{"name":"Ada"}}`, nil, 200},
 		{"POST", bySource + "/lookup", `{"issuer":"i","subject":"s","domain":"shop"}`, nil, 200},
+		{"POST", "/v1/subjects/batch", `{"subjects":[{"id":"` + testID + `","fields":{"name":"Ada"}}],"if_absent":true}`, nil, 200},
+		{"POST", "/v1/subjects/check", `{"issuer":"i","subjects":[{"id":"` + testID + `"},{"subject":"s"}]}`, nil, 200},
 		{"PUT", sub + "/source", `{"issuer":"i","subject":"s"}`, nil, 200},
 		{"PATCH", sub, `{"fields":{"name":null,"email":"a@b.example"}}`, nil, 200},
 		{"PATCH", sub, `{"fields":{"name":"Ada"},"ttl":{"name":"24h"}}`, nil, 200},

@@ -21,6 +21,8 @@ type Rights interface {
 	EraseFields(ctx context.Context, req *Request, id cloakroom.Pseudonym, names [][]byte) ([]byte, error)
 	// BlockSource forbids or allows a new person for a source.
 	BlockSource(ctx context.Context, req *Request, source *Source, blocked bool) error
+	// Check returns the state of each person.
+	Check(ctx context.Context, req *Request, check *Check) ([]cloakroom.State, error)
 }
 
 // FlagChange places or lifts one flag.

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -31,6 +32,20 @@ func (f *fakeService) EraseFields(_ context.Context, req *Request, _ cloakroom.P
 
 func (f *fakeService) BlockSource(_ context.Context, req *Request, _ *Source, _ bool) error {
 	return f.called(req)
+}
+
+func (f *fakeService) Check(_ context.Context, req *Request, check *Check) ([]cloakroom.State, error) {
+	return slices.Repeat([]cloakroom.State{cloakroom.StateAbsent}, len(check.People)), f.called(req)
+}
+
+func TestMalformedCheck(t *testing.T) {
+	f := start(t, new(fakeService))
+	for i, body := range []string{`{}`, `{"subjects":[{}]}`, `{"subjects":[{"subject":"s"}]}`, `{"subjects":[{"id":"17"}]}`,
+		`{"issuer":"i","subjects":[{"subject":"s","fields":{}}]}`} {
+		if a := f.do("POST", "/v1/subjects/check", body); a.status != 400 {
+			t.Errorf("body %d: got %d, want 400", i, a.status)
+		}
+	}
 }
 
 func TestMalformedCallsAboutRights(t *testing.T) {

@@ -111,6 +111,8 @@ func (x *exchange) findResource(path string) *resource {
 		return &subjectsResource
 	case "/v1/subjects/batch":
 		return &batchResource
+	case "/v1/subjects/check":
+		return &checkResource
 	case "/v1/events":
 		return &eventsResource
 	case "/v1/subjects/by-source":

@@ -127,7 +127,7 @@ type Request struct {
 	// IfMatch is the version of the If-Match header.
 	IfMatch    cloakroom.Version
 	HasIfMatch bool
-	// IfAbsent is "If-None-Match: *" on a Put or an Upsert. If the subject exists, the
+	// IfAbsent is "If-None-Match: *" on a Put or an Upsert, or "if_absent" in a batch. If the subject exists, the
 	// service writes nothing and returns [cloakroom.ErrVersion].
 	IfAbsent bool
 	// BlockSource has an Erase block the sources of the subject.

@@ -108,6 +108,7 @@ func (x *exchange) depositBatch() error {
 	if err != nil {
 		return err
 	}
+	x.req.IfAbsent = x.decoder.ifAbsent
 	results := make([]Deposited, len(items))
 	defer clear(results)
 	if err := x.server.service.DepositBatch(x.ctx, &x.req, items, results); err != nil {

@@ -117,7 +117,16 @@ func decideWrite(g *Grant, r *Request) (Decision, error) {
 // DecideSource decides on a request that names a source and no field. The grant must
 // have the action, the issuer and the purpose. The caller checks the domain.
 func DecideSource(g *Grant, r *Request, now int64) error {
-	if g.Expires != 0 && now >= g.Expires || !g.Actions.Has(r.Action) || !g.Issuers.Has(r.Issuer) {
+	if !g.Issuers.Has(r.Issuer) {
+		return cloakroom.ErrDenied
+	}
+	return DecideAction(g, r, now)
+}
+
+// DecideAction decides on a request that names neither a field nor a source. The grant
+// must have the action and the purpose. The caller checks the domain.
+func DecideAction(g *Grant, r *Request, now int64) error {
+	if g.Expires != 0 && now >= g.Expires || !g.Actions.Has(r.Action) {
 		return cloakroom.ErrDenied
 	}
 	return decidePurpose(g, r)

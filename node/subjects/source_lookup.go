@@ -64,16 +64,20 @@ func (s *Service) lookUp(ctx context.Context, how sight, source *api.Source, dom
 	return answer, cloakroom.ErrNotFound
 }
 
-// authorizeSource is the gate of a call that names a source and no field.
+// authorizeSource is the gate of a call that names no field. source is nil if it names none.
 func (s *Service) authorizeSource(req *api.Request, call string, action policy.Action, source *api.Source) (entry audit.Entry, how sight, err error) {
 	c := req.Caller.(*caller)
 	purpose, name := c.rules.purpose(req.Purpose)
 	entry = entryOf(req, c, action)
 	entry.Action, entry.Purpose, entry.Asked = call, name, 1
 	now := s.now().Unix()
-	securemem.Do(func() {
-		err = policy.DecideSource(&c.grant, &policy.Request{Action: action, Purpose: purpose, Issuer: source.Issuer}, now)
-	})
+	if source == nil {
+		err = policy.DecideAction(&c.grant, &policy.Request{Action: action, Purpose: purpose}, now)
+	} else {
+		securemem.Do(func() {
+			err = policy.DecideSource(&c.grant, &policy.Request{Action: action, Purpose: purpose, Issuer: source.Issuer}, now)
+		})
+	}
 	if err == nil {
 		err = s.current(c.rules, 0)
 	}

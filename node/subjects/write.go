@@ -293,7 +293,7 @@ func (w *write) settle(at int, c *command.Command, result command.Result) {
 		out.Err = refusal
 	case w.person != nil:
 		w.person.settle(c, result, &out)
-	case w.req.IfAbsent && (result.Code == command.Exists || result.Code == command.Aliased):
+	case w.req.IfAbsent && w.items[at].HasID && (result.Code == command.Exists || result.Code == command.Aliased):
 		out.Err = cloakroom.ErrVersion
 	case result.Code == command.Aliased, result.Code == command.NotFound && c.Flags&command.ReplaceOnly != 0:
 		out.Err = errElsewhere

@@ -10,8 +10,9 @@ import (
 )
 
 const (
-	bodyOpen  = `{"subjects":[`
-	bodyClose = `]}`
+	bodyOpen        = `{"subjects":[`
+	bodyClose       = `]}`
+	createOnlyClose = `],"if_absent":true}`
 )
 
 // batch is a request body in the making. Its memory is used again.
@@ -50,9 +51,13 @@ func (b *batch) rows() int { return len(b.items) + len(b.ties) }
 
 // assemble returns the body with these items of b, which is b's own when they
 // are all of them, else made in scratch.
-func (b *batch) assemble(items []item, scratch []byte) (body, newScratch []byte) {
+func (b *batch) assemble(items []item, scratch []byte, createOnly bool) (body, newScratch []byte) {
+	end := bodyClose
+	if createOnly {
+		end = createOnlyClose
+	}
 	if len(items) == len(b.items) && !b.edited {
-		return append(b.body, bodyClose...), scratch
+		return append(b.body, end...), scratch
 	}
 	body = append(scratch[:0], bodyOpen...)
 	for i, it := range items {
@@ -61,7 +66,7 @@ func (b *batch) assemble(items []item, scratch []byte) (body, newScratch []byte)
 		}
 		body = append(body, b.body[it.from:it.to]...)
 	}
-	body = append(body, bodyClose...)
+	body = append(body, end...)
 	return body, body
 }
 

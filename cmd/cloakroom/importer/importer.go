@@ -33,6 +33,7 @@ import (
 // Server is what an import needs of *client.Client.
 type Server interface {
 	Resolve(context.Context, []cloakroom.Pseudonym, client.Query) (*client.Resolved, error)
+	Check(ctx context.Context, issuer string, candidates []client.Candidate) ([]cloakroom.State, error)
 	FilesReceipt(context.Context, cloakroom.Pseudonym) (json.RawMessage, int, error)
 	TieSource(context.Context, cloakroom.Pseudonym, client.Source) (client.Deposited, error)
 	DepositBatchJSON(ctx context.Context, idempotencyKey string, body []byte, n int, each func(i int, d client.Deposited)) error
@@ -118,6 +119,9 @@ type Importer struct {
 	limit  atomic.Int64 // present size of a body
 	failed context.CancelCauseFunc
 
+	createOnly atomic.Bool // the node must not replace anybody
+	noteOlder  sync.Once
+
 	read, deposited, skipped, rejected, sent atomic.Int64
 	restored, erased, leftOut, tied, untied  atomic.Int64
 	begun                                    atomic.Bool // something was sent
@@ -164,6 +168,8 @@ func New(cfg Config) (*Importer, error) {
 	}
 	imp := &Importer{cfg: cfg, hasher: newHasher()}
 	imp.limit.Store(int64(cfg.BatchBytes))
+	// Only a pseudonym from the map or from an earlier seed can have a person already.
+	imp.createOnly.Store(cfg.Restore || cfg.Journal != nil && cfg.Journal.resumed)
 	for _, f := range cfg.Fields {
 		imp.names = append(imp.names, append(appendQuoted(nil, []byte(f.Name)), ':'))
 	}

@@ -110,6 +110,59 @@ func (s afterLoss) Resolve(ctx context.Context, ids []cloakroom.Pseudonym, q cli
 	return got, err
 }
 
+// Check calls everybody absent, as if they had been stored only after the check.
+func (s afterLoss) Check(_ context.Context, _ string, candidates []client.Candidate) ([]cloakroom.State, error) {
+	if slices.Contains(candidates, client.Candidate{ID: s.down}) {
+		return nil, cloakroom.ErrUnavailable
+	}
+	return slices.Repeat([]cloakroom.State{cloakroom.StateAbsent}, len(candidates)), nil
+}
+
+func (b *bench) wantNoOverwrite() {
+	b.t.Helper()
+	for _, subject := range b.server.Subjects() {
+		if subject.Writes != 1 {
+			b.t.Errorf("a person was written %d times", subject.Writes)
+		}
+	}
+}
+
+func TestRestoreDoesNotRelyOnTheCheck(t *testing.T) {
+	b := newBench(t)
+	b.mustRun(people(3))
+	b.change = func(cfg *importer.Config) { cfg.Server, cfg.Restore = afterLoss{Server: b.client}, true }
+	summary, err := b.run(t.Context(), people(3), "key no")
+	if want := (importer.Summary{Read: 3, Skipped: 3}); err != nil || summary != want {
+		t.Errorf("got %+v, %v", summary, err)
+	}
+	b.wantNoOverwrite()
+}
+
+// The test server has no check call, like a released node.
+func TestRestoreRefusesAnOlderNode(t *testing.T) {
+	b := newBench(t)
+	b.mustRun(people(3))
+	b.change = func(cfg *importer.Config) { cfg.Restore = true }
+	if _, err := b.run(t.Context(), people(3), "key no"); !errors.Is(err, importer.ErrOlderNode) {
+		t.Errorf("got %v", err)
+	}
+	b.wantNoOverwrite()
+}
+
+func TestResumedImportOverwritesNobody(t *testing.T) {
+	b := newBench(t)
+	for range 2 { // the second run finds the seed and no map, as after a power cut
+		os.Remove(b.mapPath)
+		if err := os.WriteFile(b.mapPath+".unfinished", fmt.Appendf(nil, "cloakroom import 1 %064d\n", 0), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if b.mustRun(people(3)); len(b.theMap()) != 3 {
+			t.Errorf("the map has %d people", len(b.theMap()))
+		}
+	}
+	b.wantNoOverwrite()
+}
+
 func TestRestoreBeforeTheLossIsAccepted(t *testing.T) {
 	first, b := newBench(t), newBench(t)
 	first.mustRun(people(5))

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"sync"
 
 	"cloakroom"
 	"cloakroom/client"
@@ -87,10 +89,13 @@ func (imp *Importer) checkSample(ctx context.Context, sample []cloakroom.Pseudon
 	if err == nil {
 		err = imp.confirmLost(ctx, got)
 	}
+	if err == nil {
+		err = imp.dropKnown(ctx, got)
+	}
 	if err != nil {
 		return fmt.Errorf("check the map: %w", err)
 	}
-	// A resolve does not tell erased from unknown. A receipt does, if the grant allows it.
+	// One unknown person stops the run only if the grant allows asking for a receipt.
 	lost, unclear := len(got.Unavailable), 0
 	for i, id := range got.Missing {
 		_, _, err := imp.cfg.Server.FilesReceipt(ctx, id)
@@ -105,7 +110,27 @@ func (imp *Importer) checkSample(ctx context.Context, sample []cloakroom.Pseudon
 		return fmt.Errorf("%w: %d of the %d that were asked for", ErrLost, lost+unclear, len(sample))
 	}
 	if unclear > 0 {
-		imp.cfg.Note(fmt.Sprintf("The cluster does not know %d of %d people of the map that were asked for. If they are lost and not erased or expired, use --restore.", unclear, len(sample)))
+		imp.cfg.Note(fmt.Sprintf("The cluster does not know %d of %d people of the map that were asked for. If they are lost and not expired, use --restore.", unclear, len(sample)))
 	}
 	return nil
+}
+
+// confirmLost leaves only those ids unavailable that their shard may have lost.
+// In a long answer, they look like the ids of a shard that is down. Asked for
+// alone, such an id gives an error.
+func (imp *Importer) confirmLost(ctx context.Context, got *client.Resolved) error {
+	var mu sync.Mutex
+	ids := got.Unavailable
+	got.Unavailable = nil
+	return inParallel(len(ids), func(i int) error {
+		one, err := imp.ask(ctx, ids[i:i+1])
+		if err != nil {
+			return err
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		maps.Copy(got.Subjects, one.Subjects)
+		got.Missing, got.Unavailable = append(got.Missing, one.Missing...), append(got.Unavailable, one.Unavailable...)
+		return nil
+	})
 }

@@ -38,11 +38,7 @@ func (s *sender) deliver(ctx context.Context, b *batch) {
 	if ctx.Err() != nil {
 		return
 	}
-	var err error
-	items := b.items
-	if s.imp.cfg.Restore {
-		items, err = s.absent(ctx, b)
-	}
+	items, err := s.screen(ctx, b)
 	if len(items) > 0 {
 		s.imp.begun.Store(true)
 		s.imp.sent.Add(int64(len(items)))
@@ -67,11 +63,19 @@ func (s *sender) send(ctx context.Context, b *batch, items []item) error {
 		return err
 	}
 	var body []byte
-	body, s.scratch = b.assemble(items, s.scratch)
+	createOnly := s.imp.createOnly.Load()
+	body, s.scratch = b.assemble(items, s.scratch, createOnly)
 	s.size = len(body)
 	err = s.post(ctx, key, body, b, items)
-	if err == nil || slices.ContainsFunc(items, func(it item) bool { return it.settled }) {
+	switch {
+	case err == nil || slices.ContainsFunc(items, func(it item) bool { return it.settled }):
 		return err
+	case createOnly && isOlderNode(err) && s.imp.cfg.Restore:
+		s.imp.sent.Add(-int64(len(items)))
+		return ErrOlderNode
+	case createOnly && isOlderNode(err):
+		s.imp.createOnly.Store(false)
+		return s.send(ctx, b, items)
 	}
 	return s.sendWithout(ctx, b, items, err)
 }
@@ -128,6 +132,11 @@ func (s *sender) post(ctx context.Context, key string, body []byte, b *batch, it
 				it.settled = true
 				s.imp.erased.Add(1)
 				s.imp.sent.Add(-1)
+			case it.inMap && exists(d.Err):
+				it.settled = true
+				s.imp.skipped.Add(1)
+				s.imp.sent.Add(-1)
+				b.tieLater(it)
 			case transient(d.Err):
 				later = d.Err
 			default:
@@ -154,7 +163,12 @@ func (s *sender) post(ctx context.Context, key string, body []byte, b *batch, it
 // ours reports whether a conflict can only be with an earlier attempt of our
 // own: nobody else can know a pseudonym that comes from the journal's seed.
 func (s *sender) ours(err error) bool {
-	return s.imp.cfg.Journal != nil && errors.Is(err, cloakroom.ErrConflict)
+	return s.imp.cfg.Journal != nil && (errors.Is(err, cloakroom.ErrConflict) || exists(err))
+}
+
+// exists reports whether an item was refused because its pseudonym has a person.
+func exists(err error) bool {
+	return errors.Is(err, cloakroom.ErrVersion) || errors.Is(err, cloakroom.ErrHeld)
 }
 
 // transient reports whether an item may be tried again.

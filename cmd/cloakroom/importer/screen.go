@@ -1,0 +1,102 @@
+package importer
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/rows"
+)
+
+// ErrOlderNode means that a restore has met a node that could overwrite people.
+var ErrOlderNode = errors.New("the node is older than this command, and cannot restore people without overwriting others")
+
+// isOlderNode reports whether a node has refused the check, or "if_absent", as unknown.
+func isOlderNode(err error) bool {
+	var p *client.Problem
+	return errors.As(err, &p) && (p.Status == http.StatusMethodNotAllowed ||
+		p.Status == http.StatusBadRequest && strings.HasPrefix(p.Detail, "unknown member"))
+}
+
+// refusedStates gives the reasons for which a new person is not stored.
+var refusedStates = map[cloakroom.State]string{
+	cloakroom.StateBlocked:    "not stored: the source was blocked when its person was erased",
+	cloakroom.StateRestricted: "not stored: the source belongs to a stored person with a restriction or an objection",
+}
+
+// screen returns the items of a batch that may be sent. It leaves out the people of the map
+// who are stored or erased, and those whose source must not get a new person. Their values
+// never leave this process.
+func (s *sender) screen(ctx context.Context, b *batch) ([]item, error) {
+	imp, unclear := s.imp, func(it item) bool { return it.inMap || it.subject != "" }
+	if !slices.ContainsFunc(b.items, unclear) {
+		return b.items, nil
+	}
+	var candidates []client.Candidate
+	for _, it := range b.items {
+		if unclear(it) {
+			candidates = append(candidates, client.Candidate{ID: it.id, Subject: it.subject})
+		}
+	}
+	states, err := imp.cfg.Server.Check(ctx, imp.cfg.Issuer, candidates)
+	switch {
+	case isOlderNode(err) && imp.cfg.Restore:
+		return nil, ErrOlderNode
+	case isOlderNode(err):
+		imp.noteOlder.Do(func() {
+			imp.cfg.Note("The node is older than this command, so a blocked source shows only after its row is stored.")
+		})
+		return b.items, nil
+	case err != nil:
+		return nil, err
+	}
+	var items []item
+	for _, it := range b.items {
+		state := cloakroom.StateAbsent
+		if unclear(it) {
+			state, states = states[0], states[1:]
+		}
+		switch reason := refusedStates[state]; {
+		case reason != "":
+			if imp.reject(rows.Fault{Line: it.line, Reason: reason}); imp.cfg.Strict {
+				return nil, ErrStrict
+			}
+		case it.inMap && state == cloakroom.StateErased:
+			imp.erased.Add(1)
+		case it.inMap && state == cloakroom.StateStored:
+			imp.skipped.Add(1)
+			b.tieLater(&it)
+		default:
+			items = append(items, it)
+		}
+	}
+	return items, nil
+}
+
+// dropKnown takes the people whom the cluster has, or has erased, out of the missing and
+// unavailable ones. A resolve does not return a person with a restriction.
+func (imp *Importer) dropKnown(ctx context.Context, got *client.Resolved) error {
+	for _, ids := range []*[]cloakroom.Pseudonym{&got.Missing, &got.Unavailable} {
+		var candidates []client.Candidate
+		for _, id := range *ids {
+			candidates = append(candidates, client.Candidate{ID: id})
+		}
+		states, err := imp.cfg.Server.Check(ctx, "", candidates)
+		if isOlderNode(err) || errors.Is(err, cloakroom.ErrDenied) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		*ids = nil
+		for i, state := range states {
+			if state == cloakroom.StateAbsent {
+				*ids = append(*ids, candidates[i].ID)
+			}
+		}
+	}
+	return nil
+}

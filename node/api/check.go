@@ -1,0 +1,94 @@
+package api
+
+import (
+	"encoding/json"
+
+	"cloakroom"
+	"cloakroom/securemem"
+)
+
+// MaxChecked is how many people one check may name.
+const MaxChecked = 1000
+
+// Check asks what a deposit of these people would meet.
+type Check struct {
+	Issuer []byte // of all subjects; nil if no person has one
+	People []Checked
+}
+
+// Checked is a person of a [Check].
+type Checked struct {
+	ID      cloakroom.Pseudonym // or zero
+	Subject []byte              // the issuer's name for the person, or nil
+}
+
+var checkResource = resource{post: &call{name: "check", serve: (*exchange).check, body: MaxBatchBody}}
+
+// check serves POST /v1/subjects/check.
+func (x *exchange) check() (err error) {
+	var check Check
+	securemem.Do(func() { err = x.decoder.check(x.req.Body, &check) })
+	defer clear(check.People)
+	if err != nil {
+		return err
+	}
+	states, err := x.server.service.Check(x.ctx, &x.req, &check)
+	if err != nil {
+		return err
+	}
+	answer, err := json.Marshal(map[string][]cloakroom.State{"states": states})
+	if err != nil {
+		return err
+	}
+	return x.sendJSON(answer)
+}
+
+// check decodes {"issuer"?,"subjects":[{"id"?,"subject"?}]}.
+func (d *decoder) check(body []byte, out *Check) error {
+	d.Reset(body)
+	hasSubject := false
+	err := d.Object("an object", func(name []byte) (err error) {
+		switch string(name) {
+		case "issuer":
+			out.Issuer, err = d.sourceName("issuer", cloakroom.MaxIssuerBytes)
+			return err
+		case "subjects":
+			return d.Array("an array of subjects", func(i int) error {
+				if i == MaxChecked {
+					return tooMany(MaxChecked, "subjects")
+				}
+				person, err := d.checked()
+				out.People, hasSubject = appendWiping(out.People, person), hasSubject || person.Subject != nil
+				return inItem(i, err)
+			})
+		}
+		return d.Fail("unknown member")
+	})
+	switch {
+	case err != nil:
+		return err
+	case len(out.People) == 0:
+		return malformed("subjects is required and holds at least one")
+	case hasSubject && out.Issuer == nil:
+		return malformed("issuer is required with a subject")
+	}
+	return d.End()
+}
+
+func (d *decoder) checked() (person Checked, err error) {
+	err = d.Object("an object", func(name []byte) (err error) {
+		switch string(name) {
+		case "id":
+			person.ID, err = d.id()
+		case "subject":
+			person.Subject, err = d.sourceName("subject", cloakroom.MaxSourceBytes)
+		default:
+			err = d.Fail("unknown member")
+		}
+		return err
+	})
+	if err == nil && person.ID == (cloakroom.Pseudonym{}) && person.Subject == nil {
+		err = d.Fail("neither id nor subject")
+	}
+	return person, err
+}

@@ -1,0 +1,95 @@
+package subjects
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/internal/problem"
+	"cloakroom/node/api"
+	"cloakroom/node/policy"
+)
+
+// Check tells a depositor what a deposit of each person would meet. A read cannot, because
+// it calls restricted, erased and lost people missing. Check opens no value and changes nothing.
+func (r Rights) Check(ctx context.Context, req *api.Request, check *api.Check) ([]cloakroom.State, error) {
+	var issuer *api.Source
+	if check.Issuer != nil {
+		issuer = &api.Source{Issuer: check.Issuer}
+	}
+	entry, how, err := r.s.authorizeSource(req, "check", policy.Deposit, issuer)
+	entry.Asked = len(check.People)
+	states := slices.Repeat([]cloakroom.State{cloakroom.StateAbsent}, len(check.People))
+	if err == nil {
+		err = r.checkIDs(ctx, req.Caller.(*caller), check.People, states)
+	}
+	for i := 0; i < len(states) && err == nil; i++ {
+		if subject := check.People[i].Subject; subject != nil && states[i] == cloakroom.StateAbsent {
+			states[i], err = r.checkSource(ctx, how, &api.Source{Issuer: check.Issuer, Subject: subject})
+		}
+	}
+	if err != nil {
+		return nil, r.s.refusedSource(entry, err, "the action deposit, and the issuer if one is named")
+	}
+	entry.Outcome = problem.Outcome(nil)
+	return states, r.s.record(&entry)
+}
+
+// checkIDs sets the states of the pseudonyms that the caller's domains have. It reads each
+// shard once.
+func (r Rights) checkIDs(ctx context.Context, c *caller, people []api.Checked, states []cloakroom.State) error {
+	positions, tokens := map[cloakroom.ShardID][]int{}, map[cloakroom.ShardID][]cloakroom.Token{}
+	for i := range people {
+		if people[i].ID == (cloakroom.Pseudonym{}) {
+			continue
+		}
+		token, err := r.s.records.Token(cloakroom.SubjectField, people[i].ID)
+		if err != nil {
+			return err
+		}
+		shard := c.rules.view.ShardOf(r.s.records.Slot(people[i].ID))
+		positions[shard], tokens[shard] = append(positions[shard], i), append(tokens[shard], token)
+	}
+	for shard := range positions {
+		var records command.Records
+		if err := r.s.cluster.Read(ctx, shard, cloakroom.Linearizable, indexOf(nil, shard), tokens[shard], &records); err != nil {
+			return err
+		}
+		for k, i := range positions[shard] {
+			if records.At(k) == nil {
+				continue
+			}
+			switch subject, err := command.DecodeSubject(records.At(k)); {
+			case err != nil:
+				return err
+			case !c.grant.Domains.Has(subject.Domain):
+			case subject.Erased:
+				states[i] = cloakroom.StateErased
+			default:
+				states[i] = cloakroom.StateStored
+			}
+		}
+	}
+	return nil
+}
+
+// checkSource finds out whether a new person for a source would escape a block or a restriction.
+func (r Rights) checkSource(ctx context.Context, how sight, source *api.Source) (cloakroom.State, error) {
+	t, err := r.s.follow(ctx, how, r.s.handleOf(source))
+	if err == nil {
+		err = r.admit(&t)
+	}
+	if errors.Is(err, cloakroom.ErrBlocked) {
+		return cloakroom.StateBlocked, nil
+	}
+	if err != nil || !t.known {
+		return cloakroom.StateAbsent, err
+	}
+	person, err := r.locate(found{id: t.ID})
+	if restricts(r.flagsOf(&person), nil) {
+		return cloakroom.StateRestricted, err
+	}
+	return cloakroom.StateAbsent, err
+}

@@ -1,0 +1,13 @@
+package cloakroom
+
+// State is what a deposit would meet under a pseudonym or a source.
+type State string
+
+// The states. The pseudonym decides first, and then the source.
+const (
+	StateStored     State = "stored"     // the person exists, even if no read returns them
+	StateErased     State = "erased"     // the pseudonym never takes a value again
+	StateBlocked    State = "blocked"    // the source must not get a new person
+	StateRestricted State = "restricted" // the source belongs to a person with a restriction or an objection
+	StateAbsent     State = "absent"     // none of these
+)
