@@ -9,7 +9,9 @@ info:
     Values travel only in bodies, never in a URL. A body must be UTF-8, with no duplicate or unknown member and
     nothing after the JSON text. It may nest 32 levels deep, with up to 128 members in an object. If a body arrives
     too slowly or is not read to its end, the node closes the connection after the answer. A malformed `traceparent`
-    is ignored. Errors are `application/problem+json` (RFC 9457) and repeat nothing from the request.
+    is ignored. Errors are `application/problem+json` (RFC 9457) and repeat nothing from the request in their
+    body. The node also closes the connection after a request with both `Content-Length` and `Transfer-Encoding`.
+    Every answer repeats the request's `Cloakroom-Request-Id` header.
 
     Every path answers OPTIONS without a token, and HEAD if it answers GET. `/livez`, `/readyz` and `/metrics` ignore
     unknown query parameters. A GET of a problem's `type` explains it in plain text.
@@ -43,6 +45,7 @@ paths:
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/IdempotencyKey" }
+        - { $ref: "#/components/parameters/RequestId" }
       requestBody:
         required: true
         content:
@@ -87,6 +90,7 @@ paths:
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/IdempotencyKey" }
+        - { $ref: "#/components/parameters/RequestId" }
       requestBody:
         required: true
         content:
@@ -137,6 +141,7 @@ paths:
         - { $ref: "#/components/parameters/IdempotencyKey" }
         - { $ref: "#/components/parameters/IfMatch" }
         - { $ref: "#/components/parameters/IfAbsent" }
+        - { $ref: "#/components/parameters/RequestId" }
       requestBody:
         required: true
         content:
@@ -188,6 +193,7 @@ paths:
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/IdempotencyKey" }
+        - { $ref: "#/components/parameters/RequestId" }
       requestBody:
         required: true
         content:
@@ -272,6 +278,7 @@ paths:
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
+        - { $ref: "#/components/parameters/RequestId" }
       requestBody:
         required: true
         content:
@@ -313,6 +320,7 @@ paths:
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/IdempotencyKey" }
         - { $ref: "#/components/parameters/IfMatch" }
+        - { $ref: "#/components/parameters/RequestId" }
       requestBody:
         required: true
         content:
@@ -357,6 +365,7 @@ paths:
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
+        - { $ref: "#/components/parameters/RequestId" }
       responses:
         "200":
           description: "The requested fields that have a value."
@@ -394,6 +403,7 @@ paths:
         - { $ref: "#/components/parameters/IdempotencyKey" }
         - { $ref: "#/components/parameters/IfMatch" }
         - { $ref: "#/components/parameters/IfAbsent" }
+        - { $ref: "#/components/parameters/RequestId" }
       requestBody:
         required: true
         content:
@@ -448,6 +458,7 @@ paths:
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/IdempotencyKey" }
         - { $ref: "#/components/parameters/IfMatch" }
+        - { $ref: "#/components/parameters/RequestId" }
       requestBody:
         required: true
         content:
@@ -499,6 +510,7 @@ paths:
           in: query
           description: "Also block every login identity of the person. Upserts and ties then get 409 `blocked`."
           schema: { type: boolean }
+        - { $ref: "#/components/parameters/RequestId" }
       responses:
         "200":
           description: "The receipt, also if the subject was already erased."
@@ -534,6 +546,7 @@ paths:
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
+        - { $ref: "#/components/parameters/RequestId" }
       responses:
         "200":
           description: "The receipt."
@@ -576,6 +589,7 @@ paths:
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/IfMatch" }
         - { $ref: "#/components/parameters/Traceparent" }
+        - { $ref: "#/components/parameters/RequestId" }
       responses:
         "200":
           description: "The receipt."
@@ -608,6 +622,7 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Traceparent" }
+        - { $ref: "#/components/parameters/RequestId" }
       responses:
         "200":
           description: "The report."
@@ -636,6 +651,7 @@ paths:
         Needs the action `rights`.
       parameters:
         - { $ref: "#/components/parameters/Traceparent" }
+        - { $ref: "#/components/parameters/RequestId" }
       responses:
         "200":
           description: "The flags."
@@ -663,6 +679,7 @@ paths:
         A hold refuses erasures and writes with 409 `held`, and keeps expired values from being wiped.
       parameters:
         - { $ref: "#/components/parameters/Traceparent" }
+        - { $ref: "#/components/parameters/RequestId" }
       requestBody:
         required: true
         content:
@@ -698,6 +715,7 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Traceparent" }
+        - { $ref: "#/components/parameters/RequestId" }
       requestBody:
         required: true
         content:
@@ -732,6 +750,7 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Traceparent" }
+        - { $ref: "#/components/parameters/RequestId" }
       requestBody:
         required: true
         content:
@@ -773,6 +792,7 @@ paths:
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
+        - { $ref: "#/components/parameters/RequestId" }
       requestBody:
         required: true
         content:
@@ -833,6 +853,7 @@ paths:
         - { $ref: "#/components/parameters/LastEventID" }
         - { $ref: "#/components/parameters/Cursor" }
         - { $ref: "#/components/parameters/Traceparent" }
+        - { $ref: "#/components/parameters/RequestId" }
       responses:
         "200":
           description: "The stream."
@@ -857,6 +878,7 @@ paths:
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
+        - { $ref: "#/components/parameters/RequestId" }
       responses:
         "200":
           description: "The schema."
@@ -898,6 +920,7 @@ paths:
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
+        - { $ref: "#/components/parameters/RequestId" }
       requestBody:
         required: true
         content:
@@ -962,6 +985,7 @@ paths:
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
+        - { $ref: "#/components/parameters/RequestId" }
       requestBody:
         required: true
         content:
@@ -1011,6 +1035,7 @@ paths:
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
+        - { $ref: "#/components/parameters/RequestId" }
       responses:
         "200":
           description: "The status."
@@ -1100,6 +1125,7 @@ paths:
         - { $ref: "#/components/parameters/Purpose" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
+        - { $ref: "#/components/parameters/RequestId" }
       responses:
         "200":
           description: "The metrics. A node that cannot check the token, such as a sealed one, shows only its state."
@@ -1164,6 +1190,13 @@ components:
       in: header
       description: W3C Trace Context, version 00.
       schema: { type: string }
+    RequestId:
+      name: Cloakroom-Request-Id
+      in: header
+      description: |
+        A random id for this request. The answer repeats it in the same header, also if it is an error or a stream.
+        If an answer repeats another id, discard it and close the connection. Nodes up to 0.2.0 repeat none.
+      schema: { type: string, pattern: '^[!-~]{1,64}$' }
     IdempotencyKey:
       name: Idempotency-Key
       in: header

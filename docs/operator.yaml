@@ -13,7 +13,8 @@ info:
     audit log records each change before and after it is made.
 
     Every path answers OPTIONS without a token, and HEAD if it answers GET. `/livez`, `/readyz` and `/metrics` ignore
-    unknown query parameters. A GET of a problem's `type` explains it in plain text.
+    unknown query parameters. A GET of a problem's `type` explains it in plain text. Every answer repeats the
+    request's `Cloakroom-Request-Id` header, as openapi.yaml describes.
   license: { name: Apache 2.0, identifier: Apache-2.0 }
 servers:
   - url: /

@@ -82,6 +82,7 @@ func (h *host) answerProbes() (stop func(), err error) {
 		ErrorLog: slog.NewLogLogger(h.log.Handler(), slog.LevelDebug),
 	}
 	server.Protocols.SetHTTP1(true)
+	server.SetKeepAlivesEnabled(false) // so no request with an ambiguous length is followed by another
 	done := make(chan struct{})
 	go func() { // ends with stop
 		defer close(done)

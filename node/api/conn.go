@@ -29,6 +29,7 @@ type conn struct {
 	socket   *socket           // at the bottom
 	server   *Server
 	token    bearer.Guard
+	framing  httpspec.Framing
 	direct   direct
 	phase    phase
 
@@ -99,6 +100,7 @@ func (c *conn) Read(p []byte) (n int, err error) {
 	} else {
 		n, err = c.receive(p)
 	}
+	c.framing.Scan(p[:n])
 	c.token.Hide(p[:n])
 	c.count(p, n)
 	if n > 0 {

@@ -3,15 +3,18 @@ package api
 import (
 	"net/http"
 	"time"
+
+	"cloakroom/internal/httpspec"
 )
 
-// sendDirect writes the same bytes as [exchange.sendHTTP], without net/http. No header
-// of a read repeats the caller's text, so all are valid and fit the headroom.
+// sendDirect writes the same bytes as [exchange.sendHTTP], without net/http. Only the request
+// id repeats the caller's text, and that is checked. So all headers are valid and fit the headroom.
 func (x *exchange) sendDirect(status int, contentType []string, now time.Time) error {
 	c := x.conn
 	h := appendInt(append(c.room[:0], "HTTP/1.1 "...), status)
 	h = append(append(h, ' '), http.StatusText(status)...)
 	h = appendField(h, "Cache-Control", noStore)
+	h = appendField(h, httpspec.RequestIDHeader, x.echo)
 	if x.last {
 		h = appendField(h, "Connection", closeValue)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/internal/bearer"
+	"cloakroom/internal/httpspec"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/tlsrecord"
 	"cloakroom/securemem"
@@ -107,6 +108,7 @@ func (x *exchange) beginStream() {
 	h := x.header()
 	h["Content-Type"] = typeEvents
 	h["Cache-Control"] = noStore
+	h[httpspec.RequestIDHeader] = x.echo
 	h["Transfer-Encoding"] = unchunked
 	h["X-Accel-Buffering"] = noAccelBuffer
 	c := x.conn

@@ -26,6 +26,8 @@ type exchange struct {
 	call   *call // nil: none was found
 	answer int   // status of the answer
 	ctx    *deadline
+	echo   []string // the caller's id of the request, which every answer repeats
+	echoOK bool     // that id is absent or well-formed
 
 	req     Request
 	id      string // of the path
@@ -73,6 +75,7 @@ func newExchange(s *Server) *exchange {
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c := r.Context().Value(connKey{}).(*conn)
 	c.token.Reveal(r.Header)
+	r.Close = r.Close || c.framing.MustClose(r)
 	x := s.exchanges.Get().(*exchange)
 	x.w = w
 	x.run(c, r, &deadline{parent: r.Context()})
@@ -89,6 +92,7 @@ func (x *exchange) run(c *conn, r *http.Request, ctx *deadline) {
 	binary.NativeEndian.PutUint64(x.req.ID[:8], rand.Uint64())
 	binary.NativeEndian.PutUint64(x.req.ID[8:], rand.Uint64())
 	x.req.Remote = r.RemoteAddr
+	x.echo, x.echoOK = httpspec.RequestID(r.Header)
 	ctx.at = x.start.Add(s.limits.Request)
 	defer x.end()
 	if s.inFlight.Add(1) > s.most.Load() {
@@ -184,6 +188,9 @@ func (x *exchange) prepare(call *call) error {
 	if x.r.URL.RawQuery != "" && !call.query {
 		return malformed("this resource takes no query string")
 	}
+	if !x.echoOK {
+		return malformed(httpspec.BadRequestID)
+	}
 	if err := readHeaders(h, &x.req); err != nil {
 		return err
 	}
@@ -269,7 +276,7 @@ func (x *exchange) reset() {
 		d.ttls = nil
 	}
 	x.conn, x.w, x.r, x.ctx = nil, nil, nil, nil
-	x.call, x.answer = nil, 0
+	x.call, x.answer, x.echo = nil, 0, nil
 	x.req = Request{ReplyIndex: x.req.ReplyIndex[:0]}
 	x.query, x.subject = Query{}, Deposit{}
 	x.body, x.spare = nil, nil

@@ -29,7 +29,7 @@ var (
 func (x *exchange) send(status int, contentType []string, buf []byte) error {
 	x.settle()
 	x.sent, x.answer = true, status
-	if x.r.Close || !x.r.ProtoAtLeast(1, 1) || x.server.leaving.Load() {
+	if x.r.Close || x.server.leaving.Load() {
 		x.last = true
 	}
 	now := x.now()
@@ -64,6 +64,7 @@ func (x *exchange) sendHTTP(status int, contentType []string) error {
 		h["Content-Length"] = x.length[:]
 	}
 	h["Cache-Control"] = noStore
+	h[httpspec.RequestIDHeader] = x.echo
 	if x.last {
 		h["Connection"] = closeValue
 	}

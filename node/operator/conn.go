@@ -9,6 +9,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/internal/bearer"
+	"cloakroom/internal/httpspec"
 	"cloakroom/internal/tlsrecord"
 )
 
@@ -23,6 +24,7 @@ type conn struct {
 	at       *place
 	below    *tlsrecord.Reader // nil without TLS
 	token    bearer.Guard
+	framing  httpspec.Framing
 	reader   []byte // net/http's read buffer, learnt at the first Read
 	dead     bool   // nothing more is read
 }
@@ -51,6 +53,7 @@ func (c *conn) Read(p []byte) (int, error) {
 	}
 	clear(p)
 	n, err := c.Conn.Read(p)
+	c.framing.Scan(p[:n])
 	c.token.Hide(p[:n])
 	return n, err
 }

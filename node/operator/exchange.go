@@ -41,6 +41,11 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	x.conn.token.Reveal(r.Header)
 	defer x.wipe()
 	s.cfg.Random(x.call.ID[:])
+	if x.conn.framing.MustClose(r) {
+		r.Close = true
+		w.Header().Set("Connection", "close")
+	}
+	w.Header()[httpspec.RequestIDHeader], _ = httpspec.RequestID(r.Header) // shape refuses a malformed one
 	found, name, allow := s.find(r)
 	if len(allow) > 0 && (found == nil || r.Method == http.MethodOptions) {
 		w.Header().Set("Allow", httpspec.Allow(allow))
@@ -140,6 +145,9 @@ func wanted(any []Action) string {
 func (x *exchange) shape(found *route) error {
 	if x.r.URL.RawQuery != "" && !found.query {
 		return malformed("this call takes no query")
+	}
+	if _, ok := httpspec.RequestID(x.r.Header); !ok {
+		return malformed(httpspec.BadRequestID)
 	}
 	if found.change && len(x.r.Header["If-None-Match"]) > 0 {
 		return malformed("header If-None-Match is not supported")
