@@ -26,6 +26,11 @@ func (c *Client) DepositBatch(ctx context.Context, subjects []Subject) ([]Deposi
 	}
 	body, err := encode(wire)
 	if err != nil {
+		for i := range subjects {
+			if fault := subjects[i].Fields.explain(); fault != nil {
+				return nil, fmt.Errorf("%s: item %d: %w", verb, i, fault)
+			}
+		}
 		return nil, fmt.Errorf("%s: %w", verb, err)
 	}
 	key, err := c.newKey()

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -17,6 +18,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/internal/dates"
+	"cloakroom/internal/httpspec"
 )
 
 // maxReply bounds an answer. The largest legitimate one is 1000 subjects of
@@ -64,6 +66,10 @@ func (c *Client) Close() {
 	if c.cache != nil {
 		c.cache.close()
 	}
+	c.closeIdle()
+}
+
+func (c *Client) closeIdle() {
 	if t, ok := c.cfg.Transport.(interface{ CloseIdleConnections() }); ok {
 		t.CloseIdleConnections()
 	}
@@ -122,7 +128,7 @@ func (c *Client) exchange(ctx context.Context, to *endpoint, call *call) (*reply
 	if err != nil {
 		return nil, err
 	}
-	resp, err := c.cfg.Transport.RoundTrip(req)
+	resp, err := c.roundTrip(req)
 	if err != nil {
 		return nil, c.transportError(ctx, req.URL, limit, err)
 	}
@@ -135,6 +141,26 @@ func (c *Client) exchange(ctx context.Context, to *endpoint, call *call) (*reply
 		return nil, parseProblem(resp.StatusCode, resp.Header, body, time.Now())
 	}
 	return &reply{status: resp.StatusCode, header: resp.Header, body: body}, nil
+}
+
+// roundTrip sends req under a new request id, and refuses an answer that repeats another.
+// Older nodes and the error pages of proxies repeat none.
+func (c *Client) roundTrip(req *http.Request) (*http.Response, error) {
+	id := rand.Text() // not Config.Rand, which two clients may have seeded alike
+	req.Header.Set(httpspec.RequestIDHeader, id)
+	resp, err := c.cfg.Transport.RoundTrip(req)
+	if err != nil {
+		if errors.Is(req.Context().Err(), context.DeadlineExceeded) {
+			c.closeIdle() // if a machine has vanished, each of them would cost another call its time
+		}
+		return nil, err
+	}
+	if echo := resp.Header.Get(httpspec.RequestIDHeader); echo != "" && echo != id {
+		resp.Body.Close()
+		c.closeIdle() // after an answer without a body, the connection is among them
+		return nil, errWrongAnswer
+	}
+	return resp, nil
 }
 
 func (c *Client) request(ctx context.Context, to *endpoint, call *call, inUse *sync.WaitGroup) (*http.Request, error) {
@@ -183,6 +209,7 @@ func readReply(resp *http.Response) ([]byte, error) {
 
 var (
 	errReplyTooLong = errors.New("the answer is too long")
+	errWrongAnswer  = errors.New("the answer belongs to another request")
 	errReply        = errors.New("the answer is not what the API promises: is this a Cloakroom server?")
 )
 

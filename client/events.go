@@ -134,7 +134,7 @@ func (c *Client) follow(ctx context.Context, to *endpoint, w *Watch, handle func
 	if err != nil {
 		return err
 	}
-	resp, err := c.cfg.Transport.RoundTrip(req)
+	resp, err := c.roundTrip(req)
 	if err != nil {
 		return c.transportError(ctx, req.URL, limit, err)
 	}

@@ -89,6 +89,9 @@ func (c *Client) UnblockSource(ctx context.Context, source Source, purpose strin
 }
 
 func (c *Client) setBlock(ctx context.Context, verb string, source Source, purpose string) error {
+	if err := source.check(); err != nil {
+		return fmt.Errorf("%s source: %w", verb, err)
+	}
 	body, err := encode(map[string]string{"issuer": source.Issuer, "subject": source.Subject})
 	if err == nil {
 		_, err = c.do(ctx, &call{verb: verb + " source", method: http.MethodPost, path: "/v1/subjects/by-source/" + verb,

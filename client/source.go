@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"unicode/utf8"
 
 	"cloakroom"
 )
@@ -13,6 +14,14 @@ import (
 type Source struct {
 	Issuer  string // at most [cloakroom.MaxIssuerBytes] bytes
 	Subject string // at most [cloakroom.MaxSourceBytes] bytes
+}
+
+// check refuses invalid UTF-8. encoding/json would replace it, and so make two logins one person.
+func (s Source) check() error {
+	if !utf8.ValidString(s.Issuer) || !utf8.ValidString(s.Subject) {
+		return fmt.Errorf("the issuer or subject of the source is not valid UTF-8: %w", cloakroom.ErrMalformed)
+	}
+	return nil
 }
 
 // Upsert creates the subject of a source, or finds it and replaces its fields,
@@ -46,6 +55,9 @@ func (c *Client) TieSource(ctx context.Context, id cloakroom.Pseudonym, source S
 }
 
 func (c *Client) sendSource(ctx context.Context, call *call, source Source, domain string) (_ Deposited, err error) {
+	if err := source.check(); err != nil {
+		return Deposited{}, fmt.Errorf("%s: %w", call.verb, err)
+	}
 	call.repeat = true
 	call.body, err = encode(struct {
 		Issuer  string `json:"issuer"`
@@ -62,7 +74,10 @@ func (c *Client) writeBySource(ctx context.Context, verb, method string, source 
 	if s.ID != (cloakroom.Pseudonym{}) {
 		return Deposited{}, fmt.Errorf("%s: the subject has an id, use Put: %w", verb, cloakroom.ErrMalformed)
 	}
-	body, err := encode(struct {
+	if err := source.check(); err != nil {
+		return Deposited{}, fmt.Errorf("%s: %w", verb, err)
+	}
+	body, err := encodeWith(s.Fields, struct {
 		Issuer  string `json:"issuer"`
 		Subject string `json:"subject"`
 		wireSubject

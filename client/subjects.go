@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -143,6 +144,15 @@ func encode(v any) ([]byte, error) {
 	return body, nil
 }
 
+// encodeWith is encode for a body that holds fields. Its error names the faulty one.
+func encodeWith(fields Fields, v any) ([]byte, error) {
+	body, err := encode(v)
+	if err != nil {
+		return nil, cmp.Or(fields.explain(), err)
+	}
+	return body, nil
+}
+
 // decode reads an answer, with the same reticence.
 func decode(verb string, body []byte, v any) error {
 	if json.Unmarshal(body, v) != nil {
@@ -158,7 +168,7 @@ func (c *Client) Deposit(ctx context.Context, s Subject) (Deposited, error) {
 	if s.ID != (cloakroom.Pseudonym{}) {
 		return Deposited{}, fmt.Errorf("%s: the subject has an id, use Put: %w", verb, cloakroom.ErrMalformed)
 	}
-	body, err := encode(s.wire())
+	body, err := encodeWith(s.Fields, s.wire())
 	if err != nil {
 		return Deposited{}, fmt.Errorf("%s: %w", verb, err)
 	}
@@ -180,7 +190,7 @@ func (c *Client) Put(ctx context.Context, s Subject) (Deposited, error) {
 	const verb = "put subject"
 	w := s.wire()
 	w.ID = "" // it stands in the path
-	body, err := encode(w)
+	body, err := encodeWith(s.Fields, w)
 	if err != nil {
 		return Deposited{}, fmt.Errorf("%s: %w", verb, err)
 	}
@@ -200,7 +210,7 @@ func (c *Client) Patch(ctx context.Context, id cloakroom.Pseudonym, version stri
 // Change is [Client.Patch] with all its options.
 func (c *Client) Change(ctx context.Context, id cloakroom.Pseudonym, change Change) (Deposited, error) {
 	const verb = "patch subject"
-	body, err := encode(struct {
+	body, err := encodeWith(change.Fields, struct {
 		Fields Fields `json:"fields"`
 		TTL    any    `json:"ttl,omitempty"`
 	}{change.Fields, wireTTL(change.TTL, change.FieldTTL, change.Fields)})

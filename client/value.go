@@ -6,7 +6,11 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
+	"slices"
 	"unicode/utf8"
+
+	"cloakroom"
 )
 
 // Value is the value of one field: text, a JSON value of a json field, or
@@ -26,7 +30,12 @@ func Text(text string) Value { return Value{text: text} }
 
 // JSON makes a value of one JSON value, for fields of type json. raw is not
 // copied.
-func JSON(raw json.RawMessage) Value { return Value{raw: raw} }
+func JSON(raw json.RawMessage) Value {
+	if raw == nil {
+		raw = json.RawMessage{} // which a write refuses; nil would make it the empty text
+	}
+	return Value{raw: raw}
+}
 
 // Null is the value that makes [Client.Patch] remove a field.
 func Null() Value { return Value{raw: json.RawMessage("null")} }
@@ -51,6 +60,19 @@ func (v Value) MarshalJSON() ([]byte, error) {
 		return nil, errNotUTF8 // json.Marshal would store another value
 	}
 	return json.Marshal(v.text)
+}
+
+// explain returns an error that names a field whose value cannot be sent, or nil.
+func (f Fields) explain() error {
+	for _, name := range slices.Sorted(maps.Keys(f)) {
+		switch v := f[name]; {
+		case v.IsText() && !utf8.ValidString(v.text):
+			return fmt.Errorf("field %q is not valid UTF-8: %w", name, cloakroom.ErrMalformed)
+		case !v.IsText() && !json.Valid(v.raw):
+			return fmt.Errorf("field %q is not valid JSON: %w", name, cloakroom.ErrMalformed)
+		}
+	}
+	return nil
 }
 
 var errNotUTF8 = errors.New("a value is not valid UTF-8")

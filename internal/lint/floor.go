@@ -54,7 +54,7 @@ var plan = map[string][]string{
 	"node/folder":       {"", "cluster/disk"},
 	"node/operator":     {"", "securemem", "internal/bearer", "internal/httpspec", "internal/problem", "internal/sysapi", "internal/tlsrecord"},
 	"node":              {"", "cluster", "cluster/disk", "cluster/directory", "cluster/wal", "internal/collector", "internal/problem", "node/*", "securemem", "securemem/keyring", "securemem/recovery", "snapshot"},
-	"client":            {"", "internal/problem", "internal/sysapi"},
+	"client":            {"", "internal/httpspec", "internal/problem", "internal/sysapi"},
 	"bench":             {"", "client", "internal/*", "bench/*"},
 	"bench/load":        {},
 	"bench/server":      {},
