@@ -1,6 +1,8 @@
 """Scripted servers, for the answers that real nodes do not give on demand."""
 
 import json
+import os
+import subprocess
 import threading
 import time
 import unittest
@@ -11,6 +13,12 @@ from cloakroom import Cloakroom, CloakroomError
 
 ID = "63b6f1c2-8a4d-4e6f-9b2a-7c8d9e0f1a2b"
 PATIENT = {"read_timeout": 60, "write_timeout": 60, "attempt_timeout": 60}
+DEBIAN_PYTHON = "/usr/bin/python3"  # the first python3 on PATH may not see Debian's packages
+
+
+def debian_has(module):
+    command = [DEBIAN_PYTHON, "-c", f"import {module}"]
+    return os.path.exists(DEBIAN_PYTHON) and subprocess.run(command, capture_output=True).returncode == 0
 
 
 def answer(status, body, headers=""):
@@ -55,7 +63,7 @@ class Handler(BaseHTTPRequestHandler):
         requests.append(SimpleNamespace(headers=self.headers, body=self.body, port=self.client_address[1]))
         answers[min(len(requests), len(answers)) - 1](self)
 
-    do_POST = do_PATCH = do_GET  # noqa: N815
+    do_POST = do_PATCH = do_DELETE = do_GET  # noqa: N815
 
 
 class Case(unittest.TestCase):

@@ -1,13 +1,14 @@
 import asyncio
-import os
 import pickle
 import traceback
+from datetime import date, datetime
+from decimal import Decimal
 from unittest.mock import patch
 from uuid import UUID, uuid4
 
 from fakes import ID, Case, answer, everyone_is_ada, hang_up, problem, silent, stored, until
 
-from cloakroom import AsyncCloakroom, CacheOptions, Person, Resolved, Source, label
+from cloakroom import AsyncCloakroom, CacheOptions, CloakroomError, Person, Resolved, Source, label
 from cloakroom._stream import Moment
 
 
@@ -60,18 +61,44 @@ class Reads(Case):
         self.assertEqual(len(logs.output), 1)
         self.assertEqual(self.failure(client.resolve, [ID], ["email"]).code, "unreachable")
 
-    def test_a_connection_is_reused_but_not_by_a_forked_process(self):
-        node = self.fake(everyone_is_ada)
-        client = self.connect(node)
-        client.name(ID)
-        if not (child := os.fork()):
-            try:
-                client.name(ID)
-            finally:
-                os._exit(0)
-        os.waitpid(child, 0)
-        client.name(ID)
-        self.assertEqual([request.port == node.requests[0].port for request in node.requests], [True, False, True])
+    def test_a_call_over_the_budget_does_not_fail_the_others_of_its_batch(self):
+        for refusal in problem(429, "budget"), problem(413, "too-large"):
+            node = self.fake(lambda handler, no=refusal: (no if handler.body["ids"][2:] else everyone_is_ada)(handler))
+
+            async def page(node=node):
+                async with AsyncCloakroom(self.connect(node)) as client:
+                    export = client.resolve([uuid4() for _ in range(3)], ["display_name"])
+                    return await asyncio.gather(export, client.name(ID), client.name(ID), return_exceptions=True)
+
+            refused, *names = asyncio.run(page())
+            self.assertEqual((type(refused), names), (CloakroomError, ["Ada", "Ada"]))
+            self.assertEqual([len(request.body["ids"]) for request in node.requests], [4, 1, 3])
+
+    def test_a_denial_is_not_asked_again_for_each_call_of_a_batch(self):
+        node, errors = self.fake(problem(403, "denied")), []
+
+        async def page():
+            async with AsyncCloakroom(self.connect(node, on_error=errors.append)) as client:
+                await asyncio.gather(client.name(ID), client.name(uuid4()))
+
+        asyncio.run(page())
+        self.assertEqual((len(node.requests), len(errors)), (1, 1))
+
+    def test_an_answer_to_another_request_is_dropped_with_its_connection(self):
+        def person(name, id):
+            headers = f"X-Request-Id: from-a-proxy\r\nCloakroom-Request-Id: {id}\r\n"
+            return answer(200, {"id": ID, "version": "01", "fields": {"display_name": name}}, headers)
+
+        def own(handler):
+            person("Ada", handler.headers["Cloakroom-Request-Id"])(handler)
+
+        node = self.fake(person("Bo", "another"), own, person("Bo", "another"))
+        client = self.connect(node, retries=1)
+        self.assertEqual(client.get(ID).fields, {"display_name": "Ada"})
+        self.assertNotEqual(node.requests[0].port, node.requests[1].port)
+        error = self.failure(client.deposit, {})
+        self.assertTrue(error.outcome_unknown and "another request" in error.message)
+        self.assertEqual(len({request.headers["Cloakroom-Request-Id"] for request in node.requests}), 4)
 
     def test_the_stream_resumes_starts_over_and_reports_a_denial(self):
         stream = answer(200, "event: reset\nid: c1\ndata: {}\n\nevent: alive\nid: cut-off\ndata: {}\n")
@@ -126,6 +153,21 @@ class Writes(Case):
         node = self.fake(problem(429, "budget", "Retry-After: 2678400\r\n"))
         error = self.failure(self.connect(node, other, attempt_timeout=60).resolve, [ID], ["display_name"])
         self.assertEqual((error.code, error.retry_after, len(other.requests)), ("budget", 2678400, 0))
+
+    def test_a_value_that_json_lacks_is_refused_by_its_field(self):
+        node = self.fake(stored)
+        client = self.connect(node)
+        numbers = float("nan"), float("-inf"), Decimal("1984")
+        for value in *numbers, date(1984, 7, 23), datetime(1984, 7, 23), b"1984", {1984}, "1984\udcfc":
+            for fields in {"email": None, "born": value}, {"born": {"in": [value]}}:
+                with self.assertRaisesRegex((TypeError, ValueError), "^'born' cannot be sent") as caught:
+                    client.update(ID, fields)
+                self.assertNotIn("1984", repr(caught.exception))
+                self.assertIsNone(caught.exception.__context__)
+        with self.assertRaisesRegex(ValueError, "^'subject' cannot be sent"):
+            client.look_up(Source("issuer", "M\udcfcller"))
+        client.deposit({"address": {"number": 2**64 + 1}})
+        self.assertEqual([request.body for request in node.requests], [{"fields": {"address": {"number": 2**64 + 1}}}])
 
     def test_a_closed_client_sends_nothing(self):
         client = self.connect(self.fake(stored))

@@ -6,28 +6,32 @@
 import asyncio
 import functools
 from collections.abc import Callable, Coroutine, Hashable, Iterable
-from concurrent.futures import ThreadPoolExecutor
 from typing import Any, ParamSpec, TypeVar
 
 from ._client import Cloakroom
-from ._resolver import Fetched, Query, distinct
+from ._options import check_at_least
+from ._pool import Pool
+from ._process import PerProcess
+from ._resolver import Fetched, Query, distinct, fetch_batch
 from ._types import Form, Id, Resolved
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
+_Batch = tuple[list[Iterable[object]], asyncio.Task[list[Fetched]]]
 
 
 class AsyncCloakroom:
-    """Makes a client's calls awaitable, for one event loop. Reads in one turn of the loop share a request.
+    """Makes a client's calls awaitable. Reads in one turn of an event loop share a request.
 
     Up to `threads` requests run at the same time, and others wait. Cancelling a call does not stop its request.
     """
 
     def __init__(self, client: Cloakroom, *, threads: int = 256) -> None:
+        check_at_least(1, threads=threads)
         self._client = client
         # An outage must not fill the loop's own executor, which also looks up host names.
-        self._executor = ThreadPoolExecutor(threads, "cloakroom")
-        self._batches: dict[Query, tuple[list[object], asyncio.Task[Fetched]]] = {}
+        self._pools = PerProcess(lambda: Pool(threads))
+        self._batches: dict[tuple[asyncio.AbstractEventLoop, Query], _Batch] = {}
         self.get = self._in_thread(client.get)
         self.deposit = self._in_thread(client.deposit)
         self.update = self._in_thread(client.update)
@@ -88,7 +92,7 @@ class AsyncCloakroom:
     def close(self) -> None:
         """Close the client too. This does not block."""
         self._client.close()
-        self._executor.shutdown(wait=False)
+        self._pools.get().close()
 
     async def __aenter__(self) -> "AsyncCloakroom":
         return self
@@ -98,22 +102,25 @@ class AsyncCloakroom:
 
     async def _join(self, asked: Iterable[object], query: Query) -> Fetched:
         """Never join a request that is under way: it may have begun before an erasure."""
-        if query not in self._batches:
-            self._batches[query] = ([], asyncio.create_task(self._flush(query)))
-        ids, task = self._batches[query]
-        ids.extend(asked)
-        return await asyncio.shield(task)  # a cancelled caller must not cancel the others
+        key = asyncio.get_running_loop(), query  # a forked process has a new loop, and leaves the parent's batches
+        if key not in self._batches or self._batches[key][1].done():
+            self._batches[key] = ([], asyncio.create_task(self._flush(query)))
+        calls, task = self._batches[key]
+        number = len(calls)
+        calls.append(asked)
+        return (await asyncio.shield(task))[number]  # a cancelled caller must not cancel the others
 
-    async def _flush(self, query: Query) -> Fetched:
+    async def _flush(self, query: Query) -> list[Fetched]:
+        key = asyncio.get_running_loop(), query
         try:
             await asyncio.sleep(0)  # an eager task starts before the batch is filled
         finally:
-            ids, _ = self._batches.pop(query)
-        return await self._in_thread(self._client._session.fetch)(ids, query)
+            calls, _ = self._batches.pop(key)
+        return await self._in_thread(fetch_batch)(self._client._session.fetch, calls, query)
 
     def _in_thread(self, function: Callable[_P, _T]) -> Callable[_P, Coroutine[Any, Any, _T]]:
         @functools.wraps(function)
         async def call(*args: _P.args, **kwargs: _P.kwargs) -> _T:
-            return await asyncio.wrap_future(self._executor.submit(function, *args, **kwargs))
+            return await asyncio.wrap_future(self._pools.get().submit(lambda: function(*args, **kwargs)))
 
         return call

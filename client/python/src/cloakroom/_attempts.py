@@ -1,12 +1,12 @@
 """The requests that one call has under way, at most one for each node."""
 
-import threading
-from queue import Empty, SimpleQueue
+import queue
 
 from ._abort import Abort
 from ._call import Answer, Call
 from ._errors import CloakroomError
 from ._node import Node
+from ._process import start_thread
 
 
 class Attempts:
@@ -14,7 +14,7 @@ class Attempts:
 
     def __init__(self) -> None:
         self.running: list[Node] = []
-        self._outcomes: SimpleQueue[tuple[Node, Answer | Exception]] = SimpleQueue()
+        self._outcomes: queue.Queue[tuple[Node, Answer | Exception]] = queue.Queue()
         self._abort = Abort()
         self._lost_answer = False
 
@@ -22,21 +22,28 @@ class Attempts:
     def may_have_arrived(self) -> bool:
         return self._lost_answer or bool(self.running)
 
-    def start(self, node: Node, call: Call, connect_timeout: float, timeout: float) -> None:
-        def run() -> None:
+    @property
+    def has_outcome(self) -> bool:
+        return not self._outcomes.empty()
+
+    def start(self, node: Node, call: Call, connect_timeout: float, timeout: float, share: float) -> None:
+        """Where no thread can start, as at exit, make the request here and give it `share` seconds."""
+
+        def run(connect_timeout: float = connect_timeout, timeout: float = timeout) -> None:
             try:
                 self._outcomes.put((node, node.ask(call, self._abort, connect_timeout, timeout)))
             except Exception as error:
                 self._outcomes.put((node, error))
 
         self.running.append(node)
-        threading.Thread(target=run, name="cloakroom-request", daemon=True).start()  # abort or a timeout ends it
+        if not start_thread("cloakroom-request", run):  # abort or a timeout ends it
+            run(min(connect_timeout, share), share)
 
     def next(self, timeout: float) -> tuple[Node, Answer | CloakroomError] | None:
         """Return the next outcome, or None after the timeout."""
         try:
             node, outcome = self._outcomes.get(timeout=timeout)
-        except Empty:
+        except queue.Empty:
             return None
         self.running.remove(node)
         if isinstance(outcome, CloakroomError):

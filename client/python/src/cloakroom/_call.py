@@ -43,8 +43,26 @@ class Answer:
 def encode(**members: object) -> bytes:
     """Make a JSON object of the members that are not None."""
     body = {name: value for name, value in members.items() if value is not None}
-    text = json.dumps(body, separators=(",", ":"), ensure_ascii=False, allow_nan=False)
-    return text.encode(errors="backslashreplace")  # a UnicodeEncodeError would hold the whole text
+    if isinstance(encoded := _dump(body), bytes):
+        return encoded
+    fields = body.get("fields")
+    suspects = cast(dict[object, object], fields) if isinstance(fields, dict) else {}
+    for name, value in (*suspects.items(), *body.items()):
+        if isinstance(error := _dump(value), Exception):
+            raise type(error)(f"{name!r} cannot be sent: {error}")
+    raise encoded
+
+
+def _dump(value: object) -> bytes | TypeError | ValueError:
+    """Return JSON, or an error to raise. The original error may hold the value, so it must not be its context."""
+    try:
+        return json.dumps(value, separators=(",", ":"), ensure_ascii=False, allow_nan=False).encode()
+    except UnicodeEncodeError:
+        return ValueError("it holds a lone surrogate, so it was probably decoded with the wrong encoding")
+    except TypeError:
+        return TypeError("it holds a type that JSON lacks; convert a date, Decimal or bytes to a string")
+    except (ValueError, RecursionError):
+        return ValueError("it holds nan, infinity or a huge number, or is nested without end")
 
 
 def read_headers(purpose: str | None, after: str | None = None, linearizable: bool = False) -> dict[str, str | None]:

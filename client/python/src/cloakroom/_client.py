@@ -11,9 +11,11 @@ from ._cluster import Limits
 from ._errors import CloakroomError, OnError, warner
 from ._ids import canonical
 from ._node import Node
-from ._options import check_at_least, check_visible, parse_addresses, tls_context
+from ._options import check_at_least, check_visible, parse_addresses
+from ._process import PerProcess
 from ._resolver import Query, distinct
 from ._session import Session
+from ._tls import Trust
 from ._types import Fields, Form, Found, Id, Person, Resolved, Source, Ttl, Written
 
 
@@ -55,16 +57,14 @@ class Cloakroom:
         check_at_least(0, retries=retries)
         token = check_visible("token", token.strip())
         urls = parse_addresses(addresses)
-        tls = tls_context(ca_file) if any(url.scheme == "https" for url in urls) else None
+        trust = Trust(ca_file) if any(url.scheme == "https" for url in urls) else None
         self._purpose = purpose
         self._noun = noun
-        self._on_error = on_error or warner()
-        self._session = Session(
-            lambda: [Node(url, token, tls) for url in urls],
-            Limits(read_timeout, write_timeout, attempt_timeout, retries),
-            CacheOptions() if cache is True else cache or None,
-            self._on_error,
-        )
+        self._on_error = report = on_error or warner()
+        limits = Limits(read_timeout, write_timeout, attempt_timeout, retries)
+        options = CacheOptions() if cache is True else cache or None
+        self._sessions = PerProcess(lambda: Session([Node(url, token, trust) for url in urls], limits, options, report))
+        self._closed = False
 
     def name(
         self,
@@ -181,17 +181,25 @@ class Cloakroom:
 
     def cache_stats(self) -> CacheStats | None:
         """Return the state of the cache, or None without one."""
-        return self._session.cache.stats() if self._session.cache else None
+        return cache.stats() if (cache := self._session.cache) else None
 
     def close(self) -> None:
         """Drop the cache and close the connections."""
-        self._session.close()
+        self._closed = True
+        self._sessions.get().close()
 
     def __enter__(self) -> "Cloakroom":
         return self
 
     def __exit__(self, *_: object) -> None:
         self.close()
+
+    @property
+    def _session(self) -> Session:
+        session = self._sessions.get()
+        if self._closed:
+            session.close()  # it is new if the client was closed before a fork
+        return session
 
     def _headers(self) -> dict[str, str | None]:
         return {"Cloakroom-Purpose": self._purpose}

@@ -55,11 +55,12 @@ class Cluster:
             if self._closed:
                 raise CloakroomError("closed", "the client is closed")
             start = max(next_start, queue[0][0]) if queue else deadline
-            if start <= now:
+            if start <= now and not attempts.has_outcome:
                 self._avoid(*attempts.running)
-                attempts.start(queue.popleft()[1], call, patience if call.once else timeout, timeout)
+                share = (deadline - now) / (1 if call.once else len(queue))
+                attempts.start(queue.popleft()[1], call, patience if call.once else timeout, timeout, share)
                 next_start = deadline if call.once else now + patience
-            elif ended := attempts.next(min(start, deadline) - now):
+            elif ended := attempts.next(max(min(start, deadline) - now, 0)):
                 node, outcome = ended
                 if isinstance(outcome, Answer):
                     self._preferred = self._nodes.index(node)

@@ -1,6 +1,7 @@
 """Feeds the cache from /v1/events, in a thread that does not keep the process alive."""
 
 import itertools
+import os
 import random
 import threading
 
@@ -9,6 +10,7 @@ from ._cache import Cache
 from ._call import Call, read_answer
 from ._errors import CloakroomError, OnError, is_outage
 from ._node import Node
+from ._process import start_thread
 from ._stream import now, read_events
 
 _FIRST_PAUSE = 0.1
@@ -18,19 +20,30 @@ _DENIED_PAUSE = 10
 
 class Follower:
     def __init__(self, nodes: list[Node], cache: Cache, on_error: OnError) -> None:
+        self._nodes = nodes
         self._cache = cache
         self._on_error = on_error
         self._abort = Abort()
         self._cursor: str | None = None
         self._pause = _FIRST_PAUSE
-        threading.Thread(target=self._run, args=(nodes,), name="cloakroom-events", daemon=True).start()
+        self._pid = os.getpid()
+        self._started = threading.Lock()
+
+    def start(self) -> None:
+        """Start the thread unless it runs. Without it the cache serves nothing."""
+        if self._abort.fired.is_set() or not self._started.acquire(blocking=False):
+            return
+        if not start_thread("cloakroom-events", self._run):
+            self._started.release()
 
     def close(self) -> None:
         self._abort.fire()
         self._cache.reset()
 
-    def _run(self, nodes: list[Node]) -> None:
-        for node in itertools.cycle(nodes):
+    def _run(self) -> None:
+        for node in itertools.cycle(self._nodes):
+            if os.getpid() != self._pid:
+                return  # a greenlet of the parent
             try:
                 self._follow(node)
             except CloakroomError as error:

@@ -1,7 +1,8 @@
 """Speaks HTTP to one address, and keeps its connections."""
 
+import codecs
 import math
-import ssl
+import os
 import threading
 import time
 from collections.abc import Generator
@@ -13,16 +14,22 @@ from urllib.parse import SplitResult
 from ._abort import Abort
 from ._call import Answer, Call, read_answer
 from ._errors import CloakroomError
+from ._response import OwnResponse
+from ._tls import Trust
 
 _MAX_IDLE = 64
 _IDLE_SECONDS = 30
+_REQUEST_ID = "Cloakroom-Request-Id"
+
+codecs.lookup("idna")  # a connection needs it, and at the end of a program nothing can be imported
 
 
 class Node:
-    def __init__(self, url: SplitResult, token: str, tls: ssl.SSLContext | None) -> None:
+    def __init__(self, url: SplitResult, token: str, trust: Trust | None) -> None:
         self._url = url
         self._token = token
-        self._tls = tls
+        self._trust = trust
+        self._pid = os.getpid()
         self._old_until = -math.inf
         self._lock = threading.Lock()
         self._idle: list[tuple[HTTPConnection, float]] = []  # with the time of the last use, newest last
@@ -53,15 +60,20 @@ class Node:
         A `once` call gets a new connection. If that cannot be made, nothing was sent, and another node may be asked.
         """
         connection = (None if call.once else self._take()) or self._new(connect_timeout)
+        request_id = os.urandom(16).hex()  # `random` may repeat itself after a fork
         sent = reusable = False
         try:
             if not connection.sock:
                 connection.connect()
             connection.sock.settimeout(timeout)
             with abort.watch(connection.sock):
+                if os.getpid() != self._pid:
+                    raise ConnectionAbortedError("the process has forked")  # during this call
                 sent = True
-                connection.request(call.method, self._url.path + call.path, call.body, self._headers(call))
+                connection.request(call.method, self._url.path + call.path, call.body, self._headers(call, request_id))
                 with connection.getresponse() as response:
+                    if response.getheader(_REQUEST_ID, request_id) != request_id:  # older nodes repeat none
+                        raise ConnectionError("the answer belongs to another request")
                     try:
                         yield response
                     finally:
@@ -82,17 +94,21 @@ class Node:
         self._closed = True
         self._drop_idle()
 
-    def _headers(self, call: Call) -> dict[str, str]:
+    def _headers(self, call: Call, request_id: str) -> dict[str, str]:
         headers = {name: value for name, value in call.headers.items() if value}
         headers["Authorization"] = f"Bearer {self._token}"
+        headers[_REQUEST_ID] = request_id
         if call.body:
             headers["Content-Type"] = "application/json"
         return headers
 
     def _new(self, timeout: float) -> HTTPConnection:
-        if self._url.scheme == "https":
-            return HTTPSConnection(self._url.netloc, timeout=timeout, context=self._tls)
-        return HTTPConnection(self._url.netloc, timeout=timeout)
+        if self._trust and self._url.scheme == "https":
+            connection = HTTPSConnection(self._url.netloc, timeout=timeout, context=self._trust.context())
+        else:
+            connection = HTTPConnection(self._url.netloc, timeout=timeout)
+        connection.response_class = OwnResponse
+        return connection
 
     def _take(self) -> HTTPConnection | None:
         with self._lock:

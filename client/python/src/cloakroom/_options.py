@@ -2,9 +2,7 @@
 
 import ipaddress
 import math
-import os
 import re
-import ssl
 from collections.abc import Iterable
 from contextlib import suppress
 from urllib.parse import SplitResult, urlsplit
@@ -28,15 +26,6 @@ def _parse_address(address: str) -> SplitResult:
 
 def _is_loopback(url: SplitResult) -> bool:
     return url.hostname == "localhost" or ipaddress.ip_address(url.hostname or "").is_loopback
-
-
-def tls_context(ca_file: str | os.PathLike[str] | None) -> ssl.SSLContext:
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # verifies the chain and the host name
-    if ca_file:
-        context.load_verify_locations(ca_file)
-    else:
-        context.load_default_certs()
-    return context
 
 
 def check_visible(name: str, value: str) -> str:

@@ -2,7 +2,7 @@
 
 import json
 import time
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -92,6 +92,29 @@ def fetch(cluster: Cluster, cache: Cache | None, asked: Iterable[object], query:
     if len(texts) < len(ids):
         return Fetched(texts, CloakroomError("unavailable", "a shard did not answer", 503))
     return Fetched(texts)
+
+
+def fetch_batch(
+    fetch_ids: Callable[[Iterable[object], Query], Fetched], calls: Sequence[Iterable[object]], query: Query
+) -> list[Fetched]:
+    """Answer several calls with one request. If it is refused for its size, let each ask alone, the smallest first."""
+    wanted = [distinct(filter(None, map(canonical, ids))) for ids in calls]
+    shared = fetch_ids([id for ids in wanted for id in ids], query)
+    results = [shared] * len(calls)
+    if len(set(wanted)) == 1 or not _refused_for_size(shared):
+        return results
+    last = shared
+    for number in sorted(range(len(calls)), key=lambda number: len(wanted[number])):
+        if not last.error or _refused_for_size(last):  # any other error holds for the remaining calls too
+            last = fetch_ids([id for id in wanted[number] if id not in shared.texts], query)
+            shared.texts.update(last.texts)
+            last.texts = shared.texts
+        results[number] = last
+    return results
+
+
+def _refused_for_size(fetched: Fetched) -> bool:
+    return fetched.error is not None and (fetched.error.code == "budget" or fetched.error.status == 413)
 
 
 def _resolve_call(ids: list[str], query: Query) -> Call:

@@ -1,0 +1,70 @@
+"""Forks and threads, as servers really have them.
+
+gevent and eventlet may patch the standard library after this package is imported. So the package looks up
+classes such as `threading.Thread` when it needs them, and never imports them by name.
+"""
+
+import os
+import sys
+import threading
+import weakref
+from collections.abc import Callable
+from typing import Any, Generic, TypeVar
+
+_T = TypeVar("_T")
+
+
+class PerProcess(Generic[_T]):
+    """A value that each process makes for itself, when it first needs it.
+
+    It compares process ids, because uWSGI forks in C and runs no at-fork hook. It takes no lock, because a
+    thread of the parent may have held that during the fork. So `make` may run twice, and must start nothing.
+    """
+
+    def __init__(self, make: Callable[[], _T]) -> None:
+        self._make = make
+        self._values: dict[int, _T] = {}
+        _instances.add(self)
+
+    def get(self) -> _T:
+        pid = os.getpid()
+        if pid not in self._values:
+            # An inherited value stays. The program may have closed its sockets and reused their numbers.
+            self._values.setdefault(pid, self._make())
+        return self._values[pid]
+
+    def forget(self) -> None:
+        self._values = {}
+
+
+_instances: weakref.WeakSet[PerProcess[Any]] = weakref.WeakSet()
+
+
+def _after_fork() -> None:
+    """Let go of the parent's values early. This also covers a child with its parent's id, in a new namespace."""
+    for instance in _instances:
+        instance.forget()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_after_fork)
+
+
+def start_thread(name: str, run: Callable[[], object]) -> bool:
+    """Start a thread that does not keep the process alive. Return False if there can be none now."""
+    if not threads_are_safe():
+        return False
+    try:
+        threading.Thread(target=run, name=name, daemon=True).start()
+    except RuntimeError:  # from Python 3.12 on at exit, or at the limit of threads
+        return False
+    return True
+
+
+def threads_are_safe() -> bool:
+    """A thread never runs once the interpreter is finalizing. One in uWSGI's master could hang a new worker,
+    by holding the interpreter's lock during the fork.
+    """
+    uwsgi: Any = sys.modules.get("uwsgi")
+    in_master = hasattr(uwsgi, "worker_id") and uwsgi.worker_id() == 0 and uwsgi.mule_id() == 0
+    return not in_master and not sys.is_finalizing()
