@@ -1,6 +1,6 @@
 export type Json = string | number | boolean | null | Json[] | { [member: string]: Json };
 
-/** A person's values by field name. */
+/** A person's values by field name. A write rejects with a TypeError if one holds NaN, an invalid Date or a Map. */
 export type Fields = Record<string, Json>;
 
 /** All times are in milliseconds. */

@@ -3,6 +3,7 @@
 import { randomUUID } from "node:crypto";
 import { Cache } from "./cache.js";
 import { Cluster } from "./cluster.js";
+import { encode } from "./encode.js";
 import { CloakroomError, isOutage, warner } from "./errors.js";
 import { follow } from "./events.js";
 import { canonical, label } from "./ids.js";
@@ -74,7 +75,7 @@ export class Cloakroom {
 
   /** @type {api.Cloakroom["deposit"]} */
   async deposit(fields, options) {
-    const body = JSON.stringify({ fields, domain: options?.domain, ttl: options?.ttl });
+    const body = encode({ fields, domain: options?.domain, ttl: options?.ttl });
     return written(await this.#write({ method: "POST", path: "/v1/subjects", headers: keyHeader(options), body }));
   }
 
@@ -82,7 +83,7 @@ export class Cloakroom {
   async update(id, fields, options) {
     const { version, ttl } = options ?? {};
     const headers = { ...keyHeader(options), "If-Match": version && `"${version}"` };
-    const body = JSON.stringify({ fields, ttl });
+    const body = encode({ fields, ttl });
     return written(await this.#write({ method: "PATCH", path: pathOf(id), headers, body, once: !version }, id));
   }
 
@@ -93,21 +94,21 @@ export class Cloakroom {
 
   /** @type {api.Cloakroom["findOrCreate"]} */
   async findOrCreate({ issuer, subject }, fields, options) {
-    const body = JSON.stringify({ issuer, subject, fields, domain: options?.domain, ttl: options?.ttl });
+    const body = encode({ issuer, subject, fields, domain: options?.domain, ttl: options?.ttl });
     const headers = keyHeader(options);
     return written(await this.#write({ method: "POST", path: "/v1/subjects/by-source", headers, body }));
   }
 
   /** @type {api.Cloakroom["lookUp"]} */
   async lookUp({ issuer, subject }, options) {
-    const body = JSON.stringify({ issuer, subject, domain: options?.domain });
+    const body = encode({ issuer, subject, domain: options?.domain });
     const headers = { "Cloakroom-Purpose": this.#purpose };
     return this.#find({ method: "POST", path: "/v1/subjects/by-source/lookup", headers, body });
   }
 
   /** @type {api.Cloakroom["tieSource"]} */
   async tieSource(id, { issuer, subject }) {
-    const body = JSON.stringify({ issuer, subject });
+    const body = encode({ issuer, subject });
     return written(await this.#write({ method: "PUT", path: `${pathOf(id)}/source`, body }));
   }
 

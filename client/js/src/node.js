@@ -1,3 +1,4 @@
+import { randomUUID } from "node:crypto";
 import http from "node:http";
 import https from "node:https";
 import { badAnswer, CloakroomError, problem } from "./errors.js";
@@ -18,6 +19,7 @@ import { badAnswer, CloakroomError, problem } from "./errors.js";
  */
 
 const MAX_ANSWER_BYTES = 80 << 20; // above 1,000 people of 64 KiB
+const REQUEST_ID = "cloakroom-request-id";
 
 /** Speaks HTTP to one address. It uses node:http because `fetch` takes no private CA. */
 export class Node {
@@ -69,7 +71,13 @@ export class Node {
    */
   open({ method, path, headers = {}, body, once, silence }, signal, connectTimeout) {
     const url = this.#url.href.replace(/\/$/, "") + path;
-    const all = { ...headers, Authorization: `Bearer ${this.#token}`, "Content-Type": body && "application/json" };
+    const id = randomUUID();
+    const all = {
+      ...headers,
+      Authorization: `Bearer ${this.#token}`,
+      "Content-Type": body && "application/json",
+      [REQUEST_ID]: id,
+    };
     return new Promise((resolve, reject) => {
       signal.throwIfAborted();
       const request = this.#http.request(url, {
@@ -79,30 +87,42 @@ export class Node {
         timeout: silence,
         ca: this.#ca,
       });
+      const drop = () => {
+        request.destroy(new Error());
+        // They are probably broken too, and each would cost another call its time.
+        for (const idle of Object.values(this.#agent.freeSockets).flat()) idle?.destroy();
+      };
       // The option `signal` would stay on the socket, and close it under a later request.
-      const abort = () => request.destroy(new Error());
-      signal.addEventListener("abort", abort);
-      const timer = once ? setTimeout(abort, connectTimeout) : undefined;
+      signal.addEventListener("abort", drop);
+      const timer = once ? setTimeout(drop, connectTimeout) : undefined;
       let sent = false;
       const connected = () => {
         sent = true;
         clearTimeout(timer);
       };
       request.on("socket", (socket) => {
-        if (silence) socket.unref().on("timeout", abort);
+        if (silence) socket.unref().on("timeout", drop);
         if (request.reusedSocket) connected();
         else socket.once(this.#http === https ? "secureConnect" : "connect", connected);
       });
       request.on("close", () => {
-        signal.removeEventListener("abort", abort);
+        signal.removeEventListener("abort", drop);
         clearTimeout(timer);
       });
-      request.on("error", (/** @type {NodeJS.ErrnoException} */ { code = "ETIMEDOUT" }) => {
+      /** @param {string} reason */
+      const fail = (reason) => {
         reject(
-          new CloakroomError("unreachable", `no answer from ${this.#url.host}: ${code}`, { outcomeUnknown: sent }),
+          new CloakroomError("unreachable", `no answer from ${this.#url.host}: ${reason}`, { outcomeUnknown: sent }),
         );
+        drop();
+      };
+      request.on("error", (/** @type {NodeJS.ErrnoException} */ { code = "ETIMEDOUT" }) => fail(code));
+      request.on("response", (response) => {
+        // Older nodes repeat no id.
+        if ((response.headers[REQUEST_ID] ?? id) === id) resolve(response);
+        else fail("the answer belongs to another request");
       });
-      request.on("response", resolve).end(body);
+      request.end(body);
     });
   }
 

@@ -24,7 +24,7 @@ export function readHeaders({ purpose, after, linearizable }) {
 export class Resolver {
   #cluster;
   #cache;
-  /** @type {Map<string, { ids: Set<string>, fetched: Promise<Fetched> }>} */
+  /** @type {Map<string, { calls: string[][], fetched: Promise<Map<string[], Fetched>> }>} */
   #batches = new Map();
 
   /**
@@ -78,30 +78,50 @@ export class Resolver {
    * @param {Query} query
    * @param {string} key
    */
-  #join(wanted, query, key) {
+  async #join(wanted, query, key) {
     let batch = this.#batches.get(key);
     if (!batch) {
-      const ids = new Set();
+      /** @type {string[][]} */
+      const calls = [];
       const fetched = endOfTick().then(() => {
         this.#batches.delete(key);
-        return this.#fetch([...ids], query, key);
+        return this.#fetchBatch(calls, query, key);
       });
-      batch = { ids, fetched };
+      batch = { calls, fetched };
       this.#batches.set(key, batch);
     }
-    for (const id of wanted) batch.ids.add(id);
-    return batch.fetched;
+    batch.calls.push(wanted);
+    return (await batch.fetched).get(wanted);
   }
 
   /**
-   * @param {string[]} ids
+   * Answers several calls with one request. If it is refused for its size, each asks alone, the smallest first.
+   * @param {string[][]} calls
    * @param {Query} query
    * @param {string} key
+   */
+  async #fetchBatch(calls, query, key) {
+    let { texts, error } = await this.#fetch(calls.flat(), query, key);
+    const alone = refusedForSize(error) && new Set(calls.map(String)).size > 1;
+    /** @type {Map<string[], Fetched>} */
+    const results = new Map();
+    for (const ids of calls.sort((a, b) => a.length - b.length)) {
+      // Any other error holds for the remaining calls too.
+      if (alone && (!error || refusedForSize(error))) ({ error } = await this.#fetch(ids, query, key, texts));
+      results.set(ids, { texts, error });
+    }
+    return results;
+  }
+
+  /**
+   * @param {string[]} wanted
+   * @param {Query} query
+   * @param {string} key
+   * @param {Texts} texts What is known already. The answers are added to it.
    * @returns {Promise<Fetched>}
    */
-  async #fetch(ids, query, key) {
-    /** @type {Texts} */
-    const texts = new Map();
+  async #fetch(wanted, query, key, texts = new Map()) {
+    const ids = [...new Set(wanted)].filter((id) => !texts.has(id));
     try {
       for (let from = 0; from < ids.length; from += MAX_IDS) {
         const begun = performance.now();
@@ -111,13 +131,18 @@ export class Resolver {
         for (const [id, text] of found) texts.set(id, text);
         for (const id of body.missing ?? []) texts.set(id, null);
       }
-      if (texts.size >= ids.length) return { texts };
+      if (ids.every((id) => texts.has(id))) return { texts };
       return { texts, error: new CloakroomError("unavailable", "a shard did not answer", { status: 503 }) };
     } catch (error) {
       if (error instanceof CloakroomError) return { texts, error };
       throw error;
     }
   }
+}
+
+/** @param {CloakroomError} [error] */
+function refusedForSize(error) {
+  return error?.code === "budget" || error?.status === 413;
 }
 
 /**

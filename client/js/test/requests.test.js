@@ -130,6 +130,78 @@ test("errors and the client show no value or token", async (t) => {
   }
 });
 
+test("a call over the budget does not fail the others of its batch", async (t) => {
+  for (const refusal of [problem(429, "budget"), problem(413, "too-large")]) {
+    const node = await fake(t, (response, body) => (body.ids.length > 2 ? refusal : everyoneIsAda)(response, body));
+    const client = connect(t, [node]);
+    const refused = assert.rejects(client.resolve([randomUUID(), randomUUID(), randomUUID()], ["display_name"]));
+    assert.deepEqual(await Promise.all([client.name(ID), client.name(ID), refused]), ["Ada", "Ada", undefined]);
+    assert.deepEqual(
+      node.requests.map(({ body }) => body.ids.length),
+      [4, 1, 3],
+    );
+  }
+});
+
+test("a denial is not asked again for each call of a batch", async (t) => {
+  const node = await fake(t, problem(403, "denied"));
+  const client = connect(t, [node], { onError: silent });
+  await Promise.all([client.name(ID), client.name(randomUUID())]);
+  assert.equal(node.requests.length, 1);
+});
+
+test("an answer to another request is dropped with its connection", async (t) => {
+  const person = (name, id) =>
+    json(200, { id: ID, fields: { name } }, { "X-Request-Id": "from-a-proxy", "Cloakroom-Request-Id": id });
+  const own = (response) => person("Ada", response.req.headers["cloakroom-request-id"])(response);
+  const node = await fake(t, person("Bo", "another"), own, person("Bo", "another"));
+  const client = connect(t, [node], { retries: 1 });
+  assert.deepEqual((await client.get(ID)).fields, { name: "Ada" });
+  assert.notEqual(node.requests[0].port, node.requests[1].port);
+  await assert.rejects(client.deposit({}), { message: /another request/, outcomeUnknown: true });
+  assert.equal(new Set(node.requests.map(({ headers }) => headers["cloakroom-request-id"])).size, 4);
+});
+
+test("one timeout drops all dead connections of an address", async (t) => {
+  let now = 0;
+  t.mock.method(performance, "now", () => now);
+  const dead = new Set();
+  const node = await fake(t, async (response, body) => {
+    await until(() => node.requests.length >= 4);
+    if (dead.has(response.socket.remotePort)) now += 1000;
+    else everyoneIsAda(response, body);
+  });
+  const client = connect(t, [node], { readTimeout: 100, onError: silent });
+  await Promise.all([..."abcd"].map((purpose) => client.name(ID, { purpose })));
+  for (const { port } of node.requests) dead.add(port);
+  assert.deepEqual([await client.name(ID), await client.name(ID)], ["Customer 63b6", "Ada"]);
+});
+
+test("a value that JSON would change is refused by its field", async (t) => {
+  const node = await fake(t, stored);
+  const client = connect(t, [node]);
+  const cycle = {};
+  cycle.secret = cycle;
+  const numbers = [NaN, -Infinity, Object(NaN), 1n];
+  const objects = [new Date("secret"), { toJSON: () => null }, new Map([["secret", 1]]), new Set(), Promise.resolve()];
+  for (const value of [...numbers, ...objects, cycle, () => {}, Symbol("secret"), [undefined], "secret\ud800"]) {
+    for (const born of [value, { secret: [value] }]) {
+      await assert.rejects(client.update(ID, { email: null, born }), (error) => {
+        return error instanceof TypeError && error.message.startsWith('"born"') && !inspect(error).includes("secret");
+      });
+    }
+  }
+  await assert.rejects(client.deposit(new Map([["email", "secret"]])), /"fields"/);
+  await assert.rejects(client.deposit({}, { ttl: NaN }), /"ttl"/);
+
+  const address = { list: [0, "", false, null, {}, []], since: new Date(0), flat: undefined, sign: Object("🏠") };
+  await client.update(ID, { email: null, phone: undefined, address });
+  assert.deepEqual(
+    node.requests.map(({ body }) => body),
+    [JSON.parse(JSON.stringify({ fields: { email: null, address } }))],
+  );
+});
+
 test("a closed client sends nothing", async (t) => {
   const client = connect(t, [await fake(t, stored)]);
   client.close();
