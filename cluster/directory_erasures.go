@@ -83,7 +83,9 @@ func (rg *registrar) record(p *page) error {
 		err := rg.tryRecord(p.ctx, e)
 		switch {
 		case err == nil && e.result.Code == directory.Exhausted:
-			return fmt.Errorf("the ledger is full: %w", cloakroom.ErrMemoryFull)
+			err = fmt.Errorf("the ledger is full: %w", cloakroom.ErrMemoryFull)
+			rg.monitor.pulse.noteRefusal(err)
+			return err
 		case err == nil:
 			return e.result.Err()
 		case p.ctx.Err() != nil:

@@ -58,7 +58,7 @@ func (mo *monitor) ping(ctx context.Context, node string) {
 
 // askToConfirm puts the questions of a round to a node.
 func (mo *monitor) askToConfirm(ctx context.Context, node string, questions []confirm.Question) (confirm.Answer, error) {
-	granted := mo.pulse.granted.Load() // before the node looks at its memory
+	asked := mo.pulse.usage() // before the node looks at its memory
 	request := wire.BeginConfirm(nil)
 	for i := range questions {
 		q := &questions[i]
@@ -69,7 +69,7 @@ func (mo *monitor) askToConfirm(ctx context.Context, node string, questions []co
 	if err := mo.net.ask(ctx, node, wire.Confirm, request, &reply); err != nil {
 		return confirm.Answer{}, err
 	}
-	mo.pulse.heard(node, granted, &reply)
+	mo.pulse.heard(node, asked, questions, &reply)
 	if len(questions) == 0 {
 		mo.pulse.leading(node, reply.Leads)
 	}

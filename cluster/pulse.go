@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"cloakroom/cluster/confirm"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/gossip"
 	"cloakroom/cluster/placement"
@@ -16,6 +17,7 @@ import (
 type pulse struct {
 	*groups
 	granted atomic.Int64 // record memory that writes led here ever claimed, released or not
+	refusal atomic.Pointer[memoryRefusal]
 
 	mu    sync.Mutex
 	nodes map[string]*vitals
@@ -30,9 +32,11 @@ type vitals struct {
 	tick    int64    // when last, or unheard: ticks go on however clocks are set
 	free    int64    // record memory, bytes
 	limit   int64    // 0: not known
-	granted int64    // what this node had granted when it asked
+	asked   usage    // of this node, when it asked
 	leads   []uint32 // groups, when it was last asked
 	crowded bool     // its disk is nearly full
+
+	stopped [wire.MaxGroups]bool // groups whose replica there did not confirm the lead
 }
 
 // unheard is the tick of a life that was not heard here so far.
@@ -41,9 +45,9 @@ const unheard = -1
 // alive is how many ticks a node counts as there after it was heard.
 const alive = 2
 
-// heard notes an answer of a node, to what was asked when this one had granted so much;
-// nil: it said nothing of itself.
-func (p *pulse) heard(node string, granted int64, said *wire.ConfirmReply) {
+// heard notes a node's answer to questions. asked is this node's usage when it sent them.
+// said is nil if the node said nothing of itself.
+func (p *pulse) heard(node string, asked usage, questions []confirm.Question, said *wire.ConfirmReply) {
 	info, there := p.Directory().Node(node)
 	if !there {
 		return
@@ -56,14 +60,17 @@ func (p *pulse) heard(node string, granted int64, said *wire.ConfirmReply) {
 		return
 	}
 	if v.crowded = said.Crowded; said.Limit > 0 {
-		v.free, v.limit, v.granted = said.Free, said.Limit, granted
+		v.free, v.limit, v.asked = said.Free, said.Limit, asked
+	}
+	for i := range min(len(questions), len(said.Yes)) {
+		v.stopped[questions[i].Group] = !said.Yes[i]
 	}
 }
 
 // heardFrom notes that a life of a node has answered, if it is the registered one.
 func (p *pulse) heardFrom(m gossip.Member) {
 	if info, there := p.Directory().Node(m.Node); there && info.Life == m.Life {
-		p.heard(m.Node, 0, nil)
+		p.heard(m.Node, usage{}, nil, nil)
 	}
 }
 

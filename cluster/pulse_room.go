@@ -1,6 +1,9 @@
 package cluster
 
 import (
+	"errors"
+
+	"cloakroom"
 	"cloakroom/cluster/directory"
 )
 
@@ -30,25 +33,45 @@ func (p *pulse) memoryOf(node string) (left, limit int64) {
 	return 0, 0
 }
 
-// fuller reports whether another node that holds a replica of s would touch
-// its reserve, once all that was granted here since it was last asked has
-// reached it. What other leaders granted meanwhile is the reserve's to bear:
-// every node is asked once a second.
-func (p *pulse) fuller(s *shard, granted int64) bool {
+// usage is this node's record memory at one moment.
+type usage struct {
+	granted int64 // see pulse
+	free    int64
+}
+
+func (p *pulse) usage() usage {
+	free, _ := p.cfg.RecordMemory()
+	return usage{granted: p.granted.Load(), free: free}
+}
+
+// growthSince returns how much the writes led here can have added to another node since an
+// earlier moment. That is at most what was granted, and at most what this node has grown by
+// itself: an update is granted its whole size, and mostly adds nothing.
+func (u usage) growthSince(earlier usage) int64 {
+	return min(u.granted-earlier.granted, max(earlier.free-u.free, 0))
+}
+
+// fullVoter returns another node whose reserve the writes to s would touch, or "". now counts
+// the queued writes as used. The reserve absorbs what other leaders granted since that node
+// last answered.
+//
+// Only voters that answer and serve count. The others apply nothing, and must not stop the
+// majority.
+func (p *pulse) fullVoter(s *shard, now usage) string {
 	info, _ := p.Directory().Group(s.id)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i := range info.Replicas {
 		r := &info.Replicas[i]
 		v := p.nodes[r.Node]
-		if v == nil || v.life != r.Life || v.limit == 0 {
+		if v == nil || v.limit == 0 || r.State != directory.Voter || v.stopped[s.id] || p.ticked.Load()-v.tick > alive {
 			continue
 		}
-		if v.free-(granted-v.granted) < p.reserve(v.limit) {
-			return true
+		if v.free-now.growthSince(v.asked) < p.reserve(v.limit) {
+			return r.Node
 		}
 	}
-	return false
+	return ""
 }
 
 // noRoom reports whether so many disks are nearly full that the rest of a shard's nodes
@@ -79,4 +102,29 @@ func (p *pulse) noRoom(s *shard) bool {
 		}
 	}
 	return voters > 0 && roomy <= voters/2
+}
+
+// memoryRefusal is the last write that this node refused with [cloakroom.ErrMemoryFull].
+type memoryRefusal struct {
+	tick int64
+	err  error
+}
+
+// refusalTicks is how long a node reports such a refusal.
+const refusalTicks = 10
+
+// noteRefusal remembers err if it refuses a write for lack of memory.
+func (p *pulse) noteRefusal(err error) {
+	if errors.Is(err, cloakroom.ErrMemoryFull) {
+		p.refusal.Store(&memoryRefusal{tick: p.ticked.Load(), err: err})
+	}
+}
+
+// MemoryRefusal returns the error with which this node has refused a write for lack of memory
+// in the last ten seconds, or nil.
+func (p *pulse) MemoryRefusal() error {
+	if r := p.refusal.Load(); r != nil && p.ticked.Load()-r.tick <= refusalTicks {
+		return r.err
+	}
+	return nil
 }

@@ -56,6 +56,7 @@ func (w *writer) Propose(ctx context.Context, shard cloakroom.ShardID, commands 
 	p := w.newProposal(commands)
 	defer w.recycle(p)
 	if err := w.router.carry(ctx, s.group, &proposing{w, s, p}); err != nil {
+		w.pulse.noteRefusal(err)
 		return nil, cloakroom.Index{}, fmt.Errorf("propose to shard %d: %w", shard, err)
 	}
 	return p.results, s.index(p.index), nil
@@ -154,6 +155,7 @@ func (w *writer) servePropose(ctx context.Context, body []byte) ([]byte, error) 
 		if err = w.proposeHere(ctx, s, p); err == nil {
 			reply.Index, reply.Results = p.index, p.results
 		} else {
+			w.pulse.noteRefusal(err)
 			reply.Hint = s.leaderHint()
 		}
 	}
@@ -175,11 +177,17 @@ func (w *writer) claim(s *shard, bytes int64) (*claim, error) {
 		return nil, errNoRoom
 	}
 	free, limit := w.cfg.RecordMemory()
-	claimed := w.claimed.Add(bytes)
-	granted := w.pulse.granted.Add(bytes)
-	if limit > 0 && free-claimed < w.pulse.reserve(limit) || !w.alone() && w.pulse.fuller(s, granted) {
+	now := usage{granted: w.pulse.granted.Add(bytes), free: free - w.claimed.Add(bytes)}
+	full := ""
+	if limit > 0 && now.free < w.pulse.reserve(limit) {
+		full = w.cfg.Node
+	} else if !w.alone() {
+		full = w.pulse.fullVoter(s, now)
+	}
+	if full != "" {
 		w.claimed.Add(-bytes)
-		return nil, cloakroom.ErrMemoryFull
+		w.pulse.granted.Add(-bytes)
+		return nil, fmt.Errorf("%w on %s", cloakroom.ErrMemoryFull, full)
 	}
 	return &claim{total: &w.claimed, bytes: bytes}, nil
 }

@@ -7,6 +7,8 @@ const (
 	WarnAudit       = "audit"
 	WarnPermissions = "permissions"
 	WarnShareFiles  = "share-files"
+	// WarnMemoryFull says that the node has just refused a write. `health` counts it as a problem.
+	WarnMemoryFull = "memory-full"
 )
 
 // Warning is something on one node that a person should put right.

@@ -23,7 +23,20 @@ func (d *Desk) OwnWarnings() (list []cluster.Warning) {
 	if trouble := d.cfg.Audit.Trouble(); trouble != "" {
 		list = append(list, cluster.Warning{Kind: sysapi.WarnAudit, Text: "the audit log of " + d.cfg.Name + " " + trouble, Action: "make room on its disk, or repair it"})
 	}
-	return append(list, d.fileWarnings()...)
+	return slices.Concat(list, d.fileWarnings(), d.refusedWrites())
+}
+
+// refusedWrites reports a write that this node has just refused for lack of memory.
+func (d *Desk) refusedWrites() []cluster.Warning {
+	if d.cfg.Stage.Get() != stage.Ready {
+		return nil
+	}
+	err := d.cluster.MemoryRefusal()
+	if err == nil {
+		return nil
+	}
+	return []cluster.Warning{{Kind: sysapi.WarnMemoryFull, Text: fmt.Sprintf("%s has refused writes in the last ten seconds (%v)", d.cfg.Name, err),
+		Action: "send smaller batches; if this lasts, raise memory.limit of the full node and restart it, or erase subjects"}}
 }
 
 func (d *Desk) wrongTime() []sysapi.Warning {

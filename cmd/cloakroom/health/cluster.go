@@ -29,6 +29,7 @@ func (c *Cluster) Judge() Report {
 	c.judgeLosses(&r)
 	c.judgeGroups(&r)
 	c.judgeRoom(&r)
+	c.judgeRefusedWrites(&r)
 	c.addWarnings(&r)
 	return r
 }

@@ -89,6 +89,9 @@ func TestFindingsOfACluster(t *testing.T) {
 		{"two, without logs", "/disk-low memory-only", func(c *Cluster) { c.Nodes[0].DiskLow, c.Nodes[1].DiskLow, c.Recovery = true, true, "none" }},
 		{"little memory", "/memory-low", func(c *Cluster) { c.Nodes[1].MemoryLow, c.Nodes[1].MemoryFree = true, 2<<20 }},
 		{"no memory", "memory-full/", func(c *Cluster) { c.Nodes[1].MemoryLow = true }},
+		{"a refused write", "memory-full/", func(c *Cluster) {
+			c.Nodes[1].Warnings = []sysapi.Warning{{Kind: sysapi.WarnMemoryFull, Action: "raise the limit"}}
+		}},
 		{"an upgrade", "/mixed-versions", func(c *Cluster) { c.Nodes[1].Version = "v2" }},
 		{"clocks", "/clock", func(c *Cluster) { c.ClockSkew = true }},
 		{"a node's own warnings", "/certificate audit", func(c *Cluster) {

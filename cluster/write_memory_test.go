@@ -1,0 +1,72 @@
+package cluster
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"cloakroom"
+)
+
+// An update was counted as growth of each follower until that follower answered again.
+func TestUpdatesDoNotFillTheMemoryOfAFollower(t *testing.T) {
+	for name, fault := range map[string]func(w *wreck, node string){
+		"that answers":    func(*wreck, string) {},
+		"that is dead":    func(w *wreck, node string) { w.kill(node) },
+		"that is cut off": func(w *wreck, node string) { w.cutOff(node) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				w := newWreck(t, "none")
+				leader, others := w.leaderOf(0)
+				fault(w, others[0])
+				value := strings.Repeat("x", 60<<10)
+				for i := range 600 { // more than the 32 MiB of a node
+					if err := w.node(leader).surely(t.Context(), 0, 100, value); err != nil {
+						t.Fatalf("update %d: %v", i, err)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestAFullFollowerStopsDepositsOnlyWhileItServes(t *testing.T) {
+	for name, fault := range map[string]func(w *wreck, node string){
+		"dead":    func(w *wreck, node string) { w.kill(node) },
+		"cut off": func(w *wreck, node string) { w.cutOff(node) },
+		"parked":  func(w *wreck, node string) { w.node(node).retire(w.node(node).group(1)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				w := newWreck(t, "continuous")
+				leader, others := w.leaderOf(0)
+				small, change := others[0], w.change
+				w.change = func(name string, cfg *Config) {
+					change(name, cfg)
+					cfg.RecordMemory = func() (free, limit int64) { return 1 << 20, 32 << 20 }
+				}
+				w.kill(small) // its replica outlives the restart
+				w.start(small)
+				w.await("a deposit is refused", func() (bool, string) {
+					return errors.Is(w.node(others[1]).deposit(t.Context(), 0, 100, "refused"), cloakroom.ErrMemoryFull), "it was taken"
+				})
+				if err := w.node(leader).MemoryRefusal(); err == nil || !strings.Contains(err.Error(), "on "+small) {
+					t.Errorf("the leader reports %v, want the name of %s", err, small)
+				}
+				if w.node(others[1]).MemoryRefusal() == nil {
+					t.Error("the node that was called reports no refusal")
+				}
+
+				fault(w, small)
+				passes(4 * time.Second)
+				w.must(w.node(leader).surely(t.Context(), 0, 100, "taken"))
+				passes(refusalTicks * timeStep)
+				if err := w.node(leader).MemoryRefusal(); err != nil {
+					t.Errorf("the leader still reports %v", err)
+				}
+			})
+		})
+	}
+}
