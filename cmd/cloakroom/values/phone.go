@@ -113,7 +113,6 @@ func lacksPrefix(digits string, number *phonenumbers.PhoneNumber) bool {
 		return true
 	}
 	const longestLocal = 8
-	const shortestForeign = 11 // shorter digits too often fit another country by chance
-	unclear := len(digits) <= longestLocal || len(digits) >= shortestForeign && valid("+"+digits, "") != nil
+	unclear := len(digits) <= longestLocal || valid("+"+digits, "") != nil
 	return unclear && phonenumbers.NormalizeDigitsOnly(phonenumbers.Format(number, phonenumbers.NATIONAL))[0] == '0'
 }
