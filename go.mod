@@ -23,7 +23,7 @@ require (
 	github.com/santhosh-tekuri/jsonschema/v6 v6.0.3 // tests check the manifests against their published schemas
 	github.com/spf13/cobra v1.10.2 // commands, flags, help and shell completion
 	github.com/vbauerster/mpb/v8 v8.12.0 // the progress bar of an import
-	github.com/xuri/excelize/v2 v2.11.1 // xlsx files of an import
+	github.com/xuri/excelize/v2 v2.11.1 // tests write the workbooks that an import reads
 	go.uber.org/goleak v1.3.0 // tests fail when a goroutine is left behind
 	golang.org/x/crypto v0.58.0 // XChaCha20-Poly1305, for the log of the directory
 	golang.org/x/mod v0.41.0 // a test holds the tree to the rules by which the go command fetches modules

@@ -70,9 +70,11 @@ var plan = map[string][]string{
 	"cmd/cloakroom/systemd":  {},
 	"cmd/cloakroom/health":   {"internal/sysapi"},
 	"cmd/cloakroom/values":   {},
-	"cmd/cloakroom/rows":     {"", "cmd/cloakroom/charset"},
+	"cmd/cloakroom/rows":     {"", "cmd/cloakroom/charset", "cmd/cloakroom/internal/xlsx"},
 	"cmd/cloakroom/importer": {"", "client", "cmd/cloakroom/rows", "cmd/cloakroom/values", "internal/jsonscan"},
 	"cmd/cloakroom/exporter": {"", "client", "cmd/cloakroom/rows", "cmd/cloakroom/charset"},
+
+	"cmd/cloakroom/internal/xlsx": {},
 
 	"deploy/pack": {}, // a module of its own
 
@@ -181,7 +183,7 @@ var owners = map[string][]string{
 	"github.com/spf13/cobra":                   {"cmd/cloakroom"},
 	"github.com/spf13/pflag":                   {"cmd/cloakroom"},
 	"github.com/vbauerster/mpb/v8":             {"cmd/cloakroom", "bench"},
-	"github.com/xuri/excelize/v2":              {"cmd/cloakroom/rows"},
+	"github.com/xuri/excelize/v2":              {"test"},
 	"golang.org/x/text":                        {"cmd/cloakroom/charset", "cmd/cloakroom/rows", "cmd/cloakroom/values"},
 	"go.uber.org/goleak":                       {"test"},
 	"golang.org/x/crypto":                      {"securemem", "node/record", "securemem/keyring"},

@@ -41,6 +41,8 @@ func (t *table) setCell(s *slot, cell []byte) {
 		return
 	}
 	switch {
+	case s == t.key && isCellError(cell) && !slices.Contains(t.cfg.Null, ""):
+		s.bad = reasonCellError
 	case s == t.key:
 	case t.cfg.Null == nil && nullWord(cell), isCellError(cell) && !slices.Contains(t.cfg.Null, ""):
 		s.bad = "is a program's word for a missing value: name it with --null TEXT, or keep it with --null ''"

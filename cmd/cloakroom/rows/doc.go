@@ -69,8 +69,9 @@ var (
 
 // The reasons of faults that more than one reader gives.
 const (
-	reasonTooLong = "the record is too long, or a quote is opened and never closed"
-	reasonNotUTF8 = "not valid UTF-8: name the file's encoding with --encoding, as in windows-1252"
-	reasonNoKey   = "the cell is empty, and it must name the row"
-	reasonNotJSON = "not a JSON value, and the field takes one: store text with --field FIELD.MEMBER=COLUMN"
+	reasonTooLong   = "the record is too long, or a quote is opened and never closed"
+	reasonNotUTF8   = "not valid UTF-8: name the file's encoding with --encoding, as in windows-1252"
+	reasonNoKey     = "the cell is empty, and it must name the row"
+	reasonCellError = "is the error of a formula: correct the cell"
+	reasonNotJSON   = "not a JSON value, and the field takes one: store text with --field FIELD.MEMBER=COLUMN"
 )

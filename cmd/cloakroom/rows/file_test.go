@@ -152,6 +152,17 @@ func TestWorkbook(t *testing.T) {
 	book.SetSheetRow("Sheet1", "A1", &[]any{"no", "email"})
 	check("", "2 sheets have people: name one with --sheet")
 	check("people", people)
+	book.SetSheetRow("People", "A4", &[]any{7, day.Add(time.Hour), 4111111111111111})
+	book.SetSheetRow("People", "A6", &[]any{"#N/A"})
+	book.SetSheetRow("People", "A7", &[]any{9, "Ada"})
+	file, _ := book.WriteToBuffer()
+	cfg := config()
+	cfg.Sheet = "People"
+	for _, want := range []string{"more than 15 digits", reasonCellError, "9: 0=Ada"} {
+		if got := content(t, file.String(), cfg); !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q in it", got, want)
+		}
+	}
 }
 
 // FuzzFile checks that no file makes a reader panic or run for ever.

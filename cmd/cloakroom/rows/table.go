@@ -2,6 +2,7 @@ package rows
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -105,8 +106,11 @@ func (t *table) Next(row *Row) error {
 		return err
 	}
 	t.text = t.text[:0]
+	sheet, _ := t.src.(*sheet)
 	for i, s := range t.slots {
-		t.setCell(s, cells[t.columns[i]])
+		if t.setCell(s, cells[t.columns[i]]); sheet != nil && len(s.value) > 0 {
+			s.bad = cmp.Or(sheet.fault(t.columns[i]), s.bad)
+		}
 	}
 	if t.key != nil {
 		row.WrittenKey = cells[t.columns[0]]
