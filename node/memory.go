@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"os"
 	"runtime/debug"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
@@ -9,9 +10,9 @@ import (
 
 // Budget is how a node divides the memory it may use.
 type Budget struct {
-	There   int64 // what the machine has, or the control group of the process allows
-	Total   int64 // what the node goes by: half of a machine, or all that a control group allows
-	Bounded bool  // by a control group: the kernel ends a process that goes beyond it
+	There   int64 // what the machine has, or the control groups of the process allow
+	Total   int64 // what the node goes by: all that its own control group allows, or else half of There
+	Bounded bool  // by a control group: the kernel ends or stalls a process that goes beyond it
 	Records int64 // sealed records, up to which deposits are taken
 	Log     int   // of each group; a log may take twice as much for a moment
 	Heap    int64 // everything else
@@ -26,30 +27,44 @@ const (
 	leastRecords = 8 << 20
 )
 
-// FindBudget divides what this process may use. A machine may have other work: half
-// of it counts, while a control group is the node's alone.
+// FindBudget divides what this process may use. Its own control group is the node's alone.
+// The machine and the control groups above may have other work, so half of them counts.
 func FindBudget() (Budget, error) {
-	there, err := memlimit.FromCgroup()
-	machine, unknown := memlimit.FromSystem()
-	bounded := err == nil && (unknown != nil || there <= machine)
-	if !bounded && unknown != nil {
+	own, shared := cgroupLimits(os.DirFS("/"))
+	if lowest, err := memlimit.FromCgroup(); err == nil {
+		shared = min(shared, lowest) // in version 1, it also knows the groups above a container
+	}
+	machine, err := memlimit.FromSystem()
+	if err != nil {
+		machine = noLimit
+	}
+	if min(machine, own, shared) == noLimit {
 		return Budget{}, errors.New("how much memory there is cannot be found out: say memory.limit")
 	}
-	total := there
-	if !bounded {
-		there, total = machine, machine/2
+	return budgetWithin(machine, own, shared), nil
+}
+
+// budgetWithin divides the lowest of three limits.
+func budgetWithin(machine, own, shared uint64) Budget {
+	there := min(machine, own, shared, 1<<50)
+	total := there / 2
+	if there == own {
+		total = there
 	}
-	b := divide(int64(min(total, 1<<50)))
-	b.There, b.Bounded = int64(min(there, 1<<50)), bounded
-	return b, nil
+	b := divide(int64(total))
+	b.There, b.Bounded = int64(there), min(own, shared) <= machine
+	return b
 }
 
 // Whose says whose memory it is, for people.
 func (b *Budget) Whose() string {
-	if b.Bounded {
-		return "the control group of this process"
+	switch {
+	case !b.Bounded:
+		return "this machine"
+	case b.Total == b.There/2:
+		return "a control group above this process"
 	}
-	return "this machine"
+	return "the control group of this process"
 }
 
 // divide sizes the parts. An eighth is for logs, a quarter for the heap.
