@@ -104,6 +104,7 @@ func (n *nodeCount) String() string { return strconv.Itoa(int(*n)) }
 func (n *nodeCount) Type() string { return "int" }
 
 func (a *app) runDev(ctx context.Context, f *devFlags) error {
+	surviveBrokenPipes()
 	if !a.keepDumpable {
 		if err := quiet(); err != nil {
 			return err

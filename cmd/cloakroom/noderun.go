@@ -74,6 +74,7 @@ type host struct {
 }
 
 func (a *app) runNode(ctx context.Context, flags runFlags) error {
+	surviveBrokenPipes()
 	hangup, stop := hangups()
 	defer stop()
 	file, err := readConfig(flags.config)
