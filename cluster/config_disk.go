@@ -51,6 +51,18 @@ func (d *Disk) make(dir string) error {
 	return errors.Join(d.FS.MkdirAll(dir), d.FS.SyncDir(filepath.Dir(dir)))
 }
 
+// removeLogs removes the folders of all replicas in one of the two folders.
+func (d *Disk) removeLogs(dir string) error {
+	entries, err := wal.Folders(d.FS, dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for _, entry := range entries {
+		err = errors.Join(err, wal.Remove(d.FS, filepath.Join(dir, entry.Name())))
+	}
+	return err
+}
+
 // folderOf returns where a replica of this node has its log.
 func (d *Disk) folderOf(g directory.GroupID, id string) string {
 	if g == directory.DirectoryGroup {
@@ -64,7 +76,7 @@ func (d *Disk) shardLogs() (names []string, err error) {
 	if d == nil {
 		return nil, nil
 	}
-	entries, err := d.FS.ReadDir(d.Shards)
+	entries, err := wal.Folders(d.FS, d.Shards)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("read folder of the shards: %w", err)
 	}

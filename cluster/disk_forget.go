@@ -98,7 +98,7 @@ func (ja *janitor) renewFiles(shards []*shard) error {
 		return nil
 	}
 	d := ja.cfg.Disk
-	entries, err := d.FS.ReadDir(d.Dir)
+	entries, err := wal.Folders(d.FS, d.Dir)
 	for _, entry := range entries {
 		if strings.Contains(entry.Name(), wal.AsideMark) {
 			err = errors.Join(err, wal.Remove(d.FS, filepath.Join(d.Dir, entry.Name())))

@@ -230,7 +230,7 @@ func (rc *recoverer) bestDirectory(p *Plan, dir string) (directoryCopy, error) {
 			err = wal.Signed(conf)
 		}
 		switch found := (directoryCopy{past.machine, last}); {
-		case errors.Is(err, wal.ErrNone):
+		case errors.Is(err, wal.ErrNone), err != nil && !wal.IsFolderName(entry.Name()):
 		case err != nil:
 			p.Warnings = append(p.Warnings, err.Error())
 		case found.Load().ClusterID == rc.cfg.ClusterID && found.newer(best):

@@ -155,7 +155,7 @@ func (rc *recoverer) leaveBehind(p *Plan, self replica.Identity) (index uint64, 
 // replaceDirectory sets every log of the directory aside, and then gives the new one its name.
 func (rc *recoverer) replaceDirectory(made, home string) error {
 	d := rc.cfg.Disk
-	entries, err := d.FS.ReadDir(d.Dir)
+	entries, err := wal.Folders(d.FS, d.Dir)
 	for _, entry := range entries {
 		if !strings.Contains(entry.Name(), wal.AsideMark) {
 			err = errors.Join(err, wal.SetAside(d.FS, filepath.Join(d.Dir, entry.Name()), rc.boot()))

@@ -100,6 +100,9 @@ func (rs *replicas) bestIn(dir string, g directory.GroupID, but string, ledger *
 		if !entry.IsDir() || entry.Name() == but || errors.Is(err, wal.ErrNone) || err == nil && id.Group != g.String() {
 			continue
 		}
+		if err != nil && !wal.IsFolderName(entry.Name()) {
+			continue // such as lost+found
+		}
 		p, err := rs.readCopy(g, folder)
 		if errors.Is(err, wal.ErrDamaged) && !errors.Is(err, cloakroom.ErrMemoryFull) {
 			faults = append(faults, err.Error())

@@ -30,20 +30,19 @@ func (rs *replicas) own() (self replica.Identity, kept bool, err error) {
 	return self, false, err
 }
 
-// kept returns the replica whose folder is here. What is no replica, or was
-// one of a founding that did not come to its end, is taken away; a damaged one
-// is set aside, if others may have the directory.
+// kept returns the replica whose folder is here. It removes the folders that a crash or an
+// unfinished founding has left, and sets a damaged one aside if others may have the directory.
 func (rs *replicas) kept() (self replica.Identity, found bool, err error) {
 	d := rs.cfg.Disk
 	if !d.Returning {
-		if err := errors.Join(d.FS.RemoveAll(d.Dir), d.FS.RemoveAll(d.Shards)); err != nil {
+		if err := errors.Join(d.removeLogs(d.Dir), d.removeLogs(d.Shards)); err != nil {
 			return self, false, fmt.Errorf("clear what a founding left: %w", err)
 		}
 	}
 	if err := d.make(d.Dir); err != nil {
 		return self, false, fmt.Errorf("make folder of the directory: %w", err)
 	}
-	entries, err := d.FS.ReadDir(d.Dir)
+	entries, err := wal.Folders(d.FS, d.Dir)
 	if err != nil {
 		return self, false, fmt.Errorf("read folder of the directory: %w", err)
 	}
@@ -55,7 +54,7 @@ func (rs *replicas) kept() (self replica.Identity, found bool, err error) {
 		id, boot, err := wal.Look(d.FS, filepath.Join(d.Dir, entry.Name()))
 		switch {
 		case errors.Is(err, wal.ErrNone):
-			err = d.FS.RemoveAll(filepath.Join(d.Dir, entry.Name()))
+			err = wal.Remove(d.FS, filepath.Join(d.Dir, entry.Name()))
 		case errors.Is(err, wal.ErrDamaged):
 			err = rs.setAside(entry.Name(), err)
 		case err == nil && boot > newest:

@@ -45,6 +45,10 @@ func (n *Node) openFolder() error {
 	if err := isOf(n.cfg.Folder, n.folder.Node().Name, n.cfg.Name); err != nil {
 		return err
 	}
+	if strays := n.folder.Strays(); len(strays) > 0 {
+		n.cfg.Logger.Warn("the data folder has files that are not the node's; the node ignores them and erases nothing in them",
+			"count", len(strays), "files", strings.Join(strays[:min(len(strays), 10)], ", "))
+	}
 	id := directory.ID(n.folder.Node().Cluster)
 	if none := (directory.ID{}); id != none && goal != none && id != goal {
 		return fmt.Errorf("%w: it is of the cluster %s, and the folder %s is of a node of %s: give the node that joins another folder",
@@ -84,7 +88,7 @@ func (n *Node) closeFolder() error {
 // way there had noted itself in the logs, and such a log refuses an earlier start.
 func latestBoot(f *folder.Folder) (latest uint64) {
 	for _, dir := range []string{f.DirectoryDir(), f.ShardsDir()} {
-		entries, err := f.FS().ReadDir(dir)
+		entries, err := wal.Folders(f.FS(), dir)
 		if err != nil {
 			continue // there is none yet; whoever opens the logs tells of other errors
 		}

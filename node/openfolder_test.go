@@ -2,6 +2,7 @@ package node
 
 import (
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"cloakroom/cluster/disk"
@@ -23,7 +24,7 @@ func TestAStartIsNotBelowTheLogs(t *testing.T) {
 	if err := disk.OS().MkdirAll(f.ShardsDir()); err != nil {
 		t.Fatal(err)
 	}
-	log, err := wal.Create(wal.Config{FS: disk.OS(), Dir: filepath.Join(f.ShardsDir(), "r-1"), Boot: 7,
+	log, err := wal.Create(wal.Config{FS: disk.OS(), Dir: filepath.Join(f.ShardsDir(), "r-"+strings.Repeat("1", 32)), Boot: 7,
 		Identity: wal.Identity{Group: "shard 1", Generation: 1, ID: "r-1", Addr: "at-1"},
 		Check:    func(uint64, []byte) error { return nil }})
 	if err != nil {

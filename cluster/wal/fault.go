@@ -75,7 +75,7 @@ func unreadable(fsys disk.FS, dir string, err error) error {
 	if !works() {
 		return err
 	}
-	entries, trouble := fsys.ReadDir(dir)
+	entries, trouble := ownFiles(fsys, dir)
 	for _, entry := range entries {
 		if bad := readable(fsys, filepath.Join(dir, entry.Name())); errors.Is(bad, syscall.EIO) && works() {
 			return fmt.Errorf("%w: %w", ErrDamaged, bad)

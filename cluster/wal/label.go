@@ -133,7 +133,7 @@ func create(cfg *Config) error {
 		}
 		return err
 	}
-	if err := cfg.FS.RemoveAll(cfg.Dir); err != nil {
+	if err := removeFolder(cfg.FS, cfg.Dir); err != nil {
 		return err
 	}
 	if err := cfg.FS.MkdirAll(cfg.Dir); err != nil {
@@ -179,7 +179,7 @@ func Remove(fsys disk.FS, dir string) error {
 	if err := fsys.SyncDir(dir); err != nil {
 		return failed(err)
 	}
-	if err := fsys.RemoveAll(dir); err != nil {
+	if err := removeFolder(fsys, dir); err != nil {
 		return failed(err)
 	}
 	if err := fsys.SyncDir(filepath.Dir(dir)); err != nil {
@@ -217,7 +217,7 @@ func noteRetired(fsys disk.FS, dir string, reason error) error {
 
 // dropTemps removes what a crash left half written.
 func dropTemps(fsys disk.FS, dir string) error {
-	entries, err := fsys.ReadDir(dir)
+	entries, err := ownFiles(fsys, dir)
 	if err != nil {
 		return err
 	}
@@ -267,14 +267,18 @@ func SetAside(fsys disk.FS, dir string, boot uint64) error {
 	}
 	var aside []string
 	for _, entry := range entries {
-		if name := entry.Name(); strings.Contains(name, AsideMark) && name != to {
+		if name := entry.Name(); asideName.MatchString(name) && name != to {
 			aside = append(aside, name)
 		}
 	}
 	slices.SortFunc(aside, func(a, b string) int { return strings.Compare(asideAt(a), asideAt(b)) })
 	aside = append(aside, to)
 	for _, name := range aside[:max(0, len(aside)-asideKept)] {
-		if err := fsys.RemoveAll(filepath.Join(parent, name)); err != nil {
+		remove := fsys.RemoveAll // a file or a tree of an unfinished founding
+		if IsFolderName(name) {
+			remove = func(dir string) error { return removeFolder(fsys, dir) }
+		}
+		if err := remove(filepath.Join(parent, name)); err != nil {
 			return failed(err)
 		}
 	}

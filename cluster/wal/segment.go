@@ -137,7 +137,7 @@ func (g *segment) make(fsys disk.FS, dir string, id Identity, size int, logs []*
 
 // segmentNumbers returns the numbers of the segments in a folder, ascending.
 func segmentNumbers(fsys disk.FS, dir string) ([]uint64, error) {
-	entries, err := fsys.ReadDir(dir)
+	entries, err := ownFiles(fsys, dir)
 	if err != nil {
 		return nil, err
 	}

@@ -73,7 +73,7 @@ var errOlder = errors.New("a later snapshot is there")
 // more, damaged or not.
 func openSnapshots(s *Store) (*Snapshots, error) {
 	k := &Snapshots{store: s, turn: make(chan struct{}, 1)}
-	entries, err := s.cfg.FS.ReadDir(s.cfg.Dir)
+	entries, err := ownFiles(s.cfg.FS, s.cfg.Dir)
 	if err != nil {
 		return nil, err
 	}

@@ -36,6 +36,7 @@ const (
 	lockFile        = "lock"
 	directoryDir    = "directory"
 	shardsDir       = "shards"
+	lostAndFound    = "lost+found" // not the node's: a new file system has it
 )
 
 var (

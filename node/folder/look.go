@@ -39,7 +39,7 @@ func vacant(fsys disk.FS, dir string) error {
 		return fmt.Errorf("read folder: %w", err)
 	}
 	for _, entry := range entries {
-		if name := entry.Name(); name != lockFile && name != "lost+found" { // which a new file system has
+		if name := entry.Name(); name != lockFile && name != lostAndFound {
 			return &noneError{"the folder " + dir + " has other files, and none of a node"}
 		}
 	}

@@ -7,12 +7,9 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"syscall"
-
-	"cloakroom/cluster/disk"
 )
 
 // This file is about the users of the machine, so it bypasses [disk.FS].
@@ -33,16 +30,10 @@ func (o Owner) String() string {
 	return strconv.Itoa(o.uid)
 }
 
-// ownFile reports whether a node writes a file or folder of that name.
-func ownFile(name string) bool {
-	own := []string{nodeFile, keyFile, certificateFile, apiFile, keyringFile, foundingFile, membersFile, removedFile, countFile, lockFile, directoryDir, shardsDir}
-	return slices.Contains(own, strings.TrimSuffix(name, disk.TempSuffix))
-}
-
-// walk opens and visits the wanted files and folders in dir, and all below them. It never
+// walk opens and visits the wanted files and folders in dir, at any depth. It never
 // leaves dir, whatever links the folder's owner makes meanwhile. If owner is not nil, it
 // skips a dir that is somebody else's.
-func walk(dir string, owner *Owner, wanted func(name string) bool, visit func(*os.File, fs.FileInfo) error) error {
+func walk(dir string, owner *Owner, wanted func(path string) bool, visit func(*os.File, fs.FileInfo) error) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
@@ -52,8 +43,7 @@ func walk(dir string, owner *Owner, wanted func(name string) bool, visit func(*o
 		return err
 	}
 	return fs.WalkDir(root.FS(), ".", func(path string, entry fs.DirEntry, err error) error {
-		top, _, _ := strings.Cut(path, "/")
-		named := wanted(top)
+		named := wanted(path)
 		switch {
 		case err != nil || path == ".":
 		case !named && entry.IsDir():
@@ -106,9 +96,9 @@ func (o *Owner) Return(dir, auditFile string) error {
 		}
 		return file.Chown(o.uid, o.gid)
 	}
-	err := walk(dir, o, ownFile, give)
+	err := walk(dir, o, ownPath, give)
 	if _, missing := os.Stat(auditFile); missing == nil {
-		isLog := func(name string) bool { return strings.HasPrefix(name+".", filepath.Base(auditFile)+".") }
+		isLog := func(path string) bool { return strings.HasPrefix(path+".", filepath.Base(auditFile)+".") }
 		err = errors.Join(err, walk(filepath.Dir(auditFile), o, isLog, give))
 	}
 	if err != nil {
@@ -120,7 +110,7 @@ func (o *Owner) Return(dir, auditFile string) error {
 // CheckAccess returns an [fs.ErrPermission] if this user cannot open one of the node's files.
 // Later, a log that cannot be read would look like a fault of the disk.
 func CheckAccess(dir string) error {
-	if err := walk(dir, nil, ownFile, func(*os.File, fs.FileInfo) error { return nil }); errors.Is(err, fs.ErrPermission) {
+	if err := walk(dir, nil, ownPath, func(*os.File, fs.FileInfo) error { return nil }); errors.Is(err, fs.ErrPermission) {
 		return Advise(dir, err)
 	}
 	return nil // Open reports other errors

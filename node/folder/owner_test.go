@@ -13,9 +13,13 @@ func TestAnUnreadableCopyDoesNotStopANode(t *testing.T) {
 	if os.Geteuid() == 0 {
 		t.Skip("root reads everything")
 	}
-	for name, want := range map[string]error{nodeFile + ".bak": nil, nodeFile: fs.ErrPermission, nodeFile + ".tmp": fs.ErrPermission} {
+	const replica = "shards/r-0123456789abcdef0123456789abcdef"
+	for name, want := range map[string]error{
+		nodeFile + ".bak": nil, nodeFile: fs.ErrPermission, nodeFile + ".tmp": fs.ErrPermission,
+		"shards/lost+found": nil, replica + "/term.bak": nil, replica + "/term": fs.ErrPermission,
+	} {
 		dir := t.TempDir()
-		if err := os.WriteFile(filepath.Join(dir, name), nil, 0); err != nil {
+		if err := errors.Join(os.MkdirAll(filepath.Join(dir, replica), 0o700), os.WriteFile(filepath.Join(dir, name), nil, 0)); err != nil {
 			t.Fatal(err)
 		}
 		if err := CheckAccess(dir); !errors.Is(err, want) {

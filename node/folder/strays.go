@@ -1,0 +1,44 @@
+package folder
+
+import (
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"cloakroom/cluster/disk"
+	"cloakroom/cluster/wal"
+)
+
+// ownPath reports whether a node writes a file or folder at that path within its folder.
+func ownPath(name string) bool {
+	parts := strings.Split(name, "/")
+	switch len(parts) {
+	case 1:
+		own := []string{nodeFile, keyFile, certificateFile, apiFile, keyringFile, foundingFile, membersFile, removedFile, countFile, lockFile, directoryDir, shardsDir}
+		return slices.Contains(own, strings.TrimSuffix(name, disk.TempSuffix))
+	case 2:
+		return wal.IsFolderName(parts[1])
+	}
+	return len(parts) == 3 && wal.IsFileName(parts[2])
+}
+
+// Strays returns the files and folders among the logs that are not the node's, relative to the folder.
+// It leaves out the top of the folder, where people keep the configuration or the audit log.
+func (f *Folder) Strays() []string {
+	return append(f.straysIn(directoryDir), f.straysIn(shardsDir)...)
+}
+
+func (f *Folder) straysIn(dir string) (strays []string) {
+	entries, _ := f.fs.ReadDir(filepath.Join(f.dir, dir)) // opening the logs reports errors
+	for _, entry := range entries {
+		switch name := path.Join(dir, entry.Name()); {
+		case entry.Name() == lostAndFound:
+		case !ownPath(name):
+			strays = append(strays, name)
+		case entry.IsDir():
+			strays = append(strays, f.straysIn(name)...)
+		}
+	}
+	return strays
+}
