@@ -61,6 +61,10 @@ func BenchmarkResolve1(b *testing.B) {
 	roundTrips(b, start(b, fastService()), request("POST", "/v1/resolve", okIDs))
 }
 
+func BenchmarkResolve1WithRequestID(b *testing.B) {
+	roundTrips(b, start(b, fastService()), request("POST", "/v1/resolve", okIDs, "Cloakroom-Request-Id: "+testID))
+}
+
 func BenchmarkResolve100(b *testing.B) {
 	f := start(b, fastService())
 	roundTrips(b, f, request("POST", "/v1/resolve", resolveBody(randomIDs(100), `"display_name"`)))
