@@ -1857,6 +1857,7 @@ components:
           required: [replication, nodes]
           properties:
             replication: { type: integer, description: "The setting cluster.replication." }
+            directory_voters: { type: integer, description: "How many voters the directory should have." }
             nodes:
               type: array
               items:

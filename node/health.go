@@ -7,6 +7,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/placement"
 	"cloakroom/internal/dates"
 	"cloakroom/internal/problem"
 	"cloakroom/node/metrics"
@@ -39,11 +40,23 @@ func (n *Node) Health() Health {
 	all, view := n.cluster.Status(), n.cluster.Directory()
 	want := view.Wanted()
 	h := Health{Ready: n.ready.Load() && all.Ready, Life: all.Life}
-	h.Groups = append(h.Groups, groupHealth("directory", &all.Directory, want))
+	h.Groups = append(h.Groups, groupHealth("directory", &all.Directory, directoryVoters(view, &all.Directory)))
 	for i := range all.Shards {
 		h.Groups = append(h.Groups, groupHealth(fmt.Sprintf("shard %d", i), &all.Shards[i].GroupStatus, want))
 	}
 	return h
+}
+
+// directoryVoters returns how many voters the directory should have now. Of five, it does
+// without those that have died.
+func directoryVoters(view *directory.View, s *cluster.GroupStatus) int {
+	candidates := 0
+	for _, m := range s.Members {
+		if m.Alive || m.State == directory.Voter {
+			candidates++
+		}
+	}
+	return max(view.Wanted(), min(placement.Voters(view, directory.DirectoryGroup), candidates))
 }
 
 func groupHealth(name string, s *cluster.GroupStatus, want int) GroupHealth {

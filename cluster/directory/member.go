@@ -73,8 +73,8 @@ func (n *NodeInfo) LastLife() string {
 	return n.Life
 }
 
-// Wanted returns how many replicas each group should have: as many as the
-// settings say, one per seated node at most.
+// Wanted returns how many voters each group needs: as many as the settings say, one per
+// seated node at most. The placement may give the directory more.
 func (v *View) Wanted() int {
 	seated := 0
 	for i := range v.Nodes {

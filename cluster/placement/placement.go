@@ -102,7 +102,7 @@ type board struct {
 	v        *directory.View
 	s        Sight
 	installs int
-	wanted   int // replicas of each group
+	wanted   int // voters that every group needs; the directory may have more
 	seats    map[string]*seat
 	order    []*seat // by name
 	groups   []group // those that can change
@@ -326,8 +326,11 @@ func (b *board) surplus(g *group) (Step, bool) {
 		}
 		voters = append(voters, r)
 	}
-	if len(voters) <= b.wanted {
+	if len(voters) <= Voters(b.v, g.id) {
 		return Step{}, false
+	}
+	if g.id == directory.DirectoryGroup && g.leaving {
+		return Step{}, false // the one that leaves may be dead, and Raft still counts it
 	}
 	return b.leave(g, b.spare(voters), Surplus)
 }
@@ -335,21 +338,32 @@ func (b *board) surplus(g *group) (Step, bool) {
 // spare returns the one of replicas that can best be done without: it is on a
 // node that is being emptied, if any is, or else what was just made for that one
 // would go again, and be made again; then the others are in as many zones as
-// possible, then its node holds the most, then it came last.
+// possible, then its zone has the most of them, then its node holds the most, then it
+// came last.
 func (b *board) spare(replicas []*directory.ReplicaInfo) *directory.ReplicaInfo {
 	var best *directory.ReplicaInfo
-	zones := 0
+	var bestScore [3]int
 	draining := slices.ContainsFunc(replicas, func(r *directory.ReplicaInfo) bool { return b.on(r).Emptying() })
 	for _, r := range replicas {
 		if draining && !b.on(r).Emptying() {
 			continue
 		}
-		left := b.zonesOf(replicas, r)
-		if best == nil || left > zones || left == zones && b.on(r).load >= b.on(best).load {
-			best, zones = r, left
+		score := [3]int{b.zonesOf(replicas, r), b.inZone(replicas, b.on(r).Zone), b.on(r).load}
+		if best == nil || slices.Compare(score[:], bestScore[:]) >= 0 {
+			best, bestScore = r, score
 		}
 	}
 	return best
+}
+
+// inZone counts the replicas in a zone; 0 if zones don't count.
+func (b *board) inZone(replicas []*directory.ReplicaInfo, zone string) (n int) {
+	for _, r := range replicas {
+		if b.zoned && b.on(r).Zone == zone {
+			n++
+		}
+	}
+	return n
 }
 
 // zonesOf counts the zones that replicas are in, but for one of them; 0 if

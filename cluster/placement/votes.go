@@ -4,6 +4,33 @@ import (
 	"cloakroom/cluster/directory"
 )
 
+const (
+	// fiveVoters is the size of the directory in a large cluster. Every request needs the
+	// directory, so it must survive the loss of any two nodes.
+	fiveVoters = 5
+	// votersPerZone keeps the loss of one zone from costing five voters their majority.
+	votersPerZone = 2
+)
+
+// Voters returns how many voters a group should have. The directory has five if five nodes
+// can hold one. That needs level 2, because an older leader would remove two again.
+func Voters(v *directory.View, g directory.GroupID) int {
+	if g != directory.DirectoryGroup || v.Settings.Level < 2 || v.Settings.Replication == 1 {
+		return v.Wanted()
+	}
+	zoned, zones, candidates := countZones(v) >= zonesNeeded, make(map[string]int), 0
+	for i := range v.Nodes {
+		if n := &v.Nodes[i]; n.Seated() && !n.Emptying() && (!zoned || zones[n.Zone] < votersPerZone) {
+			zones[n.Zone]++
+			candidates++
+		}
+	}
+	if candidates < fiveVoters {
+		return v.Wanted()
+	}
+	return fiveVoters
+}
+
 // Votes says who may vote in a group: how many replicas at most, and how well
 // one that has no vote yet fits, the lower the better; one that does not fit
 // gets none.
@@ -11,12 +38,12 @@ import (
 // Every replica of a shard is made in order to vote, also the one more that is
 // there while a replica moves. Of the directory every node has a replica, for
 // its view; the voters are chosen among them, not on nodes that are being
-// emptied, unless there are too few others, and in zones of their own where
-// there are three. One that is on a dead node keeps its vote until another has one
-// in its place.
+// emptied, unless there are too few others, and spread over the zones where
+// there are three. A voter on a dead node, or the third of five in one zone, allows
+// one more vote for its successor.
 func Votes(v *directory.View, s Sight, g directory.GroupID) (limit int, fits func(*directory.ReplicaInfo) (rank int, ok bool)) {
 	group, _ := v.Group(g)
-	limit = v.Wanted()
+	limit = Voters(v, g)
 	if g != directory.DirectoryGroup {
 		standing := 0
 		for i := range group.Replicas {
@@ -32,25 +59,25 @@ func Votes(v *directory.View, s Sight, g directory.GroupID) (limit int, fits fun
 			room++
 		}
 	}
-	enough := room >= limit
+	enough, five := room >= limit, limit == fiveVoters
 	goes := func(n *directory.NodeInfo) bool { return s.Dead[n.Name] || enough && n.Emptying() }
-	zones := make(map[string]bool)
+	zoned, zones := countZones(v) >= zonesNeeded, make(map[string]int)
+	crowded := func(zone string) bool { return five && zoned && zones[zone] >= votersPerZone }
 	for i := range group.Replicas {
 		r := &group.Replicas[i]
 		if n, _ := v.Node(r.Node); r.State == directory.Voter {
-			if goes(&n) {
+			if goes(&n) || crowded(n.Zone) {
 				limit++
 			} else {
-				zones[n.Zone] = true
+				zones[n.Zone]++
 			}
 		}
 	}
-	zoned := countZones(v) >= zonesNeeded
 	return limit, func(r *directory.ReplicaInfo) (int, bool) {
 		n, _ := v.Node(r.Node)
-		if zoned && zones[n.Zone] {
-			return 1, !goes(&n)
+		if !zoned {
+			return 0, !goes(&n)
 		}
-		return 0, !goes(&n)
+		return zones[n.Zone], !goes(&n) && !crowded(n.Zone)
 	}
 }

@@ -50,10 +50,10 @@ var plan = map[string][]string{
 	"node/approval":     {"", "cluster/directory"},
 	"node/subjects":     {"", "cluster", "cluster/command", "cluster/directory", "internal/collector", "internal/problem", "node/api", "node/approval", "node/audit", "node/budget", "node/events", "node/policy", "node/record", "node/audittrail", "securemem", "securemem/keyring"},
 	"node/entry":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wire", "internal/collector", "node/audit", "node/folder", "internal/sysapi", "node/stage", "securemem", "securemem/*"},
-	"node/admin":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wal", "internal/problem", "internal/sysapi", "node/api", "node/approval", "node/audit", "node/entry", "node/folder", "node/metrics", "node/operator", "node/stage", "securemem", "securemem/keyring", "securemem/recovery"}, // not node/record: it opens no value
+	"node/admin":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/placement", "cluster/wal", "internal/problem", "internal/sysapi", "node/api", "node/approval", "node/audit", "node/entry", "node/folder", "node/metrics", "node/operator", "node/stage", "securemem", "securemem/keyring", "securemem/recovery"}, // not node/record: it opens no value
 	"node/folder":       {"", "cluster/disk", "cluster/wal"},
 	"node/operator":     {"", "securemem", "internal/bearer", "internal/httpspec", "internal/problem", "internal/sysapi", "internal/tlsrecord"},
-	"node":              {"", "cluster", "cluster/disk", "cluster/directory", "cluster/wal", "internal/collector", "internal/problem", "node/*", "securemem", "securemem/keyring", "securemem/recovery", "snapshot"},
+	"node":              {"", "cluster", "cluster/disk", "cluster/directory", "cluster/placement", "cluster/wal", "internal/collector", "internal/problem", "node/*", "securemem", "securemem/keyring", "securemem/recovery", "snapshot"},
 	"client":            {"", "internal/httpspec", "internal/problem", "internal/sysapi"},
 	"bench":             {"", "client", "internal/*", "bench/*"},
 	"bench/load":        {},

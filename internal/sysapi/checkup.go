@@ -7,6 +7,8 @@ const FullDisk = 4 << 20
 type Checkup struct {
 	Replication int           `json:"replication"`
 	Nodes       []NodeCheckup `json:"nodes"`
+
+	DirectoryVoters int `json:"directory_voters,omitempty"` // that it should have; earlier releases do not say
 }
 
 // NodeCheckup is one node's part of it.

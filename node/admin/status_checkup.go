@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"cloakroom/cluster/directory"
+	"cloakroom/cluster/placement"
 	"cloakroom/internal/sysapi"
 )
 
@@ -17,6 +18,7 @@ func (d *Desk) checkup(ctx context.Context) *sysapi.Checkup {
 	answers, view := d.cluster.Checkups(ctx), d.cluster.Directory()
 	nodes := slices.DeleteFunc(slices.Clone(view.Nodes), func(info directory.NodeInfo) bool { return info.State == directory.Removed })
 	all := &sysapi.Checkup{Replication: view.Settings.Replication, Nodes: make([]sysapi.NodeCheckup, len(nodes))}
+	all.DirectoryVoters = placement.Voters(view, directory.DirectoryGroup)
 	var asked sync.WaitGroup
 	for i, info := range nodes {
 		n := &all.Nodes[i]

@@ -98,6 +98,19 @@ func (c *Cluster) replication() int {
 	return 1
 }
 
+// wanted returns how many voters a group should have. Only a checkup says whether the
+// directory should have five, so without one five are accepted.
+func (c *Cluster) wanted(shard int) int {
+	switch {
+	case shard != theDirectory:
+	case c.Checkup != nil && c.Checkup.DirectoryVoters > 0:
+		return c.Checkup.DirectoryVoters
+	case c.Checkup == nil && len(voters(&c.Directory)) == 5:
+		return 5
+	}
+	return min(c.replication(), c.members())
+}
+
 func (c *Cluster) groups() iter.Seq2[int, *sysapi.GroupStatus] {
 	return func(yield func(int, *sysapi.GroupStatus) bool) {
 		more := yield(theDirectory, &c.Directory)

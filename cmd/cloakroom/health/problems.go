@@ -71,9 +71,8 @@ func (c *Cluster) judgeLosses(r *Report) {
 // judgeGroups reports the worst problem of each group.
 func (c *Cluster) judgeGroups(r *Report) {
 	var stuck, parked, leaderless, moving, missing groups
-	wanted := min(c.replication(), c.members())
 	for shard, g := range c.groups() {
-		switch {
+		switch wanted := c.wanted(shard); {
 		case slices.ContainsFunc(c.Losses, func(l sysapi.Loss) bool { return l.Stopped && l.Shard == shard }):
 		case !g.Majority:
 			stuck.add(shard)
@@ -108,7 +107,7 @@ func (c *Cluster) judgeGroups(r *Report) {
 func (c *Cluster) moves(shard int, g *sysapi.GroupStatus) bool {
 	return slices.ContainsFunc(g.Members, func(m sysapi.MemberStatus) bool {
 		if m.State == "preparing" {
-			return shard != theDirectory // every node has a replica of it, and only three vote
+			return shard != theDirectory // every node has a replica of it, and only some vote
 		}
 		return m.State == "leaving" || !m.Alive && !c.Down(m.Node)
 	})
