@@ -235,7 +235,7 @@ func (c *Cluster) behind(ctx context.Context, view *directory.View, g directory.
 	if late == "" || ready > voters/2 {
 		return ""
 	}
-	return "the replica on " + late + " has not kept up or is out of service: if that lasts, check the disk and the log there"
+	return "the replica on " + late + " has not kept up or is out of service: if that lasts, `cloakroom health` says what to do"
 }
 
 // Mending reports whether some group is about to get another vote: a node that is

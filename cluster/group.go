@@ -16,6 +16,8 @@ type group struct {
 	id         directory.GroupID
 	generation atomic.Uint32 // grows when the group begins anew
 
+	failure atomic.Pointer[error] // why this node's replica failed, until it has caught up again
+
 	member  atomic.Pointer[member] // the replica that lives here; nil: none
 	changed bell.Bell              // rings when member changes
 	hint    atomic.Pointer[string] // the node that led when last heard of; nil: unknown

@@ -23,6 +23,8 @@ type keeping struct {
 	since   int64 // tick of the last start
 	strikes int   // lives in a row that ended soon after their start
 
+	catchUpTo uint64 // the index that a replica must apply after a failure; 0: not known yet
+
 	silent int   // ticks in a row without a leader of the directory in sight
 	last   int64 // the tick counted last
 
@@ -70,6 +72,7 @@ func (k *keeping) keep(ctx context.Context) time.Duration {
 	k.begun(view)
 	m := g.member.Load()
 	want, listed := k.replicas.wanted(view, g, m)
+	k.trackFailure(ctx, m, want)
 	if m == nil {
 		return k.begin(ctx, view, want)
 	}
@@ -171,6 +174,7 @@ func (k *keeping) start(self replica.Identity) time.Duration {
 func (k *keeping) bring(self replica.Identity) error {
 	m, err := k.replicas.startMember(k.g, self, false)
 	if err != nil {
+		k.failToStart(err)
 		return err
 	}
 	k.since = k.ticked.Load()

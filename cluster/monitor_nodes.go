@@ -29,9 +29,9 @@ type Warning = wire.Warning
 
 func (mo *monitor) warnings() []Warning {
 	if mo.cfg.Warnings == nil {
-		return nil
+		return mo.failureWarnings()
 	}
-	return mo.cfg.Warnings()
+	return append(mo.failureWarnings(), mo.cfg.Warnings()...)
 }
 
 // OwnState returns what this node tells others about itself.

@@ -128,7 +128,7 @@ func (rt *router) progressOf(ctx context.Context, g directory.GroupID, r *direct
 	if r.Node != rt.cfg.Node {
 		return rt.progress(ctx, rt.group(g), r.Node, r.ID)
 	}
-	if m := rt.group(g).member.Load(); m != nil && m.self.ID == r.ID {
+	if m := rt.group(g).member.Load(); m != nil && m.self.ID == r.ID && rt.group(g).reliable(m) {
 		return m.replica.Progress(), nil
 	}
 	return replica.Progress{}, errNotThere
@@ -148,7 +148,7 @@ func (rt *router) serveProgress(body []byte) ([]byte, error) {
 func (rt *router) progressHere(req *wire.ProgressRequest) wire.ProgressReply {
 	reply := wire.ProgressReply{Code: wire.Unavailable}
 	if g := rt.group(directory.GroupID(req.Group)); g != nil {
-		if m := g.member.Load(); m != nil && m.self.ID == req.Replica && m.serves() {
+		if m := g.member.Load(); m != nil && m.self.ID == req.Replica && g.reliable(m) {
 			p := m.replica.Progress()
 			reply = wire.ProgressReply{Code: wire.OK, Term: p.Term, Last: p.Last, Commit: p.Commit, Applied: p.Applied, Voter: m.votes()}
 			if rt.leaving.Load() {

@@ -34,6 +34,14 @@ func (r *Replica) shutParked() {
 	}
 }
 
+// Parked returns why the replica took itself out of service, or nil.
+func (r *Replica) Parked() error {
+	if reason := r.parked.Load(); reason != nil {
+		return *reason
+	}
+	return nil
+}
+
 // InService reports whether the replica is neither parked nor closed. It costs
 // a few nanoseconds. What was read out of its state counts only if it still is
 // afterwards: a parked one may have stopped half way through an entry.

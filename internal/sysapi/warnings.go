@@ -9,6 +9,8 @@ const (
 	WarnShareFiles  = "share-files"
 	// WarnMemoryFull says that the node has just refused a write. `health` counts it as a problem.
 	WarnMemoryFull = "memory-full"
+	// WarnReplicaStopped says that a replica has failed and not caught up since. That is a problem too.
+	WarnReplicaStopped = "replica-stopped"
 )
 
 // Warning is something on one node that a person should put right.

@@ -11,6 +11,7 @@ import (
 func (c *Cluster) judgeNode(r *Report, n *sysapi.NodeStatus) {
 	name, said, listed := n.Name, c.checkup(n.Name), c.listed(n.Name)
 	unheard := slices.DeleteFunc(slices.Clone(said.Unheard), c.Down)
+	failure := replicaFailure(n)
 	switch down := c.Down(name); {
 	case listed.AsksFrom != "":
 		r.problem("kept-out", name, name+" is registered at "+listed.Address+" and asks for the keys from a new address", c.nextToMove(listed.MoveNeeds)+" `cloakroom nodes set-address "+name+"="+listed.AsksFrom+"`")
@@ -35,9 +36,21 @@ func (c *Cluster) judgeNode(r *Report, n *sysapi.NodeStatus) {
 		r.refuses(name, said.Refusal)
 	case len(unheard) > 0:
 		r.problem("link-down", name, name+" does not hear "+strings.Join(unheard, ", "), "if this lasts, check the network between their cluster ports")
-	case said.Behind > 0:
+	case failure != nil:
+		r.problem(failure.Kind, name, failure.Text, failure.Action)
+	case said.Behind > c.stoppedShardsOn(name):
 		r.problem("catching-up", name, "replicas on "+name+" have not caught up", "wait; if this lasts, check its disk and its log")
 	}
+}
+
+// replicaFailure returns what a node says of its failed replicas, or nil.
+func replicaFailure(n *sysapi.NodeStatus) *sysapi.Warning {
+	for i := range n.Warnings {
+		if n.Warnings[i].Kind == sysapi.WarnReplicaStopped {
+			return &n.Warnings[i]
+		}
+	}
+	return nil
 }
 
 // nextToMove says who has to run set-address.
@@ -89,7 +102,7 @@ func (c *Cluster) judgeGroups(r *Report) {
 	if stuck.some() {
 		r.problem("no-majority", "", c.Node+" reaches no majority of "+stuck.String(), "bring the other nodes back; if they are gone for good, see `cloakroom recover --help`")
 	}
-	if parked.some() {
+	if parked.some() && !r.Has(sysapi.WarnReplicaStopped) { // the API port and older nodes give no reason
 		r.problem("replica-stopped", c.Node, c.Node+" has taken its replica of "+parked.String()+" out of service", "`cloakroom shards list` says why")
 	}
 	if leaderless.some() {

@@ -24,7 +24,7 @@ func (c *Cluster) Obstacle(name string) string {
 		}
 	}
 	switch {
-	case c.holdsStoppedShard(name):
+	case c.stoppedShardsOn(name) > 0:
 		return "A shard on " + name + " has lost its majority for good. Run `cloakroom recover` first."
 	case len(absent) > 0 && (spare < 2 && c.replication() > 1 || c.Stuck(name)):
 		return "The cluster needs " + strings.Join(absent, " and ") + " first, or a replacement. `cloakroom health` says what to do."
@@ -40,13 +40,14 @@ func (c *Cluster) Obstacle(name string) string {
 	return ""
 }
 
-func (c *Cluster) holdsStoppedShard(name string) bool {
+// stoppedShardsOn counts the stopped shards that have a voter on a node.
+func (c *Cluster) stoppedShardsOn(name string) (count int) {
 	for _, l := range c.Losses {
 		if l.Stopped && l.Shard >= 0 && l.Shard < len(c.Shards) && slices.Contains(voters(&c.Shards[l.Shard].GroupStatus), name) {
-			return true
+			count++
 		}
 	}
-	return false
+	return count
 }
 
 // Stuck reports whether the directory, or a shard on that node, has no majority until
@@ -58,7 +59,7 @@ func (c *Cluster) Stuck(name string) bool {
 			return true
 		}
 	}
-	return c.holdsStoppedShard(name)
+	return c.stoppedShardsOn(name) > 0
 }
 
 // absent reports whether a node will not come back by itself.

@@ -23,7 +23,8 @@ func (c *Cluster) addWarnings(r *Report) {
 	}
 	for _, n := range c.Nodes {
 		for _, w := range n.Warnings {
-			problem := w.Kind == sysapi.WarnMemoryFull || w.Kind == sysapi.WarnAudit && c.checkup(n.Name).Refusal == "audit-unavailable"
+			problem := w.Kind == sysapi.WarnMemoryFull || w.Kind == sysapi.WarnReplicaStopped ||
+				w.Kind == sysapi.WarnAudit && c.checkup(n.Name).Refusal == "audit-unavailable"
 			if !problem {
 				r.warn(w.Kind, n.Name, w.Text, w.Action)
 			}
