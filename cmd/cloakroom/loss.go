@@ -11,6 +11,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/health"
 )
 
 func (a *app) acceptLoss() *cobra.Command {
@@ -48,6 +49,7 @@ func (a *app) runAcceptLoss(ctx context.Context, server *client.Client, shards [
 	if err != nil || len(losses) == 0 {
 		return err
 	}
+	a.warnOfLastCopies(ctx, server, losses)
 	if !yes && !(a.attended() && a.agrees("Give them up for good?")) {
 		return errors.New("nothing was accepted: confirm with --yes")
 	}
@@ -60,6 +62,19 @@ func (a *app) runAcceptLoss(ctx context.Context, server *client.Client, shards [
 	}
 	fmt.Fprintln(a.err, "The loss is accepted.")
 	return nil
+}
+
+// warnOfLastCopies names the old disks from which a stopped shard could still be recovered.
+// The cluster cannot look at them, so it does not refuse.
+func (a *app) warnOfLastCopies(ctx context.Context, server *client.Client, losses []client.Loss) {
+	stopped, _, _ := sumLosses(losses, true)
+	if stopped == "" {
+		return
+	}
+	if cluster, err := readCluster(ctx, server); err == nil && len(cluster.Unwiped) > 0 {
+		fmt.Fprintf(a.err, "Warning: the old folders of %s may hold the last copy of shard %s. `cloakroom recover --from` can use one only before the loss is accepted.\n",
+			printable(strings.Join(cluster.Unwiped, ", ")), stopped)
+	}
 }
 
 const uncounted = "Equal numbers do not mean that nothing was lost: writes after the time of the copy or backup may not be counted."
@@ -90,10 +105,10 @@ func (a *app) printLosses(losses []client.Loss) error {
 // lossRows are the rows of the status about what is lost, and what to do next.
 func (s *nodeStatus) lossRows() (rows [][]string) {
 	if shards, had, _ := sumLosses(s.Losses, true); shards != "" {
-		rows = append(rows, []string{"stopped", fmt.Sprintf("shard %s, with %d subjects: go on from a copy with `recover`, or without one with `shards accept-loss`", shards, had)})
+		rows = append(rows, []string{"stopped", fmt.Sprintf("shard %s, with %d subjects: %s", shards, had, health.StoppedShardAdvice(s.Unwiped))})
 	}
 	if shards, had, kept := sumLosses(s.Losses, false); shards != "" {
-		rows = append(rows, []string{"loss", fmt.Sprintf("shard %s had %d subjects and kept %d: later writes may be lost too, and unknown ids are unavailable until `shards accept-loss`", shards, had, kept)})
+		rows = append(rows, []string{"loss", fmt.Sprintf("shard %s had %d subjects and kept %d: later writes may be lost too, and unknown ids are unavailable: %s", shards, had, kept, health.LossAdvice(s.Losses))})
 	}
 	var held []string
 	for i := range s.Shards {
@@ -107,7 +122,9 @@ func (s *nodeStatus) lossRows() (rows [][]string) {
 	if !s.Directory.Majority {
 		rows = append(rows, []string{"no majority", "start the other nodes; if they are gone for good, `recover` goes on without them"})
 	}
-	if len(s.Unwiped) > 0 {
+	if len(s.Unwiped) > 0 && health.OldDisksNeeded(s.Losses, &s.GroupsStatus) {
+		rows = append(rows, []string{"old disks", strings.Join(s.Unwiped, ", ") + ": keep each earlier disk of these nodes, since it may hold the last copy of subjects"})
+	} else if len(s.Unwiped) > 0 {
 		rows = append(rows, []string{"old disks", strings.Join(s.Unwiped, ", ") + ": wipe each earlier disk of these nodes, never one that a node of the cluster uses now, then run `nodes wiped NAME`"})
 	}
 	return rows

@@ -143,7 +143,7 @@ again, it learns that it was removed and needs a new token to join.`,
 			}
 			fmt.Fprintf(a.out, "%s is removed\n", name)
 			if *dead {
-				fmt.Fprintf(a.err, "Its disk may still hold encrypted files. Once `status` shows no loss, wipe it, then run `cloakroom nodes wiped %s`.\n", name)
+				fmt.Fprintf(a.err, "Its disk may still hold encrypted files. Keep it until `cloakroom health` says to wipe it, then run `cloakroom nodes wiped %s`.\n", name)
 			}
 			return nil
 		})(c, args)

@@ -142,9 +142,24 @@ func (a *app) confirmRecovery(ctx context.Context, server *client.Client, ticket
 	if a.json {
 		return printJSON(a.out, p)
 	}
-	_, err = fmt.Fprint(a.out, "Recovered. Join new nodes: until then each shard may have one copy only.\n"+
-		"Ids and sources that a shard does not know are unavailable until `cloakroom shards accept-loss`.\n")
+	_, err = fmt.Fprint(a.out, recoverySummary(p.Plan))
 	return err
+}
+
+// recoverySummary says what a recovery has achieved, and what comes next.
+func recoverySummary(plan *client.RecoveryPlan) string {
+	var stopped []string
+	for _, s := range plan.Shards {
+		if s.Node == "" {
+			stopped = append(stopped, fmt.Sprint(s.Shard))
+		}
+	}
+	if len(stopped) > 0 {
+		return "Not all is recovered: no copy was found of shard " + strings.Join(stopped, ", ") + ".\n" +
+			"Keep the folders of the other nodes, and run `cloakroom recover --from FOLDER` with each of them, or with a backup.\n"
+	}
+	return "Recovered. Join new nodes: until then each shard may have one copy only.\n" +
+		"Ids and sources that a shard does not know are unavailable until `cloakroom shards accept-loss`.\n"
 }
 
 // followRecovery asks until the node has nothing more to do.

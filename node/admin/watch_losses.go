@@ -25,7 +25,7 @@ func (d *Desk) WatchLosses(ctx context.Context) {
 			case slices.Contains(told, l):
 			case l.Stands:
 				d.cfg.Logger.Error("a shard has lost its majority for good, and answers nothing", "shard", l.Shard, "had", l.Had,
-					"next", "go on from a copy with 'cloakroom recover', or without one with 'cloakroom shards accept-loss'")
+					"next", "keep all folders and backups, and go on from one with 'cloakroom recover'; 'cloakroom health' says more")
 			default:
 				d.cfg.Logger.Error("a shard may have lost subjects: ids and sources that it does not know are unavailable", "shard", l.Shard, "had", l.Had, "kept", l.Kept,
 					"next", fmt.Sprintf("deposit them again under their ids if you can, then say 'cloakroom shards accept-loss %d'", l.Shard))

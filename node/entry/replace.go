@@ -46,6 +46,6 @@ func (d *Door) replace(ctx context.Context, holder, newcomer *directory.NodeInfo
 	if err := d.cluster.Remove(ctx, holder.Name, true); err != nil {
 		return err
 	}
-	d.cfg.Logger.Warn("a node came back without its folder and joins anew. When its old disk is wiped or destroyed, run 'cloakroom nodes wiped "+holder.Name+"'", "node", holder.Name)
+	d.cfg.Logger.Warn("a node came back without its folder and joins anew. 'cloakroom health' says when its old disk can be wiped", "node", holder.Name)
 	return nil
 }

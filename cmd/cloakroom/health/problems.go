@@ -64,23 +64,6 @@ func (c *Cluster) nextToMove(needs string) string {
 	return "if you moved it, run"
 }
 
-func (c *Cluster) judgeLosses(r *Report) {
-	var stopped, lost groups
-	for _, l := range c.Losses {
-		if l.Stopped {
-			stopped.add(l.Shard)
-		} else {
-			lost.add(l.Shard)
-		}
-	}
-	if stopped.some() {
-		r.problem("shard-stopped", "", "the majority of "+stopped.String()+" is lost for good", "run `cloakroom recover`, or give the data up with `cloakroom shards accept-loss`")
-	}
-	if lost.some() {
-		r.problem("loss", "", lost.String()+" may have lost subjects", "restore what you can (docs/recovery.md), then run `cloakroom shards accept-loss`")
-	}
-}
-
 // judgeGroups reports the worst problem of each group.
 func (c *Cluster) judgeGroups(r *Report) {
 	var stuck, parked, leaderless, moving, missing groups

@@ -1,7 +1,6 @@
 package health
 
 import (
-	"slices"
 	"strings"
 
 	"cloakroom/internal/sysapi"
@@ -36,14 +35,7 @@ func (c *Cluster) addWarnings(r *Report) {
 			r.warn("draining", n.Name, n.Name+" is set to drain", "remove it when it is empty, or run `cloakroom nodes drain "+n.Name+" --cancel`")
 		}
 	}
-	for _, name := range c.Unwiped {
-		if slices.ContainsFunc(c.Nodes, func(n sysapi.NodeStatus) bool { return n.Name == name }) {
-			r.warn("unwiped", name, "an earlier disk of "+name+", from before its recovery or replacement, may still hold files",
-				"do not wipe the disk that "+name+" uses now; wipe the earlier one if there is one, then run `cloakroom nodes wiped "+name+"`")
-			continue
-		}
-		r.warn("unwiped", name, "the disk of the removed node "+name+" may still hold files", "wipe it, then run `cloakroom nodes wiped "+name+"`")
-	}
+	c.warnOfOldDisks(r)
 }
 
 func (c *Cluster) warnOfVersions(r *Report) {

@@ -1,0 +1,71 @@
+package health
+
+import (
+	"slices"
+	"strings"
+
+	"cloakroom/internal/sysapi"
+)
+
+// Wiping a disk and accepting a loss cannot be undone. The functions here advise neither while
+// a folder may hold the last copy of a shard. `status` prints the same advice.
+
+func (c *Cluster) judgeLosses(r *Report) {
+	var stopped, lost groups
+	for _, l := range c.Losses {
+		if l.Stopped {
+			stopped.add(l.Shard)
+		} else {
+			lost.add(l.Shard)
+		}
+	}
+	if stopped.some() {
+		r.problem("shard-stopped", "", "the majority of "+stopped.String()+" is lost for good", StoppedShardAdvice(c.Unwiped))
+	}
+	if lost.some() {
+		r.problem("loss", "", lost.String()+" may have lost subjects", LossAdvice(c.Losses))
+	}
+}
+
+// StoppedShardAdvice says what to do about a stopped shard. unwiped names the nodes whose old
+// disks may hold a copy.
+func StoppedShardAdvice(unwiped []string) string {
+	if len(unwiped) > 0 {
+		return "run `cloakroom recover`; if it finds no copy, run it with --from for each old folder of " + strings.Join(unwiped, ", ") +
+			" and each backup; record a disk that is destroyed with `cloakroom nodes wiped NAME`"
+	}
+	return "run `cloakroom recover`, with --from if you have a backup; only if it finds no copy anywhere, run `cloakroom shards accept-loss`"
+}
+
+// LossAdvice says what to do about a shard that serves again and may lack subjects.
+func LossAdvice(losses []sysapi.Loss) string {
+	if slices.ContainsFunc(losses, func(l sysapi.Loss) bool { return l.Stopped }) {
+		return "see to the stopped shards first" // accept-loss would give them up too
+	}
+	return "restore what you can (docs/recovery.md), then run `cloakroom shards accept-loss`"
+}
+
+// OldDisksNeeded reports whether the disk of a removed node may still be needed for a recovery.
+func OldDisksNeeded(losses []sysapi.Loss, all *sysapi.GroupsStatus) bool {
+	return len(losses) > 0 || !all.Directory.Majority ||
+		slices.ContainsFunc(all.Shards, func(s sysapi.ShardStatus) bool { return !s.Majority })
+}
+
+// warnOfOldDisks names the disks that removed or replaced nodes have left behind.
+func (c *Cluster) warnOfOldDisks(r *Report) {
+	for _, name := range c.Unwiped {
+		disk, member := "the disk of the removed node "+name, slices.ContainsFunc(c.Nodes, func(n sysapi.NodeStatus) bool { return n.Name == name })
+		if member {
+			disk = "an earlier disk of " + name + ", from before its recovery or replacement,"
+		}
+		switch {
+		case OldDisksNeeded(c.Losses, &c.GroupsStatus):
+			r.warn("unwiped", name, disk+" may hold the last copy of subjects", "keep it until no shard is stopped or has a loss")
+		case member:
+			r.warn("unwiped", name, disk+" may still hold files",
+				"do not wipe the disk that "+name+" uses now; wipe the earlier one if there is one, then run `cloakroom nodes wiped "+name+"`")
+		default:
+			r.warn("unwiped", name, disk+" may still hold files", "wipe it, then run `cloakroom nodes wiped "+name+"`")
+		}
+	}
+}
