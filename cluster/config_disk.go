@@ -34,6 +34,9 @@ type Disk struct {
 	Opened func(boot uint64) error
 	// Returning: the node belongs to the cluster. It never founds one.
 	Returning bool
+	// Recovering reports whether custodians have ordered a recovery. The node then starts
+	// without a damaged log of the directory, even if that is the only one. It may be nil.
+	Recovering func() bool
 
 	segment int // for tests: bytes of one file of a log; 0: as ever
 }

@@ -33,6 +33,7 @@ func (j *joiner) startDirectory() (m *member, kept bool, err error) {
 		return nil, false, err
 	}
 	j.seat(j.dir, m)
+	j.logless.Store(!kept && !j.founds())
 	if kept {
 		j.keptID = self.ID
 	}

@@ -31,7 +31,8 @@ func (rs *replicas) own() (self replica.Identity, kept bool, err error) {
 }
 
 // kept returns the replica whose folder is here. It removes the folders that a crash or an
-// unfinished founding has left, and sets a damaged one aside if others may have the directory.
+// unfinished founding has left, and sets a damaged one aside if others may have the directory
+// or a recovery is ordered.
 func (rs *replicas) kept() (self replica.Identity, found bool, err error) {
 	d := rs.cfg.Disk
 	if !d.Returning {
@@ -71,7 +72,7 @@ func (rs *replicas) kept() (self replica.Identity, found bool, err error) {
 // the way.
 func (rs *replicas) setAside(id string, reason error) error {
 	d := rs.cfg.Disk
-	if errors.Is(reason, wal.ErrDamaged) && len(rs.cfg.Network.Seeds) == 0 {
+	if errors.Is(reason, wal.ErrDamaged) && len(rs.cfg.Network.Seeds) == 0 && (d.Recovering == nil || !d.Recovering()) {
 		return fmt.Errorf("%w: %w", ErrDamaged, reason)
 	}
 	rs.cfg.Logger.Log(rs.ctx, unlessMoved(slog.LevelError, reason), "replica of the directory set aside", "replica", id, "error", reason)

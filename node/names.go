@@ -39,6 +39,8 @@ var (
 	ErrNotJoined = entry.ErrNotJoined
 	// ErrSuperseded says that the cluster was recovered without this node.
 	ErrSuperseded = cluster.ErrSuperseded
+	// ErrDamaged says that the only log of the directory is damaged. A recovery needs a backup.
+	ErrDamaged = cluster.ErrDamaged
 )
 
 // ParseSchema reads the document that PUT /v1/schema takes, for [InitConfig].

@@ -122,8 +122,8 @@ func (s *nodeStatus) lossRows() (rows [][]string) {
 	if !s.Directory.Majority {
 		rows = append(rows, []string{"no majority", "start the other nodes; if they are gone for good, `recover` goes on without them"})
 	}
-	if len(s.Unwiped) > 0 && health.OldDisksNeeded(s.Losses, &s.GroupsStatus) {
-		rows = append(rows, []string{"old disks", strings.Join(s.Unwiped, ", ") + ": keep each earlier disk of these nodes, since it may hold the last copy of subjects"})
+	if needed := health.WhyKeepOldDisks(s.Losses, &s.GroupsStatus); len(s.Unwiped) > 0 && needed != "" {
+		rows = append(rows, []string{"old disks", strings.Join(s.Unwiped, ", ") + ": keep each earlier disk of these nodes, since it may hold " + needed})
 	} else if len(s.Unwiped) > 0 {
 		rows = append(rows, []string{"old disks", strings.Join(s.Unwiped, ", ") + ": wipe each earlier disk of these nodes, never one that a node of the cluster uses now, then run `nodes wiped NAME`"})
 	}

@@ -24,16 +24,19 @@ func (e *startError) Error() string { return e.err.Error() }
 
 // hint says what to do next.
 func (e *startError) hint() string {
-	if errors.Is(e.err, node.ErrSuperseded) {
-		return "Repeat the erasures and revocations that only this node has seen. Then wipe its folder, and join it again with a token."
-	}
-	if e.joining && (errors.Is(e.err, node.ErrNotJoined) || errors.Is(e.err, cloakroom.ErrJoinToken)) {
+	switch {
+	case errors.Is(e.err, node.ErrSuperseded):
+		return "Repeat the erasures and revocations that only this node has seen. Move its folder away, and keep it until `cloakroom health` at a running node says to wipe it. " +
+			"Then make a token with `cloakroom join-token create`, and start this node with --join-token-file."
+	case errors.Is(e.err, node.ErrDamaged):
+		return "Another start fails in the same way. Keep the folder: its shards may be intact. " +
+			"Start the node without --share-file, do not unseal it, and run `cloakroom recover --from BACKUP`."
+	case e.joining && (errors.Is(e.err, node.ErrNotJoined) || errors.Is(e.err, cloakroom.ErrJoinToken)):
 		return "If this node was in the cluster before, its folder is elsewhere: see that its disk is mounted, and start it again. A new node needs a token: make one on a node of the cluster with `cloakroom join-token create`, and start this one with --join-token-file."
-	}
-	if e.removed || errors.Is(e.err, cloakroom.ErrJoinToken) {
+	case e.removed || errors.Is(e.err, cloakroom.ErrJoinToken):
 		return "Make a token on a node of the cluster with `cloakroom join-token create`, and start this one again with --join-token-file."
 	}
-	return "The log above says how far the node got. It is safe to start it again."
+	return "Correct what this message names, then start the node again. The log above says how far it got."
 }
 
 // needsPerson reports whether another start would fail in the same way.
@@ -42,7 +45,7 @@ func needsPerson(err error) bool {
 	if errors.As(err, &start) {
 		return start.removed || needsPerson(start.err)
 	}
-	lasting := []error{errNoJoinToken, cloakroom.ErrJoinToken, node.ErrNotJoined, fs.ErrPermission}
+	lasting := []error{errNoJoinToken, cloakroom.ErrJoinToken, node.ErrNotJoined, node.ErrDamaged, fs.ErrPermission}
 	return slices.ContainsFunc(lasting, func(cause error) bool { return errors.Is(err, cause) })
 }
 

@@ -158,7 +158,8 @@ func (h *host) serve(ctx context.Context, hangup <-chan os.Signal, notice *notic
 	case <-ctx.Done():
 		return nil
 	case <-h.node.Gone():
-		return &startError{err: h.node.WhyGone(), removed: true}
+		why := h.node.WhyGone() // a conflict is a removal that was refused
+		return &startError{err: why, removed: !errors.Is(why, cloakroom.ErrConflict)}
 	}
 }
 

@@ -131,7 +131,7 @@ func TestThePageOnRecovery(t *testing.T) {
 	says(p.follow("Two of three machines are gone"), "only cut off")
 	p.wants("GET", late, "200")
 	t.Logf("from the loss to the first answer: %v", time.Since(begun))
-	says(p.enter("cloakroom status"), "n2, n3: wipe each")
+	says(p.enter("cloakroom status"), "n2, n3: keep each")
 	limited.wants("GET", late, "429")
 	f.Node("n1").Do("access", "principals", "budget", "limited", "--unblock")
 	limited.wants("GET", late, "200")

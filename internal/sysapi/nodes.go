@@ -20,6 +20,9 @@ type Public struct {
 	SinglePerson bool `json:"single_person,omitempty"`
 }
 
+// NoDirectory is the [Public.Reason] of a node that only a backup can help.
+const NoDirectory = "its log of the directory is damaged or lost, and no other node has one"
+
 // UnsealStatus is the progress of an unseal.
 type UnsealStatus struct {
 	Sealed bool `json:"sealed"`

@@ -6,6 +6,7 @@ import (
 	"crypto/subtle"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"cloakroom"
 	"cloakroom/internal/sysapi"
@@ -17,6 +18,8 @@ import (
 // recovering is how custodians order a recovery. The directory may be what is lost, so no
 // token counts: shares do, as many as an unseal takes, and all for the same order.
 type recovering struct {
+	ordered atomic.Bool // an order has had all its shares
+
 	mu        sync.Mutex
 	gathering *recovery.Gathering // nil before the first share
 	file      []byte              // the keyring file it is for
@@ -53,6 +56,7 @@ func (d *Desk) OrderRecovery(_ context.Context, order sysapi.RecoveryOrder, shar
 		return told, err
 	}
 	r.job.stop()
+	r.ordered.Store(true)
 	r.job = d.startRecovery(order, rand.Text(), keys.Hash())
 	if d.cfg.Stage.Unsealed() == nil || !d.cfg.Door.Bring(keys) {
 		keys.Close()
@@ -76,6 +80,9 @@ func (d *Desk) gatheringFor(order sysapi.RecoveryOrder) (*recovery.Gathering, []
 	}
 	return d.cfg.Door.NewGathering()
 }
+
+// RecoveryOrdered reports whether custodians have given this node all shares for a recovery.
+func (d *Desk) RecoveryOrdered() bool { return d.recovering.ordered.Load() }
 
 // FollowRecovery tells how far the recovery of that ticket is. With confirm its plan is
 // carried out.

@@ -46,6 +46,9 @@ func (d *Desk) readiness(at stage.Stage) (ready bool, reason string) {
 		if missing := d.cfg.Door.Unreached(); len(missing) > 0 {
 			return false, "it has not reached " + strings.Join(missing, ", ")
 		}
+		if d.cluster.LacksDirectory() && d.cfg.Door.OnlyMember() {
+			return false, sysapi.NoDirectory
+		}
 	}
 	if at != stage.Ready {
 		return false, ""

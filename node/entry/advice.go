@@ -95,6 +95,14 @@ func (d *Door) Unreached() (names []string) {
 	return names
 }
 
+// OnlyMember reports whether this node knows of no other member of its cluster.
+func (d *Door) OnlyMember() bool {
+	if nodes := d.roll(); len(nodes) > 0 {
+		return len(d.addresses(nodes)) == 0
+	}
+	return len(d.Others()) == 0
+}
+
 // leftAddress returns this node's registered address, if it runs at another one.
 func (d *Door) leftAddress() string {
 	for _, info := range d.roll() {

@@ -77,12 +77,10 @@ func (d *Door) mayHaveKeys(ctx context.Context, from cluster.Peer, req *wire.Key
 		return wire.Alive, "this node is it, and runs"
 	case !there && d.cluster.Directory().Epoch == 0 && d.remembered.Load() == nil:
 		return wire.NotNow, "this node does not see the directory yet"
-	case !there:
-		return wire.Stranger, "no node of that name is registered"
-	case info.State == directory.Removed:
-		return wire.Stranger, removedText
+	case !there || info.State == directory.Removed:
+		return wire.Stranger, strangerText(d.cluster.Known(), &info)
 	case info.Key != directory.Digest(from.Key) || from.Key == [32]byte{}:
-		return wire.Differs, "another TLS key is registered for the node"
+		return wire.Differs, "another TLS key is registered for the node: another folder has taken its place, so stop this one"
 	case info.Life == from.Life:
 		return wire.Alive, "this life of the node is registered, so it has the keys"
 	case req.Boot <= info.Boot && info.Boot > 0:

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"cloakroom/cluster"
 	"cloakroom/cluster/wire"
 	"cloakroom/node/stage"
 	"cloakroom/securemem/keyring"
@@ -28,7 +29,7 @@ func (d *Door) AwaitKeys(ctx context.Context) (keys *keyring.Keyring, byPeople b
 	var waiting waitLog
 	for {
 		keys, err := d.askForKeys(ctx)
-		if errors.Is(err, errRemoved) {
+		if errors.Is(err, errRemoved) || errors.Is(err, cluster.ErrSuperseded) {
 			d.cfg.Stage.Set(stage.Removed)
 			return nil, false, err
 		}
@@ -186,6 +187,9 @@ func (d *Door) askKeysAt(ctx context.Context, addr string) (*keyring.Keyring, er
 // token it joins anew, in its old folder.
 func (d *Door) removed(ctx context.Context, why *Refusal) error {
 	d.NoteRemoval()
+	if why.Text == leftOutText {
+		return cluster.ErrSuperseded // the token is kept for the start with an empty folder
+	}
 	if len(d.cfg.JoinToken) == 0 || d.rejoined {
 		return errors.Join(errRemoved, why)
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/cluster/directory"
 	"cloakroom/cluster/wire"
 )
 
@@ -50,6 +51,28 @@ func (v *verdicts) byName() map[string]uint64 {
 
 // removedText is what a node is told that comes back after its removal.
 const removedText = "the node was removed from the cluster: give it a new join token to join anew, nothing has to be wiped by hand"
+
+// leftOutText is what a node is told whose folder is from before a recovery. The node compares
+// the text, so it must not change.
+const leftOutText = "the cluster was recovered without this node, and takes it back only with an empty folder. Keep the old one: it may hold what the recovery lacks"
+
+// strangerText returns what a node that is no member is told. One that is not registered has a
+// zero info.
+func strangerText(view *directory.View, info *directory.NodeInfo) string {
+	switch {
+	case leftOut(view, info):
+		return leftOutText
+	case info.State == directory.Removed:
+		return removedText
+	}
+	return "no node of that name is registered"
+}
+
+// leftOut reports whether a node that is no member left before the last recovery, or in it. Its
+// log of the directory is then of another lineage, with which it cannot start.
+func leftOut(view *directory.View, info *directory.NodeInfo) bool {
+	return view.Lineage.Serial > 0 && info.Removed <= view.Lineage.Epoch
+}
 
 // askEvery is how often a sealed node asks the others for the keys, and tellAfter
 // after how many times in vain its log says what it waits for. A node that restarts

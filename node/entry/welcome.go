@@ -107,6 +107,10 @@ func (d *Door) register(ctx context.Context, hash directory.Digest, req *wire.En
 		return wire.Unreadable, "the request for a certificate is malformed, or its signature is wrong", none
 	}
 	info := directory.NodeInfo{Name: req.Node, Address: req.Address, Zone: req.Zone, API: req.API, Key: directory.Digest(cert.KeyDigest(csr))}
+	view := d.cluster.Directory()
+	if was, known := view.NodeWithKey(info.Key); known && was.State == directory.Removed && leftOut(view, &was) {
+		return wire.Taken, leftOutText, none // an earlier release would spend the token, and then end
+	}
 	holder, taken := d.holderOf(hash, &info)
 	if taken {
 		if verdict, text := d.mayReplace(ctx, &holder, &info); verdict != wire.Granted {
@@ -125,7 +129,7 @@ func (d *Door) register(ctx context.Context, hash directory.Digest, req *wire.En
 	}
 	switch result.Code {
 	case directory.Done, directory.Already:
-		view := d.cluster.Directory()
+		view = d.cluster.Directory()
 		if registered, there := view.Node(req.Node); there && registered.Key == info.Key && registered.State != directory.Removed {
 			return wire.Granted, "", registered
 		}

@@ -39,28 +39,39 @@ func StoppedShardAdvice(unwiped []string) string {
 
 // LossAdvice says what to do about a shard that serves again and may lack subjects.
 func LossAdvice(losses []sysapi.Loss) string {
-	if slices.ContainsFunc(losses, func(l sysapi.Loss) bool { return l.Stopped }) {
+	if anyStopped(losses) {
 		return "see to the stopped shards first" // accept-loss would give them up too
 	}
 	return "restore what you can (docs/recovery.md), then run `cloakroom shards accept-loss`"
 }
 
-// OldDisksNeeded reports whether the disk of a removed node may still be needed for a recovery.
-func OldDisksNeeded(losses []sysapi.Loss, all *sysapi.GroupsStatus) bool {
-	return len(losses) > 0 || !all.Directory.Majority ||
-		slices.ContainsFunc(all.Shards, func(s sysapi.ShardStatus) bool { return !s.Majority })
+// WhyKeepOldDisks says what the disk of a removed node may hold that is still needed, or
+// returns "" if it can be wiped.
+func WhyKeepOldDisks(losses []sysapi.Loss, all *sysapi.GroupsStatus) string {
+	switch {
+	case anyStopped(losses), !all.Directory.Majority, slices.ContainsFunc(all.Shards, func(s sysapi.ShardStatus) bool { return !s.Majority }):
+		return "the last copy of a shard"
+	case len(losses) > 0:
+		return "writes that the recovery lacks"
+	}
+	return ""
+}
+
+func anyStopped(losses []sysapi.Loss) bool {
+	return slices.ContainsFunc(losses, func(l sysapi.Loss) bool { return l.Stopped })
 }
 
 // warnOfOldDisks names the disks that removed or replaced nodes have left behind.
 func (c *Cluster) warnOfOldDisks(r *Report) {
+	needed := WhyKeepOldDisks(c.Losses, &c.GroupsStatus)
 	for _, name := range c.Unwiped {
 		disk, member := "the disk of the removed node "+name, slices.ContainsFunc(c.Nodes, func(n sysapi.NodeStatus) bool { return n.Name == name })
 		if member {
 			disk = "an earlier disk of " + name + ", from before its recovery or replacement,"
 		}
 		switch {
-		case OldDisksNeeded(c.Losses, &c.GroupsStatus):
-			r.warn("unwiped", name, disk+" may hold the last copy of subjects", "keep it until no shard is stopped or has a loss")
+		case needed != "":
+			r.warn("unwiped", name, disk+" may hold "+needed, "keep it until no shard is stopped or has a loss")
 		case member:
 			r.warn("unwiped", name, disk+" may still hold files",
 				"do not wipe the disk that "+name+" uses now; wipe the earlier one if there is one, then run `cloakroom nodes wiped "+name+"`")

@@ -81,6 +81,8 @@ func OfNode(p *sysapi.Public, refusal string) Report {
 		r.problem("removed", name, name+" was removed from the cluster", "ask another node")
 	case p.Stage == "ready" && refusal == "starting":
 		r.stopping(name)
+	case p.Reason == sysapi.NoDirectory:
+		r.problem("directory-lost", name, name+" cannot start, because "+p.Reason, "keep its folder, and run `cloakroom recover --from BACKUP`")
 	case p.Stage == "starting" && p.Reason != "":
 		r.problem("starting", name, name+" is starting, and "+p.Reason, "it needs most nodes, so start them; if most are gone for good, see `cloakroom recover --help`")
 	case p.Stage == "joining" || p.Stage == "starting":
