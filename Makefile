@@ -104,6 +104,10 @@ root: ## run the tests that only root can run: dumps of a node, network namespac
 	ROOT_ONLY=1 $(GO) test -p 1 -count=1 -vet=off -timeout 15m ./internal/dumptest ./internal/hosts
 	$(GO) test -p 1 -count=1 -vet=off -run 'InADump|AESKeyFind|EveryPage|TestSudo' ./cmd/cloakroom ./securemem/... ./node/record ./snapshot
 
+.PHONY: advice
+advice: ## follow the advice of health and of a node's exit messages with real nodes; two of the tests need root
+	ADVICE=1 $(GO) test -count=1 -vet=off -timeout 15m -parallel 4 -run '^TestAdvice' ./internal/hosts
+
 .PHONY: generated
 generated: build ## generate Go and TypeScript clients from docs/openapi.yaml and call a node with them (needs Node.js)
 	GO='$(GO)' .ci/generated bin/cloakroom

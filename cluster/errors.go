@@ -81,7 +81,15 @@ func sentAway(err error) bool {
 }
 
 // ErrSuperseded says that the cluster was recovered without this node.
-var ErrSuperseded = fmt.Errorf("the cluster was recovered without this node. Its folder stays as it is, and may hold what the recovery lacks: %w", cloakroom.ErrDenied)
+var ErrSuperseded error = supersededError{}
+
+// supersededError is an [cloakroom.ErrDenied] without that text, which speaks of callers' grants.
+type supersededError struct{}
+
+func (supersededError) Unwrap() error { return cloakroom.ErrDenied }
+func (supersededError) Error() string {
+	return "the cluster was recovered without this node. Its folder stays as it is, and may hold what the recovery lacks"
+}
 
 // refusal says why something is not done as things are.
 func refusal(format string, args ...any) error {

@@ -76,11 +76,10 @@ func (mo *monitor) failureWarnings() []Warning {
 	if len(failed) > 1 {
 		which += fmt.Sprintf(" and %d more", len(failed)-1)
 	}
-	w := Warning{Kind: WarnReplicaStopped, Text: fmt.Sprintf("%s has taken its replica of %s out of service (%v)", mo.cfg.Node, which, reason)}
+	text := fmt.Sprintf("%s has taken its replica of %s out of service (%v)", mo.cfg.Node, which, reason)
+	action := "repair that; the node then starts the replica again within about a minute"
 	if errors.Is(reason, cloakroom.ErrMemoryFull) {
-		w.Action = "raise its memory.limit and restart it"
-	} else {
-		w.Action = "repair that; the node then starts the replica again within about a minute"
+		action = "raise memory.limit on that node, and restart it"
 	}
-	return []Warning{w}
+	return []Warning{{Kind: WarnReplicaStopped, Text: text, Action: action}}
 }

@@ -142,11 +142,13 @@ func TestAnExpiredCertificateIsRenewedWithTheKeys(t *testing.T) {
 	ran := make(chan error, 1)
 	go func() { ran <- n.Run(t.Context()) }() // ends when it is ready, or with the test
 	await(t, "it has tried in vain", func() bool { return strings.Contains(logs.String(), "no other node renewed it") })
-	for _, share := range made.Shares[:2] {
-		if _, err := n.Door().Unseal(t.Context(), []byte(text(share))); err != nil {
-			t.Fatal(err)
+	follow(t, n, "check its clock, and see that it gets its keys", func() {
+		for _, share := range made.Shares[:2] {
+			if _, err := n.Door().Unseal(t.Context(), []byte(text(share))); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
+	})
 	if err := <-ran; err != nil {
 		t.Fatal(err)
 	}

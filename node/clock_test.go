@@ -102,7 +102,7 @@ func TestAClockThatDisagreesIsNamedUntilItIsRight(t *testing.T) {
 	s.await("only the gauge of n3 shows it", func() bool {
 		return c.node.Desk().Sample().ClockOffset > 7100 && math.Abs(first.node.Desk().Sample().ClockOffset) < 100
 	})
-	clock.set(0)
+	follow(t, first.node, "check its time synchronization", func() { clock.set(0) })
 	first.warns(false, `"warnings"`)
 }
 

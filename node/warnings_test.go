@@ -79,10 +79,12 @@ func TestACertificateThatCannotBeSavedIsUsedAndSavedLater(t *testing.T) {
 		conn, err := tls.Dial("tcp", c.node.ClusterAddr(), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"cloakroom-join"}})
 		return err == nil && conn.Close() == nil && conn.ConnectionState().PeerCertificates[0].NotAfter.After(time.Now().Add(hundredDays))
 	})
-	if err := os.Remove(path); err != nil {
-		t.Fatal(err)
-	}
-	clock.set(71 * 24 * time.Hour)
+	follow(t, c.node, "check its node.data; its log says why", func() {
+		if err := os.Remove(path); err != nil {
+			t.Fatal(err)
+		}
+		clock.set(71 * 24 * time.Hour)
+	})
 	c.warns(false, `"certificate"`)
 
 	clock.set((3650 - 20) * 24 * time.Hour)

@@ -55,7 +55,7 @@ func TestSetAddress(t *testing.T) {
 	if _, _, code := n1.As("auditor", "nodes", "set-address", at(n2, ":8302")); code == 0 {
 		t.Error("an auditor has moved a node")
 	}
-	n1.Do("operator", "nodes", "set-address", at(n2, ":8302"), at(n3, ":8302"))
+	n2.follow("cloakroom ", func(action string) { n1.enter(action, at(n3, ":8302")) })
 	t.Log("all have moved after", f.AwaitSettled(3, patience))
 
 	n2.Process().Kill()
@@ -64,7 +64,7 @@ func TestSetAddress(t *testing.T) {
 	for _, ask := range [][]string{{"status"}, {"nodes", "list", "--timeout", "1s"}, {"health"}} {
 		n3.says(command+at(n2, ":8402"), ask...)
 	}
-	n3.says("n2 may move", "nodes", "set-address", at(n2, ":8402"))
+	n3.follow(" `cloakroom nodes set-address ", func(string) { n3.says("n2 may move", "nodes", "set-address", at(n2, ":8402")) })
 	f.AwaitSettled(3, patience)
 }
 
@@ -115,7 +115,7 @@ func TestANodeWithoutItsDiskTakesItsOldPlace(t *testing.T) {
 		t.Fatal(err)
 	}
 	n2.Start(token).AwaitLine(t, "cannot do without it now", patience)
-	n3.Run("")
+	n2.follow("wait; if this lasts, read the log of ", func(string) { n3.Run("") })
 	n2.Process().AwaitLine(t, ready, patience)
 	f.AwaitSettled(3, patience)
 	n1.says("counts as wiped", "nodes", "wiped", "n2")

@@ -182,8 +182,10 @@ func TestNodesFollowTheirNames(t *testing.T) {
 	z.misleads(t, "n2")
 	z.set("n2", "10.78.0.2", "10.78.0.12")
 	settle("the old address, a member's, then old and new")
-	z.set("n2", "10.78.0.12")
 
+	n2.Process().Kill()
+	z.set("n2")
+	n1.follow("if the name is wrong, correct cluster.advertise", func(string) { z.set("n2", "10.78.0.12"); n2.Run("") })
 	z.fail(true)
 	Await(t, patience, func() error { // it dials every node anew
 		if _, trouble, code := n1.As("operator", "nodes", "safe-to-stop", "n1"); code != 0 {

@@ -53,6 +53,7 @@ func TestUpgradeFromTheFirstRelease(t *testing.T) {
 	old := f.Program
 	replace("n2", today)
 	n2 := f.Node("n2")
+	n1.followStanding("ask an upgraded node for a full answer", func(string) { n2.never("older-node") })
 	if _, trouble, code := n2.As("operator", "settings", "set", "level", "1"); code == 0 || !strings.Contains(trouble, "update it first") {
 		t.Errorf("the level was raised beside old nodes: %d %s", code, trouble)
 	}

@@ -162,5 +162,6 @@ func All() []Rule {
 		{"design", design},
 		{"package-comment", packageComment},
 		{"format", formatted},
+		{"advice", adviceIsFollowed},
 	}
 }

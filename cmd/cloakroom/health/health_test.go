@@ -32,6 +32,12 @@ func sound(nodes, replication int) *Cluster {
 	return c
 }
 
+// fiveVoters makes c a cluster whose directory has five voters, and should have so many.
+func fiveVoters(c *Cluster, wanted int) {
+	*c = *sound(5, 3)
+	c.Directory.Members[3].State, c.Directory.Members[4].State, c.Checkup.DirectoryVoters = "voter", "voter", wanted
+}
+
 // check compares the codes with "PROBLEMS/WARNINGS", and looks each up in the docs.
 func check(t *testing.T, what string, r Report, want string) {
 	t.Helper()
@@ -61,6 +67,20 @@ func TestFindingsOfACluster(t *testing.T) {
 	}{
 		{"three nodes", "/", func(*Cluster) {}},
 		{"five nodes", "/", func(c *Cluster) { *c = *sound(5, 3) }},
+		{"five voters", "/", func(c *Cluster) { fiveVoters(c, 5) }},
+		{"five voters, at the API port", "/", func(c *Cluster) { fiveVoters(c, 5); c.Checkup, c.Stage = nil, "" }},
+		{"four of five voters", "replicas-missing/", func(c *Cluster) { fiveVoters(c, 5); c.Directory.Members[4].State = "preparing" }},
+		{"two voters too many", "catching-up/", func(c *Cluster) { fiveVoters(c, 3) }},
+		{"a replica that fails in a loop", "replica-stopped/", func(c *Cluster) {
+			c.Checkup.Nodes[2].Behind, c.Nodes[2].Warnings = 1, []sysapi.Warning{{Kind: sysapi.WarnReplicaStopped, Action: "repair"}}
+		}},
+		{"no election can succeed", "node-down replica-stopped/", func(c *Cluster) {
+			c.Checkup.Nodes[1].Answers, c.Nodes[2].Warnings = false, []sysapi.Warning{{Kind: sysapi.WarnReplicaStopped, Action: "repair"}}
+			c.Shards[0].Leader = ""
+		}},
+		{"the last voter of a stopped shard", "shard-stopped/", func(c *Cluster) {
+			c.Losses, c.Shards[0].Majority, c.Checkup.Nodes[0].Behind = []sysapi.Loss{{Stopped: true}}, false, 1
+		}},
 		{"two nodes", "/no-redundancy", func(c *Cluster) { *c = *sound(2, 3) }},
 		{"one replica", "/no-redundancy", func(c *Cluster) { *c = *sound(3, 1) }},
 		{"just killed", "node-down/", func(c *Cluster) { c.Checkup.Nodes[2].Answers = false }},
@@ -123,10 +143,27 @@ func TestFindingsNameTheRightNextStep(t *testing.T) {
 	}
 }
 
+func TestNothingIsGivenUpWhileAFolderMayHoldTheLastCopy(t *testing.T) {
+	for what, change := range map[string]func(*Cluster){
+		"a stopped shard":              func(c *Cluster) { c.Losses = []sysapi.Loss{{Stopped: true}} },
+		"beside one that has a loss":   func(c *Cluster) { c.Losses = []sysapi.Loss{{Stopped: true}, {Shard: 1}} },
+		"a shard without a majority":   func(c *Cluster) { c.Shards[0].Majority = false },
+		"a directory with no majority": func(c *Cluster) { c.Directory.Majority = false },
+	} {
+		c := sound(3, 3)
+		c.Unwiped = []string{"n3", "n9"}
+		change(c)
+		if said := fmt.Sprint(c.Judge()); strings.Contains(said, "wipe it") || strings.Contains(said, "wipe the") || strings.Contains(said, "accept-loss") {
+			t.Errorf("%s: %s", what, said)
+		}
+	}
+}
+
 func TestFindingsOfOneNode(t *testing.T) {
 	for stage, want := range map[string]string{"joining": "starting/", "pending": "node-waits/", "sealed": "sealed/", "starting": "starting/", "removed": "removed/", "ready": "not-ready/"} {
 		check(t, stage, OfNode(&sysapi.Public{Stage: stage, Sealed: stage == "sealed" || stage == "pending"}, ""), want)
 	}
+	check(t, "no directory", OfNode(&sysapi.Public{Stage: "starting", Reason: sysapi.NoDirectory}, ""), "directory-lost/")
 	check(t, "stopping", OfNode(&sysapi.Public{Stage: "ready"}, "starting"), "stopping/")
 	check(t, "serving", OfNode(&sysapi.Public{Stage: "ready", Ready: true}, ""), "/")
 }

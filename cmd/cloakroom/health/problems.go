@@ -75,7 +75,9 @@ func (c *Cluster) judgeGroups(r *Report) {
 		case g.Role == "parked":
 			parked.add(shard)
 		case g.Leader == "" && (g.Role != "absent" || c.Checkup != nil): // an older node may not know without a replica
-			leaderless.add(shard)
+			if c.canElect(g) { // otherwise the problems of its nodes say what to do
+				leaderless.add(shard)
+			}
 		case c.moves(shard, g) || len(voters(g)) > wanted:
 			moving.add(shard)
 		case len(voters(g)) < wanted:
@@ -97,6 +99,17 @@ func (c *Cluster) judgeGroups(r *Report) {
 	if missing.some() {
 		r.problem("replicas-missing", "", "replicas of "+missing.String()+" are missing", "the cluster makes them once enough nodes run")
 	}
+}
+
+// canElect reports whether most voters of a group are on nodes that run and have no failed replica.
+func (c *Cluster) canElect(g *sysapi.GroupStatus) bool {
+	all, able := voters(g), 0
+	for i := range c.Nodes {
+		if n := &c.Nodes[i]; slices.Contains(all, n.Name) && !c.Down(n.Name) && replicaFailure(n) == nil {
+			able++
+		}
+	}
+	return able > len(all)/2
 }
 
 // moves reports whether a group is getting or losing a replica.

@@ -1,0 +1,72 @@
+package cluster
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"cloakroom/cluster/directory"
+)
+
+// awaitDirectoryVoters waits until every node sees that many voters, all of them alive.
+func (h *house) awaitDirectoryVoters(count int) {
+	h.t.Helper()
+	h.await(fmt.Sprintf("the directory has %d voters", count), func() (bool, string) {
+		for _, name := range h.names() {
+			s, voters := h.node(name).Status(), 0
+			for _, m := range s.Directory.Members {
+				if m.State != directory.Preparing {
+					voters++
+				}
+			}
+			if !s.Ready || voters != count || s.Directory.Tolerates != (count-1)/2 {
+				return false, name + ": " + describe(&s)
+			}
+		}
+		return true, ""
+	})
+}
+
+func newHouseOfFive(t *testing.T) *house {
+	h := newHouse(t, 5, 1, func(_ string, cfg *Config) { cfg.Settings.Level, cfg.Settings.DeadAfterSec = 2, 10 })
+	h.awaitDirectoryVoters(5)
+	return h
+}
+
+// With three voters, the loss of two of the first three nodes stopped every request.
+func TestTheDirectoryOfFiveNodesSurvivesAnyTwo(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		h := newHouseOfFive(t)
+		h.kill("n1")
+		h.kill("n2")
+		n5 := h.node("n5")
+		passes(4 * time.Second)
+		n5.named(t, "without-two")
+		if safe, _ := n5.SafeToStop("n3"); safe {
+			t.Error("a third node is safe to stop")
+		}
+		h.await("the dead lose their votes", func() (bool, string) {
+			s := n5.Status()
+			return s.Directory.Tolerates == 1, describe(&s)
+		})
+		passes(time.Minute)
+		if n5.Stale(n5.Shown(), 0) {
+			t.Error("the view has lost its lease")
+		}
+	})
+}
+
+func TestTheDirectoryGoesBackToThreeVoters(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		h := newHouseOfFive(t)
+		h.decide("n5", &directory.Command{DrainNode: &directory.DrainNode{Name: "n1"}})
+		h.awaitDirectoryVoters(3)
+		h.decide("n5", &directory.Command{DrainNode: &directory.DrainNode{Name: "n1", Cancel: true}})
+		h.awaitDirectoryVoters(5)
+		h.kill("n2")
+		h.decide("n5", &directory.Command{RemoveNode: &directory.RemoveNode{Name: "n2", Dead: true}})
+		h.awaitDirectoryVoters(3)
+		h.start("n6")
+		h.awaitDirectoryVoters(5)
+	})
+}

@@ -1,0 +1,84 @@
+package cluster
+
+import (
+	"errors"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+)
+
+// failingState is a state that fails on demand, after a while of work on an entry.
+type failingState struct {
+	seedling
+	fails *atomic.Pointer[error]
+}
+
+func (m failingState) Apply(index uint64, batch []byte, results []command.Result) ([]command.Result, error) {
+	if err := m.fails.Load(); err != nil {
+		passes(2 * time.Second)
+		return nil, *err
+	}
+	return m.seedling.Apply(index, batch, results)
+}
+
+// Between its failures such a replica looked sound, so its neighbours were safe to stop.
+func TestNobodyCountsOnAReplicaThatFailsInALoop(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		var fails atomic.Pointer[error]
+		cellar := newCellar(t)
+		h := newHouse(t, 3, 1, func(name string, cfg *Config) {
+			cellar.change(name, cfg)
+			if sound := cfg.Machine; name == "n3" {
+				cfg.Machine = func(id cloakroom.ShardID) (Machine, error) {
+					m, err := sound(id)
+					if err != nil {
+						return nil, err
+					}
+					return failingState{m.(seedling), &fails}, nil
+				}
+			}
+		})
+		n1, n3 := h.node("n1"), h.node("n3")
+		full, other := cloakroom.ErrMemoryFull, errors.New("another fault")
+		fails.Store(&full)
+		if err := n1.surely(t.Context(), 0, 1, "written"); err != nil {
+			t.Fatal(err)
+		}
+		h.await("the replica fails", func() (bool, string) { return len(n3.OwnState().Warnings) > 0, "it serves" })
+		for range 40 {
+			passes(500 * time.Millisecond)
+			if len(n1.Behind(t.Context(), "n2")) == 0 || len(n3.Behind(t.Context(), "n2")) == 0 {
+				t.Fatal("n2 is safe to stop")
+			}
+			if told := n1.States(t.Context())["n3"].Warnings; len(told) != 1 || !strings.Contains(told[0].Action, "memory.limit") {
+				t.Fatalf("n3 warns of %v", told)
+			}
+		}
+		if reasons := n1.Behind(t.Context(), "n3"); len(reasons) > 0 {
+			t.Errorf("n3 cannot be stopped for its repair: %v", reasons)
+		}
+		fails.Store(&other)
+		n3.follow(h, "repair that; the node then starts the replica again", func() { fails.Store(nil) })
+		if reasons := n1.Behind(t.Context(), "n2"); len(reasons) > 0 {
+			t.Errorf("after the repair: %v", reasons)
+		}
+	})
+}
+
+// follow wants the node to give that advice, and to have no warning a little over a minute after remedy.
+func (n *resident) follow(h *house, advice string, remedy func()) {
+	h.t.Helper()
+	passes((maxWait + 10) * timeStep)
+	if told := n.OwnState().Warnings; len(told) != 1 || !strings.Contains(told[0].Action, advice) {
+		h.t.Fatalf("got %v, want %q", told, advice)
+	}
+	remedy()
+	passes((maxWait + 10) * timeStep)
+	if told := n.OwnState().Warnings; len(told) > 0 {
+		h.t.Fatalf("it has not helped: %v", told)
+	}
+}

@@ -1,0 +1,150 @@
+//go:build linux
+
+package hosts
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestAdviceAfterARecoveryOfFiveNodes(t *testing.T) {
+	t.Parallel()
+	f := slowFleet(t)
+	all := []string{"n1", "n2", "n3", "n4", "n5"}
+	n1 := f.grow(4, all...)
+	served := f.people(n1, 24)
+	Await(t, patience, func() error { return n1.Balanced(all...) })
+	n1.well()
+	for _, name := range all[1:] {
+		f.Node(name).Process().Kill()
+	}
+	if printed := n1.recover("--gone", strings.Join(all[1:], ",")); strings.Contains(printed, "accept-loss") {
+		t.Errorf("shards are still stopped, and recover says:\n%s", printed)
+	}
+	n1.followStanding("keep it until no shard is stopped or has a loss", func(string) {
+		n1.never("wipe it", "wipe each", "accept-loss")
+		if _, trouble, _ := n1.As("operator", "shards", "accept-loss"); !strings.Contains(trouble, "may hold the last copy") {
+			t.Errorf("accept-loss does not warn:\n%s", trouble)
+		}
+		n1.followStanding("see to the stopped shards first", func(string) {
+			n1.follow("run it with --from for each old folder of ", func(string) {
+				for _, name := range all[1:] {
+					if _, printed := n1.findings(); strings.Contains(printed, "shard-stopped") {
+						n1.recover("--from", f.Node(name).Data())
+					}
+				}
+			})
+		})
+		n1.follow("restore what you can (docs/recovery.md)", func(action string) { n1.enter(action, "--yes") })
+		served(n1)
+	})
+
+	// The node used to spend its token, end, and stay listed as a member.
+	n2, token := f.Node("n2"), f.JoinToken(n1, "n2")
+	n2.Start(token)
+	n2.followExit("Move its folder away, and keep it until", func() {
+		n1.Do("operator", "health")
+		must(t, os.Rename(n2.Data(), n2.Data()+".old"))
+		n2.Start(token)
+	})
+	n1.well()
+	served(n2)
+}
+
+func TestAdviceWhenTwoOfFiveNodesDie(t *testing.T) {
+	t.Parallel()
+	f := slowFleet(t)
+	n1 := f.grow(1, "n1", "n2", "n3", "n4", "n5")
+	served := f.people(n1, 3)
+	n1.says("tolerates the loss of 2 nodes", "status")
+	sight, err := n1.Sight()
+	must(t, err)
+	var holders []string
+	for _, m := range sight.Shards[0].Members {
+		holders = append(holders, m.Node)
+	}
+	last, gone := f.Node(holders[0]), holders[1:]
+	spare := f.Node(slices.DeleteFunc(f.Names(), func(name string) bool { return slices.Contains(holders, name) })[0])
+
+	last.Do("operator", "settings", "set", "cluster.dead_after", "5s")
+	spare.Process().Kill()
+	last.follow("the cluster makes them once enough nodes run", func(string) { spare.Run("") })
+	last.well()
+
+	for _, name := range gone {
+		f.Node(name).Process().Kill()
+	}
+	for range gone { // each removal needs the directory
+		spare.follow("start it; if it is gone for good", func(action string) { spare.enter(action) })
+	}
+	spare.followToStop(last.Name, " has lost its majority for good. Run `cloakroom recover` first.", func() { spare.recover() })
+	spare.follow("restore what you can (docs/recovery.md)", func(action string) { spare.enter(action, "--yes") })
+	spare.well()
+	served(spare)
+}
+
+func TestAdviceForLinksAndLongAbsences(t *testing.T) {
+	t.Parallel()
+	needsAdvice(t)
+	land := NewLand(t)
+	f := newFleet(t, land)
+	n1 := f.grow(1, "n1", "n2", "n3")
+	land.Cut("n2", "n3")
+	n1.follow("if this lasts, check the network between their cluster ports", func(string) { land.Heal("n2", "n3") })
+	n1.well()
+
+	f.Node("n3").Process().Kill()
+	n1.followToStop("n2", " first, or a replacement.", func() { f.Node("n3").Run("") })
+
+	f.Program = program(t, "v0.0.0-next")
+	upgrade := func(names ...string) {
+		for _, name := range names {
+			n1.Do("operator", "nodes", "safe-to-stop", name, "--wait")
+			f.Node(name).stop()
+			f.Node(name).Run("")
+		}
+	}
+	upgrade("n3")
+	n1.follow("finish the upgrade", func(string) { upgrade("n2", "n1") })
+}
+
+func TestAdviceForTheOnlyHolderOfAShard(t *testing.T) {
+	t.Parallel()
+	f := slowFleet(t)
+	f.Shards = 2
+	f.Node("n1").rewrite("shards: 2", "shards: 2, replication: 1")
+	n1 := f.Found("n1")
+	served := f.people(n1, 8)
+	f.Join(n1, "n2")
+	Await(t, patience, func() error { return n1.Balanced("n1", "n2") })
+	n1.well()
+	f.Node("n2").Process().Kill()
+	n1.followToStop("n2", " has its shards: start it again.", func() {
+		f.Node("n2").Run("")
+		served(n1)
+		n1.Do("operator", "nodes", "drain", "n2")
+	})
+}
+
+func TestAdviceForDisks(t *testing.T) {
+	t.Parallel()
+	f := slowFleet(t)
+	f.Shards = 1
+	f.More = "audit: { file: audit-%s.log }" // on another disk: what can't be recorded is denied
+	disk := f.Node("n3").NewDisk()
+	n1 := f.grow(1, "n1", "n2", "n3")
+	token := f.Principal(n1, "worker", workerGrant...)
+
+	disk.Freeze()
+	for range 100 { // more entries than a replica may lag
+		n1.insist(f.operators, token, "POST", "/v1/subjects", `{"fields":{"display_name":"Ada Lovelace"}}`)
+	}
+	n1.follow("wait; if this lasts, check its disk and its log", func(string) { disk.Thaw() })
+	n1.well()
+
+	disk.Fill()
+	n1.follow("make room in its node.data", func(string) { disk.Empty() })
+	n1.well()
+}

@@ -1,0 +1,94 @@
+package node_test
+
+import (
+	"crypto/x509"
+	"encoding/json"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"cloakroom/cmd/cloakroom/health"
+	"cloakroom/node"
+	"cloakroom/node/audit"
+)
+
+// These tests follow the advice that needs a wrong clock or a failing file. internal/hosts
+// follows the rest with real processes.
+
+// advises reports whether the node's log or `health` at that node would give that advice now.
+func advises(t *testing.T, n *node.Node, advice string) bool {
+	var actions []string
+	for _, w := range n.Desk().OwnWarnings() {
+		actions = append(actions, w.Action)
+	}
+	var c health.Cluster
+	if status, err := n.Desk().FullStatus(t.Context()); err == nil && json.Unmarshal(status, &c) == nil {
+		report := c.Judge()
+		for _, f := range slices.Concat(report.Problems, report.Warnings) {
+			actions = append(actions, f.Action)
+		}
+	}
+	return slices.ContainsFunc(actions, func(action string) bool { return strings.Contains(action, advice) })
+}
+
+// follow waits for a piece of advice, calls remedy, and waits until the advice is gone.
+func follow(t *testing.T, n *node.Node, advice string, remedy func()) {
+	t.Helper()
+	followStanding(t, n, advice, remedy)
+	await(t, "the advice has helped: "+advice, func() bool { return !advises(t, n, advice) })
+}
+
+// followStanding is follow for advice that stays, so remedy must check the result.
+func followStanding(t *testing.T, n *node.Node, advice string, remedy func()) {
+	t.Helper()
+	await(t, "the advice: "+advice, func() bool { return advises(t, n, advice) })
+	remedy()
+}
+
+func TestAdviceOnTheClockAndTheCAOfTheOnlyNode(t *testing.T) {
+	t.Parallel()
+	var clock shifted
+	n := openEntrance(t, func(cfg *node.Config) { cfg.Now = clock.now }).first.node
+	clock.set(time.Until(time.Unix(60, 0)))
+	follow(t, n, "set it", func() { clock.set(0) })
+
+	clock.set((3650 - 20) * 24 * time.Hour)
+	followStanding(t, n, "give your services the output of `cloakroom nodes ca` again", func() {
+		await(t, "the new CA verifies the node after the former has expired", func() bool {
+			text, _ := n.Door().Authority()
+			roots := x509.NewCertPool()
+			roots.AppendCertsFromPEM(text)
+			_, err := leaf(t, n).Verify(x509.VerifyOptions{Roots: roots, CurrentTime: clock.now().AddDate(0, 0, 30)})
+			return err == nil
+		})
+	})
+}
+
+func TestAdviceOnTwoClocksThatDisagree(t *testing.T) {
+	t.Parallel()
+	var clock shifted
+	s := newStead(t, 1)
+	second := s.configs["n1"]
+	second.Name, second.Folder, second.Network, second.Now = "n2", t.TempDir()+"/n2", &node.Network{Listen: freePort(t)}, clock.now
+	s.configs["n2"] = second
+	s.invite("n2")
+	s.start("n2").in()
+	s.settle()
+	clock.set(2 * time.Hour)
+	follow(t, s.nodes["n1"].node, "synchronize them", func() { clock.set(0) }) // n1 keeps the lead of a shard
+}
+
+func TestAdviceOnAnAuditLogThatFails(t *testing.T) {
+	t.Parallel()
+	failing := func(on audit.OnFailure) (n *node.Node, repair func()) {
+		file := new(unsyncable)
+		e := openEntrance(t, func(cfg *node.Config) { cfg.AuditFile, cfg.Audit.File, cfg.Audit.OnFailure = "", file, on })
+		file.fails.Store(true)
+		return e.first.node, func() { file.fails.Store(false) }
+	}
+	n, repair := failing(audit.Deny)
+	follow(t, n, "make room on that disk, or repair it", repair)
+	n, repair = failing(audit.Count)
+	follow(t, n, "make room on its disk, or repair it", repair)
+}
