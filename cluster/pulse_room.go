@@ -57,7 +57,7 @@ func (u usage) growthSince(earlier usage) int64 {
 //
 // Only voters that answer and serve count. The others apply nothing, and must not stop the
 // majority.
-func (p *pulse) fullVoter(s *shard, now usage) string {
+func (p *pulse) fullVoter(s *shard, now usage, reserve func(limit int64) int64) string {
 	info, _ := p.Directory().Group(s.id)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -67,7 +67,7 @@ func (p *pulse) fullVoter(s *shard, now usage) string {
 		if v == nil || v.limit == 0 || r.State != directory.Voter || v.stopped[s.id] || p.ticked.Load()-v.tick > alive {
 			continue
 		}
-		if v.free-now.growthSince(v.asked) < p.reserve(v.limit) {
+		if v.free-now.growthSince(v.asked) < reserve(v.limit) {
 			return r.Node
 		}
 	}

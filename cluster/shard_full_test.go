@@ -3,6 +3,8 @@ package cluster
 import (
 	"context"
 	"errors"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -42,4 +44,45 @@ func TestANearlyFullDiskTakesNoDeposits(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+func TestAFullNodeErasesFieldsAndReplacesValues(t *testing.T) {
+	for name, test := range map[string]struct {
+		disk     uint64
+		memory   int64 // free of 32 MiB, with a reserve of 3.2
+		replaces bool
+	}{
+		"memory nearly full": {1 << 40, 3 << 20, true}, "memory full": {1 << 40, 1 << 20, false},
+		"disk nearly full": {200 << 20, 20 << 20, true}, "disk full": {100 << 20, 20 << 20, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				c := newCellar(t)
+				var free atomic.Int64
+				free.Store(20 << 20)
+				h := newHouse(t, 1, 1, func(name string, cfg *Config) {
+					c.change(name, cfg)
+					cfg.RecordMemory = func() (int64, int64) { return free.Load(), 32 << 20 }
+				})
+				n1, value := h.node("n1"), strings.Repeat("x", 64)
+				if err := n1.surely(t.Context(), 0, 1, value); err != nil {
+					t.Fatal(err)
+				}
+				free.Store(test.memory)
+				c.disks["n1"].SetFree(test.disk)
+				h.await("a larger value is refused", func() (bool, string) {
+					value += strings.Repeat("x", 16)
+					return errors.Is(n1.deposit(t.Context(), 0, 1, value), cloakroom.ErrMemoryFull), "it was taken"
+				})
+				if err := n1.deposit(t.Context(), 0, 1, value[16:]); (err == nil) != test.replaces {
+					t.Errorf("a value of the same size: got %v, want it stored: %t", err, test.replaces)
+				}
+				removal := put(1, 0)
+				removal.Kind, removal.Fields[0].Record = command.Merge, nil
+				if results, _, err := n1.Propose(t.Context(), 0, []command.Command{removal}); err != nil || results[0].Code != command.Merged {
+					t.Errorf("the erasure of a field: %+v, %v", results, err)
+				}
+			})
+		})
+	}
 }

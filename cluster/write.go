@@ -79,7 +79,9 @@ func (e *proposing) there(ctx context.Context, node string) (string, error) {
 func (w *writer) proposeHere(ctx context.Context, s *shard, p *proposal) (err error) {
 	p.renew()
 	if p.claim, err = w.claim(s, p.growth()); err != nil {
-		return err
+		if p.claim, err = w.claimWhenFull(s, p, err); err != nil {
+			return err
+		}
 	}
 	b := w.batchers[s.shard]
 	if m, _ := s.lead(); m != nil {
@@ -176,13 +178,18 @@ func (w *writer) claim(s *shard, bytes int64) (*claim, error) {
 	if w.pulse.noRoom(s) {
 		return nil, errNoRoom
 	}
+	return w.claimMemory(s, bytes, w.pulse.reserve)
+}
+
+// claimMemory is claim without the disks. reserve returns how much of a node's limit must stay free.
+func (w *writer) claimMemory(s *shard, bytes int64, reserve func(limit int64) int64) (*claim, error) {
 	free, limit := w.cfg.RecordMemory()
 	now := usage{granted: w.pulse.granted.Add(bytes), free: free - w.claimed.Add(bytes)}
 	full := ""
-	if limit > 0 && now.free < w.pulse.reserve(limit) {
+	if limit > 0 && now.free < reserve(limit) {
 		full = w.cfg.Node
 	} else if !w.alone() {
-		full = w.pulse.fullVoter(s, now)
+		full = w.pulse.fullVoter(s, now, reserve)
 	}
 	if full != "" {
 		w.claimed.Add(-bytes)

@@ -1,0 +1,55 @@
+package cluster
+
+import (
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/cluster/wal"
+)
+
+// When memory or disk is nearly full, a write that adds data is refused. Two kinds still
+// pass. One that stores no value, such as the erasure of a field, always does. One that
+// replaces values by others of their size, such as a login, can use half of the reserve.
+
+// headerGrowth is how much a record's dates can add when the same value is written again.
+const headerGrowth = 8
+
+// claimWhenFull is [writer.claim] for a proposal that it has refused with refusal.
+func (w *writer) claimWhenFull(s *shard, p *proposal, refusal error) (*claim, error) {
+	stores, grows := w.effect(s, p)
+	switch {
+	case !stores:
+		return nil, nil
+	case grows, w.pulse.noRoom(s) && w.room() < wal.DefaultFloor/2:
+		return nil, refusal
+	}
+	return w.claimMemory(s, p.growth(), func(limit int64) int64 { return w.pulse.reserve(limit) / 2 })
+}
+
+// effect reports whether a proposal stores any record, and whether it would make a subject
+// of the local replica larger. If it cannot tell, it reports both.
+func (w *writer) effect(s *shard, p *proposal) (stores, grows bool) {
+	w.reading.RLock()
+	defer w.reading.RUnlock()
+	m := s.member.Load()
+	var c command.Command
+	var tokens []cloakroom.Token
+	var old command.Records
+	for i, end := range p.ends {
+		if m == nil || command.Decode(p.items[p.start(i)+command.ItemOverhead:end], &c) != nil || len(c.Links) > 0 {
+			return true, true
+		}
+		size := 0
+		tokens = tokens[:0]
+		for _, f := range c.Fields {
+			if tokens = append(tokens, f.Token); len(f.Record) > 0 {
+				stores, size = true, size+len(f.Record)-headerGrowth
+			}
+		}
+		old.Reset()
+		m.machine.Read(tokens, old.Extend(len(tokens)), &old)
+		if size > len(old.Buf) {
+			return true, true
+		}
+	}
+	return stores, false
+}
