@@ -106,7 +106,7 @@ func (c *cellar) directoryOnly(name string, cfg *Config) {
 // change gives a node its disk, in a cluster that keeps all logs there.
 func (c *cellar) change(name string, cfg *Config) {
 	c.directoryOnly(name, cfg)
-	cfg.Settings.Level, cfg.Settings.RecoveryMode = 1, directory.Continuous
+	cfg.Settings.Level, cfg.Settings.RecoveryMode = directory.Level, directory.Continuous
 	cfg.SignLog = func(sum [32]byte) [32]byte { return sha256.Sum256(append([]byte("key"), sum[:]...)) }
 }
 

@@ -98,7 +98,7 @@ func (d *simDisk) into(cfg *Config, n *simNode, found bool) {
 		}}
 	d.founded = d.founded || found
 	cfg.Disk.segment = simSegment
-	cfg.Settings.Level, cfg.Settings.RecoveryMode = 1, directory.Continuous
+	cfg.Settings.Level, cfg.Settings.RecoveryMode = directory.Level, directory.Continuous
 }
 
 // cut is what becomes of the disk when the process dies, or the machine loses its

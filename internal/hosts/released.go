@@ -10,27 +10,32 @@ import (
 	"testing"
 )
 
-// firstRelease is the commit of the first release: what programs of today serve
-// beside during an upgrade.
-const firstRelease = "ddb4a28"
+// The commits of the releases, which today's program serves beside during an upgrade.
+const (
+	firstRelease  = "ddb4a28" // level 0
+	secondRelease = "e43c20e" // level 1
+)
 
 // Released builds the program of the first release and returns its path. Its source
 // is taken from the history of this repository, or from the archive that RELEASED
 // names. Where there is neither, the test is skipped.
-func Released(t testing.TB) string {
+func Released(t testing.TB) string { return buildRelease(t, firstRelease, "RELEASED") }
+
+// buildRelease builds a release. The environment variable can name an archive of its source.
+func buildRelease(t testing.TB, commit, variable string) string {
 	t.Helper()
 	folder := t.TempDir()
-	archive := os.Getenv("RELEASED")
+	archive := os.Getenv(variable)
 	if archive == "" {
 		archive = filepath.Join(folder, "source.tar")
 		root, err := exec.Command("go", "env", "GOMOD").Output()
 		if err != nil {
 			t.Fatal(err)
 		}
-		cmd := exec.Command("git", "archive", "-o", archive, firstRelease)
+		cmd := exec.Command("git", "archive", "-o", archive, commit)
 		cmd.Dir = filepath.Dir(strings.TrimSpace(string(root)))
 		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Skipf("the source of the first release is not here: %v: %s", err, out)
+			t.Skipf("the source of %s is not here: %v: %s", commit, err, out)
 		}
 	}
 	for _, args := range [][]string{

@@ -11,18 +11,29 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"cloakroom/cluster/directory"
 )
 
-// A cluster of the first release is updated node by node under load, its level is
-// raised, and its logs come onto the disks: what docs/upgrade.md says. Old and new
-// nodes serve side by side, and until the level is raised the old program can be put
-// back. Nobody is lost on the way, nor by a power cut after it.
+// A cluster of each release is updated node by node under load, its level is raised, and its
+// logs come onto the disks: what docs/upgrade.md says. Old and new nodes serve side by side,
+// and until the level is raised the old program can be put back. Nobody is lost on the way,
+// nor by a power cut after it.
 func TestUpgradeFromTheFirstRelease(t *testing.T) {
 	t.Parallel()
 	needsLock(t) // the first release locks at init, whatever its file says
-	today := program(t, "")
+	upgrade(t, Released(t), "none")
+}
+
+func TestUpgradeFromTheSecondRelease(t *testing.T) {
+	t.Parallel()
+	upgrade(t, buildRelease(t, secondRelease, "SECOND_RELEASE"), "continuous")
+}
+
+func upgrade(t *testing.T, old, mode string) {
+	today, level := program(t, ""), fmt.Sprint(directory.Level)
 	f := newFleet(t, nil)
-	f.Program, f.Mode = Released(t), "none"
+	f.Program, f.Mode = old, mode
 	withoutSecretPages(t)
 	n1 := f.Found("n1")
 	f.Join(n1, "n2", "n3")
@@ -50,11 +61,12 @@ func TestUpgradeFromTheFirstRelease(t *testing.T) {
 		n1.Do("operator", "health", "--wait")
 		f.AwaitSettled(3, time.Minute)
 	}
-	old := f.Program
 	replace("n2", today)
 	n2 := f.Node("n2")
-	n1.followStanding("ask an upgraded node for a full answer", func(string) { n2.never("older-node") })
-	if _, trouble, code := n2.As("operator", "settings", "set", "level", "1"); code == 0 || !strings.Contains(trouble, "update it first") {
+	if mode == "none" { // only the first release cannot report on its health
+		n1.followStanding("ask an upgraded node for a full answer", func(string) { n2.never("older-node") })
+	}
+	if _, trouble, code := n2.As("operator", "settings", "set", "level", level); code == 0 || !strings.Contains(trouble, "update it first") {
 		t.Errorf("the level was raised beside old nodes: %d %s", code, trouble)
 	}
 	replace("n2", old) // the way back
@@ -62,7 +74,7 @@ func TestUpgradeFromTheFirstRelease(t *testing.T) {
 		replace(name, today)
 	}
 	f.Program = today
-	n1.Do("operator", "settings", "set", "level", "1")
+	n1.Do("operator", "settings", "set", "level", level)
 	n1.Do("operator", "settings", "set", "recovery.mode", "continuous")
 	Await(t, time.Minute, func() error {
 		if shown := n1.Do("operator", "settings", "show"); !strings.Contains(shown, "there is no way back from logs on disk") {
@@ -79,7 +91,7 @@ func TestUpgradeFromTheFirstRelease(t *testing.T) {
 	n3.Process().Kill()
 	f.Program = old
 	p := n3.Start("")
-	if code := p.AwaitEnd(t, patience); code == 0 || !strings.Contains(p.Log(), "format 2 is not known to this version") {
+	if code := p.AwaitEnd(t, patience); code == 0 || !strings.Contains(p.Log(), fmt.Sprintf("format %d is not known to this version", directory.Level+1)) {
 		t.Errorf("the old program opened the folder: %d %s", code, p.Log())
 	}
 	f.Program = today

@@ -1,0 +1,28 @@
+package cluster
+
+import (
+	"testing"
+
+	"cloakroom/cluster/directory"
+)
+
+func TestEveryReplicaOfAShardLearnsTheLevel(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		h := newHouse(t, 3, 1, func(_ string, cfg *Config) { cfg.Settings.Level = 1 })
+		levelAt := func(name string) uint32 {
+			if m := h.node(name).group(1).member.Load(); m != nil {
+				return m.machine.(interface{ Level() uint32 }).Level()
+			}
+			return 0
+		}
+		if err := h.node("n1").surely(t.Context(), 0, 1, "before"); err != nil || levelAt("n1") != 0 {
+			t.Fatalf("at level 1, an older node could not read the shard's snapshot: level %d, %v", levelAt("n1"), err)
+		}
+		if err := h.node("n1").RaiseLevel(t.Context(), directory.Level); err != nil {
+			t.Fatal(err)
+		}
+		h.await("all replicas have the level", func() (bool, string) {
+			return min(levelAt("n1"), levelAt("n2"), levelAt("n3")) == directory.Level, "some lack it"
+		})
+	})
+}
