@@ -202,6 +202,7 @@ func (c *Cluster) tick() {
 			c.ticked.Add(1)
 			c.ticks.Ring()
 			c.moveTime(now)
+			c.checkClock()
 		case <-c.ctx.Done():
 			return
 		}

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"cloakroom/cluster/confirm"
@@ -21,6 +22,8 @@ type monitor struct {
 	rounds *confirm.Rounds // nil if the node is alone
 
 	farewells sync.Map // :: node → farewell
+
+	outvoted atomic.Bool // most nodes agree on another time than this one
 }
 
 // openRounds prepares the confirm rounds. The caller closes them.

@@ -69,7 +69,7 @@ func (n *Node) openSubjects(context.Context) (err error) {
 	n.budgets = budget.New(n.cluster.Budgets(), n.cfg.Uptime)
 	n.subjects, err = subjects.New(subjects.Config{
 		Cluster: n.cluster, Records: n.records, Keys: n.keys, Audit: n.audit, Trail: n.trail, Feed: n.feed, Pool: n.memory.Pool(),
-		Budgets: n.budgets, Alone: n.cfg.Network == nil, Logger: n.cfg.Logger, Now: n.cfg.Now, Uptime: n.cfg.Uptime, Random: n.cfg.Random,
+		Budgets: n.budgets, Alone: n.cfg.Network == nil, Logger: n.cfg.Logger, Now: n.cluster.Now, Uptime: n.cfg.Uptime, Random: n.cfg.Random,
 	})
 	if err != nil {
 		return err

@@ -15,7 +15,7 @@ func (d *Desk) Approvals(context.Context) ([]sysapi.Approval, error) {
 	if err := d.cfg.Stage.Unsealed(); err != nil {
 		return nil, err
 	}
-	view, now := d.cluster.Directory(), d.cfg.Now().Unix()
+	view, now := d.cluster.Directory(), d.cluster.Now().Unix()
 	list := []sysapi.Approval{}
 	for _, a := range view.Approvals {
 		if view.Stands(a, now) {
@@ -29,7 +29,7 @@ func (d *Desk) Approvals(context.Context) ([]sysapi.Approval, error) {
 // Decide approves or rejects the action with that hash. It returns the action's
 // kind, asker and the start of its hash, if this node knows it.
 func (d *Desk) Decide(ctx context.Context, caller, hash string, reject bool) (target string, err error) {
-	cmd := &directory.DecideApproval{By: caller, At: d.cfg.Now().Unix(), Reject: reject}
+	cmd := &directory.DecideApproval{By: caller, At: d.cluster.Now().Unix(), Reject: reject}
 	if cmd.Hash.UnmarshalText([]byte(strings.TrimPrefix(hash, hashPrefix))) != nil {
 		return "", wrong("the hash is sha256: and 64 hex digits, as the list of approvals shows it")
 	}

@@ -36,7 +36,7 @@ func (d *Desk) SetBudgets(ctx context.Context, caller, name string, change sysap
 	cmd := &directory.SetBudgets{Name: name, Budgets: budgets, Unblock: change.Unblock, By: caller}
 	if old := p.Grant.Budgets; cmd.Loosens(old) && !p.Revoked {
 		action := approval.Action{Kind: directory.KindBudget, By: caller, Content: cmd.Content(old), Description: describeBudgets(cmd, old)}
-		if err := approval.Require(ctx, d.cluster, d.cfg.Now(), action); err != nil {
+		if err := approval.Require(ctx, d.cluster, d.cluster.LatestNow(), action); err != nil {
 			return err
 		}
 	}

@@ -46,7 +46,7 @@ func (d *Desk) granted(call *operator.Call, view *directory.View) error {
 		wanted = append(slices.Clone(wanted), operator.Operate)
 	}
 	for _, p := range view.Principals {
-		if p.Name != call.Caller || !p.Live() || p.Grant.Expires != 0 && d.cfg.Now().Unix() >= p.Grant.Expires {
+		if p.Name != call.Caller || !p.Live() || p.Grant.Expires != 0 && d.cluster.Now().Unix() >= p.Grant.Expires {
 			continue
 		}
 		for _, action := range wanted {

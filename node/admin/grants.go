@@ -120,10 +120,10 @@ func quoted(name string) string {
 // expiryFrom reads when a grant ends: a moment, or how long from now.
 func (d *Desk) expiryFrom(text string) (int64, error) {
 	if life, err := time.ParseDuration(text); err == nil && life > 0 {
-		return d.cfg.Now().Add(life).Unix(), nil
+		return d.cluster.Now().Add(life).Unix(), nil
 	}
 	at, err := time.Parse(time.RFC3339, text)
-	if err != nil || at.Unix() <= d.cfg.Now().Unix() {
+	if err != nil || at.Unix() <= d.cluster.Now().Unix() {
 		return 0, errors.New("expires is a moment to come such as 2030-01-31T00:00:00Z, or a time from now such as 720h")
 	}
 	return at.Unix(), nil

@@ -48,7 +48,7 @@ func (t Tokens) Rotate(ctx context.Context, caller, name string, want sysapi.Rot
 		return sysapi.Tokens{}, err
 	}
 	if p := view.PrincipalNamed(name); checked.Code == directory.Done && view.TokenTakesTwo(p) {
-		err = approval.Require(ctx, d.cluster, d.cfg.Now(), approval.Action{
+		err = approval.Require(ctx, d.cluster, d.cluster.LatestNow(), approval.Action{
 			Kind: directory.KindToken, By: caller, Content: cmd.Content(), Description: describeRotation(p, cmd, want.TokenHash)})
 	}
 	if err == nil {
@@ -72,7 +72,7 @@ func (t Tokens) rotationFrom(caller, name string, want *sysapi.Rotation) (*direc
 	}
 	wrap, err := wrapSeconds(view, want.Wrap, want.TokenHash)
 	return &directory.RotateToken{Name: name, Credential: credential, OverlapSec: int64(overlap / time.Second), WrapSec: wrap,
-		By: caller, At: t.desk.cfg.Now().Unix()}, err
+		By: caller, At: t.desk.cluster.Now().Unix()}, err
 }
 
 func (t Tokens) credentialFrom(hash string) (directory.Digest, error) {
@@ -112,7 +112,7 @@ func (t Tokens) Exchange(ctx context.Context, id api.RequestID, code []byte, has
 	}
 	var sum [sha256.Size]byte
 	securemem.Do(func() { sum = sha256.Sum256(code) })
-	cmd := &directory.ExchangeCode{Code: d.callers.CredentialOf(sum), Credential: credential, At: d.cfg.Now().Unix()}
+	cmd := &directory.ExchangeCode{Code: d.callers.CredentialOf(sum), Credential: credential, At: d.cluster.Now().Unix()}
 	entry := &audit.Entry{Request: []byte(id.String()), Action: "exchange-code"}
 	err = t.exchange(ctx, cmd, entry)
 	reused := errors.Is(err, errCodeReused)

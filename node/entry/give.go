@@ -155,7 +155,7 @@ func admitted(info *directory.NodeInfo, now time.Time) bool {
 // node. After a stop of the whole cluster nobody heard anybody: there the
 // custodians who unsealed this node have spoken, for as long as the window.
 func (d *Door) lately(info *directory.NodeInfo) bool {
-	if admitted(info, d.cfg.Now()) {
+	if admitted(info, d.cluster.Now()) {
 		return true
 	}
 	window := d.handoverWindow()

@@ -30,7 +30,7 @@ func (d *Door) CreateJoinTokens(ctx context.Context, caller string, ttl time.Dur
 	if len(token.Addresses) == 0 || token.Pin == [32]byte{} {
 		return nil, fmt.Errorf("this node has no cluster port that others could join at: %w", cloakroom.ErrConflict)
 	}
-	now := d.cfg.Now()
+	now := d.cluster.Now()
 	token.Expires = now.Add(ttl).Truncate(time.Second)
 	texts := make([]string, 0, count)
 	for range count {
@@ -103,7 +103,7 @@ func (d *Door) Admit(ctx context.Context, caller, name, fingerprint string) erro
 	if info, there := d.cluster.Directory().Node(name); there && info.Key == directory.Digest(key) && info.Seated() && d.Answers(ctx, &info) {
 		return nil
 	}
-	err = d.cluster.Order(ctx, &directory.Command{AdmitNode: &directory.AdmitNode{Name: name, Key: key, At: d.cfg.Now().UnixMilli()}})
+	err = d.cluster.Order(ctx, &directory.Command{AdmitNode: &directory.AdmitNode{Name: name, Key: key, At: d.cluster.Now().UnixMilli()}})
 	if err != nil {
 		return fmt.Errorf("admit node: %w", err)
 	}
@@ -115,7 +115,7 @@ func (d *Door) Admit(ctx context.Context, caller, name, fingerprint string) erro
 // one that starts again late and asks this one for the keys.
 func (d *Door) Waits(info *directory.NodeInfo) bool {
 	return info.State == directory.Pending ||
-		info.State != directory.Removed && !admitted(info, d.cfg.Now()) && d.turned.waits(info.Name, info.Life, d.cfg.Uptime())
+		info.State != directory.Removed && !admitted(info, d.cluster.Now()) && d.turned.waits(info.Name, info.Life, d.cfg.Uptime())
 }
 
 // answerTime is how long a node has to show that it is there.

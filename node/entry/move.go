@@ -69,7 +69,7 @@ func (d *Door) mayMove(ctx context.Context, from cluster.Peer, info directory.No
 	if verdict, text := d.isThere(ctx, from, &info); verdict != wire.Granted {
 		return verdict, text
 	}
-	if !agreed && !admitted(&info, d.cfg.Now()) && !d.unsealedWithin(d.handoverWindow()) {
+	if !agreed && !admitted(&info, d.cluster.Now()) && !d.unsealedWithin(d.handoverWindow()) {
 		return wire.Unadmitted, admitText(&info)
 	}
 	return wire.Granted, ""

@@ -14,7 +14,7 @@ func (d *Door) holderOf(hash directory.Digest, newcomer *directory.NodeInfo) (ho
 	view := d.cluster.Directory()
 	token, _ := view.JoinToken(hash)
 	holder, there := view.Node(newcomer.Name)
-	return holder, there && holder.Joined() && holder.Key != newcomer.Key && token.UsedBy == "" && token.Expires > d.cfg.Now().UnixMilli()
+	return holder, there && holder.Joined() && holder.Key != newcomer.Key && token.UsedBy == "" && token.Expires > d.cluster.Now().UnixMilli()
 }
 
 // mayReplace decides whether a newcomer takes a member's place without a person. It may

@@ -117,7 +117,7 @@ func (d *Door) register(ctx context.Context, hash directory.Digest, req *wire.En
 			return verdict, text, none
 		}
 	}
-	use := &directory.Command{UseJoinToken: &directory.UseJoinToken{Hash: hash, At: d.cfg.Now().UnixMilli(), Node: info}}
+	use := &directory.Command{UseJoinToken: &directory.UseJoinToken{Hash: hash, At: d.cluster.Now().UnixMilli(), Node: info}}
 	result, err := d.cluster.ProposeDirectory(ctx, use)
 	if err == nil && taken && result.Code == directory.Conflict { // the leader confirms that the token is good
 		if err = d.replace(ctx, &holder, &info); err == nil {

@@ -18,6 +18,6 @@ func (a *access) approveSchema(ctx context.Context, c *caller, change *directory
 	if len(lines) == 0 {
 		return nil
 	}
-	return approval.Require(ctx, a.cluster, a.now(), approval.Action{
+	return approval.Require(ctx, a.cluster, a.cluster.LatestNow(), approval.Action{
 		Kind: directory.KindSchema, By: c.name, Content: content, Description: strings.Join(append(lines, reach()...), "\n")})
 }
