@@ -173,6 +173,17 @@ func (ja *janitor) Keepers(shard cloakroom.ShardID, subject cloakroom.Token) (in
 	return len(m.ledger.Keepers(&e)), nil
 }
 
+// ErasedWithLinks reports whether the ledger has a subject's erasure from level 1 or later,
+// whose marks name all pseudonyms of the person.
+func (ja *janitor) ErasedWithLinks(shard cloakroom.ShardID, subject cloakroom.Token) bool {
+	m := ja.dir.member.Load()
+	if m == nil {
+		return false
+	}
+	e, _ := m.ledger.Erased(shard, subject)
+	return e.Version != cloakroom.Version{}
+}
+
 // Unwiped returns the removed nodes whose disks may still hold files of shards, in order.
 func (ja *janitor) Unwiped() (nodes []string) {
 	m := ja.dir.member.Load()

@@ -36,7 +36,7 @@ func (rs *replicas) bury(p *shardCopy, shard cloakroom.ShardID, ledger *director
 // newer than the directory.
 func holdAgain(p *shardCopy, shard cloakroom.ShardID, view *directory.View) error {
 	for f := range view.Flags.All() {
-		if f.Kind == directory.LegalHold && view.ShardOf(f.Slot) == shard {
+		if view.ShardOf(f.Slot) == shard && view.Flags.Has(f.Slot, cloakroom.Token(f.Token), directory.LegalHold) {
 			if err := p.Hold(cloakroom.Token(f.Token)); err != nil {
 				return err
 			}

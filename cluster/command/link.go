@@ -185,3 +185,13 @@ func (l Links) valid(erased bool) bool {
 	}
 	return true
 }
+
+// Aliases returns the tokens of the further pseudonyms.
+func (l Links) Aliases() (tokens []cloakroom.Token) {
+	for i := range l.Len() {
+		if kind, token := l.At(i); kind == Alias {
+			tokens = append(tokens, token)
+		}
+	}
+	return tokens
+}

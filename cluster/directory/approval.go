@@ -20,8 +20,11 @@ const (
 	ApprovedSeconds = 24 * 3600
 )
 
-// KindLenient is the kind of the approval to turn [Settings.Strict] off.
-const KindLenient = "strict-off"
+// The kinds of the approvals to turn [Settings.Strict] and [Settings.DualControl] off.
+const (
+	KindLenient        = "strict-off"
+	KindDualControlOff = "dual-control-off"
+)
 
 // Approval is one principal's request to do one exact thing, and a second
 // person's consent to it. It needs level 1.

@@ -1,6 +1,7 @@
 package directory
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"slices"
 
@@ -12,6 +13,8 @@ const (
 	MaxCanaries = 256
 	// MaxSpared bounds the principals that one canary does not suspend.
 	MaxSpared = 64
+	// KindCanary is the kind of the approval of a canary that suspends.
+	KindCanary = "canary"
 )
 
 // Canary marks a stored person whom nobody has a reason to read. It needs level 1.
@@ -30,6 +33,11 @@ type DropCanary struct {
 // Suspends reports whether a principal that reads the canary is suspended.
 func (c *Canary) Suspends(principal string) bool {
 	return c.Suspend && !slices.Contains(c.Spare, principal)
+}
+
+// Content returns the hash that a second person approves.
+func (c *Canary) Content() Digest {
+	return sha256.Sum256(fmt.Appendf(nil, "%s %s %q", c.Name, c.Subject, c.Spare))
 }
 
 // putCanary adds a canary, or changes what it does.
@@ -55,6 +63,9 @@ func putCanary(next *View, c *Canary) Result {
 	}
 	if len(others) >= MaxCanaries {
 		return Result{Code: Exhausted, Detail: fmt.Sprintf("a cluster can have %d canaries", MaxCanaries)}
+	}
+	if c.Suspend && next.Settings.DualControl && !next.spend(KindCanary, c.Content()) {
+		return denied("a canary that suspends needs a second person: repeat the command")
 	}
 	next.Canaries = append(others, c)
 	return Result{}

@@ -257,6 +257,9 @@ func setSettings(next *View, s Settings) Result {
 	if next.Settings.Strict && !s.Strict && !next.spend(KindLenient, Digest{}) {
 		return denied("settings: turning access.strict off needs a second person")
 	}
+	if next.Settings.DualControl && !s.DualControl && !next.spend(KindDualControlOff, Digest{}) {
+		return denied("settings: turning access.dual_control off needs a second person")
+	}
 	next.Settings = s
 	return Result{}
 }
@@ -332,6 +335,8 @@ func (s *Settings) fault() string {
 		return "settings: recovery mode must be continuous, periodic or none"
 	case s.Strict && s.Level == 0:
 		return "settings: access.strict needs level 1"
+	case s.DualControl && (s.Level < 2 || !s.Strict || s.SinglePerson):
+		return "settings: access.dual_control needs level 2, access.strict and more than one person"
 	case s.DeadAfterSec > 24*3600:
 		return "settings: a node is not waited for longer than a day"
 	case s.LeaseMillis < 1000 || s.LeaseMillis > 60_000:

@@ -26,7 +26,7 @@ const MaxCommandBytes = cloakroom.MaxEntryBytes
 type Command struct {
 	Init            *Init            `json:"init,omitempty"`
 	SetSchema       *SetSchema       `json:"set_schema,omitempty"`
-	PutPrincipal    *Principal       `json:"put_principal,omitempty"` // while the cluster is founded
+	PutPrincipal    *Principal       `json:"put_principal,omitempty"` // by the founder, or by custodians with their shares
 	RevokePrincipal *RevokePrincipal `json:"revoke_principal,omitempty"`
 	PutDomain       *PutDomain       `json:"put_domain,omitempty"`
 	SetSettings     *Settings        `json:"set_settings,omitempty"`

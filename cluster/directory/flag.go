@@ -19,6 +19,7 @@ const (
 	Objection   FlagKind = 2 // the same, on another legal ground
 	LegalHold   FlagKind = 3 // the person's values are not changed or wiped
 	SourceBlock FlagKind = 4 // the source gets no new person
+	Link        FlagKind = 5 // the token has the flags of [Flag.First]; level 2
 )
 
 const (
@@ -38,16 +39,17 @@ type Flag struct {
 	Kind    FlagKind       `json:"kind"`
 	Since   uint32         `json:"since,omitempty"`   // unix seconds
 	Purpose string         `json:"purpose,omitempty"` // of a restriction or an objection
+	First   ID             `json:"first,omitzero"`    // of a link: the token of the person's first pseudonym
 }
 
 func (f *Flag) valid() bool {
 	switch {
-	case int(f.Slot) >= cloakroom.Slots:
+	case int(f.Slot) >= cloakroom.Slots, (f.Kind == Link) != (f.First != ID{}):
 		return false
 	case f.Kind == Restriction, f.Kind == Objection:
 		return f.Purpose == AnyPurpose || cloakroom.ValidName(f.Purpose)
 	}
-	return (f.Kind == LegalHold || f.Kind == SourceBlock) && f.Purpose == ""
+	return (f.Kind == LegalHold || f.Kind == SourceBlock || f.Kind == Link) && f.Purpose == ""
 }
 
 func compareFlags(a, b Flag) int {
@@ -62,7 +64,7 @@ const pageSlots = 64
 // Flags is an immutable set of flags. A change copies one page and one slot, and shares the rest.
 type Flags struct {
 	pages  [cloakroom.Slots / pageSlots]*flagPage
-	counts [SourceBlock + 1]int
+	counts [Link + 1]int
 }
 
 // Count returns the number of flags of a kind.
@@ -89,8 +91,17 @@ func (s *Flags) In(slot cloakroom.Slot) []Flag {
 	return nil
 }
 
-// Of returns the flags of a token. It does not allocate, and the caller must not change them.
+// Of returns the flags that apply to a token, also through a link. It does not allocate, and
+// the caller must not change them.
 func (s *Flags) Of(slot cloakroom.Slot, token cloakroom.Token) []Flag {
+	if s.counts[Link] > 0 {
+		token = s.First(slot, token)
+	}
+	return s.own(slot, token)
+}
+
+// own returns what stands under a token itself.
+func (s *Flags) own(slot cloakroom.Slot, token cloakroom.Token) []Flag {
 	list := s.In(slot)
 	from, _ := slices.BinarySearchFunc(list, token, func(f Flag, t cloakroom.Token) int { return bytes.Compare(f.Token[:], t[:]) })
 	to := from
@@ -156,6 +167,9 @@ func setFlags(next *View, cmd *SetFlags) Result {
 			return invalid("a malformed flag")
 		}
 		changed = next.Flags.set(f, i >= len(cmd.Lift)) || changed
+	}
+	for _, f := range slices.Concat(cmd.Lift, cmd.Place) {
+		next.Flags.dropUnusedLinks(f.Slot)
 	}
 	switch {
 	case next.Flags.Len() > MaxFlags:

@@ -14,8 +14,8 @@ import (
 //	2       16     token
 //	18      1      kind
 //	19      4      since, unix seconds
-//	23      1      length of the purpose
-//	24      …      purpose
+//	23      1      length of the rest
+//	24      …      purpose; of a link, the first token
 const flagBytes = 24
 
 // IsZero keeps an empty set out of a snapshot, where level 0 would refuse it.
@@ -28,7 +28,11 @@ func (s *Flags) MarshalText() ([]byte, error) {
 		b = binary.BigEndian.AppendUint16(b, uint16(f.Slot))
 		b = append(append(b, f.Token[:]...), byte(f.Kind))
 		b = binary.BigEndian.AppendUint32(b, f.Since)
-		b = append(append(b, byte(len(f.Purpose))), f.Purpose...)
+		rest := f.Purpose
+		if f.Kind == Link {
+			rest = string(f.First[:])
+		}
+		b = append(append(b, byte(len(rest))), rest...)
 	}
 	return base64.StdEncoding.AppendEncode(nil, b), nil
 }
@@ -47,6 +51,9 @@ func (s *Flags) UnmarshalText(text []byte) error {
 		}
 		f := Flag{Slot: cloakroom.Slot(binary.BigEndian.Uint16(b)), Token: ID(b[2:]), Kind: FlagKind(b[18]),
 			Since: binary.BigEndian.Uint32(b[19:]), Purpose: string(b[flagBytes:][:b[23]])}
+		if f.Kind == Link && len(f.Purpose) == len(f.First) {
+			f.First, f.Purpose = ID([]byte(f.Purpose)), ""
+		}
 		if !f.valid() || compareFlags(last, f) >= 0 || s.Len() == MaxFlags {
 			return cloakroom.ErrMalformed
 		}
@@ -55,7 +62,7 @@ func (s *Flags) UnmarshalText(text []byte) error {
 		}
 		s.pages[f.Slot/pageSlots][f.Slot%pageSlots] = append(s.In(f.Slot), f)
 		s.counts[f.Kind]++
-		last, b = f, b[flagBytes+len(f.Purpose):]
+		last, b = f, b[flagBytes+int(b[23]):]
 	}
 	return nil
 }

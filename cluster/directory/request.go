@@ -110,9 +110,10 @@ func (v *View) Accessor(name string, at int64) bool { return v.holds(name, Acces
 
 // Approver reports whether name may approve what others ask for at that
 // moment, in unix seconds. Where only one is left with the action access, the
-// others' tokens lost or stolen, one with the action custody stands in.
+// others' tokens lost or stolen, one with the action custody stands in, unless the
+// cluster has [Settings.DualControl].
 func (v *View) Approver(name string, at int64) bool {
-	short := v.Officers(at) < 2
+	short := v.Officers(at) < 2 && !v.Settings.DualControl
 	if v.Settings.Level == 0 {
 		short = v.accessors("") < 2 // as older nodes decide: grants that end one day do not count
 	}

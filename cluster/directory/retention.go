@@ -104,7 +104,10 @@ func (v *View) carryRetention(next *Schema, cmd *SetSchema) {
 			continue
 		}
 		f.RetentionFrom, f.Cuts, f.Undated = cmp.Or(f.RetentionFrom, old.RetentionFrom), old.Cuts, old.Undated
-		if cmd.At == 0 || f.Retired || f.rule() == old.rule() {
+		if f.Retired && f.MaxRetention == 0 && v.Settings.Level >= 2 {
+			f.MaxRetention = old.MaxRetention // a retired field need not repeat it
+		}
+		if cmd.At == 0 || f.Retired && v.Settings.Level < 2 || f.rule() == old.rule() {
 			continue
 		}
 		f.Undated = cmp.Or(f.Undated, late)

@@ -196,7 +196,7 @@ func (s *Schema) declare(f Field) (declared Field, old *Field, reason string) {
 
 // strands returns why f can't come after old, which has its number: values may
 // be stored that would fit it no more. A field that retires strands nothing:
-// its values are erased with their subjects.
+// its values stay in the report, and expire or are erased as before.
 func (old *Field) strands(f *Field) string {
 	shared := func(purpose string) bool { return slices.Contains(old.Purposes, purpose) }
 	switch {

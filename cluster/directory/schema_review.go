@@ -35,9 +35,13 @@ func (v *View) Review(change *SetSchema) (lines []string, content Digest) {
 // risks lists the ways in which f shows more than old, keeps values longer, or loses them.
 func (old *Field) risks(f *Field) (list []string) {
 	if f.Retired && !old.Retired {
-		list = append(list, "is retired: nobody can read its values again")
+		list = append(list, "is retired: only a person's report will show its values, until they expire or are erased")
 	}
-	if f.MaxRetention != old.MaxRetention {
+	switch {
+	case f.MaxRetention == old.MaxRetention:
+	case f.Retired && f.MaxRetention == 0:
+		list = append(list, "is listed without max_retention, so its values keep their expiry")
+	default:
 		list = append(list, fmt.Sprintf("is kept %s instead of %s", keptFor(f.MaxRetention), keptFor(old.MaxRetention)))
 	}
 	if f.Retired {

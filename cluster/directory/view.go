@@ -66,6 +66,9 @@ type Settings struct {
 	ForgetSec uint32 `json:"forget_s,omitempty"`
 	// Strict is access.strict: what cannot be taken back needs two people. It needs level 1.
 	Strict bool `json:"strict,omitempty"`
+	// DualControl is access.dual_control: no custodian stands in for an approver, and a canary
+	// that suspends needs two people. It needs Strict and level 2.
+	DualControl bool `json:"dual_control,omitempty"`
 }
 
 const (
@@ -140,6 +143,9 @@ func (v *View) Principal(credential *Digest) *Principal {
 	}
 	return nil
 }
+
+// Holder returns the principal that has or had a credential, or nil.
+func (v *View) Holder(credential Digest) *Principal { return v.byCredential[credential] }
 
 // PrincipalNamed returns the principal of that name, live or not, or nil.
 func (v *View) PrincipalNamed(name string) *Principal {

@@ -1,0 +1,42 @@
+package directory
+
+import (
+	"slices"
+
+	"cloakroom"
+)
+
+// A [Link] gives a further pseudonym the flags of its person, even after the shard that
+// tied the two is lost. All pseudonyms of a person share a slot. A link lasts as long as
+// the person has a flag.
+
+// First returns the token under which the flags of a token stand.
+func (s *Flags) First(slot cloakroom.Slot, token cloakroom.Token) cloakroom.Token {
+	if own := s.own(slot, token); len(own) > 0 && own[len(own)-1].Kind == Link {
+		return cloakroom.Token(own[len(own)-1].First)
+	}
+	return token
+}
+
+// Linked returns the other tokens that share the flags of a token.
+func (s *Flags) Linked(slot cloakroom.Slot, token cloakroom.Token) (others []cloakroom.Token) {
+	first := s.First(slot, token)
+	if first != token {
+		others = append(others, first)
+	}
+	for _, f := range s.In(slot) {
+		if f.Kind == Link && f.First == ID(first) && f.Token != ID(token) {
+			others = append(others, cloakroom.Token(f.Token))
+		}
+	}
+	return others
+}
+
+// dropUnusedLinks removes the links of a slot that lead to no flag.
+func (s *Flags) dropUnusedLinks(slot cloakroom.Slot) {
+	for _, f := range s.In(slot) { // set replaces the list, and leaves this one as it is
+		if f.Kind == Link && !slices.ContainsFunc(s.own(slot, cloakroom.Token(f.First)), func(f Flag) bool { return f.Kind != Link }) {
+			s.set(f, false)
+		}
+	}
+}

@@ -1,0 +1,41 @@
+package directory
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+
+	"cloakroom"
+)
+
+func TestALinkSharesFlagsAndEndsWithThem(t *testing.T) {
+	first, alias, other := cloakroom.Token{1}, cloakroom.Token{2}, cloakroom.Token{3}
+	hold := Flag{Slot: 7, Token: ID(first), Kind: LegalHold}
+	link := func(token cloakroom.Token) Flag { return Flag{Slot: 7, Token: ID(token), Kind: Link, First: ID(first)} }
+	place := &Command{SetFlags: &SetFlags{Place: []Flag{hold, link(alias), link(other)}}}
+	l := newFeeder(t)
+	raise := func(level uint32) {
+		l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: level, Lives: l.Load().LivesSeated()}})
+	}
+	raise(1)
+	l.want(Invalid, place)
+	l.want(Invalid, &Command{SetFlags: &SetFlags{Place: []Flag{{Slot: 7, Token: ID(alias), Kind: Link}}}})
+	raise(2)
+	l.want(Done, place)
+	snapshot := image(t, l.Machine)
+	golden(t, "snapshot-2-links.golden", snapshot)
+	seed(t, "FuzzRestore", "links", snapshot)
+	back := New()
+	if err := back.Restore(bytes.NewReader(snapshot)); err != nil {
+		t.Fatal(err)
+	}
+	flags := &back.Load().Flags
+	if !flags.Has(7, alias, LegalHold) || !slices.Equal(flags.Linked(7, alias), []cloakroom.Token{first, other}) {
+		t.Errorf("the alias has %v, and is linked to %v", flags.Of(7, alias), flags.Linked(7, alias))
+	}
+	l.want(Done, &Command{SetFlags: &SetFlags{Lift: []Flag{hold}}})
+	l.do(&Command{SetFlags: &SetFlags{Place: []Flag{link(alias)}}}) // it comes late
+	if got := l.Load().Flags.Len(); got != 0 {
+		t.Errorf("%d links are left without a flag", got)
+	}
+}
