@@ -32,6 +32,7 @@ type FieldReport struct {
 	Since    time.Time `json:"since,omitzero"`    // when it was collected; zero: not recorded
 	Expires  time.Time `json:"expires,omitzero"`  // zero: never
 	Expired  bool      `json:"expired,omitempty"` // only a legal hold keeps it
+	Retired  bool      `json:"retired,omitempty"` // only the report shows the field
 }
 
 // SeenBy sums up the reads of one principal for one purpose.

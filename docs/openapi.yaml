@@ -897,8 +897,8 @@ paths:
       tags: [schema]
       summary: "Set the fields and their rules"
       description: |
-        Send the whole schema. A field that you leave out is retired permanently: it takes no values and is no
-        longer served, but is still erased with its subject. `epoch` names the schema that you edited. If that is
+        Send the whole schema. A field that you leave out is retired permanently: it takes no values, and only the
+        report shows the stored ones, until they expire or are erased. `epoch` names the schema that you edited. If that is
         not the current one, the answer is 409. With `access.strict`, a shorter retention reaches stored
         values after 24 hours. Without it, it applies only to later writes.
 
@@ -1703,6 +1703,7 @@ components:
         since: { type: string, format: date-time, description: "When the value was collected, if that was recorded." }
         expires: { type: string, format: date-time }
         expired: { type: boolean, description: "Only a legal hold keeps the value." }
+        retired: { type: boolean, description: "The field is retired. If another field has its name, a dot and its number follow the name." }
     SeenBy:
       type: object
       required: [principal, purpose, fields, first, last]

@@ -73,7 +73,7 @@ func (n *Node) AuditCipher(year int, month time.Month) (audit.Cipher, error) {
 // SweepOnce runs one round of the sweep over all shards.
 func (n *Node) SweepOnce(ctx context.Context) error {
 	for _, shard := range n.cluster.Directory().Shards {
-		if err := n.sweeper.Shard(ctx, shard.ID); err != nil {
+		if err := errors.Join(n.sweeper.Shard(ctx, shard.ID), n.sweeper.LinkShard(ctx, shard.ID)); err != nil {
 			return err
 		}
 	}
@@ -250,4 +250,32 @@ func (n *Node) HoldInDirectory(ctx context.Context, id cloakroom.Pseudonym) erro
 	}
 	hold := directory.Flag{Slot: n.records.Slot(id), Token: directory.ID(token), Kind: directory.LegalHold}
 	return n.cluster.Order(ctx, &directory.Command{SetFlags: &directory.SetFlags{Place: []directory.Flag{hold}}})
+}
+
+// LatestNow returns the time against which this node checks approvals.
+func (n *Node) LatestNow() time.Time { return n.cluster.LatestNow() }
+
+// StoreUnchecked adds a value to a subject of the default domain, past all limits.
+func (n *Node) StoreUnchecked(ctx context.Context, text string, field cloakroom.FieldNumber, value string) error {
+	id, _ := cloakroom.ParsePseudonym([]byte(text))
+	subject, _ := n.records.Token(cloakroom.SubjectField, id)
+	token, _ := n.records.Token(field, id)
+	sealed, err := n.records.Seal(nil, token, field, cloakroom.DefaultDomain, 0, false, []byte(value))
+	if err != nil {
+		return err
+	}
+	_, _, err = n.cluster.Propose(ctx, n.ShardOf(text), []command.Command{{Kind: command.Merge, Subject: subject, Version: cloakroom.Version{1},
+		SchemaEpoch: n.ViewNow().Schema.Epoch, Fields: []command.Field{{Token: token, Record: sealed}}}})
+	return err
+}
+
+// DrawLinked returns a new pseudonym that has the flags of a person, and no record.
+func (n *Node) DrawLinked(ctx context.Context, text string) (string, error) {
+	first, _ := cloakroom.ParsePseudonym([]byte(text))
+	slot := n.records.Slot(first)
+	id, _ := n.records.Draw(slot, n.cfg.Random)
+	to, _ := n.records.Token(cloakroom.SubjectField, first)
+	from, _ := n.records.Token(cloakroom.SubjectField, id)
+	link := directory.Flag{Slot: slot, Token: directory.ID(from), Kind: directory.Link, First: directory.ID(to)}
+	return id.String(), n.cluster.Order(ctx, &directory.Command{SetFlags: &directory.SetFlags{Place: []directory.Flag{link}}})
 }

@@ -47,6 +47,17 @@ func newLone(t *testing.T, mode string, prepare ...func(folder string) error) *l
 	return l
 }
 
+// atLevel makes a folder found its cluster at an earlier level.
+func atLevel(level int) func(folder string) error {
+	return func(folder string) error {
+		path := filepath.Join(folder, "founding.json")
+		text, err := os.ReadFile(path)
+		earlier := strings.NewReplacer(fmt.Sprint(`"level": `, directory.Level), fmt.Sprint(`"level": `, level),
+			`"strict": true`, fmt.Sprint(`"strict": `, level > 0))
+		return errors.Join(err, os.WriteFile(path, []byte(earlier.Replace(string(text))), 0o600))
+	}
+}
+
 func (l *lone) must(err error) {
 	l.stead.t.Helper()
 	if err != nil {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -214,11 +213,7 @@ func TestRacingTiesAgree(t *testing.T) {
 }
 
 func TestTiesAndLinesBeginWithLevelOne(t *testing.T) {
-	l := newLone(t, "none", func(folder string) error {
-		path := filepath.Join(folder, "founding.json")
-		text, err := os.ReadFile(path)
-		return errors.Join(err, os.WriteFile(path, []byte(strings.NewReplacer(`"level": 2`, `"level": 0`, `"strict": true`, `"strict": false`).Replace(string(text))), 0o600))
-	})
+	l := newLone(t, "none", atLevel(0))
 	schema := func(epoch int, kind string) string {
 		return fmt.Sprintf(`{"epoch":%d,"fields":[{"name":"display_name",%s,"purposes":["display"],"max_retention":"87600h"}]}`, epoch, kind)
 	}

@@ -4,8 +4,12 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"strings"
 	"time"
 
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/sysapi"
 	"cloakroom/node/approval"
 	"cloakroom/node/audit"
 )
@@ -16,6 +20,43 @@ func (t *Trail) MaySee(ctx context.Context, caller, principal string, from, to t
 	span := audit.Span{From: from, To: to}.WholeHours()
 	what := fmt.Sprintf("List the pseudonyms of everybody whom %s has read from %s to %s.",
 		principal, span.From.Format(time.RFC3339), span.To.Format(time.RFC3339))
-	return approval.Require(ctx, t.cluster, t.cfg.Now(),
+	return approval.Require(ctx, t.cluster, t.cluster.LatestNow(),
 		approval.Action{Kind: "audit-query", By: caller, Content: sha256.Sum256([]byte(what)), Description: what})
+}
+
+// MayAddCanary returns nil if the caller may run [Trail.AddCanary] with these arguments.
+// With access.dual_control, a canary that suspends needs a second person: a real person as a
+// canary would suspend every service that shows them.
+func (t *Trail) MayAddCanary(ctx context.Context, caller string, id cloakroom.Pseudonym, c sysapi.Canary) error {
+	if !c.Suspend || !t.cluster.Directory().Settings.DualControl {
+		return nil
+	}
+	canary, err := t.canaryOf(ctx, id, c)
+	if err != nil {
+		return err
+	}
+	what := "Make a person the canary " + c.Name + ", and suspend every principal that reads them"
+	if len(c.Spare) > 0 {
+		what += ", except " + strings.Join(c.Spare, ", ")
+	}
+	return approval.Require(ctx, t.cluster, t.cluster.LatestNow(), approval.Action{Kind: directory.KindCanary, By: caller,
+		Content: canary.Content(), Description: what + ".\nThe person must be invented. " + t.describeReaders(ctx, id)})
+}
+
+// describeReaders tells an approver who has read a person. Readers suggest that the person is real.
+func (t *Trail) describeReaders(ctx context.Context, id cloakroom.Pseudonym) string {
+	ctx, cancel := context.WithTimeout(ctx, 4*time.Second)
+	defer cancel()
+	found := t.Readers(ctx, id, time.Time{}, time.Time{})
+	var names []string
+	for _, r := range found.Reads {
+		names = union(names, []string{r.Principal})
+	}
+	switch {
+	case len(names) > 0:
+		return "These principals have already read them: " + strings.Join(names[:min(len(names), 20)], ", ") + "."
+	case !found.Complete:
+		return "The audit logs show no reader, but they have gaps."
+	}
+	return "Nobody has read them yet."
 }

@@ -19,15 +19,19 @@ func (t *Trail) Canaries() []sysapi.Canary {
 
 // AddCanary marks a stored person as a canary, under all present and future pseudonyms.
 func (t *Trail) AddCanary(ctx context.Context, id cloakroom.Pseudonym, c sysapi.Canary) error {
-	p, err := t.personOf(ctx, id)
+	canary, err := t.canaryOf(ctx, id, c)
 	if err != nil {
 		return err
 	}
-	if p.first == (cloakroom.Token{}) {
-		return cloakroom.Because(cloakroom.ErrConflict, "nobody has this id: deposit the invented person first")
+	return t.changeCanaries(ctx, &directory.Command{PutCanary: canary})
+}
+
+func (t *Trail) canaryOf(ctx context.Context, id cloakroom.Pseudonym, c sysapi.Canary) (*directory.Canary, error) {
+	p, err := t.personOf(ctx, id)
+	if err == nil && p.first == (cloakroom.Token{}) {
+		err = cloakroom.Because(cloakroom.ErrConflict, "nobody has this id: deposit the invented person first")
 	}
-	return t.changeCanaries(ctx, &directory.Command{
-		PutCanary: &directory.Canary{Name: c.Name, Subject: directory.ID(p.first), Suspend: c.Suspend, Spare: c.Spare}})
+	return &directory.Canary{Name: c.Name, Subject: directory.ID(p.first), Suspend: c.Suspend, Spare: c.Spare}, err
 }
 
 // RemoveCanary makes a canary an ordinary person again.

@@ -14,6 +14,7 @@ type person struct {
 	ids   []cloakroom.Pseudonym // all of them, starting with the one asked for
 	known bool                  // stored, or marked as erased
 	first cloakroom.Token       // the subject token of the first pseudonym; zero unless the person is stored
+	gap   string                // why ids may lack some; "": it has all
 }
 
 // personOf follows the links between pseudonyms. An erasure keeps them from level 1 on.
@@ -22,7 +23,8 @@ func (t *Trail) personOf(ctx context.Context, id cloakroom.Pseudonym) (person, e
 	ctx, cancel := context.WithTimeout(ctx, lookupTime)
 	defer cancel()
 	p := person{ids: []cloakroom.Pseudonym{id}}
-	shard := t.cluster.Directory().ShardOf(t.records.Slot(id))
+	view, slot := t.cluster.Directory(), t.records.Slot(id)
+	shard := view.ShardOf(slot)
 	for i := 0; i < len(p.ids); i++ {
 		var records command.Records
 		token, err := t.records.Token(cloakroom.SubjectField, p.ids[i])
@@ -30,39 +32,62 @@ func (t *Trail) personOf(ctx context.Context, id cloakroom.Pseudonym) (person, e
 			err = t.cluster.Read(ctx, shard, cloakroom.Linearizable, cloakroom.Index{}, []cloakroom.Token{token}, &records)
 		}
 		if err == nil && records.At(0) != nil {
-			err = t.follow(&p, token, records.At(0))
+			err = t.follow(&p, shard, token, records.At(0))
+		}
+		if err == nil {
+			err = t.add(&p, view.Flags.Linked(slot, token))
 		}
 		if err != nil {
 			return p, err
 		}
 	}
+	switch view = t.cluster.Directory(); {
+	case !p.known:
+		p.gap = "nobody has this id: it is wrong, or the person has expired or was lost; reads under other pseudonyms are missing"
+	case len(view.Domains) == 1:
+		p.gap = ""
+	case view.Shards[shard].Generation > 1:
+		p.gap = "the person's shard was lost or restored, which can drop the links between pseudonyms; reads under other pseudonyms may be missing"
+	}
 	return p, nil
 }
 
 // follow adds the pseudonyms that one subject record leads to.
-func (t *Trail) follow(p *person, token cloakroom.Token, stored []byte) error {
+func (t *Trail) follow(p *person, shard cloakroom.ShardID, token cloakroom.Token, stored []byte) error {
 	subject, err := command.DecodeSubject(stored)
 	if err != nil {
 		return err
 	}
 	p.known = true
-	var id cloakroom.Pseudonym
-	add := func() {
-		if err == nil && !slices.Contains(p.ids, id) {
-			p.ids = append(p.ids, id)
+	switch {
+	case subject.Alias:
+		var id cloakroom.Pseudonym
+		if securemem.Do(func() { id, _, err = t.records.OpenPseudonym(token, subject.Sealed) }); err != nil {
+			return err
 		}
-	}
-	if subject.Alias {
-		securemem.Do(func() { id, _, err = t.records.OpenPseudonym(token, subject.Sealed) })
-		add()
-	} else if !subject.Erased {
+		p.add(id)
+	case !subject.Erased && p.first == cloakroom.Token{}:
 		p.first = token
+	case subject.Erased && subject.Links.Len() == 0 && !t.cluster.ErasedWithLinks(shard, token):
+		p.gap = "the erasure of this person did not keep the links between pseudonyms; reads under other pseudonyms may be missing"
 	}
-	for k := 0; k < subject.Links.Len() && err == nil; k++ {
-		if kind, link := subject.Links.At(k); kind == command.Alias {
-			id, err = t.records.IDOf(cloakroom.SubjectField, link)
-			add()
+	return t.add(p, subject.Links.Aliases())
+}
+
+// add adds the pseudonyms of those subject tokens.
+func (t *Trail) add(p *person, tokens []cloakroom.Token) error {
+	for _, token := range tokens {
+		id, err := t.records.IDOf(cloakroom.SubjectField, token)
+		if err != nil {
+			return err
 		}
+		p.add(id)
 	}
-	return err
+	return nil
+}
+
+func (p *person) add(id cloakroom.Pseudonym) {
+	if !slices.Contains(p.ids, id) {
+		p.ids = append(p.ids, id)
+	}
 }

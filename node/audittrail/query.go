@@ -2,6 +2,7 @@ package audittrail
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -30,14 +31,17 @@ func (t *Trail) Readers(ctx context.Context, id cloakroom.Pseudonym, from, to ti
 	q := &question{Query: audit.Query{Span: audit.Span{From: from, To: to}, People: p.ids}, Limit: t.rows(readingBytes)}
 	found, c := t.askAll(ctx, q)
 	if err != nil {
-		c.gap("", "the person's shard did not answer, so reads under other pseudonyms are missing")
-	} else if !p.known {
-		c.gap("", "nobody has this id: it is wrong, or the person has expired or was lost; reads under other pseudonyms are missing")
+		p.gap = "the person's shard did not answer, so reads under other pseudonyms are missing"
+	} else if p.gap == "" && c.Complete {
+		p.gap = t.expiryGap(ctx, &p, found.Reads, to)
+	}
+	if p.gap != "" {
+		c.gap("", "%s", p.gap)
 	}
 	if found.More {
 		c.gap("", "there are more than %d rows: ask for a shorter time", q.Limit)
 	}
-	return sysapi.Readers{Reads: found.Reads, AuditCoverage: c.AuditCoverage}
+	return sysapi.Readers{Reads: slices.DeleteFunc(found.Reads, isExpiry), AuditCoverage: c.AuditCoverage}
 }
 
 // Seen returns one page of the people whom a principal has read, at any node. after is nil

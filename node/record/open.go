@@ -101,6 +101,32 @@ func (r *Room) Open(dst []byte, tok cloakroom.Token, f cloakroom.FieldNumber, re
 	return value, h, err
 }
 
+// ValueLen returns the length of the value in a record. It opens the record in guarded
+// memory of its own.
+func (r *Room) ValueLen(tok cloakroom.Token, f cloakroom.FieldNumber, rec []byte) (length int, err error) {
+	n := headerLen(rec)
+	if n == 0 {
+		return 0, ErrRecord
+	}
+	aead, err := r.keys.Opening(keyOf(rec))
+	if err != nil {
+		return 0, err
+	}
+	defer runtime.KeepAlive(aead)
+	o := r.Opener(f)
+	defer o.Close()
+	sealed := rec[n+nonceBytes:]
+	r.pads.with(len(sealed)-tagBytes, func(pad []byte) {
+		if _, err = aead.Open(pad[:0], rec[n:n+nonceBytes], sealed, o.ad.of(rec[:n], &tok)); err == nil {
+			length = int(binary.BigEndian.Uint16(pad))
+		}
+	})
+	if err != nil {
+		return 0, ErrRecord
+	}
+	return length, nil
+}
+
 // unpad takes the value out of a plaintext and insists on the one form that
 // Seal writes: the smallest class, zeros behind the value.
 func unpad(plain []byte) (value []byte, ok bool) {

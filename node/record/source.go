@@ -19,9 +19,10 @@ import (
 
 // The contexts of the source key; each names one use.
 const (
-	contextHandle = "source/handle"
-	contextIssuer = "source/issuer"
-	contextDomain = "source/domain"
+	contextHandle  = "source/handle"
+	contextIssuer  = "source/issuer"
+	contextDomain  = "source/domain"
+	contextVersion = "source/version"
 )
 
 // Handle returns the token under which the person is found whom issuer calls
@@ -40,6 +41,14 @@ func (r *Room) DomainHandle(handle cloakroom.Token, domain cloakroom.Domain) clo
 	var sum [32]byte
 	r.keys.SourceMAC(&sum, contextDomain, handle[:], number[:])
 	return cloakroom.Token(sum[:16])
+}
+
+// DomainVersion returns a keyed hash of a subject's version. The hashes for two domains
+// cannot be matched without the key.
+func (r *Room) DomainVersion(domain cloakroom.Domain, version cloakroom.Version) cloakroom.Version {
+	var sum [32]byte
+	r.keys.SourceMAC(&sum, contextVersion, version[:], binary.BigEndian.AppendUint16(nil, uint16(domain)))
+	return cloakroom.Version(sum[:])
 }
 
 // HandleSlot returns the slot that owns a handle and all pseudonyms of its

@@ -41,7 +41,7 @@ func (s *Service) Erase(ctx context.Context, req *api.Request, id cloakroom.Pseu
 	if err := s.outcome(entry, err); err != nil {
 		return nil, err
 	}
-	body := s.receiptOf(id, result.Expiry, result.Version)
+	body := s.receiptOf(id, result.Expiry, s.versionIn(result.Domain, result.Version))
 	body.BlockedSources = sourcesBlocked(result.Version)
 	return s.sign(contextReceipt, body), nil
 }
@@ -104,6 +104,7 @@ func (s *Service) eraseForGood(ctx context.Context, req *api.Request, c *caller,
 	s.opaque.answerIndex(req, []cloakroom.Index{done.at})
 	s.untie(ctx, e.leads)
 	RightsOf(s).forget(ctx, &e.person)
+	done.Domain = e.person.domain // of the pseudonym that the caller named
 	if req.BlockSource && sourcesBlocked(done.Version) == nil {
 		return done.Result, errSourcesGone
 	}
@@ -172,7 +173,7 @@ func (s *Service) eraseOnce(ctx context.Context, e *erasure) (erased, error) {
 	}
 	if req.HasIfMatch {
 		d.command.Flags |= command.HasExpected
-		d.command.Expected = req.IfMatch
+		d.command.Expected = s.expectedVersion(base.domain, req.IfMatch, base.record.Version)
 	}
 	if e.blocks != nil {
 		d.command.Flags |= command.HasExpected

@@ -8,11 +8,12 @@ import (
 	"cloakroom/node/policy"
 )
 
-// EraseFields erases fields as a PATCH with null does, and returns a signed receipt.
+// EraseFields erases fields as a PATCH with null does, and returns a signed receipt. A name
+// also covers the retired fields that had it.
 func (r Rights) EraseFields(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, names [][]byte) ([]byte, error) {
 	item := api.Deposit{ID: id, HasID: true}
-	for _, name := range names {
-		item.Fields = append(item.Fields, api.FieldValue{Name: name, Kind: api.Null})
+	for _, name := range req.Caller.(*caller).withRetired(names) {
+		item.Fields = append(item.Fields, api.FieldValue{Name: []byte(name), Kind: api.Null})
 	}
 	req.IdempotencyKey = nil // a replay would erase nothing, and its receipt could be false
 	w := &write{req: req, action: policy.Update, items: []api.Deposit{item}, results: make([]api.Deposited, 1)}

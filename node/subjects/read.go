@@ -38,7 +38,12 @@ func (s *Service) Get(ctx context.Context, req *api.Request, id cloakroom.Pseudo
 	if err := s.auditRead(r, 1); err != nil {
 		return err
 	}
-	securemem.Do(func() { err = r.openSubject(id, reply) })
+	from, version, err := r.subjectFound()
+	if err != nil {
+		return err
+	}
+	version = s.versionIn(r.domain, version)
+	securemem.Do(func() { err = from.openSubject(id, version, reply) })
 	return err
 }
 
@@ -261,7 +266,7 @@ func (s *Service) judgeSubject(ctx context.Context, r *read, req *api.Request) e
 	}
 	r.dropHidden(0)
 	subject, there := r.subject(0, r.columns-1)
-	if there && subject.Alias {
+	if r.domain = subject.Domain; there && subject.Alias {
 		r.alias.begin()
 		r.alias.add(0, r.token(0, r.columns-1), subject.Sealed)
 		return s.readBehind(ctx, r, req)

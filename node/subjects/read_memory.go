@@ -37,6 +37,7 @@ type read struct {
 	found   int
 	openers []*record.Opener // by field
 	single  [1]cloakroom.Pseudonym
+	domain  cloakroom.Domain      // of the id of a single read
 	shown   []cloakroom.Pseudonym // see recordIn
 
 	lapsed   bool         // a value that was fetched has expired

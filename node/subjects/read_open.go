@@ -42,24 +42,29 @@ func (r *read) openPage(ids []cloakroom.Pseudonym, reply *api.ResolveReply) erro
 	return nil
 }
 
-// openSubject opens the fields of a single read.
-func (r *read) openSubject(id cloakroom.Pseudonym, reply *api.SubjectReply) error {
-	from := r
+// subjectFound returns the read that has the records of a single subject, and its version.
+func (r *read) subjectFound() (from *read, version cloakroom.Version, err error) {
+	from = r
 	switch r.states[0] {
 	case unreachable:
-		return cloakroom.ErrUnavailable
+		return nil, version, cloakroom.ErrUnavailable
 	case absent:
-		return cloakroom.ErrNotFound
+		return nil, version, cloakroom.ErrNotFound
 	case aliased, bare: // a single read finds something bare only behind an alias
 		from = r.behind
 	}
 	subject, there := from.subject(0, from.columns-1)
 	if !there {
-		return cloakroom.ErrNotFound
+		return nil, version, cloakroom.ErrNotFound
 	}
-	reply.Begin(id, subject.Version)
-	reply.Lapsed = from.lapsed
-	if err := from.openFields(0, reply); err != nil {
+	return from, subject.Version, nil
+}
+
+// openSubject opens the fields of a single read.
+func (r *read) openSubject(id cloakroom.Pseudonym, version cloakroom.Version, reply *api.SubjectReply) error {
+	reply.Begin(id, version)
+	reply.Lapsed = r.lapsed
+	if err := r.openFields(0, reply); err != nil {
 		return err
 	}
 	reply.End()

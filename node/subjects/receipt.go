@@ -71,7 +71,7 @@ func (s *Service) filesReceipt(ctx context.Context, c *caller, id cloakroom.Pseu
 	if err != nil || missing > 0 {
 		return nil, missing, err
 	}
-	body := s.receiptOf(id, mark.record.Expiry, mark.record.Version)
+	body := s.receiptOf(id, mark.record.Expiry, s.versionIn(mark.domain, mark.record.Version))
 	body.Statement, body.Stated = "gone from the files of the cluster", s.now().UTC().Format(time.RFC3339)
 	return s.sign(contextFiles, body), 0, nil
 }

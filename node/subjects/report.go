@@ -33,10 +33,11 @@ type fieldReport struct {
 	Since    time.Time `json:"since,omitzero"`
 	Expires  time.Time `json:"expires,omitzero"`
 	Expired  bool      `json:"expired,omitempty"` // only a hold keeps it
+	Retired  bool      `json:"retired,omitempty"`
 }
 
 // Report writes what the cluster holds about a person. The caller needs the actions rights and
-// read, and sees the fields that a read would show. Restrictions do not hide them here.
+// read, and sees the fields that a read would show, and retired ones. Restrictions do not hide them here.
 func (r Rights) Report(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, reply *api.SubjectReply) error {
 	if _, _, err := r.authorize(req, "report"); err != nil {
 		return err
@@ -46,6 +47,7 @@ func (r Rights) Report(ctx context.Context, req *api.Request, id cloakroom.Pseud
 	if err := r.s.authorizeRead(ctx, rd, req, &api.Query{}, policy.Read); err != nil {
 		return err
 	}
+	r.addRetired(rd, string(req.Purpose))
 	rd.entry.Action, rd.entry.Asked = "report", 1
 	if err := r.s.meter.charge(ctx, rd.caller, id); err != nil {
 		return r.s.refused(rd.entry, err)
@@ -66,17 +68,32 @@ func (r Rights) Report(ctx context.Context, req *api.Request, id cloakroom.Pseud
 	}
 	doc := r.judgeReport(rd, &p)
 	doc.SeenBy, doc.Gaps = readers, gaps
+	if rd.caller.seesOnlyDays(&p) {
+		doc.keepOnlyDays()
+	}
 	rest := mustJSON(doc)
 	rd.entry.Outcome, rd.entry.Found = "ok", 1
 	if err := r.s.trail.Record(&rd.entry, []cloakroom.Pseudonym{id}, rd.ids); err != nil {
 		return err
 	}
+	version := r.s.versionIn(p.domain, p.record.Version)
 	securemem.Do(func() {
-		reply.Begin(id, p.record.Version)
+		reply.Begin(id, version)
 		err = rd.openFields(0, reply)
 		reply.EndWith(rest)
 	})
 	return err
+}
+
+// addRetired adds to a read the retired fields that its grant and purpose cover.
+func (r Rights) addRetired(rd *read, purpose string) {
+	for _, f := range rd.caller.rules.retired {
+		if rd.caller.grant.Fields.Has(f.Number) && (purpose == "" || slices.Contains(f.Purposes, purpose)) {
+			rd.fields, rd.names = append(rd.fields, f), append(rd.names, f.Name)
+			rd.openers = append(rd.openers, r.s.records.Opener(f.Number))
+		}
+	}
+	rd.entry.Fields = rd.names
 }
 
 // fetchReport reads the granted fields and the subject record at one moment.
@@ -115,7 +132,7 @@ func (r Rights) judgeReport(rd *read, p *flagged) report {
 	case expired(p.record.Expiry, rd.records.Time):
 		doc.State = "expired"
 	}
-	for _, number := range rd.caller.rules.live {
+	for _, number := range rd.caller.rules.declared {
 		if f := rd.caller.rules.fields[number]; !slices.Contains(rd.fields, f) {
 			doc.Withheld = append(doc.Withheld, f.Name)
 		}
@@ -127,7 +144,7 @@ func (r Rights) judgeReport(rd *read, p *flagged) report {
 		}
 		end := f.end(&header)
 		about := fieldReport{Purposes: append([]string{}, f.Purposes...), Since: timeAt(header.Collected).Truncate(oneDay),
-			Expires: timeAt(end), Expired: expired(end, rd.records.Time)}
+			Expires: timeAt(end), Expired: expired(end, rd.records.Time), Retired: f.Retired}
 		if about.Expired && !doc.Flags.Hold || header.Domain != p.record.Domain {
 			rd.records.Spans[c] = command.Span{}
 			continue

@@ -27,13 +27,15 @@ var errFlagLevel = cloakroom.Because(cloakroom.ErrConflict,
 // flagged is a person with the place of their flags. All pseudonyms of a person share it.
 type flagged struct {
 	found
-	slot  cloakroom.Slot
-	token cloakroom.Token
+	slot   cloakroom.Slot
+	token  cloakroom.Token
+	linked []cloakroom.Token // the others that shared the flags when the call began
 }
 
 func (r Rights) locate(f found) (flagged, error) {
 	token, err := r.s.records.Token(cloakroom.SubjectField, f.id)
-	return flagged{f, r.s.records.Slot(f.id), token}, err
+	slot := r.s.records.Slot(f.id)
+	return flagged{f, slot, token, r.s.cluster.Directory().Flags.Linked(slot, token)}, err
 }
 
 // flagsOf returns a person's flags by the newest view.
@@ -77,7 +79,7 @@ func (r Rights) Flags(ctx context.Context, req *api.Request, id cloakroom.Pseudo
 		return nil, r.s.refused(entry, err)
 	}
 	entry.Outcome, entry.Found = problem.Outcome(nil), 1
-	return mustJSON(r.describe(&p)), r.s.record(&entry)
+	return r.flagsText(c, &p), r.s.record(&entry)
 }
 
 // flagMembers gives the kind of flag for a member of the request, and the audit log's words
@@ -114,14 +116,15 @@ func (r Rights) SetFlags(ctx context.Context, req *api.Request, id cloakroom.Pse
 	for _, entry := range entries {
 		err = r.s.outcome(entry, err)
 	}
-	return mustJSON(r.describe(&p)), err
+	return r.flagsText(c, &p), err
 }
 
 // plan turns the changes into a command, with one audit entry for each.
 func (r Rights) plan(p *flagged, changes []api.FlagChange, entry audit.Entry) (cmd directory.SetFlags, entries []audit.Entry, err error) {
+	first := r.s.cluster.Directory().Flags.First(p.slot, p.token)
 	for _, change := range changes {
 		member := flagMembers[change.Member]
-		flag := directory.Flag{Slot: p.slot, Token: directory.ID(p.token), Kind: member.kind, Since: uint32(r.s.now().Unix())}
+		flag := directory.Flag{Slot: p.slot, Token: directory.ID(first), Kind: member.kind, Since: uint32(r.s.now().Unix())}
 		if member.kind != directory.LegalHold {
 			if flag.Purpose = r.purposeNamed(p, change.Purpose); flag.Purpose == "" {
 				return cmd, nil, cloakroom.Faults{{Item: -1, Reason: "names a purpose that the schema does not declare"}}
@@ -171,7 +174,11 @@ func (r Rights) carryOut(ctx context.Context, p *flagged, cmd directory.SetFlags
 	if err := r.s.cluster.SettleView(ctx, epoch); err != nil {
 		return halfDone(err)
 	}
-	return r.tellShard(ctx, p, cmd)
+	if err := r.tellShard(ctx, p, cmd); err != nil {
+		return err
+	}
+	// After the barrier, a login that adds a pseudonym sees the flags and links it itself.
+	return halfDone(r.linkIfFlagged(ctx, p))
 }
 
 // order changes flags in the directory, and waits until no node decides by an older view.
@@ -210,7 +217,7 @@ func (r Rights) tellShard(ctx context.Context, p *flagged, cmd directory.SetFlag
 	if changesHold(cmd) {
 		result, err = r.copyHold(ctx, p)
 	} else {
-		result, _, err = r.s.proposeOne(ctx, p.slot, command.Command{Kind: command.Announce, Subject: p.token})
+		result, err = r.proposeToAll(ctx, p, command.Command{Kind: command.Announce})
 	}
 	if err != nil || result.Code == command.Done || len(cmd.Place) == 0 {
 		return halfDone(err)
@@ -219,12 +226,15 @@ func (r Rights) tellShard(ctx context.Context, p *flagged, cmd directory.SetFlag
 	return result.Err(command.Hold)
 }
 
-// forget frees the flags of a person who is gone. If that fails they stay, and do no harm.
+// forget frees the flags of a person who is gone. They stay while a linked pseudonym may need
+// them. If freeing fails they stay too, and do no harm.
 func (r Rights) forget(ctx context.Context, p *flagged) {
 	if flags := r.flagsOf(p); len(flags) > 0 {
 		ctx, cancel := context.WithTimeout(ctx, untieWait)
 		defer cancel()
-		_ = r.order(ctx, directory.SetFlags{Lift: flags})
+		if r.linkedErased(ctx, p) {
+			_ = r.order(ctx, directory.SetFlags{Lift: flags})
+		}
 	}
 }
 
@@ -234,6 +244,14 @@ type flagsDocument struct {
 	Objections   map[string]time.Time `json:"objections"`
 	Hold         bool                 `json:"hold"`
 	HoldSince    time.Time            `json:"hold_since,omitzero"`
+}
+
+func (r Rights) flagsText(c *caller, p *flagged) []byte {
+	d := r.describe(p)
+	if c.seesOnlyDays(p) {
+		d.keepOnlyDays()
+	}
+	return mustJSON(d)
 }
 
 func (r Rights) describe(p *flagged) flagsDocument {

@@ -25,11 +25,11 @@ func (r Rights) holdFlagged(p *flagged) bool {
 // because an opposite call may have overtaken this one.
 func (r Rights) copyHold(ctx context.Context, p *flagged) (command.Result, error) {
 	for range writeRetries {
-		c := command.Command{Kind: command.Hold, Subject: p.token}
+		c := command.Command{Kind: command.Hold}
 		if p.record.Held = r.holdFlagged(p); p.record.Held {
 			c.Value = 1
 		}
-		result, _, err := r.s.proposeOne(ctx, p.slot, c)
+		result, err := r.proposeToAll(ctx, p, c)
 		if err == nil {
 			err = r.s.current(r.s.rulesNow(), 0)
 		}

@@ -24,6 +24,8 @@ type rules struct {
 	fields   [policy.MaxField + 1]*field // by number, retired ones included
 	declared []cloakroom.FieldNumber     // every number ever declared, ascending
 	live     []cloakroom.FieldNumber
+	retired  []*field
+	maxBytes int // of the values of all live fields together
 }
 
 // field is one declared field with its member name as the answer writes it.
@@ -57,6 +59,9 @@ func compile(view *directory.View) *rules {
 	byPurpose := make(map[string]policy.Fields)
 	for i := range view.Schema.Fields {
 		f := &field{Field: view.Schema.Fields[i]}
+		if f.Retired {
+			f.Name = retiredName(view.Schema, &f.Field)
+		}
 		f.quoted = api.AppendName(nil, []byte(f.Name))
 		f.typ, _ = record.ParseType(string(f.Type)) // the directory holds declared types only
 		if f.Lines {
@@ -65,9 +70,10 @@ func compile(view *directory.View) *rules {
 		r.fields[f.Number] = f
 		r.declared = append(r.declared, f.Number)
 		if f.Retired {
+			r.retired = append(r.retired, f)
 			continue
 		}
-		r.live = append(r.live, f.Number)
+		r.live, r.maxBytes = append(r.live, f.Number), r.maxBytes+f.MaxBytes
 		for _, purpose := range f.Purposes {
 			set := byPurpose[purpose]
 			set.Add(f.Number)
@@ -169,10 +175,10 @@ func (r *rules) field(name []byte) *field {
 	return r.fields[f.Number]
 }
 
-// names returns the names of those live fields that are in the set.
+// names returns the names of the fields in the set.
 func (r *rules) names(set policy.Fields) []string {
 	var names []string
-	for _, number := range r.live {
+	for _, number := range r.declared {
 		if set.Has(number) {
 			names = append(names, r.fields[number].Name)
 		}

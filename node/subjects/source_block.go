@@ -73,7 +73,7 @@ func (r Rights) eraseAndBlock(ctx context.Context, e *erasure) (done erased, err
 		return done, errMayBeLost
 	case e.person.record.Erased:
 		return r.s.eraseOnce(ctx, e)
-	case e.req.HasIfMatch && e.req.IfMatch != e.person.record.Version:
+	case e.req.HasIfMatch && e.req.IfMatch != r.s.versionIn(e.person.domain, e.person.record.Version):
 		return done, cloakroom.ErrVersion
 	}
 	blocks, err := r.blocksOf(ctx, &e.person.found)

@@ -57,7 +57,7 @@ func (s *Service) lookUp(ctx context.Context, how sight, source *api.Source, dom
 	case err != nil:
 		return answer, err
 	case now.lives:
-		return api.Deposited{ID: id, Version: now.version}, nil
+		return api.Deposited{ID: id, Version: s.versionIn(domain, now.version)}, nil
 	case s.mayBeLost(&t):
 		return answer, errMayBeLost
 	}

@@ -28,7 +28,7 @@ type tie struct {
 	id     cloakroom.Pseudonym
 	source *api.Source
 
-	version cloakroom.Version // of the person
+	version cloakroom.Version // of the person, as the domain of id sees it
 	bound   bool              // this call has changed the person
 	at      []cloakroom.Index
 }
@@ -64,7 +64,7 @@ func (s *Service) tieOnce(ctx context.Context, t *tie) error {
 	if err != nil {
 		return err
 	}
-	t.version = person.record.Version
+	t.version = s.versionIn(person.domain, person.record.Version)
 	now, err := s.follow(ctx, newest, s.handleOf(t.source))
 	if err == nil {
 		err = RightsOf(s).admit(&now)
@@ -146,7 +146,7 @@ func (s *Service) allows(ctx context.Context, lead *ownLead, all []ownLead, issu
 // bindSecond adds a random handle to a person. It builds on the person's version, so
 // that of two ties at the same time the later one sees the earlier one.
 func (s *Service) bindSecond(ctx context.Context, t *tie, person *found, lead record.Lead) (second cloakroom.Token, err error) {
-	if t.req.HasIfMatch && t.req.IfMatch != person.record.Version {
+	if t.req.HasIfMatch && t.req.IfMatch != t.version {
 		return second, cloakroom.ErrVersion
 	}
 	rules := s.rulesNow()
@@ -169,7 +169,7 @@ func (s *Service) bindSecond(ctx context.Context, t *tie, person *found, lead re
 	}
 	switch result.Code {
 	case command.Replaced:
-		t.bound, t.version = true, result.Version
+		t.bound, t.version = true, s.versionIn(person.domain, result.Version)
 	case command.VersionMismatch:
 		return second, errElsewhere
 	case command.TooManyLinks:

@@ -30,6 +30,7 @@ type Sweeper struct {
 	cluster *cluster.Cluster
 	grace   grace
 	scrub   scrub
+	linkDue [cloakroom.MaxShards]atomic.Int64 // uptime of the next [Sweeper.LinkShard]
 
 	subjects, values atomic.Uint64 // wiped
 }
@@ -47,6 +48,9 @@ func (s *Sweeper) Run(ctx context.Context) {
 		for _, shard := range s.cluster.Directory().Shards {
 			if err := s.Shard(ctx, shard.ID); err != nil && ctx.Err() == nil && s.cluster.Leads(shard.ID) { // else the next leader sweeps
 				s.service.log.Warn("cannot delete expired values", "shard", shard.ID, "error", err)
+			}
+			if err := s.LinkShard(ctx, shard.ID); err != nil && ctx.Err() == nil && s.cluster.Leads(shard.ID) {
+				s.service.log.Warn("cannot link pseudonyms to their flags", "shard", shard.ID, "error", err)
 			}
 		}
 	})
@@ -99,6 +103,7 @@ func (s *Sweeper) sweepSome(ctx context.Context, shard cloakroom.ShardID, after 
 		return after, err
 	}
 	var w wiping
+	var linked []cloakroom.Token // of the people with several pseudonyms
 	for i, token := range tokens {
 		subject, there := k.subject(i)
 		if !there || k.held(i, &subject) || subject.Expiry == 0 || subject.Expiry > before {
@@ -113,6 +118,12 @@ func (s *Sweeper) sweepSome(ctx context.Context, shard cloakroom.ShardID, after 
 			fields = append(fields, v.field)
 		}
 		w.add(c, fields)
+		if aliases := subject.Links.Aliases(); len(aliases) > 0 {
+			linked = append(append(linked, token), aliases...)
+		}
+	}
+	if err := s.service.trail.RecordExpiry(linked); err != nil { // values must not stay longer for that
+		s.service.log.Warn("an expiry could not be recorded", "error", err)
 	}
 	if err := s.wipe(ctx, shard, &w); err != nil {
 		return after, err

@@ -113,7 +113,11 @@ func (s *Service) write(ctx context.Context, w *write) error {
 	}
 	if err == nil {
 		err = RightsOf(s).renewHolds(ctx, w)
+		RightsOf(s).linkNewAlias(ctx, w)
 		w.renew(ctx, s)
+	}
+	for i := range w.results {
+		w.results[i].Version = s.versionIn(w.drafts[i].domain, w.results[i].Version)
 	}
 	entry.Found = countDone(w.results)
 	entry.Missing = len(w.items) - entry.Found
@@ -130,6 +134,9 @@ func (s *Service) prepare(ctx context.Context, w *write) (err error) {
 		err = s.readBase(ctx, w)
 	case w.retry:
 		err = s.followAliases(ctx, w)
+	}
+	if err == nil {
+		err = s.readExpected(ctx, w)
 	}
 	if err != nil {
 		return err

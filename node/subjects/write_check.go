@@ -67,7 +67,7 @@ func (s *Service) decideItems(w *write) (faults cloakroom.Faults, err error) {
 		if err != nil {
 			return nil, err
 		}
-		w.drafts[i].command.Domain = domain
+		w.drafts[i].domain, w.drafts[i].command.Domain = domain, domain
 	}
 	return faults, nil
 }
@@ -92,16 +92,15 @@ var noFields policy.Fields
 // check holds item i against the schema. It returns the fields the item names
 // and faults with what is wrong added.
 func (w *write) check(i int, faults cloakroom.Faults) (policy.Fields, cloakroom.Faults) {
-	item := &w.items[i]
-	at := -1
-	if w.batch {
-		at = i
-	}
+	item, at := &w.items[i], w.faultItem(i)
 	var named policy.Fields
 	total := 0
 	for j := range item.Fields {
 		v := &item.Fields[j]
 		f := w.rules.field(v.Name)
+		if f == nil && v.Kind == api.Null && w.action == policy.Update {
+			f = w.rules.retiredField(v.Name)
+		}
 		if f == nil {
 			faults = append(faults, cloakroom.Fault{Item: at, Reason: reasonUnknownField})
 			continue

@@ -14,7 +14,7 @@ func (s *Service) readBase(ctx context.Context, w *write) error {
 	if err != nil {
 		return err
 	}
-	w.base, w.baseTime = base.record, base.time
+	w.base, w.baseTime, w.drafts[0].domain = base.record, base.time, base.domain
 	w.behind(0, base)
 	return nil
 }

@@ -51,10 +51,7 @@ func (w *write) recall(ctx context.Context, s *Service) error {
 	at := 0
 	for _, p := range m.parts {
 		if next[p.Shard], at = at, at+len(p.Tokens); p.Err != nil {
-			if w.unread == nil {
-				w.unread = make(map[cloakroom.ShardID]error)
-			}
-			w.unread[p.Shard] = p.Err
+			w.noteUnread(p.Shard, p.Err)
 		}
 	}
 	for i := range w.drafts {

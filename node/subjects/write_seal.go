@@ -23,6 +23,9 @@ func (s *Service) sealItems(ctx context.Context, w *write) error {
 	if err := w.recall(ctx, s); err != nil {
 		return err
 	}
+	if err := s.checkSizes(ctx, w); err != nil {
+		return err
+	}
 	memory := s.draftItems(w)
 	var err error
 	securemem.Do(func() {
@@ -115,7 +118,7 @@ func (w *write) draft(i int, now time.Time) {
 	}
 	if w.req.HasIfMatch {
 		c.Flags |= command.HasExpected
-		c.Expected = w.req.IfMatch
+		c.Expected = w.expected
 	}
 	d.bytes = 0
 	if c.Kind == command.Bind {

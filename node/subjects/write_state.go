@@ -23,7 +23,8 @@ type write struct {
 	base   command.SubjectRecord // PATCH: what the change builds on
 	waits  []cloakroom.Index     // PATCH: the writes that it must build on
 
-	baseTime uint64 // PATCH: of the shard when base was read, unix milliseconds
+	expected cloakroom.Version // with If-Match: the version that the shard must find
+	baseTime uint64            // PATCH: of the shard when base was read, unix milliseconds
 
 	items   []api.Deposit
 	results []api.Deposited
@@ -61,6 +62,7 @@ func (w *write) wipe() {
 type draft struct {
 	id      cloakroom.Pseudonym // its records are kept under
 	answer  cloakroom.Pseudonym // the caller knows it by
+	domain  cloakroom.Domain    // of answer
 	shard   cloakroom.ShardID
 	command command.Command
 	values  []value // one for each field of the item, in the same order
@@ -142,6 +144,22 @@ func (w *write) refuseRest(err error) {
 // pseudonyms that nobody is told, or undo a later change.
 func (w *write) pending(i int) bool {
 	return !w.retry || !w.batch || again(w.results[i].Err)
+}
+
+// noteUnread makes the items of a shard fail with err.
+func (w *write) noteUnread(shard cloakroom.ShardID, err error) {
+	if w.unread == nil {
+		w.unread = make(map[cloakroom.ShardID]error)
+	}
+	w.unread[shard] = err
+}
+
+// faultItem returns how a fault names item i.
+func (w *write) faultItem(i int) int {
+	if w.batch {
+		return i
+	}
+	return -1
 }
 
 // reached notes where a shard's history stands; a later try moves it on.

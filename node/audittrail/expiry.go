@@ -1,0 +1,57 @@
+package audittrail
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"cloakroom"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node/audit"
+)
+
+// An expiry removes the links between a person's pseudonyms. If an import brings one of
+// them back, only the audit log knows that there were others.
+
+// actionExpiry is the action of a line that names such pseudonyms. It is no read.
+const actionExpiry = "expire-pseudonyms"
+
+// RecordExpiry records the subject tokens of people with several pseudonyms, before they are
+// wiped. Below level 2 it does nothing, because an older node would list the line as a read.
+func (t *Trail) RecordExpiry(tokens []cloakroom.Token) error {
+	if len(tokens) == 0 || t.cluster.Directory().Settings.Level < 2 {
+		return nil
+	}
+	ids := make([]cloakroom.Pseudonym, len(tokens))
+	for i, token := range tokens {
+		var err error
+		if ids[i], err = t.records.IDOf(cloakroom.SubjectField, token); err != nil {
+			return err
+		}
+	}
+	slices.SortFunc(ids, compareIDs) // the order would show which belong together
+	for some := range slices.Chunk(ids, cloakroom.MaxResolveIDs) {
+		if err := t.reads.Record(&audit.Entry{Action: actionExpiry, Asked: len(some), Found: len(some), Outcome: "ok"}, some); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func isExpiry(r sysapi.Reading) bool { return r.Action == actionExpiry }
+
+// expiryGap returns the gap that an earlier expiry of a stored person leaves, or "". found are
+// the person's lines up to the time to. It searches the later ones itself.
+func (t *Trail) expiryGap(ctx context.Context, p *person, found []sysapi.Reading, to time.Time) string {
+	expired := slices.ContainsFunc(found, isExpiry)
+	if !expired && !to.IsZero() && to.Before(t.cfg.Now()) && len(t.cluster.Directory().Domains) > 1 {
+		later, c := t.askAll(ctx, &question{Query: audit.Query{Span: audit.Span{From: to}, People: p.ids}, Limit: t.rows(readingBytes)})
+		if expired = slices.ContainsFunc(later.Reads, isExpiry); !expired && (!c.Complete || later.More) {
+			return "the logs after this time could not all be searched for an expiry of the person; reads under earlier pseudonyms may be missing"
+		}
+	}
+	if expired {
+		return "the person expired and was stored again; reads under their earlier pseudonyms in other domains are missing"
+	}
+	return ""
+}
