@@ -511,6 +511,35 @@ paths:
           content:
             application/json: { schema: { $ref: "#/components/schemas/Empty" } }
         default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/principals/{name}/reinstate:
+    post:
+      operationId: reinstateApprover
+      tags: [principals]
+      summary: "Give one share to resume or create an approver"
+      description: |
+        No token is needed. As many shares as an unseal takes must reach one node within 15 minutes, all with the same
+        name and query. With the last one, the node makes the change and returns when it applies on every node.
+      security: []
+      parameters:
+        - { $ref: "#/components/parameters/Name" }
+        - name: token_hash
+          in: query
+          description: "A new token for the approver. A name that no principal has needs one."
+          schema: { $ref: "#/components/schemas/Hash" }
+        - name: revoke
+          in: query
+          description: "Principals to revoke in the same step."
+          schema: { type: array, items: { $ref: "#/components/schemas/Name" } }
+      requestBody:
+        required: true
+        content:
+          application/json: { schema: { $ref: "#/components/schemas/Share" } }
+      responses:
+        "200":
+          description: "The answer."
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/ReinstateStatus" } }
+        default: { $ref: "#/components/responses/Problem" }
   /v1/sys/principals/{name}/revoke:
     post:
       operationId: revokePrincipal
@@ -717,6 +746,7 @@ paths:
       summary: "Mark a stored person as a canary"
       description: |
         Needs the action `audit`. The cluster must be at level 1. The call is safe to repeat.
+        With `access.dual_control`, a canary that suspends gets 409 `approval-needed` until a second person has approved it.
       requestBody:
         required: true
         content:
@@ -861,6 +891,16 @@ components:
         lapses_s: { type: integer, description: "Seconds until the given shares are forgotten." }
         anew: { type: boolean, description: "Shares given with a different query were dropped." }
         ticket: { type: string, description: "Identifies the recovery. It comes with the last share." }
+    ReinstateStatus:
+      type: object
+      additionalProperties: false
+      required: [done, given, needed, others, lapses_s]
+      properties:
+        done: { type: boolean }
+        given: { type: integer }
+        needed: { type: integer }
+        others: { type: integer, description: "Shares that were given with another name or query." }
+        lapses_s: { type: integer, description: "Seconds until the oldest share stops counting." }
     RecoveryTicket:
       type: object
       additionalProperties: false

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"cloakroom"
@@ -183,6 +184,9 @@ func (p *initPlan) people() (faults []error) {
 	if !cfg.SinglePerson {
 		faults = append(faults, cfg.twofold()...)
 	}
+	if cfg.Settings.DualControl {
+		faults = append(faults, cfg.dualControlFaults()...)
+	}
 	if len(p.holders) > 0 && len(cfg.Custodians) == 0 {
 		faults = append(faults, errors.New("recipients for tokens and none for shares: name the custodians"))
 	}
@@ -210,6 +214,39 @@ func (cfg *InitConfig) twofold() (faults []error) {
 			faults = append(faults, fmt.Errorf("%s and %s are one: one person could ask for rights and approve them", before, name))
 		}
 		holds[text] = name
+	}
+	return faults
+}
+
+// SharedRoles describes each role whose token goes to somebody who has another role too.
+func (cfg *InitConfig) SharedRoles() (shared []string) {
+	if cfg.SinglePerson || len(cfg.Custodians) == 0 {
+		return nil
+	}
+	holds := map[string]string{} // recipient → role
+	for i, text := range cfg.Custodians {
+		holds[strings.TrimSpace(text)] = fmt.Sprintf("custodian-%d", i+1)
+	}
+	recipients := slices.Concat([]string{cfg.Operator, cfg.Auditor}, cfg.Access, []string{"", ""})
+	for i, role := range []string{"operator", "auditor", "access-1", "access-2"} {
+		switch text := strings.TrimSpace(recipients[i]); {
+		case text == "":
+			shared = append(shared, role+" goes to a custodian")
+		case holds[text] != "":
+			shared = append(shared, role+" goes to "+holds[text])
+		default:
+			holds[text] = role
+		}
+	}
+	return shared
+}
+
+func (cfg *InitConfig) dualControlFaults() (faults []error) {
+	if shared := cfg.SharedRoles(); len(shared) > 0 {
+		faults = append(faults, fmt.Errorf("%s: --dual-control needs a different recipient for each of --operator, --access (twice) and --auditor", strings.Join(shared, "; ")))
+	}
+	if cfg.SinglePerson {
+		faults = append(faults, errors.New("--dual-control and --single-person: choose one"))
 	}
 	return faults
 }

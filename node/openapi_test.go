@@ -150,6 +150,7 @@ func operatorCalls(share string) []operatorCall {
 		{"", "GET", "/v1/sys/ca", "", 200},
 		{"operator", "GET", "/v1/sys/shards", "", 200},
 		{"", "POST", "/v1/sys/unseal", `{"share":"` + share + `"}`, 200},
+		{"", "POST", "/v1/sys/principals/other/reinstate?revoke=access&token_hash=sha256:" + strings.Repeat("ab", 32), `{"share":"` + share + `"}`, 200},
 		{"", "POST", "/v1/sys/recovery/shares?gone=n2&from=/backup", `{"share":"` + share + `"}`, 200},
 		{"", "POST", "/v1/sys/recovery/shares?from=backup", `{"share":"` + share + `"}`, 400},
 		{"", "POST", "/v1/sys/recovery", `{"ticket":"guessed","confirm":true}`, 409},

@@ -22,7 +22,7 @@ func (n *Node) ServeOperators(listener net.Listener) error {
 		Keys: n.door, Entry: n.door, Approvals: n.desk, Budgets: n.desk,
 		Logs: n.trail, Canaries: n.trail, CaughtUp: n.caughtUp,
 		Gate: n.desk, Health: n.desk, Members: n.desk, Rights: n.desk, Roll: n.desk, Domains: n.desk,
-		Trail: n.desk, Settings: n.desk, Recovery: n.desk,
+		Trail: n.desk, Settings: n.desk, Recovery: n.desk, Reinstater: n.desk,
 		Listener: listener, Logger: n.cfg.Logger, PublicMetrics: n.publicMetrics, Shed: &n.shed,
 		Tokens: admin.TokensOf(n.desk),
 		Moves:  admin.Moves{Desk: n.desk},

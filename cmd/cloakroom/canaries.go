@@ -17,7 +17,8 @@ func (a *app) canaries() *cobra.Command {
 		Short: "Mark invented people, so that reading one raises an alarm",
 		Long: `A canary is an invented person whom nobody has a reason to read. Deposit the person
 like any other, put the pseudonym into your database, and mark it here. A caller who
-reads it gets the usual answer, and is reported or suspended. You need the action audit.`,
+reads it gets the usual answer, and is reported or suspended. You need the action audit.
+With access.dual_control, a canary that suspends needs a second person too.`,
 	}
 	return atOperator(group(c, a.canariesAdd(), a.canariesList(), a.canariesRemove()))
 }

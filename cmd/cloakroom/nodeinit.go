@@ -26,7 +26,7 @@ type initFlags struct {
 	custodians, access     []string
 	shares, threshold      int
 	singlePerson, printing bool
-	tar                    bool
+	tar, dualControl       bool
 }
 
 func (a *app) nodeInit() *cobra.Command {
@@ -42,12 +42,15 @@ node with 'cloakroom node run'.
 
 Each share and each token is encrypted to one person (age, age-encryption.org):
 
-  cloakroom node init --config n1.yaml --custodian age1… --custodian age1… --custodian age1… --threshold 2 --out init/
+  cloakroom node init --config n1.yaml --dual-control --threshold 2 --out init/ \
+    --custodian age1… --custodian age1… --custodian age1… \
+    --access age1… --access age1… --operator age1… --auditor age1…
 
 A custodian decrypts a share with 'age -d -i KEY FILE' and passes it to 'cloakroom
 unseal'. --operator, --access (twice) and --auditor name the recipients of the
 tokens operator, access-1, access-2 and auditor. Without these flags, each token
-goes to a custodian, who passes it on. Nobody should hold two of them.
+goes to a custodian, who can then act as two people. --dual-control refuses that,
+and turns the setting access.dual_control on.
 
 For a trial, one person can hold every role; status then shows that:
 
@@ -71,6 +74,7 @@ own command, whose output is logged:
 	flags.StringVar(&f.auditor, "auditor", "", "age recipient of the auditor's token")
 	flags.StringVar(&f.schema, "schema", "", "file with the fields to begin with, as 'schema apply' reads it; display_name, email and others if not given")
 	flags.BoolVar(&f.singlePerson, "single-person", false, "one person may do everything, without a second approval")
+	flags.BoolVar(&f.dualControl, "dual-control", false, "refuse one recipient for two roles, and turn access.dual_control on")
 	flags.BoolVar(&f.printing, "print-secrets", false, "print shares and tokens in clear instead, or with --out write them into files")
 	flags.IntVar(&f.shares, "shares", 0, "how many shares to print; 3 if not given, 1 for a single person")
 	return a.jsonFlag(configFlag(c, &f.config))
@@ -91,6 +95,9 @@ func (a *app) runInit(f *initFlags) error {
 		return usage(err)
 	}
 	defer made.Close() //nolint:errcheck // the process ends
+	if shared := cfg.SharedRoles(); len(shared) > 0 {
+		fmt.Fprintf(a.err, "Warning: one person gets two roles that should check each other: %s. See \"One person, one role\" in docs/custodians.md.\n", strings.Join(shared, "; "))
+	}
 	report := newInitReport(made)
 	if f.out != "" {
 		report.Out = f.out
@@ -138,6 +145,7 @@ func (a *app) initConfig(f *initFlags, file *nodefile.File) (node.InitConfig, er
 		faults = append(faults, run.LimitMemory("off", cfg.Memory.Limit))
 		cfg.Memory = run.Memory
 	}
+	cfg.Settings.DualControl = f.dualControl
 	cfg.Settings.Replication = file.Cluster.Replication
 	cfg.Settings.RecoveryMode = file.Recovery.Mode
 	cfg.Settings.DeadAfterSec = uint32(file.Cluster.DeadAfter.Seconds())

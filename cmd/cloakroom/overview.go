@@ -62,6 +62,9 @@ func overview(document []byte) ([][]string, error) {
 	if public.SinglePerson {
 		rows = append(rows, singlePerson)
 	}
+	if s.Level < s.NewestLevel {
+		rows = append(rows, []string{"level", fmt.Sprintf("%d, which lacks security fixes: upgrade every node, then run `cloakroom settings set level %d`", s.Level, s.NewestLevel)})
+	}
 	rows = append(rows, accessRows(s.Access)...)
 	for _, n := range s.Nodes {
 		for _, w := range n.Warnings {

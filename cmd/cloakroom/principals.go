@@ -30,7 +30,7 @@ person with that action approves it.
 In a single-person cluster every grant takes effect immediately.`,
 	}
 	c.AddCommand(a.tokenCommands()...)
-	return atOperator(group(c, a.principalsToken(), a.principalsCreate(), a.principalsApprove(), a.principalsConfirm(), a.principalsList(), a.principalsBudget(), a.principalsRequests(),
+	return atOperator(group(c, a.principalsToken(), a.principalsCreate(), a.principalsApprove(), a.principalsConfirm(), a.principalsReinstate(), a.principalsList(), a.principalsBudget(), a.principalsRequests(),
 		a.principalsEnd("suspend", "suspended", "Block a principal until it is resumed",
 			`Suspend blocks a principal. Its token is refused like an unknown one until
 the principal is resumed.`, (*client.Client).SuspendPrincipal),

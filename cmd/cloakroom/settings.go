@@ -68,6 +68,10 @@ stopping all nodes still loses all subjects. You cannot undo this either.
 First look at "status", which lists the principals that lose rights by it. Turning it
 off again needs a second person.
 
+"settings set access.dual_control true" stops custodians from standing in for an
+approver, and makes a canary that suspends need two people. It needs level 2 and
+access.strict. Turning it off again needs a second person.
+
 cluster.handover_window can only be made shorter. A node that is away for longer needs a
 custodian when it comes back.`,
 		Args: wantArgs(2, "want the name of a setting and its new value; `cloakroom settings show` lists them"),

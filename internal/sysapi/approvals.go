@@ -19,6 +19,7 @@ type DecideApproval struct {
 // AccessStatus reports the grants that deserve a look.
 type AccessStatus struct {
 	Strict          bool     `json:"strict"`
+	DualControl     *bool    `json:"dual_control,omitempty"`      // nil in a cluster of a single person
 	NeedApproval    []string `json:"need_approval,omitempty"`     // one person made them; with Strict they only add people
 	EraseSomeFields []string `json:"erase_some_fields,omitempty"` // with Strict they erase no whole person
 	AnyPurpose      int      `json:"any_purpose"`                 // grants that reach people and name no purpose

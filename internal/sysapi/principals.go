@@ -68,3 +68,19 @@ type Asked struct {
 type ApprovePrincipal struct {
 	Hash string `json:"hash"`
 }
+
+// Reinstatement is what custodians agree to with their shares.
+type Reinstatement struct {
+	Name      string   // the approver to resume, or to create
+	TokenHash string   // of a new token for it; "": it keeps its token
+	Revoke    []string // principals that end at the same time
+}
+
+// ReinstateStatus counts the custodians who have agreed to a [Reinstatement].
+type ReinstateStatus struct {
+	Done      bool `json:"done"`
+	Given     int  `json:"given"`
+	Needed    int  `json:"needed"`
+	Others    int  `json:"others"`   // shares that were given for another request
+	LapsesSec int  `json:"lapses_s"` // until the oldest share stops counting
+}

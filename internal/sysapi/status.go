@@ -4,24 +4,26 @@ package sysapi
 // how many there are. Sizes are in bytes. Memory is securemem.Status, which clients
 // must not have to import.
 type Status[Memory any] struct {
-	Version  string       `json:"version"`
-	Go       string       `json:"go"`
-	Cluster  string       `json:"cluster"`
-	Nodes    []NodeStatus `json:"nodes"`
-	Ready    bool         `json:"ready"`
-	Recovery string       `json:"recovery"`
-	Subjects int          `json:"subjects"`
-	Erased   int          `json:"erased"`
-	Ledger   int          `json:"ledger"` // erasures recorded, in the replica of the directory here
-	Schema   uint32       `json:"schema_epoch"`
-	Keyring  uint64       `json:"keyring_version"`
-	Memory   Memory       `json:"memory"`
-	Arena    ArenaStatus  `json:"arena"`
-	Pool     PoolStatus   `json:"pool"`
-	Audit    AuditStatus  `json:"audit"`
-	Losses   []Loss       `json:"losses,omitempty"`
-	NoBudget []string     `json:"no_budget,omitempty"` // principals that may read any number of people
-	Unwiped  []string     `json:"unwiped,omitempty"`   // removed nodes whose disks may hold files
+	Version     string       `json:"version"`
+	Go          string       `json:"go"`
+	Cluster     string       `json:"cluster"`
+	Nodes       []NodeStatus `json:"nodes"`
+	Ready       bool         `json:"ready"`
+	Recovery    string       `json:"recovery"`
+	Subjects    int          `json:"subjects"`
+	Erased      int          `json:"erased"`
+	Ledger      int          `json:"ledger"` // erasures recorded, in the replica of the directory here
+	Level       uint32       `json:"level"`
+	NewestLevel uint32       `json:"newest_level"` // that this node's program knows
+	Schema      uint32       `json:"schema_epoch"`
+	Keyring     uint64       `json:"keyring_version"`
+	Memory      Memory       `json:"memory"`
+	Arena       ArenaStatus  `json:"arena"`
+	Pool        PoolStatus   `json:"pool"`
+	Audit       AuditStatus  `json:"audit"`
+	Losses      []Loss       `json:"losses,omitempty"`
+	NoBudget    []string     `json:"no_budget,omitempty"` // principals that may read any number of people
+	Unwiped     []string     `json:"unwiped,omitempty"`   // removed nodes whose disks may hold files
 	GroupsStatus
 
 	Access *AccessStatus `json:"access,omitempty"`

@@ -59,10 +59,11 @@ type Callers interface {
 
 // Desk carries out what operators ask. It is safe for concurrent use.
 type Desk struct {
-	cfg        Config
-	ctx        context.Context // ends with the node
-	recovering recovering
-	missed     sync.Map // the names of the nodes whose absence the log has reported
+	cfg            Config
+	ctx            context.Context // ends with the node
+	recovering     recovering
+	reinstatements reinstatements
+	missed         sync.Map // the names of the nodes whose absence the log has reported
 
 	// Attach sets these before the stage is Starting.
 	cluster *cluster.Cluster

@@ -34,7 +34,7 @@ func (d *Desk) Ask(ctx context.Context, caller string, want sysapi.Grant) (sysap
 	if err != nil {
 		return sysapi.Asked{}, err
 	}
-	now := d.cfg.Now()
+	now := d.cluster.Now()
 	ask := directory.Request{Name: want.Name, Grant: grant, Token: hash, Credential: d.callers.CredentialOf(hash),
 		By: caller, At: now.Unix(), Expires: now.Add(requestLife).Unix()}
 	if ask.WrapSec, err = wrapSeconds(view, want.Wrap, want.TokenHash); err != nil {
@@ -92,10 +92,10 @@ func (d *Desk) Approve(ctx context.Context, caller, name, hash string) error {
 		return cloakroom.Because(cloakroom.ErrMalformed, "the hash is sha256: and 64 hex digits, as the list of requests shows it")
 	}
 	// The directory refuses this too, but only from level 1 on.
-	if view, now := d.cluster.Directory(), d.cfg.Now().Unix(); view.RequestNamed(name) != nil && !view.Accessor(caller, now) && view.Officers(now) >= 2 {
+	if view, now := d.cluster.Directory(), d.cluster.Now().Unix(); view.RequestNamed(name) != nil && !view.Accessor(caller, now) && view.Officers(now) >= 2 {
 		return cloakroom.Because(cloakroom.ErrDenied, "two principals have the action access, so one of them must approve")
 	}
-	return d.insist(ctx, &directory.Command{ApprovePrincipal: &directory.ApprovePrincipal{Name: name, Hash: digest, By: caller, At: d.cfg.Now().Unix()}})
+	return d.insist(ctx, &directory.Command{ApprovePrincipal: &directory.ApprovePrincipal{Name: name, Hash: digest, By: caller, At: d.cluster.Now().Unix()}})
 }
 
 // insist has the directory carry out a command that can be sent again, and
@@ -114,7 +114,7 @@ func (d *Desk) Suspend(ctx context.Context, caller, name string, resume bool) er
 	view := d.cluster.Directory()
 	if p := view.PrincipalNamed(name); resume && p != nil && p.Suspended && !p.Revoked && view.Settings.Strict && view.TakesTwo(p) {
 		action := actionOn(view, p, directory.KindResume, caller, "Resume "+name+", with the token that it has.")
-		if err := approval.Require(ctx, d.cluster, d.cfg.Now(), action); err != nil {
+		if err := approval.Require(ctx, d.cluster, d.cluster.LatestNow(), action); err != nil {
 			return err
 		}
 	}
@@ -132,7 +132,11 @@ func (d *Desk) takeAway(ctx context.Context, cmd *directory.Command) error {
 	if err := d.direct(ctx, cmd); err != nil {
 		return err
 	}
-	// The view here shows the change by now, whoever made it.
+	return d.settle(ctx)
+}
+
+// settle waits until no node goes by an older view than this node's.
+func (d *Desk) settle(ctx context.Context) error {
 	if err := d.cluster.SettleView(ctx, d.cluster.Directory().Epoch); err != nil {
 		if errors.Is(err, cloakroom.ErrOutcomeUnknown) {
 			return cloakroom.Because(err, "it is in force, and a node that does not answer may go by what was before for up to half a minute: ask again to be told when it does not")
@@ -179,7 +183,7 @@ func (d *Desk) Principals(context.Context) ([]sysapi.Principal, error) {
 	if err := d.cfg.Stage.Unsealed(); err != nil {
 		return nil, err
 	}
-	view, now := d.cluster.Directory(), d.cfg.Now().Unix()
+	view, now := d.cluster.Directory(), d.cluster.Now().Unix()
 	list := make([]sysapi.Principal, len(view.Principals))
 	for i, p := range view.Principals {
 		list[i] = sysapi.Principal{Grant: namedGrant(view, p.Name, &p.Grant), State: principalState(p, now), Tokens: tokensOf(p, now)}
@@ -198,10 +202,14 @@ func principalState(p *directory.Principal, now int64) string {
 		return "revoked"
 	case p.Suspended:
 		return "suspended"
-	case p.Grant.Expires != 0 && p.Grant.Expires <= now:
+	case principalExpired(p, now):
 		return "expired"
 	}
 	return "live"
+}
+
+func principalExpired(p *directory.Principal, now int64) bool {
+	return p.Grant.Expires != 0 && p.Grant.Expires <= now
 }
 
 // Requests lists what waits to be approved, by name.
@@ -209,7 +217,7 @@ func (d *Desk) Requests(context.Context) ([]sysapi.Request, error) {
 	if err := d.cfg.Stage.Unsealed(); err != nil {
 		return nil, err
 	}
-	view, now := d.cluster.Directory(), d.cfg.Now().Unix()
+	view, now := d.cluster.Directory(), d.cluster.Now().Unix()
 	var list []sysapi.Request
 	for _, q := range view.Requests {
 		if q.Expires > now {

@@ -41,6 +41,7 @@ func sharedSettings() []shared {
 		{name: "recovery.mode", text: func(v *directory.View) string { return v.Settings.RecoveryMode }, change: setRecoveryMode, final: logsOnDisk},
 		{name: "recovery.forget", text: func(v *directory.View) string { return v.Settings.Forget().String() }, change: setForget},
 		{name: "access.strict", text: func(v *directory.View) string { return strconv.FormatBool(v.Settings.Strict) }, change: setStrict},
+		{name: "access.dual_control", text: func(v *directory.View) string { return strconv.FormatBool(v.Settings.DualControl) }, change: setDualControl, final: onePerson},
 	}
 }
 
@@ -133,9 +134,52 @@ func setStrict(s *directory.Settings, value string) error {
 		return wrong("want true or false")
 	case value == "true" && s.Level == 0:
 		return cluster.ErrLevelFirst
+	case value == "false" && s.DualControl:
+		return cloakroom.Because(cloakroom.ErrState, "access.dual_control needs it: turn that off first")
 	}
 	s.Strict = value == "true"
 	return nil
+}
+
+func onePerson(v *directory.View) string {
+	if v.Settings.SinglePerson {
+		return "the cluster was founded for a single person"
+	}
+	return ""
+}
+
+func setDualControl(s *directory.Settings, value string) error {
+	switch {
+	case value != "true" && value != "false":
+		return wrong("want true or false")
+	case value == "false":
+	case s.SinglePerson:
+		return cloakroom.Because(cloakroom.ErrState, "the cluster was founded for a single person")
+	case s.Level < 2:
+		return cloakroom.Because(cloakroom.ErrState, "this needs level 2: update every node, then run 'cloakroom settings set level 2'")
+	case !s.Strict:
+		return cloakroom.Because(cloakroom.ErrState, "turn access.strict on first")
+	}
+	s.DualControl = value == "true"
+	return nil
+}
+
+// approveSettings holds new settings back until a second person has approved what they loosen.
+func (d *Desk) approveSettings(ctx context.Context, caller string, view *directory.View, next *directory.Settings) error {
+	action := approval.Action{By: caller}
+	switch old := &view.Settings; {
+	case old.Strict && !next.Strict:
+		action.Kind, action.Description = directory.KindLenient,
+			"Turn access.strict off. One person can then loosen the schema, and create principals that change or erase anybody."
+	case old.DualControl && !next.DualControl:
+		action.Kind, action.Description = directory.KindDualControlOff,
+			"Turn access.dual_control off. A custodian can then stand in for an approver, and an auditor alone can add a canary that suspends."
+	case !old.DualControl && next.DualControl && view.Officers(d.cluster.Now().Unix()) < 2:
+		return cloakroom.Because(cloakroom.ErrState, "fewer than two principals have the action access, and no custodian could stand in: create another one first")
+	default:
+		return nil
+	}
+	return approval.Require(ctx, d.cluster, d.cluster.LatestNow(), action)
 }
 
 // Settings lists what all nodes of the cluster have in common.
@@ -173,17 +217,13 @@ func (d *Desk) ChangeSetting(ctx context.Context, caller, name, value string) er
 			}
 			return d.cluster.RaiseLevel(ctx, uint32(level))
 		}
-		settings := d.cluster.Directory().Settings
-		strict := settings.Strict
+		view := d.cluster.Directory()
+		settings := view.Settings
 		if err := s.change(&settings, value); err != nil {
 			return err
 		}
-		if strict && !settings.Strict {
-			err := approval.Require(ctx, d.cluster, d.cfg.Now(), approval.Action{Kind: directory.KindLenient, By: caller,
-				Description: "Turn access.strict off. One person can then loosen the schema, and create principals that change or erase anybody."})
-			if err != nil {
-				return err
-			}
+		if err := d.approveSettings(ctx, caller, view, &settings); err != nil {
+			return err
 		}
 		if err := d.cluster.Order(ctx, &directory.Command{SetSettings: &settings}); err != nil {
 			return fmt.Errorf("change %s: %w", name, err)

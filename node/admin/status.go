@@ -123,8 +123,9 @@ func (d *Desk) status() status {
 		Version: d.cfg.Version, Go: runtime.Version(), Cluster: view.ClusterID.String(), Ready: d.cfg.Able() == nil,
 		Nodes:    nodesOf(view, &all),
 		Recovery: view.Settings.RecoveryMode, Schema: view.Schema.Epoch, Keyring: d.keys.Version(),
+		Level: view.Settings.Level, NewestLevel: directory.Level,
 		Ledger:  all.Erasures,
-		Access:  accessStatus(view, d.cfg.Now().Unix()),
+		Access:  accessStatus(view, d.cluster.Now().Unix()),
 		Losses:  lossesOf(d.cluster.Losses()),
 		Unwiped: d.cluster.Unwiped(),
 		Memory:  d.cfg.Memory.Status(),
@@ -134,7 +135,7 @@ func (d *Desk) status() status {
 		Audit:        sysapi.AuditStatus{Entries: log.Entries, Denied: log.Denied, Lost: log.Lost},
 		GroupsStatus: groups(&all),
 	}
-	s.NoBudget = withoutBudget(view, d.cfg.Now().Unix())
+	s.NoBudget = withoutBudget(view, d.cluster.Now().Unix())
 	for i := range s.Shards {
 		s.Subjects += s.Shards[i].Subjects
 		s.Erased += s.Shards[i].Erased

@@ -19,7 +19,7 @@ func (d *Desk) Confirm(ctx context.Context, caller, name string) error {
 	}
 	if p := view.PrincipalNamed(name); p != nil && !p.Revoked && view.MadeAlone(p) {
 		action := actionOn(view, p, directory.KindConfirm, caller, "Let "+name+" change stored people, as far as its grant allows.")
-		if err := approval.Require(ctx, d.cluster, d.cfg.Now(), action); err != nil {
+		if err := approval.Require(ctx, d.cluster, d.cluster.LatestNow(), action); err != nil {
 			return err
 		}
 	}
@@ -39,6 +39,9 @@ func actionOn(view *directory.View, p *directory.Principal, kind, caller, what s
 // Suspended principals count, because they can be resumed.
 func accessStatus(view *directory.View, now int64) *sysapi.AccessStatus {
 	s := &sysapi.AccessStatus{Strict: view.Settings.Strict}
+	if !view.Settings.SinglePerson {
+		s.DualControl = new(view.Settings.DualControl)
+	}
 	for _, p := range view.Principals {
 		g := &p.Grant
 		if p.Revoked || g.Expires != 0 && g.Expires <= now {

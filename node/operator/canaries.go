@@ -14,6 +14,11 @@ type Canaries interface {
 	RemoveCanary(ctx context.Context, name string) error
 }
 
+// canaryApprover is implemented by [Canaries] whose changes can need a second person.
+type canaryApprover interface {
+	MayAddCanary(ctx context.Context, caller string, id cloakroom.Pseudonym, c sysapi.Canary) error
+}
+
 var canaryRoutes = [...]route{
 	{method: "GET", path: "/v1/sys/canaries", name: "list-canaries", any: []Action{Audit}, serve: (*exchange).canaries},
 	{method: "POST", path: "/v1/sys/canaries", name: "add-canary", any: []Action{Audit}, change: true, body: true, serve: (*exchange).addCanary},
@@ -32,6 +37,9 @@ func (x *exchange) addCanary() (any, error) {
 	id, err := pseudonymIn("subject", body.Subject)
 	if err == nil {
 		err = x.about(body.Name)
+	}
+	if approver, asks := x.server.cfg.Canaries.(canaryApprover); asks && err == nil {
+		err = approver.MayAddCanary(x.ctx, x.call.Caller, id, body.Canary)
 	}
 	if err != nil {
 		return nil, err

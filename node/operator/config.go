@@ -24,11 +24,12 @@ type Config struct {
 	Roll    Roll
 	Domains Domains
 	// Settings changes what all nodes have in common; nil: no such calls.
-	Settings Settings
-	Trail    Trail
-	Logs     Logs
-	Canaries Canaries
-	Recovery Recovery
+	Settings   Settings
+	Trail      Trail
+	Logs       Logs
+	Canaries   Canaries
+	Recovery   Recovery
+	Reinstater Reinstater
 
 	Approvals Approvals
 	Budgets   Budgets

@@ -47,6 +47,9 @@ func (s *Server) routes() []route {
 	if s.cfg.Rights != nil {
 		list = append(list, rightsRoutes[:]...)
 	}
+	if s.cfg.Reinstater != nil {
+		list = append(list, reinstateRoutes[:]...)
+	}
 	if s.cfg.Budgets != nil {
 		list = append(list, budgetRoutes[:]...)
 	}

@@ -1,0 +1,161 @@
+package admin
+
+import (
+	"context"
+	"crypto/rand"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/problem"
+	"cloakroom/internal/sysapi"
+	"cloakroom/securemem/recovery"
+)
+
+// One access manager can suspend or revoke every other principal, so no token can be relied on
+// to undo that. Shares can: as many as an unseal takes, all given for the same request.
+
+// reinstatements holds the request that each share was last given for. It keeps no share.
+type reinstatements struct {
+	mu    sync.Mutex
+	votes map[int]shareVote // by the share's number
+}
+
+type shareVote struct {
+	request sysapi.Reinstatement
+	at      time.Duration // uptime
+}
+
+// Reinstate takes one share, in guarded memory. With the last one needed, it carries the request out.
+func (d *Desk) Reinstate(ctx context.Context, request sysapi.Reinstatement, share []byte) (sysapi.ReinstateStatus, error) {
+	if err := d.cfg.Stage.Unsealed(); err != nil {
+		return sysapi.ReinstateStatus{}, d.advised(err)
+	}
+	shares := d.cluster.Directory().Recovery
+	if shares == nil {
+		return sysapi.ReinstateStatus{}, cloakroom.Because(cloakroom.ErrState, "this cluster has no shares")
+	}
+	public := recovery.Public{Recipient: shares.Recipient, Threshold: shares.Threshold}
+	for _, hash := range shares.Shares {
+		public.Shares = append(public.Shares, recovery.Hash(hash))
+	}
+	number, err := recovery.CheckShare(d.cfg.Memory, &public, share)
+	if err != nil {
+		return sysapi.ReinstateStatus{}, err
+	}
+	r := &d.reinstatements
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	request.TokenHash = strings.TrimPrefix(request.TokenHash, hashPrefix)
+	approver, err := d.reinstated(&request)
+	if err != nil {
+		return sysapi.ReinstateStatus{}, err
+	}
+	status := r.vote(number, request, d.cfg.Uptime())
+	if status.Needed = public.Threshold; status.Given < status.Needed {
+		return status, nil
+	}
+	if err := d.reinstate(ctx, approver, request.Revoke); err != nil {
+		return status, err // the votes stay, so that one custodian can repeat the call
+	}
+	clear(r.votes)
+	status.Done, status.LapsesSec = true, 0
+	return status, nil
+}
+
+// vote notes that a share was given for a request, and counts the shares for it. r.mu is held.
+func (r *reinstatements) vote(share int, request sysapi.Reinstatement, now time.Duration) (status sysapi.ReinstateStatus) {
+	if r.votes == nil {
+		r.votes = map[int]shareVote{}
+	}
+	r.votes[share] = shareVote{request, now}
+	oldest := now
+	for _, v := range r.votes {
+		switch {
+		case now-v.at >= recovery.Patience:
+		case v.request.Name == request.Name && v.request.TokenHash == request.TokenHash && slices.Equal(v.request.Revoke, request.Revoke):
+			status.Given, oldest = status.Given+1, min(oldest, v.at)
+		default:
+			status.Others++
+		}
+	}
+	status.LapsesSec = int((oldest + recovery.Patience - now).Seconds())
+	return status
+}
+
+// reinstated checks a request, and returns the approver as it will be.
+func (d *Desk) reinstated(request *sysapi.Reinstatement) (*directory.Principal, error) {
+	view := d.cluster.Directory()
+	for _, name := range request.Revoke {
+		if name == request.Name || view.PrincipalNamed(name) == nil {
+			return nil, cloakroom.Because(cloakroom.ErrNoPrincipal, "there is no other principal called "+name+" to revoke")
+		}
+	}
+	const another = ": name a new principal, and give the hash of its token"
+	p := directory.Principal{Name: request.Name, Grant: directory.Grant{Actions: []directory.Action{directory.Access}, Form: directory.FormMasked}}
+	switch old := view.PrincipalNamed(request.Name); {
+	case old == nil && request.TokenHash == "":
+		return nil, cloakroom.Because(cloakroom.ErrNoPrincipal, "no principal has that name: to create an approver, give the hash of its token too")
+	case old == nil:
+	case old.Revoked, principalExpired(old, d.cluster.Now().Unix()):
+		return nil, cloakroom.Because(cloakroom.ErrConflict, "that principal was revoked or has expired"+another)
+	case !slices.Contains(old.Grant.Actions, directory.Access) && !slices.Contains(old.Grant.Actions, directory.Custody):
+		return nil, cloakroom.Because(cloakroom.ErrConflict, "shares reinstate only a principal with the action access or custody"+another)
+	default:
+		p, p.Suspended = *old, false
+	}
+	if request.TokenHash != "" {
+		hash, _, err := d.tokenOf(request.TokenHash, false)
+		if err != nil {
+			return nil, err
+		}
+		p.Credential, p.Old, p.Wrap = d.callers.CredentialOf(hash), nil, directory.Wrap{}
+		if holder := view.Holder(p.Credential); holder != nil && holder.Name != p.Name {
+			return nil, cloakroom.Because(cloakroom.ErrConflict, "that token belongs to another principal: draw a new one")
+		}
+	}
+	return &p, nil
+}
+
+// reinstate changes the principals, on the audit record. It uses only commands of level 0,
+// because the operator who could raise the level may be suspended too.
+func (d *Desk) reinstate(ctx context.Context, approver *directory.Principal, revoke []string) error {
+	target := strings.Join(append([]string{approver.Name}, revoke...), ".revoke.")
+	if err := d.cfg.RecordOwn("reinstate", target, "intent"); err != nil {
+		return err
+	}
+	err := d.replaceApprovers(ctx, approver, revoke)
+	if err == nil {
+		d.cfg.Logger.Warn("custodians have reinstated an approver with their shares", "principal", approver.Name, "revoked", strings.Join(revoke, ","))
+	}
+	if failed := d.cfg.RecordOwn("reinstate", target, problem.Outcome(err)); err == nil {
+		err = failed
+	}
+	return err
+}
+
+func (d *Desk) replaceApprovers(ctx context.Context, approver *directory.Principal, revoke []string) error {
+	// The last approver cannot be revoked before the new one exists, and could suspend the new
+	// one at once. So its token ends first.
+	for _, name := range revoke {
+		if p := *d.cluster.Directory().PrincipalNamed(name); p.Live() {
+			p.Old, p.Wrap = nil, directory.Wrap{}
+			_, _ = rand.Read(p.Credential[:]) // never fails
+			if err := d.insist(ctx, &directory.Command{PutPrincipal: &p}); err != nil {
+				return err
+			}
+		}
+	}
+	if err := d.insist(ctx, &directory.Command{PutPrincipal: approver}); err != nil {
+		return err
+	}
+	for _, name := range revoke {
+		if err := d.insist(ctx, &directory.Command{RevokePrincipal: &directory.RevokePrincipal{Name: name}}); err != nil {
+			return err
+		}
+	}
+	return d.settle(ctx)
+}

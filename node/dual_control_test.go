@@ -1,0 +1,160 @@
+package node_test
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"cloakroom"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node"
+)
+
+func withDualControl(t *testing.T) *house {
+	t.Parallel()
+	h := open(t, people)
+	if s := h.accessStatus(); s.DualControl == nil || *s.DualControl {
+		t.Errorf("status does not ask for dual control: %+v", s)
+	}
+	if err := h.node.Desk().ChangeSetting(t.Context(), "operator", "access.dual_control", "true"); err != nil {
+		t.Fatal(err)
+	}
+	return h
+}
+
+// A founding that names only custodians gives one of them the token of access-1 too.
+func TestWithDualControlNoCustodianStandsIn(t *testing.T) {
+	h := withDualControl(t)
+	desk, ctx := h.node.Desk(), t.Context()
+	if err := desk.ChangeSetting(ctx, "operator", "access.strict", "false"); !errors.Is(err, cloakroom.ErrState) {
+		t.Errorf("turn access.strict off: got %v", err)
+	}
+	off := func() error { return desk.ChangeSetting(ctx, "operator", "access.dual_control", "false") }
+	if err := off(); !errors.Is(err, cloakroom.ErrApproval) {
+		t.Fatalf("turn it off alone: got %v", err)
+	}
+	insisted(t, func() error { return desk.Suspend(ctx, "access-1", "access-2", false) })
+	asked, err := desk.Ask(ctx, "access-1", drawn(renderer(), "mine"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := desk.Approve(ctx, "custodian-1", asked.Name, asked.Hash); !errors.Is(err, cloakroom.ErrDenied) {
+		t.Errorf("a custodian approves a reader: got %v", err)
+	}
+	list, _ := desk.Approvals(ctx)
+	if _, err := desk.Decide(ctx, "custodian-1", list[0].Hash, false); !errors.Is(err, cloakroom.ErrDenied) {
+		t.Errorf("a custodian approves an action: got %v", err)
+	}
+	if _, err := desk.Decide(ctx, "access-1", list[0].Hash, false); err != nil || off() != nil {
+		t.Errorf("the operator and an approver cannot turn it off: %v", err)
+	}
+}
+
+func TestWithDualControlASuspendingCanaryNeedsTwo(t *testing.T) {
+	h := withDualControl(t)
+	d := h.deposit(ada)
+	h.on("GET", d, "", "").want(t, 200, "")
+	trail, id, canary := h.node.Trail(), idOf(t, d.ID), sysapi.Canary{Name: "ward", Suspend: true}
+	h.plant(d.ID, sysapi.Canary{Name: "ward"}) // one that only reports takes one person
+	if err := trail.AddCanary(t.Context(), id, canary); err == nil {
+		t.Fatal("the directory took it without an approval")
+	}
+	may := func() error { return trail.MayAddCanary(t.Context(), "dev", id, canary) }
+	if err := may(); err == nil || !strings.Contains(err.Error(), "already read them: dev") {
+		t.Errorf("the approver is told: %v", err)
+	}
+	h.byTwo(may)
+	if err := trail.MayAddCanary(t.Context(), "dev", idOf(t, h.deposit(ada).ID), canary); !errors.Is(err, cloakroom.ErrApproval) {
+		t.Errorf("the approval covers another person: %v", err)
+	}
+	h.plant(d.ID, canary)
+}
+
+func TestSharesReinstateAnApprover(t *testing.T) {
+	t.Parallel()
+	cfg := initConfig(t)
+	cfg.SinglePerson, cfg.Shards = false, 1
+	made, ctx := initialise(t, cfg), t.Context()
+	if err := atLevel(1)(cfg.Folder); err != nil { // the operator, who could raise it, is locked out too
+		t.Fatal(err)
+	}
+	n := launch(t, folderConfig(cfg))
+	n.in()
+	desk := n.node.Desk()
+	for _, name := range []string{"custodian-1", "custodian-2", "custodian-3", "operator"} {
+		insisted(t, func() error { return desk.Suspend(ctx, "access-1", name, false) })
+	}
+	insisted(t, func() error { return desk.Revoke(ctx, "access-1", "access-2") })
+	give := func(share int, request sysapi.Reinstatement, want sysapi.ReinstateStatus, wantErr error) {
+		t.Helper()
+		got, err := desk.Reinstate(ctx, request, []byte(text(made.Shares[share])))
+		if got.LapsesSec = 0; !errors.Is(err, wantErr) || got != want {
+			t.Fatalf("share %d for %s: got %+v, %v, want %+v, %v", share+1, request.Name, got, err, want, wantErr)
+		}
+	}
+	hash := fmt.Sprintf("sha256:%x", sha256.Sum256([]byte("token-3")))
+	fresh := sysapi.Reinstatement{Name: "access-3", TokenHash: hash, Revoke: []string{"access-1"}}
+	foreign := initialise(t, initConfig(t))
+	if _, err := desk.Reinstate(ctx, fresh, []byte(text(foreign.Shares[0]))); !errors.Is(err, cloakroom.ErrShare) {
+		t.Errorf("a share of another cluster: got %v", err)
+	}
+	give(0, sysapi.Reinstatement{Name: "access-2"}, sysapi.ReinstateStatus{}, cloakroom.ErrConflict)
+	give(0, sysapi.Reinstatement{Name: "operator"}, sysapi.ReinstateStatus{}, cloakroom.ErrConflict)
+	give(0, sysapi.Reinstatement{Name: "access-3"}, sysapi.ReinstateStatus{}, cloakroom.ErrNoPrincipal)
+	give(0, fresh, sysapi.ReinstateStatus{Given: 1, Needed: 2}, nil)
+	give(0, fresh, sysapi.ReinstateStatus{Given: 1, Needed: 2}, nil)
+	give(1, sysapi.Reinstatement{Name: "access-3", TokenHash: hash}, sysapi.ReinstateStatus{Given: 1, Needed: 2, Others: 1}, nil)
+	give(2, fresh, sysapi.ReinstateStatus{Done: true, Given: 2, Needed: 2, Others: 1}, nil)
+	if name, err := desk.Authenticate([]byte("token-3")); name != "access-3" || !n.node.ViewNow().PrincipalNamed("access-1").Revoked {
+		t.Fatalf("got %q, %v, want access-3 in the place of access-1", name, err)
+	}
+	give(0, sysapi.Reinstatement{Name: "custodian-1"}, sysapi.ReinstateStatus{Given: 1, Needed: 2}, nil)
+	give(1, sysapi.Reinstatement{Name: "custodian-1"}, sysapi.ReinstateStatus{Done: true, Given: 2, Needed: 2}, nil)
+
+	if err := desk.Suspend(ctx, "access-3", "operator", true); !errors.Is(err, cloakroom.ErrApproval) {
+		t.Fatalf("resume alone: got %v", err)
+	}
+	list, _ := desk.Approvals(ctx)
+	if _, err := desk.Decide(ctx, "custodian-1", list[0].Hash, false); err != nil {
+		t.Fatal(err)
+	}
+	insisted(t, func() error { return desk.Suspend(ctx, "access-3", "operator", true) })
+}
+
+func TestANodeWithASlowClockHonoursNothingThatHasExpired(t *testing.T) {
+	long(t)
+	t.Parallel()
+	for _, size := range []int{2, 3} {
+		t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
+			t.Parallel()
+			var others shifted
+			nodes := openMany(t, size, func(cfg *node.Config) {
+				if people(cfg); cfg.Name != "n1" {
+					cfg.Now = others.now
+				}
+			})
+			slow := nodes[0]
+			brief := renderer()
+			brief.Expires = "1h"
+			reader := slow.grantedBy(2, brief)
+			lenient := func() error { return slow.node.Desk().ChangeSetting(t.Context(), "operator", "access.strict", "false") }
+			if err := lenient(); !errors.Is(err, cloakroom.ErrApproval) {
+				t.Fatal(err)
+			}
+			slow.approveNewest()
+			others.set(25 * time.Hour)
+			await(t, "the slow node has read the other clocks", func() bool { return time.Until(slow.node.LatestNow()) > 24*time.Hour })
+			if err := lenient(); err == nil {
+				t.Error("an expired approval works")
+			}
+			if size == 3 { // of two clocks, none is right by a majority
+				await(t, "an expired grant is refused", func() bool {
+					return slow.call("POST", "/v1/resolve", `{"fields":["display_name"],"ids":["`+newID()+`"]}`, reader...).status == 401
+				})
+			}
+		})
+	}
+}
