@@ -56,6 +56,7 @@ def until(condition):
 
 class Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True  # an event must not arrive after a later answer
 
     def do_GET(self):
         requests, answers = self.server.requests, self.server.answers
