@@ -22,6 +22,7 @@ require (
 	github.com/rogpeppe/go-internal v1.16.0 // tests as scripts and archives anyone can read
 	github.com/santhosh-tekuri/jsonschema/v6 v6.0.3 // tests check the manifests against their published schemas
 	github.com/spf13/cobra v1.10.2 // commands, flags, help and shell completion
+	github.com/spf13/pflag v1.0.9 // the flags of cobra, whose values and errors the command adjusts
 	github.com/vbauerster/mpb/v8 v8.12.0 // the progress bar of an import
 	github.com/xuri/excelize/v2 v2.11.1 // tests write the workbooks that an import reads
 	go.uber.org/goleak v1.3.0 // tests fail when a goroutine is left behind
@@ -69,7 +70,6 @@ require (
 	github.com/richardlehane/mscfb v1.0.9 // indirect
 	github.com/richardlehane/msoleps v1.0.6 // indirect
 	github.com/sean-/seed v0.0.0-20170313163322-e2103e2c3529 // indirect
-	github.com/spf13/pflag v1.0.9 // indirect
 	github.com/tiendc/go-deepcopy v1.7.2 // indirect
 	github.com/xuri/efp v0.0.3-0.20260924042702-217b81952dec // indirect
 	github.com/xuri/nfp v0.0.2-0.20250530014748-2ddeb826f9a9 // indirect

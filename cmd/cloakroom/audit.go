@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strconv"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/charset"
 	"cloakroom/node/audit"
 )
 
@@ -95,7 +95,7 @@ then neither contacts nor trusts the cluster.`,
 		if err != nil {
 			return err
 		}
-		report, err := verifyLog(files, node, heads)
+		report, err := a.verifyLog(files, node, heads)
 		if err != nil {
 			return err
 		}
@@ -109,56 +109,61 @@ func (a *app) headsFrom(ctx context.Context, path string) ([]client.AuditHead, e
 	if path == "" {
 		return a.keptHeads(ctx)
 	}
-	data, err := os.ReadFile(path)
+	data, err := a.inputUpTo(path, "--heads", 64)
 	if err != nil {
 		return nil, err
 	}
 	var list struct{ Heads []client.AuditHead }
-	if err := json.Unmarshal(data, &list); err != nil || list.Heads == nil {
+	if err := json.Unmarshal(charset.Decode(data), &list); err != nil || list.Heads == nil {
 		return nil, fmt.Errorf("%s is not what 'audit heads --json' writes", path)
 	}
 	return list.Heads, nil
 }
 
 // verifyLog checks files against the heads of a node.
-func verifyLog(files []string, node string, heads []client.AuditHead) (audit.Report, error) {
+func (a *app) verifyLog(files []string, node string, heads []client.AuditHead) (audit.Report, error) {
 	var kept []audit.Head
 	for _, h := range heads {
 		if h.Node != node {
 			continue
 		}
 		head := audit.Head{Seq: h.Seq}
-		if n, err := hex.Decode(head.Hash[:], []byte(h.Hash)); err != nil || n != len(head.Hash) {
+		hash, err := hex.DecodeString(h.Hash)
+		if err != nil || len(hash) != len(head.Hash) {
 			return audit.Report{}, errors.New("a head has no hash of 64 hex digits")
 		}
+		copy(head.Hash[:], hash)
 		kept = append(kept, head)
 	}
 	if len(kept) == 0 {
 		return audit.Report{}, fmt.Errorf("no head is known of a node %q: see 'cloakroom audit heads'", node)
 	}
-	sorted := audit.InOrder(files)
-	report, err := checkFiles(sorted, kept)
+	sorted := files
+	if !slices.ContainsFunc(files, isPipe) { // sorting reads the first line of each
+		sorted = audit.InOrder(files)
+	}
+	report, err := a.checkFiles(sorted, kept)
 	if err == nil && len(report.Faults) > 0 && !slices.Equal(sorted, files) {
 		// The caller may know better, if the log began anew or under a wrong clock.
-		if given, err := checkFiles(files, kept); err == nil && len(given.Faults) == 0 {
+		if given, err := a.checkFiles(files, kept); err == nil && len(given.Faults) == 0 {
 			return given, nil
 		}
 	}
 	return report, err
 }
 
-func checkFiles(files []string, kept []audit.Head) (audit.Report, error) {
+func (a *app) checkFiles(files []string, kept []audit.Head) (audit.Report, error) {
 	check := audit.NewCheck(kept)
 	for _, path := range files {
-		if err := checkFile(check, path); err != nil {
+		if err := a.checkFile(check, path); err != nil {
 			return audit.Report{}, err
 		}
 	}
 	return check.Report(), nil
 }
 
-func checkFile(check *audit.Check, path string) error {
-	f, err := os.Open(path)
+func (a *app) checkFile(check *audit.Check, path string) error {
+	f, err := a.open(path, path)
 	if err != nil {
 		return err
 	}
@@ -167,7 +172,7 @@ func checkFile(check *audit.Check, path string) error {
 	if err != nil {
 		return fmt.Errorf("read %s: %w", path, err)
 	}
-	return check.Read(unpacked)
+	return check.Read(charset.NewReader(unpacked, nil))
 }
 
 // tellReport prints r. The error says that the log can't be trusted.

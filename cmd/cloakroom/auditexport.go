@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
@@ -28,7 +29,9 @@ Run 'audit verify' on the output to learn whether entries are missing.`,
 		return a.withOperator(c.Context(), func(server *client.Client) error {
 			files, err := server.AuditFiles(c.Context(), node)
 			for i := 0; i < len(files) && err == nil; i++ {
-				err = printLog(a.out, files[i])
+				if err = printLog(a.out, files[i]); err != nil {
+					err = &partialError{fmt.Errorf("the export is incomplete, and ends in file %d of %d: %w", i+1, len(files), err)}
+				}
 			}
 			return err
 		})

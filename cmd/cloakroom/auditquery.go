@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"cloakroom"
 	"cloakroom/client"
@@ -28,8 +29,9 @@ func (a *app) auditQuery() *cobra.Command {
 --principal lists everybody whom a principal has read. A second person must approve
 this: the first attempt says how. With --json, a long answer has several documents.
 
-A time is a day in UTC (2026-03-01) or a moment (2026-03-01T09:30:00+01:00). A day
-in --to is included. Moments are widened to whole hours.
+A time is a day in UTC (2026-03-01), a moment (2026-03-01T09:30:00+01:00)
+or a duration before now (7d). A day in --to is included.
+Moments are widened to whole hours.
 
 If a node does not answer or a log has a gap, query prints what it found, says what
 is missing, and exits with 1.`,
@@ -39,16 +41,23 @@ is missing, and exits with 1.`,
 	c.Flags().StringVar(&principal, "principal", "", "`name` of the principal")
 	c.Flags().StringVar(&fromText, "from", "", "`time` at which the search starts")
 	c.Flags().StringVar(&toText, "to", "", "`time` at which the search ends")
+	c.Flags().SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
+		return pflag.NormalizedName(cmp.Or(map[string]string{"since": "from", "until": "to"}[name], name))
+	})
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		from, badFrom := dayOrMoment(fromText, 0)
-		to, badTo := dayOrMoment(toText, 1)
+		first, badFrom := a.timeFlag("from", fromText, -1)
+		last, badTo := a.timeFlag("to", toText, -1)
+		from, to := first.Time, last.Time
+		if last.day {
+			to = to.AddDate(0, 0, 1)
+		}
 		switch {
 		case (subject == "") == (principal == ""):
 			return usagef("want either --subject or --principal")
 		case subject != "" && !isPseudonym(subject):
 			return usagef("--subject: want a pseudonym, which is a UUID of version 4")
 		case badFrom != nil || badTo != nil:
-			return usagef("--from and --to: want a day such as 2026-03-01, or a moment such as 2026-03-01T09:30:00Z")
+			return cmp.Or(badFrom, badTo)
 		case principal != "" && (from.IsZero() || to.IsZero()):
 			return usagef("--principal needs --from and --to")
 		case !to.IsZero() && !from.Before(to):
@@ -67,17 +76,6 @@ is missing, and exits with 1.`,
 func isPseudonym(text string) bool {
 	_, err := cloakroom.ParsePseudonym([]byte(text))
 	return err == nil
-}
-
-// dayOrMoment reads a time, and adds days to it if it is a day. "" is the zero time.
-func dayOrMoment(text string, days int) (time.Time, error) {
-	if text == "" {
-		return time.Time{}, nil
-	}
-	if day, err := time.Parse(time.DateOnly, text); err == nil {
-		return day.AddDate(0, 0, days), nil
-	}
-	return time.Parse(time.RFC3339, text)
 }
 
 func (a *app) showReaders(ctx context.Context, server *client.Client, q client.ReadersQuery) error {

@@ -216,11 +216,11 @@ func (a *app) devToken(f *devFlags) ([]byte, error) {
 		}
 		return []byte(f.token), nil
 	case a.tokenFile != "":
-		if _, err := a.readToken(); err != nil {
-			return nil, err
+		text, err := a.tokenText()
+		if err == nil {
+			_, err = client.NewToken(text)
 		}
-		text, err := os.ReadFile(a.tokenFile)
-		return []byte(strings.TrimSpace(string(text))), err
+		return text, err
 	}
 	var random [24]byte
 	if _, err := rand.Read(random[:]); err != nil {

@@ -11,8 +11,9 @@ import (
 	"fmt"
 	"math/big"
 	"net"
-	"os"
 	"time"
+
+	"cloakroom/cmd/cloakroom/internal/wholefile"
 )
 
 // devTLS makes a certificate for one run of dev and writes it to caOut, so
@@ -23,7 +24,11 @@ func devTLS(listen, caOut string) (*tls.Config, error) {
 		return nil, err
 	}
 	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: secure.Certificates[0].Certificate[0]})
-	if err := os.WriteFile(caOut, text, 0o644); err != nil {
+	file, err := wholefile.Overwrite(caOut, 0o644)
+	if err == nil {
+		err = file.CommitWith(text)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("write certificate: %w (another place: --ca-out)", err)
 	}
 	return secure, nil

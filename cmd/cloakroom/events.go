@@ -1,6 +1,8 @@
 package main
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -37,6 +39,8 @@ exits. A cursor works on every node.`,
 // errEnough ends a stream of which everything was seen that was wanted.
 var errEnough = errors.New("enough")
 
+var errNoEvents = errors.New("the server sent no event within --timeout")
+
 func (a *app) runEvents(c *cobra.Command, w client.Watch, once bool) error {
 	server, err := a.client()
 	if err != nil {
@@ -48,8 +52,18 @@ func (a *app) runEvents(c *cobra.Command, w client.Watch, once bool) error {
 		print = a.printEventJSON
 	}
 	cursor := w.Cursor
-	err = server.Events(c.Context(), w, func(e client.Event) error {
+	ctx, giveUp := context.WithCancelCause(c.Context())
+	defer giveUp(nil)
+	silence := time.AfterFunc(cmp.Or(a.timeout, time.Minute), func() {
+		if once { // a watch reconnects for ever
+			giveUp(errNoEvents)
+		}
+	})
+	defer silence.Stop()
+	err = server.Events(ctx, w, func(e client.Event) error {
 		cursor = e.Cursor
+		silence.Stop()
+		defer silence.Reset(cmp.Or(a.timeout, time.Minute))
 		if err := print(&e); err != nil {
 			return err
 		}
@@ -61,7 +75,10 @@ func (a *app) runEvents(c *cobra.Command, w client.Watch, once bool) error {
 	if errors.Is(err, errEnough) {
 		return a.printCursor(cursor)
 	}
-	if c.Context().Err() != nil { // Ctrl-C is how it is ended
+	if ctx.Err() != nil && once {
+		return fmt.Errorf("the list of changes is incomplete, so keep the old cursor: %w", context.Cause(ctx))
+	}
+	if ctx.Err() != nil { // Ctrl-C is how it is ended
 		return nil
 	}
 	return err

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -106,7 +105,7 @@ func (a *app) runExport(ctx context.Context, path string, f *exportFlags) error 
 		}
 	}
 	var summary exporter.Summary
-	err = a.writeExport(f.out, func(out io.Writer) (err error) {
+	stream, err := a.writeExport(f.out, func(out io.Writer) (err error) {
 		if f.bom {
 			_, err = io.WriteString(out, charset.Mark)
 		}
@@ -116,9 +115,11 @@ func (a *app) runExport(ctx context.Context, path string, f *exportFlags) error 
 		return err
 	})
 	switch {
+	case err != nil && stream && summary.Exported > 0:
+		return &partialError{fmt.Errorf("the export is incomplete: it covers only the first %d people of the list: %w", summary.Exported+summary.Missing, err)}
 	case err != nil:
 		return err
-	case a.json && f.out == "":
+	case a.json && stream:
 		return printJSON(a.err, summary)
 	case a.json:
 		return printJSON(a.out, summary)
@@ -158,17 +159,22 @@ func (f *exportFlags) config(ctx context.Context, server *client.Client) (export
 	return cfg, nil
 }
 
-// writeExport writes a new file, and removes it if it is not complete.
-func (a *app) writeExport(path string, write func(io.Writer) error) error {
+// writeExport writes a new file, which exists only once it is complete. It reports whether
+// the output is a stream, which keeps what was written before an error.
+func (a *app) writeExport(path string, write func(io.Writer) error) (stream bool, _ error) {
 	if path == "" {
-		return write(a.out)
+		return true, write(a.out)
 	}
-	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	file, err := a.createOut(path)
 	if err != nil {
-		return fmt.Errorf("create a new file for --out: %w", err)
+		return false, err
 	}
-	if err = errors.Join(write(file), file.Sync(), file.Close()); err != nil {
-		return errors.Join(err, os.Remove(path))
+	defer file.Discard()
+	if err = write(guard(file)); err == nil {
+		err = file.Commit()
 	}
-	return nil
+	if err != nil && !file.IsStream() {
+		err = fmt.Errorf("%s was not written: %w", path, err)
+	}
+	return file.IsStream(), err
 }

@@ -14,6 +14,7 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/importer"
+	"cloakroom/cmd/cloakroom/internal/wholefile"
 	"cloakroom/cmd/cloakroom/rows"
 	"cloakroom/cmd/cloakroom/values"
 )
@@ -82,9 +83,9 @@ func (a *app) runImport(ctx context.Context, path string, f *importFlags) error 
 	if err := reading.Check(); err != nil {
 		return usage(err)
 	}
-	in, err := a.open(path, "rows")
+	in, err := a.open(path, rowsName(path))
 	if err != nil {
-		return fmt.Errorf("read %s: %w", path, err)
+		return err
 	}
 	defer in.Close()
 	file, err := rows.Open(in, reading) // before any file is created
@@ -105,10 +106,20 @@ func (a *app) runImport(ctx context.Context, path string, f *importFlags) error 
 	}
 	cfg.Reject, cfg.LeaveOut = report.add, report.addValue
 	closeOut, err := a.importOut(f, &cfg)
-	if err == nil {
-		err = errors.Join(a.importRun(ctx, cfg, report), closeOut())
+	if err != nil {
+		report.discard()
+		return errors.Join(err, closeOut())
 	}
-	return errors.Join(err, report.close())
+	surviveClosedPipe()
+	return errors.Join(a.importRun(ctx, cfg, report), closeOut(), report.close())
+}
+
+// rowsName is what messages call the input.
+func rowsName(path string) string {
+	if path == "-" {
+		return "rows"
+	}
+	return path
 }
 
 // importRun runs the import and says what came of it.
@@ -134,6 +145,12 @@ func (a *app) importRun(ctx context.Context, cfg importer.Config, report *reject
 	} else if summary.Read > 0 || err == nil {
 		printImported(a.err, summary, took)
 	}
+	if line := imp.StoppedAt(); line > 0 && !(a.json && cfg.Out == a.out) { // there, standard error is JSON
+		printStopped(a.err, line, &cfg)
+	}
+	if err != nil && summary.Deposited+summary.Unknown+summary.Tied > 0 {
+		return &partialError{err}
+	}
 	return err
 }
 
@@ -148,11 +165,10 @@ func (a *app) importOut(f *importFlags, cfg *importer.Config) (closeOut func() e
 		cfg.Out = a.out
 		fmt.Fprintln(a.err, "Without --key, a second run deposits every row once more.")
 	default:
-		file, err := os.OpenFile(f.out, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-		if err != nil {
-			return nil, fmt.Errorf("create map: %w", err)
+		var m *lineMap
+		if m, err = createLineMap(f.out); err == nil {
+			cfg.Out, closeOut = m, m.close
 		}
-		cfg.Out, closeOut = file, func() error { return closeLineMap(file) }
 	}
 	if err == nil && cfg.Out != nil {
 		_, err = io.WriteString(cfg.Out, lineMapHeader)
@@ -162,13 +178,38 @@ func (a *app) importOut(f *importFlags, cfg *importer.Config) (closeOut func() e
 
 const lineMapHeader = "line,pseudonym\n"
 
-// closeLineMap removes a map without people, which would block the next run.
-func closeLineMap(file *os.File) error {
-	info, err := file.Stat()
-	if err == nil && info.Size() <= int64(len(lineMapHeader)) {
-		err = os.Remove(file.Name())
+// lineMap is the map of an import without a key. It is the only way to the stored people,
+// so a killed import leaves it as <map>.partial.
+type lineMap struct {
+	file *wholefile.File
+	size int
+}
+
+func createLineMap(path string) (*lineMap, error) {
+	partial := path + ".partial"
+	if _, err := os.Lstat(partial); err == nil {
+		return nil, fmt.Errorf("%s lists people whom a killed import has stored: keep or erase them, and move the file away", partial)
 	}
-	return errors.Join(err, file.Close())
+	file, err := wholefile.CreateVia(path, partial)
+	if err != nil {
+		return nil, fmt.Errorf("create map: %w", err)
+	}
+	return &lineMap{file: file}, nil
+}
+
+// Write appends rows.
+func (m *lineMap) Write(rows []byte) (int, error) {
+	m.size += len(rows)
+	return m.file.Write(rows)
+}
+
+// close keeps no map without people, which would block the next run.
+func (m *lineMap) close() error {
+	if m.size <= len(lineMapHeader) {
+		m.file.Discard()
+		return nil
+	}
+	return m.file.Commit()
 }
 
 // fields gives each field the converter of its type.

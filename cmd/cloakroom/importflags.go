@@ -148,7 +148,9 @@ type fieldFlag map[string]string
 func (f *fieldFlag) Set(text string) (err error) {
 	pairs := []string{strings.Trim(text, `"`)}
 	if strings.Count(text, "=") > 1 {
-		pairs, err = csv.NewReader(strings.NewReader(text)).Read()
+		if pairs, err = csv.NewReader(strings.NewReader(text)).Read(); err != nil {
+			return errors.New("want FIELD=COLUMN, once for each --field")
+		}
 	}
 	for _, pair := range pairs {
 		field, column, ok := strings.Cut(pair, "=")
@@ -160,7 +162,7 @@ func (f *fieldFlag) Set(text string) (err error) {
 		}
 		(*f)[field] = column
 	}
-	return err
+	return nil
 }
 
 // String returns the pairs in brackets.

@@ -1,17 +1,17 @@
 package main
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"cloakroom/cmd/cloakroom/importer"
+	"cloakroom/cmd/cloakroom/internal/wholefile"
 	"cloakroom/cmd/cloakroom/rows"
 )
 
@@ -37,6 +37,18 @@ func printImported(w io.Writer, s importer.Summary, took time.Duration) {
 	}
 }
 
+// printStopped says which part of the file an import has done.
+func printStopped(w io.Writer, line int, cfg *importer.Config) {
+	later := "The map lists every row that is known to be stored. A second run would store those again."
+	switch {
+	case cfg.Journal != nil:
+		later = "The map lists every row that is known to be stored. Run the same command again for the rest."
+	case cfg.Key != "":
+		later = "Some later rows may be stored too."
+	}
+	fmt.Fprintf(w, "The import stopped early, and is complete only above line %d. %s\n", line, later)
+}
+
 // shownRejects is how many bad rows are listed on standard error.
 const shownRejects = 20
 
@@ -45,9 +57,8 @@ const shownRejects = 20
 type rejects struct {
 	first []rows.Fault // the lowest lines seen, unordered, at most shownRejects
 	count int
-	file  *os.File
-	line  []byte
-	err   error
+	file  *wholefile.File // or nil
+	lines *bufio.Writer   // into file; it keeps its first error
 }
 
 func newRejects(path string) (*rejects, error) {
@@ -55,21 +66,24 @@ func newRejects(path string) (*rejects, error) {
 	if path == "" {
 		return r, nil
 	}
-	var err error
-	if r.file, err = os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600); err != nil {
-		return nil, fmt.Errorf("create rejects: %w", err)
+	if path == "-" {
+		path = "/dev/stdout"
 	}
-	_, err = r.file.WriteString("line,column,reason\n")
+	var err error
+	if r.file, err = wholefile.Overwrite(path, 0o600); err != nil {
+		return nil, fmt.Errorf("--rejects: %w", err)
+	}
+	r.lines = bufio.NewWriter(guard(r.file))
+	_, err = r.lines.WriteString("line,column,reason\n")
 	return r, err
 }
 
 // add takes one bad row. The importer calls it for one at a time.
 func (r *rejects) add(fault rows.Fault) {
 	r.count++
-	if r.file != nil && r.err == nil {
+	if r.file != nil {
 		quote := func(s string) string { return `"` + strings.ReplaceAll(s, `"`, `""`) + `"` }
-		r.line = fmt.Appendf(r.line[:0], "%d,%s,%s\n", fault.Line, quote(fault.Column), quote(fault.Reason))
-		_, r.err = r.file.Write(r.line)
+		fmt.Fprintf(r.lines, "%d,%s,%s\n", fault.Line, quote(fault.Column), quote(fault.Reason))
 	}
 	if len(r.first) < shownRejects {
 		r.first = append(r.first, fault)
@@ -110,12 +124,24 @@ func (r *rejects) print(w io.Writer) {
 	w.Write(b.Bytes())
 }
 
+// close puts the file in place of an earlier one.
 func (r *rejects) close() error {
 	if r.file == nil {
 		return nil
 	}
-	if err := errors.Join(r.err, r.file.Close()); err != nil {
+	defer r.file.Discard()
+	err := r.lines.Flush()
+	if err == nil {
+		err = r.file.Commit()
+	}
+	if err != nil {
 		return fmt.Errorf("write rejects: %w", err)
 	}
 	return nil
+}
+
+func (r *rejects) discard() {
+	if r.file != nil {
+		r.file.Discard()
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/wholefile"
 )
 
 func (a *app) joinToken() *cobra.Command {
@@ -28,11 +29,14 @@ Tokens go to standard output, one per line, or with --out into files that only y
 can read: NAME for one, NAME.1, NAME.2 and so on for several.`,
 		Args: cobra.NoArgs,
 		RunE: a.asking(func(ctx context.Context, server *client.Client) error {
-			tokens, err := server.CreateJoinTokens(ctx, ttl, count)
-			if err != nil {
-				return err
+			if out == "" || out == "-" {
+				tokens, err := server.CreateJoinTokens(ctx, ttl, count)
+				if err != nil {
+					return err
+				}
+				return a.printTokens(tokens)
 			}
-			return a.giveTokens(tokens, out, ttl)
+			return a.writeJoinTokens(ctx, server, ttl, count, out)
 		}),
 	}
 	flags := create.Flags()
@@ -42,25 +46,39 @@ can read: NAME for one, NAME.1, NAME.2 and so on for several.`,
 	return atOperator(group(&cobra.Command{Use: "join-token", Short: "Make tokens with which nodes join a cluster"}, a.jsonFlag(create)))
 }
 
-// giveTokens prints tokens or writes them to files.
-func (a *app) giveTokens(tokens [][]byte, out string, ttl time.Duration) error {
-	if out == "" {
-		if a.json {
-			return printJSON(a.out, map[string][]string{"tokens": tokenTexts(tokens)})
-		}
-		_, err := fmt.Fprintln(a.out, strings.Join(tokenTexts(tokens), "\n"))
-		return err
+func (a *app) printTokens(tokens [][]byte) error {
+	if a.json {
+		return printJSON(a.out, map[string][]string{"tokens": tokenTexts(tokens)})
 	}
+	_, err := fmt.Fprintln(a.out, strings.Join(tokenTexts(tokens), "\n"))
+	return err
+}
+
+// writeJoinTokens makes tokens and writes each to a file. It makes none if a file cannot be created.
+func (a *app) writeJoinTokens(ctx context.Context, server *client.Client, ttl time.Duration, count int, out string) error {
+	const tooMany = 100 // the server refuses that
 	var names []string
-	for i, token := range tokens {
+	var files []*wholefile.File
+	for i := range min(count, tooMany) {
 		name := out
-		if len(tokens) > 1 {
+		if count > 1 {
 			name = fmt.Sprintf("%s.%d", out, i+1)
 		}
-		if err := writeNew(name, token, []byte("\n")); err != nil {
-			return fmt.Errorf("write join token: %w (the token is lost: run the command again and name another file)", err)
+		file, err := a.createOut(name)
+		if err != nil {
+			return fmt.Errorf("%w (no token was made: name another file)", err)
 		}
-		names = append(names, name)
+		defer file.Discard()
+		names, files = append(names, name), append(files, file)
+	}
+	tokens, err := server.CreateJoinTokens(ctx, ttl, count)
+	if err != nil {
+		return err
+	}
+	for i, token := range tokens[:min(len(tokens), len(files))] {
+		if err := files[i].CommitWith(token, []byte("\n")); err != nil {
+			return fmt.Errorf("only the first %d of %d join tokens are written, and the others expire unused: %w", i, count, err)
+		}
 	}
 	if a.json {
 		return printJSON(a.out, map[string][]string{"files": names})

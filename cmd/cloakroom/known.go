@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/wholefile"
 )
 
 // known is the file with the fingerprints of servers that were met before, by
@@ -186,14 +187,5 @@ func writeServers(path string, servers map[string]server, mode fs.FileMode) erro
 	if err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), "known-*")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name()) //nolint:errcheck // it is gone if all went well
-	_, err = f.Write(append(text, '\n'))
-	if err := errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), path)
+	return wholefile.Replace(path, mode, append(text, '\n'))
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"os"
@@ -8,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"cloakroom/cmd/cloakroom/internal/wholefile"
 )
 
 // man writes the manual pages. cobra has a generator of its own, which needs
@@ -29,12 +32,9 @@ func (a *app) man(root *cobra.Command) *cobra.Command {
 
 func manTree(c *cobra.Command, folder string) error {
 	path := filepath.Join(folder, strings.ReplaceAll(c.CommandPath(), " ", "-")+".1")
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
-	if err != nil {
-		return err
-	}
-	manPage(f, c)
-	if err := f.Close(); err != nil {
+	var page bytes.Buffer
+	manPage(&page, c)
+	if err := wholefile.Replace(path, 0o644, page.Bytes()); err != nil {
 		return err
 	}
 	for _, sub := range c.Commands() {

@@ -7,11 +7,9 @@ import (
 	"io/fs"
 	"maps"
 	"os"
-	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -90,6 +88,7 @@ func (a *app) runInit(f *initFlags) error {
 		return err
 	}
 	a.warnOfFilter(cfg.Memory.CheckFilter())
+	surviveClosedPipe()
 	made, err := node.Init(cfg)
 	if err != nil {
 		return usage(err)
@@ -112,17 +111,22 @@ func (a *app) runInit(f *initFlags) error {
 		out = a.err
 	}
 	if a.json {
-		return printJSON(out, report.json())
+		err = printJSON(out, report.json())
+	} else {
+		err = report.print(out, f.config)
 	}
-	return report.print(out, f.config)
+	switch {
+	case err != nil && len(report.Shares) > 0:
+		return fmt.Errorf("the shares and tokens were not printed: %w (the cluster is not usable without these: remove %s and found it again)", err, file.Node.Data)
+	case err != nil:
+		return fmt.Errorf("the cluster is founded and its files are written, but the report is not: %w", err)
+	}
+	return nil
 }
 
 // deliver writes the files where the flags say.
 func (a *app) deliver(f *initFlags, files []node.Delivery) error {
 	if f.tar {
-		broken := make(chan os.Signal, 1) // otherwise a closed pipe ends the process without a word
-		signal.Notify(broken, syscall.SIGPIPE)
-		defer signal.Stop(broken)
 		return writeTar(a.out, files)
 	}
 	return writeDeliveries(f.out, files)
@@ -166,7 +170,7 @@ func (a *app) initConfig(f *initFlags, file *nodefile.File) (node.InitConfig, er
 	switch {
 	case f.tar && f.out != "":
 		faults = append(faults, errors.New("--tar and --out: choose one place for the files"))
-	case f.tar && isTerminal(a.out):
+	case f.tar && isDevice(unguarded(a.out)):
 		faults = append(faults, errors.New("--tar would lose the shares in a terminal: pipe it into tar, and use `kubectl exec` without -t or `docker compose exec -T`"))
 	case f.out != "":
 		faults = append(faults, checkEmpty(f.out))
@@ -196,40 +200,20 @@ func checkEmpty(folder string) error {
 	return nil
 }
 
-// writeDeliveries writes the files, and is sure that they are on disk.
+// writeDeliveries writes all files or none, and is sure that they are on disk.
 func writeDeliveries(folder string, files []node.Delivery) error {
 	if err := os.MkdirAll(folder, 0o700); err != nil {
 		return fmt.Errorf("make folder: %w", err)
 	}
-	for _, f := range files {
+	for i, f := range files {
 		if err := writeNew(filepath.Join(folder, f.Name), f.Data); err != nil {
+			for _, written := range files[:i] {
+				os.Remove(filepath.Join(folder, written.Name))
+			}
 			return err
 		}
 	}
-	return syncFolder(folder)
-}
-
-// writeNew writes a file that only its owner can read, and that was not there.
-// It is on disk when writeNew returns: a secret is seen nowhere else.
-func writeNew(path string, parts ...[]byte) error {
-	out, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return err
-	}
-	for _, part := range parts {
-		if err == nil {
-			_, err = out.Write(part)
-		}
-	}
-	return errors.Join(err, out.Sync(), out.Close())
-}
-
-func syncFolder(path string) error {
-	folder, err := os.Open(path)
-	if err != nil {
-		return fmt.Errorf("sync folder: %w", err)
-	}
-	return errors.Join(folder.Sync(), folder.Close())
+	return nil
 }
 
 // initReport is what init says. Its secrets are text: this process prints them

@@ -4,10 +4,21 @@ import (
 	"archive/tar"
 	"fmt"
 	"io"
+	"os"
 	"time"
 
 	"cloakroom/node"
 )
+
+// isDevice reports whether a stream is a terminal, /dev/null or the like, which keep no archive.
+func isDevice(stream io.Writer) bool {
+	f, ok := stream.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := f.Stat()
+	return err == nil && info.Mode()&os.ModeCharDevice != 0
+}
 
 // writeTar writes the files of `node init` as an archive.
 func writeTar(out io.Writer, files []node.Delivery) error {

@@ -59,7 +59,7 @@ func (a *app) readJoinToken(path string) ([]byte, error) {
 	}
 	defer in.Close() //nolint:errcheck // it was read only
 	text, err := io.ReadAll(io.LimitReader(in, maxJoinToken+1))
-	switch text = bytes.TrimSpace(bytes.TrimPrefix(text, []byte("\ufeff"))); {
+	switch text = trimSecret(text); {
 	case err != nil:
 		return nil, fmt.Errorf("read join token: %w", err)
 	case len(text) == 0:

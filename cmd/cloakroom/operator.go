@@ -187,7 +187,7 @@ func (a *app) firstContact(ctx context.Context, cfg *client.Config, servers *kno
 		return err
 	}
 	fmt.Fprintf(a.err, "%s is not known yet. It shows the fingerprint\n\n  %s\n\nIs that the one that `node init`, or the log of that node, shows? (yes/no) ", printable(host), stranger.Node)
-	answer, err := bufio.NewReader(io.LimitReader(a.typed(), 64)).ReadString('\n')
+	answer, err := bufio.NewReader(io.LimitReader(a.stdin(), 64)).ReadString('\n')
 	if err != nil || strings.TrimSpace(answer) != "yes" {
 		return stranger
 	}

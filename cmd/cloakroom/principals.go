@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/wholefile"
 )
 
 // principals are the commands about who may do what.
@@ -88,7 +89,7 @@ A principal has at most one duty, and none together with resolve or read.`,
 	flags.StringSliceVar(&grant.Purposes, "purpose", nil, "an allowed purpose, which its requests must then name, or \"any\"; can be repeated")
 	flags.StringSliceVar(&grant.Issuers, "issuer", nil, "an identity provider whose subjects it may deposit; can be repeated")
 	flags.BoolVar(&grant.AllIssuers, "all-issuers", false, "all issuers")
-	flags.StringVar(&grant.Expires, "expires", "", "when it ends: a moment such as 2030-01-31T00:00:00Z, or a time from now such as 720h (default never)")
+	flags.StringVar(&grant.Expires, "expires", "", "when it ends: the start of a day such as 2030-01-31, a moment such as 2030-01-31T12:00:00Z, or a time from now such as 30d (default never)")
 	flags.StringVar(&grant.TokenHash, "token-hash", "", "hash of the token, which its holder gets from principals token")
 	flags.StringVar(&out, "out", "", "file to write the token to, which must not exist yet, or the code of --wrap")
 	flags.StringArrayVar(&grant.Budgets, "budget", nil, "how many distinct people it may read in a window, such as 100/1m, or none; can be repeated; with access.strict, 20000/1h if not given")
@@ -106,26 +107,54 @@ A principal has at most one duty, and none together with resolve or read.`,
 		case grant.TokenHash != "" && out != "":
 			return usagef("--out and --token-hash: there is no token to write, because its holder generated it")
 		}
+		if err := a.readExpiry(&grant.Expires); err != nil {
+			return err
+		}
 		if err := wrap.prepare(c, out, &grant.TokenHash, &grant.Wrap); err != nil {
 			return err
 		}
-		return a.withOperator(c.Context(), func(server *client.Client) error {
-			asked, err := server.CreatePrincipal(c.Context(), grant)
-			var p *client.Problem
-			if errors.As(err, &p) && (p.Status == http.StatusBadRequest || p.Status == http.StatusUnprocessableEntity) {
-				return usage(err) // it knows the actions, fields and purposes there are
-			}
-			if err != nil {
-				return err
-			}
-			a.noteLimits(&grant)
-			if wrap.wanted {
-				return a.giveWrapped(asked, out)
-			}
-			return a.giveAsked(asked, out)
-		})
+		return a.withOperator(c.Context(), func(server *client.Client) error { return a.createPrincipal(c.Context(), server, grant, out) })
 	}
 	return a.jsonFlag(c)
+}
+
+// readExpiry turns the text of --expires into a duration or a moment that the server reads.
+// A day means its start.
+func (a *app) readExpiry(text *string) error {
+	if _, err := time.ParseDuration(*text); err == nil || *text == "" {
+		return nil
+	}
+	end, err := a.timeFlag("expires", *text, 1)
+	*text = end.Format(time.RFC3339)
+	return err
+}
+
+// createPrincipal asks for a principal. out is the file for its token or code, if any.
+func (a *app) createPrincipal(ctx context.Context, server *client.Client, grant client.Grant, out string) (err error) {
+	var file *wholefile.File
+	if out != "" && out != "-" && grant.Wrap == "" {
+		if file, err = a.createOut(out); err != nil {
+			return fmt.Errorf("%s was not created: %w", grant.Name, err)
+		}
+		defer file.Discard()
+	}
+	surviveClosedPipe()
+	asked, err := server.CreatePrincipal(ctx, grant)
+	var p *client.Problem
+	if errors.As(err, &p) && (p.Status == http.StatusBadRequest || p.Status == http.StatusUnprocessableEntity) {
+		return usage(err) // it knows the actions, fields and purposes there are
+	}
+	if err != nil {
+		return err
+	}
+	a.noteLimits(&grant)
+	switch {
+	case grant.Wrap != "":
+		return a.giveWrapped(asked, out)
+	case len(asked.Token) > 0:
+		return a.givePrincipalToken(asked.Name, asked.Token, file, out)
+	}
+	return a.giveAsked(asked)
 }
 
 // noteLimits says where a new grant may be wider or narrower than its maker thinks.
@@ -156,12 +185,19 @@ principal is approved. If FILE already holds a token, its hash is printed.`,
 		Args: wantArgs(1, want),
 	}
 	c.RunE = func(_ *cobra.Command, args []string) error {
+		if args[0] == "-" {
+			return usagef(want)
+		}
 		text := client.DrawToken()
 		defer clear(text)
-		if err := writeNew(args[0], text, []byte("\n")); err != nil && !errors.Is(err, fs.ErrExist) {
-			return fmt.Errorf("write token: %w", err)
+		token, _ := client.NewToken(text) // a drawn token is valid
+		err := writeNew(args[0], text, []byte("\n"))
+		if errors.Is(err, fs.ErrExist) {
+			a.tokenFile = args[0]
+			token, err = a.readToken()
+		} else if err != nil {
+			err = fmt.Errorf("write token: %w", err)
 		}
-		token, err := client.ReadToken(args[0])
 		if err != nil {
 			return err
 		}
@@ -175,10 +211,8 @@ principal is approved. If FILE already holds a token, its hash is printed.`,
 }
 
 // giveAsked says what became of a request.
-func (a *app) giveAsked(asked client.Asked, out string) error {
+func (a *app) giveAsked(asked client.Asked) error {
 	switch {
-	case len(asked.Token) > 0:
-		return a.givePrincipalToken(asked.Name, asked.Token, out)
 	case a.json && asked.Hash == "":
 		return printJSON(a.out, map[string]string{"name": asked.Name})
 	case a.json:
@@ -196,23 +230,27 @@ func (a *app) inForce(name string) error {
 	return err
 }
 
-// givePrincipalToken prints a token or writes it to a file.
-func (a *app) givePrincipalToken(name string, token []byte, out string) error {
+// givePrincipalToken prints a token, or writes it to the file with the name out.
+func (a *app) givePrincipalToken(name string, token []byte, file *wholefile.File, out string) (err error) {
 	defer clear(token)
-	if out == "" {
-		if a.json {
-			return printJSON(a.out, map[string]string{"name": name, "token": string(token)})
-		}
-		_, err := fmt.Fprintln(a.out, string(token))
-		return err
+	switch {
+	case file != nil:
+		err = file.CommitWith(token, []byte("\n"))
+	case a.json:
+		err = printJSON(a.out, map[string]string{"name": name, "token": string(token)})
+	default:
+		_, err = fmt.Fprintln(a.out, string(token))
 	}
-	if err := writeNew(out, token, []byte("\n")); err != nil {
-		return fmt.Errorf("write token: %w (it is lost: `principals revoke %s`, and ask for another name)", err, name)
+	if err != nil {
+		return fmt.Errorf("%s is created, but its token is lost: %w (run `principals revoke %[1]s`, and ask for another name)", name, err)
+	}
+	if file == nil || file.IsStream() {
+		return nil
 	}
 	if a.json {
 		return printJSON(a.out, map[string]string{"name": name, "file": out})
 	}
-	_, err := fmt.Fprintf(a.out, "%s: the token of %s\n", out, printable(name))
+	_, err = fmt.Fprintf(a.out, "%s: the token of %s\n", out, printable(name))
 	return err
 }
 

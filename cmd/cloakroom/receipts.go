@@ -7,8 +7,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"time"
 
@@ -66,27 +66,23 @@ with 'cloakroom receipts keys', and not from the sender of the receipt.`,
 	return c
 }
 
-// maxReceiptBytes bounds one file. It is room for some 400,000 receipts.
-const maxReceiptBytes = 256 << 20
+// maxReceiptMiB bounds one file. It is room for some 400,000 receipts.
+const maxReceiptMiB = 256
 
 func (a *app) verifyReceiptFile(path, keysPath string) error {
+	text, err := a.inputUpTo(path, "receipts", maxReceiptMiB)
+	if err != nil {
+		return err
+	}
 	keys, err := a.readReceiptKeys(keysPath)
 	if err != nil {
 		return fmt.Errorf("%w (save the output of 'cloakroom receipts keys' as keys.json, or give --keys)", err)
 	}
-	file, err := a.open(path, "receipts")
-	if err != nil {
-		return err
+	receipts, unreadable := savedDocuments(text)
+	if len(receipts) == 0 {
+		return cmp.Or(unreadable, errors.New("there is no receipt"))
 	}
-	defer file.Close()
-	text, err := io.ReadAll(io.LimitReader(file, maxReceiptBytes+1))
-	if err != nil {
-		return err
-	}
-	if len(text) > maxReceiptBytes {
-		return fmt.Errorf("more than %d MiB of receipts: split the file", maxReceiptBytes>>20)
-	}
-	return a.verifyEach(keys, json.NewDecoder(bytes.NewReader(charset.Decode(text))))
+	return errors.Join(a.verifyEach(keys, receipts), unreadable)
 }
 
 func (a *app) readReceiptKeys(path string) (client.ReceiptKeys, error) {
@@ -94,35 +90,62 @@ func (a *app) readReceiptKeys(path string) (client.ReceiptKeys, error) {
 	if err != nil {
 		return nil, err
 	}
-	return client.ParseReceiptKeys(charset.Decode(text))
+	if documents, _ := savedDocuments(text); len(documents) == 1 {
+		text = documents[0]
+	}
+	return client.ParseReceiptKeys(text)
+}
+
+// httpHead is what `curl -i` saves before a body.
+var httpHead = regexp.MustCompile(`\AHTTP/[\d.]+ \d{3}.*\n(.+\n)*(\n|\z)`)
+
+// savedDocuments returns the JSON objects of a file, in any encoding. They may follow each
+// other, stand in an array, or come with the heads of their HTTP answers. After an error it
+// returns those before it.
+func savedDocuments(file []byte) (documents []json.RawMessage, _ error) {
+	text := charset.Decode(file)
+	for rest := text; ; {
+		if rest = bytes.TrimLeft(rest, " \t\r\n[],\ufeff"); len(rest) == 0 {
+			return documents, nil
+		}
+		if head := httpHead.Find(rest); head != nil {
+			rest = rest[len(head):]
+			continue
+		}
+		var document json.RawMessage
+		line := func() int { return 1 + bytes.Count(text[:len(text)-len(rest)], []byte("\n")) }
+		switch err := json.NewDecoder(bytes.NewReader(rest)).Decode(&document); {
+		case bytes.IndexByte(rest[:min(len(rest), 4)], 0) >= 0:
+			return documents, fmt.Errorf("line %d is in another encoding than the lines before it: PowerShell's >> appends UTF-16", line())
+		case rest[0] != '{':
+			return documents, fmt.Errorf("line %d is not JSON: want the output of erase, or the answer of the API", line())
+		case err != nil:
+			return documents, fmt.Errorf("receipt %d is not JSON: from line %d on it is cut off, wrapped or changed", len(documents)+1, line())
+		}
+		documents, rest = append(documents, document), rest[len(document):]
+	}
 }
 
 // verifyEach prints one line for each receipt, and goes on after one that is not valid.
-func (a *app) verifyEach(keys client.ReceiptKeys, receipts *json.Decoder) error {
-	out := bufio.NewWriter(a.out)
-	defer out.Flush()
-	count, bad := 0, 0
-	for {
-		var text json.RawMessage
-		switch err := receipts.Decode(&text); {
-		case err == nil:
-			count++
-		case err != io.EOF:
-			return fmt.Errorf("receipt %d is not JSON", count+1)
-		case count == 0:
-			return errors.New("there is no receipt")
-		case bad > 0:
-			return fmt.Errorf("%d of %d receipts are not valid", bad, count)
-		default:
-			return out.Flush()
-		}
-		if stated, err := keys.Verify(text); err != nil {
-			bad++
-			fmt.Fprintf(out, "NOT VALID: receipt %d: %v\n", count, err)
-		} else {
+func (a *app) verifyEach(keys client.ReceiptKeys, receipts []json.RawMessage) error {
+	out, bad := bufio.NewWriter(a.out), 0
+	for i, text := range receipts {
+		stated, err := keys.Verify(text)
+		if err == nil {
 			fmt.Fprintln(out, "valid:", printable(statementOf(stated)))
+			continue
 		}
+		var refusal client.Problem
+		if json.Unmarshal(text, &refusal) == nil && refusal.Status != 0 {
+			err = fmt.Errorf("not a receipt, but an error with status %d", refusal.Status)
+		}
+		bad++
+		fmt.Fprintf(out, "NOT VALID: receipt %d: %v\n", i+1, err)
 	}
+	if err := out.Flush(); err != nil || bad == 0 {
+		return err
+	}
+	return fmt.Errorf("%d of %d receipts are not valid", bad, len(receipts))
 }
 
 func statementOf(r client.Receipt) string {

@@ -6,9 +6,9 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
-	"unicode"
 
 	"cloakroom"
 	"cloakroom/client"
@@ -57,15 +57,40 @@ func (a *app) report(err error) int {
 		return code
 	}
 	if err != errReported {
-		fmt.Fprintf(a.err, "cloakroom: %s\n", printable(err.Error()))
+		fmt.Fprintf(a.err, "cloakroom: %s\n", printable(a.textOf(err)))
 		for _, fault := range faultsOf(err) {
 			fmt.Fprintf(a.err, "  %s\n", printable(fault))
 		}
 	}
 	if hint := a.hintOf(err, code); hint != "" {
-		fmt.Fprintf(a.err, "%s\n", hint)
+		if errors.As(err, new(*partialError)) {
+			hint = withoutNothingDone(hint)
+		}
+		fmt.Fprintf(a.err, "%s\n", printable(hint))
 	}
 	return code
+}
+
+// textOf returns the message of an error. A node's message is the one in its log.
+func (a *app) textOf(err error) string {
+	if a.log.Load() != nil {
+		return err.Error()
+	}
+	return errorText(err)
+}
+
+// partialError is the failure of a command that has done a part of its work.
+type partialError struct{ err error }
+
+func (e *partialError) Error() string { return e.err.Error() }
+func (e *partialError) Unwrap() error { return e.err }
+
+var nothingDone = regexp.MustCompile(`^Nothing was \w+(\. |: |, because )`)
+
+// withoutNothingDone takes the claim out of a hint that is true only of a single request.
+func withoutNothingDone(hint string) string {
+	rest := nothingDone.ReplaceAllString(hint, "")
+	return strings.ToUpper(rest[:1]) + rest[1:]
 }
 
 func exitCode(err error) int {
@@ -121,7 +146,7 @@ var hints = []struct {
 	{cloakroom.ErrUnauthenticated, "Name the file with your token: --token-file FILE or CLOAKROOM_TOKEN_FILE."},
 	{cloakroom.ErrPurpose, "Name a purpose that your grant covers: --purpose."},
 	{cloakroom.ErrDenied, "Give another token with --token-file, or ask somebody with the action access for a principal that may do this: `cloakroom principals create`."},
-	{cloakroom.ErrNotFound, "Check the id: the subject may have been erased, or may live in another cluster (--addr)."},
+	{cloakroom.ErrNotFound, "Check the id: the subject may have been erased, may be restricted for this purpose, or may live in another cluster (--addr)."},
 	{cloakroom.ErrErased, "An erased id takes no new values; deposit the person under a new one."},
 	{cloakroom.ErrHeld, "Nothing was changed. Somebody with the action rights can end the hold: `cloakroom hold --lift ID`."},
 	{cloakroom.ErrBlocked, "This person was erased and must not come back. If they ask to, somebody with the action rights runs `cloakroom sources unblock`."},
@@ -159,6 +184,9 @@ func (a *app) hintOf(err error, code int) string {
 	var start *startError
 	if errors.As(err, &start) {
 		return start.hint()
+	}
+	if (code == exitUsage || certificateHint(err) != "") && hasByteOrderMark(a.caCert) {
+		return "The file of --cacert begins with a byte order mark, as PowerShell's > writes it. Save it as plain ASCII."
 	}
 	if hint := certificateHint(err); hint != "" {
 		return hint
@@ -232,14 +260,4 @@ func fingerprintHint(e *client.FingerprintError) string {
 			"If not, somebody may be intercepting the connection. If it does, give it once: --fingerprint " + e.Node
 	}
 	return "Nothing was sent. Somebody may be intercepting the connection. If the node at this address was set up again, give its new fingerprint once with --fingerprint: `node init` printed it, its own log shows it, and so does `cloakroom nodes list`, asked at another node."
-}
-
-// printable makes a text that came from elsewhere safe for a terminal.
-func printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if r != '\n' && !unicode.IsPrint(r) {
-			return ' '
-		}
-		return r
-	}, text)
 }

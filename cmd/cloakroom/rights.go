@@ -105,23 +105,17 @@ func (a *app) printFlags(ctx context.Context, args []string, ask func(*client.Cl
 	if err != nil {
 		return err
 	}
-	return a.withClient(func(server *client.Client) (failed error) {
+	return a.withClient(func(server *client.Client) error {
 		byID, rows := map[string]client.Flags{}, [][]string{{"id", "flag", "purpose", "since"}}
-		done := 0
-		for i, id := range ids {
+		failed := a.forEachID(ctx, ids, "done", func(id cloakroom.Pseudonym) error {
 			flags, err := ask(server, ctx, id)
-			if err != nil {
-				failed = cmp.Or(failed, fmt.Errorf("id number %d: %w", i+1, err))
-				continue
+			if err == nil {
+				byID[id.String()], rows = flags, append(rows, flagRows(id.String(), flags)...)
 			}
-			done++
-			byID[id.String()], rows = flags, append(rows, flagRows(id.String(), flags)...)
-		}
-		if len(ids) > 1 {
-			fmt.Fprintf(a.err, "%d done, %d failed.\n", done, len(ids)-done)
-		}
+			return err
+		})
 		switch {
-		case done == 0:
+		case len(byID) == 0:
 			return failed
 		case a.json:
 			return cmp.Or(failed, printJSON(a.out, byID))
@@ -162,7 +156,7 @@ func (a *app) setBlock(name, short string, set func(*client.Client, context.Cont
 		Short: short,
 		Args:  cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			source, err := from.source(false)
+			source, err := from.source(a, false)
 			if source == nil {
 				return cmp.Or(err, usagef("name the source with --issuer and --subject-file"))
 			}

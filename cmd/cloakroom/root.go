@@ -4,14 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
 	"log/slog"
 	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -25,6 +22,8 @@ type app struct {
 	begun bool // flags and arguments were understood; a command is running
 	// interrupted is closed by the first Ctrl-C.
 	interrupted <-chan struct{}
+	signals     chan os.Signal // that end the command; nil if it shares its process
+	shortLived  atomic.Bool    // the command is not a server
 
 	addr, tokenFile, caCert string
 	door                    door   // to which addr leads
@@ -58,8 +57,14 @@ Exit codes: 0 done, 1 failed or the outcome is unknown, 2 wrong usage, 3 not now
 (try again later).`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
-		PersistentPreRun: func(c *cobra.Command, _ []string) {
+		PersistentPreRun: func(c *cobra.Command, args []string) {
 			a.begun = true
+			tidyArguments(c, args)
+			if c.CommandPath() != "cloakroom node run" && c.CommandPath() != "cloakroom dev" {
+				a.stopOnHangup()
+				a.out, a.err = guard(a.out), guard(a.err)
+				c.SetErr(a.err)
+			}
 			a.addr, a.door = c.Flags().Lookup("addr").Value.String(), doorOf(c) // that of the command, if it has one of its own
 		},
 	}
@@ -74,6 +79,8 @@ Exit codes: 0 done, 1 failed or the outcome is unknown, 2 wrong usage, 3 not now
 	root.AddCommand(a.dev(), a.purposeFlag(a.deposit()), a.resolve(), a.get(), a.erase(), a.events(), a.purposeFlag(a.importCommand()), a.exportCommand(),
 		a.node(), a.unseal(), a.recoverCommand(), a.nodes(), a.joinToken(), a.principals(), a.approvals(), a.domains(), a.settings(), a.audit(), a.canaries(), a.health(), a.status(), a.shards(), a.schema(), a.version(), a.man(root))
 	root.AddCommand(a.rightsCommands()...)
+	acceptDays(root)
+	root.SetFlagErrorFunc(explainFlagError)
 	return root
 }
 
@@ -131,122 +138,4 @@ func (a *app) client() (*client.Client, error) {
 		return nil, usage(err)
 	}
 	return server, nil
-}
-
-func (a *app) readToken() (client.Token, error) {
-	if a.tokenFile != "-" {
-		token, err := client.ReadToken(a.tokenFile)
-		if errors.Is(err, fs.ErrNotExist) {
-			return token, errors.New("read token: there is no such file; want the name of the file that holds the token")
-		}
-		return token, err
-	}
-	text, err := io.ReadAll(io.LimitReader(a.typed(), 8<<10))
-	if err != nil {
-		return client.Token{}, fmt.Errorf("read token from standard input: %w", err)
-	}
-	return client.NewToken(text)
-}
-
-// input returns the content of a file, or of standard input for "-" and "".
-// what says what is expected, for whoever sits in front of a terminal.
-func (a *app) input(path, what string) ([]byte, error) {
-	r, err := a.open(path, what)
-	if err != nil {
-		return nil, err
-	}
-	defer r.Close()
-	const limit = 1 << 20
-	text, err := io.ReadAll(io.LimitReader(r, limit+1))
-	if err == nil && len(text) > limit {
-		err = fmt.Errorf("more than %d bytes", limit)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", what, err)
-	}
-	return text, nil
-}
-
-// open opens what input reads. What was given for a path is in no error: it may be
-// the secret, or the values, that should be in the file.
-func (a *app) open(path, what string) (io.ReadCloser, error) {
-	if path != "" && path != "-" {
-		f, err := os.Open(path)
-		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENAMETOOLONG) {
-			return nil, fmt.Errorf("read %s: there is no such file; want the name of a file, - for standard input", what)
-		}
-		var named *fs.PathError
-		if errors.As(err, &named) {
-			err = named.Err
-		}
-		if err != nil {
-			return nil, fmt.Errorf("read %s: %w", what, err)
-		}
-		return f, nil
-	}
-	if a.tokenFile == "-" {
-		return nil, usagef("standard input can't be both the token and the %s: put the token into a file", what)
-	}
-	if isTerminal(a.in) {
-		fmt.Fprintf(a.err, "Reading %s from standard input; end with Ctrl-D.\n", what)
-	}
-	return io.NopCloser(a.typed()), nil
-}
-
-var errInterrupted = errors.New("interrupted")
-
-// typed is standard input. In front of a terminal the first Ctrl-C ends a read.
-func (a *app) typed() io.Reader {
-	if !isTerminal(a.in) {
-		return a.in
-	}
-	return &typing{a.in, a.interrupted}
-}
-
-// typing is what somebody types.
-type typing struct {
-	in          io.Reader
-	interrupted <-chan struct{}
-}
-
-// Read reads on a goroutine of its own, which after Ctrl-C ends with the process.
-func (t *typing) Read(p []byte) (int, error) {
-	type end struct {
-		n   int
-		err error
-	}
-	own, ended := make([]byte, len(p)), make(chan end, 1)
-	go func() {
-		n, err := t.in.Read(own)
-		ended <- end{n, err}
-	}()
-	select {
-	case e := <-ended:
-		copy(p, own[:e.n])
-		clear(own)
-		return e.n, e.err
-	case <-t.interrupted:
-		return 0, errInterrupted
-	}
-}
-
-// attended reports whether somebody sits in front of the command.
-func (a *app) attended() bool { return isTerminal(a.in) && isTerminal(a.err) }
-
-// agrees asks that person.
-func (a *app) agrees(question string) bool {
-	fmt.Fprintf(a.err, "%s Type yes: ", question)
-	var answer string
-	fmt.Fscanln(a.typed(), &answer)
-	return answer == "yes"
-}
-
-// isTerminal reports whether a stream is a terminal, or at least a device.
-func isTerminal(stream any) bool {
-	f, ok := stream.(*os.File)
-	if !ok {
-		return false
-	}
-	info, err := f.Stat()
-	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }

@@ -2,12 +2,13 @@ package main
 
 import (
 	"fmt"
-	"os"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
 	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/charset"
 )
 
 // sourceFlags name a subject by what an issuer calls it.
@@ -19,9 +20,9 @@ func (f *sourceFlags) add(c *cobra.Command) {
 	c.Flags().StringVar(&f.subject, "subject", "", "the issuer's name for the subject; other users of this machine can see it")
 }
 
-// source returns what the flags name, nil if they name nothing. A line end
-// behind the name in a file is no part of it.
-func (f *sourceFlags) source(hasID bool) (*client.Source, error) {
+// source returns what the flags name, nil if they name nothing. A byte order mark
+// and a line end in the file are no part of the name.
+func (f *sourceFlags) source(a *app, hasID bool) (*client.Source, error) {
 	switch {
 	case *f == sourceFlags{}:
 		return nil, nil
@@ -32,14 +33,21 @@ func (f *sourceFlags) source(hasID bool) (*client.Source, error) {
 	}
 	name := f.subject
 	if f.file != "" {
-		text, err := os.ReadFile(f.file)
+		text, err := a.input(f.file, "--subject-file")
 		if err != nil {
-			return nil, fmt.Errorf("read --subject-file: %w", err)
+			return nil, err
 		}
-		name = strings.TrimRight(string(text), "\r\n")
+		name = strings.TrimRight(string(charset.Decode(text)), "\r\n")
 	}
-	if name == "" {
+	switch {
+	case name == "":
 		return nil, usagef("--subject-file: the file is empty")
+	case f.file != "" && strings.Contains(name, "\n"):
+		return nil, usagef("--subject-file: the file has several lines: want one name")
+	case !utf8.ValidString(name):
+		return nil, usagef("the name of the subject is not UTF-8")
+	case name != strings.TrimSpace(name):
+		fmt.Fprintln(a.err, "Note: the name of the subject begins or ends with a space, which counts as part of it.")
 	}
 	return &client.Source{Issuer: f.issuer, Subject: name}, nil
 }

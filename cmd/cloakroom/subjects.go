@@ -57,7 +57,7 @@ this deposit on whichever node they ask.`,
 			if s.FieldTTL, err = fieldTTLs(each); err != nil {
 				return err
 			}
-			source, err := from.source(id != "")
+			source, err := from.source(a, id != "")
 			if err != nil {
 				return err
 			}
@@ -76,7 +76,7 @@ this deposit on whichever node they ask.`,
 func fieldTTLs(texts map[string]string) (map[string]time.Duration, error) {
 	ttls := make(map[string]time.Duration, len(texts))
 	for field, text := range texts {
-		ttl, err := time.ParseDuration(text)
+		ttl, err := parseDuration(text)
 		if err != nil {
 			return nil, usagef("--field-ttl: the time of %q is not a duration such as 24h", field)
 		}
@@ -114,15 +114,20 @@ func (a *app) runDeposit(c *cobra.Command, args []string, source *client.Source,
 	case s.ID != (cloakroom.Pseudonym{}):
 		write = server.Put
 	}
+	surviveClosedPipe()
 	done, err := write(c.Context(), s)
 	if err != nil {
 		return err
 	}
 	if a.json {
-		return printJSON(a.out, map[string]any{"id": done.ID.String(), "version": done.Version, "created": done.Created, "index": done.Index})
+		err = printJSON(a.out, map[string]any{"id": done.ID.String(), "version": done.Version, "created": done.Created, "index": done.Index})
+	} else {
+		_, err = fmt.Fprintln(a.out, done.ID)
 	}
-	_, err = fmt.Fprintln(a.out, done.ID)
-	return err
+	if err != nil {
+		return fmt.Errorf("the person is stored as %s, but that could not be printed: %w", done.ID, err)
+	}
+	return nil
 }
 
 // queryFlags gives a command the flags of a read.
@@ -134,29 +139,6 @@ func queryFlags(c *cobra.Command, q *client.Query) {
 		q.Level = cloakroom.Linearizable
 		return nil
 	})
-}
-
-// ids reads pseudonyms from the arguments, or one a line from standard input
-// if there are none or the only one is "-".
-func (a *app) ids(args []string) ([]cloakroom.Pseudonym, error) {
-	if len(args) == 0 || len(args) == 1 && args[0] == "-" {
-		text, err := a.input("-", "ids")
-		if err != nil {
-			return nil, err
-		}
-		args = strings.Fields(string(charset.Decode(text)))
-	}
-	if len(args) == 0 {
-		return nil, usagef("no id given")
-	}
-	ids := make([]cloakroom.Pseudonym, len(args))
-	for i, arg := range args {
-		var err error
-		if ids[i], err = cloakroom.ParsePseudonym([]byte(arg)); err != nil {
-			return nil, usagef("id number %d: %w", i+1, err)
-		}
-	}
-	return ids, nil
 }
 
 func (a *app) resolve() *cobra.Command {
@@ -197,7 +179,7 @@ func (a *app) runResolve(c *cobra.Command, args []string, q client.Query) error 
 	} else {
 		err = table(a.out, resolvedTable(ids, got, q.Fields))
 		if n := len(got.Missing); n > 0 {
-			fmt.Fprintf(a.err, "%d of %d ids are not known.\n", n, len(ids))
+			fmt.Fprintf(a.err, "%d of %d ids are not known. They may be erased, expired or restricted.\n", n, len(ids))
 		}
 	}
 	if err == nil && len(got.Unavailable) > 0 {
@@ -347,25 +329,15 @@ func (a *app) runErase(c *cobra.Command, ids []cloakroom.Pseudonym, what client.
 		return err
 	}
 	defer server.Close()
-	var failed error
-	count := 0
-	began := time.Now()
-	for i, id := range ids {
+	surviveClosedPipe()
+	return a.forEachID(c.Context(), ids, "erased", func(id cloakroom.Pseudonym) error {
 		receipt, err := server.EraseWith(c.Context(), id, what)
 		if err != nil {
-			count++
-			if failed == nil {
-				failed = fmt.Errorf("id number %d: %w", i+1, err)
-			}
-			if c.Context().Err() != nil {
-				break
-			}
-			continue
+			return err
 		}
-		fmt.Fprintf(a.out, "%s\n", bytes.TrimSpace(receipt))
-	}
-	if len(ids) > 1 {
-		fmt.Fprintf(a.err, "%d erased, %d failed, in %v.\n", len(ids)-count, count, time.Since(began).Round(time.Millisecond))
-	}
-	return failed
+		if _, err := fmt.Fprintf(a.out, "%s\n", bytes.TrimSpace(receipt)); err != nil {
+			return outputError{fmt.Errorf("the erasure is done, but its receipt is not written; erase again to get one: %w", err)}
+		}
+		return nil
+	})
 }

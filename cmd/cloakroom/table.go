@@ -13,11 +13,20 @@ func table(w io.Writer, rows [][]string) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, row := range rows {
 		for i := range row {
-			row[i] = strings.ReplaceAll(printable(row[i]), "\n", " ")
+			row[i] = strings.Map(controlToSpace, row[i])
 		}
 		fmt.Fprintln(t, strings.Join(row, "\t"))
 	}
 	return t.Flush()
+}
+
+// controlToSpace keeps a cell on its line and in its column. It leaves joiners and
+// no-break spaces, which are part of many names.
+func controlToSpace(r rune) rune {
+	if isControl(r) {
+		return ' '
+	}
+	return r
 }
 
 // printJSON prints v, indented.

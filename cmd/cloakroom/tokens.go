@@ -44,7 +44,7 @@ func (w *wrapping) prepare(c *cobra.Command, out string, hash, life *string) err
 		return usagef("--wrap-ttl needs --wrap")
 	case !w.wanted:
 		return nil
-	case out == "" || out == "-" || *hash != "":
+	case out == "" || isPipe(out) || *hash != "":
 		return usagef("--wrap needs --out FILE for the code, and takes no --token-hash")
 	}
 	if err := writeNew(out, []byte(codePrefix), client.DrawToken(), []byte("\n")); err != nil && !errors.Is(err, fs.ErrExist) {
@@ -73,7 +73,7 @@ func (a *app) explainCode(name, file string) error {
 // giveWrapped says what became of the request for a principal with a code.
 func (a *app) giveWrapped(asked client.Asked, file string) error {
 	if a.json || asked.Hash != "" {
-		if err := a.giveAsked(asked, ""); err != nil || a.json {
+		if err := a.giveAsked(asked); err != nil || a.json {
 			return err
 		}
 		fmt.Fprintln(a.out)

@@ -12,7 +12,7 @@ func TestCtrlCEndsAPrompt(t *testing.T) {
 	in, out := io.Pipe()
 	defer out.Close()
 	interrupted := make(chan struct{})
-	typing := &typing{in, interrupted}
+	typing := &interruptibleReader{in, interrupted}
 	go io.WriteString(out, "half")
 	p := make([]byte, 16)
 	if n, err := typing.Read(p); err != nil || !strings.HasPrefix("half", string(p[:n])) {

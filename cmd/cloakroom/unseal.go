@@ -50,7 +50,7 @@ func (a *app) readShare(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	share := bytes.TrimSpace(bytes.TrimPrefix(all, []byte("\ufeff")))
+	share := trimSecret(all)
 	if bytes.HasPrefix(share, []byte("age-encryption.org/")) || bytes.HasPrefix(share, []byte("-----BEGIN AGE ENCRYPTED FILE")) {
 		return nil, usagef("that share is still encrypted: pipe the output of `age -d -i KEY FILE` into this command, without --share-file")
 	}

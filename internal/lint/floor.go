@@ -71,10 +71,11 @@ var plan = map[string][]string{
 	"cmd/cloakroom/health":   {"internal/sysapi"},
 	"cmd/cloakroom/values":   {},
 	"cmd/cloakroom/rows":     {"", "cmd/cloakroom/charset", "cmd/cloakroom/internal/xlsx"},
-	"cmd/cloakroom/importer": {"", "client", "cmd/cloakroom/rows", "cmd/cloakroom/values", "internal/jsonscan"},
+	"cmd/cloakroom/importer": {"", "client", "cmd/cloakroom/rows", "cmd/cloakroom/values", "cmd/cloakroom/internal/wholefile", "internal/jsonscan"},
 	"cmd/cloakroom/exporter": {"", "client", "cmd/cloakroom/rows", "cmd/cloakroom/charset"},
 
-	"cmd/cloakroom/internal/xlsx": {},
+	"cmd/cloakroom/internal/wholefile": {},
+	"cmd/cloakroom/internal/xlsx":      {},
 
 	"deploy/pack": {}, // a module of its own
 
@@ -188,7 +189,7 @@ var owners = map[string][]string{
 	"go.uber.org/goleak":                       {"test"},
 	"golang.org/x/crypto":                      {"securemem", "node/record", "securemem/keyring"},
 	"golang.org/x/mod":                         {"deploy/pack", "test"},
-	"golang.org/x/sys":                         {"securemem", "cluster/disk", "cmd/cloakroom/systemd", "node", "node/api", "bench/load", "internal/dumptest", "internal/hosts", "internal/idtext", "test"},
+	"golang.org/x/sys":                         {"securemem", "cluster/disk", "cmd/cloakroom/systemd", "cmd/cloakroom/internal/wholefile", "node", "node/api", "bench/load", "internal/dumptest", "internal/hosts", "internal/idtext", "test"},
 	"golang.org/x/time":                        {"node/api", "node"},
 	"pgregory.net/rapid":                       {"test"},
 

@@ -48,6 +48,7 @@ func Run(ctx context.Context, cfg Config, list *List, out io.Writer) (Summary, e
 		if n := len(got.Unavailable); n > 0 {
 			return summary, fmt.Errorf("resolve %d people: %w", n, cloakroom.ErrUnavailable)
 		}
+		before := summary
 		for i, id := range ids[:done] {
 			if fields, found := got.Subjects[id]; found {
 				text = format.appendPerson(text, keys[i], id, fields)
@@ -56,8 +57,10 @@ func Run(ctx context.Context, cfg Config, list *List, out io.Writer) (Summary, e
 				summary.Missing++
 			}
 		}
-		if _, err := out.Write(text); err != nil || last && done == len(ids) {
-			return summary, err
+		if _, err := out.Write(text); err != nil {
+			return before, err
+		} else if last && done == len(ids) {
+			return summary, nil
 		}
 		if ids, keys = ids[done:], keys[done:]; len(ids) == 0 {
 			ids, keys, err = list.page(cloakroom.MaxResolveIDs)

@@ -18,6 +18,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -128,6 +129,9 @@ type Importer struct {
 
 	rejectMu sync.Mutex // of Config.Reject and Config.LeaveOut
 	outMu    sync.Mutex // of Config.Out
+
+	stopMu    sync.Mutex
+	stoppedAt int // the first line that was left undone, or 0
 }
 
 // New checks the configuration.
@@ -179,6 +183,25 @@ func New(cfg Config) (*Importer, error) {
 // Progress returns how many rows are dealt with. It may be called while Run runs.
 func (imp *Importer) Progress() int64 {
 	return imp.deposited.Load() + imp.skipped.Load() + imp.rejected.Load() + imp.erased.Load()
+}
+
+// StoppedAt returns the first line that an import has left undone, or 0 if it has
+// finished or has sent nothing. Call it after Run.
+func (imp *Importer) StoppedAt() int {
+	if !imp.begun.Load() {
+		return 0
+	}
+	return imp.stoppedAt
+}
+
+// leaveUndone notes that a batch was not finished. If it is empty, the line counts.
+func (imp *Importer) leaveUndone(b *batch, line int) {
+	for _, it := range slices.Concat(b.items, b.ties) {
+		line = min(line, it.line)
+	}
+	imp.stopMu.Lock()
+	defer imp.stopMu.Unlock()
+	imp.stoppedAt = min(cmp.Or(imp.stoppedAt, line), line)
 }
 
 // Run imports. When ctx ends it sends nothing new and waits for what is in
@@ -239,7 +262,9 @@ func (imp *Importer) run(ctx context.Context) error {
 		senders.Go(func() { // ends when work is closed, below
 			s := sender{imp: imp}
 			for b := range work {
-				s.deliver(ctx, b)
+				if !s.deliver(ctx, b) {
+					imp.leaveUndone(b, math.MaxInt)
+				}
 				free <- b
 			}
 		})
@@ -302,15 +327,17 @@ func (imp *Importer) readAll(ctx context.Context, source rows.Source, free, work
 			select {
 			case work <- b:
 			case <-ctx.Done():
+				imp.leaveUndone(b, row.Line)
 				return nil
 			}
 			b = <-free
 			b.reset()
 		}
-		if err == io.EOF || n%256 == 0 && ctx.Err() != nil {
+		if err == io.EOF {
 			return nil
 		}
-		if err != nil {
+		if err != nil || n%256 == 0 && ctx.Err() != nil {
+			imp.leaveUndone(b, max(row.Line, 1))
 			return err
 		}
 	}

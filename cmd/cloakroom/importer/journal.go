@@ -1,7 +1,6 @@
 package importer
 
 import (
-	"bufio"
 	"bytes"
 	"crypto/hmac"
 	"crypto/sha256"
@@ -9,8 +8,10 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"io/fs"
 	"math"
 	"os"
+	"strings"
 	"sync"
 	"syscall"
 	"unicode/utf8"
@@ -39,8 +40,8 @@ type Journal struct {
 	done    map[digest]cloakroom.Pseudonym // the map when it was opened
 	sum     [sha256.Size]byte
 
-	mu  sync.Mutex
-	out *bufio.Writer
+	mu   sync.Mutex
+	torn bool // the file ends inside a row
 }
 
 const seedSuffix = ".unfinished"
@@ -51,12 +52,18 @@ const seedSuffix = ".unfinished"
 func OpenJournal(path, column string, random io.Reader) (*Journal, error) {
 	j, err := openJournal(path, column, random)
 	if err != nil {
+		if errors.As(err, new(*fs.PathError)) {
+			return nil, fmt.Errorf("open map: %w", err)
+		}
 		return nil, fmt.Errorf("open map %s: %w", path, err)
 	}
 	return j, nil
 }
 
 func openJournal(path, column string, random io.Reader) (*Journal, error) {
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() || strings.HasPrefix(path, "/dev/std") {
+		return nil, errors.New("it is not a regular file, and a second run must read the map")
+	}
 	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, err
@@ -66,7 +73,6 @@ func openJournal(path, column string, random io.Reader) (*Journal, error) {
 		file.Close()
 		return nil, err
 	}
-	j.out = bufio.NewWriterSize(file, 256<<10)
 	return j, nil
 }
 
@@ -195,17 +201,27 @@ func (j *Journal) name(key []byte) (id cloakroom.Pseudonym) {
 	return id
 }
 
-// Write appends whole rows of acknowledged deposits.
+// Write appends whole rows of acknowledged deposits. It has no buffer, so a process that is
+// killed leaves whole rows. So does a full disk.
 func (j *Journal) Write(rows []byte) (int, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return j.out.Write(rows)
+	if j.torn {
+		return 0, io.ErrShortWrite
+	}
+	n, err := j.file.Write(rows)
+	if err != nil && n > 0 {
+		end, failed := j.file.Seek(-int64(n), io.SeekCurrent)
+		j.torn = failed != nil || j.file.Truncate(end) != nil
+		n = 0
+	}
+	return n, err
 }
 
 // finish puts the map on disk, and after that, if every outcome is known,
 // removes the seed.
 func (j *Journal) finish(complete bool) error {
-	err := errors.Join(j.out.Flush(), j.file.Sync())
+	err := j.file.Sync()
 	if err == nil && complete {
 		err = os.Remove(j.path + seedSuffix)
 	}

@@ -6,8 +6,9 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"strings"
+
+	"cloakroom/cmd/cloakroom/internal/wholefile"
 )
 
 // The seed file, format 1, is one line of text:
@@ -40,22 +41,5 @@ func loadSeed(path string, random io.Reader) (seed []byte, resumed bool, err err
 	if _, err := io.ReadFull(random, seed); err != nil {
 		return nil, false, fmt.Errorf("draw seed: %w", err)
 	}
-	return seed, false, writeSeed(path, seedHead+hex.EncodeToString(seed)+"\n")
-}
-
-// writeSeed writes the file and waits until it and its name are on disk.
-func writeSeed(path, text string) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(text)
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	folder, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	return errors.Join(folder.Sync(), folder.Close())
+	return seed, false, wholefile.Replace(path, 0o600, []byte(seedHead+hex.EncodeToString(seed)+"\n"))
 }

@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -34,9 +35,9 @@ type sender struct {
 // deliver sends a batch until every row of it is deposited or rejected, or
 // stops the import. Once begun, it does not stop when ctx ends: what is in
 // flight may have been done, and the map should say so.
-func (s *sender) deliver(ctx context.Context, b *batch) {
+func (s *sender) deliver(ctx context.Context, b *batch) (finished bool) {
 	if ctx.Err() != nil {
-		return
+		return false
 	}
 	items, err := s.screen(ctx, b)
 	if len(items) > 0 {
@@ -50,6 +51,7 @@ func (s *sender) deliver(ctx context.Context, b *batch) {
 	if err != nil {
 		s.imp.failed(err)
 	}
+	return err == nil
 }
 
 // send sends these items of a batch, in pieces if the server wants smaller
@@ -234,7 +236,7 @@ func (s *sender) writeOut() error {
 		defer s.imp.outMu.Unlock()
 	}
 	if _, err := w.Write(s.out); err != nil {
-		return fmt.Errorf("write map: %w", err)
+		return fmt.Errorf("%d stored rows are missing from the map: %w", bytes.Count(s.out, []byte("\n")), err)
 	}
 	return nil
 }

@@ -1,0 +1,137 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/user"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// isPathFlag reports whether a flag names a file or folder on this machine.
+func isPathFlag(name string) bool {
+	return strings.HasSuffix(name, "-file") ||
+		slices.Contains([]string{"out", "ca-out", "cacert", "config", "control", "heads", "keys", "rejects", "schema"}, name)
+}
+
+// tidyArguments expands the ~ that a shell leaves in --flag=~/x and in variables, and takes
+// the spaces out of lists such as --field "email, phone".
+func tidyArguments(c *cobra.Command, args []string) {
+	for i := range args {
+		args[i] = expandHome(args[i])
+	}
+	c.Flags().VisitAll(func(f *pflag.Flag) {
+		list, isList := f.Value.(pflag.SliceValue)
+		switch {
+		case isList && isPathFlag(f.Name):
+			_ = list.Replace(tidyList(list.GetSlice(), expandHome)) // it takes any text
+		case f.Value.Type() == "stringSlice":
+			_ = list.Replace(tidyList(list.GetSlice(), strings.TrimSpace))
+		case f.Value.Type() == "string" && isPathFlag(f.Name):
+			_ = f.Value.Set(expandHome(f.Value.String()))
+		}
+	})
+}
+
+// tidyList tidies each item. It drops the empty one after a last comma.
+func tidyList(items []string, tidy func(string) string) []string {
+	for i := range items {
+		items[i] = tidy(items[i])
+	}
+	if last := len(items) - 1; last > 0 && items[last] == "" {
+		return items[:last]
+	}
+	return items
+}
+
+// expandHome replaces ~ and ~name at the start of a path, unless a file has that name.
+func expandHome(path string) string {
+	first, _, _ := strings.Cut(path, "/")
+	if !strings.HasPrefix(first, "~") {
+		return path
+	}
+	if _, err := os.Lstat(first); err == nil {
+		return path
+	}
+	if home, err := os.UserHomeDir(); err == nil && first == "~" {
+		return home + path[1:]
+	}
+	if u, err := user.Lookup(first[1:]); err == nil {
+		return u.HomeDir + path[len(first):]
+	}
+	return path
+}
+
+// acceptDays lets the duration flags of a command and of those below it take days and weeks.
+func acceptDays(c *cobra.Command) {
+	for _, flags := range []*pflag.FlagSet{c.Flags(), c.PersistentFlags()} {
+		flags.VisitAll(func(f *pflag.Flag) {
+			if f.Value.Type() == "duration" {
+				f.Value = durationValue{f.Value}
+			}
+		})
+	}
+	for _, sub := range c.Commands() {
+		acceptDays(sub)
+	}
+}
+
+type durationValue struct{ pflag.Value }
+
+// Set reads the text with [parseDuration].
+func (v durationValue) Set(text string) error {
+	d, err := parseDuration(text)
+	if err != nil {
+		return err
+	}
+	return v.Value.Set(d.String())
+}
+
+var (
+	errDuration = errors.New("want a duration with a unit, such as 90s, 15m (minutes), 24h or 30d")
+	wholeDays   = regexp.MustCompile(`^(\d{1,5}) ?(d|days?|w|weeks?)(\d.*)?$`)
+)
+
+// parseDuration is time.ParseDuration with days of 24 hours and weeks. Months and years have
+// no fixed length.
+func parseDuration(text string) (time.Duration, error) {
+	if m := wholeDays.FindStringSubmatch(text); m != nil {
+		var count int
+		if fmt.Sscanf(m[1], "%d", &count); m[2][0] == 'w' {
+			count *= 7
+		}
+		text = fmt.Sprintf("%dh%s", 24*count, m[3])
+	}
+	d, err := time.ParseDuration(text)
+	if err != nil {
+		return 0, errDuration
+	}
+	return d, nil
+}
+
+// explainFlagError says what a flag takes, in place of the error of its parser.
+func explainFlagError(_ *cobra.Command, err error) error {
+	invalid, ok := errors.AsType[*pflag.InvalidValueError](err)
+	if !ok {
+		return err
+	}
+	flag, want := invalid.GetFlag(), invalid.Unwrap().Error()
+	switch kind := flag.Value.Type(); {
+	case strings.HasPrefix(want, "want "):
+	case kind == "bool":
+		want = "want no value, or true or false"
+	case strings.Contains(kind, "int"):
+		want = "want a whole number"
+	case strings.HasPrefix(kind, "float"):
+		want = "want a number"
+	case strings.HasPrefix(want, "parse error"):
+		want = "a quote is misplaced: want a list such as a,b"
+	}
+	return fmt.Errorf("invalid argument %q for --%s: %s", invalid.GetValue(), flag.Name, want)
+}

@@ -1,0 +1,194 @@
+package main
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"syscall"
+
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/charset"
+)
+
+// readToken reads the token of --token-file.
+func (a *app) readToken() (client.Token, error) {
+	text, err := a.tokenText()
+	if err != nil {
+		return client.Token{}, err
+	}
+	token, err := client.NewToken(text)
+	switch {
+	case err == nil:
+		return token, nil
+	case bytes.HasPrefix(text, []byte("age-encryption.org/")):
+		err = errors.New("it is still encrypted: decrypt it with `age -d -i KEY FILE`")
+	case bytes.ContainsAny(text, " \t\n"):
+		err = errors.New("it has several words or lines: keep only the token")
+	}
+	if a.tokenFile == "-" {
+		return token, fmt.Errorf("read token from standard input: %w", err)
+	}
+	return token, fmt.Errorf("read token from %s: %w", a.tokenFile, err)
+}
+
+func (a *app) tokenText() ([]byte, error) {
+	in := io.NopCloser(a.stdin())
+	if a.tokenFile != "-" {
+		var err error
+		if in, err = a.openFile(a.tokenFile); errors.Is(err, fs.ErrNotExist) {
+			return nil, errors.New("read token: there is no such file; want the name of the file that holds the token")
+		} else if err != nil {
+			return nil, fmt.Errorf("read token from its file: %w", err)
+		}
+	}
+	defer in.Close()
+	text, err := io.ReadAll(io.LimitReader(in, 16<<10))
+	if err != nil {
+		return nil, fmt.Errorf("read token: %w", err)
+	}
+	return trimSecret(text), nil
+}
+
+// trimSecret returns a token or share without what an editor or PowerShell adds. It copies
+// only UTF-16.
+func trimSecret(text []byte) []byte {
+	if bytes.IndexByte(text[:min(len(text), 4)], 0) >= 0 {
+		defer clear(text)
+		return bytes.TrimSpace(charset.Decode(text))
+	}
+	return bytes.TrimSpace(bytes.TrimPrefix(text, []byte(charset.Mark)))
+}
+
+// input returns the content of a small file, or of standard input for "-" and "".
+// what says what is expected.
+func (a *app) input(path, what string) ([]byte, error) { return a.inputUpTo(path, what, 1) }
+
+// inputUpTo is input with a limit in MiB.
+func (a *app) inputUpTo(path, what string, limit int) ([]byte, error) {
+	r, err := a.open(path, what)
+	if err != nil {
+		return nil, err
+	}
+	defer r.Close()
+	text, err := io.ReadAll(io.LimitReader(r, int64(limit)<<20+1))
+	if err == nil && len(text) > limit<<20 {
+		err = fmt.Errorf("more than %d bytes", limit<<20)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", what, err)
+	}
+	return text, nil
+}
+
+// open opens what input reads.
+func (a *app) open(path, what string) (io.ReadCloser, error) {
+	if path != "" && path != "-" {
+		f, err := a.openFile(path)
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENAMETOOLONG) {
+			return nil, fmt.Errorf("read %s: there is no such file; want the name of a file, - for standard input", what)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("read %s: %w", what, err)
+		}
+		return f, nil
+	}
+	if a.tokenFile == "-" {
+		return nil, usagef("standard input can't be both the token and the %s: put the token into a file", what)
+	}
+	if isTerminal(a.in) {
+		fmt.Fprintf(a.err, "Reading %s from standard input; end with Ctrl-D.\n", what)
+	}
+	return io.NopCloser(a.stdin()), nil
+}
+
+// openFile opens a file or a named pipe. The path is in no error: it may be the secret, or
+// the values, that should be in the file.
+func (a *app) openFile(path string) (io.ReadCloser, error) {
+	if info, err := os.Stat(path); err == nil && info.IsDir() {
+		return nil, syscall.EISDIR
+	}
+	var interrupted <-chan struct{} // a node decides itself what a signal means
+	if a.shortLived.Load() {
+		interrupted = a.interrupted
+	}
+	f, err := unlessInterrupted(interrupted, func() (*os.File, error) { return os.Open(path) }) // a pipe waits for its writer
+	if named, ok := errors.AsType[*fs.PathError](err); ok {
+		return nil, named.Err
+	} else if err != nil {
+		return nil, err
+	}
+	if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
+		return f, nil
+	}
+	return struct {
+		io.Reader
+		io.Closer
+	}{&interruptibleReader{f, interrupted}, f}, nil
+}
+
+// stdin is standard input. The first Ctrl-C ends a read.
+func (a *app) stdin() io.Reader { return &interruptibleReader{a.in, a.interrupted} }
+
+// interruptibleReader reads from a terminal or a pipe, which may stay silent for ever.
+type interruptibleReader struct {
+	in          io.Reader
+	interrupted <-chan struct{}
+}
+
+// Read reads into memory of its own, because an interrupted read goes on.
+func (r *interruptibleReader) Read(p []byte) (int, error) {
+	own := make([]byte, min(len(p), 64<<10))
+	n, err := unlessInterrupted(r.interrupted, func() (int, error) { return r.in.Read(own) })
+	copy(p, own[:n])
+	clear(own[:n])
+	return n, err
+}
+
+var errInterrupted = errors.New("interrupted")
+
+// unlessInterrupted makes a call that may block, and gives up at the first Ctrl-C.
+func unlessInterrupted[T any](interrupted <-chan struct{}, call func() (T, error)) (none T, _ error) {
+	var result T
+	done := make(chan error, 1)
+	go func() { // ends with the call, or after Ctrl-C with the process
+		var err error
+		result, err = call()
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return result, err
+	case <-interrupted:
+		return none, errInterrupted
+	}
+}
+
+// attended reports whether somebody sits in front of the command.
+func (a *app) attended() bool { return isTerminal(a.in) && isTerminal(a.err) }
+
+// agrees asks that person.
+func (a *app) agrees(question string) bool {
+	fmt.Fprintf(a.err, "%s Type yes: ", question)
+	var answer string
+	fmt.Fscanln(a.stdin(), &answer)
+	return answer == "yes"
+}
+
+// hasByteOrderMark reports whether a regular file begins with the mark of UTF-8 or UTF-16.
+func hasByteOrderMark(path string) bool {
+	if isPipe(path) {
+		return false
+	}
+	text, _ := os.ReadFile(path) // a file that cannot be read has none
+	return bytes.HasPrefix(text, []byte(charset.Mark)) || bytes.HasPrefix(text, []byte("\xff\xfe"))
+}
+
+// isPipe reports whether a path names something other than a regular file, such as
+// standard input, which can be read only once.
+func isPipe(path string) bool {
+	info, err := os.Stat(path)
+	return path == "-" || err == nil && !info.Mode().IsRegular()
+}

@@ -1,0 +1,61 @@
+package wholefile
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"strconv"
+	"strings"
+	"syscall"
+)
+
+var (
+	errDanglingLink = errors.New("it is a symbolic link to a file that does not exist: name that file")
+	errForeignPipe  = errors.New("it is a pipe of another user")
+)
+
+// openStream opens a path that names a descriptor, a pipe or a device. It returns nil for
+// a path that names a regular file or nothing.
+func openStream(path string) (*File, error) {
+	if fd, ok := descriptorOf(path); ok {
+		// Opening the path would start a redirected file anew, and fails for a socket.
+		own, err := syscall.Dup(fd)
+		if err != nil {
+			return nil, failure(path, err)
+		}
+		return &File{file: os.NewFile(uintptr(own), path), path: path, stream: true}, nil
+	}
+	info, err := os.Stat(path)
+	_, noLink := os.Readlink(path)
+	switch {
+	case strings.HasSuffix(path, "/"), err == nil && info.IsDir():
+		return nil, failure(path, syscall.EISDIR)
+	case errors.Is(err, fs.ErrNotExist) && noLink == nil:
+		return nil, failure(path, errDanglingLink)
+	case errors.Is(err, fs.ErrNotExist), err == nil && info.Mode().IsRegular():
+		return nil, nil
+	case err != nil:
+		return nil, failure(path, err)
+	case info.Mode()&fs.ModeNamedPipe != 0 && int(info.Sys().(*syscall.Stat_t).Uid) != os.Geteuid():
+		return nil, failure(path, errForeignPipe) // anybody could have put it into /tmp
+	case info.Mode()&(fs.ModeNamedPipe|fs.ModeCharDevice) == 0:
+		return nil, failure(path, syscall.EEXIST) // a disk or a socket
+	}
+	file, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return nil, failure(path, err)
+	}
+	return &File{file: file, path: path, stream: true}, nil
+}
+
+func descriptorOf(path string) (fd int, ok bool) {
+	switch path {
+	case "/dev/stdout":
+		return syscall.Stdout, true
+	case "/dev/stderr":
+		return syscall.Stderr, true
+	}
+	number := strings.TrimPrefix(strings.TrimPrefix(path, "/dev/fd/"), "/proc/self/fd/")
+	fd, err := strconv.Atoi(number)
+	return fd, err == nil && number != path
+}

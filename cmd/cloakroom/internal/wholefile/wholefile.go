@@ -1,0 +1,184 @@
+// Package wholefile writes files that are whole or absent, however the process ends.
+//
+// On Linux a file has no name until it is committed (O_TMPFILE), so even SIGKILL leaves
+// nothing behind. Elsewhere, and on file systems such as NFS and FAT, it has a hidden name
+// in the same folder until then.
+//
+// A [File] is not safe for concurrent use.
+package wholefile
+
+import (
+	"crypto/rand"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+)
+
+// File is a file that is being written. Its errors are [fs.PathError]s with the final path.
+type File struct {
+	file    *os.File
+	path    string
+	temp    string // its name so far, or ""
+	replace bool
+	stream  bool
+	keep    bool // temp stays if the commit fails
+}
+
+// Create starts a new file with mode 0600. The error matches [fs.ErrExist] if the path is
+// taken. A pipe, a device or /dev/stdout is written directly.
+func Create(path string) (*File, error) {
+	if f, err := openStream(path); f != nil || err != nil {
+		return f, err
+	}
+	if _, err := os.Lstat(path); err == nil {
+		return nil, failure(path, syscall.EEXIST)
+	}
+	return start(&File{path: path}, 0o600)
+}
+
+// CreateVia is [Create] for content that must outlive a crash. Until it is committed, the
+// file has the name temp, which must be free too.
+func CreateVia(path, temp string) (*File, error) {
+	f, err := Create(path)
+	if err != nil || f.stream {
+		return f, err
+	}
+	f.Discard()
+	file, err := os.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	return &File{file: file, path: path, temp: temp, keep: true}, nil
+}
+
+// Overwrite is [Create] for a file that may exist. It follows a symbolic link.
+func Overwrite(path string, mode fs.FileMode) (*File, error) {
+	if f, err := openStream(path); f != nil || err != nil {
+		return f, err
+	}
+	if target, err := filepath.EvalSymlinks(path); err == nil {
+		path = target
+	}
+	return start(&File{path: path, replace: true}, mode)
+}
+
+// Replace puts a file in place of whatever has its name. It follows no link, so it is safe
+// in a folder that another user owns.
+func Replace(path string, mode fs.FileMode, content []byte) error {
+	f, err := start(&File{path: path, replace: true}, mode)
+	if err != nil {
+		return err
+	}
+	return f.CommitWith(content)
+}
+
+func start(f *File, mode fs.FileMode) (_ *File, err error) {
+	if f.file = openUnnamed(folderOf(f.path)); f.file == nil {
+		f.temp = hiddenName(f.path)
+		if f.file, err = os.OpenFile(f.temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600); err != nil {
+			return nil, failure(f.path, err)
+		}
+	}
+	_ = f.file.Chmod(mode) // FAT has no modes
+	return f, nil
+}
+
+// folderOf does not clean the path as filepath.Dir does: link/.. is not the current folder.
+func folderOf(path string) string {
+	folder, _ := filepath.Split(path)
+	return folder + "./"
+}
+
+func hiddenName(path string) string { return folderOf(path) + ".cloakroom-" + rand.Text() }
+
+// IsStream reports whether writes go directly to a pipe, a device or a descriptor.
+func (f *File) IsStream() bool { return f.stream }
+
+// Fd returns the file's descriptor.
+func (f *File) Fd() uintptr { return f.file.Fd() }
+
+// Write appends to the file.
+func (f *File) Write(p []byte) (int, error) {
+	n, err := f.file.Write(p)
+	return n, failure(f.path, err)
+}
+
+// CommitWith writes the parts and commits the file.
+func (f *File) CommitWith(parts ...[]byte) error {
+	for _, part := range parts {
+		if _, err := f.Write(part); err != nil {
+			f.Discard()
+			return err
+		}
+	}
+	return f.Commit()
+}
+
+// Commit gives the file its name and closes it. Both are on disk when it returns.
+func (f *File) Commit() error {
+	defer f.Discard()
+	if f.stream {
+		return nil
+	}
+	err := f.file.Sync()
+	if err == nil {
+		err = f.name()
+	}
+	if err != nil {
+		if f.keep {
+			f.temp = ""
+		}
+		return failure(f.path, err)
+	}
+	folder, err := os.Open(folderOf(f.path))
+	if err != nil {
+		return nil // a folder that may only be written cannot be synced
+	}
+	defer folder.Close()
+	if err := folder.Sync(); !errors.Is(err, syscall.EINVAL) && !errors.Is(err, errors.ErrUnsupported) {
+		return failure(f.path, err)
+	}
+	return nil
+}
+
+func (f *File) name() error {
+	switch {
+	case f.temp == "" && !f.replace:
+		return linkUnnamed(f.file, f.path)
+	case f.temp == "": // only a rename replaces a file atomically
+		f.temp = hiddenName(f.path)
+		if err := linkUnnamed(f.file, f.temp); err != nil {
+			return err
+		}
+	case !f.replace:
+		if os.Link(f.temp, f.path) == nil {
+			return nil
+		}
+		if _, err := os.Lstat(f.path); err == nil { // otherwise the file system has no hard links
+			return syscall.EEXIST
+		}
+	}
+	return os.Rename(f.temp, f.path)
+}
+
+// Discard closes the file and drops it, unless it is committed. It may be called again.
+func (f *File) Discard() {
+	f.file.Close()
+	if f.temp != "" {
+		os.Remove(f.temp)
+		f.temp = ""
+	}
+}
+
+// failure reports an error under the path that the user knows.
+func failure(path string, err error) error {
+	if err == nil {
+		return nil
+	}
+	if errno, ok := errors.AsType[syscall.Errno](err); ok {
+		err = errno
+	}
+	return &fs.PathError{Op: "write", Path: path, Err: err}
+}

@@ -1,0 +1,94 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+)
+
+// signalled runs a command in a new folder with these files. It sends the signal when the
+// command makes its second request to a path, which gets no answer.
+func signalled(t *testing.T, server string, signal syscall.Signal, path string, files map[string]string, args ...string) (folder, stderr string) {
+	t.Helper()
+	target, err := url.Parse(server)
+	must(t, err)
+	arrived, ended, requests := make(chan struct{}), make(chan struct{}), new(atomic.Int32)
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !strings.HasPrefix(r.URL.Path, path) || requests.Add(1) != 2 {
+			httputil.NewSingleHostReverseProxy(target).ServeHTTP(w, r)
+			return
+		}
+		close(arrived)
+		<-ended
+	}))
+	defer proxy.Close()
+	defer close(ended)
+	folder = t.TempDir()
+	for name, text := range files {
+		must(t, os.WriteFile(filepath.Join(folder, name), []byte(text), 0o600))
+	}
+	var told bytes.Buffer
+	cmd := exec.CommandContext(t.Context(), "cloakroom", append(args, "--addr", proxy.URL, "--token-file", "-")...)
+	cmd.Dir, cmd.Stdin, cmd.Stderr = folder, strings.NewReader("signal-token"), &told
+	must(t, cmd.Start())
+	exited := make(chan error, 1)
+	go func() { exited <- cmd.Wait() }() // ends with the command
+	select {
+	case <-arrived:
+		must(t, cmd.Process.Signal(signal))
+	case err := <-exited:
+		t.Fatalf("%v before the signal: %s", err, &told)
+	}
+	if <-exited == nil {
+		t.Errorf("exit code 0 after %v", signal)
+	}
+	return folder, told.String()
+}
+
+func wantFiles(t *testing.T, folder, want string) {
+	t.Helper()
+	names, err := filepath.Glob(folder + "/*") // hidden ones too
+	if got := strings.ReplaceAll(strings.Join(names, " "), folder+"/", ""); err != nil || got != want {
+		t.Errorf("got the files %s, want %s", got, want)
+	}
+}
+
+func TestSignalsLeaveNoHalfFile(t *testing.T) {
+	server, stop := startDev(t, "--token", "signal-token")
+	defer stop()
+	people := "no,display_name\n1,\n2,Ada\n3,Bob\n4,Eve\n"
+	ada := filepath.Join(t.TempDir(), "ada.json")
+	must(t, os.WriteFile(ada, []byte(`{"display_name":"Ada"}`), 0o600))
+	_, id, _ := runHere("signal-token", "deposit", ada, "--addr", server, "--token-file", "-")
+	files := map[string]string{"ids": strings.Repeat(id, 1001), "people": people}
+
+	for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGKILL} {
+		folder, told := signalled(t, server, signal, "/v1/resolve", files, "export", "ids", "--out", "out.csv")
+		wantFiles(t, folder, "ids people")
+		if signal != syscall.SIGKILL {
+			wantParts(t, told, "out.csv was not written: ", "interrupted")
+		}
+	}
+
+	load := []string{"import", "people", "--ignore-unknown", "--batch", "1", "--parallel", "1", "--out", "map", "--rejects", "rejects"}
+	folder, _ := signalled(t, server, syscall.SIGKILL, "/v1/subjects/batch", files, load...)
+	wantFiles(t, folder, "ids map.partial people")
+	folder, _ = signalled(t, server, syscall.SIGKILL, "/v1/subjects/batch", files, append(load, "--key", "no")...)
+	wantFiles(t, folder, "ids map map.unfinished people")
+	if text, _ := os.ReadFile(filepath.Join(folder, "map")); len(text) != len("no,pseudonym\n2,"+id) {
+		t.Errorf("the map is %q", text)
+	}
+
+	_, told := signalled(t, server, syscall.SIGINT, "/v1/subjects/", nil, "erase", id, firstID, secondID)
+	wantParts(t, told, fmt.Sprintf("outcome unknown: %s (", firstID), "not tried: "+secondID, "1 erased, 0 failed, 1 with an unknown outcome, 1 not tried.")
+}

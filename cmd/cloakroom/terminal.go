@@ -1,0 +1,81 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/vbauerster/mpb/v8/cwriter"
+)
+
+// isTerminal reports whether a stream is a terminal.
+func isTerminal(stream any) bool {
+	if _, guarded := stream.(*terminalWriter); guarded {
+		return true
+	}
+	f, ok := stream.(interface{ Fd() uintptr })
+	return ok && cwriter.IsTerminal(int(f.Fd()))
+}
+
+// isControl reports whether a terminal would obey a character, or reorder text by it.
+func isControl(r rune) bool {
+	return unicode.In(r, unicode.Cc, unicode.Bidi_Control, unicode.Zl, unicode.Zp)
+}
+
+// printable makes a message that came from elsewhere safe for a terminal and a log.
+func printable(text string) string {
+	return strings.Map(func(r rune) rune {
+		if r != '\n' && !unicode.IsPrint(r) {
+			return ' '
+		}
+		return r
+	}, text)
+}
+
+// terminalWriter writes control characters as \u001b, except tabs and line ends. Inside a
+// JSON string that is the same value. It is for one goroutine if a write may end inside a character.
+type terminalWriter struct {
+	terminal io.Writer
+	begun    []byte // a character whose rest comes with the next write
+}
+
+// guard protects a stream if it is a terminal. Pipes and files get the exact bytes.
+func guard(w io.Writer) io.Writer {
+	if !isTerminal(w) {
+		return w
+	}
+	return &terminalWriter{terminal: unguarded(w)}
+}
+
+// unguarded returns the stream itself, for a progress bar that moves the cursor.
+func unguarded(w io.Writer) io.Writer {
+	if t, ok := w.(*terminalWriter); ok {
+		return t.terminal
+	}
+	return w
+}
+
+// Write writes p with its control characters escaped.
+func (t *terminalWriter) Write(p []byte) (int, error) {
+	text, safe := p, make([]byte, 0, len(p))
+	if t.begun != nil {
+		text, t.begun = append(t.begun, p...), nil
+	}
+	for utf8.FullRune(text) {
+		r, size := utf8.DecodeRune(text)
+		if text = text[size:]; isControl(r) && r != '\n' && r != '\t' {
+			safe = fmt.Appendf(safe, `\u%04x`, r)
+		} else {
+			safe = utf8.AppendRune(safe, r)
+		}
+	}
+	if len(text) > 0 {
+		t.begun = append(t.begun, text...)
+	}
+	if _, err := t.terminal.Write(safe); err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}

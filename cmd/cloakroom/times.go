@@ -1,0 +1,91 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+
+	"cloakroom/cmd/cloakroom/values"
+)
+
+var (
+	errTime     = errors.New("want a day such as 2026-03-01, a moment such as 2026-03-01T09:30:00Z, or a duration such as 24h")
+	errDayOrder = errors.New("the date may begin with the day or the month: write it as 2026-03-01")
+
+	clockPart = regexp.MustCompile(`(?i)(?:t|,? +)(\d\d?:\d\d(?::\d\d(?:\.\d+)?)?) ?(z|utc|gmt|[+-]\d\d(?::?\d\d)?)?$`)
+)
+
+// typedTime is a time as somebody has typed it.
+type typedTime struct {
+	time.Time
+	day     bool // it is the start of a day in UTC
+	assumed bool // it has a time of day and no zone, and was read as UTC
+}
+
+// parseTime reads a day, a moment, or a duration. That counts from now, backwards if
+// direction is -1.
+func parseTime(text string, now time.Time, direction int) (typedTime, error) {
+	text = strings.TrimSpace(text)
+	if d, err := parseDuration(strings.TrimSuffix(text, " ago")); err == nil && d != 0 {
+		if strings.HasSuffix(text, " ago") || d < 0 {
+			direction = -1
+		}
+		return typedTime{Time: now.Add(d.Abs() * time.Duration(direction))}, nil
+	}
+	if strings.EqualFold(text, "now") {
+		return typedTime{Time: now}, nil
+	}
+	m := clockPart.FindStringSubmatch(text)
+	if m == nil {
+		day, err := parseDay(text)
+		return typedTime{Time: day, day: true}, err
+	}
+	day, err := parseDay(strings.TrimSuffix(text, m[0]))
+	if err != nil {
+		return typedTime{}, err
+	}
+	zone := strings.ReplaceAll(m[2], ":", "")
+	if !strings.ContainsAny(zone, "+-") {
+		zone = "+00"
+	}
+	for _, layout := range []string{"15:04-07", "15:04-0700", "15:04:05-07", "15:04:05-0700"} {
+		if moment, err := time.Parse(time.DateOnly+" "+layout, day.Format(time.DateOnly)+" "+m[1]+zone); err == nil {
+			return typedTime{Time: moment, assumed: m[2] == ""}, nil
+		}
+	}
+	return typedTime{}, errTime
+}
+
+// parseDay reads a day as an import reads a date.
+func parseDay(text string) (time.Time, error) {
+	yearLast := false
+	iso, _ := values.Date(func(separator string) values.Order {
+		yearLast = true
+		return values.OrderOf([]byte(text), separator)
+	})([]byte(text))
+	day, err := time.Parse(time.DateOnly, string(iso))
+	switch {
+	case err == nil && !strings.Contains(text, ":"):
+		return day, nil
+	case err != nil && yearLast:
+		return day, errDayOrder
+	}
+	return day, errTime
+}
+
+// timeFlag reads the value of a flag with [parseTime]. "" is the zero time.
+func (a *app) timeFlag(name, text string, direction int) (typedTime, error) {
+	if text == "" {
+		return typedTime{}, nil
+	}
+	t, err := parseTime(text, time.Now(), direction)
+	if err != nil {
+		return t, usagef("--%s: %w", name, err)
+	}
+	if t.assumed {
+		fmt.Fprintf(a.err, "--%s names no time zone, and is read as UTC.\n", name)
+	}
+	return t, nil
+}
