@@ -24,7 +24,7 @@ type joiner struct {
 
 	listedID atomic.Pointer[string] // replica of the directory that its own view has listed
 	keptID   string                 // replica of the directory whose log was on disk; set before the first knock
-	logless  atomic.Bool            // this start found no usable log of the directory
+	logless  atomic.Bool            // this start found no usable log of the directory, or gave it up
 	later    atomic.Uint64          // boot of this node that the cluster was found to know
 	expelled atomic.Bool            // another node said that this one was removed
 }
@@ -159,7 +159,7 @@ func (j *joiner) knows(id string) bool {
 
 // LacksDirectory reports whether this node has started without a log of the directory, and has
 // not got one since.
-func (j *joiner) LacksDirectory() bool { return j.logless.Load() && j.known().Epoch == 0 }
+func (j *joiner) LacksDirectory() bool { return j.logless.Load() && j.ledger().Load().Epoch == 0 }
 
 // Removed reports whether this node was removed from the cluster, as far as it
 // knows.

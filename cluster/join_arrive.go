@@ -194,5 +194,6 @@ func (j *joiner) beginAnew(ctx context.Context, reason error) error {
 		return err
 	}
 	j.seat(j.dir, m)
+	j.logless.Store(true)
 	return j.join(ctx, self)
 }

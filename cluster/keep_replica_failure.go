@@ -36,9 +36,23 @@ func (k *keeping) trackFailure(ctx context.Context, m *member, want *directory.R
 	case m != nil && m.replica.Parked() != nil:
 		k.fail(m.replica.Parked())
 	case k.g.failure.Load() == nil:
-	case m == nil && want == nil && k.again.ID == "", m != nil && k.caughtUp(ctx, m):
+	case m == nil && want == nil && k.again.ID == "" && k.movedAway(), m != nil && k.caughtUp(ctx, m):
 		k.g.failure.Store(nil)
 	}
+}
+
+// movedAway reports whether the group has all its voters on other nodes. Until then this node may
+// get the next replica, which would fail like the last.
+func (k *keeping) movedAway() bool {
+	view := k.Directory()
+	info, _ := view.Group(k.g.id)
+	elsewhere := 0
+	for _, r := range info.Replicas {
+		if r.State == directory.Voter && r.Node != k.cfg.Node {
+			elsewhere++
+		}
+	}
+	return elsewhere >= view.Wanted()
 }
 
 // caughtUp reports whether m has applied all that its leader had committed after the failure.

@@ -9,6 +9,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
+	"cloakroom/cluster/directory"
 )
 
 // failingState is a state that fails on demand, after a while of work on an entry.
@@ -27,46 +28,56 @@ func (m failingState) Apply(index uint64, batch []byte, results []command.Result
 
 // Between its failures such a replica looked sound, so its neighbours were safe to stop.
 func TestNobodyCountsOnAReplicaThatFailsInALoop(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		var fails atomic.Pointer[error]
-		cellar := newCellar(t)
-		h := newHouse(t, 3, 1, func(name string, cfg *Config) {
-			cellar.change(name, cfg)
-			if sound := cfg.Machine; name == "n3" {
-				cfg.Machine = func(id cloakroom.ShardID) (Machine, error) {
-					m, err := sound(id)
-					if err != nil {
-						return nil, err
-					}
-					return failingState{m.(seedling), &fails}, nil
+	t.Parallel()
+	for _, mode := range []string{directory.Continuous, "none"} {
+		t.Run(mode, func(t *testing.T) { inBubble(t, func(t *testing.T) { failInALoop(t, mode) }) })
+	}
+}
+
+func failInALoop(t *testing.T, mode string) {
+	var fails atomic.Pointer[error]
+	cellar := newCellar(t)
+	h := newHouse(t, 3, 1, func(name string, cfg *Config) {
+		cellar.change(name, cfg)
+		cfg.Settings.RecoveryMode = mode
+		if sound := cfg.Machine; name == "n3" {
+			cfg.Machine = func(id cloakroom.ShardID) (Machine, error) {
+				m, err := sound(id)
+				if err != nil {
+					return nil, err
 				}
+				return failingState{m.(seedling), &fails}, nil
 			}
-		})
-		n1, n3 := h.node("n1"), h.node("n3")
-		full, other := cloakroom.ErrMemoryFull, errors.New("another fault")
-		fails.Store(&full)
-		if err := n1.surely(t.Context(), 0, 1, "written"); err != nil {
-			t.Fatal(err)
-		}
-		h.await("the replica fails", func() (bool, string) { return len(n3.OwnState().Warnings) > 0, "it serves" })
-		for range 40 {
-			passes(500 * time.Millisecond)
-			if len(n1.Behind(t.Context(), "n2")) == 0 || len(n3.Behind(t.Context(), "n2")) == 0 {
-				t.Fatal("n2 is safe to stop")
-			}
-			if told := n1.States(t.Context())["n3"].Warnings; len(told) != 1 || !strings.Contains(told[0].Action, "memory.limit") {
-				t.Fatalf("n3 warns of %v", told)
-			}
-		}
-		if reasons := n1.Behind(t.Context(), "n3"); len(reasons) > 0 {
-			t.Errorf("n3 cannot be stopped for its repair: %v", reasons)
-		}
-		fails.Store(&other)
-		n3.follow(h, "repair that; the node then starts the replica again", func() { fails.Store(nil) })
-		if reasons := n1.Behind(t.Context(), "n2"); len(reasons) > 0 {
-			t.Errorf("after the repair: %v", reasons)
 		}
 	})
+	n1, n3 := h.node("n1"), h.node("n3")
+	safe := func(at *resident, node string) bool {
+		enough, _ := at.SafeToStop(node)
+		return enough && len(at.Behind(t.Context(), node)) == 0
+	}
+	full, other := cloakroom.ErrMemoryFull, errors.New("another fault")
+	fails.Store(&full)
+	if err := n1.surely(t.Context(), 0, 1, "written"); err != nil {
+		t.Fatal(err)
+	}
+	h.await("the replica fails", func() (bool, string) { return len(n3.OwnState().Warnings) > 0, "it serves" })
+	for range 40 {
+		passes(500 * time.Millisecond)
+		if safe(n1, "n2") || safe(n3, "n2") {
+			t.Fatal("n2 is safe to stop")
+		}
+		if told := n1.States(t.Context())["n3"].Warnings; len(told) != 1 || !strings.Contains(told[0].Action, "memory.limit") {
+			t.Fatalf("n3 warns of %v", told)
+		}
+	}
+	if !safe(n1, "n3") {
+		t.Error("n3 cannot be stopped for its repair")
+	}
+	fails.Store(&other)
+	n3.follow(h, "repair that; the node then starts the replica again", func() { fails.Store(nil) })
+	if !safe(n1, "n2") {
+		t.Error("n2 is not safe to stop after the repair")
+	}
 }
 
 // follow wants the node to give that advice, and to have no warning a little over a minute after remedy.

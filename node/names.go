@@ -35,6 +35,8 @@ var (
 	ErrTaken = folder.ErrTaken
 	// ErrNone says that no node was made in the folder.
 	ErrNone = folder.ErrNone
+	// ErrDamagedFile says that a file in the node's folder cannot be parsed.
+	ErrDamagedFile = folder.ErrDamagedFile
 	// ErrNotJoined says that the node has joined no cluster and has no join token.
 	ErrNotJoined = entry.ErrNotJoined
 	// ErrSuperseded says that the cluster was recovered without this node.

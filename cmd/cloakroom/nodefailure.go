@@ -22,6 +22,10 @@ type startError struct {
 
 func (e *startError) Error() string { return e.err.Error() }
 
+// An older node.json would make the node take its logs for those of a copy, and give them up.
+const damagedFileHint = "Copy node.key or node.crt from a backup of this node, but never node.json alone. " +
+	"Otherwise move the folder away and keep it. Then join with a new token or, if this is the only node, start from a whole backup: see docs/recovery.md."
+
 // hint says what to do next.
 func (e *startError) hint() string {
 	switch {
@@ -31,6 +35,8 @@ func (e *startError) hint() string {
 	case errors.Is(e.err, node.ErrDamaged):
 		return "Another start fails in the same way. Keep the folder: its shards may be intact. " +
 			"Start the node without --share-file, do not unseal it, and run `cloakroom recover --from BACKUP`."
+	case errors.Is(e.err, node.ErrDamagedFile):
+		return damagedFileHint
 	case e.joining && (errors.Is(e.err, node.ErrNotJoined) || errors.Is(e.err, cloakroom.ErrJoinToken)):
 		return "If this node was in the cluster before, its folder is elsewhere: see that its disk is mounted, and start it again. A new node needs a token: make one on a node of the cluster with `cloakroom join-token create`, and start this one with --join-token-file."
 	case e.removed || errors.Is(e.err, cloakroom.ErrJoinToken):
@@ -45,7 +51,7 @@ func needsPerson(err error) bool {
 	if errors.As(err, &start) {
 		return start.removed || needsPerson(start.err)
 	}
-	lasting := []error{errNoJoinToken, cloakroom.ErrJoinToken, node.ErrNotJoined, node.ErrDamaged, fs.ErrPermission}
+	lasting := []error{errNoJoinToken, cloakroom.ErrJoinToken, node.ErrNotJoined, node.ErrDamaged, node.ErrDamagedFile, fs.ErrPermission}
 	return slices.ContainsFunc(lasting, func(cause error) bool { return errors.Is(err, cause) })
 }
 

@@ -156,7 +156,8 @@ func recoverySummary(plan *client.RecoveryPlan) string {
 	}
 	if len(stopped) > 0 {
 		return "Not all is recovered: no copy was found of shard " + strings.Join(stopped, ", ") + ".\n" +
-			"Keep the folders of the other nodes, and run `cloakroom recover --from FOLDER` with each of them, or with a backup.\n"
+			"Keep the folders of the other nodes, and run `cloakroom recover --from FOLDER` with each of them, or with a backup.\n" +
+			"If none is left, `cloakroom health` says what to do.\n"
 	}
 	return "Recovered. Join new nodes: until then each shard may have one copy only.\n" +
 		"Ids and sources that a shard does not know are unavailable until `cloakroom shards accept-loss`.\n"

@@ -156,6 +156,7 @@ var hints = []struct {
 	{errHealthToken, "Name its file with --token-file or CLOAKROOM_TOKEN_FILE. `cloakroom health --node` asks about one node and needs no token."},
 	{node.ErrTaken, "If the other process is stopping, wait until it has exited. It first hands its shards to other leaders, which takes a few seconds."},
 	{errNoJoinToken, "If this node was in a cluster before, see that its disk is mounted. A new node needs a token in that file: make one on a node of the cluster with `cloakroom join-token create`. The first node of a cluster needs `cloakroom node init` instead."},
+	{node.ErrDamagedFile, damagedFileHint},
 	{node.ErrNone, "A node that ran here before has its folder elsewhere: see that its disk is mounted, and start it again. Only a node that is new begins without a folder: it joins a cluster with --join-token-file, or founds one with `cloakroom node init`."},
 	{errDrainStuck, "A shard without a majority cannot move: `cloakroom health` says what to do. The drain then continues by itself, unless you run `nodes drain NAME --cancel`."},
 	{errNowhere, "Add a node and drain again, or move only the leaders with --leaders-only; `nodes drain NAME --cancel` ends it."},

@@ -10,6 +10,7 @@ import (
 	"encoding/pem"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -141,6 +142,50 @@ func TestAdviceForANodeThatJoins(t *testing.T) {
 	n1.well()
 }
 
+func TestAdviceForDamagedFiles(t *testing.T) {
+	t.Parallel()
+	f := slowFleet(t)
+	n1 := f.grow(1, "n1")
+	n1.stop()
+	backup := n1.backUp()
+	n1.restart()
+	served := f.people(n1, 3)
+	cut := func(file string) { must(t, os.Truncate(filepath.Join(n1.Data(), file), 40)) }
+	putBack := func(file string) { must(t, exec.Command("cp", filepath.Join(backup, file), n1.Data()).Run()) }
+	for _, file := range []string{"node.key", "node.crt"} {
+		n1.Process().Kill()
+		cut(file)
+		n1.Start("")
+		n1.followExit("Copy node.key or node.crt from a backup of this node", func() { putBack(file); n1.restart() })
+		served(n1)
+	}
+	n1.Process().Kill()
+	cut("keyring.age")
+	n1.Start("")
+	n1.says("copy keyring.age from a backup", "unseal", "--share-file", f.token("share"))
+	putBack("keyring.age")
+	n1.giveShare()
+	n1.well()
+	served(n1)
+
+	n1.stop()
+	backup = n1.backUp()
+	cut("node.json")
+	n1.Start("")
+	n1.followExit("if this is the only node, start from a whole backup", func() {
+		must(t, os.Rename(n1.Data(), n1.Data()+".damaged"))
+		must(t, exec.Command("cp", "-a", backup, n1.Data()).Run())
+		n1.restart()
+	})
+	served(n1)
+
+	n1.Process().Kill()
+	putBack("node.json") // against the advice
+	n1.restart()
+	n1.follow("keep its folder, and run `cloakroom recover --from BACKUP`", func(string) { n1.recover("--from", backup) })
+	served(n1)
+}
+
 // damage flips a bit near the end of the log in that part of a stopped node's folder.
 func (n *Node) damage(part string) {
 	t := n.fleet.t
@@ -199,7 +244,7 @@ func TestAdviceForTheOnlyNodeWithADamagedShard(t *testing.T) {
 	n1.damage("shards")
 	n1.restart()
 	n1.follow("with --from if you have a backup", func(string) {
-		n1.never("have not caught up")
+		n1.never("have not caught up", "start the other nodes")
 		n1.recover("--from", backup)
 	})
 	served(n1)

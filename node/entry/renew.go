@@ -23,7 +23,7 @@ func (d *Door) openPapers() error {
 		chain, err := d.cfg.Folder.Certificate()
 		if err == nil {
 			if err := d.papers.readChain(chain); err != nil {
-				return fmt.Errorf("node.crt: %w", err)
+				return fmt.Errorf("node.crt: %w: %w", folder.ErrDamagedFile, err)
 			}
 			return nil
 		}

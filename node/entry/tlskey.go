@@ -47,12 +47,12 @@ func NewTLSKey(random io.Reader) (key *ecdsa.PrivateKey, text []byte, err error)
 func parseTLSKey(text []byte) (*ecdsa.PrivateKey, error) {
 	block, _ := pem.Decode(text)
 	if block == nil {
-		return nil, errors.New("node.key is no PEM file")
+		return nil, fmt.Errorf("node.key is no PEM file: %w", folder.ErrDamagedFile)
 	}
 	defer clear(block.Bytes)
 	parsed, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 	if err != nil {
-		return nil, errors.New("node.key holds no key in PKCS #8") // the cause may quote it
+		return nil, fmt.Errorf("node.key holds no key in PKCS #8: %w", folder.ErrDamagedFile) // the cause may quote it
 	}
 	key, is := parsed.(*ecdsa.PrivateKey)
 	if !is || key.Curve != elliptic.P256() {

@@ -103,7 +103,7 @@ func (d *Door) NewGathering() (*recovery.Gathering, []byte, error) {
 	}
 	file, err := d.cfg.Folder.Keyring()
 	if errors.Is(err, folder.ErrMissing) {
-		return nil, nil, cloakroom.Because(cloakroom.ErrState, "this node has no keyring file yet: unseal another node, it hands the keys over")
+		return nil, nil, cloakroom.Because(cloakroom.ErrState, "this node has no keyring file yet: unseal another node, it hands the keys over. If there is none, copy keyring.age from a backup into its folder")
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("unseal: %w", err)
@@ -122,7 +122,7 @@ func (d *Door) NewGathering() (*recovery.Gathering, []byte, error) {
 // damagedKeyring is what a custodian is told who can do nothing about it.
 func (d *Door) damagedKeyring(err error) error {
 	d.cfg.Logger.Error("keyring file cannot be used", "error", err)
-	return cloakroom.Because(cloakroom.ErrState, "the keyring file of this node is damaged: unseal another node, it hands the keys over")
+	return cloakroom.Because(cloakroom.ErrState, "the keyring file of this node is damaged: unseal another node, it hands the keys over. If there is none, copy keyring.age from a backup into its folder")
 }
 
 // UnsealProgress tells how far an unseal is.

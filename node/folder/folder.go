@@ -48,6 +48,8 @@ var (
 	ErrExists = errors.New("a node is in this folder already")
 	// ErrMissing says that the folder has not got that file.
 	ErrMissing = errors.New("the folder does not have it")
+	// ErrDamagedFile says that node.json, node.key or node.crt cannot be parsed.
+	ErrDamagedFile = errors.New("the file is damaged")
 )
 
 // Folder is an open folder of a node.

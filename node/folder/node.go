@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 )
 
 // The formats of node.json: one JSON object with the members of [Node] and no others.
@@ -97,13 +96,13 @@ func (n *Node) decode(data []byte) error {
 	if len(data) > maxNodeBytes {
 		return errors.New("too large")
 	}
+	if !json.Valid(data) {
+		return fmt.Errorf("not readable: %w", ErrDamagedFile)
+	}
 	d := json.NewDecoder(bytes.NewReader(data))
 	d.DisallowUnknownFields()
 	if err := d.Decode(n); err != nil {
 		return fmt.Errorf("not readable: %w", err)
-	}
-	if _, err := d.Token(); err != io.EOF {
-		return errors.New("not readable: more than one JSON object")
 	}
 	return n.check()
 }

@@ -23,7 +23,7 @@ func (c *Cluster) Judge() Report {
 	for i := range c.Nodes {
 		c.judgeNode(&r, &c.Nodes[i])
 	}
-	if !c.Ready && r.Well {
+	if !c.Ready && r.Well && !c.refusesForLoss(c.Refusal) {
 		r.refuses(c.Node, c.Refusal)
 	}
 	c.judgeLosses(&r)

@@ -80,6 +80,7 @@ func TestFindingsOfACluster(t *testing.T) {
 		}},
 		{"the last voter of a stopped shard", "shard-stopped/", func(c *Cluster) {
 			c.Losses, c.Shards[0].Majority, c.Checkup.Nodes[0].Behind = []sysapi.Loss{{Stopped: true}}, false, 1
+			c.Ready, c.Refusal, c.Checkup.Nodes[0].Refusal = false, "unavailable", "unavailable"
 		}},
 		{"two nodes", "/no-redundancy", func(c *Cluster) { *c = *sound(2, 3) }},
 		{"one replica", "/no-redundancy", func(c *Cluster) { *c = *sound(3, 1) }},

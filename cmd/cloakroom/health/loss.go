@@ -27,6 +27,12 @@ func (c *Cluster) judgeLosses(r *Report) {
 	}
 }
 
+// refusesForLoss reports whether a node refuses requests only because every shard is stopped.
+// Starting other nodes does not help then.
+func (c *Cluster) refusesForLoss(refusal string) bool {
+	return refusal == "unavailable" && len(c.Losses) == len(c.Shards) && !slices.ContainsFunc(c.Losses, func(l sysapi.Loss) bool { return !l.Stopped })
+}
+
 // StoppedShardAdvice says what to do about a stopped shard. unwiped names the nodes whose old
 // disks may hold a copy.
 func StoppedShardAdvice(unwiped []string) string {

@@ -32,7 +32,7 @@ func (c *Cluster) judgeNode(r *Report, n *sysapi.NodeStatus) {
 		r.problem("node-down", name, name+" does not answer "+c.Node, "start it; if it is gone for good, run `cloakroom nodes remove "+name+" --dead`")
 	case said.Stopped || name == c.Node && c.Stage == "ready" && c.Refusal == "starting":
 		r.stopping(name)
-	case said.Refusal != "":
+	case said.Refusal != "" && !c.refusesForLoss(said.Refusal):
 		r.refuses(name, said.Refusal)
 	case len(unheard) > 0:
 		r.problem("link-down", name, name+" does not hear "+strings.Join(unheard, ", "), "if this lasts, check the network between their cluster ports")
