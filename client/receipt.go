@@ -59,6 +59,13 @@ func (keys ReceiptKeys) Verify(receipt []byte) (Receipt, error) {
 		json.Unmarshal(outer.Signed, &stated) != nil || json.Unmarshal(outer.Signed, &signed) != nil {
 		return Receipt{}, errors.New("not a receipt")
 	}
+	// PowerShell writes the same moment in its own way.
+	if readable, ok := shown["receipt"].(map[string]any); ok {
+		text, _ := readable["erased"].(string)
+		if moment, err := time.Parse(time.RFC3339, text); err == nil && moment.Equal(stated.Erased) {
+			readable["erased"] = signed["erased"]
+		}
+	}
 	context, known := receiptContexts[stated.Statement]
 	switch key := keys[outer.Key]; {
 	case len(key) != ed25519.PublicKeySize:

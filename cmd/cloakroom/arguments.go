@@ -75,6 +75,9 @@ func acceptDays(c *cobra.Command) {
 			if f.Value.Type() == "duration" {
 				f.Value = durationValue{f.Value}
 			}
+			if f.DefValue == "0s" {
+				f.DefValue = "0" // the help leaves out only this zero of a type that it does not know
+			}
 		})
 	}
 	for _, sub := range c.Commands() {
@@ -133,5 +136,5 @@ func explainFlagError(_ *cobra.Command, err error) error {
 	case strings.HasPrefix(want, "parse error"):
 		want = "a quote is misplaced: want a list such as a,b"
 	}
-	return fmt.Errorf("invalid argument %q for --%s: %s", invalid.GetValue(), flag.Name, want)
+	return fmt.Errorf("invalid argument %q for %q flag: %s", invalid.GetValue(), "--"+flag.Name, want)
 }

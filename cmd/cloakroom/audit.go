@@ -163,9 +163,13 @@ func (a *app) checkFiles(files []string, kept []audit.Head) (audit.Report, error
 }
 
 func (a *app) checkFile(check *audit.Check, path string) error {
-	f, err := a.open(path, path)
+	open := a.openFile
+	if path == "-" {
+		open = func(string) (io.ReadCloser, error) { return a.open(path, "audit log") }
+	}
+	f, err := open(path)
 	if err != nil {
-		return err
+		return fmt.Errorf("read %s: %w", path, err)
 	}
 	defer f.Close()
 	unpacked, _, err := audit.Unpack(f)

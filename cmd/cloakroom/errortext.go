@@ -101,7 +101,7 @@ var errorWords = []struct {
 	{bufio.ErrTooLong, "a line is too long"},
 	{gzip.ErrChecksum, "the compressed data is damaged"},
 	{gzip.ErrHeader, "the compressed data is damaged"},
-	{syscall.ENOENT, "there is no such file"},
+	{syscall.ENOENT, "no such file"},
 	{syscall.EEXIST, "it exists already, and is not overwritten"},
 	{syscall.EISDIR, "it is a folder, not a file"},
 	{syscall.ENOTDIR, "a file stands where the path needs a folder"},

@@ -110,7 +110,7 @@ func (a *app) runImport(ctx context.Context, path string, f *importFlags) error 
 		report.discard()
 		return errors.Join(err, closeOut())
 	}
-	surviveClosedPipe()
+	surviveBrokenPipes()
 	return errors.Join(a.importRun(ctx, cfg, report), closeOut(), report.close())
 }
 
@@ -146,7 +146,7 @@ func (a *app) importRun(ctx context.Context, cfg importer.Config, report *reject
 		printImported(a.err, summary, took)
 	}
 	if line := imp.StoppedAt(); line > 0 && !(a.json && cfg.Out == a.out) { // there, standard error is JSON
-		printStopped(a.err, line, &cfg)
+		printStopped(a.err, line, &cfg, err)
 	}
 	if err != nil && summary.Deposited+summary.Unknown+summary.Tied > 0 {
 		return &partialError{err}

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -38,12 +39,12 @@ func printImported(w io.Writer, s importer.Summary, took time.Duration) {
 }
 
 // printStopped says which part of the file an import has done.
-func printStopped(w io.Writer, line int, cfg *importer.Config) {
+func printStopped(w io.Writer, line int, cfg *importer.Config, cause error) {
 	later := "The map lists every row that is known to be stored. A second run would store those again."
 	switch {
 	case cfg.Journal != nil:
-		later = "The map lists every row that is known to be stored. Run the same command again for the rest."
-	case cfg.Key != "":
+		later = "Run the same command again for the rest."
+	case cfg.Key != "" || errors.Is(cause, importer.ErrUnmapped):
 		later = "Some later rows may be stored too."
 	}
 	fmt.Fprintf(w, "The import stopped early, and is complete only above line %d. %s\n", line, later)

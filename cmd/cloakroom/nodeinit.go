@@ -88,7 +88,7 @@ func (a *app) runInit(f *initFlags) error {
 		return err
 	}
 	a.warnOfFilter(cfg.Memory.CheckFilter())
-	surviveClosedPipe()
+	surviveBrokenPipes()
 	made, err := node.Init(cfg)
 	if err != nil {
 		return usage(err)

@@ -2,9 +2,6 @@ package main
 
 import (
 	"log/slog"
-	"os"
-	"os/signal"
-	"syscall"
 
 	"cloakroom/cmd/cloakroom/nodefile"
 	"cloakroom/cmd/cloakroom/systemd"
@@ -23,10 +20,6 @@ func (a *app) openLog(format string, level slog.Leveler) *slog.Logger {
 	a.log.Store(log)
 	return log
 }
-
-// surviveBrokenPipes keeps a node running when the reader of its output has gone. Go would end the
-// process with SIGPIPE, which systemd takes for a clean exit. Writes fail with EPIPE from now on.
-func surviveBrokenPipes() { signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) }
 
 // withoutTime drops the time of a line, which the journal keeps itself.
 func withoutTime(groups []string, attr slog.Attr) slog.Attr {

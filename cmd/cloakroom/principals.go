@@ -138,7 +138,7 @@ func (a *app) createPrincipal(ctx context.Context, server *client.Client, grant 
 		}
 		defer file.Discard()
 	}
-	surviveClosedPipe()
+	surviveBrokenPipes()
 	asked, err := server.CreatePrincipal(ctx, grant)
 	var p *client.Problem
 	if errors.As(err, &p) && (p.Status == http.StatusBadRequest || p.Status == http.StatusUnprocessableEntity) {

@@ -48,6 +48,7 @@ func (a *app) stopOnHangup() {
 	}
 }
 
-// surviveClosedPipe turns SIGPIPE into a write error until the process ends. A command that
-// changes something calls it, because it must say what it has done.
-func surviveClosedPipe() { signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) }
+// surviveBrokenPipes makes writes fail with EPIPE when their reader has gone. Go would end the
+// process with SIGPIPE, which systemd takes for a clean exit of a node. A command that changes
+// something must also live to say what it has done.
+func surviveBrokenPipes() { signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) }

@@ -114,7 +114,7 @@ func (a *app) runDeposit(c *cobra.Command, args []string, source *client.Source,
 	case s.ID != (cloakroom.Pseudonym{}):
 		write = server.Put
 	}
-	surviveClosedPipe()
+	surviveBrokenPipes()
 	done, err := write(c.Context(), s)
 	if err != nil {
 		return err
@@ -329,7 +329,7 @@ func (a *app) runErase(c *cobra.Command, ids []cloakroom.Pseudonym, what client.
 		return err
 	}
 	defer server.Close()
-	surviveClosedPipe()
+	surviveBrokenPipes()
 	return a.forEachID(c.Context(), ids, "erased", func(id cloakroom.Pseudonym) error {
 		receipt, err := server.EraseWith(c.Context(), id, what)
 		if err != nil {

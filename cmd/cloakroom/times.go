@@ -11,7 +11,7 @@ import (
 )
 
 var (
-	errTime     = errors.New("want a day such as 2026-03-01, a moment such as 2026-03-01T09:30:00Z, or a duration such as 24h")
+	errTime     = errors.New("want a day such as 2026-03-01, a moment such as 2026-03-01T09:30:00Z, or a duration such as 720h or 30d")
 	errDayOrder = errors.New("the date may begin with the day or the month: write it as 2026-03-01")
 
 	clockPart = regexp.MustCompile(`(?i)(?:t|,? +)(\d\d?:\d\d(?::\d\d(?:\.\d+)?)?) ?(z|utc|gmt|[+-]\d\d(?::?\d\d)?)?$`)

@@ -109,6 +109,9 @@ var ErrRejected = errors.New("some rows were rejected")
 // ErrStrict means that a bad row stopped a strict import.
 var ErrStrict = errors.New("a row was rejected and the import is strict")
 
+// ErrUnmapped means that the map could not be written.
+var ErrUnmapped = errors.New("some stored rows are missing from the map")
+
 // Importer is one import.
 type Importer struct {
 	cfg    Config

@@ -1,7 +1,6 @@
 package importer
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -236,7 +235,7 @@ func (s *sender) writeOut() error {
 		defer s.imp.outMu.Unlock()
 	}
 	if _, err := w.Write(s.out); err != nil {
-		return fmt.Errorf("%d stored rows are missing from the map: %w", bytes.Count(s.out, []byte("\n")), err)
+		return fmt.Errorf("%w: %w", ErrUnmapped, err)
 	}
 	return nil
 }

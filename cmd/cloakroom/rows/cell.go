@@ -19,6 +19,8 @@ var (
 	elided = regexp.MustCompile(`^'(?i:[tsn])[ -]`)
 	// cellError matches a spreadsheet's errors in its many languages.
 	cellError = regexp.MustCompile(`^#(N/[ABD]|NV|Н/Д|[¡¿]?[\p{Lu}/0]{3,}[!?]|#{3,})$`)
+	// floated matches a whole number as pandas writes it in a column with gaps.
+	floated = regexp.MustCompile(`^\d+\.0$`)
 	// rounded matches what a spreadsheet leaves of a long number.
 	rounded = regexp.MustCompile(`^\d([.,]\d+)?[Ee]\+\d\d+$`)
 )
@@ -39,6 +41,9 @@ func (t *table) setCell(s *slot, cell []byte) {
 	}
 	if t.setText(s, cell); len(s.value) == 0 {
 		return
+	}
+	if bytes.HasSuffix(cell, []byte(".0")) && !s.json && floated.Match(cell) {
+		t.floated(s.name)
 	}
 	switch {
 	case s == t.key && isCellError(cell) && !slices.Contains(t.cfg.Null, ""):

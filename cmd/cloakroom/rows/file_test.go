@@ -127,6 +127,14 @@ func TestLongPipe(t *testing.T) {
 	}
 }
 
+func TestWholeNumbersWithAPointAreNoted(t *testing.T) {
+	cfg, notes := config(), ""
+	cfg.Note = func(text string) { notes += text }
+	if got := content(t, "no,display_name\n1,4711.0\n2,4712.0\n", cfg); got != "1: 0=4711.0; 2: 0=4712.0" || strings.Count(notes, "display_name") != 1 {
+		t.Errorf("got %q with the notes %q", got, notes)
+	}
+}
+
 func TestWorkbook(t *testing.T) {
 	book := excelize.NewFile()
 	day := time.Date(1956, 2, 3, 0, 0, 0, 0, time.UTC)

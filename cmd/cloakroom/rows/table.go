@@ -68,7 +68,18 @@ func (f *File) useTable(h *header, open func(raw io.Reader) records) error {
 		}
 		return all
 	})
-	f.open = func(raw io.Reader) (Source, error) { return newTable(open(raw), h, &f.cfg, marked), nil }
+	noted := map[string]bool{}
+	floated := func(column string) {
+		if !noted[column] {
+			noted[column] = true
+			f.cfg.Note("Column " + column + " has numbers that end in .0, which is not removed. If a program added that, export the column as text.")
+		}
+	}
+	f.open = func(raw io.Reader) (Source, error) {
+		t := newTable(open(raw), h, &f.cfg, marked)
+		t.floated = floated
+		return t, nil
+	}
 	return nil
 }
 
@@ -78,10 +89,11 @@ type table struct {
 	src     records
 	header  *header
 	later   *laterHeaders
-	columns []int       // of each slot
-	unnamed []int       // columns that must stay empty
-	marked  func() bool // every text cell begins with an apostrophe
-	export  bool        // cloakroom export wrote the file
+	columns []int               // of each slot
+	unnamed []int               // columns that must stay empty
+	marked  func() bool         // every text cell begins with an apostrophe
+	floated func(column string) // warns of numbers such as 4711.0, once
+	export  bool                // cloakroom export wrote the file
 }
 
 func newTable(src records, h *header, cfg *Config, marked func() bool) *table {
