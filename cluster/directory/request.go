@@ -146,7 +146,7 @@ func requestPrincipal(next *View, ask *Request) Result {
 		return invalid("principal: " + fault)
 	}
 	if !next.Accessor(r.By, r.At) {
-		return denied("who asks may not hand out rights")
+		return denied("this takes a principal with the action access")
 	}
 	if p := next.PrincipalNamed(r.Name); p != nil {
 		return conflict("there is, or was, a principal of that name; choose another")
@@ -212,11 +212,11 @@ func approvePrincipal(next *View, cmd *ApprovePrincipal) Result {
 	case next.RequestHash(r) != cmd.Hash:
 		return conflict("the request is another one; look at what waits now")
 	case !next.Approver(cmd.By, cmd.At):
-		return denied("who approves may not hand out rights")
+		return denied("the approver needs the action access; a custodian stands in only if one approver is left, and never with dual control")
 	case r.By == cmd.By && next.NeedsSecond(&r.Grant):
 		return denied("nobody approves what he asked for; it takes another one with the action access")
 	case r.By != cmd.By && !next.Accessor(r.By, cmd.At):
-		return denied("who asked for it may not hand out rights any more")
+		return denied("the requester no longer has the action access")
 	}
 	result := putPrincipal(next, &Principal{Name: r.Name, Credential: r.Credential, Grant: r.Grant, Request: cmd.Hash,
 		Seconded: next.Settings.Level > 0 && r.By != cmd.By,
@@ -233,7 +233,7 @@ func suspendPrincipal(next *View, cmd *SuspendPrincipal) Result {
 	case !there:
 		return notFound("no such principal")
 	case cmd.By != "" && !next.liveAccessor(cmd.By):
-		return denied("who asks may not hand out rights")
+		return denied("this takes a principal with the action access")
 	case next.Principals[at].Revoked:
 		return conflict("the principal was revoked")
 	case next.Principals[at].Suspended == cmd.Suspended:
@@ -253,7 +253,7 @@ func suspendPrincipal(next *View, cmd *SuspendPrincipal) Result {
 // revokePrincipal ends a principal, or takes back the request for one.
 func revokePrincipal(next *View, cmd *RevokePrincipal) Result {
 	if cmd.By != "" && !next.liveAccessor(cmd.By) {
-		return denied("who asks may not hand out rights")
+		return denied("this takes a principal with the action access")
 	}
 	at, there := next.principalAt(cmd.Name)
 	if !there {
