@@ -33,6 +33,7 @@ type Cluster struct {
 	*groups
 	*pulse
 	net *network
+	*comparer
 	*router
 	*monitor
 	*registrar
@@ -110,6 +111,8 @@ func assemble(lo *local) *Cluster {
 	c.pulse = &pulse{groups: gs, nodes: make(map[string]*vitals)}
 	c.net = &network{local: lo, pulse: c.pulse}
 	c.net.book.Store(&book{})
+	c.comparer = &comparer{groups: gs, pulse: c.pulse, net: c.net, callers: make(map[string]string)}
+	c.net.compared = c.comparer.check
 	c.router = &router{groups: gs, net: c.net}
 	c.monitor = &monitor{groups: gs, pulse: c.pulse, net: c.net, router: c.router}
 	c.registrar = &registrar{groups: gs, net: c.net, router: c.router, monitor: c.monitor,
@@ -123,8 +126,8 @@ func assemble(lo *local) *Cluster {
 	c.readLeases = newReadLeases(c.router, c.monitor, c.isSpent)
 	c.viewLeases = newViewLeases(c.router, c.monitor)
 
-	c.admitter = &admitter{groups: gs, pulse: c.pulse, router: c.router, registrar: c.registrar, stale: c.Stale}
-	c.joiner = &joiner{groups: gs, net: c.net, registrar: c.registrar, replicas: c.replicas, admitter: c.admitter}
+	c.admitter = &admitter{groups: gs, pulse: c.pulse, comparer: c.comparer, router: c.router, registrar: c.registrar, stale: c.Stale}
+	c.joiner = &joiner{groups: gs, net: c.net, comparer: c.comparer, registrar: c.registrar, replicas: c.replicas, admitter: c.admitter}
 	c.recoverer = &recoverer{groups: gs, pulse: c.pulse, net: c.net, router: c.router, monitor: c.monitor, registrar: c.registrar, replicas: c.replicas,
 		directoryAnswers: c.askView, opened: lo.uptime(), errands: make(chan func() error)}
 	c.keeper = &keeper{groups: gs, pulse: c.pulse, net: c.net, router: c.router, monitor: c.monitor, registrar: c.registrar, replicas: c.replicas, joiner: c.joiner, recoverer: c.recoverer,
@@ -207,6 +210,8 @@ func (c *Cluster) handle(ctx context.Context, from peer.Peer, method uint8, body
 		return c.serveFarewell(from, body)
 	case wire.Copy:
 		return c.serveCopy(body)
+	case wire.Compare:
+		return c.serveCompare(from, body)
 	case wire.Ping:
 		return (&wire.PingReply{Node: c.cfg.Node, Life: c.life}).Append(nil), nil
 	default:

@@ -41,12 +41,19 @@ func (c *Cluster) begin(ctx context.Context) error {
 		return err
 	}
 	c.running.Go(c.recordErasures) // stopped by end
+	if c.cfg.Disk != nil {
+		c.comparer.loaded.Store(true)
+		c.running.Go(func() { c.compareFolders(c.acquaintances) }) // stopped by end
+	}
 	err = c.unlessRecovered(ctx, func(ctx context.Context) error { return c.arrive(ctx, m, kept) })
 	if err == nil {
 		err = c.prepareLevel(c.Directory().Settings.Level)
 	}
 	if err != nil || c.alone() {
 		return err
+	}
+	if c.history.Load().Since == notJoined {
+		c.noteInHistory(func(h *folderHistory) { h.Since = c.Directory().Epoch })
 	}
 	c.recalled.Store(nil)                  // the own view knows better
 	c.running.Go(func() { c.tend(c.dir) }) // stopped by end

@@ -17,6 +17,9 @@ type Disk struct {
 	FS     disk.FS
 	Dir    string // a folder for each replica of the directory; made if need be
 	Shards string // a folder for each replica of a shard; made if need be
+	// History is the file in which the folder remembers its starts. Without one, old copies
+	// are recognised only until their next start.
+	History string
 	// Boot is the number of this start of the node's folder, from 1. It is on
 	// disk already, and higher than in every start before.
 	Boot uint64

@@ -16,6 +16,9 @@ import (
 const (
 	// countStep is how often a node counts on although the directory decides nothing.
 	countStep = time.Minute
+	// writeTicks is how often it counts while its shards store writes. Each count is a new
+	// view for every node.
+	writeTicks = 2
 	// countStride is how far it counts. A start counts by one, so an old copy does not
 	// catch up by being started again and again.
 	countStride = 10_000
@@ -26,6 +29,7 @@ type witness struct {
 	janitor         *janitor
 	term, decisions uint64 // of this node's replica of the directory, at the last count
 	counted         int64  // tick
+	wrote           bool   // since then
 }
 
 // tellOfDisk keeps the directory within a second of this node's disk, until the cluster
@@ -91,8 +95,8 @@ func (ja *janitor) goneOf(ledger *directory.Machine) (ids []string) {
 	return ids
 }
 
-// count raises the boot number after each decision or election of the directory, and after
-// countStep.
+// count raises the boot number after each decision or election of the directory, after
+// writes to shards on disk, and after countStep.
 func (w *witness) count(ctx context.Context) error {
 	ja := w.janitor
 	m := ja.dir.member.Load()
@@ -100,22 +104,36 @@ func (w *witness) count(ctx context.Context) error {
 		return nil // one disk is no witness of itself
 	}
 	term, decisions, now := m.replica.Term(), m.ledger.Decisions(), ja.ticked.Load()
-	if term == w.term && decisions == w.decisions && now-w.counted < int64(countStep/timeStep) {
+	step := int64(countStep / timeStep)
+	if w.wrote = ja.wrote.Swap(false) || w.wrote; w.wrote && ja.Directory().Settings.RecoveryMode == directory.Continuous {
+		step = writeTicks
+	}
+	if term == w.term && decisions == w.decisions && now-w.counted < step {
 		return nil
 	}
-	if err := ja.countOn(ctx); err != nil {
+	if err := ja.countOn(ctx, m); err != nil {
 		return err
 	}
+	w.wrote = false
 	w.term, w.decisions, w.counted = term, decisions, now
 	return nil
 }
 
 // countOn raises this node's boot number, first in its folder and then in the directory.
 // Logs go on noting the number of the start.
-func (ja *janitor) countOn(ctx context.Context) error {
+func (ja *janitor) countOn(ctx context.Context, m *member) error {
 	info, _ := ja.Directory().Node(ja.cfg.Node)
 	boot := max(info.Boot, ja.boot()) + countStride
 	if err := ja.cfg.Disk.Count(boot); err != nil {
+		return err
+	}
+	err := ja.changeHistory(func(h *folderHistory) {
+		h.Lives[len(h.Lives)-1].Last = max(h.boot(), boot)
+		if len(seatedBut(ja.Directory(), nil)) > 1 { // a node that is alone may start from any backup
+			h.Directory = logPosition{Replica: m.self.ID, Term: m.replica.Term(), Index: m.replica.AppliedIndex()}
+		}
+	})
+	if err != nil || ja.rolledBack() {
 		return err
 	}
 	ja.net.SetBoot(boot)

@@ -7,16 +7,16 @@ import (
 	"time"
 )
 
-// putShardsBack puts back the folder of the shards alone.
-func (c *cellar) putShardsBack(t *testing.T, name string, old *diskCopy) {
+// putPartBack puts back one folder of a disk alone.
+func (c *cellar) putPartBack(t *testing.T, name, folder string, old *diskCopy) {
 	now := c.disks[name]
 	for _, file := range now.Files() {
-		if strings.HasPrefix(file, "/shards/") {
+		if strings.HasPrefix(file, folder) {
 			now.Drop(file)
 		}
 	}
 	for _, file := range old.disk.Files() {
-		if !strings.HasPrefix(file, "/shards/") {
+		if !strings.HasPrefix(file, folder) {
 			continue
 		}
 		f, err := now.Create(file)
@@ -65,7 +65,7 @@ func TestAnOlderDiskIsNotUsed(t *testing.T) {
 				<-time.After(witnessTime)
 				h.kill("n2")
 				if test.shardsAlone {
-					c.putShardsBack(t, "n2", old)
+					c.putPartBack(t, "n2", "/shards/", old)
 				} else {
 					c.putBack("n2", old)
 				}
@@ -102,7 +102,7 @@ func TestLogsThatAreBehindStayWithoutAMajority(t *testing.T) {
 		<-time.After(witnessTime)
 		for name, old := range copies {
 			h.kill(name)
-			c.putShardsBack(t, name, old)
+			c.putPartBack(t, name, "/shards/", old)
 		}
 		h.patience = time.Minute
 		h.all("n1", "n2", "n3")

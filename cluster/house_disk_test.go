@@ -90,7 +90,7 @@ type cellar struct {
 
 func newCellar(t testing.TB) *cellar {
 	c := &cellar{folders: newFolders(t), disks: map[string]*disktest.FS{}}
-	for i := range 4 {
+	for i := range 5 {
 		c.disks[fmt.Sprintf("n%d", i+1)] = disktest.New()
 	}
 	return c
@@ -100,7 +100,7 @@ func newCellar(t testing.TB) *cellar {
 func (c *cellar) directoryOnly(name string, cfg *Config) {
 	c.folders.change(name, cfg)
 	cfg.Disk.FS, cfg.Disk.Dir, cfg.Disk.Shards = c.disks[name], "/directory", "/shards"
-	cfg.Disk.segment = simSegment
+	cfg.Disk.History, cfg.Disk.segment = "/history", simSegment
 }
 
 // change gives a node its disk, in a cluster that keeps all logs there.

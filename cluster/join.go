@@ -18,6 +18,7 @@ import (
 type joiner struct {
 	*groups
 	net       *network
+	comparer  *comparer
 	registrar *registrar
 	replicas  *replicas
 	admitter  *admitter
@@ -117,6 +118,12 @@ func (j *joiner) knockAt(ctx context.Context, addr string, self replica.Identity
 	}
 	if who.Life == j.life {
 		return fmt.Errorf("join at %s: it leads to this node itself: %w", addr, cloakroom.ErrUnavailable)
+	}
+	if err := j.comparer.check(who); err != nil {
+		if _, known := j.comparer.verdictOn(who); !known {
+			j.comparer.callSoon(who.Node, addr)
+		}
+		return fmt.Errorf("join at %s: %w", who.Node, err)
 	}
 	var reply wire.JoinReply
 	if err := reply.Decode(body); err != nil {

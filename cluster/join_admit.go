@@ -16,6 +16,7 @@ import (
 type admitter struct {
 	*groups
 	pulse     *pulse
+	comparer  *comparer
 	router    *router
 	registrar *registrar
 	stale     func(*Shown, time.Duration) bool
@@ -58,6 +59,9 @@ func (ad *admitter) welcome(ctx context.Context, from peer.Peer, req *wire.JoinR
 	}
 	if err := ad.forsaken(req.Node, req.Replica.ID); err != nil {
 		return err
+	}
+	if v, known := ad.comparer.verdictOn(from); ad.rolledBack() || known && v.refused && req.Kept {
+		return errNotCompared
 	}
 	if m, _ := ad.dir.lead(); m == nil && !ad.shows(ad.Directory()) {
 		return cloakroom.ErrStarting // nobody listens to this life yet: another node has to see to it

@@ -37,6 +37,14 @@ func (j *joiner) startDirectory() (m *member, kept bool, err error) {
 	if kept {
 		j.keptID = self.ID
 	}
+	j.noteInHistory(func(h *folderHistory) {
+		if !kept {
+			h.Since = notJoined
+		} else if len(h.Lives) == 0 {
+			h.Since = j.known().Epoch
+		}
+		h.begin(j.life, j.boot())
+	})
 	return m, kept, nil
 }
 
@@ -46,7 +54,7 @@ func (j *joiner) arrive(ctx context.Context, m *member, kept bool) error {
 	switch {
 	case j.founds():
 		return j.found(ctx, m)
-	case kept:
+	case kept || j.rolledBack():
 		return j.comeBack(ctx, m.self)
 	}
 	err := j.join(ctx, m.self)
@@ -99,7 +107,10 @@ const comePause = 250 * time.Millisecond
 // was kept, and returns when its own view shows it. Where the cluster knows
 // better than the folder, a new replica takes the place of the one kept.
 func (j *joiner) comeBack(ctx context.Context, self replica.Identity) error {
-	for {
+	if err := j.comparer.awaitFirstRound(ctx); err != nil {
+		return fmt.Errorf("come back: %w", err)
+	}
+	for !j.rolledBack() {
 		err := j.report(ctx, self)
 		switch {
 		case errors.Is(err, errRolledBack), errors.Is(err, errReplicaLeft):
@@ -118,6 +129,22 @@ func (j *joiner) comeBack(ctx context.Context, self replica.Identity) error {
 			return fmt.Errorf("come back: %w", errors.Join(err, ctx.Err()))
 		}
 	}
+	return j.giveUpCopy(ctx, self)
+}
+
+// giveUpCopy keeps this stopped node out of the directory until the nodes with current folders
+// have a majority. Then it joins them with new replicas.
+func (j *joiner) giveUpCopy(ctx context.Context, self replica.Identity) error {
+	j.retire(j.dir)
+	boot, err := j.comparer.awaitRejoin(ctx)
+	if err != nil {
+		return err
+	}
+	j.later.Store(boot)
+	if err := j.replicas.setAside(self.ID, errRolledBack); err != nil {
+		return err
+	}
+	return j.beginAnew(ctx, errRolledBack)
 }
 
 // startAgain starts this node's replica of the directory again if it was parked with a
@@ -185,6 +212,14 @@ func (j *joiner) beginAnew(ctx context.Context, reason error) error {
 	}
 	j.replicas.dismiss(j.dir, reason)
 	j.recalled.Store(nil)
+	if errors.Is(reason, errRolledBack) {
+		j.views.forget()
+		j.comparer.rejoinAbove.Store(0)
+		j.noteInHistory(func(h *folderHistory) {
+			*h = folderHistory{Format: historyFormat, Since: notJoined}
+			h.begin(j.life, j.boot())
+		})
+	}
 	self, err := newIdentity(j.cfg.Rand)
 	if err != nil {
 		return err

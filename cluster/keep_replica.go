@@ -66,6 +66,10 @@ func (k *keeping) keep(ctx context.Context) time.Duration {
 	if k.alone() {
 		return whenever // alone: nothing ever changes
 	}
+	if g.id == directory.DirectoryGroup && k.rolledBack() {
+		k.retire(g)
+		return whenever
+	}
 	// One view for both: with a newer one in between, the replica of a group that
 	// begins anew was started in the generation before, and ended for good with it.
 	view := k.Directory()

@@ -24,6 +24,10 @@ type local struct {
 	views    *views
 	recalled atomic.Pointer[directory.View] // see known; nil: nothing, or not needed any more
 
+	history     atomic.Pointer[folderHistory] // never nil
+	historyTurn chan struct{}                 // cap 1: held during a change
+	wrote       atomic.Bool                   // a shard has stored something since the last count
+
 	ticks  bell.Bell    // rings once a second
 	ticked atomic.Int64 // how often
 
@@ -45,7 +49,9 @@ func newLocal(cfg Config) (*local, error) {
 		network.Boot = cfg.Disk.Boot
 		cfg.Network = &network
 	}
-	lo := &local{cfg: cfg, life: life}
+	lo := &local{cfg: cfg, life: life, historyTurn: make(chan struct{}, 1)}
+	lo.history.Store(&folderHistory{Format: historyFormat})
+	lo.loadHistory()
 	if lo.alone() {
 		lo.views = newViews(forEver)
 	} else {

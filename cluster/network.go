@@ -20,6 +20,7 @@ type network struct {
 	*local
 	*peer.Port // nil if the node is alone
 	pulse      *pulse
+	compared   func(peer.Peer) error // see comparer.check
 
 	gossip *gossip.Gossip // nil: none
 	book   atomic.Pointer[book]
@@ -57,7 +58,7 @@ func guests() []uint8 {
 // this life. A node without the keys is never registered. Otherwise one that was refused
 // the keys could be heard, restart, and ask for them as a member that has just restarted.
 func newcomers() []uint8 {
-	return []uint8{uint8(wire.Join), uint8(wire.Ping), uint8(wire.Level), uint8(wire.Meet)}
+	return []uint8{uint8(wire.Join), uint8(wire.Ping), uint8(wire.Level), uint8(wire.Meet), uint8(wire.Compare)}
 }
 
 // book lists the voters of the directory, as another node reported them. It serves where
@@ -216,22 +217,26 @@ func (n *network) returning(from peer.Peer, id string) error {
 	case n.pulse.there(&info):
 		return errStranger // the life before is there
 	}
-	return overtaken(&info, from)
+	return n.overtaken(&info, from)
 }
 
 // overtaken returns peer.ErrBoot if a later start of a node's folder is
-// registered than the one that speaks, or the same one under another life.
-func overtaken(info *directory.NodeInfo, who peer.Peer) error {
-	if info.Boot > 0 && who.Life != info.Life && who.Boot <= info.Boot {
+// registered than the one that speaks, or the same one under another life. A higher
+// number proves nothing before a comparison, since an old copy can count on.
+func (n *network) overtaken(info *directory.NodeInfo, who peer.Peer) error {
+	switch {
+	case info.Boot == 0 || who.Life == info.Life:
+		return nil
+	case who.Boot <= info.Boot:
 		return peer.ErrBoot
 	}
-	return nil
+	return n.compared(who)
 }
 
 // meet says why the node where a replica was found may not be dealt with.
 func (n *network) meet(at peer.Peer) error {
 	info, _ := n.known().Node(at.Node)
-	return overtaken(&info, at)
+	return n.overtaken(&info, at)
 }
 
 // lineage is what this node says in handshakes.

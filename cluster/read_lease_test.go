@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -132,7 +133,7 @@ func TestLeasesLastThroughTimes(t *testing.T) {
 // next one has come, and all there is after a snapshot.
 func TestGrantsLeaveTheLastTimeOut(t *testing.T) {
 	var m member
-	machine := &sealedMachine{Machine: keepsNothing{}, written: &m.written,
+	machine := &sealedMachine{Machine: keepsNothing{}, written: &m.written, wrote: new(atomic.Bool),
 		open: func(dst []byte, _, _ uint32, sealed []byte) ([]byte, error) { return append(dst, sealed...), nil }}
 	timed := command.AppendBatch(nil, []command.Command{{Kind: command.Time, Value: 1}})
 	wrote := command.AppendBatch(nil, []command.Command{{Kind: command.Time, Value: 1}, put(1, 1)})

@@ -194,6 +194,9 @@ func (rc *recoverer) planDirectory(p *Plan) error {
 	if count := lacks(chosen.Machine, other.Machine); count > 0 {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("the directory that goes on lacks %d erasures that the other copy has: repeat them, or begin again from that copy", count))
 	}
+	if r := rc.history.Load().Stopped; r != nil {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("%s has newer data than this node: people who were erased there come back, and people who were stored there are lost. Recover at %[1]s instead, if you can", r.Witness))
+	}
 	p.ledger, p.index = chosen.Machine, chosen.last.Index
 	if newest := chosen.Newest(); p.Alone && newest > 0 {
 		p.Newest = time.UnixMilli(newest)

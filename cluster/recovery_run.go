@@ -120,6 +120,7 @@ func (rc *recoverer) goOnAlone(p *Plan) error {
 	}
 	rc.seat(g, m)
 	rc.recalled.Store(nil)
+	rc.noteInHistory(func(h *folderHistory) { h.Stopped = nil })
 	rc.cfg.Logger.Warn("the directory goes on from one copy; every other node is removed", "recovery", p.ledger.Load().Lineage.ID.String())
 	return nil
 }

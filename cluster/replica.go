@@ -164,7 +164,7 @@ func (rs *replicas) machineFor(g *group, m *member) (replica.Machine, error) {
 func (rs *replicas) sealed(g *group, m *member, machine Machine) replica.Machine {
 	shard, _ := g.id.Shard()
 	m.machine = machine
-	return &sealedMachine{Machine: machine, open: rs.cfg.OpenBatch, group: uint32(shard), generation: m.generation, written: &m.written}
+	return &sealedMachine{Machine: machine, open: rs.cfg.OpenBatch, group: uint32(shard), generation: m.generation, written: &m.written, wrote: &rs.wrote}
 }
 
 // settled notes that a replica that ran in memory can go on from its disk.

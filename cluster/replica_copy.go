@@ -72,7 +72,7 @@ func (rs *replicas) readCopy(g directory.GroupID, dir string) (*shardCopy, error
 		return nil, err
 	}
 	shard, _ := g.Shard()
-	sealed := &sealedMachine{Machine: p, open: rs.cfg.OpenBatch, group: uint32(shard), generation: id.Generation, written: new(atomic.Uint64)}
+	sealed := &sealedMachine{Machine: p, open: rs.cfg.OpenBatch, group: uint32(shard), generation: id.Generation, written: new(atomic.Uint64), wrote: new(atomic.Bool)}
 	opening := &shardLog{local: rs.local, group: g, generation: id.Generation, into: p}
 	p.replica, p.generation = filepath.Base(dir), id.Generation
 	p.last, err = wal.Read(wal.Config{FS: rs.cfg.Disk.FS, Dir: dir, Sign: rs.cfg.SignLog, Signed: rs.cfg.SignLog != nil, CheckSnapshot: opening.snapshot,

@@ -83,6 +83,7 @@ func (rs *replicas) setAside(id string, reason error) error {
 func (rs *replicas) openDirectoryStore(conf wal.Config) (*wal.Store, error) {
 	past := &recall{groups: rs.groups, machine: directory.New()}
 	conf.Check, conf.CheckSnapshot, conf.Seen = past.entry, past.snapshot, rs.cfg.Disk.Seen
+	conf.Reached = rs.history.Load().reach(conf.Identity.ID)
 	if _, _, err := wal.Look(conf.FS, conf.Dir); errors.Is(err, wal.ErrNone) {
 		level := rs.known().Settings.Level
 		if rs.founds() {

@@ -21,6 +21,7 @@ type sealedMachine struct {
 	batch             []byte         // reused; Apply has one caller at a time
 	told              uint64         // index of the last time; 0: none since the state was taken over
 	written           *atomic.Uint64 // see member.written
+	wrote             *atomic.Bool   // see local.wrote
 }
 
 // Apply implements replica.Machine. An entry that can't be opened here may be
@@ -46,6 +47,8 @@ func (m *sealedMachine) Apply(index uint64, data []byte) (any, error) {
 		// A time counts when the next one has come: one that stopped would
 		// leave what has expired visible.
 		index, m.told = m.told, index
+	} else {
+		m.wrote.Store(true)
 	}
 	if index > m.written.Load() {
 		m.written.Store(index)

@@ -145,6 +145,9 @@ func (t *simTruth) watch(w *simWorld, stop <-chan struct{}) {
 
 // look checks what one life shows now.
 func (t *simTruth) look(w *simWorld, l *simLife, c *Cluster) {
+	if r := c.history.Load().Stopped; r != nil {
+		t.violated("%s has stopped, though no disk was put back: %v", l, r)
+	}
 	view := c.Directory()
 	t.lookAtView(l, view)
 	for g := range view.Groups() {

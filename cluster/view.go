@@ -41,6 +41,8 @@ type views struct {
 	// ended is when this node last saw the life of a node end, or may have missed
 	// one that did, since it was sent a whole directory.
 	ended time.Duration
+
+	suspended bool // no view gets a lease
 }
 
 // newViews returns an empty view. until is how long any may decide requests without
@@ -102,7 +104,26 @@ func (v *views) await(ctx context.Context, fine func(*directory.View) bool) erro
 func (v *views) extend(epoch uint64, until time.Duration) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if shown := v.now.Load(); shown.Epoch >= epoch {
+	if shown := v.now.Load(); shown.Epoch >= epoch && !v.suspended {
 		shown.until.Extend(until)
 	}
+}
+
+// suspend ends the lease of the view and lets it have no other, or lifts that ban.
+func (v *views) suspend(on bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if on && !v.suspended {
+		v.now.Store(&Shown{View: v.now.Load().View})
+		v.changed.Ring()
+	}
+	v.suspended = on
+}
+
+// forget goes back to the empty view. The views of an old copy may have higher epochs than the
+// cluster's.
+func (v *views) forget() {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.now.Store(&Shown{View: directory.New().Load()})
 }

@@ -858,6 +858,12 @@ components:
         unseal: { $ref: "#/components/schemas/Unseal" }
         reason: { type: string, description: "Why a node that has its keys is not ready, if it knows." }
         advice: { type: string, description: "What keeps this node or a moved one out of the cluster, and which command helps." }
+        old_folders:
+          type: object
+          description: "Which old copies of folders keep this node from serving, and what helps."
+          additionalProperties: false
+          required: [kind, text, action]
+          properties: { kind: { type: string }, text: { type: string }, action: { type: string } }
         single_person: { type: boolean, description: "One person alone can read everything." }
     Shards:
       type: object

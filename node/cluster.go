@@ -79,7 +79,7 @@ func (n *Node) disk() *cluster.Disk {
 	return &cluster.Disk{
 		FS: n.folder.FS(), Dir: n.folder.DirectoryDir(), Shards: n.folder.ShardsDir(), Boot: n.folder.Node().Boot,
 		Raise: n.disown, Count: n.folder.SaveCount, Returning: n.founds == nil, Recovering: n.desk.RecoveryOrdered,
-		Seen: n.folder.Node().DirectoryBoot, Opened: n.noteOpened,
+		Seen: n.folder.Node().DirectoryBoot, Opened: n.noteOpened, History: n.folder.HistoryFile(),
 	}
 }
 

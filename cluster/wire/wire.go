@@ -79,9 +79,11 @@ const (
 	// Retire asks a drained node to finish its callers' requests before it is removed.
 	// Request and reply are empty.
 	Retire Method = 27
+	// Compare exchanges a [Comparison] between two nodes that have the keys.
+	Compare Method = 28
 
 	// Last is the highest of them.
-	Last = Retire
+	Last = Compare
 )
 
 var methodNames = [...]string{
@@ -90,7 +92,7 @@ var methodNames = [...]string{
 	Lease: "lease", Settle: "settle", Await: "await", Changes: "changes",
 	Keys: "keys", Renew: "renew", GiveLead: "give-lead", Audit: "audit", Living: "living",
 	ViewLease: "view-lease", ViewAwait: "view-await", ViewSettle: "view-settle", Level: "level", State: "state", Copy: "copy",
-	Meet: "meet", Beckon: "beckon", Retire: "retire",
+	Meet: "meet", Beckon: "beckon", Retire: "retire", Compare: "compare",
 }
 
 // String returns the method's name, for logs and metrics.

@@ -112,6 +112,7 @@ var kinds = []func() message{
 	func() message { return &ClockRequest{} },
 	func() message { return &ClockReply{} },
 	func() message { return &Addresses{} },
+	func() message { return &Comparison{} },
 }
 
 func token(first byte) (t cloakroom.Token) {
@@ -230,6 +231,8 @@ func laterSamples() []message {
 		&ClockRequest{},
 		&ClockReply{Now: 1_800_000_000_123, Node: "n2"},
 		&Addresses{Own: "n1.example.org:8202", Others: []string{"[fd00::2]:8202"}},
+		&Comparison{Address: "n1:8202", Epoch: 7, Registered: []Start{{Node: "n1", Life: "00", Boot: 10_001}}, Serving: true},
+		&Comparison{Old: true, Stopped: &Rollback{Witness: "n1", Start: Start{Node: "n2", Life: "01", Boot: 2}}},
 	}
 }
 

@@ -110,7 +110,7 @@ func (p *probe) look(ctx context.Context) (health.Report, *health.Cluster, error
 		}
 		public.Ready, refusal = err == nil, problemName(err)
 	}
-	if !started || p.operator == nil {
+	if !started || p.operator == nil || public.OldFolders != nil {
 		return health.OfNode(&public, refusal), nil, nil
 	}
 	cluster, err := readCluster(ctx, p.operator)

@@ -16,6 +16,8 @@ type Public struct {
 	Advice string `json:"advice,omitempty"`
 	// Reason says why a node that has its keys is not ready, if it knows.
 	Reason string `json:"reason,omitempty"`
+	// OldFolders says which old copies of folders keep this node from serving, and what helps.
+	OldFolders *Warning `json:"old_folders,omitempty"`
 	// SinglePerson says that one person alone can read everything.
 	SinglePerson bool `json:"single_person,omitempty"`
 }

@@ -7,6 +7,8 @@ const (
 	WarnAudit       = "audit"
 	WarnPermissions = "permissions"
 	WarnShareFiles  = "share-files"
+	// WarnOldFolders is the kind of [Public.OldFolders].
+	WarnOldFolders = "old-folders"
 	// WarnMemoryFull says that the node has just refused a write. `health` counts it as a problem.
 	WarnMemoryFull = "memory-full"
 	// WarnReplicaStopped says that a replica has failed and not caught up since. That is a problem too.

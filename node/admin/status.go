@@ -24,6 +24,9 @@ func (d *Desk) Public() sysapi.Public {
 		Fingerprint: d.cfg.Door.Fingerprint(), Advice: d.cfg.Door.Advice(),
 	}
 	p.Ready, p.Reason = d.readiness(at)
+	if p.OldFolders = d.oldFolders(); p.OldFolders != nil && !p.Ready {
+		p.Reason = "a node runs on an old copy of its folder, and `cloakroom health` says what to do"
+	}
 	if p.Sealed {
 		unseal := d.cfg.Door.UnsealProgress()
 		p.Unseal = &unseal

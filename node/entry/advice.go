@@ -20,6 +20,11 @@ func (d *Door) Advice() string {
 	if r := d.refusal.Load(); r != nil && d.keyed.Load() == nil {
 		return r.Error()
 	}
+	if at := d.cfg.Stage.Get(); at == stage.Sealed || at == stage.Pending {
+		if old := d.cluster.OldFolders(); old != nil {
+			return fmt.Sprintf("there is an old copy of node.data on %s. %s has newer data, so ask there what to do: cloakroom health", old.Nodes[0], old.Witness)
+		}
+	}
 	return ""
 }
 

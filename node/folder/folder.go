@@ -33,6 +33,7 @@ const (
 	membersFile     = "members.json"
 	removedFile     = "removed"
 	countFile       = "count"
+	historyFile     = "history"
 	lockFile        = "lock"
 	directoryDir    = "directory"
 	shardsDir       = "shards"
@@ -190,6 +191,9 @@ func (f *Folder) DirectoryDir() string { return filepath.Join(f.dir, directoryDi
 // ShardsDir returns the folder for the logs of this node's replicas of shards. It
 // need not exist.
 func (f *Folder) ShardsDir() string { return filepath.Join(f.dir, shardsDir) }
+
+// HistoryFile returns the file in which package cluster remembers the starts of this folder.
+func (f *Folder) HistoryFile() string { return filepath.Join(f.dir, historyFile) }
 
 // KeyringFile returns where the encrypted keyring is, or will be.
 func (f *Folder) KeyringFile() string { return filepath.Join(f.dir, keyringFile) }

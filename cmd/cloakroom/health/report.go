@@ -66,6 +66,8 @@ func OfNode(p *sysapi.Public, refusal string) Report {
 		r.keptOut(name, p.Advice)
 	}
 	switch {
+	case p.OldFolders != nil:
+		r.problem(sysapi.WarnOldFolders, name, p.OldFolders.Text, p.OldFolders.Action)
 	case p.Ready:
 	case p.Empty:
 		r.problem("empty", name, name+" is in no cluster yet", "run `cloakroom node join` there, or `cloakroom node init` for the first node of a new cluster")

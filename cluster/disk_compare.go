@@ -1,0 +1,287 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/bell"
+	"cloakroom/cluster/directory"
+	"cloakroom/cluster/peer"
+	"cloakroom/cluster/wire"
+	"cloakroom/internal/wait"
+)
+
+// comparer holds each node's directory against the other's history. That finds old copies of
+// folders, also where they agree among themselves. RECOVERY.md has the rules.
+type comparer struct {
+	*groups
+	pulse *pulse
+	net   *network
+
+	loaded   atomic.Bool // the history has this life, and the directory's log was read
+	due      bell.Bell   // asks for a round
+	compared bell.Bell   // rings after each round
+	verdicts atomic.Pointer[map[string]verdict]
+	// rejoinAbove is set once a working cluster can take this stopped node in. It is the boot
+	// number to count on from.
+	rejoinAbove atomic.Uint64
+
+	mu      sync.Mutex
+	callers map[string]string // :: node → an address to call in the next round
+}
+
+// verdict is the result of the last comparison with a node.
+type verdict struct {
+	life    string
+	old     bool // its folder is an old copy
+	refused bool // it is old, has stopped, or follows a directory that has taken an old copy in
+	empty   bool // it has no usable log of the directory
+}
+
+const (
+	// compareTime bounds one call, and so a round.
+	compareTime = 2 * time.Second
+	// comparePause is the least time between two rounds.
+	comparePause = 20 * time.Millisecond
+)
+
+// errNotCompared keeps a node away from this node's log of the directory.
+var errNotCompared = fmt.Errorf("its folder has yet to be compared with this one, or is an old copy: %w", cloakroom.ErrUnavailable)
+
+// allVerdicts returns the verdicts by node. Nobody may change the map.
+func (cp *comparer) allVerdicts() map[string]verdict {
+	if all := cp.verdicts.Load(); all != nil {
+		return *all
+	}
+	return nil
+}
+
+// verdictOn returns what is known of one life of a node.
+func (cp *comparer) verdictOn(who peer.Peer) (v verdict, known bool) {
+	v = cp.allVerdicts()[who.Node]
+	return v, v.life == who.Life
+}
+
+// check returns errNotCompared unless a node may change this node's log of the directory: its
+// life is the registered one, or a comparison has cleared it.
+func (cp *comparer) check(who peer.Peer) error {
+	view := cp.known()
+	if info, _ := view.Node(who.Node); cp.cfg.Disk == nil || view.Epoch == 0 || info.Life == who.Life {
+		return nil
+	}
+	if v, known := cp.verdictOn(who); known && !v.refused {
+		return nil
+	}
+	return errNotCompared
+}
+
+// callSoon has the next round begin now, and include a node's address.
+func (cp *comparer) callSoon(node, addr string) {
+	cp.mu.Lock()
+	defer cp.mu.Unlock()
+	cp.callers[node] = addr
+	cp.due.Ring()
+}
+
+// compareFolders runs a round once a second and on request, until the cluster closes.
+func (cp *comparer) compareFolders(acquaintances func() []string) {
+	for {
+		due := cp.due.Wait()
+		cp.round(cp.targets(acquaintances()))
+		if wait.For(cp.ctx, comparePause) != nil || cp.rest(cp.ctx, due, timeStep) != nil {
+			return
+		}
+	}
+}
+
+// targets returns the addresses to call. A node that serves leaves out the members that it hears.
+func (cp *comparer) targets(addrs []string) []string {
+	if cp.serving() {
+		nodes := cp.Directory().Nodes
+		addrs = slices.DeleteFunc(addrs, func(addr string) bool {
+			return !slices.ContainsFunc(nodes, func(n directory.NodeInfo) bool { return n.Seated() && n.Address == addr && !cp.pulse.there(&n) })
+		})
+	}
+	cp.mu.Lock()
+	defer cp.mu.Unlock()
+	addrs = slices.AppendSeq(addrs, maps.Values(cp.callers))
+	clear(cp.callers)
+	slices.Sort(addrs)
+	return slices.Compact(addrs)
+}
+
+// serving reports whether this node is a member of a directory that has a leader.
+func (cp *comparer) serving() bool {
+	_, led := cp.dir.leader()
+	shown := cp.Shown()
+	return led && cp.shows(shown.View) && shown.Until() > cp.uptime()
+}
+
+// comparison is one node's reply.
+type comparison struct {
+	who peer.Peer
+	wire.Comparison
+}
+
+// round compares with the nodes at addrs. It clears nobody before all have answered, because
+// one reply may show that another node follows an old copy.
+func (cp *comparer) round(addrs []string) {
+	replies := make([]*comparison, len(addrs))
+	var calls sync.WaitGroup
+	for i, addr := range addrs {
+		calls.Go(func() { replies[i] = cp.compareAt(addr) }) // ends within compareTime
+	}
+	calls.Wait()
+	replies = slices.DeleteFunc(replies, func(r *comparison) bool { return r == nil })
+
+	all := map[string]verdict{}
+	if !cp.serving() {
+		maps.Copy(all, cp.allVerdicts())
+	}
+	for _, r := range replies {
+		old := r.Old || r.Stopped != nil && r.Stopped.Node == r.who.Node
+		all[r.who.Node] = verdict{life: r.who.Life, old: old, refused: old || r.Stopped != nil, empty: r.Address != "" && r.Epoch == 0}
+	}
+	for _, r := range replies {
+		v := all[r.who.Node]
+		v.refused = v.refused || slices.ContainsFunc(r.Registered, func(s wire.Start) bool { return all[s.Node].old && all[s.Node].life == s.Life })
+		all[r.who.Node] = v
+	}
+	cp.verdicts.Store(&all)
+	cp.compared.Ring()
+}
+
+// compareAt calls one address and acts on the reply. It returns nil if there is none.
+func (cp *comparer) compareAt(addr string) *comparison {
+	ctx, cancel := context.WithTimeout(cp.ctx, compareTime)
+	defer cancel()
+	request := cp.describe()
+	cp.net.calls.count(wire.Compare)
+	body, who, err := cp.net.CallNew(ctx, addr, uint8(wire.Compare), request.Append(nil))
+	r := &comparison{who: who}
+	switch {
+	case who.Node == "" || who.Node == cp.cfg.Node:
+		return nil
+	case errors.Is(err, cloakroom.ErrMalformed), errors.Is(err, cloakroom.ErrDenied):
+		return r // an earlier release keeps no history, so only its boot number counts
+	case err != nil || r.Decode(body) != nil:
+		return nil
+	}
+	cp.learn(r, request.Stopped)
+	return r
+}
+
+// learn stops this node if the reply shows that it is behind. sent is the rollback that the
+// request has named.
+func (cp *comparer) learn(r *comparison, sent *wire.Rollback) {
+	if r.Stopped != nil {
+		cp.stopIfFollowing(r.Stopped)
+		return
+	}
+	if r.Old {
+		return // each lacks something of the other, and neither can say which is right
+	}
+	own := r.Of(cp.cfg.Node)
+	h := cp.history.Load()
+	shown := h.lacks(own, r.Epoch)
+	if shown && (h.Stopped == nil || h.Stopped.Witness != r.who.Node && cp.allVerdicts()[h.Stopped.Witness].refused) { // a witness may be old itself
+		cp.stop(func(h *folderHistory) *wire.Rollback {
+			if !h.lacks(own, r.Epoch) {
+				return h.Stopped // it has begun anew meanwhile
+			}
+			if h.Stopped != nil {
+				return &wire.Rollback{Witness: r.who.Node, Start: h.Stopped.Start}
+			}
+			return &wire.Rollback{Witness: r.who.Node, Start: wire.Start{Node: cp.cfg.Node, Life: cp.life, Boot: h.boot()}}
+		})
+	}
+	if r.Serving && (shown || sent != nil && (r.who.Node == sent.Witness || own.Life == "")) {
+		cp.rejoinAbove.Store(max(own.Boot, cp.history.Load().boot()))
+		cp.compared.Ring()
+	}
+}
+
+// stopIfFollowing stops this node if its directory has taken in a life that runs on an old
+// copy. A life that has given the copy up has a higher number.
+func (cp *comparer) stopIfFollowing(rollback *wire.Rollback) {
+	if info, _ := cp.known().Node(rollback.Node); info.Life == rollback.Life && info.Boot <= rollback.Boot && !cp.rolledBack() {
+		cp.stop(func(h *folderHistory) *wire.Rollback { return cmp.Or(h.Stopped, rollback) })
+	}
+}
+
+// stop notes the rollback that reason returns. That ends the lease of the view, and this
+// node's part in the directory.
+func (cp *comparer) stop(reason func(*folderHistory) *wire.Rollback) {
+	cp.noteInHistory(func(h *folderHistory) {
+		if h.Stopped = reason(h); h.Stopped != nil {
+			cp.cfg.Logger.Error("this node does not serve: 'cloakroom health' says what to do", "reason", h.Stopped.String())
+		}
+	})
+	cp.compared.Ring()
+	cp.due.Ring()
+}
+
+// describe returns what this node tells others.
+func (cp *comparer) describe() wire.Comparison {
+	view := cp.known()
+	m := wire.Comparison{Address: cp.net.Addr(), Epoch: view.Epoch, Serving: cp.serving(), Stopped: cp.history.Load().Stopped}
+	for i := range view.Nodes {
+		if n := &view.Nodes[i]; n.Seated() {
+			m.Registered = append(m.Registered, wire.Start{Node: n.Name, Life: n.Life, Boot: n.Boot})
+		}
+	}
+	return m
+}
+
+// serveCompare answers a comparison. Only the caller sees both results, so this node calls back
+// where it has something to learn.
+func (cp *comparer) serveCompare(from peer.Peer, body []byte) ([]byte, error) {
+	var request wire.Comparison
+	if err := request.Decode(body); err != nil {
+		return nil, err
+	}
+	if cp.cfg.Disk != nil && !cp.loaded.Load() {
+		return nil, cloakroom.ErrStarting
+	}
+	if request.Stopped != nil && cp.cfg.Disk != nil {
+		cp.stopIfFollowing(request.Stopped)
+	}
+	reply := cp.describe()
+	reply.Old = cp.history.Load().lacks(request.Of(cp.cfg.Node), request.Epoch)
+	if v, known := cp.verdictOn(from); !known && cp.check(from) != nil || reply.Old && reply.Stopped == nil && !v.refused {
+		cp.callSoon(from.Node, request.Address)
+	}
+	return reply.Append(nil), nil
+}
+
+// awaitFirstRound waits briefly for the nodes in reach, so that a node hears of a newer folder
+// before it serves.
+func (cp *comparer) awaitFirstRound(ctx context.Context) error {
+	done := cp.compared.Wait()
+	if cp.verdicts.Load() != nil || cp.rolledBack() {
+		return nil
+	}
+	return cp.rest(ctx, done, compareTime/4)
+}
+
+// awaitRejoin waits until a working cluster can take this stopped node in, and returns the boot
+// number to count on from.
+func (cp *comparer) awaitRejoin(ctx context.Context) (uint64, error) {
+	for {
+		done := cp.compared.Wait()
+		if boot := cp.rejoinAbove.Load(); boot > 0 {
+			return boot, nil
+		}
+		if err := cp.rest(ctx, done, whenever); err != nil {
+			return 0, fmt.Errorf("wait for nodes with current folders: %w", err)
+		}
+	}
+}

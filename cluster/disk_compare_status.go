@@ -1,0 +1,62 @@
+package cluster
+
+import (
+	"maps"
+	"slices"
+
+	"cloakroom/cluster/directory"
+)
+
+// OldFolders says which nodes run on old copies of their folders.
+type OldFolders struct {
+	Nodes   []string // in order
+	Damaged bool     // some of them have no usable log of the directory, which may also be damaged or lost
+	Witness string   // a node with a newer folder
+	// Majority: the other nodes have a majority of the directory, once they run. Otherwise
+	// only a recovery or the current folders help.
+	Majority bool
+}
+
+// OldFolders returns the old copies that keep this node from serving, or nil.
+func (cp *comparer) OldFolders() *OldFolders {
+	if cp.cfg.Disk == nil || cp.serving() {
+		return nil
+	}
+	found := &OldFolders{Witness: cp.cfg.Node}
+	old, out := map[string]bool{}, map[string]bool{}
+	if r := cp.history.Load().Stopped; r != nil {
+		found.Witness, old[r.Node], out[r.Node], out[cp.cfg.Node] = r.Witness, true, true, true
+	}
+	verdicts := cp.allVerdicts()
+	for node, v := range verdicts {
+		out[node] = out[node] || v.refused || v.empty
+		if v.old {
+			old[node] = true
+		}
+	}
+	voters, left := cp.votersBut(out)
+	found.Majority = len(left) > len(voters)/2 || len(voters) == 0 || cp.rejoinAbove.Load() > 0
+	for _, node := range voters {
+		if !found.Majority && verdicts[node].empty && !old[node] {
+			old[node], found.Damaged = true, true
+		}
+	}
+	if len(old) == 0 {
+		return nil
+	}
+	found.Nodes = slices.Sorted(maps.Keys(old))
+	return found
+}
+
+// votersBut returns the nodes with a vote in the directory, and those of them that are not out.
+func (cp *comparer) votersBut(out map[string]bool) (voters, left []string) {
+	for _, r := range cp.known().Directory.Replicas {
+		if r.State != directory.Voter {
+			continue
+		}
+		if voters = append(voters, r.Node); !out[r.Node] {
+			left = append(left, r.Node)
+		}
+	}
+	return voters, left
+}

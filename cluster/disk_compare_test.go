@@ -1,0 +1,309 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/simnet"
+)
+
+// backUp copies the disks of running nodes, once they have counted all that happened before.
+func (w *wreck) backUp(names ...string) map[string]*diskCopy {
+	passes(4 * time.Second)
+	copies := map[string]*diskCopy{}
+	for _, name := range names {
+		copies[name] = w.cellar.copyDisk(name)
+	}
+	return copies
+}
+
+// goOn stores and erases people whom no earlier copy knows of.
+func (w *wreck) goOn() {
+	w.fill("n1", 5)
+	w.erase("n1", 2)
+	passes(3 * time.Second)
+}
+
+// restore kills nodes and puts the copies in place.
+func (w *wreck) restore(copies map[string]*diskCopy, kill ...string) {
+	for _, name := range kill {
+		w.kill(name)
+	}
+	for name, old := range copies {
+		w.cellar.putBack(name, old)
+	}
+}
+
+// wantsStopped waits until the nodes refuse requests and name the old folders, and wants that to last.
+func (w *wreck) wantsStopped(old []string, nodes ...string) {
+	w.t.Helper()
+	stopped := func() (bool, string) {
+		for _, name := range nodes {
+			n := w.node(name)
+			if found := n.OldFolders(); found == nil || found.Majority || !slices.Equal(found.Nodes, old) || slices.Contains(old, found.Witness) || !n.Stale(n.Shown(), 0) {
+				return false, fmt.Sprintf("%s reports %+v", name, found)
+			}
+		}
+		return true, ""
+	}
+	w.await("the nodes stop", stopped)
+	passes(10 * time.Second)
+	if still, why := stopped(); !still {
+		w.t.Fatal(why)
+	}
+}
+
+// recoverAtWitness takes the way out, and wants everybody as n1 knew them.
+func (w *wreck) recoverAtWitness(up <-chan error) {
+	w.t.Helper()
+	w.kill("n2")
+	w.kill("n3")
+	w.recover("n1", without("n2", "n3"))
+	if up != nil {
+		w.must(<-up)
+	}
+	w.check("n1")
+	if found := w.node("n1").OldFolders(); found != nil {
+		w.t.Errorf("after the recovery: %+v", found)
+	}
+}
+
+// countPast has the running nodes decide until their numbers, terms and logs are beyond n1's.
+func (w *wreck) countPast(at string) {
+	for i := range 20 {
+		w.node(at).named(w.t, fmt.Sprintf("domain-%d", i))
+		if w.node(at).Directory().Settings.RecoveryMode == directory.Continuous { // else the shard waits for n1
+			w.propose(at, subject(uint64(1000+i), "only on the old copies"))
+		}
+		passes(witnessTime)
+	}
+}
+
+var twoOld = []string{"n2", "n3"}
+
+func TestTwoOldFoldersDoNotOutvoteTheCurrentOne(t *testing.T) {
+	for name, comeBack := range map[string]func(w *wreck) <-chan error{
+		"it starts first": func(w *wreck) <-chan error {
+			up := w.startAlone("n1")
+			w.startAlone("n2")
+			w.startAlone("n3")
+			return up
+		},
+		"it starts when they serve": func(w *wreck) <-chan error {
+			w.all("n2", "n3")
+			return w.startAlone("n1")
+		},
+		"it starts when they have counted past it and restarted": func(w *wreck) <-chan error {
+			w.all("n2", "n3")
+			w.countPast("n2")
+			w.restore(nil, "n2", "n3")
+			w.all("n2", "n3")
+			return w.startAlone("n1")
+		},
+		"they have removed it": func(w *wreck) <-chan error {
+			w.all("n2", "n3")
+			w.decide("n2", &directory.Command{RemoveNode: &directory.RemoveNode{Name: "n1", Dead: true}})
+			return w.startAlone("n1")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				w := newWreck(t, directory.Continuous)
+				copies := w.backUp(twoOld...)
+				w.goOn()
+				w.restore(copies, "n1", "n2", "n3")
+				up := comeBack(w)
+				w.wantsStopped(twoOld, "n1", "n2", "n3")
+				w.recoverAtWitness(up)
+			})
+		})
+	}
+}
+
+// Without logs on disk, the memory of that node is the only copy.
+func TestANodeThatKeptRunningKeepsItsData(t *testing.T) {
+	inEachMode(t, func(t *testing.T, w *wreck) {
+		copies := w.backUp(twoOld...)
+		w.goOn()
+		w.cutOff("n1")
+		w.restore(copies, "n2", "n3")
+		w.all("n2", "n3")
+		w.countPast("n2")
+		w.restore(nil, "n2", "n3")
+		w.all("n2", "n3")
+		for _, other := range twoOld {
+			w.net.SetCut("n1", other, simnet.Open)
+			w.net.SetCut(other, "n1", simnet.Open)
+		}
+		w.wantsStopped(twoOld, "n1", "n2", "n3")
+		w.recoverAtWitness(nil)
+	})
+}
+
+func TestOldFoldersThatLackOnlyDepositsStop(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWreck(t, directory.Continuous)
+		copies := w.backUp(twoOld...)
+		w.fill("n1", 5)
+		passes(3 * time.Second)
+		w.restore(copies, "n1", "n2", "n3")
+		w.all("n2", "n3")
+		up := w.startAlone("n1")
+		w.wantsStopped(twoOld, "n1", "n2", "n3")
+		w.recoverAtWitness(up)
+	})
+}
+
+// stopTwo leaves n2 and n3 stopped after they have served. It returns their current disks.
+func stopTwo(t *testing.T) (w *wreck, current map[string]*diskCopy, n1Up <-chan error) {
+	w = newWreck(t, directory.Continuous)
+	copies := w.backUp(twoOld...)
+	w.goOn()
+	w.restore(nil, "n1", "n2", "n3")
+	current = map[string]*diskCopy{"n2": w.cellar.copyDisk("n2"), "n3": w.cellar.copyDisk("n3")}
+	w.restore(copies)
+	w.all("n2", "n3")
+	w.countPast("n2")
+	n1Up = w.startAlone("n1")
+	w.wantsStopped(twoOld, "n1", "n2", "n3")
+	return w, current, n1Up
+}
+
+func TestOldFoldersStayStoppedWithoutTheWitness(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w, _, _ := stopTwo(t)
+		w.restore(nil, "n1", "n2", "n3")
+		up := w.startAlone("n2")
+		w.startAlone("n3")
+		w.wantsStopped(twoOld, "n2", "n3")
+
+		// Custodians may still choose the old data. The newer node then gives way.
+		w.kill("n3")
+		plan := w.recover("n2", without("n1", "n3"))
+		if !slices.ContainsFunc(plan.Warnings, func(s string) bool { return strings.Contains(s, "n1 has newer data") }) {
+			t.Errorf("the plan warns of %q", plan.Warnings)
+		}
+		w.must(<-up)
+		w.startAlone("n1")
+		w.await("n1 gives way", func() (bool, string) { return w.node("n1").Superseded(), "it has not" })
+		passes(10 * time.Second)
+		w.wants("n2", map[uint64]string{1000: "only on the old copies"})
+		if n2 := w.node("n2"); n2.Stale(n2.Shown(), 0) {
+			t.Errorf("the recovered node has stopped: %+v", n2.OldFolders())
+		}
+	})
+}
+
+func TestOneCurrentFolderMoreEndsTheStop(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w, current, up := stopTwo(t)
+		w.restore(map[string]*diskCopy{"n2": current["n2"]}, "n2")
+		w.start("n2") // the directory of n3 knows another n2, and must not count
+		w.must(<-up)
+		w.await("n3 asks for a restart", func() (bool, string) {
+			found := w.node("n3").OldFolders()
+			return found != nil && found.Majority, fmt.Sprintf("%+v", found)
+		})
+		w.kill("n3")
+		w.start("n3")
+		w.awaitTolerance(1)
+		w.check("n3")
+	})
+}
+
+func TestOneOldFolderIsReplacedAfterAStopOfAllNodes(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWreck(t, directory.Continuous)
+		copies := w.backUp("n2")
+		w.goOn()
+		w.restore(copies, "n1", "n2", "n3")
+		ups := []<-chan error{w.startAlone("n1"), w.startAlone("n2")}
+		if found := w.node("n1").OldFolders(); found == nil || !found.Majority {
+			t.Errorf("n1 reports %+v, want n2 and a majority without it", found)
+		}
+		w.start("n3")
+		for _, up := range ups {
+			w.must(<-up)
+		}
+		w.awaitTolerance(1)
+		w.check("n2")
+	})
+}
+
+// n3 has an honest folder, but was off. With an old copy of n2 it is a majority that lacks writes.
+func TestANodeThatFollowsAnOldFolderStops(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWreck(t, directory.Continuous)
+		copies := w.backUp("n2")
+		w.kill("n3")
+		w.goOn()
+		w.restore(copies, "n1", "n2")
+		w.all("n2", "n3")
+		w.countPast("n3")
+		up := w.startAlone("n1")
+		w.wantsStopped([]string{"n2"}, "n1", "n2", "n3")
+		w.recoverAtWitness(up)
+	})
+}
+
+func TestThreeOldFoldersOfFiveStop(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWreck(t, directory.Continuous)
+		w.all("n4", "n5")
+		old := []string{"n2", "n3", "n4"}
+		copies := w.backUp(old...)
+		w.goOn()
+		w.restore(copies, w.names()...)
+		w.all(old...)
+		w.startAlone("n1")
+		w.startAlone("n5")
+		w.wantsStopped(old, w.names()...)
+		for _, name := range []string{"n1", "n5"} {
+			if w.node(name).rolledBack() {
+				t.Errorf("%s takes its current folder for an old one", name)
+			}
+		}
+	})
+}
+
+func TestOldLogsOfTheDirectoryAloneElectNobody(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWreck(t, directory.Continuous)
+		copies := w.backUp(twoOld...)
+		w.goOn()
+		w.restore(nil, "n1", "n2", "n3")
+		up := w.startAlone("n1")
+		for name, old := range copies {
+			w.cellar.putPartBack(t, name, "/directory/", old)
+			w.startAlone(name)
+		}
+		w.wantsStopped(twoOld, "n1")
+		for _, name := range twoOld {
+			if n := w.node(name); !n.Stale(n.Shown(), 0) {
+				t.Errorf("%s serves", name)
+			}
+		}
+		w.recoverAtWitness(up)
+	})
+}
+
+// The directory has forgotten the numbers of a removed node. A node that was off still has them.
+func TestANodeThatJoinedAnewIsNotTakenForAnOldCopy(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWreck(t, directory.Continuous)
+		w.all("n4")
+		w.goOn()
+		w.kill("n4")
+		w.lose("n2")
+		w.decide("n1", &directory.Command{RemoveNode: &directory.RemoveNode{Name: "n2", Dead: true}})
+		w.join("n1", "n2")
+		w.start("n4")
+		passes(10 * time.Second)
+		w.awaitTolerance(1)
+		w.check("n2")
+	})
+}
