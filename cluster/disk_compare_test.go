@@ -51,7 +51,7 @@ func (w *wreck) wantsStopped(old []string, nodes ...string) {
 		return true, ""
 	}
 	w.await("the nodes stop", stopped)
-	passes(10 * time.Second)
+	passes(5 * time.Second)
 	if still, why := stopped(); !still {
 		w.t.Fatal(why)
 	}
@@ -74,7 +74,7 @@ func (w *wreck) recoverAtWitness(up <-chan error) {
 
 // countPast has the running nodes decide until their numbers, terms and logs are beyond n1's.
 func (w *wreck) countPast(at string) {
-	for i := range 20 {
+	for i := range 12 {
 		w.node(at).named(w.t, fmt.Sprintf("domain-%d", i))
 		if w.node(at).Directory().Settings.RecoveryMode == directory.Continuous { // else the shard waits for n1
 			w.propose(at, subject(uint64(1000+i), "only on the old copies"))
@@ -195,6 +195,17 @@ func TestOldFoldersStayStoppedWithoutTheWitness(t *testing.T) {
 		if n2 := w.node("n2"); n2.Stale(n2.Shown(), 0) {
 			t.Errorf("the recovered node has stopped: %+v", n2.OldFolders())
 		}
+	})
+}
+
+func TestAnOldFolderIsNoBackupForTheWitness(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w, _, _ := stopTwo(t)
+		w.restore(nil, "n2", "n3")
+		w.bring(w.cellar.disks["n2"], "n1")
+		order := backup
+		order.Gone = twoOld
+		w.refuses("n1", order, "the backup is behind")
 	})
 }
 

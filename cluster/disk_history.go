@@ -98,6 +98,14 @@ func decodeHistory(data []byte) (*folderHistory, error) {
 	return h, nil
 }
 
+func readHistory(fsys disk.FS, file string) (*folderHistory, error) {
+	data, err := fsys.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	return decodeHistory(data)
+}
+
 // loadHistory reads the folder's history. A node can do without one: it then notices fewer
 // old copies, and never takes a sound folder for one.
 func (lo *local) loadHistory() {
@@ -105,12 +113,7 @@ func (lo *local) loadHistory() {
 	if d == nil || d.History == "" || !d.Returning {
 		return
 	}
-	var h *folderHistory
-	data, err := d.FS.ReadFile(d.History)
-	if err == nil {
-		h, err = decodeHistory(data)
-	}
-	if err == nil {
+	if h, err := readHistory(d.FS, d.History); err == nil {
 		lo.history.Store(h)
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		lo.cfg.Logger.Warn("the history of this folder cannot be read, and begins anew", "file", d.History, "error", err)

@@ -50,6 +50,9 @@ func (rc *recoverer) PlanRecovery(ctx context.Context, order Recovery) (*Plan, e
 	if err := rc.planDirectory(p); err != nil {
 		return nil, err
 	}
+	if err := rc.checkOldCopies(p); err != nil {
+		return nil, err
+	}
 	p.view = p.ledger.Load()
 	if p.Schema = p.view.Schema.Epoch; !p.Alone && p.view.Settings.Level == 0 {
 		return nil, ErrLevelFirst
@@ -66,6 +69,23 @@ func (rc *recoverer) PlanRecovery(ctx context.Context, order Recovery) (*Plan, e
 		return nil, refusal("there is nothing to recover: the directory and every shard have a majority. 'cloakroom nodes remove --dead' takes out a node that is gone")
 	}
 	return p, nil
+}
+
+// checkOldCopies warns if this node is known to be behind, and refuses a backup that is. An old
+// copy that has served may have the longer logs, and would be preferred to this node's.
+func (rc *recoverer) checkOldCopies(p *Plan) error {
+	if r := rc.history.Load().Stopped; r != nil {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("%s has newer data than this node: people who were erased there come back, and people who were stored there are lost. Recover at %[1]s instead, if you can", r.Witness))
+		return nil
+	}
+	if !p.Alone || p.order.Directory == "" {
+		return nil
+	}
+	file := filepath.Join(filepath.Dir(p.order.Directory), filepath.Base(rc.cfg.Disk.History))
+	if h, err := readHistory(rc.cfg.Disk.FS, file); err == nil && h.Stopped != nil {
+		return refusal("the backup is behind, because %v: recover without --from first, and use it only for shards that are still stopped then", h.Stopped)
+	}
+	return nil
 }
 
 // leadLooks is for how many seconds a replica may go on naming a leader without a majority.
@@ -193,9 +213,6 @@ func (rc *recoverer) planDirectory(p *Plan) error {
 	}
 	if count := lacks(chosen.Machine, other.Machine); count > 0 {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("the directory that goes on lacks %d erasures that the other copy has: repeat them, or begin again from that copy", count))
-	}
-	if r := rc.history.Load().Stopped; r != nil {
-		p.Warnings = append(p.Warnings, fmt.Sprintf("%s has newer data than this node: people who were erased there come back, and people who were stored there are lost. Recover at %[1]s instead, if you can", r.Witness))
 	}
 	p.ledger, p.index = chosen.Machine, chosen.last.Index
 	if newest := chosen.Newest(); p.Alone && newest > 0 {

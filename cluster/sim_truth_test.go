@@ -102,7 +102,7 @@ func (t *simTruth) once(shard cloakroom.ShardID, index uint64, batch []byte) {
 	}
 	var c command.Command
 	for item, more := frame.Next(); more; item, more = frame.Next() {
-		if command.Decode(item, &c) != nil || c.Kind == command.Time {
+		if command.Decode(item, &c) != nil || c.Kind == command.Time || c.Kind == command.Level {
 			continue
 		}
 		at := simEntry{shard, index}

@@ -21,18 +21,17 @@ func (d *Desk) oldFolders() *sysapi.Warning {
 	if old.Damaged {
 		what = "an old, damaged or empty node.data"
 	}
-	w := &sysapi.Warning{Kind: sysapi.WarnOldFolders,
-		Text: fmt.Sprintf("%s does not serve, because there is %s on %s, and %s has newer data", d.cfg.Name, what, strings.Join(old.Nodes, " and "), old.Witness)}
+	text := fmt.Sprintf("%s does not serve, because there is %s on %s, and %s has newer data", d.cfg.Name, what, strings.Join(old.Nodes, " and "), old.Witness)
 	if old.Majority {
-		w.Action = "start all other nodes, and the old copies are replaced; if this lasts once they run, restart " + d.cfg.Name
-		return w
+		return &sysapi.Warning{Kind: sysapi.WarnOldFolders, Text: text,
+			Action: "start the nodes that have current folders, which then replace the old copies; if they run already, restart " + d.cfg.Name}
 	}
-	command := "cloakroom recover"
+	gone := ""
 	for _, n := range d.cluster.Known().Nodes {
 		if n.Seated() && n.Name != old.Witness {
-			command += " --gone " + n.Name
+			gone += " --gone " + n.Name
 		}
 	}
-	w.Action = fmt.Sprintf("keep the folder of %[1]s. Put the current folders back if you have them; otherwise stop all nodes but %[1]s, and run `%[2]s --share-file SHARE` at %[1]s (docs/recovery.md)", old.Witness, command)
-	return w
+	return &sysapi.Warning{Kind: sysapi.WarnOldFolders, Text: text, Action: fmt.Sprintf(
+		"put the current folders back if you have them; otherwise stop all nodes but %[1]s, keep every folder, and run `cloakroom recover%[2]s` with the shares at %[1]s (docs/recovery.md)", old.Witness, gone)}
 }

@@ -47,6 +47,9 @@ func (a unheard) look(away []string) (missed, back []string) {
 func (d *Desk) WatchOthers(ctx context.Context) {
 	away := unheard{}
 	wait.Every(ctx, time.Second, func() {
+		if d.cluster.OldFolders() != nil {
+			return // the silent node may have the newest data, and must not be taken out
+		}
 		missed, back := away.look(slices.DeleteFunc(d.away(), d.cluster.ExpectedBack))
 		for _, name := range missed {
 			d.missed.Store(name, true)
