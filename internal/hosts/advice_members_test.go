@@ -117,10 +117,27 @@ func TestAdviceWithoutReplication(t *testing.T) {
 	})
 }
 
-// depositBatch deposits people with long names in one request, and returns the status code.
-func (n *Node) depositBatch(token string, people int) int {
-	person := fmt.Sprintf(`{"fields":{"display_name":%q}}`, strings.Repeat("a", 200))
-	return n.ask(n.fleet.operators, token, "POST", "/v1/subjects/batch", `{"subjects":[`+strings.Repeat(person+",", people-1)+person+`]}`).code
+// awaitBatch deposits people with long names in one request, until it gets that status code.
+func (n *Node) awaitBatch(token string, people, code int) {
+	n.fleet.t.Helper()
+	person := fmt.Sprintf(`{"fields":{"display_name":%q}}`, strings.Repeat("a", 250))
+	batch := `{"subjects":[` + strings.Repeat(person+",", people-1) + person + `]}`
+	Await(n.fleet.t, patience, func() error {
+		if got := n.ask(n.fleet.operators, token, "POST", "/v1/subjects/batch", batch).code; got != code {
+			return fmt.Errorf("a batch of %d: got %d, want %d", people, got, code)
+		}
+		return nil
+	})
+}
+
+func TestAdviceForABatchThatDoesNotFit(t *testing.T) {
+	t.Parallel()
+	f := slowFleet(t)
+	f.Memory = "limit: 2MiB, lock: off" // two batches fit, and leave a little room
+	n1 := f.grow(1, "n1")
+	token := f.Principal(n1, "worker", workerGrant...)
+	n1.awaitBatch(token, 1000, 503)
+	n1.follow("send smaller batches", func(string) { n1.awaitBatch(token, 10, 200) })
 }
 
 // Between the failures of its replica, a node with too little memory used to look well.
@@ -135,28 +152,13 @@ func TestAdviceForANodeWithTooLittleMemory(t *testing.T) {
 		n3.Start("")
 	}
 	token := f.Principal(n1, "worker", workerGrant...)
-	awaitBatch := func(people, code int) {
-		t.Helper()
-		Await(t, patience, func() error {
-			if got := n1.depositBatch(token, people); got != code {
-				return fmt.Errorf("a batch of %d: got %d, want %d", people, got, code)
-			}
-			return nil
-		})
-	}
-	limit("64MiB", "1MiB")
-	n1.well()
-	awaitBatch(1000, 503)
-	n1.follow("send smaller batches", func(string) { awaitBatch(1, 200) })
-
-	limit("1MiB", "64MiB")
 	for range 12 {
-		awaitBatch(1000, 200)
+		n1.awaitBatch(token, 1000, 200)
 	}
 	limit("64MiB", "6MiB")
 	n1.follow("raise its memory.limit and restart it, or erase subjects", func(string) { limit("6MiB", "64MiB") })
 	n1.well()
-	awaitBatch(1000, 200)
+	n1.awaitBatch(token, 1000, 200)
 
 	limit("64MiB", "2MiB")
 	n1.follow("raise memory.limit on that node, and restart it", func(string) {
