@@ -79,7 +79,7 @@ func TestAdviceAboutTwoOldFolders(t *testing.T) {
 	}
 	n3.stop()
 	n3.Start("")
-	n3.says("n3 does not serve, because there is an old copy of node.data on n2 and n3, and n1 has newer data", "health")
+	n3.says("n3 does not serve, because there is an old copy of node.data on n2, n3, while n1 has newer data", "health")
 	n3.answers(token, "GET", erasedPath, 503)
 	n1.follow("otherwise stop all nodes but", func(action string) {
 		if !strings.Contains(action, "all nodes but n1,") {

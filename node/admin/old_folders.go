@@ -21,7 +21,7 @@ func (d *Desk) oldFolders() *sysapi.Warning {
 	if old.Damaged {
 		what = "an old, damaged or empty node.data"
 	}
-	text := fmt.Sprintf("%s does not serve, because there is %s on %s, and %s has newer data", d.cfg.Name, what, strings.Join(old.Nodes, " and "), old.Witness)
+	text := fmt.Sprintf("%s does not serve, because there is %s on %s, while %s has newer data", d.cfg.Name, what, strings.Join(old.Nodes, ", "), old.Witness)
 	if old.Majority {
 		return &sysapi.Warning{Kind: sysapi.WarnOldFolders, Text: text,
 			Action: "start the nodes that have current folders, which then replace the old copies; if they run already, restart " + d.cfg.Name}

@@ -162,6 +162,9 @@ const (
 // as the one before was ready, all nodes would otherwise lose what is in memory:
 // it takes a moment until a replica is made anew.
 func (d *Desk) AwaitOthers(ctx context.Context) (reasons []string) {
+	if old := d.cluster.OldFolders(); old != nil && old.Witness != d.cfg.Name {
+		return nil // it is behind, and serves nobody
+	}
 	begun := d.cfg.Uptime()
 	for {
 		safe, reasons, err := d.keepsMajorities(ctx, d.cfg.Name)
