@@ -111,7 +111,7 @@ func assemble(lo *local) *Cluster {
 	c.pulse = &pulse{groups: gs, nodes: make(map[string]*vitals)}
 	c.net = &network{local: lo, pulse: c.pulse}
 	c.net.book.Store(&book{})
-	c.comparer = &comparer{groups: gs, pulse: c.pulse, net: c.net, callers: make(map[string]string)}
+	c.comparer = &comparer{groups: gs, pulse: c.pulse, net: c.net, callers: make(map[string]string), sealed: make(map[string]verdict)}
 	c.net.compared = c.comparer.check
 	c.router = &router{groups: gs, net: c.net}
 	c.monitor = &monitor{groups: gs, pulse: c.pulse, net: c.net, router: c.router}

@@ -35,7 +35,8 @@ type comparer struct {
 	rejoinAbove atomic.Uint64
 
 	mu      sync.Mutex
-	callers map[string]string // :: node → an address to call in the next round
+	callers map[string]string  // :: node → an address to call in the next round
+	sealed  map[string]verdict // on nodes that were refused the keys since the last round
 }
 
 // verdict is the result of the last comparison with a node.
@@ -91,6 +92,14 @@ func (cp *comparer) callSoon(node, addr string) {
 	cp.due.Ring()
 }
 
+// NoteOldFolder notes that a sealed node was refused the keys for its boot number. It cannot
+// compare, and only [Cluster.OldFolders] reports it.
+func (cp *comparer) NoteOldFolder(who Peer) {
+	cp.mu.Lock()
+	defer cp.mu.Unlock()
+	cp.sealed[who.Node] = verdict{life: who.Life, old: true, refused: true}
+}
+
 // compareFolders runs a round once a second and on request, until the cluster closes.
 func (cp *comparer) compareFolders(acquaintances func() []string) {
 	for {
@@ -142,10 +151,7 @@ func (cp *comparer) round(addrs []string) {
 	calls.Wait()
 	replies = slices.DeleteFunc(replies, func(r *comparison) bool { return r == nil })
 
-	all := map[string]verdict{}
-	if !cp.serving() {
-		maps.Copy(all, cp.allVerdicts())
-	}
+	all := cp.standingVerdicts()
 	for _, r := range replies {
 		old := r.Old || r.Stopped != nil && r.Stopped.Node == r.who.Node
 		all[r.who.Node] = verdict{life: r.who.Life, old: old, refused: old || r.Stopped != nil, empty: r.Address != "" && r.Epoch == 0}
@@ -157,6 +163,20 @@ func (cp *comparer) round(addrs []string) {
 	}
 	cp.verdicts.Store(&all)
 	cp.compared.Ring()
+}
+
+// standingVerdicts returns a new map of the verdicts that a round begins with. A node that
+// serves needs none from earlier rounds.
+func (cp *comparer) standingVerdicts() map[string]verdict {
+	all := map[string]verdict{}
+	cp.mu.Lock()
+	defer cp.mu.Unlock()
+	if !cp.serving() {
+		maps.Copy(all, cp.allVerdicts())
+		maps.Copy(all, cp.sealed)
+	}
+	clear(cp.sealed)
+	return all
 }
 
 // compareAt calls one address and acts on the reply. It returns nil if there is none.

@@ -30,7 +30,7 @@ func (cp *comparer) OldFolders() *OldFolders {
 	verdicts := cp.allVerdicts()
 	for node, v := range verdicts {
 		out[node] = out[node] || v.refused || v.empty
-		if v.old {
+		if info, _ := cp.known().Node(node); v.old && info.Seated() { // else a recovery has removed it
 			old[node] = true
 		}
 	}

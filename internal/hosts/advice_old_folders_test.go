@@ -102,6 +102,21 @@ func TestAdviceAboutTwoOldFolders(t *testing.T) {
 	n2.answers(token, "GET", erasedPath, 404, 410)
 }
 
+// The newer node is unsealed first, and gives the two no keys.
+func TestAdviceAboutTwoSealedOldFolders(t *testing.T) {
+	t.Parallel()
+	f := slowFleet(t)
+	token := putBackOldFolders(f, "n2", "n3")
+	n1, n2 := f.Node("n1"), f.Node("n2")
+	for _, name := range []string{"n1", "n2", "n3"} {
+		f.Node(name).Start("")
+	}
+	n1.giveShare()
+	n2.says("Ask n1 what to do", "health")
+	n1.says("otherwise stop all nodes but n1, keep every folder, and run `cloakroom recover --gone n2 --gone n3`", "health")
+	n2.answers(token, "GET", erasedPath, 503)
+}
+
 func TestAdviceAboutOneOldFolder(t *testing.T) {
 	t.Parallel()
 	f := slowFleet(t)

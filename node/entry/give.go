@@ -30,6 +30,12 @@ func (d *Door) giveKeys(ctx context.Context, from cluster.Peer, body []byte) ([]
 	defer cancel()
 	reply := wire.KeysReply{}
 	reply.Verdict, reply.Text = d.mayHaveKeys(ctx, from, &req)
+	if reply.Verdict == wire.Copied {
+		d.cluster.NoteOldFolder(from)
+		if old := d.cluster.OldFolders(); old != nil && !old.Majority {
+			reply.Text = "the node's folder is an old copy, and most nodes cannot serve. Ask " + d.cfg.Name + " what to do: cloakroom health"
+		}
+	}
 	if v := reply.Verdict; v.Final() && v != wire.Alive && d.cluster.Stale(d.cluster.Shown(), 0) {
 		// Nobody is sent away for good by what this node knew before it lost the directory.
 		reply.Verdict, reply.Text = wire.NotNow, "as far as this node has heard, "+reply.Text
