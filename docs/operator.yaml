@@ -1054,7 +1054,13 @@ components:
       required: [name, actions]
       properties:
         name: { $ref: "#/components/schemas/Name" }
-        actions: { type: array, items: { type: string } }
+        actions:
+          type: array
+          items: { type: string }
+          description: |
+            Some of `deposit`, `update`, `resolve`, `read`, `search`, `erase`, `schema-read`, `schema-write`, `status`,
+            `metrics`, `events`, `operate`, `access`, `custody`, `audit` and `rights`. `rights` needs level 1. `search`
+            needs level 2 and the form `plain`.
         fields: { type: array, items: { $ref: "#/components/schemas/Name" } }
         all_fields: { type: boolean, description: "Includes fields that are declared later." }
         form: { type: string, enum: [plain, masked] }

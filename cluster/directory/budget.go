@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"cloakroom/internal/actions"
 )
 
 // The limits of a grant's budgets.
@@ -96,4 +98,4 @@ func budgetsFault(budgets []Budget) string {
 }
 
 // ReadsValues reports whether the grant has an action that shows values.
-func (g *Grant) ReadsValues() bool { return g.has(Resolve) || g.has(Read) }
+func (g *Grant) ReadsValues() bool { return actions.Any(g.Actions, actions.ReadsValues) }

@@ -7,35 +7,34 @@ import (
 	"unicode/utf8"
 
 	"cloakroom"
+	"cloakroom/internal/actions"
 )
 
 // Action is one thing a grant allows.
-type Action string
+type Action = actions.Action
 
 // The actions.
 const (
-	Deposit     Action = "deposit"      // create or replace a subject
-	Update      Action = "update"       // change some fields of a subject
-	Resolve     Action = "resolve"      // turn many pseudonyms into values
-	Read        Action = "read"         // get one subject
-	Erase       Action = "erase"        // remove a subject for good
-	SchemaRead  Action = "schema-read"  // see the declared fields
-	SchemaWrite Action = "schema-write" // declare fields
-	Status      Action = "status"       // see how the node is
-	Metrics     Action = "metrics"      // scrape the metrics
-	Events      Action = "events"       // be told which subjects change
-	Access      Action = "access"       // make and revoke principals
-	Operate     Action = "operate"      // snapshots, nodes, seal
-	Custody     Action = "custody"      // let a node have the keys
-	Audit       Action = "audit"        // see what others did and may do
-	Rights      Action = "rights"       // restrict, hold and report on a person; level 1
+	Deposit     = actions.Deposit
+	Update      = actions.Update
+	Resolve     = actions.Resolve
+	Read        = actions.Read
+	Search      = actions.Search
+	Erase       = actions.Erase
+	SchemaRead  = actions.SchemaRead
+	SchemaWrite = actions.SchemaWrite
+	Status      = actions.Status
+	Metrics     = actions.Metrics
+	Events      = actions.Events
+	Access      = actions.Access
+	Operate     = actions.Operate
+	Custody     = actions.Custody
+	Audit       = actions.Audit
+	Rights      = actions.Rights
 )
 
 // Actions lists every action there is.
-func Actions() []Action {
-	return []Action{Deposit, Update, Resolve, Read, Erase, SchemaRead, SchemaWrite,
-		Status, Metrics, Events, Access, Operate, Custody, Audit, Rights}
-}
+func Actions() []Action { return actions.All() }
 
 // Form is how much of a value a grant shows at most.
 type Form string
@@ -127,7 +126,7 @@ func (p *Principal) fault(v *View) string {
 		return "malformed list of issuers"
 	}
 	for _, a := range g.Actions {
-		if !slices.Contains(Actions(), a) {
+		if !actions.Known(a) || actions.Level(a) > v.Settings.Level { // as an older node answers
 			return "unknown action"
 		}
 	}

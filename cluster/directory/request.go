@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"sort"
+
+	"cloakroom/internal/actions"
 )
 
 const (
@@ -45,14 +47,10 @@ type SuspendPrincipal struct {
 	Suspended bool   `json:"suspended"`
 }
 
-// needsSecond lists what nobody hands out alone: what leads to values, to the
-// keys, or to more rights.
-var needsSecond = [...]Action{Resolve, Read, SchemaWrite, Access, Operate, Custody, Audit, Rights}
-
 // NeedsSecond reports whether a principal with grant g must be approved by
 // somebody else than who asked for it. In a cluster of a single person none is.
 func (v *View) NeedsSecond(g *Grant) bool {
-	return !v.Settings.SinglePerson && (slices.ContainsFunc(needsSecond[:], g.has) || v.Settings.Strict && g.Alters())
+	return !v.Settings.SinglePerson && (actions.Any(g.Actions, actions.NeedsSecond) || v.Settings.Strict && g.Alters())
 }
 
 // has reports whether the grant allows a.
@@ -62,17 +60,12 @@ func (g *Grant) has(a Action) bool { return slices.Contains(g.Actions, a) }
 // returns "". There are four duties: running the nodes, handing out rights,
 // holding the keys and auditing. None of them may see values.
 func (g *Grant) Parted() string {
-	duty := ""
-	for _, a := range []Action{Operate, Access, Custody, Audit, Resolve, Read} {
-		switch {
-		case !g.has(a):
-		case duty == "" || duty == string(Resolve):
-			duty = string(a)
-		default:
-			return fmt.Sprintf("%s and %s are never one principal's", duty, a)
-		}
+	held := append(actions.With(actions.Duty), actions.With(actions.ReadsValues)...)
+	held = slices.DeleteFunc(held, func(a Action) bool { return !g.has(a) })
+	if len(held) < 2 || !actions.Has(held[0], actions.Duty) {
+		return ""
 	}
-	return ""
+	return fmt.Sprintf("%s and %s are never one principal's", held[0], held[1])
 }
 
 // RequestHash returns what an approval of r names: the hash of all it says, in

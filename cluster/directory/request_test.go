@@ -112,6 +112,14 @@ func TestWhoNeedsASecondOne(t *testing.T) {
 			l.want(Invalid, ask(request("new", "access-1", a)))
 			l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 1, Lives: l.Load().LivesSeated()}})
 		}
+		if a == Search {
+			for level := range uint32(2) {
+				if got := request("new", "access-1", a).fault(l.Load()); got != "unknown action" {
+					t.Errorf("search at level %d: %q, want what an older node says", level, got)
+				}
+				l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: level + 1, Lives: l.Load().LivesSeated()}})
+			}
+		}
 		l.want(Done, ask(request("new", "access-1", a)))
 		want := Denied
 		if alone[a] {

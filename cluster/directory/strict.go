@@ -3,6 +3,8 @@ package directory
 import (
 	"crypto/sha256"
 	"slices"
+
+	"cloakroom/internal/actions"
 )
 
 // The kinds of approvals about a principal. Their content is [PrincipalContent].
@@ -30,7 +32,7 @@ func (g *Grant) Alters() bool {
 // MadeAlone reports whether one person made p, in a cluster of several people. With
 // [Settings.Strict], such a principal can only add new people.
 func (v *View) MadeAlone(p *Principal) bool {
-	return !v.Settings.SinglePerson && p.Request != (Digest{}) && !p.Seconded && !slices.ContainsFunc(needsSecond[:], p.Grant.has)
+	return !v.Settings.SinglePerson && p.Request != (Digest{}) && !p.Seconded && !actions.Any(p.Grant.Actions, actions.NeedsSecond)
 }
 
 // TakesTwo reports whether giving the rights of p to somebody again takes two people.

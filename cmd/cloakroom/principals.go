@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/actions"
 
 	"github.com/spf13/cobra"
 
@@ -74,9 +75,7 @@ that only you can read. It is never shown again.
 With access.strict, update, erase and deposit with an issuer need a second person too.
 A depositor that one person made adds new people, but replaces nobody.
 
-Actions: deposit, update, resolve, read, erase, events (subjects), schema-read,
-rights, schema-write, status, metrics, and the duties operate, access, custody and audit.
-A principal has at most one duty, and none together with resolve or read.`,
+` + actionsHelp(),
 		Args: wantArgs(1, errPrincipalName.Error()),
 	}
 	flags, wrap := c.Flags(), wrapFlags(c)
@@ -100,7 +99,7 @@ A principal has at most one duty, and none together with resolve or read.`,
 			return err
 		case len(grant.Actions) == 0:
 			return usagef("name what it may do: --action resolve, for instance")
-		case len(grant.Fields) == 0 && !grant.AllFields && slices.ContainsFunc(grant.Actions, touchesValues):
+		case len(grant.Fields) == 0 && !grant.AllFields && actions.Any(grant.Actions, actions.ReadsValues|actions.WritesValues):
 			return usagef("name what it may read or write: --field display_name, for instance, or --all-fields")
 		case grant.TokenHash != "" && !isHash(grant.TokenHash):
 			return usagef("--token-hash: want sha256: and 64 hex digits, as `principals token FILE` prints it")
@@ -160,17 +159,37 @@ func (a *app) createPrincipal(ctx context.Context, server *client.Client, grant 
 // noteLimits says where a new grant may be wider or narrower than its maker thinks.
 func (a *app) noteLimits(g *client.Grant) {
 	erases := slices.Contains(g.Actions, "erase")
-	if len(g.Purposes) == 0 && (erases || slices.ContainsFunc(g.Actions, touchesValues)) {
+	if len(g.Purposes) == 0 && actions.Any(g.Actions, actions.NeedsPurpose) {
 		fmt.Fprintf(a.err, "Note: %s may act for any purpose. Name a grant's purposes with --purpose, or say --purpose any.\n", g.Name)
 	}
 	if erases && len(g.Fields) > 0 {
 		fmt.Fprintf(a.err, "Note: with access.strict, %s can erase a person only while its grant has every field.\n", g.Name)
 	}
+	for _, action := range actions.With(actions.NeedsPlain) {
+		if g.Form == "masked" && slices.Contains(g.Actions, string(action)) {
+			fmt.Fprintf(a.err, "Note: every %s by %s will be denied, because that action needs --form plain.\n", action, g.Name)
+		}
+	}
 }
 
-// touchesValues reports whether an action is one on fields.
-func touchesValues(action string) bool {
-	return slices.Contains([]string{"deposit", "update", "resolve", "read"}, action)
+// actionsHelp lists the actions for the help text.
+func actionsHelp() string {
+	var text strings.Builder
+	text.WriteString("Actions (* needs a second person):\n")
+	for _, action := range actions.All() {
+		name, help := string(action), actions.Help(action)
+		if actions.Has(action, actions.NeedsSecond) {
+			name += " *"
+		}
+		if actions.Has(action, actions.Duty) {
+			help = "duty: " + help
+		}
+		if actions.Has(action, actions.ReadsValues) {
+			help = "reads values: " + help
+		}
+		fmt.Fprintf(&text, "  %-16s%s\n", name, help)
+	}
+	return text.String() + "A principal has at most one duty, and none if it reads values."
 }
 
 func (a *app) principalsToken() *cobra.Command {

@@ -79,6 +79,7 @@ var plan = map[string][]string{
 
 	"deploy/pack": {}, // a module of its own
 
+	"internal/actions":   {},
 	"internal/bearer":    {"securemem"},
 	"internal/dates":     {},
 	"internal/described": {},
@@ -104,7 +105,7 @@ var plan = map[string][]string{
 }
 
 // forAll are the rooms that every other may import.
-var forAll = []string{"internal/dates", "internal/wait"}
+var forAll = []string{"internal/actions", "internal/dates", "internal/wait"}
 
 func floorPlan(t *Tree, report func(string, int, string)) {
 	for _, f := range t.goFiles(false) {

@@ -60,7 +60,7 @@ func GoNames(packages []Package, load func(path string) (*types.Package, error))
 type lister struct {
 	load     func(path string) (*types.Package, error)
 	released map[string]*Package
-	aliases  map[*types.TypeName][]*types.TypeName // :: type → its names in released packages
+	aliases  map[*types.TypeName][]*types.TypeName // :: type → its names in the packages that are listed
 	pkg      *types.Package                        // whose names need no package
 	lines    map[string]bool
 	seen     map[*types.TypeName]bool
@@ -70,7 +70,7 @@ type lister struct {
 func (l *lister) findAliases(p *types.Package) {
 	for _, name := range p.Scope().Names() {
 		if alias, ok := p.Scope().Lookup(name).(*types.TypeName); ok && alias.IsAlias() && alias.Exported() {
-			if named, ok := types.Unalias(alias.Type()).(*types.Named); ok {
+			if named, ok := types.Unalias(alias.Type()).(*types.Named); ok && !slices.Contains(l.aliases[named.Obj()], alias) {
 				l.aliases[named.Obj()] = append(l.aliases[named.Obj()], alias)
 			}
 		}
@@ -181,13 +181,14 @@ func (l *lister) methods(name *types.TypeName, t types.Type) {
 // led lists a type that a released name led to, and how to come by its values.
 func (l *lister) led(name *types.TypeName) error {
 	l.pkg = name.Pkg()
-	l.declared(name)
-	if !name.Exported() {
-		return nil
-	}
 	home, err := l.load(name.Pkg().Path())
 	if err != nil {
 		return err
+	}
+	l.findAliases(home)
+	l.declared(name)
+	if !name.Exported() {
+		return nil
 	}
 	for _, other := range home.Scope().Names() {
 		object := home.Scope().Lookup(other)
@@ -205,7 +206,7 @@ func makes(object types.Object, name *types.TypeName) bool {
 			t = pointer.Elem()
 		}
 		named, ok := types.Unalias(t).(*types.Named)
-		return ok && named.Obj() == name
+		return ok && named.Obj() == name || types.Identical(t, name.Type())
 	}
 	switch object := object.(type) {
 	case *types.Const, *types.Var:

@@ -80,12 +80,9 @@ func (l *lister) name(of *types.TypeName) string {
 		return of.Name() // error, comparable
 	}
 	aliases := l.aliases[of]
-	for _, alias := range aliases {
-		if alias.Pkg() == l.pkg {
-			return alias.Name()
-		}
-	}
-	if !l.public(of) && len(aliases) > 0 {
+	if own := slices.IndexFunc(aliases, func(alias *types.TypeName) bool { return alias.Pkg() == l.pkg }); own >= 0 {
+		of = aliases[own]
+	} else if !l.public(of) && len(aliases) > 0 {
 		of = aliases[0]
 	}
 	if ours := strings.HasPrefix(of.Pkg().Path()+"/", module+"/"); ours && !l.seen[of] && !slices.Contains(l.waiting, of) {

@@ -50,7 +50,7 @@ func (d *Desk) granted(call *operator.Call, view *directory.View) error {
 			continue
 		}
 		for _, action := range wanted {
-			if slices.Contains(p.Grant.Actions, directory.Action(action)) {
+			if slices.Contains(p.Grant.Actions, action) {
 				return nil
 			}
 		}

@@ -8,6 +8,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/sysapi"
 )
 
@@ -66,24 +67,17 @@ func (d *Desk) grantFrom(view *directory.View, want *sysapi.Grant) (directory.Gr
 
 // grantFaults returns what makes no sense in a grant whoever asks for it.
 func grantFaults(view *directory.View, want *sysapi.Grant) (faults []string) {
-	known := make(map[string]bool)
-	for _, a := range directory.Actions() {
-		known[string(a)] = true
-	}
-	touches := false // values
 	for _, name := range want.Actions {
-		if !known[name] {
+		if a := actions.Action(name); !actions.Known(a) {
 			faults = append(faults, "there is no action "+quoted(name)+": want one of "+actionList())
-		}
-		switch directory.Action(name) {
-		case directory.Deposit, directory.Update, directory.Resolve, directory.Read:
-			touches = true
+		} else if level := actions.Level(a); level > view.Settings.Level {
+			faults = append(faults, fmt.Sprintf("the action %s needs level %d: update every node, then run 'cloakroom settings set level %[2]d'", a, level))
 		}
 	}
 	if len(want.Actions) == 0 {
 		faults = append(faults, "no action is named: want some of "+actionList())
 	}
-	if touches && len(want.Fields) == 0 && !want.AllFields {
+	if actions.Any(want.Actions, actions.ReadsValues|actions.WritesValues) && len(want.Fields) == 0 && !want.AllFields {
 		faults = append(faults, "no field is named: name those that may be read or written, or all_fields")
 	}
 	declared := make(map[string]bool)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/internal/sysapi"
 )
 
@@ -12,7 +13,7 @@ const anyPurpose = "any"
 
 // forAnyPurpose reports whether g reaches people without naming a purpose.
 func forAnyPurpose(g *directory.Grant) bool {
-	return len(g.Purposes) == 0 && hasOne(g.Actions, directory.Deposit, directory.Update, directory.Resolve, directory.Read, directory.Erase)
+	return len(g.Purposes) == 0 && actions.Any(g.Actions, actions.NeedsPurpose)
 }
 
 func hasOne[T comparable](list []T, wanted ...T) bool {
@@ -58,7 +59,7 @@ func contradictions(view *directory.View, want *sysapi.Grant) (faults []string) 
 
 // readsNothing reports whether a reader's purposes exclude all its fields.
 func readsNothing(view *directory.View, want *sysapi.Grant) bool {
-	if len(want.Purposes) == 0 || len(want.Fields) == 0 || !hasOne(want.Actions, "resolve", "read") {
+	if len(want.Purposes) == 0 || len(want.Fields) == 0 || !actions.Any(want.Actions, actions.ReadsValues) {
 		return false
 	}
 	return !slices.ContainsFunc(want.Fields, func(name string) bool {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/actions"
 )
 
 // Span is the time from From up to, but without, To. A zero end is open.
@@ -233,12 +234,12 @@ func (s *Search) match(covered []byte) error {
 func (s *Search) matchUnnamed(covered []byte) error {
 	_, action, _ := bytes.Cut(covered, []byte(`,"action":"`))
 	action, rest, _ := bytes.Cut(action, []byte(`"`))
-	switch string(action) {
-	case "resolve", "read":
+	switch {
+	case actions.Has(actions.Action(action), actions.ReadsValues):
 		if s.Meets(s.last, s.last) && bytes.Contains(covered, s.by) && bytes.Contains(rest, []byte(`"outcome":"ok"`)) && !bytes.Contains(rest, []byte(`"found":0,`)) {
 			s.unnamed, s.older = s.unnamed+1, s.last
 		}
-	case actionGap:
+	case string(action) == actionGap:
 		line, err := decodeLine(covered)
 		if err == nil && s.Meets(line.Since, line.Time) {
 			s.gap("%s", unrecorded(line.Times, line.Since, line.Time))

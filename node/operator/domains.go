@@ -7,12 +7,6 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// The actions of grants that calls about domains ask for beside those above.
-const (
-	SchemaRead  Action = "schema-read"
-	SchemaWrite Action = "schema-write"
-)
-
 // Domains is about the domains that pseudonyms belong to. There is no way to
 // remove one.
 type Domains interface {

@@ -15,19 +15,23 @@ import (
 	"context"
 	"net/http"
 	"time"
+
+	"cloakroom/internal/actions"
 )
 
 // Action is what a caller must be allowed to do, as grants name it.
-type Action string
+type Action = actions.Action
 
-// The actions that calls of this door ask for.
+// The actions that calls of this port ask for.
 const (
-	Operate Action = "operate" // nodes, drains, join tokens, status
-	Custody Action = "custody" // admit a node, unseal
-	Access  Action = "access"  // principals and grants
-	Audit   Action = "audit"   // what was done
-	Status  Action = "status"
-	Metrics Action = "metrics"
+	Operate     = actions.Operate
+	Custody     = actions.Custody
+	Access      = actions.Access
+	Audit       = actions.Audit
+	Status      = actions.Status
+	Metrics     = actions.Metrics
+	SchemaRead  = actions.SchemaRead
+	SchemaWrite = actions.SchemaWrite
 )
 
 // Call is one request as it is decided on and recorded. Names are those of the

@@ -7,13 +7,16 @@
 // safe for concurrent use.
 package policy
 
-import "cloakroom"
+import (
+	"cloakroom"
+	"cloakroom/internal/actions"
+)
 
 // Grant is what one principal may do. The zero Grant covers nothing.
 //
 // A Grant is compiled once from the directory and then only read.
 type Grant struct {
-	Actions  Actions
+	Actions  actions.Set
 	Fields   Fields   // fields that may be read or written
 	Form     Form     // the fullest form of a value that may be read
 	Domains  Domains  // subjects of these domains only
@@ -28,7 +31,7 @@ type Request struct {
 	Action  Action
 	Fields  Fields           // asked for (reads) or written (deposits, updates)
 	Form    Form             // reads: [Unnamed] asks for the fullest form granted
-	Domain  cloakroom.Domain // deposits: the domain of the new subject
+	Domain  cloakroom.Domain // deposits and searches
 	Purpose Purpose
 	// Issuer names whose name for the subject a deposit goes by; nil: none's.
 	Issuer []byte
@@ -47,8 +50,8 @@ type Decision struct {
 // Decide says whether g covers r at the time now, in unix seconds.
 //
 // It returns [cloakroom.ErrDenied] when the grant does not cover the action,
-// any field of a read, every field of a write, the form, the domain or the
-// issuer of a deposit, and when it has expired; [cloakroom.ErrPurpose] when the purpose
+// any field of a read, every field of a write, the form, the domain of a deposit
+// or a search, or the issuer of a deposit, and when it has expired; [cloakroom.ErrPurpose] when the purpose
 // is missing where the grant names some, is none of them, is not in the
 // schema, or is one for which the schema declares none of the fields read.
 //
@@ -62,12 +65,12 @@ func Decide(g *Grant, r *Request, now int64) (Decision, error) {
 	if !g.Actions.Has(r.Action) {
 		return Decision{}, cloakroom.ErrDenied
 	}
-	switch r.Action {
-	case Resolve, Read:
+	switch {
+	case actions.Has(r.Action, actions.ReadsValues):
 		return decideRead(g, r)
-	case Deposit, Update:
+	case actions.Has(r.Action, actions.WritesValues):
 		return decideWrite(g, r)
-	case Erase:
+	case actions.Has(r.Action, actions.NeedsPurpose):
 		return Decision{}, decidePurpose(g, r)
 	default: // the schema, the node, events: no value, so no field, form or purpose
 		return Decision{}, nil
@@ -82,7 +85,7 @@ func decideRead(g *Grant, r *Request) (Decision, error) {
 	if form == Unnamed {
 		form = g.Form
 	}
-	if form == Unnamed || form > g.Form {
+	if form == Unnamed || form > g.Form || g.Form != Plain && actions.Has(r.Action, actions.NeedsPlain) || !g.coversDomain(r) {
 		return Decision{}, cloakroom.ErrDenied
 	}
 	fields := r.Fields.And(g.Fields)
@@ -105,13 +108,17 @@ func decideWrite(g *Grant, r *Request) (Decision, error) {
 	if r.Fields.And(g.Fields) != r.Fields {
 		return Decision{}, cloakroom.ErrDenied
 	}
-	if r.Action == Deposit && !g.Domains.Has(r.Domain) {
+	if !g.coversDomain(r) {
 		return Decision{}, cloakroom.ErrDenied
 	}
 	if r.Action == Deposit && r.Issuer != nil && !g.Issuers.Has(r.Issuer) {
 		return Decision{}, cloakroom.ErrDenied
 	}
 	return Decision{Fields: r.Fields}, nil
+}
+
+func (g *Grant) coversDomain(r *Request) bool {
+	return !actions.Has(r.Action, actions.NamesDomain) || g.Domains.Has(r.Domain)
 }
 
 // DecideSource decides on a request that names a source and no field. The grant must

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"cloakroom"
+	"cloakroom/internal/actions"
 	"cloakroom/node/policy"
 )
 
@@ -26,7 +27,7 @@ func purposes(t testing.TB, numbers ...int) policy.Purposes {
 // renderer may show names, masked or less, of subjects in domains 0 and 7.
 func renderer() policy.Grant {
 	return policy.Grant{
-		Actions: policy.NewActions(policy.Resolve, policy.Read, policy.Deposit, policy.Update, policy.Erase, policy.Metrics),
+		Actions: actions.NewSet(policy.Resolve, policy.Read, policy.Deposit, policy.Update, policy.Erase, policy.Metrics),
 		Fields:  policy.NewFields(name, phone),
 		Form:    policy.Masked,
 		Domains: policy.NewDomains(7, 0, 7),
@@ -83,7 +84,7 @@ func TestDecide(t *testing.T) {
 
 		{name: "an action outside the grant", req: policy.Request{Action: policy.SchemaWrite}, err: cloakroom.ErrDenied},
 		{name: "no action", req: policy.Request{}, err: cloakroom.ErrDenied},
-		{name: "an action that does not exist", req: policy.Request{Action: 200}, err: cloakroom.ErrDenied},
+		{name: "an action that does not exist", req: policy.Request{Action: "rule"}, err: cloakroom.ErrDenied},
 
 		{name: "a deposit into a granted domain",
 			req:  policy.Request{Action: policy.Deposit, Fields: policy.NewFields(name, phone), Domain: 7},
@@ -120,8 +121,23 @@ func TestDecide(t *testing.T) {
 	}
 }
 
+func TestSearchNeedsThePlainFormAndItsDomain(t *testing.T) {
+	for _, test := range []struct {
+		form   policy.Form
+		domain cloakroom.Domain
+		err    error
+	}{{policy.Plain, 7, nil}, {policy.Masked, 7, cloakroom.ErrDenied}, {policy.Plain, 8, cloakroom.ErrDenied}} {
+		grant := renderer()
+		grant.Actions, grant.Form = actions.NewSet(policy.Search), test.form
+		_, err := policy.Decide(&grant, &policy.Request{Action: policy.Search, Fields: policy.NewFields(name), Domain: test.domain}, 0)
+		if !errors.Is(err, test.err) {
+			t.Errorf("a %s grant in domain %d: %v, want %v", test.form, test.domain, err, test.err)
+		}
+	}
+}
+
 func TestZeroGrantCoversNothing(t *testing.T) {
-	for a := policy.Action(0); a < 255; a++ {
+	for _, a := range append(actions.All(), "", "rule") {
 		_, err := policy.Decide(&policy.Grant{}, &policy.Request{Action: a}, 0)
 		if !errors.Is(err, cloakroom.ErrDenied) {
 			t.Errorf("action %v under the zero grant: %v, want ErrDenied", a, err)
@@ -130,18 +146,10 @@ func TestZeroGrantCoversNothing(t *testing.T) {
 }
 
 func TestNamesRoundTrip(t *testing.T) {
-	for a := policy.Deposit; policy.AllActions().Has(a); a++ {
-		if got, ok := policy.ParseAction(a.String()); !ok || got != a {
-			t.Errorf("ParseAction(%q) = %v, %v", a, got, ok)
-		}
-	}
 	for f := policy.Unnamed; f <= policy.Plain; f++ {
 		if got, ok := policy.ParseForm([]byte(f.String())); !ok || got != f {
 			t.Errorf("ParseForm(%q) = %v, %v", f, got, ok)
 		}
-	}
-	if _, ok := policy.ParseAction("none"); ok {
-		t.Error(`ParseAction("none") was accepted`)
 	}
 	if _, ok := policy.ParseForm([]byte("Plain")); ok {
 		t.Error(`ParseForm("Plain") was accepted`)

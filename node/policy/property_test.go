@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"cloakroom"
+	"cloakroom/internal/actions"
 	"cloakroom/node/policy"
 )
 
@@ -36,7 +37,7 @@ func (m model) decide(a ask, now int64) (fields int, err error) {
 	if m.expires != 0 && now >= m.expires || !m.actions[a.action] {
 		return 0, cloakroom.ErrDenied
 	}
-	read := a.action == policy.Resolve || a.action == policy.Read
+	read := a.action == policy.Resolve || a.action == policy.Read || a.action == policy.Search
 	write := a.action == policy.Deposit || a.action == policy.Update
 	if !read && !write && a.action != policy.Erase {
 		return 0, nil
@@ -62,6 +63,8 @@ func (m model) decide(a ask, now int64) (fields int, err error) {
 		return granted, nil
 	case !read:
 		return 0, nil
+	case a.action == policy.Search && (m.form != policy.Plain || !m.domains[a.domain]):
+		return 0, cloakroom.ErrDenied
 	case a.form > m.form || m.form == policy.Unnamed || granted == 0:
 		return 0, cloakroom.ErrDenied
 	case fitting == 0:
@@ -81,7 +84,7 @@ func (m model) grant(t *rapid.T) policy.Grant {
 	}
 	return policy.Grant{
 		Issuers: issuers,
-		Actions: policy.NewActions(keys(m.actions)...), Fields: policy.NewFields(keys(m.fields)...),
+		Actions: actions.NewSet(keys(m.actions)...), Fields: policy.NewFields(keys(m.fields)...),
 		Form: m.form, Domains: policy.NewDomains(keys(m.domains)...), Purposes: purposes, Expires: m.expires,
 	}
 }
@@ -118,7 +121,7 @@ func drawSet[K comparable](t *rapid.T, label string, element *rapid.Generator[K]
 
 func drawModel(t *rapid.T) model {
 	return model{
-		actions:  drawSet(t, "granted actions", rapid.Map(rapid.Uint8Range(1, 9), func(n uint8) policy.Action { return policy.Action(n) })),
+		actions:  drawSet(t, "granted actions", rapid.SampledFrom(actions.All()[:10])),
 		fields:   drawSet(t, "granted fields", fieldGen()),
 		form:     policy.Form(rapid.Uint8Range(0, 3).Draw(t, "granted form")),
 		domains:  drawSet(t, "granted domains", domainGen()),
@@ -136,7 +139,7 @@ func drawAsk(t *rapid.T, m model) ask {
 		fields = rapid.SampledFrom(granted)
 	}
 	return ask{
-		action:  policy.Action(rapid.Uint8Range(0, 11).Draw(t, "action")),
+		action:  actionAt(rapid.Uint8Range(0, 12).Draw(t, "action")),
 		fields:  drawSet(t, "fields", fields),
 		form:    policy.Form(rapid.Uint8Range(0, 4).Draw(t, "form")),
 		domain:  domainGen().Draw(t, "domain"),
@@ -144,6 +147,14 @@ func drawAsk(t *rapid.T, m model) ask {
 		purpose: rapid.OneOf(rapid.IntRange(-1, 4), rapid.Just(63)).Draw(t, "purpose"),
 		fit:     drawSet(t, "fields of the purpose", fieldGen()),
 	}
+}
+
+// actionAt counts the actions from 1. Other numbers give an unknown one.
+func actionAt(n uint8) policy.Action {
+	if all := actions.All(); n >= 1 && int(n) <= len(all) {
+		return all[n-1]
+	}
+	return "rule"
 }
 
 func fieldGen() *rapid.Generator[cloakroom.FieldNumber] {
@@ -176,7 +187,7 @@ func TestNarrowingAGrantOnlyTakesAway(t *testing.T) {
 		a, now := drawAsk(t, m), rapid.Int64Range(0, 5).Draw(t, "now")
 		wide, request := m.grant(t), a.request()
 		narrow := wide
-		narrow.Actions &= policy.Actions(rapid.Uint16().Draw(t, "keep actions"))
+		narrow.Actions &= actions.Set(rapid.Uint16().Draw(t, "keep actions"))
 		narrow.Fields = narrow.Fields.And(policy.NewFields(keys(drawSet(t, "keep fields", fieldGen()))...))
 		narrow.Form = min(narrow.Form, policy.Form(rapid.Uint8Range(0, 3).Draw(t, "keep form")))
 		before, wideErr := policy.Decide(&wide, &request, now)
@@ -193,14 +204,14 @@ func TestNarrowingAGrantOnlyTakesAway(t *testing.T) {
 // FuzzDecide feeds every bit pattern: no panic, and nothing beyond grant and request.
 func FuzzDecide(f *testing.F) {
 	f.Add(uint16(0xffff), uint64(4), uint64(4), uint8(3), uint64(0), int64(0), uint8(3), uint8(0), int16(0), int64(1))
-	f.Fuzz(func(t *testing.T, actions uint16, granted, asked uint64, grantForm uint8, purposes uint64, expires int64,
+	f.Fuzz(func(t *testing.T, set uint16, granted, asked uint64, grantForm uint8, purposes uint64, expires int64,
 		action, form uint8, purpose int16, now int64) {
 		grant := policy.Grant{
-			Actions: policy.Actions(actions), Fields: policy.Fields{granted, granted >> 3}, Form: policy.Form(grantForm),
+			Actions: actions.Set(set), Fields: policy.Fields{granted, granted >> 3}, Form: policy.Form(grantForm),
 			Domains: policy.AllDomains(), Purposes: policy.Purposes(purposes), Expires: expires,
 		}
 		request := policy.Request{
-			Action: policy.Action(action), Fields: policy.Fields{asked, asked << 5}, Form: policy.Form(form),
+			Action: actionAt(action), Fields: policy.Fields{asked, asked << 5}, Form: policy.Form(form),
 			Purpose: policy.NewPurpose(int(purpose), policy.Fields{granted ^ asked, asked}),
 		}
 		before := grant

@@ -25,7 +25,7 @@ func entryOf(req *api.Request, c *caller, action policy.Action) audit.Entry {
 		Trace:     req.Trace,
 		Principal: c.name,
 		Address:   addressOf(req),
-		Action:    action.String(),
+		Action:    string(action),
 	}
 }
 

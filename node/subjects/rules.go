@@ -7,6 +7,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/node/api"
 	"cloakroom/node/policy"
 	"cloakroom/node/record"
@@ -99,14 +100,10 @@ func compile(view *directory.View) *rules {
 // turns a restricted grant into an unrestricted one.
 func grantOf(g *directory.Grant, purposes map[string]int) policy.Grant {
 	grant := policy.Grant{
+		Actions: actions.NewSet(g.Actions...),
 		Fields:  policy.NewFields(g.Fields...),
 		Domains: policy.NewDomains(g.Domains...),
 		Expires: g.Expires,
-	}
-	for _, name := range g.Actions {
-		if action, known := policy.ParseAction(string(name)); known {
-			grant.Actions |= policy.NewActions(action)
-		}
 	}
 	if g.AllFields {
 		grant.Fields = policy.AllFields()

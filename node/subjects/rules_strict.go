@@ -3,6 +3,7 @@ package subjects
 import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/node/policy"
 )
 
@@ -14,7 +15,7 @@ func (c *caller) tighten(view *directory.View, p *directory.Principal) {
 		return
 	}
 	if c.addsOnly = view.MadeAlone(p); c.addsOnly {
-		c.grant.Actions &^= policy.NewActions(policy.Update, policy.Erase)
+		c.grant.Actions &^= actions.NewSet(policy.Update, policy.Erase)
 		c.grant.Issuers = policy.NewIssuers()
 	}
 	c.someFields = c.grant.Actions.Has(policy.Erase) && !view.CoversPerson(&p.Grant)

@@ -27,7 +27,7 @@ func (r Rights) BlockSource(ctx context.Context, req *api.Request, source *api.S
 	}
 	entry, _, err := r.s.authorizeSource(req, call, action, source)
 	if err != nil {
-		return r.s.refusedSource(entry, err, "the action "+action.String()+" and this issuer")
+		return r.s.refusedSource(entry, err, "the action "+string(action)+" and this issuer")
 	}
 	if err := r.s.intent(ctx, entry); err != nil {
 		return err

@@ -46,7 +46,7 @@ func (s *Service) idempotency(req *api.Request, c *caller, action policy.Action,
 	k.tag[0] |= 1 // zero means: no key
 	s.keys.RequestMAC(&k.ids, contextIDs, name, req.IdempotencyKey)
 	securemem.Do(func() { body = sha256.Sum256(req.Body) }) // the hash's last block holds a piece of the body
-	s.keys.RequestMAC(&k.body, contextVersions, name, req.IdempotencyKey, []byte(action.String()), id[:], body[:])
+	s.keys.RequestMAC(&k.body, contextVersions, name, req.IdempotencyKey, []byte(action), id[:], body[:])
 	return k
 }
 

@@ -1,0 +1,138 @@
+// Package actions has the actions that a grant can allow, and one table of their
+// properties. The directory, both ports, the audit log and the command line ask
+// that table, so a new action needs a constant and a row, and no other list.
+package actions
+
+import "slices"
+
+// Action is one thing that a grant allows. Its text stands in grants and in the audit log.
+type Action string
+
+// The actions.
+const (
+	Deposit     Action = "deposit"
+	Update      Action = "update"
+	Resolve     Action = "resolve"
+	Read        Action = "read"
+	Search      Action = "search"
+	Erase       Action = "erase"
+	SchemaRead  Action = "schema-read"
+	SchemaWrite Action = "schema-write"
+	Status      Action = "status"
+	Metrics     Action = "metrics"
+	Events      Action = "events"
+	Operate     Action = "operate"
+	Access      Action = "access"
+	Custody     Action = "custody"
+	Audit       Action = "audit"
+	Rights      Action = "rights"
+)
+
+// Trait is a property of an action. Several can be joined with |.
+type Trait uint16
+
+// The traits.
+const (
+	ReadsValues  Trait = 1 << iota // it is charged to budgets, and never granted with a duty
+	WritesValues                   // the grant must have every field that is written
+	NeedsSecond                    // a second person approves the grant
+	Duty                           // a principal has at most one
+	NeedsPurpose                   // the purposes of the grant apply
+	NeedsPlain                     // a masked grant is denied
+	NamesDomain                    // the request names a domain, which the grant must have
+	Monitors                       // an old view of the directory may allow it
+)
+
+type row struct {
+	action Action
+	level  uint32
+	traits Trait
+	help   string
+}
+
+// The directory decides by level, ReadsValues, NeedsSecond, Duty and the order of the
+// rows. These never change for an action of a released level.
+var table = [...]row{
+	{Deposit, 0, WritesValues | NeedsPurpose | NamesDomain, "create or replace a person"},
+	{Update, 0, WritesValues | NeedsPurpose, "change some fields of a person"},
+	{Resolve, 0, ReadsValues | NeedsSecond | NeedsPurpose, "turn many pseudonyms into values"},
+	{Read, 0, ReadsValues | NeedsSecond | NeedsPurpose, "get one person"},
+	{Search, 2, ReadsValues | NeedsSecond | NeedsPurpose | NeedsPlain | NamesDomain, "find people by a value"},
+	{Erase, 0, NeedsPurpose, "remove a person for good"},
+	{SchemaRead, 0, 0, "see the declared fields"},
+	{SchemaWrite, 0, NeedsSecond, "declare fields"},
+	{Status, 0, Monitors, "see the state of the cluster"},
+	{Metrics, 0, Monitors, "scrape the metrics"},
+	{Events, 0, 0, "hear which people change"},
+	{Operate, 0, Duty | NeedsSecond, "run the nodes"},
+	{Access, 0, Duty | NeedsSecond, "create and revoke principals"},
+	{Custody, 0, Duty | NeedsSecond, "let a node have the keys"},
+	{Audit, 0, Duty | NeedsSecond, "see what others did and may do"},
+	{Rights, 1, NeedsSecond, "restrict, hold and report on a person"},
+}
+
+// All returns every action, in the order of the table.
+func All() []Action {
+	list := make([]Action, len(table))
+	for i := range table {
+		list[i] = table[i].action
+	}
+	return list
+}
+
+// With returns the actions that have one of the traits, in the order of the table.
+func With(t Trait) []Action {
+	return slices.DeleteFunc(All(), func(a Action) bool { return !Has(a, t) })
+}
+
+// index returns the position of a in the table, or -1.
+func index(a Action) int {
+	for i := range table {
+		if table[i].action == a {
+			return i
+		}
+	}
+	return -1
+}
+
+func rowOf(a Action) row {
+	if i := index(a); i >= 0 {
+		return table[i]
+	}
+	return row{}
+}
+
+// Known reports whether a has a row. No grant allows any other action.
+func Known(a Action) bool { return index(a) >= 0 }
+
+// Has reports whether a has one of the traits.
+func Has(a Action, t Trait) bool { return rowOf(a).traits&t != 0 }
+
+// Any reports whether some action of the list has one of the traits.
+func Any[S ~string](list []S, t Trait) bool {
+	return slices.ContainsFunc(list, func(a S) bool { return Has(Action(a), t) })
+}
+
+// Level returns the level that a cluster needs before it can grant a.
+func Level(a Action) uint32 { return rowOf(a).level }
+
+// Help says in a few words what a allows.
+func Help(a Action) string { return rowOf(a).help }
+
+// Set is a set of actions, with one bit for each row.
+type Set uint64
+
+var _ [64 - len(table)]struct{} // every row has a bit
+
+// NewSet returns the set of the known actions in the list.
+func NewSet(list ...Action) (s Set) {
+	for _, a := range list {
+		if i := index(a); i >= 0 {
+			s |= 1 << i
+		}
+	}
+	return s
+}
+
+// Has reports whether a is in the set.
+func (s Set) Has(a Action) bool { return s&NewSet(a) != 0 }
