@@ -15,12 +15,18 @@ import (
 	"cloakroom/node/audit"
 	"cloakroom/node/audittrail"
 	"cloakroom/node/entry"
+	"cloakroom/node/internal/gate"
 	"cloakroom/node/subjects"
 	"cloakroom/securemem"
 )
 
 // Front is what the API port asks.
 func (n *Node) Front() api.Service { return &n.front }
+
+// Gate returns a gate like that of the API.
+func (n *Node) Gate() *gate.Gate {
+	return &gate.Gate{Log: n.audit, Trail: n.trail, Budgets: n.budgets, Records: n.records}
+}
 
 // Desk is what the operator port asks.
 func (n *Node) Desk() *admin.Desk { return n.desk }

@@ -13,6 +13,7 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/node"
 	"cloakroom/node/operator"
 )
@@ -40,9 +41,8 @@ func newLone(t *testing.T, mode string, prepare ...func(folder string) error) *l
 	l.start().in()
 	callers := devConfig()
 	twoShops(&callers)
-	if all := &callers.Principals[0].Grant; l.node.ViewNow().Settings.Level == 0 {
-		all.Actions = slices.DeleteFunc(all.Actions, func(a directory.Action) bool { return a == directory.Rights })
-	}
+	all, level := &callers.Principals[0].Grant, l.node.ViewNow().Settings.Level
+	all.Actions = slices.DeleteFunc(all.Actions, func(a directory.Action) bool { return actions.Level(a) > level })
 	l.must(l.node.Declare(t.Context(), callers.Domains, callers.Principals))
 	return l
 }

@@ -7,8 +7,11 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
 	"cloakroom/node/audit"
+	"cloakroom/node/internal/gate"
 	"cloakroom/node/operator"
+	"cloakroom/node/policy"
 )
 
 // Authenticate finds the principal whose token this is.
@@ -31,7 +34,7 @@ func (d *Desk) Allow(call *operator.Call) error {
 	if err := d.granted(call, shown.View); err != nil {
 		return err
 	}
-	if slices.Contains(call.Any, operator.Status) || slices.Contains(call.Any, operator.Metrics) {
+	if actions.Any(call.Any, actions.Monitors) {
 		return nil
 	}
 	if d.cluster.Stale(shown, 0) {
@@ -45,30 +48,25 @@ func (d *Desk) granted(call *operator.Call, view *directory.View) error {
 	if view.Settings.SinglePerson && slices.Contains(wanted, operator.Custody) {
 		wanted = append(slices.Clone(wanted), operator.Operate)
 	}
-	for _, p := range view.Principals {
-		if p.Name != call.Caller || !p.Live() || p.Grant.Expires != 0 && d.cluster.Now().Unix() >= p.Grant.Expires {
-			continue
-		}
-		for _, action := range wanted {
-			if slices.Contains(p.Grant.Actions, action) {
-				return nil
-			}
+	p := view.PrincipalNamed(call.Caller)
+	if p == nil || !p.Live() {
+		return cloakroom.ErrDenied
+	}
+	// This grant has no fields and no form, so no call of this port can read values.
+	grant := policy.Grant{Actions: actions.NewSet(p.Grant.Actions...), Expires: p.Grant.Expires}
+	for _, action := range wanted {
+		if _, err := call.Entry.Authorize(&grant, nil, &policy.Request{Action: action}, d.cluster.Now().Unix()); err == nil {
+			return nil
 		}
 	}
 	return cloakroom.ErrDenied
 }
 
-// Record writes one entry of the audit log. What callers without a name do,
-// who may be anybody, fills no log.
+// Record writes one entry of the audit log.
 func (d *Desk) Record(ctx context.Context, call *operator.Call, outcome string) error {
-	entry := &audit.Entry{
-		Request: hex.AppendEncode(nil, call.ID[:]), Principal: call.Caller,
-		Action: call.Name, Target: call.Target, Outcome: outcome,
+	call.Entry.Entry = audit.Entry{Request: hex.AppendEncode(nil, call.ID[:]), Principal: call.Caller, Action: call.Name}
+	if call.Caller != "" { // anybody may have written the target otherwise
+		call.Entry.Target = call.Target
 	}
-	if call.Caller != "" {
-		return d.cfg.Audit.Write(ctx, entry)
-	}
-	entry.Target = "" // in their own words
-	_, err := d.cfg.Audit.WriteBounded(ctx, "", entry)
-	return err
+	return (&gate.Gate{Log: d.cfg.Audit}).Write(ctx, &call.Entry, outcome)
 }

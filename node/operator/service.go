@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"cloakroom/internal/actions"
+	"cloakroom/node/internal/gate"
 )
 
 // Action is what a caller must be allowed to do, as grants name it.
@@ -42,6 +43,8 @@ type Call struct {
 	Name   string   // "drain-node"
 	Any    []Action // the caller needs one of them; none: no token is asked for
 	Target string   // node or principal it is about, as far as the name is well formed
+
+	Entry gate.Entry // only the Gate uses it
 }
 
 // Gate knows the callers and keeps the record.

@@ -33,8 +33,13 @@ type Request struct {
 	Form    Form             // reads: [Unnamed] asks for the fullest form granted
 	Domain  cloakroom.Domain // deposits and searches
 	Purpose Purpose
-	// Issuer names whose name for the subject a deposit goes by; nil: none's.
+	// Issuer is that of the source which the call names, or nil.
 	Issuer []byte
+	// Required are fields that a read cannot do without, such as the one that is searched.
+	Required Fields
+	// NoFields marks a call about a person that names no field. Only its action, issuer and
+	// purpose are decided here.
+	NoFields bool
 }
 
 // Decision is what was allowed.
@@ -66,6 +71,10 @@ func Decide(g *Grant, r *Request, now int64) (Decision, error) {
 		return Decision{}, cloakroom.ErrDenied
 	}
 	switch {
+	case r.NoFields && !g.coversIssuer(r):
+		return Decision{}, cloakroom.ErrDenied
+	case r.NoFields:
+		return Decision{}, decidePurpose(g, r)
 	case actions.Has(r.Action, actions.ReadsValues):
 		return decideRead(g, r)
 	case actions.Has(r.Action, actions.WritesValues):
@@ -89,12 +98,12 @@ func decideRead(g *Grant, r *Request) (Decision, error) {
 		return Decision{}, cloakroom.ErrDenied
 	}
 	fields := r.Fields.And(g.Fields)
-	if fields.Empty() {
+	if fields.Empty() || r.Required.And(fields) != r.Required {
 		return Decision{}, cloakroom.ErrDenied
 	}
 	if r.Purpose.Named() {
 		fields = fields.And(r.Purpose.fields)
-		if fields.Empty() {
+		if fields.Empty() || r.Required.And(fields) != r.Required {
 			return Decision{}, cloakroom.ErrPurpose
 		}
 	}
@@ -111,7 +120,7 @@ func decideWrite(g *Grant, r *Request) (Decision, error) {
 	if !g.coversDomain(r) {
 		return Decision{}, cloakroom.ErrDenied
 	}
-	if r.Action == Deposit && r.Issuer != nil && !g.Issuers.Has(r.Issuer) {
+	if r.Action == Deposit && !g.coversIssuer(r) {
 		return Decision{}, cloakroom.ErrDenied
 	}
 	return Decision{Fields: r.Fields}, nil
@@ -121,23 +130,7 @@ func (g *Grant) coversDomain(r *Request) bool {
 	return !actions.Has(r.Action, actions.NamesDomain) || g.Domains.Has(r.Domain)
 }
 
-// DecideSource decides on a request that names a source and no field. The grant must
-// have the action, the issuer and the purpose. The caller checks the domain.
-func DecideSource(g *Grant, r *Request, now int64) error {
-	if !g.Issuers.Has(r.Issuer) {
-		return cloakroom.ErrDenied
-	}
-	return DecideAction(g, r, now)
-}
-
-// DecideAction decides on a request that names neither a field nor a source. The grant
-// must have the action and the purpose. The caller checks the domain.
-func DecideAction(g *Grant, r *Request, now int64) error {
-	if g.Expires != 0 && now >= g.Expires || !g.Actions.Has(r.Action) {
-		return cloakroom.ErrDenied
-	}
-	return decidePurpose(g, r)
-}
+func (g *Grant) coversIssuer(r *Request) bool { return r.Issuer == nil || g.Issuers.Has(r.Issuer) }
 
 // decidePurpose holds the purpose against the grant: a grant that names
 // purposes wants one of them, any other takes what the schema knows or none.

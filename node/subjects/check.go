@@ -7,7 +7,6 @@ import (
 
 	"cloakroom"
 	"cloakroom/cluster/command"
-	"cloakroom/internal/problem"
 	"cloakroom/node/api"
 	"cloakroom/node/policy"
 )
@@ -19,7 +18,7 @@ func (r Rights) Check(ctx context.Context, req *api.Request, check *api.Check) (
 	if check.Issuer != nil {
 		issuer = &api.Source{Issuer: check.Issuer}
 	}
-	entry, how, err := r.s.authorizeSource(req, "check", policy.Deposit, issuer)
+	entry, how, err := r.s.authorizePerson(req, "check", policy.Deposit, issuer)
 	entry.Asked = len(check.People)
 	states := slices.Repeat([]cloakroom.State{cloakroom.StateAbsent}, len(check.People))
 	if err == nil {
@@ -33,8 +32,7 @@ func (r Rights) Check(ctx context.Context, req *api.Request, check *api.Check) (
 	if err != nil {
 		return nil, r.s.refusedSource(entry, err, "the action deposit, and the issuer if one is named")
 	}
-	entry.Outcome = problem.Outcome(nil)
-	return states, r.s.record(&entry)
+	return states, r.s.gate.Record(ctx, &entry, nil, nil)
 }
 
 // checkIDs sets the states of the pseudonyms that the caller's domains have. It reads each

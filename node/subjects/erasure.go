@@ -13,7 +13,6 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/problem"
 	"cloakroom/node/api"
-	"cloakroom/node/audit"
 	"cloakroom/node/policy"
 )
 
@@ -27,18 +26,18 @@ import (
 // Erase removes a subject for good and returns the signed receipt.
 func (s *Service) Erase(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) ([]byte, error) {
 	c := req.Caller.(*caller)
-	entry, err := s.authorizeErasure(req, c)
+	entry, _, err := s.authorizePerson(req, "erase", policy.Erase, nil)
 	if err == nil && c.someFields {
 		err = errSomeFields
 	}
 	if err != nil {
 		return nil, s.refused(entry, err)
 	}
-	if err := s.intent(ctx, entry); err != nil {
+	if err := s.gate.Intent(ctx, &entry); err != nil {
 		return nil, err
 	}
 	result, err := s.eraseForGood(ctx, req, c, id)
-	if err := s.outcome(entry, err); err != nil {
+	if err := s.gate.Finish(&entry, err); err != nil {
 		return nil, err
 	}
 	body := s.receiptOf(id, result.Expiry, s.versionIn(result.Domain, result.Version))
@@ -50,33 +49,17 @@ func (s *Service) Erase(ctx context.Context, req *api.Request, id cloakroom.Pseu
 // counts the nodes that have yet to report that.
 func (s *Service) FilesReceipt(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) (receipt []byte, missing int, err error) {
 	c := req.Caller.(*caller)
-	entry, err := s.authorizeErasure(req, c)
-	if entry.Action = "receipt"; err == nil {
+	entry, _, err := s.authorizePerson(req, "receipt", policy.Erase, nil)
+	if err == nil {
 		receipt, missing, err = s.filesReceipt(ctx, c, id)
 	}
-	entry.Outcome = problem.Outcome(err)
-	if err := s.record(&entry); err != nil {
+	if err := s.gate.Write(context.Background(), &entry, problem.Outcome(err)); err != nil {
 		return nil, 0, err
 	}
 	if errors.Is(err, cloakroom.ErrDenied) {
 		err = api.Because(err, "it takes a grant with the action erase")
 	}
 	return receipt, missing, err
-}
-
-// authorizeErasure is the gate of an erasure and of its receipts.
-func (s *Service) authorizeErasure(req *api.Request, c *caller) (audit.Entry, error) {
-	entry := entryOf(req, c, policy.Erase)
-	purpose, name := c.rules.purpose(req.Purpose)
-	entry.Purpose, entry.Asked = name, 1
-	if _, err := policy.Decide(&c.grant, &policy.Request{Action: policy.Erase, Purpose: purpose}, s.now().Unix()); err != nil {
-		return entry, err
-	}
-	if err := s.current(c.rules, 0); err != nil {
-		return entry, err
-	}
-	_, err := s.opaque.OpenIndex(nil, req.Index)
-	return entry, err
 }
 
 // eraseForGood carries the erasure of a subject to its end, and that of one

@@ -8,8 +8,8 @@ import (
 	"cloakroom/internal/problem"
 	"cloakroom/internal/wait"
 	"cloakroom/node/api"
-	"cloakroom/node/audit"
 	"cloakroom/node/events"
+	"cloakroom/node/internal/gate"
 	"cloakroom/node/policy"
 	"cloakroom/securemem"
 )
@@ -30,7 +30,7 @@ const (
 type eventStream struct {
 	service *Service
 	caller  *caller
-	entry   audit.Entry
+	entry   gate.Entry
 	print   print
 	sub     *events.Subscription
 	begun   time.Duration // on the node's clock
@@ -62,7 +62,7 @@ func (s *Service) Events(ctx context.Context, req *api.Request, at []byte) (api.
 	if err != nil {
 		return nil, s.refused(entry, err)
 	}
-	if err := s.intent(ctx, entry); err != nil {
+	if err := s.gate.Intent(ctx, &e.entry); err != nil {
 		return nil, err
 	}
 	resumed := false
@@ -141,7 +141,7 @@ func (e *eventStream) recheck() error {
 			e.sub.Skip()
 		}
 	}
-	_, err := policy.Decide(&e.caller.grant, &policy.Request{Action: policy.Events}, e.service.now().Unix())
+	_, err := e.caller.authorize(&e.entry, &policy.Request{Action: policy.Events}, e.service.now().Unix())
 	if err == nil {
 		err = e.service.current(e.caller.rules, 0)
 	}
@@ -239,8 +239,8 @@ func (e *eventStream) Close() {
 	e.sub.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), eventAuditWait)
 	defer cancel()
-	e.entry.Outcome, e.entry.Found = problem.Outcome(e.failed), e.told
-	if err := e.service.audit.Write(ctx, &e.entry); err != nil {
+	e.entry.Found = e.told
+	if err := e.service.gate.Write(ctx, &e.entry, problem.Outcome(e.failed)); err != nil {
 		e.service.log.Warn("the end of a stream could not be recorded", "error", err)
 	}
 }

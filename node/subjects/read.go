@@ -1,11 +1,13 @@
 package subjects
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
 	"cloakroom"
 	"cloakroom/cluster"
+	"cloakroom/internal/actions"
 	"cloakroom/node/api"
 	"cloakroom/node/policy"
 	"cloakroom/securemem"
@@ -19,7 +21,7 @@ func (s *Service) Resolve(ctx context.Context, req *api.Request, q *api.Query, r
 	if err != nil {
 		return err
 	}
-	if err := s.auditRead(r, q.Asked); err != nil {
+	if err := s.auditRead(ctx, r, q.Asked); err != nil {
 		return err
 	}
 	securemem.Do(func() { err = r.openPage(q.IDs, reply) })
@@ -35,7 +37,7 @@ func (s *Service) Get(ctx context.Context, req *api.Request, id cloakroom.Pseudo
 	if err != nil {
 		return err
 	}
-	if err := s.auditRead(r, 1); err != nil {
+	if err := s.auditRead(ctx, r, 1); err != nil {
 		return err
 	}
 	from, version, err := r.subjectFound()
@@ -53,7 +55,7 @@ func (s *Service) fetchGranted(ctx context.Context, r *read, req *api.Request, q
 	if err := s.authorizeRead(ctx, r, req, q, action); err != nil {
 		return err
 	}
-	if err := s.meter.charge(ctx, r.caller, ids...); err != nil {
+	if err := s.gate.Charge(ctx, &r.entry, ids...); err != nil {
 		r.entry.Asked = len(ids)
 		return s.refused(r.entry, err)
 	}
@@ -71,7 +73,7 @@ func (s *Service) fetchGranted(ctx context.Context, r *read, req *api.Request, q
 
 // authorizeRead decides on the request alone what of it may be answered.
 func (s *Service) authorizeRead(ctx context.Context, r *read, req *api.Request, q *api.Query, action policy.Action) error {
-	r.caller = req.Caller.(*caller)
+	r.caller, r.entry = req.Caller.(*caller), entryOf(req, cmp.Or(r.scope.name, string(action)))
 	err := s.decideRead(r, req, q, action)
 	if s.outdated(ctx, r.caller.rules, err) {
 		if r.caller, err = s.callerAnew(ctx, r.caller); err == nil {
@@ -92,35 +94,53 @@ func (s *Service) readAnew(ctx context.Context, r *read, req *api.Request, q *ap
 	return err
 }
 
-// decideRead is the gate of a read under the rules of its caller.
+// request turns the names of a read into numbers, by the rules of its caller.
+func (r *read) request(q *api.Query, action policy.Action) (policy.Request, error) {
+	rules, want := r.caller.rules, policy.Request{Action: action}
+	if r.scope.field != nil {
+		f := rules.field(r.scope.field)
+		if f == nil {
+			return want, cloakroom.Faults{{Item: -1, Reason: reasonUnknownField}}
+		}
+		want.Fields, want.Required = policy.NewFields(f.Number), policy.NewFields(f.Number)
+	} else if len(q.Fields) == 0 {
+		want.Fields = policy.NewFields(rules.live...)
+	}
+	for _, name := range q.Fields {
+		f := rules.field(name)
+		if f == nil {
+			return want, cloakroom.Faults{{Item: -1, Reason: reasonUnknownField}}
+		}
+		want.Fields.Add(f.Number)
+	}
+	var known bool
+	if want.Form, known = policy.ParseForm(q.Form); !known {
+		return want, cloakroom.Because(cloakroom.ErrMalformed, "form is plain or masked")
+	}
+	if actions.Has(action, actions.NamesDomain) {
+		if r.domain, known = rules.domain(r.scope.domain); !known {
+			return want, cloakroom.ErrDenied
+		}
+		want.Domain = r.domain
+	}
+	return want, nil
+}
+
+// decideRead authorizes a read under the rules of its caller.
 func (s *Service) decideRead(r *read, req *api.Request, q *api.Query, action policy.Action) error {
 	c := r.caller
-	r.entry = entryOf(req, c, action)
-	var want policy.Fields
-	for _, name := range q.Fields {
-		f := c.rules.field(name)
-		if f == nil {
-			return cloakroom.Faults{{Item: -1, Reason: reasonUnknownField}}
-		}
-		want.Add(f.Number)
+	r.entry.Purpose, r.entry.Fields, r.entry.Form = "", nil, "" // of an earlier decision
+	want, err := r.request(q, action)
+	if err != nil {
+		return err
 	}
-	if len(q.Fields) == 0 {
-		want = policy.NewFields(c.rules.live...)
-	}
-	form, known := policy.ParseForm(q.Form)
-	if !known {
-		return cloakroom.Because(cloakroom.ErrMalformed, "form is plain or masked")
-	}
-	purpose, purposeName := c.rules.purpose(req.Purpose)
-	r.entry.Purpose = purposeName
-	decision, err := policy.Decide(&c.grant, &policy.Request{
-		Action: action, Fields: want, Form: form, Purpose: purpose,
-	}, s.now().Unix())
+	want.Purpose, r.entry.Purpose = c.rules.purpose(req.Purpose)
+	decision, err := c.authorize(&r.entry, &want, s.now().Unix())
 	if err == nil && decision.Form < policy.Masked {
 		err = cloakroom.ErrDenied // granted, but only masks and values can be shown yet
 	}
 	if err != nil {
-		r.entry.Fields = c.rules.names(want) // the record says what was tried
+		r.entry.Fields = c.rules.names(want.Fields) // the record says what was tried
 		return err
 	}
 	r.form = decision.Form
@@ -347,10 +367,22 @@ func (s *Service) readBehind(ctx context.Context, r *read, req *api.Request) err
 	return nil
 }
 
-// auditRead records a read that passed its gate, before a value is opened.
-func (s *Service) auditRead(r *read, asked int) error {
-	r.entry.Asked, r.entry.Found = asked, r.found
-	r.entry.Missing = len(r.ids) - r.found
-	r.entry.Outcome = "ok"
-	return r.recordIn(s.trail)
+// auditRead records a read with the people that its answer will show, before a value is opened.
+func (s *Service) auditRead(ctx context.Context, r *read, asked int) error {
+	r.entry.Asked, r.entry.Found, r.entry.Missing = asked, r.found, len(r.ids)-r.found
+	var behind []cloakroom.Pseudonym
+	if len(r.alias.at) > 0 {
+		behind = r.behind.ids
+	}
+	if r.found == len(r.ids) {
+		return s.gate.Record(ctx, &r.entry, r.ids, behind)
+	}
+	r.shown = r.shown[:0]
+	for i, id := range r.ids {
+		if r.states[i] != absent && r.states[i] != unreachable {
+			r.shown = append(r.shown, id)
+		}
+	}
+	defer clear(r.shown)
+	return s.gate.Record(ctx, &r.entry, r.shown, behind)
 }

@@ -7,7 +7,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/cluster/command"
-	"cloakroom/node/audit"
+	"cloakroom/node/internal/gate"
 	"cloakroom/node/policy"
 	"cloakroom/node/record"
 )
@@ -16,8 +16,9 @@ import (
 // sealed records, never a value, and is used again for the next request, so
 // that a read allocates nothing per pseudonym.
 type read struct {
+	scope  readScope
 	caller *caller
-	entry  audit.Entry
+	entry  gate.Entry
 	fields []*field // asked for and granted
 	names  []string // of fields, for the audit entry
 	form   policy.Form
@@ -37,8 +38,8 @@ type read struct {
 	found   int
 	openers []*record.Opener // by field
 	single  [1]cloakroom.Pseudonym
-	domain  cloakroom.Domain      // of the id of a single read
-	shown   []cloakroom.Pseudonym // see recordIn
+	domain  cloakroom.Domain      // of the id of a single read, or of the scope
+	shown   []cloakroom.Pseudonym // see auditRead
 
 	lapsed   bool         // a value that was fetched has expired
 	recalled recollection // of a write that has borrowed this memory
@@ -47,6 +48,13 @@ type read struct {
 	behind *read // for those of them that are aliases: what the subjects have
 	alias  aliases
 	asked  []uint16 // of a second read: position among its ids → position in the request
+}
+
+// readScope is what a read has besides its query. A handler sets it before it authorizes.
+type readScope struct {
+	name   string // in the audit log, if it is not that of the action
+	field  []byte // a field that must be allowed; no other is read unless the query names it
+	domain []byte // for an action that names a domain
 }
 
 // idState is what routing found out about one id.
@@ -72,7 +80,7 @@ func (p *reads) get() *read {
 }
 
 func (p *reads) put(r *read) {
-	r.caller, r.entry = nil, audit.Entry{}
+	r.scope, r.caller, r.entry = readScope{}, nil, gate.Entry{}
 	for _, b := range []*read{r.second, r.behind} {
 		b.caller, b.waits, b.fields, b.openers = nil, nil, nil, nil
 		clear(b.ids)

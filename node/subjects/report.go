@@ -49,7 +49,7 @@ func (r Rights) Report(ctx context.Context, req *api.Request, id cloakroom.Pseud
 	}
 	r.addRetired(rd, string(req.Purpose))
 	rd.entry.Action, rd.entry.Asked = "report", 1
-	if err := r.s.meter.charge(ctx, rd.caller, id); err != nil {
+	if err := r.s.gate.Charge(ctx, &rd.entry, id); err != nil {
 		return r.s.refused(rd.entry, err)
 	}
 	if _, err := r.find(ctx, rd.caller, id); err != nil { // a stranger's id costs no search
@@ -72,8 +72,8 @@ func (r Rights) Report(ctx context.Context, req *api.Request, id cloakroom.Pseud
 		doc.keepOnlyDays()
 	}
 	rest := mustJSON(doc)
-	rd.entry.Outcome, rd.entry.Found = "ok", 1
-	if err := r.s.trail.Record(&rd.entry, []cloakroom.Pseudonym{id}, rd.ids); err != nil {
+	rd.entry.Found = 1
+	if err := r.s.gate.Record(ctx, &rd.entry, []cloakroom.Pseudonym{id}, rd.ids); err != nil {
 		return err
 	}
 	version := r.s.versionIn(p.domain, p.record.Version)

@@ -55,8 +55,7 @@ func (s *Service) PreviewSchema(ctx context.Context, req *api.Request, body []by
 	if err != nil {
 		return nil, s.refused(entry, err)
 	}
-	entry.Outcome = "ok"
-	return mustJSON(&c), s.record(&entry)
+	return mustJSON(&c), s.gate.Record(ctx, &entry, nil, nil)
 }
 
 // take counts for every field whose rule, after the change, has yet to reach stored values.

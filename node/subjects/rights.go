@@ -9,9 +9,8 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
-	"cloakroom/internal/problem"
 	"cloakroom/node/api"
-	"cloakroom/node/audit"
+	"cloakroom/node/internal/gate"
 	"cloakroom/node/policy"
 )
 
@@ -58,7 +57,7 @@ func (r Rights) find(ctx context.Context, c *caller, id cloakroom.Pseudonym) (fl
 }
 
 // authorize is the gate of the action rights. It records a refusal.
-func (r Rights) authorize(req *api.Request, call string) (*caller, audit.Entry, error) {
+func (r Rights) authorize(req *api.Request, call string) (*caller, gate.Entry, error) {
 	c := req.Caller.(*caller)
 	entry, err := r.s.operate(req, c, policy.Rights)
 	entry.Action, entry.Asked = call, 1
@@ -78,8 +77,8 @@ func (r Rights) Flags(ctx context.Context, req *api.Request, id cloakroom.Pseudo
 	if err != nil {
 		return nil, r.s.refused(entry, err)
 	}
-	entry.Outcome, entry.Found = problem.Outcome(nil), 1
-	return r.flagsText(c, &p), r.s.record(&entry)
+	entry.Found = 1
+	return r.flagsText(c, &p), r.s.gate.Record(ctx, &entry, nil, nil)
 }
 
 // flagMembers gives the kind of flag for a member of the request, and the audit log's words
@@ -107,20 +106,20 @@ func (r Rights) SetFlags(ctx context.Context, req *api.Request, id cloakroom.Pse
 	if err != nil {
 		return nil, r.s.refused(entry, err)
 	}
-	for _, entry := range entries {
-		if err := r.s.intent(ctx, entry); err != nil {
+	for i := range entries {
+		if err := r.s.gate.Intent(ctx, &entries[i]); err != nil {
 			return nil, err
 		}
 	}
 	err = r.carryOut(ctx, &p, cmd)
 	for _, entry := range entries {
-		err = r.s.outcome(entry, err)
+		err = r.s.gate.Finish(&entry, err)
 	}
 	return r.flagsText(c, &p), err
 }
 
 // plan turns the changes into a command, with one audit entry for each.
-func (r Rights) plan(p *flagged, changes []api.FlagChange, entry audit.Entry) (cmd directory.SetFlags, entries []audit.Entry, err error) {
+func (r Rights) plan(p *flagged, changes []api.FlagChange, entry gate.Entry) (cmd directory.SetFlags, entries []gate.Entry, err error) {
 	first := r.s.cluster.Directory().Flags.First(p.slot, p.token)
 	for _, change := range changes {
 		member := flagMembers[change.Member]

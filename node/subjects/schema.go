@@ -65,11 +65,11 @@ func (s *Service) SetSchema(ctx context.Context, req *api.Request, body []byte) 
 	if err != nil {
 		return nil, s.refused(entry, err)
 	}
-	if err := s.intent(ctx, entry); err != nil {
+	if err := s.gate.Intent(ctx, &entry); err != nil {
 		return nil, err
 	}
 	if err := s.approveSchema(ctx, c, change, func() []string { return describeReach(ctx, s, change) }); err != nil {
-		return nil, s.outcome(entry, err)
+		return nil, s.gate.Finish(&entry, err)
 	}
 	epoch, err := s.changeSchema(ctx, change)
 	if err == nil {
@@ -78,7 +78,7 @@ func (s *Service) SetSchema(ctx context.Context, req *api.Request, body []byte) 
 	if err == nil {
 		err = s.tellShards(ctx, epoch)
 	}
-	if err := s.outcome(entry, err); err != nil {
+	if err := s.gate.Finish(&entry, err); err != nil {
 		return nil, err
 	}
 	return schemaText(s.cluster.Directory().Schema), nil

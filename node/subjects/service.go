@@ -1,5 +1,5 @@
 // Package subjects is the request path: it takes every call about a subject
-// through the same gates, in the same order.
+// through the same steps, in the same order.
 //
 //	read.go     authorize → budget → route → current → audit → open → reply
 //	write.go    current → authorize → seal → audit → propose → audit
@@ -25,6 +25,7 @@ import (
 	"cloakroom/node/audittrail"
 	"cloakroom/node/budget"
 	"cloakroom/node/events"
+	"cloakroom/node/internal/gate"
 	"cloakroom/node/record"
 	"cloakroom/securemem"
 	"cloakroom/securemem/keyring"
@@ -56,12 +57,11 @@ type Service struct {
 	cluster *cluster.Cluster
 	records *record.Room
 	keys    *keyring.Keyring
-	audit   *audit.Log
+	gate    *gate.Gate
 	trail   *audittrail.Trail
 	feed    *events.Feed
 	pool    *securemem.Pool
 	opaque  Opaque
-	meter   *meter
 	reads   reads
 	alone   bool
 
@@ -80,10 +80,10 @@ func New(cfg Config) (*Service, error) {
 	return &Service{
 		access:  &access{cluster: cfg.Cluster, keys: cfg.Keys, now: cfg.Now, credentials: credentials},
 		finder:  finder{cfg.Cluster, cfg.Records},
-		cluster: cfg.Cluster, records: cfg.Records, keys: cfg.Keys, audit: cfg.Audit, trail: cfg.Trail, feed: cfg.Feed.rings, pool: cfg.Pool,
+		cluster: cfg.Cluster, records: cfg.Records, keys: cfg.Keys, trail: cfg.Trail, feed: cfg.Feed.rings, pool: cfg.Pool,
 		opaque: Opaque{cfg.Keys}, alone: cfg.Alone,
-		meter: &meter{gate: cfg.Budgets, records: cfg.Records},
-		log:   cfg.Logger, now: cfg.Now, uptime: cfg.Uptime, random: cfg.Random,
+		gate: &gate.Gate{Log: cfg.Audit, Trail: cfg.Trail, Budgets: cfg.Budgets, Records: cfg.Records},
+		log:  cfg.Logger, now: cfg.Now, uptime: cfg.Uptime, random: cfg.Random,
 	}, nil
 }
 

@@ -25,17 +25,17 @@ func (r Rights) BlockSource(ctx context.Context, req *api.Request, source *api.S
 	if !blocked {
 		call, action = "unblock-source", policy.Rights
 	}
-	entry, _, err := r.s.authorizeSource(req, call, action, source)
+	entry, _, err := r.s.authorizePerson(req, call, action, source)
 	if err != nil {
 		return r.s.refusedSource(entry, err, "the action "+string(action)+" and this issuer")
 	}
-	if err := r.s.intent(ctx, entry); err != nil {
+	if err := r.s.gate.Intent(ctx, &entry); err != nil {
 		return err
 	}
 	handle := r.s.handleOf(source)
 	flags := []directory.Flag{r.blockOf(handle)}
 	if !blocked {
-		return r.s.outcome(entry, r.order(ctx, directory.SetFlags{Lift: flags}))
+		return r.s.gate.Finish(&entry, r.order(ctx, directory.SetFlags{Lift: flags}))
 	}
 	t, err := r.s.follow(ctx, newest, handle)
 	if t.known {
@@ -44,7 +44,7 @@ func (r Rights) BlockSource(ctx context.Context, req *api.Request, source *api.S
 	if err == nil {
 		err = r.order(ctx, directory.SetFlags{Place: flags})
 	}
-	return r.s.outcome(entry, err)
+	return r.s.gate.Finish(&entry, err)
 }
 
 func (r Rights) blockOf(handle cloakroom.Token) directory.Flag {

@@ -37,14 +37,14 @@ type tie struct {
 // handle of the person, then the forward to it. The tie holds once the forward is
 // there, and a repeated call does whichever step is missing.
 func (s *Service) Tie(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, source *api.Source) (api.Deposited, error) {
-	entry, _, err := s.authorizeSource(req, "tie", policy.Update, source)
+	entry, _, err := s.authorizePerson(req, "tie", policy.Update, source)
 	if err == nil && s.cluster.Directory().Settings.Level == 0 {
 		err = errTieLevel
 	}
 	if err != nil {
 		return api.Deposited{}, s.refusedSource(entry, err, "the action update and this issuer")
 	}
-	if err := s.intent(ctx, entry); err != nil {
+	if err := s.gate.Intent(ctx, &entry); err != nil {
 		return api.Deposited{}, err
 	}
 	t := &tie{req: req, id: id, source: source}
@@ -56,7 +56,7 @@ func (s *Service) Tie(ctx context.Context, req *api.Request, id cloakroom.Pseudo
 		err = fmt.Errorf("%w: the tie is half done: %v", cloakroom.ErrOutcomeUnknown, err)
 	}
 	s.opaque.answerIndex(req, t.at)
-	return api.Deposited{ID: id, Version: t.version}, s.outcome(entry, err)
+	return api.Deposited{ID: id, Version: t.version}, s.gate.Finish(&entry, err)
 }
 
 func (s *Service) tieOnce(ctx context.Context, t *tie) error {

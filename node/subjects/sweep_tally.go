@@ -53,7 +53,7 @@ func (s *Sweeper) wipe(ctx context.Context, shard cloakroom.ShardID, w *wiping) 
 
 func (s *Sweeper) note(entry audit.Entry, count int) {
 	entry.Asked, entry.Found, entry.Outcome = count, count, "ok"
-	if err := s.service.record(&entry); err != nil {
+	if err := s.service.gate.Log.Write(context.Background(), &entry); err != nil {
 		s.service.log.Warn("an expiry could not be recorded", "error", err)
 	}
 }

@@ -80,8 +80,8 @@ func (s *Service) write(ctx context.Context, w *write) error {
 	defer w.wipe()
 	w.caller = w.req.Caller.(*caller)
 	w.rules = w.caller.rules
-	entry := entryOf(w.req, w.caller, w.action)
-	entry.Asked = len(w.items)
+	entry := entryOf(w.req, string(w.action))
+	w.entry, entry.Asked = &entry, len(w.items)
 	err := s.authorizeWrite(w)
 	if s.outdated(ctx, w.rules, err) {
 		err = s.authorizeAnew(ctx, w)
@@ -97,7 +97,7 @@ func (s *Service) write(ctx context.Context, w *write) error {
 	if err := s.prepare(ctx, w); err != nil {
 		return s.refused(entry, err)
 	}
-	if err := s.intent(ctx, entry); err != nil {
+	if err := s.gate.Intent(ctx, &entry); err != nil {
 		return err
 	}
 	err = s.propose(ctx, w)
@@ -122,7 +122,7 @@ func (s *Service) write(ctx context.Context, w *write) error {
 	entry.Found = countDone(w.results)
 	entry.Missing = len(w.items) - entry.Found
 	s.opaque.answerIndex(w.req, w.at)
-	return s.outcome(entry, err)
+	return s.gate.Finish(&entry, err)
 }
 
 // prepare reads what a write builds on, if anything, and seals.

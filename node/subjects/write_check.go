@@ -61,7 +61,7 @@ func (s *Service) decideItems(w *write) (faults cloakroom.Faults, err error) {
 		for k, word := range fields {
 			w.named[k] |= word
 		}
-		_, err := policy.Decide(&w.caller.grant, &policy.Request{
+		_, err := w.caller.authorize(w.entry, &policy.Request{
 			Action: w.action, Fields: fields, Domain: domain, Purpose: purpose, Issuer: w.issuer(),
 		}, now)
 		if err != nil {

@@ -8,6 +8,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/node/api"
+	"cloakroom/node/internal/gate"
 	"cloakroom/node/policy"
 	"cloakroom/node/record"
 )
@@ -19,6 +20,7 @@ type write struct {
 	caller *caller
 	rules  *rules
 	action policy.Action
+	entry  *gate.Entry
 	key    idempotency
 	base   command.SubjectRecord // PATCH: what the change builds on
 	waits  []cloakroom.Index     // PATCH: the writes that it must build on

@@ -1,0 +1,131 @@
+// Package gate authorizes calls, charges budgets and writes audit entries, for both ports.
+//
+// A call passes in two steps, because it looks people up in between. [Entry.Authorize]
+// decides on the request alone. [Gate.Record] or [Gate.Intent] then lets the call answer or
+// change something. They refuse a call that was not authorized, and they charge one whose
+// action reads values, so a handler cannot leave out either. See node/policy/DESIGN.md.
+package gate
+
+import (
+	"cmp"
+	"context"
+	"sync"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
+	"cloakroom/internal/problem"
+	"cloakroom/node/audit"
+	"cloakroom/node/audittrail"
+	"cloakroom/node/budget"
+	"cloakroom/node/policy"
+	"cloakroom/node/record"
+)
+
+// Gate is safe for concurrent use. Calls that read no values need only Log.
+type Gate struct {
+	Log     *audit.Log
+	Trail   *audittrail.Trail
+	Budgets *budget.Gate
+	Records *record.Room
+
+	scratch sync.Pool // of *hashing
+}
+
+// Entry is the audit entry of one call, with the steps that the call has passed.
+type Entry struct {
+	audit.Entry
+
+	action     actions.Action
+	budgets    []directory.Budget
+	authorized bool
+	fields     bool // it may show fields, so the entry names its people
+	charged    bool
+	people     int  // how many were charged
+	begun      bool // its intent is in the log
+}
+
+const (
+	outcomeOK     = "ok"
+	outcomeIntent = "intent"
+)
+
+// Authorize decides whether a grant covers r at the time now, in unix seconds. A call may
+// ask again, as it does under a newer schema. The last decision counts.
+func (e *Entry) Authorize(grant *policy.Grant, budgets []directory.Budget, r *policy.Request, now int64) (policy.Decision, error) {
+	decision, err := policy.Decide(grant, r, now)
+	e.action, e.budgets = r.Action, budgets
+	e.authorized, e.fields = err == nil, decision.Form != policy.Unnamed
+	return decision, err
+}
+
+// Needs returns the action that the call was last authorized for, or denied.
+func (e *Entry) Needs() actions.Action { return cmp.Or(e.action, actions.Action(e.Action)) }
+
+// Record records a call that changes nothing. The call may answer only if it returns nil.
+// shown are the people in the answer, and behind the first pseudonyms of the aliases among them.
+//
+// The entry is written even if ctx has ended: a read may have spent its time on a shard that
+// cannot answer. The log has a time limit of its own.
+func (g *Gate) Record(ctx context.Context, e *Entry, shown, behind []cloakroom.Pseudonym) error {
+	if err := g.admit(ctx, e, shown); err != nil {
+		return err
+	}
+	if e.Outcome = outcomeOK; e.fields {
+		return g.Trail.Record(&e.Entry, shown, behind)
+	}
+	return g.Log.Write(context.Background(), &e.Entry)
+}
+
+// admit is the check behind every entry that lets a call go on. It records a refusal.
+func (g *Gate) admit(ctx context.Context, e *Entry, shown []cloakroom.Pseudonym) error {
+	var err error
+	switch {
+	case !e.authorized:
+		err = cloakroom.ErrDenied
+	case !actions.Has(e.action, actions.ReadsValues), e.charged && len(shown) <= e.people:
+	case len(shown) == 0:
+		// A miss costs one person, or a caller over its budget could still learn who exists.
+		err = g.Charge(ctx, e, cloakroom.Pseudonym(e.RequestID))
+	default:
+		err = g.Charge(ctx, e, shown...)
+	}
+	if err != nil {
+		e.Found, e.Missing = 0, 0
+		return cmp.Or(g.Write(context.Background(), e, problem.Outcome(err)), err)
+	}
+	return nil
+}
+
+// Intent records a change. The call may make it only if Intent returns nil.
+func (g *Gate) Intent(ctx context.Context, e *Entry) error { return g.Write(ctx, e, outcomeIntent) }
+
+// Finish records how a change ended, and returns err. If that fails after a change was made,
+// the caller hears outcome-unknown, because the log shows only the intent.
+func (g *Gate) Finish(e *Entry, err error) error {
+	if err == nil && e.Missing == 0 {
+		e.Found = e.Asked
+	}
+	if failed := g.Write(context.Background(), e, problem.Outcome(err)); failed != nil && err == nil {
+		return cloakroom.ErrOutcomeUnknown
+	}
+	return err
+}
+
+// Write records an outcome: "intent", "ok" or the name of a problem. Calls without a
+// principal may come from anybody, so they cannot fill the log.
+func (g *Gate) Write(ctx context.Context, e *Entry, outcome string) error {
+	if e.Principal == "" {
+		e.Outcome = outcome
+		_, err := g.Log.WriteBounded(ctx, "", &e.Entry)
+		return err
+	}
+	if !e.begun && (outcome == outcomeIntent || outcome == outcomeOK) {
+		if err := g.admit(ctx, e, nil); err != nil {
+			return err
+		}
+		e.begun = outcome == outcomeIntent
+	}
+	e.Outcome = outcome
+	return g.Log.Write(ctx, &e.Entry)
+}
