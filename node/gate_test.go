@@ -16,6 +16,7 @@ import (
 	"cloakroom/node"
 	"cloakroom/node/audit"
 	"cloakroom/node/internal/gate"
+	"cloakroom/node/operator"
 	"cloakroom/node/policy"
 )
 
@@ -150,5 +151,13 @@ func TestTheGateChargesWhatAHandlerLeavesOut(t *testing.T) {
 	want("more hits than were charged", g.Record(ctx, e, hits, nil), cloakroom.ErrBudgetExceeded)
 	if ok, denied, over := entriesOf(h, "reception", "ok"), entriesOf(h, "reception", "denied"), entriesOf(h, "reception", "budget"); ok != 2 || denied != 2 || over != 3 {
 		t.Errorf("the log has %d answers, %d denials and %d entriesOf by the budget; want 2, 2 and 3", ok, denied, over)
+	}
+}
+
+func TestTheActionSearchNeedsLevelTwo(t *testing.T) {
+	l := newLone(t, "none", atLevel(1))
+	_, err := l.node.Desk().Ask(t.Context(), "access", operator.Grant{Name: "finder", Actions: []string{"search"}, AllFields: true})
+	if !errors.Is(err, cloakroom.ErrSchema) || !strings.Contains(err.Error(), "the action search needs level 2") {
+		t.Errorf("at level 1: %v", err)
 	}
 }
