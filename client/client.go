@@ -86,7 +86,7 @@ type call struct {
 	repeat bool // sending it twice does the same as once: a 504 may be retried
 
 	resolve *resolveRequest // the body before encoding; nil for other calls
-	page    bool            // a resolve of up to pageIDs ids
+	page    bool            // a read of up to pageIDs people
 	begun   time.Time       // set by do
 }
 

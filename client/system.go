@@ -26,6 +26,11 @@ type SchemaField struct {
 
 	// RetentionFrom is "collection" or "last_write". In an answer, empty means "last_write".
 	RetentionFrom string `json:"retention_from,omitempty"`
+
+	// Search is "exact", "partial", or "" if people cannot be found by this field.
+	Search string `json:"search,omitempty"`
+	// Unique refuses a value that another person has. It implies an exact search.
+	Unique bool `json:"unique,omitzero"`
 }
 
 // Schema reads the schema.

@@ -1,0 +1,152 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"net/http"
+	"unicode/utf8"
+
+	"cloakroom"
+)
+
+var (
+	// ErrIncomplete means that a search could not look at everybody. It also matches
+	// [cloakroom.ErrUnavailable].
+	ErrIncomplete = fmt.Errorf("the search is incomplete: %w", cloakroom.ErrUnavailable)
+	// ErrAmbiguous means that several people match where one was expected.
+	ErrAmbiguous = errors.New("several people have this value")
+)
+
+// Search asks for the people with a value. Set either Equals or Contains.
+type Search struct {
+	Field    string // its schema entry must have search or unique
+	Equals   string // the whole value; case is ignored, accents count
+	Contains string // words that must all occur; case and accents are ignored
+
+	Limit   int      // hits on one page, at most 1,000; 0: 20
+	Cursor  string   // of the previous page
+	Fields  []string // values to return with each hit
+	Domain  string   // whose pseudonyms to return; "" is the default one
+	Purpose string   // "": [Config.Purpose]
+	After   string   // the Index of a write that the search must see
+	Level   cloakroom.Level
+}
+
+// String hides the query, which is personal data.
+func (Search) String() string { return "search" }
+
+// GoString hides it too.
+func (Search) GoString() string { return "client.Search" }
+
+// Hits is one page of a search.
+type Hits struct {
+	IDs      []cloakroom.Pseudonym          // in an arbitrary but stable order
+	Subjects map[cloakroom.Pseudonym]Fields // nil without Search.Fields
+	Cursor   string                         // "": this is the last page
+	// Complete is false if the cluster could not look everywhere. The last page says
+	// whether the search as a whole has missed anybody.
+	Complete bool
+}
+
+// Search returns one page of hits. It needs the action "search", and never uses the cache.
+func (c *Client) Search(ctx context.Context, s Search) (*Hits, error) {
+	const verb = "search"
+	if err := checkQuery(s.Equals, s.Contains); err != nil {
+		return nil, fmt.Errorf("%s: %w", verb, err)
+	}
+	body, err := encode(struct {
+		Field    string   `json:"field"`
+		Equals   string   `json:"equals,omitempty"`
+		Contains string   `json:"contains,omitempty"`
+		Limit    int      `json:"limit,omitempty"`
+		Cursor   string   `json:"cursor,omitempty"`
+		Fields   []string `json:"fields,omitempty"`
+		Domain   string   `json:"domain,omitempty"`
+	}{s.Field, s.Equals, s.Contains, s.Limit, s.Cursor, s.Fields, s.Domain})
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", verb, err)
+	}
+	var wire struct {
+		IDs      []string          `json:"ids"`
+		Subjects map[string]Fields `json:"subjects"`
+		Cursor   string            `json:"cursor"`
+		Complete bool              `json:"complete"`
+	}
+	q := Query{Purpose: s.Purpose, After: s.After, Level: s.Level}
+	err = c.doInto(ctx, &call{
+		verb: verb, method: http.MethodPost, path: "/v1/search", body: body, header: q.headers(), repeat: true,
+		page: s.Limit <= pageIDs,
+	}, &wire)
+	if err != nil {
+		return nil, err
+	}
+	hits := &Hits{Cursor: wire.Cursor, Complete: wire.Complete}
+	if hits.IDs, err = appendIDs(nil, wire.IDs); err != nil || wire.IDs == nil {
+		return nil, fmt.Errorf("%s: %w", verb, errReply)
+	}
+	if wire.Subjects != nil {
+		hits.Subjects = make(map[cloakroom.Pseudonym]Fields, len(hits.IDs))
+		for i, id := range hits.IDs {
+			hits.Subjects[id] = wire.Subjects[wire.IDs[i]]
+		}
+	}
+	return hits, nil
+}
+
+// checkQuery refuses invalid UTF-8. encoding/json would replace it, and so search for another text.
+func checkQuery(texts ...string) error {
+	for _, text := range texts {
+		if !utf8.ValidString(text) {
+			return fmt.Errorf("the query is not valid UTF-8: %w", cloakroom.ErrMalformed)
+		}
+	}
+	return nil
+}
+
+// SearchPages yields every page of a search, and stops after an error. A page may be
+// empty. If the last page is not complete, [ErrIncomplete] follows it.
+func (c *Client) SearchPages(ctx context.Context, s Search) iter.Seq2[*Hits, error] {
+	return func(yield func(*Hits, error) bool) {
+		for next := s; ; {
+			hits, err := c.Search(ctx, next)
+			if !yield(hits, err) || err != nil {
+				return
+			}
+			if next.Cursor = hits.Cursor; next.Cursor == "" {
+				if !hits.Complete {
+					yield(nil, ErrIncomplete)
+				}
+				return
+			}
+		}
+	}
+}
+
+// FindByEmail returns the person whose field "email" holds this address. It sees every
+// acknowledged write, so a login right after a sign-up works. See [Client.FindOne].
+func (c *Client) FindByEmail(ctx context.Context, address string) (id cloakroom.Pseudonym, found bool, err error) {
+	return c.FindOne(ctx, Search{Field: "email", Equals: address, Level: cloakroom.Linearizable})
+}
+
+// FindOne returns the one person who matches, or false if nobody does. It returns
+// [ErrAmbiguous] if it finds several, and [ErrIncomplete] if it finds nobody but could
+// not look everywhere. It ignores s.Limit, s.Cursor and s.Fields.
+func (c *Client) FindOne(ctx context.Context, s Search) (id cloakroom.Pseudonym, found bool, err error) {
+	s.Limit, s.Cursor, s.Fields = 2, "", nil
+	for hits, err := range c.SearchPages(ctx, s) {
+		if found && errors.Is(err, ErrIncomplete) {
+			break
+		} else if err != nil {
+			return cloakroom.Pseudonym{}, false, err
+		}
+		for _, hit := range hits.IDs {
+			if found {
+				return cloakroom.Pseudonym{}, false, ErrAmbiguous
+			}
+			id, found = hit, true
+		}
+	}
+	return id, found, nil
+}
