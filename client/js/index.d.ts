@@ -68,6 +68,36 @@ export interface NameOptions extends ResolveOptions {
   noun?: string;
 }
 
+/** `equals` ignores case. `contains` also ignores accents, and wants every word somewhere in the value. */
+export type Match = { equals: string; contains?: undefined } | { contains: string; equals?: undefined };
+
+export type SearchOptions = Match & PageOptions;
+
+export interface PageOptions extends ReadOptions {
+  /** Hits on one page. Default: 20, at most 1000. */
+  limit?: number;
+  /** The `cursor` of the previous page. */
+  cursor?: string;
+  /** Values to return with each hit. */
+  fields?: readonly string[];
+  domain?: string;
+}
+
+export interface FindOptions extends ReadOptions {
+  /** Default: "email". */
+  field?: string;
+  domain?: string;
+  /** Default: true, so that a login right after a sign-up works. */
+  linearizable?: boolean;
+}
+
+export interface ArrangeOptions extends ReadOptions {
+  /** Keeps only the people whose value has all these words. An empty string keeps everybody. */
+  contains?: string;
+  /** Ignores case and accents, and puts people without a value last. Default: the given order. */
+  order?: "ascending" | "descending";
+}
+
 export interface WriteOptions {
   /** How long to keep the values, such as "8760h": for all fields, or by field name. */
   ttl?: string | Record<string, string>;
@@ -84,6 +114,23 @@ export interface Resolved<Id = string> {
   unavailable: Id[];
   /** Not a version-4 UUID. */
   invalid: Id[];
+}
+
+/** One page of a search. */
+export interface Hits {
+  /** In an arbitrary but stable order. */
+  ids: string[];
+  /** Empty without the option `fields`. */
+  subjects: Map<string, Fields>;
+  /** False if the cluster could not look everywhere. The last page says whether the search has missed anybody. */
+  complete: boolean;
+  /** Present if more hits may follow. */
+  cursor: string | undefined;
+}
+
+/** The ids are spelled as you gave them. An id that the filter rejects is in no member. */
+export interface Arranged<Id = string> extends Omit<Resolved<Id>, "subjects"> {
+  ids: Id[];
 }
 
 /** A login identity: the identity provider's `iss` and `sub`. */
@@ -121,9 +168,12 @@ export interface Fault {
   reason: string;
 }
 
-/** A failed call. It holds no value, pseudonym or token. */
+/** A failed call. It holds no value, query, pseudonym or token. */
 export class CloakroomError extends Error {
-  /** The server's problem type, such as "denied", or "unreachable", "bad-answer" or "closed". */
+  /**
+   * The server's problem type, such as "denied" or "value-taken". The client adds "unreachable", "bad-answer",
+   * "closed", "incomplete" and "ambiguous".
+   */
   code: string;
   /** The HTTP status, or 0 if there was no answer. */
   status: number;
@@ -148,6 +198,17 @@ export class Cloakroom {
   resolve<Id>(ids: Iterable<Id>, fields: readonly string[], options?: ResolveOptions): Promise<Resolved<Id>>;
   /** Reads all granted fields and the version. Returns undefined if there is no such person. */
   get(id: string, options?: ReadOptions): Promise<Person | undefined>;
+  /** Returns one page of the people whose field matches. The grant needs the action `search`. Never cached. */
+  search(field: string, options: SearchOptions): Promise<Hits>;
+  /** Yields every page; some may be empty. Throws "incomplete" after the last one if that is not complete. */
+  searchPages(field: string, options: SearchOptions): AsyncGenerator<Hits, void, undefined>;
+  /**
+   * Returns the id of the person with this address, or undefined. Rejects with "ambiguous" if it finds several,
+   * and with "incomplete" if it finds nobody but could not look everywhere.
+   */
+  findByEmail(address: string, options?: FindOptions): Promise<string | undefined>;
+  /** Filters and sorts up to 5,000 ids by a field. Every id counts against the budget. Never cached. */
+  arrange<Id>(ids: Iterable<Id>, field: string, options?: ArrangeOptions): Promise<Arranged<Id>>;
   /** Stores a person under a new pseudonym. */
   deposit(fields: Fields, options?: WriteOptions & { domain?: string }): Promise<Written>;
   /** Replaces the named fields; null erases one. With `version`, it fails if somebody else has written since. */

@@ -8,6 +8,7 @@ import { CloakroomError, isOutage, warner } from "./errors.js";
 import { follow } from "./events.js";
 import { canonical, label } from "./ids.js";
 import { Resolver, readHeaders } from "./resolver.js";
+import { arrange, onlyHit, search, searchPages } from "./search.js";
 
 /**
  * The public calls. index.d.ts documents them.
@@ -60,7 +61,7 @@ export class Cloakroom {
 
   /** @type {api.Cloakroom["resolve"]} */
   async resolve(ids, fields, options) {
-    const query = { ...options, purpose: options?.purpose ?? this.#purpose, fields: list(fields) };
+    const query = { ...this.#withPurpose(options), fields: list(fields) };
     const { result, error } = await this.#resolver.resolve(list(ids), query);
     const answered = result.subjects.size + result.missing.length;
     if (error && !(answered && isOutage(error))) throw error;
@@ -69,8 +70,29 @@ export class Cloakroom {
 
   /** @type {api.Cloakroom["get"]} */
   async get(id, options) {
-    const headers = readHeaders({ ...options, purpose: options?.purpose ?? this.#purpose });
+    const headers = readHeaders(this.#withPurpose(options));
     return this.#find({ method: "GET", path: pathOf(id), headers });
+  }
+
+  /** @type {api.Cloakroom["search"]} */
+  async search(field, options) {
+    return search(this.#cluster, field, this.#withPurpose(options));
+  }
+
+  /** @type {api.Cloakroom["searchPages"]} */
+  searchPages(field, options) {
+    return searchPages(this.#cluster, field, this.#withPurpose(options));
+  }
+
+  /** @type {api.Cloakroom["findByEmail"]} */
+  async findByEmail(equals, options) {
+    const { field = "email", linearizable = true, domain, purpose, after } = options ?? {};
+    return onlyHit(this.searchPages(field, { equals, limit: 2, linearizable, domain, purpose, after }));
+  }
+
+  /** @type {api.Cloakroom["arrange"]} */
+  async arrange(ids, field, options) {
+    return arrange(this.#cluster, list(ids), field, this.#withPurpose(options));
   }
 
   /** @type {api.Cloakroom["deposit"]} */
@@ -120,6 +142,14 @@ export class Cloakroom {
     this.#closing.abort();
     this.#cache?.reset();
     this.#cluster.close();
+  }
+
+  /**
+   * @template {api.ReadOptions} T
+   * @param {T} [options]
+   */
+  #withPurpose(options) {
+    return /** @type {T} */ ({ ...options, purpose: options?.purpose ?? this.#purpose });
   }
 
   /** @param {Call} call */

@@ -1,7 +1,7 @@
 import { isBoxedPrimitive } from "node:util/types";
 
 /**
- * Makes the body of a write. It refuses what JSON.stringify would store as another value: NaN or an
+ * Makes the body of a request. It refuses what JSON.stringify would store as another value: NaN or an
  * invalid Date as null, which erases a field, and a Map as {}. An undefined member counts as not given.
  * @param {Record<string, unknown>} body
  */

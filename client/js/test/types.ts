@@ -5,3 +5,6 @@ const cloakroom = new Cloakroom({ addresses: [], token: "", ca: Buffer.alloc(0),
 export const names: Map<string | null, string> = await cloakroom.names(["", null]);
 // @ts-expect-error: a source needs an issuer
 await cloakroom.lookUp({ subject: "" });
+export const sorted: (string | null)[] = (await cloakroom.arrange(["", null], "", { order: "ascending" })).ids;
+// @ts-expect-error: a search takes only one of the two
+await cloakroom.search("", { equals: "", contains: "" });

@@ -5,9 +5,10 @@ from ._cache import CacheOptions, CacheStats
 from ._client import Cloakroom
 from ._errors import CloakroomError
 from ._ids import label
-from ._types import Fields, Found, Person, Resolved, Source, Written
+from ._types import Arranged, Fields, Found, Hits, Person, Resolved, Source, Written
 
 __all__ = [
+    "Arranged",
     "AsyncCloakroom",
     "CacheOptions",
     "CacheStats",
@@ -15,6 +16,7 @@ __all__ = [
     "CloakroomError",
     "Fields",
     "Found",
+    "Hits",
     "Person",
     "Resolved",
     "Source",

@@ -5,7 +5,7 @@
 
 import asyncio
 import functools
-from collections.abc import Callable, Coroutine, Hashable, Iterable
+from collections.abc import AsyncIterator, Callable, Coroutine, Hashable, Iterable, Iterator
 from typing import Any, ParamSpec, TypeVar
 
 from ._client import Cloakroom
@@ -13,7 +13,7 @@ from ._options import check_at_least
 from ._pool import Pool
 from ._process import PerProcess
 from ._resolver import Fetched, Query, distinct, fetch_batch
-from ._types import Form, Id, Resolved
+from ._types import Arranged, Form, Hits, Id, Order, Resolved
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
@@ -33,6 +33,9 @@ class AsyncCloakroom:
         self._pools = PerProcess(lambda: Pool(threads))
         self._batches: dict[tuple[asyncio.AbstractEventLoop, Query], _Batch] = {}
         self.get = self._in_thread(client.get)
+        self.search = self._in_thread(client.search)
+        self.search_pages = self._pages_in_thread(client.search_pages)
+        self.find_by_email = self._in_thread(client.find_by_email)
         self.deposit = self._in_thread(client.deposit)
         self.update = self._in_thread(client.update)
         self.erase = self._in_thread(client.erase)
@@ -89,6 +92,25 @@ class AsyncCloakroom:
         query = Query(distinct(fields), form, purpose or self._client._purpose, after, linearizable)
         return (await self._join(asked, query)).resolved(asked)
 
+    async def arrange(
+        self,
+        ids: Iterable[Id],
+        field: str,
+        *,
+        contains: str | None = None,
+        order: Order | None = None,
+        purpose: str | None = None,
+        after: str | None = None,
+        linearizable: bool = False,
+    ) -> Arranged[Id]:
+        """See `Cloakroom.arrange`."""
+        asked = distinct(ids)  # here, because a database cursor may belong to this thread
+        return await self._in_thread(
+            lambda: self._client.arrange(
+                asked, field, contains=contains, order=order, purpose=purpose, after=after, linearizable=linearizable
+            )
+        )()
+
     def close(self) -> None:
         """Close the client too. This does not block."""
         self._client.close()
@@ -122,5 +144,14 @@ class AsyncCloakroom:
         @functools.wraps(function)
         async def call(*args: _P.args, **kwargs: _P.kwargs) -> _T:
             return await asyncio.wrap_future(self._pools.get().submit(lambda: function(*args, **kwargs)))
+
+        return call
+
+    def _pages_in_thread(self, function: Callable[_P, Iterator[Hits]]) -> Callable[_P, AsyncIterator[Hits]]:
+        @functools.wraps(function)
+        async def call(*args: _P.args, **kwargs: _P.kwargs) -> AsyncIterator[Hits]:
+            pages = function(*args, **kwargs)
+            while page := await self._in_thread(lambda: next(pages, None))():
+                yield page
 
         return call

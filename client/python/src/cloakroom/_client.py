@@ -1,7 +1,8 @@
 """The public calls."""
 
+import functools
 import os
-from collections.abc import Hashable, Iterable
+from collections.abc import Hashable, Iterable, Iterator
 from typing import Any
 from uuid import UUID, uuid4
 
@@ -14,9 +15,10 @@ from ._node import Node
 from ._options import check_at_least, check_visible, parse_addresses
 from ._process import PerProcess
 from ._resolver import Query, distinct
+from ._search import arrange, only_hit, pages
 from ._session import Session
 from ._tls import Trust
-from ._types import Fields, Form, Found, Id, Person, Resolved, Source, Ttl, Written
+from ._types import Arranged, Fields, Form, Found, Hits, Id, Order, Person, Resolved, Source, Ttl, Written
 
 
 class Cloakroom:
@@ -124,6 +126,107 @@ class Cloakroom:
         headers = read_headers(purpose or self._purpose, after, linearizable)
         found = self._find(Call("GET", _path(id), headers, reads=1))
         return Person(found["id"], found["version"], found["fields"]) if found else None
+
+    def search(
+        self,
+        field: str,
+        *,
+        equals: str | None = None,
+        contains: str | None = None,
+        limit: int = 20,
+        fields: Iterable[str] = (),
+        cursor: str | None = None,
+        domain: str | None = None,
+        purpose: str | None = None,
+        after: str | None = None,
+        linearizable: bool = False,
+    ) -> Hits:
+        """Return one page of the people whose field matches. The grant needs the action `search`.
+
+        Give `equals`, which ignores case, or `contains`, which also ignores accents and wants every word somewhere
+        in the value. `limit` is at most 1,000. `fields` names values to return with each hit, and `cursor` comes
+        from the previous page. A search is never cached.
+        """
+        body = encode(
+            field=field,
+            equals=equals,
+            contains=contains,
+            limit=limit,
+            fields=distinct(fields) or None,
+            cursor=cursor or None,
+            domain=domain,
+        )
+        headers = read_headers(purpose or self._purpose, after, linearizable)
+        page = self._session.send(Call("POST", "/v1/search", headers, body, expect="ids", reads=max(limit, 1))).body
+        return Hits(page["ids"], page.get("subjects", {}), page.get("complete", False), page.get("cursor"))
+
+    def search_pages(
+        self,
+        field: str,
+        *,
+        equals: str | None = None,
+        contains: str | None = None,
+        limit: int = 20,
+        fields: Iterable[str] = (),
+        cursor: str | None = None,
+        domain: str | None = None,
+        purpose: str | None = None,
+        after: str | None = None,
+        linearizable: bool = False,
+    ) -> Iterator[Hits]:
+        """Yield every page of `search`; some may be empty. Raise "incomplete" after a last page that is incomplete."""
+        search = functools.partial(
+            self.search,
+            field,
+            equals=equals,
+            contains=contains,
+            limit=limit,
+            fields=distinct(fields),
+            domain=domain,
+            purpose=purpose,
+            after=after,
+            linearizable=linearizable,
+        )
+        return pages(lambda cursor: search(cursor=cursor), cursor)
+
+    def find_by_email(
+        self,
+        address: str,
+        *,
+        field: str = "email",
+        domain: str | None = None,
+        purpose: str | None = None,
+        after: str | None = None,
+        linearizable: bool = True,
+    ) -> str | None:
+        """Return the id of the person with this address, or None. A login right after a sign-up works.
+
+        Raise "ambiguous" if it finds several people, and "incomplete" if it finds nobody but could not look everywhere.
+        """
+        return only_hit(
+            self.search_pages(
+                field, equals=address, limit=2, domain=domain, purpose=purpose, after=after, linearizable=linearizable
+            )
+        )
+
+    def arrange(
+        self,
+        ids: Iterable[Id],
+        field: str,
+        *,
+        contains: str | None = None,
+        order: Order | None = None,
+        purpose: str | None = None,
+        after: str | None = None,
+        linearizable: bool = False,
+    ) -> Arranged[Id]:
+        """Filter and sort up to 5,000 ids by a field. Every id counts against the budget.
+
+        `contains` keeps only the people whose value has all its words; an empty string keeps everybody. Sorting
+        ignores case and accents, and puts people without a value last. Without `order` the given order stays.
+        """
+        headers = read_headers(purpose or self._purpose, after, linearizable)
+        return arrange(self._session.send, headers, distinct(ids), field, contains, order)
 
     def deposit(
         self, fields: Fields, *, domain: str | None = None, ttl: Ttl | None = None, idempotency_key: str | None = None

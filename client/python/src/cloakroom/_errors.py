@@ -11,10 +11,13 @@ from typing import Any
 
 @dataclass(eq=False)
 class CloakroomError(Exception):
-    """A failed call. It holds no value, pseudonym or token."""
+    """A failed call. It holds no value, query, pseudonym or token."""
 
     code: str
-    """The server's problem type, such as "denied", or "unreachable", "bad-answer" or "closed"."""
+    """The server's problem type, such as "denied" or "value-taken".
+
+    The client adds "unreachable", "bad-answer", "closed", "incomplete" and "ambiguous".
+    """
     message: str
     status: int = 0
     """The HTTP status, or 0 if there was no answer."""

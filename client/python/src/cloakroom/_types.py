@@ -7,6 +7,7 @@ from typing import Any, Generic, Literal, TypeVar
 Id = TypeVar("Id", bound=Hashable)
 Fields = Mapping[str, Any]
 Form = Literal["plain", "masked"]
+Order = Literal["ascending", "descending"]
 Ttl = str | dict[str, str]
 
 
@@ -56,5 +57,39 @@ class Resolved(Generic[Id]):
     """Not a version-4 UUID."""
 
     def __repr__(self) -> str:
-        counts = ", ".join(f"{len(ids)} {name}" for name, ids in vars(self).items())
-        return f"<Resolved: {counts}>"
+        return _counts(self)
+
+
+@dataclass(frozen=True)
+class Hits:
+    """One page of a search."""
+
+    ids: list[str] = field(repr=False)
+    """In an arbitrary but stable order."""
+    subjects: dict[str, Fields] = field(repr=False)
+    """Empty if the search named no `fields`."""
+    complete: bool
+    """False if the cluster could not look everywhere. The last page says whether the search has missed anybody."""
+    cursor: str | None = field(repr=False)
+    """Present if more hits may follow."""
+
+
+@dataclass(frozen=True, repr=False)
+class Arranged(Generic[Id]):
+    """The ids as you gave them. An id that the filter rejects is in no member."""
+
+    ids: list[Id]
+    missing: list[Id]
+    """Unknown, expired, erased, or outside the grant."""
+    unavailable: list[Id]
+    """The cluster could not answer. Ask again later."""
+    invalid: list[Id]
+    """Not a version-4 UUID."""
+
+    def __repr__(self) -> str:
+        return _counts(self)
+
+
+def _counts(result: object) -> str:
+    counts = ", ".join(f"{len(ids)} {name}" for name, ids in vars(result).items())
+    return f"<{type(result).__name__}: {counts}>"
