@@ -171,6 +171,7 @@ var hints = []struct {
 	{cloakroom.ErrBudgetUnavailable, "The node cannot reach the directory's majority: check that most nodes run and reach each other."},
 	{cloakroom.ErrStarting, "The node is starting or stopping: try again in a few seconds. If this lasts, `cloakroom health` says what it waits for."},
 	{cloakroom.ErrAuditUnavailable, "The node cannot write its audit log: make room on that disk or repair it. Meanwhile, ask another node with --addr."},
+	{client.ErrIncomplete, "More people may match. `cloakroom status` shows whether an index is still being built, and `cloakroom health` whether a shard is down or lost."},
 	{cloakroom.ErrUnavailable, "Nothing was done. `cloakroom health` says whether to try again later, or what must be repaired first."},
 	{cloakroom.ErrMemoryFull, "`cloakroom status` shows which node's memory or disk is full. Make room on the disk, or give the node more memory (`memory.limit` in its file, --memory-limit of dev), or erase subjects."},
 	{context.Canceled, "Interrupted. The cluster continues what it has started. To resume an import with --key, run the same command again."},

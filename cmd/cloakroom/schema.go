@@ -86,21 +86,27 @@ func (a *app) printSchema(document json.RawMessage) error {
 			MaxRetention   string `json:"max_retention"`
 			RetentionFrom  string `json:"retention_from"`
 			Retired, Lines bool
+			Search         string
+			Unique         bool
 		}
 	}
 	if json.Unmarshal(document, &schema) != nil {
 		return fmt.Errorf("read schema: the answer is not what the API promises: is this a Cloakroom server?")
 	}
-	rows := [][]string{{"number", "name", "type", "max retention", "purposes", "retention from", ""}}
+	rows := [][]string{{"number", "name", "type", "max retention", "purposes", "retention from", "search", ""}}
 	for _, f := range schema.Fields {
 		if f.Lines {
 			f.Type += " with lines"
+		}
+		search := cmp.Or(f.Search, "no")
+		if f.Unique {
+			search = cmp.Or(f.Search, "exact") + ", unique"
 		}
 		retired := ""
 		if f.Retired {
 			retired = "retired"
 		}
-		rows = append(rows, []string{fmt.Sprint(f.Number), f.Name, f.Type, f.MaxRetention, strings.Join(f.Purposes, ", "), cmp.Or(f.RetentionFrom, "last_write"), retired})
+		rows = append(rows, []string{fmt.Sprint(f.Number), f.Name, f.Type, f.MaxRetention, strings.Join(f.Purposes, ", "), cmp.Or(f.RetentionFrom, "last_write"), search, retired})
 	}
 	fmt.Fprintf(a.out, "schema epoch %d\n", schema.Epoch)
 	return table(a.out, rows)
