@@ -29,7 +29,7 @@ require (
 	golang.org/x/crypto v0.58.0 // XChaCha20-Poly1305, for the log of the directory
 	golang.org/x/mod v0.41.0 // a test holds the tree to the rules by which the go command fetches modules
 	golang.org/x/sys v0.49.0 // memfd_secret, mlock, madvise and prctl
-	golang.org/x/text v0.43.0 // files in encodings other than UTF-8
+	golang.org/x/text v0.43.0 // files in encodings other than UTF-8, and Unicode's decompositions for search
 	pgregory.net/rapid v1.3.0 // property tests that shrink what fails
 )
 

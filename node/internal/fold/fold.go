@@ -1,0 +1,133 @@
+// Package fold brings text into the forms in which search and unique fields compare it.
+//
+// Each function appends a form to dst, which must have room for [Growth] times the length of
+// the text. None allocates, so text in guarded memory stays there. All are safe for
+// concurrent use.
+package fold
+
+import (
+	"bytes"
+	"unicode"
+	"unicode/utf8"
+
+	"golang.org/x/text/unicode/norm"
+)
+
+// Growth bounds how many times longer than its text a form is.
+const Growth = 4
+
+// ASCII folds the case of ASCII letters and changes nothing else. It is the form of e-mail
+// addresses: a mail server may deliver two that differ otherwise to two people.
+func ASCII(dst, text []byte) []byte {
+	for _, c := range text {
+		dst = append(dst, lowerASCII(c))
+	}
+	return dst
+}
+
+// Exact ignores case and keeps accents, however they are composed. Unique fields depend on
+// it, so it never changes for a character that Unicode has assigned.
+func Exact(dst, text []byte) []byte { return appendForm(dst, text, false) }
+
+// Loose ignores case, accents, widths and the kinds of spaces, quotes and dashes.
+func Loose(dst, text []byte) []byte { return appendForm(dst, text, true) }
+
+// HasWords reports whether each of the words occurs in text. Both are [Loose] forms.
+func HasWords(text, words []byte) bool {
+	for len(words) > 0 {
+		var word []byte
+		if word, words, _ = bytes.Cut(words, []byte(" ")); !bytes.Contains(text, word) {
+			return false
+		}
+	}
+	return true
+}
+
+// Characters counts the characters of a [Loose] form, without its spaces.
+func Characters(form []byte) int { return utf8.RuneCount(form) - bytes.Count(form, []byte(" ")) }
+
+func appendForm(dst, text []byte, loose bool) []byte {
+	form, decomposition := dst[len(dst):], norm.NFD
+	if loose {
+		decomposition = norm.NFKD
+	}
+	for len(text) > 0 {
+		if c := text[0]; c < utf8.RuneSelf {
+			if loose && c < ' ' {
+				c = ' '
+			}
+			form, text = append(form, lowerASCII(c)), text[1:]
+			continue
+		}
+		r, size := utf8.DecodeRune(text)
+		// Properties returns a piece of a static table, where Form.Append would allocate.
+		parts := decomposition.Properties(text[:size]).Decomposition()
+		if len(parts) == 0 || len(parts) > Growth*size || r == '´' && loose {
+			parts = text[:size]
+		}
+		for text = text[size:]; len(parts) > 0; parts = parts[size:] {
+			if r, size = utf8.DecodeRune(parts); loose {
+				form = appendLoose(form, r)
+			} else {
+				form = appendExact(form, r)
+			}
+		}
+	}
+	return dst[:len(dst)+len(form)]
+}
+
+func lowerASCII(c byte) byte {
+	if 'A' <= c && c <= 'Z' {
+		return c + 'a' - 'A'
+	}
+	return c
+}
+
+// appendExact appends one decomposed character without its case.
+func appendExact(form []byte, r rune) []byte {
+	switch r {
+	case 'ß', 'ẞ':
+		return append(form, "ss"...)
+	case 'ı', '\u0345': // their capitals are those of other letters, i and ι
+		return appendComposed(form, r)
+	}
+	return appendComposed(form, unicode.ToLower(unicode.ToUpper(r)))
+}
+
+// appendComposed appends a character so that equivalent spellings get the same bytes: it joins
+// the letters of a Hangul syllable, and keeps combining marks in canonical order.
+func appendComposed(form []byte, r rune) []byte {
+	last, size := utf8.DecodeLastRune(form)
+	if syllable := joinHangul(last, r); syllable != 0 {
+		return utf8.AppendRune(form[:len(form)-size], syllable)
+	}
+	at := len(form)
+	form = utf8.AppendRune(form, r)
+	class, width := norm.NFD.Properties(form[at:]).CCC(), len(form)-at
+	const maxMarks = 30 // as in UAX #15, so that a run of marks costs linear time
+	for moves := 0; class != 0 && at > 0 && moves < maxMarks; moves++ {
+		_, size := utf8.DecodeLastRune(form[:at])
+		if norm.NFD.Properties(form[at-size:at]).CCC() <= class {
+			break
+		}
+		copy(form[at-size+width:], form[at-size:at])
+		at -= size
+		utf8.EncodeRune(form[at:], r)
+	}
+	return form
+}
+
+// joinHangul returns the syllable that two characters make, or 0 (Unicode 15, section 3.12).
+func joinHangul(a, b rune) rune {
+	const (
+		syllables, leads, vowels, tails  = 0xAC00, 0x1100, 0x1161, 0x11A7
+		leadCount, vowelCount, tailCount = 19, 21, 28
+	)
+	switch {
+	case leads <= a && a < leads+leadCount && vowels <= b && b < vowels+vowelCount:
+		return syllables + ((a-leads)*vowelCount+b-vowels)*tailCount
+	case syllables <= a && a < syllables+leadCount*vowelCount*tailCount && (a-syllables)%tailCount == 0 && tails < b && b < tails+tailCount:
+		return a + b - tails
+	}
+	return 0
+}
