@@ -126,6 +126,10 @@ type Command struct {
 	Value       uint64 // time: unix milliseconds; level: the level; a write: an expiry that is near; expire: NewVersion
 	Fields      []Field
 	Links       []Link // a bind has some, a forward or unforward one handle, others none
+
+	// Reserved are reservations that a put, merge or bind needs. The shard removes them,
+	// whatever it answers. Level 2.
+	Reserved []Reservation
 }
 
 // Field is one record of the subject: its token and its new sealed bytes, nil
@@ -144,9 +148,12 @@ const (
 	MaxRecordBytes = cloakroom.MaxSubjectBytes + 4<<10
 )
 
-// SortFields brings the fields, and the links, into the canonical order that
+// SortFields brings the fields, links and reservations into the canonical order that
 // [Decode] demands.
 func (c *Command) SortFields() {
+	slices.SortFunc(c.Reserved, func(a, b Reservation) int {
+		return bytes.Compare(a.Token[:], b.Token[:])
+	})
 	slices.SortFunc(c.Links, func(a, b Link) int {
 		return bytes.Compare(a.Token[:], b.Token[:])
 	})

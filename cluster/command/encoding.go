@@ -31,10 +31,16 @@ import (
 //	        1     [number of links, 1 to MaxLinks: only bind, forward and unforward have them]
 //	        …     [links (link.go), tokens strictly ascending, none the subject's
 //	              or a field's]
+//
+// A command with reservations has format 2 (level 2), which adds:
+//
+//	1     number of reservations, 1 to cloakroom.MaxFields
+//	32 ×  token and id, tokens strictly ascending
 const (
-	formatCommand = 1
-	fixedBytes    = 33
-	fieldBytes    = 16 + 4
+	formatCommand  = 1
+	formatReserved = 2
+	fixedBytes     = 33
+	fieldBytes     = 16 + 4
 
 	hasKeyTag Flags = 1 << 2
 	hasExpiry Flags = 1 << 3
@@ -78,14 +84,20 @@ func (c *Command) Size() int {
 			n += c.Links[i].size()
 		}
 	}
+	if len(c.Reserved) > 0 {
+		n += 1 + len(c.Reserved)*reservationBytes
+	}
 	return n
 }
 
-// Append appends the command in format 1 to dst. Fields and links must be
+// Append appends the command to dst. Fields and links must be
 // in order already ([Command.SortFields]); the shard refuses a command that is not.
 func (c *Command) Append(dst []byte) []byte {
-	f := c.wireFlags()
-	dst = append(dst, formatCommand, byte(c.Kind), byte(f))
+	f, format := c.wireFlags(), byte(formatCommand)
+	if len(c.Reserved) > 0 {
+		format = formatReserved
+	}
+	dst = append(dst, format, byte(c.Kind), byte(f))
 	dst = binary.BigEndian.AppendUint16(dst, uint16(c.Domain))
 	dst = binary.BigEndian.AppendUint32(dst, c.SchemaEpoch)
 	dst = append(dst, c.Subject[:]...)
@@ -115,13 +127,18 @@ func (c *Command) Append(dst []byte) []byte {
 			dst = c.Links[i].append(dst)
 		}
 	}
+	if format == formatReserved {
+		dst = c.appendReservations(dst)
+	}
 	return dst
 }
+
+func knownFormat(format byte) bool { return format == formatCommand || format == formatReserved }
 
 // KindOf returns the kind of an encoded command without looking at the rest of
 // it, 0 if there is none.
 func KindOf(encoded []byte) Kind {
-	if len(encoded) < 2 || encoded[0] != formatCommand {
+	if len(encoded) < 2 || !knownFormat(encoded[0]) {
 		return 0
 	}
 	return Kind(encoded[1])
@@ -129,20 +146,21 @@ func KindOf(encoded []byte) Kind {
 
 // Unknown reports whether an encoded command has a format or kind that this program lacks.
 func Unknown(encoded []byte) bool {
-	return len(encoded) > 1 && (encoded[0] != formatCommand || Kind(encoded[1]) > Rewind)
+	return len(encoded) > 1 && (!knownFormat(encoded[0]) || Kind(encoded[1]) > Rewind)
 }
 
-// Decode reads one command in format 1 into c, whose Fields and Links it
+// Decode reads one command into c, whose lists it
 // reuses; the records alias b. It accepts exactly what [Command.Append] writes for a
 // well-formed command, so accepted bytes encode to themselves again, and
 // returns [cloakroom.ErrMalformed] for anything else. c is then undefined.
 func Decode(b []byte, c *Command) error {
 	r := reader{rest: b}
-	if r.take(1)[0] != formatCommand {
+	format := r.take(1)[0]
+	if !knownFormat(format) {
 		return cloakroom.ErrMalformed
 	}
 	kind, flags := Kind(r.take(1)[0]), Flags(r.take(1)[0])
-	*c = Command{Kind: kind, Flags: flags & callers, Fields: c.Fields[:0], Links: c.Links[:0]}
+	*c = Command{Kind: kind, Flags: flags & callers, Fields: c.Fields[:0], Links: c.Links[:0], Reserved: c.Reserved[:0]}
 	c.Domain = cloakroom.Domain(r.uint16())
 	c.SchemaEpoch = r.uint32()
 	c.Subject = cloakroom.Token(r.take(16))
@@ -171,6 +189,11 @@ func Decode(b []byte, c *Command) error {
 		}
 		if kind != Bind && (len(c.Links) > 1 || c.Links[0].Kind != Handle || len(c.Fields) > 0) {
 			return cloakroom.ErrMalformed
+		}
+	}
+	if format == formatReserved {
+		if err := c.decodeReservations(&r); err != nil {
+			return err
 		}
 	}
 	if r.short || len(r.rest) != 0 {

@@ -63,7 +63,7 @@ func (l *Link) append(dst []byte) []byte {
 	return append(dst, l.Record...)
 }
 
-// decodeLinks reads the links of a bind, which are the rest of the command.
+// decodeLinks reads the links of a bind.
 func (c *Command) decodeLinks(r *reader) error {
 	count := int(r.take(1)[0])
 	if count == 0 || count > MaxLinks {

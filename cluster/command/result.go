@@ -47,6 +47,8 @@ const (
 	TooManyLinks Code = 17
 	// Held: the subject is under a legal hold; nothing changed. Level 1.
 	Held Code = 18
+	// Unreserved: a reservation of the command was not there; nothing was written. Level 2.
+	Unreserved Code = 19
 )
 
 var codeNames = [...]string{
@@ -54,11 +56,11 @@ var codeNames = [...]string{
 	Replayed: "replayed", AlreadyErased: "already-erased", NotFound: "not-found",
 	VersionMismatch: "version-mismatch", TagConflict: "tag-conflict", Exists: "exists",
 	StaleSchema: "stale-schema", Malformed: "malformed", Unsupported: "unsupported", Done: "done",
-	Bound: "bound", Aliased: "aliased", TooManyLinks: "too-many-links", Held: "held",
+	Bound: "bound", Aliased: "aliased", TooManyLinks: "too-many-links", Held: "held", Unreserved: "unreserved",
 }
 
 // Known reports whether c is one of the codes above.
-func (c Code) Known() bool { return c >= Created && c <= Held }
+func (c Code) Known() bool { return c >= Created && c <= Unreserved }
 
 // String returns the code's name, for logs and metrics.
 func (c Code) String() string {
@@ -96,7 +98,7 @@ func (r Result) Err(kind Kind) error {
 		return cloakroom.ErrIdempotency
 	case Exists:
 		return cloakroom.ErrConflict
-	case Bound, Aliased, TooManyLinks: // the proposer looks at the code
+	case Bound, Aliased, TooManyLinks, Unreserved: // the proposer looks at the code
 		return fmt.Errorf("%s: %w", r.Code, cloakroom.ErrConflict)
 	case Held:
 		return cloakroom.ErrHeld

@@ -100,7 +100,8 @@ func forgetCommands(commands []command.Command) {
 		c := &commands[i]
 		clear(c.Fields)
 		clear(c.Links)
-		*c = command.Command{Fields: c.Fields[:0], Links: c.Links[:0]}
+		clear(c.Reserved)
+		*c = command.Command{Fields: c.Fields[:0], Links: c.Links[:0], Reserved: c.Reserved[:0]}
 	}
 }
 
@@ -128,6 +129,10 @@ func (m *Machine) applyCommand(c *command.Command) (command.Result, error) {
 	default:
 		return command.Result{Code: command.Unsupported}, nil
 	}
+	unreserved, err := m.removeReservations(c.Reserved)
+	if err != nil {
+		return command.Result{}, err
+	}
 	if c.SchemaEpoch < m.schema {
 		return command.Result{Code: command.StaleSchema}, nil
 	}
@@ -138,6 +143,9 @@ func (m *Machine) applyCommand(c *command.Command) (command.Result, error) {
 	}
 	b.first, b.repeated = m.passed.find(&c.Subject, c.KeyTag)
 	d := underHold(c, &b, decide(c, &b, m.seconds()))
+	if unreserved && !d.refused {
+		d = refuse(command.Unreserved)
+	}
 	if d.refused {
 		r := result(d.code, &b.subject)
 		if d.code == command.Replayed {

@@ -30,3 +30,16 @@ func (m *Machine) forward(c *command.Command) (command.Result, error) {
 	m.counts.linked += added
 	return command.Result{Code: command.Done}, nil
 }
+
+// removeReservations removes those of a write, and reports whether one was missing.
+func (m *Machine) removeReservations(reserved []command.Reservation) (missing bool, err error) {
+	for i := range reserved {
+		c := reserved[i].Command(command.Unforward)
+		result, err := m.forward(&c)
+		if err != nil {
+			return false, err
+		}
+		missing = missing || result.Code != command.Done
+	}
+	return missing, nil
+}

@@ -60,7 +60,7 @@ func TestUnknownCommandsStopAShardFromLevel2On(t *testing.T) {
 		unknown bool
 	}{
 		"a batch format":   {changed(0, 2), true},
-		"a command format": {changed(9, 2), true},
+		"a command format": {changed(9, 3), true},
 		"a kind":           {changed(10, 99), true},
 		"a reserved kind":  {changed(10, byte(command.Slice)), true},
 		"a level":          {levelBatch(command.LastLevel + 1), true},

@@ -84,6 +84,12 @@ func (m *Machine) note(c *command.Command, b *before, d *decision) {
 	}
 }
 
+// AwaitEntry returns once the watcher has been told of every change that can be read by now.
+func (m *Machine) AwaitEntry() {
+	m.turn.Lock()
+	defer m.turn.Unlock()
+}
+
 // tell hands the changes of an entry to the watcher; the caller holds turn.
 func (m *Machine) tell(index uint64) {
 	if len(m.changes) > 0 {

@@ -23,6 +23,7 @@ const (
 	contextIssuer  = "source/issuer"
 	contextDomain  = "source/domain"
 	contextVersion = "source/version"
+	contextUnique  = "source/unique"
 )
 
 // Handle returns the token under which the person is found whom issuer calls
@@ -49,6 +50,14 @@ func (r *Room) DomainVersion(domain cloakroom.Domain, version cloakroom.Version)
 	var sum [32]byte
 	r.keys.SourceMAC(&sum, contextVersion, version[:], binary.BigEndian.AppendUint16(nil, uint16(domain)))
 	return cloakroom.Version(sum[:])
+}
+
+// ValueToken returns the token under which a value of a unique field is reserved. form is the
+// value as it is compared, in guarded memory.
+func (r *Room) ValueToken(f cloakroom.FieldNumber, form []byte) cloakroom.Token {
+	var sum [32]byte
+	r.keys.SourceMAC(&sum, contextUnique, []byte{byte(f >> 8), byte(f)}, form)
+	return cloakroom.Token(sum[:16])
 }
 
 // HandleSlot returns the slot that owns a handle and all pseudonyms of its

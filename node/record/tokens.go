@@ -57,6 +57,16 @@ func (r *Room) IDOf(f cloakroom.FieldNumber, tok cloakroom.Token) (cloakroom.Pse
 	return b.out, nil
 }
 
+// IDsOf is [Room.IDOf] for many tokens. dst has room for as many ids.
+func (r *Room) IDsOf(f cloakroom.FieldNumber, tokens []cloakroom.Token, dst []cloakroom.Pseudonym) error {
+	c, err := r.keys.TokenCipher(f)
+	if err != nil {
+		return err
+	}
+	c.DecryptAll(securemem.ViewBlocks(dst[:len(tokens)]), securemem.ViewBlocks(tokens))
+	return nil
+}
+
 // Slot returns the slot that owns an id: the first 12 bits of the id under the
 // slot key.
 func (r *Room) Slot(id cloakroom.Pseudonym) cloakroom.Slot {

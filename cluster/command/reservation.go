@@ -1,0 +1,54 @@
+package command
+
+import (
+	"bytes"
+
+	"cloakroom"
+)
+
+// Reservation is a writer's hold on a unique value, in the shard of its subject. A shard stores
+// it as a forward whose record is the id. Level 2.
+type Reservation struct {
+	Token cloakroom.Token // a keyed hash of field and value
+	ID    [16]byte        // random, for one attempt of one writer
+}
+
+// reservationBytes is the size of a reservation in a command: token, then id.
+const reservationBytes = 32
+
+// Command returns the [Forward] that stores r, or the [Unforward] that removes it.
+func (r *Reservation) Command(kind Kind) Command {
+	return Command{Kind: kind, Links: []Link{{Kind: Handle, Token: r.Token, Record: r.ID[:]}}}
+}
+
+// DecodeReservation returns the reservation that is stored under a token, if the record is one.
+// The forward of a source is longer, since it is sealed.
+func DecodeReservation(token cloakroom.Token, stored []byte) (r Reservation, ok bool) {
+	if len(stored) != 1+len(r.ID) || !IsForward(stored) {
+		return r, false
+	}
+	return Reservation{token, [16]byte(stored[1:])}, true
+}
+
+func (c *Command) appendReservations(dst []byte) []byte {
+	dst = append(dst, byte(min(len(c.Reserved), cloakroom.MaxFields+1)))
+	for i := range c.Reserved {
+		dst = append(append(dst, c.Reserved[i].Token[:]...), c.Reserved[i].ID[:]...)
+	}
+	return dst
+}
+
+// decodeReservations reads the end of a command in format 2.
+func (c *Command) decodeReservations(r *reader) error {
+	n := int(r.take(1)[0])
+	if n == 0 || n > cloakroom.MaxFields || c.Kind != Put && c.Kind != Merge && c.Kind != Bind {
+		return cloakroom.ErrMalformed
+	}
+	for i := range n {
+		c.Reserved = append(c.Reserved, Reservation{cloakroom.Token(r.take(16)), [16]byte(r.take(16))})
+		if i > 0 && bytes.Compare(c.Reserved[i-1].Token[:], c.Reserved[i].Token[:]) >= 0 {
+			return cloakroom.ErrMalformed
+		}
+	}
+	return nil
+}

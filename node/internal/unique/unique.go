@@ -1,0 +1,126 @@
+// Package unique keeps two people from getting one value, although they lie in different shards.
+//
+// A writer does four things, in this order:
+//
+//  1. It stores a reservation for the value in the shard of its person.
+//  2. It reads that value's reservations in all shards, and sees each one of another writer end.
+//  3. It looks for a person who has the value.
+//  4. It writes. The shard takes the write only if the reservation is still there, and removes it.
+//
+// Of two writers, at least one sees the other's reservation in step 2. If that ends by its write,
+// step 3 finds the value. If it ends by a removal, the write can never succeed. So anybody can
+// remove a reservation at any time, and no step depends on a clock. [Acquire] does steps 1 to 3.
+package unique
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/internal/wait"
+)
+
+// ErrContended means that another writer was in the way. Nothing was written, and the caller can start again.
+var ErrContended = cloakroom.Because(cloakroom.ErrUnavailable, "other writes keep competing for a unique value")
+
+// Reservation is one writer's reservation in one shard.
+type Reservation struct {
+	Shard cloakroom.ShardID
+	command.Reservation
+}
+
+// Claim is one value that a writer wants for one person.
+type Claim struct {
+	Reservation       // with an id that is drawn for this attempt
+	Err         error // nil if the writer may go on to step 4
+
+	held   bool          // the reservation was there at the last look
+	rivals []Reservation // those that step 2 has seen, and that have not ended
+}
+
+// Store is the shards. Its reads are linearizable, and it sends no command twice.
+type Store interface {
+	// Reserve stores each claim's reservation, unless its shard has one for the token. It sets
+	// Err where the outcome is unknown or a failure.
+	Reserve(ctx context.Context, claims []*Claim)
+	// Reservations returns, for each claim, the reservations of its token in all shards.
+	Reservations(ctx context.Context, claims []*Claim) ([][]Reservation, error)
+	// Remove removes those of the reservations that are still there.
+	Remove(ctx context.Context, reservations []Reservation) error
+	// CheckHolders sets Err of each claim whose value another person has.
+	CheckHolders(ctx context.Context, claims []*Claim) error
+}
+
+// rivalTimeout is how long a writer waits for another one before it removes its reservation.
+const rivalTimeout = 500 * time.Millisecond
+
+// Acquire takes claims with distinct tokens through steps 1 to 3, and sets their Err. The caller
+// should remove the reservations that no write has ended.
+func Acquire(ctx context.Context, store Store, claims []*Claim) {
+	store.Reserve(ctx, claims)
+	claims = slices.DeleteFunc(slices.Clone(claims), func(c *Claim) bool { return c.Err != nil })
+	if len(claims) == 0 {
+		return
+	}
+	err := endRivals(ctx, store, claims)
+	if err == nil {
+		err = store.CheckHolders(ctx, claims) // also for those that lost: the winner may have written by now
+	}
+	for _, c := range claims {
+		switch {
+		case c.Err != nil:
+		case err != nil:
+			c.Err = err
+		case !c.held:
+			c.Err = ErrContended
+		}
+	}
+}
+
+// endRivals is step 2. Later reservations do not matter, because their writers see these.
+func endRivals(ctx context.Context, store Store, claims []*Claim) error {
+	waiting := slices.Clone(claims)
+	for waited := time.Duration(0); len(waiting) > 0; {
+		found, err := store.Reservations(ctx, waiting)
+		if err != nil {
+			return err
+		}
+		var remove []Reservation
+		for i, c := range waiting {
+			remove = c.look(remove, found[i], waited == 0, waited >= rivalTimeout)
+		}
+		if len(remove) > 0 {
+			if err := store.Remove(ctx, remove); err != nil {
+				return err
+			}
+		}
+		if waiting = slices.DeleteFunc(waiting, func(c *Claim) bool { return len(c.rivals) == 0 }); len(waiting) > 0 {
+			pause := waited/2 + time.Millisecond
+			if waited += pause; wait.For(ctx, pause) != nil {
+				return ErrContended
+			}
+		}
+	}
+	return nil
+}
+
+// look notes the reservations that were found, and appends the rivals to remove. The lower shard
+// goes first, so two writers never wait for each other.
+func (c *Claim) look(remove, found []Reservation, first, late bool) []Reservation {
+	if c.held = slices.Contains(found, c.Reservation); first {
+		c.rivals = slices.Clone(found)
+	}
+	c.rivals = slices.DeleteFunc(c.rivals, func(r Reservation) bool {
+		switch {
+		case r == c.Reservation || !slices.Contains(found, r):
+			return true
+		case c.held && (late || r.Shard > c.Shard), late && r.Shard == c.Shard:
+			remove = append(remove, r)
+			return true
+		}
+		return late // the claim is lost anyway
+	})
+	return remove
+}
