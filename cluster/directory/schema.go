@@ -46,7 +46,21 @@ type Field struct {
 	RetentionFrom RetentionFrom `json:"retention_from,omitempty"` // empty: LastWrite
 	Cuts          []Cut         `json:"cuts,omitempty"`
 	Undated       uint32        `json:"undated,omitempty"` // the date assumed for values that have none
+
+	// Level 2.
+	Search    SearchKind `json:"search,omitempty"`
+	Unique    bool       `json:"unique,omitempty"`    // no write gives a value to a second person
+	Unchecked bool       `json:"unchecked,omitempty"` // older values of a unique field may still have duplicates
 }
+
+// SearchKind says how people can be found by a field. The empty one means not at all.
+type SearchKind string
+
+// The kinds of search.
+const (
+	Exact   SearchKind = "exact"   // by the whole value
+	Partial SearchKind = "partial" // also by parts of it
+)
 
 // HasLines reports whether the values of a field may hold line breaks.
 func HasLines(f Field) bool { return f.Lines }
@@ -173,6 +187,9 @@ func (s *Schema) declare(f Field) (declared Field, old *Field, reason string) {
 		old = s.byName[f.Name]
 	}
 	f.Purposes = sortedSet(f.Purposes)
+	if f.Unique && f.Search == "" {
+		f.Search = Exact
+	}
 	if reason := f.fault(); reason != "" {
 		return f, old, reason
 	}
@@ -230,6 +247,14 @@ func (f *Field) fault() string {
 		return "can have lines only with the type text"
 	case f.RetentionFrom != "" && f.RetentionFrom != Collection && f.RetentionFrom != LastWrite:
 		return "retention_from must be collection or last_write"
+	case f.Search != "" && f.Search != Exact && f.Search != Partial:
+		return "search must be exact or partial"
+	case f.Unique && f.Type != Text && f.Type != Email && f.Type != Phone:
+		return "can be unique only with the type text, email or phone"
+	case f.Search != "" && (f.Type == JSON || f.Type == Sealed):
+		return "cannot have search with the type json or sealed"
+	case f.Unchecked && !f.Unique:
+		return "can be unchecked only if it is unique"
 	case f.MaxRetention < 0:
 		return "max_retention must not be negative"
 	case f.Number != 0 && f.Number < cloakroom.FirstField:

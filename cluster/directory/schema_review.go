@@ -53,6 +53,15 @@ func (old *Field) risks(f *Field) (list []string) {
 	if f.Name != old.Name { // a field with looser rules could take the name, and get its next values
 		list = append(list, "is renamed to "+f.Name+", so another field can take its name")
 	}
+	if f.Search != old.Search && f.Search != "" && old.Search != Partial {
+		list = append(list, "gets search: "+string(f.Search)+", so people can be found by it")
+	}
+	switch {
+	case f.Unique && !old.Unique:
+		list = append(list, "becomes unique, so a writer can learn whether somebody has a value")
+	case old.Unique && !old.Unchecked && !f.Unique:
+		list = append(list, "is no longer unique")
+	}
 	added := slices.DeleteFunc(slices.Clone(f.Purposes), func(p string) bool { return slices.Contains(old.Purposes, p) })
 	if len(added) > 0 {
 		list = append(list, "can also be read for: "+strings.Join(added, ", "))
