@@ -174,6 +174,8 @@ func (c *Cluster) handle(ctx context.Context, from peer.Peer, method uint8, body
 		return c.serveChanges(body)
 	case wire.Audit:
 		return c.serveAudit(ctx, body)
+	case wire.Search:
+		return c.serveSearch(ctx, body)
 	case wire.Living:
 		return c.serveLiving(body)
 	case wire.Lease:

@@ -86,6 +86,8 @@ type Config struct {
 	Changes func(shard cloakroom.ShardID, after uint64, limit int) (changes []LoggedChange, reach uint64, gap, more bool)
 	// Audit answers [Cluster.AskAudit] of another node. nil: it is refused.
 	Audit func(ctx context.Context, question []byte) ([]byte, error)
+	// Search answers [Cluster.AskSearch] of another node. nil: it is refused.
+	Search func(ctx context.Context, request []byte) ([]byte, error)
 
 	// PrepareLevel makes what the node has on disk ready for a level of the
 	// directory ([directory.Level]), so that programs that don't know the level refuse

@@ -81,9 +81,12 @@ const (
 	Retire Method = 27
 	// Compare exchanges a [Comparison] between two nodes that have the keys.
 	Compare Method = 28
+	// Search asks a node for the subjects of its replicas that have a value. Package
+	// node/subjects defines the messages. Level 2.
+	Search Method = 29
 
 	// Last is the highest of them.
-	Last = Compare
+	Last = Search
 )
 
 var methodNames = [...]string{
@@ -92,7 +95,7 @@ var methodNames = [...]string{
 	Lease: "lease", Settle: "settle", Await: "await", Changes: "changes",
 	Keys: "keys", Renew: "renew", GiveLead: "give-lead", Audit: "audit", Living: "living",
 	ViewLease: "view-lease", ViewAwait: "view-await", ViewSettle: "view-settle", Level: "level", State: "state", Copy: "copy",
-	Meet: "meet", Beckon: "beckon", Retire: "retire", Compare: "compare",
+	Meet: "meet", Beckon: "beckon", Retire: "retire", Compare: "compare", Search: "search",
 }
 
 // String returns the method's name, for logs and metrics.

@@ -1,0 +1,131 @@
+package search
+
+import (
+	"encoding/binary"
+	"math/bits"
+	"unicode/utf8"
+
+	"cloakroom/securemem"
+)
+
+// The columns of a segment find parts of values. Each row has a signature of 256 bits, in which
+// every gram (two or three characters of one word) sets two. The signatures of a block of rows
+// are stored bit by bit: a column has one bit of each, and is sealed as one cell.
+const (
+	columnCount = 256
+	blockRows   = 4096 // at most, so that a block takes 128 KiB of guarded memory
+	maxColumns  = 24   // that a query opens in a block; more would hardly narrow it
+)
+
+// shape divides rows into blocks of equal size, a multiple of 64.
+type shape struct{ blocks, rows int }
+
+func shapeOf(rows int) shape {
+	blocks := (rows + blockRows - 1) / blockRows
+	return shape{blocks, (rows + 64*blocks - 1) / max(64*blocks, 1) * 64}
+}
+
+func (s *store) newColumns(rows int) (array, error) {
+	shape := shapeOf(rows)
+	return s.newArray(max(shape.rows/8, 0)+securemem.TagBytes, columnCount*shape.blocks)
+}
+
+// eachGram calls visit with the two columns of each gram of a loose form, and its length.
+func eachGram(form []byte, seed uint64, visit func(a, b byte, length int)) {
+	const runeBits = 21
+	mix := func(gram uint64, length int) {
+		high, low := bits.Mul64(gram^seed, 0x9e3779b97f4a7c15)
+		h := (high ^ low) * 0xff51afd7ed558ccd
+		visit(byte(h>>56), byte(h>>48), length)
+	}
+	var last uint64 // three characters
+	for n := 0; len(form) > 0; {
+		r, size := utf8.DecodeRune(form)
+		if form, n = form[size:], n+1; r == ' ' {
+			n = 0
+		}
+		last = (last<<runeBits | uint64(r)) & (1<<(3*runeBits) - 1)
+		if n >= 2 {
+			mix(last&(1<<(2*runeBits)-1), 2)
+		}
+		if n >= 3 {
+			mix(last, 3)
+		}
+	}
+}
+
+// plainBlock is the columns of a block, one after the other, in guarded memory.
+type plainBlock []byte
+
+// add sets the signature of a row.
+func (p plainBlock) add(row int, form []byte, seed uint64) {
+	width, at, bit := len(p)/columnCount, row/8, byte(1)<<(row%8)
+	eachGram(form, seed, func(a, b byte, _ int) {
+		p[int(a)*width+at] |= bit
+		p[int(b)*width+at] |= bit
+	})
+}
+
+// sealBlock seals block b and clears it. One column of all blocks lies together, as a query reads it.
+func (s *store) sealBlock(columns *array, b int, block plainBlock, w *workspace) {
+	width, blocks := len(block)/columnCount, columns.count/columnCount
+	securemem.Do(func() {
+		for c := range columnCount {
+			s.seal(columns, c*blocks+b, block[c*width:][:width], w)
+		}
+	})
+	clear(block)
+}
+
+// appendColumns appends the columns that a value must have to contain those words. Triples
+// come first, because they are rarer than pairs.
+func appendColumns(columns, words []byte, seed uint64) []byte {
+	var seen [columnCount]bool
+	for _, wanted := range [...]int{3, 2} {
+		eachGram(words, seed, func(a, b byte, length int) {
+			for _, c := range [...]byte{a, b} {
+				if length == wanted && !seen[c] && len(columns) < maxColumns {
+					columns, seen[c] = append(columns, c), true
+				}
+			}
+		})
+	}
+	return columns
+}
+
+// appendContaining appends, in order, at most limit rows from the given one on whose signatures
+// have all wanted columns.
+func (s *store) appendContaining(rows []int, columns *array, total int, wanted []byte, from, limit int, w *workspace) []int {
+	shape := shapeOf(total)
+	limit += len(rows)
+	var all [blockRows / 64]uint64
+	for b := from / shape.rows; b < shape.blocks; b++ {
+		match, some := all[:shape.rows/64], true
+		for i := range match {
+			match[i] = ^uint64(0)
+		}
+		for k := 0; k < len(wanted) && some; k++ {
+			some = intersect(match, s.open(columns, int(wanted[k])*shape.blocks+b, w))
+		}
+		for i := 0; i < len(match) && some; i++ {
+			for word := match[i]; word != 0; word &= word - 1 {
+				if row := b*shape.rows + 64*i + bits.TrailingZeros64(word); row >= total || len(rows) == limit {
+					return rows
+				} else if row >= from {
+					rows = append(rows, row)
+				}
+			}
+		}
+	}
+	return rows
+}
+
+// intersect clears the bits of match that a column lacks, and reports whether any is left.
+func intersect(match []uint64, column []byte) bool {
+	var left uint64
+	for i := range match {
+		match[i] &= binary.LittleEndian.Uint64(column[8*i:])
+		left |= match[i]
+	}
+	return left != 0
+}

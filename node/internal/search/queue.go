@@ -1,0 +1,80 @@
+package search
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"cloakroom"
+)
+
+// maxQueued bounds the queue of one shard. Beyond it, the shard is indexed anew.
+const maxQueued = 1 << 18
+
+// Queues holds, for each shard, the subjects that have changed since they were indexed. The
+// zero value is ready, so replicas can report to it before the node has its keys.
+type Queues [cloakroom.MaxShards]Queue
+
+// Queue is the queue of one shard. It is safe for concurrent use, and never blocks for long.
+type Queue struct {
+	epoch atomic.Uint64 // odd while the queue has every change; changes under mu
+
+	mu     sync.Mutex
+	tokens []cloakroom.Token
+}
+
+// Active reports whether the queue wants to be told of changes.
+func (q *Queue) Active() bool { return q.epoch.Load()%2 == 1 }
+
+// Add notes a subject whose change can be read by now.
+func (q *Queue) Add(token cloakroom.Token) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.tokens) == maxQueued {
+		q.stop()
+	}
+	if q.Active() {
+		q.tokens = append(q.tokens, token)
+	}
+}
+
+// Reset notes that any subject may have changed.
+func (q *Queue) Reset() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.stop()
+}
+
+func (q *Queue) stop() {
+	if q.tokens = nil; q.Active() {
+		q.epoch.Add(1)
+	}
+}
+
+// start makes the queue active, and returns its epoch.
+func (q *Queue) start() uint64 {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !q.Active() {
+		q.epoch.Add(1)
+	}
+	return q.epoch.Load()
+}
+
+// appendTo appends the queued tokens to dst. It reports false if the epoch is over.
+func (q *Queue) appendTo(dst []cloakroom.Token, epoch uint64) ([]cloakroom.Token, bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return append(dst, q.tokens...), q.epoch.Load() == epoch
+}
+
+// drop removes the oldest n tokens, unless the epoch is over.
+func (q *Queue) drop(n int, epoch uint64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.epoch.Load() == epoch {
+		rest := slices.Clone(q.tokens[n:])
+		clear(q.tokens) // their order tells who was written together
+		q.tokens = rest
+	}
+}

@@ -1,0 +1,193 @@
+// Package search finds the subjects of this node's replicas by a value. It keeps an
+// encrypted index in record memory, which each replica derives from its own records.
+// DESIGN.md explains the structure.
+//
+// It returns the tokens of subjects whose stored value matches. It knows no callers, domains,
+// flags or expiries: its user checks those. Values and queries exist only in guarded memory.
+package search
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"log/slog"
+	"sync"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/node/record"
+	"cloakroom/securemem"
+)
+
+// ErrBuilding means that a shard's index on this node does not cover a field yet.
+var ErrBuilding = cloakroom.Because(cloakroom.ErrUnavailable, "the search index is still being built")
+
+// Field is a field to index or to search.
+type Field struct {
+	Number   cloakroom.FieldNumber
+	Partial  bool // the index also serves [Query.SetWords]
+	Email    bool // equal values differ only in ASCII case
+	MaxBytes int
+}
+
+// Replica is this node's copy of a shard. Two values are equal if they are the same copy.
+type Replica interface {
+	// Living returns, in order, at most limit tokens after the given one, among them those of all living subjects.
+	Living(after cloakroom.Token, limit int) ([]cloakroom.Token, error)
+	// Read appends one span for each token to dst.
+	Read(tokens []cloakroom.Token, dst *command.Records) error
+}
+
+// Config is what an Index works with. Every field is needed.
+type Config struct {
+	Memory  *securemem.Memory
+	Records *record.Room
+	Queues  *Queues
+
+	Fields  func() []Field                  // by the newest schema, ascending by number
+	Replica func(cloakroom.ShardID) Replica // nil if this node has none
+	HasRoom func(bytes int) bool            // reports whether the index may take that much record memory
+
+	Logger *slog.Logger
+	Uptime func() time.Duration
+}
+
+// Index is the search index of one node. It is safe for concurrent use.
+type Index struct {
+	cfg    Config
+	store  store
+	seed   maphash.Seed
+	cipher *securemem.Block // makes hashes of values keyed
+	grams  uint64           // seeds the bits of grams
+	wake   chan struct{}
+	shards [cloakroom.MaxShards]shardIndex
+}
+
+// shardIndex is the index of one replica. Only [Index.Run] changes it.
+type shardIndex struct {
+	mu       sync.RWMutex
+	replica  Replica // nil: there is no index
+	epoch    uint64  // of the queue, when the first segment was built
+	fields   []Field
+	segments []*segment // oldest first
+	noMemory bool       // the last update failed for lack of it
+
+	staleSince time.Duration // uptime of the first change since the first segment was built; 0: none
+	pausedTill time.Duration // uptime
+}
+
+// New returns an empty index under new random keys. Close it after [Index.Run] and all queries have ended.
+func New(cfg Config) (*Index, error) {
+	x := &Index{cfg: cfg, seed: maphash.MakeSeed(), wake: make(chan struct{}, 1)}
+	x.grams = maphash.String(x.seed, "grams")
+	keys, err := cfg.Memory.NewSecret(2 * securemem.KeyBytes)
+	if err != nil {
+		return nil, fmt.Errorf("make search keys: %w", err)
+	}
+	defer keys.Destroy()
+	keys.Use(func(b []byte) {
+		_, _ = rand.Read(b) // never fails
+		if x.store.aead, err = cfg.Memory.NewAEAD(b[:securemem.KeyBytes]); err != nil {
+			return
+		}
+		if x.cipher, err = cfg.Memory.NewBlock(b[securemem.KeyBytes:]); err != nil {
+			x.store.aead.Destroy()
+		}
+	})
+	if err != nil {
+		return nil, fmt.Errorf("make search keys: %w", err)
+	}
+	x.store.slab, x.store.hasRoom = cfg.Memory.Arena().NewSlab("search"), cfg.HasRoom
+	return x, nil
+}
+
+// Close wipes the index and its keys.
+func (x *Index) Close() {
+	x.store.slab.Close()
+	x.store.aead.Destroy()
+	x.cipher.Destroy()
+}
+
+// Bytes returns how much record memory the index takes.
+func (x *Index) Bytes() int64 { return x.store.slab.Stats().Used }
+
+// Progress says how far the index of one field is on this node.
+type Progress struct {
+	Shards   int  // that have a replica here
+	Indexed  int  // of those
+	NoMemory bool // record memory is too full to go on
+}
+
+// Progress returns how far the index of a field is.
+func (x *Index) Progress(f Field) (p Progress) {
+	for id := range cloakroom.ShardID(cloakroom.MaxShards) {
+		if x.cfg.Replica(id) == nil {
+			continue
+		}
+		s := &x.shards[id]
+		s.mu.RLock()
+		if p.Shards++; x.position(id, f) >= 0 {
+			p.Indexed++
+		}
+		p.NoMemory = p.NoMemory || s.noMemory
+		s.mu.RUnlock()
+	}
+	return p
+}
+
+// position returns where a field stands in the segments of a shard, or -1 if they cannot
+// answer for it. The caller holds the shard's lock.
+func (x *Index) position(id cloakroom.ShardID, f Field) int {
+	s := &x.shards[id]
+	if s.replica == nil || s.replica != x.cfg.Replica(id) || s.epoch != x.cfg.Queues[id].epoch.Load() {
+		return -1
+	}
+	for i, has := range s.fields {
+		if has.Number == f.Number && (has.Partial || !f.Partial) {
+			return i
+		}
+	}
+	return -1
+}
+
+// updateEvery is how long changed subjects wait for a segment. Queries check each of them
+// meanwhile, and a shorter time would mean more merges.
+const updateEvery = 250 * time.Millisecond
+
+// Run keeps the index up to date until ctx ends.
+func (x *Index) Run(ctx context.Context) {
+	tick := time.NewTicker(updateEvery)
+	defer tick.Stop()
+	for {
+		fields := x.cfg.Fields()
+		for id := range cloakroom.ShardID(cloakroom.MaxShards) {
+			x.noteResult(ctx, id, x.update(ctx, id, fields))
+		}
+		select {
+		case <-tick.C:
+		case <-x.wake:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// noteResult pauses a shard after an update has failed, and logs the first lack of memory.
+func (x *Index) noteResult(ctx context.Context, id cloakroom.ShardID, err error) {
+	const pause = 2 * time.Second
+	s, full := &x.shards[id], errors.Is(err, cloakroom.ErrMemoryFull)
+	switch {
+	case err == nil, ctx.Err() != nil, errors.Is(err, cloakroom.ErrUnavailable): // the replica has gone
+		return
+	case !full:
+		x.cfg.Logger.Warn("cannot update the search index", "shard", id, "error", err)
+	case !s.noMemory:
+		x.cfg.Logger.Warn("record memory is too full for the search index: raise memory.limit", "shard", id)
+	}
+	s.mu.Lock()
+	s.noMemory, s.pausedTill = full, x.cfg.Uptime()+pause
+	s.mu.Unlock()
+}

@@ -1,0 +1,123 @@
+package search
+
+import (
+	"context"
+	"encoding/binary"
+	"hash/maphash"
+	"slices"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/node/internal/fold"
+	"cloakroom/node/record"
+	"cloakroom/securemem"
+)
+
+// MaxQueryBytes bounds the text of a search for words.
+const MaxQueryBytes = 1024
+
+// Borrow takes guarded memory: it is [securemem.Pool.Get] or [securemem.Pool.More].
+type Borrow func(ctx context.Context, n int) (*securemem.Buffer, error)
+
+// workspace is the memory of one goroutine that works on the values of one field.
+type workspace struct {
+	index  *Index
+	field  Field
+	opener *record.Opener
+
+	// Guarded.
+	buffer             *securemem.Buffer
+	block, cell, extra []byte
+	value, form        []byte
+
+	ids     []cloakroom.Pseudonym
+	tokens  []cloakroom.Token
+	records command.Records
+}
+
+// newWorkspace borrows memory for the values of a field, and extra bytes more.
+func (x *Index) newWorkspace(ctx context.Context, borrow Borrow, f Field, extra int) (workspace, error) {
+	longest := max(f.MaxBytes, MaxQueryBytes)
+	sealed := record.SealedSize(min(longest, record.MaxValueBytes), 0, false) + record.MaxHeaderBytes
+	buffer, err := borrow(ctx, blockBytes+cellBytes+sealed+fold.Growth*longest+extra)
+	if err != nil {
+		return workspace{}, err
+	}
+	rest := buffer.Bytes()
+	cut := func(n int) (part []byte) {
+		part, rest = rest[:n:n], rest[n:]
+		return part
+	}
+	return workspace{index: x, field: f, opener: x.cfg.Records.Opener(f.Number), buffer: buffer,
+		block: cut(blockBytes), cell: cut(cellBytes), value: cut(sealed), form: cut(fold.Growth * longest), extra: cut(extra)}, nil
+}
+
+const (
+	blockBytes = 16            // of AES
+	cellBytes  = blockRows / 8 // the largest plaintext of a cell
+)
+
+// Close wipes the memory and gives it back.
+func (w *workspace) Close() {
+	w.opener.Close()
+	w.buffer.Release()
+	clear(w.ids[:cap(w.ids)])
+}
+
+// Open returns the value in a record of the field. It is good until the next call. Like all
+// methods that see a value, it must run inside [securemem.Do].
+func (w *workspace) Open(token *cloakroom.Token, sealed []byte) ([]byte, error) {
+	value, err := w.opener.Value(w.value[:0], token, sealed)
+	if err == nil && fold.Growth*len(value) > len(w.form) {
+		return nil, cloakroom.ErrStaleSchema // max_bytes has grown since
+	}
+	return value, err
+}
+
+// ExactForm returns the form in which two values of the field are equal. It is good until the next call.
+func (w *workspace) ExactForm(value []byte) []byte {
+	if w.field.Email {
+		return fold.ASCII(w.form[:0], value)
+	}
+	return fold.Exact(w.form[:0], value)
+}
+
+// LooseForm returns the form in which words are looked for. It is good until the next call.
+func (w *workspace) LooseForm(value []byte) []byte { return fold.Loose(w.form[:0], value) }
+
+// Hash returns a hash of a value's exact form. It is encrypted under a key of this process,
+// so it can lie in ordinary memory.
+func (w *workspace) Hash(value []byte) uint64 {
+	clear(w.block)
+	binary.BigEndian.PutUint64(w.block, maphash.Bytes(w.index.seed, w.ExactForm(value)))
+	w.index.cipher.Encrypt(w.block, w.block)
+	return binary.BigEndian.Uint64(w.block)
+}
+
+// eachValue calls visit for each of the subjects that has a value in the field.
+func (w *workspace) eachValue(replica Replica, subjects []cloakroom.Token, visit func(i int, value []byte)) (err error) {
+	records := w.index.cfg.Records
+	w.ids = slices.Grow(w.ids[:0], len(subjects))[:len(subjects)]
+	w.tokens = slices.Grow(w.tokens[:0], len(subjects))[:len(subjects)]
+	if err := records.IDsOf(cloakroom.SubjectField, subjects, w.ids); err != nil {
+		return err
+	}
+	if err := records.Tokens(w.field.Number, w.ids, w.tokens); err != nil {
+		return err
+	}
+	w.records.Reset()
+	if err := replica.Read(w.tokens, &w.records); err != nil {
+		return err
+	}
+	securemem.Do(func() {
+		for i := 0; i < len(subjects) && err == nil; i++ {
+			var value []byte
+			if sealed := w.records.At(i); sealed == nil {
+				continue
+			} else if value, err = w.Open(&w.tokens[i], sealed); err == nil {
+				visit(i, value)
+			}
+		}
+	})
+	return err
+}
