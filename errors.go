@@ -20,6 +20,8 @@ var (
 	ErrBlocked  = errors.New("the source is blocked")
 	ErrConflict = errors.New("another write holds this place")
 	ErrVersion  = errors.New("the version does not match")
+	// Another subject has this value in a unique field (409).
+	ErrValueTaken = errors.New("another subject has this value")
 	// The node or principal does not exist (404), or its state forbids this (409).
 	ErrNoNode      = errors.New("no such node")
 	ErrNoPrincipal = errors.New("no such principal or request")

@@ -34,6 +34,7 @@ func (n *Node) openCluster(context.Context) (err error) {
 		Refounded:    n.recordRefounding,
 		Warnings:     n.desk.OwnWarnings,
 		Audit:        n.trail.Serve,
+		Search:       n.serveSearch,
 		SealSnapshot: n.sealSnapshot, OpenSnapshot: n.openSnapshot, SnapshotSize: snapshot.Size,
 		MapLog:    func(size int) ([]byte, error) { return n.memory.MapPlain("log", size) },
 		UnmapLog:  n.memory.UnmapPlain,
@@ -116,4 +117,12 @@ func (c wallClock) After(d time.Duration) <-chan time.Time {
 	at := make(chan time.Time, 1)
 	time.AfterFunc(d, func() { at <- c.now() })
 	return at
+}
+
+// serveSearch answers the search of another node, once this one has its request path.
+func (n *Node) serveSearch(ctx context.Context, request []byte) ([]byte, error) {
+	if n.stage.Get() != Ready {
+		return nil, cloakroom.ErrStarting
+	}
+	return n.subjects.ServeSearch(ctx, request)
 }

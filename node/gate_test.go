@@ -42,6 +42,8 @@ var gateRequests = map[string]struct {
 	"blockSource":         {body: named(issuer, "s")},
 	"unblockSource":       {body: named(issuer, "s")},
 	"resolve":             {body: `{"ids":["ID"],"fields":["display_name"]}`, charged: true},
+	"search":              {body: `{"field":"display_name","contains":"ada"}`, charged: true},
+	"arrange":             {body: `{"ids":["ID"],"field":"display_name"}`, charged: true},
 	"putSchema":           {body: `{}`},
 	"previewSchema":       {body: `{}`},
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"cloakroom/internal/sysapi"
 	"cloakroom/node/admin"
 	"cloakroom/node/entry"
 	"cloakroom/node/metrics"
@@ -66,8 +67,8 @@ func (n *Node) openDoors() (err error) {
 	n.desk = admin.New(n.ctx, admin.Config{
 		Name: cfg.Name, Version: Version(), Folder: n.folder, Path: cfg.Folder, SpareMemory: cfg.spareMemory,
 		Stage: &n.stage, Door: n.door, Memory: n.memory, Audit: n.audit,
-		APIChain: n.apiChain,
-		Able:     n.able, RecordOwn: n.recordOwn, Exposed: cfg.exposures, Metrics: n.metrics,
+		APIChain: n.apiChain, Search: func() sysapi.SearchStatus { return n.subjects.SearchStatus() },
+		Able: n.able, RecordOwn: n.recordOwn, Exposed: cfg.exposures, Metrics: n.metrics,
 		Logger: cfg.Logger, Now: cfg.Now, Uptime: cfg.Uptime,
 	})
 	return n.door.ReadShareFiles()

@@ -68,7 +68,7 @@ func (n *Node) openSubjects(context.Context) (err error) {
 	}
 	n.budgets = budget.New(n.cluster.Budgets(), n.cfg.Uptime)
 	n.subjects, err = subjects.New(subjects.Config{
-		Cluster: n.cluster, Records: n.records, Keys: n.keys, Audit: n.audit, Trail: n.trail, Feed: n.feed, Pool: n.memory.Pool(),
+		Cluster: n.cluster, Records: n.records, Keys: n.keys, Audit: n.audit, Trail: n.trail, Feed: n.feed, Memory: n.memory,
 		Budgets: n.budgets, Alone: n.cfg.Network == nil, Logger: n.cfg.Logger, Now: n.cluster.Now, Uptime: n.cfg.Uptime, Random: n.cfg.Random,
 	})
 	if err != nil {
@@ -116,7 +116,7 @@ func (n *Node) startShards(ctx context.Context) error {
 func (n *Node) finish(context.Context) error {
 	n.background(n.sweeper.Run, n.budgets.Run, n.desk.WatchAbility)
 	n.background(n.trail.WriteCounts, n.trail.RaiseAlarms)
-	n.background(subjects.NewAnnouncer(n.subjects, n.feed).Run)
+	n.background(subjects.NewAnnouncer(n.subjects, n.feed).Run, n.subjects.UpdateIndex)
 	if n.cfg.Network != nil {
 		n.background(n.desk.WatchOthers, n.feed.Poll)
 	}

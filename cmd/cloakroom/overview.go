@@ -58,6 +58,7 @@ func overview(document []byte) ([][]string, error) {
 	rows = append(rows, adviceRows(&public)...)
 	rows = append(rows, s.lossRows()...)
 	rows = append(rows, s.nearlyFull()...)
+	rows = append(rows, searchRows(&s.SearchStatus)...)
 	rows = append(rows, s.budgetRows()...)
 	if public.SinglePerson {
 		rows = append(rows, singlePerson)
@@ -292,4 +293,23 @@ func size(n int64) string {
 		return fmt.Sprintf("%d B", n)
 	}
 	return fmt.Sprintf("%.1f %s", v, units[u])
+}
+
+// searchRows says how far the node's search index is.
+func searchRows(s *sysapi.SearchStatus) [][]string {
+	var fields []string
+	for _, f := range s.Search {
+		state := printable(f.Field) + " ready"
+		if f.State != "ready" {
+			state = fmt.Sprintf("%s %d of %d shards", printable(f.Field), f.Indexed, f.Shards)
+		}
+		if f.State == "no-memory" {
+			state += " (record memory is full: raise memory.limit)"
+		}
+		fields = append(fields, state)
+	}
+	if len(fields) == 0 {
+		return nil
+	}
+	return [][]string{{"search index", strings.Join(fields, ", ") + "; " + size(s.SearchBytes)}}
 }

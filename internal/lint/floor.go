@@ -48,12 +48,12 @@ var plan = map[string][]string{
 	"node/stage":        {""},
 	"node/metrics":      {"cluster", "node/api", "node/audit", "node/budget", "node/stage", "securemem"},
 	"node/approval":     {"", "cluster/directory"},
-	"node/subjects":     {"", "node/internal/gate", "cluster", "cluster/command", "cluster/directory", "internal/collector", "internal/problem", "node/api", "node/approval", "node/audit", "node/budget", "node/events", "node/policy", "node/record", "node/audittrail", "securemem", "securemem/keyring"},
+	"node/subjects":     {"", "node/internal/*", "internal/sysapi", "cluster", "cluster/command", "cluster/directory", "internal/collector", "internal/problem", "node/api", "node/approval", "node/audit", "node/budget", "node/events", "node/policy", "node/record", "node/audittrail", "securemem", "securemem/keyring"},
 	"node/entry":        {"", "cluster", "cluster/cert", "cluster/directory", "cluster/wire", "internal/collector", "node/audit", "node/folder", "internal/sysapi", "node/stage", "securemem", "securemem/*"},
 	"node/admin":        {"", "node/internal/gate", "node/policy", "cluster", "cluster/cert", "cluster/directory", "cluster/placement", "cluster/wal", "internal/problem", "internal/sysapi", "node/api", "node/approval", "node/audit", "node/entry", "node/folder", "node/metrics", "node/operator", "node/stage", "securemem", "securemem/keyring", "securemem/recovery"}, // not node/record: it opens no value
 	"node/folder":       {"", "cluster/disk", "cluster/wal"},
 	"node/operator":     {"", "node/internal/gate", "securemem", "internal/bearer", "internal/httpspec", "internal/problem", "internal/sysapi", "internal/tlsrecord"},
-	"node":              {"", "cluster", "cluster/disk", "cluster/directory", "cluster/placement", "cluster/wal", "internal/collector", "internal/problem", "node/*", "securemem", "securemem/keyring", "securemem/recovery", "snapshot"},
+	"node":              {"", "cluster", "cluster/disk", "cluster/directory", "cluster/placement", "cluster/wal", "internal/collector", "internal/problem", "internal/sysapi", "node/*", "securemem", "securemem/keyring", "securemem/recovery", "snapshot"},
 	"client":            {"", "internal/httpspec", "internal/problem", "internal/sysapi"},
 	"bench":             {"", "client", "internal/*", "bench/*"},
 	"bench/load":        {},
@@ -63,7 +63,10 @@ var plan = map[string][]string{
 	"bench/replicas":    {"", "cluster", "cluster/*", "node/record", "securemem", "securemem/keyring"}, // three nodes without their front doors
 	"cmd/cloakroom":     {"", "node", "node/audit", "client", "bench", "internal/people", "internal/sysapi", "internal/problem", "cmd/cloakroom/*"},
 
-	"node/internal/gate": {"", "cluster/directory", "internal/problem", "node/audit", "node/audittrail", "node/budget", "node/policy", "node/record"},
+	"node/internal/fold":   {},
+	"node/internal/search": {"", "cluster/command", "node/internal/fold", "node/record", "securemem"},
+	"node/internal/unique": {"", "cluster/command"},
+	"node/internal/gate":   {"", "cluster/directory", "internal/problem", "node/audit", "node/audittrail", "node/budget", "node/policy", "node/record"},
 
 	"cmd/cloakroom/nodefile": {"", "cmd/cloakroom/charset"},
 	"securemem/recovery":     {"", "securemem", "securemem/hybrid", "internal/collector"},
@@ -188,7 +191,7 @@ var owners = map[string][]string{
 	"github.com/spf13/pflag":                   {"cmd/cloakroom"},
 	"github.com/vbauerster/mpb/v8":             {"cmd/cloakroom", "bench"},
 	"github.com/xuri/excelize/v2":              {"test"},
-	"golang.org/x/text":                        {"cmd/cloakroom/charset", "cmd/cloakroom/rows", "cmd/cloakroom/values"},
+	"golang.org/x/text":                        {"cmd/cloakroom/charset", "cmd/cloakroom/rows", "cmd/cloakroom/values", "node/internal/fold"},
 	"go.uber.org/goleak":                       {"test"},
 	"golang.org/x/crypto":                      {"securemem", "node/record", "securemem/keyring"},
 	"golang.org/x/mod":                         {"deploy/pack", "test"},

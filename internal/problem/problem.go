@@ -66,6 +66,7 @@ var table = [...]Kind{
 	{cloakroom.ErrErased, 409, "erased", "erased", Data},
 	{cloakroom.ErrHeld, 409, "held", "held", Data},
 	{cloakroom.ErrBlocked, 409, "blocked", "blocked", Data},
+	{cloakroom.ErrValueTaken, 409, "value-taken", "value-taken", Data},
 	{cloakroom.ErrConflict, 409, "conflict", "conflict", Both},
 	{cloakroom.ErrApproval, 409, "approval-needed", "approval-needed", Both},
 	{cloakroom.ErrState, 409, "state", failed, Operator},

@@ -25,10 +25,25 @@ type Status[Memory any] struct {
 	NoBudget    []string     `json:"no_budget,omitempty"` // principals that may read any number of people
 	Unwiped     []string     `json:"unwiped,omitempty"`   // removed nodes whose disks may hold files
 	GroupsStatus
+	SearchStatus
 
 	Access *AccessStatus `json:"access,omitempty"`
 
 	Checkup *Checkup `json:"checkup,omitempty"` // only at the operator port
+}
+
+// SearchStatus is the search index of one node.
+type SearchStatus struct {
+	Search      []FieldIndex `json:"search,omitempty"`
+	SearchBytes int64        `json:"search_bytes,omitempty"` // part of the record memory
+}
+
+// FieldIndex says how far the index of one field is.
+type FieldIndex struct {
+	Field   string `json:"field"`
+	Shards  int    `json:"shards"`  // that have a replica on this node
+	Indexed int    `json:"indexed"` // of those
+	State   string `json:"state"`   // ready, building or no-memory
 }
 
 // ArenaStatus is the memory of the sealed records.

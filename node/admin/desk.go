@@ -15,6 +15,7 @@ import (
 
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/sysapi"
 	"cloakroom/node/api"
 	"cloakroom/node/audit"
 	"cloakroom/node/entry"
@@ -43,6 +44,8 @@ type Config struct {
 	Exposed  func() []folder.Exposure // files that other users have access to
 	// RecordOwn writes an audit entry in the name of the node.
 	RecordOwn func(action, target, outcome string) error
+	// Search returns how far the search index is. The desk calls it only after Attach.
+	Search func() sysapi.SearchStatus
 	// Metrics serves the page of metrics.
 	Metrics http.Handler
 

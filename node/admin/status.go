@@ -136,7 +136,7 @@ func (d *Desk) status() status {
 			Mapped: arena.Mapped, Used: arena.Used, Free: arena.Free, Fragmentation: arena.Fragmentation},
 		Pool:         sysapi.PoolStatus{Total: pool.Total, InUse: pool.InUse, Waiting: pool.Waiting, Refused: pool.Refused},
 		Audit:        sysapi.AuditStatus{Entries: log.Entries, Denied: log.Denied, Lost: log.Lost},
-		GroupsStatus: groups(&all),
+		GroupsStatus: groups(&all), SearchStatus: d.cfg.Search(),
 	}
 	s.NoBudget = withoutBudget(view, d.cluster.Now().Unix())
 	for i := range s.Shards {

@@ -50,7 +50,7 @@ func (d *decoder) check(body []byte, out *Check) error {
 	err := d.Object("an object", func(name []byte) (err error) {
 		switch string(name) {
 		case "issuer":
-			out.Issuer, err = d.sourceName("issuer", cloakroom.MaxIssuerBytes)
+			out.Issuer, err = d.someText("issuer", cloakroom.MaxIssuerBytes)
 			return err
 		case "subjects":
 			return d.Array("an array of subjects", func(i int) error {
@@ -81,7 +81,7 @@ func (d *decoder) checked() (person Checked, err error) {
 		case "id":
 			person.ID, err = d.id()
 		case "subject":
-			person.Subject, err = d.sourceName("subject", cloakroom.MaxSourceBytes)
+			person.Subject, err = d.someText("subject", cloakroom.MaxSourceBytes)
 		default:
 			err = d.Fail("unknown member")
 		}

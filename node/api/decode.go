@@ -33,10 +33,10 @@ type decoder struct {
 func (d *decoder) resolve(body []byte, q *Query, purpose *[]byte) error {
 	// "partial" may follow the ids, so the first pass tolerates what it allows. If
 	// it never comes, a strict pass finds the first fault.
-	err := d.resolveMembers(body, q, purpose, false)
+	err := d.resolveMembers(body, q, purpose, 0)
 	p := &d.partial
 	if !p.asked && (len(p.invalid) > 0 || len(d.ids) > cloakroom.MaxResolveIDs) {
-		err = d.resolveMembers(body, q, purpose, true)
+		err = d.resolveMembers(body, q, purpose, cloakroom.MaxResolveIDs)
 	}
 	if err != nil {
 		return err
@@ -58,8 +58,8 @@ func tooMany(limit int, what string) error {
 	return cloakroom.Because(cloakroom.ErrTooLarge, "more than "+strconv.Itoa(limit)+" "+what)
 }
 
-// resolveMembers reads the body of a resolve once.
-func (d *decoder) resolveMembers(body []byte, q *Query, purpose *[]byte, strict bool) error {
+// resolveMembers reads the body of a resolve once. limit is that of [decoder.idList].
+func (d *decoder) resolveMembers(body []byte, q *Query, purpose *[]byte, limit int) error {
 	d.Reset(body)
 	clear(d.ids)
 	d.ids, d.names = d.ids[:0], d.names[:0]
@@ -69,7 +69,7 @@ func (d *decoder) resolveMembers(body []byte, q *Query, purpose *[]byte, strict 
 		switch string(name) {
 		case "ids":
 			hasIDs = true
-			return d.idList(strict)
+			return d.idList(limit)
 		case "partial":
 			d.partial.asked, err = d.boolean()
 			return err
@@ -111,11 +111,13 @@ func (d *decoder) boolean() (bool, error) {
 
 // idList decodes an array of ids. A pseudonym in plain form, which is every
 // pseudonym in practice, is parsed where it stands; the scanner takes whatever
-// is unusual. With strict, an entry that is not a pseudonym is an error.
-func (d *decoder) idList(strict bool) error {
+// is unusual. With a limit other than 0, more entries are an error, and so is one that is
+// not a pseudonym.
+func (d *decoder) idList(limit int) error {
+	strict := limit > 0
 	return d.Array("an array of ids", func(i int) error {
-		if strict && i == cloakroom.MaxResolveIDs {
-			return tooMany(cloakroom.MaxResolveIDs, "ids")
+		if strict && i == limit {
+			return tooMany(limit, "ids")
 		}
 		d.Next()
 		const n = cloakroom.PseudonymTextLen
@@ -260,12 +262,12 @@ func (d *decoder) subject(out *Deposit, source *Source, batch bool) error {
 			return d.ttl(out)
 		case "issuer":
 			if source != nil {
-				source.Issuer, err = d.sourceName("issuer", cloakroom.MaxIssuerBytes)
+				source.Issuer, err = d.someText("issuer", cloakroom.MaxIssuerBytes)
 				return err
 			}
 		case "subject":
 			if source != nil {
-				source.Subject, err = d.sourceName("subject", cloakroom.MaxSourceBytes)
+				source.Subject, err = d.someText("subject", cloakroom.MaxSourceBytes)
 				return err
 			}
 		case "id":

@@ -13,10 +13,9 @@ func (x *exchange) resolve() error {
 	if err := x.decoder.resolve(x.req.Body, &x.query, &purpose); err != nil {
 		return err
 	}
-	if len(x.req.Purpose) > 0 && string(x.req.Purpose) != string(purpose) {
-		return malformed("purpose differs from the header Cloakroom-Purpose")
+	if err := x.setPurpose(purpose); err != nil {
+		return err
 	}
-	x.req.Purpose = purpose
 	reply := &x.resolveReply
 	if err := reply.prepare(x.ctx, x.server.pool, &x.query); err != nil {
 		return err
@@ -32,6 +31,15 @@ func (x *exchange) resolve() error {
 		x.header()["Retry-After"] = soon
 	}
 	return x.send(http.StatusOK, typeJSON, reply.buf)
+}
+
+// setPurpose takes the purpose of a body, which must agree with the header.
+func (x *exchange) setPurpose(purpose []byte) error {
+	if len(x.req.Purpose) > 0 && string(x.req.Purpose) != string(purpose) {
+		return malformed("purpose differs from the header Cloakroom-Purpose")
+	}
+	x.req.Purpose = purpose
+	return nil
 }
 
 // get serves GET /v1/subjects/{id}.

@@ -107,6 +107,10 @@ func (x *exchange) findResource(path string) *resource {
 	switch path {
 	case "/v1/resolve":
 		return &resolveResource
+	case "/v1/search":
+		return &searchResource
+	case "/v1/arrange":
+		return &arrangeResource
 	case "/v1/subjects":
 		return &subjectsResource
 	case "/v1/subjects/batch":

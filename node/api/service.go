@@ -64,6 +64,10 @@ type Service interface {
 	// Resolve writes the subjects of q.IDs (which are distinct) into reply.
 	// When none could be answered it returns [cloakroom.ErrUnavailable].
 	Resolve(ctx context.Context, req *Request, q *Query, reply *ResolveReply) error
+	// Search finds people by a value. If s.Fields names any, it writes their values into subjects.
+	Search(ctx context.Context, req *Request, s *Search, subjects *ResolveReply) (Found, error)
+	// Arrange filters and sorts the given people by a field.
+	Arrange(ctx context.Context, req *Request, a *Arrange) (Arranged, error)
 	// Erase removes the subject for good and returns the receipt, as JSON.
 	Erase(ctx context.Context, req *Request, id cloakroom.Pseudonym) (receipt []byte, err error)
 	// FilesReceipt returns the statement that no file holds an erased subject any more, as

@@ -76,9 +76,9 @@ func (d *decoder) source(body []byte, source *Source, domain *[]byte) error {
 	err := d.Object("an object", func(name []byte) (err error) {
 		switch {
 		case string(name) == "issuer":
-			source.Issuer, err = d.sourceName("issuer", cloakroom.MaxIssuerBytes)
+			source.Issuer, err = d.someText("issuer", cloakroom.MaxIssuerBytes)
 		case string(name) == "subject":
-			source.Subject, err = d.sourceName("subject", cloakroom.MaxSourceBytes)
+			source.Subject, err = d.someText("subject", cloakroom.MaxSourceBytes)
 		case string(name) == "domain" && domain != nil:
 			*domain, err = d.word("a domain")
 		default:
@@ -114,9 +114,8 @@ func (d *decoder) endSource(source *Source) error {
 	return d.End()
 }
 
-// sourceName decodes an issuer or its name for somebody: any text that is not
-// empty. It is compared byte by byte and never shown again.
-func (d *decoder) sourceName(what string, limit int) ([]byte, error) {
+// someText decodes a string of 1 to limit bytes.
+func (d *decoder) someText(what string, limit int) ([]byte, error) {
 	text, err := d.Text("a string as " + what)
 	switch {
 	case err != nil:

@@ -8,6 +8,7 @@ import (
 	"cloakroom/cluster"
 	"cloakroom/internal/wait"
 	"cloakroom/node/events"
+	"cloakroom/node/internal/search"
 )
 
 // Feed collects the changes of all shards for the streams of events: from the replicas
@@ -17,6 +18,7 @@ type Feed struct {
 	cluster func() *cluster.Cluster
 	uptime  func() time.Duration
 	agendas [cloakroom.MaxShards]agenda // for the [Announcer]
+	queues  search.Queues               // for the search index
 }
 
 // NewFeed makes a feed. The cluster needs the feed to open, so the feed asks for it later.
@@ -30,7 +32,7 @@ func NewFeed(shards int, of func() *cluster.Cluster, uptime func() time.Duration
 
 // Watcher returns where one replica of a shard reports its changes.
 func (f *Feed) Watcher(shard cloakroom.ShardID) cluster.Watcher {
-	return &watcher{feed: f.rings, shard: shard, agenda: &f.agendas[shard]}
+	return &watcher{feed: f.rings, shard: shard, agenda: &f.agendas[shard], queue: &f.queues[shard]}
 }
 
 // Gaps counts how often a subscriber had missed changes.
@@ -42,6 +44,7 @@ type watcher struct {
 	feed   *events.Feed
 	shard  cloakroom.ShardID
 	agenda *agenda
+	queue  *search.Queue
 	batch  []events.Change // used again
 }
 
@@ -53,6 +56,9 @@ const keptBatch = 4096
 func (w *watcher) Applied(index uint64, changes []cluster.Change) {
 	w.batch = w.batch[:0]
 	for i := range changes {
+		if w.queue.Active() {
+			w.queue.Add(changes[i].Subject)
+		}
 		if changes[i].Due != 0 {
 			w.agenda.add(appointment{changes[i].Subject, changes[i].Due})
 		}
@@ -72,6 +78,7 @@ func (w *watcher) Applied(index uint64, changes []cluster.Change) {
 func (w *watcher) Restored(index uint64) {
 	w.feed.Restored(w.shard, index)
 	w.agenda.drop()
+	w.queue.Reset()
 }
 
 // Changes tells another node what changed in a shard.

@@ -92,3 +92,25 @@ func (s *finder) subjectRecord(ctx context.Context, r *rules, waits []cloakroom.
 	subject, err := command.DecodeSubject(records.At(0))
 	return subject, records.Time, err
 }
+
+// readPositions reads the records at positions that are sorted by shard, from all shards at the
+// same time. It also returns the shards that did not answer.
+func (s *finder) readPositions(ctx context.Context, how sight, at []position) (records command.Records, failed []cloakroom.ShardID) {
+	tokens, spans := make([]cloakroom.Token, len(at)), records.Extend(len(at))
+	var parts []cluster.Part
+	for from, to := 0, 0; from < len(at); from = to {
+		shard := at[from].shard
+		for ; to < len(at) && at[to].shard == shard; to++ {
+			tokens[to] = at[to].token
+		}
+		wait := indexOf(how.waits, shard)
+		parts = append(parts, cluster.Part{Shard: shard, Index: wait.Index, Generation: wait.Generation, Tokens: tokens[from:to], Spans: spans[from:to]})
+	}
+	s.cluster.ReadParts(ctx, how.level, parts, &records)
+	for i := range parts {
+		if parts[i].Err != nil {
+			failed = append(failed, parts[i].Shard)
+		}
+	}
+	return records, failed
+}

@@ -3,6 +3,7 @@ package subjects
 import (
 	"cloakroom"
 	"cloakroom/node/api"
+	"cloakroom/node/internal/search"
 	"cloakroom/node/policy"
 	"cloakroom/node/record"
 )
@@ -40,6 +41,22 @@ func (r *read) openPage(ids []cloakroom.Pseudonym, reply *api.ResolveReply) erro
 		}
 	}
 	return nil
+}
+
+// value opens the first field of id i in the memory of a query. It returns nil if the caller
+// may see none.
+func (r *read) value(i int, query *search.Query) ([]byte, error) {
+	from := r
+	switch r.states[i] {
+	case present:
+	case late:
+		from, i = r.second, r.second.position(i)
+	case aliased:
+		from, i = r.behind, r.alias.position(i)
+	default:
+		return nil, nil
+	}
+	return query.Open(from.token(i, 0), from.record(i, 0))
 }
 
 // subjectFound returns the read that has the records of a single subject, and its version.

@@ -9,6 +9,7 @@ import (
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/actions"
 	"cloakroom/node/api"
+	"cloakroom/node/internal/search"
 	"cloakroom/node/policy"
 	"cloakroom/node/record"
 )
@@ -26,6 +27,8 @@ type rules struct {
 	declared []cloakroom.FieldNumber     // every number ever declared, ascending
 	live     []cloakroom.FieldNumber
 	retired  []*field
+	indexed  []search.Field // the live fields with search
+	unique   []*field
 	maxBytes int // of the values of all live fields together
 }
 
@@ -75,6 +78,12 @@ func compile(view *directory.View) *rules {
 			continue
 		}
 		r.live, r.maxBytes = append(r.live, f.Number), r.maxBytes+f.MaxBytes
+		if f.Search != "" {
+			r.indexed = append(r.indexed, f.searched(f.Search == directory.Partial))
+		}
+		if f.Unique {
+			r.unique = append(r.unique, f)
+		}
 		for _, purpose := range f.Purposes {
 			set := byPurpose[purpose]
 			set.Add(f.Number)

@@ -35,6 +35,9 @@ type fieldJSON struct {
 	MaxBytes      int                     `json:"max_bytes,omitempty"`
 	Lines         bool                    `json:"lines,omitzero"`
 	Retired       bool                    `json:"retired,omitempty"`
+	Search        directory.SearchKind    `json:"search,omitempty"`
+	Unique        bool                    `json:"unique,omitzero"`
+	Unchecked     bool                    `json:"unchecked,omitzero"` // PUT ignores it
 }
 
 // Schema returns every field ever declared.
@@ -62,6 +65,12 @@ func (s *Service) SetSchema(ctx context.Context, req *api.Request, body []byte) 
 	if err == nil {
 		err = s.schemaFaults(change)
 	}
+	if err == nil && slices.ContainsFunc(change.Fields, isUnique) {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), countTime)
+		defer cancel()
+		err = s.refuseDuplicates(ctx, change)
+	}
 	if err != nil {
 		return nil, s.refused(entry, err)
 	}
@@ -71,6 +80,19 @@ func (s *Service) SetSchema(ctx context.Context, req *api.Request, body []byte) 
 	if err := s.approveSchema(ctx, c, change, func() []string { return describeReach(ctx, s, change) }); err != nil {
 		return nil, s.gate.Finish(&entry, err)
 	}
+	if err = s.applySchema(ctx, change); err == nil && slices.ContainsFunc(change.Fields, isUnchecked) {
+		err = s.confirmUnique(ctx)
+	}
+	if err := s.gate.Finish(&entry, err); err != nil {
+		return nil, err
+	}
+	return schemaText(s.cluster.Directory().Schema), nil
+}
+
+// applySchema changes the schema, and waits until every shard knows it.
+func (s *Service) applySchema(ctx context.Context, change *directory.SetSchema) error {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
 	epoch, err := s.changeSchema(ctx, change)
 	if err == nil {
 		err = s.Warm()
@@ -78,10 +100,7 @@ func (s *Service) SetSchema(ctx context.Context, req *api.Request, body []byte) 
 	if err == nil {
 		err = s.tellShards(ctx, epoch)
 	}
-	if err := s.gate.Finish(&entry, err); err != nil {
-		return nil, err
-	}
-	return schemaText(s.cluster.Directory().Schema), nil
+	return err
 }
 
 // schemaFaults returns what is wrong with a change, as [cloakroom.Faults], as
@@ -94,6 +113,10 @@ func (s *Service) schemaFaults(change *directory.SetSchema) error {
 	}
 	if at := slices.IndexFunc(change.Fields, fromCollection); at >= 0 && view.Settings.Level == 0 {
 		return cloakroom.Faults{{Item: at, Reason: "counts from collection, which needs level 1: an operator runs 'cloakroom settings set level 1'"}}
+	}
+	searched := func(f directory.Field) bool { return f.Search != "" || f.Unique }
+	if at := slices.IndexFunc(change.Fields, searched); at >= 0 && view.Settings.Level < 2 {
+		return cloakroom.Faults{{Item: at, Reason: "has search or unique, which need level 2: an operator runs 'cloakroom settings set level 2'"}}
 	}
 	schema := view.Schema
 	if schema.Epoch != change.ExpectedEpoch {
@@ -195,6 +218,7 @@ func parseSchema(body []byte) (*directory.SetSchema, error) {
 		change.Fields = append(change.Fields, directory.Field{
 			Number: f.Number, Name: f.Name, Type: f.Type, Purposes: f.Purposes,
 			MaxRetention: retention, RetentionFrom: f.RetentionFrom, MaxBytes: f.MaxBytes, Lines: f.Lines, Retired: f.Retired,
+			Search: f.Search, Unique: f.Unique,
 		})
 	}
 	if len(faults) > 0 {
@@ -209,6 +233,7 @@ func schemaText(s *directory.Schema) []byte {
 		wire.Fields[i] = fieldJSON{
 			Number: f.Number, Name: f.Name, Type: f.Type, Purposes: f.Purposes,
 			MaxRetention: f.MaxRetention.String(), RetentionFrom: f.RetentionFrom, MaxBytes: f.MaxBytes, Lines: f.Lines, Retired: f.Retired,
+			Search: f.Search, Unique: f.Unique, Unchecked: f.Unchecked,
 		}
 	}
 	return mustJSON(wire)

@@ -17,6 +17,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"sync"
 	"time"
 
 	"cloakroom"
@@ -26,6 +27,7 @@ import (
 	"cloakroom/node/budget"
 	"cloakroom/node/events"
 	"cloakroom/node/internal/gate"
+	"cloakroom/node/internal/search"
 	"cloakroom/node/record"
 	"cloakroom/securemem"
 	"cloakroom/securemem/keyring"
@@ -40,8 +42,8 @@ type Config struct {
 	Trail   *audittrail.Trail
 	Feed    *Feed
 	Budgets *budget.Gate
-	Pool    *securemem.Pool // guarded memory for events
-	Alone   bool            // the node has no cluster port, so its answers are never old
+	Memory  *securemem.Memory
+	Alone   bool // the node has no cluster port, so its answers are never old
 
 	Logger *slog.Logger
 	Now    func() time.Time
@@ -64,6 +66,9 @@ type Service struct {
 	opaque  Opaque
 	reads   reads
 	alone   bool
+	index   *search.Index
+	serving sync.RWMutex // held for reading by the searches of other nodes
+	closing sync.Once
 
 	log    *slog.Logger
 	now    func() time.Time
@@ -77,18 +82,29 @@ func New(cfg Config) (*Service, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Service{
+	s := &Service{
 		access:  &access{cluster: cfg.Cluster, keys: cfg.Keys, now: cfg.Now, credentials: credentials},
 		finder:  finder{cfg.Cluster, cfg.Records},
-		cluster: cfg.Cluster, records: cfg.Records, keys: cfg.Keys, trail: cfg.Trail, feed: cfg.Feed.rings, pool: cfg.Pool,
+		cluster: cfg.Cluster, records: cfg.Records, keys: cfg.Keys, trail: cfg.Trail, feed: cfg.Feed.rings, pool: cfg.Memory.Pool(),
 		opaque: Opaque{cfg.Keys}, alone: cfg.Alone,
 		gate: &gate.Gate{Log: cfg.Audit, Trail: cfg.Trail, Budgets: cfg.Budgets, Records: cfg.Records},
 		log:  cfg.Logger, now: cfg.Now, uptime: cfg.Uptime, random: cfg.Random,
-	}, nil
+	}
+	if s.index, err = s.newIndex(&cfg); err != nil {
+		credentials.cache.Close()
+		return nil, err
+	}
+	return s, nil
 }
 
-// Close stops the cache of credentials.
-func (s *Service) Close() { s.credentials.cache.Close() }
+// Close stops the cache of credentials, and wipes the search index.
+func (s *Service) Close() {
+	s.closing.Do(func() {
+		s.serving.Lock() // for good
+		s.credentials.cache.Close()
+		s.index.Close()
+	})
+}
 
 // Warm builds the ciphers of all declared fields, so that no request has to.
 func (s *Service) Warm() error {

@@ -89,7 +89,12 @@ func (s *Sweeper) Scrub(ctx context.Context, shard cloakroom.ShardID, before uin
 		return err
 	}
 	for i, token := range subjects {
-		if command.IsForward(k.records.At(k.row(i))) && s.service.tidy(ctx, token) != nil {
+		if r, there := command.DecodeReservation(token, k.records.At(k.row(i))); there {
+			// Its writer has probably died. If not, it starts again.
+			if _, _, err := s.cluster.Propose(ctx, shard, []command.Command{r.Command(command.Unforward)}); err != nil {
+				return err
+			}
+		} else if command.IsForward(k.records.At(k.row(i))) && s.service.tidy(ctx, token) != nil {
 			break // another shard is down; that must not stop the walk through this one
 		}
 	}

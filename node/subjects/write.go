@@ -9,6 +9,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/node/api"
+	"cloakroom/node/internal/unique"
 	"cloakroom/node/policy"
 )
 
@@ -174,11 +175,19 @@ func countDone(results []api.Deposited) int {
 	return done
 }
 
-// propose hands the commands to their shards, in parallel.
+// propose makes one attempt at the items that are still to do.
 func (s *Service) propose(ctx context.Context, w *write) error {
 	if w.answerKnown() {
 		return w.results[0].Err
 	}
+	if len(w.rules.unique) > 0 || w.retry {
+		return s.withReservations(ctx, w, func() error { return s.proposeAll(ctx, w) })
+	}
+	return s.proposeAll(ctx, w)
+}
+
+// proposeAll hands the commands to their shards, in parallel.
+func (s *Service) proposeAll(ctx context.Context, w *write) error {
 	commands := resize(&w.space.commands, len(w.drafts))
 	if !w.batch {
 		at, err := s.proposeGroup(ctx, w, []int{0}, commands)
@@ -215,7 +224,7 @@ func (s *Service) propose(ctx context.Context, w *write) error {
 func (w *write) pendingByShard() []int {
 	var next [cloakroom.MaxShards + 1]int
 	for i := range w.drafts {
-		if w.pending(i) {
+		if w.pending(i) && !w.drafts[i].refused {
 			next[w.drafts[i].shard+1]++
 		}
 	}
@@ -224,7 +233,7 @@ func (w *write) pendingByShard() []int {
 	}
 	order := make([]int, next[cloakroom.MaxShards])
 	for i := range w.drafts {
-		if shard := w.drafts[i].shard; w.pending(i) {
+		if shard := w.drafts[i].shard; w.pending(i) && !w.drafts[i].refused {
 			order[next[shard]] = i
 			next[shard]++
 		}
@@ -298,6 +307,10 @@ func (w *write) settle(at int, c *command.Command, result command.Result) {
 	switch refusal := w.outOfBounds(at, result); {
 	case refusal != nil:
 		out.Err = refusal
+	case result.Code == command.Unreserved:
+		out.Err = unique.ErrContended
+	case result.Code == command.VersionMismatch && w.drafts[at].guarded:
+		out.Err, w.drafts[at].raced = unique.ErrContended, true
 	case w.person != nil:
 		w.person.settle(c, result, &out)
 	case w.req.IfAbsent && w.items[at].HasID && (result.Code == command.Exists || result.Code == command.Aliased):

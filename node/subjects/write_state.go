@@ -9,6 +9,7 @@ import (
 	"cloakroom/cluster/command"
 	"cloakroom/node/api"
 	"cloakroom/node/internal/gate"
+	"cloakroom/node/internal/unique"
 	"cloakroom/node/policy"
 	"cloakroom/node/record"
 )
@@ -69,6 +70,11 @@ type draft struct {
 	command command.Command
 	values  []value // one for each field of the item, in the same order
 	bytes   int     // of its sealed records
+
+	// For unique fields.
+	refused bool // this attempt does not propose it
+	guarded bool // it expects a version only because it keeps a value
+	raced   bool // that has failed once, so it reserves its values
 }
 
 // value is what the gates have found out about one field of an item.
@@ -122,7 +128,7 @@ func (w *write) again(err error) bool {
 
 // again says whether an item is to be proposed once more.
 func again(err error) bool {
-	return errors.Is(err, cloakroom.ErrStaleSchema) || errors.Is(err, errElsewhere)
+	return errors.Is(err, cloakroom.ErrStaleSchema) || errors.Is(err, errElsewhere) || errors.Is(err, unique.ErrContended)
 }
 
 // begun says whether some item was done, or may have been.

@@ -1,0 +1,109 @@
+package api
+
+import (
+	"net/http"
+
+	"cloakroom"
+	"cloakroom/securemem"
+)
+
+// MaxArranged bounds the ids of one arrange.
+const MaxArranged = 5000
+
+// Arrange asks for some people, filtered and sorted by a field.
+type Arrange struct {
+	IDs      []cloakroom.Pseudonym // distinct, in order of first appearance
+	Asked    int                   // ids in the request, duplicates included
+	Field    []byte
+	Contains []byte // personal data; nil: no filter
+	Order    int    // 1 ascending, -1 descending, 0 as given
+}
+
+// Arranged is the answer. People whom the filter rejects are in no list.
+type Arranged struct {
+	IDs, Missing, Unavailable []cloakroom.Pseudonym
+}
+
+var arrangeResource = resource{post: &call{name: "arrange", serve: (*exchange).arrange, body: MaxSubjectBody}}
+
+// arrange serves POST /v1/arrange.
+func (x *exchange) arrange() (err error) {
+	a, purpose := Arrange{}, x.req.Purpose
+	if securemem.Do(func() { err = x.decoder.arrange(x.req.Body, &a, &purpose) }); err != nil {
+		return err
+	}
+	if err := x.setPurpose(purpose); err != nil {
+		return err
+	}
+	done, err := x.server.service.Arrange(x.ctx, &x.req, &a)
+	if err != nil {
+		return err
+	}
+	buf := append(make([]byte, headroom, headroom+64+len(a.IDs)*(cloakroom.PseudonymTextLen+len(`"",`))), '{')
+	buf = appendIDs(buf, `"ids":`, done.IDs)
+	buf = appendIDs(buf, `,"missing":`, done.Missing)
+	if len(done.Unavailable) > 0 {
+		buf = appendIDs(buf, `,"unavailable":`, done.Unavailable)
+		x.header()["Retry-After"] = soon
+	}
+	return x.sendPlain(http.StatusOK, typeJSON, append(buf, '}'))
+}
+
+// appendIDs appends a member with a list of ids, and wipes the list.
+func appendIDs(buf []byte, member string, ids []cloakroom.Pseudonym) []byte {
+	buf = append(append(buf, member...), '[')
+	for i, id := range ids {
+		if i > 0 {
+			buf = append(buf, ',')
+		}
+		buf = append(id.AppendText(append(buf, '"')), '"')
+	}
+	clear(ids)
+	return append(buf, ']')
+}
+
+// arrange decodes {"ids":[…],"field","contains"?,"order"?,"purpose"?}.
+func (d *decoder) arrange(body []byte, a *Arrange, purpose *[]byte) error {
+	d.Reset(body)
+	d.ids = d.ids[:0]
+	hasIDs := false
+	err := d.Object("an object", func(name []byte) (err error) {
+		switch string(name) {
+		case "ids":
+			hasIDs, err = true, d.idList(MaxArranged)
+		case "field":
+			a.Field, err = d.word("a field name")
+		case "contains":
+			a.Contains, err = d.someText("contains", MaxQueryBytes)
+		case "order":
+			a.Order, err = d.order()
+		case "purpose":
+			*purpose, err = d.word("a purpose")
+		default:
+			err = d.Fail("unknown member")
+		}
+		return err
+	})
+	switch {
+	case err != nil:
+		return err
+	case !hasIDs:
+		return malformed("ids is required")
+	case a.Field == nil:
+		return malformed("field is required")
+	}
+	a.Asked, a.IDs = len(d.ids), d.distinct()
+	return d.End()
+}
+
+func (d *decoder) order() (int, error) {
+	switch text, err := d.Text("an order"); {
+	case err != nil:
+		return 0, err
+	case string(text) == "ascending":
+		return 1, nil
+	case string(text) == "descending":
+		return -1, nil
+	}
+	return 0, malformed("order must be ascending or descending")
+}

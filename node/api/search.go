@@ -1,0 +1,132 @@
+package api
+
+import (
+	"net/http"
+	"strconv"
+
+	"cloakroom"
+	"cloakroom/securemem"
+)
+
+const (
+	// MaxQueryBytes bounds the text of "equals" and "contains".
+	MaxQueryBytes = 1024
+	// MaxHits bounds the hits of one page.
+	MaxHits = 1000
+
+	defaultHits = 20
+)
+
+// Search asks for the people who have a value.
+type Search struct {
+	Field    []byte
+	Text     []byte // personal data; never empty
+	Contains bool   // Text is words to look for, not the whole value
+	Limit    int    // 1 to MaxHits
+	Fields   [][]byte
+	Domain   []byte // empty: the default domain
+	Cursor   []byte
+}
+
+// Found is one page of a search.
+type Found struct {
+	IDs      []cloakroom.Pseudonym
+	Complete bool   // nothing was left out up to the end of this page
+	Cursor   []byte // base64url; nil on the last page
+}
+
+var searchResource = resource{post: &call{name: "search", serve: (*exchange).search, body: MaxResolveBytes}}
+
+// search serves POST /v1/search. It is a POST because a query must not stand in a URL.
+func (x *exchange) search() (err error) {
+	s, purpose := Search{Limit: defaultHits}, x.req.Purpose
+	if securemem.Do(func() { err = x.decoder.search(x.req.Body, &s, &purpose) }); err != nil {
+		return err
+	}
+	if err := x.setPurpose(purpose); err != nil {
+		return err
+	}
+	reply := &x.resolveReply
+	if err := reply.prepare(x.ctx, x.server.pool, &x.query); err != nil {
+		return err
+	}
+	found, err := x.server.service.Search(x.ctx, &x.req, &s, reply)
+	defer clear(found.IDs)
+	if err != nil {
+		return err
+	}
+	if len(s.Fields) > 0 {
+		reply.write(`},`)
+	} else {
+		reply.buf = reply.buf[:headroom+len(`{`)]
+	}
+	reply.write(`"ids":[`)
+	reply.listIDs(found.IDs)
+	reply.write(`],"complete":` + strconv.FormatBool(found.Complete))
+	if found.Cursor != nil {
+		reply.write(`,"cursor":"` + string(found.Cursor) + `"`)
+	}
+	if reply.write(`}`); reply.err != nil {
+		return reply.err
+	}
+	return x.send(http.StatusOK, typeJSON, reply.buf)
+}
+
+// search decodes {"field","equals"|"contains","limit"?,"fields"?,"domain"?,"cursor"?,"purpose"?}.
+func (d *decoder) search(body []byte, s *Search, purpose *[]byte) error {
+	d.Reset(body)
+	d.names = d.names[:0]
+	err := d.Object("an object", func(name []byte) (err error) {
+		switch string(name) {
+		case "field":
+			s.Field, err = d.word("a field name")
+		case "equals", "contains":
+			if s.Text != nil {
+				return malformed("give equals or contains, not both")
+			}
+			if s.Contains = string(name) == "contains"; s.Contains {
+				s.Text, err = d.someText("contains", MaxQueryBytes)
+			} else {
+				s.Text, err = d.someText("equals", MaxQueryBytes)
+			}
+		case "limit":
+			s.Limit, err = d.limit()
+		case "fields":
+			err = d.nameList()
+			s.Fields = d.names
+		case "domain":
+			s.Domain, err = d.word("a domain")
+		case "cursor":
+			s.Cursor, err = d.someText("cursor", MaxCursorBytes)
+		case "purpose":
+			*purpose, err = d.word("a purpose")
+		default:
+			err = d.Fail("unknown member")
+		}
+		return err
+	})
+	switch {
+	case err != nil:
+		return err
+	case s.Field == nil:
+		return malformed("field is required")
+	case s.Text == nil:
+		return malformed("equals or contains is required")
+	}
+	return d.End()
+}
+
+// limit decodes a number of hits. strconv would copy the text to the heap if it were no number.
+func (d *decoder) limit() (n int, err error) {
+	d.Next()
+	from := d.Rest()
+	if err := d.Value(); err != nil {
+		return 0, err
+	}
+	for _, c := range d.Since(from) {
+		if n = 10*n + int(c-'0'); c < '0' || c > '9' || n == 0 || n > MaxHits {
+			return 0, malformed("limit must be a whole number from 1 to " + strconv.Itoa(MaxHits))
+		}
+	}
+	return n, nil
+}

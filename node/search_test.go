@@ -1,0 +1,315 @@
+package node_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/actions"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node"
+)
+
+// hits is the answer to a search.
+type hits struct {
+	IDs      []string
+	Complete bool
+	Cursor   string
+	Subjects map[string]map[string]any
+}
+
+func searchable(cfg *node.Config) {
+	cfg.Schema[0].Search, cfg.Schema[1].Search, cfg.Schema[2].Search = directory.Partial, directory.Exact, directory.Exact
+}
+
+func quoted(v any) string {
+	text, _ := json.Marshal(v)
+	return string(text)
+}
+
+func contains(words string) string { return `"field":"display_name","contains":` + quoted(words) }
+func hasEmail(email string) string { return `"field":"email","equals":` + quoted(email) }
+func withName(name string) string  { return `{"fields":{"display_name":` + quoted(name) + `}}` }
+
+// search asks for one page. members are those of the body.
+func (h *house) search(members string, headers ...string) (page hits) {
+	h.t.Helper()
+	h.call("POST", "/v1/search", "{"+members+"}", headers...).want(h.t, 200, "").decode(h.t, &page)
+	return page
+}
+
+// found returns the sorted ids of all pages. It starts again until they are complete.
+func (h *house) found(members string, headers ...string) (ids []string) {
+	h.t.Helper()
+	await(h.t, "a search is complete", func() bool {
+		page := h.search(members, headers...)
+		first, _, _ := strings.Cut(members, `,"cursor"`)
+		for ids = page.IDs; page.Cursor != ""; ids = append(ids, page.IDs...) {
+			page = h.search(first+`,"cursor":"`+page.Cursor+`"`, headers...)
+		}
+		return page.Complete
+	})
+	slices.Sort(ids)
+	return ids
+}
+
+func (h *house) finds(members string, want []deposited, headers ...string) {
+	h.t.Helper()
+	var ids []string
+	for _, d := range want {
+		ids = append(ids, d.ID)
+	}
+	slices.Sort(ids)
+	if got := h.found(members, headers...); !slices.Equal(got, ids) {
+		h.t.Errorf("%s: got %v, want %v", members, got, ids)
+	}
+}
+
+func only(people ...deposited) []deposited { return people }
+
+// depositAll stores people in one batch, and returns their ids.
+func (h *house) depositAll(bodies []string) (ids []string) {
+	h.t.Helper()
+	var batch struct{ Results []deposited }
+	key := newKey()
+	await(h.t, "a batch is stored", func() bool {
+		h.insist("POST", "/v1/subjects/batch", `{"subjects":[`+strings.Join(bodies, ",")+`]}`, "Idempotency-Key", key).want(h.t, 200, "").decode(h.t, &batch)
+		return !slices.ContainsFunc(batch.Results, func(d deposited) bool { return d.Version == "" })
+	})
+	for _, d := range batch.Results {
+		ids = append(ids, d.ID)
+	}
+	return ids
+}
+
+// changeField sets members of one field of the schema, and removes those that are nil.
+func (h *house) changeField(name string, members map[string]any) answer {
+	h.t.Helper()
+	var schema struct {
+		Epoch  int              `json:"epoch"`
+		Fields []map[string]any `json:"fields"`
+	}
+	h.call("GET", "/v1/schema", "").want(h.t, 200, "").decode(h.t, &schema)
+	field := schema.Fields[slices.IndexFunc(schema.Fields, func(f map[string]any) bool { return f["name"] == name })]
+	for member, value := range members {
+		if field[member] = value; value == nil {
+			delete(field, member)
+		}
+	}
+	return h.call("PUT", "/v1/schema", quoted(schema))
+}
+
+func (h *house) searchStatus() (status sysapi.SearchStatus) {
+	h.call("GET", "/v1/sys/status", "").want(h.t, 200, "").decode(h.t, &status)
+	return status
+}
+
+func TestSearchFindsWhatPeopleType(t *testing.T) {
+	t.Parallel()
+	h := open(t, searchable)
+	people := map[string]deposited{}
+	for _, name := range []string{"Jürgen Müller", "Anna Muller", "Max Straße", "山田太郎", "김민수", "Łukasz O’Neil", "Ἀλέξης", `100% _a_ "*"`, "IŞIK"} {
+		people[name] = h.deposit(withName(name))
+	}
+	for query, names := range map[string][]string{
+		"muller": {"Jürgen Müller", "Anna Muller"}, "MÜLL  jur": {"Jürgen Müller"}, "strasse": {"Max Straße"}, "山田": {"山田太郎"},
+		"민수": {"김민수"}, "lukasz o'n": {"Łukasz O’Neil"}, "αλεξησ": {"Ἀλέξης"}, "ışık": {"IŞIK"}, "a m": {"Anna Muller", "Max Straße"},
+		"0%": {`100% _a_ "*"`}, `"*"`: {`100% _a_ "*"`}, "m%r": nil, "m_ller": nil, "m*": nil, "'; --": nil,
+	} {
+		var want []deposited
+		for _, name := range names {
+			want = append(want, people[name])
+		}
+		h.finds(contains(query), want)
+	}
+	h.finds(`"field":"display_name","equals":"JU\u0308RGEN MÜLLER"`, only(people["Jürgen Müller"]))
+	h.finds(`"field":"display_name","equals":"Jurgen Muller"`, nil)
+
+	umlaut := h.deposit(`{"fields":{"email":"müller@example.org","phone":"+4930123456"}}`)
+	h.finds(hasEmail("MüLLER@Example.org"), only(umlaut))
+	h.finds(hasEmail("muller@example.org"), nil)
+	h.finds(hasEmail("mÜller@example.org"), nil)
+	if got := h.search(hasEmail("müller@example.org") + `,"fields":["phone","display_name"]`); fmt.Sprint(got.Subjects[umlaut.ID]) != "map[phone:+4930123456]" {
+		t.Errorf("the values of the hit: %v", got.Subjects)
+	}
+}
+
+func TestSearchRefusesBadInput(t *testing.T) {
+	t.Parallel()
+	h := open(t, func(cfg *node.Config) {
+		searchable(cfg)
+		for name, grant := range map[string]directory.Grant{
+			"names":  {Form: directory.FormPlain, Fields: []cloakroom.FieldNumber{cloakroom.FirstField}},
+			"masked": {Form: directory.FormMasked, AllFields: true},
+			"other":  {Form: directory.FormPlain, AllFields: true},
+		} {
+			grant.Actions, grant.AllDomains = []directory.Action{actions.Search, actions.Resolve}, true
+			cfg.Principals = append(cfg.Principals, node.Principal{Name: name, Token: []byte("token-" + name), Grant: grant})
+		}
+	})
+	all := h.depositAll(slices.Repeat([]string{withName("Zyxwv Ada")}, 50))
+	if got := h.found(contains("zyxwv") + `,"limit":7`); !slices.Equal(got, slices.Sorted(slices.Values(all))) {
+		t.Errorf("a query that matches everybody: %d hits", len(got))
+	}
+	cursor := h.search(contains("zyxwv")).Cursor
+	altered := []byte(cursor)
+	altered[30] ^= 'a' ^ 'b'
+	for _, c := range []struct {
+		members, caller, says string
+		status                int
+	}{
+		{contains(""), "", "contains is empty", 400},
+		{contains("ü"), "", "at least 2 characters", 400},
+		{contains("   "), "", "at least 2 characters", 400},
+		{contains("\u0301\u0308\u0301"), "", "at least 2 characters", 400},
+		{contains(strings.Repeat("zyxwv", 2000)), "", "over 1024 bytes", 400},
+		{"\"field\":\"email\",\"equals\":\"zyxwv\xff\"", "", "UTF-8", 400},
+		{contains("zyxwv") + `,"equals":"zyxwv"`, "", "not both", 400},
+		{`"field":"email"`, "", "equals or contains is required", 400},
+		{contains("zyxwv") + `,"limit":1001`, "", "1 to 1000", 400},
+		{contains("zyxwv") + `,"limit":0`, "", "1 to 1000", 400},
+		{`"field":"national_id","equals":"zyxwv"`, "", "has no search", 422},
+		{`"field":"email","contains":"zyxwv"`, "", "only search exact", 422},
+		{`"field":"zyxwv","equals":"zyxwv"`, "", "does not declare", 422},
+		{`"field":"phone","equals":"030 123456"`, "", "E.164", 422},
+		{contains("zyxwv") + `,"domain":"zyxwv"`, "", "this domain", 403},
+		{hasEmail("zyxwv@example.org") + `,"fields":["display_name"]`, "names", "not for these fields", 403},
+		{contains("zyxwv"), "masked", "this form", 403},
+		{contains("zyxwv") + `,"cursor":"` + string(altered) + `"`, "", "cursor", 400},
+		{contains("ada") + `,"cursor":"` + cursor + `"`, "", "cursor", 400},
+		{contains("zyxwv") + `,"cursor":"` + cursor + `"`, "other", "cursor", 400},
+	} {
+		var headers []string
+		if c.caller != "" {
+			headers = []string{"Authorization", "Bearer token-" + c.caller}
+		}
+		if a := h.call("POST", "/v1/search", "{"+c.members+"}", headers...); a.status != c.status || !strings.Contains(a.body, c.says) || strings.Contains(a.body, "zyxwv") {
+			t.Errorf("%.80s: %d %s; want %d and %q", c.members, a.status, a.body, c.status, c.says)
+		}
+	}
+	if strings.Contains(strings.ToLower(h.logs.String()+h.node.AuditLines()+h.call("GET", "/metrics", "").body), "zyxwv") {
+		t.Error("a log or a metric has the query")
+	}
+}
+
+func TestSearchShowsOnlyWhomAReadWouldShow(t *testing.T) {
+	t.Parallel()
+	h := open(t, func(cfg *node.Config) {
+		searchable(cfg)
+		twoShops(cfg)
+		shop := &cfg.Principals[len(cfg.Principals)-2].Grant
+		shop.Actions = append(shop.Actions, actions.Search)
+	})
+	person := func(who, domain string) deposited { return h.upsert(201, source(who, domain, "Ada "+who)) }
+	plain, held, erased, restricted, canary, renamed := person("a", "shop"), person("b", "shop"), person("c", "shop"), person("d", "shop"), person("e", "shop"), person("f", "shop")
+	foreign, first, alias := person("g", "clinic"), person("h", "clinic"), person("h", "shop")
+	inShop := contains("ada") + `,"domain":"shop","limit":2`
+	h.finds(inShop, only(plain, held, erased, restricted, canary, renamed, alias))
+
+	h.flag(held, `{"hold":true}`)
+	h.flag(restricted, `{"restrictions":{"support":true}}`)
+	h.on("DELETE", erased, "", "").want(t, 200, "")
+	h.on("PATCH", renamed, "", withName("Grace")).want(t, 200, "")
+	h.plant(canary.ID, sysapi.Canary{Name: "ward-7", Suspend: true})
+	h.finds(inShop, only(plain, held, alias), asShop...)
+	h.finds(inShop+`,"purpose":"display"`, only(plain, held, alias, restricted), asShop...)
+	h.finds(contains("ada")+`,"domain":"clinic"`, only(foreign, first))
+	h.finds(contains("ada"), nil)
+	h.call("POST", "/v1/search", "{"+contains("ada")+`,"domain":"clinic"}`, asShop...).want(t, 403, "denied")
+	if got := h.search(contains("ada h")+`,"domain":"shop","fields":["display_name"]`, asShop...); got.Subjects[alias.ID]["display_name"] != "Ada h" {
+		t.Errorf("the values behind an alias: %v", got.Subjects)
+	}
+	if !seenBy(h.reportOn(plain), "shop") || seenBy(h.reportOn(foreign), "shop") {
+		t.Error("the audit record does not name exactly the hits")
+	}
+}
+
+func TestHitsAndMissesCountAgainstABudget(t *testing.T) {
+	t.Parallel()
+	h := open(t, func(cfg *node.Config) {
+		searchable(cfg)
+		reception(3)(cfg)
+		cfg.Principals[len(cfg.Principals)-1].Grant.Actions = []directory.Action{actions.Search}
+	})
+	two := only(h.deposit(withName("Ada A")), h.deposit(withName("Ada B")))
+	h.deposit(withName("Grace"))
+	h.finds(contains("ada"), two)
+	for range 2 { // a repetition costs nothing
+		h.finds(contains("ada"), two, asReception...)
+		h.finds(contains("nobody"), nil, asReception...)
+	}
+	h.call("POST", "/v1/search", "{"+contains("grace")+"}", asReception...).want(t, 429, "budget")
+	h.call("POST", "/v1/search", "{"+contains("no one")+"}", asReception...).want(t, 429, "budget")
+}
+
+func TestSearchIsTurnedOnAndOffWhileRunning(t *testing.T) {
+	t.Parallel()
+	h := open(t, func(cfg *node.Config) { cfg.Schema[0].Search, cfg.Schema[1].Search, cfg.Schema[2].Search = "", "", "" })
+	d := h.deposit(ada)
+	h.changeField("address", map[string]any{"search": "exact"}).want(t, 422, "schema")
+	h.changeField("display_name", map[string]any{"search": "partial"}).want(t, 200, "")
+	h.finds(contains("love"), only(d))
+	if got := h.searchStatus(); len(got.Search) != 1 || got.Search[0].State != "ready" || got.Search[0].Indexed != got.Search[0].Shards || got.SearchBytes == 0 {
+		t.Errorf("status: %+v", got)
+	}
+	h.changeField("display_name", map[string]any{"search": nil}).want(t, 200, "")
+	h.call("POST", "/v1/search", "{"+contains("love")+"}").want(t, 422, "schema")
+	await(t, "the index is gone", func() bool { return h.searchStatus().SearchBytes == 0 })
+}
+
+func TestSearchAndUniqueNeedLevel2(t *testing.T) {
+	l := newLone(t, "none", atLevel(1))
+	for member, value := range map[string]any{"search": "exact", "unique": true} {
+		if a := l.changeField("email", map[string]any{member: value}).want(t, 422, "schema"); !strings.Contains(a.body, "settings set level 2") {
+			t.Errorf("%s: %s", member, a.body)
+		}
+	}
+}
+
+func TestSearchAndUniqueAfterARestart(t *testing.T) {
+	l := newLone(t, "continuous")
+	l.changeField("email", map[string]any{"unique": true}).want(t, 200, "")
+	d := l.deposit(ada)
+	l.restart(func() error { return nil })
+	l.call("POST", "/v1/subjects", ada).want(t, 409, "value-taken")
+	l.finds(hasEmail("ada@example.org"), only(d))
+}
+
+func TestSearchAndUniqueAfterALoss(t *testing.T) {
+	l := newLone(t, "none")
+	l.changeField("email", map[string]any{"unique": true}).want(t, 200, "")
+	d := l.deposit(ada)
+	l.restart(l.loseShards)
+	l.call("POST", "/v1/subjects", ada).want(t, 503, "unavailable")
+	await(t, "the index is ready", func() bool { return l.searchStatus().Search[0].State == "ready" })
+	if got := l.search(hasEmail("ada@example.org")); got.Complete || len(got.IDs) > 0 {
+		t.Errorf("after a loss: %+v", got)
+	}
+	l.about("PUT", d, ada, "If-None-Match", "*").want(t, 201, "")
+	_, err := l.node.Desk().AcceptLoss(t.Context(), "operator", nil, true)
+	l.must(err)
+	l.finds(hasEmail("ada@example.org"), only(d))
+	l.call("POST", "/v1/subjects", ada).want(t, 409, "value-taken")
+}
+
+func TestFullMemoryStopsTheIndexAndNothingElse(t *testing.T) {
+	t.Parallel()
+	h := open(t, func(cfg *node.Config) {
+		cfg.Schema[0].Search, cfg.Schema[1].Search, cfg.Schema[2].Search = "", "", ""
+		cfg.Shards, cfg.Memory.Limit = 1, 8<<20
+	})
+	batch := `{"subjects":[` + strings.Repeat(ada+",", 499) + ada + `]}`
+	d := h.deposit(withName("Grace"))
+	await(t, "memory is full", func() bool { return h.call("POST", "/v1/subjects/batch", batch).problem() == "/problems/memory-full" })
+	h.changeField("display_name", map[string]any{"search": "partial"}).want(t, 200, "")
+	await(t, "status names the cause", func() bool { return h.searchStatus().Search[0].State == "no-memory" })
+	if got := h.search(contains("grace")); got.Complete {
+		t.Errorf("without an index: %+v", got)
+	}
+	h.serves(true, d, "")
+	h.on("DELETE", d, "", "").want(t, 200, "")
+}

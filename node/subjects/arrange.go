@@ -1,0 +1,76 @@
+package subjects
+
+import (
+	"bytes"
+	"context"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/node/api"
+	"cloakroom/node/internal/search"
+	"cloakroom/node/policy"
+	"cloakroom/securemem"
+)
+
+// Arrange filters and sorts people by a field. Repeated filters spell a value out, so it is
+// authorized, charged and recorded as a plain resolve of all of them. It needs no index.
+func (s *Service) Arrange(ctx context.Context, req *api.Request, a *api.Arrange) (api.Arranged, error) {
+	r := s.reads.get()
+	defer s.reads.put(r)
+	r.scope = readScope{name: "arrange", field: a.Field}
+	q := &api.Query{Form: []byte(policy.Plain.String())}
+	if err := s.fetchGranted(ctx, r, req, q, policy.Resolve, a.IDs); err != nil {
+		return api.Arranged{}, err
+	}
+	f := r.fields[0]
+	if f.Type == directory.JSON {
+		return api.Arranged{}, s.refused(r.entry, cloakroom.Faults{{Item: -1, Field: f.Name, Reason: "has the type json, which has no order"}})
+	}
+	query, err := s.index.NewQuery(ctx, s.pool.More, f.searched(true), 0)
+	if err != nil {
+		return api.Arranged{}, s.refused(r.entry, err)
+	}
+	defer query.Close()
+	if err := s.auditRead(ctx, r, a.Asked); err != nil {
+		return api.Arranged{}, err
+	}
+	done, kept := api.Arranged{}, make([]int, 0, len(a.IDs))
+	if securemem.Do(func() { kept, err = r.filter(kept, query, a.Contains) }); err == nil && a.Order != 0 {
+		err = query.Sort(ctx, kept, len(a.IDs), a.Order,
+			func(i int) ([]byte, error) { return r.value(i, query) },
+			func(i, j int) int { return bytes.Compare(a.IDs[i][:], a.IDs[j][:]) })
+	}
+	done.IDs = make([]cloakroom.Pseudonym, len(kept))
+	for k, i := range kept {
+		done.IDs[k] = a.IDs[i]
+	}
+	for i, id := range a.IDs {
+		switch r.states[i] {
+		case absent:
+			done.Missing = append(done.Missing, id)
+		case unreachable:
+			done.Unavailable = append(done.Unavailable, id)
+		}
+	}
+	return done, err
+}
+
+// filter appends the positions of the people who were found, and whose value has the words if
+// there are any.
+func (r *read) filter(kept []int, query *search.Query, words []byte) ([]int, error) {
+	query.SetWords(words)
+	for i := range r.ids {
+		keep := r.states[i] != absent && r.states[i] != unreachable
+		if keep && words != nil {
+			value, err := r.value(i, query)
+			if err != nil {
+				return nil, err
+			}
+			keep = value != nil && query.Matches(value)
+		}
+		if keep {
+			kept = append(kept, i)
+		}
+	}
+	return kept, nil
+}

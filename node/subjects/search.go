@@ -1,0 +1,266 @@
+package subjects
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/cluster/directory"
+	"cloakroom/node/api"
+	"cloakroom/node/internal/search"
+	"cloakroom/node/policy"
+	"cloakroom/node/record"
+	"cloakroom/securemem"
+)
+
+// pageTime is how long a search looks for the hits of one page.
+const pageTime = 2500 * time.Millisecond
+
+const (
+	reasonNoSearch  = "has no search: declare it with search exact or partial"
+	reasonNoPartial = "has only search exact: use equals, or declare it with search partial"
+)
+
+var errFewCharacters = api.Malformed("contains needs at least 2 characters, without spaces and accents")
+
+// Search finds people by a value. The indexes only suggest them: each hit passes an ordinary read.
+func (s *Service) Search(ctx context.Context, req *api.Request, q *api.Search, subjects *api.ResolveReply) (api.Found, error) {
+	r := s.reads.get()
+	defer s.reads.put(r)
+	defer func() { clear(r.shown) }()
+	r.scope = readScope{field: q.Field, domain: q.Domain}
+	query := &api.Query{Fields: q.Fields}
+	if err := s.authorizeRead(ctx, r, req, query, policy.Search); err != nil {
+		return api.Found{}, err
+	}
+	found, err := s.searchPage(ctx, r, req, q)
+	for try := 0; try < writeRetries && (errors.Is(err, cloakroom.ErrStaleSchema) || s.outdated(ctx, r.caller.rules, err)); try++ {
+		if err = s.readAnew(ctx, r, req, query, policy.Search); err == nil {
+			found, err = s.searchPage(ctx, r, req, q)
+		}
+	}
+	if err != nil {
+		return api.Found{}, s.refused(r.entry, err)
+	}
+	r.entry.Asked, r.entry.Found = len(found.IDs), len(found.IDs)
+	if err := s.gate.Record(ctx, &r.entry, found.IDs, nil); err != nil { // it charges the hits
+		return api.Found{}, err
+	}
+	if len(q.Fields) > 0 && len(found.IDs) > 0 {
+		securemem.Do(func() { err = r.openPage(r.ids, subjects) })
+	}
+	return found, err
+}
+
+// searching is one page of a search on its way.
+type searching struct {
+	*scan
+	req    *api.Request
+	read   *read // of the searched field alone
+	domain cloakroom.Domain
+	ids    []cloakroom.Pseudonym // of the page so far
+}
+
+// searchPage finds one page. If the caller asks for values, it leaves their records in r.
+func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *api.Search) (api.Found, error) {
+	f := r.caller.rules.field(q.Field)
+	query, err := s.newQuery(ctx, f, q)
+	if err != nil {
+		return api.Found{}, err
+	}
+	defer query.Close()
+	x := searching{scan: s.newScan(query, f.searched(q.Contains), [][]byte{q.Text}, sight{req.Level, r.waits}),
+		req: req, read: s.reads.get(), domain: r.domain, ids: make([]cloakroom.Pseudonym, 0, q.Limit)}
+	defer s.reads.put(x.read)
+	x.read.caller, x.read.waits = r.caller, append(x.read.waits[:0], r.waits...)
+	x.read.fields = append(x.read.fields[:0], f)
+	c, err := s.openCursor(r, f, q)
+	if err != nil {
+		return api.Found{}, err
+	}
+	x.at = c.after
+	if err := x.fill(ctx, q.Limit); err != nil {
+		return api.Found{}, err
+	}
+	c.after, c.incomplete = x.at, c.incomplete || x.leftOut()
+	found := api.Found{IDs: x.ids, Complete: !c.incomplete && (x.done() || len(x.ids) == q.Limit)}
+	if len(q.Fields) > 0 && len(x.ids) > 0 {
+		lost, err := s.readValues(ctx, r, req, q, &found)
+		if err != nil {
+			return api.Found{}, err
+		}
+		found.Complete, c.incomplete = found.Complete && !lost, c.incomplete || lost
+	}
+	if !x.done() {
+		found.Cursor = s.sealCursor(&c)
+	}
+	if err = s.current(r.caller.rules, 0); err == nil && len(found.IDs) == 0 {
+		err = s.gate.Charge(ctx, &r.entry, c.binding) // a miss costs one person, and none if it is repeated
+	}
+	return found, err
+}
+
+// newQuery holds a search against its field, and prepares it.
+func (s *Service) newQuery(ctx context.Context, f *field, q *api.Search) (*search.Query, error) {
+	var reason string
+	switch {
+	case f.Search == "":
+		reason = reasonNoSearch
+	case q.Contains && f.Search != directory.Partial:
+		reason = reasonNoPartial
+	case !q.Contains && (f.Type == directory.Phone || f.Type == directory.Date): // another spelling would silently find nobody
+		securemem.Do(func() {
+			if err := record.Check(f.typ, q.Text, 0); err != nil {
+				reason = err.Error()
+			}
+		})
+	}
+	if reason != "" {
+		return nil, cloakroom.Faults{{Item: -1, Field: f.Name, Reason: reason}}
+	}
+	query, err := s.index.NewQuery(ctx, s.pool.More, f.searched(q.Contains), 1)
+	if err != nil {
+		return nil, err
+	}
+	securemem.Do(func() {
+		if !q.Contains {
+			query.AddValue(q.Text)
+		} else if query.SetWords(q.Text) < 2 {
+			err = errFewCharacters
+		}
+	})
+	if err != nil {
+		query.Close()
+		return nil, err
+	}
+	return query, nil
+}
+
+// fill finds hits until the page is full, all shards are done, or the time is over.
+func (x *searching) fill(ctx context.Context, limit int) error {
+	// If the caller may see few of the hits, later rounds ask for more.
+	for want := limit; !x.done() && len(x.ids) < limit; want = min(4*want, api.MaxHits) {
+		hits := x.next(ctx, want)
+		taken, err := x.take(ctx, hits, limit)
+		if err != nil {
+			return err
+		}
+		if taken < len(hits) {
+			x.at = hits[taken-1]
+		}
+		if x.s.uptime()-x.began > pageTime || ctx.Err() != nil {
+			break
+		}
+	}
+	return nil
+}
+
+// leftOut reports whether the scan has passed a shard that failed or may have lost people.
+func (x *searching) leftOut() bool {
+	for _, shard := range x.s.cluster.Directory().Shards {
+		if shard.Loss != nil {
+			x.skip(shard.ID)
+		}
+	}
+	return x.gap < x.shards && x.gap <= x.at.shard
+}
+
+// take adds the hits that the caller may see to the page, until that is full. It returns how
+// many it has looked at.
+func (x *searching) take(ctx context.Context, hits []position, limit int) (int, error) {
+	ids, from, err := x.pseudonyms(ctx, hits)
+	defer clear(ids)
+	if err != nil || len(ids) == 0 {
+		return len(hits), err
+	}
+	r := x.read
+	if err := x.s.route(ctx, r, x.req, ids, false); errors.Is(err, cloakroom.ErrUnavailable) {
+		x.skip(hits[0].shard)
+		return len(hits), nil
+	} else if err != nil {
+		return 0, err
+	}
+	taken := len(hits)
+	securemem.Do(func() {
+		for i := 0; i < len(ids) && len(x.ids) < limit && err == nil; i++ {
+			var value []byte
+			if r.states[i] == unreachable {
+				x.skip(hits[from[i]].shard)
+			} else if value, err = r.value(i, x.query); value != nil && x.query.Matches(value) {
+				if x.ids = append(x.ids, ids[i]); len(x.ids) == limit {
+					taken = from[i] + 1
+				}
+			}
+		}
+	})
+	return taken, err
+}
+
+// pseudonyms returns the pseudonyms that hits have in the domain of the search, and for each the
+// number of its hit. It leaves canaries out, because an honest search would suspend its caller.
+func (x *searching) pseudonyms(ctx context.Context, hits []position) (ids []cloakroom.Pseudonym, from []int, err error) {
+	view, names := x.s.cluster.Directory(), slices.Clone(hits)
+	if len(view.Domains) > 1 {
+		x.inDomain(ctx, names)
+	}
+	var tokens []cloakroom.Token
+	for i, hit := range hits {
+		canary := func(c *directory.Canary) bool { return c.Subject == directory.ID(hit.token) }
+		if names[i].token != (cloakroom.Token{}) && !slices.ContainsFunc(view.Canaries, canary) {
+			tokens, from = append(tokens, names[i].token), append(from, i)
+		}
+	}
+	ids = make([]cloakroom.Pseudonym, len(tokens))
+	return ids, from, x.s.records.IDsOf(cloakroom.SubjectField, tokens, ids)
+}
+
+// inDomain replaces the token of each subject by that of its pseudonym in the domain, or by zero.
+func (x *searching) inDomain(ctx context.Context, names []position) {
+	how := sight{x.req.Level, x.waits}
+	var aliases []position
+	var owners []int
+	records, failed := x.s.readPositions(ctx, how, names)
+	for i := range names {
+		subject, err := command.DecodeSubject(records.At(i))
+		if err == nil && subject.Domain == x.domain {
+			continue
+		}
+		for _, alias := range subject.Links.Aliases() {
+			aliases, owners = append(aliases, position{names[i].shard, alias}), append(owners, i)
+		}
+		names[i].token = cloakroom.Token{}
+	}
+	records, failedToo := x.s.readPositions(ctx, how, aliases)
+	for k, i := range owners {
+		if alias, err := command.DecodeSubject(records.At(k)); err == nil && alias.Domain == x.domain {
+			names[i].token = aliases[k].token
+		}
+	}
+	for _, shard := range append(failed, failedToo...) {
+		x.skip(shard)
+	}
+}
+
+// readValues fetches the fields that the caller asks for into r, and drops the people from
+// found who have gone since they were checked. It reports whether a shard failed.
+func (s *Service) readValues(ctx context.Context, r *read, req *api.Request, q *api.Search, found *api.Found) (failed bool, err error) {
+	if !slices.ContainsFunc(q.Fields, func(name []byte) bool { return string(name) == string(q.Field) }) {
+		at := slices.Index(r.fields, r.caller.rules.field(q.Field))
+		r.openers[at].Close()
+		r.fields, r.openers = slices.Delete(r.fields, at, at+1), slices.Delete(r.openers, at, at+1)
+	}
+	r.shown = append(r.shown[:0], found.IDs...)
+	if err := s.route(ctx, r, req, r.shown, false); err != nil {
+		return false, err
+	}
+	found.IDs = found.IDs[:0]
+	for i, id := range r.ids {
+		if r.states[i] != absent && r.states[i] != unreachable {
+			found.IDs = append(found.IDs, id)
+		}
+	}
+	return slices.Contains(r.states, unreachable), nil
+}

@@ -1,0 +1,60 @@
+package subjects
+
+import (
+	"crypto/subtle"
+	"encoding/binary"
+
+	"cloakroom"
+	"cloakroom/node/api"
+	"cloakroom/securemem"
+)
+
+// searchCursor says where a search goes on. Any node can continue it. Its plaintext, sealed as
+// opaque.go says:
+//
+//	offset  size  content
+//	0       1     1, or 2 if an earlier page was incomplete
+//	1       16    binding
+//	17      2     shard
+//	19      16    subject token
+type searchCursor struct {
+	binding    [16]byte // a keyed hash of caller, field, domain and query
+	after      position
+	incomplete bool
+}
+
+const searchCursorBytes = 35
+
+var (
+	opaqueSearch    = opaqueKind{"search/tag", "search/stream"}
+	errSearchCursor = api.Malformed("cursor is not one that this cluster gave to this caller for this search")
+)
+
+// openCursor returns the cursor of a search, which is the beginning if it has none.
+func (s *Service) openCursor(r *read, f *field, q *api.Search) (c searchCursor, err error) {
+	kind := binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(nil, uint16(f.Number)), uint16(r.domain))
+	if q.Contains {
+		kind = append(kind, 1)
+	}
+	var sum [32]byte
+	securemem.Do(func() { s.keys.RequestMAC(&sum, "search/binding", []byte(r.caller.name), kind, q.Text) })
+	if c.binding = [16]byte(sum[:]); q.Cursor == nil {
+		return c, nil
+	}
+	plain := s.opaque.open(opaqueSearch, q.Cursor)
+	if len(plain) != searchCursorBytes || subtle.ConstantTimeCompare(plain[1:17], c.binding[:]) != 1 {
+		return c, errSearchCursor
+	}
+	c.incomplete = plain[0] == 2
+	c.after = position{cloakroom.ShardID(binary.BigEndian.Uint16(plain[17:])), cloakroom.Token(plain[19:])}
+	return c, nil
+}
+
+func (s *Service) sealCursor(c *searchCursor) []byte {
+	text := append(make([]byte, opaqueTagBytes, opaqueTagBytes+searchCursorBytes), 1)
+	if c.incomplete {
+		text[opaqueTagBytes] = 2
+	}
+	text = binary.BigEndian.AppendUint16(append(text, c.binding[:]...), uint16(c.after.shard))
+	return s.opaque.seal(nil, opaqueSearch, append(text, c.after.token[:]...))
+}

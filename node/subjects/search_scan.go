@@ -1,0 +1,174 @@
+package subjects
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster"
+	"cloakroom/internal/wait"
+	"cloakroom/node/internal/search"
+)
+
+const (
+	findTime  = 500 * time.Millisecond // that one node spends on one round
+	retryTime = 2 * time.Second        // for a shard that does not answer; an election takes less
+)
+
+// position is a place in the order of hits: by shard, then by subject token.
+type position struct {
+	shard cloakroom.ShardID
+	token cloakroom.Token
+}
+
+// scan asks the indexes of all shards in order, on this node where it can. It finds subjects
+// whose stored value matches, and says nothing about rights.
+type scan struct {
+	s         *Service
+	query     *search.Query
+	values    [][]byte      // that the query was made of, guarded
+	request   searchRequest // without parts
+	waits     []cloakroom.Index
+	buildTime time.Duration // how long it waits for an index
+
+	at     position          // all up to here is done
+	shards cloakroom.ShardID // how many there are
+	gap    cloakroom.ShardID // the first one that may have left somebody out, or shards
+	began  time.Duration
+}
+
+// newScan starts a scan at the beginning. The caller keeps the query.
+func (s *Service) newScan(query *search.Query, f search.Field, values [][]byte, how sight) *scan {
+	shards := cloakroom.ShardID(len(s.cluster.Directory().Shards))
+	return &scan{s: s, query: query, values: values, waits: how.waits, buildTime: retryTime / 8, shards: shards, gap: shards, began: s.uptime(),
+		request: searchRequest{Field: f.Number, Words: f.Partial, Level: how.level}}
+}
+
+func (c *scan) done() bool { return c.at.shard >= c.shards }
+
+// skip notes that a shard could not say everything.
+func (c *scan) skip(shard cloakroom.ShardID) { c.gap = min(c.gap, shard) }
+
+// next returns the next hits: about limit, or fewer if a round's time is over.
+func (c *scan) next(ctx context.Context, limit int) (hits []position) {
+	parts := make([]searchPart, c.shards-c.at.shard)
+	for i := range parts {
+		shard := c.at.shard + cloakroom.ShardID(i)
+		wait := indexOf(c.waits, shard)
+		parts[i] = searchPart{Shard: shard, Index: wait.Index, Generation: wait.Generation, Failed: true}
+	}
+	parts[0].Last, c.request.Limit = c.at.token, limit
+	const quickTries = 6 // each replica, and the leader in between
+	for try := 0; ; try++ {
+		open := c.toRepeat(parts, try >= quickTries)
+		if len(open) == 0 || try >= quickTries && wait.For(ctx, 20*time.Millisecond) != nil {
+			break
+		}
+		c.ask(ctx, open, try)
+	}
+	for i := 0; i < len(parts) && len(hits) < limit; i++ {
+		p := &parts[i]
+		for _, token := range p.Hits {
+			hits = append(hits, position{p.Shard, token})
+		}
+		if p.Failed {
+			c.skip(p.Shard)
+		} else if !p.Done {
+			c.at = position{p.Shard, p.Last}
+			break
+		}
+		c.at = position{shard: p.Shard + 1}
+	}
+	return hits
+}
+
+// toRepeat returns the parts that have no answer and are needed. With timed, it leaves out
+// those whose time is over.
+func (c *scan) toRepeat(parts []searchPart, timed bool) (open []*searchPart) {
+	spent, hits := c.s.uptime()-c.began, 0
+	for i := 0; i < len(parts) && hits < c.request.Limit; i++ {
+		switch p := &parts[i]; {
+		case !p.Failed && !p.Done:
+			return open
+		case !p.Failed:
+			hits += len(p.Hits)
+		case !timed, p.Building && spent < c.buildTime, !p.Building && spent < retryTime:
+			open = append(open, p)
+		}
+	}
+	return open
+}
+
+// ask has each part answered by this node or by another, all nodes at the same time.
+func (c *scan) ask(ctx context.Context, parts []*searchPart, try int) {
+	current := c.s.checkLocal(ctx, c.request.Level, parts)
+	var local []*searchPart
+	remote := map[string][]*searchPart{}
+	for i, p := range parts {
+		node := ""
+		if !current[i] || p.Building && try%2 == 1 { // another replica may be further
+			node = c.s.cluster.ReplicaNode(p.Shard, try)
+		}
+		if node != "" {
+			remote[node] = append(remote[node], p)
+		} else if current[i] {
+			local = append(local, p)
+		}
+	}
+	var asked sync.WaitGroup
+	if len(remote) > 0 && c.seal() == nil {
+		for node, parts := range remote {
+			asked.Go(func() { c.askNode(ctx, node, parts) }) // ends with its time
+		}
+	}
+	findLocal(ctx, c.query, local, c.request.Limit)
+	asked.Wait()
+}
+
+// checkLocal reports for each part whether this node's replica is new enough to answer it.
+func (s *Service) checkLocal(ctx context.Context, level cloakroom.Level, parts []*searchPart) []bool {
+	ctx, cancel := context.WithTimeout(ctx, findTime)
+	defer cancel()
+	checks, current := make([]cluster.Part, len(parts)), make([]bool, len(parts))
+	for i, p := range parts {
+		checks[i] = cluster.Part{Shard: p.Shard, Index: p.Index, Generation: p.Generation}
+	}
+	s.cluster.CheckLocal(ctx, level, checks)
+	for i := range checks {
+		current[i] = checks[i].Err == nil
+	}
+	return current
+}
+
+// findLocal answers parts in order, until it has limit hits. It leaves the others where they are.
+func findLocal(ctx context.Context, query *search.Query, parts []*searchPart, limit int) {
+	ctx, cancel := context.WithTimeout(ctx, findTime)
+	defer cancel()
+	for _, p := range parts {
+		if p.Failed, p.Building = false, false; limit <= 0 {
+			continue
+		}
+		page, err := query.Find(ctx, p.Shard, p.Last, limit)
+		if err != nil {
+			p.Failed, p.Building = true, errors.Is(err, search.ErrBuilding)
+			continue
+		}
+		if p.Page, limit = page, limit-len(page.Hits); !page.Done {
+			limit = 0
+		}
+	}
+}
+
+// all returns every hit, or an error if a shard could not be searched.
+func (c *scan) all(ctx context.Context) (hits []position, err error) {
+	for !c.done() && c.gap == c.shards && ctx.Err() == nil {
+		hits = slices.Concat(hits, c.next(ctx, 1024))
+	}
+	if !c.done() || c.gap < c.shards {
+		return nil, cloakroom.Because(cloakroom.ErrUnavailable, "a unique field needs the search index of every shard, and one is down or still being built")
+	}
+	return hits, nil
+}

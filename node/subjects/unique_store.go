@@ -1,0 +1,218 @@
+package subjects
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"slices"
+	"sync"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/node/internal/search"
+	"cloakroom/node/internal/unique"
+	"cloakroom/securemem"
+)
+
+// uniqueTime bounds each step that needs every shard, so that a write can say why it failed.
+const uniqueTime = 3 * time.Second
+
+var (
+	errShardDown = cloakroom.Because(cloakroom.ErrUnavailable, "a new value of a unique field needs every shard, and one does not answer")
+	errMayBeHeld = cloakroom.Because(cloakroom.ErrUnavailable, "a shard has lost subjects, and one of them may have this unique value: an operator has to accept the loss")
+)
+
+// holder is a person who has a unique value.
+type holder struct {
+	token cloakroom.Token
+	links command.Links
+}
+
+// proposeEach proposes n commands, to all their shards at the same time. done gets each result.
+func (s *Service) proposeEach(ctx context.Context, n int, item func(i int) (cloakroom.ShardID, command.Command), done func(i int, r command.Result, err error)) {
+	ctx, cancel := context.WithTimeout(ctx, uniqueTime)
+	defer cancel()
+	numbers, commands := map[cloakroom.ShardID][]int{}, map[cloakroom.ShardID][]command.Command{}
+	for i := range n {
+		shard, c := item(i)
+		numbers[shard], commands[shard] = append(numbers[shard], i), append(commands[shard], c)
+	}
+	var proposals sync.WaitGroup
+	for shard := range numbers {
+		proposals.Go(func() { // ends with the shard's answer or ctx
+			results, _, err := s.cluster.Propose(ctx, shard, commands[shard])
+			if err != nil {
+				results = make([]command.Result, len(numbers[shard]))
+			}
+			for k, i := range numbers[shard] {
+				done(i, results[k], err)
+			}
+		})
+	}
+	proposals.Wait()
+}
+
+// Reserve implements [unique.Store]. If a shard has another reservation, the next step sees it.
+func (x *reserving) Reserve(ctx context.Context, claims []*unique.Claim) {
+	x.s.proposeEach(ctx, len(claims),
+		func(i int) (cloakroom.ShardID, command.Command) {
+			return claims[i].Shard, claims[i].Command(command.Forward)
+		},
+		func(i int, _ command.Result, err error) { claims[i].Err = err })
+}
+
+// Remove implements [unique.Store].
+func (x *reserving) Remove(ctx context.Context, list []unique.Reservation) error {
+	errs := make([]error, len(list))
+	x.s.proposeEach(ctx, len(list),
+		func(i int) (cloakroom.ShardID, command.Command) {
+			return list[i].Shard, list[i].Command(command.Unforward)
+		},
+		func(i int, _ command.Result, err error) { errs[i] = err })
+	return cmp.Or(errs...)
+}
+
+// readNewest reads positions linearizably, or fails.
+func (x *reserving) readNewest(ctx context.Context, at []position) (command.Records, error) {
+	ctx, cancel := context.WithTimeout(ctx, uniqueTime)
+	defer cancel()
+	records, failed := x.s.readPositions(ctx, newest, at)
+	if len(failed) > 0 {
+		return records, errShardDown
+	}
+	return records, nil
+}
+
+// Reservations implements [unique.Store].
+func (x *reserving) Reservations(ctx context.Context, claims []*unique.Claim) ([][]unique.Reservation, error) {
+	var at []position
+	for _, shard := range x.w.rules.view.Shards {
+		for _, c := range claims {
+			at = append(at, position{shard.ID, c.Token})
+		}
+	}
+	records, err := x.readNewest(ctx, at)
+	found := make([][]unique.Reservation, len(claims))
+	for k, p := range at {
+		if r, there := command.DecodeReservation(p.token, records.At(k)); there {
+			found[k%len(claims)] = append(found[k%len(claims)], unique.Reservation{Shard: p.shard, Reservation: r})
+		}
+	}
+	return found, err
+}
+
+// CheckHolders implements [unique.Store].
+func (x *reserving) CheckHolders(ctx context.Context, claims []*unique.Claim) error {
+	x.holders = map[cloakroom.Token][]holder{}
+	err := x.eachField(ctx, func(f *field, query *search.Query) error {
+		var values [][]byte
+		securemem.Do(func() {
+			for _, c := range claims {
+				if v := x.claims[c.Token].value; v.field == f {
+					values = append(values, v.value)
+					query.AddValue(v.value)
+				}
+			}
+		})
+		scan := x.s.newScan(query, f.searched(false), values, newest)
+		scan.buildTime = uniqueTime
+		hits, err := scan.all(ctx)
+		if err != nil {
+			return err
+		}
+		return x.noteHolders(ctx, f, query, hits)
+	})
+	lost := false
+	for _, shard := range x.s.cluster.Directory().Shards {
+		lost = lost || shard.Loss != nil
+	}
+	for _, c := range claims {
+		if v := x.claims[c.Token].value; x.taken(v) {
+			c.Err = cloakroom.ErrValueTaken
+		} else if lost && !x.restores(v.item) {
+			c.Err = errMayBeHeld
+		}
+	}
+	return err
+}
+
+// restores reports whether an item may bring a lost person back.
+func (x *reserving) restores(item int) bool {
+	return x.w.items[item].HasID && x.w.drafts[item].command.Flags&command.CreateOnly != 0
+}
+
+// noteHolders reads the hits, and notes those whose value has not expired.
+func (x *reserving) noteHolders(ctx context.Context, f *field, query *search.Query, hits []position) error {
+	var at []position
+	for _, hit := range hits {
+		id, err := x.s.records.IDOf(cloakroom.SubjectField, hit.token)
+		if err != nil {
+			return err
+		}
+		stored, err := x.s.records.Token(f.Number, id)
+		if err != nil {
+			return err
+		}
+		at = append(at, hit, position{hit.shard, stored})
+	}
+	records, err := x.readNewest(ctx, at)
+	var lapsed []int
+	securemem.Do(func() {
+		for i := 0; i < len(hits) && err == nil; i++ {
+			subject, gone := command.DecodeSubject(records.At(2 * i))
+			sealed := records.At(2*i + 1)
+			if gone != nil || sealed == nil {
+				continue
+			}
+			var value []byte
+			if _, lives := f.living(sealed, records.Time); !lives {
+				lapsed = append(lapsed, i)
+			} else if value, err = query.Open(&at[2*i+1].token, sealed); err == nil {
+				token := x.s.records.ValueToken(f.Number, query.ExactForm(value))
+				x.holders[token] = append(x.holders[token], holder{hits[i].token, subject.Links})
+			}
+		}
+	})
+	if err != nil {
+		return err
+	}
+	return x.newVersions(ctx, hits, lapsed, &records)
+}
+
+// newVersions gives a new version to people whose value has expired. A write that still saw it
+// living has no reservation and would renew it. Now that write fails.
+func (x *reserving) newVersions(ctx context.Context, hits []position, lapsed []int, records *command.Records) error {
+	errs := make([]error, len(lapsed))
+	x.s.proposeEach(ctx, len(lapsed), func(k int) (cloakroom.ShardID, command.Command) {
+		subject, _ := command.DecodeSubject(records.At(2 * lapsed[k]))
+		c := command.Command{Kind: command.Expire, Flags: command.HasExpected, Expected: subject.Version, Value: command.NewVersion,
+			Subject: hits[lapsed[k]].token, SchemaEpoch: x.w.rules.view.Schema.Epoch}
+		_, _ = rand.Read(c.Version[:]) // never fails
+		return hits[lapsed[k]].shard, c
+	}, func(k int, r command.Result, err error) {
+		switch {
+		case err != nil, r.Code == command.Done, r.Code == command.Held:
+			errs[k] = err
+		case r.Code == command.StaleSchema:
+			errs[k] = cloakroom.ErrStaleSchema
+		default:
+			errs[k] = unique.ErrContended
+		}
+	})
+	return cmp.Or(errs...)
+}
+
+// taken reports whether a person other than the item's has a value. A write may name its person
+// by an alias or a source that it does not know yet. Then the shard refuses it, and it starts again.
+func (x *reserving) taken(v *uniqueValue) bool {
+	own := x.w.drafts[v.item].command.Subject
+	return slices.ContainsFunc(x.holders[v.token], func(h holder) bool {
+		for i := range h.links.Len() {
+			if _, link := h.links.At(i); link == own || x.w.person != nil && !x.w.person.known && link == x.w.person.handle {
+				return false
+			}
+		}
+		return h.token != own
+	})
+}

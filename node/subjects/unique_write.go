@@ -1,0 +1,238 @@
+package subjects
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/node/api"
+	"cloakroom/node/internal/search"
+	"cloakroom/node/internal/unique"
+	"cloakroom/securemem"
+)
+
+// uniqueValue is a value of a unique field that an item writes.
+type uniqueValue struct {
+	item   int
+	field  *field
+	value  []byte          // guarded
+	stored cloakroom.Token // of its record
+	token  cloakroom.Token // of its reservations
+}
+
+// reserving is one attempt of a write to get its unique values. It is the [unique.Store].
+type reserving struct {
+	s       *Service
+	w       *write
+	values  []uniqueValue // in the order of the items
+	claims  map[cloakroom.Token]*claim
+	holders map[cloakroom.Token][]holder // by the token of the value
+}
+
+// claim belongs to the first item that wants a value.
+type claim struct {
+	unique.Claim
+	value *uniqueValue
+}
+
+// withReservations calls propose with the unique values of a write reserved. Items that cannot
+// have theirs get their result here, and are marked as refused.
+func (s *Service) withReservations(ctx context.Context, w *write, propose func() error) error {
+	for i := range w.drafts {
+		d := &w.drafts[i]
+		d.refused, d.guarded, d.command.Reserved = false, false, nil
+	}
+	x := reserving{s: s, w: w}
+	err := x.collect(ctx)
+	if err != nil {
+		for i := range x.values {
+			x.refuse(x.values[i].item, err)
+		}
+	} else if len(x.values) > 0 {
+		defer x.release(ctx)
+		x.acquire(ctx)
+	}
+	if !w.batch && w.drafts[0].refused {
+		return w.results[0].Err
+	}
+	err = propose()
+	if i := slices.IndexFunc(w.results, func(r api.Deposited) bool { return again(r.Err) }); i >= 0 && !again(err) {
+		return w.results[i].Err
+	}
+	return err
+}
+
+func (x *reserving) refuse(item int, err error) {
+	if errors.Is(err, cloakroom.ErrOutcomeUnknown) { // that of a reservation, which changes nobody
+		err = cloakroom.ErrUnavailable
+	}
+	if d := &x.w.drafts[item]; !d.refused {
+		d.refused, x.w.results[item] = true, api.Deposited{ID: d.answer, Err: err}
+	}
+}
+
+// collect lists the unique values that the write gives to people who do not have them yet.
+func (x *reserving) collect(ctx context.Context) error {
+	w := x.w
+	for i := range w.items {
+		for j, v := range w.drafts[i].values {
+			value := &w.items[i].Fields[j]
+			if !v.field.Unique || !w.pending(i) || value.Kind == api.Null || w.person != nil && w.person.now.lives && w.person.now.has.Has(v.field.Number) {
+				continue
+			}
+			x.values = append(x.values, uniqueValue{item: i, field: v.field, value: value.Value})
+		}
+	}
+	return x.dropUnchanged(ctx)
+}
+
+// eachField calls visit for each unique field that the write has values of.
+func (x *reserving) eachField(ctx context.Context, visit func(f *field, query *search.Query) error) error {
+	for _, f := range x.w.rules.unique {
+		if !slices.ContainsFunc(x.values, func(v uniqueValue) bool { return v.field == f }) {
+			continue
+		}
+		query, err := x.s.index.NewQuery(ctx, x.s.pool.More, f.searched(false), len(x.values))
+		if err != nil {
+			return err
+		}
+		err = visit(f, query)
+		if query.Close(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// dropUnchanged makes the tokens of the values, and drops those values that their people have
+// already. Such a write expects the version at which that was so, and needs no other shard.
+func (x *reserving) dropUnchanged(ctx context.Context) (err error) {
+	w := x.w
+	var asked []int // values, by shard
+	for k := range x.values {
+		v := &x.values[k]
+		if v.stored, err = w.space.token(x.s.records, v.field.Number, v.item); err != nil {
+			return err
+		}
+		if d := &w.drafts[v.item]; d.command.Flags&command.CreateOnly == 0 && !d.raced && w.unread[d.shard] == nil {
+			asked = append(asked, k)
+		}
+	}
+	slices.SortStableFunc(asked, func(a, b int) int {
+		return int(w.drafts[x.values[a].item].shard) - int(w.drafts[x.values[b].item].shard)
+	})
+	var at []position
+	for _, k := range asked { // the subject first, so that its version is no newer than the value
+		d := &w.drafts[x.values[k].item]
+		at = append(at, position{d.shard, d.command.Subject}, position{d.shard, x.values[k].stored})
+	}
+	records, _ := x.s.readPositions(ctx, sight{w.req.Level, w.waits}, at)
+	err = x.eachField(ctx, func(f *field, query *search.Query) (err error) {
+		securemem.Do(func() {
+			for k := range x.values {
+				if v := &x.values[k]; v.field == f {
+					v.token = x.s.records.ValueToken(f.Number, query.ExactForm(v.value))
+				}
+			}
+			for n := 0; n < len(asked) && err == nil; n++ {
+				if v := &x.values[asked[n]]; v.field == f {
+					err = x.keepIfUnchanged(v, query, records.At(2*n), records.At(2*n+1), records.Time)
+				}
+			}
+		})
+		return err
+	})
+	if err == nil {
+		x.values = slices.DeleteFunc(x.values, func(v uniqueValue) bool { return v.value == nil })
+	}
+	return err
+}
+
+// keepIfUnchanged clears v.value if the subject has it already.
+func (x *reserving) keepIfUnchanged(v *uniqueValue, query *search.Query, head, sealed []byte, now uint64) error {
+	d := &x.w.drafts[v.item]
+	subject, err := command.DecodeSubject(head)
+	expects := d.command.Flags&command.HasExpected != 0
+	if _, lives := v.field.living(sealed, now); err != nil || !lives || expects && d.command.Expected != subject.Version {
+		return nil
+	}
+	value, err := query.Open(&v.stored, sealed)
+	if err != nil || x.s.records.ValueToken(v.field.Number, query.ExactForm(value)) != v.token {
+		return err
+	}
+	if v.value = nil; !expects {
+		d.command.Flags, d.command.Expected, d.guarded = d.command.Flags|command.HasExpected, subject.Version, true
+	}
+	return nil
+}
+
+// acquire claims the values, and decides on each item.
+func (x *reserving) acquire(ctx context.Context) {
+	x.claims = map[cloakroom.Token]*claim{}
+	var claims []*unique.Claim
+	for from, to := 0, 0; from < len(x.values); from = to {
+		item, first := x.values[from].item, true
+		for ; to < len(x.values) && x.values[to].item == item; to++ {
+			first = first && x.claims[x.values[to].token] == nil
+		}
+		for k := from; k < to && first; k++ { // another item waits for the next attempt
+			c := &claim{value: &x.values[k]}
+			c.Shard, c.Token = x.w.drafts[item].shard, x.values[k].token
+			if _, err := io.ReadFull(x.s.random, c.ID[:]); err != nil {
+				x.refuse(item, err)
+			}
+			x.claims[c.Token], claims = c, append(claims, &c.Claim)
+		}
+	}
+	unique.Acquire(ctx, x, claims)
+	x.refuseTaken(ctx)
+	for k := range x.values {
+		switch v, c := &x.values[k], x.claims[x.values[k].token]; {
+		case c == nil || c.value != v:
+			x.refuse(v.item, unique.ErrContended)
+		case c.Err != nil:
+			x.refuse(v.item, c.Err)
+		default:
+			write := &x.w.drafts[v.item].command
+			write.Reserved = append(write.Reserved, c.Reservation.Reservation)
+			write.SortFields()
+		}
+	}
+}
+
+// refuseTaken refuses the items whose value another person has. That tells the caller that
+// somebody has the value, so it costs one person of a budget.
+func (x *reserving) refuseTaken(ctx context.Context) {
+	var taken []*uniqueValue
+	var counted []cloakroom.Pseudonym
+	for k := range x.values {
+		if v := &x.values[k]; x.taken(v) {
+			taken, counted = append(taken, v), append(counted, cloakroom.Pseudonym(v.token))
+		}
+	}
+	if len(taken) == 0 {
+		return
+	}
+	over := x.s.gate.Charge(ctx, x.w.entry, counted...)
+	for _, v := range taken {
+		if over != nil {
+			x.refuse(v.item, over)
+		}
+		x.refuse(v.item, cloakroom.Because(cloakroom.ErrValueTaken, "another person has this value in the unique field "+v.field.Name))
+	}
+}
+
+// release removes the reservations of the items that were not written. If that fails,
+// the next writer of the value or the sweeper removes them.
+func (x *reserving) release(ctx context.Context) {
+	var left []unique.Reservation
+	for _, c := range x.claims {
+		if x.w.results[c.value.item].Err != nil {
+			left = append(left, c.Reservation)
+		}
+	}
+	_ = x.Remove(ctx, left)
+}

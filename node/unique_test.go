@@ -1,0 +1,131 @@
+package node_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"cloakroom/node"
+)
+
+func uniqueEmail(cfg *node.Config) { cfg.Schema[1].Unique = true }
+
+func withEmail(email string) string { return `{"fields":{"email":"` + email + `"}}` }
+
+func sourceWithEmail(who, domain, email string) string {
+	return strings.Replace(source(who, domain, "Ada"), `"fields":{`, `"fields":{"email":"`+email+`",`, 1)
+}
+
+func TestAUniqueValueHasOnePerson(t *testing.T) {
+	t.Parallel()
+	h := open(t, func(cfg *node.Config) { uniqueEmail(cfg); twoShops(cfg) })
+	taken := func(a answer) {
+		t.Helper()
+		if a.want(t, 409, "value-taken"); !strings.Contains(a.body, "field email") || strings.Contains(a.body, "@") {
+			t.Errorf("the problem says %s", a.body)
+		}
+	}
+	a, b := h.deposit(withEmail("a@example.org"), "Idempotency-Key", "k"), h.deposit(withEmail("b@example.org"))
+	records := h.node.Records()
+	if again := h.deposit(withEmail("a@example.org"), "Idempotency-Key", "k"); again != a {
+		t.Error("a retry made another person")
+	}
+	taken(h.call("POST", "/v1/subjects", withEmail("A@Example.org")))
+	taken(h.on("PUT", b, "", withEmail("a@example.org")))
+	taken(h.on("PATCH", b, "", withEmail("a@example.org")))
+	taken(h.call("PUT", bySource, sourceWithEmail("s", "shop", "a@example.org"), asShop...))
+	h.on("PUT", a, "", withEmail("A@example.org")).want(t, 200, "")
+	h.on("PUT", a, "", withEmail("a@example.org"), ifMatch(a.Version)...).want(t, 412, "version")
+	if got := h.node.Records(); got != records {
+		t.Errorf("%d records are left over", got-records)
+	}
+
+	h.flag(a, `{"restrictions":{"support":true}}`)
+	taken(h.call("POST", "/v1/subjects", withEmail("a@example.org")))
+	h.on("PATCH", a, "", withEmail("c@example.org")).want(t, 200, "")
+	h.on("PATCH", b, "", withEmail("a@example.org")).want(t, 200, "")
+	h.on("DELETE", b, "", "").want(t, 200, "")
+	h.upsert(201, sourceWithEmail("s", "shop", "a@example.org"))
+	alias := h.upsert(201, sourceWithEmail("s", "clinic", "a@example.org"))
+	h.on("PUT", alias, "", `{"domain":"clinic","fields":{"email":"a@example.org"}}`, asClinic...).want(t, 200, "")
+	h.post("", 200, sourceWithEmail("s", "shop", "c@example.org")) // it stores nothing
+
+	var batch struct {
+		Results []struct{ Problem struct{ Type string } }
+	}
+	items := []string{withEmail("d@example.org"), withEmail("c@example.org"), withEmail("D@example.org"), withName("Eve"), withEmail("d@example.org")}
+	h.call("POST", "/v1/subjects/batch", `{"subjects":[`+strings.Join(items, ",")+`]}`).want(t, 200, "").decode(t, &batch)
+	if got := strings.ReplaceAll(fmt.Sprint(batch.Results), "/problems/value-", ""); got != "[{{}} {{taken}} {{taken}} {{}} {{taken}}]" {
+		t.Errorf("a batch: %s", got)
+	}
+}
+
+func TestAnExpiredValueIsFreeAndNotFound(t *testing.T) {
+	a := openAgeing(t)
+	a.changeField("email", map[string]any{"unique": true}).want(t, 200, "")
+	a.deposit(`{"fields":{"email":"ada@example.org","phone":"+4930123456"}}`)
+	held := a.deposit(withEmail("held@example.org"))
+	a.flag(held, `{"hold":true}`)
+	a.call("POST", "/v1/subjects", withEmail("held@example.org")).want(t, 409, "value-taken")
+	a.pass(11)
+	a.finds(hasEmail("ada@example.org"), nil)
+	a.finds(hasEmail("ada@example.org"), only(a.deposit(ada)))
+	a.finds(hasEmail("held@example.org"), only(a.deposit(withEmail("held@example.org"))))
+}
+
+func TestUniqueIsRefusedOverDuplicates(t *testing.T) {
+	t.Parallel()
+	h := open(t, nil)
+	ids := h.depositAll([]string{withEmail("a@example.org"), withEmail("A@example.org"), ada, ada, ada, withEmail("b@example.org")})
+	unique := map[string]any{"unique": true}
+	if a := h.changeField("email", unique).want(t, 422, "schema"); !strings.Contains(a.body, "shared values: 2, people who have them: 5") {
+		t.Errorf("the problem says %s", a.body)
+	}
+	h.changeField("birth_date", unique).want(t, 422, "schema")
+	for _, id := range ids[1:4] {
+		h.call("DELETE", "/v1/subjects/"+id, "").want(t, 200, "")
+	}
+	if a := h.changeField("email", unique).want(t, 200, ""); !strings.Contains(a.body, `"unique":true`) || strings.Contains(a.body, "unchecked") {
+		t.Errorf("the schema is %s", a.body)
+	}
+	h.call("POST", "/v1/subjects", ada).want(t, 409, "value-taken")
+	h.changeField("email", map[string]any{"unique": nil}).want(t, 200, "")
+	h.deposit(ada)
+}
+
+func TestRacingWritersOnFiveNodesGetAValueOnce(t *testing.T) {
+	long(t)
+	t.Parallel()
+	nodes := openMany(t, 5, uniqueEmail)
+	race := func(write func(h *house, i int) answer) []int {
+		statuses := make([]int, 2*len(nodes))
+		var writers sync.WaitGroup
+		for i := range statuses {
+			writers.Go(func() { statuses[i] = write(nodes[i%len(nodes)], i).status })
+		}
+		writers.Wait()
+		slices.Sort(statuses)
+		return statuses
+	}
+	for round := range 12 {
+		if round == 8 {
+			if err := nodes[4].node.Kill(); err != nil {
+				t.Fatal(err)
+			}
+			nodes = nodes[:4]
+		}
+		email, login := fmt.Sprint(round, "@example.org"), fmt.Sprint(round, "@login.example.org")
+		got := race(func(h *house, i int) answer {
+			return h.insist("POST", "/v1/subjects", withEmail(email), "Idempotency-Key", fmt.Sprint(round, "-", i))
+		})
+		if got[0] != 201 || got[1] != 409 || got[len(got)-1] != 409 || len(nodes[0].found(hasEmail(email), linearizable...)) != 1 {
+			t.Errorf("people who want one address: %v", got)
+		}
+		got = race(func(h *house, _ int) answer { return h.insist("PUT", bySource, sourceWithEmail(login, "", login)) })
+		if got[len(got)-1] > 201 || len(nodes[0].found(hasEmail(login), linearizable...)) != 1 {
+			t.Errorf("first logins of one person: %v", got)
+		}
+	}
+}
