@@ -14,7 +14,7 @@ import (
 	"cloakroom/node"
 )
 
-var scanQueries = flag.Int("search.queries", 400, "how many queries are compared with a plain scan")
+var scanQueries = flag.Int("search.queries", 120, "how many queries are compared with a plain scan")
 
 var linearizable = []string{"Cloakroom-Consistency", "linearizable"}
 

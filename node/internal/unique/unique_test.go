@@ -1,0 +1,235 @@
+package unique_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"math/rand/v2"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/cluster/state"
+	"cloakroom/internal/wait"
+	"cloakroom/node/internal/unique"
+	"cloakroom/securemem"
+)
+
+const shards, people, values = 3, 6, 2
+
+// world is real shard states, which writers reach through a network with faults. Time is
+// virtual. The record of a person's field is the value in clear.
+type world struct {
+	t        *testing.T
+	machines [shards]*state.Machine
+	schedule uint64 // part of every token, so that schedules can share the machines
+	defect   string // a step of the protocol that is left out
+
+	mu               sync.Mutex
+	shared           bool // two people had one value
+	written, refused int
+	late             sync.WaitGroup
+}
+
+func (w *world) token(kind byte, n int) (token cloakroom.Token) {
+	binary.BigEndian.PutUint64(token[:], (w.schedule<<16|uint64(kind)<<8|uint64(n))*0x9e3779b97f4a7c15)
+	copy(token[8:], token[:8])
+	return token
+}
+
+func (w *world) read(shard int, token cloakroom.Token) []byte {
+	var records command.Records
+	w.machines[shard].Read([]cloakroom.Token{token}, &records)
+	return records.At(0)
+}
+
+func (w *world) valueOf(person int) []byte { return w.read(person%shards, w.token('f', person)) }
+
+// apply applies a command, and checks the promise.
+func (w *world) apply(shard int, c command.Command) command.Code {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	m := w.machines[shard]
+	results, err := m.Apply(m.Applied()+1, command.AppendBatch(nil, []command.Command{c}), nil)
+	if err != nil || results[0].Code == command.Malformed {
+		w.t.Fatal(results, err)
+	}
+	for a := range people {
+		for b := range a {
+			w.shared = w.shared || w.valueOf(a) != nil && bytes.Equal(w.valueOf(a), w.valueOf(b))
+		}
+	}
+	if results[0].Code == command.Created || results[0].Code == command.Replaced {
+		w.written++
+	}
+	return results[0].Code
+}
+
+// writer is one write of a value to a person, and its view of the shards.
+type writer struct {
+	*world
+	random *rand.Rand
+	person int
+	value  []byte
+}
+
+var errFault = errors.New("no answer")
+
+// delay is mostly short, and sometimes longer than a rival waits.
+func (w *writer) delay() time.Duration {
+	if w.random.IntN(12) == 0 {
+		return time.Duration(w.random.Int64N(int64(2 * time.Second)))
+	}
+	return time.Duration(w.random.Int64N(int64(3 * time.Millisecond)))
+}
+
+func (w *writer) pause() { _ = wait.For(context.Background(), w.delay()) }
+
+// propose may lose the command or its answer, or deliver the command after it has given up.
+func (w *writer) propose(shard int, c command.Command) (command.Code, error) {
+	w.pause()
+	switch delay := w.delay() + w.delay(); w.random.IntN(25) {
+	case 0:
+		return 0, errFault
+	case 1, 2:
+		w.late.Go(func() { _ = wait.For(context.Background(), delay); w.apply(shard, c) })
+		return 0, errFault
+	}
+	defer w.pause()
+	return w.apply(shard, c), nil
+}
+
+func (w *writer) Reserve(_ context.Context, claims []*unique.Claim) {
+	_, claims[0].Err = w.propose(int(claims[0].Shard), claims[0].Command(command.Forward))
+}
+
+func (w *writer) Reservations(_ context.Context, claims []*unique.Claim) ([][]unique.Reservation, error) {
+	found := make([][]unique.Reservation, 1)
+	for _, shard := range w.random.Perm(shards) {
+		w.pause()
+		r, there := command.DecodeReservation(claims[0].Token, w.read(shard, claims[0].Token))
+		if there && (w.defect != "rivals" || r == claims[0].Reservation.Reservation) {
+			found[0] = append(found[0], unique.Reservation{Shard: cloakroom.ShardID(shard), Reservation: r})
+		}
+	}
+	return found, nil
+}
+
+func (w *writer) Remove(_ context.Context, list []unique.Reservation) (err error) {
+	for i := 0; i < len(list) && err == nil; i++ {
+		_, err = w.propose(int(list[i].Shard), list[i].Command(command.Unforward))
+	}
+	return err
+}
+
+func (w *writer) CheckHolders(_ context.Context, claims []*unique.Claim) error {
+	for _, shard := range w.random.Perm(shards) {
+		w.pause()
+		for person := shard; person < people; person += shards {
+			if person != w.person && bytes.Equal(w.valueOf(person), w.value) {
+				claims[0].Err = cloakroom.ErrValueTaken
+			}
+		}
+	}
+	return nil
+}
+
+// attempt is what package subjects does for one write.
+func (w *writer) attempt() error {
+	shard := w.person % shards
+	c := command.Command{Kind: command.Put, Subject: w.token('s', w.person), Fields: []command.Field{{Token: w.token('f', w.person), Record: w.value}}}
+	binary.BigEndian.PutUint64(c.Version[:], w.random.Uint64())
+	subject, _ := w.machines[shard].Subject(c.Subject)
+	if w.pause(); w.value != nil && bytes.Equal(w.valueOf(w.person), w.value) { // unchanged
+		if w.defect != "version" {
+			c.Flags, c.Expected = command.HasExpected, subject.Version
+		}
+	} else if w.value != nil {
+		claim := &unique.Claim{}
+		claim.Shard, claim.Token = cloakroom.ShardID(shard), w.token('v', int(w.value[0]))
+		binary.BigEndian.PutUint64(claim.ID[:], w.random.Uint64())
+		unique.Acquire(context.Background(), w, []*unique.Claim{claim})
+		if w.random.IntN(15) == 0 {
+			return errFault // the node dies
+		}
+		defer w.Remove(context.Background(), []unique.Reservation{claim.Reservation})
+		if claim.Err != nil {
+			return claim.Err
+		}
+		if w.defect != "reservation" {
+			c.Reserved = []command.Reservation{claim.Reservation.Reservation}
+		}
+	}
+	code, err := w.propose(shard, c)
+	if code == command.Unreserved || code == command.VersionMismatch {
+		return unique.ErrContended
+	}
+	return err
+}
+
+// work makes some writes. One in four removes a value, and now and then a sweeper removes a reservation.
+func (w *writer) work() {
+	for range 4 {
+		if w.person, w.value = w.random.IntN(people), []byte{byte(w.random.IntN(values))}; w.random.IntN(4) == 0 {
+			w.value = nil
+		}
+		err := w.attempt()
+		for try := 0; try < 10 && errors.Is(err, unique.ErrContended); try++ {
+			err = w.attempt()
+		}
+		if errors.Is(err, cloakroom.ErrValueTaken) {
+			w.mu.Lock()
+			w.refused++
+			w.mu.Unlock()
+		}
+		shard, token := w.random.IntN(shards), w.token('v', w.random.IntN(values))
+		if r, there := command.DecodeReservation(token, w.read(shard, token)); there && w.random.IntN(3) == 0 {
+			w.apply(shard, r.Command(command.Unforward))
+		}
+	}
+}
+
+// simulate runs up to 1,000 schedules, and stops after one in which two people shared a value.
+func simulate(t *testing.T, defect string) (w *world) {
+	memory, err := securemem.Open(securemem.Config{Lock: securemem.LockOff})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer memory.Close()
+	synctest.Test(t, func(t *testing.T) {
+		w = &world{t: t, defect: defect}
+		for i := range w.machines {
+			if w.machines[i], err = state.New(state.Config{Slab: memory.Arena().NewSlab("shard")}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for ; w.schedule < 1000 && !w.shared; w.schedule++ {
+			var writers sync.WaitGroup
+			for i := range uint64(5) {
+				writers.Go((&writer{world: w, random: rand.New(rand.NewPCG(w.schedule, i))}).work)
+			}
+			writers.Wait()
+			w.late.Wait()
+		}
+	})
+	return w
+}
+
+func TestNoScheduleGivesAValueToTwoPeople(t *testing.T) {
+	w := simulate(t, "")
+	if w.shared || w.written < 5000 || w.refused < 5000 {
+		t.Errorf("shared: %v, after %d schedules with %d writes and %d refusals", w.shared, w.schedule, w.written, w.refused)
+	}
+}
+
+func TestTheSimulationNoticesEachMissingStep(t *testing.T) {
+	for _, defect := range []string{"rivals", "reservation", "version"} {
+		if !simulate(t, defect).shared {
+			t.Errorf("without the check of the %s, nothing went wrong", defect)
+		}
+	}
+}
