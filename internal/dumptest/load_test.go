@@ -37,6 +37,23 @@ func storeCrowd(t *testing.T, node *devNode, crowd *people.People) {
 		body.WriteString("]}")
 		node.store(t, body.String())
 	}
+	node.makeUnique(t, "national_id")
+}
+
+func (n *devNode) makeUnique(t *testing.T, field string) {
+	t.Helper()
+	req, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, n.url()+"/v1/schema", nil)
+	req.Header.Set("Authorization", "Bearer "+devToken)
+	resp, err := n.client.Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	schema, _ := io.ReadAll(resp.Body)
+	name := `"name":"` + field + `"`
+	if _, err := n.call(t.Context(), http.MethodPut, "/v1/schema", strings.Replace(string(schema), name, name+`,"unique":true`, 1), devToken, []byte(`"unique":true`)); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // store deposits a batch. Where a shard has no leader yet the same people are
@@ -134,6 +151,8 @@ var readKinds = []kind{
 	{"resolve", http.StatusOK, (*loadRun).resolve},
 	{"get", http.StatusOK, (*loadRun).get},
 	{"masked", http.StatusOK, (*loadRun).masked},
+	{"search", http.StatusOK, (*loadRun).search},
+	{"arrange", http.StatusOK, (*loadRun).arrange},
 }
 
 // allKinds are all requests.
@@ -143,6 +162,7 @@ var allKinds = append(slices.Clone(readKinds), []kind{
 	{"upsert", http.StatusOK, (*loadRun).upsert},
 	{"patch", http.StatusOK, (*loadRun).patch},
 	{"put", http.StatusOK, (*loadRun).put},
+	{"unique value", http.StatusOK, (*loadRun).unique},
 	{"broken JSON", http.StatusBadRequest, (*loadRun).brokenJSON},
 	{"bad value", http.StatusUnprocessableEntity, (*loadRun).badValue},
 	{"unknown caller", http.StatusUnauthorized, (*loadRun).unknownCaller},
@@ -241,6 +261,29 @@ func (l *loadRun) page(ctx context.Context, n uint64, form string) (int, error) 
 
 func (l *loadRun) get(ctx context.Context, n uint64) (int, error) {
 	return l.node.call(ctx, http.MethodGet, "/v1/subjects/"+l.crowd.ID(n%stored).String(), "", devToken, l.crowd.Infix(n%stored))
+}
+
+// search looks for a whole address or a part of a name, in turns. The index may not be ready.
+func (l *loadRun) search(ctx context.Context, n uint64) (int, error) {
+	query := fmt.Sprintf(`{"field":"display_name","contains":%q,"fields":["email"]}`, l.crowd.Infix(n%stored))
+	if rand.N(2) == 0 {
+		query = fmt.Sprintf(`{"field":"email","equals":%q}`, l.crowd.AppendEmail(nil, n%stored))
+	}
+	return l.node.call(ctx, http.MethodPost, "/v1/search", query, devToken, []byte(`"complete"`))
+}
+
+func (l *loadRun) arrange(ctx context.Context, n uint64) (int, error) {
+	ids := make([]string, 100)
+	for i := range ids {
+		ids[i] = l.crowd.ID((n + uint64(i)) % stored).String()
+	}
+	body := fmt.Sprintf(`{"ids":["%s"],"field":"display_name","contains":%q,"order":"ascending"}`, strings.Join(ids, `","`), l.crowd.Marker())
+	return l.node.call(ctx, http.MethodPost, "/v1/arrange", body, devToken, []byte(`"ids":["`))
+}
+
+func (l *loadRun) unique(ctx context.Context, n uint64) (int, error) {
+	return l.node.call(ctx, http.MethodPatch, "/v1/subjects/"+l.crowd.ID(n%stored).String(),
+		fmt.Sprintf(`{"fields":{"national_id":%q}}`, l.crowd.Infix(n%stored)), devToken, nil)
 }
 
 // next returns the number of somebody who was not deposited yet, or of the

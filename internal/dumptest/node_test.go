@@ -242,6 +242,7 @@ func searched(crowd *people.People, keys []Key) *Patterns {
 	for i := range uint64(leftovers + refusals) {
 		p.Add(names, crowd.Infix(i))
 	}
+	p.Add(names, bytes.ToLower(crowd.Marker())) // as search folds it
 	AddForms(p, "names", crowd.Marker())
 	AddKeys(p, keys)
 	return p
