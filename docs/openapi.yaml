@@ -27,6 +27,7 @@ security:
 tags:
   - { name: subjects, description: "Deposit, read, change and erase one subject" }
   - { name: resolve, description: "Turn many pseudonyms into values" }
+  - { name: search, description: "Find, filter and sort people" }
   - { name: events, description: "Follow changes" }
   - { name: schema, description: "The declared fields" }
   - { name: system, description: About this node }
@@ -817,6 +818,86 @@ paths:
         "500": { $ref: "#/components/responses/Internal" }
         "503": { $ref: "#/components/responses/Unavailable" }
         "504": { $ref: "#/components/responses/OutcomeUnknown" }
+  /v1/search:
+    post:
+      operationId: search
+      tags: [search]
+      summary: "Find people by a value"
+      description: |
+        Needs level 2, and the action `search` with the plain form. search.md has the matching rules. A search never
+        returns a person who is erased, expired, restricted or in another domain. Each hit counts against the budget,
+        and an answer without a hit counts as one person.
+
+        A bad query or cursor gets 400. A field whose schema entry does not allow this search gets 422. So does an
+        `equals` on a phone or date field that is not in the stored form.
+      parameters:
+        - { $ref: "#/components/parameters/Consistency" }
+        - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Index" }
+        - { $ref: "#/components/parameters/Traceparent" }
+        - { $ref: "#/components/parameters/RequestId" }
+      requestBody:
+        required: true
+        content:
+          application/json: { schema: { $ref: "#/components/schemas/Search" } }
+      responses:
+        "200":
+          description: "One page of hits."
+          headers:
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Found" } }
+        "400": { $ref: "#/components/responses/Malformed" }
+        "401": { $ref: "#/components/responses/Unauthenticated" }
+        "403": { $ref: "#/components/responses/Denied" }
+        "405": { $ref: "#/components/responses/MethodNotAllowed" }
+        "408": { $ref: "#/components/responses/SlowBody" }
+        "413": { $ref: "#/components/responses/TooLarge" }
+        "415": { $ref: "#/components/responses/MediaType" }
+        "422": { $ref: "#/components/responses/Unprocessable" }
+        "429": { $ref: "#/components/responses/Rate" }
+        "500": { $ref: "#/components/responses/Internal" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+        "504": { $ref: "#/components/responses/OutcomeUnknown" }
+  /v1/arrange:
+    post:
+      operationId: arrange
+      tags: [search]
+      summary: "Filter and sort up to 5000 pseudonyms by a field"
+      description: |
+        Needs the action `resolve` with the plain form, and returns only ids. The field can have any type but `json`,
+        and needs no `search` in the schema. Every id counts against the budget. A repeated id comes once, and an id
+        that `contains` rejects is in no list.
+      parameters:
+        - { $ref: "#/components/parameters/Consistency" }
+        - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Index" }
+        - { $ref: "#/components/parameters/Traceparent" }
+        - { $ref: "#/components/parameters/RequestId" }
+      requestBody:
+        required: true
+        content:
+          application/json: { schema: { $ref: "#/components/schemas/Arrange" } }
+      responses:
+        "200":
+          description: "The ids that match, in order, and those that could not be read."
+          headers:
+            Retry-After: { $ref: "#/components/headers/Retry-After" }
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/Arranged" } }
+        "400": { $ref: "#/components/responses/Malformed" }
+        "401": { $ref: "#/components/responses/Unauthenticated" }
+        "403": { $ref: "#/components/responses/Denied" }
+        "405": { $ref: "#/components/responses/MethodNotAllowed" }
+        "408": { $ref: "#/components/responses/SlowBody" }
+        "413": { $ref: "#/components/responses/TooLarge" }
+        "415": { $ref: "#/components/responses/MediaType" }
+        "422": { $ref: "#/components/responses/Unprocessable" }
+        "429": { $ref: "#/components/responses/Rate" }
+        "500": { $ref: "#/components/responses/Internal" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+        "504": { $ref: "#/components/responses/OutcomeUnknown" }
   /v1/events:
     get:
       operationId: events
@@ -1277,7 +1358,7 @@ components:
       content:
         application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } }
     Conflict:
-      description: "The subject was erased (`erased`) or is under a legal hold (`held`), its source is blocked (`blocked`), the request conflicts with another write (`conflict`), or it waits for a second person (`approval-needed`)."
+      description: "The subject was erased (`erased`) or is under a legal hold (`held`), its source is blocked (`blocked`), another person has this value of a unique field (`value-taken`), the request conflicts with another write (`conflict`), or it waits for a second person (`approval-needed`)."
       headers:
         Cache-Control: { $ref: "#/components/headers/Cache-Control" }
       content:
@@ -1582,6 +1663,68 @@ components:
         missing: { type: array, items: { $ref: "#/components/schemas/Pseudonym" } }
         unavailable: { type: array, minItems: 1, items: { $ref: "#/components/schemas/Pseudonym" } }
         invalid: { type: array, items: { $ref: "#/components/schemas/InvalidId" }, description: "Present only with `partial`." }
+    Search:
+      type: object
+      description: "Give either `equals` or `contains`."
+      additionalProperties: false
+      required: [field]
+      if: { required: [equals] }
+      then: { not: { required: [contains] } }
+      else: { required: [contains] }
+      properties:
+        field: { $ref: "#/components/schemas/Name" }
+        equals: { type: string, minLength: 1, description: "The whole value. Case is ignored, and accents count. The field needs `search` or `unique`." }
+        contains: { $ref: "#/components/schemas/Words" }
+        limit: { type: integer, minimum: 1, maximum: 1000, description: "The most hits on this page. The default is 20." }
+        fields: { type: array, minItems: 1, maxItems: 64, uniqueItems: true, items: { $ref: "#/components/schemas/Name" }, description: "Also return these values of each hit." }
+        cursor: { type: string, description: "From the previous page of the same search by the same caller. It works at any node." }
+        domain: { $ref: "#/components/schemas/Name" }
+        purpose: { $ref: "#/components/schemas/Name" }
+    Words:
+      type: string
+      minLength: 1
+      maxLength: 1024
+      description: "Every word must occur in the value. Case and accents are ignored. At most 1024 bytes. A search needs at least 2 characters, and a field with `search: partial`."
+    Found:
+      type: object
+      additionalProperties: false
+      required: [ids, complete]
+      properties:
+        ids: { type: array, items: { $ref: "#/components/schemas/Pseudonym" }, description: "In an arbitrary but stable order." }
+        complete:
+          type: boolean
+          description: |
+            False if a shard was unreachable, still being indexed or possibly lost. It then stays false on the later
+            pages. Also false if the time for this page ran out; then there is a cursor.
+        cursor: { type: string, description: "Present if more hits may follow." }
+        subjects:
+          type: object
+          description: "Present if the request has `fields`."
+          propertyNames: { $ref: "#/components/schemas/Pseudonym" }
+          additionalProperties: { $ref: "#/components/schemas/Values" }
+    Arrange:
+      type: object
+      additionalProperties: false
+      required: [ids, field]
+      properties:
+        ids: { type: array, minItems: 1, maxItems: 5000, items: { $ref: "#/components/schemas/Pseudonym" } }
+        field: { $ref: "#/components/schemas/Name" }
+        contains: { $ref: "#/components/schemas/Words" }
+        order:
+          type: string
+          enum: [ascending, descending]
+          description: |
+            Sorting ignores case and accents, compares the first 256 bytes, puts people without a value last, and
+            breaks ties by id. Without `order`, the given order stays.
+        purpose: { $ref: "#/components/schemas/Name" }
+    Arranged:
+      type: object
+      additionalProperties: false
+      required: [ids, missing]
+      properties:
+        ids: { type: array, items: { $ref: "#/components/schemas/Pseudonym" } }
+        missing: { type: array, items: { $ref: "#/components/schemas/Pseudonym" } }
+        unavailable: { type: array, minItems: 1, items: { $ref: "#/components/schemas/Pseudonym" } }
     InvalidId:
       type: object
       additionalProperties: false
@@ -1768,6 +1911,13 @@ components:
         max_retention: { type: string, description: "Hours, minutes, seconds; how long a value may be kept.", examples: [8760h] }
         max_bytes: { type: integer, description: "The size limit of one value, which can never shrink. If omitted, an existing field keeps its limit and a new one gets the type's." }
         lines: { type: boolean, description: "Values of this text field may hold line breaks, LF or CR LF. Needs level 1, and cannot be taken back." }
+        search: { type: string, enum: [exact, partial], description: "`exact` allows a search with `equals`, and `partial` also one with `contains`. Needs level 2. Leaving it out turns it off." }
+        unique:
+          type: boolean
+          description: |
+            A write of a value that another person has gets 409 `value-taken`. It is for text, email and phone, implies
+            an exact search, and needs level 2. Turning it on over duplicates gets 422 with their number. Leaving it
+            out turns it off.
         retired: { type: boolean, description: "The field no longer takes values." }
     Exchanged:
       type: object
@@ -1941,6 +2091,7 @@ components:
         - /problems/erased
         - /problems/held
         - /problems/blocked
+        - /problems/value-taken
         - /problems/conflict
         - /problems/approval-needed
         - /problems/version

@@ -22,7 +22,7 @@ func (x *exchange) readBody(limit int) ([]byte, error) {
 	case length == 0:
 		return nil, malformed("a body is required")
 	case length > int64(limit):
-		return nil, cloakroom.ErrTooLarge
+		return nil, tooMany(limit, "bytes in the body")
 	case length < 0:
 		return x.readChunked(limit)
 	}

@@ -56,6 +56,11 @@ func onePerson(ctx context.Context, api *ClientWithResponses) {
 	page := must(api.ResolveWithResponse(ctx, nil, Resolve{Ids: []string{upper, "guest"}, Fields: []Name{"display_name"}, Partial: new(true)})).JSON200
 	check(page != nil && page.Subjects[upper]["display_name"] == "Ada" && len(*page.Invalid) == 1, "resolve")
 
+	hits := must(api.SearchWithResponse(ctx, nil, Search{Field: "phone", Equals: new("+493012345")})).JSON200
+	check(hits != nil && len(hits.Ids) == 1 && hits.Ids[0] == id, "search")
+	sorted := must(api.ArrangeWithResponse(ctx, nil, Arrange{Ids: hits.Ids, Field: "display_name", Contains: new("ad")})).JSON200
+	check(sorted != nil && len(sorted.Ids) == 1, "arrange")
+
 	erased := must(api.EraseSubjectWithResponse(ctx, id, nil)).JSON200
 	check(erased != nil && erased.Receipt.Id == id, "erase")
 	files := must(api.GetFilesReceiptWithResponse(ctx, id, nil))

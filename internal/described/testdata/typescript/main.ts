@@ -64,6 +64,16 @@ check((await api.POST("/v1/subjects/by-source/lookup", { body: source })).data?.
 const found = await api.POST("/v1/subjects/by-source", { body: { ...source, fields: { display_name: "A." } } });
 check(found.data?.id === path.id, "find or create");
 
+const hits = await api.POST("/v1/search", {
+  params: { header: { "Cloakroom-Consistency": "linearizable" } },
+  body: { field: "display_name", contains: "mary", fields: ["display_name"] },
+});
+check(hits.data?.subjects?.[login.data.id].display_name === "Mary", "search");
+const sorted = await api.POST("/v1/arrange", {
+  body: { ids: [login.data.id, path.id], field: "display_name", order: "ascending" },
+});
+check(sorted.data?.ids[0] === path.id, "arrange");
+
 const erased = await api.DELETE("/v1/subjects/{id}", { params: { path } });
 const keys = await api.GET("/v1/keys");
 check(keys.data?.keys.some((key) => key.id === erased.data?.key), "erase");
