@@ -81,6 +81,9 @@ func depositSome(ctx context.Context, server *client.Client, crowd *people.Peopl
 	}
 	for until := time.Now().Add(peopleWait); ; {
 		results, err := server.DepositBatch(ctx, batch)
+		if half := (from + to) / 2; errors.Is(err, cloakroom.ErrTooLarge) && half > from { // five nodes have small buffers
+			return errors.Join(depositSome(ctx, server, crowd, from, half), depositSome(ctx, server, crowd, half, to))
+		}
 		for i := range results {
 			if err == nil {
 				err = results[i].Err
