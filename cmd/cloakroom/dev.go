@@ -44,7 +44,8 @@ func (a *app) dev() *cobra.Command {
 		Long: `Dev runs a node in this process, or several with --nodes, with nothing on disk:
 when it ends, everything is gone. It declares display_name, email, phone,
 birth_date, national_id and address, and prints a token that may do everything,
-unlike any token of a real cluster.
+unlike any token of a real cluster. People can be found by part of display_name,
+and by a whole email or phone. No field is unique.
 
 Nodes listen on --listen and the ports after it, and any of them answers any
 request. Use dev kill and dev restart in another terminal to simulate a crash.
@@ -167,6 +168,14 @@ func (a *app) serveDev(ctx context.Context, f *devFlags, nodes *fleet, token []b
 func (a *app) devConfig(f *devFlags, token []byte) (node.Config, error) {
 	cfg := node.DevConfig(token)
 	cfg.KeepDumpable, cfg.Domains = a.keepDumpable, f.domains
+	for i, field := range cfg.Schema {
+		switch field.Name {
+		case "display_name":
+			cfg.Schema[i].Search = "partial"
+		case "email", "phone":
+			cfg.Schema[i].Search = "exact"
+		}
+	}
 	if f.ceiling > 0 {
 		answer := bytes.Repeat([]byte("x"), f.ceiling)
 		cfg.Fixed = func(string, string) []byte { return answer }
@@ -252,18 +261,21 @@ func (a *app) printReady(f *devFlags, nodes []placed, token []byte) {
 		fmt.Fprintf(a.out, "cacert %s\n", f.caOut)
 		cacert = " --cacert " + f.caOut
 	}
-	path := "/v1/subjects"
+	path, words := "/v1/subjects", "love"
 	if f.people > 0 {
 		crowd, _ := people.New(people.Config{Seed: 1})
 		path, data = "/v1/resolve", `'{"ids":["`+crowd.ID(0).String()+`"],"fields":["display_name"],"partial":true}'`
+		words = strings.ToLower(strings.Fields(crowd.Person(0).DisplayName)[0])
 		fmt.Fprintf(a.out, "people %d\n", f.people)
 	}
 	for _, n := range nodes[1:] {
 		fmt.Fprintf(a.out, "node %d %s\n", n.Node, n.URL)
 	}
-	fmt.Fprintf(a.out, "\nThe token may do everything and nothing is kept: for trying out only. Begin with\n\n"+
-		"  curl -sS%s -H 'Authorization: Bearer %s' -H 'Content-Type: application/json' -d %s %s%s\n\n",
-		cacert, bearer, data, url, path)
+	curl := fmt.Sprintf("curl -sS%s -H 'Authorization: Bearer %s' -H 'Content-Type: application/json'", cacert, bearer)
+	fmt.Fprintf(a.out, "\nThe token may do everything and nothing is kept: for trying out only. Begin with\n\n  %s -d %s %s%s\n\n",
+		curl, data, url, path)
+	fmt.Fprintf(a.out, "Then find people by part of their name:\n\n"+
+		`  %s -d '{"field":"display_name","contains":"%s","fields":["display_name"]}' %s/v1/search`+"\n\n", curl, words, url)
 	if len(nodes) > 2 {
 		order := a.orderFor(url)
 		fmt.Fprintf(a.out, "Every node answers. In another terminal, kill one and ask another; then bring it back:\n\n"+

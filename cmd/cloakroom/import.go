@@ -215,7 +215,7 @@ func (m *lineMap) close() error {
 // fields gives each field the converter of its type.
 func (f *importFlags) fields(schema []client.SchemaField, file *rows.File) (fields []importer.Field) {
 	for i, s := range schema {
-		field := importer.Field{Name: s.Name, Column: cmp.Or(f.columns[s.Name], s.Name), MaxBytes: s.MaxBytes}
+		field := importer.Field{Name: s.Name, Column: cmp.Or(f.columns[s.Name], s.Name), MaxBytes: s.MaxBytes, Unique: s.Unique}
 		switch s.Type {
 		case "text":
 			field.Convert = values.Text(s.Lines)

@@ -150,6 +150,7 @@ var hints = []struct {
 	{cloakroom.ErrErased, "An erased id takes no new values; deposit the person under a new one."},
 	{cloakroom.ErrHeld, "Nothing was changed. Somebody with the action rights can end the hold: `cloakroom hold --lift ID`."},
 	{cloakroom.ErrBlocked, "This person was erased and must not come back. If they ask to, somebody with the action rights runs `cloakroom sources unblock`."},
+	{cloakroom.ErrValueTaken, "Nothing was stored. `cloakroom schema show` lists the unique fields, and `cloakroom search FIELD --equals -` finds who has a value."},
 	{cloakroom.ErrVersion, "Somebody changed the subject meanwhile: read it again."},
 	{errNeeded, ""},
 	{errNotSafe, "`cloakroom health` says what is missing. If a node is restarting or replicas are catching up, --wait waits for that."},

@@ -33,7 +33,8 @@ schema apply takes.`,
 output of schema show --json. A field that you leave out is retired.
 
 With access.strict, a second person must approve a change that adds a purpose to a
-field, changes its retention, renames it or retires it. See approvals --help.`,
+field, changes its retention, gives it more search, turns unique on or off, renames
+it or retires it. See approvals --help.`,
 		Args: wantArgs(1, "want the file with the schema, - for standard input"),
 		RunE: a.runSchemaApply,
 	}

@@ -16,8 +16,8 @@ import (
 	"cloakroom/cmd/cloakroom/charset"
 )
 
-// searchPage is how many hits one request asks for. The values of so many fit the
-// request buffers of a small node.
+// searchPage is how many hits one request asks for at most. A budget takes a page
+// whole or not at all.
 const searchPage = 200
 
 func (a *app) search() *cobra.Command {
@@ -117,10 +117,13 @@ func (a *app) runSearch(ctx context.Context, s client.Search) error {
 // collectHits joins pages until it has s.Limit hits. It returns them also with an error.
 func collectHits(ctx context.Context, server *client.Client, s client.Search) (*client.Hits, error) {
 	all := &client.Hits{Subjects: map[cloakroom.Pseudonym]client.Fields{}}
-	for limit := s.Limit; ; s.Cursor = all.Cursor {
-		s.Limit = min(limit-len(all.IDs), searchPage)
+	for limit, size := s.Limit, searchPage; ; s.Cursor = all.Cursor {
+		s.Limit = min(limit-len(all.IDs), size)
 		page, err := server.Search(ctx, s)
-		if err != nil {
+		if errors.Is(err, cloakroom.ErrTooLarge) && s.Limit > 1 { // the values do not fit the node's buffers
+			size = s.Limit / 2
+			continue
+		} else if err != nil {
 			all.Complete = false
 			return all, err
 		}

@@ -45,6 +45,7 @@ type Field struct {
 	Name     string
 	Column   string           // what the file calls it
 	MaxBytes int              // of a value; 0: the server decides
+	Unique   bool             // the server refuses a value that another person has
 	Convert  values.Converter // or nil
 }
 

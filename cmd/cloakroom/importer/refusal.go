@@ -119,6 +119,24 @@ func (s *sender) dropValues(b *batch, it *item, faults []client.Fault) bool {
 	return true
 }
 
+// refuseItem rejects an item that has failed by itself. An item's problem names no
+// field, so the column of a taken value is known only if the item has one unique field.
+func (s *sender) refuseItem(it *item, problem error) error {
+	if !errors.Is(problem, cloakroom.ErrValueTaken) {
+		return s.refuse(it, "", printable(reasonOf(problem)))
+	}
+	var columns []string
+	for i, f := range s.imp.cfg.Fields {
+		if f.Unique && it.needs.fields&(1<<i) != 0 {
+			columns = append(columns, f.Column)
+		}
+	}
+	if len(columns) == 1 {
+		return s.refuse(it, columns[0], "another person has this value")
+	}
+	return s.refuse(it, "", "another person has this row's value of a unique field")
+}
+
 // refuse rejects one item, which stops a strict import.
 func (s *sender) refuse(it *item, column, reason string) error {
 	s.imp.sent.Add(-1)

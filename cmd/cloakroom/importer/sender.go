@@ -142,7 +142,7 @@ func (s *sender) post(ctx context.Context, key string, body []byte, b *batch, it
 				later = d.Err
 			default:
 				it.settled = true
-				if err := s.refuse(it, "", printable(reasonOf(d.Err))); err != nil {
+				if err := s.refuseItem(it, d.Err); err != nil {
 					fatal = err
 				}
 			}
