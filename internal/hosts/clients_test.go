@@ -116,7 +116,8 @@ type clientApp struct {
 func newClientApp(t *testing.T) *clientApp {
 	f := newFleet(t, nil)
 	n1 := f.Found("n1")
-	token := f.Principal(n1, "app", clientGrant...)
+	n1.declareSearch()
+	token := f.Principal(n1, "app", append(slices.Clone(clientGrant), "--action", "search")...)
 	var addresses []string
 	for _, name := range []string{"n3", "n2"} {
 		n := f.Node(name)
@@ -142,6 +143,21 @@ func newClientApp(t *testing.T) *clientApp {
 	proxyCA := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: proxy.Certificate().Raw})
 	app.configure(token, proxyCA, append(addresses, n1.URL())...)
 	return app
+}
+
+// declareSearch lets the clients find people by name and e-mail address, and makes the phone number unique.
+func (n *Node) declareSearch() {
+	token := n.fleet.Principal(n, "schema", "--action", "schema-read,schema-write")
+	client := n.fleet.Client()
+	defer client.CloseIdleConnections()
+	schema := strings.NewReplacer(
+		`"name":"display_name"`, `"name":"display_name","search":"partial"`,
+		`"name":"email"`, `"name":"email","search":"exact"`,
+		`"name":"phone"`, `"name":"phone","unique":true`,
+	).Replace(string(n.insist(client, token, "GET", "/v1/schema", "").body))
+	if a := n.insist(client, token, "PUT", "/v1/schema", schema); a.code != http.StatusOK {
+		n.fleet.t.Fatalf("declare search: %v", a)
+	}
 }
 
 func (a *clientApp) configure(token string, otherCA []byte, addresses ...string) {

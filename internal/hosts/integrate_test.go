@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -21,7 +22,9 @@ func TestTheGuidesForGoAndHTTP(t *testing.T) {
 		t.Skip("it does not take root")
 	}
 	t.Parallel()
-	for page, tools := range map[string][]string{"integrate-go.md": {"bash"}, "integrate-http.md": {"bash", "curl", "jq"}} {
+	for page, tools := range map[string][]string{
+		"integrate-go.md": {"bash"}, "integrate-http.md": {"bash", "curl", "jq"}, "search.md": {"bash", "curl", "jq"},
+	} {
 		t.Run(page, func(t *testing.T) {
 			for _, tool := range tools {
 				if _, err := exec.LookPath(tool); err != nil {
@@ -31,6 +34,7 @@ func TestTheGuidesForGoAndHTTP(t *testing.T) {
 			r := newGuideReader(t)
 			blocks := r.blocks(t, page)
 			r.save(t, "main.go", blocks["go"])
+			r.save(t, "users.csv", blocks["csv"])
 			for _, entry := range strings.Split("\n"+blocks["console"], "\n$ ")[1:] {
 				if !strings.Contains(entry, r.proxy) {
 					r.enter(t, entry)
@@ -61,7 +65,7 @@ func newGuideReader(t *testing.T) *guideReader {
 	}
 	r := &guideReader{
 		folder: filepath.Join(top, "shop"), proxy: addrs[3],
-		env: []string{"PATH=" + filepath.Dir(cloakroom) + ":" + os.Getenv("PATH"), "CLOAKROOM_CONTROL=control", "GOPROXY=off", "GOWORK=off", "no_proxy=*"},
+		env: []string{"PATH=" + filepath.Dir(cloakroom) + ":" + os.Getenv("PATH"), "CLOAKROOM_CONTROL=control", "TMPDIR=" + top, "GOPROXY=off", "GOWORK=off", "no_proxy=*"},
 		local: strings.NewReplacer("TOKEN=…", "TOKEN="+token,
 			"127.0.0.1:8200", addrs[0], "127.0.0.1:8201", addrs[1], "127.0.0.1:8202", addrs[2], "127.0.0.1:8280", addrs[3]),
 	}
@@ -95,7 +99,7 @@ func (r *guideReader) blocks(t *testing.T, page string) map[string]string {
 	}
 	blocks := map[string]string{}
 	for _, block := range fenced.FindAllStringSubmatch(r.local.Replace(string(text)), -1) {
-		if block[1] != "go" && block[1] != "console" && block[1] != "nginx" {
+		if !slices.Contains([]string{"go", "console", "nginx", "csv"}, block[1]) {
 			t.Fatalf("%s: nothing runs a block of %q", page, block[1])
 		}
 		blocks[block[1]] += block[2]
@@ -118,7 +122,7 @@ func (r *guideReader) enter(t *testing.T, entry string) {
 // await repeats a command until its output matches, because on a stalled machine a page
 // rightly shows labels.
 func (r *guideReader) await(t *testing.T, command string, want *regexp.Regexp) {
-	script := ". ./state\n{ " + command + "\n} || exit\n{ declare -p TOKEN NODES ADA GRACE; declare -f; set +o; } > state 2> /dev/null"
+	script := ". ./state\n{ " + command + "\n} || exit\n{ declare -p TOKEN NODES ADA GRACE IDS ${!CLOAKROOM_*}; declare -f; set +o; } > state 2> /dev/null"
 	Await(t, patience, func() error {
 		stdout, stderr, code := run(t.Context(), r.command("bash", "-c", script))
 		if code != 0 || !want.MatchString(strings.TrimSpace(stdout)) {

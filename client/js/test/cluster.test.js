@@ -39,6 +39,23 @@ test("a person is stored, changed, tied to a login and erased", async (t) => {
   assert.equal(await client.get(id), undefined);
 });
 
+test("a taken value is refused, and every page of a search comes", async (t) => {
+  const client = real(t);
+  const names = ["Anna Straße", "Bo STRASSE", "Çelik Strasse"];
+  const ids = [];
+  for (const display_name of names) ids.push((await client.deposit({ display_name, email: "two@example.org" })).id);
+  await client.update(ids[0], { phone: "+493012345" });
+  await assert.rejects(client.deposit({ phone: "+493012345" }), { code: "value-taken", status: 409 });
+  await assert.rejects(client.findByEmail("two@example.org"), { code: "ambiguous" });
+  assert.equal(await client.findByEmail("nobody@example.org"), undefined);
+
+  const hits = [];
+  const query = { contains: "strasse", limit: 1, linearizable: true };
+  for await (const page of client.searchPages("display_name", query)) hits.push(...page.ids);
+  const sorted = await client.arrange([...hits, ID], "display_name", { order: "ascending", linearizable: true });
+  assert.deepEqual(sorted, { ids, missing: [ID], unavailable: [], invalid: [] });
+});
+
 for (const [kind, options] of Object.entries({ new: {}, old: { addresses: env.OLD_ADDR, token: env.OLD_TOKEN } })) {
   test(`odd ids take no name off a page at ${kind} nodes`, { skip: kind === "old" && !env.OLD_ADDR }, async (t) => {
     const client = real(t, options);

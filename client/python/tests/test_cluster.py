@@ -8,7 +8,7 @@ from uuid import UUID, uuid4
 
 from fakes import ID, Case, until
 
-from cloakroom import CacheOptions, Resolved, Source, label
+from cloakroom import Arranged, CacheOptions, Resolved, Source, label
 
 ADDRESSES = environ["CLOAKROOM_ADDR"].split(",")
 
@@ -41,6 +41,20 @@ class RealNodes(Case):
 
         self.assertEqual(client.erase(UUID(ada.id))["receipt"]["id"], ada.id)
         self.assertIsNone(client.get(ada.id))
+
+    def test_a_taken_value_is_refused_and_every_page_of_a_search_comes(self):
+        client = self.real()
+        names = ["Anna Straße", "Bo STRASSE", "Çelik Strasse"]
+        ids = [client.deposit({"display_name": name, "email": "two@example.org"}).id for name in names]
+        client.update(ids[0], {"phone": "+493012345"})
+        self.assertEqual(self.failure(client.deposit, {"phone": "+493012345"}).code, "value-taken")
+        self.assertEqual(self.failure(client.find_by_email, "two@example.org").code, "ambiguous")
+        self.assertIsNone(client.find_by_email("nobody@example.org"))
+
+        pages = client.search_pages("display_name", contains="strasse", limit=1, linearizable=True)
+        hits = [id for page in pages for id in page.ids]
+        arranged = client.arrange([*hits, ID], "display_name", order="ascending", linearizable=True)
+        self.assertEqual(arranged, Arranged(ids, [ID], [], []))
 
     def check_odd_ids(self, client):
         ada = client.deposit({"display_name": "Ada"})
