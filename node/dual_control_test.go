@@ -37,6 +37,9 @@ func TestWithDualControlNoCustodianStandsIn(t *testing.T) {
 		t.Fatalf("turn it off alone: got %v", err)
 	}
 	insisted(t, func() error { return desk.Suspend(ctx, "access-1", "access-2", false) })
+	if !h.accessStatus().FewApprovers {
+		t.Error("status does not say that nobody can approve")
+	}
 	asked, err := desk.Ask(ctx, "access-1", drawn(renderer(), "mine"))
 	if err != nil {
 		t.Fatal(err)

@@ -17,10 +17,12 @@ func accessRows(s *sysapi.AccessStatus) (rows [][]string) {
 		state, when = "not strict: see `cloakroom settings set --help`", " once access is strict"
 	}
 	rows = append(rows, []string{"access", state})
-	if s.DualControl != nil && *s.DualControl {
+	if s.FewApprovers {
+		rows = append(rows, []string{"dual control", "on, but fewer than two people have the action access, so no new grant can be approved: see `cloakroom principals reinstate --help`"})
+	} else if s.DualControl != nil && *s.DualControl {
 		rows = append(rows, []string{"dual control", "on"})
 	} else if s.DualControl != nil {
-		rows = append(rows, []string{"dual control", "off, so one person can act as two: run `cloakroom settings set access.dual_control true`"})
+		rows = append(rows, []string{"dual control", "off, so one person can act as two: at level 2, run `cloakroom settings set access.dual_control true`"})
 	}
 	if len(s.NeedApproval) > 0 {
 		rows = append(rows, []string{"need approval", strings.Join(s.NeedApproval, ", ") + ": cannot change stored people" + when + "; see `cloakroom principals confirm`"})

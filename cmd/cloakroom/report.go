@@ -135,7 +135,7 @@ var hints = []struct {
 	err  error
 	hint string
 }{
-	{cloakroom.ErrOutcomeUnknown, "It may or may not have been done: check the current state, and repeat the command if necessary. Repeating is safe for erase, import --key, and all nodes and principals commands."},
+	{cloakroom.ErrOutcomeUnknown, "It may or may not have been done: check the current state, and repeat the command if necessary. Repeating is safe for erase, restrict, hold, import --key, and all nodes and principals commands."},
 	{errNoDev, "Is it running, with more than one node? Start it with `cloakroom dev --nodes 3`. If its first node is not at that port, name its address with --addr, or the socket with --control."},
 	{importer.ErrRejected, "Correct the rows and import the file again; with --key, rows that are already imported are skipped. --skip-bad-values imports a person without their bad values."},
 	{importer.ErrUntied, "The import stored or skipped these rows, and only their sources are not tied. Correct the sources, and remove erased people from the file; with --key, the same command then ties the others."},
@@ -175,7 +175,7 @@ var hints = []struct {
 	{client.ErrIncomplete, "More people may match. `cloakroom status` shows whether an index is still being built, and `cloakroom health` whether a shard is down or lost."},
 	{cloakroom.ErrUnavailable, "Nothing was done. `cloakroom health` says whether to try again later, or what must be repaired first."},
 	{cloakroom.ErrMemoryFull, "`cloakroom status` shows which node's memory or disk is full. Make room on the disk, or give the node more memory (`memory.limit` in its file, --memory-limit of dev), or erase subjects."},
-	{context.Canceled, "Interrupted. The cluster continues what it has started. To resume an import with --key, run the same command again."},
+	{context.Canceled, "Interrupted. A change that the cluster has begun goes on. You can run the command again; an import with --key resumes."},
 }
 
 // hintOf says what to do next, "" if that is not known.

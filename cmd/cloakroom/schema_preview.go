@@ -43,7 +43,7 @@ func runSchemaPreview(a *app, c *cobra.Command, path string) error {
 		}
 		return printJSON(a.out, document)
 	case len(preview.Fields) == 0:
-		fmt.Fprintln(a.out, "No stored value expires earlier. A shorter retention reaches them only at level 1 with access.strict.")
+		fmt.Fprintln(a.out, "No stored value expires earlier. A shorter retention would reach them only from level 1 on, and with access.strict.")
 	}
 	printPreview(a.out, preview)
 	return nil

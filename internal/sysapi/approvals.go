@@ -20,6 +20,7 @@ type DecideApproval struct {
 type AccessStatus struct {
 	Strict          bool     `json:"strict"`
 	DualControl     *bool    `json:"dual_control,omitempty"`      // nil in a cluster of a single person
+	FewApprovers    bool     `json:"few_approvers,omitempty"`     // dual control is on, and fewer than two people have the action access
 	NeedApproval    []string `json:"need_approval,omitempty"`     // one person made them; with Strict they only add people
 	EraseSomeFields []string `json:"erase_some_fields,omitempty"` // with Strict they erase no whole person
 	AnyPurpose      int      `json:"any_purpose"`                 // grants that reach people and name no purpose

@@ -42,10 +42,14 @@ func accessStatus(view *directory.View, now int64) *sysapi.AccessStatus {
 	if !view.Settings.SinglePerson {
 		s.DualControl = new(view.Settings.DualControl)
 	}
+	approvers := 0
 	for _, p := range view.Principals {
 		g := &p.Grant
 		if p.Revoked || g.Expires != 0 && g.Expires <= now {
 			continue
+		}
+		if p.Live() && slices.Contains(g.Actions, directory.Access) {
+			approvers++
 		}
 		if view.MadeAlone(p) && (g.Alters() || !s.Strict && slices.Contains(g.Actions, directory.Deposit)) {
 			s.NeedApproval = append(s.NeedApproval, p.Name)
@@ -57,6 +61,7 @@ func accessStatus(view *directory.View, now int64) *sysapi.AccessStatus {
 			s.AnyPurpose++
 		}
 	}
+	s.FewApprovers = view.Settings.DualControl && approvers < 2
 	for _, a := range view.Approvals {
 		if a.ApprovedBy == "" && view.Stands(a, now) {
 			s.Waiting++

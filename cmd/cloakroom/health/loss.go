@@ -80,9 +80,11 @@ func (c *Cluster) warnOfOldDisks(r *Report) {
 			r.warn("unwiped", name, disk+" may hold "+needed, "keep it until no shard is stopped or has a loss")
 		case member:
 			r.warn("unwiped", name, disk+" may still hold files",
-				"do not wipe the disk that "+name+" uses now; wipe the earlier one if there is one, then run `cloakroom nodes wiped "+name+"`")
+				"do not wipe the disk that "+name+" uses now; wipe the earlier one if there is one, then run `cloakroom nodes wiped "+name+"`"+saveAuditLog)
 		default:
-			r.warn("unwiped", name, disk+" may still hold files", "wipe it, then run `cloakroom nodes wiped "+name+"`")
+			r.warn("unwiped", name, disk+" may still hold files", "wipe it, then run `cloakroom nodes wiped "+name+"`"+saveAuditLog)
 		}
 	}
 }
+
+const saveAuditLog = "; before you wipe, copy its audit log into audit-removed/NAME/ beside another node's log"
