@@ -17,6 +17,7 @@ require (
 	github.com/hashicorp/go-hclog v1.6.3 // the logger interface that raft asks for
 	github.com/hashicorp/memberlist v0.7.0 // gossip: which nodes others still hear
 	github.com/hashicorp/raft v1.8.0 // consensus among the replicas of a shard
+	github.com/jackc/pgx/v5 v5.13.0 // the benchmark compares search with PostgreSQL
 	github.com/nyaruka/phonenumbers v1.8.1 // phone numbers as E.164 when a file is imported
 	github.com/prometheus/client_golang v1.25.0 // metrics in the form everybody scrapes
 	github.com/rogpeppe/go-internal v1.16.0 // tests as scripts and archives anyone can read
@@ -56,6 +57,8 @@ require (
 	github.com/hashicorp/go-sockaddr v1.0.7 // indirect
 	github.com/hashicorp/golang-lru v1.0.2 // indirect
 	github.com/inconshreveable/mousetrap v1.1.0 // indirect
+	github.com/jackc/pgpassfile v1.0.0 // indirect
+	github.com/jackc/pgservicefile v0.0.0-20240606120523-5a60cdf6a761 // indirect
 	github.com/mattn/go-colorable v0.1.12 // indirect
 	github.com/mattn/go-isatty v0.0.14 // indirect
 	github.com/mattn/go-runewidth v0.0.20 // indirect

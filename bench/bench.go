@@ -31,7 +31,7 @@ var scenarios = []scenario{
 	{"cores", (*run).byCores}, {"shards", (*run).byShards}, {"fields", (*run).byFields}, {"cluster", (*run).byNodes},
 	{"pages", (*run).pages}, {"tail", (*run).tail}, {"deposits", (*run).deposits}, {"start", (*run).starts},
 	{"nodes", (*run).nodes}, {"replicas", (*run).replicated}, {"consistency", (*run).consistency}, {"recovery", (*run).recovery},
-	{"against", (*run).against},
+	{"search", (*run).search}, {"against", (*run).against},
 }
 
 // Scenarios returns the names that Config.Only may hold.

@@ -19,6 +19,7 @@ type cloakroomProtocol struct {
 	get   bool     // one id is asked for with GET
 	extra string   // header lines
 	more  []string // fields beside display_name; each holds the name again
+	email bool     // writes fill the field email too
 }
 
 func (p *cloakroomProtocol) frame(reply []byte) (int, error) { return load.HTTP(reply) }
@@ -191,5 +192,13 @@ func (p *cloakroomProtocol) appendFields(dst []byte, i uint64) []byte {
 		dst = append(append(dst, `","`...), field...)
 		dst = append(append(dst, `":"`...), name...)
 	}
+	if p.email {
+		dst = appendEmail(append(dst, `","email":"`...), p.crowd, i)
+	}
 	return append(dst, `"}`...)
+}
+
+// appendEmail puts a person's number before their address, because made-up addresses repeat.
+func appendEmail(dst []byte, crowd *people.People, i uint64) []byte {
+	return crowd.AppendEmail(fmt.Appendf(dst, "%d.", i), i)
 }

@@ -14,6 +14,7 @@ type Config struct {
 	Cloakroom string // the program; required
 	Against   string // another build, for the scenario "against"
 	Peer      string // valkey-server or redis-server; "" leaves it out
+	Postgres  string // folder with initdb and postgres, for the scenario "search"; "" leaves it out
 	Out       string // folder for the parts and the report; required
 	Log       io.Writer
 	Only      []string      // scenarios; default: all, or "against" if there is another build
@@ -45,6 +46,7 @@ type Config struct {
 	Repeats      int           // of what is too slow for rounds: imports, starts and deaths
 	Clients      int           // that write to three nodes at the same time
 	SingleWrites int           // of one kind, one after the other
+	Queries      int           // searches of one kind in a round
 	Alone        []int         // people in a single node that loses its power
 	Missed       int           // writes, by a node that comes back
 	Watch        time.Duration // single writes are timed beside snapshots for so long at most
@@ -62,7 +64,7 @@ func Full() Config {
 		Rounds: 7, Round: 500 * time.Millisecond, WarmUp: 100 * time.Millisecond, Observe: 10500 * time.Millisecond, Tail: time.Minute,
 		Batches: []int{1, 10, page, 1000}, DepositSizes: []int{1, 10, 100, 1000, 5000},
 		Sizes: []int{100_000, 1_000_000, 10_000_000}, Shards: []int{1, 4, 16, 64}, Nodes: []int{1, 2, 3, 4, 5}, Fields: []int{1, 2, 5, 10},
-		Repeats: 3, Clients: 256, SingleWrites: 1000, Alone: []int{1_000_000}, Missed: 10_000, Watch: 15 * time.Second,
+		Repeats: 3, Clients: 256, SingleWrites: 1000, Queries: 50, Alone: []int{1_000_000}, Missed: 10_000, Watch: 15 * time.Second,
 	}
 }
 
@@ -73,7 +75,7 @@ func Quick() Config {
 	c.Rounds, c.Round, c.WarmUp = 1, 50*time.Millisecond, 10*time.Millisecond
 	c.Observe, c.Tail, c.Watch = 200*time.Millisecond, 200*time.Millisecond, 500*time.Millisecond
 	c.Sizes, c.Alone = []int{1000, 5000, 20_000}, []int{10_000}
-	c.Repeats, c.Clients, c.SingleWrites, c.Missed = 1, 16, 20, 200
+	c.Repeats, c.Clients, c.SingleWrites, c.Queries, c.Missed = 1, 16, 20, 20, 200
 	return c
 }
 
@@ -90,7 +92,7 @@ func (c *Config) complete() error {
 			faults = append(faults, fmt.Errorf(format, args...))
 		}
 	}
-	counts := []int{c.MemoryFrom, c.PlanIDs, c.ImportRows, c.Connections, c.Rounds, c.Repeats, c.Clients, c.SingleWrites, c.Missed}
+	counts := []int{c.MemoryFrom, c.PlanIDs, c.ImportRows, c.Connections, c.Rounds, c.Repeats, c.Clients, c.SingleWrites, c.Queries, c.Missed}
 	need(c.Cloakroom != "", "no program to measure")
 	need(c.Out != "", "no folder for the report")
 	need(slices.Min(slices.Concat(counts, c.Alone, c.Shards, c.Nodes, c.Fields)) > 0, "counts must be above zero")

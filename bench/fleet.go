@@ -33,6 +33,7 @@ type options struct {
 	program       string
 	nodes, shards int
 	more          []string // fields beside display_name; if given, the schema has no others
+	email         bool     // the schema has the field email too, and writes fill it
 	mode          string   // of recovery
 	tls           bool
 }
@@ -64,7 +65,7 @@ func (r *run) found(ctx context.Context, o options) (_ *fleet, err error) {
 		return nil, err
 	}
 	args := []string{"node", "init", "--config", first.config(), "--single-person", "--print-secrets", "--out", f.path("init")}
-	if len(o.more) > 0 {
+	if len(o.more) > 0 || o.email {
 		if err := os.WriteFile(f.path("schema.json"), f.schema(), 0o600); err != nil {
 			return nil, err
 		}
@@ -88,9 +89,13 @@ func (r *run) found(ctx context.Context, o options) (_ *fleet, err error) {
 func (f *fleet) fields() []string { return append([]string{"display_name"}, f.more...) }
 
 func (f *fleet) schema() []byte {
+	const field = `{"name":%q,"type":%q,"purposes":["display"],"max_retention":"87600h"}`
 	var fields []string
 	for _, name := range f.fields() {
-		fields = append(fields, fmt.Sprintf(`{"name":%q,"type":"text","purposes":["display"],"max_retention":"87600h"}`, name))
+		fields = append(fields, fmt.Sprintf(field, name, "text"))
+	}
+	if f.email {
+		fields = append(fields, fmt.Sprintf(field, "email", "email"))
 	}
 	return fmt.Appendf(nil, `{"fields":[%s]}`, strings.Join(fields, ","))
 }
@@ -200,7 +205,7 @@ func (n *fleetNode) contender(name string) *contender {
 	f := n.fleet
 	c := &contender{name: name, node: n, dial: load.Config{Addr: n.api, Connections: f.run.Connections},
 		reader: &cloakroomProtocol{crowd: f.run.crowd, addr: n.api, more: f.more, token: f.reader, extra: "Cloakroom-Purpose: display\r\n"},
-		writer: &cloakroomProtocol{crowd: f.run.crowd, addr: n.api, more: f.more, token: f.writer}}
+		writer: &cloakroomProtocol{crowd: f.run.crowd, addr: n.api, more: f.more, email: f.email, token: f.writer}}
 	for _, member := range f.nodes {
 		c.servers = append(c.servers, member.server)
 	}

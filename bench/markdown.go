@@ -67,6 +67,7 @@ func (p *Part) write(b *bytes.Buffer) {
 	if p.Failure != "" {
 		fmt.Fprintf(b, "\n**Failed after %.0f s:**\n\n```\n%s\n```\n", p.Seconds, p.Failure)
 	}
+	p.searchTable(b)
 	if p.Curve != nil {
 		p.Curve.table(b)
 		fmt.Fprintf(b, "\n![%s](%s)\n", p.Curve.Title, p.picture())

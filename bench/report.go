@@ -30,6 +30,7 @@ type Part struct {
 	Replicas    *Replicas    `json:"replicas,omitempty"`
 	Erasures    *Erasures    `json:"erasures,omitempty"`
 	Recovery    *Recovery    `json:"recovery,omitempty"`
+	Search      *Search      `json:"search,omitempty"`
 }
 
 // Spread is a figure over rounds.

@@ -52,11 +52,14 @@ func TestSmoke(t *testing.T) {
 		}
 	}
 	checkClusters(t, report)
+	if s := report.part("search").Search; min(s.Contains[0].Median, s.Miss[0].Median, s.Equals[0].Median, s.ArrangeNew.Median) <= 0 || s.Name[0].Bytes <= 0 {
+		t.Errorf("search %+v", s)
+	}
 	var saved Report
 	if err := json.Unmarshal(holds(t, filepath.Join(cfg.Out, "bench.json")), &saved); err != nil || !bytes.Equal(saved.Markdown(), report.Markdown()) {
 		t.Errorf("bench.json holds another report: %v", err)
 	}
-	holds(t, filepath.Join(cfg.Out, "bench.md"), "| leases | on |", "| one node with 2,000 people is ready after the last share |")
+	holds(t, filepath.Join(cfg.Out, "bench.md"), "| leases | on |", noPostgres, "| one node with 2,000 people is ready after the last share |")
 	manual := filepath.Join(t.TempDir(), "README.md")
 	if err := errors.Join(writeFile(manual, holds(t, "README.md", "bench:headline")), Publish(cfg.Out, manual)); err != nil {
 		t.Error(err)

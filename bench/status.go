@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"cloakroom/bench/load"
+	"cloakroom/internal/sysapi"
 	"cloakroom/internal/wait"
 )
 
@@ -20,6 +21,7 @@ type status struct {
 		Locked           struct{ Keys, Pool, Arena int64 }
 	}
 	Shards []shardStatus
+	sysapi.SearchStatus
 }
 
 type shardStatus struct {

@@ -51,6 +51,7 @@ func parse(args []string) (cfg bench.Config, publish bool, err error) {
 	against := flags.String("against", "", "another build of the program, to compare resolves and imports with")
 	peer := flags.String("peer", bench.FindPeer(), "valkey-server or redis-server to compare with; empty for none")
 	flags.StringVar(peer, "redis", *peer, "the same as -peer")
+	postgres := flags.String("postgres", bench.FindPostgres(), "folder with PostgreSQL's initdb and postgres, to compare search with; empty for none")
 	out := flags.String("out", "", "folder for the parts and the report (default bench/out, or bench/out/quick)")
 	limit := flags.Duration("limit", bench.Full().Limit, "time after which a scenario has failed")
 	only := flags.String("only", "", "scenarios, separated by commas: "+strings.Join(bench.Scenarios(), ", "))
@@ -81,7 +82,7 @@ func parse(args []string) (cfg bench.Config, publish bool, err error) {
 	if *quick {
 		cfg, folder = bench.Quick(), "bench/out/quick"
 	}
-	cfg.Cloakroom, cfg.Against, cfg.Peer = *cloakroom, *against, *peer
+	cfg.Cloakroom, cfg.Against, cfg.Peer, cfg.Postgres = *cloakroom, *against, *peer, *postgres
 	cfg.Out, cfg.Log, cfg.Limit = cmp.Or(*out, folder), os.Stderr, *limit
 	if n := *people; n > 0 {
 		cfg.People, cfg.FewerPeople, cfg.MemoryFrom, cfg.ImportRows = n, n/4, n/10, n/4

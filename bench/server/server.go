@@ -23,9 +23,10 @@ import (
 // Config says what to run.
 type Config struct {
 	Name    string
-	Command []string // program and arguments
-	Env     []string // added to the environment
-	Addr    string   // host:port where it will listen
+	Command []string            // program and arguments
+	Env     []string            // added to the environment
+	User    *syscall.Credential // nil: the user of this process
+	Addr    string              // host:port where it will listen
 	// Files are inherited as descriptors 3, 4, …
 	Files []*os.File
 	// ReadyTimeout bounds the start; default 30 s.
@@ -65,6 +66,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	s.cmd.ExtraFiles = cfg.Files
 	s.cmd.Stderr = &s.log
 	s.cmd.SysProcAttr = dieWithParent()
+	s.cmd.SysProcAttr.Credential = cfg.User
 	stdout, err := s.cmd.StdoutPipe()
 	if err != nil {
 		return nil, fmt.Errorf("start %s: %w", cfg.Name, err)

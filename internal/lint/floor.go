@@ -181,6 +181,7 @@ var owners = map[string][]string{
 	"github.com/goccy/go-yaml":                 {"cmd/cloakroom/nodefile", "test"},
 	"github.com/hashicorp/go-hclog":            {"cluster/replica", "bench/bareraft"},
 	"github.com/hashicorp/memberlist":          {"cluster/gossip"}, // hints, and nobody else is to take them for more
+	"github.com/jackc/pgx/v5":                  {"bench"},
 	"github.com/KimMachineGun/automemlimit":    {"node"},
 	"github.com/hashicorp/raft":                {"cluster/replica", "cluster/wal", "bench/bareraft"}, // nobody else knows how replicas agree, and what they keep; the third is what they are measured against
 	"github.com/nyaruka/phonenumbers":          {"cmd/cloakroom/values"},
@@ -191,7 +192,7 @@ var owners = map[string][]string{
 	"github.com/spf13/pflag":                   {"cmd/cloakroom"},
 	"github.com/vbauerster/mpb/v8":             {"cmd/cloakroom", "bench"},
 	"github.com/xuri/excelize/v2":              {"test"},
-	"golang.org/x/text":                        {"cmd/cloakroom/charset", "cmd/cloakroom/rows", "cmd/cloakroom/values", "node/internal/fold"},
+	"golang.org/x/text":                        {"cmd/cloakroom/charset", "cmd/cloakroom/rows", "cmd/cloakroom/values", "node/internal/fold", "bench"},
 	"go.uber.org/goleak":                       {"test"},
 	"golang.org/x/crypto":                      {"securemem", "node/record", "securemem/keyring"},
 	"golang.org/x/mod":                         {"deploy/pack", "test"},

@@ -1,0 +1,138 @@
+package bench
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"cloakroom/bench/load"
+	"cloakroom/client"
+	"cloakroom/internal/sysapi"
+	"cloakroom/internal/wait"
+)
+
+// search measures queries beside PostgreSQL, and then what the index costs reads and writes.
+func (r *run) search(ctx context.Context) error {
+	r.part.Search = &Search{People: r.People}
+	indexed, err := r.filled(ctx, "with search", options{email: true}, r.People)
+	if err != nil {
+		return err
+	}
+	admin, err := indexed.node.client(ctx, "admin", "--action", "schema-read,schema-write")
+	if err != nil {
+		return err
+	}
+	v := r.part.Search
+	if v.Name[0], err = r.turnOn(ctx, indexed.node, admin, "display_name", func(f *client.SchemaField) { f.Search = "partial" }); err != nil {
+		return err
+	}
+	if v.Email[0], err = r.turnOn(ctx, indexed.node, admin, "email", func(f *client.SchemaField) { f.Search = "exact" }); err != nil {
+		return err
+	}
+	if err := r.queries(ctx, indexed.node); err != nil {
+		return err
+	}
+	plain, err := r.filled(ctx, "without search", options{email: true}, r.People)
+	if err != nil {
+		return err
+	}
+	both := []*contender{indexed, plain}
+	if _, err := r.resolves(ctx, "Resolves (go for 1.0)", r.draws(r.People, page, false), both); err != nil {
+		return err
+	}
+	next, err := r.freshDeposits(ctx, "Deposits with two searchable fields (go for 0.8)", r.People, both)
+	if err != nil {
+		return err
+	}
+	if v.Unique, err = r.turnOn(ctx, indexed.node, admin, "email", func(f *client.SchemaField) { f.Unique = true }); err != nil {
+		return err
+	}
+	indexed.name = "with search and `unique`"
+	_, err = r.freshDeposits(ctx, "Deposits with a unique e-mail address", next, both)
+	return err
+}
+
+// client returns a Go client for a new principal.
+func (n *fleetNode) client(ctx context.Context, name string, grant ...string) (*client.Client, error) {
+	if _, err := n.fleet.admit(ctx, name, grant...); err != nil {
+		return nil, err
+	}
+	token, err := client.ReadToken(n.fleet.path(name + ".token"))
+	if err != nil {
+		return nil, err
+	}
+	c, err := client.New(client.Config{Addr: n.api, Token: token, Purpose: "display", Timeout: n.fleet.run.Limit})
+	if err == nil {
+		n.fleet.run.atEnd(func() { c.Close() })
+	}
+	return c, err
+}
+
+// turnOn changes a field of the schema, waits for its index, and returns what that took.
+func (r *run) turnOn(ctx context.Context, n *fleetNode, admin *client.Client, field string, change func(*client.SchemaField)) (Index, error) {
+	before, err := n.status(ctx)
+	if err != nil {
+		return Index{}, err
+	}
+	schema, err := admin.Schema(ctx)
+	if err != nil {
+		return Index{}, err
+	}
+	change(&schema.Fields[slices.IndexFunc(schema.Fields, func(f client.SchemaField) bool { return f.Name == field })])
+	document, err := json.Marshal(schema)
+	if err != nil {
+		return Index{}, err
+	}
+	began := time.Now()
+	if _, err := admin.SetSchema(ctx, document); err != nil {
+		return Index{}, err
+	}
+	for {
+		s, err := n.status(ctx)
+		if err != nil {
+			return Index{}, err
+		}
+		i := slices.IndexFunc(s.Search, func(f sysapi.FieldIndex) bool { return f.Field == field })
+		if i >= 0 && s.Search[i].State == "ready" {
+			x := Index{Seconds: time.Since(began).Seconds(), Bytes: s.SearchBytes - before.SearchBytes}
+			r.logf("%s: ready after %.1f s, with %s more bytes", field, x.Seconds, thousands(x.Bytes))
+			return x, nil
+		} else if i >= 0 && s.Search[i].State != "building" {
+			return Index{}, fmt.Errorf("the index of %s is in the state %s", field, s.Search[i].State)
+		}
+		if err := wait.For(ctx, r.WarmUp); err != nil {
+			return Index{}, err
+		}
+	}
+}
+
+// freshDeposits compares single deposits and batches, beginning with person next. A unique field
+// takes each address only once, so the warm-up has none. It returns the next unused person.
+func (r *run) freshDeposits(ctx context.Context, title string, next int, all []*contender) (int, error) {
+	for _, size := range []struct{ batch, requests int }{{1, r.SingleWrites}, {page, max(r.SingleWrites/2, 1)}} {
+		var entries []entry
+		for _, c := range all {
+			nameOnly := *c.writer.(*cloakroomProtocol)
+			nameOnly.email = false
+			warmUp := load.Plan{Items: size.batch, Frame: c.writer.frame, Requests: [][]byte{nameOnly.deposit(nil, 0, size.batch)},
+				Check: func(_ int, reply []byte) error { return c.writer.checkDeposit(size.batch, reply) }}
+			e := entry{contender: c, plan: &warmUp}
+			for round := range r.Rounds {
+				plan := warmUp
+				plan.Requests = nil
+				for i := range size.requests {
+					plan.Requests = append(plan.Requests, c.writer.deposit(nil, next+(round*size.requests+i)*size.batch, size.batch))
+				}
+				e.fresh = append(e.fresh, &plan)
+			}
+			entries = append(entries, e)
+		}
+		if _, err := r.compare(ctx, title, entries); err != nil {
+			return 0, err
+		}
+		next += r.Rounds * size.requests * size.batch
+	}
+	return next, nil
+}

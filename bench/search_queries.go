@@ -1,0 +1,179 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"cloakroom"
+	"cloakroom/client"
+)
+
+const (
+	firstHits  = 20   // of a query
+	arrangeIDs = 5000 // in one list
+)
+
+// query has either a part of a name or an e-mail address.
+type query struct{ contains, equals string }
+
+// finder returns the first hits of a query.
+type finder func(context.Context, query) ([]cloakroom.Pseudonym, error)
+
+// queries measures searches at the node and at PostgreSQL, and then arrange.
+func (r *run) queries(ctx context.Context, n *fleetNode) error {
+	c, err := n.client(ctx, "searcher", "--action", "search", "--purpose", "display", "--field", "display_name,email", "--budget", wideBudget)
+	if err != nil {
+		return err
+	}
+	v, finders := r.part.Search, []finder{nodeFinder(c)}
+	if r.Postgres == "" {
+		r.logf("%s", noPostgres)
+	} else {
+		conns, err := r.startPostgres(ctx)
+		if err != nil {
+			return err
+		}
+		v.Postgres, _, _ = strings.Cut(conns[0].PgConn().ParameterStatus("server_version"), " ")
+		if v.Name[1], v.Email[1], err = r.fillPostgres(ctx, conns[0]); err != nil {
+			return fmt.Errorf("fill PostgreSQL: %w", err)
+		}
+		for _, conn := range conns {
+			finders = append(finders, postgresFinder(conn))
+		}
+	}
+	rnd := rand.New(rand.NewPCG(r.Seed, 2))
+	for _, kind := range []struct {
+		times *[2]Times
+		hits  bool
+		draw  func(*rand.Rand) query
+	}{{&v.Contains, true, r.partOfName}, {&v.Miss, false, r.misspelled}, {&v.Equals, true, r.address}} {
+		if *kind.times, err = r.timeQueries(ctx, finders, kind.hits, func() query { return kind.draw(rnd) }); err != nil {
+			return err
+		}
+	}
+	if err := r.verify(ctx, n); err != nil {
+		return err
+	}
+	return r.arrange(ctx, n, rnd)
+}
+
+func nodeFinder(c *client.Client) finder {
+	return func(ctx context.Context, q query) ([]cloakroom.Pseudonym, error) {
+		s := client.Search{Field: "display_name", Contains: q.contains, Equals: q.equals, Limit: firstHits}
+		if q.equals != "" {
+			s.Field = "email"
+		}
+		hits, err := c.Search(ctx, s)
+		if err != nil {
+			return nil, err
+		} else if !hits.Complete {
+			return nil, client.ErrIncomplete
+		}
+		return hits.IDs, nil
+	}
+}
+
+// partOfName returns 3 to 12 characters from anywhere in somebody's name.
+func (r *run) partOfName(rnd *rand.Rand) query {
+	for {
+		name := []rune(string(r.crowd.AppendName(nil, rnd.Uint64N(uint64(r.People)))))
+		length := min(3+rnd.IntN(10), len(name))
+		text := strings.TrimSpace(string(name[rnd.IntN(len(name)-length+1):][:length]))
+		if len([]rune(strings.ReplaceAll(folded(text), " ", ""))) >= 3 {
+			return query{contains: text}
+		}
+	}
+}
+
+// misspelled returns a part of a name in which two neighbouring characters are swapped.
+func (r *run) misspelled(rnd *rand.Rand) query {
+	text := []rune(r.partOfName(rnd).contains)
+	i := rnd.IntN(len(text) - 1)
+	text[i], text[i+1] = text[i+1], text[i]
+	return query{contains: string(text)}
+}
+
+func (r *run) address(rnd *rand.Rand) query {
+	return query{equals: strings.ToUpper(string(appendEmail(nil, r.crowd, rnd.Uint64N(uint64(r.People)))))}
+}
+
+// timeQueries gives all finders the same queries in turns, and compares their answers. It
+// times the queries that have hits, or those that have none. It returns the times of the
+// first finder, and the best median and the best p95 among the others.
+func (r *run) timeQueries(ctx context.Context, finders []finder, withHits bool, draw func() query) (best [2]Times, err error) {
+	queries, answers := make([]query, (1+r.Rounds)*r.Queries), map[query][]cloakroom.Pseudonym{}
+	for i := range queries {
+		queries[i] = draw()
+	}
+	took := make([][]float64, len(finders))
+	for round, i := range turns(1+r.Rounds, len(finders)) { // the first round is the warm-up
+		for _, q := range queries[round*r.Queries:][:r.Queries] {
+			began := time.Now()
+			ids, err := finders[i](ctx, q)
+			if err != nil {
+				return best, err
+			}
+			if round > 0 && withHits == (len(ids) > 0) {
+				took[i] = append(took[i], millis(int64(time.Since(began))))
+			}
+			if other, asked := answers[q]; asked && !sameHits(ids, other) {
+				return best, fmt.Errorf("the servers disagree about the made-up query %+v: %d and %d hits", q, len(ids), len(other))
+			}
+			answers[q] = ids
+		}
+	}
+	for _, ids := range answers {
+		if len(finders) > 1 && 0 < len(ids) && len(ids) < firstHits {
+			r.part.Search.Compared++
+		}
+	}
+	for i := range finders {
+		if len(took[i]) == 0 {
+			return best, errors.New("no query had the expected number of hits")
+		}
+		t := timesOf(took[i])
+		if r.logf("%s: %+v", append([]string{ours}, planners...)[i], t); i > 1 {
+			t.Median, t.P95 = min(t.Median, best[1].Median), min(t.P95, best[1].P95)
+		}
+		best[min(i, 1)] = t
+	}
+	return best, nil
+}
+
+// sameHits reports whether two answers agree. Full pages may hold different people.
+func sameHits(a, b []cloakroom.Pseudonym) bool {
+	return len(a) == len(b) && (len(a) == firstHits || !slices.ContainsFunc(a, func(id cloakroom.Pseudonym) bool { return !slices.Contains(b, id) }))
+}
+
+// arrange sorts each list twice. The second time, the budget and the audit log know its people.
+func (r *run) arrange(ctx context.Context, n *fleetNode, rnd *rand.Rand) error {
+	c, err := n.client(ctx, "arranger", "--action", "resolve", "--purpose", "display", "--field", "display_name", "--budget", wideBudget)
+	if err != nil {
+		return err
+	}
+	var took [2][]float64
+	for range 5 * r.Rounds {
+		var ids []cloakroom.Pseudonym
+		for _, one := range drawDistinct(nil, min(arrangeIDs, r.People/2), func() uint32 { return uint32(rnd.IntN(r.People)) }) {
+			ids = append(ids, r.crowd.ID(uint64(one)))
+		}
+		for i := range took {
+			began := time.Now()
+			sorted, err := c.Arrange(ctx, ids, client.Arrangement{Field: "display_name", Order: client.Ascending})
+			if err != nil {
+				return err
+			} else if len(sorted.IDs) != len(ids) {
+				return fmt.Errorf("arrange returned %d of %d ids", len(sorted.IDs), len(ids))
+			}
+			took[i] = append(took[i], millis(int64(time.Since(began))))
+		}
+	}
+	r.part.Search.ArrangeNew, r.part.Search.ArrangeAgain = timesOf(took[0]), timesOf(took[1])
+	r.logf("arrange: %+v, again %+v", r.part.Search.ArrangeNew, r.part.Search.ArrangeAgain)
+	return nil
+}
