@@ -130,7 +130,7 @@ func TestSearchFindsWhatPeopleType(t *testing.T) {
 	h.finds(`"field":"display_name","equals":"Jurgen Muller"`, nil)
 
 	umlaut := h.deposit(`{"fields":{"email":"müller@example.org","phone":"+4930123456"}}`)
-	h.finds(hasEmail("MüLLER@Example.org"), only(umlaut))
+	h.finds(hasEmail(" MüLLER@Example.org\u00a0\n"), only(umlaut))
 	h.finds(hasEmail("muller@example.org"), nil)
 	h.finds(hasEmail("mÜller@example.org"), nil)
 	if got := h.search(hasEmail("müller@example.org") + `,"fields":["phone","display_name"]`); fmt.Sprint(got.Subjects[umlaut.ID]) != "map[phone:+4930123456]" {
@@ -178,6 +178,8 @@ func TestSearchRefusesBadInput(t *testing.T) {
 		{`"field":"phone","equals":"030 123456"`, "", "E.164", 422},
 		{contains("zyxwv") + `,"domain":"zyxwv"`, "", "this domain", 403},
 		{hasEmail("zyxwv@example.org") + `,"fields":["display_name"]`, "names", "not for these fields", 403},
+		{contains("zyxwv") + `,"fields":["email"]`, "names", "not for these fields", 403},
+		{hasEmail("  "), "", "only spaces", 400},
 		{contains("zyxwv"), "masked", "this form", 403},
 		{contains("zyxwv") + `,"cursor":"` + string(altered) + `"`, "", "cursor", 400},
 		{contains("ada") + `,"cursor":"` + cursor + `"`, "", "cursor", 400},

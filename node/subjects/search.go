@@ -1,6 +1,7 @@
 package subjects
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -67,6 +68,10 @@ type searching struct {
 // searchPage finds one page. If the caller asks for values, it leaves their records in r.
 func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *api.Search) (api.Found, error) {
 	f := r.caller.rules.field(q.Field)
+	granted := func(name []byte) bool { return slices.Contains(r.fields, r.caller.rules.field(name)) }
+	if len(q.Fields) > 0 && !slices.ContainsFunc(q.Fields, granted) {
+		return api.Found{}, cloakroom.ErrDenied // as a resolve of these fields is
+	}
 	query, err := s.newQuery(ctx, f, q)
 	if err != nil {
 		return api.Found{}, err
@@ -105,8 +110,13 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 
 // newQuery holds a search against its field, and prepares it.
 func (s *Service) newQuery(ctx context.Context, f *field, q *api.Search) (*search.Query, error) {
+	if !q.Contains && f.Type != directory.Text { // no stored value has spaces around it, but a typed one may
+		securemem.Do(func() { q.Text = bytes.TrimSpace(q.Text) })
+	}
 	var reason string
 	switch {
+	case len(q.Text) == 0:
+		return nil, api.Malformed("equals has only spaces")
 	case f.Search == "":
 		reason = reasonNoSearch
 	case q.Contains && f.Search != directory.Partial:

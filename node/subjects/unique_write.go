@@ -221,7 +221,7 @@ func (x *reserving) refuseTaken(ctx context.Context) {
 		if over != nil {
 			x.refuse(v.item, over)
 		}
-		x.refuse(v.item, cloakroom.Because(cloakroom.ErrValueTaken, "another person has this value in the unique field "+v.field.Name))
+		x.refuse(v.item, cloakroom.Because(cloakroom.ErrValueTaken, "the field "+v.field.Name+" is unique"))
 	}
 }
 
