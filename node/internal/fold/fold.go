@@ -7,6 +7,7 @@ package fold
 
 import (
 	"bytes"
+	"sync"
 	"unicode"
 	"unicode/utf8"
 
@@ -47,10 +48,7 @@ func HasWords(text, words []byte) bool {
 func Characters(form []byte) int { return utf8.RuneCount(form) - bytes.Count(form, []byte(" ")) }
 
 func appendForm(dst, text []byte, loose bool) []byte {
-	form, decomposition := dst[len(dst):], norm.NFD
-	if loose {
-		decomposition = norm.NFKD
-	}
+	form, common := dst[len(dst):], commonLooseForms()
 	for len(text) > 0 {
 		if c := text[0]; c < utf8.RuneSelf {
 			if loose && c < ' ' {
@@ -60,20 +58,45 @@ func appendForm(dst, text []byte, loose bool) []byte {
 			continue
 		}
 		r, size := utf8.DecodeRune(text)
-		// Properties returns a piece of a static table, where Form.Append would allocate.
-		parts := decomposition.Properties(text[:size]).Decomposition()
-		if len(parts) == 0 || len(parts) > Growth*size || r == '´' && loose {
-			parts = text[:size]
+		switch {
+		case 0x4E00 <= r && r <= 0x9FFF, 0xAC00 <= r && r <= 0xD7A3: // ideographs and Hangul syllables stay
+			form = append(form, text[:size]...)
+		case loose && int(r) < len(common):
+			form = append(form, common[r]...)
+		default:
+			form = appendCharacter(form, text[:size], loose)
 		}
-		for text = text[size:]; len(parts) > 0; parts = parts[size:] {
-			if r, size = utf8.DecodeRune(parts); loose {
-				form = appendLoose(form, r)
-			} else {
-				form = appendExact(form, r)
-			}
-		}
+		text = text[size:]
 	}
 	return dst[:len(dst)+len(form)]
+}
+
+// commonLooseForms has the loose forms of Latin, Greek, Cyrillic, Hebrew and Arabic characters.
+// They keep no marks, so their neighbours do not matter.
+var commonLooseForms = sync.OnceValue(func() *[0x700]string {
+	var forms [0x700]string
+	for r := range rune(len(forms)) {
+		forms[r] = string(appendCharacter(nil, []byte(string(r)), true))
+	}
+	return &forms
+})
+
+// appendCharacter appends the form of one encoded character.
+func appendCharacter(form, character []byte, loose bool) []byte {
+	decomposition, appendPart := norm.NFD, appendExact
+	if loose {
+		decomposition, appendPart = norm.NFKD, appendLoose
+	}
+	// Properties returns a piece of a static table, where Form.Append would allocate.
+	parts := decomposition.Properties(character).Decomposition()
+	if len(parts) == 0 || len(parts) > Growth*len(character) || loose && string(character) == "´" {
+		parts = character
+	}
+	for len(parts) > 0 {
+		r, size := utf8.DecodeRune(parts)
+		form, parts = appendPart(form, r), parts[size:]
+	}
+	return form
 }
 
 func lowerASCII(c byte) byte {

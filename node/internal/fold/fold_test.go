@@ -79,3 +79,11 @@ func FuzzForms(f *testing.F) {
 		}
 	})
 }
+
+// BenchmarkLoose folds a name with accents.
+func BenchmarkLoose(b *testing.B) {
+	text, dst := []byte("Jürgen Müller Екатерина 山田"), make([]byte, 0, 256)
+	for b.Loop() {
+		Loose(dst, text)
+	}
+}
