@@ -59,7 +59,7 @@ const page = 100
 // that a node runs every ten seconds, and Tail the minute after which it renews a budget.
 func Full() Config {
 	return Config{
-		Limit: 5 * time.Minute, Seed: 1, Connections: 32,
+		Limit: 15 * time.Minute, Seed: 1, Connections: 32,
 		People: 1_000_000, FewerPeople: 250_000, MemoryFrom: 100_000, PlanIDs: 400_000, ImportRows: 250_000,
 		Rounds: 7, Round: 500 * time.Millisecond, WarmUp: 100 * time.Millisecond, Observe: 10500 * time.Millisecond, Tail: time.Minute,
 		Batches: []int{1, 10, page, 1000}, DepositSizes: []int{1, 10, 100, 1000, 5000},
