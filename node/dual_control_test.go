@@ -37,6 +37,7 @@ func TestWithDualControlNoCustodianStandsIn(t *testing.T) {
 		t.Fatalf("turn it off alone: got %v", err)
 	}
 	insisted(t, func() error { return desk.Suspend(ctx, "access-1", "access-2", false) })
+	insisted(t, func() error { return desk.Suspend(ctx, "access-1", "dev", false) })
 	if !h.accessStatus().FewApprovers {
 		t.Error("status does not say that nobody can approve")
 	}

@@ -68,6 +68,7 @@ func entriesOf(h *house, principal, outcome string) (n int) {
 func TestEveryRouteOfTheAPIPassesTheGate(t *testing.T) {
 	t.Parallel()
 	h := open(t, func(cfg *node.Config) {
+		searchable(cfg)
 		grantTo(cfg, "idle", actions.Custody)
 		grantTo(cfg, "spent", append(actions.With(actions.ReadsValues), actions.Rights)...)
 	})

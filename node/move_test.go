@@ -71,7 +71,12 @@ const refusals = 4
 // nameAddresses is a principal's set-address at a node. It returns who must still agree.
 func nameAddresses(t *testing.T, at *node.Node, caller string, addresses map[string]string) string {
 	t.Helper()
-	moves, err := admin.Moves{Desk: at.Desk()}.SetAddresses(t.Context(), operator.Call{Caller: caller, Name: "set-addresses"}, addresses)
+	service := admin.Moves{Desk: at.Desk()}
+	call := operator.Call{Caller: caller, Name: "set-addresses", Any: []operator.Action{operator.Operate, operator.Custody}}
+	if err := service.Allow(&call); err != nil {
+		t.Fatal(err)
+	}
+	moves, err := service.SetAddresses(t.Context(), call, addresses)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -35,7 +35,7 @@ func TestExitCodes(t *testing.T) {
 		{&client.UnreachableError{Host: "n1:8201", Err: context.DeadlineExceeded}, 1, "may or may not have been done"},
 		{&client.UnreachableError{Host: "n1:8201", Err: &net.OpError{Op: "dial", Err: errors.New("refused")}}, 1, "Is the node running there"},
 		{importer.ErrRejected, 1, "Correct the rows"},
-		{context.Canceled, 1, "resume an import with --key"},
+		{context.Canceled, 1, "an import with --key resumes"},
 		{errors.New("something else"), 1, ""},
 	} {
 		var stderr strings.Builder

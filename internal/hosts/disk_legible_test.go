@@ -8,6 +8,7 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
@@ -144,6 +145,9 @@ func TestNothingIsLegibleOnTheDisks(t *testing.T) {
 			}
 			files++
 			content, err := os.ReadFile(path)
+			if errors.Is(err, fs.ErrNotExist) { // the running node has renamed or removed it
+				return nil
+			}
 			content = bytes.TrimRight(content, "\x00")
 			audit := filepath.Base(path) == "audit.log"
 			for _, s := range append(slices.Clone(secrets), field) {

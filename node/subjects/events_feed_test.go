@@ -9,6 +9,7 @@ import (
 	"cloakroom/cluster"
 	"cloakroom/cluster/state"
 	"cloakroom/node/events"
+	"cloakroom/node/internal/search"
 )
 
 func testFeed(t testing.TB) *events.Feed {
@@ -24,7 +25,7 @@ func testFeed(t testing.TB) *events.Feed {
 // out, and kinds that a later version may know as well.
 func TestTheWatcherTellsKindsApart(t *testing.T) {
 	feed := testFeed(t)
-	w := &watcher{agenda: new(agenda), feed: feed, shard: 3}
+	w := &watcher{agenda: new(agenda), queue: new(search.Queue), feed: feed, shard: 3}
 	token := func(n byte) cloakroom.Token { return cloakroom.Token{n} }
 	w.Applied(7, []cluster.Change{
 		{Subject: token(1), Domain: 5, Kind: state.Changed}, {Subject: token(2), Kind: state.Created}, {Subject: token(3), Kind: state.Erased},
@@ -72,7 +73,7 @@ func TestAnswersAboutChangesAreChecked(t *testing.T) {
 func BenchmarkWatcher(b *testing.B) {
 	for name, kind := range map[string]state.ChangeKind{"new": state.Created, "changed": state.Changed} {
 		b.Run(name, func(b *testing.B) {
-			w := &watcher{feed: testFeed(b)}
+			w := &watcher{feed: testFeed(b), queue: new(search.Queue)}
 			list := make([]cluster.Change, 1000)
 			for i := range list {
 				list[i] = cluster.Change{Subject: cloakroom.Token{byte(i), byte(i >> 8)}, Kind: kind}

@@ -152,7 +152,7 @@ func (s *Service) newQuery(ctx context.Context, f *field, q *api.Search) (*searc
 // fill finds hits until the page is full, all shards are done, or the time is over.
 func (x *searching) fill(ctx context.Context, limit int) error {
 	// If the caller may see few of the hits, later rounds ask for more.
-	for want := limit; !x.done() && len(x.ids) < limit; want = min(4*want, api.MaxHits) {
+	for want := limit; !x.done() && len(x.ids) < limit; want = min(4*want, maxRound) {
 		hits := x.next(ctx, want)
 		taken, err := x.take(ctx, hits, limit)
 		if err != nil {

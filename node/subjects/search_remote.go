@@ -102,7 +102,8 @@ func (s *Service) ServeSearch(ctx context.Context, body []byte) ([]byte, error) 
 }
 
 func decodeSearchRequest(body []byte) (r searchRequest, err error) {
-	if json.Unmarshal(body, &r) != nil || int(r.Field) >= len(rules{}.fields) || len(r.Parts) > cloakroom.MaxShards || slices.Contains(r.Parts, nil) {
+	if json.Unmarshal(body, &r) != nil || int(r.Field) >= len(rules{}.fields) || r.Limit < 1 || r.Limit > maxRound ||
+		len(r.Parts) > cloakroom.MaxShards || slices.Contains(r.Parts, nil) {
 		return r, cloakroom.ErrMalformed
 	}
 	return r, nil

@@ -16,6 +16,7 @@ import (
 const (
 	findTime  = 500 * time.Millisecond // that one node spends on one round
 	retryTime = 2 * time.Second        // for a shard that does not answer; an election takes less
+	maxRound  = 1024                   // hits that one round asks for
 )
 
 // position is a place in the order of hits: by shard, then by subject token.
@@ -165,7 +166,7 @@ func findLocal(ctx context.Context, query *search.Query, parts []*searchPart, li
 // all returns every hit, or an error if a shard could not be searched.
 func (c *scan) all(ctx context.Context) (hits []position, err error) {
 	for !c.done() && c.gap == c.shards && ctx.Err() == nil {
-		hits = slices.Concat(hits, c.next(ctx, 1024))
+		hits = slices.Concat(hits, c.next(ctx, maxRound))
 	}
 	if !c.done() || c.gap < c.shards {
 		return nil, cloakroom.Because(cloakroom.ErrUnavailable, "a unique field needs the search index of every shard, and one is down or still being built")
