@@ -146,13 +146,11 @@ type kind struct {
 	send   func(l *loadRun, ctx context.Context, n uint64) (int, error)
 }
 
-// readKinds are the requests that show values.
+// readKinds are the requests that show values and carry none. A search carries its query.
 var readKinds = []kind{
 	{"resolve", http.StatusOK, (*loadRun).resolve},
 	{"get", http.StatusOK, (*loadRun).get},
 	{"masked", http.StatusOK, (*loadRun).masked},
-	{"search", http.StatusOK, (*loadRun).search},
-	{"arrange", http.StatusOK, (*loadRun).arrange},
 }
 
 // allKinds are all requests.
@@ -162,6 +160,8 @@ var allKinds = append(slices.Clone(readKinds), []kind{
 	{"upsert", http.StatusOK, (*loadRun).upsert},
 	{"patch", http.StatusOK, (*loadRun).patch},
 	{"put", http.StatusOK, (*loadRun).put},
+	{"search", http.StatusOK, (*loadRun).search},
+	{"arrange", http.StatusOK, (*loadRun).arrange},
 	{"unique value", http.StatusOK, (*loadRun).unique},
 	{"broken JSON", http.StatusBadRequest, (*loadRun).brokenJSON},
 	{"bad value", http.StatusUnprocessableEntity, (*loadRun).badValue},
