@@ -68,6 +68,15 @@ func TestTheFirstStartFoundsTheCluster(t *testing.T) {
 	if status, err := n.Door().Unseal(t.Context(), []byte(text(made.Shares[0]))); err != nil || status.Sealed {
 		t.Errorf("unseal of a node that has its keys: %+v, %v", status, err)
 	}
+
+	// As if the founding had not reached a principal yet.
+	n.ShowStage(node.Starting)
+	if err := os.WriteFile(filepath.Join(cfg.Folder, "founding.json"), []byte("{}"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := n.Desk().Authenticate([]byte("another")); !errors.Is(err, cloakroom.ErrStarting) {
+		t.Errorf("a token during the founding: %v", err)
+	}
 }
 
 func TestUnseal(t *testing.T) {

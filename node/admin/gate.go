@@ -12,6 +12,7 @@ import (
 	"cloakroom/node/internal/gate"
 	"cloakroom/node/operator"
 	"cloakroom/node/policy"
+	"cloakroom/node/stage"
 )
 
 // Authenticate finds the principal whose token this is.
@@ -19,11 +20,23 @@ func (d *Desk) Authenticate(token []byte) (string, error) {
 	if err := d.cfg.Stage.Unsealed(); err != nil {
 		return "", d.advised(err)
 	}
+	if d.founding() {
+		return "", cloakroom.ErrStarting
+	}
 	c, err := d.callers.Authenticate(token)
 	if err != nil {
 		return "", d.advised(err)
 	}
 	return c.Name(), nil
+}
+
+// founding reports whether the directory may still lack the first principals.
+func (d *Desk) founding() bool {
+	if d.cfg.Stage.Get() != stage.Starting || d.cfg.Folder == nil {
+		return false
+	}
+	_, err := d.cfg.Folder.Founding()
+	return err == nil
 }
 
 // Allow asks the grant of the caller as it is now. Where one person does
