@@ -166,7 +166,7 @@ vuln: ## look for known vulnerabilities; skipped where the database cannot be re
 	*) printf '%s\n' "$$out"; exit $$rc ;; \
 	esac
 
-bench: build ## measure beside Valkey and PostgreSQL, tables in bench/out; ARGS="-quick" or "-only http,memory"
+bench: build ## measure beside Valkey, tables in bench/out; ARGS="-quick" or "-only reads,memory"
 	$(GO) run ./bench/cmd $(ARGS)
 
 clean: ## remove what was built

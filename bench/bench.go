@@ -25,14 +25,16 @@ type scenario struct {
 	measure func(*run, context.Context) error
 }
 
-// scenarios are in the order of a run. The first five fill the headline table.
+// scenarios are in the order of a run.
 var scenarios = []scenario{
-	{"http", (*run).plainReads}, {"https", (*run).tlsReads}, {"memory", (*run).memory}, {"import", (*run).imports}, {"people", (*run).byPeople},
-	{"cores", (*run).byCores}, {"shards", (*run).byShards}, {"fields", (*run).byFields}, {"cluster", (*run).byNodes},
-	{"pages", (*run).pages}, {"tail", (*run).tail}, {"deposits", (*run).deposits}, {"start", (*run).starts},
-	{"nodes", (*run).nodes}, {"replicas", (*run).replicated}, {"consistency", (*run).consistency}, {"recovery", (*run).recovery},
+	{"reads", (*run).reads}, {"large", (*run).large}, {"latency", (*run).latency}, {"memory", (*run).memory},
+	{"import", (*run).imports}, {"five", (*run).five},
+	{"three", (*run).three}, {"replicas", (*run).replicated}, {"recovery", (*run).recovery},
 	{"search", (*run).search}, {"against", (*run).against},
 }
+
+// onRequest are the scenarios that a default run leaves out.
+var onRequest = []string{"search", "against"}
 
 // Scenarios returns the names that Config.Only may hold.
 func Scenarios() (names []string) {

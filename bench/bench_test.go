@@ -3,7 +3,6 @@ package bench
 import (
 	"bytes"
 	"context"
-	"encoding/xml"
 	"errors"
 	"fmt"
 	"io"
@@ -38,7 +37,7 @@ func mock(t *testing.T, r *run, name []byte, busy int32) (*contender, *httptest.
 func TestWrongAnswersEndTheScenario(t *testing.T) {
 	r := testRun(t)
 	c, _ := mock(t, r, []byte("somebody else"), 0)
-	_, err := r.compare(t.Context(), "", resolving([][]uint32{{0}}, []*contender{c}))
+	_, err := r.compare(t.Context(), "", resolving(eachOnce([]uint32{0}), []*contender{c}))
 	if err == nil || !strings.Contains(err.Error(), "another name") || len(r.part.Rows) != 0 {
 		t.Errorf("got %v and the rows %+v", err, r.part.Rows)
 	}
@@ -48,7 +47,7 @@ func TestAServerMayCloseConnectionsBetweenSteps(t *testing.T) {
 	r := testRun(t)
 	c, s := mock(t, r, r.crowd.AppendName(nil, 0), 0)
 	for range 2 {
-		if _, err := r.once(t.Context(), c, resolvePlan(c, [][]uint32{{0}, {0}})); err != nil {
+		if _, err := r.once(t.Context(), c, resolvePlan(c, eachOnce(make([]uint32, 2*page)))); err != nil {
 			t.Fatal(err)
 		}
 		s.CloseClientConnections()
@@ -58,56 +57,53 @@ func TestAServerMayCloseConnectionsBetweenSteps(t *testing.T) {
 func TestABusyServerIsAskedAgain(t *testing.T) {
 	r := testRun(t)
 	c, _ := mock(t, r, r.crowd.AppendName(nil, 0), 1)
-	if _, err := r.once(t.Context(), c, resolvePlan(c, [][]uint32{{0}})); err != nil || r.part.Repeated != 1 {
+	if _, err := r.once(t.Context(), c, resolvePlan(c, eachOnce([]uint32{0}))); err != nil || r.part.Repeated != 1 {
 		t.Errorf("got %v after %d repeats", err, r.part.Repeated)
 	}
 }
 
-// drawing is a scenario that measures one point.
-func drawing(r *run, _ context.Context) error {
-	r.curve("a < b", "things").draw("7", ours, Row{PerSecond: Spread{1234, 1000, 2000}})
+// measuring is a scenario that measures one row.
+func measuring(r *run, _ context.Context) error {
+	r.part.Rows = []Row{{Title: "row of " + r.part.Scenario, PerSecond: Spread{1234, 1000, 2000}}}
 	return nil
 }
 
 func TestScenariosGoOnAndKeepTheirParts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, killed := Config{Out: t.TempDir(), Log: io.Discard, Limit: time.Minute}, make(chan struct{})
-		if _, err := runAll(t.Context(), cfg, []scenario{{"fields", drawing}}); err != nil {
+		if _, err := runAll(t.Context(), cfg, []scenario{{"five", measuring}}); err != nil {
 			t.Fatal(err)
 		}
 		_, err := runAll(t.Context(), cfg, []scenario{
-			{"http", func(*run, context.Context) error { return io.EOF }},
-			{"https", func(*run, context.Context) error { panic("oops") }},
+			{"reads", func(*run, context.Context) error { return io.EOF }},
+			{"large", func(*run, context.Context) error { panic("oops") }},
 			{"memory", func(r *run, _ context.Context) error { r.atEnd(func() { close(killed) }); <-killed; return nil }},
-			{"shards", drawing},
+			{"three", measuring},
 		})
 		if !errors.Is(err, io.EOF) {
 			t.Errorf("got %v", err)
 		}
 		ctx, interrupt := context.WithCancel(t.Context())
 		interrupt()
-		if _, err := runAll(ctx, cfg, []scenario{{"shards", func(*run, context.Context) error { return ctx.Err() }}}); err == nil {
+		if _, err := runAll(ctx, cfg, []scenario{{"three", func(*run, context.Context) error { return ctx.Err() }}}); err == nil {
 			t.Error("an interrupted run succeeded")
 		}
-		holds(t, filepath.Join(cfg.Out, "bench.md"), "`http` failed", "panic: oops", "not done after 1m", "curves/shards.svg", "curves/fields.svg")
+		holds(t, filepath.Join(cfg.Out, "bench.md"), "`reads` failed", "panic: oops", "not done after 1m", "row of three", "row of five")
 	})
 }
 
 func TestPublishFillsOnlyWhatWasMeasured(t *testing.T) {
 	cfg, dir := Config{Out: t.TempDir(), Log: io.Discard, Limit: time.Hour}, t.TempDir()
-	_, _ = runAll(t.Context(), cfg, []scenario{{"shards", drawing}, {"tail", func(*run, context.Context) error { return io.EOF }}})
-	file, kept := filepath.Join(dir, "page.md"), "<!-- /bench -->prose<!-- bench:tail -->old<!-- /bench -->"
-	if err := writeFile(file, []byte("<!-- bench:shards -->old"+kept)); err != nil {
+	_, _ = runAll(t.Context(), cfg, []scenario{{"three", measuring}, {"latency", func(*run, context.Context) error { return io.EOF }}})
+	file, kept := filepath.Join(dir, "page.md"), "<!-- /bench -->prose<!-- bench:latency -->old<!-- /bench --><!-- bench:search -->old<!-- /bench -->"
+	if err := writeFile(file, []byte("<!-- bench:three -->old"+kept)); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 {
-		if err := Publish(cfg.Out, file); err == nil || !strings.Contains(err.Error(), "-only tail") {
+		if err := Publish(cfg.Out, file); err == nil || !strings.Contains(err.Error(), "-only latency") || strings.Contains(err.Error(), "search") {
 			t.Errorf("got %v", err)
 		}
-		holds(t, file, "shards -->\n\n| things | 7 |", "| 1,234 |", kept)
-	}
-	if err := xml.Unmarshal(holds(t, filepath.Join(dir, "curves/shards.svg"), "<circle"), new(struct{})); err != nil {
-		t.Error(err)
+		holds(t, file, "| row of three |", "| 1,234 |", kept)
 	}
 }
 
@@ -125,13 +121,11 @@ func holds(t *testing.T, file string, texts ...string) []byte {
 
 func TestConfigIsChecked(t *testing.T) {
 	for name, spoil := range map[string]func(*Config){
-		"no program":      func(c *Config) { c.Cloakroom = "" },
-		"no people":       func(c *Config) { c.People = 0 },
-		"no rounds":       func(c *Config) { c.Rounds = 0 },
-		"no time":         func(c *Config) { c.Round = 0 },
-		"no slope":        func(c *Config) { c.MemoryFrom = c.People },
-		"no scenario":     func(c *Config) { c.Only = []string{"lunch"} },
-		"batch too large": func(c *Config) { c.Batches = []int{c.People + 1} },
+		"no program":  func(c *Config) { c.Cloakroom = "" },
+		"no people":   func(c *Config) { c.People = 0 },
+		"no rounds":   func(c *Config) { c.Rounds = 0 },
+		"no time":     func(c *Config) { c.Round = 0 },
+		"no scenario": func(c *Config) { c.Only = []string{"lunch"} },
 	} {
 		cfg := Quick()
 		cfg.Cloakroom, cfg.Out = "/no/such/program", "out"

@@ -14,7 +14,7 @@ import (
 // protocol is how one kind of server is spoken to.
 type protocol interface {
 	frame(reply []byte) (int, error)
-	// resolve asks for the names of people, one the plain way to ask for one.
+	// resolve asks for the names of people.
 	resolve(dst []byte, who []uint32) []byte
 	// checkResolve judges a whole reply.
 	checkResolve(who []uint32, reply []byte) error
@@ -30,10 +30,8 @@ type contender struct {
 	name           string
 	reader, writer protocol
 	dial           load.Config
-	cores          []int            // the generator stays on these; nil: on any
 	servers        []*server.Server // all processes that work for it
 	node           *fleetNode       // nil for the peer
-	stored         float64          // people a second, when it was filled
 }
 
 // with returns a copy that uses so many connections.
@@ -58,7 +56,7 @@ func (c *contender) connect(ctx context.Context, use func(*load.Generator) error
 		return err
 	}
 	defer gen.Close()
-	return load.OnCores(c.cores, func() error { return use(gen) })
+	return use(gen)
 }
 
 // attempts bounds how often a step is tried while the server is busy.
@@ -91,7 +89,7 @@ func (r *run) drive(ctx context.Context, c *contender, use func(*load.Generator)
 
 // once sends each request of the plan, and checks every reply.
 func (r *run) once(ctx context.Context, c *contender, plan *load.Plan) (res load.Result, err error) {
-	checked := c.with(min(c.dial.Connections, len(plan.Requests))) // none stays silent
+	checked := c.with(min(c.dial.Connections, plan.Len())) // none stays silent
 	checked.dial.CheckEvery = 1
 	err = r.drive(ctx, checked, func(gen *load.Generator) (err error) {
 		res, err = gen.Once(ctx, plan)
@@ -106,10 +104,10 @@ const (
 	storeConnections = 20   // divided by the nodes, which lose their leads to more
 )
 
-// store loads people from to to-1 under their own ids, and returns how many a second.
-func (r *run) store(ctx context.Context, c *contender, from, to int) (float64, error) {
-	total := load.Result{Items: int64(to - from)}
-	for from < to {
+// store loads the first people under their own ids, and returns how many a second.
+func (r *run) store(ctx context.Context, c *contender, to int) (float64, error) {
+	total := load.Result{Items: int64(to)}
+	for from := 0; from < to; {
 		plan := &load.Plan{Frame: c.writer.frame, Check: func(_ int, reply []byte) error { return c.writer.checkDeposit(0, reply) }}
 		for ; len(plan.Requests) < storeChunk && from < to; from += storeBatch {
 			plan.Requests = append(plan.Requests, c.writer.store(nil, from, min(storeBatch, to-from)))
@@ -124,12 +122,13 @@ func (r *run) store(ctx context.Context, c *contender, from, to int) (float64, e
 }
 
 // fill stores the first people in each contender.
-func (r *run) fill(ctx context.Context, people int, all ...*contender) (err error) {
+func (r *run) fill(ctx context.Context, people int, all ...*contender) error {
 	for _, c := range all {
-		if c.stored, err = r.store(ctx, c, 0, people); err != nil {
+		rate, err := r.store(ctx, c, people)
+		if err != nil {
 			return err
 		}
-		r.logf("%s: stored %s people, %s a second", c.name, thousands(people), thousands(c.stored))
+		r.logf("%s: stored %s people, %s a second", c.name, thousands(people), thousands(rate))
 	}
 	return nil
 }
@@ -144,12 +143,15 @@ func (r *run) filled(ctx context.Context, name string, o options, people int) (*
 	return c, r.fill(ctx, people, c)
 }
 
-// ours names the node that stands beside the peer.
-const ours = "Cloakroom"
+// The names of the nodes that stand beside the peer.
+const (
+	ours    = "Cloakroom"
+	withTLS = ours + " with TLS"
+)
 
 // pair returns a node and, if there is one, the peer. Each has so many people.
-func (r *run) pair(ctx context.Context, o options, people int) ([]*contender, error) {
-	f, err := r.found(ctx, o)
+func (r *run) pair(ctx context.Context, people int) ([]*contender, error) {
+	f, err := r.found(ctx, options{})
 	if err != nil {
 		return nil, err
 	}

@@ -2,79 +2,76 @@ package bench
 
 import (
 	"fmt"
+	"math/bits"
 	"math/rand/v2"
-	"slices"
 
 	"cloakroom/bench/load"
 )
 
-// maxRequests bounds the requests of a plan that is repeated.
-const maxRequests = 65_536
+// workload says which people each request asks for.
+type workload struct {
+	batch    int
+	requests int // 0: there is no last one
+	// who appends the people of request n. It gives the same people for the same n, so
+	// that all servers get the same requests, and a reply can be checked.
+	who func(dst []uint32, n int) []uint32
+}
 
-// zipfExponent is the skew of the Zipf draws: about a fifth of all draws from
-// a million go to the first hundred people.
-const zipfExponent = 1.01
+// group is the people 0, step, 2 × step and so on. The step spreads a small group
+// over all of a server's memory.
+type group struct{ size, step int }
 
-// draws are the people that the requests of a plan ask for; every contender
-// gets the same. All batch sizes draw the same sequence, so that together they show
-// no more people than a node remembers.
-func (r *run) draws(people, batch int, zipf bool) [][]uint32 {
-	rnd := rand.New(rand.NewPCG(r.Seed, 0))
-	next := func() uint32 { return uint32(rnd.IntN(people)) }
-	if zipf {
-		z := rand.NewZipf(rnd, zipfExponent, 1, uint64(people-1))
-		next = func() uint32 { return uint32(z.Uint64()) }
-	}
-	requests := min(max(r.PlanIDs/batch, 1), maxRequests)
-	all := make([][]uint32, requests)
-	flat := make([]uint32, 0, requests*batch)
+func everybody(people int) group { return group{people, 1} }
+
+// recurringStep makes every fourth person one who recurs.
+const recurringStep = 4
+
+func recurring(people int) group { return group{people / recurringStep, recurringStep} }
+
+func (g group) has(person int) bool { return person%g.step == 0 && person/g.step < g.size }
+
+// random draws every id of every request anew, uniformly from the group.
+func (r *run) random(g group, batch int) workload {
+	return workload{batch: batch, who: func(dst []uint32, n int) []uint32 {
+		var source rand.PCG
+		source.Seed(r.Seed, uint64(n))
+		for range batch {
+			i, _ := bits.Mul64(source.Uint64(), uint64(g.size))
+			dst = append(dst, uint32(i)*uint32(g.step))
+		}
+		return dst
+	}}
+}
+
+// shuffled returns the people of the group in random order.
+func (r *run) shuffled(g group) []uint32 {
+	all := make([]uint32, g.size)
 	for i := range all {
-		flat = drawDistinct(flat, batch, next)
-		all[i] = flat[len(flat)-batch:]
+		all[i] = uint32(i * g.step)
 	}
+	rand.New(rand.NewPCG(r.Seed, 1)).Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	return all
 }
 
-// everybody returns pages that show each of the people from to to-1 once, in random order.
-func (r *run) everybody(from, to int) [][]uint32 {
-	flat := make([]uint32, to-from)
-	for i := range flat {
-		flat[i] = uint32(from + i)
-	}
-	rand.New(rand.NewPCG(r.Seed, 1)).Shuffle(len(flat), func(i, j int) { flat[i], flat[j] = flat[j], flat[i] })
-	return slices.Collect(slices.Chunk(flat, page))
+// eachOnce asks for each of the people once, in pages.
+func eachOnce(people []uint32) workload {
+	return workload{batch: page, requests: (len(people) + page - 1) / page, who: func(dst []uint32, n int) []uint32 {
+		return append(dst, people[n*page:min((n+1)*page, len(people))]...)
+	}}
 }
 
-// drawDistinct appends n people that differ: a page asks for each person once.
-// After many draws in vain it takes the next person instead of the drawn one.
-func drawDistinct(dst []uint32, n int, next func() uint32) []uint32 {
-	seen := make(map[uint32]bool, n)
-	for tries := 0; len(seen) < n; tries++ {
-		one := next()
-		if tries > 20*n {
-			for seen[one] {
-				one++
+// resolvePlan writes the workload's requests in the contender's protocol.
+func resolvePlan(c *contender, w workload) *load.Plan {
+	var who []uint32
+	return &load.Plan{Items: w.batch, Count: w.requests, Frame: c.reader.frame,
+		Build: func(dst []byte, n int) []byte {
+			who = w.who(who[:0], n)
+			return c.reader.resolve(dst, who)
+		},
+		Check: func(n int, reply []byte) error {
+			if err := c.reader.checkResolve(w.who(nil, n), reply); err != nil {
+				return fmt.Errorf("request %d: %w", n, err)
 			}
-		}
-		if !seen[one] {
-			seen[one] = true
-			dst = append(dst, one)
-		}
-	}
-	return dst
-}
-
-// resolvePlan writes the requests for the draws as the contender wants them.
-func resolvePlan(c *contender, draws [][]uint32) *load.Plan {
-	plan := &load.Plan{Items: len(draws[0]), Frame: c.reader.frame}
-	for _, who := range draws {
-		plan.Requests = append(plan.Requests, c.reader.resolve(nil, who))
-	}
-	plan.Check = func(i int, reply []byte) error {
-		if err := c.reader.checkResolve(draws[i], reply); err != nil {
-			return fmt.Errorf("request %d: %w", i, err)
-		}
-		return nil
-	}
-	return plan
+			return nil
+		}}
 }

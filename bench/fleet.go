@@ -30,12 +30,10 @@ type fleet struct {
 
 // options say how a fleet differs from one node with default settings.
 type options struct {
-	program       string
-	nodes, shards int
-	more          []string // fields beside display_name; if given, the schema has no others
-	email         bool     // the schema has the field email too, and writes fill it
-	mode          string   // of recovery
-	tls           bool
+	program string
+	nodes   int
+	email   bool // the schema has only display_name and email, and writes fill both
+	tls     bool
 }
 
 // fleetNode is one node of a fleet.
@@ -54,8 +52,7 @@ const fleetStart = 10 * time.Minute
 
 // found makes a cluster that is ready and knows its callers.
 func (r *run) found(ctx context.Context, o options) (_ *fleet, err error) {
-	o.program, o.mode = cmp.Or(o.program, r.Cloakroom), cmp.Or(o.mode, "continuous")
-	o.shards = cmp.Or(o.shards, r.fewShards)
+	o.program = cmp.Or(o.program, r.Cloakroom)
 	f := &fleet{run: r, options: o}
 	if f.dir, err = r.tempDir(); err != nil {
 		return nil, err
@@ -65,8 +62,8 @@ func (r *run) found(ctx context.Context, o options) (_ *fleet, err error) {
 		return nil, err
 	}
 	args := []string{"node", "init", "--config", first.config(), "--single-person", "--print-secrets", "--out", f.path("init")}
-	if len(o.more) > 0 || o.email {
-		if err := os.WriteFile(f.path("schema.json"), f.schema(), 0o600); err != nil {
+	if o.email {
+		if err := os.WriteFile(f.path("schema.json"), []byte(emailSchema), 0o600); err != nil {
 			return nil, err
 		}
 		args = append(args, "--schema", f.path("schema.json"))
@@ -77,7 +74,7 @@ func (r *run) found(ctx context.Context, o options) (_ *fleet, err error) {
 	if err := first.start(ctx, ""); err != nil {
 		return nil, err
 	}
-	if f.reader, err = f.admitReader(ctx, "reader", "resolve", "--budget", wideBudget); err != nil {
+	if f.reader, err = f.admitReader(ctx, "reader", "--budget", wideBudget); err != nil {
 		return nil, err
 	}
 	if f.writer, err = f.admit(ctx, "writer", "--all-fields", "--all-issuers", "--action", "deposit,update,erase,schema-read"); err != nil {
@@ -86,19 +83,9 @@ func (r *run) found(ctx context.Context, o options) (_ *fleet, err error) {
 	return f, f.grow(ctx, o.nodes)
 }
 
-func (f *fleet) fields() []string { return append([]string{"display_name"}, f.more...) }
-
-func (f *fleet) schema() []byte {
-	const field = `{"name":%q,"type":%q,"purposes":["display"],"max_retention":"87600h"}`
-	var fields []string
-	for _, name := range f.fields() {
-		fields = append(fields, fmt.Sprintf(field, name, "text"))
-	}
-	if f.email {
-		fields = append(fields, fmt.Sprintf(field, "email", "email"))
-	}
-	return fmt.Appendf(nil, `{"fields":[%s]}`, strings.Join(fields, ","))
-}
+const emailSchema = `{"fields":[
+{"name":"display_name","type":"text","purposes":["display"],"max_retention":"87600h"},
+{"name":"email","type":"email","purposes":["display"],"max_retention":"87600h"}]}`
 
 // grow lets nodes join until there are so many, and waits for their replicas.
 func (f *fleet) grow(ctx context.Context, nodes int) error {
@@ -126,19 +113,18 @@ func (f *fleet) add() (*fleetNode, error) {
 	}
 	n := &fleetNode{fleet: f, name: fmt.Sprintf("n%d", len(f.nodes)+1), api: addrs[0], cluster: addrs[1]}
 	f.nodes = append(f.nodes, n)
-	return n, n.configure(n.cluster)
+	return n, n.configure()
 }
 
-// configure writes the configuration file. Others go to the node's own address, which
-// is where it listens unless something stands between.
-func (n *fleetNode) configure(listen string) error {
-	text := fmt.Sprintf("node: { name: %s, data: %[1]s }\noperator: { listen: %q }\nrecovery: { mode: %s }\napi:\n  listen: %q\n", n.name, n.operator(), n.fleet.mode, n.api)
+// configure writes the configuration file.
+func (n *fleetNode) configure() error {
+	text := fmt.Sprintf("node: { name: %s, data: %[1]s }\noperator: { listen: %q }\napi:\n  listen: %q\n", n.name, n.operator(), n.api)
 	if n.fleet.tls {
 		text += "  tls: internal\n"
 	}
-	text += fmt.Sprintf("cluster:\n  listen: %q\n  advertise: %q\n", listen, n.cluster)
-	if n.fleet.shards > 0 {
-		text += fmt.Sprintf("  shards: %d\n", n.fleet.shards)
+	text += fmt.Sprintf("cluster:\n  listen: %q\n  advertise: %[1]q\n", n.cluster)
+	if n.fleet.run.fewShards > 0 {
+		text += fmt.Sprintf("  shards: %d\n", n.fleet.run.fewShards)
 	}
 	if n.fleet.run.unlocked {
 		text += "memory: { lock: \"off\" }\n"
@@ -182,13 +168,12 @@ func (n *fleetNode) start(ctx context.Context, until string, more ...string) (er
 	return err
 }
 
-// wideBudget is the largest budget there is. A node counts it like any other. The default
-// would last for a few milliseconds, and people whom a node has forgotten count again.
+// wideBudget is the largest budget there is. The default would last for a few milliseconds.
 const wideBudget = "1000000000/1h"
 
-// admitReader makes a principal with one action, one purpose and the measured fields.
-func (f *fleet) admitReader(ctx context.Context, name, action string, more ...string) (token string, err error) {
-	return f.admit(ctx, name, append(more, "--action", action, "--purpose", "display", "--field", strings.Join(f.fields(), ","))...)
+// admitReader makes a principal with one action, one purpose and one field.
+func (f *fleet) admitReader(ctx context.Context, name string, more ...string) (token string, err error) {
+	return f.admit(ctx, name, append(more, "--action", "resolve", "--purpose", "display", "--field", "display_name")...)
 }
 
 func (f *fleet) admit(ctx context.Context, name string, grant ...string) (token string, err error) {
@@ -204,8 +189,8 @@ func (f *fleet) admit(ctx context.Context, name string, grant ...string) (token 
 func (n *fleetNode) contender(name string) *contender {
 	f := n.fleet
 	c := &contender{name: name, node: n, dial: load.Config{Addr: n.api, Connections: f.run.Connections},
-		reader: &cloakroomProtocol{crowd: f.run.crowd, addr: n.api, more: f.more, token: f.reader, extra: "Cloakroom-Purpose: display\r\n"},
-		writer: &cloakroomProtocol{crowd: f.run.crowd, addr: n.api, more: f.more, email: f.email, token: f.writer}}
+		reader: &cloakroomProtocol{crowd: f.run.crowd, addr: n.api, token: f.reader, extra: "Cloakroom-Purpose: display\r\n"},
+		writer: &cloakroomProtocol{crowd: f.run.crowd, addr: n.api, email: f.email, token: f.writer}}
 	for _, member := range f.nodes {
 		c.servers = append(c.servers, member.server)
 	}

@@ -5,55 +5,78 @@ import (
 	"slices"
 )
 
-// claim is a row of the headline table: the node's figure, then the peer's, as far as measured.
+// headlineScenarios fill the headline tables.
+var headlineScenarios = []string{"reads", "large", "latency", "memory", "import", "five"}
+
+// claim is a row of a headline table: a figure, and the one that it is compared with, as far as measured.
 type claim struct {
-	name, goal string
-	figures    []float64
+	name    string
+	figures []float64
 }
 
-// headline sets the main figures beside the project's goals.
+// headline writes the main figures.
 func (r Report) headline(b *bytes.Buffer) {
-	claims := r.claims()
-	if !slices.ContainsFunc(claims, func(c claim) bool { return len(c.figures) > 0 }) {
-		return
-	}
-	head(b, "ids/s", ours, r[0].Setting.Peer, "ratio", "go for")
-	for _, c := range claims {
-		f := append(c.figures, 0, 0)
-		line(b, c.name, figure(f[0]), figure(f[1]), ratio(f[0], f[1]), c.goal)
+	if len(r) > 0 {
+		claimTable(b, r.besidePeer(), ours, r[0].Setting.Peer)
+		claimTable(b, r.besideItself(), "first", "second")
 	}
 }
 
-func (r Report) claims() []claim {
-	plain, growth, most := r.part("http"), r.part("people"), "10,000,000"
-	if c := growth.Curve; c != nil && len(c.Points) > 0 {
-		most = c.Points[len(c.Points)-1]
+// summary writes the three figures that the project's README repeats.
+func (r Report) summary(b *bytes.Buffer) {
+	claims := r.besidePeer()
+	claimTable(b, []claim{claims[0], claims[4], claims[len(claims)-1]}, ours, r[0].Setting.Peer)
+}
+
+func claimTable(b *bytes.Buffer, claims []claim, first, second string) {
+	claims = slices.DeleteFunc(claims, func(c claim) bool { return len(c.figures) == 0 })
+	if len(claims) > 0 {
+		head(b, "what", first, second, "ratio")
 	}
+	for _, c := range claims {
+		f := append(c.figures, 0)
+		line(b, c.name, figure(f[0]), figure(f[1]), ratio(f[0], f[1]))
+	}
+}
+
+func (r Report) besidePeer() []claim {
+	reads, large, memory := r.part("reads"), r.part("large"), r.part("memory").Memory
 	rates := func(p *Part, title string, batch int) []float64 {
-		return each(p.rows(title, batch), func(row Row) float64 { return row.PerSecond.Median })
+		return each(slices.DeleteFunc(p.rows(title, batch), func(row Row) bool { return row.Server == withTLS }), Row.rate)
 	}
-	imported := func(nodes int) []float64 {
-		for _, one := range r.part("import").Imports {
-			if one.Nodes == nodes {
-				return []float64{one.PerSecond.Median}
-			}
-		}
-		return nil
+	p99 := func(title string) []float64 {
+		runs := slices.DeleteFunc(slices.Clone(r.part("latency").Latencies), func(l Latency) bool { return l.Title != title })
+		return each(runs, func(l Latency) float64 { return l.P99 })
 	}
 	return []claim{
-		{"one id", "0.5", rates(plain, recurring, 1)},
-		{"10", "0.5", rates(plain, recurring, 10)},
-		{"100", "**1.3**", rates(plain, recurring, page)},
-		{"1,000", "1.6", rates(plain, recurring, 1000)},
-		{"100, per CPU-second of the server", "0.8", each(plain.rows(recurring, page), func(row Row) float64 { return row.PerCPUSecond.Median })},
-		{"100, with " + most + " people", "1.4", rates(growth, someOf+most, page)},
-		{"bytes a person, in records and index", "at most 1.1", each(r.part("memory").Memory, func(m Memory) float64 { return m.BytesPerSubject })},
-		{"bytes a person, counting the whole process", "–", each(r.part("memory").Memory, func(m Memory) float64 { return float64(m.RSSTo) / float64(m.To) })},
-		{"100, going through all " + most + " people", "–", rates(growth, allOf+most, page)},
-		{"100, with TLS (the peer without)", "1.0", rates(r.part("https"), recurring, page)},
-		{"p99 of 100 at the client, at half load, in µs", "under 1,000 µs", each(plain.Latencies, func(l Latency) float64 { return l.P99 })},
-		{"import into one node, people/s", "160,000/s", imported(1)},
-		{"import into three nodes, people/s", "80,000/s", imported(theNodes)},
+		{"pages of 100 from everybody, ids/s", rates(reads, ofEverybody, page)},
+		{"the same with " + thousands(largeFactor*large.Setting.People) + " people", rates(large, ofEverybody, page)},
+		{"pages of recurring people", rates(reads, ofRecurring, page)},
+		{"pages under the default budget", rates(reads, ofDefaultBudget, page)},
+		{"one id a request, ids/s", rates(reads, ofEverybody, 1)},
+		{"10 ids", rates(reads, ofEverybody, 10)},
+		{"1,000 ids", rates(reads, ofEverybody, 1000)},
+		{"p99 of a page at half load, everybody, ms", p99(ofEverybody)},
+		{"the same, recurring people", p99(ofRecurring)},
+		{"bytes a person after the import, whole process", each(memory, func(m Memory) float64 { return m.Imported })},
+		{"bytes a person after reading everybody, whole process", each(memory, func(m Memory) float64 { return m.Read })},
+	}
+}
+
+func (r Report) besideItself() []claim {
+	reads, five := r.part("reads"), r.part("five").rows(ofEverybody, page)
+	var secure []float64
+	if rows := reads.rows(ofEverybody, page); len(rows) > 1 {
+		secure = []float64{rows[1].rate(), rows[0].rate()}
+	}
+	imports := each(r.part("import").Imports, func(i Import) float64 { return i.PerSecond.Median })
+	slices.Reverse(imports)
+	return []claim{
+		{"pages with TLS, and without, ids/s", secure},
+		{"processor µs for a page of never-seen people, and of recurring ones", each(reads.rows(ofNeverSeen, page), Row.micros)},
+		{"pages at one of five nodes, and at a node that holds all, ids/s", each(five, Row.rate)},
+		{"processor µs of all nodes for these pages", each(five, Row.micros)},
+		{"import into three nodes, and into one, people/s", imports},
 	}
 }
 

@@ -32,18 +32,18 @@ func (r *run) importWith(ctx context.Context, builds ...build) (err error) {
 		}
 		file := fleets[0].path("people.csv")
 		key := func(i uint64) string { return "employee-" + strconv.FormatUint(i, 10) }
-		if err := writeCSV(file, r.crowd, "key", key, 0, r.ImportRows); err != nil {
+		if err := writeCSV(file, r.crowd, "key", key, importColumns, r.FewerPeople); err != nil {
 			return fmt.Errorf("write people: %w", err)
 		}
 		for round, i := range turns(r.Repeats, len(builds)) {
-			took, err := fleets[i].nodes[0].importFile(ctx, file, r.ImportRows, "--key", "key", "--out", fleets[i].path(fmt.Sprintf("map%d.csv", round)))
+			took, err := fleets[i].nodes[0].importFile(ctx, file, r.FewerPeople, "--key", "key", "--out", fleets[i].path(fmt.Sprintf("map%d.csv", round)))
 			if err != nil {
 				return err
 			}
-			rates[i] = append(rates[i], float64(r.ImportRows)/took.Seconds())
+			rates[i] = append(rates[i], float64(r.FewerPeople)/took.Seconds())
 		}
 		for i, b := range builds {
-			r.part.Imports = append(r.part.Imports, Import{Server: b.name, Nodes: nodes, Rows: r.ImportRows, PerSecond: *spreadOf(rates[i])})
+			r.part.Imports = append(r.part.Imports, Import{Server: b.name, Nodes: nodes, Rows: r.FewerPeople, PerSecond: *spreadOf(rates[i])})
 			r.logf("import, %s, %d nodes: %.0f rows/s", b.name, nodes, rates[i])
 		}
 		r.stopServers()
@@ -51,15 +51,15 @@ func (r *run) importWith(ctx context.Context, builds ...build) (err error) {
 	return nil
 }
 
-// importPeople has the command line store people from to to-1 under their own ids
-// through the node, and returns how long it took.
-func (n *fleetNode) importPeople(ctx context.Context, from, to int) (time.Duration, error) {
+// importPeople has the command line store the first people under their own ids.
+func (n *fleetNode) importPeople(ctx context.Context, columns []string, people int) error {
 	f := n.fleet
 	file := f.path("people.csv")
-	if err := writeCSV(file, f.run.crowd, "id", func(i uint64) string { return f.run.crowd.ID(i).String() }, from, to); err != nil {
-		return 0, fmt.Errorf("write people: %w", err)
+	if err := writeCSV(file, f.run.crowd, "id", func(i uint64) string { return f.run.crowd.ID(i).String() }, columns, people); err != nil {
+		return fmt.Errorf("write people: %w", err)
 	}
-	return n.importFile(ctx, file, to-from, "--id", "id")
+	_, err := n.importFile(ctx, file, people, "--id", "id")
+	return err
 }
 
 // importFile times an import, which must store so many rows.
@@ -80,19 +80,19 @@ func (n *fleetNode) importFile(ctx context.Context, file string, rows int, flags
 // importColumns are the fields in a file of people.
 var importColumns = []string{"display_name", "email", "birth_date"}
 
-// writeCSV writes people from to to-1 into a file, a row each that begins with its
-// name in a column of its own.
-func writeCSV(path string, crowd *people.People, column string, name func(i uint64) string, from, to int) error {
+// writeCSV writes the first people into a file. A row has their key, and then the
+// columns, which are the first of importColumns.
+func writeCSV(path string, crowd *people.People, keyColumn string, key func(i uint64) string, columns []string, rows int) error {
 	file, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}
 	defer file.Close()
 	out := csv.NewWriter(file)
-	out.Write(append([]string{column}, importColumns...))
-	for i := uint64(from); i < uint64(to); i++ {
-		out.Write([]string{name(i), string(crowd.AppendName(nil, i)),
-			string(crowd.AppendEmail(nil, i)), string(crowd.AppendBirthDate(nil, i))})
+	out.Write(append([]string{keyColumn}, columns...))
+	for i := range uint64(rows) {
+		out.Write([]string{key(i), string(crowd.AppendName(nil, i)),
+			string(crowd.AppendEmail(nil, i)), string(crowd.AppendBirthDate(nil, i))}[:1+len(columns)])
 	}
 	out.Flush()
 	return out.Error()

@@ -3,58 +3,51 @@ package bench
 import (
 	"context"
 	"fmt"
-	"runtime"
-	"time"
 
 	"cloakroom/bench/load"
 )
 
-// tail measures a node's latency at half load for so long that it renews its budget.
-// The peer and a node with TLS then get the same load.
-func (r *run) tail(ctx context.Context) error {
-	all, err := r.pair(ctx, options{}, r.People)
+// latency sends pages at half of the rate that the node can take, first of recurring
+// people and then of everybody. The peer then gets the same pages from everybody.
+func (r *run) latency(ctx context.Context) error {
+	all, err := r.pair(ctx, r.People)
 	if err != nil {
 		return err
 	}
-	draws := r.draws(r.People, page, false)
-	rows, err := r.resolves(ctx, recurring, draws, all[:1])
-	if err != nil {
-		return err
-	}
-	r.part.Rows = nil // the scenario "http" reports this rate
-	rate := rows[0].RequestsPerSecond / 2
-	for i, d := range []time.Duration{r.Tail, r.Observe}[:len(all)] {
-		if err := r.latency(ctx, all[i], all, rate, d); err != nil {
+	for _, kind := range []struct {
+		title   string
+		people  group
+		servers []*contender
+	}{{ofRecurring, recurring(r.People), all[:1]}, {ofEverybody, everybody(r.People), all}} {
+		rows, err := r.resolves(ctx, kind.title, kind.people, all[:1])
+		if err != nil {
 			return err
 		}
+		for _, c := range kind.servers {
+			l := Latency{Title: kind.title, Server: c.name, Seconds: r.Tail.Seconds(), RequestsPerSecond: rows[0].PerSecond.Median / page / 2}
+			if err := r.openLoop(ctx, c, all, resolvePlan(c, r.random(kind.people, page)), l); err != nil {
+				return err
+			}
+		}
 	}
-	r.stopServers()
-	secure, err := r.filled(ctx, ours+" with TLS", options{tls: true}, r.People)
-	if err != nil {
-		return err
-	}
-	return r.latency(ctx, secure, nil, rate, r.Observe)
+	r.part.Rows = nil // the scenario "reads" reports these rates
+	return nil
 }
 
-// latency sends so many pages a second for d, whether or not the server keeps up.
-func (r *run) latency(ctx context.Context, c *contender, all []*contender, rate float64, d time.Duration) error {
-	plan := resolvePlan(c, r.draws(r.People, page, false))
-	runtime.GC() // the generator's own collection would count as the server's latency
+// openLoop sends requests at the rate of l, whether or not the server keeps up, and adds l to the report.
+func (r *run) openLoop(ctx context.Context, c *contender, all []*contender, plan *load.Plan, l Latency) error {
 	return r.turn(ctx, c, all, func(gen *load.Generator) error {
 		// This uses every connection. Half load may leave one silent until the node closes it.
-		if _, err := gen.Once(ctx, plan); err != nil {
+		if _, err := gen.Closed(ctx, plan, 0, r.WarmUp); err != nil {
 			return err
 		}
-		before := c.serverLatency(ctx)
-		res, err := gen.Open(ctx, plan, r.WarmUp, d, max(rate, 2/d.Seconds()))
+		res, err := gen.Open(ctx, plan, r.WarmUp, r.Tail, max(l.RequestsPerSecond, 2/l.Seconds))
 		if err != nil {
 			return fmt.Errorf("latency: %w", err)
 		}
-		l := Latency{Server: fmt.Sprintf("%s, %g s", c.name, d.Seconds()), Batch: page, RequestsPerSecond: rate, Requests: res.Requests,
-			ServerP99: c.serverLatency(ctx).quantileSince(before, 0.99)}
 		l.fill(res.Latency)
 		r.part.Latencies = append(r.part.Latencies, l)
-		r.logf("%s at %.0f/s: p50 %.0f µs, p99 %.0f µs, max %.0f µs", c.name, rate, l.P50, l.P99, l.Max)
+		r.logf("%s, %s at %.0f/s: p50 %.2f ms, p99 %.2f ms, max %.2f ms", l.Title, c.name, l.RequestsPerSecond, l.P50, l.P99, l.Max)
 		return nil
 	})
 }

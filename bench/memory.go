@@ -3,50 +3,48 @@ package bench
 import (
 	"context"
 
-	"cloakroom/bench/server"
-	"cloakroom/internal/people"
+	"cloakroom/bench/load"
+	"cloakroom/internal/wait"
 )
 
-// slopeNameBytes is the length of the names in the memory scenario.
-const slopeNameBytes = 25
-
-// memory compares a small and a large server of each kind. A node's slope is that of its
-// records and their index: its logs fill and empty in turns, which would make the slope of
-// its resident memory a matter of chance.
-func (r *run) memory(ctx context.Context) (err error) {
-	if r.crowd, err = people.New(people.Config{Seed: r.Seed, NameBytes: slopeNameBytes}); err != nil {
-		return err
-	}
-	large, err := r.pair(ctx, options{}, r.People)
+// memory measures the resident memory of each server: at rest after the import, and
+// directly after it has shown everybody and then answered random pages for a while.
+func (r *run) memory(ctx context.Context) error {
+	all, err := r.pair(ctx, 0)
 	if err != nil {
 		return err
 	}
-	small, err := r.pair(ctx, options{}, r.MemoryFrom)
-	if err != nil {
+	if err := r.fill(ctx, r.People, all[1:]...); err != nil {
 		return err
 	}
-	var servers []*server.Server
-	for i, c := range small {
-		servers = append(servers, c.servers[0], large[i].servers[0])
-	}
-	rss, err := server.LowestRSS(ctx, r.Observe, servers...)
-	if err != nil {
+	if err := all[0].node.importPeople(ctx, importColumns[:1], r.People); err != nil {
 		return err
 	}
-	for i, c := range small {
-		m := Memory{Server: c.name, NameBytes: slopeNameBytes, From: r.MemoryFrom, To: r.People, RSSFrom: rss[2*i], RSSTo: rss[2*i+1]}
-		from, to := m.RSSFrom, m.RSSTo
-		if c.node != nil {
-			if from, err = c.node.memory(ctx); err != nil {
-				return err
-			}
-			if to, err = large[i].node.memory(ctx); err != nil {
-				return err
-			}
+	if err := wait.For(ctx, r.Observe); err != nil {
+		return err
+	}
+	for _, c := range all {
+		imported, err := c.servers[0].RSS()
+		if err != nil {
+			return err
 		}
-		m.BytesPerSubject = float64(to-from) / float64(m.To-m.From)
+		if err := r.show(ctx, everybody(r.People), c); err != nil {
+			return err
+		}
+		err = r.drive(ctx, c, func(gen *load.Generator) error {
+			_, err := gen.Closed(ctx, resolvePlan(c, r.random(everybody(r.People), page)), 0, r.Observe)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		read, err := c.servers[0].RSS()
+		if err != nil {
+			return err
+		}
+		m := Memory{Server: c.name, Imported: float64(imported) / float64(r.People), Read: float64(read) / float64(r.People)}
 		r.part.Memory = append(r.part.Memory, m)
-		r.logf("%s: %.1f bytes a person", c.name, m.BytesPerSubject)
+		r.logf("%s: %.0f bytes a person after the import, %.0f after reading", c.name, m.Imported, m.Read)
 	}
 	return nil
 }

@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,35 +17,42 @@ func testRun(t *testing.T) *run {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &run{Config: Config{People: 5000, Seed: 1, PlanIDs: 100_000, Rounds: 2, Round: time.Millisecond, WarmUp: time.Millisecond, Log: t.Output()}, crowd: crowd}
+	return &run{Config: Config{People: 5000, Seed: 1, Rounds: 2, Round: time.Millisecond, WarmUp: time.Millisecond, Log: t.Output()}, crowd: crowd}
 }
 
-func TestDraws(t *testing.T) {
+func TestRandomPagesReachTheWholeGroupAndNeverRepeat(t *testing.T) {
 	r := testRun(t)
-	for _, zipf := range []bool{false, true} {
-		counts := map[uint32]int{}
-		total := 0
-		for _, who := range r.draws(r.People, 100, zipf) {
-			seen := map[uint32]bool{}
+	for _, g := range []group{everybody(r.People), recurring(r.People)} {
+		w, counts, pages := r.random(g, page), map[uint32]int{}, map[[page]uint32]bool{}
+		for n := range g.size { // 100 draws for each person
+			who := w.who(nil, n)
+			if pages[[page]uint32(who)] || !slices.Equal(who, w.who(nil, n)) {
+				t.Fatalf("%+v: page %d repeats another, or changes", g, n)
+			}
+			pages[[page]uint32(who)] = true
 			for _, one := range who {
-				if int(one) >= r.People || seen[one] {
-					t.Fatalf("zipf %v: drew %d, twice or out of range", zipf, one)
-				}
-				seen[one] = true
 				counts[one]++
-				total++
 			}
 		}
-		if total < r.PlanIDs {
-			t.Errorf("zipf %v: %d ids", zipf, total)
+		for one, count := range counts {
+			if !g.has(int(one)) || count < 50 || count > 150 {
+				t.Errorf("%+v: person %d was drawn %d times", g, one, count)
+			}
 		}
-		share := float64(counts[0]) / float64(total)
-		if even := 1.0 / float64(r.People); zipf && share < 10*even || !zipf && share > 3*even {
-			t.Errorf("zipf %v: person 0 has a share of %v", zipf, share)
+		if len(counts) != g.size {
+			t.Errorf("%+v: %d people were drawn", g, len(counts))
 		}
 	}
-	if got := len(r.draws(r.People, 1000, true)[0]); got != 1000 {
-		t.Errorf("got %d people in a batch of 1000", got)
+}
+
+// The generator shares its cores with the server.
+func TestBuildingARequestAllocatesNothing(t *testing.T) {
+	r := testRun(t)
+	for _, p := range []protocol{&cloakroomProtocol{crowd: r.crowd}, &redisProtocol{crowd: r.crowd}} {
+		plan, buf := resolvePlan(&contender{reader: p}, r.random(everybody(r.People), page)), []byte(nil)
+		if got := testing.AllocsPerRun(10, func() { buf = plan.Build(buf[:0], 7) }); got != 0 {
+			t.Errorf("%T: %v allocations", p, got)
+		}
 	}
 }
 
@@ -108,32 +114,6 @@ func TestCheckDeposit(t *testing.T) {
 	}
 }
 
-func TestServerQuantile(t *testing.T) {
-	text := `# HELP cloakroom_request_seconds time
-cloakroom_request_seconds_bucket{route="resolve",le="0.001"} 10
-cloakroom_request_seconds_bucket{route="resolve",le="0.002"} 20
-cloakroom_request_seconds_bucket{route="resolve",le="+Inf"} 20
-cloakroom_request_seconds_bucket{route="get",le="0.001"} 0
-cloakroom_request_seconds_bucket{route="get",le="0.002"} 10
-cloakroom_request_seconds_bucket{route="get",le="+Inf"} 10
-cloakroom_request_seconds_sum{route="get"} 1
-another_bucket{le="0.001"} 99
-`
-	b := parseBuckets(strings.NewReader(text), requestSeconds)
-	if len(b) != 3 || b[0.002] != 30 || b[math.Inf(1)] != 30 {
-		t.Fatalf("got %v", b)
-	}
-	if got := b.quantileSince(nil, 0.5); math.Abs(got-1250) > 1 {
-		t.Errorf("got a median of %v µs, want 1250", got)
-	}
-	if got := b.quantileSince(b, 0.5); got != 0 {
-		t.Errorf("got a median of %v µs of nothing", got)
-	}
-	if got := buckets(nil).quantileSince(nil, 0.99); got != 0 {
-		t.Errorf("got %v from no histogram", got)
-	}
-}
-
 func TestSpreadAndThousands(t *testing.T) {
 	if got := *spreadOf([]float64{4, 1, 3, 2}); got != (Spread{2.5, 1, 4}) {
 		t.Errorf("got %v", got)
@@ -149,12 +129,16 @@ func TestSpreadAndThousands(t *testing.T) {
 }
 
 func TestEverybodyIsShownOnce(t *testing.T) {
-	shown := slices.Concat(testRun(t).everybody(10, 260)...)
+	var shown []uint32
+	w := eachOnce(testRun(t).shuffled(everybody(250)))
+	for n := range w.requests {
+		shown = w.who(shown, n)
+	}
 	if slices.IsSorted(shown) {
 		t.Error("the order is not random")
 	}
 	slices.Sort(shown)
-	if len(shown) != 250 || shown[0] != 10 || shown[249] != 259 || len(slices.Compact(shown)) != 250 {
+	if len(shown) != 250 || shown[0] != 0 || shown[249] != 249 || len(slices.Compact(shown)) != 250 {
 		t.Errorf("got %v", shown)
 	}
 }

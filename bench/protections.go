@@ -5,11 +5,14 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"cloakroom/bench/load"
+	"cloakroom/internal/wait"
 )
 
 // Protection is one safeguard, as a running node showed it.
@@ -52,27 +55,54 @@ func (n *fleetNode) protections(ctx context.Context) ([]Protection, error) {
 	if leases == 0 { // a stall lets them run out
 		return nil, fmt.Errorf("the node holds no lease: %w", load.ErrBusy)
 	}
-	g, err := n.busiestReader(ctx)
+	g, err := n.countedReader(ctx)
 	if err != nil {
 		return nil, err
 	}
-	log, err := os.ReadFile(n.auditLog())
+	naming, err := n.auditNamesPeople()
 	if err != nil {
 		return nil, err
 	}
-	naming, locked := bytes.Count(log, []byte(`"people":`)), s.Memory.Locked
+	locked := s.Memory.Locked
 	return []Protection{
 		{Name: "guarded memory", On: locked.Keys > 0 && locked.Pool > 0, waived: n.fleet.run.unlocked,
 			Evidence: fmt.Sprintf("`%s`; locked: %.1f MiB of keys, %.1f MiB of buffers, %.0f MiB of records", s.Memory.Backend, mib(locked.Keys), mib(locked.Pool), mib(locked.Arena))},
 		{Name: "erasure of registers and stacks", On: s.Memory.Erasure == "on", Evidence: "`erasure: " + s.Memory.Erasure + "`"},
-		{Name: "shards on disk", On: s.Recovery == "continuous", waived: n.fleet.mode == "none", Evidence: "`recovery: " + s.Recovery + "`"},
+		{Name: "shards on disk", On: s.Recovery == "continuous", Evidence: "`recovery: " + s.Recovery + "`"},
 		{Name: "narrow rights", On: s.Access.Strict && len(g.Actions) == 1 && len(g.Purposes) == 1 && len(g.Fields) > 0,
 			Evidence: fmt.Sprintf("the caller may `%s` `%s` for the purpose `%s`", strings.Join(g.Actions, ", "), strings.Join(g.Fields, ", "), strings.Join(g.Purposes, ", "))},
 		{Name: "a budget", On: g.Used[0].People > 0, Evidence: fmt.Sprintf("%s people counted against `%s`", thousands(g.Used[0].People), g.Used[0].Budget)},
-		{Name: "the audit log by person", On: naming > 0 && s.Audit.Lost == 0,
-			Evidence: fmt.Sprintf("%s lines, of which %s name people; %d lost", thousands(s.Audit.Entries), thousands(naming), s.Audit.Lost)},
+		{Name: "the audit log by person", On: naming && s.Audit.Lost == 0,
+			Evidence: fmt.Sprintf("%s lines; %d lost", thousands(s.Audit.Entries), s.Audit.Lost)},
 		{Name: "leases", On: true, Evidence: fmt.Sprintf("held for %d of %d shards", leases, len(s.Shards))},
 	}, nil
+}
+
+// auditNamesPeople reports whether the first megabyte of the audit log names people.
+func (n *fleetNode) auditNamesPeople() (bool, error) {
+	file, err := os.Open(n.auditLog())
+	if err != nil {
+		return false, err
+	}
+	defer file.Close()
+	start, err := io.ReadAll(io.LimitReader(file, 1<<20))
+	return bytes.Contains(start, []byte(`"people":`)), err
+}
+
+// countDelay bounds how long a node may take to report the people that it has counted.
+const countDelay = 15 * time.Second
+
+// countedReader is busiestReader, but waits until people have been counted.
+func (n *fleetNode) countedReader(ctx context.Context) (grant, error) {
+	for end := time.Now().Add(countDelay); ; {
+		g, err := n.busiestReader(ctx)
+		if err != nil || g.Used[0].People > 0 || time.Now().After(end) {
+			return g, err
+		}
+		if err := wait.For(ctx, 250*time.Millisecond); err != nil {
+			return g, err
+		}
+	}
 }
 
 // grant is what the benchmark needs of `cloakroom principals list --json`.

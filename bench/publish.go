@@ -18,17 +18,7 @@ func (p *Part) save(dir string) error {
 		return err
 	}
 	all, err := loadParts(dir)
-	return errors.Join(err, p.savePicture(dir), writeJSON(filepath.Join(dir, "bench.json"), all), writeFile(filepath.Join(dir, "bench.md"), all.Markdown()))
-}
-
-// picture returns the path of the curve's picture, from the page that shows it.
-func (p *Part) picture() string { return "curves/" + p.Scenario + ".svg" }
-
-func (p *Part) savePicture(dir string) error {
-	if p.Curve == nil {
-		return nil
-	}
-	return writeFile(filepath.Join(dir, p.picture()), p.Curve.svg())
+	return errors.Join(err, writeJSON(filepath.Join(dir, "bench.json"), all), writeFile(filepath.Join(dir, "bench.md"), all.Markdown()))
 }
 
 // loadParts returns the saved parts that it can read.
@@ -48,47 +38,50 @@ func loadParts(dir string) (all Report, faults error) {
 	return all, faults
 }
 
-// Publish writes the parts saved in dir into a Markdown file, and their pictures beside it.
-// A place lies between <!-- bench:NAME --> and <!-- /bench -->. NAME is a scenario,
-// "headline" or "protections". A place whose parts are missing or have failed stays as it
-// is, and the error names it.
-func Publish(dir, file string) error {
-	text, err := os.ReadFile(file)
-	if err != nil {
-		return err
-	}
+// Publish writes the parts saved in dir into Markdown files. A place lies between
+// <!-- bench:NAME --> and <!-- /bench -->. NAME is a scenario, "headline", "summary" or
+// "protections". A place whose parts are missing or have failed stays as it is. The error
+// names it, unless a default run leaves its scenario out.
+func Publish(dir string, files ...string) error {
 	all, faults := loadParts(dir)
-	all = slices.DeleteFunc(all, func(p Part) bool { return p.Failure != "" || p.Scenario == "against" })
+	all = slices.DeleteFunc(all, func(p Part) bool { return p.Failure != "" })
 	place := regexp.MustCompile(`(?s)<!-- bench:(\w+) -->.*?<!-- /bench -->`)
-	text = place.ReplaceAllFunc(text, func(old []byte) []byte {
-		name := string(place.FindSubmatch(old)[1])
-		content, err := all.place(name)
-		if err = errors.Join(err, all.part(name).savePicture(filepath.Dir(file))); err != nil {
-			faults = errors.Join(faults, fmt.Errorf("the place %q stays as it was: %w", name, err))
-			return old
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			return err
 		}
-		return fmt.Appendf(nil, "<!-- bench:%s -->\n%s\n<!-- /bench -->", name, content)
-	})
-	return errors.Join(faults, writeFile(file, text))
+		text = place.ReplaceAllFunc(text, func(old []byte) []byte {
+			name := string(place.FindSubmatch(old)[1])
+			content, err := all.place(name)
+			if err == nil {
+				return fmt.Appendf(nil, "<!-- bench:%s -->\n%s\n<!-- /bench -->", name, content)
+			}
+			if !slices.Contains(onRequest, name) {
+				faults = errors.Join(faults, fmt.Errorf("the place %q stays as it was: %w", name, err))
+			}
+			return old
+		})
+		faults = errors.Join(faults, writeFile(file, text))
+	}
+	return faults
 }
 
 func (r Report) place(name string) ([]byte, error) {
-	var b bytes.Buffer
-	needs := []string{name}
+	needs, write := []string{name}, func(parts Report, b *bytes.Buffer) { parts[0].write(b) }
 	switch name {
 	case "headline":
-		needs = []string{"http", "https", "memory", "import", "people"}
-		r.headline(&b)
-		r.settings(&b)
+		needs, write = headlineScenarios, func(parts Report, b *bytes.Buffer) { parts.headline(b); parts.settings(b) }
+	case "summary":
+		needs, write = []string{"reads", "memory"}, Report.summary
 	case "protections":
-		needs = []string{"http"}
-		r.protections(&b)
-	default:
-		r.part(name).write(&b)
+		needs, write = []string{"reads"}, Report.protections
 	}
-	if needs = slices.DeleteFunc(needs, func(s string) bool { return r.part(s).Scenario != "" }); len(needs) > 0 {
-		return nil, fmt.Errorf("run -only %s first", strings.Join(needs, ","))
+	if missing := slices.DeleteFunc(slices.Clone(needs), func(s string) bool { return r.part(s).Scenario != "" }); len(missing) > 0 {
+		return nil, fmt.Errorf("run -only %s first", strings.Join(missing, ","))
 	}
+	var b bytes.Buffer
+	write(slices.DeleteFunc(slices.Clone(r), func(p Part) bool { return !slices.Contains(needs, p.Scenario) }), &b)
 	return b.Bytes(), nil
 }
 

@@ -6,36 +6,79 @@ import (
 	"slices"
 )
 
-// recurring is the title of the rows that the headline table shows.
-const recurring = "Resolves"
+// The titles of the rows that the headline table shows.
+const (
+	ofEverybody     = "Resolves of everybody"
+	ofRecurring     = "Resolves of recurring people"
+	ofNeverSeen     = "Resolves of never-seen people, beside recurring ones"
+	ofDefaultBudget = "Resolves under the default budget"
+)
 
-// plainReads measures resolves of each size beside the peer, and a page's latency at half load.
-func (r *run) plainReads(ctx context.Context) error {
-	all, err := r.pair(ctx, options{}, r.People)
+// defaultBudgetPeople fit into the default budget, with room for what a node reserves.
+const defaultBudgetPeople = 15_000
+
+// reads measures resolves beside the peer. The order matters: the node has to meet
+// never-seen people before it has shown everybody.
+func (r *run) reads(ctx context.Context) error {
+	all, err := r.pair(ctx, r.People)
 	if err != nil {
 		return err
 	}
-	if err := r.batches(ctx, r.Batches, all); err != nil {
+	if _, err := r.resolves(ctx, ofRecurring, recurring(r.People), all); err != nil {
 		return err
 	}
-	for i, row := range r.part.rows(recurring, page) {
-		if err := r.latency(ctx, all[i], all, row.RequestsPerSecond/2, r.Observe); err != nil {
+	if err := r.neverSeen(ctx, all[0], all); err != nil {
+		return err
+	}
+	secure, err := r.filled(ctx, withTLS, options{tls: true}, r.People)
+	if err != nil {
+		return err
+	}
+	if _, err := r.resolves(ctx, ofEverybody, everybody(r.People), slices.Insert(slices.Clone(all), 1, secure)); err != nil {
+		return err
+	}
+	secure.servers[0].Kill()
+	for _, batch := range []int{1, 10, 1000} {
+		if _, err := r.compare(ctx, ofEverybody, resolving(r.random(everybody(r.People), batch), all)); err != nil {
 			return err
 		}
 	}
-	return nil
-}
-
-// tlsReads measures a node with TLS beside the peer without.
-func (r *run) tlsReads(ctx context.Context) error {
-	all, err := r.pair(ctx, options{tls: true}, r.People)
+	token, err := all[0].node.fleet.admitReader(ctx, "default-budget")
 	if err != nil {
 		return err
 	}
-	return r.batches(ctx, []int{page}, all)
+	all[0] = all[0].reading(ours, func(p *cloakroomProtocol) { p.token = token })
+	few := min(r.People, defaultBudgetPeople)
+	_, err = r.resolves(ctx, ofDefaultBudget, group{few, r.People / few}, all)
+	return err
 }
 
-// against compares two builds.
+// neverSeen lets two kinds of pages take turns at a node that has shown only the
+// recurring people. Each round shows a further share of all the others.
+func (r *run) neverSeen(ctx context.Context, c *contender, all []*contender) error {
+	seen := recurring(r.People)
+	others := slices.DeleteFunc(r.shuffled(everybody(r.People)), func(person uint32) bool { return seen.has(int(person)) })
+	again := entry{contender: c, plan: resolvePlan(c, r.random(seen, page))}
+	first := again
+	first.contender = c.reading(c.name+", never seen", func(*cloakroomProtocol) {})
+	for share := range slices.Chunk(others, len(others)/r.Rounds/page*page) {
+		first.fresh = append(first.fresh, resolvePlan(c, eachOnce(share)))
+	}
+	_, err := r.compare(ctx, ofNeverSeen, []entry{first, again}, all...)
+	return err
+}
+
+// large measures pages from everybody with ten times the people.
+func (r *run) large(ctx context.Context) error {
+	all, err := r.pair(ctx, largeFactor*r.People)
+	if err != nil {
+		return err
+	}
+	_, err = r.resolves(ctx, ofEverybody, everybody(largeFactor*r.People), all)
+	return err
+}
+
+// against compares the resolves and imports of two builds.
 func (r *run) against(ctx context.Context) error {
 	builds := []build{{r.Cloakroom, r.Cloakroom}, {r.Against, r.Against}}
 	var all []*contender
@@ -46,88 +89,47 @@ func (r *run) against(ctx context.Context) error {
 		}
 		all = append(all, c)
 	}
-	if err := r.batches(ctx, r.Batches, all); err != nil {
+	if _, err := r.resolves(ctx, ofRecurring, recurring(r.People), all); err != nil {
+		return err
+	}
+	if _, err := r.resolves(ctx, ofEverybody, everybody(r.People), all); err != nil {
+		return err
+	}
+	if _, err := r.compare(ctx, ofEverybody, resolving(r.random(everybody(r.People), 1), all)); err != nil {
 		return err
 	}
 	r.stopServers()
 	return r.importWith(ctx, builds...)
 }
 
-func (r *run) batches(ctx context.Context, sizes []int, all []*contender) error {
-	for _, batch := range sizes {
-		if _, err := r.resolves(ctx, recurring, r.draws(r.People, batch, false), all); err != nil {
+// resolves compares random pages of a group, after each server has shown all of it.
+func (r *run) resolves(ctx context.Context, title string, g group, all []*contender) ([]Row, error) {
+	if err := r.show(ctx, g, all...); err != nil {
+		return nil, fmt.Errorf("%s: %w", title, err)
+	}
+	return r.compare(ctx, title, resolving(r.random(g, page), all))
+}
+
+// show checks every name of the group at each server. A node must then prove that its
+// protections are on.
+func (r *run) show(ctx context.Context, g group, all ...*contender) error {
+	pages := eachOnce(r.shuffled(g))
+	for _, c := range all {
+		if _, err := r.once(ctx, c, resolvePlan(c, pages)); err != nil {
 			return err
+		}
+		if c.node != nil {
+			if err := r.verify(ctx, c.node); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
 }
 
-// resolves compares reads of people who recur. Every node has shown them once before
-// the rounds, and must then prove that its protections are on.
-func (r *run) resolves(ctx context.Context, title string, draws [][]uint32, all []*contender) ([]Row, error) {
-	entries := resolving(draws, all)
-	for _, e := range entries {
-		for _, addr := range append([]string{e.dial.Addr}, e.dial.Others...) {
-			one := *e.contender
-			one.dial.Addr, one.dial.Others = addr, nil
-			if _, err := r.once(ctx, &one, e.plan); err != nil {
-				return nil, fmt.Errorf("%s: %w", title, err)
-			}
-		}
-		if e.node != nil {
-			if err := r.verify(ctx, e.node); err != nil {
-				return nil, err
-			}
-		}
-	}
-	return r.compare(ctx, title, entries)
-}
-
-func resolving(draws [][]uint32, all []*contender) (entries []entry) {
+func resolving(w workload, all []*contender) (entries []entry) {
 	for _, c := range all {
-		entries = append(entries, entry{contender: c, plan: resolvePlan(c, draws)})
+		entries = append(entries, entry{contender: c, plan: resolvePlan(c, w)})
 	}
 	return entries
-}
-
-// defaultBudgetPeople fit into the default budget, with room for what a node reserves.
-const defaultBudgetPeople = 15_000
-
-// pages measures other ways to read than the headline's. Each has a principal of its own.
-func (r *run) pages(ctx context.Context) error {
-	all, err := r.pair(ctx, options{}, r.People)
-	if err != nil {
-		return err
-	}
-	node, few := all[0], min(r.People, defaultBudgetPeople)
-	for i, kind := range []struct {
-		title, action string
-		budget        []string
-		draws         [][]uint32
-	}{
-		{"Resolves of " + thousands(few) + " people, under the default budget", "resolve", nil, r.draws(few, page, false)},
-		{"Resolves with a Zipf distribution", "resolve", []string{"--budget", wideBudget}, r.draws(r.People, page, true)},
-		{"`GET` of one person", "read", []string{"--budget", wideBudget}, r.draws(r.People, 1, false)},
-	} {
-		token, err := node.node.fleet.admitReader(ctx, fmt.Sprintf("reader-%d", i), kind.action, kind.budget...)
-		if err != nil {
-			return err
-		}
-		all[0] = node.reading(ours, func(p *cloakroomProtocol) { p.token, p.get = token, kind.action == "read" })
-		if _, err := r.resolves(ctx, kind.title, kind.draws, all); err != nil {
-			return err
-		}
-	}
-	return r.newPeople(ctx, node)
-}
-
-// newPeople shows everybody once, to a principal that has read nobody yet.
-func (r *run) newPeople(ctx context.Context, c *contender) error {
-	pages := r.everybody(0, r.People)
-	e := entry{contender: c, plan: resolvePlan(c, pages[:1])}
-	for share := range slices.Chunk(pages, len(pages)/r.Rounds) {
-		e.fresh = append(e.fresh, resolvePlan(c, share))
-	}
-	_, err := r.compare(ctx, "Resolves of people who are new to the budget and the audit log", []entry{e})
-	return err
 }

@@ -94,7 +94,7 @@ func appendBulk(dst, b []byte) []byte {
 }
 
 // startPeer starts an empty peer without persistence.
-func (r *run) startPeer(ctx context.Context, flags ...string) (*contender, error) {
+func (r *run) startPeer(ctx context.Context) (*contender, error) {
 	addrs, err := ports.Free(1)
 	if err != nil {
 		return nil, err
@@ -105,7 +105,7 @@ func (r *run) startPeer(ctx context.Context, flags ...string) (*contender, error
 	}
 	host, port, _ := net.SplitHostPort(addrs[0])
 	command := []string{r.Peer, "--bind", host, "--port", port, "--dir", dir, "--save", "", "--appendonly", "no"}
-	s, err := r.launch(ctx, server.Config{Name: r.part.Setting.Peer, Command: append(command, flags...)})
+	s, err := r.launch(ctx, server.Config{Name: r.part.Setting.Peer, Command: command})
 	if err != nil {
 		return nil, err
 	}

@@ -8,7 +8,7 @@ import (
 	"cloakroom/bench/replicas"
 )
 
-// replicated measures three nodes without their front doors beside bare raft,
+// replicated measures three nodes without HTTP beside bare raft,
 // and how long writes stop when a node dies.
 func (r *run) replicated(ctx context.Context) error {
 	const groups, recordBytes = 16, 75

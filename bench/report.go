@@ -19,16 +19,11 @@ type Part struct {
 	Failure     string       `json:"failure,omitempty"`
 	Repeated    int          `json:"repeated_steps,omitempty"` // because a server was busy
 	Protections []Protection `json:"protections,omitempty"`
-	Curve       *Curve       `json:"curve,omitempty"`
 	Rows        []Row        `json:"rows"`
 	Latencies   []Latency    `json:"latencies"`
-	Writes      []Latency    `json:"single_writes,omitempty"` // one after the other
 	Memory      []Memory     `json:"memory"`
 	Imports     []Import     `json:"imports,omitempty"`
-	Start       *Spread      `json:"start_seconds,omitempty"`
-	Nodes       *Nodes       `json:"nodes,omitempty"`
 	Replicas    *Replicas    `json:"replicas,omitempty"`
-	Erasures    *Erasures    `json:"erasures,omitempty"`
 	Recovery    *Recovery    `json:"recovery,omitempty"`
 	Search      *Search      `json:"search,omitempty"`
 }
@@ -43,44 +38,40 @@ type Spread struct {
 // Row is one server in one table with one batch size. Items are ids or
 // subjects.
 type Row struct {
+	Title          string  `json:"title"`
+	Server         string  `json:"server"`
+	Batch          int     `json:"batch"`
+	PerSecond      Spread  `json:"items_per_second"`
+	CPUMicros      float64 `json:"server_cpu_us_per_request"` // over all rounds, so that it includes occasional work
+	ServerCores    float64 `json:"server_cores"`
+	GeneratorCores float64 `json:"generator_cores"`
+	Ratio          float64 `json:"ratio,omitempty"` // to the last server that took turns with it
+	Checked        int64   `json:"replies_checked"`
+
+	rates    []float64
+	requests int64
+	elapsed  time.Duration
+	used     usage
+}
+
+// Latency is one run at a fixed arrival rate. Times are in ms from the intended start.
+type Latency struct {
 	Title             string  `json:"title"`
 	Server            string  `json:"server"`
-	Batch             int     `json:"batch"`
-	PerSecond         Spread  `json:"items_per_second"`
-	PerCPUSecond      Spread  `json:"items_per_server_cpu_second"`
+	Seconds           float64 `json:"seconds"`
 	RequestsPerSecond float64 `json:"requests_per_second"`
-	ServerCores       float64 `json:"server_cores"`
-	GeneratorCores    float64 `json:"generator_cores"`
-	AuditBytes        float64 `json:"audit_bytes_per_request"`
-	Ratio             float64 `json:"ratio,omitempty"` // to the last server that took turns with it
-	Checked           int64   `json:"replies_checked"`
-
-	rates, perCPU, cores, ownCores, requests, audit []float64
+	P50               float64 `json:"p50_ms"`
+	P90               float64 `json:"p90_ms"`
+	P99               float64 `json:"p99_ms"`
+	P999              float64 `json:"p999_ms"`
+	Max               float64 `json:"max_ms"`
 }
 
-// Latency is one open run; times in µs from the intended start.
-type Latency struct {
-	Server            string  `json:"server"`
-	Batch             int     `json:"batch"`
-	RequestsPerSecond float64 `json:"requests_per_second"`
-	Requests          int64   `json:"requests"`
-	P50               float64 `json:"p50_us"`
-	P90               float64 `json:"p90_us"`
-	P99               float64 `json:"p99_us"`
-	P999              float64 `json:"p999_us"`
-	Max               float64 `json:"max_us"`
-	ServerP99         float64 `json:"server_p99_us,omitempty"` // by the server's own histogram
-}
-
-// Memory is the growth of one server; bytes.
+// Memory is the resident memory of a server's process, in bytes a person.
 type Memory struct {
-	Server          string  `json:"server"`
-	NameBytes       int     `json:"name_bytes"`
-	From            int     `json:"from_subjects"`
-	To              int     `json:"to_subjects"`
-	RSSFrom         int64   `json:"rss_from"`
-	RSSTo           int64   `json:"rss_to"`
-	BytesPerSubject float64 `json:"bytes_per_subject"`
+	Server   string  `json:"server"`
+	Imported float64 `json:"after_import"`
+	Read     float64 `json:"after_reading_everybody"`
 }
 
 // Import is the rate of `cloakroom import` for files of so many rows.
@@ -91,13 +82,7 @@ type Import struct {
 	PerSecond Spread `json:"rows_per_second"`
 }
 
-// Nodes is what three nodes cost while nobody calls.
-type Nodes struct {
-	IdleCores float64 `json:"idle_cores"` // together
-	IdleRSS   int64   `json:"idle_rss"`   // of the largest
-}
-
-// Replicas is three nodes without their front doors, beside bare raft;
+// Replicas is three nodes without HTTP, beside bare raft;
 // deposits are single ones, acknowledged, a second.
 type Replicas struct {
 	Groups      int    `json:"groups"`
@@ -114,58 +99,16 @@ type Replicas struct {
 	RejoinedWithin Spread `json:"whole_again_after_seconds"`
 }
 
-// Erasures is what three nodes without their front doors do with erasures,
-// from the request until one may be acknowledged, and how long reads at the
-// survivors take at most while the leader of their shards dies.
-type Erasures struct {
-	AllWell            Spread `json:"all_well_seconds"`
-	OneStandsStill     Spread `json:"one_replica_stands_still_seconds"`
-	ReadsThroughDeaths int    `json:"reads_through_deaths"`
-	SlowestRead        Spread `json:"slowest_read_of_a_death_seconds"`
-}
-
-// Recovery is what logs on disk cost three nodes, and how nodes come back by them.
-// Rates are rows a second, memory is that of records and their index, bytes are of one
-// node.
+// Recovery is what logs on disk cost, and how soon a node comes back by them.
 type Recovery struct {
-	People           int     `json:"people"`
-	ImportNone       float64 `json:"import_none"`
-	ImportContinuous float64 `json:"import_continuous"`
-
-	Memory     int64 `json:"memory"`
-	MostOnDisk int64 `json:"most_on_disk"`
-
-	Missed    int     `json:"missed_writes"`
-	BackAfter float64 `json:"ready_after_missing_them_seconds"`
-	SentToIt  int64   `json:"sent_to_it"`
-
-	PowerCuts []PowerCut `json:"power_cuts,omitempty"`
-	Waits     []Waits    `json:"waits,omitempty"`
-}
-
-// PowerCut is how long one node alone took from the last share until it was ready.
-type PowerCut struct {
 	People     int    `json:"people"`
+	Memory     int64  `json:"memory"` // bytes of records and their index at one node
+	MostOnDisk int64  `json:"most_on_disk"`
 	ReadyAfter Spread `json:"ready_after_seconds"`
 }
 
-// Waits is how long single writes took at one node alone, in ms, while it wrote a
-// snapshot of a shard and otherwise.
-type Waits struct {
-	People       int     `json:"people"`
-	Writes       int64   `json:"writes"`
-	P99          float64 `json:"p99_ms"`
-	Longest      float64 `json:"longest_ms"`
-	OtherWrites  int64   `json:"other_writes"`
-	OtherP99     float64 `json:"other_p99_ms"`
-	OtherLongest float64 `json:"other_longest_ms"`
-}
-
-func (row *Row) summarise() {
-	row.PerSecond, row.PerCPUSecond = *spreadOf(row.rates), *spreadOf(row.perCPU)
-	row.RequestsPerSecond, row.AuditBytes = spreadOf(row.requests).Median, spreadOf(row.audit).Median
-	row.ServerCores, row.GeneratorCores = spreadOf(row.cores).Median, spreadOf(row.ownCores).Median
-}
+func (row Row) rate() float64   { return row.PerSecond.Median }
+func (row Row) micros() float64 { return row.CPUMicros }
 
 func spreadOf(figures []float64) *Spread {
 	s := slices.Sorted(slices.Values(figures))
@@ -177,8 +120,8 @@ func spreadOf(figures []float64) *Spread {
 }
 
 func (l *Latency) fill(h *hdrhistogram.Histogram) {
-	at := func(q float64) float64 { return float64(h.ValueAtQuantile(q)) / 1e3 }
-	l.P50, l.P90, l.P99, l.P999, l.Max = at(50), at(90), at(99), at(99.9), float64(h.Max())/1e3
+	at := func(q float64) float64 { return float64(h.ValueAtQuantile(q)) / 1e6 }
+	l.P50, l.P90, l.P99, l.P999, l.Max = at(50), at(90), at(99), at(99.9), float64(h.Max())/1e6
 }
 
 // part returns a scenario's part, or an empty one.

@@ -39,10 +39,10 @@ func (r *run) search(ctx context.Context) error {
 		return err
 	}
 	both := []*contender{indexed, plain}
-	if _, err := r.resolves(ctx, "Resolves (go for 1.0)", r.draws(r.People, page, false), both); err != nil {
+	if _, err := r.resolves(ctx, "Resolves", recurring(r.People), both); err != nil {
 		return err
 	}
-	next, err := r.freshDeposits(ctx, "Deposits with two searchable fields (go for 0.8)", r.People, both)
+	next, err := r.freshDeposits(ctx, "Deposits with two searchable fields", r.People, both)
 	if err != nil {
 		return err
 	}

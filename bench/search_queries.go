@@ -119,7 +119,7 @@ func (r *run) timeQueries(ctx context.Context, finders []finder, withHits bool, 
 				return best, err
 			}
 			if round > 0 && withHits == (len(ids) > 0) {
-				took[i] = append(took[i], millis(int64(time.Since(began))))
+				took[i] = append(took[i], 1e3*time.Since(began).Seconds())
 			}
 			if other, asked := answers[q]; asked && !sameHits(ids, other) {
 				return best, fmt.Errorf("the servers disagree about the made-up query %+v: %d and %d hits", q, len(ids), len(other))
@@ -159,7 +159,7 @@ func (r *run) arrange(ctx context.Context, n *fleetNode, rnd *rand.Rand) error {
 	var took [2][]float64
 	for range 5 * r.Rounds {
 		var ids []cloakroom.Pseudonym
-		for _, one := range drawDistinct(nil, min(arrangeIDs, r.People/2), func() uint32 { return uint32(rnd.IntN(r.People)) }) {
+		for _, one := range rnd.Perm(r.People)[:min(arrangeIDs, r.People/2)] {
 			ids = append(ids, r.crowd.ID(uint64(one)))
 		}
 		for i := range took {
@@ -170,7 +170,7 @@ func (r *run) arrange(ctx context.Context, n *fleetNode, rnd *rand.Rand) error {
 			} else if len(sorted.IDs) != len(ids) {
 				return fmt.Errorf("arrange returned %d of %d ids", len(sorted.IDs), len(ids))
 			}
-			took[i] = append(took[i], millis(int64(time.Since(began))))
+			took[i] = append(took[i], 1e3*time.Since(began).Seconds())
 		}
 	}
 	r.part.Search.ArrangeNew, r.part.Search.ArrangeAgain = timesOf(took[0]), timesOf(took[1])

@@ -46,31 +46,22 @@ func (p *Part) searchTable(b *bytes.Buffer) {
 	if v == nil {
 		return
 	}
-	head(b, thousands(v.People)+" people", ours, "PostgreSQL "+v.Postgres, "ratio", "go for")
-	row := func(name string, our, their float64, goal string, met bool) {
-		if !met {
-			goal += ": **missed**"
-		}
-		line(b, name, figure(our), figure(their), ratio(our, their), goal)
+	head(b, thousands(v.People)+" people", ours, "PostgreSQL "+v.Postgres, "ratio")
+	row := func(name string, our, their float64) { line(b, name, figure(our), figure(their), ratio(our, their)) }
+	times := func(name string, t [2]Times) {
+		row(name+", median ms", t[0].Median, t[1].Median)
+		row("the same, p95", t[0].P95, t[1].P95)
 	}
-	under := func(name string, our, their, limit float64) {
-		row(name, our, their, "at most "+figure(limit), our <= limit)
-	}
-	relative := func(name string, t [2]Times, limit float64) {
-		row(name+", median ms", t[0].Median, t[1].Median, "a ratio under "+figure(limit), t[0].Median < limit*t[1].Median || v.Postgres == "")
-		under("the same, p95", t[0].P95, t[1].P95, 10)
-	}
-	relative("`contains`, first 20 hits", v.Contains, 1)
-	under("`contains` without a hit, median ms", v.Miss[0].Median, v.Miss[1].Median, 10)
-	under("the same, p95", v.Miss[0].P95, v.Miss[1].P95, 10)
-	relative("`equals` on an e-mail address", v.Equals, 1.5)
-	under("`arrange` of 5,000 people who recur, median ms", v.ArrangeAgain.Median, 0, 15)
-	under("the same for new people", v.ArrangeNew.Median, 0, 15)
+	times("`contains`, first 20 hits", v.Contains)
+	times("`contains` without a hit", v.Miss)
+	times("`equals` on an e-mail address", v.Equals)
+	row("`arrange` of 5,000 people who recur, median ms", v.ArrangeAgain.Median, 0)
+	row("the same for new people", v.ArrangeNew.Median, 0)
 	for i, x := range [][2]Index{v.Name, v.Email} {
-		under("index of "+[]string{"names", "e-mail addresses"}[i]+", bytes a person", float64(x[0].Bytes)/float64(v.People), float64(x[1].Bytes)/float64(v.People), 60)
-		row("seconds to build it", x[0].Seconds, x[1].Seconds, "–", true)
+		row("index of "+[]string{"names", "e-mail addresses"}[i]+", bytes a person", float64(x[0].Bytes)/float64(v.People), float64(x[1].Bytes)/float64(v.People))
+		row("seconds to build it", x[0].Seconds, x[1].Seconds)
 	}
-	row("seconds to turn `unique` on", v.Unique.Seconds, 0, "–", true)
+	row("seconds to turn `unique` on", v.Unique.Seconds, 0)
 	if v.Postgres == "" {
 		fmt.Fprintf(b, "\n%s\n", noPostgres)
 	} else {

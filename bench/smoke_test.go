@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -18,15 +19,14 @@ import (
 func tiny(t *testing.T) Config {
 	cfg := Quick()
 	cfg.Cloakroom, cfg.Peer, cfg.Out, cfg.Log, cfg.unlocked = hosts.Build(t, ""), FindPeer(), t.TempDir(), t.Output(), true
-	cfg.People, cfg.FewerPeople, cfg.MemoryFrom, cfg.PlanIDs, cfg.ImportRows = 1000, 1000, 500, 400, 500
-	cfg.Connections, cfg.Missed, cfg.SingleWrites, cfg.Alone = 4, 100, 5, []int{2000}
+	cfg.People, cfg.FewerPeople, cfg.Connections, cfg.SingleWrites = 1000, 500, 4, 5
 	cfg.Observe, cfg.Tail = 50*time.Millisecond, 50*time.Millisecond
-	cfg.Sizes, cfg.Shards, cfg.Nodes, cfg.Fields, cfg.DepositSizes = []int{500}, []int{1}, []int{2}, []int{2}, []int{1, 100}
+	cfg.Only = slices.DeleteFunc(Scenarios(), func(name string) bool { return name == "against" })
 	cfg.fewShards, cfg.Round = 2, 20*time.Millisecond
 	return cfg
 }
 
-// TestSmoke runs every scenario of a default run with real nodes, and with a peer if there is one.
+// TestSmoke runs the scenarios of one build with real nodes, and with a peer if there is one.
 func TestSmoke(t *testing.T) {
 	needsLock(t) // the nodes without HTTP do
 	cfg := tiny(t)
@@ -37,16 +37,17 @@ func TestSmoke(t *testing.T) {
 	for _, p := range report {
 		checkFigures(t, p)
 	}
-	for _, c := range report.claims() {
+	for _, c := range report.besidePeer() {
 		want := 2
-		if cfg.Peer == "" || strings.HasPrefix(c.name, "import") {
+		if cfg.Peer == "" || strings.HasPrefix(c.name, "the same, recurring") {
 			want = 1
 		}
-		if len(c.figures) != want {
-			t.Errorf("the headline has %+v", c)
-		}
+		checkClaim(t, c, want)
 	}
-	for _, p := range report.part("http").Protections {
+	for _, c := range report.besideItself() {
+		checkClaim(t, c, 2)
+	}
+	for _, p := range report.part("reads").Protections {
 		if p.On == (p.Name == "guarded memory") {
 			t.Errorf("a node that locks nothing shows %+v", p)
 		}
@@ -59,52 +60,40 @@ func TestSmoke(t *testing.T) {
 	if err := json.Unmarshal(holds(t, filepath.Join(cfg.Out, "bench.json")), &saved); err != nil || !bytes.Equal(saved.Markdown(), report.Markdown()) {
 		t.Errorf("bench.json holds another report: %v", err)
 	}
-	holds(t, filepath.Join(cfg.Out, "bench.md"), "| leases | on |", noPostgres, "| one node with 2,000 people is ready after the last share |")
-	manual := filepath.Join(t.TempDir(), "README.md")
-	if err := errors.Join(writeFile(manual, holds(t, "README.md", "bench:headline")), Publish(cfg.Out, manual)); err != nil {
-		t.Error(err)
+	holds(t, filepath.Join(cfg.Out, "bench.md"), "| leases | on |", noPostgres, "| a killed node with 1,000 people")
+	for page, place := range map[string]string{"README.md": "bench:headline", "../README.md": "bench:summary"} {
+		copied := filepath.Join(t.TempDir(), "README.md")
+		if err := errors.Join(writeFile(copied, holds(t, page, place)), Publish(cfg.Out, copied)); err != nil {
+			t.Error(err)
+		}
+		holds(t, copied, place+" -->\n\n| what | Cloakroom | "+report[0].Setting.Peer+" | ratio |\n|---|--:|--:|--:|\n| pages of 100 from everybody")
+	}
+}
+
+func checkClaim(t *testing.T, c claim, figures int) {
+	if len(c.figures) != figures || slices.Min(c.figures) <= 0 {
+		t.Errorf("the headline has %+v", c)
 	}
 }
 
 func checkFigures(t *testing.T, p Part) {
 	for _, row := range p.Rows {
-		if row.PerSecond.Median <= 0 || row.PerSecond.Min > row.PerSecond.Max || row.PerCPUSecond.Median <= 0 || row.Checked == 0 {
+		if row.PerSecond.Median <= 0 || row.PerSecond.Min > row.PerSecond.Max || row.CPUMicros <= 0 || row.Checked == 0 {
 			t.Errorf("row %+v", row)
 		}
 	}
 	for _, l := range p.Latencies {
-		if l.P50 <= 0 || l.P50 > l.P99 || l.P99 > l.Max || strings.HasPrefix(l.Server, ours) != (l.ServerP99 > 0) {
+		if l.P50 <= 0 || l.P50 > l.P99 || l.P99 > l.Max {
 			t.Errorf("latency %+v", l)
-		}
-	}
-	for _, m := range p.Memory {
-		if m.RSSFrom <= 0 || m.RSSTo <= 0 {
-			t.Errorf("memory %+v", m)
 		}
 	}
 }
 
 func checkClusters(t *testing.T, report Report) {
-	if s := report.part("start").Start; s.Median <= 0 {
-		t.Errorf("start %+v", s)
-	}
-	if w := report.part("consistency").Writes; len(w) != 8 {
-		t.Errorf("single writes %+v", w)
-	}
-	if n := report.part("nodes").Nodes; n.IdleRSS <= 0 {
-		t.Errorf("nodes %+v", n)
-	}
 	if p := report.part("replicas").Replicas; p == nil || p.AtLeader.Min <= 0 || p.AtEveryNode.Min <= 0 || p.BareRaft.Min <= 0 || p.BackAfter.Max <= 0 {
 		t.Errorf("replicas %+v", p)
 	}
-	// The others may do without the node that stands still; they can't know
-	// before its lease is over.
-	if e := report.part("consistency").Erasures; e == nil || e.AllWell.Min <= 0 || e.OneStandsStill.Min < 1 || e.ReadsThroughDeaths == 0 {
-		t.Errorf("erasures %+v", e)
-	}
-	p := report.part("recovery")
-	if v := p.Recovery; v.ImportNone <= 0 || v.ImportContinuous <= 0 || p.Rows[0].Ratio <= 0 || v.Memory <= 0 || v.MostOnDisk <= v.Memory ||
-		v.BackAfter <= 0 || v.SentToIt <= 0 || len(v.PowerCuts) != 1 || v.PowerCuts[0].ReadyAfter.Min <= 0 || len(v.Waits) != 1 {
+	if v := report.part("recovery").Recovery; v.Memory <= 0 || v.MostOnDisk <= v.Memory || v.ReadyAfter.Min <= 0 {
 		t.Errorf("recovery %+v", v)
 	}
 }

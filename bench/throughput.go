@@ -36,15 +36,16 @@ func turns(rounds, contenders int) iter.Seq2[int, int] {
 	}
 }
 
-// compare lets the entries take turns for all rounds, and adds a row for each.
-func (r *run) compare(ctx context.Context, title string, entries []entry) ([]Row, error) {
+// compare lets the entries take turns for all rounds, and adds a row for each. It also
+// pauses the idle servers.
+func (r *run) compare(ctx context.Context, title string, entries []entry, idle ...*contender) ([]Row, error) {
 	rows, all := make([]Row, len(entries)), make([]*contender, len(entries))
 	for i, e := range entries {
 		rows[i], all[i] = Row{Title: title, Server: e.name, Batch: e.plan.Items}, e.contender
 	}
 	runtime.GC() // what building the plans has left, rather than during a round
 	for round, i := range turns(r.Rounds, len(entries)) {
-		err := r.turn(ctx, all[i], all, func(gen *load.Generator) error { return r.round(ctx, gen, entries[i], round, &rows[i]) })
+		err := r.turn(ctx, all[i], slices.Concat(all, idle), func(gen *load.Generator) error { return r.round(ctx, gen, entries[i], round, &rows[i]) })
 		if err != nil {
 			return nil, fmt.Errorf("%s, batch %d: %w", title, rows[i].Batch, err)
 		}
@@ -97,14 +98,13 @@ func (r *run) round(ctx context.Context, gen *load.Generator, e entry, round int
 	if err != nil {
 		return err
 	}
-	row.add(res, usage{after.server - before.server, after.generator - before.generator, after.audit - before.audit})
+	row.add(res, usage{after.server - before.server, after.generator - before.generator})
 	return nil
 }
 
-// usage is processor time, and bytes of audit log.
+// usage is processor time.
 type usage struct {
 	server, generator time.Duration
-	audit             int64
 }
 
 // usage returns what the contender has used so far.
@@ -116,29 +116,23 @@ func (c *contender) usage() (u usage, err error) {
 		}
 		u.server += cpu
 	}
-	if c.node != nil {
-		for _, n := range c.node.fleet.nodes {
-			info, err := os.Stat(n.auditLog())
-			if err != nil {
-				return u, err
-			}
-			u.audit += info.Size()
-		}
-	}
 	u.generator, err = server.CPUOf(os.Getpid())
 	return u, err
 }
 
 func (row *Row) add(res load.Result, used usage) {
 	row.rates = append(row.rates, res.ItemsPerSecond())
-	// The clock of the process ticks 100 times a second.
-	row.perCPU = append(row.perCPU, float64(res.Items)/max(used.server, 10*time.Millisecond).Seconds())
-	row.cores = append(row.cores, used.server.Seconds()/res.Elapsed.Seconds())
-	row.ownCores = append(row.ownCores, used.generator.Seconds()/res.Elapsed.Seconds())
-	row.requests = append(row.requests, res.RequestsPerSecond())
-	row.audit = append(row.audit, float64(used.audit)/float64(res.Requests))
+	row.requests += res.Requests
+	row.elapsed += res.Elapsed
+	row.used.server += used.server
+	row.used.generator += used.generator
 	row.Checked += res.Checked
 }
 
-// micros returns the server's processor time for one request, in µs.
-func (row *Row) micros() float64 { return 1e6 * float64(row.Batch) / row.PerCPUSecond.Median }
+func (row *Row) summarise() {
+	row.PerSecond = *spreadOf(row.rates)
+	// The clock of a process ticks 100 times a second.
+	row.CPUMicros = 1e6 * max(row.used.server, 10*time.Millisecond).Seconds() / float64(row.requests)
+	row.ServerCores = row.used.server.Seconds() / row.elapsed.Seconds()
+	row.GeneratorCores = row.used.generator.Seconds() / row.elapsed.Seconds()
+}

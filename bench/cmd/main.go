@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"strconv"
 	"strings"
 	"syscall"
 
@@ -36,7 +35,7 @@ func run(ctx context.Context, args []string) error {
 		return err
 	}
 	if publish {
-		return bench.Publish(cfg.Out, "bench/README.md")
+		return bench.Publish(cfg.Out, "bench/README.md", "README.md")
 	}
 	report, err := bench.Run(ctx, cfg)
 	os.Stdout.Write(report.Markdown())
@@ -45,7 +44,7 @@ func run(ctx context.Context, args []string) error {
 
 func parse(args []string) (cfg bench.Config, publish bool, err error) {
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
-	flags.BoolVar(&publish, "publish", false, "measure nothing, but write the saved parts into bench/README.md")
+	flags.BoolVar(&publish, "publish", false, "measure nothing, but write the saved parts into bench/README.md and README.md")
 	quick := flags.Bool("quick", false, "only try the scenarios; the figures mean nothing")
 	cloakroom := flags.String("cloakroom", "bin/cloakroom", "program to measure")
 	against := flags.String("against", "", "another build of the program, to compare resolves and imports with")
@@ -58,20 +57,6 @@ func parse(args []string) (cfg bench.Config, publish bool, err error) {
 	people := flags.Int("people", 0, "people in a single node, from which the other sizes follow; 0: the usual number")
 	rounds := flags.Int("rounds", 0, "rounds for each server; 0: the usual number")
 	round := flags.Duration("round", 0, "length of a round; 0: the usual one")
-	var alone []int
-	flags.Func("alone", "subjects of a node that stands alone and loses its power, several separated by commas; 0: leave it out", func(text string) error {
-		alone = []int{}
-		for one := range strings.SplitSeq(text, ",") {
-			n, err := strconv.Atoi(one)
-			if err != nil {
-				return err
-			}
-			if n != 0 {
-				alone = append(alone, n)
-			}
-		}
-		return nil
-	})
 	if err := flags.Parse(args); err != nil {
 		return cfg, false, err
 	}
@@ -85,11 +70,7 @@ func parse(args []string) (cfg bench.Config, publish bool, err error) {
 	cfg.Cloakroom, cfg.Against, cfg.Peer, cfg.Postgres = *cloakroom, *against, *peer, *postgres
 	cfg.Out, cfg.Log, cfg.Limit = cmp.Or(*out, folder), os.Stderr, *limit
 	if n := *people; n > 0 {
-		cfg.People, cfg.FewerPeople, cfg.MemoryFrom, cfg.ImportRows = n, n/4, n/10, n/4
-		cfg.Sizes = []int{n / 10, n, n * 10}
-	}
-	if alone != nil {
-		cfg.Alone = alone
+		cfg.People, cfg.FewerPeople = n, n/4
 	}
 	if *rounds > 0 {
 		cfg.Rounds = *rounds

@@ -18,8 +18,8 @@ type connDriver struct {
 
 func newConnDriver(ctx context.Context, cfg Config) (driver, error) {
 	d := &connDriver{}
-	for i := range cfg.Connections {
-		conn, err := dialOne(ctx, cfg, cfg.addr(i))
+	for range cfg.Connections {
+		conn, err := dialOne(ctx, cfg)
 		if err != nil {
 			d.close()
 			return nil, err
@@ -29,11 +29,11 @@ func newConnDriver(ctx context.Context, cfg Config) (driver, error) {
 	return d, nil
 }
 
-func dialOne(ctx context.Context, cfg Config, addr string) (net.Conn, error) {
+func dialOne(ctx context.Context, cfg Config) (net.Conn, error) {
 	if cfg.TLS == nil {
-		return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
+		return (&net.Dialer{}).DialContext(ctx, "tcp", cfg.Addr)
 	}
-	return (&tls.Dialer{Config: cfg.TLS}).DialContext(ctx, "tcp", addr)
+	return (&tls.Dialer{Config: cfg.TLS}).DialContext(ctx, "tcp", cfg.Addr)
 }
 
 func (d *connDriver) close() {
@@ -45,7 +45,6 @@ func (d *connDriver) close() {
 // due is one request that is to be sent.
 type due struct {
 	number   int // counted from the start of the run
-	request  int
 	intended time.Time
 }
 
@@ -55,7 +54,7 @@ type connRun struct {
 	pace
 	due chan due // open runs: filled by the pacer, closed at the end
 
-	mu   sync.Mutex // guards what follows
+	mu   sync.Mutex // guards what follows, and plan.Build
 	sent int
 	err  error
 }
@@ -96,6 +95,7 @@ func merge(results []Result) Result {
 	total := Result{Latency: newHistogram()}
 	for _, r := range results {
 		total.Requests += r.Requests
+		total.sent += r.sent
 		total.Items += r.Items
 		total.Checked += r.Checked
 		total.Latency.Merge(r.Latency)
@@ -121,7 +121,7 @@ func (r *connRun) keepPace(ctx context.Context) {
 			return
 		}
 		sleepUntil(intended)
-		r.due <- due{n, (r.first + n) % len(r.plan.Requests), intended}
+		r.due <- due{n, intended}
 	}
 }
 
@@ -141,18 +141,23 @@ func (r *connRun) take(ctx context.Context, first bool) (due, bool) {
 	}
 	number := r.sent
 	r.sent++
-	return due{number, (r.first + number) % len(r.plan.Requests), now}, true
+	return due{number, now}, true
 }
 
 func (r *connRun) work(ctx context.Context, conn net.Conn, res *Result) error {
 	res.Latency = newHistogram()
 	in := make([]byte, 0, 64<<10)
+	var built []byte
 	for first := true; ; first = false {
 		next, ok := r.take(ctx, first)
 		if !ok {
 			return nil
 		}
-		if _, err := conn.Write(r.plan.Requests[next.request]); err != nil {
+		r.mu.Lock()
+		number, request := r.plan.request(&built, r.first+next.number)
+		r.mu.Unlock()
+		res.sent++
+		if _, err := conn.Write(request); err != nil {
 			return fmt.Errorf("write: %w", err)
 		}
 		var err error
@@ -161,7 +166,7 @@ func (r *connRun) work(ctx context.Context, conn net.Conn, res *Result) error {
 		}
 		now := time.Now()
 		if r.plan.Check != nil && next.number%r.every == 0 {
-			if err := r.plan.Check(next.request, in); err != nil {
+			if err := r.plan.Check(number, in); err != nil {
 				return fmt.Errorf("check reply: %w", err)
 			}
 			res.Checked++

@@ -19,6 +19,7 @@ type epollDriver struct {
 
 type epollConn struct {
 	*socket
+	built    []byte    // room for a request that is built
 	out      []byte    // what is left of the request
 	in       []byte    // the reply so far
 	request  int       // number of the request in flight; -1: idle
@@ -35,8 +36,8 @@ func newDriver(ctx context.Context, cfg Config) (driver, error) {
 		return nil, err
 	}
 	d := &epollDriver{epoll: epoll}
-	for i := range cfg.Connections {
-		if err := d.connect(ctx, cfg, cfg.addr(i)); err != nil {
+	for range cfg.Connections {
+		if err := d.connect(ctx, cfg); err != nil {
 			d.close()
 			return nil, err
 		}
@@ -44,8 +45,8 @@ func newDriver(ctx context.Context, cfg Config) (driver, error) {
 	return d, nil
 }
 
-func (d *epollDriver) connect(ctx context.Context, cfg Config, addr string) error {
-	s, err := dialSocket(ctx, addr, cfg.TLS)
+func (d *epollDriver) connect(ctx context.Context, cfg Config) error {
+	s, err := dialSocket(ctx, cfg.Addr, cfg.TLS)
 	if err != nil {
 		return err
 	}
@@ -82,7 +83,7 @@ func (d *epollDriver) run(ctx context.Context, plan *Plan, p pace) (Result, erro
 	if err := r.loop(ctx); err != nil {
 		return Result{}, err
 	}
-	r.res.Elapsed = r.now.Sub(p.measure)
+	r.res.Elapsed, r.res.sent = r.now.Sub(p.measure), r.sent
 	return r.res, nil
 }
 
@@ -150,9 +151,10 @@ func (r *epollRun) startDue() (wait time.Duration, err error) {
 
 func (r *epollRun) begin(conn int, intended time.Time) error {
 	c := &r.conns[conn]
-	c.request = (r.first + r.sent) % len(r.plan.Requests)
+	var request []byte
+	c.request, request = r.plan.request(&c.built, r.first+r.sent)
 	c.intended = intended
-	out, err := c.encode(r.plan.Requests[c.request])
+	out, err := c.encode(request)
 	if err != nil {
 		return fmt.Errorf("write: %w", err)
 	}

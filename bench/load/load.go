@@ -1,5 +1,5 @@
 // Package load is the one load generator of the benchmark. It sends requests
-// that were built beforehand over a fixed number of keep-alive connections,
+// over a fixed number of keep-alive connections,
 // HTTP/1.1 and Redis alike, reads just enough of a reply to know where it
 // ends, and checks some replies as a whole. It is kept lean because it shares
 // the machine with the server it measures.
@@ -28,12 +28,37 @@ type Framer func(b []byte) (size int, err error)
 // all were sent; connections take the next one as they become free.
 type Plan struct {
 	Requests [][]byte
-	Items    int // ids or subjects in one request
-	Frame    Framer
+	// Build, if set, replaces Requests. It appends request number n to dst just before
+	// that is sent, and is never called concurrently.
+	Build func(dst []byte, n int) []byte
+	Count int // requests that Build has; 0: there is no last one
+	Items int // ids or subjects in one request
+	Frame Framer
 	// Check judges one whole reply to request number i; nil checks nothing.
 	Check func(i int, reply []byte) error
 
 	next int // request to go on with, so that runs do not repeat themselves
+}
+
+// Len returns the number of requests, or 0 if there is no last one.
+func (p *Plan) Len() int {
+	if p.Build != nil {
+		return p.Count
+	}
+	return len(p.Requests)
+}
+
+// request returns the number and the bytes of the request that is sent after n others.
+// It may use and grow *buf.
+func (p *Plan) request(buf *[]byte, n int) (int, []byte) {
+	if p.Len() > 0 {
+		n %= p.Len()
+	}
+	if p.Build == nil {
+		return n, p.Requests[n]
+	}
+	*buf = p.Build((*buf)[:0], n)
+	return n, *buf
 }
 
 // ErrBusy means that the server could not answer just now. It may do so later.
@@ -42,7 +67,6 @@ var ErrBusy = errors.New("the server is busy")
 // Config says where a generator connects to.
 type Config struct {
 	Addr        string
-	Others      []string    // further servers, which get an equal share of the connections
 	Connections int         // default 32
 	TLS         *tls.Config // nil: plain TCP
 	CheckEvery  int         // check one reply in so many; default 64
@@ -72,14 +96,6 @@ func (c *Config) complete() error {
 	return errors.Join(faults...)
 }
 
-// addr returns where connection i goes.
-func (c *Config) addr(i int) string {
-	if i %= 1 + len(c.Others); i > 0 {
-		return c.Others[i-1]
-	}
-	return c.Addr
-}
-
 // Result is what one run did.
 type Result struct {
 	Requests int64
@@ -89,13 +105,12 @@ type Result struct {
 	// Latency is in nanoseconds. In an open run it counts from the intended
 	// start of each request, so that a stall is seen by all that it delays.
 	Latency *hdrhistogram.Histogram
+
+	sent int // requests, with those of the warm-up
 }
 
 // ItemsPerSecond returns the rate of the run.
 func (r Result) ItemsPerSecond() float64 { return float64(r.Items) / r.Elapsed.Seconds() }
-
-// RequestsPerSecond returns the rate of the run.
-func (r Result) RequestsPerSecond() float64 { return float64(r.Requests) / r.Elapsed.Seconds() }
 
 func newHistogram() *hdrhistogram.Histogram {
 	return hdrhistogram.New(int64(time.Microsecond), int64(time.Minute), 3)
@@ -160,7 +175,7 @@ func (g *Generator) Open(ctx context.Context, plan *Plan, warmUp, d time.Duratio
 }
 
 func (g *Generator) run(ctx context.Context, plan *Plan, warmUp, d, interval time.Duration) (Result, error) {
-	if len(plan.Requests) == 0 || plan.Frame == nil {
+	if len(plan.Requests) == 0 && plan.Build == nil || plan.Frame == nil {
 		return Result{}, errors.New("run: empty plan")
 	}
 	start := time.Now()
@@ -169,7 +184,7 @@ func (g *Generator) run(ctx context.Context, plan *Plan, warmUp, d, interval tim
 	if err != nil {
 		return Result{}, fmt.Errorf("run: %w", err)
 	}
-	plan.next += int(res.Requests)
+	plan.next += res.sent
 	if res.Requests == 0 {
 		return Result{}, fmt.Errorf("run: not one reply in time: %w", ErrBusy)
 	}

@@ -88,6 +88,32 @@ func TestClosedRun(t *testing.T) {
 	})
 }
 
+func TestBuiltRequestsNeverRepeat(t *testing.T) {
+	forEachDriver(t, echo, func(t *testing.T, g *Generator) {
+		built := map[int]bool{}
+		plan := &Plan{Frame: HTTP, Build: func(dst []byte, n int) []byte {
+			if built[n] {
+				t.Errorf("request %d was built twice", n)
+			}
+			built[n] = true
+			return fmt.Appendf(dst, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n%09d", n)
+		}, Check: func(n int, reply []byte) error {
+			if string(Body(reply)) != fmt.Sprintf("%09d", n) {
+				return fmt.Errorf("request %d got the wrong body", n)
+			}
+			return nil
+		}}
+		for range 2 {
+			if _, err := g.Open(t.Context(), plan, 5*time.Millisecond, 10*time.Millisecond, 1000); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if len(built) != 30 {
+			t.Errorf("got %d requests, want 30", len(built))
+		}
+	})
+}
+
 func TestOnceSendsEachRequestOnce(t *testing.T) {
 	var seen [50]atomic.Int32
 	count := func(w http.ResponseWriter, r *http.Request) {

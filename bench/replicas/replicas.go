@@ -1,4 +1,4 @@
-// Package replicas measures the middle of the house without its front door:
+// Package replicas measures replicated writes without HTTP:
 // three nodes of package cluster in this process, over real TCP with mutual
 // TLS, with sealed batches and real state, each client proposing one deposit
 // after the other. [cloakroom/bench/bareraft] is what it is held to.
@@ -41,7 +41,6 @@ type node struct {
 	memory  *securemem.Memory
 	keys    *keyring.Keyring
 	records *record.Room
-	gate    *gate
 	cluster *cluster.Cluster
 }
 
@@ -159,8 +158,7 @@ func (b *Bench) openCluster(ctx context.Context, n *node) (*cluster.Cluster, err
 	if err != nil {
 		return nil, err
 	}
-	n.gate = newGate()
-	network := &cluster.Network{Listen: "127.0.0.1:0", Certificate: certificate, Roots: roots, Carrier: n.gate,
+	network := &cluster.Network{Listen: "127.0.0.1:0", Certificate: certificate, Roots: roots,
 		Gate: cluster.Gate{Prove: n.prove, Unregistered: true}}
 	if first := b.nodes[0]; first != n {
 		info, _ := first.cluster.Directory().Node(first.name)

@@ -2,7 +2,6 @@ package server
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -64,30 +63,4 @@ func parseStatus(status []byte, key string) (int64, error) {
 		}
 	}
 	return 0, fmt.Errorf("read rss: no %s", key)
-}
-
-// LowestRSS watches the servers for so long, and returns the least resident memory of each.
-func LowestRSS(ctx context.Context, d time.Duration, servers ...*Server) ([]int64, error) {
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	lowest := make([]int64, len(servers))
-	for end := time.Now().Add(d); ; {
-		for i, s := range servers {
-			rss, err := s.RSS()
-			if err != nil {
-				return nil, err
-			}
-			if lowest[i] == 0 || rss < lowest[i] {
-				lowest[i] = rss
-			}
-		}
-		if time.Now().After(end) {
-			return lowest, nil
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}
 }

@@ -3,7 +3,6 @@ package server
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -131,18 +130,5 @@ func TestParseStat(t *testing.T) {
 		if got, err := parseStat([]byte(bad)); err == nil {
 			t.Errorf("%q: got %v", bad, got)
 		}
-	}
-}
-
-func TestLowestRSS(t *testing.T) {
-	if _, err := exec.LookPath("sh"); err != nil {
-		t.Skip("no shell")
-	}
-	s, err := shell(t, "echo ready; exec sleep 60")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if rss, err := LowestRSS(t.Context(), 100*time.Millisecond, s); err != nil || rss[0] <= 0 {
-		t.Errorf("got %d, %v", rss, err)
 	}
 }
