@@ -98,10 +98,10 @@ type Config struct {
 	// because all its voters were gone. nil: nobody is.
 	Refounded func(shard cloakroom.ShardID, generation uint32)
 
-	// MapLog and UnmapLog hand out off-heap memory for logs.
+	// MapLog and UnmapLog hand out off-heap memory for logs that are not on disk.
 	MapLog   func(n int) ([]byte, error)
 	UnmapLog func(mem []byte)
-	// LogBudget and DirectoryLogBudget bound the log of one group in memory,
+	// LogBudget and DirectoryLogBudget bound the log of one group, in memory or on disk,
 	// in bytes; defaults 64 MiB and a sixteenth of LogBudget, at least 1 MiB.
 	LogBudget, DirectoryLogBudget int
 

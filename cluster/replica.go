@@ -71,6 +71,11 @@ func (rs *replicas) replicaConfig(g *group, self replica.Identity, machine repli
 		SealSnapshot: rs.cfg.SealSnapshot, OpenSnapshot: rs.cfg.OpenSnapshot, SnapshotSize: rs.cfg.SnapshotSize,
 		SnapshotTurn: rs.snapshotTurn,
 	}
+	if shard, ok := machine.(*sealedMachine); ok {
+		if state, ok := shard.Machine.(interface{ Size() int64 }); ok {
+			conf.StateSize = state.Size
+		}
+	}
 	if g.id == directory.DirectoryGroup {
 		conf.LogBudget, conf.SnapshotTurn = rs.cfg.DirectoryLogBudget, nil
 	}

@@ -73,7 +73,7 @@ type Config struct {
 	Shards      int   // data shards, 1 to 64, default 16
 	Replication int   // voters of a group, 1 or 3
 	spareMemory int64 // of Memory.Limit, that deposits leave free; see FitMemory
-	LogBudget   int   // bytes of log kept in memory for each group, default 64 MiB
+	LogBudget   int   // bytes of log for each group, in memory or on disk, default 64 MiB
 	Installs    int   // replicas that one node takes over at the same time, default 2
 	// DeadAfter and HandoverWindow are the cluster's; 0 says nothing, another
 	// value than its own is refused.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/hashicorp/raft"
 
@@ -28,7 +29,7 @@ func (r *Replica) AwaitRoom(ctx context.Context) error {
 			return fmt.Errorf("log of %s is full: %w", r.cfg.Group, cloakroom.ErrUnavailable)
 		}
 		select {
-		case r.log.full <- struct{}{}:
+		case r.log.due() <- struct{}{}:
 		default:
 		}
 		select {
@@ -54,6 +55,9 @@ func (r *Replica) Apply(data []byte) (uint64, any, error) {
 	defer r.endTurn()
 	if !r.Leads() {
 		return 0, nil, fmt.Errorf("propose to %s: %w", r.cfg.Group, errNotLeader)
+	}
+	if r.cfg.Store != nil {
+		data = slices.Clone(data) // the log keeps it, and shares it with raft
 	}
 	fate := r.fates.propose(data)
 	future := r.raft.Apply(data, enqueueTimeout)

@@ -29,18 +29,23 @@ func TestTheLogOnDiskFollowsTheState(t *testing.T) {
 }
 
 func TestBoundsOfALog(t *testing.T) {
-	const budget = 64 << 20
-	for snapshot, want := range map[int64]bounds{
-		0:        {full: leastFull, rest: leastFull / 3},
-		1 << 20:  {full: leastFull, rest: leastFull / 3},
-		24 << 20: {full: 18 << 20, rest: 6 << 20},
-		1 << 30:  {full: 48 << 20, rest: 16 << 20},
+	const budget, mib = 64 << 20, 1 << 20
+	for name, c := range map[string]struct {
+		state, snapshot int64
+		want            bounds
+	}{
+		"empty":            {0, 0, bounds{leastFull, leastFull / 3}},
+		"small":            {mib, mib, bounds{leastFull, leastFull / 3}},
+		"imported":         {12 * mib, 0, bounds{27 * mib, 4 * mib}},
+		"rewritten":        {12 * mib, 12 * mib, bounds{15 * mib, 4 * mib}},
+		"mostly erased":    {12 * mib, 100 * mib, bounds{9 * mib, 4 * mib}},
+		"above the budget": {1 << 30, 1 << 30, bounds{48 * mib, 16 * mib}},
 	} {
-		if got := onDisk(budget, snapshot); got != want {
-			t.Errorf("a snapshot of %d bytes: got %v, want %v", snapshot, got, want)
+		if got := onDisk(budget, c.state, c.snapshot); got != c.want {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}
-	if got, want := onDisk(1<<20, 0), (bounds{full: 768 << 10, rest: 256 << 10}); got != want {
+	if got, want := onDisk(1<<20, 0, 0), (bounds{full: 768 << 10, rest: 256 << 10}); got != want {
 		t.Errorf("a small budget: got %v, want %v", got, want)
 	}
 }
@@ -82,7 +87,7 @@ func TestAFullLogGetsOneSnapshot(t *testing.T) {
 	<-turn
 	d.await("it has its turn", func() bool { return a.Status().Compactions > 0 })
 	for range 3 { // when the third is taken, the first is dealt with
-		a.log.full <- struct{}{}
+		a.log.due() <- struct{}{}
 	}
 	if n := a.Status().Compactions; n != 1 {
 		t.Errorf("got %d snapshots, want 1", n)

@@ -20,7 +20,7 @@ func (r *Replica) keep() {
 	for {
 		done := false
 		select {
-		case <-r.log.full:
+		case <-r.log.due():
 			if !r.log.isFull() { // the snapshot before has made room since
 				r.snapshot.Ring()
 				continue
@@ -67,7 +67,6 @@ func (r *Replica) compact(upTo uint64) bool {
 	err := r.takeMark()
 	if err == nil {
 		r.compactions.Add(1)
-		r.log.bind(r.snaps.bounds())
 		return true
 	}
 	if errors.Is(err, raft.ErrNothingNewToSnapshot) || errors.Is(err, raft.ErrRaftShutdown) {

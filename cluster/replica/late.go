@@ -21,9 +21,9 @@ var errDiskStalled = errors.New("the disk stands still, and others can lead")
 // writeInTime is write for a leader that others can do without. What comes onto
 // the disk after all is taken back before anything else is written; a crash in
 // between leaves an entry that was never committed, like any unknown outcome.
-func (l *durableLog) writeInTime(logs []*raft.Log) error {
+func (l *diskLog) writeInTime(logs []*raft.Log) error {
 	written, late := make(chan error), make(chan struct{})
-	l.run(func() { // ends with the write, which Close waits for
+	l.owner.running.Go(func() { // ends with the write, which Close waits for
 		l.turn <- struct{}{}
 		defer func() { <-l.turn }()
 		select {
@@ -40,7 +40,7 @@ func (l *durableLog) writeInTime(logs []*raft.Log) error {
 			}
 		}
 	})
-	l.others() // who answered before this does not count
+	l.owner.others() // who answered before this does not count
 	look := time.NewTicker(patience)
 	defer look.Stop()
 	for {
@@ -48,7 +48,7 @@ func (l *durableLog) writeInTime(logs []*raft.Log) error {
 		case err := <-written:
 			return err
 		case <-look.C:
-			if l.others() {
+			if l.owner.others() {
 				close(late)
 				return errDiskStalled
 			}

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// memLog is a LogStore in memory off the Go heap, with a byte budget.
+// memLog is the log of a replica without a store: in memory off the Go heap, with a byte budget.
 //
 // Entries stand in segments, oldest segment first, and never cross a segment.
 // Inside one, entries grow from the front and their offsets from the back:
@@ -28,22 +28,21 @@ import (
 //	offset 4      where the entry begins
 //
 // Deleted segments are kept for reuse: a log that has seen its budget once
-// maps no more memory. A log with a copy on disk is different; see keepLean.
+// maps no more memory.
 type memLog struct {
 	mapMem   func(n int) ([]byte, error)
 	unmapMem func([]byte)
 	budget   int
-	limit    int           // bytes above which nothing is stored
+	limit    int // bytes above which nothing is stored
+	bounds   bounds
 	segment  int           // bytes of an ordinary segment
-	lean     bool          // deleted segments are unmapped
 	full     chan struct{} // gets a token when the log passes three quarters of its budget
 
 	mu      sync.RWMutex
 	segs    []*segment
 	spare   [][]byte // of ordinary size
-	bounds  bounds
-	used    int // bytes of live entries and their offsets
-	mapped  int // bytes, spares included
+	used    int      // bytes of live entries and their offsets
+	mapped  int      // bytes, spares included
 	isClose bool
 }
 
@@ -75,10 +74,6 @@ func newMemLog(mapMem func(int) ([]byte, error), unmapMem func([]byte), budget i
 	return &memLog{mapMem: mapMem, unmapMem: unmapMem, budget: budget, limit: 2 * budget, bounds: inMemory(budget),
 		segment: pages(segment), full: make(chan struct{}, 1)}
 }
-
-// keepLean makes an empty log take small segments and keep no deleted ones. That suits a log
-// on disk: it stays far below its budget, and a page fault costs little beside an fsync.
-func (l *memLog) keepLean() { l.lean, l.segment = true, min(l.segment, 1<<20) }
 
 // pages rounds n up to whole pages.
 func pages(n int) int { return (n + pageBytes - 1) &^ (pageBytes - 1) }
@@ -117,7 +112,6 @@ func (l *memLog) GetLog(index uint64, log *raft.Log) error {
 	return nil
 }
 
-// term returns the term of an entry, 0 if it is not there.
 func (l *memLog) term(index uint64) uint64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -127,9 +121,6 @@ func (l *memLog) term(index uint64) uint64 {
 	return 0
 }
 
-// nextForMachine returns the first index above after, up to last, of an entry
-// that raft hands to a machine: commands and configurations, but no no-ops and
-// no barriers. It returns 0 if there is none in the log.
 func (l *memLog) nextForMachine(after, last uint64) uint64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -141,8 +132,7 @@ func (l *memLog) nextForMachine(after, last uint64) uint64 {
 		if s == nil {
 			return 0
 		}
-		switch raft.LogType(s.mem[s.offset(int(i-s.base))+16]) {
-		case raft.LogCommand, raft.LogConfiguration:
+		if forMachine(raft.LogType(s.mem[s.offset(int(i-s.base))+16])) {
 			return i
 		}
 	}
@@ -177,27 +167,18 @@ func (l *memLog) StoreLogs(logs []*raft.Log) error {
 	return nil
 }
 
-// isFull reports whether a snapshot is due.
+func (l *memLog) due() chan struct{} { return l.full }
+
 func (l *memLog) isFull() bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.used >= l.bounds.full
 }
 
-// bind changes the bounds.
-func (l *memLog) bind(to bounds) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.bounds = to
-}
+func (l *memLog) rest() uint64 { return l.trailing(l.bounds.rest) }
 
-// rest returns how many of the newest entries stay when a snapshot was taken.
-func (l *memLog) rest() uint64 {
-	l.mu.RLock()
-	n := l.bounds.rest
-	l.mu.RUnlock()
-	return l.trailing(n)
-}
+// trim does nothing, since no entry is on disk.
+func (l *memLog) trim(int) {}
 
 // store appends one entry. The caller holds mu.
 func (l *memLog) store(log *raft.Log) error {
@@ -239,7 +220,7 @@ func (l *memLog) take(n int) ([]byte, error) {
 
 // give keeps an ordinary segment's memory for the next one, up to the budget.
 func (l *memLog) give(mem []byte) {
-	if !l.lean && len(mem) == l.segment && l.mapped <= l.budget+l.segment {
+	if len(mem) == l.segment && l.mapped <= l.budget+l.segment {
 		l.spare = append(l.spare, mem)
 		return
 	}
@@ -317,14 +298,12 @@ func (l *memLog) trailing(n int) uint64 {
 	return entries
 }
 
-// size returns the bytes of live entries and the bytes mapped.
 func (l *memLog) size() (used, mapped int) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.used, l.mapped
 }
 
-// close gives all memory back. Late readers find an empty log.
 func (l *memLog) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

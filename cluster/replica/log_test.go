@@ -170,20 +170,3 @@ func TestStoreLogsAllOrNothing(t *testing.T) {
 		t.Fatalf("used: got %d, want 0", used)
 	}
 }
-
-func TestALeanLogGivesDeletedEntriesBack(t *testing.T) {
-	log := newMemLog(func(n int) ([]byte, error) { return make([]byte, n), nil }, func([]byte) {}, defaultLogBudget)
-	defer log.close()
-	log.keepLean()
-	for i := range uint64(80) {
-		if err := log.StoreLog(&raft.Log{Index: i + 1, Data: make([]byte, 100<<10)}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := log.DeleteRange(1, 79); err != nil {
-		t.Fatal(err)
-	}
-	if _, mapped := log.size(); mapped != 1<<20 {
-		t.Errorf("one entry keeps %d bytes mapped", mapped)
-	}
-}

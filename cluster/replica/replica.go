@@ -4,8 +4,8 @@
 //
 // It and wal, which keeps on disk what must not be forgotten, are the only rooms
 // that import raft. What it carries is opaque to it: entries are sealed before
-// they get here, so the log holds ciphertext. It lives in memory that comes in
-// through [Config] as funcs, and with a [Store] on disk as well.
+// they get here, so the log holds ciphertext. It lives in a [Store] on disk,
+// or else in memory that comes in through [Config] as funcs.
 //
 // A Replica is safe for concurrent use. See DESIGN.md for why it is not built
 // from the library's own stores.
@@ -74,15 +74,19 @@ type Config struct {
 	// length of what it is given. Default: it is sealed to nowhere and counted.
 	SnapshotSize func(payload int64) int64
 
-	MapLog    func(n int) ([]byte, error) // off-heap memory for the log; n is a multiple of 4 KiB
+	MapLog    func(n int) ([]byte, error) // off-heap memory for a log without a store; n is a multiple of 4 KiB
 	UnmapLog  func(mem []byte)
-	LogBudget int // bytes of log kept in memory; default 64 MiB, at least 64 KiB
+	LogBudget int // bytes of log, in memory or on disk; default 64 MiB, at least 64 KiB
 
 	// Store keeps log, term, vote and snapshots on disk; nil: nothing outlives
 	// the process. With a store the replica goes on from what is there, and Found
 	// founds the group only if nothing is. SealSnapshot and OpenSnapshot seal
 	// what goes to disk as well.
 	Store Store
+	// StateSize returns about how many bytes the machine holds. A log on disk grows in
+	// proportion to it. It is called for each entry, beside Apply. Default: the size of the
+	// newest snapshot.
+	StateSize func() int64
 	// SnapshotTurn has a place for each snapshot that is written to disk at the same
 	// time, by all replicas that share it. nil: none waits for another.
 	SnapshotTurn chan struct{}
@@ -127,7 +131,7 @@ func (c *Config) check() error {
 // Replica is one copy of one group.
 type Replica struct {
 	cfg      Config
-	log      *memLog
+	log      entryLog
 	stable   raft.StableStore
 	fsm      *fsm
 	snaps    *snapshots
@@ -183,9 +187,10 @@ func New(cfg Config) (*Replica, error) {
 	r := &Replica{cfg: cfg, turn: make(chan struct{}, 1), nudge: make(chan struct{}, 1),
 		started: make(chan struct{}), halted: make(chan struct{}), down: make(chan struct{}), gone: make(chan struct{})}
 	r.members = &roster{changed: r.changed.Ring}
-	r.log = newMemLog(cfg.MapLog, cfg.UnmapLog, cfg.LogBudget)
 	if cfg.Store != nil {
-		r.log.keepLean()
+		r.log = newDiskLog(r)
+	} else {
+		r.log = newMemLog(cfg.MapLog, cfg.UnmapLog, cfg.LogBudget)
 	}
 	r.fsm = &fsm{turn: newTurn(), machine: cfg.Machine, park: r.park, termAt: r.log.term, members: r.members, fates: &r.fates, keeps: cfg.Store != nil}
 	r.snaps = newSnapshots(&r.cfg, r.fsm)
@@ -254,19 +259,18 @@ func (r *Replica) start() (err error) {
 	return nil
 }
 
-// stores returns where raft keeps its log, its term and its vote, with what is
-// on disk in memory, and notes whether there is anything.
+// stores returns where raft keeps its log, its term and its vote. It loads what is
+// on disk, and notes whether there is anything.
 func (r *Replica) stores() (raft.LogStore, raft.StableStore, error) {
-	if r.cfg.Store == nil {
+	logs, onDisk := r.log.(*diskLog)
+	if !onDisk {
 		r.founds = r.cfg.Found
 		return r.log, newMemStable(), nil
 	}
 	if reason := r.cfg.Store.Retired(); reason != nil {
 		return nil, nil, reason
 	}
-	r.log.bind(r.snaps.bounds())
-	logs := &durableLog{memLog: r.log, store: r.cfg.Store, turn: make(chan struct{}, 1), leave: r.mayLeave, others: r.others, run: r.running.Go}
-	if err := logs.load(r.members); err != nil {
+	if err := logs.load(); err != nil {
 		return nil, nil, fmt.Errorf("load log: %w", err)
 	}
 	if err := r.snaps.load(); err != nil {

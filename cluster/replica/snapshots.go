@@ -78,18 +78,6 @@ func (s *snapshots) Create(version raft.SnapshotVersion, index, term uint64,
 	return k, nil
 }
 
-// bounds returns how large the log may get beside the newest snapshot.
-func (s *snapshots) bounds() bounds {
-	if s.disk == nil {
-		return inMemory(s.cfg.LogBudget)
-	}
-	newest, err := s.disk.List()
-	if err != nil || len(newest) == 0 {
-		return onDisk(s.cfg.LogBudget, 0)
-	}
-	return onDisk(s.cfg.LogBudget, newest[0].Size)
-}
-
 // failed parks the replica if the store has retired its identity.
 func (s *snapshots) failed(err error) error {
 	if s.cfg.Store != nil && s.cfg.Store.Retired() != nil {

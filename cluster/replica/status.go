@@ -11,8 +11,8 @@ type Status struct {
 	LastIndex   uint64 // newest entry in the log
 	Commit      uint64
 	Applied     uint64 // all entries up to here have had their effect
-	LogBytes    int    // live entries
-	LogMapped   int    // memory of the log, spares included
+	LogBytes    int    // live entries, in memory or on disk
+	LogMapped   int    // memory of the log: with a store its tail, otherwise all of it and spares
 	LogBudget   int
 	Compactions uint64
 	Parked      string // why, "" if it is in service

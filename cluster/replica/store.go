@@ -17,8 +17,9 @@ type Store interface {
 	// Replay calls each with every entry that is there, the oldest first. It is
 	// called once, before anything else.
 	Replay(each func(*raft.Log) error) error
-	// StoreLogs and DeleteRange are those of raft.LogStore; they return when
-	// what they did is durable. Entries are read from memory.
+	// GetLog, StoreLogs and DeleteRange are those of raft.LogStore. GetLog checks what it
+	// reads, and its errors park nobody. The others return when what they did is durable.
+	GetLog(index uint64, log *raft.Log) error
 	StoreLogs(logs []*raft.Log) error
 	DeleteRange(min, max uint64) error
 	raft.StableStore
@@ -34,61 +35,30 @@ type Store interface {
 	Full() bool
 }
 
-// durableLog is the log of a replica with a store: entries are in memory, where
-// all reading is done, and on disk.
-type durableLog struct {
-	*memLog
-	store Store
-	turn  chan struct{} // held while the store is written
-	// leave reports whether entries need not be waited for that the disk does not
-	// take, if others can lead; others, whether they could since it was last asked.
-	leave  func([]*raft.Log) bool
-	others func() bool
-	run    func(func()) // runs what ends before the store is closed
+// entryLog is a replica's log: a memLog without a store, and a diskLog with one.
+type entryLog interface {
+	raft.LogStore
+	// term returns the term of an entry, 0 if it is not there.
+	term(index uint64) uint64
+	// nextForMachine returns the first index above after, up to last, of an entry that
+	// raft hands to a machine. It returns 0 if there is none in the log.
+	nextForMachine(after, last uint64) uint64
+	// size returns the bytes of all entries, and the bytes of memory that the log holds.
+	size() (used, memory int)
+	// isFull reports whether a snapshot is due. The channel of due gets a token then.
+	isFull() bool
+	due() chan struct{}
+	// rest returns how many of the newest entries stay after a snapshot.
+	rest() uint64
+	// trim gives back the memory of applied entries that are on disk, except keep bytes.
+	trim(keep int)
+	// close gives all memory back. Late readers find an empty log.
+	close()
 }
 
-// StoreLog implements raft.LogStore.
-func (l *durableLog) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.Log{log}) }
-
-// StoreLogs implements raft.LogStore. Memory is first: it refuses what does not
-// fit. raft reads no entry before this returns.
-func (l *durableLog) StoreLogs(logs []*raft.Log) error {
-	if len(logs) == 0 {
-		return nil
-	}
-	if err := l.memLog.StoreLogs(logs); err != nil {
-		return err
-	}
-	write := l.write
-	if l.leave(logs) {
-		write = l.writeInTime
-	}
-	err := write(logs)
-	if err == nil {
-		return nil
-	}
-	if gone := l.memLog.DeleteRange(logs[0].Index, logs[len(logs)-1].Index); gone != nil {
-		return errors.Join(err, gone) // parks
-	}
-	return diskFull(err)
-}
-
-func (l *durableLog) write(logs []*raft.Log) error {
-	l.turn <- struct{}{}
-	defer func() { <-l.turn }()
-	return l.store.StoreLogs(logs)
-}
-
-// DeleteRange implements raft.LogStore. The disk is first: a log that is longer
-// there than in memory could not be gone on from.
-func (l *durableLog) DeleteRange(min, max uint64) error {
-	l.turn <- struct{}{}
-	defer func() { <-l.turn }()
-	if err := l.store.DeleteRange(min, max); err != nil {
-		return diskFull(err)
-	}
-	return l.memLog.DeleteRange(min, max)
-}
+// forMachine reports whether raft hands such an entry to a machine. No-ops and barriers
+// never get there.
+func forMachine(t raft.LogType) bool { return t == raft.LogCommand || t == raft.LogConfiguration }
 
 // diskFull makes errLogFull, which parks nobody, of a full disk.
 func diskFull(err error) error {

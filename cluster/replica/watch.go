@@ -40,6 +40,7 @@ func (r *Replica) watch() {
 		r.streams.sweep()
 		r.loud.tick()
 		r.watchDisk()
+		r.log.trim(0) // an idle log keeps nothing for its followers
 		r.watchTransfer()
 		if r.forgetting.Load() && len(r.nudge) == 0 {
 			r.nudge <- struct{}{} // nobody else sends

@@ -96,6 +96,9 @@ func (m *Machine) Stats() Stats {
 	}
 }
 
+// Size returns the bytes of records and index. It takes no lock.
+func (m *Machine) Size() int64 { return m.slab.Stats().Used }
+
 // Hash returns the rolling hash of the applied prefix: replicas that applied
 // the same entries have the same hash.
 func (m *Machine) Hash() [32]byte {

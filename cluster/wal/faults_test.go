@@ -318,7 +318,7 @@ func TestTheBlockOfAFailedWriteIsWrittenAgain(t *testing.T) {
 		must(t, err)
 		must(t, s.StoreLogs(entries(1, many, 1)))
 		must(t, s.mark.flush())
-		name, at := s.log.live[0].name, s.log.live[0].used
+		name, at := s.log.live[0].name, s.log.live[0].used()
 		failing(fsys, disktest.Sync, syscall.EIO)
 		if err := s.StoreLogs(entries(many+1, many+1, 1)); err == nil {
 			t.Fatal("stored")

@@ -10,20 +10,19 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// log is the entries on disk. They are read once, by Open: afterwards a replica
-// has them in memory, and this only writes.
+// log is the entries on disk. Open reads all of them, and GetLog single ones.
 type log struct {
 	store *Store
 	turn  chan struct{} // held while the log is written; comes before mu
 
 	// Of who has the turn.
-	live      []*segment // ascending, each counts below the base of the next
-	left      []string   // files that count no more, in the order in which they are to go
-	number    uint64     // of the newest segment
-	recovered []record   // until Replay
-	buffer    []byte     // empty; room for the records of one write
+	left      []string // files that count no more, in the order in which they are to go
+	number    uint64   // of the newest segment
+	recovered []record // until Replay
+	buffer    []byte   // empty; room for the records of one write
 
 	mu    sync.Mutex
+	live  []*segment // ascending, each counts below the base of the next; changed under turn too
 	first uint64
 	runs  []position // where each term begins, ascending; empty if the log is
 	last  uint64
@@ -124,7 +123,7 @@ func (l *log) append(logs []*raft.Log, keep bool) error {
 		size += recordSize(entry)
 	}
 	tail := l.live[len(l.live)-1]
-	if tail.f == nil || tail.used+size > tail.size || !keep && tail.base != logs[0].Index {
+	if tail.f == nil || tail.used()+size > tail.size || !keep && tail.base != logs[0].Index {
 		return l.roll(logs[0].Index, keep, logs)
 	}
 	records := slices.Grow(l.buffer, size)
@@ -135,14 +134,18 @@ func (l *log) append(logs []*raft.Log, keep bool) error {
 	for _, entry := range logs {
 		records = tail.appendRecord(records, entry, logs[0].Index)
 	}
-	if _, err := tail.f.WriteAt(records, int64(tail.used)); err != nil {
+	if _, err := tail.f.WriteAt(records, int64(tail.used())); err != nil {
 		// Whatever stands there now, nothing is written behind it.
 		return errors.Join(l.store.failed("store logs", err), tail.shut())
 	}
 	if err := synced(tail.f); err != nil {
 		return l.store.failed("store logs", err)
 	}
-	tail.used += size
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, entry := range logs {
+		tail.note(entry)
+	}
 	return nil
 }
 
@@ -155,14 +158,16 @@ func (l *log) roll(base uint64, keep bool, logs []*raft.Log) error {
 	}
 	l.number++
 	var dead []*segment
+	l.mu.Lock()
 	for n := len(l.live); n > 0 && (!keep || l.live[n-1].base >= base); n-- {
 		dead = append(dead, l.live[n-1])
 		l.live = l.live[:n-1]
 	}
-	if n := len(l.live); n > 0 {
-		l.live[n-1].shut() //nolint:errcheck // all in it is durable
-	}
 	l.live = append(l.live, next)
+	l.mu.Unlock()
+	if n := len(l.live); n > 1 {
+		l.live[n-2].shut() //nolint:errcheck // all in it is durable
+	}
 	// The newest goes first: one that is left over after a crash must not find
 	// the one it goes on from missing.
 	l.remove(dead)
@@ -257,12 +262,15 @@ func (l *log) deleteBack(index uint64) error {
 // deleteFront drops every entry up to index, and the segments that hold no
 // other.
 func (l *log) deleteFront(index uint64) {
-	var dead []*segment
-	for len(l.live) > 1 && l.live[1].base-1 <= index {
-		dead = append(dead, l.live[0])
-		l.live = l.live[1:]
-	}
 	l.shed(index + 1)
+	l.mu.Lock()
+	n := 0
+	for n+1 < len(l.live) && l.live[n+1].base-1 <= index {
+		n++
+	}
+	dead := l.live[:n]
+	l.live = slices.Clone(l.live[n:])
+	l.mu.Unlock()
 	l.remove(dead) // the oldest first: what is left is an end
 }
 

@@ -74,7 +74,10 @@ func (r *recovery) read(number uint64, newest bool) error {
 		return err
 	}
 	records, used := scan(content, g)
-	g.used = used
+	g.offsets = []uint32{segmentHeader}
+	for i := range records {
+		g.note(&records[i].Log)
+	}
 	end := g.base - 1 + uint64(len(records))
 	if newest {
 		if later(content, g, used, end) {

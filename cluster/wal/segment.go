@@ -40,8 +40,18 @@ type segment struct {
 	sign   Signer   // nil: they are not signed
 
 	f    disk.File // open in the last one only
-	used int       // bytes of header and records
 	size int       // of the file
+	// offsets says where each record begins, and then where the last one ends. It is guarded
+	// by log.mu, and changed under the log's turn too.
+	offsets []uint32
+}
+
+// used returns the bytes of header and records.
+func (g *segment) used() int { return int(g.offsets[len(g.offsets)-1]) }
+
+// note counts the record of an entry behind the last.
+func (g *segment) note(entry *raft.Log) {
+	g.offsets = append(g.offsets, uint32(g.used()+recordSize(entry)))
 }
 
 const (
@@ -102,8 +112,10 @@ func (g *segment) make(fsys disk.FS, dir string, id Identity, size int, logs []*
 	g.name = filepath.Join(dir, segmentName(g.number))
 	content := g.header(id)
 	copy(g.sum[:], content[48:])
+	g.offsets = []uint32{segmentHeader}
 	for _, entry := range logs {
 		content = g.appendRecord(content, entry, logs[0].Index)
+		g.note(entry)
 	}
 	size = max(size, len(content))
 	temp := g.name + disk.TempSuffix
@@ -131,7 +143,7 @@ func (g *segment) make(fsys disk.FS, dir string, id Identity, size int, logs []*
 	if err := syncedDir(fsys, dir); err != nil {
 		return errors.Join(err, f.Close())
 	}
-	g.f, g.used, g.size = f, len(content), size
+	g.f, g.size = f, size
 	return nil
 }
 

@@ -83,13 +83,14 @@ type Config struct {
 	Sign   Signer
 	Signed bool
 
-	SegmentSize int    // bytes of one file of the log; default 4 MiB
+	SegmentSize int    // bytes of one file of the log; default 1 MiB
 	Floor       uint64 // free bytes under which the store is [Store.Full]; default 256 MiB
 	Logger      *slog.Logger
 }
 
 const (
-	defaultSegment = 4 << 20
+	// A log takes up to two segments more than its entries, and a node has seventeen logs.
+	defaultSegment = 1 << 20
 	minSegment     = 4 << 10
 )
 

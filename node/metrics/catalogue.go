@@ -123,7 +123,7 @@ var catalogue = []topic{
 		{gauge, "cloakroom_shard_lag_entries", perGroup(func(g *cluster.GroupStatus) uint64 { return g.Lag }),
 			"Committed entries that this node has not applied yet."},
 		{gauge, "cloakroom_shard_log_bytes", perGroup(func(g *cluster.GroupStatus) int { return g.LogBytes }),
-			"Bytes of the log in memory."},
+			"Bytes of the log. With logs on disk, only the newest entries are in memory."},
 		{counter, "cloakroom_shard_compactions_total", perGroup(func(g *cluster.GroupStatus) uint64 { return g.Compactions }),
 			"Snapshots taken to shorten the log."},
 		{untyped, "cloakroom_shard_snapshots_total", perGroup(func(g *cluster.GroupStatus) uint64 { return g.Compactions }),
