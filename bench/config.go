@@ -33,7 +33,7 @@ type Config struct {
 	Round   time.Duration
 	WarmUp  time.Duration
 	Observe time.Duration // a server rests, and then answers, for so long before its memory is read
-	Tail    time.Duration // one run for latency
+	Tail    time.Duration // one run for a node's latency
 
 	Repeats      int // of what is too slow for rounds: imports, restarts and deaths
 	Clients      int // that write to three nodes at the same time
@@ -52,7 +52,7 @@ const page = 100
 func Full() Config {
 	return Config{
 		Limit: 15 * time.Minute, Seed: 1, Connections: 32, People: 1_000_000, FewerPeople: 250_000,
-		Rounds: 9, Round: 500 * time.Millisecond, WarmUp: 100 * time.Millisecond, Observe: 10500 * time.Millisecond, Tail: 2 * time.Minute,
+		Rounds: 7, Round: 500 * time.Millisecond, WarmUp: 100 * time.Millisecond, Observe: 10500 * time.Millisecond, Tail: 2 * time.Minute,
 		Repeats: 3, Clients: 256, SingleWrites: 1000, Queries: 50,
 	}
 }
@@ -85,7 +85,7 @@ func (c *Config) complete() error {
 	need(c.Cloakroom != "", "no program to measure")
 	need(c.Out != "", "no folder for the report")
 	need(min(c.Connections, c.Rounds, c.Repeats, c.Clients, c.SingleWrites, c.Queries) > 0, "counts must be above zero")
-	need(min(c.People/2/max(c.Rounds, 1), c.FewerPeople) >= page, "too few people for pages of %d", page)
+	need(min(c.People/recurringStep, c.People/max(c.Rounds, 1), c.FewerPeople) >= page, "too few people for pages of %d", page)
 	need(min(c.Round, c.WarmUp, c.Observe, c.Tail, c.Limit) > 0, "times must be above zero")
 	need((c.Against != "") == slices.Contains(c.Only, "against"), "another build and the scenario \"against\" need each other")
 	for _, name := range c.Only {

@@ -28,8 +28,6 @@ const recurringStep = 4
 
 func recurring(people int) group { return group{people / recurringStep, recurringStep} }
 
-func (g group) has(person int) bool { return person%g.step == 0 && person/g.step < g.size }
-
 // random draws every id of every request anew, uniformly from the group.
 func (r *run) random(g group, batch int) workload {
 	return workload{batch: batch, who: func(dst []uint32, n int) []uint32 {

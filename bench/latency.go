@@ -3,12 +3,14 @@ package bench
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"cloakroom/bench/load"
 )
 
 // latency sends pages at half of the rate that the node can take, first of recurring
-// people and then of everybody. The peer then gets the same pages from everybody.
+// people and then of everybody. The peer then gets the same pages from everybody, for a
+// quarter of the time: it has no periodic work to wait for.
 func (r *run) latency(ctx context.Context) error {
 	all, err := r.pair(ctx, r.People)
 	if err != nil {
@@ -25,6 +27,9 @@ func (r *run) latency(ctx context.Context) error {
 		}
 		for _, c := range kind.servers {
 			l := Latency{Title: kind.title, Server: c.name, Seconds: r.Tail.Seconds(), RequestsPerSecond: rows[0].PerSecond.Median / page / 2}
+			if c.node == nil {
+				l.Seconds /= 4
+			}
 			if err := r.openLoop(ctx, c, all, resolvePlan(c, r.random(kind.people, page)), l); err != nil {
 				return err
 			}
@@ -41,7 +46,7 @@ func (r *run) openLoop(ctx context.Context, c *contender, all []*contender, plan
 		if _, err := gen.Closed(ctx, plan, 0, r.WarmUp); err != nil {
 			return err
 		}
-		res, err := gen.Open(ctx, plan, r.WarmUp, r.Tail, max(l.RequestsPerSecond, 2/l.Seconds))
+		res, err := gen.Open(ctx, plan, r.WarmUp, time.Duration(l.Seconds*float64(time.Second)), max(l.RequestsPerSecond, 2/l.Seconds))
 		if err != nil {
 			return fmt.Errorf("latency: %w", err)
 		}

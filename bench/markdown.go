@@ -132,10 +132,10 @@ func (p *Part) rowTable(b *bytes.Buffer) {
 
 func (p *Part) latencyTable(b *bytes.Buffer) {
 	if len(p.Latencies) > 0 {
-		head(b, "ms, over "+figure(p.Latencies[0].Seconds)+" s", "server", "pages/s", "p50", "p90", "p99", "p99.9", "max")
+		head(b, "latency in ms", "server", "seconds", "pages/s", "p50", "p90", "p99", "p99.9", "max")
 	}
 	for _, l := range p.Latencies {
-		line(b, l.Title, l.Server, thousands(l.RequestsPerSecond), figure(l.P50), figure(l.P90), figure(l.P99), figure(l.P999), figure(l.Max))
+		line(b, l.Title, l.Server, figure(l.Seconds), thousands(l.RequestsPerSecond), figure(l.P50), figure(l.P90), figure(l.P99), figure(l.P999), figure(l.Max))
 	}
 }
 

@@ -35,7 +35,7 @@ func TestRandomPagesReachTheWholeGroupAndNeverRepeat(t *testing.T) {
 			}
 		}
 		for one, count := range counts {
-			if !g.has(int(one)) || count < 50 || count > 150 {
+			if int(one)%g.step != 0 || int(one) >= r.People || count < 50 || count > 150 {
 				t.Errorf("%+v: person %d was drawn %d times", g, one, count)
 			}
 		}

@@ -17,8 +17,7 @@ const (
 // defaultBudgetPeople fit into the default budget, with room for what a node reserves.
 const defaultBudgetPeople = 15_000
 
-// reads measures resolves beside the peer. The order matters: the node has to meet
-// never-seen people before it has shown everybody.
+// reads measures resolves beside the peer.
 func (r *run) reads(ctx context.Context) error {
 	all, err := r.pair(ctx, r.People)
 	if err != nil {
@@ -27,7 +26,7 @@ func (r *run) reads(ctx context.Context) error {
 	if _, err := r.resolves(ctx, ofRecurring, recurring(r.People), all); err != nil {
 		return err
 	}
-	if err := r.neverSeen(ctx, all[0], all); err != nil {
+	if err := r.neverSeen(ctx, all); err != nil {
 		return err
 	}
 	secure, err := r.filled(ctx, withTLS, options{tls: true}, r.People)
@@ -53,19 +52,24 @@ func (r *run) reads(ctx context.Context) error {
 	return err
 }
 
-// neverSeen lets two kinds of pages take turns at a node that has shown only the
-// recurring people. Each round shows a further share of all the others.
-func (r *run) neverSeen(ctx context.Context, c *contender, all []*contender) error {
-	seen := recurring(r.People)
-	others := slices.DeleteFunc(r.shuffled(everybody(r.People)), func(person uint32) bool { return seen.has(int(person)) })
-	again := entry{contender: c, plan: resolvePlan(c, r.random(seen, page))}
-	first := again
-	first.contender = c.reading(c.name+", never seen", func(*cloakroomProtocol) {})
-	for share := range slices.Chunk(others, len(others)/r.Rounds/page*page) {
+// neverSeen has a further node show a new share of its people in each round, beside the
+// first of all, whose people recur. On one node, the work that new people leave for later
+// would count for the recurring ones.
+func (r *run) neverSeen(ctx context.Context, all []*contender) error {
+	c, err := r.filled(ctx, ours+", never seen", options{}, r.People)
+	if err != nil {
+		return err
+	}
+	defer c.servers[0].Kill()
+	first := entry{contender: c}
+	for share := range slices.Chunk(r.shuffled(everybody(r.People)), r.People/r.Rounds/page*page) {
 		first.fresh = append(first.fresh, resolvePlan(c, eachOnce(share)))
 	}
-	_, err := r.compare(ctx, ofNeverSeen, []entry{first, again}, all...)
-	return err
+	entries := append([]entry{first}, resolving(r.random(recurring(r.People), page), all[:1])...)
+	if _, err := r.compare(ctx, ofNeverSeen, entries, all...); err != nil {
+		return err
+	}
+	return r.verify(ctx, c.node)
 }
 
 // large measures pages from everybody with ten times the people.

@@ -17,7 +17,14 @@ import (
 type entry struct {
 	*contender
 	plan  *load.Plan   // repeated for the length of a round
-	fresh []*load.Plan // if given, each round sends one of these once instead
+	fresh []*load.Plan // if given, each round sends one of these once instead, and plan, if any, only warms up
+}
+
+func (e entry) planOf(round int) *load.Plan {
+	if e.fresh != nil {
+		return e.fresh[round]
+	}
+	return e.plan
 }
 
 // turns yields the round and whose turn it is. The order turns around in every round,
@@ -41,7 +48,7 @@ func turns(rounds, contenders int) iter.Seq2[int, int] {
 func (r *run) compare(ctx context.Context, title string, entries []entry, idle ...*contender) ([]Row, error) {
 	rows, all := make([]Row, len(entries)), make([]*contender, len(entries))
 	for i, e := range entries {
-		rows[i], all[i] = Row{Title: title, Server: e.name, Batch: e.plan.Items}, e.contender
+		rows[i], all[i] = Row{Title: title, Server: e.name, Batch: e.planOf(0).Items}, e.contender
 	}
 	runtime.GC() // what building the plans has left, rather than during a round
 	for round, i := range turns(r.Rounds, len(entries)) {
@@ -77,17 +84,20 @@ func (r *run) turn(ctx context.Context, one *contender, all []*contender, use fu
 
 // round measures one entry once.
 func (r *run) round(ctx context.Context, gen *load.Generator, e entry, round int, row *Row) error {
-	res, err := gen.Closed(ctx, e.plan, 0, r.WarmUp)
-	if err != nil {
-		return err
+	if e.plan != nil {
+		warmUp, err := gen.Closed(ctx, e.plan, 0, r.WarmUp)
+		if err != nil {
+			return err
+		}
+		row.Checked += warmUp.Checked
 	}
 	before, err := e.usage()
 	if err != nil {
 		return err
 	}
-	row.Checked += res.Checked
+	var res load.Result
 	if e.fresh != nil {
-		res, err = gen.Once(ctx, e.fresh[round])
+		res, err = gen.Once(ctx, e.planOf(round))
 	} else {
 		res, err = gen.Closed(ctx, e.plan, 0, r.Round)
 	}
