@@ -102,7 +102,7 @@ type Config struct {
 	MapLog   func(n int) ([]byte, error)
 	UnmapLog func(mem []byte)
 	// LogBudget and DirectoryLogBudget bound the log of one group, in memory or on disk,
-	// in bytes; defaults 64 MiB and a sixteenth of LogBudget, at least 1 MiB.
+	// in bytes; defaults 64 MiB and a quarter of LogBudget, at least 1 MiB.
 	LogBudget, DirectoryLogBudget int
 
 	// RecordMemory returns the free and all bytes of record memory; it is
@@ -181,7 +181,7 @@ func (c *Config) fill() {
 		c.LogBudget = defaultLogBudget
 	}
 	if c.DirectoryLogBudget == 0 {
-		c.DirectoryLogBudget = max(c.LogBudget/16, minDirectoryLog)
+		c.DirectoryLogBudget = max(c.LogBudget/4, minDirectoryLog)
 	}
 	if c.Installs == 0 {
 		c.Installs = defaultInstalls

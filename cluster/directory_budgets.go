@@ -14,7 +14,7 @@ func (rg *registrar) Budgets() Budgets { return Budgets{rg} }
 
 // Claim has the directory decide on a claim of this node.
 func (b Budgets) Claim(ctx context.Context, claim directory.Claim) (directory.Allowance, error) {
-	claim.Holder = b.registrar.life
+	claim.Holder, claim.Binary = b.registrar.life, b.Level() >= 2
 	result, err := b.registrar.change(ctx, &directory.Command{Claim: &claim})
 	if err != nil {
 		return directory.Allowance{}, err
@@ -29,6 +29,9 @@ func (b Budgets) Spending() *directory.Spending {
 	}
 	return new(directory.Spending)
 }
+
+// Level returns the cluster's level, as far as this node's replica knows.
+func (b Budgets) Level() uint32 { return b.registrar.Directory().Settings.Level }
 
 // Leads reports whether this node leads the directory.
 func (b Budgets) Leads() bool {

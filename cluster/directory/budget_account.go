@@ -15,8 +15,9 @@ const (
 
 // account is what one principal has used.
 type account struct {
-	windows []*window        // one for each budget, the longest last; never empty
-	slices  map[string]slice // by holder
+	windows []*window            // one for each budget, the longest last; never empty
+	slices  map[string]slice     // by holder
+	counts  map[string]nodeCount // by holder and windows; from level 2 on
 }
 
 // slice reserves places in every window for people whom a node has not reported yet.
@@ -39,14 +40,19 @@ func (a *account) windowOf(b Budget) *window {
 	return a.longest()
 }
 
-// reserved counts the places that slices take in a window.
-func (a *account) reserved(w *window, now int64) (people int) {
+// used returns the people who count in a window, and the further places that nodes hold.
+func (a *account) used(w *window, now int64) (people, reserved int) {
+	people = w.used()
 	for _, s := range a.slices {
 		if s.Until+w.length > now {
-			people += s.People
+			reserved += s.People
 		}
 	}
-	return people
+	for _, n := range a.counts {
+		counted, spare := n.used(w, now)
+		people, reserved = people+counted, reserved+spare
+	}
+	return people, reserved
 }
 
 // decide answers a request for people by a node that keeps some places. It changes nothing.
@@ -54,7 +60,8 @@ func (a *account) decide(budgets []Budget, want Persons, keep int, now int64) Al
 	answer := Allowance{Slice: MaxSlice}
 	for _, b := range budgets {
 		w := a.windowOf(b)
-		free := b.People - w.used() - a.reserved(w, now) - w.strangers(want)
+		people, reserved := a.used(w, now)
+		free := b.People - people - reserved - w.strangers(want)
 		answer.Slice = min(answer.Slice, (free+keep)/sliceShare)
 		if free >= 0 {
 			continue
@@ -89,6 +96,9 @@ func (a *account) wait(w *window, want Persons, lacking int, now int64) int64 {
 			freed[end] += s.People
 		}
 	}
+	for _, n := range a.counts {
+		n.addFreed(freed, w, now)
+	}
 	for _, at := range slices.Sorted(maps.Keys(freed)) {
 		if lacking -= freed[at]; lacking <= 0 {
 			return max(at-now, 1)
@@ -105,9 +115,13 @@ func (a *account) expire(now int64) (forgotten int) {
 	maps.DeleteFunc(a.slices, func(_ string, s slice) bool {
 		return s.Until+a.longest().length <= now || s.People == 0 && s.Until <= now
 	})
+	maps.DeleteFunc(a.counts, func(_ string, n nodeCount) bool {
+		people, spare := n.used(a.longest(), now)
+		return people+spare == 0 && n.Until <= now
+	})
 	return forgotten
 }
 
 func (a *account) empty() bool {
-	return len(a.slices) == 0 && !slices.ContainsFunc(a.windows, func(w *window) bool { return len(w.counts) > 0 })
+	return len(a.slices)+len(a.counts) == 0 && !slices.ContainsFunc(a.windows, func(w *window) bool { return len(w.counts) > 0 })
 }

@@ -67,6 +67,6 @@ func (s *Spending) follow(v *View, cmd *SetBudgets) {
 		delete(a.slices, lostClaims)
 	}
 	if len(cmd.Budgets) > 0 {
-		s.accountOf(v.PrincipalNamed(cmd.Name))
+		s.accountOf(v, v.PrincipalNamed(cmd.Name))
 	}
 }

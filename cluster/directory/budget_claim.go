@@ -3,7 +3,6 @@ package directory
 import (
 	"bytes"
 	"encoding/base64"
-	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"time"
@@ -32,6 +31,13 @@ type Claim struct {
 	Want      Persons `json:"want,omitempty"`   // distinct; all are granted, or none
 	For       int64   `json:"for_ms,omitempty"` // how long the node will show them and use the slice
 
+	// A node that counts large budgets itself sends Counts instead of people. Its slice is
+	// called spare. It asks for a lease of For, or returns the lease with a For of 0.
+	Counts []Count `json:"counts,omitempty"` // one for each budget
+	Need   int     `json:"need,omitempty"`   // a smaller spare is of no use
+
+	Binary bool `json:"-"` // encode the claim in claimFormat
+
 	// The directory's leader adds its life and its uptime; see [StampClaim].
 	Leader string `json:"leader,omitempty"`
 	Uptime int64  `json:"uptime_ms,omitempty"`
@@ -42,6 +48,8 @@ type Allowance struct {
 	Slice int    `json:"slice,omitempty"`   // replaces Keep, if people were wanted
 	Wait  int64  `json:"wait_ms,omitempty"` // above 0: refused, and the people may fit after this time
 	Over  Budget `json:"over,omitzero"`     // the budget that refused
+
+	Refused bool `json:"refused,omitempty"` // a node that sent Counts gets no lease
 }
 
 // Allowance returns the answer to a claim.
@@ -63,7 +71,7 @@ func (a Allowance) result() Result {
 // StampClaim adds the leader's life and uptime to an encoded claim. It returns other
 // commands unchanged.
 func StampClaim(data []byte, life string, uptime time.Duration) ([]byte, error) {
-	if len(data) == 0 || !bytes.HasPrefix(data[1:], []byte(`{"claim":`)) {
+	if len(data) == 0 || data[0] != claimFormat && !bytes.HasPrefix(data[1:], []byte(`{"claim":`)) {
 		return data, nil
 	}
 	var cmd Command
@@ -75,7 +83,13 @@ func StampClaim(data []byte, life string, uptime time.Duration) ([]byte, error) 
 }
 
 func (c *Claim) valid() bool {
-	return c.Leader != "" && c.Keep >= 0 && c.Keep <= MaxSlice && c.For >= 0 && c.For <= MaxTerm.Milliseconds() &&
+	keep := MaxSlice
+	if c.Counts != nil {
+		if keep = MaxSpare; !countsValid(c.Counts) || len(c.Spent)+len(c.Want) > 0 || c.Need < 0 || c.Need > MaxSpare {
+			return false
+		}
+	}
+	return c.Leader != "" && c.Keep >= 0 && c.Keep <= keep && c.For >= 0 && c.For <= MaxTerm.Milliseconds() &&
 		(c.Principal == "" || c.Holder != "" && c.Seq > 0)
 }
 
@@ -85,11 +99,7 @@ type Persons []uint64
 
 // MarshalText returns the text form.
 func (p Persons) MarshalText() ([]byte, error) {
-	raw := make([]byte, 0, 8*len(p))
-	for _, person := range p {
-		raw = binary.BigEndian.AppendUint64(raw, person)
-	}
-	return base64.StdEncoding.AppendEncode(nil, raw), nil
+	return base64.StdEncoding.AppendEncode(nil, p.appendBinary(nil)), nil
 }
 
 // UnmarshalText reads what MarshalText wrote.
@@ -98,9 +108,6 @@ func (p *Persons) UnmarshalText(text []byte) error {
 	if err != nil || len(raw)%8 != 0 {
 		return cloakroom.ErrMalformed
 	}
-	*p = make(Persons, len(raw)/8)
-	for i := range *p {
-		(*p)[i] = binary.BigEndian.Uint64(raw[8*i:])
-	}
+	*p = personsOf(raw)
 	return nil
 }

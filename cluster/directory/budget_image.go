@@ -1,54 +1,126 @@
 package directory
 
 import (
+	"bufio"
+	"encoding/binary"
+	"io"
 	"maps"
 	"slices"
+
+	"cloakroom"
 )
 
 // spendingImage is [Spending] in a snapshot.
 type spendingImage struct {
 	Clock    budgetClock             `json:"clock"`
 	Accounts map[string]accountImage `json:"accounts,omitempty"`
+
+	named int // people whom the windows recognise
 }
 
 type accountImage struct {
-	Windows []windowImage    `json:"windows"`
-	Slices  map[string]slice `json:"slices,omitempty"`
+	Windows []windowImage        `json:"windows"`
+	Slices  map[string]slice     `json:"slices,omitempty"`
+	Counts  map[string]nodeCount `json:"counts,omitempty"`
 }
 
 type windowImage struct {
 	Length int64             `json:"length_ms"`
 	Counts map[int64]int     `json:"counts,omitempty"`
-	People map[int64]Persons `json:"people,omitempty"` // by their last time, sorted
+	People map[int64]Persons `json:"people,omitempty"` // by their last time, sorted; up to format 2
+
+	names map[int64]Persons // the same in format 3
+	last  map[uint64]int64  // the window's own form, before sortNames and after readNames
 }
 
 // image returns a copy of the state, which is zero before the first claim.
 func (s *Spending) image() spendingImage {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	image := spendingImage{Clock: s.clock}
+	image := spendingImage{Clock: s.clock, named: s.remembered}
 	if len(s.accounts) > 0 {
 		image.Accounts = make(map[string]accountImage, len(s.accounts))
 	}
 	for name, a := range s.accounts {
-		copied := accountImage{Slices: maps.Clone(a.slices)}
+		copied := accountImage{Slices: maps.Clone(a.slices), Counts: maps.Clone(a.counts)}
 		for _, w := range a.windows {
-			copied.Windows = append(copied.Windows, w.image())
+			copied.Windows = append(copied.Windows, windowImage{Length: w.length, Counts: maps.Clone(w.counts), last: maps.Clone(w.last)})
 		}
 		image.Accounts[name] = copied
 	}
 	return image
 }
 
-func (w *window) image() windowImage {
-	image := windowImage{Length: w.length, Counts: maps.Clone(w.counts), People: map[int64]Persons{}}
-	for person, until := range w.last {
-		image.People[until] = append(image.People[until], person)
+// windows returns all windows, by the names of their principals.
+func (i *spendingImage) windows() (all []*windowImage) {
+	for _, name := range slices.Sorted(maps.Keys(i.Accounts)) {
+		for at := range i.Accounts[name].Windows {
+			all = append(all, &i.Accounts[name].Windows[at])
+		}
 	}
-	for _, people := range image.People {
-		slices.Sort(people)
+	return all
+}
+
+// sortNames prepares the people of all windows for the JSON object, or for appendNames.
+func (i *spendingImage) sortNames(inBinary bool) {
+	for _, w := range i.windows() {
+		names := map[int64]Persons{}
+		for person, until := range w.last {
+			names[until] = append(names[until], person)
+		}
+		for _, people := range names {
+			slices.Sort(people)
+		}
+		if w.last = nil; inBinary {
+			w.names = names
+		} else {
+			w.People = names
+		}
 	}
-	return image
+}
+
+// appendNames appends the people whom the windows recognise. Numbers are big-endian. Each time
+// in the counts of each window has, in ascending order:
+//
+//	bytes  what
+//	4      n, the number of people whose last time it is
+//	8 n    these people, in ascending order
+func (i *spendingImage) appendNames(dst []byte) []byte {
+	for _, w := range i.windows() {
+		for _, until := range slices.Sorted(maps.Keys(w.Counts)) {
+			dst = w.names[until].appendBinary(binary.BigEndian.AppendUint32(dst, uint32(len(w.names[until]))))
+		}
+	}
+	return dst
+}
+
+// readNames accepts nothing but what appendNames writes.
+func (i *spendingImage) readNames(r *bufio.Reader) error {
+	for _, w := range i.windows() {
+		w.last = map[uint64]int64{}
+		for _, until := range slices.Sorted(maps.Keys(w.Counts)) {
+			var n uint32
+			if err := binary.Read(r, binary.BigEndian, &n); err != nil || n > maxNames || w.People != nil {
+				return cloakroom.ErrMalformed
+			}
+			data := make([]byte, 8*n)
+			if _, err := io.ReadFull(r, data); err != nil {
+				return cloakroom.ErrMalformed
+			}
+			people, before := personsOf(data), len(w.last)
+			for _, person := range people {
+				w.last[person] = until
+			}
+			if len(w.last) != before+len(people) || !slices.IsSorted(people) {
+				return cloakroom.ErrMalformed
+			}
+		}
+		i.named += len(w.last)
+	}
+	if i.named == 0 {
+		return cloakroom.ErrMalformed
+	}
+	return nil
 }
 
 // valid checks what claims rely on.
@@ -56,6 +128,11 @@ func (i *spendingImage) valid() bool {
 	for _, a := range i.Accounts {
 		if len(a.Windows) == 0 || slices.ContainsFunc(a.Windows, func(w windowImage) bool { return w.Length < windowSteps }) {
 			return false
+		}
+		for _, n := range a.Counts {
+			if !countsValid(n.Counts) {
+				return false
+			}
 		}
 	}
 	return true
@@ -66,7 +143,7 @@ func (s *Spending) restore(image *spendingImage) {
 	defer s.mu.Unlock()
 	s.clock, s.accounts, s.remembered = image.Clock, make(map[string]*account), 0
 	for name, from := range image.Accounts {
-		a := &account{slices: maps.Collect(maps.All(from.Slices))}
+		a := &account{slices: maps.Collect(maps.All(from.Slices)), counts: maps.Collect(maps.All(from.Counts))}
 		for i := range from.Windows {
 			a.windows = append(a.windows, from.Windows[i].window())
 			s.remembered += len(a.windows[i].last)
@@ -78,6 +155,9 @@ func (s *Spending) restore(image *spendingImage) {
 func (i *windowImage) window() *window {
 	w := newWindow(i.Length)
 	maps.Copy(w.counts, i.Counts)
+	if i.last != nil {
+		w.last = i.last
+	}
 	for until, people := range i.People {
 		for _, person := range people {
 			w.last[person] = until

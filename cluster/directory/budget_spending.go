@@ -12,7 +12,7 @@ type Spending struct {
 	mu         sync.RWMutex
 	clock      budgetClock
 	accounts   map[string]*account // by principal
-	remembered int                 // people in all windows
+	remembered int                 // names in all windows
 }
 
 // budgetClock adds up the uptime of the directory's leaders, so setting a wall clock does
@@ -50,8 +50,8 @@ func (s *Spending) Used(principal string, b Budget) (people, reserved int) {
 	if a == nil {
 		return 0, 0
 	}
-	w := a.windowOf(b)
-	return w.used(), min(a.reserved(w, s.clock.Now), max(b.People-w.used(), 0))
+	people, reserved = a.used(a.windowOf(b), s.clock.Now)
+	return people, min(reserved, max(b.People-people, 0))
 }
 
 // Predict returns what this replica would answer to a claim. It grants nothing.
@@ -76,8 +76,11 @@ func (s *Spending) claim(v *View, c *Claim) Result {
 		s.expireAll()
 	case p == nil:
 		return notFound("no such principal")
-	case len(p.Grant.Budgets) > 0:
-		return s.charge(p, c)
+	case len(p.Grant.Budgets) == 0:
+	case c.Counts != nil:
+		return s.accountOf(v, p).count(p.Grant.Budgets, c, s.clock.Now)
+	default:
+		return s.charge(v, p, c)
 	}
 	return Allowance{}.result()
 }
@@ -90,15 +93,17 @@ func (s *Spending) expireAll() {
 	}
 }
 
+const laterClaim = "a later claim of this node came first"
+
 // charge enters what the holder has spent, and then decides on what it wants.
-func (s *Spending) charge(p *Principal, c *Claim) Result {
-	a, now := s.accountOf(p), s.clock.Now
+func (s *Spending) charge(v *View, p *Principal, c *Claim) Result {
+	a, now := s.accountOf(v, p), s.clock.Now
 	held, holds := a.slices[c.Holder]
 	if c.Seq <= held.Seq {
-		return conflict("a later claim of this node came first")
+		return conflict(laterClaim)
 	}
 	if holds {
-		s.add(a, c.Spent, held.Until)
+		s.add(v, a, c.Spent, held.Until)
 	}
 	s.remembered -= a.expire(now)
 	held.Seq, held.People = c.Seq, c.Keep
@@ -110,27 +115,35 @@ func (s *Spending) charge(p *Principal, c *Claim) Result {
 	if answer.Wait == 0 {
 		held.People, held.Until = max(c.Keep, answer.Slice), max(held.Until, now+c.For)
 		a.slices[c.Holder] = held
-		s.add(a, c.Want, held.Until)
+		s.add(v, a, c.Want, held.Until)
 	}
 	return answer.result()
 }
 
-func (s *Spending) add(a *account, people Persons, until int64) {
+func (s *Spending) add(v *View, a *account, people Persons, until int64) {
 	for _, w := range a.windows {
-		s.remembered += w.add(people, until, maxRemembered-s.remembered)
+		s.remembered += w.add(people, until, s.room(v, w))
 	}
+}
+
+// room returns how many more names a window may take. From level 2 on, windows share nothing.
+func (s *Spending) room(v *View, w *window) int {
+	if v.Settings.Level >= 2 {
+		return maxNames - len(w.last)
+	}
+	return min(sharedNames-s.remembered, sharedNames/2-len(w.last))
 }
 
 // accountOf returns an account with a window for each of p's budgets. A new window begins
 // with the people of an old one, so changing a budget does not reset it.
-func (s *Spending) accountOf(p *Principal) *account {
+func (s *Spending) accountOf(v *View, p *Principal) *account {
 	old := s.accounts[p.Name]
 	if old != nil && slices.EqualFunc(old.windows, p.Grant.Budgets, func(w *window, b Budget) bool { return w.length == b.Seconds*1000 }) {
 		return old
 	}
-	a := &account{slices: map[string]slice{}}
+	a := &account{slices: map[string]slice{}, counts: map[string]nodeCount{}}
 	if old != nil {
-		a.slices = old.slices
+		a.slices, a.counts = old.slices, old.counts
 		for _, w := range old.windows {
 			s.remembered -= len(w.last)
 		}
@@ -139,7 +152,7 @@ func (s *Spending) accountOf(p *Principal) *account {
 		w := newWindow(b.Seconds * 1000)
 		if old != nil {
 			from := old.windowOf(b)
-			if w.counts = maps.Clone(from.counts); s.remembered+len(from.last) <= maxRemembered {
+			if w.counts = maps.Clone(from.counts); len(from.last) <= s.room(v, w) {
 				w.last, w.peak = maps.Clone(from.last), from.peak
 			}
 		}
@@ -164,7 +177,7 @@ func (s *Spending) exhaust(v *View) {
 	s.clock.Leader = "" // the time before the recovery does not shorten that window
 	for _, p := range v.Principals {
 		if budgets := p.Grant.Budgets; !p.Revoked && len(budgets) > 0 && !budgets[0].Default {
-			s.accountOf(p).slices[lostClaims] = slice{People: MaxBudgetPeople, Until: s.clock.Now}
+			s.accountOf(v, p).slices[lostClaims] = slice{People: MaxBudgetPeople, Until: s.clock.Now}
 		}
 	}
 }

@@ -93,7 +93,7 @@ func TestOnePersonCanOnlyTightenABudget(t *testing.T) {
 
 func TestPeopleBeyondTheMemoryAreStillCounted(t *testing.T) {
 	l := withBudgets(t, Budget{People: 4, Seconds: 60})
-	l.spending.remembered = maxRemembered - 2
+	l.spending.remembered = sharedNames - 2
 	l.claims(true, "chosen", 0, 1, 2, 3)
 	l.claims(true, "chosen", 0, 1, 2, 3) // the third counts again
 	l.claims(false, "chosen", 0, 4)
@@ -101,7 +101,70 @@ func TestPeopleBeyondTheMemoryAreStillCounted(t *testing.T) {
 		t.Errorf("%d people are remembered, want 2", got)
 	}
 	l.claims(true, "", 61*time.Second)
-	if !l.Spending().Idle() || l.spending.remembered != maxRemembered-2 {
+	if !l.Spending().Idle() || l.spending.remembered != sharedNames-2 {
 		t.Error("the memory is not free after the window")
 	}
+}
+
+func atLevel2(t *testing.T, chosen ...Budget) *feeder {
+	l := withBudgets(t, chosen...)
+	l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 2, Lives: l.Load().LivesSeated()}})
+	return l
+}
+
+func TestOtherPrincipalsTakeNoNamesFromABudget(t *testing.T) {
+	l := atLevel2(t, Budget{People: 3, Seconds: 60})
+	l.spending.remembered = sharedNames
+	for range 3 {
+		l.claims(true, "chosen", 0, 1, 2, 3)
+	}
+}
+
+func TestClaimsAndSnapshotsOfLevel2(t *testing.T) {
+	claims := map[string]*Claim{
+		"names": {Principal: "default", Holder: "h", Seq: 1, Spent: Persons{9}, Keep: 8, Want: Persons{1 << 60, 2}, For: 1000, Binary: true, Leader: "l", Uptime: 5},
+		"counts": {Principal: "chosen", Holder: "h", Seq: 1, Counts: []Count{{Seconds: 3600, ByAge: []int{7, 0, 5}}}, Keep: 3, Need: 100, For: 1000,
+			Binary: true, Leader: "l", Uptime: 5},
+	}
+	large := Budget{People: 2 * LargeBudget, Seconds: 3600}
+	old, l := withBudgets(t, large), atLevel2(t, large)
+	for _, name := range []string{"names", "counts"} {
+		cmd := &Command{Claim: claims[name]}
+		data, err := cmd.Append(nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		golden(t, "command-2-claim-"+name+".golden", data)
+		for cut := range len(data) {
+			if Decode(data[:cut], new(Command)) == nil {
+				t.Fatalf("%d of %d bytes were accepted", cut, len(data))
+			}
+		}
+		old.want(Invalid, cmd)
+		if result := l.do(cmd); result.Err() != nil {
+			t.Fatal(result.Err())
+		}
+	}
+	written := image(t, l.Machine)
+	golden(t, "snapshot-3.golden", written)
+	if err := l.Restore(bytes.NewReader(written)); err != nil || !bytes.Equal(image(t, l.Machine), written) {
+		t.Fatalf("the snapshot does not come back: %v", err)
+	}
+	if people, reserved := l.Spending().Used("chosen", large); people != 12 || reserved != (large.People-namedRoom-12)/sliceShare {
+		t.Errorf("got %d people and %d reserved places", people, reserved)
+	}
+	l.claims(true, "default", 0, 2, 3)
+	if people, _ := l.Spending().Used("default", DefaultBudgets()[0]); people != 3 {
+		t.Errorf("got %d people, want 3", people)
+	}
+}
+
+func TestARecoveryGivesNoLeaseOnALargeBudget(t *testing.T) {
+	l := atLevel2(t, Budget{People: MaxBudgetPeople, Seconds: 3600})
+	l.spending.exhaust(l.Load())
+	result := l.do(&Command{Claim: &Claim{Principal: "chosen", Holder: "h", Seq: 1, Counts: []Count{{Seconds: 3600}}, Need: 1, For: 1000, Leader: "l"}})
+	if got, err := result.Allowance(); err != nil || got.Slice > 0 {
+		t.Errorf("got %+v, %v, want no places", got, err)
+	}
+	l.claims(false, "chosen", 0, 1)
 }

@@ -5,9 +5,11 @@ import "maps"
 const (
 	// windowSteps is into how many steps a window is cut. Times are rounded up to a step.
 	windowSteps = 60
-	// maxRemembered bounds the people that all windows together can recognise. One window
-	// takes at most half. Further people are only counted.
-	maxRemembered = 1 << 20
+	// maxNames bounds the people that one window can recognise. Further people are only counted.
+	// A budget that is not large never reaches it.
+	maxNames = LargeBudget
+	// sharedNames bounds the names of all windows together at level 1. One window takes at most half.
+	sharedNames = 1 << 20
 )
 
 // window holds the people that count against one budget. A person counts until the
@@ -28,7 +30,6 @@ func newWindow(length int64) *window {
 func (w *window) add(people Persons, until int64, room int) (remembered int) {
 	step := w.length / windowSteps
 	until = (until + step - 1) / step * step
-	room = min(room, maxRemembered/2-len(w.last))
 	for _, person := range people {
 		switch was, known := w.last[person]; {
 		case known && was >= until:

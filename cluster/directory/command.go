@@ -16,7 +16,7 @@ import (
 //
 // JSON because these commands are rare, hold no PII, and are read by people
 // when something went wrong; canonical because two spellings of one command
-// would be two hashes of one history.
+// would be two hashes of one history. Claims are frequent, and have a format of their own.
 const Format = 1
 
 // MaxCommandBytes bounds an encoded command.
@@ -129,28 +129,40 @@ func (c *Command) Append(dst []byte) ([]byte, error) {
 	if c.members() != 1 {
 		return dst, fmt.Errorf("encode directory command: want one member, have %d", c.members())
 	}
-	body, err := json.Marshal(c)
+	out, err := c.encode(dst)
+	if err == nil && len(out)-len(dst) > MaxCommandBytes {
+		err = cloakroom.ErrTooLarge
+	}
 	if err != nil {
 		return dst, fmt.Errorf("encode directory command: %w", err)
 	}
-	if len(body)+1 > MaxCommandBytes {
-		return dst, fmt.Errorf("encode directory command: %w", cloakroom.ErrTooLarge)
+	return out, nil
+}
+
+func (c *Command) encode(dst []byte) ([]byte, error) {
+	if c.Claim != nil && c.Claim.Binary {
+		return c.Claim.appendBinary(append(dst, claimFormat))
 	}
-	return append(append(dst, Format), body...), nil
+	body, err := json.Marshal(c)
+	return append(append(dst, Format), body...), err
 }
 
 // Decode reads one command and accepts nothing but what Append writes.
-func Decode(data []byte, c *Command) error {
+func Decode(data []byte, c *Command) (err error) {
 	*c = Command{}
 	switch {
 	case len(data) < 2:
 		return fmt.Errorf("decode directory command: %w", cloakroom.ErrMalformed)
 	case len(data) > MaxCommandBytes:
 		return fmt.Errorf("decode directory command: %w", cloakroom.ErrTooLarge)
-	case data[0] != Format:
+	case data[0] == Format:
+		err = json.Unmarshal(data[1:], c)
+	case data[0] == claimFormat:
+		c.Claim, err = decodeClaim(data[1:])
+	default:
 		return fmt.Errorf("decode directory command: unknown format %d", data[0])
 	}
-	if err := json.Unmarshal(data[1:], c); err != nil {
+	if err != nil {
 		return fmt.Errorf("decode directory command: %w", cloakroom.ErrMalformed)
 	}
 	again, err := c.Append(nil)

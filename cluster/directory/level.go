@@ -60,16 +60,20 @@ func unknown(data []byte) bool {
 	if len(data) == 0 {
 		return false
 	}
-	if data[0] != Format {
+	var cmd Command
+	body, into := data[1:], any(&cmd)
+	if data[0] == claimFormat {
+		_, _, body, _ = splitClaim(body)
+		into = new(Claim)
+	} else if data[0] != Format {
 		return true
 	}
-	var cmd Command
-	if json.Unmarshal(data[1:], &cmd) != nil {
+	if json.Unmarshal(body, into) != nil {
 		return false
 	}
-	strict := json.NewDecoder(bytes.NewReader(data[1:]))
+	strict := json.NewDecoder(bytes.NewReader(body))
 	strict.DisallowUnknownFields()
-	return strict.Decode(&cmd) != nil || cmd.RaiseLevel != nil && cmd.RaiseLevel.Level > Level
+	return strict.Decode(into) != nil || cmd.RaiseLevel != nil && cmd.RaiseLevel.Level > Level
 }
 
 func raiseLevel(next *View, cmd *RaiseLevel) Result {

@@ -69,7 +69,8 @@ func TestUnknownCommandsStopAReplicaFromLevel2On(t *testing.T) {
 	for text, unknown := range map[string]bool{
 		"\x01" + `{"rotate_keys":{}}`:                                            true,
 		"\x01" + `{"put_domain":{"name":"a","parent":"b"}}`:                      true,
-		"\x02" + `{"next_sealing":{}}`:                                           true,
+		"\x02\x00\x00\x00\x00\x00\x00\x00\x00" + `{"actor":"a"}`:                 true,
+		"\x03" + `{"next_sealing":{}}`:                                           true,
 		"\x01" + fmt.Sprintf(`{"raise_level":{"level":%d,"lives":[]}}`, Level+1): true,
 		"\x01" + `{"put_domain":{"name":"\ufffd"}}`:                              false, // invalid UTF-8 from a user
 		"\x01" + `{"next_sealing":{}}`:                                           false,

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 
 	"cloakroom"
 )
@@ -21,15 +22,17 @@ import (
 //	5+n     4      rows of the ledger of erasures, big-endian
 //	9+n     38 …   the rows, in the order they came; see row
 //
-// From level 1 on it is format 2, whose rows have 48 bytes.
+// From level 1 on it is format 2, whose rows have 48 bytes. From level 2 on it is format 3 if
+// budgets know people. These then follow the JSON object instead of standing in it; see appendNames.
 const (
 	SnapshotFormat = 1
 	snapshotMarked = 2
+	snapshotNames  = 3
 )
 
 // rowWidth returns the bytes of a row in a snapshot of that format.
 func rowWidth(format byte) int {
-	if format == snapshotMarked {
+	if format >= snapshotMarked {
 		return markedBytes
 	}
 	return rowBytes
@@ -50,7 +53,8 @@ type Image struct {
 	Spending   spendingImage      `json:"spending,omitzero"`  // from level 1 on
 
 	ledger frozen
-	format byte // as it was read
+	format byte      // as it was read
+	sorted sync.Once // the first WriteTo sorts the people of budgets, so that Snapshot is quick
 }
 
 // Snapshot returns the present state. It copies only the spending and the list of the
@@ -63,12 +67,18 @@ func (m *Machine) Snapshot() *Image {
 // WriteTo writes the image; the same state gives the same bytes.
 func (i *Image) WriteTo(w io.Writer) (int64, error) {
 	format := byte(SnapshotFormat)
-	if i.View.Settings.Level > 0 {
+	if level := i.View.Settings.Level; level >= 2 && i.Spending.named > 0 {
+		format = snapshotNames
+	} else if level > 0 {
 		format = snapshotMarked
 	}
+	i.sorted.Do(func() { i.Spending.sortNames(format == snapshotNames) })
 	data, err := i.appendHead([]byte{format})
 	if err != nil {
 		return 0, fmt.Errorf("write directory snapshot: %w", err)
+	}
+	if format == snapshotNames {
+		data = i.Spending.appendNames(data)
 	}
 	n, err := w.Write(data)
 	if err != nil {
@@ -101,6 +111,11 @@ func (m *Machine) Restore(r io.Reader) error {
 	if err != nil {
 		return fmt.Errorf("restore directory: %w", err)
 	}
+	if image.format == snapshotNames {
+		if err := image.Spending.readNames(in); err != nil {
+			return fmt.Errorf("restore directory: people of budgets: %w", err)
+		}
+	}
 	erasures, err := readLedger(in, image.View, rowWidth(image.format))
 	if err != nil {
 		return fmt.Errorf("restore directory: %w", err)
@@ -123,7 +138,7 @@ func readHead(r io.Reader) (*Image, error) {
 	}
 	size := binary.BigEndian.Uint32(head[1:])
 	switch {
-	case head[0] != SnapshotFormat && head[0] != snapshotMarked:
+	case head[0] < SnapshotFormat || head[0] > snapshotNames:
 		return nil, fmt.Errorf("unknown format %d", head[0])
 	case size > MaxSnapshotBytes && head[0] == SnapshotFormat:
 		return nil, cloakroom.ErrTooLarge
@@ -140,8 +155,8 @@ func readHead(r io.Reader) (*Image, error) {
 	if fault := image.View.fault(); fault != "" {
 		return nil, fmt.Errorf("%s: %w", fault, cloakroom.ErrMalformed)
 	}
-	if image.format == snapshotMarked && image.View.Settings.Level == 0 {
-		return nil, fmt.Errorf("format %d at level 0: %w", image.format, cloakroom.ErrMalformed)
+	if level := image.View.Settings.Level; uint32(image.format) > SnapshotFormat+level {
+		return nil, fmt.Errorf("format %d at level %d: %w", image.format, level, cloakroom.ErrMalformed)
 	}
 	if fault := headsFault(image.AuditHeads); fault != "" {
 		return nil, fmt.Errorf("%s: %w", fault, cloakroom.ErrMalformed)

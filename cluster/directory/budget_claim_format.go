@@ -1,0 +1,72 @@
+package directory
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"slices"
+
+	"cloakroom"
+)
+
+// claimFormat is the encoding of a claim with [Claim.Binary]. JSON would scan each person
+// five times on the way from a node to the state. Numbers are big-endian:
+//
+//	offset  bytes  what
+//	0       1      format, 2
+//	1       4      s, the number of people in Spent
+//	5       4      w, the number of people in Want
+//	9       8 s    Spent
+//	…       8 w    Want
+//	…       …      the claim without them, as canonical JSON
+const claimFormat = 2
+
+// appendBinary appends the claim in claimFormat, without the first byte.
+func (c Claim) appendBinary(dst []byte) ([]byte, error) {
+	dst = binary.BigEndian.AppendUint32(dst, uint32(len(c.Spent)))
+	dst = binary.BigEndian.AppendUint32(dst, uint32(len(c.Want)))
+	dst = c.Want.appendBinary(c.Spent.appendBinary(dst))
+	c.Spent, c.Want = nil, nil
+	rest, err := json.Marshal(c)
+	return append(dst, rest...), err
+}
+
+// splitClaim takes apart what appendBinary wrote.
+func splitClaim(data []byte) (spent, want, rest []byte, ok bool) {
+	if len(data) < 8 {
+		return nil, nil, nil, false
+	}
+	s, w := 8*int64(binary.BigEndian.Uint32(data)), 8*int64(binary.BigEndian.Uint32(data[4:]))
+	if data = data[8:]; s+w > int64(len(data)) {
+		return nil, nil, nil, false
+	}
+	return data[:s], data[s : s+w], data[s+w:], true
+}
+
+func decodeClaim(data []byte) (*Claim, error) {
+	c := &Claim{Binary: true}
+	spent, want, rest, ok := splitClaim(data)
+	if !ok || json.Unmarshal(rest, c) != nil {
+		return nil, cloakroom.ErrMalformed
+	}
+	c.Spent, c.Want = personsOf(spent), personsOf(want)
+	return c, nil
+}
+
+func (p Persons) appendBinary(dst []byte) []byte {
+	dst = slices.Grow(dst, 8*len(p))
+	for _, person := range p {
+		dst = binary.BigEndian.AppendUint64(dst, person)
+	}
+	return dst
+}
+
+func personsOf(data []byte) Persons {
+	if len(data) == 0 {
+		return nil
+	}
+	p := make(Persons, len(data)/8)
+	for i := range p {
+		p[i] = binary.BigEndian.Uint64(data[8*i:])
+	}
+	return p
+}

@@ -1,0 +1,165 @@
+package directory
+
+import (
+	"fmt"
+	"iter"
+	"slices"
+)
+
+const (
+	// LargeBudget is the smallest budget that nodes count themselves, from level 2 on.
+	LargeBudget = 1 << 20
+	// MaxSpare bounds how many further people a node may count before it reports them.
+	MaxSpare = 1 << 18
+	// CountSteps bounds the steps of a [Count]: a window, the current step, and one for rounding.
+	CountSteps = windowSteps + 2
+	// namedRoom is the part of a large budget that is left for claims by name. Nodes count a
+	// person once each, so a caller that reads few people at many nodes needs names.
+	namedRoom = LargeBudget / 2
+)
+
+// Count is the number of people that a node has shown in one window.
+type Count struct {
+	Seconds int64 `json:"window_s"`
+	ByAge   []int `json:"by_age,omitempty"` // by the sixtieths of the window since their last read
+}
+
+// Total returns the people of all ages.
+func (c Count) Total() (people int) {
+	for _, n := range c.ByAge {
+		people += n
+	}
+	return people
+}
+
+// AllLarge reports whether nodes may count these budgets themselves.
+func AllLarge(budgets []Budget) bool {
+	return !slices.ContainsFunc(budgets, func(b Budget) bool { return b.People < LargeBudget })
+}
+
+func countsValid(counts []Count) bool {
+	return len(counts) > 0 && len(counts) <= MaxBudgets && !slices.ContainsFunc(counts, func(c Count) bool {
+		return c.Seconds < 1 || c.Seconds > MaxBudgetSeconds || len(c.ByAge) > CountSteps ||
+			slices.ContainsFunc(c.ByAge, func(n int) bool { return n < 0 || n > 2*MaxBudgetPeople })
+	})
+}
+
+// nodeCount is the latest report of a node that counts a principal's budgets itself.
+type nodeCount struct {
+	Seq    uint64  `json:"seq"`
+	At     int64   `json:"at_ms"`
+	Counts []Count `json:"counts"`
+
+	// While the node has a lease, it may show all of these people again, and Spare more.
+	Leased bool  `json:"leased,omitempty"`
+	Until  int64 `json:"until_ms,omitempty"`
+	Spare  int   `json:"spare,omitempty"`
+}
+
+// in returns the count that knows most about a window, as [account.windowOf] does.
+func (n *nodeCount) in(w *window) Count {
+	for _, c := range n.Counts {
+		if c.Seconds*1000 >= w.length {
+			return c
+		}
+	}
+	return n.Counts[len(n.Counts)-1]
+}
+
+// expiries yields when people stop counting in a window if nobody reads them again, and how many.
+func (n *nodeCount) expiries(w *window) iter.Seq2[int64, int] {
+	return func(yield func(int64, int) bool) {
+		c := n.in(w)
+		for age, people := range c.ByAge {
+			lastRead := n.At + 2 - int64(max(age-1, 0))*c.Seconds*1000/windowSteps // both clocks are read to 1 ms
+			if people > 0 && !yield(lastRead+w.length, people) {
+				return
+			}
+		}
+	}
+}
+
+// used returns the people who count in a window, and the further places that the node holds.
+func (n *nodeCount) used(w *window, now int64) (people, spare int) {
+	if n.Leased {
+		if n.Until+w.length > now {
+			return n.in(w).Total(), n.Spare
+		}
+		return 0, 0
+	}
+	for at, count := range n.expiries(w) {
+		if at > now {
+			people += count
+		}
+	}
+	return people, 0
+}
+
+// addFreed adds to freed when the node's places in a window become free, if it shows nobody from now on.
+func (n *nodeCount) addFreed(freed map[int64]int, w *window, now int64) {
+	earliest, latest := int64(0), n.At+w.length
+	if n.Leased {
+		earliest, latest = n.Until+ReportEvery.Milliseconds(), n.Until+w.length // a running node returns its lease
+		if earliest <= now {
+			earliest = latest
+		}
+	}
+	if latest <= now {
+		return
+	}
+	freed[min(earliest, latest)] += n.Spare
+	for at, people := range n.expiries(w) {
+		if at = min(max(at, earliest), latest); at > now {
+			freed[at] += people
+		}
+	}
+}
+
+// count enters a node's report, and then decides on its lease.
+func (a *account) count(budgets []Budget, c *Claim, now int64) Result {
+	key := c.Holder // a node begins a new count when the windows change
+	for _, count := range c.Counts {
+		key += fmt.Sprint("/", count.Seconds)
+	}
+	n := a.counts[key]
+	if c.Seq <= n.Seq {
+		return conflict(laterClaim)
+	}
+	n.Seq, n.At, n.Counts, n.Spare = c.Seq, now, c.Counts, c.Keep
+	if c.For == 0 {
+		a.counts[key] = nodeCount{Seq: n.Seq, At: now, Counts: n.Counts}
+		return Allowance{}.result()
+	}
+	leased := n
+	leased.Leased, leased.Until, leased.Spare = true, max(n.Until, now+c.For), 0
+	a.counts[key] = leased
+	spare, fits := a.spare(budgets, c, now)
+	if !fits {
+		a.counts[key] = n
+		return Allowance{Refused: true}.result()
+	}
+	leased.Spare = max(c.Keep, spare)
+	a.counts[key] = leased
+	return Allowance{Slice: spare}.result()
+}
+
+// spare returns how many further people a node may count, and whether what it holds fits at all.
+func (a *account) spare(budgets []Budget, c *Claim, now int64) (spare int, fits bool) {
+	if !AllLarge(budgets) || !slices.EqualFunc(budgets, c.Counts, func(b Budget, c Count) bool { return b.Seconds == c.Seconds }) {
+		return 0, false
+	}
+	room := MaxBudgetPeople
+	for _, b := range budgets {
+		w := a.windowOf(b)
+		people, reserved := a.used(w, now)
+		free := b.People - people - reserved
+		if free < c.Keep {
+			return 0, false
+		}
+		room = min(room, free-max(namedRoom-w.used(), 0))
+	}
+	if room < c.Need {
+		return 0, true
+	}
+	return min(max(room/sliceShare, c.Need), MaxSpare), true
+}
