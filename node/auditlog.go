@@ -20,6 +20,7 @@ func (n *Node) openAudit() (err error) {
 	if err := n.openAuditFile(); err != nil {
 		return err
 	}
+	n.cfg.Audit.MaxNamedBytes = n.cfg.readersBytes()
 	n.audit, err = audit.New(n.cfg.Audit)
 	restarted := n.folder != nil && n.folder.Node().Boot > 1
 	if len(n.cfg.Beside) > 0 {

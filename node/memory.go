@@ -87,3 +87,7 @@ func (cfg *Config) FitMemory(b Budget) {
 	cfg.Memory.Limit, cfg.LogBudget = b.Records+cfg.spareMemory, b.Log
 	debug.SetMemoryLimit(min(b.Heap, debug.SetMemoryLimit(-1))) // what GOMEMLIMIT says holds if it is less
 }
+
+// readersBytes bounds the memory in which the audit log, and each budget, remembers who was read.
+// A person takes a tenth as much there as in the records, so most of a full node's people fit.
+func (cfg *Config) readersBytes() int { return int(max(cfg.Memory.Limit/16, 16<<20)) }

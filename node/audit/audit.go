@@ -69,9 +69,10 @@ type Config struct {
 	// CountRepeats gives a read no line of its own if the log already names all its people.
 	CountRepeats bool
 
-	SyncEvery  time.Duration // pause between two fsyncs, default 500 ms, at most 1 s
-	Deadline   time.Duration // longest wait of one request for the file, default 2 s
-	MaxPending int           // bytes that may wait for the file, default 32 MiB
+	SyncEvery     time.Duration // pause between two fsyncs, default 500 ms, at most 1 s
+	Deadline      time.Duration // longest wait of one request for the file, default 2 s
+	MaxPending    int           // bytes that may wait for the file, default 32 MiB
+	MaxNamedBytes int           // memory in which [Reads] remembers whom the log names, default 16 MiB
 
 	Now    func() time.Time // default time.Now
 	Logger *slog.Logger     // default discards
@@ -89,6 +90,9 @@ func (c *Config) fill() error {
 	}
 	if c.MaxPending == 0 {
 		c.MaxPending = 32 << 20 // a line that names 1,000 people has 25 kB
+	}
+	if c.MaxNamedBytes == 0 {
+		c.MaxNamedBytes = 16 << 20
 	}
 	if c.Now == nil {
 		c.Now = time.Now

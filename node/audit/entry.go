@@ -2,6 +2,7 @@ package audit
 
 import (
 	"encoding/hex"
+	"slices"
 	"strconv"
 	"time"
 	"unicode/utf8"
@@ -101,13 +102,18 @@ func appendPeople(b, people []byte) []byte {
 		return b
 	}
 	b = append(b, peopleKey...)
-	for i := 0; i < len(people); i += len(Token{}) {
-		if i > 0 {
-			b = append(b, ',')
-		}
-		b = (*Token)(people[i:]).appendQuoted(b)
+	if len(people) == 0 {
+		return append(b, ']')
 	}
-	return append(b, ']')
+	at := len(b)
+	b = slices.Grow(b, len(people)/len(Token{})*(quotedToken+1))
+	for ; len(people) > 0; people, at = people[len(Token{}):], at+quotedToken+1 {
+		b = b[:at+quotedToken+1]
+		(*Token)(people).quote((*[quotedToken]byte)(b[at:]))
+		b[at+quotedToken] = ','
+	}
+	b[at-1] = ']'
+	return b
 }
 
 // appendTime writes RFC 3339 with microseconds. Formatting a date is most of

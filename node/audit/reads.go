@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"cloakroom"
-	"cloakroom/internal/hashset"
+	"cloakroom/internal/hashmap"
 )
 
 // maxCounted bounds the kinds of reads that are counted between two calls of Flush.
@@ -28,30 +28,15 @@ type Reads struct {
 	started time.Time
 	seed    maphash.Seed
 	scratch sync.Pool             // of *firsts
-	named   atomic.Pointer[named] // changes, and gains marks, under mu
+	named   atomic.Pointer[named] // changes under mu
 
-	mu      sync.Mutex // comes before Log.mu
-	key     monthKey
+	keyMu sync.RWMutex // reads share it while they encrypt
+	key   monthKey
+
+	mu      sync.Mutex        // comes before Log.mu
 	repeats map[uint64]*Entry // by kind
 	lost    Entry             // the next line of actionGap
 }
-
-// period is a time in which nobody is named twice. A failed fsync ends it too, because the
-// kernel may have dropped lines.
-type period struct {
-	hour         int64
-	syncFailures uint64
-}
-
-// named has a mark for each person whom the log names in a period. A mark is a hash of the
-// person and the kind of read. If the set forgets a mark, the person is named again.
-type named struct {
-	period period
-	marks  hashset.Set
-}
-
-// namedBytes is room for 1.5 million marks.
-const namedBytes = 16 << 20
 
 // firsts are the people of one read whom the log does not name yet.
 type firsts struct {
@@ -75,7 +60,8 @@ func (r *Reads) Record(e *Entry, people []cloakroom.Pseudonym) error {
 	f := r.scratch.Get().(*firsts)
 	defer r.scratch.Put(f)
 	named, kind := r.namedNow(f), r.kindOf(e)
-	r.sift(f, named, kind, people)
+	place := named.placeOf(kind)
+	r.sift(f, named, place, people)
 	if len(f.marks) > 0 {
 		if err := r.encrypt(f); err != nil {
 			return err
@@ -85,18 +71,14 @@ func (r *Reads) Record(e *Entry, people []cloakroom.Pseudonym) error {
 	}
 	line := *e
 	line.people = f.tokens
-	written := r.log.writeAt(context.Background(), f.at, &line)
-	if written && len(f.marks) == 0 {
+	if r.log.writeAt(context.Background(), f.at, &line) {
+		if len(f.marks) > 0 { // only now may another read rely on the line
+			named.add(f.marks, place.bit)
+		}
 		return nil
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if written { // only now may another read rely on the line
-		for _, mark := range f.marks {
-			named.marks.Add(mark)
-		}
-		return nil
-	}
 	err := r.log.failed()
 	if err == nil && len(f.marks) > 0 {
 		if r.lost.Times == 0 {
@@ -120,22 +102,22 @@ func (r *Reads) namedNow(f *firsts) *named {
 	defer r.mu.Unlock()
 	// Look again, or a read that was held up would bring the former hour back.
 	if n, now := r.named.Load(), look(); n == nil || n.period != now {
-		r.named.Store(&named{now, hashset.Set{MaxBytes: namedBytes}})
+		r.named.Store(&named{period: now, marks: hashmap.Map{MaxBytes: r.log.cfg.MaxNamedBytes}})
 	}
 	return r.named.Load()
 }
 
 // sift fills f with the people who have to be named. Their tokens are still pseudonyms.
-func (r *Reads) sift(f *firsts, n *named, kind uint64, people []cloakroom.Pseudonym) {
+func (r *Reads) sift(f *firsts, n *named, at place, people []cloakroom.Pseudonym) {
 	marks := slices.Grow(f.marks[:0], len(people))[:len(people)]
 	for i := range people {
-		marks[i] = kind ^ maphash.Bytes(r.seed, people[i][:])
+		marks[i] = at.group + maphash.Bytes(r.seed, people[i][:])
 	}
 	n.marks.Prefetch(marks)
 	// Growing later would leave pseudonyms behind in the old array.
 	f.marks, f.tokens = marks[:0], slices.Grow(f.tokens[:0], len(people)*len(Token{}))
 	for i, mark := range marks {
-		if !n.marks.Has(mark) {
+		if kinds, _ := n.marks.Get(mark); kinds&at.bit == 0 {
 			f.marks, f.tokens = append(f.marks, mark), append(f.tokens, people[i][:]...)
 		}
 	}
@@ -143,8 +125,17 @@ func (r *Reads) sift(f *firsts, n *named, kind uint64, people []cloakroom.Pseudo
 
 // encrypt turns the pseudonyms in f into tokens.
 func (r *Reads) encrypt(f *firsts) error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+	r.keyMu.RLock()
+	current := r.key.serves(f.at)
+	if current {
+		r.key.cipher.EncryptAll(f.tokens, f.tokens)
+	}
+	r.keyMu.RUnlock()
+	if current {
+		return nil
+	}
+	r.keyMu.Lock()
+	defer r.keyMu.Unlock()
 	if _, err := r.key.turnTo(f.at); err != nil {
 		clear(f.tokens)
 		return fmt.Errorf("%w: make audit key: %v", cloakroom.ErrAuditUnavailable, err)
@@ -231,7 +222,7 @@ func unrecorded(reads int, from, to time.Time) string {
 // Close writes what was counted, and destroys the key.
 func (r *Reads) Close() {
 	r.Flush()
-	r.mu.Lock()
-	defer r.mu.Unlock()
+	r.keyMu.Lock()
+	defer r.keyMu.Unlock()
 	r.key.close()
 }

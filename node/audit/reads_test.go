@@ -115,6 +115,47 @@ func TestAPersonIsNamedOnceAnHourForEachKindOfRead(t *testing.T) {
 	}
 }
 
+// pages records people, numbered from 0, for each of some addresses. It returns how many the log named.
+func pages(t *testing.T, reads *audit.Reads, f *faulty, addresses, people int) int {
+	before, e, page := len(f.bytes), aRead(), make([]int, min(people, 500))
+	for first := 0; first < people; first += len(page) {
+		for i := range page {
+			page[i] = first + i
+		}
+		for address := range addresses {
+			if e.Address = fmt.Sprint("address ", address); reads.Record(e, ids(page...)) != nil {
+				t.Fatal("a read was refused")
+			}
+		}
+	}
+	named := 0
+	for line := range bytes.Lines(f.bytes[before:]) {
+		_, list, _ := bytes.Cut(line, []byte(`"people":[`))
+		named += (bytes.IndexByte(list, ']') + 1) / 25
+	}
+	return named
+}
+
+func TestManyCallersShareTheMemoryOfNamedPeople(t *testing.T) {
+	for _, test := range []struct{ addresses, people, bytes int }{{16, 5000, 256 << 10}, {5000, 2, 0}} {
+		f := &faulty{room: -1}
+		reads, _ := newReads(t, audit.Config{File: f, Deadline: time.Hour, MaxNamedBytes: test.bytes, Now: func() time.Time { return time.Unix(1_800_000_000, 0) }})
+		for _, want := range []int{test.addresses * test.people, 0} {
+			if got := pages(t, reads, f, test.addresses, test.people); got != want {
+				t.Errorf("%+v: the log named %d people, want %d", test, got, want)
+			}
+		}
+	}
+}
+
+func TestAFullMemoryMissesNoPerson(t *testing.T) {
+	f := &faulty{room: -1}
+	reads, _ := newReads(t, audit.Config{File: f, Deadline: time.Hour, MaxNamedBytes: 1})
+	if got := pages(t, reads, f, 3, 10_000); got != 30_000 {
+		t.Errorf("the log named %d people, want 30000", got)
+	}
+}
+
 func TestAFullDiskLosesNoPerson(t *testing.T) {
 	f := &faulty{room: -1}
 	reads, _ := newReads(t, audit.Config{File: f, CountRepeats: true, Deadline: time.Hour, Now: func() time.Time { return time.Unix(1_800_000_000, 0) }})

@@ -257,7 +257,9 @@ func (s *Search) turnKey() error {
 		for i := range s.People {
 			var token Token
 			s.key.cipher.Encrypt(token[:], s.People[i][:])
-			s.tokens = append(s.tokens, token.appendQuoted(nil))
+			var quoted [quotedToken]byte
+			token.quote(&quoted)
+			s.tokens = append(s.tokens, quoted[:])
 		}
 	}
 	return err

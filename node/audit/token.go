@@ -2,6 +2,7 @@ package audit
 
 import (
 	"encoding/base64"
+	"encoding/binary"
 	"time"
 )
 
@@ -12,9 +13,29 @@ type Token [16]byte
 // quotedToken is the length of a token in a line: 22 characters of base64url, in quotes.
 const quotedToken = 24
 
-func (t *Token) appendQuoted(b []byte) []byte {
-	return append(base64.RawURLEncoding.AppendEncode(append(b, '"'), t[:]), '"')
+// quote writes the token as it stands in a line. It looks up two characters at a time, which
+// is about twice as fast as encoding/base64.
+func (t *Token) quote(dst *[quotedToken]byte) {
+	eight := func(x uint64) uint64 { // characters of the top 48 bits
+		return uint64(pairs[x>>52]) | uint64(pairs[x>>40&0xfff])<<16 | uint64(pairs[x>>28&0xfff])<<32 | uint64(pairs[x>>16&0xfff])<<48
+	}
+	binary.LittleEndian.PutUint64(dst[1:], eight(binary.BigEndian.Uint64(t[:])))
+	binary.LittleEndian.PutUint64(dst[9:], eight(binary.BigEndian.Uint64(t[6:])))
+	last := eight(binary.BigEndian.Uint64(t[8:]) << 32)
+	binary.LittleEndian.PutUint32(dst[17:], uint32(last))
+	binary.LittleEndian.PutUint16(dst[21:], uint16(last>>32))
+	dst[0], dst[quotedToken-1] = '"', '"'
 }
+
+// pairs has the two characters of base64url for each 12 bits. It never changes.
+var pairs = func() (pairs [1 << 12]uint16) {
+	var text [3]byte
+	for i := range pairs {
+		base64.RawURLEncoding.Encode(text[:], []byte{byte(i >> 4), byte(i << 4)})
+		pairs[i] = binary.LittleEndian.Uint16(text[:])
+	}
+	return pairs
+}()
 
 // Cipher is a block cipher under the key of one month.
 type Cipher interface {
@@ -35,13 +56,19 @@ type monthKey struct {
 	month  time.Month
 }
 
+// serves reports whether the cipher is that of the month of t.
+func (k *monthKey) serves(t time.Time) bool {
+	year, month, _ := t.UTC().Date()
+	return k.cipher != nil && year == k.year && month == k.month
+}
+
 // turnTo makes the cipher that of the month of t.
 func (k *monthKey) turnTo(t time.Time) (changed bool, err error) {
-	year, month, _ := t.UTC().Date()
-	if k.cipher != nil && year == k.year && month == k.month {
+	if k.serves(t) {
 		return false, nil
 	}
 	k.close()
+	year, month, _ := t.UTC().Date()
 	cipher, err := k.keys(year, month)
 	if err != nil {
 		return false, err

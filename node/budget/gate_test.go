@@ -12,10 +12,11 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/cluster/directory"
 )
 
 func inWorld(t *testing.T, budget string, test func(*testing.T, *world)) {
-	synctest.Test(t, func(t *testing.T) { test(t, newWorld(t, 1, budget)) })
+	synctest.Test(t, func(t *testing.T) { test(t, newWorld(t, 1, directory.Level, budget)) })
 }
 
 func (w *world) want(want error, node, first, count int) *Exceeded {
@@ -34,9 +35,22 @@ func TestNoPeriodShowsMorePeopleThanItsBudget(t *testing.T) {
 	for seed := range uint64(cmp.Or(runs, 4)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				race(t, newWorld(t, seed, [][]string{{"100/1m", "250/3m"}, {"1000/2m", "1500/4m"}}[seed%2]...))
+				race(t, newWorld(t, seed, 1+uint32(seed/2%2), [][]string{{"100/1m", "250/3m"}, {"1000/2m", "1500/4m"}}[seed%2]...))
 			})
 		})
+	}
+}
+
+// noteMost raises most to the people of the periods that end now. Each key of shown stands for so many.
+func noteMost(most []int, budgets []directory.Budget, shown map[int]time.Time, each int) {
+	for i, b := range budgets {
+		people, from := 0, time.Now().Add(-b.Window())
+		for _, at := range shown {
+			if !at.Before(from) {
+				people += each
+			}
+		}
+		most[i] = max(most[i], people)
 	}
 }
 
@@ -50,15 +64,7 @@ func race(t *testing.T, w *world) {
 		for i := range count {
 			shown[first+i] = now
 		}
-		for i, b := range w.budgets {
-			people, from := 0, now.Add(-b.Window())
-			for _, at := range shown {
-				if !at.Before(from) {
-					people++
-				}
-			}
-			most[i] = max(most[i], people)
-		}
+		noteMost(most, w.budgets, shown, 1)
 	}
 	var callers sync.WaitGroup
 	end, size := time.Now().Add(5*time.Minute), w.budgets[0].People
@@ -142,7 +148,7 @@ func TestIdleNodesReturnTheirSlicesAndAllIsForgotten(t *testing.T) {
 		}
 		w.pass(over.Wait)
 		w.want(nil, 0, 0, 1000)
-		if w.pass(63 * time.Minute); !w.Spending().Idle() || w.nodes[0].gate.paid.Load() != 0 {
+		if w.pass(63 * time.Minute); !w.Spending().Idle() || w.nodes[0].gate.accountOf("desk").names.paid.Load() != nil {
 			t.Error("people are remembered after the window")
 		}
 	})
@@ -204,12 +210,19 @@ func TestAChangedBudgetKeepsWhatWasUsed(t *testing.T) {
 	})
 }
 
-// BenchmarkStrangers100 charges pages of people who are new in their term. It includes one
-// replica's work on the claims, but neither network nor disk.
-func BenchmarkStrangers100(b *testing.B) {
-	w := newWorld(b, 1, "1000000000/1h")
-	for first := 0; b.Loop(); first += 100 {
-		w.want(nil, 0, first, 100)
+// BenchmarkNewPeople100 charges pages of people who are new. It includes one replica's work
+// on the claims, but neither network nor disk.
+func BenchmarkNewPeople100(b *testing.B) {
+	for name, budget := range map[string]string{"names": "1000000/1h", "count": "1000000000/1h"} {
+		b.Run(name, func(b *testing.B) {
+			var w *world
+			for first := 0; b.Loop(); first = (first + 100) % 900_000 {
+				if first == 0 {
+					w = newWorld(b, 1, directory.Level, budget)
+				}
+				w.want(nil, 0, first, 100)
+			}
+		})
 	}
 }
 
@@ -219,7 +232,7 @@ func TestALargeSliceIsRefilledBeforeARequestHasToWait(t *testing.T) {
 		for first := 100; first < 5000; first += 100 {
 			w.want(nil, 0, first, 100)
 			synctest.Wait()
-			p := w.nodes[0].gate.purseOf("desk")
+			p := &w.nodes[0].gate.accountOf("desk").names
 			p.mu.Lock()
 			left := p.left
 			p.mu.Unlock()
@@ -252,17 +265,44 @@ func TestRefillsShowNoMorePeopleThanTheBudget(t *testing.T) {
 	})
 }
 
-func TestATermRunsExactlyAsLongAsItsUptimeSays(t *testing.T) {
+func TestTheClockIsNeverBehindAndSharesItsReadings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		term := &term{began: time.Now(), ends: 1100*time.Millisecond + 300*time.Microsecond}
-		uptime := func() time.Duration { return time.Since(term.began) }
-		for ; uptime() < 1200*time.Millisecond; <-time.After(250 * time.Microsecond) {
-			if got := term.runs(uptime); got != term.holds(nil, uptime()) {
-				t.Fatalf("got %v at %v", got, uptime())
+		started, readings := time.Now(), 0
+		c := &clock{started: started, uptime: func() time.Duration { readings++; return time.Since(started) }}
+		for ; time.Since(started) < 10*time.Millisecond; <-time.After(250 * time.Microsecond) {
+			if ahead := c.now() - time.Since(started); ahead < 0 || ahead > time.Millisecond {
+				t.Fatalf("the clock is %v ahead", ahead)
 			}
-			if uptime()%time.Millisecond == 750*time.Microsecond && term.runs(func() time.Duration { return time.Hour }) != (uptime() < 101*time.Millisecond) {
-				t.Fatalf("at %v, want a shared reading only before the last second", uptime())
+		}
+		if readings != 10 {
+			t.Errorf("got %d readings in 10 ms", readings)
+		}
+	})
+}
+
+func TestPeopleWhoCameTogetherDoNotExpireTogether(t *testing.T) {
+	inWorld(t, "500000/1h", func(t *testing.T, w *world) {
+		const people = 20_000
+		names, most := &w.nodes[0].gate.accountOf("desk").names, 0
+		for second := range 75 {
+			expired := 0
+			for first := 0; first < people; first += 1000 {
+				if p := names.paid.Load(); p != nil {
+					step := p.stepAt(w.nodes[0].gate.clock.now())
+					for _, person := range hashes(first, 1000) {
+						if second > 0 && p.left(person, step) == 0 {
+							expired++
+						}
+					}
+				}
+				w.want(nil, 0, first, 1000)
+				synctest.Wait()
 			}
+			most = max(most, expired)
+			w.pass(time.Second)
+		}
+		if most == 0 || most > people/5 {
+			t.Errorf("up to %d of %d people expired in one second", most, people)
 		}
 	})
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"math/bits"
 	"math/rand/v2"
 	"sync"
 	"testing"
@@ -30,6 +29,7 @@ type world struct {
 	lossy    bool              // claims and answers are delayed, lost and repeated
 	strays   []directory.Claim // may still arrive
 	noQuorum bool
+	delay    time.Duration // of each claim and each answer
 }
 
 // life is one run of a node.
@@ -41,10 +41,10 @@ type life struct {
 	kill   context.CancelFunc
 }
 
-func newWorld(t testing.TB, seed uint64, budgets ...string) *world {
+func newWorld(t testing.TB, seed uint64, level uint32, budgets ...string) *world {
 	w := &world{t: t, random: rand.New(rand.NewPCG(seed, 0))}
 	w.walk = directorytest.New(1, 1, w.random.IntN)
-	w.walk.Apply(&directory.Command{RaiseLevel: &directory.RaiseLevel{Level: 1, Lives: w.walk.View().LivesSeated()}})
+	w.walk.Apply(&directory.Command{RaiseLevel: &directory.RaiseLevel{Level: level, Lives: w.walk.View().LivesSeated()}})
 	w.grant(budgets...)
 	for i := range w.nodes {
 		w.restart(i)
@@ -100,12 +100,18 @@ func (w *world) draw(n int) (drawn int) {
 
 func (w *world) pass(d time.Duration) { _ = wait.For(w.t.Context(), d) }
 
-// read charges count people, numbered from first, at a node.
-func (w *world) read(node, first, count int) error {
+// hashes returns count people, numbered from first.
+func hashes(first, count int) directory.Persons {
 	people := make(directory.Persons, count)
 	for i := range people {
-		people[i] = bits.RotateLeft64(uint64(first+i)*0x9e3779b97f4a7c15, 32) // spread like hashes
+		people[i] = rand.NewPCG(uint64(first+i), uint64(first+i)).Uint64()
 	}
+	return people
+}
+
+// read charges count people, numbered from first, at a node.
+func (w *world) read(node, first, count int) error {
+	people := hashes(first, count)
 	var gate *Gate
 	w.locked(func() { gate = w.nodes[node%len(w.nodes)].gate })
 	ctx, cancel := context.WithTimeout(w.t.Context(), 5*time.Second)
@@ -114,6 +120,8 @@ func (w *world) read(node, first, count int) error {
 }
 
 func (w *world) Spending() *directory.Spending { return w.walk.Machine.Spending() }
+
+func (w *world) Level() uint32 { return w.walk.View().Settings.Level }
 
 func (l *life) Leads() (leads bool) {
 	l.locked(func() { leads = l.leader == l })
@@ -125,7 +133,7 @@ func (l *life) Claim(_ context.Context, claim directory.Claim) (directory.Allowa
 	defer l.travel()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	claim.Holder = l.name
+	claim.Holder, claim.Binary = l.name, l.Level() >= 2
 	switch fault := l.random.IntN(12); {
 	case l.noQuorum:
 	case !l.lossy || fault > 2:
@@ -143,7 +151,7 @@ func (l *life) Claim(_ context.Context, claim directory.Claim) (directory.Allowa
 func (w *world) travel() {
 	var delay time.Duration
 	w.locked(func() {
-		if w.lossy && w.random.IntN(10) == 0 {
+		if delay = w.delay; w.lossy && w.random.IntN(10) == 0 {
 			delay = time.Millisecond << w.random.IntN(12)
 		}
 	})

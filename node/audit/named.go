@@ -1,0 +1,63 @@
+package audit
+
+import (
+	"sync"
+
+	"cloakroom/internal/hashmap"
+)
+
+// period is a time in which nobody is named twice. A failed fsync ends it too, because the
+// kernel may have dropped lines.
+type period struct {
+	hour         int64
+	syncFailures uint64
+}
+
+// maxKinds bounds the kinds of reads that share their marks in one period.
+const maxKinds = 4096
+
+// named has a mark for each person whom the log names in a period. Eight kinds of reads share
+// a mark and have one bit of it each, so ten renderers do not take ten times the memory. If
+// a mark is forgotten, the person is named again.
+type named struct {
+	period period
+	places sync.Map // kind → place
+
+	mu    sync.Mutex // for changes
+	marks hashmap.Map
+	kinds int
+}
+
+// place is where the marks of a kind of read are.
+type place struct {
+	group uint64 // added to the hash of a person
+	bit   byte
+}
+
+func (n *named) placeOf(kind uint64) place {
+	if p, known := n.places.Load(kind); known {
+		return p.(place)
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.kinds == maxKinds {
+		return place{kind, 1}
+	}
+	p, known := n.places.LoadOrStore(kind, place{uint64(n.kinds/8) * 0x9e3779b97f4a7c15, 1 << (n.kinds % 8)})
+	if !known {
+		n.kinds++
+	}
+	return p.(place)
+}
+
+// add notes that the log names these people.
+func (n *named) add(marks []uint64, bit byte) {
+	n.marks.Prefetch(marks) // the goroutine may be on another core by now
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, mark := range marks {
+		if others, _ := n.marks.Swap(mark, bit); others&^bit != 0 {
+			n.marks.Swap(mark, others|bit)
+		}
+	}
+}

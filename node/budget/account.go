@@ -1,0 +1,231 @@
+package budget
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/wait"
+)
+
+const (
+	// retryPause lies between a claim that failed and the next.
+	retryPause = 50 * time.Millisecond
+	// quiet is how long after a refusal a node does not ask again. Otherwise a caller over
+	// its budget could write to the directory with every request.
+	quiet = time.Second
+)
+
+// account is what one node holds of one principal's budgets.
+type account struct {
+	gate      *Gate
+	principal string
+	refusals  atomic.Uint64
+	names     names
+	counters  atomic.Pointer[[]*counter] // one for each set of windows in which people count; never nil
+
+	// One claim is under way at a time. Its sender has the turn, and may change counters and these fields.
+	turn       chan struct{}
+	seq        uint64
+	quietUntil time.Duration
+}
+
+func newAccount(g *Gate, principal string) *account {
+	a := &account{gate: g, principal: principal, turn: make(chan struct{}, 1)}
+	a.names.maxBytes, a.names.refill = g.MaxBytes, a.askForRefill
+	a.counters.Store(new([]*counter))
+	return a
+}
+
+func (a *account) askForRefill() {
+	select {
+	case a.gate.low <- a:
+	default: // a request will claim when the slice is empty
+	}
+}
+
+// chargeLarge counts people at this node. If the directory has no room for more of those, it
+// charges the new people by name.
+func (a *account) chargeLarge(ctx context.Context, budgets []directory.Budget, people directory.Persons) error {
+	if a.count(ctx, budgets, people) {
+		return nil
+	}
+	var known, others directory.Persons
+	c := a.counterFor(budgets)
+	for _, person := range people {
+		if c != nil && c.knows(person) {
+			known = append(known, person)
+		} else {
+			others = append(others, person)
+		}
+	}
+	if err := a.chargeByName(ctx, budgets, others); err != nil || len(known) == 0 || a.count(ctx, budgets, known) {
+		return err
+	}
+	return a.chargeByName(ctx, budgets, known)
+}
+
+func (a *account) counterFor(budgets []directory.Budget) *counter {
+	for _, c := range *a.counters.Load() {
+		if c.hasWindowsOf(budgets) {
+			return c
+		}
+	}
+	return nil
+}
+
+// count reports whether the node could count the people itself. It asks the directory if need be.
+func (a *account) count(ctx context.Context, budgets []directory.Budget, people directory.Persons) bool {
+	clock := &a.gate.clock
+	if c := a.counterFor(budgets); c != nil {
+		if c.hasCounted(budgets, people, clock) || c.count(budgets, people, clock) {
+			return true
+		}
+		if int64(clock.now()) < c.retryAt.Load() {
+			return false
+		}
+	}
+	if !a.takeTurn(ctx, budgets) {
+		return false
+	}
+	defer a.endTurn()
+	c := a.counterFor(budgets)
+	if c == nil {
+		c = newCounter(budgets, a.gate.MaxBytes, a.askForRefill)
+		a.counters.Store(new(append(slices.Clone(*a.counters.Load()), c)))
+	}
+	for !c.count(budgets, people, clock) {
+		now := clock.uptime()
+		if ctx.Err() != nil || int64(now) < c.retryAt.Load() {
+			return false
+		}
+		claim := c.claimFor(budgets, people, now)
+		answer, err := a.send(ctx, &claim)
+		if err != nil {
+			_ = wait.For(ctx, retryPause) // the loop looks at ctx
+			continue
+		}
+		if c.receive(budgets, &claim, now, answer); answer.Refused || answer.Slice < claim.Need {
+			c.retryAt.Store(int64(clock.uptime() + min(quiet, termOf(budgets)/4)))
+		}
+	}
+	return true
+}
+
+// chargeByName asks the directory until it has granted or refused the people, or ctx ends.
+func (a *account) chargeByName(ctx context.Context, budgets []directory.Budget, people directory.Persons) error {
+	clock := &a.gate.clock
+	if a.names.hasPaid(budgets, people, clock) || a.names.pay(budgets, people, clock) {
+		return nil
+	}
+	people = slices.Compact(slices.Sorted(slices.Values(people)))
+	for _, b := range budgets {
+		if len(people) > b.People {
+			return &Exceeded{Budget: b, Wait: b.Window(), Oversized: true}
+		}
+	}
+	if !a.takeTurn(ctx, budgets) {
+		return cloakroom.ErrBudgetUnavailable
+	}
+	defer a.endTurn()
+	for !a.names.pay(budgets, people, clock) {
+		if ctx.Err() != nil {
+			return cloakroom.ErrBudgetUnavailable
+		}
+		if clock.uptime() < a.quietUntil {
+			if answer := a.gate.directory.Spending().Predict(a.principal, budgets, people); answer.Wait > 0 {
+				return refusal(answer)
+			}
+		}
+		claim := a.names.claimFor(budgets, people)
+		switch answer, err := a.sendNames(ctx, &claim); {
+		case err != nil:
+			_ = wait.For(ctx, retryPause) // the loop looks at ctx
+		case answer.Wait > 0 && claim.Keep == 0: // otherwise the node's own slice may be in the way
+			a.quietUntil = clock.uptime() + quiet
+			return refusal(answer)
+		}
+	}
+	return nil
+}
+
+// takeTurn waits until the caller may send claims, or ctx ends. It returns the leases
+// of other budgets first, because their places would be in the way.
+func (a *account) takeTurn(ctx context.Context, budgets []directory.Budget) bool {
+	select {
+	case a.turn <- struct{}{}:
+	case <-ctx.Done():
+		return false
+	}
+	for _, c := range *a.counters.Load() {
+		if l := c.lease.Load(); l != nil && !slices.Equal(l.budgets, budgets) {
+			c.end()
+			a.sendCounts(ctx, c)
+		}
+	}
+	return true
+}
+
+func (a *account) endTurn() { <-a.turn }
+
+// maintain sends the claims that no request waits for: refills, and reports if they are due. It
+// ignores failures, because the next report repeats what is still due.
+func (a *account) maintain(ctx context.Context, report bool) {
+	select {
+	case a.turn <- struct{}{}:
+		defer a.endTurn()
+	default:
+		return // a request is sending a claim
+	}
+	claim, due := directory.Claim{}, false
+	if report {
+		claim, due = a.names.report(a.gate.clock.uptime())
+	} else {
+		claim, due = a.names.refillClaim()
+	}
+	if due && ctx.Err() == nil {
+		_, _ = a.sendNames(ctx, &claim)
+	}
+	counters := *a.counters.Load()
+	for _, c := range counters {
+		if a.sendCounts(ctx, c); c.lease.Load() == nil {
+			a.sendCounts(ctx, c) // returns a lease that was not renewed
+		}
+	}
+	if slices.ContainsFunc(counters, (*counter).idle) {
+		a.counters.Store(new(slices.DeleteFunc(slices.Clone(counters), (*counter).idle)))
+	}
+}
+
+// sendCounts sends what a counter has to tell the directory, if anything.
+func (a *account) sendCounts(ctx context.Context, c *counter) {
+	var budgets []directory.Budget
+	if l := c.lease.Load(); l != nil {
+		budgets = l.budgets
+	}
+	now := a.gate.clock.uptime()
+	if claim, due := c.next(now); due && ctx.Err() == nil {
+		if answer, err := a.send(ctx, &claim); err == nil {
+			c.receive(budgets, &claim, now, answer)
+		}
+	}
+}
+
+func (a *account) sendNames(ctx context.Context, claim *directory.Claim) (directory.Allowance, error) {
+	now := a.gate.clock.uptime()
+	answer, err := a.send(ctx, claim)
+	if err == nil {
+		a.names.receive(claim, now, answer)
+	}
+	return answer, err
+}
+
+func (a *account) send(ctx context.Context, claim *directory.Claim) (directory.Allowance, error) {
+	a.seq++
+	a.gate.claims.Add(1)
+	claim.Principal, claim.Seq = a.principal, a.seq
+	return a.gate.directory.Claim(ctx, *claim)
+}

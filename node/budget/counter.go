@@ -1,0 +1,214 @@
+package budget
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"cloakroom/cluster/directory"
+)
+
+// counter is a node's side of large budgets. The node remembers whom it has shown, and the
+// directory knows only how many they are.
+type counter struct {
+	windows []*window // one for each budget
+	refill  func()    // asks for a claim in the background
+	lease   atomic.Pointer[lease]
+	retryAt atomic.Int64 // the directory had no room, and is not asked again before this uptime
+
+	mu sync.Mutex
+	slice
+	due    bool // a refill was asked for
+	leased bool // the directory may hold a lease
+}
+
+// lease lets a node show the people whom it has counted.
+type lease struct {
+	budgets []directory.Budget
+	renewAt time.Duration // until then, a request needs no lock
+}
+
+// window holds the people that count against one budget at this node.
+type window struct {
+	seconds int64
+	*recent
+	counts [256]int // people, by the low byte of the step in which they expire
+}
+
+func newCounter(budgets []directory.Budget, maxBytes int, refill func()) *counter {
+	c := &counter{refill: refill}
+	for _, b := range budgets {
+		c.windows = append(c.windows, &window{seconds: b.Seconds, recent: newRecent(b.Window()/60, maxBytes)})
+	}
+	return c
+}
+
+func (c *counter) hasWindowsOf(budgets []directory.Budget) bool {
+	return slices.EqualFunc(c.windows, budgets, func(w *window, b directory.Budget) bool { return w.seconds == b.Seconds })
+}
+
+// hasCounted reports whether all of the people were read in the current step. It takes no lock.
+func (c *counter) hasCounted(budgets []directory.Budget, people directory.Persons, clock *clock) bool {
+	for _, w := range c.windows {
+		w.people.Prefetch(people)
+	}
+	l, now := c.lease.Load(), clock.now() // while the memory arrives
+	if l == nil || now >= l.renewAt || !slices.Equal(budgets, l.budgets) {
+		return false
+	}
+	for _, w := range c.windows {
+		step, current := w.current(now)
+		if !current {
+			return false
+		}
+		for _, person := range people {
+			if w.left(person, step) != directory.CountSteps {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// count reports whether the slice covers the people who are new, and counts a read of all if so.
+func (c *counter) count(budgets []directory.Budget, people directory.Persons, clock *clock) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	l, now := c.lease.Load(), clock.now()
+	if l == nil || now >= c.ends || !slices.Equal(budgets, l.budgets) {
+		return false
+	}
+	c.advance(now)
+	if len(people) > c.left && c.unknown(people) > c.left {
+		return false
+	}
+	added := 0
+	for _, w := range c.windows {
+		added = max(added, w.add(people))
+	}
+	if c.left = max(c.left-added, 0); !c.due && (c.left < c.refillAt || now >= c.renewAt) {
+		c.due = true
+		c.refill()
+	}
+	return true
+}
+
+func (c *counter) advance(now time.Duration) {
+	for _, w := range c.windows {
+		from := w.step.Load()
+		for step := min(w.advance(now), from+maxSteps); step > from; step-- {
+			w.counts[byte(step)] = 0
+		}
+	}
+}
+
+// add counts a read of the people in the current step, and returns how many of them are new.
+func (w *window) add(people directory.Persons) (added int) {
+	step := w.step.Load()
+	for _, person := range people {
+		switch left := w.left(person, step); left {
+		case directory.CountSteps:
+			continue
+		case 0:
+			added++
+		default:
+			w.counts[byte(step+int64(left))]--
+		}
+		w.put(person, directory.CountSteps)
+		w.counts[byte(step+directory.CountSteps)]++
+	}
+	return added
+}
+
+// knows reports whether a person counts in all windows.
+func (c *counter) knows(person uint64) bool {
+	return !slices.ContainsFunc(c.windows, func(w *window) bool { return w.left(person, w.step.Load()) == 0 })
+}
+
+func (c *counter) unknown(people directory.Persons) (n int) {
+	for _, person := range people {
+		if !c.knows(person) {
+			n++
+		}
+	}
+	return n
+}
+
+// claimFor returns the claim for a request that the slice does not cover.
+func (c *counter) claimFor(budgets []directory.Budget, people directory.Persons, now time.Duration) directory.Claim {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	claim := c.claim(now, termOf(budgets))
+	claim.Need = min(c.unknown(people), directory.MaxSpare)
+	return claim
+}
+
+// next returns the claim that no request waits for, and whether the directory needs it. The claim
+// renews the lease if a request has asked for that. It returns a lease that has ended.
+func (c *counter) next(now time.Duration) (directory.Claim, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch l := c.lease.Load(); {
+	case l == nil || now >= c.ends:
+		c.endLocked()
+		return c.claim(now, 0), c.leased
+	case c.due:
+		return c.claim(now, termOf(l.budgets)), true
+	}
+	return c.claim(now, c.ends-now), true
+}
+
+func (c *counter) claim(now, length time.Duration) directory.Claim {
+	c.advance(now)
+	c.leased = c.leased || length > 0 // the answer may get lost
+	claim := directory.Claim{Keep: c.left, For: (length + time.Millisecond - 1).Milliseconds()}
+	for _, w := range c.windows {
+		count := directory.Count{Seconds: w.seconds}
+		for age := range int64(directory.CountSteps) {
+			if people := w.counts[byte(w.step.Load()+directory.CountSteps-age)]; people > 0 {
+				count.ByAge = append(append(count.ByAge, make([]int, int(age)-len(count.ByAge))...), people)
+			}
+		}
+		claim.Counts = append(claim.Counts, count)
+	}
+	return claim
+}
+
+// receive takes the directory's answer to a claim that was sent at that time.
+func (c *counter) receive(budgets []directory.Budget, claim *directory.Claim, sent time.Duration, answer directory.Allowance) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.due = false
+	switch {
+	case claim.For == 0:
+		c.leased = false
+	case answer.Refused:
+		c.endLocked()
+	default:
+		renewAt := c.renewAt
+		if c.slice.receive(claim, sent, answer.Slice); claim.For < termOf(budgets).Milliseconds() {
+			c.renewAt = renewAt // a report does not extend the lease
+		}
+		c.lease.Store(&lease{budgets, c.renewAt})
+	}
+}
+
+// end stops all use of the lease.
+func (c *counter) end() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.endLocked()
+}
+
+func (c *counter) endLocked() {
+	c.slice = slice{}
+	c.lease.Store(nil)
+}
+
+// idle reports whether nobody counts, and the directory has heard that.
+func (c *counter) idle() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return !c.leased && c.windows[len(c.windows)-1].counts == [256]int{}
+}

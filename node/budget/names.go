@@ -1,0 +1,171 @@
+package budget
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"cloakroom/cluster/directory"
+)
+
+const (
+	// stepsInTerm is the resolution with which paid people expire.
+	stepsInTerm = 32
+	// minRefill is the smallest slice that is refilled before it runs out. A smaller one
+	// means that the budget is tight, and other nodes may need the places.
+	minRefill = 256
+)
+
+// termOf returns how long a node acts on one claim. A person counts for up to one term longer than the window.
+func termOf(budgets []directory.Budget) time.Duration {
+	return min(max(budgets[0].Window()/30, time.Second), directory.MaxTerm)
+}
+
+// slice is a number of people that the directory lets a node show without asking.
+type slice struct {
+	left     int
+	refillAt int           // a smaller rest asks for a refill; 0: it is not refilled, or has asked
+	ends     time.Duration // by uptime
+	renewAt  time.Duration // a later use asks for a refill
+}
+
+// receive takes the answer to a claim that was sent at that time. Requests may have
+// spent some of claim.Keep since then.
+func (s *slice) receive(claim *directory.Claim, sent time.Duration, people int) {
+	s.left, s.refillAt = max(s.left+people-claim.Keep, 0), 0
+	if people >= minRefill {
+		s.refillAt = people / 2
+	}
+	length := time.Duration(claim.For) * time.Millisecond
+	s.ends, s.renewAt = max(s.ends, sent+length), max(s.renewAt, sent+length/2)
+}
+
+// names is a node's side of budgets for which the directory knows each person.
+type names struct {
+	maxBytes int
+	refill   func() // asks for a claim in the background
+	paid     atomic.Pointer[paid]
+
+	mu sync.Mutex
+	slice
+	spent    directory.Persons // paid from the slice, and not yet confirmed by the directory
+	reserved int               // the most that the directory may have reserved for this node
+}
+
+// paid holds the people who may be shown without a further claim.
+type paid struct {
+	budgets []directory.Budget
+	*recent
+}
+
+// hasPaid reports whether all of the people are paid for already. It takes no lock.
+func (n *names) hasPaid(budgets []directory.Budget, people directory.Persons, c *clock) bool {
+	p := n.paid.Load()
+	if p == nil {
+		return false
+	}
+	p.people.Prefetch(people)
+	step, current := p.current(c.now()) // while the memory arrives
+	if !current || !slices.Equal(budgets, p.budgets) {
+		return false
+	}
+	for _, person := range people {
+		if p.left(person, step) == 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// pay reports whether the slice covers the people who are not paid for, and pays for them if so.
+func (n *names) pay(budgets []directory.Budget, people directory.Persons, c *clock) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	p, now := n.paid.Load(), c.now()
+	if p == nil || !slices.Equal(budgets, p.budgets) {
+		return len(people) == 0
+	}
+	step, before := p.advance(now), len(n.spent)
+	for _, person := range people {
+		if p.left(person, step) == 0 {
+			n.spent = append(n.spent, person)
+		}
+	}
+	unpaid := n.spent[before:]
+	if len(unpaid) > 0 && (len(unpaid) > n.left || now >= n.ends) {
+		n.spent = n.spent[:before]
+		return false
+	}
+	// People who come together must not expire together, so the hash shortens their time by up to half.
+	steps := int(p.stepAt(n.ends) - step)
+	for _, person := range unpaid {
+		p.put(person, steps-steps*int(person>>8&0xff)/512)
+	}
+	if n.left -= len(unpaid); len(unpaid) > 0 && n.refillAt > 0 && (n.left < n.refillAt || now >= n.renewAt) {
+		n.refillAt = 0
+		n.refill()
+	}
+	return true
+}
+
+// claimFor returns the claim for a request that the slice does not cover. It wants the paid
+// people too. They cost nothing, and so the same request needs no claim for a whole term.
+func (n *names) claimFor(budgets []directory.Budget, people directory.Persons) directory.Claim {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if p := n.paid.Load(); p == nil || !slices.Equal(budgets, p.budgets) {
+		n.slice = slice{}
+		n.paid.Store(&paid{budgets, newRecent(termOf(budgets)/stepsInTerm, n.maxBytes)})
+	}
+	return n.wanting(people)
+}
+
+// refillClaim returns a claim that fills the slice up, and whether it is still needed. The directory
+// refills only for a claim that wants somebody, so it wants a person who is paid already.
+func (n *names) refillClaim() (directory.Claim, bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.paid.Load() == nil || n.refillAt > 0 || len(n.spent) == 0 {
+		return directory.Claim{}, false
+	}
+	return n.wanting(directory.Persons{n.spent[len(n.spent)-1]}), true
+}
+
+func (n *names) wanting(people directory.Persons) directory.Claim {
+	n.reserved = directory.MaxSlice // the answer may get lost
+	return directory.Claim{Spent: slices.Clone(n.spent), Keep: n.left, Want: people, For: termOf(n.paid.Load().budgets).Milliseconds()}
+}
+
+// report returns a claim that wants nobody, and whether the directory needs it.
+func (n *names) report(now time.Duration) (directory.Claim, bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if now >= n.ends { // so everybody has expired
+		n.slice = slice{}
+		n.paid.Store(nil)
+	}
+	return directory.Claim{Spent: slices.Clone(n.spent), Keep: n.left}, n.reserved > n.left
+}
+
+// receive takes the directory's answer to a claim that was sent at that time.
+func (n *names) receive(claim *directory.Claim, sent time.Duration, answer directory.Allowance) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.spent = slices.Delete(n.spent, 0, len(claim.Spent))
+	n.reserved = max(claim.Keep, answer.Slice)
+	switch {
+	case len(claim.Want) == 0:
+		n.spent = append(directory.Persons(nil), n.spent...) // an idle principal keeps no buffer
+	case answer.Wait > 0:
+		n.left, n.refillAt = 0, 0
+	default:
+		n.slice.receive(claim, sent, answer.Slice)
+		p := n.paid.Load()
+		if steps := p.stepAt(n.ends) - p.advance(sent); steps > 0 {
+			for _, person := range claim.Want {
+				p.put(person, int(steps))
+			}
+		}
+	}
+}
