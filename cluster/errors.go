@@ -14,6 +14,9 @@ import (
 // no more than [cloakroom.ErrUnavailable].
 var errMoved = fmt.Errorf("no leader here: %w", wire.ErrNotLeader)
 
+// errDown says why a read did not wait for a shard.
+var errDown = errors.New("the shard is down")
+
 // errClosing refuses new work for good.
 var errClosing = fmt.Errorf("closing: %w", cloakroom.ErrUnavailable)
 

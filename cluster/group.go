@@ -21,6 +21,7 @@ type group struct {
 	member  atomic.Pointer[member] // the replica that lives here; nil: none
 	changed bell.Bell              // rings when member changes
 	hint    atomic.Pointer[string] // the node that led when last heard of; nil: unknown
+	ledAt   atomic.Int64           // the last tick with a sign of a leader; see router.down
 
 	// patience ends the wait to learn whether an entry was committed after its
 	// leader was deposed: giveUp is called in a crash and at the end.

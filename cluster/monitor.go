@@ -33,20 +33,23 @@ func (mo *monitor) openRounds() (err error) {
 }
 
 // listen runs one confirm round for all groups led here, which brings the
-// others' clocks and memory, and pings the nodes that it did not reach.
+// others' clocks and memory, and pings the nodes that it did not reach. It pings
+// all nodes if this one has to know who leads what.
 func (mo *monitor) listen(ctx context.Context) {
 	var others sync.WaitGroup
 	tick := mo.ticked.Load()
+	allKnown := mo.router.noteLocalLeaders()
 	if want := mo.ledGroups(nil); len(want) > 0 {
 		mo.rounds.Confirm(ctx, want, make([]bool, len(want)))
 	}
-	deciding, _ := mo.dir.lead() // it wants to know who leads what
+	deciding, _ := mo.dir.lead()
 	for _, info := range mo.Directory().Nodes {
-		if info.Name != mo.cfg.Node && info.Seated() && info.Address != "" && (deciding != nil || !mo.pulse.heardSince(info.Name, tick)) {
+		if info.Name != mo.cfg.Node && info.Seated() && info.Address != "" && (deciding != nil || !allKnown || !mo.pulse.heardSince(info.Name, tick)) {
 			others.Go(func() { mo.ping(ctx, info.Name) }) // ends with ctx or its own time
 		}
 	}
 	others.Wait()
+	mo.router.chooseSources(tick)
 }
 
 // ping asks a node how it is, by a confirm request without a question.
@@ -75,6 +78,7 @@ func (mo *monitor) askToConfirm(ctx context.Context, node string, questions []co
 	mo.pulse.heard(node, asked, questions, &reply)
 	if len(questions) == 0 {
 		mo.pulse.leading(node, reply.Leads)
+		mo.router.noteRemoteLeader(node, reply.Leads)
 	}
 	return confirm.Answer{Yes: reply.Yes, Now: time.UnixMilli(reply.Now)}, nil
 }

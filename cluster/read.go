@@ -66,8 +66,11 @@ func (rd *reader) Read(ctx context.Context, shard cloakroom.ShardID, level cloak
 // confirm round that starts after the request has come. At [cloakroom.Lease]
 // the replica of this node answers from its own state while it has a lease,
 // which may lack what was acknowledged within the length of a lease; what was
-// settled ([Cluster.Settle]) it has. What has no lease here is read from the
-// leader.
+// settled ([Cluster.Settle]) it has. What has no lease here is read from another
+// node.
+//
+// A part waits for an election until ctx ends, but not for a shard that is down
+// ([Cluster.ShardDown]).
 //
 // It returns when it looked at [Config.Uptime] last, for [Cluster.Stale]; 0 if it
 // did not.
@@ -121,10 +124,13 @@ type reading struct {
 	shares  []state.Share
 
 	// Of the parts read elsewhere.
-	asks      []*ask // one for each node asked
-	spare     []*ask // all that were ever made
-	hints     [cloakroom.MaxShards]string
-	redirects int
+	asks       []*ask // one for each node asked
+	spare      []*ask // all that were ever made
+	hints      [cloakroom.MaxShards]string
+	redirects  int
+	failed     string                     // the node whose call failed last
+	probes     [cloakroom.MaxShards]uint8 // holders asked since the shard is down
+	waitIfDown bool                       // as a starting node does
 }
 
 // readings lends them out.
@@ -145,6 +151,7 @@ func (p *readings) put(r *reading) {
 // begin takes a call in. A part that names no shard of the table is answered immediately.
 func (r *reading) begin(rd *reader, table *[]*shard, level cloakroom.Level, parts []Part, dst *command.Records) {
 	r.reader, r.level, r.parts, r.dst, r.open, r.redirects, r.limit, r.looked = rd, level, parts, dst, 0, 0, 0, 0
+	r.failed, r.waitIfDown = "", false
 	for i := range parts {
 		p := &parts[i]
 		switch {
@@ -156,7 +163,7 @@ func (r *reading) begin(rd *reader, table *[]*shard, level cloakroom.Level, part
 			p.Err = fmt.Errorf("read shard %d: unknown level: %w", p.Shard, cloakroom.ErrMalformed)
 		default:
 			p.Err = nil
-			r.shards[i], r.done[i], r.votes[i], r.untils[i] = (*table)[p.Shard], 0, vote{}, 0
+			r.shards[i], r.done[i], r.votes[i], r.untils[i], r.probes[i] = (*table)[p.Shard], 0, vote{}, 0, 0
 			r.open |= 1 << i
 		}
 	}
@@ -182,7 +189,7 @@ func (r *reading) alone(ctx context.Context) {
 		}
 		r.here(ctx, 1<<i)
 	}
-	r.giveUp(nil)
+	r.giveUp(r.open, nil)
 }
 
 // leased reads those of the parts in set whose replica here has a lease, and
@@ -342,9 +349,9 @@ func (r *reading) copyOut(set partSet) {
 	}
 }
 
-// giveUp answers what has no answer yet.
-func (r *reading) giveUp(cause error) {
-	for i := range r.open.each {
+// giveUp fails the parts in set, and takes them off r.open.
+func (r *reading) giveUp(set partSet, cause error) {
+	for i := range set.each {
 		p := &r.parts[i]
 		clear(p.Spans)
 		p.Err = fmt.Errorf("read shard %d: no answer from a leader: %w", p.Shard, cloakroom.ErrUnavailable)
@@ -352,6 +359,7 @@ func (r *reading) giveUp(cause error) {
 			p.Err = fmt.Errorf("%w: %w", p.Err, cause)
 		}
 	}
+	r.open &^= set
 }
 
 // grown returns s with length n, its content undefined.

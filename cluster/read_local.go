@@ -74,13 +74,16 @@ func (rd *reader) CheckLocal(ctx context.Context, level cloakroom.Level, parts [
 }
 
 // ReplicaNode returns another node to ask about a shard, or "". Successive tries return the
-// leader and each replica in turn.
+// leader and each replica in turn, but no silent node if another is there or the shard is down.
 func (rt *router) ReplicaNode(id cloakroom.ShardID, try int) string {
 	s, err := rt.shard(id)
 	if err != nil || rt.alone() {
 		return ""
 	}
-	return rt.whoLeads(s.group, "", try)
+	if rt.down(s.group) {
+		return rt.liveHolder(s.group, try)
+	}
+	return rt.readNode(s.group, try, "")
 }
 
 // AskSearch sends a search to another node, which hands it to [Config.Search].

@@ -17,8 +17,8 @@ import (
 const leaseAttempt = 400 * time.Millisecond
 
 // everywhere reads every part where its leader is, here or by one call for
-// each other node, and looks for leaders again until all have answered or ctx
-// ends.
+// each other node, and looks for leaders again until all have answered, the
+// rest is down, or ctx ends.
 func (r *reading) everywhere(ctx context.Context) {
 	for try := 0; r.open != 0; try++ {
 		var mine, its <-chan struct{}
@@ -29,7 +29,7 @@ func (r *reading) everywhere(ctx context.Context) {
 			continue
 		}
 		if over := r.reader.pause(ctx, mine, its, try); over != nil {
-			r.giveUp(over)
+			r.giveUp(r.open, over)
 			return
 		}
 	}
@@ -44,14 +44,14 @@ func (r *reading) news() (mine, its <-chan struct{}) {
 }
 
 // round asks once for every part that has no answer. It returns true if there is more to
-// get immediately: the rest of a part, or a hint to follow.
+// get immediately: the rest of a part, a hint to follow, or another holder of a shard that is down.
 func (r *reading) round(ctx context.Context, try int) bool {
 	if r.level == cloakroom.Lease {
 		if r.leased(r.open); r.open == 0 {
 			return false
 		}
 	}
-	local := r.route(try)
+	local, more := r.route(try)
 	calls, cancel := ctx, context.CancelFunc(func() {})
 	if len(r.asks) > 0 {
 		limit := attemptTime
@@ -76,38 +76,68 @@ func (r *reading) round(ctx context.Context, try int) bool {
 		r.here(ctx, local)
 	}
 	others.Wait()
-	more := false
 	for _, a := range r.asks {
 		more = r.merge(a) || more
 	}
 	return more
 }
 
-// route deals the parts without an answer out: those led here, and one ask
-// for each other node.
-func (r *reading) route(try int) (local partSet) {
+// route deals the parts without an answer out: those led here, and one ask for each other
+// node. A shard that is down gets one question to each holder that is there, so that it is
+// used as soon as it is back, and then fails. probing says that there was such a question.
+func (r *reading) route(try int) (local partSet, probing bool) {
 	r.asks = r.asks[:0]
+	rt := r.reader.router
 	for i := range r.open.each {
 		s := r.shards[i]
 		if m, _ := s.lead(); m != nil {
 			local |= 1 << i
-		} else if node := r.reader.router.whoLeads(s.group, r.hints[i], try); node != "" {
-			a, tokens := r.askOf(node), r.parts[i].Tokens[r.done[i]:]
-			if a.left == 0 && len(tokens) > 0 {
-				continue // asked next
-			}
-			tokens = tokens[:min(len(tokens), a.left)]
-			a.left -= len(tokens)
-			a.set |= 1 << i
-			p := wire.ReadPart{Group: uint32(s.id), Generation: s.generation.Load(), Index: r.awaited(i), Tokens: tokens}
-			if own := s.member.Load(); own != nil && own.serves() {
-				p.Term, p.Replica = own.replica.Term(), own.id
-			}
-			a.request.Parts = append(a.request.Parts, p)
+		} else if r.waitIfDown || !rt.down(s.group) {
+			r.add(i, r.nodeFor(i, try))
+		} else if node := rt.liveHolder(s.group, int(r.probes[i])); node == "" {
+			r.giveUp(1<<i, errDown)
+		} else if probing = true; r.add(i, node) {
+			r.probes[i]++
 		}
 		r.hints[i] = ""
 	}
-	return local
+	return local, probing
+}
+
+// nodeFor returns the node to ask for part i, or "".
+func (r *reading) nodeFor(i, try int) string {
+	rt, s := r.reader.router, r.shards[i]
+	if hint := r.hints[i]; hint != "" && hint != rt.cfg.Node {
+		return hint
+	}
+	// A lone part takes one call anyway, and only the leader is sure to have an index.
+	if try == 0 && r.level == cloakroom.Lease && r.open != 1<<i && r.awaited(i) == 0 {
+		if node := rt.source(s); node != "" {
+			return node
+		}
+	}
+	return rt.readNode(s.group, try, r.failed)
+}
+
+// add puts part i into the ask of a node. It returns false if there is no node, or if the ask
+// is full. The next round then takes the part.
+func (r *reading) add(i int, node string) bool {
+	if node == "" {
+		return false
+	}
+	s, a, tokens := r.shards[i], r.askOf(node), r.parts[i].Tokens[r.done[i]:]
+	if a.left == 0 && len(tokens) > 0 {
+		return false
+	}
+	tokens = tokens[:min(len(tokens), a.left)]
+	a.left -= len(tokens)
+	a.set |= 1 << i
+	p := wire.ReadPart{Group: uint32(s.id), Generation: s.generation.Load(), Index: r.awaited(i), Tokens: tokens}
+	if own := s.member.Load(); own != nil && own.serves() {
+		p.Term, p.Replica = own.replica.Term(), own.id
+	}
+	a.request.Parts = append(a.request.Parts, p)
+	return true
 }
 
 // ask is what one node is asked in one round, and what it answered.
@@ -154,11 +184,12 @@ func (a *ask) call(ctx context.Context, rd *reader) {
 func (r *reading) merge(a *ask) (more bool) {
 	defer a.forget()
 	if a.err != nil {
+		r.failed = a.node
 		return false
 	}
 	base := uint32(len(r.dst.Buf))
 	r.dst.Buf = append(r.dst.Buf, a.reply.Buf...)
-	at, answered := 0, 0
+	at, answered, tick := 0, 0, r.reader.ticked.Load()
 	for i := range a.set.each {
 		answer := &a.reply.Parts[at]
 		at++
@@ -166,10 +197,16 @@ func (r *reading) merge(a *ask) (more bool) {
 		case wire.OK:
 			answered += len(answer.Spans)
 			more = r.fill(i, answer.Spans, base) || more
-			if r.level == cloakroom.Linearizable { // else it may be any replica with a lease
+			if r.level == cloakroom.Linearizable {
 				r.shards[i].remember(a.node)
+				r.shards[i].sawLeader(tick)
+			} else { // it may be any replica with a lease
+				r.shards[i].sawLeader(tick - leaseAge)
 			}
 		case wire.NotLeader, wire.Unavailable, wire.Starting, wire.Unknown:
+			if answer.Hint != "" {
+				r.shards[i].sawLeader(tick)
+			}
 			if r.hints[i] = r.reader.router.nodeOf(answer.Hint); r.hints[i] != "" && r.hints[i] != a.node && r.redirects < maxRedirects {
 				more = true
 			}
@@ -227,6 +264,7 @@ func (rd *reader) reach(ctx context.Context, shards []*shard) (silent []*shard, 
 	r := rd.reads.get()
 	defer rd.reads.put(r)
 	r.begin(rd, &shards, cloakroom.Linearizable, parts, &command.Records{})
+	r.waitIfDown = true
 	r.everywhere(ctx)
 	for i := range parts {
 		if parts[i].Err != nil {

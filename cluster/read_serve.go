@@ -45,7 +45,7 @@ func (rd *reader) serveRead(ctx context.Context, body []byte) ([]byte, error) {
 		r.leased(r.open)
 	}
 	r.here(ctx, r.open)
-	r.giveUp(errMoved)
+	r.giveUp(r.open, errMoved)
 	for i, at := range s.asked {
 		s.answer(&s.reply.Parts[at], &s.parts[i], r.shards[i])
 	}

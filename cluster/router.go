@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"cloakroom/cluster/directory"
 )
@@ -11,7 +12,8 @@ import (
 // router finds the node that a request must go to, and takes it there.
 type router struct {
 	*groups
-	net *network
+	net     *network
+	sources atomic.Pointer[sources] // nil until the other nodes were asked
 }
 
 // errand is work for the leader of a group: the same, done here or sent there.

@@ -785,9 +785,9 @@ paths:
         Duplicate ids are allowed. A subject without any requested field is `{}`. Fields that the grant or the
         purpose does not cover are left out. If no requested field is covered, the answer is 403.
 
-        An id is `unavailable`, with Retry-After, if its shard does not answer within five seconds. So is an id that
-        a shard may have lost, until an operator accepts the loss. The status is 503 only if no id could be
-        answered.
+        An id is `unavailable`, with Retry-After, if its shard does not answer within five seconds, and immediately
+        if the shard has had no leader for about that long. So is an id that a shard may have lost, until an
+        operator accepts the loss. The status is 503 only if no id could be answered.
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }

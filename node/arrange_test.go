@@ -9,7 +9,7 @@ import (
 	"cloakroom/node"
 )
 
-type arranged struct{ IDs, Missing []string }
+type arranged struct{ IDs, Missing, Unavailable []string }
 
 func (h *house) arrange(ids []string, members string, headers ...string) (a arranged) {
 	h.t.Helper()
@@ -44,7 +44,7 @@ func TestArrangeFiltersAndSorts(t *testing.T) {
 
 	first, alias := h.upsert(201, source("s", "clinic", "Zed")).ID, h.upsert(201, source("s", "shop", "Zed")).ID
 	own := h.upsert(201, source("t", "shop", "Ada")).ID
-	if got := h.arrange([]string{first, alias, own}, `,"order":"ascending"`, asShop...); fmt.Sprint(got) != fmt.Sprint(arranged{[]string{own, alias}, []string{first}}) {
+	if got := h.arrange([]string{first, alias, own}, `,"order":"ascending"`, asShop...); fmt.Sprint(got) != fmt.Sprint(arranged{IDs: []string{own, alias}, Missing: []string{first}}) {
 		t.Errorf("in one domain: %v", got)
 	}
 	if h.arrange(sorted[:5], `,"contains":"nobody"`, asReception...); !seenBy(h.reportOn(deposited{ID: sorted[0]}), "reception") {

@@ -285,8 +285,32 @@ func TestWithoutAMajority(t *testing.T) {
 func TestSomeShardsCannotAnswer(t *testing.T) {
 	long(t)
 	t.Parallel()
+	h, ids := loseSomeShards(t, 500*time.Millisecond)
+	somePage(t, h, ids)
+	h.call("GET", "/readyz", "").want(t, 200, "")
+}
+
+// Reads may take an hour here, so they end only if they do not wait for the shards that are down.
+func TestNoReadWaitsForAShardThatIsDown(t *testing.T) {
+	long(t)
+	t.Parallel()
+	h, ids := loseSomeShards(t, time.Hour)
+	p := somePage(t, h, ids)
+	h.call("GET", "/v1/subjects/"+p.Unavailable[0], "").want(t, 503, "unavailable")
+	if got := h.arrange(ids, `,"order":"ascending"`); len(got.IDs) == 0 || len(got.Unavailable) == 0 || len(got.IDs)+len(got.Unavailable) != len(ids) {
+		t.Errorf("arrange: %+v", got)
+	}
+	await(t, "a search finds the people of the other shards", func() bool {
+		got := h.search(hasEmail("ada@example.org") + `,"limit":100`)
+		return !got.Complete && len(got.IDs) == len(p.Subjects)
+	})
+}
+
+// loseSomeShards kills two of five nodes. It returns one that is left, and the ids of all people.
+func loseSomeShards(t *testing.T, readLimit time.Duration) (*house, []string) {
 	change := func(cfg *node.Config) {
-		cfg.Shards, cfg.Limits.Read = 8, 500*time.Millisecond
+		cfg.Shards, cfg.Limits.Read, cfg.Limits.Request = 8, readLimit, max(readLimit, time.Minute)
+		searchable(cfg)
 		cfg.AuditFile = filepath.Join(t.TempDir(), "audit.log") // its entry is written when that time is over
 	}
 	nodes := openMany(t, 5, change)
@@ -322,28 +346,28 @@ func TestSomeShardsCannotAnswer(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			somePage(t, rest[0], ids)
-			rest[0].call("GET", "/readyz", "").want(t, 200, "")
-			return
+			return rest[0], ids
 		}
 	}
 	t.Fatalf("no two nodes hold some shards, and not all, together: %v", held)
+	return nil, nil
 }
 
-func somePage(t *testing.T, h *house, ids []string) {
+func somePage(t *testing.T, h *house, ids []string) (p page) {
 	t.Helper()
 	await(t, "some ids are answered and some are unavailable", func() bool {
 		a := h.call("POST", "/v1/resolve", `{"ids":["`+strings.Join(ids, `","`)+`"],"fields":["email"]}`)
 		if a.status == 503 { // elections are under way
 			return false
 		}
-		var p page
+		p = page{}
 		a.want(t, 200, "").decode(t, &p)
 		if len(p.Subjects)+len(p.Unavailable) != len(ids) || len(p.Missing) > 0 {
 			t.Fatalf("%d subjects, %d unavailable, %d missing of %d", len(p.Subjects), len(p.Unavailable), len(p.Missing), len(ids))
 		}
 		return len(p.Subjects) > 0 && len(p.Unavailable) > 0 && a.header.Get("Retry-After") != ""
 	})
+	return p
 }
 
 func TestEveryDeclaredMetricIsExposed(t *testing.T) {

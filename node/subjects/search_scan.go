@@ -87,7 +87,7 @@ func (c *scan) next(ctx context.Context, limit int) (hits []position) {
 }
 
 // toRepeat returns the parts that have no answer and are needed. With timed, it leaves out
-// those whose time is over.
+// those whose time is over, or whose shard is down.
 func (c *scan) toRepeat(parts []searchPart, timed bool) (open []*searchPart) {
 	spent, hits := c.s.uptime()-c.began, 0
 	for i := 0; i < len(parts) && hits < c.request.Limit; i++ {
@@ -96,7 +96,7 @@ func (c *scan) toRepeat(parts []searchPart, timed bool) (open []*searchPart) {
 			return open
 		case !p.Failed:
 			hits += len(p.Hits)
-		case !timed, p.Building && spent < c.buildTime, !p.Building && spent < retryTime:
+		case !timed, p.Building && spent < c.buildTime, !p.Building && spent < retryTime && !c.s.cluster.ShardDown(p.Shard):
 			open = append(open, p)
 		}
 	}
