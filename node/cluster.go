@@ -26,7 +26,7 @@ func (n *Node) openCluster(context.Context) (err error) {
 		Clock: wallClock{n.cfg.Now}, Uptime: n.cfg.Uptime, Rand: n.cfg.Random, Logger: n.cfg.Logger,
 		Machine: func(shard cloakroom.ShardID) (cluster.Machine, error) {
 			return cluster.StateMachine(cluster.StateConfig{
-				Slab: arena.NewSlab(fmt.Sprintf("shard %d", shard)), Watch: n.feed.Watcher(shard)})
+				Slab: arena.NewSlab(fmt.Sprintf("shard %d", shard)), Watch: n.feed.Watcher(shard), SkipHash: true})
 		},
 		Changes: n.feed.Changes, Tokens: subjects.Tokens{Records: func() *record.Room { return n.records }},
 		SealBatch: n.sealBatch, OpenBatch: n.openBatch,

@@ -453,3 +453,13 @@ func TestNewWantsASlab(t *testing.T) {
 		t.Error("New without a slab succeeds")
 	}
 }
+
+func TestSkipHashLeavesTheHashAlone(t *testing.T) {
+	m, err := New(Config{Slab: newSlab(t, 64<<20), SkipHash: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := m.Apply(1, nil, nil); err != nil || m.Applied() != 1 || m.Hash() != [32]byte{} {
+		t.Errorf("got entry %d, hash %x, %v", m.Applied(), m.Hash(), err)
+	}
+}

@@ -25,6 +25,7 @@ type heads struct {
 	table   [maxHeads + 1]string
 	uses    [maxHeads + 1]uint32 // slots, parked ones included
 	numbers map[string]uint8
+	last    uint8 // the number found last; the next record nearly always has the same head
 }
 
 // take returns the number of a record's head and the rest of the record. It counts one use.
@@ -46,8 +47,12 @@ func (h *heads) take(record []byte) (number uint8, rest []byte) {
 
 // number finds a head, or adds it if fewer than limit are in use. Otherwise it returns 0.
 func (h *heads) number(bytes []byte, limit int) uint8 {
+	if h.table[h.last] == string(bytes) {
+		return h.last
+	}
 	number := h.numbers[string(bytes)]
 	if number != 0 || len(h.numbers) >= limit {
+		h.last = number
 		return number
 	}
 	for number = 1; h.uses[number] != 0; {

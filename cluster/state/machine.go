@@ -18,6 +18,9 @@ type Config struct {
 	Slab *securemem.Slab
 	// Watch is told what changes; nil: nobody is.
 	Watch Watcher
+	// SkipHash leaves [Machine.Hash] as it is. Only tests compare hashes, and one costs a pass
+	// of SHA-256 over every entry on every replica.
+	SkipHash bool
 }
 
 // Machine is one replica's copy of a shard.
@@ -28,7 +31,7 @@ type Machine struct {
 	// turn is held while applying, taking a snapshot or restoring. It comes before
 	// mu.
 	turn     sync.Mutex
-	digest   digest                   // guarded by turn
+	digest   digest                   // guarded by turn; zero with SkipHash
 	commands [stretch]command.Command // guarded by turn: scratch
 	plan     plan                     // guarded by turn: scratch
 	changes  []Change                 // guarded by turn: of the entry that is being applied
@@ -58,10 +61,14 @@ func New(cfg Config) (*Machine, error) {
 	if err != nil {
 		return nil, fmt.Errorf("shard machine: %w", err)
 	}
-	return &Machine{
-		slab: cfg.Slab, watch: cfg.Watch, index: x, digest: newDigest(), passed: passed{limit: passedKeys},
+	m := &Machine{
+		slab: cfg.Slab, watch: cfg.Watch, index: x, passed: passed{limit: passedKeys},
 		heads: heads{numbers: make(map[string]uint8)},
-	}, nil
+	}
+	if !cfg.SkipHash {
+		m.digest = newDigest()
+	}
+	return m, nil
 }
 
 // Stats are the counters of a machine at one moment.
@@ -100,7 +107,7 @@ func (m *Machine) Stats() Stats {
 func (m *Machine) Size() int64 { return m.slab.Stats().Used }
 
 // Hash returns the rolling hash of the applied prefix: replicas that applied
-// the same entries have the same hash.
+// the same entries have the same hash, unless one has [Config.SkipHash].
 func (m *Machine) Hash() [32]byte {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
