@@ -69,7 +69,7 @@ type Config struct {
 	Issuer      string // of the sources in the file
 
 	BatchRows  int // 2000, at most cloakroom.MaxBatchSubjects
-	BatchBytes int // of a body, 448 KiB; halved when the server says 413
+	BatchBytes int // of a body, 256 KiB; halved when the server says 413
 	Parallel   int // batches in flight, 4
 
 	// Strict reads the whole file first and writes nothing if a row is bad;
@@ -141,7 +141,9 @@ type Importer struct {
 // New checks the configuration.
 func New(cfg Config) (*Importer, error) {
 	cfg.BatchRows = cmp.Or(cfg.BatchRows, 2000)
-	cfg.BatchBytes = cmp.Or(cfg.BatchBytes, 448<<10)
+	// With the usual 8 MiB of lockable memory, a node holds 1 MiB of bodies and rounds each up to a
+	// power of two. Only two larger ones would fit, and the node would idle during their fsyncs.
+	cfg.BatchBytes = cmp.Or(cfg.BatchBytes, 256<<10)
 	cfg.Parallel = cmp.Or(cfg.Parallel, 4)
 	if cfg.Rand == nil {
 		cfg.Rand = rand.Reader
@@ -176,8 +178,9 @@ func New(cfg Config) (*Importer, error) {
 	}
 	imp := &Importer{cfg: cfg, hasher: newHasher()}
 	imp.limit.Store(int64(cfg.BatchBytes))
-	// Only a pseudonym from the map or from an earlier seed can have a person already.
-	imp.createOnly.Store(cfg.Restore || cfg.Journal != nil && cfg.Journal.resumed)
+	// A pseudonym from the map or from an earlier seed may have a person, who must stay. A new
+	// one has none, and saying so spares the node reading old values and listing other fields.
+	imp.createOnly.Store(cfg.Journal != nil)
 	for _, f := range cfg.Fields {
 		imp.names = append(imp.names, append(appendQuoted(nil, []byte(f.Name)), ':'))
 	}
