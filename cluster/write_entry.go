@@ -87,7 +87,7 @@ func (b *batcher) write() {
 			b.fail(parts, err)
 		} else if awaited {
 			b.timed.Store(0) // a time may have shared the entry
-			if b.queue.rests() {
+			if b.queue.rests(len(parts) > 1) {
 				m.replica.Announce()
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"cloakroom"
 	"cloakroom/cluster/command"
@@ -222,11 +223,27 @@ func (q *queue) refused() error {
 	return q.refusal
 }
 
-// rests reports whether nothing waits, even after those who were answered just
-// now had a chance to ask for more.
-func (q *queue) rests() bool {
+// busyWait is how long the leader of a busy shard waits for the next write before it announces a
+// commit. That write tells the followers too, and saves a request to each of them.
+const busyWait = 2 * time.Millisecond
+
+// rests reports whether nothing waits, even after those who were answered just now had a chance
+// to ask for more. A shard is busy if several writers shared its last entry.
+func (q *queue) rests(busy bool) bool {
 	runtime.Gosched()
-	return q.size() == 0
+	if !busy || q.size() > 0 {
+		return q.size() == 0
+	}
+	timer := time.NewTimer(busyWait)
+	defer timer.Stop()
+	for q.size() == 0 {
+		select {
+		case <-q.wake: // await looks at the queue before it waits, so it misses nothing
+		case <-timer.C:
+			return q.size() == 0
+		}
+	}
+	return false
 }
 
 // size returns the bytes that wait.
