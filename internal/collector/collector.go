@@ -63,13 +63,14 @@ var tidied struct {
 	at time.Time
 }
 
-// Tidy collects once and gives free memory back to the system, unless it has done so
+// Tidy collects and gives free memory back to the system, unless it has done so
 // within the last period. Several nodes in one process so share their regular round.
 func Tidy(period time.Duration) {
 	tidied.Lock()
 	defer tidied.Unlock()
 	if time.Since(tidied.at) >= period {
 		tidied.at = time.Now()
+		runtime.GC() // a sync.Pool keeps idle buffers for one round: 10 MiB after an import
 		debug.FreeOSMemory()
 	}
 }
