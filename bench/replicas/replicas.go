@@ -172,7 +172,7 @@ func (b *Bench) openCluster(ctx context.Context, n *node) (*cluster.Cluster, err
 		Node: n.name, ClusterID: b.id, Shards: b.cfg.Shards, Clock: wallClock{}, Uptime: uptime(), Rand: rand.Reader, Network: network,
 		Settings: directory.Settings{Replication: replication, RecoveryMode: "none", LeaseMillis: 3000},
 		Machine: func(id cloakroom.ShardID) (cluster.Machine, error) {
-			return cluster.StateMachine(cluster.StateConfig{Slab: n.memory.Arena().NewSlab(fmt.Sprintf("shard %d", id))})
+			return cluster.StateMachine(cluster.StateConfig{Slab: n.memory.Arena().NewSlab(fmt.Sprintf("shard %d", id)), SkipHash: true})
 		},
 		SealBatch: n.records.SealBatch, OpenBatch: n.records.OpenBatch,
 		MapLog:   func(size int) ([]byte, error) { return n.memory.MapPlain("log", size) },
@@ -207,7 +207,7 @@ type Spread bool
 
 // Where clients call.
 const (
-	First Spread = false // all at the first node, which leads
+	First Spread = false // each deposit at the node that leads its shard, as for bare raft
 	Every Spread = true  // in turn at every node
 )
 
@@ -229,15 +229,16 @@ func (b *Bench) run(ctx context.Context, where Spread, d time.Duration) (float64
 	var clients sync.WaitGroup
 	start := time.Now()
 	for c := range b.cfg.Clients {
-		n := b.nodes[0]
-		if where == Every {
-			n = b.nodes[c%len(b.nodes)]
-		}
+		n := b.nodes[c%len(b.nodes)]
 		clients.Go(func() { // ends when the time is over, or with ctx
 			cmd := []command.Command{{Kind: command.Put, SchemaEpoch: 1, Fields: []command.Field{{Record: make([]byte, b.cfg.RecordBytes)}}}}
 			for i := c; !over.Load() || done.Load() == 0 && ctx.Err() == nil; i++ {
 				draw(&cmd[0])
-				err := n.deposit(ctx, cloakroom.ShardID(i%b.cfg.Shards), cmd)
+				shard := cloakroom.ShardID(i % b.cfg.Shards)
+				if where == First {
+					n = b.leader(shard)
+				}
+				err := n.deposit(ctx, shard, cmd)
 				if errors.Is(err, cloakroom.ErrOutcomeUnknown) || errors.Is(err, cloakroom.ErrUnavailable) {
 					continue // a lead was lost: it takes its time, and does not count
 				}
@@ -254,6 +255,17 @@ func (b *Bench) run(ctx context.Context, where Spread, d time.Duration) (float64
 		return 0, fmt.Errorf("replicas: deposit: %w", *err)
 	}
 	return float64(done.Load()) / time.Since(start).Seconds(), nil
+}
+
+// leader returns the node that leads a shard, or the first one if none does. The cluster spreads
+// the leads over its nodes within seconds.
+func (b *Bench) leader(shard cloakroom.ShardID) *node {
+	for _, n := range b.nodes {
+		if n.cluster.Leads(shard) {
+			return n
+		}
+	}
+	return b.nodes[0]
 }
 
 // deposit proposes one new subject; only one that was created counts.
