@@ -71,7 +71,7 @@ func (n *nodeCount) expiries(w *window) iter.Seq2[int64, int] {
 	return func(yield func(int64, int) bool) {
 		c := n.in(w)
 		for age, people := range c.ByAge {
-			lastRead := n.At + 2 - int64(max(age-1, 0))*c.Seconds*1000/windowSteps // both clocks are read to 1 ms
+			lastRead := n.At + 2 - int64(max(age-1, 0))*c.Seconds*1000/windowSteps // the clock has whole milliseconds
 			if people > 0 && !yield(lastRead+w.length, people) {
 				return
 			}

@@ -79,12 +79,12 @@ func (a *account) counterFor(budgets []directory.Budget) *counter {
 
 // count reports whether the node could count the people itself. It asks the directory if need be.
 func (a *account) count(ctx context.Context, budgets []directory.Budget, people directory.Persons) bool {
-	clock := &a.gate.clock
+	uptime := a.gate.uptime
 	if c := a.counterFor(budgets); c != nil {
-		if c.hasCounted(budgets, people, clock) || c.count(budgets, people, clock) {
+		if c.hasCounted(budgets, people, uptime) || c.count(budgets, people, uptime) {
 			return true
 		}
-		if int64(clock.now()) < c.retryAt.Load() {
+		if int64(uptime()) < c.retryAt.Load() {
 			return false
 		}
 	}
@@ -97,8 +97,8 @@ func (a *account) count(ctx context.Context, budgets []directory.Budget, people 
 		c = newCounter(budgets, a.gate.MaxBytes, a.askForRefill)
 		a.counters.Store(new(append(slices.Clone(*a.counters.Load()), c)))
 	}
-	for !c.count(budgets, people, clock) {
-		now := clock.uptime()
+	for !c.count(budgets, people, uptime) {
+		now := uptime()
 		if ctx.Err() != nil || int64(now) < c.retryAt.Load() {
 			return false
 		}
@@ -109,7 +109,7 @@ func (a *account) count(ctx context.Context, budgets []directory.Budget, people 
 			continue
 		}
 		if c.receive(budgets, &claim, now, answer); answer.Refused || answer.Slice < claim.Need {
-			c.retryAt.Store(int64(clock.uptime() + min(quiet, termOf(budgets)/4)))
+			c.retryAt.Store(int64(uptime() + min(quiet, termOf(budgets)/4)))
 		}
 	}
 	return true
@@ -117,8 +117,8 @@ func (a *account) count(ctx context.Context, budgets []directory.Budget, people 
 
 // chargeByName asks the directory until it has granted or refused the people, or ctx ends.
 func (a *account) chargeByName(ctx context.Context, budgets []directory.Budget, people directory.Persons) error {
-	clock := &a.gate.clock
-	if a.names.hasPaid(budgets, people, clock) || a.names.pay(budgets, people, clock) {
+	uptime := a.gate.uptime
+	if a.names.hasPaid(budgets, people, uptime) || a.names.pay(budgets, people, uptime) {
 		return nil
 	}
 	people = slices.Compact(slices.Sorted(slices.Values(people)))
@@ -131,11 +131,11 @@ func (a *account) chargeByName(ctx context.Context, budgets []directory.Budget, 
 		return cloakroom.ErrBudgetUnavailable
 	}
 	defer a.endTurn()
-	for !a.names.pay(budgets, people, clock) {
+	for !a.names.pay(budgets, people, uptime) {
 		if ctx.Err() != nil {
 			return cloakroom.ErrBudgetUnavailable
 		}
-		if clock.uptime() < a.quietUntil {
+		if uptime() < a.quietUntil {
 			if answer := a.gate.directory.Spending().Predict(a.principal, budgets, people); answer.Wait > 0 {
 				return refusal(answer)
 			}
@@ -145,7 +145,7 @@ func (a *account) chargeByName(ctx context.Context, budgets []directory.Budget, 
 		case err != nil:
 			_ = wait.For(ctx, retryPause) // the loop looks at ctx
 		case answer.Wait > 0 && claim.Keep == 0: // otherwise the node's own slice may be in the way
-			a.quietUntil = clock.uptime() + quiet
+			a.quietUntil = uptime() + quiet
 			return refusal(answer)
 		}
 	}
@@ -182,7 +182,7 @@ func (a *account) maintain(ctx context.Context, report bool) {
 	}
 	claim, due := directory.Claim{}, false
 	if report {
-		claim, due = a.names.report(a.gate.clock.uptime())
+		claim, due = a.names.report(a.gate.uptime())
 	} else {
 		claim, due = a.names.refillClaim()
 	}
@@ -206,7 +206,7 @@ func (a *account) sendCounts(ctx context.Context, c *counter) {
 	if l := c.lease.Load(); l != nil {
 		budgets = l.budgets
 	}
-	now := a.gate.clock.uptime()
+	now := a.gate.uptime()
 	if claim, due := c.next(now); due && ctx.Err() == nil {
 		if answer, err := a.send(ctx, &claim); err == nil {
 			c.receive(budgets, &claim, now, answer)
@@ -215,7 +215,7 @@ func (a *account) sendCounts(ctx context.Context, c *counter) {
 }
 
 func (a *account) sendNames(ctx context.Context, claim *directory.Claim) (directory.Allowance, error) {
-	now := a.gate.clock.uptime()
+	now := a.gate.uptime()
 	answer, err := a.send(ctx, claim)
 	if err == nil {
 		a.names.receive(claim, now, answer)

@@ -49,11 +49,11 @@ func (c *counter) hasWindowsOf(budgets []directory.Budget) bool {
 }
 
 // hasCounted reports whether all of the people were read in the current step. It takes no lock.
-func (c *counter) hasCounted(budgets []directory.Budget, people directory.Persons, clock *clock) bool {
+func (c *counter) hasCounted(budgets []directory.Budget, people directory.Persons, uptime clock) bool {
 	for _, w := range c.windows {
 		w.people.Prefetch(people)
 	}
-	l, now := c.lease.Load(), clock.now() // while the memory arrives
+	l, now := c.lease.Load(), uptime() // while the memory arrives
 	if l == nil || now >= l.renewAt || !slices.Equal(budgets, l.budgets) {
 		return false
 	}
@@ -72,10 +72,10 @@ func (c *counter) hasCounted(budgets []directory.Budget, people directory.Person
 }
 
 // count reports whether the slice covers the people who are new, and counts a read of all if so.
-func (c *counter) count(budgets []directory.Budget, people directory.Persons, clock *clock) bool {
+func (c *counter) count(budgets []directory.Budget, people directory.Persons, uptime clock) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	l, now := c.lease.Load(), clock.now()
+	l, now := c.lease.Load(), uptime()
 	if l == nil || now >= c.ends || !slices.Equal(budgets, l.budgets) {
 		return false
 	}

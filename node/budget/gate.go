@@ -32,19 +32,22 @@ type Gate struct {
 	MaxBytes int
 
 	directory Directory
-	clock     clock
+	uptime    clock
 	accounts  sync.Map      // principal → *account
 	low       chan *account // those that wait for a refill
 
 	claims, unavailable atomic.Uint64
 }
 
+// clock returns the uptime.
+type clock = func() time.Duration
+
 // maxRefills bounds the accounts that wait for a refill.
 const maxRefills = 64
 
 // New returns a gate that holds nothing. uptime must go on while the machine sleeps.
 func New(d Directory, uptime func() time.Duration) *Gate {
-	return &Gate{MaxBytes: 16 << 20, directory: d, clock: clock{uptime: uptime, started: time.Now()}, low: make(chan *account, maxRefills)}
+	return &Gate{MaxBytes: 16 << 20, directory: d, uptime: uptime, low: make(chan *account, maxRefills)}
 }
 
 // Charge counts all of the people against a principal's budgets, or none of them. There

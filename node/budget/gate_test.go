@@ -265,21 +265,6 @@ func TestRefillsShowNoMorePeopleThanTheBudget(t *testing.T) {
 	})
 }
 
-func TestTheClockIsNeverBehindAndSharesItsReadings(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		started, readings := time.Now(), 0
-		c := &clock{started: started, uptime: func() time.Duration { readings++; return time.Since(started) }}
-		for ; time.Since(started) < 10*time.Millisecond; <-time.After(250 * time.Microsecond) {
-			if ahead := c.now() - time.Since(started); ahead < 0 || ahead > time.Millisecond {
-				t.Fatalf("the clock is %v ahead", ahead)
-			}
-		}
-		if readings != 10 {
-			t.Errorf("got %d readings in 10 ms", readings)
-		}
-	})
-}
-
 func TestPeopleWhoCameTogetherDoNotExpireTogether(t *testing.T) {
 	inWorld(t, "500000/1h", func(t *testing.T, w *world) {
 		const people = 20_000
@@ -288,7 +273,7 @@ func TestPeopleWhoCameTogetherDoNotExpireTogether(t *testing.T) {
 			expired := 0
 			for first := 0; first < people; first += 1000 {
 				if p := names.paid.Load(); p != nil {
-					step := p.stepAt(w.nodes[0].gate.clock.now())
+					step := p.stepAt(w.nodes[0].gate.uptime())
 					for _, person := range hashes(first, 1000) {
 						if second > 0 && p.left(person, step) == 0 {
 							expired++

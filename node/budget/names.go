@@ -60,13 +60,13 @@ type paid struct {
 }
 
 // hasPaid reports whether all of the people are paid for already. It takes no lock.
-func (n *names) hasPaid(budgets []directory.Budget, people directory.Persons, c *clock) bool {
+func (n *names) hasPaid(budgets []directory.Budget, people directory.Persons, uptime clock) bool {
 	p := n.paid.Load()
 	if p == nil {
 		return false
 	}
 	p.people.Prefetch(people)
-	step, current := p.current(c.now()) // while the memory arrives
+	step, current := p.current(uptime()) // while the memory arrives
 	if !current || !slices.Equal(budgets, p.budgets) {
 		return false
 	}
@@ -79,10 +79,10 @@ func (n *names) hasPaid(budgets []directory.Budget, people directory.Persons, c 
 }
 
 // pay reports whether the slice covers the people who are not paid for, and pays for them if so.
-func (n *names) pay(budgets []directory.Budget, people directory.Persons, c *clock) bool {
+func (n *names) pay(budgets []directory.Budget, people directory.Persons, uptime clock) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	p, now := n.paid.Load(), c.now()
+	p, now := n.paid.Load(), uptime()
 	if p == nil || !slices.Equal(budgets, p.budgets) {
 		return len(people) == 0
 	}
