@@ -8,13 +8,8 @@ import (
 	"time"
 )
 
-const (
-	// maxStray is how many bytes of CR and LF net/http ignores after a POST (RFC 9112, 2.2).
-	maxStray = 4
-	// maxStreak is how many requests a connection gets in a row before it lets others run.
-	// Go alone would give one that never waits for input 10 ms.
-	maxStreak = 4
-)
+// maxStray is how many bytes of CR and LF net/http ignores after a POST (RFC 9112, 2.2).
+const maxStray = 4
 
 // direct is the direct path of a connection. It answers plain reads while net/http waits
 // in [conn.Read] for the next request, and borrows net/http's empty buffer for them.
@@ -52,7 +47,9 @@ func (d *direct) serve() (int, error) {
 			c.retire()
 			return 0, io.EOF
 		}
-		if c.socket.ahead.streak++; c.socket.ahead.streak%maxStreak == 0 {
+		// The client cannot have answered yet. While other requests run, its next one usually
+		// arrives, which saves an empty read and a wait. And no connection keeps the processor.
+		if c.socket.ahead.streak++; s.inFlight.Load() > 0 || c.socket.ahead.streak > 1 {
 			runtime.Gosched()
 		}
 		c.socket.SetWriteDeadline(time.Time{})             //nolint:errcheck // as in socket

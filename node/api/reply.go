@@ -26,6 +26,7 @@ type reply struct {
 	ctx  context.Context
 	pool *securemem.Pool
 	err  error
+	size int // of the JSON that prepare expects
 
 	buf     []byte // headroom and what is written of the JSON
 	scratch []byte
@@ -82,6 +83,12 @@ func (r *reply) enlarge(n int) bool {
 	if r.err != nil {
 		return false
 	}
+	if r.first == nil { // see prepare
+		if r.err = r.begin(r.ctx, r.pool, r.size, true); r.err == nil {
+			r.buf = append(r.buf, `{"subjects":{`...)
+		}
+		return r.room(n)
+	}
 	need := len(r.buf) + n
 	size := max(need, min(2*cap(r.buf), r.pool.MaxBuffer()))
 	larger, err := r.pool.More(r.ctx, size)
@@ -104,6 +111,9 @@ func (r *reply) enlarge(n int) bool {
 // and the next Value reports why.
 func (r *reply) Scratch(n int) []byte {
 	if cap(r.scratch) < n {
+		if r.err != nil {
+			return nil
+		}
 		wide, err := r.pool.More(r.ctx, n)
 		if err != nil {
 			r.err = err
@@ -219,25 +229,24 @@ type ResolveReply struct {
 	unavailable []cloakroom.Pseudonym
 }
 
-// NewResolveReply takes guarded memory for one answer to q. The server makes
-// its replies itself; this is for tests of a Service.
+// NewResolveReply prepares one answer to q. The server makes its replies itself;
+// this is for tests of a Service.
 func NewResolveReply(ctx context.Context, pool *securemem.Pool, q *Query) (*ResolveReply, error) {
 	r := new(ResolveReply)
-	return r, r.prepare(ctx, pool, q)
+	r.prepare(ctx, pool, q)
+	r.room(1)
+	return r, r.err
 }
 
-// prepare takes memory for as much as an answer with names and addresses
-// usually needs, and writes what stands before the first subject.
-func (r *ResolveReply) prepare(ctx context.Context, pool *securemem.Pool, q *Query) error {
+// prepare estimates the memory that an answer with names and addresses needs. The first write
+// takes it. So a request holds none while it waits for shards and the audit log, and then gets
+// memory that the processor still has in its cache.
+func (r *ResolveReply) prepare(ctx context.Context, pool *securemem.Pool, q *Query) {
 	each := cloakroom.PseudonymTextLen + len(`"":{},`)
 	for _, name := range q.Fields {
 		each += len(name) + len(`"":"",`) + 32
 	}
-	if err := r.begin(ctx, pool, 128+len(q.IDs)*each, true); err != nil {
-		return err
-	}
-	r.buf = append(r.buf, `{"subjects":{`...)
-	return nil
+	r.ctx, r.pool, r.size = ctx, pool, 128+len(q.IDs)*each
 }
 
 // Begin starts the subject id.
@@ -278,8 +287,10 @@ func (r *ResolveReply) Unavailable(id cloakroom.Pseudonym) {
 // Content closes the answer and returns it, in guarded memory that dies with
 // Release, or why the reply could not grow. It is called once.
 func (r *ResolveReply) Content() ([]byte, error) {
-	r.finish()
-	return r.buf[headroom:], r.err
+	if r.finish(); r.err != nil {
+		return nil, r.err
+	}
+	return r.buf[headroom:], nil
 }
 
 // Release wipes the answer. The lists keep their memory for the next one.

@@ -17,9 +17,7 @@ func (x *exchange) resolve() error {
 		return err
 	}
 	reply := &x.resolveReply
-	if err := reply.prepare(x.ctx, x.server.pool, &x.query); err != nil {
-		return err
-	}
+	reply.prepare(x.ctx, x.server.pool, &x.query)
 	reply.partial = x.decoder.partial
 	if err := x.server.service.Resolve(x.ctx, &x.req, &x.query, reply); err != nil {
 		return err

@@ -47,9 +47,7 @@ func (x *exchange) search() (err error) {
 		return err
 	}
 	reply := &x.resolveReply
-	if err := reply.prepare(x.ctx, x.server.pool, &x.query); err != nil {
-		return err
-	}
+	reply.prepare(x.ctx, x.server.pool, &x.query)
 	found, err := x.server.service.Search(x.ctx, &x.req, &s, reply)
 	defer clear(found.IDs)
 	if err != nil {
@@ -57,7 +55,7 @@ func (x *exchange) search() (err error) {
 	}
 	if len(s.Fields) > 0 {
 		reply.write(`},`)
-	} else {
+	} else if reply.room(1) {
 		reply.buf = reply.buf[:headroom+len(`{`)]
 	}
 	reply.write(`"ids":[`)
