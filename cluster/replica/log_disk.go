@@ -65,9 +65,7 @@ func (l *diskLog) load() error {
 		l.owner.members.stored(found)
 		l.note(log)
 		if log.Index > covered {
-			entry := *log // its data is part of a whole file's, which must not stay in memory
-			entry.Data, entry.Extensions = slices.Clone(log.Data), slices.Clone(log.Extensions)
-			l.tail = append(l.tail, entry)
+			l.tail = append(l.tail, *log)
 		}
 		return nil
 	})
