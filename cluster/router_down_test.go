@@ -165,6 +165,10 @@ func TestPagesStayWholeThroughElections(t *testing.T) {
 			h.wantPages(rest, nil)
 			h.net.Resume(silent)
 			h.awaitLeases()
+			h.await("the node that was cut off has heard the leaders again", func() (bool, string) {
+				n := h.node(silent)
+				return !slices.ContainsFunc(n.allShards(), func(s *shard) bool { return n.ticked.Load()-s.ledAt.Load() > 1 }), silent
+			})
 		}
 	})
 }
