@@ -78,15 +78,19 @@ func (n *fleetNode) protections(ctx context.Context) ([]Protection, error) {
 	}, nil
 }
 
-// auditNamesPeople reports whether the first megabyte of the audit log names people.
+// auditNamesPeople reports whether the last megabyte of the audit log has reads. The first may have only deposits.
 func (n *fleetNode) auditNamesPeople() (bool, error) {
 	file, err := os.Open(n.auditLog())
 	if err != nil {
 		return false, err
 	}
 	defer file.Close()
-	start, err := io.ReadAll(io.LimitReader(file, 1<<20))
-	return bytes.Contains(start, []byte(`"people":`)), err
+	size, err := file.Seek(0, io.SeekEnd)
+	if err != nil {
+		return false, err
+	}
+	end, err := io.ReadAll(io.NewSectionReader(file, max(size-1<<20, 0), 1<<20))
+	return bytes.Contains(end, []byte(`"people":`)), err
 }
 
 // countDelay bounds how long a node may take to report the people that it has counted.
