@@ -94,6 +94,20 @@ func TestABudgetHoldsOverThreeNodesWhoseLeaderDies(t *testing.T) {
 	}
 }
 
+func TestANodeThatStopsLeavesNoPlacesReserved(t *testing.T) {
+	long(t)
+	t.Parallel()
+	nodes := openMany(t, 3, func(cfg *node.Config) { reception(2_000_000)(cfg); cfg.Shards = 1 })
+	ids := [2]string{newID(), newID()}
+	await(t, "a read is answered", func() bool { return resolveTwo(nodes[2].url, ids) == 200 })
+	if err := nodes[2].node.Close(); err != nil {
+		t.Fatal(err)
+	}
+	await(t, "only the two people count", func() bool {
+		return strings.Contains(nodes[0].call("GET", "/metrics", "").body, `cloakroom_budget_used_ratio{principal="reception"} 1e-06`)
+	})
+}
+
 func drainBudget(t *testing.T, budget int) {
 	nodes := openMany(t, 3, func(cfg *node.Config) { reception(budget)(cfg); cfg.Shards = 1 })
 	leader := -1

@@ -52,6 +52,7 @@ func (n *Node) Leave(linger time.Duration) {
 // Close lets requests under way end, stops every room and wipes all memory.
 func (n *Node) Close() error {
 	faults := []error{n.Shut(), n.closeSide(sideWait)}
+	n.releaseBudgets()
 	n.keepLastHead()
 	n.cancel()
 	n.awaitJobs()
@@ -59,6 +60,17 @@ func (n *Node) Close() error {
 		faults = append(faults, n.cluster.Close())
 	}
 	return errors.Join(append(faults, n.wipe())...)
+}
+
+// releaseWait bounds how long a node that stops tries to return its part of the budgets.
+const releaseWait = time.Second
+
+func (n *Node) releaseBudgets() {
+	if n.Stage() == Ready {
+		ctx, cancel := context.WithTimeout(n.ctx, releaseWait)
+		defer cancel()
+		n.budgets.Release(ctx)
+	}
 }
 
 // Kill ends the node like a crash: no request under way is answered, no other

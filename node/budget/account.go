@@ -2,6 +2,7 @@ package budget
 
 import (
 	"context"
+	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -170,6 +171,17 @@ func (a *account) takeTurn(ctx context.Context, budgets []directory.Budget) bool
 }
 
 func (a *account) endTurn() { <-a.turn }
+
+// release stops using the slice and the leases, and tells the directory.
+func (a *account) release(ctx context.Context) {
+	if !a.takeTurn(ctx, nil) { // which returns the leases
+		return
+	}
+	defer a.endTurn()
+	if claim, due := a.names.report(math.MaxInt64); due && ctx.Err() == nil {
+		_, _ = a.sendNames(ctx, &claim) // the slice counts as spent then
+	}
+}
 
 // maintain sends the claims that no request waits for: refills, and reports if they are due. It
 // ignores failures, because the next report repeats what is still due.

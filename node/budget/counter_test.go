@@ -100,6 +100,21 @@ func TestTheCountOfADeadNodeStays(t *testing.T) {
 	})
 }
 
+func TestANodeThatStopsReturnsItsPlaces(t *testing.T) {
+	for _, budget := range []string{"20000/1h", "1100000/1h"} {
+		inWorld(t, budget, func(t *testing.T, w *world) {
+			w.want(nil, 0, 0, 100)
+			w.want(nil, 0, 100, 100)
+			w.nodes[0].gate.Release(t.Context())
+			w.restart(0)
+			w.wantUsed(200, 0)
+			w.grant("300/1h")
+			w.want(cloakroom.ErrBudgetExceeded, 0, 200, 101)
+			w.want(nil, 0, 200, 100)
+		})
+	}
+}
+
 func TestWithoutAQuorumANodeCountsUntilItsLeaseEnds(t *testing.T) {
 	inWorld(t, "1000000000/1h", func(t *testing.T, w *world) {
 		w.want(nil, 0, 0, 100)

@@ -106,6 +106,16 @@ func (g *Gate) report(ctx context.Context) {
 	}
 }
 
+// Release returns all slices and leases, as far as ctx allows. A node that stops calls it
+// after its last request, or its unused places would count for a whole window.
+func (g *Gate) Release(ctx context.Context) {
+	var accounts sync.WaitGroup
+	for _, a := range g.accounts.Range {
+		accounts.Go(func() { a.(*account).release(ctx) }) // ends with ctx, at the latest
+	}
+	accounts.Wait()
+}
+
 // Stats counts what a gate has done since the node started.
 type Stats struct {
 	Claims, Unavailable uint64
