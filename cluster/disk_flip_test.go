@@ -111,9 +111,11 @@ func (h *house) flipped(name string, said map[uint64]string) (found bool) {
 			h.t.Errorf("%s: %d reads %q", name, serial, got)
 		}
 	}
-	// A boot number that was flipped reads like one of an older copy, and is called so.
-	if file := path.Base(name); found && !strings.Contains(j.String(), file) && !(file == "identity.json" && strings.Contains(j.String(), "old copy")) {
-		h.t.Errorf("%s: found, and not named:\n%s", file, j)
+	if file := path.Base(name); found {
+		h.await("the log names "+file, func() (bool, string) {
+			// A boot number that was flipped reads like one of an older copy, and is called so.
+			return strings.Contains(j.String(), file) || file == "identity.json" && strings.Contains(j.String(), "old copy"), j.String()
+		})
 	}
 	h.kill("n1")
 	return found
