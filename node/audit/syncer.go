@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"sync"
 )
 
 // syncer makes one open file durable. After an fsync has failed, the kernel treats the pages
@@ -13,8 +14,10 @@ import (
 type syncer struct {
 	file    syncable
 	inPlace *os.File // the same file without O_APPEND; nil if it allows only appending
-	durable int64    // bytes at the start of the file that are on disk
-	failed  bool     // the latest fsync did
+
+	mu      sync.Mutex // one fsync at a time
+	durable int64      // bytes at the start of the file that are on disk
+	failed  bool       // the latest fsync did
 }
 
 // syncable is what a syncer needs of an [os.File].
@@ -43,6 +46,8 @@ func newSyncer(f *os.File, info fs.FileInfo) *syncer {
 
 // sync lets pipes and terminals pass, which have nothing to sync.
 func (s *syncer) sync() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	info, err := s.file.Stat()
 	if err != nil || !info.Mode().IsRegular() {
 		return err
