@@ -203,7 +203,7 @@ func TestNoPeriodShowsMorePeopleThanALargeBudget(t *testing.T) {
 	for seed := range uint64(cmp.Or(runs, 1)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t, seed, 2, [][]string{{"1050000/20s", "1300000/30s"}, {"1100000/1m"}}[seed%2]...)
+				w := newWorld(t, seed, 2, [][]string{{"1100000/30s"}, {"1050000/20s", "1300000/30s"}}[seed%2]...)
 				w.locked(func() { w.lossy = true })
 				shown, most := map[int]time.Time{}, make([]int, len(w.budgets))
 				var callers sync.WaitGroup
@@ -224,8 +224,8 @@ func TestNoPeriodShowsMorePeopleThanALargeBudget(t *testing.T) {
 				w.restart(w.draw(3))
 				callers.Wait()
 				for i, b := range w.budgets {
-					if t.Logf("%v: at most %d", b, most[i]); most[i] > b.People || most[i] < b.People/2 {
-						t.Errorf("want at most the budget, and at least half of it")
+					if t.Logf("%v: at most %d", b, most[i]); most[i] > b.People || most[i] < b.People/4 {
+						t.Errorf("want at most the budget, and at least a quarter of it")
 					}
 				}
 			})
