@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"cloakroom/internal/actions"
+	"cloakroom/internal/duration"
 )
 
 // The limits of a grant's budgets.
@@ -71,11 +72,7 @@ func ParseBudgets(texts []string) ([]Budget, error) {
 }
 
 func parseWindow(text string) (seconds int64, ok bool) {
-	if count, inDays := strings.CutSuffix(text, "d"); inDays {
-		days, err := strconv.ParseInt(count, 10, 32)
-		return days * 24 * 3600, err == nil
-	}
-	window, err := time.ParseDuration(text)
+	window, err := duration.Parse(text)
 	return int64(window / time.Second), err == nil && window%time.Second == 0
 }
 

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"os"
 	"os/user"
-	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"cloakroom/internal/duration"
 )
 
 // isPathFlag reports whether a flag names a file or folder on this machine.
@@ -68,7 +68,7 @@ func expandHome(path string) string {
 	return path
 }
 
-// acceptDays lets the duration flags of a command and of those below it take days and weeks.
+// acceptDays lets the duration flags of a command and of those below it take days, weeks and years.
 func acceptDays(c *cobra.Command) {
 	for _, flags := range []*pflag.FlagSet{c.Flags(), c.PersistentFlags()} {
 		flags.VisitAll(func(f *pflag.Flag) {
@@ -87,35 +87,13 @@ func acceptDays(c *cobra.Command) {
 
 type durationValue struct{ pflag.Value }
 
-// Set reads the text with [parseDuration].
+// Set reads the text with [duration.Parse].
 func (v durationValue) Set(text string) error {
-	d, err := parseDuration(text)
+	d, err := duration.Parse(text)
 	if err != nil {
 		return err
 	}
 	return v.Value.Set(d.String())
-}
-
-var (
-	errDuration = errors.New("want a duration with a unit, such as 90s, 15m (minutes), 24h or 30d")
-	wholeDays   = regexp.MustCompile(`^(\d{1,5}) ?(d|days?|w|weeks?)(\d.*)?$`)
-)
-
-// parseDuration is time.ParseDuration with days of 24 hours and weeks. Months and years have
-// no fixed length.
-func parseDuration(text string) (time.Duration, error) {
-	if m := wholeDays.FindStringSubmatch(text); m != nil {
-		var count int
-		if fmt.Sscanf(m[1], "%d", &count); m[2][0] == 'w' {
-			count *= 7
-		}
-		text = fmt.Sprintf("%dh%s", 24*count, m[3])
-	}
-	d, err := time.ParseDuration(text)
-	if err != nil {
-		return 0, errDuration
-	}
-	return d, nil
 }
 
 // explainFlagError says what a flag takes, in place of the error of its parser.

@@ -36,7 +36,7 @@ func TestNoMessageIsARawErrorOfGo(t *testing.T) {
 		"node check-config --config " + folder: "is a folder",
 		"principals token " + folder + "/new/": "is a folder",
 		"import - --batch many":                "want a whole number",
-		"import - --ttl 1y":                    "such as 90s",
+		"import - --ttl 6M":                    "such as 90s",
 		"import - --strict=maybe":              "true or false",
 		`resolve --field a"b`:                  "a quote is misplaced",
 	} {

@@ -53,7 +53,7 @@ func (f *importFlags) add(c *cobra.Command) {
 	flags.StringVar(&f.format, "format", "", "csv, tsv, json, ndjson or xlsx; detected if not given")
 	flags.StringVar(&f.delimiter, "delimiter", ",", "what separates cells of CSV; \\t for a tab; detected if not given")
 	flags.StringVar(&f.domain, "domain", "", "pseudonymisation domain of the rows")
-	flags.DurationVar(&f.ttl, "ttl", 0, "how long the rows are kept, as in 8760h")
+	flags.DurationVar(&f.ttl, "ttl", 0, "how long the rows are kept, as in 90d or 1y")
 	flags.StringVar(&f.phoneRegion, "phone-region", "", "country, as in DE, of phone numbers without a country code; stores them as E.164")
 	flags.BoolVar(&f.strict, "strict", false, "write nothing if a row is bad")
 	flags.StringVar(&f.rejects, "rejects", "", "file for line,column,reason of every bad row")

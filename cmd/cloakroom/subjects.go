@@ -17,6 +17,7 @@ import (
 	"cloakroom"
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/charset"
+	"cloakroom/internal/duration"
 )
 
 func (a *app) deposit() *cobra.Command {
@@ -67,7 +68,7 @@ this deposit on whichever node they ask.`,
 	from.add(c)
 	c.Flags().StringVar(&id, "id", "", "pseudonym to create or replace; without it the server generates one")
 	c.Flags().StringVar(&s.Domain, "domain", "", "pseudonymisation domain")
-	c.Flags().DurationVar(&s.TTL, "ttl", 0, "how long the values are kept, as in 8760h")
+	c.Flags().DurationVar(&s.TTL, "ttl", 0, "how long the values are kept, as in 90d or 1y")
 	c.Flags().StringToStringVar(&each, "field-ttl", nil, "how long single fields are kept, as in email=24h,phone=48h")
 	return a.jsonFlag(c)
 }
@@ -76,9 +77,9 @@ this deposit on whichever node they ask.`,
 func fieldTTLs(texts map[string]string) (map[string]time.Duration, error) {
 	ttls := make(map[string]time.Duration, len(texts))
 	for field, text := range texts {
-		ttl, err := parseDuration(text)
+		ttl, err := duration.Parse(text)
 		if err != nil {
-			return nil, usagef("--field-ttl: the time of %q is not a duration such as 24h", field)
+			return nil, usagef("--field-ttl: the time of %q is not a duration such as 24h or 30d", field)
 		}
 		ttls[field] = ttl
 	}

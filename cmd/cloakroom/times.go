@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"cloakroom/cmd/cloakroom/values"
+	"cloakroom/internal/duration"
 )
 
 var (
@@ -28,7 +29,7 @@ type typedTime struct {
 // direction is -1.
 func parseTime(text string, now time.Time, direction int) (typedTime, error) {
 	text = strings.TrimSpace(text)
-	if d, err := parseDuration(strings.TrimSuffix(text, " ago")); err == nil && d != 0 {
+	if d, err := duration.Parse(strings.TrimSuffix(text, " ago")); err == nil && d != 0 {
 		if strings.HasSuffix(text, " ago") || d < 0 {
 			direction = -1
 		}

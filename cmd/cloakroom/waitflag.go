@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"cloakroom/internal/duration"
 	"cloakroom/internal/wait"
 )
 
@@ -33,7 +34,7 @@ func (w *waitFlag) Type() string     { return "bool" }
 func (w *waitFlag) IsBoolFlag() bool { return true }
 
 func (w *waitFlag) Set(text string) error {
-	limit, err := time.ParseDuration(text)
+	limit, err := duration.Parse(text)
 	switch {
 	case text == "true":
 		limit = defaultWait

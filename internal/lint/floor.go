@@ -82,12 +82,15 @@ var plan = map[string][]string{
 	"cmd/cloakroom/internal/wholefile": {},
 	"cmd/cloakroom/internal/xlsx":      {},
 
+	"cmd/cloakroom/internal/schemafile": {"", "client", "cmd/cloakroom/charset"},
+
 	"deploy/pack": {}, // a module of its own
 
 	"internal/actions":   {},
 	"internal/bearer":    {"securemem"},
 	"internal/dates":     {},
 	"internal/described": {},
+	"internal/duration":  {},
 	"internal/history":   {},
 	"internal/hosts":     {"", "internal/history", "internal/people", "internal/ports"}, // it knows nodes from outside only
 	"internal/people":    {""},
@@ -110,7 +113,7 @@ var plan = map[string][]string{
 }
 
 // forAll are the rooms that every other may import.
-var forAll = []string{"internal/actions", "internal/dates", "internal/wait"}
+var forAll = []string{"internal/actions", "internal/dates", "internal/duration", "internal/wait"}
 
 func floorPlan(t *Tree, report func(string, int, string)) {
 	for _, f := range t.goFiles(false) {
@@ -178,7 +181,7 @@ var owners = map[string][]string{
 	"github.com/dgraph-io/ristretto/v2":        {"node/subjects"},
 	"github.com/getkin/kin-openapi":            {"internal/described", "internal/surface"},
 	"github.com/go-json-experiment/json":       {"node/subjects", "node/api", "node/operator", "node/record", "client", "cmd/cloakroom", "cmd/cloakroom/rows", "cmd/cloakroom/exporter"},
-	"github.com/goccy/go-yaml":                 {"cmd/cloakroom/nodefile", "test"},
+	"github.com/goccy/go-yaml":                 {"cmd/cloakroom/nodefile", "cmd/cloakroom/internal/schemafile", "test"},
 	"github.com/hashicorp/go-hclog":            {"cluster/replica", "bench/bareraft"},
 	"github.com/hashicorp/memberlist":          {"cluster/gossip"}, // hints, and nobody else is to take them for more
 	"github.com/jackc/pgx/v5":                  {"bench"},

@@ -9,6 +9,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/internal/actions"
+	"cloakroom/internal/duration"
 	"cloakroom/internal/sysapi"
 )
 
@@ -113,12 +114,12 @@ func quoted(name string) string {
 
 // expiryFrom reads when a grant ends: a moment, or how long from now.
 func (d *Desk) expiryFrom(text string) (int64, error) {
-	if life, err := time.ParseDuration(text); err == nil && life > 0 {
+	if life, err := duration.Parse(text); err == nil && life > 0 {
 		return d.cluster.Now().Add(life).Unix(), nil
 	}
 	at, err := time.Parse(time.RFC3339, text)
 	if err != nil || at.Unix() <= d.cluster.Now().Unix() {
-		return 0, errors.New("expires is a moment to come such as 2030-01-31T00:00:00Z, or a time from now such as 720h")
+		return 0, errors.New("expires is a moment to come such as 2030-01-31T00:00:00Z, or a time from now such as 720h or 90d")
 	}
 	return at.Unix(), nil
 }

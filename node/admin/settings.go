@@ -9,6 +9,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/duration"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/approval"
 )
@@ -79,7 +80,7 @@ func wrong(format string, args ...any) error {
 
 // setDeadAfter takes what a node's file takes.
 func setDeadAfter(s *directory.Settings, value string) error {
-	d, err := time.ParseDuration(value)
+	d, err := duration.Parse(value)
 	if err != nil || d < 5*time.Second || d > 24*time.Hour {
 		return wrong("want a time such as 90s or 10m, from 5s to 24h")
 	}
@@ -90,7 +91,7 @@ func setDeadAfter(s *directory.Settings, value string) error {
 // setHandover makes the window shorter. Within it a node gets the keys without a
 // person: whoever operates alone must not make it longer.
 func setHandover(s *directory.Settings, value string) error {
-	d, err := time.ParseDuration(value)
+	d, err := duration.Parse(value)
 	if err != nil || d < time.Second || d > 24*time.Hour {
 		return wrong("want a time such as 90s or 10m, from 1s to 24h")
 	}
@@ -117,7 +118,7 @@ func setRecoveryMode(s *directory.Settings, value string) error {
 }
 
 func setForget(s *directory.Settings, value string) error {
-	d, err := time.ParseDuration(value)
+	d, err := duration.Parse(value)
 	if err != nil || d < 10*time.Minute || d > 720*time.Hour {
 		return wrong("want a time such as 6h, from 10m to 720h")
 	}

@@ -11,6 +11,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/duration"
 	"cloakroom/internal/problem"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/api"
@@ -66,7 +67,7 @@ func (t Tokens) rotationFrom(caller, name string, want *sysapi.Rotation) (*direc
 	if err != nil {
 		return nil, err
 	}
-	overlap, err := time.ParseDuration(cmp.Or(want.Overlap, defaultOverlap))
+	overlap, err := duration.Parse(cmp.Or(want.Overlap, defaultOverlap))
 	if err != nil || overlap < 0 {
 		return nil, wrong("overlap is a time such as 24h, or 0")
 	}
@@ -165,7 +166,7 @@ func (t Tokens) exchange(ctx context.Context, cmd *directory.ExchangeCode, entry
 
 // wrapSeconds reads how long a code lasts. It returns 0 if no code is wanted.
 func wrapSeconds(view *directory.View, text, hash string) (int64, error) {
-	life, err := time.ParseDuration(text)
+	life, err := duration.Parse(text)
 	switch {
 	case text == "":
 		return 0, nil

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/duration"
 	"cloakroom/internal/sysapi"
 )
 
@@ -109,7 +110,7 @@ func (x *exchange) joinTokens() (any, error) {
 	ttl := joinTTL
 	if body.TTL != "" {
 		var err error
-		if ttl, err = time.ParseDuration(body.TTL); err != nil {
+		if ttl, err = duration.Parse(body.TTL); err != nil {
 			return nil, malformed("ttl must be a time such as 1h")
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/command"
 	"cloakroom/cluster/directory"
+	"cloakroom/internal/duration"
 	"cloakroom/node/api"
 	"cloakroom/node/policy"
 )
@@ -30,7 +31,7 @@ type fieldJSON struct {
 	Name          string                  `json:"name"`
 	Type          directory.FieldType     `json:"type"`
 	Purposes      []string                `json:"purposes"`
-	MaxRetention  string                  `json:"max_retention"` // a Go duration, "8760h"
+	MaxRetention  string                  `json:"max_retention"` // "8760h"; PUT also takes "1y"
 	RetentionFrom directory.RetentionFrom `json:"retention_from,omitempty"`
 	MaxBytes      int                     `json:"max_bytes,omitempty"`
 	Lines         bool                    `json:"lines,omitzero"`
@@ -205,9 +206,9 @@ func parseSchema(body []byte) (*directory.SetSchema, error) {
 	change := &directory.SetSchema{ExpectedEpoch: wire.Epoch}
 	var faults cloakroom.Faults
 	for i, f := range wire.Fields {
-		retention, err := time.ParseDuration(f.MaxRetention)
+		retention, err := duration.Parse(f.MaxRetention)
 		if !f.Retired && (err != nil || retention <= 0) {
-			faults = append(faults, cloakroom.Fault{Item: i, Reason: "needs max_retention, a duration such as 8760h"})
+			faults = append(faults, cloakroom.Fault{Item: i, Reason: "needs max_retention, a duration such as 8760h, 90d or 2y"})
 		}
 		if !f.Retired && len(f.Purposes) == 0 {
 			faults = append(faults, cloakroom.Fault{Item: i, Reason: "needs at least one purpose"})

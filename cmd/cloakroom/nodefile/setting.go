@@ -37,7 +37,7 @@ func settings(f *File) []setting {
 		{key: "api.names", value: hosts(&f.API.Names),
 			doc: "Further names for the certificate of `api.tls: internal`, such as those of a load balancer or a Kubernetes Service."},
 
-		{key: "api.linger", value: duration(&f.API.Linger, 0, time.Minute), preset: "2s",
+		{key: "api.linger", value: timeSpan(&f.API.Linger, 0, time.Minute), preset: "2s",
 			doc: "How long a stopping node keeps answering after `/readyz` turns negative, so that callers and load balancers can move elsewhere. It stops sooner if nobody is connected."},
 
 		{key: "operator.listen", value: hostPortOrSocket(&f.Operator.Listen), preset: "127.0.0.1:8201",
@@ -53,9 +53,9 @@ func settings(f *File) []setting {
 			doc: "How many nodes hold each shard, if the cluster has that many. With 3 a shard survives the loss of one node; with 1 it does not."},
 		{key: "cluster.shards", value: number(&f.Cluster.Shards, 1, 64), preset: "16", shared: true,
 			doc: "How many parts the data is cut into. Fixed for the life of the cluster."},
-		{key: "cluster.dead_after", value: duration(&f.Cluster.DeadAfter, 5*time.Second, 24*time.Hour), preset: "60s", shared: true,
+		{key: "cluster.dead_after", value: timeSpan(&f.Cluster.DeadAfter, 5*time.Second, 24*time.Hour), preset: "60s", shared: true,
 			doc: "How long a node may be silent before other nodes rebuild its replicas."},
-		{key: "cluster.handover_window", value: duration(&f.Cluster.HandoverWindow, time.Second, 24*time.Hour), preset: "10m", shared: true,
+		{key: "cluster.handover_window", value: timeSpan(&f.Cluster.HandoverWindow, time.Second, 24*time.Hour), preset: "10m", shared: true,
 			doc: "How long a node may be down and still get the keys automatically when it restarts. After that a custodian must admit it."},
 		{key: "cluster.installs", value: number(&f.Cluster.Installs, 1, 64), preset: "2",
 			doc: "How many replicas one node receives at the same time when it joins or replaces another. The value on the directory's leader applies."},

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/duration"
 )
 
 // value reads the text of one key into its place.
@@ -123,10 +124,10 @@ func oneOf(into *int, of ...int) value {
 	})
 }
 
-func duration(into *time.Duration, from, to time.Duration) value {
+func timeSpan(into *time.Duration, from, to time.Duration) value {
 	want := fmt.Sprintf("a time such as 90s or 10m, from %s to %s", short(from), short(to))
 	return bind(into, want, func(text string) (time.Duration, error) {
-		d, err := time.ParseDuration(text)
+		d, err := duration.Parse(text)
 		if err != nil || d < from || d > to {
 			return 0, errWant
 		}

@@ -1,0 +1,127 @@
+package schemafile
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/goccy/go-yaml/ast"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/internal/duration"
+)
+
+// readField reads one entry of the list. The server checks how its members go together.
+func readField(node ast.Node) (f client.SchemaField, err error) {
+	var retention ast.Node
+	err = eachMember(node, func(key string, value ast.Node) error {
+		if key == "max_retention" {
+			retention = value // a retired field may have any
+			return nil
+		}
+		return readMember(&f, key, value)
+	})
+	switch {
+	case err != nil || f.Retired:
+		return f, err
+	case f.Name == "":
+		return f, errorAt(node, "the field needs a name")
+	case f.Type == "":
+		return f, errorAt(node, "the field %s needs a type, such as `type: text`", f.Name)
+	case len(f.Purposes) == 0:
+		return f, errorAt(node, "the field %s needs purposes, such as `purposes: [display]`", f.Name)
+	case retention == nil:
+		return f, errorAt(node, "the field %s needs max_retention, such as `max_retention: 2y`", f.Name)
+	}
+	keep, err := duration.Parse(scalar(retention))
+	if err != nil || keep <= 0 {
+		return f, errorAt(retention, "max_retention of %s: %w", f.Name, duration.ErrSyntax)
+	}
+	if err := CheckMinutes(scalar(retention)); err != nil {
+		return f, errorAt(retention, "max_retention of %s: %w", f.Name, err)
+	}
+	f.MaxRetention = mustJSON(keep.String()) // older nodes know no days
+	if f.Unique && f.Search == "" {
+		f.Search = "exact"
+	}
+	return f, nil
+}
+
+var bareMinutes = regexp.MustCompile(`^(\d{1,3})m$`)
+
+// CheckMinutes returns an error for a retention such as 6m, which is often meant as months.
+func CheckMinutes(retention string) error {
+	m := bareMinutes.FindStringSubmatch(retention)
+	if m == nil {
+		return nil
+	}
+	n, _ := strconv.Atoi(m[1])
+	return fmt.Errorf("%dm means %[1]d minutes: write %dd for months, or %[1]dm0s for minutes", n, n*365/12)
+}
+
+func readMember(f *client.SchemaField, key string, value ast.Node) (err error) {
+	text := scalar(value)
+	switch key {
+	case "name":
+		if f.Name = text; !cloakroom.ValidName(text) || strings.ContainsAny(text, ".-") {
+			err = errors.New("want lower-case letters, digits and _, a letter first")
+		}
+	case "type":
+		f.Type, err = oneOf(text, "text", "email", "phone", "date", "json")
+	case "purposes":
+		f.Purposes, err = readPurposes(value)
+	case "retention_from":
+		f.RetentionFrom, err = oneOf(text, "collection", "last_write")
+	case "search":
+		f.Search, err = oneOf(text, "exact", "partial")
+	case "max_bytes":
+		if f.MaxBytes, err = strconv.Atoi(text); err != nil || f.MaxBytes < 0 || f.MaxBytes > cloakroom.MaxSubjectBytes {
+			err = fmt.Errorf("want a number from 1 to %d", cloakroom.MaxSubjectBytes)
+		}
+	case "lines":
+		f.Lines, err = readBool(text)
+	case "unique":
+		f.Unique, err = readBool(text)
+	case "retired":
+		f.Retired, err = readBool(text)
+	case "number", "unchecked": // the state of one cluster
+	default:
+		err = errors.New("unknown key: want name, type, purposes, max_retention, retention_from, max_bytes, lines, search or unique")
+	}
+	return err
+}
+
+func oneOf(text string, choices ...string) (string, error) {
+	if !slices.Contains(choices, text) {
+		return "", errors.New("want one of " + strings.Join(choices, ", "))
+	}
+	return text, nil
+}
+
+func readBool(text string) (bool, error) {
+	text, err := oneOf(strings.ToLower(text), "true", "false")
+	return text == "true", err
+}
+
+// readPurposes returns the purposes sorted, as the server keeps them.
+func readPurposes(value ast.Node) (purposes []string, err error) {
+	if value.Type() == ast.NullType { // as a retired field has it
+		return nil, nil
+	}
+	list, ok := value.(*ast.SequenceNode)
+	if !ok {
+		return nil, errors.New("want a list, such as [display, support]")
+	}
+	for _, item := range list.Values {
+		if !cloakroom.ValidName(scalar(item)) {
+			return nil, errors.New("want names of lower-case letters, digits, _, - and ., a letter first")
+		}
+		purposes = append(purposes, scalar(item))
+	}
+	slices.Sort(purposes)
+	return slices.Compact(purposes), nil
+}

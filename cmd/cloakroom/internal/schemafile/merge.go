@@ -1,0 +1,93 @@
+package schemafile
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"cloakroom/client"
+	"cloakroom/internal/duration"
+)
+
+// Plan is the result of a merge.
+type Plan struct {
+	// Document is the schema to apply. It builds on the epoch of the current schema,
+	// so the server answers with a conflict if somebody else changed that first.
+	Document json.RawMessage
+	// Changes describes each change in one line. It is empty if there is nothing to apply.
+	Changes []string
+	// Unlisted names the live fields that the file does not declare. They stay as they are.
+	Unlisted []string
+}
+
+// Merge declares the fields of the file in the current schema, which is empty for a new
+// cluster. It retires only the fields named in retire. A field keeps its max_bytes and
+// retention_from if the file leaves them out.
+func (f *File) Merge(current client.Schema, retire []string) (Plan, error) {
+	for _, name := range retire {
+		if line, declared := f.lines[name]; declared {
+			return Plan{}, fmt.Errorf("line %d still declares %s: remove the field from the file to retire it", line, name)
+		}
+		if !slices.ContainsFunc(current.Fields, func(c client.SchemaField) bool { return c.Name == name }) {
+			return Plan{}, fmt.Errorf("cannot retire %q: the schema has no such field", name)
+		}
+	}
+	var plan Plan
+	next := client.Schema{Epoch: current.Epoch, Fields: []client.SchemaField{}}
+	for _, field := range f.fields {
+		changes, err := mergeField(current, &field)
+		if err != nil {
+			return Plan{}, fmt.Errorf("line %d: %w", f.lines[field.Name], err)
+		}
+		next.Fields, plan.Changes = append(next.Fields, field), append(plan.Changes, changes...)
+	}
+	for _, field := range current.Fields {
+		switch _, declared := f.lines[field.Name]; {
+		case declared || field.Retired:
+		case slices.Contains(retire, field.Name):
+			plan.Changes = append(plan.Changes, "retire "+field.Name)
+		default:
+			next.Fields, plan.Unlisted = append(next.Fields, field), append(plan.Unlisted, field.Name)
+		}
+	}
+	plan.Document = mustJSON(next)
+	return plan, nil
+}
+
+// mergeField completes a field of the file from the current field of its name, and describes the difference.
+func mergeField(current client.Schema, field *client.SchemaField) (changes []string, err error) {
+	at := slices.IndexFunc(current.Fields, func(c client.SchemaField) bool { return c.Name == field.Name && !c.Retired })
+	if at < 0 {
+		return []string{fmt.Sprintf("add %s: %s, for %s, kept %s", field.Name, field.Type, strings.Join(field.Purposes, ", "), retentionOf(*field))}, nil
+	}
+	old := current.Fields[at]
+	if old.Type != field.Type {
+		return nil, fmt.Errorf("%s has the type %s, which cannot change: declare a field with another name, move the values there, then retire this one", old.Name, old.Type)
+	}
+	old.RetentionFrom = cmp.Or(old.RetentionFrom, "last_write")
+	field.Number, field.MaxBytes = old.Number, cmp.Or(field.MaxBytes, old.MaxBytes)
+	compare := func(member string, before, after any) {
+		if before != after {
+			changes = append(changes, fmt.Sprintf("change %s: %s from %v to %v", field.Name, member, before, after))
+		}
+	}
+	compare("purposes", "["+strings.Join(old.Purposes, ", ")+"]", "["+strings.Join(field.Purposes, ", ")+"]")
+	compare("max_retention", retentionOf(old), retentionOf(*field))
+	compare("retention_from", old.RetentionFrom, cmp.Or(field.RetentionFrom, old.RetentionFrom))
+	compare("max_bytes", old.MaxBytes, field.MaxBytes)
+	compare("lines", old.Lines, field.Lines)
+	compare("search", cmp.Or(old.Search, "none"), cmp.Or(field.Search, "none"))
+	compare("unique", old.Unique, field.Unique)
+	return changes, nil
+}
+
+// retentionOf spells max_retention so that equal durations have equal texts.
+func retentionOf(f client.SchemaField) string {
+	text := strings.Trim(string(f.MaxRetention), `"`)
+	if keep, err := duration.Parse(text); err == nil {
+		return duration.Format(keep)
+	}
+	return text
+}
