@@ -105,6 +105,12 @@ type Principal struct {
 	Grant directory.Grant
 }
 
+// SetBudgets gives the principal budgets such as 100/1m.
+func (p *Principal) SetBudgets(texts []string) (err error) {
+	p.Grant.Budgets, err = directory.ParseBudgets(texts)
+	return err
+}
+
 // String hides the token.
 func (p Principal) String() string { return "principal " + p.Name }
 

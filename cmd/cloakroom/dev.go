@@ -7,6 +7,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"strconv"
@@ -24,8 +25,8 @@ type devFlags struct {
 	listen, token, caOut, memoryLock, memoryLimit string
 	nodes                                         nodeCount
 	people                                        int
-	domains                                       []string
-	tls                                           bool
+	domains, budgets                              []string
+	tls, noTLS, watchStdin                        bool
 	ceiling                                       int
 	hooks                                         devHooks
 }
@@ -57,7 +58,10 @@ request. Use dev kill and dev restart in another terminal to simulate a crash.
 A person has a different pseudonym in each --domain; deposit --issuer shows that.
 
 A token given with --token can be seen by every user of this machine;
---token-file reads it from a file, and without either a random one is made.`,
+--token-file reads it from a file, and without either a random one is made.
+
+A test starts dev with --listen 127.0.0.1:0 --watch-stdin and keeps a pipe to its
+standard input open. The first two lines of output are "ready URL" and "token TOKEN".`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return a.runDev(c.Context(), &f) },
 	}
@@ -70,6 +74,9 @@ A token given with --token can be seen by every user of this machine;
 	flags.IntVar(&f.people, "people", 0, "number of made-up people to deposit")
 	flags.StringSliceVar(&f.domains, "domain", nil, "pseudonymisation domain in addition to the default one; may be given several times")
 	flags.BoolVar(&f.tls, "tls", false, "serve TLS, with a certificate made for this run")
+	flags.BoolVar(&f.noTLS, "no-tls", false, "serve plain HTTP beyond loopback too, as in a container whose port only its host can reach")
+	flags.StringArrayVar(&f.budgets, "budget", nil, "how many distinct people the token may read in a window, such as 100/1m; can be repeated; no limit if not given")
+	flags.BoolVar(&f.watchStdin, "watch-stdin", false, "stop when standard input closes, so that dev ends with the program that started it")
 	flags.StringVar(&f.caOut, "ca-out", "cloakroom-dev-ca.pem", "file to write that certificate to, for --cacert")
 	flags.StringVar(&f.memoryLock, "memory-lock", "auto", "auto, required or off: what to do when memory can't be locked")
 	flags.StringVar(&f.memoryLimit, "memory-limit", "4GiB", "size of the record memory of each node")
@@ -115,6 +122,9 @@ func (a *app) runDev(ctx context.Context, f *devFlags) error {
 	if err != nil {
 		return err
 	}
+	if f.watchStdin {
+		ctx = untilClosed(ctx, a.in)
+	}
 	cfg, err := a.devConfig(f, token)
 	if err != nil {
 		return usage(err)
@@ -142,6 +152,17 @@ func (a *app) runDev(ctx context.Context, f *devFlags) error {
 	}
 	fmt.Fprintln(a.err, "Stopping; everything in memory is wiped.")
 	return nodes.close()
+}
+
+// untilClosed returns a context that also ends when in does. The kernel closes a pipe
+// however its writer ends, even by SIGKILL.
+func untilClosed(ctx context.Context, in io.Reader) context.Context {
+	ctx, cancel := context.WithCancel(ctx)
+	go func() { // ends with the input, or with the process
+		defer cancel()
+		_, _ = io.Copy(io.Discard, in) // an error is an end too
+	}()
+	return ctx
 }
 
 // serveDev takes orders and says that all is ready, until ctx ends.
@@ -182,6 +203,12 @@ func (a *app) devConfig(f *devFlags, token []byte) (node.Config, error) {
 	}
 	limit, err := parseBytes(f.memoryLimit)
 	faults := []error{err, cfg.LimitMemory(f.memoryLock, limit)}
+	if err := cfg.Principals[0].SetBudgets(f.budgets); err != nil {
+		faults = append(faults, fmt.Errorf("--budget: %w", err))
+	}
+	if f.tls && f.noTLS {
+		faults = append(faults, errors.New("--tls and --no-tls: choose one"))
+	}
 	if f.nodes < 1 || f.nodes > maxDevNodes {
 		faults = append(faults, fmt.Errorf("--nodes: want 1 to %d", maxDevNodes))
 	}
@@ -194,8 +221,8 @@ func (a *app) devConfig(f *devFlags, token []byte) (node.Config, error) {
 	host, _, err := net.SplitHostPort(f.listen)
 	if err != nil {
 		faults = append(faults, fmt.Errorf("--listen: want HOST:PORT"))
-	} else if ip := net.ParseIP(host); !f.tls && host != "localhost" && !ip.IsLoopback() {
-		faults = append(faults, errors.New("--listen: beyond the loopback interface, token and values would travel in clear: add --tls"))
+	} else if ip := net.ParseIP(host); !f.tls && !f.noTLS && host != "localhost" && !ip.IsLoopback() {
+		faults = append(faults, errors.New("--listen: beyond the loopback interface, token and values would travel in clear: add --tls, or --no-tls in a container"))
 	}
 	return cfg, errors.Join(faults...)
 }
@@ -241,6 +268,9 @@ func (a *app) devToken(f *devFlags) ([]byte, error) {
 func devURL(addr string, tls bool) string {
 	if tls {
 		return "https://" + addr
+	}
+	if host, port, err := net.SplitHostPort(addr); err == nil && net.ParseIP(host).IsUnspecified() {
+		addr = net.JoinHostPort("127.0.0.1", port) // clients send tokens in clear only to loopback
 	}
 	return "http://" + addr
 }

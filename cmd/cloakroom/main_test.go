@@ -249,6 +249,8 @@ func TestDevRefuses(t *testing.T) {
 		{"--memory-limit 4", 2, "such as 512MiB"},
 		{"--memory-lock maybe", 2, "auto"},
 		{"--people -1", 2, "negative"},
+		{"--budget 100", 2, "--budget: a budget is people/window"},
+		{"--tls --no-tls", 2, "choose one"},
 		{"--token caf\u00e9", 2, "--token"},
 		{"--token-file /nonexistent", 1, "read token"},
 		{"--listen " + taken.Addr().String(), 1, "another address"},
