@@ -11,6 +11,7 @@ import (
 	"cloakroom"
 	"cloakroom/cluster/directory"
 	"cloakroom/cluster/disk"
+	"cloakroom/internal/actions"
 	"cloakroom/node/folder"
 	"cloakroom/securemem"
 	"cloakroom/securemem/recovery"
@@ -34,6 +35,9 @@ type InitConfig struct {
 	Threshold  int // 0: a majority of the shares, and 2 at least unless SinglePerson
 	// SinglePerson founds a cluster in which nothing needs a second person.
 	SinglePerson bool
+	// AppBudgets, such as 100/1m, add the principal "app" with the role app and these budgets.
+	// It needs SinglePerson, because nobody approves it.
+	AppBudgets []string
 	// Operator, Access and Auditor are age recipients of the tokens of these
 	// roles. Where none is named a custodian gets the token, to pass it on.
 	Operator, Auditor string
@@ -89,6 +93,7 @@ func (cfg InitConfig) plan() (*initPlan, error) {
 	p := &initPlan{cfg: cfg, holders: map[string]recovery.Holder{}}
 	faults := p.count()
 	p.roles = rolesOf(cfg.SinglePerson, p.shares)
+	faults = append(faults, p.addApp())
 	faults = append(faults, p.people()...)
 	if cfg.Folder == "" {
 		faults = append(faults, errors.New("node.data is missing: a node that founds a cluster needs a folder"))
@@ -268,6 +273,23 @@ func rolesOf(singlePerson bool, custodians int) []role {
 		roles = append(roles, role{fmt.Sprintf("custodian-%d", i+1), grant(directory.Custody)})
 	}
 	return roles
+}
+
+// addApp adds the principal of an application, if the configuration asks for one.
+func (p *initPlan) addApp() error {
+	if len(p.cfg.AppBudgets) == 0 {
+		return nil
+	}
+	if !p.cfg.SinglePerson {
+		return errors.New("the principal app needs a second person's approval: create it when the cluster runs")
+	}
+	budgets, err := directory.ParseBudgets(p.cfg.AppBudgets)
+	app, _ := actions.RoleNamed("app")
+	p.roles = append(p.roles, role{app.Name, directory.Grant{
+		Actions: app.Actions, AllFields: app.AllFields, AllIssuers: app.AllIssuers,
+		Form: directory.FormPlain, Domains: []cloakroom.Domain{cloakroom.DefaultDomain}, Budgets: budgets,
+	}})
+	return err
 }
 
 // roleNames lists the roles of a kind: "access" is access, access-1, access-2.
