@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"cloakroom/client"
+	"cloakroom/internal/osfile"
 )
 
 // noticePrefix begins the name of a node's [notice], which has the format of known.json.
@@ -40,7 +41,7 @@ func localServers() map[string]server {
 // readNotice returns the servers in a notice. Tokens go to them, so it must come from root,
 // from this user, or from the user to whom one of these has given the folder.
 func readNotice(path string) map[string]server {
-	in, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0)
+	in, err := os.OpenFile(path, os.O_RDONLY|osfile.NoFollow|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return nil
 	}
@@ -80,7 +81,7 @@ func onlyWrittenBy(info fs.FileInfo, uids ...int) bool {
 	return info.Mode()&0o022 == 0 && slices.Contains(uids, ownerOf(info))
 }
 
-func ownerOf(info fs.FileInfo) int { return int(info.Sys().(*syscall.Stat_t).Uid) }
+func ownerOf(info fs.FileInfo) int { return osfile.InodeOf(info).UID }
 
 // localPeer returns the check for a node of this machine at a loopback address, nil if there
 // is none. Its notice is newer than known.json, which is then neither read nor written.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -57,7 +58,7 @@ Exit codes: 0 done, 1 failed or the outcome is unknown, 2 wrong usage, 3 not now
 (try again later).`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
-		PersistentPreRun: func(c *cobra.Command, args []string) {
+		PersistentPreRunE: func(c *cobra.Command, args []string) error {
 			a.begun = true
 			tidyArguments(c, args)
 			if c.CommandPath() != "cloakroom node run" && c.CommandPath() != "cloakroom dev" {
@@ -66,6 +67,7 @@ Exit codes: 0 done, 1 failed or the outcome is unknown, 2 wrong usage, 3 not now
 				c.SetErr(a.err)
 			}
 			a.addr, a.door = c.Flags().Lookup("addr").Value.String(), doorOf(c) // that of the command, if it has one of its own
+			return checkPlatform(runtime.GOOS, c.CommandPath())
 		},
 	}
 	flags := root.PersistentFlags()

@@ -20,7 +20,10 @@ func (a *app) untilSignal() context.Context {
 	signal.Notify(a.signals, os.Interrupt, syscall.SIGTERM)
 	die := func(cause os.Signal) {
 		signal.Stop(a.signals)
-		_ = syscall.Kill(os.Getpid(), cause.(syscall.Signal)) // the parent sees the signal as the cause
+		// The parent sees the signal as the cause. Windows cannot send one.
+		if self, err := os.FindProcess(os.Getpid()); err != nil || self.Signal(cause) != nil {
+			os.Exit(exitFailed)
+		}
 	}
 	go func() { // ends with the process
 		first := <-a.signals

@@ -104,6 +104,7 @@ var plan = map[string][]string{
 	"internal/jsonscan":  {""},
 	"internal/sysapi":    {},
 	"internal/lint":      {},
+	"internal/osfile":    {},
 	"internal/simnet":    {},
 	"internal/tlsrecord": {},
 	"internal/surface":   {},
@@ -113,7 +114,7 @@ var plan = map[string][]string{
 }
 
 // forAll are the rooms that every other may import.
-var forAll = []string{"internal/actions", "internal/dates", "internal/duration", "internal/wait"}
+var forAll = []string{"internal/actions", "internal/dates", "internal/duration", "internal/osfile", "internal/wait"}
 
 func floorPlan(t *Tree, report func(string, int, string)) {
 	for _, f := range t.goFiles(false) {
@@ -199,7 +200,7 @@ var owners = map[string][]string{
 	"go.uber.org/goleak":                       {"test"},
 	"golang.org/x/crypto":                      {"securemem", "node/record", "securemem/keyring"},
 	"golang.org/x/mod":                         {"deploy/pack", "test"},
-	"golang.org/x/sys":                         {"securemem", "cluster/disk", "cmd/cloakroom/systemd", "cmd/cloakroom/internal/wholefile", "node", "node/api", "bench/load", "internal/dumptest", "internal/hosts", "internal/idtext", "test"},
+	"golang.org/x/sys":                         {"securemem", "cluster/disk", "cmd/cloakroom/systemd", "cmd/cloakroom/internal/wholefile", "node", "node/api", "bench/load", "internal/dumptest", "internal/hosts", "internal/idtext", "internal/osfile", "test"},
 	"golang.org/x/time":                        {"node/api", "node"},
 	"pgregory.net/rapid":                       {"test"},
 

@@ -9,7 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
+
+	"cloakroom/internal/osfile"
 )
 
 // Exposure is a file that other users have access to, and the remedy.
@@ -79,5 +80,5 @@ func volume(path string, info fs.FileInfo) bool {
 		return false
 	}
 	above, err := os.Stat(filepath.Dir(path))
-	return info.Mode()&fs.ModeSetgid != 0 || err == nil && above.Sys().(*syscall.Stat_t).Dev != info.Sys().(*syscall.Stat_t).Dev
+	return info.Mode()&fs.ModeSetgid != 0 || err == nil && osfile.InodeOf(above).Device != osfile.InodeOf(info).Device
 }

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	"cloakroom/internal/osfile"
 )
 
 // This file is about the users of the machine, so it bypasses [disk.FS].
@@ -18,8 +20,8 @@ import (
 type Owner struct{ uid, gid int }
 
 func ownerOf(info fs.FileInfo) Owner {
-	stat := info.Sys().(*syscall.Stat_t)
-	return Owner{int(stat.Uid), int(stat.Gid)}
+	inode := osfile.InodeOf(info)
+	return Owner{inode.UID, inode.GID}
 }
 
 // String returns the user's name, or the number if there is none.
@@ -91,7 +93,7 @@ func (o *Owner) Return(dir, auditFile string) error {
 		return nil
 	}
 	give := func(file *os.File, info fs.FileInfo) error {
-		if ownerOf(info).uid != 0 || !info.IsDir() && info.Sys().(*syscall.Stat_t).Nlink > 1 {
+		if ownerOf(info).uid != 0 || !info.IsDir() && osfile.InodeOf(info).Links > 1 {
 			return nil // a hard link may lead to any file of root
 		}
 		return file.Chown(o.uid, o.gid)

@@ -13,11 +13,11 @@ import (
 	"os"
 	"strings"
 	"sync"
-	"syscall"
 	"unicode/utf8"
 
 	"cloakroom"
 	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/internal/osfile"
 )
 
 // Journal is the map from keys to pseudonyms, and what makes a second run
@@ -77,7 +77,7 @@ func openJournal(path, column string, random io.Reader) (*Journal, error) {
 }
 
 func (j *Journal) start(random io.Reader) error {
-	if err := syscall.Flock(int(j.file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+	if err := osfile.Lock(j.file); err != nil {
 		return errors.New("another import is writing it: wait for that one")
 	}
 	// The map comes first, so that a refused one leaves no seed behind.

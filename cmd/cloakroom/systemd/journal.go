@@ -5,7 +5,8 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"syscall"
+
+	"cloakroom/internal/osfile"
 )
 
 // IsJournal reports whether w leads to the journal. The variable alone does not say so:
@@ -19,8 +20,8 @@ func IsJournal(w io.Writer) bool {
 	if err != nil {
 		return false
 	}
-	stat := info.Sys().(*syscall.Stat_t)
-	return os.Getenv("JOURNAL_STREAM") == fmt.Sprintf("%d:%d", stat.Dev, stat.Ino)
+	inode := osfile.InodeOf(info)
+	return os.Getenv("JOURNAL_STREAM") == fmt.Sprintf("%d:%d", inode.Device, inode.Number)
 }
 
 // Journal puts a priority before each line, which the journal takes off again (sd-daemon(3)).

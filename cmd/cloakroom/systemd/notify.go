@@ -10,8 +10,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // Listens reports whether a supervisor has asked for notifications.
@@ -47,9 +45,7 @@ func Status(text string) string {
 
 // Reloading returns the assignments that begin a reload. "READY=1" ends it.
 func Reloading() []string {
-	var now unix.Timespec
-	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &now) // only Type=notify-reload needs the time
-	return []string{"RELOADING=1", fmt.Sprint("MONOTONIC_USEC=", now.Nano()/1000)}
+	return []string{"RELOADING=1", fmt.Sprint("MONOTONIC_USEC=", monotonicMicros())}
 }
 
 // Watchdog returns how long the supervisor waits for a "WATCHDOG=1", or 0 if it wants none.

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	"cloakroom/internal/osfile"
 )
 
 var (
@@ -19,11 +21,11 @@ var (
 func openStream(path string) (*File, error) {
 	if fd, ok := descriptorOf(path); ok {
 		// Opening the path would start a redirected file anew, and fails for a socket.
-		own, err := syscall.Dup(fd)
+		own, err := osfile.Dup(fd, path)
 		if err != nil {
 			return nil, failure(path, err)
 		}
-		return &File{file: os.NewFile(uintptr(own), path), path: path, stream: true}, nil
+		return &File{file: own, path: path, stream: true}, nil
 	}
 	info, err := os.Stat(path)
 	_, noLink := os.Readlink(path)
@@ -36,7 +38,7 @@ func openStream(path string) (*File, error) {
 		return nil, nil
 	case err != nil:
 		return nil, failure(path, err)
-	case info.Mode()&fs.ModeNamedPipe != 0 && int(info.Sys().(*syscall.Stat_t).Uid) != os.Geteuid():
+	case info.Mode()&fs.ModeNamedPipe != 0 && osfile.InodeOf(info).UID != os.Geteuid():
 		return nil, failure(path, errForeignPipe) // anybody could have put it into /tmp
 	case info.Mode()&(fs.ModeNamedPipe|fs.ModeCharDevice) == 0:
 		return nil, failure(path, syscall.EEXIST) // a disk or a socket
@@ -51,9 +53,9 @@ func openStream(path string) (*File, error) {
 func descriptorOf(path string) (fd int, ok bool) {
 	switch path {
 	case "/dev/stdout":
-		return syscall.Stdout, true
+		return 1, true
 	case "/dev/stderr":
-		return syscall.Stderr, true
+		return 2, true
 	}
 	number := strings.TrimPrefix(strings.TrimPrefix(path, "/dev/fd/"), "/proc/self/fd/")
 	fd, err := strconv.Atoi(number)

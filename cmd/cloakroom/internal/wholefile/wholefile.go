@@ -14,6 +14,8 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"cloakroom/internal/osfile"
 )
 
 // File is a file that is being written. Its errors are [fs.PathError]s with the final path.
@@ -123,6 +125,9 @@ func (f *File) Commit() error {
 		return nil
 	}
 	err := f.file.Sync()
+	if err == nil && f.temp != "" {
+		err = f.file.Close() // Windows renames no open file
+	}
 	if err == nil {
 		err = f.name()
 	}
@@ -137,7 +142,7 @@ func (f *File) Commit() error {
 		return nil // a folder that may only be written cannot be synced
 	}
 	defer folder.Close()
-	if err := folder.Sync(); !errors.Is(err, syscall.EINVAL) && !errors.Is(err, errors.ErrUnsupported) {
+	if err := osfile.SyncFolder(folder); !errors.Is(err, syscall.EINVAL) && !errors.Is(err, errors.ErrUnsupported) {
 		return failure(f.path, err)
 	}
 	return nil

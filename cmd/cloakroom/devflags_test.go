@@ -1,0 +1,66 @@
+package main
+
+import (
+	"bufio"
+	"io"
+	"os/exec"
+	"strings"
+	"testing"
+)
+
+func TestDevEndsWhenItsInputCloses(t *testing.T) {
+	t.Parallel()
+	dev := exec.CommandContext(t.Context(), "cloakroom", "dev", "--listen", "127.0.0.1:0", "--watch-stdin", "--memory-lock", "off", "--memory-limit", "64MiB")
+	in, err := dev.StdinPipe()
+	must(t, err)
+	out, err := dev.StdoutPipe()
+	must(t, err)
+	must(t, dev.Start())
+	lines := bufio.NewScanner(out)
+	for _, want := range []string{"ready http://127.0.0.1:", "token "} {
+		if !lines.Scan() || !strings.HasPrefix(lines.Text(), want) {
+			t.Fatalf("got %q, want %q first", lines.Text(), want)
+		}
+	}
+	must(t, in.Close())
+	_, err = io.Copy(io.Discard, out)
+	must(t, err)
+	must(t, dev.Wait())
+}
+
+func TestDevRehearsesABudget(t *testing.T) {
+	url, stop := startDev(t, "--token", "token", "--budget", "2/1h", "--people", "3")
+	defer stop()
+	for i, want := range []bool{false, false, true} {
+		id := "0b5c1f3e-8a4d-4e6f-9b2a-7c8d9e0f1a2" + string(rune('0'+i))
+		_, _, stderr := runHere("token", "--addr", url, "--token-file", "-", "resolve", id, "--field", "email")
+		if got := strings.Contains(stderr, "budget"); got != want {
+			t.Errorf("person %d: refused %v: %s", i+1, got, stderr)
+		}
+	}
+}
+
+func TestDevPrintsAnAddressThatClientsAccept(t *testing.T) {
+	for _, addr := range []string{"0.0.0.0:8200", "[::]:8200", "127.0.0.1:8200"} {
+		if got, want := devURL(addr, false), "http://127.0.0.1:8200"; got != want {
+			t.Errorf("%s: got %s, want %s", addr, got, want)
+		}
+	}
+}
+
+func TestNodesNeedLinux(t *testing.T) {
+	root := (&app{}).root()
+	for _, test := range []struct {
+		system, command string
+		refused         bool
+	}{
+		{"linux", "node run", false}, {"darwin", "node run", true}, {"darwin", "node init", true}, {"windows", "node join", true},
+		{"darwin", "dev", false}, {"windows", "dev", true}, {"windows", "import", false},
+	} {
+		c, _, err := root.Find(strings.Fields(test.command))
+		must(t, err)
+		if err := checkPlatform(test.system, c.CommandPath()); (err != nil) != test.refused {
+			t.Errorf("%s on %s: %v", test.command, test.system, err)
+		}
+	}
+}
