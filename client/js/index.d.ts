@@ -7,7 +7,10 @@ export type Fields = Record<string, Json>;
 export interface Options {
   /** URLs of the nodes or of a proxy, as a list or separated by commas. Only loopback may use `http:`. */
   addresses: string | readonly string[];
-  token: string;
+  /** The token, or a function that returns the current one. The function runs for every request. */
+  token?: string | (() => string | Promise<string>);
+  /** Instead of `token`: a file that holds it. The client reads it again after a second, and after a 401. */
+  tokenFile?: string;
   /** PEM certificates to trust instead of the default ones. `cloakroom nodes ca` prints the cluster's. */
   ca?: string | Uint8Array;
   /** Why you call. Required if the grant lists purposes. */
@@ -16,6 +19,8 @@ export interface Options {
   noun?: string;
   /** Keeps resolved values in this process. The grant needs the action `events`. Default: off. */
   cache?: boolean | CacheOptions;
+  /** Over the budget, a resolve still returns the people who already count, and lists the others. Default: false. */
+  partialBudget?: boolean;
   /** Limits a read with all its attempts. Default: 6000. */
   readTimeout?: number;
   /** Limits a write with all its attempts. Default: 30000. */
@@ -51,7 +56,7 @@ export interface CacheStats {
 
 export interface ReadOptions {
   purpose?: string;
-  /** The `index` of a write that this read must see. Bypasses the cache. */
+  /** The `index` of a write by another client that this read must see. Bypasses the cache. */
   after?: string;
   /** Sees every acknowledged write. Bypasses the cache. */
   linearizable?: boolean;
@@ -60,6 +65,8 @@ export interface ReadOptions {
 export interface ResolveOptions extends ReadOptions {
   /** Default: the fullest form that the grant allows. */
   form?: "plain" | "masked";
+  /** Default: the client's option. */
+  partialBudget?: boolean;
 }
 
 export interface NameOptions extends ResolveOptions {
@@ -114,6 +121,10 @@ export interface Resolved<Id = string> {
   unavailable: Id[];
   /** Not a version-4 UUID. */
   invalid: Id[];
+  /** Not read, because the budget is used up. Present with the option `partialBudget`. */
+  overBudget?: Id[];
+  /** Present if `overBudget` has ids: the milliseconds until they fit, or 0 if so many never do. */
+  retryAfter?: number;
 }
 
 /** One page of a search. */
@@ -129,7 +140,7 @@ export interface Hits {
 }
 
 /** The ids are spelled as you gave them. An id that the filter rejects is in no member. */
-export interface Arranged<Id = string> extends Omit<Resolved<Id>, "subjects"> {
+export interface Arranged<Id = string> extends Pick<Resolved<Id>, "missing" | "unavailable" | "invalid"> {
   ids: Id[];
 }
 
@@ -151,7 +162,7 @@ export interface Person extends Found {
 export interface Written extends Found {
   /** The pseudonym is new. */
   created: boolean;
-  /** Pass it as `after` to read this write at any node. */
+  /** Another client passes it as `after` to read this write. This client needs no help. */
   index: string | undefined;
 }
 
@@ -172,7 +183,7 @@ export interface Fault {
 export class CloakroomError extends Error {
   /**
    * The server's problem type, such as "denied" or "value-taken". The client adds "unreachable", "bad-answer",
-   * "closed", "incomplete" and "ambiguous".
+   * "closed", "no-token", "incomplete" and "ambiguous".
    */
   code: string;
   /** The HTTP status, or 0 if there was no answer. */
@@ -190,6 +201,11 @@ export class CloakroomError extends Error {
 /** A client for one cluster. Create one for the whole process. */
 export class Cloakroom {
   constructor(options: Options);
+  /**
+   * Returns a view whose calls the audit log records on behalf of the actor, such as an employee's id. A view is
+   * cheap and shares the connections. The actor has 1 to 256 bytes, no control characters and no outer spaces.
+   */
+  as(actor: string): Cloakroom;
   /** Returns the name, or the fallback label if there is none or the request fails. */
   name(id: unknown, options?: NameOptions): Promise<string>;
   /** Does the same for each id. */
@@ -223,7 +239,7 @@ export class Cloakroom {
   tieSource(id: string, source: Source): Promise<Written>;
   /** Returns undefined without a cache. */
   cacheStats(): CacheStats | undefined;
-  /** Drops the cache and closes the connections. */
+  /** Drops the cache and closes the connections, for all views too. On a view it does nothing. */
   close(): void;
 }
 

@@ -1,16 +1,16 @@
 /** @import { Answer, Call, Node } from "./node.js" */
 /** @typedef {{ node: Node } & ({ answer: Answer } | { error: import("./errors.js").CloakroomError })} Outcome */
-import { setMaxListeners } from "node:events";
+const { events } = require("./builtins.js");
 
 /** The requests that one call has under way, at most one for each node. */
-export class Attempts {
+class Attempts {
   /** @type {Map<Node, Promise<Outcome>>} */
   running = new Map();
   #controller = new AbortController();
   #lostAnswer = false;
 
   constructor() {
-    setMaxListeners(Infinity, this.#controller.signal);
+    events.setMaxListeners(Infinity, this.#controller.signal);
   }
 
   get mayHaveArrived() {
@@ -53,3 +53,5 @@ export class Attempts {
     if (this.running.size) this.#controller.abort();
   }
 }
+
+module.exports = { Attempts };

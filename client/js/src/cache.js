@@ -1,4 +1,4 @@
-import { checkAtLeast } from "./options.js";
+const { checkAtLeast } = require("./options.js");
 
 const BUCKETS = 1 << 14;
 const ENTRY_BYTES = 300; // beside the texts
@@ -7,7 +7,7 @@ const ENTRY_BYTES = 300; // beside the texts
 const bucket = (id) => Number.parseInt(id.slice(0, 4), 16) % BUCKETS;
 
 /** Keeps answers as JSON text. Times alone decide whether one is valid: client/DESIGN.md has the argument. */
-export class Cache {
+class Cache {
   /** @type {Map<string, { text: string, begun: number, bytes: number }>} Oldest first. */
   #entries = new Map();
   #lastEvent = new Float64Array(BUCKETS).fill(-Infinity);
@@ -108,3 +108,5 @@ export class Cache {
     this.#entries.delete(key);
   }
 }
+
+module.exports = { Cache };

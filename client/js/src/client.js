@@ -1,39 +1,35 @@
 /** @import * as api from "../index.js" */
 /** @import { Call } from "./node.js" */
-import { randomUUID } from "node:crypto";
-import { Cache } from "./cache.js";
-import { Cluster } from "./cluster.js";
-import { encode } from "./encode.js";
-import { CloakroomError, isOutage, warner } from "./errors.js";
-import { follow } from "./events.js";
-import { canonical, label } from "./ids.js";
-import { Resolver, readHeaders } from "./resolver.js";
-import { arrange, onlyHit, search, searchPages } from "./search.js";
+const { crypto } = require("./builtins.js");
+const { encode } = require("./encode.js");
+const { CloakroomError, isOutage } = require("./errors.js");
+const { canonical, label } = require("./ids.js");
+const { parseActor } = require("./options.js");
+const { readHeaders } = require("./resolver.js");
+const { arrange, onlyHit, search, searchPages } = require("./search.js");
+const { Shared } = require("./shared.js");
 
 /**
  * The public calls. index.d.ts documents them.
  * @implements {api.Cloakroom}
  */
-export class Cloakroom {
-  #cluster;
-  #cache;
-  #resolver;
-  #purpose;
-  #noun;
-  #onError;
-  #reported = new WeakSet();
-  #closing = new AbortController();
+class Cloakroom {
+  #shared;
+  /** @type {string | undefined} As the header carries it. Only a view has one. */
+  #actor;
+  /** @param {Call} call */
+  #send = (call) => this.#shared.send({ ...call, actor: this.#actor });
 
-  /** @param {api.Options} options */
+  /** @param {api.Options | Shared} options */
   constructor(options) {
-    const { cache, purpose, noun, onError = warner() } = options;
-    this.#cluster = new Cluster(options);
-    this.#cache = cache ? new Cache(cache === true ? {} : cache) : undefined;
-    this.#resolver = new Resolver(this.#cluster, this.#cache);
-    this.#purpose = purpose;
-    this.#noun = noun;
-    this.#onError = onError;
-    if (this.#cache) follow(this.#cluster.nodes, this.#cache, this.#closing.signal, onError);
+    this.#shared = options instanceof Shared ? options : new Shared(options);
+  }
+
+  /** @type {api.Cloakroom["as"]} */
+  as(actor) {
+    const view = new Cloakroom(this.#shared);
+    view.#actor = parseActor(actor);
+    return view;
   }
 
   /** @type {api.Cloakroom["name"]} */
@@ -44,13 +40,10 @@ export class Cloakroom {
 
   /** @type {api.Cloakroom["names"]} */
   async names(ids, options) {
-    const { field = "display_name", noun = this.#noun, purpose = this.#purpose } = options ?? {};
+    const { field = "display_name", noun = this.#shared.defaults.noun } = options ?? {};
     const asked = list(ids);
-    const { result, error } = await this.#resolver.resolve(asked, { ...options, purpose, fields: [field] });
-    if (error && !this.#reported.has(error)) {
-      this.#reported.add(error); // the calls of a batch share it
-      this.#onError(error);
-    }
+    const { result, error } = await this.#resolve(asked, [field], options);
+    if (error) this.#shared.report(error);
     const names = new Map();
     for (const id of asked) {
       const name = result.subjects.get(id)?.[field];
@@ -61,27 +54,26 @@ export class Cloakroom {
 
   /** @type {api.Cloakroom["resolve"]} */
   async resolve(ids, fields, options) {
-    const query = { ...this.#withPurpose(options), fields: list(fields) };
-    const { result, error } = await this.#resolver.resolve(list(ids), query);
-    const answered = result.subjects.size + result.missing.length;
-    if (error && !(answered && isOutage(error))) throw error;
+    const { result, error } = await this.#resolve(list(ids), list(fields), options);
+    const answered = result.subjects.size + result.missing.length + (result.overBudget?.length ?? 0);
+    if (error && result.unavailable.length && !(answered && isOutage(error))) throw error;
     return result;
   }
 
   /** @type {api.Cloakroom["get"]} */
   async get(id, options) {
     const headers = readHeaders(this.#withPurpose(options));
-    return this.#find({ method: "GET", path: pathOf(id), headers });
+    return this.#find({ method: "GET", path: pathOf(id), headers, about: about(id) });
   }
 
   /** @type {api.Cloakroom["search"]} */
   async search(field, options) {
-    return search(this.#cluster, field, this.#withPurpose(options));
+    return search(this.#send, field, this.#withPurpose(options));
   }
 
   /** @type {api.Cloakroom["searchPages"]} */
   searchPages(field, options) {
-    return searchPages(this.#cluster, field, this.#withPurpose(options));
+    return searchPages(this.#send, field, this.#withPurpose(options));
   }
 
   /** @type {api.Cloakroom["findByEmail"]} */
@@ -92,13 +84,13 @@ export class Cloakroom {
 
   /** @type {api.Cloakroom["arrange"]} */
   async arrange(ids, field, options) {
-    return arrange(this.#cluster, list(ids), field, this.#withPurpose(options));
+    return arrange(this.#send, list(ids), field, this.#withPurpose(options));
   }
 
   /** @type {api.Cloakroom["deposit"]} */
   async deposit(fields, options) {
     const body = encode({ fields, domain: options?.domain, ttl: options?.ttl });
-    return written(await this.#write({ method: "POST", path: "/v1/subjects", headers: keyHeader(options), body }));
+    return this.#store({ method: "POST", path: "/v1/subjects", headers: keyHeader(options), body });
   }
 
   /** @type {api.Cloakroom["update"]} */
@@ -106,7 +98,7 @@ export class Cloakroom {
     const { version, ttl } = options ?? {};
     const headers = { ...keyHeader(options), "If-Match": version && `"${version}"` };
     const body = encode({ fields, ttl });
-    return written(await this.#write({ method: "PATCH", path: pathOf(id), headers, body, once: !version }, id));
+    return this.#store({ method: "PATCH", path: pathOf(id), headers, body, once: !version, about: about(id) }, id);
   }
 
   /** @type {api.Cloakroom["erase"]} */
@@ -118,7 +110,7 @@ export class Cloakroom {
   async findOrCreate({ issuer, subject }, fields, options) {
     const body = encode({ issuer, subject, fields, domain: options?.domain, ttl: options?.ttl });
     const headers = keyHeader(options);
-    return written(await this.#write({ method: "POST", path: "/v1/subjects/by-source", headers, body }));
+    return this.#store({ method: "POST", path: "/v1/subjects/by-source", headers, body });
   }
 
   /** @type {api.Cloakroom["lookUp"]} */
@@ -131,17 +123,31 @@ export class Cloakroom {
   /** @type {api.Cloakroom["tieSource"]} */
   async tieSource(id, { issuer, subject }) {
     const body = encode({ issuer, subject });
-    return written(await this.#write({ method: "PUT", path: `${pathOf(id)}/source`, body }));
+    return this.#store({ method: "PUT", path: `${pathOf(id)}/source`, body, about: about(id) });
   }
 
   cacheStats() {
-    return this.#cache?.stats();
+    return this.#shared.cache?.stats();
   }
 
   close() {
-    this.#closing.abort();
-    this.#cache?.reset();
-    this.#cluster.close();
+    if (!this.#actor) this.#shared.close();
+  }
+
+  get #purpose() {
+    return this.#shared.defaults.purpose;
+  }
+
+  /**
+   * @template Id
+   * @param {Id[]} ids
+   * @param {string[]} fields
+   * @param {api.ResolveOptions} [options]
+   */
+  #resolve(ids, fields, options) {
+    const partialBudget = options?.partialBudget ?? this.#shared.defaults.partialBudget;
+    const query = { ...this.#withPurpose(options), fields, partialBudget, actor: this.#actor };
+    return this.#shared.resolver.resolve(ids, query);
   }
 
   /**
@@ -155,9 +161,25 @@ export class Cloakroom {
   /** @param {Call} call */
   async #find(call) {
     try {
-      return (await this.#cluster.send({ ...call, reads: 1 })).body;
+      return (await this.#send({ ...call, reads: 1 })).body;
     } catch (error) {
       if (error instanceof CloakroomError && error.code === "not-found") return undefined;
+      throw error;
+    }
+  }
+
+  /**
+   * Writes values, and remembers the write for later reads.
+   * @param {Call} call
+   * @param {string} [changes]
+   */
+  async #store(call, changes) {
+    try {
+      const { status, index, body } = await this.#write(call, changes);
+      if (index) this.#shared.writes.add(body.id, index);
+      return { id: body.id, version: body.version, index, created: status === 201 };
+    } catch (error) {
+      if (call.about && error instanceof CloakroomError && error.outcomeUnknown) this.#shared.writes.add(call.about[0]);
       throw error;
     }
   }
@@ -168,9 +190,9 @@ export class Cloakroom {
    */
   async #write(call, changes) {
     try {
-      return await this.#cluster.send({ ...call, headers: { ...call.headers, "Cloakroom-Purpose": this.#purpose } });
+      return await this.#send({ ...call, headers: { ...call.headers, "Cloakroom-Purpose": this.#purpose } });
     } finally {
-      if (changes) this.#cache?.forget(changes);
+      if (changes) this.#shared.cache?.forget(changes);
     }
   }
 }
@@ -192,10 +214,12 @@ function pathOf(id) {
 
 /** @param {api.WriteOptions} [options] */
 function keyHeader(options) {
-  return { "Idempotency-Key": options?.idempotencyKey || randomUUID() };
+  return { "Idempotency-Key": options?.idempotencyKey || crypto.randomUUID() };
 }
 
-/** @param {import("./node.js").Answer} answer */
-function written({ status, index, body: { id, version } }) {
-  return { id, version, index, created: status === 201 };
+/** @param {string} id */
+function about(id) {
+  return [id.toLowerCase()];
 }
+
+module.exports = { Cloakroom };

@@ -1,23 +1,27 @@
 /** @import { Answer, Call } from "./node.js" */
-import { Attempts } from "./attempts.js";
-import { CloakroomError, isOutage } from "./errors.js";
-import { Node } from "./node.js";
-import { checkAtLeast, parseAddresses, parseToken } from "./options.js";
+const { Attempts } = require("./attempts.js");
+const { CloakroomError, isOutage } = require("./errors.js");
+const { Node } = require("./node.js");
+const { checkAtLeast, parseAddresses } = require("./options.js");
+const { Token } = require("./token.js");
 
 /** Chooses the nodes for a call, and retries it. */
-export class Cluster {
+class Cluster {
   #nodes;
   #preferred = 0;
   #limits;
   #closed = false;
 
   /** @param {import("../index.js").Options} options */
-  constructor({ addresses, token, ca, readTimeout = 6000, writeTimeout = 30_000, attemptTimeout, retries = 4 }) {
+  constructor(options) {
+    const { addresses, ca, readTimeout = 6000, writeTimeout = 30_000, attemptTimeout, retries = 4 } = options;
     checkAtLeast(1, { readTimeout, writeTimeout, attemptTimeout });
     checkAtLeast(0, { retries });
     if (ca && !Buffer.from(ca).includes("-----BEGIN")) throw new TypeError("ca must be PEM text, not a path");
     this.#limits = { readTimeout, writeTimeout, attemptTimeout, retries };
-    this.#nodes = parseAddresses(addresses).map((url) => new Node(url, parseToken(token), ca));
+    const urls = parseAddresses(addresses);
+    const token = new Token(options);
+    this.#nodes = urls.map((url) => new Node(url, token, ca));
   }
 
   /** The nodes in the order in which to ask them. */
@@ -110,3 +114,5 @@ function pause({ retryAfter, outcomeUnknown }, retries) {
   if (!retryAfter && !outcomeUnknown) return Infinity;
   return retryAfter + 50 * 2 ** Math.min(retries, 5) * (1 + Math.random());
 }
+
+module.exports = { Cluster };

@@ -1,11 +1,11 @@
-import { isBoxedPrimitive } from "node:util/types";
+const { types } = require("./builtins.js");
 
 /**
  * Makes the body of a request. It refuses what JSON.stringify would store as another value: NaN or an
  * invalid Date as null, which erases a field, and a Map as {}. An undefined member counts as not given.
  * @param {Record<string, unknown>} body
  */
-export function encode(body) {
+function encode(body) {
   let name = "";
   /**
    * @this {Record<string, unknown>}
@@ -28,8 +28,10 @@ export function encode(body) {
 
 /** @param {unknown} given */
 function survives(given) {
-  const value = isBoxedPrimitive(given) ? Object(given).valueOf() : given;
+  const value = types.isBoxedPrimitive(given) ? Object(given).valueOf() : given;
   if (typeof value === "string") return !/\p{Cs}/u.test(value); // a lone surrogate
   if (!value || typeof value !== "object") return Number.isFinite(value) || typeof value === "boolean";
   return /Object|Array]/.test(Object.prototype.toString.call(value)) || Object.keys(value).length > 0;
 }
+
+module.exports = { encode };

@@ -1,7 +1,7 @@
 /** @import * as api from "../index.js" */
 
 /** @implements {api.CloakroomError} */
-export class CloakroomError extends Error {
+class CloakroomError extends Error {
   name = "CloakroomError";
   status = 0;
   outcomeUnknown = false;
@@ -24,7 +24,7 @@ export class CloakroomError extends Error {
 }
 
 /** @param {number} status */
-export function badAnswer(status) {
+function badAnswer(status) {
   const outcomeUnknown = status < 300 || status >= 500;
   return new CloakroomError("bad-answer", `the answer (${status}) is not Cloakroom's`, { status, outcomeUnknown });
 }
@@ -34,28 +34,34 @@ export function badAnswer(status) {
  * @param {import("node:http").IncomingMessage} response
  * @param {any} body
  */
-export function problem({ statusCode: status = 0, headers }, body) {
+function problem(response, body) {
+  const status = response.statusCode ?? 0;
   const code = /\/problems\/([a-z-]+)$/.exec(body?.type)?.[1];
   if (!code) return badAnswer(status);
   return new CloakroomError(code, body.detail ? `${body.title}: ${body.detail}` : body.title, {
     status,
     outcomeUnknown: status >= 500 && status !== 503,
-    retryAfter: Number(headers["retry-after"]) * 1000 || 0,
+    retryAfter: retryAfter(response),
     instance: body.instance,
     faults: body.faults ?? [],
   });
+}
+
+/** @param {import("node:http").IncomingMessage} response */
+function retryAfter({ headers }) {
+  return Number(headers["retry-after"]) * 1000 || 0;
 }
 
 /**
  * Tells a failure of the node or the network from a refusal of the request.
  * @param {CloakroomError} error
  */
-export function isOutage({ code, status }) {
+function isOutage({ code, status }) {
   return code === "unreachable" || status > 501 || (status >= 200 && status < 300);
 }
 
 /** Returns the default `onError`, which warns of each code once a minute. */
-export function warner() {
+function warner() {
   const quietUntil = new Map();
   return (/** @type {CloakroomError} */ error) => {
     if (performance.now() < quietUntil.get(error.code)) return;
@@ -63,3 +69,5 @@ export function warner() {
     process.emitWarning(error);
   };
 }
+
+module.exports = { badAnswer, CloakroomError, isOutage, problem, retryAfter, warner };

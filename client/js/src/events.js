@@ -1,6 +1,6 @@
-import { setTimeout as sleep } from "node:timers/promises";
-import { badAnswer, CloakroomError, isOutage } from "./errors.js";
-import { read } from "./node.js";
+const { timers } = require("./builtins.js");
+const { badAnswer, CloakroomError, isOutage } = require("./errors.js");
+const { read } = require("./node.js");
 
 /**
  * @typedef {{ monotonic: number, wall: number }} Moment
@@ -17,7 +17,7 @@ const now = () => ({ monotonic: performance.now(), wall: Date.now() });
  * @param {AbortSignal} signal
  * @param {(error: CloakroomError) => void} onError
  */
-export async function follow(nodes, cache, signal, onError) {
+async function follow(nodes, cache, signal, onError) {
   let cursor = "";
   let pause = 100;
   for (let turn = 0; !signal.aborted; turn++) {
@@ -49,7 +49,7 @@ export async function follow(nodes, cache, signal, onError) {
       }
     }
     cache.trim();
-    await sleep(pause * (0.5 + Math.random() / 2), undefined, { ref: false });
+    await timers.setTimeout(pause * (0.5 + Math.random() / 2), undefined, { ref: false });
     pause = Math.min(2 * pause, 5000);
   }
 }
@@ -58,7 +58,7 @@ export async function follow(nodes, cache, signal, onError) {
  * Parses server-sent events as the server writes them, with one line of data each.
  * @param {AsyncIterable<string>} chunks
  */
-export async function* messages(chunks) {
+async function* messages(chunks) {
   let rest = "";
   /** @type {Record<string, string>} */
   let message = {};
@@ -83,7 +83,7 @@ export async function* messages(chunks) {
  * @param {Moment} begun
  * @returns {Event}
  */
-export function toEvent({ event, id, data }, begun) {
+function toEvent({ event, id, data }, begun) {
   const { erased = [], changed = [], at_ms: at, lease_ms: lease } = JSON.parse(data);
   const { monotonic, wall } = now();
   const elapsed = monotonic - begun.monotonic;
@@ -92,3 +92,5 @@ export function toEvent({ event, id, data }, begun) {
   const known = typeof at === "number" ? { monotonic: monotonic - age, wall: wall - age } : undefined;
   return { cursor: id, reset: event === "reset", lease, ids: [...erased, ...changed], known };
 }
+
+module.exports = { follow, messages, toEvent };

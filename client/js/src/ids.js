@@ -5,12 +5,14 @@ const ANY_UUID = /^\{?([0-9a-f]{4})[0-9a-f-]{28,32}\}?$/i;
  * Returns the id in lower case, or undefined if it is no pseudonym.
  * @param {unknown} id
  */
-export function canonical(id) {
+function canonical(id) {
   return typeof id === "string" && PSEUDONYM.test(id) ? id.toLowerCase() : undefined;
 }
 
 /** @param {unknown} id */
-export function label(id, noun = "Customer") {
+function label(id, noun = "Customer") {
   const digits = typeof id === "string" && ANY_UUID.exec(id)?.[1];
   return digits ? `${noun} ${digits.toLowerCase()}` : noun;
 }
+
+module.exports = { canonical, label };

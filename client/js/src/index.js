@@ -1,3 +1,6 @@
-export { Cloakroom } from "./client.js";
-export { CloakroomError } from "./errors.js";
-export { label } from "./ids.js";
+const { Cloakroom } = require("./client.js");
+const { CloakroomError } = require("./errors.js");
+const { label } = require("./ids.js");
+
+// Node.js finds the names for `import` in this line, so it must stay a plain list.
+module.exports = { Cloakroom, CloakroomError, label };

@@ -1,7 +1,6 @@
-import { randomUUID } from "node:crypto";
-import http from "node:http";
-import https from "node:https";
-import { badAnswer, CloakroomError, problem } from "./errors.js";
+/** @import { IncomingMessage } from "node:http" */
+const { crypto, http, https } = require("./builtins.js");
+const { badAnswer, CloakroomError, problem, retryAfter } = require("./errors.js");
 
 /**
  * @typedef {object} Call
@@ -9,30 +8,33 @@ import { badAnswer, CloakroomError, problem } from "./errors.js";
  * @property {string} path
  * @property {Record<string, string | undefined>} [headers]
  * @property {string} [body]
- * @property {string} [oldBody] The body for a node that does not know `partial`.
+ * @property {string[]} [olderBodies] The bodies for nodes that refuse a member of `body`, newest first.
+ * @property {string} [actor]
+ * @property {string[]} [about] The people whose recent writes it must see. A read without it must see everybody's.
  * @property {string} [expect] A member that every good answer has.
  * @property {number} [reads] How many people it reads. A write has none.
  * @property {boolean} [once] It is not safe to repeat.
  * @property {number} [silence] It is a background stream, which ends after so long without data.
  *
- * @typedef {{ status: number, index: string | undefined, body: any }} Answer
+ * @typedef {{ status: number, index: string | undefined, retryAfter: number, body: any }} Answer
  */
 
 const MAX_ANSWER_BYTES = 80 << 20; // above 1,000 people of 64 KiB
 const REQUEST_ID = "cloakroom-request-id";
 
 /** Speaks HTTP to one address. It uses node:http because `fetch` takes no private CA. */
-export class Node {
+class Node {
   #url;
   #token;
   #http;
   #agent;
   #ca;
-  #oldUntil = 0;
+  /** How many of the oldest bodies this node takes, if it has refused a newer one. */
+  #old = { bodies: 0, until: 0 };
 
   /**
    * @param {URL} url
-   * @param {string} token
+   * @param {import("./token.js").Token} token
    * @param {string | Uint8Array} [ca]
    */
   constructor(url, token, ca) {
@@ -49,32 +51,49 @@ export class Node {
    * @param {number} connectTimeout
    */
   async ask(call, signal, connectTimeout) {
-    /** @param {string} [body] */
-    const send = async (body) => read(await this.open({ ...call, body }, signal, connectTimeout), call.expect);
-    if (call.oldBody && performance.now() < this.#oldUntil) return send(call.oldBody);
-    try {
-      return await send(call.body);
-    } catch (error) {
-      if (!(call.oldBody && error instanceof CloakroomError && error.status === 400)) throw error;
-      const answer = await send(call.oldBody);
-      this.#oldUntil = performance.now() + 60_000;
-      return answer;
+    const all = [call.body, ...(call.olderBodies ?? [])];
+    const bodies = performance.now() < this.#old.until ? all.slice(-this.#old.bodies) : all;
+    for (let i = 0; ; i++) {
+      try {
+        const answer = await read(await this.open({ ...call, body: bodies[i] }, signal, connectTimeout), call.expect);
+        if (i) this.#old = { bodies: bodies.length - i, until: performance.now() + 60_000 };
+        return answer;
+      } catch (error) {
+        if (i === bodies.length - 1 || !(error instanceof CloakroomError && error.status === 400)) throw error;
+      }
     }
+  }
+
+  /**
+   * Repeats a request once if the token has changed. That is safe for every call: a 401 means that nothing was done.
+   * @param {Call} call
+   * @param {AbortSignal} signal
+   * @param {number} [connectTimeout]
+   */
+  async open(call, signal, connectTimeout) {
+    const token = await this.#token.get();
+    const response = await this.#request(call, token, signal, connectTimeout);
+    const next = response.statusCode === 401 ? await this.#token.get(true) : token;
+    if (next === token) return response;
+    response.resume();
+    return this.#request(call, next, signal, connectTimeout);
   }
 
   /**
    * A `once` call gets a new connection. If that cannot be made, nothing was sent, and another node may be asked.
    * @param {Call} call
+   * @param {string} token
    * @param {AbortSignal} signal
    * @param {number} [connectTimeout] Applies to a `once` call.
-   * @returns {Promise<http.IncomingMessage>}
+   * @returns {Promise<IncomingMessage>}
    */
-  open({ method, path, headers = {}, body, once, silence }, signal, connectTimeout) {
+  #request({ method, path, headers = {}, body, actor, once, silence }, token, signal, connectTimeout) {
     const url = this.#url.href.replace(/\/$/, "") + path;
-    const id = randomUUID();
+    const id = crypto.randomUUID();
     const all = {
       ...headers,
-      Authorization: `Bearer ${this.#token}`,
+      Authorization: `Bearer ${token}`,
+      "Cloakroom-Actor": actor,
       "Content-Type": body && "application/json",
       [REQUEST_ID]: id,
     };
@@ -122,7 +141,8 @@ export class Node {
         if ((response.headers[REQUEST_ID] ?? id) === id) resolve(response);
         else fail("the answer belongs to another request");
       });
-      request.end(body);
+      // Together with a string, node:http would encode the actor as UTF-8 a second time.
+      request.end(body && Buffer.from(body));
     });
   }
 
@@ -132,18 +152,18 @@ export class Node {
 }
 
 /**
- * @param {http.IncomingMessage} response
+ * @param {IncomingMessage} response
  * @returns {Promise<Answer>}
  */
-export async function read(response, expect = "id") {
+async function read(response, expect = "id") {
   const status = response.statusCode ?? 0;
   const body = await readJson(response).catch(() => undefined); // a SyntaxError quotes the text
   if (status >= 300) throw problem(response, body);
   if (!body?.[expect]) throw badAnswer(status);
-  return { status, index: response.headers["cloakroom-index"]?.toString(), body };
+  return { status, index: response.headers["cloakroom-index"]?.toString(), retryAfter: retryAfter(response), body };
 }
 
-/** @param {http.IncomingMessage} response */
+/** @param {IncomingMessage} response */
 async function readJson(response) {
   const chunks = [];
   let bytes = 0;
@@ -154,3 +174,5 @@ async function readJson(response) {
   }
   return JSON.parse(Buffer.concat(chunks).toString());
 }
+
+module.exports = { Node, read };

@@ -1,7 +1,7 @@
 const LOOPBACK = /^(localhost|127(\.\d+){3}|\[::1\])$/;
 
 /** @param {string | readonly string[]} addresses */
-export function parseAddresses(addresses) {
+function parseAddresses(addresses) {
   const list = typeof addresses === "string" ? addresses.split(",") : addresses;
   if (!list?.length) throw new TypeError("addresses is empty");
   return list.map((address) => {
@@ -14,19 +14,27 @@ export function parseAddresses(addresses) {
   });
 }
 
-/** @param {unknown} token */
-export function parseToken(token) {
-  const text = typeof token === "string" ? token.trim() : "";
-  if (!/^[!-~]+$/.test(text)) throw new TypeError("token must be a string of visible ASCII");
-  return text;
+/**
+ * Returns the actor's UTF-8 bytes, one in each character, which is how node:http takes a header.
+ * @param {unknown} actor
+ */
+function parseActor(actor) {
+  // HTTP drops a space at either end, so the record would name somebody else.
+  const bytes = Buffer.from(typeof actor === "string" && !/[\p{Cc}\p{Cs}]|^ | $/u.test(actor) ? actor : "");
+  if (!bytes.length || bytes.length > 256) {
+    throw new TypeError("an actor must be a string of 1 to 256 bytes, without control characters or outer spaces");
+  }
+  return bytes.toString("latin1");
 }
 
 /**
  * @param {number} least
  * @param {Record<string, number | undefined>} options
  */
-export function checkAtLeast(least, options) {
+function checkAtLeast(least, options) {
   for (const [name, value = least] of Object.entries(options)) {
     if (!Number.isFinite(value) || value < least) throw new RangeError(`${name} must be a number of at least ${least}`);
   }
 }
+
+module.exports = { checkAtLeast, parseActor, parseAddresses };

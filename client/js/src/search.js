@@ -1,35 +1,43 @@
 /** @import * as api from "../index.js" */
-/** @import { Cluster } from "./cluster.js" */
-import { encode } from "./encode.js";
-import { CloakroomError } from "./errors.js";
-import { canonical } from "./ids.js";
-import { readHeaders } from "./resolver.js";
+/** @import { Answer, Call } from "./node.js" */
+const { encode } = require("./encode.js");
+const { CloakroomError } = require("./errors.js");
+const { canonical } = require("./ids.js");
+const { readHeaders } = require("./resolver.js");
+
+/** @typedef {(call: Call) => Promise<Answer>} Send */
 
 /**
- * @param {Cluster} cluster
+ * @param {Send} send
  * @param {string} field
  * @param {api.SearchOptions} options
  * @returns {Promise<api.Hits>}
  */
-export async function search(cluster, field, options) {
-  const { equals, contains, limit, fields, cursor, domain } = options;
+async function search(send, field, options) {
+  const { equals, contains, limit, fields, cursor, domain, purpose, after, linearizable, ...others } = options;
+  const unknown = Object.entries(others).find(([, value]) => value !== undefined)?.[0];
+  if (unknown) throw new TypeError(`search has no option "${unknown}"${unknown === "order" ? ": arrange sorts" : ""}`);
   // A first page often has its cursor from an empty form field or query parameter.
   const body = encode({ field, equals, contains, limit, fields, cursor: cursor || undefined, domain });
-  const page = await post(cluster, "/v1/search", body, options, Math.max(limit || 1, 1));
+  const page = await post(
+    send,
+    { path: "/v1/search", body, reads: Math.max(limit || 1, 1) },
+    { purpose, after, linearizable },
+  );
   const subjects = new Map(Object.entries(page.subjects ?? {}));
   return { ids: page.ids, subjects, complete: page.complete, cursor: page.cursor };
 }
 
 /**
- * @param {Cluster} cluster
+ * @param {Send} send
  * @param {string} field
  * @param {api.SearchOptions} options
  */
-export async function* searchPages(cluster, field, options) {
+async function* searchPages(send, field, options) {
   let { cursor } = options;
   let complete;
   do {
-    const page = await search(cluster, field, { ...options, cursor });
+    const page = await search(send, field, { ...options, cursor });
     ({ cursor, complete } = page);
     yield page;
   } while (cursor);
@@ -40,7 +48,7 @@ export async function* searchPages(cluster, field, options) {
  * Returns the only hit of a search, or undefined.
  * @param {AsyncIterable<api.Hits>} pages
  */
-export async function onlyHit(pages) {
+async function onlyHit(pages) {
   const ids = [];
   for await (const page of pages) {
     ids.push(...page.ids);
@@ -52,13 +60,13 @@ export async function onlyHit(pages) {
 
 /**
  * @template Id
- * @param {Cluster} cluster
+ * @param {Send} send
  * @param {Id[]} asked
  * @param {string} field
  * @param {api.ArrangeOptions} options
  * @returns {Promise<api.Arranged<Id>>}
  */
-export async function arrange(cluster, asked, field, options) {
+async function arrange(send, asked, field, options) {
   /** @type {Map<string, Id[]>} */
   const spellings = new Map();
   const invalid = [];
@@ -67,13 +75,11 @@ export async function arrange(cluster, asked, field, options) {
     if (id) spellings.set(id, [...(spellings.get(id) ?? []), given]);
     else invalid.push(given);
   }
-  const body = encode({
-    ids: [...spellings.keys()],
-    field,
-    contains: options.contains || undefined,
-    order: options.order,
-  });
-  const answer = spellings.size ? await post(cluster, "/v1/arrange", body, options, spellings.size) : {};
+  const about = [...spellings.keys()];
+  const body = encode({ ids: about, field, contains: options.contains || undefined, order: options.order });
+  const answer = about.length
+    ? await post(send, { path: "/v1/arrange", body, reads: about.length, about }, options)
+    : {};
   const asGiven = (/** @type {string[]} */ ids = []) => ids.flatMap((id) => spellings.get(id) ?? []);
   return {
     ids: asGiven(answer.ids),
@@ -84,12 +90,12 @@ export async function arrange(cluster, asked, field, options) {
 }
 
 /**
- * @param {Cluster} cluster
- * @param {string} path
- * @param {string} body
+ * @param {Send} send
+ * @param {Omit<Call, "method">} call
  * @param {api.ReadOptions} options
- * @param {number} reads
  */
-async function post(cluster, path, body, options, reads) {
-  return (await cluster.send({ method: "POST", path, headers: readHeaders(options), body, reads, expect: "ids" })).body;
+async function post(send, call, options) {
+  return (await send({ ...call, method: "POST", headers: readHeaders(options), expect: "ids" })).body;
 }
+
+module.exports = { arrange, onlyHit, search, searchPages };

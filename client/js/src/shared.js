@@ -1,0 +1,51 @@
+/** @import { Call } from "./node.js" */
+const { Cache } = require("./cache.js");
+const { Cluster } = require("./cluster.js");
+const { warner } = require("./errors.js");
+const { follow } = require("./events.js");
+const { Resolver } = require("./resolver.js");
+const { Writes } = require("./writes.js");
+
+/** Holds what a client shares with its views for other actors. */
+class Shared {
+  #cluster;
+  #onError;
+  #reported = new WeakSet();
+  #closing = new AbortController();
+  writes = new Writes();
+
+  /** @param {import("../index.js").Options} options */
+  constructor(options) {
+    const { cache, purpose, noun, partialBudget, onError = warner() } = options;
+    this.#cluster = new Cluster(options);
+    this.#onError = onError;
+    this.defaults = { purpose, noun, partialBudget };
+    this.cache = cache ? new Cache(cache === true ? {} : cache) : undefined;
+    this.resolver = new Resolver(this, this.cache);
+    if (this.cache) follow(this.#cluster.nodes, this.cache, this.#closing.signal, onError);
+  }
+
+  /** @param {Call} call */
+  send(call) {
+    const seesWrites = call.reads || call.about;
+    return seesWrites ? this.writes.send(call, (call) => this.#cluster.send(call)) : this.#cluster.send(call);
+  }
+
+  /**
+   * Reports an error once, although all calls of a batch have it.
+   * @param {import("./errors.js").CloakroomError} error
+   */
+  report(error) {
+    if (this.#reported.has(error)) return;
+    this.#reported.add(error);
+    this.#onError(error);
+  }
+
+  close() {
+    this.#closing.abort();
+    this.cache?.reset();
+    this.#cluster.close();
+  }
+}
+
+module.exports = { Shared };

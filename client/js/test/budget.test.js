@@ -1,0 +1,43 @@
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { test } from "node:test";
+import { label } from "cloakroom-client";
+import { startNode } from "cloakroom-client/testing";
+import { connect, everyoneIsAda, fake, ID, problem } from "./fakes.js";
+
+test("over the budget, the people who count keep their names", async (t) => {
+  const { address, token, client: strict, stop } = await startNode({ budget: "2/1h" });
+  t.after(stop);
+  const errors = [];
+  const client = connect(t, [{ url: address }], { token, partialBudget: true, onError: (error) => errors.push(error) });
+  const ids = [];
+  for (const display_name of ["Ada", "Bo", "Cy", "Di"]) ids.push((await client.deposit({ display_name })).id);
+  const [ada, bo, cy, di] = ids;
+  assert.deepEqual((await client.resolve([ada], ["display_name"])).overBudget, []);
+
+  // Together they do not fit, but the smaller call does.
+  const [large, small] = await Promise.all([client.names([ada, cy, di]), client.name(bo)]);
+  assert.deepEqual([...large.values(), small], ["Ada", label(cy), label(di), "Bo"]);
+  assert.deepEqual(
+    errors.map(({ code }) => code),
+    ["budget"],
+  );
+
+  const { subjects, retryAfter, ...rest } = await client.resolve([ada, cy.toUpperCase()], ["display_name"]);
+  assert.deepEqual(rest, { missing: [], unavailable: [], invalid: [], overBudget: [cy.toUpperCase()] });
+  assert.ok(subjects.has(ada) && retryAfter > 0);
+  await assert.rejects(strict.resolve([ada, cy], ["display_name"]), { code: "budget" });
+});
+
+test("an older node is asked without partial_budget, and its refusal is over the budget", async (t) => {
+  const node = await fake(t, problem(400, "malformed"), everyoneIsAda, problem(429, "budget", { "Retry-After": "9" }));
+  const client = connect(t, [node], { partialBudget: true });
+  assert.equal(await client.name(ID), "Ada");
+  const id = randomUUID();
+  const { overBudget, retryAfter } = await client.resolve([id], ["display_name"]);
+  assert.deepEqual([overBudget, retryAfter], [[id], 9000]);
+  assert.deepEqual(
+    node.requests.map(({ body }) => `${body.partial} ${body.partial_budget}`),
+    ["true true", "true undefined", "true undefined"],
+  );
+});

@@ -1,0 +1,22 @@
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { test } from "node:test";
+import { startNode } from "cloakroom-client/testing";
+import { until } from "./fakes.js";
+
+const gone = (address) => fetch(`${address}/livez`).then(({ ok }) => !ok, Boolean);
+
+test("a node ends with its process, and does not keep it alive", async () => {
+  for (const end of ["", "process.kill(process.pid, 'SIGKILL')"]) {
+    const code = `require("cloakroom-client/testing").startNode().then((n) => { console.log(n.address); ${end} })`;
+    const { stdout, error } = spawnSync(process.execPath, ["-e", code], { encoding: "utf8", timeout: 60_000 });
+    assert.ifError(error);
+    assert.match(stdout, /^http:/);
+    await until(() => gone(stdout.trim()));
+  }
+});
+
+test("a node that cannot start says why", async () => {
+  await assert.rejects(startNode({ program: "/nowhere/cloakroom" }), /ENOENT.*CLOAKROOM_PROGRAM/);
+  await assert.rejects(startNode({ schema: "nowhere.yaml" }), /before it was ready.*nowhere\.yaml/s);
+});

@@ -1,0 +1,23 @@
+import type { Cloakroom } from "./index.js";
+
+export interface NodeOptions {
+  /** The path of the program. Default: the variable CLOAKROOM_PROGRAM, or `cloakroom` on PATH. */
+  program?: string;
+  /** The path of a schema file. Default: the fields of `cloakroom dev`. */
+  schema?: string;
+  /** Budgets for the token, such as "100/1m". Default: none. */
+  budget?: string | readonly string[];
+}
+
+export interface TestNode {
+  address: string;
+  /** May do everything. */
+  token: string;
+  /** A client with the default options. */
+  client: Cloakroom;
+  /** Ends the node, and with it all its data. */
+  stop(): Promise<void>;
+}
+
+/** Starts a real, empty node on a free port. It ends with this process at the latest, and does not keep it alive. */
+export function startNode(options?: NodeOptions): Promise<TestNode>;
