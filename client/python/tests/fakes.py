@@ -61,7 +61,8 @@ class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
         requests, answers = self.server.requests, self.server.answers
         self.body = json.loads(self.rfile.read(int(self.headers.get("Content-Length", 0))) or "{}")
-        requests.append(SimpleNamespace(headers=self.headers, body=self.body, port=self.client_address[1]))
+        port = self.client_address[1]
+        requests.append(SimpleNamespace(method=self.command, headers=self.headers, body=self.body, port=port))
         answers[min(len(requests), len(answers)) - 1](self)
 
     do_POST = do_PATCH = do_DELETE = do_GET  # noqa: N815

@@ -4,6 +4,7 @@
 # pyright: reportPrivateUsage=false
 
 import asyncio
+import copy
 import functools
 from collections.abc import AsyncIterator, Callable, Coroutine, Hashable, Iterable, Iterator
 from typing import Any, ParamSpec, TypeVar
@@ -28,10 +29,21 @@ class AsyncCloakroom:
 
     def __init__(self, client: Cloakroom, *, threads: int = 256) -> None:
         check_at_least(1, threads=threads)
-        self._client = client
         # An outage must not fill the loop's own executor, which also looks up host names.
         self._pools = PerProcess(lambda: Pool(threads))
         self._batches: dict[tuple[asyncio.AbstractEventLoop, Query], _Batch] = {}
+        self._is_view = False
+        self._bind(client)
+
+    def as_actor(self, actor: str) -> "AsyncCloakroom":
+        """See `Cloakroom.as_actor`. The view shares the threads too."""
+        view = copy.copy(self)
+        view._is_view = True
+        view._bind(self._client.as_actor(actor))
+        return view
+
+    def _bind(self, client: Cloakroom) -> None:
+        self._client = client
         self.get = self._in_thread(client.get)
         self.search = self._in_thread(client.search)
         self.search_pages = self._pages_in_thread(client.search_pages)
@@ -74,7 +86,7 @@ class AsyncCloakroom:
     ) -> dict[Id, str]:
         """See `Cloakroom.names`."""
         asked = distinct(ids)
-        fetched = await self._join(asked, Query((field,), form, purpose or self._client._purpose, after, linearizable))
+        fetched = await self._join(asked, self._client._query([field], form, purpose, after, linearizable))
         return fetched.names(asked, field, noun or self._client._noun, self._client._on_error)
 
     async def resolve(
@@ -86,10 +98,11 @@ class AsyncCloakroom:
         purpose: str | None = None,
         after: str | None = None,
         linearizable: bool = False,
+        partial_budget: bool | None = None,
     ) -> Resolved[Id]:
         """See `Cloakroom.resolve`."""
         asked = distinct(ids)
-        query = Query(distinct(fields), form, purpose or self._client._purpose, after, linearizable)
+        query = self._client._query(fields, form, purpose, after, linearizable, partial_budget)
         return (await self._join(asked, query)).resolved(asked)
 
     async def arrange(
@@ -112,9 +125,10 @@ class AsyncCloakroom:
         )()
 
     def close(self) -> None:
-        """Close the client too. This does not block."""
-        self._client.close()
-        self._pools.get().close()
+        """Close the client too. This does not block. On a view, do nothing."""
+        if not self._is_view:
+            self._client.close()
+            self._pools.get().close()
 
     async def __aenter__(self) -> "AsyncCloakroom":
         return self

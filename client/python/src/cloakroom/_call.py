@@ -1,7 +1,7 @@
 """A request before it is sent, and its answer."""
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from http.client import HTTPResponse
 from typing import Any, cast
@@ -18,8 +18,11 @@ class Call:
     path: str
     headers: Mapping[str, str | None]
     body: bytes | None = None
-    old_body: bytes | None = None
-    """The body for a node that does not know `partial`."""
+    older_bodies: Sequence[bytes] = ()
+    """The bodies for nodes that refuse a member of `body`, newest first."""
+    actor: str | None = None
+    about: Sequence[str] = ()
+    """The people whose recent writes it must see. A read without any must see everybody's."""
     expect: str = "version"
     """A member that every good answer has."""
     reads: int = 0
@@ -38,6 +41,7 @@ class Answer:
     status: int
     index: str | None
     body: dict[str, Any]
+    retry_after: float
 
 
 def encode(**members: object) -> bytes:
@@ -75,11 +79,13 @@ def read_headers(purpose: str | None, after: str | None = None, linearizable: bo
 
 def read_answer(response: HTTPResponse, call: Call) -> Answer:
     body = _decode(response.read(_MAX_ANSWER_BYTES))
+    wait = response.getheader("Retry-After", "")
+    retry_after = float(wait) if wait.isdecimal() else 0
     if response.status >= 300:
-        raise problem(response.status, response.getheader("Retry-After", ""), body)
+        raise problem(response.status, retry_after, body)
     if body.get(call.expect) is None:
         raise bad_answer(response.status)
-    return Answer(response.status, response.getheader("Cloakroom-Index"), body)
+    return Answer(response.status, response.getheader("Cloakroom-Index"), body, retry_after)
 
 
 def _decode(text: bytes) -> dict[str, Any]:

@@ -1,8 +1,10 @@
 """The public calls."""
 
+import copy
 import functools
 import os
-from collections.abc import Hashable, Iterable, Iterator
+from collections.abc import Callable, Hashable, Iterable, Iterator
+from dataclasses import replace
 from typing import Any
 from uuid import UUID, uuid4
 
@@ -12,12 +14,13 @@ from ._cluster import Limits
 from ._errors import CloakroomError, OnError, warner
 from ._ids import canonical
 from ._node import Node
-from ._options import check_at_least, check_visible, parse_addresses
+from ._options import check_at_least, parse_actor, parse_addresses
 from ._process import PerProcess
 from ._resolver import Query, distinct
 from ._search import arrange, only_hit, pages
 from ._session import Session
 from ._tls import Trust
+from ._token import Token
 from ._types import Arranged, Fields, Form, Found, Hits, Id, Order, Person, Resolved, Source, Ttl, Written
 
 
@@ -26,11 +29,14 @@ class Cloakroom:
 
     Args:
         addresses: URLs of the nodes or of a proxy, as a list or separated by commas. Only loopback may use http.
-        token: The bearer token.
+        token: The token, or a function that returns the current one. The function runs for every request, in any
+            thread.
+        token_file: Instead of `token`: a file that holds it. The client reads it again after a second, and after a 401.
         ca_file: PEM certificates to trust instead of the system's. `cloakroom nodes ca` prints the cluster's.
         purpose: Why you call. Required if the grant lists purposes.
         noun: The first word of a fallback label.
         cache: Keeps resolved values in this process. The grant needs the action `events`.
+        partial_budget: Over the budget, a resolve still returns the people who already count, and lists the others.
         read_timeout: Limits a read with all its attempts, in seconds.
         write_timeout: Limits a write with all its attempts.
         attempt_timeout: How long a node may be silent before the next one is asked too. The default is 0.3
@@ -43,12 +49,14 @@ class Cloakroom:
     def __init__(
         self,
         addresses: str | Iterable[str],
-        token: str,
+        token: str | Callable[[], str] | None = None,
         *,
+        token_file: str | os.PathLike[str] | None = None,
         ca_file: str | os.PathLike[str] | None = None,
         purpose: str | None = None,
         noun: str = "Customer",
         cache: bool | CacheOptions = False,
+        partial_budget: bool = False,
         read_timeout: float = 6,
         write_timeout: float = 30,
         attempt_timeout: float | None = None,
@@ -57,16 +65,31 @@ class Cloakroom:
     ) -> None:
         check_at_least(0.001, read_timeout=read_timeout, write_timeout=write_timeout, attempt_timeout=attempt_timeout)
         check_at_least(0, retries=retries)
-        token = check_visible("token", token.strip())
+        bearer = Token(token, token_file)
         urls = parse_addresses(addresses)
         trust = Trust(ca_file) if any(url.scheme == "https" for url in urls) else None
         self._purpose = purpose
         self._noun = noun
+        self._partial_budget = partial_budget
+        self._actor: str | None = None
+        self._owner: Cloakroom | None = None  # the client that this is a view of
         self._on_error = report = on_error or warner()
         limits = Limits(read_timeout, write_timeout, attempt_timeout, retries)
         options = CacheOptions() if cache is True else cache or None
-        self._sessions = PerProcess(lambda: Session([Node(url, token, trust) for url in urls], limits, options, report))
+        self._sessions = PerProcess(
+            lambda: Session([Node(url, bearer, trust) for url in urls], limits, options, report)
+        )
         self._closed = False
+
+    def as_actor(self, actor: str) -> "Cloakroom":
+        """Return a view whose calls the audit log records on behalf of the actor, such as an employee's id.
+
+        A view is cheap and shares the connections. The actor has 1 to 256 bytes, no control characters and no
+        outer spaces.
+        """
+        view = copy.copy(self)
+        view._actor, view._owner = parse_actor(actor), self._owner or self
+        return view
 
     def name(
         self,
@@ -97,7 +120,7 @@ class Cloakroom:
     ) -> dict[Id, str]:
         """Return each id's name, or its fallback label if there is none or the request fails."""
         asked = distinct(ids)
-        query = Query((field,), form, purpose or self._purpose, after, linearizable)
+        query = self._query([field], form, purpose, after, linearizable)
         return self._session.fetch(asked, query).names(asked, field, noun or self._noun, self._on_error)
 
     def resolve(
@@ -109,14 +132,15 @@ class Cloakroom:
         purpose: str | None = None,
         after: str | None = None,
         linearizable: bool = False,
+        partial_budget: bool | None = None,
     ) -> Resolved[Id]:
         """Turn ids into values. Raise CloakroomError on a refusal, or if no id was answered.
 
-        `after` is the `index` of a write that this read must see. With `linearizable` it sees every
-        acknowledged write. Both bypass the cache.
+        `after` is the `index` of another client's write that this read must see. With `linearizable` it sees every
+        acknowledged write. Both bypass the cache. `partial_budget` replaces the client's option.
         """
         asked = distinct(ids)
-        query = Query(distinct(fields), form, purpose or self._purpose, after, linearizable)
+        query = self._query(fields, form, purpose, after, linearizable, partial_budget)
         return self._session.fetch(asked, query).resolved(asked)
 
     def get(
@@ -124,7 +148,7 @@ class Cloakroom:
     ) -> Person | None:
         """Read all granted fields and the version. Return None if there is no such person."""
         headers = read_headers(purpose or self._purpose, after, linearizable)
-        found = self._find(Call("GET", _path(id), headers, reads=1))
+        found = self._find(Call("GET", _path(id), headers, about=_about(id), reads=1))
         return Person(found["id"], found["version"], found["fields"]) if found else None
 
     def search(
@@ -157,7 +181,7 @@ class Cloakroom:
             domain=domain,
         )
         headers = read_headers(purpose or self._purpose, after, linearizable)
-        page = self._session.send(Call("POST", "/v1/search", headers, body, expect="ids", reads=max(limit, 1))).body
+        page = self._send(Call("POST", "/v1/search", headers, body, expect="ids", reads=max(limit, 1))).body
         return Hits(page["ids"], page.get("subjects", {}), page.get("complete", False), page.get("cursor"))
 
     def search_pages(
@@ -226,7 +250,7 @@ class Cloakroom:
         ignores case and accents, and puts people without a value last. Without `order` the given order stays.
         """
         headers = read_headers(purpose or self._purpose, after, linearizable)
-        return arrange(self._session.send, headers, distinct(ids), field, contains, order)
+        return arrange(self._send, headers, distinct(ids), field, contains, order)
 
     def deposit(
         self, fields: Fields, *, domain: str | None = None, ttl: Ttl | None = None, idempotency_key: str | None = None
@@ -237,7 +261,7 @@ class Cloakroom:
         With your own `idempotency_key` you can repeat the call. The client's retries need none.
         """
         body = encode(fields=dict(fields), domain=domain, ttl=ttl)
-        return _written(self._session.send(Call("POST", "/v1/subjects", self._keyed(idempotency_key), body)))
+        return self._store(Call("POST", "/v1/subjects", self._keyed(idempotency_key), body))
 
     def update(
         self,
@@ -250,13 +274,15 @@ class Cloakroom:
     ) -> Written:
         """Replace the named fields; None erases one. With `version`, fail if somebody else has written since."""
         headers = {**self._keyed(idempotency_key), "If-Match": version and f'"{version}"'}
-        call = Call("PATCH", _path(id), headers, encode(fields=dict(fields), ttl=ttl), once=not version)
-        return _written(self._session.send(call, changes=str(id)))
+        call = Call(
+            "PATCH", _path(id), headers, encode(fields=dict(fields), ttl=ttl), about=_about(id), once=not version
+        )
+        return self._store(call, changes=str(id))
 
     def erase(self, id: str | UUID) -> dict[str, Any]:
         """Erase a person permanently, and return the signed receipt. Repeating it returns the same receipt."""
         call = Call("DELETE", _path(id), self._headers(), expect="receipt")
-        return self._session.send(call, changes=str(id)).body
+        return self._send(call, changes=str(id)).body
 
     def find_or_create(
         self,
@@ -269,7 +295,7 @@ class Cloakroom:
     ) -> Written:
         """Return the pseudonym for a login. Store the fields only if the person is new."""
         body = encode(issuer=source.issuer, subject=source.subject, fields=dict(fields), domain=domain, ttl=ttl)
-        return _written(self._session.send(Call("POST", "/v1/subjects/by-source", self._keyed(idempotency_key), body)))
+        return self._store(Call("POST", "/v1/subjects/by-source", self._keyed(idempotency_key), body))
 
     def look_up(self, source: Source, *, domain: str | None = None) -> Found | None:
         """Return the pseudonym for a login, or None. Change nothing."""
@@ -280,16 +306,17 @@ class Cloakroom:
     def tie_source(self, id: str | UUID, source: Source) -> Written:
         """Tie a login to an existing person."""
         body = encode(issuer=source.issuer, subject=source.subject)
-        return _written(self._session.send(Call("PUT", f"{_path(id)}/source", self._headers(), body)))
+        return self._store(Call("PUT", f"{_path(id)}/source", self._headers(), body, about=_about(id)))
 
     def cache_stats(self) -> CacheStats | None:
         """Return the state of the cache, or None without one."""
         return cache.stats() if (cache := self._session.cache) else None
 
     def close(self) -> None:
-        """Drop the cache and close the connections."""
-        self._closed = True
-        self._sessions.get().close()
+        """Drop the cache and close the connections, for all views too. On a view, do nothing."""
+        if not self._owner:
+            self._closed = True
+            self._sessions.get().close()
 
     def __enter__(self) -> "Cloakroom":
         return self
@@ -300,9 +327,28 @@ class Cloakroom:
     @property
     def _session(self) -> Session:
         session = self._sessions.get()
-        if self._closed:
+        if (self._owner or self)._closed:
             session.close()  # it is new if the client was closed before a fork
         return session
+
+    def _query(
+        self,
+        fields: Iterable[str],
+        form: Form | None,
+        purpose: str | None,
+        after: str | None,
+        linearizable: bool,
+        partial_budget: bool | None = None,
+    ) -> Query:
+        partial = self._partial_budget if partial_budget is None else partial_budget
+        return Query(distinct(fields), form, purpose or self._purpose, after, linearizable, partial, self._actor)
+
+    def _send(self, call: Call, changes: str | None = None) -> Answer:
+        return self._session.send(replace(call, actor=self._actor), changes)
+
+    def _store(self, call: Call, changes: str | None = None) -> Written:
+        answer = self._session.store(replace(call, actor=self._actor), changes)
+        return Written(answer.body["id"], answer.body["version"], answer.status == 201, answer.index)
 
     def _headers(self) -> dict[str, str | None]:
         return {"Cloakroom-Purpose": self._purpose}
@@ -312,7 +358,7 @@ class Cloakroom:
 
     def _find(self, call: Call) -> dict[str, Any] | None:
         try:
-            return self._session.send(call).body
+            return self._send(call).body
         except CloakroomError as error:
             if error.code == "not-found":
                 return None
@@ -325,5 +371,5 @@ def _path(id: str | UUID) -> str:
     raise CloakroomError("malformed-id", "the id is not a version-4 UUID")
 
 
-def _written(answer: Answer) -> Written:
-    return Written(answer.body["id"], answer.body["version"], answer.status == 201, answer.index)
+def _about(id: str | UUID) -> list[str]:
+    return [str(id).lower()]

@@ -16,7 +16,7 @@ class CloakroomError(Exception):
     code: str
     """The server's problem type, such as "denied" or "value-taken".
 
-    The client adds "unreachable", "bad-answer", "closed", "incomplete" and "ambiguous".
+    The client adds "unreachable", "bad-answer", "closed", "no-token", "incomplete" and "ambiguous".
     """
     message: str
     status: int = 0
@@ -42,7 +42,7 @@ def bad_answer(status: int) -> CloakroomError:
     return CloakroomError("bad-answer", message, status, outcome_unknown=not 300 <= status < 500)
 
 
-def problem(status: int, retry_after: str, body: Mapping[str, Any]) -> CloakroomError:
+def problem(status: int, retry_after: float, body: Mapping[str, Any]) -> CloakroomError:
     """Quote only Cloakroom's own problems, because a proxy's page may repeat the request."""
     code = re.search(r"/problems/([a-z-]+)$", str(body.get("type")))
     if not code:
@@ -52,7 +52,7 @@ def problem(status: int, retry_after: str, body: Mapping[str, Any]) -> Cloakroom
         ": ".join(str(body[part]) for part in ("title", "detail") if body.get(part)),
         status,
         outcome_unknown=status >= 500 and status != 503,
-        retry_after=float(retry_after) if retry_after.isdecimal() else 0,
+        retry_after=retry_after,
         instance=body.get("instance"),
         faults=body.get("faults", ()),
     )

@@ -16,6 +16,7 @@ from ._call import Answer, Call, read_answer
 from ._errors import CloakroomError
 from ._response import OwnResponse
 from ._tls import Trust
+from ._token import Token
 
 _MAX_IDLE = 64
 _IDLE_SECONDS = 30
@@ -25,12 +26,12 @@ codecs.lookup("idna")  # a connection needs it, and at the end of a program noth
 
 
 class Node:
-    def __init__(self, url: SplitResult, token: str, trust: Trust | None) -> None:
+    def __init__(self, url: SplitResult, token: Token, trust: Trust | None) -> None:
         self._url = url
         self._token = token
         self._trust = trust
         self._pid = os.getpid()
-        self._old_until = -math.inf
+        self._old = 0, -math.inf  # how many of the oldest bodies this node takes, and until when
         self._lock = threading.Lock()
         self._idle: list[tuple[HTTPConnection, float]] = []  # with the time of the last use, newest last
         self._closed = False
@@ -40,20 +41,39 @@ class Node:
             with self.open(replace(call, body=body), abort, connect_timeout, timeout) as response:
                 return read_answer(response, call)
 
-        if call.old_body and time.monotonic() < self._old_until:
-            return send(call.old_body)
-        try:
-            return send(call.body)
-        except CloakroomError as error:
-            if not call.old_body or error.status != 400:
-                raise
-        answer = send(call.old_body)
-        self._old_until = time.monotonic() + 60
+        bodies = [call.body, *call.older_bodies]
+        taken, until = self._old
+        if time.monotonic() < until:
+            bodies = bodies[-taken:]
+        refused = 0
+        while True:
+            try:
+                answer = send(bodies[refused])
+                break
+            except CloakroomError as error:
+                refused += 1
+                if refused == len(bodies) or error.status != 400:
+                    raise
+        if refused:
+            self._old = len(bodies) - refused, time.monotonic() + 60
         return answer
 
     @contextmanager
     def open(
         self, call: Call, abort: Abort, connect_timeout: float, timeout: float
+    ) -> Generator[HTTPResponse, None, None]:
+        """Repeat a request once if the token has changed. That is always safe: a 401 means that nothing was done."""
+        token = self._token.get()
+        with self._request(call, token, abort, connect_timeout, timeout) as response:
+            if response.status != 401 or (newer := self._token.get(refused=True)) == token:
+                yield response
+                return
+        with self._request(call, newer, abort, connect_timeout, timeout) as response:
+            yield response
+
+    @contextmanager
+    def _request(
+        self, call: Call, token: str, abort: Abort, connect_timeout: float, timeout: float
     ) -> Generator[HTTPResponse, None, None]:
         """Send the call, and yield the response.
 
@@ -70,7 +90,8 @@ class Node:
                 if os.getpid() != self._pid:
                     raise ConnectionAbortedError("the process has forked")  # during this call
                 sent = True
-                connection.request(call.method, self._url.path + call.path, call.body, self._headers(call, request_id))
+                headers = _headers(call, token, request_id)
+                connection.request(call.method, self._url.path + call.path, call.body, headers)
                 with connection.getresponse() as response:
                     if response.getheader(_REQUEST_ID, request_id) != request_id:  # older nodes repeat none
                         raise ConnectionError("the answer belongs to another request")
@@ -93,14 +114,6 @@ class Node:
     def close(self) -> None:
         self._closed = True
         self._drop_idle()
-
-    def _headers(self, call: Call, request_id: str) -> dict[str, str]:
-        headers = {name: value for name, value in call.headers.items() if value}
-        headers["Authorization"] = f"Bearer {self._token}"
-        headers[_REQUEST_ID] = request_id
-        if call.body:
-            headers["Content-Type"] = "application/json"
-        return headers
 
     def _new(self, timeout: float) -> HTTPConnection:
         if self._trust and self._url.scheme == "https":
@@ -129,3 +142,14 @@ class Node:
     def _drop_idle(self) -> None:
         while connection := self._take():
             connection.close()
+
+
+def _headers(call: Call, token: str, request_id: str) -> dict[str, str]:
+    headers = {
+        **call.headers,
+        "Authorization": f"Bearer {token}",
+        "Cloakroom-Actor": call.actor,
+        "Content-Type": "application/json" if call.body else None,
+        _REQUEST_ID: request_id,
+    }
+    return {name: value for name, value in headers.items() if value}

@@ -35,6 +35,16 @@ def check_visible(name: str, value: str) -> str:
     return value
 
 
+def parse_actor(actor: object) -> str:
+    """Return the actor's UTF-8 bytes, one in each character, which is how http.client takes a header."""
+    # HTTP drops a space at either end, so the record would name somebody else.
+    bad = r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]|^ | $"
+    encoded = actor.encode() if isinstance(actor, str) and not re.search(bad, actor) else b""
+    if not 1 <= len(encoded) <= 256:
+        raise ValueError("an actor must be a string of 1 to 256 bytes, without control characters or outer spaces")
+    return encoded.decode("latin-1")
+
+
 def check_at_least(least: float, **options: float | None) -> None:
     for name, value in options.items():
         if value is not None and not least <= value < math.inf:

@@ -3,12 +3,11 @@
 import json
 import time
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from ._cache import Cache
-from ._call import Call, encode, read_headers
-from ._cluster import Cluster
+from ._call import Answer, Call, encode, read_headers
 from ._errors import CloakroomError, OnError, is_outage
 from ._ids import canonical, label
 from ._types import Form, Id, Resolved
@@ -22,6 +21,9 @@ class Query(NamedTuple):
     purpose: str | None
     after: str | None
     linearizable: bool
+    partial_budget: bool
+    actor: str | None
+    """Batches and the cache are keyed by the query, so two actors share neither a request nor a value."""
 
 
 @dataclass(repr=False)
@@ -30,24 +32,29 @@ class Fetched:
 
     texts: dict[str, str | None]
     """Fields as JSON, so that callers share no object. None means missing."""
+    over_budget: dict[str, CloakroomError]
     error: CloakroomError | None = None
     """Why the other ids are unavailable."""
     reported: bool = False
 
     def resolved(self, asked: Iterable[Id]) -> Resolved[Id]:
         result = self._sort(asked)
-        answered = result.subjects or result.missing
+        answered = result.subjects or result.missing or result.over_budget
         if self.error and result.unavailable and not (answered and is_outage(self.error)):
             raise self.error
-        return result
+        refusal = self._refusal(result)
+        return replace(result, retry_after=refusal.retry_after) if refusal else result
 
     def names(self, asked: tuple[Id, ...], field: str, noun: str, on_error: OnError) -> dict[Id, str]:
-        if self.error and not self.reported:
+        result = self._sort(asked)
+        if (error := self.error or self._refusal(result)) and not self.reported:
             self.reported = True
-            on_error(self.error)
-        subjects = self._sort(asked).subjects
-        values = {id: subjects.get(id, {}).get(field) for id in asked}
+            on_error(error)
+        values = {id: result.subjects.get(id, {}).get(field) for id in asked}
         return {id: value if value and isinstance(value, str) else label(id, noun) for id, value in values.items()}
+
+    def _refusal(self, result: Resolved[Id]) -> CloakroomError | None:
+        return self.over_budget[str(canonical(result.over_budget[-1]))] if result.over_budget else None
 
     def _sort(self, asked: Iterable[Id]) -> Resolved[Id]:
         result: Resolved[Id] = Resolved({}, [], [], [])
@@ -56,7 +63,7 @@ class Fetched:
             if not id:
                 result.invalid.append(given)
             elif id not in self.texts:
-                result.unavailable.append(given)
+                (result.over_budget if id in self.over_budget else result.unavailable).append(given)
             elif text := self.texts[id]:
                 result.subjects[given] = json.loads(text)
             else:
@@ -70,28 +77,36 @@ def distinct(items: Iterable[Id]) -> tuple[Id, ...]:
     return tuple(dict.fromkeys(items))
 
 
-def fetch(cluster: Cluster, cache: Cache | None, asked: Iterable[object], query: Query) -> Fetched:
+def fetch(send: Callable[[Call], Answer], cache: Cache | None, asked: Iterable[object], query: Query) -> Fetched:
     if query.after or query.linearizable:
         cache = None
     key = json.dumps(query)
     ids = distinct(filter(None, map(canonical, asked)))
     texts: dict[str, str | None] = {id: text for id in ids if cache and (text := cache.get(id, key))}
     wanted = [id for id in ids if id not in texts]
+    over_budget: dict[str, CloakroomError] = {}
     for start in range(0, len(wanted), _MAX_IDS):
         part = wanted[start : start + _MAX_IDS]
         begun = time.monotonic()
         try:
-            body = cluster.send(_resolve_call(part, query)).body
+            answer = send(_resolve_call(part, query))
         except CloakroomError as error:
-            return Fetched(texts, error)
+            if not query.partial_budget or error.code != "budget":
+                return Fetched(texts, over_budget, error)
+            over_budget.update(dict.fromkeys(part, error))  # an older node refuses the whole request
+            continue
+        body = answer.body
         found = {id: json.dumps(body["subjects"][id]) for id in part if id in body["subjects"]}
         if cache:
             cache.keep(found, key, begun)
         texts.update(found)
         texts.update(dict.fromkeys(body.get("missing", ())))
-    if len(texts) < len(ids):
-        return Fetched(texts, CloakroomError("unavailable", "a shard did not answer", 503))
-    return Fetched(texts)
+        if refused := body.get("over_budget"):
+            refusal = CloakroomError("budget", "some people are over the budget", 429, retry_after=answer.retry_after)
+            over_budget.update(dict.fromkeys(refused, refusal))
+    if len(texts) + len(over_budget) < len(ids):
+        return Fetched(texts, over_budget, CloakroomError("unavailable", "a shard did not answer", 503))
+    return Fetched(texts, over_budget)
 
 
 def fetch_batch(
@@ -101,7 +116,7 @@ def fetch_batch(
     wanted = [distinct(filter(None, map(canonical, ids))) for ids in calls]
     shared = fetch_ids([id for ids in wanted for id in ids], query)
     results = [shared] * len(calls)
-    if len(set(wanted)) == 1 or not _refused_for_size(shared):
+    if len(set(wanted)) == 1 or not (shared.over_budget or _refused_for_size(shared)):
         return results
     last = shared
     for number in sorted(range(len(calls)), key=lambda number: len(wanted[number])):
@@ -119,12 +134,17 @@ def _refused_for_size(fetched: Fetched) -> bool:
 
 def _resolve_call(ids: list[str], query: Query) -> Call:
     body = {"ids": ids, "fields": query.fields, "form": query.form, "purpose": query.purpose}
+    bodies = [encode(**body, partial=True), encode(**body)]
+    if query.partial_budget:
+        bodies.insert(0, encode(**body, partial=True, partial_budget=True))
     return Call(
         "POST",
         "/v1/resolve",
         read_headers(None, query.after, query.linearizable),
-        body=encode(**body, partial=True),
-        old_body=encode(**body),
+        body=bodies[0],
+        older_bodies=bodies[1:],
+        actor=query.actor,
+        about=ids,
         expect="subjects",
         reads=len(ids),
     )

@@ -44,8 +44,9 @@ def arrange(
     invalid = spellings.pop(None, [])
     if not spellings:
         return Arranged([], [], [], invalid)
-    body = encode(ids=list(spellings), field=field, contains=contains or None, order=order)
-    answer = send(Call("POST", "/v1/arrange", headers, body, expect="ids", reads=len(spellings))).body
+    about = list(filter(None, spellings))
+    body = encode(ids=about, field=field, contains=contains or None, order=order)
+    answer = send(Call("POST", "/v1/arrange", headers, body, about=about, expect="ids", reads=len(about))).body
 
     def as_given(member: str) -> list[Id]:
         return [given for id in answer.get(member, ()) for given in spellings.get(id, ())]

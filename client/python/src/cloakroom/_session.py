@@ -5,10 +5,11 @@ from collections.abc import Iterable
 from ._cache import Cache, CacheOptions
 from ._call import Answer, Call
 from ._cluster import Cluster, Limits
-from ._errors import OnError
+from ._errors import CloakroomError, OnError
 from ._follower import Follower
 from ._node import Node
 from ._resolver import Fetched, Query, fetch
+from ._writes import Writes
 
 
 class Session:
@@ -16,21 +17,34 @@ class Session:
 
     def __init__(self, nodes: list[Node], limits: Limits, cache: CacheOptions | None, on_error: OnError) -> None:
         self._cluster = Cluster(nodes, limits)
+        self._writes = Writes()
         self.cache = Cache(cache) if cache else None
         self._follower = Follower(nodes, self.cache, on_error) if self.cache else None
 
     def send(self, call: Call, changes: str | None = None) -> Answer:
         """Send the call. Drop the id `changes` from the cache, even if the call fails."""
         try:
-            return self._cluster.send(call)
+            return self._writes.send(call, self._cluster.send) if call.reads or call.about else self._cluster.send(call)
         finally:
             if self.cache and changes:
                 self.cache.forget(changes)
 
+    def store(self, call: Call, changes: str | None = None) -> Answer:
+        """Send a write of values, and remember it for later reads."""
+        try:
+            answer = self.send(call, changes)
+        except CloakroomError as error:
+            if call.about and error.outcome_unknown:
+                self._writes.add(call.about[0], None)
+            raise
+        if answer.index:
+            self._writes.add(answer.body["id"], answer.index)
+        return answer
+
     def fetch(self, ids: Iterable[object], query: Query) -> Fetched:
         if self._follower:
             self._follower.start()  # only now, so that a server can create the client and fork without a thread
-        return fetch(self._cluster, self.cache, ids, query)
+        return fetch(self.send, self.cache, ids, query)
 
     def close(self) -> None:
         if self._follower:

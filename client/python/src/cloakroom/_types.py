@@ -41,7 +41,7 @@ class Written(Found):
     created: bool
     """The pseudonym is new."""
     index: str | None
-    """Pass it as `after` to read this write at any node."""
+    """Another client passes it as `after` to read this write. This client needs no help."""
 
 
 @dataclass(frozen=True, repr=False)
@@ -55,6 +55,10 @@ class Resolved(Generic[Id]):
     """The cluster could not answer. Ask again later."""
     invalid: list[Id]
     """Not a version-4 UUID."""
+    over_budget: list[Id] = field(default_factory=lambda: [])
+    """Not read, because the budget is used up. Always empty without the option `partial_budget`."""
+    retry_after: float = 0
+    """The seconds until the ids in `over_budget` fit, or 0 if so many never do."""
 
     def __repr__(self) -> str:
         return _counts(self)
@@ -91,5 +95,9 @@ class Arranged(Generic[Id]):
 
 
 def _counts(result: object) -> str:
-    counts = ", ".join(f"{len(ids)} {name}" for name, ids in vars(result).items())
+    members = {**vars(result)}
+    members.pop("retry_after", None)
+    if not members.get("over_budget"):
+        members.pop("over_budget", None)
+    counts = ", ".join(f"{len(ids)} {name}" for name, ids in members.items())
     return f"<{type(result).__name__}: {counts}>"

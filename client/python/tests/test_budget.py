@@ -1,0 +1,40 @@
+import asyncio
+from uuid import uuid4
+
+from fakes import ID, Case, everyone_is_ada, problem
+
+from cloakroom import AsyncCloakroom, label
+from cloakroom.testing import start_node
+
+
+class PartialBudget(Case):
+    def test_over_the_budget_the_people_who_count_keep_their_names(self):
+        node = start_node(budget="2/1h")
+        self.addCleanup(node.stop)
+        errors = []
+        client = self.connect(addresses=node.address, token=node.token, partial_budget=True, on_error=errors.append)
+        ada, bo, cy, di = (client.deposit({"display_name": name}).id for name in ("Ada", "Bo", "Cy", "Di"))
+        self.assertEqual(client.resolve([ada], ["display_name"]).over_budget, [])
+
+        async def page():  # together they do not fit, but the smaller call does
+            shared = AsyncCloakroom(client)
+            return await asyncio.gather(shared.names([ada, cy, di]), shared.name(bo))
+
+        large, small = asyncio.run(page())
+        self.assertEqual([*large.values(), small], ["Ada", label(cy), label(di), "Bo"])
+        self.assertEqual([error.code for error in errors], ["budget"])
+
+        result = client.resolve([ada, cy.upper()], ["display_name"])
+        self.assertEqual(repr(result), "<Resolved: 1 subjects, 0 missing, 0 unavailable, 0 invalid, 1 over_budget>")
+        self.assertEqual(result.over_budget, [cy.upper()])
+        self.assertGreater(result.retry_after, 0)
+        self.assertEqual(self.failure(client.resolve, [ada, cy], ["email"], partial_budget=False).code, "budget")
+
+    def test_an_older_node_is_asked_without_the_member_and_its_refusal_is_over_the_budget(self):
+        node = self.fake(problem(400, "malformed"), everyone_is_ada, problem(429, "budget", "Retry-After: 9\r\n"))
+        client, id = self.connect(node, partial_budget=True), uuid4()
+        self.assertEqual(client.name(ID), "Ada")
+        result = client.resolve([id], ["display_name"])
+        self.assertEqual((result.over_budget, result.retry_after), ([id], 9))
+        members = [(request.body["partial"], request.body.get("partial_budget")) for request in node.requests]
+        self.assertEqual(members, [(True, True), (True, None), (True, None)])

@@ -1,0 +1,28 @@
+import socket
+import subprocess
+import sys
+from urllib.parse import urlsplit
+
+from fakes import Case, until
+
+from cloakroom.testing import start_node
+
+
+def gone(address):
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", urlsplit(address).port)) != 0
+
+
+class StartNode(Case):
+    def test_a_node_ends_with_its_process_and_does_not_keep_it_alive(self):
+        start = "import os, cloakroom.testing as t; node = t.start_node(); print(node.address, flush=True); "
+        for end in "pass", "os.kill(os.getpid(), 9)":
+            address = subprocess.run([sys.executable, "-c", start + end], capture_output=True, timeout=60).stdout
+            self.assertRegex(address, b"^http:")
+            until(lambda address=address: gone(address.strip()))
+
+    def test_a_node_that_cannot_start_says_why(self):
+        with self.assertRaisesRegex(RuntimeError, "No such file.*CLOAKROOM_PROGRAM"):
+            start_node(program="/nowhere/cloakroom")
+        with self.assertRaisesRegex(RuntimeError, "(?s)before it was ready.*nowhere.yaml"):
+            start_node(schema="nowhere.yaml")
