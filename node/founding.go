@@ -49,16 +49,21 @@ func (n *Node) foundKeys(context.Context) error {
 	return n.useKeys(keys, false)
 }
 
-// found writes what node init decided into the directory of the new cluster,
-// and forgets it.
+// found writes what node init decided into the directory of the new cluster.
 func (n *Node) found(ctx context.Context) error {
 	for _, cmd := range n.founds.commands(n.keys.Hash(), n.subjects.CredentialOf) {
 		if err := n.cluster.Order(ctx, &cmd); err != nil {
 			return fmt.Errorf("found directory: %w", err)
 		}
 	}
-	if err := n.subjects.Warm(); err != nil {
-		return err
+	return n.subjects.Warm()
+}
+
+// endFounding removes founding.json. It runs when every shard has its log: a later
+// start would take a shard without one for lost.
+func (n *Node) endFounding(context.Context) error {
+	if n.founds == nil {
+		return nil
 	}
 	return n.folder.DropFounding()
 }

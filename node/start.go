@@ -39,7 +39,7 @@ func (n *Node) Run(ctx context.Context) error {
 	if n.folder != nil {
 		way = n.fromFolder
 	}
-	for _, step := range append(way(), n.takeSealing, n.startShards, n.finish) {
+	for _, step := range append(way(), n.takeSealing, n.startShards, n.endFounding, n.finish) {
 		if err := step(ctx); err != nil {
 			return fmt.Errorf("start node: %w", err)
 		}
