@@ -111,6 +111,9 @@ func (n *Node) Certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error)
 // Fingerprint returns the fingerprint of the node's TLS key, or "" if it has none yet.
 func (n *Node) Fingerprint() string { return n.door.Fingerprint() }
 
+// Authority returns the certificates, in PEM, with which callers verify an API with internal TLS.
+func (n *Node) Authority() ([]byte, error) { return n.door.Authority() }
+
 // ClusterFingerprint returns the fingerprint of the cluster's CA key, or "" before it is known.
 func (n *Node) ClusterFingerprint() string { return n.door.ClusterFingerprint() }
 

@@ -10,6 +10,8 @@ func mapRegion(purpose string, n, _ int, _ protection) (*region, error) {
 	return nil, fmt.Errorf("map %d bytes for %s: %w", n, purpose, errors.ErrUnsupported)
 }
 
+func advise([]byte, protection) error { return nil }
+
 func discard([]byte, protection) {}
 
 func probeSecretmem() (have bool, filtered error) { return false, nil }

@@ -22,13 +22,14 @@ import (
 
 // devFlags are the flags of dev.
 type devFlags struct {
-	listen, token, caOut, memoryLock, memoryLimit string
-	nodes                                         nodeCount
-	people                                        int
-	domains, budgets                              []string
-	tls, noTLS, watchStdin                        bool
-	ceiling                                       int
-	hooks                                         devHooks
+	listen, token, caOut, schema string
+	memoryLock, memoryLimit      string
+	nodes                        nodeCount
+	people                       int
+	domains, budgets             []string
+	tls, noTLS, watchStdin       bool
+	ceiling                      int
+	hooks                        devHooks
 }
 
 // Flags that only builds with the tag dumptest have.
@@ -46,7 +47,8 @@ func (a *app) dev() *cobra.Command {
 when it ends, everything is gone. It declares display_name, email, phone,
 birth_date, national_id and address, and prints a token that may do everything,
 unlike any token of a real cluster. People can be found by part of display_name,
-and by a whole email or phone. No field is unique.
+and by a whole email or phone. No field is unique. With --schema it declares
+the fields of that file instead.
 
 Nodes listen on --listen and the ports after it, and any of them answers any
 request. Use dev kill and dev restart in another terminal to simulate a crash.
@@ -71,6 +73,7 @@ standard input open. The first two lines of output are "ready URL" and "token TO
 	f.nodes = 1
 	flags.Var(&f.nodes, "nodes", fmt.Sprintf("number of nodes, 1 to %d", maxDevNodes))
 	flags.StringVar(&f.token, "token", "", "token of the one principal")
+	flags.StringVar(&f.schema, "schema", "", "YAML or JSON file with the fields to declare instead, as 'schema sync' reads it")
 	flags.IntVar(&f.people, "people", 0, "number of made-up people to deposit")
 	flags.StringSliceVar(&f.domains, "domain", nil, "pseudonymisation domain in addition to the default one; may be given several times")
 	flags.BoolVar(&f.tls, "tls", false, "serve TLS, with a certificate made for this run")
@@ -122,12 +125,19 @@ func (a *app) runDev(ctx context.Context, f *devFlags) error {
 	if err != nil {
 		return err
 	}
+	schema, err := a.readStartSchema(f.schema)
+	if err != nil {
+		return err
+	}
 	if f.watchStdin {
 		ctx = untilClosed(ctx, a.in)
 	}
 	cfg, err := a.devConfig(f, token)
 	if err != nil {
 		return usage(err)
+	}
+	if err := schema.declareIn(&cfg); err != nil {
+		return err
 	}
 	if err := a.lockWhatCanBe(&cfg, int(f.nodes)); err != nil {
 		return err
@@ -269,10 +279,7 @@ func devURL(addr string, tls bool) string {
 	if tls {
 		return "https://" + addr
 	}
-	if host, port, err := net.SplitHostPort(addr); err == nil && net.ParseIP(host).IsUnspecified() {
-		addr = net.JoinHostPort("127.0.0.1", port) // clients send tokens in clear only to loopback
-	}
-	return "http://" + addr
+	return "http://" + localAddress(addr) // clients send tokens in clear only to loopback
 }
 
 // printReady says where the nodes are and what to try first. The first line is
@@ -302,10 +309,13 @@ func (a *app) printReady(f *devFlags, nodes []placed, token []byte) {
 		fmt.Fprintf(a.out, "node %d %s\n", n.Node, n.URL)
 	}
 	curl := fmt.Sprintf("curl -sS%s -H 'Authorization: Bearer %s' -H 'Content-Type: application/json'", cacert, bearer)
-	fmt.Fprintf(a.out, "\nThe token may do everything and nothing is kept: for trying out only. Begin with\n\n  %s -d %s %s%s\n\n",
-		curl, data, url, path)
-	fmt.Fprintf(a.out, "Then find people by part of their name:\n\n"+
-		`  %s -d '{"field":"display_name","contains":"%s","fields":["display_name"]}' %s/v1/search`+"\n\n", curl, words, url)
+	fmt.Fprint(a.out, "\nThe token may do everything and nothing is kept: for trying out only. Begin with\n\n")
+	if f.schema != "" { // it may lack the fields of the examples
+		fmt.Fprintf(a.out, "  %s %s/v1/schema\n\n", curl, url)
+	} else {
+		fmt.Fprintf(a.out, "  %s -d %s %s%s\n\nThen find people by part of their name:\n\n", curl, data, url, path)
+		fmt.Fprintf(a.out, `  %s -d '{"field":"display_name","contains":"%s","fields":["display_name"]}' %s/v1/search`+"\n\n", curl, words, url)
+	}
 	if len(nodes) > 2 {
 		order := a.orderFor(url)
 		fmt.Fprintf(a.out, "Every node answers. In another terminal, kill one and ask another; then bring it back:\n\n"+

@@ -40,6 +40,15 @@ func TestDevRehearsesABudget(t *testing.T) {
 	}
 }
 
+func TestDevDeclaresOnlyTheFieldsOfItsSchema(t *testing.T) {
+	url, stop := startDev(t, "--token", "token", "--people", "3", "--schema", writeText(t, t.TempDir(), "schema.yaml", shopSchema))
+	defer stop()
+	_, out, stderr := runHere("token", "--addr", url, "--token-file", "-", "schema", "show")
+	if !strings.Contains(out, "exact, unique") || !strings.Contains(out, "nickname") || strings.Contains(out, "national_id") {
+		t.Errorf("got %s%s", out, stderr)
+	}
+}
+
 func TestDevPrintsAnAddressThatClientsAccept(t *testing.T) {
 	for _, addr := range []string{"0.0.0.0:8200", "[::]:8200", "127.0.0.1:8200"} {
 		if got, want := devURL(addr, false), "http://127.0.0.1:8200"; got != want {
@@ -55,7 +64,7 @@ func TestNodesNeedLinux(t *testing.T) {
 		refused         bool
 	}{
 		{"linux", "node run", false}, {"darwin", "node run", true}, {"darwin", "node init", true}, {"windows", "node join", true},
-		{"darwin", "dev", false}, {"windows", "dev", true}, {"windows", "import", false},
+		{"darwin", "up", true}, {"darwin", "dev", false}, {"windows", "dev", true}, {"windows", "import", false},
 	} {
 		c, _, err := root.Find(strings.Fields(test.command))
 		must(t, err)

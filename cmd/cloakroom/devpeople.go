@@ -36,7 +36,39 @@ func (a *app) devPeople(ctx context.Context, f *devFlags, url string, token []by
 	if err != nil {
 		return err
 	}
-	return depositPeople(ctx, server, crowd, f.people)
+	schema, err := server.Schema(ctx)
+	if err != nil {
+		return err
+	}
+	lacking := map[string]string{"display_name": "text", "email": "email", "phone": "phone", "birth_date": "date", "address": "json"}
+	all := len(lacking)
+	for _, f := range schema.Fields {
+		if lacking[f.Name] == f.Type {
+			delete(lacking, f.Name)
+		}
+	}
+	if len(lacking) == all {
+		return usagef("--people: the schema declares none of display_name, email, phone, birth_date and address with its usual type")
+	}
+	return depositPeople(ctx, server, samples{crowd, lacking}, f.people)
+}
+
+// samples are made-up people without the fields that the schema lacks.
+type samples struct {
+	crowd   *people.People
+	lacking map[string]string
+}
+
+func (s samples) subject(i uint64) client.Subject {
+	p := s.crowd.Person(i)
+	fields := client.Fields{
+		"display_name": client.Text(p.DisplayName), "email": client.Text(p.Email), "phone": client.Text(p.Phone),
+		"birth_date": client.Text(p.BirthDate), "address": client.JSON([]byte(p.Address)),
+	}
+	for name := range s.lacking {
+		delete(fields, name)
+	}
+	return client.Subject{ID: s.crowd.ID(i), Fields: fields}
 }
 
 const (
@@ -46,7 +78,7 @@ const (
 )
 
 // depositPeople deposits the first n of a crowd, several batches at a time.
-func depositPeople(ctx context.Context, server *client.Client, crowd *people.People, n int) error {
+func depositPeople(ctx context.Context, server *client.Client, crowd samples, n int) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var next atomic.Int64
@@ -70,14 +102,10 @@ func depositPeople(ctx context.Context, server *client.Client, crowd *people.Peo
 
 // depositSome deposits one batch under ids of its own, so that it can be done
 // again when a leader was lost in the middle of it.
-func depositSome(ctx context.Context, server *client.Client, crowd *people.People, from, to int) error {
+func depositSome(ctx context.Context, server *client.Client, crowd samples, from, to int) error {
 	batch := make([]client.Subject, to-from)
 	for i := range batch {
-		p := crowd.Person(uint64(from + i))
-		batch[i] = client.Subject{ID: crowd.ID(uint64(from + i)), Fields: client.Fields{
-			"display_name": client.Text(p.DisplayName), "email": client.Text(p.Email), "phone": client.Text(p.Phone),
-			"birth_date": client.Text(p.BirthDate), "address": client.JSON([]byte(p.Address)),
-		}}
+		batch[i] = crowd.subject(uint64(from + i))
 	}
 	for until := time.Now().Add(peopleWait); ; {
 		results, err := server.DepositBatch(ctx, batch)

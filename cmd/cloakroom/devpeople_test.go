@@ -19,7 +19,7 @@ func TestSamplePeopleFitSmallRequestBuffers(t *testing.T) {
 	}
 	defer server.Close()
 	crowd, _ := people.New(people.Config{Seed: 1})
-	if err := depositPeople(t.Context(), server, crowd, 1000); err != nil || len(node.Subjects()) != 1000 {
+	if err := depositPeople(t.Context(), server, samples{crowd: crowd}, 1000); err != nil || len(node.Subjects()) != 1000 {
 		t.Errorf("got %d people and %v, want 1000", len(node.Subjects()), err)
 	}
 }

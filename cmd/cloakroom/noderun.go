@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"strings"
 	"sync/atomic"
@@ -23,6 +24,10 @@ type runFlags struct {
 	config, joinToken string
 	shares            []string
 	quiet, wait       bool
+
+	// Only up sets these.
+	adjust func(*nodefile.File) error         // overrides keys of the file
+	ready  func(context.Context, *host) error // replaces the lines that say "ready"
 }
 
 func (a *app) nodeRun() *cobra.Command {
@@ -78,6 +83,9 @@ func (a *app) runNode(ctx context.Context, flags runFlags) error {
 	hangup, stop := hangups()
 	defer stop()
 	file, err := readConfig(flags.config)
+	if err == nil && flags.adjust != nil {
+		err = flags.adjust(file)
+	}
 	if err != nil {
 		var faults nodefile.Faults
 		errors.As(err, &faults)
@@ -151,7 +159,11 @@ func (h *host) serve(ctx context.Context, hangup <-chan os.Signal, notice *notic
 	}
 	notice.update()
 	h.log.Info("node ready", "node", h.file.Node.Name, "cluster_fingerprint", h.node.ClusterFingerprint())
-	if !h.flags.quiet {
+	if h.flags.ready != nil {
+		if err := h.flags.ready(ctx, h); err != nil && ctx.Err() == nil {
+			return err
+		}
+	} else if !h.flags.quiet {
 		fmt.Fprintf(h.app.out, "ready %s\noperator %s\n", h.apiURL(), h.file.Operator.Listen)
 	}
 	select {
@@ -171,7 +183,8 @@ func (h *host) end() error {
 	})
 	lost := h.node.AwaitOthers(context.Background())
 	waiting.Stop()
-	if len(lost) > 0 {
+	standsAlone := h.flags.ready != nil && isLoopback(h.file.Cluster.Listen) // up's one node is always needed
+	if len(lost) > 0 && !standsAlone {
 		h.log.Warn("node stops though it is needed", "reasons", strings.Join(lost, "; "))
 	}
 	h.log.Info("node stopping: leads are handed over, requests end")
@@ -184,10 +197,27 @@ func (h *host) end() error {
 	return err
 }
 
-func (h *host) apiURL() string {
-	scheme := "http://"
-	if h.file.TLSFiles() || h.file.API.TLS != "" {
-		scheme = "https://"
+func (h *host) apiURL() string { return h.scheme() + h.file.API.Advertise }
+
+// localURL is how this machine reaches the API.
+func (h *host) localURL() string {
+	if h.file.TLSFiles() {
+		return h.scheme() + localAddress(h.file.API.Advertise) // the certificate names that host
 	}
-	return scheme + h.file.API.Advertise
+	return h.scheme() + localAddress(h.file.API.Listen)
+}
+
+func (h *host) scheme() string {
+	if h.file.TLSFiles() || h.file.API.TLS != "" {
+		return "https://"
+	}
+	return "http://"
+}
+
+// localAddress returns a listener's address, with loopback in place of all interfaces.
+func localAddress(listen string) string {
+	if host, port, err := net.SplitHostPort(listen); err == nil && (host == "" || net.ParseIP(host).IsUnspecified()) {
+		return net.JoinHostPort("127.0.0.1", port)
+	}
+	return listen
 }

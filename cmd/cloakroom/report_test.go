@@ -189,7 +189,7 @@ func TestPeopleAreDepositedAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := depositPeople(t.Context(), c, crowd, 2); err != nil || calls.Load() != 2 {
+	if err := depositPeople(t.Context(), c, samples{crowd: crowd}, 2); err != nil || calls.Load() != 2 {
 		t.Errorf("%d calls, %v", calls.Load(), err)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -54,6 +55,10 @@ To try it out:
 
   cloakroom dev
 
+To run one node that keeps its data:
+
+  cloakroom up ./cloakroom-data
+
 Exit codes: 0 done, 1 failed or the outcome is unknown, 2 wrong usage, 3 not now
 (try again later).`,
 		SilenceErrors: true,
@@ -61,7 +66,7 @@ Exit codes: 0 done, 1 failed or the outcome is unknown, 2 wrong usage, 3 not now
 		PersistentPreRunE: func(c *cobra.Command, args []string) error {
 			a.begun = true
 			tidyArguments(c, args)
-			if c.CommandPath() != "cloakroom node run" && c.CommandPath() != "cloakroom dev" {
+			if !slices.Contains([]string{"cloakroom node run", "cloakroom dev", "cloakroom up"}, c.CommandPath()) {
 				a.stopOnHangup()
 				a.out, a.err = guard(a.out), guard(a.err)
 				c.SetErr(a.err)
@@ -78,7 +83,7 @@ Exit codes: 0 done, 1 failed or the outcome is unknown, 2 wrong usage, 3 not now
 	flags.StringVar(&a.caCert, "cacert", os.Getenv("CLOAKROOM_CACERT"), "file with the CA certificate to trust, PEM (CLOAKROOM_CACERT)")
 	flags.DurationVar(&a.timeout, "timeout", 30*time.Second, "time limit for one request, including retries")
 	root.SetUsageTemplate(strings.Replace(root.UsageTemplate(), "{{if .Runnable}}", "{{if and .Runnable (not .Annotations.group)}}", 1))
-	root.AddCommand(a.dev(), a.purposeFlag(a.deposit()), a.resolve(), a.search(), a.get(), a.erase(), a.events(), a.purposeFlag(a.importCommand()), a.exportCommand(),
+	root.AddCommand(a.dev(), a.up(), a.purposeFlag(a.deposit()), a.resolve(), a.search(), a.get(), a.erase(), a.events(), a.purposeFlag(a.importCommand()), a.exportCommand(),
 		a.node(), a.unseal(), a.recoverCommand(), a.nodes(), a.joinToken(), a.principals(), a.approvals(), a.domains(), a.settings(), a.audit(), a.canaries(), a.health(), a.status(), a.shards(), a.schema(), a.version(), a.man(root))
 	root.AddCommand(a.rightsCommands()...)
 	acceptDays(root)

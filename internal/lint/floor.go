@@ -79,8 +79,9 @@ var plan = map[string][]string{
 	"cmd/cloakroom/importer": {"", "client", "cmd/cloakroom/rows", "cmd/cloakroom/values", "cmd/cloakroom/internal/wholefile", "internal/jsonscan"},
 	"cmd/cloakroom/exporter": {"", "client", "cmd/cloakroom/rows", "cmd/cloakroom/charset"},
 
-	"cmd/cloakroom/internal/wholefile": {},
-	"cmd/cloakroom/internal/xlsx":      {},
+	"cmd/cloakroom/internal/standalone": {"node", "securemem", "cmd/cloakroom/internal/wholefile"},
+	"cmd/cloakroom/internal/wholefile":  {},
+	"cmd/cloakroom/internal/xlsx":       {},
 
 	"cmd/cloakroom/internal/schemafile": {"", "client", "cmd/cloakroom/charset"},
 

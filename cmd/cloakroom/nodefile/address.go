@@ -1,6 +1,9 @@
 package nodefile
 
-import "net"
+import (
+	"fmt"
+	"net"
+)
 
 // APIAddress returns where services reach the API. Nobody can dial 0.0.0.0, so the host
 // that other nodes dial takes its place.
@@ -11,4 +14,16 @@ func (f *File) APIAddress() string {
 		return net.JoinHostPort(known, port)
 	}
 	return f.API.Advertise
+}
+
+// ListenAt replaces api.listen, and api.advertise unless the file names that.
+func (f *File) ListenAt(listen string) error {
+	if f.API.TLS == "" && !f.TLSFiles() && !loopback(listen) {
+		return fmt.Errorf("beyond the loopback interface, tokens and values would travel in clear: add `tls: internal` under api in %s", f.Path)
+	}
+	if _, given := f.Given("api.advertise"); !given {
+		f.API.Advertise = listen
+	}
+	f.API.Listen = listen
+	return nil
 }

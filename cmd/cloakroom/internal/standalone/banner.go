@@ -1,0 +1,81 @@
+package standalone
+
+import (
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"strings"
+)
+
+// Banner is what up prints when its node is ready. The first line is for programs that
+// wait for it, and each indented line is a command that works when it is pasted.
+type Banner struct {
+	Folder        *Folder
+	Program       string // as it was started
+	API, Operator string // addresses
+	CACert        string // the file with which callers verify the API, if they need one
+	HasShare      bool   // the share is still in the folder
+	Example       *Field // of a new cluster; otherwise nil
+}
+
+// Field is a declared field.
+type Field struct{ Name, Type string }
+
+// Text returns the banner.
+func (b *Banner) Text() string {
+	var text strings.Builder
+	say := func(format string, args ...any) { fmt.Fprintf(&text, format+"\n", args...) }
+	program := b.Program
+	if abs, err := filepath.Abs(program); err == nil && strings.Contains(program, "/") {
+		program = abs
+	}
+	program = quote(program)
+	token := func(principal string) string { return quote(b.Folder.Token(principal)) }
+
+	say("ready %s\ntoken in %s\n", b.API, b.Folder.Token("app"))
+	if b.Example != nil {
+		say("The token does all that an application needs. Its budget of people to read is %s.\n", AppBudget)
+	}
+	if b.HasShare {
+		say("The file %s unlocks the data, so anybody who can read this folder or a copy of it can read everybody.", b.Folder.Share())
+		say("To prevent that, move the file to another disk and name it with --share-file, or give it to `cloakroom unseal` at each start.\n")
+	}
+	say("Next, in another terminal:\n")
+	say("  export CLOAKROOM_ADDR=%s CLOAKROOM_OPERATOR_ADDR=%s", quote(b.API), quote(b.Operator))
+	say("  export CLOAKROOM_TOKEN_FILE=%s", token("app"))
+	if b.CACert != "" {
+		say("  export CLOAKROOM_CACERT=%s", quote(b.CACert))
+	}
+	if f := b.Example; f != nil {
+		say(`  id=$(echo '{"%s":%s}' | %s deposit)`, f.Name, f.sample(), program)
+		say("  %s resolve $id --field %s\n  %[1]s erase $id", program, f.Name)
+	}
+	say("  %s schema show\n  %[1]s health --token-file %s", program, token("operator"))
+	say("\nIn the same folder, access.token is for `principals`, and auditor.token for `schema sync` and `audit`.")
+	return text.String()
+}
+
+// sample returns a valid value for the field, as JSON.
+func (f *Field) sample() string {
+	switch f.Type {
+	case "email":
+		return `"ada@example.org"`
+	case "phone":
+		return `"+442079460000"`
+	case "date":
+		return `"1990-12-10"`
+	case "json":
+		return `{"city":"London"}`
+	}
+	return `"Ada"`
+}
+
+var plainWord = regexp.MustCompile(`^[\w./:@-]+$`)
+
+// quote makes text one word for a shell.
+func quote(text string) string {
+	if plainWord.MatchString(text) {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}

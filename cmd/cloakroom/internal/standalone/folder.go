@@ -1,0 +1,161 @@
+// Package standalone owns the folder of `cloakroom up`: the configuration, data, share
+// and first tokens of a cluster that starts as one node. It founds the cluster, but does
+// not run it. A [Folder] is not safe for concurrent use.
+//
+// Founding is atomic. The node's data is made under another name before any other file,
+// and gets its own name last. While that other name exists, no node has ever run in the
+// folder, so the next attempt may replace every file.
+package standalone
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"cloakroom/cmd/cloakroom/internal/wholefile"
+	"cloakroom/internal/osfile"
+	"cloakroom/node"
+	"cloakroom/securemem"
+)
+
+// The names in a folder.
+const (
+	configFile  = "node.yaml"
+	shareFile   = "share"
+	dataDir     = "data"
+	foundingDir = ".cloakroom-founding" // becomes dataDir
+)
+
+// AppBudget is the budget of the application's token. It fits a shop of 200,000 people
+// in the hour of its import, when each login that is not found yet counts too.
+const AppBudget = "500000/1h"
+
+// Folder is a folder that this process has locked.
+type Folder struct {
+	dir  string
+	lock *os.File
+}
+
+// Open makes the folder if there is none, and locks it until Close. It writes nothing into
+// it. The error is [node.ErrTaken] if another process has the lock.
+func Open(dir string) (*Folder, error) {
+	if dir == "" {
+		return nil, errors.New("the name of the folder is empty")
+	}
+	dir, err := filepath.Abs(dir) // the printed commands must work in any terminal
+	if err != nil {
+		return nil, err
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, fmt.Errorf("make folder: %w", err)
+	}
+	lock, err := os.Open(dir)
+	if err != nil {
+		return nil, fmt.Errorf("open folder: %w", err)
+	}
+	if err = osfile.Lock(lock); errors.Is(err, osfile.ErrLocked) {
+		err = node.ErrTaken
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("lock %s: %w", dir, err), lock.Close())
+	}
+	return &Folder{dir, lock}, nil
+}
+
+// Close releases the lock.
+func (f *Folder) Close() error { return f.lock.Close() }
+
+// Config returns the path of the node's configuration file.
+func (f *Folder) Config() string { return f.path(configFile) }
+
+// Share returns the path of the share, which its owner may have moved away.
+func (f *Folder) Share() string { return f.path(shareFile) }
+
+// Token returns the path of the token of app, operator, access or auditor.
+func (f *Folder) Token(principal string) string { return f.path(principal + ".token") }
+
+// SaveCA writes the certificates that callers need for an API with internal TLS, and returns the path.
+func (f *Folder) SaveCA(pem []byte) (string, error) {
+	return f.path("ca.pem"), wholefile.Replace(f.path("ca.pem"), 0o644, pem)
+}
+
+func (f *Folder) path(name string) string { return filepath.Join(f.dir, name) }
+
+// Founded reports whether the folder has a node's configuration, and is not half founded.
+// It returns an error for a folder that holds something else.
+func (f *Folder) Founded() (bool, error) {
+	entries, err := os.ReadDir(f.dir)
+	if err != nil {
+		return false, fmt.Errorf("read folder: %w", err)
+	}
+	var names []string
+	for _, entry := range entries {
+		names = append(names, entry.Name())
+	}
+	names = slices.DeleteFunc(names, func(name string) bool { return name == "lost+found" || name == ".DS_Store" })
+	switch {
+	case len(names) == 0, slices.Contains(names, foundingDir) && !slices.Contains(names, dataDir):
+		return false, nil
+	case slices.Contains(names, configFile):
+		return true, nil
+	case slices.Contains(names, dataDir) && slices.Contains(names, "app.token"):
+		return false, fmt.Errorf("%s has lost its %s: restore that file, or copy it from a new folder of `cloakroom up`", f.dir, configFile)
+	}
+	return false, fmt.Errorf("%s holds other files, such as %s: name a new or empty folder", f.dir, names[0])
+}
+
+// Found founds a single-person cluster, in a folder that [Folder.Founded] has found free.
+// config is the text of the configuration file, and cfg names the node and its first schema.
+func (f *Folder) Found(config []byte, cfg node.InitConfig) error {
+	cfg.Folder, cfg.SinglePerson, cfg.AppBudgets = f.path(foundingDir), true, []string{AppBudget}
+	cfg.KeepDumpable = true // the node hardens this process next, and its self-tests need /proc/self
+	if err := f.resetFounding(); err != nil {
+		return err
+	}
+	made, err := node.Init(cfg)
+	if err != nil {
+		return err
+	}
+	defer made.Close() //nolint:errcheck // it only wipes memory
+	errs := []error{
+		wholefile.Replace(f.path(".gitignore"), 0o600, []byte("*\n")), // the folder is often in an application's repository
+		wholefile.Replace(f.Config(), 0o600, config),
+		writeSecret(f.Share(), made.Shares[0]),
+	}
+	for _, t := range made.Tokens {
+		errs = append(errs, writeSecret(f.Token(t.Principal), t.Token))
+	}
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+	if err := os.Rename(cfg.Folder, f.path(dataDir)); err != nil {
+		return err
+	}
+	return osfile.SyncFolder(f.lock)
+}
+
+// resetFounding removes what an interrupted attempt has left in foundingDir. That folder
+// itself stays, because it marks the other files as unused.
+func (f *Folder) resetFounding() error {
+	entries, err := os.ReadDir(f.path(foundingDir))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for _, entry := range entries {
+		err = errors.Join(err, os.Remove(filepath.Join(f.path(foundingDir), entry.Name())))
+	}
+	return err
+}
+
+// writeSecret writes a line straight from guarded memory, so that the node's heap gets no copy.
+func writeSecret(path string, secret *securemem.Secret) error {
+	file, err := wholefile.Overwrite(path, 0o600)
+	if err != nil {
+		return err
+	}
+	secret.Use(func(text []byte) { err = file.CommitWith(text, []byte("\n")) })
+	return err
+}

@@ -1,0 +1,70 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/schemafile"
+	"cloakroom/node"
+)
+
+// startSchema is the file that --schema of up or dev names.
+type startSchema struct {
+	path string
+	file *schemafile.File
+}
+
+// readStartSchema returns nil for an empty path.
+func (a *app) readStartSchema(path string) (*startSchema, error) {
+	if path == "" {
+		return nil, nil
+	}
+	text, err := a.input(path, "schema")
+	if err != nil {
+		return nil, err
+	}
+	file, err := schemafile.Parse(text)
+	if err != nil {
+		return nil, usagef("%s: %w", path, err)
+	}
+	return &startSchema{path, file}, nil
+}
+
+// declareIn makes the file's fields the only ones of a new cluster. A nil s changes nothing.
+func (s *startSchema) declareIn(cfg *node.Config) error {
+	if s == nil {
+		return nil
+	}
+	plan, err := s.file.Merge(client.Schema{}, nil)
+	if err == nil {
+		cfg.Schema, err = node.ParseSchema(plan.Document)
+	}
+	if err != nil {
+		return usagef("%s: %w", s.path, err)
+	}
+	return nil
+}
+
+// sync applies the file to a running cluster, and reports each change. It retires nothing.
+func (s *startSchema) sync(ctx context.Context, server *client.Client, report io.Writer) error {
+	current, err := server.Schema(ctx)
+	if err != nil {
+		return err
+	}
+	plan, err := s.file.Merge(current, nil)
+	if err != nil {
+		return usagef("%s: %w", s.path, err)
+	}
+	if len(plan.Changes) == 0 {
+		return nil
+	}
+	if _, err := server.SetSchema(ctx, plan.Document); err != nil {
+		return fmt.Errorf("%s: %w", s.path, err)
+	}
+	for _, change := range plan.Changes {
+		fmt.Fprintln(report, "schema:", change)
+	}
+	return nil
+}
