@@ -138,7 +138,7 @@ func newClientApp(t *testing.T) *clientApp {
 	proxy := httptest.NewTLSServer(http.StripPrefix("/cloakroom", forward))
 	t.Cleanup(proxy.Close)
 	app := &clientApp{t: t, fleet: f, env: []string{
-		"PROXY_URL=" + proxy.URL + "/cloakroom/", fmt.Sprint("FIRST_PID=", f.Node("n3").Process().cmd.Process.Pid),
+		"CLOAKROOM_PROGRAM=" + f.Program, "PROXY_URL=" + proxy.URL + "/cloakroom/", fmt.Sprint("FIRST_PID=", f.Node("n3").Process().cmd.Process.Pid),
 	}}
 	proxyCA := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: proxy.Certificate().Raw})
 	app.configure(token, proxyCA, append(addresses, n1.URL())...)

@@ -63,7 +63,7 @@ class Cloakroom {
   /** @type {api.Cloakroom["get"]} */
   async get(id, options) {
     const headers = readHeaders(this.#withPurpose(options));
-    return this.#find({ method: "GET", path: pathOf(id), headers, about: about(id) });
+    return this.#find({ method: "GET", path: pathOf(id), headers, about: [id.toLowerCase()] });
   }
 
   /** @type {api.Cloakroom["search"]} */
@@ -98,7 +98,7 @@ class Cloakroom {
     const { version, ttl } = options ?? {};
     const headers = { ...keyHeader(options), "If-Match": version && `"${version}"` };
     const body = encode({ fields, ttl });
-    return this.#store({ method: "PATCH", path: pathOf(id), headers, body, once: !version, about: about(id) }, id);
+    return this.#store({ method: "PATCH", path: pathOf(id), headers, body, once: !version }, id);
   }
 
   /** @type {api.Cloakroom["erase"]} */
@@ -123,7 +123,7 @@ class Cloakroom {
   /** @type {api.Cloakroom["tieSource"]} */
   async tieSource(id, { issuer, subject }) {
     const body = encode({ issuer, subject });
-    return this.#store({ method: "PUT", path: `${pathOf(id)}/source`, body, about: about(id) });
+    return this.#store({ method: "PUT", path: `${pathOf(id)}/source`, body }, id);
   }
 
   cacheStats() {
@@ -179,7 +179,8 @@ class Cloakroom {
       if (index) this.#shared.writes.add(body.id, index);
       return { id: body.id, version: body.version, index, created: status === 201 };
     } catch (error) {
-      if (call.about && error instanceof CloakroomError && error.outcomeUnknown) this.#shared.writes.add(call.about[0]);
+      if (changes && error instanceof CloakroomError && error.outcomeUnknown)
+        this.#shared.writes.add(changes.toLowerCase());
       throw error;
     }
   }
@@ -215,11 +216,6 @@ function pathOf(id) {
 /** @param {api.WriteOptions} [options] */
 function keyHeader(options) {
   return { "Idempotency-Key": options?.idempotencyKey || crypto.randomUUID() };
-}
-
-/** @param {string} id */
-function about(id) {
-  return [id.toLowerCase()];
 }
 
 module.exports = { Cloakroom };

@@ -10,7 +10,7 @@ const { badAnswer, CloakroomError, problem, retryAfter } = require("./errors.js"
  * @property {string} [body]
  * @property {string[]} [olderBodies] The bodies for nodes that refuse a member of `body`, newest first.
  * @property {string} [actor]
- * @property {string[]} [about] The people whose recent writes it must see. A read without it must see everybody's.
+ * @property {string[]} [about] The people whose recent writes a read must see. Without it, it must see everybody's.
  * @property {string} [expect] A member that every good answer has.
  * @property {number} [reads] How many people it reads. A write has none.
  * @property {boolean} [once] It is not safe to repeat.

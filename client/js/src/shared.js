@@ -27,8 +27,7 @@ class Shared {
 
   /** @param {Call} call */
   send(call) {
-    const seesWrites = call.reads || call.about;
-    return seesWrites ? this.writes.send(call, (call) => this.#cluster.send(call)) : this.#cluster.send(call);
+    return call.reads ? this.writes.send(call, (call) => this.#cluster.send(call)) : this.#cluster.send(call);
   }
 
   /**

@@ -8,7 +8,7 @@ const demand = ({ headers }) => headers["cloakroom-consistency"] ?? headers["clo
 const wrote = (id, index) => json(200, { id, version: "01" }, { "Cloakroom-Index": index });
 const nobody = (response, { ids }) => json(200, { id: ID, ids: [], subjects: {}, missing: ids })(response);
 
-test("for one lease, calls about a person carry the index of their write", async (t) => {
+test("for one lease, reads of a person carry the index of their write", async (t) => {
   let now = 0;
   t.mock.method(performance, "now", () => now);
   const node = await fake(t, wrote(ID, "i1"), nobody);
@@ -20,13 +20,12 @@ test("for one lease, calls about a person carry the index of their write", async
     () => client.arrange([ID], "name"),
     () => client.search("name", { equals: "Ada" }),
     () => client.lookUp({ issuer: "i", subject: "s" }),
-    () => client.update(ID, {}),
   ];
   for (now of [3000, 4000]) {
     for (const call of calls) await call();
     await client.name(randomUUID());
   }
-  assert.deepEqual(node.requests.slice(1).map(demand), [...calls.map(() => "i1"), ...Array(8).fill(undefined)]);
+  assert.deepEqual(node.requests.slice(1).map(demand), [...calls.map(() => "i1"), ...Array(7).fill(undefined)]);
 });
 
 test("a read that one index cannot cover is linearizable", async (t) => {

@@ -27,7 +27,7 @@ class OwnWrites(Case):
         self.now = clock.start()
         self.addCleanup(clock.stop)
 
-    def test_for_one_lease_calls_about_a_person_carry_the_index_of_their_write(self):
+    def test_for_one_lease_reads_of_a_person_carry_the_index_of_their_write(self):
         node = self.fake(wrote(ID, "i1"), nobody)
         client = self.connect(node)
         client.as_actor("nurse").deposit({})
@@ -37,9 +37,8 @@ class OwnWrites(Case):
             client.arrange([ID], "name")
             client.search("name", equals="Ada")
             client.look_up(Source("i", "s"))
-            client.update(ID, {})
             client.name(uuid4())
-        self.assertEqual(demands(node.requests[1:]), ["i1"] * 6 + [None] * 8)
+        self.assertEqual(demands(node.requests[1:]), ["i1"] * 5 + [None] * 7)
 
     def test_a_read_that_one_index_cannot_cover_is_linearizable(self):
         bo, cy = str(uuid4()), str(uuid4())

@@ -22,7 +22,7 @@ class Call:
     """The bodies for nodes that refuse a member of `body`, newest first."""
     actor: str | None = None
     about: Sequence[str] = ()
-    """The people whose recent writes it must see. A read without any must see everybody's."""
+    """The people whose recent writes a read must see. Without any, it must see everybody's."""
     expect: str = "version"
     """A member that every good answer has."""
     reads: int = 0

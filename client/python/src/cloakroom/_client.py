@@ -148,7 +148,7 @@ class Cloakroom:
     ) -> Person | None:
         """Read all granted fields and the version. Return None if there is no such person."""
         headers = read_headers(purpose or self._purpose, after, linearizable)
-        found = self._find(Call("GET", _path(id), headers, about=_about(id), reads=1))
+        found = self._find(Call("GET", _path(id), headers, about=[str(id).lower()], reads=1))
         return Person(found["id"], found["version"], found["fields"]) if found else None
 
     def search(
@@ -274,9 +274,7 @@ class Cloakroom:
     ) -> Written:
         """Replace the named fields; None erases one. With `version`, fail if somebody else has written since."""
         headers = {**self._keyed(idempotency_key), "If-Match": version and f'"{version}"'}
-        call = Call(
-            "PATCH", _path(id), headers, encode(fields=dict(fields), ttl=ttl), about=_about(id), once=not version
-        )
+        call = Call("PATCH", _path(id), headers, encode(fields=dict(fields), ttl=ttl), once=not version)
         return self._store(call, changes=str(id))
 
     def erase(self, id: str | UUID) -> dict[str, Any]:
@@ -306,7 +304,7 @@ class Cloakroom:
     def tie_source(self, id: str | UUID, source: Source) -> Written:
         """Tie a login to an existing person."""
         body = encode(issuer=source.issuer, subject=source.subject)
-        return self._store(Call("PUT", f"{_path(id)}/source", self._headers(), body, about=_about(id)))
+        return self._store(Call("PUT", f"{_path(id)}/source", self._headers(), body), changes=str(id))
 
     def cache_stats(self) -> CacheStats | None:
         """Return the state of the cache, or None without one."""
@@ -369,7 +367,3 @@ def _path(id: str | UUID) -> str:
     if pseudonym := canonical(id):
         return f"/v1/subjects/{pseudonym}"
     raise CloakroomError("malformed-id", "the id is not a version-4 UUID")
-
-
-def _about(id: str | UUID) -> list[str]:
-    return [str(id).lower()]

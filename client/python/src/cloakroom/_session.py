@@ -24,7 +24,7 @@ class Session:
     def send(self, call: Call, changes: str | None = None) -> Answer:
         """Send the call. Drop the id `changes` from the cache, even if the call fails."""
         try:
-            return self._writes.send(call, self._cluster.send) if call.reads or call.about else self._cluster.send(call)
+            return self._writes.send(call, self._cluster.send) if call.reads else self._cluster.send(call)
         finally:
             if self.cache and changes:
                 self.cache.forget(changes)
@@ -34,8 +34,8 @@ class Session:
         try:
             answer = self.send(call, changes)
         except CloakroomError as error:
-            if call.about and error.outcome_unknown:
-                self._writes.add(call.about[0], None)
+            if changes and error.outcome_unknown:
+                self._writes.add(changes.lower(), None)
             raise
         if answer.index:
             self._writes.add(answer.body["id"], answer.index)
