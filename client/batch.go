@@ -57,12 +57,12 @@ func (c *Client) DepositBatchJSON(ctx context.Context, idempotencyKey string, bo
 	if err != nil {
 		return err
 	}
-	index := answer.header.Get("Cloakroom-Index")
+	index := answer.header.Get(indexHeader)
 	hand := func(i int, d Deposited) {
 		if d.Err == nil {
 			d.Index = index // of all shards that the batch went to
 		}
-		c.forget(d.ID)
+		c.wrote(d)
 		each(i, d)
 	}
 	if err := batchResults(answer.body, n, hand); err != nil {

@@ -258,9 +258,9 @@ func (c *Client) forget(id cloakroom.Pseudonym) {
 	}
 }
 
-// key names what is asked of a subject.
+// key names what is asked of a subject. The actor, which has no zero byte, goes before it.
 func (q *Query) key() string {
-	return q.Form + "\x00" + q.Purpose + "\x00" + strings.Join(q.Fields, "\x00")
+	return "\x00" + q.Form + "\x00" + q.Purpose + "\x00" + strings.Join(q.Fields, "\x00")
 }
 
 // cacheable reports whether an answer may be as old as the cache's.

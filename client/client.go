@@ -33,6 +33,8 @@ type Client struct {
 	current    atomic.Pointer[endpoint] // where new calls begin
 	pageTime   atomic.Int64             // how long a node has lately taken for a page, in ns
 	cache      *cache                   // nil: none
+	token      *tokenSource
+	writes     ownWrites
 }
 
 // New checks the configuration and returns a client. It does not connect,
@@ -44,10 +46,11 @@ type Client struct {
 func New(cfg Config) (*Client, error) {
 	ownTimeout := cfg.Timeout != 0
 	cfg, bases, err := cfg.withDefaults()
-	if err != nil {
+	token, tokenErr := newTokenSource(&cfg)
+	if err := errors.Join(err, tokenErr); err != nil {
 		return nil, fmt.Errorf("configure client: %w", err)
 	}
-	c := &Client{cfg: cfg, ownTimeout: ownTimeout, nodes: newRing(bases)}
+	c := &Client{cfg: cfg, ownTimeout: ownTimeout, nodes: newRing(bases), token: token}
 	c.current.Store(&c.nodes[0])
 	if cfg.Cache != nil {
 		c.cache = c.startCache(*cfg.Cache)
@@ -87,7 +90,13 @@ type call struct {
 
 	resolve *resolveRequest // the body before encoding; nil for other calls
 	page    bool            // a read of up to pageIDs people
-	begun   time.Time       // set by do
+
+	about    []cloakroom.Pseudonym // a read must see this client's writes of these people
+	aboutAll bool                  // or of everybody
+	changes  *cloakroom.Pseudonym  // the person whom a write names
+
+	begun time.Time // set by do
+	actor string    // set by do
 }
 
 // reply is the answer to a call.
@@ -124,23 +133,44 @@ func (c *Client) exchange(ctx context.Context, to *endpoint, call *call) (*reply
 	defer inUse.Wait()
 	attempt, cancel := context.WithTimeout(ctx, limit)
 	defer cancel() // before the wait: it makes net/http let go
-	req, err := c.request(attempt, to, call, &inUse)
+	resp, err := c.open(attempt, to, call, &inUse)
 	if err != nil {
-		return nil, err
-	}
-	resp, err := c.roundTrip(req)
-	if err != nil {
-		return nil, c.transportError(ctx, req.URL, limit, err)
+		return nil, c.transportError(ctx, to.base, limit, err)
 	}
 	defer resp.Body.Close()
 	body, err := readReply(resp)
 	if err != nil {
-		return nil, c.transportError(ctx, req.URL, limit, err)
+		return nil, c.transportError(ctx, to.base, limit, err)
 	}
 	if resp.StatusCode/100 != 2 {
 		return nil, parseProblem(resp.StatusCode, resp.Header, body, time.Now())
 	}
 	return &reply{status: resp.StatusCode, header: resp.Header, body: body}, nil
+}
+
+// open sends a request, and repeats it once if the token has changed. That is safe for
+// every call: a 401 means that nothing was done.
+func (c *Client) open(ctx context.Context, to *endpoint, call *call, inUse *sync.WaitGroup) (*http.Response, error) {
+	send := func(token Token) (*http.Response, error) {
+		req, err := c.request(ctx, to, call, token, inUse)
+		if err != nil {
+			return nil, err
+		}
+		return c.roundTrip(req)
+	}
+	token, err := c.token.get(ctx, false)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := send(token)
+	if err != nil || resp.StatusCode != http.StatusUnauthorized {
+		return resp, err
+	}
+	if next, err := c.token.get(ctx, true); err == nil && next != token {
+		resp.Body.Close()
+		return send(next)
+	}
+	return resp, nil
 }
 
 // roundTrip sends req under a new request id, and refuses an answer that repeats another.
@@ -163,12 +193,12 @@ func (c *Client) roundTrip(req *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-func (c *Client) request(ctx context.Context, to *endpoint, call *call, inUse *sync.WaitGroup) (*http.Request, error) {
+func (c *Client) request(ctx context.Context, to *endpoint, call *call, token Token, inUse *sync.WaitGroup) (*http.Request, error) {
 	u := *to.base
 	u.Path, u.RawQuery = call.path, call.query
 	req, err := http.NewRequestWithContext(ctx, call.method, u.String(), nil)
 	if err != nil {
-		return nil, errors.New("the request cannot be built")
+		return nil, errBadRequest
 	}
 	if call.body != nil {
 		req.Body = newBody(call, inUse)
@@ -176,8 +206,11 @@ func (c *Client) request(ctx context.Context, to *endpoint, call *call, inUse *s
 		req.GetBody = func() (io.ReadCloser, error) { return newBody(call, inUse), nil }
 		req.Header.Set("Content-Type", "application/json")
 	}
-	if !c.cfg.Token.IsZero() {
-		req.Header.Set("Authorization", "Bearer "+c.cfg.Token.text)
+	if !token.IsZero() {
+		req.Header.Set("Authorization", "Bearer "+token.text)
+	}
+	if call.actor != "" {
+		req.Header.Set("Cloakroom-Actor", call.actor)
 	}
 	if c.cfg.Purpose != "" && call.path != "/v1/resolve" { // there it stands in the body
 		req.Header.Set("Cloakroom-Purpose", c.cfg.Purpose)
@@ -208,6 +241,7 @@ func readReply(resp *http.Response) ([]byte, error) {
 }
 
 var (
+	errBadRequest   = errors.New("the request cannot be built")
 	errReplyTooLong = errors.New("the answer is too long")
 	errWrongAnswer  = errors.New("the answer belongs to another request")
 	errReply        = errors.New("the answer is not what the API promises: is this a Cloakroom server?")
@@ -243,6 +277,8 @@ func (c *Client) transportError(ctx context.Context, to *url.URL, limit time.Dur
 	var pin *FingerprintError
 	var record tls.RecordHeaderError
 	switch {
+	case errors.Is(err, ErrNoToken), errors.Is(err, errBadRequest):
+		return err
 	case errors.Is(err, context.DeadlineExceeded):
 		err = fmt.Errorf("%w after %v", err, limit.Round(time.Millisecond))
 	case errors.As(err, &pin) && dates.Refused(err) != nil:

@@ -31,6 +31,19 @@ type Config struct {
 	Addr string
 	// Token authenticates every call; the zero Token sends none.
 	Token Token
+	// TokenFile names a file that holds the token, instead of Token. The client reads it
+	// again after a second, and after a 401. While it is empty or missing, the last good
+	// token serves.
+	TokenFile string
+	// TokenFunc returns the current token, instead of Token. It runs for every request, on
+	// any goroutine, and must return when ctx ends. While it fails, the last good token serves.
+	TokenFunc func(ctx context.Context) (Token, error)
+	// Actor says on whose behalf the client calls, for a program that serves one person.
+	// A server uses [WithActor].
+	Actor string
+	// PartialBudget makes a resolve that is over the budget return the people who already
+	// count, and list the others in OverBudget. Otherwise it fails as a whole.
+	PartialBudget bool
 	// Purpose says why the client calls. A grant that lists purposes needs one for
 	// writes and erasures too. [Query.Purpose] overrides it for one read.
 	Purpose string
@@ -96,6 +109,9 @@ func (cfg Config) withDefaults() (Config, []*url.URL, error) {
 		filled, err := cfg.Cache.withDefaults()
 		faults = append(faults, err)
 		cfg.Cache = &filled
+	}
+	if cfg.Actor != "" {
+		faults = append(faults, checkActor(cfg.Actor))
 	}
 	if cfg.CACert != "" && cfg.Peer != nil {
 		faults = append(faults, errors.New("give CACert or Peer, not both"))

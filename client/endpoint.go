@@ -18,9 +18,10 @@ const (
 
 // endpoint is one address of the cluster. The endpoints of a client form a ring.
 type endpoint struct {
-	base     *url.URL
-	next     *endpoint
-	oldSince atomic.Pointer[time.Time] // when it last refused "partial"; nil: never
+	base          *url.URL
+	next          *endpoint
+	oldSince      atomic.Pointer[time.Time] // when it last refused "partial"; nil: never
+	noBudgetSince atomic.Pointer[time.Time] // the same for "partial_budget"
 }
 
 func newRing(bases []*url.URL) []endpoint {

@@ -128,21 +128,17 @@ func (c *Client) follow(ctx context.Context, to *endpoint, w *Watch, handle func
 	}
 	silence := time.AfterFunc(limit, func() { cancel(errSilent) })
 	defer silence.Stop()
-	req, err := c.request(ctx, to, &call{method: http.MethodGet, path: "/v1/events", header: [][2]string{
+	resp, err := c.open(ctx, to, &call{method: http.MethodGet, path: "/v1/events", header: [][2]string{
 		{"Last-Event-ID", w.Cursor}, {"Accept", "text/event-stream"},
 	}}, nil)
 	if err != nil {
-		return err
-	}
-	resp, err := c.roundTrip(req)
-	if err != nil {
-		return c.transportError(ctx, req.URL, limit, err)
+		return c.transportError(ctx, to.base, limit, err)
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
 		body, err := readReply(resp)
 		if err != nil {
-			return c.transportError(ctx, req.URL, limit, err)
+			return c.transportError(ctx, to.base, limit, err)
 		}
 		return parseProblem(resp.StatusCode, resp.Header, body, time.Now())
 	}
@@ -150,7 +146,7 @@ func (c *Client) follow(ctx context.Context, to *endpoint, w *Watch, handle func
 	for {
 		m, err := stream.next()
 		if err != nil {
-			return c.transportError(ctx, req.URL, w.Silence, err)
+			return c.transportError(ctx, to.base, w.Silence, err)
 		}
 		e, err := m.event(begun, time.Now())
 		if err != nil {

@@ -1,19 +1,23 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"strings"
+	"time"
 
 	"cloakroom"
 )
 
 // Page is the answer of [Client.ResolveText]. It spells each id as the caller
-// did. Every id is in exactly one of its four members.
+// did. Every id is in exactly one of its five lists.
 type Page struct {
 	Subjects    map[string]Fields // two spellings of one id share their Fields
 	Missing     []string          // no such subject, or not for this caller
 	Unavailable []string          // no answer: ask again
 	Invalid     []InvalidID       // not pseudonyms
+	OverBudget  []string          // not read, because the budget is used up; only with [Config.PartialBudget]
+	RetryAfter  time.Duration     // until those in OverBudget fit; 0 if so many never do
 }
 
 // InvalidID points to a text that is not a pseudonym.
@@ -42,18 +46,20 @@ func (c *Client) ResolveText(ctx context.Context, ids []string, q Query) (*Page,
 		}
 	}
 	result, err := c.resolve(ctx, valid, &q)
-	missing := make(map[cloakroom.Pseudonym]bool, len(result.Missing))
+	page.RetryAfter = result.RetryAfter
+	listOf := make(map[cloakroom.Pseudonym]*[]string, len(result.Missing)+len(result.OverBudget))
 	for _, id := range result.Missing {
-		missing[id] = true
+		listOf[id] = &page.Missing
+	}
+	for _, id := range result.OverBudget {
+		listOf[id] = &page.OverBudget
 	}
 	for i, id := range valid {
-		switch fields, found := result.Subjects[id]; {
-		case found:
+		if fields, found := result.Subjects[id]; found {
 			page.Subjects[spelled[i]] = fields
-		case missing[id]:
-			page.Missing = append(page.Missing, spelled[i])
-		default:
-			page.Unavailable = append(page.Unavailable, spelled[i])
+		} else {
+			list := cmp.Or(listOf[id], &page.Unavailable)
+			*list = append(*list, spelled[i])
 		}
 	}
 	return page, err

@@ -9,7 +9,7 @@ import (
 	"cloakroom"
 )
 
-// oldFor is how long the client remembers that a node does not know "partial".
+// oldFor is how long the client remembers that a node does not know a member.
 // The node may have been upgraded by then.
 const oldFor = time.Minute
 
@@ -20,12 +20,39 @@ type resolveRequest struct {
 	Form    string   `json:"form,omitempty"`
 	Purpose string   `json:"purpose,omitempty"`
 	Partial bool     `json:"partial,omitempty"`
+
+	PartialBudget bool `json:"partial_budget,omitempty"`
 }
 
-// sendResolve asks with "partial". A node of the first release answers 400 to
+// sendResolve asks with "partial_budget" if the caller wants it. A node up to 0.2.0
+// answers 400 to that member, and is asked again without it.
+func (c *Client) sendResolve(ctx context.Context, to *endpoint, call *call) (answer *reply, err error) {
+	if !call.resolve.PartialBudget {
+		return c.sendPartial(ctx, to, call)
+	}
+	known := isRecent(to.noBudgetSince.Load())
+	if !known {
+		if answer, err = c.exchange(ctx, to, call); !isBadRequest(err) {
+			return answer, err
+		}
+	}
+	older, request := *call, *call.resolve
+	older.resolve, request.PartialBudget = &request, false
+	if older.body, err = encode(request); err != nil {
+		return nil, err
+	}
+	if answer, err = c.sendPartial(ctx, to, &older); err == nil && !known { // so the member was the cause
+		to.noBudgetSince.Store(new(time.Now()))
+	}
+	return answer, err
+}
+
+func isRecent(refused *time.Time) bool { return refused != nil && time.Since(*refused) < oldFor }
+
+// sendPartial asks with "partial". A node of the first release answers 400 to
 // that member, and is asked again without it.
-func (c *Client) sendResolve(ctx context.Context, to *endpoint, call *call) (*reply, error) {
-	if since := to.oldSince.Load(); since != nil && time.Since(*since) < oldFor {
+func (c *Client) sendPartial(ctx context.Context, to *endpoint, call *call) (*reply, error) {
+	if isRecent(to.oldSince.Load()) {
 		return c.sendStrict(ctx, to, *call)
 	}
 	answer, err := c.exchange(ctx, to, call)

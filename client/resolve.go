@@ -12,11 +12,13 @@ import (
 )
 
 // Resolved is the answer to a resolve. Every id asked for stands in exactly
-// one of the three.
+// one of the four lists.
 type Resolved struct {
 	Subjects    map[cloakroom.Pseudonym]Fields // a subject without the asked fields has none
 	Missing     []cloakroom.Pseudonym          // no such subject, or not for this caller
 	Unavailable []cloakroom.Pseudonym          // their shard could not answer in time: ask again
+	OverBudget  []cloakroom.Pseudonym          // not read, because the budget is used up; only with [Config.PartialBudget]
+	RetryAfter  time.Duration                  // until those in OverBudget fit; 0 if so many never do
 }
 
 // Resolve turns pseudonyms into values. Duplicates are asked for once, and
@@ -37,9 +39,13 @@ func (c *Client) Resolve(ctx context.Context, ids []cloakroom.Pseudonym, q Query
 func (c *Client) resolve(ctx context.Context, ids []cloakroom.Pseudonym, q *Query) (*Resolved, error) {
 	ids = distinct(ids)
 	result := &Resolved{Subjects: make(map[cloakroom.Pseudonym]Fields, len(ids))}
+	actor, err := c.actor(ctx)
+	if err != nil {
+		return result, fmt.Errorf("resolve: %w", err)
+	}
 	cache, query := c.cache, ""
 	if cache != nil && q.cacheable() {
-		query = q.key()
+		query = actor + q.key() // the cache serves only an actor whose read a node has recorded
 		ids = cache.lookup(ids, query, result)
 	} else {
 		cache = nil
@@ -57,11 +63,16 @@ func (c *Client) resolve(ctx context.Context, ids []cloakroom.Pseudonym, q *Quer
 		case errors.Is(err, cloakroom.ErrUnavailable):
 			unavailable = err
 			result.Unavailable = append(result.Unavailable, part...)
+		case c.cfg.PartialBudget && errors.Is(err, cloakroom.ErrBudgetExceeded): // an older node refuses the whole request
+			result.OverBudget = append(result.OverBudget, part...)
+			if p, ok := errors.AsType[*Problem](err); ok {
+				result.RetryAfter = p.RetryAfter
+			}
 		default:
 			return result, err
 		}
 	}
-	if unavailable != nil && len(result.Subjects) == 0 && len(result.Missing) == 0 {
+	if unavailable != nil && len(result.Subjects)+len(result.Missing)+len(result.OverBudget) == 0 {
 		return result, unavailable
 	}
 	return result, nil
@@ -83,7 +94,7 @@ func distinct(ids []cloakroom.Pseudonym) []cloakroom.Pseudonym {
 // resolvePart asks for at most MaxResolveIDs ids and adds what it learns.
 func (c *Client) resolvePart(ctx context.Context, ids []cloakroom.Pseudonym, q *Query, result *Resolved) error {
 	const verb = "resolve"
-	request := &resolveRequest{texts(ids), q.Fields, q.Form, cmp.Or(q.Purpose, c.cfg.Purpose), true}
+	request := &resolveRequest{texts(ids), q.Fields, q.Form, cmp.Or(q.Purpose, c.cfg.Purpose), true, c.cfg.PartialBudget}
 	body, err := encode(request)
 	if err != nil {
 		return fmt.Errorf("%s: %w", verb, err)
@@ -92,7 +103,7 @@ func (c *Client) resolvePart(ctx context.Context, ids []cloakroom.Pseudonym, q *
 	headers[0][1] = "" // the purpose stands in the body
 	answer, err := c.do(ctx, &call{
 		verb: verb, method: http.MethodPost, path: "/v1/resolve", body: body, header: headers, repeat: true,
-		resolve: request, page: len(ids) <= pageIDs,
+		resolve: request, page: len(ids) <= pageIDs, about: ids,
 	})
 	if err != nil {
 		return err
@@ -114,6 +125,7 @@ func (r *Resolved) add(verb string, answer *reply, asked []cloakroom.Pseudonym) 
 		Subjects    map[string]Fields `json:"subjects"`
 		Missing     []string          `json:"missing"`
 		Unavailable []string          `json:"unavailable"`
+		OverBudget  []string          `json:"over_budget"`
 		Invalid     []InvalidID       `json:"invalid"`
 	}
 	if err := decode(verb, answer.body, &wire); err != nil {
@@ -125,7 +137,7 @@ func (r *Resolved) add(verb string, answer *reply, asked []cloakroom.Pseudonym) 
 		}
 		r.Missing = append(r.Missing, asked[invalid.Position])
 	}
-	if len(wire.Subjects)+len(wire.Missing)+len(wire.Unavailable)+len(wire.Invalid)+len(answer.leftOut) != len(asked) {
+	if len(wire.Subjects)+len(wire.Missing)+len(wire.Unavailable)+len(wire.OverBudget)+len(wire.Invalid)+len(answer.leftOut) != len(asked) {
 		return fmt.Errorf("%s: %w", verb, errReply)
 	}
 	for text, fields := range wire.Subjects {
@@ -135,11 +147,15 @@ func (r *Resolved) add(verb string, answer *reply, asked []cloakroom.Pseudonym) 
 		}
 		r.Subjects[id] = fields
 	}
-	var err1, err2 error
+	var err1, err2, err3 error
 	r.Missing, err1 = appendIDs(r.Missing, wire.Missing)
 	r.Unavailable, err2 = appendIDs(r.Unavailable, wire.Unavailable)
-	if err1 != nil || err2 != nil {
+	r.OverBudget, err3 = appendIDs(r.OverBudget, wire.OverBudget)
+	if errors.Join(err1, err2, err3) != nil {
 		return fmt.Errorf("%s: %w", verb, errReply)
+	}
+	if len(wire.OverBudget) > 0 {
+		r.RetryAfter = retryAfter(answer.header.Get("Retry-After"), time.Now())
 	}
 	return nil
 }

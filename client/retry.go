@@ -23,15 +23,20 @@ func (c *Client) do(ctx context.Context, call *call) (answer *reply, err error) 
 		defer time.AfterFunc(slowCall, c.cfg.Slow).Stop()
 	}
 	call.begun = time.Now()
-	if call.repeat && len(c.nodes) > 1 {
-		answer, err = c.hedge(ctx, *call)
-	} else {
-		answer, err = c.inTurn(ctx, call)
+	if call.actor, err = c.actor(ctx); err == nil {
+		answer, err = c.seeOwnWrites(ctx, call)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", call.verb, err)
 	}
 	return answer, nil
+}
+
+func (c *Client) dispatch(ctx context.Context, call *call) (*reply, error) {
+	if call.repeat && len(c.nodes) > 1 {
+		return c.hedge(ctx, *call)
+	}
+	return c.inTurn(ctx, call)
 }
 
 // inTurn makes one attempt at a time. It serves a single address, and calls

@@ -77,7 +77,7 @@ func (c *Client) Search(ctx context.Context, s Search) (*Hits, error) {
 	q := Query{Purpose: s.Purpose, After: s.After, Level: s.Level}
 	err = c.doInto(ctx, &call{
 		verb: verb, method: http.MethodPost, path: "/v1/search", body: body, header: q.headers(), repeat: true,
-		page: s.Limit <= pageIDs,
+		page: s.Limit <= pageIDs, aboutAll: true,
 	}, &wire)
 	if err != nil {
 		return nil, err

@@ -44,14 +44,14 @@ func (c *Client) FindOrCreate(ctx context.Context, source Source, s Subject) (De
 // one), or [cloakroom.ErrNotFound]. It changes nothing, and sees every acknowledged write.
 func (c *Client) LookUp(ctx context.Context, source Source, domain string) (Deposited, error) {
 	return c.sendSource(ctx, &call{verb: "look up subject", method: http.MethodPost, path: "/v1/subjects/by-source/lookup",
-		header: [][2]string{{"Cloakroom-Consistency", "linearizable"}}}, source, domain)
+		header: [][2]string{{consistencyHeader, "linearizable"}}}, source, domain)
 }
 
 // TieSource makes a source lead to an existing subject. It returns [cloakroom.ErrConflict]
 // if the source belongs to another subject, or if this one has another source of that
 // issuer. Calling it again is safe.
 func (c *Client) TieSource(ctx context.Context, id cloakroom.Pseudonym, source Source) (Deposited, error) {
-	return c.sendSource(ctx, &call{verb: "tie source", method: http.MethodPut, path: subjectPath(id) + "/source"}, source, "")
+	return c.sendSource(ctx, &call{verb: "tie source", method: http.MethodPut, path: subjectPath(id) + "/source", changes: &id}, source, "")
 }
 
 func (c *Client) sendSource(ctx context.Context, call *call, source Source, domain string) (_ Deposited, err error) {

@@ -50,7 +50,7 @@ type Change struct {
 type Deposited struct {
 	ID      cloakroom.Pseudonym
 	Version string // opaque, for Patch
-	Index   string // opaque, for Query.After
+	Index   string // opaque, for another client's Query.After
 	Created bool   // false: an existing subject was replaced or changed
 	Err     error  // one item of a batch failed: a *Problem
 }
@@ -60,7 +60,7 @@ type Query struct {
 	Fields  []string
 	Form    string // "masked", or "" for the fullest that is granted; only for Resolve
 	Purpose string // "": [Config.Purpose]
-	After   string // the Index of a write the answer must include
+	After   string // the Index of another client's write that the answer must include
 	Level   cloakroom.Level
 }
 
@@ -72,8 +72,8 @@ func (q *Query) headers() [][2]string {
 	}
 	return [][2]string{
 		{"Cloakroom-Purpose", q.Purpose},
-		{"Cloakroom-Consistency", level},
-		{"Cloakroom-Index", q.After},
+		{consistencyHeader, level},
+		{indexHeader, q.After},
 	}
 }
 
@@ -195,7 +195,7 @@ func (c *Client) Put(ctx context.Context, s Subject) (Deposited, error) {
 		return Deposited{}, fmt.Errorf("%s: %w", verb, err)
 	}
 	return c.write(ctx, &call{
-		verb: verb, method: http.MethodPut, path: subjectPath(s.ID), body: body,
+		verb: verb, method: http.MethodPut, path: subjectPath(s.ID), body: body, changes: &s.ID,
 		header: [][2]string{{"Idempotency-Key", s.IdempotencyKey}},
 	})
 }
@@ -222,9 +222,9 @@ func (c *Client) Change(ctx context.Context, id cloakroom.Pseudonym, change Chan
 		match = `"` + change.Version + `"`
 	}
 	return c.write(ctx, &call{
-		verb: verb, method: http.MethodPatch, path: subjectPath(id), body: body,
+		verb: verb, method: http.MethodPatch, path: subjectPath(id), body: body, changes: &id,
 		repeat: change.IdempotencyKey != "" && change.Version != "",
-		header: [][2]string{{"If-Match", match}, {"Idempotency-Key", change.IdempotencyKey}, {"Cloakroom-Index", change.After}},
+		header: [][2]string{{"If-Match", match}, {"Idempotency-Key", change.IdempotencyKey}, {indexHeader, change.After}},
 	})
 }
 
@@ -232,6 +232,10 @@ func (c *Client) Change(ctx context.Context, id cloakroom.Pseudonym, change Chan
 func (c *Client) write(ctx context.Context, call *call) (Deposited, error) {
 	answer, err := c.do(ctx, call)
 	if err != nil {
+		if call.changes != nil && !isVerdict(err) { // it may have been done
+			c.forget(*call.changes)
+			c.writes.add(*call.changes, "")
+		}
 		return Deposited{}, err
 	}
 	var wire struct {
@@ -245,12 +249,17 @@ func (c *Client) write(ctx context.Context, call *call) (Deposited, error) {
 	if err != nil {
 		return Deposited{}, fmt.Errorf("%s: %w", call.verb, errReply)
 	}
-	c.forget(id)
-	return Deposited{
-		ID: id, Version: wire.Version,
-		Index:   answer.header.Get("Cloakroom-Index"),
-		Created: answer.status == http.StatusCreated,
-	}, nil
+	done := Deposited{ID: id, Version: wire.Version, Index: answer.header.Get(indexHeader), Created: answer.status == http.StatusCreated}
+	c.wrote(done)
+	return done, nil
+}
+
+// wrote makes later reads see a write.
+func (c *Client) wrote(d Deposited) {
+	c.forget(d.ID)
+	if d.Index != "" {
+		c.writes.add(d.ID, d.Index)
+	}
 }
 
 // Get reads one subject, in the fullest form that is granted. Another form can
@@ -266,7 +275,7 @@ func (c *Client) Get(ctx context.Context, id cloakroom.Pseudonym, q Query) (Foun
 	}
 	answer, err := c.do(ctx, &call{
 		verb: verb, method: http.MethodGet, path: subjectPath(id), query: query,
-		header: q.headers(), repeat: true,
+		header: q.headers(), repeat: true, about: []cloakroom.Pseudonym{id},
 	})
 	if err != nil {
 		return Found{}, err

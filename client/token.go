@@ -20,10 +20,10 @@ const maxTokenBytes = 4096
 // in logs.
 type Token struct{ text string }
 
-// NewToken makes a token of its text, without surrounding white space. It
-// refuses what could not stand in a header.
+// NewToken makes a token of its text, without a byte order mark and surrounding white
+// space. It refuses what could not stand in a header.
 func NewToken(text []byte) (Token, error) {
-	text = bytes.TrimSpace(text)
+	text = bytes.TrimSpace(bytes.TrimPrefix(text, []byte("\ufeff")))
 	if len(text) == 0 {
 		return Token{}, fmt.Errorf("the token is empty")
 	}

@@ -1,6 +1,6 @@
-// Package clienttest is a stand-in for a Cloakroom server, for tests of what
-// calls one. It keeps subjects in a map, checks no more than the callers need
-// to see refused, and lets a test break any request.
+// Package clienttest helps to test code that calls Cloakroom. [StartNode] runs a real
+// node. [Server] is a stand-in that needs no program: it keeps subjects in a map, checks
+// no more than the callers need to see refused, and lets a test break any request.
 package clienttest
 
 import (

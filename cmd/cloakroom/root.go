@@ -31,6 +31,7 @@ type app struct {
 	door                    door   // to which addr leads
 	fingerprint             string // of the server
 	purpose                 string // of a write
+	actor                   string // on whose behalf a data command calls
 	timeout                 time.Duration
 	json                    bool
 	hasBar                  bool   // the command shows its progress itself
@@ -86,6 +87,7 @@ Exit codes: 0 done, 1 failed or the outcome is unknown, 2 wrong usage, 3 not now
 	root.AddCommand(a.dev(), a.up(), a.purposeFlag(a.deposit()), a.resolve(), a.search(), a.get(), a.erase(), a.events(), a.purposeFlag(a.importCommand()), a.exportCommand(),
 		a.node(), a.unseal(), a.recoverCommand(), a.nodes(), a.joinToken(), a.principals(), a.approvals(), a.domains(), a.settings(), a.audit(), a.canaries(), a.health(), a.status(), a.shards(), a.schema(), a.version(), a.man(root))
 	root.AddCommand(a.rightsCommands()...)
+	a.actorFlag(root)
 	acceptDays(root)
 	root.SetFlagErrorFunc(explainFlagError)
 	return root
@@ -123,9 +125,20 @@ func (a *app) purposeFlag(c *cobra.Command) *cobra.Command {
 	return c
 }
 
+// actorFlag gives --actor to the commands that read or change people.
+func (a *app) actorFlag(root *cobra.Command) {
+	for _, c := range root.Commands() {
+		switch c.Name() {
+		case "deposit", "resolve", "search", "get", "erase", "import", "export", "report", "hold", "flags", "restrict", "object", "sources":
+			c.PersistentFlags().StringVar(&a.actor, "actor", os.Getenv("CLOAKROOM_ACTOR"), "on whose behalf you call, for the audit log (CLOAKROOM_ACTOR)")
+			c.PersistentFlags().Lookup("actor").DefValue = "" // help would show it
+		}
+	}
+}
+
 // client returns a client made from the flags.
 func (a *app) client() (*client.Client, error) {
-	cfg := client.Config{Addr: a.addr, CACert: a.caCert, Purpose: a.purpose, Timeout: a.timeout, Total: a.timeout}
+	cfg := client.Config{Addr: a.addr, CACert: a.caCert, Purpose: a.purpose, Actor: a.actor, Timeout: a.timeout, Total: a.timeout}
 	if isTerminal(a.err) && !a.hasBar {
 		var once sync.Once // per command, however many requests it sends
 		cfg.Slow = func() { once.Do(func() { fmt.Fprintln(a.err, "No answer yet: waiting for a leader…") }) }

@@ -1,0 +1,82 @@
+package clienttest
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"cloakroom/client"
+)
+
+const startTimeout = time.Minute
+
+// NodeConfig says how to start a [Node]. The zero value works.
+type NodeConfig struct {
+	Program string   // its path; "": the variable CLOAKROOM_PROGRAM, or cloakroom on PATH
+	Schema  string   // the path of a schema file; "": the fields of `cloakroom dev`
+	Budgets []string // for the token, such as "100/1m"
+}
+
+// Node is a real node that keeps nothing on disk.
+type Node struct {
+	Addr   string
+	Token  client.Token   // may do everything
+	Client *client.Client // with the default configuration
+}
+
+// StartNode runs an empty node on a free port until the test ends. The node also ends
+// if the test process is killed.
+func StartNode(t testing.TB, cfg NodeConfig) *Node {
+	t.Helper()
+	cmd := cfg.command()
+	var log bytes.Buffer
+	cmd.Stderr = &log
+	// The system closes the node's standard input when this process ends, however it ends.
+	if _, err := cmd.StdinPipe(); err != nil {
+		t.Fatal(err)
+	}
+	out, err := cmd.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatalf("%v: put cloakroom on PATH, or set CLOAKROOM_PROGRAM", err)
+	}
+	kill := func() { _ = cmd.Process.Kill() } // it may have ended already
+	stop := func() { kill(); _ = cmd.Wait() } // a killed process always ends with an error
+	t.Cleanup(stop)
+	defer time.AfterFunc(startTimeout, kill).Stop()
+
+	node, token := &Node{}, []byte(nil)
+	if _, err := fmt.Fscanf(out, "ready %s\ntoken %s\n", &node.Addr, &token); err != nil {
+		stop()
+		t.Fatalf("%s dev ended before it was ready: %s", cmd.Path, bytes.TrimSpace(log.Bytes()))
+	}
+	if node.Token, err = client.NewToken(token); err != nil {
+		t.Fatal(err)
+	}
+	if node.Client, err = client.New(client.Config{Addr: node.Addr, Token: node.Token}); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(node.Client.Close)
+	return node
+}
+
+func (cfg NodeConfig) command() *exec.Cmd {
+	cmd := exec.Command(cmp.Or(cfg.Program, os.Getenv("CLOAKROOM_PROGRAM"), "cloakroom"), "dev", "--listen=127.0.0.1:0", "--watch-stdin")
+	if cfg.Schema != "" {
+		cmd.Args = append(cmd.Args, "--schema="+cfg.Schema)
+	}
+	for _, budget := range cfg.Budgets {
+		cmd.Args = append(cmd.Args, "--budget="+budget)
+	}
+	// The settings for a real cluster must not reach the node.
+	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "CLOAKROOM_") })
+	return cmd
+}
