@@ -14,6 +14,7 @@ FIRST    ?= 8200
 ARGS     ?=
 DIST     ?= dist
 ARCHES   ?= amd64 arm64
+DESKTOPS ?= darwin/amd64 darwin/arm64 windows/amd64
 
 # The Go command needs a home for its caches. Where there is none, one is made here.
 ifeq ($(strip $(HOME)),)
@@ -62,8 +63,8 @@ PACK         = $(GO) -C deploy/pack run . -go '$(GO)'
 DIST_PATH    = $(if $(filter /%,$(firstword $(DIST))),,$(CURDIR)/)$(or $(DIST),dist)
 RELEASED_DEB = bin/cloakroom_first-release.deb
 
-dist: ## build packages, archives, the image and SBOMs into DIST=dist; ARCHES=amd64 builds fewer, VERSION=1.2.3 names them
-	$(PACK) -out '$(DIST_PATH)' -arches '$(ARCHES)'
+dist: ## build packages, archives, the image, the clients and SBOMs into DIST=dist; ARCHES=amd64 DESKTOPS= builds fewer, VERSION=1.2.3 names them
+	$(PACK) -out '$(DIST_PATH)' -arches '$(ARCHES)' -desktops '$(DESKTOPS)'
 
 # The first release as a package, for tests of upgrades. There is none without its source.
 released-deb:

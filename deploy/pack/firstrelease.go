@@ -43,7 +43,7 @@ func (r *release) packFirstRelease(to string) error {
 		return err
 	}
 	m.pages[configPath] = file{data: auditSection.ReplaceAll(m.pages[configPath].data, []byte(recoverySection))}
-	p, err := r.program(source, runtime.GOARCH)
+	p, err := r.program(source, "linux", runtime.GOARCH)
 	if err != nil {
 		return err
 	}

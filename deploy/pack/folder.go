@@ -2,6 +2,7 @@ package main
 
 import (
 	"archive/tar"
+	"archive/zip"
 	"bytes"
 	"cmp"
 	"compress/gzip"
@@ -10,6 +11,7 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -49,6 +51,17 @@ func (f folder) read(source fs.FS, name string) error {
 	return nil
 }
 
+// readAll adds a file of source, or all files below a folder. It leaves out what editors
+// and Python put beside them.
+func (f folder) readAll(source fs.FS, top string) error {
+	return fs.WalkDir(source, top, func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() || strings.Contains("/"+name, "/.") || strings.Contains(name, "__pycache__/") || strings.HasSuffix(name, "~") {
+			return err
+		}
+		return f.read(source, name)
+	})
+}
+
 func (f folder) names() []string { return slices.Sorted(maps.Keys(f)) }
 
 // tar returns an archive of the files and the folders above them.
@@ -72,6 +85,25 @@ func (f folder) tar(date time.Time) []byte {
 			Uid: file.owner, Gid: file.owner, ModTime: date,
 		}))
 		_, err := w.Write(file.data)
+		inMemory(err)
+	}
+	inMemory(w.Close())
+	return out.Bytes()
+}
+
+// zip returns an archive of the files. The format has no dates before 1980.
+func (f folder) zip(date time.Time) []byte {
+	if date.Year() < 1980 {
+		date = time.Date(1980, 1, 1, 0, 0, 0, 0, time.UTC)
+	}
+	var out bytes.Buffer
+	w := zip.NewWriter(&out)
+	for _, name := range f.names() {
+		header := &zip.FileHeader{Name: name, Method: zip.Deflate, Modified: date}
+		header.SetMode(f[name].permissions())
+		entry, err := w.CreateHeader(header)
+		inMemory(err)
+		_, err = entry.Write(f[name].data)
 		inMemory(err)
 	}
 	inMemory(w.Close())

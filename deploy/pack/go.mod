@@ -3,6 +3,7 @@ module cloakroom/deploy/pack
 go 1.26.0
 
 require (
+	github.com/BurntSushi/toml v1.6.0 // pyproject.toml, for the metadata of the wheel
 	github.com/CycloneDX/cyclonedx-go v0.12.0 // the SBOM, and its published schema
 	github.com/distribution/reference v0.6.0 // the long form of an image's name, as Docker and containerd spell it
 	github.com/google/go-containerregistry v0.22.1 // the manifests and the configuration of the image

@@ -26,8 +26,8 @@ var licenceName = regexp.MustCompile(`(?i)^((un)?licen[cs]e|copying|copyright|no
 
 // libraries returns Go's standard library and the modules that the binary names. It
 // fails if one of them has no known licence.
-func (r *release) libraries(source, arch string, info *debug.BuildInfo) ([]library, error) {
-	list, err := output(source, buildEnvironment("linux", arch), r.goCommand, "list", "-deps",
+func (r *release) libraries(source, system, arch string, info *debug.BuildInfo) ([]library, error) {
+	list, err := output(source, buildEnvironment(system, arch), r.goCommand, "list", "-deps",
 		"-f", "{{if .Module}}{{.ImportPath}} {{.Module.Path}} {{.Module.Dir}}{{end}}", mainPackage)
 	if err != nil {
 		return nil, err

@@ -1,5 +1,5 @@
-// Pack builds the files of a release: Debian packages, archives, a container image,
-// SBOMs and checksums. `make dist` runs it, and ../README.md describes the files.
+// Pack builds the files of a release: Debian packages, archives, a container image, the
+// clients' packages, SBOMs and checksums. `make dist` runs it, and ../README.md describes the files.
 //
 // Its output depends only on the source, the version of Go and its flags. It is a
 // module of its own, so that users of the Go client get none of its dependencies.
@@ -9,7 +9,9 @@ import (
 	"cmp"
 	"flag"
 	"fmt"
+	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -38,10 +40,15 @@ func run() (err error) {
 	flag.StringVar(&r.goCommand, "go", "go", "the go command")
 	out := flag.String("out", "../../dist", "the folder for the files")
 	list := flag.String("arches", "amd64 arm64", "the architectures")
+	desktopList := flag.String("desktops", strings.Join(allDesktops, " "), "the other systems that get the command line")
 	first := flag.String("first-release", "", "write only the package of the first release, to this `file`")
 	flag.Parse()
 
 	arches, err := parseArches(*list)
+	if err != nil {
+		return err
+	}
+	desktops, err := parseDesktops(*desktopList)
 	if err != nil {
 		return err
 	}
@@ -55,7 +62,7 @@ func run() (err error) {
 	if r.identity, err = identify(r.tree, os.Getenv); err != nil {
 		return err
 	}
-	files, err := r.pack(arches)
+	files, err := r.pack(arches, desktops)
 	if err != nil {
 		return err
 	}
@@ -72,16 +79,30 @@ func parseArches(list string) ([]string, error) {
 }
 
 // pack returns the files of the release by name.
-func (r *release) pack(arches []string) (map[string][]byte, error) {
+func (r *release) pack(arches, desktops []string) (map[string][]byte, error) {
 	m, err := r.manual(r.tree)
 	if err != nil {
 		return nil, err
 	}
 	files := map[string][]byte{}
+	for dir, build := range map[string]func(fs.FS) (string, []byte, error){"js": r.npmPackage, "python": r.wheel} {
+		name, data, err := build(os.DirFS(filepath.Join(r.tree, "client", dir)))
+		if err != nil {
+			return nil, fmt.Errorf("pack client/%s: %w", dir, err)
+		}
+		files[name] = data
+	}
+	for _, target := range desktops {
+		name, data, err := r.desktop(target, m)
+		if err != nil {
+			return nil, err
+		}
+		files[name] = data
+	}
 	prefix := "cloakroom_" + r.version + "_"
 	var programs []*program
 	for _, arch := range arches {
-		p, err := r.program(r.tree, arch)
+		p, err := r.program(r.tree, "linux", arch)
 		if err != nil {
 			return nil, err
 		}

@@ -64,12 +64,15 @@ func TestBadSettingsAreRefusedByName(t *testing.T) {
 			t.Errorf("ARCHES=%q is accepted", list)
 		}
 	}
+	if _, err := parseDesktops("darwin/arm64 macos"); err == nil {
+		t.Error("DESKTOPS=macos is accepted")
+	}
 }
 
 func TestABuildReplacesOnlyThePreviousBuild(t *testing.T) {
 	out := t.TempDir()
 	sh(t, `touch "$1/cloakroom_notes"`, out)
-	check(t, publish(out, map[string][]byte{"cloakroom_1": nil}))
+	check(t, publish(out, map[string][]byte{"cloakroom_1": nil, "cloakroom-client-1.tgz": nil}))
 	check(t, publish(out, map[string][]byte{"cloakroom_2": nil}))
 	sh(t, `echo '00  photo' >>"$1/SHA256SUMS"`, out)
 	if publish(out, nil) == nil {

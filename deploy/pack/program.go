@@ -24,9 +24,9 @@ func (p *program) papers() folder {
 	return folder{"THIRD-PARTY-NOTICES": {data: p.notices}, "sbom.cdx.json": {data: p.sbom}}
 }
 
-// program builds the source in a folder for Linux.
-func (r *release) program(source, arch string) (*program, error) {
-	path, err := r.compile(source, "linux", arch)
+// program builds the source in a folder.
+func (r *release) program(source, system, arch string) (*program, error) {
+	path, err := r.compile(source, system, arch)
 	if err != nil {
 		return nil, err
 	}
@@ -38,7 +38,7 @@ func (r *release) program(source, arch string) (*program, error) {
 	if err != nil {
 		return nil, err
 	}
-	libraries, err := r.libraries(source, arch, info)
+	libraries, err := r.libraries(source, system, arch, info)
 	if err != nil {
 		return nil, err
 	}

@@ -51,7 +51,7 @@ func removePrevious(out string) error {
 	var names []string
 	for line := range strings.Lines(string(sums)) {
 		_, name, _ := strings.Cut(strings.TrimSpace(line), "  ")
-		if !strings.HasPrefix(name, "cloakroom_") || name != filepath.Base(name) {
+		if !strings.HasPrefix(name, "cloakroom_") && !strings.HasPrefix(name, "cloakroom-client-") || name != filepath.Base(name) {
 			return fmt.Errorf("%s lists files of something else: set DIST to another folder", list)
 		}
 		names = append(names, name)

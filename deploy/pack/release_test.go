@@ -35,7 +35,7 @@ func TestABuildElsewhereHasTheSameBytes(t *testing.T) {
 			tar -C "$1" --no-same-permissions --no-same-owner -x
 		cd "$1"; shift; unset MAKEFLAGS DIST
 		TZ=Asia/Kathmandu LC_ALL=C CLOAKROOM_ADDR=127.0.0.1:1 GOFLAGS=-tags=noerasure make dist "$@"`,
-		elsewhere, "VERSION="+d.version, "ARCHES="+strings.Join(d.arches, " "),
+		elsewhere, "VERSION="+d.version, "ARCHES="+strings.Join(d.arches, " "), "DESKTOPS="+strings.Join(d.desktops(t), " "),
 		"COMMIT="+image.Config.Labels["org.opencontainers.image.revision"], fmt.Sprint("SOURCE_DATE_EPOCH=", image.Created.Unix()))
 	equal(t, read(t, elsewhere, "dist", sumsName), read(t, d.dir, sumsName))
 }

@@ -205,6 +205,7 @@ var owners = map[string][]string{
 	"golang.org/x/time":                        {"node/api", "node"},
 	"pgregory.net/rapid":                       {"test"},
 
+	"github.com/BurntSushi/toml":             {"deploy/pack"},
 	"github.com/CycloneDX/cyclonedx-go":      {"deploy/pack"},
 	"github.com/distribution/reference":      {"deploy/pack"},
 	"github.com/google/go-containerregistry": {"deploy/pack"},

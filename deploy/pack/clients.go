@@ -1,0 +1,88 @@
+package main
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"strings"
+
+	"github.com/BurntSushi/toml"
+)
+
+// npmPackage returns the archive that `npm pack` would make of the JavaScript client, and its name.
+func (r *release) npmPackage(source fs.FS) (name string, data []byte, err error) {
+	var manifest struct {
+		Name, Version string
+		Files         []string
+	}
+	text, err := fs.ReadFile(source, "package.json")
+	if err == nil {
+		err = json.Unmarshal(text, &manifest)
+	}
+	if err != nil {
+		return "", nil, fmt.Errorf("read package.json: %w", err)
+	}
+	files, top := folder{}, folder{}
+	for _, entry := range append(manifest.Files, "package.json", "README.md", "LICENSE") {
+		if err := files.readAll(source, path.Clean(entry)); err != nil {
+			return "", nil, err
+		}
+	}
+	top.add("package", files)
+	return manifest.Name + "-" + manifest.Version + ".tgz", compress(top.tar(r.date)), nil
+}
+
+// pyproject has the keys of pyproject.toml that go into the wheel.
+type pyproject struct {
+	Project struct {
+		Name, Version, Description, Readme string
+		Python                             string `toml:"requires-python"`
+		Classifiers                        []string
+	}
+}
+
+// wheel returns the Python client as a wheel, and its name. The format is that of
+// https://packaging.python.org/en/latest/specifications/binary-distribution-format/.
+func (r *release) wheel(source fs.FS) (name string, data []byte, err error) {
+	var config pyproject
+	keys, err := toml.DecodeFS(source, "pyproject.toml", &config)
+	if err != nil {
+		return "", nil, fmt.Errorf("read pyproject.toml: %w", err)
+	}
+	for _, key := range keys.Undecoded() {
+		if key[0] == "project" {
+			return "", nil, fmt.Errorf("pyproject.toml has %s, which the wheel would lack: add it to deploy/pack/clients.go", key)
+		}
+	}
+	p, sources, papers := config.Project, folder{}, folder{}
+	if err := errors.Join(sources.readAll(source, "src/cloakroom"), papers.read(source, p.Readme), papers.read(source, "LICENSE")); err != nil {
+		return "", nil, err
+	}
+	files := folder{}
+	for name, file := range sources {
+		files[strings.TrimPrefix(name, "src/")] = file
+	}
+	metadata := fmt.Appendf(nil, "Metadata-Version: 2.1\nName: %s\nVersion: %s\nSummary: %s\nRequires-Python: %s\n", p.Name, p.Version, p.Description, p.Python)
+	for _, classifier := range p.Classifiers {
+		metadata = fmt.Appendf(metadata, "Classifier: %s\n", classifier)
+	}
+	name = strings.ReplaceAll(p.Name, "-", "_") + "-" + p.Version
+	info := name + ".dist-info"
+	files.add(info, folder{
+		"METADATA": {data: fmt.Appendf(metadata, "Description-Content-Type: text/markdown\n\n%s", papers[p.Readme].data)},
+		"WHEEL":    {data: []byte("Wheel-Version: 1.0\nGenerator: cloakroom-pack\nRoot-Is-Purelib: true\nTag: py3-none-any\n")},
+		"LICENSE":  papers["LICENSE"],
+	})
+	var record bytes.Buffer
+	for _, name := range files.names() {
+		sum := sha256.Sum256(files[name].data)
+		fmt.Fprintf(&record, "%s,sha256=%s,%d\n", name, base64.RawURLEncoding.EncodeToString(sum[:]), len(files[name].data))
+	}
+	files[info+"/RECORD"] = file{data: fmt.Appendf(record.Bytes(), "%s/RECORD,,\n", info)}
+	return name + "-py3-none-any.whl", files.zip(r.date), nil
+}
