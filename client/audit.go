@@ -28,6 +28,8 @@ type (
 	Readers = sysapi.Readers
 	// Reading stands for the reads of one person, of one kind, on one day in UTC.
 	Reading = sysapi.Reading
+	// HistoryEntry is a call about a person that showed no value.
+	HistoryEntry = sysapi.HistoryEntry
 	// SeenQuery asks whom a principal has read.
 	SeenQuery = sysapi.SeenQuery
 	// Seen is one page of the answer to it.

@@ -33,6 +33,18 @@ func (c *Client) CreatePrincipal(ctx context.Context, grant Grant) (Asked, error
 	return Asked{a.Name, []byte(a.Token), a.Hash, a.Expires}, err
 }
 
+// GrantChange names the parts of a grant that change.
+type GrantChange = sysapi.GrantChange
+
+// UpdateGrant changes the grant of a principal on every node, and returns the changes in words.
+// The principal keeps its token. If the grant gets wider and needs a second person, the call
+// fails with [cloakroom.ErrApproval] until that person has approved it.
+func (c *Client) UpdateGrant(ctx context.Context, name string, change GrantChange) (changes []string, err error) {
+	var update sysapi.GrantUpdate
+	err = c.change(ctx, "update grant", principalPath(name, "/grant"), change, &update)
+	return update.Changes, err
+}
+
 // ApprovePrincipal approves a request that somebody else made. It can be said
 // again.
 func (c *Client) ApprovePrincipal(ctx context.Context, name, hash string) error {

@@ -14,7 +14,7 @@ func (rg *registrar) Budgets() Budgets { return Budgets{rg} }
 
 // Claim has the directory decide on a claim of this node.
 func (b Budgets) Claim(ctx context.Context, claim directory.Claim) (directory.Allowance, error) {
-	claim.Holder, claim.Binary = b.registrar.life, b.Level() >= 2
+	claim.Holder, claim.Binary = b.registrar.life, b.Level() >= 2 && claim.Actor == ""
 	result, err := b.registrar.change(ctx, &directory.Command{Claim: &claim})
 	if err != nil {
 		return directory.Allowance{}, err

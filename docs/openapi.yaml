@@ -43,6 +43,7 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Actor" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/IdempotencyKey" }
@@ -88,6 +89,7 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Actor" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/IdempotencyKey" }
@@ -137,6 +139,7 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Actor" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/IdempotencyKey" }
@@ -191,6 +194,7 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Actor" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/IdempotencyKey" }
@@ -242,6 +246,7 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Actor" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
       requestBody:
@@ -277,6 +282,7 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Actor" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
@@ -317,6 +323,7 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Actor" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/IdempotencyKey" }
@@ -364,6 +371,7 @@ paths:
         - { $ref: "#/components/parameters/IfNoneMatch" }
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Actor" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
@@ -399,6 +407,7 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Actor" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/IdempotencyKey" }
@@ -455,6 +464,7 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Actor" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/IdempotencyKey" }
@@ -503,6 +513,7 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Actor" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/IdempotencyKey" }
@@ -545,6 +556,7 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Actor" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
@@ -588,6 +600,7 @@ paths:
           explode: false
           schema: { type: array, minItems: 1, items: { $ref: "#/components/schemas/Name" } }
         - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Actor" }
         - { $ref: "#/components/parameters/IfMatch" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
@@ -622,6 +635,7 @@ paths:
         person is restricted. An erased person has a report without values.
       parameters:
         - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Actor" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
       responses:
@@ -651,6 +665,7 @@ paths:
       description: |
         Needs the action `rights`.
       parameters:
+        - { $ref: "#/components/parameters/Actor" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
       responses:
@@ -679,6 +694,7 @@ paths:
         A restricted or objecting person is missing in reads for that purpose, and in reads that name no purpose.
         A hold refuses erasures and writes with 409 `held`, and keeps expired values from being wiped.
       parameters:
+        - { $ref: "#/components/parameters/Actor" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
       requestBody:
@@ -715,6 +731,7 @@ paths:
         Needs the action `erase` and the issuer. 409 means that the identity still leads to a person.
       parameters:
         - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Actor" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
       requestBody:
@@ -750,6 +767,7 @@ paths:
         Needs the action `rights` and the issuer.
       parameters:
         - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Actor" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
       requestBody:
@@ -791,6 +809,7 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Actor" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
@@ -833,6 +852,7 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Actor" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
@@ -871,6 +891,7 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Actor" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
@@ -957,6 +978,7 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Actor" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
@@ -999,6 +1021,7 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Actor" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
@@ -1064,6 +1087,7 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Actor" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
@@ -1114,6 +1138,7 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Actor" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
@@ -1204,6 +1229,7 @@ paths:
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
         - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Actor" }
         - { $ref: "#/components/parameters/Index" }
         - { $ref: "#/components/parameters/Traceparent" }
         - { $ref: "#/components/parameters/RequestId" }
@@ -1251,6 +1277,11 @@ components:
       in: header
       description: Why the caller asks; one of the schema's purposes.
       schema: { $ref: "#/components/schemas/Name" }
+    Actor:
+      name: Cloakroom-Actor
+      in: header
+      description: "The person on whose behalf the service calls, for the audit log: 1 to 256 bytes of UTF-8 without control characters. A grant can require it."
+      schema: { type: string, minLength: 1, maxLength: 256 }
     Index:
       name: Cloakroom-Index
       in: header
@@ -1646,6 +1677,9 @@ components:
             `A***`, `a***@***.org`. In an object, member names stay, strings become `***`, numbers 0 and booleans
             false.
         purpose: { $ref: "#/components/schemas/Name" }
+        partial_budget:
+          type: boolean
+          description: "If a budget has no room for all ids, answer for those that count already and list the others in `over_budget`, instead of 429."
         partial:
           type: boolean
           description: |
@@ -1662,6 +1696,7 @@ components:
           additionalProperties: { $ref: "#/components/schemas/Values" }
         missing: { type: array, items: { $ref: "#/components/schemas/Pseudonym" } }
         unavailable: { type: array, minItems: 1, items: { $ref: "#/components/schemas/Pseudonym" } }
+        over_budget: { type: array, items: { $ref: "#/components/schemas/Pseudonym" }, description: "Present only with `partial_budget`. If it is not empty, `Retry-After` says when these may fit. A request that can never fit gets no such header." }
         invalid: { type: array, items: { $ref: "#/components/schemas/InvalidId" }, description: "Present only with `partial`." }
     Search:
       type: object

@@ -432,6 +432,32 @@ paths:
           content:
             application/json: { schema: { $ref: "#/components/schemas/Empty" } }
         default: { $ref: "#/components/responses/Problem" }
+  /v1/sys/principals/{name}/grant:
+    post:
+      operationId: updateGrant
+      tags: [principals]
+      summary: "Change what a principal may do, and keep its token"
+      description: |
+        Needs the action `access` and level 2. A wider grant answers 409 `approval-needed` until a second person has
+        approved, if creating it would need one. The call returns when the change applies on every node.
+      parameters:
+        - { $ref: "#/components/parameters/Name" }
+      requestBody:
+        required: true
+        content:
+          application/json: { schema: { $ref: "#/components/schemas/GrantChange" } }
+      responses:
+        "200":
+          description: "Done."
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [changes]
+                properties:
+                  changes: { type: array, items: { type: string }, description: "In words. Empty if the grant was so already." }
+        default: { $ref: "#/components/responses/Problem" }
   /v1/sys/principals/{name}/confirm:
     post:
       operationId: confirmPrincipal
@@ -680,7 +706,7 @@ paths:
     post:
       operationId: queryReaders
       tags: [audit]
-      summary: "Show who has read a person"
+      summary: "Show who has read and changed a person"
       description: |
         Needs the action `audit`. An answer with gaps is 200 too: check `complete`.
       requestBody:
@@ -1071,6 +1097,9 @@ components:
         issuers: { type: array, items: { type: string } }
         all_issuers: { type: boolean }
         budgets: { type: array, maxItems: 4, items: { type: string }, description: "Limits on distinct people, such as 100/1m, or the word none alone. With access.strict, a grant that reads gets 20000/1h by default." }
+        require_actor: { type: boolean, description: "Calls about people need the header Cloakroom-Actor. Needs level 2." }
+        actor_budgets: { type: array, maxItems: 4, items: { type: string }, description: "Budgets for each actor. They imply require_actor." }
+        warnings: { $ref: "#/components/schemas/GrantWarnings" }
         used:
           type: array
           readOnly: true
@@ -1087,6 +1116,30 @@ components:
         wrap: { type: string, description: "Makes token_hash the hash of a single-use code that lasts this long, such as 24h." }
         tokens: { $ref: "#/components/schemas/Tokens" }
         state: { type: string, enum: [live, suspended, expired, revoked], readOnly: true, description: "Present once the principal has been created." }
+    GrantWarnings:
+      type: array
+      readOnly: true
+      items: { type: string }
+      description: "What the grant has but can never do, each with its remedy."
+    GrantChange:
+      type: object
+      additionalProperties: false
+      description: "Each member replaces that part of the grant."
+      properties:
+        add: { type: boolean, description: "Adds actions, fields, domains, purposes and issuers instead." }
+        actions: { type: array, items: { type: string } }
+        fields: { type: array, items: { $ref: "#/components/schemas/Name" } }
+        all_fields: { type: boolean }
+        form: { type: string, enum: [plain, masked] }
+        domains: { type: array, items: { $ref: "#/components/schemas/Name" } }
+        all_domains: { type: boolean }
+        purposes: { type: array, items: { $ref: "#/components/schemas/Name" }, description: "Or the word any alone." }
+        issuers: { type: array, items: { type: string }, description: "Or the word none alone." }
+        all_issuers: { type: boolean }
+        expires: { type: string, description: "As in a grant, or the word never." }
+        budgets: { type: array, maxItems: 4, items: { type: string } }
+        require_actor: { type: boolean }
+        actor_budgets: { type: array, maxItems: 4, items: { type: string }, description: "Or the word none alone." }
     Rotation:
       type: object
       additionalProperties: false
@@ -1158,6 +1211,7 @@ components:
             required: [principal, hash, by, at, expires]
             properties:
               principal: { $ref: "#/components/schemas/Grant" }
+              warnings: { $ref: "#/components/schemas/GrantWarnings" }
               hash: { $ref: "#/components/schemas/Hash" }
               by: { $ref: "#/components/schemas/Name" }
               at: { type: string, format: date-time }
@@ -1200,6 +1254,7 @@ components:
       required: [subject]
       properties:
         subject: { type: string, format: uuid }
+        actor: { type: string, description: "Only what was done for this actor." }
         from: { type: string, format: date-time }
         to: { type: string, format: date-time }
     Readers:
@@ -1208,11 +1263,27 @@ components:
       required: [reads, logs, complete, gaps]
       properties:
         reads: { type: array, items: { $ref: "#/components/schemas/Reading" } }
+        history: { type: array, items: { $ref: "#/components/schemas/HistoryEntry" }, description: "The calls about the person that showed no value, oldest first." }
+        history_gaps: { type: array, items: { $ref: "#/components/schemas/AuditGap" }, description: "Why `history` and actors may lack more than `gaps` says." }
         from: { type: string, format: date-time }
         to: { type: string, format: date-time }
         logs: { type: array, items: { type: string }, description: "The nodes whose logs were searched." }
         complete: { type: boolean }
         gaps: { type: array, items: { $ref: "#/components/schemas/AuditGap" } }
+    HistoryEntry:
+      type: object
+      additionalProperties: false
+      required: [time, request, principal, address, action, fields, purpose, outcome]
+      properties:
+        time: { type: string, format: date-time }
+        request: { type: string }
+        principal: { type: string }
+        actor: { type: string, description: "As the principal gave it. Cloakroom cannot check it." }
+        address: { type: string }
+        action: { type: string }
+        fields: { type: array, items: { type: string }, description: "For a batch, the fields of all its people." }
+        purpose: { type: string }
+        outcome: { type: string, description: "`ok`, the name of a problem, or `intent` if the log shows no success for this person." }
     Reading:
       type: object
       additionalProperties: false
@@ -1221,6 +1292,7 @@ components:
         first: { type: string, format: date-time }
         hours: { type: array, items: { type: integer }, description: "The hours of that day, in UTC, with such a read." }
         principal: { type: string }
+        actor: { type: string, description: "As the principal gave it. Cloakroom cannot check it." }
         address: { type: string }
         action: { type: string }
         fields: { type: array, items: { type: string } }
@@ -1229,9 +1301,11 @@ components:
     SeenQuery:
       type: object
       additionalProperties: false
-      required: [principal, from, to]
+      required: [from, to]
+      description: "It needs a principal, an actor, or both."
       properties:
         principal: { $ref: "#/components/schemas/Name" }
+        actor: { type: string, description: "Lists the people whom this actor has read or changed." }
         from: { type: string, format: date-time }
         to: { type: string, format: date-time }
         after: { type: string, description: "`next` of the previous page." }
@@ -1256,6 +1330,7 @@ components:
         first: { type: string, format: date-time }
         last: { type: string, format: date-time, description: "More reads may have followed in that hour." }
         fields: { type: array, items: { type: string } }
+        actions: { type: array, items: { type: string }, description: "Present in a query by actor." }
     AuditGap:
       type: object
       additionalProperties: false

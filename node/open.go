@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 
+	"cloakroom/cluster/directory"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/admin"
+	"cloakroom/node/budget"
 	"cloakroom/node/entry"
 	"cloakroom/node/metrics"
 	"cloakroom/securemem"
@@ -66,7 +68,8 @@ func (n *Node) openDoors() (err error) {
 	}
 	n.desk = admin.New(n.ctx, admin.Config{
 		Name: cfg.Name, Version: Version(), Folder: n.folder, Path: cfg.Folder, SpareMemory: cfg.spareMemory,
-		Stage: &n.stage, Door: n.door, Memory: n.memory, Audit: n.audit,
+		Stage: &n.stage, Door: n.door, Memory: n.memory, Audit: n.audit, Trail: n.trail,
+		Refusals: func(p *directory.Principal) []*budget.Refusal { return n.budgets.Refusals(p) },
 		APIChain: n.apiChain, Search: func() sysapi.SearchStatus { return n.subjects.SearchStatus() },
 		Able: n.able, RecordOwn: n.recordOwn, Exposed: cfg.exposures, Metrics: n.metrics,
 		Logger: cfg.Logger, Now: cfg.Now, Uptime: cfg.Uptime,

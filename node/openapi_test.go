@@ -183,6 +183,8 @@ func operatorCalls(share string) []operatorCall {
 		{"access", "POST", "/v1/sys/principals/renderer/end-old-tokens", "", 200},
 		{"access", "POST", "/v1/sys/principals/renderer/budgets", `{"budgets":["100/1m"]}`, 200},
 		{"access", "POST", "/v1/sys/principals/renderer/budgets", `{}`, 400},
+		{"access", "POST", "/v1/sys/principals/renderer/grant", `{"add":true,"actions":["search"],"actor_budgets":["10/1h"]}`, 200},
+		{"access", "POST", "/v1/sys/principals/renderer/grant", `{"fields":["nickname"]}`, 422},
 		{"access", "POST", "/v1/sys/principals/renderer/suspend", "", 200},
 		{"access", "POST", "/v1/sys/principals/renderer/resume", "", 200},
 		{"access", "POST", "/v1/sys/principals/renderer/revoke", "", 200},

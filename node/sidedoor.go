@@ -19,7 +19,7 @@ import (
 // metrics take no token. Close ends it.
 func (n *Node) ServeOperators(listener net.Listener) error {
 	cfg := operator.Config{
-		Keys: n.door, Entry: n.door, Approvals: n.desk, Budgets: n.desk,
+		Keys: n.door, Entry: n.door, Approvals: n.desk, Budgets: n.desk, Grants: n.desk,
 		Logs: n.trail, Canaries: n.trail, CaughtUp: n.caughtUp,
 		Gate: n.desk, Health: n.desk, Members: n.desk, Rights: n.desk, Roll: n.desk, Domains: n.desk,
 		Trail: n.desk, Settings: n.desk, Recovery: n.desk, Reinstater: n.desk,

@@ -67,7 +67,7 @@ func (n *Node) openSubjects(context.Context) (err error) {
 		return err
 	}
 	n.budgets = budget.New(n.cluster.Budgets(), n.cfg.Uptime)
-	n.budgets.MaxBytes = n.cfg.readersBytes()
+	n.budgets.MaxBytes, n.budgets.Logger = n.cfg.readersBytes(), n.cfg.Logger
 	n.subjects, err = subjects.New(subjects.Config{
 		Cluster: n.cluster, Records: n.records, Keys: n.keys, Audit: n.audit, Trail: n.trail, Feed: n.feed, Memory: n.memory,
 		Budgets: n.budgets, Alone: n.cfg.Network == nil, Logger: n.cfg.Logger, Now: n.cluster.Now, Uptime: n.cfg.Uptime, Random: n.cfg.Random,

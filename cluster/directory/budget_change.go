@@ -20,8 +20,13 @@ type SetBudgets struct {
 // Loosens reports whether the change allows anything that the old budgets refuse. Such a
 // change needs an approval.
 func (c *SetBudgets) Loosens(old []Budget) bool {
-	return c.Unblock || slices.ContainsFunc(old, func(was Budget) bool {
-		return !slices.ContainsFunc(c.Budgets, func(b Budget) bool { return b.People <= was.People && b.Seconds >= was.Seconds })
+	return c.Unblock || looser(c.Budgets, old)
+}
+
+// looser reports whether budgets allow anything that the old ones refuse.
+func looser(budgets, old []Budget) bool {
+	return slices.ContainsFunc(old, func(was Budget) bool {
+		return !slices.ContainsFunc(budgets, func(b Budget) bool { return b.People <= was.People && b.Seconds >= was.Seconds })
 	})
 }
 
@@ -67,6 +72,6 @@ func (s *Spending) follow(v *View, cmd *SetBudgets) {
 		delete(a.slices, lostClaims)
 	}
 	if len(cmd.Budgets) > 0 {
-		s.accountOf(v, v.PrincipalNamed(cmd.Name))
+		s.accountOf(v, cmd.Name, cmd.Budgets)
 	}
 }

@@ -36,6 +36,9 @@ type Claim struct {
 	Counts []Count `json:"counts,omitempty"` // one for each budget
 	Need   int     `json:"need,omitempty"`   // a smaller spare is of no use
 
+	// Actor is a keyed hash. The claim then charges Want to the budgets of that actor, who has no slices.
+	Actor string `json:"actor_hash,omitempty"`
+
 	Binary bool `json:"-"` // encode the claim in claimFormat
 
 	// The directory's leader adds its life and its uptime; see [StampClaim].
@@ -50,6 +53,7 @@ type Allowance struct {
 	Over  Budget `json:"over,omitzero"`     // the budget that refused
 
 	Refused bool `json:"refused,omitempty"` // a node that sent Counts gets no lease
+	Full    bool `json:"full,omitempty"`    // the actor is new, and the principal has MaxActors
 }
 
 // Allowance returns the answer to a claim.
@@ -88,6 +92,9 @@ func (c *Claim) valid() bool {
 		if keep = MaxSpare; !countsValid(c.Counts) || len(c.Spent)+len(c.Want) > 0 || c.Need < 0 || c.Need > MaxSpare {
 			return false
 		}
+	}
+	if c.Actor != "" && (len(c.Actor) > maxActorHash || c.Counts != nil || len(c.Spent)+c.Keep > 0) {
+		return false
 	}
 	return c.Leader != "" && c.Keep >= 0 && c.Keep <= keep && c.For >= 0 && c.For <= MaxTerm.Milliseconds() &&
 		(c.Principal == "" || c.Holder != "" && c.Seq > 0)

@@ -150,6 +150,7 @@ func (s *Spending) restore(image *spendingImage) {
 		}
 		s.accounts[name] = a
 	}
+	s.countActors()
 }
 
 func (i *windowImage) window() *window {

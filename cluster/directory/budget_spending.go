@@ -11,8 +11,9 @@ import (
 type Spending struct {
 	mu         sync.RWMutex
 	clock      budgetClock
-	accounts   map[string]*account // by principal
+	accounts   map[string]*account // by principal, or by [ActorAccount]
 	remembered int                 // names in all windows
+	actors     map[string]actorUse // by principal; it follows from accounts
 }
 
 // budgetClock adds up the uptime of the directory's leaders, so setting a wall clock does
@@ -64,6 +65,19 @@ func (s *Spending) Predict(principal string, budgets []Budget, want Persons) All
 	return Allowance{}
 }
 
+// Counted reports for each person whether they count against a budget of an account.
+func (s *Spending) Counted(name string, b Budget, people Persons) []bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	counted := make([]bool, len(people))
+	if a := s.accounts[name]; a != nil {
+		for i, person := range people {
+			_, counted[i] = a.windowOf(b).last[person]
+		}
+	}
+	return counted
+}
+
 func (s *Spending) claim(v *View, c *Claim) Result {
 	if !c.valid() {
 		return invalid("malformed claim")
@@ -76,9 +90,11 @@ func (s *Spending) claim(v *View, c *Claim) Result {
 		s.expireAll()
 	case p == nil:
 		return notFound("no such principal")
+	case c.Actor != "":
+		return s.chargeActor(v, p, c).result()
 	case len(p.Grant.Budgets) == 0:
 	case c.Counts != nil:
-		return s.accountOf(v, p).count(p.Grant.Budgets, c, s.clock.Now)
+		return s.accountOf(v, p.Name, p.Grant.Budgets).count(p.Grant.Budgets, c, s.clock.Now)
 	default:
 		return s.charge(v, p, c)
 	}
@@ -91,13 +107,14 @@ func (s *Spending) expireAll() {
 			delete(s.accounts, name)
 		}
 	}
+	s.countActors()
 }
 
 const laterClaim = "a later claim of this node came first"
 
 // charge enters what the holder has spent, and then decides on what it wants.
 func (s *Spending) charge(v *View, p *Principal, c *Claim) Result {
-	a, now := s.accountOf(v, p), s.clock.Now
+	a, now := s.accountOf(v, p.Name, p.Grant.Budgets), s.clock.Now
 	held, holds := a.slices[c.Holder]
 	if c.Seq <= held.Seq {
 		return conflict(laterClaim)
@@ -134,11 +151,11 @@ func (s *Spending) room(v *View, w *window) int {
 	return min(sharedNames-s.remembered, sharedNames/2-len(w.last))
 }
 
-// accountOf returns an account with a window for each of p's budgets. A new window begins
+// accountOf returns an account with a window for each budget. A new window begins
 // with the people of an old one, so changing a budget does not reset it.
-func (s *Spending) accountOf(v *View, p *Principal) *account {
-	old := s.accounts[p.Name]
-	if old != nil && slices.EqualFunc(old.windows, p.Grant.Budgets, func(w *window, b Budget) bool { return w.length == b.Seconds*1000 }) {
+func (s *Spending) accountOf(v *View, name string, budgets []Budget) *account {
+	old := s.accounts[name]
+	if old != nil && slices.EqualFunc(old.windows, budgets, func(w *window, b Budget) bool { return w.length == b.Seconds*1000 }) {
 		return old
 	}
 	a := &account{slices: map[string]slice{}, counts: map[string]nodeCount{}}
@@ -148,7 +165,7 @@ func (s *Spending) accountOf(v *View, p *Principal) *account {
 			s.remembered -= len(w.last)
 		}
 	}
-	for _, b := range p.Grant.Budgets {
+	for _, b := range budgets {
 		w := newWindow(b.Seconds * 1000)
 		if old != nil {
 			from := old.windowOf(b)
@@ -162,7 +179,7 @@ func (s *Spending) accountOf(v *View, p *Principal) *account {
 	if s.accounts == nil {
 		s.accounts = make(map[string]*account)
 	}
-	s.accounts[p.Name] = a
+	s.accounts[name] = a
 	return a
 }
 
@@ -177,7 +194,7 @@ func (s *Spending) exhaust(v *View) {
 	s.clock.Leader = "" // the time before the recovery does not shorten that window
 	for _, p := range v.Principals {
 		if budgets := p.Grant.Budgets; !p.Revoked && len(budgets) > 0 && !budgets[0].Default {
-			s.accountOf(v, p).slices[lostClaims] = slice{People: MaxBudgetPeople, Until: s.clock.Now}
+			s.accountOf(v, p.Name, budgets).slices[lostClaims] = slice{People: MaxBudgetPeople, Until: s.clock.Now}
 		}
 	}
 }

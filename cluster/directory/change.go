@@ -44,6 +44,8 @@ func change(next *View, cmd *Command) Result {
 		return askApproval(next, cmd.AskApproval)
 	case cmd.ConfirmPrincipal != nil:
 		return confirmPrincipal(next, cmd.ConfirmPrincipal)
+	case cmd.UpdateGrant != nil:
+		return updateGrant(next, cmd.UpdateGrant)
 	case cmd.DecideApproval != nil:
 		return decideApproval(next, cmd.DecideApproval)
 	case cmd.PutDomain != nil:
@@ -198,7 +200,7 @@ func describe(faults cloakroom.Faults) string {
 
 func putPrincipal(next *View, put *Principal) Result {
 	p := *put
-	p.Grant = p.Grant.normal()
+	p.Grant = p.Grant.Normal()
 	if fault := p.fault(next); fault != "" {
 		return invalid("principal: " + fault)
 	}

@@ -58,6 +58,7 @@ type Command struct {
 	AskApproval      *Approval         `json:"ask_approval,omitempty"`
 	DecideApproval   *DecideApproval   `json:"decide_approval,omitempty"`
 	ConfirmPrincipal *ConfirmPrincipal `json:"confirm_principal,omitempty"`
+	UpdateGrant      *UpdateGrant      `json:"update_grant,omitempty"`
 
 	RotateToken  *RotateToken  `json:"rotate_token,omitempty"`
 	EndOldTokens *EndOldTokens `json:"end_old_tokens,omitempty"`
@@ -178,7 +179,7 @@ func (c *Command) members() int {
 	for _, set := range []bool{c.Init != nil, c.SetSchema != nil, c.PutPrincipal != nil,
 		c.RevokePrincipal != nil, c.SuspendPrincipal != nil, c.RequestPrincipal != nil,
 		c.ApprovePrincipal != nil, c.PutDomain != nil, c.SetSettings != nil, c.SetFlags != nil,
-		c.AskApproval != nil, c.DecideApproval != nil, c.ConfirmPrincipal != nil,
+		c.AskApproval != nil, c.DecideApproval != nil, c.ConfirmPrincipal != nil, c.UpdateGrant != nil,
 		c.Claim != nil, c.SetBudgets != nil, c.SetSlots != nil, c.PutNode != nil, c.AdmitNode != nil, c.DrainNode != nil, c.RemoveNode != nil,
 		c.PutCanary != nil, c.DropCanary != nil,
 		c.RotateToken != nil, c.EndOldTokens != nil, c.ExchangeCode != nil,

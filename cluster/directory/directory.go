@@ -94,6 +94,8 @@ func (m *Machine) Apply(index uint64, data []byte) Result {
 	}
 	if cmd.SetBudgets != nil {
 		m.spending.follow(&next, cmd.SetBudgets)
+	} else if u := cmd.UpdateGrant; u != nil {
+		m.spending.follow(&next, &SetBudgets{Name: u.Name, Budgets: u.Grant.Budgets})
 	}
 	m.show(&next)
 	return result.in(&next)

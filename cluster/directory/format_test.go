@@ -70,11 +70,14 @@ func samples() map[string]*Command {
 		"ask-approval":      {AskApproval: &Approval{Kind: KindSchema, Description: "The field email is retired.", Content: Digest{5}, By: "auditor", At: asked, Expires: asked + 60}},
 		"decide-approval":   {DecideApproval: &DecideApproval{Hash: Digest{6}, By: "access-2", At: asked + 1, Reject: true}},
 		"confirm-principal": {ConfirmPrincipal: &ConfirmPrincipal{Name: "renderer"}},
-		"rotate-token":      {RotateToken: &RotateToken{Name: "renderer", Credential: Digest{8}, OverlapSec: 3600, WrapSec: 60, By: "access-1", At: asked}},
-		"end-old-tokens":    {EndOldTokens: &EndOldTokens{Name: "renderer", By: "access-1"}},
-		"exchange-code":     {ExchangeCode: &ExchangeCode{Code: Digest{8}, Credential: Digest{9}, At: asked}},
-		"put-audit-head":    putHead(headOf("n1", 1, 7)),
-		"record-erasures":   recordErasures(erasureOf(0xab, 1<<40), erasureOf(0xcd, 7, 2, 65)),
+		"update-grant": {UpdateGrant: &UpdateGrant{Name: "renderer", Was: Digest{7}, LifeSec: 60, By: "access-1",
+			Grant: Grant{Actions: []Action{Resolve}, Form: FormPlain, RequireActor: true, ActorBudgets: []Budget{{People: 10, Seconds: 60}}}}},
+		"claim-actor":     {Claim: &Claim{Principal: "renderer", Holder: "h", Seq: 1, Want: []uint64{7}, For: 1000, Actor: "1f", Leader: "l", Uptime: 9000}},
+		"rotate-token":    {RotateToken: &RotateToken{Name: "renderer", Credential: Digest{8}, OverlapSec: 3600, WrapSec: 60, By: "access-1", At: asked}},
+		"end-old-tokens":  {EndOldTokens: &EndOldTokens{Name: "renderer", By: "access-1"}},
+		"exchange-code":   {ExchangeCode: &ExchangeCode{Code: Digest{8}, Credential: Digest{9}, At: asked}},
+		"put-audit-head":  putHead(headOf("n1", 1, 7)),
+		"record-erasures": recordErasures(erasureOf(0xab, 1<<40), erasureOf(0xcd, 7, 2, 65)),
 	}
 }
 

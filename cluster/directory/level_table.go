@@ -18,6 +18,7 @@ var memberLevels = map[string]byLevel{
 			NextSealing RecordErasures PutAuditHead RequestPrincipal ApprovePrincipal SuspendPrincipal RaiseLevel`,
 		1: `Claim SetBudgets PutCanary DropCanary SetFlags AskApproval DecideApproval ConfirmPrincipal RotateToken
 			EndOldTokens ExchangeCode KeepReplica CountOn NotePositions NoteWiped ReviveGroup Seeded AcceptLoss`,
+		2: "UpdateGrant",
 	},
 	"AcceptLoss":       {1: "Shard Generation"},
 	"AddReplica":       {0: "Group Seen Replica"},
@@ -27,7 +28,7 @@ var memberLevels = map[string]byLevel{
 	"AuditHead":        {0: "Node Life Seq Hash At"},
 	"Budget":           {1: "People Seconds Default"},
 	"Canary":           {1: "Name Subject Suspend Spare"},
-	"Claim":            {1: "Principal Holder Seq Spent Keep Want For Leader Uptime", 2: "Counts Need Binary"},
+	"Claim":            {1: "Principal Holder Seq Spent Keep Want For Leader Uptime", 2: "Counts Need Binary Actor"},
 	"ConfirmPrincipal": {1: "Name"},
 	"Count":            {2: "Seconds ByAge"},
 	"CountOn":          {1: "Node Life Boot"},
@@ -41,7 +42,7 @@ var memberLevels = map[string]byLevel{
 	"ExchangeCode":     {1: "Code Credential At"},
 	"Field":            {0: "Number Name Type Purposes MaxRetention MaxBytes Retired", 1: "Lines RetentionFrom Cuts Undated", 2: "Search Unique Unchecked"},
 	"Flag":             {1: "Slot Token Kind Since Purpose", 2: "First"},
-	"Grant":            {0: "Actions Fields AllFields Form Domains AllDomains Purposes Issuers AllIssuers Expires", 1: "Budgets"},
+	"Grant":            {0: "Actions Fields AllFields Form Domains AllDomains Purposes Issuers AllIssuers Expires", 1: "Budgets", 2: "RequireActor ActorBudgets"},
 	"GroupInfo":        {0: "Generation Changed Replicas"},
 	"Init":             {0: "ClusterID Settings Nodes Directory Shards"},
 	"JoinToken":        {0: "Hash Expires By UsedBy"},
@@ -78,6 +79,7 @@ var memberLevels = map[string]byLevel{
 	"Settings":         {0: "Replication RecoveryMode LeaseMillis RetentionSec DeadAfterSec HandoverSec SinglePerson", 1: "Level ForgetSec Strict", 2: "DualControl"},
 	"ShardInfo":        {0: "ID GroupInfo", 1: "Seed Loss"},
 	"SuspendPrincipal": {0: "Name By Suspended"},
+	"UpdateGrant":      {2: "Name Was Grant LifeSec By"},
 	"UseJoinToken":     {0: "Hash At Node"},
 	"Wrap":             {1: "Credential Ends Reused"},
 }

@@ -1,6 +1,7 @@
 package directory
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"unicode"
@@ -92,10 +93,14 @@ type Grant struct {
 	AllIssuers bool                    `json:"all_issuers,omitempty"` // later ones too
 	Budgets    []Budget                `json:"budgets,omitempty"`     // the shortest window first
 	Expires    int64                   `json:"expires,omitempty"`     // unix seconds; 0: never
+
+	// An actor is the person on whose behalf a service says that it calls.
+	RequireActor bool     `json:"require_actor,omitempty"`
+	ActorBudgets []Budget `json:"actor_budgets,omitempty"` // for each actor; they need RequireActor
 }
 
-// normal returns g with its lists sorted and without duplicates.
-func (g Grant) normal() Grant {
+// Normal returns g with its lists sorted and without duplicates.
+func (g Grant) Normal() Grant {
 	g.Actions, g.Fields = sortedSet(g.Actions), sortedSet(g.Fields)
 	g.Domains, g.Purposes = sortedSet(g.Domains), sortedSet(g.Purposes)
 	g.Issuers = sortedSet(g.Issuers)
@@ -118,6 +123,8 @@ func (p *Principal) fault(v *View) string {
 		return "the form must be plain or masked"
 	case g.has(Rights) && v.Settings.Level == 0:
 		return "the action rights needs level 1"
+	case len(g.ActorBudgets) > 0 && !g.RequireActor:
+		return "a budget for each actor needs a grant that requires the actor"
 	case g.Expires < 0:
 		return "the expiry is negative"
 	case len(g.Purposes) > MaxPurposes || !allValid(g.Purposes):
@@ -140,7 +147,7 @@ func (p *Principal) fault(v *View) string {
 			return "the grant names an unknown domain"
 		}
 	}
-	return budgetsFault(g.Budgets)
+	return cmp.Or(budgetsFault(g.Budgets), budgetsFault(g.ActorBudgets))
 }
 
 // ValidIssuer reports whether name can be the name of an issuer: 1 to

@@ -134,7 +134,7 @@ func denied(detail string) Result { return Result{Code: Denied, Detail: detail} 
 // twin and those that are over.
 func requestPrincipal(next *View, ask *Request) Result {
 	r := *ask
-	r.Grant = r.Grant.normal()
+	r.Grant = r.Grant.Normal()
 	if fault := r.fault(next); fault != "" {
 		return invalid("principal: " + fault)
 	}

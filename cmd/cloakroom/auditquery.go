@@ -18,16 +18,22 @@ import (
 )
 
 func (a *app) auditQuery() *cobra.Command {
-	var subject, principal, fromText, toText string
+	var subject, principal, actor, fromText, toText string
 	c := &cobra.Command{
-		Use:   "query (--subject ID | --principal NAME --from TIME --to TIME)",
-		Short: "Show who has read a person, or whom a principal has read",
+		Use:   "query (--subject ID | --principal NAME | --actor ACTOR) [--from TIME --to TIME]",
+		Short: "Show a person's history, or whom a principal or an actor has read",
 		Long: `Query searches the audit logs of all nodes. You need the action audit.
 
---subject shows who has read a person, under any of the person's pseudonyms.
+--subject shows who has read a person, under any of the person's pseudonyms. It also
+shows changes, erasures, holds, look-ups by source and auditors' queries. Add --actor
+to see only what was done for that actor.
 
---principal lists everybody whom a principal has read. A second person must approve
-this: the first attempt says how. With --json, a long answer has several documents.
+--principal lists everybody whom a principal has read, and --actor everybody whom an
+actor has read or changed. They need --from and --to, and a second person's approval:
+the first attempt says how. With --json, a long answer has several documents.
+
+An actor is the person on whose behalf a service says that it calls. Cloakroom cannot
+check that. The actor must match letter by letter.
 
 A time is a day in UTC (2026-03-01), a moment (2026-03-01T09:30:00+01:00)
 or a duration before now (7d). A day in --to is included.
@@ -39,6 +45,7 @@ is missing, and exits with 1.`,
 	}
 	c.Flags().StringVar(&subject, "subject", "", "any `pseudonym` of the person")
 	c.Flags().StringVar(&principal, "principal", "", "`name` of the principal")
+	c.Flags().StringVar(&actor, "actor", "", "the `actor`, as the service names them")
 	c.Flags().StringVar(&fromText, "from", "", "`time` at which the search starts")
 	c.Flags().StringVar(&toText, "to", "", "`time` at which the search ends")
 	c.Flags().SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
@@ -52,22 +59,22 @@ is missing, and exits with 1.`,
 			to = to.AddDate(0, 0, 1)
 		}
 		switch {
-		case (subject == "") == (principal == ""):
-			return usagef("want either --subject or --principal")
+		case subject != "" && principal != "", subject+principal+actor == "":
+			return usagef("want either --subject or --principal, or --actor")
 		case subject != "" && !isPseudonym(subject):
 			return usagef("--subject: want a pseudonym, which is a UUID of version 4")
 		case badFrom != nil || badTo != nil:
 			return cmp.Or(badFrom, badTo)
-		case principal != "" && (from.IsZero() || to.IsZero()):
-			return usagef("--principal needs --from and --to")
+		case subject == "" && (from.IsZero() || to.IsZero()):
+			return usagef("--principal needs --from and --to, and so does --actor without --subject")
 		case !to.IsZero() && !from.Before(to):
 			return usagef("--from must be before --to")
 		}
 		return a.withOperator(c.Context(), func(server *client.Client) error {
 			if subject != "" {
-				return a.showReaders(c.Context(), server, client.ReadersQuery{Subject: subject, From: from, To: to})
+				return a.showReaders(c.Context(), server, client.ReadersQuery{Subject: subject, Actor: actor, From: from, To: to})
 			}
-			return a.showSeen(c.Context(), server, client.SeenQuery{Principal: principal, From: from, To: to})
+			return a.showSeen(c.Context(), server, client.SeenQuery{Principal: principal, Actor: actor, From: from, To: to})
 		})
 	}
 	return a.jsonFlag(c)
@@ -85,25 +92,58 @@ func (a *app) showReaders(ctx context.Context, server *client.Client, q client.R
 		return err
 	case a.json:
 		err = printJSON(a.out, found)
-	case len(found.Reads) == 0:
-		_, err = fmt.Fprintln(a.out, "No read was found.")
 	default:
-		rows := [][]string{{"FIRST", "PRINCIPAL", "ADDRESS", "ACTION", "PURPOSE", "FORM", "FIELDS", "HOURS OF THAT DAY"}}
-		for _, r := range found.Reads {
-			rows = append(rows, []string{r.First.Format(time.RFC3339), r.Principal, cmp.Or(r.Address, "-"), r.Action, cmp.Or(r.Purpose, "-"),
-				r.Form, strings.Join(r.Fields, ","), strings.Trim(fmt.Sprint(r.Hours), "[]")})
-		}
-		err = table(a.out, rows)
+		err = a.printHistory(&found)
 	}
 	return errors.Join(err, incomplete(found.Gaps))
 }
+
+// printHistory prints the reads of a person and the other calls. The tables have a column
+// for the actor if any row has one.
+func (a *app) printHistory(found *client.Readers) (err error) {
+	reads := [][]string{{"FIRST", "PRINCIPAL", "ACTOR*", "ADDRESS", "ACTION", "PURPOSE", "FORM", "FIELDS", "HOURS OF THAT DAY"}}
+	for _, r := range found.Reads {
+		reads = append(reads, []string{r.First.Format(time.RFC3339), r.Principal, cmp.Or(r.Actor, "-"), cmp.Or(r.Address, "-"), r.Action, cmp.Or(r.Purpose, "-"),
+			r.Form, strings.Join(r.Fields, ","), strings.Trim(fmt.Sprint(r.Hours), "[]")})
+	}
+	calls := [][]string{{"TIME", "PRINCIPAL", "ACTOR*", "ADDRESS", "ACTION", "PURPOSE", "FIELDS", "OUTCOME"}}
+	for _, c := range found.History {
+		calls = append(calls, []string{c.Time.Format(time.RFC3339), c.Principal, cmp.Or(c.Actor, "-"), cmp.Or(c.Address, "-"), c.Action, cmp.Or(c.Purpose, "-"),
+			cmp.Or(strings.Join(c.Fields, ","), "-"), c.Outcome})
+	}
+	actors := slices.ContainsFunc(found.Reads, func(r client.Reading) bool { return r.Actor != "" }) ||
+		slices.ContainsFunc(found.History, func(c client.HistoryEntry) bool { return c.Actor != "" })
+	for _, rows := range [][][]string{reads, calls} {
+		for i := 0; i < len(rows) && !actors; i++ {
+			rows[i] = slices.Delete(rows[i], 2, 3)
+		}
+	}
+	if len(found.Reads) == 0 {
+		_, err = fmt.Fprintln(a.out, "No read was found.")
+	} else {
+		err = table(a.out, reads)
+	}
+	if len(found.History) > 0 {
+		fmt.Fprintln(a.out, "\nChanges and other calls:")
+		err = errors.Join(err, table(a.out, calls))
+	}
+	if actors {
+		fmt.Fprintln(a.out, "\n* "+actorNote)
+	}
+	for _, gap := range found.HistoryGaps {
+		fmt.Fprintf(a.err, "Note: %s: %s\n", printable(cmp.Or(gap.Node, "cluster")), printable(gap.Detail))
+	}
+	return err
+}
+
+const actorNote = "The actor is the word of the service that called. Cloakroom cannot check it."
 
 func (a *app) showSeen(ctx context.Context, server *client.Client, q client.SeenQuery) error {
 	var gaps []client.AuditGap
 	for {
 		page, err := server.AuditSeen(ctx, q)
 		if err == nil {
-			err = a.printSeen(&page, q.After == "")
+			err = a.printSeen(&page, &q)
 		}
 		if err != nil {
 			return err
@@ -119,17 +159,25 @@ func (a *app) showSeen(ctx context.Context, server *client.Client, q client.Seen
 	}
 }
 
-func (a *app) printSeen(page *client.Seen, first bool) error {
+func (a *app) printSeen(page *client.Seen, q *client.SeenQuery) error {
 	if a.json {
 		return printJSON(a.out, page)
 	}
-	const row = "%-36s  %-20s  %-20s  %s\n"
 	w := bufio.NewWriter(a.out)
-	if first {
-		fmt.Fprintf(w, row, "ID", "FIRST", "LAST", "FIELDS")
+	row := func(id, first, last, actions, fields string) {
+		if q.Actor != "" {
+			fields = fmt.Sprintf("%-20s  %s", actions, fields)
+		}
+		fmt.Fprintf(w, "%-36s  %-20s  %-20s  %s\n", printable(id), first, last, printable(fields))
+	}
+	if q.After == "" {
+		row("ID", "FIRST", "LAST", "ACTIONS", "FIELDS")
 	}
 	for _, p := range page.People {
-		fmt.Fprintf(w, row, printable(p.ID), p.First.Format(time.RFC3339), p.Last.Format(time.RFC3339), printable(strings.Join(p.Fields, ",")))
+		row(p.ID, p.First.Format(time.RFC3339), p.Last.Format(time.RFC3339), strings.Join(p.Actions, ","), strings.Join(p.Fields, ","))
+	}
+	if q.Actor != "" && page.Next == "" {
+		defer fmt.Fprintln(a.err, actorNote)
 	}
 	return w.Flush()
 }

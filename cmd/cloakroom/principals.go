@@ -5,25 +5,22 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
 
 	"cloakroom"
-	"cloakroom/internal/actions"
 
 	"github.com/spf13/cobra"
 
 	"cloakroom/client"
-	"cloakroom/cmd/cloakroom/internal/wholefile"
 )
 
 // principals are the commands about who may do what.
 func (a *app) principals() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "principals",
-		Short: "Manage who may do what: create, approve, list and revoke principals",
+		Short: "Manage who may do what: create, update, approve, list and revoke principals",
 		Long: `A principal is a caller: a service, an importer or a person. Its grant says what it
 may do. You need the action "access" to request a principal. A grant that gives
 values, keys or rights, or that changes stored people, takes effect after a second
@@ -32,7 +29,7 @@ person with that action approves it.
 In a single-person cluster every grant takes effect immediately.`,
 	}
 	c.AddCommand(a.tokenCommands()...)
-	return atOperator(group(c, a.principalsToken(), a.principalsCreate(), a.principalsApprove(), a.principalsConfirm(), a.principalsReinstate(), a.principalsList(), a.principalsBudget(), a.principalsRequests(),
+	return atOperator(group(c, a.principalsToken(), a.principalsCreate(), a.principalsUpdate(), a.principalsApprove(), a.principalsConfirm(), a.principalsReinstate(), a.principalsList(), a.principalsBudget(), a.principalsRequests(),
 		a.principalsEnd("suspend", "suspended", "Block a principal until it is resumed",
 			`Suspend blocks a principal. Its token is refused like an unknown one until
 the principal is resumed.`, (*client.Client).SuspendPrincipal),
@@ -51,145 +48,6 @@ func checkPrincipalName(name string) error {
 		return usage(errPrincipalName)
 	}
 	return nil
-}
-
-func (a *app) principalsCreate() *cobra.Command {
-	var grant client.Grant
-	var out string
-	c := &cobra.Command{
-		Use:   "create NAME --action ACTION",
-		Short: "Create a principal, or request one that needs approval",
-		Long: `Create requests a principal with the given grant. A grant that gives values, keys
-or further rights needs a second person's approval, and neither of you may know
-the token. The future holder therefore generates the token first and tells you its
-hash:
-
-  cloakroom principals token renderer.token
-  cloakroom principals create renderer --action resolve --field display_name --purpose display --token-hash sha256:…
-
-Create prints the command that the approver must run. Other grants take effect
-immediately, as do all grants in a single-person cluster. For those you can leave
-out --token-hash. The token then goes to standard output, or with --out into a file
-that only you can read. It is never shown again.
-
-With access.strict, update, erase and deposit with an issuer need a second person too.
-A depositor that one person made adds new people, but replaces nobody.
-
-` + actionsHelp(),
-		Args: wantArgs(1, errPrincipalName.Error()),
-	}
-	flags, wrap := c.Flags(), wrapFlags(c)
-	flags.StringSliceVar(&grant.Actions, "action", nil, "what it may do; can be given several times")
-	flags.StringSliceVar(&grant.Fields, "field", nil, "a field that it may read or write; can be repeated")
-	flags.BoolVar(&grant.AllFields, "all-fields", false, "all fields, also those declared later")
-	flags.StringVar(&grant.Form, "form", "plain", "the fullest form in which it is shown values: plain or masked")
-	flags.StringSliceVar(&grant.Domains, "domain", nil, "a domain whose subjects it may touch (default \"default\"); can be repeated")
-	flags.BoolVar(&grant.AllDomains, "all-domains", false, "all domains, also later ones")
-	flags.StringSliceVar(&grant.Purposes, "purpose", nil, "an allowed purpose, which its requests must then name, or \"any\"; can be repeated")
-	flags.StringSliceVar(&grant.Issuers, "issuer", nil, "an identity provider whose subjects it may deposit; can be repeated")
-	flags.BoolVar(&grant.AllIssuers, "all-issuers", false, "all issuers")
-	flags.StringVar(&grant.Expires, "expires", "", "when it ends: the start of a day such as 2030-01-31, a moment such as 2030-01-31T12:00:00Z, or a time from now such as 30d (default never)")
-	flags.StringVar(&grant.TokenHash, "token-hash", "", "hash of the token, which its holder gets from principals token")
-	flags.StringVar(&out, "out", "", "file to write the token to, which must not exist yet, or the code of --wrap")
-	flags.StringArrayVar(&grant.Budgets, "budget", nil, "how many distinct people it may read in a window, such as 100/1m, or none; can be repeated; with access.strict, 20000/1h if not given")
-	c.RunE = func(c *cobra.Command, args []string) error {
-		grant.Name = args[0]
-		switch err := checkPrincipalName(grant.Name); {
-		case err != nil:
-			return err
-		case len(grant.Actions) == 0:
-			return usagef("name what it may do: --action resolve, for instance")
-		case len(grant.Fields) == 0 && !grant.AllFields && actions.Any(grant.Actions, actions.ReadsValues|actions.WritesValues):
-			return usagef("name what it may read or write: --field display_name, for instance, or --all-fields")
-		case grant.TokenHash != "" && !isHash(grant.TokenHash):
-			return usagef("--token-hash: want sha256: and 64 hex digits, as `principals token FILE` prints it")
-		case grant.TokenHash != "" && out != "":
-			return usagef("--out and --token-hash: there is no token to write, because its holder generated it")
-		}
-		if err := a.readExpiry(&grant.Expires); err != nil {
-			return err
-		}
-		if err := wrap.prepare(c, out, &grant.TokenHash, &grant.Wrap); err != nil {
-			return err
-		}
-		return a.withOperator(c.Context(), func(server *client.Client) error { return a.createPrincipal(c.Context(), server, grant, out) })
-	}
-	return a.jsonFlag(c)
-}
-
-// readExpiry turns the text of --expires into a duration or a moment that the server reads.
-// A day means its start.
-func (a *app) readExpiry(text *string) error {
-	if _, err := time.ParseDuration(*text); err == nil || *text == "" {
-		return nil
-	}
-	end, err := a.timeFlag("expires", *text, 1)
-	*text = end.Format(time.RFC3339)
-	return err
-}
-
-// createPrincipal asks for a principal. out is the file for its token or code, if any.
-func (a *app) createPrincipal(ctx context.Context, server *client.Client, grant client.Grant, out string) (err error) {
-	var file *wholefile.File
-	if out != "" && out != "-" && grant.Wrap == "" {
-		if file, err = a.createOut(out); err != nil {
-			return fmt.Errorf("%s was not created: %w", grant.Name, err)
-		}
-		defer file.Discard()
-	}
-	surviveBrokenPipes()
-	asked, err := server.CreatePrincipal(ctx, grant)
-	var p *client.Problem
-	if errors.As(err, &p) && (p.Status == http.StatusBadRequest || p.Status == http.StatusUnprocessableEntity) {
-		return usage(err) // it knows the actions, fields and purposes there are
-	}
-	if err != nil {
-		return err
-	}
-	a.noteLimits(&grant)
-	switch {
-	case grant.Wrap != "":
-		return a.giveWrapped(asked, out)
-	case len(asked.Token) > 0:
-		return a.givePrincipalToken(asked.Name, asked.Token, file, out)
-	}
-	return a.giveAsked(asked)
-}
-
-// noteLimits says where a new grant may be wider or narrower than its maker thinks.
-func (a *app) noteLimits(g *client.Grant) {
-	erases := slices.Contains(g.Actions, "erase")
-	if len(g.Purposes) == 0 && actions.Any(g.Actions, actions.NeedsPurpose) {
-		fmt.Fprintf(a.err, "Note: %s may act for any purpose. Name a grant's purposes with --purpose, or say --purpose any.\n", g.Name)
-	}
-	if erases && len(g.Fields) > 0 {
-		fmt.Fprintf(a.err, "Note: with access.strict, %s can erase a person only while its grant has every field.\n", g.Name)
-	}
-	for _, action := range actions.With(actions.NeedsPlain) {
-		if g.Form == "masked" && slices.Contains(g.Actions, string(action)) {
-			fmt.Fprintf(a.err, "Note: every %s by %s will be denied, because that action needs --form plain.\n", action, g.Name)
-		}
-	}
-}
-
-// actionsHelp lists the actions for the help text.
-func actionsHelp() string {
-	var text strings.Builder
-	text.WriteString("Actions (* needs a second person):\n")
-	for _, action := range actions.All() {
-		name, help := string(action), actions.Help(action)
-		if actions.Has(action, actions.NeedsSecond) {
-			name += " *"
-		}
-		if actions.Has(action, actions.Duty) {
-			help = "duty: " + help
-		}
-		if actions.Has(action, actions.ReadsValues) {
-			help = "reads values: " + help
-		}
-		fmt.Fprintf(&text, "  %-16s%s\n", name, help)
-	}
-	return text.String() + "A principal has at most one duty, and none if it reads values."
 }
 
 func (a *app) principalsToken() *cobra.Command {
@@ -249,30 +107,6 @@ func (a *app) inForce(name string) error {
 	return err
 }
 
-// givePrincipalToken prints a token, or writes it to the file with the name out.
-func (a *app) givePrincipalToken(name string, token []byte, file *wholefile.File, out string) (err error) {
-	defer clear(token)
-	switch {
-	case file != nil:
-		err = file.CommitWith(token, []byte("\n"))
-	case a.json:
-		err = printJSON(a.out, map[string]string{"name": name, "token": string(token)})
-	default:
-		_, err = fmt.Fprintln(a.out, string(token))
-	}
-	if err != nil {
-		return fmt.Errorf("%s is created, but its token is lost: %w (run `principals revoke %[1]s`, and ask for another name)", name, err)
-	}
-	if file == nil || file.IsStream() {
-		return nil
-	}
-	if a.json {
-		return printJSON(a.out, map[string]string{"name": name, "file": out})
-	}
-	_, err = fmt.Fprintf(a.out, "%s: the token of %s\n", out, printable(name))
-	return err
-}
-
 func (a *app) principalsApprove() *cobra.Command {
 	const want = "want the name of the principal and the hash of its request, as `principals requests` shows it"
 	c := &cobra.Command{
@@ -329,6 +163,11 @@ func (a *app) principalsList() *cobra.Command {
 			for i := range list {
 				rows = append(rows, slices.Concat([]string{list[i].Name, list[i].State + tokenNotes(list[i].Tokens)}, grantCells(&list[i].Grant), []string{usedCell(list[i].Used)}))
 			}
+			defer func() {
+				for i := range list {
+					a.printWarnings(list[i].Name, list[i].Warnings)
+				}
+			}()
 			return table(a.out, rows)
 		})
 	}
@@ -374,6 +213,7 @@ func (a *app) printRequests(list []client.Request) error {
 		if err := table(a.out, rows); err != nil {
 			return err
 		}
+		a.printWarnings(q.Principal.Name, q.Warnings)
 		fmt.Fprintf(a.out, "\n  cloakroom principals approve %s %s\n\n", printable(q.Principal.Name), printable(q.Hash))
 	}
 	_, err := fmt.Fprintln(a.err, "Before you approve, confirm the token's hash with its future holder.")
@@ -386,7 +226,18 @@ var requestLines = [...]string{"may", "fields", "form", "domains", "purposes", "
 // grantCells shows a grant in the cells of a table.
 func grantCells(g *client.Grant) []string {
 	return []string{strings.Join(g.Actions, ","), orAll(g.Fields, g.AllFields), g.Form, orAll(g.Domains, g.AllDomains),
-		purposesCell(g), g.Expires, strings.Join(g.Budgets, ",")}
+		purposesCell(g), g.Expires, budgetsCell(g)}
+}
+
+// budgetsCell shows the budgets of a grant, and what it wants of actors.
+func budgetsCell(g *client.Grant) string {
+	cell := strings.Join(g.Budgets, ",")
+	if len(g.ActorBudgets) > 0 {
+		cell += " (each actor " + strings.Join(g.ActorBudgets, ",") + ")"
+	} else if g.RequireActor {
+		cell += " (actor required)"
+	}
+	return strings.TrimSpace(cell)
 }
 
 func purposesCell(g *client.Grant) string {

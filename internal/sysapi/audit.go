@@ -20,7 +20,8 @@ type AuditGap struct {
 
 // ReadersQuery asks who has read a person.
 type ReadersQuery struct {
-	Subject string    `json:"subject"` // any pseudonym of the person
+	Subject string    `json:"subject"`         // any pseudonym of the person
+	Actor   string    `json:"actor,omitempty"` // only what was done for this actor
 	From    time.Time `json:"from,omitzero"`
 	To      time.Time `json:"to,omitzero"`
 }
@@ -28,7 +29,27 @@ type ReadersQuery struct {
 // Readers answers a [ReadersQuery].
 type Readers struct {
 	Reads []Reading `json:"reads"` // oldest first
+	// History has the other calls about the person, oldest first. It has the gaps of the
+	// reads, and also HistoryGaps.
+	History     []HistoryEntry `json:"history"`
+	HistoryGaps []AuditGap     `json:"history_gaps"`
 	AuditCoverage
+}
+
+// HistoryEntry is a call about a person that showed no value: a change, an erasure, a hold,
+// a look-up by source or an auditor's query.
+type HistoryEntry struct {
+	Time      time.Time `json:"time"`
+	Request   string    `json:"request"`
+	Principal string    `json:"principal"`
+	Actor     string    `json:"actor,omitempty"` // as the principal gave it
+	Address   string    `json:"address"`
+	Action    string    `json:"action"`
+	Fields    []string  `json:"fields"` // of a batch: those of all its people
+	Purpose   string    `json:"purpose"`
+	// Outcome is "ok" or the name of a problem. It is "intent" if the call began, and the
+	// log does not show that it succeeded for this person.
+	Outcome string `json:"outcome"`
 }
 
 // Reading stands for the reads of one person, of one kind, on one day in UTC.
@@ -36,6 +57,7 @@ type Reading struct {
 	First     time.Time `json:"first"`
 	Hours     []int     `json:"hours"` // of that day in which there was a read, ascending
 	Principal string    `json:"principal"`
+	Actor     string    `json:"actor,omitempty"` // as the principal gave it
 	Address   string    `json:"address"`
 	Action    string    `json:"action"`
 	Fields    []string  `json:"fields"`
@@ -43,9 +65,10 @@ type Reading struct {
 	Purpose   string    `json:"purpose"`
 }
 
-// SeenQuery asks whom a principal has read.
+// SeenQuery asks whom a principal has read, or whom an actor has read or changed.
 type SeenQuery struct {
-	Principal string    `json:"principal"`
+	Principal string    `json:"principal,omitempty"` // may be empty with Actor
+	Actor     string    `json:"actor,omitempty"`
 	From      time.Time `json:"from"`
 	To        time.Time `json:"to"`
 	After     string    `json:"after,omitempty"` // Next of the previous page
@@ -64,6 +87,8 @@ type SeenPerson struct {
 	First  time.Time `json:"first"`
 	Last   time.Time `json:"last"` // more reads may have followed in that hour
 	Fields []string  `json:"fields"`
+
+	Actions []string `json:"actions,omitempty"` // in a query by actor
 }
 
 // AuditExport asks for the list of a node's audit files or, with File, for a piece of one.

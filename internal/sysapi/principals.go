@@ -17,6 +17,10 @@ type Grant struct {
 	// Budgets limit the distinct people that it reads: "100/1m", "2000/24h", or "none" alone.
 	// Without any, a grant that reads gets the cluster's default.
 	Budgets []string `json:"budgets,omitempty"`
+	// RequireActor refuses calls about people that lack the header Cloakroom-Actor.
+	RequireActor bool `json:"require_actor,omitempty"`
+	// ActorBudgets limit each actor, besides Budgets. They imply RequireActor.
+	ActorBudgets []string `json:"actor_budgets,omitempty"`
 	// TokenHash is "sha256:" and the token's SHA-256 in hex. The future holder
 	// generates the token, and nobody else sees it.
 	TokenHash string `json:"token_hash,omitempty"`
@@ -31,6 +35,34 @@ type Principal struct {
 	Used  []BudgetUse `json:"used,omitempty"`
 
 	Tokens Tokens `json:"tokens,omitzero"`
+	// Warnings name what the grant has but can never do, each with its remedy.
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// GrantChange is the body of POST /v1/sys/principals/{name}/grant. Each member that is
+// set replaces that part of the [Grant].
+type GrantChange struct {
+	// Add adds Actions, Fields, Domains, Purposes and Issuers to those of the grant instead.
+	Add bool `json:"add,omitempty"`
+
+	Actions      []string `json:"actions,omitempty"`
+	Fields       []string `json:"fields,omitempty"`
+	AllFields    bool     `json:"all_fields,omitempty"`
+	Form         string   `json:"form,omitempty"`
+	Domains      []string `json:"domains,omitempty"`
+	AllDomains   bool     `json:"all_domains,omitempty"`
+	Purposes     []string `json:"purposes,omitempty"` // or "any"
+	Issuers      []string `json:"issuers,omitempty"`  // or "none"
+	AllIssuers   bool     `json:"all_issuers,omitempty"`
+	Expires      string   `json:"expires,omitempty"` // or "never"
+	Budgets      []string `json:"budgets,omitempty"`
+	RequireActor *bool    `json:"require_actor,omitempty"`
+	ActorBudgets []string `json:"actor_budgets,omitempty"` // or "none"
+}
+
+// GrantUpdate answers a [GrantChange].
+type GrantUpdate struct {
+	Changes []string `json:"changes"` // in words; empty if the grant was so already
 }
 
 // BudgetChange is the body of POST /v1/sys/principals/{name}/budgets.
@@ -53,6 +85,8 @@ type Request struct {
 	By        string `json:"by"`
 	At        string `json:"at"`      // RFC 3339
 	Expires   string `json:"expires"` // RFC 3339
+
+	Warnings []string `json:"warnings,omitempty"` // see [Principal]
 }
 
 // Asked is the result of requesting a principal. Hash and Expires are set if the

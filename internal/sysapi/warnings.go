@@ -7,6 +7,8 @@ const (
 	WarnAudit       = "audit"
 	WarnPermissions = "permissions"
 	WarnShareFiles  = "share-files"
+	// WarnBudget says that a principal, or one of its actors, is at a budget.
+	WarnBudget = "budget"
 	// WarnOldFolders is the kind of [Public.OldFolders].
 	WarnOldFolders = "old-folders"
 	// WarnMemoryFull says that the node has just refused a write. `health` counts it as a problem.

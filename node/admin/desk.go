@@ -18,6 +18,8 @@ import (
 	"cloakroom/internal/sysapi"
 	"cloakroom/node/api"
 	"cloakroom/node/audit"
+	"cloakroom/node/audittrail"
+	"cloakroom/node/budget"
 	"cloakroom/node/entry"
 	"cloakroom/node/folder"
 	"cloakroom/node/stage"
@@ -36,6 +38,7 @@ type Config struct {
 	Door   *entry.Door
 	Memory *securemem.Memory
 	Audit  *audit.Log
+	Trail  *audittrail.Trail
 
 	// Able returns why the node answers no requests about subjects, or nil.
 	Able func() error
@@ -46,6 +49,8 @@ type Config struct {
 	RecordOwn func(action, target, outcome string) error
 	// Search returns how far the search index is. The desk calls it only after Attach.
 	Search func() sysapi.SearchStatus
+	// Refusals returns the budgets at which a principal has lately been refused. The desk calls it only after Attach.
+	Refusals func(*directory.Principal) []*budget.Refusal
 	// Metrics serves the page of metrics.
 	Metrics http.Handler
 

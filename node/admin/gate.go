@@ -77,9 +77,9 @@ func (d *Desk) granted(call *operator.Call, view *directory.View) error {
 
 // Record writes one entry of the audit log.
 func (d *Desk) Record(ctx context.Context, call *operator.Call, outcome string) error {
-	call.Entry.Entry = audit.Entry{Request: hex.AppendEncode(nil, call.ID[:]), Principal: call.Caller, Action: call.Name}
+	call.Entry.Entry = audit.Entry{Request: hex.AppendEncode(nil, call.ID[:]), Principal: call.Caller, Action: call.Name, Address: call.Address}
 	if call.Caller != "" { // anybody may have written the target otherwise
-		call.Entry.Target = call.Target
+		call.Entry.Target, call.Entry.Value, call.Entry.Subjects = call.Target, call.Value, call.Subjects
 	}
-	return (&gate.Gate{Log: d.cfg.Audit}).Write(ctx, &call.Entry, outcome)
+	return (&gate.Gate{Log: d.cfg.Audit, Trail: d.cfg.Trail}).Write(ctx, &call.Entry, outcome)
 }

@@ -54,6 +54,12 @@ func (d *Desk) grantFrom(view *directory.View, want *sysapi.Grant) (directory.Gr
 	if g.Budgets = budgets; err != nil {
 		faults = append(faults, err.Error())
 	}
+	if g.ActorBudgets, err = directory.ParseBudgets(want.ActorBudgets); err != nil {
+		faults = append(faults, "for each actor: "+err.Error())
+	}
+	if g.RequireActor = want.RequireActor || len(g.ActorBudgets) > 0; g.RequireActor && view.Settings.Level < 2 {
+		faults = append(faults, "a grant that requires an actor needs level 2: update every node, then run 'cloakroom settings set level 2'")
+	}
 	if want.Expires != "" {
 		at, err := d.expiryFrom(want.Expires)
 		if g.Expires = at; err != nil {
@@ -145,7 +151,10 @@ func namedGrant(view *directory.View, name string, g *directory.Grant) sysapi.Gr
 	for _, number := range g.Domains {
 		out.Domains = append(out.Domains, view.Domains[number].Name)
 	}
-	out.Budgets = namedBudgets(g)
+	out.Budgets, out.RequireActor = namedBudgets(g), g.RequireActor
+	for _, b := range g.ActorBudgets {
+		out.ActorBudgets = append(out.ActorBudgets, b.String())
+	}
 	if g.Expires != 0 {
 		out.Expires = moment(g.Expires)
 	}

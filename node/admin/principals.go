@@ -188,6 +188,9 @@ func (d *Desk) Principals(context.Context) ([]sysapi.Principal, error) {
 	for i, p := range view.Principals {
 		list[i] = sysapi.Principal{Grant: namedGrant(view, p.Name, &p.Grant), State: principalState(p, now), Tokens: tokensOf(p, now)}
 		list[i].Used = budgetUse(d.cluster.Budgets().Spending(), p)
+		if !p.Revoked {
+			list[i].Warnings = grantWarnings(view, p)
+		}
 	}
 	return list, nil
 }
@@ -223,7 +226,7 @@ func (d *Desk) Requests(context.Context) ([]sysapi.Request, error) {
 		if q.Expires > now {
 			grant := namedGrant(view, q.Name, &q.Grant)
 			grant.TokenHash, grant.Wrap = hashText(q.Token), wrapText(q.WrapSec)
-			list = append(list, sysapi.Request{Principal: grant,
+			list = append(list, sysapi.Request{Principal: grant, Warnings: grantWarnings(view, &directory.Principal{Name: q.Name, Grant: q.Grant}),
 				Hash: hashText(view.RequestHash(q)), By: q.By, At: moment(q.At), Expires: moment(q.Expires)})
 		}
 	}

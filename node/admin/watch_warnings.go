@@ -23,7 +23,7 @@ func (d *Desk) OwnWarnings() (list []cluster.Warning) {
 	if trouble := d.cfg.Audit.Trouble(); trouble != "" {
 		list = append(list, cluster.Warning{Kind: sysapi.WarnAudit, Text: "the audit log of " + d.cfg.Name + " " + trouble, Action: "make room on its disk, or repair it"})
 	}
-	return slices.Concat(list, d.fileWarnings(), d.refusedWrites())
+	return slices.Concat(list, d.fileWarnings(), d.refusedWrites(), d.budgetWarnings())
 }
 
 // refusedWrites reports a write that this node has just refused for lack of memory.

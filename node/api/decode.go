@@ -28,7 +28,7 @@ type decoder struct {
 	ifAbsent bool // of a batch
 }
 
-// resolve decodes {"ids":[…],"fields":[…],"form"?,"purpose"?,"partial"?} into q,
+// resolve decodes {"ids":[…],"fields":[…],"form"?,"purpose"?,"partial"?,"partial_budget"?} into q,
 // purpose and d.partial.
 func (d *decoder) resolve(body []byte, q *Query, purpose *[]byte) error {
 	// "partial" may follow the ids, so the first pass tolerates what it allows. If
@@ -72,6 +72,9 @@ func (d *decoder) resolveMembers(body []byte, q *Query, purpose *[]byte, limit i
 			return d.idList(limit)
 		case "partial":
 			d.partial.asked, err = d.boolean()
+			return err
+		case "partial_budget":
+			q.PartialBudget, err = d.boolean()
 			return err
 		case "fields":
 			hasFields = true

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"cloakroom"
+	"cloakroom/internal/httpspec"
 	"cloakroom/securemem"
 )
 
@@ -84,6 +85,9 @@ func readHeaders(h http.Header, req *Request) error {
 	if len(req.Purpose) > 0 && !isWord(req.Purpose) {
 		return malformed("header Cloakroom-Purpose is malformed")
 	}
+	if req.Actor, err = actorOf(h); err != nil {
+		return err
+	}
 	if req.Index, err = bounded(h, "Cloakroom-Index", MaxIndexBytes); err != nil {
 		return err
 	}
@@ -91,6 +95,18 @@ func readHeaders(h http.Header, req *Request) error {
 		req.Trace, req.HasTrace = parseTrace(values[0])
 	}
 	return nil
+}
+
+// actorOf returns the header Cloakroom-Actor, or nil.
+func actorOf(h http.Header) ([]byte, error) {
+	value, there, err := single(h, "Cloakroom-Actor")
+	if err != nil || !there {
+		return nil, err
+	}
+	if !httpspec.ValidActor(value) {
+		return nil, malformed("header Cloakroom-Actor: " + httpspec.BadActor)
+	}
+	return bytesOf(value), nil
 }
 
 // bounded returns a header of visible ASCII, or nil.

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"strconv"
+	"time"
 
 	"cloakroom"
 	"cloakroom/internal/idtext"
@@ -227,6 +228,10 @@ type ResolveReply struct {
 	begun       int // where the last subject starts in buf
 	missing     []cloakroom.Pseudonym
 	unavailable []cloakroom.Pseudonym
+
+	listsBudget bool // the query has PartialBudget
+	overBudget  []cloakroom.Pseudonym
+	budgetWait  time.Duration
 }
 
 // NewResolveReply prepares one answer to q. The server makes its replies itself;
@@ -247,6 +252,7 @@ func (r *ResolveReply) prepare(ctx context.Context, pool *securemem.Pool, q *Que
 		each += len(name) + len(`"":"",`) + 32
 	}
 	r.ctx, r.pool, r.size = ctx, pool, 128+len(q.IDs)*each
+	r.listsBudget = q.PartialBudget
 }
 
 // Begin starts the subject id.
@@ -284,6 +290,12 @@ func (r *ResolveReply) Unavailable(id cloakroom.Pseudonym) {
 	r.unavailable = appendWiping(r.unavailable, id)
 }
 
+// OverBudget lists the ids that did not fit a budget. They may fit after wait; 0: never.
+// The reply keeps the slice until it is released.
+func (r *ResolveReply) OverBudget(ids []cloakroom.Pseudonym, wait time.Duration) {
+	r.overBudget, r.budgetWait = ids, wait
+}
+
 // Content closes the answer and returns it, in guarded memory that dies with
 // Release, or why the reply could not grow. It is called once.
 func (r *ResolveReply) Content() ([]byte, error) {
@@ -297,6 +309,7 @@ func (r *ResolveReply) Content() ([]byte, error) {
 func (r *ResolveReply) Release() {
 	r.release()
 	r.partial = partial{}
+	r.listsBudget, r.overBudget, r.budgetWait = false, nil, 0
 	clear(r.missing)
 	clear(r.unavailable)
 	r.subjects, r.missing, r.unavailable = 0, r.missing[:0], r.unavailable[:0]
@@ -309,6 +322,10 @@ func (r *ResolveReply) finish() {
 	if len(r.unavailable) > 0 {
 		r.write(`],"unavailable":[`)
 		r.listIDs(r.unavailable)
+	}
+	if r.listsBudget {
+		r.write(`],"over_budget":[`)
+		r.listIDs(r.overBudget)
 	}
 	if r.partial.asked {
 		r.write(`],"invalid":[`)

@@ -2,6 +2,7 @@ package api
 
 import (
 	"net/http"
+	"strconv"
 	"strings"
 
 	"cloakroom"
@@ -27,6 +28,8 @@ func (x *exchange) resolve() error {
 	}
 	if len(reply.unavailable) > 0 {
 		x.header()["Retry-After"] = soon
+	} else if reply.budgetWait > 0 {
+		x.header()["Retry-After"] = []string{strconv.Itoa(int(reply.budgetWait.Seconds()))}
 	}
 	return x.send(http.StatusOK, typeJSON, reply.buf)
 }

@@ -121,6 +121,8 @@ type Request struct {
 	Remote string
 	// Purpose is the Cloakroom-Purpose header or the member of the body.
 	Purpose []byte
+	// Actor is the Cloakroom-Actor header: on whose behalf the caller says that it calls.
+	Actor []byte
 	// Level is the Cloakroom-Consistency header.
 	Level cloakroom.Level
 	// Index is the Cloakroom-Index header: opaque, at most MaxIndexBytes,
@@ -215,4 +217,7 @@ type Query struct {
 	Asked  int                   // entries in the request, duplicates and invalid ones included
 	Fields [][]byte              // distinct names, as the caller wrote them
 	Form   []byte                // empty: the form of the grant
+
+	// PartialBudget asks for the people who count already, if a budget has no room for all.
+	PartialBudget bool
 }

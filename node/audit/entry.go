@@ -16,8 +16,10 @@ type Entry struct {
 	Trace     [16]byte // trace id; zero: none
 	Principal string
 	Address   string // the caller's IP address
+	Actor     Actor
 	Action    string
 	Target    string   // the node or principal that a call of an operator is about
+	Value     string   // what a setting or a budget was changed to
 	Key       string   // fingerprint of the TLS key that a node had when it was let in, given the keys or a certificate
 	Fields    []string // names of the fields asked for or written
 	Form      string
@@ -25,25 +27,29 @@ type Entry struct {
 	Asked     int // ids in the request
 	Found     int
 	Missing   int
+	Withheld  int    // ids that did not fit a budget
 	Outcome   string // "ok", "denied", "intent", …
 	Times     int    // how many requests a line stands for that tells of several; see WriteBounded
 
 	// [Reads] sets these.
-	since  time.Time // of the first request that Times counts
-	people []byte    // their tokens; not nil in the line of a read, even if it names nobody new
+	since    time.Time // of the first request that Times counts
+	people   []byte    // their tokens; not nil in the line of a read, even if it names nobody new
+	subjects []byte    // tokens of the people whom a call is about, without reading their values
 }
 
 const (
-	lineStart = `{"v":2,"time":"`
-	peopleKey = `,"people":[`
+	lineStart   = `{"v":2,"time":"`
+	peopleKey   = `,"people":[`
+	subjectsKey = `,"subjects":[`
 )
 
 // encoder turns entries into lines, format 2:
 //
 //	{"v":2,"time":"2026-01-02T03:04:05.000006Z","request":"…",
-//	 "trace":"32 hex digits","principal":"…","action":"…","target":"…","key":"…","fields":["…"],
-//	 "form":"…","purpose":"…","asked":2,"found":1,"missing":1,"outcome":"…","times":300,
-//	 "since":"2026-01-02T03:03:05Z","address":"…","people":["22 characters"],
+//	 "trace":"32 hex digits","principal":"…","action":"…","target":"…","value":"…","key":"…","fields":["…"],
+//	 "form":"…","purpose":"…","asked":2,"found":1,"missing":1,"over_budget":5,"outcome":"…","times":300,
+//	 "since":"2026-01-02T03:03:05Z","address":"…","actor":"see [Actor]",
+//	 "people":["22 characters"],"subjects":["22 characters"],
 //	 "seq":7,"hash":"64 hex digits"}
 //
 // all on one line. Members that would be empty are left out, except the
@@ -74,6 +80,7 @@ func (c *encoder) line(now time.Time, e *Entry) []byte {
 	b = appendMember(b, `,"principal":`, e.Principal)
 	b = appendMember(b, `,"action":`, e.Action)
 	b = appendMember(b, `,"target":`, e.Target)
+	b = appendMember(b, `,"value":`, e.Value)
 	b = appendMember(b, `,"key":`, e.Key)
 	b = appendFields(b, e.Fields)
 	b = appendMember(b, `,"form":`, e.Form)
@@ -84,6 +91,9 @@ func (c *encoder) line(now time.Time, e *Entry) []byte {
 	b = strconv.AppendInt(b, int64(e.Found), 10)
 	b = append(b, `,"missing":`...)
 	b = strconv.AppendInt(b, int64(e.Missing), 10)
+	if e.Withheld > 0 {
+		b = strconv.AppendInt(append(b, `,"over_budget":`...), int64(e.Withheld), 10)
+	}
 	b = appendMember(b, `,"outcome":`, e.Outcome)
 	if e.Times > 0 {
 		b = append(b, `,"times":`...)
@@ -93,15 +103,18 @@ func (c *encoder) line(now time.Time, e *Entry) []byte {
 		b = appendMember(b, `,"since":`, stamp(e.since))
 	}
 	b = appendMember(b, `,"address":`, e.Address)
-	c.buf = appendPeople(b, e.people)
+	if e.Actor.text != "" {
+		b = append(append(append(b, `,"actor":"`...), e.Actor.text...), '"')
+	}
+	c.buf = appendTokens(appendTokens(b, peopleKey, e.people), subjectsKey, e.subjects)
 	return c.buf
 }
 
-func appendPeople(b, people []byte) []byte {
+func appendTokens(b []byte, key string, people []byte) []byte {
 	if people == nil {
 		return b
 	}
-	b = append(b, peopleKey...)
+	b = append(b, key...)
 	if len(people) == 0 {
 		return append(b, ']')
 	}

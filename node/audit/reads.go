@@ -21,7 +21,7 @@ const maxCounted = 4096
 const actionGap = "audit-gap"
 
 // Reads records reads together with the people that they show. It names a person once an
-// hour for each kind of read: principal, address, action, fields, form and purpose.
+// hour for each kind of read: principal, address, actor, action, fields, form and purpose.
 // It is safe for concurrent use.
 type Reads struct {
 	log     *Log
@@ -30,8 +30,7 @@ type Reads struct {
 	scratch sync.Pool             // of *firsts
 	named   atomic.Pointer[named] // changes under mu
 
-	keyMu sync.RWMutex // reads share it while they encrypt
-	key   monthKey
+	key sharedKey[Cipher]
 
 	mu      sync.Mutex        // comes before Log.mu
 	repeats map[uint64]*Entry // by kind
@@ -47,9 +46,10 @@ type firsts struct {
 
 // NewReads returns a recorder that writes to log. Close it before the log and the keys.
 func NewReads(log *Log, keys Keys) (*Reads, error) {
-	r := &Reads{log: log, started: log.cfg.Now(), seed: maphash.MakeSeed(), key: monthKey{keys: keys}, repeats: map[uint64]*Entry{}}
+	r := &Reads{log: log, started: log.cfg.Now(), seed: maphash.MakeSeed(), repeats: map[uint64]*Entry{}}
+	r.key.key.keys = keys
 	r.scratch.New = func() any { return &firsts{tokens: []byte{}} }
-	if _, err := r.key.turnTo(r.started); err != nil {
+	if _, err := r.key.key.turnTo(r.started); err != nil {
 		return nil, fmt.Errorf("make audit key: %w", err)
 	}
 	return r, nil
@@ -77,12 +77,37 @@ func (r *Reads) Record(e *Entry, people []cloakroom.Pseudonym) error {
 		}
 		return nil
 	}
+	return r.failed(f.at, len(f.marks) > 0)
+}
+
+// Write is [Log.Write] for a call that is about these people, and shows none of their values.
+// The line names all of them, each time.
+func (r *Reads) Write(ctx context.Context, e *Entry, people []cloakroom.Pseudonym) error {
+	f := r.scratch.Get().(*firsts)
+	defer r.scratch.Put(f)
+	f.at, f.tokens = r.log.cfg.Now(), slices.Grow(f.tokens[:0], len(people)*len(Token{}))
+	for i := range people {
+		f.tokens = append(f.tokens, people[i][:]...)
+	}
+	if err := r.encrypt(f); err != nil {
+		return err
+	}
+	line := *e
+	if line.subjects = f.tokens; r.log.writeAt(ctx, f.at, &line) {
+		return nil
+	}
+	return r.failed(f.at, len(people) > 0)
+}
+
+// failed returns what a call hears whose line was not written. It counts a call that goes on
+// although the line would have named somebody.
+func (r *Reads) failed(at time.Time, names bool) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	err := r.log.failed()
-	if err == nil && len(f.marks) > 0 {
+	if err == nil && names {
 		if r.lost.Times == 0 {
-			r.lost = Entry{Action: actionGap, since: f.at}
+			r.lost = Entry{Action: actionGap, since: at}
 		}
 		r.lost.Times++
 	}
@@ -125,23 +150,11 @@ func (r *Reads) sift(f *firsts, n *named, at place, people []cloakroom.Pseudonym
 
 // encrypt turns the pseudonyms in f into tokens.
 func (r *Reads) encrypt(f *firsts) error {
-	r.keyMu.RLock()
-	current := r.key.serves(f.at)
-	if current {
-		r.key.cipher.EncryptAll(f.tokens, f.tokens)
-	}
-	r.keyMu.RUnlock()
-	if current {
-		return nil
-	}
-	r.keyMu.Lock()
-	defer r.keyMu.Unlock()
-	if _, err := r.key.turnTo(f.at); err != nil {
+	err := r.key.use(f.at, func(c Cipher) { c.EncryptAll(f.tokens, f.tokens) })
+	if err != nil {
 		clear(f.tokens)
-		return fmt.Errorf("%w: make audit key: %v", cloakroom.ErrAuditUnavailable, err)
 	}
-	r.key.cipher.EncryptAll(f.tokens, f.tokens)
-	return nil
+	return err
 }
 
 func (r *Reads) kindOf(e *Entry) uint64 {
@@ -153,7 +166,7 @@ func (r *Reads) kindOf(e *Entry) uint64 {
 			h.WriteByte(0)
 		}
 	}
-	return h.Sum64()
+	return h.Sum64() + e.Actor.hash
 }
 
 // countRepeat counts a read that shows nobody new, and reports whether it could.
@@ -170,7 +183,7 @@ func (r *Reads) count(kind uint64, e *Entry, since time.Time, times int) bool {
 		if len(r.repeats) >= maxCounted {
 			return false
 		}
-		sum = &Entry{Principal: e.Principal, Address: e.Address, Action: e.Action, Fields: slices.Clone(e.Fields),
+		sum = &Entry{Principal: e.Principal, Address: e.Address, Actor: e.Actor, Action: e.Action, Fields: slices.Clone(e.Fields),
 			Form: e.Form, Purpose: e.Purpose, Outcome: e.Outcome, since: since, people: []byte{}}
 		r.repeats[kind] = sum
 	}
@@ -178,6 +191,7 @@ func (r *Reads) count(kind uint64, e *Entry, since time.Time, times int) bool {
 		sum.since = since
 	}
 	sum.Asked, sum.Found, sum.Missing, sum.Times = sum.Asked+e.Asked, sum.Found+e.Found, sum.Missing+e.Missing, sum.Times+times
+	sum.Withheld += e.Withheld
 	return true
 }
 
@@ -222,7 +236,5 @@ func unrecorded(reads int, from, to time.Time) string {
 // Close writes what was counted, and destroys the key.
 func (r *Reads) Close() {
 	r.Flush()
-	r.keyMu.Lock()
-	defer r.keyMu.Unlock()
 	r.key.close()
 }

@@ -39,20 +39,26 @@ type Anchor struct {
 	At   time.Time
 }
 
-// Query asks for the lines that name one of People, or else for all in which Principal read somebody.
+// Query asks for the lines that name one of People, or else for all lines of Principal and Actor
+// that name somebody. An empty Principal or Actor matches any.
 type Query struct {
 	Span
 	People    []cloakroom.Pseudonym
 	Principal string
+	Actor     string
+	// History also asks for the lines of [Reads.Write], and for the actor of each line.
+	History bool
 }
 
 // Line is a line that a [Search] found.
 type Line struct {
 	Time, Since                               time.Time
 	Principal, Address, Action, Form, Purpose string
+	Request, Actor, Outcome                   string
 	Fields                                    []string
 	Times                                     int
-	// People is set in a search by principal, and valid until the next line.
+	Call                                      bool `json:"-"` // it is a line of [Reads.Write], and no read
+	// People is set unless the query names people. It is valid until the next line.
 	People []cloakroom.Pseudonym `json:"-"`
 }
 
@@ -60,15 +66,19 @@ type Line struct {
 // can tell where lines are missing or were changed. Call Shelf or Memory, once.
 type Search struct {
 	Query
-	Keys  Keys
-	Now   time.Time // zero: not known
-	Found func(*Line)
+	Keys      Keys
+	ActorKeys ActorKeys // History needs them
+	Now       time.Time // zero: not known
+	Found     func(*Line)
 	// Anchors loses those that the search finds, and those in files outside the span.
 	Anchors []Anchor
 	// Gaps says in words why lines may be missing from the result.
 	Gaps []string
+	// Unnamed is the time of the last change that an older program recorded, which names nobody.
+	Unnamed time.Time
 
-	key      monthKey
+	key      monthKey[Cipher]
+	actorKey monthKey[AEAD]
 	chain    chain
 	repeats  repeats
 	last     time.Time // of the previous line
@@ -127,12 +137,13 @@ func (s *Search) Memory(ctx context.Context, lines []byte) {
 }
 
 func (s *Search) begin() {
-	s.key, s.chain, s.buffer = monthKey{keys: s.Keys}, newChain(Head{}), make([]byte, 128<<10)
+	s.key.keys, s.actorKey.keys, s.chain, s.buffer = s.Keys, s.ActorKeys, newChain(Head{}), make([]byte, 128<<10)
 	s.by = appendMember(nil, `,"principal":`, s.Principal)
 }
 
 func (s *Search) end() {
 	s.key.close()
+	s.actorKey.close()
 	if s.unnamed > 0 {
 		s.gap("%d reads up to %s were recorded by an older program, which names nobody", s.unnamed, stamp(s.older))
 	}
@@ -206,28 +217,51 @@ var errLine = errors.New("it is malformed")
 
 // match reports a line if the query asks for it. It decodes only those lines.
 func (s *Search) match(covered []byte) error {
-	front, people, names := bytes.Cut(covered, []byte(peopleKey))
+	front, people, read := bytes.Cut(covered, []byte(peopleKey))
+	names := read
+	if !read && s.History {
+		front, people, names = bytes.Cut(covered, []byte(subjectsKey))
+	}
 	if !names {
 		return s.matchUnnamed(covered)
 	}
 	people, _, _ = bytes.Cut(people, []byte("]"))
-	if len(people) == 0 || !s.Meets(s.last, s.last) || !bytes.Contains(front, s.by) {
+	if len(people) == 0 || !s.Meets(s.last, s.last) || !bytes.Contains(front, s.by) || s.Actor != "" && !bytes.Contains(front, []byte(`,"actor":"`)) {
 		return nil
 	}
 	if err := s.turnKey(); err != nil {
 		return err
 	}
-	if s.Principal == "" && !s.namesOne(people) {
+	if !s.Lists() && !s.namesOne(people) {
 		return nil
 	}
-	line, err := decodeLine(front)
-	if err == nil && s.Principal != "" {
+	line, err := s.decode(front)
+	if err != nil || s.Actor != "" && line.Actor != s.Actor {
+		return err
+	}
+	if line.Call = !read; s.Lists() {
 		line.People, err = s.open(people)
 	}
 	if err == nil {
 		s.Found(line)
 	}
 	return err
+}
+
+// Lists reports whether the query asks for a list of people.
+func (q *Query) Lists() bool { return len(q.People) == 0 && (q.Principal != "" || q.Actor != "") }
+
+// decode decodes the first members of a line, with its actor if the query asks for that.
+func (s *Search) decode(front []byte) (line *Line, err error) {
+	if line, err = decodeLine(front); err != nil {
+		return nil, err
+	}
+	if !s.History {
+		line.Actor = ""
+	} else if line.Actor != "" {
+		line.Actor, err = decryptActor(&s.actorKey, line.Actor)
+	}
+	return line, err
 }
 
 // matchUnnamed notes a line that stands for reads of unknown people.
@@ -238,6 +272,10 @@ func (s *Search) matchUnnamed(covered []byte) error {
 	case actions.Has(actions.Action(action), actions.ReadsValues):
 		if s.Meets(s.last, s.last) && bytes.Contains(covered, s.by) && bytes.Contains(rest, []byte(`"outcome":"ok"`)) && !bytes.Contains(rest, []byte(`"found":0,`)) {
 			s.unnamed, s.older = s.unnamed+1, s.last
+		}
+	case actions.Has(actions.Action(action), actions.NeedsPurpose): // a change
+		if s.History && s.Meets(s.last, s.last) && bytes.Contains(rest, []byte(`"outcome":"intent"`)) {
+			s.Unnamed = s.last
 		}
 	case string(action) == actionGap:
 		line, err := decodeLine(covered)

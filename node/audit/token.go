@@ -3,7 +3,11 @@ package audit
 import (
 	"encoding/base64"
 	"encoding/binary"
+	"fmt"
+	"sync"
 	"time"
+
+	"cloakroom"
 )
 
 // Token names a person in the log. It is a pseudonym, encrypted with the key of the month
@@ -49,21 +53,24 @@ type Cipher interface {
 type Keys func(year int, month time.Month) (Cipher, error)
 
 // monthKey holds the cipher of one month at a time.
-type monthKey struct {
-	keys   Keys
-	cipher Cipher
+type monthKey[C interface {
+	comparable
+	Destroy()
+}] struct {
+	keys   func(year int, month time.Month) (C, error)
+	cipher C
 	year   int
 	month  time.Month
 }
 
 // serves reports whether the cipher is that of the month of t.
-func (k *monthKey) serves(t time.Time) bool {
+func (k *monthKey[C]) serves(t time.Time) bool {
 	year, month, _ := t.UTC().Date()
-	return k.cipher != nil && year == k.year && month == k.month
+	return k.cipher != *new(C) && year == k.year && month == k.month
 }
 
 // turnTo makes the cipher that of the month of t.
-func (k *monthKey) turnTo(t time.Time) (changed bool, err error) {
+func (k *monthKey[C]) turnTo(t time.Time) (changed bool, err error) {
 	if k.serves(t) {
 		return false, nil
 	}
@@ -77,9 +84,42 @@ func (k *monthKey) turnTo(t time.Time) (changed bool, err error) {
 	return true, nil
 }
 
-func (k *monthKey) close() {
-	if k.cipher != nil {
+func (k *monthKey[C]) close() {
+	if none := *new(C); k.cipher != none {
 		k.cipher.Destroy()
-		k.cipher = nil
+		k.cipher = none
 	}
+}
+
+// sharedKey is a monthKey that is safe for concurrent use.
+type sharedKey[C interface {
+	comparable
+	Destroy()
+}] struct {
+	mu  sync.RWMutex
+	key monthKey[C]
+}
+
+// use calls f with the cipher of the month of t.
+func (s *sharedKey[C]) use(t time.Time, f func(C)) error {
+	s.mu.RLock()
+	if s.key.serves(t) {
+		defer s.mu.RUnlock()
+		f(s.key.cipher)
+		return nil
+	}
+	s.mu.RUnlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, err := s.key.turnTo(t); err != nil {
+		return fmt.Errorf("%w: make audit key: %v", cloakroom.ErrAuditUnavailable, err)
+	}
+	f(s.key.cipher)
+	return nil
+}
+
+func (s *sharedKey[C]) close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.key.close()
 }

@@ -1,6 +1,7 @@
 package audittrail
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -17,9 +18,18 @@ import (
 // MaySee returns nil if a second person has approved that the caller runs [Trail.Seen] with
 // these arguments. Otherwise it asks for that approval.
 func (t *Trail) MaySee(ctx context.Context, caller, principal string, from, to time.Time) error {
+	return t.mayList(ctx, caller, principal+" has read", from, to)
+}
+
+// MaySeeByActor is [Trail.MaySee] for [Trail.SeenByActor].
+func (t *Trail) MaySeeByActor(ctx context.Context, caller string, q sysapi.SeenQuery) error {
+	return t.mayList(ctx, caller, fmt.Sprintf("the actor %q has read or changed through %s", q.Actor, cmp.Or(q.Principal, "any principal")), q.From, q.To)
+}
+
+func (t *Trail) mayList(ctx context.Context, caller, whom string, from, to time.Time) error {
 	span := audit.Span{From: from, To: to}.WholeHours()
-	what := fmt.Sprintf("List the pseudonyms of everybody whom %s has read from %s to %s.",
-		principal, span.From.Format(time.RFC3339), span.To.Format(time.RFC3339))
+	what := fmt.Sprintf("List the pseudonyms of everybody whom %s from %s to %s.",
+		whom, span.From.Format(time.RFC3339), span.To.Format(time.RFC3339))
 	return approval.Require(ctx, t.cluster, t.cluster.LatestNow(),
 		approval.Action{Kind: "audit-query", By: caller, Content: sha256.Sum256([]byte(what)), Description: what})
 }

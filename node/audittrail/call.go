@@ -31,9 +31,13 @@ type answer struct {
 	Refusal string // why there is no piece
 
 	Reads  []sysapi.Reading
+	Calls  []sysapi.HistoryEntry
 	People []sighting
 	More   bool // there are more rows than the limit
 	Logs   []searched
+
+	MoreCalls bool
+	History   bool // the node knows that member of a query, and the actor
 }
 
 // searched describes one log that a node has read.
@@ -41,6 +45,8 @@ type searched struct {
 	Node   string
 	Gaps   []string
 	Absent []audit.Anchor
+
+	Unnamed time.Time `json:",omitzero"` // see [audit.Search]
 }
 
 func encode(message any) ([]byte, error) {

@@ -19,6 +19,8 @@ type coverage struct {
 	sysapi.AuditCoverage
 	anchors []audit.Anchor // all that the cluster keeps
 	absent  []audit.Anchor // those that no node has found
+
+	historyGaps []sysapi.AuditGap // they concern the history and the actors, but no read
 }
 
 func newCoverage(q *question) *coverage {
@@ -32,10 +34,17 @@ func (c *coverage) gap(node, format string, args ...any) {
 	}
 }
 
+func (c *coverage) historyGap(node, detail string) {
+	c.historyGaps = append(c.historyGaps, sysapi.AuditGap{Node: node, Detail: detail})
+}
+
 // add notes the logs that one node has read.
 func (c *coverage) add(logs []searched) {
 	for _, log := range logs {
 		c.Logs = union(c.Logs, []string{log.Node})
+		if !log.Unnamed.IsZero() {
+			c.historyGap(log.Node, "an older program recorded changes up to "+log.Unnamed.UTC().Format(time.RFC3339)+", and named nobody")
+		}
 		for _, gap := range log.Gaps {
 			c.gap(log.Node, "%s", gap)
 		}
@@ -79,5 +88,7 @@ func (c *coverage) close(view *directory.View) {
 	if at := time.UnixMilli(view.Lineage.At); view.Lineage.Serial > 0 && c.From.Before(at) {
 		c.gap("", "the directory was recovered from a copy at %s, so it may not know all earlier nodes and where their logs end", at.UTC().Format(time.RFC3339))
 	}
-	slices.SortStableFunc(c.Gaps, func(a, b sysapi.AuditGap) int { return cmp.Compare(a.Node, b.Node) })
+	for _, gaps := range [][]sysapi.AuditGap{c.Gaps, c.historyGaps} {
+		slices.SortStableFunc(gaps, func(a, b sysapi.AuditGap) int { return cmp.Compare(a.Node, b.Node) })
+	}
 }

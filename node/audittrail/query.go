@@ -22,39 +22,68 @@ const (
 	// The most JSON that a row takes, without its fields.
 	readingBytes  = 420
 	sightingBytes = 110
+	actionsBytes  = 250 // all actions, in a search by actor
 )
 
 // Readers says who has read a person, under any of the person's pseudonyms and at any node.
 // It answers before ctx ends, and lists as gaps what it could not search. It checks no rights.
 func (t *Trail) Readers(ctx context.Context, id cloakroom.Pseudonym, from, to time.Time) sysapi.Readers {
+	return t.about(ctx, id, audit.Query{Span: audit.Span{From: from, To: to}})
+}
+
+// History is like [Trail.Readers]. It also lists the other calls about the person, and shows
+// actors. With an actor, it lists only that actor's reads and calls.
+func (t *Trail) History(ctx context.Context, id cloakroom.Pseudonym, q sysapi.ReadersQuery) sysapi.Readers {
+	return t.about(ctx, id, audit.Query{Span: audit.Span{From: q.From, To: q.To}, Actor: q.Actor, History: true})
+}
+
+func (t *Trail) about(ctx context.Context, id cloakroom.Pseudonym, query audit.Query) sysapi.Readers {
 	p, err := t.personOf(ctx, id)
-	q := &question{Query: audit.Query{Span: audit.Span{From: from, To: to}, People: p.ids}, Limit: t.rows(readingBytes)}
+	query.People = p.ids
+	q := &question{Query: query, Limit: t.rows(readingBytes)}
 	found, c := t.askAll(ctx, q)
 	if err != nil {
 		p.gap = "the person's shard did not answer, so reads under other pseudonyms are missing"
 	} else if p.gap == "" && c.Complete {
-		p.gap = t.expiryGap(ctx, &p, found.Reads, to)
+		searched := query.To
+		if query.Actor != "" { // the line of an expiry has no actor
+			searched = time.Unix(0, 0)
+		}
+		p.gap = t.expiryGap(ctx, &p, found.Reads, searched)
 	}
 	if p.gap != "" {
 		c.gap("", "%s", p.gap)
 	}
 	if found.More {
-		c.gap("", "there are more than %d rows: ask for a shorter time", q.Limit)
+		c.gap("", "there are more than %d rows, or too many with an actor: ask for a shorter time", q.Limit)
 	}
-	return sysapi.Readers{Reads: slices.DeleteFunc(found.Reads, isExpiry), AuditCoverage: c.AuditCoverage}
+	if found.MoreCalls {
+		c.historyGap("", "the history is too long: ask for a shorter time")
+	}
+	return sysapi.Readers{Reads: slices.DeleteFunc(found.Reads, isExpiry), History: found.Calls,
+		HistoryGaps: append([]sysapi.AuditGap{}, c.historyGaps...), AuditCoverage: c.AuditCoverage}
 }
 
 // Seen returns one page of the people whom a principal has read, at any node. after is nil
 // for the first page. It checks no rights.
 func (t *Trail) Seen(ctx context.Context, principal string, from, to time.Time, after *cloakroom.Pseudonym) sysapi.Seen {
-	q := &question{Query: audit.Query{Span: audit.Span{From: from, To: to}, Principal: principal}, After: after, Limit: t.rows(sightingBytes)}
+	return t.list(ctx, &question{Query: audit.Query{Span: audit.Span{From: from, To: to}, Principal: principal}, After: after, Limit: t.rows(sightingBytes)})
+}
+
+// SeenByActor is like [Trail.Seen] for the people whom an actor has read or changed.
+func (t *Trail) SeenByActor(ctx context.Context, q sysapi.SeenQuery, after *cloakroom.Pseudonym) sysapi.Seen {
+	query := audit.Query{Span: audit.Span{From: q.From, To: q.To}, Principal: q.Principal, Actor: q.Actor, History: true}
+	return t.list(ctx, &question{Query: query, After: after, Limit: t.rows(sightingBytes + actionsBytes)})
+}
+
+func (t *Trail) list(ctx context.Context, q *question) sysapi.Seen {
 	found, c := t.askAll(ctx, q)
-	if t.cluster.Directory().PrincipalNamed(principal) == nil { // not an error: a recovery can lose one
+	if name := q.Query.Principal; name != "" && t.cluster.Directory().PrincipalNamed(name) == nil { // not an error: a recovery can lose one
 		c.gap("", "the cluster knows no principal of this name")
 	}
 	seen := sysapi.Seen{People: make([]sysapi.SeenPerson, len(found.People)), AuditCoverage: c.AuditCoverage}
 	for i, s := range found.People {
-		seen.People[i] = sysapi.SeenPerson{ID: s.ID.String(), First: time.UnixMicro(s.First).UTC(), Last: time.UnixMicro(s.Last).UTC(), Fields: s.Fields}
+		seen.People[i] = sysapi.SeenPerson{ID: s.ID.String(), First: time.UnixMicro(s.First).UTC(), Last: time.UnixMicro(s.Last).UTC(), Fields: s.Fields, Actions: s.Actions}
 		if found.More {
 			seen.Next = seen.People[i].ID
 		}
@@ -97,6 +126,13 @@ func (t *Trail) askAll(ctx context.Context, q *question) (*answer, *coverage) {
 				t.cfg.Logger.Warn("a node did not answer an audit query", "node", n.Name, "error", err)
 				c.silent(n.Name, view)
 				return
+			}
+			if q.Query.History && !a.History {
+				const older = "the node runs an older program, which records no actors and names nobody in changes"
+				if c.historyGap(n.Name, older); q.Query.Actor != "" {
+					c.gap(n.Name, older)
+					a.Reads, a.People, a.More = nil, nil, false // it has ignored the actor
+				}
 			}
 			found.addAnswer(a)
 			c.add(a.Logs)

@@ -24,7 +24,7 @@ func (t *Trail) search(ctx context.Context, q *question) *answer {
 	found := newTally(q)
 	of := func(node string) *audit.Search {
 		anchors := slices.DeleteFunc(slices.Clone(q.Anchors), func(a audit.Anchor) bool { return a.Node != node })
-		return &audit.Search{Query: q.Query, Keys: t.keys, Now: t.cfg.Now(), Found: found.addLine, Anchors: anchors}
+		return &audit.Search{Query: q.Query, Keys: t.keys, ActorKeys: t.actorKeys, Now: t.cfg.Now(), Found: found.addLine, Anchors: anchors}
 	}
 	logs := []searched{t.searchOwn(ctx, of(t.cfg.Node))}
 	if t.cfg.File != "" {
@@ -34,12 +34,12 @@ func (t *Trail) search(ctx context.Context, q *question) *answer {
 			if node := folder.Name(); cloakroom.ValidName(node) {
 				s := of(node)
 				s.Shelf(ctx, audit.Shelf{Dir: filepath.Join(dir, node)})
-				logs = append(logs, searched{node, s.Gaps, s.Anchors})
+				logs = append(logs, searched{node, s.Gaps, s.Anchors, s.Unnamed})
 			}
 		}
 	}
 	a := found.answer()
-	a.Logs = logs
+	a.Logs, a.History = logs, true
 	return a
 }
 
@@ -61,5 +61,5 @@ func (t *Trail) searchOwn(ctx context.Context, s *audit.Search) searched {
 			gaps = append(gaps, "the newest entries are not in the files")
 		}
 	}
-	return searched{t.cfg.Node, append(gaps, s.Gaps...), s.Anchors}
+	return searched{t.cfg.Node, append(gaps, s.Gaps...), s.Anchors, s.Unnamed}
 }

@@ -18,51 +18,86 @@ import (
 type tally struct {
 	q      *question
 	reads  map[string]sysapi.Reading
+	calls  map[[3]string]sysapi.HistoryEntry // by request, action and purpose
 	people map[cloakroom.Pseudonym]sighting
 	last   *cloakroom.Pseudonym // people after this one belong to a later page
 	more   bool
+
+	actorBytes, callBytes int
+	moreCalls             bool
 }
+
+// extraBytes bounds the JSON of the actors in reads, and that of the calls. A byte of an
+// actor takes at most six.
+const extraBytes = 6 << 20
 
 // sighting is one pseudonym that a principal has read.
 type sighting struct {
 	ID          cloakroom.Pseudonym
 	First, Last int64 // unix microseconds
 	Fields      []string
+	Actions     []string `json:",omitempty"` // in a search by actor
 }
 
 func newTally(q *question) *tally {
-	return &tally{q: q, reads: map[string]sysapi.Reading{}, people: map[cloakroom.Pseudonym]sighting{}}
+	return &tally{q: q, reads: map[string]sysapi.Reading{}, calls: map[[3]string]sysapi.HistoryEntry{}, people: map[cloakroom.Pseudonym]sighting{}}
 }
 
 func (t *tally) addLine(l *audit.Line) {
 	fields := union([]string{}, l.Fields)
-	if t.q.Query.Principal == "" {
-		t.addReading(sysapi.Reading{First: l.Time, Hours: []int{l.Time.Hour()}, Principal: l.Principal, Address: l.Address,
+	switch {
+	case t.q.Query.Lists():
+		s := sighting{First: l.Time.UnixMicro(), Last: l.Time.UnixMicro(), Fields: fields}
+		if t.q.Query.Actor != "" {
+			s.Actions = []string{l.Action}
+		}
+		for _, s.ID = range l.People {
+			t.addSighting(s)
+		}
+	case !l.Call:
+		t.addReading(sysapi.Reading{First: l.Time, Hours: []int{l.Time.Hour()}, Principal: l.Principal, Actor: l.Actor, Address: l.Address,
 			Action: l.Action, Fields: fields, Form: l.Form, Purpose: l.Purpose})
-	}
-	for _, id := range l.People {
-		t.addSighting(sighting{id, l.Time.UnixMicro(), l.Time.UnixMicro(), fields})
+	default:
+		t.addCall(sysapi.HistoryEntry{Time: l.Time, Request: l.Request, Principal: l.Principal, Actor: l.Actor, Address: l.Address,
+			Action: l.Action, Fields: fields, Purpose: l.Purpose, Outcome: l.Outcome})
 	}
 }
 
 func (t *tally) addAnswer(a *answer) {
-	t.more = t.more || a.More
+	t.more, t.moreCalls = t.more || a.More, t.moreCalls || a.MoreCalls
 	for _, r := range a.Reads {
 		t.addReading(r)
+	}
+	for _, c := range a.Calls {
+		t.addCall(c)
 	}
 	for _, s := range a.People {
 		t.addSighting(s)
 	}
 }
 
+// addCall adds a line about a call. The line of its outcome replaces that of its intent.
+func (t *tally) addCall(c sysapi.HistoryEntry) {
+	key := [3]string{c.Request, c.Action, c.Purpose}
+	if old, there := t.calls[key]; there && old.Outcome != "intent" {
+		return
+	} else if !there {
+		if t.callBytes += readingBytes + 6*len(c.Actor) + len(strings.Join(c.Fields, `","`)); t.callBytes > extraBytes {
+			t.moreCalls = true
+			return
+		}
+	}
+	t.calls[key] = c
+}
+
 func (t *tally) addReading(r sysapi.Reading) {
-	key := strings.Join(append([]string{r.First.Format(time.DateOnly), r.Principal, r.Address, r.Action, r.Form, r.Purpose}, r.Fields...), " ")
+	key := strings.Join(append([]string{r.First.Format(time.DateOnly), r.Principal, r.Address, r.Action, r.Form, r.Purpose}, r.Fields...), " ") + "\n" + r.Actor
 	if old, there := t.reads[key]; there {
 		r.Hours = union(old.Hours, r.Hours)
 		if old.First.Before(r.First) {
 			r.First = old.First
 		}
-	} else if len(t.reads) == t.q.Limit {
+	} else if t.actorBytes += 6 * len(r.Actor); len(t.reads) == t.q.Limit || t.actorBytes > extraBytes {
 		t.more = true
 		return
 	}
@@ -75,6 +110,7 @@ func (t *tally) addSighting(s sighting) {
 	}
 	if old, there := t.people[s.ID]; there {
 		s.First, s.Last, s.Fields = min(old.First, s.First), max(old.Last, s.Last), union(old.Fields, s.Fields)
+		s.Actions = union(old.Actions, s.Actions)
 	}
 	t.people[s.ID] = s
 	if len(t.people) > t.q.Limit+t.q.Limit/2 {
@@ -104,7 +140,11 @@ func (t *tally) answer() *answer {
 	for _, id := range t.page() {
 		a.People = append(a.People, t.people[id])
 	}
-	a.More = t.more
+	a.Calls = slices.AppendSeq([]sysapi.HistoryEntry{}, maps.Values(t.calls))
+	slices.SortFunc(a.Calls, func(x, y sysapi.HistoryEntry) int {
+		return cmp.Or(x.Time.Compare(y.Time), cmp.Compare(x.Action, y.Action))
+	})
+	a.More, a.MoreCalls = t.more, t.moreCalls
 	return a
 }
 

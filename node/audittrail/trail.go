@@ -35,6 +35,9 @@ type Config struct {
 // maxSearches bounds the questions that one node works on at the same time.
 const maxSearches = 2
 
+// maxSubjects bounds the people in one line, which then has 500 kB. Every batch fits.
+const maxSubjects = 20_000
+
 // Trail is one node's part of the record of reads.
 type Trail struct {
 	cfg      Config
@@ -48,6 +51,9 @@ type Trail struct {
 	records  *record.Room
 	keys     audit.Keys
 	reads    *audit.Reads
+
+	actorKeys audit.ActorKeys
+	actors    *audit.Actors
 }
 
 // New makes the trail of a node that has no keys yet. ctx ends with the node.
@@ -60,6 +66,8 @@ func New(ctx context.Context, cfg Config) *Trail {
 func (t *Trail) Attach(c *cluster.Cluster, records *record.Room, keys *keyring.Keyring) (err error) {
 	t.cluster, t.records = c, records
 	t.keys = func(year int, month time.Month) (audit.Cipher, error) { return keys.AuditCipher(year, month) }
+	t.actorKeys = func(year int, month time.Month) (audit.AEAD, error) { return keys.ActorCipher(year, month) }
+	t.actors = audit.NewActors(t.actorKeys)
 	t.reads, err = audit.NewReads(t.cfg.Log, t.keys)
 	t.attached.Store(err == nil)
 	return err
@@ -85,6 +93,22 @@ func (t *Trail) Record(e *audit.Entry, shown, behind []cloakroom.Pseudonym) erro
 	return t.watch.note(view, t.records, e, shown, behind)
 }
 
+// Write records a call that is about these people, and shows none of their values.
+func (t *Trail) Write(ctx context.Context, e *audit.Entry, people []cloakroom.Pseudonym) error {
+	for len(people) > maxSubjects {
+		if err := t.reads.Write(ctx, e, people[:maxSubjects]); err != nil {
+			return err
+		}
+		people = people[maxSubjects:]
+	}
+	return t.reads.Write(ctx, e, people)
+}
+
+// EncryptActor returns an actor as an entry holds it.
+func (t *Trail) EncryptActor(actor []byte) (audit.Actor, error) {
+	return t.actors.Encrypt(actor, t.cfg.Now())
+}
+
 func (t *Trail) suspended(principal string) bool {
 	p := t.cluster.Directory().PrincipalNamed(principal)
 	return p != nil && p.Suspended
@@ -100,6 +124,7 @@ func (t *Trail) Close() error {
 		return nil
 	}
 	t.reads.Close()
+	t.actors.Close()
 	limit := time.After(searchTime)
 	for range maxSearches {
 		select {

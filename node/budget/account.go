@@ -25,7 +25,9 @@ type account struct {
 	gate      *Gate
 	principal string
 	refusals  atomic.Uint64
+	refused   [2]atomic.Pointer[Refusal] // the latest: of the principal, and of one of its actors
 	names     names
+	actors    actors
 	counters  atomic.Pointer[[]*counter] // one for each set of windows in which people count; never nil
 
 	// One claim is under way at a time. Its sender has the turn, and may change counters and these fields.
@@ -123,10 +125,8 @@ func (a *account) chargeByName(ctx context.Context, budgets []directory.Budget, 
 		return nil
 	}
 	people = slices.Compact(slices.Sorted(slices.Values(people)))
-	for _, b := range budgets {
-		if len(people) > b.People {
-			return &Exceeded{Budget: b, Wait: b.Window(), Oversized: true}
-		}
+	if err := oversized(budgets, people); err != nil {
+		return err
 	}
 	if !a.takeTurn(ctx, budgets) {
 		return cloakroom.ErrBudgetUnavailable

@@ -13,10 +13,22 @@ type Exceeded struct {
 	Budget    directory.Budget
 	Wait      time.Duration // whole seconds
 	Oversized bool          // the request alone is larger than the budget
+	Actor     bool          // the budget is that of one actor
+	Full      bool          // the actor is new, and the principal has too many
+}
+
+// oversized refuses distinct people who are more than a whole budget.
+func oversized(budgets []directory.Budget, people directory.Persons) error {
+	for _, b := range budgets {
+		if len(people) > b.People {
+			return &Exceeded{Budget: b, Wait: b.Window(), Oversized: true}
+		}
+	}
+	return nil
 }
 
 func refusal(answer directory.Allowance) *Exceeded {
-	return &Exceeded{Budget: answer.Over, Wait: time.Duration((answer.Wait+999)/1000) * time.Second}
+	return &Exceeded{Budget: answer.Over, Full: answer.Full, Wait: time.Duration((answer.Wait+999)/1000) * time.Second}
 }
 
 // Error returns the detail.
@@ -30,8 +42,15 @@ func (e *Exceeded) RetryAfter() time.Duration { return e.Wait }
 
 // Detail tells the caller what to do.
 func (e *Exceeded) Detail() string {
-	if e.Oversized {
-		return fmt.Sprintf("the request names more people than the whole budget %v allows: ask for fewer", e.Budget)
+	budget := e.Budget.String()
+	if e.Actor {
+		budget += " of this actor"
 	}
-	return fmt.Sprintf("the budget %v has no room for these people: try again in %v", e.Budget, e.Wait)
+	switch {
+	case e.Full:
+		return fmt.Sprintf("%d other actors count against the budgets of this principal, which is the limit: try again in %v", directory.MaxActors, e.Wait)
+	case e.Oversized:
+		return fmt.Sprintf("the request names more people than the whole budget %s allows: ask for fewer", budget)
+	}
+	return fmt.Sprintf("the budget %s has no room for these people: try again in %v", budget, e.Wait)
 }

@@ -7,11 +7,12 @@ package budget
 
 import (
 	"context"
+	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"cloakroom"
 	"cloakroom/cluster/directory"
 )
 
@@ -30,6 +31,8 @@ type Gate struct {
 	// MaxBytes bounds the memory in which the node remembers the people of one budget. Beyond
 	// it, a repeated read may count again. Set it before the first call.
 	MaxBytes int
+	// Logger hears of principals at their budgets. Set it before the first call.
+	Logger *slog.Logger
 
 	directory Directory
 	uptime    clock
@@ -47,7 +50,7 @@ const maxRefills = 64
 
 // New returns a gate that holds nothing. uptime must go on while the machine sleeps.
 func New(d Directory, uptime func() time.Duration) *Gate {
-	return &Gate{MaxBytes: 16 << 20, directory: d, uptime: uptime, low: make(chan *account, maxRefills)}
+	return &Gate{MaxBytes: 16 << 20, Logger: slog.New(slog.DiscardHandler), directory: d, uptime: uptime, low: make(chan *account, maxRefills)}
 }
 
 // Charge counts all of the people against a principal's budgets, or none of them. There
@@ -59,12 +62,22 @@ func (g *Gate) Charge(ctx context.Context, principal string, budgets []directory
 	} else {
 		err = a.chargeByName(ctx, budgets, people)
 	}
-	if err == cloakroom.ErrBudgetUnavailable {
-		g.unavailable.Add(1)
-	} else if err != nil {
-		a.refusals.Add(1)
+	return a.note(err)
+}
+
+// Counted reports for each person whether they count against the budget that refused them,
+// as far as this node knows. actor is that of [Gate.ChargeActor], if it was refused.
+func (g *Gate) Counted(principal string, actor uint64, over *Exceeded, people directory.Persons) []bool {
+	if over.Actor {
+		return g.directory.Spending().Counted(directory.ActorAccount(principal, actorText(actor)), over.Budget, people)
 	}
-	return err
+	a, counted := g.accountOf(principal), g.directory.Spending().Counted(principal, over.Budget, people)
+	for i, person := range people {
+		p := a.names.paid.Load()
+		counted[i] = counted[i] || p != nil && p.left(person, p.step.Load()) > 0 ||
+			slices.ContainsFunc(*a.counters.Load(), func(c *counter) bool { return c.knows(person) })
+	}
+	return counted
 }
 
 func (g *Gate) accountOf(principal string) *account {
@@ -103,6 +116,7 @@ func (g *Gate) report(ctx context.Context) {
 	}
 	for _, a := range g.accounts.Range {
 		a.(*account).maintain(ctx, true)
+		a.(*account).actors.dropExpired(g.uptime())
 	}
 }
 

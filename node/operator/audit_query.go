@@ -1,10 +1,12 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/httpspec"
 	"cloakroom/internal/sysapi"
 )
 
@@ -15,6 +17,13 @@ type Logs interface {
 	MaySee(ctx context.Context, caller, principal string, from, to time.Time) error
 	Seen(ctx context.Context, principal string, from, to time.Time, after *cloakroom.Pseudonym) sysapi.Seen
 	Export(ctx context.Context, want sysapi.AuditExport) (sysapi.AuditPiece, error)
+}
+
+// actorLogs is implemented by [Logs] that know actors, and the calls that are no reads.
+type actorLogs interface {
+	History(ctx context.Context, id cloakroom.Pseudonym, q sysapi.ReadersQuery) sysapi.Readers
+	MaySeeByActor(ctx context.Context, caller string, q sysapi.SeenQuery) error
+	SeenByActor(ctx context.Context, q sysapi.SeenQuery, after *cloakroom.Pseudonym) sysapi.Seen
 }
 
 // These calls change nothing, but are recorded like changes. POST keeps pseudonyms out of URLs.
@@ -33,10 +42,21 @@ func (x *exchange) readers() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := checkSpan(q.From, q.To); err != nil {
+	if err := cmp.Or(checkSpan(q.From, q.To), x.checkActor(q.Actor)); err != nil {
 		return nil, err
 	}
+	x.call.Subjects = []cloakroom.Pseudonym{id}
+	if logs, ok := x.server.cfg.Logs.(actorLogs); ok {
+		return logs.History(x.ctx, id, q), nil
+	}
 	return x.server.cfg.Logs.Readers(x.ctx, id, q.From, q.To), nil
+}
+
+func (x *exchange) checkActor(actor string) error {
+	if _, known := x.server.cfg.Logs.(actorLogs); actor != "" && !(known && httpspec.ValidActor(actor)) {
+		return malformed(httpspec.BadActor)
+	}
+	return nil
 }
 
 func (x *exchange) seen() (any, error) {
@@ -44,27 +64,41 @@ func (x *exchange) seen() (any, error) {
 	if err := x.decode(&q); err != nil {
 		return nil, err
 	}
-	if !cloakroom.ValidName(q.Principal) || q.From.IsZero() || q.To.IsZero() {
-		return nil, malformed("this call needs from, to and the name of a principal")
+	if !cloakroom.ValidName(q.Principal) && q.Actor == "" || q.From.IsZero() || q.To.IsZero() {
+		return nil, malformed("this call needs from, to, and the name of a principal or an actor")
 	}
-	if err := checkSpan(q.From, q.To); err != nil {
-		return nil, err
-	}
+	err := cmp.Or(checkSpan(q.From, q.To), x.checkActor(q.Actor))
 	var after *cloakroom.Pseudonym
-	if q.After != "" {
-		id, err := pseudonymIn("after", q.After)
-		if err != nil {
-			return nil, err
+	if err == nil && q.After != "" {
+		after = new(cloakroom.Pseudonym)
+		*after, err = pseudonymIn("after", q.After)
+	}
+	if err == nil && q.Principal != "" {
+		err = x.about(q.Principal)
+	}
+	if err != nil {
+		return nil, err
+	}
+	seen, err := x.listPeople(q, after)
+	for _, person := range seen.People {
+		if id, err := pseudonymIn("id", person.ID); err == nil {
+			x.call.Subjects = append(x.call.Subjects, id)
 		}
-		after = &id
 	}
-	if err := x.about(q.Principal); err != nil {
-		return nil, err
+	return answerOf(seen, err)
+}
+
+// listPeople runs a query that a second person has approved.
+func (x *exchange) listPeople(q sysapi.SeenQuery, after *cloakroom.Pseudonym) (seen sysapi.Seen, err error) {
+	logs := x.server.cfg.Logs
+	if q.Actor != "" {
+		if err = logs.(actorLogs).MaySeeByActor(x.ctx, x.call.Caller, q); err == nil {
+			seen = logs.(actorLogs).SeenByActor(x.ctx, q, after)
+		}
+	} else if err = logs.MaySee(x.ctx, x.call.Caller, q.Principal, q.From, q.To); err == nil {
+		seen = logs.Seen(x.ctx, q.Principal, q.From, q.To, after)
 	}
-	if err := x.server.cfg.Logs.MaySee(x.ctx, x.call.Caller, q.Principal, q.From, q.To); err != nil {
-		return nil, err
-	}
-	return x.server.cfg.Logs.Seen(x.ctx, q.Principal, q.From, q.To, after), nil
+	return seen, err
 }
 
 func (x *exchange) exportLog() (any, error) {

@@ -2,6 +2,7 @@ package operator
 
 import (
 	"context"
+	"strings"
 
 	"cloakroom/internal/sysapi"
 )
@@ -24,5 +25,7 @@ func (x *exchange) setBudgets() (any, error) {
 	if len(change.Budgets) == 0 && !change.Unblock {
 		return nil, malformed(`budgets is missing: give some, such as ["100/1m"], or ["none"]`)
 	}
-	return nil, x.server.cfg.Budgets.SetBudgets(x.ctx, x.call.Caller, x.name, change)
+	err := x.server.cfg.Budgets.SetBudgets(x.ctx, x.call.Caller, x.name, change)
+	x.noteValue(strings.Join(change.Budgets, " "), err)
+	return nil, err
 }

@@ -44,6 +44,7 @@ func (x *exchange) addCanary() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	x.call.Subjects = []cloakroom.Pseudonym{id}
 	return nil, x.server.cfg.Canaries.AddCanary(x.ctx, id, body.Canary)
 }
 

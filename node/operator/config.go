@@ -33,6 +33,7 @@ type Config struct {
 
 	Approvals Approvals
 	Budgets   Budgets
+	Grants    Grants
 	// CaughtUp returns why the other nodes cannot rely on this ready node yet. nil: they always can.
 	CaughtUp func(context.Context) error
 

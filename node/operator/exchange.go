@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"strconv"
 	"strings"
@@ -73,6 +74,7 @@ func (x *exchange) wipe() {
 // run serves a call, records how it ended, and answers.
 func (x *exchange) run(found *route, name string) {
 	x.name, x.call.Name, x.call.Any, x.call.Target = name, found.name, found.any, name
+	x.call.Address, _, _ = net.SplitHostPort(x.r.RemoteAddr)
 	x.route = found
 	answer, err := x.serve(found)
 	if page := x.publicMetrics(err); page != nil {

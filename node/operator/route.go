@@ -53,6 +53,9 @@ func (s *Server) routes() []route {
 	if s.cfg.Budgets != nil {
 		list = append(list, budgetRoutes[:]...)
 	}
+	if s.cfg.Grants != nil {
+		list = append(list, grantRoutes[:]...)
+	}
 	if s.cfg.Approvals != nil {
 		list = append(list, approvalRoutes[:]...)
 	}

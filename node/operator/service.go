@@ -16,6 +16,7 @@ import (
 	"net/http"
 	"time"
 
+	"cloakroom"
 	"cloakroom/internal/actions"
 	"cloakroom/node/internal/gate"
 )
@@ -36,13 +37,17 @@ const (
 )
 
 // Call is one request as it is decided on and recorded. Names are those of the
-// cluster's own things; nothing else of a request is recorded.
+// cluster's own things. The log holds Subjects in encrypted form.
 type Call struct {
 	ID     [16]byte // random, of this request
 	Caller string   // name of the principal; "" for a call without a token
 	Name   string   // "drain-node"
 	Any    []Action // the caller needs one of them; none: no token is asked for
 	Target string   // node or principal it is about, as far as the name is well formed
+
+	Address  string                // the caller's IP address; "" on a unix socket
+	Value    string                // the new value of a setting or a budget, once it is known to be valid
+	Subjects []cloakroom.Pseudonym // the people whom an auditor's call is about
 
 	Entry gate.Entry // only the Gate uses it
 }

@@ -2,6 +2,7 @@ package operator
 
 import (
 	"context"
+	"errors"
 
 	"cloakroom"
 	"cloakroom/internal/sysapi"
@@ -33,5 +34,14 @@ func (x *exchange) changeSetting() (any, error) {
 		return nil, malformed("value is missing, or too long")
 	}
 	err := x.server.cfg.Settings.ChangeSetting(x.ctx, x.call.Caller, x.name, body.Value)
+	x.noteValue(body.Value, err)
 	return answerOf(Setting{Name: x.name, Value: body.Value}, err)
+}
+
+// noteValue puts a new value into the audit entry, unless the change was refused: a
+// value that is not valid may be anything.
+func (x *exchange) noteValue(value string, err error) {
+	if err == nil || errors.Is(err, cloakroom.ErrApproval) || errors.Is(err, cloakroom.ErrOutcomeUnknown) {
+		x.call.Value = value
+	}
 }

@@ -23,6 +23,8 @@ type Grant struct {
 	Purposes Purposes // empty: a purpose may be named; else: one of these must be
 	Issuers  Issuers  // whose names for people may be used
 	Expires  int64    // unix seconds, the first second not covered; 0: never
+
+	RequireActor bool // a call about people must say on whose behalf it is made
 }
 
 // Request is what one call asks for. What an action does not look at is
@@ -40,6 +42,7 @@ type Request struct {
 	// NoFields marks a call about a person that names no field. Only its action, issuer and
 	// purpose are decided here.
 	NoFields bool
+	HasActor bool
 }
 
 // Decision is what was allowed.
@@ -64,66 +67,116 @@ type Decision struct {
 // compares the domain found with g.Domains and treats any other as missing.
 // Events name none either: of a change in any other domain nothing is told.
 func Decide(g *Grant, r *Request, now int64) (Decision, error) {
-	if g.Expires != 0 && now >= g.Expires {
-		return Decision{}, cloakroom.ErrDenied
+	decision, reason := decide(g, r, now)
+	switch reason {
+	case Allowed:
+		return decision, nil
+	case NoPurpose, NotForPurpose:
+		return Decision{}, cloakroom.ErrPurpose
 	}
-	if !g.Actions.Has(r.Action) {
-		return Decision{}, cloakroom.ErrDenied
-	}
+	return Decision{}, cloakroom.ErrDenied
+}
+
+// Reason says why a request is refused.
+type Reason uint8
+
+// The reasons. Most name what the grant lacks.
+const (
+	Allowed Reason = iota
+	Expired
+	NoAction
+	NoActor // the request lacks it
+	NoPurpose
+	NoForm
+	NoDomain
+	NoIssuer
+	NoField
+	NotForPurpose // the schema does not declare the fields for the purpose
+)
+
+// Denial explains a refusal.
+type Denial struct {
+	Reason Reason
+	Fields Fields // of NoField and NotForPurpose
+}
+
+// Explain returns why [Decide] refuses r.
+func Explain(g *Grant, r *Request, now int64) Denial {
+	decision, reason := decide(g, r, now)
+	return Denial{reason, decision.Fields}
+}
+
+// decide returns a decision, or a reason with the fields that it is about.
+func decide(g *Grant, r *Request, now int64) (Decision, Reason) {
 	switch {
+	case g.Expires != 0 && now >= g.Expires:
+		return Decision{}, Expired
+	case !g.Actions.Has(r.Action):
+		return Decision{}, NoAction
+	case g.RequireActor && !r.HasActor && (r.Action == Rights || actions.Has(r.Action, actions.NeedsPurpose)):
+		return Decision{}, NoActor
 	case r.NoFields && !g.coversIssuer(r):
-		return Decision{}, cloakroom.ErrDenied
+		return Decision{}, NoIssuer
+	case !r.NoFields && !actions.Has(r.Action, actions.NeedsPurpose):
+		return Decision{}, Allowed // the schema, the node, events: no value, so no field, form or purpose
+	case !g.coversPurpose(r):
+		return Decision{}, NoPurpose
 	case r.NoFields:
-		return Decision{}, decidePurpose(g, r)
+		return Decision{}, Allowed
 	case actions.Has(r.Action, actions.ReadsValues):
 		return decideRead(g, r)
 	case actions.Has(r.Action, actions.WritesValues):
 		return decideWrite(g, r)
-	case actions.Has(r.Action, actions.NeedsPurpose):
-		return Decision{}, decidePurpose(g, r)
-	default: // the schema, the node, events: no value, so no field, form or purpose
-		return Decision{}, nil
 	}
+	return Decision{}, Allowed
 }
 
-func decideRead(g *Grant, r *Request) (Decision, error) {
-	if err := decidePurpose(g, r); err != nil {
-		return Decision{}, err
-	}
+func decideRead(g *Grant, r *Request) (Decision, Reason) {
 	form := r.Form
 	if form == Unnamed {
 		form = g.Form
 	}
-	if form == Unnamed || form > g.Form || g.Form != Plain && actions.Has(r.Action, actions.NeedsPlain) || !g.coversDomain(r) {
-		return Decision{}, cloakroom.ErrDenied
+	switch {
+	case form == Unnamed || form > g.Form || g.Form != Plain && actions.Has(r.Action, actions.NeedsPlain):
+		return Decision{}, NoForm
+	case !g.coversDomain(r):
+		return Decision{}, NoDomain
 	}
-	fields := r.Fields.And(g.Fields)
-	if fields.Empty() || r.Required.And(fields) != r.Required {
-		return Decision{}, cloakroom.ErrDenied
+	fields, enough := restrict(r.Fields, g.Fields, r.Required)
+	if !enough {
+		return Decision{Fields: fields}, NoField
 	}
 	if r.Purpose.Named() {
-		fields = fields.And(r.Purpose.fields)
-		if fields.Empty() || r.Required.And(fields) != r.Required {
-			return Decision{}, cloakroom.ErrPurpose
+		if fields, enough = restrict(fields, r.Purpose.fields, r.Required); !enough {
+			return Decision{Fields: fields}, NotForPurpose
 		}
 	}
-	return Decision{Fields: fields, Form: form}, nil
+	return Decision{Fields: fields, Form: form}, Allowed
 }
 
-func decideWrite(g *Grant, r *Request) (Decision, error) {
-	if err := decidePurpose(g, r); err != nil {
-		return Decision{}, err
+// restrict returns the asked fields that are allowed. If a read cannot do with those, it
+// returns false and the fields that are lacking.
+func restrict(asked, allowed, required Fields) (Fields, bool) {
+	fields := asked.And(allowed)
+	if lacking := required.Without(fields); !lacking.Empty() {
+		return lacking, false
 	}
-	if r.Fields.And(g.Fields) != r.Fields {
-		return Decision{}, cloakroom.ErrDenied
+	if fields.Empty() {
+		return asked, false
 	}
-	if !g.coversDomain(r) {
-		return Decision{}, cloakroom.ErrDenied
+	return fields, true
+}
+
+func decideWrite(g *Grant, r *Request) (Decision, Reason) {
+	switch lacking := r.Fields.Without(g.Fields); {
+	case !lacking.Empty():
+		return Decision{Fields: lacking}, NoField
+	case !g.coversDomain(r):
+		return Decision{}, NoDomain
+	case r.Action == Deposit && !g.coversIssuer(r):
+		return Decision{}, NoIssuer
 	}
-	if r.Action == Deposit && !g.coversIssuer(r) {
-		return Decision{}, cloakroom.ErrDenied
-	}
-	return Decision{Fields: r.Fields}, nil
+	return Decision{Fields: r.Fields}, Allowed
 }
 
 func (g *Grant) coversDomain(r *Request) bool {
@@ -132,14 +185,8 @@ func (g *Grant) coversDomain(r *Request) bool {
 
 func (g *Grant) coversIssuer(r *Request) bool { return r.Issuer == nil || g.Issuers.Has(r.Issuer) }
 
-// decidePurpose holds the purpose against the grant: a grant that names
+// coversPurpose holds the purpose against the grant: a grant that names
 // purposes wants one of them, any other takes what the schema knows or none.
-func decidePurpose(g *Grant, r *Request) error {
-	switch {
-	case !g.Purposes.Empty() && !g.Purposes.Has(r.Purpose.number):
-		return cloakroom.ErrPurpose
-	case r.Purpose.number == unknownPurpose:
-		return cloakroom.ErrPurpose
-	}
-	return nil
+func (g *Grant) coversPurpose(r *Request) bool {
+	return (g.Purposes.Empty() || g.Purposes.Has(r.Purpose.number)) && r.Purpose.number != unknownPurpose
 }

@@ -55,6 +55,9 @@ func (s Fields) Has(f cloakroom.FieldNumber) bool {
 // And returns what is in both sets.
 func (s Fields) And(t Fields) Fields { return Fields{s[0] & t[0], s[1] & t[1]} }
 
+// Without returns what is in s and not in t.
+func (s Fields) Without(t Fields) Fields { return Fields{s[0] &^ t[0], s[1] &^ t[1]} }
+
 // Empty says whether nothing is in the set.
 func (s Fields) Empty() bool { return s == Fields{} }
 

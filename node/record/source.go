@@ -24,6 +24,7 @@ const (
 	contextDomain  = "source/domain"
 	contextVersion = "source/version"
 	contextUnique  = "source/unique"
+	contextActor   = "source/actor"
 )
 
 // Handle returns the token under which the person is found whom issuer calls
@@ -32,6 +33,13 @@ func (r *Room) Handle(issuer, subject []byte) cloakroom.Token {
 	var sum [32]byte
 	r.keys.SourceMAC(&sum, contextHandle, issuer, subject)
 	return cloakroom.Token(sum[:16])
+}
+
+// ActorHash returns a keyed hash of an actor, which is the same on every node.
+func (r *Room) ActorHash(actor []byte) uint64 {
+	var sum [32]byte
+	r.keys.SourceMAC(&sum, contextActor, actor)
+	return binary.BigEndian.Uint64(sum[:])
 }
 
 // DomainHandle returns the token under which the pseudonym of a further domain

@@ -2,11 +2,8 @@ package subjects
 
 import (
 	"context"
-	"errors"
 	"net"
-	"slices"
 
-	"cloakroom"
 	"cloakroom/internal/actions"
 	"cloakroom/internal/problem"
 	"cloakroom/node/api"
@@ -21,7 +18,7 @@ import (
 // may be anything, a value included.
 func entryOf(req *api.Request, name string) gate.Entry {
 	req.Recorded = true // by the handler that asked for the entry, before the answer
-	entry := gate.Entry{Entry: audit.Entry{RequestID: req.ID, Trace: req.Trace, Action: name}}
+	entry := gate.Entry{Entry: audit.Entry{RequestID: req.ID, Trace: req.Trace, Action: name}, ActorText: req.Actor}
 	if c, known := req.Caller.(*caller); known {
 		entry.Principal = c.name
 	}
@@ -33,7 +30,8 @@ func entryOf(req *api.Request, name string) gate.Entry {
 
 // authorize decides on a request by the grant of c.
 func (c *caller) authorize(entry *gate.Entry, r *policy.Request, now int64) (policy.Decision, error) {
-	return entry.Authorize(&c.grant, c.budgets, r, now)
+	entry.ActorBudgets = c.stored.ActorBudgets
+	return entry.Authorize(&c.grant, c.stored.Budgets, r, now)
 }
 
 // operate authorizes a request that needs only an action. It records a refusal.
@@ -84,6 +82,7 @@ func (s *Service) authorizePerson(req *api.Request, call string, action policy.A
 // caller, a body that cannot be read.
 func Refused(ctx context.Context, log *audit.Log, req *api.Request, call string, why error) error {
 	entry := entryOf(req, call)
+	entry.ActorText = nil // the node may have no keys
 	return (&gate.Gate{Log: log}).Write(ctx, &entry, problem.Outcome(why))
 }
 
@@ -92,27 +91,5 @@ func (s *Service) refused(entry gate.Entry, why error) error {
 	if err := s.gate.Write(context.Background(), &entry, problem.Outcome(why)); err != nil {
 		return err
 	}
-	if errors.Is(why, cloakroom.ErrDenied) {
-		return api.Because(why, s.wanted(entry.Principal, entry.Needs()))
-	}
-	if errors.Is(why, cloakroom.ErrPurpose) {
-		return api.Because(why, "name a purpose that the grant covers and that one of the fields asked for is declared for")
-	}
-	return why
-}
-
-// refusedSource is refused for a call that can name a source. needs says which grant it takes.
-func (s *Service) refusedSource(entry gate.Entry, why error, needs string) error {
-	if err := s.refused(entry, why); !errors.Is(err, cloakroom.ErrDenied) {
-		return err
-	}
-	return api.Because(why, "it takes a grant with "+needs)
-}
-
-// wanted says what a denied caller lacks.
-func (s *Service) wanted(principal string, action policy.Action) string {
-	if p := s.rulesNow().view.PrincipalNamed(principal); p != nil && slices.Contains(p.Grant.Actions, action) {
-		return "the grant has the action " + string(action) + ", but not for these fields, this form, this domain or this issuer"
-	}
-	return "it takes a grant with the action " + string(action)
+	return s.rulesNow().explain(&entry, why)
 }

@@ -30,7 +30,7 @@ func (r Rights) Check(ctx context.Context, req *api.Request, check *api.Check) (
 		}
 	}
 	if err != nil {
-		return nil, r.s.refusedSource(entry, err, "the action deposit, and the issuer if one is named")
+		return nil, r.s.refused(entry, err)
 	}
 	return states, r.s.gate.Record(ctx, &entry, nil, nil)
 }

@@ -27,8 +27,9 @@ import (
 func (s *Service) Erase(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) ([]byte, error) {
 	c := req.Caller.(*caller)
 	entry, _, err := s.authorizePerson(req, "erase", policy.Erase, nil)
+	entry.Subjects = []cloakroom.Pseudonym{id}
 	if err == nil && c.someFields {
-		err = errSomeFields
+		err = c.errSomeFields()
 	}
 	if err != nil {
 		return nil, s.refused(entry, err)
@@ -50,14 +51,12 @@ func (s *Service) Erase(ctx context.Context, req *api.Request, id cloakroom.Pseu
 func (s *Service) FilesReceipt(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) (receipt []byte, missing int, err error) {
 	c := req.Caller.(*caller)
 	entry, _, err := s.authorizePerson(req, "receipt", policy.Erase, nil)
-	if err == nil {
-		receipt, missing, err = s.filesReceipt(ctx, c, id)
+	if entry.Subjects = []cloakroom.Pseudonym{id}; err != nil {
+		return nil, 0, s.refused(entry, err)
 	}
+	receipt, missing, err = s.filesReceipt(ctx, c, id)
 	if err := s.gate.Write(context.Background(), &entry, problem.Outcome(err)); err != nil {
 		return nil, 0, err
-	}
-	if errors.Is(err, cloakroom.ErrDenied) {
-		err = api.Because(err, "it takes a grant with the action erase")
 	}
 	return receipt, missing, err
 }

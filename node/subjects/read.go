@@ -24,7 +24,8 @@ func (s *Service) Resolve(ctx context.Context, req *api.Request, q *api.Query, r
 	if err := s.auditRead(ctx, r, q.Asked); err != nil {
 		return err
 	}
-	securemem.Do(func() { err = r.openPage(q.IDs, reply) })
+	reply.OverBudget(q.IDs[len(r.ids):], r.budgetWait)
+	securemem.Do(func() { err = r.openPage(r.ids, reply) })
 	return err
 }
 
@@ -55,11 +56,13 @@ func (s *Service) fetchGranted(ctx context.Context, r *read, req *api.Request, q
 	if err := s.authorizeRead(ctx, r, req, q, action); err != nil {
 		return err
 	}
-	if err := s.gate.Charge(ctx, &r.entry, ids...); err != nil {
+	fit, err := s.charge(ctx, r, ids, q.PartialBudget)
+	if err != nil {
 		r.entry.Asked = len(ids)
 		return s.refused(r.entry, err)
 	}
-	err := s.route(ctx, r, req, ids, action == policy.Read)
+	ids = ids[:fit]
+	err = s.route(ctx, r, req, ids, action == policy.Read)
 	for try := 0; try < writeRetries && errors.Is(err, cloakroom.ErrStaleSchema); try++ {
 		if err = s.readAnew(ctx, r, req, q, action); err == nil {
 			err = s.route(ctx, r, req, ids, action == policy.Read)
@@ -69,6 +72,21 @@ func (s *Service) fetchGranted(ctx context.Context, r *read, req *api.Request, q
 		return s.refused(r.entry, err)
 	}
 	return nil
+}
+
+// charge charges the ids of a read, and returns how many may be read. With some, these can
+// be fewer than all. They are then at the front.
+func (s *Service) charge(ctx context.Context, r *read, ids []cloakroom.Pseudonym, some bool) (int, error) {
+	if r.budgetWait = 0; !some {
+		return len(ids), s.gate.Charge(ctx, &r.entry, ids...)
+	}
+	fit, over, err := s.gate.ChargeSome(ctx, &r.entry, ids)
+	if over != nil {
+		if r.entry.Withheld = len(ids) - fit; !over.Oversized {
+			r.budgetWait = over.Wait
+		}
+	}
+	return fit, err
 }
 
 // authorizeRead decides on the request alone what of it may be answered.
@@ -119,7 +137,7 @@ func (r *read) request(q *api.Query, action policy.Action) (policy.Request, erro
 	}
 	if actions.Has(action, actions.NamesDomain) {
 		if r.domain, known = rules.domain(r.scope.domain); !known {
-			return want, cloakroom.ErrDenied
+			return want, errNoDomain
 		}
 		want.Domain = r.domain
 	}

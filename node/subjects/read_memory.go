@@ -3,6 +3,7 @@ package subjects
 import (
 	"slices"
 	"sync"
+	"time"
 
 	"cloakroom"
 	"cloakroom/cluster"
@@ -23,6 +24,8 @@ type read struct {
 	names  []string // of fields, for the audit entry
 	form   policy.Form
 	waits  []cloakroom.Index // the writes that must be seen
+
+	budgetWait time.Duration // until the ids that are over the budget may fit
 
 	ids     []cloakroom.Pseudonym
 	columns int // tokens per id: one per field, and the subject's own for a single read

@@ -57,10 +57,10 @@ func (r Rights) find(ctx context.Context, c *caller, id cloakroom.Pseudonym) (fl
 }
 
 // authorize is the gate of the action rights. It records a refusal.
-func (r Rights) authorize(req *api.Request, call string) (*caller, gate.Entry, error) {
+func (r Rights) authorize(req *api.Request, call string, id cloakroom.Pseudonym) (*caller, gate.Entry, error) {
 	c := req.Caller.(*caller)
 	entry, err := r.s.operate(req, c, policy.Rights)
-	entry.Action, entry.Asked = call, 1
+	entry.Action, entry.Asked, entry.Subjects = call, 1, []cloakroom.Pseudonym{id}
 	if errors.Is(err, cloakroom.ErrDenied) && c.rules.view.Settings.Level == 0 {
 		err = api.Because(cloakroom.ErrDenied, "it takes a grant with the action rights, which needs level 1")
 	}
@@ -69,7 +69,7 @@ func (r Rights) authorize(req *api.Request, call string) (*caller, gate.Entry, e
 
 // Flags returns a person's restrictions, objections and hold.
 func (r Rights) Flags(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) ([]byte, error) {
-	c, entry, err := r.authorize(req, "flags")
+	c, entry, err := r.authorize(req, "flags", id)
 	if err != nil {
 		return nil, err
 	}
@@ -94,7 +94,7 @@ var flagMembers = map[string]struct {
 
 // SetFlags places and lifts flags. It returns when they hold on every node.
 func (r Rights) SetFlags(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, changes []api.FlagChange) ([]byte, error) {
-	c, entry, err := r.authorize(req, "set-flags")
+	c, entry, err := r.authorize(req, "set-flags", id)
 	if err != nil {
 		return nil, err
 	}

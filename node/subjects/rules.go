@@ -44,7 +44,7 @@ type caller struct {
 	name       string
 	credential directory.Digest
 	grant      policy.Grant
-	budgets    []directory.Budget
+	stored     *directory.Grant
 	addsOnly   bool // it replaces nobody
 	someFields bool // it has the action erase, but not for whole people
 	rules      *rules
@@ -96,7 +96,7 @@ func compile(view *directory.View) *rules {
 	}
 	for _, p := range view.Principals {
 		if p.Live() {
-			c := &caller{name: p.Name, budgets: p.Grant.Budgets, credential: p.Credential, grant: grantOf(&p.Grant, numbers), rules: r}
+			c := &caller{name: p.Name, stored: &p.Grant, credential: p.Credential, grant: grantOf(&p.Grant, numbers), rules: r}
 			c.tighten(view, p)
 			r.addTokens(p, c)
 		}
@@ -112,7 +112,7 @@ func grantOf(g *directory.Grant, purposes map[string]int) policy.Grant {
 		Actions: actions.NewSet(g.Actions...),
 		Fields:  policy.NewFields(g.Fields...),
 		Domains: policy.NewDomains(g.Domains...),
-		Expires: g.Expires,
+		Expires: g.Expires, RequireActor: g.RequireActor,
 	}
 	if g.AllFields {
 		grant.Fields = policy.AllFields()

@@ -7,7 +7,11 @@ import (
 	"cloakroom/node/policy"
 )
 
-var errSomeFields = cloakroom.Because(cloakroom.ErrDenied, "erasing a person takes a grant for all fields")
+// errSomeFields refuses an erasure by a grant that lacks fields.
+func (c *caller) errSomeFields() error {
+	lacking := policy.NewFields(c.rules.live...).Without(c.grant.Fields)
+	return cloakroom.Because(cloakroom.ErrDenied, "erasing a person takes a grant for all fields, and this one lacks "+c.rules.fieldList(lacking))
+}
 
 // tighten applies access.strict to the caller of p.
 func (c *caller) tighten(view *directory.View, p *directory.Principal) {

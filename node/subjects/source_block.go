@@ -27,7 +27,7 @@ func (r Rights) BlockSource(ctx context.Context, req *api.Request, source *api.S
 	}
 	entry, _, err := r.s.authorizePerson(req, call, action, source)
 	if err != nil {
-		return r.s.refusedSource(entry, err, "the action "+string(action)+" and this issuer")
+		return r.s.refused(entry, err)
 	}
 	if err := r.s.gate.Intent(ctx, &entry); err != nil {
 		return err

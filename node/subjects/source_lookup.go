@@ -19,7 +19,7 @@ func (s *Service) LookUp(ctx context.Context, req *api.Request, source *api.Sour
 	entry, how, err := s.authorizePerson(req, "lookup", action, source)
 	number, known := c.rules.domain(domain)
 	if err == nil && (!known || !c.grant.Domains.Has(number)) {
-		err = cloakroom.ErrDenied
+		err = errNoDomain
 	}
 	var answer api.Deposited
 	if err == nil {
@@ -33,9 +33,9 @@ func (s *Service) LookUp(ctx context.Context, req *api.Request, source *api.Sour
 		err = cmp.Or(s.gate.Charge(ctx, &entry, counted), err)
 	}
 	if err != nil {
-		return api.Deposited{}, s.refusedSource(entry, err, "the action deposit or read, this issuer and this domain")
+		return api.Deposited{}, s.refused(entry, err)
 	}
-	entry.Found = 1
+	entry.Found, entry.Subjects = 1, []cloakroom.Pseudonym{answer.ID}
 	return answer, s.gate.Record(ctx, &entry, nil, nil)
 }
 

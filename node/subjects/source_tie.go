@@ -38,11 +38,12 @@ type tie struct {
 // there, and a repeated call does whichever step is missing.
 func (s *Service) Tie(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, source *api.Source) (api.Deposited, error) {
 	entry, _, err := s.authorizePerson(req, "tie", policy.Update, source)
+	entry.Subjects = []cloakroom.Pseudonym{id}
 	if err == nil && s.cluster.Directory().Settings.Level == 0 {
 		err = errTieLevel
 	}
 	if err != nil {
-		return api.Deposited{}, s.refusedSource(entry, err, "the action update and this issuer")
+		return api.Deposited{}, s.refused(entry, err)
 	}
 	if err := s.gate.Intent(ctx, &entry); err != nil {
 		return api.Deposited{}, err

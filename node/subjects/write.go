@@ -98,6 +98,11 @@ func (s *Service) write(ctx context.Context, w *write) error {
 	if err := s.prepare(ctx, w); err != nil {
 		return s.refused(entry, err)
 	}
+	entry.Subjects = make([]cloakroom.Pseudonym, len(w.drafts))
+	defer clear(entry.Subjects)
+	for i := range w.drafts {
+		entry.Subjects[i] = w.drafts[i].answer
+	}
 	if err := s.gate.Intent(ctx, &entry); err != nil {
 		return err
 	}
@@ -120,7 +125,9 @@ func (s *Service) write(ctx context.Context, w *write) error {
 	for i := range w.results {
 		w.results[i].Version = s.versionIn(w.drafts[i].domain, w.results[i].Version)
 	}
-	entry.Found = countDone(w.results)
+	if entry.Found = countDone(w.results); err == nil {
+		entry.Subjects = appendDone(entry.Subjects[:0], w.results)
+	}
 	entry.Missing = len(w.items) - entry.Found
 	s.opaque.answerIndex(w.req, w.at)
 	return s.gate.Finish(&entry, err)
@@ -173,6 +180,16 @@ func countDone(results []api.Deposited) int {
 		}
 	}
 	return done
+}
+
+// appendDone appends the people who were written. A retry may have changed their ids.
+func appendDone(ids []cloakroom.Pseudonym, results []api.Deposited) []cloakroom.Pseudonym {
+	for i := range results {
+		if results[i].Err == nil {
+			ids = append(ids, results[i].ID)
+		}
+	}
+	return ids
 }
 
 // propose makes one attempt at the items that are still to do.

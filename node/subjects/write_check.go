@@ -54,7 +54,7 @@ func (s *Service) decideItems(w *write) (faults cloakroom.Faults, err error) {
 	for i := range w.items {
 		domain, known := w.rules.domain(w.items[i].Domain)
 		if !known {
-			return nil, cloakroom.ErrDenied
+			return nil, errNoDomain
 		}
 		var fields policy.Fields
 		fields, faults = w.check(i, faults)

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"slices"
 	"strings"
 
 	"cloakroom/internal/sysapi"
@@ -24,7 +25,8 @@ func (c *Cluster) addWarnings(r *Report) {
 		for _, w := range n.Warnings {
 			problem := w.Kind == sysapi.WarnMemoryFull || w.Kind == sysapi.WarnReplicaStopped ||
 				w.Kind == sysapi.WarnAudit && c.checkup(n.Name).Refusal == "audit-unavailable"
-			if !problem {
+			repeated := slices.ContainsFunc(r.Warnings, func(f Finding) bool { return f.Code == sysapi.WarnBudget && f.Text == w.Text })
+			if !problem && !repeated {
 				r.warn(w.Kind, n.Name, w.Text, w.Action)
 			}
 		}

@@ -1,12 +1,14 @@
 package gate
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"slices"
 
 	"cloakroom"
 	"cloakroom/cluster/directory"
+	"cloakroom/node/budget"
 )
 
 // hashing is the working memory of one charge.
@@ -19,21 +21,80 @@ type hashing struct {
 // they exist or not. A call that knows its ids charges them before it looks them up, and
 // records a refusal itself.
 func (g *Gate) Charge(ctx context.Context, e *Entry, ids ...cloakroom.Pseudonym) error {
-	if len(e.budgets) > 0 {
-		if err := g.spend(ctx, e, ids); err != nil {
-			return err
-		}
-	}
-	e.charged, e.people = true, len(ids)
-	return nil
+	_, _, err := g.charge(ctx, e, ids, false)
+	return err
 }
 
-func (g *Gate) spend(ctx context.Context, e *Entry, ids []cloakroom.Pseudonym) error {
-	h, _ := g.scratch.Get().(*hashing)
-	if h == nil {
-		h = new(hashing)
+// ChargeSome is like [Gate.Charge]. If a budget is used up, it charges only the ids that count
+// against it already. It moves those to the front and returns their number, and the refusal of the others.
+func (g *Gate) ChargeSome(ctx context.Context, e *Entry, ids []cloakroom.Pseudonym) (int, *budget.Exceeded, error) {
+	return g.charge(ctx, e, ids, true)
+}
+
+func (g *Gate) charge(ctx context.Context, e *Entry, ids []cloakroom.Pseudonym, some bool) (n int, over *budget.Exceeded, err error) {
+	if n = len(ids); len(e.budgets)+len(e.ActorBudgets) > 0 {
+		h, _ := g.scratch.Get().(*hashing)
+		if h == nil {
+			h = new(hashing)
+		}
+		defer g.scratch.Put(h)
+		if err := g.hash(h, ids); err != nil {
+			return 0, nil, err
+		}
+		if n, over, err = g.spend(ctx, e, ids, h.people, some); err != nil {
+			return 0, nil, err
+		}
 	}
-	defer g.scratch.Put(h)
+	e.charged, e.people = true, n
+	return n, over, nil
+}
+
+// spend charges the actor and the principal.
+func (g *Gate) spend(ctx context.Context, e *Entry, ids []cloakroom.Pseudonym, people directory.Persons, some bool) (n int, over *budget.Exceeded, err error) {
+	// The actor comes first, so that one of them cannot use up the budget of all with refused
+	// requests. While that budget is used up, the actors must not pay for its refusals.
+	actor, order := uint64(0), [2]bool{true, false}
+	if len(e.ActorBudgets) > 0 {
+		if actor = g.Records.ActorHash(e.ActorText); g.Budgets.UsedUp(e.Principal, e.budgets) {
+			order = [2]bool{false, true}
+		}
+	}
+	for _, isActor := range order {
+		for len(people) > 0 {
+			if isActor && len(e.ActorBudgets) > 0 {
+				err = g.Budgets.ChargeActor(ctx, e.Principal, actor, e.ActorBudgets, people)
+			} else if !isActor && len(e.budgets) > 0 {
+				err = g.Budgets.Charge(ctx, e.Principal, e.budgets, people)
+			}
+			if err == nil {
+				break
+			}
+			refusal, refused := err.(*budget.Exceeded)
+			if !refused || !some {
+				return 0, nil, err
+			}
+			kept := moveToFront(ids, people, g.Budgets.Counted(e.Principal, actor, refusal, people))
+			if kept == len(people) { // the budget was tightened or blocked
+				kept = 0
+			}
+			people, over, err = people[:kept], cmp.Or(over, refusal), nil
+		}
+	}
+	return len(people), over, nil
+}
+
+// moveToFront moves the marked people and their ids to the front, and returns their number.
+func moveToFront(ids []cloakroom.Pseudonym, people directory.Persons, marked []bool) (n int) {
+	for i := range people {
+		if marked[i] {
+			ids[n], ids[i], people[n], people[i] = ids[i], ids[n], people[i], people[n]
+			n++
+		}
+	}
+	return n
+}
+
+func (g *Gate) hash(h *hashing, ids []cloakroom.Pseudonym) error {
 	h.tokens = slices.Grow(h.tokens[:0], len(ids))[:len(ids)]
 	h.people = slices.Grow(h.people[:0], len(ids))[:len(ids)]
 	if err := g.Records.Tokens(cloakroom.SubjectField, ids, h.tokens); err != nil {
@@ -45,5 +106,5 @@ func (g *Gate) spend(ctx context.Context, e *Entry, ids []cloakroom.Pseudonym) e
 		token := &h.tokens[i]
 		h.people[i] = binary.BigEndian.Uint64(token[:8]) ^ binary.BigEndian.Uint64(token[8:])
 	}
-	return g.Budgets.Charge(ctx, e.Principal, e.budgets, h.people)
+	return nil
 }

@@ -22,7 +22,7 @@ import (
 	"cloakroom/node/record"
 )
 
-// Gate is safe for concurrent use. Calls that read no values need only Log.
+// Gate is safe for concurrent use. Calls without people and actor need only Log.
 type Gate struct {
 	Log     *audit.Log
 	Trail   *audittrail.Trail
@@ -35,6 +35,14 @@ type Gate struct {
 // Entry is the audit entry of one call, with the steps that the call has passed.
 type Entry struct {
 	audit.Entry
+
+	// ActorText is the header Cloakroom-Actor. The log gets it only in encrypted form.
+	ActorText    []byte
+	ActorBudgets []directory.Budget
+	// Subjects are the people whom a call is about, if it shows none of their values.
+	Subjects []cloakroom.Pseudonym
+	// Denial says why Authorize has refused the call.
+	Denial policy.Denial
 
 	action     actions.Action
 	budgets    []directory.Budget
@@ -53,7 +61,11 @@ const (
 // Authorize decides whether a grant covers r at the time now, in unix seconds. A call may
 // ask again, as it does under a newer schema. The last decision counts.
 func (e *Entry) Authorize(grant *policy.Grant, budgets []directory.Budget, r *policy.Request, now int64) (policy.Decision, error) {
+	r.HasActor = len(e.ActorText) > 0
 	decision, err := policy.Decide(grant, r, now)
+	if e.Denial = (policy.Denial{}); err != nil {
+		e.Denial = policy.Explain(grant, r, now)
+	}
 	e.action, e.budgets = r.Action, budgets
 	e.authorized, e.fields = err == nil, decision.Form != policy.Unnamed
 	return decision, err
@@ -71,10 +83,35 @@ func (g *Gate) Record(ctx context.Context, e *Entry, shown, behind []cloakroom.P
 	if err := g.admit(ctx, e, shown); err != nil {
 		return err
 	}
-	if e.Outcome = outcomeOK; e.fields {
-		return g.Trail.Record(&e.Entry, shown, behind)
+	if e.Outcome = outcomeOK; !e.fields {
+		return g.write(context.Background(), e)
 	}
-	return g.Log.Write(context.Background(), &e.Entry)
+	if err := g.encryptActor(e); err != nil {
+		return err
+	}
+	return g.Trail.Record(&e.Entry, shown, behind)
+}
+
+// encryptActor moves the actor into the audit entry, once.
+func (g *Gate) encryptActor(e *Entry) (err error) {
+	if len(e.ActorText) == 0 || e.Actor != (audit.Actor{}) {
+		return nil
+	}
+	actor, err := g.Trail.EncryptActor(e.ActorText)
+	if err == nil {
+		e.Actor = actor
+	}
+	return err
+}
+
+func (g *Gate) write(ctx context.Context, e *Entry) error {
+	if err := g.encryptActor(e); err != nil {
+		return err
+	}
+	if e.Subjects != nil {
+		return g.Trail.Write(ctx, &e.Entry, e.Subjects)
+	}
+	return g.Log.Write(ctx, &e.Entry)
 }
 
 // admit is the check behind every entry that lets a call go on. It records a refusal.
@@ -127,5 +164,5 @@ func (g *Gate) Write(ctx context.Context, e *Entry, outcome string) error {
 		e.begun = outcome == outcomeIntent
 	}
 	e.Outcome = outcome
-	return g.Log.Write(ctx, &e.Entry)
+	return g.write(ctx, e)
 }

@@ -1,0 +1,128 @@
+package directory
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"slices"
+
+	"cloakroom/internal/actions"
+)
+
+// KindGrant is the kind of the approval to widen a grant.
+const KindGrant = "grant"
+
+// UpdateGrant replaces the grant of a principal, which keeps its token. It needs level 2.
+type UpdateGrant struct {
+	Name  string `json:"name"`
+	Was   Digest `json:"was"` // the [Grant.Hash] of the grant that it replaces
+	Grant Grant  `json:"grant"`
+	// LifeSec is set if the expiry was given as a time from now. The approval then
+	// covers that time, because the expiry differs when the asker repeats the call.
+	LifeSec int64  `json:"life_sec,omitempty"`
+	By      string `json:"by"`
+}
+
+// Hash names a grant.
+func (g Grant) Hash() Digest { return hashOf(g.Normal()) }
+
+func hashOf(value any) Digest {
+	text, err := json.Marshal(value)
+	if err != nil {
+		panic("directory: hash a value: " + err.Error()) // it is made of texts and numbers
+	}
+	return sha256.Sum256(text)
+}
+
+// Content returns what the approval of the update names. That includes the token, so that
+// nobody can put in a token of their own after the approval.
+func (u UpdateGrant) Content(p *Principal) Digest {
+	if u.Grant = u.Grant.Normal(); u.LifeSec > 0 {
+		u.Grant.Expires = 0
+	}
+	return hashOf([]any{u, p.Credential})
+}
+
+// Widens reports whether g allows anything that old refuses.
+func (g *Grant) Widens(old *Grant) bool {
+	return exceeds(g.Actions, false, old.Actions, false) ||
+		exceeds(g.Fields, g.AllFields, old.Fields, old.AllFields) ||
+		exceeds(g.Domains, g.AllDomains, old.Domains, old.AllDomains) ||
+		exceeds(g.Issuers, g.AllIssuers, old.Issuers, old.AllIssuers) ||
+		exceeds(g.Purposes, len(g.Purposes) == 0, old.Purposes, len(old.Purposes) == 0) ||
+		g.Form == FormPlain && old.Form != FormPlain ||
+		old.Expires != 0 && (g.Expires == 0 || g.Expires > old.Expires) ||
+		old.RequireActor && !g.RequireActor || g.loosens(old)
+}
+
+func (g *Grant) loosens(old *Grant) bool {
+	return looser(g.Budgets, old.Budgets) || looser(g.ActorBudgets, old.ActorBudgets)
+}
+
+// exceeds reports whether a set has a member that the old set lacks. all means every member.
+func exceeds[T comparable](list []T, all bool, old []T, oldAll bool) bool {
+	return !oldAll && (all || slices.ContainsFunc(list, func(item T) bool { return !slices.Contains(old, item) }))
+}
+
+// with returns p with another grant. Dropping the actions that took two people must not
+// make it a principal that one person made.
+func (p Principal) with(g Grant) *Principal {
+	p.Seconded = p.Seconded || actions.Any(p.Grant.Actions, actions.NeedsSecond)
+	p.Grant = g.Normal()
+	return &p
+}
+
+// UpdateNeedsSecond reports whether a second person must approve that p gets the grant g.
+func (v *View) UpdateNeedsSecond(p *Principal, g *Grant) bool {
+	return !v.Settings.SinglePerson && (g.loosens(&p.Grant) || g.Widens(&p.Grant) && v.TakesTwo(p.with(*g)))
+}
+
+// CheckUpdate returns the result that cmd would have once it is approved.
+func (v *View) CheckUpdate(cmd *UpdateGrant) Result {
+	old := v.PrincipalNamed(cmd.Name)
+	if old == nil {
+		return notFound("no such principal")
+	}
+	p := old.with(cmd.Grant)
+	p.Suspended, p.Revoked = false, false
+	changesDuty := slices.ContainsFunc(actions.With(actions.Duty), func(a Action) bool { return p.Grant.has(a) != old.Grant.has(a) })
+	switch fault := p.fault(v); {
+	case !v.liveAccessor(cmd.By):
+		return denied("this takes a principal with the action access")
+	case old.Revoked:
+		return conflict("the principal was revoked")
+	case p.Grant.Hash() == old.Grant.Hash():
+		return already()
+	case cmd.Was != old.Grant.Hash():
+		return conflict("somebody has just changed the grant: look at it, and repeat the command")
+	case fault != "":
+		return invalid("principal: " + fault)
+	case changesDuty: // or one person could hold two duties, one after the other
+		return invalid("an update cannot add or remove operate, access, custody or audit: create another principal")
+	case p.Grant.Parted() != "":
+		return invalid(p.Grant.Parted())
+	case p.Grant.Expires != 0 && v.lastAccess(old):
+		return conflict("it is the last one with the action access, so it cannot expire: make another one first")
+	}
+	return Result{}
+}
+
+func updateGrant(next *View, cmd *UpdateGrant) Result {
+	if result := next.CheckUpdate(cmd); result.Code != Done {
+		return result
+	}
+	at, _ := next.principalAt(cmd.Name)
+	old := next.Principals[at]
+	p := old.with(cmd.Grant)
+	if next.UpdateNeedsSecond(old, &p.Grant) {
+		if !next.spend(KindGrant, cmd.Content(old)) {
+			return denied("a wider grant needs a second person: repeat the command")
+		}
+		p.Seconded = p.Seconded || next.NeedsSecond(&p.Grant)
+	}
+	// These approvals showed the old grant.
+	next.dropApprovals(func(a *Approval) bool {
+		return (a.Kind == KindResume || a.Kind == KindConfirm) && a.Content == PrincipalContent(cmd.Name)
+	})
+	next.replacePrincipal(at, p)
+	return Result{}
+}

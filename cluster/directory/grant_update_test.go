@@ -1,0 +1,54 @@
+package directory
+
+import (
+	"testing"
+
+	"cloakroom"
+)
+
+func TestEveryWiderPartOfAGrantIsNoticed(t *testing.T) {
+	narrow := Grant{Actions: []Action{Resolve}, Fields: []cloakroom.FieldNumber{2}, Form: FormMasked, Domains: []cloakroom.Domain{0}, Purposes: []string{"a"},
+		Issuers: []string{"a"}, Budgets: []Budget{{People: 9, Seconds: 60}}, Expires: 100, RequireActor: true, ActorBudgets: []Budget{{People: 3, Seconds: 60}}}
+	for name, widen := range map[string]func(*Grant){
+		"action":       func(g *Grant) { g.Actions = []Action{Read, Resolve} },
+		"field":        func(g *Grant) { g.Fields = []cloakroom.FieldNumber{2, 3} },
+		"all fields":   func(g *Grant) { g.Fields, g.AllFields = nil, true },
+		"form":         func(g *Grant) { g.Form = FormPlain },
+		"domain":       func(g *Grant) { g.Domains = []cloakroom.Domain{0, 1} },
+		"all domains":  func(g *Grant) { g.AllDomains = true },
+		"purpose":      func(g *Grant) { g.Purposes = []string{"a", "b"} },
+		"any purpose":  func(g *Grant) { g.Purposes = nil },
+		"issuer":       func(g *Grant) { g.Issuers = []string{"a", "b"} },
+		"all issuers":  func(g *Grant) { g.AllIssuers = true },
+		"budget":       func(g *Grant) { g.Budgets = []Budget{{People: 9, Seconds: 30}} },
+		"later":        func(g *Grant) { g.Expires = 101 },
+		"never":        func(g *Grant) { g.Expires = 0 },
+		"no actor":     func(g *Grant) { g.RequireActor = false },
+		"actor budget": func(g *Grant) { g.ActorBudgets = nil },
+	} {
+		wide := narrow
+		if widen(&wide); !wide.Widens(&narrow) || narrow.Widens(&wide) || wide.Widens(&wide) {
+			t.Errorf("%s: wide is wider: %t, narrow is wider: %t", name, wide.Widens(&narrow), narrow.Widens(&wide))
+		}
+	}
+}
+
+func TestTheDirectoryRefusesAnUpdateThatItCannotTrust(t *testing.T) {
+	l := withBudgets(t, DefaultBudgets()...)
+	update := func(name string, list ...Action) *Command {
+		g := l.Load().PrincipalNamed(name).Grant
+		was := g.Hash()
+		g.Actions = list
+		return &Command{UpdateGrant: &UpdateGrant{Name: name, Was: was, Grant: g, By: "x"}}
+	}
+	l.want(Invalid, update("chosen", Events)) // level 1
+	l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 2, Lives: l.Load().LivesSeated()}})
+	l.want(Denied, update("chosen", Resolve, Read))
+	l.want(Invalid, update("chosen", Access))
+	l.want(Invalid, update("x", Resolve))
+	l.want(Invalid, update("x", Access, Resolve))
+	stale := update("chosen", Resolve, Events)
+	l.want(Done, update("chosen", Status))
+	l.want(Already, update("chosen", Status))
+	l.want(Conflict, stale)
+}

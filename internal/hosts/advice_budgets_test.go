@@ -1,0 +1,36 @@
+//go:build linux
+
+package hosts
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestAdviceAtABudget(t *testing.T) {
+	t.Parallel()
+	f := slowFleet(t)
+	n1 := f.grow(1, "n1")
+	token := f.Principal(n1, "ward", "--role", "renderer", "--field", "display_name", "--budget", "2/1h", "--actor-budget", "1/1h")
+	read := func(actor string, person, status int) {
+		t.Helper()
+		body := fmt.Sprintf(`{"ids":["00000000-0000-4000-8000-%012d"],"fields":["display_name"]}`, person)
+		Await(t, patience, func() error {
+			if a := n1.ask(f.Client(), token, "POST", "/v1/resolve", body, "Cloakroom-Actor", actor); a.code != status {
+				return fmt.Errorf("%s reads %d: %+v", actor, person, a)
+			}
+			return nil
+		})
+	}
+	raise := func(action string) {
+		_, command, _ := strings.Cut(action, "`cloakroom ")
+		n1.Do("access", strings.Fields(strings.Replace(command, "PEOPLE/WINDOW`", "10/1h", 1))...)
+	}
+	read("anna", 1, 200)
+	read("anna", 2, 429)
+	n1.follow("if each actor needs more", raise)
+	read("anna", 2, 200)
+	n1.follow("give mailings their own token", raise) // before any refusal
+	read("anna", 3, 200)
+}

@@ -1,0 +1,174 @@
+package node_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node"
+)
+
+// ward adds a service that must name its actors, who each get that many people in an hour.
+func ward(each, all int) func(*node.Config) {
+	return func(cfg *node.Config) {
+		cfg.Principals = append(cfg.Principals, node.Principal{Name: "ward", Token: []byte("token-ward"), Grant: directory.Grant{
+			Actions: []directory.Action{directory.Resolve, directory.Read, directory.Deposit, directory.Update, directory.Erase, directory.Rights, directory.SchemaRead},
+			Form:    directory.FormPlain, AllFields: true, AllDomains: true, AllIssuers: true, RequireActor: true,
+			Budgets: []directory.Budget{{People: all, Seconds: 3600}}, ActorBudgets: []directory.Budget{{People: each, Seconds: 3600}}}})
+	}
+}
+
+func acting(actor string) []string {
+	return []string{"Authorization", "Bearer token-ward", "Cloakroom-Actor", actor}
+}
+
+// gently resolves with partial_budget, and checks how many of the ids, from the first on, fit.
+func (h *house) gently(fit int, ids []string, as ...string) answer {
+	h.t.Helper()
+	var got struct {
+		Subjects   map[string]any
+		Missing    []string
+		OverBudget []string `json:"over_budget"`
+	}
+	backwards := slices.Clone(ids)
+	slices.Reverse(backwards)
+	a := h.insist("POST", "/v1/resolve", `{"partial_budget":true,`+resolving(`"display_name"`, backwards...)[1:], as...).want(h.t, 200, "")
+	a.decode(h.t, &got)
+	if got.OverBudget == nil || len(got.Subjects)+len(got.Missing) != fit || !slices.Equal(slices.Sorted(slices.Values(got.OverBudget)), slices.Sorted(slices.Values(ids[fit:]))) {
+		h.t.Fatalf("got %s, want the first %d of %v", a.body, fit, ids)
+	}
+	return a
+}
+
+func TestACallerOverItsBudgetCanAskForThePeopleWhoCount(t *testing.T) {
+	long(t)
+	t.Parallel()
+	nodes := openMany(t, 2, func(cfg *node.Config) { reception(3)(cfg); cfg.Shards = 1 })
+	h := nodes[0]
+	ids := append(h.depositAll([]string{ada, ada}), newID())
+	ids = append(ids, h.depositAll([]string{ada, ada})...)
+	h.gently(3, ids[:3], asReception...)
+	h.insist("DELETE", "/v1/subjects/"+ids[1], "").want(t, 200, "")
+	for _, h := range nodes { // the second has not shown anybody yet
+		if a := h.gently(2, []string{ids[0], ids[1], ids[3]}, asReception...); a.header.Get("Retry-After") == "" || strings.Count(a.body, "Ada") != 1 {
+			t.Errorf("got %v %s", a.header, a.body)
+		}
+		if a := h.gently(3, ids, asReception...); a.header.Get("Retry-After") != "" {
+			t.Error("a request that never fits has Retry-After")
+		}
+		h.gently(0, ids[3:], asReception...)
+	}
+	h.insist("POST", "/v1/resolve", resolving(`"display_name"`, ids[0], ids[3]), asReception...).want(t, 429, "budget")
+	h.wantReaders(ids[3], "")
+	if !strings.Contains(h.node.AuditLines(), `"over_budget":2`) || strings.Count(h.logs.String(), "a principal is at its budget") != 1 {
+		t.Errorf("the audit log or the log is silent, or repeats itself:\n%s", h.logs)
+	}
+	if warnings := fmt.Sprint(h.node.Desk().OwnWarnings()); !strings.Contains(warnings, "reception is at its budget 3/1h") {
+		t.Errorf("warnings: %s", warnings)
+	}
+}
+
+func TestEachActorHasABudgetOverAllNodes(t *testing.T) {
+	long(t)
+	t.Parallel()
+	nodes := openMany(t, 2, func(cfg *node.Config) { ward(2, 5)(cfg); cfg.Shards = 1 })
+	ids := nodes[0].depositAll(slices.Repeat([]string{ada}, 8))
+	nodes[0].gently(2, ids[:2], acting("anna")...)
+	for i := range 10 {
+		a := nodes[i%2].insist("GET", "/v1/subjects/"+newID(), "", acting("anna")...).want(t, 429, "budget")
+		if !strings.Contains(a.body, "2/1h of this actor") {
+			t.Errorf("got %s", a.body)
+		}
+	}
+	nodes[1].gently(1, ids[1:3], acting("anna")...)
+	nodes[1].gently(2, ids[2:4], acting("bert")...) // her refusals have cost the service nothing
+	nodes[1].gently(0, ids[4:6], acting("cleo")...) // the service has room for one
+	nodes[1].gently(0, ids[6:8], acting("dora")...)
+	nodes[1].gently(2, ids[:2], acting("dora")...) // she has not paid for that refusal
+}
+
+func TestAnActorIsRequiredAndChecked(t *testing.T) {
+	t.Parallel()
+	h := open(t, ward(10, 10))
+	id := h.deposit(ada).ID
+	for _, path := range []string{"", "/flags", "/report"} {
+		if a := h.call("GET", "/v1/subjects/"+id+path, "", acting("")[:2]...).want(t, 403, "denied"); !strings.Contains(a.body, "Cloakroom-Actor") {
+			t.Errorf("got %s", a.body)
+		}
+	}
+	h.call("GET", "/v1/schema", "", acting("")[:2]...).want(t, 200, "")
+	for _, actor := range []string{"", strings.Repeat("x", 257), strings.Repeat("x", 10_000), "a\tb", "a\u0085b", "M\xfcller"} {
+		if a := h.call("GET", "/v1/subjects/"+id, "", acting(actor)...); a.status != 400 || !strings.Contains(a.body, "1 to 256 bytes of UTF-8") {
+			t.Errorf("%.20q: got %d %s", actor, a.status, a.body)
+		}
+	}
+}
+
+func TestThePersonsHistoryNamesTheActor(t *testing.T) {
+	t.Parallel()
+	h := open(t, func(cfg *node.Config) { ward(10, 10)(cfg); cfg.Domains = []string{"shop"} })
+	const anna, bert = `Anna "Müller" <b>`, "staff-4711"
+	do := func(actor, method, path, body string) answer {
+		t.Helper()
+		a := h.call(method, path, body, acting(actor)...)
+		if a.status == 503 || a.status == 504 {
+			t.Skip("the machine stalled, and a repeated call would add a row")
+		}
+		return a
+	}
+	var first, alias deposited
+	do(anna, "POST", bySource, source("s", "", "Ada")).decode(t, &first)
+	do(bert, "POST", bySource, source("s", "shop", "Ada")).decode(t, &alias)
+	other := h.deposit(ada)
+	for _, actor := range []string{anna, anna, bert} {
+		do(actor, "POST", "/v1/resolve", resolving(`"display_name"`, first.ID))
+	}
+	do(bert, "POST", bySource+"/lookup", named(issuer, "s"))
+	do(anna, "PATCH", "/v1/subjects/"+alias.ID, ada)
+	do(anna, "PATCH", "/v1/subjects/"+other.ID, ada)
+	do(bert, "PATCH", "/v1/subjects/"+first.ID+"/flags", `{"hold":true}`)
+	do(anna, "DELETE", "/v1/subjects/"+first.ID, "")
+	do(bert, "PATCH", "/v1/subjects/"+first.ID+"/flags", `{"hold":false}`)
+	if seen := h.reportOn(first).SeenBy; len(seen) != 1 {
+		t.Errorf("seen_by has more than the reads of the service: %+v", seen)
+	}
+	do(anna, "DELETE", "/v1/subjects/"+first.ID, "")
+	do(bert, "POST", "/v1/subjects/batch", `{"subjects":[{"id":"`+first.ID+`",`+ada[1:]+`,`+ada+`]}`)
+
+	tell := func(actor string) string {
+		found := h.node.Trail().History(t.Context(), idOf(t, alias.ID), sysapi.ReadersQuery{Actor: actor})
+		var rows []string
+		for _, r := range found.Reads {
+			rows = append(rows, r.Action+" "+r.Actor)
+		}
+		for _, c := range found.History {
+			rows = append(rows, c.Action+" "+c.Actor+" "+c.Outcome)
+		}
+		return strings.NewReplacer(anna, "A", bert, "B").Replace(fmt.Sprint(found.Gaps, found.HistoryGaps, " ", strings.Join(rows, ", ")))
+	}
+	for actor, want := range map[string]string{
+		"":     "[] [] resolve A, resolve B, report , deposit A ok, deposit B ok, lookup B ok, update A ok, hold B ok, erase A held, lift-hold B ok, erase A ok, deposit B intent",
+		anna:   "[] [] resolve A, deposit A ok, update A ok, erase A held, erase A ok",
+		"Anna": "[] [] ",
+	} {
+		if got := tell(actor); got != want {
+			t.Errorf("%q:\n got %s\nwant %s", actor, got, want)
+		}
+	}
+	seen := h.node.Trail().SeenByActor(t.Context(), sysapi.SeenQuery{Actor: anna, From: time.Now().Add(-time.Hour), To: time.Now().Add(time.Hour)}, nil)
+	if at := slices.IndexFunc(seen.People, func(p sysapi.SeenPerson) bool { return p.ID == other.ID }); len(seen.People) != 3 || at < 0 || quoted(seen.People[at].Actions) != `["update"]` {
+		t.Errorf("by actor: %+v", seen)
+	}
+	if seen := h.node.Trail().Seen(t.Context(), "ward", time.Time{}, time.Time{}, nil); len(seen.People) != 1 {
+		t.Errorf("a query by principal lists more than reads: %+v", seen)
+	}
+	for _, secret := range []string{"Müller", bert, first.ID} {
+		if strings.Contains(h.node.AuditLines()+h.logs.String(), secret) {
+			t.Errorf("a log has %q in clear", secret)
+		}
+	}
+}

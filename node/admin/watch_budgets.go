@@ -1,0 +1,45 @@
+package admin
+
+import (
+	"fmt"
+	"slices"
+
+	"cloakroom/cluster"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node/stage"
+)
+
+// maxBudgetWarnings keeps a node's warnings short.
+const maxBudgetWarnings = 8
+
+// budgetWarnings names the principals that this node has lately refused at a budget. The
+// directory's leader also names those that have used a budget up.
+func (d *Desk) budgetWarnings() (list []cluster.Warning) {
+	if d.cfg.Stage.Get() != stage.Ready {
+		return nil
+	}
+	budgets := d.cluster.Budgets()
+	leads := budgets.Leads()
+	for _, p := range d.cluster.Directory().Principals {
+		if !p.Live() {
+			continue
+		}
+		var full []directory.Budget
+		for _, r := range d.cfg.Refusals(p) {
+			if !r.Actor {
+				full = append(full, r.Budget)
+				continue
+			}
+			list = append(list, cluster.Warning{Kind: sysapi.WarnBudget, Text: fmt.Sprintf("%s has refused an actor of %s at the budget %v", d.cfg.Name, p.Name, r.Budget),
+				Action: "if each actor needs more, run `cloakroom principals update " + p.Name + " --actor-budget PEOPLE/WINDOW`"})
+		}
+		for _, b := range p.Grant.Budgets {
+			if people, _ := budgets.Spending().Used(p.Name, b); slices.Contains(full, b) || leads && people >= b.People {
+				list = append(list, cluster.Warning{Kind: sysapi.WarnBudget, Text: fmt.Sprintf("%s is at its budget %v, and can read no new people", p.Name, b),
+					Action: "if nobody expected that, suspend it; otherwise give mailings their own token, or run `cloakroom principals budget " + p.Name + " PEOPLE/WINDOW`"})
+			}
+		}
+	}
+	return list[:min(len(list), maxBudgetWarnings)]
+}

@@ -1,0 +1,89 @@
+package audit
+
+import (
+	"bytes"
+	"crypto/rand"
+	"encoding/base64"
+	"encoding/binary"
+	"hash/maphash"
+	"time"
+)
+
+// Actor is the person on whose behalf a service says that it calls, in encrypted form. A line
+// holds the base64url of:
+//
+//	bytes  what
+//	1      format, 1
+//	2      the month of the key: 12 × year + month - 1, big-endian
+//	24     a random nonce
+//	32 n   the actor, padded with zeros, under XChaCha20-Poly1305 with the first 3 bytes as additional data
+//	16     the tag
+type Actor struct {
+	text string
+	hash uint64 // the same for the same actor, in one process
+}
+
+const (
+	actorFormat  = 1
+	actorHeader  = 3
+	actorNonce   = 24
+	actorPadding = 32
+)
+
+// AEAD is XChaCha20-Poly1305 under the key of one month.
+type AEAD interface {
+	Seal(dst, nonce, plaintext, ad []byte) []byte
+	Open(dst, nonce, sealed, ad []byte) ([]byte, error)
+	Destroy()
+}
+
+// ActorKeys returns a new cipher for a month in UTC.
+type ActorKeys func(year int, month time.Month) (AEAD, error)
+
+// Actors encrypts actors. It is safe for concurrent use.
+type Actors struct {
+	seed maphash.Seed
+	key  sharedKey[AEAD]
+}
+
+// NewActors returns an encrypter that has no key yet. Close it before the keys.
+func NewActors(keys ActorKeys) *Actors {
+	return &Actors{seed: maphash.MakeSeed(), key: sharedKey[AEAD]{key: monthKey[AEAD]{keys: keys}}}
+}
+
+// Encrypt encrypts an actor, which has no zero byte, under the key of the month of now.
+func (a *Actors) Encrypt(actor []byte, now time.Time) (Actor, error) {
+	const start = actorHeader + actorNonce
+	year, month, _ := now.UTC().Date()
+	end := start + (len(actor)+actorPadding-1)/actorPadding*actorPadding
+	b := make([]byte, end, end+16)
+	b[0] = actorFormat
+	binary.BigEndian.PutUint16(b[1:], uint16(12*year+int(month)-1))
+	rand.Read(b[actorHeader:start]) //nolint:errcheck // it never fails
+	err := a.key.use(now, func(c AEAD) {
+		copy(b[start:], actor)
+		b = c.Seal(b[:start], b[actorHeader:start], b[start:], b[:actorHeader])
+	})
+	return Actor{base64.RawURLEncoding.EncodeToString(b), maphash.Bytes(a.seed, actor)}, err
+}
+
+// Close destroys the key.
+func (a *Actors) Close() { a.key.close() }
+
+// decryptActor reads the member of a line.
+func decryptActor(key *monthKey[AEAD], text string) (string, error) {
+	const start = actorHeader + actorNonce
+	b, err := base64.RawURLEncoding.DecodeString(text)
+	if err != nil || len(b) < start || b[0] != actorFormat {
+		return "", errLine
+	}
+	months := int(binary.BigEndian.Uint16(b[1:]))
+	if _, err := key.turnTo(time.Date(months/12, time.Month(months%12+1), 1, 0, 0, 0, 0, time.UTC)); err != nil {
+		return "", err
+	}
+	actor, err := key.cipher.Open(b[start:start], b[actorHeader:start], b[start:], b[:actorHeader])
+	if err != nil {
+		return "", errLine
+	}
+	return string(bytes.TrimRight(actor, "\x00")), nil
+}

@@ -1,0 +1,104 @@
+package budget
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"cloakroom"
+	"cloakroom/cluster/directory"
+	"cloakroom/internal/wait"
+)
+
+// actors is a node's side of the budgets that each actor of one principal has. Actors get no
+// slices, so the node keeps nothing for one of them but the people who are paid.
+type actors struct {
+	paid       atomic.Pointer[paid] // holds the hash of a person plus the hash of an actor
+	quietUntil atomic.Int64
+	mu         sync.Mutex // for changes of paid
+}
+
+// ChargeActor is [Gate.Charge] for the budgets of one actor, who is named by a keyed hash.
+func (g *Gate) ChargeActor(ctx context.Context, principal string, actor uint64, budgets []directory.Budget, people directory.Persons) error {
+	a := g.accountOf(principal)
+	if a.actors.hasPaid(actor, budgets, people, g.uptime()) {
+		return nil
+	}
+	err := a.chargeActor(ctx, actor, budgets, slices.Compact(slices.Sorted(slices.Values(people))))
+	if over, refused := err.(*Exceeded); refused {
+		over.Actor = true
+	}
+	return a.note(err)
+}
+
+func actorText(actor uint64) string { return strconv.FormatUint(actor, 16) }
+
+func (a *account) chargeActor(ctx context.Context, actor uint64, budgets []directory.Budget, people directory.Persons) error {
+	if err := oversized(budgets, people); err != nil {
+		return err
+	}
+	g, term := a.gate, termOf(budgets)
+	claim := directory.Claim{Principal: a.principal, Actor: actorText(actor), Seq: 1, Want: people, For: term.Milliseconds()}
+	for ctx.Err() == nil {
+		sent := g.uptime()
+		if int64(sent) < a.actors.quietUntil.Load() {
+			if answer := g.directory.Spending().PredictActor(a.principal, claim.Actor, budgets, people); answer.Wait > 0 {
+				return refusal(answer)
+			}
+		}
+		g.claims.Add(1)
+		switch answer, err := g.directory.Claim(ctx, claim); {
+		case err != nil:
+			_ = wait.For(ctx, retryPause) // the loop looks at ctx
+		case answer.Wait > 0:
+			a.actors.quietUntil.Store(int64(g.uptime() + quiet))
+			return refusal(answer)
+		case g.uptime() < sent+term:
+			a.actors.pay(actor, budgets, people, sent, g.MaxBytes)
+			return nil
+		}
+	}
+	return cloakroom.ErrBudgetUnavailable
+}
+
+func (a *actors) hasPaid(actor uint64, budgets []directory.Budget, people directory.Persons, now time.Duration) bool {
+	p := a.paid.Load()
+	if p == nil || !slices.Equal(budgets, p.budgets) {
+		return len(people) == 0
+	}
+	step, current := p.current(now)
+	if !current {
+		a.mu.Lock()
+		step = p.advance(now)
+		a.mu.Unlock()
+	}
+	return !slices.ContainsFunc(people, func(person uint64) bool { return p.left(person+actor, step) == 0 })
+}
+
+// pay remembers the people of a claim that was sent at that time, until its term ends.
+func (a *actors) pay(actor uint64, budgets []directory.Budget, people directory.Persons, sent time.Duration, maxBytes int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	p, term := a.paid.Load(), termOf(budgets)
+	if p == nil || !slices.Equal(budgets, p.budgets) {
+		p = &paid{budgets, newRecent(term/stepsInTerm, maxBytes)}
+		a.paid.Store(p)
+	}
+	if steps := p.stepAt(sent+term) - p.advance(sent); steps > 0 {
+		for _, person := range people {
+			p.put(person+actor, int(steps))
+		}
+	}
+}
+
+// dropExpired forgets the people of a principal that has fallen idle.
+func (a *actors) dropExpired(now time.Duration) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if p := a.paid.Load(); p != nil && p.stepAt(now) > p.step.Load()+stepsInTerm {
+		a.paid.Store(nil)
+	}
+}

@@ -1,0 +1,156 @@
+package node_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"cloakroom"
+	"cloakroom/internal/actions"
+	"cloakroom/internal/sysapi"
+	"cloakroom/node"
+	"cloakroom/node/operator"
+)
+
+func openStrict(t *testing.T) *house {
+	t.Parallel()
+	return open(t, func(cfg *node.Config) {
+		people(cfg)
+		searchable(cfg)
+		cfg.Domains = []string{"shop"}
+	})
+}
+
+func (h *house) update(name string, change sysapi.GrantChange) func() error {
+	return func() error {
+		_, err := h.node.Desk().UpdateGrant(h.t.Context(), "access-1", name, change)
+		return err
+	}
+}
+
+func (h *house) principal(name string) sysapi.Principal {
+	h.t.Helper()
+	list, err := h.node.Desk().Principals(h.t.Context())
+	for _, p := range list {
+		if p.Name == name {
+			return p
+		}
+	}
+	h.t.Fatalf("no principal %s: %v", name, err)
+	return sysapi.Principal{}
+}
+
+func resolving(fields string, ids ...string) string {
+	return `{"ids":` + quoted(ids) + `,"fields":[` + fields + `]}`
+}
+
+func TestEachRoleDoesItsJobAndNoOther(t *testing.T) {
+	h := openStrict(t)
+	for _, role := range actions.Roles() {
+		g := operator.Grant{Name: role.Name, AllFields: true, AllIssuers: role.AllIssuers}
+		for _, a := range role.Actions {
+			g.Actions = append(g.Actions, string(a))
+		}
+		as, id, who := h.grantedBy(2, g), h.deposit(ada).ID, newKey()
+		if warnings := h.principal(role.Name).Warnings; warnings != nil {
+			t.Errorf("%s: %q", role.Name, warnings)
+		}
+		for _, job := range []struct{ roles, method, path, body string }{
+			{"renderer app mailer", "POST", "/v1/resolve", resolving(`"display_name"`, id)},
+			{"renderer app mailer", "POST", "/v1/arrange", `{"ids":["` + id + `"],"field":"display_name"}`},
+			{"app mailer", "GET", "/v1/schema", ""},
+			{"login app", "POST", bySource, source(who, "", "Ada")},
+			{"login app", "POST", bySource + "/lookup", named(issuer, who)},
+			{"login app", "POST", "/v1/search", "{" + hasEmail("ada@example.org") + "}"},
+			{"login app", "PATCH", "/v1/subjects/" + id, ada},
+			{"app", "GET", "/v1/subjects/" + id, ""},
+			{"app eraser", "DELETE", "/v1/subjects/" + id, ""},
+		} {
+			if a := h.insist(job.method, job.path, job.body, as...); (a.status < 300) != strings.Contains(job.roles, role.Name) || a.status >= 300 && a.status != 403 {
+				t.Errorf("%s: %s %s: %d %s", role.Name, job.method, job.path, a.status, a.body)
+			}
+		}
+	}
+}
+
+func TestAnUpdateKeepsTheTokenAndAWiderOneNeedsTwo(t *testing.T) {
+	h := openStrict(t)
+	g := renderer()
+	g.Expires = "24h"
+	as, id := h.grantedBy(2, g), h.deposit(ada).ID
+	before := h.principal("renderer")
+	email := func(status int) {
+		t.Helper()
+		if a := h.insist("POST", "/v1/resolve", resolving(`"email"`, id), as...); a.status != status {
+			t.Fatalf("got %d %s, want %d", a.status, a.body, status)
+		}
+	}
+	email(403)
+	h.byTwo(h.update("renderer", sysapi.GrantChange{Add: true, Fields: []string{"email"}}))
+	email(200)
+	if p := h.principal("renderer"); len(p.Fields) != 2 || p.Expires != before.Expires || quoted(p.Budgets) != `["20000/1h"]` {
+		t.Errorf("the other parts have changed: %+v", p)
+	}
+	if err := h.update("renderer", sysapi.GrantChange{Fields: []string{"display_name"}})(); err != nil {
+		t.Fatalf("one person narrows a grant: %v", err)
+	}
+	email(403)
+	h.byTwo(h.update("renderer", sysapi.GrantChange{Add: true, Fields: []string{"email"}})) // the first approval is spent
+	h.byTwo(h.update("renderer", sysapi.GrantChange{Expires: "90d"}))
+	if update, err := h.node.Desk().UpdateGrant(t.Context(), "access-1", "renderer", sysapi.GrantChange{Add: true, Fields: []string{"email"}}); err != nil || len(update.Changes) > 0 {
+		t.Errorf("the second time: %v, %v", update, err)
+	}
+}
+
+func TestAnApprovalDoesNotCoverALaterGrantOrToken(t *testing.T) {
+	h := openStrict(t)
+	h.grantedBy(1, operator.Grant{Name: "sign-up", Actions: []string{"deposit"}, Fields: []string{"display_name"}})
+	confirm := func() error { return h.node.Desk().Confirm(t.Context(), "access-1", "sign-up") }
+	widen := h.update("sign-up", sysapi.GrantChange{Add: true, Actions: []string{"resolve"}})
+	if err := confirm(); !errors.Is(err, cloakroom.ErrApproval) {
+		t.Fatal(err)
+	}
+	h.approveNewest()
+	if err := widen(); !errors.Is(err, cloakroom.ErrApproval) || !strings.Contains(err.Error(), "may know its token") {
+		t.Fatal(err)
+	}
+	h.approveNewest()
+	if err := h.update("sign-up", sysapi.GrantChange{AllFields: true})(); err != nil { // one person could create that
+		t.Fatal(err)
+	}
+	for _, action := range []func() error{confirm, widen} {
+		if err := action(); !errors.Is(err, cloakroom.ErrApproval) {
+			t.Errorf("an old approval: got %v", err)
+		}
+	}
+}
+
+func TestRefusalsAndWarningsNameWhatAGrantLacks(t *testing.T) {
+	h := openStrict(t)
+	id := h.deposit(ada).ID
+	as := h.grantedBy(2, operator.Grant{Name: "shop", Actions: []string{"resolve", "deposit", "erase", "search"}, Form: "masked",
+		Fields: []string{"display_name"}, Issuers: []string{issuer}})
+	for want, request := range map[string][3]string{
+		"the action read":         {"GET", "/v1/subjects/" + id},
+		"lacks the field email":   {"POST", "/v1/resolve", resolving(`"email"`, id)},
+		"lacks the field email\"": {"POST", "/v1/subjects", ada},
+		"lacks the fields email":  {"DELETE", "/v1/subjects/" + id},
+		"lacks the form plain":    {"POST", "/v1/search", "{" + contains("ada") + "}"},
+		"lacks the domain":        {"POST", bySource, source("s", "shop", "Ada")},
+		"lacks the domain of":     {"POST", bySource, source("s", "unknown", "Ada")},
+		"it has " + issuer:        {"POST", bySource + "/lookup", named(issuer+"/", "s")},
+	} {
+		if a := h.insist(request[0], request[1], request[2], as...).want(t, 403, "denied"); !strings.Contains(a.body, want) {
+			t.Errorf("%s %s: %s lacks %q", request[0], request[1], a.body, want)
+		}
+	}
+	warnings := h.principal("shop").Warnings
+	if len(warnings) != 2 || !strings.Contains(warnings[0], "update shop --all-fields") || !strings.Contains(warnings[1], "update shop --form plain") {
+		t.Fatalf("got %q", warnings)
+	}
+	h.byTwo(h.update("shop", sysapi.GrantChange{AllFields: true, Form: "plain"}))
+	h.insist("DELETE", "/v1/subjects/"+id, "", as...).want(t, 200, "")
+	if warnings := h.principal("shop").Warnings; warnings != nil {
+		t.Errorf("after the remedy: %q", warnings)
+	}
+}
