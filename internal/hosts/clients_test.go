@@ -118,6 +118,7 @@ func newClientApp(t *testing.T) *clientApp {
 	n1 := f.Found("n1")
 	n1.declareSearch()
 	token := f.Principal(n1, "app", append(slices.Clone(clientGrant), "--action", "search")...)
+	ward := f.Principal(n1, "ward", append(slices.Clone(clientGrant), "--actor-budget", "1/1h")...)
 	var addresses []string
 	for _, name := range []string{"n3", "n2"} {
 		n := f.Node(name)
@@ -138,7 +139,8 @@ func newClientApp(t *testing.T) *clientApp {
 	proxy := httptest.NewTLSServer(http.StripPrefix("/cloakroom", forward))
 	t.Cleanup(proxy.Close)
 	app := &clientApp{t: t, fleet: f, env: []string{
-		"CLOAKROOM_PROGRAM=" + f.Program, "PROXY_URL=" + proxy.URL + "/cloakroom/", fmt.Sprint("FIRST_PID=", f.Node("n3").Process().cmd.Process.Pid),
+		"CLOAKROOM_PROGRAM=" + f.Program, "WARD_TOKEN=" + ward,
+		"PROXY_URL=" + proxy.URL + "/cloakroom/", fmt.Sprint("FIRST_PID=", f.Node("n3").Process().cmd.Process.Pid),
 	}}
 	proxyCA := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: proxy.Certificate().Raw})
 	app.configure(token, proxyCA, append(addresses, n1.URL())...)

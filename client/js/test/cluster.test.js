@@ -72,6 +72,16 @@ for (const [kind, options] of Object.entries({ new: {}, old: { addresses: env.OL
   });
 }
 
+test("each actor has a budget of their own", async (t) => {
+  const client = real(t, { token: async () => env.WARD_TOKEN, partialBudget: true });
+  await assert.rejects(client.deposit({ display_name: "Ada" }), { code: "denied" });
+  const [zoe, li] = [client.as("Zoë"), client.as("李")];
+  const [ada, bo] = await Promise.all(["Ada", "Bo"].map((display_name) => zoe.deposit({ display_name })));
+  assert.deepEqual(await Promise.all([zoe.name(ada.id), li.name(bo.id)]), ["Ada", "Bo"]);
+  const { subjects, overBudget } = await zoe.resolve([ada.id, bo.id], ["display_name"]);
+  assert.deepEqual([[...subjects.keys()], overBudget], [[ada.id], [bo.id]]);
+});
+
 test("a node's certificate is refused without its CA", async (t) => {
   await assert.rejects(real(t, { addresses: addresses[0], ca: undefined }).get(ID), /CERT|VERIFY/);
 });

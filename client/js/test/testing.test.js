@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
+import { writeFileSync } from "node:fs";
 import { test } from "node:test";
 import { startNode } from "cloakroom-client/testing";
 import { until } from "./fakes.js";
@@ -16,7 +17,15 @@ test("a node ends with its process, and does not keep it alive", async () => {
   }
 });
 
+test("a node has the fields of its schema file", async (t) => {
+  writeFileSync("pets.yaml", "fields:\n  - { name: pet, type: text, purposes: [display], max_retention: 1y }\n");
+  const { client, stop } = await startNode({ schema: "pets.yaml" });
+  t.after(stop);
+  const { id } = await client.deposit({ pet: "Rex" });
+  assert.equal(await client.name(id, { field: "pet" }), "Rex");
+});
+
 test("a node that cannot start says why", async () => {
   await assert.rejects(startNode({ program: "/nowhere/cloakroom" }), /ENOENT.*CLOAKROOM_PROGRAM/);
-  await assert.rejects(startNode({ schema: "nowhere.yaml" }), /before it was ready.*nowhere\.yaml/s);
+  await assert.rejects(startNode({ schema: "nowhere.yaml" }), /before it was ready.*no such file/s);
 });

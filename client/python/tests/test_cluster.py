@@ -56,6 +56,15 @@ class RealNodes(Case):
         arranged = client.arrange([*hits, ID], "display_name", order="ascending", linearizable=True)
         self.assertEqual(arranged, Arranged(ids, [ID], [], []))
 
+    def test_each_actor_has_a_budget_of_their_own(self):
+        client = self.real(token=lambda: environ["WARD_TOKEN"], partial_budget=True)
+        self.assertEqual(self.failure(client.deposit, {"display_name": "Ada"}).code, "denied")
+        zoe, li = client.as_actor("Zoë"), client.as_actor("李")
+        ada, bo = (zoe.deposit({"display_name": name}).id for name in ("Ada", "Bo"))
+        self.assertEqual([zoe.name(ada), li.name(bo)], ["Ada", "Bo"])
+        result = zoe.resolve([ada, bo], ["display_name"])
+        self.assertEqual((list(result.subjects), result.over_budget), ([ada], [bo]))
+
     def check_odd_ids(self, client):
         ada = client.deposit({"display_name": "Ada"})
         subjects = {id: {"display_name": "Ada"} for id in (ada.id.upper(), UUID(ada.id))}

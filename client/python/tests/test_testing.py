@@ -1,6 +1,8 @@
 import socket
 import subprocess
 import sys
+import tempfile
+from pathlib import Path
 from urllib.parse import urlsplit
 
 from fakes import Case, until
@@ -21,8 +23,16 @@ class StartNode(Case):
             self.assertRegex(address, b"^http:")
             until(lambda address=address: gone(address.strip()))
 
+    def test_a_node_has_the_fields_of_its_schema_file(self):
+        with tempfile.TemporaryDirectory() as folder:
+            schema = Path(folder, "pets.yaml")
+            schema.write_text("fields:\n  - { name: pet, type: text, purposes: [display], max_retention: 1y }\n")
+            with start_node(schema=schema) as node:
+                self.assertEqual(node.client.name(node.client.deposit({"pet": "Rex"}).id, field="pet"), "Rex")
+        self.assertTrue(gone(node.address))
+
     def test_a_node_that_cannot_start_says_why(self):
         with self.assertRaisesRegex(RuntimeError, "No such file.*CLOAKROOM_PROGRAM"):
             start_node(program="/nowhere/cloakroom")
-        with self.assertRaisesRegex(RuntimeError, "(?s)before it was ready.*nowhere.yaml"):
+        with self.assertRaisesRegex(RuntimeError, "(?s)before it was ready.*no such file"):
             start_node(schema="nowhere.yaml")

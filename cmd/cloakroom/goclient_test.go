@@ -1,0 +1,87 @@
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/client/clienttest"
+)
+
+var byName = client.Query{Fields: []string{"display_name"}}
+
+func named(name string) client.Subject {
+	return client.Subject{Fields: client.Fields{"display_name": client.Text(name)}}
+}
+
+// TestMain has put the program on PATH, where StartNode finds it.
+func TestGoClientOverItsBudget(t *testing.T) {
+	t.Parallel()
+	node := clienttest.StartNode(t, clienttest.NodeConfig{Budgets: []string{"1/1h"}})
+	people, err := node.Client.DepositBatch(t.Context(), []client.Subject{named("Ada"), named("Bo")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := client.New(client.Config{Addr: node.Addr, Token: node.Token, PartialBudget: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	ada, bo := people[0].ID.String(), strings.ToUpper(people[1].ID.String())
+	if _, err := c.ResolveText(t.Context(), []string{ada}, byName); err != nil {
+		t.Fatal(err)
+	}
+	page, err := c.ResolveText(t.Context(), []string{ada, bo}, byName)
+	if err != nil || page.Name(ada, "display_name", "Guest") != "Ada" || !slices.Equal(page.OverBudget, []string{bo}) || len(page.Missing) > 0 {
+		t.Errorf("got %+v, %v; want Ada, and Bo over the budget", page, err)
+	}
+}
+
+// roundRobin sends each request to the next node, as a load balancer does.
+type roundRobin struct {
+	http.Transport
+	urls []string
+	turn atomic.Int64
+}
+
+func (b *roundRobin) RoundTrip(r *http.Request) (*http.Response, error) {
+	r.URL.Host = strings.TrimPrefix(b.urls[int(b.turn.Add(1))%len(b.urls)], "http://")
+	return b.Transport.RoundTrip(r)
+}
+
+func TestGoClientReadsItsOwnWritesAtAnotherNode(t *testing.T) {
+	t.Parallel()
+	p := startProcess(t, 3)
+	token, err := client.NewToken([]byte(fleetToken))
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := client.New(client.Config{Addr: p.urls[0], Token: token, Transport: &roundRobin{urls: p.urls}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	for i := range 50 {
+		person, err := c.Deposit(t.Context(), named("new"))
+		want := "new"
+		if i%2 == 1 && err == nil {
+			want = fmt.Sprint("renamed ", i)
+			_, err = c.Patch(t.Context(), person.ID, "", named(want).Fields)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		page, err := c.Resolve(t.Context(), []cloakroom.Pseudonym{person.ID}, byName)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := page.Subjects[person.ID]["display_name"].Text(); got != want {
+			t.Fatalf("person %d: got %q, want %q", i, got, want)
+		}
+	}
+}
