@@ -15,6 +15,8 @@ export interface Options {
   ca?: string | Uint8Array;
   /** Why you call. Required if the grant lists purposes. */
   purpose?: string;
+  /** On whose behalf all calls are made, in a program that serves one person. A server uses `as`. */
+  actor?: string;
   /** The first word of a fallback label. Default: "Customer". */
   noun?: string;
   /** Keeps resolved values in this process. The grant needs the action `events`. Default: off. */

@@ -15,13 +15,16 @@ const { Shared } = require("./shared.js");
  */
 class Cloakroom {
   #shared;
-  /** @type {string | undefined} As the header carries it. Only a view has one. */
+  /** @type {string | undefined} As the header carries it. */
   #actor;
+  #isView;
   /** @param {Call} call */
   #send = (call) => this.#shared.send({ ...call, actor: this.#actor });
 
   /** @param {api.Options | Shared} options */
   constructor(options) {
+    this.#isView = options instanceof Shared;
+    if ("actor" in options && options.actor !== undefined) this.#actor = parseActor(options.actor);
     this.#shared = options instanceof Shared ? options : new Shared(options);
   }
 
@@ -131,7 +134,7 @@ class Cloakroom {
   }
 
   close() {
-    if (!this.#actor) this.#shared.close();
+    if (!this.#isView) this.#shared.close();
   }
 
   get #purpose() {

@@ -6,13 +6,13 @@ const actorOf = ({ headers }) => Buffer.from(headers["cloakroom-actor"] ?? "", "
 
 test("a view names its actor in UTF-8, on the client's connection", async (t) => {
   const node = await fake(t, stored);
-  const client = connect(t, [node]);
+  const client = connect(t, [node], { actor: "job" });
   const view = client.as("Zoë 李");
   await view.deposit({ display_name: "Émile" });
   await view.get(ID);
   view.close();
   await client.get(ID);
-  assert.deepEqual(node.requests.map(actorOf), ["Zoë 李", "Zoë 李", ""]);
+  assert.deepEqual(node.requests.map(actorOf), ["Zoë 李", "Zoë 李", "job"]);
   assert.equal(new Set(node.requests.map(({ port }) => port)).size, 1);
 });
 

@@ -64,3 +64,9 @@ test("a query that cannot be sent is in no error", async (t) => {
     /^"contains"(?!.*Love)/.test(message),
   );
 });
+
+test("search refuses an option that it does not know", async (t) => {
+  const client = connect(t, [await fake(t)]);
+  await assert.rejects(client.search("name", { contains: "ad", order: "ascending" }), /no option "order": arrange/);
+  await assert.rejects(client.searchPages("name", { contains: "ad", limt: 5 }).next(), /no option "limt"/);
+});

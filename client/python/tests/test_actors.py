@@ -13,11 +13,11 @@ def actors(node):
 class Actors(Case):
     def test_a_view_names_its_actor_in_utf8_on_the_clients_connection(self):
         node = self.fake(stored)
-        client = self.connect(node)
+        client = self.connect(node, actor="job")
         with client.as_actor("Zoë 李") as view:
             view.deposit({})
         client.deposit({})
-        self.assertEqual(actors(node), ["Zoë 李", ""])
+        self.assertEqual(actors(node), ["Zoë 李", "job"])
         self.assertEqual(node.requests[0].port, node.requests[1].port)
         client.close()
         self.assertEqual(self.failure(view.deposit, {}).code, "closed")

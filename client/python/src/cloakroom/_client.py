@@ -34,6 +34,7 @@ class Cloakroom:
         token_file: Instead of `token`: a file that holds it. The client reads it again after a second, and after a 401.
         ca_file: PEM certificates to trust instead of the system's. `cloakroom nodes ca` prints the cluster's.
         purpose: Why you call. Required if the grant lists purposes.
+        actor: On whose behalf all calls are made, in a program that serves one person. A server uses `as_actor`.
         noun: The first word of a fallback label.
         cache: Keeps resolved values in this process. The grant needs the action `events`.
         partial_budget: Over the budget, a resolve still returns the people who already count, and lists the others.
@@ -54,6 +55,7 @@ class Cloakroom:
         token_file: str | os.PathLike[str] | None = None,
         ca_file: str | os.PathLike[str] | None = None,
         purpose: str | None = None,
+        actor: str | None = None,
         noun: str = "Customer",
         cache: bool | CacheOptions = False,
         partial_budget: bool = False,
@@ -71,7 +73,7 @@ class Cloakroom:
         self._purpose = purpose
         self._noun = noun
         self._partial_budget = partial_budget
-        self._actor: str | None = None
+        self._actor = None if actor is None else parse_actor(actor)
         self._owner: Cloakroom | None = None  # the client that this is a view of
         self._on_error = report = on_error or warner()
         limits = Limits(read_timeout, write_timeout, attempt_timeout, retries)
