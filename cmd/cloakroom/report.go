@@ -210,6 +210,9 @@ func (a *app) hintOf(err error, code int) string {
 	if errors.As(err, &p) && p.Name() == "no-route" {
 		return "That server has no such call. Operator commands go to the operator listener of a node, port 8201 unless its configuration says otherwise: --addr or CLOAKROOM_OPERATOR_ADDR. `cloakroom dev` has none: see `cloakroom dev --help` for its own commands."
 	}
+	if errors.Is(err, cloakroom.ErrDenied) && p != nil && strings.Contains(p.Detail, "Cloakroom-Actor") {
+		return "Say on whose behalf you call: --actor or CLOAKROOM_ACTOR."
+	}
 	for _, h := range hints {
 		if errors.Is(err, h.err) {
 			return h.hint
