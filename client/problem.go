@@ -28,7 +28,7 @@ type Problem struct {
 // Fault is one reason why a deposit does not fit the schema.
 type Fault struct {
 	Item   int    `json:"item"`  // position in the batch; -1: not about one item
-	Field  string `json:"field"` // a declared name, or ""
+	Field  string `json:"field"` // a name from the schema or the request, or ""
 	Reason string `json:"reason"`
 }
 

@@ -59,7 +59,7 @@ func TestBadInput(t *testing.T) {
 		{"not a phone number", "POST", "/v1/subjects", `{"fields":{"phone":"` + secretMark + `"}}`, nil, 422, "schema"},
 		{"no such day", "POST", "/v1/subjects", `{"fields":{"birth_date":"2001-02-29"}}`, nil, 422, "schema"},
 		{"JSON for a text field", "POST", "/v1/subjects", `{"fields":{"display_name":{"a":"` + secretMark + `"}}}`, nil, 422, "schema"},
-		{"null in a deposit", "POST", "/v1/subjects", `{"fields":{"display_name":null}}`, nil, 400, "malformed"},
+		{"only null in a deposit", "POST", "/v1/subjects", `{"fields":{"display_name":null}}`, nil, 422, "schema"},
 		{"ttl over the retention", "POST", "/v1/subjects", `{"fields":{"display_name":"` + secretMark + `"},"ttl":"876000h"}`, nil, 422, "schema"},
 		{"unknown domain", "POST", "/v1/subjects", `{"domain":"nowhere","fields":{"display_name":"` + secretMark + `"}}`, nil, 403, "denied"},
 		{"field not granted to a writer", "POST", "/v1/subjects", `{"fields":{"email":"a@example.org"}}`, as("token-names"), 403, "denied"},

@@ -174,7 +174,7 @@ func TestSearchRefusesBadInput(t *testing.T) {
 		{contains("zyxwv") + `,"limit":0`, "", "1 to 1000", 400},
 		{`"field":"national_id","equals":"zyxwv"`, "", "has no search", 422},
 		{`"field":"email","contains":"zyxwv"`, "", "only search exact", 422},
-		{`"field":"zyxwv","equals":"zyxwv"`, "", "does not declare", 422},
+		{`"field":"zyxwv@example.org","equals":"zyxwv"`, "", "does not declare", 422},
 		{`"field":"phone","equals":"030 123456"`, "", "E.164", 422},
 		{contains("zyxwv") + `,"domain":"zyxwv"`, "", "this domain", 403},
 		{hasEmail("zyxwv@example.org") + `,"fields":["display_name"]`, "names", "not for these fields", 403},

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"io"
+	"maps"
 	"net/http"
 	"strings"
 
@@ -102,6 +103,9 @@ func (s *Server) remember(w http.ResponseWriter, key, body string, status int, v
 
 func faults(item int, d *deposit) (list []map[string]any) {
 	for name, raw := range d.Fields {
+		if string(raw) == "null" {
+			continue
+		}
 		if reason := fault(name, raw); reason != "" {
 			list = append(list, map[string]any{"item": item, "field": name, "reason": reason})
 		}
@@ -115,6 +119,7 @@ func (s *Server) store(id cloakroom.Pseudonym, d *deposit) (status int, version 
 	if old != nil && old.Erased {
 		return http.StatusConflict, ""
 	}
+	maps.DeleteFunc(d.Fields, func(_ string, raw json.RawMessage) bool { return string(raw) == "null" })
 	status, writes := http.StatusCreated, 1
 	if old != nil {
 		status, writes = http.StatusOK, old.Writes+1

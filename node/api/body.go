@@ -7,7 +7,6 @@ import (
 	"os"
 	"time"
 
-	"cloakroom"
 	"cloakroom/internal/problem"
 	"cloakroom/securemem"
 )
@@ -22,7 +21,7 @@ func (x *exchange) readBody(limit int) ([]byte, error) {
 	case length == 0:
 		return nil, malformed("a body is required")
 	case length > int64(limit):
-		return nil, tooMany(limit, "bytes in the body")
+		return nil, x.bodyTooLarge(limit)
 	case length < 0:
 		return x.readChunked(limit)
 	}
@@ -40,6 +39,23 @@ func (x *exchange) readBody(limit int) ([]byte, error) {
 	}
 	x.conn.bodyRead(len(b))
 	return b, x.closeBody()
+}
+
+// bodyTooLarge states the limit of a body, and how to raise it if the node's memory sets it.
+func (x *exchange) bodyTooLarge(limit int) error {
+	if limit == x.server.pool.MaxBuffer() && limit < MaxBatchBody {
+		return x.overBuffer("bytes in the body")
+	}
+	return tooMany(limit, "bytes in the body")
+}
+
+// overBuffer is the refusal of something that does not fit the node's largest buffer.
+func (x *exchange) overBuffer(what string) error {
+	advice := ", which is this node's limit: put fewer subjects into one request"
+	if x.server.pool.MaxBuffer() < MaxBatchBody {
+		advice += ", or let the node lock more memory (ulimit -l, or LimitMEMLOCK in systemd); 256 MiB allow the maximum of 16 MiB"
+	}
+	return tooMany(x.server.pool.MaxBuffer(), what+advice)
 }
 
 // refuseBody checks that the request has no body. Some proxies add an empty
@@ -97,7 +113,7 @@ func (x *exchange) readChunked(limit int) ([]byte, error) {
 // even if nothing follows: the last byte tells.
 func (x *exchange) growBody(buf *securemem.Buffer, n, limit int) error {
 	if n >= limit {
-		return cloakroom.ErrTooLarge
+		return x.bodyTooLarge(limit)
 	}
 	return buf.Grow(x.ctx, min(2*n, limit))
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"cloakroom"
+	"cloakroom/internal/duration"
 	"cloakroom/internal/idtext"
 	"cloakroom/internal/jsonscan"
 )
@@ -257,7 +258,7 @@ func (d *decoder) subject(out *Deposit, source *Source, batch bool) error {
 		switch string(name) {
 		case "fields":
 			hasFields = true
-			return d.fieldMap(false)
+			return d.fieldMap()
 		case "domain":
 			out.Domain, err = d.word("a domain")
 			return err
@@ -289,7 +290,21 @@ func (d *decoder) subject(out *Deposit, source *Source, batch bool) error {
 		return d.Fail("no member fields in the subject")
 	}
 	out.Fields = d.fields[start:len(d.fields):len(d.fields)]
+	dropNulls(out)
 	return fits(out.Fields)
+}
+
+// dropNulls leaves out the fields that are null, and their times to live. Outside a
+// patch, null means "no value".
+func dropNulls(out *Deposit) {
+	isNull := func(f FieldValue) bool { return f.Kind == Null }
+	if out.HasNulls = slices.ContainsFunc(out.Fields, isNull); !out.HasNulls {
+		return
+	}
+	out.TTLs = slices.DeleteFunc(out.TTLs, func(t FieldTTL) bool {
+		return slices.ContainsFunc(out.Fields, func(f FieldValue) bool { return isNull(f) && string(f.Name) == string(t.Name) })
+	})
+	out.Fields = slices.DeleteFunc(out.Fields, isNull)
 }
 
 // fits bounds the sum of a subject's values.
@@ -317,7 +332,7 @@ func (d *decoder) id() (cloakroom.Pseudonym, error) {
 }
 
 // fieldMap decodes {"name": value, …} into d.fields.
-func (d *decoder) fieldMap(patch bool) error {
+func (d *decoder) fieldMap() error {
 	start := len(d.fields)
 	return d.Object("an object of fields", func(name []byte) (err error) {
 		if !isWord(name) {
@@ -334,9 +349,6 @@ func (d *decoder) fieldMap(patch bool) error {
 			f.Value, err = d.Text("a value")
 			f.Raw = d.Since(from)
 		case 'n':
-			if !patch {
-				return d.Fail("null is allowed only in a PATCH")
-			}
 			f.Kind = Null
 			err = d.Literal("null")
 		default:
@@ -360,7 +372,7 @@ func (d *decoder) patch(body []byte, out *Deposit) error {
 		switch string(name) {
 		case "fields":
 			hasFields = true
-			return d.fieldMap(true)
+			return d.fieldMap()
 		case "ttl":
 			return d.ttl(out)
 		}
@@ -423,8 +435,8 @@ func (d *decoder) batch(body []byte) ([]Deposit, error) {
 
 // inItem puts the item's position in front of a refusal's detail.
 func inItem(i int, err error) error {
-	var why *cloakroom.Refusal
-	if !errors.As(err, &why) {
+	why, ok := errors.AsType[*cloakroom.Refusal](err) // errors.As would allocate, which takes 3 µs inside securemem.Do
+	if !ok {
 		return err
 	}
 	return cloakroom.Because(why.Err, "subjects["+strconv.Itoa(i)+"]: "+why.Text)
@@ -445,7 +457,7 @@ func (d *decoder) whole(body []byte) error {
 // ttl decodes the times to live of a subject: one for all its fields, as in
 // "8760h", or one for each that is named, as in {"email":"24h"}.
 func (d *decoder) ttl(out *Deposit) (err error) {
-	if d.Next() == '"' {
+	if d.Next() != '{' {
 		out.HasTTL = true
 		out.TTL, err = d.duration()
 		return err
@@ -466,16 +478,19 @@ func (d *decoder) ttl(out *Deposit) (err error) {
 	return err
 }
 
+const wantDuration = "a duration as a string, such as " + duration.Examples
+
 // MaxTTL is the longest time to live, a century: longer ones do not fit a
 // record's expiry.
 const MaxTTL = 100 * 365 * 24 * time.Hour
 
-// duration decodes a time to live: whole hours, minutes and seconds, each at
-// most once and in this order, as in "8760h" or "1h30m". One that is over
+// duration decodes a time to live: whole years, weeks, days, hours, minutes and seconds,
+// each at most once and in this order, as in "30d" or "1h30m". It does not use package
+// duration, which needs a string. One that is over
 // already ("0s", "-1h") or longer than [MaxTTL], which then comes back as a
 // little more, is well formed: the service refuses it with the other faults.
 func (d *decoder) duration() (time.Duration, error) {
-	text, err := d.Text("a duration")
+	text, err := d.Text(wantDuration)
 	if err != nil {
 		return 0, err
 	}
@@ -484,10 +499,10 @@ func (d *decoder) duration() (time.Duration, error) {
 		text = text[1:]
 	}
 	if len(text) == 0 {
-		return 0, d.Fail("malformed duration")
+		return 0, d.Fail("want " + wantDuration)
 	}
 	var total time.Duration
-	units := "hms"
+	units := "ywdhms"
 	for len(text) > 0 {
 		n, used := 0, 0
 		for used < len(text) && used < 10 && text[used] >= '0' && text[used] <= '9' {
@@ -495,7 +510,7 @@ func (d *decoder) duration() (time.Duration, error) {
 			used++
 		}
 		if used == 0 || used == len(text) {
-			return 0, d.Fail("malformed duration")
+			return 0, d.Fail("want " + wantDuration)
 		}
 		var scale time.Duration
 		for scale == 0 && units != "" {
@@ -505,7 +520,7 @@ func (d *decoder) duration() (time.Duration, error) {
 			units = units[1:]
 		}
 		if scale == 0 {
-			return 0, d.Fail("malformed duration")
+			return 0, d.Fail("want " + wantDuration)
 		}
 		total = min(total+min(time.Duration(n), MaxTTL/scale+1)*scale, MaxTTL+time.Second)
 		text = text[used+1:]
@@ -518,6 +533,12 @@ func (d *decoder) duration() (time.Duration, error) {
 
 func unitOf(c byte) time.Duration {
 	switch c {
+	case 'y':
+		return duration.Year
+	case 'w':
+		return duration.Week
+	case 'd':
+		return duration.Day
 	case 'h':
 		return time.Hour
 	case 'm':

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"maps"
 	"reflect"
 	"strings"
 	"testing"
@@ -189,6 +190,7 @@ func FuzzDeposit(f *testing.F) {
 		`{"fields":{"name":"Ada"},"domain":"default","ttl":"8760h"}`,
 		`{"fields":{"a":{"b":[1,2.5e3,true,null,"x"]},"n\u0061me":"\ud83d\ude00\n"}}`,
 		`{"fields":{"a":-0,"b":[],"c":{}},"ttl":"1h30m5s"}`, `{"fields":{}}`,
+		`{"ttl":{"a":"1y2w3d4h"},"fields":{"a":null,"b":"x"}}`,
 		`{"fields":{"a":"x","b":"y"},"ttl":{"b":"24h","a":"-1s"}}`,
 		`{"fields":{"a":{"x":1,"\u0078":2}}}`, `{"fields":{"a":"` + "\xff" + `"}}`,
 	} {
@@ -212,6 +214,7 @@ func FuzzDeposit(f *testing.F) {
 		}
 		fields := make(map[string]jsontext.Value)
 		splitObject(whole["fields"], fields)
+		maps.DeleteFunc(fields, func(_ string, value jsontext.Value) bool { return string(value) == "null" })
 		if len(fields) != len(got.Fields) {
 			t.Fatalf("%q: %d fields, want %d", body, len(got.Fields), len(fields))
 		}

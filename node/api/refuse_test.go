@@ -156,7 +156,6 @@ func writeCases() []refusalCase {
 		deposit("65 fields in ttl", `{"fields":{"name":"`+marker+`"},"ttl":{`+strings.ReplaceAll(members(65), ":1", `:"1h"`)+`}}`, 413, "too-large"),
 		deposit("an empty domain", `{"fields":{"name":"`+marker+`"},"domain":""}`, 400, "malformed"),
 		deposit("values over 64 KiB", `{"fields":{"name":"`+strings.Repeat("x", 65537)+`"}}`, 413, "too-large"),
-		fields("null in a deposit", `{"name":null}`),
 		fields("a field twice in a deposit", `{"name":"`+marker+`","name":"x"}`),
 		fields("an empty name in a deposit", `{"":"`+marker+`"}`),
 		fields("fields that are a list", `["`+marker+`"]`),

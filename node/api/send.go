@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"cloakroom"
 	"cloakroom/internal/httpspec"
 	"cloakroom/internal/problem"
 )
@@ -128,6 +129,9 @@ func (x *exchange) fail(err error) {
 		h.Set("Www-Authenticate", httpspec.Challenge(p.Status, x.r.Header))
 	case http.StatusTooManyRequests, http.StatusServiceUnavailable:
 		h["Retry-After"] = retryAfter(err)
+	}
+	if _, explained := errors.AsType[*cloakroom.Refusal](err); !explained && errors.Is(err, cloakroom.ErrTooLarge) {
+		err = x.overBuffer("bytes in the answer or the request")
 	}
 	buf := appendProblem(x.begin(), p, err, x.req.ID)
 	x.sendPlain(p.Status, typeProblem, buf) //nolint:errcheck // always nil

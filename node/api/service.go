@@ -178,6 +178,8 @@ type Deposit struct {
 	HasTTL bool
 	TTLs   []FieldTTL // of single fields, in the same range; none with HasTTL
 	Fields []FieldValue
+
+	HasNulls bool // fields that were null have been left out of Fields; never in a patch
 }
 
 // FieldTTL says how long one field is kept. The name is the caller's text.

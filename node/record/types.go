@@ -64,7 +64,8 @@ const (
 	reasonUTF8     = Reason("is not valid UTF-8")
 	reasonControl  = Reason("holds a control character")
 	reasonEmail    = Reason("is not an e-mail address")
-	reasonPhone    = Reason("is not an E.164 number: want a plus sign and at most 15 digits")
+	reasonPhone    = Reason("is not an E.164 number: want a plus sign, the country code and digits only, as in +493012345678")
+	reasonNoPhone  = Reason("is empty: want a number such as +493012345678, or null for no value")
 	reasonDate     = Reason("is not a date: want YYYY-MM-DD")
 	reasonJSON     = Reason("is not valid JSON")
 	reasonNull     = Reason("is null")
@@ -81,8 +82,12 @@ func Check(t Type, value []byte, maxBytes int) error {
 		maxBytes = MaxValueBytes
 	}
 	switch {
+	case len(value) == 0 && t == Phone:
+		return reasonNoPhone
 	case len(value) == 0:
 		return reasonEmpty
+	case len(value) > maxBytes && t == Phone && checkPhone(value) != "": // spaces make a number too long
+		return reasonPhone
 	case len(value) > maxBytes:
 		return reasonLong
 	}

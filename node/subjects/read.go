@@ -118,7 +118,7 @@ func (r *read) request(q *api.Query, action policy.Action) (policy.Request, erro
 	if r.scope.field != nil {
 		f := rules.field(r.scope.field)
 		if f == nil {
-			return want, cloakroom.Faults{{Item: -1, Reason: reasonUnknownField}}
+			return want, cloakroom.Faults{r.caller.unknownField(-1, r.scope.field)}
 		}
 		want.Fields, want.Required = policy.NewFields(f.Number), policy.NewFields(f.Number)
 	} else if len(q.Fields) == 0 {
@@ -127,7 +127,7 @@ func (r *read) request(q *api.Query, action policy.Action) (policy.Request, erro
 	for _, name := range q.Fields {
 		f := rules.field(name)
 		if f == nil {
-			return want, cloakroom.Faults{{Item: -1, Reason: reasonUnknownField}}
+			return want, cloakroom.Faults{r.caller.unknownField(-1, name)}
 		}
 		want.Fields.Add(f.Number)
 	}

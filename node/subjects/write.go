@@ -137,7 +137,9 @@ func (s *Service) write(ctx context.Context, w *write) error {
 func (s *Service) prepare(ctx context.Context, w *write) (err error) {
 	switch {
 	case w.person != nil:
-		err = s.meet(ctx, w)
+		if err = s.meet(ctx, w); err == nil && len(w.items[0].Fields) == 0 && !w.person.now.lives {
+			err = cloakroom.Faults{{Item: -1, Reason: reasonOnlyNulls}} // only a known person can log in without a value
+		}
 	case w.action == policy.Update:
 		err = s.readBase(ctx, w)
 	case w.retry:

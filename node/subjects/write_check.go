@@ -75,16 +75,18 @@ func (s *Service) decideItems(w *write) (faults cloakroom.Faults, err error) {
 // Reasons of this room; those for values come from package record. They are
 // constant texts: nothing the caller sent comes back in one.
 const (
-	reasonUnknownField = "names a field that the schema does not declare"
-	reasonKind         = "has the wrong JSON type"
-	reasonNull         = "is null: leave it out, or erase it with PATCH"
-	reasonNoFields     = "has no fields"
-	reasonTooLarge     = "is over 64 KiB in all"
-	reasonTTLLong      = "is kept by the schema for less than ttl"
-	reasonTTLPast      = "has a ttl that is over already"
-	reasonTTLCentury   = "has a ttl of over a hundred years"
-	reasonTTLAlone     = "has a ttl for a field without a value"
+	reasonKind       = "has the wrong JSON type"
+	reasonNoFields   = "has no fields"
+	reasonOnlyNulls  = "has no fields other than null ones: a person needs at least one value"
+	reasonTooLarge   = "is over 64 KiB in all"
+	reasonTTLLong    = "is kept by the schema for less than ttl"
+	reasonTTLPast    = "has a ttl that is over already"
+	reasonTTLCentury = "has a ttl of over a hundred years"
+	reasonTTLAlone   = "has a ttl for a field without a value"
 )
+
+// explainedFaults keeps the answer to a large batch from listing the schema in every fault.
+const explainedFaults = 10
 
 // noFields is the empty set of fields.
 var noFields policy.Fields
@@ -101,7 +103,10 @@ func (w *write) check(i int, faults cloakroom.Faults) (policy.Fields, cloakroom.
 		if f == nil && v.Kind == api.Null && w.action == policy.Update {
 			f = w.rules.retiredField(v.Name)
 		}
-		if f == nil {
+		if f == nil && len(faults) < explainedFaults {
+			faults = append(faults, w.caller.unknownField(at, v.Name))
+			continue
+		} else if f == nil {
 			faults = append(faults, cloakroom.Fault{Item: at, Reason: reasonUnknownField})
 			continue
 		}
@@ -119,7 +124,8 @@ func (w *write) check(i int, faults cloakroom.Faults) (policy.Fields, cloakroom.
 		broken bool
 		reason string
 	}{
-		{len(item.Fields) == 0, reasonNoFields},
+		{len(item.Fields) == 0 && !item.HasNulls, reasonNoFields},
+		{len(item.Fields) == 0 && item.HasNulls && (w.person == nil || !w.person.keep), reasonOnlyNulls},
 		{total > cloakroom.MaxSubjectBytes, reasonTooLarge},
 		{item.HasTTL && item.TTL < time.Second, reasonTTLPast},
 		{item.HasTTL && item.TTL > api.MaxTTL, reasonTTLCentury},
@@ -135,10 +141,8 @@ func (w *write) check(i int, faults cloakroom.Faults) (policy.Fields, cloakroom.
 // checkValue returns what is wrong with a value, or "".
 func (w *write) checkValue(item *api.Deposit, f *field, v *api.FieldValue) string {
 	switch {
-	case v.Kind == api.Null && w.action == policy.Update:
+	case v.Kind == api.Null: // only a patch has them
 		return ""
-	case v.Kind == api.Null:
-		return reasonNull
 	case f.Type != directory.JSON && v.Kind != api.String:
 		return reasonKind
 	}

@@ -141,7 +141,10 @@ func (w *write) draft(i int, now time.Time) {
 			noteDue(c, kept.field.endOfNew(kept.header), now)
 		}
 	}
-	if c.Kind != command.Merge {
+	switch {
+	case len(d.values) == 0 && w.person != nil:
+		c.Expiry = w.person.now.expiry
+	case c.Kind != command.Merge:
 		c.Expiry = d.subjectExpiry()
 	}
 }

@@ -70,7 +70,7 @@ func (imp *Importer) identify(row *rows.Row, it *item) (reason string) {
 	return ""
 }
 
-var duration = regexp.MustCompile(`^"(\d+[hms])+"$`)
+var duration = regexp.MustCompile(`^"(\d+[ywdhms])+"$`)
 
 // convert turns the cells of a row into what is stored, and moves the bad ones
 // to row.Bad. It returns a fault if the row cannot go in.
@@ -110,7 +110,7 @@ func (imp *Importer) convert(row *rows.Row) *rows.Fault {
 	case total > cloakroom.MaxSubjectBytes:
 		return &rows.Fault{Line: row.Line, Reason: fmt.Sprintf("the values have more than %d bytes together", cloakroom.MaxSubjectBytes)}
 	case row.TTL != nil && row.TTL[0] == '"' && !duration.Match(row.TTL):
-		return &rows.Fault{Line: row.Line, Column: "ttl", Reason: "is not a duration in hours, minutes and seconds, such as 8760h"}
+		return &rows.Fault{Line: row.Line, Column: "ttl", Reason: "is not a duration with a unit, such as 24h, 30d or 1y"}
 	case row.TTL != nil && len(row.Bad) > 0:
 		row.TTL = ttlOf(row.TTL, func(name string) bool {
 			field := imp.field(name) // an unknown name stays, for the server to refuse
