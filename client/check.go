@@ -2,9 +2,10 @@ package client
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 
 	"cloakroom"
 )
@@ -15,19 +16,36 @@ type Candidate struct {
 	Subject string              // the issuer's name for the person, or ""
 }
 
-// checkPage is how many candidates go into one request.
-const checkPage = 500
+// checkPage is how many candidates go into one check. Ties take as many as a batch.
+const checkPage = 1000
 
 // Check returns what a deposit of each candidate would meet. It reads no value, and needs
 // the action "deposit". issuer is "" if no candidate has a Subject.
 func (c *Client) Check(ctx context.Context, issuer string, candidates []Candidate) ([]cloakroom.State, error) {
-	const verb = "check subjects"
+	return postCandidates[cloakroom.State](ctx, c, "check subjects", "/v1/subjects/check", "states", checkPage, issuer, candidates)
+}
+
+// TieSources is [Client.TieSource] for many people who have no source yet. It reports for
+// each whether the tie holds. For the others, TieSource completes the tie or says why it
+// cannot. Calling it again is safe.
+func (c *Client) TieSources(ctx context.Context, issuer string, people []Candidate) ([]bool, error) {
+	for _, p := range people {
+		if err := (Source{Issuer: issuer, Subject: p.Subject}).check(); err != nil {
+			return nil, fmt.Errorf("tie sources: %w", err)
+		}
+	}
+	return postCandidates[bool](ctx, c, "tie sources", "/v1/subjects/sources", "tied", cloakroom.MaxBatchSubjects, issuer, people)
+}
+
+// postCandidates sends candidates page by page, and joins the lists under member in the answers.
+// It halves the pages for a node with small buffers.
+func postCandidates[T any](ctx context.Context, c *Client, verb, path, member string, size int, issuer string, candidates []Candidate) (results []T, err error) {
 	type person struct {
 		ID      string `json:"id,omitempty"`
 		Subject string `json:"subject,omitempty"`
 	}
-	var states []cloakroom.State
-	for page := range slices.Chunk(candidates, checkPage) {
+	for len(candidates) > 0 {
+		page := candidates[:min(size, len(candidates))]
 		people := make([]person, len(page))
 		for i, candidate := range page {
 			if people[i].Subject = candidate.Subject; candidate.ID != (cloakroom.Pseudonym{}) {
@@ -41,14 +59,19 @@ func (c *Client) Check(ctx context.Context, issuer string, candidates []Candidat
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", verb, err)
 		}
-		var answer struct{ States []cloakroom.State }
-		if err := c.doInto(ctx, &call{verb: verb, method: http.MethodPost, path: "/v1/subjects/check", body: body, repeat: true}, &answer); err != nil {
+		var answer map[string]json.RawMessage
+		err = c.doInto(ctx, &call{verb: verb, method: http.MethodPost, path: path, body: body, repeat: true}, &answer)
+		if errors.Is(err, cloakroom.ErrTooLarge) && len(page) > 1 {
+			size = len(page) / 2
+			continue
+		} else if err != nil {
 			return nil, err
 		}
-		if len(answer.States) != len(page) {
+		var list []T
+		if json.Unmarshal(answer[member], &list) != nil || len(list) != len(page) {
 			return nil, fmt.Errorf("%s: %w", verb, errReply)
 		}
-		states = append(states, answer.States...)
+		results, candidates = append(results, list...), candidates[len(page):]
 	}
-	return states, nil
+	return results, nil
 }

@@ -32,6 +32,7 @@ var gateRequests = map[string]struct {
 	"findOrCreateSubject": {body: source("s", "", "Ada")},
 	"checkSubjects":       {body: `{"subjects":[{"id":"ID"}]}`},
 	"lookUpSubject":       {body: named(issuer, "s"), charged: true},
+	"tieSources":          {body: `{"issuer":"` + issuer + `","subjects":[{"id":"ID","subject":"s"}]}`},
 	"tieSource":           {body: named(issuer, "s")},
 	"getSubject":          {charged: true},
 	"putSubject":          {body: ada},

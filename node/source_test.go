@@ -121,6 +121,41 @@ func TestATiedSourceLeadsToItsPerson(t *testing.T) {
 	}
 }
 
+func TestABatchTiesOnlyFreeSourcesToPeopleWithoutOne(t *testing.T) {
+	h := openShops(t)
+	var items []string
+	add := func(p deposited, who string) deposited {
+		items = append(items, fmt.Sprintf(`{"id":%q,"subject":%q}`, p.ID, who))
+		return p
+	}
+	h.call("POST", bySource+"/block", named(issuer, "blocked")).want(t, 200, "")
+	first, second := add(h.deposit(ada), "a"), add(h.deposit(ada), "b")
+	add(h.deposit(ada), "a")
+	add(first, "c")
+	add(h.upsert(201, source("native", "", "Ada")), "d")
+	add(h.deposit(ada), "native")
+	add(h.deposit(ada), "blocked")
+	add(deposited{ID: newID()}, "e")
+	h.on("DELETE", add(h.deposit(ada), "f"), "", "").want(t, 200, "")
+	body := `{"issuer":"` + issuer + `","subjects":[` + strings.Join(items, ",") + `]}`
+	if got := h.insist("POST", "/v1/subjects/sources", body, asShop...).want(t, 200, "").body; strings.Contains(got, "true") {
+		t.Errorf("a caller of another domain got %s", got)
+	}
+	for range 2 {
+		got := h.insist("POST", "/v1/subjects/sources", body).want(t, 200, "").body
+		if !strings.Contains(got, "[true,true,false,false,false,false,false,false,false]") {
+			t.Errorf("got %s", got)
+		}
+	}
+	if h.post("", 200, source("a", "", "Other")).ID != first.ID || h.post("/lookup", 200, named(issuer, "b")).ID != second.ID {
+		t.Error("a login found another pseudonym")
+	}
+	h.tie(first, named(issuer, "another")).want(t, 409, "conflict")
+	h.on("DELETE", first, "?block_source=true", "").want(t, 200, "")
+	h.insist("POST", bySource, source("a", "", "Ada")).want(t, 409, "blocked")
+	h.call("POST", "/v1/subjects/sources", `{"issuer":"i","subjects":[{"subject":"s"}]}`).want(t, 400, "malformed")
+}
+
 func TestATieEndsWithItsPerson(t *testing.T) {
 	h := openShops(t)
 	inShard := func(p deposited) {

@@ -27,7 +27,7 @@ var checkResource = resource{post: &call{name: "check", serve: (*exchange).check
 // check serves POST /v1/subjects/check.
 func (x *exchange) check() (err error) {
 	var check Check
-	securemem.Do(func() { err = x.decoder.check(x.req.Body, &check) })
+	securemem.Do(func() { err = x.decoder.check(x.req.Body, MaxChecked, &check) })
 	defer clear(check.People)
 	if err != nil {
 		return err
@@ -44,7 +44,7 @@ func (x *exchange) check() (err error) {
 }
 
 // check decodes {"issuer"?,"subjects":[{"id"?,"subject"?}]}.
-func (d *decoder) check(body []byte, out *Check) error {
+func (d *decoder) check(body []byte, limit int, out *Check) error {
 	d.Reset(body)
 	hasSubject := false
 	err := d.Object("an object", func(name []byte) (err error) {
@@ -54,8 +54,8 @@ func (d *decoder) check(body []byte, out *Check) error {
 			return err
 		case "subjects":
 			return d.Array("an array of subjects", func(i int) error {
-				if i == MaxChecked {
-					return tooMany(MaxChecked, "subjects")
+				if i == limit {
+					return tooMany(limit, "subjects")
 				}
 				person, err := d.checked()
 				out.People, hasSubject = appendWiping(out.People, person), hasSubject || person.Subject != nil

@@ -52,6 +52,7 @@ func goodCalls() []goodCall {
 		{"POST", bySource, `{"issuer":"i","subject":"s","fields":{"name":"Ada"}}`, nil, 200},
 		{"POST", bySource + "/lookup", `{"issuer":"i","subject":"s","domain":"shop"}`, nil, 200},
 		{"POST", "/v1/subjects/batch", `{"subjects":[{"id":"` + testID + `","fields":{"name":"Ada"}}],"if_absent":true}`, nil, 200},
+		{"POST", "/v1/subjects/sources", `{"issuer":"i","subjects":[{"id":"` + testID + `","subject":"s"}]}`, nil, 200},
 		{"POST", "/v1/subjects/check", `{"issuer":"i","subjects":[{"id":"` + testID + `"},{"subject":"s"}]}`, nil, 200},
 		{"PUT", sub + "/source", `{"issuer":"i","subject":"s"}`, nil, 200},
 		{"PATCH", sub, `{"fields":{"name":null,"email":"a@b.example"}}`, nil, 200},
@@ -153,7 +154,7 @@ func TestOpenAPIRefusesToo(t *testing.T) {
 	f := start(t, new(fakeService))
 	can := []string{"a malformed id", "an empty id", "the nil id", "a braced id", "an urn", "a version 1 id", "a version 7 id", "a foreign variant",
 		"1001 ids", "0 ids", "no ids", "no fields", "empty fields", "an unknown member", "a field twice", "an empty field name", "a long field name",
-		"ids of the wrong type", "null in a deposit", "a bad ttl", "an empty ttl", "a bad ttl of a field", "an id in a deposit", "an empty domain", "10001 subjects", "0 subjects",
+		"ids of the wrong type", "a bad ttl", "an empty ttl", "a bad ttl of a field", "an id in a deposit", "an empty domain", "10001 subjects", "0 subjects",
 		"an unknown level", "a malformed id in the path", "a long idempotency key", "a list in If-Match", "an escaped NUL",
 		"no issuer", "no subject", "an empty issuer", "an empty subject", "a long issuer", "a long subject", "a subject of the wrong type"}
 	tried := 0

@@ -23,6 +23,8 @@ type Rights interface {
 	BlockSource(ctx context.Context, req *Request, source *Source, blocked bool) error
 	// Check returns the state of each person.
 	Check(ctx context.Context, req *Request, check *Check) ([]cloakroom.State, error)
+	// TieBatch ties the sources of people, who all have an id and a subject, and reports which ties hold.
+	TieBatch(ctx context.Context, req *Request, batch *Check) ([]bool, error)
 }
 
 // FlagChange places or lifts one flag.

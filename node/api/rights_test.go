@@ -38,6 +38,10 @@ func (f *fakeService) Check(_ context.Context, req *Request, check *Check) ([]cl
 	return slices.Repeat([]cloakroom.State{cloakroom.StateAbsent}, len(check.People)), f.called(req)
 }
 
+func (f *fakeService) TieBatch(_ context.Context, req *Request, batch *Check) ([]bool, error) {
+	return make([]bool, len(batch.People)), f.called(req)
+}
+
 func TestMalformedCheck(t *testing.T) {
 	f := start(t, new(fakeService))
 	for i, body := range []string{`{}`, `{"subjects":[{}]}`, `{"subjects":[{"subject":"s"}]}`, `{"subjects":[{"id":"17"}]}`,

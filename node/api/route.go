@@ -117,6 +117,8 @@ func (x *exchange) findResource(path string) *resource {
 		return &batchResource
 	case "/v1/subjects/check":
 		return &checkResource
+	case "/v1/subjects/sources":
+		return &tieBatchResource
 	case "/v1/events":
 		return &eventsResource
 	case "/v1/subjects/by-source":

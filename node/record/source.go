@@ -93,7 +93,7 @@ func (r *Room) Draw(slot cloakroom.Slot, random io.Reader) (cloakroom.Pseudonym,
 			return cloakroom.Pseudonym{}, fmt.Errorf("draw pseudonym: %w", err)
 		}
 		for at := 0; at < len(b); at += 16 {
-			b[at], b[at+1] = byte(slot>>4), byte(slot<<4)|b[at+1]&0x0f
+			putSlot(b[at:], slot)
 		}
 		c.DecryptAll(b[:], b[:])
 		for at := 0; at < len(b); at += 16 {
@@ -102,6 +102,29 @@ func (r *Room) Draw(slot cloakroom.Slot, random io.Reader) (cloakroom.Pseudonym,
 			}
 		}
 	}
+}
+
+// DrawHandles returns a random handle for each slot. A handle need not have the form of a
+// UUID, so one block is enough where [Room.Draw] takes 64.
+func (r *Room) DrawHandles(slots []cloakroom.Slot, random io.Reader) ([]cloakroom.Token, error) {
+	b := make([]byte, 16*len(slots))
+	if _, err := io.ReadFull(random, b); err != nil {
+		return nil, fmt.Errorf("draw handles: %w", err)
+	}
+	for i, slot := range slots {
+		putSlot(b[16*i:], slot)
+	}
+	r.keys.SlotCipher().DecryptAll(b, b)
+	handles := make([]cloakroom.Token, len(slots))
+	for i := range handles {
+		handles[i] = cloakroom.Token(b[16*i:])
+	}
+	return handles, nil
+}
+
+// putSlot overwrites the first 12 bits of a block.
+func putSlot(block []byte, slot cloakroom.Slot) {
+	block[0], block[1] = byte(slot>>4), byte(slot<<4)|block[1]&0x0f
 }
 
 // draws is memory for 32 blocks of Draw or Slots, or for one record to open.

@@ -24,10 +24,8 @@ func (r Rights) Check(ctx context.Context, req *api.Request, check *api.Check) (
 	if err == nil {
 		err = r.checkIDs(ctx, req.Caller.(*caller), check.People, states)
 	}
-	for i := 0; i < len(states) && err == nil; i++ {
-		if subject := check.People[i].Subject; subject != nil && states[i] == cloakroom.StateAbsent {
-			states[i], err = r.checkSource(ctx, how, &api.Source{Issuer: check.Issuer, Subject: subject})
-		}
+	if err == nil {
+		err = r.checkSources(ctx, how, check, states)
 	}
 	if err != nil {
 		return nil, r.s.refused(entry, err)
@@ -73,12 +71,28 @@ func (r Rights) checkIDs(ctx context.Context, c *caller, people []api.Checked, s
 	return nil
 }
 
-// checkSource finds out whether a new person for a source would escape a block or a restriction.
-func (r Rights) checkSource(ctx context.Context, how sight, source *api.Source) (cloakroom.State, error) {
-	t, err := r.s.follow(ctx, how, r.s.handleOf(source))
-	if err == nil {
-		err = r.admit(&t)
+// checkSources sets the states of the absent people who have a source.
+func (r Rights) checkSources(ctx context.Context, how sight, check *api.Check, states []cloakroom.State) error {
+	var items []int
+	var handles []cloakroom.Token
+	for i, handle := range r.s.handlesOf(check.Issuer, check.People) {
+		if check.People[i].Subject != nil && states[i] == cloakroom.StateAbsent {
+			items, handles = append(items, i), append(handles, handle)
+		}
 	}
+	if len(items) == 0 {
+		return nil
+	}
+	trails, err := r.s.followAll(ctx, how, handles)
+	for k := 0; k < len(items) && err == nil; k++ {
+		states[items[k]], err = r.checkSource(&trails[k])
+	}
+	return err
+}
+
+// checkSource finds out whether a new person for a source would escape a block or a restriction.
+func (r Rights) checkSource(t *trail) (cloakroom.State, error) {
+	err := r.admit(t)
 	if errors.Is(err, cloakroom.ErrBlocked) {
 		return cloakroom.StateBlocked, nil
 	}

@@ -151,11 +151,11 @@ func (s *Service) bindSecond(ctx context.Context, t *tie, person *found, lead re
 		return second, cloakroom.ErrVersion
 	}
 	rules := s.rulesNow()
-	c := command.Command{Kind: command.Bind, Flags: command.ReplaceOnly | command.HasExpected, Expected: person.record.Version,
-		Domain: person.record.Domain, Expiry: person.record.Expiry, SchemaEpoch: rules.view.Schema.Epoch}
-	if c.Subject, err = s.records.Token(cloakroom.SubjectField, person.id); err != nil {
+	subject, err := s.records.Token(cloakroom.SubjectField, person.id)
+	if err != nil {
 		return second, err
 	}
+	c := bindCommand(subject, &person.record, rules.view.Schema.Epoch)
 	if _, err := io.ReadFull(s.random, c.Version[:]); err != nil {
 		return second, err
 	}
@@ -179,6 +179,12 @@ func (s *Service) bindSecond(ctx context.Context, t *tie, person *found, lead re
 		s.awaitSchema(ctx, rules)
 	}
 	return second, result.Err(command.Bind)
+}
+
+// bindCommand starts a command that adds a handle to a person who still has that record.
+func bindCommand(subject cloakroom.Token, head *command.SubjectRecord, epoch uint32) command.Command {
+	return command.Command{Kind: command.Bind, Flags: command.ReplaceOnly | command.HasExpected, Expected: head.Version,
+		Subject: subject, Domain: head.Domain, Expiry: head.Expiry, SchemaEpoch: epoch}
 }
 
 // proposeLead proposes a command that puts a lead under a handle.

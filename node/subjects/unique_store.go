@@ -33,6 +33,11 @@ type holder struct {
 func (s *Service) proposeEach(ctx context.Context, n int, item func(i int) (cloakroom.ShardID, command.Command), done func(i int, r command.Result, err error)) {
 	ctx, cancel := context.WithTimeout(ctx, uniqueTime)
 	defer cancel()
+	s.proposeToShards(ctx, n, item, done)
+}
+
+// proposeToShards is proposeEach without a time limit of its own.
+func (s *Service) proposeToShards(ctx context.Context, n int, item func(i int) (cloakroom.ShardID, command.Command), done func(i int, r command.Result, err error)) {
 	numbers, commands := map[cloakroom.ShardID][]int{}, map[cloakroom.ShardID][]command.Command{}
 	for i := range n {
 		shard, c := item(i)

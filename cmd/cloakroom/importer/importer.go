@@ -36,6 +36,7 @@ type Server interface {
 	Resolve(context.Context, []cloakroom.Pseudonym, client.Query) (*client.Resolved, error)
 	Check(ctx context.Context, issuer string, candidates []client.Candidate) ([]cloakroom.State, error)
 	FilesReceipt(context.Context, cloakroom.Pseudonym) (json.RawMessage, int, error)
+	TieSources(ctx context.Context, issuer string, people []client.Candidate) ([]bool, error)
 	TieSource(context.Context, cloakroom.Pseudonym, client.Source) (client.Deposited, error)
 	DepositBatchJSON(ctx context.Context, idempotencyKey string, body []byte, n int, each func(i int, d client.Deposited)) error
 }

@@ -23,6 +23,7 @@ func (b *batch) tieLater(it *item) {
 // tie gives the stored people of a batch their sources. The map does not record
 // ties, so every run repeats them, which changes nothing.
 func (imp *Importer) tie(ctx context.Context, items []item) error {
+	items = imp.tieTogether(ctx, items)
 	return inParallel(len(items), func(i int) error {
 		it := &items[i]
 		_, err := imp.cfg.Server.TieSource(ctx, it.id, client.Source{Issuer: imp.cfg.Issuer, Subject: it.subject})
@@ -50,4 +51,27 @@ func (imp *Importer) tie(ctx context.Context, items []item) error {
 		}
 		return nil
 	})
+}
+
+// tieTogether ties what the server can tie in batches, and returns the other items. After an
+// error, as from an older node, it returns all: the single calls then say what is wrong.
+func (imp *Importer) tieTogether(ctx context.Context, items []item) (rest []item) {
+	if len(items) == 0 {
+		return nil
+	}
+	people := make([]client.Candidate, len(items))
+	for i, it := range items {
+		people[i] = client.Candidate{ID: it.id, Subject: it.subject}
+	}
+	tied, err := imp.cfg.Server.TieSources(ctx, imp.cfg.Issuer, people)
+	if err != nil {
+		return items
+	}
+	for i, it := range items {
+		if !tied[i] {
+			rest = append(rest, it)
+		}
+	}
+	imp.tied.Add(int64(len(items) - len(rest)))
+	return rest
 }

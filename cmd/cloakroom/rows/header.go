@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -11,8 +12,8 @@ import (
 // maxTitleRows is how many records may stand above the header.
 const maxTitleRows = 30
 
-// header is the record of a table that names its columns. No message quotes it:
-// in a file without a header, it is a person.
+// header is the record of a table that names its columns. In a file without a header
+// it is a person, so only [header.leftOver] quotes it.
 type header struct {
 	names   []string
 	line    int
@@ -107,12 +108,37 @@ func (h *header) check(cfg *Config) error {
 			unknown = append(unknown, fmt.Sprint(i+1))
 		}
 	}
-	faults = append(faults, unknownColumns(unknown))
+	if err := unknownColumns(unknown); err != nil {
+		faults = append(faults, fmt.Errorf("%w%s", err, strings.TrimRight("\n"+h.leftOver(cfg), "\n")))
+	}
 	if !fields && cfg.Subject == "" {
 		faults = append(faults, fmt.Errorf("no column of the header is a field of the schema (%s): name one with --field FIELD=COLUMN; is the first line a header, and is the separator right (--delimiter)",
 			strings.Join(cfg.Fields, ", ")))
 	}
 	return errors.Join(faults...)
+}
+
+// columnLike matches the names that databases give to columns.
+var columnLike = regexp.MustCompile(`^[a-z][A-Za-z_]{0,39}[0-9]?$`)
+
+// leftOver names the columns that are not used and the fields that no column fills, or returns "".
+// Two wanted columns prove that the record is a header.
+func (h *header) leftOver(cfg *Config) string {
+	columns, fields := slices.Clone(h.names), slices.Clone(cfg.Fields)
+	for _, s := range newMapping(cfg, h.names).slots {
+		for _, i := range h.find(s.name) {
+			columns[i], fields = "", slices.DeleteFunc(fields, func(name string) bool { return name == s.field })
+		}
+	}
+	columns = slices.DeleteFunc(columns, func(name string) bool { return !columnLike.MatchString(name) })
+	if h.matches < 2 || len(columns) == 0 {
+		return ""
+	}
+	text := "Columns that fill no field: " + strings.Join(columns, ", ") + "."
+	if len(fields) > 0 {
+		text += " Fields that no column fills: " + strings.Join(fields, ", ") + "."
+	}
+	return text
 }
 
 func unknownColumns(numbers []string) error {

@@ -58,6 +58,9 @@ func (f *File) useTable(h *header, open func(raw io.Reader) records) error {
 	if err := h.check(&f.cfg); err != nil {
 		return err
 	}
+	if text := h.leftOver(&f.cfg); text != "" {
+		f.cfg.Note(text)
+	}
 	if h.titled {
 		f.cfg.Note(fmt.Sprintf("Line %d is the header. The lines above it are left out.", h.line))
 	}

@@ -1,0 +1,33 @@
+package api
+
+import (
+	"encoding/json"
+	"slices"
+
+	"cloakroom"
+	"cloakroom/securemem"
+)
+
+var tieBatchResource = resource{post: &call{name: "tie-batch", serve: (*exchange).tieBatch, body: MaxBatchBody}}
+
+// tieBatch serves POST /v1/subjects/sources. Its body is that of a check.
+func (x *exchange) tieBatch() (err error) {
+	var batch Check
+	securemem.Do(func() { err = x.decoder.check(x.req.Body, cloakroom.MaxBatchSubjects, &batch) })
+	defer clear(batch.People)
+	if err != nil {
+		return err
+	}
+	if i := slices.IndexFunc(batch.People, func(p Checked) bool { return p.ID == cloakroom.Pseudonym{} || p.Subject == nil }); i >= 0 {
+		return inItem(i, malformed("id and subject are required"))
+	}
+	tied, err := x.server.service.TieBatch(x.ctx, &x.req, &batch)
+	if err != nil {
+		return err
+	}
+	answer, err := json.Marshal(map[string][]bool{"tied": tied})
+	if err != nil {
+		return err
+	}
+	return x.sendJSON(answer)
+}

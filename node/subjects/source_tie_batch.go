@@ -1,0 +1,144 @@
+package subjects
+
+import (
+	"context"
+	"io"
+
+	"cloakroom"
+	"cloakroom/cluster/command"
+	"cloakroom/node/api"
+	"cloakroom/node/policy"
+	"cloakroom/node/record"
+	"cloakroom/securemem"
+)
+
+// firstTie is the two commands that tie a free source to a person who has none.
+type firstTie struct {
+	item          int
+	bind, forward command.Command
+	slot          cloakroom.Slot // of the person
+	personShard   cloakroom.ShardID
+	handleShard   cloakroom.ShardID
+}
+
+// TieBatch does the steps of [Service.Tie] for many people, with one proposal for each shard
+// and step. It ties only free sources to people who have none, and reports for each item
+// whether the tie holds. Tie completes any other item, or says why it cannot.
+func (r Rights) TieBatch(ctx context.Context, req *api.Request, batch *api.Check) ([]bool, error) {
+	s := r.s
+	entry, _, err := s.authorizePerson(req, "tie", policy.Update, &api.Source{Issuer: batch.Issuer})
+	entry.Asked, entry.Subjects = len(batch.People), make([]cloakroom.Pseudonym, len(batch.People))
+	for i := range batch.People {
+		entry.Subjects[i] = batch.People[i].ID
+	}
+	if err == nil && s.cluster.Directory().Settings.Level == 0 {
+		err = errTieLevel
+	}
+	if err != nil {
+		return nil, s.refused(entry, err)
+	}
+	if err := s.gate.Intent(ctx, &entry); err != nil {
+		return nil, err
+	}
+	tied := make([]bool, len(batch.People))
+	ties, err := s.planTies(ctx, req.Caller.(*caller), batch, tied)
+	if err == nil {
+		s.proposeTies(ctx, ties, tied)
+	}
+	for _, holds := range tied {
+		if holds {
+			entry.Found++
+		}
+	}
+	entry.Missing = len(tied) - entry.Found
+	return tied, s.gate.Finish(&entry, err)
+}
+
+// planTies marks the ties that hold already, and returns those that can be made.
+func (s *Service) planTies(ctx context.Context, c *caller, batch *api.Check, tied []bool) (ties []firstTie, err error) {
+	view, at := c.rules.view, make([]position, len(batch.People))
+	for i, p := range batch.People {
+		at[i].shard = view.ShardOf(s.records.Slot(p.ID))
+		if at[i].token, err = s.records.Token(cloakroom.SubjectField, p.ID); err != nil {
+			return nil, err
+		}
+	}
+	heads, err := s.readScattered(ctx, newest, at)
+	if err != nil {
+		return nil, err
+	}
+	trails, err := s.followAll(ctx, newest, s.handlesOf(batch.Issuer, batch.People))
+	if err != nil {
+		return nil, err
+	}
+	ties, taken := make([]firstTie, 0, len(at)), make(map[cloakroom.Token]bool, len(at))
+	for i, p := range batch.People {
+		t := &trails[i]
+		switch head, err := command.DecodeSubject(heads.At(i)); {
+		case err != nil || head.Erased || head.Alias || expired(head.Expiry, heads.Time) || !c.grant.Domains.Has(head.Domain):
+		case t.known:
+			tied[i] = t.ID == p.ID && t.Issuer != record.IssuerTag{}
+		case head.Links.Len() == 0 && !t.deadEnd() && !taken[t.handle] && RightsOf(s).admit(t) == nil:
+			taken[t.handle] = true
+			ties = append(ties, firstTie{item: i, slot: s.records.Slot(p.ID), personShard: at[i].shard, handleShard: view.ShardOf(t.slot),
+				bind: bindCommand(at[i].token, &head, view.Schema.Epoch), forward: command.Command{Kind: command.Forward}})
+		}
+	}
+	return ties, s.sealTies(ties, batch, trails)
+}
+
+// sealTies draws the second handles, and gives the commands their leads.
+func (s *Service) sealTies(ties []firstTie, batch *api.Check, trails []trail) error {
+	if len(ties) == 0 {
+		return nil
+	}
+	slots := make([]cloakroom.Slot, len(ties))
+	for k := range ties {
+		slots[k] = ties[k].slot
+		if _, err := io.ReadFull(s.random, ties[k].bind.Version[:]); err != nil {
+			return err
+		}
+	}
+	seconds, err := s.records.DrawHandles(slots, s.random)
+	if err != nil {
+		return err
+	}
+	links := make([]command.Link, 2*len(ties))
+	memory := make([]byte, 0, len(links)*command.MaxLinkRecordBytes)
+	securemem.Do(func() {
+		for k := range ties {
+			t := &ties[k]
+			id, handle := batch.People[t.item].ID, trails[t.item].handle
+			t.bind.Links, t.forward.Links = links[2*k:2*k+1], links[2*k+1:2*k+2]
+			t.bind.Links[0] = command.Link{Kind: command.Handle, Token: seconds[k]}
+			t.forward.Links[0] = command.Link{Kind: command.Handle, Token: handle}
+			lead := record.Lead{ID: id, Domain: t.bind.Domain, From: handle, Root: cloakroom.Token(id), Issuer: s.records.IssuerTag(id, batch.Issuer)}
+			if memory, err = s.sealLink(&t.bind.Links[0], lead, memory); err != nil {
+				return
+			}
+			if memory, err = s.sealLink(&t.forward.Links[0], record.Lead{ID: cloakroom.Pseudonym(seconds[k])}, memory); err != nil {
+				return
+			}
+		}
+	})
+	return err
+}
+
+// proposeTies binds the second handles, and then forwards the sources to those that were bound.
+func (s *Service) proposeTies(ctx context.Context, ties []firstTie, tied []bool) {
+	bound := make([]bool, len(ties))
+	s.proposeToShards(ctx, len(ties),
+		func(k int) (cloakroom.ShardID, command.Command) { return ties[k].personShard, ties[k].bind },
+		func(k int, r command.Result, err error) { bound[k] = err == nil && r.Code == command.Replaced })
+	var next []*firstTie
+	for k := range ties {
+		if bound[k] {
+			next = append(next, &ties[k])
+		}
+	}
+	s.proposeToShards(ctx, len(next),
+		func(k int) (cloakroom.ShardID, command.Command) { return next[k].handleShard, next[k].forward },
+		func(k int, r command.Result, err error) {
+			tied[next[k].item] = err == nil && r.Code != command.Bound && r.Err(command.Forward) == nil
+		})
+}
