@@ -7,10 +7,28 @@ import (
 	"time"
 )
 
-// SchemaPreview says which stored values a schema would end early.
+// SchemaPreview says which stored values a schema would end early or retire.
 type SchemaPreview struct {
 	Fields    []FieldPreview `json:"fields"`    // those whose retention has yet to reach stored values
 	Estimated bool           `json:"estimated"` // the numbers come from a sample
+
+	Retired    []RetirePreview   `json:"retired,omitempty"`    // the live fields that it retires
+	Restorable []RestorableField `json:"restorable,omitempty"` // the retired fields that it could restore and does not
+}
+
+// RetirePreview describes a field that a schema retires.
+type RetirePreview struct {
+	Name         string    `json:"name"`
+	Stored       int       `json:"stored"`                 // values that have not expired
+	RestoreUntil time.Time `json:"restore_until,omitzero"` // zero: it cannot be undone
+}
+
+// RestorableField is a retired field. A schema restores it by listing its number without Retired.
+type RestorableField struct {
+	Name         string    `json:"name"`
+	Number       uint16    `json:"number"`
+	RestoreUntil time.Time `json:"restore_until"`
+	Reused       bool      `json:"reused,omitzero"` // the schema gives its name to another field, which ends that chance
 }
 
 // FieldPreview counts the values of one field.

@@ -31,6 +31,9 @@ type SchemaField struct {
 	Search string `json:"search,omitempty"`
 	// Unique refuses a value that another person has. It implies an exact search.
 	Unique bool `json:"unique,omitzero"`
+	// Unchecked means that older values of a unique field may have duplicates. The next
+	// change of the schema checks them.
+	Unchecked bool `json:"unchecked,omitzero"`
 }
 
 // Schema reads the schema.

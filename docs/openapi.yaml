@@ -271,6 +271,45 @@ paths:
         "429": { $ref: "#/components/responses/Rate" }
         "500": { $ref: "#/components/responses/Internal" }
         "503": { $ref: "#/components/responses/Unavailable" }
+  /v1/subjects/sources:
+    post:
+      operationId: tieSources
+      tags: [subjects]
+      summary: "Tie login identities to up to 10,000 subjects"
+      description: |
+        The call ties free sources to subjects that have none, and recognises ties
+        that hold already. For an item that gets `false`, `PUT /v1/subjects/{id}/source` completes the tie or says why
+        it cannot. Repeating the call is safe. The grant needs the action `update` and the issuer.
+        Nodes up to version 0.2.0 answer 405.
+      parameters:
+        - { $ref: "#/components/parameters/Consistency" }
+        - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Index" }
+        - { $ref: "#/components/parameters/Traceparent" }
+      requestBody:
+        required: true
+        content:
+          application/json: { schema: { $ref: "#/components/schemas/Ties" } }
+      responses:
+        "200":
+          description: "Whether the tie holds, per subject, in order."
+          headers:
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+          content:
+            application/json: { schema: { $ref: "#/components/schemas/TieResults" } }
+        "400": { $ref: "#/components/responses/Malformed" }
+        "401": { $ref: "#/components/responses/Unauthenticated" }
+        "403": { $ref: "#/components/responses/Denied" }
+        "405": { $ref: "#/components/responses/MethodNotAllowed" }
+        "408": { $ref: "#/components/responses/SlowBody" }
+        "409": { $ref: "#/components/responses/Conflict" }
+        "413": { $ref: "#/components/responses/TooLarge" }
+        "415": { $ref: "#/components/responses/MediaType" }
+        "422": { $ref: "#/components/responses/Unprocessable" }
+        "429": { $ref: "#/components/responses/Rate" }
+        "500": { $ref: "#/components/responses/Internal" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+        "504": { $ref: "#/components/responses/OutcomeUnknown" }
   /v1/subjects/by-source/lookup:
     post:
       operationId: lookUpSubject
@@ -1000,8 +1039,9 @@ paths:
       tags: [schema]
       summary: "Set the fields and their rules"
       description: |
-        Send the whole schema. A field that you leave out is retired permanently: it takes no values, and only the
-        report shows the stored ones, until they expire or are erased. `epoch` names the schema that you edited. If that is
+        Send the whole schema. A field that you leave out is retired: it takes no values, and only the
+        report shows the stored ones, until they expire or are erased. From level 2 on, listing it with its `number` and
+        without `retired` restores it, for seven days and unless its name was reused. `epoch` names the schema that you edited. If that is
         not the current one, the answer is 409. With `access.strict`, a shorter retention reaches stored
         values after 24 hours. Without it, it applies only to later writes.
 
@@ -1010,13 +1050,13 @@ paths:
 
         - Changing a type, or lowering `max_bytes`.
         - Replacing all purposes of a field.
-        - Bringing back a retired field.
+        - Bringing back a retired field that can no longer be restored.
         - Moving a name from one field to another in one change.
 
         The answer comes when every shard has the schema. From then on no node uses an older one. After a 504 the
         schema may be in force without having reached every node: get it and put it again.
 
-        With `access.strict`, adding a purpose to a field, changing its retention, renaming it or retiring it gets 409
+        With `access.strict`, adding a purpose to a field, changing its retention, renaming, retiring or restoring it gets 409
         `approval-needed`. Put the same schema again after a second person has approved it.
       parameters:
         - { $ref: "#/components/parameters/Consistency" }
@@ -1080,7 +1120,7 @@ paths:
     post:
       operationId: previewSchema
       tags: [schema]
-      summary: "Count the stored values that a schema would end early"
+      summary: "Count the stored values that a schema would retire or end early"
       description: |
         This takes the body and the right of `PUT /v1/schema`, and changes nothing. It lists each field whose retention
         would have yet to reach stored values. Without `access.strict` no change reaches them.
@@ -1524,10 +1564,10 @@ components:
         fields: { $ref: "#/components/schemas/Values" }
     Duration:
       type: string
-      pattern: '^-?([0-9]{1,10}h)?([0-9]{1,10}m)?([0-9]{1,10}s)?$'
+      pattern: '^-?([0-9]{1,10}y)?([0-9]{1,10}w)?([0-9]{1,10}d)?([0-9]{1,10}h)?([0-9]{1,10}m)?([0-9]{1,10}s)?$'
       minLength: 2
-      description: Hours, minutes, seconds.
-      examples: [8760h, 1h30m]
+      description: Years of 365 days, weeks, days, hours, minutes, seconds.
+      examples: [8760h, 30d, 1h30m]
     TTL:
       description: |
         How long to keep values, from now: one duration for all fields, or one for each named field. Other fields
@@ -1545,11 +1585,12 @@ components:
           additionalProperties: { $ref: "#/components/schemas/Duration" }
       examples: [8760h, { email: 24h }]
     Values:
+      x-go-type: "map[string]any"
       type: object
       maxProperties: 64
       propertyNames: { $ref: "#/components/schemas/Name" }
-      additionalProperties: { type: [string, object, array, number, boolean], additionalProperties: true }
-      description: "Values by field name, at most 64 KiB in total."
+      additionalProperties: { type: [string, object, array, number, boolean, "null"], additionalProperties: true }
+      description: "Values by field name, at most 64 KiB in total. A field that is null counts as left out."
     Changes:
       x-go-type: "map[string]any"
       type: object
@@ -1581,6 +1622,29 @@ components:
             properties:
               id: { $ref: "#/components/schemas/Pseudonym" }
               subject: { type: string, minLength: 1, maxLength: 1024, description: "What the issuer calls the person." }
+    Ties:
+      type: object
+      additionalProperties: false
+      required: [issuer, subjects]
+      properties:
+        issuer: { type: string, minLength: 1, maxLength: 255 }
+        subjects:
+          type: array
+          minItems: 1
+          maxItems: 10000
+          items:
+            x-go-type-name: TieItem
+            type: object
+            additionalProperties: false
+            required: [id, subject]
+            properties:
+              id: { $ref: "#/components/schemas/Pseudonym" }
+              subject: { type: string, minLength: 1, maxLength: 1024, description: "What the issuer calls the person." }
+    TieResults:
+      type: object
+      required: [tied]
+      properties:
+        tied: { type: array, items: { type: boolean } }
     CheckResults:
       type: object
       required: [states]
@@ -1912,6 +1976,23 @@ components:
       properties:
         estimated: { type: boolean, description: "The numbers come from a sample." }
         fields: { type: array, items: { $ref: "#/components/schemas/FieldPreview" } }
+        retired: { type: array, items: { $ref: "#/components/schemas/RetirePreview" }, description: "The live fields that the schema retires." }
+        restorable: { type: array, items: { $ref: "#/components/schemas/RestorableField" }, description: "The retired fields that it could restore and does not." }
+    RetirePreview:
+      type: object
+      required: [name, stored]
+      properties:
+        name: { type: string }
+        stored: { type: integer, description: "Values that have not expired." }
+        restore_until: { type: string, format: date-time, description: "Absent if the retiring cannot be undone." }
+    RestorableField:
+      type: object
+      required: [name, number, restore_until]
+      properties:
+        name: { type: string }
+        number: { type: integer }
+        restore_until: { type: string, format: date-time }
+        reused: { type: boolean, description: "The schema gives the name to another field, after which this one cannot be restored." }
     FieldPreview:
       type: object
       required: [name, from, stored, shortened, hidden]
@@ -1943,7 +2024,7 @@ components:
           description: |
             Whether the retention counts from the field's first value or from its last write. If you leave it out, a
             field keeps its setting, and a new one gets `collection` at level 1. An answer without it means `last_write`.
-        max_retention: { type: string, description: "Hours, minutes, seconds; how long a value may be kept.", examples: [8760h] }
+        max_retention: { type: string, description: "How long a value may be kept. A PUT also takes d, w and y (365 days); m means minutes.", examples: [8760h, 2y] }
         max_bytes: { type: integer, description: "The size limit of one value, which can never shrink. If omitted, an existing field keeps its limit and a new one gets the type's." }
         lines: { type: boolean, description: "Values of this text field may hold line breaks, LF or CR LF. Needs level 1, and cannot be taken back." }
         search: { type: string, enum: [exact, partial], description: "`exact` allows a search with `equals`, and `partial` also one with `contains`. Needs level 2. Leaving it out turns it off." }

@@ -74,10 +74,10 @@ func TestASchemaChangeThatStrandsValuesIsRefused(t *testing.T) {
 	if !strings.Contains(fields, `"max_bytes":400,"retired":true`) || !strings.Contains(fields, `"number":8,"name":"phone","type":"text"`) {
 		t.Errorf("fields: %s", fields)
 	}
-	revived := keep(`{"number":3,"name":"email","type":"email","purposes":["marketing"],"max_retention":"24h"}`)
+	revived := keep(`{"number":4,"name":"phone","type":"phone","purposes":["marketing"],"max_retention":"24h"}`)
 	got := h.call("PUT", "/v1/schema", fmt.Sprintf(`{"epoch":%d,"fields":[%s]}`, epoch+3, revived)).want(t, 422, "schema")
 	if !strings.Contains(got.body, "retired for good") || !strings.Contains(got.body, "without a number") {
-		t.Errorf("a retired field came back: %s", got.body)
+		t.Errorf("a retired field came back after its name was reused: %s", got.body)
 	}
 }
 

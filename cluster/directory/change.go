@@ -174,6 +174,9 @@ func setSchema(next *View, cmd *SetSchema) Result {
 		return conflict(fmt.Sprintf("the schema is at epoch %d", next.Schema.Epoch))
 	}
 	schema, faults := next.Schema.evolve(cmd.Fields)
+	if len(faults) == 0 {
+		faults = next.Schema.LateRestores(cmd)
+	}
 	if len(faults) > 0 {
 		return invalid(describe(faults))
 	}
@@ -182,6 +185,7 @@ func setSchema(next *View, cmd *SetSchema) Result {
 	}
 	next.dropApprovals(func(a *Approval) bool { return a.Kind == KindSchema }) // they build on the old schema
 	next.carryRetention(schema, cmd)
+	next.carryRestore(schema, cmd)
 	next.Schema = schema
 	return Result{}
 }

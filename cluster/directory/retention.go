@@ -86,6 +86,7 @@ func (v *View) SchemaAfter(cmd *SetSchema) *Schema {
 	schema, _ := v.Schema.evolve(cmd.Fields)
 	if schema != nil {
 		v.carryRetention(schema, cmd)
+		v.carryRestore(schema, cmd)
 	}
 	return schema
 }

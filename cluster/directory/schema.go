@@ -51,6 +51,10 @@ type Field struct {
 	Search    SearchKind `json:"search,omitempty"`
 	Unique    bool       `json:"unique,omitempty"`    // no write gives a value to a second person
 	Unchecked bool       `json:"unchecked,omitempty"` // older values of a unique field may still have duplicates
+
+	// RestoreUntil is when a retired field can no longer be restored, in Unix seconds; 0: it
+	// cannot be. The directory keeps it itself. Level 2.
+	RestoreUntil uint32 `json:"restore_until,omitempty"`
 }
 
 // SearchKind says how people can be found by a field. The empty one means not at all.
@@ -104,8 +108,8 @@ func (s *Schema) Number(n cloakroom.FieldNumber) *Field {
 const (
 	reasonType = "changes its type, and stored values have the old one: " +
 		"declare a new field, move the values there, then retire this one"
-	reasonRetired = "is retired for good, and values under its number may be gone: " +
-		"declare a new field without a number; the name is free"
+	reasonRetired = "is retired for good: a field that was retired at level 2 can be restored for seven days, " +
+		"unless its name was reused; declare a new field without a number"
 	reasonNarrower = "takes shorter values than before, so that stored ones could not be written back: " +
 		"keep its max_bytes, or declare a new field, move the values there, then retire this one"
 	reasonPurposes = "shares no purpose with those its values were stored for, so that nobody could read them: " +
@@ -116,7 +120,7 @@ const (
 // Faults returns what is wrong with fields as the live ones that come after s:
 // all of it, one for each field at most, named by its position. What
 // [SetSchema] refuses by another cause than the epoch is exactly what has
-// faults. A change that would leave stored values behind, unreadable or
+// faults here or in [Schema.LateRestores]. A change that would leave stored values behind, unreadable or
 // impossible to write back, is among them and says how to migrate.
 func (s *Schema) Faults(fields []Field) cloakroom.Faults {
 	_, faults := s.evolve(fields)
@@ -221,7 +225,7 @@ func (old *Field) strands(f *Field) string {
 		return reasonType
 	case f.Retired:
 		return ""
-	case old.Retired:
+	case old.Retired && old.RestoreUntil == 0:
 		return reasonRetired
 	case old.Lines && !f.Lines:
 		return "must keep lines: true, because stored values may have line breaks"

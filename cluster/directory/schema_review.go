@@ -47,6 +47,13 @@ func (old *Field) risks(f *Field) (list []string) {
 	if f.Retired {
 		return list
 	}
+	if old.Retired { // its rules may have changed without review while it was retired
+		line := "is restored with its stored values, which can be read for: " + strings.Join(f.Purposes, ", ")
+		if f.Search != "" {
+			line += "; people can be found by it"
+		}
+		list = append(list, line)
+	}
 	if f.RetentionFrom != "" && f.rule().Collection != old.rule().Collection {
 		list = append(list, "now counts its retention from "+string(f.RetentionFrom))
 	}

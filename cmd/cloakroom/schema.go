@@ -3,11 +3,14 @@ package main
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
+	"time"
 
 	strict "github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
@@ -15,6 +18,7 @@ import (
 
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/charset"
+	"cloakroom/cmd/cloakroom/internal/schemafile"
 )
 
 func (a *app) schema() *cobra.Command {
@@ -30,7 +34,8 @@ schema apply takes.`,
 		Use:   "apply FILE",
 		Short: "Replace the schema with a JSON document",
 		Long: `Apply puts the schema in FILE (- for standard input) in force. Start from the
-output of schema show --json. A field that you leave out is retired.
+output of schema show --json. A field that you leave out is retired; schema restore
+undoes that. To add or change fields without that risk, use schema sync.
 
 With access.strict, a second person must approve a change that adds a purpose to a
 field, changes its retention, gives it more search, turns unique on or off, renames
@@ -38,7 +43,8 @@ it or retires it. See approvals --help.`,
 		Args: wantArgs(1, "want the file with the schema, - for standard input"),
 		RunE: a.runSchemaApply,
 	}
-	return group(&cobra.Command{Use: "schema", Short: "Show or change the declared fields"}, a.jsonFlag(show), schemaPreview(a), a.jsonFlag(apply))
+	return group(&cobra.Command{Use: "schema", Short: "Show or change the declared fields"},
+		a.jsonFlag(show), a.schemaSync(), schemaPreview(a), a.jsonFlag(apply), a.schemaRestore())
 }
 
 func (a *app) runSchemaShow(c *cobra.Command, _ []string) error {
@@ -64,12 +70,16 @@ func (a *app) runSchemaApply(c *cobra.Command, args []string) error {
 		return err
 	}
 	defer server.Close()
+	warnOfMinutes(c.ErrOrStderr(), document)
+	counting, cancel := context.WithTimeout(c.Context(), 10*time.Second) // a shard that is down must not hold up the change
+	defer cancel()
+	preview, uncounted := previewSchema(counting, server, document)
 	document, err = server.SetSchema(c.Context(), document)
 	if err != nil {
 		return err
 	}
-	if preview, err := server.PreviewSchema(c.Context(), document); err == nil { // older nodes have none
-		printPreview(c.ErrOrStderr(), preview)
+	if printPreview(c.ErrOrStderr(), preview); uncounted != nil {
+		fmt.Fprintf(c.ErrOrStderr(), "warning: the values that this change retires or ends early were not counted: %v\n", uncounted)
 	}
 	return a.printSchema(document)
 }
@@ -124,6 +134,9 @@ func (a *app) readSchema(path string) ([]byte, error) {
 	line := func(offset int64) int { return 1 + bytes.Count(text[:min(int(offset), len(text))], []byte("\n")) }
 	var syntax *jsontext.SyntacticError
 	if errors.As(strict.Unmarshal(text, new(jsontext.Value)), &syntax) {
+		if _, err := schemafile.Parse(text); err == nil && !bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
+			return nil, usagef("the schema is not valid JSON: for YAML, use `schema sync` or `schema sync --dry-run`")
+		}
 		return nil, usagef("the schema is not valid JSON: line %d: %w", line(syntax.ByteOffset), syntax.Err)
 	}
 	var schema client.Schema
@@ -137,6 +150,17 @@ func (a *app) readSchema(path string) ([]byte, error) {
 		return nil, errors.New(`the schema is not an object with the list "fields"`)
 	}
 	return text, nil
+}
+
+// warnOfMinutes warns of a max_retention such as 6m, which sync refuses and apply has always taken.
+func warnOfMinutes(w io.Writer, document []byte) {
+	var schema client.Schema
+	_ = json.Unmarshal(document, &schema) // readSchema has checked it
+	for _, f := range schema.Fields {
+		if err := schemafile.CheckMinutes(strings.Trim(string(f.MaxRetention), `"`)); err != nil {
+			fmt.Fprintf(w, "warning: max_retention of %s: %v\n", f.Name, err)
+		}
+	}
 }
 
 // liveFields returns the fields that are not retired.

@@ -49,21 +49,11 @@ func (s *startSchema) declareIn(cfg *node.Config) error {
 
 // sync applies the file to a running cluster, and reports each change. It retires nothing.
 func (s *startSchema) sync(ctx context.Context, server *client.Client, report io.Writer) error {
-	current, err := server.Schema(ctx)
+	result, err := syncSchema(ctx, server, s.file, syncOptions{})
 	if err != nil {
-		return err
-	}
-	plan, err := s.file.Merge(current, nil)
-	if err != nil {
-		return usagef("%s: %w", s.path, err)
-	}
-	if len(plan.Changes) == 0 {
-		return nil
-	}
-	if _, err := server.SetSchema(ctx, plan.Document); err != nil {
 		return fmt.Errorf("%s: %w", s.path, err)
 	}
-	for _, change := range plan.Changes {
+	for _, change := range result.Changes {
 		fmt.Fprintln(report, "schema:", change)
 	}
 	return nil

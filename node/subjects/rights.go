@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"cloakroom"
@@ -156,7 +157,13 @@ func (r Rights) purposeNamed(p *flagged, text []byte) string {
 			return f.Purpose
 		}
 	}
-	_, name := r.s.rulesNow().purpose(text)
+	rules := r.s.rulesNow()
+	for _, f := range rules.retired { // the field may be restored
+		if at := slices.Index(f.Purposes, string(text)); at >= 0 && f.RestoreUntil != 0 {
+			return f.Purposes[at]
+		}
+	}
+	_, name := rules.purpose(text)
 	return name
 }
 

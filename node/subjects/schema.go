@@ -50,7 +50,8 @@ func (s *Service) Schema(ctx context.Context, req *api.Request) ([]byte, error) 
 }
 
 // SetSchema declares the live fields anew. Fields left out are retired: they
-// take no values any more and are erased with their subjects all the same.
+// take no values any more and are erased with their subjects all the same. A
+// retired field that is listed by its number as live is restored.
 //
 // It returns once every shard knows the schema and answers nobody from before,
 // so that no node reads or writes by an older one from then on.
@@ -123,10 +124,25 @@ func (s *Service) schemaFaults(change *directory.SetSchema) error {
 	if schema.Epoch != change.ExpectedEpoch {
 		return nil
 	}
-	if faults := schema.Faults(change.Fields); len(faults) > 0 {
-		return faults
+	faults := schema.Faults(change.Fields)
+	if len(faults) == 0 {
+		dateSchema(s, change)
+		faults = schema.LateRestores(change)
 	}
-	return nil
+	return nameFaults(faults, change)
+}
+
+// nameFaults adds the names of new fields to their faults. It returns nil if there are none.
+func nameFaults(faults cloakroom.Faults, change *directory.SetSchema) error {
+	if len(faults) == 0 {
+		return nil
+	}
+	for i, f := range faults {
+		if f.Field == "" && f.Item >= 0 && fieldLike.MatchString(change.Fields[f.Item].Name) {
+			faults[i].Field = change.Fields[f.Item].Name
+		}
+	}
+	return faults
 }
 
 var errOtherEpoch = api.Because(cloakroom.ErrConflict, "the schema is at another epoch: get it, and build the change on what it says")
@@ -223,7 +239,7 @@ func parseSchema(body []byte) (*directory.SetSchema, error) {
 		})
 	}
 	if len(faults) > 0 {
-		return nil, faults
+		return nil, nameFaults(faults, change)
 	}
 	return change, nil
 }

@@ -37,7 +37,7 @@ func (s *Service) refuseDuplicates(ctx context.Context, change *directory.SetSch
 		if int(f.Number) < len(rules.fields) && f.Number != 0 {
 			old = rules.fields[f.Number]
 		}
-		if f.Unchecked = f.Unique && !f.Retired && old != nil && (!old.Unique || old.Unchecked); !f.Unchecked {
+		if f.Unchecked = f.Unique && !f.Retired && old != nil && (!old.Unique || old.Unchecked || old.Retired); !f.Unchecked {
 			continue
 		}
 		if reason, err := s.duplicates(ctx, rules, old); err != nil {

@@ -24,8 +24,9 @@ type Plan struct {
 
 // Merge declares the fields of the file in the current schema, which is empty for a new
 // cluster. It retires only the fields named in retire. A field keeps its max_bytes and
-// retention_from if the file leaves them out.
-func (f *File) Merge(current client.Schema, retire []string) (Plan, error) {
+// retention_from if the file leaves them out. restorable has the numbers of the retired
+// fields that the file restores if it declares their name and type.
+func (f *File) Merge(current client.Schema, retire []string, restorable ...uint16) (Plan, error) {
 	for _, name := range retire {
 		if line, declared := f.lines[name]; declared {
 			return Plan{}, fmt.Errorf("line %d still declares %s: remove the field from the file to retire it", line, name)
@@ -37,7 +38,7 @@ func (f *File) Merge(current client.Schema, retire []string) (Plan, error) {
 	var plan Plan
 	next := client.Schema{Epoch: current.Epoch, Fields: []client.SchemaField{}}
 	for _, field := range f.fields {
-		changes, err := mergeField(current, &field)
+		changes, err := mergeField(current, &field, restorable)
 		if err != nil {
 			return Plan{}, fmt.Errorf("line %d: %w", f.lines[field.Name], err)
 		}
@@ -56,15 +57,31 @@ func (f *File) Merge(current client.Schema, retire []string) (Plan, error) {
 	return plan, nil
 }
 
+// Field returns the name and the line of item i of a plan's document. The line is 0 if the
+// item is not from the file.
+func (f *File) Field(i int) (name string, line int) {
+	if i < 0 || i >= len(f.fields) {
+		return "", 0
+	}
+	return f.fields[i].Name, f.lines[f.fields[i].Name]
+}
+
 // mergeField completes a field of the file from the current field of its name, and describes the difference.
-func mergeField(current client.Schema, field *client.SchemaField) (changes []string, err error) {
-	at := slices.IndexFunc(current.Fields, func(c client.SchemaField) bool { return c.Name == field.Name && !c.Retired })
+func mergeField(current client.Schema, field *client.SchemaField, restorable []uint16) (changes []string, err error) {
+	at := slices.IndexFunc(current.Fields, func(c client.SchemaField) bool {
+		return c.Name == field.Name && (!c.Retired || c.Type == field.Type && slices.Contains(restorable, c.Number))
+	})
 	if at < 0 {
 		return []string{fmt.Sprintf("add %s: %s, for %s, kept %s", field.Name, field.Type, strings.Join(field.Purposes, ", "), retentionOf(*field))}, nil
 	}
 	old := current.Fields[at]
 	if old.Type != field.Type {
 		return nil, fmt.Errorf("%s has the type %s, which cannot change: declare a field with another name, move the values there, then retire this one", old.Name, old.Type)
+	}
+	if old.Retired {
+		changes = append(changes, "restore the retired field "+old.Name+" with its values")
+	} else if old.Unchecked && field.Unique {
+		changes = append(changes, "check "+old.Name+" for duplicates")
 	}
 	old.RetentionFrom = cmp.Or(old.RetentionFrom, "last_write")
 	field.Number, field.MaxBytes = old.Number, cmp.Or(field.MaxBytes, old.MaxBytes)

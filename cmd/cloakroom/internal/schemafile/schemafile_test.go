@@ -28,7 +28,7 @@ const shown = `{
 	"fields": [
 		{"number": 16, "name": "email", "type": "text", "purposes": null, "max_retention": "0s", "retired": true},
 		{"number": 17, "name": "display_name", "type": "text", "purposes": ["display", "support"], "max_retention": "87600h0m0s"},
-		{"number": 18, "name": "email", "type": "email", "purposes": ["login"], "max_retention": "17520h0m0s", "search": "exact", "unique": true, "unchecked": true}
+		{"number": 18, "name": "email", "type": "email", "purposes": ["login"], "max_retention": "17520h0m0s", "search": "exact", "unique": true, "unchecked": false}
 	]
 }`
 

@@ -18,8 +18,10 @@ const censusTime = 2 * time.Second
 
 // census counts the stored values that a change of the schema reaches.
 type census struct {
-	Fields    []censusField `json:"fields"`
-	Estimated bool          `json:"estimated"`
+	Fields     []censusField     `json:"fields"`
+	Retired    []retiringField   `json:"retired,omitempty"`
+	Restorable []restorableField `json:"restorable,omitempty"`
+	Estimated  bool              `json:"estimated"`
 
 	stock stock // of those fields only, under the rules that apply now
 }
@@ -34,7 +36,22 @@ type censusField struct {
 	after field
 }
 
-// PreviewSchema says how many stored values a schema would end early. It changes nothing.
+// retiringField is a live field that the change retires.
+type retiringField struct {
+	Name         string    `json:"name"`
+	Stored       int       `json:"stored"`
+	RestoreUntil time.Time `json:"restore_until,omitzero"`
+}
+
+// restorableField is a retired field that could be restored now, and that the change does not restore.
+type restorableField struct {
+	Name         string                `json:"name"`
+	Number       cloakroom.FieldNumber `json:"number"`
+	RestoreUntil time.Time             `json:"restore_until"`
+	Reused       bool                  `json:"reused,omitzero"` // the change gives its name to another field
+}
+
+// PreviewSchema says how many stored values a schema would end early or retire. It changes nothing.
 func (s *Service) PreviewSchema(ctx context.Context, req *api.Request, body []byte) ([]byte, error) {
 	entry, err := s.operate(req, req.Caller.(*caller), policy.SchemaWrite)
 	if err != nil {
@@ -58,7 +75,8 @@ func (s *Service) PreviewSchema(ctx context.Context, req *api.Request, body []by
 	return mustJSON(&c), s.gate.Record(ctx, &entry, nil, nil)
 }
 
-// take counts for every field whose rule, after the change, has yet to reach stored values.
+// take counts for every field whose rule, after the change, has yet to reach stored values,
+// and for every field that the change retires.
 func (c *census) take(ctx context.Context, s *Service, change *directory.SetSchema) error {
 	dateSchema(s, change)
 	view := s.cluster.Directory()
@@ -69,9 +87,16 @@ func (c *census) take(ctx context.Context, s *Service, change *directory.SetSche
 	present := &rules{view: view}
 	c.Fields, c.stock.rules = []censusField{}, present
 	for _, f := range after.Fields {
-		if from := f.Pending(change.At); from != 0 {
+		old := view.Schema.Number(f.Number)
+		if old == nil {
+			continue
+		}
+		if f.Retired && old.Restorable(change.At) {
+			c.Restorable = append(c.Restorable, restorableField{f.Name, f.Number, timeAt(old.RestoreUntil), f.RestoreUntil == 0})
+		}
+		if from := f.Pending(change.At); from != 0 || f.Retired && !old.Retired {
 			present.declared = append(present.declared, f.Number)
-			present.fields[f.Number] = &field{Field: directory.WithoutPending(*view.Schema.Number(f.Number), change.At)}
+			present.fields[f.Number] = &field{Field: directory.WithoutPending(*old, change.At)}
 			c.Fields = append(c.Fields, censusField{Name: f.Name, From: time.Unix(int64(from), 0).UTC(), after: field{Field: f}})
 		}
 	}
@@ -80,6 +105,12 @@ func (c *census) take(ctx context.Context, s *Service, change *directory.SetSche
 			return err
 		}
 	}
+	for _, f := range c.Fields {
+		if f.after.Retired && !view.Schema.Number(f.after.Number).Retired {
+			c.Retired = append(c.Retired, retiringField{f.Name, f.Stored, timeAt(f.after.RestoreUntil)})
+		}
+	}
+	c.Fields = slices.DeleteFunc(c.Fields, func(f censusField) bool { return f.after.Pending(change.At) == 0 })
 	return nil
 }
 
@@ -146,7 +177,7 @@ func describeReach(ctx context.Context, s *Service, change *directory.SetSchema)
 	defer cancel()
 	var c census
 	if c.take(ctx, s, change) != nil {
-		return []string{"The stored values that this ends earlier could not be counted. Try 'cloakroom schema preview' before you approve."}
+		return []string{"The stored values that this ends earlier or retires could not be counted. Try 'cloakroom schema preview' before you approve."}
 	}
 	about := ""
 	if c.Estimated {
@@ -155,6 +186,9 @@ func describeReach(ctx context.Context, s *Service, change *directory.SetSchema)
 	for _, f := range c.Fields {
 		lines = append(lines, fmt.Sprintf("The field %s has %s%d values. %d expire earlier, %d of them 24 hours after the change.",
 			f.Name, about, f.Stored, f.Shortened, f.Hidden))
+	}
+	for _, f := range c.Retired {
+		lines = append(lines, fmt.Sprintf("The field %s has %s%d values that reads will no longer show.", f.Name, about, f.Stored))
 	}
 	return lines
 }
