@@ -76,12 +76,18 @@ func (a *app) runUp(ctx context.Context, dir string, f upFlags) error {
 			return err
 		}
 	}
-	run := runFlags{config: folder.Config(), adjust: f.adjust}
+	run := runFlags{config: folder.Config()}
 	if _, err := os.Stat(folder.Share()); !errors.Is(err, fs.ErrNotExist) {
 		banner.HasShare, f.share = true, cmp.Or(f.share, folder.Share())
 	}
 	if f.share != "" {
 		run.shares = []string{f.share}
+	}
+	run.adjust = func(file *nodefile.File) error {
+		if f.share == "" {
+			fmt.Fprintf(a.err, "The folder has no share. Unless other nodes have the keys, this one waits for: cloakroom unseal --addr %s\n", localAddress(file.Operator.Listen))
+		}
+		return f.adjust(file)
 	}
 	run.ready = func(ctx context.Context, h *host) error { return finishUp(ctx, h, banner, schema) }
 	return a.runNode(ctx, run)

@@ -221,7 +221,8 @@ func TestUpRunsWithItsShareElsewhere(t *testing.T) {
 	}
 
 	p = u.start()
-	u.await(p, "cloakroom unseal")
+	u.await(p, "waits for: cloakroom unseal --addr "+u.addrs[1])
+	u.await(p, "this node is sealed")
 	u.shell("cloakroom unseal < moved")
 	u.ready(p)
 	u.resolves(id, "")
