@@ -1590,7 +1590,7 @@ components:
       maxProperties: 64
       propertyNames: { $ref: "#/components/schemas/Name" }
       additionalProperties: { type: [string, object, array, number, boolean, "null"], additionalProperties: true }
-      description: "Values by field name, at most 64 KiB in total. A field that is null counts as left out."
+      description: "Values by field name, at most 64 KiB in total. In a request, null counts as left out. No answer has null."
     Changes:
       x-go-type: "map[string]any"
       type: object
