@@ -56,5 +56,6 @@ func (s *startSchema) sync(ctx context.Context, server *client.Client, report io
 	for _, change := range result.Changes {
 		fmt.Fprintln(report, "schema:", change)
 	}
+	printPreview(report, result.Preview)
 	return nil
 }

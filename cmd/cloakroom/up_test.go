@@ -175,13 +175,15 @@ func TestUpGivesTokensForEveryTask(t *testing.T) {
 	u.up("--schema", writeText(t, u.home, "schema.yaml", shopSchema))
 	writeText(t, u.home, "people.csv", "id,email,nickname\n7,grace@example.org,Grace\n")
 	got := u.shell(`
-		cloakroom import people.csv --key id --out map.csv
+		cloakroom schema sync schema.yaml --token-file 'my shop/auditor.token'
+		cloakroom import people.csv --key id --out map.csv --issuer shop --subject id
 		id=$(echo '{"email":"ada@example.org"}' | cloakroom deposit --issuer https://github.com --subject 1815)
 		cloakroom get $id
 		echo grace@example.org | cloakroom search email --equals -
-		cloakroom principals create news --action resolve --field email --token-file 'my shop/access.token' --out news.token
+		cloakroom principals create news --role mailer --field email --token-file 'my shop/access.token' --out news.token
 		cloakroom resolve $id --field email --token-file news.token
 		cloakroom audit query --subject $id --token-file 'my shop/auditor.token'
+		cloakroom principals budget app 500000/1h 600000/24h --token-file 'my shop/access.token'
 		cloakroom principals list --token-file 'my shop/access.token'`)
 	if !strings.Contains(got, "500000/1h") {
 		t.Errorf("no budget in:\n%s", got)
@@ -196,7 +198,7 @@ func TestUpKeepsItsDataAndSyncsTheSchema(t *testing.T) {
 	p.end(syscall.SIGKILL)
 
 	writeText(t, u.home, "schema.yaml", strings.Replace(shopSchema, "type: email", "type: text", 1))
-	u.refused(u.start("--schema", "schema.yaml"), exitUsage, "cannot change")
+	u.refused(u.start("--schema", "schema.yaml"), exitFailed, "cannot change")
 
 	writeText(t, u.home, "schema.yaml", "fields:\n  - {name: phone, type: phone, purposes: [contact], max_retention: 1y}\n")
 	p = u.up("--schema", "schema.yaml", "--listen", freePort(t))
