@@ -70,7 +70,7 @@ own command, whose output is logged:
 	flags.StringVar(&f.operator, "operator", "", "age recipient of the operator's token")
 	flags.StringArrayVar(&f.access, "access", nil, "age recipient of an access token; give it twice")
 	flags.StringVar(&f.auditor, "auditor", "", "age recipient of the auditor's token")
-	flags.StringVar(&f.schema, "schema", "", "file with the fields to begin with, as 'schema apply' reads it; display_name, email and others if not given")
+	flags.StringVar(&f.schema, "schema", "", "file with the fields to begin with, in JSON as for 'schema apply', or in a .yaml file as for 'schema sync'; display_name, email and others if not given")
 	flags.BoolVar(&f.singlePerson, "single-person", false, "one person may do everything, without a second approval")
 	flags.BoolVar(&f.dualControl, "dual-control", false, "refuse one recipient for two roles, and turn access.dual_control on")
 	flags.BoolVar(&f.printing, "print-secrets", false, "print shares and tokens in clear instead, or with --out write them into files")
@@ -161,9 +161,9 @@ func (a *app) initConfig(f *initFlags, file *nodefile.File) (node.InitConfig, er
 		faults = append(faults, errors.New("--print-secrets and --custodian: shares go to one place or the other, not to both"))
 	}
 	if f.schema != "" {
-		text, err := a.readSchema(f.schema)
+		document, err := a.firstSchemaDocument(f.schema)
 		if err == nil {
-			cfg.Schema, err = node.ParseSchema(text)
+			cfg.Schema, err = node.ParseSchema(document)
 		}
 		faults = append(faults, err)
 	}

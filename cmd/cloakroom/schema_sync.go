@@ -66,7 +66,7 @@ func (a *app) runSchemaSync(ctx context.Context, path string, options syncOption
 	}
 	file, err := schemafile.Parse(text)
 	if err != nil {
-		return fmt.Errorf("read schema: %w", err)
+		return usagef("read schema: %w", err)
 	}
 	server, err := a.client()
 	if err != nil {
@@ -103,7 +103,10 @@ func syncOnce(ctx context.Context, server *client.Client, file *schemafile.File,
 		return result, err
 	}
 	plan, err := file.Merge(current, options.retire)
-	if err == nil && len(plan.Changes) > 0 {
+	if err != nil {
+		return result, err
+	}
+	if len(plan.Changes) > 0 {
 		result.Preview, err = previewSchema(ctx, server, plan.Document)
 	}
 	// Only the preview says which retired fields can still be restored.

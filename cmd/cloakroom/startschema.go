@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"path/filepath"
+	"strings"
 
 	"cloakroom/client"
 	"cloakroom/cmd/cloakroom/internal/schemafile"
@@ -45,6 +47,19 @@ func (s *startSchema) declareIn(cfg *node.Config) error {
 		return usagef("%s: %w", s.path, err)
 	}
 	return nil
+}
+
+// firstSchemaDocument reads the --schema of node init. JSON keeps the rules of schema apply.
+func (a *app) firstSchemaDocument(path string) ([]byte, error) {
+	if ext := strings.ToLower(filepath.Ext(path)); ext != ".yaml" && ext != ".yml" {
+		return a.readSchema(path)
+	}
+	s, err := a.readStartSchema(path)
+	if err != nil {
+		return nil, err
+	}
+	plan, err := s.file.Merge(client.Schema{}, nil)
+	return plan.Document, err
 }
 
 // sync applies the file to a running cluster, and reports each change. It retires nothing.

@@ -21,7 +21,7 @@ func (x *exchange) readBody(limit int) ([]byte, error) {
 	case length == 0:
 		return nil, malformed("a body is required")
 	case length > int64(limit):
-		return nil, x.bodyTooLarge(limit)
+		return nil, bodyTooLarge(limit, x.server.pool.MaxBuffer())
 	case length < 0:
 		return x.readChunked(limit)
 	}
@@ -42,20 +42,20 @@ func (x *exchange) readBody(limit int) ([]byte, error) {
 }
 
 // bodyTooLarge states the limit of a body, and how to raise it if the node's memory sets it.
-func (x *exchange) bodyTooLarge(limit int) error {
-	if limit == x.server.pool.MaxBuffer() && limit < MaxBatchBody {
-		return x.overBuffer("bytes in the body")
+func bodyTooLarge(limit, maxBuffer int) error {
+	if limit == maxBuffer && limit < MaxBatchBody {
+		return overBuffer(maxBuffer, "bytes in the body")
 	}
 	return tooMany(limit, "bytes in the body")
 }
 
 // overBuffer is the refusal of something that does not fit the node's largest buffer.
-func (x *exchange) overBuffer(what string) error {
+func overBuffer(maxBuffer int, what string) error {
 	advice := ", which is this node's limit: put fewer subjects into one request"
-	if x.server.pool.MaxBuffer() < MaxBatchBody {
+	if maxBuffer < MaxBatchBody {
 		advice += ", or let the node lock more memory (ulimit -l, or LimitMEMLOCK in systemd); 256 MiB allow the maximum of 16 MiB"
 	}
-	return tooMany(x.server.pool.MaxBuffer(), what+advice)
+	return tooMany(maxBuffer, what+advice)
 }
 
 // refuseBody checks that the request has no body. Some proxies add an empty
@@ -113,7 +113,7 @@ func (x *exchange) readChunked(limit int) ([]byte, error) {
 // even if nothing follows: the last byte tells.
 func (x *exchange) growBody(buf *securemem.Buffer, n, limit int) error {
 	if n >= limit {
-		return x.bodyTooLarge(limit)
+		return bodyTooLarge(limit, x.server.pool.MaxBuffer())
 	}
 	return buf.Grow(x.ctx, min(2*n, limit))
 }

@@ -131,7 +131,7 @@ func (x *exchange) fail(err error) {
 		h["Retry-After"] = retryAfter(err)
 	}
 	if _, explained := errors.AsType[*cloakroom.Refusal](err); !explained && errors.Is(err, cloakroom.ErrTooLarge) {
-		err = x.overBuffer("bytes in the answer or the request")
+		err = overBuffer(x.server.pool.MaxBuffer(), "bytes in the answer or the request")
 	}
 	buf := appendProblem(x.begin(), p, err, x.req.ID)
 	x.sendPlain(p.Status, typeProblem, buf) //nolint:errcheck // always nil

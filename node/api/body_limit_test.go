@@ -1,0 +1,19 @@
+package api
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestATooLargeBodyIsToldWhetherMemoryHelps(t *testing.T) {
+	for _, c := range []struct {
+		limit, maxBuffer int
+		helps            bool
+	}{{512 << 10, 512 << 10, true}, {128 << 10, 512 << 10, false}, {MaxBatchBody, MaxBatchBody, false}} {
+		got := bodyTooLarge(c.limit, c.maxBuffer).Error()
+		if !strings.Contains(got, fmt.Sprint(c.limit, " bytes")) || strings.Contains(got, "ulimit -l") != c.helps {
+			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}
