@@ -131,14 +131,14 @@ func TestRefusalsAndWarningsNameWhatAGrantLacks(t *testing.T) {
 	as := h.grantedBy(2, operator.Grant{Name: "shop", Actions: []string{"resolve", "deposit", "erase", "search"}, Form: "masked",
 		Fields: []string{"display_name"}, Issuers: []string{issuer}})
 	for want, request := range map[string][3]string{
-		"the action read":         {"GET", "/v1/subjects/" + id},
-		"lacks the field email":   {"POST", "/v1/resolve", resolving(`"email"`, id)},
-		"lacks the field email\"": {"POST", "/v1/subjects", ada},
-		"lacks the fields email":  {"DELETE", "/v1/subjects/" + id},
-		"lacks the form plain":    {"POST", "/v1/search", "{" + contains("ada") + "}"},
-		"lacks the domain":        {"POST", bySource, source("s", "shop", "Ada")},
-		"lacks the domain of":     {"POST", bySource, source("s", "unknown", "Ada")},
-		"it has " + issuer:        {"POST", bySource + "/lookup", named(issuer+"/", "s")},
+		"the action read":                          {"GET", "/v1/subjects/" + id},
+		"these fields: email":                      {"POST", "/v1/resolve", resolving(`"email"`, id)},
+		"deposit, but not for these fields: email": {"POST", "/v1/subjects", ada},
+		"lacks the fields email":                   {"DELETE", "/v1/subjects/" + id},
+		"needs plain":                              {"POST", "/v1/search", "{" + contains("ada") + "}"},
+		"lacks this domain":                        {"POST", bySource, source("s", "shop", "Ada")},
+		"this domain":                              {"POST", bySource, source("s", "unknown", "Ada")},
+		"it has " + issuer:                         {"POST", bySource + "/lookup", named(issuer+"/", "s")},
 	} {
 		if a := h.insist(request[0], request[1], request[2], as...).want(t, 403, "denied"); !strings.Contains(a.body, want) {
 			t.Errorf("%s %s: %s lacks %q", request[0], request[1], a.body, want)

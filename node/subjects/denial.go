@@ -13,7 +13,7 @@ import (
 )
 
 // errNoDomain is the same for a domain that does not exist, so that nobody can list them.
-var errNoDomain = cloakroom.Because(cloakroom.ErrDenied, "the grant lacks the domain of this request")
+var errNoDomain = cloakroom.Because(cloakroom.ErrDenied, "the grant lacks this domain")
 
 // explain adds to a denial what the grant lacks. It repeats nothing that the caller sent.
 func (r *rules) explain(entry *gate.Entry, why error) error {
@@ -47,17 +47,21 @@ func (r *rules) lacks(p *directory.Principal, action policy.Action, d policy.Den
 		}
 		return "name a purpose that the grant has and the schema declares, with the header Cloakroom-Purpose; the grant has " + list(g.Purposes)
 	case policy.NoForm:
-		return "the grant lacks the form plain: it shows only masked values"
+		return "the grant lacks this form: the call needs plain, and the grant has masked"
 	case policy.NoDomain:
 		return errNoDomain.(*cloakroom.Refusal).Text
 	case policy.NoIssuer:
 		return "the grant lacks this issuer, which must match letter by letter; it has " + list(g.Issuers)
 	case policy.NoField:
-		return "the grant lacks " + r.fieldList(d.Fields)
+		return notForFields(action, list(r.names(d.Fields)))
 	case policy.NotForPurpose:
 		return "name another purpose: the schema does not declare " + r.fieldList(d.Fields) + " for this one"
 	}
 	return ""
+}
+
+func notForFields(action policy.Action, names string) string {
+	return "the grant has the action " + string(action) + ", but not for these fields: " + names
 }
 
 // fieldList names fields for a sentence.

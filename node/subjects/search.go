@@ -70,7 +70,7 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 	f := r.caller.rules.field(q.Field)
 	granted := func(name []byte) bool { return slices.Contains(r.fields, r.caller.rules.field(name)) }
 	if len(q.Fields) > 0 && !slices.ContainsFunc(q.Fields, granted) {
-		return api.Found{}, cloakroom.Because(cloakroom.ErrDenied, "the grant and the purpose cover none of the fields to show") // as for a resolve
+		return api.Found{}, cloakroom.Because(cloakroom.ErrDenied, notForFields(policy.Search, "all of those to show, under this purpose")) // as for a resolve
 	}
 	query, err := s.newQuery(ctx, f, q)
 	if err != nil {

@@ -22,6 +22,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/crypto/chacha20poly1305"
+
 	"cloakroom"
 	"cloakroom/securemem"
 	"cloakroom/securemem/securememtest"
@@ -127,6 +129,16 @@ func TestDerivationsAreHKDF(t *testing.T) {
 	derive(index, "cloakroom/v1/audit\x00\x07\xea\x03").Encrypt(want[:], in)
 	if got != want {
 		t.Errorf("audit cipher: got %x, want %x", got, want)
+	}
+	actor, err := k.ActorCipher(2026, 3)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer actor.Destroy()
+	key, _ := hkdf.Key(sha256.New, index, testCluster[:], "cloakroom/v1/audit-actor\x00\x07\xea\x03", 32)
+	plain, _ := chacha20poly1305.NewX(key)
+	if nonce := make([]byte, 24); !bytes.Equal(actor.Seal(nil, nonce, in, nil), plain.Seal(nil, nonce, in, nil)) {
+		t.Error("the actor cipher has another key")
 	}
 	token, err := k.TokenCipher(0x0203)
 	if err != nil {
