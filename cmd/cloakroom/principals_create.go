@@ -50,7 +50,7 @@ A depositor that one person made adds new people, but replaces nobody.
 		case err != nil:
 			return err
 		case len(grant.Actions) == 0:
-			return usagef("name what it may do: --role renderer or --action resolve, for instance")
+			return usagef("name what it may do: --action resolve or --role renderer, for instance")
 		case len(grant.Fields) == 0 && !grant.AllFields && actions.Any(grant.Actions, actions.ReadsValues|actions.WritesValues):
 			return usagef("name what it may read or write: --field display_name, for instance, or --all-fields")
 		case grant.TokenHash != "" && !isHash(grant.TokenHash):

@@ -38,7 +38,8 @@ func upgrade(t *testing.T, old, mode string) {
 	n1 := f.Found("n1")
 	f.Join(n1, "n2", "n3")
 	f.AwaitSettled(3, time.Minute)
-	load := f.Work(f.Principal(n1, "worker", workerGrant...), 4, 40*time.Millisecond, f.Serving)
+	worker := f.Principal(n1, "worker", workerGrant...)
+	load := f.Work(worker, 4, 40*time.Millisecond, f.Serving)
 	load.awaitRequests(t, 30)
 	replace := func(name, by string) {
 		t.Helper()
@@ -69,6 +70,9 @@ func upgrade(t *testing.T, old, mode string) {
 	if _, trouble, code := n2.As("operator", "settings", "set", "level", level); code == 0 || !strings.Contains(trouble, "update it first") {
 		t.Errorf("the level was raised beside old nodes: %d %s", code, trouble)
 	}
+	if mode != "none" {
+		auditBesideOlderNodes(t, f, worker)
+	}
 	replace("n2", old) // the way back
 	for _, name := range []string{"n1", "n2", "n3"} {
 		replace(name, today)
@@ -97,6 +101,30 @@ func upgrade(t *testing.T, old, mode string) {
 	f.Program = today
 	n3.Run("")
 	f.AwaitSettled(3, time.Minute)
+}
+
+// auditBesideOlderNodes changes and reads a person at n2, the only node that knows actors.
+func auditBesideOlderNodes(t *testing.T, f *Fleet, token string) {
+	const id = "00000000-0000-4000-8000-000000000001"
+	n1, n2 := f.Node("n1"), f.Node("n2")
+	for _, call := range [][2]string{{"PUT", `{"fields":{"display_name":"Ada"}}`}, {"GET", ""}} {
+		Await(t, patience, func() error {
+			if a := n2.ask(f.Client(), token, call[0], "/v1/subjects/"+id, call[1], "Cloakroom-Actor", "staff-7"); a.code/100 != 2 {
+				return fmt.Errorf("%s: %d %s", call[0], a.code, a.body)
+			}
+			return nil
+		})
+	}
+	if out, _, _ := n1.As("auditor", "audit", "query", "--subject", id); !strings.Contains(out, " read ") || strings.Contains(out, "deposit") {
+		t.Errorf("an older node misses the read, or lists the change as one:\n%s", out)
+	}
+	out, trouble, code := n2.As("auditor", "audit", "query", "--subject", id, "--actor", "staff-7")
+	if !strings.Contains(out, "deposit") || code != 1 || !strings.Contains(trouble, "n1: the node runs an older program") {
+		t.Errorf("by actor: %d\n%s%s", code, out, trouble)
+	}
+	if out, trouble, code := n1.As("auditor", "audit", "query", "--subject", id, "--actor", "other"); code == 0 {
+		t.Errorf("an older node has ignored the actor:\n%s%s", out, trouble)
+	}
 }
 
 // withoutSecretPages gives the processes that this test starts a kernel without
