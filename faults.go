@@ -2,13 +2,13 @@ package cloakroom
 
 import "strconv"
 
-// Fault is one reason why a request does not fit the schema. It never holds
-// anything the caller sent: the field is a name the schema declares (or empty,
-// when the caller's name is unknown) and the reason is a constant text.
+// Fault is one reason why a request does not fit the schema. It never holds a
+// value. The field is a name from the schema, or an undeclared one from the request
+// that looks like a field's name. The reason repeats nothing from the request.
 type Fault struct {
 	Item   int    // position in a batch, from 0; -1 when the request has no items
-	Field  string // a declared field name, or empty
-	Reason string // constant text, "not an E.164 number"
+	Field  string // or empty
+	Reason string // such as "not an E.164 number"
 }
 
 // Faults are all reasons why a request does not fit the schema. As an error

@@ -10,7 +10,7 @@ info:
     nothing after the JSON text. It may nest 32 levels deep, with up to 128 members in an object. If a body arrives
     too slowly or is not read to its end, the node closes the connection after the answer. A malformed `traceparent`
     is ignored. Errors are `application/problem+json` (RFC 9457) and repeat nothing from the request in their
-    body. The node also closes the connection after a request with both `Content-Length` and `Transfer-Encoding`.
+    body, except an undeclared field's name that looks like one. The node also closes the connection after a request with both `Content-Length` and `Transfer-Encoding`.
     Every answer repeats the request's `Cloakroom-Request-Id` header.
 
     Every path answers OPTIONS without a token, and HEAD if it answers GET. `/livez`, `/readyz` and `/metrics` ignore
@@ -2248,5 +2248,5 @@ components:
             required: [reason]
             properties:
               item: { type: integer, minimum: 0, description: "Position in a batch, or among the fields of a schema." }
-              field: { type: string, description: A field the schema declares. }
+              field: { type: string, description: "A field of the schema, or an undeclared name from the request that looks like that of a field." }
               reason: { type: string }
