@@ -1,0 +1,131 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"strings"
+	"time"
+
+	"cloakroom"
+)
+
+// MintOptions says what a browser grant allows.
+type MintOptions struct {
+	Origin  string        // of the page, as a browser sends it, such as "https://shop.example"
+	Fields  []string      // a write needs them; for a read, none means display_name
+	TTL     time.Duration // 0: two minutes; at most ten
+	Purpose string        // "": [Config.Purpose]
+
+	Domain string // of the new person; only for [Client.MintDeposit]
+
+	// These are as in [Query], and only for [Client.MintRead].
+	Form  string
+	After string
+	Level cloakroom.Level
+}
+
+// BrowserGrant is what a page needs to read or write people itself. Its JSON is the answer
+// of a renew endpoint. Package fmt and logs get a placeholder, because the grant is a credential.
+type BrowserGrant struct {
+	Grant   string    `json:"grant"` // for the attribute cloak-grant; "" if nothing was minted
+	Expires time.Time `json:"expires,omitzero"`
+	IDs     string    `json:"ids,omitempty"` // of a read, separated by spaces, for the attribute cloak-ids
+	ID      string    `json:"id,omitempty"`  // of a write, for the attribute pseudonym
+}
+
+// Format prints a placeholder, whatever the verb.
+func (BrowserGrant) Format(s fmt.State, _ rune) { io.WriteString(s, "[browser grant]") }
+
+// LogValue returns a placeholder.
+func (BrowserGrant) LogValue() slog.Value { return slog.StringValue("[browser grant]") }
+
+// MintRead lets a browser read these people, who count against the budget now. Pass only ids
+// that the server has chosen. They may be as a database returns them: in either letter case,
+// repeated, empty, or not pseudonyms at all. More than [cloakroom.MaxResolveIDs] different
+// people are [cloakroom.ErrTooLarge]. The token needs the actions "delegate" and "resolve".
+//
+// Without any pseudonym, and with an error, the grant is empty. A page can still render
+// it, and then shows its fallbacks.
+func (c *Client) MintRead(ctx context.Context, ids []string, o MintOptions) (BrowserGrant, error) {
+	var people []cloakroom.Pseudonym
+	for _, text := range ids {
+		if id, err := cloakroom.ParsePseudonym([]byte(text)); err == nil {
+			people = append(people, id)
+		}
+	}
+	people = distinct(people)
+	if len(people) == 0 {
+		return BrowserGrant{}, nil
+	}
+	if len(people) > cloakroom.MaxResolveIDs {
+		return BrowserGrant{}, fmt.Errorf("%s: one grant covers at most %d people, not %d: %w",
+			mintVerb, cloakroom.MaxResolveIDs, len(people), cloakroom.ErrTooLarge)
+	}
+	if len(o.Fields) == 0 {
+		o.Fields = []string{"display_name"}
+	}
+	return c.mint(ctx, people, false, o)
+}
+
+// MintDeposit lets a browser store the fields of one new person. Keep the grant's ID in the
+// session: the person exists only after the browser has written. The token needs the actions
+// "delegate" and "deposit".
+func (c *Client) MintDeposit(ctx context.Context, o MintOptions) (BrowserGrant, error) {
+	return c.mint(ctx, nil, true, o)
+}
+
+// MintUpdate lets a browser replace or erase the fields of this person. The token needs the
+// actions "delegate" and "update".
+func (c *Client) MintUpdate(ctx context.Context, id string, o MintOptions) (BrowserGrant, error) {
+	person, err := cloakroom.ParsePseudonym([]byte(id))
+	if err != nil {
+		return BrowserGrant{}, fmt.Errorf("%s: %w", mintVerb, err)
+	}
+	return c.mint(ctx, []cloakroom.Pseudonym{person}, true, o)
+}
+
+const mintVerb = "mint browser grant"
+
+type mintRequest struct {
+	IDs           []string `json:"ids,omitempty"`
+	Fields        []string `json:"fields"`
+	Origin        string   `json:"origin"`
+	Form          string   `json:"form,omitempty"`
+	TTL           any      `json:"ttl,omitempty"`
+	Purpose       string   `json:"purpose,omitempty"`
+	Domain        string   `json:"domain,omitempty"`
+	Write         bool     `json:"write,omitempty"`
+	PartialBudget bool     `json:"partial_budget,omitempty"`
+}
+
+// mint is retried as a read, also for a grant to write, because a node stores nothing.
+func (c *Client) mint(ctx context.Context, people []cloakroom.Pseudonym, write bool, o MintOptions) (BrowserGrant, error) {
+	q := Query{Purpose: cmp.Or(o.Purpose, c.cfg.Purpose), After: o.After, Level: o.Level}
+	ids := texts(people)
+	body, err := encode(mintRequest{
+		IDs: ids, Fields: o.Fields, Origin: o.Origin, Form: o.Form, TTL: wireTTL(o.TTL, nil, nil), Purpose: q.Purpose,
+		Domain: o.Domain, Write: write, PartialBudget: c.cfg.PartialBudget && !write,
+	})
+	if err != nil {
+		return BrowserGrant{}, fmt.Errorf("%s: %w", mintVerb, err)
+	}
+	var grant BrowserGrant
+	err = c.doInto(ctx, &call{
+		verb: mintVerb, method: http.MethodPost, path: "/v1/browser-grants", body: body, header: q.headers(), repeat: true,
+		page: len(people) <= pageIDs, about: people,
+	}, &grant)
+	if err != nil {
+		return BrowserGrant{}, err
+	}
+	if grant.Grant == "" || write && grant.ID == "" {
+		return BrowserGrant{}, fmt.Errorf("%s: %w", mintVerb, errReply)
+	}
+	if !write {
+		grant.IDs = strings.Join(ids, " ")
+	}
+	return grant, nil
+}

@@ -1,0 +1,113 @@
+package client_test
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"cloakroom"
+	"cloakroom/client"
+)
+
+const (
+	shop   = "https://shop.example"
+	minted = `{"grant":"ckg1_secret","expires":"2030-01-02T03:04:05Z"`
+)
+
+func TestMintReadTakesIDsAsADatabaseGivesThem(t *testing.T) {
+	c, sent := scripted(t, minted+"}")
+	grant, err := c.MintRead(t.Context(), []string{strings.ToUpper(adaID), "", boID, "4711", adaID},
+		client.MintOptions{Origin: shop, TTL: 5 * time.Minute, After: "i1"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	request := fmt.Sprintf(`/v1/browser-grants|care||i1|{"ids":[%q,%q],"fields":["display_name"],"origin":%q,"ttl":"5m0s","purpose":"care"}`, adaID, boID, shop)
+	if got := sent(); !slices.Equal(got, []string{request}) {
+		t.Errorf("sent %q, want %q", got, request)
+	}
+	answer, _ := json.Marshal(grant)
+	if want := minted + `,"ids":"` + adaID + " " + boID + `"}`; string(answer) != want {
+		t.Errorf("got %s, want %s", answer, want)
+	}
+	var printed strings.Builder
+	fmt.Fprintf(&printed, "%v %+v %#v %s", grant, &grant, grant, []client.BrowserGrant{grant})
+	slog.New(slog.NewJSONHandler(&printed, nil)).Info("minted", "grant", grant)
+	if strings.Contains(printed.String(), "secret") {
+		t.Errorf("the grant was printed: %s", printed.String())
+	}
+}
+
+func TestMintReadGivesAnEmptyGrantIfItMintsNothing(t *testing.T) {
+	c, sent := scripted(t, `{}`)
+	var crowd []string
+	for i := range cloakroom.MaxResolveIDs + 1 {
+		crowd = append(crowd, fmt.Sprintf("00000000-0000-4000-8000-%012x", i))
+	}
+	for _, tc := range []struct {
+		ids      []string
+		want     string
+		requests int
+	}{
+		{nil, "<nil>", 0},
+		{[]string{"", "4711"}, "<nil>", 0},
+		{crowd, "at most 1000 people, not 1001", 0},
+		{append(crowd[1:], crowd[1:]...), "is this a Cloakroom server?", 1},
+	} {
+		grant, err := c.MintRead(t.Context(), tc.ids, client.MintOptions{Origin: shop})
+		if grant != (client.BrowserGrant{}) || !strings.Contains(fmt.Sprint(err), tc.want) || len(sent()) != tc.requests {
+			t.Errorf("%d ids: got %v after %d requests, want %s", len(tc.ids), err, len(sent()), tc.want)
+		}
+	}
+}
+
+func TestMintForAWriteNamesOnePersonOrNone(t *testing.T) {
+	c, sent := scripted(t, minted+`,"id":"BO"}`, minted+`,"id":"ADA"}`)
+	o := client.MintOptions{Origin: shop, Fields: []string{"email"}}
+	created, err1 := c.MintDeposit(t.Context(), o)
+	updated, err2 := c.MintUpdate(t.Context(), strings.ToUpper(adaID), o)
+	if err := errors.Join(err1, err2); err != nil || created.ID != boID || updated.ID != adaID {
+		t.Fatalf("got %s, %s, %v", created.ID, updated.ID, err)
+	}
+	if _, err := c.MintUpdate(t.Context(), "", o); !errors.Is(err, cloakroom.ErrMalformedID) {
+		t.Errorf("an update of nobody: got %v, want ErrMalformedID", err)
+	}
+	rest := `"fields":["email"],"origin":"` + shop + `","purpose":"care","write":true}`
+	want := []string{"/v1/browser-grants|care|||{" + rest, `/v1/browser-grants|care|||{"ids":["` + adaID + `"],` + rest}
+	if got := sent(); !slices.Equal(got, want) {
+		t.Errorf("sent %q, want %q", got, want)
+	}
+}
+
+func TestMintIsRepeatedAndCarriesTheActorTheBudgetOptionAndOwnWrites(t *testing.T) {
+	s, _, _ := start(t)
+	token, _ := client.NewToken([]byte("test-token"))
+	c, err := client.New(client.Config{Addr: s.URL, Token: token, PartialBudget: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	ada, err := c.Deposit(t.Context(), client.Subject{Fields: client.Fields{"display_name": client.Text(name)}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Hook(func(w http.ResponseWriter, _ *http.Request) bool {
+		if len(s.Requests()) == 2 {
+			w.WriteHeader(http.StatusGatewayTimeout)
+		}
+		fmt.Fprint(w, minted+"}")
+		return true
+	})
+	if _, err := c.MintRead(client.WithActor(t.Context(), "e7"), []string{ada.ID.String()}, client.MintOptions{Origin: shop}); err != nil {
+		t.Fatal(err)
+	}
+	r := s.Requests()[2]
+	if r.Header.Get("Cloakroom-Actor") != "e7" || r.Header.Get("Cloakroom-Index") != ada.Index || !strings.Contains(string(r.Body), `"partial_budget":true`) {
+		t.Errorf("sent %v %s", r.Header, r.Body)
+	}
+}
