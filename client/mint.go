@@ -33,9 +33,15 @@ type MintOptions struct {
 type BrowserGrant struct {
 	Grant   string    `json:"grant"` // for the attribute cloak-grant; "" if nothing was minted
 	Expires time.Time `json:"expires,omitzero"`
-	IDs     string    `json:"ids,omitempty"` // of a read, separated by spaces, for the attribute cloak-ids
+	IDs     IDList    `json:"ids,omitempty"` // of a read, for the attribute cloak-ids
 	ID      string    `json:"id,omitempty"`  // of a write, for the attribute pseudonym
 }
+
+// IDList is a list of pseudonyms that a template can put into the attribute cloak-ids.
+type IDList []string
+
+// String separates the pseudonyms with spaces.
+func (l IDList) String() string { return strings.Join(l, " ") }
 
 // Format prints a placeholder, whatever the verb.
 func (BrowserGrant) Format(s fmt.State, _ rune) { io.WriteString(s, "[browser grant]") }
@@ -125,7 +131,7 @@ func (c *Client) mint(ctx context.Context, people []cloakroom.Pseudonym, write b
 		return BrowserGrant{}, fmt.Errorf("%s: %w", mintVerb, errReply)
 	}
 	if !write {
-		grant.IDs = strings.Join(ids, " ")
+		grant.IDs = ids
 	}
 	return grant, nil
 }

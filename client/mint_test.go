@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"html/template"
 	"log/slog"
 	"net/http"
 	"slices"
@@ -32,8 +33,13 @@ func TestMintReadTakesIDsAsADatabaseGivesThem(t *testing.T) {
 		t.Errorf("sent %q, want %q", got, request)
 	}
 	answer, _ := json.Marshal(grant)
-	if want := minted + `,"ids":"` + adaID + " " + boID + `"}`; string(answer) != want {
+	if want := minted + `,"ids":["` + adaID + `","` + boID + `"]}`; string(answer) != want {
 		t.Errorf("got %s, want %s", answer, want)
+	}
+	var page strings.Builder
+	err = template.Must(template.New("").Parse(`<p cloak-grant="{{.Grant}}" cloak-ids="{{.IDs}}">`)).Execute(&page, grant)
+	if want := `<p cloak-grant="ckg1_secret" cloak-ids="` + adaID + " " + boID + `">`; err != nil || page.String() != want {
+		t.Errorf("got %s, %v, want %s", &page, err, want)
 	}
 	var printed strings.Builder
 	fmt.Fprintf(&printed, "%v %+v %#v %s", grant, &grant, grant, []client.BrowserGrant{grant})
@@ -60,7 +66,7 @@ func TestMintReadGivesAnEmptyGrantIfItMintsNothing(t *testing.T) {
 		{append(crowd[1:], crowd[1:]...), "is this a Cloakroom server?", 1},
 	} {
 		grant, err := c.MintRead(t.Context(), tc.ids, client.MintOptions{Origin: shop})
-		if grant != (client.BrowserGrant{}) || !strings.Contains(fmt.Sprint(err), tc.want) || len(sent()) != tc.requests {
+		if grant.Grant != "" || grant.IDs != nil || !strings.Contains(fmt.Sprint(err), tc.want) || len(sent()) != tc.requests {
 			t.Errorf("%d ids: got %v after %d requests, want %s", len(tc.ids), err, len(sent()), tc.want)
 		}
 	}
