@@ -114,6 +114,34 @@ export interface WriteOptions {
   idempotencyKey?: string;
 }
 
+export interface MintOptions {
+  /** Of the page, as a browser sends it, such as "https://shop.example". */
+  origin: string;
+  /** How long the grant lasts. Default: "2m", at most "10m". */
+  ttl?: string;
+  purpose?: string;
+}
+
+export interface MintReadOptions extends MintOptions, ResolveOptions {
+  /** Default: ["display_name"]. */
+  fields?: readonly string[];
+}
+
+/**
+ * What a page needs to read or write people itself. Its JSON is the answer of a renew endpoint.
+ * `console.log` shows a placeholder, because the grant is a credential. A member that does not apply is empty.
+ */
+export interface BrowserGrant {
+  /** For the attribute `cloak-grant`. */
+  grant: string;
+  /** In RFC 3339. */
+  expires: string;
+  /** The people of a read. Join them with spaces for the attribute `cloak-ids`. */
+  ids: string[];
+  /** The person of a write, for the attribute `pseudonym`. */
+  id: string;
+}
+
 /** Each distinct id is in exactly one member, spelled as you gave it. */
 export interface Resolved<Id = string> {
   subjects: Map<Id, Fields>;
@@ -239,6 +267,16 @@ export class Cloakroom {
   lookUp(source: Source, options?: { domain?: string }): Promise<Found | undefined>;
   /** Ties a login to an existing person. */
   tieSource(id: string, source: Source): Promise<Written>;
+  /**
+   * Lets a browser read these people, who count against the budget now. Pass only ids that the server has chosen.
+   * If none is a pseudonym, or the request fails, the grant is empty and the page shows its fallbacks. `onError` gets
+   * the error. More than 1,000 different people are a RangeError. The token needs the action `delegate`.
+   */
+  mintRead(ids: Iterable<unknown>, options: MintReadOptions): Promise<BrowserGrant>;
+  /** Lets a browser store these fields of one new person. Keep the `id` in the session: the person does not exist yet. */
+  mintDeposit(fields: readonly string[], options: MintOptions & { domain?: string }): Promise<BrowserGrant>;
+  /** Lets a browser replace or erase these fields of this person. */
+  mintUpdate(id: string, fields: readonly string[], options: MintOptions): Promise<BrowserGrant>;
   /** Returns undefined without a cache. */
   cacheStats(): CacheStats | undefined;
   /** Drops the cache and closes the connections, for all views too. On a view it does nothing. */

@@ -4,6 +4,7 @@ const { crypto } = require("./builtins.js");
 const { encode } = require("./encode.js");
 const { CloakroomError, isOutage } = require("./errors.js");
 const { canonical, label } = require("./ids.js");
+const { BrowserGrant, mint, pseudonyms } = require("./mint.js");
 const { parseActor } = require("./options.js");
 const { readHeaders } = require("./resolver.js");
 const { arrange, onlyHit, search, searchPages } = require("./search.js");
@@ -129,6 +130,30 @@ class Cloakroom {
     return this.#store({ method: "PUT", path: `${pathOf(id)}/source`, body }, id);
   }
 
+  /** @type {api.Cloakroom["mintRead"]} */
+  async mintRead(asked, options) {
+    const { fields = ["display_name"], form, partialBudget = this.#shared.defaults.partialBudget } = options;
+    const members = { ids: pseudonyms(list(asked)), fields: list(fields), form, partial_budget: partialBudget };
+    try {
+      if (members.ids.length) return await mint(this.#send, members, this.#withPurpose(options));
+    } catch (error) {
+      if (!(error instanceof CloakroomError)) throw error;
+      this.#shared.report(error);
+    }
+    return new BrowserGrant();
+  }
+
+  /** @type {api.Cloakroom["mintDeposit"]} */
+  async mintDeposit(fields, options) {
+    return mint(this.#send, { write: true, fields: list(fields), domain: options.domain }, this.#withPurpose(options));
+  }
+
+  /** @type {api.Cloakroom["mintUpdate"]} */
+  async mintUpdate(id, fields, options) {
+    const members = { ids: [checkId(String(id))], fields: list(fields) };
+    return mint(this.#send, { write: true, ...members }, this.#withPurpose(options));
+  }
+
   cacheStats() {
     return this.#shared.cache?.stats();
   }
@@ -211,9 +236,15 @@ function list(items) {
 }
 
 /** @param {string} id */
+function checkId(id) {
+  const pseudonym = canonical(id);
+  if (!pseudonym) throw new CloakroomError("malformed-id", "the id is not a version-4 UUID");
+  return pseudonym;
+}
+
+/** @param {string} id */
 function pathOf(id) {
-  if (!canonical(id)) throw new CloakroomError("malformed-id", "the id is not a version-4 UUID");
-  return `/v1/subjects/${canonical(id)}`;
+  return `/v1/subjects/${checkId(id)}`;
 }
 
 /** @param {api.WriteOptions} [options] */

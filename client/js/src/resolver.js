@@ -180,4 +180,4 @@ function resolveCall(ids, { fields, form, purpose, after, linearizable, partialB
   };
 }
 
-module.exports = { readHeaders, Resolver };
+module.exports = { MAX_IDS, readHeaders, Resolver };

@@ -5,11 +5,12 @@ from ._cache import CacheOptions, CacheStats
 from ._client import Cloakroom
 from ._errors import CloakroomError
 from ._ids import label
-from ._types import Arranged, Fields, Found, Hits, Person, Resolved, Source, Written
+from ._types import Arranged, BrowserGrant, Fields, Found, Hits, Person, Resolved, Source, Written
 
 __all__ = [
     "Arranged",
     "AsyncCloakroom",
+    "BrowserGrant",
     "CacheOptions",
     "CacheStats",
     "Cloakroom",

@@ -7,7 +7,7 @@ import asyncio
 import copy
 import functools
 from collections.abc import AsyncIterator, Callable, Coroutine, Hashable, Iterable, Iterator
-from typing import Any, ParamSpec, TypeVar
+from typing import Any, Concatenate, ParamSpec, TypeVar
 
 from ._client import Cloakroom
 from ._options import check_at_least
@@ -54,6 +54,9 @@ class AsyncCloakroom:
         self.find_or_create = self._in_thread(client.find_or_create)
         self.look_up = self._in_thread(client.look_up)
         self.tie_source = self._in_thread(client.tie_source)
+        self.mint_read = self._ids_in_thread(client.mint_read)
+        self.mint_deposit = self._in_thread(client.mint_deposit)
+        self.mint_update = self._in_thread(client.mint_update)
         self.cache_stats = client.cache_stats
 
     async def name(
@@ -158,6 +161,16 @@ class AsyncCloakroom:
         @functools.wraps(function)
         async def call(*args: _P.args, **kwargs: _P.kwargs) -> _T:
             return await asyncio.wrap_future(self._pools.get().submit(lambda: function(*args, **kwargs)))
+
+        return call
+
+    def _ids_in_thread(
+        self, function: Callable[Concatenate[Iterable[Hashable], _P], _T]
+    ) -> Callable[Concatenate[Iterable[Hashable], _P], Coroutine[Any, Any, _T]]:
+        @functools.wraps(function)
+        async def call(ids: Iterable[Hashable], *args: _P.args, **kwargs: _P.kwargs) -> _T:
+            # The ids are read here, because a database cursor may belong to this thread.
+            return await self._in_thread(function)(distinct(ids), *args, **kwargs)
 
         return call
 

@@ -13,6 +13,7 @@ from ._call import Answer, Call, encode, read_headers
 from ._cluster import Limits
 from ._errors import CloakroomError, OnError, warner
 from ._ids import canonical
+from ._mint import mint, pseudonyms
 from ._node import Node
 from ._options import check_at_least, parse_actor, parse_addresses
 from ._process import PerProcess
@@ -21,7 +22,7 @@ from ._search import arrange, only_hit, pages
 from ._session import Session
 from ._tls import Trust
 from ._token import Token
-from ._types import Arranged, Fields, Form, Found, Hits, Id, Order, Person, Resolved, Source, Ttl, Written
+from ._types import Arranged, BrowserGrant, Fields, Form, Found, Hits, Id, Order, Person, Resolved, Source, Ttl, Written
 
 
 class Cloakroom:
@@ -308,6 +309,57 @@ class Cloakroom:
         body = encode(issuer=source.issuer, subject=source.subject)
         return self._store(Call("PUT", f"{_path(id)}/source", self._headers(), body), changes=str(id))
 
+    def mint_read(
+        self,
+        ids: Iterable[Hashable],
+        *,
+        origin: str,
+        fields: Iterable[str] = ("display_name",),
+        ttl: str | None = None,
+        form: Form | None = None,
+        purpose: str | None = None,
+        after: str | None = None,
+        linearizable: bool = False,
+        partial_budget: bool | None = None,
+    ) -> BrowserGrant:
+        """Let a browser read these people, who count against the budget now. Pass only ids that the server has chosen.
+
+        `origin` is the page's, such as "https://shop.example". The grant lasts for `ttl`: by default "2m", at most
+        "10m". If no id is a pseudonym, or the request fails, the grant is empty and the page shows its fallbacks.
+        `on_error` gets the error. More than 1,000 different people are a ValueError. The token needs the action
+        `delegate`.
+        """
+        if people := pseudonyms(ids):
+            headers = read_headers(purpose or self._purpose, after, linearizable)
+            partial = self._partial_budget if partial_budget is None else partial_budget
+            try:
+                return mint(
+                    self._send, headers, people, fields, origin=origin, ttl=ttl, form=form, partial_budget=partial
+                )
+            except CloakroomError as error:
+                self._on_error(error)
+        return BrowserGrant()
+
+    def mint_deposit(
+        self,
+        fields: Iterable[str],
+        *,
+        origin: str,
+        ttl: str | None = None,
+        domain: str | None = None,
+        purpose: str | None = None,
+    ) -> BrowserGrant:
+        """Let a browser store these fields of one new person. Keep the `id` in the session: nobody exists yet."""
+        headers = read_headers(purpose or self._purpose)
+        return mint(self._send, headers, [], fields, write=True, origin=origin, ttl=ttl, domain=domain)
+
+    def mint_update(
+        self, id: str | UUID, fields: Iterable[str], *, origin: str, ttl: str | None = None, purpose: str | None = None
+    ) -> BrowserGrant:
+        """Let a browser replace or erase these fields of this person."""
+        headers = read_headers(purpose or self._purpose)
+        return mint(self._send, headers, [_check_id(id)], fields, write=True, origin=origin, ttl=ttl)
+
     def cache_stats(self) -> CacheStats | None:
         """Return the state of the cache, or None without one."""
         return cache.stats() if (cache := self._session.cache) else None
@@ -366,6 +418,10 @@ class Cloakroom:
 
 
 def _path(id: str | UUID) -> str:
+    return f"/v1/subjects/{_check_id(id)}"
+
+
+def _check_id(id: str | UUID) -> str:
     if pseudonym := canonical(id):
-        return f"/v1/subjects/{pseudonym}"
+        return pseudonym
     raise CloakroomError("malformed-id", "the id is not a version-4 UUID")

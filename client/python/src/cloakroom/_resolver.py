@@ -12,7 +12,7 @@ from ._errors import CloakroomError, OnError, is_outage
 from ._ids import canonical, label
 from ._types import Form, Id, Resolved
 
-_MAX_IDS = 1000
+MAX_IDS = 1000
 
 
 class Query(NamedTuple):
@@ -85,8 +85,8 @@ def fetch(send: Callable[[Call], Answer], cache: Cache | None, asked: Iterable[o
     texts: dict[str, str | None] = {id: text for id in ids if cache and (text := cache.get(id, key))}
     wanted = [id for id in ids if id not in texts]
     over_budget: dict[str, CloakroomError] = {}
-    for start in range(0, len(wanted), _MAX_IDS):
-        part = wanted[start : start + _MAX_IDS]
+    for start in range(0, len(wanted), MAX_IDS):
+        part = wanted[start : start + MAX_IDS]
         begun = time.monotonic()
         try:
             answer = send(_resolve_call(part, query))

@@ -94,6 +94,23 @@ class Arranged(Generic[Id]):
         return _counts(self)
 
 
+@dataclass(frozen=True)
+class BrowserGrant:
+    """What a page needs to read or write people itself. A member that does not apply is empty.
+
+    As JSON, from `dataclasses.asdict`, it is the answer of a renew endpoint.
+    """
+
+    grant: str = field(default="", repr=False)
+    """For the attribute `cloak-grant`. It is a credential."""
+    expires: str = ""
+    """In RFC 3339."""
+    ids: list[str] = field(default_factory=lambda: [], repr=False)
+    """The people of a read. Join them with spaces for the attribute `cloak-ids`."""
+    id: str = ""
+    """The person of a write, for the attribute `pseudonym`."""
+
+
 def _counts(result: object) -> str:
     members = {**vars(result)}
     members.pop("retry_after", None)
