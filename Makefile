@@ -98,8 +98,12 @@ test: ## run every test, and some once more in a build that erases nothing
 	$(GO) test $(TESTS)
 	$(GO) test -vet=off -tags noerasure,stdaes $(ERASING)
 
-clients: ## lint, install and test client/js and client/python (needs Node.js, Python, and micromamba or ruff)
+clients: ## lint, install and test client/js and client/python (needs Node.js, Python, Chromium, and micromamba or ruff)
 	GO='$(GO)' .ci/clients/run $(ARGS)
+
+.PHONY: elements
+elements: ## generate the script that the node serves from client/js/browser (needs Node.js)
+	script=$$(.ci/clients/elements) && printf '%s\n' "$$script" > internal/elements/cloakroom.js
 
 root: ## run the tests that only root can run: dumps of a node, network namespaces, full disks
 	ROOT_ONLY=1 $(GO) test -p 1 -count=1 -vet=off -timeout 15m ./internal/dumptest ./internal/hosts

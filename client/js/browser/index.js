@@ -1,0 +1,21 @@
+// Importing this module defines <cloak-name> and <cloak-form>. On a server it does nothing.
+import { CloakForm } from "./form.js";
+import { CloakName } from "./name.js";
+import { settings } from "./page.js";
+import { forget, refresh, tick } from "./reader.js";
+
+export { refresh };
+
+/** @type {typeof import("./types.js").configure} */
+export function configure(options) {
+  Object.assign(settings, options);
+  refresh();
+}
+
+if (globalThis.customElements && !customElements.get("cloak-name")) {
+  customElements.define("cloak-name", CloakName);
+  customElements.define("cloak-form", CloakForm);
+  document.addEventListener("readystatechange", tick);
+  document.addEventListener("visibilitychange", tick);
+  addEventListener("pagehide", forget);
+}
