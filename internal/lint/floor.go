@@ -92,6 +92,7 @@ var plan = map[string][]string{
 	"internal/dates":     {},
 	"internal/described": {},
 	"internal/duration":  {},
+	"internal/elements":  {},
 	"internal/history":   {},
 	"internal/hosts":     {"", "internal/history", "internal/people", "internal/ports"}, // it knows nodes from outside only
 	"internal/people":    {""},
