@@ -876,6 +876,48 @@ paths:
         "500": { $ref: "#/components/responses/Internal" }
         "503": { $ref: "#/components/responses/Unavailable" }
         "504": { $ref: "#/components/responses/OutcomeUnknown" }
+  /v1/browser-grants:
+    post:
+      operationId: grantBrowser
+      tags: [subjects]
+      summary: "Let a page resolve these pseudonyms, or store one person"
+      description: |
+        Needs the action `delegate`, and what is passed on: `resolve`, `update` or `deposit` with every field. A grant to
+        read charges the budget. The grant carries the purpose and the actor of this call. With `Cloakroom-Index` or
+        `linearizable`, its reads are linearizable for five seconds.
+
+        A page of that origin sends the grant as its bearer token to the browser listener of any node. That listener has
+        `POST /v1/resolve`, which must name exactly the grant's ids, and `PATCH /v1/subjects/{id}` with `{"fields":{…}}`.
+        For a new person `PUT` works too, and a repeat replaces the form. docs/http-api.md has its rules.
+      parameters:
+        - { $ref: "#/components/parameters/Purpose" }
+        - { $ref: "#/components/parameters/Actor" }
+        - { $ref: "#/components/parameters/Consistency" }
+        - { $ref: "#/components/parameters/Index" }
+        - { $ref: "#/components/parameters/Traceparent" }
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: { $ref: "#/components/schemas/BrowserGrant" }
+      responses:
+        "200":
+          description: "The grant. Whoever holds it can use it until it expires."
+          content:
+            application/json:
+              schema: { $ref: "#/components/schemas/Granted" }
+        "400": { $ref: "#/components/responses/Malformed" }
+        "401": { $ref: "#/components/responses/Unauthenticated" }
+        "403": { $ref: "#/components/responses/Denied" }
+        "405": { $ref: "#/components/responses/MethodNotAllowed" }
+        "408": { $ref: "#/components/responses/SlowBody" }
+        "413": { $ref: "#/components/responses/TooLarge" }
+        "415": { $ref: "#/components/responses/MediaType" }
+        "422": { $ref: "#/components/responses/Unprocessable" }
+        "429": { $ref: "#/components/responses/Rate" }
+        "500": { $ref: "#/components/responses/Internal" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+        "504": { $ref: "#/components/responses/OutcomeUnknown" }
   /v1/search:
     post:
       operationId: search
@@ -1824,6 +1866,28 @@ components:
         ids: { type: array, items: { $ref: "#/components/schemas/Pseudonym" } }
         missing: { type: array, items: { $ref: "#/components/schemas/Pseudonym" } }
         unavailable: { type: array, minItems: 1, items: { $ref: "#/components/schemas/Pseudonym" } }
+    BrowserGrant:
+      type: object
+      additionalProperties: false
+      required: [fields, origin]
+      properties:
+        ids: { type: array, minItems: 1, maxItems: 4000, items: { $ref: "#/components/schemas/Pseudonym" }, description: "To read: up to 1000 distinct pseudonyms. To write: one, or no such member for a new person." }
+        fields: { type: array, minItems: 1, maxItems: 64, items: { $ref: "#/components/schemas/Name" } }
+        origin: { type: string, maxLength: 128, description: "The page's origin as a browser sends it, such as `https://shop.example`." }
+        form: { type: string, enum: [plain, masked], description: "Only to read. Default: the fullest that the caller's grant allows." }
+        ttl: { type: string, default: 2m, description: "From `1s` to `10m`." }
+        write: { type: boolean, description: "Store the fields of one person, and read nothing." }
+        domain: { $ref: "#/components/schemas/Name" }
+        purpose: { $ref: "#/components/schemas/Name" }
+        partial_budget: { type: boolean, description: "Mint the grant even if a budget has no room for all ids. Its resolves are charged again." }
+    Granted:
+      type: object
+      additionalProperties: false
+      required: [grant, expires]
+      properties:
+        grant: { type: string, maxLength: 512 }
+        expires: { type: string, format: date-time }
+        id: { $ref: "#/components/schemas/Pseudonym" }
     InvalidId:
       type: object
       additionalProperties: false

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"cloakroom/internal/wait"
@@ -16,12 +17,19 @@ const drainWait = 25 * time.Second
 // goes on as a member of its cluster until Close. A second call does nothing.
 func (n *Node) Shut() error {
 	n.ready.Store(false)
-	if n.server == nil || n.shut.Swap(true) {
+	servers := n.servers()
+	if len(servers) == 0 || n.shut.Swap(true) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), drainWait)
 	defer cancel()
-	return errors.Join(n.server.Close(ctx), <-n.served)
+	faults := make([]error, len(servers))
+	var closing sync.WaitGroup
+	for i, server := range servers {
+		closing.Go(func() { faults[i] = errors.Join(server.Close(ctx), <-server.ended) }) // ends with ctx
+	}
+	closing.Wait()
+	return errors.Join(faults...)
 }
 
 // AwaitOthers returns when every group can go on without this node. If waiting does
@@ -42,10 +50,12 @@ func (n *Node) Leave(linger time.Duration) {
 		return // nobody was told that it is
 	}
 	n.cluster.Leave()
+	for _, server := range n.servers() {
+		server.Farewell()
+	}
 	if n.server == nil {
 		return
 	}
-	n.server.Farewell()
 	wait.Until(context.Background(), linger, func() bool { return n.server.Stats().Connections == 0 })
 }
 
@@ -79,9 +89,11 @@ func (n *Node) releaseBudgets() {
 func (n *Node) Kill() error {
 	n.ready.Store(false)
 	n.cancel()
-	if n.server != nil && !n.shut.Swap(true) {
-		n.server.Cut()
-		<-n.served
+	if servers := n.servers(); len(servers) > 0 && !n.shut.Swap(true) {
+		for _, server := range servers {
+			server.Cut()
+			<-server.ended
+		}
 	}
 	n.closeSide(0) //nolint:errcheck // whoever waits there is on their own
 	n.awaitJobs()
@@ -103,10 +115,10 @@ func (n *Node) awaitJobs() {
 // wipe closes the rooms that hold keys and values, once nobody uses them. A
 // handler that does not end keeps its memory: it would fault without.
 func (n *Node) wipe() error {
-	if n.server != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), drainWait)
-		defer cancel()
-		if err := n.server.Quiesce(ctx); err != nil {
+	ctx, cancel := context.WithTimeout(context.Background(), drainWait)
+	defer cancel()
+	for _, server := range n.servers() {
+		if err := server.Quiesce(ctx); err != nil {
 			return err
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"net"
 	"net/http"
+	"slices"
 
 	"cloakroom/node/admin"
 	"cloakroom/node/api"
@@ -15,21 +16,40 @@ import (
 // Serve opens the front door on listener, which the node owns from then on,
 // and returns immediately. Close ends it.
 func (n *Node) Serve(listener net.Listener) error {
-	conf := n.cfg.TLS
-	if n.cfg.OwnTLS {
-		conf = n.door.APITLS()
-	}
 	server, err := api.New(api.Config{
-		Service: n.service(), Pool: n.memory.Pool(), Listener: listener, TLS: conf,
+		Service: n.service(), Grants: &n.front, Pool: n.memory.Pool(), Listener: listener, TLS: n.apiTLS(),
 		Limits: n.cfg.Limits, Logger: n.cfg.Logger, Fixed: n.cfg.Fixed,
 		Observe: n.metrics.Observe, PublicMetrics: n.publicMetrics, ExchangeCode: admin.TokensOf(n.desk).Exchange,
 	})
 	if err != nil {
 		return err
 	}
-	n.server = server
-	go func() { n.served <- server.Serve() }() // Close ends the server and waits
+	n.server = serve(server)
 	return nil
+}
+
+// listening is a server that runs.
+type listening struct {
+	*api.Server
+	ended chan error // gets what Serve returned
+}
+
+func serve(server *api.Server) *listening {
+	l := &listening{server, make(chan error, 1)}
+	go func() { l.ended <- server.Serve() }() // Close ends the server and waits
+	return l
+}
+
+// servers returns the API and the browser listener, as far as they are open.
+func (n *Node) servers() []*listening {
+	return slices.DeleteFunc([]*listening{n.server, n.browser.Load()}, func(l *listening) bool { return l == nil })
+}
+
+func (n *Node) apiTLS() *tls.Config {
+	if n.cfg.OwnTLS {
+		return n.door.APITLS()
+	}
+	return n.cfg.TLS
 }
 
 // apiChain returns the certificates that Config.TLS presents, in DER.
@@ -49,12 +69,14 @@ func (n *Node) apiChain() [][]byte {
 // LimitCallers does for a running node what [Config.LimitCallers] does for one
 // to come.
 func (n *Node) LimitCallers(connections, requests, streams, each int) error {
-	if n.server == nil {
-		return nil
-	}
 	var cfg Config
 	cfg.LimitCallers(connections, requests, streams, each)
-	return n.server.Limit(cfg.Limits)
+	for _, server := range n.servers() {
+		if err := server.Limit(cfg.Limits); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // frontDoor is the api.Service of a node. Requests about subjects go straight to the

@@ -45,6 +45,7 @@ var gateRequests = map[string]struct {
 	"resolve":             {body: `{"ids":["ID"],"fields":["display_name"]}`, charged: true},
 	"search":              {body: `{"field":"display_name","contains":"ada"}`, charged: true},
 	"arrange":             {body: `{"ids":["ID"],"field":"display_name"}`, charged: true},
+	"grantBrowser":        {body: `{"ids":["ID"],"fields":["display_name"],"origin":"https://shop.example"}`, charged: true},
 	"putSchema":           {body: `{}`},
 	"previewSchema":       {body: `{}`},
 }
@@ -71,7 +72,7 @@ func TestEveryRouteOfTheAPIPassesTheGate(t *testing.T) {
 	h := open(t, func(cfg *node.Config) {
 		searchable(cfg)
 		grantTo(cfg, "idle", actions.Custody)
-		grantTo(cfg, "spent", append(actions.With(actions.ReadsValues), actions.Rights)...)
+		grantTo(cfg, "spent", append(actions.With(actions.ReadsValues), actions.Rights, actions.Delegate)...)
 	})
 	id := h.deposit(ada).ID
 	h.call("GET", "/v1/subjects/"+newID(), "", "Authorization", "Bearer token-spent").want(t, 404, "not-found")

@@ -20,7 +20,6 @@ import (
 
 	"cloakroom/cluster"
 	"cloakroom/node/admin"
-	"cloakroom/node/api"
 	"cloakroom/node/audit"
 	"cloakroom/node/audittrail"
 	"cloakroom/node/budget"
@@ -60,11 +59,11 @@ type Node struct {
 	sweeper  *subjects.Sweeper
 	budgets  *budget.Gate
 
-	front  frontDoor
-	server *api.Server
-	served chan error       // what Serve of the front door returned
-	side   *operator.Server // nil: operators come through the front door only
-	shed   operator.Shed    // by side
+	front   frontDoor
+	server  *listening
+	browser atomic.Pointer[listening]
+	side    *operator.Server // nil: operators come through the front door only
+	shed    operator.Shed    // by side
 
 	ctx       context.Context // ends with Close and Kill
 	cancel    context.CancelFunc

@@ -22,7 +22,7 @@ func Open(_ context.Context, cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, fmt.Errorf("configure node: %w", err)
 	}
-	n := &Node{cfg: cfg, served: make(chan error, 1), gone: make(chan struct{})}
+	n := &Node{cfg: cfg, gone: make(chan struct{})}
 	n.retirement.asked, n.retirement.done = make(chan struct{}), make(chan struct{})
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.stage.Logger, n.front.node, n.metrics = cfg.Logger, n, metrics.New(n.sample, n.publicSample)

@@ -62,8 +62,8 @@ func (n *Node) watchMembership(ctx context.Context) {
 		n.door.NoteRemoval()
 		n.cfg.Logger.Log(ctx, level, "this node was removed from the cluster, and ends", "node", n.cfg.Name)
 	}
-	if n.server != nil {
-		n.server.Farewell()
+	for _, server := range n.servers() {
+		server.Farewell()
 	}
 	close(n.gone)
 }

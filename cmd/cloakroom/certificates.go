@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"crypto/tls"
 	"fmt"
 	"log/slog"
@@ -22,8 +23,9 @@ const (
 
 const certificateKept = "certificate not taken over: the previous one stays in use"
 
-// certificates are the operator's own for the API. Only get is safe for concurrent use.
+// certificates are the operator's own, for the API or for browsers. Only get is safe for concurrent use.
 type certificates struct {
+	setting   string // that names the files; "": api.tls
 	cert, key string
 	now       atomic.Pointer[tls.Certificate]
 
@@ -54,7 +56,7 @@ func (c *certificates) load() error {
 	c.loaded = c.versions()
 	pair, err := tls.LoadX509KeyPair(c.cert, c.key)
 	if err != nil {
-		return fmt.Errorf("read api.tls: %w", err)
+		return fmt.Errorf("read %s: %w", cmp.Or(c.setting, "api.tls"), err)
 	}
 	c.now.Store(&pair)
 	return nil
@@ -69,6 +71,14 @@ func (c *certificates) check() error {
 	return nil
 }
 
+// usable reads the files, and checks the certificate.
+func (c *certificates) usable() error {
+	if err := c.load(); err != nil {
+		return err
+	}
+	return c.check()
+}
+
 // ending says which certificate of the chain ends soon, "" if none does.
 func (c *certificates) ending() string {
 	if text := dates.ChainEnding(c.now.Load().Certificate, time.Now()); text != "" {
@@ -79,7 +89,7 @@ func (c *certificates) ending() string {
 
 // replace reads the files again, and keeps the present certificate unless the new one is valid.
 func (c *certificates) replace(log *slog.Logger) (changed bool, err error) {
-	fresh := &certificates{cert: c.cert, key: c.key}
+	fresh := &certificates{setting: c.setting, cert: c.cert, key: c.key}
 	if err := fresh.load(); err != nil {
 		return false, err
 	}
@@ -113,3 +123,11 @@ func (c *certificates) follow(log *slog.Logger) {
 }
 
 func (c *certificates) get(*tls.ClientHelloInfo) (*tls.Certificate, error) { return c.now.Load(), nil }
+
+// config returns a configuration that always presents the newest certificate, or nil if c is nil.
+func (c *certificates) config() *tls.Config {
+	if c == nil {
+		return nil
+	}
+	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: c.get}
+}

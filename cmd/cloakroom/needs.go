@@ -30,12 +30,10 @@ func needs(f *nodefile.File) (faults []nodefile.Fault) {
 	check("node.data", cmp.Or(denied, folderFits(f.Node.Data),
 		fileFits(filepath.Join(f.Node.Data, "node.json"), os.O_RDONLY), fileFits(filepath.Join(f.Node.Data, "node.key"), os.O_RDONLY), foreign))
 	if f.TLSFiles() {
-		certs := &certificates{cert: f.API.Cert, key: f.API.Key}
-		if err := certs.load(); err != nil {
-			check("api.tls", err)
-		} else {
-			check("api.tls", certs.check())
-		}
+		check("api.tls", (&certificates{cert: f.API.Cert, key: f.API.Key}).usable())
+	}
+	if f.Browser.Cert != "" {
+		check("browser.tls", (&certificates{setting: "browser.tls", cert: f.Browser.Cert, key: f.Browser.Key}).usable())
 	}
 	if socket := f.OperatorSocket(); socket != "" {
 		check("operator.listen", socketFits(socket))

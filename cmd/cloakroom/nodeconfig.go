@@ -1,8 +1,6 @@
 package main
 
 import (
-	"crypto/tls"
-
 	"cloakroom/node"
 )
 
@@ -30,7 +28,7 @@ func (h *host) config() (node.Config, error) {
 	if _, given := f.Given("cluster.handover_window"); given {
 		cfg.HandoverWindow = f.Cluster.HandoverWindow
 	}
-	cfg.ShareFiles, cfg.SecretFiles = h.flags.shares, []string{f.API.Key, h.flags.joinToken}
+	cfg.ShareFiles, cfg.SecretFiles = h.flags.shares, []string{f.API.Key, f.Browser.Key, h.flags.joinToken}
 	cfg.Installs = f.Cluster.Installs
 	if err := cfg.LimitMemory(f.Memory.Lock, f.Memory.Limit); err != nil {
 		return cfg, err
@@ -48,20 +46,32 @@ func (h *host) config() (node.Config, error) {
 		cfg.FitMemory(budget)
 		h.log.Info("memory for records follows from what there is", "records_mib", budget.Records>>20, "of_mib", budget.Total>>20, "control_group", budget.Bounded)
 	}
-	if f.TLSFiles() {
-		h.certs = &certificates{cert: f.API.Cert, key: f.API.Key}
-		if err := h.certs.load(); err != nil {
-			return cfg, err
-		}
-		if err := h.certs.check(); err != nil { // the cluster needs the node all the same
-			h.log.Error("clients will refuse this node", "reason", err)
-		}
-		cfg.TLS = &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: h.certs.get}
+	if h.certs, err = h.loadCertificates("api.tls", f.API.Cert, f.API.Key); err != nil {
+		return cfg, err
 	}
+	if h.browserCerts, err = h.loadCertificates("browser.tls", f.Browser.Cert, f.Browser.Key); err != nil {
+		return cfg, err
+	}
+	cfg.TLS = h.certs.config()
 	if cfg.JoinToken, err = h.joinToken(); err != nil {
 		return cfg, err
 	}
 	cfg.AuditMaxSize, cfg.AuditKeep = f.Audit.MaxSize, f.Audit.Keep
 	cfg.Audit.CountRepeats = !f.Audit.EachRequest
 	return cfg, cfg.RecordIn(f.Audit.File, f.Audit.OnFailure)
+}
+
+// loadCertificates reads the certificate of a listener. It returns nil if there are no files.
+func (h *host) loadCertificates(setting, cert, key string) (*certificates, error) {
+	if cert == "" {
+		return nil, nil
+	}
+	c := &certificates{setting: setting, cert: cert, key: key}
+	if err := c.load(); err != nil {
+		return nil, err
+	}
+	if err := c.check(); err != nil { // the cluster needs the node all the same
+		h.log.Error("clients will refuse this node", "reason", err)
+	}
+	return c, nil
 }

@@ -21,7 +21,7 @@ func hangups() (hangup chan os.Signal, stop func()) {
 }
 
 // onHangup has each hangup read the configuration file again, and follows the files of
-// api.tls, until stop is called.
+// api.tls and browser.tls, until stop is called.
 func (h *host) onHangup(ctx context.Context, hangup <-chan os.Signal) (stop func()) {
 	return inBackground(ctx, func(ctx context.Context) {
 		look := time.NewTicker(certificatesEvery)
@@ -31,8 +31,10 @@ func (h *host) onHangup(ctx context.Context, hangup <-chan os.Signal) (stop func
 			case <-hangup:
 				h.whileReloading(h.reload)
 			case <-look.C:
-				if h.certs != nil {
-					h.certs.follow(h.log)
+				for _, c := range []*certificates{h.certs, h.browserCerts} {
+					if c != nil {
+						c.follow(h.log)
+					}
 				}
 			case <-ctx.Done():
 				return

@@ -8,10 +8,10 @@ import (
 )
 
 // doors are the listeners of a node until the node owns them.
-type doors struct{ api, operator net.Listener }
+type doors struct{ api, operator, browser net.Listener }
 
 func (d *doors) close() {
-	for _, l := range []net.Listener{d.api, d.operator} {
+	for _, l := range []net.Listener{d.api, d.operator, d.browser} {
 		if l != nil {
 			l.Close() //nolint:errcheck // nobody came in
 		}
@@ -38,6 +38,12 @@ func openDoors(f *nodefile.File) (*doors, error) {
 	if err != nil {
 		d.close()
 		return nil, listenError("operator.listen", err)
+	}
+	if f.Browser.Listen != "" {
+		if d.browser, err = net.Listen("tcp", f.Browser.Listen); err != nil {
+			d.close()
+			return nil, listenError("browser.listen", err)
+		}
 	}
 	return d, nil
 }

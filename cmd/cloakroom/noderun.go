@@ -73,6 +73,8 @@ type host struct {
 	certs *certificates // nil: none of its own
 	node  *node.Node
 
+	browserCerts *certificates // nil: browsers get what services get
+
 	noToken error         // why the file of the join token gave none
 	started atomic.Bool   // systemd has been told so
 	running nodefile.File // what is in force; of the goroutine that reads it anew
@@ -140,6 +142,12 @@ func (h *host) serve(ctx context.Context, hangup <-chan os.Signal, notice *notic
 		return err
 	}
 	doors.api = nil
+	if doors.browser != nil {
+		if err := h.node.ServeBrowsers(doors.browser, node.Browser{TLS: h.browserCerts.config()}); err != nil {
+			return err
+		}
+		doors.browser = nil
+	}
 	stop := h.onHangup(ctx, hangup)
 	defer stop()
 	h.log.Info("node started", "node", h.file.Node.Name, "version", node.Version(), "operators", h.file.Operator.Listen,

@@ -17,7 +17,7 @@ import (
 )
 
 // upFlags are the flags of up.
-type upFlags struct{ listen, memoryLock, schema, share string }
+type upFlags struct{ listen, browserListen, memoryLock, schema, share string }
 
 func (a *app) up() *cobra.Command {
 	var f upFlags
@@ -40,6 +40,7 @@ docs/one-node.md shows that, a backup, and how to grow to three nodes.`,
 		RunE: func(c *cobra.Command, args []string) error { return a.failed(a.runUp(c.Context(), args[0], f)) },
 	}
 	c.Flags().StringVar(&f.listen, "listen", "", "address of the API; the first run saves it, and also takes the two ports after it (default "+defaultAddr+")")
+	c.Flags().StringVar(&f.browserListen, "browser-listen", "", "address for browsers with a grant, as browser.listen; it holds for this run (default none)")
 	c.Flags().StringVar(&f.memoryLock, "memory-lock", "", "auto, required or off, as memory.lock; the first run saves it (default auto)")
 	c.Flags().StringVar(&f.schema, "schema", "", "YAML or JSON file with the fields, applied at each start as 'schema sync' does")
 	c.Flags().StringVar(&f.share, "share-file", "", "the share, if you have moved it out of the folder")
@@ -99,6 +100,11 @@ func (f upFlags) adjust(file *nodefile.File) error {
 	if f.listen != "" {
 		if err := file.ListenAt(f.listen); err != nil {
 			return usagef("--listen: %w", err)
+		}
+	}
+	if f.browserListen != "" {
+		if err := file.ListenForBrowsersAt(f.browserListen); err != nil {
+			return usagef("--browser-listen: %w", err)
 		}
 	}
 	return nil

@@ -26,6 +26,7 @@ const (
 	Custody     Action = "custody"
 	Audit       Action = "audit"
 	Rights      Action = "rights"
+	Delegate    Action = "delegate"
 )
 
 // Trait is a property of an action. Several can be joined with |.
@@ -69,6 +70,7 @@ var table = [...]row{
 	{Custody, 0, Duty | NeedsSecond, "let a node have the keys"},
 	{Audit, 0, Duty | NeedsSecond, "see what others did and may do"},
 	{Rights, 1, NeedsSecond, "restrict, hold and report on a person"},
+	{Delegate, 2, NeedsSecond, "give a browser a short grant for what it may do itself"},
 }
 
 // All returns every action, in the order of the table.

@@ -15,9 +15,9 @@ type Role struct {
 // Roles returns all roles.
 func Roles() []Role {
 	return []Role{
-		{"renderer", []Action{Resolve, Events}, false, false, "shows names on pages, and may cache them"},
-		{"login", []Action{Deposit, Update, Search}, true, true, "signs people up, and finds them at login"},
-		{"app", []Action{Deposit, Update, Resolve, Read, Search, Erase, SchemaRead, Events}, true, true, "does all that one application needs"},
+		{"renderer", []Action{Resolve, Events, Delegate}, false, false, "shows names on pages, and may cache them"},
+		{"login", []Action{Deposit, Update, Search, Delegate}, true, true, "signs people up, and finds them at login"},
+		{"app", []Action{Deposit, Update, Resolve, Read, Search, Erase, SchemaRead, Events, Delegate}, true, true, "does all that one application needs"},
 		{"mailer", []Action{Resolve, SchemaRead}, false, false, "reads addresses for a mailing or an export"},
 		{"eraser", []Action{Erase}, true, false, "deletes accounts, and reads nothing"},
 	}

@@ -22,6 +22,8 @@ type Config struct {
 	Logger   *slog.Logger // nil: no log
 
 	ExchangeCode CodeExchanger // nil: there is no such call
+	Grants       Grants        // nil: there are no browser grants
+	Browser      *Browser      // nil: this is the API for services
 
 	// PublicMetrics returns the page that takes the place of a refusal at /metrics, or nil
 	// if the refusal stands. It may be nil.
@@ -47,6 +49,9 @@ func (cfg Config) clone() (Config, error) {
 	var faults []error
 	if cfg.Service == nil {
 		faults = append(faults, errors.New("service is missing"))
+	}
+	if cfg.Browser != nil && cfg.Grants == nil {
+		faults = append(faults, errors.New("a browser listener needs grants"))
 	}
 	if cfg.Pool == nil {
 		faults = append(faults, errors.New("pool is missing"))

@@ -8,7 +8,7 @@ import (
 )
 
 // sendDirect writes the same bytes as [exchange.sendHTTP], without net/http. Only the request
-// id repeats the caller's text, and that is checked. So all headers are valid and fit the headroom.
+// id or the origin repeats the caller's text, and that is checked. So all headers are valid and fit the headroom.
 func (x *exchange) sendDirect(status int, contentType []string, now time.Time) error {
 	c := x.conn
 	h := appendInt(append(c.room[:0], "HTTP/1.1 "...), status)

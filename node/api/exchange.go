@@ -39,6 +39,9 @@ type exchange struct {
 	spare *securemem.Buffer // for strings that held escapes
 	own   securemem.Buffer  // what body points to, if its length was known
 
+	maxBody  int   // that the browser's grant allows; 0: there is no grant
+	reserved int64 // of the guarded memory that browsers share
+
 	subjectReply SubjectReply
 	resolveReply ResolveReply
 	eventReply   EventReply
@@ -92,7 +95,9 @@ func (x *exchange) run(c *conn, r *http.Request, ctx *deadline) {
 	binary.NativeEndian.PutUint64(x.req.ID[:8], rand.Uint64())
 	binary.NativeEndian.PutUint64(x.req.ID[8:], rand.Uint64())
 	x.req.Remote = r.RemoteAddr
-	x.echo, x.echoOK = httpspec.RequestID(r.Header)
+	if x.echo, x.echoOK = httpspec.RequestID(r.Header); s.browser != nil {
+		x.echo = nil // the headers of CORS need its room in the answer
+	}
 	ctx.at = x.start.Add(s.limits.Request)
 	defer x.end()
 	if s.inFlight.Add(1) > s.most.Load() {
@@ -170,6 +175,9 @@ func (x *exchange) authenticate() error {
 	if err != nil {
 		return err
 	}
+	if x.server.browser != nil { // its connection stays a stranger's, so others can take its place
+		return x.authenticateGrant(token)
+	}
 	caller, err := x.server.service.Authenticate(token)
 	x.conn.known.Store(err == nil)
 	if err == nil {
@@ -181,6 +189,9 @@ func (x *exchange) authenticate() error {
 // prepare does what calls have in common before the body is read: who calls,
 // which headers, whether there may be a body.
 func (x *exchange) prepare(call *call) error {
+	if call == &demoCall {
+		return nil // it has its own rules
+	}
 	h := x.r.Header
 	if err := x.authenticate(); err != nil {
 		return err
@@ -212,7 +223,11 @@ func (x *exchange) prepare(call *call) error {
 	if err := checkType(h, x.r.Method == http.MethodPatch); err != nil {
 		return err
 	}
-	body, err := x.readBody(call.body)
+	read := x.readBody
+	if x.server.browser != nil {
+		read = x.readBrowserBody
+	}
+	body, err := read(call.body)
 	x.req.Body = httpspec.TrimBOM(body)
 	return err
 }
@@ -236,6 +251,9 @@ func (x *exchange) end() {
 		if buf != nil {
 			buf.Release()
 		}
+	}
+	if x.reserved > 0 {
+		s.browser.bytes.Add(-x.reserved)
 	}
 	x.subjectReply.Release()
 	x.resolveReply.Release()
@@ -279,7 +297,7 @@ func (x *exchange) reset() {
 	x.call, x.answer, x.echo = nil, 0, nil
 	x.req = Request{ReplyIndex: x.req.ReplyIndex[:0]}
 	x.query, x.subject = Query{}, Deposit{}
-	x.body, x.spare = nil, nil
+	x.body, x.spare, x.maxBody, x.reserved = nil, nil, 0, 0
 	x.id, x.location[0] = "", ""
 	x.payload.buf, x.arrived = nil, false
 	x.bodyDone, x.last, x.shed, x.sent, x.streaming = false, false, false, false, false

@@ -32,8 +32,11 @@ func appendProblem(dst []byte, p problem.Kind, err error, id RequestID) []byte {
 	dst = id.AppendText(dst)
 	dst = append(dst, '"')
 	var faults cloakroom.Faults
+	var about interface{ Faults() cloakroom.Faults } // an error of another kind that names fields
 	if errors.As(err, &faults) {
 		dst = appendFaults(dst, faults)
+	} else if errors.As(err, &about) {
+		dst = appendFaults(dst, about.Faults())
 	}
 	return append(dst, '}')
 }

@@ -20,7 +20,13 @@ func (x *exchange) resolve() error {
 	reply := &x.resolveReply
 	reply.prepare(x.ctx, x.server.pool, &x.query)
 	reply.partial = x.decoder.partial
-	if err := x.server.service.Resolve(x.ctx, &x.req, &x.query, reply); err != nil {
+	var err error
+	if x.server.browser != nil {
+		err = x.server.grants.ResolveGranted(x.ctx, &x.req, &x.query, reply)
+	} else {
+		err = x.server.service.Resolve(x.ctx, &x.req, &x.query, reply)
+	}
+	if err != nil {
 		return err
 	}
 	if _, err := reply.Content(); err != nil {

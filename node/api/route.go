@@ -104,6 +104,12 @@ func (r *resource) allow() string {
 }
 
 func (x *exchange) findResource(path string) *resource {
+	if x.server.browser != nil {
+		return x.findBrowserResource(path)
+	}
+	if path == "/v1/browser-grants" && x.server.grants != nil {
+		return &grantsResource
+	}
 	switch path {
 	case "/v1/resolve":
 		return &resolveResource

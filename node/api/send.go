@@ -64,7 +64,9 @@ func (x *exchange) sendHTTP(status int, contentType []string) error {
 		h["Content-Type"] = contentType
 		h["Content-Length"] = x.length[:]
 	}
-	h["Cache-Control"] = noStore
+	if h["Cache-Control"] == nil {
+		h["Cache-Control"] = noStore
+	}
 	h[httpspec.RequestIDHeader] = x.echo
 	if x.last {
 		h["Connection"] = closeValue

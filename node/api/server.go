@@ -29,6 +29,8 @@ type Server struct {
 	fixed   func(method, path string) []byte
 	direct  bool // plain reads take the direct path; only tests turn it off
 
+	grants        Grants
+	browser       *browser // nil: this is the API for services
 	exchangeCode  CodeExchanger
 	publicMetrics func(refusal error) http.Handler
 
@@ -95,6 +97,9 @@ func New(cfg Config) (*Server, error) {
 		accepted: make(chan struct{}),
 	}
 	s.exchangeCode, s.publicMetrics = cfg.ExchangeCode, cfg.PublicMetrics
+	if s.grants = cfg.Grants; cfg.Browser != nil {
+		s.browser = &browser{script: newScript(cfg.Browser.Script), demo: cfg.Browser.Demo, maxBytes: int64(cfg.Pool.Stats().Total / 4)}
+	}
 	s.streams.named, s.places = make(map[string]int), cfg.Limits.Connections
 	s.streams.limit, s.streams.each = cfg.Limits.Streams, cfg.Limits.StreamsEach
 	s.most.Store(int64(cfg.Limits.Requests))

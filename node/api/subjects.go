@@ -52,6 +52,8 @@ func (x *exchange) put() error {
 	return x.sendDeposited(status, &done)
 }
 
+var errMergesObjects = cloakroom.Because(cloakroom.ErrMediaType, "a field that is an object is replaced whole, not merged: send all of it, as application/json")
+
 // patch serves PATCH /v1/subjects/{id}.
 func (x *exchange) patch() error {
 	id, err := cloakroom.ParsePseudonym(bytesOf(x.id))
@@ -63,7 +65,7 @@ func (x *exchange) patch() error {
 		return err
 	}
 	if mergesObjects(x.r.Header, x.subject.Fields) {
-		return cloakroom.Because(cloakroom.ErrMediaType, "a field that is an object is replaced whole, not merged: send all of it, as application/json")
+		return errMergesObjects
 	}
 	done, err := x.server.service.Patch(x.ctx, &x.req, id, &x.subject)
 	if err != nil {

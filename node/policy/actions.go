@@ -19,6 +19,7 @@ const (
 	Metrics     = actions.Metrics
 	Events      = actions.Events
 	Rights      = actions.Rights
+	Delegate    = actions.Delegate
 )
 
 // Form is how much of a value a reader is shown. A grant for one form covers

@@ -1,6 +1,7 @@
 package subjects
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"crypto/subtle"
@@ -39,6 +40,8 @@ func (a *access) Authenticate(token []byte) (api.Caller, error) {
 	r := a.rulesNow()
 	c, known := r.callers[a.credential(token)]
 	switch {
+	case !known && bytes.HasPrefix(token, []byte(grantPrefix)):
+		return nil, errGrantOnAPI
 	case !known && a.current(r, 0) != nil:
 		return nil, cloakroom.ErrDirectoryStale // it may be a new one
 	case !known, c.grant.Expires != 0 && a.now().Unix() >= c.grant.Expires:
@@ -139,7 +142,7 @@ func (a *access) outdated(ctx context.Context, r *rules, err error) bool {
 // callerAnew returns c under a schema newer than its own.
 func (a *access) callerAnew(ctx context.Context, c *caller) (*caller, error) {
 	a.awaitSchema(ctx, c.rules)
-	if anew, known := a.rulesNow().callers[c.credential]; known {
+	if anew, known := c.under(a.rulesNow()); known {
 		return anew, nil
 	}
 	return c, cloakroom.ErrDenied // revoked since

@@ -13,6 +13,9 @@ import (
 	"cloakroom/securemem"
 )
 
+// targetBrowser marks the audit entry of a call with a browser grant.
+const targetBrowser = "browser"
+
 // entryOf starts the audit entry of a request. Purpose and fields are filled
 // in only once they are known to be names of the schema: what a caller wrote
 // may be anything, a value included.
@@ -20,7 +23,9 @@ func entryOf(req *api.Request, name string) gate.Entry {
 	req.Recorded = true // by the handler that asked for the entry, before the answer
 	entry := gate.Entry{Entry: audit.Entry{RequestID: req.ID, Trace: req.Trace, Action: name}, ActorText: req.Actor}
 	if c, known := req.Caller.(*caller); known {
-		entry.Principal = c.name
+		if entry.Principal = c.name; c.browser != nil {
+			entry.Target = targetBrowser
+		}
 	}
 	if req.Remote != "" { // not from a header, which the caller chooses
 		entry.Address, _, _ = net.SplitHostPort(req.Remote)
@@ -82,7 +87,12 @@ func (s *Service) authorizePerson(req *api.Request, call string, action policy.A
 // caller, a body that cannot be read.
 func Refused(ctx context.Context, log *audit.Log, req *api.Request, call string, why error) error {
 	entry := entryOf(req, call)
-	entry.ActorText = nil // the node may have no keys
+	entry.ActorText = nil                                            // the node may have no keys
+	if c, known := req.Caller.(*caller); known && c.browser != nil { // anybody can get a grant from a public page
+		entry.Outcome = problem.Outcome(why)
+		_, err := log.WriteBounded(ctx, c.name, &entry.Entry)
+		return err
+	}
 	return (&gate.Gate{Log: log}).Write(ctx, &entry, problem.Outcome(why))
 }
 

@@ -22,6 +22,7 @@ type rules struct {
 	view     *directory.View
 	shown    *cluster.Shown // the same view, with its lease
 	callers  map[directory.Digest]*caller
+	minters  map[[16]byte]*caller // the same, by the half of the credential that a browser grant has
 	purposes map[string]purpose
 	fields   [policy.MaxField + 1]*field // by number, retired ones included
 	declared []cloakroom.FieldNumber     // every number ever declared, ascending
@@ -45,9 +46,19 @@ type caller struct {
 	credential directory.Digest
 	grant      policy.Grant
 	stored     *directory.Grant
-	addsOnly   bool // it replaces nobody
-	someFields bool // it has the action erase, but not for whole people
+	addsOnly   bool          // it replaces nobody
+	someFields bool          // it has the action erase, but not for whole people
+	browser    *browserGrant // nil: it calls with its own token
 	rules      *rules
+}
+
+// under returns c under other rules. It returns false if its token has ended.
+func (c *caller) under(r *rules) (*caller, bool) {
+	anew, known := r.callers[c.credential]
+	if known && c.browser != nil {
+		anew = c.browser.narrow(anew)
+	}
+	return anew, known
 }
 
 // Name returns the principal's name.
@@ -100,6 +111,10 @@ func compile(view *directory.View) *rules {
 			c.tighten(view, p)
 			r.addTokens(p, c)
 		}
+	}
+	r.minters = make(map[[16]byte]*caller, len(r.callers))
+	for credential, c := range r.callers {
+		r.minters[[16]byte(credential[:])] = c
 	}
 	return r
 }

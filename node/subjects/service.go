@@ -70,6 +70,8 @@ type Service struct {
 	serving sync.RWMutex // held for reading by the searches of other nodes
 	closing sync.Once
 
+	grantLimits grantLimits
+
 	log    *slog.Logger
 	now    func() time.Time
 	uptime func() time.Duration

@@ -221,8 +221,21 @@ func (x *reserving) refuseTaken(ctx context.Context) {
 		if over != nil {
 			x.refuse(v.item, over)
 		}
-		x.refuse(v.item, cloakroom.Because(cloakroom.ErrValueTaken, "the field "+v.field.Name+" is unique"))
+		x.refuse(v.item, takenError{v.field.Name})
 	}
+}
+
+// takenError refuses a value of a unique field. It names the field, so a form can mark its input.
+type takenError struct{ field string }
+
+func (e takenError) Error() string { return e.Unwrap().Error() }
+
+func (e takenError) Unwrap() error {
+	return cloakroom.Because(cloakroom.ErrValueTaken, "the field "+e.field+" is unique")
+}
+
+func (e takenError) Faults() cloakroom.Faults {
+	return cloakroom.Faults{{Item: -1, Field: e.field, Reason: "is already in use"}}
 }
 
 // release removes the reservations of the items that were not written. If that fails,

@@ -21,7 +21,7 @@ func (s *Service) authorizeAnew(ctx context.Context, w *write) error {
 }
 
 func (s *Service) authorizeUnder(w *write, rules *rules) error {
-	c, known := rules.callers[w.caller.credential]
+	c, known := w.caller.under(rules)
 	if !known {
 		return cloakroom.ErrDenied // revoked since
 	}

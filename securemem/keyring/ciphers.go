@@ -28,6 +28,9 @@ type opener struct {
 // SlotCipher is AES-256 under the slot key.
 func (k *Keyring) SlotCipher() *securemem.Block { return k.slot }
 
+// GrantCipher returns XChaCha20-Poly1305 under the key of browser grants. The keyring owns it.
+func (k *Keyring) GrantCipher() *securemem.AEAD { return k.grants }
+
 // TokenCipher is AES-256 under the token key of a field. The first call for a
 // field derives the key; later ones take no lock.
 func (k *Keyring) TokenCipher(f cloakroom.FieldNumber) (*securemem.Block, error) {

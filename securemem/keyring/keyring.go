@@ -70,6 +70,7 @@ type Keyring struct {
 	source   *mac                             // under the source key, built up front
 	member   *mac                             // under the member key, built up front
 	logs     *mac                             // under the log key, built up front
+	grants   *securemem.AEAD                  // of browser grants, built up front
 
 	// taking is held while a sealing number is taken, which may last; others
 	// can open meanwhile. It comes before mu.
@@ -178,6 +179,13 @@ func (k *Keyring) build(r *ring) (err error) {
 	if err != nil {
 		return err
 	}
+	err = k.derive(r.newest(requestKey).secret, "browser-grant", nil, func(key []byte) (err error) {
+		k.grants, err = k.cfg.Memory.NewXAEAD(key)
+		return err
+	})
+	if err != nil {
+		return err
+	}
 	if k.request, err = newMAC(k.cfg.Memory, r.newest(requestKey).secret); err != nil {
 		return err
 	}
@@ -246,6 +254,9 @@ func (k *Keyring) destroyCiphers() {
 	}
 	if k.slot != nil {
 		k.slot.Destroy()
+	}
+	if k.grants != nil {
+		k.grants.Destroy()
 	}
 	k.request.destroy()
 	k.creds.destroy()

@@ -27,3 +27,15 @@ func (f *File) ListenAt(listen string) error {
 	f.API.Listen = listen
 	return nil
 }
+
+// ListenForBrowsersAt replaces browser.listen.
+func (f *File) ListenForBrowsersAt(listen string) error {
+	if _, port := split(listen); port == "" {
+		return fmt.Errorf("want HOST:PORT, such as 127.0.0.1:8203")
+	}
+	if f.browserInClear(listen) {
+		return fmt.Errorf("%s, in %s", browserNeedsTLS, f.Path)
+	}
+	f.Browser.Listen = listen
+	return nil
+}

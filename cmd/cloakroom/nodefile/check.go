@@ -18,6 +18,7 @@ func (p *reader) check() {
 		return // nothing could be read: the rest would only repeat that
 	}
 	p.checkTLS()
+	p.checkBrowser()
 	p.checkAdvertise()
 	p.checkPorts()
 	if f.Audit.Keep > 0 && !p.given("audit.max_size") {
@@ -55,6 +56,24 @@ func (p *reader) checkTLS() {
 	}
 }
 
+func (p *reader) checkBrowser() {
+	b := &p.file.Browser
+	switch {
+	case (b.Cert == "") != (b.Key == ""):
+		p.fault(max(p.line("browser.tls.cert"), p.line("browser.tls.key")), "browser.tls", "want both cert and key")
+	case b.Listen == "" && b.Cert != "" && !p.faulty("browser.listen"):
+		p.fault(p.line("browser.tls.cert"), "browser.tls", "has no effect without browser.listen")
+	case b.Listen != "" && p.file.browserInClear(b.Listen):
+		p.fault(p.line("browser.listen"), "browser.listen", browserNeedsTLS)
+	}
+}
+
+const browserNeedsTLS = "beyond the loopback interface, grants and values would travel in clear: add `browser.tls`, with cert and key"
+
+func (f *File) browserInClear(listen string) bool {
+	return f.Browser.Cert == "" && f.API.TLS == "" && !f.TLSFiles() && !loopback(listen)
+}
+
 func (p *reader) faulty(key string) bool {
 	for _, fault := range p.faults {
 		if fault.Key == key || strings.HasPrefix(fault.Key, key+".") {
@@ -78,8 +97,8 @@ func (p *reader) checkAdvertise() {
 
 // checkPorts finds listeners that would take each other's place.
 func (p *reader) checkPorts() {
-	keys := []string{"api.listen", "operator.listen", "cluster.listen"}
-	listen := []string{p.file.API.Listen, p.file.Operator.Listen, p.file.Cluster.Listen}
+	keys := []string{"api.listen", "operator.listen", "cluster.listen", "browser.listen"}
+	listen := []string{p.file.API.Listen, p.file.Operator.Listen, p.file.Cluster.Listen, p.file.Browser.Listen}
 	for i := range keys {
 		for j := range i {
 			if clash(listen[i], listen[j]) && !p.faulty(keys[i]) && !p.faulty(keys[j]) {

@@ -37,6 +37,10 @@ type File struct {
 		Names     []string // further hosts in the internal certificate
 		Linger    time.Duration
 	}
+	Browser struct {
+		Listen    string // host:port; "": off
+		Cert, Key string // PEM files; "": as the API
+	}
 	Operator struct {
 		Listen string // host:port, or unix:/path
 	}
@@ -133,7 +137,7 @@ func (f *File) anchor() error {
 	if err != nil {
 		return fmt.Errorf("find the folder of %s: %w", f.Path, err)
 	}
-	for _, path := range []*string{&f.Node.Data, &f.API.Cert, &f.API.Key, &f.Audit.File} {
+	for _, path := range []*string{&f.Node.Data, &f.API.Cert, &f.API.Key, &f.Browser.Cert, &f.Browser.Key, &f.Audit.File} {
 		if *path != "" && !filepath.IsAbs(*path) {
 			*path = filepath.Join(folder, *path)
 		}

@@ -40,6 +40,13 @@ func settings(f *File) []setting {
 		{key: "api.linger", value: timeSpan(&f.API.Linger, 0, time.Minute), preset: "2s",
 			doc: "How long a stopping node keeps answering after `/readyz` turns negative, so that callers and load balancers can move elsewhere. It stops sooner if nobody is connected."},
 
+		{key: "browser.listen", value: optional(hostPort(&f.Browser.Listen)),
+			doc: "Where [browsers](browser.md) send their grants. Default: nowhere. Beyond the loopback interface it needs `browser.tls` or `api.tls`."},
+		{key: "browser.tls.cert", value: path(&f.Browser.Cert),
+			doc: "PEM file with a certificate that browsers trust, and its intermediate certificates. The node follows a renewed file. Default: what `api.tls` says."},
+		{key: "browser.tls.key", value: path(&f.Browser.Key),
+			doc: "PEM file with its private key."},
+
 		{key: "operator.listen", value: hostPortOrSocket(&f.Operator.Listen), preset: "127.0.0.1:8201",
 			doc: "Where operators reach this node: a TCP address, always TLS with a certificate of the cluster's own authority, or `unix:/path` for a socket that only this user may open."},
 
@@ -80,7 +87,7 @@ func settings(f *File) []setting {
 			doc: "What happens to a request if its line can't be written: `deny` refuses it, `count` answers it and counts the missing line."},
 
 		{key: "limits.connections", value: number(&f.Limits.Connections, 1, 1<<20), preset: "4096", reload: true,
-			doc: "How many connections the API keeps open at the same time."},
+			doc: "How many connections the API keeps open at the same time. The browser listener has as many of its own, and as many requests."},
 		{key: "limits.requests", value: number(&f.Limits.Requests, 1, 1<<20), preset: "1024", reload: true,
 			doc: "How many requests it serves at the same time; more are answered 503."},
 		{key: "limits.streams", value: number(&f.Limits.Streams, 1, 1<<20), preset: "1024", reload: true,
@@ -99,6 +106,7 @@ func settings(f *File) []setting {
 var sectionDocs = [...]struct{ name, doc string }{
 	{"node", "The identity of this node."},
 	{"api", "The HTTP API for services."},
+	{"browser", "The listener for browsers. It takes only browser grants."},
 	{"operator", "The listener for operators: `/v1/sys`, metrics, health."},
 	{"cluster", "How nodes connect, and how data is spread over them."},
 	{"recovery", "What is on disk."},

@@ -1,0 +1,172 @@
+package api
+
+import (
+	"bytes"
+	"cmp"
+	"io"
+	"maps"
+	"net/http"
+	"strings"
+	"sync/atomic"
+
+	"cloakroom"
+	"cloakroom/internal/httpspec"
+	"cloakroom/securemem"
+)
+
+// Browser makes a server the browser listener. It then takes browser grants in place of
+// tokens, and has only the resources of this file.
+type Browser struct {
+	Script string       // served at /cloakroom.js
+	Demo   http.Handler // serves /demo and below; nil: there is none
+}
+
+// browser is the state of a browser listener.
+type browser struct {
+	script   *script
+	demo     http.Handler
+	maxBytes int64        // of guarded memory that bodies may take, so that slow browsers leave the API the rest
+	bytes    atomic.Int64 // taken now
+}
+
+// maxDemoBody bounds what a page of the demo is sent.
+const maxDemoBody = 16 << 10
+
+var (
+	preflightCall    = call{name: "browser-preflight", serve: (*exchange).preflight, public: true}
+	browserWriteCall = call{name: "browser-write", serve: (*exchange).writeGranted, body: MaxSubjectBody, write: true}
+	demoCall         = call{name: "demo", serve: (*exchange).demo, public: true, query: true, write: true, body: maxDemoBody}
+
+	browserResolveResource = resource{options: &preflightCall, post: &call{name: "browser-resolve", serve: (*exchange).resolve, body: MaxResolveBytes}}
+	browserSubjectResource = resource{options: &preflightCall, put: &browserWriteCall, patch: &browserWriteCall}
+	scriptResource         = reader(&call{name: "browser-script", serve: (*exchange).script, public: true, query: true})
+	demoResource           = resource{get: &demoCall, post: &demoCall}
+)
+
+func (x *exchange) findBrowserResource(path string) *resource {
+	id, isSubject := strings.CutPrefix(path, "/v1/subjects/")
+	switch {
+	case path == "/v1/resolve":
+		return &browserResolveResource
+	case isSubject && len(id) == cloakroom.PseudonymTextLen:
+		x.id = id
+		return &browserSubjectResource
+	case path == "/cloakroom.js":
+		return &scriptResource
+	case path == "/readyz" && x.r.URL.RawQuery == "": // the verbose answer is for operators
+		return &readyzResource
+	case x.server.browser.demo != nil && (path == "/demo" || strings.HasPrefix(path, "/demo/")):
+		return &demoResource
+	}
+	return nil
+}
+
+// Header values of CORS. No answer allows credentials or every origin.
+var (
+	varyOrigin     = []string{"Origin"}
+	allowedHeaders = []string{"Authorization, Content-Type"}
+	exposedHeaders = []string{"Retry-After"}
+	preflightAge   = []string{"7200"} // the most that Chromium keeps
+	noSniff        = []string{"nosniff"}
+)
+
+var errNoOrigin = cloakroom.Because(cloakroom.ErrDenied, "the request needs the header Origin, with the origin of a page")
+
+// allowOrigin lets the page that sent the request see the answer. Its origin must be valid.
+func (x *exchange) allowOrigin() {
+	h := x.header()
+	h["Access-Control-Allow-Origin"], h["Access-Control-Expose-Headers"], h["Vary"] = x.r.Header["Origin"], exposedHeaders, varyOrigin
+}
+
+func (x *exchange) hasOrigin() bool {
+	origin, _, _ := single(x.r.Header, "Origin")
+	return httpspec.ValidOrigin(origin)
+}
+
+// preflight answers for any origin, because a preflight has no grant. The request itself is
+// then held against the origin in its grant.
+func (x *exchange) preflight() error {
+	if !x.hasOrigin() {
+		return errNoOrigin
+	}
+	x.allowOrigin()
+	h, methods := x.header(), "POST"
+	if x.id != "" {
+		methods = "PUT, PATCH"
+	}
+	h.Set("Access-Control-Allow-Methods", methods)
+	h["Access-Control-Allow-Headers"], h["Access-Control-Max-Age"] = allowedHeaders, preflightAge
+	return x.send(http.StatusNoContent, nil, x.begin())
+}
+
+// authenticateGrant is [exchange.authenticate] at the browser listener.
+func (x *exchange) authenticateGrant(grant []byte) error {
+	origin, _, _ := single(x.r.Header, "Origin")
+	holder, err := x.server.grants.OpenGrant(grant, bytesOf(origin))
+	if holder.ForOrigin {
+		x.allowOrigin()
+	}
+	first := x.req.Caller == nil
+	if holder.Caller != nil {
+		x.req.Caller, x.maxBody = holder.Caller, holder.MaxBody
+	}
+	if err == nil && first {
+		err = x.server.grants.AdmitGrant(holder.Caller)
+	}
+	return err
+}
+
+// readBrowserBody is [exchange.readBody] within the share of guarded memory that browsers have.
+func (x *exchange) readBrowserBody(limit int) ([]byte, error) {
+	limit = min(limit, cmp.Or(x.maxBody, limit))
+	if x.reserved = int64(limit); x.r.ContentLength >= 0 {
+		x.reserved = min(x.reserved, x.r.ContentLength)
+	}
+	if b := x.server.browser; b.bytes.Add(x.reserved) > b.maxBytes && !x.arrived {
+		return nil, cloakroom.ErrOverloaded
+	}
+	return x.readBody(limit)
+}
+
+// writeGranted serves PATCH and PUT /v1/subjects/{id}.
+func (x *exchange) writeGranted() error {
+	id, err := cloakroom.ParsePseudonym(bytesOf(x.id))
+	if err != nil {
+		return err
+	}
+	if securemem.Do(func() { err = x.decoder.patch(x.req.Body, &x.subject) }); err != nil {
+		return err
+	}
+	if mergesObjects(x.r.Header, x.subject.Fields) {
+		return errMergesObjects
+	}
+	done, err := x.server.grants.WriteGranted(x.ctx, &x.req, id, &x.subject, x.r.Method == http.MethodPut)
+	if err != nil {
+		return err
+	}
+	if done.Created {
+		return x.sendDeposited(http.StatusCreated, &done)
+	}
+	return x.sendDeposited(http.StatusOK, &done)
+}
+
+// demo passes a request to the demo's handler, and its whole answer back.
+func (x *exchange) demo() error {
+	r := *x.r
+	r.Body = http.NoBody
+	if x.r.ContentLength != 0 {
+		body, err := x.readBrowserBody(maxDemoBody)
+		if err != nil {
+			return err
+		}
+		r.Body = io.NopCloser(bytes.NewReader(body))
+	}
+	page := capture{header: make(http.Header), status: http.StatusOK}
+	x.server.browser.demo.ServeHTTP(&page, &r)
+	maps.Copy(x.header(), page.header)
+	contentType := page.header["Content-Type"]
+	if contentType == nil && page.status != http.StatusNoContent && page.status != http.StatusNotModified {
+		contentType = []string{http.DetectContentType(page.body.Bytes())}
+	}
+	return x.sendPlain(page.status, contentType, append(x.begin(), page.body.Bytes()...))
+}

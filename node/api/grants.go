@@ -1,0 +1,151 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"cloakroom"
+	"cloakroom/internal/duration"
+	"cloakroom/internal/httpspec"
+)
+
+// The lifetime of a browser grant.
+const (
+	defaultGrantTTL = 2 * time.Minute
+	MaxGrantTTL     = 10 * time.Minute
+)
+
+// Grants mints browser grants, and serves the calls that carry one. The rules of [Service] apply.
+type Grants interface {
+	MintGrant(ctx context.Context, req *Request, g *GrantRequest) (Granted, error)
+	// OpenGrant is like [Service.Authenticate] for a grant that comes from a page of that origin.
+	// It fills in the holder as far as it gets, also with an error.
+	OpenGrant(grant, origin []byte) (Holder, error)
+	// AdmitGrant counts one request against the limit of a caller that OpenGrant returned.
+	AdmitGrant(caller Caller) error
+	ResolveGranted(ctx context.Context, req *Request, q *Query, reply *ResolveReply) error
+	// WriteGranted stores a form. With put, the grant must be for a new person.
+	WriteGranted(ctx context.Context, req *Request, id cloakroom.Pseudonym, d *Deposit, put bool) (Deposited, error)
+}
+
+// GrantRequest asks for a browser grant. Without IDs, a write is for a new person.
+type GrantRequest struct {
+	Query
+	Origin, Domain []byte
+	TTL            time.Duration
+	Write          bool
+}
+
+// Granted is a browser grant.
+type Granted struct {
+	Grant   []byte
+	Expires time.Time
+	ID      cloakroom.Pseudonym // of a write
+}
+
+// Holder is the browser that has sent a grant.
+type Holder struct {
+	Caller    Caller // nil: the grant is not valid
+	ForOrigin bool   // this cluster made the grant for the page's origin, so the page may see the answer
+	MaxBody   int
+}
+
+var grantsResource = resource{post: &call{name: "grant-browser", serve: (*exchange).mintGrant, body: MaxResolveBytes}}
+
+// mintGrant serves POST /v1/browser-grants.
+func (x *exchange) mintGrant() error {
+	g, purpose := GrantRequest{TTL: defaultGrantTTL}, x.req.Purpose
+	if err := x.decoder.grantRequest(x.req.Body, &g, &purpose); err != nil {
+		return err
+	}
+	if err := x.setPurpose(purpose); err != nil {
+		return err
+	}
+	granted, err := x.server.grants.MintGrant(x.ctx, &x.req, &g)
+	if err != nil {
+		return err
+	}
+	defer clear(granted.Grant)
+	buf := append(append(x.begin(), `{"grant":"`...), granted.Grant...)
+	buf = granted.Expires.UTC().AppendFormat(append(buf, `","expires":"`...), time.RFC3339)
+	if g.Write {
+		buf = granted.ID.AppendText(append(buf, `","id":"`...))
+	}
+	return x.sendPlain(http.StatusOK, typeJSON, append(buf, `"}`...))
+}
+
+// grantRequest decodes {"ids"?,"fields","origin","form"?,"ttl"?,"write"?,"domain"?,"purpose"?,"partial_budget"?}.
+func (d *decoder) grantRequest(body []byte, g *GrantRequest, purpose *[]byte) error {
+	d.Reset(body)
+	clear(d.ids)
+	d.ids, d.names = d.ids[:0], d.names[:0]
+	d.partial.reset()
+	hasIDs := false
+	err := d.Object("an object", func(name []byte) (err error) {
+		switch string(name) {
+		case "ids":
+			hasIDs, err = true, d.idList(MaxResolveEntries)
+		case "fields":
+			err = d.nameList()
+		case "origin":
+			g.Origin, err = d.Text("an origin")
+		case "form":
+			g.Form, err = d.word("a form")
+		case "domain":
+			g.Domain, err = d.word("a domain")
+		case "purpose":
+			*purpose, err = d.word("a purpose")
+		case "write":
+			g.Write, err = d.boolean()
+		case "partial_budget":
+			g.PartialBudget, err = d.boolean()
+		case "ttl":
+			g.TTL, err = d.grantTTL()
+		default:
+			err = d.Fail("unknown member")
+		}
+		return err
+	})
+	if err == nil {
+		err = d.End()
+	}
+	if err != nil {
+		return err
+	}
+	g.Asked = len(d.ids)
+	g.IDs, g.Fields = d.distinct(), d.names
+	return g.check(hasIDs)
+}
+
+func (d *decoder) grantTTL() (time.Duration, error) {
+	text, err := d.Text("a duration such as 2m")
+	if err != nil {
+		return 0, err
+	}
+	ttl, err := duration.Parse(string(text))
+	if err != nil || ttl < time.Second || ttl > MaxGrantTTL {
+		return 0, malformed("ttl is a duration from 1s to 10m")
+	}
+	return ttl, nil
+}
+
+func (g *GrantRequest) check(hasIDs bool) error {
+	switch {
+	case len(g.Fields) == 0:
+		return malformed("fields is required and names at least one field")
+	case !httpspec.ValidOrigin(string(g.Origin)):
+		return malformed(httpspec.BadOrigin)
+	case !g.Write && len(g.IDs) == 0:
+		return malformed("ids is required and names at least one id")
+	case g.Write && hasIDs && len(g.IDs) != 1: // an empty list may be a person whom the application did not find
+		return malformed("a grant to write has one id, or no member ids for a new person")
+	case len(g.IDs) > cloakroom.MaxResolveIDs:
+		return tooMany(cloakroom.MaxResolveIDs, "distinct ids")
+	case g.Write && g.Form != nil:
+		return malformed("a grant to write has no form")
+	case g.Domain != nil && (!g.Write || hasIDs):
+		return malformed("only a grant for a new person has a domain")
+	}
+	return nil
+}

@@ -1,0 +1,42 @@
+package node
+
+import (
+	"crypto/tls"
+	"net"
+	"net/http"
+
+	"cloakroom/internal/elements"
+	"cloakroom/node/api"
+)
+
+// Browser configures the browser listener.
+type Browser struct {
+	TLS  *tls.Config  // nil: the same as the API has, if any
+	Demo http.Handler // serves /demo and below; nil: there is none
+}
+
+// ServeBrowsers is like [Node.Serve] for the listener that takes browser grants. It has its own
+// limits on connections and requests, so a flood there leaves the API its places.
+func (n *Node) ServeBrowsers(listener net.Listener, b Browser) error {
+	if b.TLS == nil {
+		b.TLS = n.apiTLS()
+	}
+	server, err := api.New(api.Config{
+		Service: n.service(), Grants: &n.front, Pool: n.memory.Pool(), Listener: listener, TLS: b.TLS,
+		Browser: &api.Browser{Script: elements.Script, Demo: b.Demo},
+		Limits:  n.cfg.Limits, Logger: n.cfg.Logger, Observe: n.metrics.Observe,
+	})
+	if err != nil {
+		return err
+	}
+	n.browser.Store(serve(server))
+	return nil
+}
+
+// OpenGrant implements api.Grants.
+func (f *frontDoor) OpenGrant(grant, origin []byte) (api.Holder, error) {
+	if err := f.node.Stage().Err(); err != nil {
+		return api.Holder{}, err
+	}
+	return f.Service.OpenGrant(grant, origin)
+}
