@@ -1316,6 +1316,7 @@ components:
       properties:
         people: { type: array, items: { $ref: "#/components/schemas/SeenPerson" } }
         next: { type: string, description: "Absent on the last page." }
+        refused_actors: { type: array, maxItems: 1000, items: { type: string }, description: "The actors whom a budget has refused. Only on the first page of a query by principal." }
         from: { type: string, format: date-time }
         to: { type: string, format: date-time }
         logs: { type: array, items: { type: string }, description: "The nodes whose logs were searched." }

@@ -176,6 +176,9 @@ func (a *app) printSeen(page *client.Seen, q *client.SeenQuery) error {
 	for _, p := range page.People {
 		row(p.ID, p.First.Format(time.RFC3339), p.Last.Format(time.RFC3339), strings.Join(p.Actions, ","), strings.Join(p.Fields, ","))
 	}
+	for _, actor := range page.RefusedActors {
+		defer fmt.Fprintf(a.err, "A budget has refused the actor %s, as the service names them.\n", printable(actor))
+	}
 	if q.Actor != "" && page.Next == "" {
 		defer fmt.Fprintln(a.err, actorNote)
 	}

@@ -43,6 +43,7 @@ a second person's approval. Principals list shows the budgets and what was used.
 				return usage(err)
 			}
 			if err == nil {
+				defer a.warnOfGrant(c.Context(), server, args[0])
 				_, err = fmt.Fprintf(a.out, "The change to the budgets of %s is in force.\n", args[0])
 			}
 			return err

@@ -24,7 +24,7 @@ func TestAdviceAtABudget(t *testing.T) {
 		})
 	}
 	raise := func(action string) {
-		_, command, _ := strings.Cut(action, "`cloakroom ")
+		_, command, _ := strings.Cut(action, "run `cloakroom ")
 		n1.Do("access", strings.Fields(strings.Replace(command, "PEOPLE/WINDOW`", "10/1h", 1))...)
 	}
 	read("anna", 1, 200)

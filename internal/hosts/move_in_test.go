@@ -38,8 +38,9 @@ assert.equal(await shop.signUp(cloakroom, { name: "Other", email: "ZOE@shop.exam
 assert.ok(await shop.signUp(cloakroom, { name: null, email: "new@shop.example", passwordHash: "h" }));
 await assert.rejects(cloakroom.update(zoe.pseudonym, { email: "x@shop.example" }), { code: "value-taken" });
 await assert.rejects(cloakroom.update(zoe.pseudonym, { email: "no address" }), { code: "schema" });
-assert.deepEqual(names(await shop.ordersByName(staff, "mullerb")), ["émile Mullerbach", 'Zoë "Z" Müllerbach, Jr.']);
-assert.deepEqual(await shop.ordersByName(staff, "nobody"), []);
+assert.deepEqual(names((await shop.ordersByName(staff, "mullerb")).orders), ["émile Mullerbach", 'Zoë "Z" Müllerbach, Jr.']);
+assert.deepEqual(await shop.ordersByName(staff, "nobody"), { orders: [], more: false });
+assert.ok((await shop.ordersByName(staff, "kundin")).more);
 await shop.deleteAccount(staff, zoe);
 await shop.deleteAccount(cloakroom, await shop.userByEmail(cloakroom, "kundin2@shop.example"));
 assert.match(names(await shop.newestOrders(staff)).slice(0, 5).join("|"), /^=1\+1\|Customer ....\|émile Mullerbach\|Customer ....\|Kundin Nr19996$/);
@@ -88,7 +89,7 @@ func TestClientsMoveAShop(t *testing.T) {
 	if code != 0 {
 		t.Fatal(trouble)
 	}
-	r.enter(t, "cloakroom audit query --token-file cloakroom-data/auditor.token --actor staff-7 --subject "+strings.TrimSpace(zoe)+" | grep -c staff-7\n3")
+	r.enter(t, "cloakroom audit query --token-file cloakroom-data/auditor.token --actor staff-7 --subject "+strings.TrimSpace(zoe)+" | grep -c staff-7\n4")
 	r.enter(t, `psql -qc CHECKPOINT && ! grep -rl shop.example $(psql -Atc "SELECT current_setting('data_directory') || '/' || pg_relation_filepath('users')") cloakroom-data`)
 	r.enter(t, "! pg_dump | grep -i -e shop.example -e llerbach")
 }

@@ -78,6 +78,8 @@ type SeenQuery struct {
 type Seen struct {
 	People []SeenPerson `json:"people"`         // by id
 	Next   string       `json:"next,omitempty"` // empty on the last page
+	// RefusedActors are up to 1,000 actors whom a budget has refused. They are on the first page of a query by principal.
+	RefusedActors []string `json:"refused_actors,omitempty"`
 	AuditCoverage
 }
 

@@ -90,6 +90,17 @@ func budgetUse(spending *directory.Spending, p *directory.Principal) (list []sys
 	return list
 }
 
+// overdrawn warns of each budget that was tightened below the people who count against it.
+func overdrawn(p *directory.Principal, used []sysapi.BudgetUse) (warnings []string) {
+	for i, b := range p.Grant.Budgets {
+		if used[i].People > b.People {
+			warnings = append(warnings, fmt.Sprintf("%d people count against the budget %v, so it can read nobody for up to one window: wait, or run `cloakroom principals budget %s` with a larger one",
+				used[i].People, b, p.Name))
+		}
+	}
+	return warnings
+}
+
 // fullestBudgets returns the used share of each principal's fullest budget.
 func fullestBudgets(spending *directory.Spending, view *directory.View) map[string]float64 {
 	shares := make(map[string]float64)

@@ -189,7 +189,7 @@ func (d *Desk) Principals(context.Context) ([]sysapi.Principal, error) {
 		list[i] = sysapi.Principal{Grant: namedGrant(view, p.Name, &p.Grant), State: principalState(p, now), Tokens: tokensOf(p, now)}
 		list[i].Used = budgetUse(d.cluster.Budgets().Spending(), p)
 		if !p.Revoked {
-			list[i].Warnings = grantWarnings(view, p)
+			list[i].Warnings = append(grantWarnings(view, p), overdrawn(p, list[i].Used)...)
 		}
 	}
 	return list, nil

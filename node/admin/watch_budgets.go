@@ -32,7 +32,7 @@ func (d *Desk) budgetWarnings() (list []cluster.Warning) {
 				continue
 			}
 			list = append(list, cluster.Warning{Kind: sysapi.WarnBudget, Text: fmt.Sprintf("%s has refused an actor of %s at the budget %v", d.cfg.Name, p.Name, r.Budget),
-				Action: "if each actor needs more, run `cloakroom principals update " + p.Name + " --actor-budget PEOPLE/WINDOW`"})
+				Action: "`audit query --principal " + p.Name + "` names the actor; if each actor needs more, run `cloakroom principals update " + p.Name + " --actor-budget PEOPLE/WINDOW`"})
 		}
 		for _, b := range p.Grant.Budgets {
 			if people, _ := budgets.Spending().Used(p.Name, b); slices.Contains(full, b) || leads && people >= b.People {

@@ -48,6 +48,8 @@ type Query struct {
 	Actor     string
 	// History also asks for the lines of [Reads.Write], and for the actor of each line.
 	History bool
+	// Refused also asks for the actors whom a budget has refused under Principal.
+	Refused bool
 }
 
 // Line is a line that a [Search] found.
@@ -66,10 +68,11 @@ type Line struct {
 // can tell where lines are missing or were changed. Call Shelf or Memory, once.
 type Search struct {
 	Query
-	Keys      Keys
-	ActorKeys ActorKeys // History needs them
-	Now       time.Time // zero: not known
-	Found     func(*Line)
+	Keys         Keys
+	ActorKeys    ActorKeys // History needs them
+	Now          time.Time // zero: not known
+	Found        func(*Line)
+	FoundRefused func(actor string)
 	// Anchors loses those that the search finds, and those in files outside the span.
 	Anchors []Anchor
 	// Gaps says in words why lines may be missing from the result.
@@ -218,6 +221,9 @@ var errLine = errors.New("it is malformed")
 // match reports a line if the query asks for it. It decodes only those lines.
 func (s *Search) match(covered []byte) error {
 	front, people, read := bytes.Cut(covered, []byte(peopleKey))
+	if err := s.matchRefused(front); err != nil {
+		return err
+	}
 	names := read
 	if !read && s.History {
 		front, people, names = bytes.Cut(covered, []byte(subjectsKey))
@@ -244,6 +250,24 @@ func (s *Search) match(covered []byte) error {
 	}
 	if err == nil {
 		s.Found(line)
+	}
+	return err
+}
+
+// matchRefused reports the actor of a line in which a budget has refused somebody.
+func (s *Search) matchRefused(front []byte) error {
+	if !s.Refused {
+		return nil
+	}
+	_, actor, has := bytes.Cut(front, []byte(`,"actor":"`))
+	if !has || !s.Meets(s.last, s.last) || !bytes.Contains(front, s.by) ||
+		!bytes.Contains(front, []byte(`,"outcome":"budget"`)) && !bytes.Contains(front, []byte(`,"over_budget":`)) {
+		return nil
+	}
+	actor, _, _ = bytes.Cut(actor, []byte(`"`))
+	name, err := decryptActor(&s.actorKey, string(actor))
+	if err == nil {
+		s.FoundRefused(name)
 	}
 	return err
 }

@@ -36,6 +36,7 @@ type answer struct {
 	More   bool // there are more rows than the limit
 	Logs   []searched
 
+	Refused   []string `json:",omitempty"` // actors, sorted
 	MoreCalls bool
 	History   bool // the node knows that member of a query, and the actor
 }

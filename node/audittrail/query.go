@@ -67,7 +67,7 @@ func (t *Trail) about(ctx context.Context, id cloakroom.Pseudonym, query audit.Q
 // Seen returns one page of the people whom a principal has read, at any node. after is nil
 // for the first page. It checks no rights.
 func (t *Trail) Seen(ctx context.Context, principal string, from, to time.Time, after *cloakroom.Pseudonym) sysapi.Seen {
-	return t.list(ctx, &question{Query: audit.Query{Span: audit.Span{From: from, To: to}, Principal: principal}, After: after, Limit: t.rows(sightingBytes)})
+	return t.list(ctx, &question{Query: audit.Query{Span: audit.Span{From: from, To: to}, Principal: principal, Refused: after == nil}, After: after, Limit: t.rows(sightingBytes)})
 }
 
 // SeenByActor is like [Trail.Seen] for the people whom an actor has read or changed.
@@ -81,7 +81,7 @@ func (t *Trail) list(ctx context.Context, q *question) sysapi.Seen {
 	if name := q.Query.Principal; name != "" && t.cluster.Directory().PrincipalNamed(name) == nil { // not an error: a recovery can lose one
 		c.gap("", "the cluster knows no principal of this name")
 	}
-	seen := sysapi.Seen{People: make([]sysapi.SeenPerson, len(found.People)), AuditCoverage: c.AuditCoverage}
+	seen := sysapi.Seen{People: make([]sysapi.SeenPerson, len(found.People)), RefusedActors: found.Refused, AuditCoverage: c.AuditCoverage}
 	for i, s := range found.People {
 		seen.People[i] = sysapi.SeenPerson{ID: s.ID.String(), First: time.UnixMicro(s.First).UTC(), Last: time.UnixMicro(s.Last).UTC(), Fields: s.Fields, Actions: s.Actions}
 		if found.More {

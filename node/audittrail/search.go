@@ -24,7 +24,7 @@ func (t *Trail) search(ctx context.Context, q *question) *answer {
 	found := newTally(q)
 	of := func(node string) *audit.Search {
 		anchors := slices.DeleteFunc(slices.Clone(q.Anchors), func(a audit.Anchor) bool { return a.Node != node })
-		return &audit.Search{Query: q.Query, Keys: t.keys, ActorKeys: t.actorKeys, Now: t.cfg.Now(), Found: found.addLine, Anchors: anchors}
+		return &audit.Search{Query: q.Query, Keys: t.keys, ActorKeys: t.actorKeys, Now: t.cfg.Now(), Found: found.addLine, FoundRefused: found.addRefused, Anchors: anchors}
 	}
 	logs := []searched{t.searchOwn(ctx, of(t.cfg.Node))}
 	if t.cfg.File != "" {

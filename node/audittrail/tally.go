@@ -25,6 +25,7 @@ type tally struct {
 
 	actorBytes, callBytes int
 	moreCalls             bool
+	refused               []string
 }
 
 // extraBytes bounds the JSON of the actors in reads, and that of the calls. A byte of an
@@ -68,11 +69,23 @@ func (t *tally) addAnswer(a *answer) {
 	for _, r := range a.Reads {
 		t.addReading(r)
 	}
+	for _, actor := range a.Refused {
+		t.addRefused(actor)
+	}
 	for _, c := range a.Calls {
 		t.addCall(c)
 	}
 	for _, s := range a.People {
 		t.addSighting(s)
+	}
+}
+
+// maxRefused bounds the actors in an answer whom a budget has refused.
+const maxRefused = 1000
+
+func (t *tally) addRefused(actor string) {
+	if len(t.refused) < maxRefused {
+		t.refused = union(t.refused, []string{actor})
 	}
 }
 
@@ -144,7 +157,7 @@ func (t *tally) answer() *answer {
 	slices.SortFunc(a.Calls, func(x, y sysapi.HistoryEntry) int {
 		return cmp.Or(x.Time.Compare(y.Time), cmp.Compare(x.Action, y.Action))
 	})
-	a.More, a.MoreCalls = t.more, t.moreCalls
+	a.More, a.MoreCalls, a.Refused = t.more, t.moreCalls, t.refused
 	return a
 }
 

@@ -66,7 +66,8 @@ function warner() {
   return (/** @type {CloakroomError} */ error) => {
     if (performance.now() < quietUntil.get(error.code)) return;
     quietUntil.set(error.code, performance.now() + 60_000);
-    process.emitWarning(error);
+    // Under Jest, an Error of this realm is none for emitWarning, which then throws.
+    process.emitWarning(error.message, { type: error.name, code: error.code });
   };
 }
 

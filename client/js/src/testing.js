@@ -6,7 +6,9 @@ const { spawn } = process.getBuiltinModule?.("node:child_process") ?? require("n
 const START_TIMEOUT = 60_000;
 
 /** @type {typeof api.startNode} */
-async function startNode({ program = process.env.CLOAKROOM_PROGRAM || "cloakroom", schema, budget = [] } = {}) {
+async function startNode(options = {}) {
+  const { program = process.env.CLOAKROOM_PROGRAM || "cloakroom", schema, budget = [], ...others } = options;
+  for (const name in others) throw new TypeError(`startNode has no option "${name}"`);
   // The system closes the node's standard input when this process ends, however it ends.
   const args = ["dev", "--listen=127.0.0.1:0", "--watch-stdin"];
   if (schema) args.push(`--schema=${schema}`);

@@ -5,6 +5,13 @@ import { inspect } from "node:util";
 import { Cloakroom, label } from "cloakroom-client";
 import { connect, everyoneIsAda, fake, hangUp, ID, json, problem, silent, stored, until } from "./fakes.js";
 
+test("the default warning is text, because Jest's errors belong to another realm", async (t) => {
+  const warn = t.mock.method(process, "emitWarning", () => {});
+  const client = new Cloakroom({ addresses: "http://127.0.0.1:1", token: () => "" });
+  assert.equal(await client.name(ID), label(ID));
+  assert.equal(typeof warn.mock.calls[0].arguments[0], "string");
+});
+
 test("a label shows four digits of a UUID and nothing of other text", () => {
   assert.equal(label(ID.toUpperCase()), "Customer 63b6");
   assert.equal(label(`{${ID}}`, "Guest"), "Guest 63b6");

@@ -234,8 +234,8 @@ func (imp *Importer) Run(ctx context.Context) (Summary, error) {
 	} else if err == nil && summary.Untied > 0 {
 		err = ErrUntied
 	}
-	if complete && imp.cfg.Restore && imp.met < len(imp.cfg.Journal.done) {
-		imp.cfg.Note(fmt.Sprintf("%d people of the map are not in the file, so this run could not restore them.", len(imp.cfg.Journal.done)-imp.met))
+	if complete && imp.cfg.Journal != nil {
+		imp.noteMap(&summary)
 	}
 	if imp.cfg.Journal != nil {
 		unused := !imp.begun.Load() && !imp.cfg.Journal.resumed
@@ -244,6 +244,20 @@ func (imp *Importer) Run(ctx context.Context) (Summary, error) {
 		}
 	}
 	return summary, err
+}
+
+// noteMap says where the cluster may differ from the file after a complete run.
+func (imp *Importer) noteMap(s *Summary) {
+	absent := len(imp.cfg.Journal.done) - imp.met
+	switch {
+	case absent > 0 && imp.cfg.Restore:
+		imp.cfg.Note(fmt.Sprintf("%d people of the map are not in the file, so this run could not restore them.", absent))
+	case absent > 0:
+		imp.cfg.Note(fmt.Sprintf("%d people of the map are not in the file. They stay stored, with their unique values, until you erase them.", absent))
+	}
+	if s.Skipped > 0 && !imp.cfg.Restore && !imp.cfg.Journal.resumed {
+		imp.cfg.Note("Skipped rows keep the values of their first import. If you have changed one since, update that person.")
+	}
 }
 
 func (imp *Importer) run(ctx context.Context) error {
