@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/base64"
@@ -23,6 +24,7 @@ import (
 // devFlags are the flags of dev.
 type devFlags struct {
 	listen, token, caOut, schema string
+	browserListen                string
 	memoryLock, memoryLimit      string
 	nodes                        nodeCount
 	people                       int
@@ -57,6 +59,9 @@ request. Use dev kill and dev restart in another terminal to simulate a crash.
   3 nodes       all hold every value; the cluster survives one crash
   4 or 5 nodes  three hold each value; a second crash may stop some shards
 
+With --browser-listen the nodes also serve browsers, on that port and those after
+it. The output then has a line "browser URL" for each node.
+
 A person has a different pseudonym in each --domain; deposit --issuer shows that.
 
 A token given with --token can be seen by every user of this machine;
@@ -70,6 +75,7 @@ standard input open. The first two lines of output are "ready URL" and "token TO
 	c.PersistentFlags().StringVar(&a.control, "control", os.Getenv("CLOAKROOM_CONTROL"), "unix socket that controls a dev process; derived from its first port if not given (CLOAKROOM_CONTROL)")
 	flags := c.Flags()
 	flags.StringVar(&f.listen, "listen", defaultAddr, "address to listen on; port 0 takes any free one")
+	flags.StringVar(&f.browserListen, "browser-listen", "", "address on which to serve browsers; port 0 takes any free one; off if not given")
 	f.nodes = 1
 	flags.Var(&f.nodes, "nodes", fmt.Sprintf("number of nodes, 1 to %d", maxDevNodes))
 	flags.StringVar(&f.token, "token", "", "token of the one principal")
@@ -148,10 +154,14 @@ func (a *app) runDev(ctx context.Context, f *devFlags) error {
 		return usage(err)
 	}
 	if f.tls {
-		if cfg.TLS, err = devTLS(f.listen, f.caOut); err != nil {
+		if cfg.TLS, err = devTLS(f.caOut, f.listen, cmp.Or(f.browserListen, f.listen)); err != nil {
 			return err
 		}
 	}
+	if nodes.browsers, err = listenForBrowsers(f.browserListen, int(f.nodes), cfg.TLS); err != nil {
+		return err
+	}
+	defer nodes.browsers.close()
 	nodes.config, nodes.hooks = func() node.Config { return cfg }, &f.hooks
 	if err := nodes.start(ctx); err != nil {
 		return errors.Join(err, nodes.close())
@@ -178,6 +188,11 @@ func untilClosed(ctx context.Context, in io.Reader) context.Context {
 // serveDev takes orders and says that all is ready, until ctx ends.
 func (a *app) serveDev(ctx context.Context, f *devFlags, nodes *fleet, token []byte) error {
 	urlOf := func(addr string) string { return devURL(addr, f.tls) }
+	for i, n := range nodes.living() {
+		if err := nodes.browsers.nodeStarted(i, n); err != nil {
+			return err
+		}
+	}
 	if f.nodes > 1 || a.control != "" {
 		orders, err := startControl(nodes, urlOf, a.control, nodes.seats[0].listen)
 		if err != nil {
@@ -189,7 +204,7 @@ func (a *app) serveDev(ctx context.Context, f *devFlags, nodes *fleet, token []b
 	if err := a.devPeople(ctx, f, list[0].URL, token); err != nil {
 		return err
 	}
-	a.printReady(f, list, token)
+	a.printReady(f, list, nodes.browsers.urls(), token)
 	<-ctx.Done()
 	return nil
 }
@@ -228,13 +243,23 @@ func (a *app) devConfig(f *devFlags, token []byte) (node.Config, error) {
 	if f.people < 0 {
 		faults = append(faults, errors.New("--people is negative"))
 	}
-	host, _, err := net.SplitHostPort(f.listen)
-	if err != nil {
-		faults = append(faults, fmt.Errorf("--listen: want HOST:PORT"))
-	} else if ip := net.ParseIP(host); !f.tls && !f.noTLS && host != "localhost" && !ip.IsLoopback() {
-		faults = append(faults, errors.New("--listen: beyond the loopback interface, token and values would travel in clear: add --tls, or --no-tls in a container"))
+	faults = append(faults, f.checkListen("--listen", f.listen))
+	if f.browserListen != "" {
+		faults = append(faults, f.checkListen("--browser-listen", f.browserListen))
 	}
 	return cfg, errors.Join(faults...)
+}
+
+// checkListen refuses an address beyond loopback, unless a flag has decided about TLS.
+func (f *devFlags) checkListen(flag, addr string) error {
+	host, _, err := net.SplitHostPort(addr)
+	if err != nil {
+		return fmt.Errorf("%s: want HOST:PORT", flag)
+	}
+	if !f.tls && !f.noTLS && host != "localhost" && !net.ParseIP(host).IsLoopback() {
+		return fmt.Errorf("%s: beyond the loopback interface, token and values would travel in clear: add --tls, or --no-tls in a container", flag)
+	}
+	return nil
 }
 
 // lockWhatCanBe has nodes that need not lock their memory do without where the
@@ -284,7 +309,7 @@ func devURL(addr string, tls bool) string {
 
 // printReady says where the nodes are and what to try first. The first line is
 // for programs that wait for it.
-func (a *app) printReady(f *devFlags, nodes []placed, token []byte) {
+func (a *app) printReady(f *devFlags, nodes []placed, browsers []string, token []byte) {
 	url := nodes[0].URL
 	fmt.Fprintf(a.out, "ready %s\n", url)
 	bearer, cacert, data := string(token), "", `'{"fields":{"display_name":"Ada Lovelace"}}'`
@@ -307,6 +332,9 @@ func (a *app) printReady(f *devFlags, nodes []placed, token []byte) {
 	}
 	for _, n := range nodes[1:] {
 		fmt.Fprintf(a.out, "node %d %s\n", n.Node, n.URL)
+	}
+	for _, url := range browsers {
+		fmt.Fprintf(a.out, "browser %s\n", url)
 	}
 	curl := fmt.Sprintf("curl -sS%s -H 'Authorization: Bearer %s' -H 'Content-Type: application/json'", cacert, bearer)
 	fmt.Fprint(a.out, "\nThe token may do everything and nothing is kept: for trying out only. Begin with\n\n")

@@ -18,8 +18,8 @@ import (
 
 // devTLS makes a certificate for one run of dev and writes it to caOut, so
 // that clients can trust it. The private key stays in memory.
-func devTLS(listen, caOut string) (*tls.Config, error) {
-	secure, err := selfSigned("cloakroom dev", listen)
+func devTLS(caOut string, listen ...string) (*tls.Config, error) {
+	secure, err := selfSigned("cloakroom dev", listen...)
 	if err != nil {
 		return nil, err
 	}
@@ -34,13 +34,12 @@ func devTLS(listen, caOut string) (*tls.Config, error) {
 	return secure, nil
 }
 
-// selfSigned makes a key and a certificate for the host of listen.
-func selfSigned(name, listen string) (*tls.Config, error) {
+// selfSigned makes a key and a certificate for the hosts of listen.
+func selfSigned(name string, listen ...string) (*tls.Config, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, fmt.Errorf("make certificate: %w", err)
 	}
-	host, _, _ := net.SplitHostPort(listen)
 	now := time.Now()
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(now.UnixNano()),
@@ -52,10 +51,13 @@ func selfSigned(name, listen string) (*tls.Config, error) {
 		DNSNames:    []string{"localhost"},
 		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback},
 	}
-	if ip := net.ParseIP(host); ip != nil {
-		template.IPAddresses = append(template.IPAddresses, ip)
-	} else {
-		template.DNSNames = append(template.DNSNames, host)
+	for _, addr := range listen {
+		host, _, _ := net.SplitHostPort(addr)
+		if ip := net.ParseIP(host); ip != nil {
+			template.IPAddresses = append(template.IPAddresses, ip)
+		} else if host != "" {
+			template.DNSNames = append(template.DNSNames, host)
+		}
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {

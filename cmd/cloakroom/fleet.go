@@ -24,6 +24,8 @@ type fleet struct {
 	config func() node.Config // of any node, without what its seat says
 	hooks  *devHooks
 
+	browsers *browserPorts
+
 	mu    sync.Mutex
 	seats []*seat
 }
@@ -50,26 +52,36 @@ const (
 // newFleet seats n nodes: the first listens on address listen, the others on
 // the ports after it, or all of them on any free one if it has port 0.
 func newFleet(n int, listen string) (*fleet, error) {
-	host, text, err := net.SplitHostPort(listen)
+	addrs, err := consecutive(listen, n)
 	if err != nil {
-		return nil, errors.New("--listen: want HOST:PORT")
+		return nil, fmt.Errorf("--listen: %w", err)
 	}
-	port, err := strconv.ParseUint(text, 10, 16)
-	if err != nil || port > 0 && port+uint64(n)-1 > 1<<16-1 {
-		return nil, fmt.Errorf("--listen: want a port from 0 to %d", 1<<16-n)
-	}
-	f := &fleet{}
-	for i := range n {
-		s := &seat{name: fmt.Sprintf("n%d", i+1), listen: listen, state: dead}
-		if port > 0 {
-			s.listen = net.JoinHostPort(host, strconv.FormatUint(port+uint64(i), 10))
-		}
+	f := &fleet{browsers: &browserPorts{}}
+	for i, addr := range addrs {
+		s := &seat{name: fmt.Sprintf("n%d", i+1), listen: addr, state: dead}
 		if n > 1 {
 			s.cluster = "127.0.0.1:0" // they are all here
 		}
 		f.seats = append(f.seats, s)
 	}
 	return f, nil
+}
+
+// consecutive returns n addresses with the port of first and those after it. Port 0 stays 0.
+func consecutive(first string, n int) ([]string, error) {
+	host, text, err := net.SplitHostPort(first)
+	if err != nil {
+		return nil, errors.New("want HOST:PORT")
+	}
+	port, err := strconv.ParseUint(text, 10, 16)
+	if err != nil || port > 0 && port+uint64(n)-1 > 1<<16-1 {
+		return nil, fmt.Errorf("want a port from 0 to %d", 1<<16-n)
+	}
+	addrs := slices.Repeat([]string{first}, n)
+	for i := 0; i < n && port > 0; i++ {
+		addrs[i] = net.JoinHostPort(host, strconv.FormatUint(port+uint64(i), 10))
+	}
+	return addrs, nil
 }
 
 // start brings all nodes up, the founder first. Their ports are taken before
@@ -265,7 +277,7 @@ func (f *fleet) kill(number int, force bool) error {
 		return fmt.Errorf("%w: without node %d %s would lose the majority of %s replicas, for good; %s",
 			errUnsafe, number, some(risk), whose(risk), f.remedy(s))
 	}
-	err = s.node.Kill()
+	err = errors.Join(s.node.Kill(), f.browsers.nodeDied(number-1))
 	f.leave(s, dead)
 	return err
 }
@@ -361,8 +373,9 @@ func (f *fleet) restart(ctx context.Context, number int, tell func(done, of int)
 		f.leave(s, dead)
 		return err
 	}
+	err = f.browsers.nodeStarted(number-1, s.node)
 	f.leave(s, alive)
-	return f.settle(ctx, tell)
+	return errors.Join(err, f.settle(ctx, tell))
 }
 
 // list tells how all nodes are.

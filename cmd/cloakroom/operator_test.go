@@ -43,7 +43,7 @@ func TestOperatorScripts(t *testing.T) {
 // testCertificate is one of its own, as `dev --tls` makes it.
 func testCertificate(t *testing.T) tls.Certificate {
 	t.Helper()
-	conf, err := devTLS("127.0.0.1:0", filepath.Join(t.TempDir(), "ca.pem"))
+	conf, err := devTLS(filepath.Join(t.TempDir(), "ca.pem"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -61,7 +61,7 @@ var plan = map[string][]string{
 	"bench/cmd":         {"bench"},
 	"bench/bareraft":    {},
 	"bench/replicas":    {"", "cluster", "cluster/*", "node/record", "securemem", "securemem/keyring"}, // three nodes without their front doors
-	"cmd/cloakroom":     {"", "node", "node/audit", "client", "bench", "internal/people", "internal/sysapi", "internal/problem", "cmd/cloakroom/*"},
+	"cmd/cloakroom":     {"", "node", "node/audit", "client", "bench", "internal/elements", "internal/people", "internal/sysapi", "internal/problem", "cmd/cloakroom/*"},
 
 	"node/internal/fold":   {},
 	"node/internal/search": {"", "cluster/command", "node/internal/fold", "node/record", "securemem"},
