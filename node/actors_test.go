@@ -142,6 +142,8 @@ func TestThePersonsHistoryNamesTheActor(t *testing.T) {
 	do(anna, "DELETE", "/v1/subjects/"+first.ID, "")
 	do(bert, "POST", "/v1/subjects/batch", `{"subjects":[{"id":"`+first.ID+`",`+ada[1:]+`,`+ada+`]}`)
 
+	do(bert, "POST", "/v1/subjects/sources", `{"issuer":"i","subjects":[{"id":"`+first.ID+`","subject":"a"},{"id":"`+other.ID+`","subject":"b"}]}`)
+
 	tell := func(actor string) string {
 		found := h.node.Trail().History(t.Context(), idOf(t, alias.ID), sysapi.ReadersQuery{Actor: actor})
 		var rows []string
@@ -154,7 +156,7 @@ func TestThePersonsHistoryNamesTheActor(t *testing.T) {
 		return strings.NewReplacer(anna, "A", bert, "B").Replace(fmt.Sprint(found.Gaps, found.HistoryGaps, " ", strings.Join(rows, ", ")))
 	}
 	for actor, want := range map[string]string{
-		"":     "[] [] resolve A, resolve B, report , deposit A ok, deposit B ok, lookup B ok, update A ok, hold B ok, erase A held, lift-hold B ok, erase A ok, deposit B intent",
+		"":     "[] [] resolve A, resolve B, report , deposit A ok, deposit B ok, lookup B ok, update A ok, hold B ok, erase A held, lift-hold B ok, erase A ok, deposit B intent, tie B intent",
 		anna:   "[] [] resolve A, deposit A ok, update A ok, erase A held, erase A ok",
 		"Anna": "[] [] ",
 	} {

@@ -45,9 +45,12 @@ func (r Rights) TieBatch(ctx context.Context, req *api.Request, batch *api.Check
 	if err == nil {
 		s.proposeTies(ctx, ties, tied)
 	}
-	for _, holds := range tied {
-		if holds {
-			entry.Found++
+	if err == nil { // the outcome names only those whose tie holds
+		entry.Subjects = entry.Subjects[:0]
+	}
+	for i, holds := range tied {
+		if holds && err == nil {
+			entry.Found, entry.Subjects = entry.Found+1, append(entry.Subjects, batch.People[i].ID)
 		}
 	}
 	entry.Missing = len(tied) - entry.Found
