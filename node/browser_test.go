@@ -122,6 +122,7 @@ func TestAGrantAllowsNothingElse(t *testing.T) {
 	}
 	for _, other := range []string{
 		resolving(`"display_name"`, ids[0]), resolving(`"display_name"`, ids...), resolving(`"display_name"`, ids[1:]...),
+		resolving(`"display_name"`, ids[0], ids[1], ids[2], strings.ToUpper(ids[2])), // a repeated id must not cancel out in the hash
 		resolving(`"display_name","email"`, ids[:2]...), resolving(`"no_such_field"`, ids[:2]...), `{"form":"plain",` + body[1:], `{"purpose":"support",` + body[1:],
 	} {
 		page.call("POST", "/v1/resolve", other, g.headers()...).want(t, 403, "").seenByPage(t, true)

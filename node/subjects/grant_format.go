@@ -2,12 +2,11 @@ package subjects
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
+	"crypto/subtle"
 	"encoding/base64"
 	"encoding/binary"
-	"slices"
 
 	"cloakroom"
 	"cloakroom/node/api"
@@ -110,18 +109,17 @@ func openGrant(cipher *securemem.AEAD, text []byte) *browserGrant {
 		kind: grantKind(b[68]), form: policy.Form(b[69] & 127), fresh: b[69]&128 != 0}}
 }
 
-// hashIDs sorts distinct ids, and returns the first half of their SHA-256.
-func hashIDs(ids []cloakroom.Pseudonym) (hash [16]byte) {
-	securemem.Do(func() {
-		slices.SortFunc(ids, func(a, b cloakroom.Pseudonym) int {
-			if order := cmp.Compare(binary.BigEndian.Uint64(a[:]), binary.BigEndian.Uint64(b[:])); order != 0 {
-				return order
-			}
-			return bytes.Compare(a[8:], b[8:])
-		})
-		sum := sha256.Sum256(securemem.ViewBlocks(ids))
-		hash = [16]byte(sum[:])
-	})
+// hashIDs returns the XOR of the AES encryptions of distinct ids. That is a keyed hash of a set
+// (Clarke et al., "Incremental Multiset Hash Functions", 2003: MSet-XOR-Hash). It needs no
+// nonce, because nobody sees it outside a sealed grant. Sorting and SHA-256 would add a
+// quarter to a resolve (BenchmarkPageOf100 in package node).
+func hashIDs(cipher *securemem.Block, ids []cloakroom.Pseudonym) (hash [16]byte) {
+	blocks := make([]cloakroom.Token, len(ids))
+	defer clear(blocks)
+	cipher.EncryptAll(securemem.ViewBlocks(blocks), securemem.ViewBlocks(ids))
+	for i := range blocks {
+		subtle.XORBytes(hash[:], hash[:], blocks[i][:])
+	}
 	return hash
 }
 

@@ -86,7 +86,7 @@ func (s *Service) authorizeMint(c *caller, entry *gate.Entry, req *api.Request, 
 func (s *Service) bindGrant(ctx context.Context, g *browserGrant, entry *gate.Entry, want *api.GrantRequest) (err error) {
 	switch g.kind {
 	case grantRead:
-		g.people, g.number = hashIDs(want.IDs), uint16(len(want.IDs))
+		g.people, g.number = hashIDs(s.keys.GrantIDCipher(), want.IDs), uint16(len(want.IDs))
 		if !want.PartialBudget {
 			return s.gate.Charge(ctx, entry, want.IDs...)
 		}

@@ -77,7 +77,7 @@ func (s *Service) ResolveGranted(ctx context.Context, req *api.Request, q *api.Q
 	switch g := c.browser; {
 	case g.kind != grantRead:
 		return notGranted("writing, and reads nothing")
-	case hashIDs(q.IDs) != g.people:
+	case len(q.IDs) != int(g.number) || hashIDs(s.keys.GrantIDCipher(), q.IDs) != g.people:
 		return notGranted("other people: send all of its ids, and no others")
 	case g.fresh && s.now().Unix() <= g.minted+freshSeconds:
 		req.Level = cloakroom.Linearizable

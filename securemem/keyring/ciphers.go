@@ -31,6 +31,9 @@ func (k *Keyring) SlotCipher() *securemem.Block { return k.slot }
 // GrantCipher returns XChaCha20-Poly1305 under the key of browser grants. The keyring owns it.
 func (k *Keyring) GrantCipher() *securemem.AEAD { return k.grants }
 
+// GrantIDCipher returns the cipher for the hash of a browser grant's people. The keyring owns it.
+func (k *Keyring) GrantIDCipher() *securemem.Block { return k.grantIDs }
+
 // TokenCipher is AES-256 under the token key of a field. The first call for a
 // field derives the key; later ones take no lock.
 func (k *Keyring) TokenCipher(f cloakroom.FieldNumber) (*securemem.Block, error) {

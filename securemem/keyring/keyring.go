@@ -71,6 +71,7 @@ type Keyring struct {
 	member   *mac                             // under the member key, built up front
 	logs     *mac                             // under the log key, built up front
 	grants   *securemem.AEAD                  // of browser grants, built up front
+	grantIDs *securemem.Block                 // for the hash of their people, built up front
 
 	// taking is held while a sealing number is taken, which may last; others
 	// can open meanwhile. It comes before mu.
@@ -186,6 +187,13 @@ func (k *Keyring) build(r *ring) (err error) {
 	if err != nil {
 		return err
 	}
+	err = k.derive(r.newest(requestKey).secret, "browser-grant-ids", nil, func(key []byte) (err error) {
+		k.grantIDs, err = k.cfg.Memory.NewBlock(key)
+		return err
+	})
+	if err != nil {
+		return err
+	}
 	if k.request, err = newMAC(k.cfg.Memory, r.newest(requestKey).secret); err != nil {
 		return err
 	}
@@ -257,6 +265,9 @@ func (k *Keyring) destroyCiphers() {
 	}
 	if k.grants != nil {
 		k.grants.Destroy()
+	}
+	if k.grantIDs != nil {
+		k.grantIDs.Destroy()
 	}
 	k.request.destroy()
 	k.creds.destroy()
