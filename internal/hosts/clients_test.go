@@ -117,7 +117,7 @@ func newClientApp(t *testing.T) *clientApp {
 	f := newFleet(t, nil)
 	n1 := f.Found("n1")
 	n1.declareSearch()
-	token := f.Principal(n1, "app", append(slices.Clone(clientGrant), "--action", "search")...)
+	token := f.Principal(n1, "app", append(slices.Clone(clientGrant), "--action", "search,delegate")...)
 	ward := f.Principal(n1, "ward", append(slices.Clone(clientGrant), "--actor-budget", "1/1h")...)
 	var addresses []string
 	for _, name := range []string{"n3", "n2"} {

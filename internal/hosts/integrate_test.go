@@ -107,6 +107,25 @@ func (r *guideReader) blocks(t *testing.T, page string) map[string]string {
 	return blocks
 }
 
+// saveFiles saves each code block of a page in the file that the comment in its first line names. It
+// returns those files, and the entries of the console blocks.
+func (r *guideReader) saveFiles(t *testing.T, page string) (files map[string]string, entries []string) {
+	text, err := os.ReadFile("../../docs/" + page)
+	must(t, err)
+	files, console := map[string]string{}, "\n"
+	for _, block := range fenced.FindAllStringSubmatch(r.local.Replace(string(text)), -1) {
+		if block[1] == "console" {
+			console += block[2]
+		} else {
+			files[strings.Fields(block[2])[1]] += block[2]
+		}
+	}
+	for name, text := range files {
+		r.save(t, name, text)
+	}
+	return files, strings.Split(console, "\n$ ")[1:]
+}
+
 // splitEntry returns a command with its indented lines, and a pattern for the other
 // lines. They are its output, where … stands for any text.
 func splitEntry(entry string) (command, output string) {
@@ -132,17 +151,22 @@ func (r *guideReader) await(t *testing.T, command string, want *regexp.Regexp) {
 	})
 }
 
-// startProxy runs nginx as integrate.md configures it, with its files in the folder.
+// startProxy runs nginx as integrate.md configures it.
 func (r *guideReader) startProxy(t *testing.T) {
-	nginx, err := exec.LookPath("nginx")
-	if err != nil {
+	if _, err := exec.LookPath("nginx"); err != nil {
 		t.Skip(err)
 	}
-	config := "daemon off; master_process off; pid nginx.pid; error_log stderr; events {}\nhttp { access_log off;\n"
+	r.startNginx(t, r.blocks(t, "integrate.md")["nginx"])
+}
+
+// startNginx runs nginx with these lines in its http block, and its files in the folder.
+func (r *guideReader) startNginx(t *testing.T, http string) *Process {
+	config := "daemon off; master_process off; pid nginx.pid; error_log stderr warn; events {}\nhttp { access_log off;\n"
 	for _, kind := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
 		config += kind + "_temp_path temp;\n"
 	}
-	r.save(t, "nginx.conf", config+r.blocks(t, "integrate.md")["nginx"]+"}\n")
-	p := start(t, r.command(nginx, "-p", r.folder, "-c", "nginx.conf"))
+	r.save(t, "nginx.conf", config+http+"}\n")
+	p := start(t, r.command("nginx", "-p", r.folder, "-c", "nginx.conf"))
 	t.Cleanup(func() { t.Log(p.Log()) })
+	return p
 }

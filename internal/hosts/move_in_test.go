@@ -58,26 +58,18 @@ func TestClientsMoveAShop(t *testing.T) {
 	t.Parallel()
 	addrs, err := ports.Free(4)
 	must(t, err)
-	page, err := os.ReadFile("../../docs/move-in.md")
-	must(t, err)
 	cloakroom := program(t, "")
 	r := &guideReader{folder: filepath.Join(os.Getenv("CLIENTS"), "../shop"), env: append(startPostgres(t, addrs[3]),
 		"PATH="+filepath.Dir(cloakroom)+":"+os.Getenv("PATH"), "CLOAKROOM_ADDR="+addrs[0], "CLOAKROOM_OPERATOR_ADDR="+addrs[1], "npm_config_offline=true")}
 	must(t, os.Mkdir(r.folder, 0o700))
 	t.Cleanup(func() { os.RemoveAll(r.folder) })
-	files, console := map[string]string{"state": "", "package.json": `{"type":"module"}`, "rows.sql": shopRows, "use.js": shopUse}, ""
-	for _, block := range fenced.FindAllStringSubmatch(strings.ReplaceAll(string(page), "127.0.0.1:8200", addrs[0]), -1) {
-		if block[1] == "console" {
-			console += block[2]
-		} else {
-			files[strings.Fields(block[2])[1]] += block[2] // the comment in its first line names the file
-		}
-	}
-	for name, text := range files {
+	r.local = strings.NewReplacer("127.0.0.1:8200", addrs[0])
+	_, entries := r.saveFiles(t, "move-in.md")
+	for name, text := range map[string]string{"state": "", "package.json": `{"type":"module"}`, "rows.sql": shopRows, "use.js": shopUse} {
 		r.save(t, name, text)
 	}
 	r.enter(t, "psql -q -v ON_ERROR_STOP=1 -f before.sql -f rows.sql")
-	for _, entry := range strings.Split("\n"+console, "\n$ ")[1:] {
+	for _, entry := range entries {
 		command, output := splitEntry(entry)
 		if strings.HasPrefix(command, "cloakroom up") {
 			start(t, r.command("bash", "-c", "exec "+command+" --listen "+addrs[0])).AwaitLine(t, "ready http", patience)
