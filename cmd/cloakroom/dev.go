@@ -60,7 +60,8 @@ request. Use dev kill and dev restart in another terminal to simulate a crash.
   4 or 5 nodes  three hold each value; a second crash may stop some shards
 
 With --browser-listen the nodes also serve browsers, on that port and those after
-it. The output then has a line "browser URL" for each node.
+it. The output then has a line "browser URL" for each node. On loopback they also
+serve a demo shop, and the line "demo URL" has its address.
 
 A person has a different pseudonym in each --domain; deposit --issuer shows that.
 
@@ -188,6 +189,15 @@ func untilClosed(ctx context.Context, in io.Reader) context.Context {
 // serveDev takes orders and says that all is ready, until ctx ends.
 func (a *app) serveDev(ctx context.Context, f *devFlags, nodes *fleet, token []byte) error {
 	urlOf := func(addr string) string { return devURL(addr, f.tls) }
+	demoURL := ""
+	if nodes.browsers.onLoopback() {
+		shop, err := startDemo(f, nodes, token)
+		if err != nil {
+			return err
+		}
+		defer shop.close()
+		demoURL = shop.url
+	}
 	for i, n := range nodes.living() {
 		if err := nodes.browsers.nodeStarted(i, n); err != nil {
 			return err
@@ -204,7 +214,19 @@ func (a *app) serveDev(ctx context.Context, f *devFlags, nodes *fleet, token []b
 	if err := a.devPeople(ctx, f, list[0].URL, token); err != nil {
 		return err
 	}
-	a.printReady(f, list, nodes.browsers.urls(), token)
+	a.printAddresses(f, list, token)
+	for _, url := range nodes.browsers.urls() {
+		fmt.Fprintf(a.out, "browser %s\n", url)
+	}
+	if demoURL != "" {
+		fmt.Fprintf(a.out, "demo %s\n", demoURL)
+	}
+	a.printHints(f, list, token)
+	if demoURL != "" {
+		fmt.Fprintf(a.out, "To see it all in a browser, open the demo:\n\n  %s\n\n", demoURL)
+	} else if f.browserListen != "" {
+		fmt.Fprint(a.out, "There is no demo, because --browser-listen is not a loopback address.\n\n")
+	}
 	<-ctx.Done()
 	return nil
 }
@@ -307,20 +329,33 @@ func devURL(addr string, tls bool) string {
 	return "http://" + localAddress(addr) // clients send tokens in clear only to loopback
 }
 
-// printReady says where the nodes are and what to try first. The first line is
-// for programs that wait for it.
-func (a *app) printReady(f *devFlags, nodes []placed, browsers []string, token []byte) {
-	url := nodes[0].URL
-	fmt.Fprintf(a.out, "ready %s\n", url)
-	bearer, cacert, data := string(token), "", `'{"fields":{"display_name":"Ada Lovelace"}}'`
+// printAddresses writes the lines that programs read. They wait for the first one.
+func (a *app) printAddresses(f *devFlags, nodes []placed, token []byte) {
+	fmt.Fprintf(a.out, "ready %s\n", nodes[0].URL)
 	if a.tokenFile != "" {
-		bearer = `'"$(cat ` + a.tokenFile + `)"'`
 		fmt.Fprintf(a.out, "token in %s\n", a.tokenFile)
 	} else {
 		fmt.Fprintf(a.out, "token %s\n", token)
 	}
 	if f.tls {
 		fmt.Fprintf(a.out, "cacert %s\n", f.caOut)
+	}
+	if f.people > 0 {
+		fmt.Fprintf(a.out, "people %d\n", f.people)
+	}
+	for _, n := range nodes[1:] {
+		fmt.Fprintf(a.out, "node %d %s\n", n.Node, n.URL)
+	}
+}
+
+// printHints says what to try first.
+func (a *app) printHints(f *devFlags, nodes []placed, token []byte) {
+	url := nodes[0].URL
+	bearer, cacert, data := string(token), "", `'{"fields":{"display_name":"Ada Lovelace"}}'`
+	if a.tokenFile != "" {
+		bearer = `'"$(cat ` + a.tokenFile + `)"'`
+	}
+	if f.tls {
 		cacert = " --cacert " + f.caOut
 	}
 	path, words := "/v1/subjects", "love"
@@ -328,13 +363,6 @@ func (a *app) printReady(f *devFlags, nodes []placed, browsers []string, token [
 		crowd, _ := people.New(people.Config{Seed: 1})
 		path, data = "/v1/resolve", `'{"ids":["`+crowd.ID(0).String()+`"],"fields":["display_name"],"partial":true}'`
 		words = strings.ToLower(strings.Fields(crowd.Person(0).DisplayName)[0])
-		fmt.Fprintf(a.out, "people %d\n", f.people)
-	}
-	for _, n := range nodes[1:] {
-		fmt.Fprintf(a.out, "node %d %s\n", n.Node, n.URL)
-	}
-	for _, url := range browsers {
-		fmt.Fprintf(a.out, "browser %s\n", url)
 	}
 	curl := fmt.Sprintf("curl -sS%s -H 'Authorization: Bearer %s' -H 'Content-Type: application/json'", cacert, bearer)
 	fmt.Fprint(a.out, "\nThe token may do everything and nothing is kept: for trying out only. Begin with\n\n")

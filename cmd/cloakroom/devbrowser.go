@@ -2,12 +2,10 @@ package main
 
 import (
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
-	"os"
 	"sync"
 	"time"
 
@@ -16,9 +14,6 @@ import (
 )
 
 // browserPorts are the browser listeners of a dev process, one for each node.
-//
-// The process keeps each socket open for its whole life, and lends a duplicate to the node.
-// A connection that arrives between two servers therefore waits and is not refused.
 //
 // The fleet calls nodeStarted and nodeDied only for a seat that it has claimed, so calls
 // for one node never overlap.
@@ -31,9 +26,8 @@ type browserPorts struct {
 }
 
 type browserPort struct {
-	addr   string
-	socket *os.File
-
+	addr     string
+	listener *sharedListener
 	fallback *http.Server // serves the port while its node is dead
 }
 
@@ -48,24 +42,14 @@ func listenForBrowsers(addr string, n int, conf *tls.Config) (*browserPorts, err
 		return nil, usagef("--browser-listen: %w", err)
 	}
 	for _, addr := range addrs {
-		port, err := openBrowserPort(addr)
+		listener, err := net.Listen("tcp", addr)
 		if err != nil {
 			b.close()
 			return nil, fmt.Errorf("listen for browsers: %w (another address: --browser-listen 127.0.0.1:0)", err)
 		}
-		b.ports = append(b.ports, port)
+		b.ports = append(b.ports, &browserPort{addr: listener.Addr().String(), listener: shareListener(listener)})
 	}
 	return b, nil
-}
-
-func openBrowserPort(addr string) (*browserPort, error) {
-	listener, err := net.Listen("tcp", addr)
-	if err != nil {
-		return nil, err
-	}
-	defer listener.Close() //nolint:errcheck // the duplicate keeps the socket open
-	socket, err := listener.(*net.TCPListener).File()
-	return &browserPort{addr: listener.Addr().String(), socket: socket}, err
 }
 
 // urls returns the address of each node for browsers.
@@ -76,31 +60,33 @@ func (b *browserPorts) urls() (urls []string) {
 	return urls
 }
 
+// onLoopback reports whether there are ports, and only this machine can reach them.
+func (b *browserPorts) onLoopback() bool {
+	if len(b.ports) == 0 {
+		return false
+	}
+	host, _, _ := net.SplitHostPort(b.ports[0].addr)
+	return net.ParseIP(host).IsLoopback()
+}
+
 // nodeStarted lets n serve the port with index i.
 func (b *browserPorts) nodeStarted(i int, n *node.Node) error {
 	if i >= len(b.ports) {
 		return nil
 	}
-	listener, err := net.FileListener(b.ports[i].socket)
-	if err != nil {
-		return fmt.Errorf("listen for browsers: %w", err)
-	}
-	if err := n.ServeBrowsers(listener, node.Browser{TLS: b.tls, Demo: b.demo}); err != nil {
-		return errors.Join(err, listener.Close())
+	if err := n.ServeBrowsers(b.ports[i].listener.borrow(), node.Browser{TLS: b.tls, Demo: b.demo}); err != nil {
+		return err
 	}
 	b.ports[i].stopFallback()
 	return nil
 }
 
 // nodeDied starts the fallback server on the port with index i.
-func (b *browserPorts) nodeDied(i int) error {
+func (b *browserPorts) nodeDied(i int) {
 	if i >= len(b.ports) {
-		return nil
+		return
 	}
-	listener, err := net.FileListener(b.ports[i].socket)
-	if err != nil {
-		return fmt.Errorf("listen for browsers: %w", err)
-	}
+	listener := b.ports[i].listener.borrow()
 	if b.tls != nil {
 		listener = tls.NewListener(listener, b.tls)
 	}
@@ -110,7 +96,6 @@ func (b *browserPorts) nodeDied(i int) error {
 	}
 	b.ports[i].fallback = server
 	b.serving.Go(func() { _ = server.Serve(listener) }) // stopFallback ends it
-	return nil
 }
 
 // fallbackHandler serves the demo and its script, so that the printed address outlives
@@ -131,16 +116,16 @@ func (b *browserPorts) fallbackHandler() http.Handler {
 
 func (p *browserPort) stopFallback() {
 	if p.fallback != nil {
-		p.fallback.Close() //nolint:errcheck // it only closes a duplicate of the socket
+		p.fallback.Close() //nolint:errcheck // a borrowed listener closes without error
 		p.fallback = nil
 	}
 }
 
-// close ends the fallback servers, and gives the sockets up.
+// close ends the fallback servers, and closes the ports.
 func (b *browserPorts) close() {
 	for _, p := range b.ports {
 		p.stopFallback()
-		p.socket.Close() //nolint:errcheck // nothing was written to it
+		p.listener.close()
 	}
 	b.serving.Wait()
 }

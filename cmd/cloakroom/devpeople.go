@@ -19,15 +19,7 @@ func (a *app) devPeople(ctx context.Context, f *devFlags, url string, token []by
 	if f.people == 0 {
 		return nil
 	}
-	secret, err := client.NewToken(token)
-	if err != nil {
-		return err
-	}
-	cfg := client.Config{Addr: url, Token: secret, Timeout: a.timeout}
-	if f.tls {
-		cfg.CACert = f.caOut
-	}
-	server, err := client.New(cfg)
+	server, err := f.client(client.Config{Addr: url, Timeout: a.timeout}, token)
 	if err != nil {
 		return err
 	}
@@ -51,6 +43,17 @@ func (a *app) devPeople(ctx context.Context, f *devFlags, url string, token []by
 		return usagef("--people: the schema declares none of display_name, email, phone, birth_date and address with its usual type")
 	}
 	return depositPeople(ctx, server, samples{crowd, lacking}, f.people)
+}
+
+// client returns a client of this dev process.
+func (f *devFlags) client(cfg client.Config, token []byte) (_ *client.Client, err error) {
+	if cfg.Token, err = client.NewToken(token); err != nil {
+		return nil, err
+	}
+	if f.tls {
+		cfg.CACert = f.caOut
+	}
+	return client.New(cfg)
 }
 
 // samples are made-up people without the fields that the schema lacks.

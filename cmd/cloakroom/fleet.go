@@ -268,18 +268,30 @@ func (f *fleet) leave(s *seat, state seatState) {
 // kill ends a node like a crash. Unless forced it refuses when a group would
 // lose its majority, which in memory alone nothing brings back.
 func (f *fleet) kill(number int, force bool) error {
-	s, err := f.claim(number, alive, dying)
+	finish, err := f.beginKill(number, force)
 	if err != nil {
 		return err
 	}
+	return finish()
+}
+
+// beginKill marks a node as dying, or refuses. The caller must call finish, which waits
+// for the handlers of the node.
+func (f *fleet) beginKill(number int, force bool) (finish func() error, err error) {
+	s, err := f.claim(number, alive, dying)
+	if err != nil {
+		return nil, err
+	}
 	if risk := f.atRisk(s); len(risk) > 0 && !force {
 		f.leave(s, alive)
-		return fmt.Errorf("%w: without node %d %s would lose the majority of %s replicas, for good; %s",
+		return nil, fmt.Errorf("%w: without node %d %s would lose the majority of %s replicas, for good; %s",
 			errUnsafe, number, some(risk), whose(risk), f.remedy(s))
 	}
-	err = errors.Join(s.node.Kill(), f.browsers.nodeDied(number-1))
-	f.leave(s, dead)
-	return err
+	return func() error {
+		defer f.leave(s, dead)
+		f.browsers.nodeDied(number - 1)
+		return s.node.Kill()
+	}, nil
 }
 
 // atRisk names the groups that would lose their majority with the node of s,

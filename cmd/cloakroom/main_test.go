@@ -23,7 +23,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	testscript.Main(m, map[string]func(){"cloakroom": main, "locking": locking})
+	testscript.Main(m, map[string]func(){"cloakroom": main, "locking": locking, "demoshop": demoShop})
 }
 
 // locking runs a program that can lock so many KiB, whoever runs the tests:

@@ -80,6 +80,7 @@ var plan = map[string][]string{
 	"cmd/cloakroom/exporter": {"", "client", "cmd/cloakroom/rows", "cmd/cloakroom/charset"},
 
 	"cmd/cloakroom/internal/standalone": {"node", "securemem", "cmd/cloakroom/internal/wholefile"},
+	"cmd/cloakroom/internal/demo":       {"", "client"}, // an example, so only public packages
 	"cmd/cloakroom/internal/wholefile":  {},
 	"cmd/cloakroom/internal/xlsx":       {},
 

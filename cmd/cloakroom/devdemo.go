@@ -1,0 +1,109 @@
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"strings"
+	"sync"
+	"time"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/demo"
+	"cloakroom/internal/people"
+)
+
+// demoCallLimit bounds one call of the demo to the cluster. It outlasts an election.
+const demoCallLimit = 8 * time.Second
+
+// devDemo connects the demo shop to the nodes of a dev process.
+type devDemo struct {
+	url    string // with the code
+	nodes  *fleet
+	client *client.Client
+
+	ctx      context.Context // ends a restart
+	cancel   context.CancelFunc
+	changing sync.Mutex // held by setAlive
+	killing  sync.WaitGroup
+}
+
+// startDemo makes the demo the handler of /demo at all browser listeners.
+func startDemo(f *devFlags, nodes *fleet, token []byte) (*devDemo, error) {
+	var addrs, urls []string
+	for _, s := range nodes.seats {
+		addrs = append(addrs, devURL(s.listen, f.tls))
+	}
+	for _, url := range nodes.browsers.urls() {
+		urls = append(urls, strings.Replace(url, "[::1]", "localhost", 1)) // a Content-Security-Policy cannot name an IPv6 address
+	}
+	server, err := f.client(client.Config{Addr: strings.Join(addrs, ","), Total: demoCallLimit}, token)
+	if err != nil {
+		return nil, err
+	}
+	code := rand.Text()
+	d := &devDemo{url: urls[0] + "/demo#code=" + code, nodes: nodes, client: server}
+	d.ctx, d.cancel = context.WithCancel(context.Background())
+	shop, err := demo.New(demo.Config{
+		Client: server, Customers: demoCustomers(f.people), Code: code, NodeURLs: urls,
+		NodeStates: d.states, SetAlive: d.setAlive,
+	})
+	if err != nil {
+		d.close()
+		return nil, err
+	}
+	nodes.browsers.demo = shop
+	return d, nil
+}
+
+// demoCustomers picks up to five of the n sample people.
+func demoCustomers(n int) (ids []cloakroom.Pseudonym) {
+	picks := []uint64{4, 9, 7, 14, 2} // short names in three scripts
+	if n <= 14 {
+		picks = []uint64{0, 1, 2, 3, 4}[:min(n, 5)]
+	}
+	crowd, _ := people.New(people.Config{Seed: 1})
+	for _, i := range picks {
+		ids = append(ids, crowd.ID(i))
+	}
+	return ids
+}
+
+func (d *devDemo) states() (states []string) {
+	for _, n := range d.nodes.list(func(addr string) string { return addr }) {
+		states = append(states, n.State)
+	}
+	return states
+}
+
+// setAlive kills or restarts a node. Either may cut the connection that asked for it. A
+// browser then sends the request again, so a node that is already as wanted is no error.
+func (d *devDemo) setAlive(number int, wanted bool) error {
+	d.changing.Lock()
+	defer d.changing.Unlock()
+	if err := d.ctx.Err(); err != nil {
+		return err
+	}
+	if state := seatState(d.states()[number-1]); wanted == (state != dead && state != dying) {
+		return nil
+	}
+	if wanted {
+		ctx, cancel := context.WithTimeout(d.ctx, restartLimit)
+		defer cancel()
+		return d.nodes.restart(ctx, number, nil)
+	}
+	finish, err := d.nodes.beginKill(number, false)
+	if err == nil {
+		// The kill waits for the node's handlers, and this may be one of them.
+		d.killing.Go(func() { _ = finish() }) // close waits; the node is dead even after an error
+	}
+	return err
+}
+
+func (d *devDemo) close() {
+	d.cancel()
+	d.changing.Lock()
+	d.client.Close()
+	d.changing.Unlock()
+	d.killing.Wait()
+}

@@ -1,0 +1,140 @@
+package main
+
+import (
+	"bytes"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/internal/demo"
+	"cloakroom/internal/dumptest"
+)
+
+// demoShop runs the demo alone in a process, on descriptor 3: demoshop API TOKEN BROWSER-URL.
+func demoShop() {
+	server, err := (&devFlags{}).client(client.Config{Addr: os.Args[1]}, []byte(os.Args[2]))
+	listener, listenErr := net.FileListener(os.NewFile(3, "listener"))
+	shop, shopErr := demo.New(demo.Config{
+		Client: server, Code: "code", NodeURLs: os.Args[3:],
+		NodeStates: func() []string { return []string{"alive"} },
+		SetAlive:   func(int, bool) error { return errors.ErrUnsupported },
+	})
+	if err := errors.Join(err, listenErr, shopErr); err != nil {
+		log.Fatal(err)
+	}
+	log.Fatal(http.Serve(listener, shop))
+}
+
+// recording keeps all that is written to it.
+type recording struct {
+	mu   sync.Mutex
+	text bytes.Buffer
+}
+
+func (r *recording) Write(p []byte) (int, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.text.Write(p)
+}
+
+func (r *recording) contains(text string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return bytes.Contains(r.text.Bytes(), []byte(text))
+}
+
+// relay returns a URL that leads to addr, and records both directions.
+func (r *recording) relay(t *testing.T, addr string) string {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	t.Cleanup(func() { listener.Close() })
+	pass := func(to, from net.Conn) {
+		io.Copy(to, io.TeeReader(from, r))
+		to.Close()
+	}
+	go func() { // ends with the listener
+		for near, err := listener.Accept(); err == nil; near, err = listener.Accept() {
+			far, err := net.Dial("tcp", addr)
+			if err != nil {
+				near.Close()
+				continue
+			}
+			go pass(far, near) // both end with either connection
+			go pass(near, far)
+		}
+	}()
+	return "http://" + listener.Addr().String()
+}
+
+// inMemory reports whether any eight bytes of text are in the writable memory of a child process.
+func inMemory(t *testing.T, pid int, text string) bool {
+	memory, err := os.Open(fmt.Sprintf("/proc/%d/mem", pid))
+	if errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist) {
+		t.Skipf("the memory of a child cannot be read here: %v", err)
+	}
+	must(t, err)
+	defer memory.Close()
+	regions, err := os.ReadFile(fmt.Sprintf("/proc/%d/maps", pid))
+	must(t, err)
+	var patterns dumptest.Patterns
+	patterns.Add(patterns.Class("name", dumptest.Window), []byte(text))
+	scan := patterns.NewScan()
+	for line := range strings.Lines(string(regions)) {
+		var from, to int64
+		if _, err := fmt.Sscanf(line, "%x-%x rw", &from, &to); err == nil {
+			must(t, scan.Range(uint64(from), io.NewSectionReader(memory, from, to-from)))
+		}
+	}
+	return len(scan.Counts()) > 0
+}
+
+func TestDemoServerNeverSeesAName(t *testing.T) {
+	t.Parallel()
+	d := startBrowserDev(t)
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	defer listener.Close()
+	socket, err := listener.(*net.TCPListener).File()
+	must(t, err)
+	defer socket.Close()
+
+	var traffic, output recording
+	api := traffic.relay(t, strings.TrimPrefix(d.printed["ready"][0], "http://"))
+	shop := exec.CommandContext(t.Context(), "demoshop", api, d.printed["token"][0], d.printed["browser"][0])
+	shop.Env = append(os.Environ(), "GOGC=off") // so that its heap keeps all it ever held
+	shop.Stdout, shop.Stderr, shop.ExtraFiles = &output, &output, []*os.File{socket}
+	must(t, shop.Start())
+	t.Cleanup(func() { shop.Wait() })
+
+	v := visitor{d, traffic.relay(t, listener.Addr().String()), "code"}
+	name, mailbox := rand.Text(), strings.ToLower(rand.Text())
+	id := v.signUp(map[string]string{"display_name": name, "email": mailbox + "@example.com"})
+	grant := regexp.MustCompile(`ckg1_[\w-]+`).FindString(v.wantGet(v.shop+"/demo", 200))
+	shown := v.callNode("POST", "/v1/resolve", grant, map[string]any{"ids": []string{id}, "fields": []string{"display_name", "email"}})
+	wantText(t, v.post("/demo/orders", "order=ascending", 200), id)
+	v.post("/demo/grant", "", 200)
+	v.post("/demo/erase", "code=code&customer="+id, 200)
+
+	seen := func(text string) string {
+		return fmt.Sprintf("traffic %v, log %v, memory %v", traffic.contains(text), output.contains(text), inMemory(t, shop.Process.Pid, text))
+	}
+	for _, value := range []string{name, mailbox} {
+		wantText(t, shown, value)
+		wantText(t, seen(value), "traffic false, log false, memory false")
+	}
+	// The control: a search does pass through the shop, and the same checks find it.
+	v.post("/demo/orders", "search="+name, 200)
+	wantText(t, seen(name), "traffic true, log false, memory true")
+}
