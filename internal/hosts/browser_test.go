@@ -10,6 +10,7 @@ import (
 )
 
 // Each file of client/js/test/browser starts its own nodes and its own Chromium.
+// With FIGURES set, it measures a page instead.
 func TestClientsInABrowser(t *testing.T) {
 	app := os.Getenv("CLIENTS")
 	if app == "" {
@@ -20,10 +21,16 @@ func TestClientsInABrowser(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.CommandContext(t.Context(), "sh", "-c", "exec node --test --test-concurrency=2 --test-timeout=300000 test/browser/*.test.js")
+	files := "*.test.js"
+	if os.Getenv("FIGURES") != "" {
+		files = "figures.js"
+	}
+	cmd := exec.CommandContext(t.Context(), "sh", "-c", "exec node --test --test-concurrency=2 --test-timeout=300000 test/browser/"+files)
 	cmd.Dir, cmd.WaitDelay = app, patience
 	cmd.Env = append(os.Environ(), "CLOAKROOM_PROGRAM="+program(t, ""), "REPOSITORY="+repository)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+	out, err := cmd.CombinedOutput()
+	t.Logf("%s", out)
+	if err != nil {
+		t.Fatal(err)
 	}
 }

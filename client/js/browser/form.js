@@ -5,11 +5,11 @@ import { attach, detach, refresh } from "./reader.js";
 
 const TIMEOUT = 8000;
 const DOUBLE_CLICK = 1000;
+const MARKUP = "cloak-field needs a text input in a form in cloak-form";
 
 /** One input with `cloak-field`. It is a view of that field if the form has `prefill`. */
 class Field {
   id = "";
-  field = "";
   /** The stored value, as far as the form knows it. */
   stored = "";
   /** Whether a write has carried the input's value. */
@@ -18,6 +18,7 @@ class Field {
   /** @param {HTMLInputElement} element */
   constructor(element) {
     this.element = element;
+    this.field = element.getAttribute("cloak-field") ?? "";
   }
 
   /** Leaves alone what the user has typed. @param {string} text */
@@ -65,7 +66,7 @@ export class CloakForm extends Base {
     this.addEventListener("reset", (event) =>
       setTimeout(() => {
         if (event.defaultPrevented) return;
-        this.#release();
+        this.#fields.forEach(this.#release);
         this.#scan();
       }),
     );
@@ -87,38 +88,36 @@ export class CloakForm extends Base {
     if (before === after) return;
     this.#grant = new Grant();
     this.#written = "";
-    if (name !== "cloak-grant") this.#release();
+    if (name !== "cloak-grant") this.#fields.forEach(this.#release);
     this.#scan();
   }
 
-  /** Takes the stored values out of the inputs, and forgets what was sent. */
-  #release() {
-    for (const field of this.#fields.values()) {
-      detach(field);
-      field.show("");
-      field.element.setCustomValidity("");
-    }
-    this.#fields.clear();
-  }
+  /** Takes the stored value out of an input, and forgets the input. @param {Field} field */
+  #release = (field) => {
+    detach(field);
+    field.show("");
+    field.element.setCustomValidity("");
+    this.#fields.delete(field.element);
+  };
 
   /** Brings the fields up to date with the inputs. */
   #scan() {
     for (const [input, field] of this.#fields) {
-      if (this.isConnected && this.contains(input)) continue;
-      detach(field);
-      field.show("");
-      if (!this.contains(input)) this.#fields.delete(input);
+      if (!this.isConnected || !this.contains(input) || field.field !== input.getAttribute("cloak-field")) {
+        this.#release(field);
+      }
     }
     if (!this.isConnected) return;
     for (const input of /** @type {NodeListOf<HTMLInputElement>} */ (this.querySelectorAll("[cloak-field]"))) {
-      if (input.name) {
-        input.removeAttribute("name");
-        warn("remove name from inputs with cloak-field, or they reach your server when this script fails");
+      if (input.name) warn("an input with cloak-field must have no name");
+      input.removeAttribute("name");
+      if (!this.contains(input.form) || /checkbox|radio|file/.test(input.type)) {
+        warn(MARKUP);
+      } else if (!this.#fields.has(input)) {
+        const field = new Field(input);
+        this.#fields.set(input, field);
+        if (this.hasAttribute("prefill")) attach(field, pseudonymOf(this));
       }
-      const field = this.#fields.get(input) ?? new Field(input);
-      this.#fields.set(input, field);
-      field.field = input.getAttribute("cloak-field") ?? "";
-      if (this.hasAttribute("prefill")) attach(field, pseudonymOf(this));
     }
   }
 
@@ -144,7 +143,11 @@ export class CloakForm extends Base {
     const id = () => grant.renewed?.id ?? given;
     this.#message.textContent = "";
     form.ariaBusy = "true";
-    const error = await this.#store(form, grant, id);
+    // An input that the form cannot store must not be lost in silence.
+    const error =
+      this.querySelectorAll("[cloak-field]").length > this.#fields.size
+        ? { code: "markup", message: MARKUP }
+        : await this.#store(form, grant, id);
     form.ariaBusy = null;
     this.#busy = false;
     if (error) return this.#fail(error);
@@ -171,9 +174,6 @@ export class CloakForm extends Base {
     /** @type {Field[]} */
     const changed = [];
     for (const [input, field] of this.#fields) {
-      if (/checkbox|radio|file/.test(input.type) || field.field in fields) {
-        return { code: "markup", message: "cloak-field needs one input with text for each field" };
-      }
       if (input.form !== form || input.matches(":disabled")) continue;
       if (!field.sent && input.value === field.stored) continue;
       fields[field.field] = input.value || null;
@@ -202,13 +202,8 @@ export class CloakForm extends Base {
       first ??= input;
     }
     first?.reportValidity();
-    if (error.faults && !first) warn(error.faults[0].reason);
-    this.#message.textContent = `Your details were not saved. ${
-      first
-        ? "Please correct the marked fields."
-        : /unreachable|unavailable|unknown/.test(error.code)
-          ? "The server does not answer. Please try again."
-          : "Please reload the page."
-    }`;
+    let advice = /denied|expired|renewal|erased|rate/.test(error.code) ? "reload the page" : "try again later";
+    if (first) advice = "correct the marked fields";
+    this.#message.textContent = `Your details could not be saved. Please ${advice}.`;
   }
 }

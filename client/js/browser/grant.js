@@ -10,6 +10,7 @@ const RENEW_TIMEOUT = 10_000;
  * @property {number} [retryAfter] In milliseconds.
  * @property {Record<string, Record<string, unknown>>} [subjects]
  * @property {string[]} [unavailable]
+ * @property {string[]} [over_budget]
  */
 
 /** The node that answered last. Requests begin there, so a node that hangs delays only one of them. */

@@ -2,14 +2,14 @@
 import { CloakForm } from "./form.js";
 import { CloakName } from "./name.js";
 import { settings } from "./page.js";
-import { forget, refresh, tick } from "./reader.js";
+import { forget, refresh, retry, tick } from "./reader.js";
 
 export { refresh };
 
 /** @type {typeof import("./types.js").configure} */
 export function configure(options) {
   Object.assign(settings, options);
-  refresh();
+  retry();
 }
 
 if (globalThis.customElements && !customElements.get("cloak-name")) {

@@ -73,8 +73,8 @@ export function warn(message) {
  * @param {Element} element
  * @param {ErrorDetail} error
  */
-export function report(element, { code, message, faults }) {
-  const unhandled = emit(element, "cloak-error", { code, message, faults });
-  if (unhandled && !faults) warn(message);
+export function report(element, error) {
+  const unhandled = emit(element, "cloak-error", error);
+  if (unhandled) warn(error.message);
   return unhandled;
 }

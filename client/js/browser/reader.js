@@ -35,12 +35,14 @@ class Reader {
   /** @type {Map<string, { values: Record<string, unknown>, until: number }>} */
   people = new Map();
   due = 0;
+  failures = 0;
+  /** A reader outlasts its views for a while, because they may come back. */
+  keepUntil = 0;
   #grant = new Grant();
   /** @type {{ ids?: string[], fields: string[] }} What a node has accepted. It outlasts the views that asked. */
   #accepted = { fields: [] };
   #lastQuery = "";
   #notBefore = 0;
-  #failures = 0;
   #busy = false;
 
   /** @param {View} view */
@@ -82,9 +84,10 @@ class Reader {
   async #load(scope, ids, fields) {
     const [started, sentIn] = [now(), generation];
     this.#busy = true;
+    // A user waits for the first request, so it gives up on a node early. Later ones allow for a slow network.
+    const timeout = this.due || this.failures ? 10_000 : 3000;
     this.due = started + REFRESH;
-    // The first attempt gives up on a node early. Later ones allow for a slow network.
-    const answer = await this.#grant.send(scope, this.#failures ? 10_000 : 3000, () => [
+    const answer = await this.#grant.send(scope, timeout, () => [
       "POST",
       "resolve",
       { ids: this.#grant.renewed?.ids ?? ids, fields, partial_budget: true },
@@ -102,8 +105,9 @@ class Reader {
     }
     if (unavailable.size) this.due = now() + REFRESH / 3;
     this.#accepted = { ids, fields };
-    this.#failures = 0;
+    this.failures = 0;
     for (const view of this.views) this.paint(view);
+    if (answer.over_budget?.length) report(scope, { code: "budget", message: "some ids are over the budget" });
     emit(scope, "cloak-load");
   }
 
@@ -113,7 +117,7 @@ class Reader {
    * @param {number} [retryAfter]
    */
   #fail(scope, error, retryAfter) {
-    const backoff = Math.min(TICK * 2 ** this.#failures++, MAX_BACKOFF);
+    const backoff = Math.min(TICK * 2 ** this.failures++, MAX_BACKOFF);
     if (/denied|malformed|expired/.test(error.code)) {
       // The same request would fail again.
       this.due = Infinity;
@@ -190,8 +194,12 @@ export function tick() {
   clearTimeout(timer);
   for (const [token, reader] of readers) {
     reader.expire(now());
-    if (!reader.views.size && !reader.people.size) readers.delete(token);
-    if (reader.views.size && !document.hidden) reader.poll();
+    if (reader.views.size) {
+      reader.keepUntil = now() + MAX_AGE;
+      if (!document.hidden) reader.poll();
+    } else if (reader.keepUntil < now()) {
+      readers.delete(token);
+    }
   }
   if (readers.size) timer = setTimeout(tick, TICK);
 }
@@ -199,10 +207,13 @@ export function tick() {
 /** Reads all values again. */
 export function refresh() {
   generation++;
-  for (const reader of readers.values()) {
-    reader.due = 0;
-    schedule();
-  }
+  for (const reader of readers.values()) reader.due = 0;
+  schedule();
+}
+
+/** Repeats the requests that failed, at the next tick. */
+export function retry() {
+  for (const reader of readers.values()) if (reader.failures) reader.due = 0;
 }
 
 /** Drops all values, so that the back button cannot show them again. */

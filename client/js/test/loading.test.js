@@ -24,6 +24,12 @@ for (const cwd of [".", "../from-git"]) {
       works("module", run("esbuild", ["--bundle", "--platform=node", "--format=esm"], imported + use));
   });
 
+  test(`a server can import the elements, and a bundler keeps them, in ${cwd}`, () => {
+    const code = 'import "cloakroom-client/browser";';
+    assert.equal(run("node", ["--input-type=module"], code), "");
+    assert.match(run("esbuild", ["--bundle"], code), /customElements.define/);
+  });
+
   test(`TypeScript finds the types for CommonJS in ${cwd}`, () => {
     writeFileSync(`${cwd}/typed.cts`, `${imported} export const text: string = label(startNode);`);
     for (const module of ["commonjs", "node16"]) {

@@ -30,7 +30,7 @@ export async function startBrowser(t, options) {
 /** Opens a page with storage of its own. `page.logged` collects warnings and errors. */
 export async function openPage(t, browser, options) {
   const context = await browser.newContext(options);
-  t.after(() => context.close());
+  t.after(() => browser.isConnected() && context.close());
   context.setDefaultTimeout(TIMEOUT);
   // Playwright cannot see into closed shadow roots, so the page keeps them for `shown`.
   await context.addInitScript(() => {

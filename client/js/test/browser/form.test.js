@@ -1,0 +1,216 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { until } from "./rig.js";
+import { accessibilityTree, fakeNode, name, startShop, strictPolicy, under } from "./shop.js";
+
+const { cluster, node, script, add, erase, visit } = await startShop();
+const schema = await cluster.call("GET", "schema");
+schema.fields.find((field) => field.name === "email").unique = true;
+await cluster.call("PUT", "schema", schema);
+
+const fields = ["display_name", "email", "phone"];
+const write = { write: true, fields };
+const inputs = fields.map((field) => `<label>${field} <input id="${field}" cloak-field="${field}"></label>`).join("");
+const stored = async (id) => (await cluster.call("POST", "resolve", { ids: [id], fields })).subjects[id];
+
+function form({ grant, id }, more = "", body = inputs) {
+  return `<cloak-form cloak-grant="${grant}" pseudonym="${id}" ${more}><form method="post" action="/save">${body}
+    <input name="plan" value="gold"> <button name="go" value="now">Save</button></form></cloak-form>`;
+}
+
+/** The application answers a submission with 204, so the page stays. */
+async function visitForm(policy) {
+  const shop = await visit(policy);
+  const { app, page } = shop;
+  app.routes["/save"] = (_, response) => void response.writeHead(204).end();
+  const saved = () => app.requests.filter(({ url }) => url === "/save").map(({ body }) => body);
+  const message = () => page.getByRole("alert").textContent();
+  async function fill(values) {
+    for (const [field, value] of Object.entries(values)) await page.fill(`#${field}`, value);
+  }
+  return {
+    ...shop,
+    saved,
+    fill,
+    values: () => page.$$eval("[cloak-field]", (inputs) => inputs.map((input) => input.value)),
+    async save(values) {
+      const before = saved().length;
+      await fill(values);
+      await page.click("button");
+      await until(() => saved().length, before + 1);
+    },
+    async refused(values, advice) {
+      await fill(values);
+      await page.click("button");
+      await until(async () => advice.test(await message()));
+    },
+  };
+}
+
+test("a sign-up by keyboard gives the application only the pseudonym, under a strict policy", async () => {
+  const { app, page, open, mint, saved } = await visitForm(strictPolicy(node));
+  const minted = await mint(undefined, write);
+  let atSubmission;
+  app.routes["/save"] = async () => {
+    atSubmission = await stored(minted.id);
+    return "Welcome";
+  };
+  await open(form(minted));
+  await page.keyboard.press("Tab");
+  await page.keyboard.type("Zoë 李");
+  await page.keyboard.press("Enter");
+  await until(() => atSubmission, { display_name: "Zoë 李" });
+  await page.waitForURL("**/save");
+  assert.deepEqual(saved(), [`plan=gold&go=now&pseudonym=${minted.id}`]);
+  assert.deepEqual(page.logged, []);
+});
+
+test("without the script no personal field reaches the application", async () => {
+  const { page, open, mint, saved, fill } = await visitForm();
+  await open(form(await mint(undefined, write)), "");
+  await fill({ display_name: "Ada" });
+  await page.keyboard.press("Enter");
+  await until(saved, ["plan=gold&go=now"]);
+});
+
+test("text that was typed before the script loaded is stored, and a name by mistake is removed", async () => {
+  const { page, open, mint, saved, fill, save, warnings } = await visitForm();
+  const minted = await mint(undefined, write);
+  await open(form(minted, "", inputs.replace("<input", '<input name="full_name"')), "");
+  await fill({ display_name: "Ada" });
+  await page.addScriptTag({ url: `${node}/cloakroom.js` });
+  await page.locator("#email").evaluate((input) => input.setAttribute("name", "email"));
+  await save({ email: "early@example.org" });
+  assert.deepEqual(saved(), [`plan=gold&go=now&pseudonym=${minted.id}`]);
+  assert.deepEqual(await stored(minted.id), { display_name: "Ada", email: "early@example.org" });
+  assert.deepEqual(warnings(), ["Cloakroom: an input with cloak-field must have no name"]);
+});
+
+test("faults appear at their inputs until the user corrects them", async () => {
+  const { page, open, mint, saved, save, refused } = await visitForm();
+  await add("Ada", { email: "taken@example.org" });
+  const minted = await mint(undefined, write);
+  await open(form(minted));
+  const invalid = async () => (await accessibilityTree(page)).filter((line) => /^textbox.*invalid/.test(line));
+  await refused({ display_name: "Eve", email: "no address", phone: "12" }, /correct the marked fields/);
+  assert.match((await invalid()).join(), /^textbox: email.*textbox: phone[^,]*$/);
+  assert.equal(await page.evaluate("document.activeElement.id"), "email");
+  assert.match(await page.evaluate("phone.validationMessage"), /E\.164/);
+  await refused({ email: "taken@example.org", phone: "" }, /correct the marked fields/);
+  await until(async () => (await invalid()).length, 1);
+  assert.doesNotMatch(page.logged.join(), /Eve|taken@|no address|ckg1/);
+  assert.deepEqual([saved(), await stored(minted.id)], [[], undefined]);
+  await save({ email: "free@example.org" });
+  assert.deepEqual(await stored(minted.id), { display_name: "Eve", email: "free@example.org" });
+  assert.equal(await page.getByRole("alert").textContent(), "");
+});
+
+test("a double submit writes and submits once, and a later edit replaces the values", async () => {
+  const { page, open, mint, saved, fill, save, sent, pass } = await visitForm();
+  const minted = await mint(undefined, write);
+  await open(form(minted));
+  await fill({ display_name: "Ada", phone: "+493012345678" });
+  await page.dblclick("button");
+  await until(() => saved().length, 1);
+  await page.click("button");
+  await pass(2);
+  assert.deepEqual([sent.length, saved().length], [1, 1]);
+  await save({});
+  assert.equal(sent.length, 1, "unchanged values used up one of the grant's writes");
+  await save({ phone: "" });
+  assert.deepEqual(await stored(minted.id), { display_name: "Ada" });
+  assert.equal(saved()[2], saved()[0]);
+});
+
+test("a profile form without prefill leaves empty inputs unchanged", async () => {
+  const { open, mint, save, sent } = await visitForm();
+  const id = await add("Ada", { phone: "+493012345678" });
+  await open(form(await mint([id], write)));
+  await save({});
+  assert.equal(sent.length, 0);
+  await save({ display_name: "Eve" });
+  assert.deepEqual(await stored(id), { display_name: "Eve", phone: "+493012345678" });
+});
+
+test("a prefilled form sends only edits, and erases what the user emptied", async () => {
+  const { page, open, mint, save, fill, sent, values, shows, pass } = await visitForm();
+  const id = await add("Ada", { email: "profile@example.org", phone: "+493012345678" });
+  await open(under(await mint([id], { fields }), form(await mint([id], write), "prefill", inputs + name(id))));
+  await until(values, ["Ada", "profile@example.org", "+493012345678"]);
+  assert.equal(sent.length, 1);
+  assert.doesNotMatch(await page.content(), /Ada/);
+  await fill({ display_name: "Eve", phone: "" });
+  await pass(16);
+  await save({});
+  assert.deepEqual(sent[2].fields, { display_name: "Eve", phone: null });
+  await shows("Eve");
+  await save({ display_name: "Ada" });
+  await shows("Ada");
+
+  // React resets a form after its action.
+  await page.evaluate("document.forms[0].reset()");
+  await pass(2);
+  assert.deepEqual(await values(), ["Ada", "profile@example.org", ""]);
+  await save({});
+  assert.deepEqual(await stored(id), { display_name: "Ada", email: "profile@example.org" });
+  await erase(id);
+  await pass(16);
+  assert.deepEqual(await values(), ["", "", ""]);
+});
+
+test("a value that a form dropped because no node answered is not erased", async () => {
+  const { page, open, mint, save, values, pass } = await visitForm();
+  const id = await add("Ada");
+  await open(under(await mint([id], { fields }), form(await mint([id], write), "prefill")));
+  await until(values, ["Ada", "", ""]);
+  await page.context().setOffline(true);
+  await pass(29);
+  assert.deepEqual(await values(), ["", "", ""]);
+  await page.context().setOffline(false);
+  await save({ phone: "+493012345678" });
+  assert.deepEqual(await stored(id), { display_name: "Ada", phone: "+493012345678" });
+});
+
+test("the form says when no node answers, and goes past one that hangs", async (t) => {
+  const { page, open, mint, saved, refused } = await visitForm();
+  const minted = await mint(undefined, write);
+  const hanging = await fakeNode(t, () => {});
+  await open(form(minted, `cloak-nodes="${hanging.origin} ${node}"`));
+  await page.context().setOffline(true);
+  await refused({ display_name: "Ada" }, /could not be saved. Please try again later/);
+  assert.deepEqual(saved(), []);
+  await page.context().setOffline(false);
+  await page.click("button");
+  await until(() => hanging.requests.some(({ method }) => method === "PATCH"));
+  assert.equal(await page.getAttribute("form", "aria-busy"), "true");
+  await page.evaluate("clock.jump(8)");
+  await until(() => saved().length, 1);
+  assert.deepEqual(await stored(minted.id), { display_name: "Ada" });
+});
+
+test("an expired grant is renewed, and the application gets the new pseudonym", async () => {
+  const { app, open, mint, expired, save, saved, refused } = await visitForm();
+  const [old, renewed] = [await expired(undefined, write), await mint(undefined, write)];
+  await open(form(old));
+  await refused({ display_name: "Ada" }, /reload the page/);
+  app.routes["/renew"] = renewed;
+  await open(form(old, 'cloak-renew="/renew"'));
+  await save({ display_name: "Ada" });
+  assert.deepEqual(saved(), [`plan=gold&go=now&pseudonym=${renewed.id}`]);
+  assert.deepEqual([await stored(old.id), await stored(renewed.id)], [undefined, { display_name: "Ada" }]);
+});
+
+test("nothing is submitted for an erased person or with an input that cannot be stored", async () => {
+  const { page, open, mint, saved, refused, warnings } = await visitForm();
+  const id = await add("Ada");
+  const minted = await mint([id], write);
+  await open(form(minted, "", `${inputs}<input type="checkbox" cloak-field="phone">`));
+  await refused({ display_name: "Eve" }, /could not be saved/);
+  assert.match(warnings().join(), /needs a text input/);
+  await erase(id);
+  const own = `<script>addEventListener("cloak-error", (e) => { e.preventDefault(); code = e.detail.code })</script>`;
+  await open(form(minted), own + script);
+  await refused({ display_name: "Eve" }, /^$/);
+  await until(() => page.evaluate("globalThis.code"), "erased");
+  assert.deepEqual([saved(), await page.getByRole("alert").textContent()], [[], ""]);
+});
