@@ -1,17 +1,25 @@
 // Sends the page's forms, and puts the answers in place. It never touches a name.
-"use strict";
 
 const code = () => new URLSearchParams(location.hash.slice(1)).get("code") ?? "";
-const byId = (/** @type {string} */ id) => document.getElementById(id);
+const byId = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.getElementById(id));
+const [search, signUp] = /** @type {HTMLFormElement[]} */ ([byId("search"), byId("sign-up")]);
 
-/** Returns the text of the answer, or throws the server's sentence. @param {string} path @param {Iterable<[string, string]>} [fields] */
+/**
+ * Returns the text of the answer, or throws the server's sentence.
+ * @param {string} path
+ * @param {Record<string, unknown>} [fields] Of a POST.
+ */
 async function send(path, fields) {
-  const response = await fetch(path, fields && { method: "POST", body: new URLSearchParams([...fields]) });
+  const body = new URLSearchParams(/** @type {Record<string, string>} */ (fields));
+  const response = await fetch(path, fields && { method: "POST", body });
   if (!response.ok) throw new Error(await response.text());
   return response.text();
 }
 
-/** Gives each element of the page the content and attributes that its id has in html. @param {string} html */
+/**
+ * Gives elements of the page the content and attributes that their ids have in the answer.
+ * @param {string} html
+ */
 function update(html) {
   const focused = document.activeElement?.id;
   for (const fresh of new DOMParser().parseFromString(html, "text/html").querySelectorAll("body > [id]")) {
@@ -22,39 +30,41 @@ function update(html) {
   if (focused && document.activeElement === document.body) byId(focused)?.focus({ preventScroll: true });
 }
 
-/** Runs work, and shows its failure in the element with this id. @param {string} id @param {() => Promise<unknown>} work */
+/**
+ * Runs work, and shows its failure in the element with this id.
+ * @param {string} id
+ * @param {() => Promise<unknown>} work
+ */
 async function attempt(id, work) {
-  try {
-    await work();
-    byId(id).textContent = "";
-  } catch (error) {
-    byId(id).textContent = error instanceof TypeError ? "The shop does not answer. Is cloakroom dev running?" : error.message;
-  }
+  byId(id).textContent = await work().then(
+    () => "",
+    (error) => (error instanceof TypeError ? "The shop does not answer. Is cloakroom dev running?" : error.message),
+  );
 }
 
 let latest = 0;
 function loadOrders() {
   const mine = ++latest;
   return attempt("orders-error", async () => {
-    const html = await send("/demo/orders", new FormData(byId("search")));
+    const html = await send("/demo/orders", Object.fromEntries(new FormData(search)));
     if (mine === latest) update(html);
   });
 }
 
 const loadNodes = async () => update(await send("/demo/nodes"));
 
-// A grant to write needs the code, so the page asks for it, and for each renewal.
-const mintSignUp = async () => JSON.parse(await send("/demo/sign-up/grant", [["code", code()]]));
-Cloakroom.configure({ renew: mintSignUp });
+// A grant to write needs the code, so the script asks for the first one and for each renewal.
+const mintSignUp = async () => JSON.parse(await send("/demo/sign-up/grant", { code: code() }));
+/** @type {any} */ (globalThis).Cloakroom.configure({ renew: mintSignUp });
 
 async function beginSignUp() {
-  const form = byId("sign-up");
-  if (!form) return;
+  const element = signUp?.closest("cloak-form");
+  if (!element) return; // the schema lacks the fields
   const { grant, id, expires } = await mintSignUp();
-  form.parentElement.setAttribute("cloak-grant", grant);
-  form.parentElement.setAttribute("cloak-expires", expires);
-  form.parentElement.setAttribute("pseudonym", id);
-  form.querySelector("button").disabled = false;
+  element.setAttribute("cloak-grant", grant);
+  element.setAttribute("cloak-expires", expires);
+  element.setAttribute("pseudonym", id);
+  element.querySelector("button")?.removeAttribute("disabled");
 }
 
 /** @type {Record<string, (post: () => Promise<void>) => Promise<void>>} */
@@ -63,8 +73,8 @@ const actions = {
   "/demo/sign-up": (post) =>
     attempt("sign-up-error", async () => {
       await post();
-      byId("sign-up").reset();
-      byId("search").reset();
+      signUp.reset();
+      search.reset();
       await Promise.all([loadOrders(), beginSignUp()]);
     }),
   "/demo/erase": async (post) => {
@@ -74,23 +84,24 @@ const actions = {
   },
   "/demo/nodes": (post) =>
     attempt("nodes-error", async () => {
-      // The request breaks off if it goes to the node that dies.
-      await post().catch((error) => (error instanceof TypeError ? loadNodes() : Promise.reject(error)));
-      await loadOrders(); // with a new grant, so the living nodes must answer
+      // The request may break off if it goes to the port of that node.
+      await post().catch((error) => error instanceof TypeError || Promise.reject(error));
       await loadNodes();
+      await loadOrders(); // with a new grant, so the living nodes must answer
     }),
 };
 
 document.addEventListener("submit", (event) => {
   event.preventDefault();
   if (event.submitter?.ariaDisabled === "true") return;
-  const path = event.target.getAttribute("action");
-  const fields = [...new FormData(event.target, event.submitter), ["code", code()]];
+  const form = /** @type {HTMLFormElement} */ (event.target);
+  const path = new URL(form.action).pathname;
+  const fields = { ...Object.fromEntries(new FormData(form, event.submitter)), code: code() };
   actions[path](async () => update(await send(path, fields)));
 });
 
 let typing = 0;
-byId("search").addEventListener("input", () => {
+search.addEventListener("input", () => {
   clearTimeout(typing);
   typing = setTimeout(loadOrders, 150);
 });
