@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -14,7 +13,6 @@ import (
 	"os/exec"
 	"regexp"
 	"strings"
-	"sync"
 	"testing"
 
 	"cloakroom/client"
@@ -37,31 +35,13 @@ func demoShop() {
 	log.Fatal(http.Serve(listener, shop))
 }
 
-// recording keeps all that is written to it.
-type recording struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (r *recording) Write(p []byte) (int, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.text.Write(p)
-}
-
-func (r *recording) contains(text string) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return bytes.Contains(r.text.Bytes(), []byte(text))
-}
-
 // relay returns a URL that leads to addr, and records both directions.
-func (r *recording) relay(t *testing.T, addr string) string {
+func relay(t *testing.T, addr string, traffic io.Writer) string {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	t.Cleanup(func() { listener.Close() })
 	pass := func(to, from net.Conn) {
-		io.Copy(to, io.TeeReader(from, r))
+		io.Copy(to, io.TeeReader(from, traffic))
 		to.Close()
 	}
 	go func() { // ends with the listener
@@ -110,15 +90,15 @@ func TestDemoServerNeverSeesAName(t *testing.T) {
 	must(t, err)
 	defer socket.Close()
 
-	var traffic, output recording
-	api := traffic.relay(t, strings.TrimPrefix(d.printed["ready"][0], "http://"))
+	var traffic, output lockedText
+	api := relay(t, strings.TrimPrefix(d.printed["ready"][0], "http://"), &traffic)
 	shop := exec.CommandContext(t.Context(), "demoshop", api, d.printed["token"][0], d.printed["browser"][0])
 	shop.Env = append(os.Environ(), "GOGC=off") // so that its heap keeps all it ever held
 	shop.Stdout, shop.Stderr, shop.ExtraFiles = &output, &output, []*os.File{socket}
 	must(t, shop.Start())
 	t.Cleanup(func() { shop.Wait() })
 
-	v := visitor{d, traffic.relay(t, listener.Addr().String()), "code"}
+	v := visitor{d, relay(t, listener.Addr().String(), &traffic), "code"}
 	name, mailbox := rand.Text(), strings.ToLower(rand.Text())
 	id := v.signUp(map[string]string{"display_name": name, "email": mailbox + "@example.com"})
 	grant := regexp.MustCompile(`ckg1_[\w-]+`).FindString(v.wantGet(v.shop+"/demo", 200))
@@ -128,7 +108,8 @@ func TestDemoServerNeverSeesAName(t *testing.T) {
 	v.post("/demo/erase", "code=code&customer="+id, 200)
 
 	seen := func(text string) string {
-		return fmt.Sprintf("traffic %v, log %v, memory %v", traffic.contains(text), output.contains(text), inMemory(t, shop.Process.Pid, text))
+		return fmt.Sprintf("traffic %v, log %v, memory %v",
+			strings.Contains(traffic.String(), text), strings.Contains(output.String(), text), inMemory(t, shop.Process.Pid, text))
 	}
 	for _, value := range []string{name, mailbox} {
 		wantText(t, shown, value)
