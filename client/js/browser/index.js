@@ -15,7 +15,8 @@ export function configure(options) {
 if (globalThis.customElements && !customElements.get("cloak-name")) {
   customElements.define("cloak-name", CloakName);
   customElements.define("cloak-form", CloakForm);
-  document.addEventListener("readystatechange", tick);
+  // This event comes after the deferred scripts, and usually before the browser lays out the page.
+  document.addEventListener("DOMContentLoaded", tick);
   document.addEventListener("visibilitychange", tick);
   addEventListener("pagehide", forget);
 }

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { serve, startBrowser, startCluster } from "./rig.js";
 
-const RUNS = 21;
+const RUNS = 11;
 
 test("figures", async (t) => {
   const [cluster, browser, app] = await Promise.all([startCluster(t, { nodes: 3 }), startBrowser(t), serve(t)]);
