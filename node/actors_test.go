@@ -89,8 +89,10 @@ func TestEachActorHasABudgetOverAllNodes(t *testing.T) {
 	nodes[1].gently(0, ids[4:6], acting("cleo")...) // the service has room for one
 	nodes[1].gently(0, ids[6:8], acting("dora")...)
 	nodes[1].gently(2, ids[:2], acting("dora")...) // she has not paid for that refusal
+	nodes[1].gently(0, ids[6:7], acting("bert")...)
+	nodes[1].gently(1, ids[7:8], acting("emil")...) // bert's refusal has left the last place free
 	await(t, "the auditor learns who was refused", func() bool {
-		return quoted(nodes[0].node.Trail().Seen(t.Context(), "ward", time.Time{}, time.Time{}, nil).RefusedActors) == `["anna","cleo","dora"]`
+		return quoted(nodes[0].node.Trail().Seen(t.Context(), "ward", time.Time{}, time.Time{}, nil).RefusedActors) == `["anna","bert","cleo","dora"]`
 	})
 }
 

@@ -207,11 +207,12 @@ func TestAGrantToWriteStoresOneForm(t *testing.T) {
 			t.Errorf("got %s, want %s", a.body, want)
 		}
 	}
+	page.submit(h.mint(`"write":true,"fields":["email"]`), `{"fields":{"email":null}}`).want(t, 422, "schema") // nobody without a value
 	page.submit(g, `{"fields":{"display_name":"Zo","email":"zoe@example.org"}}`).want(t, 201, "")
 	h.on("PATCH", me, "", `{"fields":{"phone":"+493012345"}}`).want(t, 200, "")
 	page.submit(g, `{"fields":{"display_name":"Zoë","email":null}}`).want(t, 200, "")
 	has(`{"display_name":"Zoë","phone":"+493012345"}`)
-	page.submit(g, `{"fields":{"phone":null}}`).want(t, 403, "denied")
+	page.submit(g, `{"fields":{"phone":"+4930999"}}`).want(t, 403, "denied")
 	page.submit(g, `{"fields":{"display_name":"Zoë"},"ttl":"1s"}`).want(t, 403, "denied")
 	page.submit(granted{Grant: g.Grant, ID: other.ID}, withName("Mallory")).want(t, 403, "denied")
 	page.show(g, g.ID).want(t, 403, "denied")
@@ -280,6 +281,7 @@ func TestSlowBrowsersLeaveTheAPIItsMemory(t *testing.T) {
 		t.Fatal("no browser was refused with 503")
 	}
 	h.insist("POST", "/v1/resolve", resolving(`"display_name"`, id)).want(t, 200, "")
+	page.show(h.mint(toRead(id)), id).want(t, 200, "") // and so does an ordinary page
 }
 
 func TestPreflightsAreExactAndCached(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"cloakroom/internal/actions"
 	"cloakroom/internal/sysapi"
 	"cloakroom/node"
+	"cloakroom/node/admin"
 	"cloakroom/node/operator"
 )
 
@@ -123,6 +124,21 @@ func TestAnApprovalDoesNotCoverALaterGrantOrToken(t *testing.T) {
 			t.Errorf("an old approval: got %v", err)
 		}
 	}
+}
+
+func TestANewTokenThatWasApprovedForANarrowGrantDoesNotGetAWiderOne(t *testing.T) {
+	h := openStrict(t)
+	h.grantedBy(2, renderer())
+	rotate := func() error {
+		_, err := admin.TokensOf(h.node.Desk()).Rotate(t.Context(), "access-1", "renderer", sysapi.Rotation{TokenHash: drawn(renderer(), "mine").TokenHash})
+		return err
+	}
+	if err := rotate(); !errors.Is(err, cloakroom.ErrApproval) {
+		t.Fatal(err)
+	}
+	h.approveNewest()
+	h.byTwo(h.update("renderer", sysapi.GrantChange{AllFields: true}))
+	h.byTwo(rotate)
 }
 
 func TestRefusalsAndWarningsNameWhatAGrantLacks(t *testing.T) {

@@ -1,6 +1,7 @@
 package directory
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"slices"
@@ -118,6 +119,10 @@ func updateGrant(next *View, cmd *UpdateGrant) Result {
 			return denied("a wider grant needs a second person: repeat the command")
 		}
 		p.Seconded = p.Seconded || next.NeedsSecond(&p.Grant)
+		// A new token that was approved for the old grant must not get this one. Its approval does not show the principal.
+		next.dropApprovals(func(a *Approval) bool { return a.Kind == KindToken })
+	} else if p.Grant.Widens(&old.Grant) && !next.Settings.SinglePerson {
+		p.Seconded, p.Request = false, cmp.Or(p.Request, cmd.Was) // as if one person had created it
 	}
 	// These approvals showed the old grant.
 	next.dropApprovals(func(a *Approval) bool {

@@ -52,3 +52,16 @@ func TestTheDirectoryRefusesAnUpdateThatItCannotTrust(t *testing.T) {
 	l.want(Already, update("chosen", Status))
 	l.want(Conflict, stale)
 }
+
+// Without access.strict, one person can grant erase. Turning the setting on must catch that.
+func TestAGrantThatOnePersonWidenedCountsAsMadeAlone(t *testing.T) {
+	l := withBudgets(t, DefaultBudgets()...)
+	l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 2, Lives: l.Load().LivesSeated()}})
+	g := l.Load().PrincipalNamed("chosen").Grant
+	was := g.Hash()
+	g.Actions = []Action{Erase}
+	l.want(Done, &Command{UpdateGrant: &UpdateGrant{Name: "chosen", Was: was, Grant: g, By: "x"}})
+	if v := l.Load(); !v.MadeAlone(v.PrincipalNamed("chosen")) {
+		t.Error("it counts as approved by two")
+	}
+}

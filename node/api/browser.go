@@ -23,9 +23,9 @@ type Browser struct {
 
 // browser is the state of a browser listener.
 type browser struct {
-	script   *script
+	script   *cachedScript
 	demo     http.Handler
-	maxBytes int64        // of guarded memory that bodies may take, so that slow browsers leave the API the rest
+	maxBytes int64        // of guarded memory that bodies and answers may take, so that slow browsers leave the API the rest
 	bytes    atomic.Int64 // taken now
 }
 
@@ -108,7 +108,8 @@ func (x *exchange) authenticateGrant(grant []byte) error {
 	}
 	first := x.req.Caller == nil
 	if holder.Caller != nil {
-		x.req.Caller, x.maxBody = holder.Caller, holder.MaxBody
+		x.closeGrant()
+		x.req.Caller, x.holder = holder.Caller, holder
 	}
 	if err == nil && first {
 		err = x.server.grants.AdmitGrant(holder.Caller)
@@ -116,14 +117,40 @@ func (x *exchange) authenticateGrant(grant []byte) error {
 	return err
 }
 
-// readBrowserBody is [exchange.readBody] within the share of guarded memory that browsers have.
-func (x *exchange) readBrowserBody(limit int) ([]byte, error) {
-	limit = min(limit, cmp.Or(x.maxBody, limit))
-	if x.reserved = int64(limit); x.r.ContentLength >= 0 {
-		x.reserved = min(x.reserved, x.r.ContentLength)
+func (x *exchange) closeGrant() {
+	if x.holder.Caller != nil {
+		x.server.grants.CloseGrant(x.holder.Caller)
 	}
-	if b := x.server.browser; b.bytes.Add(x.reserved) > b.maxBytes && !x.arrived {
-		return nil, cloakroom.ErrOverloaded
+}
+
+// smallBytes is the size of the request or the answer of an ordinary page.
+const smallBytes = 16 << 10
+
+// reserve counts guarded memory that a browser can hold by sending or reading slowly. Large
+// requests get half of the browsers' share, so that they cannot shut out ordinary pages. One
+// request of any size fits while the others take little.
+func (x *exchange) reserve(n int64) error {
+	b := x.server.browser
+	x.reserved += n
+	total, limit := b.bytes.Add(n), b.maxBytes
+	if n > smallBytes {
+		limit /= 2
+	}
+	if total > limit && total-x.reserved > b.maxBytes/8 {
+		return cloakroom.ErrOverloaded
+	}
+	return nil
+}
+
+// readBrowserBody is [exchange.readBody] within the limits of a grant, and of all browsers.
+func (x *exchange) readBrowserBody(limit int) ([]byte, error) {
+	limit = min(limit, cmp.Or(x.holder.MaxBody, limit))
+	size := int64(limit)
+	if x.r.ContentLength >= 0 {
+		size = min(size, x.r.ContentLength)
+	}
+	if err := x.reserve(size); err != nil {
+		return nil, err
 	}
 	return x.readBody(limit)
 }
@@ -136,6 +163,9 @@ func (x *exchange) writeGranted() error {
 	}
 	if securemem.Do(func() { err = x.decoder.patch(x.req.Body, &x.subject) }); err != nil {
 		return err
+	}
+	if x.holder.Creates {
+		dropNulls(&x.subject)
 	}
 	if mergesObjects(x.r.Header, x.subject.Fields) {
 		return errMergesObjects

@@ -9,19 +9,19 @@ import (
 	"strings"
 )
 
-// script is the script of the elements, ready to be sent.
-type script struct {
+// cachedScript is the script of the elements, ready to be sent.
+type cachedScript struct {
 	plain, packed []byte
 	tag           string
 }
 
-func newScript(text string) *script {
+func newScript(text string) *cachedScript {
 	var packed bytes.Buffer
 	w, _ := gzip.NewWriterLevel(&packed, gzip.BestCompression) // the level exists
 	_, _ = w.Write([]byte(text))                               // a buffer takes everything
 	_ = w.Close()
 	sum := sha256.Sum256([]byte(text))
-	return &script{[]byte(text), packed.Bytes(), fmt.Sprintf(`W/"%x"`, sum[:12])}
+	return &cachedScript{[]byte(text), packed.Bytes(), fmt.Sprintf(`W/"%x"`, sum[:12])}
 }
 
 // script serves GET /cloakroom.js. A page may load it with CORS, as integrity checks and modules do.

@@ -39,8 +39,8 @@ type exchange struct {
 	spare *securemem.Buffer // for strings that held escapes
 	own   securemem.Buffer  // what body points to, if its length was known
 
-	maxBody  int   // that the browser's grant allows; 0: there is no grant
-	reserved int64 // of the guarded memory that browsers share
+	holder   Holder // at the browser listener
+	reserved int64  // of the guarded memory that browsers share
 
 	subjectReply SubjectReply
 	resolveReply ResolveReply
@@ -252,8 +252,9 @@ func (x *exchange) end() {
 			buf.Release()
 		}
 	}
-	if x.reserved > 0 {
+	if s.browser != nil {
 		s.browser.bytes.Add(-x.reserved)
+		x.closeGrant()
 	}
 	x.subjectReply.Release()
 	x.resolveReply.Release()
@@ -297,7 +298,7 @@ func (x *exchange) reset() {
 	x.call, x.answer, x.echo = nil, 0, nil
 	x.req = Request{ReplyIndex: x.req.ReplyIndex[:0]}
 	x.query, x.subject = Query{}, Deposit{}
-	x.body, x.spare, x.maxBody, x.reserved = nil, nil, 0, 0
+	x.body, x.spare, x.holder, x.reserved = nil, nil, Holder{}, 0
 	x.id, x.location[0] = "", ""
 	x.payload.buf, x.arrived = nil, false
 	x.bodyDone, x.last, x.shed, x.sent, x.streaming = false, false, false, false, false

@@ -24,6 +24,8 @@ type Grants interface {
 	OpenGrant(grant, origin []byte) (Holder, error)
 	// AdmitGrant counts one request against the limit of a caller that OpenGrant returned.
 	AdmitGrant(caller Caller) error
+	// CloseGrant wipes a caller that OpenGrant returned.
+	CloseGrant(caller Caller)
 	ResolveGranted(ctx context.Context, req *Request, q *Query, reply *ResolveReply) error
 	// WriteGranted stores a form. With put, the grant must be for a new person.
 	WriteGranted(ctx context.Context, req *Request, id cloakroom.Pseudonym, d *Deposit, put bool) (Deposited, error)
@@ -49,6 +51,7 @@ type Holder struct {
 	Caller    Caller // nil: the grant is not valid
 	ForOrigin bool   // this cluster made the grant for the page's origin, so the page may see the answer
 	MaxBody   int
+	Creates   bool // the grant is for a new person
 }
 
 var grantsResource = resource{post: &call{name: "grant-browser", serve: (*exchange).mintGrant, body: MaxResolveBytes}}

@@ -32,6 +32,11 @@ func (x *exchange) resolve() error {
 	if _, err := reply.Content(); err != nil {
 		return err
 	}
+	if x.server.browser != nil {
+		if err := x.reserve(int64(len(reply.buf))); err != nil {
+			return err
+		}
+	}
 	if len(reply.unavailable) > 0 {
 		x.header()["Retry-After"] = soon
 	} else if reply.budgetWait > 0 {

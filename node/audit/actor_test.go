@@ -45,3 +45,17 @@ func FuzzActor(f *testing.F) {
 		}
 	})
 }
+
+func TestAHistoryNotesTheCallsThatAnOlderProgramDidNotName(t *testing.T) {
+	for action, outcome := range map[string]string{"hold": "intent", "lookup": "ok", "erase": "intent", "status": "ok"} {
+		log, err := New(Config{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		log.Note(&Entry{Principal: "app", Action: action, Outcome: outcome})
+		s := Search{Query: Query{Principal: "app", History: true}}
+		if s.Memory(t.Context(), log.Recent(nil)); s.Unnamed.IsZero() != (action == "status") {
+			t.Errorf("%s: got %v", action, s.Unnamed)
+		}
+	}
+}

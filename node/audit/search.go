@@ -288,6 +288,11 @@ func (s *Search) decode(front []byte) (line *Line, err error) {
 	return line, err
 }
 
+// namedCalls has the calls of older programs that now name their people, each with the outcome
+// of a line that always does.
+var namedCalls = map[string]string{"deposit": "intent", "update": "intent", "erase": "intent", "tie": "intent", "lookup": "ok",
+	"hold": "intent", "lift-hold": "intent", "restrict": "intent", "lift-restriction": "intent", "object": "intent", "lift-objection": "intent"}
+
 // matchUnnamed notes a line that stands for reads of unknown people.
 func (s *Search) matchUnnamed(covered []byte) error {
 	_, action, _ := bytes.Cut(covered, []byte(`,"action":"`))
@@ -297,8 +302,8 @@ func (s *Search) matchUnnamed(covered []byte) error {
 		if s.Meets(s.last, s.last) && bytes.Contains(covered, s.by) && bytes.Contains(rest, []byte(`"outcome":"ok"`)) && !bytes.Contains(rest, []byte(`"found":0,`)) {
 			s.unnamed, s.older = s.unnamed+1, s.last
 		}
-	case actions.Has(actions.Action(action), actions.NeedsPurpose): // a change
-		if s.History && s.Meets(s.last, s.last) && bytes.Contains(rest, []byte(`"outcome":"intent"`)) {
+	case s.History && namedCalls[string(action)] != "":
+		if s.Meets(s.last, s.last) && bytes.Contains(rest, []byte(`"outcome":"`+namedCalls[string(action)]+`"`)) {
 			s.Unnamed = s.last
 		}
 	case string(action) == actionGap:

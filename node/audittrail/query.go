@@ -58,7 +58,7 @@ func (t *Trail) about(ctx context.Context, id cloakroom.Pseudonym, query audit.Q
 		c.gap("", "there are more than %d rows, or too many with an actor: ask for a shorter time", q.Limit)
 	}
 	if found.MoreCalls {
-		c.historyGap("", "the history is too long: ask for a shorter time")
+		c.gap("", "the history is too long: ask for a shorter time")
 	}
 	return sysapi.Readers{Reads: slices.DeleteFunc(found.Reads, isExpiry), History: found.Calls,
 		HistoryGaps: append([]sysapi.AuditGap{}, c.historyGaps...), AuditCoverage: c.AuditCoverage}

@@ -124,7 +124,7 @@ func (a *account) chargeByName(ctx context.Context, budgets []directory.Budget, 
 	if a.names.hasPaid(budgets, people, uptime) || a.names.pay(budgets, people, uptime) {
 		return nil
 	}
-	people = slices.Compact(slices.Sorted(slices.Values(people)))
+	people = distinct(people)
 	if err := oversized(budgets, people); err != nil {
 		return err
 	}

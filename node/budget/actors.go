@@ -27,11 +27,29 @@ func (g *Gate) ChargeActor(ctx context.Context, principal string, actor uint64, 
 	if a.actors.hasPaid(actor, budgets, people, g.uptime()) {
 		return nil
 	}
-	err := a.chargeActor(ctx, actor, budgets, slices.Compact(slices.Sorted(slices.Values(people))))
+	return a.noteActor(a.chargeActor(ctx, actor, budgets, distinct(people)))
+}
+
+// CheckActor returns the refusal that [Gate.ChargeActor] would get, as far as this node knows.
+// It charges nobody.
+func (g *Gate) CheckActor(principal string, actor uint64, budgets []directory.Budget, people directory.Persons) error {
+	people = distinct(people)
+	err := oversized(budgets, people)
+	if answer := g.directory.Spending().PredictActor(principal, actorText(actor), budgets, people); err == nil && answer.Wait > 0 {
+		err = refusal(answer)
+	}
+	return g.accountOf(principal).noteActor(err)
+}
+
+func (a *account) noteActor(err error) error {
 	if over, refused := err.(*Exceeded); refused {
 		over.Actor = true
 	}
 	return a.note(err)
+}
+
+func distinct(people directory.Persons) directory.Persons {
+	return slices.Compact(slices.Sorted(slices.Values(people)))
 }
 
 func actorText(actor uint64) string { return strconv.FormatUint(actor, 16) }

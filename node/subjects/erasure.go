@@ -28,6 +28,7 @@ func (s *Service) Erase(ctx context.Context, req *api.Request, id cloakroom.Pseu
 	c := req.Caller.(*caller)
 	entry, _, err := s.authorizePerson(req, "erase", policy.Erase, nil)
 	entry.Subjects = []cloakroom.Pseudonym{id}
+	defer clear(entry.Subjects)
 	if err == nil && c.someFields {
 		err = c.errSomeFields()
 	}
@@ -51,7 +52,9 @@ func (s *Service) Erase(ctx context.Context, req *api.Request, id cloakroom.Pseu
 func (s *Service) FilesReceipt(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) (receipt []byte, missing int, err error) {
 	c := req.Caller.(*caller)
 	entry, _, err := s.authorizePerson(req, "receipt", policy.Erase, nil)
-	if entry.Subjects = []cloakroom.Pseudonym{id}; err != nil {
+	entry.Subjects = []cloakroom.Pseudonym{id}
+	defer clear(entry.Subjects)
+	if err != nil {
 		return nil, 0, s.refused(entry, err)
 	}
 	receipt, missing, err = s.filesReceipt(ctx, c, id)

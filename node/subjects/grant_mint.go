@@ -19,7 +19,9 @@ var errGrantText = api.Malformed(fmt.Sprintf("a browser grant has room for %d by
 func (s *Service) MintGrant(ctx context.Context, req *api.Request, want *api.GrantRequest) (granted api.Granted, err error) {
 	c, entry := req.Caller.(*caller), entryOf(req, string(policy.Delegate))
 	entry.Asked = want.Asked
+	defer func() { clear(entry.Subjects) }()
 	g, err := s.authorizeMint(c, &entry, req, want)
+	defer clear(g.people[:])
 	if s.outdated(ctx, c.rules, err) {
 		if c, err = s.callerAnew(ctx, c); err == nil {
 			g, err = s.authorizeMint(c, &entry, req, want)

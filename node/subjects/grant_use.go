@@ -36,7 +36,12 @@ func (s *Service) OpenGrant(text, origin []byte) (holder api.Holder, err error) 
 	if g == nil {
 		return holder, errNoGrant
 	}
-	holder.ForOrigin = g.origin == hashOrigin(origin)
+	defer func() {
+		if holder.Caller == nil {
+			clear(g.people[:])
+		}
+	}()
+	holder.ForOrigin, holder.Creates = g.origin == hashOrigin(origin), g.kind == grantCreate
 	r, now := s.rulesNow(), s.now().Unix()
 	minter, known := r.minters[g.minter]
 	if !known && s.current(r, 0) != nil {
@@ -65,6 +70,9 @@ func (g *browserGrant) narrow(minter *caller) *caller {
 	return &c
 }
 
+// CloseGrant wipes the pseudonym in a grant to write.
+func (s *Service) CloseGrant(holder api.Caller) { clear(holder.(*caller).browser.people[:]) }
+
 // AdmitGrant counts a request against the limit of its grant.
 func (s *Service) AdmitGrant(holder api.Caller) error {
 	g := holder.(*caller).browser
@@ -92,7 +100,6 @@ func (s *Service) ResolveGranted(ctx context.Context, req *api.Request, q *api.Q
 func (s *Service) WriteGranted(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, d *api.Deposit, put bool) (done api.Deposited, err error) {
 	c := req.Caller.(*caller)
 	g, names := c.browser, make([][]byte, len(d.Fields))
-	defer clear(g.people[:])
 	for i := range d.Fields {
 		names[i] = d.Fields[i].Name
 	}

@@ -39,7 +39,8 @@ type fieldReport struct {
 // Report writes what the cluster holds about a person. The caller needs the actions rights and
 // read, and sees the fields that a read would show, and retired ones. Restrictions do not hide them here.
 func (r Rights) Report(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, reply *api.SubjectReply) error {
-	if _, _, err := r.authorize(req, "report", id); err != nil {
+	_, entry, err := r.authorize(req, "report", id)
+	if clear(entry.Subjects); err != nil {
 		return err
 	}
 	rd := r.s.reads.get()

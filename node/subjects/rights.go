@@ -71,6 +71,7 @@ func (r Rights) authorize(req *api.Request, call string, id cloakroom.Pseudonym)
 // Flags returns a person's restrictions, objections and hold.
 func (r Rights) Flags(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) ([]byte, error) {
 	c, entry, err := r.authorize(req, "flags", id)
+	defer clear(entry.Subjects)
 	if err != nil {
 		return nil, err
 	}
@@ -96,6 +97,7 @@ var flagMembers = map[string]struct {
 // SetFlags places and lifts flags. It returns when they hold on every node.
 func (r Rights) SetFlags(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, changes []api.FlagChange) ([]byte, error) {
 	c, entry, err := r.authorize(req, "set-flags", id)
+	defer clear(entry.Subjects)
 	if err != nil {
 		return nil, err
 	}

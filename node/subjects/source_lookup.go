@@ -36,6 +36,7 @@ func (s *Service) LookUp(ctx context.Context, req *api.Request, source *api.Sour
 		return api.Deposited{}, s.refused(entry, err)
 	}
 	entry.Found, entry.Subjects = 1, []cloakroom.Pseudonym{answer.ID}
+	defer clear(entry.Subjects)
 	return answer, s.gate.Record(ctx, &entry, nil, nil)
 }
 

@@ -39,6 +39,7 @@ type tie struct {
 func (s *Service) Tie(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, source *api.Source) (api.Deposited, error) {
 	entry, _, err := s.authorizePerson(req, "tie", policy.Update, source)
 	entry.Subjects = []cloakroom.Pseudonym{id}
+	defer clear(entry.Subjects)
 	if err == nil && s.cluster.Directory().Settings.Level == 0 {
 		err = errTieLevel
 	}

@@ -28,6 +28,7 @@ func (r Rights) TieBatch(ctx context.Context, req *api.Request, batch *api.Check
 	s := r.s
 	entry, _, err := s.authorizePerson(req, "tie", policy.Update, &api.Source{Issuer: batch.Issuer})
 	entry.Asked, entry.Subjects = len(batch.People), make([]cloakroom.Pseudonym, len(batch.People))
+	defer clear(entry.Subjects)
 	for i := range batch.People {
 		entry.Subjects[i] = batch.People[i].ID
 	}

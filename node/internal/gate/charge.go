@@ -49,21 +49,33 @@ func (g *Gate) charge(ctx context.Context, e *Entry, ids []cloakroom.Pseudonym, 
 	return n, over, nil
 }
 
+// step is one step of a charge.
+type step int
+
+const (
+	checkActor step = iota
+	chargeActor
+	chargePrincipal
+)
+
 // spend charges the actor and the principal.
 func (g *Gate) spend(ctx context.Context, e *Entry, ids []cloakroom.Pseudonym, people directory.Persons, some bool) (n int, over *budget.Exceeded, err error) {
 	// The actor comes first, so that one of them cannot use up the budget of all with refused
-	// requests. While that budget is used up, the actors must not pay for its refusals.
-	actor, order := uint64(0), [2]bool{true, false}
+	// requests. While that budget is used up, the actors must not pay for its refusals either.
+	actor, steps := uint64(0), []step{chargePrincipal}
 	if len(e.ActorBudgets) > 0 {
-		if actor = g.Records.ActorHash(e.ActorText); g.Budgets.UsedUp(e.Principal, e.budgets) {
-			order = [2]bool{false, true}
+		if actor, steps = g.Records.ActorHash(e.ActorText), []step{chargeActor, chargePrincipal}; g.Budgets.UsedUp(e.Principal, e.budgets) {
+			steps = []step{checkActor, chargePrincipal, chargeActor}
 		}
 	}
-	for _, isActor := range order {
+	for _, step := range steps {
 		for len(people) > 0 {
-			if isActor && len(e.ActorBudgets) > 0 {
+			switch {
+			case step == checkActor:
+				err = g.Budgets.CheckActor(e.Principal, actor, e.ActorBudgets, people)
+			case step == chargeActor:
 				err = g.Budgets.ChargeActor(ctx, e.Principal, actor, e.ActorBudgets, people)
-			} else if !isActor && len(e.budgets) > 0 {
+			case len(e.budgets) > 0:
 				err = g.Budgets.Charge(ctx, e.Principal, e.budgets, people)
 			}
 			if err == nil {
