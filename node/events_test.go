@@ -69,6 +69,17 @@ func subscribe(t *testing.T, c *client.Client, cursor string) *subscriber {
 	return s
 }
 
+func TestAStreamCountsNoNegativeTime(t *testing.T) {
+	t.Parallel()
+	h := open(t, nil)
+	defer subscribe(t, h.as(allToken, nil), "").stop()
+	const sum = `cloakroom_request_seconds_sum{route="events"} `
+	await(t, "the stream is counted", func() bool { return strings.Contains(h.call("GET", "/metrics", "").body, sum) })
+	if strings.Contains(h.call("GET", "/metrics", "").body, sum+"-") {
+		t.Error("the time is negative")
+	}
+}
+
 // until takes events in until a condition holds, for half a minute at most.
 func (s *subscriber) until(what string, holds func() bool) {
 	s.t.Helper()

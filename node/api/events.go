@@ -104,6 +104,7 @@ func (x *exchange) beginStream() {
 	x.sent, x.last, x.answer, x.streaming = true, true, http.StatusOK, true
 	s.streams.open.Add(1)
 	s.inFlight.Add(-1)
+	x.ended = x.now()
 	x.observe()
 	h := x.header()
 	h["Content-Type"] = typeEvents
