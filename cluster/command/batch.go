@@ -6,8 +6,8 @@ import (
 	"cloakroom"
 )
 
-// Format 1 of a batch, the plaintext of one log entry (it is sealed as a whole
-// before Raft sees it). Integers are big-endian.
+// Format 1 of a batch, which is the plaintext of one log entry. The batch is encrypted as a whole
+// before Raft sees it. Integers are big-endian.
 //
 //	offset  size  content
 //	0       1     format, 1
@@ -15,7 +15,7 @@ import (
 //	5       …     items: 4 length, … command
 const (
 	formatBatch = 1
-	// ItemOverhead is what each item adds to its command, in bytes.
+	// ItemOverhead is how many bytes a batch needs for each command, besides the command itself.
 	ItemOverhead = 4
 )
 
@@ -30,8 +30,8 @@ func AppendBatch(dst []byte, commands []Command) []byte {
 	return dst
 }
 
-// BeginBatch appends the head of a batch to dst; [AppendItem] and
-// [AppendEncoded] add to it and [EndBatch] closes it.
+// BeginBatch appends the header of a batch to dst. Add commands with [AppendItem] or
+// [AppendEncoded], and then call [EndBatch].
 func BeginBatch(dst []byte) []byte {
 	return append(dst, formatBatch, 0, 0, 0, 0)
 }
@@ -49,20 +49,20 @@ func AppendEncoded(dst, encoded []byte) []byte {
 	return append(dst, encoded...)
 }
 
-// EndBatch writes the number of items into the head; batch starts at the head.
+// EndBatch writes the number of items into the header. batch must start at the header.
 func EndBatch(batch []byte, items int) {
 	binary.BigEndian.PutUint32(batch[1:], uint32(items))
 }
 
-// Batch walks over the items of an encoded batch, which it aliases.
+// Batch iterates over the items of an encoded batch. It shares memory with the encoded batch.
 type Batch struct {
 	rest  []byte
 	items int
 }
 
-// OpenBatch checks the frame of a whole batch, not the commands in it. It
-// returns [cloakroom.ErrMalformed] for a frame that [AppendBatch] does not
-// write.
+// OpenBatch returns an iterator over an encoded batch. It checks the header and the lengths of all
+// items, but not the commands. It returns [cloakroom.ErrMalformed] for any framing that
+// [AppendBatch] does not write.
 func OpenBatch(b []byte) (Batch, error) {
 	r := reader{rest: b}
 	if r.take(1)[0] != formatBatch {
@@ -86,7 +86,7 @@ func OpenBatch(b []byte) (Batch, error) {
 	return batch, nil
 }
 
-// UnknownBatch reports whether an encoded batch has a format that this program lacks.
+// UnknownBatch reports whether an encoded batch has a format that this program does not know.
 func UnknownBatch(b []byte) bool { return len(b) > 0 && b[0] != formatBatch }
 
 // Len returns how many items are left.

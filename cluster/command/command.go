@@ -1,10 +1,16 @@
-// Package command defines the entries of a shard's log: a request to a shard
-// ([Command]), several commands in one entry ([Batch]) and the answer to each
-// ([Result]). It also defines the record of a subject ([SubjectRecord]) and the
-// sealed records that a read returns ([Records]).
+// Package command defines the entries of a shard's log, and their encoding.
 //
-// It sees tokens and sealed records, never a value or a key. Its functions
-// have no state and are safe for concurrent use; its types are plain values.
+// A proposer fills in a [Command], calls [Command.SortFields], and encodes one or more commands with
+// [AppendBatch]. The batch becomes one log entry. Each replica reads it with [OpenBatch] and [Decode],
+// and answers every command with a [Result]. [Result.Err] turns a result into an error for the caller.
+//
+// A read returns [Records]. The record under a subject's own token is a [SubjectRecord]. After an
+// erasure it is a tombstone, a subject record with Erased set.
+//
+// "Level n" in a comment is the lowest cluster level at which the feature may be used.
+//
+// The package sees storage tokens and encrypted records, never a value or a key. Its functions have
+// no state and are safe for concurrent use; its types are plain values.
 package command
 
 import (
@@ -14,44 +20,42 @@ import (
 	"cloakroom"
 )
 
-// Kind says what a command does. The numbers are in every log and never
-// change.
+// Kind says what a command does. The numbers are stored in logs and must never change.
 type Kind uint8
 
-// The kinds of format 1. A shard answers [Unsupported] to those it does not
-// carry out yet.
+// The kinds of format 1. A shard answers [Unsupported] to a kind that it does not implement.
 const (
-	// Put writes a whole subject: every declared field, or only the present
-	// ones with [CreateOnly].
+	// Put writes a whole subject. It lists every declared field, or with [CreateOnly] only the
+	// fields that have a value.
 	Put Kind = 1
-	// Merge changes the listed fields of a subject that is there.
+	// Merge changes the listed fields of an existing subject.
 	Merge Kind = 2
-	// Erase removes every listed field for good and leaves the erased mark.
+	// Erase permanently removes the listed fields, and replaces the subject record by a tombstone.
 	Erase Kind = 3
-	// Expire wipes a subject whose expiry has passed; no mark stays. With
-	// [HasExpected] it wipes the listed fields instead, if the subject is at that
-	// version, and leaves its record as it is: fields that expired before it.
+	// Expire wipes a subject whose expiry has passed, and leaves no tombstone. With [HasExpected] it
+	// wipes only the listed fields, which expired before their subject. The subject must then be at
+	// the expected version, and keeps its record (but see [NewVersion]).
 	Expire Kind = 4
-	// Touch reports to watchers that something of a subject at the expected version has
-	// expired. An Expiry that has passed becomes the subject's. Level 1.
+	// Touch notifies watchers that a subject at the expected version, or one of its fields, has
+	// expired. If the command's Expiry has passed, it becomes the subject's expiry. Level 1.
 	Touch Kind = 5
-	// Reseal replaces records of a subject at the expected version by others with the same
-	// values. The subject keeps the later expiry. Level 1.
+	// Reseal replaces records of a subject at the expected version by new encryptions of the same
+	// values. The subject gets the later of its own expiry and the command's. Level 1.
 	Reseal Kind = 6
-	// Bind is a put that also ties links to the subject: handles of its source
-	// and further pseudonyms. Their tokens must be free.
+	// Bind is a put that also adds links to the subject: handles of its sources, and aliases.
+	// The tokens of the links must be free.
 	Bind Kind = 7
-	// Slice is reserved: parts of a budget.
+	// Slice is reserved for parts of a budget.
 	Slice Kind = 8
-	// Level tells the shard the schema epoch, so that whoever works by an older
-	// one learns of it. A Value other than 0 raises the shard to that level. Level 2.
+	// Level tells the shard the schema epoch, so that nodes with an older schema notice the new one.
+	// A Value other than 0 raises the shard to that cluster level, which needs level 2.
 	Level Kind = 9
 	// Time moves the shard's clock forward to Value, in unix milliseconds.
 	Time Kind = 10
-	// Forward puts its one link under a free handle, or answers [Bound]. The link belongs
-	// to no subject: it names, sealed, a handle that may be in another shard. Level 1.
+	// Forward stores its one link under a free handle token, or answers [Bound]. The link belongs to
+	// no subject. Its encrypted record names a handle that may be in another shard. Level 1.
 	Forward Kind = 11
-	// Unforward removes exactly that forward, or answers [NotFound]. Level 1.
+	// Unforward removes the forward with the same token and record, or answers [NotFound]. Level 1.
 	Unforward Kind = 12
 	// Hold puts a subject under a legal hold if Value is 1, and ends the hold if it is 0. Level 1.
 	Hold Kind = 13
@@ -61,7 +65,7 @@ const (
 	Rewind Kind = 15
 )
 
-// The levels that a [Level] command can name. Shards below FirstLevel store no level.
+// The cluster levels that a [Level] command can name. Shards below FirstLevel store no level.
 const (
 	FirstLevel = 2
 	LastLevel  = 2
@@ -85,21 +89,20 @@ var kindNames = [...]string{
 type Flags uint8
 
 const (
-	// CreateOnly makes a put onto a subject that is there answer [Exists].
+	// CreateOnly makes a put answer [Exists] if the subject exists.
 	CreateOnly Flags = 1 << 0
-	// HasExpected makes a write onto any version but Expected answer
-	// [VersionMismatch].
+	// HasExpected makes a write answer [VersionMismatch] unless the subject is at version Expected.
 	HasExpected Flags = 1 << 1
-	// ReplaceOnly makes a put or bind onto a subject that is not there answer
-	// [NotFound]; one whose expiry has passed is there until it is wiped. A caller
-	// that knows a subject by a link must not create it again without that link.
+	// ReplaceOnly makes a put or bind answer [NotFound] if the subject does not exist. An expired
+	// subject exists until it is wiped. A caller that found a subject through a link uses the flag
+	// so that it cannot recreate the subject without that link.
 	ReplaceOnly Flags = 1 << 5
-	// LaterExpiry has a put or bind keep the expiry that it finds if that is
-	// later: one that lists only some of the fields must not end the others.
+	// LaterExpiry makes a put or bind keep the subject's expiry if that is later than the command's.
+	// A write of only some fields must not shorten the retention of the others.
 	LaterExpiry Flags = 1 << 6
-	// KeepKin has the marks that an erase leaves name each other: that of the subject lists
-	// its aliases, that of an alias the subject. A repetition by any pseudonym then finds
-	// all of them for the ledger. Level 1.
+	// KeepKin makes the tombstones of an erase refer to each other: the subject's lists the aliases,
+	// and each alias's lists the subject. A repeated erase by any pseudonym then finds all of them
+	// for the ledger. Level 1.
 	KeepKin Flags = 1 << 7
 )
 
@@ -107,49 +110,45 @@ const (
 // version. Level 1.
 const NewVersion = 1
 
-// KeyTag is the keyed PRF of principal and Idempotency-Key. Zero: the write
-// carried no key.
+// KeyTag is the keyed PRF of principal and Idempotency-Key. It is zero for a write without a key.
 type KeyTag [8]byte
 
-// Command is one request to a shard. Two requests with equal meaning have
-// equal bytes: fields stand in strictly ascending order of their tokens.
+// Command is one request to a shard. Two commands with the same meaning have the same encoding,
+// so fields must be in strictly ascending order of their tokens.
 type Command struct {
 	Kind        Kind
 	Flags       Flags
 	Domain      cloakroom.Domain
-	SchemaEpoch uint32 // the schema the proposer worked by
+	SchemaEpoch uint32 // of the schema that the proposer used
 	Subject     cloakroom.Token
 	Version     cloakroom.Version // of the subject after this command
 	Expected    cloakroom.Version // only with HasExpected
 	KeyTag      KeyTag
 	Expiry      uint32 // unix seconds; 0: none
-	Value       uint64 // time: unix milliseconds; level: the level; a write: an expiry that is near; expire: NewVersion
+	Value       uint64 // Time, Rewind: unix milliseconds; Level: the level; Hold: 0 or 1; Expire: NewVersion; a write: an upcoming expiry
 	Fields      []Field
 	Links       []Link // a bind has some, a forward or unforward one handle, others none
 
-	// Reserved are reservations that a put, merge or bind needs. The shard removes them,
-	// whatever it answers. Level 2.
+	// Reserved lists the reservations that a put, merge or bind needs. The shard removes them even
+	// if it refuses the command. Level 2.
 	Reserved []Reservation
 }
 
-// Field is one record of the subject: its token and its new sealed bytes, nil
-// to remove it.
+// Field is one field of a subject: its storage token and its new encrypted record. A nil Record
+// removes the field.
 type Field struct {
 	Token  cloakroom.Token
 	Record []byte
 }
 
 const (
-	// MaxFields bounds the fields of one command: all that a schema may
-	// declare and the alias record.
+	// MaxFields limits the fields of one command: as many as a schema may declare, plus the alias record.
 	MaxFields = cloakroom.MaxFields + 1
-	// MaxRecordBytes bounds one sealed record: the largest subject, its
-	// padding and header.
+	// MaxRecordBytes limits one encrypted record: the largest subject, plus padding and header.
 	MaxRecordBytes = cloakroom.MaxSubjectBytes + 4<<10
 )
 
-// SortFields brings the fields, links and reservations into the canonical order that
-// [Decode] demands.
+// SortFields sorts the fields, links and reservations into the order that [Decode] requires.
 func (c *Command) SortFields() {
 	slices.SortFunc(c.Reserved, func(a, b Reservation) int {
 		return bytes.Compare(a.Token[:], b.Token[:])

@@ -7,8 +7,8 @@ import (
 	"cloakroom"
 )
 
-// Format 1 of a command. Integers are big-endian; what a flag says is absent
-// takes no bytes, and what is present is never zero (expected version apart).
+// Format 1 of a command. Integers are big-endian. An optional part takes no bytes unless its flag is
+// set. An optional part that is present is never zero, except for the expected version.
 //
 //	offset  size  content
 //	0       1     format, 1
@@ -48,7 +48,7 @@ const (
 	callers         = CreateOnly | HasExpected | ReplaceOnly | LaterExpiry | KeepKin
 )
 
-// wireFlags adds to the caller's flags those that tell what is present.
+// wireFlags returns the caller's flags, plus a flag for each optional part that is present.
 func (c *Command) wireFlags() Flags {
 	f := c.Flags & callers
 	if c.KeyTag != (KeyTag{}) {
@@ -90,8 +90,8 @@ func (c *Command) Size() int {
 	return n
 }
 
-// Append appends the command to dst. Fields and links must be
-// in order already ([Command.SortFields]); the shard refuses a command that is not.
+// Append appends the encoded command to dst. Fields, links and reservations must be sorted
+// ([Command.SortFields]), or the shard refuses the command.
 func (c *Command) Append(dst []byte) []byte {
 	f, format := c.wireFlags(), byte(formatCommand)
 	if len(c.Reserved) > 0 {
@@ -121,7 +121,7 @@ func (c *Command) Append(dst []byte) []byte {
 		dst = binary.BigEndian.AppendUint32(dst, uint32(len(field.Record)))
 		dst = append(dst, field.Record...)
 	}
-	if c.Kind == Bind || len(c.Links) > 0 { // links of another kind are there to be refused
+	if c.Kind == Bind || len(c.Links) > 0 { // stray links are encoded too, so that Decode rejects them
 		dst = append(dst, byte(min(len(c.Links), MaxLinks+1)))
 		for i := range c.Links {
 			dst = c.Links[i].append(dst)
@@ -135,8 +135,8 @@ func (c *Command) Append(dst []byte) []byte {
 
 func knownFormat(format byte) bool { return format == formatCommand || format == formatReserved }
 
-// KindOf returns the kind of an encoded command without looking at the rest of
-// it, 0 if there is none.
+// KindOf returns the kind of an encoded command without checking the rest of it. It returns 0 if the
+// command is too short or has an unknown format.
 func KindOf(encoded []byte) Kind {
 	if len(encoded) < 2 || !knownFormat(encoded[0]) {
 		return 0
@@ -144,15 +144,15 @@ func KindOf(encoded []byte) Kind {
 	return Kind(encoded[1])
 }
 
-// Unknown reports whether an encoded command has a format or kind that this program lacks.
+// Unknown reports whether an encoded command has a format or kind that this program does not know.
 func Unknown(encoded []byte) bool {
 	return len(encoded) > 1 && (!knownFormat(encoded[0]) || Kind(encoded[1]) > Rewind)
 }
 
-// Decode reads one command into c, whose lists it
-// reuses; the records alias b. It accepts exactly what [Command.Append] writes for a
-// well-formed command, so accepted bytes encode to themselves again, and
-// returns [cloakroom.ErrMalformed] for anything else. c is then undefined.
+// Decode decodes one command into c, reusing c's slices. The records in c share memory with b.
+//
+// It accepts exactly the bytes that [Command.Append] writes for a well-formed command, so c encodes
+// to b again. For any other input it returns [cloakroom.ErrMalformed], and c is undefined.
 func Decode(b []byte, c *Command) error {
 	r := reader{rest: b}
 	format := r.take(1)[0]
@@ -202,7 +202,6 @@ func Decode(b []byte, c *Command) error {
 	return nil
 }
 
-// decodeFields reads the fields.
 func (c *Command) decodeFields(r *reader) error {
 	count := int(r.uint16())
 	if count > MaxFields {
@@ -227,15 +226,15 @@ func (c *Command) decodeFields(r *reader) error {
 	return nil
 }
 
-// reader takes bytes from the front of a buffer. Once it runs out it says so
-// in short and hands out zeros, so that callers check once.
+// reader consumes a buffer from the front. When the buffer runs out, it sets short and returns zeros,
+// so that callers need to check only once.
 type reader struct {
 	rest  []byte
 	short bool
 }
 
-// zeros is what a reader that ran out hands out for the fixed-size parts; it
-// is never written to. Records are checked before they are used.
+// zeros is the data that an exhausted reader returns. It is never written. It is long enough for all
+// fixed-size parts; callers check reader.short before they use a record.
 var zeros [16]byte
 
 func (r *reader) take(n int) []byte {

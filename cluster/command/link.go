@@ -7,33 +7,31 @@ import (
 	"cloakroom"
 )
 
-// LinkKind says what a link is for. The numbers are in every log and never
-// change.
+// LinkKind says what a link is for. The numbers are stored in logs and must never change.
 type LinkKind uint8
 
 const (
-	// Handle is the token of a source handle. Under it stands, sealed, the
-	// pseudonym of the subject ([DecodeHandle]).
+	// Handle is a link from a source. Its token holds the encrypted pseudonym of the subject
+	// ([DecodeHandle]).
 	Handle LinkKind = 1
-	// Alias is the subject token of a further pseudonym, in a domain of its
-	// own. Under it stands a [SubjectRecord] with Alias set.
+	// Alias is a link from the subject's pseudonym in another domain. Its token holds a
+	// [SubjectRecord] with Alias set.
 	Alias LinkKind = 2
 )
 
-// Link is one token that a [Bind] ties to its subject: the shard removes what
-// stands under it together with the subject.
+// Link is a token that a [Bind] ties to its subject. The shard removes the link's record together
+// with the subject.
 type Link struct {
 	Kind   LinkKind
 	Domain cloakroom.Domain // of an alias; zero for a handle
 	Token  cloakroom.Token
-	Record []byte // sealed, at most MaxLinkRecordBytes and not empty
+	Record []byte // encrypted; 1 to MaxLinkRecordBytes bytes
 }
 
 const (
-	// MaxLinks bounds the links of one subject, and so those of one command.
+	// MaxLinks limits the links of one subject, and therefore of one command.
 	MaxLinks = 64
-	// MaxLinkRecordBytes bounds what is sealed under a link's token: a
-	// pseudonym, its padding and header.
+	// MaxLinkRecordBytes limits the encrypted record of a link: a pseudonym, plus padding and header.
 	MaxLinkRecordBytes = 255
 )
 
@@ -49,8 +47,7 @@ const linkBytes = 1 + 2 + 16 + 1
 
 func (l *Link) size() int { return linkBytes + len(l.Record) }
 
-// append appends the link. A record that is too long gets length 0, which
-// nobody accepts.
+// append appends the encoded link. A record that is too long gets length 0, which Decode rejects.
 func (l *Link) append(dst []byte) []byte {
 	length := byte(0)
 	if len(l.Record) <= MaxLinkRecordBytes {
@@ -63,7 +60,7 @@ func (l *Link) append(dst []byte) []byte {
 	return append(dst, l.Record...)
 }
 
-// decodeLinks reads the links of a bind.
+// decodeLinks reads the links of a bind, forward or unforward.
 func (c *Command) decodeLinks(r *reader) error {
 	count := int(r.take(1)[0])
 	if count == 0 || count > MaxLinks {
@@ -84,8 +81,8 @@ func (c *Command) decodeLinks(r *reader) error {
 	return c.linksApart()
 }
 
-// linksApart returns [cloakroom.ErrMalformed] if a token is both a field's and
-// a link's. Both are in order.
+// checkDisjoint returns [cloakroom.ErrMalformed] if a field and a link have the same token. Fields
+// and links must be sorted.
 func (c *Command) linksApart() error {
 	links := c.Links
 	for i := range c.Fields {
@@ -103,7 +100,7 @@ func (c *Command) linksApart() error {
 	return nil
 }
 
-// AppendStored appends to dst what a shard keeps under the link's token.
+// AppendStored appends to dst the record that a shard stores under the link's token.
 func (l *Link) AppendStored(dst []byte) []byte {
 	if l.Kind == Handle {
 		return append(append(dst, formatHandle<<4), l.Record...)
@@ -112,9 +109,8 @@ func (l *Link) AppendStored(dst []byte) []byte {
 	return s.Append(dst)
 }
 
-// DecodeHandle returns the sealed record that was bound under a handle's token,
-// given what a read of that token found. It aliases stored. It returns
-// [cloakroom.ErrMalformed] for anything else.
+// DecodeHandle returns the link's encrypted record, given the bytes stored under a handle's token.
+// The result shares memory with stored. If stored is not a handle, the error is [cloakroom.ErrMalformed].
 func DecodeHandle(stored []byte) ([]byte, error) {
 	if !IsHandle(stored) || len(stored) < 2 || len(stored) > 1+MaxLinkRecordBytes {
 		return nil, cloakroom.ErrMalformed
@@ -122,22 +118,22 @@ func DecodeHandle(stored []byte) ([]byte, error) {
 	return stored[1:], nil
 }
 
-// IsHandle reports whether a record that is no field's is a handle's, going by
-// its first byte.
+// IsHandle reports whether a stored record is a handle, forwarded or not. It looks only at the first
+// byte, so stored must not be a field's record.
 func IsHandle(stored []byte) bool {
 	return len(stored) > 0 && stored[0]&^handleForwarded == formatHandle<<4
 }
 
-// IsForward reports whether such a record is that of a forwarded handle.
+// IsForward reports whether a stored record is a forwarded handle. stored must not be a field's record.
 func IsForward(stored []byte) bool { return IsHandle(stored) && stored[0]&handleForwarded != 0 }
 
-// AppendForward appends to dst what a shard keeps under a forwarded handle.
+// AppendForward appends to dst the record that a shard stores for a forwarded handle.
 func AppendForward(dst, sealed []byte) []byte {
 	return append(append(dst, formatHandle<<4|handleForwarded), sealed...)
 }
 
-// Links are the links of a subject as its record keeps them: a kind and a
-// token each, tokens strictly ascending.
+// Links is the list of links in a subject record: a kind and a token for each link, with the tokens
+// strictly ascending.
 type Links []byte
 
 const storedLink = 1 + 16
@@ -151,8 +147,8 @@ func (l Links) At(i int) (LinkKind, cloakroom.Token) {
 	return LinkKind(at[0]), cloakroom.Token(at[1:])
 }
 
-// AppendMerged appends to dst the links of l and added, which have no token in
-// common, in order.
+// AppendMerged appends the links of l and added to dst, in token order. Both must be sorted and have no
+// token in common.
 func (l Links) AppendMerged(dst Links, added []Link) Links {
 	for i := range added {
 		token := added[i].Token[:]
@@ -165,12 +161,13 @@ func (l Links) AppendMerged(dst Links, added []Link) Links {
 	return append(dst, l...)
 }
 
-// AppendAlias appends the link of an alias whose token is above all in l.
+// AppendAlias appends a link to an alias. token must be greater than every token in l.
 func (l Links) AppendAlias(token cloakroom.Token) Links {
 	return append(append(l, byte(Alias)), token[:]...)
 }
 
-// valid reports whether l is what AppendMerged makes, and not too long.
+// valid reports whether l is well formed, sorted and within MaxLinks. The links of a tombstone
+// (erased is true) must all be aliases.
 func (l Links) valid(erased bool) bool {
 	if len(l)%storedLink != 0 || l.Len() > MaxLinks {
 		return false
@@ -186,7 +183,7 @@ func (l Links) valid(erased bool) bool {
 	return true
 }
 
-// Aliases returns the tokens of the further pseudonyms.
+// Aliases returns the tokens of the links of kind [Alias].
 func (l Links) Aliases() (tokens []cloakroom.Token) {
 	for i := range l.Len() {
 		if kind, token := l.At(i); kind == Alias {

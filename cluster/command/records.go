@@ -2,26 +2,24 @@ package command
 
 import "slices"
 
-// Records is what a read copied out of one or more shards: sealed records, one
-// span for each token asked, in the order asked. Reads append, so that one
-// Records serves all shards of a request; [Records.Reset] readies it for the
-// next request without giving its memory back.
+// Records holds the encrypted records that a read copied from one or more shards. It has one span for
+// each requested token, in the order of the request. Reads append, so one Records serves all shards
+// of a request. [Records.Reset] prepares it for the next request.
 type Records struct {
 	Buf   []byte
 	Spans []Span
-	// Time is the latest shard time of the reads, in unix milliseconds.
-	// Records whose expiry lies at or before it are hidden.
+	// Time is the latest shard time among the shards read, in unix milliseconds. The reader must hide
+	// records whose expiry is at or before it.
 	Time uint64
-	// Schema is the highest schema epoch that the shards read have heard of. A reader
-	// with an older schema may have been given fields that have retired.
+	// Schema is the highest schema epoch among the shards read. A reader with an older schema may have
+	// been given fields that are retired by now.
 	Schema uint32
 }
 
-// Span is where a record stands in [Records.Buf], in bytes. Len 0: there is no
-// such record.
+// Span locates a record in [Records.Buf], in bytes. Len is 0 if the record does not exist.
 type Span struct{ Off, Len uint32 }
 
-// Reset forgets all records and keeps the memory.
+// Reset empties r and keeps its memory.
 func (r *Records) Reset() {
 	r.Buf, r.Spans, r.Time, r.Schema = r.Buf[:0], r.Spans[:0], 0, 0
 }
@@ -34,8 +32,8 @@ func (r *Records) Extend(n int) []Span {
 	return r.Spans[from:]
 }
 
-// At returns the record for the i-th token asked since the last reset, nil if
-// there is none. It aliases Buf and dies with the next read or reset.
+// At returns the record of the i-th token requested since the last reset, or nil if there is none.
+// The result shares memory with Buf and is valid until the next read or reset.
 func (r *Records) At(i int) []byte {
 	span := r.Spans[i]
 	if span.Len == 0 {

@@ -6,8 +6,8 @@ import (
 	"cloakroom"
 )
 
-// Reservation is a writer's hold on a unique value, in the shard of its subject. A shard stores
-// it as a forward whose record is the id. Level 2.
+// Reservation is a writer's claim on a unique value, kept in the shard of the writer's subject. The
+// shard stores it as a forward whose record is ID. Level 2.
 type Reservation struct {
 	Token cloakroom.Token // a keyed hash of field and value
 	ID    [16]byte        // random, for one attempt of one writer
@@ -21,8 +21,8 @@ func (r *Reservation) Command(kind Kind) Command {
 	return Command{Kind: kind, Links: []Link{{Kind: Handle, Token: r.Token, Record: r.ID[:]}}}
 }
 
-// DecodeReservation returns the reservation that is stored under a token, if the record is one.
-// The forward of a source is longer, since it is sealed.
+// DecodeReservation decodes the record stored under a token, and reports whether it is a reservation.
+// The length tells it from the forward of a source, which is encrypted and therefore longer.
 func DecodeReservation(token cloakroom.Token, stored []byte) (r Reservation, ok bool) {
 	if len(stored) != 1+len(r.ID) || !IsForward(stored) {
 		return r, false

@@ -10,18 +10,17 @@ import (
 type Code uint8
 
 const (
-	// Created: the put made a subject.
+	// Created: the put or bind created a subject.
 	Created Code = 1
-	// Replaced: the put replaced what was there.
+	// Replaced: the put or bind overwrote an existing subject.
 	Replaced Code = 2
 	// Merged: the merge changed the listed fields.
 	Merged Code = 3
-	// Erased: the erase removed the subject; or a put or merge found it
-	// erased and did nothing.
+	// Erased: the erase removed the subject, or another command found it erased and did nothing.
 	Erased Code = 4
-	// Replayed: this very write was done before; nothing changed now.
+	// Replayed: the same write was applied earlier; nothing changed now.
 	Replayed Code = 5
-	// AlreadyErased: an earlier erase removed it; Expiry says when.
+	// AlreadyErased: an earlier erase removed the subject; Result.Expiry says when.
 	AlreadyErased Code = 6
 	// NotFound: there is no such subject.
 	NotFound Code = 7
@@ -29,25 +28,25 @@ const (
 	VersionMismatch Code = 8
 	// TagConflict: the idempotency key was used with another body.
 	TagConflict Code = 9
-	// Exists: a create-only put found a subject, or a put one of another domain.
+	// Exists: a create-only put found a subject, or a put found a subject of another domain.
 	Exists Code = 10
 	// StaleSchema: the shard has seen a later schema epoch.
 	StaleSchema Code = 11
 	// Malformed: not a command of a known format.
 	Malformed Code = 12
-	// Unsupported: a kind that is reserved.
+	// Unsupported: the shard does not implement this kind or level.
 	Unsupported Code = 13
-	// Done: a command without a subject to tell of was carried out.
+	// Done: a command that has no more specific code succeeded.
 	Done Code = 14
 	// Bound: a token that a bind would link is taken; nothing changed.
 	Bound Code = 15
-	// Aliased: the token is a further pseudonym's; ask for the subject itself.
+	// Aliased: the token belongs to an alias; address the subject itself instead.
 	Aliased Code = 16
 	// TooManyLinks: the subject would have more than MaxLinks; nothing changed.
 	TooManyLinks Code = 17
 	// Held: the subject is under a legal hold; nothing changed. Level 1.
 	Held Code = 18
-	// Unreserved: a reservation of the command was not there; nothing was written. Level 2.
+	// Unreserved: a reservation of the command was missing; nothing was written. Level 2.
 	Unreserved Code = 19
 )
 
@@ -79,8 +78,8 @@ type Result struct {
 	Domain  cloakroom.Domain
 }
 
-// Err returns nil if a write of the kind did what was asked, now or before,
-// and otherwise the sentinel error that says why not.
+// Err returns nil if a command of the given kind succeeded, now or in an earlier attempt. Otherwise
+// it returns an error with the reason.
 func (r Result) Err(kind Kind) error {
 	switch r.Code {
 	case Created, Replaced, Merged, Replayed, Done, AlreadyErased:
@@ -104,7 +103,7 @@ func (r Result) Err(kind Kind) error {
 		return cloakroom.ErrHeld
 	case StaleSchema:
 		return cloakroom.ErrStaleSchema
-	default: // the proposer made it wrong: internal to the caller
+	default: // a bug in the proposer, which the API caller sees as an internal error
 		return fmt.Errorf("shard refused command: %s", r.Code)
 	}
 }

@@ -7,12 +7,12 @@ import (
 	"cloakroom"
 )
 
-// SubjectRecord is what a shard keeps under a subject's own token, and under
-// the tokens of its further pseudonyms (aliases). It names no field.
+// SubjectRecord is the record that a shard stores under a subject's own token, and under the token of
+// each of its aliases. It does not list the subject's fields.
 //
-// An alias has a Domain and Sealed and nothing else: version, expiry and all
-// fields are the subject's, whose pseudonym is in Sealed. The Links of an
-// erased mark are its kin ([KeepKin]).
+// The record of an alias has only Alias, Domain and Sealed. Version, expiry and fields belong to the
+// subject, whose encrypted pseudonym is in Sealed. A record with Erased set is a tombstone; its Links
+// name the other tombstones of the same erasure ([KeepKin]).
 type SubjectRecord struct {
 	Version cloakroom.Version
 	Domain  cloakroom.Domain
@@ -21,8 +21,8 @@ type SubjectRecord struct {
 	Erased  bool
 	Held    bool // under a legal hold
 	Alias   bool
-	Links   Links  // aliases what was decoded
-	Sealed  []byte // of an alias: the subject's pseudonym; aliases what was decoded
+	Links   Links  // shares memory with the decoded bytes
+	Sealed  []byte // of an alias: the subject's encrypted pseudonym; shares memory like Links
 }
 
 // Format 1 of a subject record. Integers are big-endian; most subjects carry
@@ -65,13 +65,13 @@ const (
 	MaxSubjectRecord = subjectFixed + 8 + 4 + MaxLinks*storedLink
 )
 
-// IsZero reports whether there is no subject: no record decodes to this.
+// IsZero reports whether s is the zero value, which stands for no subject.
 func (s *SubjectRecord) IsZero() bool {
 	return s.Version == cloakroom.Version{} && s.Domain == 0 && s.KeyTag == KeyTag{} && s.Expiry == 0 &&
 		!s.Erased && !s.Held && !s.Alias && len(s.Links) == 0 && len(s.Sealed) == 0
 }
 
-// Equal reports whether both records say the same.
+// Equal reports whether s and o have the same contents.
 func (s *SubjectRecord) Equal(o *SubjectRecord) bool {
 	return s.Version == o.Version && s.Domain == o.Domain && s.KeyTag == o.KeyTag && s.Expiry == o.Expiry &&
 		s.Erased == o.Erased && s.Held == o.Held && s.Alias == o.Alias && bytes.Equal(s.Links, o.Links) && bytes.Equal(s.Sealed, o.Sealed)
@@ -127,9 +127,9 @@ func (s *SubjectRecord) Append(dst []byte) []byte {
 	return append(dst, s.Links...)
 }
 
-// DecodeSubject reads a subject record in format 1, an alias' too. It accepts
-// exactly what [SubjectRecord.Append] writes and returns
-// [cloakroom.ErrMalformed] for anything else. Links and Sealed alias b.
+// DecodeSubject decodes the record of a subject or an alias. It accepts exactly the bytes that
+// [SubjectRecord.Append] writes, and returns [cloakroom.ErrMalformed] for any other input. Links and
+// Sealed share memory with b.
 func DecodeSubject(b []byte) (SubjectRecord, error) {
 	r := reader{rest: b}
 	head := r.take(1)[0]
@@ -157,7 +157,7 @@ func DecodeSubject(b []byte) (SubjectRecord, error) {
 	return s, nil
 }
 
-// decodeAlias reads what follows the first byte of an alias' record.
+// decodeAlias decodes the record of an alias, after its first byte.
 func decodeAlias(r *reader) (SubjectRecord, error) {
 	s := SubjectRecord{Alias: true, Domain: cloakroom.Domain(r.uint16()), Sealed: r.rest}
 	if r.short || len(s.Sealed) == 0 || len(s.Sealed) > MaxLinkRecordBytes {

@@ -8,21 +8,20 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// stretch is how many commands are applied in one hold of the lock: reads
-// wait about 50 µs for it.
+// commandsPerLock is how many commands are applied each time the write lock is taken.
+// A read waits about 50 µs for that many.
 const stretch = 32
 
-// ErrUnknownCommand means that a newer program wrote a command. From level 2 on it stops the
-// machine, because other replicas may have carried the command out.
+// ErrUnknownCommand means that a newer program wrote a command. From cluster level 2 on it stops the
+// machine, because other replicas may have applied the command.
 var ErrUnknownCommand = errors.New("this program does not know the command: upgrade it")
 
-// Apply applies one entry of the log, an opened batch, and appends one result
-// for each of its items to results; a batch whose frame is broken is answered
-// with a single Malformed. What it does depends on the log alone.
+// Apply applies one log entry, a decrypted batch, and appends one result per command to results.
+// A batch with a broken frame gets a single Malformed result. The effect depends only on the log.
 //
-// index must be above that of the entry before. An error means that this
-// replica could not do what the others did, because it lacks memory, does not know a
-// command, or the log goes backwards. It must stop: from then on Apply returns that error.
+// index must be higher than that of the previous entry. An error means that this replica could not do
+// what the others did: it ran out of memory, does not know a command, or the log went backwards.
+// The machine then stops, and every later Apply returns the same error.
 func (m *Machine) Apply(index uint64, batch []byte, results []command.Result) ([]command.Result, error) {
 	m.turn.Lock()
 	defer m.turn.Unlock()
@@ -52,7 +51,7 @@ func (m *Machine) Apply(index uint64, batch []byte, results []command.Result) ([
 	return results, nil
 }
 
-// fail stops the machine for good.
+// fail stops the machine permanently and returns err.
 func (m *Machine) fail(err error) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -60,8 +59,8 @@ func (m *Machine) fail(err error) error {
 	return err
 }
 
-// applyStretch applies the next few items in one hold of the lock. It decodes them before it
-// takes the lock, and their buckets come into the cache meanwhile. Only a holder of turn
+// applyChunk applies the next commandsPerLock items under one acquisition of mu. It decodes them and
+// prefetches their buckets before it takes mu. That is safe because only the holder of applyMu
 // changes which buckets the index has.
 func (m *Machine) applyStretch(items *command.Batch, results []command.Result) ([]command.Result, error) {
 	commands := m.commands[:min(items.Len(), stretch)]
@@ -93,8 +92,8 @@ func (m *Machine) applyStretch(items *command.Batch, results []command.Result) (
 	return results, nil
 }
 
-// forgetCommands wipes commands and keeps the room of their lists. Otherwise they would hold
-// on to their batch, and show which subjects arrived together.
+// clearCommands zeroes commands but keeps the capacity of their slices. Otherwise they would keep
+// their batch alive, and show which subjects arrived together.
 func forgetCommands(commands []command.Command) {
 	for i := range commands {
 		c := &commands[i]
@@ -105,7 +104,7 @@ func forgetCommands(commands []command.Command) {
 	}
 }
 
-// applyCommand carries one command out.
+// applyCommand applies one command. The caller holds applyMu and mu.
 func (m *Machine) applyCommand(c *command.Command) (command.Result, error) {
 	switch c.Kind {
 	case command.Time:
@@ -149,7 +148,7 @@ func (m *Machine) applyCommand(c *command.Command) (command.Result, error) {
 	if d.refused {
 		r := result(d.code, &b.subject)
 		if d.code == command.Replayed {
-			r.Version = c.Version // what it was told then, whatever came since
+			r.Version = c.Version // the version of the first attempt, even after later writes
 		}
 		return r, nil
 	}

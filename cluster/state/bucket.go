@@ -8,18 +8,18 @@ import (
 	"cloakroom/securemem"
 )
 
-// bucketEntries is how many entries a bucket holds: what fits a cache line.
+// bucketEntries is how many entries fit into a bucket of one cache line.
 const bucketEntries = 12
 
-// bucket is one cache line of the index, off the Go heap. An entry is one tag
-// (the last byte of the token), two marks and the reference of the slot that
-// holds the rest of the token and the record. Integers are little-endian.
+// bucket is one cache line of the index, off the Go heap. An entry consists of a tag (the last
+// byte of the token), two flags, and a reference to the slot that holds the rest of the token and
+// the record. Integers are little-endian.
 //
 //	offset  size  content
 //	0       12    tags
-//	12      4     marks: bits 0–11 the entry's slot is padded, 12–23 the entry
+//	12      4     flag bits: 0–11 the entry's slot is padded, 12–23 the entry
 //	              is a subject record, 24–31 how many entries whose first
-//	              choice is this bucket live in their second
+//	              choice is this bucket are in their second choice
 //	16      48    12 references; 0: no entry
 type bucket [bucketBytes]byte
 
@@ -32,10 +32,10 @@ const (
 const (
 	subjectShift  = 12
 	strayShift    = 24
-	straySaturate = 0xff // from here on the count is only known to be large
+	straySaturate = 0xff // a count that reaches this value stays there
 )
 
-// mark tells what an index entry is besides its token and slot.
+// flags holds the two flags of an index entry.
 type mark uint8
 
 const (
@@ -66,7 +66,7 @@ func (b *bucket) set(i int, tag byte, ref securemem.Ref, m mark) {
 
 func (b *bucket) clear(i int) { b.set(i, 0, 0, 0) }
 
-// free returns the last free place in the bucket, or -1. [segment.copyTo] fills from the front.
+// free returns the last free position in the bucket, or -1. [segment.copyTo] fills from the front.
 func (b *bucket) free() int {
 	for m := b.match(0); m != 0; {
 		i := bits.Len32(m) - 1
@@ -78,8 +78,8 @@ func (b *bucket) free() int {
 	return -1
 }
 
-// strays is the number of entries that chose this bucket first and live
-// elsewhere: while it is 0 nobody needs to look at their second choice.
+// overflows returns how many entries have this bucket as their first choice but are stored in their
+// second. While it is 0, a lookup can skip the second bucket.
 func (b *bucket) strays() uint32 { return b.marks() >> strayShift }
 
 func (b *bucket) strayAdded() {
@@ -88,15 +88,15 @@ func (b *bucket) strayAdded() {
 	}
 }
 
-// strayRemoved leaves a saturated count alone: it may stand for more.
+// removeOverflow decrements the overflow count, unless it is saturated: the true count may then be higher.
 func (b *bucket) strayRemoved() {
 	if b.strays() != straySaturate {
 		b.setMarks(b.marks() - 1<<strayShift)
 	}
 }
 
-// match returns the places whose tag is the given one, as bits 0–11. Free
-// places have tag 0 and may be among them.
+// match returns the positions that have the given tag, as bits 0–11. Free positions have tag 0, so
+// they can match too.
 func (b *bucket) match(tag byte) uint32 {
 	const ones = 0x0101010101010101
 	want := uint64(tag) * ones
@@ -112,7 +112,7 @@ func zeroBytes(x uint64) uint32 {
 	return uint32(zero * 0x0102040810204080 >> 56)
 }
 
-// key is a token taken apart for the index.
+// key is a token together with the values that locate it in the index.
 type key struct {
 	token  cloakroom.Token
 	prefix uint32 // its first bits choose the segment
@@ -123,12 +123,12 @@ func newKey(token *cloakroom.Token) key {
 	return key{*token, binary.BigEndian.Uint32(token[0:4]), spread(token)}
 }
 
-// tag returns the byte of the token that stands in the bucket.
+// tag returns the byte of the token that is stored in the bucket.
 func tag(token *cloakroom.Token) byte { return token[len(token)-1] }
 
-// spread mixes a token into 64 bits. Tokens are random already; the one
-// multiplication keeps a segment usable when they are not (tests, a foreign
-// proposer), and makes the buckets independent of the segment.
+// hashToken mixes a token into 64 bits. Tokens are normally random already. The multiplication
+// keeps a segment usable when they are not (in tests, or from a foreign proposer), and makes the
+// choice of buckets independent of the choice of segment.
 func spread(token *cloakroom.Token) uint64 {
 	hi, lo := bits.Mul64(
 		binary.LittleEndian.Uint64(token[0:8])^0x9e3779b97f4a7c15,

@@ -5,8 +5,8 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// decision is what becomes of a subject: the answer, and unless it is a
-// refusal the subject record after the command, if one stays.
+// decision is the outcome of a command for its subject. Unless the command is refused, after is the
+// new subject record, or keepRecord is false and the record is removed.
 type decision struct {
 	code    command.Code
 	refused bool
@@ -14,34 +14,34 @@ type decision struct {
 	after   command.SubjectRecord
 }
 
-// refuse answers with the subject as it is and changes nothing.
+// refuse returns a decision that changes nothing and answers with code.
 func refuse(code command.Code) decision { return decision{code: code, refused: true} }
 
-// leave does what the command asks; the record after is what stays.
+// accept returns a decision that applies the command and stores after as the subject record.
 func leave(code command.Code, after command.SubjectRecord) decision {
 	return decision{code: code, stays: true, after: after}
 }
 
-// before is what a command meets: the subject record, if one is there, and
-// whether a token that it would link is taken.
+// priorState is the state that a command finds: the subject record if it exists, and whether a
+// token that the command would link is already taken.
 type before struct {
 	subject command.SubjectRecord
 	there   bool
 	taken   bool
 
-	// repeated: a write with the command's key was made before, and others have
-	// followed; first is the version it made.
+	// repeated is set if a write with the command's idempotency key was applied and later
+	// superseded. first is the version that this earlier write produced.
 	repeated bool
 	first    cloakroom.Version
 }
 
-// visible reports whether the subject is there and not expired.
+// visible reports whether the subject exists and has not expired.
 func (b *before) visible(now uint32) bool { return b.there && !expired(&b.subject, now) }
 
-// decide says what a command makes of a subject. It depends on its arguments
-// and on the shard time (now) alone.
+// decide returns the effect of a command on a subject. It is a pure function of its arguments;
+// now is the shard time in unix seconds.
 func decide(c *command.Command, b *before, now uint32) decision {
-	if b.there && b.subject.Alias { // all there is to know of it is of whom it is
+	if b.there && b.subject.Alias { // an alias record only names its subject
 		return refuse(command.Aliased)
 	}
 	switch c.Kind {
@@ -54,7 +54,7 @@ func decide(c *command.Command, b *before, now uint32) decision {
 	case command.Expire:
 		return decideExpire(c, b, now)
 	}
-	// Retries come before every condition: the first try made it untrue.
+	// Detect retries before checking any condition, since the first attempt made the condition false.
 	switch {
 	case b.there && b.subject.Erased:
 		return refuse(command.Erased)
@@ -77,12 +77,15 @@ func decide(c *command.Command, b *before, now uint32) decision {
 	return decidePut(c, b, now)
 }
 
-// decidePut: a subject whose expiry has passed but that was not wiped yet is not
-// there for a put, except that a create-only put, which lists only some fields,
-// would leave old ones behind and is refused. A put never moves a subject to
-// another domain: a caller that may write to one could take it from another. One
-// with links stays in its domain for good, since what a handle seals names it.
-// Links stay in every case, or what stands under their tokens would be nobody's.
+// decidePut decides a put.
+//
+// A subject that has expired but is not wiped yet counts as absent. A create-only put is still refused,
+// because it lists only some fields and would leave old ones behind.
+//
+// A put never moves a visible subject to another domain, or a caller with access to one domain could
+// take subjects from another. A subject with links cannot move even after it has expired, because
+// the encrypted record of a handle names the domain. The links are always kept, or their records
+// would be orphaned.
 func decidePut(c *command.Command, b *before, now uint32) decision {
 	if c.Flags&command.ReplaceOnly != 0 && !b.there {
 		return refuse(command.NotFound)
@@ -109,7 +112,7 @@ func decidePut(c *command.Command, b *before, now uint32) decision {
 	return leave(command.Replaced, after)
 }
 
-// later returns the later one of two expiries; 0 is never.
+// later returns the later of two expiries; 0 means never.
 func later(a, b uint32) uint32 {
 	if a == 0 || b == 0 {
 		return 0
@@ -117,9 +120,8 @@ func later(a, b uint32) uint32 {
 	return max(a, b)
 }
 
-// decideBind is a put that also wants the tokens of its links. What the put is
-// refused for comes first; the new links are in the command, not yet in the
-// record after.
+// decideBind decides a bind: a put that also needs the tokens of its links to be free. The checks of
+// the put come first. The record in the decision does not list the new links yet.
 func decideBind(c *command.Command, b *before, now uint32) decision {
 	d := decidePut(c, b, now)
 	switch {
@@ -133,8 +135,8 @@ func decideBind(c *command.Command, b *before, now uint32) decision {
 	return d
 }
 
-// decideMerge: domain, links and expiry stay, unless the command brings an
-// expiry.
+// decideMerge decides a merge. The subject keeps its domain and links, and also its expiry unless
+// the command has one.
 func decideMerge(c *command.Command, b *before, now uint32) decision {
 	if !b.visible(now) {
 		return refuse(command.NotFound)
@@ -151,8 +153,8 @@ func decideMerge(c *command.Command, b *before, now uint32) decision {
 	return leave(command.Merged, after)
 }
 
-// decideErase: a subject that is there was not erased under this key, so an
-// equal tag means that the key was used for something else.
+// decideErase decides an erase. A living subject cannot have been erased under the command's
+// idempotency key, so an equal key tag means that the key was used for another request.
 func decideErase(c *command.Command, b *before, now uint32) decision {
 	switch {
 	case !b.there:
@@ -169,10 +171,10 @@ func decideErase(c *command.Command, b *before, now uint32) decision {
 	})
 }
 
-// decideExpire wipes a subject only if it still has the expiry that the
-// sweeper saw and that expiry has passed: a write in between wins. So it does
-// over the wiping of single fields, whose expiry only the sweeper can read: the
-// version tells whether they are still the ones it saw.
+// decideExpire decides an expire. A write since the sweeper's read always wins. A whole subject is
+// wiped only if it still has the expiry that the sweeper saw, and that expiry has passed. Single
+// fields are wiped only if the subject still has the version that the sweeper saw, because their
+// expiries are encrypted and the machine cannot check them.
 func decideExpire(c *command.Command, b *before, now uint32) decision {
 	switch fields := c.Flags&command.HasExpected != 0; {
 	case !b.there || b.subject.Erased:

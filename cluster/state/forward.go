@@ -6,7 +6,7 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// forward sets or removes a forwarded handle. It belongs to no subject of this shard.
+// forward applies a Forward or Unforward. A forwarded handle belongs to no subject of this shard.
 func (m *Machine) forward(c *command.Command) (command.Result, error) {
 	link := &c.Links[0]
 	m.plan.stored = command.AppendForward(m.plan.stored[:0], link.Record)
@@ -31,7 +31,7 @@ func (m *Machine) forward(c *command.Command) (command.Result, error) {
 	return command.Result{Code: command.Done}, nil
 }
 
-// removeReservations removes those of a write, and reports whether one was missing.
+// removeReservations removes the reservations of a write, and reports whether any was missing.
 func (m *Machine) removeReservations(reserved []command.Reservation) (missing bool, err error) {
 	for i := range reserved {
 		c := reserved[i].Command(command.Unforward)

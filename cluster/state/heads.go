@@ -1,34 +1,34 @@
 package state
 
-// A head is the first bytes of a field's record. Sealed records begin with a header that
-// millions of them have in common, so a machine keeps each head once and a slot holds its
-// number. That saves 12 bytes of a name's 88.
+// A head is the first bytes of a field's record. Encrypted records begin with a header that
+// millions of them have in common, so a machine stores each head once and a slot holds only its
+// number. That saves 12 of the 88 bytes of a name.
 //
-// The lengths suit the header of node/record. Any other bytes come back unchanged as well.
+// The lengths suit the header of node/record, but records of any other form are stored correctly too.
 const (
-	shortHead = 9 // format, key epoch, sealing number and domain
+	shortHead = 9 // format, key epoch, key derivation number and domain
 
 	maxHeads = 255
-	// New long heads appear every day. They get a number only while fewer than roomForLong
-	// are in use, which leaves the other numbers to the short ones.
+	// New long heads appear every day. They get a number only while fewer than longHeadLimit heads
+	// are in use, which leaves the other numbers to short heads.
 	roomForLong = 64
 )
 
-// longHead returns the length of the whole header, with its days of expiry and writing. Behind
-// it come a nonce of 12 bytes and blocks of 16. A header with dates in seconds has 17 or 21
-// bytes and comes out below shortHead, which suits: few records share it.
+// longHead returns the length of the whole header, including its days of expiry and writing. The
+// header is followed by a nonce of 12 bytes and blocks of 16. A header with dates in seconds has 17 or 21
+// bytes, so the result is below shortHead. That is intended, since few records share such a header.
 func longHead(record []byte) int { return (len(record) - 12) % 16 }
 
-// heads numbers the heads that slots refer to. Number 0 is the empty head. Numbers never
-// leave the machine, so replicas may differ in them.
+// heads is the table of the heads that slots refer to by number. Number 0 is the empty head. Numbers
+// never leave the machine, so they may differ between replicas.
 type heads struct {
 	table   [maxHeads + 1]string
-	uses    [maxHeads + 1]uint32 // slots, parked ones included
+	uses    [maxHeads + 1]uint32 // slots that use each head, including those in Machine.deferred
 	numbers map[string]uint8
 	last    uint8 // the number found last; the next record nearly always has the same head
 }
 
-// take returns the number of a record's head and the rest of the record. It counts one use.
+// acquire returns the number of a record's head and the rest of the record. It counts one use of the head.
 func (h *heads) take(record []byte) (number uint8, rest []byte) {
 	if len(record) < shortHead {
 		return 0, record
@@ -45,7 +45,8 @@ func (h *heads) take(record []byte) (number uint8, rest []byte) {
 	return number, record[len(h.table[number]):]
 }
 
-// number finds a head, or adds it if fewer than limit are in use. Otherwise it returns 0.
+// number returns the number of a head. It adds a new head if fewer than limit are in use, and
+// otherwise returns 0.
 func (h *heads) number(bytes []byte, limit int) uint8 {
 	if h.table[h.last] == string(bytes) {
 		return h.last
@@ -63,7 +64,7 @@ func (h *heads) number(bytes []byte, limit int) uint8 {
 	return number
 }
 
-// release ends one use of a head, and forgets the head with the last.
+// release ends one use of a head, and deletes the head when no use is left.
 func (h *heads) release(number uint8) {
 	if number == 0 {
 		return

@@ -5,8 +5,8 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// decideHold decides on a hold or an announcement. Both leave values and version as they are,
-// and both reach a subject that has expired but is not wiped yet.
+// decideHold decides a Hold or an Announce. Neither changes values or version, and both also
+// apply to a subject that has expired but is not wiped yet.
 func decideHold(c *command.Command, b *before) decision {
 	switch {
 	case len(c.Fields) > 0:
@@ -23,24 +23,25 @@ func decideHold(c *command.Command, b *before) decision {
 	return leave(command.Done, after)
 }
 
-// underHold overrules a decision that would change or wipe the values of a held subject.
-// Other refusals come first, so that a caller of another domain learns nothing of the hold.
+// enforceHold overrules a decision that would change or wipe the values of a subject under legal hold.
+// Other refusals take precedence, so that a caller from another domain learns nothing of the hold.
 func underHold(c *command.Command, b *before, d decision) decision {
 	switch {
 	case !b.subject.Held, d.refused, c.Kind == command.Hold, c.Kind == command.Announce:
 		return d
-	case c.Kind == command.Touch, c.Kind == command.Reseal: // they change no value, and caches must hear of an expiry
+	case c.Kind == command.Touch, c.Kind == command.Reseal: // they change no value, and caches must learn of an expiry
 		return d
 	case d.stays && d.after.Domain != b.subject.Domain:
 		return refuse(command.Exists)
-	case c.Kind == command.Bind && len(c.Fields) == 0: // only a further source or pseudonym
+	case c.Kind == command.Bind && len(c.Fields) == 0: // it only adds a source or pseudonym
 		d.after.Held, d.after.Expiry = true, b.subject.Expiry
 		return d
 	}
 	return refuse(command.Held)
 }
 
-// Hold puts a subject under a legal hold outside of any log, as [Machine.Bury] erases one.
+// Hold puts a subject under a legal hold without a log entry. Like [Machine.Bury], it is only for a
+// machine that belongs to no group.
 func (m *Machine) Hold(subject cloakroom.Token) error {
 	return m.outside(command.Hold, subject, nil, func(b *before) decision {
 		return decideHold(&command.Command{Kind: command.Hold, Value: 1}, b)

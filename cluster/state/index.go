@@ -11,14 +11,14 @@ import (
 // records. Segments at that depth grow instead of splitting.
 const maxDepth = 16
 
-// index finds the slot of a token: a directory by the token's first bits, of
-// segments that grow by a page at a time and split in two (extendible
-// hashing). It owns its pages, not the slots its entries refer to.
+// index maps tokens to slots by extendible hashing. The first bits of a token select a segment in
+// the directory. A segment grows by whole pages, and splits in two when it is large. The index owns
+// its pages, but not the slots that its entries refer to.
 //
-// One writer at a time, and no reader beside it.
+// A writer needs exclusive access; readers may run concurrently.
 type index struct {
 	slab      *securemem.Slab
-	directory []*segment // 2^depth of them; a segment stands 2^(depth - its depth) times
+	directory []*segment // 2^depth references; a segment appears 2^(depth - its depth) times
 	depth     uint8
 	count     int // entries
 	pages     int // held by the segments of the directory
@@ -35,8 +35,8 @@ func newIndex(slab *securemem.Slab) (*index, error) {
 	return x, nil
 }
 
-// join makes the index of segments in token order. Where there are tokens of none it
-// makes empty ones, as few as can be, and takes them back if there is no memory.
+// assemble builds the directory from segments, which are in token order. It fills the gaps between
+// them with as few empty segments as possible, and releases those again if memory runs out.
 func (x *index) join(segments []*segment) error {
 	x.depth = 0
 	for _, s := range segments {
@@ -85,15 +85,15 @@ func (x *index) segment(prefix uint32) *segment {
 	return x.directory[prefix>>(32-x.depth)]
 }
 
-// find returns the segment and place of a token.
+// find returns the segment and position of a token.
 func (x *index) find(k *key) (*segment, place, bool) {
 	s := x.segment(k.prefix)
 	at, ok := s.find(x.slab, &k.token, k.hash)
 	return s, at, ok
 }
 
-// reserve makes the token's segment writable and roomy enough for more
-// entries. It is what can fail for want of memory, before anything changed.
+// reserve makes the token's segment writable and large enough for more additional entries. Callers
+// reserve first, so that a lack of memory shows before anything has changed.
 func (x *index) reserve(k *key, more int) error {
 	s := x.segment(k.prefix)
 	if s.full(more) {
@@ -105,12 +105,12 @@ func (x *index) reserve(k *key, more int) error {
 	return nil
 }
 
-// insert adds an entry for a token that is not there, in a segment that is
-// writable ([index.reserve]).
+// insert adds an entry for a token that is not in the index. The token's segment must be writable
+// ([index.reserve]).
 func (x *index) insert(k *key, ref securemem.Ref, m mark, expiry uint32) error {
 	s := x.segment(k.prefix)
 	for !s.insert(x.slab, &k.token, k.hash, ref, m) {
-		// Rare: below the limit, yet no way to move others aside.
+		// Rare: the segment is below its load limit, but no entry could be moved aside.
 		if err := x.grow(s, pageEntries/2); err != nil {
 			return err
 		}
@@ -127,15 +127,15 @@ func (x *index) remove(s *segment, at place, k *key) {
 	x.count--
 }
 
-// shrink gives the pages of a sparse segment back. It is not worth an error.
+// shrink rebuilds the segment at prefix with fewer pages if it is sparse. A failure is harmless.
 func (x *index) shrink(prefix uint32) {
 	if s := x.segment(prefix); s.sparse() {
 		_ = x.rebuild(s, pagesFor(s.count))
 	}
 }
 
-// grow rebuilds a segment so that it has room for more entries, as two when it
-// is large enough.
+// grow rebuilds a segment with capacity for more additional entries. It splits a segment that would
+// exceed maxPages.
 func (x *index) grow(s *segment, more int) error {
 	want := max(pagesFor(s.count+more), len(s.pages)+1)
 	if want <= maxPages || s.depth == maxDepth {
@@ -151,8 +151,8 @@ func (x *index) grow(s *segment, more int) error {
 	return nil
 }
 
-// rebuild replaces a segment by one or two with so many pages, or with more if the entries
-// find no room. It changes nothing if it fails.
+// rebuild replaces a segment by one or two new ones, one for each element of pages. They get that
+// many pages, or more if the entries do not fit. On an error the index is unchanged.
 func (x *index) rebuild(old *segment, pages ...int) error {
 	depth := old.depth + uint8(len(pages)-1)
 	for {
@@ -179,7 +179,7 @@ func (x *index) rebuild(old *segment, pages ...int) error {
 	}
 }
 
-// double makes the directory tell one more bit apart.
+// double doubles the directory, so that it distinguishes one more bit of a token.
 func (x *index) double() {
 	twice := make([]*segment, 0, 2*len(x.directory))
 	for _, s := range x.directory {
@@ -189,7 +189,7 @@ func (x *index) double() {
 	x.depth++
 }
 
-// replace puts fresh segments, in token order, where old stands.
+// replace substitutes fresh segments, given in token order, for old in the directory, and releases old.
 func (x *index) replace(old *segment, fresh ...*segment) {
 	start := int(old.prefix >> (32 - x.depth))
 	span := 1 << (x.depth - old.depth) / len(fresh)
@@ -203,7 +203,7 @@ func (x *index) replace(old *segment, fresh ...*segment) {
 	x.release(old)
 }
 
-// unshare replaces a segment that views hold by a copy of its own.
+// unshare replaces a segment that views refer to by a private copy.
 func (x *index) unshare(s *segment) error {
 	fresh, err := x.newSegment(len(s.pages), s.prefix, s.depth)
 	if err != nil {
@@ -218,8 +218,8 @@ func (x *index) unshare(s *segment) error {
 	return nil
 }
 
-// build makes a segment of entries that share the prefix, with more
-// pages than asked if they find no room.
+// build returns a new segment with the entries, which all share the prefix. It uses more pages than
+// requested if the entries do not fit.
 func (x *index) build(entries []entry, pages int, prefix uint32, depth uint8) (*segment, error) {
 	for ; ; pages++ {
 		s, err := x.newSegment(pages, prefix, depth)
@@ -233,7 +233,7 @@ func (x *index) build(entries []entry, pages int, prefix uint32, depth uint8) (*
 	}
 }
 
-// newSegment makes an empty segment with one holder.
+// newSegment returns an empty segment with a reference count of one.
 func (x *index) newSegment(pages int, prefix uint32, depth uint8) (*segment, error) {
 	s := &segment{
 		pages: make([]*page, 0, pages), buckets: uint32(pages) * pageBuckets,
@@ -250,7 +250,7 @@ func (x *index) newSegment(pages int, prefix uint32, depth uint8) (*segment, err
 	return s, nil
 }
 
-// release drops one hold of a segment and gives its pages back with the last.
+// release drops one reference to a segment, and frees its pages when none is left.
 func (x *index) release(s *segment) {
 	if s.holders--; s.holders > 0 {
 		return

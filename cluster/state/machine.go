@@ -11,15 +11,15 @@ import (
 	"cloakroom/securemem"
 )
 
-// Config says what a machine is made of.
+// Config configures a [Machine].
 type Config struct {
-	// Slab holds the records and the index. The machine is its only user;
-	// closing it, after the machine, is the caller's.
+	// Slab holds the records and the index. The machine must be its only user. The caller closes it
+	// when the machine is no longer used.
 	Slab *securemem.Slab
-	// Watch is told what changes; nil: nobody is.
+	// Watch, if not nil, is notified of changes.
 	Watch Watcher
-	// SkipHash leaves [Machine.Hash] as it is. Only tests compare hashes, and one costs a pass
-	// of SHA-256 over every entry on every replica.
+	// SkipHash turns off updates of [Machine.Hash]. Only tests compare hashes, and hashing costs a
+	// pass of SHA-256 over every entry on every replica.
 	SkipHash bool
 }
 
@@ -28,26 +28,25 @@ type Machine struct {
 	slab  *securemem.Slab
 	watch Watcher // nil: none
 
-	// turn is held while applying, taking a snapshot or restoring. It comes before
-	// mu.
+	// applyMu is held while applying an entry, taking a snapshot or restoring. Take it before mu.
 	turn     sync.Mutex
-	digest   digest                   // guarded by turn; zero with SkipHash
-	commands [stretch]command.Command // guarded by turn: scratch
-	plan     plan                     // guarded by turn: scratch
-	changes  []Change                 // guarded by turn: of the entry that is being applied
+	digest   digest                   // guarded by applyMu; zero with SkipHash
+	commands [stretch]command.Command // guarded by applyMu; scratch
+	plan     plan                     // guarded by applyMu; scratch
+	changes  []Change                 // guarded by applyMu; changes of the entry being applied
 
-	// mu is held for writing in stretches of at most stretch commands.
+	// mu guards the fields below and the slab. Apply holds it for at most commandsPerLock commands.
 	mu      sync.RWMutex
 	index   *index
-	applied uint64   // of the last entry applied
+	applied uint64   // index of the last entry applied
 	hash    [32]byte // over all entries applied
 	time    uint64   // unix milliseconds
 	schema  uint32   // highest epoch seen
-	level   uint32   // 0 below [command.FirstLevel]; written under turn too
+	level   uint32   // 0 below [command.FirstLevel]; its writers also hold applyMu
 	counts  counts
 	passed  passed
 	views   int          // not yet released
-	parked  []parkedSlot // freed while a view may read them
+	parked  []parkedSlot // slots to wipe once no view can read them
 	failed  error        // set once: the replica must stop
 	heads   heads
 }
@@ -73,19 +72,19 @@ func New(cfg Config) (*Machine, error) {
 
 // Stats are the counters of a machine at one moment.
 type Stats struct {
-	Subjects   int      // living
-	Erased     int      // erased marks, those of aliases included
+	Subjects   int      // living subjects
+	Erased     int      // tombstones, including those of aliases
 	Linked     int      // handles and aliases
-	Records    int      // all index entries: subjects, marks, links and field records
+	Records    int      // all index entries: subjects, tombstones, links and field records
 	Segments   int      // of the index
-	IndexBytes int64    // pages of the index, without those only views hold
-	Load       float64  // share of the index's places that is taken
+	IndexBytes int64    // pages of the index, except those that only views hold
+	Load       float64  // fraction of the index's positions in use
 	Applied    uint64   // log index
 	Hash       [32]byte // of the applied prefix
 	Time       uint64   // shard time, unix milliseconds
 	Schema     uint32   // highest schema epoch seen
 	Views      int      // snapshots not yet released
-	Parked     int      // slots kept for them, to be wiped after
+	Parked     int      // freed slots that are wiped once all snapshots are released
 	Slab       securemem.SlabStats
 }
 
@@ -121,30 +120,30 @@ func (m *Machine) Applied() uint64 {
 	return m.applied
 }
 
-// Time returns the shard time in unix milliseconds, 0 before the first.
+// Time returns the shard time in unix milliseconds, or 0 if it was never set.
 func (m *Machine) Time() uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.time
 }
 
-// Level returns the level that the shard was raised to, 0 if it never was.
+// Level returns the cluster level that the shard was raised to, or 0 if it never was.
 func (m *Machine) Level() uint32 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.level
 }
 
-// Err returns why the machine stopped, nil while it runs. Once it stopped,
-// nothing may be read from it either: its last command may be half done.
+// Err returns the error that stopped the machine, or nil. A stopped machine must not be read,
+// because its last command may be half applied.
 func (m *Machine) Err() error {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.failed
 }
 
-// Subject returns a copy of the subject record under a subject token, erased
-// marks and aliases included.
+// Subject returns a copy of the subject record under a token. The record may be a tombstone
+// (Erased is set) or an alias.
 func (m *Machine) Subject(token cloakroom.Token) (command.SubjectRecord, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -165,8 +164,8 @@ func decodeSubject(record []byte) command.SubjectRecord {
 	return s
 }
 
-// livingExpiry returns the expiry of what is stored as a subject, 0 if it has
-// none or is no living subject.
+// livingExpiry returns the expiry in a record that has the subject flag. It returns 0 if the record
+// has no expiry or is not that of a living subject.
 func livingExpiry(record []byte) uint32 {
 	if command.IsHandle(record) {
 		return 0

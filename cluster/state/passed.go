@@ -7,18 +7,18 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// passedKeys is how many idempotency keys a shard remembers of writes that
-// others have followed.
+// maxSuperseded is how many superseded writes a shard remembers.
 const passedKeys = 4096
 
-// passed is the memory of them. The subject record knows the key of its last
-// write; a retry that comes after somebody else's write must neither undo that nor
-// bring back what it erased. It is part of the state: all replicas forget alike.
+// superseded is a ring buffer with the idempotency keys of writes that later writes have followed.
+// The subject record holds only the key of its last write, but a retry that arrives after another
+// write must neither undo that write nor bring back erased data. The buffer is part of the
+// replicated state, so all replicas evict the same keys.
 type passed struct {
 	limit  int
 	writes []passedWrite     // at most limit; then the oldest is at next
-	next   int               // where the next one goes
-	newest map[passedKey]int // where the newest write with a key is
+	next   int               // position of the next write
+	newest map[passedKey]int // position of the newest write with each key
 }
 
 type passedKey struct {
@@ -48,7 +48,7 @@ func (p *passed) add(w passedWrite) {
 	p.next = (p.next + 1) % p.limit
 }
 
-// find returns the version that the write with a key made.
+// find returns the version that the write with the given key tag produced, if it is remembered.
 func (p *passed) find(subject *cloakroom.Token, tag command.KeyTag) (cloakroom.Version, bool) {
 	if tag == (command.KeyTag{}) || len(p.writes) == 0 {
 		return cloakroom.Version{}, false
@@ -60,7 +60,7 @@ func (p *passed) find(subject *cloakroom.Token, tag command.KeyTag) (cloakroom.V
 	return p.writes[at].version, true
 }
 
-// list returns all, the oldest first.
+// list returns all writes, oldest first.
 func (p *passed) list() []passedWrite {
 	from := 0
 	if len(p.writes) == p.limit {
@@ -69,7 +69,7 @@ func (p *passed) list() []passedWrite {
 	return append(append(make([]passedWrite, 0, len(p.writes)), p.writes[from:]...), p.writes[:from]...)
 }
 
-// passedBytes is the length of one in a stream: subject token, tag, version.
+// supersededBytes is the length of one write in a stream: subject token, key tag, version.
 const passedBytes = 16 + 8 + 8
 
 func (w *passedWrite) append(dst []byte) []byte {

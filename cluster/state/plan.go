@@ -6,33 +6,32 @@ import (
 	"cloakroom/securemem"
 )
 
-// plan carries out one command in two steps, so that a want of memory shows
-// before anything has changed: first every slot and all room in the index is
-// taken, then entries are written, which can fail only if the index finds no
-// way to place one (and then the machine stops).
+// plan executes one command in two steps, so that a lack of memory shows before anything has changed.
+// The first step allocates all slots and reserves capacity in the index. The second writes the index
+// entries. It fails only if the index can neither place an entry nor grow, which stops the machine.
 type plan struct {
 	changes []change // of the subject, then of the fields, then of the links
-	clash   bool     // a token is of another kind than the command says
+	clash   bool     // a token holds another kind of record than the command expects
 	counts  counts   // what the changes do to the counters
-	record  []byte   // scratch: the subject record after
+	record  []byte   // scratch: the new subject record
 	links   command.Links
-	stored  []byte // scratch: what is put under the tokens of links
+	stored  []byte // scratch: the records to store under the tokens of links
 }
 
-// change is what happens to one token: a new record, or none.
+// change stores or removes the record under one token.
 type change struct {
 	key    key
 	record []byte // nil: remove
-	mark   mark   // subject, unless it is a field; carryOut adds padded
+	mark   mark   // subject, unless it is a field; prepare adds padded
 	expiry uint32 // of a living subject
-	there  bool   // before
+	there  bool   // the token had a record before the command
 	ref    securemem.Ref
 }
 
-// counts are the counters of a machine, or what a command adds to them.
+// counts are the counters of a machine, or a command's changes to them.
 type counts struct {
 	living int // subjects not erased
-	erased int // erased marks
+	erased int // tombstones
 	linked int // handles and aliases
 }
 
@@ -42,8 +41,8 @@ func (n *counts) add(more counts) {
 	n.linked += more.linked
 }
 
-// begin looks the subject, all fields and all links up, and says what it found.
-// The subject record found is good until carryOut.
+// begin looks up the command's subject, fields and links, and returns their state. The subject
+// record in the result is valid until execute is called.
 func (p *plan) begin(m *Machine, c *command.Command) (b before) {
 	p.clash, p.counts, p.stored = false, counts{}, p.stored[:0]
 	p.changes = append(p.changes[:0], change{key: newKey(&c.Subject), mark: subject})
@@ -76,15 +75,16 @@ func (p *plan) begin(m *Machine, c *command.Command) (b before) {
 	return b
 }
 
-// meet takes what stands under the subject's token, which is no field's.
+// loadSubject decodes the record under the subject's token into b. If the record is a handle, it
+// sets kindMismatch instead. The record must have the subject flag.
 func (p *plan) meet(record []byte, b *before) {
 	if p.clash = command.IsHandle(record); !p.clash {
 		b.subject, b.there = decodeSubject(record), true
 	}
 }
 
-// find returns the record under a token and its mark. Only a subject record is whole. The
-// caller holds mu or turn.
+// find returns the record under a token and its flags. A field's record is returned as stored, with
+// a number in place of its head. The caller holds mu or applyMu.
 func (m *Machine) find(k *key) ([]byte, mark, bool) {
 	s, at, ok := m.index.find(k)
 	if !ok {
@@ -95,14 +95,13 @@ func (m *Machine) find(k *key) ([]byte, mark, bool) {
 	return slotRecord(m.slab.Bytes(b.ref(at.entry)), kind), kind, true
 }
 
-// carryOut brings the subject record, the fields and the links to what was
-// decided.
+// execute applies a decision to the subject record, the fields and the links.
 func (p *plan) carryOut(m *Machine, c *command.Command, b *before, d *decision) error {
 	p.settle(m, c, b, d)
 	return p.write(m)
 }
 
-// write makes the changes.
+// write allocates the memory for the changes, and then commits them.
 func (p *plan) write(m *Machine) error {
 	if err := p.prepare(m); err != nil {
 		return err
@@ -112,7 +111,7 @@ func (p *plan) write(m *Machine) error {
 			return err
 		}
 	}
-	for i := range p.changes { // entries move: only when all are done
+	for i := range p.changes { // shrinking moves entries, so it comes after all commits
 		if p.changes[i].record == nil && p.changes[i].there {
 			m.index.shrink(p.changes[i].key.prefix)
 		}
@@ -120,7 +119,7 @@ func (p *plan) write(m *Machine) error {
 	return nil
 }
 
-// settle completes the changes by what was decided of the subject.
+// complete updates the changes and counts to match the decision on the subject.
 func (p *plan) settle(m *Machine, c *command.Command, b *before, d *decision) {
 	m.note(c, b, d)
 	lives := d.stays && !d.after.Erased
@@ -149,16 +148,15 @@ func (p *plan) settle(m *Machine, c *command.Command, b *before, d *decision) {
 		p.counts.erased++
 	}
 	if b.there {
-		p.counts.living-- // an erased mark stays as it is for good
+		p.counts.living-- // it was a living subject, since no command changes a tombstone
 	}
 }
 
-// unlink adds what happens to the links of a subject that is no more: handles
-// go, and so do aliases, unless the subject was erased. Then each alias is an
-// erased mark as well, in its own domain.
+// unlink adds the changes for the links of a subject that is erased or wiped. Handles are removed.
+// Aliases are removed too, unless the subject is erased: then each becomes a tombstone in its own domain.
 //
-// A link whose token holds something else is left alone: no log makes one, a
-// forged snapshot could, and must not make replicas panic.
+// A link whose token holds another kind of record is skipped. No log produces such a link, but a
+// forged snapshot could, and that must not make replicas panic.
 func (p *plan) unlink(m *Machine, c *command.Command, links command.Links, d *decision) {
 	p.links = p.links[:0]
 	for i := range links.Len() {
@@ -184,8 +182,8 @@ func (p *plan) unlink(m *Machine, c *command.Command, links command.Links, d *de
 	}
 }
 
-// linked reports whether what stands under the token of a link is of its kind,
-// and the domain of an alias.
+// linked reports whether the record under a link's token is of the given kind. For an alias it also
+// returns the domain.
 func (m *Machine) linked(k *key, kind command.LinkKind) (cloakroom.Domain, bool) {
 	record, entry, ok := m.find(k)
 	if !ok || entry&subject == 0 {
@@ -198,7 +196,7 @@ func (m *Machine) linked(k *key, kind command.LinkKind) (cloakroom.Domain, bool)
 	return s.Domain, s.Alias && kind == command.Alias
 }
 
-// prepare takes all the memory the changes need, or none.
+// prepare allocates the slots and index capacity for all changes. On an error it frees the slots again.
 func (p *plan) prepare(m *Machine) error {
 	fresh := 0
 	for i := range p.changes {

@@ -9,9 +9,9 @@ import (
 	"cloakroom/securemem"
 )
 
-// These are the writer's hints to the cache. No result depends on them.
+// The functions in this file only give hints to the CPU cache. No result depends on them.
 
-// prefetchCommand asks for the buckets that a command will look at.
+// prefetchCommand prefetches the buckets that a command will read.
 func (x *index) prefetchCommand(c *command.Command) {
 	x.prefetchBuckets(&c.Subject)
 	for i := range c.Fields {
@@ -22,14 +22,14 @@ func (x *index) prefetchCommand(c *command.Command) {
 	}
 }
 
-// prefetchBuckets asks for both buckets of a token, since a new one often needs the second.
+// prefetchBuckets prefetches both buckets of a token, since inserting one often needs the second.
 func (x *index) prefetchBuckets(token *cloakroom.Token) {
 	s, hash := x.segment(binary.BigEndian.Uint32(token[0:4])), spread(token)
 	prefetch.Line(s.bucket(s.first(hash)))
 	prefetch.Line(s.bucket(s.second(hash)))
 }
 
-// prefetchTokens asks for the tokens in all slots of a bucket.
+// prefetchTokens prefetches the tokens in all slots of a bucket.
 func (b *bucket) prefetchTokens(slab *securemem.Slab) {
 	for i := range bucketEntries {
 		if ref := b.ref(i); ref != 0 {
@@ -38,7 +38,7 @@ func (b *bucket) prefetchTokens(slab *securemem.Slab) {
 	}
 }
 
-// prefetchAfter runs ahead of a walk over all slots that has come to bucket b.
+// prefetchAfter prefetches the tokens of a later bucket, for a scan that has reached bucket b.
 func (s *segment) prefetchAfter(slab *securemem.Slab, b uint32) {
 	const ahead = 3 // buckets
 	if b+ahead < s.buckets {

@@ -15,34 +15,33 @@ import (
 // readStage is how many tokens go through the stages of a read together.
 const readStage = 128
 
-// Share is one machine's part of a read: where span i goes that tells of the
-// record of token i.
+// Share is one machine's part of a read. The read sets Spans[i] to the location of the record of
+// Tokens[i].
 type Share struct {
 	Machine *Machine
 	Tokens  []cloakroom.Token
 	Spans   []command.Span // as many as tokens
 }
 
-// Read appends, for each token, a span to dst and the sealed record's bytes,
-// if there is one. Expired records are among them: the reader hides them by
-// dst.Time. It allocates nothing once dst is large enough.
+// Read appends to dst a span for each token, and the token's encrypted record if there is one.
+// Expired records are included; the caller hides them by comparing with dst.Time. Read does not
+// allocate once dst is large enough.
 func (m *Machine) Read(tokens []cloakroom.Token, dst *command.Records) {
 	share := [1]Share{{m, tokens, dst.Extend(len(tokens))}}
 	ReadShares(share[:], dst, 0)
 }
 
-// ReadShares is Read over several machines of one process together, which is
-// twice as fast as one after the other for a page of 100 tokens over 16 shards
-// (BenchmarkRead100). All callers give machines in the same order, each machine
-// once: their locks are held together, and a writer that waits between two
-// readers who took them in different orders would stop all three.
+// ReadShares is Read over several machines of one process together. For a page of 100 tokens over
+// 16 shards that is twice as fast as reading one machine after the other (BenchmarkRead100).
 //
-// Tokens go in stages (first all buckets, then all slots, then all copies), so
-// that the cache misses of a stage overlap: that is most of the time.
+// All callers must list machines in the same order, and each machine only once. ReadShares holds all
+// their read locks together, so readers with different orders could deadlock with waiting writers.
 //
-// Before dst.Buf would become longer than limit bytes it stops; 0: no limit.
-// It returns how many tokens have their spans, counted over all shares in
-// order. The spans of the others are as they were.
+// Tokens are looked up in stages (all buckets, then all slots, then all copies), so that the cache
+// misses of a stage overlap. Those misses take most of the time.
+//
+// ReadShares stops before dst.Buf would exceed limit bytes; 0 means no limit. It returns how many
+// tokens it has answered, counted over all shares in order. The spans of the others are unchanged.
 func ReadShares(shares []Share, dst *command.Records, limit int) (answered int) {
 	for i := range shares {
 		shares[i].Machine.mu.RLock()
@@ -75,10 +74,10 @@ func ReadShares(shares []Share, dst *command.Records, limit int) (answered int) 
 	return answered
 }
 
-// stagesPool keeps 5 kB off the stack of each connection, which securemem.Do wipes twice for each request.
+// pipelinePool keeps 5 kB off each connection's stack, which securemem.Do wipes twice per request.
 var stagesPool = sync.Pool{New: func() any { return new(stages) }}
 
-// finding is where a token stands on its way through the stages.
+// lookup is the state of one token in a pipeline.
 type finding struct {
 	machine *Machine
 	token   *cloakroom.Token
@@ -88,16 +87,17 @@ type finding struct {
 	mark    mark
 }
 
-// stages are the tokens that go together. Each stage prefetches what the next one reads.
+// pipeline looks up as many as readStage tokens together. Each stage prefetches the memory that the
+// next stage reads.
 type stages struct {
 	findings [readStage]finding
 	n        int
-	limit    int  // bytes of the buffer
+	limit    int  // maximum length of the buffer
 	full     bool // the next record would go beyond limit
 	answered int  // tokens that have their spans
 }
 
-// begin takes a token into the first stage and prefetches its bucket.
+// begin adds a token to the pipeline and prefetches its first bucket.
 func (r *stages) begin(m *Machine, token *cloakroom.Token, span *command.Span) {
 	f := &r.findings[r.n]
 	r.n++
@@ -111,9 +111,9 @@ func (f *finding) segment() *segment {
 	return f.machine.index.segment(binary.BigEndian.Uint32(f.token[0:4]))
 }
 
-// finish takes all tokens through the other stages.
+// finish runs the remaining stages for all tokens, copies their records to dst, and empties the pipeline.
 func (r *stages) finish(dst *command.Records) {
-	strays := make([]uint8, 0, readStage) // the findings that need their second bucket
+	strays := make([]uint8, 0, readStage) // the lookups that need their second bucket
 	for i := range r.findings[:r.n] {
 		if f := &r.findings[i]; !f.candidate() && f.bucket.strays() != 0 {
 			s := f.segment()
@@ -134,7 +134,7 @@ func (r *stages) finish(dst *command.Records) {
 	r.n = 0
 }
 
-// slotAhead is how many bytes of a slot are prefetched. The processor follows a longer copy.
+// slotAhead is how many bytes of a slot are prefetched. The CPU's own prefetcher handles longer copies.
 const slotAhead = 256
 
 // candidate prefetches every slot of the bucket with the token's tag, and reports whether
@@ -151,8 +151,8 @@ func (f *finding) candidate() bool {
 	return f.ref != 0
 }
 
-// copyRecord copies the record of a token out. It takes the plain look-up if the candidate is
-// another token's. It returns false if the record does not fit within limit bytes of the buffer.
+// copyRecord appends the token's record to dst and sets its span. If the candidate slot belongs to another
+// token, it falls back to index.find. It returns false if dst.Buf would exceed limit bytes.
 func (f *finding) copyRecord(dst *command.Records, limit int) bool {
 	m := f.machine
 	if f.ref == 0 {

@@ -29,12 +29,12 @@ func (b *bucket) entries(slab *securemem.Slab, dst *[bucketEntries]entry) []entr
 	return dst[:n]
 }
 
-// copyTo inserts all entries into one segment, or into two by the next bit of their tokens.
-// It returns which of them had no room for an entry, or -1.
+// copyTo inserts all entries of s into one fresh segment, or into two by the next bit of their tokens.
+// It returns the index in fresh of a segment in which an entry did not fit, or -1.
 func (s *segment) copyTo(slab *securemem.Slab, fresh []*segment) (full int) {
 	var buf [bucketEntries]entry
-	// Fresh buckets fill from the front, so a count nearly always names a free place. That
-	// saves searching a bucket that was just written. A wrong count only costs the search.
+	// Fresh buckets fill from the front, so a bucket's count is nearly always its next free position.
+	// That saves searching a bucket that was just written. A wrong count only costs the search.
 	var counts [2][maxPages * pageBuckets]uint8
 	for b := range s.buckets {
 		s.prefetchAfter(slab, b)
@@ -78,7 +78,7 @@ func countIn(entries []entry, prefix uint32, depth uint8) int {
 	return n
 }
 
-// insertAll inserts entries. It returns false if one finds no room.
+// insertAll inserts entries. It returns false if one does not fit.
 func (s *segment) insertAll(slab *securemem.Slab, entries []entry) bool {
 	for i := range entries {
 		e := &entries[i]

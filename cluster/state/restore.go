@@ -14,16 +14,16 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// ErrStream is what [Machine.Restore] returns for a stream that is not a whole
-// state of format 2.
+// ErrStream means that [Machine.Restore] was given an incomplete or damaged stream, or one of an
+// unknown format.
 var ErrStream = errors.New("not a valid state stream")
 
-// Restore replaces the state by that of a stream. The new state is built beside
-// the old one, checked to the last byte, and put in its place in one step; reads
-// are answered from the old one until then. It needs memory for both.
+// Restore replaces the state with the one in a stream. It builds the new state beside the old one,
+// checks the whole stream, and then switches in one step. Reads see the old state until then, so
+// Restore needs memory for both.
 //
-// On an error, [ErrStream], cloakroom.ErrMemoryFull or the reader's, the old
-// state stays. A machine that stopped stays stopped.
+// On an error ([ErrStream], cloakroom.ErrMemoryFull or an error from r) the old state is kept.
+// A stopped machine stays stopped.
 func (m *Machine) Restore(r io.Reader) error {
 	m.turn.Lock()
 	defer m.turn.Unlock()
@@ -48,11 +48,11 @@ func (m *Machine) Restore(r io.Reader) error {
 	return nil
 }
 
-// drop frees all that an index refers to, and the index.
+// drop frees an index and all its records.
 func (m *Machine) drop(x *index) { m.dropSegments(x, x.segments(nil)) }
 
-// dropSegments frees segments of an index and all that they refer to, one at a time.
-// Views keep what they hold.
+// dropSegments frees segments of an index and their records, taking mu for one segment at a time.
+// Memory that a view refers to is freed only when the view is released.
 func (m *Machine) dropSegments(x *index, segments []*segment) {
 	for _, s := range segments {
 		m.mu.Lock()
@@ -68,12 +68,12 @@ func (m *Machine) dropSegments(x *index, segments []*segment) {
 	}
 }
 
-// loader fills an index from a stream. Records come in token order, so its
-// segments are made one after the other, each in its final size.
+// loader builds an index from a stream. Records arrive in token order, so it builds the segments one
+// after the other, each in its final size.
 type loader struct {
 	machine *Machine
 	index   *index
-	depth   uint8      // of a segment, unless its tokens are less random than others
+	depth   uint8      // depth of a segment, unless it has too many tokens and must split
 	buffer  []entry    // reused
 	pending []entry    // of the segment that is being read
 	built   []*segment // in token order
@@ -85,7 +85,7 @@ type loader struct {
 	last   cloakroom.Token
 	counts counts
 	passed passed
-	links  [command.Alias + 1]int // by kind: those that subjects list, less those that are there
+	links  [command.Alias + 1]int // by kind: links that subjects list, minus link records found
 }
 
 func (l *loader) loadHeader() error {
@@ -166,12 +166,12 @@ func (l *loader) loadRecord(first bool) error {
 	return l.add(&token, mark, expiry)
 }
 
-// countSubject looks into what is stored as a subject and returns its expiry,
-// if it is a living one.
+// countSubject validates and counts the current record, which has the subject flag. For a living
+// subject it returns the expiry.
 func (l *loader) countSubject() (expiry uint32, err error) {
 	if _, err := command.DecodeHandle(l.record); err == nil {
 		l.counts.linked++
-		if !command.IsForward(l.record) { // no subject lists one
+		if !command.IsForward(l.record) { // no subject lists a forward
 			l.links[command.Handle]--
 		}
 		return 0, nil
@@ -196,11 +196,11 @@ func (l *loader) countSubject() (expiry uint32, err error) {
 	return expiry, nil
 }
 
-// loadedEntries is how many entries a segment gets at most: random tokens spread a
-// little unevenly, and fresh segments have room for 9,216.
+// loadedEntries is the highest average number of entries per restored segment. A fresh segment takes
+// 9,216; the margin allows for the uneven spread of random tokens.
 const loadedEntries = 8800
 
-// add stores a record, after those that come before it.
+// add stores the current record. It first builds the pending segment if the token lies beyond it.
 func (l *loader) add(token *cloakroom.Token, m mark, expiry uint32) error {
 	if len(l.pending) > 0 && !covers(prefixOf(&l.pending[0].token, l.depth), l.depth, token) {
 		if err := l.flush(); err != nil {
@@ -217,7 +217,7 @@ func (l *loader) add(token *cloakroom.Token, m mark, expiry uint32) error {
 	return nil
 }
 
-// flush makes a segment of what is pending.
+// flush builds a segment from the pending entries.
 func (l *loader) flush() error {
 	if len(l.pending) == 0 {
 		return nil
@@ -232,7 +232,7 @@ func (l *loader) flush() error {
 	return err
 }
 
-// build takes the next n entries, whose tokens share so many first bits, into a segment,
+// build moves the next n pending entries, whose tokens share their first depth bits, into a segment,
 // or into several if one would be too large.
 func (l *loader) build(n int, depth uint8) error {
 	if n == 0 {
@@ -253,7 +253,7 @@ func (l *loader) build(n int, depth uint8) error {
 	return l.build(ones, depth+1)
 }
 
-// finish makes an index of all segments.
+// finish builds the last segment and assembles the index.
 func (l *loader) finish() error {
 	if err := l.flush(); err != nil {
 		return err
@@ -263,7 +263,7 @@ func (l *loader) finish() error {
 	return l.index.join(l.built)
 }
 
-// drop frees what was loaded.
+// drop frees the records and segments loaded so far.
 func (l *loader) drop() {
 	l.machine.dropSegments(l.index, l.built)
 	l.machine.mu.Lock()

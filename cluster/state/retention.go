@@ -2,8 +2,8 @@ package state
 
 import "cloakroom/cluster/command"
 
-// decideRetention decides a touch or a reseal. Both keep version and key tag, because
-// neither changes a value. Any write since the proposer's look wins.
+// decideRetention decides a touch or a reseal. Both keep version and key tag, because neither
+// changes a value. Both are refused if the subject was written after the proposer read it.
 func decideRetention(c *command.Command, b *before, now uint32) decision {
 	after := b.subject
 	switch {
@@ -21,7 +21,7 @@ func decideRetention(c *command.Command, b *before, now uint32) decision {
 	return leave(command.Done, after)
 }
 
-// afterWiping returns the record of a subject that has lost expired fields.
+// afterWiping returns the subject record as it is after c has wiped expired fields.
 func afterWiping(c *command.Command, s command.SubjectRecord) command.SubjectRecord {
 	if c.Value == command.NewVersion {
 		s.Version, s.KeyTag = c.Version, command.KeyTag{}

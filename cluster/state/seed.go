@@ -5,11 +5,11 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// What stands here changes a state outside of any log. It is for a machine that belongs
-// to no group, and whose state is to be the first of a new generation.
+// The methods in this file change the state without a log entry. They are for a machine that
+// belongs to no group, and whose state will become the initial state of a new generation.
 
-// Bury puts the mark of an erasure under a subject's token, and removes its links and
-// those fields. A mark that is there stays, and so does an alias: it goes with its subject.
+// Bury stores a tombstone under a subject's token, and removes the subject's links and the given fields.
+// It does nothing if the token holds a tombstone already, or an alias, which is erased with its subject.
 func (m *Machine) Bury(subject cloakroom.Token, mark command.SubjectRecord, fields []cloakroom.Token) error {
 	mark.Erased = true
 	return m.outside(command.Erase, subject, fields, func(b *before) decision {
@@ -48,13 +48,13 @@ func (m *Machine) outside(kind command.Kind, subject cloakroom.Token, fields []c
 	if m.failed = m.plan.carryOut(m, c, &b, &d); m.failed == nil {
 		m.counts.add(m.plan.counts)
 	}
-	m.changes = m.changes[:0] // Rebase tells that anything may have changed
+	m.changes = m.changes[:0] // Rebase tells the watcher that anything may have changed
 	return m.failed
 }
 
-// Rebase makes the state the first of a log that goes on behind index, under that schema
-// epoch, at the time now (unix milliseconds) or later. It clears the level, which the
-// new leader raises again: the directory may be an older one.
+// Rebase makes the state the initial state of a log that continues after index. It sets the schema
+// epoch, and advances the shard time to at least now (unix milliseconds). It clears the cluster level,
+// because the directory may be an older one; the new leader raises the level again.
 func (m *Machine) Rebase(index uint64, schema uint32, now uint64) {
 	m.turn.Lock()
 	defer m.turn.Unlock()

@@ -12,11 +12,11 @@ const (
 	pageBuckets = 64
 	pageBytes   = pageBuckets * bucketBytes // 4 KiB
 	pageEntries = pageBuckets * bucketEntries
-	// maxPages is when a segment splits rather than grows. It bounds what one
-	// growth, one split and one copy for a snapshot touch: 12,288 entries.
+	// maxPages is the size beyond which a segment splits instead of growing. It limits each
+	// rebuild, split and copy for a snapshot to 12,288 entries.
 	maxPages = 16
-	// A segment grows when it is more than 95 % full, to where it is about
-	// 75 % full, and shrinks when it is less than half full.
+	// A segment that is more than 95 % full is rebuilt to be about 75 % full. So is one that is
+	// less than half full.
 	fullPercent  = 95
 	freshPercent = 75
 	sparePercent = 50
@@ -24,22 +24,21 @@ const (
 
 type page [pageBytes]byte
 
-// segment is a hash table for the tokens that share a prefix of depth bits. An
-// entry lives in one of two buckets. Segments shared with a view are never
-// written: the writer copies them first.
+// segment is a hash table for the tokens that share a prefix of depth bits. Each entry is in one of
+// two buckets. A segment that is shared with a view is never written: the writer copies it first.
 type segment struct {
 	pages   []*page // off the Go heap
 	buckets uint32  // 64 a page
 	count   int     // entries
 	prefix  uint32  // the first depth bits of its tokens, then zeros
 	depth   uint8
-	holders int // the index and views; at 0 the pages are given back
-	// earliest is a lower bound of the expiries of the living subjects in it,
-	// in unix seconds; 0: none of them expires. The sweep corrects it.
+	holders int // the index and views; at 0 the pages are freed
+	// earliest is a lower bound on the expiries of the segment's living subjects, in unix seconds.
+	// 0 means that none of them expires. appendExpired makes the bound exact again.
 	earliest atomic.Uint32
 }
 
-// first and second return the buckets a key may live in; they differ.
+// first and second return the two buckets that a token with this hash may be in. They always differ.
 func (s *segment) first(hash uint64) uint32 {
 	return uint32(uint64(uint32(hash)) * uint64(s.buckets) >> 32)
 }
@@ -63,13 +62,13 @@ func (s *segment) bucket(b uint32) *bucket {
 	return (*bucket)(p[at : at+bucketBytes])
 }
 
-// place is where an entry stands in its segment.
+// position locates an entry in its segment.
 type place struct {
 	bucket uint32
 	entry  int
 }
 
-// find returns the place of a token.
+// find returns the position of a token.
 func (s *segment) find(slab *securemem.Slab, token *cloakroom.Token, hash uint64) (place, bool) {
 	first := s.first(hash)
 	b := s.bucket(first)
@@ -97,9 +96,9 @@ func (b *bucket) find(slab *securemem.Slab, token *cloakroom.Token) int {
 	return -1
 }
 
-// insert adds an entry for a token that is not there, moving others to their
-// second choice if it must. It returns false, and has changed nothing that
-// matters, if there is no way: the segment must grow.
+// insert adds an entry for a token that is not in the segment, and moves other entries to their other
+// bucket if necessary. If that does not free a position it returns false, and the segment must grow.
+// All existing entries can still be found then.
 func (s *segment) insert(slab *securemem.Slab, token *cloakroom.Token, hash uint64, ref securemem.Ref, m mark) bool {
 	first := s.first(hash)
 	b := s.bucket(first)
@@ -128,8 +127,8 @@ func (s *segment) insert(slab *securemem.Slab, token *cloakroom.Token, hash uint
 	return true
 }
 
-// vacate copies one entry of a full bucket to its other choice and returns its
-// place, which the caller overwrites, or -1. With depth 1 it makes room there in the same way first.
+// vacate copies one entry of the full bucket at to that entry's other bucket. It returns the entry's old
+// position, which the caller must overwrite, or -1. With depth 1 it may vacate the other bucket first.
 func (s *segment) vacate(slab *securemem.Slab, at uint32, depth int) int {
 	b := s.bucket(at)
 	b.prefetchTokens(slab)
@@ -168,23 +167,23 @@ func (s *segment) remove(at place, hash uint64) {
 	s.count--
 }
 
-// full reports whether more entries would make the segment too full.
+// full reports whether adding more entries would exceed fullPercent.
 func (s *segment) full(more int) bool {
 	return (s.count+more)*100 > len(s.pages)*pageEntries*fullPercent
 }
 
-// sparse reports whether the segment should give pages back.
+// sparse reports whether the segment should be rebuilt with fewer pages.
 func (s *segment) sparse() bool {
 	return len(s.pages) > 1 && s.count*100 < len(s.pages)*pageEntries*sparePercent
 }
 
-// pagesFor returns how many pages n entries take when they are fresh.
+// pagesFor returns how many pages a new segment needs to hold n entries at freshPercent.
 func pagesFor(n int) int {
 	perPage := pageEntries * freshPercent / 100
 	return max(1, (n+perPage-1)/perPage)
 }
 
-// expires lowers the segment's earliest expiry to that of a living subject.
+// noteExpiry lowers the segment's earliest expiry to at, if that is earlier. 0 means no expiry.
 func (s *segment) expires(at uint32) {
 	if e := s.earliest.Load(); at != 0 && (e == 0 || at < e) {
 		s.earliest.Store(at)

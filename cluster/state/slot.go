@@ -6,9 +6,9 @@ import (
 	"cloakroom"
 )
 
-// A slot holds all of a token but its last byte, which is the tag in the
-// bucket, and the record. Slots come in classes; an entry whose slot is longer
-// than its content is marked padded, and the slot's end then tells by how much.
+// A slot holds a token and its record. The token's last byte is left out, since it is the tag in the
+// bucket. Slots come in size classes. If a slot is longer than its content, its index entry has the
+// padded flag, and the end of the slot holds the length of the padding.
 //
 //	offset  size  content
 //	0       15    the token's first 15 bytes
@@ -17,7 +17,7 @@ import (
 //	              from p = 255 on, p in two bytes (big-endian) before a last byte 255]
 const slotHead = 15
 
-// fillSlot writes a token and the parts of a record into a slot of its class's size.
+// fillSlot writes a token and the parts of a record into a slot. It returns padded if space is left over.
 func fillSlot(slot []byte, token *cloakroom.Token, parts ...[]byte) mark {
 	n := copy(slot, token[:slotHead])
 	for _, part := range parts {
@@ -37,7 +37,7 @@ func fillSlot(slot []byte, token *cloakroom.Token, parts ...[]byte) mark {
 	return padded
 }
 
-// slotRecord returns what follows the token in a slot. For a field, use [heads.record].
+// slotRecord returns the bytes between a slot's token and its padding. For a field, use [heads.record].
 func slotRecord(slot []byte, m mark) []byte {
 	if m&padded == 0 {
 		return slot[slotHead:]
@@ -49,22 +49,22 @@ func slotRecord(slot []byte, m mark) []byte {
 	return slot[slotHead : len(slot)-pad]
 }
 
-// slotHolds reports whether the slot is the token's, given that the tags are
-// equal: two loads that overlap by one byte.
+// slotHolds reports whether the slot belongs to the token, assuming that the tags are equal. It
+// compares the 15 bytes with two loads that overlap by one byte.
 func slotHolds(slot []byte, token *cloakroom.Token) bool {
 	_ = slot[slotHead]
 	return binary.LittleEndian.Uint64(slot[0:8]) == binary.LittleEndian.Uint64(token[0:8]) &&
 		binary.LittleEndian.Uint64(slot[7:15]) == binary.LittleEndian.Uint64(token[7:15])
 }
 
-// slotToken puts the token together again.
+// slotToken returns the token of a slot, given the tag from its bucket.
 func slotToken(slot []byte, tag byte) (token cloakroom.Token) {
 	readToken(&token, slot, tag)
 	return token
 }
 
-// readToken is slotToken in place. It writes two words, as [spread] reads them: a load that
-// spans several recent stores has to wait for all of them.
+// readToken is like slotToken but writes into token. It stores the same two words that [hashToken]
+// loads, because a load that spans several recent stores has to wait for all of them.
 func readToken(token *cloakroom.Token, slot []byte, tag byte) {
 	binary.LittleEndian.PutUint64(token[0:8], binary.LittleEndian.Uint64(slot[0:8]))
 	binary.LittleEndian.PutUint64(token[8:16], binary.LittleEndian.Uint64(slot[7:15])>>8|uint64(tag)<<56)

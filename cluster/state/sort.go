@@ -7,17 +7,16 @@ import (
 	"slices"
 )
 
-// sorter brings the entries of a segment into token order. Tokens are random, so the
-// bits behind those that all of them share tell nearly all apart: each entry goes to
-// the place that they name, and few are left to compare.
+// sorter sorts the entries of a segment by token. It does a counting sort on the bits that follow the
+// segment's common prefix. Tokens are random, so few entries tie on those bits and must be compared.
 type sorter struct {
 	entries []entry // to be sorted
 	sorted  []entry
-	ends    []int // of the entries for each value of the bits
+	ends    []int // for each value of those bits, where its entries end in sorted
 }
 
-// sort returns the entries, whose tokens share so many first bits, in order. They are
-// good until the next call.
+// sort returns the entries in token order. Their tokens must agree in the first shared bits. The result
+// is valid until the next call.
 func (s *sorter) sort(shared uint8) []entry {
 	n := len(s.entries)
 	width := min(bits.Len(uint(n)), 32-int(shared))
@@ -28,14 +27,14 @@ func (s *sorter) sort(shared uint8) []entry {
 	for i := range s.entries {
 		s.ends[place(&s.entries[i])+1]++
 	}
-	for i := range 1 << width { // where those of each value begin
+	for i := range 1 << width { // now ends[v] is where the entries with value v begin
 		s.ends[i+1] += s.ends[i]
 	}
 	s.sorted = slices.Grow(s.sorted[:0], n)[:n]
 	for i := range s.entries {
 		to := &s.ends[place(&s.entries[i])]
 		s.sorted[*to] = s.entries[i]
-		*to++ // and in the end where they end
+		*to++ // after the loop, ends[v] is where they end
 	}
 	begin := 0
 	for _, end := range s.ends[:1<<width] {

@@ -7,8 +7,8 @@ import (
 	"cloakroom/securemem"
 )
 
-// store puts a record into a new slot, and returns the slot with the mark for its index entry.
-// kind is subject, or 0 for a field. The caller holds mu, as for free and wipe.
+// store puts a record into a new slot, and returns the slot and the flags for its index entry.
+// kind is subject, or 0 for a field. The caller of store, free and wipe holds mu.
 func (m *Machine) store(token *cloakroom.Token, record []byte, kind mark) (securemem.Ref, mark, error) {
 	var number uint8
 	var before []byte
@@ -24,13 +24,13 @@ func (m *Machine) store(token *cloakroom.Token, record []byte, kind mark) (secur
 	return ref, kind | fillSlot(slot, token, before, record), nil
 }
 
-// parkedSlot is a slot that was freed while a view may read it.
+// deferredSlot is a slot that was freed while a view may still read it.
 type parkedSlot struct {
 	ref  securemem.Ref
 	mark mark
 }
 
-// free wipes a slot, or parks it while a view may read it.
+// free wipes a slot, or defers that until no view can read it.
 func (m *Machine) free(ref securemem.Ref, kind mark) {
 	if m.views > 0 {
 		m.parked = append(m.parked, parkedSlot{ref, kind})
@@ -39,7 +39,7 @@ func (m *Machine) free(ref securemem.Ref, kind mark) {
 	m.wipe(ref, kind)
 }
 
-// wipe undoes store.
+// wipe frees a slot immediately and releases its head.
 func (m *Machine) wipe(ref securemem.Ref, kind mark) {
 	if kind&subject == 0 {
 		m.heads.release(m.slab.Bytes(ref)[slotHead])

@@ -7,7 +7,7 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// Formats 2 and 3 of the state stream. A shard writes format 3 once it has a level.
+// Formats 2 and 3 of the state stream. A shard writes format 3 once it has a cluster level.
 // Integers are big-endian.
 //
 //	offset  size  content
@@ -18,9 +18,9 @@ import (
 //	50      8     shard time, unix milliseconds
 //	58      4     highest schema epoch seen
 //	62      8     number of records
-//	70      8     of them living subjects
-//	78      8     of them erased marks
-//	86      4     number of passed keys
+//	70      8     number of living subjects
+//	78      8     number of tombstones
+//	86      4     number of superseded writes
 //	90      4     [format 3: level, 2 or higher]
 //	94      4     [format 3: lowest key epoch that a record may have; 0, since keys never change]
 //	        …     records, tokens strictly ascending:
@@ -28,10 +28,10 @@ import (
 //	                4   bit 31: subject record, also of an alias or a handle;
 //	                    bits 0–30: length
 //	                …   record
-//	        …     idempotency keys of writes that others have followed, the oldest first:
+//	        …     superseded writes, oldest first:
 //	                16  token of the subject
-//	                8   tag of the key, not 0
-//	                8   version that the write made
+//	                8   tag of the idempotency key, not 0
+//	                8   version that the write produced
 //	        32    SHA-256 of everything before
 const (
 	streamMagic  = "CLKSTATE"
@@ -43,7 +43,7 @@ const (
 	subjectBit   = 1 << 31
 )
 
-// header is what stands before the records of a stream.
+// header holds the fields that precede the records in a stream.
 type header struct {
 	applied uint64
 	hash    [32]byte
@@ -88,14 +88,13 @@ func (h *header) append(dst []byte) []byte {
 // hasLevel reports whether the bytes for [decodeLevel] follow a header.
 func hasLevel(b *[headerBytes]byte) bool { return binary.BigEndian.Uint16(b[8:]) == levelFormat }
 
-// decodeLevel reads what format 3 adds to the header.
+// decodeLevel decodes the fields that format 3 adds to the header.
 func decodeLevel(b *[levelBytes]byte) (level uint32, ok bool) {
 	level = binary.BigEndian.Uint32(b[:])
 	return level, level >= command.FirstLevel && level <= command.LastLevel && binary.BigEndian.Uint32(b[4:]) == 0
 }
 
-// decodeHeader reads a header; it refuses other formats and counts that can't
-// be.
+// decodeHeader decodes a header. It rejects unknown formats and impossible counts.
 func decodeHeader(b *[headerBytes]byte) (h header, ok bool) {
 	if string(b[:8]) != streamMagic || binary.BigEndian.Uint16(b[8:]) != streamFormat && !hasLevel(b) {
 		return header{}, false
@@ -111,7 +110,7 @@ func decodeHeader(b *[headerBytes]byte) (h header, ok bool) {
 	return h, h.living <= h.records && h.erased <= h.records-h.living && h.passed <= passedKeys
 }
 
-// appendRecordHead appends what stands before a record of that length in the stream.
+// appendRecordHead appends the token, subject bit and length that precede a record in the stream.
 func appendRecordHead(dst []byte, token *cloakroom.Token, length int, m mark) []byte {
 	n := uint32(length)
 	if m&subject != 0 {
@@ -121,8 +120,7 @@ func appendRecordHead(dst []byte, token *cloakroom.Token, length int, m mark) []
 	return binary.BigEndian.AppendUint32(dst, n)
 }
 
-// decodeRecordHead reads the head of a record and refuses lengths that no
-// command brings.
+// decodeRecordHead is the inverse of appendRecordHead. It rejects lengths that no command can produce.
 func decodeRecordHead(b *[recordHead]byte) (token cloakroom.Token, length int, m mark, ok bool) {
 	token = cloakroom.Token(b[:16])
 	n := binary.BigEndian.Uint32(b[16:])

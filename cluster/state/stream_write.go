@@ -7,12 +7,11 @@ import (
 	"io"
 )
 
-// copyAtOnce is how many records are copied out in one hold of the read lock.
+// copyAtOnce is how many records are copied each time the read lock is taken.
 const copyAtOnce = 512
 
-// WriteTo writes the view as a state stream (records in token
-// order). It holds the machine's read lock for one segment's tokens, or for a
-// few hundred records, at a time and never while it writes.
+// WriteTo writes the view as a state stream, with the records in token order. It takes the machine's
+// read lock for one segment's tokens or a few hundred records at a time, and never while writing to w.
 func (v *View) WriteTo(w io.Writer) (int64, error) {
 	if v.segments == nil {
 		panic("state: view used after Release")
@@ -56,7 +55,7 @@ func (v *View) Size() int64 {
 	return n
 }
 
-// streamed returns how many bytes the entries of the segment take in a stream.
+// streamSize returns how many bytes the segment's records take in a stream.
 func (m *Machine) streamed(s *segment) (bytes int64) {
 	for at := range s.buckets {
 		s.prefetchAfter(m.slab, at)
@@ -71,7 +70,7 @@ func (m *Machine) streamed(s *segment) (bytes int64) {
 	return bytes
 }
 
-// sorted returns the entries of a segment in token order, until the next call.
+// sorted returns the entries of a segment in token order. They are valid until the next call.
 func (v *View) sorted(s *segment, by *sorter) []entry {
 	v.machine.mu.RLock()
 	by.entries = s.appendEntries(v.machine.slab, by.entries[:0])
@@ -91,7 +90,7 @@ func (v *View) appendRecords(dst []byte, entries []entry) []byte {
 	return dst
 }
 
-// hashingWriter counts and hashes what it passes on.
+// hashingWriter counts and hashes the bytes that it writes.
 type hashingWriter struct {
 	to  io.Writer
 	sha hash.Hash

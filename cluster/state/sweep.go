@@ -10,14 +10,12 @@ import (
 	"cloakroom/securemem"
 )
 
-// Expired appends to dst, in token order, the tokens of at most limit living
-// subjects after the given one whose expiry is at or before now (unix
-// seconds). It appends nothing when there is none left; the sweeper then
-// starts again from the zero token.
+// Expired appends to dst the tokens of at most limit living subjects whose expiry is at or before now
+// (unix seconds). The tokens are in order and greater than after. If Expired appends nothing, no such
+// subject is left, and the sweeper starts again from the zero token.
 //
-// A call looks through one segment that has such subjects (some 12,000
-// entries), and through those whose earliest expiry turns out to be later than
-// they remembered: each of them once.
+// A call scans one segment with expired subjects (about 12,000 entries). It may also scan segments
+// whose recorded earliest expiry is out of date, but corrects that, so each is scanned only once.
 func (m *Machine) Expired(after cloakroom.Token, now uint32, limit int, dst []cloakroom.Token) []cloakroom.Token {
 	start, prefix := len(dst), uint64(binary.BigEndian.Uint32(after[0:4]))
 	for len(dst) == start && limit > 0 && prefix <= 1<<32-1 {
@@ -27,8 +25,8 @@ func (m *Machine) Expired(after cloakroom.Token, now uint32, limit int, dst []cl
 	return dst[:min(len(dst), start+max(limit, 0))]
 }
 
-// expiredFrom looks through the first segment at or after prefix that may have
-// expired subjects, and returns the prefix behind it.
+// expiredFrom scans the first segment at or after prefix that may have expired subjects, and appends
+// their tokens. It also returns the prefix that follows that segment.
 func (m *Machine) expiredFrom(prefix uint32, after cloakroom.Token, now uint32, dst []cloakroom.Token) ([]cloakroom.Token, uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -73,9 +71,9 @@ func (s *segment) appendExpired(slab *securemem.Slab, after cloakroom.Token, now
 	return dst
 }
 
-// Living appends to dst, in token order, the tokens of at most limit living
-// subjects and forwarded handles after the given one. It appends nothing when there
-// is none left. A call looks through one segment, or a few that have none.
+// Living appends to dst the tokens of at most limit living subjects and forwarded handles. The tokens
+// are in order and greater than after. If Living appends nothing, none is left. A call scans segments
+// until one has such a token.
 func (m *Machine) Living(after cloakroom.Token, limit int, dst []cloakroom.Token) []cloakroom.Token {
 	start, prefix := len(dst), uint64(binary.BigEndian.Uint32(after[0:4]))
 	for len(dst) == start && limit > 0 && prefix <= 1<<32-1 {
@@ -85,8 +83,8 @@ func (m *Machine) Living(after cloakroom.Token, limit int, dst []cloakroom.Token
 	return dst[:min(len(dst), start+max(limit, 0))]
 }
 
-// livingFrom appends the living subjects of the segment at prefix, in no order,
-// and returns the prefix behind it.
+// livingFrom appends the living subjects and forwards of the segment at prefix, in no order. It also
+// returns the prefix that follows that segment.
 func (m *Machine) livingFrom(prefix uint32, after cloakroom.Token, dst []cloakroom.Token) ([]cloakroom.Token, uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -108,7 +106,7 @@ func (m *Machine) livingFrom(prefix uint32, after cloakroom.Token, dst []cloakro
 	return dst, uint64(s.prefix) + 1<<(32-s.depth)
 }
 
-// lives reports whether what is stored as a subject is a living one, or a forward.
+// lives reports whether a record with the subject flag is a living subject or a forward.
 func lives(record []byte) bool {
 	if command.IsHandle(record) {
 		return command.IsForward(record)

@@ -1,17 +1,17 @@
 package state
 
-// View is the state at one moment, for a snapshot. While it lives, the machine
-// goes on: what the view refers to is copied before it is changed, and slots
-// that are freed stay as they are. Its methods are for one goroutine.
+// View is the state at one moment, for a snapshot. The machine keeps applying entries meanwhile. Until
+// the view is released, it copies segments before changing them and does not wipe freed slots.
+// A View is not safe for concurrent use.
 type View struct {
 	machine  *Machine
-	segments []*segment // held; in token order
+	segments []*segment // in token order; the view holds a reference to each
 	header   header
 	passed   []passedWrite
 }
 
-// Snapshot returns a view of the state. It copies references, about one for
-// each 10,000 records. It fails only on a machine that stopped.
+// Snapshot returns a view of the state. It copies only references, about one per 10,000 records.
+// It fails only if the machine has stopped.
 func (m *Machine) Snapshot() (*View, error) {
 	m.turn.Lock() // between entries, never inside one
 	defer m.turn.Unlock()
@@ -31,13 +31,13 @@ func (m *Machine) Snapshot() (*View, error) {
 // Applied returns the log index of the last entry in the view.
 func (v *View) Applied() uint64 { return v.header.applied }
 
-// Counts returns how many records are in the view, how many subjects are
-// living and how many marks of erased ones there are.
+// Counts returns the numbers of records, living subjects and tombstones in the view.
 func (v *View) Counts() (records, living, erased uint64) {
 	return v.header.records, v.header.living, v.header.erased
 }
 
-// Release ends the view. A second Release does nothing.
+// Release releases the view. The last view to be released wipes the slots that were freed meanwhile.
+// A second Release does nothing.
 func (v *View) Release() {
 	m := v.machine
 	m.mu.Lock()
@@ -51,12 +51,11 @@ func (v *View) Release() {
 	}
 }
 
-// wipeAtOnce is how many parked slots are wiped in one hold of the lock, at
-// about 50 ns each.
+// wipeAtOnce is how many deferred slots are wiped each time the lock is taken. One takes about 50 ns.
 const wipeAtOnce = 4096
 
-// wipeParked wipes some parked slots, unless a view lives. It reports whether
-// there are more to wipe now.
+// wipeDeferred wipes up to wipeAtOnce deferred slots, unless a view exists. It reports whether the
+// caller should call it again.
 func (m *Machine) wipeParked() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -5,47 +5,45 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// Watcher is told what the entries of the log change, in their order. It is
-// called by the goroutine that applies, once the change can be read, and must
-// neither wait nor call Apply, Snapshot or Restore.
+// Watcher is notified of the changes of each log entry, in log order. Its methods are called by the
+// applying goroutine, once the changes can be read. They must not block, or call Apply, Snapshot or Restore.
 type Watcher interface {
-	// Applied tells of an entry that changed something. The slice is used
-	// again for the next entry.
+	// Applied reports the changes of an entry, if it has any. The slice is reused for the next entry.
 	Applied(index uint64, changes []Change)
-	// Restored tells that the state was replaced by that of a snapshot whose
-	// last entry is index: what changed between is not known.
+	// Restored reports that the state was replaced by a snapshot whose last entry is index. The
+	// changes since the previous call are unknown.
 	Restored(index uint64)
 }
 
-// Change tells that a pseudonym's values changed. A subject with further
-// pseudonyms has one Change for each beside its own.
+// Change reports that a pseudonym's values changed. A subject with aliases gets one Change for
+// itself and one for each alias.
 type Change struct {
 	Subject cloakroom.Token // of the subject or of an alias
 	Domain  cloakroom.Domain
 	Kind    ChangeKind
-	Due     uint32 // an expiry that the writer says is near, in Unix seconds; 0 for an alias
+	Due     uint32 // an upcoming expiry given by the writer, in Unix seconds; 0 for an alias
 }
 
 // ChangeKind says what happened to a subject.
 type ChangeKind uint8
 
 const (
-	// Changed: values were put, merged or bound, and there were others before.
+	// Changed: a subject that already existed was written.
 	Changed ChangeKind = 1
-	// Erased: the subject was erased for good.
+	// Erased: the subject was erased permanently.
 	Erased ChangeKind = 2
 	// Expired: the subject has expired, or was wiped after that.
 	Expired ChangeKind = 3
-	// Created: the pseudonym is new, nobody can have been told its values.
+	// Created: the pseudonym is new, so no reader can have cached its values.
 	Created ChangeKind = 4
 )
 
-// keptChanges is how much memory for changes is kept from one entry to the
-// next, in changes of 24 bytes.
+// keptChanges is the largest capacity of Machine.changes that is kept for the next entry.
+// A Change takes 24 bytes.
 const keptChanges = 4096
 
-// note remembers what a command is about to change until its entry is applied.
-// It comes before the changes, which free the records it looks at.
+// recordChanges appends a command's changes to m.changes, for notifyWatcher. It must run before the
+// command is committed, because that frees the records which it reads.
 func (m *Machine) note(c *command.Command, b *before, d *decision) {
 	if m.watch == nil {
 		return
@@ -57,7 +55,7 @@ func (m *Machine) note(c *command.Command, b *before, d *decision) {
 	case c.Kind == command.Touch && expired(&d.after, m.seconds()):
 	case d.stays:
 		if b.there && b.subject.Domain != d.after.Domain {
-			m.changes = append(m.changes, change) // it had expired there
+			m.changes = append(m.changes, change) // the subject had expired in its old domain
 		}
 		change.Domain, change.Kind = d.after.Domain, Changed
 		if !b.there {
@@ -84,13 +82,13 @@ func (m *Machine) note(c *command.Command, b *before, d *decision) {
 	}
 }
 
-// AwaitEntry returns once the watcher has been told of every change that can be read by now.
+// AwaitEntry returns once the watcher has been notified of every change that was readable at the call.
 func (m *Machine) AwaitEntry() {
 	m.turn.Lock()
 	defer m.turn.Unlock()
 }
 
-// tell hands the changes of an entry to the watcher; the caller holds turn.
+// notifyWatcher passes the changes of an entry to the watcher. The caller holds applyMu.
 func (m *Machine) tell(index uint64) {
 	if len(m.changes) > 0 {
 		m.watch.Applied(index, m.changes)
