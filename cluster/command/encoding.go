@@ -42,15 +42,15 @@ const (
 	fixedBytes     = 33
 	fieldBytes     = 16 + 4
 
-	hasKeyTag Flags = 1 << 2
-	hasExpiry Flags = 1 << 3
-	hasValue  Flags = 1 << 4
-	callers         = CreateOnly | HasExpected | ReplaceOnly | LaterExpiry | KeepKin
+	hasKeyTag   Flags = 1 << 2
+	hasExpiry   Flags = 1 << 3
+	hasValue    Flags = 1 << 4
+	callerFlags       = CreateOnly | HasExpected | ReplaceOnly | LaterExpiry | KeepKin
 )
 
 // wireFlags returns the caller's flags, plus a flag for each optional part that is present.
 func (c *Command) wireFlags() Flags {
-	f := c.Flags & callers
+	f := c.Flags & callerFlags
 	if c.KeyTag != (KeyTag{}) {
 		f |= hasKeyTag
 	}
@@ -160,7 +160,7 @@ func Decode(b []byte, c *Command) error {
 		return cloakroom.ErrMalformed
 	}
 	kind, flags := Kind(r.take(1)[0]), Flags(r.take(1)[0])
-	*c = Command{Kind: kind, Flags: flags & callers, Fields: c.Fields[:0], Links: c.Links[:0], Reserved: c.Reserved[:0]}
+	*c = Command{Kind: kind, Flags: flags & callerFlags, Fields: c.Fields[:0], Links: c.Links[:0], Reserved: c.Reserved[:0]}
 	c.Domain = cloakroom.Domain(r.uint16())
 	c.SchemaEpoch = r.uint32()
 	c.Subject = cloakroom.Token(r.take(16))

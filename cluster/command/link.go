@@ -78,12 +78,12 @@ func (c *Command) decodeLinks(r *reader) error {
 		}
 		c.Links = append(c.Links, l)
 	}
-	return c.linksApart()
+	return c.checkDisjoint()
 }
 
 // checkDisjoint returns [cloakroom.ErrMalformed] if a field and a link have the same token. Fields
 // and links must be sorted.
-func (c *Command) linksApart() error {
+func (c *Command) checkDisjoint() error {
 	links := c.Links
 	for i := range c.Fields {
 		for len(links) > 0 {
@@ -136,14 +136,14 @@ func AppendForward(dst, sealed []byte) []byte {
 // strictly ascending.
 type Links []byte
 
-const storedLink = 1 + 16
+const storedLinkBytes = 1 + 16
 
 // Len returns the number of links.
-func (l Links) Len() int { return len(l) / storedLink }
+func (l Links) Len() int { return len(l) / storedLinkBytes }
 
 // At returns link i.
 func (l Links) At(i int) (LinkKind, cloakroom.Token) {
-	at := l[i*storedLink:][:storedLink]
+	at := l[i*storedLinkBytes:][:storedLinkBytes]
 	return LinkKind(at[0]), cloakroom.Token(at[1:])
 }
 
@@ -152,9 +152,9 @@ func (l Links) At(i int) (LinkKind, cloakroom.Token) {
 func (l Links) AppendMerged(dst Links, added []Link) Links {
 	for i := range added {
 		token := added[i].Token[:]
-		for len(l) > 0 && bytes.Compare(l[1:storedLink], token) < 0 {
-			dst = append(dst, l[:storedLink]...)
-			l = l[storedLink:]
+		for len(l) > 0 && bytes.Compare(l[1:storedLinkBytes], token) < 0 {
+			dst = append(dst, l[:storedLinkBytes]...)
+			l = l[storedLinkBytes:]
 		}
 		dst = append(append(dst, byte(added[i].Kind)), token...)
 	}
@@ -169,14 +169,14 @@ func (l Links) AppendAlias(token cloakroom.Token) Links {
 // valid reports whether l is well formed, sorted and within MaxLinks. The links of a tombstone
 // (erased is true) must all be aliases.
 func (l Links) valid(erased bool) bool {
-	if len(l)%storedLink != 0 || l.Len() > MaxLinks {
+	if len(l)%storedLinkBytes != 0 || l.Len() > MaxLinks {
 		return false
 	}
 	for i := range l.Len() {
 		if kind, _ := l.At(i); kind != Alias && (kind != Handle || erased) {
 			return false
 		}
-		if i > 0 && bytes.Compare(l[(i-1)*storedLink+1:i*storedLink], l[i*storedLink+1:(i+1)*storedLink]) >= 0 {
+		if i > 0 && bytes.Compare(l[(i-1)*storedLinkBytes+1:i*storedLinkBytes], l[i*storedLinkBytes+1:(i+1)*storedLinkBytes]) >= 0 {
 			return false
 		}
 	}

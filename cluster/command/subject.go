@@ -62,7 +62,7 @@ const (
 	aliasFixed       = 3
 	// MaxSubjectRecord is the length of the longest subject record, those of
 	// aliases and handles included.
-	MaxSubjectRecord = subjectFixed + 8 + 4 + MaxLinks*storedLink
+	MaxSubjectRecord = subjectFixed + 8 + 4 + MaxLinks*storedLinkBytes
 )
 
 // IsZero reports whether s is the zero value, which stands for no subject.

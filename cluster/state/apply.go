@@ -10,7 +10,7 @@ import (
 
 // commandsPerLock is how many commands are applied each time the write lock is taken.
 // A read waits about 50 µs for that many.
-const stretch = 32
+const commandsPerLock = 32
 
 // ErrUnknownCommand means that a newer program wrote a command. From cluster level 2 on it stops the
 // machine, because other replicas may have applied the command.
@@ -23,8 +23,8 @@ var ErrUnknownCommand = errors.New("this program does not know the command: upgr
 // what the others did: it ran out of memory, does not know a command, or the log went backwards.
 // The machine then stops, and every later Apply returns the same error.
 func (m *Machine) Apply(index uint64, batch []byte, results []command.Result) ([]command.Result, error) {
-	m.turn.Lock()
-	defer m.turn.Unlock()
+	m.applyMu.Lock()
+	defer m.applyMu.Unlock()
 	if m.failed != nil {
 		return results, m.failed
 	}
@@ -40,14 +40,14 @@ func (m *Machine) Apply(index uint64, batch []byte, results []command.Result) ([
 		results = append(results, command.Result{Code: command.Malformed})
 	}
 	for items.Len() > 0 {
-		if results, err = m.applyStretch(&items, results); err != nil {
+		if results, err = m.applyChunk(&items, results); err != nil {
 			return results, m.fail(fmt.Errorf("apply entry %d: %w", index, err))
 		}
 	}
 	m.mu.Lock()
 	m.applied, m.hash = index, hash
 	m.mu.Unlock()
-	m.tell(index)
+	m.notifyWatcher(index)
 	return results, nil
 }
 
@@ -62,10 +62,10 @@ func (m *Machine) fail(err error) error {
 // applyChunk applies the next commandsPerLock items under one acquisition of mu. It decodes them and
 // prefetches their buckets before it takes mu. That is safe because only the holder of applyMu
 // changes which buckets the index has.
-func (m *Machine) applyStretch(items *command.Batch, results []command.Result) ([]command.Result, error) {
-	commands := m.commands[:min(items.Len(), stretch)]
-	defer forgetCommands(commands)
-	var valid, unknown [stretch]bool
+func (m *Machine) applyChunk(items *command.Batch, results []command.Result) ([]command.Result, error) {
+	commands := m.commands[:min(items.Len(), commandsPerLock)]
+	defer clearCommands(commands)
+	var valid, unknown [commandsPerLock]bool
 	for i := range commands {
 		item, _ := items.Next()
 		if valid[i] = command.Decode(item, &commands[i]) == nil; valid[i] {
@@ -94,7 +94,7 @@ func (m *Machine) applyStretch(items *command.Batch, results []command.Result) (
 
 // clearCommands zeroes commands but keeps the capacity of their slices. Otherwise they would keep
 // their batch alive, and show which subjects arrived together.
-func forgetCommands(commands []command.Command) {
+func clearCommands(commands []command.Command) {
 	for i := range commands {
 		c := &commands[i]
 		clear(c.Fields)
@@ -137,11 +137,11 @@ func (m *Machine) applyCommand(c *command.Command) (command.Result, error) {
 	}
 	m.schema = c.SchemaEpoch
 	b := m.plan.begin(m, c)
-	if m.plan.clash {
+	if m.plan.kindMismatch {
 		return command.Result{Code: command.Malformed}, nil
 	}
-	b.first, b.repeated = m.passed.find(&c.Subject, c.KeyTag)
-	d := underHold(c, &b, decide(c, &b, m.seconds()))
+	b.first, b.repeated = m.superseded.find(&c.Subject, c.KeyTag)
+	d := enforceHold(c, &b, decide(c, &b, m.seconds()))
 	if unreserved && !d.refused {
 		d = refuse(command.Unreserved)
 	}
@@ -152,13 +152,13 @@ func (m *Machine) applyCommand(c *command.Command) (command.Result, error) {
 		}
 		return r, nil
 	}
-	last := passedWrite{passedKey{c.Subject, b.subject.KeyTag}, b.subject.Version}
-	if err := m.plan.carryOut(m, c, &b, &d); err != nil {
+	last := supersededWrite{supersededKey{c.Subject, b.subject.KeyTag}, b.subject.Version}
+	if err := m.plan.execute(m, c, &b, &d); err != nil {
 		return command.Result{}, err
 	}
 	m.counts.add(m.plan.counts)
-	if last.tag != (command.KeyTag{}) && d.stays && !d.after.Erased && d.after.KeyTag != last.tag {
-		m.passed.add(last)
+	if last.tag != (command.KeyTag{}) && d.keepRecord && !d.after.Erased && d.after.KeyTag != last.tag {
+		m.superseded.add(last)
 	}
 	return result(d.code, &d.after), nil
 }

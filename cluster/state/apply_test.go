@@ -106,9 +106,9 @@ func TestALateRetryUndoesNothing(t *testing.T) {
 // The oldest keys are forgotten first, and a key that came twice with its newest
 // write.
 func TestPassedKeysAreForgottenInOrder(t *testing.T) {
-	p := passed{limit: 3}
-	write := func(n byte) passedWrite {
-		return passedWrite{passedKey{ada, command.KeyTag{n}}, cloakroom.Version{n}}
+	p := superseded{limit: 3}
+	write := func(n byte) supersededWrite {
+		return supersededWrite{supersededKey{ada, command.KeyTag{n}}, cloakroom.Version{n}}
 	}
 	for _, n := range []byte{1, 2, 1, 3, 4} {
 		p.add(write(n))
@@ -118,7 +118,7 @@ func TestPassedKeysAreForgottenInOrder(t *testing.T) {
 			t.Errorf("key %d: known %t, want %t", n, known, want)
 		}
 	}
-	if got, want := p.list(), []passedWrite{write(1), write(3), write(4)}; !slices.Equal(got, want) {
+	if got, want := p.list(), []supersededWrite{write(1), write(3), write(4)}; !slices.Equal(got, want) {
 		t.Errorf("list %v, want %v", got, want)
 	}
 }
@@ -378,7 +378,7 @@ func TestMalformedItemsDoNotStopTheirBatch(t *testing.T) {
 func TestLongBatch(t *testing.T) {
 	f := newFixture(t)
 	r := seeded(t)
-	commands := make([]command.Command, 5*stretch+3)
+	commands := make([]command.Command, 5*commandsPerLock+3)
 	for i := range commands {
 		commands[i] = command.Command{Kind: command.Put, Subject: randomToken(r),
 			Fields: []command.Field{field(randomToken(r), "x")}}

@@ -25,22 +25,22 @@ type bucket [bucketBytes]byte
 
 const (
 	bucketBytes = 64
-	marksAt     = bucketEntries
-	refsAt      = marksAt + 4
+	flagsAt     = bucketEntries
+	refsAt      = flagsAt + 4
 )
 
 const (
 	subjectShift  = 12
-	strayShift    = 24
-	straySaturate = 0xff // a count that reaches this value stays there
+	overflowShift = 24
+	maxOverflows  = 0xff // a count that reaches this value stays there
 )
 
 // flags holds the two flags of an index entry.
-type mark uint8
+type flags uint8
 
 const (
-	padded  mark = 1 << 0 // the slot is longer than its content
-	subject mark = 1 << 1 // the record is a subject record
+	padded  flags = 1 << 0 // the slot is longer than its content
+	subject flags = 1 << 1 // the record is a subject record
 )
 
 func (b *bucket) tag(i int) byte { return b[i] }
@@ -49,19 +49,19 @@ func (b *bucket) ref(i int) securemem.Ref {
 	return securemem.Ref(binary.LittleEndian.Uint32(b[refsAt+4*i:]))
 }
 
-func (b *bucket) marks() uint32         { return binary.LittleEndian.Uint32(b[marksAt:]) }
-func (b *bucket) setMarks(marks uint32) { binary.LittleEndian.PutUint32(b[marksAt:], marks) }
+func (b *bucket) flagBits() uint32            { return binary.LittleEndian.Uint32(b[flagsAt:]) }
+func (b *bucket) setFlagBits(flagBits uint32) { binary.LittleEndian.PutUint32(b[flagsAt:], flagBits) }
 
-func (b *bucket) mark(i int) mark {
-	marks := b.marks()
-	return mark(marks>>i&1) | mark(marks>>(i+subjectShift)&1)<<1
+func (b *bucket) flags(i int) flags {
+	flagBits := b.flagBits()
+	return flags(flagBits>>i&1) | flags(flagBits>>(i+subjectShift)&1)<<1
 }
 
-func (b *bucket) set(i int, tag byte, ref securemem.Ref, m mark) {
+func (b *bucket) set(i int, tag byte, ref securemem.Ref, m flags) {
 	b[i] = tag
 	binary.LittleEndian.PutUint32(b[refsAt+4*i:], uint32(ref))
-	marks := b.marks() &^ (1<<i | 1<<(i+subjectShift))
-	b.setMarks(marks | uint32(m&padded)<<i | uint32(m&subject)>>1<<(i+subjectShift))
+	flagBits := b.flagBits() &^ (1<<i | 1<<(i+subjectShift))
+	b.setFlagBits(flagBits | uint32(m&padded)<<i | uint32(m&subject)>>1<<(i+subjectShift))
 }
 
 func (b *bucket) clear(i int) { b.set(i, 0, 0, 0) }
@@ -80,18 +80,18 @@ func (b *bucket) free() int {
 
 // overflows returns how many entries have this bucket as their first choice but are stored in their
 // second. While it is 0, a lookup can skip the second bucket.
-func (b *bucket) strays() uint32 { return b.marks() >> strayShift }
+func (b *bucket) overflows() uint32 { return b.flagBits() >> overflowShift }
 
-func (b *bucket) strayAdded() {
-	if b.strays() != straySaturate {
-		b.setMarks(b.marks() + 1<<strayShift)
+func (b *bucket) addOverflow() {
+	if b.overflows() != maxOverflows {
+		b.setFlagBits(b.flagBits() + 1<<overflowShift)
 	}
 }
 
 // removeOverflow decrements the overflow count, unless it is saturated: the true count may then be higher.
-func (b *bucket) strayRemoved() {
-	if b.strays() != straySaturate {
-		b.setMarks(b.marks() - 1<<strayShift)
+func (b *bucket) removeOverflow() {
+	if b.overflows() != maxOverflows {
+		b.setFlagBits(b.flagBits() - 1<<overflowShift)
 	}
 }
 
@@ -120,7 +120,7 @@ type key struct {
 }
 
 func newKey(token *cloakroom.Token) key {
-	return key{*token, binary.BigEndian.Uint32(token[0:4]), spread(token)}
+	return key{*token, binary.BigEndian.Uint32(token[0:4]), hashToken(token)}
 }
 
 // tag returns the byte of the token that is stored in the bucket.
@@ -129,7 +129,7 @@ func tag(token *cloakroom.Token) byte { return token[len(token)-1] }
 // hashToken mixes a token into 64 bits. Tokens are normally random already. The multiplication
 // keeps a segment usable when they are not (in tests, or from a foreign proposer), and makes the
 // choice of buckets independent of the choice of segment.
-func spread(token *cloakroom.Token) uint64 {
+func hashToken(token *cloakroom.Token) uint64 {
 	hi, lo := bits.Mul64(
 		binary.LittleEndian.Uint64(token[0:8])^0x9e3779b97f4a7c15,
 		binary.LittleEndian.Uint64(token[8:16])^0xd6e8feb86659fd93)

@@ -34,26 +34,26 @@ func TestMatchFindsEveryTag(t *testing.T) {
 func TestMarksStayWithTheirEntry(t *testing.T) {
 	r := seeded(t)
 	var b bucket
-	var want [bucketEntries]mark
-	strays := uint32(0)
+	var want [bucketEntries]flags
+	overflows := uint32(0)
 	for range 10_000 {
 		i := r.IntN(bucketEntries)
-		want[i] = mark(r.IntN(4))
+		want[i] = flags(r.IntN(4))
 		b.set(i, byte(i), securemem.Ref(i+1), want[i])
-		if r.IntN(2) == 0 && strays > 0 {
-			b.strayRemoved()
-			strays--
-		} else if strays < straySaturate-1 {
-			b.strayAdded()
-			strays++
+		if r.IntN(2) == 0 && overflows > 0 {
+			b.removeOverflow()
+			overflows--
+		} else if overflows < maxOverflows-1 {
+			b.addOverflow()
+			overflows++
 		}
 		for j := range want {
-			if got := b.mark(j); got != want[j] {
+			if got := b.flags(j); got != want[j] {
 				t.Fatalf("mark %d = %b, want %b", j, got, want[j])
 			}
 		}
-		if got := b.strays(); got != strays {
-			t.Fatalf("strays = %d, want %d", got, strays)
+		if got := b.overflows(); got != overflows {
+			t.Fatalf("strays = %d, want %d", got, overflows)
 		}
 	}
 }
@@ -63,13 +63,13 @@ func TestMarksStayWithTheirEntry(t *testing.T) {
 func TestSaturatedStraysStay(t *testing.T) {
 	var b bucket
 	for range 300 {
-		b.strayAdded()
+		b.addOverflow()
 	}
 	for range 300 {
-		b.strayRemoved()
+		b.removeOverflow()
 	}
-	if b.strays() != straySaturate {
-		t.Errorf("strays = %d, want %d", b.strays(), straySaturate)
+	if b.overflows() != maxOverflows {
+		t.Errorf("strays = %d, want %d", b.overflows(), maxOverflows)
 	}
 }
 

@@ -8,25 +8,25 @@ import (
 // decision is the outcome of a command for its subject. Unless the command is refused, after is the
 // new subject record, or keepRecord is false and the record is removed.
 type decision struct {
-	code    command.Code
-	refused bool
-	stays   bool
-	after   command.SubjectRecord
+	code       command.Code
+	refused    bool
+	keepRecord bool
+	after      command.SubjectRecord
 }
 
 // refuse returns a decision that changes nothing and answers with code.
 func refuse(code command.Code) decision { return decision{code: code, refused: true} }
 
 // accept returns a decision that applies the command and stores after as the subject record.
-func leave(code command.Code, after command.SubjectRecord) decision {
-	return decision{code: code, stays: true, after: after}
+func accept(code command.Code, after command.SubjectRecord) decision {
+	return decision{code: code, keepRecord: true, after: after}
 }
 
 // priorState is the state that a command finds: the subject record if it exists, and whether a
 // token that the command would link is already taken.
-type before struct {
+type priorState struct {
 	subject command.SubjectRecord
-	there   bool
+	exists  bool
 	taken   bool
 
 	// repeated is set if a write with the command's idempotency key was applied and later
@@ -36,12 +36,12 @@ type before struct {
 }
 
 // visible reports whether the subject exists and has not expired.
-func (b *before) visible(now uint32) bool { return b.there && !expired(&b.subject, now) }
+func (b *priorState) visible(now uint32) bool { return b.exists && !expired(&b.subject, now) }
 
 // decide returns the effect of a command on a subject. It is a pure function of its arguments;
 // now is the shard time in unix seconds.
-func decide(c *command.Command, b *before, now uint32) decision {
-	if b.there && b.subject.Alias { // an alias record only names its subject
+func decide(c *command.Command, b *priorState, now uint32) decision {
+	if b.exists && b.subject.Alias { // an alias record only names its subject
 		return refuse(command.Aliased)
 	}
 	switch c.Kind {
@@ -56,16 +56,16 @@ func decide(c *command.Command, b *before, now uint32) decision {
 	}
 	// Detect retries before checking any condition, since the first attempt made the condition false.
 	switch {
-	case b.there && b.subject.Erased:
+	case b.exists && b.subject.Erased:
 		return refuse(command.Erased)
-	case b.there && sameKey(c, &b.subject):
+	case b.exists && sameKey(c, &b.subject):
 		if c.Version == b.subject.Version {
 			return refuse(command.Replayed)
 		}
 		return refuse(command.TagConflict)
-	case b.there && b.repeated && c.Version == b.first:
+	case b.exists && b.repeated && c.Version == b.first:
 		return refuse(command.Replayed)
-	case b.there && b.repeated:
+	case b.exists && b.repeated:
 		return refuse(command.TagConflict)
 	}
 	switch c.Kind {
@@ -86,15 +86,15 @@ func decide(c *command.Command, b *before, now uint32) decision {
 // take subjects from another. A subject with links cannot move even after it has expired, because
 // the encrypted record of a handle names the domain. The links are always kept, or their records
 // would be orphaned.
-func decidePut(c *command.Command, b *before, now uint32) decision {
-	if c.Flags&command.ReplaceOnly != 0 && !b.there {
+func decidePut(c *command.Command, b *priorState, now uint32) decision {
+	if c.Flags&command.ReplaceOnly != 0 && !b.exists {
 		return refuse(command.NotFound)
 	}
 	visible := b.visible(now)
 	if c.Flags&command.HasExpected != 0 && !(visible && c.Expected == b.subject.Version) {
 		return refuse(command.VersionMismatch)
 	}
-	if c.Flags&command.CreateOnly != 0 && b.there {
+	if c.Flags&command.CreateOnly != 0 && b.exists {
 		return refuse(command.Exists)
 	}
 	if (visible || b.subject.Links.Len() > 0) && c.Domain != b.subject.Domain {
@@ -104,12 +104,12 @@ func decidePut(c *command.Command, b *before, now uint32) decision {
 		Version: c.Version, Domain: c.Domain, KeyTag: c.KeyTag, Expiry: c.Expiry, Links: b.subject.Links,
 	}
 	if !visible {
-		return leave(command.Created, after)
+		return accept(command.Created, after)
 	}
 	if c.Flags&command.LaterExpiry != 0 {
 		after.Expiry = later(c.Expiry, b.subject.Expiry)
 	}
-	return leave(command.Replaced, after)
+	return accept(command.Replaced, after)
 }
 
 // later returns the later of two expiries; 0 means never.
@@ -122,7 +122,7 @@ func later(a, b uint32) uint32 {
 
 // decideBind decides a bind: a put that also needs the tokens of its links to be free. The checks of
 // the put come first. The record in the decision does not list the new links yet.
-func decideBind(c *command.Command, b *before, now uint32) decision {
+func decideBind(c *command.Command, b *priorState, now uint32) decision {
 	d := decidePut(c, b, now)
 	switch {
 	case d.refused:
@@ -137,7 +137,7 @@ func decideBind(c *command.Command, b *before, now uint32) decision {
 
 // decideMerge decides a merge. The subject keeps its domain and links, and also its expiry unless
 // the command has one.
-func decideMerge(c *command.Command, b *before, now uint32) decision {
+func decideMerge(c *command.Command, b *priorState, now uint32) decision {
 	if !b.visible(now) {
 		return refuse(command.NotFound)
 	}
@@ -150,14 +150,14 @@ func decideMerge(c *command.Command, b *before, now uint32) decision {
 	if c.Expiry != 0 {
 		after.Expiry = c.Expiry
 	}
-	return leave(command.Merged, after)
+	return accept(command.Merged, after)
 }
 
 // decideErase decides an erase. A living subject cannot have been erased under the command's
 // idempotency key, so an equal key tag means that the key was used for another request.
-func decideErase(c *command.Command, b *before, now uint32) decision {
+func decideErase(c *command.Command, b *priorState, now uint32) decision {
 	switch {
-	case !b.there:
+	case !b.exists:
 		return refuse(command.NotFound)
 	case b.subject.Erased:
 		return refuse(command.AlreadyErased)
@@ -166,7 +166,7 @@ func decideErase(c *command.Command, b *before, now uint32) decision {
 	case c.Flags&command.HasExpected != 0 && c.Expected != b.subject.Version:
 		return refuse(command.VersionMismatch)
 	}
-	return leave(command.Erased, command.SubjectRecord{
+	return accept(command.Erased, command.SubjectRecord{
 		Version: c.Version, Domain: b.subject.Domain, KeyTag: c.KeyTag, Expiry: now, Erased: true,
 	})
 }
@@ -175,14 +175,14 @@ func decideErase(c *command.Command, b *before, now uint32) decision {
 // wiped only if it still has the expiry that the sweeper saw, and that expiry has passed. Single
 // fields are wiped only if the subject still has the version that the sweeper saw, because their
 // expiries are encrypted and the machine cannot check them.
-func decideExpire(c *command.Command, b *before, now uint32) decision {
+func decideExpire(c *command.Command, b *priorState, now uint32) decision {
 	switch fields := c.Flags&command.HasExpected != 0; {
-	case !b.there || b.subject.Erased:
+	case !b.exists || b.subject.Erased:
 		return refuse(command.NotFound)
 	case fields && c.Expected != b.subject.Version:
 		return refuse(command.VersionMismatch)
 	case fields:
-		return leave(command.Done, afterWiping(c, b.subject))
+		return accept(command.Done, afterWiping(c, b.subject))
 	case c.Expiry != b.subject.Expiry || !expired(&b.subject, now):
 		return refuse(command.VersionMismatch)
 	}

@@ -10,18 +10,18 @@ import (
 func (m *Machine) forward(c *command.Command) (command.Result, error) {
 	link := &c.Links[0]
 	m.plan.stored = command.AppendForward(m.plan.stored[:0], link.Record)
-	change := change{key: newKey(&link.Token), mark: subject}
-	found, entry, there := m.find(&change.key)
+	change := change{key: newKey(&link.Token), flags: subject}
+	found, entry, exists := m.find(&change.key)
 	added := 1
 	switch {
-	case c.Kind == command.Forward && there:
+	case c.Kind == command.Forward && exists:
 		return command.Result{Code: command.Bound}, nil
 	case c.Kind == command.Forward:
 		change.record = m.plan.stored
 	case entry&subject == 0 || !bytes.Equal(found, m.plan.stored):
 		return command.Result{Code: command.NotFound}, nil
 	default:
-		change.there, added = true, -1
+		change.exists, added = true, -1
 	}
 	m.plan.changes = append(m.plan.changes[:0], change)
 	if err := m.plan.write(m); err != nil {

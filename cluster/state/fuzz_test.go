@@ -67,15 +67,15 @@ func FuzzApply(f *testing.F) {
 func checkLinks(t *testing.T, stream []byte) {
 	t.Helper()
 	listed, kept := map[cloakroom.Token]command.LinkKind{}, map[cloakroom.Token]command.LinkKind{}
-	passed := int(binary.BigEndian.Uint32(stream[headerBytes-4:]))
-	for rest := stream[headerBytes : len(stream)-32-passed*passedBytes]; len(rest) > 0; {
-		token, n, mark, ok := decodeRecordHead((*[recordHead]byte)(rest))
+	superseded := int(binary.BigEndian.Uint32(stream[headerBytes-4:]))
+	for rest := stream[headerBytes : len(stream)-32-superseded*supersededBytes]; len(rest) > 0; {
+		token, n, flags, ok := decodeRecordHead((*[recordHead]byte)(rest))
 		if !ok {
 			t.Fatal("stream does not decode")
 		}
 		record := rest[recordHead : recordHead+n]
 		rest = rest[recordHead+n:]
-		if mark&subject == 0 || command.IsForward(record) {
+		if flags&subject == 0 || command.IsForward(record) {
 			continue
 		}
 		if command.IsHandle(record) {

@@ -11,7 +11,7 @@ const (
 	maxHeads = 255
 	// New long heads appear every day. They get a number only while fewer than longHeadLimit heads
 	// are in use, which leaves the other numbers to short heads.
-	roomForLong = 64
+	longHeadLimit = 64
 )
 
 // longHead returns the length of the whole header, including its days of expiry and writing. The
@@ -29,12 +29,12 @@ type heads struct {
 }
 
 // acquire returns the number of a record's head and the rest of the record. It counts one use of the head.
-func (h *heads) take(record []byte) (number uint8, rest []byte) {
+func (h *heads) acquire(record []byte) (number uint8, rest []byte) {
 	if len(record) < shortHead {
 		return 0, record
 	}
 	if n := longHead(record); n > shortHead {
-		number = h.number(record[:n], roomForLong)
+		number = h.number(record[:n], longHeadLimit)
 	}
 	if number == 0 {
 		number = h.number(record[:shortHead], maxHeads)
@@ -76,7 +76,7 @@ func (h *heads) release(number uint8) {
 }
 
 // record returns the record in a slot of any kind, in two parts.
-func (h *heads) record(slot []byte, m mark) (head string, rest []byte) {
+func (h *heads) record(slot []byte, m flags) (head string, rest []byte) {
 	stored := slotRecord(slot, m)
 	if m&subject != 0 {
 		return "", stored

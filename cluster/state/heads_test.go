@@ -20,10 +20,10 @@ func TestYearsOfWritesStillShareTheirHeads(t *testing.T) {
 	h := &newMachine(t).heads
 	for day := range 3650 {
 		want := shortHead
-		if day < roomForLong {
+		if day < longHeadLimit {
 			want = 11
 		}
-		if _, rest := h.take(sealedOn(day/30, day)); nameRecord-len(rest) != want {
+		if _, rest := h.acquire(sealedOn(day/30, day)); nameRecord-len(rest) != want {
 			t.Fatalf("day %d: %d bytes are shared, want %d", day, nameRecord-len(rest), want)
 		}
 	}
@@ -34,7 +34,7 @@ func TestHeadersWithDaysAreSharedWhole(t *testing.T) {
 	for header, want := range map[int]int{9: 9, 11: 11, 13: 13, 15: 15, 17: shortHead, 21: shortHead} {
 		for _, padded := range []int{16, 32, 192} {
 			record := make([]byte, header+12+padded+16)
-			if _, rest := h.take(record); len(record)-len(rest) != want {
+			if _, rest := h.acquire(record); len(record)-len(rest) != want {
 				t.Errorf("header of %d bytes: %d are shared, want %d", header, len(record)-len(rest), want)
 			}
 		}

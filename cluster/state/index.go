@@ -37,7 +37,7 @@ func newIndex(slab *securemem.Slab) (*index, error) {
 
 // assemble builds the directory from segments, which are in token order. It fills the gaps between
 // them with as few empty segments as possible, and releases those again if memory runs out.
-func (x *index) join(segments []*segment) error {
+func (x *index) assemble(segments []*segment) error {
 	x.depth = 0
 	for _, s := range segments {
 		x.depth = max(x.depth, s.depth)
@@ -86,7 +86,7 @@ func (x *index) segment(prefix uint32) *segment {
 }
 
 // find returns the segment and position of a token.
-func (x *index) find(k *key) (*segment, place, bool) {
+func (x *index) find(k *key) (*segment, position, bool) {
 	s := x.segment(k.prefix)
 	at, ok := s.find(x.slab, &k.token, k.hash)
 	return s, at, ok
@@ -99,7 +99,7 @@ func (x *index) reserve(k *key, more int) error {
 	if s.full(more) {
 		return x.grow(s, more)
 	}
-	if s.holders > 1 {
+	if s.refCount > 1 {
 		return x.unshare(s)
 	}
 	return nil
@@ -107,7 +107,7 @@ func (x *index) reserve(k *key, more int) error {
 
 // insert adds an entry for a token that is not in the index. The token's segment must be writable
 // ([index.reserve]).
-func (x *index) insert(k *key, ref securemem.Ref, m mark, expiry uint32) error {
+func (x *index) insert(k *key, ref securemem.Ref, m flags, expiry uint32) error {
 	s := x.segment(k.prefix)
 	for !s.insert(x.slab, &k.token, k.hash, ref, m) {
 		// Rare: the segment is below its load limit, but no entry could be moved aside.
@@ -116,13 +116,13 @@ func (x *index) insert(k *key, ref securemem.Ref, m mark, expiry uint32) error {
 		}
 		s = x.segment(k.prefix)
 	}
-	s.expires(expiry)
+	s.noteExpiry(expiry)
 	x.count++
 	return nil
 }
 
 // remove takes an entry out of a writable segment.
-func (x *index) remove(s *segment, at place, k *key) {
+func (x *index) remove(s *segment, at position, k *key) {
 	s.remove(at, k.hash)
 	x.count--
 }
@@ -237,7 +237,7 @@ func (x *index) build(entries []entry, pages int, prefix uint32, depth uint8) (*
 func (x *index) newSegment(pages int, prefix uint32, depth uint8) (*segment, error) {
 	s := &segment{
 		pages: make([]*page, 0, pages), buckets: uint32(pages) * pageBuckets,
-		prefix: prefix, depth: depth, holders: 1,
+		prefix: prefix, depth: depth, refCount: 1,
 	}
 	for range pages {
 		b, err := x.slab.AllocPages(pageBytes)
@@ -252,7 +252,7 @@ func (x *index) newSegment(pages int, prefix uint32, depth uint8) (*segment, err
 
 // release drops one reference to a segment, and frees its pages when none is left.
 func (x *index) release(s *segment) {
-	if s.holders--; s.holders > 0 {
+	if s.refCount--; s.refCount > 0 {
 		return
 	}
 	for _, p := range s.pages {

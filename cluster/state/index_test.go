@@ -98,17 +98,17 @@ func (m *indexModel) check(r *rand.Rand) {
 // checkStrays counts the entries outside their first bucket.
 func (m *indexModel) checkStrays(s *segment) {
 	m.t.Helper()
-	strays := make([]uint32, s.buckets)
+	overflows := make([]uint32, s.buckets)
 	var buf [bucketEntries]entry
 	for b := range s.buckets {
 		for _, e := range s.bucket(b).entries(m.x.slab, &buf) {
-			if first := s.first(spread(&e.token)); first != b {
-				strays[first]++
+			if first := s.first(hashToken(&e.token)); first != b {
+				overflows[first]++
 			}
 		}
 	}
-	for b, want := range strays {
-		if got := s.bucket(uint32(b)).strays(); got != want {
+	for b, want := range overflows {
+		if got := s.bucket(uint32(b)).overflows(); got != want {
 			m.t.Fatalf("bucket %d counts %d strays, has %d", b, got, want)
 		}
 	}

@@ -29,26 +29,26 @@ type Machine struct {
 	watch Watcher // nil: none
 
 	// applyMu is held while applying an entry, taking a snapshot or restoring. Take it before mu.
-	turn     sync.Mutex
-	digest   digest                   // guarded by applyMu; zero with SkipHash
-	commands [stretch]command.Command // guarded by applyMu; scratch
-	plan     plan                     // guarded by applyMu; scratch
-	changes  []Change                 // guarded by applyMu; changes of the entry being applied
+	applyMu  sync.Mutex
+	digest   digest                           // guarded by applyMu; zero with SkipHash
+	commands [commandsPerLock]command.Command // guarded by applyMu; scratch
+	plan     plan                             // guarded by applyMu; scratch
+	changes  []Change                         // guarded by applyMu; changes of the entry being applied
 
 	// mu guards the fields below and the slab. Apply holds it for at most commandsPerLock commands.
-	mu      sync.RWMutex
-	index   *index
-	applied uint64   // index of the last entry applied
-	hash    [32]byte // over all entries applied
-	time    uint64   // unix milliseconds
-	schema  uint32   // highest epoch seen
-	level   uint32   // 0 below [command.FirstLevel]; its writers also hold applyMu
-	counts  counts
-	passed  passed
-	views   int          // not yet released
-	parked  []parkedSlot // slots to wipe once no view can read them
-	failed  error        // set once: the replica must stop
-	heads   heads
+	mu         sync.RWMutex
+	index      *index
+	applied    uint64   // index of the last entry applied
+	hash       [32]byte // over all entries applied
+	time       uint64   // unix milliseconds
+	schema     uint32   // highest epoch seen
+	level      uint32   // 0 below [command.FirstLevel]; its writers also hold applyMu
+	counts     counts
+	superseded superseded
+	views      int            // not yet released
+	deferred   []deferredSlot // slots to wipe once no view can read them
+	failed     error          // set once: the replica must stop
+	heads      heads
 }
 
 // New returns an empty machine.
@@ -61,7 +61,7 @@ func New(cfg Config) (*Machine, error) {
 		return nil, fmt.Errorf("shard machine: %w", err)
 	}
 	m := &Machine{
-		slab: cfg.Slab, watch: cfg.Watch, index: x, passed: passed{limit: passedKeys},
+		slab: cfg.Slab, watch: cfg.Watch, index: x, superseded: superseded{limit: maxSuperseded},
 		heads: heads{numbers: make(map[string]uint8)},
 	}
 	if !cfg.SkipHash {
@@ -98,7 +98,7 @@ func (m *Machine) Stats() Stats {
 		Segments: len(x.segments(nil)), IndexBytes: int64(x.pages) * int64(pageBytes),
 		Load:    float64(x.count) / float64(x.pages*pageEntries),
 		Applied: m.applied, Hash: m.hash, Time: m.time, Schema: m.schema,
-		Views: m.views, Parked: len(m.parked), Slab: m.slab.Stats(),
+		Views: m.views, Parked: len(m.deferred), Slab: m.slab.Stats(),
 	}
 }
 

@@ -93,7 +93,7 @@ func seeded(t testing.TB) *rand.Rand {
 // A dump must not show which subjects arrived together, long after their entry.
 func TestAppliedCommandsAreForgotten(t *testing.T) {
 	f, r := newFixture(t), seeded(t)
-	puts := make([]command.Command, stretch+1)
+	puts := make([]command.Command, commandsPerLock+1)
 	for i := range puts {
 		puts[i] = command.Command{Kind: command.Put, Subject: randomToken(r),
 			Fields: []command.Field{{Token: randomToken(r), Record: sealedOn(1, 1)}}}

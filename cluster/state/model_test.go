@@ -15,15 +15,15 @@ import (
 // model is the shard machine as plain maps, without an index, slots or stages:
 // what the machine must be equal to.
 type model struct {
-	subjects map[cloakroom.Token]command.SubjectRecord // without links
-	fields   map[cloakroom.Token]string
-	links    map[cloakroom.Token]modelLink
-	time     uint64
-	schema   uint32
-	applied  uint64
-	hash     [32]byte
-	changes  []Change // of the last entry
-	passed   []passedWrite
+	subjects   map[cloakroom.Token]command.SubjectRecord // without links
+	fields     map[cloakroom.Token]string
+	links      map[cloakroom.Token]modelLink
+	time       uint64
+	schema     uint32
+	applied    uint64
+	hash       [32]byte
+	changes    []Change // of the last entry
+	superseded []supersededWrite
 }
 
 // modelLink is what stands under a link's token, and whose it is.
@@ -82,8 +82,8 @@ func (m *model) command(c *command.Command) command.Result {
 	if link, ok := m.links[c.Subject]; ok {
 		return command.Result{Code: command.Aliased, Domain: link.Domain}
 	}
-	before, there := m.subjects[c.Subject]
-	code := m.write(c, before, there)
+	before, exists := m.subjects[c.Subject]
+	code := m.write(c, before, exists)
 	after := m.subjects[c.Subject]
 	if code == command.Replayed {
 		after.Version = c.Version
@@ -94,14 +94,14 @@ func (m *model) command(c *command.Command) command.Result {
 // clashes: a token is a subject's, a field's, an alias' or a handle's, never
 // two of them.
 func (m *model) clashes(c *command.Command) bool {
-	_, clash := m.fields[c.Subject]
-	clash = clash || m.links[c.Subject].Kind == command.Handle
+	_, kindMismatch := m.fields[c.Subject]
+	kindMismatch = kindMismatch || m.links[c.Subject].Kind == command.Handle
 	for _, f := range c.Fields {
 		_, isSubject := m.subjects[f.Token]
 		_, isLink := m.links[f.Token]
-		clash = clash || isSubject || isLink
+		kindMismatch = kindMismatch || isSubject || isLink
 	}
-	return clash
+	return kindMismatch
 }
 
 // taken: something stands under the token of a link.
@@ -129,29 +129,29 @@ func (m *model) linksOf(subject cloakroom.Token) (tokens []cloakroom.Token) {
 }
 
 // write changes the model, and returns the code, for the kinds that write.
-func (m *model) write(c *command.Command, s command.SubjectRecord, there bool) command.Code {
-	gone := there && !s.Erased && s.Expiry != 0 && s.Expiry <= m.seconds()
+func (m *model) write(c *command.Command, s command.SubjectRecord, exists bool) command.Code {
+	gone := exists && !s.Erased && s.Expiry != 0 && s.Expiry <= m.seconds()
 	puts := c.Kind == command.Put || c.Kind == command.Bind
 	if c.Kind == command.Touch || c.Kind == command.Reseal {
-		return m.retain(c, s, there, gone)
+		return m.retain(c, s, exists, gone)
 	}
-	if code := m.refuse(c, s, there, gone); code != 0 {
+	if code := m.refuse(c, s, exists, gone); code != 0 {
 		return code
 	}
 	if c.Kind == command.Expire && c.Flags&command.HasExpected != 0 {
-		m.note(c, s.Domain, Changed)
+		m.recordChanges(c, s.Domain, Changed)
 		m.setFields(c, false)
 		return command.Done
 	}
 	if c.Kind == command.Expire {
-		m.note(c, s.Domain, Expired)
+		m.recordChanges(c, s.Domain, Expired)
 		delete(m.subjects, c.Subject)
 		m.setFields(c, false)
 		m.unlink(c, nil)
 		return command.Done
 	}
-	if there && s.KeyTag != (command.KeyTag{}) && c.Kind != command.Erase {
-		m.passed = append(m.passed, passedWrite{passedKey{c.Subject, s.KeyTag}, s.Version})
+	if exists && s.KeyTag != (command.KeyTag{}) && c.Kind != command.Erase {
+		m.superseded = append(m.superseded, supersededWrite{supersededKey{c.Subject, s.KeyTag}, s.Version})
 	}
 	next := command.SubjectRecord{Version: c.Version, Domain: c.Domain, KeyTag: c.KeyTag, Expiry: c.Expiry}
 	code := command.Created
@@ -159,11 +159,11 @@ func (m *model) write(c *command.Command, s command.SubjectRecord, there bool) c
 	case c.Kind == command.Erase:
 		next.Domain, next.Expiry, next.Erased = s.Domain, m.seconds(), true
 		code = command.Erased
-		m.note(c, s.Domain, Erased)
+		m.recordChanges(c, s.Domain, Erased)
 	case c.Kind == command.Merge:
 		next.Domain, next.Expiry = s.Domain, cmp.Or(c.Expiry, s.Expiry)
 		code = command.Merged
-	case there && !gone:
+	case exists && !gone:
 		code = command.Replaced
 		if c.Flags&command.LaterExpiry != 0 && c.Expiry != 0 && (s.Expiry == 0 || s.Expiry > c.Expiry) {
 			next.Expiry = s.Expiry
@@ -179,10 +179,10 @@ func (m *model) write(c *command.Command, s command.SubjectRecord, there bool) c
 		return code
 	}
 	kind := Changed
-	if !there {
+	if !exists {
 		kind = Created
 	}
-	m.note(c, next.Domain, kind)
+	m.recordChanges(c, next.Domain, kind)
 	for _, l := range c.Links {
 		m.links[l.Token] = modelLink{c.Subject, l}
 		if l.Kind == command.Alias {
@@ -193,10 +193,10 @@ func (m *model) write(c *command.Command, s command.SubjectRecord, there bool) c
 }
 
 // retain is write for a touch or a reseal.
-func (m *model) retain(c *command.Command, s command.SubjectRecord, there, gone bool) command.Code {
+func (m *model) retain(c *command.Command, s command.SubjectRecord, exists, gone bool) command.Code {
 	kind := Changed
 	switch {
-	case !there || s.Erased || gone && c.Kind == command.Reseal:
+	case !exists || s.Erased || gone && c.Kind == command.Reseal:
 		return command.NotFound
 	case c.Flags&command.HasExpected == 0 || c.Expected != s.Version:
 		return command.VersionMismatch
@@ -213,17 +213,17 @@ func (m *model) retain(c *command.Command, s command.SubjectRecord, there, gone 
 		s.Expiry, kind = c.Expiry, Expired
 	}
 	m.subjects[c.Subject] = s
-	m.note(c, s.Domain, kind)
+	m.recordChanges(c, s.Domain, kind)
 	return command.Done
 }
 
 // refuse returns why a command does nothing, 0 if it does.
-func (m *model) refuse(c *command.Command, s command.SubjectRecord, there, gone bool) command.Code {
-	keyUsed := there && c.KeyTag != command.KeyTag{} && c.KeyTag == s.KeyTag
-	differs := c.Flags&command.HasExpected != 0 && (!there || c.Expected != s.Version)
+func (m *model) refuse(c *command.Command, s command.SubjectRecord, exists, gone bool) command.Code {
+	keyUsed := exists && c.KeyTag != command.KeyTag{} && c.KeyTag == s.KeyTag
+	differs := c.Flags&command.HasExpected != 0 && (!exists || c.Expected != s.Version)
 	puts := c.Kind == command.Put || c.Kind == command.Bind
 	switch {
-	case c.Kind == command.Expire && (!there || s.Erased):
+	case c.Kind == command.Expire && (!exists || s.Erased):
 		return command.NotFound
 	case c.Kind == command.Expire && c.Flags&command.HasExpected != 0 && differs:
 		return command.VersionMismatch
@@ -233,30 +233,30 @@ func (m *model) refuse(c *command.Command, s command.SubjectRecord, there, gone 
 		return command.VersionMismatch
 	case c.Kind == command.Expire:
 		return 0
-	case c.Kind == command.Erase && !there:
+	case c.Kind == command.Erase && !exists:
 		return command.NotFound
 	case c.Kind == command.Erase && s.Erased:
 		return command.AlreadyErased
-	case there && s.Erased:
+	case exists && s.Erased:
 		return command.Erased
 	case keyUsed && (c.Version != s.Version || c.Kind == command.Erase):
 		return command.TagConflict
 	case keyUsed:
 		return command.Replayed
-	case there && c.KeyTag != (command.KeyTag{}) && c.Kind != command.Erase && m.passedBy(c) != nil:
+	case exists && c.KeyTag != (command.KeyTag{}) && c.Kind != command.Erase && m.passedBy(c) != nil:
 		if *m.passedBy(c) == c.Version {
 			return command.Replayed
 		}
 		return command.TagConflict
-	case c.Kind == command.Merge && (!there || gone):
+	case c.Kind == command.Merge && (!exists || gone):
 		return command.NotFound
-	case puts && !there && c.Flags&command.ReplaceOnly != 0:
+	case puts && !exists && c.Flags&command.ReplaceOnly != 0:
 		return command.NotFound
 	case differs || puts && gone && c.Flags&command.HasExpected != 0:
 		return command.VersionMismatch
-	case puts && there && c.Flags&command.CreateOnly != 0:
+	case puts && exists && c.Flags&command.CreateOnly != 0:
 		return command.Exists
-	case puts && there && (!gone || len(m.linksOf(c.Subject)) > 0) && c.Domain != s.Domain:
+	case puts && exists && (!gone || len(m.linksOf(c.Subject)) > 0) && c.Domain != s.Domain:
 		return command.Exists
 	case m.taken(c):
 		return command.Bound
@@ -269,8 +269,8 @@ func (m *model) refuse(c *command.Command, s command.SubjectRecord, there, gone 
 // passedBy returns the version that the newest write with the command's key made,
 // of those that others have followed.
 func (m *model) passedBy(c *command.Command) *cloakroom.Version {
-	for _, w := range slices.Backward(m.passed) {
-		if w.passedKey == (passedKey{c.Subject, c.KeyTag}) {
+	for _, w := range slices.Backward(m.superseded) {
+		if w.supersededKey == (supersededKey{c.Subject, c.KeyTag}) {
 			return &w.version
 		}
 	}
@@ -301,7 +301,7 @@ func (m *model) unlink(c *command.Command, erased *command.SubjectRecord) {
 }
 
 // note records the changes of a subject and of the aliases it has.
-func (m *model) note(c *command.Command, domain cloakroom.Domain, kind ChangeKind) {
+func (m *model) recordChanges(c *command.Command, domain cloakroom.Domain, kind ChangeKind) {
 	m.changes = append(m.changes, Change{c.Subject, domain, kind, 0})
 	for _, token := range m.linksOf(c.Subject) {
 		if link := m.links[token]; link.Kind == command.Alias {
@@ -323,24 +323,24 @@ func (m *model) subject(token cloakroom.Token) (command.SubjectRecord, bool) {
 }
 
 // stored returns what the machine keeps under each token.
-func (m *model) stored() (records map[cloakroom.Token][]byte, marks map[cloakroom.Token]mark) {
-	records, marks = map[cloakroom.Token][]byte{}, map[cloakroom.Token]mark{}
+func (m *model) stored() (records map[cloakroom.Token][]byte, entryFlags map[cloakroom.Token]flags) {
+	records, entryFlags = map[cloakroom.Token][]byte{}, map[cloakroom.Token]flags{}
 	for token, record := range m.fields {
 		records[token] = []byte(record)
 	}
 	for token, link := range m.links {
-		marks[token] = subject
+		entryFlags[token] = subject
 		records[token] = append([]byte{0x30}, link.Record...)
 	}
 	for _, tokens := range [][]cloakroom.Token{slices.Collect(maps.Keys(m.subjects)), slices.Collect(maps.Keys(m.links))} {
 		for _, token := range tokens {
 			if s, ok := m.subject(token); ok {
-				marks[token] = subject
+				entryFlags[token] = subject
 				records[token] = s.Append(nil)
 			}
 		}
 	}
-	return records, marks
+	return records, entryFlags
 }
 
 // erased counts the erased marks.
@@ -355,15 +355,15 @@ func (m *model) erased() (n int) {
 
 // stream is what a snapshot of the model looks like.
 func (m *model) stream() []byte {
-	records, marks := m.stored()
+	records, entryFlags := m.stored()
 	h := header{applied: m.applied, hash: m.hash, time: m.time, schema: m.schema, records: uint64(len(records)),
-		living: uint64(len(m.subjects) - m.erased()), erased: uint64(m.erased()), passed: uint32(len(m.passed))}
+		living: uint64(len(m.subjects) - m.erased()), erased: uint64(m.erased()), superseded: uint32(len(m.superseded))}
 	out := h.append(nil)
 	for _, token := range slices.SortedFunc(maps.Keys(records), compareTokens) {
-		out = appendRecord(out, &token, records[token], marks[token])
+		out = appendRecord(out, &token, records[token], entryFlags[token])
 	}
-	for i := range m.passed {
-		out = m.passed[i].append(out)
+	for i := range m.superseded {
+		out = m.superseded[i].append(out)
 	}
 	sum := sha256.Sum256(out)
 	return append(out, sum[:]...)

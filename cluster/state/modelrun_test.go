@@ -242,9 +242,9 @@ func (r *modelRun) compare(t *rapid.T) {
 		if !bytes.Equal(got.At(i), want[token]) {
 			t.Fatalf("record %d = %q, want %q", i, got.At(i), want[token])
 		}
-		s, there := r.model.subject(token)
-		if gotS, ok := r.machine.Subject(token); ok != there || !gotS.Equal(&s) {
-			t.Fatalf("subject %d = %+v, %t, want %+v, %t", i, gotS, ok, s, there)
+		s, exists := r.model.subject(token)
+		if gotS, ok := r.machine.Subject(token); ok != exists || !gotS.Equal(&s) {
+			t.Fatalf("subject %d = %+v, %t, want %+v, %t", i, gotS, ok, s, exists)
 		}
 	}
 	r.compareSweep(t)

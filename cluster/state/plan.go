@@ -10,21 +10,21 @@ import (
 // The first step allocates all slots and reserves capacity in the index. The second writes the index
 // entries. It fails only if the index can neither place an entry nor grow, which stops the machine.
 type plan struct {
-	changes []change // of the subject, then of the fields, then of the links
-	clash   bool     // a token holds another kind of record than the command expects
-	counts  counts   // what the changes do to the counters
-	record  []byte   // scratch: the new subject record
-	links   command.Links
-	stored  []byte // scratch: the records to store under the tokens of links
+	changes      []change // of the subject, then of the fields, then of the links
+	kindMismatch bool     // a token holds another kind of record than the command expects
+	counts       counts   // what the changes do to the counters
+	record       []byte   // scratch: the new subject record
+	links        command.Links
+	stored       []byte // scratch: the records to store under the tokens of links
 }
 
 // change stores or removes the record under one token.
 type change struct {
 	key    key
 	record []byte // nil: remove
-	mark   mark   // subject, unless it is a field; prepare adds padded
+	flags  flags  // subject, unless it is a field; prepare adds padded
 	expiry uint32 // of a living subject
-	there  bool   // the token had a record before the command
+	exists bool   // the token had a record before the command
 	ref    securemem.Ref
 }
 
@@ -43,16 +43,16 @@ func (n *counts) add(more counts) {
 
 // begin looks up the command's subject, fields and links, and returns their state. The subject
 // record in the result is valid until execute is called.
-func (p *plan) begin(m *Machine, c *command.Command) (b before) {
-	p.clash, p.counts, p.stored = false, counts{}, p.stored[:0]
-	p.changes = append(p.changes[:0], change{key: newKey(&c.Subject), mark: subject})
+func (p *plan) begin(m *Machine, c *command.Command) (b priorState) {
+	p.kindMismatch, p.counts, p.stored = false, counts{}, p.stored[:0]
+	p.changes = append(p.changes[:0], change{key: newKey(&c.Subject), flags: subject})
 	for i := range c.Fields {
 		p.changes = append(p.changes, change{key: newKey(&c.Fields[i].Token), record: c.Fields[i].Record})
 	}
 	for i := range c.Links {
 		at := len(p.stored)
 		p.stored = c.Links[i].AppendStored(p.stored)
-		p.changes = append(p.changes, change{key: newKey(&c.Links[i].Token), record: p.stored[at:], mark: subject})
+		p.changes = append(p.changes, change{key: newKey(&c.Links[i].Token), record: p.stored[at:], flags: subject})
 	}
 	for i := range p.changes {
 		change := &p.changes[i]
@@ -60,16 +60,16 @@ func (p *plan) begin(m *Machine, c *command.Command) (b before) {
 		if !ok {
 			continue
 		}
-		change.there = true
+		change.exists = true
 		if i > len(c.Fields) {
 			b.taken = true
 			continue
 		}
 		bucket := s.bucket(at.bucket)
-		kind := bucket.mark(at.entry)
-		p.clash = p.clash || kind&subject != change.mark
-		if i == 0 && !p.clash {
-			p.meet(slotRecord(m.slab.Bytes(bucket.ref(at.entry)), kind), &b)
+		kind := bucket.flags(at.entry)
+		p.kindMismatch = p.kindMismatch || kind&subject != change.flags
+		if i == 0 && !p.kindMismatch {
+			p.loadSubject(slotRecord(m.slab.Bytes(bucket.ref(at.entry)), kind), &b)
 		}
 	}
 	return b
@@ -77,27 +77,27 @@ func (p *plan) begin(m *Machine, c *command.Command) (b before) {
 
 // loadSubject decodes the record under the subject's token into b. If the record is a handle, it
 // sets kindMismatch instead. The record must have the subject flag.
-func (p *plan) meet(record []byte, b *before) {
-	if p.clash = command.IsHandle(record); !p.clash {
-		b.subject, b.there = decodeSubject(record), true
+func (p *plan) loadSubject(record []byte, b *priorState) {
+	if p.kindMismatch = command.IsHandle(record); !p.kindMismatch {
+		b.subject, b.exists = decodeSubject(record), true
 	}
 }
 
 // find returns the record under a token and its flags. A field's record is returned as stored, with
 // a number in place of its head. The caller holds mu or applyMu.
-func (m *Machine) find(k *key) ([]byte, mark, bool) {
+func (m *Machine) find(k *key) ([]byte, flags, bool) {
 	s, at, ok := m.index.find(k)
 	if !ok {
 		return nil, 0, false
 	}
 	b := s.bucket(at.bucket)
-	kind := b.mark(at.entry)
+	kind := b.flags(at.entry)
 	return slotRecord(m.slab.Bytes(b.ref(at.entry)), kind), kind, true
 }
 
 // execute applies a decision to the subject record, the fields and the links.
-func (p *plan) carryOut(m *Machine, c *command.Command, b *before, d *decision) error {
-	p.settle(m, c, b, d)
+func (p *plan) execute(m *Machine, c *command.Command, b *priorState, d *decision) error {
+	p.complete(m, c, b, d)
 	return p.write(m)
 }
 
@@ -112,7 +112,7 @@ func (p *plan) write(m *Machine) error {
 		}
 	}
 	for i := range p.changes { // shrinking moves entries, so it comes after all commits
-		if p.changes[i].record == nil && p.changes[i].there {
+		if p.changes[i].record == nil && p.changes[i].exists {
 			m.index.shrink(p.changes[i].key.prefix)
 		}
 	}
@@ -120,9 +120,9 @@ func (p *plan) write(m *Machine) error {
 }
 
 // complete updates the changes and counts to match the decision on the subject.
-func (p *plan) settle(m *Machine, c *command.Command, b *before, d *decision) {
-	m.note(c, b, d)
-	lives := d.stays && !d.after.Erased
+func (p *plan) complete(m *Machine, c *command.Command, b *priorState, d *decision) {
+	m.recordChanges(c, b, d)
+	lives := d.keepRecord && !d.after.Erased
 	if !lives || c.Kind == command.Expire {
 		for i := range p.changes[1:] {
 			p.changes[1+i].record = nil
@@ -137,17 +137,17 @@ func (p *plan) settle(m *Machine, c *command.Command, b *before, d *decision) {
 		p.counts.linked += len(c.Links)
 	}
 	head := &p.changes[0]
-	if d.stays {
+	if d.keepRecord {
 		p.record = d.after.Append(p.record[:0])
 		head.record = p.record
 	}
 	if lives {
 		head.expiry = d.after.Expiry
 		p.counts.living++
-	} else if d.stays {
+	} else if d.keepRecord {
 		p.counts.erased++
 	}
-	if b.there {
+	if b.exists {
 		p.counts.living-- // it was a living subject, since no command changes a tombstone
 	}
 }
@@ -161,13 +161,13 @@ func (p *plan) unlink(m *Machine, c *command.Command, links command.Links, d *de
 	p.links = p.links[:0]
 	for i := range links.Len() {
 		kind, token := links.At(i)
-		link := change{key: newKey(&token), mark: subject, there: true}
+		link := change{key: newKey(&token), flags: subject, exists: true}
 		domain, ok := m.linked(&link.key, kind)
 		if !ok {
 			continue
 		}
 		p.counts.linked--
-		if kind == command.Alias && d.stays {
+		if kind == command.Alias && d.keepRecord {
 			s := command.SubjectRecord{Version: d.after.Version, Domain: domain, Expiry: d.after.Expiry, Erased: true}
 			if c.Flags&command.KeepKin != 0 {
 				p.links = p.links.AppendAlias(token)
@@ -200,19 +200,19 @@ func (m *Machine) linked(k *key, kind command.LinkKind) (cloakroom.Domain, bool)
 func (p *plan) prepare(m *Machine) error {
 	fresh := 0
 	for i := range p.changes {
-		if p.changes[i].record != nil && !p.changes[i].there {
+		if p.changes[i].record != nil && !p.changes[i].exists {
 			fresh++
 		}
 	}
 	for i := range p.changes {
 		c := &p.changes[i]
-		if c.record == nil && !c.there {
+		if c.record == nil && !c.exists {
 			continue
 		}
 		if err := c.prepare(m, fresh); err != nil {
 			for j := range p.changes[:i+1] {
 				if ref := p.changes[j].ref; ref != 0 {
-					m.wipe(ref, p.changes[j].mark)
+					m.wipe(ref, p.changes[j].flags)
 				}
 			}
 			return err
@@ -224,7 +224,7 @@ func (p *plan) prepare(m *Machine) error {
 func (c *change) prepare(m *Machine, fresh int) error {
 	if c.record != nil {
 		var err error
-		if c.ref, c.mark, err = m.store(&c.key.token, c.record, c.mark); err != nil {
+		if c.ref, c.flags, err = m.store(&c.key.token, c.record, c.flags); err != nil {
 			return err
 		}
 	}
@@ -234,22 +234,22 @@ func (c *change) prepare(m *Machine, fresh int) error {
 // commit writes the change into the index.
 func (c *change) commit(m *Machine) error {
 	switch {
-	case c.record == nil && !c.there:
+	case c.record == nil && !c.exists:
 		return nil
-	case !c.there:
-		return m.index.insert(&c.key, c.ref, c.mark, c.expiry)
+	case !c.exists:
+		return m.index.insert(&c.key, c.ref, c.flags, c.expiry)
 	}
 	s, at, ok := m.index.find(&c.key)
 	if !ok {
 		panic("state: an entry vanished")
 	}
 	b := s.bucket(at.bucket)
-	m.free(b.ref(at.entry), b.mark(at.entry))
+	m.free(b.ref(at.entry), b.flags(at.entry))
 	if c.record == nil {
 		m.index.remove(s, at, &c.key)
 		return nil
 	}
-	b.set(at.entry, b.tag(at.entry), c.ref, c.mark)
-	s.expires(c.expiry)
+	b.set(at.entry, b.tag(at.entry), c.ref, c.flags)
+	s.noteExpiry(c.expiry)
 	return nil
 }

@@ -48,7 +48,7 @@ func ReadShares(shares []Share, dst *command.Records, limit int) (answered int) 
 		dst.Time = max(dst.Time, shares[i].Machine.time)
 		dst.Schema = max(dst.Schema, shares[i].Machine.schema)
 	}
-	r := stagesPool.Get().(*stages)
+	r := pipelinePool.Get().(*pipeline)
 	r.limit, r.full, r.answered = limit, false, 0
 	if limit <= 0 {
 		r.limit = math.MaxInt
@@ -70,27 +70,27 @@ func ReadShares(shares []Share, dst *command.Records, limit int) (answered int) 
 		shares[i].Machine.mu.RUnlock()
 	}
 	answered = r.answered
-	stagesPool.Put(r)
+	pipelinePool.Put(r)
 	return answered
 }
 
 // pipelinePool keeps 5 kB off each connection's stack, which securemem.Do wipes twice per request.
-var stagesPool = sync.Pool{New: func() any { return new(stages) }}
+var pipelinePool = sync.Pool{New: func() any { return new(pipeline) }}
 
 // lookup is the state of one token in a pipeline.
-type finding struct {
+type lookup struct {
 	machine *Machine
 	token   *cloakroom.Token
 	span    *command.Span
 	bucket  *bucket
 	ref     securemem.Ref // the candidate: a slot with the token's tag; 0: none
-	mark    mark
+	flags   flags
 }
 
 // pipeline looks up as many as readStage tokens together. Each stage prefetches the memory that the
 // next stage reads.
-type stages struct {
-	findings [readStage]finding
+type pipeline struct {
+	lookups  [readStage]lookup
 	n        int
 	limit    int  // maximum length of the buffer
 	full     bool // the next record would go beyond limit
@@ -98,35 +98,35 @@ type stages struct {
 }
 
 // begin adds a token to the pipeline and prefetches its first bucket.
-func (r *stages) begin(m *Machine, token *cloakroom.Token, span *command.Span) {
-	f := &r.findings[r.n]
+func (r *pipeline) begin(m *Machine, token *cloakroom.Token, span *command.Span) {
+	f := &r.lookups[r.n]
 	r.n++
 	f.machine, f.token, f.span, f.ref = m, token, span, 0
 	s := f.segment()
-	f.bucket = s.bucket(s.first(spread(token)))
+	f.bucket = s.bucket(s.first(hashToken(token)))
 	prefetch.Line(f.bucket)
 }
 
-func (f *finding) segment() *segment {
+func (f *lookup) segment() *segment {
 	return f.machine.index.segment(binary.BigEndian.Uint32(f.token[0:4]))
 }
 
 // finish runs the remaining stages for all tokens, copies their records to dst, and empties the pipeline.
-func (r *stages) finish(dst *command.Records) {
-	strays := make([]uint8, 0, readStage) // the lookups that need their second bucket
-	for i := range r.findings[:r.n] {
-		if f := &r.findings[i]; !f.candidate() && f.bucket.strays() != 0 {
+func (r *pipeline) finish(dst *command.Records) {
+	overflows := make([]uint8, 0, readStage) // the lookups that need their second bucket
+	for i := range r.lookups[:r.n] {
+		if f := &r.lookups[i]; !f.candidate() && f.bucket.overflows() != 0 {
 			s := f.segment()
-			f.bucket = s.bucket(s.second(spread(f.token)))
+			f.bucket = s.bucket(s.second(hashToken(f.token)))
 			prefetch.Line(f.bucket)
-			strays = append(strays, uint8(i))
+			overflows = append(overflows, uint8(i))
 		}
 	}
-	for _, i := range strays {
-		r.findings[i].candidate()
+	for _, i := range overflows {
+		r.lookups[i].candidate()
 	}
-	for i := range r.findings[:r.n] {
-		if r.full = r.full || !r.findings[i].copyRecord(dst, r.limit); r.full {
+	for i := range r.lookups[:r.n] {
+		if r.full = r.full || !r.lookups[i].copyRecord(dst, r.limit); r.full {
 			break
 		}
 		r.answered++
@@ -139,11 +139,11 @@ const slotAhead = 256
 
 // candidate prefetches every slot of the bucket with the token's tag, and reports whether
 // there is one.
-func (f *finding) candidate() bool {
+func (f *lookup) candidate() bool {
 	for match := f.bucket.match(tag(f.token)); match != 0; match &= match - 1 {
 		i := bits.TrailingZeros32(match)
 		if ref := f.bucket.ref(i); ref != 0 {
-			f.ref, f.mark = ref, f.bucket.mark(i)
+			f.ref, f.flags = ref, f.bucket.flags(i)
 			slot := f.machine.slab.Bytes(ref)
 			prefetch.Bytes(slot[:min(len(slot), slotAhead)])
 		}
@@ -153,13 +153,13 @@ func (f *finding) candidate() bool {
 
 // copyRecord appends the token's record to dst and sets its span. If the candidate slot belongs to another
 // token, it falls back to index.find. It returns false if dst.Buf would exceed limit bytes.
-func (f *finding) copyRecord(dst *command.Records, limit int) bool {
+func (f *lookup) copyRecord(dst *command.Records, limit int) bool {
 	m := f.machine
 	if f.ref == 0 {
 		*f.span = command.Span{}
 		return true
 	}
-	slot, mark := m.slab.Bytes(f.ref), f.mark
+	slot, flags := m.slab.Bytes(f.ref), f.flags
 	if !slotHolds(slot, f.token) {
 		k := newKey(f.token)
 		s, at, ok := m.index.find(&k)
@@ -168,9 +168,9 @@ func (f *finding) copyRecord(dst *command.Records, limit int) bool {
 			return true
 		}
 		b := s.bucket(at.bucket)
-		slot, mark = m.slab.Bytes(b.ref(at.entry)), b.mark(at.entry)
+		slot, flags = m.slab.Bytes(b.ref(at.entry)), b.flags(at.entry)
 	}
-	first, rest := m.heads.record(slot, mark)
+	first, rest := m.heads.record(slot, flags)
 	length := len(first) + len(rest)
 	if length > limit-len(dst.Buf) {
 		return false

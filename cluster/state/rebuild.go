@@ -12,7 +12,7 @@ type entry struct {
 	token  cloakroom.Token
 	ref    securemem.Ref
 	expiry uint32 // of a living subject that expires; only Restore sets it
-	mark   mark
+	flags  flags
 }
 
 // entries reads the entries of a bucket with their tokens into dst.
@@ -22,7 +22,7 @@ func (b *bucket) entries(slab *securemem.Slab, dst *[bucketEntries]entry) []entr
 		if ref := b.ref(i); ref != 0 {
 			e := &dst[n]
 			readToken(&e.token, slab.Bytes(ref), b.tag(i))
-			e.ref, e.mark = ref, b.mark(i)
+			e.ref, e.flags = ref, b.flags(i)
 			n++
 		}
 	}
@@ -41,15 +41,15 @@ func (s *segment) copyTo(slab *securemem.Slab, fresh []*segment) (full int) {
 		for i := range s.bucket(b).entries(slab, &buf) {
 			e := &buf[i]
 			half := int(binary.BigEndian.Uint32(e.token[0:4])>>(31-s.depth)) & (len(fresh) - 1)
-			to, hash := fresh[half], spread(&e.token)
+			to, hash := fresh[half], hashToken(&e.token)
 			first := to.first(hash)
 			count := &counts[half][first%(maxPages*pageBuckets)]
-			place := int(*count)
+			position := int(*count)
 			*count++
-			if home := to.bucket(first); place < bucketEntries && home.ref(place) == 0 {
-				home.set(place, tag(&e.token), e.ref, e.mark)
+			if home := to.bucket(first); position < bucketEntries && home.ref(position) == 0 {
+				home.set(position, tag(&e.token), e.ref, e.flags)
 				to.count++
-			} else if !to.insert(slab, &e.token, hash, e.ref, e.mark) {
+			} else if !to.insert(slab, &e.token, hash, e.ref, e.flags) {
 				return half
 			}
 		}
@@ -82,10 +82,10 @@ func countIn(entries []entry, prefix uint32, depth uint8) int {
 func (s *segment) insertAll(slab *securemem.Slab, entries []entry) bool {
 	for i := range entries {
 		e := &entries[i]
-		if !s.insert(slab, &e.token, spread(&e.token), e.ref, e.mark) {
+		if !s.insert(slab, &e.token, hashToken(&e.token), e.ref, e.flags) {
 			return false
 		}
-		s.expires(e.expiry)
+		s.noteExpiry(e.expiry)
 	}
 	return true
 }

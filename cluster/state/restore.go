@@ -25,8 +25,8 @@ var ErrStream = errors.New("not a valid state stream")
 // On an error ([ErrStream], cloakroom.ErrMemoryFull or an error from r) the old state is kept.
 // A stopped machine stays stopped.
 func (m *Machine) Restore(r io.Reader) error {
-	m.turn.Lock()
-	defer m.turn.Unlock()
+	m.applyMu.Lock()
+	defer m.applyMu.Unlock()
 	if err := m.Err(); err != nil {
 		return err
 	}
@@ -39,7 +39,7 @@ func (m *Machine) Restore(r io.Reader) error {
 	old, h := m.index, &l.header
 	m.index, m.applied, m.hash, m.time, m.schema = l.index, h.applied, h.hash, h.time, h.schema
 	m.level = h.level
-	m.counts, m.passed = l.counts, l.passed
+	m.counts, m.superseded = l.counts, l.superseded
 	m.mu.Unlock()
 	if m.watch != nil {
 		m.watch.Restored(h.applied)
@@ -59,7 +59,7 @@ func (m *Machine) dropSegments(x *index, segments []*segment) {
 		for b := range s.buckets {
 			for i := range bucketEntries {
 				if ref := s.bucket(b).ref(i); ref != 0 {
-					m.free(ref, s.bucket(b).mark(i))
+					m.free(ref, s.bucket(b).flags(i))
 				}
 			}
 		}
@@ -82,10 +82,10 @@ type loader struct {
 	header  header
 	record  []byte
 
-	last   cloakroom.Token
-	counts counts
-	passed passed
-	links  [command.Alias + 1]int // by kind: links that subjects list, minus link records found
+	last       cloakroom.Token
+	counts     counts
+	superseded superseded
+	links      [command.Alias + 1]int // by kind: links that subjects list, minus link records found
 }
 
 func (l *loader) loadHeader() error {
@@ -123,17 +123,17 @@ func (l *loader) load() error {
 		l.links != ([command.Alias + 1]int{}) {
 		return fmt.Errorf("%w: counts", ErrStream)
 	}
-	l.passed.limit = passedKeys
-	for range l.header.passed {
-		var raw [passedBytes]byte
+	l.superseded.limit = maxSuperseded
+	for range l.header.superseded {
+		var raw [supersededBytes]byte
 		if err := l.read(raw[:]); err != nil {
 			return err
 		}
-		w, ok := decodePassed(&raw)
+		w, ok := decodeSuperseded(&raw)
 		if !ok {
 			return fmt.Errorf("%w: passed key", ErrStream)
 		}
-		l.passed.add(w)
+		l.superseded.add(w)
 	}
 	if err := l.checkEnd(); err != nil {
 		return err
@@ -147,7 +147,7 @@ func (l *loader) loadRecord(first bool) error {
 	if err := l.read(head[:]); err != nil {
 		return err
 	}
-	token, length, mark, ok := decodeRecordHead(&head)
+	token, length, flags, ok := decodeRecordHead(&head)
 	if !ok || !first && bytes.Compare(l.last[:], token[:]) >= 0 {
 		return fmt.Errorf("%w: record", ErrStream)
 	}
@@ -157,13 +157,13 @@ func (l *loader) loadRecord(first bool) error {
 		return err
 	}
 	expiry := uint32(0)
-	if mark&subject != 0 {
+	if flags&subject != 0 {
 		var err error
 		if expiry, err = l.countSubject(); err != nil {
 			return err
 		}
 	}
-	return l.add(&token, mark, expiry)
+	return l.add(&token, flags, expiry)
 }
 
 // countSubject validates and counts the current record, which has the subject flag. For a living
@@ -201,7 +201,7 @@ func (l *loader) countSubject() (expiry uint32, err error) {
 const loadedEntries = 8800
 
 // add stores the current record. It first builds the pending segment if the token lies beyond it.
-func (l *loader) add(token *cloakroom.Token, m mark, expiry uint32) error {
+func (l *loader) add(token *cloakroom.Token, m flags, expiry uint32) error {
 	if len(l.pending) > 0 && !covers(prefixOf(&l.pending[0].token, l.depth), l.depth, token) {
 		if err := l.flush(); err != nil {
 			return err
@@ -213,7 +213,7 @@ func (l *loader) add(token *cloakroom.Token, m mark, expiry uint32) error {
 	if err != nil {
 		return err
 	}
-	l.pending = append(l.pending, entry{token: *token, ref: ref, expiry: expiry, mark: m})
+	l.pending = append(l.pending, entry{token: *token, ref: ref, expiry: expiry, flags: m})
 	return nil
 }
 
@@ -260,7 +260,7 @@ func (l *loader) finish() error {
 	}
 	l.machine.mu.Lock()
 	defer l.machine.mu.Unlock()
-	return l.index.join(l.built)
+	return l.index.assemble(l.built)
 }
 
 // drop frees the records and segments loaded so far.
@@ -269,7 +269,7 @@ func (l *loader) drop() {
 	l.machine.mu.Lock()
 	defer l.machine.mu.Unlock()
 	for i := range l.pending {
-		l.machine.free(l.pending[i].ref, l.pending[i].mark)
+		l.machine.free(l.pending[i].ref, l.pending[i].flags)
 	}
 }
 

@@ -4,10 +4,10 @@ import "cloakroom/cluster/command"
 
 // decideRetention decides a touch or a reseal. Both keep version and key tag, because neither
 // changes a value. Both are refused if the subject was written after the proposer read it.
-func decideRetention(c *command.Command, b *before, now uint32) decision {
+func decideRetention(c *command.Command, b *priorState, now uint32) decision {
 	after := b.subject
 	switch {
-	case !b.there || b.subject.Erased, c.Kind == command.Reseal && !b.visible(now):
+	case !b.exists || b.subject.Erased, c.Kind == command.Reseal && !b.visible(now):
 		return refuse(command.NotFound)
 	case c.Flags&command.HasExpected == 0 || c.Expected != b.subject.Version:
 		return refuse(command.VersionMismatch)
@@ -18,7 +18,7 @@ func decideRetention(c *command.Command, b *before, now uint32) decision {
 	case c.Expiry != 0 && c.Expiry <= now && b.visible(now):
 		after.Expiry = c.Expiry
 	}
-	return leave(command.Done, after)
+	return accept(command.Done, after)
 }
 
 // afterWiping returns the subject record as it is after c has wiped expired fields.

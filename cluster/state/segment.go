@@ -17,9 +17,9 @@ const (
 	maxPages = 16
 	// A segment that is more than 95 % full is rebuilt to be about 75 % full. So is one that is
 	// less than half full.
-	fullPercent  = 95
-	freshPercent = 75
-	sparePercent = 50
+	fullPercent   = 95
+	freshPercent  = 75
+	sparsePercent = 50
 )
 
 type page [pageBytes]byte
@@ -27,12 +27,12 @@ type page [pageBytes]byte
 // segment is a hash table for the tokens that share a prefix of depth bits. Each entry is in one of
 // two buckets. A segment that is shared with a view is never written: the writer copies it first.
 type segment struct {
-	pages   []*page // off the Go heap
-	buckets uint32  // 64 a page
-	count   int     // entries
-	prefix  uint32  // the first depth bits of its tokens, then zeros
-	depth   uint8
-	holders int // the index and views; at 0 the pages are freed
+	pages    []*page // off the Go heap
+	buckets  uint32  // 64 a page
+	count    int     // entries
+	prefix   uint32  // the first depth bits of its tokens, then zeros
+	depth    uint8
+	refCount int // the index and views; at 0 the pages are freed
 	// earliest is a lower bound on the expiries of the segment's living subjects, in unix seconds.
 	// 0 means that none of them expires. appendExpired makes the bound exact again.
 	earliest atomic.Uint32
@@ -63,26 +63,26 @@ func (s *segment) bucket(b uint32) *bucket {
 }
 
 // position locates an entry in its segment.
-type place struct {
+type position struct {
 	bucket uint32
 	entry  int
 }
 
 // find returns the position of a token.
-func (s *segment) find(slab *securemem.Slab, token *cloakroom.Token, hash uint64) (place, bool) {
+func (s *segment) find(slab *securemem.Slab, token *cloakroom.Token, hash uint64) (position, bool) {
 	first := s.first(hash)
 	b := s.bucket(first)
 	if i := b.find(slab, token); i >= 0 {
-		return place{first, i}, true
+		return position{first, i}, true
 	}
-	if b.strays() == 0 {
-		return place{}, false
+	if b.overflows() == 0 {
+		return position{}, false
 	}
 	second := s.second(hash)
 	if i := s.bucket(second).find(slab, token); i >= 0 {
-		return place{second, i}, true
+		return position{second, i}, true
 	}
-	return place{}, false
+	return position{}, false
 }
 
 // find returns the entry of the token in this bucket, or -1.
@@ -99,7 +99,7 @@ func (b *bucket) find(slab *securemem.Slab, token *cloakroom.Token) int {
 // insert adds an entry for a token that is not in the segment, and moves other entries to their other
 // bucket if necessary. If that does not free a position it returns false, and the segment must grow.
 // All existing entries can still be found then.
-func (s *segment) insert(slab *securemem.Slab, token *cloakroom.Token, hash uint64, ref securemem.Ref, m mark) bool {
+func (s *segment) insert(slab *securemem.Slab, token *cloakroom.Token, hash uint64, ref securemem.Ref, m flags) bool {
 	first := s.first(hash)
 	b := s.bucket(first)
 	if i := b.free(); i >= 0 {
@@ -121,7 +121,7 @@ func (s *segment) insert(slab *securemem.Slab, token *cloakroom.Token, hash uint
 	}
 	s.bucket(at).set(i, tag(token), ref, m)
 	if at != first {
-		b.strayAdded()
+		b.addOverflow()
 	}
 	s.count++
 	return true
@@ -134,7 +134,7 @@ func (s *segment) vacate(slab *securemem.Slab, at uint32, depth int) int {
 	b.prefetchTokens(slab)
 	for i := range bucketEntries {
 		token := slotToken(slab.Bytes(b.ref(i)), b.tag(i))
-		hash := spread(&token)
+		hash := hashToken(&token)
 		first := s.first(hash)
 		to := first
 		if to == at {
@@ -147,11 +147,11 @@ func (s *segment) vacate(slab *securemem.Slab, at uint32, depth int) int {
 		if j < 0 {
 			continue
 		}
-		s.bucket(to).set(j, b.tag(i), b.ref(i), b.mark(i))
+		s.bucket(to).set(j, b.tag(i), b.ref(i), b.flags(i))
 		if to == first {
-			s.bucket(first).strayRemoved()
+			s.bucket(first).removeOverflow()
 		} else {
-			b.strayAdded()
+			b.addOverflow()
 		}
 		return i
 	}
@@ -159,10 +159,10 @@ func (s *segment) vacate(slab *securemem.Slab, at uint32, depth int) int {
 }
 
 // remove takes the entry of a token out.
-func (s *segment) remove(at place, hash uint64) {
+func (s *segment) remove(at position, hash uint64) {
 	s.bucket(at.bucket).clear(at.entry)
 	if first := s.first(hash); first != at.bucket {
-		s.bucket(first).strayRemoved()
+		s.bucket(first).removeOverflow()
 	}
 	s.count--
 }
@@ -174,7 +174,7 @@ func (s *segment) full(more int) bool {
 
 // sparse reports whether the segment should be rebuilt with fewer pages.
 func (s *segment) sparse() bool {
-	return len(s.pages) > 1 && s.count*100 < len(s.pages)*pageEntries*sparePercent
+	return len(s.pages) > 1 && s.count*100 < len(s.pages)*pageEntries*sparsePercent
 }
 
 // pagesFor returns how many pages a new segment needs to hold n entries at freshPercent.
@@ -184,7 +184,7 @@ func pagesFor(n int) int {
 }
 
 // noteExpiry lowers the segment's earliest expiry to at, if that is earlier. 0 means no expiry.
-func (s *segment) expires(at uint32) {
+func (s *segment) noteExpiry(at uint32) {
 	if e := s.earliest.Load(); at != 0 && (e == 0 || at < e) {
 		s.earliest.Store(at)
 	}

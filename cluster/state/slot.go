@@ -18,7 +18,7 @@ import (
 const slotHead = 15
 
 // fillSlot writes a token and the parts of a record into a slot. It returns padded if space is left over.
-func fillSlot(slot []byte, token *cloakroom.Token, parts ...[]byte) mark {
+func fillSlot(slot []byte, token *cloakroom.Token, parts ...[]byte) flags {
 	n := copy(slot, token[:slotHead])
 	for _, part := range parts {
 		n += copy(slot[n:], part)
@@ -38,7 +38,7 @@ func fillSlot(slot []byte, token *cloakroom.Token, parts ...[]byte) mark {
 }
 
 // slotRecord returns the bytes between a slot's token and its padding. For a field, use [heads.record].
-func slotRecord(slot []byte, m mark) []byte {
+func slotRecord(slot []byte, m flags) []byte {
 	if m&padded == 0 {
 		return slot[slotHead:]
 	}

@@ -20,19 +20,19 @@ type sorter struct {
 func (s *sorter) sort(shared uint8) []entry {
 	n := len(s.entries)
 	width := min(bits.Len(uint(n)), 32-int(shared))
-	place := func(e *entry) uint32 {
+	position := func(e *entry) uint32 {
 		return binary.BigEndian.Uint32(e.token[0:4]) << shared >> (32 - width)
 	}
 	s.ends = append(s.ends[:0], make([]int, 1<<width+1)...)
 	for i := range s.entries {
-		s.ends[place(&s.entries[i])+1]++
+		s.ends[position(&s.entries[i])+1]++
 	}
 	for i := range 1 << width { // now ends[v] is where the entries with value v begin
 		s.ends[i+1] += s.ends[i]
 	}
 	s.sorted = slices.Grow(s.sorted[:0], n)[:n]
 	for i := range s.entries {
-		to := &s.ends[place(&s.entries[i])]
+		to := &s.ends[position(&s.entries[i])]
 		s.sorted[*to] = s.entries[i]
 		*to++ // after the loop, ends[v] is where they end
 	}

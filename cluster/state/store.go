@@ -9,38 +9,38 @@ import (
 
 // store puts a record into a new slot, and returns the slot and the flags for its index entry.
 // kind is subject, or 0 for a field. The caller of store, free and wipe holds mu.
-func (m *Machine) store(token *cloakroom.Token, record []byte, kind mark) (securemem.Ref, mark, error) {
+func (m *Machine) store(token *cloakroom.Token, record []byte, kind flags) (securemem.Ref, flags, error) {
 	var number uint8
-	var before []byte
+	var prefix []byte
 	if kind&subject == 0 {
-		number, record = m.heads.take(record)
-		before = []byte{number}
+		number, record = m.heads.acquire(record)
+		prefix = []byte{number}
 	}
-	ref, slot, err := m.slab.Alloc(slotHead + len(before) + len(record))
+	ref, slot, err := m.slab.Alloc(slotHead + len(prefix) + len(record))
 	if err != nil {
 		m.heads.release(number)
 		return 0, 0, fmt.Errorf("store record: %w", err)
 	}
-	return ref, kind | fillSlot(slot, token, before, record), nil
+	return ref, kind | fillSlot(slot, token, prefix, record), nil
 }
 
 // deferredSlot is a slot that was freed while a view may still read it.
-type parkedSlot struct {
-	ref  securemem.Ref
-	mark mark
+type deferredSlot struct {
+	ref   securemem.Ref
+	flags flags
 }
 
 // free wipes a slot, or defers that until no view can read it.
-func (m *Machine) free(ref securemem.Ref, kind mark) {
+func (m *Machine) free(ref securemem.Ref, kind flags) {
 	if m.views > 0 {
-		m.parked = append(m.parked, parkedSlot{ref, kind})
+		m.deferred = append(m.deferred, deferredSlot{ref, kind})
 		return
 	}
 	m.wipe(ref, kind)
 }
 
 // wipe frees a slot immediately and releases its head.
-func (m *Machine) wipe(ref securemem.Ref, kind mark) {
+func (m *Machine) wipe(ref securemem.Ref, kind flags) {
 	if kind&subject == 0 {
 		m.heads.release(m.slab.Bytes(ref)[slotHead])
 	}

@@ -45,15 +45,15 @@ const (
 
 // header holds the fields that precede the records in a stream.
 type header struct {
-	applied uint64
-	hash    [32]byte
-	time    uint64
-	schema  uint32
-	records uint64
-	living  uint64
-	erased  uint64
-	passed  uint32
-	level   uint32
+	applied    uint64
+	hash       [32]byte
+	time       uint64
+	schema     uint32
+	records    uint64
+	living     uint64
+	erased     uint64
+	superseded uint32
+	level      uint32
 }
 
 // header returns the header of the present state; the caller holds mu.
@@ -61,7 +61,7 @@ func (m *Machine) header() header {
 	return header{
 		applied: m.applied, hash: m.hash, time: m.time, schema: m.schema,
 		records: uint64(m.index.count), living: uint64(m.counts.living), erased: uint64(m.counts.erased),
-		passed: uint32(len(m.passed.writes)), level: m.level,
+		superseded: uint32(len(m.superseded.writes)), level: m.level,
 	}
 }
 
@@ -78,7 +78,7 @@ func (h *header) append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, h.records)
 	dst = binary.BigEndian.AppendUint64(dst, h.living)
 	dst = binary.BigEndian.AppendUint64(dst, h.erased)
-	dst = binary.BigEndian.AppendUint32(dst, h.passed)
+	dst = binary.BigEndian.AppendUint32(dst, h.superseded)
 	if h.level > 0 {
 		dst = append(binary.BigEndian.AppendUint32(dst, h.level), 0, 0, 0, 0)
 	}
@@ -106,12 +106,12 @@ func decodeHeader(b *[headerBytes]byte) (h header, ok bool) {
 	h.records = binary.BigEndian.Uint64(b[62:])
 	h.living = binary.BigEndian.Uint64(b[70:])
 	h.erased = binary.BigEndian.Uint64(b[78:])
-	h.passed = binary.BigEndian.Uint32(b[86:])
-	return h, h.living <= h.records && h.erased <= h.records-h.living && h.passed <= passedKeys
+	h.superseded = binary.BigEndian.Uint32(b[86:])
+	return h, h.living <= h.records && h.erased <= h.records-h.living && h.superseded <= maxSuperseded
 }
 
 // appendRecordHead appends the token, subject bit and length that precede a record in the stream.
-func appendRecordHead(dst []byte, token *cloakroom.Token, length int, m mark) []byte {
+func appendRecordHead(dst []byte, token *cloakroom.Token, length int, m flags) []byte {
 	n := uint32(length)
 	if m&subject != 0 {
 		n |= subjectBit
@@ -121,7 +121,7 @@ func appendRecordHead(dst []byte, token *cloakroom.Token, length int, m mark) []
 }
 
 // decodeRecordHead is the inverse of appendRecordHead. It rejects lengths that no command can produce.
-func decodeRecordHead(b *[recordHead]byte) (token cloakroom.Token, length int, m mark, ok bool) {
+func decodeRecordHead(b *[recordHead]byte) (token cloakroom.Token, length int, m flags, ok bool) {
 	token = cloakroom.Token(b[:16])
 	n := binary.BigEndian.Uint32(b[16:])
 	limit := uint32(command.MaxRecordBytes)

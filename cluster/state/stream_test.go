@@ -231,10 +231,10 @@ func TestSnapshotStaysWhileTheStateGoesOn(t *testing.T) {
 	if !bytes.Equal(got.Bytes(), want) {
 		t.Error("a view changed with the state")
 	}
-	parked := m.Stats().Parked
+	deferred := m.Stats().Parked
 	v.Release()
-	if s := m.Stats(); parked == 0 || s.Parked != 0 {
-		t.Errorf("parked slots: %d before, %d after the release, want some and none", parked, s.Parked)
+	if s := m.Stats(); deferred == 0 || s.Parked != 0 {
+		t.Errorf("parked slots: %d before, %d after the release, want some and none", deferred, s.Parked)
 	}
 	now := streamOf(t, m)
 	other := newMachine(t)
@@ -254,11 +254,11 @@ func eraseSome(t *testing.T, m *Machine, stream []byte) {
 	t.Helper()
 	var commands []command.Command
 	for rest := stream[headerBytes:]; len(commands) < 10_000; {
-		token, n, mark, ok := decodeRecordHead((*[recordHead]byte)(rest))
+		token, n, flags, ok := decodeRecordHead((*[recordHead]byte)(rest))
 		if !ok {
 			t.Fatal("stream does not decode")
 		}
-		if mark&subject != 0 {
+		if flags&subject != 0 {
 			commands = append(commands, command.Command{Kind: command.Erase, Subject: token})
 		}
 		rest = rest[recordHead+n:]
@@ -299,6 +299,6 @@ func FuzzRestore(f *testing.F) {
 
 var _ io.WriterTo = (*View)(nil)
 
-func appendRecord(dst []byte, token *cloakroom.Token, record []byte, m mark) []byte {
+func appendRecord(dst []byte, token *cloakroom.Token, record []byte, m flags) []byte {
 	return append(appendRecordHead(dst, token, len(record), m), record...)
 }

@@ -28,10 +28,10 @@ func (v *View) WriteTo(w io.Writer) (int64, error) {
 			err = out.write(buf)
 		}
 	}
-	if err == nil && len(v.passed) > 0 {
+	if err == nil && len(v.superseded) > 0 {
 		buf = buf[:0]
-		for i := range v.passed {
-			buf = v.passed[i].append(buf)
+		for i := range v.superseded {
+			buf = v.superseded[i].append(buf)
 		}
 		err = out.write(buf)
 	}
@@ -46,23 +46,23 @@ func (v *View) WriteTo(w io.Writer) (int64, error) {
 
 // Size returns how many bytes WriteTo writes. It copies no record.
 func (v *View) Size() int64 {
-	n := int64(len(v.header.append(nil)) + len(v.passed)*passedBytes + sha256.Size)
+	n := int64(len(v.header.append(nil)) + len(v.superseded)*supersededBytes + sha256.Size)
 	for _, s := range v.segments {
 		v.machine.mu.RLock()
-		n += v.machine.streamed(s)
+		n += v.machine.streamSize(s)
 		v.machine.mu.RUnlock()
 	}
 	return n
 }
 
 // streamSize returns how many bytes the segment's records take in a stream.
-func (m *Machine) streamed(s *segment) (bytes int64) {
+func (m *Machine) streamSize(s *segment) (bytes int64) {
 	for at := range s.buckets {
 		s.prefetchAfter(m.slab, at)
 		b := s.bucket(at)
 		for i := range bucketEntries {
 			if ref := b.ref(i); ref != 0 {
-				first, rest := m.heads.record(m.slab.Bytes(ref), b.mark(i))
+				first, rest := m.heads.record(m.slab.Bytes(ref), b.flags(i))
 				bytes += int64(recordHead + len(first) + len(rest))
 			}
 		}
@@ -83,8 +83,8 @@ func (v *View) appendRecords(dst []byte, entries []entry) []byte {
 	defer v.machine.mu.RUnlock()
 	for i := range entries {
 		e := &entries[i]
-		first, rest := v.machine.heads.record(v.machine.slab.Bytes(e.ref), e.mark)
-		dst = appendRecordHead(dst, &e.token, len(first)+len(rest), e.mark)
+		first, rest := v.machine.heads.record(v.machine.slab.Bytes(e.ref), e.flags)
+		dst = appendRecordHead(dst, &e.token, len(first)+len(rest), e.flags)
 		dst = append(append(dst, first...), rest...)
 	}
 	return dst

@@ -50,7 +50,7 @@ func (s *segment) appendExpired(slab *securemem.Slab, after cloakroom.Token, now
 	for b := range s.buckets {
 		b := s.bucket(b)
 		for i := range bucketEntries {
-			ref, m := b.ref(i), b.mark(i)
+			ref, m := b.ref(i), b.flags(i)
 			if ref == 0 || m&subject == 0 {
 				continue
 			}
@@ -92,7 +92,7 @@ func (m *Machine) livingFrom(prefix uint32, after cloakroom.Token, dst []cloakro
 	for b := range s.buckets {
 		b := s.bucket(b)
 		for i := range bucketEntries {
-			ref, kind := b.ref(i), b.mark(i)
+			ref, kind := b.ref(i), b.flags(i)
 			if ref == 0 || kind&subject == 0 {
 				continue
 			}

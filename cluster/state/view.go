@@ -4,25 +4,25 @@ package state
 // the view is released, it copies segments before changing them and does not wipe freed slots.
 // A View is not safe for concurrent use.
 type View struct {
-	machine  *Machine
-	segments []*segment // in token order; the view holds a reference to each
-	header   header
-	passed   []passedWrite
+	machine    *Machine
+	segments   []*segment // in token order; the view holds a reference to each
+	header     header
+	superseded []supersededWrite
 }
 
 // Snapshot returns a view of the state. It copies only references, about one per 10,000 records.
 // It fails only if the machine has stopped.
 func (m *Machine) Snapshot() (*View, error) {
-	m.turn.Lock() // between entries, never inside one
-	defer m.turn.Unlock()
+	m.applyMu.Lock() // between entries, never inside one
+	defer m.applyMu.Unlock()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.failed != nil {
 		return nil, m.failed
 	}
-	v := &View{machine: m, segments: m.index.segments(nil), header: m.header(), passed: m.passed.list()}
+	v := &View{machine: m, segments: m.index.segments(nil), header: m.header(), superseded: m.superseded.list()}
 	for _, s := range v.segments {
-		s.holders++
+		s.refCount++
 	}
 	m.views++
 	return v, nil
@@ -47,7 +47,7 @@ func (v *View) Release() {
 	}
 	v.segments = nil
 	m.mu.Unlock()
-	for m.wipeParked() {
+	for m.wipeDeferred() {
 	}
 }
 
@@ -56,19 +56,19 @@ const wipeAtOnce = 4096
 
 // wipeDeferred wipes up to wipeAtOnce deferred slots, unless a view exists. It reports whether the
 // caller should call it again.
-func (m *Machine) wipeParked() bool {
+func (m *Machine) wipeDeferred() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.views > 0 || len(m.parked) == 0 {
+	if m.views > 0 || len(m.deferred) == 0 {
 		return false
 	}
-	rest := max(len(m.parked)-wipeAtOnce, 0)
-	for _, slot := range m.parked[rest:] {
-		m.wipe(slot.ref, slot.mark)
+	rest := max(len(m.deferred)-wipeAtOnce, 0)
+	for _, slot := range m.deferred[rest:] {
+		m.wipe(slot.ref, slot.flags)
 	}
-	m.parked = m.parked[:rest]
+	m.deferred = m.deferred[:rest]
 	if rest == 0 {
-		m.parked = nil
+		m.deferred = nil
 	}
 	return rest > 0
 }

@@ -44,21 +44,21 @@ const keptChanges = 4096
 
 // recordChanges appends a command's changes to m.changes, for notifyWatcher. It must run before the
 // command is committed, because that frees the records which it reads.
-func (m *Machine) note(c *command.Command, b *before, d *decision) {
+func (m *Machine) recordChanges(c *command.Command, b *priorState, d *decision) {
 	if m.watch == nil {
 		return
 	}
 	change := Change{Subject: c.Subject, Domain: b.subject.Domain, Kind: Expired}
 	switch {
-	case d.stays && d.after.Erased:
+	case d.keepRecord && d.after.Erased:
 		change.Kind = Erased
 	case c.Kind == command.Touch && expired(&d.after, m.seconds()):
-	case d.stays:
-		if b.there && b.subject.Domain != d.after.Domain {
+	case d.keepRecord:
+		if b.exists && b.subject.Domain != d.after.Domain {
 			m.changes = append(m.changes, change) // the subject had expired in its old domain
 		}
 		change.Domain, change.Kind = d.after.Domain, Changed
-		if !b.there {
+		if !b.exists {
 			change.Kind = Created
 		}
 	}
@@ -84,12 +84,12 @@ func (m *Machine) note(c *command.Command, b *before, d *decision) {
 
 // AwaitEntry returns once the watcher has been notified of every change that was readable at the call.
 func (m *Machine) AwaitEntry() {
-	m.turn.Lock()
-	defer m.turn.Unlock()
+	m.applyMu.Lock()
+	defer m.applyMu.Unlock()
 }
 
 // notifyWatcher passes the changes of an entry to the watcher. The caller holds applyMu.
-func (m *Machine) tell(index uint64) {
+func (m *Machine) notifyWatcher(index uint64) {
 	if len(m.changes) > 0 {
 		m.watch.Applied(index, m.changes)
 	}

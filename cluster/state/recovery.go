@@ -10,29 +10,29 @@ import (
 
 // Bury stores a tombstone under a subject's token, and removes the subject's links and the given fields.
 // It does nothing if the token holds a tombstone already, or an alias, which is erased with its subject.
-func (m *Machine) Bury(subject cloakroom.Token, mark command.SubjectRecord, fields []cloakroom.Token) error {
-	mark.Erased = true
-	return m.outside(command.Erase, subject, fields, func(b *before) decision {
-		if b.there {
-			mark.Domain = b.subject.Domain
+func (m *Machine) Bury(subject cloakroom.Token, tombstone command.SubjectRecord, fields []cloakroom.Token) error {
+	tombstone.Erased = true
+	return m.applyUnlogged(command.Erase, subject, fields, func(b *priorState) decision {
+		if b.exists {
+			tombstone.Domain = b.subject.Domain
 		}
-		return leave(command.Erased, mark)
+		return accept(command.Erased, tombstone)
 	})
 }
 
 // DropFields removes fields of a living subject, and leaves its record as it is.
 func (m *Machine) DropFields(subject cloakroom.Token, fields []cloakroom.Token) error {
-	return m.outside(command.Expire, subject, fields, func(b *before) decision {
-		if !b.there {
+	return m.applyUnlogged(command.Expire, subject, fields, func(b *priorState) decision {
+		if !b.exists {
 			return refuse(command.NotFound)
 		}
-		return leave(command.Done, b.subject)
+		return accept(command.Done, b.subject)
 	})
 }
 
-func (m *Machine) outside(kind command.Kind, subject cloakroom.Token, fields []cloakroom.Token, decide func(*before) decision) error {
-	m.turn.Lock()
-	defer m.turn.Unlock()
+func (m *Machine) applyUnlogged(kind command.Kind, subject cloakroom.Token, fields []cloakroom.Token, decide func(*priorState) decision) error {
+	m.applyMu.Lock()
+	defer m.applyMu.Unlock()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c := &m.commands[0]
@@ -42,10 +42,10 @@ func (m *Machine) outside(kind command.Kind, subject cloakroom.Token, fields []c
 	}
 	b := m.plan.begin(m, c)
 	d := decide(&b)
-	if m.failed != nil || m.plan.clash || b.subject.Erased || b.subject.Alias || d.refused {
+	if m.failed != nil || m.plan.kindMismatch || b.subject.Erased || b.subject.Alias || d.refused {
 		return m.failed
 	}
-	if m.failed = m.plan.carryOut(m, c, &b, &d); m.failed == nil {
+	if m.failed = m.plan.execute(m, c, &b, &d); m.failed == nil {
 		m.counts.add(m.plan.counts)
 	}
 	m.changes = m.changes[:0] // Rebase tells the watcher that anything may have changed
@@ -56,8 +56,8 @@ func (m *Machine) outside(kind command.Kind, subject cloakroom.Token, fields []c
 // epoch, and advances the shard time to at least now (unix milliseconds). It clears the cluster level,
 // because the directory may be an older one; the new leader raises the level again.
 func (m *Machine) Rebase(index uint64, schema uint32, now uint64) {
-	m.turn.Lock()
-	defer m.turn.Unlock()
+	m.applyMu.Lock()
+	defer m.applyMu.Unlock()
 	m.mu.Lock()
 	m.applied, m.schema, m.time, m.level = index, schema, max(m.time, now), 0
 	m.mu.Unlock()

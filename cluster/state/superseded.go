@@ -8,52 +8,52 @@ import (
 )
 
 // maxSuperseded is how many superseded writes a shard remembers.
-const passedKeys = 4096
+const maxSuperseded = 4096
 
 // superseded is a ring buffer with the idempotency keys of writes that later writes have followed.
 // The subject record holds only the key of its last write, but a retry that arrives after another
 // write must neither undo that write nor bring back erased data. The buffer is part of the
 // replicated state, so all replicas evict the same keys.
-type passed struct {
+type superseded struct {
 	limit  int
-	writes []passedWrite     // at most limit; then the oldest is at next
-	next   int               // position of the next write
-	newest map[passedKey]int // position of the newest write with each key
+	writes []supersededWrite     // at most limit; then the oldest is at next
+	next   int                   // position of the next write
+	newest map[supersededKey]int // position of the newest write with each key
 }
 
-type passedKey struct {
+type supersededKey struct {
 	subject cloakroom.Token
 	tag     command.KeyTag
 }
 
-type passedWrite struct {
-	passedKey
+type supersededWrite struct {
+	supersededKey
 	version cloakroom.Version
 }
 
 // add remembers a write.
-func (p *passed) add(w passedWrite) {
+func (p *superseded) add(w supersededWrite) {
 	if p.newest == nil {
-		p.newest = make(map[passedKey]int)
+		p.newest = make(map[supersededKey]int)
 	}
 	if len(p.writes) < p.limit {
 		p.writes = append(p.writes, w)
 	} else {
-		if old := p.writes[p.next].passedKey; p.newest[old] == p.next {
+		if old := p.writes[p.next].supersededKey; p.newest[old] == p.next {
 			delete(p.newest, old)
 		}
 		p.writes[p.next] = w
 	}
-	p.newest[w.passedKey] = p.next
+	p.newest[w.supersededKey] = p.next
 	p.next = (p.next + 1) % p.limit
 }
 
 // find returns the version that the write with the given key tag produced, if it is remembered.
-func (p *passed) find(subject *cloakroom.Token, tag command.KeyTag) (cloakroom.Version, bool) {
+func (p *superseded) find(subject *cloakroom.Token, tag command.KeyTag) (cloakroom.Version, bool) {
 	if tag == (command.KeyTag{}) || len(p.writes) == 0 {
 		return cloakroom.Version{}, false
 	}
-	at, known := p.newest[passedKey{*subject, tag}]
+	at, known := p.newest[supersededKey{*subject, tag}]
 	if !known {
 		return cloakroom.Version{}, false
 	}
@@ -61,22 +61,22 @@ func (p *passed) find(subject *cloakroom.Token, tag command.KeyTag) (cloakroom.V
 }
 
 // list returns all writes, oldest first.
-func (p *passed) list() []passedWrite {
+func (p *superseded) list() []supersededWrite {
 	from := 0
 	if len(p.writes) == p.limit {
 		from = p.next
 	}
-	return append(append(make([]passedWrite, 0, len(p.writes)), p.writes[from:]...), p.writes[:from]...)
+	return append(append(make([]supersededWrite, 0, len(p.writes)), p.writes[from:]...), p.writes[:from]...)
 }
 
 // supersededBytes is the length of one write in a stream: subject token, key tag, version.
-const passedBytes = 16 + 8 + 8
+const supersededBytes = 16 + 8 + 8
 
-func (w *passedWrite) append(dst []byte) []byte {
+func (w *supersededWrite) append(dst []byte) []byte {
 	return append(append(append(dst, w.subject[:]...), w.tag[:]...), w.version[:]...)
 }
 
-func decodePassed(b *[passedBytes]byte) (w passedWrite, ok bool) {
+func decodeSuperseded(b *[supersededBytes]byte) (w supersededWrite, ok bool) {
 	w.subject, w.tag, w.version = cloakroom.Token(b[:16]), command.KeyTag(b[16:24]), cloakroom.Version(b[24:])
 	return w, binary.BigEndian.Uint64(b[16:24]) != 0
 }
