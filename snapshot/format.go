@@ -22,28 +22,27 @@ import (
 //	42      8     its term
 //	50      8     created, Unix milliseconds
 //	58      2     key epoch of the snapshot identity, from 1
-//	60      2     lowest key epoch a record may be sealed under; 0: no records are
-//	62      2     highest such epoch; 0: no records are
+//	60      2     lowest key epoch that a record may have; 0: no encrypted records
+//	62      2     highest such epoch; 0: no encrypted records
 //	64      8     number of records
-//	72      8     of them living subjects
-//	80      8     of them erased marks
+//	72      8     number of living subjects
+//	80      8     number of tombstones
 //	88      8     payload: bytes of the state in the age stream
 //	96      1643  age header and nonce, for one mlkem768x25519 recipient
-//	1739    …     chunks: 65536 bytes of the payload each but the last, and
-//	              16 of authentication; the last is not empty unless the payload is
+//	1739    …     chunks: 65536 bytes of the payload (fewer in the last) and a tag of 16;
+//	              the last chunk is empty only if the payload is
 //	        8     id of the signing key: the first bytes of SHA-256 of its public half
 //	        64    signature, in context "snapshot", of
 //	              bytes 0–95 ‖ SHA-256 of everything from byte 96 up to the key id
 //
-// The length follows from the payload's, see [Size]. Nothing comes after it.
+// The payload's length determines the total length; see [Size]. Nothing may follow the signature.
 const (
 	magic       = "CLKSNAPS"
 	format      = 1
 	headerBytes = 96
 
-	// An age file for one hybrid recipient has one header length: the
-	// encapsulated key has 1120 bytes, the wrapped file key 32, the MAC 32, in
-	// base64 without padding.
+	// The header of an age file for one hybrid recipient has a fixed length. The encapsulated key has
+	// 1120 bytes, the wrapped file key 32 and the MAC 32, all in base64 without padding.
 	ageHeaderBytes = len("age-encryption.org/v1\n") +
 		len("-> mlkem768x25519 \n") + 1494 +
 		43 + len("\n") +
@@ -63,8 +62,8 @@ const (
 // Context is the context of the signature; see the keyring's Sign.
 const Context = "snapshot"
 
-// The reasons to refuse a snapshot. Whatever the source of the bytes returned
-// is passed on as it is: a connection that broke says nothing about them.
+// The errors for an invalid snapshot. An error from the underlying reader is returned instead of these,
+// since a broken connection says nothing about the snapshot.
 var (
 	ErrFormat    = errors.New("not a snapshot of format 1")
 	ErrOther     = errors.New("snapshot of something else")
@@ -72,7 +71,7 @@ var (
 	ErrSignature = errors.New("snapshot is not signed by this cluster")
 )
 
-// Origin says what a snapshot is a snapshot of.
+// Origin identifies the cluster, group and log position that a snapshot was taken from.
 type Origin struct {
 	Cluster    [16]byte
 	Group      uint32 // 0 the directory, 1+n shard n
@@ -81,16 +80,16 @@ type Origin struct {
 	Term       uint64 // of that entry
 }
 
-// Header is the part of a snapshot that is readable without keys. It is to be
-// believed only once the signature was checked.
+// Header is the part of a snapshot that is readable without keys. Trust it only once the signature has
+// been checked.
 type Header struct {
 	Origin
 	Created int64           // Unix milliseconds
-	Epoch   cloakroom.Epoch // of the snapshot identity it is sealed to
-	// Lowest and Highest bound the key epochs that the records in it may be
-	// sealed under: what a restore needs. Both are 0 where there are none.
+	Epoch   cloakroom.Epoch // of the snapshot identity that the state is encrypted to
+	// Lowest and Highest bound the key epochs of the records in the state, and so the keys that a restore
+	// needs. Both are 0 if there are no encrypted records.
 	Lowest, Highest cloakroom.Epoch
-	// What a shard counts; the directory leaves them 0.
+	// Records, Living and Erased are a shard's counts. They are 0 for the directory.
 	Records, Living, Erased uint64
 	Payload                 int64 // length of the state in bytes
 }
@@ -107,9 +106,8 @@ func streamBytes(payload int64) int64 {
 	return int64(ageHeaderBytes) + ageNonceBytes + payload + chunks*chunkTagBytes
 }
 
-// ReadHeader reads the header of a snapshot from r and nothing after it. It
-// checks the form, not the signature. It returns [ErrFormat] for anything else
-// than a header.
+// ReadHeader reads the header of a snapshot from r, and nothing after it. It returns [ErrFormat] if the
+// header is not well formed. It does not check the signature.
 func ReadHeader(r io.Reader) (Header, error) {
 	var b [headerBytes]byte
 	if _, err := io.ReadFull(r, b[:]); err == io.EOF || err == io.ErrUnexpectedEOF {
@@ -167,7 +165,7 @@ func decodeHeader(b *[headerBytes]byte) (Header, error) {
 	return h, nil
 }
 
-// faults returns everything that no header says.
+// validate reports all invalid fields of h.
 func (h *Header) faults() error {
 	var all []error
 	fault := func(is bool, text string) {
@@ -185,7 +183,7 @@ func (h *Header) faults() error {
 	return errors.Join(all...)
 }
 
-// differs names what of o is not as wanted, or returns "".
+// mismatch describes the first difference between o and want, or returns "" if they are equal.
 func (o *Origin) differs(want *Origin) string {
 	switch {
 	case o.Cluster != want.Cluster:

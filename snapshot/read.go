@@ -13,37 +13,36 @@ import (
 	"cloakroom/securemem"
 )
 
-// Open is what a [Reader] needs to know, and of a keyring.
+// Open configures a [Reader] with the expected origin and the keys.
 type Open struct {
-	// Want is what the snapshot must be of, in every part. A caller that accepts any
-	// snapshot fills it from [ReadHeader].
+	// Want is the origin that the snapshot must have, in every field. A caller that accepts any snapshot
+	// fills it from [ReadHeader].
 	Want Origin
 	// Identity returns the snapshot identity of an epoch.
 	Identity func(cloakroom.Epoch) (age.Identity, error)
-	// Verify reports whether sig is the signature of message in context under
-	// the key of that id, one of this cluster's.
+	// Verify reports whether key is the id of one of this cluster's signing keys, and sig is that key's
+	// signature of message in context.
 	Verify func(key [keyIDBytes]byte, context string, message, sig []byte) bool
 }
 
-// Reader reads the state out of a snapshot. Its first error stays.
+// Reader decrypts the state in a snapshot. After an error, every Read returns the same error.
 //
-// Every byte it returns is authenticated by age, so it is what somebody sealed
-// who knew the recipient; that it was this cluster is known at the end. Use
-// what was read only after Read has returned [io.EOF].
+// age authenticates every byte, but anybody who knows the public recipient can produce a valid stream.
+// Only the signature at the end proves that this cluster made it. So use the state only after Read has
+// returned [io.EOF].
 type Reader struct {
 	header Header
 	src    *source
-	body   *inbox    // what is in src of the age stream
-	stream io.Reader // age, out of body
-	signed []byte    // the header, then the hash as well
+	body   *inbox    // buffers the age stream from src
+	stream io.Reader // decrypts body
+	signed []byte    // the signed message: the header, and at the end also the hash
 	left   int64     // bytes of the payload still to come
 	verify func(key [keyIDBytes]byte, context string, message, sig []byte) bool
 	err    error
 }
 
-// NewReader reads the head of a snapshot from r, which must end where the
-// snapshot does. It returns [ErrFormat], [ErrOther] for another origin than
-// wanted, [ErrDamaged], or the error of r or of the identity.
+// NewReader reads the headers of a snapshot from r, which must end where the snapshot does. It returns
+// [ErrFormat], [ErrDamaged], [ErrOther] if the origin is not cfg.Want, or an error from r or the identity.
 func NewReader(r io.Reader, cfg Open) (*Reader, error) {
 	var faults []error
 	if cfg.Identity == nil {
@@ -62,8 +61,7 @@ func NewReader(r io.Reader, cfg Open) (*Reader, error) {
 	return s, nil
 }
 
-// Header returns the header, which is to be believed once Read has returned
-// [io.EOF].
+// Header returns the header. Trust it only once Read has returned [io.EOF].
 func (s *Reader) Header() Header { return s.header }
 
 func (s *Reader) begin(cfg Open) (err error) {
@@ -96,9 +94,9 @@ func (s *Reader) begin(cfg Open) (err error) {
 	return s.fault("age header")
 }
 
-// Read returns the next bytes of the state, and [io.EOF] only after all of it
-// was read, nothing follows the snapshot, and the signature was found good.
-// Otherwise it returns [ErrDamaged], [ErrSignature] or the source's error.
+// Read returns the next bytes of the state. It returns [io.EOF] only if the state is complete, nothing
+// follows the snapshot, and the signature is valid. Otherwise the stream ends with [ErrDamaged],
+// [ErrSignature] or an error from the underlying reader.
 func (s *Reader) Read(p []byte) (n int, err error) {
 	if s.err != nil {
 		return 0, s.err
@@ -110,7 +108,7 @@ func (s *Reader) Read(p []byte) (n int, err error) {
 	if err == nil {
 		return n, nil
 	}
-	s.stream = nil // and with it its key
+	s.stream = nil // drop the stream's key, so that it can be wiped
 	if err == io.EOF {
 		err = s.end()
 	} else {
@@ -122,9 +120,9 @@ func (s *Reader) Read(p []byte) (n int, err error) {
 	return n, s.err
 }
 
-// end checks what only the end can tell.
+// end checks the state's length, the end of the input, and the signature.
 func (s *Reader) end() error {
-	if s.left != 0 { // the age header was longer than ours are
+	if s.left != 0 { // the age header did not have the length of format 1
 		return s.fault("length of the state")
 	}
 	var trailer [trailerBytes]byte
@@ -141,8 +139,8 @@ func (s *Reader) end() error {
 	return nil
 }
 
-// fault is the error of a step that failed. The text of age's is left out: it
-// quotes what it read, up to 2 MiB.
+// stepError returns the underlying reader's error if there was one, and otherwise [ErrDamaged] with the
+// name of the failed step. age's own error is left out, because it quotes up to 2 MiB of the input.
 func (s *Reader) fault(step string) error {
 	if s.src.err != nil {
 		return s.src.err
@@ -150,25 +148,23 @@ func (s *Reader) fault(step string) error {
 	return fmt.Errorf("%w: %s", ErrDamaged, step)
 }
 
-// inbox holds the next bytes of the age stream, so that age finds them without
-// going to the source: what a source allocates and waits for has no business
-// inside securemem.Do.
+// readAhead buffers the next bytes of the age stream, so that age never calls the underlying reader.
+// That reader may allocate and block, which must not happen inside securemem.Do.
 type inbox struct {
 	from  io.Reader
-	sha   hash.Hash // of all that came from it
+	sha   hash.Hash // of all bytes read so far
 	room  []byte
-	next  []byte // the part of room not taken yet
-	ended bool   // nothing comes after next
+	next  []byte // the unread part of buf
+	ended bool   // no bytes follow next
 }
 
-// newInbox returns one that holds what age takes at a time: a chunk, and the
-// byte with which it looks whether more follows. Its header is shorter.
+// newReadAhead returns a buffer for as much as age reads at a time: a chunk, and one more byte to see
+// whether another chunk follows. The age header is shorter than that.
 func newInbox(from io.Reader) *inbox {
 	return &inbox{from: from, sha: sha256.New(), room: make([]byte, chunkBytes+chunkTagBytes+1)}
 }
 
-// fill fills the box, up to the end of the stream. Each Read of age is preceded
-// by one.
+// fill fills the buffer, or reads to the end of the stream. Call it before each call into age.
 func (b *inbox) fill() error {
 	if b.ended || len(b.next) == len(b.room) {
 		return nil
@@ -189,14 +185,14 @@ func (b *inbox) Read(p []byte) (int, error) {
 		if b.ended {
 			return 0, io.EOF
 		}
-		return 0, io.ErrNoProgress // a header longer than any of ours
+		return 0, io.ErrNoProgress // the age header is longer than the buffer
 	}
 	n := copy(p, b.next)
 	b.next = b.next[n:]
 	return n, nil
 }
 
-// source keeps the error of the reader behind it, other than the end.
+// source is a reader that remembers the underlying reader's error, other than io.EOF.
 type source struct {
 	from io.Reader
 	err  error
@@ -210,8 +206,8 @@ func (s *source) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// keptIdentity keeps the error of an identity that failed, which says nothing
-// about the snapshot. One that does not fit has not failed.
+// recordingIdentity remembers an error from Unwrap, since a failure of the identity does not mean that the
+// snapshot is damaged. age.ErrIncorrectIdentity is not such a failure.
 type keptIdentity struct {
 	age.Identity
 	err error

@@ -13,11 +13,11 @@ import (
 	"cloakroom/securemem"
 )
 
-// Seal is what a [Writer] needs of a keyring.
+// Seal configures a [Writer] with the keys.
 type Seal struct {
 	// Recipient is the post-quantum recipient of the epoch in the header.
 	Recipient age.Recipient
-	// Sign signs message in context and says under which key.
+	// Sign signs message in context, and returns the id of the signing key and the signature.
 	Sign func(context string, message []byte) (key [keyIDBytes]byte, sig []byte)
 }
 
@@ -27,23 +27,23 @@ var (
 	errClosed    = errors.New("it is closed")
 )
 
-// Writer writes one snapshot. Its first error stays.
+// Writer writes one snapshot. After an error, every call returns the same error.
 type Writer struct {
 	dst    io.Writer
 	sign   func(context string, message []byte) ([keyIDBytes]byte, []byte)
-	stream io.WriteCloser // age, into out
-	out    bytes.Buffer   // encrypted and not written yet: a chunk at most
-	sha    hash.Hash      // of what went through out
-	signed []byte         // the header, then the hash as well
+	stream io.WriteCloser // encrypts into out
+	out    bytes.Buffer   // ciphertext not yet written to dst; at most one chunk
+	sha    hash.Hash      // of the age stream so far
+	signed []byte         // the signed message: the header, and at the end also the hash
 	left   int64          // bytes of the payload still to come
 	err    error
 }
 
-// NewWriter writes the head of a snapshot to w and returns the writer of its
-// state, of which exactly h.Payload bytes must come before Close. Without
-// Close there is no snapshot: nothing but a complete one is ever signed.
+// NewWriter writes the headers of a snapshot to w, and returns a writer for the state. The caller must
+// write exactly h.Payload bytes and then call Close. Only Close signs, so an incomplete snapshot is
+// never valid.
 //
-// It returns the faults of h and cfg, or the error of w.
+// NewWriter fails if h or cfg is invalid, or with an error from w.
 func NewWriter(w io.Writer, h Header, cfg Seal) (*Writer, error) {
 	faults := []error{h.faults()}
 	if cfg.Recipient == nil {
@@ -72,15 +72,14 @@ func (s *Writer) begin(to age.Recipient) error {
 	return s.encrypt(func() (err error) {
 		s.stream, err = age.Encrypt(&s.out, to)
 		if err == nil && s.out.Len() != ageHeaderBytes+ageNonceBytes {
-			err = errRecipient // Size has promised a length
+			err = errRecipient // the snapshot would not have the length that Size returns
 		}
 		return err
 	})
 }
 
-// encrypt calls f, which handles the key of the stream and writes to s.out,
-// where nothing of it stays behind: what f allocates is wiped when it was
-// dropped. What reaches s.out then goes on to where it belongs, out of there.
+// encrypt runs f, which uses the stream's key and writes to s.out, inside securemem.Do. So the memory that
+// f allocates is wiped once it is garbage. encrypt then writes s.out to the destination, outside Do.
 func (s *Writer) encrypt(f func() error) (err error) {
 	securemem.Do(func() { err = f() })
 	if err != nil {
@@ -91,7 +90,7 @@ func (s *Writer) encrypt(f func() error) (err error) {
 	return err
 }
 
-// Write adds to the state. It refuses what goes beyond the payload.
+// Write encrypts the next bytes of the state. It fails if they exceed Header.Payload.
 func (s *Writer) Write(p []byte) (int, error) {
 	if s.err != nil {
 		return 0, s.err
@@ -117,8 +116,8 @@ func (s *Writer) Write(p []byte) (int, error) {
 	return n, nil
 }
 
-// Close writes the end of the stream and the signature. It does not close what
-// is written to. It fails when the state is not complete, and when called again.
+// Close writes the end of the age stream and the signature. It does not close the underlying writer.
+// It fails if the state is incomplete, and when it is called again.
 func (s *Writer) Close() error {
 	if s.err != nil {
 		return s.err
@@ -138,7 +137,7 @@ func (s *Writer) end() error {
 	if err := s.encrypt(s.stream.Close); err != nil {
 		return err
 	}
-	s.stream = nil // and with it its key
+	s.stream = nil // drop the stream's key, so that it can be wiped
 	s.signed = s.sha.Sum(s.signed)
 	key, sig := s.sign(Context, s.signed)
 	if len(sig) != signatureBytes {

@@ -1,10 +1,12 @@
-// Package disk is the file system behind everything that outlives a process:
-// logs, snapshots and a node's folder. It owns the small interface [FS] and the
-// order of calls that makes a change durable. It does not look at the contents.
+// Package disk is the file system interface for all data that outlives a process: logs, snapshots and
+// a node's folder. It does not interpret their contents.
 //
-// Files are made 0600 and folders 0700. An [FS] is safe for concurrent use, a
-// [File] for concurrent ReadAt and WriteAt. disktest has one in memory that
-// injects faults and materialises what a crash may leave behind.
+// [OS] returns the real [FS]. Package disktest has one in memory, which injects faults and simulates
+// crashes. A write is durable after [File.Sync], and a change of names after SyncDir on the folder.
+// [Replace] makes both calls in the right order to replace a file atomically.
+//
+// Files are created with mode 0600 and folders with 0700. An FS is safe for concurrent use, and a [File]
+// for concurrent ReadAt and WriteAt.
 package disk
 
 import (
@@ -15,33 +17,32 @@ import (
 	"path/filepath"
 )
 
-// FS is a file system. Names are paths as the os package takes them; errors
-// answer errors.Is for fs.ErrExist, fs.ErrNotExist, and syscall.EIO, ENOSPC
-// or EDQUOT.
+// FS is a file system. Names are paths as in package os. Errors can be tested with errors.Is against
+// fs.ErrExist, fs.ErrNotExist, and syscall.EIO, ENOSPC or EDQUOT.
 //
-// What was written is durable after [File.Sync]; that a name exists, is gone or
-// stands for another file, after SyncDir of its folder.
+// A file's content is durable after [File.Sync]. Its creation, removal or renaming is durable after
+// SyncDir on its folder.
 type FS interface {
-	// Create makes a new file to read and write. One of that name must not exist.
+	// Create creates a file for reading and writing. It fails if the name exists.
 	Create(name string) (File, error)
-	// Open opens a file to read.
+	// Open opens a file for reading.
 	Open(name string) (File, error)
-	// Edit opens a file that exists to read and write.
+	// Edit opens an existing file for reading and writing.
 	Edit(name string) (File, error)
 	ReadFile(name string) ([]byte, error)
-	// Rename replaces to if it exists. Both stand in the same folder.
+	// Rename renames from, and replaces to if that exists. Both must be in the same folder.
 	Rename(from, to string) error
 	Remove(name string) error
-	// RemoveAll removes a folder and all below it; nothing there is no error.
+	// RemoveAll removes a folder and its contents. It is not an error if name does not exist.
 	RemoveAll(name string) error
-	// MkdirAll makes a folder and those above it.
+	// MkdirAll creates a folder and any missing parents.
 	MkdirAll(name string) error
-	// ReadDir returns what is in a folder, sorted by name.
+	// ReadDir returns the entries of a folder, sorted by name.
 	ReadDir(name string) ([]fs.DirEntry, error)
 	Stat(name string) (fs.FileInfo, error)
 	SyncDir(name string) error
-	// Lock takes a file, made if need be, for this process alone until it is
-	// closed or the process ends. It answers ErrLocked if another one has it.
+	// Lock takes an exclusive lock on a file, which it creates if necessary. The lock lasts until it is
+	// closed or the process ends. Lock returns ErrLocked if another process holds it.
 	Lock(name string) (io.Closer, error)
 	// Free returns how many bytes may still be written below name.
 	Free(name string) (uint64, error)
@@ -54,23 +55,23 @@ type File interface {
 	io.ReaderAt
 	io.WriterAt
 	io.Closer
-	// Allocate makes the file at least size bytes long, zeros at the end, and
-	// has the disk set that much aside where it can: writing there, and over it,
-	// needs no room then. On btrfs that holds for a file that was empty.
+	// Allocate extends the file with zeros to at least size bytes. Where possible it reserves the space,
+	// so that writing and overwriting those bytes succeeds on a full disk. On btrfs that works only
+	// for a file that was empty.
 	Allocate(size int64) error
 	Truncate(size int64) error
-	// Sync returns when what was written is durable. After an error nobody
-	// knows what is: the kernel may have dropped it and call it written.
+	// Sync returns once all writes are durable. After an error, the state of those writes is unknown:
+	// the kernel may have dropped them and still marked their pages clean.
 	Sync() error
 	Stat() (fs.FileInfo, error)
 }
 
-// ErrLocked is the answer of FS.Lock while somebody else has the file.
+// ErrLocked is returned by FS.Lock if another process holds the lock.
 var ErrLocked = errors.New("locked by another process")
 
-// Replace makes data the content of the file at name, all of it or, after an
-// error or a crash, none: written beside it, made durable, then renamed. It
-// returns when the change is durable. The folder must exist.
+// Replace atomically replaces the content of the named file by data: it writes a temporary file, syncs
+// it and renames it. After an error or a crash the file has either its old or its new content. Replace
+// returns once the change is durable. The folder must exist.
 func Replace(fsys FS, name string, data []byte) error {
 	return ReplaceBy(fsys, name, func(w io.Writer) error {
 		_, err := w.Write(data)
@@ -78,11 +79,11 @@ func Replace(fsys FS, name string, data []byte) error {
 	})
 }
 
-// TempSuffix ends the name of a file that Replace has not finished. One that a
-// crash left behind is overwritten by the next Replace, and means nothing.
+// TempSuffix ends the name of Replace's temporary file. One that a crash left behind can be ignored; the
+// next Replace overwrites it.
 const TempSuffix = ".tmp"
 
-// ReplaceBy is Replace for content that write writes.
+// ReplaceBy is like [Replace], but calls write to produce the content.
 func ReplaceBy(fsys FS, name string, write func(io.Writer) error) error {
 	temp := name + TempSuffix
 	if err := fsys.Remove(temp); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -93,7 +94,7 @@ func ReplaceBy(fsys FS, name string, write func(io.Writer) error) error {
 		err = fsys.Rename(temp, name)
 	}
 	if err != nil {
-		fsys.Remove(temp) // as well as may be: it means nothing
+		fsys.Remove(temp) // best effort; a leftover is harmless
 		return fmt.Errorf("replace %s: %w", name, err)
 	}
 	if err := fsys.SyncDir(filepath.Dir(name)); err != nil {
@@ -102,7 +103,7 @@ func ReplaceBy(fsys FS, name string, write func(io.Writer) error) error {
 	return nil
 }
 
-// writeNew makes a file with what write writes, durable but for its name.
+// writeNew creates a file, fills it by calling write, and syncs it. It does not sync the folder.
 func writeNew(fsys FS, name string, write func(io.Writer) error) error {
 	f, err := fsys.Create(name)
 	if err != nil {

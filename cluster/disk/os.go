@@ -5,12 +5,12 @@ import (
 	"os"
 )
 
-// OS returns the file system of the machine.
+// OS returns the operating system's file system.
 func OS() FS { return osFS{} }
 
 type osFS struct{}
 
-// osFile is an os.File that can set space aside.
+// osFile is an os.File with an Allocate method.
 type osFile struct{ *os.File }
 
 func open(name string, flag int) (File, error) {
@@ -48,7 +48,7 @@ func (osFS) SyncDir(name string) error {
 	return err
 }
 
-// lengthen is Allocate where the disk can't set space aside.
+// extend grows the file to size without reserving space. It is the fallback of Allocate.
 func (f osFile) lengthen(size int64) error {
 	info, err := f.Stat()
 	if err != nil || info.Size() >= size {

@@ -21,9 +21,8 @@ func (f osFile) Allocate(size int64) error {
 	return nil
 }
 
-// inPlace has btrfs write over what is in an empty file, as other file systems do. It
-// copies otherwise, so that a full disk takes not even a byte in the place of another.
-// The price is its own checksum, which it keeps of copies alone.
+// disableCOW turns off copy-on-write for an empty file on btrfs. With copy-on-write, even overwriting a
+// byte fails on a full disk. The price is that btrfs keeps no checksums for the file.
 func (f osFile) inPlace() {
 	fd := int(f.Fd())
 	var stat unix.Statfs_t
@@ -36,7 +35,7 @@ func (f osFile) inPlace() {
 	}
 }
 
-// Lock implements FS. The lock is the kernel's and ends with the process.
+// Lock implements FS with flock, so the lock ends with the process.
 func (osFS) Lock(name string) (io.Closer, error) {
 	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
@@ -53,7 +52,7 @@ func (osFS) Lock(name string) (io.Closer, error) {
 	return nil, &os.PathError{Op: "lock", Path: name, Err: err}
 }
 
-// Free implements FS: what a process without privileges may still use.
+// Free implements FS. It returns the space that is available to an unprivileged process.
 func (osFS) Free(name string) (uint64, error) {
 	var stat unix.Statfs_t
 	if err := retry(func() error { return unix.Statfs(name, &stat) }); err != nil {

@@ -6,39 +6,39 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Announce tells the followers of the last commit now, and waits for nothing. raft would tell
-// them with the next entry, or after a commit timeout. Unlike [Replica.Nudge] it adds no entry,
-// and so costs no fsync. A follower that lacks the committed entry is told when it has stored it.
+// Announce sends the latest commit index to the followers, without waiting for an answer. raft would
+// send it only with the next entry or after a commit timeout. Unlike [Replica.Nudge], Announce adds no
+// entry and so costs no fsync. A follower that lacks the committed entry is told once it has stored it.
 func (r *Replica) Announce() {
-	commit := r.raft.CommitIndex() // first: read later, it could be that of a newer leader's log
+	commit := r.raft.CommitIndex() // before Lead: read later, it could belong to a newer leader's log
 	if term, leads := r.Lead(); leads {
 		r.trans.announce(term, commit)
 	}
 }
 
-// notices is what a leader's transport knows in order to announce commits.
+// notices is the state that a leader's transport needs to announce commits.
 //
-// A notice is the request that raft sends after a commit timeout: no entries, the position
-// that the follower has acknowledged in this term, and a commit index. That index is never above
-// the position, so a notice commits only entries that the follower has checked. It is safe
-// however late it comes, and if it is lost, raft's own follows.
+// A notice is the request that raft itself sends after a commit timeout. It has no entries, the log
+// position that the follower has acknowledged in this term, and a commit index. That index is never
+// above the position, so a notice commits only entries that the follower has checked. A notice is
+// therefore safe however late it arrives. If it is lost, raft's own request follows.
 type notices struct {
 	sending sync.WaitGroup
 
 	mu        sync.Mutex
 	term      uint64 // of commit and followers
-	commit    uint64 // what is to be announced
+	commit    uint64 // the commit index to announce
 	followers map[raft.ServerID]*follower
 	closed    bool
 }
 
 type follower struct {
 	at     raft.ServerAddress
-	notice raft.AppendEntriesRequest // with the highest commit index that it was sent
-	busy   bool                      // a notice is on its way
+	notice raft.AppendEntriesRequest // has the highest commit index sent to this follower
+	busy   bool                      // a notice is in flight
 }
 
-// enter forgets earlier terms, and reports whether term is the newest.
+// advanceTerm resets the state if term is new. It reports whether term is the newest one seen.
 func (n *notices) enter(term uint64) bool {
 	if term > n.term {
 		n.term, n.commit, n.followers = term, 0, make(map[raft.ServerID]*follower)
@@ -46,7 +46,7 @@ func (n *notices) enter(term uint64) bool {
 	return term == n.term
 }
 
-// close sends no more notices. It waits for those on their way, so close the streams first.
+// close stops further notices and waits for those in flight. Disconnect the streams first.
 func (n *notices) close() {
 	n.mu.Lock()
 	n.closed = true
@@ -66,7 +66,8 @@ func (t *transport) announce(term, commit uint64) {
 	}
 }
 
-// noteAnswer remembers up to which entry a follower's log is the leader's.
+// noteAnswer records up to which entry a follower's log matches the leader's, and sends a notice if
+// one is due.
 func (t *transport) noteAnswer(id raft.ServerID, at raft.ServerAddress,
 	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
 	n := &t.notices

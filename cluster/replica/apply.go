@@ -12,9 +12,9 @@ import (
 	"cloakroom"
 )
 
-// AwaitRoom waits until the log is within its budget. Ask before taking work
-// out of a queue: here, nothing has been done yet. If the snapshot it starts
-// makes no room it returns [cloakroom.ErrUnavailable].
+// AwaitRoom waits until the log is within its budget, and starts a snapshot if necessary. It returns
+// [cloakroom.ErrUnavailable] if that does not free enough space, or if ctx ends. Call it before taking
+// work from a queue, while an error still means that nothing was done.
 func (r *Replica) AwaitRoom(ctx context.Context) error {
 	for tries := 0; ; tries++ {
 		ring := r.snapshot.Wait()
@@ -24,7 +24,7 @@ func (r *Replica) AwaitRoom(ctx context.Context) error {
 		if used, _ := r.log.size(); used < r.cfg.LogBudget {
 			return nil
 		}
-		// The first ring can be that of a snapshot that began too early.
+		// Try twice: the first wake-up may come from a snapshot that began too early.
 		if tries == 2 {
 			return fmt.Errorf("log of %s is full: %w", r.cfg.Group, cloakroom.ErrUnavailable)
 		}
@@ -40,14 +40,13 @@ func (r *Replica) AwaitRoom(ctx context.Context) error {
 	}
 }
 
-// Apply proposes one entry and waits until it is applied here. It returns the
-// entry's index and the machine's result. Entries go one after the other; a
-// second caller waits for the first.
+// Apply proposes one entry and waits until this replica has applied it. It returns the entry's index
+// and the machine's result. Only one entry is in flight at a time, so concurrent callers take turns.
 //
-// data must not be changed until Apply returns, and after an error never: the
-// entry may still be on its way. [cloakroom.ErrUnavailable] means that nothing
-// happened, [cloakroom.ErrOutcomeUnknown] that it may have or may yet;
-// [Undecided] is one of these that will be known soon.
+// The caller must not change data until Apply returns, and never after an error, because raft may still
+// be using it. [cloakroom.ErrUnavailable] means that the entry had no effect.
+// [cloakroom.ErrOutcomeUnknown] means that it may have been applied, or may be later. If the error is
+// an [*Undecided], the caller can wait for the outcome.
 func (r *Replica) Apply(data []byte) (uint64, any, error) {
 	if err := r.takeTurn(context.Background()); err != nil {
 		return 0, nil, err
@@ -79,15 +78,15 @@ func (r *Replica) Apply(data []byte) (uint64, any, error) {
 	}
 }
 
-// errNotLeader refuses what only a leader does.
+// errNotLeader is returned when a follower is asked to do a leader's work.
 var errNotLeader = fmt.Errorf("not the leader: %w", cloakroom.ErrUnavailable)
 
-// ErrTransferring says that nothing was done since the lead is being handed
-// over: it is for a moment, whether the transfer comes off or not.
+// ErrTransferring means that nothing was done because a leadership transfer is in progress. The
+// condition is brief, whether or not the transfer succeeds.
 var ErrTransferring = fmt.Errorf("the lead is being handed over: %w", cloakroom.ErrUnavailable)
 
-// outcome says what an error of raft's Apply means. Of all of them only three
-// promise that nothing happened.
+// outcome maps an error of raft's Apply to one of ours. Only three of raft's errors guarantee that
+// nothing happened.
 func outcome(err error) error {
 	switch {
 	case errors.Is(err, raft.ErrLeadershipTransferInProgress):
@@ -98,13 +97,12 @@ func outcome(err error) error {
 	return cloakroom.ErrOutcomeUnknown
 }
 
-// AppliedIndex returns the index of the last command that is applied here. It
-// waits for nothing, and never goes back.
+// AppliedIndex returns the index of the last command that this replica has applied. It does not
+// block, and the index never decreases.
 func (r *Replica) AppliedIndex() uint64 { return r.fsm.command.Load() }
 
-// AwaitApplied waits until the command with that index is applied here. Only
-// indexes that Apply returned are sure to come: entries that are no commands
-// never reach a machine.
+// AwaitApplied waits until this replica has applied the command at index. Pass only an index that
+// Apply returned: other entries never reach the machine, so the wait would last until the next command.
 func (r *Replica) AwaitApplied(ctx context.Context, index uint64) error {
 	for {
 		ring := r.fsm.applied.Wait()
@@ -123,12 +121,11 @@ func (r *Replica) AwaitApplied(ctx context.Context, index uint64) error {
 	}
 }
 
-// Restore replaces the state of the group by size bytes that a [View] wrote,
-// not sealed, at index of an earlier generation. The group goes on above that
-// index. It is for new groups of one voter (Raft.Restore, never
-// RecoverCluster: that one loses acknowledged writes on an empty log).
+// Restore replaces the group's state with size unencrypted bytes that a [View] wrote at index, in an
+// earlier generation. The group's log continues above that index. Restore is for a new group of one
+// voter. It uses Raft.Restore, because RecoverCluster loses acknowledged writes on an empty log.
 func (r *Replica) Restore(state io.Reader, index uint64, size int64) error {
-	if err := r.takeTurn(context.Background()); err != nil { // raft panics when it is shut down meanwhile
+	if err := r.takeTurn(context.Background()); err != nil { // raft panics if it is shut down during a restore
 		return err
 	}
 	defer r.endTurn()
@@ -136,10 +133,10 @@ func (r *Replica) Restore(state io.Reader, index uint64, size int64) error {
 	if err := r.raft.Restore(meta, plainState{state}, enqueueTimeout); err != nil {
 		return fmt.Errorf("restore %s: %w", r.cfg.Group, err)
 	}
-	return r.stopped() // a machine that can't read it parks
+	return r.stopped() // the replica is parked if the machine could not read the state
 }
 
-// plainState tells the sink that its bytes were not sealed.
+// plainState is a reader that tells the sink that its bytes are not encrypted.
 type plainState struct{ io.Reader }
 
 // WriteTo implements io.WriterTo: raft copies into the sink with io.Copy.

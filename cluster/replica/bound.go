@@ -1,25 +1,26 @@
 package replica
 
-// bounds say how large a log gets before a snapshot is taken, and how much of it stays
-// then, for followers that are behind.
+// bounds holds two sizes in bytes. A snapshot is due when the log reaches full. After the snapshot,
+// retained bytes of the log are kept for followers that are behind.
 type bounds struct{ full, rest int }
 
-// leastFull is what a log on disk may take however small the state is: a snapshot for
-// each few writes would cost more than it saves.
+// minThreshold is the size that a log on disk may reach however small the state is. A snapshot every
+// few writes would cost more than it saves.
 const leastFull = 3 << 20
 
-// mostFull is the size at which every log gets a snapshot. Writers wait at the budget.
+// maxThreshold returns the size at which any log gets a snapshot. It is below the budget, at which
+// writers have to wait.
 func mostFull(budget int) int { return budget / 4 * 3 }
 
-// inMemory are the bounds where a snapshot costs nothing.
+// memoryBounds returns the bounds of a log without a store, where a snapshot costs nothing.
 func inMemory(budget int) bounds { return bounds{full: mostFull(budget), rest: budget / 2} }
 
-// onDisk are the bounds for a state of so many bytes, beside the file of its newest snapshot.
-// A snapshot is due when log and file take 2.25 times the state, which leaves room below three
-// times for partly used segments and for the next snapshot. A log of new records grows with
-// the state, so an import takes no snapshot before the log nears its budget.
+// diskBounds returns the bounds of a log on disk, given the sizes of the state and of the newest
+// snapshot file. A snapshot is due when log and file together take 2.25 times the state. That leaves
+// space, below three times the state, for partly used segments and for the next snapshot. The state
+// grows with a log of new records, so an import takes no snapshot until the log nears its budget.
 func onDisk(budget int, state, snapshot int64) bounds {
 	within := func(n int64) int { return int(min(max(n, leastFull), int64(mostFull(budget)))) }
-	// The next snapshot must make room for more than the rest, however large the file is.
+	// full must stay above retained however large the file is, or a snapshot would free nothing.
 	return bounds{full: within(max(state*9/4-snapshot, state*3/4)), rest: within(state) / 3}
 }

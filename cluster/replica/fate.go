@@ -12,10 +12,9 @@ import (
 	"cloakroom"
 )
 
-// Undecided is the error of an entry whose replica lost the lead before the
-// entry was applied. It is a [cloakroom.ErrOutcomeUnknown], but for a moment
-// only: whoever leads next commits the entry or another one in its place, and
-// this replica hears of it.
+// Undecided is the error of [Replica.Apply] if the replica lost leadership before the entry was applied.
+// It wraps [cloakroom.ErrOutcomeUnknown], but the outcome is usually known soon: the next leader commits
+// either the entry or another one at its index. [Undecided.Await] waits for that.
 type Undecided struct {
 	r    *Replica
 	fate *fate
@@ -29,10 +28,9 @@ func (u *Undecided) Error() string {
 // Unwrap returns [cloakroom.ErrOutcomeUnknown].
 func (u *Undecided) Unwrap() error { return cloakroom.ErrOutcomeUnknown }
 
-// Await waits until it is known what became of the entry. It returns what
-// [Replica.Apply] would have: [cloakroom.ErrUnavailable] if another entry
-// stands in its place, so that nothing happened and nothing will, and
-// [cloakroom.ErrOutcomeUnknown] if ctx or the replica came to its end first.
+// Await waits for the outcome of the entry, and returns the same values as [Replica.Apply]. The error is
+// [cloakroom.ErrUnavailable] if another entry was committed at its index, so that it will never be
+// applied. It is [cloakroom.ErrOutcomeUnknown] if ctx ends, the replica stops or a snapshot arrives first.
 func (u *Undecided) Await(ctx context.Context) (uint64, any, error) {
 	look := time.NewTicker(fateLook)
 	defer look.Stop()
@@ -48,7 +46,7 @@ func (u *Undecided) Await(ctx context.Context) (uint64, any, error) {
 		}
 		select {
 		case <-ring:
-		case <-look.C: // an entry that never reaches the machine rings no bell
+		case <-look.C: // a no-op or barrier does not reach the machine, so it wakes nobody
 		case <-ctx.Done():
 			return 0, nil, fmt.Errorf("%w: %w", u, ctx.Err())
 		case <-u.r.halted:
@@ -57,44 +55,44 @@ func (u *Undecided) Await(ctx context.Context) (uint64, any, error) {
 	}
 }
 
-// fateLook is how often the log is looked at for what became of an entry.
+// outcomePoll is how often Await checks the log for the outcome of an entry.
 const fateLook = 10 * time.Millisecond
 
-// replaced reports whether another entry is committed where that one stood.
+// replaced reports whether another entry is committed at the proposal's index.
 func (r *Replica) replaced(f *fate) bool {
 	if r.raft.CommitIndex() < f.index {
 		return false
 	}
-	term := r.log.term(f.index) // after the commit index: it stays as it is from then on
+	term := r.log.term(f.index) // read after the commit index, since a committed entry cannot change
 	return term != 0 && term != f.term
 }
 
-// fate is what becomes of an entry that was proposed here.
+// proposal tracks an entry that this replica proposed, until its outcome is known.
 type fate struct {
-	data        []byte // by which it is known again when it is stored
-	index, term uint64 // once it is stored
+	data        []byte // identifies the entry, by address, when it is stored
+	index, term uint64 // 0 until the entry is stored
 	end         ending
 	result      any
 }
 
-// ending is what became of an entry.
+// proposalState is the outcome of a proposal.
 type ending uint8
 
 const (
 	undecided  ending = iota
-	carriedOut        // it was applied here
-	replaced          // another one stands in its place
-	skipped           // a snapshot came that may have it or not
+	carriedOut        // this replica applied the entry
+	replaced          // another entry was committed at its index
+	skipped           // a snapshot arrived, which may or may not include the entry
 )
 
-// fates are the entries that were proposed here and did not come to their end.
-// raft has an answer for each only as long as this replica leads.
+// proposals holds the proposals whose outcome is not known yet. raft reports an outcome only while
+// this replica is the leader.
 type fates struct {
-	mu   sync.Mutex // the last that is taken
+	mu   sync.Mutex // take no other lock while holding it
 	open []*fate
 }
 
-// propose notes that data is about to be proposed.
+// propose registers data that is about to be proposed.
 func (f *fates) propose(data []byte) *fate {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -103,8 +101,8 @@ func (f *fates) propose(data []byte) *fate {
 	return one
 }
 
-// stored looks for what was proposed here among entries that go into the log,
-// and notes where it stands. Entries of another leader never share its bytes.
+// stored records index and term of the open proposals among entries that were just stored. It matches
+// them by the address of their data, which another leader's entries never share.
 func (f *fates) stored(logs []*raft.Log) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -117,25 +115,25 @@ func (f *fates) stored(logs []*raft.Log) {
 	}
 }
 
-// same reports whether two slices are one.
+// sameSlice reports whether a and b are the same non-empty slice of memory.
 func same(a, b []byte) bool { return len(a) > 0 && len(a) == len(b) && &a[0] == &b[0] }
 
-// applied decides the fate of everything that was to stand at or before log.
+// applied decides the outcome of all proposals at or before the index of log, which was just applied.
 func (f *fates) applied(log *raft.Log, result any) {
 	f.decide(log.Index, func(one *fate) {
-		one.end = replaced // a command would have come to the machine in its turn
+		one.end = replaced // otherwise the machine would have applied it before log
 		if one.index == log.Index && one.term == log.Term {
 			one.end, one.result = carriedOut, result
 		}
 	})
 }
 
-// skip notes that the state jumped to that of an index.
+// skip marks the proposals up to index as skipped, because a snapshot moved the state to that index.
 func (f *fates) skip(index uint64) {
 	f.decide(index, func(one *fate) { one.end = skipped })
 }
 
-// decide calls end for all that stand at or before an index.
+// decide calls end for each stored proposal at or before index, and removes it from the open ones.
 func (f *fates) decide(index uint64, end func(*fate)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -151,15 +149,15 @@ func (f *fates) decide(index uint64, end func(*fate)) {
 	f.open = left
 }
 
-// of returns what became of an entry, and its result.
+// stateOf returns the state of a proposal, and its result.
 func (f *fates) of(one *fate) (ending, any) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return one.end, one.result
 }
 
-// close takes an entry out that needs no fate: raft has answered. It returns
-// true if the answer is not the last word.
+// close removes a proposal for which raft has returned err. If leadership was lost after the entry was
+// stored, the outcome is still unknown: close then keeps the proposal and returns true.
 func (f *fates) close(one *fate, err error) (open bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -1,24 +1,25 @@
 package replica
 
-// Forget has a replica with a store rid its files of all that was removed so far. It
-// returns immediately; [Replica.Forgotten] tells how far that has come.
+// Forget asks a replica with a store to replace its files, so that none holds data that has been
+// removed from the state so far. It returns immediately; [Replica.Forgotten] reports the progress.
 //
-// Nothing goes before the group has committed a later entry, so a group without a majority
+// No file is deleted before the group has committed a later entry, so a group without a majority
 // keeps its files.
 func (r *Replica) Forget() { r.forgetting.Store(r.cfg.Store != nil) }
 
-// Forgotten returns an index up to which no file holds what was removed; 0 if that is not
-// known of any since the replica started.
+// Forgotten returns an index such that no file holds data that was removed at or before it. It returns 0
+// if no Forget has completed since the replica started.
 func (r *Replica) Forgotten() uint64 { return r.forgotten.Load() }
 
-// forget takes the next step of that. It returns false if the disk refused it.
+// forget takes the next step of [Replica.Forget]. It first ends the current segment. Once a later entry
+// is applied, it takes a snapshot and deletes the older files. It returns false after a disk error.
 func (r *Replica) forget() bool {
 	var err error
 	switch {
 	case r.cut == 0:
 		r.cut, err = r.cfg.Store.Cut()
 	case r.AppliedIndex() > r.cut:
-		// From memory too: a new replica would be sent those entries, and write them down.
+		// Drop the entries from memory too, or a new replica would receive and store them.
 		if !r.compact(r.cut) {
 			return false
 		}

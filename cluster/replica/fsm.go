@@ -12,40 +12,40 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// errParked answers entries that a parked replica does not apply.
+// errParked is the response to entries that a parked replica does not apply.
 var errParked = errors.New("the replica is parked")
 
-// fsm stands between raft and the machine. It remembers which entry the state
-// is at, so that a view and its index are taken together.
+// fsm adapts a [Machine] to raft.FSM. It tracks the last entry applied, so that a view and its index
+// can be taken together.
 type fsm struct {
 	machine Machine
 	park    func(error)
 	termAt  func(index uint64) uint64 // of an entry in the log
 	members *roster
 	fates   *fates
-	applied bell.Bell     // rings when an entry is applied and somebody waits
-	keeps   bool          // snapshots are written down
-	turn    turn          // held by who changes the state or takes a view of it; comes before mu
+	applied bell.Bell     // rings after each command and each restored snapshot
+	keeps   bool          // snapshots are written to disk
+	turn    turn          // held while changing the state or taking a view; take it before mu
 	command atomic.Uint64 // index of the last command applied; only grows
 
 	mu          sync.Mutex
-	failed      bool   // the machine gave up: apply nothing any more
-	index, term uint64 // of the last entry raft handed over; configurations count
+	failed      bool   // the machine has failed, and nothing more is applied
+	index, term uint64 // of the last command or configuration that raft applied
 	config      raft.Configuration
 	configIndex uint64
 }
 
-// turn is a lock that may be held for long: an entry or a snapshot can take the
-// machine a while, and nobody who asks how far the replica is should wait for
-// it. It is a channel, so that a bubble's clock moves on meanwhile.
+// chanMutex is a mutex that may be held for a long time. The machine can be slow to apply an entry or
+// restore a snapshot, so the fields that report progress have a separate mutex. chanMutex is a
+// channel because synctest's clock does not advance while a goroutine waits for a sync.Mutex.
 type turn chan struct{}
 
 func newTurn() turn   { return make(turn, 1) }
 func (t turn) take()  { t <- struct{}{} }
 func (t turn) leave() { <-t }
 
-// Apply implements raft.FSM. The answer is the machine's result or an error.
-// A parked replica goes on answering, so that raft's channels drain.
+// Apply implements raft.FSM. It returns the machine's result or an error. A parked replica keeps
+// returning errParked, so that raft's channels drain.
 func (f *fsm) Apply(log *raft.Log) any {
 	f.turn.take()
 	defer f.turn.leave()
@@ -73,7 +73,7 @@ func (f *fsm) gaveUp() bool {
 	return f.failed
 }
 
-// giveUp notes that the machine has failed, and why.
+// fail records that the machine has failed, and parks the replica.
 func (f *fsm) giveUp(reason error) {
 	f.mu.Lock()
 	f.failed = true
@@ -88,15 +88,14 @@ func (f *fsm) StoreConfiguration(index uint64, config raft.Configuration) {
 	defer f.turn.leave()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	// raft doesn't say the term; the entry can't have left the log, since a
-	// snapshot never goes beyond what was handed over here.
+	// raft does not pass the term. The entry is still in the log, because no snapshot covers an
+	// entry that the fsm has not seen.
 	f.index, f.term = index, f.termAt(index)
 	f.config, f.configIndex = config, index
 	f.members.committed(index)
 }
 
-// Snapshot implements raft.FSM. There is nothing to write without a store: see
-// snapshots.
+// Snapshot implements raft.FSM. Without a store it takes no view, since nothing is written; see [snapshots].
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	f.turn.take()
 	defer f.turn.leave()
@@ -113,8 +112,8 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	return liveSnapshot{view}, nil
 }
 
-// Restore implements raft.FSM. raft panics on an error here, so a failure
-// parks the replica and is not told.
+// Restore implements raft.FSM. raft panics on an error here, so a failure parks the replica and
+// returns nil.
 func (f *fsm) Restore(source io.ReadCloser) error {
 	f.turn.take()
 	defer f.turn.leave()
@@ -127,7 +126,7 @@ func (f *fsm) Restore(source io.ReadCloser) error {
 	return nil
 }
 
-// restored notes where a received snapshot put the state.
+// restored records the index, term and configuration of a snapshot that was just restored.
 func (f *fsm) restored(meta *raft.SnapshotMeta) {
 	f.turn.take()
 	defer f.turn.leave()
@@ -143,7 +142,7 @@ func (f *fsm) restored(meta *raft.SnapshotMeta) {
 	f.applied.Ring()
 }
 
-// live returns the present state and where it stands.
+// live returns a view of the current state, with its index, term and configuration.
 func (f *fsm) live() (View, raft.SnapshotMeta, error) {
 	f.turn.take()
 	defer f.turn.leave()
@@ -160,7 +159,7 @@ func (f *fsm) live() (View, raft.SnapshotMeta, error) {
 		Configuration: f.config.Clone(), ConfigurationIndex: f.configIndex}, nil
 }
 
-// handedOver returns the index of the last entry that raft gave to the machine.
+// lastApplied returns the index of the last command or configuration that raft applied.
 func (f *fsm) handedOver() uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -9,12 +9,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// guard stands between raft and a store. raft panics when it can't write its
-// term or read a committed entry; a guard parks the replica instead, and ends
-// the goroutine that asked where an error would make raft panic.
+// guard protects the process from failures of a store. raft panics if it cannot write its term or
+// read a committed entry. A guard parks the replica instead, and ends the calling goroutine wherever
+// returning the error would make raft panic.
 type guard struct {
 	park func(error)
-	live atomic.Bool // raft's own goroutines are calling
+	live atomic.Bool // NewRaft has returned, so the callers are raft's own goroutines
 }
 
 // try runs f and turns a panic into an error. Every error but "not found", "full"
@@ -31,8 +31,8 @@ func (g *guard) try(what string, f func() error) (err error) {
 	return f()
 }
 
-// must is try for calls whose failure raft answers with a panic. Goexit runs
-// raft's deferred calls, which answer what was in flight.
+// must is like try, for calls whose failure makes raft panic. It ends the goroutine with Goexit instead.
+// That runs raft's deferred calls, which respond to the requests in flight.
 func (g *guard) must(what string, f func() error) error {
 	err := g.try(what, f)
 	if err != nil && err != raft.ErrLogNotFound && g.live.Load() {
@@ -48,7 +48,7 @@ type guardedLog struct {
 	members *roster
 	torn    *torn
 	fates   *fates
-	before  func() // comes before entries are stored; nil: nothing does
+	before  func() // if not nil, called before entries are stored
 }
 
 // IsMonotonic tells raft that indexes have no gaps here.

@@ -6,37 +6,34 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Hazards leaves out remedies, each against a failure that was seen. It is for
-// tests that show what the remedy is for; the zero value leaves out none.
+// Hazards disables workarounds, each of which prevents a failure that was observed. Tests use it to
+// show that a workaround is needed. The zero value disables none.
 type Hazards struct {
-	// ReadBeforeOwnTerm has a replica lead as soon as it is elected. Its commit
-	// index may then lie below what an earlier leader acknowledged.
+	// ReadBeforeOwnTerm lets a replica act as leader as soon as it is elected. Its commit index may
+	// then be below an entry that an earlier leader acknowledged.
 	ReadBeforeOwnTerm bool
-	// NoTransferWatchdog leaves a leader alone that refuses everything after a
-	// transfer that never ended (raft issue 696).
+	// NoTransferWatchdog does not park a leader that refuses all entries after a transfer that never
+	// ended (raft issue 696).
 	NoTransferWatchdog bool
-	// NoInstallWatchdog leaves a follower alone that takes one snapshot after
-	// the other and gets no further (raft issue 697).
+	// NoInstallWatchdog does not park a follower that installs one snapshot after another without
+	// making progress (raft issue 697).
 	NoInstallWatchdog bool
-	// TakenBack lets a snapshot that is older than the state replace it. Without
-	// it the replica is parked.
+	// TakenBack lets a snapshot replace a state that is newer. Normally that parks the replica.
 	TakenBack bool
-	// VotersByName asks for votes under the candidate's name: a voter that has not heard of
-	// its promotion refuses it, and a group may be left without a leader.
+	// VotersByName sends the candidate's ID in vote requests. A voter that has not learned of the
+	// candidate's promotion then refuses, and the group may be left without a leader.
 	VotersByName bool
-	// OldSnapshot starts the replica from a snapshot of an earlier life; raft
-	// takes it over, configuration and all.
+	// OldSnapshot starts the replica from a snapshot of an earlier incarnation. raft adopts it,
+	// including its configuration.
 	OldSnapshot *OldLife
-	// RecoverCluster starts the replica from such a snapshot by
-	// raft.RecoverCluster: its terms begin again below the snapshot's.
+	// RecoverCluster starts the replica from such a snapshot with raft.RecoverCluster. The replica's
+	// term then restarts below the snapshot's.
 	RecoverCluster *OldLife
-	// BeforeStore is called before entries of a group go into its log, in raft's
-	// main loop: a disk that takes its time.
+	// BeforeStore is called in raft's main loop before entries are stored. It simulates a slow disk.
 	BeforeStore func(group string)
 }
 
-// beforeStore returns what comes before each store of a group, nil if nothing
-// does.
+// beforeStore returns BeforeStore bound to a group, or nil if it is not set.
 func (h *Hazards) beforeStore(group string) func() {
 	if h.BeforeStore == nil {
 		return nil
@@ -44,14 +41,14 @@ func (h *Hazards) beforeStore(group string) func() {
 	return func() { h.BeforeStore(group) }
 }
 
-// OldLife is what is left of a replica that lost its log.
+// OldLife is the snapshot of an earlier incarnation of a replica that has lost its log.
 type OldLife struct {
 	State       []byte // as a View wrote it
 	Index, Term uint64
 	Members     []Member
 }
 
-// leaveOut replaces remedies of r, before its raft starts.
+// disable replaces the selected workarounds of r. It must be called before raft starts.
 func (h *Hazards) leaveOut(r *Replica) {
 	if h.ReadBeforeOwnTerm {
 		r.remedies.awaitOwnEntry = func() error { return nil }
@@ -72,7 +69,7 @@ func (h *Hazards) leaveOut(r *Replica) {
 
 func noFloor() uint64 { return 0 }
 
-// byName asks for votes as raft does by itself.
+// byName is a transport that sends raft's vote requests unchanged.
 type byName struct{ *transport }
 
 // RequestVote implements raft.Transport.
@@ -86,7 +83,7 @@ func (t byName) RequestPreVote(id raft.ServerID, at raft.ServerAddress, req *raf
 	return t.again(at, func() error { return t.NetworkTransport.RequestPreVote(id, at, req, resp) })
 }
 
-// revive puts an old life into the stores of a new one.
+// loadOldLife puts the snapshot of OldSnapshot or RecoverCluster, if one is set, into the replica's stores.
 func (r *Replica) revive(conf *raft.Config, logs raft.LogStore, stable raft.StableStore) error {
 	old := r.cfg.Hazards.OldSnapshot
 	if old == nil {

@@ -7,21 +7,21 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// enqueueTimeout is how long raft's main loop may take to accept an entry. It
-// is far above what it ever takes; when it passes, nothing has happened.
+// enqueueTimeout is how long raft's main loop may take to accept an entry. It is far above the usual
+// time. An entry that times out has had no effect.
 const enqueueTimeout = 2 * time.Second
 
-// compactPause follows a snapshot that failed, as on a disk without room: each try may
-// write until nothing is left for entries that can't wait.
+// compactPause is the wait after a failed snapshot. On a full disk, each attempt may use up the space
+// that urgent entries need.
 const compactPause = 10 * time.Second
 
-// keep keeps the log within its budget, until Close.
+// compactLoop keeps the log within its budget and runs the steps of Forget, until the replica halts.
 func (r *Replica) keep() {
 	for {
 		done := false
 		select {
 		case <-r.log.due():
-			if !r.log.isFull() { // the snapshot before has made room since
+			if !r.log.isFull() { // the previous snapshot has freed enough in the meantime
 				r.snapshot.Ring()
 				continue
 			}
@@ -44,10 +44,10 @@ func (r *Replica) keep() {
 	}
 }
 
-// compact takes a snapshot, which costs nothing without a store, and drops the log
-// up to it but for its newest part, from which a follower that is behind catches up:
-// further behind it is sent the whole state. It returns false if the disk did not take the
-// snapshot. Entries up to upTo go in any case.
+// compact takes a snapshot, which costs nothing without a store, and deletes the entries that it covers.
+// It retains the newest of them so that a follower can catch up; a follower that is further behind is
+// sent the whole state. Entries up to upTo are never retained. compact returns false if the snapshot
+// could not be written to disk.
 func (r *Replica) compact(upTo uint64) bool {
 	defer r.snapshot.Ring()
 	if turn := r.cfg.SnapshotTurn; turn != nil && r.cfg.Store != nil {
@@ -61,7 +61,7 @@ func (r *Replica) compact(upTo uint64) bool {
 	last, _ := r.log.LastIndex()
 	trailing := min(r.log.rest(), last-min(last, upTo))
 	if r.alone() && r.cfg.Store != nil {
-		trailing = min(trailing, 1) // no follower needs more, and the next snapshot comes later
+		trailing = min(trailing, 1) // there are no followers, and a shorter log delays the next snapshot
 	}
 	r.reload(func(c *raft.ReloadableConfig) { c.TrailingLogs = trailing })
 	err := r.takeMark()
@@ -76,14 +76,14 @@ func (r *Replica) compact(upTo uint64) bool {
 	return r.cfg.Store == nil
 }
 
-// takeMark has raft take a snapshot, which is a mark here.
+// takeSnapshot asks raft to take a snapshot, and waits until raft has recorded it.
 func (r *Replica) takeMark() error {
 	defer r.snaps.marked()
 	return r.raft.Snapshot().Error()
 }
 
-// setPace sets how often a leader sends heartbeats, and how long a follower
-// waits for them: raft derives both from one setting.
+// setTimeouts sets raft's timeouts for a leader or a follower. raft derives from one setting both how
+// often a leader sends heartbeats and how long a follower waits for them.
 func (r *Replica) setPace(leads bool) {
 	pace := silence
 	if leads {
@@ -92,8 +92,9 @@ func (r *Replica) setPace(leads bool) {
 	r.reload(func(c *raft.ReloadableConfig) { c.HeartbeatTimeout, c.ElectionTimeout = pace, pace })
 }
 
-// campaigns has a candidate that asks for votes wait longer for them if it has to
-// ask again, until it has led. raft has begun to wait for those it asks for now.
+// extendElectionTimeout is called when a replica requests votes. For a candidate with a store, it raises
+// the election timeout until the next change of its leadership. That affects only later rounds, since
+// raft has already started the timer of this one.
 func (r *Replica) campaigns() {
 	if on := r.torn.raft.Load(); r.cfg.Store != nil && on != nil && on.State() == raft.Candidate {
 		r.reload(func(c *raft.ReloadableConfig) { c.ElectionTimeout = diskBallot })

@@ -8,19 +8,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// patience is how long a leader waits for its disk before it looks whether others
-// could lead, and again each time nobody could. A disk under load may take a
-// second for an fsync.
+// diskTimeout is how long a leader waits for its disk before it checks whether the other voters could
+// elect a leader, and the interval of further checks. A disk under load may take a second for an fsync.
 const patience = 1500 * time.Millisecond
 
-// errDiskStalled has raft give up its lead: heartbeats go on beside a main loop
-// that waits for the disk, so nobody else would ever stand for election. It
-// parks nobody.
+// errDiskStalled makes raft step down. Otherwise heartbeats would continue while the main loop waits
+// for the disk, and no follower would start an election. It does not park the replica.
 var errDiskStalled = errors.New("the disk stands still, and others can lead")
 
-// writeInTime is write for a leader that others can do without. What comes onto
-// the disk after all is taken back before anything else is written; a crash in
-// between leaves an entry that was never committed, like any unknown outcome.
+// writeWithTimeout is like write, but returns errDiskStalled after diskTimeout if the other voters can
+// elect a leader. If the write succeeds later, it is undone before the next write. A crash in between
+// leaves an uncommitted entry, as any proposal with an unknown outcome may.
 func (l *diskLog) writeInTime(logs []*raft.Log) error {
 	written, late := make(chan error), make(chan struct{})
 	l.owner.running.Go(func() { // ends with the write, which Close waits for
@@ -40,7 +38,7 @@ func (l *diskLog) writeInTime(logs []*raft.Log) error {
 			}
 		}
 	})
-	l.owner.others() // who answered before this does not count
+	l.owner.others() // discard responses from before this write
 	look := time.NewTicker(patience)
 	defer look.Stop()
 	for {
@@ -56,17 +54,15 @@ func (l *diskLog) writeInTime(logs []*raft.Log) error {
 	}
 }
 
-// mayLeave reports whether this replica leads and these entries can be left
-// behind. raft takes a configuration for the latest whether it was stored or
-// not, so these are always waited for.
+// mayAbandon reports whether this replica is the leader and may give up storing these entries. It must
+// not give up a configuration, because raft adopts one whether or not it was stored.
 func (r *Replica) mayLeave(logs []*raft.Log) bool {
 	lead := r.torn.raft.Load()
 	return lead != nil && lead.State() == raft.Leader &&
 		!slices.ContainsFunc(logs, func(log *raft.Log) bool { return log.Type == raft.LogConfiguration })
 }
 
-// others reports whether enough voters have answered this leader since the last
-// call to elect another one without it.
+// othersCanElect reports whether the other voters that have responded since the last call are a majority.
 func (r *Replica) others() bool {
 	heard := r.trans.answered()
 	_, members := r.members.latest()

@@ -9,10 +9,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Lead reports whether this replica leads its group, and in which term. It
-// says so only once an entry of that term is applied here: before, the commit
-// index may lie below what an earlier leader acknowledged. It is what this
-// replica believes; whether a newer leader exists, only the voters can say.
+// Lead reports whether this replica is the leader of its group, and in which term. It reports true only
+// once the replica has applied an entry of that term. Until then, its commit index may be below an entry
+// that an earlier leader acknowledged. The answer is local: only the voters can rule out a newer leader.
 func (r *Replica) Lead() (term uint64, ok bool) {
 	term = r.leadTerm.Load()
 	if term == 0 || r.parked.Load() != nil || r.raft.State() != raft.Leader || r.raft.CurrentTerm() != term {
@@ -27,20 +26,18 @@ func (r *Replica) Leads() bool {
 	return ok
 }
 
-// Leader returns who leads as far as this replica knows. It may be this one
-// before Lead says so.
+// Leader returns the leader as far as this replica knows. It may return this replica before Lead is true.
 func (r *Replica) Leader() (Identity, bool) {
 	addr, id := r.raft.LeaderWithID()
 	return Identity{ID: string(id), Addr: string(addr)}, id != ""
 }
 
-// Changed returns a channel that is closed at the next change of the leader,
-// of the members, or of whether this replica leads, is parked or closed. Take
-// it first, then look.
+// Changed returns a channel that is closed when the leader or the members change, or when this replica
+// gains or loses leadership, is parked or is closed. Get the channel before checking the condition.
 func (r *Replica) Changed() <-chan struct{} { return r.changed.Wait() }
 
-// Term returns the current term. raft has persisted it before it grants a vote
-// in it, so a replica that says t has voted in no later term.
+// Term returns the current term. raft stores a term before it votes in it, so a replica that returns
+// t has not voted in any later term.
 func (r *Replica) Term() uint64 { return r.raft.CurrentTerm() }
 
 // AwaitLead waits until this replica leads its group and has applied
@@ -62,8 +59,8 @@ func (r *Replica) AwaitLead(ctx context.Context) error {
 	}
 }
 
-// follow goes after the lead, until Close. LeaderCh keeps only the newest
-// change: a loss between two gains may not show, hence the term in Lead.
+// leadershipLoop handles changes of leadership until the replica halts. LeaderCh keeps only the newest
+// change, so it can hide a loss between two wins. That is why Lead also compares the term.
 func (r *Replica) follow() {
 	for {
 		select {
@@ -82,8 +79,8 @@ func (r *Replica) follow() {
 // leadRetry is how long to wait after a barrier that was refused.
 const leadRetry = 100 * time.Millisecond
 
-// takeLead notes the term in which this replica leads once an entry of it is
-// applied. It gives up when the lead is lost again.
+// takeLead waits until an entry of the current term is applied, and then sets leadTerm. It returns
+// early if leadership is lost.
 func (r *Replica) takeLead() {
 	for r.raft.State() == raft.Leader && r.stopped() == nil {
 		term := r.raft.CurrentTerm()
@@ -112,18 +109,17 @@ func (r *Replica) barrier() error {
 	return err
 }
 
-// Nudge has followers learn of the last commit now instead of after a commit
-// timeout: it proposes an empty entry and does not wait for it. For a leader
-// that has nothing else to propose.
+// Nudge proposes an empty entry, so that followers learn of the last commit now instead of after a
+// commit timeout. It does not wait for the entry. It is for a leader that has nothing else to propose.
 func (r *Replica) Nudge() {
 	if _, members := r.members.latest(); len(members) > 1 && r.Leads() {
-		r.raft.Barrier(enqueueTimeout) // waits until the main loop takes it, no longer
+		r.raft.Barrier(enqueueTimeout) // blocks only until the main loop accepts the entry
 	}
 }
 
-// TransferLead hands the lead over to another voter and returns once this
-// replica leads no more, which takes a round trip. If it still leads the error
-// is [cloakroom.ErrUnavailable], and it takes entries again.
+// TransferLead transfers leadership to another voter. It returns once this replica has stepped down,
+// which takes a round trip. After an error the replica may still be the leader, and then accepts
+// entries again. The errors are [cloakroom.ErrUnavailable] and [cloakroom.ErrOutcomeUnknown].
 func (r *Replica) TransferLead(ctx context.Context, to Identity) error {
 	failed := func(err error) error { return fmt.Errorf("transfer lead of %s: %w", r.cfg.Group, err) }
 	if err := r.takeTurn(ctx); err != nil {
@@ -138,9 +134,9 @@ func (r *Replica) TransferLead(ctx context.Context, to Identity) error {
 		future := r.raft.LeadershipTransferToServer(raft.ServerID(to.ID), at)
 		return transferFuture{future, func(err error) {
 			if err != nil {
-				// A transfer that never ends waits for a replication that hangs
-				// in a connection (raft issue 696). It takes a few failures: the
-				// replication may try something else first.
+				// A transfer can wait forever for a replication that hangs in a connection (raft
+				// issue 696). Block the peer long enough for several requests to fail, since the
+				// replication may try another request first.
 				r.remedies.shun(at)
 			}
 		}}
@@ -151,7 +147,7 @@ func (r *Replica) TransferLead(ctx context.Context, to Identity) error {
 	return r.stopped()
 }
 
-// transferFuture is the answer to a transfer, and what to do with it.
+// transferFuture wraps the future of a leadership transfer, and passes its error to then.
 type transferFuture struct {
 	raft.Future
 	then func(error)
@@ -160,11 +156,11 @@ type transferFuture struct {
 // Index implements raft.IndexFuture; a transfer has none.
 func (f transferFuture) Index() uint64 { return 0 }
 
-// Error waits for the answer, but not for ever: a main loop that ends while the
-// question lies in its channel answers never.
+// Error waits for the result for at most transferTimeout. raft never responds if its main loop ends
+// while the request is still queued.
 func (f transferFuture) Error() error {
 	answer := make(chan error, 1)
-	go func() { answer <- f.Future.Error() }() // ended by raft's answer
+	go func() { answer <- f.Future.Error() }() // ends with raft's response
 	timer := time.NewTimer(transferTimeout)
 	defer timer.Stop()
 	var err error
@@ -177,11 +173,11 @@ func (f transferFuture) Error() error {
 	return err
 }
 
-// transferTimeout is far above what raft takes to answer: two election
-// timeouts of a leader.
+// transferTimeout is far above the time that raft needs to respond, which is two election timeouts
+// of a leader.
 const transferTimeout = 4 * time.Second
 
-// refusing notes whether raft refuses work because of a transfer under way.
+// noteTransferError records whether err says that a leadership transfer is in progress.
 func (r *Replica) refusing(err error) {
 	r.refused.Store(errors.Is(err, raft.ErrLeadershipTransferInProgress))
 }

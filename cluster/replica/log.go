@@ -11,10 +11,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// memLog is the log of a replica without a store: in memory off the Go heap, with a byte budget.
+// memLog is the log of a replica without a store. It is in memory off the Go heap, and has a byte budget.
 //
-// Entries stand in segments, oldest segment first, and never cross a segment.
-// Inside one, entries grow from the front and their offsets from the back:
+// Entries are stored in segments, oldest first, and never span two segments. Within a segment, entries
+// grow from the front and their offsets from the back:
 //
 //	┌ entry 0 ┬ entry 1 ┬ … ──▶      free      ◀── … ┬ off 1 ┬ off 0 ┐
 //
@@ -27,8 +27,7 @@ import (
 //	25     …      data, then extensions
 //	offset 4      where the entry begins
 //
-// Deleted segments are kept for reuse: a log that has seen its budget once
-// maps no more memory.
+// Deleted segments are kept for reuse, so a log that has once reached its budget maps no more memory.
 type memLog struct {
 	mapMem   func(n int) ([]byte, error)
 	unmapMem func([]byte)
@@ -36,7 +35,7 @@ type memLog struct {
 	limit    int // bytes above which nothing is stored
 	bounds   bounds
 	segment  int           // bytes of an ordinary segment
-	full     chan struct{} // gets a token when the log passes three quarters of its budget
+	full     chan struct{} // signalled when the log reaches three quarters of its budget
 
 	mu      sync.RWMutex
 	segs    []*segment
@@ -68,8 +67,8 @@ var (
 )
 
 func newMemLog(mapMem func(int) ([]byte, error), unmapMem func([]byte), budget int) *memLog {
-	// A quarter of a small budget, so that there are always a few segments to
-	// recycle; more than one full entry where the budget allows.
+	// A segment is at most a quarter of the budget, so that there are always a few to recycle.
+	// Where the budget allows, it holds more than one entry of the maximum size.
 	segment := min(max(budget/16, 1<<20), 4<<20, budget/4)
 	return &memLog{mapMem: mapMem, unmapMem: unmapMem, budget: budget, limit: 2 * budget, bounds: inMemory(budget),
 		segment: pages(segment), full: make(chan struct{}, 1)}
@@ -98,8 +97,7 @@ func (l *memLog) LastIndex() (uint64, error) {
 // IsMonotonic implements raft.MonotonicLogStore.
 func (l *memLog) IsMonotonic() bool { return true }
 
-// GetLog implements raft.LogStore. It copies: what it returns outlives the
-// entry.
+// GetLog implements raft.LogStore. It copies the data, because raft may use it after the entry is deleted.
 func (l *memLog) GetLog(index uint64, log *raft.Log) error {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -142,8 +140,7 @@ func (l *memLog) nextForMachine(after, last uint64) uint64 {
 // StoreLog implements raft.LogStore.
 func (l *memLog) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.Log{log}) }
 
-// StoreLogs implements raft.LogStore. Indexes must follow each other; an empty
-// log may begin anywhere.
+// StoreLogs implements raft.LogStore. Indexes must be consecutive; an empty log may begin at any index.
 func (l *memLog) StoreLogs(logs []*raft.Log) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -152,7 +149,7 @@ func (l *memLog) StoreLogs(logs []*raft.Log) error {
 	}
 	for i, log := range logs {
 		if err := l.store(log); err != nil {
-			if i > 0 { // all or nothing: raft won't know how far it got
+			if i > 0 { // store all or nothing, since raft cannot tell how many were stored
 				l.deleteBack(logs[0].Index)
 			}
 			return err
@@ -186,8 +183,8 @@ func (l *memLog) store(log *raft.Log) error {
 		return fmt.Errorf("store log: index %d after %d", log.Index, l.last())
 	}
 	size := entryHeader + len(log.Data) + len(log.Extensions)
-	// The writer is held back at the budget; a follower can't hold its leader
-	// back, so there is room above it, but not without end.
+	// A leader's writers wait at the budget, but a follower cannot slow its leader down. So the
+	// hard limit is above the budget.
 	if l.used > 0 && l.used+size > l.limit {
 		return fmt.Errorf("store log: %w: %d bytes used, budget %d", errLogFull, l.used, l.budget)
 	}
@@ -203,7 +200,7 @@ func (l *memLog) store(log *raft.Log) error {
 	return nil
 }
 
-// take returns memory for a new segment of at least n bytes.
+// alloc returns memory for a new segment of at least n bytes.
 func (l *memLog) take(n int) ([]byte, error) {
 	if n <= l.segment && len(l.spare) > 0 {
 		mem := l.spare[len(l.spare)-1]
@@ -218,7 +215,8 @@ func (l *memLog) take(n int) ([]byte, error) {
 	return mem, nil
 }
 
-// give keeps an ordinary segment's memory for the next one, up to the budget.
+// recycle keeps a segment's memory for reuse if it has the ordinary size and the budget allows.
+// Otherwise it unmaps the memory.
 func (l *memLog) give(mem []byte) {
 	if len(mem) == l.segment && l.mapped <= l.budget+l.segment {
 		l.spare = append(l.spare, mem)
@@ -354,7 +352,7 @@ func (s *segment) live() int {
 	return s.head - s.offset(s.dead) + offsetBytes*(s.count-s.dead)
 }
 
-// fits reports whether an entry of size bytes has room.
+// fits reports whether an entry of size bytes fits into the segment.
 func (s *segment) fits(size int) bool {
 	return s.head+size+offsetBytes*(s.count+1) <= len(s.mem)
 }

@@ -9,17 +9,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// diskLog is the log of a replica with a store. All entries are on disk. Only the tail is in
-// memory too: the entries that the machine has not applied, and a few that followers are about
-// to ask for. So applying never depends on a read from the disk.
+// diskLog is the log of a replica with a store. All entries are on disk. Only the tail is also in
+// memory: the entries that the machine has not applied, and a few that followers are about to
+// ask for. So applying never depends on a read from the disk.
 //
-// The tail shares the data of its entries with raft, and nobody changes it.
+// The tail shares the data of its entries with raft; neither may modify it.
 type diskLog struct {
 	owner  *Replica
 	store  Store
 	budget int
 	turn   chan struct{} // held while the store is written
-	full   chan struct{} // gets a token when a snapshot is due
+	full   chan struct{} // signalled when a snapshot is due
 
 	mu         sync.RWMutex
 	limit      int         // bytes above which nothing is stored
@@ -31,7 +31,7 @@ type diskLog struct {
 	closed     bool
 }
 
-// entryInfo is what stays in memory of every entry.
+// entryInfo is the part of every entry that stays in memory.
 type entryInfo struct {
 	term   uint64
 	offset int64 // bytes of all entries before it, deleted ones included
@@ -41,7 +41,7 @@ const (
 	// followerTail is how many bytes of applied entries a group keeps in memory while it writes.
 	// The slower follower is usually less far behind.
 	followerTail = 1 << 20
-	// recordOverhead is about what the store adds to an entry.
+	// recordOverhead is roughly how many bytes the store adds to an entry.
 	recordOverhead = 64
 )
 
@@ -52,9 +52,9 @@ func newDiskLog(r *Replica) *diskLog {
 
 func entrySize(log *raft.Log) int { return recordOverhead + len(log.Data) + len(log.Extensions) }
 
-// load takes over the log in the store. It may be longer than the budget allows, since the
-// disk deletes only whole files and the budget may have been larger. Entries that the snapshot
-// covers are then dropped; the rest has to fit.
+// load reads the log from the store. It may exceed the budget, since the store deletes only whole files
+// and the budget may have been lowered. load then drops entries that the snapshot covers, and raises
+// the limit so that the remaining ones fit.
 func (l *diskLog) load() error {
 	covered := l.snapshot().Index
 	err := l.store.Replay(func(log *raft.Log) error {
@@ -73,7 +73,7 @@ func (l *diskLog) load() error {
 		err = l.DeleteRange(l.first, min(covered, l.last()-max(l.rest(), 1)))
 	}
 	used, _ := l.size()
-	l.limit = max(2*l.budget, used+l.budget) // a leader stores an entry before it takes a snapshot
+	l.limit = max(2*l.budget, used+l.budget) // a new leader must store an entry before it can take a snapshot
 	return err
 }
 
@@ -114,8 +114,8 @@ func (l *diskLog) GetLog(index uint64, log *raft.Log) error {
 	return err
 }
 
-// repair asks for a snapshot that covers an unreadable entry, and has all files of the log
-// replaced. The next start would find the damage otherwise, and give up the replica.
+// repair requests a snapshot that covers an unreadable entry, and the replacement of all log files.
+// Otherwise the next start would find the damage and retire the replica.
 func (l *diskLog) repair(index uint64, reason error) {
 	l.mu.Lock()
 	l.unreadable = max(l.unreadable, index)
@@ -129,8 +129,8 @@ func (l *diskLog) repair(index uint64, reason error) {
 // StoreLog implements raft.LogStore.
 func (l *diskLog) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.Log{log}) }
 
-// StoreLogs implements raft.LogStore. Memory is first: it refuses what does not fit. raft
-// reads no entry before this returns.
+// StoreLogs implements raft.LogStore. It appends to memory first, where the limit is checked, and then
+// to disk. That is safe because raft reads none of the entries before StoreLogs returns.
 func (l *diskLog) StoreLogs(logs []*raft.Log) error {
 	if len(logs) == 0 {
 		return nil
@@ -179,7 +179,7 @@ func (l *diskLog) append(logs []*raft.Log) error {
 	return nil
 }
 
-// note counts an entry behind the last. The caller holds mu.
+// appendInfo appends the entryInfo of an entry. The caller holds mu.
 func (l *diskLog) note(log *raft.Log) {
 	if len(l.entries) == 0 {
 		l.first = log.Index
@@ -194,8 +194,8 @@ func (l *diskLog) write(logs []*raft.Log) error {
 	return l.store.StoreLogs(logs)
 }
 
-// DeleteRange implements raft.LogStore. The disk is first: a restart could not continue from
-// a log that is longer there.
+// DeleteRange implements raft.LogStore. It deletes on disk first, because a restart could not continue
+// from a log that is longer on disk than raft believed.
 func (l *diskLog) DeleteRange(from, to uint64) error {
 	l.turn <- struct{}{}
 	defer func() { <-l.turn }()
@@ -226,7 +226,7 @@ func (l *diskLog) drop(from, to uint64) {
 }
 
 // trim drops applied entries from the tail until it has at most keep bytes. The newest entry
-// stays, because an idle leader looks at it twice a second.
+// stays, because an idle leader reads it twice a second.
 func (l *diskLog) trim(keep int) {
 	applied := l.owner.fsm.handedOver()
 	l.mu.Lock()
@@ -236,7 +236,7 @@ func (l *diskLog) trim(keep int) {
 		l.tail = l.tail[1:]
 	}
 	if cap(l.tail) > 64 && len(l.tail) == 1 {
-		l.tail = slices.Clone(l.tail) // the array may have held a whole log at the start
+		l.tail = slices.Clone(l.tail) // after load, the backing array may be as large as the whole log
 	}
 }
 
@@ -295,7 +295,7 @@ func (l *diskLog) term(index uint64) uint64 {
 	return l.entries[index-l.first].term
 }
 
-// nextForMachine looks at the tail only, which has all that the machine has not got.
+// nextForMachine searches only the tail, which has all entries that are not applied yet.
 func (l *diskLog) nextForMachine(after, last uint64) uint64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -329,7 +329,7 @@ func (l *diskLog) holds(index uint64) bool {
 	return index >= l.first && index-l.first < uint64(len(l.entries))
 }
 
-// inTail returns an entry of the tail, or nil.
+// inTail returns the entry at index if it is in the tail, or nil.
 func (l *diskLog) inTail(index uint64) *raft.Log {
 	if len(l.tail) == 0 || index < l.tail[0].Index || index > l.last() {
 		return nil

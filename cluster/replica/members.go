@@ -17,16 +17,15 @@ type Member struct {
 	Voter bool // counts for elections and commits
 }
 
-// roster knows the latest configuration of the group and its index. raft tells
-// the first but not the second (v1.8.0: 0 from GetConfiguration), and without
-// it no change of members could name the one it is based on. So the entries are
-// followed on their way into the log.
+// membership tracks the group's latest configuration and its index. A change of members must name the
+// index of the configuration that it is based on, but raft v1.8.0's GetConfiguration always reports
+// index 0. So membership watches the entries as they are stored and deleted.
 type roster struct {
 	changed func() // called without mu
 
 	mu    sync.Mutex
 	known []knownMembers // ascending; the last is the latest
-	sure  uint64         // index up to which entries are committed
+	sure  uint64         // entries up to this index are committed
 }
 
 type knownMembers struct {
@@ -34,12 +33,12 @@ type knownMembers struct {
 	members []Member
 }
 
-// keptConfigurations bounds what is remembered. At most one configuration of a
-// log is not committed, so two would do.
+// keptConfigurations limits the history. Two would be enough, since at most one configuration in a log
+// is uncommitted.
 const keptConfigurations = 4
 
-// configurationsIn decodes the configurations among entries on their way into
-// the log. raft panics on one it can't read, and they come from other nodes.
+// configurationsIn decodes the configurations among entries that are about to be stored. Entries come
+// from other nodes, so it turns raft's panic on a malformed configuration into an error.
 func configurationsIn(logs []*raft.Log) (found []knownMembers, err error) {
 	defer func() {
 		if recover() != nil {
@@ -54,7 +53,7 @@ func configurationsIn(logs []*raft.Log) (found []knownMembers, err error) {
 	return found, nil
 }
 
-// stored notes configurations that are in the log now.
+// stored records configurations that were added to the log.
 func (r *roster) stored(found []knownMembers) {
 	if len(found) == 0 {
 		return
@@ -68,7 +67,7 @@ func (r *roster) stored(found []knownMembers) {
 	r.changed()
 }
 
-// truncated notes that a newer leader's log replaces all from index on.
+// truncated drops the uncommitted configurations at index from and above, whose entries were deleted.
 func (r *roster) truncated(from uint64) {
 	r.mu.Lock()
 	n := len(r.known)
@@ -83,7 +82,7 @@ func (r *roster) truncated(from uint64) {
 	}
 }
 
-// committed notes that entries up to index are there to stay.
+// committed records that entries up to index are committed.
 func (r *roster) committed(index uint64) {
 	r.mu.Lock()
 	r.sure = max(r.sure, index)
@@ -91,9 +90,9 @@ func (r *roster) committed(index uint64) {
 	r.changed()
 }
 
-// installed puts what a snapshot says in the place of all up to its index. raft
-// may have stored entries behind it already: it goes on before this is called.
-// What an abandoned log held there it deletes, which truncated sees.
+// installed replaces the configurations up to a snapshot's index by the snapshot's own. Later ones are
+// kept, because raft may store new entries before installed is called. If they belong to a log that
+// the snapshot replaces, raft deletes them, and truncated drops them.
 func (r *roster) installed(meta *raft.SnapshotMeta) {
 	r.mu.Lock()
 	newer := slices.IndexFunc(r.known, func(k knownMembers) bool { return k.index > meta.Index })
@@ -107,7 +106,7 @@ func (r *roster) installed(meta *raft.SnapshotMeta) {
 	r.changed()
 }
 
-// latest returns the newest configuration, 0 and none if there is none.
+// latest returns the index and members of the newest configuration, or 0 and nil.
 func (r *roster) latest() (uint64, []Member) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -138,10 +137,9 @@ func configuration(members []Member) (config raft.Configuration) {
 	return config
 }
 
-// Members returns the latest configuration in this replica's log, which need
-// not be committed, and its index, which a change of it must name. A replica
-// that nobody has contacted yet knows none: index 0. The slice is shared and
-// must not be changed.
+// Members returns the latest configuration in this replica's log, which need not be committed. It also
+// returns the configuration's index, which a change of members must pass as prev. The index is 0 if no
+// leader has contacted the replica yet. The caller must not modify the slice.
 func (r *Replica) Members() (index uint64, members []Member, err error) {
 	if err := r.stopped(); err != nil {
 		return 0, nil, err
@@ -150,11 +148,12 @@ func (r *Replica) Members() (index uint64, members []Member, err error) {
 	return index, members, nil
 }
 
-// AddNonvoter adds a replica that receives the log but has no say. prev is the
-// index of the configuration it is based on. It returns once the change is
-// committed. The errors are those of [Replica.Apply];
-// [cloakroom.ErrConflict] means that the members are others by now, or that
-// the group already has one of these names: nothing happened, look again.
+// AddNonvoter adds a replica that receives the log but does not vote, and returns once the change is
+// committed. prev is the index of the configuration that the change is based on.
+//
+// It returns the errors of [Replica.Apply], or [cloakroom.ErrConflict] if the members have changed since
+// prev or one of them has the same ID or address. After ErrConflict nothing has happened; read the
+// members again.
 func (r *Replica) AddNonvoter(ctx context.Context, who Identity, prev uint64) error {
 	return r.change(ctx, "add", prev, func(now []Member) error {
 		if who.ID == "" || who.Addr == "" {
@@ -169,9 +168,8 @@ func (r *Replica) AddNonvoter(ctx context.Context, who Identity, prev uint64) er
 	})
 }
 
-// Promote gives a replica that was added, and has caught up
-// ([Progress.CaughtUp]), its vote. raft does not wait for it to catch up: the
-// caller does. Otherwise like [Replica.AddNonvoter].
+// Promote makes a non-voter a voter. raft does not wait for the replica to catch up, so the caller must
+// ([Progress.CaughtUp]). prev and the errors are as for [Replica.AddNonvoter].
 func (r *Replica) Promote(ctx context.Context, who Identity, prev uint64) error {
 	return r.change(ctx, "promote", prev, func(now []Member) error {
 		if !slices.Contains(now, Member{Identity: who}) {
@@ -183,8 +181,8 @@ func (r *Replica) Promote(ctx context.Context, who Identity, prev uint64) error 
 	})
 }
 
-// Remove takes a replica out of the group, never its last voter. A leader that
-// removes itself steps down. Otherwise like [Replica.AddNonvoter].
+// Remove removes a replica from the group, unless it is the last voter. A leader that removes itself
+// steps down. prev and the errors are as for [Replica.AddNonvoter].
 func (r *Replica) Remove(ctx context.Context, id string, prev uint64) error {
 	return r.change(ctx, "remove", prev, func(now []Member) error {
 		voters := 0
@@ -207,7 +205,8 @@ func (r *Replica) Remove(ctx context.Context, id string, prev uint64) error {
 	})
 }
 
-// change proposes a new configuration. What fits refuses, nothing was done for.
+// change proposes a new configuration. It first calls validate with the current members, and proposes
+// nothing if that returns an error.
 func (r *Replica) change(ctx context.Context, verb string, prev uint64,
 	fits func([]Member) error, propose func() raft.IndexFuture) error {
 	refused := func(err error) error { return fmt.Errorf("%s replica of %s: %w", verb, r.cfg.Group, err) }

@@ -6,9 +6,9 @@ import (
 	"cloakroom"
 )
 
-// park takes the replica out of service for good: its log, its term or its
-// state can't be trusted any more, and raft would take the whole process down.
-// The process, and the other groups in it, go on. Only the first reason counts.
+// park takes the replica out of service permanently, because its log, term or state cannot be trusted.
+// raft would panic instead; this way the process and its other groups keep running. Only the first
+// call has an effect.
 func (r *Replica) park(reason error) {
 	r.parkOnce.Do(func() {
 		r.parked.Store(&reason)
@@ -17,16 +17,16 @@ func (r *Replica) park(reason error) {
 		r.changed.Ring()
 		r.snapshot.Ring()
 		r.fsm.applied.Ring()
-		// Not here: park is called from raft's own goroutines, which shut
-		// waits for. Close waits for this one.
+		// Shut down in another goroutine: park is called from raft's own goroutines, and shutdownRaft
+		// waits for those. Close waits for the new one.
 		r.running.Go(r.shutParked)
 	})
 }
 
-// halt wakes whatever waits, and ends what the replica runs for itself.
+// halt wakes all waiters and tells the replica's background loops to end.
 func (r *Replica) halt() { r.haltOnce.Do(func() { close(r.halted) }) }
 
-// shutParked waits until start has handed out raft, then shuts it down.
+// shutdownParked waits until start has returned, and then shuts raft down.
 func (r *Replica) shutParked() {
 	<-r.started
 	if r.raft != nil {
@@ -42,9 +42,9 @@ func (r *Replica) Parked() error {
 	return nil
 }
 
-// InService reports whether the replica is neither parked nor closed. It costs
-// a few nanoseconds. What was read out of its state counts only if it still is
-// afterwards: a parked one may have stopped half way through an entry.
+// InService reports whether the replica is neither parked nor closed. It costs a few nanoseconds.
+// Call it after reading from the machine, and discard the result of the read if it returns false:
+// a parked replica may have stopped halfway through an entry.
 func (r *Replica) InService() bool {
 	if r.parked.Load() != nil {
 		return false
@@ -57,7 +57,7 @@ func (r *Replica) InService() bool {
 	}
 }
 
-// stopped returns why the replica can't serve, nil if it can.
+// stopped returns an error if the replica is parked or closed.
 func (r *Replica) stopped() error {
 	if reason := r.parked.Load(); reason != nil {
 		return fmt.Errorf("replica of %s is parked: %w", r.cfg.Group, cloakroom.ErrUnavailable)

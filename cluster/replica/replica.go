@@ -1,14 +1,20 @@
-// Package replica drives one copy of one Raft group: it proposes entries,
-// applies committed ones to a [Machine], keeps the log within a byte budget,
-// and stops by itself when its stores or its machine fail.
+// Package replica runs one member of a Raft group, on top of hashicorp/raft. It proposes entries, applies
+// committed ones to the caller's [Machine], and keeps the log within a byte budget.
 //
-// It and wal, which keeps on disk what must not be forgotten, are the only rooms
-// that import raft. What it carries is opaque to it: entries are sealed before
-// they get here, so the log holds ciphertext. It lives in a [Store] on disk,
-// or else in memory that comes in through [Config] as funcs.
+// [New] starts a replica. The first one of a group sets [Config.Found] and elects itself. The others
+// wait until the leader calls [Replica.AddNonvoter] for them, and [Replica.Promote] once they have
+// caught up. To write, the leader calls [Replica.AwaitRoom] and then [Replica.Apply]. [Replica.Lead] and
+// [Replica.Changed] report leadership. [Replica.Close] stops the replica.
 //
-// A Replica is safe for concurrent use. See DESIGN.md for why it is not built
-// from the library's own stores.
+// With a [Store] the log, term, vote and snapshots are on disk, and New continues from them. Without
+// one the log is in memory from [Config.MapLog], and a restarted replica needs a new [Identity].
+// Entries are opaque here: the caller encrypts them, so the log holds only ciphertext.
+//
+// If its store or its machine fails, a replica parks itself: it stops serving permanently, while the
+// process and its other groups continue. See [Replica.InService] and [Replica.Parked].
+//
+// A Replica is safe for concurrent use. Only this package and wal import raft. DESIGN.md explains why
+// raft's own stores are not used.
 package replica
 
 import (
@@ -24,78 +30,76 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Machine is the state a replica keeps. Apply and Restore are called from one
-// goroutine at a time, never while Snapshot runs.
+// Machine is the state machine of a replica. The replica never calls two of its methods concurrently.
 type Machine interface {
-	// Apply carries out one entry. data must not be kept. An error means that
-	// this copy can't go on (memory ran out half way); what the entry itself
-	// came to, refusals included, is in the result.
+	// Apply applies one entry and must not retain data. An error means that this copy cannot continue,
+	// for example because memory ran out halfway. The outcome of the entry itself, including a
+	// refusal, belongs in the result.
 	Apply(index uint64, data []byte) (any, error)
-	// Snapshot returns the present state as an immutable view, immediately.
+	// Snapshot returns an immutable view of the current state. It must return quickly.
 	Snapshot() (View, error)
-	// Restore replaces the state by what a View wrote.
+	// Restore replaces the state with one that a View wrote.
 	Restore(r io.Reader) error
 }
 
-// View is a state that stays as it is until Release. Writing it twice gives
+// View is an immutable copy of a machine's state, valid until Release. Writing it twice must produce
 // the same bytes.
 type View interface {
 	WriteTo(w io.Writer) (int64, error)
 	Release()
 }
 
-// Identity names a replica. It is the identity of its log: a log that is lost
-// takes both names with it, and a new life gets new ones.
+// Identity names a replica, or more exactly its log. A replica that has lost its log must get a new ID
+// and a new address.
 type Identity struct {
 	ID   string // Raft server ID
 	Addr string // virtual address, never reused either
 }
 
-// Config is what a replica is made from.
+// Config configures a [Replica].
 type Config struct {
 	Group      string // for log lines: "directory", "shard 3"
 	Generation uint32 // of the group, from 1
 	Identity   Identity
-	// Found has the replica found its group, as its one voter. Otherwise it
-	// waits until a leader that has added it sends it the log.
+	// Found makes the replica bootstrap a new group with itself as the only voter. Otherwise the
+	// replica waits until a leader has added it and sends it the log.
 	Found bool
-	// Seed has a replica in memory found its group on the state that Machine holds, which
-	// stands at this index. 0: it does not. See [Sow] for one with a store.
+	// Seed, if not 0, makes a replica without a store bootstrap its group from the state that Machine
+	// already holds. Seed is the index of that state. For a replica with a store, see [Sow].
 	Seed    uint64
-	Stream  Stream // to the other replicas; Close closes it. nil reaches nobody, for a founder alone
+	Stream  Stream // to the other replicas; Close closes it. May be nil with Found, for a group of one
 	Machine Machine
 
-	// SealSnapshot returns a writer that seals what goes to another replica
-	// into w and is closed at the end; OpenSnapshot the reader that opens it
-	// there. An error of that reader parks the replica. Default, both: plain.
+	// SealSnapshot returns a writer that encrypts a snapshot into w; the replica closes it at the end.
+	// OpenSnapshot returns a reader that decrypts one. An error from that reader parks the replica.
+	// Set both, or neither for no encryption.
 	SealSnapshot func(w io.Writer, at SnapshotInfo) (io.WriteCloser, error)
 	OpenSnapshot func(r io.Reader, at SnapshotInfo) (io.Reader, error)
-	// SnapshotSize returns the length of what SealSnapshot writes from the
-	// length of what it is given. Default: it is sealed to nowhere and counted.
+	// SnapshotSize returns how many bytes SealSnapshot writes for a payload of the given length. By
+	// default the snapshot is encrypted a second time, only to count its bytes.
 	SnapshotSize func(payload int64) int64
 
 	MapLog    func(n int) ([]byte, error) // off-heap memory for a log without a store; n is a multiple of 4 KiB
 	UnmapLog  func(mem []byte)
 	LogBudget int // bytes of log, in memory or on disk; default 64 MiB, at least 64 KiB
 
-	// Store keeps log, term, vote and snapshots on disk; nil: nothing outlives
-	// the process. With a store the replica goes on from what is there, and Found
-	// founds the group only if nothing is. SealSnapshot and OpenSnapshot seal
-	// what goes to disk as well.
+	// Store keeps log, term, vote and snapshots on disk. If it is nil, nothing survives the process.
+	// The replica continues from the store's contents, and Found has an effect only if the store is
+	// empty. SealSnapshot and OpenSnapshot also apply to the snapshots on disk.
 	Store Store
-	// StateSize returns about how many bytes the machine holds. A log on disk grows in
-	// proportion to it. It is called for each entry, beside Apply. Default: the size of the
-	// newest snapshot.
+	// StateSize returns roughly how many bytes the machine holds. A log on disk may grow in proportion
+	// to it. It is called for each entry, concurrently with Machine.Apply. The default is the size of
+	// the newest snapshot.
 	StateSize func() int64
-	// SnapshotTurn has a place for each snapshot that is written to disk at the same
-	// time, by all replicas that share it. nil: none waits for another.
+	// SnapshotTurn is a semaphore that replicas can share. Its capacity limits how many of them write a
+	// snapshot to disk at the same time. nil means no limit.
 	SnapshotTurn chan struct{}
 
 	Logger *slog.Logger // default: none
 
-	Hazards Hazards // for tests: remedies left out
+	Hazards Hazards // for tests: workarounds to disable
 
-	// For tests: stands between raft and the log store.
+	// wrapLog lets tests intercept raft's calls to the log store.
 	wrapLog func(raft.LogStore) raft.LogStore
 }
 
@@ -104,7 +108,7 @@ const (
 	minLogBudget     = 64 << 10
 )
 
-// check fills defaults and reports every fault.
+// check fills in defaults and reports all invalid settings.
 func (c *Config) check() error {
 	if c.LogBudget == 0 {
 		c.LogBudget = defaultLogBudget
@@ -143,43 +147,43 @@ type Replica struct {
 	remedies remedies
 	torn     torn
 	fates    fates
-	founds   bool        // there was nothing to go on from: it founds its group
-	full     atomic.Bool // the disk is nearly
+	founds   bool        // Config.Found is set and the stores were empty
+	full     atomic.Bool // the disk is nearly full
 
-	// turn holds a token while raft owes an answer, and from shut on: raft
-	// forgets its debts when it is shut down.
+	// inFlight holds a token while a request to raft is pending, and permanently once shutdownRaft has
+	// taken it. raft never responds to requests that are pending when it shuts down.
 	turn chan struct{}
 
-	leadTerm atomic.Uint64 // the term led with an entry of it applied; 0: none
-	refused  atomic.Bool   // raft's last answer was that a transfer is under way
-	probing  atomic.Bool   // asking again
-	stuck    atomic.Int32  // probes in a row that got this answer
-	changed  bell.Bell     // rings at what Changed promises
+	leadTerm atomic.Uint64 // the last term in which this replica led and applied an entry; 0: none
+	refused  atomic.Bool   // raft's last response was that a transfer is in progress
+	probing  atomic.Bool   // watchTransfer has a probe in flight
+	stuck    atomic.Int32  // consecutive probes refused because of a transfer
+	changed  bell.Bell     // rings for the events that Changed lists
 	snapshot bell.Bell     // rings after every attempt at a snapshot
 
 	forgetting atomic.Bool // see Forget
 	forgotten  atomic.Uint64
-	nudge      chan struct{} // holds one: keep takes a step of forgetting
-	cut        uint64        // of keep: the last index in the files that are to go
+	nudge      chan struct{} // capacity 1; tells compactLoop to take a step of Forget
+	cut        uint64        // owned by compactLoop: the last index in the files that Forget deletes
 
 	compactions atomic.Uint64
-	reloading   sync.Mutex // raft's settings are read and written back
+	reloading   sync.Mutex // held while raft's settings are read, changed and written back
 
 	parkOnce sync.Once
 	parked   atomic.Pointer[error]
 	haltOnce sync.Once
 	started  chan struct{} // closed when start has returned
-	halted   chan struct{} // closed by park and Close; stops keep, follow and watch
+	halted   chan struct{} // closed by park and Close; stops compactLoop, leadershipLoop and watchdog
 	down     chan struct{} // closed once raft is shut down
 	gone     chan struct{} // closed at the end of Close
-	// A second caller waits for the channel, not at a sync.Once: it takes time, and a bubble's
-	// clock must move on.
+	// A second caller of shutdownRaft or Close waits on raftDown or closeDone. With a sync.Once,
+	// synctest's clock could not advance during the wait.
 	shutting, closing atomic.Bool
-	running           sync.WaitGroup // those three, and what waits for an answer of raft
+	running           sync.WaitGroup // the three loops, and goroutines that wait for raft or the disk
 }
 
-// New starts a replica. A founder asks for its election immediately; New does not wait for
-// it ([Replica.AwaitLead] does).
+// New starts a replica. The only voter of a group starts its election immediately. New does not wait
+// for the result; [Replica.AwaitLead] does.
 func New(cfg Config) (*Replica, error) {
 	if err := cfg.check(); err != nil {
 		return nil, err
@@ -206,12 +210,12 @@ func New(cfg Config) (*Replica, error) {
 	r.running.Go(r.follow) // by Close or by park
 	r.running.Go(r.watch)
 	if r.founds || r.alone() {
-		r.running.Go(r.elect) // ends with raft's answer
+		r.running.Go(r.elect) // ends with raft's response
 	}
 	return r, nil
 }
 
-// start bootstraps the stores and hands them to raft.
+// start loads or bootstraps the stores, and starts raft on them.
 func (r *Replica) start() (err error) {
 	// NewRaft panics on a log it can't read.
 	defer func() {
@@ -250,7 +254,7 @@ func (r *Replica) start() (err error) {
 		return err
 	}
 	observer := raft.NewObserver(nil, false, func(*raft.Observation) bool {
-		r.changed.Ring() // in raft's own goroutine; a bell waits for nobody
+		r.changed.Ring() // runs in raft's own goroutine; Ring does not block
 		return false
 	})
 	r.raft.RegisterObserver(observer)
@@ -259,8 +263,8 @@ func (r *Replica) start() (err error) {
 	return nil
 }
 
-// stores returns where raft keeps its log, its term and its vote. It loads what is
-// on disk, and notes whether there is anything.
+// stores returns raft's log store and stable store. It loads the log and the snapshot from disk, and
+// decides whether the replica bootstraps its group.
 func (r *Replica) stores() (raft.LogStore, raft.StableStore, error) {
 	logs, onDisk := r.log.(*diskLog)
 	if !onDisk {
@@ -281,7 +285,7 @@ func (r *Replica) stores() (raft.LogStore, raft.StableStore, error) {
 	return logs, r.cfg.Store, nil
 }
 
-// abandon gives back what start took.
+// abandon releases the resources of a replica that failed to start.
 func (r *Replica) abandon() {
 	r.halt()
 	r.streams.cut()
@@ -301,16 +305,15 @@ func (r *Replica) alone() bool {
 	return len(members) == 1 && members[0] == Member{Identity: r.cfg.Identity, Voter: true}
 }
 
-// elect has a founder lead immediately.
+// elect starts the election of a group's only voter, without waiting for a timeout.
 func (r *Replica) elect() {
 	if err := r.trans.elect(r.cfg.Identity); err != nil && r.stopped() == nil {
 		r.cfg.Logger.Warn("the first replica of a group waits for an election timeout before it leads", "group", r.cfg.Group, "error", err)
 	}
 }
 
-// Close stops the replica and gives its log memory back. It waits for every
-// goroutine it started, and for a second for the entry in flight; if that one
-// does not come to its end by then it is answered with an unknown outcome.
+// Close stops the replica, waits for all its goroutines, and frees the log's memory. An entry in flight
+// gets one second to commit; after that its proposer gets an unknown outcome.
 func (r *Replica) Close() error {
 	if r.closing.Swap(true) {
 		<-r.gone
@@ -323,7 +326,7 @@ func (r *Replica) Close() error {
 	return nil
 }
 
-// end stops everything, and leaves log and state as they are.
+// stop stops raft and all goroutines, but leaves log and state intact.
 func (r *Replica) end() {
 	r.halt()
 	r.changed.Ring()
@@ -333,9 +336,8 @@ func (r *Replica) end() {
 	r.streams.serving.Wait()
 }
 
-// shut stops raft once it owes no answer, and returns when it has stopped. The
-// connections go first: raft waits for its goroutines, and one of them may be
-// reading a snapshot.
+// shutdownRaft shuts raft down once no request is pending, and waits until it has stopped. It closes the
+// connections first, because raft waits for its goroutines and one of them may be reading a snapshot.
 func (r *Replica) shut() {
 	if r.shutting.Swap(true) {
 		<-r.down

@@ -7,25 +7,24 @@ import (
 	"sync"
 )
 
-// SnapshotInfo says what a snapshot is of.
+// SnapshotInfo describes a snapshot to [Config.SealSnapshot] and [Config.OpenSnapshot].
 type SnapshotInfo struct {
 	Group       string
 	Generation  uint32
 	Index, Term uint64 // of the last entry in it
-	View        View   // what is sealed; nil when opening
-	Payload     int64  // bytes that View writes; 0 when opening
+	View        View   // the state being encrypted; nil when decrypting
+	Payload     int64  // bytes that View writes; 0 when decrypting
 }
 
-// sealedView is a view on its way to another replica.
+// sealedView writes a view in encrypted form, for another replica or for the disk.
 type sealedView struct {
 	view View
-	seal func(io.Writer, SnapshotInfo) (io.WriteCloser, error) // nil: plain
+	seal func(io.Writer, SnapshotInfo) (io.WriteCloser, error) // nil: no encryption
 	info SnapshotInfo
 }
 
-// size returns how many bytes writeTo will write. sized gives the length of
-// what is sealed from the length of what it holds; without it, it is sealed
-// once to nowhere.
+// size returns how many bytes writeTo will write, and sets info.Payload. sized computes the encrypted
+// length from the payload's. If sized is nil, size encrypts the view once just to count the bytes.
 func (s *sealedView) size(sized func(int64) int64) (int64, error) {
 	n, err := sizeOf(s.view)
 	if err != nil || s.seal == nil {
@@ -40,8 +39,7 @@ func (s *sealedView) size(sized func(int64) int64) (int64, error) {
 	return int64(count), err
 }
 
-// sizeOf returns how many bytes a view writes. One that does not say it is written to
-// nowhere.
+// sizeOf returns how many bytes a view writes. A view without a Size method is written to io.Discard.
 func sizeOf(view View) (int64, error) {
 	if v, ok := view.(interface{ Size() int64 }); ok {
 		return v.Size(), nil
@@ -64,7 +62,7 @@ func (s *sealedView) writeTo(w io.Writer) error {
 	return sealed.Close()
 }
 
-// counter counts what is written to it.
+// counter is a writer that only counts bytes.
 type counter int64
 
 func (c *counter) Write(p []byte) (int, error) {
@@ -72,11 +70,11 @@ func (c *counter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// errSnapshotSize stops a snapshot whose length is not what was announced: its
-// receiver would take a part for the whole.
+// errSnapshotSize aborts a snapshot whose length differs from the announced one. Otherwise the receiver
+// could mistake a part for the whole.
 var errSnapshotSize = errors.New("snapshot is not as long as announced")
 
-// exactWriter lets through as many bytes as were announced.
+// exactWriter fails a write that exceeds the announced length.
 type exactWriter struct {
 	w    io.Writer
 	left int64
@@ -91,7 +89,7 @@ func (e *exactWriter) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// done reports what is missing at the end.
+// done returns an error if fewer bytes were written than announced.
 func (e *exactWriter) done() error {
 	if e.left != 0 {
 		return errSnapshotSize
@@ -99,8 +97,8 @@ func (e *exactWriter) done() error {
 	return nil
 }
 
-// streamView has write send view into a pipe and returns the end to read from.
-// Closing that end stops the writer, waits for it and releases the view.
+// streamView runs write in a goroutine, and returns a reader of its output. Closing the reader stops
+// write, waits for it, and releases view.
 func streamView(view View, write func(io.Writer) error) io.ReadCloser {
 	r, w := io.Pipe()
 	stream := &viewReader{PipeReader: r, view: view, done: make(chan struct{})}

@@ -7,18 +7,18 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A group that goes on from one copy begins with a snapshot of term 1 whose one voter is a
-// new identity. Its term is 1 too: raft.RecoverCluster leaves it below the snapshot's,
-// which loses acknowledged writes.
+// A group that is recovered from a single copy starts with a snapshot of term 1, whose only voter is a
+// new identity. The current term is set to 1 as well. raft.RecoverCluster would leave it below the
+// snapshot's term, which loses acknowledged writes.
 
-// seedMeta is where such a group begins.
+// seedMeta returns the metadata of the first snapshot of a recovered group.
 func (c *Config) seedMeta() raft.SnapshotMeta {
 	return raft.SnapshotMeta{Version: 1, ID: "seed", Index: c.Seed, Term: 1, ConfigurationIndex: c.Seed,
 		Configuration: configuration([]Member{{Identity: c.Identity, Voter: true}})}
 }
 
-// Sow writes the state of cfg.Machine into an empty cfg.Store, as the first of a new group
-// at the index cfg.Seed. A replica that is started from the store is the group's one voter.
+// Sow writes the state of cfg.Machine into an empty cfg.Store, as the first snapshot of a new group, at
+// index cfg.Seed. A replica that is then started from the store is the group's only voter.
 func Sow(cfg Config) error {
 	view, err := cfg.Machine.Snapshot()
 	if err != nil {
@@ -31,7 +31,7 @@ func Sow(cfg Config) error {
 	return cfg.writeSnapshot(cfg.Store, view, cfg.seedMeta())
 }
 
-// writeSnapshot seals a view into a store.
+// writeSnapshot encrypts a view into a new snapshot of store.
 func (c *Config) writeSnapshot(store Store, view View, at raft.SnapshotMeta) error {
 	file, err := store.Snapshots().Create(1, at.Index, at.Term, at.Configuration, at.ConfigurationIndex, nil)
 	if err != nil {
@@ -39,7 +39,7 @@ func (c *Config) writeSnapshot(store Store, view View, at raft.SnapshotMeta) err
 	}
 	sealed := &sealedView{view: view, seal: c.SealSnapshot,
 		info: SnapshotInfo{Group: c.Group, Generation: c.Generation, Index: at.Index, Term: at.Term, View: view}}
-	if _, err = sealed.size(c.SnapshotSize); err == nil { // which notes the length of the payload
+	if _, err = sealed.size(c.SnapshotSize); err == nil { // size sets info.Payload
 		err = sealed.writeTo(file)
 	}
 	if err != nil {
@@ -48,7 +48,8 @@ func (c *Config) writeSnapshot(store Store, view View, at raft.SnapshotMeta) err
 	return file.Close()
 }
 
-// sprout does the same in memory, where the machine has the state already.
+// seedInMemory is the equivalent of [Sow] for a replica without a store, whose machine already holds
+// the state. It does nothing unless Config.Seed is set.
 func (r *Replica) sprout(conf *raft.Config) error {
 	if r.cfg.Seed == 0 {
 		return nil
@@ -70,15 +71,15 @@ func (r *Replica) Last() (index, term uint64) {
 	return r.fsm.index, r.fsm.term
 }
 
-// Salvage stops the replica for good and applies the rest of its log, committed or not:
-// the others may have acknowledged it. Close gives the log's memory back.
+// Salvage stops the replica permanently and applies the remainder of its log. That includes entries not
+// known to be committed, because the leader may have acknowledged them. Call Close to free the log.
 func (r *Replica) Salvage() error {
 	r.end()
 	last, _ := r.Last()
 	for index := r.fsm.handedOver() + 1; index <= last && !r.fsm.gaveUp(); index++ {
 		var entry raft.Log
 		if err := r.log.GetLog(index, &entry); err != nil {
-			continue // a mark has dropped it, so it was no command
+			continue // a snapshot dropped the entry although it was not applied, so it was not a command
 		}
 		if entry.Type == raft.LogCommand {
 			r.fsm.Apply(&entry)

@@ -13,22 +13,20 @@ import (
 )
 
 const (
-	// silence is how long a follower hears nothing before it stands for
-	// election, and how long a leader without answers from a quorum leads on.
-	// A dead leader is replaced when both others have noticed: with 450 ms in
-	// 0.93 s at the median and 1.8 s in the worst of 400, with 500 ms in 1.05 s
-	// and 2 s.
+	// electionTimeout is how long a follower waits for its leader before it starts an election, and how
+	// long a leader continues without responses from a quorum. A dead leader is replaced once both
+	// followers have noticed. In 400 runs that took 0.93 s at the median and 1.8 s at worst;
+	// with 500 ms it took 1.05 s and 2 s.
 	silence = 450 * time.Millisecond
-	// leaderPace is the same setting of a leader, where it means a heartbeat
-	// every tenth to fifth of it.
+	// leaderHeartbeatTimeout replaces electionTimeout on a leader, which sends a heartbeat every tenth
+	// to fifth of it.
 	leaderPace = time.Second
-	// diskBallot is how long a candidate waits for votes, twice as long at most,
-	// once they have not come within silence. Where there is a disk they take eight
-	// fsyncs, one after the other.
+	// diskElectionTimeout is how long a candidate with a store waits for votes once a round has timed out.
+	// raft randomizes the wait up to twice this value. An election on disk takes eight fsyncs in sequence.
 	diskBallot = 2 * time.Second
 )
 
-// settings are raft's, each as measured (DESIGN.md).
+// settings returns raft's configuration. DESIGN.md has the measurements behind it.
 func settings(id string, logger hclog.Logger) *raft.Config {
 	return &raft.Config{
 		ProtocolVersion:    raft.ProtocolVersionMax,
@@ -36,19 +34,18 @@ func settings(id string, logger hclog.Logger) *raft.Config {
 		HeartbeatTimeout:   silence,
 		ElectionTimeout:    silence,
 		LeaderLeaseTimeout: silence,
-		// How late followers of an idle group learn of a commit without
-		// Announce or Nudge, and how soon a failed replication is tried again.
+		// This is how late the followers of an idle group learn of a commit without Announce or Nudge,
+		// and how soon a failed replication is retried.
 		CommitTimeout: 500 * time.Millisecond,
-		// An entry is a batch already, so few are enough: at most 8 MiB have to
-		// pass within answerTimeout. raft allocates a slice of this length for
-		// every commit.
+		// Each entry is already a batch, so a few are enough: at most 8 MiB must be sent within
+		// rpcTimeout. raft allocates a slice of this length for every commit.
 		MaxAppendEntries: 32,
-		// One entry is in flight at a time, and a buffered channel could keep
-		// an entry that nobody answers.
+		// Only one entry is in flight at a time. A buffered channel could also hold an entry at shutdown,
+		// which would never get a response.
 		BatchApplyCh:     false,
 		ShutdownOnRemove: false,
-		// Snapshots follow the bytes of the log (keep), never raft's count of
-		// entries or its clock. TrailingLogs is set before each.
+		// compactLoop triggers snapshots by the log's size in bytes, so raft's own triggers are off.
+		// TrailingLogs is set before each snapshot.
 		SnapshotThreshold: math.MaxUint64,
 		SnapshotInterval:  24 * time.Hour,
 		TrailingLogs:      0,
@@ -66,28 +63,27 @@ func raftLogger(to *slog.Logger, group string) (hclog.Logger, *logSink) {
 	return from, sink
 }
 
-// logSink takes hclog's records. raft reports a peer that is gone several times
-// a second for every group, so each message is passed on once a minute at
-// most.
+// logSink passes hclog's records on to slog. raft reports an unreachable peer several times a second
+// for every group, so each message is passed on at most once a minute.
 type logSink struct {
 	to *slog.Logger
 
 	mu    sync.Mutex
 	ticks int
-	heard map[string]bool // passed on within the minute
-	over  bool            // the replica closes its connections itself
+	heard map[string]bool // messages passed on in the current minute
+	over  bool            // the replica is shutting down
 }
 
-// quietTicks is how many ticks of a second a message is held back.
+// quietTicks is how many ticks, of one second each, pass before a message may be repeated.
 const quietTicks = 60
 
-// routine are errors to raft that belong to a healthy life: a replica that catches
-// up, a lead that moves, a peer that closes a connection or does not answer. It may
-// have been stopped in order, and its own log says more. raft's warnings are about
-// the same and about elections: there is nothing to do about any of them.
+// routine lists the messages that raft logs as errors although they occur in normal operation: a replica
+// catches up, leadership moves, or a peer closes a connection or does not respond. That peer may have
+// been stopped on purpose, and its own log says more. These messages are logged at debug level. So are
+// raft's warnings, which concern the same events and elections, and need no action.
 var routine = map[string]bool{
 	"peer has newer term, stopping replication":                 true,
-	"failed to get log":                                         true, // a leader's: compacted, so it sends a snapshot
+	"failed to get log":                                         true, // on a leader: the entry was compacted, so it sends a snapshot
 	"failed to decode incoming command":                         true,
 	"failed to flush response":                                  true,
 	"failed to heartbeat to":                                    true,
@@ -108,7 +104,7 @@ func (s *logSink) tick() {
 	}
 }
 
-// hush ends it: what comes now is of our own making.
+// mute drops all further messages. Errors from here on come from closing our own connections.
 func (s *logSink) hush() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -129,7 +125,7 @@ func (s *logSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	}
 }
 
-// pass reports whether msg is heard for the first time in a while.
+// allow reports whether msg should be passed on, and if so suppresses it for the rest of the minute.
 func (s *logSink) pass(msg string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

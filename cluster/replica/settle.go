@@ -10,10 +10,10 @@ import (
 // settleBatch is how many entries are written at a time.
 const settleBatch = 64
 
-// Settle writes down a replica in memory that is to go on from a store, under the same
-// identity: its state, its log, its term and its vote. It stops the replica for that, for
-// good. They are durable when it returns; after an error the store must not be used, and
-// Settle can be tried with another one. Close gives the memory back.
+// Settle writes the state, log, term and vote of an in-memory replica to store, so that a new Replica
+// can continue from there under the same identity. It stops this replica permanently; call Close to free
+// its memory. The data is durable when Settle returns nil. After an error, store must not be used, but
+// Settle may be called again with another store.
 func (r *Replica) Settle(store Store) error {
 	if r.cfg.Store != nil || r.closing.Load() {
 		return fmt.Errorf("settle replica of %s: it has a store, or is closed", r.cfg.Group)
@@ -30,7 +30,7 @@ func (r *Replica) Settle(store Store) error {
 	return nil
 }
 
-// ErrParked says that a replica's state can't be trusted.
+// ErrParked means that the replica is parked, so its state cannot be trusted.
 var ErrParked = errors.New("the replica was parked")
 
 func (r *Replica) settleLog(store Store) error {
@@ -66,13 +66,12 @@ func (r *Replica) settleState(store Store) error {
 	}
 	defer view.Release()
 	if at.Index == 0 {
-		return nil // nothing was applied: the log has all
+		return nil // nothing was applied, so the log is complete by itself
 	}
 	return r.cfg.writeSnapshot(store, view, at)
 }
 
-// settleVote writes the term and whom the replica has voted for in it: a vote that
-// is forgotten is given twice.
+// settleVote writes the term and the last vote. A replica that forgot its vote could vote twice in a term.
 func (r *Replica) settleVote(store Store) error {
 	for _, key := range []string{"CurrentTerm", "LastVoteTerm"} {
 		n, err := r.stable.GetUint64([]byte(key))

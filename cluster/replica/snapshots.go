@@ -9,34 +9,33 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// snapshots is a SnapshotStore that stores no data. What raft calls a snapshot
-// is here a mark in the log: the state is in memory already, so taking one
-// writes nothing, and opening one streams the state as it is at that moment,
-// with the index of that moment. Only a snapshot received from elsewhere holds
-// bytes, until the machine has read them.
+// snapshots is the replica's raft.SnapshotStore.
 //
-// With a [Store], taking one writes it there, and so is a received one. What is
-// there is read when the replica starts; what others are sent is the present
-// state all the same.
+// Without a [Store], a local snapshot is only metadata: index, term and configuration. The state is in
+// memory anyway, so taking a snapshot writes nothing. Opening it streams the current state, with the
+// current index. Only a snapshot received from the leader holds bytes, until the machine has read them.
+//
+// With a Store, local and received snapshots are also written to disk. The file is read only to restore
+// the machine, at the start or after receiving it. Followers are still sent the current state.
 type snapshots struct {
 	cfg   *Config
 	fsm   *fsm
-	floor func() uint64      // the state's index: no older snapshot may replace it
+	floor func() uint64      // returns the state's index; no older snapshot may replace the state
 	disk  raft.SnapshotStore // nil: none
-	turn  turn               // held while one is made the newest; comes before mu
+	turn  turn               // held while a snapshot becomes the newest; take it before mu
 
 	mu      sync.Mutex
 	serial  uint64
 	latest  *stored       // nil: none
-	marking chan struct{} // not nil: raft has a mark and did not note it yet; closed by marked
+	marking chan struct{} // not nil while raft has yet to record a local snapshot; closed by recorded
 }
 
-// stored is what List shows.
+// stored describes the newest finished snapshot.
 type stored struct {
 	meta     raft.SnapshotMeta
-	received *spool // nil once read, and for marks
-	unread   bool   // on disk, and the machine has to read it
-	plain    bool   // received, but not sealed
+	received *spool // nil once read, and for local snapshots
+	unread   bool   // the snapshot is on disk and the machine has yet to read it
+	plain    bool   // received unencrypted
 }
 
 func newSnapshots(cfg *Config, fsm *fsm) *snapshots {
@@ -47,7 +46,7 @@ func newSnapshots(cfg *Config, fsm *fsm) *snapshots {
 	return s
 }
 
-// load notes the snapshot that is on disk when the replica starts.
+// load makes the snapshot on disk the newest one, when the replica starts.
 func (s *snapshots) load() error {
 	metas, err := s.disk.List()
 	if err != nil || len(metas) == 0 {
@@ -97,9 +96,8 @@ func (s *snapshots) List() ([]*raft.SnapshotMeta, error) {
 	return []*raft.SnapshotMeta{&meta}, nil
 }
 
-// Open implements raft.SnapshotStore. The first Open of a received snapshot
-// reads what was received; every other one streams the live state, and the
-// meta it returns says which index that is.
+// Open implements raft.SnapshotStore. The first Open of a received or loaded snapshot returns its bytes.
+// Every other Open streams the current state, and returns the metadata of that state.
 func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	s.mu.Lock()
 	if s.latest == nil || s.latest.meta.ID != id {
@@ -127,7 +125,7 @@ func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return &meta, stream, nil
 }
 
-// openReceived reads a received snapshot, opened if it came sealed.
+// openReceived returns a reader for a received snapshot, which decrypts it unless plain is set.
 func (s *snapshots) openReceived(from io.ReadCloser, plain bool, meta raft.SnapshotMeta) *receivedReader {
 	r := &receivedReader{from: from, fsm: s.fsm, meta: meta, floor: s.floor}
 	if !plain && s.cfg.OpenSnapshot != nil {
@@ -138,7 +136,7 @@ func (s *snapshots) openReceived(from io.ReadCloser, plain bool, meta raft.Snaps
 	return r
 }
 
-// openLive streams the present state and puts into meta where it stands.
+// openLive streams the current state, and updates meta to describe it.
 func (s *snapshots) openLive(meta *raft.SnapshotMeta) (io.ReadCloser, error) {
 	view, at, err := s.fsm.live()
 	if err != nil {
@@ -147,8 +145,8 @@ func (s *snapshots) openLive(meta *raft.SnapshotMeta) (io.ReadCloser, error) {
 	meta.Index, meta.Term = at.Index, at.Term
 	meta.Configuration, meta.ConfigurationIndex = at.Configuration, at.ConfigurationIndex
 	sealed := &sealedView{view: view, seal: s.cfg.SealSnapshot, info: s.info(meta, view)}
-	// raft wants the length first. A view doesn't change, so it is written
-	// twice, once to nowhere, rather than kept.
+	// raft needs the length first. A view does not change, so it can be written once just to count
+	// the bytes, instead of being buffered.
 	if meta.Size, err = sealed.size(s.cfg.SnapshotSize); err != nil {
 		view.Release()
 		return nil, err
@@ -168,7 +166,8 @@ func (s *snapshots) info(meta *raft.SnapshotMeta, view View) SnapshotInfo {
 		Index: meta.Index, Term: meta.Term, View: view}
 }
 
-// marked tells that raft has noted the mark it took, or gave up.
+// recorded is called once raft has recorded a local snapshot, or has failed to take it. It unblocks
+// finishReceived.
 func (s *snapshots) marked() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -178,11 +177,11 @@ func (s *snapshots) marked() {
 	}
 }
 
-// liveSnapshot is what the machine hands raft when it takes a snapshot.
+// liveSnapshot is the raft.FSMSnapshot of a local snapshot.
 type liveSnapshot struct{ view View } // nil without a store
 
-// Persist implements raft.FSMSnapshot: it leaves a mark, and writes the view to
-// disk if there is one. raft closes the sink itself.
+// Persist implements raft.FSMSnapshot. It flags the sink as local, and writes the view to it if there is
+// one. raft closes the sink itself.
 func (l liveSnapshot) Persist(to raft.SnapshotSink) error {
 	mark, ok := to.(*sink)
 	if !ok {
@@ -193,7 +192,7 @@ func (l liveSnapshot) Persist(to raft.SnapshotSink) error {
 		return nil
 	}
 	sealed := &sealedView{view: l.view, seal: mark.store.cfg.SealSnapshot, info: mark.store.info(&mark.meta, l.view)}
-	if _, err := sealed.size(mark.store.cfg.SnapshotSize); err != nil { // which notes the length of the payload
+	if _, err := sealed.size(mark.store.cfg.SnapshotSize); err != nil { // size sets info.Payload
 		return err
 	}
 	return sealed.writeTo(mark)
@@ -206,19 +205,19 @@ func (l liveSnapshot) Release() {
 	}
 }
 
-// sink is a snapshot being written; it shows in List after Close only.
+// sink is a snapshot being written. It appears in List only after Close.
 type sink struct {
 	store *snapshots
 	meta  raft.SnapshotMeta
-	live  bool // a mark: the state is in the machine
-	plain bool // not sealed
+	live  bool // taken from this replica's machine, not received
+	plain bool // not encrypted
 	spool spool
 	file  raft.SnapshotSink // on disk; nil without a store
 }
 
 func (k *sink) ID() string { return k.meta.ID }
 
-// errPlainOnDisk refuses to write down what is not sealed.
+// errPlainOnDisk prevents an unencrypted state from being written to disk.
 var errPlainOnDisk = errors.New("a state that is not sealed can't be restored into a group with a store")
 
 func (k *sink) Write(p []byte) (int, error) {
@@ -246,11 +245,10 @@ func (k *sink) Cancel() error {
 
 // Close implements raft.SnapshotSink.
 //
-// raft takes a snapshot beside its main loop and notes its index afterwards,
-// without looking whether a snapshot of a later index was installed meanwhile
-// (raft issue 248). A replica whose index goes back would vote for a leader
-// that lacks what it has acknowledged. So a mark below the newest snapshot is
-// refused, and an installed one waits while raft notes a mark.
+// raft takes a local snapshot outside its main loop and records its index afterwards. It does not check
+// whether a later snapshot was installed in the meantime (raft issue 248). The replica's last index could
+// then decrease, and it could vote for a leader that lacks acknowledged entries. So a local snapshot
+// below the newest one is refused, and a received one waits while raft records a local one.
 func (k *sink) Close() error {
 	if k.live {
 		return k.store.mark(k)
@@ -269,7 +267,7 @@ func (k *sink) finish() error {
 	return nil
 }
 
-// mark notes a snapshot of the machine's own state.
+// finishLocal makes a snapshot of the machine's own state the newest, unless a later one exists.
 func (s *snapshots) mark(k *sink) error {
 	s.turn.take()
 	defer s.turn.leave()
@@ -291,7 +289,7 @@ func (s *snapshots) mark(k *sink) error {
 	return nil
 }
 
-// receive notes a snapshot that came from elsewhere.
+// finishReceived makes a received snapshot the newest. One that is older than the state parks the replica.
 func (s *snapshots) receive(k *sink) error {
 	s.turn.take()
 	defer s.turn.leave()
@@ -301,7 +299,7 @@ func (s *snapshots) receive(k *sink) error {
 		s.turn.take()
 	}
 	if at := s.floor(); k.meta.Index < at {
-		// Taken in, it would have raft empty a log of what this replica acknowledged.
+		// Installing it would make raft delete entries that this replica has acknowledged.
 		err := fmt.Errorf("received snapshot at %d: the state is at %d", k.meta.Index, at)
 		s.fsm.park(err)
 		return errors.Join(err, k.Cancel())
@@ -322,15 +320,15 @@ func (s *snapshots) receive(k *sink) error {
 	return nil
 }
 
-// underWay returns what is closed when raft has noted the mark it took, nil if
-// it took none.
+// pendingRecord returns a channel that is closed once raft has recorded its local snapshot, or nil if
+// none is pending.
 func (s *snapshots) underWay() chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.marking
 }
 
-// close frees a received snapshot nobody read.
+// close frees a received snapshot that was never read.
 func (s *snapshots) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -7,8 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// spool holds a received snapshot off the heap until it is read, and gives the
-// memory back piece by piece while it is.
+// spool holds a received snapshot off the heap. Its memory is freed piece by piece as it is read.
 type spool struct {
 	mapMem   func(int) ([]byte, error)
 	unmapMem func([]byte)
@@ -44,11 +43,11 @@ func (s *spool) free() {
 	s.pieces, s.tail = nil, 0
 }
 
-// receivedReader reads a received snapshot once, opened if it was sealed.
-// Closing it notes in the fsm where the state now stands.
+// receivedReader reads a received snapshot once, decrypting it if necessary. Close tells the fsm the
+// snapshot's index, term and configuration.
 type receivedReader struct {
 	from   io.ReadCloser
-	open   func(sealed io.Reader) (io.Reader, error) // nil: plain
+	open   func(sealed io.Reader) (io.Reader, error) // nil: not encrypted
 	opened io.Reader
 	fsm    *fsm
 	meta   raft.SnapshotMeta
@@ -58,7 +57,7 @@ type receivedReader struct {
 func (r *receivedReader) Read(p []byte) (int, error) {
 	if r.opened == nil {
 		if applied := r.floor(); r.meta.Index < applied {
-			// Readers rely on a state that never goes back.
+			// Readers rely on the state never going back.
 			return 0, fmt.Errorf("snapshot at %d is older than the state, at %d", r.meta.Index, applied)
 		}
 		r.opened = r.from
@@ -79,7 +78,7 @@ func (r *receivedReader) Close() error {
 	return err
 }
 
-// spoolReader reads a spool and frees what it has read.
+// spoolReader reads a spool, and frees each piece after reading it.
 type spoolReader struct {
 	spool *spool
 	at    int // in the first piece

@@ -5,11 +5,11 @@ import (
 	"sync"
 )
 
-// errNotFound is compared by its text in raft.
+// errNotFound must have exactly this text, because raft compares the text.
 var errNotFound = errors.New("not found")
 
-// memStable keeps term and vote in memory. They are lost with the process,
-// and so is the identity they belong to: a new life gets a new one.
+// memStable keeps term and vote in memory. They are lost with the process, which is safe because a
+// replica without a store gets a new identity at each start.
 type memStable struct {
 	mu      sync.Mutex
 	values  map[string][]byte

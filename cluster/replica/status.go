@@ -1,12 +1,12 @@
 package replica
 
-// Status is what an operator sees of a replica.
+// Status describes a replica for operators.
 type Status struct {
 	Group       string
 	Identity    Identity
 	Generation  uint32
 	Leading     bool
-	Leader      Identity // as far as known here; zero if nobody is
+	Leader      Identity // as far as this replica knows; zero if unknown
 	Term        uint64
 	LastIndex   uint64 // newest entry in the log
 	Commit      uint64
@@ -15,10 +15,10 @@ type Status struct {
 	LogMapped   int    // memory of the log: with a store its tail, otherwise all of it and spares
 	LogBudget   int
 	Compactions uint64
-	Parked      string // why, "" if it is in service
+	Parked      string // the reason, or "" if the replica is not parked
 }
 
-// Status returns where the replica stands.
+// Status returns the replica's current status.
 func (r *Replica) Status() Status {
 	used, mapped := r.log.size()
 	progress := r.Progress()

@@ -8,51 +8,51 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Store keeps on disk what a replica must not forget across restarts. Package
-// wal has one. The replica has it for itself from New on, and does not close it.
+// Store keeps a replica's log, term, vote and snapshots on disk. Package wal implements it. From New on
+// the replica must be its only user. The replica does not close it.
 //
-// An error that is syscall.ENOSPC means that nothing was done, and passes. Any
-// other parks the replica, for good if Retired says so.
+// An error that matches syscall.ENOSPC means that nothing was done, and is temporary. Any other error
+// parks the replica. Retired then tells whether its identity can be used again.
 type Store interface {
-	// Replay calls each with every entry that is there, the oldest first. It is
-	// called once, before anything else.
+	// Replay calls each for every stored entry, oldest first. It is called once, before any entry is
+	// read or written.
 	Replay(each func(*raft.Log) error) error
-	// GetLog, StoreLogs and DeleteRange are those of raft.LogStore. GetLog checks what it
-	// reads, and its errors park nobody. The others return when what they did is durable.
+	// GetLog, StoreLogs and DeleteRange are as in raft.LogStore. GetLog verifies the entry, and its
+	// errors do not park the replica. The other two return once their change is durable.
 	GetLog(index uint64, log *raft.Log) error
 	StoreLogs(logs []*raft.Log) error
 	DeleteRange(min, max uint64) error
 	raft.StableStore
 	Snapshots() raft.SnapshotStore
-	// Cut ends the file that is being written, and returns its last index. Forgotten returns
-	// nil once no file holds anything from up to that index.
+	// Cut ends the current log file, and returns its last index. Forgotten returns nil once no file
+	// holds any data from up to that index.
 	Cut() (uint64, error)
 	Forgotten(index uint64) error
-	// Retired returns why the identity must not be used any more, nil if it may.
+	// Retired returns why the identity must not be used any more, or nil if it may be used.
 	Retired() error
-	// Full reports whether the disk has so little room left that nothing should
-	// be written but what makes room or must not wait.
+	// Full reports whether the disk is nearly full. Only urgent writes, and writes that free space,
+	// should be made then.
 	Full() bool
 }
 
 // entryLog is a replica's log: a memLog without a store, and a diskLog with one.
 type entryLog interface {
 	raft.LogStore
-	// term returns the term of an entry, 0 if it is not there.
+	// term returns the term of an entry, or 0 if it is not in the log.
 	term(index uint64) uint64
 	// nextForMachine returns the first index above after, up to last, of an entry that
 	// raft hands to a machine. It returns 0 if there is none in the log.
 	nextForMachine(after, last uint64) uint64
 	// size returns the bytes of all entries, and the bytes of memory that the log holds.
 	size() (used, memory int)
-	// isFull reports whether a snapshot is due. The channel of due gets a token then.
+	// snapshotDue reports whether a snapshot is due. The channel that due returns is signalled then.
 	isFull() bool
 	due() chan struct{}
-	// rest returns how many of the newest entries stay after a snapshot.
+	// retained returns how many of the newest entries are kept after a snapshot.
 	rest() uint64
-	// trim gives back the memory of applied entries that are on disk, except keep bytes.
+	// trim frees the memory of applied entries that are also on disk, except for keep bytes.
 	trim(keep int)
-	// close gives all memory back. Late readers find an empty log.
+	// close frees all memory. Later reads find an empty log.
 	close()
 }
 
@@ -60,7 +60,8 @@ type entryLog interface {
 // never get there.
 func forMachine(t raft.LogType) bool { return t == raft.LogCommand || t == raft.LogConfiguration }
 
-// diskFull makes errLogFull, which parks nobody, of a full disk.
+// diskFull wraps the error of a full disk in errLogFull, which does not park the replica. It returns
+// other errors unchanged.
 func diskFull(err error) error {
 	if errors.Is(err, syscall.ENOSPC) {
 		return fmt.Errorf("%w: %w", errLogFull, err)
@@ -68,8 +69,8 @@ func diskFull(err error) error {
 	return err
 }
 
-// found makes the founder's first entry, as raft.BootstrapCluster does. That
-// one refuses stores where a crash came between term and entry.
+// bootstrap writes the term and the first entry of a new group, as raft.BootstrapCluster does. That
+// function would refuse the stores after a crash between the two writes.
 func found(logs raft.LogStore, stable raft.StableStore, founder raft.Configuration) error {
 	if err := stable.SetUint64([]byte("CurrentTerm"), 1); err != nil {
 		return err
@@ -78,9 +79,8 @@ func found(logs raft.LogStore, stable raft.StableStore, founder raft.Configurati
 		Data: raft.EncodeConfiguration(founder)})
 }
 
-// Retired returns why the identity of this replica must not be used any more,
-// which outlives the process: its log on disk can't be trusted. nil while it
-// may, parked or not.
+// Retired returns an error if the replica's log on disk cannot be trusted, so that its identity must
+// never be used again, even after a restart. A replica can be parked without being retired.
 func (r *Replica) Retired() error {
 	if r.cfg.Store == nil {
 		return nil
@@ -88,12 +88,12 @@ func (r *Replica) Retired() error {
 	return r.cfg.Store.Retired()
 }
 
-// Full reports whether the disk of the store is nearly full, as seen within the
-// last second. A leader then refuses all but what must not wait.
+// Full reports whether the store's disk was nearly full at the last check, which runs once a second.
+// A leader should then propose only urgent entries.
 func (r *Replica) Full() bool { return r.full.Load() }
 
-// watchDisk notes how much room the disk has. The node tells people, once for all its
-// replicas.
+// watchDisk updates the result of Full. It logs only at debug level, because the node warns operators
+// once for all its replicas.
 func (r *Replica) watchDisk() {
 	if r.cfg.Store == nil {
 		return

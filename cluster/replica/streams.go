@@ -24,24 +24,23 @@ var (
 	errCutOff = errors.New("this replica is cut off")
 )
 
-// streams is the Stream of a replica as raft's transport sees it. It knows
-// every open connection: raft's transport neither closes the ones it keeps for
-// later nor waits for the goroutines that serve the others, and it would wait
-// for hours for a peer that stops reading in the middle of a snapshot.
+// streams adapts a [Stream] for raft's transport, and tracks every open connection. The transport does
+// not close its pooled connections, or wait for the goroutines that serve accepted ones. It would also
+// wait for hours for a peer that stops reading in the middle of a snapshot.
 type streams struct {
 	self     string
-	below    Stream // nil: reaches nobody but itself
+	below    Stream // nil: the replica can dial only itself
 	accepted chan net.Conn
 	closing  sync.Once
 	closed   chan struct{}  // stops listen and Accept
-	serving  sync.WaitGroup // listen, and every accepted wire until its handler has ended
+	serving  sync.WaitGroup // listen, and each accepted connection until its handler has ended
 
 	mu    sync.Mutex
-	off   bool          // cut off for good
-	ended chan struct{} // closed then
+	off   bool          // disconnect was called
+	ended chan struct{} // closed by disconnect
 	wires map[*wire]struct{}
 
-	shunned map[string]*time.Timer // address → runs out when it may be dialled again
+	shunned map[string]*time.Timer // by address; the timer fires when it may be dialled again
 }
 
 func newStreams(self string, below Stream) *streams {
@@ -54,7 +53,7 @@ func newStreams(self string, below Stream) *streams {
 	return s
 }
 
-// listen takes what arrives until the stream below is closed.
+// listen accepts connections until the inner stream is closed.
 func (s *streams) listen() {
 	const calm = 50 * time.Millisecond // after a failure to accept
 	for {
@@ -76,7 +75,7 @@ func (s *streams) listen() {
 	}
 }
 
-// hand gives conn to raft's transport, whose handler closes it.
+// deliver passes conn to raft's transport, whose handler closes it.
 func (s *streams) hand(conn net.Conn) {
 	w := s.track(conn, "")
 	if w == nil {
@@ -113,7 +112,7 @@ func (s *streams) Close() (err error) {
 // Addr implements net.Listener: the virtual address.
 func (s *streams) Addr() net.Addr { return virtual(s.self) }
 
-// virtual is a net.Addr that leads nowhere by itself.
+// virtual is a net.Addr for a replica's virtual address, which is not a network address.
 type virtual string
 
 func (virtual) Network() string  { return "cloakroom" }
@@ -140,7 +139,7 @@ func (s *streams) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn
 	return nil, errCutOff
 }
 
-// dialSelf is for the one message a founder sends to itself.
+// dialSelf returns a pipe to this replica, for the one message of [transport.elect].
 func (s *streams) dialSelf() (net.Conn, error) {
 	near, far := net.Pipe()
 	w := s.track(near, s.self)
@@ -152,8 +151,7 @@ func (s *streams) dialSelf() (net.Conn, error) {
 	return w, nil
 }
 
-// track notes an open connection; it closes it and returns nil when the
-// replica is cut off.
+// track registers an open connection. After disconnect, it closes the connection and returns nil.
 func (s *streams) track(conn net.Conn, to string) *wire {
 	w := &wire{Conn: conn, streams: s, to: to}
 	s.mu.Lock()
@@ -169,7 +167,7 @@ func (s *streams) track(conn net.Conn, to string) *wire {
 	return w
 }
 
-// forget drops w from the list.
+// untrack removes w from the open connections.
 func (s *streams) forget(w *wire) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -194,11 +192,11 @@ func (s *streams) dialled(addr raft.ServerAddress) bool {
 	return false
 }
 
-// shunTime is how long a shunned peer is not dialled: long enough for raft to
-// fail a few times, too short for it to miss the leader.
+// blockTime is how long a blocked peer is not dialled. It is long enough for several of raft's requests
+// to fail, and too short for the peer to start an election.
 const shunTime = 200 * time.Millisecond
 
-// shun closes all connections to addr and makes none for a moment.
+// blockPeer closes all connections to addr, and refuses to dial it for blockTime.
 func (s *streams) shun(addr raft.ServerAddress) {
 	s.mu.Lock()
 	s.shunned[string(addr)] = time.NewTimer(shunTime)
@@ -223,12 +221,12 @@ func (s *streams) isShunned(addr string) bool {
 	}
 }
 
-// cutTo closes all connections this replica dialled to addr.
+// disconnectFrom closes all connections that this replica dialled to addr.
 func (s *streams) cutTo(addr raft.ServerAddress) {
 	s.cutAll(func(w *wire) bool { return w.to == string(addr) })
 }
 
-// cut closes every connection, and lets no new one happen.
+// disconnect closes every connection and refuses new ones permanently.
 func (s *streams) cut() {
 	s.mu.Lock()
 	if !s.off {
@@ -239,7 +237,7 @@ func (s *streams) cut() {
 	s.cutAll(func(*wire) bool { return true })
 }
 
-// cutAll cuts the open wires that want holds for.
+// disconnectIf closes the open connections for which want returns true.
 func (s *streams) cutAll(want func(*wire) bool) {
 	s.mu.Lock()
 	var picked []*wire
@@ -254,9 +252,8 @@ func (s *streams) cutAll(want func(*wire) bool) {
 	}
 }
 
-// sweep is called once a second and cuts the connections on which somebody has
-// waited for the whole second and not one byte moved, and those that were not
-// used for long.
+// sweep is called once a second. It closes connections that have been idle for long, and those on which
+// a transfer has moved no byte for the whole second.
 func (s *streams) sweep() {
 	s.cutAll(func(w *wire) bool {
 		stalled, idle := w.look()

@@ -10,34 +10,33 @@ import (
 )
 
 const (
-	// answerTimeout is how long a peer may take to answer anything but a
-	// snapshot. Elections don't wait for it, and a stream on which nothing
-	// moves is cut earlier (streams.sweep).
+	// rpcTimeout is how long a peer may take to respond to any request except a snapshot. Elections do
+	// not wait that long, and streams.sweep closes a stalled connection earlier.
 	answerTimeout = 5 * time.Second
 	// dialTimeout bounds a dial with its handshake.
 	dialTimeout = time.Second
-	// pooled is how many idle connections to one peer are kept. raft takes
-	// 256 KiB for each at either end.
+	// pooled is how many idle connections to one peer are kept. raft allocates 256 KiB at each end of
+	// a connection.
 	pooled = 1
-	// laneWait is how long entries and heartbeats for one peer wait for each
-	// other instead of taking a second connection.
+	// connWait is how long entries and heartbeats for one peer wait for the pooled connection before
+	// they open a second one.
 	laneWait = 100 * time.Millisecond
-	// restAfter is the least time between two snapshots for one peer: one that
-	// rejects all that follows would be sent the whole state without a pause.
+	// snapshotPause is the minimum time between two snapshots sent to one peer. Otherwise a peer that
+	// rejects all entries after a snapshot would be sent the whole state in a tight loop.
 	restAfter = 50 * time.Millisecond
 )
 
-// transport is raft's own, over streams.
+// transport wraps raft's NetworkTransport, which runs over streams.
 type transport struct {
 	*raft.NetworkTransport
 	streams *streams
-	votes   func() // called before a vote is asked for; nil: nobody wants to know
+	votes   func() // if not nil, called before a vote is requested
 	notices notices
 
 	mu    sync.Mutex
-	lanes map[raft.ServerAddress]chan struct{} // hold a token while the one connection is in use
-	rests map[raft.ServerAddress]*time.Timer   // run out when the next snapshot may go there
-	heard map[raft.ServerID]bool               // see answered
+	lanes map[raft.ServerAddress]chan struct{} // each holds a token while the pooled connection is in use
+	rests map[raft.ServerAddress]*time.Timer   // each fires when the peer may be sent its next snapshot
+	heard map[raft.ServerID]bool               // peers that responded; see answered
 }
 
 func newTransport(streams *streams, logger hclog.Logger) *transport {
@@ -45,23 +44,20 @@ func newTransport(streams *streams, logger hclog.Logger) *transport {
 		lanes: make(map[raft.ServerAddress]chan struct{}), rests: make(map[raft.ServerAddress]*time.Timer), heard: make(map[raft.ServerID]bool),
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 			Stream: streams, MaxPool: pooled, Timeout: answerTimeout, Logger: logger,
-			// No pipeline: with one entry in flight there is nothing to
-			// overlap, and it takes two goroutines and a connection.
+			// No pipelining: with one entry in flight there is nothing to overlap, and a pipeline costs
+			// two goroutines and a connection.
 			MaxRPCsInFlight: 1})}
 }
 
-// SetHeartbeatHandler does nothing, so that heartbeats go through the main
-// loop like all else (raft issue 695: handled beside it they break log
-// matching).
+// SetHeartbeatHandler does nothing, so that heartbeats go through raft's main loop like other requests.
+// Handling them concurrently breaks log matching (raft issue 695).
 func (t *transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
-// AppendEntries asks once more when an old connection turned out to be dead:
-// raft itself would wait for a commit timeout, and a vote that is lost costs a
-// whole election timeout. Asking twice for the same is harmless, always.
+// AppendEntries retries once if a pooled connection turns out to be dead. raft itself would wait for a
+// commit timeout, or a whole election timeout after a lost vote. All of raft's requests are idempotent.
 //
-// Heartbeats and entries share a connection while both are quick: the other's
-// main loop answers one after the other anyway. A large batch on a slow line
-// must not hold up heartbeats, so they wait for it only so long.
+// Heartbeats and entries share one connection, since the peer's main loop handles them in sequence
+// anyway. But a large batch on a slow link must not delay heartbeats, so each waits at most connWait.
 func (t *transport) AppendEntries(id raft.ServerID, at raft.ServerAddress,
 	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	lane := t.lane(at)
@@ -87,7 +83,7 @@ func (t *transport) AppendEntries(id raft.ServerID, at raft.ServerAddress,
 	return err
 }
 
-// answered returns who has answered entries or a heartbeat since the last call.
+// answered returns the peers that have responded to entries or a heartbeat since the last call.
 func (t *transport) answered() map[raft.ServerID]bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -107,7 +103,7 @@ func (t *transport) lane(at raft.ServerAddress) chan struct{} {
 	return lane
 }
 
-// InstallSnapshot waits until the last snapshot for that peer is restAfter ago.
+// InstallSnapshot sends a snapshot, no sooner than snapshotPause after the previous one to that peer.
 func (t *transport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress,
 	req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, state io.Reader) error {
 	t.mu.Lock()
@@ -129,11 +125,10 @@ func (t *transport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress,
 	return t.NetworkTransport.InstallSnapshot(id, at, req, resp, state)
 }
 
-// RequestVote asks without a name, so that the other does not look it up in
-// its configuration: one that has not heard yet that the candidate was promoted
-// would refuse it. When the leader dies right after a promotion, that one's
-// vote can be the only one left (a voter grants its vote to whoever asks with a
-// new enough log: Ongaro's thesis, 4.1). Otherwise like AppendEntries.
+// RequestVote omits the candidate's ID, so that the voter does not look it up in its configuration.
+// A voter that has not yet learned of the candidate's promotion would refuse. If the leader dies just
+// after the promotion, the group may need exactly that vote. Raft lets a voter grant its vote to any
+// candidate whose log is new enough (Ongaro's thesis, 4.1). RequestVote retries like AppendEntries.
 func (t *transport) RequestVote(id raft.ServerID, at raft.ServerAddress,
 	req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	if t.votes != nil {
@@ -144,9 +139,8 @@ func (t *transport) RequestVote(id raft.ServerID, at raft.ServerAddress,
 	return t.again(at, func() error { return t.NetworkTransport.RequestVote(id, at, &nameless, resp) })
 }
 
-// RequestPreVote is like RequestVote. Without a name raft refuses here, so a
-// refusal is answered by asking once more in the name of the other itself,
-// which it finds in its configuration.
+// RequestPreVote works around the same problem as RequestVote. raft refuses a pre-vote without an ID.
+// So after a refusal, it asks again with the voter's own ID, which is in the voter's configuration.
 func (t *transport) RequestPreVote(id raft.ServerID, at raft.ServerAddress,
 	req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	err := t.again(at, func() error { return t.NetworkTransport.RequestPreVote(id, at, req, resp) })
@@ -159,7 +153,7 @@ func (t *transport) RequestPreVote(id raft.ServerID, at raft.ServerAddress,
 	return t.again(at, func() error { return t.NetworkTransport.RequestPreVote(id, at, &renamed, resp) })
 }
 
-// TimeoutNow is like AppendEntries.
+// TimeoutNow retries like AppendEntries.
 func (t *transport) TimeoutNow(id raft.ServerID, at raft.ServerAddress,
 	req *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	return t.again(at, func() error { return t.NetworkTransport.TimeoutNow(id, at, req, resp) })
@@ -174,9 +168,8 @@ func (t *transport) again(at raft.ServerAddress, ask func() error) error {
 	return err
 }
 
-// elect has this replica stand for election now instead of after a heartbeat
-// timeout, by the message with which a leader hands over its office. Only
-// right while it is the only voter.
+// elect makes this replica start an election now instead of after a heartbeat timeout. It sends itself
+// TimeoutNow, the message of a leadership transfer. Call it only on a group's only voter.
 func (t *transport) elect(self Identity) error {
 	at := raft.ServerAddress(self.Addr)
 	defer t.streams.cutTo(at)

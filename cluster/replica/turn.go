@@ -10,8 +10,8 @@ import (
 	"cloakroom"
 )
 
-// takeTurn waits until raft owes nobody an answer, and keeps others from
-// asking until endTurn. It fails when the replica is stopped, or with ctx.
+// beginRequest waits until no request to raft is pending, and excludes other requests until endRequest.
+// It fails if the replica stops or ctx ends.
 func (r *Replica) takeTurn(ctx context.Context) error {
 	select {
 	case r.turn <- struct{}{}:
@@ -33,13 +33,13 @@ func (r *Replica) takeTurn(ctx context.Context) error {
 
 func (r *Replica) endTurn() { <-r.turn }
 
-// await waits for the answer to what propose asks raft, and ends the turn that
-// the caller has taken, also when ctx ends first and the caller is told that
-// the outcome is unknown.
+// await calls propose and waits for raft's response. The caller must have called beginRequest; await calls
+// endRequest when the response arrives. If ctx ends first, await returns an unknown outcome, and the
+// request stays pending.
 func (r *Replica) await(ctx context.Context, propose func() raft.IndexFuture) error {
 	answer := make(chan error, 1)
-	// Ends with raft's answer, which Close forces. Close can't have begun to
-	// wait for it: it needs the turn first.
+	// The goroutine ends with raft's response, which Close forces. Close cannot be waiting on
+	// r.running yet, because it has to take inFlight first.
 	r.running.Go(func() {
 		defer r.endTurn()
 		err := propose().Error()
@@ -57,12 +57,12 @@ func (r *Replica) await(ctx context.Context, propose func() raft.IndexFuture) er
 	}
 }
 
-// closeGrace is how long Close lets an entry in flight be finished.
+// closeGrace is how long Close waits for an entry in flight.
 const closeGrace = time.Second
 
-// lastTurn takes the turn for good. When raft's answer does not come, because
-// its followers do not take the entry, the replica is cut off from them: a
-// leader without a quorum steps down after its lease and then answers.
+// drainRequests waits for the pending request, and keeps inFlight permanently. raft may never respond if
+// the followers do not accept the entry. So after closeGrace the replica is disconnected: a leader
+// without a quorum steps down when its lease ends, and then responds.
 func (r *Replica) lastTurn() {
 	timer := time.NewTimer(closeGrace)
 	defer timer.Stop()

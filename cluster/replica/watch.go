@@ -9,16 +9,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// watchEvery is how often a replica looks after itself.
+// watchEvery is the interval of the watchdog.
 const watchEvery = time.Second
 
-// tornLooks is how many looks must find a follower searching for entries it
-// should have, with none stored in between.
+// gapChecks is how many of the watchdog's checks must find that a follower lacks entries, with none
+// stored in between, before the replica is parked.
 const tornLooks = 3
 
-// stuckProbes is how many probes in a row raft must refuse for the sake of a
-// transfer: more than three election timeouts lie between the first and the
-// third.
+// stuckProbes is how many consecutive probes raft must refuse because of a transfer before the replica
+// is parked. More than three election timeouts pass between the first and the third.
 const stuckProbes = 3
 
 var (
@@ -26,8 +25,8 @@ var (
 	errLogTorn       = errors.New("log torn: raft takes entries for stored that are not in the log, and gets no further")
 )
 
-// watch cuts stalled connections and finds what raft never gets out of by
-// itself, until Close.
+// watchdog runs the replica's periodic checks until it halts. It closes stalled connections, and detects
+// the states from which raft never recovers by itself.
 func (r *Replica) watch() {
 	ticker := time.NewTicker(watchEvery)
 	defer ticker.Stop()
@@ -43,7 +42,7 @@ func (r *Replica) watch() {
 		r.log.trim(0) // an idle log keeps nothing for its followers
 		r.watchTransfer()
 		if r.forgetting.Load() && len(r.nudge) == 0 {
-			r.nudge <- struct{}{} // nobody else sends
+			r.nudge <- struct{}{} // cannot block, since this is the only sender
 		}
 		if r.torn.look() {
 			r.remedies.parkTorn(errLogTorn)
@@ -51,9 +50,8 @@ func (r *Replica) watch() {
 	}
 }
 
-// watchTransfer asks again what raft has refused for the sake of a transfer,
-// and parks the replica when it refuses for too long (raft issue 696): its next
-// life is another replica.
+// watchTransfer probes a leader with a barrier if raft last refused a request because of a transfer. If
+// raft keeps refusing (raft issue 696), it parks the replica, which then has to be replaced.
 func (r *Replica) watchTransfer() {
 	if !r.refused.Load() || r.raft.State() != raft.Leader {
 		r.stuck.Store(0)
@@ -62,7 +60,7 @@ func (r *Replica) watchTransfer() {
 	if r.probing.Swap(true) {
 		return
 	}
-	// Ends with raft's answer, which Close forces.
+	// The goroutine ends with raft's response, which Close forces.
 	r.running.Go(func() {
 		defer r.probing.Store(false)
 		if err := r.barrier(); !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
@@ -73,23 +71,22 @@ func (r *Replica) watchTransfer() {
 	})
 }
 
-// torn finds a follower whose log lacks entries that raft believes are in it.
-// After a snapshot was installed, or an append failed half way, raft goes on
-// with the last index of a tail that is gone: it rejects every append that
-// follows, is sent a snapshot again, and so on without end (raft issue 697).
+// gapDetector detects a follower whose log lacks entries that raft believes it has. After installing a
+// snapshot, or after a failed append, raft can keep the last index of entries that are gone. It then
+// rejects every append and is sent snapshots without end (raft issue 697).
 type torn struct {
-	raft   atomic.Pointer[raft.Raft] // nil while it starts
-	misses atomic.Uint64             // entries that should have been there
-	stored atomic.Uint64             // batches of entries that went in
+	raft   atomic.Pointer[raft.Raft] // nil until raft has started
+	misses atomic.Uint64             // reads of entries that should have been in the log
+	stored atomic.Uint64             // batches of entries stored
 
-	// The watch's alone: what it saw last.
+	// Only the watchdog uses these: the counters at its last check.
 	seenMisses, seenStored uint64
 	looks                  int
 }
 
-// missing is asked about an entry that is not in the log. Usually that is an
-// answer like others. But where raft is about to apply the entry it would
-// panic, and the process with it: an error ends its goroutine instead.
+// missing returns the error for a read of an entry that is not in the log, usually raft.ErrLogNotFound.
+// If raft is about to apply the entry, that error would make it panic. missing then returns another
+// error, so that the guard parks the replica and ends the goroutine.
 func (t *torn) missing(index uint64) error {
 	r := t.raft.Load()
 	if r == nil {
@@ -98,13 +95,13 @@ func (t *torn) missing(index uint64) error {
 	if index > r.AppliedIndex() && index <= r.CommitIndex() {
 		return fmt.Errorf("entry %d is committed and not in the log", index)
 	}
-	if index <= r.LastIndex() && r.State() != raft.Leader { // a leader looks for what it has compacted
+	if index <= r.LastIndex() && r.State() != raft.Leader { // a leader also asks for entries that it has compacted
 		t.misses.Add(1)
 	}
 	return raft.ErrLogNotFound
 }
 
-// look is called once a second and reports whether the log is torn for good.
+// poll is called once a second, and reports whether the gap is permanent.
 func (t *torn) look() bool {
 	misses, stored := t.misses.Load(), t.stored.Load()
 	switch {

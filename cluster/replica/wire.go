@@ -10,14 +10,13 @@ import (
 )
 
 const (
-	// idleSweeps is after how many sweeps without traffic a dialled connection
-	// goes: a replica that led once needs none to its former followers.
+	// idleSweeps is after how many sweeps without traffic a dialled connection is closed. A former
+	// leader needs no connections to its former followers.
 	idleSweeps = 10
-	// stride is how much is written in one call, so that progress on a slow line can be seen.
+	// writeChunk limits the bytes of one write, so that sweep can see progress on a slow link.
 	stride = 64 << 10
-	// maxRequest bounds what comes in before an answer goes out, snapshots
-	// apart: raft reads a request onto the heap whole. Two full ones may be on
-	// their way, of MaxAppendEntries entries each.
+	// maxRequest limits the bytes received between two responses, except for snapshots, because raft reads
+	// a whole request onto the heap. It allows for two full requests of MaxAppendEntries entries each.
 	maxRequest = 2 * 64 * (cloakroom.MaxEntryBytes + cloakroom.MaxEntryBytes/2)
 	// snapshotRequest is the first byte of a request to install a snapshot
 	// (raft's net_transport.go, v1.8.0).
@@ -26,27 +25,26 @@ const (
 
 var errLongRequest = errors.New("request is too long")
 
-// wire is one open connection of a replica.
+// trackedConn is an open connection of a replica that can tell whether it has stalled.
 //
-// What must not stall is a write, and on an accepted connection the rest of a
-// request that has begun: raft's main loop itself reads a snapshot, and casts
-// no vote meanwhile. Waiting for the next request is no stall, and an answer
-// may take its time (answerTimeout bounds it).
+// Two operations must make progress: any write, and reading the rest of a request that has begun to
+// arrive. raft reads a snapshot in its main loop, and cannot vote meanwhile. Waiting for the next
+// request is not a stall, and neither is waiting for a response, which rpcTimeout limits.
 type wire struct {
 	net.Conn
 	streams *streams
 	to      string // virtual address dialled; "" if accepted
 
-	// Accepted, and its handler's alone:
-	begun  bool   // bytes of a request came in since the last answer
-	kind   byte   // the first of them
-	length uint64 // how many
+	// Only the handler of an accepted connection uses these.
+	begun  bool   // bytes of a request have arrived since the last response
+	kind   byte   // the request's first byte
+	length uint64 // bytes of the request so far
 
-	ops     atomic.Uint64 // odd while something is under way that must not stall
+	ops     atomic.Uint64 // odd during an operation that must make progress
 	moved   atomic.Uint64 // bytes, both ways
 	reading atomic.Int32
 
-	// The sweeper's alone: what it saw last.
+	// Only sweep uses these: the counters at its last check.
 	seenOps, seenMoved uint64
 	still              int // sweeps without traffic
 
@@ -110,7 +108,7 @@ func (w *wire) Close() error {
 	return nil
 }
 
-// cut closes the connection under whoever uses it.
+// disconnect closes the underlying connection, even while it is in use.
 func (w *wire) cut() {
 	w.cutting.Do(func() {
 		w.Conn.Close()
@@ -118,8 +116,8 @@ func (w *wire) cut() {
 	})
 }
 
-// look is called by each sweep and reports whether the connection has stalled
-// since the last, or was idle for long.
+// poll is called by each sweep. It reports whether the connection has stalled since the last call, and
+// whether it has been idle for more than idleSweeps.
 func (w *wire) look() (stalled, idle bool) {
 	ops, moved := w.ops.Load(), w.moved.Load()
 	stalled = ops%2 == 1 && ops == w.seenOps && moved == w.seenMoved
@@ -129,6 +127,6 @@ func (w *wire) look() (stalled, idle bool) {
 		w.still = 0
 	}
 	w.seenOps, w.seenMoved = ops, moved
-	// One that waits for the answer to a snapshot is not idle.
+	// A connection that waits for the response to a snapshot is not idle.
 	return stalled, w.to != "" && w.still > idleSweeps && w.reading.Load() == 0
 }

@@ -10,42 +10,41 @@ import (
 	"cloakroom/cluster/disk"
 )
 
-// failed decides what an error of the disk means, and returns it. A write that found no
-// room, or a disk that is read-only, has done nothing, and the next one may succeed: the
-// error is syscall.ENOSPC then. After any other one nobody knows what is on the disk. All
-// that was acknowledged is, and [Open] finds out about the rest and writes it again. So
-// the store takes nothing more until it is opened anew.
+// failed classifies a disk error and returns the error for the caller.
+//
+// If the disk is full or read-only, the write has done nothing and the next one may succeed. The result
+// then matches syscall.ENOSPC. After any other error, the state of unacknowledged data on disk is unknown.
+// The store then refuses all writes until it is opened again, since [Open] checks and rewrites that data.
 func (s *Store) failed(what string, err error) error {
 	var sync *unsynced
 	if noRoom(err) && !errors.As(err, &sync) {
 		return fmt.Errorf("%s: %w", what, &refusal{err})
 	}
-	reason := fmt.Errorf("%s: %s", what, err.Error()) // not wrapped: something may have been done
+	reason := fmt.Errorf("%s: %s", what, err.Error()) // not wrapped, so that it cannot match ENOSPC
 	s.paused.CompareAndSwap(nil, &reason)
 	return *s.paused.Load()
 }
 
-// noRoom reports whether an error says that nothing can be written now: the disk is full,
-// nothing is left for this user, or it is read-only.
+// noSpace reports whether err means that the disk is full, over quota or read-only.
 func noRoom(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || errors.Is(err, syscall.EROFS)
 }
 
-// refusal is an error of a disk that has done nothing: syscall.ENOSPC, in its own words.
+// noSpaceError wraps the error of a write that has done nothing, so that it matches syscall.ENOSPC.
 type refusal struct{ err error }
 
 func (r *refusal) Error() string        { return r.err.Error() }
 func (r *refusal) Unwrap() error        { return r.err }
 func (r *refusal) Is(target error) bool { return target == syscall.ENOSPC }
 
-// unsynced is an error of an fsync.
+// syncError wraps an error from fsync.
 type unsynced struct{ err error }
 
 func (u *unsynced) Error() string { return "not durable: " + u.err.Error() }
 func (u *unsynced) Unwrap() error { return u.err }
 
-// synced makes what was written to f durable. A file that means nothing before it is
-// renamed needs no more than its own Sync: it is removed if that fails.
+// syncFile syncs f, and returns a failure as a syncError, which stops the store. A temporary file
+// calls Sync directly instead, since it is simply removed after a failure.
 func synced(f disk.File) error {
 	if err := f.Sync(); err != nil {
 		return &unsynced{err}
@@ -53,7 +52,7 @@ func synced(f disk.File) error {
 	return nil
 }
 
-// syncedDir makes the names in a folder durable.
+// syncDir syncs the names in a folder, and returns a failure as a syncError.
 func syncedDir(fsys disk.FS, dir string) error {
 	if err := fsys.SyncDir(dir); err != nil {
 		return &unsynced{err}
@@ -61,14 +60,14 @@ func syncedDir(fsys disk.FS, dir string) error {
 	return nil
 }
 
-// unreadable makes damage of an error of the disk if a file in the folder can't be read
-// although the disk works: it takes another file and gives it back. While it does not, the
-// folder may well be sound, and is looked at again later.
+// classifyReadError turns an EIO into [ErrDamaged] if one of the replica's files cannot be read although
+// the disk works, meaning that a probe file can be written and read back. If the disk does not work, the
+// folder may well be intact. err is then returned unchanged, so that the caller tries again later.
 func unreadable(fsys disk.FS, dir string, err error) error {
 	if !errors.Is(err, syscall.EIO) || errors.Is(err, ErrDamaged) {
 		return err
 	}
-	probe := filepath.Join(dir, "probe"+disk.TempSuffix) // which the next Open removes
+	probe := filepath.Join(dir, "probe"+disk.TempSuffix) // the next Open removes a leftover probe
 	works := func() bool {
 		return disk.Replace(fsys, probe, []byte("probe")) == nil && readable(fsys, probe) == nil && fsys.Remove(probe) == nil
 	}

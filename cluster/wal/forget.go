@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// Cut ends the segment that is being written, and returns the last index before the next
-// one. Whole files go at the front, so entries up to there can now go to the last byte.
+// Cut ends the current segment and returns the log's last index. Only whole segments are deleted, so
+// this lets a later DeleteRange remove every byte of the entries up to that index.
 func (s *Store) Cut() (uint64, error) {
 	l := s.log
 	l.turn <- struct{}{}
@@ -21,8 +21,8 @@ func (s *Store) Cut() (uint64, error) {
 	return last, l.roll(last+1, true, nil)
 }
 
-// Forgotten returns nil if no file holds an entry up to index, or a state from before it.
-// It first removes what the disk did not give up earlier.
+// Forgotten returns nil if no file holds an entry up to index, or a snapshot from before index. It first
+// retries the removal of files that could not be removed earlier.
 func (s *Store) Forgotten(index uint64) error {
 	l, k := s.log, s.snaps
 	l.turn <- struct{}{}

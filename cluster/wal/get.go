@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// location is where the record of an entry stands.
+// location is the segment and byte range of an entry's record.
 type location struct {
 	segment  *segment
 	from, to uint32

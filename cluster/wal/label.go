@@ -15,12 +15,12 @@ import (
 	"cloakroom/cluster/disk"
 )
 
-// The files of a folder beside the segments and the snapshots.
+// The names of a folder's files, other than segments and snapshots.
 const (
-	labelName   = "identity.json" // whose folder it is; without it there is no replica
+	labelName   = "identity.json" // names the replica; a folder without it holds no replica
 	termName    = "term"
 	markName    = "mark"
-	retiredName = "retired" // why the identity must not be used; there is none unless it was retired
+	retiredName = "retired" // exists only if the identity is retired, and holds the reason
 )
 
 const (
@@ -28,18 +28,18 @@ const (
 	formatSigned = 2 // all checksums in the folder are signed, this file's too
 )
 
-// label is the content of identity.json: one line of JSON and one with the hex
-// SHA-256 of the first.
+// label is the content of identity.json. The file has one line of JSON, and one line with the SHA-256 of
+// the first in hex.
 type label struct {
 	Format int `json:"format"`
 	Identity
-	Boot uint64 `json:"boot"` // the latest that opened the folder
+	Boot uint64 `json:"boot"` // the latest boot that opened the folder
 }
 
 func encodeLabel(l label, sign Signer) []byte {
 	line, err := json.Marshal(l)
 	if err != nil {
-		panic(err) // strings and numbers
+		panic(err) // strings and numbers always marshal
 	}
 	if l.Format == format {
 		sign = nil
@@ -48,8 +48,7 @@ func encodeLabel(l label, sign Signer) []byte {
 	return fmt.Appendf(line, "\n%x\n", sum)
 }
 
-// decodeLabel reads what encodeLabel wrote. Without a Signer the checksum of a signed
-// one is not looked at.
+// decodeLabel is the inverse of encodeLabel. If sign is nil, the checksum of a signed label is not checked.
 func decodeLabel(data []byte, sign Signer) (label, error) {
 	var l label
 	line, rest, _ := bytes.Cut(data, []byte("\n"))
@@ -62,7 +61,7 @@ func decodeLabel(data []byte, sign Signer) (label, error) {
 	}
 	again, err := json.Marshal(l)
 	if err != nil {
-		panic(err) // strings and numbers
+		panic(err) // strings and numbers always marshal
 	}
 	known := l.Format == format || l.Format == formatSigned
 	switch {
@@ -93,8 +92,8 @@ func writeLabel(fsys disk.FS, dir string, l label, sign Signer) error {
 	return disk.Replace(fsys, filepath.Join(dir, labelName), encodeLabel(l, sign))
 }
 
-// admit refuses a folder of another replica, and one that is older or newer
-// than the node it is in.
+// validate rejects a folder that lacks required signatures, belongs to another replica, or has a boot
+// number that is older or newer than the node expects.
 func (l *label) admit(cfg *Config) error {
 	if cfg.Signed && l.Format != formatSigned {
 		return errUnsigned
@@ -111,9 +110,9 @@ func (l *label) admit(cfg *Config) error {
 	return nil
 }
 
-// Look returns whose folder it is and the latest boot that opened it, without
-// opening it. It returns [ErrNone] or [ErrDamaged] as they say. What it returns of a
-// signed folder is to be believed only once Open has returned.
+// Look returns the identity in a folder and the latest boot that opened it, without opening the store.
+// It returns [ErrNone] if the folder holds no replica, and [ErrDamaged] if the identity is unreadable or
+// retired. Look checks no signature, so trust its result for a signed folder only once Open has succeeded.
 func Look(fsys disk.FS, dir string) (Identity, uint64, error) {
 	l, err := readLabel(fsys, dir, nil)
 	if err == nil {
@@ -125,7 +124,7 @@ func Look(fsys disk.FS, dir string) (Identity, uint64, error) {
 	return l.Identity, l.Boot, nil
 }
 
-// create makes all files, the identity's last.
+// create creates the folder and its files, identity.json last.
 func create(cfg *Config) error {
 	if _, err := readLabel(cfg.FS, cfg.Dir, cfg.Sign); !errors.Is(err, ErrNone) {
 		if err == nil {
@@ -154,7 +153,7 @@ func create(cfg *Config) error {
 	return cfg.FS.SyncDir(filepath.Dir(cfg.Dir))
 }
 
-// notRetired refuses a folder whose identity was retired.
+// checkNotRetired returns [ErrDamaged] if the folder's identity is retired.
 func notRetired(fsys disk.FS, dir string) error {
 	reason, err := fsys.ReadFile(filepath.Join(dir, retiredName))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -166,8 +165,8 @@ func notRetired(fsys disk.FS, dir string) error {
 	return fmt.Errorf("%w: retired: %s", ErrDamaged, bytes.TrimSpace(reason))
 }
 
-// Remove removes the folder of a replica for good. Its label goes first: what a crash
-// leaves of the rest is no replica.
+// Remove permanently removes a replica's folder. It removes identity.json first, so that the files left
+// by a crash do not count as a replica.
 func Remove(fsys disk.FS, dir string) error {
 	failed := func(err error) error { return fmt.Errorf("remove %s: %w", dir, err) }
 	if _, err := fsys.Stat(dir); errors.Is(err, fs.ErrNotExist) {
@@ -188,8 +187,8 @@ func Remove(fsys disk.FS, dir string) error {
 	return nil
 }
 
-// Stamp notes a boot in the folder of a replica, as Open does, without opening it. So
-// the folders of a node can all be known to have seen a start before any is used.
+// Stamp records a boot number in a replica's folder, as Open does, without opening the store. That lets a
+// node record its start in all its folders before it uses any of them.
 func Stamp(fsys disk.FS, dir string, boot uint64, sign Signer) error {
 	l, err := readLabel(fsys, dir, sign)
 	if err == nil && l.Boot < boot {
@@ -202,8 +201,7 @@ func Stamp(fsys disk.FS, dir string, boot uint64, sign Signer) error {
 	return nil
 }
 
-// Retire notes in the folder of a replica that its identity must not be used any
-// more. Nothing else in it is touched.
+// Retire records in a replica's folder that its identity must not be used any more. It changes no other file.
 func Retire(fsys disk.FS, dir string, reason error) error {
 	if err := noteRetired(fsys, dir, reason); err != nil {
 		return fmt.Errorf("retire %s: %w", dir, err)
@@ -215,7 +213,7 @@ func noteRetired(fsys disk.FS, dir string, reason error) error {
 	return disk.Replace(fsys, filepath.Join(dir, retiredName), []byte(reason.Error()+"\n"))
 }
 
-// dropTemps removes what a crash left half written.
+// removeTemps removes the temporary files that a crash left behind.
 func dropTemps(fsys disk.FS, dir string) error {
 	entries, err := ownFiles(fsys, dir)
 	if err != nil {
@@ -231,20 +229,19 @@ func dropTemps(fsys disk.FS, dir string) error {
 	return nil
 }
 
-// asideKept is how many folders set aside are kept for whoever wants to know
-// what happened. A node that founds anew sets three aside in one folder.
+// asideKept is how many set-aside folders are kept for later diagnosis. A node that founds a new cluster
+// sets three aside in one parent folder.
 const asideKept = 3
 
-// AsideMark is in the name of a folder that was set aside, before the boot.
+// AsideMark precedes the boot number in the name of a folder that was set aside.
 const AsideMark = ".aside-"
 
 // asideAt returns the boot in which a folder was set aside.
 func asideAt(name string) string { return name[strings.LastIndex(name, AsideMark)+len(AsideMark):] }
 
-// SetAside takes the folder of a retired identity out of the way: it is renamed
-// to dir + ".aside-" + boot, and older ones beside it are removed, whatever they
-// were called before: each identity has a folder of its own. Nothing reads it
-// again. A folder that is not there is no error.
+// SetAside renames the folder of a retired identity to dir + ".aside-" + boot. The folder is never read
+// again. Only the newest three set-aside folders in the parent are kept, whatever their original names,
+// since each identity has a folder name of its own. It is not an error if dir does not exist.
 func SetAside(fsys disk.FS, dir string, boot uint64) error {
 	failed := func(err error) error { return fmt.Errorf("set %s aside: %w", dir, err) }
 	parent := filepath.Dir(dir)
@@ -252,7 +249,7 @@ func SetAside(fsys disk.FS, dir string, boot uint64) error {
 	if _, err := fsys.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if err := fsys.RemoveAll(filepath.Join(parent, to)); err != nil { // twice within one boot
+	if err := fsys.RemoveAll(filepath.Join(parent, to)); err != nil { // it exists if dir was already set aside in this boot
 		return failed(err)
 	}
 	if err := fsys.Rename(dir, filepath.Join(parent, to)); err != nil {
@@ -274,7 +271,7 @@ func SetAside(fsys disk.FS, dir string, boot uint64) error {
 	slices.SortFunc(aside, func(a, b string) int { return strings.Compare(asideAt(a), asideAt(b)) })
 	aside = append(aside, to)
 	for _, name := range aside[:max(0, len(aside)-asideKept)] {
-		remove := fsys.RemoveAll // a file or a tree of an unfinished founding
+		remove := fsys.RemoveAll // for a file or tree left by an unfinished founding
 		if IsFolderName(name) {
 			remove = func(dir string) error { return removeFolder(fsys, dir) }
 		}

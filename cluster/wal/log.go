@@ -10,19 +10,19 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// log is the entries on disk. Open reads all of them, and GetLog single ones.
+// log holds the entries on disk. Open reads all of them, and GetLog reads single ones.
 type log struct {
 	store *Store
-	turn  chan struct{} // held while the log is written; comes before mu
+	turn  chan struct{} // held while the log is written; take it before mu
 
-	// Of who has the turn.
-	left      []string // files that count no more, in the order in which they are to go
+	// Guarded by writeMu.
+	left      []string // files that are still to be removed, in this order
 	number    uint64   // of the newest segment
 	recovered []record // until Replay
-	buffer    []byte   // empty; room for the records of one write
+	buffer    []byte   // always empty; its capacity is reused for the records of a write
 
 	mu    sync.Mutex
-	live  []*segment // ascending, each counts below the base of the next; changed under turn too
+	live  []*segment // ascending; each is valid below the base of the next; its writers also hold writeMu
 	first uint64
 	runs  []position // where each term begins, ascending; empty if the log is
 	last  uint64
@@ -31,7 +31,7 @@ type log struct {
 // keptBuffer bounds log.buffer. The entries of an import fit.
 const keptBuffer = 256 << 10
 
-// span returns the first and the last index, 0 and 0 if there is none.
+// span returns the first and the last index, or 0 and 0 for an empty log.
 func (l *log) span() (first, last uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -41,7 +41,7 @@ func (l *log) span() (first, last uint64) {
 	return l.first, l.last
 }
 
-// term returns the term of an entry that is there.
+// term returns the term of an entry, which must be in the log.
 func (l *log) term(index uint64) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -54,7 +54,7 @@ func (l *log) term(index uint64) uint64 {
 	return term
 }
 
-// grown notes an entry behind the last.
+// noteAppended records in memory that an entry was appended.
 func (l *log) grown(at position) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -67,7 +67,7 @@ func (l *log) grown(at position) {
 	l.last = at.index
 }
 
-// cut notes that all from index on is gone.
+// noteDeletedFrom records in memory that the entries from index on were deleted.
 func (l *log) cut(index uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -75,7 +75,7 @@ func (l *log) cut(index uint64) {
 	l.last = index - 1
 }
 
-// shed notes that all below index is gone.
+// noteDeletedBelow records in memory that the entries below index were deleted.
 func (l *log) shed(index uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -85,9 +85,9 @@ func (l *log) shed(index uint64) {
 	}
 }
 
-// StoreLogs makes entries durable. Their indexes follow each other and the last
-// one; an empty log may begin anywhere. An error that is syscall.ENOSPC means
-// that nothing was stored; after any other the store must be opened again.
+// StoreLogs appends entries and returns once they are durable. Their indexes must be consecutive and
+// follow the last one; an empty log may begin at any index. An error that matches syscall.ENOSPC means
+// that nothing was stored. After any other disk error the store must be opened again.
 func (s *Store) StoreLogs(logs []*raft.Log) error {
 	if len(logs) == 0 {
 		return nil
@@ -115,8 +115,8 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 	return nil
 }
 
-// append writes entries into the last segment, or a new one if they don't fit.
-// keep says that there are others before them.
+// append writes entries to the last segment, or to a new one if they do not fit. keep is true unless the
+// log is empty.
 func (l *log) append(logs []*raft.Log, keep bool) error {
 	size := 0
 	for _, entry := range logs {
@@ -130,12 +130,12 @@ func (l *log) append(logs []*raft.Log, keep bool) error {
 	if cap(records) <= keptBuffer {
 		l.buffer = records
 	}
-	defer clear(records[:size]) // an idle log must not keep what is erased later
+	defer clear(records[:size]) // an idle log must not keep data in memory that is erased later
 	for _, entry := range logs {
 		records = tail.appendRecord(records, entry, logs[0].Index)
 	}
 	if _, err := tail.f.WriteAt(records, int64(tail.used())); err != nil {
-		// Whatever stands there now, nothing is written behind it.
+		// The segment may now end in a partial record, so close it: the next write starts a new one.
 		return errors.Join(l.store.failed("store logs", err), tail.shut())
 	}
 	if err := synced(tail.f); err != nil {
@@ -149,8 +149,9 @@ func (l *log) append(logs []*raft.Log, keep bool) error {
 	return nil
 }
 
-// roll begins a new segment. What the others hold from its base on counts no
-// more, and without keep nothing of them does: their files go.
+// roll starts a new segment at index base, with logs as its first entries. It overrides the entries of
+// earlier segments from base on, or all their entries if keep is false. Segments that are overridden
+// completely are removed.
 func (l *log) roll(base uint64, keep bool, logs []*raft.Log) error {
 	next := &segment{number: l.number + 1, base: base, keep: keep, sign: l.store.signer()}
 	if err := next.make(l.store.cfg.FS, l.store.cfg.Dir, l.store.self, l.store.cfg.SegmentSize, logs); err != nil {
@@ -168,13 +169,12 @@ func (l *log) roll(base uint64, keep bool, logs []*raft.Log) error {
 	if n := len(l.live); n > 1 {
 		l.live[n-2].shut() //nolint:errcheck // all in it is durable
 	}
-	// The newest goes first: one that is left over after a crash must not find
-	// the one it goes on from missing.
+	// Remove the newest first. A segment that a crash leaves behind must still have its predecessor.
 	l.remove(dead)
 	return nil
 }
 
-// shut closes the file of a segment that nothing is written to any more.
+// closeFile closes the file of a segment that is no longer written to.
 func (g *segment) shut() error {
 	if g.f == nil {
 		return nil
@@ -184,7 +184,7 @@ func (g *segment) shut() error {
 	return f.Close()
 }
 
-// remove removes files of segments that count no more, after those that are left over.
+// remove removes the files of obsolete segments, after those whose removal failed earlier.
 func (l *log) remove(dead []*segment) {
 	for _, g := range dead {
 		g.shut() //nolint:errcheck // nothing in it counts
@@ -193,9 +193,9 @@ func (l *log) remove(dead []*segment) {
 	l.left = l.store.remove(l.left)
 }
 
-// remove removes files that count no more, one durably gone before the next, and returns
-// those that the disk does not give up now: on some it takes room to remove a file. They
-// do no harm, and go before the next ones, so that what is there is always a log.
+// remove removes obsolete files in order, each durably before the next. It stops at the first failure
+// and returns the remaining names; some file systems need free space to remove a file. Those files do no
+// harm. The caller must retry them before any others, so that the files on disk always form a valid log.
 func (s *Store) remove(names []string) (left []string) {
 	for i, name := range names {
 		if err := s.cfg.FS.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) || s.cfg.FS.SyncDir(s.cfg.Dir) != nil {
@@ -205,9 +205,8 @@ func (s *Store) remove(names []string) (left []string) {
 	return nil
 }
 
-// DeleteRange removes entries at either end of the log; raft asks for no other.
-// What goes at the front may still be there after a restart, which does no
-// harm: the snapshot reaches further.
+// DeleteRange removes entries at either end of the log; raft asks for no other range. Entries deleted at
+// the front may reappear after a restart, which is harmless because the snapshot covers them.
 func (s *Store) DeleteRange(from, to uint64) error {
 	l := s.log
 	l.turn <- struct{}{}
@@ -230,7 +229,7 @@ func (s *Store) DeleteRange(from, to uint64) error {
 	return fmt.Errorf("delete logs %d to %d: not at an end", from, to)
 }
 
-// reset empties the log. The mark falls back to the snapshot, first.
+// reset empties the log. It first lowers the mark to the snapshot's position.
 func (l *log) reset() error {
 	_, last := l.span()
 	of := l.store.snaps.newest()
@@ -246,8 +245,8 @@ func (l *log) reset() error {
 	return nil
 }
 
-// deleteBack drops every entry from index on. The mark is lowered first: a
-// crash in between leaves a log that is longer than it, which is no damage.
+// deleteBack drops every entry from index on. It lowers the mark first, because a log that extends beyond
+// the mark after a crash is valid, while a shorter one is damaged.
 func (l *log) deleteBack(index uint64) error {
 	if err := l.store.mark.lower(position{index - 1, l.term(index - 1)}); err != nil {
 		return err
@@ -259,8 +258,7 @@ func (l *log) deleteBack(index uint64) error {
 	return nil
 }
 
-// deleteFront drops every entry up to index, and the segments that hold no
-// other.
+// deleteFront drops every entry up to index, and removes the segments that hold no later entry.
 func (l *log) deleteFront(index uint64) {
 	l.shed(index + 1)
 	l.mu.Lock()
@@ -271,11 +269,11 @@ func (l *log) deleteFront(index uint64) {
 	dead := l.live[:n]
 	l.live = slices.Clone(l.live[n:])
 	l.mu.Unlock()
-	l.remove(dead) // the oldest first: what is left is an end
+	l.remove(dead) // oldest first, so that a crash leaves no gap
 }
 
-// Replay calls each with every entry that was there when the store was opened,
-// the oldest first. It may be called once, before anything is written.
+// Replay calls each for every entry that was in the log when the store was opened, oldest first. It may
+// be called once, before anything is written.
 func (s *Store) Replay(each func(*raft.Log) error) error {
 	entries := s.log.recovered
 	s.log.recovered = nil

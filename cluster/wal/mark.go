@@ -9,26 +9,26 @@ import (
 	"time"
 )
 
-// position is an entry's place.
+// position is the index and term of an entry.
 type position struct{ index, term uint64 }
 
 func (p position) encode() []byte {
 	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, p.index), p.term)
 }
 
-// marker keeps the mark: how far the log is known to be durable, in a file of
-// its own. A log that ends before it has lost something. The value of its slots
-// is an index and a term, 8 bytes each, little endian.
+// marker maintains the mark: the position up to which the log is known to be durable. The mark has a
+// file of its own, and a log that ends before the mark has lost entries. The value in the file is an
+// index and a term, 8 bytes each, little endian.
 //
-// It follows the log within a second, since writes must not wait for two fsyncs, nor
-// the disk do twice the work: what is not marked yet was durable all the same. Before
-// the log is cut back it is lowered first.
+// The mark trails the log by about a second, so that a write neither waits for two fsyncs nor doubles
+// the disk's work. Entries beyond the mark are durable all the same. The mark is lowered before the log
+// is truncated.
 type marker struct {
 	store *Store
 	file  *slots
 
-	turn    chan struct{} // held while the file is written; comes before mu
-	kick    chan struct{} // a token: want has changed
+	turn    chan struct{} // held while the file is written; take it before mu
+	kick    chan struct{} // signalled when want has changed
 	halted  chan struct{}
 	once    sync.Once
 	running sync.WaitGroup
@@ -44,8 +44,8 @@ func openMark(s *Store) (*marker, error) {
 		return nil, err
 	}
 	m := &marker{store: s, file: file, written: at, turn: make(chan struct{}, 1), kick: make(chan struct{}, 1), halted: make(chan struct{})}
-	// After an fsync that failed, what was read is in memory only, and the disk may
-	// have a mark that the log does not reach any more.
+	// Write the mark again. After a failed fsync, the value just read may be only in the page cache,
+	// and the disk may hold a mark that the log no longer reaches.
 	if file.serial > 1 {
 		if err := file.put(at.encode()); err != nil {
 			return nil, errors.Join(s.failed("write mark", err), file.close())
@@ -56,8 +56,8 @@ func openMark(s *Store) (*marker, error) {
 	return m, nil
 }
 
-// missing makes damage of a file that is not there: all are made before the
-// identity's.
+// missingAsDamage turns fs.ErrNotExist into [ErrDamaged]. The files of term and mark are created before
+// identity.json, so they must exist.
 func missing(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%w: %w", ErrDamaged, err)
@@ -65,10 +65,10 @@ func missing(err error) error {
 	return err
 }
 
-// markPause lies between the end of a write and the mark for it.
+// markPause is the delay between a write to the log and the update of the mark.
 const markPause = time.Second
 
-// follow writes the mark after the log.
+// flushLoop writes the mark markPause after it was raised, until halt is called.
 func (m *marker) follow() {
 	pause := time.NewTimer(markPause)
 	defer pause.Stop()
@@ -88,7 +88,7 @@ func (m *marker) follow() {
 	}
 }
 
-// raise notes that the log is durable up to at. It waits for nothing.
+// raise records that the log is durable up to at. It does not block; flushLoop writes the mark later.
 func (m *marker) raise(at position) {
 	m.mu.Lock()
 	m.want = at
@@ -99,7 +99,7 @@ func (m *marker) raise(at position) {
 	}
 }
 
-// set puts the mark to at, durable when it returns.
+// set moves the mark to at, and returns once that is durable.
 func (m *marker) set(at position) error {
 	m.mu.Lock()
 	m.want = at
@@ -107,7 +107,7 @@ func (m *marker) set(at position) error {
 	return m.flush()
 }
 
-// lower is set for a mark that stands above at.
+// lower calls set if the mark is above at, on disk or in memory.
 func (m *marker) lower(at position) error {
 	m.mu.Lock()
 	below := max(m.want.index, m.written.index) <= at.index
@@ -118,7 +118,7 @@ func (m *marker) lower(at position) error {
 	return m.set(at)
 }
 
-// flush writes what is wanted, and returns when that is durable.
+// flush writes want to disk if it has changed, and returns once it is durable.
 func (m *marker) flush() error {
 	m.turn <- struct{}{}
 	defer func() { <-m.turn }()
@@ -147,7 +147,7 @@ func (m *marker) at() position {
 	return m.written
 }
 
-// halt ends follow and waits for it.
+// halt ends flushLoop and waits for it.
 func (m *marker) halt() {
 	m.once.Do(func() { close(m.halted) })
 	m.running.Wait()

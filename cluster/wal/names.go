@@ -11,8 +11,8 @@ import (
 	"cloakroom/cluster/disk"
 )
 
-// People and tools leave other files among the logs, such as .keep or lost+found. The names
-// tell them apart, and nothing with another name is opened, changed or removed.
+// People and tools leave other files among the logs, such as .keep or lost+found. The patterns below
+// match the names that this package uses. A file with any other name is never opened, changed or removed.
 
 const asidePattern = `\.aside-(\d{20}|new)`
 
@@ -22,7 +22,7 @@ var (
 	fileName   = regexp.MustCompile(`^(identity\.json|term|mark|retired|probe|[0-9a-f]{16}\.seg|[0-9a-f]{16}-[0-9a-f]{16}-[0-9a-f]{8,16}\.snap)(\.tmp)*$`)
 )
 
-// IsFolderName reports whether the cluster gives that name to the folder of a replica.
+// IsFolderName reports whether name has the form of a replica's folder, set aside or not.
 func IsFolderName(name string) bool { return folderName.MatchString(name) }
 
 // IsFileName reports whether a replica's folder can have a file of that name.
@@ -34,7 +34,7 @@ func Folders(fsys disk.FS, parent string) ([]fs.DirEntry, error) {
 	return slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return e.Type().IsRegular() || !IsFolderName(e.Name()) }), err
 }
 
-// ownFiles returns the files in a replica's folder that are the replica's.
+// ownFiles returns the files in a replica's folder whose names satisfy [IsFileName].
 func ownFiles(fsys disk.FS, dir string) ([]fs.DirEntry, error) {
 	entries, err := fsys.ReadDir(dir)
 	return slices.DeleteFunc(entries, isStray), err
@@ -42,8 +42,8 @@ func ownFiles(fsys disk.FS, dir string) ([]fs.DirEntry, error) {
 
 func isStray(e fs.DirEntry) bool { return !IsFileName(e.Name()) }
 
-// removeFolder removes a replica's folder. If other files are in it, it removes only the replica's,
-// and gives the folder a name that no replica has.
+// removeFolder removes a replica's folder. If the folder also holds foreign files, it removes only the
+// replica's files, and renames the folder so that it no longer looks like a replica's.
 func removeFolder(fsys disk.FS, dir string) error {
 	entries, err := fsys.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

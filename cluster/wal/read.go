@@ -12,8 +12,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Whose returns whose folder it is, also if the identity was retired. It is to be believed
-// only once [Read] has returned.
+// Whose returns the identity in a folder, even a retired one. It checks no signature, so trust the result
+// only once [Read] has succeeded.
 func Whose(fsys disk.FS, dir string) (Identity, error) {
 	l, err := readLabel(fsys, dir, nil)
 	return l.Identity, err
@@ -28,10 +28,12 @@ func Signed(cfg Config) error {
 	return err
 }
 
-// Read gives what a folder holds to whoever wants its content and not its identity, and
-// writes nothing: the newest snapshot goes to CheckSnapshot, and every command behind it to
-// Check, committed or not. It returns the last entry. The folder may be an old copy or
-// retired; all else is checked as by [Open]. After an error nothing of it may be used.
+// Read reads a folder's content for recovery, without using its identity or writing anything. It passes
+// the newest snapshot to cfg.CheckSnapshot, and every later command, committed or not, to cfg.Check. It
+// returns the position of the last entry.
+//
+// The folder may be an old copy or retired. Apart from that, log and snapshot are checked as by [Open].
+// After an error, the caller must discard all that the callbacks received.
 func Read(cfg Config) (last Snapshot, err error) {
 	cfg.FS, cfg.Boot = readOnly{cfg.FS}, 1
 	if err := cfg.check(); err != nil {
@@ -85,7 +87,7 @@ func (s *Store) readAll() (*recovery, error) {
 	return r, errors.Join(err, file.close())
 }
 
-// readMark opens the file of the mark, and returns where it stands.
+// readMark opens the mark's file and returns it with the mark.
 func readMark(s *Store) (*slots, position, error) {
 	file, value, err := openSlots(s, filepath.Join(s.cfg.Dir, markName))
 	switch {
@@ -99,7 +101,7 @@ func readMark(s *Store) (*slots, position, error) {
 	return file, position{binary.LittleEndian.Uint64(value), binary.LittleEndian.Uint64(value[8:])}, nil
 }
 
-// readOnly keeps what reads a folder from tidying it.
+// readOnly is a file system that keeps the code shared with Open from changing or removing files.
 type readOnly struct{ disk.FS }
 
 func (r readOnly) Edit(name string) (disk.File, error) { return r.Open(name) }

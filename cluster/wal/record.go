@@ -15,27 +15,27 @@ import (
 //	0       4      magic "ckrc"
 //	4       4      length of data
 //	8       4      length of extensions
-//	12      1      type, as raft has it
+//	12      1      raft.LogType
 //	13      3      zero
 //	16      8      index
 //	24      8      term
 //	32      8      appended at, unix nanoseconds
-//	40      8      index of the first entry that was written with it
+//	40      8      index of the first entry of the same write
 //	48      16     first half of SHA-256 over the segment's checksum, bytes 0 to
-//	               47 and what follows here; signed in a signed segment
+//	               47 and bytes 64 to the end; signed in a signed segment
 //	64      …      data, extensions, zeros up to a multiple of 8
 //
 // Zeros follow the last record of a segment.
 type record struct {
 	raft.Log
-	first uint64 // of those written together
+	first uint64 // index of the first entry of the same write
 }
 
 const (
 	recordMagic  = "ckrc"
 	recordHeader = 64
-	// maxEntry bounds what a length may say, so that a damaged one is not
-	// believed; raft's entries are under 1 MiB here.
+	// maxEntry limits the lengths in a record's header, so that a damaged length is rejected early.
+	// Real entries are under 1 MiB.
 	maxEntry = 64 << 20
 )
 
@@ -48,7 +48,7 @@ func recordSize(log *raft.Log) int {
 	return recordHeader + padded(len(log.Data)+len(log.Extensions))
 }
 
-// appendRecord appends an entry to dst, as it stands in the segment.
+// appendRecord appends the record of an entry to dst. first is the first index of the same write.
 func (g *segment) appendRecord(dst []byte, log *raft.Log, first uint64) []byte {
 	at := len(dst)
 	dst = append(dst, recordMagic...)
@@ -78,8 +78,8 @@ func (g *segment) recordSum(rec []byte) []byte {
 	return sum[:16]
 }
 
-// decodeRecord reads the record at the beginning of b and returns its size. It
-// aliases b.
+// decodeRecord decodes and verifies the record at the beginning of b, and returns it with its size.
+// The record shares memory with b.
 func (g *segment) decodeRecord(b []byte) (r record, size int, err error) {
 	if len(b) < recordHeader || string(b[:4]) != recordMagic {
 		return r, 0, errRecord
@@ -105,7 +105,7 @@ func (g *segment) decodeRecord(b []byte) (r record, size int, err error) {
 	return r, size, nil
 }
 
-// nanos stands for no time as the zero time does, which has no UnixNano.
+// nanos returns t in unix nanoseconds, or 0 for the zero time, whose UnixNano is undefined.
 func nanos(t time.Time) int64 {
 	if t.IsZero() {
 		return 0

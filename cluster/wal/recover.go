@@ -10,18 +10,18 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// recovery puts the log together from its segments.
+// recovery reconstructs the log from its segments.
 type recovery struct {
 	store   *Store
 	live    []*segment
 	dead    []*segment // superseded, the newest first
 	ends    []uint64   // last index each live segment holds
-	entries []record   // what counts, without a gap
-	clean   bool       // nothing but zeros stands behind the last record
+	entries []record   // the valid entries, without gaps
+	clean   bool       // only zeros follow the last record
 }
 
-// openLog reads every segment, checks what it finds against the mark and the
-// newest snapshot, and makes the log ready to be written.
+// openLog reads every segment, checks the entries against the mark and the newest snapshot, and prepares
+// the log for writing.
 func openLog(s *Store) (*log, error) {
 	r, number, err := readSegments(s)
 	if err != nil {
@@ -54,7 +54,7 @@ func readSegments(s *Store) (r *recovery, newest uint64, err error) {
 	return r, newest, r.verify()
 }
 
-// read takes in one segment.
+// read reads one segment and adds its entries.
 func (r *recovery) read(number uint64, newest bool) error {
 	s := r.store
 	name := filepath.Join(s.cfg.Dir, segmentName(number))
@@ -90,7 +90,7 @@ func (r *recovery) read(number uint64, newest bool) error {
 	return nil
 }
 
-// supersede drops what counts no more once g is there.
+// supersede drops the segments and entries that g overrides. It fails if there is a gap before g.
 func (r *recovery) supersede(g *segment) error {
 	for n := len(r.live); n > 0 && (!g.keep || r.live[n-1].base >= g.base); n-- {
 		r.dead = append(r.dead, r.live[n-1])
@@ -107,7 +107,7 @@ func (r *recovery) supersede(g *segment) error {
 	return nil
 }
 
-// span returns the first and last entry, 0 and 0 if there is none.
+// span returns the first and the last index, or 0 and 0 if there are no entries.
 func (r *recovery) span() (first, last uint64) {
 	if len(r.entries) == 0 {
 		return 0, 0
@@ -115,7 +115,7 @@ func (r *recovery) span() (first, last uint64) {
 	return r.entries[0].Index, r.entries[len(r.entries)-1].Index
 }
 
-// in says in which file an entry stands, or should.
+// inFile returns " in <file>" for an error message, naming the segment that holds or should hold an entry.
 func (r *recovery) in(index uint64) string {
 	for i := len(r.live) - 1; i >= 0; i-- {
 		if r.live[i].base <= index || i == 0 {
@@ -125,8 +125,7 @@ func (r *recovery) in(index uint64) string {
 	return " in a file that is gone"
 }
 
-// verify holds the log against the mark and the snapshot, and has every command
-// opened.
+// verify checks the log against the mark and the snapshot, and passes every command to Config.Check.
 func (r *recovery) verify() error {
 	s := r.store
 	first, last := r.span()
@@ -135,8 +134,8 @@ func (r *recovery) verify() error {
 		end := max(last, of.Index)
 		return fmt.Errorf("%w: the log ends at %d, it reached %d: the next entry was%s", ErrDamaged, end, mark.index, r.in(end+1))
 	}
-	// A mark that stands at the snapshot was put there before the log was
-	// emptied, which a crash may have kept from coming.
+	// A mark at the snapshot's position need not match the log: the mark is set before the log is
+	// emptied, and a crash may have come in between.
 	if mark != (position{of.Index, of.Term}) && first > 0 && mark.index >= first && mark.index <= last &&
 		r.entries[mark.index-first].Term != mark.term {
 		return fmt.Errorf("%w: entry %d%s is of another term than it was", ErrDamaged, mark.index, r.in(mark.index))
@@ -162,7 +161,7 @@ func (r *recovery) verify() error {
 	return nil
 }
 
-// settle makes the log what a replica can go on from.
+// repair finishes the work that a crash interrupted, and opens or creates the segment for new entries.
 func (r *recovery) settle(l *log) error {
 	s := r.store
 	l.live = r.live
@@ -190,8 +189,8 @@ func (r *recovery) settle(l *log) error {
 	return err
 }
 
-// abandoned reports whether the snapshot came in over a log that does not lead
-// up to it.
+// abandoned reports whether the snapshot has replaced the log: the log ends before the snapshot's index,
+// or has another term there.
 func (r *recovery) abandoned(of Snapshot) bool {
 	first, last := r.span()
 	if last == 0 || of.Index == 0 {
@@ -200,11 +199,11 @@ func (r *recovery) abandoned(of Snapshot) bool {
 	return last < of.Index || of.Index >= first && r.entries[of.Index-first].Term != of.Term
 }
 
-// blockSize is what a disk writes as a whole.
+// blockSize is the unit in which a disk writes, and may lose, data.
 const blockSize = 4096
 
-// doubtful returns the first entry that the disk may not have, if it may not have what
-// stands from index on: one that ends in the same block went down with it.
+// firstAtRisk returns the first entry that may be missing on disk, given that the entries from index on
+// may be. That includes earlier entries that end in the block in which entry index begins.
 func (r *recovery) doubtful(index uint64) uint64 {
 	first, _ := r.span()
 	n := len(r.live) - 1
@@ -221,10 +220,9 @@ func (r *recovery) doubtful(index uint64) uint64 {
 	return index
 }
 
-// rewrite writes the entries from index on into a new segment. They lie beyond
-// the mark: they were durable when the process ended a moment before it was
-// raised, or are in the page cache only, after an fsync that failed, and no
-// later one would make them durable.
+// rewrite copies the entries from index on into a new segment, and raises the mark to the last one.
+// Entries beyond the mark are usually durable. But after a failed fsync they may be only in the page
+// cache, and no later fsync would write them.
 func (r *recovery) rewrite(l *log, index uint64) error {
 	first, last := r.span()
 	var again []*raft.Log

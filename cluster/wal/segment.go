@@ -16,40 +16,40 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A segment is a file of the log, its number as 16 hex digits and ".seg":
+// A segment is one file of the log. Its name is its number, as 16 hex digits, and ".seg".
 //
 //	offset  bytes  what (little endian)
 //	0       8      magic "ckseg001", or "ckseg002" if its checksums are signed
 //	8       8      number, from 1
 //	16      8      base: index of its first entry
-//	24      4      1: what earlier segments hold below the base stays;
-//	               0: nothing of them does
+//	24      4      1: the entries of earlier segments below the base stay valid;
+//	               0: none of their entries does
 //	28      4      zero
 //	32      16     first half of SHA-256 over the identity
 //	48      16     first half of SHA-256 over bytes 0 to 47
 //	64      …      records, then zeros
 //
-// What earlier segments hold from the base on counts no more. So a new segment
-// is also how the log is cut back, and the cut is one rename.
+// A segment always overrides the entries of earlier segments from its base on. So the log is truncated
+// by creating a segment, which takes effect with one rename.
 type segment struct {
 	name   string // path
 	number uint64
 	base   uint64
 	keep   bool
-	sum    [16]byte // checksum of the header; its records' checksums begin with it
-	sign   Signer   // nil: they are not signed
+	sum    [16]byte // checksum of the header; part of each record's checksum
+	sign   Signer   // nil: the checksums are not signed
 
-	f    disk.File // open in the last one only
+	f    disk.File // open only in the last segment
 	size int       // of the file
-	// offsets says where each record begins, and then where the last one ends. It is guarded
-	// by log.mu, and changed under the log's turn too.
+	// offsets holds the start of each record, followed by the end of the last one. It is guarded by
+	// log.mu, and its writers also hold log.writeMu.
 	offsets []uint32
 }
 
 // used returns the bytes of header and records.
 func (g *segment) used() int { return int(g.offsets[len(g.offsets)-1]) }
 
-// note counts the record of an entry behind the last.
+// addOffset records the size of an entry that was appended to the segment.
 func (g *segment) note(entry *raft.Log) {
 	g.offsets = append(g.offsets, uint32(g.used()+recordSize(entry)))
 }
@@ -62,11 +62,11 @@ const (
 
 func segmentName(number uint64) string { return fmt.Sprintf("%016x%s", number, segmentSuffix) }
 
-// hash binds segments and snapshots to their replica.
+// hash returns the hash of the identity, which binds segments and snapshots to their replica.
 func (id Identity) hash() []byte {
 	text, err := json.Marshal(id)
 	if err != nil {
-		panic(err) // strings and a number
+		panic(err) // strings and numbers always marshal
 	}
 	sum := sha256.Sum256(text)
 	return sum[:16]
@@ -88,8 +88,7 @@ func (g *segment) header(id Identity) []byte {
 
 var errSegment = errors.New("header of a segment")
 
-// decodeSegment reads a header. signed returns what a segment with that magic is
-// signed with.
+// decodeSegment decodes and verifies a segment's header. signed returns the Signer for the file's magic.
 func decodeSegment(h []byte, id Identity, signed func(magic, plain string) (Signer, error)) (*segment, error) {
 	if len(h) < segmentHeader {
 		return nil, fmt.Errorf("%w: %w: short", ErrDamaged, errSegment)
@@ -106,8 +105,8 @@ func decodeSegment(h []byte, id Identity, signed func(magic, plain string) (Sign
 	return g, nil
 }
 
-// make writes the segment's file with its first entries, which is there for
-// good when it returns, or not at all. size is how long it gets at least.
+// make creates the segment's file, with logs as its first entries and at least size bytes. The file
+// appears atomically, and is durable when make returns nil.
 func (g *segment) make(fsys disk.FS, dir string, id Identity, size int, logs []*raft.Log) error {
 	g.name = filepath.Join(dir, segmentName(g.number))
 	content := g.header(id)
@@ -137,7 +136,7 @@ func (g *segment) make(fsys disk.FS, dir string, id Identity, size int, logs []*
 		err = fsys.Rename(temp, g.name)
 	}
 	if err != nil {
-		fsys.Remove(temp) // as well as may be: the next Open does it
+		fsys.Remove(temp) // best effort; the next Open removes it otherwise
 		return errors.Join(err, f.Close())
 	}
 	if err := syncedDir(fsys, dir); err != nil {
@@ -169,8 +168,7 @@ func segmentNumbers(fsys disk.FS, dir string) ([]uint64, error) {
 	return numbers, nil
 }
 
-// scan returns the records of a segment, in order, up to the first place where
-// none is, and how many bytes they take with the header.
+// scan returns a segment's records up to the first invalid one, and the offset at which they end.
 func scan(content []byte, g *segment) (records []record, used int) {
 	used = segmentHeader
 	for next := g.base; ; next++ {
@@ -183,10 +181,9 @@ func scan(content []byte, g *segment) (records []record, used int) {
 	}
 }
 
-// later returns whether a record stands behind the end of the log that was
-// written after the entry end+1 had been made durable: that one is gone then,
-// and was no write cut short. One that was written together with it may well
-// stand there while it does not.
+// hasLaterWrite reports whether content has a valid record, after offset used, that was written after
+// entry end+1 was durable. If so, that entry was lost and is not a torn write. Records of the same write
+// as end+1 prove nothing, since any part of one write may be missing.
 func later(content []byte, g *segment, used int, end uint64) bool {
 	for at := used; at+recordHeader <= len(content); at += 8 {
 		r, _, err := g.decodeRecord(content[at:])

@@ -9,12 +9,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Signer turns the checksum of a piece of a file into what nobody without the keys
-// can make of it. Every file says by its magic whether its checksums are signed; in a
-// folder whose label says so, none may be unsigned.
+// Signer returns the MAC of a checksum, which only a holder of the keys can compute. A file's magic says
+// whether its checksums are signed. If identity.json says that a folder is signed, all its files must be.
 type Signer func(sum [sha256.Size]byte) [sha256.Size]byte
 
-// mark returns what stands in a file for a checksum. A nil Signer leaves it as it is.
+// apply returns the checksum as it is stored in a file: signed, or unchanged if s is nil.
 func (s Signer) mark(sum [sha256.Size]byte) [sha256.Size]byte {
 	if s == nil {
 		return sum
@@ -22,7 +21,7 @@ func (s Signer) mark(sum [sha256.Size]byte) [sha256.Size]byte {
 	return s(sum)
 }
 
-// magic returns the magic of a file whose checksums are signed, or not.
+// magic returns the magic of a file written with s, given the magic of an unsigned file.
 func (s Signer) magic(plain string) string {
 	if s == nil {
 		return plain
@@ -37,7 +36,8 @@ var (
 	errNoSigner = errors.New("its checksums are signed, and there are no keys to check them")
 )
 
-// signerOf returns what the checksums of a file with that magic are made with.
+// signerOf returns the Signer of a file with the given magic, or nil if the file is unsigned. plain is
+// the magic of an unsigned file. An unsigned file in a signed folder is an error.
 func (s *Store) signerOf(magic, plain string) (Signer, error) {
 	switch {
 	case magic == plain && s.signed:
@@ -52,7 +52,7 @@ func (s *Store) signerOf(magic, plain string) (Signer, error) {
 	return s.cfg.Sign, nil
 }
 
-// signer returns what new files are signed with.
+// signer returns the Signer for new files, or nil if the folder is not signed.
 func (s *Store) signer() Signer {
 	if s.signed {
 		return s.cfg.Sign
@@ -63,9 +63,9 @@ func (s *Store) signer() Signer {
 // Signed reports whether all checksums in the folder are signed.
 func (s *Store) Signed() bool { return s.signed }
 
-// Sign has all checksums in the folder signed from now on: what is there is written
-// anew. After a crash in between the folder opens as an unsigned one, in which signed
-// files may be. Nothing but Sign changes what is asked of a folder.
+// Sign converts an unsigned folder into a signed one, by writing all its content again. If a crash
+// interrupts it, the folder opens as an unsigned one, which may contain signed files. No other method
+// changes whether a folder is signed.
 func (s *Store) Sign() error {
 	if s.signed || s.cfg.Sign == nil {
 		return nil
@@ -113,13 +113,13 @@ func (s *Store) signAll() error {
 		return s.failed("write term", err)
 	}
 	s.log.left, s.snaps.left = s.remove(s.log.left), s.remove(s.snaps.left)
-	if left := len(s.log.left) + len(s.snaps.left); left > 0 { // and the label says that there is none
+	if left := len(s.log.left) + len(s.snaps.left); left > 0 { // a signed label promises that no unsigned file is left
 		return fmt.Errorf("%d files without signed checksums can't be removed now", left)
 	}
 	return writeLabel(s.cfg.FS, s.cfg.Dir, label{Format: formatSigned, Identity: s.self, Boot: s.cfg.Boot}, s.cfg.Sign)
 }
 
-// sign writes all entries into one new segment. The caller has the turn.
+// sign copies all entries into one new, signed segment. The caller holds writeMu.
 func (l *log) sign() error {
 	var logs []*raft.Log
 	for i, g := range l.live {
@@ -148,7 +148,7 @@ func (l *log) sign() error {
 	return l.roll(first, false, logs)
 }
 
-// sign writes the newest snapshot anew. The caller has the turn.
+// sign copies the newest snapshot into a new, signed file. The caller holds writeMu.
 func (k *Snapshots) sign() error {
 	k.mu.Lock()
 	old := k.latest

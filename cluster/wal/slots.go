@@ -10,34 +10,33 @@ import (
 	"cloakroom/cluster/disk"
 )
 
-// slots is a small file with two places for one value. It is as long as it will
-// ever be from the start, so writing it needs no room on the disk. Each place:
+// slots is a small file that holds one value in two slots. The file is created at its full size, so
+// writing a value needs no free space on the disk. Each slot:
 //
 //	offset  bytes  what (little endian)
 //	0       8      magic "ckslot01", or "ckslot02" if its checksum is signed
-//	8       8      serial number of the value, from 1; the higher one counts
+//	8       8      serial number of the value, from 1; the higher one wins
 //	16      4      length of the value, at most 400
 //	20      4      zero
 //	24      16     first half of SHA-256 over bytes 0 to 23 and the value
 //	40      …      the value, then zeros up to 4096
 //
-// Both are written when the file is made, with no value: a place of zeros has
-// lost what it held.
+// Both slots are written with an empty value when the file is created, so a slot of zeros is damaged.
 type slots struct {
 	f      disk.File
 	sign   Signer // nil: its checksums are not signed
 	serial uint64
-	sound  [2]bool // the place holds the newest value
+	sound  [2]bool // whether each slot holds the newest value
 }
 
 const (
 	slotMagic  = "ckslot01"
-	slotBytes  = 4096 // a sector is written or not, so places don't share one
+	slotBytes  = 4096 // one sector each, so that a torn write cannot damage both slots
 	slotHeader = 40
 	maxSlot    = 400
 )
 
-// errSlots means that neither place can be read.
+// errSlots means that neither slot is valid.
 var errSlots = errors.New("both places are damaged")
 
 func createSlots(fsys disk.FS, name string, sign Signer) error {
@@ -48,7 +47,7 @@ func createSlots(fsys disk.FS, name string, sign Signer) error {
 	return f.Close()
 }
 
-// makeSlots makes a file with place in both places.
+// makeSlots creates and syncs a file with the encoded slot in both positions.
 func makeSlots(fsys disk.FS, name string, place []byte) (disk.File, error) {
 	f, err := fsys.Create(name)
 	if err != nil {
@@ -123,7 +122,7 @@ func slotSum(place []byte, length int, sign Signer) []byte {
 	return sum[:16]
 }
 
-// decodeSlot reads a place.
+// decodeSlot decodes and verifies one slot.
 func decodeSlot(place []byte, sign Signer) (serial uint64, value []byte, err error) {
 	if len(place) != slotBytes {
 		return 0, nil, errors.New("short")
@@ -138,11 +137,11 @@ func decodeSlot(place []byte, sign Signer) (serial uint64, value []byte, err err
 	return serial, place[slotHeader : slotHeader+length], nil
 }
 
-// renew writes a value into both places of a new file, which takes the place of the old
-// one when the folder is durable. So it can be written in place from now on, also where
-// the old one could not ([disk.File.Allocate]).
+// recreate writes value into both slots of a new file, and renames it over the old one. The change is
+// durable once the folder is synced. The new file can be overwritten in place even if the old one could
+// not ([disk.File.Allocate]).
 func (s *slots) renew(fsys disk.FS, name string, value []byte) error {
-	temp := name + disk.TempSuffix // which the next Open removes after an error
+	temp := name + disk.TempSuffix // after an error, the next Open removes it
 	f, err := makeSlots(fsys, temp, encodeSlot(s.serial+1, value, s.sign))
 	if err != nil {
 		return err
@@ -155,12 +154,12 @@ func (s *slots) renew(fsys disk.FS, name string, value []byte) error {
 	return old.Close()
 }
 
-// put writes a value over the older one, and returns when it is durable. If it
-// is lost or damaged later, the one before it is found.
+// put writes a value into the older slot, and returns once it is durable. If that slot is damaged later,
+// the previous value is read instead.
 func (s *slots) put(value []byte) error { return s.write(value, 1) }
 
-// putBoth writes a value into both places, one after the other. Whichever is
-// lost or damaged later, the value found is not older than this one.
+// putBoth writes a value into both slots, one after the other. So damage to either slot cannot bring back
+// an older value.
 func (s *slots) putBoth(value []byte) error { return s.write(value, 2) }
 
 func (s *slots) write(value []byte, places int) error {
@@ -168,7 +167,7 @@ func (s *slots) write(value []byte, places int) error {
 	place := encodeSlot(s.serial, value, s.sign)
 	at := 0
 	if s.sound[0] && !s.sound[1] {
-		at = 1 // the newest value stays until the next is durable
+		at = 1 // keep the newest value until the next one is durable
 	}
 	for range places {
 		s.sound[at] = false
@@ -180,7 +179,7 @@ func (s *slots) write(value []byte, places int) error {
 		}
 		s.sound[at] = true
 		at = 1 - at
-		s.sound[at] = false // it holds an older one now
+		s.sound[at] = false // the other slot now holds an older value
 	}
 	if places == 2 {
 		s.sound[0], s.sound[1] = true, true

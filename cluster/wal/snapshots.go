@@ -20,28 +20,28 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Snapshots keeps the newest snapshot of a replica. It implements
-// raft.SnapshotStore. A file, its name term, index and a number as hex digits
-// and ".snap":
+// Snapshots keeps the newest snapshot of a replica. It implements raft.SnapshotStore.
+//
+// A snapshot's file name is its term, its index and a serial number, in hex, and ".snap".
 //
 //	offset  bytes  what (little endian)
 //	0       8      magic "cksnap01", or "cksnap02" if its checksum is signed
-//	8       4      length of the meta data, n
-//	12      n      meta data, JSON
-//	12+n    …      the snapshot, sealed as it came
+//	8       4      length of the metadata, n
+//	12      n      metadata, JSON
+//	12+n    …      the snapshot, as the caller encrypted it
 //	end-32  32     SHA-256 over all before it
 //
-// It is written under another name, made durable, read back and checked, and
-// then renamed; only then the older one goes.
+// A file is written under a temporary name, synced, read back and checked, and then renamed. Only then
+// is the older snapshot removed.
 type Snapshots struct {
 	store *Store
 
-	turn   chan struct{} // held by who finishes a snapshot; comes before mu
-	left   []string      // older ones that the disk has not given up; of who has the turn
+	turn   chan struct{} // held while a snapshot is finished; take it before mu
+	left   []string      // older snapshots whose removal failed; guarded by writeMu
 	mu     sync.Mutex
 	latest *snapshotFile // nil: none
 	serial uint64
-	given  []string // unfinished ones that were given up, and may still be there
+	given  []string // temporary files of failed snapshots that may still exist
 }
 
 // snapshotFile is a finished snapshot.
@@ -57,20 +57,20 @@ const (
 	maxMeta        = 1 << 20
 )
 
-// snapshotMeta is the meta data in a file.
+// snapshotMeta is the metadata in a snapshot's file.
 type snapshotMeta struct {
-	Replica       []byte `json:"replica"` // hash of the identity: it is nobody else's
+	Replica       []byte `json:"replica"` // hash of the identity, so that no other replica adopts the file
 	Index         uint64 `json:"index"`
 	Term          uint64 `json:"term"`
 	Configuration []byte `json:"configuration"` // as raft encodes it
 	ConfigIndex   uint64 `json:"configuration_index"`
 }
 
-// errOlder refuses a snapshot below the newest.
+// errOlder is returned for a snapshot that is older than the newest one.
 var errOlder = errors.New("a later snapshot is there")
 
-// openSnapshots checks the newest snapshot and removes others, unread: they count no
-// more, damaged or not.
+// openSnapshots checks the newest snapshot. It removes older ones without reading them, so damage to
+// them does not matter.
 func openSnapshots(s *Store) (*Snapshots, error) {
 	k := &Snapshots{store: s, turn: make(chan struct{}, 1)}
 	entries, err := ownFiles(s.cfg.FS, s.cfg.Dir)
@@ -78,7 +78,7 @@ func openSnapshots(s *Store) (*Snapshots, error) {
 		return nil, err
 	}
 	newest, last := "", uint64(0)
-	for _, entry := range entries { // by name: by term, and so by index
+	for _, entry := range entries { // sorted by name, which is by term and then by index
 		if !strings.HasSuffix(entry.Name(), snapshotSuffix) {
 			continue
 		}
@@ -100,7 +100,7 @@ func openSnapshots(s *Store) (*Snapshots, error) {
 			return nil, fmt.Errorf("snapshot %s: %w", newest, err)
 		}
 	}
-	k.left = s.remove(k.left) // a crash came before they went
+	k.left = s.remove(k.left) // left by a crash
 	return k, nil
 }
 
@@ -116,7 +116,7 @@ func snapshotName(term, index, serial uint64) string {
 	return fmt.Sprintf("%016x-%016x-%08x%s", term, index, serial, snapshotSuffix)
 }
 
-// newest returns what the newest snapshot is of, zero if there is none.
+// newest returns the position of the newest snapshot, or zero if there is none.
 func (k *Snapshots) newest() Snapshot {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -126,8 +126,7 @@ func (k *Snapshots) newest() Snapshot {
 	return Snapshot{k.latest.meta.Index, k.latest.meta.Term}
 }
 
-// read checks a finished snapshot: its checksum, its name, whose it is, and
-// what CheckSnapshot says.
+// read verifies a finished snapshot, and checks that its file name matches its metadata.
 func (k *Snapshots) read(name string) (*snapshotFile, error) {
 	base := filepath.Base(name)
 	term, index, _, err := parseSnapshotName(base)
@@ -145,7 +144,8 @@ func (k *Snapshots) read(name string) (*snapshotFile, error) {
 	return file, nil
 }
 
-// verify reads a file to its end.
+// verify reads a whole snapshot file. It checks the identity and the checksum, and passes the content
+// to Config.CheckSnapshot.
 func (k *Snapshots) verify(name string) (*snapshotFile, error) {
 	f, err := k.store.cfg.FS.Open(name)
 	if err != nil {
@@ -193,16 +193,17 @@ func encodeMeta(meta *raft.SnapshotMeta, id Identity, sign Signer) []byte {
 	text, err := json.Marshal(snapshotMeta{Replica: id.hash(), Index: meta.Index, Term: meta.Term,
 		Configuration: raft.EncodeConfiguration(meta.Configuration), ConfigIndex: meta.ConfigurationIndex})
 	if err != nil {
-		panic(err) // bytes and numbers
+		panic(err) // bytes and numbers always marshal
 	}
 	head := binary.LittleEndian.AppendUint32([]byte(sign.magic(snapshotMagic)), uint32(len(text)))
 	return append(head, text...)
 }
 
-// decodeMeta reads what stands before the content, and how long that is.
+// decodeMeta reads the part of a snapshot file that precedes the content. It returns the metadata, the
+// length of that part, and the file's Signer.
 func decodeMeta(r io.Reader, id Identity, signed func(magic, plain string) (Signer, error)) (meta *raft.SnapshotMeta, length int64, sign Signer, err error) {
 	defer func() {
-		if recover() != nil { // raft's decoder of a configuration
+		if recover() != nil { // raft.DecodeConfiguration panics on malformed input
 			err = fmt.Errorf("%w: configuration", ErrDamaged)
 		}
 	}()
@@ -233,7 +234,7 @@ func decodeMeta(r io.Reader, id Identity, signed func(magic, plain string) (Sign
 	}, int64(len(head) + len(text)), sign, nil
 }
 
-// short makes damage of a file that ends too early.
+// eofAsDamage turns an early end of file into [ErrDamaged].
 func short(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return fmt.Errorf("%w: short", ErrDamaged)
@@ -252,8 +253,8 @@ func (k *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 	return []*raft.SnapshotMeta{&meta}, nil
 }
 
-// Open implements raft.SnapshotStore. It returns the content, sealed as it
-// came, which was checked before.
+// Open implements raft.SnapshotStore. It returns the encrypted content. The file was verified when it was
+// written or when the store was opened.
 func (k *Snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -336,7 +337,7 @@ func (w *snapshotWriter) Cancel() error {
 	return err
 }
 
-// giveUp notes a file for [Store.Forgotten] to remove.
+// removeLater records a file for [Store.Forgotten] to remove.
 func (w *snapshotWriter) giveUp(name string) {
 	w.store.mu.Lock()
 	defer w.store.mu.Unlock()
@@ -354,7 +355,7 @@ func (w *snapshotWriter) Close() error {
 	return w.settle()
 }
 
-// settle is Close for a caller that has the turn.
+// commit is Close for a caller that holds writeMu.
 func (w *snapshotWriter) settle() error {
 	k := w.store
 	if newest := k.newest(); newest.Index > w.meta.Index {

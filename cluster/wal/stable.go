@@ -13,17 +13,17 @@ import (
 //	offset  bytes  what (little endian)
 //	0       8      current term
 //	8       8      term of the last vote
-//	16      …      whom it was for: the candidate's virtual address
+//	16      …      virtual address of the candidate that got the vote
 //
-// Both places are written each time: a vote that is forgotten is given twice.
+// Both slots are written each time, because a replica that forgot its vote could vote twice in a term.
 type termFile struct {
 	store *Store
 	file  *slots
 
-	turn chan struct{} // held while the file is written; comes before mu
+	turn chan struct{} // held while the file is written; take it before mu
 	mu   sync.Mutex
 	now  vote
-	said uint64 // term of a vote whose candidate comes next
+	said uint64 // term of a vote whose candidate raft has not set yet
 }
 
 type vote struct {
@@ -31,14 +31,14 @@ type vote struct {
 	candidate      string
 }
 
-// The keys of raft.
+// The keys that raft uses in its stable store.
 const (
 	keyTerm      = "CurrentTerm"
 	keyVoteTerm  = "LastVoteTerm"
 	keyCandidate = "LastVoteCand"
 )
 
-// errNotFound is compared by its text in raft.
+// errNotFound must have exactly this text, because raft compares the text.
 var errNotFound = errors.New("not found")
 
 func openTerm(s *Store) (*termFile, error) {
@@ -54,8 +54,8 @@ func openTerm(s *Store) (*termFile, error) {
 		return nil, errors.Join(fmt.Errorf("%w: term", ErrDamaged), file.close())
 	}
 	t.now = vote{binary.LittleEndian.Uint64(value), binary.LittleEndian.Uint64(value[8:]), string(value[16:])}
-	// A crash may have come between the two places, or an fsync failed: then what is
-	// read is in memory only, and a vote that counts on it could be forgotten.
+	// Write the value again. A crash may have come between the two slots. Or an fsync may have failed,
+	// so that the value is only in the page cache, and a vote that relies on it could be lost.
 	if file.sound != [2]bool{true, true} {
 		s.cfg.Logger.Warn("one of the two copies of the Raft term on disk was out of date, and was rewritten", "group", s.self.Group)
 	}
@@ -71,7 +71,7 @@ func (v vote) encode() []byte {
 	return append(value, v.candidate...)
 }
 
-// set makes a change durable.
+// set applies change to term and vote, and returns once the result is durable.
 func (t *termFile) set(change func(*vote)) error {
 	t.turn <- struct{}{}
 	defer func() { <-t.turn }()
@@ -94,9 +94,8 @@ func (t *termFile) set(change func(*vote)) error {
 	return nil
 }
 
-// SetUint64 implements raft.StableStore for the keys that raft has. The term of
-// a vote waits for the candidate, which raft sets next: only the two together
-// are a vote.
+// SetUint64 implements raft.StableStore for raft's own keys. The term of a vote is kept in memory until
+// raft sets the candidate, so that the two are written together.
 func (s *Store) SetUint64(key []byte, n uint64) error {
 	t := s.term
 	switch string(key) {
@@ -111,7 +110,7 @@ func (s *Store) SetUint64(key []byte, n uint64) error {
 	return fmt.Errorf("set %q: unknown key", key)
 }
 
-// Set implements raft.StableStore for the keys that raft has.
+// Set implements raft.StableStore for raft's own keys.
 func (s *Store) Set(key, value []byte) error {
 	if string(key) != keyCandidate {
 		return fmt.Errorf("set %q: unknown key", key)

@@ -1,10 +1,16 @@
-// Package wal keeps on disk what a replica must not forget across a restart: its
-// log, its term and vote, and its snapshots. The data is sealed before it gets
-// here. Opening a store checks all of it. A log that lost or changed anything it
-// had acknowledged is damaged, and its replica loses its identity.
+// Package wal stores a replica's Raft log, term, vote and newest snapshot in one folder on disk. The
+// caller encrypts entries and snapshots before it passes them in.
 //
-// A [Store] is safe for concurrent use. See DESIGN.md for the files, their
-// formats, and what a crash may leave of them.
+// [Create] makes a new folder, and [Open] opens an existing one after checking all of it. Both return a
+// [Store], for use as the store of package replica. Call [Store.Replay] once to load the entries, before
+// writing. Writes are durable when they return. An error that matches syscall.ENOSPC means that nothing
+// was written; after any other disk error, close the store and open it again.
+//
+// A folder that has lost or changed any acknowledged data is damaged ([ErrDamaged]), and its replica's
+// identity must never be used again. Move the folder away with [SetAside], and join the group with a new
+// identity. [Read] gets the content of an old or retired folder for recovery.
+//
+// A Store is safe for concurrent use. DESIGN.md describes the files, and what a crash may leave of them.
 package wal
 
 import (
@@ -21,17 +27,14 @@ import (
 )
 
 var (
-	// ErrDamaged means that what is on disk is not all that was acknowledged,
-	// or can't be trusted to be. The identity is retired: set the folder aside
-	// ([SetAside]) and join with a new one.
+	// ErrDamaged means that the folder lacks acknowledged data, or cannot be trusted to have it. The
+	// identity is retired: set the folder aside ([SetAside]) and join with a new identity.
 	ErrDamaged = errors.New("the log on disk is damaged")
-	// ErrNone means that there is no replica in the folder: none was made, or a
-	// crash came before it was.
+	// ErrNone means that the folder holds no replica. None was created, or a crash interrupted Create.
 	ErrNone = errors.New("no replica in the folder")
 )
 
-// Identity is whose files they are. ID and Addr are those of the replica, and
-// die with its log.
+// Identity names the replica that owns a folder. ID and Addr must not be reused once its log is lost.
 type Identity struct {
 	Group      string `json:"group"`
 	Generation uint32 `json:"generation"`
@@ -39,47 +42,45 @@ type Identity struct {
 	Addr       string `json:"addr"`
 }
 
-// Snapshot says what a snapshot is of.
+// Snapshot identifies a snapshot by its position in the log.
 type Snapshot struct {
 	Index, Term uint64 // of the last entry in it
 }
 
-// Reach is how far a log has come.
+// Reach is a term and an index that a replica is known to have reached.
 type Reach struct {
-	Term  uint64 // the replica's
+	Term  uint64 // the replica's current term
 	Index uint64 // of a committed entry
 }
 
-// Config is what a store is made from.
+// Config configures a [Store].
 type Config struct {
 	FS  disk.FS
-	Dir string // of this replica alone; its parent must exist
-	// Identity is whose folder it is. Open takes the one it finds if this is
-	// zero, and refuses another as damage: the folder was copied.
+	Dir string // used only by this replica; its parent must exist
+	// Identity is the replica that owns the folder. If it is zero, Open accepts any identity. Otherwise
+	// another identity is damage, since the folder must have been copied.
 	Identity Identity
-	// Boot is the number of this start of the node, and only grows. Open refuses
-	// a folder that has seen a later one: the node's own file is an old copy.
+	// Boot numbers this start of the node, and only grows. Open refuses a folder that a later boot has
+	// opened, since the node's own files must then be an old copy.
 	Boot uint64
-	// Seen is the latest boot that opened the folder, as whoever opens it has noted
-	// elsewhere once Open had returned. A folder that knows only earlier ones was
-	// put back from a copy: damage. 0: not known.
+	// Seen is the latest boot that opened the folder, as the caller recorded it elsewhere after Open
+	// returned. 0 means unknown. A folder with an earlier boot was restored from a copy, which is damage.
 	Seen uint64
-	// Reached is how far others know the log to have come. A folder that is behind it was
-	// put back from a copy: damage.
+	// Reached is the position that other nodes know this log to have reached. A folder that is behind
+	// it was restored from a copy, which is damage.
 	Reached Reach
 
-	// Check verifies a command as it stands in the log, sealed. Open calls it for
-	// each, in order, those the snapshot holds as well included. An error is
-	// damage, unless it wraps [cloakroom.ErrNoKey]: then whoever opens has too old
-	// keys, and nothing is touched. nil: only checksums are looked at.
+	// Check verifies an encrypted command. Open calls it for each command in the log, in order, including
+	// those that the snapshot covers. An error is damage, unless it wraps [cloakroom.ErrNoKey]: then the
+	// caller's keys are too old, and the log is left as it is. If Check is nil, only checksums are checked.
 	Check func(index uint64, entry []byte) error
-	// CheckSnapshot reads a snapshot to its end, sealed as it is, and returns an
-	// error if it can't be opened. It is called by Open, and for each snapshot
-	// before an older one goes. nil: only checksums are looked at.
+	// CheckSnapshot reads an encrypted snapshot to its end, and returns an error if it cannot be decrypted.
+	// It is called by Open, and for each new snapshot before the older one is removed. If it is nil, only
+	// checksums are checked.
 	CheckSnapshot func(r io.Reader, of Snapshot) error
 
-	// Sign signs checksums; nil: nothing can. Signed has Create sign all of them, and
-	// Open take a folder where they are not for damaged. See [Store.Sign].
+	// Sign signs and verifies checksums. Without it, a signed folder cannot be opened. Signed makes Create
+	// make a signed folder, and makes Open treat an unsigned one as damaged. See [Store.Sign].
 	Sign   Signer
 	Signed bool
 
@@ -94,10 +95,10 @@ const (
 	minSegment     = 4 << 10
 )
 
-// DefaultFloor is what [Config.Floor] is unless it says otherwise.
+// DefaultFloor is the default of [Config.Floor].
 const DefaultFloor = 256 << 20
 
-// check fills defaults and reports every fault.
+// check fills in defaults and reports all invalid settings.
 func (c *Config) check() error {
 	if c.SegmentSize == 0 {
 		c.SegmentSize = defaultSegment
@@ -122,22 +123,22 @@ func (c *Config) check() error {
 	return errors.Join(faults...)
 }
 
-// Store is an open folder of a replica. The replica has it for itself.
+// Store is the open folder of a replica. Only that replica may use it.
 type Store struct {
 	cfg    Config
 	self   Identity
-	signed bool // all checksums are
+	signed bool // all checksums are signed
 	log    *log
 	term   *termFile
 	mark   *marker
 	snaps  *Snapshots
 
 	retired atomic.Pointer[error]
-	paused  atomic.Pointer[error] // why nothing may be written before it is opened again
+	paused  atomic.Pointer[error] // the disk error that stops all writes until the store is opened again
 }
 
-// Create makes the folder of a new replica and opens it. What a crash left of
-// an earlier Create is taken away; a folder with a replica is an error.
+// Create creates the folder of a new replica and opens it. It removes the files of an earlier Create that
+// a crash interrupted. It fails if the folder already holds a replica.
 func Create(cfg Config) (*Store, error) {
 	if err := cfg.check(); err != nil {
 		return nil, err
@@ -151,9 +152,9 @@ func Create(cfg Config) (*Store, error) {
 	return Open(cfg)
 }
 
-// Open opens the folder of a replica after it has read and checked everything
-// in it. It returns [ErrNone] or [ErrDamaged] as they say; after any other
-// error the folder may be opened again later.
+// Open reads and checks a replica's whole folder, and opens it for writing. It returns [ErrNone] if the
+// folder holds no replica, and [ErrDamaged] if the identity must be retired. After any other error, the
+// caller may try again later.
 func Open(cfg Config) (*Store, error) {
 	if err := cfg.check(); err != nil {
 		return nil, err
@@ -173,8 +174,8 @@ func Open(cfg Config) (*Store, error) {
 	return s, nil
 }
 
-// open reads, checks and mends. The identity's file is last: it takes note of
-// the boot that could use what is there.
+// open reads, checks and repairs the folder. It updates identity.json last, so that the file records only
+// a boot that could use the folder.
 func (s *Store) open() error {
 	label, err := readLabel(s.cfg.FS, s.cfg.Dir, s.cfg.Sign)
 	if err != nil {
@@ -215,7 +216,7 @@ func (s *Store) open() error {
 	return nil
 }
 
-// reaches says what the folder lacks of what it once had.
+// checkReached returns [ErrDamaged] if the folder's term or last index is below want.
 func (s *Store) reaches(want Reach) error {
 	_, last := s.log.span()
 	has := Reach{Term: s.term.now.term, Index: max(last, s.snaps.newest().Index)}
@@ -226,26 +227,26 @@ func (s *Store) reaches(want Reach) error {
 	return nil
 }
 
-// lasting makes the names in a folder durable, and its own. The process that made
-// them may have failed just before that.
+// syncDirAndParent makes the names in a folder durable, and the folder's own name. The process that
+// created them may have died before it synced them.
 func lasting(fsys disk.FS, dir string) error {
 	return errors.Join(fsys.SyncDir(dir), fsys.SyncDir(filepath.Dir(dir)))
 }
 
-// Identity returns whose folder it is.
+// Identity returns the identity of the replica that owns the folder.
 func (s *Store) Identity() Identity { return s.self }
 
-// Snapshots returns where the snapshots are.
+// Snapshots returns the folder's snapshot store.
 func (s *Store) Snapshots() raft.SnapshotStore { return s.snaps }
 
-// Full reports whether the disk has less than the floor free, or would not say.
-// Nothing but what makes room, or must not wait, should be written then.
+// Full reports whether the disk has less than [Config.Floor] bytes free, or its free space is unknown.
+// Only urgent writes, and writes that free space, should be made then.
 func (s *Store) Full() bool {
 	free, err := s.cfg.FS.Free(s.cfg.Dir)
 	return err != nil || free < s.cfg.Floor
 }
 
-// Retired returns why the identity must not be used any more, nil if it may.
+// Retired returns why the identity must not be used any more, or nil if it may be used.
 func (s *Store) Retired() error {
 	if reason := s.retired.Load(); reason != nil {
 		return *reason
@@ -253,7 +254,7 @@ func (s *Store) Retired() error {
 	return nil
 }
 
-// writable returns why nothing can be written, nil if it can.
+// writable returns nil if the store accepts writes, and otherwise the reason why it does not.
 func (s *Store) writable() error {
 	if reason := s.paused.Load(); reason != nil {
 		return *reason
@@ -261,7 +262,7 @@ func (s *Store) writable() error {
 	return s.Retired()
 }
 
-// retire notes that the identity is done with. Only the first reason counts.
+// retire retires the identity, in memory and if possible on disk. It keeps and returns the first reason.
 func (s *Store) retire(reason error) error {
 	if !s.retired.CompareAndSwap(nil, &reason) {
 		return *s.retired.Load()
@@ -273,8 +274,7 @@ func (s *Store) retire(reason error) error {
 	return reason
 }
 
-// Close makes the mark durable and closes the files. Nothing else may be under
-// way.
+// Close makes the mark durable and closes the files. It must not run concurrently with other methods.
 func (s *Store) Close() error {
 	s.mark.halt()
 	var err error

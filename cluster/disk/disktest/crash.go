@@ -6,26 +6,25 @@ import (
 	"slices"
 )
 
-// Keep decides what of the things that were under way a crash keeps.
+// Keep decides which of the operations that were not yet durable survive a crash.
 type Keep struct {
 	pick func(n int) int // nil: all or nothing
 	all  bool
 }
 
-// Nothing keeps what was made durable, and nothing else.
+// Nothing keeps only the operations that were made durable.
 func Nothing() Keep { return Keep{} }
 
-// Everything keeps all that was done: a process killed, not a power cut.
+// Everything keeps all operations, as when a process is killed without a power cut.
 func Everything() Keep { return Keep{all: true} }
 
-// Some keeps what pick chooses, which returns a number from 0 to n-1: of writes
-// to a file any of their 512-byte sectors, in any order; of what was done in a
-// folder a beginning.
+// Some keeps a subset that pick chooses; pick returns a number from 0 to n-1. Any of the 512-byte sectors
+// of a file's writes may be kept. Of the changes to the names in a folder, a prefix is kept.
 func Some(pick func(n int) int) Keep { return Keep{pick: pick} }
 
 func (k Keep) yes() bool { return k.first(1) == 1 }
 
-// first returns how many of n things done one after the other are kept.
+// first returns how many of n consecutive operations are kept.
 func (k Keep) first(n int) int {
 	switch {
 	case k.pick != nil:
@@ -36,10 +35,9 @@ func (k Keep) first(n int) int {
 	return 0
 }
 
-// Crash returns what is there after a power cut that followed the first n
-// operations: all that was made durable, and what keep says of the rest. A file
-// whose name was not made durable is not there, however durable its content.
-// The new file system has this state for its beginning.
+// Crash returns a new file system with the state after a power cut that followed the first n operations.
+// It has all durable operations, and those of the others that keep selects. A file whose name is lost
+// does not exist, even if its content was synced. The new file system's history starts with this state.
 func (f *FS) Crash(n int, keep Keep) *FS {
 	f.mu.Lock()
 	ops := slices.Clone(f.ops[:n])
@@ -54,18 +52,18 @@ func (f *FS) Crash(n int, keep Keep) *FS {
 	return after
 }
 
-// crash replays a record: what is durable, and what is under way.
+// crash replays the recorded operations, and tracks which of them are durable.
 type crash struct {
 	keep    Keep
 	names   *FS // durable names; the content of its files is not used
 	content map[int]*content
-	folders map[string][]Op // what was done to names, by folder, not durable yet
+	folders map[string][]Op // by folder: changes to names that are not durable yet
 }
 
 // content is a file's bytes.
 type content struct {
 	durable []byte
-	since   []change // what came after, in order
+	since   []change // later changes, in order
 }
 
 // change is an operation on a file.
@@ -78,11 +76,11 @@ type fate uint8
 
 const (
 	underWay fate = iota
-	adrift        // a Sync that followed failed: nobody makes it durable any more
-	durable       // and so is all that it was written over
+	adrift        // the next Sync failed, and no later one makes the change durable
+	durable       // a Sync succeeded
 )
 
-// settle gives what is under way its fate.
+// markPending sets the state of all pending changes, and applies the leading durable ones.
 func (c *content) settle(as fate) {
 	for i := range c.since {
 		if c.since[i].fate == underWay {
@@ -123,9 +121,9 @@ func (c *crash) note(op Op) {
 	c.folders[dir] = append(c.folders[dir], op)
 }
 
-// end decides what is kept of what is under way.
+// end applies the pending operations that keep selects, and returns the resulting file system.
 func (c *crash) end() *FS {
-	for _, dir := range slices.Sorted(maps.Keys(c.folders)) { // a seed decides the same every time
+	for _, dir := range slices.Sorted(maps.Keys(c.folders)) { // sorted, so that a seed gives the same result every time
 		under := c.folders[dir]
 		for _, op := range under[:c.keep.first(len(under))] {
 			c.names.name(op)
@@ -145,9 +143,10 @@ func (c *crash) end() *FS {
 	return c.names
 }
 
-// begin drops what lost its folder, and records the rest as durable.
+// initHistory drops the files and folders whose parent is missing. It fills the other files by calling
+// content, and records operations that create all of them durably.
 func (f *FS) begin(content func(*inode) []byte) {
-	for _, dir := range slices.Sorted(maps.Keys(f.dirs)) { // a folder comes before those in it
+	for _, dir := range slices.Sorted(maps.Keys(f.dirs)) { // a folder sorts before its subfolders
 		if parent := path.Dir(dir); parent != dir && !f.dirs[parent] {
 			delete(f.dirs, dir)
 			continue
@@ -169,7 +168,7 @@ func (f *FS) begin(content func(*inode) []byte) {
 	}
 }
 
-// name carries out an operation on names.
+// applyNameOp applies an operation that creates, removes or renames a file or folder.
 func (f *FS) name(op Op) {
 	switch op.Kind {
 	case Create:
@@ -197,10 +196,10 @@ func (c *content) apply(op Op) {
 	c.durable = writeAt(c.durable, op.Data, op.Off)
 }
 
-// sector is what a disk writes all of or nothing.
+// sector is the unit that a disk writes atomically.
 const sector = 512
 
-// applySome carries out a part of op.
+// applySome applies the parts of op that keep selects.
 func (c *content) applySome(op Op, keep Keep) {
 	if op.Kind == Truncate {
 		if keep.yes() {

@@ -1,9 +1,11 @@
-// Package disktest is a file system in memory for tests. It records every
-// operation, fails or stalls operations on demand, and builds the states that a
-// crash at any moment may leave behind.
+// Package disktest is an in-memory file system for tests.
 //
-// What was written reads back immediately, as from a page cache. What a power cut
-// keeps is decided by the record alone: see [FS.Crash].
+// [New] returns an [FS] that records every operation. [FS.Before] makes operations fail or stall.
+// [FS.Crash] builds a state that a power cut may leave after any number of the operations in [FS.Ops].
+// [FS.Poke] and [FS.Drop] damage files.
+//
+// Writes can be read back immediately, as from a page cache. Only the recorded operations determine
+// which of them survive a power cut.
 package disktest
 
 import (
@@ -41,8 +43,8 @@ type Op struct {
 	Data []byte // of a Write
 	Size int64  // of a Truncate; how many bytes a Read asks for
 
-	file   int  // which file, whatever its name
-	failed bool // a Sync that did not come to its end
+	file   int  // identifies the file across renames
+	failed bool // a Sync that failed
 }
 
 // FS is the file system. It implements [disk.FS] and is safe for concurrent use.
@@ -57,7 +59,7 @@ type FS struct {
 	locked map[string]bool
 }
 
-// inode is a file, whatever its name.
+// inode is a file, independent of its name.
 type inode struct {
 	id   int
 	data []byte
@@ -69,12 +71,11 @@ func New() *FS {
 		dirs: map[string]bool{"/": true, ".": true}, locked: map[string]bool{}}
 }
 
-// Before has f called before every operation, reads included. An error makes
-// the operation fail with it and do nothing; a [Short] makes a write do a part.
-// f may wait, which stalls the operation, and nothing else.
+// Before sets a hook that is called before every operation, including reads. If the hook returns an error,
+// the operation fails with it and has no effect; a [Short] lets part of a write through. The hook may
+// block, which stalls only that operation.
 //
-// After a Sync that failed, what it should have made durable reads back all the
-// same, and no later Sync makes it durable: so Linux does it.
+// As on Linux, data whose Sync failed can still be read back, but no later Sync makes it durable.
 func (f *FS) Before(hook func(Op) error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -90,14 +91,14 @@ type Short struct {
 func (s Short) Error() string { return s.Err.Error() }
 func (s Short) Unwrap() error { return s.Err }
 
-// SetFree sets what Free answers.
+// SetFree sets the result of Free.
 func (f *FS) SetFree(n uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.free = n
 }
 
-// Ops returns what was done so far, reads left out.
+// Ops returns the operations so far, without reads.
 func (f *FS) Ops() []Op {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -116,8 +117,8 @@ func (f *FS) Files() []string {
 	return names
 }
 
-// Clone returns a copy that goes its own way, with nothing locked and without
-// what Before set: the file system after a process was killed.
+// Clone returns an independent copy without locks and without the hook. It is the file system as it would
+// be after the process was killed.
 func (f *FS) Clone() *FS {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -132,7 +133,7 @@ func (f *FS) Clone() *FS {
 	return c
 }
 
-// do runs one operation: the hook first, without the lock.
+// do runs and records one operation. It calls the hook first, without holding mu.
 func (f *FS) do(op Op, act func(*Op) error) error {
 	f.mu.Lock()
 	before := f.before
@@ -289,8 +290,7 @@ func (f *FS) RemoveAll(name string) error {
 	return nil
 }
 
-// below returns everything in a folder, what is deepest first. The caller
-// holds mu.
+// below returns the paths of everything under a folder, children before parents. The caller holds mu.
 func (f *FS) below(name string) []string {
 	var all []string
 	for each := range f.files {
@@ -414,22 +414,22 @@ func (f *FS) Free(string) (uint64, error) {
 	return f.free, nil
 }
 
-// Drop removes a file behind everybody's back.
+// Drop removes a file without calling the hook or recording an operation.
 func (f *FS) Drop(name string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	delete(f.files, path.Clean(name))
 }
 
-// Peek returns the bytes of a file as they are.
+// Peek returns a copy of a file's content, without calling the hook.
 func (f *FS) Peek(name string) []byte {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.Clone(f.files[path.Clean(name)].data)
 }
 
-// Poke puts bytes into a file behind everybody's back, in the place of what is
-// there; a nil cuts it off at off.
+// Poke overwrites a file's bytes at off, without calling the hook or recording an operation. If data is
+// nil, it truncates the file at off.
 func (f *FS) Poke(name string, off int64, data []byte) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -441,7 +441,8 @@ func (f *FS) Poke(name string, off int64, data []byte) {
 	copy(node.data[off:], data)
 }
 
-// Image returns a copy of what is there whose record is short: it is durable.
+// Image returns a copy in which the current state is durable. The copy's history is short: it only
+// creates that state.
 func (f *FS) Image() *FS {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -16,7 +16,7 @@ type file struct {
 	writable bool
 
 	mu     sync.Mutex
-	at     int64 // of Read and Write
+	at     int64 // offset of the next Read or Write
 	closed bool
 }
 
@@ -67,7 +67,7 @@ func (f *file) ReadAt(p []byte, off int64) (n int, err error) {
 
 func (f *file) WriteAt(p []byte, off int64) (n int, err error) {
 	err = f.do(Op{Kind: Write, Off: off, Data: slices.Clone(p)}, func(op *Op) error {
-		n = len(op.Data) // a short write has less
+		n = len(op.Data) // less than len(p) after a short write
 		f.node.data = writeAt(f.node.data, op.Data, op.Off)
 		return nil
 	})
@@ -129,7 +129,7 @@ func resize(data []byte, size int64) []byte {
 	return append(data, make([]byte, size-int64(len(data)))...)
 }
 
-// info tells of a file or a folder.
+// info is the fs.FileInfo and fs.DirEntry of a file or a folder.
 type info struct {
 	name string
 	size int64
