@@ -159,14 +159,14 @@ func decodeHeader(b *[headerBytes]byte) (Header, error) {
 		Records: be.Uint64(b[64:]), Living: be.Uint64(b[72:]), Erased: be.Uint64(b[80:]),
 		Payload: int64(be.Uint64(b[88:])),
 	}
-	if faults := h.faults(); faults != nil {
+	if faults := h.validate(); faults != nil {
 		return Header{}, fmt.Errorf("%w: %w", ErrFormat, faults)
 	}
 	return h, nil
 }
 
 // validate reports all invalid fields of h.
-func (h *Header) faults() error {
+func (h *Header) validate() error {
 	var all []error
 	fault := func(is bool, text string) {
 		if is {
@@ -184,7 +184,7 @@ func (h *Header) faults() error {
 }
 
 // mismatch describes the first difference between o and want, or returns "" if they are equal.
-func (o *Origin) differs(want *Origin) string {
+func (o *Origin) mismatch(want *Origin) string {
 	switch {
 	case o.Cluster != want.Cluster:
 		return "another cluster"

@@ -33,10 +33,10 @@ type Open struct {
 type Reader struct {
 	header Header
 	src    *source
-	body   *inbox    // buffers the age stream from src
-	stream io.Reader // decrypts body
-	signed []byte    // the signed message: the header, and at the end also the hash
-	left   int64     // bytes of the payload still to come
+	body   *readAhead // buffers the age stream from src
+	stream io.Reader  // decrypts body
+	signed []byte     // the signed message: the header, and at the end also the hash
+	left   int64      // bytes of the payload still to come
 	verify func(key [keyIDBytes]byte, context string, message, sig []byte) bool
 	err    error
 }
@@ -68,7 +68,7 @@ func (s *Reader) begin(cfg Open) (err error) {
 	if s.header, err = ReadHeader(s.src); err != nil {
 		return err
 	}
-	if what := s.header.differs(&cfg.Want); what != "" {
+	if what := s.header.mismatch(&cfg.Want); what != "" {
 		return fmt.Errorf("%w: %s", ErrOther, what)
 	}
 	identity, err := cfg.Identity(s.header.Epoch)
@@ -77,21 +77,21 @@ func (s *Reader) begin(cfg Open) (err error) {
 	}
 	s.left = s.header.Payload
 	s.signed = s.header.append(make([]byte, 0, headerBytes+sha256.Size))
-	s.body = newInbox(io.LimitReader(s.src, streamBytes(s.left)))
+	s.body = newReadAhead(io.LimitReader(s.src, streamBytes(s.left)))
 	if err := s.body.fill(); err != nil {
 		return err
 	}
-	kept := &keptIdentity{Identity: identity}
-	securemem.Do(func() { s.stream, err = age.Decrypt(s.body, kept) })
+	recorder := &recordingIdentity{Identity: identity}
+	securemem.Do(func() { s.stream, err = age.Decrypt(s.body, recorder) })
 	switch {
 	case err == nil:
 		return nil
-	case kept.err != nil:
-		return fmt.Errorf("identity of epoch %d: %w", s.header.Epoch, kept.err)
+	case recorder.err != nil:
+		return fmt.Errorf("identity of epoch %d: %w", s.header.Epoch, recorder.err)
 	case errors.Is(err, age.ErrIncorrectIdentity):
 		return fmt.Errorf("%w: not sealed to the identity of epoch %d", ErrDamaged, s.header.Epoch)
 	}
-	return s.fault("age header")
+	return s.stepError("age header")
 }
 
 // Read returns the next bytes of the state. It returns [io.EOF] only if the state is complete, nothing
@@ -112,7 +112,7 @@ func (s *Reader) Read(p []byte) (n int, err error) {
 	if err == io.EOF {
 		err = s.end()
 	} else {
-		err = s.fault("age stream")
+		err = s.stepError("age stream")
 	}
 	if s.err = io.EOF; err != nil {
 		s.err = fmt.Errorf("read snapshot: %w", err)
@@ -123,14 +123,14 @@ func (s *Reader) Read(p []byte) (n int, err error) {
 // end checks the state's length, the end of the input, and the signature.
 func (s *Reader) end() error {
 	if s.left != 0 { // the age header did not have the length of format 1
-		return s.fault("length of the state")
+		return s.stepError("length of the state")
 	}
 	var trailer [trailerBytes]byte
 	if _, err := io.ReadFull(s.src, trailer[:]); err != nil {
-		return s.fault("trailer")
+		return s.stepError("trailer")
 	}
 	if n, err := io.ReadFull(s.src, make([]byte, 1)); n != 0 || err != io.EOF {
-		return s.fault("end")
+		return s.stepError("end")
 	}
 	s.signed = s.body.sha.Sum(s.signed)
 	if !s.verify([keyIDBytes]byte(trailer[:]), Context, s.signed, trailer[keyIDBytes:]) {
@@ -141,7 +141,7 @@ func (s *Reader) end() error {
 
 // stepError returns the underlying reader's error if there was one, and otherwise [ErrDamaged] with the
 // name of the failed step. age's own error is left out, because it quotes up to 2 MiB of the input.
-func (s *Reader) fault(step string) error {
+func (s *Reader) stepError(step string) error {
 	if s.src.err != nil {
 		return s.src.err
 	}
@@ -150,29 +150,29 @@ func (s *Reader) fault(step string) error {
 
 // readAhead buffers the next bytes of the age stream, so that age never calls the underlying reader.
 // That reader may allocate and block, which must not happen inside securemem.Do.
-type inbox struct {
+type readAhead struct {
 	from  io.Reader
 	sha   hash.Hash // of all bytes read so far
-	room  []byte
+	buf   []byte
 	next  []byte // the unread part of buf
 	ended bool   // no bytes follow next
 }
 
 // newReadAhead returns a buffer for as much as age reads at a time: a chunk, and one more byte to see
 // whether another chunk follows. The age header is shorter than that.
-func newInbox(from io.Reader) *inbox {
-	return &inbox{from: from, sha: sha256.New(), room: make([]byte, chunkBytes+chunkTagBytes+1)}
+func newReadAhead(from io.Reader) *readAhead {
+	return &readAhead{from: from, sha: sha256.New(), buf: make([]byte, chunkBytes+chunkTagBytes+1)}
 }
 
 // fill fills the buffer, or reads to the end of the stream. Call it before each call into age.
-func (b *inbox) fill() error {
-	if b.ended || len(b.next) == len(b.room) {
+func (b *readAhead) fill() error {
+	if b.ended || len(b.next) == len(b.buf) {
 		return nil
 	}
-	have := copy(b.room, b.next)
-	n, err := io.ReadFull(b.from, b.room[have:])
-	b.sha.Write(b.room[have : have+n])
-	b.next = b.room[:have+n]
+	have := copy(b.buf, b.next)
+	n, err := io.ReadFull(b.from, b.buf[have:])
+	b.sha.Write(b.buf[have : have+n])
+	b.next = b.buf[:have+n]
 	if err == io.EOF || err == io.ErrUnexpectedEOF {
 		b.ended, err = true, nil
 	}
@@ -180,7 +180,7 @@ func (b *inbox) fill() error {
 }
 
 // Read implements io.Reader for age.
-func (b *inbox) Read(p []byte) (int, error) {
+func (b *readAhead) Read(p []byte) (int, error) {
 	if len(b.next) == 0 && len(p) > 0 {
 		if b.ended {
 			return 0, io.EOF
@@ -208,13 +208,13 @@ func (s *source) Read(p []byte) (int, error) {
 
 // recordingIdentity remembers an error from Unwrap, since a failure of the identity does not mean that the
 // snapshot is damaged. age.ErrIncorrectIdentity is not such a failure.
-type keptIdentity struct {
+type recordingIdentity struct {
 	age.Identity
 	err error
 }
 
 // Unwrap implements age.Identity.
-func (k *keptIdentity) Unwrap(stanzas []*age.Stanza) ([]byte, error) {
+func (k *recordingIdentity) Unwrap(stanzas []*age.Stanza) ([]byte, error) {
 	key, err := k.Identity.Unwrap(stanzas)
 	if err != nil && !errors.Is(err, age.ErrIncorrectIdentity) {
 		k.err = err

@@ -203,7 +203,7 @@ func TestAnotherAgeHeaderIsRefused(t *testing.T) {
 // resigned is a file whose signature is good whatever stands in it.
 func resigned(t testing.TB, header, stream []byte) []byte {
 	t.Helper()
-	sha := newInbox(bytes.NewReader(nil)).sha
+	sha := newReadAhead(bytes.NewReader(nil)).sha
 	sha.Write(stream)
 	key, sig := seal(t).Sign(Context, sha.Sum(bytes.Clone(header)))
 	file := append(bytes.Clone(header), stream...)

@@ -45,7 +45,7 @@ type Writer struct {
 //
 // NewWriter fails if h or cfg is invalid, or with an error from w.
 func NewWriter(w io.Writer, h Header, cfg Seal) (*Writer, error) {
-	faults := []error{h.faults()}
+	faults := []error{h.validate()}
 	if cfg.Recipient == nil {
 		faults = append(faults, errors.New("no recipient given"))
 	}

@@ -25,8 +25,8 @@ type SubjectRecord struct {
 	Sealed  []byte // of an alias: the subject's encrypted pseudonym; shares memory like Links
 }
 
-// Format 1 of a subject record. Integers are big-endian; most subjects carry
-// neither key tag nor expiry nor links and take 11 bytes.
+// Format 1 of a subject record. Integers are big-endian. A subject without key tag, expiry and
+// links takes 11 bytes.
 //
 //	offset  size  content
 //	0       1     bits 4–7: 1, or 9 if held (level 1); bit 0 erased, 1 key tag, 2 expiry, 3 links
@@ -44,7 +44,7 @@ type SubjectRecord struct {
 //	1       2     domain
 //	3       …     sealed pseudonym of the subject, 1 to MaxLinkRecordBytes
 //
-// Under the token of a handle, which is no subject's:
+// Under the token of a handle (this is not a subject record):
 //
 //	0       1     bits 4–7: 3; bit 0 forwarded (level 1); the others are zero
 //	1       …     sealed pseudonym of the subject, 1 to MaxLinkRecordBytes

@@ -49,7 +49,7 @@ func (osFS) SyncDir(name string) error {
 }
 
 // extend grows the file to size without reserving space. It is the fallback of Allocate.
-func (f osFile) lengthen(size int64) error {
+func (f osFile) extend(size int64) error {
 	info, err := f.Stat()
 	if err != nil || info.Size() >= size {
 		return err

@@ -10,10 +10,10 @@ import (
 
 // Allocate implements File.
 func (f osFile) Allocate(size int64) error {
-	f.inPlace()
+	f.disableCOW()
 	err := retry(func() error { return unix.Fallocate(int(f.Fd()), 0, 0, size) })
 	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOSYS) {
-		return f.lengthen(size)
+		return f.extend(size)
 	}
 	if err != nil {
 		return &os.PathError{Op: "allocate", Path: f.Name(), Err: err}
@@ -23,7 +23,7 @@ func (f osFile) Allocate(size int64) error {
 
 // disableCOW turns off copy-on-write for an empty file on btrfs. With copy-on-write, even overwriting a
 // byte fails on a full disk. The price is that btrfs keeps no checksums for the file.
-func (f osFile) inPlace() {
+func (f osFile) disableCOW() {
 	fd := int(f.Fd())
 	var stat unix.Statfs_t
 	if err := retry(func() error { return unix.Fstatfs(fd, &stat) }); err != nil || stat.Type != unix.BTRFS_SUPER_MAGIC {
@@ -31,7 +31,7 @@ func (f osFile) inPlace() {
 	}
 	const noCopy = 0x00800000 // FS_NOCOW_FL of linux/fs.h
 	if flags, err := unix.IoctlGetInt(fd, unix.FS_IOC_GETFLAGS); err == nil {
-		unix.IoctlSetPointerInt(fd, unix.FS_IOC_SETFLAGS, flags|noCopy) //nolint:errcheck // then it copies, and waits for room
+		unix.IoctlSetPointerInt(fd, unix.FS_IOC_SETFLAGS, flags|noCopy) //nolint:errcheck // best effort: overwrites then need free space
 	}
 }
 

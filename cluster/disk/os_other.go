@@ -10,7 +10,7 @@ import (
 )
 
 // Allocate implements File.
-func (f osFile) Allocate(size int64) error { return f.lengthen(size) }
+func (f osFile) Allocate(size int64) error { return f.extend(size) }
 
 // Lock implements FS. It always fails, since nodes run only on Linux.
 func (osFS) Lock(name string) (io.Closer, error) {

@@ -39,7 +39,7 @@ type follower struct {
 }
 
 // advanceTerm resets the state if term is new. It reports whether term is the newest one seen.
-func (n *notices) enter(term uint64) bool {
+func (n *notices) advanceTerm(term uint64) bool {
 	if term > n.term {
 		n.term, n.commit, n.followers = term, 0, make(map[raft.ServerID]*follower)
 	}
@@ -58,7 +58,7 @@ func (t *transport) announce(term, commit uint64) {
 	n := &t.notices
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.enter(term) {
+	if n.advanceTerm(term) {
 		n.commit = max(n.commit, commit)
 		for id, f := range n.followers {
 			t.notify(id, f)
@@ -73,7 +73,7 @@ func (t *transport) noteAnswer(id raft.ServerID, at raft.ServerAddress,
 	n := &t.notices
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if !resp.Success || len(req.Entries) == 0 || !n.enter(req.Term) {
+	if !resp.Success || len(req.Entries) == 0 || !n.advanceTerm(req.Term) {
 		return
 	}
 	f := n.followers[id]
@@ -97,7 +97,7 @@ func (t *transport) notify(id raft.ServerID, f *follower) {
 	f.notice.LeaderCommitIndex, f.busy = n.commit, true
 	at, notice := f.at, f.notice
 	n.sending.Go(func() { // ends with the answer or the connection; close waits for it
-		t.AppendEntries(id, at, &notice, new(raft.AppendEntriesResponse)) //nolint:errcheck // raft's own follows
+		t.AppendEntries(id, at, &notice, new(raft.AppendEntriesResponse)) //nolint:errcheck // raft's own request follows
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		f.busy = false

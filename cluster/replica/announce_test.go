@@ -31,7 +31,7 @@ func TestANoticeCommitsOnlyWhatAFollowerAcknowledged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStreams("at-a", nil)
 		trans := newTransport(s, hclog.NewNullLogger())
-		defer func() { s.cut(); trans.Close(); trans.notices.close(); s.serving.Wait() }()
+		defer func() { s.disconnect(); trans.Close(); trans.notices.close(); s.serving.Wait() }()
 		answer := func(term, index uint64, stored bool) func() {
 			req := &raft.AppendEntriesRequest{Term: term, Entries: []*raft.Log{{Index: index, Term: term}}}
 			return func() { trans.noteAnswer("r-a", "at-a", req, &raft.AppendEntriesResponse{Success: stored}) }

@@ -17,7 +17,7 @@ import (
 // work from a queue, while an error still means that nothing was done.
 func (r *Replica) AwaitRoom(ctx context.Context) error {
 	for tries := 0; ; tries++ {
-		ring := r.snapshot.Wait()
+		changed := r.snapshot.Wait()
 		if err := r.stopped(); err != nil {
 			return err
 		}
@@ -33,7 +33,7 @@ func (r *Replica) AwaitRoom(ctx context.Context) error {
 		default:
 		}
 		select {
-		case <-ring:
+		case <-changed:
 		case <-ctx.Done():
 			return fmt.Errorf("wait for room in the log of %s: %w", r.cfg.Group, cloakroom.ErrUnavailable)
 		}
@@ -48,22 +48,22 @@ func (r *Replica) AwaitRoom(ctx context.Context) error {
 // [cloakroom.ErrOutcomeUnknown] means that it may have been applied, or may be later. If the error is
 // an [*Undecided], the caller can wait for the outcome.
 func (r *Replica) Apply(data []byte) (uint64, any, error) {
-	if err := r.takeTurn(context.Background()); err != nil {
+	if err := r.beginRequest(context.Background()); err != nil {
 		return 0, nil, err
 	}
-	defer r.endTurn()
+	defer r.endRequest()
 	if !r.Leads() {
 		return 0, nil, fmt.Errorf("propose to %s: %w", r.cfg.Group, errNotLeader)
 	}
 	if r.cfg.Store != nil {
 		data = slices.Clone(data) // the log keeps it, and shares it with raft
 	}
-	fate := r.fates.propose(data)
+	proposal := r.proposals.propose(data)
 	future := r.raft.Apply(data, enqueueTimeout)
 	err := future.Error()
-	r.refusing(err)
-	if r.fates.close(fate, err) {
-		return 0, nil, &Undecided{r, fate}
+	r.noteTransferError(err)
+	if r.proposals.close(proposal, err) {
+		return 0, nil, &Undecided{r, proposal}
 	}
 	if err != nil {
 		return 0, nil, fmt.Errorf("propose to %s: %w: %w", r.cfg.Group, outcome(err), err)
@@ -105,7 +105,7 @@ func (r *Replica) AppliedIndex() uint64 { return r.fsm.command.Load() }
 // Apply returned: other entries never reach the machine, so the wait would last until the next command.
 func (r *Replica) AwaitApplied(ctx context.Context, index uint64) error {
 	for {
-		ring := r.fsm.applied.Wait()
+		changed := r.fsm.applied.Wait()
 		if r.AppliedIndex() >= index {
 			return nil
 		}
@@ -113,7 +113,7 @@ func (r *Replica) AwaitApplied(ctx context.Context, index uint64) error {
 			return err
 		}
 		select {
-		case <-ring:
+		case <-changed:
 		case <-ctx.Done():
 			return fmt.Errorf("wait for an index of %s: %w", r.cfg.Group, cloakroom.ErrUnavailable)
 		case <-r.halted:
@@ -125,10 +125,10 @@ func (r *Replica) AwaitApplied(ctx context.Context, index uint64) error {
 // earlier generation. The group's log continues above that index. Restore is for a new group of one
 // voter. It uses Raft.Restore, because RecoverCluster loses acknowledged writes on an empty log.
 func (r *Replica) Restore(state io.Reader, index uint64, size int64) error {
-	if err := r.takeTurn(context.Background()); err != nil { // raft panics if it is shut down during a restore
+	if err := r.beginRequest(context.Background()); err != nil { // raft panics if it is shut down during a restore
 		return err
 	}
-	defer r.endTurn()
+	defer r.endRequest()
 	meta := &raft.SnapshotMeta{Version: 1, Index: index, Term: 1, Size: size}
 	if err := r.raft.Restore(meta, plainState{state}, enqueueTimeout); err != nil {
 		return fmt.Errorf("restore %s: %w", r.cfg.Group, err)

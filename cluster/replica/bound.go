@@ -2,25 +2,25 @@ package replica
 
 // bounds holds two sizes in bytes. A snapshot is due when the log reaches full. After the snapshot,
 // retained bytes of the log are kept for followers that are behind.
-type bounds struct{ full, rest int }
+type bounds struct{ full, retained int }
 
 // minThreshold is the size that a log on disk may reach however small the state is. A snapshot every
 // few writes would cost more than it saves.
-const leastFull = 3 << 20
+const minThreshold = 3 << 20
 
 // maxThreshold returns the size at which any log gets a snapshot. It is below the budget, at which
 // writers have to wait.
-func mostFull(budget int) int { return budget / 4 * 3 }
+func maxThreshold(budget int) int { return budget / 4 * 3 }
 
 // memoryBounds returns the bounds of a log without a store, where a snapshot costs nothing.
-func inMemory(budget int) bounds { return bounds{full: mostFull(budget), rest: budget / 2} }
+func memoryBounds(budget int) bounds { return bounds{full: maxThreshold(budget), retained: budget / 2} }
 
 // diskBounds returns the bounds of a log on disk, given the sizes of the state and of the newest
 // snapshot file. A snapshot is due when log and file together take 2.25 times the state. That leaves
 // space, below three times the state, for partly used segments and for the next snapshot. The state
 // grows with a log of new records, so an import takes no snapshot until the log nears its budget.
-func onDisk(budget int, state, snapshot int64) bounds {
-	within := func(n int64) int { return int(min(max(n, leastFull), int64(mostFull(budget)))) }
+func diskBounds(budget int, state, snapshot int64) bounds {
+	within := func(n int64) int { return int(min(max(n, minThreshold), int64(maxThreshold(budget)))) }
 	// full must stay above retained however large the file is, or a snapshot would free nothing.
-	return bounds{full: within(max(state*9/4-snapshot, state*3/4)), rest: within(state) / 3}
+	return bounds{full: within(max(state*9/4-snapshot, state*3/4)), retained: within(state) / 3}
 }

@@ -10,20 +10,20 @@ func TestTheLogOnDiskFollowsTheState(t *testing.T) {
 	a := d.peers["a"]
 	for range 100 { // 25 MB, of which the state keeps next to nothing
 		d.write(a, 250<<10)
-		if used := a.Status().LogBytes; used > leastFull+(1<<20) {
-			d.await("a snapshot makes room", func() bool { return a.Status().LogBytes <= leastFull })
+		if used := a.Status().LogBytes; used > minThreshold+(1<<20) {
+			d.await("a snapshot makes room", func() bool { return a.Status().LogBytes <= minThreshold })
 		}
 	}
 	if a.Status().Compactions == 0 {
 		t.Fatal("no snapshot was taken")
 	}
-	d.await("no snapshot is due", func() bool { return a.Status().LogBytes < leastFull })
+	d.await("no snapshot is due", func() bool { return a.Status().LogBytes < minThreshold })
 	d.kill("a")
 	a = d.start("a", roomy)
 	d.await("it leads", a.Leads)
 	d.write(a, 50)
-	if s := a.Status(); s.LogBytes > leastFull || s.Compactions > 0 {
-		t.Errorf("after a start: a log of %d bytes, %d snapshots, want at most %d and none", s.LogBytes, s.Compactions, leastFull)
+	if s := a.Status(); s.LogBytes > minThreshold || s.Compactions > 0 {
+		t.Errorf("after a start: a log of %d bytes, %d snapshots, want at most %d and none", s.LogBytes, s.Compactions, minThreshold)
 	}
 	d.same("a")
 }
@@ -34,18 +34,18 @@ func TestBoundsOfALog(t *testing.T) {
 		state, snapshot int64
 		want            bounds
 	}{
-		"empty":            {0, 0, bounds{leastFull, leastFull / 3}},
-		"small":            {mib, mib, bounds{leastFull, leastFull / 3}},
+		"empty":            {0, 0, bounds{minThreshold, minThreshold / 3}},
+		"small":            {mib, mib, bounds{minThreshold, minThreshold / 3}},
 		"imported":         {12 * mib, 0, bounds{27 * mib, 4 * mib}},
 		"rewritten":        {12 * mib, 12 * mib, bounds{15 * mib, 4 * mib}},
 		"mostly erased":    {12 * mib, 100 * mib, bounds{9 * mib, 4 * mib}},
 		"above the budget": {1 << 30, 1 << 30, bounds{48 * mib, 16 * mib}},
 	} {
-		if got := onDisk(budget, c.state, c.snapshot); got != c.want {
+		if got := diskBounds(budget, c.state, c.snapshot); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}
-	if got, want := onDisk(1<<20, 0, 0), (bounds{full: 768 << 10, rest: 256 << 10}); got != want {
+	if got, want := diskBounds(1<<20, 0, 0), (bounds{full: 768 << 10, retained: 256 << 10}); got != want {
 		t.Errorf("a small budget: got %v, want %v", got, want)
 	}
 }

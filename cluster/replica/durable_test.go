@@ -211,7 +211,7 @@ func TestASlowLeaderStaysWhereNobodyElseCouldLead(t *testing.T) {
 		d.kill("c")
 		d.disks["a"].Before(func(op disktest.Op) error {
 			if op.Kind == disktest.Sync {
-				<-time.After(2 * patience)
+				<-time.After(2 * diskTimeout)
 			}
 			return nil
 		})

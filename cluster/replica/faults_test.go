@@ -346,7 +346,7 @@ func TestSnapshotOfAnotherLengthIsNotSent(t *testing.T) {
 				}
 				a := g.peers["a"]
 				g.write(a, 8)
-				if err := a.takeMark(); err != nil {
+				if err := a.takeSnapshot(); err != nil {
 					t.Fatal(err)
 				}
 				marks, _ := a.snaps.List()
@@ -414,7 +414,7 @@ func TestAMarkNeverGoesBack(t *testing.T) {
 			t.Fatal(err)
 		}
 		k := created.(*sink)
-		k.live = live
+		k.local = live
 		return k
 	}
 	mark := taken(10, true)
@@ -434,7 +434,7 @@ func TestAMarkNeverGoesBack(t *testing.T) {
 		t.Error("a snapshot was installed while raft notes a mark")
 	case <-time.After(20 * time.Millisecond):
 	}
-	s.marked()
+	s.recorded()
 	if err := <-installed; err != nil {
 		t.Error(err)
 	}

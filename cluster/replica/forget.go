@@ -16,21 +16,21 @@ func (r *Replica) Forgotten() uint64 { return r.forgotten.Load() }
 func (r *Replica) forget() bool {
 	var err error
 	switch {
-	case r.cut == 0:
-		r.cut, err = r.cfg.Store.Cut()
-	case r.AppliedIndex() > r.cut:
+	case r.cutIndex == 0:
+		r.cutIndex, err = r.cfg.Store.Cut()
+	case r.AppliedIndex() > r.cutIndex:
 		// Drop the entries from memory too, or a new replica would receive and store them.
-		if !r.compact(r.cut) {
+		if !r.compact(r.cutIndex) {
 			return false
 		}
-		if err = r.cfg.Store.Forgotten(r.cut); err == nil {
+		if err = r.cfg.Store.Forgotten(r.cutIndex); err == nil {
 			r.forgetting.Store(false)
-			r.forgotten.Store(r.cut)
-			r.cut = 0
+			r.forgotten.Store(r.cutIndex)
+			r.cutIndex = 0
 		}
 	}
 	if err != nil && r.stopped() == nil {
-		r.cut = 0
+		r.cutIndex = 0
 		r.cfg.Logger.Warn("what was erased is still in the files of a shard; trying again", "group", r.cfg.Group, "error", err)
 	}
 	return err == nil

@@ -18,15 +18,15 @@ var errParked = errors.New("the replica is parked")
 // fsm adapts a [Machine] to raft.FSM. It tracks the last entry applied, so that a view and its index
 // can be taken together.
 type fsm struct {
-	machine Machine
-	park    func(error)
-	termAt  func(index uint64) uint64 // of an entry in the log
-	members *roster
-	fates   *fates
-	applied bell.Bell     // rings after each command and each restored snapshot
-	keeps   bool          // snapshots are written to disk
-	turn    turn          // held while changing the state or taking a view; take it before mu
-	command atomic.Uint64 // index of the last command applied; only grows
+	machine    Machine
+	park       func(error)
+	termAt     func(index uint64) uint64 // of an entry in the log
+	members    *membership
+	proposals  *proposals
+	applied    bell.Bell     // rings after each command and each restored snapshot
+	persistent bool          // snapshots are written to disk
+	applyMu    chanMutex     // held while changing the state or taking a view; take it before mu
+	command    atomic.Uint64 // index of the last command applied; only grows
 
 	mu          sync.Mutex
 	failed      bool   // the machine has failed, and nothing more is applied
@@ -38,43 +38,43 @@ type fsm struct {
 // chanMutex is a mutex that may be held for a long time. The machine can be slow to apply an entry or
 // restore a snapshot, so the fields that report progress have a separate mutex. chanMutex is a
 // channel because synctest's clock does not advance while a goroutine waits for a sync.Mutex.
-type turn chan struct{}
+type chanMutex chan struct{}
 
-func newTurn() turn   { return make(turn, 1) }
-func (t turn) take()  { t <- struct{}{} }
-func (t turn) leave() { <-t }
+func newChanMutex() chanMutex { return make(chanMutex, 1) }
+func (t chanMutex) lock()     { t <- struct{}{} }
+func (t chanMutex) unlock()   { <-t }
 
 // Apply implements raft.FSM. It returns the machine's result or an error. A parked replica keeps
 // returning errParked, so that raft's channels drain.
 func (f *fsm) Apply(log *raft.Log) any {
-	f.turn.take()
-	defer f.turn.leave()
-	if f.gaveUp() {
+	f.applyMu.lock()
+	defer f.applyMu.unlock()
+	if f.hasFailed() {
 		return errParked
 	}
 	result, err := f.machine.Apply(log.Index, log.Data)
 	if err != nil {
-		f.giveUp(fmt.Errorf("apply entry %d: %w", log.Index, err))
+		f.markFailed(fmt.Errorf("apply entry %d: %w", log.Index, err))
 		return errParked
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.command.Store(log.Index)
 	f.index, f.term = log.Index, log.Term
-	f.fates.applied(log, result)
+	f.proposals.applied(log, result)
 	f.applied.Ring()
 	return result
 }
 
-// gaveUp reports whether the machine has failed.
-func (f *fsm) gaveUp() bool {
+// hasFailed reports whether the machine has failed.
+func (f *fsm) hasFailed() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.failed
 }
 
-// fail records that the machine has failed, and parks the replica.
-func (f *fsm) giveUp(reason error) {
+// markFailed records that the machine has failed, and parks the replica.
+func (f *fsm) markFailed(reason error) {
 	f.mu.Lock()
 	f.failed = true
 	f.mu.Unlock()
@@ -84,8 +84,8 @@ func (f *fsm) giveUp(reason error) {
 // StoreConfiguration implements raft.ConfigurationStore. Without it an idle
 // group could not take a snapshot after a change of its members.
 func (f *fsm) StoreConfiguration(index uint64, config raft.Configuration) {
-	f.turn.take()
-	defer f.turn.leave()
+	f.applyMu.lock()
+	defer f.applyMu.unlock()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	// raft does not pass the term. The entry is still in the log, because no snapshot covers an
@@ -97,12 +97,12 @@ func (f *fsm) StoreConfiguration(index uint64, config raft.Configuration) {
 
 // Snapshot implements raft.FSM. Without a store it takes no view, since nothing is written; see [snapshots].
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
-	f.turn.take()
-	defer f.turn.leave()
-	if f.gaveUp() {
+	f.applyMu.lock()
+	defer f.applyMu.unlock()
+	if f.hasFailed() {
 		return nil, errParked
 	}
-	if !f.keeps {
+	if !f.persistent {
 		return liveSnapshot{}, nil
 	}
 	view, err := f.machine.Snapshot()
@@ -115,22 +115,22 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 // Restore implements raft.FSM. raft panics on an error here, so a failure parks the replica and
 // returns nil.
 func (f *fsm) Restore(source io.ReadCloser) error {
-	f.turn.take()
-	defer f.turn.leave()
-	if f.gaveUp() {
+	f.applyMu.lock()
+	defer f.applyMu.unlock()
+	if f.hasFailed() {
 		return nil
 	}
 	if err := f.machine.Restore(source); err != nil {
-		f.giveUp(fmt.Errorf("restore: %w", err))
+		f.markFailed(fmt.Errorf("restore: %w", err))
 	}
 	return nil
 }
 
 // restored records the index, term and configuration of a snapshot that was just restored.
 func (f *fsm) restored(meta *raft.SnapshotMeta) {
-	f.turn.take()
-	defer f.turn.leave()
-	f.fates.skip(meta.Index)
+	f.applyMu.lock()
+	defer f.applyMu.unlock()
+	f.proposals.skip(meta.Index)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.failed {
@@ -144,9 +144,9 @@ func (f *fsm) restored(meta *raft.SnapshotMeta) {
 
 // live returns a view of the current state, with its index, term and configuration.
 func (f *fsm) live() (View, raft.SnapshotMeta, error) {
-	f.turn.take()
-	defer f.turn.leave()
-	if f.gaveUp() {
+	f.applyMu.lock()
+	defer f.applyMu.unlock()
+	if f.hasFailed() {
 		return nil, raft.SnapshotMeta{}, errParked
 	}
 	view, err := f.machine.Snapshot()
@@ -160,7 +160,7 @@ func (f *fsm) live() (View, raft.SnapshotMeta, error) {
 }
 
 // lastApplied returns the index of the last command or configuration that raft applied.
-func (f *fsm) handedOver() uint64 {
+func (f *fsm) lastApplied() uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.index

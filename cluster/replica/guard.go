@@ -44,11 +44,11 @@ func (g *guard) must(what string, f func() error) error {
 // guardedLog is a LogStore behind a guard.
 type guardedLog struct {
 	*guard
-	store   raft.LogStore
-	members *roster
-	torn    *torn
-	fates   *fates
-	before  func() // if not nil, called before entries are stored
+	store     raft.LogStore
+	members   *membership
+	gaps      *gapDetector
+	proposals *proposals
+	before    func() // if not nil, called before entries are stored
 }
 
 // IsMonotonic tells raft that indexes have no gaps here.
@@ -68,7 +68,7 @@ func (s *guardedLog) GetLog(index uint64, log *raft.Log) error {
 	return s.must("get log", func() error {
 		err := s.store.GetLog(index, log)
 		if err == raft.ErrLogNotFound {
-			return s.torn.missing(index)
+			return s.gaps.missing(index)
 		}
 		return err
 	})
@@ -87,8 +87,8 @@ func (s *guardedLog) StoreLogs(logs []*raft.Log) error {
 	err = s.try("store logs", func() error { return s.store.StoreLogs(logs) })
 	if err == nil {
 		s.members.stored(found)
-		s.torn.stored.Add(1)
-		s.fates.stored(logs)
+		s.gaps.stored.Add(1)
+		s.proposals.stored(logs)
 	}
 	return err
 }

@@ -49,21 +49,21 @@ type OldLife struct {
 }
 
 // disable replaces the selected workarounds of r. It must be called before raft starts.
-func (h *Hazards) leaveOut(r *Replica) {
+func (h *Hazards) disable(r *Replica) {
 	if h.ReadBeforeOwnTerm {
-		r.remedies.awaitOwnEntry = func() error { return nil }
+		r.workarounds.awaitOwnEntry = func() error { return nil }
 	}
 	if h.NoTransferWatchdog {
-		r.remedies.shun, r.remedies.parkStuck = func(raft.ServerAddress) {}, func(error) {}
+		r.workarounds.blockPeer, r.workarounds.parkStuck = func(raft.ServerAddress) {}, func(error) {}
 	}
 	if h.NoInstallWatchdog {
-		r.remedies.parkTorn = func(error) {}
+		r.workarounds.parkOnGap = func(error) {}
 	}
 	if h.TakenBack {
 		r.snaps.floor = noFloor
 	}
 	if h.VotersByName {
-		r.remedies.transport = byName{r.trans}
+		r.workarounds.transport = byName{r.trans}
 	}
 }
 
@@ -74,17 +74,17 @@ type byName struct{ *transport }
 
 // RequestVote implements raft.Transport.
 func (t byName) RequestVote(id raft.ServerID, at raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	t.votes()
-	return t.again(at, func() error { return t.NetworkTransport.RequestVote(id, at, req, resp) })
+	t.beforeVote()
+	return t.withRetry(at, func() error { return t.NetworkTransport.RequestVote(id, at, req, resp) })
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (t byName) RequestPreVote(id raft.ServerID, at raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return t.again(at, func() error { return t.NetworkTransport.RequestPreVote(id, at, req, resp) })
+	return t.withRetry(at, func() error { return t.NetworkTransport.RequestPreVote(id, at, req, resp) })
 }
 
 // loadOldLife puts the snapshot of OldSnapshot or RecoverCluster, if one is set, into the replica's stores.
-func (r *Replica) revive(conf *raft.Config, logs raft.LogStore, stable raft.StableStore) error {
+func (r *Replica) loadOldLife(conf *raft.Config, logs raft.LogStore, stable raft.StableStore) error {
 	old := r.cfg.Hazards.OldSnapshot
 	if old == nil {
 		old = r.cfg.Hazards.RecoverCluster
@@ -108,7 +108,7 @@ func (r *Replica) revive(conf *raft.Config, logs raft.LogStore, stable raft.Stab
 	if r.cfg.Hazards.RecoverCluster == nil {
 		return nil
 	}
-	defer r.snaps.marked()
+	defer r.snaps.recorded()
 	if err := raft.RecoverCluster(conf, r.fsm, logs, stable, r.snaps, r.trans, members); err != nil {
 		return fmt.Errorf("recover cluster: %w", err)
 	}

@@ -383,11 +383,11 @@ func TestHazardInstallLoop(t *testing.T) {
 // Looking for an entry in vain now and then is no sign of a torn log, nor is
 // looking for many while others go in.
 func TestTornLogTakesThreeLooks(t *testing.T) {
-	var log torn
+	var log gapDetector
 	miss := func(want bool) {
 		t.Helper()
 		log.misses.Add(5)
-		if got := log.look(); got != want {
+		if got := log.poll(); got != want {
 			t.Errorf("torn: got %v, want %v", got, want)
 		}
 	}
@@ -398,12 +398,12 @@ func TestTornLogTakesThreeLooks(t *testing.T) {
 	miss(false)
 	miss(false)
 	for range 10 {
-		if log.look() {
+		if log.poll() {
 			t.Error("torn without a miss")
 		}
 	}
 	log.stored.Add(1)
-	log.look()
+	log.poll()
 	miss(false)
 	miss(false)
 	miss(true)

@@ -44,7 +44,7 @@ func (r *Replica) Term() uint64 { return r.raft.CurrentTerm() }
 // everything committed before.
 func (r *Replica) AwaitLead(ctx context.Context) error {
 	for {
-		ring := r.changed.Wait()
+		changed := r.changed.Wait()
 		if err := r.stopped(); err != nil {
 			return err
 		}
@@ -52,7 +52,7 @@ func (r *Replica) AwaitLead(ctx context.Context) error {
 			return nil
 		}
 		select {
-		case <-ring:
+		case <-changed:
 		case <-ctx.Done():
 			return fmt.Errorf("wait for the lead of %s: %w", r.cfg.Group, ctx.Err())
 		}
@@ -61,11 +61,11 @@ func (r *Replica) AwaitLead(ctx context.Context) error {
 
 // leadershipLoop handles changes of leadership until the replica halts. LeaderCh keeps only the newest
 // change, so it can hide a loss between two wins. That is why Lead also compares the term.
-func (r *Replica) follow() {
+func (r *Replica) leadershipLoop() {
 	for {
 		select {
 		case elected := <-r.raft.LeaderCh():
-			r.setPace(elected)
+			r.setTimeouts(elected)
 			if elected {
 				r.takeLead()
 			}
@@ -84,7 +84,7 @@ const leadRetry = 100 * time.Millisecond
 func (r *Replica) takeLead() {
 	for r.raft.State() == raft.Leader && r.stopped() == nil {
 		term := r.raft.CurrentTerm()
-		if r.remedies.awaitOwnEntry() == nil {
+		if r.workarounds.awaitOwnEntry() == nil {
 			r.leadTerm.Store(term)
 			return
 		}
@@ -100,12 +100,12 @@ func (r *Replica) takeLead() {
 
 // barrier waits until everything committed so far is applied.
 func (r *Replica) barrier() error {
-	if err := r.takeTurn(context.Background()); err != nil {
+	if err := r.beginRequest(context.Background()); err != nil {
 		return err
 	}
-	defer r.endTurn()
+	defer r.endRequest()
 	err := r.raft.Barrier(enqueueTimeout).Error()
-	r.refusing(err)
+	r.noteTransferError(err)
 	return err
 }
 
@@ -122,11 +122,11 @@ func (r *Replica) Nudge() {
 // entries again. The errors are [cloakroom.ErrUnavailable] and [cloakroom.ErrOutcomeUnknown].
 func (r *Replica) TransferLead(ctx context.Context, to Identity) error {
 	failed := func(err error) error { return fmt.Errorf("transfer lead of %s: %w", r.cfg.Group, err) }
-	if err := r.takeTurn(ctx); err != nil {
+	if err := r.beginRequest(ctx); err != nil {
 		return failed(err)
 	}
 	if !r.Leads() {
-		r.endTurn()
+		r.endRequest()
 		return failed(errNotLeader)
 	}
 	at := raft.ServerAddress(to.Addr)
@@ -137,7 +137,7 @@ func (r *Replica) TransferLead(ctx context.Context, to Identity) error {
 				// A transfer can wait forever for a replication that hangs in a connection (raft
 				// issue 696). Block the peer long enough for several requests to fail, since the
 				// replication may try another request first.
-				r.remedies.shun(at)
+				r.workarounds.blockPeer(at)
 			}
 		}}
 	})
@@ -178,6 +178,6 @@ func (f transferFuture) Error() error {
 const transferTimeout = 4 * time.Second
 
 // noteTransferError records whether err says that a leadership transfer is in progress.
-func (r *Replica) refusing(err error) {
+func (r *Replica) noteTransferError(err error) {
 	r.refused.Store(errors.Is(err, raft.ErrLeadershipTransferInProgress))
 }

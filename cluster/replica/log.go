@@ -37,12 +37,12 @@ type memLog struct {
 	segment  int           // bytes of an ordinary segment
 	full     chan struct{} // signalled when the log reaches three quarters of its budget
 
-	mu      sync.RWMutex
-	segs    []*segment
-	spare   [][]byte // of ordinary size
-	used    int      // bytes of live entries and their offsets
-	mapped  int      // bytes, spares included
-	isClose bool
+	mu     sync.RWMutex
+	segs   []*segment
+	spare  [][]byte // of ordinary size
+	used   int      // bytes of live entries and their offsets
+	mapped int      // bytes, spares included
+	closed bool
 }
 
 // segment is one piece of the log.
@@ -70,7 +70,7 @@ func newMemLog(mapMem func(int) ([]byte, error), unmapMem func([]byte), budget i
 	// A segment is at most a quarter of the budget, so that there are always a few to recycle.
 	// Where the budget allows, it holds more than one entry of the maximum size.
 	segment := min(max(budget/16, 1<<20), 4<<20, budget/4)
-	return &memLog{mapMem: mapMem, unmapMem: unmapMem, budget: budget, limit: 2 * budget, bounds: inMemory(budget),
+	return &memLog{mapMem: mapMem, unmapMem: unmapMem, budget: budget, limit: 2 * budget, bounds: memoryBounds(budget),
 		segment: pages(segment), full: make(chan struct{}, 1)}
 }
 
@@ -144,7 +144,7 @@ func (l *memLog) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.Log{
 func (l *memLog) StoreLogs(logs []*raft.Log) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.isClose {
+	if l.closed {
 		return errLogClosed
 	}
 	for i, log := range logs {
@@ -166,13 +166,13 @@ func (l *memLog) StoreLogs(logs []*raft.Log) error {
 
 func (l *memLog) due() chan struct{} { return l.full }
 
-func (l *memLog) isFull() bool {
+func (l *memLog) snapshotDue() bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.used >= l.bounds.full
 }
 
-func (l *memLog) rest() uint64 { return l.trailing(l.bounds.rest) }
+func (l *memLog) retained() uint64 { return l.trailing(l.bounds.retained) }
 
 // trim does nothing, since no entry is on disk.
 func (l *memLog) trim(int) {}
@@ -189,7 +189,7 @@ func (l *memLog) store(log *raft.Log) error {
 		return fmt.Errorf("store log: %w: %d bytes used, budget %d", errLogFull, l.used, l.budget)
 	}
 	if n := len(l.segs); n == 0 || !l.segs[n-1].fits(size) {
-		mem, err := l.take(size + offsetBytes)
+		mem, err := l.alloc(size + offsetBytes)
 		if err != nil {
 			return fmt.Errorf("store log: %w: %w", errLogFull, err)
 		}
@@ -201,7 +201,7 @@ func (l *memLog) store(log *raft.Log) error {
 }
 
 // alloc returns memory for a new segment of at least n bytes.
-func (l *memLog) take(n int) ([]byte, error) {
+func (l *memLog) alloc(n int) ([]byte, error) {
 	if n <= l.segment && len(l.spare) > 0 {
 		mem := l.spare[len(l.spare)-1]
 		l.spare = l.spare[:len(l.spare)-1]
@@ -217,7 +217,7 @@ func (l *memLog) take(n int) ([]byte, error) {
 
 // recycle keeps a segment's memory for reuse if it has the ordinary size and the budget allows.
 // Otherwise it unmaps the memory.
-func (l *memLog) give(mem []byte) {
+func (l *memLog) recycle(mem []byte) {
 	if len(mem) == l.segment && l.mapped <= l.budget+l.segment {
 		l.spare = append(l.spare, mem)
 		return
@@ -231,7 +231,7 @@ func (l *memLog) give(mem []byte) {
 func (l *memLog) DeleteRange(min, max uint64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.isClose || len(l.segs) == 0 || min > max || max < l.segs[0].first() || min > l.last() {
+	if l.closed || len(l.segs) == 0 || min > max || max < l.segs[0].first() || min > l.last() {
 		return nil
 	}
 	switch {
@@ -249,7 +249,7 @@ func (l *memLog) DeleteRange(min, max uint64) error {
 func (l *memLog) deleteFront(max uint64) {
 	for len(l.segs) > 0 && l.segs[0].last() <= max {
 		l.used -= l.segs[0].live()
-		l.give(l.segs[0].mem)
+		l.recycle(l.segs[0].mem)
 		l.segs[0] = nil
 		l.segs = l.segs[1:]
 	}
@@ -266,7 +266,7 @@ func (l *memLog) deleteBack(min uint64) {
 	for len(l.segs) > 0 && l.segs[len(l.segs)-1].first() >= min {
 		s := l.segs[len(l.segs)-1]
 		l.used -= s.live()
-		l.give(s.mem)
+		l.recycle(s.mem)
 		l.segs = l.segs[:len(l.segs)-1]
 	}
 	if len(l.segs) > 0 && l.last() >= min {
@@ -311,7 +311,7 @@ func (l *memLog) close() {
 	for _, mem := range l.spare {
 		l.unmapMem(mem)
 	}
-	l.segs, l.spare, l.used, l.mapped, l.isClose = nil, nil, 0, 0, true
+	l.segs, l.spare, l.used, l.mapped, l.closed = nil, nil, 0, 0, true
 }
 
 // last returns the newest index, 0 for none. The caller holds mu.

@@ -15,11 +15,11 @@ import (
 //
 // The tail shares the data of its entries with raft; neither may modify it.
 type diskLog struct {
-	owner  *Replica
-	store  Store
-	budget int
-	turn   chan struct{} // held while the store is written
-	full   chan struct{} // signalled when a snapshot is due
+	owner   *Replica
+	store   Store
+	budget  int
+	writeMu chan struct{} // held while the store is written
+	full    chan struct{} // signalled when a snapshot is due
 
 	mu         sync.RWMutex
 	limit      int         // bytes above which nothing is stored
@@ -47,7 +47,7 @@ const (
 
 func newDiskLog(r *Replica) *diskLog {
 	return &diskLog{owner: r, store: r.cfg.Store, budget: r.cfg.LogBudget,
-		turn: make(chan struct{}, 1), full: make(chan struct{}, 1)}
+		writeMu: make(chan struct{}, 1), full: make(chan struct{}, 1)}
 }
 
 func entrySize(log *raft.Log) int { return recordOverhead + len(log.Data) + len(log.Extensions) }
@@ -63,14 +63,14 @@ func (l *diskLog) load() error {
 			return err
 		}
 		l.owner.members.stored(found)
-		l.note(log)
+		l.appendInfo(log)
 		if log.Index > covered {
 			l.tail = append(l.tail, *log)
 		}
 		return nil
 	})
-	if used, _ := l.size(); err == nil && used >= mostFull(l.budget) {
-		err = l.DeleteRange(l.first, min(covered, l.last()-max(l.rest(), 1)))
+	if used, _ := l.size(); err == nil && used >= maxThreshold(l.budget) {
+		err = l.DeleteRange(l.first, min(covered, l.last()-max(l.retained(), 1)))
 	}
 	used, _ := l.size()
 	l.limit = max(2*l.budget, used+l.budget) // a new leader must store an entry before it can take a snapshot
@@ -139,8 +139,8 @@ func (l *diskLog) StoreLogs(logs []*raft.Log) error {
 		return err
 	}
 	write := l.write
-	if l.owner.mayLeave(logs) {
-		write = l.writeInTime
+	if l.owner.mayAbandon(logs) {
+		write = l.writeWithTimeout
 	}
 	if err := write(logs); err != nil {
 		l.drop(logs[0].Index, logs[len(logs)-1].Index)
@@ -173,14 +173,14 @@ func (l *diskLog) append(logs []*raft.Log) error {
 		return fmt.Errorf("store log: %w: %d bytes used, budget %d", errLogFull, used, l.budget)
 	}
 	for _, log := range logs {
-		l.note(log)
+		l.appendInfo(log)
 		l.tail = append(l.tail, *log)
 	}
 	return nil
 }
 
 // appendInfo appends the entryInfo of an entry. The caller holds mu.
-func (l *diskLog) note(log *raft.Log) {
+func (l *diskLog) appendInfo(log *raft.Log) {
 	if len(l.entries) == 0 {
 		l.first = log.Index
 	}
@@ -189,16 +189,16 @@ func (l *diskLog) note(log *raft.Log) {
 }
 
 func (l *diskLog) write(logs []*raft.Log) error {
-	l.turn <- struct{}{}
-	defer func() { <-l.turn }()
+	l.writeMu <- struct{}{}
+	defer func() { <-l.writeMu }()
 	return l.store.StoreLogs(logs)
 }
 
 // DeleteRange implements raft.LogStore. It deletes on disk first, because a restart could not continue
 // from a log that is longer on disk than raft believed.
 func (l *diskLog) DeleteRange(from, to uint64) error {
-	l.turn <- struct{}{}
-	defer func() { <-l.turn }()
+	l.writeMu <- struct{}{}
+	defer func() { <-l.writeMu }()
 	if err := l.store.DeleteRange(from, to); err != nil {
 		return diskFull(err)
 	}
@@ -228,7 +228,7 @@ func (l *diskLog) drop(from, to uint64) {
 // trim drops applied entries from the tail until it has at most keep bytes. The newest entry
 // stays, because an idle leader reads it twice a second.
 func (l *diskLog) trim(keep int) {
-	applied := l.owner.fsm.handedOver()
+	applied := l.owner.fsm.lastApplied()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for len(l.tail) > 1 && l.tail[0].Index <= applied && l.bytesFrom(l.tail[0].Index) > keep {
@@ -242,7 +242,7 @@ func (l *diskLog) trim(keep int) {
 
 // signal asks for a snapshot if one is due.
 func (l *diskLog) signal() {
-	if l.isFull() {
+	if l.snapshotDue() {
 		select {
 		case l.full <- struct{}{}:
 		default:
@@ -252,18 +252,18 @@ func (l *diskLog) signal() {
 
 func (l *diskLog) due() chan struct{} { return l.full }
 
-func (l *diskLog) isFull() bool {
-	applied, snapshot := l.owner.fsm.handedOver(), l.snapshot()
+func (l *diskLog) snapshotDue() bool {
+	applied, snapshot := l.owner.fsm.lastApplied(), l.snapshot()
 	full := l.bounds(snapshot).full
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	// Entries that wait for the machine are not part of the state's size yet.
 	used, waiting := l.bytesFrom(l.first), l.bytesFrom(applied+1)
-	return used >= mostFull(l.budget) || used-waiting >= full || l.unreadable > snapshot.Index
+	return used >= maxThreshold(l.budget) || used-waiting >= full || l.unreadable > snapshot.Index
 }
 
-func (l *diskLog) rest() uint64 {
-	keep := l.bounds(l.snapshot()).rest
+func (l *diskLog) retained() uint64 {
+	keep := l.bounds(l.snapshot()).retained
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	n := len(l.entries)
@@ -275,7 +275,7 @@ func (l *diskLog) bounds(snapshot raft.SnapshotMeta) bounds {
 	if size := l.owner.cfg.StateSize; size != nil {
 		state = size()
 	}
-	return onDisk(l.budget, state, snapshot.Size)
+	return diskBounds(l.budget, state, snapshot.Size)
 }
 
 // snapshot describes the newest snapshot in the store. It is zero if there is none.

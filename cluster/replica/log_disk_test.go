@@ -121,7 +121,7 @@ func TestAGrowingStateTakesNoSnapshot(t *testing.T) {
 			d.write(a, size)
 		}
 		synctest.Wait()
-		if s := a.Status(); s.Compactions > 0 || s.LogBytes < leastFull {
+		if s := a.Status(); s.Compactions > 0 || s.LogBytes < minThreshold {
 			t.Errorf("new records: got %d snapshots and a log of %d bytes", s.Compactions, s.LogBytes)
 		}
 		for range 3 * entries {

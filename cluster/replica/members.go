@@ -20,15 +20,15 @@ type Member struct {
 // membership tracks the group's latest configuration and its index. A change of members must name the
 // index of the configuration that it is based on, but raft v1.8.0's GetConfiguration always reports
 // index 0. So membership watches the entries as they are stored and deleted.
-type roster struct {
+type membership struct {
 	changed func() // called without mu
 
-	mu    sync.Mutex
-	known []knownMembers // ascending; the last is the latest
-	sure  uint64         // entries up to this index are committed
+	mu          sync.Mutex
+	history     []configEntry // ascending; the last is the latest
+	commitIndex uint64        // entries up to this index are committed
 }
 
-type knownMembers struct {
+type configEntry struct {
 	index   uint64
 	members []Member
 }
@@ -39,7 +39,7 @@ const keptConfigurations = 4
 
 // configurationsIn decodes the configurations among entries that are about to be stored. Entries come
 // from other nodes, so it turns raft's panic on a malformed configuration into an error.
-func configurationsIn(logs []*raft.Log) (found []knownMembers, err error) {
+func configurationsIn(logs []*raft.Log) (found []configEntry, err error) {
 	defer func() {
 		if recover() != nil {
 			err = fmt.Errorf("store logs: configuration: %w", cloakroom.ErrMalformed)
@@ -47,35 +47,35 @@ func configurationsIn(logs []*raft.Log) (found []knownMembers, err error) {
 	}()
 	for _, log := range logs {
 		if log.Type == raft.LogConfiguration {
-			found = append(found, knownMembers{log.Index, membersOf(raft.DecodeConfiguration(log.Data))})
+			found = append(found, configEntry{log.Index, membersOf(raft.DecodeConfiguration(log.Data))})
 		}
 	}
 	return found, nil
 }
 
 // stored records configurations that were added to the log.
-func (r *roster) stored(found []knownMembers) {
+func (r *membership) stored(found []configEntry) {
 	if len(found) == 0 {
 		return
 	}
 	r.mu.Lock()
-	r.known = append(r.known, found...)
-	if over := len(r.known) - keptConfigurations; over > 0 {
-		r.known = slices.Delete(r.known, 0, over)
+	r.history = append(r.history, found...)
+	if over := len(r.history) - keptConfigurations; over > 0 {
+		r.history = slices.Delete(r.history, 0, over)
 	}
 	r.mu.Unlock()
 	r.changed()
 }
 
 // truncated drops the uncommitted configurations at index from and above, whose entries were deleted.
-func (r *roster) truncated(from uint64) {
+func (r *membership) truncated(from uint64) {
 	r.mu.Lock()
-	n := len(r.known)
-	for n > 0 && r.known[n-1].index >= from && r.known[n-1].index > r.sure {
+	n := len(r.history)
+	for n > 0 && r.history[n-1].index >= from && r.history[n-1].index > r.commitIndex {
 		n--
 	}
-	gone := n < len(r.known)
-	r.known = r.known[:n]
+	gone := n < len(r.history)
+	r.history = r.history[:n]
 	r.mu.Unlock()
 	if gone {
 		r.changed()
@@ -83,9 +83,9 @@ func (r *roster) truncated(from uint64) {
 }
 
 // committed records that entries up to index are committed.
-func (r *roster) committed(index uint64) {
+func (r *membership) committed(index uint64) {
 	r.mu.Lock()
-	r.sure = max(r.sure, index)
+	r.commitIndex = max(r.commitIndex, index)
 	r.mu.Unlock()
 	r.changed()
 }
@@ -93,27 +93,27 @@ func (r *roster) committed(index uint64) {
 // installed replaces the configurations up to a snapshot's index by the snapshot's own. Later ones are
 // kept, because raft may store new entries before installed is called. If they belong to a log that
 // the snapshot replaces, raft deletes them, and truncated drops them.
-func (r *roster) installed(meta *raft.SnapshotMeta) {
+func (r *membership) installed(meta *raft.SnapshotMeta) {
 	r.mu.Lock()
-	newer := slices.IndexFunc(r.known, func(k knownMembers) bool { return k.index > meta.Index })
+	newer := slices.IndexFunc(r.history, func(k configEntry) bool { return k.index > meta.Index })
 	if newer < 0 {
-		newer = len(r.known)
+		newer = len(r.history)
 	}
-	base := knownMembers{meta.ConfigurationIndex, membersOf(meta.Configuration)}
-	r.known = slices.Replace(r.known, 0, newer, base)
-	r.sure = max(r.sure, meta.Index)
+	base := configEntry{meta.ConfigurationIndex, membersOf(meta.Configuration)}
+	r.history = slices.Replace(r.history, 0, newer, base)
+	r.commitIndex = max(r.commitIndex, meta.Index)
 	r.mu.Unlock()
 	r.changed()
 }
 
 // latest returns the index and members of the newest configuration, or 0 and nil.
-func (r *roster) latest() (uint64, []Member) {
+func (r *membership) latest() (uint64, []Member) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.known) == 0 {
+	if len(r.history) == 0 {
 		return 0, nil
 	}
-	last := r.known[len(r.known)-1]
+	last := r.history[len(r.history)-1]
 	return last.index, last.members
 }
 
@@ -208,22 +208,22 @@ func (r *Replica) Remove(ctx context.Context, id string, prev uint64) error {
 // change proposes a new configuration. It first calls validate with the current members, and proposes
 // nothing if that returns an error.
 func (r *Replica) change(ctx context.Context, verb string, prev uint64,
-	fits func([]Member) error, propose func() raft.IndexFuture) error {
+	validate func([]Member) error, propose func() raft.IndexFuture) error {
 	refused := func(err error) error { return fmt.Errorf("%s replica of %s: %w", verb, r.cfg.Group, err) }
-	if err := r.takeTurn(ctx); err != nil {
+	if err := r.beginRequest(ctx); err != nil {
 		return refused(err)
 	}
 	if _, leads := r.Lead(); !leads {
-		r.endTurn()
+		r.endRequest()
 		return refused(fmt.Errorf("no leader: %w", cloakroom.ErrUnavailable))
 	}
 	index, now := r.members.latest()
 	if prev == 0 || prev != index {
-		r.endTurn()
+		r.endRequest()
 		return refused(fmt.Errorf("members changed: %w", cloakroom.ErrConflict))
 	}
-	if err := fits(now); err != nil {
-		r.endTurn()
+	if err := validate(now); err != nil {
+		r.endRequest()
 		return refused(err)
 	}
 	err := r.await(ctx, propose)

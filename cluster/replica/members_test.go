@@ -331,8 +331,8 @@ func TestRosterOutlivesCompaction(t *testing.T) {
 	mem := &memory{}
 	logs := newMemLog(mem.Map, mem.Unmap, 64<<10)
 	defer logs.close()
-	members := &roster{changed: func() {}}
-	store := &guardedLog{guard: &guard{park: func(err error) { t.Error(err) }}, store: logs, members: members, torn: &torn{}, fates: &fates{}}
+	members := &membership{changed: func() {}}
+	store := &guardedLog{guard: &guard{park: func(err error) { t.Error(err) }}, store: logs, members: members, gaps: &gapDetector{}, proposals: &proposals{}}
 	config := raft.EncodeConfiguration(configuration([]Member{{Identity{"r-a", "at-a"}, true}}))
 	for i := uint64(1); i <= 9; i++ {
 		entry := &raft.Log{Index: i, Type: raft.LogCommand}
@@ -356,7 +356,7 @@ func TestRosterOutlivesCompaction(t *testing.T) {
 
 func TestRosterForgetsWhatIsTruncated(t *testing.T) {
 	rings := 0
-	r := &roster{changed: func() { rings++ }}
+	r := &membership{changed: func() { rings++ }}
 	config := func(names ...string) raft.Configuration {
 		var members []Member
 		for _, name := range names {
@@ -402,8 +402,8 @@ func TestRosterForgetsWhatIsTruncated(t *testing.T) {
 	for i := range uint64(20) {
 		add(100+i, config("a", "c"))
 	}
-	if len(r.known) > keptConfigurations {
-		t.Errorf("%d configurations kept", len(r.known))
+	if len(r.history) > keptConfigurations {
+		t.Errorf("%d configurations kept", len(r.history))
 	}
 	if rings == 0 {
 		t.Error("nobody was told")
@@ -413,8 +413,8 @@ func TestRosterForgetsWhatIsTruncated(t *testing.T) {
 // raft panics on a configuration it can't read; a peer that sends one must not
 // take the process down, nor park the replica.
 func TestABrokenConfigurationIsRefused(t *testing.T) {
-	s := &guardedLog{guard: &guard{park: func(err error) { t.Errorf("parked: %v", err) }}, store: raft.NewInmemStore(), fates: &fates{},
-		members: &roster{changed: func() { t.Error("members changed") }}}
+	s := &guardedLog{guard: &guard{park: func(err error) { t.Errorf("parked: %v", err) }}, store: raft.NewInmemStore(), proposals: &proposals{},
+		members: &membership{changed: func() { t.Error("members changed") }}}
 	for _, data := range []string{"", "\xc1", "\x81\xa7Servers\xdd\xff\xff\xff\xff"} {
 		err := s.StoreLogs([]*raft.Log{{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: []byte(data)}})
 		if !errors.Is(err, cloakroom.ErrMalformed) {
@@ -430,7 +430,7 @@ func TestABrokenConfigurationIsRefused(t *testing.T) {
 // snapshot may be as long as it likes, and an answer begins the count anew.
 func TestALongRequestIsCut(t *testing.T) {
 	read := func(kind byte, answers bool) (passed uint64, err error) {
-		w := &wire{Conn: endless{kind}, streams: &streams{}}
+		w := &trackedConn{Conn: endless{kind}, streams: &streams{}}
 		p := make([]byte, 1<<20)
 		for passed < 2*maxRequest {
 			n, err := w.Read(p)

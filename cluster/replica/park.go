@@ -19,7 +19,7 @@ func (r *Replica) park(reason error) {
 		r.fsm.applied.Ring()
 		// Shut down in another goroutine: park is called from raft's own goroutines, and shutdownRaft
 		// waits for those. Close waits for the new one.
-		r.running.Go(r.shutParked)
+		r.running.Go(r.shutdownParked)
 	})
 }
 
@@ -27,10 +27,10 @@ func (r *Replica) park(reason error) {
 func (r *Replica) halt() { r.haltOnce.Do(func() { close(r.halted) }) }
 
 // shutdownParked waits until start has returned, and then shuts raft down.
-func (r *Replica) shutParked() {
+func (r *Replica) shutdownParked() {
 	<-r.started
 	if r.raft != nil {
-		r.shut()
+		r.shutdownRaft()
 	}
 }
 

@@ -27,7 +27,7 @@ func (p Progress) CaughtUp(leader Progress, lag uint64) bool {
 // counts entries that are only queued for the machine.
 func (r *Replica) applied() uint64 {
 	queued := r.raft.AppliedIndex()
-	done := r.fsm.handedOver()
+	done := r.fsm.lastApplied()
 	if done >= queued {
 		return done
 	}

@@ -134,25 +134,25 @@ func (c *Config) check() error {
 
 // Replica is one copy of one group.
 type Replica struct {
-	cfg      Config
-	log      entryLog
-	stable   raft.StableStore
-	fsm      *fsm
-	snaps    *snapshots
-	members  *roster
-	streams  *streams
-	trans    *transport
-	raft     *raft.Raft
-	loud     *logSink
-	remedies remedies
-	torn     torn
-	fates    fates
-	founds   bool        // Config.Found is set and the stores were empty
-	full     atomic.Bool // the disk is nearly full
+	cfg         Config
+	log         entryLog
+	stable      raft.StableStore
+	fsm         *fsm
+	snaps       *snapshots
+	members     *membership
+	streams     *streams
+	trans       *transport
+	raft        *raft.Raft
+	raftLog     *logSink
+	workarounds workarounds
+	gaps        gapDetector
+	proposals   proposals
+	bootstraps  bool        // Config.Found is set and the stores were empty
+	full        atomic.Bool // the disk is nearly full
 
 	// inFlight holds a token while a request to raft is pending, and permanently once shutdownRaft has
 	// taken it. raft never responds to requests that are pending when it shuts down.
-	turn chan struct{}
+	inFlight chan struct{}
 
 	leadTerm atomic.Uint64 // the last term in which this replica led and applied an entry; 0: none
 	refused  atomic.Bool   // raft's last response was that a transfer is in progress
@@ -163,23 +163,23 @@ type Replica struct {
 
 	forgetting atomic.Bool // see Forget
 	forgotten  atomic.Uint64
-	nudge      chan struct{} // capacity 1; tells compactLoop to take a step of Forget
-	cut        uint64        // owned by compactLoop: the last index in the files that Forget deletes
+	forgetTick chan struct{} // capacity 1; tells compactLoop to take a step of Forget
+	cutIndex   uint64        // owned by compactLoop: the last index in the files that Forget deletes
 
 	compactions atomic.Uint64
 	reloading   sync.Mutex // held while raft's settings are read, changed and written back
 
-	parkOnce sync.Once
-	parked   atomic.Pointer[error]
-	haltOnce sync.Once
-	started  chan struct{} // closed when start has returned
-	halted   chan struct{} // closed by park and Close; stops compactLoop, leadershipLoop and watchdog
-	down     chan struct{} // closed once raft is shut down
-	gone     chan struct{} // closed at the end of Close
+	parkOnce  sync.Once
+	parked    atomic.Pointer[error]
+	haltOnce  sync.Once
+	started   chan struct{} // closed when start has returned
+	halted    chan struct{} // closed by park and Close; stops compactLoop, leadershipLoop and watchdog
+	raftDown  chan struct{} // closed once raft is shut down
+	closeDone chan struct{} // closed at the end of Close
 	// A second caller of shutdownRaft or Close waits on raftDown or closeDone. With a sync.Once,
 	// synctest's clock could not advance during the wait.
-	shutting, closing atomic.Bool
-	running           sync.WaitGroup // the three loops, and goroutines that wait for raft or the disk
+	shuttingDown, closing atomic.Bool
+	running               sync.WaitGroup // the three loops, and goroutines that wait for raft or the disk
 }
 
 // New starts a replica. The only voter of a group starts its election immediately. New does not wait
@@ -188,15 +188,15 @@ func New(cfg Config) (*Replica, error) {
 	if err := cfg.check(); err != nil {
 		return nil, err
 	}
-	r := &Replica{cfg: cfg, turn: make(chan struct{}, 1), nudge: make(chan struct{}, 1),
-		started: make(chan struct{}), halted: make(chan struct{}), down: make(chan struct{}), gone: make(chan struct{})}
-	r.members = &roster{changed: r.changed.Ring}
+	r := &Replica{cfg: cfg, inFlight: make(chan struct{}, 1), forgetTick: make(chan struct{}, 1),
+		started: make(chan struct{}), halted: make(chan struct{}), raftDown: make(chan struct{}), closeDone: make(chan struct{})}
+	r.members = &membership{changed: r.changed.Ring}
 	if cfg.Store != nil {
 		r.log = newDiskLog(r)
 	} else {
 		r.log = newMemLog(cfg.MapLog, cfg.UnmapLog, cfg.LogBudget)
 	}
-	r.fsm = &fsm{turn: newTurn(), machine: cfg.Machine, park: r.park, termAt: r.log.term, members: r.members, fates: &r.fates, keeps: cfg.Store != nil}
+	r.fsm = &fsm{applyMu: newChanMutex(), machine: cfg.Machine, park: r.park, termAt: r.log.term, members: r.members, proposals: &r.proposals, persistent: cfg.Store != nil}
 	r.snaps = newSnapshots(&r.cfg, r.fsm)
 	r.streams = newStreams(cfg.Identity.Addr, cfg.Stream)
 	err := r.start()
@@ -206,10 +206,10 @@ func New(cfg Config) (*Replica, error) {
 		return nil, fmt.Errorf("start replica of %s: %w", cfg.Group, err)
 	}
 	r.watchDisk()
-	r.running.Go(r.keep)   // these end when the replica is halted,
-	r.running.Go(r.follow) // by Close or by park
-	r.running.Go(r.watch)
-	if r.founds || r.alone() {
+	r.running.Go(r.compactLoop)    // these end when the replica is halted,
+	r.running.Go(r.leadershipLoop) // by Close or by park
+	r.running.Go(r.watchdog)
+	if r.bootstraps || r.alone() {
 		r.running.Go(r.elect) // ends with raft's response
 	}
 	return r, nil
@@ -232,25 +232,25 @@ func (r *Replica) start() (err error) {
 		logs = r.cfg.wrapLog(logs)
 	}
 	guard := &guard{park: r.park}
-	guardedLogs := &guardedLog{guard: guard, store: logs, members: r.members, torn: &r.torn, fates: &r.fates, before: r.cfg.Hazards.beforeStore(r.cfg.Group)}
+	guardedLogs := &guardedLog{guard: guard, store: logs, members: r.members, gaps: &r.gaps, proposals: &r.proposals, before: r.cfg.Hazards.beforeStore(r.cfg.Group)}
 	guardedStable := &guardedStable{guard: guard, store: stable}
-	logger, loud := raftLogger(r.cfg.Logger, r.cfg.Group)
-	r.loud = loud
+	logger, raftLog := raftLogger(r.cfg.Logger, r.cfg.Group)
+	r.raftLog = raftLog
 	r.trans = newTransport(r.streams, logger)
-	r.trans.votes = r.campaigns
-	r.remedies = r.allRemedies()
-	r.cfg.Hazards.leaveOut(r)
+	r.trans.beforeVote = r.extendElectionTimeout
+	r.workarounds = r.allWorkarounds()
+	r.cfg.Hazards.disable(r)
 	conf := settings(r.cfg.Identity.ID, logger)
-	if r.founds {
+	if r.bootstraps {
 		founder := configuration([]Member{{Identity: r.cfg.Identity, Voter: true}})
-		if err := found(guardedLogs, guardedStable, founder); err != nil {
+		if err := bootstrap(guardedLogs, guardedStable, founder); err != nil {
 			return err
 		}
 	}
-	if err := errors.Join(r.sprout(conf), r.revive(conf, guardedLogs, guardedStable)); err != nil {
+	if err := errors.Join(r.seedInMemory(conf), r.loadOldLife(conf, guardedLogs, guardedStable)); err != nil {
 		return err
 	}
-	if r.raft, err = raft.NewRaft(conf, r.fsm, guardedLogs, guardedStable, r.snaps, r.remedies.transport); err != nil {
+	if r.raft, err = raft.NewRaft(conf, r.fsm, guardedLogs, guardedStable, r.snaps, r.workarounds.transport); err != nil {
 		return err
 	}
 	observer := raft.NewObserver(nil, false, func(*raft.Observation) bool {
@@ -258,7 +258,7 @@ func (r *Replica) start() (err error) {
 		return false
 	})
 	r.raft.RegisterObserver(observer)
-	r.torn.raft.Store(r.raft)
+	r.gaps.raft.Store(r.raft)
 	guard.live.Store(true)
 	return nil
 }
@@ -268,7 +268,7 @@ func (r *Replica) start() (err error) {
 func (r *Replica) stores() (raft.LogStore, raft.StableStore, error) {
 	logs, onDisk := r.log.(*diskLog)
 	if !onDisk {
-		r.founds = r.cfg.Found
+		r.bootstraps = r.cfg.Found
 		return r.log, newMemStable(), nil
 	}
 	if reason := r.cfg.Store.Retired(); reason != nil {
@@ -281,14 +281,14 @@ func (r *Replica) stores() (raft.LogStore, raft.StableStore, error) {
 		return nil, nil, fmt.Errorf("load snapshot: %w", err)
 	}
 	last, _ := r.log.LastIndex()
-	r.founds = r.cfg.Found && last == 0 && r.snaps.latest == nil
+	r.bootstraps = r.cfg.Found && last == 0 && r.snaps.latest == nil
 	return logs, r.cfg.Store, nil
 }
 
 // abandon releases the resources of a replica that failed to start.
 func (r *Replica) abandon() {
 	r.halt()
-	r.streams.cut()
+	r.streams.disconnect()
 	if r.trans != nil {
 		r.trans.Close()
 	}
@@ -316,37 +316,37 @@ func (r *Replica) elect() {
 // gets one second to commit; after that its proposer gets an unknown outcome.
 func (r *Replica) Close() error {
 	if r.closing.Swap(true) {
-		<-r.gone
+		<-r.closeDone
 		return nil
 	}
-	defer close(r.gone)
-	r.end()
+	defer close(r.closeDone)
+	r.stop()
 	r.snaps.close()
 	r.log.close()
 	return nil
 }
 
 // stop stops raft and all goroutines, but leaves log and state intact.
-func (r *Replica) end() {
+func (r *Replica) stop() {
 	r.halt()
 	r.changed.Ring()
 	r.snapshot.Ring()
-	r.shut()
+	r.shutdownRaft()
 	r.running.Wait()
 	r.streams.serving.Wait()
 }
 
 // shutdownRaft shuts raft down once no request is pending, and waits until it has stopped. It closes the
 // connections first, because raft waits for its goroutines and one of them may be reading a snapshot.
-func (r *Replica) shut() {
-	if r.shutting.Swap(true) {
-		<-r.down
+func (r *Replica) shutdownRaft() {
+	if r.shuttingDown.Swap(true) {
+		<-r.raftDown
 		return
 	}
-	defer close(r.down)
-	r.lastTurn()
-	r.loud.hush()
-	r.streams.cut()
+	defer close(r.raftDown)
+	r.drainRequests()
+	r.raftLog.mute()
+	r.streams.disconnect()
 	defer r.trans.notices.close()
 	if err := r.raft.Shutdown().Error(); err != nil {
 		r.cfg.Logger.Warn("raft did not stop cleanly", "group", r.cfg.Group, "error", err)

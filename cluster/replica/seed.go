@@ -50,7 +50,7 @@ func (c *Config) writeSnapshot(store Store, view View, at raft.SnapshotMeta) err
 
 // seedInMemory is the equivalent of [Sow] for a replica without a store, whose machine already holds
 // the state. It does nothing unless Config.Seed is set.
-func (r *Replica) sprout(conf *raft.Config) error {
+func (r *Replica) seedInMemory(conf *raft.Config) error {
 	if r.cfg.Seed == 0 {
 		return nil
 	}
@@ -74,9 +74,9 @@ func (r *Replica) Last() (index, term uint64) {
 // Salvage stops the replica permanently and applies the remainder of its log. That includes entries not
 // known to be committed, because the leader may have acknowledged them. Call Close to free the log.
 func (r *Replica) Salvage() error {
-	r.end()
+	r.stop()
 	last, _ := r.Last()
-	for index := r.fsm.handedOver() + 1; index <= last && !r.fsm.gaveUp(); index++ {
+	for index := r.fsm.lastApplied() + 1; index <= last && !r.fsm.hasFailed(); index++ {
 		var entry raft.Log
 		if err := r.log.GetLog(index, &entry); err != nil {
 			continue // a snapshot dropped the entry although it was not applied, so it was not a command
@@ -85,7 +85,7 @@ func (r *Replica) Salvage() error {
 			r.fsm.Apply(&entry)
 		}
 	}
-	if r.fsm.gaveUp() {
+	if r.fsm.hasFailed() {
 		return fmt.Errorf("salvage replica of %s: %w", r.cfg.Group, ErrParked)
 	}
 	return nil

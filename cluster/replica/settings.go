@@ -17,13 +17,13 @@ const (
 	// long a leader continues without responses from a quorum. A dead leader is replaced once both
 	// followers have noticed. In 400 runs that took 0.93 s at the median and 1.8 s at worst;
 	// with 500 ms it took 1.05 s and 2 s.
-	silence = 450 * time.Millisecond
+	electionTimeout = 450 * time.Millisecond
 	// leaderHeartbeatTimeout replaces electionTimeout on a leader, which sends a heartbeat every tenth
 	// to fifth of it.
-	leaderPace = time.Second
+	leaderHeartbeatTimeout = time.Second
 	// diskElectionTimeout is how long a candidate with a store waits for votes once a round has timed out.
 	// raft randomizes the wait up to twice this value. An election on disk takes eight fsyncs in sequence.
-	diskBallot = 2 * time.Second
+	diskElectionTimeout = 2 * time.Second
 )
 
 // settings returns raft's configuration. DESIGN.md has the measurements behind it.
@@ -31,9 +31,9 @@ func settings(id string, logger hclog.Logger) *raft.Config {
 	return &raft.Config{
 		ProtocolVersion:    raft.ProtocolVersionMax,
 		LocalID:            raft.ServerID(id),
-		HeartbeatTimeout:   silence,
-		ElectionTimeout:    silence,
-		LeaderLeaseTimeout: silence,
+		HeartbeatTimeout:   electionTimeout,
+		ElectionTimeout:    electionTimeout,
+		LeaderLeaseTimeout: electionTimeout,
 		// This is how late the followers of an idle group learn of a commit without Announce or Nudge,
 		// and how soon a failed replication is retried.
 		CommitTimeout: 500 * time.Millisecond,
@@ -58,7 +58,7 @@ func settings(id string, logger hclog.Logger) *raft.Config {
 func raftLogger(to *slog.Logger, group string) (hclog.Logger, *logSink) {
 	from := hclog.NewInterceptLogger(&hclog.LoggerOptions{
 		Name: "raft", Level: hclog.Warn, Output: io.Discard})
-	sink := &logSink{to: to.With("group", group), heard: make(map[string]bool)}
+	sink := &logSink{to: to.With("group", group), seen: make(map[string]bool)}
 	from.RegisterSink(sink)
 	return from, sink
 }
@@ -70,8 +70,8 @@ type logSink struct {
 
 	mu    sync.Mutex
 	ticks int
-	heard map[string]bool // messages passed on in the current minute
-	over  bool            // the replica is shutting down
+	seen  map[string]bool // messages passed on in the current minute
+	muted bool            // the replica is shutting down
 }
 
 // quietTicks is how many ticks, of one second each, pass before a message may be repeated.
@@ -100,15 +100,15 @@ func (s *logSink) tick() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ticks++; s.ticks%quietTicks == 0 {
-		clear(s.heard)
+		clear(s.seen)
 	}
 }
 
 // mute drops all further messages. Errors from here on come from closing our own connections.
-func (s *logSink) hush() {
+func (s *logSink) mute() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.over = true
+	s.muted = true
 }
 
 // Accept implements hclog.SinkAdapter.
@@ -120,18 +120,18 @@ func (s *logSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	if level >= hclog.Error && !routine[msg] {
 		at = slog.LevelError
 	}
-	if s.pass(msg) {
+	if s.allow(msg) {
 		s.to.Log(context.Background(), at, "raft: "+msg, args...)
 	}
 }
 
 // allow reports whether msg should be passed on, and if so suppresses it for the rest of the minute.
-func (s *logSink) pass(msg string) bool {
+func (s *logSink) allow(msg string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.over || s.heard[msg] {
+	if s.muted || s.seen[msg] {
 		return false
 	}
-	s.heard[msg] = true
+	s.seen[msg] = true
 	return true
 }

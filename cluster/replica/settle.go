@@ -18,7 +18,7 @@ func (r *Replica) Settle(store Store) error {
 	if r.cfg.Store != nil || r.closing.Load() {
 		return fmt.Errorf("settle replica of %s: it has a store, or is closed", r.cfg.Group)
 	}
-	r.end()
+	r.stop()
 	if reason := r.parked.Load(); reason != nil {
 		return fmt.Errorf("settle replica of %s: %w: %w", r.cfg.Group, ErrParked, *reason)
 	}

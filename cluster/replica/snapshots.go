@@ -18,16 +18,16 @@ import (
 // With a Store, local and received snapshots are also written to disk. The file is read only to restore
 // the machine, at the start or after receiving it. Followers are still sent the current state.
 type snapshots struct {
-	cfg   *Config
-	fsm   *fsm
-	floor func() uint64      // returns the state's index; no older snapshot may replace the state
-	disk  raft.SnapshotStore // nil: none
-	turn  turn               // held while a snapshot becomes the newest; take it before mu
+	cfg      *Config
+	fsm      *fsm
+	floor    func() uint64      // returns the state's index; no older snapshot may replace the state
+	disk     raft.SnapshotStore // nil: none
+	finishMu chanMutex          // held while a snapshot becomes the newest; take it before mu
 
-	mu      sync.Mutex
-	serial  uint64
-	latest  *stored       // nil: none
-	marking chan struct{} // not nil while raft has yet to record a local snapshot; closed by recorded
+	mu        sync.Mutex
+	serial    uint64
+	latest    *stored       // nil: none
+	recording chan struct{} // not nil while raft has yet to record a local snapshot; closed by recorded
 }
 
 // stored describes the newest finished snapshot.
@@ -39,7 +39,7 @@ type stored struct {
 }
 
 func newSnapshots(cfg *Config, fsm *fsm) *snapshots {
-	s := &snapshots{cfg: cfg, fsm: fsm, floor: fsm.command.Load, turn: newTurn()}
+	s := &snapshots{cfg: cfg, fsm: fsm, floor: fsm.command.Load, finishMu: newChanMutex()}
 	if cfg.Store != nil {
 		s.disk = cfg.Store.Snapshots()
 	}
@@ -168,12 +168,12 @@ func (s *snapshots) info(meta *raft.SnapshotMeta, view View) SnapshotInfo {
 
 // recorded is called once raft has recorded a local snapshot, or has failed to take it. It unblocks
 // finishReceived.
-func (s *snapshots) marked() {
+func (s *snapshots) recorded() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.marking != nil {
-		close(s.marking)
-		s.marking = nil
+	if s.recording != nil {
+		close(s.recording)
+		s.recording = nil
 	}
 }
 
@@ -183,19 +183,19 @@ type liveSnapshot struct{ view View } // nil without a store
 // Persist implements raft.FSMSnapshot. It flags the sink as local, and writes the view to it if there is
 // one. raft closes the sink itself.
 func (l liveSnapshot) Persist(to raft.SnapshotSink) error {
-	mark, ok := to.(*sink)
+	k, ok := to.(*sink)
 	if !ok {
 		return errors.New("persist snapshot: not one of ours")
 	}
-	mark.live = true
+	k.local = true
 	if l.view == nil {
 		return nil
 	}
-	sealed := &sealedView{view: l.view, seal: mark.store.cfg.SealSnapshot, info: mark.store.info(&mark.meta, l.view)}
-	if _, err := sealed.size(mark.store.cfg.SnapshotSize); err != nil { // size sets info.Payload
+	sealed := &sealedView{view: l.view, seal: k.store.cfg.SealSnapshot, info: k.store.info(&k.meta, l.view)}
+	if _, err := sealed.size(k.store.cfg.SnapshotSize); err != nil { // size sets info.Payload
 		return err
 	}
-	return sealed.writeTo(mark)
+	return sealed.writeTo(k)
 }
 
 // Release implements raft.FSMSnapshot.
@@ -209,7 +209,7 @@ func (l liveSnapshot) Release() {
 type sink struct {
 	store *snapshots
 	meta  raft.SnapshotMeta
-	live  bool // taken from this replica's machine, not received
+	local bool // taken from this replica's machine, not received
 	plain bool // not encrypted
 	spool spool
 	file  raft.SnapshotSink // on disk; nil without a store
@@ -250,10 +250,10 @@ func (k *sink) Cancel() error {
 // then decrease, and it could vote for a leader that lacks acknowledged entries. So a local snapshot
 // below the newest one is refused, and a received one waits while raft records a local one.
 func (k *sink) Close() error {
-	if k.live {
-		return k.store.mark(k)
+	if k.local {
+		return k.store.finishLocal(k)
 	}
-	return k.store.receive(k)
+	return k.store.finishReceived(k)
 }
 
 // finish makes the sink's file durable, if it has one.
@@ -268,16 +268,16 @@ func (k *sink) finish() error {
 }
 
 // finishLocal makes a snapshot of the machine's own state the newest, unless a later one exists.
-func (s *snapshots) mark(k *sink) error {
-	s.turn.take()
-	defer s.turn.leave()
+func (s *snapshots) finishLocal(k *sink) error {
+	s.finishMu.lock()
+	defer s.finishMu.unlock()
 	s.mu.Lock()
 	if s.latest != nil && s.latest.meta.Index > k.meta.Index {
 		s.mu.Unlock()
 		return errors.Join(fmt.Errorf("snapshot at %d: a later one was installed", k.meta.Index), k.Cancel())
 	}
-	if s.marking == nil {
-		s.marking = make(chan struct{})
+	if s.recording == nil {
+		s.recording = make(chan struct{})
 	}
 	s.mu.Unlock()
 	if err := k.finish(); err != nil {
@@ -290,13 +290,13 @@ func (s *snapshots) mark(k *sink) error {
 }
 
 // finishReceived makes a received snapshot the newest. One that is older than the state parks the replica.
-func (s *snapshots) receive(k *sink) error {
-	s.turn.take()
-	defer s.turn.leave()
-	for marking := s.underWay(); marking != nil; marking = s.underWay() {
-		s.turn.leave()
-		<-marking
-		s.turn.take()
+func (s *snapshots) finishReceived(k *sink) error {
+	s.finishMu.lock()
+	defer s.finishMu.unlock()
+	for recording := s.pendingRecord(); recording != nil; recording = s.pendingRecord() {
+		s.finishMu.unlock()
+		<-recording
+		s.finishMu.lock()
 	}
 	if at := s.floor(); k.meta.Index < at {
 		// Installing it would make raft delete entries that this replica has acknowledged.
@@ -322,10 +322,10 @@ func (s *snapshots) receive(k *sink) error {
 
 // pendingRecord returns a channel that is closed once raft has recorded its local snapshot, or nil if
 // none is pending.
-func (s *snapshots) underWay() chan struct{} {
+func (s *snapshots) pendingRecord() chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.marking
+	return s.recording
 }
 
 // close frees a received snapshot that was never read.

@@ -47,7 +47,7 @@ func TestOpenStreamsTheLiveState(t *testing.T) {
 func TestStreamClosedEarly(t *testing.T) {
 	r, _, _ := open(t, nil)
 	mustApply(t, r, []byte{5})
-	if err := r.takeMark(); err != nil {
+	if err := r.takeSnapshot(); err != nil {
 		t.Fatal(err)
 	}
 	marks, _ := r.snaps.List()
@@ -63,7 +63,7 @@ func TestStreamClosedEarly(t *testing.T) {
 func TestOpenOfAConfigurationKnowsItsTerm(t *testing.T) {
 	r, _, _ := open(t, nil)
 	// Nothing but the first configuration was handed over.
-	if err := r.takeMark(); err != nil {
+	if err := r.takeSnapshot(); err != nil {
 		t.Fatal(err)
 	}
 	marks, _ := r.snaps.List()
@@ -127,7 +127,7 @@ func TestSpoolGivesBackWhatItHeld(t *testing.T) {
 		}
 		at += n
 	}
-	r := &receivedReader{from: &spoolReader{spool: s}, floor: noFloor, fsm: &fsm{turn: newTurn(), members: &roster{changed: func() {}}, fates: &fates{}}}
+	r := &receivedReader{from: &spoolReader{spool: s}, floor: noFloor, fsm: &fsm{applyMu: newChanMutex(), members: &membership{changed: func() {}}, proposals: &proposals{}}}
 	got, err := io.ReadAll(r)
 	r.Close()
 	if err != nil || !bytes.Equal(got, want) {
@@ -147,7 +147,7 @@ func TestASnapshotOlderThanTheStateIsNotTaken(t *testing.T) {
 		if _, err := s.write([]byte("state")); err != nil {
 			t.Fatal(err)
 		}
-		f := &fsm{turn: newTurn(), members: &roster{changed: func() {}}, fates: &fates{}}
+		f := &fsm{applyMu: newChanMutex(), members: &membership{changed: func() {}}, proposals: &proposals{}}
 		f.command.Store(10)
 		r := &receivedReader{from: &spoolReader{spool: s}, fsm: f, meta: raft.SnapshotMeta{Index: 9}, floor: f.command.Load}
 		if allowed {

@@ -46,10 +46,10 @@ type entryLog interface {
 	// size returns the bytes of all entries, and the bytes of memory that the log holds.
 	size() (used, memory int)
 	// snapshotDue reports whether a snapshot is due. The channel that due returns is signalled then.
-	isFull() bool
+	snapshotDue() bool
 	due() chan struct{}
 	// retained returns how many of the newest entries are kept after a snapshot.
-	rest() uint64
+	retained() uint64
 	// trim frees the memory of applied entries that are also on disk, except for keep bytes.
 	trim(keep int)
 	// close frees all memory. Later reads find an empty log.
@@ -71,7 +71,7 @@ func diskFull(err error) error {
 
 // bootstrap writes the term and the first entry of a new group, as raft.BootstrapCluster does. That
 // function would refuse the stores after a crash between the two writes.
-func found(logs raft.LogStore, stable raft.StableStore, founder raft.Configuration) error {
+func bootstrap(logs raft.LogStore, stable raft.StableStore, founder raft.Configuration) error {
 	if err := stable.SetUint64([]byte("CurrentTerm"), 1); err != nil {
 		return err
 	}

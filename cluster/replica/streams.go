@@ -20,8 +20,8 @@ type Stream interface {
 }
 
 var (
-	errNobody = errors.New("this replica reaches nobody")
-	errCutOff = errors.New("this replica is cut off")
+	errNoNetwork    = errors.New("this replica reaches nobody")
+	errDisconnected = errors.New("this replica is cut off")
 )
 
 // streams adapts a [Stream] for raft's transport, and tracks every open connection. The transport does
@@ -29,25 +29,25 @@ var (
 // wait for hours for a peer that stops reading in the middle of a snapshot.
 type streams struct {
 	self     string
-	below    Stream // nil: the replica can dial only itself
+	inner    Stream // nil: the replica can dial only itself
 	accepted chan net.Conn
 	closing  sync.Once
 	closed   chan struct{}  // stops listen and Accept
 	serving  sync.WaitGroup // listen, and each accepted connection until its handler has ended
 
-	mu    sync.Mutex
-	off   bool          // disconnect was called
-	ended chan struct{} // closed by disconnect
-	wires map[*wire]struct{}
+	mu           sync.Mutex
+	disconnected bool          // disconnect was called
+	ended        chan struct{} // closed by disconnect
+	conns        map[*trackedConn]struct{}
 
-	shunned map[string]*time.Timer // by address; the timer fires when it may be dialled again
+	blocked map[string]*time.Timer // by address; the timer fires when it may be dialled again
 }
 
-func newStreams(self string, below Stream) *streams {
-	s := &streams{self: self, below: below, accepted: make(chan net.Conn),
-		closed: make(chan struct{}), ended: make(chan struct{}), wires: make(map[*wire]struct{}),
-		shunned: make(map[string]*time.Timer)}
-	if below != nil {
+func newStreams(self string, inner Stream) *streams {
+	s := &streams{self: self, inner: inner, accepted: make(chan net.Conn),
+		closed: make(chan struct{}), ended: make(chan struct{}), conns: make(map[*trackedConn]struct{}),
+		blocked: make(map[string]*time.Timer)}
+	if inner != nil {
 		s.serving.Go(s.listen) // stopped by Close
 	}
 	return s
@@ -55,14 +55,14 @@ func newStreams(self string, below Stream) *streams {
 
 // listen accepts connections until the inner stream is closed.
 func (s *streams) listen() {
-	const calm = 50 * time.Millisecond // after a failure to accept
+	const acceptBackoff = 50 * time.Millisecond // after a failure to accept
 	for {
-		conn, err := s.below.Accept()
+		conn, err := s.inner.Accept()
 		if err == nil {
-			s.hand(conn)
+			s.deliver(conn)
 			continue
 		}
-		timer := time.NewTimer(calm)
+		timer := time.NewTimer(acceptBackoff)
 		select {
 		case <-s.closed:
 			timer.Stop()
@@ -76,7 +76,7 @@ func (s *streams) listen() {
 }
 
 // deliver passes conn to raft's transport, whose handler closes it.
-func (s *streams) hand(conn net.Conn) {
+func (s *streams) deliver(conn net.Conn) {
 	w := s.track(conn, "")
 	if w == nil {
 		return
@@ -102,8 +102,8 @@ func (s *streams) Accept() (net.Conn, error) {
 func (s *streams) Close() (err error) {
 	s.closing.Do(func() {
 		close(s.closed)
-		if s.below != nil {
-			err = s.below.Close()
+		if s.inner != nil {
+			err = s.inner.Close()
 		}
 	})
 	return err
@@ -123,20 +123,20 @@ func (s *streams) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn
 	if string(addr) == s.self {
 		return s.dialSelf()
 	}
-	if s.below == nil {
-		return nil, errNobody
+	if s.inner == nil {
+		return nil, errNoNetwork
 	}
-	if s.isOff() || s.isShunned(string(addr)) {
-		return nil, errCutOff
+	if s.isDisconnected() || s.isBlocked(string(addr)) {
+		return nil, errDisconnected
 	}
-	conn, err := s.below.Dial(string(addr), min(timeout, dialTimeout))
+	conn, err := s.inner.Dial(string(addr), min(timeout, dialTimeout))
 	if err != nil {
 		return nil, fmt.Errorf("dial replica: %w", err)
 	}
 	if w := s.track(conn, string(addr)); w != nil {
 		return w, nil
 	}
-	return nil, errCutOff
+	return nil, errDisconnected
 }
 
 // dialSelf returns a pipe to this replica, for the one message of [transport.elect].
@@ -145,46 +145,46 @@ func (s *streams) dialSelf() (net.Conn, error) {
 	w := s.track(near, s.self)
 	if w == nil {
 		far.Close()
-		return nil, errCutOff
+		return nil, errDisconnected
 	}
-	s.hand(far)
+	s.deliver(far)
 	return w, nil
 }
 
 // track registers an open connection. After disconnect, it closes the connection and returns nil.
-func (s *streams) track(conn net.Conn, to string) *wire {
-	w := &wire{Conn: conn, streams: s, to: to}
+func (s *streams) track(conn net.Conn, to string) *trackedConn {
+	w := &trackedConn{Conn: conn, streams: s, to: to}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.off {
+	if s.disconnected {
 		conn.Close()
 		return nil
 	}
 	if to == "" {
 		s.serving.Add(1)
 	}
-	s.wires[w] = struct{}{}
+	s.conns[w] = struct{}{}
 	return w
 }
 
 // untrack removes w from the open connections.
-func (s *streams) forget(w *wire) {
+func (s *streams) untrack(w *trackedConn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.wires, w)
+	delete(s.conns, w)
 }
 
-func (s *streams) isOff() bool {
+func (s *streams) isDisconnected() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.off
+	return s.disconnected
 }
 
 // dialled reports whether a connection to addr is open.
 func (s *streams) dialled(addr raft.ServerAddress) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for w := range s.wires {
+	for w := range s.conns {
 		if w.to == string(addr) {
 			return true
 		}
@@ -194,27 +194,27 @@ func (s *streams) dialled(addr raft.ServerAddress) bool {
 
 // blockTime is how long a blocked peer is not dialled. It is long enough for several of raft's requests
 // to fail, and too short for the peer to start an election.
-const shunTime = 200 * time.Millisecond
+const blockTime = 200 * time.Millisecond
 
 // blockPeer closes all connections to addr, and refuses to dial it for blockTime.
-func (s *streams) shun(addr raft.ServerAddress) {
+func (s *streams) blockPeer(addr raft.ServerAddress) {
 	s.mu.Lock()
-	s.shunned[string(addr)] = time.NewTimer(shunTime)
+	s.blocked[string(addr)] = time.NewTimer(blockTime)
 	s.mu.Unlock()
-	s.cutTo(addr)
+	s.disconnectFrom(addr)
 }
 
-// isShunned reports whether addr must not be dialled now.
-func (s *streams) isShunned(addr string) bool {
+// isBlocked reports whether addr must not be dialled now.
+func (s *streams) isBlocked(addr string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	timer := s.shunned[addr]
+	timer := s.blocked[addr]
 	if timer == nil {
 		return false
 	}
 	select {
 	case <-timer.C:
-		delete(s.shunned, addr)
+		delete(s.blocked, addr)
 		return false
 	default:
 		return true
@@ -222,41 +222,41 @@ func (s *streams) isShunned(addr string) bool {
 }
 
 // disconnectFrom closes all connections that this replica dialled to addr.
-func (s *streams) cutTo(addr raft.ServerAddress) {
-	s.cutAll(func(w *wire) bool { return w.to == string(addr) })
+func (s *streams) disconnectFrom(addr raft.ServerAddress) {
+	s.disconnectIf(func(w *trackedConn) bool { return w.to == string(addr) })
 }
 
 // disconnect closes every connection and refuses new ones permanently.
-func (s *streams) cut() {
+func (s *streams) disconnect() {
 	s.mu.Lock()
-	if !s.off {
-		s.off = true
+	if !s.disconnected {
+		s.disconnected = true
 		close(s.ended)
 	}
 	s.mu.Unlock()
-	s.cutAll(func(*wire) bool { return true })
+	s.disconnectIf(func(*trackedConn) bool { return true })
 }
 
 // disconnectIf closes the open connections for which want returns true.
-func (s *streams) cutAll(want func(*wire) bool) {
+func (s *streams) disconnectIf(want func(*trackedConn) bool) {
 	s.mu.Lock()
-	var picked []*wire
-	for w := range s.wires {
+	var picked []*trackedConn
+	for w := range s.conns {
 		if want(w) {
 			picked = append(picked, w)
 		}
 	}
 	s.mu.Unlock()
 	for _, w := range picked {
-		w.cut()
+		w.disconnect()
 	}
 }
 
 // sweep is called once a second. It closes connections that have been idle for long, and those on which
 // a transfer has moved no byte for the whole second.
 func (s *streams) sweep() {
-	s.cutAll(func(w *wire) bool {
-		stalled, idle := w.look()
+	s.disconnectIf(func(w *trackedConn) bool {
+		stalled, idle := w.poll()
 		return stalled || idle
 	})
 }

@@ -57,7 +57,7 @@ func TestAThousandLeaderChangesLeaveNothingBehind(t *testing.T) {
 }
 
 // conduit is a pair of wires with nothing in between.
-func conduit(t *testing.T) (dialled, accepted *wire, near, far *streams) {
+func conduit(t *testing.T) (dialled, accepted *trackedConn, near, far *streams) {
 	a, b := net.Pipe()
 	near, far = newStreams("at-a", nil), newStreams("at-b", nil)
 	dialled, accepted = near.track(a, "at-b"), far.track(b, "")
@@ -65,7 +65,7 @@ func conduit(t *testing.T) (dialled, accepted *wire, near, far *streams) {
 	return dialled, accepted, near, far
 }
 
-func closed(w *wire) bool {
+func closed(w *trackedConn) bool {
 	w.Conn.SetReadDeadline(time.Unix(1, 0))
 	_, err := w.Conn.Read(make([]byte, 1))
 	return errors.Is(err, io.ErrClosedPipe)
@@ -77,12 +77,12 @@ func TestStalledWriteIsCut(t *testing.T) {
 		dialled, accepted, near, _ := conduit(t)
 		done := make(chan error, 1)
 		go func() {
-			_, err := dialled.Write(make([]byte, 10*stride))
+			_, err := dialled.Write(make([]byte, 10*writeChunk))
 			done <- err
 		}()
 		near.sweep()
 		for range 5 { // slowly, but it moves
-			io.ReadFull(accepted.Conn, make([]byte, stride))
+			io.ReadFull(accepted.Conn, make([]byte, writeChunk))
 			synctest.Wait()
 			near.sweep()
 		}
@@ -177,11 +177,11 @@ func TestCutOff(t *testing.T) {
 		n := newNetwork()
 		s := newStreams("at-a", n.open("at-a"))
 		other := n.open("at-b")
-		s.cut()
-		if _, err := s.Dial("at-b", time.Second); !errors.Is(err, errCutOff) {
+		s.disconnect()
+		if _, err := s.Dial("at-b", time.Second); !errors.Is(err, errDisconnected) {
 			t.Errorf("dial: got %v, want cut off", err)
 		}
-		if _, err := s.Dial("at-a", time.Second); !errors.Is(err, errCutOff) {
+		if _, err := s.Dial("at-a", time.Second); !errors.Is(err, errDisconnected) {
 			t.Errorf("dial to itself: got %v, want cut off", err)
 		}
 		conn, err := other.Dial("at-a", time.Second)
@@ -227,14 +227,14 @@ func TestOneConnectionForEachFollower(t *testing.T) {
 		for range 200 {
 			g.write(g.peers["a"], 50)
 		}
-		if n := len(g.peers["a"].streams.wires); n != 2 {
+		if n := len(g.peers["a"].streams.conns); n != 2 {
 			t.Errorf("wires of the leader: got %d, want 2", n)
 		}
 		<-time.After(20 * time.Second)
 		if n := g.net.alive(); n != 2 {
 			t.Errorf("connections: got %d, want 2", n)
 		}
-		if n := len(g.peers["a"].streams.wires); n != 2 {
+		if n := len(g.peers["a"].streams.conns); n != 2 {
 			t.Errorf("wires of the leader: got %d, want 2", n)
 		}
 	})
@@ -251,7 +251,7 @@ func TestHeartbeatsWaitForEntriesForAWhile(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := newStreams("at-a", nil)
 				trans := newTransport(s, hclog.NewNullLogger())
-				defer func() { s.cut(); trans.Close(); s.serving.Wait() }()
+				defer func() { s.disconnect(); trans.Close(); s.serving.Wait() }()
 				answers := make(chan error, 2)
 				ask := func(term uint64) {
 					req := &raft.AppendEntriesRequest{Term: term}
@@ -262,7 +262,7 @@ func TestHeartbeatsWaitForEntriesForAWhile(t *testing.T) {
 				go ask(2)
 				<-time.After(test.busy)
 				synctest.Wait()
-				if n := len(s.wires); n != 2*test.connections { // both ends are here
+				if n := len(s.conns); n != 2*test.connections { // both ends are here
 					t.Errorf("connections: got %d, want %d", n/2, test.connections)
 				}
 				first.Respond(new(raft.AppendEntriesResponse), nil)
@@ -282,7 +282,7 @@ func TestHeartbeatsWaitForEntriesForAWhile(t *testing.T) {
 func TestHeartbeatsGoThroughTheMainLoop(t *testing.T) {
 	s := newStreams("at-a", nil)
 	trans := newTransport(s, hclog.NewNullLogger())
-	defer func() { s.cut(); trans.Close(); s.serving.Wait() }()
+	defer func() { s.disconnect(); trans.Close(); s.serving.Wait() }()
 	trans.SetHeartbeatHandler(func(raft.RPC) { t.Error("a heartbeat was handled beside the main loop") })
 	answer := make(chan error, 1)
 	go func() {
@@ -304,13 +304,13 @@ func TestSnapshotsForOnePeerKeepADistance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStreams("at-a", nil)
 		trans := newTransport(s, hclog.NewNullLogger())
-		defer func() { s.cut(); trans.Close(); s.serving.Wait() }()
+		defer func() { s.disconnect(); trans.Close(); s.serving.Wait() }()
 		begin := time.Now()
 		for range 5 {
 			trans.InstallSnapshot("r-b", "at-b", &raft.InstallSnapshotRequest{}, new(raft.InstallSnapshotResponse), strings.NewReader(""))
 		}
-		if d := time.Since(begin); d < 4*restAfter || d > 5*restAfter {
-			t.Errorf("five snapshots in %v, want %v between them", d, restAfter)
+		if d := time.Since(begin); d < 4*snapshotPause || d > 5*snapshotPause {
+			t.Errorf("five snapshots in %v, want %v between them", d, snapshotPause)
 		}
 	})
 }
@@ -342,7 +342,7 @@ func TestRaftRepeatsItselfOnceAMinute(t *testing.T) {
 	if !strings.Contains(out.String(), "level=ERROR") {
 		t.Error("an error of this node is no error")
 	}
-	sink.hush()
+	sink.mute()
 	logger.Error("transport shutdown")
 	if lines() != 6 {
 		t.Error("it speaks of its own end")

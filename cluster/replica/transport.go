@@ -12,7 +12,7 @@ import (
 const (
 	// rpcTimeout is how long a peer may take to respond to any request except a snapshot. Elections do
 	// not wait that long, and streams.sweep closes a stalled connection earlier.
-	answerTimeout = 5 * time.Second
+	rpcTimeout = 5 * time.Second
 	// dialTimeout bounds a dial with its handshake.
 	dialTimeout = time.Second
 	// pooled is how many idle connections to one peer are kept. raft allocates 256 KiB at each end of
@@ -20,30 +20,30 @@ const (
 	pooled = 1
 	// connWait is how long entries and heartbeats for one peer wait for the pooled connection before
 	// they open a second one.
-	laneWait = 100 * time.Millisecond
+	connWait = 100 * time.Millisecond
 	// snapshotPause is the minimum time between two snapshots sent to one peer. Otherwise a peer that
 	// rejects all entries after a snapshot would be sent the whole state in a tight loop.
-	restAfter = 50 * time.Millisecond
+	snapshotPause = 50 * time.Millisecond
 )
 
 // transport wraps raft's NetworkTransport, which runs over streams.
 type transport struct {
 	*raft.NetworkTransport
-	streams *streams
-	votes   func() // if not nil, called before a vote is requested
-	notices notices
+	streams    *streams
+	beforeVote func() // if not nil, called before a vote is requested
+	notices    notices
 
-	mu    sync.Mutex
-	lanes map[raft.ServerAddress]chan struct{} // each holds a token while the pooled connection is in use
-	rests map[raft.ServerAddress]*time.Timer   // each fires when the peer may be sent its next snapshot
-	heard map[raft.ServerID]bool               // peers that responded; see answered
+	mu             sync.Mutex
+	connLocks      map[raft.ServerAddress]chan struct{} // each holds a token while the pooled connection is in use
+	snapshotTimers map[raft.ServerAddress]*time.Timer   // each fires when the peer may be sent its next snapshot
+	responded      map[raft.ServerID]bool               // peers that responded; see answered
 }
 
 func newTransport(streams *streams, logger hclog.Logger) *transport {
 	return &transport{streams: streams,
-		lanes: make(map[raft.ServerAddress]chan struct{}), rests: make(map[raft.ServerAddress]*time.Timer), heard: make(map[raft.ServerID]bool),
+		connLocks: make(map[raft.ServerAddress]chan struct{}), snapshotTimers: make(map[raft.ServerAddress]*time.Timer), responded: make(map[raft.ServerID]bool),
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-			Stream: streams, MaxPool: pooled, Timeout: answerTimeout, Logger: logger,
+			Stream: streams, MaxPool: pooled, Timeout: rpcTimeout, Logger: logger,
 			// No pipelining: with one entry in flight there is nothing to overlap, and a pipeline costs
 			// two goroutines and a connection.
 			MaxRPCsInFlight: 1})}
@@ -60,25 +60,25 @@ func (t *transport) SetHeartbeatHandler(func(raft.RPC)) {}
 // anyway. But a large batch on a slow link must not delay heartbeats, so each waits at most connWait.
 func (t *transport) AppendEntries(id raft.ServerID, at raft.ServerAddress,
 	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	lane := t.lane(at)
+	connLock := t.connLock(at)
 	select {
-	case lane <- struct{}{}:
-		defer func() { <-lane }()
+	case connLock <- struct{}{}:
+		defer func() { <-connLock }()
 	default:
-		timer := time.NewTimer(laneWait)
+		timer := time.NewTimer(connWait)
 		defer timer.Stop()
 		select {
-		case lane <- struct{}{}:
-			defer func() { <-lane }()
+		case connLock <- struct{}{}:
+			defer func() { <-connLock }()
 		case <-timer.C:
 		}
 	}
-	err := t.again(at, func() error { return t.NetworkTransport.AppendEntries(id, at, req, resp) })
+	err := t.withRetry(at, func() error { return t.NetworkTransport.AppendEntries(id, at, req, resp) })
 	if err == nil {
 		t.noteAnswer(id, at, req, resp)
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		t.heard[id] = true
+		t.responded[id] = true
 	}
 	return err
 }
@@ -87,40 +87,40 @@ func (t *transport) AppendEntries(id raft.ServerID, at raft.ServerAddress,
 func (t *transport) answered() map[raft.ServerID]bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	heard := t.heard
-	t.heard = make(map[raft.ServerID]bool)
-	return heard
+	responded := t.responded
+	t.responded = make(map[raft.ServerID]bool)
+	return responded
 }
 
-func (t *transport) lane(at raft.ServerAddress) chan struct{} {
+func (t *transport) connLock(at raft.ServerAddress) chan struct{} {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	lane := t.lanes[at]
-	if lane == nil {
-		lane = make(chan struct{}, 1)
-		t.lanes[at] = lane
+	connLock := t.connLocks[at]
+	if connLock == nil {
+		connLock = make(chan struct{}, 1)
+		t.connLocks[at] = connLock
 	}
-	return lane
+	return connLock
 }
 
 // InstallSnapshot sends a snapshot, no sooner than snapshotPause after the previous one to that peer.
 func (t *transport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress,
 	req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, state io.Reader) error {
 	t.mu.Lock()
-	rest := t.rests[at]
-	delete(t.rests, at)
+	pause := t.snapshotTimers[at]
+	delete(t.snapshotTimers, at)
 	t.mu.Unlock()
-	if rest != nil {
+	if pause != nil {
 		select {
-		case <-rest.C:
+		case <-pause.C:
 		case <-t.streams.ended:
-			return errCutOff
+			return errDisconnected
 		}
 	}
 	defer func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		t.rests[at] = time.NewTimer(restAfter)
+		t.snapshotTimers[at] = time.NewTimer(snapshotPause)
 	}()
 	return t.NetworkTransport.InstallSnapshot(id, at, req, resp, state)
 }
@@ -131,35 +131,35 @@ func (t *transport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress,
 // candidate whose log is new enough (Ongaro's thesis, 4.1). RequestVote retries like AppendEntries.
 func (t *transport) RequestVote(id raft.ServerID, at raft.ServerAddress,
 	req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	if t.votes != nil {
-		t.votes()
+	if t.beforeVote != nil {
+		t.beforeVote()
 	}
 	nameless := *req
 	nameless.ID = nil
-	return t.again(at, func() error { return t.NetworkTransport.RequestVote(id, at, &nameless, resp) })
+	return t.withRetry(at, func() error { return t.NetworkTransport.RequestVote(id, at, &nameless, resp) })
 }
 
 // RequestPreVote works around the same problem as RequestVote. raft refuses a pre-vote without an ID.
 // So after a refusal, it asks again with the voter's own ID, which is in the voter's configuration.
 func (t *transport) RequestPreVote(id raft.ServerID, at raft.ServerAddress,
 	req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	err := t.again(at, func() error { return t.NetworkTransport.RequestPreVote(id, at, req, resp) })
+	err := t.withRetry(at, func() error { return t.NetworkTransport.RequestPreVote(id, at, req, resp) })
 	if err != nil || resp.Granted || resp.Term > req.Term {
 		return err
 	}
 	renamed := *req
 	renamed.ID = []byte(id)
 	*resp = raft.RequestPreVoteResponse{}
-	return t.again(at, func() error { return t.NetworkTransport.RequestPreVote(id, at, &renamed, resp) })
+	return t.withRetry(at, func() error { return t.NetworkTransport.RequestPreVote(id, at, &renamed, resp) })
 }
 
 // TimeoutNow retries like AppendEntries.
 func (t *transport) TimeoutNow(id raft.ServerID, at raft.ServerAddress,
 	req *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	return t.again(at, func() error { return t.NetworkTransport.TimeoutNow(id, at, req, resp) })
+	return t.withRetry(at, func() error { return t.NetworkTransport.TimeoutNow(id, at, req, resp) })
 }
 
-func (t *transport) again(at raft.ServerAddress, ask func() error) error {
+func (t *transport) withRetry(at raft.ServerAddress, ask func() error) error {
 	used := t.streams.dialled(at)
 	err := ask()
 	if err != nil && used {
@@ -172,7 +172,7 @@ func (t *transport) again(at raft.ServerAddress, ask func() error) error {
 // TimeoutNow, the message of a leadership transfer. Call it only on a group's only voter.
 func (t *transport) elect(self Identity) error {
 	at := raft.ServerAddress(self.Addr)
-	defer t.streams.cutTo(at)
+	defer t.streams.disconnectFrom(at)
 	return t.NetworkTransport.TimeoutNow(raft.ServerID(self.ID), at, &raft.TimeoutNowRequest{
 		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(self.ID), Addr: []byte(self.Addr)},
 	}, new(raft.TimeoutNowResponse))

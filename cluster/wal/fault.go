@@ -16,46 +16,46 @@ import (
 // then matches syscall.ENOSPC. After any other error, the state of unacknowledged data on disk is unknown.
 // The store then refuses all writes until it is opened again, since [Open] checks and rewrites that data.
 func (s *Store) failed(what string, err error) error {
-	var sync *unsynced
-	if noRoom(err) && !errors.As(err, &sync) {
-		return fmt.Errorf("%s: %w", what, &refusal{err})
+	var sync *syncError
+	if noSpace(err) && !errors.As(err, &sync) {
+		return fmt.Errorf("%s: %w", what, &noSpaceError{err})
 	}
 	reason := fmt.Errorf("%s: %s", what, err.Error()) // not wrapped, so that it cannot match ENOSPC
-	s.paused.CompareAndSwap(nil, &reason)
-	return *s.paused.Load()
+	s.writeErr.CompareAndSwap(nil, &reason)
+	return *s.writeErr.Load()
 }
 
 // noSpace reports whether err means that the disk is full, over quota or read-only.
-func noRoom(err error) bool {
+func noSpace(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || errors.Is(err, syscall.EROFS)
 }
 
 // noSpaceError wraps the error of a write that has done nothing, so that it matches syscall.ENOSPC.
-type refusal struct{ err error }
+type noSpaceError struct{ err error }
 
-func (r *refusal) Error() string        { return r.err.Error() }
-func (r *refusal) Unwrap() error        { return r.err }
-func (r *refusal) Is(target error) bool { return target == syscall.ENOSPC }
+func (r *noSpaceError) Error() string        { return r.err.Error() }
+func (r *noSpaceError) Unwrap() error        { return r.err }
+func (r *noSpaceError) Is(target error) bool { return target == syscall.ENOSPC }
 
 // syncError wraps an error from fsync.
-type unsynced struct{ err error }
+type syncError struct{ err error }
 
-func (u *unsynced) Error() string { return "not durable: " + u.err.Error() }
-func (u *unsynced) Unwrap() error { return u.err }
+func (u *syncError) Error() string { return "not durable: " + u.err.Error() }
+func (u *syncError) Unwrap() error { return u.err }
 
 // syncFile syncs f, and returns a failure as a syncError, which stops the store. A temporary file
 // calls Sync directly instead, since it is simply removed after a failure.
-func synced(f disk.File) error {
+func syncFile(f disk.File) error {
 	if err := f.Sync(); err != nil {
-		return &unsynced{err}
+		return &syncError{err}
 	}
 	return nil
 }
 
 // syncDir syncs the names in a folder, and returns a failure as a syncError.
-func syncedDir(fsys disk.FS, dir string) error {
+func syncDir(fsys disk.FS, dir string) error {
 	if err := fsys.SyncDir(dir); err != nil {
-		return &unsynced{err}
+		return &syncError{err}
 	}
 	return nil
 }
@@ -63,7 +63,7 @@ func syncedDir(fsys disk.FS, dir string) error {
 // classifyReadError turns an EIO into [ErrDamaged] if one of the replica's files cannot be read although
 // the disk works, meaning that a probe file can be written and read back. If the disk does not work, the
 // folder may well be intact. err is then returned unchanged, so that the caller tries again later.
-func unreadable(fsys disk.FS, dir string, err error) error {
+func classifyReadError(fsys disk.FS, dir string, err error) error {
 	if !errors.Is(err, syscall.EIO) || errors.Is(err, ErrDamaged) {
 		return err
 	}

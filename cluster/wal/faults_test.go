@@ -302,8 +302,8 @@ func TestAFileThatCannotBeRemovedLeavesALog(t *testing.T) {
 	fsys.Before(nil)
 	must(t, s.DeleteRange(51, 55))
 	must(t, s.Close())
-	if len(s.log.left) > 0 {
-		t.Errorf("%d files are left", len(s.log.left))
+	if len(s.log.toRemove) > 0 {
+		t.Errorf("%d files are left", len(s.log.toRemove))
 	}
 }
 

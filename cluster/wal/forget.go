@@ -5,12 +5,12 @@ import (
 	"slices"
 )
 
-// Cut ends the current segment and returns the log's last index. Only whole segments are deleted, so
-// this lets a later DeleteRange remove every byte of the entries up to that index.
+// Cut ends the current segment. It returns the last index of the log, or of the snapshot if the log is
+// empty. Only whole segments are deleted, so this lets DeleteRange remove every byte up to that index.
 func (s *Store) Cut() (uint64, error) {
 	l := s.log
-	l.turn <- struct{}{}
-	defer func() { <-l.turn }()
+	l.writeMu <- struct{}{}
+	defer func() { <-l.writeMu }()
 	if reason := s.writable(); reason != nil {
 		return 0, reason
 	}
@@ -25,15 +25,15 @@ func (s *Store) Cut() (uint64, error) {
 // retries the removal of files that could not be removed earlier.
 func (s *Store) Forgotten(index uint64) error {
 	l, k := s.log, s.snaps
-	l.turn <- struct{}{}
-	defer func() { <-l.turn }()
-	k.turn <- struct{}{}
-	defer func() { <-k.turn }()
+	l.writeMu <- struct{}{}
+	defer func() { <-l.writeMu }()
+	k.writeMu <- struct{}{}
+	defer func() { <-k.writeMu }()
 	k.mu.Lock()
-	k.left, k.given = append(k.left, k.given...), nil
+	k.toRemove, k.abandonedTemps = append(k.toRemove, k.abandonedTemps...), nil
 	k.mu.Unlock()
-	l.left, k.left = s.remove(l.left), s.remove(k.left)
-	if left := slices.Concat(l.left, k.left); len(left) > 0 {
+	l.toRemove, k.toRemove = s.remove(l.toRemove), s.remove(k.toRemove)
+	if left := slices.Concat(l.toRemove, k.toRemove); len(left) > 0 {
 		return fmt.Errorf("the disk does not give up %s", left[0])
 	}
 	if _, last := l.span(); k.newest().Index < index || last > 0 && l.live[0].base <= index {

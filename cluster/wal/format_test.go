@@ -92,14 +92,14 @@ func FuzzLabel(f *testing.F) {
 func FuzzSlot(f *testing.F) {
 	f.Add(encodeSlot(7, []byte("value"), nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		place := make([]byte, slotBytes)
-		copy(place, b)
-		serial, value, err := decodeSlot(place, nil)
+		slot := make([]byte, slotBytes)
+		copy(slot, b)
+		serial, value, err := decodeSlot(slot, nil)
 		if err != nil {
 			return
 		}
-		if got := encodeSlot(serial, value, nil); !bytes.Equal(got, place) {
-			t.Errorf("re-encoded %x, want %x", got, place)
+		if got := encodeSlot(serial, value, nil); !bytes.Equal(got, slot) {
+			t.Errorf("re-encoded %x, want %x", got, slot)
 		}
 	})
 }
@@ -126,7 +126,7 @@ func FuzzSegment(f *testing.F) {
 		if !bytes.Equal(got, b[:used]) {
 			t.Errorf("records re-encoded %x, want %x", got[segmentHeader:], b[segmentHeader:used])
 		}
-		later(b, g, used, g.base-1+uint64(len(records)))
+		hasLaterWrite(b, g, used, g.base-1+uint64(len(records)))
 	})
 }
 

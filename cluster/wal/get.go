@@ -60,7 +60,7 @@ func (s *Store) readRecord(at location, index uint64, entry *raft.Log) error {
 	defer f.Close()
 	content := make([]byte, at.to-at.from)
 	if n, err := f.ReadAt(content, int64(at.from)); n < len(content) {
-		return short(err)
+		return eofAsDamage(err)
 	}
 	r, _, err := at.segment.decodeRecord(content)
 	if err != nil || r.Index != index {

@@ -44,7 +44,7 @@ func encodeLabel(l label, sign Signer) []byte {
 	if l.Format == format {
 		sign = nil
 	}
-	sum := sign.mark(sha256.Sum256(line))
+	sum := sign.apply(sha256.Sum256(line))
 	return fmt.Appendf(line, "\n%x\n", sum)
 }
 
@@ -56,7 +56,7 @@ func decodeLabel(data []byte, sign Signer) (label, error) {
 		return l, fmt.Errorf("%w: %s: %w", ErrDamaged, labelName, err)
 	}
 	fits := func(by Signer) bool {
-		sum := by.mark(sha256.Sum256(line))
+		sum := by.apply(sha256.Sum256(line))
 		return string(rest) == hex.EncodeToString(sum[:])+"\n"
 	}
 	again, err := json.Marshal(l)
@@ -94,7 +94,7 @@ func writeLabel(fsys disk.FS, dir string, l label, sign Signer) error {
 
 // validate rejects a folder that lacks required signatures, belongs to another replica, or has a boot
 // number that is older or newer than the node expects.
-func (l *label) admit(cfg *Config) error {
+func (l *label) validate(cfg *Config) error {
 	if cfg.Signed && l.Format != formatSigned {
 		return errUnsigned
 	}
@@ -116,10 +116,10 @@ func (l *label) admit(cfg *Config) error {
 func Look(fsys disk.FS, dir string) (Identity, uint64, error) {
 	l, err := readLabel(fsys, dir, nil)
 	if err == nil {
-		err = notRetired(fsys, dir)
+		err = checkNotRetired(fsys, dir)
 	}
 	if err != nil {
-		return Identity{}, 0, fmt.Errorf("look at replica folder %s: %w", dir, unreadable(fsys, dir, err))
+		return Identity{}, 0, fmt.Errorf("look at replica folder %s: %w", dir, classifyReadError(fsys, dir, err))
 	}
 	return l.Identity, l.Boot, nil
 }
@@ -154,7 +154,7 @@ func create(cfg *Config) error {
 }
 
 // checkNotRetired returns [ErrDamaged] if the folder's identity is retired.
-func notRetired(fsys disk.FS, dir string) error {
+func checkNotRetired(fsys disk.FS, dir string) error {
 	reason, err := fsys.ReadFile(filepath.Join(dir, retiredName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -214,7 +214,7 @@ func noteRetired(fsys disk.FS, dir string, reason error) error {
 }
 
 // removeTemps removes the temporary files that a crash left behind.
-func dropTemps(fsys disk.FS, dir string) error {
+func removeTemps(fsys disk.FS, dir string) error {
 	entries, err := ownFiles(fsys, dir)
 	if err != nil {
 		return err

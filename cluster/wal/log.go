@@ -12,11 +12,11 @@ import (
 
 // log holds the entries on disk. Open reads all of them, and GetLog reads single ones.
 type log struct {
-	store *Store
-	turn  chan struct{} // held while the log is written; take it before mu
+	store   *Store
+	writeMu chan struct{} // held while the log is written; take it before mu
 
 	// Guarded by writeMu.
-	left      []string // files that are still to be removed, in this order
+	toRemove  []string // files that are still to be removed, in this order
 	number    uint64   // of the newest segment
 	recovered []record // until Replay
 	buffer    []byte   // always empty; its capacity is reused for the records of a write
@@ -55,7 +55,7 @@ func (l *log) term(index uint64) uint64 {
 }
 
 // noteAppended records in memory that an entry was appended.
-func (l *log) grown(at position) {
+func (l *log) noteAppended(at position) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.runs) == 0 {
@@ -68,7 +68,7 @@ func (l *log) grown(at position) {
 }
 
 // noteDeletedFrom records in memory that the entries from index on were deleted.
-func (l *log) cut(index uint64) {
+func (l *log) noteDeletedFrom(index uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.runs = slices.DeleteFunc(l.runs, func(run position) bool { return run.index >= index })
@@ -76,7 +76,7 @@ func (l *log) cut(index uint64) {
 }
 
 // noteDeletedBelow records in memory that the entries below index were deleted.
-func (l *log) shed(index uint64) {
+func (l *log) noteDeletedBelow(index uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.first = index
@@ -93,8 +93,8 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 		return nil
 	}
 	l := s.log
-	l.turn <- struct{}{}
-	defer func() { <-l.turn }()
+	l.writeMu <- struct{}{}
+	defer func() { <-l.writeMu }()
 	if reason := s.writable(); reason != nil {
 		return reason
 	}
@@ -108,7 +108,7 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 		return err
 	}
 	for _, entry := range logs {
-		l.grown(position{entry.Index, entry.Term})
+		l.noteAppended(position{entry.Index, entry.Term})
 	}
 	end := logs[len(logs)-1]
 	s.mark.raise(position{end.Index, end.Term})
@@ -136,15 +136,15 @@ func (l *log) append(logs []*raft.Log, keep bool) error {
 	}
 	if _, err := tail.f.WriteAt(records, int64(tail.used())); err != nil {
 		// The segment may now end in a partial record, so close it: the next write starts a new one.
-		return errors.Join(l.store.failed("store logs", err), tail.shut())
+		return errors.Join(l.store.failed("store logs", err), tail.closeFile())
 	}
-	if err := synced(tail.f); err != nil {
+	if err := syncFile(tail.f); err != nil {
 		return l.store.failed("store logs", err)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, entry := range logs {
-		tail.note(entry)
+		tail.addOffset(entry)
 	}
 	return nil
 }
@@ -167,7 +167,7 @@ func (l *log) roll(base uint64, keep bool, logs []*raft.Log) error {
 	l.live = append(l.live, next)
 	l.mu.Unlock()
 	if n := len(l.live); n > 1 {
-		l.live[n-2].shut() //nolint:errcheck // all in it is durable
+		l.live[n-2].closeFile() //nolint:errcheck // its content is durable
 	}
 	// Remove the newest first. A segment that a crash leaves behind must still have its predecessor.
 	l.remove(dead)
@@ -175,7 +175,7 @@ func (l *log) roll(base uint64, keep bool, logs []*raft.Log) error {
 }
 
 // closeFile closes the file of a segment that is no longer written to.
-func (g *segment) shut() error {
+func (g *segment) closeFile() error {
 	if g.f == nil {
 		return nil
 	}
@@ -187,10 +187,10 @@ func (g *segment) shut() error {
 // remove removes the files of obsolete segments, after those whose removal failed earlier.
 func (l *log) remove(dead []*segment) {
 	for _, g := range dead {
-		g.shut() //nolint:errcheck // nothing in it counts
-		l.left = append(l.left, g.name)
+		g.closeFile() //nolint:errcheck // its content is obsolete
+		l.toRemove = append(l.toRemove, g.name)
 	}
-	l.left = l.store.remove(l.left)
+	l.toRemove = l.store.remove(l.toRemove)
 }
 
 // remove removes obsolete files in order, each durably before the next. It stops at the first failure
@@ -209,8 +209,8 @@ func (s *Store) remove(names []string) (left []string) {
 // the front may reappear after a restart, which is harmless because the snapshot covers them.
 func (s *Store) DeleteRange(from, to uint64) error {
 	l := s.log
-	l.turn <- struct{}{}
-	defer func() { <-l.turn }()
+	l.writeMu <- struct{}{}
+	defer func() { <-l.writeMu }()
 	if reason := s.writable(); reason != nil {
 		return reason
 	}
@@ -254,13 +254,13 @@ func (l *log) deleteBack(index uint64) error {
 	if err := l.roll(index, true, nil); err != nil {
 		return err
 	}
-	l.cut(index)
+	l.noteDeletedFrom(index)
 	return nil
 }
 
 // deleteFront drops every entry up to index, and removes the segments that hold no later entry.
 func (l *log) deleteFront(index uint64) {
-	l.shed(index + 1)
+	l.noteDeletedBelow(index + 1)
 	l.mu.Lock()
 	n := 0
 	for n+1 < len(l.live) && l.live[n+1].base-1 <= index {
@@ -288,7 +288,7 @@ func (s *Store) Replay(each func(*raft.Log) error) error {
 func (l *log) close() error {
 	var faults []error
 	for _, g := range l.live {
-		faults = append(faults, g.shut())
+		faults = append(faults, g.closeFile())
 	}
 	return errors.Join(faults...)
 }

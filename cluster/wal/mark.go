@@ -27,7 +27,7 @@ type marker struct {
 	store *Store
 	file  *slots
 
-	turn    chan struct{} // held while the file is written; take it before mu
+	writeMu chan struct{} // held while the file is written; take it before mu
 	kick    chan struct{} // signalled when want has changed
 	halted  chan struct{}
 	once    sync.Once
@@ -43,7 +43,7 @@ func openMark(s *Store) (*marker, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &marker{store: s, file: file, written: at, turn: make(chan struct{}, 1), kick: make(chan struct{}, 1), halted: make(chan struct{})}
+	m := &marker{store: s, file: file, written: at, writeMu: make(chan struct{}, 1), kick: make(chan struct{}, 1), halted: make(chan struct{})}
 	// Write the mark again. After a failed fsync, the value just read may be only in the page cache,
 	// and the disk may hold a mark that the log no longer reaches.
 	if file.serial > 1 {
@@ -52,13 +52,13 @@ func openMark(s *Store) (*marker, error) {
 		}
 	}
 	m.want = m.written
-	m.running.Go(m.follow) // ended by halt
+	m.running.Go(m.flushLoop) // ended by halt
 	return m, nil
 }
 
 // missingAsDamage turns fs.ErrNotExist into [ErrDamaged]. The files of term and mark are created before
 // identity.json, so they must exist.
-func missing(err error) error {
+func missingAsDamage(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
@@ -69,7 +69,7 @@ func missing(err error) error {
 const markPause = time.Second
 
 // flushLoop writes the mark markPause after it was raised, until halt is called.
-func (m *marker) follow() {
+func (m *marker) flushLoop() {
 	pause := time.NewTimer(markPause)
 	defer pause.Stop()
 	for {
@@ -84,7 +84,7 @@ func (m *marker) follow() {
 		case <-m.halted:
 			return
 		}
-		m.flush() //nolint:errcheck // whoever writes next is told
+		m.flush() //nolint:errcheck // the next write reports a lasting error
 	}
 }
 
@@ -120,8 +120,8 @@ func (m *marker) lower(at position) error {
 
 // flush writes want to disk if it has changed, and returns once it is durable.
 func (m *marker) flush() error {
-	m.turn <- struct{}{}
-	defer func() { <-m.turn }()
+	m.writeMu <- struct{}{}
+	defer func() { <-m.writeMu }()
 	m.mu.Lock()
 	want, written := m.want, m.written
 	m.mu.Unlock()

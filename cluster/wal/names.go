@@ -37,10 +37,10 @@ func Folders(fsys disk.FS, parent string) ([]fs.DirEntry, error) {
 // ownFiles returns the files in a replica's folder whose names satisfy [IsFileName].
 func ownFiles(fsys disk.FS, dir string) ([]fs.DirEntry, error) {
 	entries, err := fsys.ReadDir(dir)
-	return slices.DeleteFunc(entries, isStray), err
+	return slices.DeleteFunc(entries, isForeign), err
 }
 
-func isStray(e fs.DirEntry) bool { return !IsFileName(e.Name()) }
+func isForeign(e fs.DirEntry) bool { return !IsFileName(e.Name()) }
 
 // removeFolder removes a replica's folder. If the folder also holds foreign files, it removes only the
 // replica's files, and renames the folder so that it no longer looks like a replica's.
@@ -49,10 +49,10 @@ func removeFolder(fsys disk.FS, dir string) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if !slices.ContainsFunc(entries, isStray) {
+	if !slices.ContainsFunc(entries, isForeign) {
 		return fsys.RemoveAll(dir)
 	}
-	for _, entry := range slices.DeleteFunc(entries, isStray) {
+	for _, entry := range slices.DeleteFunc(entries, isForeign) {
 		if err := fsys.Remove(filepath.Join(dir, entry.Name())); err != nil {
 			return err
 		}

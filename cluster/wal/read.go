@@ -92,7 +92,7 @@ func readMark(s *Store) (*slots, position, error) {
 	file, value, err := openSlots(s, filepath.Join(s.cfg.Dir, markName))
 	switch {
 	case err != nil:
-		return nil, position{}, fmt.Errorf("mark: %w", missing(err))
+		return nil, position{}, fmt.Errorf("mark: %w", missingAsDamage(err))
 	case len(value) == 0:
 		return file, position{}, nil
 	case len(value) != 16:

@@ -74,7 +74,7 @@ func (g *segment) recordSum(rec []byte) []byte {
 	h.Write(g.sum[:])
 	h.Write(rec[:48])
 	h.Write(rec[recordHeader:])
-	sum := g.sign.mark([sha256.Size]byte(h.Sum(nil)))
+	sum := g.sign.apply([sha256.Size]byte(h.Sum(nil)))
 	return sum[:16]
 }
 

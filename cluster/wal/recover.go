@@ -27,13 +27,13 @@ func openLog(s *Store) (*log, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &log{store: s, number: number, turn: make(chan struct{}, 1)}
-	if err := r.settle(l); err != nil {
+	l := &log{store: s, number: number, writeMu: make(chan struct{}, 1)}
+	if err := r.repair(l); err != nil {
 		return nil, errors.Join(err, l.close())
 	}
 	l.recovered = r.entries
 	for _, entry := range r.entries {
-		l.grown(position{entry.Index, entry.Term})
+		l.noteAppended(position{entry.Index, entry.Term})
 	}
 	return l, nil
 }
@@ -76,11 +76,11 @@ func (r *recovery) read(number uint64, newest bool) error {
 	records, used := scan(content, g)
 	g.offsets = []uint32{segmentHeader}
 	for i := range records {
-		g.note(&records[i].Log)
+		g.addOffset(&records[i].Log)
 	}
 	end := g.base - 1 + uint64(len(records))
 	if newest {
-		if later(content, g, used, end) {
+		if hasLaterWrite(content, g, used, end) {
 			return fmt.Errorf("%w: entry %d in %s can't be read, and one that was written after it stands there", ErrDamaged, end+1, segmentName(number))
 		}
 		r.clean = allZero(content[used:])
@@ -97,7 +97,7 @@ func (r *recovery) supersede(g *segment) error {
 		r.live, r.ends = r.live[:n-1], r.ends[:n-1]
 	}
 	if n := len(r.ends); n > 0 && r.ends[n-1] < g.base-1 {
-		return fmt.Errorf("%w: entry %d%s can't be read", ErrDamaged, r.ends[n-1]+1, r.in(r.ends[n-1]+1))
+		return fmt.Errorf("%w: entry %d%s can't be read", ErrDamaged, r.ends[n-1]+1, r.inFile(r.ends[n-1]+1))
 	}
 	kept := 0
 	for kept < len(r.entries) && len(r.live) > 0 && r.entries[kept].Index < g.base {
@@ -116,7 +116,7 @@ func (r *recovery) span() (first, last uint64) {
 }
 
 // inFile returns " in <file>" for an error message, naming the segment that holds or should hold an entry.
-func (r *recovery) in(index uint64) string {
+func (r *recovery) inFile(index uint64) string {
 	for i := len(r.live) - 1; i >= 0; i-- {
 		if r.live[i].base <= index || i == 0 {
 			return " in " + filepath.Base(r.live[i].name)
@@ -132,21 +132,21 @@ func (r *recovery) verify() error {
 	of, mark := s.snaps.newest(), s.mark.at()
 	if mark.index > max(last, of.Index) {
 		end := max(last, of.Index)
-		return fmt.Errorf("%w: the log ends at %d, it reached %d: the next entry was%s", ErrDamaged, end, mark.index, r.in(end+1))
+		return fmt.Errorf("%w: the log ends at %d, it reached %d: the next entry was%s", ErrDamaged, end, mark.index, r.inFile(end+1))
 	}
 	// A mark at the snapshot's position need not match the log: the mark is set before the log is
 	// emptied, and a crash may have come in between.
 	if mark != (position{of.Index, of.Term}) && first > 0 && mark.index >= first && mark.index <= last &&
 		r.entries[mark.index-first].Term != mark.term {
-		return fmt.Errorf("%w: entry %d%s is of another term than it was", ErrDamaged, mark.index, r.in(mark.index))
+		return fmt.Errorf("%w: entry %d%s is of another term than it was", ErrDamaged, mark.index, r.inFile(mark.index))
 	}
 	if first > of.Index+1 {
-		return fmt.Errorf("%w: the log begins at %d%s, the snapshot ends at %d", ErrDamaged, first, r.in(first), of.Index)
+		return fmt.Errorf("%w: the log begins at %d%s, the snapshot ends at %d", ErrDamaged, first, r.inFile(first), of.Index)
 	}
 	term := uint64(0)
 	for _, entry := range r.entries {
 		if entry.Term < term {
-			return fmt.Errorf("%w: entry %d%s is of an earlier term than the one before", ErrDamaged, entry.Index, r.in(entry.Index))
+			return fmt.Errorf("%w: entry %d%s is of an earlier term than the one before", ErrDamaged, entry.Index, r.inFile(entry.Index))
 		}
 		term = entry.Term
 		if entry.Type != raft.LogCommand || s.cfg.Check == nil {
@@ -155,14 +155,14 @@ func (r *recovery) verify() error {
 		if err := s.cfg.Check(entry.Index, entry.Data); errors.Is(err, cloakroom.ErrNoKey) {
 			return fmt.Errorf("open entry %d: %w", entry.Index, err)
 		} else if err != nil {
-			return fmt.Errorf("%w: open entry %d%s: %w", ErrDamaged, entry.Index, r.in(entry.Index), err)
+			return fmt.Errorf("%w: open entry %d%s: %w", ErrDamaged, entry.Index, r.inFile(entry.Index), err)
 		}
 	}
 	return nil
 }
 
 // repair finishes the work that a crash interrupted, and opens or creates the segment for new entries.
-func (r *recovery) settle(l *log) error {
+func (r *recovery) repair(l *log) error {
 	s := r.store
 	l.live = r.live
 	l.remove(r.dead)
@@ -181,7 +181,7 @@ func (r *recovery) settle(l *log) error {
 	case last == 0 && !r.clean:
 		return l.roll(r.ends[len(r.ends)-1]+1, false, nil)
 	case last > mark.index || !r.clean:
-		return r.rewrite(l, r.doubtful(max(first, min(last, mark.index)+1)))
+		return r.rewrite(l, r.firstAtRisk(max(first, min(last, mark.index)+1)))
 	}
 	tail := l.live[len(l.live)-1]
 	f, err := s.cfg.FS.Edit(tail.name)
@@ -204,7 +204,7 @@ const blockSize = 4096
 
 // firstAtRisk returns the first entry that may be missing on disk, given that the entries from index on
 // may be. That includes earlier entries that end in the block in which entry index begins.
-func (r *recovery) doubtful(index uint64) uint64 {
+func (r *recovery) firstAtRisk(index uint64) uint64 {
 	first, _ := r.span()
 	n := len(r.live) - 1
 	for n > 0 && r.live[n].base > index {

@@ -50,7 +50,7 @@ type segment struct {
 func (g *segment) used() int { return int(g.offsets[len(g.offsets)-1]) }
 
 // addOffset records the size of an entry that was appended to the segment.
-func (g *segment) note(entry *raft.Log) {
+func (g *segment) addOffset(entry *raft.Log) {
 	g.offsets = append(g.offsets, uint32(g.used()+recordSize(entry)))
 }
 
@@ -81,7 +81,7 @@ func (g *segment) header(id Identity) []byte {
 		h[24] = 1
 	}
 	copy(h[32:], id.hash())
-	sum := g.sign.mark(sha256.Sum256(h[:48]))
+	sum := g.sign.apply(sha256.Sum256(h[:48]))
 	copy(h[48:], sum[:16])
 	return h
 }
@@ -114,7 +114,7 @@ func (g *segment) make(fsys disk.FS, dir string, id Identity, size int, logs []*
 	g.offsets = []uint32{segmentHeader}
 	for _, entry := range logs {
 		content = g.appendRecord(content, entry, logs[0].Index)
-		g.note(entry)
+		g.addOffset(entry)
 	}
 	size = max(size, len(content))
 	temp := g.name + disk.TempSuffix
@@ -139,7 +139,7 @@ func (g *segment) make(fsys disk.FS, dir string, id Identity, size int, logs []*
 		fsys.Remove(temp) // best effort; the next Open removes it otherwise
 		return errors.Join(err, f.Close())
 	}
-	if err := syncedDir(fsys, dir); err != nil {
+	if err := syncDir(fsys, dir); err != nil {
 		return errors.Join(err, f.Close())
 	}
 	g.f, g.size = f, size
@@ -184,7 +184,7 @@ func scan(content []byte, g *segment) (records []record, used int) {
 // hasLaterWrite reports whether content has a valid record, after offset used, that was written after
 // entry end+1 was durable. If so, that entry was lost and is not a torn write. Records of the same write
 // as end+1 prove nothing, since any part of one write may be missing.
-func later(content []byte, g *segment, used int, end uint64) bool {
+func hasLaterWrite(content []byte, g *segment, used int, end uint64) bool {
 	for at := used; at+recordHeader <= len(content); at += 8 {
 		r, _, err := g.decodeRecord(content[at:])
 		if err == nil && r.first > end+1 {

@@ -14,7 +14,7 @@ import (
 type Signer func(sum [sha256.Size]byte) [sha256.Size]byte
 
 // apply returns the checksum as it is stored in a file: signed, or unchanged if s is nil.
-func (s Signer) mark(sum [sha256.Size]byte) [sha256.Size]byte {
+func (s Signer) apply(sum [sha256.Size]byte) [sha256.Size]byte {
 	if s == nil {
 		return sum
 	}
@@ -70,14 +70,14 @@ func (s *Store) Sign() error {
 	if s.signed || s.cfg.Sign == nil {
 		return nil
 	}
-	s.log.turn <- struct{}{}
-	defer func() { <-s.log.turn }()
-	s.snaps.turn <- struct{}{}
-	defer func() { <-s.snaps.turn }()
-	s.mark.turn <- struct{}{}
-	defer func() { <-s.mark.turn }()
-	s.term.turn <- struct{}{}
-	defer func() { <-s.term.turn }()
+	s.log.writeMu <- struct{}{}
+	defer func() { <-s.log.writeMu }()
+	s.snaps.writeMu <- struct{}{}
+	defer func() { <-s.snaps.writeMu }()
+	s.mark.writeMu <- struct{}{}
+	defer func() { <-s.mark.writeMu }()
+	s.term.writeMu <- struct{}{}
+	defer func() { <-s.term.writeMu }()
 	if reason := s.writable(); reason != nil {
 		return reason
 	}
@@ -112,8 +112,8 @@ func (s *Store) signAll() error {
 	if err := s.term.file.putBoth(now.encode()); err != nil {
 		return s.failed("write term", err)
 	}
-	s.log.left, s.snaps.left = s.remove(s.log.left), s.remove(s.snaps.left)
-	if left := len(s.log.left) + len(s.snaps.left); left > 0 { // a signed label promises that no unsigned file is left
+	s.log.toRemove, s.snaps.toRemove = s.remove(s.log.toRemove), s.remove(s.snaps.toRemove)
+	if left := len(s.log.toRemove) + len(s.snaps.toRemove); left > 0 { // a signed label promises that no unsigned file is left
 		return fmt.Errorf("%d files without signed checksums can't be removed now", left)
 	}
 	return writeLabel(s.cfg.FS, s.cfg.Dir, label{Format: formatSigned, Identity: s.self, Boot: s.cfg.Boot}, s.cfg.Sign)
@@ -169,5 +169,5 @@ func (k *Snapshots) sign() error {
 	if _, err := io.Copy(w, content); err != nil {
 		return errors.Join(err, w.Cancel())
 	}
-	return w.settle()
+	return w.commit()
 }

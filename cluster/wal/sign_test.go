@@ -65,8 +65,8 @@ func TestNobodyWithoutKeysChangesAnEntry(t *testing.T) {
 				case !keep:
 					_, value, err := decodeSlot(content[:slotBytes], signing)
 					must(t, err)
-					place := encodeSlot(9, value, nil)
-					forged.Poke(name, 0, append(place, place...))
+					slot := encodeSlot(9, value, nil)
+					forged.Poke(name, 0, append(slot, slot...))
 				}
 			}
 			return forged

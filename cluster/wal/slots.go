@@ -23,10 +23,10 @@ import (
 //
 // Both slots are written with an empty value when the file is created, so a slot of zeros is damaged.
 type slots struct {
-	f      disk.File
-	sign   Signer // nil: its checksums are not signed
-	serial uint64
-	sound  [2]bool // whether each slot holds the newest value
+	f       disk.File
+	sign    Signer // nil: its checksums are not signed
+	serial  uint64
+	current [2]bool // whether each slot holds the newest value
 }
 
 const (
@@ -48,14 +48,14 @@ func createSlots(fsys disk.FS, name string, sign Signer) error {
 }
 
 // makeSlots creates and syncs a file with the encoded slot in both positions.
-func makeSlots(fsys disk.FS, name string, place []byte) (disk.File, error) {
+func makeSlots(fsys disk.FS, name string, slot []byte) (disk.File, error) {
 	f, err := fsys.Create(name)
 	if err != nil {
 		return nil, err
 	}
 	err = f.Allocate(2 * slotBytes)
 	if err == nil {
-		_, err = f.WriteAt(append(place, place...), 0)
+		_, err = f.WriteAt(append(slot, slot...), 0)
 	}
 	if err == nil {
 		err = f.Sync()
@@ -80,15 +80,15 @@ func openSlots(of *Store, name string) (s *slots, value []byte, err error) {
 	s = &slots{f: f, sign: of.signer()}
 	var serials [2]uint64 // 0: damaged
 	for i := range serials {
-		place := make([]byte, slotBytes)
-		if _, err := f.ReadAt(place, int64(i)*slotBytes); err != nil && err != io.EOF {
+		slot := make([]byte, slotBytes)
+		if _, err := f.ReadAt(slot, int64(i)*slotBytes); err != nil && err != io.EOF {
 			return nil, nil, err
 		}
-		sign, err := of.signerOf(string(place[:8]), slotMagic)
+		sign, err := of.signerOf(string(slot[:8]), slotMagic)
 		if err != nil {
 			continue
 		}
-		serial, content, err := decodeSlot(place, sign)
+		serial, content, err := decodeSlot(slot, sign)
 		if err != nil {
 			continue
 		}
@@ -100,47 +100,47 @@ func openSlots(of *Store, name string) (s *slots, value []byte, err error) {
 	if s.serial == 0 {
 		return nil, nil, fmt.Errorf("%w: %w", ErrDamaged, errSlots)
 	}
-	s.sound = [2]bool{serials[0] == s.serial, serials[1] == s.serial}
+	s.current = [2]bool{serials[0] == s.serial, serials[1] == s.serial}
 	return s, value, nil
 }
 
 func encodeSlot(serial uint64, value []byte, sign Signer) []byte {
-	place := make([]byte, slotBytes)
-	copy(place, sign.magic(slotMagic))
-	binary.LittleEndian.PutUint64(place[8:], serial)
-	binary.LittleEndian.PutUint32(place[16:], uint32(len(value)))
-	copy(place[slotHeader:], value)
-	copy(place[24:], slotSum(place, len(value), sign))
-	return place
+	slot := make([]byte, slotBytes)
+	copy(slot, sign.magic(slotMagic))
+	binary.LittleEndian.PutUint64(slot[8:], serial)
+	binary.LittleEndian.PutUint32(slot[16:], uint32(len(value)))
+	copy(slot[slotHeader:], value)
+	copy(slot[24:], slotSum(slot, len(value), sign))
+	return slot
 }
 
-func slotSum(place []byte, length int, sign Signer) []byte {
+func slotSum(slot []byte, length int, sign Signer) []byte {
 	h := sha256.New()
-	h.Write(place[:24])
-	h.Write(place[slotHeader : slotHeader+length])
-	sum := sign.mark([sha256.Size]byte(h.Sum(nil)))
+	h.Write(slot[:24])
+	h.Write(slot[slotHeader : slotHeader+length])
+	sum := sign.apply([sha256.Size]byte(h.Sum(nil)))
 	return sum[:16]
 }
 
 // decodeSlot decodes and verifies one slot.
-func decodeSlot(place []byte, sign Signer) (serial uint64, value []byte, err error) {
-	if len(place) != slotBytes {
+func decodeSlot(slot []byte, sign Signer) (serial uint64, value []byte, err error) {
+	if len(slot) != slotBytes {
 		return 0, nil, errors.New("short")
 	}
-	length := binary.LittleEndian.Uint32(place[16:])
-	serial = binary.LittleEndian.Uint64(place[8:])
-	if string(place[:8]) != sign.magic(slotMagic) || length > maxSlot || serial == 0 ||
-		string(place[24:slotHeader]) != string(slotSum(place, int(length), sign)) ||
-		!allZero(place[20:24]) || !allZero(place[slotHeader+length:]) {
+	length := binary.LittleEndian.Uint32(slot[16:])
+	serial = binary.LittleEndian.Uint64(slot[8:])
+	if string(slot[:8]) != sign.magic(slotMagic) || length > maxSlot || serial == 0 ||
+		string(slot[24:slotHeader]) != string(slotSum(slot, int(length), sign)) ||
+		!allZero(slot[20:24]) || !allZero(slot[slotHeader+length:]) {
 		return 0, nil, errors.New("checksum")
 	}
-	return serial, place[slotHeader : slotHeader+length], nil
+	return serial, slot[slotHeader : slotHeader+length], nil
 }
 
 // recreate writes value into both slots of a new file, and renames it over the old one. The change is
 // durable once the folder is synced. The new file can be overwritten in place even if the old one could
 // not ([disk.File.Allocate]).
-func (s *slots) renew(fsys disk.FS, name string, value []byte) error {
+func (s *slots) recreate(fsys disk.FS, name string, value []byte) error {
 	temp := name + disk.TempSuffix // after an error, the next Open removes it
 	f, err := makeSlots(fsys, temp, encodeSlot(s.serial+1, value, s.sign))
 	if err != nil {
@@ -150,7 +150,7 @@ func (s *slots) renew(fsys disk.FS, name string, value []byte) error {
 		return errors.Join(err, f.Close())
 	}
 	old := s.f
-	s.f, s.serial, s.sound = f, s.serial+1, [2]bool{true, true}
+	s.f, s.serial, s.current = f, s.serial+1, [2]bool{true, true}
 	return old.Close()
 }
 
@@ -162,27 +162,27 @@ func (s *slots) put(value []byte) error { return s.write(value, 1) }
 // an older value.
 func (s *slots) putBoth(value []byte) error { return s.write(value, 2) }
 
-func (s *slots) write(value []byte, places int) error {
+func (s *slots) write(value []byte, copies int) error {
 	s.serial++
-	place := encodeSlot(s.serial, value, s.sign)
+	slot := encodeSlot(s.serial, value, s.sign)
 	at := 0
-	if s.sound[0] && !s.sound[1] {
+	if s.current[0] && !s.current[1] {
 		at = 1 // keep the newest value until the next one is durable
 	}
-	for range places {
-		s.sound[at] = false
-		if _, err := s.f.WriteAt(place, int64(at)*slotBytes); err != nil {
+	for range copies {
+		s.current[at] = false
+		if _, err := s.f.WriteAt(slot, int64(at)*slotBytes); err != nil {
 			return err
 		}
-		if err := synced(s.f); err != nil {
+		if err := syncFile(s.f); err != nil {
 			return err
 		}
-		s.sound[at] = true
+		s.current[at] = true
 		at = 1 - at
-		s.sound[at] = false // the other slot now holds an older value
+		s.current[at] = false // the other slot now holds an older value
 	}
-	if places == 2 {
-		s.sound[0], s.sound[1] = true, true
+	if copies == 2 {
+		s.current[0], s.current[1] = true, true
 	}
 	return nil
 }

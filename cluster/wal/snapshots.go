@@ -36,12 +36,12 @@ import (
 type Snapshots struct {
 	store *Store
 
-	turn   chan struct{} // held while a snapshot is finished; take it before mu
-	left   []string      // older snapshots whose removal failed; guarded by writeMu
-	mu     sync.Mutex
-	latest *snapshotFile // nil: none
-	serial uint64
-	given  []string // temporary files of failed snapshots that may still exist
+	writeMu        chan struct{} // held while a snapshot is finished; take it before mu
+	toRemove       []string      // older snapshots whose removal failed; guarded by writeMu
+	mu             sync.Mutex
+	latest         *snapshotFile // nil: none
+	serial         uint64
+	abandonedTemps []string // temporary files of failed snapshots that may still exist
 }
 
 // snapshotFile is a finished snapshot.
@@ -72,7 +72,7 @@ var errOlder = errors.New("a later snapshot is there")
 // openSnapshots checks the newest snapshot. It removes older ones without reading them, so damage to
 // them does not matter.
 func openSnapshots(s *Store) (*Snapshots, error) {
-	k := &Snapshots{store: s, turn: make(chan struct{}, 1)}
+	k := &Snapshots{store: s, writeMu: make(chan struct{}, 1)}
 	entries, err := ownFiles(s.cfg.FS, s.cfg.Dir)
 	if err != nil {
 		return nil, err
@@ -92,7 +92,7 @@ func openSnapshots(s *Store) (*Snapshots, error) {
 			older, newest, last = newest, entry.Name(), index
 		}
 		if older != "" {
-			k.left = append(k.left, filepath.Join(s.cfg.Dir, older))
+			k.toRemove = append(k.toRemove, filepath.Join(s.cfg.Dir, older))
 		}
 	}
 	if newest != "" {
@@ -100,7 +100,7 @@ func openSnapshots(s *Store) (*Snapshots, error) {
 			return nil, fmt.Errorf("snapshot %s: %w", newest, err)
 		}
 	}
-	k.left = s.remove(k.left) // left by a crash
+	k.toRemove = s.remove(k.toRemove) // left by a crash
 	return k, nil
 }
 
@@ -177,7 +177,7 @@ func (k *Snapshots) verify(name string) (*snapshotFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	if want := sign.mark([sha256.Size]byte(sum.Sum(nil))); !bytes.Equal(end, want[:]) {
+	if want := sign.apply([sha256.Size]byte(sum.Sum(nil))); !bytes.Equal(end, want[:]) {
 		return nil, fmt.Errorf("%w: checksum", ErrDamaged)
 	}
 	switch {
@@ -209,7 +209,7 @@ func decodeMeta(r io.Reader, id Identity, signed func(magic, plain string) (Sign
 	}()
 	head := make([]byte, len(snapshotMagic)+4)
 	if _, err := io.ReadFull(r, head); err != nil {
-		return nil, 0, nil, short(err)
+		return nil, 0, nil, eofAsDamage(err)
 	}
 	if sign, err = signed(string(head[:len(snapshotMagic)]), snapshotMagic); err != nil {
 		return nil, 0, nil, err
@@ -220,7 +220,7 @@ func decodeMeta(r io.Reader, id Identity, signed func(magic, plain string) (Sign
 	}
 	text := make([]byte, n)
 	if _, err := io.ReadFull(r, text); err != nil {
-		return nil, 0, nil, short(err)
+		return nil, 0, nil, eofAsDamage(err)
 	}
 	var m snapshotMeta
 	if err := json.Unmarshal(text, &m); err != nil {
@@ -235,7 +235,7 @@ func decodeMeta(r io.Reader, id Identity, signed func(magic, plain string) (Sign
 }
 
 // eofAsDamage turns an early end of file into [ErrDamaged].
-func short(err error) error {
+func eofAsDamage(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return fmt.Errorf("%w: short", ErrDamaged)
 	}
@@ -332,16 +332,16 @@ func (w *snapshotWriter) Cancel() error {
 	w.f = nil
 	if gone := w.store.store.cfg.FS.Remove(w.name + disk.TempSuffix); gone != nil && !errors.Is(gone, fs.ErrNotExist) {
 		err = errors.Join(err, gone)
-		w.giveUp(w.name + disk.TempSuffix)
+		w.removeLater(w.name + disk.TempSuffix)
 	}
 	return err
 }
 
 // removeLater records a file for [Store.Forgotten] to remove.
-func (w *snapshotWriter) giveUp(name string) {
+func (w *snapshotWriter) removeLater(name string) {
 	w.store.mu.Lock()
 	defer w.store.mu.Unlock()
-	w.store.given = append(w.store.given, name)
+	w.store.abandonedTemps = append(w.store.abandonedTemps, name)
 }
 
 // Close implements raft.SnapshotSink: it makes the snapshot the newest, durably.
@@ -350,13 +350,13 @@ func (w *snapshotWriter) Close() error {
 	if w.f == nil {
 		return fs.ErrClosed
 	}
-	w.store.turn <- struct{}{}
-	defer func() { <-w.store.turn }()
-	return w.settle()
+	w.store.writeMu <- struct{}{}
+	defer func() { <-w.store.writeMu }()
+	return w.commit()
 }
 
 // commit is Close for a caller that holds writeMu.
-func (w *snapshotWriter) settle() error {
+func (w *snapshotWriter) commit() error {
 	k := w.store
 	if newest := k.newest(); newest.Index > w.meta.Index {
 		return errors.Join(fmt.Errorf("snapshot at %d: %w", w.meta.Index, errOlder), w.Cancel())
@@ -370,7 +370,7 @@ func (w *snapshotWriter) settle() error {
 	k.latest = file
 	k.mu.Unlock()
 	if old != nil {
-		k.left = k.store.remove(append(k.left, old.name))
+		k.toRemove = k.store.remove(append(k.toRemove, old.name))
 	}
 	return nil
 }
@@ -378,7 +378,7 @@ func (w *snapshotWriter) settle() error {
 // finish makes the file durable, checks it, and gives it its name.
 func (w *snapshotWriter) finish() (*snapshotFile, error) {
 	s := w.store.store
-	end := w.sign.mark([sha256.Size]byte(w.sum.Sum(nil)))
+	end := w.sign.apply([sha256.Size]byte(w.sum.Sum(nil)))
 	if _, err := w.f.Write(end[:]); err != nil {
 		return nil, s.failed("write snapshot", err)
 	}
@@ -396,10 +396,10 @@ func (w *snapshotWriter) finish() (*snapshotFile, error) {
 		err = s.cfg.FS.Rename(w.name+disk.TempSuffix, w.name)
 	}
 	if err == nil {
-		err = syncedDir(s.cfg.FS, s.cfg.Dir)
+		err = syncDir(s.cfg.FS, s.cfg.Dir)
 	}
 	if err != nil {
-		w.giveUp(w.name + disk.TempSuffix)
+		w.removeLater(w.name + disk.TempSuffix)
 		return nil, s.failed("finish snapshot", err)
 	}
 	return file, nil

@@ -20,10 +20,10 @@ type termFile struct {
 	store *Store
 	file  *slots
 
-	turn chan struct{} // held while the file is written; take it before mu
-	mu   sync.Mutex
-	now  vote
-	said uint64 // term of a vote whose candidate raft has not set yet
+	writeMu         chan struct{} // held while the file is written; take it before mu
+	mu              sync.Mutex
+	now             vote
+	pendingVoteTerm uint64 // term of a vote whose candidate raft has not set yet
 }
 
 type vote struct {
@@ -44,9 +44,9 @@ var errNotFound = errors.New("not found")
 func openTerm(s *Store) (*termFile, error) {
 	file, value, err := openSlots(s, filepath.Join(s.cfg.Dir, termName))
 	if err != nil {
-		return nil, fmt.Errorf("term: %w", missing(err))
+		return nil, fmt.Errorf("term: %w", missingAsDamage(err))
 	}
-	t := &termFile{store: s, file: file, turn: make(chan struct{}, 1)}
+	t := &termFile{store: s, file: file, writeMu: make(chan struct{}, 1)}
 	if len(value) == 0 {
 		return t, nil
 	}
@@ -56,10 +56,10 @@ func openTerm(s *Store) (*termFile, error) {
 	t.now = vote{binary.LittleEndian.Uint64(value), binary.LittleEndian.Uint64(value[8:]), string(value[16:])}
 	// Write the value again. A crash may have come between the two slots. Or an fsync may have failed,
 	// so that the value is only in the page cache, and a vote that relies on it could be lost.
-	if file.sound != [2]bool{true, true} {
+	if file.current != [2]bool{true, true} {
 		s.cfg.Logger.Warn("one of the two copies of the Raft term on disk was out of date, and was rewritten", "group", s.self.Group)
 	}
-	if err := file.renew(s.cfg.FS, filepath.Join(s.cfg.Dir, termName), value); err != nil {
+	if err := file.recreate(s.cfg.FS, filepath.Join(s.cfg.Dir, termName), value); err != nil {
 		return nil, errors.Join(s.failed("write term", err), file.close())
 	}
 	return t, nil
@@ -73,8 +73,8 @@ func (v vote) encode() []byte {
 
 // set applies change to term and vote, and returns once the result is durable.
 func (t *termFile) set(change func(*vote)) error {
-	t.turn <- struct{}{}
-	defer func() { <-t.turn }()
+	t.writeMu <- struct{}{}
+	defer func() { <-t.writeMu }()
 	if reason := t.store.writable(); reason != nil {
 		return reason
 	}
@@ -89,7 +89,7 @@ func (t *termFile) set(change func(*vote)) error {
 		return t.store.failed("write term", err)
 	}
 	t.mu.Lock()
-	t.now, t.said = next, 0
+	t.now, t.pendingVoteTerm = next, 0
 	t.mu.Unlock()
 	return nil
 }
@@ -104,7 +104,7 @@ func (s *Store) SetUint64(key []byte, n uint64) error {
 	case keyVoteTerm:
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		t.said = n
+		t.pendingVoteTerm = n
 		return s.writable()
 	}
 	return fmt.Errorf("set %q: unknown key", key)
@@ -117,12 +117,12 @@ func (s *Store) Set(key, value []byte) error {
 	}
 	t := s.term
 	t.mu.Lock()
-	said := t.said
+	pendingVoteTerm := t.pendingVoteTerm
 	t.mu.Unlock()
 	return t.set(func(v *vote) {
 		v.candidate = string(value)
-		if said != 0 {
-			v.voteTerm = said
+		if pendingVoteTerm != 0 {
+			v.voteTerm = pendingVoteTerm
 		}
 	})
 }

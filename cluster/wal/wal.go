@@ -133,8 +133,8 @@ type Store struct {
 	mark   *marker
 	snaps  *Snapshots
 
-	retired atomic.Pointer[error]
-	paused  atomic.Pointer[error] // the disk error that stops all writes until the store is opened again
+	retired  atomic.Pointer[error]
+	writeErr atomic.Pointer[error] // the disk error that stops all writes until the store is opened again
 }
 
 // Create creates the folder of a new replica and opens it. It removes the files of an earlier Create that
@@ -162,14 +162,14 @@ func Open(cfg Config) (*Store, error) {
 	s := &Store{cfg: cfg}
 	err := s.open()
 	if err == nil {
-		err = lasting(cfg.FS, cfg.Dir)
+		err = syncDirAndParent(cfg.FS, cfg.Dir)
 	}
 	if err != nil {
 		if s.mark != nil {
 			s.mark.halt()
 		}
 		s.closeFiles()
-		return nil, fmt.Errorf("open replica folder %s: %w", cfg.Dir, unreadable(cfg.FS, cfg.Dir, err))
+		return nil, fmt.Errorf("open replica folder %s: %w", cfg.Dir, classifyReadError(cfg.FS, cfg.Dir, err))
 	}
 	return s, nil
 }
@@ -181,17 +181,17 @@ func (s *Store) open() error {
 	if err != nil {
 		return err
 	}
-	if err := label.admit(&s.cfg); err != nil {
+	if err := label.validate(&s.cfg); err != nil {
 		return err
 	}
 	if s.signed = label.Format == formatSigned; s.signed && s.cfg.Sign == nil {
 		return errNoSigner
 	}
 	s.self = label.Identity
-	if err := notRetired(s.cfg.FS, s.cfg.Dir); err != nil {
+	if err := checkNotRetired(s.cfg.FS, s.cfg.Dir); err != nil {
 		return err
 	}
-	if err := dropTemps(s.cfg.FS, s.cfg.Dir); err != nil {
+	if err := removeTemps(s.cfg.FS, s.cfg.Dir); err != nil {
 		return err
 	}
 	if s.term, err = openTerm(s); err != nil {
@@ -206,7 +206,7 @@ func (s *Store) open() error {
 	if s.log, err = openLog(s); err != nil {
 		return err
 	}
-	if err := s.reaches(s.cfg.Reached); err != nil {
+	if err := s.checkReached(s.cfg.Reached); err != nil {
 		return err
 	}
 	if label.Boot != s.cfg.Boot {
@@ -217,7 +217,7 @@ func (s *Store) open() error {
 }
 
 // checkReached returns [ErrDamaged] if the folder's term or last index is below want.
-func (s *Store) reaches(want Reach) error {
+func (s *Store) checkReached(want Reach) error {
 	_, last := s.log.span()
 	has := Reach{Term: s.term.now.term, Index: max(last, s.snaps.newest().Index)}
 	if has.Term < want.Term || has.Index < want.Index {
@@ -229,7 +229,7 @@ func (s *Store) reaches(want Reach) error {
 
 // syncDirAndParent makes the names in a folder durable, and the folder's own name. The process that
 // created them may have died before it synced them.
-func lasting(fsys disk.FS, dir string) error {
+func syncDirAndParent(fsys disk.FS, dir string) error {
 	return errors.Join(fsys.SyncDir(dir), fsys.SyncDir(filepath.Dir(dir)))
 }
 
@@ -256,7 +256,7 @@ func (s *Store) Retired() error {
 
 // writable returns nil if the store accepts writes, and otherwise the reason why it does not.
 func (s *Store) writable() error {
-	if reason := s.paused.Load(); reason != nil {
+	if reason := s.writeErr.Load(); reason != nil {
 		return *reason
 	}
 	return s.Retired()

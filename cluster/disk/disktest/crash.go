@@ -69,25 +69,25 @@ type content struct {
 // change is an operation on a file.
 type change struct {
 	Op
-	fate fate
+	syncState syncState
 }
 
-type fate uint8
+type syncState uint8
 
 const (
-	underWay fate = iota
-	adrift        // the next Sync failed, and no later one makes the change durable
-	durable       // a Sync succeeded
+	pending    syncState = iota
+	syncFailed           // the next Sync failed, and no later one makes the change durable
+	durable              // a Sync succeeded
 )
 
 // markPending sets the state of all pending changes, and applies the leading durable ones.
-func (c *content) settle(as fate) {
+func (c *content) markPending(as syncState) {
 	for i := range c.since {
-		if c.since[i].fate == underWay {
-			c.since[i].fate = as
+		if c.since[i].syncState == pending {
+			c.since[i].syncState = as
 		}
 	}
-	for len(c.since) > 0 && c.since[0].fate == durable {
+	for len(c.since) > 0 && c.since[0].syncState == durable {
 		c.apply(c.since[0].Op)
 		c.since = c.since[1:]
 	}
@@ -104,13 +104,13 @@ func (c *crash) replay(op Op) {
 		c.content[op.file].since = append(c.content[op.file].since, change{Op: op})
 	case Sync:
 		if op.failed {
-			c.content[op.file].settle(adrift)
+			c.content[op.file].markPending(syncFailed)
 		} else {
-			c.content[op.file].settle(durable)
+			c.content[op.file].markPending(durable)
 		}
 	case SyncDir:
 		for _, each := range c.folders[op.Path] {
-			c.names.name(each)
+			c.names.applyNameOp(each)
 		}
 		delete(c.folders, op.Path)
 	}
@@ -126,26 +126,26 @@ func (c *crash) end() *FS {
 	for _, dir := range slices.Sorted(maps.Keys(c.folders)) { // sorted, so that a seed gives the same result every time
 		under := c.folders[dir]
 		for _, op := range under[:c.keep.first(len(under))] {
-			c.names.name(op)
+			c.names.applyNameOp(op)
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(c.content)) {
 		file := c.content[id]
 		for _, each := range file.since {
-			if each.fate == durable {
+			if each.syncState == durable {
 				file.apply(each.Op)
 			} else {
 				file.applySome(each.Op, c.keep)
 			}
 		}
 	}
-	c.names.begin(func(node *inode) []byte { return slices.Clone(c.content[node.id].durable) })
+	c.names.initHistory(func(node *inode) []byte { return slices.Clone(c.content[node.id].durable) })
 	return c.names
 }
 
 // initHistory drops the files and folders whose parent is missing. It fills the other files by calling
 // content, and records operations that create all of them durably.
-func (f *FS) begin(content func(*inode) []byte) {
+func (f *FS) initHistory(content func(*inode) []byte) {
 	for _, dir := range slices.Sorted(maps.Keys(f.dirs)) { // a folder sorts before its subfolders
 		if parent := path.Dir(dir); parent != dir && !f.dirs[parent] {
 			delete(f.dirs, dir)
@@ -169,7 +169,7 @@ func (f *FS) begin(content func(*inode) []byte) {
 }
 
 // applyNameOp applies an operation that creates, removes or renames a file or folder.
-func (f *FS) name(op Op) {
+func (f *FS) applyNameOp(op Op) {
 	switch op.Kind {
 	case Create:
 		f.files[op.Path] = &inode{id: op.file}

@@ -454,6 +454,6 @@ func (f *FS) Image() *FS {
 	for name, node := range f.files {
 		c.files[name] = &inode{id: node.id, data: node.data}
 	}
-	c.begin(func(node *inode) []byte { return slices.Clone(node.data) })
+	c.initHistory(func(node *inode) []byte { return slices.Clone(node.data) })
 	return c
 }

@@ -14,7 +14,7 @@ const watchEvery = time.Second
 
 // gapChecks is how many of the watchdog's checks must find that a follower lacks entries, with none
 // stored in between, before the replica is parked.
-const tornLooks = 3
+const gapChecks = 3
 
 // stuckProbes is how many consecutive probes raft must refuse because of a transfer before the replica
 // is parked. More than three election timeouts pass between the first and the third.
@@ -22,12 +22,12 @@ const stuckProbes = 3
 
 var (
 	errTransferStuck = errors.New("transfer stuck: the leader refuses all entries for the sake of a transfer that never ends")
-	errLogTorn       = errors.New("log torn: raft takes entries for stored that are not in the log, and gets no further")
+	errLogGap        = errors.New("log torn: raft takes entries for stored that are not in the log, and gets no further")
 )
 
 // watchdog runs the replica's periodic checks until it halts. It closes stalled connections, and detects
 // the states from which raft never recovers by itself.
-func (r *Replica) watch() {
+func (r *Replica) watchdog() {
 	ticker := time.NewTicker(watchEvery)
 	defer ticker.Stop()
 	for {
@@ -37,15 +37,15 @@ func (r *Replica) watch() {
 			return
 		}
 		r.streams.sweep()
-		r.loud.tick()
+		r.raftLog.tick()
 		r.watchDisk()
 		r.log.trim(0) // an idle log keeps nothing for its followers
 		r.watchTransfer()
-		if r.forgetting.Load() && len(r.nudge) == 0 {
-			r.nudge <- struct{}{} // cannot block, since this is the only sender
+		if r.forgetting.Load() && len(r.forgetTick) == 0 {
+			r.forgetTick <- struct{}{} // cannot block, since this is the only sender
 		}
-		if r.torn.look() {
-			r.remedies.parkTorn(errLogTorn)
+		if r.gaps.poll() {
+			r.workarounds.parkOnGap(errLogGap)
 		}
 	}
 }
@@ -66,7 +66,7 @@ func (r *Replica) watchTransfer() {
 		if err := r.barrier(); !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 			r.stuck.Store(0)
 		} else if r.stuck.Add(1) >= stuckProbes {
-			r.remedies.parkStuck(errTransferStuck)
+			r.workarounds.parkStuck(errTransferStuck)
 		}
 	})
 }
@@ -74,20 +74,20 @@ func (r *Replica) watchTransfer() {
 // gapDetector detects a follower whose log lacks entries that raft believes it has. After installing a
 // snapshot, or after a failed append, raft can keep the last index of entries that are gone. It then
 // rejects every append and is sent snapshots without end (raft issue 697).
-type torn struct {
+type gapDetector struct {
 	raft   atomic.Pointer[raft.Raft] // nil until raft has started
 	misses atomic.Uint64             // reads of entries that should have been in the log
 	stored atomic.Uint64             // batches of entries stored
 
 	// Only the watchdog uses these: the counters at its last check.
 	seenMisses, seenStored uint64
-	looks                  int
+	gapsSeen               int
 }
 
 // missing returns the error for a read of an entry that is not in the log, usually raft.ErrLogNotFound.
 // If raft is about to apply the entry, that error would make it panic. missing then returns another
 // error, so that the guard parks the replica and ends the goroutine.
-func (t *torn) missing(index uint64) error {
+func (t *gapDetector) missing(index uint64) error {
 	r := t.raft.Load()
 	if r == nil {
 		return raft.ErrLogNotFound
@@ -102,14 +102,14 @@ func (t *torn) missing(index uint64) error {
 }
 
 // poll is called once a second, and reports whether the gap is permanent.
-func (t *torn) look() bool {
+func (t *gapDetector) poll() bool {
 	misses, stored := t.misses.Load(), t.stored.Load()
 	switch {
 	case stored != t.seenStored:
-		t.looks = 0
+		t.gapsSeen = 0
 	case misses != t.seenMisses:
-		t.looks++
+		t.gapsSeen++
 	}
 	t.seenMisses, t.seenStored = misses, stored
-	return t.looks >= tornLooks
+	return t.gapsSeen >= gapChecks
 }

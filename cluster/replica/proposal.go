@@ -16,8 +16,8 @@ import (
 // It wraps [cloakroom.ErrOutcomeUnknown], but the outcome is usually known soon: the next leader commits
 // either the entry or another one at its index. [Undecided.Await] waits for that.
 type Undecided struct {
-	r    *Replica
-	fate *fate
+	r        *Replica
+	proposal *proposal
 }
 
 // Error implements error.
@@ -32,21 +32,21 @@ func (u *Undecided) Unwrap() error { return cloakroom.ErrOutcomeUnknown }
 // [cloakroom.ErrUnavailable] if another entry was committed at its index, so that it will never be
 // applied. It is [cloakroom.ErrOutcomeUnknown] if ctx ends, the replica stops or a snapshot arrives first.
 func (u *Undecided) Await(ctx context.Context) (uint64, any, error) {
-	look := time.NewTicker(fateLook)
-	defer look.Stop()
+	ticker := time.NewTicker(outcomePoll)
+	defer ticker.Stop()
 	for {
-		ring := u.r.fsm.applied.Wait()
-		switch end, result := u.r.fates.of(u.fate); {
-		case end == carriedOut:
-			return u.fate.index, result, nil
-		case end == replaced, end == undecided && u.r.replaced(u.fate):
+		changed := u.r.fsm.applied.Wait()
+		switch state, result := u.r.proposals.stateOf(u.proposal); {
+		case state == appliedHere:
+			return u.proposal.index, result, nil
+		case state == replaced, state == undecided && u.r.replaced(u.proposal):
 			return 0, nil, fmt.Errorf("propose to %s: another entry took its place: %w", u.r.cfg.Group, errNotLeader)
-		case end == skipped:
+		case state == skipped:
 			return 0, nil, fmt.Errorf("%w: a snapshot came instead", u)
 		}
 		select {
-		case <-ring:
-		case <-look.C: // a no-op or barrier does not reach the machine, so it wakes nobody
+		case <-changed:
+		case <-ticker.C: // a no-op or barrier does not reach the machine, so it wakes nobody
 		case <-ctx.Done():
 			return 0, nil, fmt.Errorf("%w: %w", u, ctx.Err())
 		case <-u.r.halted:
@@ -56,10 +56,10 @@ func (u *Undecided) Await(ctx context.Context) (uint64, any, error) {
 }
 
 // outcomePoll is how often Await checks the log for the outcome of an entry.
-const fateLook = 10 * time.Millisecond
+const outcomePoll = 10 * time.Millisecond
 
 // replaced reports whether another entry is committed at the proposal's index.
-func (r *Replica) replaced(f *fate) bool {
+func (r *Replica) replaced(f *proposal) bool {
 	if r.raft.CommitIndex() < f.index {
 		return false
 	}
@@ -68,104 +68,104 @@ func (r *Replica) replaced(f *fate) bool {
 }
 
 // proposal tracks an entry that this replica proposed, until its outcome is known.
-type fate struct {
+type proposal struct {
 	data        []byte // identifies the entry, by address, when it is stored
 	index, term uint64 // 0 until the entry is stored
-	end         ending
+	state       proposalState
 	result      any
 }
 
 // proposalState is the outcome of a proposal.
-type ending uint8
+type proposalState uint8
 
 const (
-	undecided  ending = iota
-	carriedOut        // this replica applied the entry
-	replaced          // another entry was committed at its index
-	skipped           // a snapshot arrived, which may or may not include the entry
+	undecided   proposalState = iota
+	appliedHere               // this replica applied the entry
+	replaced                  // another entry was committed at its index
+	skipped                   // a snapshot arrived, which may or may not include the entry
 )
 
 // proposals holds the proposals whose outcome is not known yet. raft reports an outcome only while
 // this replica is the leader.
-type fates struct {
+type proposals struct {
 	mu   sync.Mutex // take no other lock while holding it
-	open []*fate
+	open []*proposal
 }
 
 // propose registers data that is about to be proposed.
-func (f *fates) propose(data []byte) *fate {
+func (f *proposals) propose(data []byte) *proposal {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	one := &fate{data: data}
-	f.open = append(f.open, one)
-	return one
+	p := &proposal{data: data}
+	f.open = append(f.open, p)
+	return p
 }
 
 // stored records index and term of the open proposals among entries that were just stored. It matches
 // them by the address of their data, which another leader's entries never share.
-func (f *fates) stored(logs []*raft.Log) {
+func (f *proposals) stored(logs []*raft.Log) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, one := range f.open {
+	for _, p := range f.open {
 		for _, log := range logs {
-			if one.index == 0 && log.Type == raft.LogCommand && same(one.data, log.Data) {
-				one.index, one.term, one.data = log.Index, log.Term, nil
+			if p.index == 0 && log.Type == raft.LogCommand && sameSlice(p.data, log.Data) {
+				p.index, p.term, p.data = log.Index, log.Term, nil
 			}
 		}
 	}
 }
 
 // sameSlice reports whether a and b are the same non-empty slice of memory.
-func same(a, b []byte) bool { return len(a) > 0 && len(a) == len(b) && &a[0] == &b[0] }
+func sameSlice(a, b []byte) bool { return len(a) > 0 && len(a) == len(b) && &a[0] == &b[0] }
 
 // applied decides the outcome of all proposals at or before the index of log, which was just applied.
-func (f *fates) applied(log *raft.Log, result any) {
-	f.decide(log.Index, func(one *fate) {
-		one.end = replaced // otherwise the machine would have applied it before log
-		if one.index == log.Index && one.term == log.Term {
-			one.end, one.result = carriedOut, result
+func (f *proposals) applied(log *raft.Log, result any) {
+	f.decide(log.Index, func(p *proposal) {
+		p.state = replaced // otherwise the machine would have applied it before log
+		if p.index == log.Index && p.term == log.Term {
+			p.state, p.result = appliedHere, result
 		}
 	})
 }
 
 // skip marks the proposals up to index as skipped, because a snapshot moved the state to that index.
-func (f *fates) skip(index uint64) {
-	f.decide(index, func(one *fate) { one.end = skipped })
+func (f *proposals) skip(index uint64) {
+	f.decide(index, func(p *proposal) { p.state = skipped })
 }
 
 // decide calls end for each stored proposal at or before index, and removes it from the open ones.
-func (f *fates) decide(index uint64, end func(*fate)) {
+func (f *proposals) decide(index uint64, end func(*proposal)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	left := f.open[:0]
-	for _, one := range f.open {
-		if one.index == 0 || one.index > index {
-			left = append(left, one)
+	for _, p := range f.open {
+		if p.index == 0 || p.index > index {
+			left = append(left, p)
 			continue
 		}
-		end(one)
+		end(p)
 	}
 	clear(f.open[len(left):])
 	f.open = left
 }
 
 // stateOf returns the state of a proposal, and its result.
-func (f *fates) of(one *fate) (ending, any) {
+func (f *proposals) stateOf(p *proposal) (proposalState, any) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return one.end, one.result
+	return p.state, p.result
 }
 
 // close removes a proposal for which raft has returned err. If leadership was lost after the entry was
 // stored, the outcome is still unknown: close then keeps the proposal and returns true.
-func (f *fates) close(one *fate, err error) (open bool) {
+func (f *proposals) close(p *proposal, err error) (open bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if errors.Is(err, raft.ErrLeadershipLost) && one.index > 0 {
+	if errors.Is(err, raft.ErrLeadershipLost) && p.index > 0 {
 		return true
 	}
 	for i := range f.open {
-		if f.open[i] == one {
+		if f.open[i] == p {
 			last := len(f.open) - 1
 			f.open[i], f.open[last] = f.open[last], nil
 			f.open = f.open[:last]

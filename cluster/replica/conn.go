@@ -14,7 +14,7 @@ const (
 	// leader needs no connections to its former followers.
 	idleSweeps = 10
 	// writeChunk limits the bytes of one write, so that sweep can see progress on a slow link.
-	stride = 64 << 10
+	writeChunk = 64 << 10
 	// maxRequest limits the bytes received between two responses, except for snapshots, because raft reads
 	// a whole request onto the heap. It allows for two full requests of MaxAppendEntries entries each.
 	maxRequest = 2 * 64 * (cloakroom.MaxEntryBytes + cloakroom.MaxEntryBytes/2)
@@ -30,7 +30,7 @@ var errLongRequest = errors.New("request is too long")
 // Two operations must make progress: any write, and reading the rest of a request that has begun to
 // arrive. raft reads a snapshot in its main loop, and cannot vote meanwhile. Waiting for the next
 // request is not a stall, and neither is waiting for a response, which rpcTimeout limits.
-type wire struct {
+type trackedConn struct {
 	net.Conn
 	streams *streams
 	to      string // virtual address dialled; "" if accepted
@@ -46,12 +46,12 @@ type wire struct {
 
 	// Only sweep uses these: the counters at its last check.
 	seenOps, seenMoved uint64
-	still              int // sweeps without traffic
+	idleCount          int // sweeps without traffic
 
-	cutting, closing sync.Once
+	disconnecting, closing sync.Once
 }
 
-func (w *wire) Read(p []byte) (int, error) {
+func (w *trackedConn) Read(p []byte) (int, error) {
 	w.reading.Add(1)
 	defer w.reading.Add(-1)
 	if w.begun {
@@ -65,18 +65,18 @@ func (w *wire) Read(p []byte) (int, error) {
 			w.begun, w.kind, w.length = true, p[0], 0
 		}
 		if w.length += uint64(n); w.length > maxRequest && w.kind != snapshotRequest {
-			w.cut()
+			w.disconnect()
 			return 0, errLongRequest
 		}
 	}
 	return n, err
 }
 
-func (w *wire) Write(p []byte) (written int, err error) {
+func (w *trackedConn) Write(p []byte) (written int, err error) {
 	w.ops.Add(1)
 	defer w.ops.Add(1)
 	for {
-		n, err := w.Conn.Write(p[written:min(len(p), written+stride)])
+		n, err := w.Conn.Write(p[written:min(len(p), written+writeChunk)])
 		written += n
 		w.moved.Add(uint64(n))
 		if err != nil || written == len(p) {
@@ -89,7 +89,7 @@ func (w *wire) Write(p []byte) (written int, err error) {
 }
 
 // RemoteAddr never returns nil: raft's transport prints it.
-func (w *wire) RemoteAddr() net.Addr {
+func (w *trackedConn) RemoteAddr() net.Addr {
 	if addr := w.Conn.RemoteAddr(); addr != nil {
 		return addr
 	}
@@ -98,8 +98,8 @@ func (w *wire) RemoteAddr() net.Addr {
 
 // Close is called by raft's transport when it is done with the connection, for
 // an accepted one at the end of the goroutine that served it.
-func (w *wire) Close() error {
-	w.cut()
+func (w *trackedConn) Close() error {
+	w.disconnect()
 	w.closing.Do(func() {
 		if w.to == "" {
 			w.streams.serving.Done()
@@ -109,24 +109,24 @@ func (w *wire) Close() error {
 }
 
 // disconnect closes the underlying connection, even while it is in use.
-func (w *wire) cut() {
-	w.cutting.Do(func() {
+func (w *trackedConn) disconnect() {
+	w.disconnecting.Do(func() {
 		w.Conn.Close()
-		w.streams.forget(w)
+		w.streams.untrack(w)
 	})
 }
 
 // poll is called by each sweep. It reports whether the connection has stalled since the last call, and
 // whether it has been idle for more than idleSweeps.
-func (w *wire) look() (stalled, idle bool) {
+func (w *trackedConn) poll() (stalled, idle bool) {
 	ops, moved := w.ops.Load(), w.moved.Load()
 	stalled = ops%2 == 1 && ops == w.seenOps && moved == w.seenMoved
 	if moved == w.seenMoved {
-		w.still++
+		w.idleCount++
 	} else {
-		w.still = 0
+		w.idleCount = 0
 	}
 	w.seenOps, w.seenMoved = ops, moved
 	// A connection that waits for the response to a snapshot is not idle.
-	return stalled, w.to != "" && w.still > idleSweeps && w.reading.Load() == 0
+	return stalled, w.to != "" && w.idleCount > idleSweeps && w.reading.Load() == 0
 }

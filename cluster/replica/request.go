@@ -12,12 +12,12 @@ import (
 
 // beginRequest waits until no request to raft is pending, and excludes other requests until endRequest.
 // It fails if the replica stops or ctx ends.
-func (r *Replica) takeTurn(ctx context.Context) error {
+func (r *Replica) beginRequest(ctx context.Context) error {
 	select {
-	case r.turn <- struct{}{}:
+	case r.inFlight <- struct{}{}:
 	default:
 		select {
-		case r.turn <- struct{}{}:
+		case r.inFlight <- struct{}{}:
 		case <-r.halted:
 			return r.stopped()
 		case <-ctx.Done():
@@ -25,13 +25,13 @@ func (r *Replica) takeTurn(ctx context.Context) error {
 		}
 	}
 	if err := r.stopped(); err != nil {
-		r.endTurn()
+		r.endRequest()
 		return err
 	}
 	return nil
 }
 
-func (r *Replica) endTurn() { <-r.turn }
+func (r *Replica) endRequest() { <-r.inFlight }
 
 // await calls propose and waits for raft's response. The caller must have called beginRequest; await calls
 // endRequest when the response arrives. If ctx ends first, await returns an unknown outcome, and the
@@ -41,9 +41,9 @@ func (r *Replica) await(ctx context.Context, propose func() raft.IndexFuture) er
 	// The goroutine ends with raft's response, which Close forces. Close cannot be waiting on
 	// r.running yet, because it has to take inFlight first.
 	r.running.Go(func() {
-		defer r.endTurn()
+		defer r.endRequest()
 		err := propose().Error()
-		r.refusing(err)
+		r.noteTransferError(err)
 		answer <- err
 	})
 	select {
@@ -63,14 +63,14 @@ const closeGrace = time.Second
 // drainRequests waits for the pending request, and keeps inFlight permanently. raft may never respond if
 // the followers do not accept the entry. So after closeGrace the replica is disconnected: a leader
 // without a quorum steps down when its lease ends, and then responds.
-func (r *Replica) lastTurn() {
+func (r *Replica) drainRequests() {
 	timer := time.NewTimer(closeGrace)
 	defer timer.Stop()
 	select {
-	case r.turn <- struct{}{}:
+	case r.inFlight <- struct{}{}:
 		return
 	case <-timer.C:
 	}
-	r.streams.cut()
-	r.turn <- struct{}{}
+	r.streams.disconnect()
+	r.inFlight <- struct{}{}
 }

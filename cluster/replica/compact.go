@@ -16,17 +16,17 @@ const enqueueTimeout = 2 * time.Second
 const compactPause = 10 * time.Second
 
 // compactLoop keeps the log within its budget and runs the steps of Forget, until the replica halts.
-func (r *Replica) keep() {
+func (r *Replica) compactLoop() {
 	for {
 		done := false
 		select {
 		case <-r.log.due():
-			if !r.log.isFull() { // the previous snapshot has freed enough in the meantime
+			if !r.log.snapshotDue() { // the previous snapshot has freed enough in the meantime
 				r.snapshot.Ring()
 				continue
 			}
 			done = r.compact(0)
-		case <-r.nudge:
+		case <-r.forgetTick:
 			done = !r.forgetting.Load() || r.forget()
 		case <-r.halted:
 			return
@@ -50,21 +50,21 @@ func (r *Replica) keep() {
 // could not be written to disk.
 func (r *Replica) compact(upTo uint64) bool {
 	defer r.snapshot.Ring()
-	if turn := r.cfg.SnapshotTurn; turn != nil && r.cfg.Store != nil {
+	if semaphore := r.cfg.SnapshotTurn; semaphore != nil && r.cfg.Store != nil {
 		select {
-		case turn <- struct{}{}:
-			defer func() { <-turn }()
+		case semaphore <- struct{}{}:
+			defer func() { <-semaphore }()
 		case <-r.halted:
 			return true
 		}
 	}
 	last, _ := r.log.LastIndex()
-	trailing := min(r.log.rest(), last-min(last, upTo))
+	trailing := min(r.log.retained(), last-min(last, upTo))
 	if r.alone() && r.cfg.Store != nil {
 		trailing = min(trailing, 1) // there are no followers, and a shorter log delays the next snapshot
 	}
 	r.reload(func(c *raft.ReloadableConfig) { c.TrailingLogs = trailing })
-	err := r.takeMark()
+	err := r.takeSnapshot()
 	if err == nil {
 		r.compactions.Add(1)
 		return true
@@ -77,27 +77,27 @@ func (r *Replica) compact(upTo uint64) bool {
 }
 
 // takeSnapshot asks raft to take a snapshot, and waits until raft has recorded it.
-func (r *Replica) takeMark() error {
-	defer r.snaps.marked()
+func (r *Replica) takeSnapshot() error {
+	defer r.snaps.recorded()
 	return r.raft.Snapshot().Error()
 }
 
 // setTimeouts sets raft's timeouts for a leader or a follower. raft derives from one setting both how
 // often a leader sends heartbeats and how long a follower waits for them.
-func (r *Replica) setPace(leads bool) {
-	pace := silence
+func (r *Replica) setTimeouts(leads bool) {
+	timeout := electionTimeout
 	if leads {
-		pace = leaderPace
+		timeout = leaderHeartbeatTimeout
 	}
-	r.reload(func(c *raft.ReloadableConfig) { c.HeartbeatTimeout, c.ElectionTimeout = pace, pace })
+	r.reload(func(c *raft.ReloadableConfig) { c.HeartbeatTimeout, c.ElectionTimeout = timeout, timeout })
 }
 
 // extendElectionTimeout is called when a replica requests votes. For a candidate with a store, it raises
 // the election timeout until the next change of its leadership. That affects only later rounds, since
 // raft has already started the timer of this one.
-func (r *Replica) campaigns() {
-	if on := r.torn.raft.Load(); r.cfg.Store != nil && on != nil && on.State() == raft.Candidate {
-		r.reload(func(c *raft.ReloadableConfig) { c.ElectionTimeout = diskBallot })
+func (r *Replica) extendElectionTimeout() {
+	if on := r.gaps.raft.Load(); r.cfg.Store != nil && on != nil && on.State() == raft.Candidate {
+		r.reload(func(c *raft.ReloadableConfig) { c.ElectionTimeout = diskElectionTimeout })
 	}
 }
 
