@@ -125,9 +125,11 @@ type Command struct {
 	Expected    cloakroom.Version // only with HasExpected
 	KeyTag      KeyTag
 	Expiry      uint32 // unix seconds; 0: none
-	Value       uint64 // Time, Rewind: unix milliseconds; Level: the level; Hold: 0 or 1; Expire: NewVersion; a write: an upcoming expiry
-	Fields      []Field
-	Links       []Link // a bind has some, a forward or unforward one handle, others none
+	// Value depends on Kind. Time and Rewind: unix milliseconds. Level: the cluster level. Hold: 0 or 1.
+	// Expire: 0 or NewVersion. Put, Merge, Bind and Reseal: an upcoming expiry, for watchers.
+	Value  uint64
+	Fields []Field
+	Links  []Link // a bind has some, a forward or unforward one handle, others none
 
 	// Reserved lists the reservations that a put, merge or bind needs. The shard removes them even
 	// if it refuses the command. Level 2.
