@@ -12,11 +12,11 @@ import (
 const (
 	// MaxApprovals bounds the approvals of a cluster, given or not.
 	MaxApprovals = 256
-	// MaxApprovalsEach bounds those that one principal has asked for.
+	// MaxApprovalsEach bounds the approvals that one principal has requested.
 	MaxApprovalsEach = 32
 	// MaxDescriptionBytes bounds the description of an action.
 	MaxDescriptionBytes = 32 << 10
-	// ApprovedSeconds is how long an approval holds after it was given.
+	// ApprovedSeconds is how long an approval stays valid after it was given.
 	ApprovedSeconds = 24 * 3600
 )
 
@@ -26,13 +26,13 @@ const (
 	KindDualControlOff = "dual-control-off"
 )
 
-// Approval is one principal's request to do one exact thing, and a second
+// Approval is one principal's request to perform one exact action, and a second
 // person's consent to it. It needs level 1.
 type Approval struct {
 	Kind        string `json:"kind"`
-	Description string `json:"description"` // what the approver reads; no value, pseudonym or token
+	Description string `json:"description"` // shown to the approver; holds no value, pseudonym or token
 	Content     Digest `json:"content"`     // hash of the exact action
-	By          string `json:"by"`          // the principal that asked, and that alone may act
+	By          string `json:"by"`          // the requester; only this principal may perform the action
 	At          int64  `json:"at"`          // unix seconds
 	Expires     int64  `json:"expires"`     // unix seconds
 	ApprovedBy  string `json:"approved_by,omitempty"`
@@ -46,8 +46,8 @@ type DecideApproval struct {
 	Reject bool   `json:"reject,omitempty"`
 }
 
-// ApprovalHash names a. It covers all that the approver sees, and stays the same
-// when the approval is given.
+// ApprovalHash returns the hash that identifies a. The hash covers everything that the approver
+// sees, and does not change when the approval is given.
 func (v *View) ApprovalHash(a *Approval) Digest {
 	text, err := json.Marshal([]any{"cloakroom/approval/1", v.ClusterID, a.Kind, a.Description, a.Content, a.By, a.At})
 	if err != nil {
@@ -56,8 +56,8 @@ func (v *View) ApprovalHash(a *Approval) Digest {
 	return sha256.Sum256(text)
 }
 
-// ApprovalLike returns the approval with the kind, content and asker of ask that
-// stands at ask.At, given or not. It returns nil if there is none.
+// ApprovalLike returns the approval, given or not, that has the kind, content and requester of ask
+// and is valid at ask.At. It returns nil if there is none.
 func (v *View) ApprovalLike(ask *Approval) *Approval {
 	for _, a := range v.Approvals {
 		if a.Kind == ask.Kind && a.Content == ask.Content && a.By == ask.By && v.Stands(a, ask.At) {
@@ -67,8 +67,8 @@ func (v *View) ApprovalLike(ask *Approval) *Approval {
 	return nil
 }
 
-// Stands reports whether a still counts at that moment, in unix seconds. It stops
-// counting when it expires, or when the asker or the approver is shut out.
+// Stands reports whether a is valid at the given time, in Unix seconds. An approval becomes
+// invalid when it expires, or when its requester or approver is revoked, suspended or expired.
 func (v *View) Stands(a *Approval, at int64) bool {
 	return at < a.Expires && v.mayCall(a.By, at) && (a.ApprovedBy == "" || v.mayCall(a.ApprovedBy, at))
 }
@@ -134,8 +134,8 @@ func (v *View) dropApprovals(match func(*Approval) bool) bool {
 	return len(v.Approvals) < before
 }
 
-// spend removes the given approvals of an action. It reports whether the action may
-// go ahead. The node that proposes the action has checked the asker and the time.
+// consumeApproval removes the given approvals of an action, and reports whether the action may
+// proceed. The node that proposes the action has already checked the requester and the time.
 func (v *View) spend(kind string, content Digest) bool {
 	return v.Settings.SinglePerson ||
 		v.dropApprovals(func(a *Approval) bool { return a.Kind == kind && a.Content == content && a.ApprovedBy != "" })

@@ -6,28 +6,27 @@ import (
 	"cloakroom"
 )
 
-// MaxAuditHeads bounds the heads that are kept. Beyond that the oldest goes.
+// MaxAuditHeads bounds the stored audit heads. Beyond the limit, the oldest head is dropped.
 const MaxAuditHeads = 512
 
-// AuditHead is where the audit log of a node stood in one of its lives: whoever
-// has it can tell whether an entry up to there was changed, taken out or put
-// in. It is no secret.
+// AuditHead identifies the latest entry of a node's audit log in one incarnation. An auditor who has
+// the head can detect whether any entry up to it was changed, removed or inserted. It is not secret.
 type AuditHead struct {
 	Node string `json:"node"`
 	Life string `json:"life"`
 	Seq  uint64 `json:"seq"`   // number of the latest entry, from 1
-	Hash Digest `json:"hash"`  // over it and all before it
+	Hash Digest `json:"hash"`  // covers that entry and all earlier ones
 	At   int64  `json:"at_ms"` // by the node's clock, unix milliseconds
 }
 
-// PutAuditHead keeps the head of a node that takes part, in place of the former
-// one of the same life. It publishes no view and counts in no epoch.
+// PutAuditHead stores the audit head of a node's current incarnation, replacing that incarnation's
+// previous head. It publishes no view and does not raise the epoch.
 type PutAuditHead struct {
 	Head AuditHead `json:"head"`
 }
 
-// AuditHeads returns the heads that are kept, in the order in which the lives
-// first told one. It may be called from anywhere; nobody may change the list.
+// AuditHeads returns the stored heads, in the order of each incarnation's first report.
+// It is safe for concurrent use. The caller must not modify the slice.
 func (m *Machine) AuditHeads() []AuditHead {
 	if heads := m.heads.Load(); heads != nil {
 		return *heads

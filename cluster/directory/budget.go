@@ -23,18 +23,18 @@ const (
 // NoBudget is the word for a grant that may read any number of people.
 const NoBudget = "none"
 
-// Budget limits the distinct people that a principal reads in any period of one length.
+// Budget limits how many distinct people a principal may read within a sliding window.
 type Budget struct {
 	People  int   `json:"people"`
 	Seconds int64 `json:"window_s"`
-	Default bool  `json:"default,omitempty"` // nobody chose it
+	Default bool  `json:"default,omitempty"` // set by default, not chosen by an operator
 }
 
-// DefaultBudgets are those of a new grant that reads and names none. docs/budgets.md
-// explains the numbers.
+// DefaultBudgets returns the budgets of a new grant that reads values and specifies no budget.
+// docs/budgets.md explains the numbers.
 func DefaultBudgets() []Budget { return []Budget{{People: 20_000, Seconds: 3600, Default: true}} }
 
-// Window returns the length of the period.
+// Window returns the length of the budget's window.
 func (b Budget) Window() time.Duration { return time.Duration(b.Seconds) * time.Second }
 
 // String returns the budget as people write it: 100/1m.

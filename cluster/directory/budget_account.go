@@ -6,21 +6,21 @@ import (
 )
 
 const (
-	// sliceShare is the part of a budget's free places that one node may hold.
+	// sliceShare limits a node's slice to 1/sliceShare of a budget's free capacity.
 	sliceShare = 32
-	// minSlice keeps small budgets exact: a smaller slice saves few claims, and another
-	// node would miss its places.
+	// minSlice is the smallest slice that is granted. It keeps small budgets exact: a smaller slice
+	// saves few claims, and reserves capacity that another node may need.
 	minSlice = 8
 )
 
-// account is what one principal has used.
+// account records how much of its budgets one principal or actor has used.
 type account struct {
 	windows []*window            // one for each budget, the longest last; never empty
 	slices  map[string]slice     // by holder
 	counts  map[string]nodeCount // by holder and windows; from level 2 on
 }
 
-// slice reserves places in every window for people whom a node has not reported yet.
+// slice reserves capacity in every window for people whom a node has not reported yet.
 type slice struct {
 	Seq    uint64 `json:"seq"` // of the holder's latest claim; 0: there is no holder
 	People int    `json:"people"`
@@ -29,8 +29,8 @@ type slice struct {
 
 func (a *account) longest() *window { return a.windows[len(a.windows)-1] }
 
-// windowOf returns the window of a budget. If the budget has changed since the last
-// claim, it returns the window that knows most about that period.
+// windowOf returns the window of a budget. If the budget has changed since the last claim,
+// it returns the shortest window that covers the budget's period, or else the longest window.
 func (a *account) windowOf(b Budget) *window {
 	for _, w := range a.windows {
 		if w.length >= b.Seconds*1000 {
@@ -40,7 +40,7 @@ func (a *account) windowOf(b Budget) *window {
 	return a.longest()
 }
 
-// used returns the people who count in a window, and the further places that nodes hold.
+// used returns how many people count in w, and how much further capacity nodes have reserved.
 func (a *account) used(w *window, now int64) (people, reserved int) {
 	people = w.used()
 	for _, s := range a.slices {
@@ -55,7 +55,8 @@ func (a *account) used(w *window, now int64) (people, reserved int) {
 	return people, reserved
 }
 
-// decide answers a request for people by a node that keeps some places. It changes nothing.
+// decide reports whether the people in want fit all budgets, and how large a slice the requesting
+// node gets. keep is the part of its slice that the node still holds. decide changes nothing.
 func (a *account) decide(budgets []Budget, want Persons, keep int, now int64) Allowance {
 	answer := Allowance{Slice: MaxSlice}
 	for _, b := range budgets {
@@ -76,15 +77,15 @@ func (a *account) decide(budgets []Budget, want Persons, keep int, now int64) Al
 	return answer
 }
 
-// wait returns how long it takes until a window has the places that it lacks for want.
+// wait returns the milliseconds until w has freed the capacity that it lacks for want.
 func (a *account) wait(w *window, want Persons, lacking int, now int64) int64 {
-	freed := make(map[int64]int) // by time
+	freed := make(map[int64]int) // time → capacity that becomes free then
 	for until, people := range w.counts {
 		freed[until+w.length] = people
 	}
 	for _, person := range want {
 		if until, known := w.last[person]; known {
-			freed[until+w.length]-- // the request needs this place again
+			freed[until+w.length]-- // the request needs this capacity again
 		}
 	}
 	for _, s := range a.slices {
@@ -107,7 +108,7 @@ func (a *account) wait(w *window, want Persons, lacking int, now int64) int64 {
 	return w.length // the request is larger than the budget
 }
 
-// expire drops what no longer counts, and returns how many people it forgot.
+// expire drops expired people, slices and counts. It returns the number of hashes that it removed.
 func (a *account) expire(now int64) (forgotten int) {
 	for _, w := range a.windows {
 		forgotten += w.expire(now)

@@ -12,7 +12,7 @@ const (
 // ActorAccount returns the name of an actor's account. No principal has such a name.
 func ActorAccount(principal, actor string) string { return principal + "/" + actor }
 
-// actorUse is the memory that the actors of one principal take. A service can invent
+// actorUse counts the accounts and stored hashes of one principal's actors. A service can invent
 // actors, so both numbers have a limit.
 type actorUse struct{ accounts, names int }
 
@@ -26,7 +26,7 @@ func (s *Spending) countActors() {
 	}
 }
 
-// names counts the people whom the windows recognise.
+// hashes returns the number of person hashes that the account's windows store.
 func (a *account) names() (n int) {
 	for _, w := range a.windows {
 		n += len(w.last)
@@ -44,7 +44,7 @@ func (s *Spending) PredictActor(principal, actor string, budgets []Budget, want 
 	return s.admitActor(principal, budgets)
 }
 
-// admitActor decides whether a principal has room for one more actor.
+// admitActor refuses a new actor if the principal already has MaxActors.
 func (s *Spending) admitActor(principal string, budgets []Budget) Allowance {
 	if s.actors[principal].accounts < MaxActors {
 		return Allowance{}

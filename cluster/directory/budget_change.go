@@ -9,11 +9,11 @@ import (
 // KindBudget is the kind of the approval to let a principal read more people.
 const KindBudget = "budget"
 
-// SetBudgets replaces the budgets of a principal. What it has used keeps counting.
+// SetBudgets replaces the budgets of a principal. The people it has already read keep counting.
 type SetBudgets struct {
 	Name    string   `json:"name"`
 	Budgets []Budget `json:"budgets,omitempty"`
-	Unblock bool     `json:"unblock,omitempty"` // ends the block that a recovery has put on them
+	Unblock bool     `json:"unblock,omitempty"` // lifts the block that a recovery has put on the budgets
 	By      string   `json:"by"`
 }
 
@@ -30,7 +30,7 @@ func looser(budgets, old []Budget) bool {
 	})
 }
 
-// Content returns what the approval of the change names.
+// Content returns the hash that a second person approves.
 func (c *SetBudgets) Content(old []Budget) Digest {
 	return sha256.Sum256(fmt.Appendf(nil, "%s %s %v %v %t", c.By, c.Name, old, c.Budgets, c.Unblock))
 }
@@ -60,7 +60,7 @@ func setBudgets(next *View, cmd *SetBudgets) Result {
 	return Result{}
 }
 
-// follow fits an account to the change that led to v.
+// applyBudgetChange updates a principal's account after cmd has produced the view v.
 func (s *Spending) follow(v *View, cmd *SetBudgets) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -21,27 +21,27 @@ const (
 
 // Claim charges people to the budgets of a principal, and renews a node's slice: the
 // number of further people that the node may show without asking. A claim without a
-// principal only tells the time. node/budget/DESIGN.md explains the protocol.
+// principal only advances the budget clock. node/budget/DESIGN.md explains the protocol.
 type Claim struct {
 	Principal string  `json:"principal,omitempty"`
-	Holder    string  `json:"holder,omitempty"` // the life of the node
+	Holder    string  `json:"holder,omitempty"` // the claiming node's incarnation
 	Seq       uint64  `json:"seq,omitempty"`    // grows with each claim of the holder, from 1
-	Spent     Persons `json:"spent,omitempty"`  // paid from the slice
-	Keep      int     `json:"keep,omitempty"`   // what the node may still spend of the slice
+	Spent     Persons `json:"spent,omitempty"`  // people already shown and paid for from the slice
+	Keep      int     `json:"keep,omitempty"`   // the part of the slice that the node may still spend
 	Want      Persons `json:"want,omitempty"`   // distinct; all are granted, or none
 	For       int64   `json:"for_ms,omitempty"` // how long the node will show them and use the slice
 
 	// A node that counts large budgets itself sends Counts instead of people. Its slice is
-	// called spare. It asks for a lease of For, or returns the lease with a For of 0.
+	// called its spare. It requests a lease of For milliseconds, or returns the lease with a For of 0.
 	Counts []Count `json:"counts,omitempty"` // one for each budget
-	Need   int     `json:"need,omitempty"`   // a smaller spare is of no use
+	Need   int     `json:"need,omitempty"`   // the smallest spare that the node can use
 
 	// Actor is a keyed hash. The claim then charges Want to the budgets of that actor, who has no slices.
 	Actor string `json:"actor_hash,omitempty"`
 
 	Binary bool `json:"-"` // encode the claim in claimFormat
 
-	// The directory's leader adds its life and its uptime; see [StampClaim].
+	// The directory's leader adds its incarnation and its uptime; see [StampClaim].
 	Leader string `json:"leader,omitempty"`
 	Uptime int64  `json:"uptime_ms,omitempty"`
 }
@@ -72,7 +72,7 @@ func (a Allowance) result() Result {
 	return Result{Detail: string(text)}
 }
 
-// StampClaim adds the leader's life and uptime to an encoded claim. It returns other
+// StampClaim adds the leader's incarnation and uptime to an encoded claim. It returns other
 // commands unchanged.
 func StampClaim(data []byte, life string, uptime time.Duration) ([]byte, error) {
 	if len(data) == 0 || data[0] != claimFormat && !bytes.HasPrefix(data[1:], []byte(`{"claim":`)) {

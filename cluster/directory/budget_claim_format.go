@@ -30,7 +30,7 @@ func (c Claim) appendBinary(dst []byte) ([]byte, error) {
 	return append(dst, rest...), err
 }
 
-// splitClaim takes apart what appendBinary wrote.
+// splitClaim splits the output of appendBinary into the two lists of people and the JSON rest.
 func splitClaim(data []byte) (spent, want, rest []byte, ok bool) {
 	if len(data) < 8 {
 		return nil, nil, nil, false

@@ -13,15 +13,16 @@ const (
 	MaxSpare = 1 << 18
 	// CountSteps bounds the steps of a [Count]: a window, the current step, and one for rounding.
 	CountSteps = windowSteps + 2
-	// namedRoom is the part of a large budget that is left for claims by name. Nodes count a
-	// person once each, so a caller that reads few people at many nodes needs names.
+	// hashedReserve is the part of a large budget that is kept free for claims that list people by hash.
+	// Each counting node counts a person separately, so a caller that reads the same few people at many
+	// nodes needs such claims.
 	namedRoom = LargeBudget / 2
 )
 
 // Count is the number of people that a node has shown in one window.
 type Count struct {
 	Seconds int64 `json:"window_s"`
-	ByAge   []int `json:"by_age,omitempty"` // by the sixtieths of the window since their last read
+	ByAge   []int `json:"by_age,omitempty"` // people by the time since their last read, in sixtieths of the window
 }
 
 // Total returns the people of all ages.
@@ -50,13 +51,13 @@ type nodeCount struct {
 	At     int64   `json:"at_ms"`
 	Counts []Count `json:"counts"`
 
-	// While the node has a lease, it may show all of these people again, and Spare more.
+	// While the node has a lease, it may show all counted people again, and Spare further people.
 	Leased bool  `json:"leased,omitempty"`
 	Until  int64 `json:"until_ms,omitempty"`
 	Spare  int   `json:"spare,omitempty"`
 }
 
-// in returns the count that knows most about a window, as [account.windowOf] does.
+// countFor returns the shortest count that covers w, or else the longest, as [account.windowOf] does.
 func (n *nodeCount) in(w *window) Count {
 	for _, c := range n.Counts {
 		if c.Seconds*1000 >= w.length {
@@ -66,7 +67,8 @@ func (n *nodeCount) in(w *window) Count {
 	return n.Counts[len(n.Counts)-1]
 }
 
-// expiries yields when people stop counting in a window if nobody reads them again, and how many.
+// expiries yields pairs of a time and the number of people who stop counting in w at that time,
+// unless they are read again.
 func (n *nodeCount) expiries(w *window) iter.Seq2[int64, int] {
 	return func(yield func(int64, int) bool) {
 		c := n.in(w)
@@ -79,7 +81,7 @@ func (n *nodeCount) expiries(w *window) iter.Seq2[int64, int] {
 	}
 }
 
-// used returns the people who count in a window, and the further places that the node holds.
+// used returns how many people count in w, and how much further capacity the node has reserved.
 func (n *nodeCount) used(w *window, now int64) (people, spare int) {
 	if n.Leased {
 		if n.Until+w.length > now {
@@ -95,7 +97,8 @@ func (n *nodeCount) used(w *window, now int64) (people, spare int) {
 	return people, 0
 }
 
-// addFreed adds to freed when the node's places in a window become free, if it shows nobody from now on.
+// addFreed adds the node's share of w to freed, under the times at which it becomes free.
+// It assumes that the node shows no more people.
 func (n *nodeCount) addFreed(freed map[int64]int, w *window, now int64) {
 	earliest, latest := int64(0), n.At+w.length
 	if n.Leased {
@@ -115,7 +118,7 @@ func (n *nodeCount) addFreed(freed map[int64]int, w *window, now int64) {
 	}
 }
 
-// count enters a node's report, and then decides on its lease.
+// count stores a node's report, and then grants, refuses or ends the node's lease.
 func (a *account) count(budgets []Budget, c *Claim, now int64) Result {
 	key := c.Holder // a node begins a new count when the windows change
 	for _, count := range c.Counts {
@@ -143,7 +146,8 @@ func (a *account) count(budgets []Budget, c *Claim, now int64) Result {
 	return Allowance{Slice: spare}.result()
 }
 
-// spare returns how many further people a node may count, and whether what it holds fits at all.
+// spare returns how many further people a node may count. fits is false if the node may not count
+// these budgets itself, or if its current count and c.Keep already exceed one of them.
 func (a *account) spare(budgets []Budget, c *Claim, now int64) (spare int, fits bool) {
 	if !AllLarge(budgets) || !slices.EqualFunc(budgets, c.Counts, func(b Budget, c Count) bool { return b.Seconds == c.Seconds }) {
 		return 0, false

@@ -10,12 +10,12 @@ import (
 	"cloakroom"
 )
 
-// spendingImage is [Spending] in a snapshot.
+// spendingImage is the form of [Spending] in a snapshot.
 type spendingImage struct {
 	Clock    budgetClock             `json:"clock"`
 	Accounts map[string]accountImage `json:"accounts,omitempty"`
 
-	named int // people whom the windows recognise
+	named int // number of person hashes in all windows
 }
 
 type accountImage struct {
@@ -27,10 +27,10 @@ type accountImage struct {
 type windowImage struct {
 	Length int64             `json:"length_ms"`
 	Counts map[int64]int     `json:"counts,omitempty"`
-	People map[int64]Persons `json:"people,omitempty"` // by their last time, sorted; up to format 2
+	People map[int64]Persons `json:"people,omitempty"` // sorted, keyed by their last-shown time; up to format 2
 
-	names map[int64]Persons // the same in format 3
-	last  map[uint64]int64  // the window's own form, before sortNames and after readNames
+	names map[int64]Persons // replaces People in format 3
+	last  map[uint64]int64  // as in window; set before sortHashes and after readHashes
 }
 
 // image returns a copy of the state, which is zero before the first claim.
@@ -51,7 +51,7 @@ func (s *Spending) image() spendingImage {
 	return image
 }
 
-// windows returns all windows, by the names of their principals.
+// windows returns the windows of all accounts, ordered by account name.
 func (i *spendingImage) windows() (all []*windowImage) {
 	for _, name := range slices.Sorted(maps.Keys(i.Accounts)) {
 		for at := range i.Accounts[name].Windows {
@@ -61,7 +61,8 @@ func (i *spendingImage) windows() (all []*windowImage) {
 	return all
 }
 
-// sortNames prepares the people of all windows for the JSON object, or for appendNames.
+// sortHashes groups each window's person hashes by last-shown time and sorts them. It stores the
+// result for appendHashes if inBinary is set, and otherwise for the JSON object.
 func (i *spendingImage) sortNames(inBinary bool) {
 	for _, w := range i.windows() {
 		names := map[int64]Persons{}
@@ -79,12 +80,12 @@ func (i *spendingImage) sortNames(inBinary bool) {
 	}
 }
 
-// appendNames appends the people whom the windows recognise. Numbers are big-endian. Each time
-// in the counts of each window has, in ascending order:
+// appendHashes appends the person hashes of all windows. Numbers are big-endian. For each window,
+// and each time in its Counts in ascending order, it writes:
 //
 //	bytes  what
-//	4      n, the number of people whose last time it is
-//	8 n    these people, in ascending order
+//	4      n, the number of people with this last-shown time
+//	8 n    their hashes, in ascending order
 func (i *spendingImage) appendNames(dst []byte) []byte {
 	for _, w := range i.windows() {
 		for _, until := range slices.Sorted(maps.Keys(w.Counts)) {
@@ -94,7 +95,7 @@ func (i *spendingImage) appendNames(dst []byte) []byte {
 	return dst
 }
 
-// readNames accepts nothing but what appendNames writes.
+// readHashes reads the output of appendHashes, and rejects any other encoding.
 func (i *spendingImage) readNames(r *bufio.Reader) error {
 	for _, w := range i.windows() {
 		w.last = map[uint64]int64{}
@@ -123,7 +124,7 @@ func (i *spendingImage) readNames(r *bufio.Reader) error {
 	return nil
 }
 
-// valid checks what claims rely on.
+// valid reports whether a decoded image has the invariants that applying a claim relies on.
 func (i *spendingImage) valid() bool {
 	for _, a := range i.Accounts {
 		if len(a.Windows) == 0 || slices.ContainsFunc(a.Windows, func(w windowImage) bool { return w.Length < windowSteps }) {

@@ -6,14 +6,14 @@ import (
 	"sync"
 )
 
-// Spending is what the principals have used of their budgets. It lies outside the view,
-// so a claim raises no epoch. Its exported methods may be called from anywhere.
+// Spending records how much of their budgets the principals have used. It is not part of the view,
+// so a claim does not raise the epoch. Its exported methods are safe for concurrent use.
 type Spending struct {
 	mu         sync.RWMutex
 	clock      budgetClock
 	accounts   map[string]*account // by principal, or by [ActorAccount]
-	remembered int                 // names in all windows
-	actors     map[string]actorUse // by principal; it follows from accounts
+	remembered int                 // number of person hashes in all windows
+	actors     map[string]actorUse // by principal; derived from accounts
 }
 
 // budgetClock adds up the uptime of the directory's leaders, so setting a wall clock does
@@ -33,7 +33,7 @@ func (c *budgetClock) advance(leader string, uptime int64) {
 	}
 }
 
-// Spending returns what the principals have used of their budgets.
+// Spending returns the budget usage of all principals.
 func (m *Machine) Spending() *Spending { return &m.spending }
 
 // Idle reports whether nothing counts against any budget.
@@ -43,7 +43,7 @@ func (s *Spending) Idle() bool {
 	return len(s.accounts) == 0
 }
 
-// Used returns how many people count against a budget, and how many more places are reserved.
+// Used returns how many people count against a budget, and how much further capacity is reserved.
 func (s *Spending) Used(principal string, b Budget) (people, reserved int) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -112,7 +112,7 @@ func (s *Spending) expireAll() {
 
 const laterClaim = "a later claim of this node came first"
 
-// charge enters what the holder has spent, and then decides on what it wants.
+// charge records the people that the claim's holder has spent, and then grants or refuses c.Want.
 func (s *Spending) charge(v *View, p *Principal, c *Claim) Result {
 	a, now := s.accountOf(v, p.Name, p.Grant.Budgets), s.clock.Now
 	held, holds := a.slices[c.Holder]
@@ -143,7 +143,8 @@ func (s *Spending) add(v *View, a *account, people Persons, until int64) {
 	}
 }
 
-// room returns how many more names a window may take. From level 2 on, windows share nothing.
+// capacity returns how many more person hashes w may store. From level 2 on each window has a limit
+// of its own; before, all windows share one.
 func (s *Spending) room(v *View, w *window) int {
 	if v.Settings.Level >= 2 {
 		return maxNames - len(w.last)
@@ -183,10 +184,10 @@ func (s *Spending) accountOf(v *View, name string, budgets []Budget) *account {
 	return a
 }
 
-// lostClaims holds the slice that stands for the claims which a recovery may have lost.
+// lostClaims is the holder name of the slice that stands for the claims a recovery may have lost.
 const lostClaims = "recovery"
 
-// exhaust counts every chosen budget as spent for one window. A default budget keeps the
+// exhaust marks every explicitly set budget as fully spent for one window. A default budget keeps the
 // count of the surviving copy: a limit that nobody chose must not prolong an outage.
 func (s *Spending) exhaust(v *View) {
 	s.mu.Lock()

@@ -3,30 +3,30 @@ package directory
 import "maps"
 
 const (
-	// windowSteps is into how many steps a window is cut. Times are rounded up to a step.
+	// windowSteps is the number of steps in a window. Times are rounded up to a whole step.
 	windowSteps = 60
-	// maxNames bounds the people that one window can recognise. Further people are only counted.
-	// A budget that is not large never reaches it.
+	// maxHashes bounds the person hashes that one window stores. Further people are only counted.
+	// A budget below LargeBudget never reaches the limit.
 	maxNames = LargeBudget
-	// sharedNames bounds the names of all windows together at level 1. One window takes at most half.
+	// sharedHashes bounds the hashes of all windows together at level 1. One window takes at most half.
 	sharedNames = 1 << 20
 )
 
-// window holds the people that count against one budget. A person counts until the
-// window's length has passed since a node may last have shown them.
+// window holds the people that count against one budget. A person counts until the window's length
+// has passed since their last-shown time: the latest time at which a node may have shown them.
 type window struct {
 	length int64            // milliseconds
-	last   map[uint64]int64 // person → that last time
-	counts map[int64]int    // last time → people, remembered or not
-	peak   int              // the most entries that the map last has had
+	last   map[uint64]int64 // person hash → last-shown time
+	counts map[int64]int    // last-shown time → number of people, with or without a stored hash
+	peak   int              // the largest size that the map last has had
 }
 
 func newWindow(length int64) *window {
 	return &window{length: length, last: map[uint64]int64{}, counts: map[int64]int{}}
 }
 
-// add counts people who may be shown until then. It remembers at most room new ones,
-// and returns how many.
+// add counts people who may be shown up to the time until. It stores at most capacity new hashes,
+// and returns how many it stored.
 func (w *window) add(people Persons, until int64, room int) (remembered int) {
 	step := w.length / windowSteps
 	until = (until + step - 1) / step * step
@@ -47,7 +47,7 @@ func (w *window) add(people Persons, until int64, room int) (remembered int) {
 	return remembered
 }
 
-// expire drops the people who no longer count, and returns how many it had remembered.
+// expire drops the people who no longer count, and returns the number of hashes that it removed.
 func (w *window) expire(now int64) (forgotten int) {
 	steps, before := len(w.counts), len(w.last)
 	maps.DeleteFunc(w.counts, func(until int64, _ int) bool { return until+w.length <= now })
@@ -68,7 +68,7 @@ func (w *window) used() (people int) {
 	return people
 }
 
-// strangers counts those of the people whom the window does not know.
+// countUnknown returns how many of the people have no stored hash in the window.
 func (w *window) strangers(people Persons) (n int) {
 	for _, person := range people {
 		if _, known := w.last[person]; !known {

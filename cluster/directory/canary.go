@@ -22,10 +22,10 @@ type Canary struct {
 	Name    string   `json:"name"`
 	Subject ID       `json:"subject"` // the subject token of the person's first pseudonym
 	Suspend bool     `json:"suspend,omitempty"`
-	Spare   []string `json:"spare,omitempty"` // principals that are only reported
+	Spare   []string `json:"spare,omitempty"` // principals that are reported but not suspended
 }
 
-// DropCanary removes the mark. The person stays.
+// DropCanary removes a canary. The person stays stored.
 type DropCanary struct {
 	Name string `json:"name"`
 }
@@ -40,7 +40,7 @@ func (c *Canary) Content() Digest {
 	return sha256.Sum256(fmt.Appendf(nil, "%s %s %q", c.Name, c.Subject, c.Spare))
 }
 
-// putCanary adds a canary, or changes what it does.
+// putCanary adds a canary, or replaces the one with the same name and subject.
 func putCanary(next *View, c *Canary) Result {
 	switch {
 	case !cloakroom.ValidName(c.Name) || c.Subject == ID{}:

@@ -9,8 +9,8 @@ import (
 	"cloakroom"
 )
 
-// change carries out cmd on next, a shallow copy of the view before: it
-// replaces what it changes and writes into nothing shared.
+// change applies cmd to next, a shallow copy of the current view. It must replace every slice, map
+// or pointer that it changes, because older views share them.
 func change(next *View, cmd *Command) Result {
 	if cmd.Init != nil {
 		return initialise(next, cmd.Init)
@@ -74,7 +74,7 @@ func change(next *View, cmd *Command) Result {
 	return changeResidents(next, cmd)
 }
 
-// changeResidents carries out what concerns nodes and replicas.
+// changeMembership applies the commands that concern nodes and replicas.
 func changeResidents(next *View, cmd *Command) Result {
 	switch {
 	case cmd.PutNode != nil:
@@ -148,8 +148,8 @@ func initialise(next *View, cmd *Init) Result {
 	return Result{}
 }
 
-// foundingFault returns what is wrong with the groups of a new cluster, or "",
-// and notes that they changed now.
+// foundingFault returns what is wrong with the groups of a new cluster, or "".
+// It also sets each group's Changed to the view's epoch.
 func (v *View) foundingFault() string {
 	for g := range v.Groups() {
 		group, _ := v.Group(g)
@@ -183,14 +183,14 @@ func setSchema(next *View, cmd *SetSchema) Result {
 	if lines, content := next.Review(cmd); len(lines) > 0 && !next.spend(KindSchema, content) {
 		return denied("this change of the schema needs a second person: repeat the call")
 	}
-	next.dropApprovals(func(a *Approval) bool { return a.Kind == KindSchema }) // they build on the old schema
+	next.dropApprovals(func(a *Approval) bool { return a.Kind == KindSchema }) // they refer to the old schema
 	next.carryRetention(schema, cmd)
 	next.carryRestore(schema, cmd)
 	next.Schema = schema
 	return Result{}
 }
 
-// describe lists faults for the operator.
+// describe formats faults as one message for the operator.
 func describe(faults cloakroom.Faults) string {
 	lines := make([]string, len(faults))
 	for i, f := range faults {
@@ -248,7 +248,7 @@ func setSettings(next *View, s Settings) Result {
 		return invalid(fault)
 	}
 	if s.LeaseMillis != next.Settings.LeaseMillis {
-		// A new leader waits for its predecessors' leases without knowing them.
+		// A new leader waits out its predecessors' leases, and can only assume that they have this length.
 		return invalid("settings: the length of leases is fixed when the cluster is founded")
 	}
 	if s.Level != next.Settings.Level {

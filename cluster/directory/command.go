@@ -14,9 +14,9 @@ import (
 //	0       1      format, 1
 //	1       …      one JSON object, canonical: exactly what Append writes
 //
-// JSON because these commands are rare, hold no PII, and are read by people
-// when something went wrong; canonical because two spellings of one command
-// would be two hashes of one history. Claims are frequent, and have a format of their own.
+// Commands are JSON because they are rare, hold no PII, and are read by people after a failure.
+// They are canonical because two spellings of one command would give one history two hashes.
+// Claims are frequent, and have a format of their own.
 const Format = 1
 
 // MaxCommandBytes bounds an encoded command.
@@ -74,13 +74,13 @@ type Command struct {
 	AcceptLoss    *AcceptLoss    `json:"accept_loss,omitempty"`
 }
 
-// Init is the first command of a cluster and refused later on.
+// Init is the first command of a cluster. It is refused at any later time.
 type Init struct {
 	ClusterID ID          `json:"cluster_id"`
 	Settings  Settings    `json:"settings"`
 	Nodes     []NodeInfo  `json:"nodes"`     // by name
 	Directory GroupInfo   `json:"directory"` // its replicas; the founder's is a voter
-	Shards    []ShardInfo `json:"shards"`    // IDs 0…n-1; slots are dealt out evenly
+	Shards    []ShardInfo `json:"shards"`    // IDs 0…n-1; slots are divided evenly among them
 }
 
 // SetSchema replaces the live fields; see the rules in DESIGN.md.
@@ -88,17 +88,17 @@ type SetSchema struct {
 	ExpectedEpoch uint32  `json:"expected_epoch"`
 	Fields        []Field `json:"fields"`
 	At            uint32  `json:"at,omitempty"`    // the shards' time in Unix seconds, for a changed retention; level 1
-	Clock         uint32  `json:"clock,omitempty"` // the proposer's; the notice counts from the later of the two
+	Clock         uint32  `json:"clock,omitempty"` // the proposer's time; [Notice] counts from the later of At and Clock
 }
 
-// RevokePrincipal ends a principal for good; its name and credential stay taken.
-// A request that waits is taken back.
+// RevokePrincipal disables a principal permanently; its name and credential cannot be reused.
+// If Name has only a pending request, the command withdraws the request.
 type RevokePrincipal struct {
 	Name string `json:"name"`
-	By   string `json:"by,omitempty"` // the principal that asked; none: the cluster itself
+	By   string `json:"by,omitempty"` // the requester; empty: the cluster itself
 }
 
-// PutDomain names a new domain; the number comes back in the result.
+// PutDomain creates a domain. Its number is returned in [Result.Domain].
 type PutDomain struct {
 	Name string `json:"name"`
 }
@@ -114,11 +114,11 @@ type SetKeyring struct {
 	Hash    Digest `json:"hash"`
 }
 
-// Recovery says what keyring files are sealed to, and whose shares open them;
+// Recovery identifies the key to which keyring files are encrypted, and the shares that decrypt them;
 // see package recovery. Nothing in it is secret.
 type Recovery struct {
-	Recipient string   `json:"recipient"` // of age, "age1pq1…"
-	Threshold int      `json:"threshold"` // how many shares it takes
+	Recipient string   `json:"recipient"` // an age recipient, "age1pq1…"
+	Threshold int      `json:"threshold"` // number of shares needed
 	Shares    []Digest `json:"shares"`    // SHA-256 of each, by index
 }
 
@@ -148,7 +148,7 @@ func (c *Command) encode(dst []byte) ([]byte, error) {
 	return append(append(dst, Format), body...), err
 }
 
-// Decode reads one command and accepts nothing but what Append writes.
+// Decode decodes one command into c. It rejects any encoding other than that of [Command.Append].
 func Decode(data []byte, c *Command) (err error) {
 	*c = Command{}
 	switch {
@@ -173,7 +173,7 @@ func Decode(data []byte, c *Command) (err error) {
 	return nil
 }
 
-// members counts what is set.
+// members returns how many members of c are set.
 func (c *Command) members() int {
 	n := 0
 	for _, set := range []bool{c.Init != nil, c.SetSchema != nil, c.PutPrincipal != nil,

@@ -1,17 +1,25 @@
-// Package directory is the machine of the directory group: what a cluster
-// knows about itself. It owns the schema, the principals and their grants, the
-// domains, the cluster-wide settings, the nodes and their lives, the groups and
-// the identities of their replicas, the shard map, the version and hash of the
-// keyring, the numbers of sealing keys handed out, the ledger of erasures, and
-// where the audit log of each node stood.
+// Package directory is the state machine of the directory, the Raft group that holds a cluster's
+// metadata: the schema, principals and grants, domains, settings, nodes, the replicas of each group,
+// the shard map, the keyring's version and hash, the counter of sealing numbers, the ledger of
+// erasures, budget usage and the heads of the audit logs.
 //
-// It never sees a value, a key or a bearer token: a credential is kept as its
-// HMAC, and the keyring is known by number and hash only.
+// To change the directory, fill in one member of a [Command], encode it with [Command.Append] and
+// propose it to the group. Every replica passes the committed entry to [Machine.ApplyKnown], which
+// returns a [Result]. A refused command is a result, not an error. The first command must be [Init].
+// [Machine.Snapshot] and [Machine.Restore] save and load the whole state.
 //
-// The machine depends on its commands alone: no clock, no randomness, no
-// goroutine. [Machine.Apply] and [Machine.Restore] belong to one writer;
-// [Machine.Load] may be called from anywhere and costs one atomic load, and so
-// may what reads the ledger.
+// To read the directory, call [Machine.Load], which costs one atomic load. It returns an immutable
+// [View]; use one view for a whole request. State that changes often is outside the view: see
+// [Machine.Erasures], [Machine.Spending], [Machine.Holdings] and [Machine.AuditHeads].
+//
+// The machine is deterministic: it has no clock, randomness or goroutine. Only one goroutine at a time
+// may call Apply, ApplyKnown, Applied, Snapshot, Restore or GoOnAlone. The methods that read the view
+// and the state outside it are safe for concurrent use.
+//
+// The package never sees a value, a key or a bearer token. It stores only the HMAC of a token.
+//
+// In this package, a field named Life holds the ID of an incarnation (one run of a node's process),
+// and "level" means the cluster level (see [Level]).
 package directory
 
 import (
@@ -22,19 +30,19 @@ import (
 	"cloakroom"
 )
 
-// Machine applies directory commands and publishes the [View] they lead to.
+// Machine applies directory commands and publishes the resulting [View].
 type Machine struct {
 	view   atomic.Pointer[View] // never nil, never changed once stored
 	ledger ledger
 	heads  atomic.Pointer[[]AuditHead] // never changed once stored
 
 	holdings  atomic.Pointer[map[string]Holding] // never changed once stored
-	decisions atomic.Uint64                      // no part of the state
+	decisions atomic.Uint64                      // not part of the replicated state
 	spending  Spending
 
 	// Owned by the writer.
 	index uint64
-	hash  [sha256.Size]byte // of the applied prefix
+	hash  [sha256.Size]byte // rolling hash of all applied commands
 }
 
 // New returns a machine before its first command: the view of epoch 0, with an
@@ -55,13 +63,12 @@ func (m *Machine) Load() *View { return m.view.Load() }
 // them; two replicas with equal index must have equal hashes.
 func (m *Machine) Applied() (uint64, [sha256.Size]byte) { return m.index, m.hash }
 
-// Decisions counts the commands that this machine was given, without those in which nodes
-// only report on themselves. It may be called from anywhere.
+// Decisions returns how many commands and snapshots this machine has received. It leaves out the nodes'
+// routine reports: claims, boot numbers, positions and audit heads. It is safe for concurrent use.
 func (m *Machine) Decisions() uint64 { return m.decisions.Load() }
 
-// Apply carries out one encoded [Command]. A command that is malformed or does
-// not fit the state changes nothing but the applied prefix, and does so on
-// every replica alike.
+// Apply executes one encoded [Command]. A command that is malformed or refused changes only the applied
+// index and hash, and does so identically on every replica.
 func (m *Machine) Apply(index uint64, data []byte) Result {
 	m.advance(index, data)
 	var cmd Command
@@ -86,7 +93,7 @@ func (m *Machine) Apply(index uint64, data []byte) Result {
 		}
 	}
 	old := m.Load()
-	next := *old // shallow: what a command changes, it replaces
+	next := *old // shallow: a command replaces the parts that it changes
 	next.Epoch++
 	result := change(&next, &cmd)
 	if result.Code != Done {
@@ -101,19 +108,19 @@ func (m *Machine) Apply(index uint64, data []byte) Result {
 	return result.in(&next)
 }
 
-// show makes a view the newest.
+// publish makes v the current view, after updating the holdings to match it.
 func (m *Machine) show(v *View) {
 	m.hold(v)
 	m.view.Store(v)
 }
 
-// in returns the result with the epochs of a view.
+// withEpochs returns r with the epoch and schema epoch of v.
 func (r Result) in(v *View) Result {
 	r.Epoch, r.SchemaEpoch = v.Epoch, v.Schema.Epoch
 	return r
 }
 
-// advance chains index and data into the hash of the applied prefix.
+// advance adds index and data to the rolling hash of applied commands.
 func (m *Machine) advance(index uint64, data []byte) {
 	sum := sha256.Sum256(data)
 	var link [sha256.Size + 8 + sha256.Size]byte

@@ -9,22 +9,21 @@ import (
 	"cloakroom"
 )
 
-// MaxRecorded bounds the erasures of one [RecordErasures]: with every field
-// there can be in each of them, it still fits a command.
+// MaxRecorded bounds the erasures of one [RecordErasures]. The command stays within
+// [MaxCommandBytes] even if every erasure lists every possible field.
 const MaxRecorded = 256
 
 // maxAt is the first time that the ledger can't hold, in milliseconds.
 const maxAt = 1 << 48
 
-// RecordErasures enters erasures in the ledger. What stands there already is
-// passed over, so a command may come twice, in whole or in part. It publishes
-// no view and counts in no epoch.
+// RecordErasures adds erasures to the ledger. It skips those already recorded, so a command may be
+// repeated in whole or in part. It publishes no view and does not raise the epoch.
 type RecordErasures struct {
 	Entries []Erasure // 1 to MaxRecorded
 }
 
-// Erasure says what was removed for good, and up to where in the history of
-// its shard: whatever an older copy holds of it may not be served again.
+// Erasure records that a subject or some of its fields were permanently removed at a position in the
+// shard's log. Values that an older copy of the shard still holds must not be served again.
 type Erasure struct {
 	Subject    cloakroom.Token         // of the subject record
 	Fields     []cloakroom.FieldNumber // ascending; none: the whole subject
@@ -32,13 +31,13 @@ type Erasure struct {
 	Generation uint32 // of the shard, from 1
 	Index      uint64 // of the erasure in the shard
 	At         int64  // shard time, unix milliseconds
-	// Version and Domain are those of a subject's mark, from level 1 on: with them a shard
-	// that lost the mark gives the same receipt again.
+	// Version and Domain come from the mark that an erased subject leaves in its shard, from level 1 on.
+	// With them, a shard that has lost the mark can issue the same receipt again.
 	Version cloakroom.Version
 	Domain  cloakroom.Domain
 }
 
-// recordJSON is a RecordErasures as a command spells it.
+// recordJSON is the JSON form of RecordErasures.
 type recordJSON struct {
 	Entries []erasureJSON `json:"entries"`
 }
@@ -77,8 +76,8 @@ func (c *RecordErasures) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-// Fault returns what is wrong with e in view v, or "". What fits one view fits
-// every later one.
+// Fault returns what is wrong with e in view v, or "". An erasure that is valid in one view is valid
+// in every later view.
 func (e *Erasure) Fault(v *View) string {
 	switch {
 	case e.Subject == cloakroom.Token{}:
@@ -105,7 +104,7 @@ func (e *Erasure) Fault(v *View) string {
 	return ""
 }
 
-// record carries out cmd: all of its entries or, if one is refused, none.
+// record adds all entries of cmd to the ledger, or none if one is refused.
 func (m *Machine) record(cmd *RecordErasures) Result {
 	v := m.Load()
 	result := Result{Epoch: v.Epoch, SchemaEpoch: v.Schema.Epoch}
@@ -122,7 +121,7 @@ func (m *Machine) record(cmd *RecordErasures) Result {
 			return refuse(Invalid, fmt.Sprintf("erasure %d: %s", i, fault))
 		}
 		if e := &cmd.Entries[i]; v.Settings.Level > 0 && e.Generation < v.Shards[e.Shard].Generation {
-			// The next generation has read the ledger already.
+			// The next generation has already read the ledger, and would miss this row.
 			return refuse(Conflict, fmt.Sprintf("erasure %d: its shard has gone on from another state since", i))
 		}
 		rows = cmd.Entries[i].appendRows(rows)

@@ -16,9 +16,9 @@ type FlagKind uint8
 // The kinds of flags.
 const (
 	Restriction FlagKind = 1 // the person is not served for the purpose
-	Objection   FlagKind = 2 // the same, on another legal ground
+	Objection   FlagKind = 2 // like Restriction, on another legal ground
 	LegalHold   FlagKind = 3 // the person's values are not changed or wiped
-	SourceBlock FlagKind = 4 // the source gets no new person
+	SourceBlock FlagKind = 4 // no new person is stored for the source
 	Link        FlagKind = 5 // the token has the flags of [Flag.First]; level 2
 )
 
@@ -56,7 +56,7 @@ func compareFlags(a, b Flag) int {
 	return cmp.Or(cmp.Compare(a.Slot, b.Slot), bytes.Compare(a.Token[:], b.Token[:]), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Purpose, b.Purpose))
 }
 
-// flagPage holds the sorted flags of neighbouring slots.
+// flagPage holds the sorted flags of pageSlots consecutive slots.
 type flagPage [pageSlots][]Flag
 
 const pageSlots = 64
@@ -100,7 +100,7 @@ func (s *Flags) Of(slot cloakroom.Slot, token cloakroom.Token) []Flag {
 	return s.own(slot, token)
 }
 
-// own returns what stands under a token itself.
+// direct returns the flags stored under the token itself, without following a link.
 func (s *Flags) own(slot cloakroom.Slot, token cloakroom.Token) []Flag {
 	list := s.In(slot)
 	from, _ := slices.BinarySearchFunc(list, token, func(f Flag, t cloakroom.Token) int { return bytes.Compare(f.Token[:], t[:]) })
@@ -151,7 +151,8 @@ func (s *Flags) set(f Flag, on bool) bool {
 	return true
 }
 
-// SetFlags lifts and places flags, all or none. A flag that is there keeps its time. Level 1.
+// SetFlags removes the flags in Lift and adds those in Place, all or none. A flag that already exists
+// keeps its Since. It needs level 1.
 type SetFlags struct {
 	Lift  []Flag `json:"lift,omitempty"`
 	Place []Flag `json:"place,omitempty"`

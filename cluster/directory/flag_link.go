@@ -6,11 +6,10 @@ import (
 	"cloakroom"
 )
 
-// A [Link] gives a further pseudonym the flags of its person, even after the shard that
-// tied the two is lost. All pseudonyms of a person share a slot. A link lasts as long as
-// the person has a flag.
+// A [Link] gives an alias the flags of its person, even if the shard that connected the two is lost.
+// All pseudonyms of a person share a slot. A link lasts as long as the person has a flag.
 
-// First returns the token under which the flags of a token stand.
+// First returns the token that holds the flags of token: the target of its link, or else token itself.
 func (s *Flags) First(slot cloakroom.Slot, token cloakroom.Token) cloakroom.Token {
 	if own := s.own(slot, token); len(own) > 0 && own[len(own)-1].Kind == Link {
 		return cloakroom.Token(own[len(own)-1].First)
@@ -34,7 +33,7 @@ func (s *Flags) Linked(slot cloakroom.Slot, token cloakroom.Token) (others []clo
 
 // dropUnusedLinks removes the links of a slot that lead to no flag.
 func (s *Flags) dropUnusedLinks(slot cloakroom.Slot) {
-	for _, f := range s.In(slot) { // set replaces the list, and leaves this one as it is
+	for _, f := range s.In(slot) { // set copies the list, so it is safe to call in this loop
 		if f.Kind == Link && !slices.ContainsFunc(s.own(slot, cloakroom.Token(f.First)), func(f Flag) bool { return f.Kind != Link }) {
 			s.set(f, false)
 		}

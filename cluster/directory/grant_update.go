@@ -17,25 +17,25 @@ type UpdateGrant struct {
 	Name  string `json:"name"`
 	Was   Digest `json:"was"` // the [Grant.Hash] of the grant that it replaces
 	Grant Grant  `json:"grant"`
-	// LifeSec is set if the expiry was given as a time from now. The approval then
-	// covers that time, because the expiry differs when the asker repeats the call.
+	// LifeSec is set if the expiry was given as a duration from now. The approval then covers the
+	// duration instead of the expiry, because the expiry differs when the requester repeats the call.
 	LifeSec int64  `json:"life_sec,omitempty"`
 	By      string `json:"by"`
 }
 
-// Hash names a grant.
+// Hash returns the hash that identifies the grant.
 func (g Grant) Hash() Digest { return hashOf(g.Normal()) }
 
 func hashOf(value any) Digest {
 	text, err := json.Marshal(value)
 	if err != nil {
-		panic("directory: hash a value: " + err.Error()) // it is made of texts and numbers
+		panic("directory: hash a value: " + err.Error()) // callers pass only strings and numbers
 	}
 	return sha256.Sum256(text)
 }
 
-// Content returns what the approval of the update names. That includes the token, so that
-// nobody can put in a token of their own after the approval.
+// Content returns the hash that a second person approves. It covers the principal's credential, so that
+// nobody can substitute their own bearer token after the approval.
 func (u UpdateGrant) Content(p *Principal) Digest {
 	if u.Grant = u.Grant.Normal(); u.LifeSec > 0 {
 		u.Grant.Expires = 0
@@ -64,8 +64,8 @@ func exceeds[T comparable](list []T, all bool, old []T, oldAll bool) bool {
 	return !oldAll && (all || slices.ContainsFunc(list, func(item T) bool { return !slices.Contains(old, item) }))
 }
 
-// with returns p with another grant. Dropping the actions that took two people must not
-// make it a principal that one person made.
+// withGrant returns a copy of p with the grant g. If the old grant needed a second person, the copy is
+// marked Seconded, so that it does not count as created by one person when g drops those actions.
 func (p Principal) with(g Grant) *Principal {
 	p.Seconded = p.Seconded || actions.Any(p.Grant.Actions, actions.NeedsSecond)
 	p.Grant = g.Normal()
@@ -97,7 +97,7 @@ func (v *View) CheckUpdate(cmd *UpdateGrant) Result {
 		return conflict("somebody has just changed the grant: look at it, and repeat the command")
 	case fault != "":
 		return invalid("principal: " + fault)
-	case changesDuty: // or one person could hold two duties, one after the other
+	case changesDuty: // otherwise one person could hold two duties, one after the other
 		return invalid("an update cannot add or remove operate, access, custody or audit: create another principal")
 	case p.Grant.Parted() != "":
 		return invalid(p.Grant.Parted())
@@ -124,7 +124,7 @@ func updateGrant(next *View, cmd *UpdateGrant) Result {
 	} else if p.Grant.Widens(&old.Grant) && !next.Settings.SinglePerson {
 		p.Seconded, p.Request = false, cmp.Or(p.Request, cmd.Was) // as if one person had created it
 	}
-	// These approvals showed the old grant.
+	// Drop approvals whose descriptions showed the old grant.
 	next.dropApprovals(func(a *Approval) bool {
 		return (a.Kind == KindResume || a.Kind == KindConfirm) && a.Content == PrincipalContent(cmd.Name)
 	})

@@ -20,7 +20,7 @@ const DirectoryGroup GroupID = 0
 // ShardGroup returns the group of a shard.
 func ShardGroup(id cloakroom.ShardID) GroupID { return GroupID(id) + 1 }
 
-// Shard returns the shard of group g; the directory is none.
+// Shard returns the shard of group g. It returns false for the directory.
 func (g GroupID) Shard() (cloakroom.ShardID, bool) {
 	if g == DirectoryGroup || g > math.MaxUint16+1 {
 		return 0, false
@@ -36,13 +36,11 @@ func (g GroupID) String() string {
 	return "shard " + strconv.FormatUint(uint64(g)-1, 10)
 }
 
-// MaxReplicas bounds the replicas of one group, leaving ones included: a node
-// that restarts again and again leaves one behind each time until the group
-// has a leader to remove it.
+// MaxReplicas bounds the replicas of one group, leaving ones included. A node that keeps restarting
+// leaves one replica behind each time, until the group has a leader that removes them.
 const MaxReplicas = 16
 
-// GroupInfo says where one group lives. Every group of an initialised cluster
-// has a voter.
+// GroupInfo lists the replicas of one group. Every group of an initialised cluster has a voter.
 type GroupInfo struct {
 	Generation uint32 `json:"generation"` // from 1; a restore begins a new one
 	// Changed is the epoch that last changed the replicas; see [AddReplica].
@@ -50,16 +48,15 @@ type GroupInfo struct {
 	Replicas []ReplicaInfo `json:"replicas"` // in the order they were added
 }
 
-// ShardInfo says where one shard lives.
+// ShardInfo describes one shard and its group.
 type ShardInfo struct {
 	ID cloakroom.ShardID `json:"id"`
 	GroupInfo
-	Seed *Seed `json:"seed,omitempty"` // its voter has no state yet
-	Loss *Loss `json:"loss,omitempty"` // not accepted yet
+	Seed *Seed `json:"seed,omitempty"` // set until the new generation's voter has its state
+	Loss *Loss `json:"loss,omitempty"` // set until an operator accepts the loss
 }
 
-// ReplicaState is how far the life of a replica has come. It only moves
-// forward.
+// ReplicaState is a stage in a replica's lifecycle. It only moves forward.
 type ReplicaState string
 
 // The states of a replica.
@@ -69,23 +66,22 @@ const (
 	Leaving   ReplicaState = "leaving"   // to be removed from its group, then dropped here
 )
 
-// ReplicaInfo names one replica of a group. The identity is the identity of
-// its log: a log that is lost takes both names with it.
+// ReplicaInfo describes one replica of a group. ID and Address identify the replica's log: if the log
+// is lost, neither is used again.
 type ReplicaInfo struct {
 	ID      string       `json:"id"`      // Raft server ID
 	Address string       `json:"address"` // virtual address, unique per replica
 	Node    string       `json:"node"`
-	Life    string       `json:"life"` // of the node, which keeps the log
+	Life    string       `json:"life"` // the node's incarnation in which the replica was created
 	State   ReplicaState `json:"state"`
-	// Durable: its log is on its node's disk and outlives the life in which the
-	// replica was made. See [View.Keeps].
+	// Durable means that the log is on the node's disk and survives a restart. See [View.Keeps].
 	Durable bool `json:"durable,omitempty"`
-	// Kept: its log was brought onto its node's disk in this life, and it will be
-	// durable once those of all voters were.
+	// Kept means that the log was moved to the node's disk in this incarnation. The replica becomes
+	// Durable once the logs of all voters have been moved.
 	Kept bool `json:"kept,omitempty"`
 }
 
-// place is where a replica stands in a view.
+// replicaRef locates a replica in a view: its group and its index in GroupInfo.Replicas.
 type place struct {
 	group GroupID
 	at    int
@@ -102,7 +98,7 @@ func (v *View) Groups() iter.Seq[GroupID] {
 	}
 }
 
-// Group returns what is known of group g. It does not allocate.
+// Group returns group g, and whether it exists. It does not allocate.
 func (v *View) Group(g GroupID) (GroupInfo, bool) {
 	if g == DirectoryGroup {
 		return v.Directory, v.Epoch > 0
@@ -128,7 +124,7 @@ func (v *View) look(table map[string]place, key string) (GroupID, ReplicaInfo, b
 	return p.group, group.Replicas[p.at], true
 }
 
-// indexReplicas fills the look-up tables of replicas anew.
+// indexReplicas rebuilds the look-up tables of replicas.
 func (v *View) indexReplicas() {
 	v.byReplica, v.byAddress = make(map[string]place), make(map[string]place)
 	for g := range v.Groups() {
@@ -161,8 +157,8 @@ func voters(replicas []ReplicaInfo) int {
 	return n
 }
 
-// groupsFault returns what is wrong with the groups of v, or "". It is the
-// list of invariants: whatever commands are applied, it stays empty.
+// groupsFault returns what is wrong with the groups of v, or "". It states the invariants of groups:
+// no sequence of commands may lead to a view for which it reports a fault.
 func (v *View) groupsFault() string {
 	if len(v.Shards) == 0 || len(v.Shards) > cloakroom.MaxShards {
 		return fmt.Sprintf("shards: want 1 to %d", cloakroom.MaxShards)

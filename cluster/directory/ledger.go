@@ -12,14 +12,14 @@ import (
 	"cloakroom"
 )
 
-// MaxErasures bounds the ledger, in rows: one for each subject erased, and one
-// for each field erased from a subject. From level 1 on there is room for MaxErasures1.
+// MaxErasures bounds the ledger at level 0, and MaxErasures1 from level 1 on. They count rows: one for
+// each erased subject, and one for each field erased from a subject.
 const (
 	MaxErasures  = 1 << 20
 	MaxErasures1 = 1 << 24
 )
 
-// LedgerLimit returns how many rows the ledger takes.
+// LedgerLimit returns the maximum number of rows in the ledger.
 func (v *View) LedgerLimit() int {
 	if v.Settings.Level > 0 {
 		return MaxErasures1
@@ -27,7 +27,7 @@ func (v *View) LedgerLimit() int {
 	return MaxErasures
 }
 
-// row is one entry of the ledger, in memory as in a snapshot. Big-endian:
+// row is one entry of the ledger, in memory and in a snapshot. Numbers are big-endian:
 //
 //	offset  bytes  what
 //	0       16     token of the subject record
@@ -37,9 +37,9 @@ func (v *View) LedgerLimit() int {
 //	24      8      index in the shard
 //	32      6      shard time, unix milliseconds
 //	38      8      version of the mark; not in a snapshot of format 1
-//	46      2      domain of the mark; the same
+//	46      2      domain of the mark; not in a snapshot of format 1
 //
-// The first four tell rows apart: there is one row for each of them.
+// The first four columns are the row's key. The ledger has one row for each key.
 type row [markedBytes]byte
 
 const (
@@ -62,7 +62,7 @@ func (e *Erasure) row(f cloakroom.FieldNumber) (r row) {
 	return r
 }
 
-// erasure returns what r says.
+// erasure decodes r.
 func (r *row) erasure() Erasure {
 	e := Erasure{
 		Subject:    cloakroom.Token(r[:16]),
@@ -87,44 +87,44 @@ func (r *row) field() cloakroom.FieldNumber {
 
 func (r *row) index() uint64 { return binary.BigEndian.Uint64(r[24:]) }
 
-// whole returns the key of the row that says the whole subject was erased.
+// subjectKey returns the key of the row that records the erasure of r's whole subject.
 func (r *row) whole() [keyBytes]byte {
 	key := r.key()
 	key[16], key[17] = 0, 0
 	return key
 }
 
-// chunkRows is how many rows are copied together, when a snapshot still holds
-// those that a command changes.
+// chunkRows is the number of rows in a chunk. A command copies a whole chunk when it changes a row
+// that a snapshot may still hold.
 const chunkRows = 256
 
 type chunk struct {
-	era  uint64 // of the ledger when the chunk was made
+	era  uint64 // the ledger's version when the chunk was made
 	rows [chunkRows]row
 }
 
-// ledger is the list of erasures: rows in the order they came, a changed one in
-// its old place. A reader takes the chunks as they are; the writer copies those
-// that somebody may hold before it changes them.
+// ledger is the list of erasures. Rows are in insertion order, and an updated row keeps its position.
+// Chunks are copied on write: a snapshot shares them, and the writer copies a shared chunk before
+// changing it.
 //
 // A ledger is safe for concurrent use.
 type ledger struct {
 	mu     sync.Mutex
-	era    uint64 // chunks of an earlier one may be held
+	era    uint64 // raised by each snapshot; chunks of an older version may be shared
 	chunks []*chunk
 	count  int
-	places []uint32 // open addressing: 1 + position of a row, 0 for none; a power of two
+	places []uint32 // hash table, open addressing: 1 + position of a row, 0 if empty; 2^n entries
 }
 
-// enter takes rows in, all of them or none if they are too many. It reports
-// whether the ledger says anything more than before.
+// add inserts all rows, or none if they would exceed limit. It reports whether the ledger changed,
+// and whether it was too full.
 func (l *ledger) enter(rows []row, limit int) (changed, full bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	fresh := 0
 	for i := range rows {
 		if !l.covers(&rows[i]) && l.find(rows[i].key()) < 0 {
-			fresh++ // twice for one that the command has twice: then it is refused a little early
+			fresh++ // a duplicate in rows counts twice, so the limit may apply slightly early
 		}
 	}
 	if l.count+fresh > limit {
@@ -139,8 +139,8 @@ func (l *ledger) enter(rows []row, limit int) (changed, full bool) {
 	return changed, false
 }
 
-// covers reports whether the ledger says already what r says: the subject is
-// erased as a whole, or the field was at that index or later.
+// covers reports whether r is redundant: the ledger already records the erasure of the whole subject,
+// or of the same field at r's index or later.
 func (l *ledger) covers(r *row) bool {
 	if l.find(r.whole()) >= 0 {
 		return true
@@ -149,7 +149,7 @@ func (l *ledger) covers(r *row) bool {
 	return at >= 0 && l.at(at).index() >= r.index()
 }
 
-// put writes r over the row of its key, or appends it.
+// put overwrites the row with r's key, or appends r.
 func (l *ledger) put(r *row) {
 	if at := l.find(r.key()); at >= 0 {
 		*l.own(at) = *r
@@ -166,10 +166,10 @@ func (l *ledger) put(r *row) {
 	l.place(l.count - 1)
 }
 
-// at returns a row to read.
+// at returns row i for reading.
 func (l *ledger) at(i int) *row { return &l.chunks[i/chunkRows].rows[i%chunkRows] }
 
-// own returns a row to write: in a chunk that nobody else holds.
+// mutableRow returns row i for writing. It first copies the row's chunk if a snapshot may share it.
 func (l *ledger) own(i int) *row {
 	c := l.chunks[i/chunkRows]
 	if c.era != l.era {
@@ -193,7 +193,7 @@ func (l *ledger) find(key [keyBytes]byte) int {
 	return -1
 }
 
-// place enters row i, which must not be there, in the table of places.
+// indexRow adds row i to the hash table, which must not contain it yet.
 func (l *ledger) place(i int) {
 	mask := uint32(len(l.places) - 1)
 	at := spread(l.at(i).key()) & mask
@@ -203,7 +203,7 @@ func (l *ledger) place(i int) {
 	l.places[at] = uint32(i) + 1
 }
 
-// grow doubles the table of places.
+// grow doubles the hash table.
 func (l *ledger) grow() {
 	l.places = make([]uint32, max(64, 2*len(l.places)))
 	for i := range l.count {
@@ -211,9 +211,9 @@ func (l *ledger) grow() {
 	}
 }
 
-// spread turns a key into a place. Tokens are outputs of a cipher under a key
-// that no caller has, so nobody can make them meet; the fields of one subject
-// share theirs.
+// hashKey hashes a row's key for the hash table. It needs no seed: storage tokens are cipher outputs
+// under a secret key, so callers cannot force collisions. It mixes in the whole key, because the rows
+// of one subject share a token.
 func spread(key [keyBytes]byte) uint32 {
 	const odd = 0x9e3779b97f4a7c15
 	h := binary.LittleEndian.Uint64(key[:])
@@ -228,8 +228,7 @@ func (l *ledger) len() int {
 	return l.count
 }
 
-// freeze returns the rows of now, for whoever likes to read them for as long
-// as it likes.
+// snapshot returns the current rows. Later changes do not affect them.
 func (l *ledger) freeze() frozen {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -237,7 +236,7 @@ func (l *ledger) freeze() frozen {
 	return frozen{slices.Clone(l.chunks), l.count}
 }
 
-// replace makes l what other is, which nobody else may hold.
+// replace replaces the contents of l with those of other. The caller must not use other afterwards.
 func (l *ledger) replace(other *ledger) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -248,7 +247,7 @@ func (l *ledger) replace(other *ledger) {
 	}
 }
 
-// frozen is the ledger at one moment. Nothing in it changes.
+// ledgerSnapshot is an immutable copy of the ledger.
 type frozen struct {
 	chunks []*chunk
 	count  int
@@ -265,7 +264,7 @@ func (f frozen) all() iter.Seq[*row] {
 	}
 }
 
-// writeTo writes the number of rows and so many bytes of each.
+// writeTo writes the number of rows, and then the first width bytes of each row.
 func (f frozen) writeTo(w io.Writer, width int) (int64, error) {
 	buf := binary.BigEndian.AppendUint32(make([]byte, 0, chunkRows*width), uint32(f.count))
 	written := int64(0)
@@ -283,7 +282,7 @@ func (f frozen) writeTo(w io.Writer, width int) (int64, error) {
 	return written + int64(n), err
 }
 
-// readLedger reads what writeTo wrote, to the end of r. Each row must fit v.
+// readLedger reads the output of writeTo, which must end r. Each row must be valid in v.
 func readLedger(r *bufio.Reader, v *View, width int) (*ledger, error) {
 	var count uint32
 	if err := binary.Read(r, binary.BigEndian, &count); err != nil || int64(count) > int64(v.LedgerLimit()) {
@@ -310,9 +309,8 @@ func readLedger(r *bufio.Reader, v *View, width int) (*ledger, error) {
 	return l, nil
 }
 
-// Erasures yields what stands in the ledger now, a field at a time, in the
-// order in which it came, which is the same on every replica. It may be called
-// from anywhere and holds up no command.
+// Erasures yields the current rows of the ledger, each with at most one field. They come in insertion
+// order, which is the same on every replica. It is safe for concurrent use and blocks no command.
 func (m *Machine) Erasures() iter.Seq[Erasure] {
 	rows := m.ledger.freeze()
 	return func(yield func(Erasure) bool) {
@@ -324,11 +322,11 @@ func (m *Machine) Erasures() iter.Seq[Erasure] {
 	}
 }
 
-// ErasureCount returns how many rows the ledger has. It may be called from
-// anywhere.
+// ErasureCount returns the number of rows in the ledger. It is safe for concurrent use.
 func (m *Machine) ErasureCount() int { return m.ledger.len() }
 
-// Erased returns the first row of a whole subject. It may be called from anywhere.
+// Erased returns the erasure of a whole subject, from the earliest generation that has one.
+// It is safe for concurrent use.
 func (m *Machine) Erased(shard cloakroom.ShardID, subject cloakroom.Token) (Erasure, bool) {
 	group, _ := m.Load().Group(ShardGroup(shard))
 	l := &m.ledger

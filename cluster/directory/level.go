@@ -7,13 +7,13 @@ import (
 	"slices"
 )
 
-// Level is the newest level that this program knows. A level is a set of rules of
-// the directory and the shards. All nodes of a cluster go by one of them, and from
-// the same entry of the log on. See DESIGN.md.
+// Level is the newest cluster level that this program supports. A level is a set of rules for the
+// directory and the shards. All nodes of a cluster switch to a level at the same log entry.
+// See DESIGN.md.
 //
 //	0  the first release
-//	1  the logs of shards can be on disk; the directory hears how far each disk has come;
-//	   a shard goes on from one copy, and its loss shows; the ledger keeps whole marks
+//	1  shard logs can be on disk; nodes report their log positions to the directory; a shard can
+//	   recover from one copy, and records its loss; the ledger keeps each mark's version and domain
 //	2  a replica stops at a command that it does not know; docs/upgrade.md has the other rules
 //
 // Levels 0 and 1 are released and never change. Level 2 can grow until the next release.
@@ -22,30 +22,29 @@ const Level = 2
 // Continuous is the recovery mode in which shards keep their logs on disk.
 const Continuous = "continuous"
 
-// RaiseLevel has the cluster go by the rules of a higher level from this command
-// on. There is no way back.
+// RaiseLevel switches the cluster to a higher level, from this command on. It cannot be undone.
 type RaiseLevel struct {
 	Level uint32 `json:"level"`
-	// Lives are those of the nodes that said they know the level, in order. The
-	// command is refused if another life is registered by now.
+	// Lives lists, sorted, the incarnations that confirmed that they support the level.
+	// The command is refused unless they equal [View.LivesSeated].
 	Lives []string `json:"lives"`
 }
 
-// KeepReplica notes that the log of a shard's replica is on its node's disk from
-// now on. The replicas become durable together, with the last voter: a shard of which
-// some had outlived a power cut, and not a majority, could neither go on nor begin anew.
+// KeepReplica records that the log of a shard's replica is now on its node's disk. The replicas become
+// durable together, when the last voter is recorded. Otherwise a minority could survive a power cut,
+// and the shard could neither continue nor be founded again.
 type KeepReplica struct {
 	Group GroupID `json:"group"`
 	ID    string  `json:"id"`
-	Life  string  `json:"life"` // of the node, in which the log was brought there
+	Life  string  `json:"life"` // the node's incarnation that moved the log to disk
 }
 
 // ErrUnknownCommand means that a newer program wrote a command.
 var ErrUnknownCommand = errors.New("this program does not know the command: upgrade it")
 
 // ApplyKnown is [Machine.Apply] for a replica. From level 2 on, it returns
-// [ErrUnknownCommand] for a command that other replicas may have carried out while this
-// one refused it. The replica must then stop.
+// [ErrUnknownCommand] for a command that this program refused but a newer one may have
+// applied. The replica must then stop.
 func (m *Machine) ApplyKnown(index uint64, data []byte) (Result, error) {
 	result := m.Apply(index, data)
 	if (result.Code == Malformed || result.Code == Invalid) && m.Load().Settings.Level >= 2 && unknown(data) {
@@ -91,7 +90,7 @@ func raiseLevel(next *View, cmd *RaiseLevel) Result {
 	return Result{}
 }
 
-// LivesSeated returns the lives of all nodes that take part, in order.
+// LivesSeated returns the sorted incarnation IDs of all nodes that are [NodeInfo.Seated].
 func (v *View) LivesSeated() []string {
 	lives := []string{}
 	for i := range v.Nodes {
@@ -103,14 +102,14 @@ func (v *View) LivesSeated() []string {
 	return lives
 }
 
-// Keeps reports whether the replicas of a group have their logs on disk, on nodes
-// with a folder.
+// Keeps reports whether the replicas of group g keep their logs on disk, on nodes that have a
+// data folder.
 func (v *View) Keeps(g GroupID) bool {
 	return g == DirectoryGroup || v.Settings.Level >= 1 && v.Settings.RecoveryMode == Continuous
 }
 
-// durable reports whether a replica that is added to a group is durable: as all its
-// voters are.
+// durable reports whether a new replica of g is durable. The directory's replicas always are;
+// a shard's are if all its voters are.
 func (v *View) durable(g GroupID) bool {
 	group, _ := v.Group(g)
 	return g == DirectoryGroup || v.Keeps(g) && !slices.ContainsFunc(group.Replicas, func(r ReplicaInfo) bool { return r.State == Voter && !r.Durable })

@@ -9,8 +9,8 @@ import (
 // byLevel holds, for each level, the names of the members that it added to a type.
 type byLevel [Level + 1]string
 
-// memberLevels has every member of every type that a command can hold. A command that
-// sets a member needs that member's level. The names of a released level never change.
+// memberLevels gives the level of every member of every type that a command can hold. A command that
+// sets a member needs that member's level. The entries of a released level never change.
 var memberLevels = map[string]byLevel{
 	"Command": {
 		0: `Init SetSchema PutPrincipal RevokePrincipal PutDomain SetSettings SetSlots PutNode AdmitNode DrainNode
@@ -111,7 +111,7 @@ func levelOf(v reflect.Value) (level uint32) {
 	return level
 }
 
-// memberLevel looks a member up in the table. A missing one counts as the newest level.
+// memberLevel returns the level of a member from memberLevels, or the newest level if it is not listed.
 func memberLevel(typ, member string) (level uint32, listed bool) {
 	for level, names := range memberLevels[typ] {
 		if slices.Contains(strings.Fields(names), member) {

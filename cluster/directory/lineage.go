@@ -8,40 +8,44 @@ import (
 	"slices"
 )
 
-// Lineage tells a directory that went on from one copy from the one that it came from,
-// and from others that did the same. The zero one is that of the founding.
+// Lineage identifies the history of a directory. A recovery from a single copy starts a new lineage,
+// which distinguishes the result from the original and from other recoveries. A directory that was
+// never recovered has the zero Lineage.
 type Lineage struct {
 	Serial uint32 `json:"serial"` // counts recoveries
 	At     int64  `json:"at_ms"`
 	ID     ID     `json:"id"`               // random
-	Epoch  uint64 `json:"epoch"`            // its first; the nodes that it left behind were removed in it
-	Before []ID   `json:"before,omitempty"` // the recoveries that it came from
-	// Left are the addresses of the nodes that they all took for gone. New nodes may have their names.
+	Epoch  uint64 `json:"epoch"`            // the first epoch; the recovery removed the other nodes in it
+	Before []ID   `json:"before,omitempty"` // IDs of the earlier lineages
+	// Left lists the nodes that this recovery and earlier ones declared gone. It holds their addresses,
+	// because new nodes may reuse their names.
 	Left []string `json:"left,omitempty"`
 }
 
-// Follows reports whether l is that lineage, or came from it.
+// Follows reports whether l equals other or descends from it.
 func (l *Lineage) Follows(other *Lineage) bool {
 	return other.ID == l.ID || slices.Contains(l.Before, other.ID)
 }
 
-// Survivor is the one node from which a directory goes on.
+// Survivor describes the single node from whose copy a directory is recovered.
 type Survivor struct {
-	Node    NodeInfo    // as it says of itself
-	Replica ReplicaInfo // its new one of the directory
+	Node    NodeInfo    // as the node describes itself
+	Replica ReplicaInfo // the node's new replica of the directory
 	ID      ID          // of the recovery
 	At      int64       // unix milliseconds
-	Seen    uint64      // the newest epoch that the node has shown
+	Seen    uint64      // the newest epoch that the node has seen
 }
 
-// What a copy lacks may have used up epochs and sealing numbers, so both leap.
+// A recovery skips this many epochs and sealing numbers, because commands that the surviving copy
+// lacks may have used some.
 const (
 	epochLeap   = 1 << 24
 	sealingLeap = 1 << 16
 )
 
-// GoOnAlone makes the state that of a cluster whose other nodes are all removed. It is no
-// command: the machine belongs to no group, and its state is the first of a new log.
+// GoOnAlone recovers the directory from this machine's state, by removing every node except the
+// survivor. It is not a command: the machine must not belong to a Raft group, and the resulting state
+// starts a new log.
 func (m *Machine) GoOnAlone(s *Survivor) error {
 	next := *m.Load()
 	if next.Epoch == 0 {
@@ -52,7 +56,7 @@ func (m *Machine) GoOnAlone(s *Survivor) error {
 	next.Lineage = Lineage{Serial: was.Serial + 1, At: s.At, ID: s.ID, Epoch: next.Epoch, Before: append(slices.Clone(was.Before), was.ID), Left: slices.Clone(was.Left)}
 	next.Settings.Level = max(next.Settings.Level, 1)
 	next.SealingNumber += min(sealingLeap, math.MaxUint32-next.SealingNumber)
-	next.JoinTokens, next.Requests = nil, nil // they may have been used, or taken back
+	next.JoinTokens, next.Requests = nil, nil // lost commands may have used or withdrawn them
 	own := s.Node
 	for _, n := range slices.Clone(next.Nodes) {
 		if n.Seated() && n.Address != own.Address && !slices.Contains(next.Lineage.Left, n.Address) {
@@ -79,8 +83,8 @@ func (m *Machine) GoOnAlone(s *Survivor) error {
 	return nil
 }
 
-// doubleHoldings counts the files of a node once more, on a disk that only an operator can
-// speak for: a survivor that was started again may run on a copy of its folder.
+// duplicateHoldings adds an orphaned duplicate of each of the node's holdings on disk. A restarted
+// survivor may run on a copy of its folder, and only an operator can confirm that the original is wiped.
 func (m *Machine) doubleHoldings(node string, recovery ID) {
 	next := maps.Clone(m.Holdings())
 	for id, h := range m.Holdings() {
@@ -92,8 +96,8 @@ func (m *Machine) doubleHoldings(node string, recovery ID) {
 	m.setHoldings(next)
 }
 
-// Newest returns the latest time that the state knows of, in unix milliseconds; 0 if none.
-// What happened after it may be missing.
+// Newest returns the latest timestamp of a recovery, holding or audit head, in Unix milliseconds, or 0.
+// Later changes may be missing from the state.
 func (m *Machine) Newest() int64 {
 	newest := m.Load().Lineage.At
 	for _, h := range m.Holdings() {

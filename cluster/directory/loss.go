@@ -7,41 +7,41 @@ import (
 	"cloakroom"
 )
 
-// Seed says from what the one voter of a new generation has yet to make its state.
+// Seed names the copy from which the only voter of a new generation must build its state.
 type Seed struct {
-	Copy   string `json:"copy,omitempty"`   // Raft server ID of the replica that it goes on from; none: it begins empty
-	Backup string `json:"backup,omitempty"` // folder on its node's machine that holds the copy; none: the node's own
+	Copy   string `json:"copy,omitempty"`   // Raft server ID of the copied replica; empty: the shard starts empty
+	Backup string `json:"backup,omitempty"` // folder on the node's machine with the copy; empty: the data folder
 }
 
-// Loss says that a shard may lack subjects which it had. Until an operator accepts that,
-// an id that the shard does not know is not called missing.
+// Loss records that a shard may have lost subjects. Until an operator accepts the loss, the shard does
+// not report an unknown pseudonym as missing.
 type Loss struct {
-	Had  int `json:"had"`  // subjects, as last told
-	Kept int `json:"kept"` // subjects in the copy that it went on from
+	Had  int `json:"had"`  // number of subjects at the last report
+	Kept int `json:"kept"` // number of subjects in the copy that the shard recovered from
 }
 
-// ReviveGroup has a shard go on in a new generation with one voter. Whether the old one
-// can't go on is the proposer's to find out.
+// ReviveGroup restarts a shard in a new generation with one voter. The proposer must first make sure
+// that the old generation cannot continue.
 type ReviveGroup struct {
 	Group      GroupID     `json:"group"`
 	Seen       uint64      `json:"seen"`       // as in AddReplica
 	Generation uint32      `json:"generation"` // above the shard's and the copy's
-	Replica    ReplicaInfo `json:"replica"`    // a voter, of its node's present life
+	Replica    ReplicaInfo `json:"replica"`    // a voter, in its node's current incarnation
 	Seed       Seed        `json:"seed"`
-	Loss       *Loss       `json:"loss,omitempty"` // none: what was lost before stays noted
+	Loss       *Loss       `json:"loss,omitempty"` // nil: an earlier loss stays recorded
 }
 
-// Seeded notes that the voter of a new generation has its state. Older copies may go.
+// Seeded records that the voter of a new generation has built its state. Older copies may be deleted.
 type Seeded struct {
 	Group GroupID `json:"group"`
 	ID    string  `json:"id"`
-	Life  string  `json:"life"` // of the node, in which the state was made
+	Life  string  `json:"life"` // the node's incarnation that built the state
 }
 
-// AcceptLoss has a shard call missing again what it does not know.
+// AcceptLoss clears a shard's [Loss], so that the shard reports unknown pseudonyms as missing again.
 type AcceptLoss struct {
 	Shard      cloakroom.ShardID `json:"shard"`
-	Generation uint32            `json:"generation"` // whose loss the operator was told
+	Generation uint32            `json:"generation"` // the generation whose loss the operator saw
 }
 
 // maxBackupPath bounds [Seed.Backup].
@@ -93,7 +93,7 @@ func seeded(next *View, cmd *Seeded) Result {
 	if n, _ := next.Node(group.Replicas[at].Node); n.Life != cmd.Life {
 		return conflict("another life of the node is registered")
 	}
-	next.setReplicas(cmd.Group, group.Replicas) // what was decided while it stood still is refused
+	next.setReplicas(cmd.Group, group.Replicas) // sets Changed, so commands based on older views are refused
 	next.Shards[cmd.Group-1].Seed = nil
 	return Result{}
 }

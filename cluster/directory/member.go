@@ -5,19 +5,18 @@ import (
 	"strconv"
 )
 
-// MaxRemoved bounds the removed nodes that are remembered; beyond that the
-// first removed is forgotten.
+// MaxRemoved bounds the tombstones of removed nodes. Beyond the limit, the oldest is dropped.
 const MaxRemoved = 64
 
-// NodeState is what a node is to the cluster.
+// NodeState is the membership state of a node.
 type NodeState string
 
 // The states of a node.
 const (
-	Member   NodeState = ""         // it takes part
-	Pending  NodeState = "pending"  // a join token registered it; it gets no keys yet
-	Draining NodeState = "draining" // it takes part, and is to be emptied
-	Removed  NodeState = "removed"  // it is told so if it comes back
+	Member   NodeState = ""         // takes part in the cluster
+	Pending  NodeState = "pending"  // registered by a join token; gets no keys yet
+	Draining NodeState = "draining" // takes part while its replicas or leaders move away
+	Removed  NodeState = "removed"  // a tombstone, so that the node is told if it returns
 )
 
 // String returns the state's name, for people.
@@ -28,28 +27,26 @@ func (s NodeState) String() string {
 	return string(s)
 }
 
-// AdmitNode lets a node have the keys, by word of a person who compared the
-// fingerprint of its key: one that is pending becomes a member; any other may
-// be given the keys once more, as after an outage too long for doing so
-// without a person.
+// AdmitNode allows a node to receive the keys, after a person has compared its key's fingerprint.
+// A pending node becomes a member. A member may receive the keys once more, for example after an outage
+// that was too long for an automatic hand-over.
 type AdmitNode struct {
 	Name string `json:"name"`
 	Key  Digest `json:"key"`   // as registered; SHA-256 of the SPKI
 	At   int64  `json:"at_ms"` // the proposer's clock, unix milliseconds; not 0
 }
 
-// DrainNode has replicas and leads leave a node, or only leads. Cancel ends
-// that: the node is a member like others again.
+// DrainNode marks a node so that its replicas and leaders move away, or with LeadersOnly just its
+// leaders. With Cancel, it makes the node an ordinary member again.
 type DrainNode struct {
 	Name        string `json:"name"`
 	LeadersOnly bool   `json:"leaders_only,omitempty"`
 	Cancel      bool   `json:"cancel,omitempty"`
 }
 
-// RemoveNode ends a node's membership. Its name comes back by a new join
-// token only. One that is not dead must hold nothing any more ([View.Holds]);
-// the replicas of one that is dead leave, save the last voter of a group.
-// Whether it is dead is the proposer's to find out.
+// RemoveNode ends a node's membership. Its name can only return with a new join token. Unless Dead is
+// set, the node must hold no replicas ([View.Holds]). The replicas of a dead node become leaving, except
+// the last voter of a group. The proposer must make sure that the node is really dead.
 type RemoveNode struct {
 	Name string `json:"name"`
 	Dead bool   `json:"dead,omitempty"`
@@ -58,14 +55,13 @@ type RemoveNode struct {
 // Joined reports whether the node takes part: it is a member or draining.
 func (n *NodeInfo) Joined() bool { return n.State == Member || n.State == Draining }
 
-// Seated reports whether the node may keep replicas: it takes part and has
-// registered a life.
+// Seated reports whether the node may host replicas: it has joined and has registered an incarnation.
 func (n *NodeInfo) Seated() bool { return n.Joined() && n.Life != "" }
 
-// Emptying reports whether replicas are to leave the node.
+// Emptying reports whether the node's replicas must move to other nodes.
 func (n *NodeInfo) Emptying() bool { return n.State == Draining && !n.LeadersOnly }
 
-// LastLife is the life that the next one of the node replaces.
+// LastLife returns the node's latest incarnation, which its next [PutNode] must replace.
 func (n *NodeInfo) LastLife() string {
 	if n.Life == "" {
 		return n.Last
@@ -73,8 +69,8 @@ func (n *NodeInfo) LastLife() string {
 	return n.Life
 }
 
-// Wanted returns how many voters each group needs: as many as the settings say, one per
-// seated node at most. The placement may give the directory more.
+// Wanted returns how many voters each group needs: [Settings.Replication], but at most the number of
+// nodes that are [NodeInfo.Seated]. Placement may give the directory more.
 func (v *View) Wanted() int {
 	seated := 0
 	for i := range v.Nodes {
@@ -85,7 +81,7 @@ func (v *View) Wanted() int {
 	return min(v.Settings.Replication, seated)
 }
 
-// joined counts the nodes that were not removed.
+// countNotRemoved returns the number of nodes that were not removed.
 func (v *View) joined() int {
 	count := 0
 	for i := range v.Nodes {
@@ -96,8 +92,8 @@ func (v *View) joined() int {
 	return count
 }
 
-// NodeWithKey returns the node that registered that key, one that was removed
-// only if there is no other. It does not allocate.
+// NodeWithKey returns the node that registered key. It returns a removed node only if no other node
+// has the key. It does not allocate.
 func (v *View) NodeWithKey(key Digest) (found NodeInfo, there bool) {
 	if key == (Digest{}) {
 		return NodeInfo{}, false
@@ -110,9 +106,9 @@ func (v *View) NodeWithKey(key Digest) (found NodeInfo, there bool) {
 	return found, there
 }
 
-// Holds counts the replicas that keep a node from being removed: those of its
-// present life, leaving ones included, but for one of the directory that has
-// no vote. That one is the node's view, and stays as long as the node.
+// Holds counts the replicas that prevent a node's removal: those that are durable or belong to its
+// current incarnation, leaving ones included. A non-voting replica of the directory does not count,
+// because it provides the node's view until the node is removed.
 func (v *View) Holds(node string) int {
 	count := 0
 	for g := range v.Groups() {
@@ -191,12 +187,12 @@ func removeNode(next *View, cmd *RemoveNode) Result {
 	return Result{}
 }
 
-// tombstone returns what is remembered of a node that is removed in that epoch.
+// tombstone returns the record that remains of n when it is removed in the given epoch.
 func (n *NodeInfo) tombstone(epoch uint64) NodeInfo {
 	return NodeInfo{Name: n.Name, Address: n.Address, Zone: n.Zone, API: n.API, Key: n.Key, State: Removed, Last: n.LastLife(), Removed: epoch}
 }
 
-// othersThan reports whether another node than that one has joined.
+// hasOtherJoined reports whether any node other than the named one has joined.
 func (v *View) othersThan(name string) bool {
 	for i := range v.Nodes {
 		if n := &v.Nodes[i]; n.Joined() && n.Name != name {
@@ -206,8 +202,8 @@ func (v *View) othersThan(name string) bool {
 	return false
 }
 
-// forgetRemoved forgets the first removed of too many, unless replicas name it
-// still.
+// forgetRemoved drops one tombstone if there are more than MaxRemoved: the oldest that no replica
+// refers to.
 func (v *View) forgetRemoved() {
 	count, first := 0, -1
 	for i := range v.Nodes {
@@ -225,7 +221,7 @@ func (v *View) forgetRemoved() {
 	}
 }
 
-// named reports whether a replica is said to be on that node.
+// hasReplicaOn reports whether any group lists a replica on the node.
 func (v *View) named(node string) bool {
 	for g := range v.Groups() {
 		group, _ := v.Group(g)

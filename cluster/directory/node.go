@@ -12,49 +12,44 @@ import (
 // MaxNodes bounds the nodes of a cluster, dead ones included, removed ones not.
 const MaxNodes = 64
 
-// NodeInfo is one node: what it said of itself when it registered, and what
-// became of it.
+// NodeInfo describes one node: the details that it registered, and its membership state.
 type NodeInfo struct {
-	Name string `json:"name"` // as names of principals are formed
-	// Life is drawn at random at every start: 32 lower-case hex digits. What
-	// a node kept in memory only is gone with its life. A node that came by a
-	// join token has none before it has the keys, and one that was removed has
-	// none any more.
+	Name string `json:"name"` // same syntax as a principal's name
+	// Life is the ID of the node's incarnation: 32 lower-case hex digits, drawn at random at every start.
+	// State that the node keeps only in memory ends with the incarnation. Life is empty before a joining
+	// node has the keys, and after a node was removed.
 	Life string `json:"life,omitempty"`
-	// Address is host:port of the node's cluster port. Only a node that is
-	// alone may have none.
+	// Address is host:port of the node's cluster port. It may be empty only in a cluster of one node.
 	Address string `json:"address"`
-	Zone    string `json:"zone,omitempty"` // a name; what fails together
-	API     string `json:"api,omitempty"`  // host:port of its front door, for lists
-	// Key is SHA-256 over the SPKI of the node's TLS key. The zero one is that
-	// of a node whose certificate alone admits it, as in a cluster of one process.
+	Zone    string `json:"zone,omitempty"` // failure domain: nodes of one zone may fail together
+	API     string `json:"api,omitempty"`  // host:port of the API server, for listings
+	// Key is the SHA-256 of the SPKI of the node's TLS key. It is zero if the certificate alone
+	// authenticates the node, as in a cluster that runs in one process.
 	Key Digest `json:"key,omitzero"`
-	// Boot counts the starts of the node's folder: the highest registered. 0:
-	// it has no folder. From level 1 on it grows while the node runs, too: see
-	// [CountOn].
+	// Boot is the highest registered boot number of the node's data folder, or 0 if it has no folder.
+	// It grows at each start, and from level 1 on also while the node runs; see [CountOn].
 	Boot uint64 `json:"boot,omitempty"`
-	// Starts is how often the folder was started; 0: as Boot says.
+	// Starts is how often the node has started from its folder; 0 means the same as Boot.
 	Starts uint64 `json:"starts,omitempty"`
 
 	State       NodeState `json:"state,omitempty"`
-	LeadersOnly bool      `json:"leaders_only,omitempty"` // draining: leads leave it, replicas stay
-	// Admitted is when a person last let it have the keys, unix milliseconds; 0
-	// again once a life is registered. See [AdmitNode].
+	LeadersOnly bool      `json:"leaders_only,omitempty"` // while draining: leaders move away, replicas stay
+	// Admitted is when a person last allowed the node to receive the keys, in Unix milliseconds.
+	// Registering a new incarnation resets it to 0. See [AdmitNode].
 	Admitted int64  `json:"admitted_ms,omitempty"`
-	Last     string `json:"last,omitempty"`    // the life it had when it was removed
+	Last     string `json:"last,omitempty"`    // the node's incarnation when it was removed
 	Removed  uint64 `json:"removed,omitempty"` // epoch of its removal
 }
 
-// PutNode registers a node or a new life of one. A new life makes the replicas
-// of the one before leaving, save the last voter of a group: see DESIGN.md.
-// What others decide of a node (state, admission) must not be set.
+// PutNode registers a node, or a new incarnation of a node. The in-memory replicas of the previous
+// incarnation become leaving, except the last voter of a group; see DESIGN.md. Node must not set the
+// fields that the cluster decides, such as State and Admitted.
 type PutNode struct {
 	Node NodeInfo `json:"node"`
-	// Replaces is the life that is registered now, "" for a node without, the
-	// last one for a node that was removed and joined anew. Two starts that
-	// both mean to replace the same life can't both succeed.
+	// Replaces is the node's [NodeInfo.LastLife], or "" if it never had an incarnation. Of two starts that
+	// replace the same incarnation, only one succeeds.
 	Replaces string `json:"replaces,omitempty"`
-	// Level is what the node said that its program knows, where it was asked.
+	// Level is the newest level that the node's program supports, if the node was asked.
 	Level uint32 `json:"level,omitempty"`
 }
 
@@ -66,15 +61,15 @@ func (v *View) Node(name string) (NodeInfo, bool) {
 	return NodeInfo{}, false
 }
 
-// nodeAt returns where name stands, or would stand, in Nodes.
+// nodeAt returns the index of name in Nodes, or its insertion index, and whether it was found.
 func (v *View) nodeAt(name string) (int, bool) {
 	return slices.BinarySearchFunc(v.Nodes, name, func(n NodeInfo, name string) int {
 		return strings.Compare(n.Name, name)
 	})
 }
 
-// Lives reports whether the log of r can still be there: it is that of its
-// node's present life, or on the disk of a node that takes part.
+// Lives reports whether the log of r can still exist: r's node has joined, and the log is durable or
+// belongs to the node's current incarnation.
 func (v *View) Lives(r *ReplicaInfo) bool {
 	at, there := v.nodeAt(r.Node)
 	return there && (r.Durable || v.Nodes[at].Life == r.Life) && v.Nodes[at].Joined()
@@ -118,7 +113,7 @@ func putNode(next *View, cmd *PutNode) Result {
 	return Result{}
 }
 
-// reborn returns n, a life of old's, with what is known of old only.
+// mergeRegistration returns the new registration n, completed with the fields that carry over from old.
 func (old *NodeInfo) reborn(n NodeInfo) NodeInfo {
 	n.State, n.LeadersOnly = old.State, old.LeadersOnly
 	if n.Key == (Digest{}) {
@@ -127,14 +122,14 @@ func (old *NodeInfo) reborn(n NodeInfo) NodeInfo {
 	n.Starts = old.Starts
 	switch {
 	case n.Life == old.Life:
-		n.Admitted = old.Admitted // of the life to come
+		n.Admitted = old.Admitted // the admission is meant for the next incarnation
 	case n.Starts > 0:
 		n.Starts++
 	}
 	return n
 }
 
-// Started returns how often the node's folder was started.
+// Started returns how often the node has started from its data folder.
 func (n *NodeInfo) Started() uint64 {
 	if n.Starts > 0 {
 		return n.Starts
@@ -142,9 +137,9 @@ func (n *NodeInfo) Started() uint64 {
 	return n.Boot
 }
 
-// CountOn raises the boot number of a node while it runs. The number is on the node's
-// disk first: a disk that is put back from a copy is then behind the directory, and is
-// told from an honest one although no start came in between.
+// CountOn raises the boot number of a running node. The node writes the number to its disk first.
+// A disk that is restored from a copy therefore has a lower number than the directory, even if the node
+// has not restarted since the copy was made.
 type CountOn struct {
 	Node string `json:"node"`
 	Life string `json:"life"`
@@ -170,7 +165,7 @@ func countOn(next *View, cmd *CountOn) Result {
 	return Result{}
 }
 
-// setNode puts n where its name belongs.
+// setNode inserts n into Nodes, or replaces the node with the same name.
 func (v *View) setNode(n NodeInfo) {
 	at, there := v.nodeAt(n.Name)
 	v.Nodes = slices.Clone(v.Nodes)
@@ -181,7 +176,7 @@ func (v *View) setNode(n NodeInfo) {
 	}
 }
 
-// knowsLife reports whether a node or a replica has that life.
+// knowsLife reports whether any node or replica refers to the incarnation.
 func (v *View) knowsLife(life string) bool {
 	if slices.ContainsFunc(v.Nodes, func(n NodeInfo) bool { return n.Life == life || n.Last == life }) {
 		return true
@@ -212,7 +207,7 @@ func (n *NodeInfo) fault() string {
 	return n.stateFault()
 }
 
-// claimFault returns what is wrong with n as what a node says of itself, or "".
+// registrationFault returns what is wrong with n as the argument of a [PutNode], or "".
 func (n *NodeInfo) claimFault() string {
 	fault := n.fault()
 	switch {
@@ -264,9 +259,8 @@ func validLife(life string) bool {
 
 const maxAddressBytes = 261 // a host name of 255, ":65535"
 
-// ValidAddress reports whether a is host:port: a name, an IPv4 address or an
-// IPv6 address in brackets, and a port that can be dialled. Spelt out, so that
-// every release judges alike.
+// ValidAddress reports whether a is host:port, with a name, an IPv4 address or a bracketed IPv6 address,
+// and a port from 1 to 65535. It does not use package net, so that every release gives the same answer.
 func ValidAddress(a string) bool {
 	at := strings.LastIndexByte(a, ':')
 	if at <= 0 || len(a) > maxAddressBytes {

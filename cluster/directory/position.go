@@ -8,49 +8,49 @@ import (
 	"cloakroom"
 )
 
-// Position is what a node tells of one replica of a shard.
+// Position is a node's report on the progress of one replica of a shard.
 type Position struct {
-	// Term and Index say how far its log has come on disk. A log that is behind them at a
-	// later start was put back from a copy.
+	// Term and Index are the position of the replica's log on disk. A log that is behind them at a
+	// later start was restored from a copy.
 	Term  uint64 `json:"term"`
 	Index uint64 `json:"index"` // of a committed entry
-	// Forgotten: none of its files holds what was removed up to this index.
+	// Forgotten is the index up to which removed data is gone from all of the replica's files.
 	Forgotten uint64 `json:"forgotten,omitempty"`
-	Subjects  int    `json:"subjects,omitempty"` // living
+	Subjects  int    `json:"subjects,omitempty"` // number of subjects that are not erased
 }
 
-// Holding is what the directory knows of one copy of a shard. One on disk is remembered
-// after its replica has left, until its node says that the files are gone.
+// Holding is the directory's record of one copy of a shard. The record of a copy on disk remains
+// after its replica has left, until its node reports that the files are deleted.
 type Holding struct {
 	Position
 	Node       string            `json:"node"`
 	Shard      cloakroom.ShardID `json:"shard"`
 	Generation uint32            `json:"generation"`
 	OnDisk     bool              `json:"on_disk,omitempty"`
-	// Orphan: its node was removed. A machine that joins under that name has another disk.
+	// Orphan means that the node was removed. A machine that joins under that name has another disk.
 	Orphan  bool  `json:"orphan,omitempty"`
-	At      int64 `json:"at_ms,omitempty"`      // when its node last told of it
-	Counted int64 `json:"counted_ms,omitempty"` // and of another count
+	At      int64 `json:"at_ms,omitempty"`      // time of the node's last report
+	Counted int64 `json:"counted_ms,omitempty"` // time of the last report that changed Subjects
 }
 
-// NotePositions keeps the positions of a node's replicas. It publishes no view and counts
-// in no epoch.
+// NotePositions records the positions of a node's replicas. It publishes no view and does not raise
+// the epoch.
 type NotePositions struct {
 	Node      string              `json:"node"`
 	Life      string              `json:"life"`
 	Positions map[string]Position `json:"positions"`       // by Raft server ID
-	Gone      []string            `json:"gone,omitempty"`  // replicas that have left, and their files too
+	Gone      []string            `json:"gone,omitempty"`  // replicas that have left and whose files are deleted
 	At        int64               `json:"at_ms,omitempty"` // by the node's clock
 }
 
-// NoteWiped is an operator's word that the disk of a removed node holds nothing any more.
-// It publishes no view and counts in no epoch.
+// NoteWiped records an operator's confirmation that the disk of a removed node was wiped.
+// It publishes no view and does not raise the epoch.
 type NoteWiped struct {
 	Node string `json:"node"`
 }
 
-// Holdings returns the copies of shards by Raft server ID. It may be called from anywhere;
-// nobody may change the map.
+// Holdings returns the copies of shards by Raft server ID. It is safe for concurrent use.
+// The caller must not modify the map.
 func (m *Machine) Holdings() map[string]Holding {
 	if all := m.holdings.Load(); all != nil {
 		return *all
@@ -58,7 +58,7 @@ func (m *Machine) Holdings() map[string]Holding {
 	return nil
 }
 
-// Keepers returns the nodes whose files may still hold what was erased, in order.
+// Keepers returns the sorted names of the nodes whose files may still hold the data that e erased.
 func (m *Machine) Keepers(e *Erasure) (nodes []string) {
 	for _, h := range m.Holdings() {
 		if h.OnDisk && h.Shard == e.Shard && (h.Generation < e.Generation || h.Generation == e.Generation && h.Forgotten < e.Index) {
@@ -69,7 +69,7 @@ func (m *Machine) Keepers(e *Erasure) (nodes []string) {
 	return slices.Compact(nodes)
 }
 
-// LastCount returns how many subjects a shard had when a node last told of it.
+// LastCount returns the most recently reported number of subjects in a shard.
 func (m *Machine) LastCount(shard cloakroom.ShardID) int {
 	var last Holding
 	for _, h := range m.Holdings() {
@@ -80,8 +80,8 @@ func (m *Machine) LastCount(shard cloakroom.ShardID) int {
 	return last.Subjects
 }
 
-// hold brings the holdings up to a view: each replica of a shard has one from the moment
-// it is listed, which is before it has a file.
+// syncHoldings updates the holdings to match v. Each replica of a shard gets a holding as soon as
+// a view lists it, which is before it has any file.
 func (m *Machine) hold(v *View) {
 	if v.Settings.Level == 0 {
 		return
@@ -109,7 +109,7 @@ func (m *Machine) hold(v *View) {
 	m.holdings.Store(&next)
 }
 
-// notePositions passes over replicas that are not the node's.
+// notePositions stores the reported positions. It ignores replicas of other nodes.
 func (m *Machine) notePositions(v *View, cmd *NotePositions) Result {
 	if node, there := v.Node(cmd.Node); !there || !node.Seated() || node.Life != cmd.Life {
 		return conflict("positions: they are not of the node's present life")
@@ -132,8 +132,8 @@ func (m *Machine) notePositions(v *View, cmd *NotePositions) Result {
 	return m.setHoldings(next)
 }
 
-// With returns p after its node has told more. Only the count can go down, and not by a
-// replica that is still reading its log.
+// With returns p updated by a newer report. Only Subjects can decrease. It is not taken from a report
+// with a lower index, because that replica is still replaying its log.
 func (p Position) With(told Position) Position {
 	if told.Index >= p.Index {
 		p.Subjects = max(told.Subjects, 0)

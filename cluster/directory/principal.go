@@ -34,17 +34,17 @@ const (
 	Rights      = actions.Rights
 )
 
-// Actions lists every action there is.
+// Actions returns all actions.
 func Actions() []Action { return actions.All() }
 
-// Form is how much of a value a grant shows at most.
+// Form limits how much of a value a grant shows.
 type Form string
 
-// The forms, from most to least.
+// The forms, from the most revealing to the least.
 const (
 	FormPlain  Form = "plain"
 	FormMasked Form = "masked"
-	// FormPresent, only whether there is a value, is reserved.
+	// FormPresent would show only whether a value exists. It is reserved.
 	FormPresent Form = "present"
 )
 
@@ -61,36 +61,35 @@ const (
 	MaxIssuerBytes = cloakroom.MaxIssuerBytes
 )
 
-// Principal is somebody who may call.
+// Principal is a caller: a service or a person.
 type Principal struct {
 	Name       string `json:"name"`
 	Credential Digest `json:"credential"` // HMAC of the bearer token, never the token
 	Grant      Grant  `json:"grant"`
-	// Request is the hash of the request that was approved; none of the first
-	// principals has one.
+	// Request is the hash of the approved request. It is zero for a principal created by PutPrincipal.
 	Request   Digest `json:"request,omitzero"`
-	Seconded  bool   `json:"seconded,omitempty"`  // two people approved it; noted from level 1 on
+	Seconded  bool   `json:"seconded,omitempty"`  // two people approved it; recorded from level 1 on
 	Suspended bool   `json:"suspended,omitempty"` // until it is resumed
-	Revoked   bool   `json:"revoked,omitempty"`   // for good
+	Revoked   bool   `json:"revoked,omitempty"`   // permanently
 
 	Old  []OldToken `json:"old,omitempty"` // oldest first
 	Wrap Wrap       `json:"wrap,omitzero"`
 }
 
-// Live reports whether the principal may call, its expiry apart.
+// Live reports whether the principal is neither revoked nor suspended. It does not check the expiry.
 func (p *Principal) Live() bool { return !p.Revoked && !p.Suspended }
 
 // Grant is what a principal may do.
 type Grant struct {
 	Actions    []Action                `json:"actions"`               // sorted
 	Fields     []cloakroom.FieldNumber `json:"fields,omitempty"`      // sorted
-	AllFields  bool                    `json:"all_fields,omitempty"`  // later ones too; for dev and custodians of the schema
-	Form       Form                    `json:"form"`                  // the most that is shown
+	AllFields  bool                    `json:"all_fields,omitempty"`  // includes future fields; for dev and schema managers
+	Form       Form                    `json:"form"`                  // the most revealing form allowed
 	Domains    []cloakroom.Domain      `json:"domains,omitempty"`     // sorted
-	AllDomains bool                    `json:"all_domains,omitempty"` // later ones too
-	Purposes   []string                `json:"purposes,omitempty"`    // sorted; none: no purpose need be named
-	Issuers    []string                `json:"issuers,omitempty"`     // sorted; whose subjects it may name by source
-	AllIssuers bool                    `json:"all_issuers,omitempty"` // later ones too
+	AllDomains bool                    `json:"all_domains,omitempty"` // includes future domains
+	Purposes   []string                `json:"purposes,omitempty"`    // sorted; empty: requests need not name a purpose
+	Issuers    []string                `json:"issuers,omitempty"`     // sorted; the issuers whose sources it may use
+	AllIssuers bool                    `json:"all_issuers,omitempty"` // includes future issuers
 	Budgets    []Budget                `json:"budgets,omitempty"`     // the shortest window first
 	Expires    int64                   `json:"expires,omitempty"`     // unix seconds; 0: never
 
@@ -133,7 +132,7 @@ func (p *Principal) fault(v *View) string {
 		return "malformed list of issuers"
 	}
 	for _, a := range g.Actions {
-		if !actions.Known(a) || actions.Level(a) > v.Settings.Level { // as an older node answers
+		if !actions.Known(a) || actions.Level(a) > v.Settings.Level { // the same answer as an older node gives
 			return "unknown action"
 		}
 	}

@@ -5,32 +5,30 @@ import (
 	"slices"
 )
 
-// AddReplica registers the identity of a replica that is to be made. It is durable
-// if its group keeps logs on disk and its node has a folder, whatever the command
-// says.
+// AddReplica registers the identity of a replica that is about to be created. The machine ignores
+// Replica.Durable: the replica is durable if its group's logs are on disk and its node has a folder.
 type AddReplica struct {
 	Group GroupID `json:"group"`
-	// Seen is the epoch of the view in which the replica was found missing. If
-	// the group changed since, the command is refused, so an identity that came
-	// and went can't come again by a command that was long on its way.
+	// Seen is the epoch of the view in which the proposer found the replica missing. The command is refused
+	// if the group has changed since, so a delayed command cannot bring back a dropped identity.
 	Seen    uint64      `json:"seen"`
 	Replica ReplicaInfo `json:"replica"` // preparing
 }
 
 // SetReplica moves a replica forward: preparing → voter → leaving, or
-// preparing → leaving. The last voter of a group stays.
+// preparing → leaving. The last voter of a group cannot leave.
 type SetReplica struct {
 	Group GroupID      `json:"group"`
 	ID    string       `json:"id"`
 	State ReplicaState `json:"state"`
-	// Seen is the epoch of the view in which it was found that the replica
-	// should leave: if the group changed since, the command is refused, so that
-	// two who each find one too many do not take two away. 0: whatever changed.
+	// Seen is the epoch of the view in which the proposer decided that the replica should leave. The command
+	// is refused if the group has changed since, so two proposers that see one surplus replica do not
+	// remove two. 0 skips the check.
 	Seen uint64 `json:"seen,omitempty"`
 }
 
-// DropReplica forgets a leaving replica. It comes after the group's leader saw
-// the removal committed in the group.
+// DropReplica deletes a leaving replica from the directory. It is proposed after the group's leader has
+// seen the removal committed in the group.
 type DropReplica struct {
 	Group GroupID `json:"group"`
 	ID    string  `json:"id"`
@@ -76,15 +74,14 @@ func addReplica(next *View, cmd *AddReplica) Result {
 	return Result{}
 }
 
-// RefoundGroup begins a shard anew, empty, in its next generation, after the
-// lives of all its voters are over: their logs were in memory, so what it held
-// is gone for certain. The first voter is named with it. Its log is in memory
-// until [KeepReplica] says otherwise: one that was never begun is then gone with
-// its node's life, and can be replaced.
+// RefoundGroup restarts a shard empty, in its next generation, with Replica as its first voter.
+// The incarnations of all old voters must have ended: their logs were in memory, so the data is
+// certainly gone. The new voter is not durable until a [KeepReplica], so if it never starts, it ends
+// with its node's incarnation and can be replaced.
 type RefoundGroup struct {
 	Group   GroupID     `json:"group"`
 	Seen    uint64      `json:"seen"`    // as in AddReplica
-	Replica ReplicaInfo `json:"replica"` // a voter, of its node's present life
+	Replica ReplicaInfo `json:"replica"` // a voter, in its node's current incarnation
 }
 
 func refoundGroup(next *View, cmd *RefoundGroup) Result {
@@ -120,8 +117,8 @@ func refoundGroup(next *View, cmd *RefoundGroup) Result {
 	return Result{}
 }
 
-// Lost reports whether the lives of all who vote in a group, or may still do,
-// are over.
+// Lost reports whether the logs of all voters and all leaving replicas of g are gone.
+// Leaving replicas count because they may still vote.
 func (v *View) Lost(g GroupID) bool {
 	group, there := v.Group(g)
 	return there && !slices.ContainsFunc(group.Replicas, func(r ReplicaInfo) bool {
@@ -172,7 +169,7 @@ func dropReplica(next *View, cmd *DropReplica) Result {
 	return Result{}
 }
 
-// member returns group g and where the replica called id stands in it.
+// findReplica returns group g and the index of the replica with that ID in it.
 func (v *View) member(g GroupID, id string) (group GroupInfo, at int, there bool) {
 	p, there := v.byReplica[id]
 	if !there || p.group != g {
@@ -182,7 +179,7 @@ func (v *View) member(g GroupID, id string) (group GroupInfo, at int, there bool
 	return group, p.at, true
 }
 
-// retireAll makes the replicas of lives that are over leaving, in every group.
+// retireAll calls retire for every group, and stores the changes.
 func (v *View) retireAll() {
 	for g := range v.Groups() {
 		group, _ := v.Group(g)
@@ -193,8 +190,8 @@ func (v *View) retireAll() {
 	}
 }
 
-// retire makes those of replicas leaving whose life is over, except the last
-// voter, and reports whether there was one. It writes into replicas.
+// retire marks each replica whose log is gone as leaving, except the last voter. It modifies replicas
+// in place, and reports whether it changed any.
 func (v *View) retire(replicas []ReplicaInfo) bool {
 	changed, left := false, voters(replicas)
 	for i := range replicas {

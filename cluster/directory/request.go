@@ -17,22 +17,22 @@ const (
 	MaxRequestSeconds = 30 * 24 * 3600
 )
 
-// Request is a principal that somebody asked for. It is in force once it was
-// approved, by its [View.RequestHash]: what was seen is what is approved.
+// Request is a request to create a principal. The approval names the [View.RequestHash], so the
+// approver approves exactly the request that they saw.
 type Request struct {
 	Name       string `json:"name"`
 	Grant      Grant  `json:"grant"`
-	Token      Digest `json:"token"`      // SHA-256 of its token, which people compare
-	Credential Digest `json:"credential"` // HMAC of that, as a principal has it
-	By         string `json:"by"`         // the principal that asked
+	Token      Digest `json:"token"`      // SHA-256 of the bearer token, which people compare
+	Credential Digest `json:"credential"` // HMAC of Token; becomes Principal.Credential
+	By         string `json:"by"`         // the requester
 	At         int64  `json:"at"`         // unix seconds, by the clock of the node that was asked
-	Expires    int64  `json:"expires"`    // unix seconds: the first at which it can't be approved any more
+	Expires    int64  `json:"expires"`    // unix seconds; from then on it cannot be approved
 	// WrapSec makes the token a single-use code, which lasts this long after the approval.
 	WrapSec int64 `json:"wrap_sec,omitempty"`
 }
 
-// ApprovePrincipal puts a request into force. It must be approved by somebody
-// else than who asked if [View.NeedsSecond] says so.
+// ApprovePrincipal approves a request and creates the principal. If [View.NeedsSecond] is true for the
+// grant, the approver must not be the requester.
 type ApprovePrincipal struct {
 	Name string `json:"name"`
 	Hash Digest `json:"hash"` // of the request
@@ -40,15 +40,15 @@ type ApprovePrincipal struct {
 	At   int64  `json:"at"`   // unix seconds
 }
 
-// SuspendPrincipal shuts a principal out until it is resumed.
+// SuspendPrincipal suspends a principal, or resumes it if Suspended is false.
 type SuspendPrincipal struct {
 	Name      string `json:"name"`
-	By        string `json:"by,omitempty"` // the principal that asked; none: the cluster itself
+	By        string `json:"by,omitempty"` // the requester; empty: the cluster itself
 	Suspended bool   `json:"suspended"`
 }
 
-// NeedsSecond reports whether a principal with grant g must be approved by
-// somebody else than who asked for it. In a cluster of a single person none is.
+// NeedsSecond reports whether a principal with grant g must be approved by someone other than its
+// requester. It is always false with [Settings.SinglePerson].
 func (v *View) NeedsSecond(g *Grant) bool {
 	return !v.Settings.SinglePerson && (actions.Any(g.Actions, actions.NeedsSecond) || v.Settings.Strict && g.Alters())
 }
@@ -68,8 +68,7 @@ func (g *Grant) Parted() string {
 	return fmt.Sprintf("%s and %s are never one principal's", held[0], held[1])
 }
 
-// RequestHash returns what an approval of r names: the hash of all it says, in
-// this cluster.
+// RequestHash returns the hash that an approval of r must name. It covers all of r and the cluster ID.
 func (v *View) RequestHash(r *Request) Digest {
 	text, err := json.Marshal(r)
 	if err != nil {
@@ -82,8 +81,7 @@ func (v *View) RequestHash(r *Request) Digest {
 	return Digest(hash.Sum(nil))
 }
 
-// RequestNamed returns the request that waits for a principal of that name, or
-// nil.
+// RequestNamed returns the pending request for a principal of that name, or nil.
 func (v *View) RequestNamed(name string) *Request {
 	if i, ok := v.requestAt(name); ok {
 		return v.Requests[i]
@@ -91,24 +89,22 @@ func (v *View) RequestNamed(name string) *Request {
 	return nil
 }
 
-// requestAt returns where name stands, or would stand, in Requests.
+// requestAt returns the index of name in Requests, or its insertion index, and whether it was found.
 func (v *View) requestAt(name string) (int, bool) {
 	i := sort.Search(len(v.Requests), func(i int) bool { return v.Requests[i].Name >= name })
 	return i, i < len(v.Requests) && v.Requests[i].Name == name
 }
 
-// Accessor reports whether name may ask for principals at that moment, in unix
-// seconds.
+// Accessor reports whether the named principal may request principals at the given time, in Unix seconds.
 func (v *View) Accessor(name string, at int64) bool { return v.holds(name, Access, at) }
 
-// Approver reports whether name may approve what others ask for at that
-// moment, in unix seconds. Where only one is left with the action access, the
-// others' tokens lost or stolen, one with the action custody stands in, unless the
-// cluster has [Settings.DualControl].
+// Approver reports whether the named principal may approve requests at the given time, in Unix seconds.
+// That takes the action access. If fewer than two principals have it, for example after a theft, the
+// action custody is enough, unless the cluster has [Settings.DualControl].
 func (v *View) Approver(name string, at int64) bool {
 	short := v.Officers(at) < 2 && !v.Settings.DualControl
 	if v.Settings.Level == 0 {
-		short = v.accessors("") < 2 // as older nodes decide: grants that end one day do not count
+		short = v.accessors("") < 2 // as on older nodes: grants with an expiry do not count
 	}
 	return v.holds(name, Access, at) || v.holds(name, Custody, at) && short
 }
@@ -123,15 +119,15 @@ func (v *View) Officers(at int64) (n int) {
 	return n
 }
 
-// holds reports whether name is a live principal that has an action.
+// hasAction reports whether the named principal is live and unexpired, and has the action a.
 func (v *View) holds(name string, a Action, at int64) bool {
 	return v.mayCall(name, at) && v.PrincipalNamed(name).Grant.has(a)
 }
 
 func denied(detail string) Result { return Result{Code: Denied, Detail: detail} }
 
-// requestPrincipal lets a request wait. It takes the place of none but its own
-// twin and those that are over.
+// requestPrincipal stores a request until it is approved, and drops expired requests.
+// It never replaces a pending request.
 func requestPrincipal(next *View, ask *Request) Result {
 	r := *ask
 	r.Grant = r.Grant.Normal()
@@ -161,7 +157,7 @@ func requestPrincipal(next *View, ask *Request) Result {
 	return Result{}
 }
 
-// same reports whether two requests differ only in their times. A caller that
+// sameRequest reports whether two requests differ only in their times. A caller that
 // repeats its request therefore gets the one that is already waiting.
 func (v *View) same(waiting *Request, r Request) bool {
 	r.At, r.Expires = waiting.At, waiting.Expires
@@ -194,7 +190,7 @@ func (r *Request) fault(v *View) string {
 
 func approvePrincipal(next *View, cmd *ApprovePrincipal) Result {
 	if p := next.PrincipalNamed(cmd.Name); p != nil && p.Live() && p.Request == cmd.Hash && cmd.Hash != (Digest{}) {
-		return already() // whoever says it again
+		return already() // a repeat succeeds for any caller
 	}
 	at, there := next.requestAt(cmd.Name)
 	if !there || next.Requests[at].Expires <= cmd.At {
@@ -243,7 +239,7 @@ func suspendPrincipal(next *View, cmd *SuspendPrincipal) Result {
 	return Result{}
 }
 
-// revokePrincipal ends a principal, or takes back the request for one.
+// revokePrincipal revokes a principal, or withdraws the pending request for one.
 func revokePrincipal(next *View, cmd *RevokePrincipal) Result {
 	if cmd.By != "" && !next.liveAccessor(cmd.By) {
 		return denied("this takes a principal with the action access")
@@ -274,20 +270,19 @@ func (v *View) replacePrincipal(at int, p *Principal) {
 	v.indexPrincipals()
 }
 
-// liveAccessor is [View.Accessor] whatever the time is.
+// liveAccessor is like [View.Accessor], but ignores the grant's expiry.
 func (v *View) liveAccessor(name string) bool {
 	p := v.PrincipalNamed(name)
 	return p != nil && p.Live() && p.Grant.has(Access)
 }
 
-// lastAccess reports whether without p nobody would be left who may hand out
-// rights.
+// isLastAccessor reports whether p has the action access, and no other live principal has it without
+// an expiry.
 func (v *View) lastAccess(p *Principal) bool {
 	return p.Grant.has(Access) && v.accessors(p.Name) == 0
 }
 
-// accessors counts those who may hand out rights for good, but for one. What is
-// over one day doesn't count.
+// accessors counts the live principals, other than except, that have the action access and no expiry.
 func (v *View) accessors(except string) int {
 	n := 0
 	for _, p := range v.Principals {

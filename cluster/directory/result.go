@@ -7,7 +7,7 @@ import (
 	"cloakroom"
 )
 
-// Code says what became of a command.
+// Code is the outcome of a command.
 type Code uint8
 
 // The codes.
@@ -16,15 +16,15 @@ const (
 	Malformed Code = 1 // the command can't be read
 	Invalid   Code = 2 // it breaks a rule; Detail says which
 	Conflict  Code = 3 // the state is not the expected one, or a name, credential or identity is taken
-	NotFound  Code = 4 // what it names is not there
-	Exhausted Code = 5 // no number or no place is left
-	Already   Code = 6 // what it asks for is so: a repeat, or somebody else was first
+	NotFound  Code = 4 // the command names something that does not exist
+	Exhausted Code = 5 // a limit is reached
+	Already   Code = 6 // the requested state already holds, as after a repeat
 	Denied    Code = 7 // the caller lacks the right
 	Used      Code = 8 // the join token was used before
 	Expired   Code = 9 // the join token has expired
 )
 
-// Result is what a command came to. Nothing changed unless Code is [Done].
+// Result is the answer to a command. Nothing changed unless Code is [Done].
 type Result struct {
 	Code          Code
 	Epoch         uint64 // of the view after the command
@@ -55,8 +55,8 @@ func (r *Result) Err() error {
 	return fmt.Errorf("change directory: %w", cloakroom.Because(kind, r.Detail))
 }
 
-// ResultFormat is the number of the encoding of a result, which travels to
-// whoever asked another node to carry out the command. Big-endian:
+// ResultFormat is the number of the encoding of a result, which the leader returns to the node that
+// forwarded the command. Numbers are big-endian:
 //
 //	offset  bytes  what
 //	0       1      format, 1
@@ -68,17 +68,17 @@ func (r *Result) Err() error {
 //	20      …      detail, to the end
 const ResultFormat = 1
 
-// resultHeader is where the detail starts.
+// resultHeader is the size of the fixed part of an encoded result.
 const resultHeader = 20
 
 // MaxResultBytes bounds an encoded result.
 const MaxResultBytes = resultHeader + maxDetail
 
-// maxDetail bounds what an operator reads; a schema with a fault in every field
-// of a hostile list would say more than anybody wants.
+// maxDetail bounds Result.Detail. Without it, a hostile schema with a fault in every field would
+// produce a huge message.
 const maxDetail = 16 << 10
 
-// Append appends the encoding of r to dst. A longer detail is cut off.
+// Append appends the encoding of r to dst. It truncates the detail to fit [MaxResultBytes].
 func (r *Result) Append(dst []byte) []byte {
 	dst = append(dst, ResultFormat, byte(r.Code))
 	dst = binary.BigEndian.AppendUint64(dst, r.Epoch)

@@ -17,12 +17,12 @@ const (
 	Collection RetentionFrom = "collection"
 )
 
-// Notice is the time between a stricter retention and the first value that it hides.
+// Notice is the delay before a stricter retention applies to values that are already stored.
 const Notice = 24 * time.Hour
 
 // Cut is a retention rule that applies to stored values for a period. A record's own
-// expiry is sealed, so a shorter retention cannot change it. Past cuts are kept, because
-// what they hid must stay hidden. Times are Unix seconds.
+// expiry is encrypted with it, so a shorter retention cannot change it. Past cuts are kept, because
+// the values that they hid must stay hidden. Times are Unix seconds.
 type Cut struct {
 	Keep       uint32 `json:"keep"` // seconds
 	Collection bool   `json:"collection,omitempty"`
@@ -46,7 +46,7 @@ func (f *Field) End(expiry, collected, written uint32) uint32 {
 	return expiry
 }
 
-// Pending returns when the field's rule will reach stored values, or 0 if no rule waits.
+// Pending returns when the field's latest cut will start to apply, or 0 if no cut is pending.
 func (f *Field) Pending(now uint32) uint32 {
 	if n := len(f.Cuts); n > 0 && f.Cuts[n-1].From > now {
 		return f.Cuts[n-1].From
@@ -54,7 +54,7 @@ func (f *Field) Pending(now uint32) uint32 {
 	return 0
 }
 
-// WithoutPending returns f as if the rule that waits had never been set.
+// WithoutPending returns f as if its pending cut had never been set.
 func WithoutPending(f Field, now uint32) Field {
 	if from := f.Pending(now); from != 0 {
 		f.Cuts = slices.Clone(f.Cuts[:len(f.Cuts)-1])
@@ -91,7 +91,7 @@ func (v *View) SchemaAfter(cmd *SetSchema) *Schema {
 	return schema
 }
 
-// carryRetention fills in the retention of the schema that follows v's.
+// carryRetention fills in the retention rules and cuts of next, the schema that replaces v's.
 func (v *View) carryRetention(next *Schema, cmd *SetSchema) {
 	late := max(cmd.At, cmd.Clock)
 	for i := range next.Fields {
@@ -112,7 +112,7 @@ func (v *View) carryRetention(next *Schema, cmd *SetSchema) {
 			continue
 		}
 		f.Undated = cmp.Or(f.Undated, late)
-		// Without access.strict one person could destroy all values this way.
+		// Existing values are cut only with access.strict. Without it, one person could destroy them all.
 		rule := f.rule()
 		if v.Settings.Strict && (len(old.Cuts) > 0 || !old.rule().within(rule)) {
 			rule.From = plus(late, uint32(Notice/time.Second))
@@ -121,9 +121,9 @@ func (v *View) carryRetention(next *Schema, cmd *SetSchema) {
 	}
 }
 
-// recut returns the cuts after the rule has changed at that time. A cut that has not
+// updateCuts returns a field's cuts after its rule has changed at the time at. A cut that has not
 // begun is dropped, so the list grows by at most one a day. A rule without From does not
-// reach stored values.
+// apply to stored values.
 func recut(old []Cut, rule Cut, at uint32) (cuts []Cut) {
 	for _, cut := range old {
 		switch {

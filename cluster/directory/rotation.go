@@ -13,12 +13,12 @@ const (
 	MaxOldTokens = 8
 	// MaxOverlapSeconds bounds how long an old token works beside the new one.
 	MaxOverlapSeconds = 30 * 24 * 3600
-	// lastAccessSeconds is the least overlap for the only principal with the action
-	// access. It is the time to correct a wrong hash, which nobody else could.
+	// lastAccessSeconds is the minimum overlap for the only principal with the action access.
+	// It leaves time to correct a mistyped token hash, which no other principal could do.
 	lastAccessSeconds = 3600
 )
 
-// OldToken is a token that a newer one has replaced.
+// OldToken is a bearer token that a newer one has replaced.
 type OldToken struct {
 	Credential Digest `json:"credential"`
 	// Ends is the first unix second in which the token is refused. 0 means that it has
@@ -26,7 +26,7 @@ type OldToken struct {
 	Ends int64 `json:"ends,omitempty"`
 }
 
-// RotateToken gives a principal a new token. It needs a second person if the
+// RotateToken gives a principal a new bearer token. It needs a second person if the
 // principal's grant does. It needs level 1.
 type RotateToken struct {
 	Name       string `json:"name"`
@@ -49,7 +49,7 @@ func (r *RotateToken) Content() Digest {
 }
 
 // TokenTakesTwo reports whether a new token for p needs a second person: the grant
-// took one, or would take one now.
+// needed one when it was made, or would need one now.
 func (v *View) TokenTakesTwo(p *Principal) bool { return p.Seconded || v.TakesTwo(p) }
 
 // CheckRotation returns the result that cmd would have once it is approved.
@@ -91,7 +91,7 @@ func rotateToken(next *View, cmd *RotateToken) Result {
 	var ends int64
 	if cmd.OverlapSec > 0 {
 		ends = cmd.At + cmd.OverlapSec
-	} else { // the old token may be a thief's, whose approvals would count again after a resume
+	} else { // the old token may be stolen, and the thief's approvals would count again after a resume
 		next.dropApprovals(func(a *Approval) bool { return a.By == p.Name || a.ApprovedBy == p.Name })
 	}
 	replaced := OldToken{p.Credential, ends}
@@ -143,7 +143,7 @@ func (v *View) credentialTaken(c Digest) bool {
 	return v.byCredential[c] != nil || slices.ContainsFunc(v.Requests, func(r *Request) bool { return r.Credential == c })
 }
 
-// updatePrincipal puts p in the place of the principal with its name.
+// updatePrincipal replaces the principal that has p's name with p.
 func (v *View) updatePrincipal(p *Principal) {
 	at, _ := v.principalAt(p.Name)
 	v.replacePrincipal(at, p)

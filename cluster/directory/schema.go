@@ -22,27 +22,27 @@ const (
 	Sealed FieldType = "sealed" // bytes the client encrypted; opaque here
 )
 
-// defaultMaxBytes is the length limit of a field that declares none, and at
-// the same time the list of types there are.
+// defaultMaxBytes gives the length limit of a field that declares none. Its keys are also the list of
+// valid types.
 var defaultMaxBytes = map[FieldType]int{
 	Text: 1024, Email: 320, Phone: 16, Date: 10, JSON: 16 << 10, Sealed: 16 << 10,
 }
 
 // Field declares one kind of PII.
 type Field struct {
-	// Number is the field's identity for good. In a [SetSchema] 0 means: the
-	// live field of this name, or a new one.
+	// Number identifies the field permanently. In a [SetSchema], 0 means the live field of this name,
+	// or a new field if there is none.
 	Number       cloakroom.FieldNumber `json:"number"`
 	Name         string                `json:"name"`                    // unique among live fields
 	Type         FieldType             `json:"type"`                    // never changes
 	Purposes     []string              `json:"purposes,omitempty"`      // sorted; none: any purpose
 	MaxRetention time.Duration         `json:"max_retention,omitempty"` // nanoseconds in JSON; 0: no bound
-	MaxBytes     int                   `json:"max_bytes,omitempty"`     // of one value; never less than before. In a SetSchema 0 keeps it; new: the type's default
-	Retired      bool                  `json:"retired,omitempty"`       // takes no values any more, is still erased
+	MaxBytes     int                   `json:"max_bytes,omitempty"`     // of one value; never shrinks. 0 in a SetSchema: the old limit, or the type's default
+	Retired      bool                  `json:"retired,omitempty"`       // accepts no new values; erasures still cover it
 	Lines        bool                  `json:"lines,omitempty"`         // a text may hold line breaks; level 1
 
-	// Level 1. In a SetSchema an empty RetentionFrom keeps it, and a new field gets Collection.
-	// The directory keeps the other two itself.
+	// Level 1. In a SetSchema an empty RetentionFrom keeps the old one, and a new field gets Collection.
+	// The directory maintains Cuts and Undated itself.
 	RetentionFrom RetentionFrom `json:"retention_from,omitempty"` // empty: LastWrite
 	Cuts          []Cut         `json:"cuts,omitempty"`
 	Undated       uint32        `json:"undated,omitempty"` // the date assumed for values that have none
@@ -52,8 +52,8 @@ type Field struct {
 	Unique    bool       `json:"unique,omitempty"`    // no write gives a value to a second person
 	Unchecked bool       `json:"unchecked,omitempty"` // older values of a unique field may still have duplicates
 
-	// RestoreUntil is when a retired field can no longer be restored, in Unix seconds; 0: it
-	// cannot be. The directory keeps it itself. Level 2.
+	// RestoreUntil is the deadline for restoring a retired field, in Unix seconds; 0 means that it cannot
+	// be restored. The directory maintains it itself. Level 2.
 	RestoreUntil uint32 `json:"restore_until,omitempty"`
 }
 
@@ -103,8 +103,8 @@ func (s *Schema) Number(n cloakroom.FieldNumber) *Field {
 	return &s.Fields[i]
 }
 
-// Why a change of one field is refused because of values that may be stored:
-// each says how to get there all the same.
+// The reasons for refusing a change of a field whose values may be stored. Each tells the operator
+// how to migrate instead.
 const (
 	reasonType = "changes its type, and stored values have the old one: " +
 		"declare a new field, move the values there, then retire this one"
@@ -117,20 +117,18 @@ const (
 	reasonTwice = "is listed twice; to give its name to a new field, rename or retire it in a change before"
 )
 
-// Faults returns what is wrong with fields as the live ones that come after s:
-// all of it, one for each field at most, named by its position. What
-// [SetSchema] refuses by another cause than the epoch is exactly what has
-// faults here or in [Schema.LateRestores]. A change that would leave stored values behind, unreadable or
-// impossible to write back, is among them and says how to migrate.
+// Faults checks fields as the next list of live fields after s. It returns at most one fault for each
+// field, identified by its position. Together with [Schema.LateRestores], it reports every fault for
+// which a [SetSchema] is invalid. That includes a change that would make stored values unreadable or
+// impossible to write back; such a fault says how to migrate.
 func (s *Schema) Faults(fields []Field) cloakroom.Faults {
 	_, faults := s.evolve(fields)
 	return faults
 }
 
-// evolve returns the schema that declares fields as its live ones. Fields of the
-// old schema that are not named, or named as retired, are retired and stay; new
-// ones get numbers above all numbers ever used, in the order they come in. All
-// faults are reported together.
+// evolve returns the schema after s whose live fields are fields, or all faults. Old fields that are
+// not listed, or are listed as retired, stay in the schema as retired. New fields are numbered in
+// order, above every number ever used.
 func (s *Schema) evolve(fields []Field) (*Schema, cloakroom.Faults) {
 	next := make([]Field, len(s.Fields), len(s.Fields)+len(fields))
 	for i, f := range s.Fields {
@@ -181,9 +179,8 @@ func (f *Field) name() string {
 	return f.Name
 }
 
-// declare checks one field against the schema it changes and fills in number
-// and defaults. It returns what the field was, and a field with number 0 for a
-// new one.
+// declare checks one field against s, and fills in its number and defaults. It also returns the field's
+// previous definition. For a new field, old is nil and the number stays 0.
 func (s *Schema) declare(f Field) (declared Field, old *Field, reason string) {
 	if f.Number != 0 {
 		old = s.Number(f.Number)
@@ -215,9 +212,9 @@ func (s *Schema) declare(f Field) (declared Field, old *Field, reason string) {
 	return f, old, old.strands(&f)
 }
 
-// strands returns why f can't come after old, which has its number: values may
-// be stored that would fit it no more. A field that retires strands nothing:
-// its values stay in the report, and expire or are erased as before.
+// incompatibility returns why f cannot replace old, its previous definition, or "". A change is
+// incompatible if stored values might no longer fit. Retiring a field is compatible: its values stay
+// in a person's report, and expire or are erased as before.
 func (old *Field) strands(f *Field) string {
 	shared := func(purpose string) bool { return slices.Contains(old.Purposes, purpose) }
 	switch {
@@ -269,7 +266,7 @@ func (f *Field) fault() string {
 	return ""
 }
 
-// tooMuch reports what all fields together have too much of.
+// limitFaults returns a fault for each limit that the fields exceed together: purposes and field count.
 func tooMuch(fields []Field) (faults cloakroom.Faults) {
 	purposes := make(map[string]bool)
 	for i := range fields {

@@ -7,8 +7,8 @@ import (
 	"cloakroom"
 )
 
-// RestoreWindow is how long a retired field can become live again. Its values need no
-// work for that: they expire and are erased as if the field had never been retired.
+// RestoreWindow is how long a retired field can become live again. A restore need not touch the values,
+// because they expire and are erased as if the field had never been retired.
 const RestoreWindow = 7 * 24 * time.Hour
 
 // Restorable reports whether a change at that time, in Unix seconds, can restore f.
@@ -24,7 +24,7 @@ func (s *Schema) LateRestores(cmd *SetSchema) (faults cloakroom.Faults) {
 	return faults
 }
 
-// carryRestore notes until when each retired field can be restored, in the schema that follows v's.
+// carryRestore sets RestoreUntil for each field of next, the schema that replaces v's.
 func (v *View) carryRestore(next *Schema, cmd *SetSchema) {
 	for i := range next.Fields {
 		f := &next.Fields[i]

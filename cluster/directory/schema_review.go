@@ -12,8 +12,8 @@ import (
 // KindSchema is the kind of the approval of a schema change.
 const KindSchema = "schema"
 
-// Review lists, one a line, the parts of a change that need a second person. content
-// names the whole change in its approval. A change with faults has no such parts.
+// Review returns one line for each part of a change that needs a second person's approval, and the hash
+// of the whole change for that approval. It returns no lines for a change with faults.
 func (v *View) Review(change *SetSchema) (lines []string, content Digest) {
 	after, faults := v.Schema.evolve(change.Fields)
 	if len(faults) > 0 || change.ExpectedEpoch != v.Schema.Epoch || !v.Settings.Strict || v.Settings.SinglePerson {

@@ -19,11 +19,11 @@ import (
 //	0       1      format, 1
 //	1       4      n, bytes of the JSON object, big-endian
 //	5       n      one JSON object: index, hash of the applied prefix, view, audit heads, holdings, spending
-//	5+n     4      rows of the ledger of erasures, big-endian
-//	9+n     38 …   the rows, in the order they came; see row
+//	5+n     4      number of rows in the ledger of erasures, big-endian
+//	9+n     38 …   the rows, in insertion order; see row
 //
-// From level 1 on it is format 2, whose rows have 48 bytes. From level 2 on it is format 3 if
-// budgets know people. These then follow the JSON object instead of standing in it; see appendNames.
+// From level 1 on, snapshots have format 2, whose rows have 48 bytes. From level 2 on, they have format 3
+// if any budget stores person hashes. The hashes then follow the JSON object; see appendHashes.
 const (
 	SnapshotFormat = 1
 	snapshotMarked = 2
@@ -42,7 +42,7 @@ func rowWidth(format byte) int {
 // more, and a snapshot that was written must be readable.
 const MaxSnapshotBytes = 64 << 20
 
-// Image is the directory at one index, ready to be written.
+// Image is a snapshot of the directory at one log index.
 type Image struct {
 	Index uint64 `json:"index"`
 	Hash  Digest `json:"hash"`
@@ -100,11 +100,11 @@ func (i *Image) appendHead(dst []byte) ([]byte, error) {
 	return append(binary.BigEndian.AppendUint32(dst, uint32(len(body))), body...), nil
 }
 
-// Release does nothing: an image holds nothing that must be given back.
+// Release does nothing, because an image holds no resources.
 func (i *Image) Release() {}
 
-// Restore replaces the state by what [Image.WriteTo] wrote. On an error the
-// state is as it was.
+// Restore replaces the state with a snapshot that [Image.WriteTo] wrote. After an error the state is
+// unchanged.
 func (m *Machine) Restore(r io.Reader) error {
 	in := bufio.NewReader(r)
 	image, err := readHead(in)
@@ -130,7 +130,7 @@ func (m *Machine) Restore(r io.Reader) error {
 	return nil
 }
 
-// readHead reads format and JSON object of a snapshot and checks the view.
+// readHead reads the format and the JSON object of a snapshot, and validates them.
 func readHead(r io.Reader) (*Image, error) {
 	var head [5]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
@@ -143,7 +143,7 @@ func readHead(r io.Reader) (*Image, error) {
 	case size > MaxSnapshotBytes && head[0] == SnapshotFormat:
 		return nil, cloakroom.ErrTooLarge
 	}
-	// Read as it comes: a length that lies costs no memory.
+	// Grow the buffer while reading, so that a false length allocates no memory.
 	body, err := io.ReadAll(io.LimitReader(r, int64(size)))
 	if err != nil || len(body) != int(size) {
 		return nil, fmt.Errorf("cut short: %w", cloakroom.ErrMalformed)
@@ -169,8 +169,7 @@ func readHead(r io.Reader) (*Image, error) {
 	return image, nil
 }
 
-// residentsFault returns what is wrong with the nodes and groups of a decoded
-// view, or "".
+// membershipFault returns what is wrong with the nodes, join tokens and groups of a decoded view, or "".
 func (v *View) residentsFault() string {
 	if v.Epoch == 0 {
 		if len(v.Nodes)+len(v.Directory.Replicas)+len(v.Shards)+len(v.JoinTokens) > 0 {
@@ -187,8 +186,7 @@ func (v *View) residentsFault() string {
 	return v.groupsFault()
 }
 
-// fault returns what is wrong with a decoded view, or "". It looks at what
-// look-ups rely on.
+// fault returns what is wrong with a decoded view, or "". It checks the invariants that look-ups rely on.
 func (v *View) fault() string {
 	if v == nil || v.Schema == nil || v.SlotTable == nil {
 		return "incomplete"

@@ -13,8 +13,8 @@ const (
 	KindConfirm = "confirm"
 )
 
-// PrincipalContent names a principal in an approval. The name is enough, because
-// it is never used again.
+// PrincipalContent returns the hash that identifies a principal in an approval. Hashing the name is
+// enough, because names are never reused.
 func PrincipalContent(name string) Digest { return sha256.Sum256([]byte(name)) }
 
 // ConfirmPrincipal adds a second person's approval to a principal that one person
@@ -23,8 +23,8 @@ type ConfirmPrincipal struct {
 	Name string `json:"name"`
 }
 
-// Alters reports whether g is meant to change or remove people who are already
-// stored. A deposit by source finds them, in every domain.
+// Alters reports whether g can change or remove people who are already stored. A deposit by source
+// counts, because it finds existing people in every domain.
 func (g *Grant) Alters() bool {
 	return g.has(Update) || g.has(Erase) || g.has(Deposit) && (g.AllIssuers || len(g.Issuers) > 0)
 }
@@ -35,13 +35,14 @@ func (v *View) MadeAlone(p *Principal) bool {
 	return !v.Settings.SinglePerson && p.Request != (Digest{}) && !p.Seconded && !actions.Any(p.Grant.Actions, actions.NeedsSecond)
 }
 
-// TakesTwo reports whether giving the rights of p to somebody again takes two people.
+// TakesTwo reports whether granting the rights of p again, as a resume or a new token does, needs a
+// second person.
 func (v *View) TakesTwo(p *Principal) bool {
 	return v.NeedsSecond(&p.Grant) || v.Settings.Strict && !v.Settings.SinglePerson && p.Grant.has(Deposit) && !v.MadeAlone(p)
 }
 
-// CoversPerson reports whether g has every live field. With [Settings.Strict],
-// erasing a person takes that.
+// CoversPerson reports whether g includes every live field. With [Settings.Strict], only such a grant
+// may erase a whole person.
 func (v *View) CoversPerson(g *Grant) bool {
 	return g.AllFields || !slices.ContainsFunc(v.Schema.Fields, func(f Field) bool {
 		return !f.Retired && !slices.Contains(g.Fields, f.Number)

@@ -10,8 +10,8 @@ import (
 const (
 	// MaxJoinTokens bounds the join tokens that are remembered.
 	MaxJoinTokens = 256
-	// tokenMemory is how long after its end a join token is remembered, used or
-	// not, so that whoever shows it is told what became of it; milliseconds.
+	// joinTokenRetention is how long a join token is kept after it expires, in milliseconds. During that time
+	// a node that presents it is told "used" or "expired" instead of "unknown".
 	tokenMemory = 7 * 24 * 3600 * 1000
 )
 
@@ -23,20 +23,18 @@ type JoinToken struct {
 	UsedBy  string `json:"used_by,omitempty"` // the node that it registered
 }
 
-// PutJoinToken makes a join token valid. Those that ended long ago are
-// forgotten.
+// PutJoinToken adds a join token, and drops those that expired more than a week ago.
 type PutJoinToken struct {
 	Token JoinToken `json:"token"`
 	At    int64     `json:"at_ms"` // the proposer's clock, unix milliseconds
 }
 
-// UseJoinToken registers a node by a join token and uses the token up, in one
-// step. The node is pending; a cluster of one person takes it as a member. A
-// name is free if no node has it or had it, or one that is pending or removed.
+// UseJoinToken registers a node and marks its join token as used, in one step. The node becomes pending,
+// or a member with [Settings.SinglePerson]. Its name must be new, or that of a pending or removed node.
 type UseJoinToken struct {
 	Hash Digest   `json:"hash"`
 	At   int64    `json:"at_ms"` // the proposer's clock, unix milliseconds
-	Node NodeInfo `json:"node"`  // name, address, zone, API and key; no life yet
+	Node NodeInfo `json:"node"`  // name, address, zone, API and key; no incarnation yet
 }
 
 // JoinToken returns the join token with that hash.
@@ -88,7 +86,7 @@ func useJoinToken(next *View, cmd *UseJoinToken) Result {
 	}
 	switch holder, taken := next.NodeWithKey(n.Key); {
 	case token.UsedBy == n.Name && old.Key == n.Key && old.State != Removed:
-		return already() // the answer was lost on the way
+		return already() // a retry after a lost reply
 	case token.UsedBy != "":
 		return Result{Code: Used, Detail: "the join token was used for " + token.UsedBy + " before"}
 	case token.Expires <= cmd.At:
@@ -112,8 +110,7 @@ func useJoinToken(next *View, cmd *UseJoinToken) Result {
 	return Result{}
 }
 
-// applicantFault returns what is wrong with n as what a node says that has
-// only a join token, or "".
+// joinFault returns what is wrong with n as the argument of a [UseJoinToken], or "".
 func (n *NodeInfo) applicantFault() string {
 	if n.State != Member || n.LeadersOnly || n.Admitted != 0 || n.Last != "" || n.Removed != 0 || n.Life != "" || n.Boot != 0 {
 		return "node: its state is not for it to say"

@@ -9,8 +9,8 @@ import (
 	"cloakroom"
 )
 
-// View is the directory at one epoch. Nothing reachable from it changes, so it
-// can be used without a lock for as long as its holder likes.
+// View is the state of the directory at one epoch. Nothing reachable from it ever changes, so it can be
+// used without a lock for any length of time.
 type View struct {
 	Epoch     uint64  `json:"epoch"` // counts accepted commands, from 1
 	ClusterID ID      `json:"cluster_id"`
@@ -20,8 +20,8 @@ type View struct {
 	Schema     *Schema      `json:"schema"`
 	Domains    []DomainInfo `json:"domains"`             // by number; 0 is "default"
 	Principals []*Principal `json:"principals"`          // by name, revoked ones included
-	Requests   []*Request   `json:"requests,omitempty"`  // for principals, by name; some may be over
-	Approvals  []*Approval  `json:"approvals,omitempty"` // of actions, oldest first; some may be over
+	Requests   []*Request   `json:"requests,omitempty"`  // for principals, by name; some may have expired
+	Approvals  []*Approval  `json:"approvals,omitempty"` // of actions, oldest first; some may have expired
 
 	Nodes     []NodeInfo                          `json:"nodes"`     // by name
 	Directory GroupInfo                           `json:"directory"` // its own group
@@ -44,27 +44,26 @@ type View struct {
 	byAddress    map[string]place // by virtual address
 }
 
-// Settings are cluster-wide: a node whose file says otherwise is refused.
+// Settings apply to the whole cluster. A node whose configuration file disagrees is refused.
 type Settings struct {
 	Replication  int    `json:"replication"`   // voters per group: 1 or 3
 	RecoveryMode string `json:"recovery_mode"` // "continuous", "periodic" or "none"
-	LeaseMillis  uint32 `json:"lease_ms"`      // L of the read lease
+	LeaseMillis  uint32 `json:"lease_ms"`      // length of a read lease
 	RetentionSec uint64 `json:"retention_s"`   // of recovery files, seconds
-	// DeadAfterSec is after how many seconds of silence a node's replicas are
-	// made anew elsewhere; 0: [DefaultDeadAfter].
+	// DeadAfterSec is how many seconds a node may be silent before its replicas are rebuilt on other
+	// nodes; 0: [DefaultDeadAfter].
 	DeadAfterSec uint32 `json:"dead_after_s,omitempty"`
-	// HandoverSec is how long after the end of its last life a node is given
-	// the keys without a person, seconds; 0: [DefaultHandover].
+	// HandoverSec is for how many seconds after its last incarnation ended a node still receives the keys
+	// without a person's approval; 0: [DefaultHandover].
 	HandoverSec uint32 `json:"handover_s,omitempty"`
-	// SinglePerson: nothing needs a second one's approval, and whoever operates
-	// lets nodes have the keys.
+	// SinglePerson means that nothing needs a second person's approval, and that an operator may let
+	// nodes receive the keys.
 	SinglePerson bool `json:"single_person,omitempty"`
-	// Level says which rules hold; see [Level].
+	// Level is the cluster level; see [Level].
 	Level uint32 `json:"level,omitempty"`
-	// ForgetSec is within how many seconds what was erased leaves the files; 0:
-	// [DefaultForget].
+	// ForgetSec is the number of seconds within which erased data is removed from files; 0: [DefaultForget].
 	ForgetSec uint32 `json:"forget_s,omitempty"`
-	// Strict is access.strict: what cannot be taken back needs two people. It needs level 1.
+	// Strict is access.strict: irreversible actions need two people. It needs level 1.
 	Strict bool `json:"strict,omitempty"`
 	// DualControl is access.dual_control: no custodian stands in for an approver, and a canary
 	// that suspends needs two people. It needs Strict and level 2.
@@ -72,26 +71,25 @@ type Settings struct {
 }
 
 const (
-	// DefaultDeadAfter is [Settings.DeadAfterSec] if there is none.
+	// DefaultDeadAfter is the default of [Settings.DeadAfterSec].
 	DefaultDeadAfter = 60
-	// DefaultHandover is [Settings.HandoverSec] if there is none.
+	// DefaultHandover is the default of [Settings.HandoverSec].
 	DefaultHandover = 600
-	// DefaultForget is [Settings.ForgetSec] if there is none.
+	// DefaultForget is the default of [Settings.ForgetSec].
 	DefaultForget = 24 * 3600
 )
 
-// Forget is within how long what was erased leaves the files.
+// Forget returns ForgetSec, or its default, as a duration.
 func (s *Settings) Forget() time.Duration {
 	return time.Duration(cmp.Or(s.ForgetSec, DefaultForget)) * time.Second
 }
 
-// DeadAfter is after how long a silence a node counts as dead.
+// DeadAfter returns DeadAfterSec, or its default, as a duration.
 func (s *Settings) DeadAfter() time.Duration {
 	return time.Duration(cmp.Or(s.DeadAfterSec, DefaultDeadAfter)) * time.Second
 }
 
-// Handover is how long after the end of its last life a node gets the keys
-// without a person.
+// Handover returns HandoverSec, or its default, as a duration.
 func (s *Settings) Handover() time.Duration {
 	return time.Duration(cmp.Or(s.HandoverSec, DefaultHandover)) * time.Second
 }
@@ -102,7 +100,7 @@ type DomainInfo struct {
 	Name   string           `json:"name"`
 }
 
-// ID is a cluster id; its text form is hex.
+// ID is a 128-bit identifier, such as a cluster ID or a storage token. Its text form is hex.
 type ID [16]byte
 
 // MarshalText returns 32 hex digits.
@@ -134,9 +132,9 @@ func unhex(dst, text []byte) error {
 	return nil
 }
 
-// Principal returns the live principal with this credential, nil if there is
-// none. It does not allocate. The comparison is a look-up in a map of HMACs
-// under a key the caller of the API doesn't have, so its time tells nothing.
+// Principal returns the live principal with this credential, or nil. It does not allocate.
+// The look-up is not constant-time, but its timing reveals nothing: credentials are HMACs under a key
+// that API callers do not have.
 func (v *View) Principal(credential *Digest) *Principal {
 	if p := v.byCredential[*credential]; p != nil && p.Live() && p.Credential == *credential && !p.Wrapped() {
 		return p
@@ -155,7 +153,7 @@ func (v *View) PrincipalNamed(name string) *Principal {
 	return nil
 }
 
-// principalAt returns where name stands, or would stand, in Principals.
+// principalAt returns the index of name in Principals, or its insertion index, and whether it was found.
 func (v *View) principalAt(name string) (int, bool) {
 	i := sort.Search(len(v.Principals), func(i int) bool { return v.Principals[i].Name >= name })
 	return i, i < len(v.Principals) && v.Principals[i].Name == name
@@ -170,8 +168,7 @@ func (v *View) Domain(name []byte) (cloakroom.Domain, bool) {
 // ShardOf returns the shard that owns slot.
 func (v *View) ShardOf(slot cloakroom.Slot) cloakroom.ShardID { return v.SlotTable[slot] }
 
-// indexed fills the look-up tables and returns v. A command fills only those
-// of what it changes.
+// indexed builds all look-up tables and returns v. A command rebuilds only the tables that it affects.
 func (v *View) indexed() *View {
 	v.indexPrincipals()
 	v.indexDomains()

@@ -25,8 +25,8 @@ type ExchangeCode struct {
 // nothing but the exchange.
 func (p *Principal) Wrapped() bool { return p.Credential == p.Wrap.Credential }
 
-// CodeHolder returns the principal for which a code counts at that moment, or nil. A code
-// that was exchanged has no end, because its rightful holder may come late.
+// CodeHolder returns the principal whose code is valid at the given time, or nil. A code that was already
+// exchanged never expires, so that a theft is noticed even if the rightful holder comes late.
 func (v *View) CodeHolder(code Digest, at int64) *Principal {
 	p := v.byCredential[code]
 	if p == nil || p.Wrap.Credential != code || !v.mayCall(p.Name, at) || p.Wrapped() && at >= p.Wrap.Ends {
@@ -48,7 +48,7 @@ func wrapFault(seconds int64, g *Grant) string {
 	case seconds < 0 || seconds > MaxWrapSeconds:
 		return "a code lasts for 1 s to 30 days"
 	case seconds > 0 && slices.ContainsFunc([]Action{Operate, Access, Custody, Audit}, g.has):
-		// The asker knows the code, and could act as two people.
+		// The requester knows the code, and could act as two people.
 		return "codes are for services: the holder of a duty generates a token with 'cloakroom principals token'"
 	case seconds > 0 && g.has(SchemaWrite):
 		return "a grant with schema-write cannot have a code, because its asker could approve their own schema: use 'cloakroom principals token'"

@@ -1,5 +1,6 @@
-// Package directorytest leads directory machines through random histories, so
-// that tests can ask what holds in every state that commands lead to.
+// Package directorytest generates random histories of directory commands, so that tests can check
+// invariants in every reachable state. Create a [Walk] with [New], and then repeatedly pass the
+// result of [Walk.Draw] to [Walk.Feed].
 package directorytest
 
 import (
@@ -11,18 +12,18 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// Walk is one history. It belongs to one goroutine.
+// Walk is one history of commands, applied to its own machine. It is not safe for concurrent use.
 type Walk struct {
 	Machine *directory.Machine
-	Choose  func(n int) int // 0 to n-1
+	Choose  func(n int) int // returns a number from 0 to n-1
 	Fed     [][]byte        // every command, in order
 
-	drawn  int      // identities and lives made up so far
-	claims [][]byte // of Fed, what took an identity or a life
+	drawn  int      // number of replica and incarnation IDs generated so far
+	claims [][]byte // the accepted commands in Fed that registered a node or a replica
 }
 
-// New returns a walk over a cluster of one node with that many shards. Choose
-// makes all its choices.
+// New returns a walk over a cluster of one node with the given number of shards. The walk takes all
+// its random choices from choose.
 func New(shards, replication int, choose func(n int) int) *Walk {
 	w := &Walk{Machine: directory.New(), Choose: choose}
 	n1 := directory.NodeInfo{Name: "n1", Life: w.Life(), Address: "n1.test:7100"}
@@ -66,21 +67,20 @@ func (w *Walk) Feed(data []byte) directory.Result {
 	return result
 }
 
-// Life makes up a life that no node had.
+// Life returns a new, unused incarnation ID.
 func (w *Walk) Life() string {
 	w.drawn++
 	return fmt.Sprintf("%032x", w.drawn)
 }
 
-// replica makes up a replica, preparing on n.
+// replica returns a replica on n with a new identity, in the state Preparing.
 func (w *Walk) replica(n directory.NodeInfo) directory.ReplicaInfo {
 	w.drawn++
 	return directory.ReplicaInfo{ID: fmt.Sprintf("r-%d", w.drawn), Address: fmt.Sprintf("at-%d", w.drawn),
 		Node: n.Name, Life: n.Life, State: directory.Preparing}
 }
 
-// Join returns the command that registers a new life of the node called name,
-// as view v suggests it.
+// Join returns the command that registers a new incarnation of the named node, based on view v.
 func (w *Walk) Join(v *directory.View, name string) *directory.Command {
 	old, _ := v.Node(name)
 	n := directory.NodeInfo{Name: name, Life: w.Life(), Address: name + ".test:7100", Boot: old.Boot}
@@ -90,8 +90,7 @@ func (w *Walk) Join(v *directory.View, name string) *directory.Command {
 	return &directory.Command{PutNode: &directory.PutNode{Replaces: old.LastLife(), Node: n}}
 }
 
-// Add returns the command that adds a replica of g on a node of v, under an
-// identity of its own.
+// Add returns the command that adds a replica of g on node n, with a new identity.
 func (w *Walk) Add(v *directory.View, g directory.GroupID, n directory.NodeInfo) *directory.Command {
 	return &directory.Command{AddReplica: &directory.AddReplica{Group: g, Seen: v.Epoch, Replica: w.replica(n)}}
 }
@@ -106,15 +105,14 @@ func Drop(g directory.GroupID, id string) *directory.Command {
 	return &directory.Command{DropReplica: &directory.DropReplica{Group: g, ID: id}}
 }
 
-// Draw returns the encoding of a command as a node may send it that knows the
-// view v, which may be old: one that makes sense there, one that doesn't, or
-// one that was sent before.
+// Draw returns a random encoded command from a node whose view is v, which may be stale.
+// The command may be valid, invalid, or a repeat of an earlier one.
 func (w *Walk) Draw(v *directory.View) []byte {
 	switch {
 	case w.Choose(8) == 0:
 		return w.Fed[w.Choose(len(w.Fed))]
 	case len(w.claims) > 0 && w.Choose(8) == 0:
-		return w.claims[w.Choose(len(w.claims))] // long on its way
+		return w.claims[w.Choose(len(w.claims))] // a long-delayed duplicate
 	}
 	g := directory.GroupID(w.Choose(len(v.Shards) + 2)) // one more than there are
 	var cmd *directory.Command
@@ -149,8 +147,8 @@ func (w *Walk) Draw(v *directory.View) []byte {
 	return data
 }
 
-// membership returns a command about who takes part: of five names and five
-// tokens, so that they meet.
+// membership returns a random command about join tokens or node membership. It draws from few
+// names and tokens, so that commands often collide.
 func (w *Walk) membership(v *directory.View) *directory.Command {
 	name := fmt.Sprintf("n%d", 1+w.Choose(5))
 	key := directory.Digest{name[1], byte(w.Choose(2))}
@@ -174,7 +172,7 @@ func (w *Walk) membership(v *directory.View) *directory.Command {
 	}
 }
 
-// anyToken returns the hash of a token of v, mostly, or the other one.
+// anyToken usually returns the hash of one of v's join tokens, and sometimes other.
 func (w *Walk) anyToken(v *directory.View, other directory.Digest) directory.Digest {
 	if len(v.JoinTokens) == 0 || w.Choose(8) == 0 {
 		return other
@@ -182,8 +180,8 @@ func (w *Walk) anyToken(v *directory.View, other directory.Digest) directory.Dig
 	return v.JoinTokens[w.Choose(len(v.JoinTokens))].Hash
 }
 
-// Erasures returns a command that records a few erasures, of few subjects so
-// that they meet, each of fields that v declares or of the whole subject.
+// Erasures returns a command that records a few erasures, each of declared fields or of a whole
+// subject. It draws from few subjects, so that erasures often collide.
 func (w *Walk) Erasures(v *directory.View) *directory.Command {
 	cmd := &directory.RecordErasures{Entries: make([]directory.Erasure, 1+w.Choose(4))}
 	for i := range cmd.Entries {
@@ -199,21 +197,21 @@ func (w *Walk) Erasures(v *directory.View) *directory.Command {
 	return &directory.Command{RecordErasures: cmd}
 }
 
-// confused returns a command of somebody who mixes things up.
+// inconsistent returns a command whose arguments contradict the state.
 func (w *Walk) confused(v *directory.View) *directory.Command {
 	some, other := v.Nodes[w.Choose(len(v.Nodes))], v.Nodes[w.Choose(len(v.Nodes))]
 	g := directory.GroupID(w.Choose(len(v.Shards) + 1))
 	switch w.Choose(4) {
-	case 0: // moves within a life
+	case 0: // a new address within one incarnation
 		return &directory.Command{PutNode: &directory.PutNode{Replaces: some.Life,
 			Node: directory.NodeInfo{Name: some.Name, Life: some.Life, Address: "b.test:1"}}}
-	case 1: // means to replace another's life
+	case 1: // replaces another node's incarnation
 		cmd := w.Join(v, some.Name)
 		cmd.PutNode.Replaces = other.Life
 		return cmd
-	case 2: // on a node that nobody knows, or in a life that is not its
+	case 2: // a replica on an unknown node, or with another node's incarnation
 		return w.Add(v, g, directory.NodeInfo{Name: fmt.Sprintf("n%d", 1+w.Choose(7)), Life: other.Life})
-	default: // under an identity that is taken in part
+	default: // a replica with another replica's address
 		cmd := w.Add(v, g, some)
 		if _, r, ok := v.Replica(w.anyID(v, g)); ok {
 			cmd.AddReplica.Replica.Address = r.Address
@@ -222,7 +220,7 @@ func (w *Walk) confused(v *directory.View) *directory.Command {
 	}
 }
 
-// leaving returns a replica that is leaving, some replica of g if none is.
+// leaving returns a random leaving replica of any group, or else falls back to anyID for g.
 func (w *Walk) leaving(v *directory.View, g directory.GroupID) (directory.GroupID, string) {
 	for h := range v.Groups() {
 		group, _ := v.Group(h)
@@ -235,7 +233,7 @@ func (w *Walk) leaving(v *directory.View, g directory.GroupID) (directory.GroupI
 	return g, w.anyID(v, g)
 }
 
-// anyID returns the server ID of some replica of g, or one that nobody has.
+// anyID returns the server ID of a random replica of g, or sometimes an unknown ID.
 func (w *Walk) anyID(v *directory.View, g directory.GroupID) string {
 	group, _ := v.Group(g)
 	if len(group.Replicas) == 0 || w.Choose(10) == 0 {
