@@ -136,7 +136,7 @@ func (v *View) dropApprovals(match func(*Approval) bool) bool {
 
 // consumeApproval removes the given approvals of an action, and reports whether the action may
 // proceed. The node that proposes the action has already checked the requester and the time.
-func (v *View) spend(kind string, content Digest) bool {
+func (v *View) consumeApproval(kind string, content Digest) bool {
 	return v.Settings.SinglePerson ||
 		v.dropApprovals(func(a *Approval) bool { return a.Kind == kind && a.Content == content && a.ApprovedBy != "" })
 }

@@ -62,7 +62,7 @@ func (a *account) decide(budgets []Budget, want Persons, keep int, now int64) Al
 	for _, b := range budgets {
 		w := a.windowOf(b)
 		people, reserved := a.used(w, now)
-		free := b.People - people - reserved - w.strangers(want)
+		free := b.People - people - reserved - w.countUnknown(want)
 		answer.Slice = min(answer.Slice, (free+keep)/sliceShare)
 		if free >= 0 {
 			continue

@@ -14,20 +14,20 @@ func ActorAccount(principal, actor string) string { return principal + "/" + act
 
 // actorUse counts the accounts and stored hashes of one principal's actors. A service can invent
 // actors, so both numbers have a limit.
-type actorUse struct{ accounts, names int }
+type actorUse struct{ accounts, hashes int }
 
 func (s *Spending) countActors() {
 	s.actors = map[string]actorUse{}
 	for name, a := range s.accounts {
 		if principal, _, isActor := strings.Cut(name, "/"); isActor {
 			use := s.actors[principal]
-			s.actors[principal] = actorUse{use.accounts + 1, use.names + a.names()}
+			s.actors[principal] = actorUse{use.accounts + 1, use.hashes + a.hashes()}
 		}
 	}
 }
 
 // hashes returns the number of person hashes that the account's windows store.
-func (a *account) names() (n int) {
+func (a *account) hashes() (n int) {
 	for _, w := range a.windows {
 		n += len(w.last)
 	}
@@ -64,20 +64,20 @@ func (s *Spending) chargeActor(v *View, p *Principal, c *Claim) Allowance {
 	}
 	use := s.actors[p.Name]
 	if old := s.accounts[name]; old != nil {
-		use.names -= old.names()
+		use.hashes -= old.hashes()
 	} else if answer := s.admitActor(p.Name, budgets); answer.Full {
 		return answer
 	} else {
 		use.accounts++
 	}
 	a := s.accountOf(v, name, budgets)
-	s.remembered -= a.expire(now)
+	s.storedHashes -= a.expire(now)
 	answer := a.decide(budgets, c.Want, 0, now)
 	if answer.Slice = 0; answer.Wait == 0 {
 		for _, w := range a.windows {
-			s.remembered += w.add(c.Want, now+c.For, maxNames-use.names-a.names())
+			s.storedHashes += w.add(c.Want, now+c.For, maxHashes-use.hashes-a.hashes())
 		}
 	}
-	s.actors[p.Name] = actorUse{use.accounts, use.names + a.names()}
+	s.actors[p.Name] = actorUse{use.accounts, use.hashes + a.hashes()}
 	return answer
 }

@@ -50,7 +50,7 @@ func setBudgets(next *View, cmd *SetBudgets) Result {
 		return conflict("the principal was revoked")
 	case slices.Equal(p.Grant.Budgets, cmd.Budgets) && !cmd.Unblock:
 		return already()
-	case cmd.Loosens(p.Grant.Budgets) && !next.spend(KindBudget, cmd.Content(p.Grant.Budgets)):
+	case cmd.Loosens(p.Grant.Budgets) && !next.consumeApproval(KindBudget, cmd.Content(p.Grant.Budgets)):
 		return denied("a looser budget needs a second person's approval")
 	}
 	p.Grant.Budgets = cmd.Budgets
@@ -61,7 +61,7 @@ func setBudgets(next *View, cmd *SetBudgets) Result {
 }
 
 // applyBudgetChange updates a principal's account after cmd has produced the view v.
-func (s *Spending) follow(v *View, cmd *SetBudgets) {
+func (s *Spending) applyBudgetChange(v *View, cmd *SetBudgets) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	a := s.accounts[cmd.Name]

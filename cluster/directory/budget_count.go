@@ -16,7 +16,7 @@ const (
 	// hashedReserve is the part of a large budget that is kept free for claims that list people by hash.
 	// Each counting node counts a person separately, so a caller that reads the same few people at many
 	// nodes needs such claims.
-	namedRoom = LargeBudget / 2
+	hashedReserve = LargeBudget / 2
 )
 
 // Count is the number of people that a node has shown in one window.
@@ -58,7 +58,7 @@ type nodeCount struct {
 }
 
 // countFor returns the shortest count that covers w, or else the longest, as [account.windowOf] does.
-func (n *nodeCount) in(w *window) Count {
+func (n *nodeCount) countFor(w *window) Count {
 	for _, c := range n.Counts {
 		if c.Seconds*1000 >= w.length {
 			return c
@@ -71,7 +71,7 @@ func (n *nodeCount) in(w *window) Count {
 // unless they are read again.
 func (n *nodeCount) expiries(w *window) iter.Seq2[int64, int] {
 	return func(yield func(int64, int) bool) {
-		c := n.in(w)
+		c := n.countFor(w)
 		for age, people := range c.ByAge {
 			lastRead := n.At + 2 - int64(max(age-1, 0))*c.Seconds*1000/windowSteps // the clock has whole milliseconds
 			if people > 0 && !yield(lastRead+w.length, people) {
@@ -85,7 +85,7 @@ func (n *nodeCount) expiries(w *window) iter.Seq2[int64, int] {
 func (n *nodeCount) used(w *window, now int64) (people, spare int) {
 	if n.Leased {
 		if n.Until+w.length > now {
-			return n.in(w).Total(), n.Spare
+			return n.countFor(w).Total(), n.Spare
 		}
 		return 0, 0
 	}
@@ -152,7 +152,7 @@ func (a *account) spare(budgets []Budget, c *Claim, now int64) (spare int, fits 
 	if !AllLarge(budgets) || !slices.EqualFunc(budgets, c.Counts, func(b Budget, c Count) bool { return b.Seconds == c.Seconds }) {
 		return 0, false
 	}
-	room := MaxBudgetPeople
+	capacity := MaxBudgetPeople
 	for _, b := range budgets {
 		w := a.windowOf(b)
 		people, reserved := a.used(w, now)
@@ -160,10 +160,10 @@ func (a *account) spare(budgets []Budget, c *Claim, now int64) (spare int, fits 
 		if free < c.Keep {
 			return 0, false
 		}
-		room = min(room, free-max(namedRoom-w.used(), 0))
+		capacity = min(capacity, free-max(hashedReserve-w.used(), 0))
 	}
-	if room < c.Need {
+	if capacity < c.Need {
 		return 0, true
 	}
-	return min(max(room/sliceShare, c.Need), MaxSpare), true
+	return min(max(capacity/sliceShare, c.Need), MaxSpare), true
 }

@@ -15,7 +15,7 @@ type spendingImage struct {
 	Clock    budgetClock             `json:"clock"`
 	Accounts map[string]accountImage `json:"accounts,omitempty"`
 
-	named int // number of person hashes in all windows
+	hashCount int // number of person hashes in all windows
 }
 
 type accountImage struct {
@@ -29,15 +29,15 @@ type windowImage struct {
 	Counts map[int64]int     `json:"counts,omitempty"`
 	People map[int64]Persons `json:"people,omitempty"` // sorted, keyed by their last-shown time; up to format 2
 
-	names map[int64]Persons // replaces People in format 3
-	last  map[uint64]int64  // as in window; set before sortHashes and after readHashes
+	hashes map[int64]Persons // replaces People in format 3
+	last   map[uint64]int64  // as in window; set before sortHashes and after readHashes
 }
 
 // image returns a copy of the state, which is zero before the first claim.
 func (s *Spending) image() spendingImage {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	image := spendingImage{Clock: s.clock, named: s.remembered}
+	image := spendingImage{Clock: s.clock, hashCount: s.storedHashes}
 	if len(s.accounts) > 0 {
 		image.Accounts = make(map[string]accountImage, len(s.accounts))
 	}
@@ -63,19 +63,19 @@ func (i *spendingImage) windows() (all []*windowImage) {
 
 // sortHashes groups each window's person hashes by last-shown time and sorts them. It stores the
 // result for appendHashes if inBinary is set, and otherwise for the JSON object.
-func (i *spendingImage) sortNames(inBinary bool) {
+func (i *spendingImage) sortHashes(inBinary bool) {
 	for _, w := range i.windows() {
-		names := map[int64]Persons{}
+		hashes := map[int64]Persons{}
 		for person, until := range w.last {
-			names[until] = append(names[until], person)
+			hashes[until] = append(hashes[until], person)
 		}
-		for _, people := range names {
+		for _, people := range hashes {
 			slices.Sort(people)
 		}
 		if w.last = nil; inBinary {
-			w.names = names
+			w.hashes = hashes
 		} else {
-			w.People = names
+			w.People = hashes
 		}
 	}
 }
@@ -86,22 +86,22 @@ func (i *spendingImage) sortNames(inBinary bool) {
 //	bytes  what
 //	4      n, the number of people with this last-shown time
 //	8 n    their hashes, in ascending order
-func (i *spendingImage) appendNames(dst []byte) []byte {
+func (i *spendingImage) appendHashes(dst []byte) []byte {
 	for _, w := range i.windows() {
 		for _, until := range slices.Sorted(maps.Keys(w.Counts)) {
-			dst = w.names[until].appendBinary(binary.BigEndian.AppendUint32(dst, uint32(len(w.names[until]))))
+			dst = w.hashes[until].appendBinary(binary.BigEndian.AppendUint32(dst, uint32(len(w.hashes[until]))))
 		}
 	}
 	return dst
 }
 
 // readHashes reads the output of appendHashes, and rejects any other encoding.
-func (i *spendingImage) readNames(r *bufio.Reader) error {
+func (i *spendingImage) readHashes(r *bufio.Reader) error {
 	for _, w := range i.windows() {
 		w.last = map[uint64]int64{}
 		for _, until := range slices.Sorted(maps.Keys(w.Counts)) {
 			var n uint32
-			if err := binary.Read(r, binary.BigEndian, &n); err != nil || n > maxNames || w.People != nil {
+			if err := binary.Read(r, binary.BigEndian, &n); err != nil || n > maxHashes || w.People != nil {
 				return cloakroom.ErrMalformed
 			}
 			data := make([]byte, 8*n)
@@ -116,9 +116,9 @@ func (i *spendingImage) readNames(r *bufio.Reader) error {
 				return cloakroom.ErrMalformed
 			}
 		}
-		i.named += len(w.last)
+		i.hashCount += len(w.last)
 	}
-	if i.named == 0 {
+	if i.hashCount == 0 {
 		return cloakroom.ErrMalformed
 	}
 	return nil
@@ -142,12 +142,12 @@ func (i *spendingImage) valid() bool {
 func (s *Spending) restore(image *spendingImage) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.clock, s.accounts, s.remembered = image.Clock, make(map[string]*account), 0
+	s.clock, s.accounts, s.storedHashes = image.Clock, make(map[string]*account), 0
 	for name, from := range image.Accounts {
 		a := &account{slices: maps.Collect(maps.All(from.Slices)), counts: maps.Collect(maps.All(from.Counts))}
 		for i := range from.Windows {
 			a.windows = append(a.windows, from.Windows[i].window())
-			s.remembered += len(a.windows[i].last)
+			s.storedHashes += len(a.windows[i].last)
 		}
 		s.accounts[name] = a
 	}

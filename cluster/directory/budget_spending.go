@@ -9,11 +9,11 @@ import (
 // Spending records how much of their budgets the principals have used. It is not part of the view,
 // so a claim does not raise the epoch. Its exported methods are safe for concurrent use.
 type Spending struct {
-	mu         sync.RWMutex
-	clock      budgetClock
-	accounts   map[string]*account // by principal, or by [ActorAccount]
-	remembered int                 // number of person hashes in all windows
-	actors     map[string]actorUse // by principal; derived from accounts
+	mu           sync.RWMutex
+	clock        budgetClock
+	accounts     map[string]*account // by principal, or by [ActorAccount]
+	storedHashes int                 // number of person hashes in all windows
+	actors       map[string]actorUse // by principal; derived from accounts
 }
 
 // budgetClock adds up the uptime of the directory's leaders, so setting a wall clock does
@@ -103,7 +103,7 @@ func (s *Spending) claim(v *View, c *Claim) Result {
 
 func (s *Spending) expireAll() {
 	for name, a := range s.accounts {
-		if s.remembered -= a.expire(s.clock.Now); a.empty() {
+		if s.storedHashes -= a.expire(s.clock.Now); a.empty() {
 			delete(s.accounts, name)
 		}
 	}
@@ -122,7 +122,7 @@ func (s *Spending) charge(v *View, p *Principal, c *Claim) Result {
 	if holds {
 		s.add(v, a, c.Spent, held.Until)
 	}
-	s.remembered -= a.expire(now)
+	s.storedHashes -= a.expire(now)
 	held.Seq, held.People = c.Seq, c.Keep
 	a.slices[c.Holder] = held
 	if len(c.Want) == 0 {
@@ -139,17 +139,17 @@ func (s *Spending) charge(v *View, p *Principal, c *Claim) Result {
 
 func (s *Spending) add(v *View, a *account, people Persons, until int64) {
 	for _, w := range a.windows {
-		s.remembered += w.add(people, until, s.room(v, w))
+		s.storedHashes += w.add(people, until, s.capacity(v, w))
 	}
 }
 
 // capacity returns how many more person hashes w may store. From level 2 on each window has a limit
 // of its own; before, all windows share one.
-func (s *Spending) room(v *View, w *window) int {
+func (s *Spending) capacity(v *View, w *window) int {
 	if v.Settings.Level >= 2 {
-		return maxNames - len(w.last)
+		return maxHashes - len(w.last)
 	}
-	return min(sharedNames-s.remembered, sharedNames/2-len(w.last))
+	return min(sharedHashes-s.storedHashes, sharedHashes/2-len(w.last))
 }
 
 // accountOf returns an account with a window for each budget. A new window begins
@@ -163,18 +163,18 @@ func (s *Spending) accountOf(v *View, name string, budgets []Budget) *account {
 	if old != nil {
 		a.slices, a.counts = old.slices, old.counts
 		for _, w := range old.windows {
-			s.remembered -= len(w.last)
+			s.storedHashes -= len(w.last)
 		}
 	}
 	for _, b := range budgets {
 		w := newWindow(b.Seconds * 1000)
 		if old != nil {
 			from := old.windowOf(b)
-			if w.counts = maps.Clone(from.counts); len(from.last) <= s.room(v, w) {
+			if w.counts = maps.Clone(from.counts); len(from.last) <= s.capacity(v, w) {
 				w.last, w.peak = maps.Clone(from.last), from.peak
 			}
 		}
-		s.remembered += len(w.last)
+		s.storedHashes += len(w.last)
 		a.windows = append(a.windows, w)
 	}
 	if s.accounts == nil {

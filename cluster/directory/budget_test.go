@@ -93,7 +93,7 @@ func TestOnePersonCanOnlyTightenABudget(t *testing.T) {
 
 func TestPeopleBeyondTheMemoryAreStillCounted(t *testing.T) {
 	l := withBudgets(t, Budget{People: 4, Seconds: 60})
-	l.spending.remembered = sharedNames - 2
+	l.spending.storedHashes = sharedHashes - 2
 	l.claims(true, "chosen", 0, 1, 2, 3)
 	l.claims(true, "chosen", 0, 1, 2, 3) // the third counts again
 	l.claims(false, "chosen", 0, 4)
@@ -101,7 +101,7 @@ func TestPeopleBeyondTheMemoryAreStillCounted(t *testing.T) {
 		t.Errorf("%d people are remembered, want 2", got)
 	}
 	l.claims(true, "", 61*time.Second)
-	if !l.Spending().Idle() || l.spending.remembered != sharedNames-2 {
+	if !l.Spending().Idle() || l.spending.storedHashes != sharedHashes-2 {
 		t.Error("the memory is not free after the window")
 	}
 }
@@ -114,7 +114,7 @@ func atLevel2(t *testing.T, chosen ...Budget) *feeder {
 
 func TestOtherPrincipalsTakeNoNamesFromABudget(t *testing.T) {
 	l := atLevel2(t, Budget{People: 3, Seconds: 60})
-	l.spending.remembered = sharedNames
+	l.spending.storedHashes = sharedHashes
 	for range 3 {
 		l.claims(true, "chosen", 0, 1, 2, 3)
 	}
@@ -150,7 +150,7 @@ func TestClaimsAndSnapshotsOfLevel2(t *testing.T) {
 	if err := l.Restore(bytes.NewReader(written)); err != nil || !bytes.Equal(image(t, l.Machine), written) {
 		t.Fatalf("the snapshot does not come back: %v", err)
 	}
-	if people, reserved := l.Spending().Used("chosen", large); people != 12 || reserved != (large.People-namedRoom-12)/sliceShare {
+	if people, reserved := l.Spending().Used("chosen", large); people != 12 || reserved != (large.People-hashedReserve-12)/sliceShare {
 		t.Errorf("got %d people and %d reserved places", people, reserved)
 	}
 	l.claims(true, "default", 0, 2, 3)

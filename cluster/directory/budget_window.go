@@ -7,9 +7,9 @@ const (
 	windowSteps = 60
 	// maxHashes bounds the person hashes that one window stores. Further people are only counted.
 	// A budget below LargeBudget never reaches the limit.
-	maxNames = LargeBudget
+	maxHashes = LargeBudget
 	// sharedHashes bounds the hashes of all windows together at level 1. One window takes at most half.
-	sharedNames = 1 << 20
+	sharedHashes = 1 << 20
 )
 
 // window holds the people that count against one budget. A person counts until the window's length
@@ -27,7 +27,7 @@ func newWindow(length int64) *window {
 
 // add counts people who may be shown up to the time until. It stores at most capacity new hashes,
 // and returns how many it stored.
-func (w *window) add(people Persons, until int64, room int) (remembered int) {
+func (w *window) add(people Persons, until int64, capacity int) (storedHashes int) {
 	step := w.length / windowSteps
 	until = (until + step - 1) / step * step
 	for _, person := range people {
@@ -37,14 +37,14 @@ func (w *window) add(people Persons, until int64, room int) (remembered int) {
 		case known:
 			w.counts[was]--
 			w.last[person] = until
-		case remembered < room:
-			remembered++
+		case storedHashes < capacity:
+			storedHashes++
 			w.last[person] = until
 		}
 		w.counts[until]++
 	}
 	w.peak = max(w.peak, len(w.last))
-	return remembered
+	return storedHashes
 }
 
 // expire drops the people who no longer count, and returns the number of hashes that it removed.
@@ -69,7 +69,7 @@ func (w *window) used() (people int) {
 }
 
 // countUnknown returns how many of the people have no stored hash in the window.
-func (w *window) strangers(people Persons) (n int) {
+func (w *window) countUnknown(people Persons) (n int) {
 	for _, person := range people {
 		if _, known := w.last[person]; !known {
 			n++

@@ -64,7 +64,7 @@ func putCanary(next *View, c *Canary) Result {
 	if len(others) >= MaxCanaries {
 		return Result{Code: Exhausted, Detail: fmt.Sprintf("a cluster can have %d canaries", MaxCanaries)}
 	}
-	if c.Suspend && next.Settings.DualControl && !next.spend(KindCanary, c.Content()) {
+	if c.Suspend && next.Settings.DualControl && !next.consumeApproval(KindCanary, c.Content()) {
 		return denied("a canary that suspends needs a second person: repeat the command")
 	}
 	next.Canaries = append(others, c)

@@ -71,11 +71,11 @@ func change(next *View, cmd *Command) Result {
 	case cmd.RaiseLevel != nil:
 		return raiseLevel(next, cmd.RaiseLevel)
 	}
-	return changeResidents(next, cmd)
+	return changeMembership(next, cmd)
 }
 
 // changeMembership applies the commands that concern nodes and replicas.
-func changeResidents(next *View, cmd *Command) Result {
+func changeMembership(next *View, cmd *Command) Result {
 	switch {
 	case cmd.PutNode != nil:
 		return putNode(next, cmd.PutNode)
@@ -180,7 +180,7 @@ func setSchema(next *View, cmd *SetSchema) Result {
 	if len(faults) > 0 {
 		return invalid(describe(faults))
 	}
-	if lines, content := next.Review(cmd); len(lines) > 0 && !next.spend(KindSchema, content) {
+	if lines, content := next.Review(cmd); len(lines) > 0 && !next.consumeApproval(KindSchema, content) {
 		return denied("this change of the schema needs a second person: repeat the call")
 	}
 	next.dropApprovals(func(a *Approval) bool { return a.Kind == KindSchema }) // they refer to the old schema
@@ -260,10 +260,10 @@ func setSettings(next *View, s Settings) Result {
 	if s.SinglePerson != next.Settings.SinglePerson {
 		return invalid("settings: whether one person may do everything is fixed when the cluster is founded")
 	}
-	if next.Settings.Strict && !s.Strict && !next.spend(KindLenient, Digest{}) {
+	if next.Settings.Strict && !s.Strict && !next.consumeApproval(KindLenient, Digest{}) {
 		return denied("settings: turning access.strict off needs a second person")
 	}
-	if next.Settings.DualControl && !s.DualControl && !next.spend(KindDualControlOff, Digest{}) {
+	if next.Settings.DualControl && !s.DualControl && !next.consumeApproval(KindDualControlOff, Digest{}) {
 		return denied("settings: turning access.dual_control off needs a second person")
 	}
 	next.Settings = s

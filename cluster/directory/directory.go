@@ -81,11 +81,11 @@ func (m *Machine) Apply(index uint64, data []byte) Result {
 	if v := m.Load(); v.Epoch > 0 && v.allows(&cmd) {
 		switch {
 		case cmd.NotePositions != nil:
-			return m.notePositions(v, cmd.NotePositions).in(v)
+			return m.notePositions(v, cmd.NotePositions).withEpochs(v)
 		case cmd.Claim != nil:
-			return m.spending.claim(v, cmd.Claim).in(v)
+			return m.spending.claim(v, cmd.Claim).withEpochs(v)
 		case cmd.NoteWiped != nil:
-			return m.noteWiped(v, cmd.NoteWiped).in(v)
+			return m.noteWiped(v, cmd.NoteWiped).withEpochs(v)
 		case cmd.RecordErasures != nil:
 			return m.record(cmd.RecordErasures)
 		case cmd.PutAuditHead != nil:
@@ -97,25 +97,25 @@ func (m *Machine) Apply(index uint64, data []byte) Result {
 	next.Epoch++
 	result := change(&next, &cmd)
 	if result.Code != Done {
-		return result.in(old)
+		return result.withEpochs(old)
 	}
 	if cmd.SetBudgets != nil {
-		m.spending.follow(&next, cmd.SetBudgets)
+		m.spending.applyBudgetChange(&next, cmd.SetBudgets)
 	} else if u := cmd.UpdateGrant; u != nil {
-		m.spending.follow(&next, &SetBudgets{Name: u.Name, Budgets: u.Grant.Budgets})
+		m.spending.applyBudgetChange(&next, &SetBudgets{Name: u.Name, Budgets: u.Grant.Budgets})
 	}
-	m.show(&next)
-	return result.in(&next)
+	m.publish(&next)
+	return result.withEpochs(&next)
 }
 
 // publish makes v the current view, after updating the holdings to match it.
-func (m *Machine) show(v *View) {
-	m.hold(v)
+func (m *Machine) publish(v *View) {
+	m.syncHoldings(v)
 	m.view.Store(v)
 }
 
 // withEpochs returns r with the epoch and schema epoch of v.
-func (r Result) in(v *View) Result {
+func (r Result) withEpochs(v *View) Result {
 	r.Epoch, r.SchemaEpoch = v.Epoch, v.Schema.Epoch
 	return r
 }

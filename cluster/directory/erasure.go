@@ -126,7 +126,7 @@ func (m *Machine) record(cmd *RecordErasures) Result {
 		}
 		rows = cmd.Entries[i].appendRows(rows)
 	}
-	changed, full := m.ledger.enter(rows, v.LedgerLimit())
+	changed, full := m.ledger.add(rows, v.LedgerLimit())
 	switch {
 	case full:
 		return refuse(Exhausted, fmt.Sprintf("the ledger holds %d erasures", v.LedgerLimit()))

@@ -97,11 +97,11 @@ func (s *Flags) Of(slot cloakroom.Slot, token cloakroom.Token) []Flag {
 	if s.counts[Link] > 0 {
 		token = s.First(slot, token)
 	}
-	return s.own(slot, token)
+	return s.direct(slot, token)
 }
 
 // direct returns the flags stored under the token itself, without following a link.
-func (s *Flags) own(slot cloakroom.Slot, token cloakroom.Token) []Flag {
+func (s *Flags) direct(slot cloakroom.Slot, token cloakroom.Token) []Flag {
 	list := s.In(slot)
 	from, _ := slices.BinarySearchFunc(list, token, func(f Flag, t cloakroom.Token) int { return bytes.Compare(f.Token[:], t[:]) })
 	to := from

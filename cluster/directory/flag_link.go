@@ -11,7 +11,7 @@ import (
 
 // First returns the token that holds the flags of token: the target of its link, or else token itself.
 func (s *Flags) First(slot cloakroom.Slot, token cloakroom.Token) cloakroom.Token {
-	if own := s.own(slot, token); len(own) > 0 && own[len(own)-1].Kind == Link {
+	if own := s.direct(slot, token); len(own) > 0 && own[len(own)-1].Kind == Link {
 		return cloakroom.Token(own[len(own)-1].First)
 	}
 	return token
@@ -34,7 +34,7 @@ func (s *Flags) Linked(slot cloakroom.Slot, token cloakroom.Token) (others []clo
 // dropUnusedLinks removes the links of a slot that lead to no flag.
 func (s *Flags) dropUnusedLinks(slot cloakroom.Slot) {
 	for _, f := range s.In(slot) { // set copies the list, so it is safe to call in this loop
-		if f.Kind == Link && !slices.ContainsFunc(s.own(slot, cloakroom.Token(f.First)), func(f Flag) bool { return f.Kind != Link }) {
+		if f.Kind == Link && !slices.ContainsFunc(s.direct(slot, cloakroom.Token(f.First)), func(f Flag) bool { return f.Kind != Link }) {
 			s.set(f, false)
 		}
 	}

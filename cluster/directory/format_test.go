@@ -281,8 +281,8 @@ func FuzzRestore(f *testing.F) {
 			t.Fatal("restored state writes other bytes")
 		}
 		m.Apply(m.index+1, next)
-		if v := m.Load(); v.Epoch > 0 && v.residentsFault() != "" {
-			t.Fatalf("led astray: %s", v.residentsFault())
+		if v := m.Load(); v.Epoch > 0 && v.membershipFault() != "" {
+			t.Fatalf("led astray: %s", v.membershipFault())
 		}
 	})
 }

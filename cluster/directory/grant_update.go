@@ -66,7 +66,7 @@ func exceeds[T comparable](list []T, all bool, old []T, oldAll bool) bool {
 
 // withGrant returns a copy of p with the grant g. If the old grant needed a second person, the copy is
 // marked Seconded, so that it does not count as created by one person when g drops those actions.
-func (p Principal) with(g Grant) *Principal {
+func (p Principal) withGrant(g Grant) *Principal {
 	p.Seconded = p.Seconded || actions.Any(p.Grant.Actions, actions.NeedsSecond)
 	p.Grant = g.Normal()
 	return &p
@@ -74,7 +74,7 @@ func (p Principal) with(g Grant) *Principal {
 
 // UpdateNeedsSecond reports whether a second person must approve that p gets the grant g.
 func (v *View) UpdateNeedsSecond(p *Principal, g *Grant) bool {
-	return !v.Settings.SinglePerson && (g.loosens(&p.Grant) || g.Widens(&p.Grant) && v.TakesTwo(p.with(*g)))
+	return !v.Settings.SinglePerson && (g.loosens(&p.Grant) || g.Widens(&p.Grant) && v.TakesTwo(p.withGrant(*g)))
 }
 
 // CheckUpdate returns the result that cmd would have once it is approved.
@@ -83,7 +83,7 @@ func (v *View) CheckUpdate(cmd *UpdateGrant) Result {
 	if old == nil {
 		return notFound("no such principal")
 	}
-	p := old.with(cmd.Grant)
+	p := old.withGrant(cmd.Grant)
 	p.Suspended, p.Revoked = false, false
 	changesDuty := slices.ContainsFunc(actions.With(actions.Duty), func(a Action) bool { return p.Grant.has(a) != old.Grant.has(a) })
 	switch fault := p.fault(v); {
@@ -101,7 +101,7 @@ func (v *View) CheckUpdate(cmd *UpdateGrant) Result {
 		return invalid("an update cannot add or remove operate, access, custody or audit: create another principal")
 	case p.Grant.Parted() != "":
 		return invalid(p.Grant.Parted())
-	case p.Grant.Expires != 0 && v.lastAccess(old):
+	case p.Grant.Expires != 0 && v.isLastAccessor(old):
 		return conflict("it is the last one with the action access, so it cannot expire: make another one first")
 	}
 	return Result{}
@@ -113,9 +113,9 @@ func updateGrant(next *View, cmd *UpdateGrant) Result {
 	}
 	at, _ := next.principalAt(cmd.Name)
 	old := next.Principals[at]
-	p := old.with(cmd.Grant)
+	p := old.withGrant(cmd.Grant)
 	if next.UpdateNeedsSecond(old, &p.Grant) {
-		if !next.spend(KindGrant, cmd.Content(old)) {
+		if !next.consumeApproval(KindGrant, cmd.Content(old)) {
 			return denied("a wider grant needs a second person: repeat the command")
 		}
 		p.Seconded = p.Seconded || next.NeedsSecond(&p.Grant)

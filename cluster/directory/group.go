@@ -82,7 +82,7 @@ type ReplicaInfo struct {
 }
 
 // replicaRef locates a replica in a view: its group and its index in GroupInfo.Replicas.
-type place struct {
+type replicaRef struct {
 	group GroupID
 	at    int
 }
@@ -110,12 +110,16 @@ func (v *View) Group(g GroupID) (GroupInfo, bool) {
 }
 
 // Replica returns the replica of that Raft server ID. It does not allocate.
-func (v *View) Replica(id string) (GroupID, ReplicaInfo, bool) { return v.look(v.byReplica, id) }
+func (v *View) Replica(id string) (GroupID, ReplicaInfo, bool) {
+	return v.lookupReplica(v.byReplica, id)
+}
 
 // ReplicaAt returns the replica of that virtual address. It does not allocate.
-func (v *View) ReplicaAt(addr string) (GroupID, ReplicaInfo, bool) { return v.look(v.byAddress, addr) }
+func (v *View) ReplicaAt(addr string) (GroupID, ReplicaInfo, bool) {
+	return v.lookupReplica(v.byAddress, addr)
+}
 
-func (v *View) look(table map[string]place, key string) (GroupID, ReplicaInfo, bool) {
+func (v *View) lookupReplica(table map[string]replicaRef, key string) (GroupID, ReplicaInfo, bool) {
 	p, there := table[key]
 	if !there {
 		return 0, ReplicaInfo{}, false
@@ -126,11 +130,11 @@ func (v *View) look(table map[string]place, key string) (GroupID, ReplicaInfo, b
 
 // indexReplicas rebuilds the look-up tables of replicas.
 func (v *View) indexReplicas() {
-	v.byReplica, v.byAddress = make(map[string]place), make(map[string]place)
+	v.byReplica, v.byAddress = make(map[string]replicaRef), make(map[string]replicaRef)
 	for g := range v.Groups() {
 		group, _ := v.Group(g)
 		for at, r := range group.Replicas {
-			v.byReplica[r.ID], v.byAddress[r.Address] = place{g, at}, place{g, at}
+			v.byReplica[r.ID], v.byAddress[r.Address] = replicaRef{g, at}, replicaRef{g, at}
 		}
 	}
 }

@@ -88,7 +88,7 @@ func (r *row) field() cloakroom.FieldNumber {
 func (r *row) index() uint64 { return binary.BigEndian.Uint64(r[24:]) }
 
 // subjectKey returns the key of the row that records the erasure of r's whole subject.
-func (r *row) whole() [keyBytes]byte {
+func (r *row) subjectKey() [keyBytes]byte {
 	key := r.key()
 	key[16], key[17] = 0, 0
 	return key
@@ -99,8 +99,8 @@ func (r *row) whole() [keyBytes]byte {
 const chunkRows = 256
 
 type chunk struct {
-	era  uint64 // the ledger's version when the chunk was made
-	rows [chunkRows]row
+	version uint64 // the ledger's version when the chunk was made
+	rows    [chunkRows]row
 }
 
 // ledger is the list of erasures. Rows are in insertion order, and an updated row keeps its position.
@@ -109,16 +109,16 @@ type chunk struct {
 //
 // A ledger is safe for concurrent use.
 type ledger struct {
-	mu     sync.Mutex
-	era    uint64 // raised by each snapshot; chunks of an older version may be shared
-	chunks []*chunk
-	count  int
-	places []uint32 // hash table, open addressing: 1 + position of a row, 0 if empty; 2^n entries
+	mu      sync.Mutex
+	version uint64 // raised by each snapshot; chunks of an older version may be shared
+	chunks  []*chunk
+	count   int
+	buckets []uint32 // hash table, open addressing: 1 + position of a row, 0 if empty; 2^n entries
 }
 
 // add inserts all rows, or none if they would exceed limit. It reports whether the ledger changed,
 // and whether it was too full.
-func (l *ledger) enter(rows []row, limit int) (changed, full bool) {
+func (l *ledger) add(rows []row, limit int) (changed, full bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	fresh := 0
@@ -142,7 +142,7 @@ func (l *ledger) enter(rows []row, limit int) (changed, full bool) {
 // covers reports whether r is redundant: the ledger already records the erasure of the whole subject,
 // or of the same field at r's index or later.
 func (l *ledger) covers(r *row) bool {
-	if l.find(r.whole()) >= 0 {
+	if l.find(r.subjectKey()) >= 0 {
 		return true
 	}
 	at := l.find(r.key())
@@ -152,28 +152,28 @@ func (l *ledger) covers(r *row) bool {
 // put overwrites the row with r's key, or appends r.
 func (l *ledger) put(r *row) {
 	if at := l.find(r.key()); at >= 0 {
-		*l.own(at) = *r
+		*l.mutableRow(at) = *r
 		return
 	}
 	if l.count == len(l.chunks)*chunkRows {
-		l.chunks = append(l.chunks, &chunk{era: l.era})
+		l.chunks = append(l.chunks, &chunk{version: l.version})
 	}
-	if 4*(l.count+1) > 3*len(l.places) {
+	if 4*(l.count+1) > 3*len(l.buckets) {
 		l.grow()
 	}
 	l.count++
-	*l.own(l.count - 1) = *r
-	l.place(l.count - 1)
+	*l.mutableRow(l.count - 1) = *r
+	l.indexRow(l.count - 1)
 }
 
 // at returns row i for reading.
 func (l *ledger) at(i int) *row { return &l.chunks[i/chunkRows].rows[i%chunkRows] }
 
 // mutableRow returns row i for writing. It first copies the row's chunk if a snapshot may share it.
-func (l *ledger) own(i int) *row {
+func (l *ledger) mutableRow(i int) *row {
 	c := l.chunks[i/chunkRows]
-	if c.era != l.era {
-		mine := &chunk{era: l.era, rows: c.rows}
+	if c.version != l.version {
+		mine := &chunk{version: l.version, rows: c.rows}
 		l.chunks[i/chunkRows], c = mine, mine
 	}
 	return &c.rows[i%chunkRows]
@@ -181,12 +181,12 @@ func (l *ledger) own(i int) *row {
 
 // find returns the position of the row with that key, -1 if there is none.
 func (l *ledger) find(key [keyBytes]byte) int {
-	if len(l.places) == 0 {
+	if len(l.buckets) == 0 {
 		return -1
 	}
-	mask := uint32(len(l.places) - 1)
-	for at := spread(key) & mask; l.places[at] != 0; at = (at + 1) & mask {
-		if i := int(l.places[at] - 1); l.at(i).key() == key {
+	mask := uint32(len(l.buckets) - 1)
+	for at := hashKey(key) & mask; l.buckets[at] != 0; at = (at + 1) & mask {
+		if i := int(l.buckets[at] - 1); l.at(i).key() == key {
 			return i
 		}
 	}
@@ -194,27 +194,27 @@ func (l *ledger) find(key [keyBytes]byte) int {
 }
 
 // indexRow adds row i to the hash table, which must not contain it yet.
-func (l *ledger) place(i int) {
-	mask := uint32(len(l.places) - 1)
-	at := spread(l.at(i).key()) & mask
-	for l.places[at] != 0 {
+func (l *ledger) indexRow(i int) {
+	mask := uint32(len(l.buckets) - 1)
+	at := hashKey(l.at(i).key()) & mask
+	for l.buckets[at] != 0 {
 		at = (at + 1) & mask
 	}
-	l.places[at] = uint32(i) + 1
+	l.buckets[at] = uint32(i) + 1
 }
 
 // grow doubles the hash table.
 func (l *ledger) grow() {
-	l.places = make([]uint32, max(64, 2*len(l.places)))
+	l.buckets = make([]uint32, max(64, 2*len(l.buckets)))
 	for i := range l.count {
-		l.place(i)
+		l.indexRow(i)
 	}
 }
 
 // hashKey hashes a row's key for the hash table. It needs no seed: storage tokens are cipher outputs
 // under a secret key, so callers cannot force collisions. It mixes in the whole key, because the rows
 // of one subject share a token.
-func spread(key [keyBytes]byte) uint32 {
+func hashKey(key [keyBytes]byte) uint32 {
 	const odd = 0x9e3779b97f4a7c15
 	h := binary.LittleEndian.Uint64(key[:])
 	h = h*odd ^ binary.LittleEndian.Uint64(key[8:])
@@ -229,32 +229,32 @@ func (l *ledger) len() int {
 }
 
 // snapshot returns the current rows. Later changes do not affect them.
-func (l *ledger) freeze() frozen {
+func (l *ledger) snapshot() ledgerSnapshot {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.era++
-	return frozen{slices.Clone(l.chunks), l.count}
+	l.version++
+	return ledgerSnapshot{slices.Clone(l.chunks), l.count}
 }
 
 // replace replaces the contents of l with those of other. The caller must not use other afterwards.
 func (l *ledger) replace(other *ledger) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.era++
-	l.chunks, l.count, l.places = other.chunks, other.count, other.places
+	l.version++
+	l.chunks, l.count, l.buckets = other.chunks, other.count, other.buckets
 	for _, c := range l.chunks {
-		c.era = l.era
+		c.version = l.version
 	}
 }
 
 // ledgerSnapshot is an immutable copy of the ledger.
-type frozen struct {
+type ledgerSnapshot struct {
 	chunks []*chunk
 	count  int
 }
 
 // all yields the rows.
-func (f frozen) all() iter.Seq[*row] {
+func (f ledgerSnapshot) all() iter.Seq[*row] {
 	return func(yield func(*row) bool) {
 		for i := range f.count {
 			if !yield(&f.chunks[i/chunkRows].rows[i%chunkRows]) {
@@ -265,7 +265,7 @@ func (f frozen) all() iter.Seq[*row] {
 }
 
 // writeTo writes the number of rows, and then the first width bytes of each row.
-func (f frozen) writeTo(w io.Writer, width int) (int64, error) {
+func (f ledgerSnapshot) writeTo(w io.Writer, width int) (int64, error) {
 	buf := binary.BigEndian.AppendUint32(make([]byte, 0, chunkRows*width), uint32(f.count))
 	written := int64(0)
 	for r := range f.all() {
@@ -312,7 +312,7 @@ func readLedger(r *bufio.Reader, v *View, width int) (*ledger, error) {
 // Erasures yields the current rows of the ledger, each with at most one field. They come in insertion
 // order, which is the same on every replica. It is safe for concurrent use and blocks no command.
 func (m *Machine) Erasures() iter.Seq[Erasure] {
-	rows := m.ledger.freeze()
+	rows := m.ledger.snapshot()
 	return func(yield func(Erasure) bool) {
 		for r := range rows.all() {
 			if !yield(r.erasure()) {

@@ -151,11 +151,11 @@ func fill(l *ledger, rows int) {
 		}
 		l.chunks[n/chunkRows].rows[n%chunkRows] = numbered(uint64(n), 5)
 	}
-	for l.count = rows; 4*rows > 3*len(l.places); {
-		l.places = make([]uint32, max(64, 2*len(l.places)))
+	for l.count = rows; 4*rows > 3*len(l.buckets); {
+		l.buckets = make([]uint32, max(64, 2*len(l.buckets)))
 	}
 	for n := range rows {
-		l.place(n)
+		l.indexRow(n)
 	}
 }
 

@@ -116,7 +116,7 @@ func (v *View) durable(g GroupID) bool {
 }
 
 func keepReplica(next *View, cmd *KeepReplica) Result {
-	group, at, there := next.member(cmd.Group, cmd.ID)
+	group, at, there := next.findReplica(cmd.Group, cmd.ID)
 	if !there {
 		return notFound("no such replica of " + cmd.Group.String())
 	}

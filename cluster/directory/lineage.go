@@ -39,8 +39,8 @@ type Survivor struct {
 // A recovery skips this many epochs and sealing numbers, because commands that the surviving copy
 // lacks may have used some.
 const (
-	epochLeap   = 1 << 24
-	sealingLeap = 1 << 16
+	epochGap   = 1 << 24
+	sealingGap = 1 << 16
 )
 
 // GoOnAlone recovers the directory from this machine's state, by removing every node except the
@@ -51,11 +51,11 @@ func (m *Machine) GoOnAlone(s *Survivor) error {
 	if next.Epoch == 0 {
 		return errors.New("recover directory: the copy is empty")
 	}
-	next.Epoch = max(next.Epoch, s.Seen) + epochLeap
+	next.Epoch = max(next.Epoch, s.Seen) + epochGap
 	was := next.Lineage
 	next.Lineage = Lineage{Serial: was.Serial + 1, At: s.At, ID: s.ID, Epoch: next.Epoch, Before: append(slices.Clone(was.Before), was.ID), Left: slices.Clone(was.Left)}
 	next.Settings.Level = max(next.Settings.Level, 1)
-	next.SealingNumber += min(sealingLeap, math.MaxUint32-next.SealingNumber)
+	next.SealingNumber += min(sealingGap, math.MaxUint32-next.SealingNumber)
 	next.JoinTokens, next.Requests = nil, nil // lost commands may have used or withdrawn them
 	own := s.Node
 	for _, n := range slices.Clone(next.Nodes) {
@@ -67,7 +67,7 @@ func (m *Machine) GoOnAlone(s *Survivor) error {
 			own.Boot, own.Starts = n.Boot, n.Starts
 		case n.Name == own.Name:
 			own.Starts = n.Started() + 1
-			m.doubleHoldings(own.Name, s.ID)
+			m.duplicateHoldings(own.Name, s.ID)
 		case n.State != Removed || n.Removed == was.Epoch:
 			next.setNode(n.tombstone(next.Epoch))
 		}
@@ -79,13 +79,13 @@ func (m *Machine) GoOnAlone(s *Survivor) error {
 		return fmt.Errorf("recover directory: %s", fault)
 	}
 	m.spending.exhaust(&next)
-	m.show(&next)
+	m.publish(&next)
 	return nil
 }
 
 // duplicateHoldings adds an orphaned duplicate of each of the node's holdings on disk. A restarted
 // survivor may run on a copy of its folder, and only an operator can confirm that the original is wiped.
-func (m *Machine) doubleHoldings(node string, recovery ID) {
+func (m *Machine) duplicateHoldings(node string, recovery ID) {
 	next := maps.Clone(m.Holdings())
 	for id, h := range m.Holdings() {
 		if h.Node == node && h.OnDisk && !h.Orphan {

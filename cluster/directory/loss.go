@@ -83,7 +83,7 @@ func reviveGroup(next *View, cmd *ReviveGroup) Result {
 }
 
 func seeded(next *View, cmd *Seeded) Result {
-	group, at, there := next.member(cmd.Group, cmd.ID)
+	group, at, there := next.findReplica(cmd.Group, cmd.ID)
 	if !there || cmd.Group == DirectoryGroup || group.Replicas[at].State != Voter {
 		return notFound("no such voter of " + cmd.Group.String())
 	}

@@ -82,7 +82,7 @@ func (v *View) Wanted() int {
 }
 
 // countNotRemoved returns the number of nodes that were not removed.
-func (v *View) joined() int {
+func (v *View) countNotRemoved() int {
 	count := 0
 	for i := range v.Nodes {
 		if v.Nodes[i].State != Removed {
@@ -176,7 +176,7 @@ func removeNode(next *View, cmd *RemoveNode) Result {
 		return notFound("no such node")
 	case n.State == Removed:
 		return already()
-	case n.Joined() && !next.othersThan(n.Name):
+	case n.Joined() && !next.hasOtherJoined(n.Name):
 		return conflict("it is the last node of the cluster")
 	case !cmd.Dead && next.Holds(n.Name) > 0:
 		return conflict(fmt.Sprintf("the node holds %d replicas: drain it first; if it is gone for good, remove it as dead", next.Holds(n.Name)))
@@ -193,7 +193,7 @@ func (n *NodeInfo) tombstone(epoch uint64) NodeInfo {
 }
 
 // hasOtherJoined reports whether any node other than the named one has joined.
-func (v *View) othersThan(name string) bool {
+func (v *View) hasOtherJoined(name string) bool {
 	for i := range v.Nodes {
 		if n := &v.Nodes[i]; n.Joined() && n.Name != name {
 			return true
@@ -212,7 +212,7 @@ func (v *View) forgetRemoved() {
 			continue
 		}
 		count++
-		if !v.named(n.Name) && (first < 0 || n.Removed < v.Nodes[first].Removed) {
+		if !v.hasReplicaOn(n.Name) && (first < 0 || n.Removed < v.Nodes[first].Removed) {
 			first = i
 		}
 	}
@@ -222,7 +222,7 @@ func (v *View) forgetRemoved() {
 }
 
 // hasReplicaOn reports whether any group lists a replica on the node.
-func (v *View) named(node string) bool {
+func (v *View) hasReplicaOn(node string) bool {
 	for g := range v.Groups() {
 		group, _ := v.Group(g)
 		for i := range group.Replicas {

@@ -126,7 +126,7 @@ func TestJoinTokensAreForgottenLongAfterTheirEnd(t *testing.T) {
 	}
 	l.want(Exhausted, token(9))
 	late := token(9)
-	late.PutJoinToken.At = 10_000 + tokenMemory
+	late.PutJoinToken.At = 10_000 + joinTokenRetention
 	late.PutJoinToken.Token.Expires = late.PutJoinToken.At + 1
 	l.want(Exhausted, late)
 	late.PutJoinToken.At++

@@ -77,14 +77,14 @@ func (v *View) Lives(r *ReplicaInfo) bool {
 
 func putNode(next *View, cmd *PutNode) Result {
 	n := cmd.Node
-	if fault := n.claimFault(); fault != "" {
+	if fault := n.registrationFault(); fault != "" {
 		return invalid(fault)
 	}
 	at, there := next.nodeAt(n.Name)
 	var old NodeInfo
 	if there {
 		old = next.Nodes[at]
-		n = old.reborn(n)
+		n = old.mergeRegistration(n)
 	}
 	switch {
 	case there && old == n:
@@ -103,7 +103,7 @@ func putNode(next *View, cmd *PutNode) Result {
 		return conflict("that life was registered before")
 	case n.Boot <= old.Boot && old.Boot > 0:
 		return conflict("the boot number is not above the registered one: the folder was copied or rolled back")
-	case !there && next.joined() >= MaxNodes:
+	case !there && next.countNotRemoved() >= MaxNodes:
 		return Result{Code: Exhausted, Detail: "more than " + strconv.Itoa(MaxNodes) + " nodes"}
 	case !there && next.Nodes[0].Address == "":
 		return conflict("the first node has no address, so nobody can join it")
@@ -114,7 +114,7 @@ func putNode(next *View, cmd *PutNode) Result {
 }
 
 // mergeRegistration returns the new registration n, completed with the fields that carry over from old.
-func (old *NodeInfo) reborn(n NodeInfo) NodeInfo {
+func (old *NodeInfo) mergeRegistration(n NodeInfo) NodeInfo {
 	n.State, n.LeadersOnly = old.State, old.LeadersOnly
 	if n.Key == (Digest{}) {
 		n.Key = old.Key
@@ -208,7 +208,7 @@ func (n *NodeInfo) fault() string {
 }
 
 // registrationFault returns what is wrong with n as the argument of a [PutNode], or "".
-func (n *NodeInfo) claimFault() string {
+func (n *NodeInfo) registrationFault() string {
 	fault := n.fault()
 	switch {
 	case fault != "":

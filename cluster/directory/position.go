@@ -82,7 +82,7 @@ func (m *Machine) LastCount(shard cloakroom.ShardID) int {
 
 // syncHoldings updates the holdings to match v. Each replica of a shard gets a holding as soon as
 // a view lists it, which is before it has any file.
-func (m *Machine) hold(v *View) {
+func (m *Machine) syncHoldings(v *View) {
 	if v.Settings.Level == 0 {
 		return
 	}

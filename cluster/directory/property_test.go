@@ -381,7 +381,7 @@ type told struct {
 type book map[told]uint64
 
 // enter notes one erasure and reports whether it says anything new.
-func (b book) enter(e *directory.Erasure) bool {
+func (b book) add(e *directory.Erasure) bool {
 	whole := told{e.Subject, 0, e.Shard, e.Generation}
 	if _, gone := b[whole]; gone {
 		return false
@@ -421,7 +421,7 @@ func TestTheLedgerSaysWhatAMapSays(t *testing.T) {
 			cmd := w.Erasures(w.View())
 			code := directory.Already
 			for i := range cmd.RecordErasures.Entries {
-				if want.enter(&cmd.RecordErasures.Entries[i]) {
+				if want.add(&cmd.RecordErasures.Entries[i]) {
 					code = directory.Done
 				}
 			}

@@ -130,7 +130,7 @@ func setReplica(next *View, cmd *SetReplica) Result {
 	if cmd.State != Voter && cmd.State != Leaving {
 		return invalid("a replica becomes voter or leaving")
 	}
-	group, at, there := next.member(cmd.Group, cmd.ID)
+	group, at, there := next.findReplica(cmd.Group, cmd.ID)
 	if !there {
 		return notFound("no such replica of " + cmd.Group.String())
 	}
@@ -164,13 +164,13 @@ func dropReplica(next *View, cmd *DropReplica) Result {
 	case r.State != Leaving:
 		return conflict("the replica is not leaving")
 	}
-	group, at, _ := next.member(cmd.Group, cmd.ID)
+	group, at, _ := next.findReplica(cmd.Group, cmd.ID)
 	next.setReplicas(cmd.Group, slices.Delete(slices.Clone(group.Replicas), at, at+1))
 	return Result{}
 }
 
 // findReplica returns group g and the index of the replica with that ID in it.
-func (v *View) member(g GroupID, id string) (group GroupInfo, at int, there bool) {
+func (v *View) findReplica(g GroupID, id string) (group GroupInfo, at int, there bool) {
 	p, there := v.byReplica[id]
 	if !there || p.group != g {
 		return GroupInfo{}, 0, false

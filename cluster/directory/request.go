@@ -96,7 +96,7 @@ func (v *View) requestAt(name string) (int, bool) {
 }
 
 // Accessor reports whether the named principal may request principals at the given time, in Unix seconds.
-func (v *View) Accessor(name string, at int64) bool { return v.holds(name, Access, at) }
+func (v *View) Accessor(name string, at int64) bool { return v.hasAction(name, Access, at) }
 
 // Approver reports whether the named principal may approve requests at the given time, in Unix seconds.
 // That takes the action access. If fewer than two principals have it, for example after a theft, the
@@ -106,7 +106,7 @@ func (v *View) Approver(name string, at int64) bool {
 	if v.Settings.Level == 0 {
 		short = v.accessors("") < 2 // as on older nodes: grants with an expiry do not count
 	}
-	return v.holds(name, Access, at) || v.holds(name, Custody, at) && short
+	return v.hasAction(name, Access, at) || v.hasAction(name, Custody, at) && short
 }
 
 // Officers counts the principals that have the action access at that moment.
@@ -120,7 +120,7 @@ func (v *View) Officers(at int64) (n int) {
 }
 
 // hasAction reports whether the named principal is live and unexpired, and has the action a.
-func (v *View) holds(name string, a Action, at int64) bool {
+func (v *View) hasAction(name string, a Action, at int64) bool {
 	return v.mayCall(name, at) && v.PrincipalNamed(name).Grant.has(a)
 }
 
@@ -144,7 +144,7 @@ func requestPrincipal(next *View, ask *Request) Result {
 	next.Requests = waiting
 	at, there := next.requestAt(r.Name)
 	switch {
-	case there && next.same(waiting[at], r):
+	case there && next.sameRequest(waiting[at], r):
 		return already()
 	case there:
 		return conflict("another request for that name waits; have it approved, or revoke it")
@@ -159,7 +159,7 @@ func requestPrincipal(next *View, ask *Request) Result {
 
 // sameRequest reports whether two requests differ only in their times. A caller that
 // repeats its request therefore gets the one that is already waiting.
-func (v *View) same(waiting *Request, r Request) bool {
+func (v *View) sameRequest(waiting *Request, r Request) bool {
 	r.At, r.Expires = waiting.At, waiting.Expires
 	return v.RequestHash(waiting) == v.RequestHash(&r)
 }
@@ -227,9 +227,9 @@ func suspendPrincipal(next *View, cmd *SuspendPrincipal) Result {
 		return conflict("the principal was revoked")
 	case next.Principals[at].Suspended == cmd.Suspended:
 		return already()
-	case cmd.Suspended && next.lastAccess(next.Principals[at]):
+	case cmd.Suspended && next.isLastAccessor(next.Principals[at]):
 		return conflict("it is the last one with the action access: nobody could resume it")
-	case !cmd.Suspended && next.Settings.Strict && next.TakesTwo(next.Principals[at]) && !next.spend(KindResume, PrincipalContent(cmd.Name)):
+	case !cmd.Suspended && next.Settings.Strict && next.TakesTwo(next.Principals[at]) && !next.consumeApproval(KindResume, PrincipalContent(cmd.Name)):
 		return denied("resuming this principal needs a second person: repeat the command")
 	}
 	next.dropApprovals(func(a *Approval) bool { return a.Kind == KindResume && a.Content == PrincipalContent(cmd.Name) })
@@ -256,7 +256,7 @@ func revokePrincipal(next *View, cmd *RevokePrincipal) Result {
 	if p.Revoked {
 		return already()
 	}
-	if next.lastAccess(&p) {
+	if next.isLastAccessor(&p) {
 		return conflict("it is the last one with the action access: make another one first")
 	}
 	p.Revoked = true
@@ -278,7 +278,7 @@ func (v *View) liveAccessor(name string) bool {
 
 // isLastAccessor reports whether p has the action access, and no other live principal has it without
 // an expiry.
-func (v *View) lastAccess(p *Principal) bool {
+func (v *View) isLastAccessor(p *Principal) bool {
 	return p.Grant.has(Access) && v.accessors(p.Name) == 0
 }
 

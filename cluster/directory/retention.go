@@ -38,7 +38,7 @@ func (f *Field) End(expiry, collected, written uint32) uint32 {
 		if cut.Collection {
 			start = collected
 		}
-		at := max(cut.From, plus(cmp.Or(start, f.Undated), cut.Keep))
+		at := max(cut.From, saturatingAdd(cmp.Or(start, f.Undated), cut.Keep))
 		if (cut.Until == 0 || at <= cut.Until) && (expiry == 0 || at < expiry) {
 			expiry = at
 		}
@@ -65,7 +65,7 @@ func WithoutPending(f Field, now uint32) Field {
 	return f
 }
 
-func plus(a, b uint32) uint32 { return uint32(min(uint64(a)+uint64(b), math.MaxUint32)) }
+func saturatingAdd(a, b uint32) uint32 { return uint32(min(uint64(a)+uint64(b), math.MaxUint32)) }
 
 // rule returns the field's retention as a cut without a period.
 func (f *Field) rule() Cut {
@@ -115,16 +115,16 @@ func (v *View) carryRetention(next *Schema, cmd *SetSchema) {
 		// Existing values are cut only with access.strict. Without it, one person could destroy them all.
 		rule := f.rule()
 		if v.Settings.Strict && (len(old.Cuts) > 0 || !old.rule().within(rule)) {
-			rule.From = plus(late, uint32(Notice/time.Second))
+			rule.From = saturatingAdd(late, uint32(Notice/time.Second))
 		}
-		f.Cuts = recut(old.Cuts, rule, cmd.At)
+		f.Cuts = updateCuts(old.Cuts, rule, cmd.At)
 	}
 }
 
 // updateCuts returns a field's cuts after its rule has changed at the time at. A cut that has not
 // begun is dropped, so the list grows by at most one a day. A rule without From does not
 // apply to stored values.
-func recut(old []Cut, rule Cut, at uint32) (cuts []Cut) {
+func updateCuts(old []Cut, rule Cut, at uint32) (cuts []Cut) {
 	for _, cut := range old {
 		switch {
 		case cut.From > at:

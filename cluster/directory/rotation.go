@@ -70,7 +70,7 @@ func (v *View) CheckRotation(cmd *RotateToken) Result {
 		return already()
 	case v.credentialTaken(cmd.Credential):
 		return conflict("the token or code is or was in use: generate a new one")
-	case cmd.OverlapSec < lastAccessSeconds && v.lastAccess(p):
+	case cmd.OverlapSec < lastAccessSeconds && v.isLastAccessor(p):
 		return conflict("it is the last principal with the action access: give the old token at least 1h, and end it by using the new one")
 	case cmd.OverlapSec > 0 && len(p.Old) >= MaxOldTokens && p.Old[0].Ends > cmd.At:
 		return Result{Code: Exhausted, Detail: fmt.Sprintf("%d old tokens still work: run 'cloakroom principals end-old-tokens' first", MaxOldTokens)}
@@ -83,7 +83,7 @@ func rotateToken(next *View, cmd *RotateToken) Result {
 		return result
 	}
 	p := *next.PrincipalNamed(cmd.Name)
-	if next.TokenTakesTwo(&p) && !next.spend(KindToken, cmd.Content()) {
+	if next.TokenTakesTwo(&p) && !next.consumeApproval(KindToken, cmd.Content()) {
 		return denied("a new token for this grant needs a second person")
 	}
 	// An approval to confirm or resume the principal was meant for the holder of the old token.

@@ -164,7 +164,7 @@ func (s *Schema) evolve(fields []Field) (*Schema, cloakroom.Faults) {
 		}
 		named[f.Number], live[f.Name] = true, live[f.Name] || !f.Retired
 	}
-	faults = append(faults, tooMuch(next)...)
+	faults = append(faults, limitFaults(next)...)
 	if len(faults) > 0 {
 		return nil, faults
 	}
@@ -209,13 +209,13 @@ func (s *Schema) declare(f Field) (declared Field, old *Field, reason string) {
 	if f.MaxBytes == 0 {
 		f.MaxBytes = old.MaxBytes
 	}
-	return f, old, old.strands(&f)
+	return f, old, old.incompatibility(&f)
 }
 
 // incompatibility returns why f cannot replace old, its previous definition, or "". A change is
 // incompatible if stored values might no longer fit. Retiring a field is compatible: its values stay
 // in a person's report, and expire or are erased as before.
-func (old *Field) strands(f *Field) string {
+func (old *Field) incompatibility(f *Field) string {
 	shared := func(purpose string) bool { return slices.Contains(old.Purposes, purpose) }
 	switch {
 	case old.Type != f.Type:
@@ -267,7 +267,7 @@ func (f *Field) fault() string {
 }
 
 // limitFaults returns a fault for each limit that the fields exceed together: purposes and field count.
-func tooMuch(fields []Field) (faults cloakroom.Faults) {
+func limitFaults(fields []Field) (faults cloakroom.Faults) {
 	purposes := make(map[string]bool)
 	for i := range fields {
 		for _, p := range fields[i].Purposes {

@@ -37,7 +37,7 @@ func (v *View) carryRestore(next *Schema, cmd *SetSchema) {
 		case old.Retired:
 			f.RestoreUntil = old.RestoreUntil
 		default:
-			f.RestoreUntil = plus(cmd.At, uint32(RestoreWindow/time.Second))
+			f.RestoreUntil = saturatingAdd(cmd.At, uint32(RestoreWindow/time.Second))
 		}
 		if f.RestoreUntil != 0 { // the stored values must still fit after a restore
 			f.Lines, f.MaxBytes = f.Lines || old.Lines, max(f.MaxBytes, old.MaxBytes)

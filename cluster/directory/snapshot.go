@@ -27,7 +27,7 @@ import (
 const (
 	SnapshotFormat = 1
 	snapshotMarked = 2
-	snapshotNames  = 3
+	snapshotHashes = 3
 )
 
 // rowWidth returns the bytes of a row in a snapshot of that format.
@@ -52,7 +52,7 @@ type Image struct {
 	Holdings   map[string]Holding `json:"holdings,omitempty"` // from level 1 on
 	Spending   spendingImage      `json:"spending,omitzero"`  // from level 1 on
 
-	ledger frozen
+	ledger ledgerSnapshot
 	format byte      // as it was read
 	sorted sync.Once // the first WriteTo sorts the people of budgets, so that Snapshot is quick
 }
@@ -61,24 +61,24 @@ type Image struct {
 // ledger's chunks: views are immutable, and so are chunks that an image holds.
 func (m *Machine) Snapshot() *Image {
 	return &Image{Index: m.index, Hash: m.hash, View: m.Load(), AuditHeads: m.AuditHeads(), Holdings: m.Holdings(),
-		Spending: m.spending.image(), ledger: m.ledger.freeze()}
+		Spending: m.spending.image(), ledger: m.ledger.snapshot()}
 }
 
 // WriteTo writes the image; the same state gives the same bytes.
 func (i *Image) WriteTo(w io.Writer) (int64, error) {
 	format := byte(SnapshotFormat)
-	if level := i.View.Settings.Level; level >= 2 && i.Spending.named > 0 {
-		format = snapshotNames
+	if level := i.View.Settings.Level; level >= 2 && i.Spending.hashCount > 0 {
+		format = snapshotHashes
 	} else if level > 0 {
 		format = snapshotMarked
 	}
-	i.sorted.Do(func() { i.Spending.sortNames(format == snapshotNames) })
+	i.sorted.Do(func() { i.Spending.sortHashes(format == snapshotHashes) })
 	data, err := i.appendHead([]byte{format})
 	if err != nil {
 		return 0, fmt.Errorf("write directory snapshot: %w", err)
 	}
-	if format == snapshotNames {
-		data = i.Spending.appendNames(data)
+	if format == snapshotHashes {
+		data = i.Spending.appendHashes(data)
 	}
 	n, err := w.Write(data)
 	if err != nil {
@@ -111,8 +111,8 @@ func (m *Machine) Restore(r io.Reader) error {
 	if err != nil {
 		return fmt.Errorf("restore directory: %w", err)
 	}
-	if image.format == snapshotNames {
-		if err := image.Spending.readNames(in); err != nil {
+	if image.format == snapshotHashes {
+		if err := image.Spending.readHashes(in); err != nil {
 			return fmt.Errorf("restore directory: people of budgets: %w", err)
 		}
 	}
@@ -138,7 +138,7 @@ func readHead(r io.Reader) (*Image, error) {
 	}
 	size := binary.BigEndian.Uint32(head[1:])
 	switch {
-	case head[0] < SnapshotFormat || head[0] > snapshotNames:
+	case head[0] < SnapshotFormat || head[0] > snapshotHashes:
 		return nil, fmt.Errorf("unknown format %d", head[0])
 	case size > MaxSnapshotBytes && head[0] == SnapshotFormat:
 		return nil, cloakroom.ErrTooLarge
@@ -170,7 +170,7 @@ func readHead(r io.Reader) (*Image, error) {
 }
 
 // membershipFault returns what is wrong with the nodes, join tokens and groups of a decoded view, or "".
-func (v *View) residentsFault() string {
+func (v *View) membershipFault() string {
 	if v.Epoch == 0 {
 		if len(v.Nodes)+len(v.Directory.Replicas)+len(v.Shards)+len(v.JoinTokens) > 0 {
 			return "nodes or groups before the first command"
@@ -212,7 +212,7 @@ func (v *View) fault() string {
 			return "domains out of order"
 		}
 	}
-	if fault := v.residentsFault(); fault != "" {
+	if fault := v.membershipFault(); fault != "" {
 		return fault
 	}
 	if v.Recovery != nil && v.Recovery.fault() != "" {

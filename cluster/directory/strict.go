@@ -58,7 +58,7 @@ func confirmPrincipal(next *View, cmd *ConfirmPrincipal) Result {
 		return conflict("the principal was revoked")
 	case !next.MadeAlone(next.Principals[at]):
 		return already()
-	case !next.spend(KindConfirm, PrincipalContent(cmd.Name)):
+	case !next.consumeApproval(KindConfirm, PrincipalContent(cmd.Name)):
 		return denied("confirming a principal needs a second person: repeat the command")
 	}
 	p := *next.Principals[at]

@@ -40,8 +40,8 @@ type View struct {
 
 	byCredential map[Digest]*Principal
 	byDomain     map[string]cloakroom.Domain
-	byReplica    map[string]place // by Raft server ID
-	byAddress    map[string]place // by virtual address
+	byReplica    map[string]replicaRef // by Raft server ID
+	byAddress    map[string]replicaRef // by virtual address
 }
 
 // Settings apply to the whole cluster. A node whose configuration file disagrees is refused.

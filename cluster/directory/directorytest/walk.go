@@ -18,8 +18,8 @@ type Walk struct {
 	Choose  func(n int) int // returns a number from 0 to n-1
 	Fed     [][]byte        // every command, in order
 
-	drawn  int      // number of replica and incarnation IDs generated so far
-	claims [][]byte // the accepted commands in Fed that registered a node or a replica
+	lastID        int      // number of replica and incarnation IDs generated so far
+	registrations [][]byte // the accepted commands in Fed that registered a node or a replica
 }
 
 // New returns a walk over a cluster of one node with the given number of shards. The walk takes all
@@ -59,24 +59,24 @@ func (w *Walk) Apply(cmd *directory.Command) directory.Result {
 func (w *Walk) Feed(data []byte) directory.Result {
 	w.Fed = append(w.Fed, data)
 	result := w.Machine.Apply(uint64(len(w.Fed)), data)
-	claim := bytes.Contains(data, []byte(`"add_replica"`)) || bytes.Contains(data, []byte(`"put_node"`)) ||
+	registers := bytes.Contains(data, []byte(`"add_replica"`)) || bytes.Contains(data, []byte(`"put_node"`)) ||
 		bytes.Contains(data, []byte(`"use_join_token"`)) || bytes.Contains(data, []byte(`"refound_group"`))
-	if claim && result.Code == directory.Done {
-		w.claims = append(w.claims, data)
+	if registers && result.Code == directory.Done {
+		w.registrations = append(w.registrations, data)
 	}
 	return result
 }
 
 // Life returns a new, unused incarnation ID.
 func (w *Walk) Life() string {
-	w.drawn++
-	return fmt.Sprintf("%032x", w.drawn)
+	w.lastID++
+	return fmt.Sprintf("%032x", w.lastID)
 }
 
 // replica returns a replica on n with a new identity, in the state Preparing.
 func (w *Walk) replica(n directory.NodeInfo) directory.ReplicaInfo {
-	w.drawn++
-	return directory.ReplicaInfo{ID: fmt.Sprintf("r-%d", w.drawn), Address: fmt.Sprintf("at-%d", w.drawn),
+	w.lastID++
+	return directory.ReplicaInfo{ID: fmt.Sprintf("r-%d", w.lastID), Address: fmt.Sprintf("at-%d", w.lastID),
 		Node: n.Name, Life: n.Life, State: directory.Preparing}
 }
 
@@ -111,8 +111,8 @@ func (w *Walk) Draw(v *directory.View) []byte {
 	switch {
 	case w.Choose(8) == 0:
 		return w.Fed[w.Choose(len(w.Fed))]
-	case len(w.claims) > 0 && w.Choose(8) == 0:
-		return w.claims[w.Choose(len(w.claims))] // a long-delayed duplicate
+	case len(w.registrations) > 0 && w.Choose(8) == 0:
+		return w.registrations[w.Choose(len(w.registrations))] // a long-delayed duplicate
 	}
 	g := directory.GroupID(w.Choose(len(v.Shards) + 2)) // one more than there are
 	var cmd *directory.Command
@@ -120,7 +120,7 @@ func (w *Walk) Draw(v *directory.View) []byte {
 	case 0:
 		cmd = w.Join(v, fmt.Sprintf("n%d", 1+w.Choose(5)))
 	case 1:
-		cmd = w.confused(v)
+		cmd = w.inconsistent(v)
 	case 2, 3:
 		cmd = w.Add(v, g, v.Nodes[w.Choose(len(v.Nodes))])
 	case 4, 5:
@@ -198,7 +198,7 @@ func (w *Walk) Erasures(v *directory.View) *directory.Command {
 }
 
 // inconsistent returns a command whose arguments contradict the state.
-func (w *Walk) confused(v *directory.View) *directory.Command {
+func (w *Walk) inconsistent(v *directory.View) *directory.Command {
 	some, other := v.Nodes[w.Choose(len(v.Nodes))], v.Nodes[w.Choose(len(v.Nodes))]
 	g := directory.GroupID(w.Choose(len(v.Shards) + 1))
 	switch w.Choose(4) {

@@ -12,7 +12,7 @@ const (
 	MaxJoinTokens = 256
 	// joinTokenRetention is how long a join token is kept after it expires, in milliseconds. During that time
 	// a node that presents it is told "used" or "expired" instead of "unknown".
-	tokenMemory = 7 * 24 * 3600 * 1000
+	joinTokenRetention = 7 * 24 * 3600 * 1000
 )
 
 // JoinToken is a secret that registers one node, once.
@@ -63,7 +63,7 @@ func putJoinToken(next *View, cmd *PutJoinToken) Result {
 		}
 		return conflict("the join token is there already")
 	}
-	tokens := slices.DeleteFunc(slices.Clone(next.JoinTokens), func(t JoinToken) bool { return t.Expires < cmd.At-tokenMemory })
+	tokens := slices.DeleteFunc(slices.Clone(next.JoinTokens), func(t JoinToken) bool { return t.Expires < cmd.At-joinTokenRetention })
 	if len(tokens) >= MaxJoinTokens {
 		return Result{Code: Exhausted, Detail: "more than " + strconv.Itoa(MaxJoinTokens) + " join tokens that are valid or ended lately"}
 	}
@@ -73,7 +73,7 @@ func putJoinToken(next *View, cmd *PutJoinToken) Result {
 
 func useJoinToken(next *View, cmd *UseJoinToken) Result {
 	n := cmd.Node
-	if fault := n.applicantFault(); fault != "" {
+	if fault := n.joinFault(); fault != "" {
 		return invalid(fault)
 	}
 	at := next.tokenAt(cmd.Hash)
@@ -95,7 +95,7 @@ func useJoinToken(next *View, cmd *UseJoinToken) Result {
 		return conflict("the name is taken: choose another, or remove the node that has it")
 	case taken && holder.Name != n.Name && holder.State != Removed:
 		return conflict("the key is registered for " + holder.Name)
-	case (old.Name == "" || old.State == Removed) && next.joined() >= MaxNodes:
+	case (old.Name == "" || old.State == Removed) && next.countNotRemoved() >= MaxNodes:
 		return Result{Code: Exhausted, Detail: "more than " + strconv.Itoa(MaxNodes) + " nodes"}
 	case next.Nodes[0].Address == "":
 		return conflict("the first node has no address, so nobody can join it")
@@ -111,7 +111,7 @@ func useJoinToken(next *View, cmd *UseJoinToken) Result {
 }
 
 // joinFault returns what is wrong with n as the argument of a [UseJoinToken], or "".
-func (n *NodeInfo) applicantFault() string {
+func (n *NodeInfo) joinFault() string {
 	if n.State != Member || n.LeadersOnly || n.Admitted != 0 || n.Last != "" || n.Removed != 0 || n.Life != "" || n.Boot != 0 {
 		return "node: its state is not for it to say"
 	}
