@@ -13,8 +13,8 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// accept takes connections until the listener is closed. Out of descriptors
-// is a state that passes.
+// accept accepts connections until the listener is closed. It retries after other errors, with a
+// growing pause, because running out of file descriptors is temporary.
 func (p *Port) accept() {
 	const shortest, longest = 5 * time.Millisecond, time.Second
 	pause := shortest
@@ -38,8 +38,8 @@ func (p *Port) accept() {
 	}
 }
 
-// receive is the life of an accepted connection. It returns when the
-// connection is gone, or belongs to a stream.
+// handleConn runs the handshakes of an accepted connection, and then serves it according to its kind.
+// It returns when the connection is closed, or was handed to a stream or to Config.Gossip.
 func (p *Port) receive(l *link) {
 	ctx, cancel := context.WithTimeout(l.ctx, p.cfg.Handshake)
 	inTime := context.AfterFunc(ctx, func() { l.cut(refusedSlow) })
@@ -51,7 +51,7 @@ func (p *Port) receive(l *link) {
 	if err != nil {
 		l.cut(err)
 		if errors.Is(err, refusedGone) || errors.Is(err, refusedSlow) {
-			err = l.why(err) // it was cut for another reason, perhaps
+			err = l.why(err) // prefer the cause for which the link was cut, if any
 		}
 		p.turnedAway(l, err)
 		return
@@ -64,7 +64,7 @@ func (p *Port) receive(l *link) {
 	case stranger:
 		p.answerStranger(l)
 	case guest, overdue:
-		ctx, cancel := context.WithTimeout(l.ctx, MaxCall) // it came for one call
+		ctx, cancel := context.WithTimeout(l.ctx, MaxCall) // a guest connects for a single call
 		defer cancel()
 		defer context.AfterFunc(ctx, func() { l.cut(errFinished) })()
 		p.serve(l)
@@ -73,7 +73,7 @@ func (p *Port) receive(l *link) {
 	}
 }
 
-// welcome is the accepting side of both handshakes.
+// acceptHandshake runs the accepting side of the TLS handshake and of the hello exchange.
 func (p *Port) welcome(ctx context.Context, l *link) error {
 	l.tls, l.waiting = tls.Server(l.raw, p.server), p.papers.Load().waiting
 	if err := l.tls.HandshakeContext(ctx); err != nil {
@@ -100,7 +100,8 @@ func (p *Port) welcome(ctx context.Context, l *link) error {
 	return nil
 }
 
-// reply returns the answer to a hello, with the proof that it may ask for.
+// reply encodes the answer to a hello, with a proof if the kind of connection needs one.
+// It also returns the final verdict, which is refusedSealed if this node cannot make the proof.
 func (p *Port) reply(l *link, h *hello, why refusal) ([]byte, refusal) {
 	if why != admitted {
 		return (&answer{refusal: why}).append(nil), why
@@ -108,12 +109,12 @@ func (p *Port) reply(l *link, h *hello, why refusal) ([]byte, refusal) {
 	lineage, _ := p.lineage(h.kind)
 	message := (&answer{life: p.life, boot: p.boot.Load(), node: p.cfg.Node, end: h.want, lineage: lineage}).append(nil)
 	if h.kind.proves() && p.sign(byAnswerer, l.peer.Bound, h.append(nil), message) != nil {
-		return (&answer{refusal: refusedSealed}).append(nil), refusedSealed // it ends
+		return (&answer{refusal: refusedSealed}).append(nil), refusedSealed // this node has just lost its keys
 	}
 	return message, admitted
 }
 
-// examine decides about a hello, the certificate first.
+// checkHello checks the dialler's certificate, and then its hello. If both pass, it registers the link.
 func (p *Port) examine(l *link, h *hello) refusal {
 	peer, err := l.present()
 	switch {
@@ -149,7 +150,8 @@ func (p *Port) examine(l *link, h *hello) refusal {
 	return p.seat(l, peer, h)
 }
 
-// examineMember decides whether a node may come in, and to whom a replica.
+// checkMember checks that the dialler is a member and, for a raft connection, that the wanted replica
+// is here and accepts it.
 func (p *Port) examineMember(peer Peer, h *hello) refusal {
 	var s *Stream
 	if h.kind == raft {
@@ -168,9 +170,8 @@ func (p *Port) examineMember(peer Peer, h *hello) refusal {
 	return admitted
 }
 
-// examineReplica decides whether a raft connection has found whom it wants. A
-// wrong one must not get through: an empty replica would grant votes, and be
-// credited with writes, that belong to another.
+// matchReplica checks that s is exactly the replica that a raft hello asks for. Otherwise an empty
+// replica could grant votes, and be credited with writes, in place of another one.
 func examineReplica(s *Stream, peer Peer, h *hello) refusal {
 	switch {
 	case s == nil:
@@ -185,11 +186,11 @@ func examineReplica(s *Stream, peer Peer, h *hello) refusal {
 	return admitted
 }
 
-// ErrBoot is for [StreamConfig.Admit] and Meet: the node counts a start of its
-// folder that was counted before, so the folder was copied or rolled back.
+// ErrBoot is returned by [StreamConfig.Admit] and Meet if the other node's boot number was used before,
+// which means that its data folder was copied or rolled back.
 var ErrBoot = errors.New("a start that was counted before: the folder was copied or rolled back")
 
-// sourceRefusal is what a peer hears of an error of [StreamConfig.Admit].
+// sourceRefusal converts an error of [StreamConfig.Admit] to the refusal that the peer receives.
 func sourceRefusal(err error) refusal {
 	switch {
 	case err == nil:
@@ -201,7 +202,8 @@ func sourceRefusal(err error) refusal {
 	}
 }
 
-// seat gives an admitted connection its place, and bounds how many one node has.
+// register records the peer of an admitted link, and enforces the limits on connections from one node.
+// It refuses a surplus raft connection. For other kinds it cuts the node's oldest connection instead.
 func (p *Port) seat(l *link, peer Peer, h *hello) refusal {
 	p.mu.Lock()
 	var oldest *link
@@ -234,7 +236,8 @@ func (p *Port) seat(l *link, peer Peer, h *hello) refusal {
 	return admitted
 }
 
-// tlsFailure tells a peer that went away from one that TLS would not have.
+// tlsFailure classifies an error of the TLS handshake: refusedGone if the connection was lost or timed
+// out, and otherwise a tlsRefused.
 func tlsFailure(err error) error {
 	var op *net.OpError
 	if errors.As(err, &op) && (op.Op == "read" || op.Op == "write") || errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) || errors.Is(err, os.ErrDeadlineExceeded) ||
@@ -244,20 +247,20 @@ func tlsFailure(err error) error {
 	return tlsRefused{err}
 }
 
-// tlsRefused keeps the cause for the log.
+// tlsRefused is refusedTLS together with its cause, for the log.
 type tlsRefused struct{ cause error }
 
 func (t tlsRefused) Error() string   { return "TLS failed: " + t.cause.Error() + clockHint(t.cause) }
 func (t tlsRefused) Unwrap() []error { return []error{refusedTLS, t.cause} }
 
-// turnedAway counts a failed handshake, and complains about it.
+// recordRefusal counts and logs a failed handshake.
 func (p *Port) turnedAway(l *link, err error) {
 	why := refusedGone
 	if errors.As(err, &why); p.ctx.Err() != nil {
-		return // we ended it
+		return // the port is closing
 	}
 	if p.refused[why].Add(1); why == refusedEnding {
-		return // nobody's fault
+		return // expected during a shutdown
 	}
 	p.complain(l, why, err)
 }

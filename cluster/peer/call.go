@@ -12,12 +12,12 @@ import (
 	"cloakroom"
 )
 
-// Call asks a registered node. The reply is the caller's to keep. A call
-// lasts [MaxCall] at most.
+// Call sends a request to a registered node and returns the reply, which the caller may keep.
+// A call lasts [MaxCall] at most.
 //
-// ErrUnreachable (ErrRefused among them): nothing was sent. One of the
-// sentinels that Handle may return: the peer did nothing. ErrTooLarge: nothing
-// was sent. Everything else is [cloakroom.ErrOutcomeUnknown].
+// An error that wraps [ErrUnreachable] (including [ErrRefused]) or [cloakroom.ErrTooLarge] means that
+// nothing was sent. One of the sentinels listed at [Config.Handle] means that the peer did nothing.
+// Every other error wraps [cloakroom.ErrOutcomeUnknown].
 func (p *Port) Call(ctx context.Context, node string, method uint8, body []byte) ([]byte, error) {
 	if len(body) > MaxMessage {
 		return nil, fmt.Errorf("call node %q: %w", node, cloakroom.ErrTooLarge)
@@ -36,26 +36,25 @@ func (p *Port) Call(ctx context.Context, node string, method uint8, body []byte)
 		if again || !errors.Is(err, errDead) {
 			return nil, fmt.Errorf("call node %q: %w", node, err)
 		}
-		p.forgetDead(node, c) // nothing was sent: once more, over another
+		p.forgetDead(node, c) // nothing was sent, so retry once on a new connection
 	}
 }
 
-// CallAt asks whoever is at addr, by a connection of its own, as a guest: for
-// a node that is not registered yet. Errors as for Call. It says who answered
-// the handshake also when the call failed later.
+// CallAt calls the node at addr as a guest, on a new connection. It is for a caller that is not
+// registered yet. Errors are as for [Port.Call]. If the handshake succeeded, CallAt returns the peer
+// even if the call then failed.
 func (p *Port) CallAt(ctx context.Context, addr string, method uint8, body []byte) ([]byte, Peer, error) {
 	return p.callAs(ctx, guest, addr, method, body)
 }
 
-// CallNew is CallAt between nodes that both have the keys: for the few methods
-// of [Config.Newcomers], when this life, or the other, may not be registered.
+// CallNew is like [Port.CallAt], but both nodes must prove that they have the cluster's keys. Neither
+// incarnation needs to be registered. Only the methods in [Config.Newcomers] are allowed.
 func (p *Port) CallNew(ctx context.Context, addr string, method uint8, body []byte) ([]byte, Peer, error) {
 	return p.callAs(ctx, newcomer, addr, method, body)
 }
 
-// CallLate is CallAt where a certificate may be past its end, this node's or
-// the other's: for the few methods of [Config.LateMethods], between nodes that
-// have the keys they are registered with.
+// CallLate is like [Port.CallAt], but either node's certificate may have expired, if the node has its
+// registered TLS key. Only the methods in [Config.LateMethods] are allowed.
 func (p *Port) CallLate(ctx context.Context, addr string, method uint8, body []byte) ([]byte, Peer, error) {
 	if p.cfg.Pin == nil {
 		return nil, Peer{}, fmt.Errorf("call %s: %w: no registered keys are known", addr, ErrUnreachable)
@@ -63,7 +62,7 @@ func (p *Port) CallLate(ctx context.Context, addr string, method uint8, body []b
 	return p.callAs(ctx, overdue, addr, method, body)
 }
 
-// callAs calls over a connection of its own.
+// callAs dials a connection of the given kind, makes one call, and closes the connection.
 func (p *Port) callAs(ctx context.Context, as kind, addr string, method uint8, body []byte) ([]byte, Peer, error) {
 	if len(body) > MaxMessage {
 		return nil, Peer{}, fmt.Errorf("call %s: %w", addr, cloakroom.ErrTooLarge)
@@ -86,7 +85,7 @@ func (p *Port) callAs(ctx context.Context, as kind, addr string, method uint8, b
 	return answer, l.peer, nil
 }
 
-// bounded gives a call that has no deadline one.
+// withCallTimeout gives ctx a timeout of MaxCall, unless it already has a deadline.
 func bounded(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, has := ctx.Deadline(); has {
 		return ctx, func() {}
@@ -103,54 +102,52 @@ var (
 	errBacklog  = errors.New("too much waits to be written")
 )
 
-// caller is the asking end of a connection that carries calls. Its lock is
-// the sender's.
+// caller is the client side of a connection that carries calls. It shares the lock of its sender.
 type caller struct {
 	link  *link
 	out   *sender
-	slots chan struct{} // one for each call that was not answered
+	slots chan struct{} // holds one value for each unanswered call
 
 	// Guarded by out.mu:
-	waiting map[uint32]*call // by id; ghosts included
+	waiting map[uint32]*call // by id; includes abandoned calls
 	next    uint32
-	owed    int // bytes that were not answered, an overhead for each included
+	owed    int // total weight of the unanswered calls, in bytes
 	ghosts  int
 	dead    bool
-	parted  bool // the peer has said its farewell: nothing more is asked
+	parted  bool // the peer has sent a farewell: no more requests may be sent
 
 	free *sync.Pool // *call; see Port.bodies
 
-	// Used by the watch alone.
-	heard   uint64 // reads at the last tick
-	quiet   int    // ticks since then
-	haunted int    // ticks for which there were too many ghosts
+	// Used only by the goroutine Port.watch.
+	heard   uint64 // the link's read count at the last tick
+	quiet   int    // ticks since that count changed
+	haunted int    // consecutive ticks with more than maxAbandonedCalls
 }
 
-// call is one question. It goes back to the pool by the one who waits for it,
-// or by the answer if nobody does.
+// call is one request in flight. The waiting goroutine returns it to the pool. If the call was
+// abandoned, the read loop does so when the answer arrives.
 type call struct {
 	done   chan struct{} // gets one value when body and err are set
 	id     uint32
 	batch  uint64
 	at     int
 	weight int
-	ghost  bool // nobody waits any more
+	ghost  bool // no goroutine waits for the answer any more
 	body   []byte
 	err    error
 }
 
 const (
-	// writeHere is how many bytes may be owed for a call to be written by the
-	// one who makes it. That much fits any socket's send buffer, so the write
-	// can't be held up by a peer that does not read, and the deadline of the
-	// caller holds. Above it, the sender's own goroutine writes.
+	// maxInlineWrite is the most unanswered bytes at which a calling goroutine writes its own request.
+	// That much fits any socket's send buffer, so a peer that does not read cannot block the write
+	// past the call's deadline. Above it, the sender's goroutine writes.
 	writeHere = 32 << 10
 	// overhead is what the kernel may need for a small write beyond its bytes.
 	overhead = 1 << 10
 )
 
-// newCaller makes l carry calls. gone, if set, is called when it no longer
-// does. It returns nil, and l is cut, if the port is closed.
+// newCaller starts the goroutines that make l carry calls. onClose, if not nil, is called when l is cut.
+// If the port is closed, newCaller cuts l and returns nil.
 func (p *Port) newCaller(l *link, gone func()) *caller {
 	c := &caller{
 		link:    l,
@@ -160,7 +157,7 @@ func (p *Port) newCaller(l *link, gone func()) *caller {
 	}
 	c.free = new(sync.Pool)
 	c.free.New = func() any { return &call{done: make(chan struct{}, 1)} }
-	write := func() { c.out.run(l.ctx.Done()) } // both end with the link
+	write := func() { c.out.run(l.ctx.Done()) } // write and readLoop end with the link
 	if !p.spawn(write) || !p.spawn(c.listen) {
 		l.cut(net.ErrClosed)
 		return nil
@@ -174,13 +171,13 @@ func (p *Port) newCaller(l *link, gone func()) *caller {
 	return c
 }
 
-// call asks and waits.
+// call sends one request and waits for its answer.
 func (c *caller) call(ctx context.Context, method uint8, body []byte) ([]byte, error) {
 	if ctx.Err() != nil {
 		return nil, late(ctx)
 	}
 	select {
-	case c.slots <- struct{}{}: // given back with the answer, whoever waits for it
+	case c.slots <- struct{}{}: // released when the answer arrives, even for an abandoned call
 	default:
 		if err := c.queue(ctx); err != nil {
 			return nil, err
@@ -204,7 +201,7 @@ func (c *caller) call(ctx context.Context, method uint8, body []byte) ([]byte, e
 	return answer, err
 }
 
-// queue waits for a slot. Nothing was sent so far.
+// queue waits for a free slot. Its errors mean that nothing was sent.
 func (c *caller) queue(ctx context.Context) error {
 	select {
 	case c.slots <- struct{}{}:
@@ -216,20 +213,20 @@ func (c *caller) queue(ctx context.Context) error {
 	}
 }
 
-// millis returns how long a caller will wait, for the other side: a number of
-// milliseconds, since clocks differ, up to a tick too large.
+// millis returns the time left until ctx's deadline, in milliseconds, for the request frame. It is a
+// duration because the nodes' clocks differ. It may be too large by up to one tick.
 func (p *Port) millis(ctx context.Context) uint32 {
-	at, _ := ctx.Deadline() // bounded saw to it that there is one
+	at, _ := ctx.Deadline() // withCallTimeout has ensured that there is one
 	left := at.Sub(*p.ticked.Load()).Milliseconds()
 	return uint32(min(max(left, 1), int64(MaxCall/time.Millisecond)))
 }
 
-// late is the error of a call whose time was over before anything was sent.
+// unsentError returns the error of a call whose context ended before anything was sent.
 func late(ctx context.Context) error {
 	return fmt.Errorf("%w: %w", ErrUnreachable, context.Cause(ctx))
 }
 
-// lost is the error of a call whose connection was cut.
+// lost returns the error of a call whose connection was cut.
 func (c *caller) lost(sent bool) error {
 	if sent {
 		return fmt.Errorf("%w: %w", cloakroom.ErrOutcomeUnknown, c.link.why(errFinished))
@@ -237,13 +234,13 @@ func (c *caller) lost(sent bool) error {
 	return fmt.Errorf("%w: %w: %w", ErrUnreachable, errDead, c.link.why(errFinished))
 }
 
-// ask sends a question, or has it sent.
+// send queues a request frame, and either writes it or wakes the sender's goroutine to write it.
 func (c *caller) ask(ctx context.Context, method uint8, body []byte) (*call, error) {
 	f := frame{kind: request, detail: method, millis: c.link.port.millis(ctx)}
 	q := c.free.Get().(*call)
 	q.weight = overhead + frameHead + len(body)
 	c.out.mu.Lock()
-	if c.dead || c.out.failed || c.link.ctx.Err() != nil { // cut, and fail is yet to come
+	if c.dead || c.out.failed || c.link.ctx.Err() != nil { // the link may be cut before fail has run
 		c.out.mu.Unlock()
 		return nil, c.lost(false)
 	}
@@ -266,8 +263,8 @@ func (c *caller) ask(ctx context.Context, method uint8, body []byte) (*call, err
 	return q, nil
 }
 
-// abandon leaves a call to its answer, if it has none yet. What was not begun
-// to be written is taken back.
+// abandon stops waiting for q and returns the call's error, unless q already has its answer.
+// If the write of the request has not begun, the request is turned into a void frame.
 func (c *caller) abandon(ctx context.Context, q *call) (err error, abandoned bool) {
 	c.out.mu.Lock()
 	if c.waiting[q.id] != q {
@@ -289,7 +286,7 @@ func (c *caller) recycle(q *call) {
 	c.free.Put(q)
 }
 
-// listen hands out the answers until the link is cut.
+// readLoop reads frames and delivers them until the link is cut.
 func (c *caller) listen() {
 	r := bufio.NewReaderSize(c.link.tls, readBuffer)
 	for {
@@ -308,7 +305,8 @@ func (c *caller) listen() {
 	}
 }
 
-// answered hands an answer to whom it belongs. Each question has one.
+// handleFrame processes a frame from the server, and delivers an answer to its call.
+// Each request must get exactly one answer.
 func (c *caller) answered(f frame, body []byte) error {
 	switch f.kind {
 	case pong:
@@ -320,7 +318,7 @@ func (c *caller) answered(f frame, body []byte) error {
 	q := c.waiting[f.id]
 	if q == nil || c.out.unsent(q.batch) {
 		c.out.mu.Unlock()
-		return errFrame // to a question that was never asked
+		return errFrame // an answer to a request that was never sent, or a second answer
 	}
 	delete(c.waiting, f.id)
 	c.owed -= q.weight
@@ -339,7 +337,7 @@ func (c *caller) answered(f frame, body []byte) error {
 	return nil
 }
 
-// fail answers everybody who waits, once the link was cut.
+// fail completes all waiting calls with an error, after the link was cut.
 func (c *caller) fail() {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
@@ -353,8 +351,8 @@ func (c *caller) fail() {
 	}
 }
 
-// tick looks whether the peer is there: one that owes an answer is pinged
-// when nothing has come for a while.
+// tick checks the connection's health, and returns an error if it must be cut: a write has stalled, too
+// many calls stay abandoned, or the peer owes an answer and stays silent even after a ping.
 func (c *caller) tick() error {
 	if err := c.out.tick(c.link.raw.writes.Load()); err != nil {
 		return err
@@ -368,7 +366,7 @@ func (c *caller) tick() error {
 		c.out.mu.Unlock()
 		return errGhosts
 	}
-	asking := c.out.writing && !c.out.paused // so long that the peer may have no whole question yet
+	asking := c.out.writing && !c.out.paused // still writing, so the peer may have no whole request yet
 	c.out.paused = false
 	if len(c.waiting) == 0 || heard != c.heard || asking {
 		c.out.mu.Unlock()

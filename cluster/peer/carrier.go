@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Carrier is where the bytes between nodes travel. Its connections must be
-// usable from several goroutines, and Close must wake those that read or write.
+// Carrier is the network between nodes. Its connections must be safe for concurrent use, and their
+// Close must unblock pending reads and writes.
 type Carrier interface {
 	Listen(addr string) (net.Listener, error)
 	Dial(ctx context.Context, addr string) (net.Conn, error)
@@ -43,7 +43,7 @@ func (t *tcp) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return t.race(ctx, ips, port)
 }
 
-// headStart is how long one address of a name is tried alone.
+// headStart is how long one IP address is tried before the next one is dialled too.
 const headStart = 250 * time.Millisecond
 
 // race returns the first connection to any of the addresses. net.Dialer gives each address

@@ -14,50 +14,49 @@ import (
 	"cloakroom/cluster/cert"
 )
 
-// Peer is who is at the other end. Node was proven by a certificate; Life is
-// what that node says. Admitted says that it has proven the keys, and that
-// Config.Admit agreed with node and life.
+// Peer identifies the other end of a connection. Node is proven by its certificate. Life is the
+// incarnation that the node claims. Admitted means that the node has proven that it has the cluster's
+// keys, and that Config.Admit accepted its name and incarnation.
 type Peer struct {
 	Node, Life string
 	Admitted   bool
-	Waiting    bool   // its certificate is that of a node that waits: nobody calls it back
-	Boot       uint64 // of its folder, as it says; 0: it has none
-	// Key is the digest of its TLS key, as [KeyOf] makes it.
+	Waiting    bool   // its certificate is that of a node awaiting admission, which cannot be called
+	Boot       uint64 // the boot number that it claims; 0: it has no data folder
+	// Key is the digest of its TLS key; see [KeyOf].
 	Key [32]byte
-	// Bound is the same at both ends of this connection and nowhere else: a TLS
-	// exporter.
+	// Bound is a TLS exporter value: both ends of this connection have it, and no other connection does.
 	Bound [32]byte
 }
 
-// Stranger is who is at the other end without a certificate.
+// Stranger identifies an unauthenticated caller: one that has no certificate.
 type Stranger struct {
 	Addr  string
-	Bound [32]byte // as a [Peer]'s
+	Bound [32]byte // see [Peer.Bound]
 }
 
-// Config is what a port is made from.
+// Config configures a [Port].
 type Config struct {
 	Cluster [16]byte
 	Node    string // as in the certificate
-	Life    string // 32 hex digits, new at every start
-	Boot    uint64 // number of this start of the node's folder; 0: it has none
+	Life    string // this incarnation's ID: 32 hex digits, new at every start
+	Boot    uint64 // boot number of the node's data folder; 0: it has none
 
-	// Certificate of this node, from the cluster's CA, and behind it the root if
-	// there is a Welcome. Port.Trust replaces it, and Roots, the cluster's CA.
+	// Certificate is this node's certificate, signed by the cluster's CA. If Welcome is set, the chain
+	// must end with the root. Roots holds the cluster's CA. Port.Trust replaces both.
 	Certificate tls.Certificate
 	Roots       *x509.CertPool
 
 	Listen    string           // host:port
-	Advertise string           // what others dial; default: what Listen came to
+	Advertise string           // the address that other nodes dial; default: the listener's address
 	Carrier   Carrier          // default: TCP
 	Now       func() time.Time // wall clock, for certificates
 	Logger    *slog.Logger     // default: none
 
-	// Resolve says where a registered node is and which life of it is
-	// registered. It is asked at every Call, so it must be quick.
+	// Resolve returns the address and the registered incarnation of a node.
+	// It is called for every Call, so it must be fast.
 	Resolve func(node string) (addr, life string, ok bool)
-	// Admit says why a caller may not come in; nil if it is registered with
-	// that life. A certificate alone proves nothing: nodes get removed.
+	// Admit returns nil if the node is registered with that incarnation, and otherwise the reason to
+	// refuse it. A certificate alone does not prove membership, because nodes get removed.
 	Admit func(node, life string) error
 	// Handle answers a call. ctx ends with the caller's deadline or the
 	// connection. body is valid until Handle returns. An error that wraps one
@@ -66,43 +65,41 @@ type Config struct {
 	// done, and the caller gets that sentinel; any other reaches the caller as
 	// an unknown outcome.
 	Handle func(ctx context.Context, from Peer, method uint8, body []byte) ([]byte, error)
-	// Gossip takes a connection that another node opened to gossip by, and owns
-	// it: it may keep it after it has returned. The port cuts it when the node
-	// is a member no more, and when the port is closed; reads and writes fail
-	// then. nil: this node does not gossip.
+	// Gossip takes ownership of a gossip connection that another node opened, and may keep it after
+	// returning. The port cuts the connection when that node stops being a member, or the port is
+	// closed; reads and writes then fail. nil: this node does not gossip.
 	Gossip func(conn net.Conn, from Peer)
 	// Prove returns a MAC of the statement under a key of the cluster. One MAC
 	// reveals nothing about others. A peer without a proof is a guest, whatever its
 	// certificate says. Prove is called once or twice for each connection, and
 	// returns false while this node has no keys.
 	Prove func(statement []byte) (proof [32]byte, ok bool)
-	// Lineage returns that of this node's cluster, false while it has no directory. Superseded
-	// is told of a node that has proven a newer one. Both nil: none is said or compared.
+	// Lineage returns the lineage of this node's cluster, or false while the node has no directory.
+	// Superseded is called with the name of a node that has proven a newer lineage. If both are nil,
+	// lineages are neither sent nor compared.
 	Lineage    func() (Lineage, bool)
 	Superseded func(by string)
-	// Guests are the methods open to a caller that has a certificate and nothing
-	// else, and Newcomers those to one that has the keys and is not admitted.
+	// Guests lists the methods open to a caller that has only a certificate. Newcomers lists the methods
+	// open to a caller that also has the cluster's keys, but is not admitted as a member.
 	Guests, Newcomers []uint8
-	// Pin returns the digest of the TLS key that a node is registered with. Its
-	// certificate must have that key, on whichever side it is. nil, or not ok:
-	// any key.
+	// Pin returns the digest of a node's registered TLS key. The node's certificate must have that key,
+	// whether it dials or is dialled. If Pin is nil or returns false, any key is accepted.
 	Pin func(node string) (key [32]byte, ok bool)
-	// LateMethods are the methods open to a guest whose certificate is past its
-	// end, if it has the key that Pin returns.
+	// LateMethods lists the methods open to a guest whose certificate has expired, provided that it has
+	// the key that Pin returns.
 	LateMethods []uint8
-	// Welcome answers whoever has no certificate yet: request and reply are at
-	// most MaxKnock bytes. It must expect anything, from anybody; maxStrangers
-	// are answered at a time. ctx ends with the connection, or when the time is
-	// over. nil: strangers are turned away.
+	// Welcome answers an unauthenticated caller, so it must expect hostile input. Request and reply are at
+	// most MaxKnock bytes, and at most maxUnauthenticated calls run at a time. ctx ends with the
+	// connection, or after a timeout. nil: unauthenticated callers are refused.
 	Welcome func(ctx context.Context, from Stranger, request []byte) (reply []byte)
 
 	// Handshake bounds dialling, TLS and our own handshake together; default 2 s.
 	Handshake time.Duration
-	// Stall is how long a write may stand still, and how long a peer that owes
+	// Stall is how long a write may make no progress, and how long a peer that owes
 	// an answer may be silent, before its connection is cut; default 3 s.
 	Stall time.Duration
 
-	bodies, backlog int // default maxBodies, maxBacklog; tests have less
+	bodies, backlog int // default maxBodies and maxBacklog; tests set lower limits
 }
 
 const (
@@ -173,19 +170,19 @@ func checkLife(life string) error {
 	return nil
 }
 
-// StreamConfig is what the stream layer of one raft replica is made from.
+// StreamConfig configures the [Stream] of one raft replica.
 type StreamConfig struct {
 	Group, Generation uint32
 	Replica           string // its raft server ID
-	Address           string // its virtual address, what Addr returns
+	Address           string // its virtual address, which Stream.Addr returns
 	// Locate finds a replica of the group by its virtual address.
 	Locate func(virtualAddr string) (node, addr, replica string, ok bool)
-	// Admit says why a replica that says it lives on that node may not come in.
-	// It decides alone: the node may have a life that nobody has heard of yet.
-	// nil: every replica of a node that Config.Admit lets in.
+	// Admit returns the reason to refuse an incoming connection from the given replica, or nil.
+	// It replaces Config.Admit, because the dialler's incarnation may not be registered yet.
+	// nil: accept every replica of a node that Config.Admit accepts.
 	Admit func(from Peer, replica string) error
-	// Meet says why the node on which a replica was found may not be dealt
-	// with. nil: it may.
+	// Meet is called after a dial with the node that answered. If it returns an error, the connection is
+	// cut. nil: accept every node.
 	Meet func(at Peer) error
 }
 

@@ -12,8 +12,8 @@ import (
 	"cloakroom/internal/tlsrecord"
 )
 
-// dial connects to addr and does both handshakes. Whatever fails, nothing was
-// sent that anybody would act on: errors wrap ErrUnreachable.
+// dial connects to addr, and runs the TLS handshake and the hello exchange. Its errors wrap
+// ErrUnreachable, because no request has been sent yet.
 func (p *Port) dial(ctx context.Context, addr string, h hello) (*link, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.Handshake)
 	defer cancel()
@@ -47,7 +47,8 @@ func (p *Port) dial(ctx context.Context, addr string, h hello) (*link, error) {
 	return l, nil
 }
 
-// asUnreachable keeps a refusal, and makes everything else ErrUnreachable.
+// asUnreachable returns err as an error that wraps ErrUnreachable. A rejected certificate or a TLS alert
+// becomes a tlsRefused.
 func asUnreachable(err error) error {
 	var verification *tls.CertificateVerificationError
 	switch {
@@ -60,13 +61,13 @@ func asUnreachable(err error) error {
 	}
 }
 
-// isAlert says whether the other side ended TLS, and said why.
+// isAlert reports whether err is a TLS alert from the other side.
 func isAlert(err error) bool {
 	var op *net.OpError
 	return errors.As(err, &op) && op.Op == "remote error"
 }
 
-// introduce is the dialling side of both handshakes.
+// dialHandshake runs the dialling side of the TLS handshake and of the hello exchange.
 func (p *Port) introduce(ctx context.Context, l *link, h hello) error {
 	settings := p.papers.Load().client.Clone()
 	if h.kind == overdue {
@@ -82,7 +83,7 @@ func (p *Port) introduce(ctx context.Context, l *link, h hello) error {
 	case err != nil:
 		return fmt.Errorf("%w: %w", refusedCluster, err)
 	case peer.Node != h.wantNode && h.wantNode != "":
-		return refusedNode // before it learns anything
+		return refusedNode // before the hello reveals anything to the wrong node
 	case !h.anyKey && !p.cfg.pinned(peer.Node, peer.Key), h.kind == overdue && l.past() && !p.cfg.pinnedSurely(peer.Node, peer.Key):
 		return refusedKey
 	case l.tls.ConnectionState().NegotiatedProtocol != h.kind.protocol():
@@ -103,8 +104,8 @@ func (p *Port) introduce(ctx context.Context, l *link, h hello) error {
 	return nil
 }
 
-// greet says hello, and returns the answer if it lets this node in and comes
-// from whom it should.
+// exchangeHello sends h and reads the answer. It returns an error unless the answer admits this node
+// and comes from the wanted node, incarnation and replica.
 func (p *Port) greet(l *link, peer Peer, h *hello) (*answer, error) {
 	said := h.append(nil)
 	if h.kind.proves() {
@@ -113,7 +114,7 @@ func (p *Port) greet(l *link, peer Peer, h *hello) (*answer, error) {
 		}
 	}
 	_, unwritten := tlsrecord.Write(l.tls, said)
-	a, err := readAnswer(l.tls) // also then: it may have hung up on us, and said why
+	a, err := readAnswer(l.tls) // even after a failed write: the peer may have sent a TLS alert
 	switch {
 	case unwritten != nil && !isAlert(err):
 		return nil, unwritten
@@ -139,8 +140,8 @@ func (p *Port) greet(l *link, peer Peer, h *hello) (*answer, error) {
 	return a, nil
 }
 
-// agrees says whether the one who answers is the one who was asked for, by
-// certificate and by its own word.
+// checkAnswer checks that a names the node of the peer's certificate, and the incarnation and replica
+// that h asked for.
 func (h *hello) agrees(node string, a *answer) refusal {
 	switch {
 	case a.node != node:

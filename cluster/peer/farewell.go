@@ -5,13 +5,12 @@ import (
 	"time"
 )
 
-// Farewell comes before Close, for an orderly end: whoever calls here is told
-// to call elsewhere, and it returns when all that was asked before is answered,
-// so that nobody is left with a call of which he can't know whether it was
-// handled. It gives up with ctx. Calls from here, streams and guests go on.
+// Farewell prepares a graceful Close. It tells calling members to send no more requests, and waits until
+// all their earlier requests are answered, so that no call is left with an unknown outcome. It returns
+// early if ctx ends. Outgoing calls, streams and guests are not affected.
 func (p *Port) Farewell(ctx context.Context) {
 	p.mu.Lock()
-	p.parting = true // no connection is taken for calls any more
+	p.parting = true // new call connections are refused from now on
 	p.mu.Unlock()
 	look := time.NewTicker(partLook)
 	defer look.Stop()
@@ -24,11 +23,11 @@ func (p *Port) Farewell(ctx context.Context) {
 	}
 }
 
-// partLook is how often Farewell looks whether all is answered.
+// farewellPoll is how often Farewell checks whether all requests are answered.
 const partLook = 2 * time.Millisecond
 
-// parted says its farewell to everybody who has not heard it, and reports
-// whether nobody can be waiting for an answer.
+// sendFarewells sends a farewell on each accepted call connection that has not had one.
+// It reports whether all requests on these connections are answered.
 func (p *Port) parted() bool {
 	p.mu.Lock()
 	var servers []*server
@@ -36,7 +35,7 @@ func (p *Port) parted() bool {
 	for l := range p.links {
 		if l.accepted && l.kind == calls {
 			if l.server == nil {
-				all = false // it was admitted just now
+				all = false // admitted, but not served yet
 				continue
 			}
 			servers = append(servers, l.server)
@@ -49,7 +48,8 @@ func (p *Port) parted() bool {
 	return all
 }
 
-// part says farewell, once, and reports whether the last call is answered.
+// sendFarewell sends the farewell frame, once. It reports whether the last request is answered,
+// or the connection is dead.
 func (s *server) part() bool {
 	s.out.mu.Lock()
 	if !s.parted {
@@ -62,9 +62,8 @@ func (s *server) part() bool {
 	return s.dead || s.last && s.calls == 0 && s.out.queued == 0 && !s.out.writing
 }
 
-// part stops new requests on this connection, and tells the peer after the last
-// one. A peer that says farewell again is cut off, because each farewell would
-// leave an answer in the queue.
+// handleFarewell stops new requests on this connection, and queues a last frame behind the earlier
+// ones. A second farewell is an error, because each one would add a frame to the queue.
 func (c *caller) part() error {
 	c.out.mu.Lock()
 	if c.parted {

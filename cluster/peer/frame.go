@@ -20,10 +20,10 @@ import (
 //	10      4     request: milliseconds the caller waits, at least 1; else 0
 //	14      …     request and reply: body; else empty
 //
-// From the dialler: request, ping, void, last. From the other side: reply,
-// failure, pong, farewell. A void is a request that its caller took back before
-// it was written: id, method, time and body mean nothing. A farewell asks for no
-// more requests, and a last says that none follows.
+// The dialler sends the kinds request, ping, void and last. The other side sends reply, failure, pong
+// and farewell. A void frame is a request that was cancelled before it was written; the server answers
+// it with a failure, and ignores its method, time and body. A farewell frame asks the dialler to stop
+// sending requests, and a last frame confirms that no request follows.
 const (
 	frameHead  = 14
 	lengthSize = 4
@@ -53,16 +53,15 @@ type frame struct {
 	size   int // bytes of body that follow
 }
 
-// outcome says in a failure what was done. The numbers travel.
+// outcome is the error code of a failure frame. The numbers are part of the protocol.
 type outcome uint8
 
 const (
 	outcomeUnknown outcome = 1
-	firstSentinel  outcome = 2 // nothing was done, and this is why
+	firstSentinel  outcome = 2 // this and higher codes stand for sentinels: the server did nothing
 )
 
-// sentinels are the errors that keep their meaning on the way, in the order of
-// their numbers.
+// sentinels lists the errors of Handle that reach the caller unchanged, in the order of their codes.
 var sentinels = [...]error{
 	cloakroom.ErrUnavailable,
 	cloakroom.ErrOverloaded,
@@ -71,7 +70,7 @@ var sentinels = [...]error{
 	cloakroom.ErrStarting,
 }
 
-// outcomeOf turns an error of Handle into what travels.
+// outcomeOf returns the code for an error of Handle.
 func outcomeOf(err error) outcome {
 	if errors.Is(err, cloakroom.ErrOutcomeUnknown) {
 		return outcomeUnknown
@@ -105,7 +104,7 @@ func (f *frame) append(dst, body []byte) []byte {
 
 var errFrame = errors.New("malformed frame")
 
-// parseFrame reads a head of frameHead bytes. fromDialler says which side sent it.
+// parseFrame parses a header of frameHead bytes. fromDialler says which side sent it.
 func parseFrame(head []byte, fromDialler bool) (f frame, err error) {
 	length := binary.BigEndian.Uint32(head)
 	f = frame{
@@ -126,7 +125,7 @@ func parseFrame(head []byte, fromDialler bool) (f frame, err error) {
 
 func (k frameKind) fromDialler() bool { return k == request || k == ping || k == void || k == last }
 
-// sound says whether the fields fit the kind.
+// valid reports whether the frame's fields are allowed for its kind.
 func (f *frame) sound() bool {
 	switch f.kind {
 	case request:
@@ -143,7 +142,7 @@ func (f *frame) sound() bool {
 	return false
 }
 
-// readFrame reads a head.
+// readFrame reads a frame's header, but not its body.
 func readFrame(r *bufio.Reader, fromDialler bool) (frame, error) {
 	head, err := r.Peek(frameHead)
 	if err != nil {
@@ -156,8 +155,8 @@ func readFrame(r *bufio.Reader, fromDialler bool) (frame, error) {
 	return f, err
 }
 
-// readBody appends n bytes to dst. What a head claims is believed a piece at a
-// time, so that a claim alone takes no memory.
+// readBody reads n bytes and appends them to dst. It grows dst as the bytes arrive, so that a false
+// length in a header cannot make it allocate much memory.
 func readBody(r io.Reader, dst []byte, n int) ([]byte, error) {
 	const piece = 256 << 10
 	for n > 0 {

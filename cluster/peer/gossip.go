@@ -6,9 +6,8 @@ import (
 	"net"
 )
 
-// DialGossip connects to a node to gossip with it, to the life that is
-// registered. Errors wrap [ErrUnreachable]. The connection carries whatever is
-// written; the other side's [Config.Gossip] gets it.
+// DialGossip opens a gossip connection to the registered incarnation of a node. The other side passes
+// its end to [Config.Gossip]. The connection is a plain byte stream. Errors wrap [ErrUnreachable].
 func (p *Port) DialGossip(ctx context.Context, node string) (net.Conn, error) {
 	addr, registered, ok := p.cfg.Resolve(node)
 	if !ok {
@@ -25,7 +24,7 @@ func (p *Port) DialGossip(ctx context.Context, node string) (net.Conn, error) {
 	return &conn{link: l, local: virtual(p.cfg.Node), remote: virtual(node)}, nil
 }
 
-// hearGossip hands an accepted connection over.
+// serveGossip passes an accepted gossip connection to Config.Gossip.
 func (p *Port) hearGossip(l *link) {
 	p.cfg.Gossip(&conn{link: l, local: virtual(p.cfg.Node), remote: virtual(l.peer.Node)}, l.peer)
 }

@@ -10,10 +10,10 @@ import (
 	"cloakroom/cluster/cert"
 )
 
-// The handshake that follows TLS. The dialler sends a hello, the other side
-// one answer; both say who they are, and each checks the other's word against
-// its certificate. Format 1, integers big-endian, texts one byte of length and
-// then that many bytes; nothing may follow.
+// The hello exchange follows the TLS handshake. The dialler sends a hello, and the other side one
+// answer. Each names its sender, and the receiver checks that name against the sender's certificate.
+// In format 1, integers are big-endian, and a text is one byte of length and then that many bytes.
+// Trailing bytes are an error.
 //
 // hello:
 //
@@ -21,15 +21,15 @@ import (
 //	0       4     "CRhi"
 //	4       1     format, 1
 //	5       1     kind: 1 calls, 2 calls of a guest, 3 raft, 4 gossip, 5 calls of
-//	              a guest where a certificate may be past its end, 6 calls of a
+//	              a guest where a certificate may have expired, 6 calls of a
 //	              newcomer
 //	6       2     length of what follows
 //	8       16    cluster
-//	24      16    life of the caller
-//	40      16    life that is wanted; zeros: any
+//	24      16    incarnation of the caller
+//	40      16    incarnation that is wanted; zeros: any
 //	56      8     boot number of the caller
 //	64      1+n   node of the caller
-//	        1+n   node that is wanted; empty: any (guests only)
+//	        1+n   node that is wanted; empty: any (guests and newcomers only)
 //	raft only:
 //	        4     group
 //	        4     generation
@@ -44,9 +44,9 @@ import (
 //	offset  size  content
 //	0       4     "CRok"
 //	4       1     format, 1
-//	5       1     0, or why not: then nothing follows
+//	5       1     0, or a refusal: then nothing follows
 //	6       2     length of what follows
-//	8       16    life of the answerer
+//	8       16    incarnation of the answerer
 //	24      8     boot number of the answerer
 //	32      4     group         \
 //	36      4     generation     } of the hello; zeros and empty unless raft
@@ -57,7 +57,7 @@ import (
 const (
 	formatHello = 1
 	headBytes   = 8
-	maxShake    = 540 // bytes of a hello or an answer, head included
+	maxShake    = 540 // bytes of a hello or an answer, including the header
 	maxReplica  = 128 // bytes of a replica's ID
 
 	helloMagic  = "CRhi"
@@ -72,18 +72,18 @@ const (
 	raft
 	gossip
 	overdue
-	newcomer // has the keys; its life need not be registered
-	stranger // has no certificate, and says no hello
+	newcomer // has the keys; its incarnation need not be registered
+	stranger // has no certificate, and sends no hello
 )
 
-// member says whether a connection of this kind is for members only.
+// member reports whether a connection of this kind is for members only.
 func (k kind) member() bool { return k == calls || k == raft || k == gossip }
 
-// proves says whether both sides of a connection of this kind must have the
-// keys of the cluster.
+// needsProof reports whether both sides of a connection of this kind must prove that they have the
+// cluster's keys.
 func (k kind) proves() bool { return k.member() || k == newcomer }
 
-// protocols are the ALPN names. A guest calls as everybody does.
+// protocol returns the ALPN name for this kind. Guests and newcomers share the name of members' calls.
 func (k kind) protocol() string {
 	switch k {
 	case raft:
@@ -97,8 +97,8 @@ func (k kind) protocol() string {
 	}
 }
 
-// class is what connections are counted by. Guests are counted apart: somebody
-// with only a node's TLS key must not push out the node.
+// class returns the kind under which a connection counts towards its node's limit. Guests count
+// separately, so that an attacker with only a node's TLS key cannot evict that node's connections.
 func (k kind) class() kind {
 	switch k {
 	case overdue:
@@ -114,7 +114,7 @@ type life [16]byte
 
 func (l life) String() string { return hex.EncodeToString(l[:]) }
 
-// parseLife reads what checkLife accepts.
+// parseLife parses the ID of an incarnation: 32 lower-case hex digits.
 func parseLife(text string) (l life, err error) {
 	if err := checkLife(text); err != nil {
 		return l, err
@@ -123,7 +123,7 @@ func parseLife(text string) (l life, err error) {
 	return l, err
 }
 
-// end is one replica's end of a raft connection.
+// endpoint identifies the replica at one end of a raft connection.
 type end struct {
 	group, generation uint32
 	replica           string
@@ -148,7 +148,7 @@ type hello struct {
 }
 
 type answer struct {
-	refusal refusal // admitted: the rest counts
+	refusal refusal // the other fields are set only if this is admitted
 	life    life
 	boot    uint64
 	node    string
@@ -206,8 +206,8 @@ func appendText(dst []byte, text string) []byte {
 
 var errShake = errors.New("malformed handshake")
 
-// readShake reads one message and returns what it says in its head, and the
-// rest. It reads no byte more, and little before the first wrong one.
+// readMessage reads one handshake message. It returns byte 5 of the header (the kind or status) and the
+// body. It never reads past the message, and checks the header before it reads the body.
 func readShake(r io.Reader, magic string, most int) (what byte, rest []byte, err error) {
 	var head [headBytes]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
@@ -279,7 +279,7 @@ func readAnswer(r io.Reader) (*answer, error) {
 	return a, in.done()
 }
 
-// input takes a message apart. After the first fault it yields zeros.
+// input decodes the fields of a message. After the first error it returns only zero values.
 type input struct {
 	rest []byte
 	bad  bool
@@ -337,7 +337,7 @@ func (in *input) done() error {
 	return nil
 }
 
-// checkReplica says whether a handshake can carry this ID.
+// checkReplica returns an error if id is not a replica ID that a handshake can carry.
 func checkReplica(id string) error {
 	if id == "" || len(id) > maxReplica {
 		return fmt.Errorf("replica ID: want 1 to %d characters", maxReplica)

@@ -8,43 +8,40 @@ const (
 	// MaxCall is the longest a call may take.
 	MaxCall = 60 * time.Second
 
-	// maxInFlight is the most calls a connection carries unanswered. Both ends
-	// keep to it: the caller waits, the server stops reading.
+	// maxInFlight is the most unanswered calls on one connection. Both ends enforce it: the caller
+	// waits, and the server stops reading.
 	maxInFlight = 1024
-	// maxGhosts is the most of them that may stand for longer than
-	// Config.Stall with nobody waiting any more. A peer that owes more does
-	// not answer, although it knows the deadlines, and is cut off.
+	// maxAbandonedCalls is the most calls whose callers have given up that may stay unanswered for longer
+	// than Config.Stall. A peer that owes more is ignoring the calls' deadlines, and is cut off.
 	maxGhosts = maxInFlight / 2
-	// maxBodies bounds the bodies of the calls a server works on for one
-	// connection, and the frames that wait to be written to one. Beyond it no
-	// more is read; a frame that is larger travels alone.
+	// maxBodies bounds, for one connection, the bytes of requests being handled and the bytes of frames
+	// waiting to be written. Beyond it the server stops reading. A larger frame is processed alone.
 	maxBodies = 64 << 20
-	// maxBacklog is how many bytes may wait to be written before the
-	// connection is given up, in bytes: a peer that asks and does not listen.
+	// maxBacklog is the most bytes that may wait to be written before the connection is cut.
+	// It protects against a peer that sends requests and does not read the answers.
 	maxBacklog = 4 * maxBodies
-	// maxOutside is the most connections that are not a member's: in their
-	// handshake, of guests and of strangers. When one more comes the oldest goes
-	// of the origin that has most of them.
+	// maxNonMembers is the most accepted connections that have not proven the cluster's keys: those in their
+	// handshake, of guests and of unauthenticated callers. One more evicts the oldest connection of the
+	// origin that has the most.
 	maxOutside = 256
-	// maxStrangers is the most strangers that are answered at a time, and
-	// maxStrangersEach of one origin; more are told to come again. Each may cost
-	// a commit of the directory.
+	// maxUnauthenticated is the most unauthenticated requests that are handled at a time, and
+	// maxUnauthenticatedPerOrigin the most from one origin. Further callers are told to retry.
+	// Each request may cost a commit of the directory.
 	maxStrangers     = 16
 	maxStrangersEach = 4
-	// maxGuestCalls and maxGuestBody bound what a connection of a guest carries
-	// unanswered, and in one call, in bytes.
+	// maxGuestCalls bounds the unanswered calls on a connection that is not a member's, and maxGuestBody
+	// the bytes of each call.
 	maxGuestCalls = 4
 	maxGuestBody  = 64 << 10
-	// MaxKnock is the largest question of a stranger and the largest answer, in
-	// bytes.
+	// MaxKnock is the largest request of an unauthenticated caller, and the largest reply, in bytes.
 	MaxKnock = 16 << 10
-	// maxWelcome is the longest a stranger is served.
+	// welcomeTimeout bounds the handling of an unauthenticated request.
 	maxWelcome = 20 * time.Second
-	// maxPerNode is the most call connections accepted from one node; the
-	// oldest goes. An honest node has one, and one more for a moment.
+	// maxPerNode is the most call connections accepted from one node; beyond it the oldest is cut.
+	// An honest node has one, and briefly two.
 	maxPerNode = 8
-	// maxStreams is the most raft connections accepted from one node: 65
-	// groups with four each, and room for those that are on their way out.
+	// maxStreams is the most raft connections accepted from one node: four for each of 65 groups,
+	// plus a margin for connections that are closing.
 	maxStreams = 1024
 	// maxQueued is the most connections that wait for one replica's Accept.
 	maxQueued = 64
@@ -53,16 +50,16 @@ const (
 	// most expensive thing a port does. On a busy processor a hundred together would
 	// all time out, again and again, while a few at a time succeed.
 	maxDialling = 8
-	// maxDiallingSlow takes its place where even that is too many. It is not the rule,
-	// because it would delay elections over a long line.
+	// maxDiallingSlow replaces maxDialling after a handshake has timed out. It is not the default,
+	// because it would delay elections on a network with high latency.
 	maxDiallingSlow = 2
 	// maxIdleWorkers is the most goroutines of a connection that wait for
 	// another call.
 	maxIdleWorkers = 256
-	// readBuffer is what a connection reads ahead, in bytes.
+	// readBuffer is the size of a connection's read buffer, in bytes.
 	readBuffer = 16 << 10
-	// dialPause is for how long a failed dial answers for those that come next.
+	// dialPause is how long the error of a failed dial is returned to further calls without a new dial.
 	dialPause = 100 * time.Millisecond
-	// ticks is how often the connections are looked at within Config.Stall.
+	// ticksPerStall is how many times the connections are checked within Config.Stall.
 	ticks = 6
 )

@@ -5,11 +5,11 @@ import (
 	"context"
 )
 
-// Lineage names the recovery that a node's cluster went on from. Of two the greater one is
-// the newer. It is zero in a cluster that never had one, and then no handshake carries it.
+// Lineage identifies the latest recovery of a node's cluster. A newer lineage compares greater, byte by
+// byte. It is zero in a cluster that was never recovered, and handshakes then omit it.
 type Lineage [28]byte
 
-// appendTo adds it to a hello or an answer, unless it is zero.
+// appendTo appends l to a hello or an answer, unless l is zero.
 func (l *Lineage) appendTo(dst []byte) []byte {
 	if *l == (Lineage{}) {
 		return dst
@@ -17,7 +17,7 @@ func (l *Lineage) appendTo(dst []byte) []byte {
 	return append(dst, l[:]...)
 }
 
-// lineage reads one, if more than the proof is left.
+// lineage reads the optional lineage, which is present if more than the proof remains.
 func (in *input) lineage() (l Lineage) {
 	if len(in.rest) > proofBytes {
 		in.fixed(l[:])
@@ -26,7 +26,7 @@ func (in *input) lineage() (l Lineage) {
 	return l
 }
 
-// lineage returns what this node says on a connection of that kind.
+// lineage returns the lineage that this node sends on a connection of kind k, and whether it has one.
 func (p *Port) lineage(k kind) (own Lineage, known bool) {
 	if p.cfg.Lineage == nil || !k.proves() {
 		return own, false
@@ -34,8 +34,9 @@ func (p *Port) lineage(k kind) (own Lineage, known bool) {
 	return p.cfg.Lineage()
 }
 
-// akin holds what a node with the keys has said against this node's own lineage. One that
-// says none may be new to the cluster; if it is not, it finds the difference itself.
+// compareLineage refuses a peer whose lineage differs from this node's, and calls Config.Superseded if
+// the peer's is newer. A peer that sent no lineage is admitted, because it may be new to the cluster.
+// If it is not new, it detects the difference itself.
 func (p *Port) akin(k kind, node string, said Lineage) refusal {
 	own, known := p.lineage(k)
 	if !known || said == own || said == (Lineage{}) {
@@ -47,8 +48,8 @@ func (p *Port) akin(k kind, node string, said Lineage) refusal {
 	return refusedLineage
 }
 
-// Herald shakes hands with the node of this cluster at addr, so that it hears of the lineage, and
-// hangs up. Its key need not be the registered one: a new node may have its name.
+// Herald completes a handshake with the node at addr and hangs up, so that the node learns this node's
+// lineage. The node's TLS key need not be the registered one, because a new node may have taken its name.
 func (p *Port) Herald(ctx context.Context, addr string) {
 	if l, err := p.dial(ctx, addr, hello{kind: newcomer, anyKey: true}); err == nil {
 		l.cut(errFinished)

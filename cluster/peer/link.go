@@ -12,14 +12,14 @@ import (
 	"cloakroom/cluster/cert"
 )
 
-// link is one connection, in its handshake or past it.
+// link is one connection, during or after its handshake.
 type link struct {
 	port     *Port
 	raw      *counted
 	tls      *tls.Conn
-	accepted bool   // by the listener, else dialled
-	origin   string // of who dialled, as Origin has it; accepted only
-	waiting  bool   // accepted while this node had the certificate of one that waits
+	accepted bool   // true: accepted by the listener; false: dialled
+	origin   string // accepted only: the dialler's [Origin]
+	waiting  bool   // accepted while this node's certificate was that of a node awaiting admission
 	ctx      context.Context
 	cancel   context.CancelFunc
 
@@ -27,12 +27,12 @@ type link struct {
 	cause atomic.Pointer[error] // why it was cut
 
 	// Set once, under Port.mu, at the end of the handshake.
-	kind     kind // 0: still in it
+	kind     kind // 0 during the handshake
 	peer     Peer
 	end      end     // raft: the replica at the accepting side
-	source   string  // raft: the replica at the other
-	question []byte  // of a stranger
-	answered bool    // under Port.mu: a stranger that is being answered
+	source   string  // raft: the replica at the dialling side
+	question []byte  // the request of an unauthenticated caller
+	answered bool    // under Port.mu: an unauthenticated request is being handled
 	seated   uint64  // accepted: the order of admission
 	server   *server // under Port.mu: answers the calls of this link
 
@@ -40,7 +40,7 @@ type link struct {
 	watch func() error // under Port.mu: called at every tick; an error cuts the link
 }
 
-// counted counts the reads and writes of a connection that moved something.
+// countingConn counts the reads and writes that transferred at least one byte.
 type counted struct {
 	net.Conn
 	reads, writes atomic.Uint64
@@ -62,8 +62,8 @@ func (c *counted) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// track makes a link of a connection. It returns nil, and the connection is
-// closed, if the port is.
+// track wraps raw in a link and adds it to the port, which may evict a non-member's link.
+// If the port is closed, track closes raw and returns nil.
 func (p *Port) track(raw net.Conn, accepted bool) *link {
 	l := &link{port: p, raw: &counted{Conn: raw}, accepted: accepted}
 	l.ctx, l.cancel = context.WithCancel(p.ctx)
@@ -90,20 +90,20 @@ func (p *Port) track(raw net.Conn, accepted bool) *link {
 	return l
 }
 
-// comeIn says that an accepted link is no outsider's any more. It needs mu.
+// removeNonMember removes l from p.nonMembers. The caller must hold p.mu.
 func (p *Port) comeIn(l *link) {
 	if at := slices.Index(p.outside, l); at >= 0 {
 		p.outside = slices.Delete(p.outside, at, at+1)
 	}
 }
 
-// cut closes the link, without a goodbye: one could wait for a peer that does
-// not read, and everything that travels here has its length in front. Only the
-// first cause counts.
+// cut closes the link and records the cause; later calls do nothing. It sends no TLS close_notify,
+// which could block on a peer that does not read. Truncation is still detected, because every message
+// carries its length.
 func (l *link) cut(cause error) {
 	l.once.Do(func() {
 		l.cause.Store(&cause)
-		l.raw.Close() // first: no answer of a handler whose context ends gets out
+		l.raw.Close() // before cancel, so that no cancelled handler's answer is sent
 		l.cancel()
 		l.port.mu.Lock()
 		delete(l.port.links, l)
@@ -116,8 +116,8 @@ func (l *link) cut(cause error) {
 	})
 }
 
-// attend has watch called at every tick, and gone when the link is cut,
-// immediately if it was.
+// setCallbacks sets watch to run at every tick, and onClose to run when the link is cut.
+// If the link is already cut, it calls onClose immediately.
 func (l *link) attend(watch func() error, gone func()) {
 	l.port.mu.Lock()
 	_, open := l.port.links[l]
@@ -130,7 +130,7 @@ func (l *link) attend(watch func() error, gone func()) {
 	}
 }
 
-// why returns what the link was cut for, or err if it was not.
+// causeOr returns the cause for which the link was cut, or err if it was not cut.
 func (l *link) why(err error) error {
 	if cause := l.cause.Load(); cause != nil {
 		return *cause
@@ -138,15 +138,14 @@ func (l *link) why(err error) error {
 	return err
 }
 
-// linger has the connection reset when it is closed, if it is TCP's.
+// resetOnClose makes Close reset the connection, if it is a TCP connection.
 func (l *link) linger() {
 	if conn, ok := l.raw.Conn.(*net.TCPConn); ok {
 		conn.SetLinger(0)
 	}
 }
 
-// identify returns the node that the other side's certificate names. The
-// chain was verified by TLS.
+// identify returns the node name in the peer's certificate. TLS has already verified the chain.
 func (l *link) identify() (string, error) {
 	state := l.tls.ConnectionState()
 	if len(state.PeerCertificates) == 0 {
@@ -155,7 +154,7 @@ func (l *link) identify() (string, error) {
 	return cert.NodeOf(state.PeerCertificates[0], l.port.cfg.Cluster)
 }
 
-// reviewReplica says why the replica at the other end may not speak any more.
+// reviewReplica returns an error if the replica that dialled this link is no longer allowed.
 func (l *link) reviewReplica(peer Peer) error {
 	p := l.port
 	p.mu.Lock()
@@ -172,14 +171,14 @@ func (l *link) reviewReplica(peer Peer) error {
 	return nil
 }
 
-// review says why the link may not be any more.
+// review returns an error if the link's peer is no longer allowed.
 func (l *link) review() error {
 	p := l.port
 	p.mu.Lock()
 	peer, kind := l.peer, l.kind
 	p.mu.Unlock()
 	switch {
-	case !kind.member(): // in its handshake, or never admitted
+	case !kind.member(): // still in its handshake, or not a member's connection
 		return nil
 	case !p.cfg.pinned(peer.Node, peer.Key):
 		return refusedKey

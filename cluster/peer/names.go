@@ -9,18 +9,18 @@ import (
 )
 
 const (
-	// lookupTime bounds a look-up. It is longer than a dial, because a resolver waits 5 s
+	// lookupTimeout bounds a look-up. It is longer than a dial, because a resolver waits 5 s
 	// for a dead name server before it asks the next one.
 	lookupTime = 20 * time.Second
-	// lookupPatience is how long a dial waits for a look-up before it uses the last answer.
+	// lookupFallbackDelay is how long a dial waits for a look-up before it uses the last answer.
 	lookupPatience = 250 * time.Millisecond
-	// maxNames bounds the names whose last answer is kept.
+	// maxCachedHosts bounds the host names whose last answer is kept.
 	maxNames = 1024
 )
 
-// names resolves host names. It asks anew for every dial, and uses the last answer while
-// the name servers fail or are slow. An old answer does no harm, because the handshake
-// checks who is there.
+// resolver resolves host names. It starts a look-up for every dial, and uses the last answer while
+// the name servers fail or are slow. A stale answer does no harm, because the handshake
+// verifies the peer's identity.
 type names struct {
 	lookup func(ctx context.Context, host string) ([]string, error)
 
@@ -28,7 +28,7 @@ type names struct {
 	hosts map[string]*answers
 }
 
-// answers is what is known of one name. names.mu guards it.
+// hostEntry holds the look-up state of one host name. resolver.mu guards it.
 type answers struct {
 	ips     []string
 	err     error         // of the last look-up
@@ -58,7 +58,8 @@ func (n *names) resolve(ctx context.Context, host string) ([]string, error) {
 	return a.ips, nil
 }
 
-// ask starts a look-up unless one runs. known says that there is an earlier answer.
+// startLookup starts a look-up of host unless one is running. done is closed when the look-up ends.
+// known reports whether an earlier look-up found addresses.
 func (n *names) ask(host string) (a *answers, done <-chan struct{}, known bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -71,7 +72,7 @@ func (n *names) ask(host string) (a *answers, done <-chan struct{}, known bool) 
 	}
 	if a.pending == nil {
 		a.pending = make(chan struct{})
-		go n.refresh(host, a) // ends after lookupTime; it holds nothing of the port, so nobody waits
+		go n.refresh(host, a) // ends within lookupTimeout; Close need not wait, as it uses no port state
 	}
 	return a, a.pending, len(a.ips) > 0
 }

@@ -5,8 +5,8 @@ import (
 	"net/netip"
 )
 
-// Origin returns what connections of strangers are counted by: the address
-// without its port, of IPv6 the /64, which is what one host is given.
+// Origin returns the key by which connections of unauthenticated callers are counted: the IPv4 address,
+// or the /64 prefix of an IPv6 address, because one host usually gets a whole /64.
 func Origin(addr net.Addr) string {
 	host, _, err := net.SplitHostPort(addr.String())
 	if err != nil {
@@ -23,9 +23,8 @@ func Origin(addr net.Addr) string {
 	return ip.String()
 }
 
-// crowding returns the outsider that makes room for others: the oldest of the
-// origin that has most connections. So nobody who floods the port from one
-// place pushes out who comes from another. It needs mu.
+// evictionCandidate returns the oldest non-member link of the origin that has the most such links.
+// A flood from one origin therefore evicts only its own connections. The caller must hold p.mu.
 func (p *Port) crowding() *link {
 	count, most := make(map[string]int, len(p.outside)), 0
 	for _, l := range p.outside {
@@ -40,7 +39,8 @@ func (p *Port) crowding() *link {
 	return nil
 }
 
-// hasTime reports whether a stranger can be answered now, and takes its turn.
+// tryStartHandling marks the request of an unauthenticated link as being handled, unless that would
+// exceed the total limit or its origin's. It reports whether it did.
 func (p *Port) hasTime(l *link) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -1,12 +1,19 @@
-// Package peer is the cluster port of a node: one listener for everything
-// nodes say to each other, TLS 1.3 with certificates of the cluster's CA on
-// both sides, and a handshake in which both say who they are and whom they
-// want. Over it go calls ([Port.Call]) and the byte streams of raft replicas
-// ([Port.Stream]).
+// Package peer implements a node's cluster port: one listener for all traffic between nodes. Connections
+// use TLS 1.3 with certificates of the cluster's CA on both sides. In a hello exchange after the TLS
+// handshake, each side names itself, and the dialler names the node that it wants.
 //
-// It carries sealed bytes and does not look into them. It owns the connections:
-// each is tracked, and gone when the port is closed. No peer, silent, slow or
-// hostile, holds up another. All types are safe for concurrent use.
+// [Open] starts a [Port]. [Port.Call] sends a request to another node, whose [Config.Handle] answers it.
+// [Port.Stream] provides the connections of one raft replica, and [Port.DialGossip] those for gossip.
+// Call [Port.Review] whenever the membership changes. To shut down, call [Port.Farewell] and then
+// [Port.Close], which closes every connection.
+//
+// There are four kinds of caller. A member has the cluster's keys and a registered incarnation (Life),
+// and may use everything. A newcomer has the keys, but need not be registered ([Port.CallNew]). A guest
+// has only a certificate ([Port.CallAt], [Port.CallLate]). An unauthenticated caller has no certificate,
+// and may send one request ([Knock]).
+//
+// The port does not interpret the bytes that it carries. A silent, slow or hostile peer cannot delay
+// the traffic of another. All types are safe for concurrent use.
 package peer
 
 import (
@@ -22,14 +29,13 @@ import (
 )
 
 var (
-	// ErrUnreachable means that nothing of the call was sent: it can be tried
-	// again, there or elsewhere. It wraps [cloakroom.ErrUnavailable].
+	// ErrUnreachable means that nothing of the call was sent, so it is safe to retry, at the same
+	// node or another. It wraps [cloakroom.ErrUnavailable].
 	ErrUnreachable = fmt.Errorf("peer not reached: %w", cloakroom.ErrUnavailable)
 	// ErrRefused means that one side refused the other in the handshake. It
 	// wraps [ErrUnreachable].
 	ErrRefused = fmt.Errorf("refused: %w", ErrUnreachable)
-	// ErrTLS means that one side would not have the other's certificate. It
-	// wraps [ErrRefused].
+	// ErrTLS means that one side rejected the other's certificate. It wraps [ErrRefused].
 	ErrTLS error = refusedTLS
 )
 
@@ -44,25 +50,25 @@ type Port struct {
 	ctx      context.Context // ends with Close or Cut
 	cancel   context.CancelFunc
 	running  sync.WaitGroup // every goroutine of the port
-	bodies   *sync.Pool     // *[]byte, of calls that are being answered; apart, since the runtime holds on to it for a while
+	bodies   *sync.Pool     // *[]byte for request bodies; a pointer, as the runtime retains a used pool for a while
 
 	mu         sync.Mutex // guards what follows
 	closed     bool
 	parting    bool // see Farewell
 	links      map[*link]struct{}
-	outside    []*link               // accepted and not of a member, or not yet; oldest first
+	outside    []*link               // accepted links that have not proven the keys; oldest first
 	routes     map[string]*route     // by node
 	streams    map[string]*Stream    // by replica
-	turnstiles map[string]*turnstile // by address; each dial holds a place
-	seats      uint64                // accepted connections that were admitted so far
+	turnstiles map[string]*turnstile // by address
+	seats      uint64                // number of accepted connections admitted so far
 
-	ticked       atomic.Pointer[time.Time] // when the watch last looked, by the clock that timers go by
+	ticked       atomic.Pointer[time.Time] // time of watch's last tick, on the timers' clock
 	made, served atomic.Uint64
 	refused      refusalCounts
 	complaints   complaints
 }
 
-// Open listens and serves.
+// Open starts listening on cfg.Listen, and serves connections until the port is closed.
 func Open(cfg Config) (*Port, error) {
 	if err := cfg.check(); err != nil {
 		return nil, fmt.Errorf("open cluster port: %w", err)
@@ -79,7 +85,7 @@ func Open(cfg Config) (*Port, error) {
 		links: map[*link]struct{}{}, routes: map[string]*route{}, streams: map[string]*Stream{},
 		turnstiles: map[string]*turnstile{},
 	}
-	p.life, _ = parseLife(cfg.Life) // checked
+	p.life, _ = parseLife(cfg.Life) // cfg.check has validated it
 	p.boot.Store(cfg.Boot)
 	p.papers.Store(cfg.newPapers(cfg.Certificate, cfg.Roots))
 	p.server = p.listening()
@@ -96,12 +102,11 @@ func Open(cfg Config) (*Port, error) {
 // Addr returns the address that others dial.
 func (p *Port) Addr() string { return p.cfg.Advertise }
 
-// SetBoot has the port say another boot number from now on.
+// SetBoot sets the boot number that the port sends in future handshakes.
 func (p *Port) SetBoot(boot uint64) { p.boot.Store(boot) }
 
-// Close closes the listener and every connection, and waits until all that served
-// them has returned; the context of Handle ends immediately. Not to be called
-// from Handle.
+// Close closes the listener and every connection, cancels the contexts of running handlers, and waits
+// for the port's goroutines. It must not be called from Config.Handle.
 func (p *Port) Close() {
 	p.stop(false)
 	p.running.Wait()
@@ -111,7 +116,7 @@ func (p *Port) Close() {
 // still be called.
 func (p *Port) Cut() { p.stop(true) }
 
-// stop ends everything; hard: connections are reset where the carrier can.
+// stop closes the listener, links and streams. If hard is set, TCP connections are reset.
 func (p *Port) stop(hard bool) {
 	p.mu.Lock()
 	p.closed = true // from here on no link, stream or goroutine is added
@@ -141,7 +146,7 @@ func (p *Port) spawn(f func()) bool {
 	return true
 }
 
-// openLinks needs mu.
+// openLinks returns all links. The caller must hold p.mu.
 func (p *Port) openLinks() []*link {
 	links := make([]*link, 0, len(p.links))
 	for l := range p.links {
@@ -150,7 +155,7 @@ func (p *Port) openLinks() []*link {
 	return links
 }
 
-// openStreams needs mu.
+// openStreams returns all streams. The caller must hold p.mu.
 func (p *Port) openStreams() []*Stream {
 	streams := make([]*Stream, 0, len(p.streams))
 	for _, s := range p.streams {
@@ -159,9 +164,9 @@ func (p *Port) openStreams() []*Stream {
 	return streams
 }
 
-// Review asks Admit again about every connection that was accepted, and
-// Resolve about every one that calls go out by, and cuts those that may not be
-// any more. To be called when the directory has changed.
+// Review cuts the connections of nodes that are no longer members. It checks accepted connections with
+// Admit, outgoing call and gossip connections with Resolve, and both with Pin. Call it whenever the
+// directory has changed.
 func (p *Port) Review() {
 	p.mu.Lock()
 	links := p.openLinks()
@@ -176,9 +181,9 @@ func (p *Port) Review() {
 // Stats are the counters of a port since it was opened.
 type Stats struct {
 	Connections int               // open now, those in their handshake included
-	Calls       uint64            // made from here and answered
-	Served      uint64            // answered here
-	Refused     map[string]uint64 // handshakes that failed here, by reason
+	Calls       uint64            // outgoing calls that were answered
+	Served      uint64            // incoming calls that were handled
+	Refused     map[string]uint64 // incoming handshakes that failed, by reason
 }
 
 // Stats returns the counters of the port.

@@ -5,29 +5,27 @@ import (
 	"errors"
 )
 
-// A certificate says which node somebody is, and a life is no secret. That a
-// node is one of the cluster shows in the keys alone: on each connection both
-// sides prove that they have them, by what [Config.Prove] makes of a statement.
+// A certificate proves only a node's name, and an incarnation ID is not secret. Only the cluster's keys
+// prove membership. So each side of a connection sends a proof: the MAC ([Config.Prove]) of this statement:
 //
 //	offset  size  content
-//	0       1     1: said by the dialler, 2: by the one who answers
+//	0       1     1: made by the dialler, 2: by the answering side
 //	1       32    exporter of this TLS connection ([Peer.Bound])
-//	33      …     the hello; without its proof if the dialler says it
+//	33      …     the hello; without its proof in the dialler's statement
 //	        …     2 only: the answer without its proof
 //
-// The exporter is another one on every connection, whoever is in between, so a
-// proof is worth nothing anywhere else; the first byte keeps one side's from
-// being sent back as the other's. Hello and answer name both nodes and both
-// lives (a raft connection is for a replica, whichever life its node is in).
+// The exporter differs on every connection, even with a man in the middle, so a proof cannot be
+// replayed. The first byte prevents one side's proof from being reflected as the other's. Hello and
+// answer name both nodes and both incarnations (a raft connection is for a replica, in any incarnation).
 const (
 	byDialler  byte = 1
 	byAnswerer byte = 2
 
-	proofBytes = 32 // the last of a hello and of an answer
+	proofBytes = 32 // the proof ends each hello and answer
 )
 
-// statement is what a message proves the keys for. before is what the other
-// side said before it, nothing if it was nothing.
+// statement returns the bytes that the proof in message covers. before is the other side's preceding
+// message, or nil.
 func statement(by byte, bound [32]byte, before, message []byte) []byte {
 	s := make([]byte, 0, 1+len(bound)+len(before)+len(message))
 	s = append(append(s, by), bound[:]...)
@@ -36,7 +34,7 @@ func statement(by byte, bound [32]byte, before, message []byte) []byte {
 
 var errSealed = errors.New("this node has no keys, and cannot prove that it is one of the cluster")
 
-// sign puts the proof into an encoded hello or answer.
+// sign writes the proof into the last bytes of an encoded hello or answer.
 func (p *Port) sign(by byte, bound [32]byte, before, message []byte) error {
 	proof, ok := p.cfg.Prove(statement(by, bound, before, message))
 	if !ok {
@@ -46,7 +44,7 @@ func (p *Port) sign(by byte, bound [32]byte, before, message []byte) error {
 	return nil
 }
 
-// verify says why an encoded hello or answer does not prove the keys.
+// verify checks the proof in an encoded hello or answer.
 func (p *Port) verify(by byte, bound [32]byte, before, message []byte) refusal {
 	want, ok := p.cfg.Prove(statement(by, bound, before, message))
 	switch {

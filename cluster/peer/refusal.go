@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 )
 
-// refusal is why a connection was not let in. The numbers travel.
+// refusal is the reason for refusing a connection. The numbers are part of the protocol.
 type refusal uint8
 
 const (
@@ -27,14 +27,14 @@ const (
 	refusedSealed
 	refusedEnding
 	refusedLineage
-	// These never travel: there is nobody to tell.
+	// These are never sent, because there is no working connection to send them on.
 	refusedTLS
 	refusedSlow
 	refusedGone
-	refusals // how many there are
+	refusals // the number of values above
 )
 
-// words are what operators see, and the labels of the counters.
+// reason returns the text for logs and for the labels of the counters.
 func (r refusal) words() string {
 	return [refusals]string{
 		admitted:          "admitted",
@@ -61,11 +61,11 @@ func (r refusal) words() string {
 	}[r]
 }
 
-// known says whether r may come from a peer.
+// known reports whether a peer may send r.
 func (r refusal) known() bool { return r > admitted && r < refusedTLS }
 
-// passing says whether r belongs to the start or the end of a node: one side does not
-// know yet what the other has become, and asks again.
+// transient reports whether r is expected while a node starts or stops: one side does not know the
+// other's new state yet, and the dialler retries.
 func (r refusal) passing() bool {
 	switch r {
 	case refusedLife, refusedMember, refusedReplica, refusedGeneration, refusedSource, refusedSealed, refusedEnding:

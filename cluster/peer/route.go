@@ -8,7 +8,7 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// route is the way to one life of one node, being made or made.
+// route is the call connection to one incarnation of a node. Its dial may still be in progress.
 type route struct {
 	addr, life string
 	ready      chan struct{} // closed when caller or err is set
@@ -16,8 +16,8 @@ type route struct {
 	err        error
 }
 
-// reach returns the connection to a node. One caller's wait is not another's:
-// dialling goes on beside them.
+// callerFor returns the call connection to a node, and dials one if needed. The dial runs in its own
+// goroutine, so each call waits only until its own ctx ends.
 func (p *Port) reach(ctx context.Context, node string) (*caller, error) {
 	addr, life, ok := p.cfg.Resolve(node)
 	if !ok {
@@ -45,8 +45,8 @@ func (p *Port) reach(ctx context.Context, node string) (*caller, error) {
 	}
 }
 
-// drop cuts the connection of a route that is not the node's any more. One
-// that is being made finds out by itself.
+// drop cuts the connection of a route that was replaced. If the route is still dialling, installRoute
+// detects the replacement instead.
 func (r *route) drop() {
 	if r == nil {
 		return
@@ -60,8 +60,8 @@ func (r *route) drop() {
 	}
 }
 
-// open dials, and lets a failure stand for a moment: whoever comes next gets
-// the same answer and does not dial again.
+// open dials the route's connection. After a failure it keeps the route for dialPause, so that further
+// calls get the same error without another dial.
 func (p *Port) open(node string, r *route) {
 	c, err := p.connect(node, r)
 	if err == nil {
@@ -76,8 +76,8 @@ func (p *Port) open(node string, r *route) {
 	p.forget(node, r)
 }
 
-// settle makes c the way to the node, unless the node has moved meanwhile or c
-// was lost, which has the route forgotten.
+// installRoute makes c the connection of r. It fails if r is no longer the node's route, because the
+// node has moved or c was already cut.
 func (p *Port) settle(node string, r *route, c *caller) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -105,7 +105,7 @@ func (p *Port) connect(node string, r *route) (*caller, error) {
 	return c, nil
 }
 
-// forgetDead makes the next call dial anew.
+// forgetDead removes the node's route if it still uses c, so that the next call dials again.
 func (p *Port) forgetDead(node string, c *caller) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -10,35 +10,35 @@ import (
 	"cloakroom/internal/tlsrecord"
 )
 
-// sender writes the frames of one connection, many in one write where many come
-// together. One goroutine at a time has the writer's role (writing): the one that
-// added a frame while nobody wrote, or else run's.
+// sender writes the frames of one connection, and combines concurrent frames into one write.
+// One goroutine at a time has the writer's role (the field writing): either the goroutine that added a
+// frame while there was no writer, or the goroutine of run.
 //
-// Frames are gathered in batches, which are numbered. What stands in a batch
-// that was not begun to be written has not left.
+// Frames are gathered in numbered batches. Until the write of a batch begins, its frames are certain
+// not to have been sent.
 type sender struct {
 	conn io.Writer
 	fail func(error) // cuts the connection
 	wake chan struct{}
-	room *sync.Cond // on mu: a batch was written, or failed
+	room *sync.Cond // on mu: signalled when a batch was written, or failed
 
 	mu      sync.Mutex
 	queue   [][]byte // the batches that wait
 	queued  int      // bytes in them
-	batch   uint64   // number of queue[0]; lower ones were begun
-	spare   []byte   // a buffer for the next one
+	batch   uint64   // number of queue[0]; the writes of lower batches have begun
+	spare   []byte   // a buffer for the next batch
 	writing bool
-	paused  bool // writing has ended since the caller's last tick
+	paused  bool // writing has stopped at least once since the last caller.tick
 	failed  bool
 	seen    uint64 // progress at the last tick
-	still   int    // ticks since then
+	still   int    // ticks since progress last changed
 }
 
 const (
-	// batchBytes is how large a batch is when the next one is begun. A batch
-	// is the unit of "may have been sent", and one write shares its price.
+	// batchBytes is the size at which a batch is full. A batch is written in one write, so its frames share
+	// the cost of the write, and count as "may have been sent" together.
 	batchBytes = 64 << 10
-	// keepBuffer is the largest buffer that is used again, in bytes.
+	// maxReusedBuffer is the largest buffer that is reused, in bytes.
 	keepBuffer = 2 * batchBytes
 )
 
@@ -48,7 +48,7 @@ func newSender(conn io.Writer, fail func(error)) *sender {
 	return s
 }
 
-// add gathers a frame and returns the batch it is in and where. Needs mu.
+// add queues a frame, and returns its batch and its offset in that batch. The caller must hold s.mu.
 func (s *sender) add(f frame, body []byte) (batch uint64, at int) {
 	last := len(s.queue) - 1
 	if last < 0 || len(s.queue[last]) >= batchBytes {
@@ -62,22 +62,21 @@ func (s *sender) add(f frame, body []byte) (batch uint64, at int) {
 	return s.batch + uint64(last), at
 }
 
-// unsent says that nothing of a batch was written. Needs mu.
+// unsent reports whether the write of a batch has not begun yet. The caller must hold s.mu.
 func (s *sender) unsent(batch uint64) bool { return batch >= s.batch }
 
-// takeBack makes a frame of an unsent batch void. Needs mu.
+// voidFrame turns a frame of an unsent batch into a void frame. The caller must hold s.mu.
 func (s *sender) takeBack(batch uint64, at int) {
 	s.queue[batch-s.batch][at+kindOffset] = byte(void)
 }
 
-// flush sees to it that what was gathered gets written, and unlocks. here: the
-// one who calls may write, that is, may be held up as long as the connection
-// is. more: others are about to add frames; they go first, so that one write
-// takes them all along. Needs mu.
+// flush makes sure that the queued frames get written. The caller must hold s.mu, and flush releases it.
+// If here is set, the calling goroutine writes one batch itself, and may block as long as the connection
+// does. If more is set too, it first yields to goroutines that are about to add frames to the same write.
 func (s *sender) flush(here, more bool) {
 	if s.writing || s.failed {
 		s.mu.Unlock()
-		return // whoever writes goes on until nothing is pending
+		return // the current writer continues until the queue is empty
 	}
 	s.writing = true
 	if here && more {
@@ -90,11 +89,11 @@ func (s *sender) flush(here, more bool) {
 		return
 	}
 	s.mu.Unlock()
-	s.wake <- struct{}{} // the role goes to run; there is room, since it is one role
+	s.wake <- struct{}{} // passes the role to run; never blocks, as there is only one role
 }
 
-// writeBatch writes a batch and returns whether there is more, else the role
-// ends. Needs mu, which is free during the write, and the role.
+// writeBatch writes one batch and reports whether more are queued. If not, it gives up the writer's role.
+// The caller must have that role and hold s.mu, which is released during the write.
 func (s *sender) writeBatch() (more bool) {
 	if len(s.queue) > 0 {
 		batch := s.queue[0]
@@ -104,7 +103,7 @@ func (s *sender) writeBatch() (more bool) {
 		s.mu.Unlock()
 		_, err := tlsrecord.Write(s.conn, batch)
 		if err != nil {
-			s.fail(err) // not under mu: whoever waits for an answer is told
+			s.fail(err) // not under mu, which caller.fail takes to fail the waiting calls
 		}
 		s.mu.Lock()
 		s.failed = s.failed || err != nil
@@ -126,7 +125,7 @@ func (s *sender) run(done <-chan struct{}) {
 		case <-done:
 			return
 		}
-		runtime.Gosched() // whoever is about to add a frame goes first
+		runtime.Gosched() // let goroutines that are about to add a frame go first
 		s.mu.Lock()
 		for s.writeBatch() {
 		}
@@ -136,8 +135,8 @@ func (s *sender) run(done <-chan struct{}) {
 
 var errStalled = errors.New("the peer takes nothing")
 
-// tick says whether the present write has stood still for too long. progress
-// counts the pieces of it that got through: a large one may take its time.
+// tick returns an error if the current write has made no progress for Config.Stall. progress is the
+// link's count of completed socket writes, so a large write may take long as long as it advances.
 func (s *sender) tick(progress uint64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -18,16 +18,16 @@ type server struct {
 	link    *link
 	peer    Peer
 	out     *sender
-	work    chan work // to workers that have nothing to do
+	work    chan work // hands a call to an idle worker
 	idle    atomic.Int32
 	workers sync.WaitGroup
 
-	// Guarded by out.mu; out.room tells of changes:
+	// Guarded by out.mu; changes are signalled on out.spaceFreed:
 	calls  int // being answered
-	bodies int // bytes of them
+	bodies int // bytes of their requests
 	dead   bool
 	parted bool // a farewell was sent
-	last   bool // no call follows
+	last   bool // the caller has sent a last frame: no request follows
 }
 
 // work is one call to be answered.
@@ -38,8 +38,7 @@ type work struct {
 	body   *[]byte // from Port.bodies
 }
 
-// serve answers calls until the link is cut, and returns when nobody works on
-// one any more.
+// serve answers calls until the link is cut, and returns when all its workers have ended.
 func (p *Port) serve(l *link) {
 	s := &server{link: l, peer: l.peer, out: newSender(l.tls, l.cut), work: make(chan work)}
 	s.workers.Go(func() { s.out.run(l.ctx.Done()) }) // ends with the link
@@ -79,7 +78,7 @@ func (s *server) read() error {
 			continue
 		}
 		tooMuch := !s.peer.Admitted && f.size > maxGuestBody
-		if tooMuch { // read past, so that the refusal is heard
+		if tooMuch { // skip the body, so that the connection survives to carry the refusal
 			if _, err := r.Discard(f.size); err != nil {
 				return err
 			}
@@ -116,7 +115,8 @@ func (s *server) pong() error {
 	return nil
 }
 
-// await waits until there is room for one more call, and takes it.
+// reserve waits until the connection's limits allow one more call with a body of size bytes, and then
+// counts that call. reply releases it.
 func (s *server) await(size int) error {
 	s.out.mu.Lock()
 	defer s.out.mu.Unlock()
@@ -139,12 +139,12 @@ func (s *server) dispatch(w work) {
 	select {
 	case s.work <- w:
 	default:
-		s.workers.Go(func() { s.worker(w) }) // ends with the link, or before
+		s.workers.Go(func() { s.worker(w) }) // ends with the link at the latest
 	}
 }
 
-// worker answers w, and then waits for another call for as long as the link is
-// there: its stack has grown to what Handle needs.
+// worker answers w, and then further calls until the link is cut or too many workers are idle.
+// Workers are reused because their stacks have already grown to the size that Handle needs.
 func (s *server) worker(w work) {
 	for {
 		s.answer(w)
@@ -161,7 +161,7 @@ func (s *server) worker(w work) {
 	}
 }
 
-// open returns the methods that are open to one who was not admitted.
+// allowedMethods returns the methods that the caller may use if it is not a member.
 func (s *server) open() []uint8 {
 	switch s.link.kind {
 	case overdue:
@@ -194,7 +194,7 @@ func (s *server) answer(w work) {
 
 var errNotRead = errors.New("the peer asks and does not read the answers")
 
-// reply sends an answer, or has it sent, and gives the call's room back.
+// reply queues and flushes the answer to w, and releases the capacity that reserve took for it.
 func (s *server) reply(w work, body []byte, err error) {
 	f := frame{id: w.id, kind: reply}
 	if err != nil {

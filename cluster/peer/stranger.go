@@ -15,15 +15,15 @@ import (
 	"cloakroom/internal/tlsrecord"
 )
 
-// joinProtocol is the ALPN name of the one conversation that goes without a
-// client certificate: one question and one answer, each
+// joinProtocol is the ALPN name of the only protocol that needs no client certificate. It consists of one
+// request and one reply, each in this format:
 //
 //	offset  size  content
 //	0       4     "CRjq" or "CRja"
 //	4       1     format, 1
-//	5       1     0; of an answer: 1, come again later, nothing follows
+//	5       1     0; in a reply also 1: busy, retry later, nothing follows
 //	6       2     length of what follows, at most MaxKnock - 8
-//	8       …     the question or the answer, which this room does not look into
+//	8       …     the request or the reply, which this package does not interpret
 const joinProtocol = "cloakroom-join"
 
 const (
@@ -35,15 +35,14 @@ const (
 )
 
 var (
-	// ErrPin means that whoever answered does not belong to the cluster whose
-	// CA key was asked for.
+	// ErrPin means that the server does not belong to the cluster with the pinned CA key.
 	ErrPin = errors.New("not the cluster that was asked for: its CA key is another")
-	// ErrBusy means that too many strangers are being answered there.
+	// ErrBusy means that the server is already handling too many unauthenticated callers.
 	ErrBusy = fmt.Errorf("too many nodes are joining at the same time: %w", ErrUnreachable)
 )
 
-// hearStranger reads the question of one without a certificate, still within
-// the time of a handshake.
+// readUnauthenticated reads the request of a caller without a certificate. It runs under the
+// handshake's timeout.
 func (p *Port) hearStranger(l *link) error {
 	what, question, err := readShake(l.tls, questionMagic, MaxKnock)
 	switch {
@@ -58,7 +57,7 @@ func (p *Port) hearStranger(l *link) error {
 	return nil
 }
 
-// answerStranger has the question answered, and hangs up.
+// serveUnauthenticated passes the link's request to Config.Welcome, sends the reply and closes the link.
 func (p *Port) answerStranger(l *link) {
 	defer l.cut(errFinished)
 	question := l.question
@@ -72,13 +71,13 @@ func (p *Port) answerStranger(l *link) {
 	}
 	bound, err := binding(l.tls.ConnectionState())
 	if err != nil {
-		return // there is always one with TLS 1.3
+		return // cannot happen with TLS 1.3
 	}
 	ctx, cancel := context.WithTimeout(l.ctx, maxWelcome)
 	defer cancel()
 	reply := p.cfg.Welcome(ctx, Stranger{Addr: l.raw.RemoteAddr().String(), Bound: bound}, question)
 	p.mu.Lock()
-	l.answered = false // however long it takes to hang up, others have their turn
+	l.answered = false // free the slot now, because hanging up may take long
 	p.mu.Unlock()
 	if len(reply) > MaxKnock-headBytes {
 		p.cfg.Logger.Error("the answer to a joining node is too large", "bytes", len(reply))
@@ -88,9 +87,8 @@ func (p *Port) answerStranger(l *link) {
 	p.farewell(l, endShake(append(dst, reply...), from))
 }
 
-// farewell writes the last that is said to a stranger, and waits until it has
-// hung up, or for as long as a write may stand still: a connection that is
-// closed on unread bytes is reset, and the answer with it.
+// writeFinal writes the reply to an unauthenticated caller, and waits up to Config.Stall for the caller
+// to hang up. Closing a connection with unread bytes resets it, which could discard the reply.
 func (p *Port) farewell(l *link, message []byte) {
 	ctx, cancel := context.WithTimeout(l.ctx, p.cfg.Stall)
 	defer cancel()
@@ -101,24 +99,25 @@ func (p *Port) farewell(l *link, message []byte) {
 	}
 }
 
-// Knock is what somebody without a certificate asks the cluster at Addr with.
+// Knock is the client with which a caller without a certificate sends a request to the node at Addr.
 type Knock struct {
 	Addr    string
-	Pin     [32]byte // of the cluster's CA key, as KeyOf makes it
+	Pin     [32]byte // digest of the cluster's CA key; see KeyOf
 	Carrier Carrier  // default: TCP
 	Now     func() time.Time
 	// AnyDate accepts a certificate whatever its dates. It is for questions that hold no secret.
 	AnyDate bool
-	// Sign puts into the question what is good on this connection alone: bound
-	// is [Stranger.Bound] at the other end. nil: nothing.
+	// Sign, if not nil, modifies the question in place to bind it to this connection.
+	// The server sees the same bound value as [Stranger.Bound].
 	Sign func(bound [32]byte, question []byte)
 }
 
-// Ask asks one question, at most MaxKnock - 8 bytes, and returns the answer and
-// the root certificate with the key that was pinned. Nothing is sent to anybody
-// who can't prove to belong to that cluster: then the error wraps [ErrPin]. An
-// error that wraps [ErrUnreachable] means that nothing was sent, or [ErrBusy];
-// after any other the question may have been answered.
+// Ask sends one question of at most MaxKnock - 8 bytes. It returns the answer, and the root certificate
+// that has the pinned key.
+//
+// Ask sends nothing to a server whose chain does not end in that root; the error then wraps [ErrPin].
+// An error that wraps [ErrUnreachable] means that nothing was sent, or that the server was busy
+// ([ErrBusy]). After any other error the server may have handled the question.
 func (k Knock) Ask(ctx context.Context, question []byte) (answer []byte, root *x509.Certificate, err error) {
 	if len(question) > MaxKnock-headBytes {
 		return nil, nil, fmt.Errorf("ask %s: question of %d bytes", k.Addr, len(question))
@@ -169,13 +168,13 @@ func (k Knock) Ask(ctx context.Context, question []byte) (answer []byte, root *x
 	return answer, root, nil
 }
 
-// settings verify the chain up to the root with the pinned key, which the other
-// side shows behind its own certificate. root is set when they have.
+// tlsConfig returns a TLS configuration that verifies the server's chain against the last certificate
+// in that chain, which must have the pinned key. On success it stores that certificate in *root.
 func (k Knock) settings(root **x509.Certificate) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: []string{joinProtocol}, ServerName: cert.ServerName, Time: k.Now,
 		SessionTicketsDisabled: true, DynamicRecordSizingDisabled: true, // as in tls.go
-		InsecureSkipVerify: true, // in favour of VerifyConnection: the root comes with the chain, its key is pinned
+		InsecureSkipVerify: true, // VerifyConnection verifies instead, as only the root's key is known
 		VerifyConnection: func(state tls.ConnectionState) error {
 			chain := state.PeerCertificates
 			if len(chain) < 2 {

@@ -11,7 +11,7 @@ import (
 	"cloakroom/internal/tlsrecord"
 )
 
-// Stream is the stream layer of one replica: connections to it and from it.
+// Stream is the stream layer of one raft replica: it accepts and dials that replica's connections.
 type Stream struct {
 	port   *Port
 	cfg    StreamConfig
@@ -22,8 +22,7 @@ type Stream struct {
 	once   sync.Once
 }
 
-// Stream opens the stream layer of a replica that lives here. Until it is
-// closed no other can be opened for that replica.
+// Stream opens the stream layer of a local replica. A replica can have only one open stream.
 func (p *Port) Stream(cfg StreamConfig) (*Stream, error) {
 	var faults []error
 	if cfg.Address == "" {
@@ -83,7 +82,7 @@ func (s *Stream) Close() error {
 	return nil
 }
 
-// belongsTo says whether the replica at this end is the one named.
+// belongsTo reports whether l is a raft connection of the given local replica.
 func (l *link) belongsTo(replica string) bool {
 	l.port.mu.Lock()
 	defer l.port.mu.Unlock()
@@ -93,7 +92,7 @@ func (l *link) belongsTo(replica string) bool {
 	return l.kind == raft && l.source == replica
 }
 
-// deliver hands an accepted connection to the replica it is for.
+// deliver queues an accepted raft connection for the Accept of its destination replica.
 func (p *Port) deliver(l *link) {
 	p.mu.Lock()
 	s := p.streams[l.end.replica]
@@ -105,16 +104,15 @@ func (p *Port) deliver(l *link) {
 	select {
 	case s.queue <- &conn{link: l, local: virtual(s.cfg.Address), remote: virtual(l.source)}:
 	default:
-		l.cut(refusedCrowd) // nobody accepts
+		l.cut(refusedCrowd) // the replica is not accepting
 	}
 	if s.ctx.Err() != nil { // closed meanwhile: Close may have missed this link
 		l.cut(net.ErrClosed)
 	}
 }
 
-// Dial connects to the replica with this virtual address. A timeout of 0 or
-// less, or beyond Config.Handshake, is Config.Handshake. Errors wrap
-// [ErrUnreachable].
+// Dial connects to the replica with this virtual address. The timeout is capped at Config.Handshake,
+// which is also the default if timeout is not positive. Errors wrap [ErrUnreachable].
 func (s *Stream) Dial(virtualAddr string, timeout time.Duration) (net.Conn, error) {
 	node, addr, replica, ok := s.cfg.Locate(virtualAddr)
 	if !ok {
@@ -142,7 +140,7 @@ func (s *Stream) Dial(virtualAddr string, timeout time.Duration) (net.Conn, erro
 	return &conn{link: l, local: virtual(s.cfg.Address), remote: virtual(virtualAddr)}, nil
 }
 
-// conn is one raft connection.
+// conn is a raft or gossip connection, as a net.Conn.
 type conn struct {
 	link          *link
 	local, remote virtual

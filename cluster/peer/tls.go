@@ -11,20 +11,20 @@ import (
 	"cloakroom/internal/dates"
 )
 
-// papers are what a port shows and whom it trusts. They are never changed,
-// only replaced as a whole: see [Port.Trust].
+// tlsCredentials holds the port's TLS configurations, with its certificate and trusted roots.
+// It is immutable; [Port.Trust] replaces it as a whole.
 type papers struct {
-	member, stranger, late *tls.Config // accepting, by what the dialler wants
-	client, lateClient     *tls.Config // dialling
+	member, stranger, late *tls.Config // for accepting, chosen by the dialler's ALPN offer
+	client, lateClient     *tls.Config // for dialling
 	waiting                bool        // see [cert.Waits]
 }
 
-// newPapers makes the settings of all ends. Nodes verify each other's chain up to
-// the cluster's CA at the time Now says; the name in the certificate is checked
-// next ([link.identify]).
+// newTLSCredentials builds the TLS configurations for all kinds of connection. They verify the peer's
+// chain against the cluster's CA, at the time that c.Now returns. The node name in the certificate is
+// checked after the TLS handshake ([link.peerIdentity]).
 //
-// No session tickets: a connection lives for long, and a ticket would keep its
-// key material alive beyond it.
+// Session tickets are off: connections are long-lived, and a ticket would keep a connection's key
+// material alive after it has closed.
 func (c *Config) newPapers(certificate tls.Certificate, roots *x509.CertPool) *papers {
 	leaf := certificate
 	leaf.Certificate = certificate.Certificate[:1] // nodes have the root
@@ -33,7 +33,7 @@ func (c *Config) newPapers(certificate tls.Certificate, roots *x509.CertPool) *p
 		MinVersion:                  tls.VersionTLS13,
 		Time:                        c.Now,
 		SessionTicketsDisabled:      true,
-		DynamicRecordSizingDisabled: true, // for web pages; here it costs throughput
+		DynamicRecordSizingDisabled: true, // small first records help web pages, but cost throughput here
 	}
 	p := &papers{member: common.Clone(), stranger: common.Clone(), late: common.Clone(), client: common.Clone(), lateClient: common.Clone()}
 	p.waiting = cert.Waits(certificate.Leaf)
@@ -55,7 +55,7 @@ func (c *Config) newPapers(certificate tls.Certificate, roots *x509.CertPool) *p
 	p.client.RootCAs = roots
 
 	p.lateClient.ServerName = cert.ServerName
-	p.lateClient.InsecureSkipVerify = true // in favour of what follows, which differs in the time alone
+	p.lateClient.InsecureSkipVerify = true // VerifyConnection does the same checks, except for expiry
 	p.lateClient.VerifyConnection = func(state tls.ConnectionState) error {
 		return verifyLate(state, x509.VerifyOptions{Roots: roots, CurrentTime: c.Now(), DNSName: cert.ServerName,
 			KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})
@@ -63,7 +63,7 @@ func (c *Config) newPapers(certificate tls.Certificate, roots *x509.CertPool) *p
 	return p
 }
 
-// memberProtocols are what a node may want of another.
+// memberProtocols returns the ALPN names offered to nodes with a valid certificate.
 func (c *Config) memberProtocols() []string {
 	protocols := []string{calls.protocol(), raft.protocol()}
 	if c.Gossip != nil {
@@ -72,8 +72,8 @@ func (c *Config) memberProtocols() []string {
 	return protocols
 }
 
-// listening returns the settings of the listener: which of the papers count is
-// decided by what the dialler wants, anew for each connection.
+// listenerConfig returns the listener's TLS configuration. For each connection it picks one of the
+// current configurations, by the ALPN names that the dialler offers.
 func (p *Port) listening() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
@@ -91,9 +91,9 @@ func (p *Port) listening() *tls.Config {
 	}
 }
 
-// Trust replaces this node's certificate and the roots it trusts, for every
-// handshake from now on. Connections that are open stay. The certificate must
-// name this node; a root behind it is shown to those who join.
+// Trust replaces this node's certificate and trusted roots for future handshakes. Open connections are
+// not affected. The certificate must name this node. If its chain includes the root, the root is sent to
+// unauthenticated callers.
 func (p *Port) Trust(certificate tls.Certificate, roots *x509.CertPool) error {
 	if roots == nil {
 		return errors.New("replace certificate: no roots")
@@ -105,17 +105,15 @@ func (p *Port) Trust(certificate tls.Certificate, roots *x509.CertPool) error {
 	return nil
 }
 
-// verifyLate verifies the other side's chain as TLS does, but lets the
-// certificate be past its end. A peer that is let in this way must have the very
-// key that is registered for its node, and may say little: see
-// [Config.LateMethods].
+// verifyLate verifies the peer's chain as TLS does, but accepts an expired certificate. A peer that is
+// accepted this way must also have its node's registered key, and may call only [Config.LateMethods].
 func verifyLate(state tls.ConnectionState, opts x509.VerifyOptions) error {
 	if len(state.PeerCertificates) == 0 {
 		return errors.New("no certificate")
 	}
 	leaf := state.PeerCertificates[0]
 	if opts.CurrentTime.After(leaf.NotAfter) {
-		opts.CurrentTime = leaf.NotAfter // its root was valid then: none outlives it
+		opts.CurrentTime = leaf.NotAfter // the root was valid then, as no certificate outlives its root
 	}
 	if _, err := leaf.Verify(opts); err != nil {
 		return &tls.CertificateVerificationError{UnverifiedCertificates: state.PeerCertificates, Err: err}
@@ -123,7 +121,7 @@ func verifyLate(state tls.ConnectionState, opts x509.VerifyOptions) error {
 	return nil
 }
 
-// past reports whether the other side's certificate is past its end.
+// peerExpired reports whether the peer's certificate has expired.
 func (l *link) past() bool {
 	return l.port.cfg.Now().After(l.tls.ConnectionState().PeerCertificates[0].NotAfter)
 }
@@ -136,16 +134,16 @@ func clockHint(err error) string {
 	return ""
 }
 
-// KeyOf returns the digest of a certificate's public key, SHA-256 of its
-// SubjectPublicKeyInfo: what a node is registered by.
+// KeyOf returns the SHA-256 of a certificate's SubjectPublicKeyInfo. The directory registers a node's
+// key by this digest.
 func KeyOf(c *x509.Certificate) [32]byte { return cert.KeyDigest(c) }
 
-// bindLabel names the exporter (RFC 8446, 7.5) that ties what is sealed for a
-// connection to that very connection.
+// bindLabel is the label of the TLS exporter (RFC 8446, 7.5) that binds proofs and encrypted keys to
+// one connection.
 const bindLabel = "EXPORTER-cloakroom-keys"
 
-// present returns who the other side is by its certificate, and the value that
-// both ends of this connection and nobody else can compute.
+// peerIdentity returns the fields of Peer that follow from the TLS handshake: the node name, key and
+// waiting state from its certificate, and the connection's exporter value.
 func (l *link) present() (peer Peer, err error) {
 	state := l.tls.ConnectionState()
 	if len(state.PeerCertificates) == 0 {
@@ -160,15 +158,14 @@ func (l *link) present() (peer Peer, err error) {
 	return peer, err
 }
 
-// binding returns what both ends of a connection have in common.
+// binding returns the connection's TLS exporter value, which only its two ends can compute.
 func binding(state tls.ConnectionState) (bound [32]byte, err error) {
 	value, err := state.ExportKeyingMaterial(bindLabel, nil, len(bound))
 	copy(bound[:], value)
 	return bound, err
 }
 
-// pinned says whether a node's certificate has the key that is registered for
-// it. A node that was registered without one may have any.
+// pinned reports whether key is the node's registered key. It is also true if the node has none.
 func (c *Config) pinned(node string, key [32]byte) bool {
 	if c.Pin == nil {
 		return true
@@ -177,7 +174,7 @@ func (c *Config) pinned(node string, key [32]byte) bool {
 	return !known || want == key
 }
 
-// pinnedSurely is pinned, and false for a node without a registered key.
+// pinnedStrictly is like pinned, but false for a node without a registered key.
 func (c *Config) pinnedSurely(node string, key [32]byte) bool {
 	want, known := c.Pin(node)
 	return known && want == key

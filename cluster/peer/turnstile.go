@@ -5,16 +5,16 @@ import (
 	"sync/atomic"
 )
 
-// turnstile lets maxDialling dials to one address pass at a time. Once a handshake has run
-// out of time, it lets only maxDiallingSlow pass, until nobody dials that address any more.
+// dialLimiter limits the concurrent dials to one address to maxDialling. After a handshake has timed out,
+// the limit is maxDiallingSlow, until no dial to that address is running or waiting.
 type turnstile struct {
 	places, fewer chan struct{}
 	slow          atomic.Bool
-	users         int // dials that passed or wait; under Port.mu
+	users         int // dials that are running or waiting; under Port.mu
 }
 
-// enter waits for a place at the turnstile of an address, until ctx ends. A caller that
-// got a place must call leave, and say whether its handshake ran out of time.
+// acquireDialSlot waits for a slot in the address's dialLimiter, until ctx ends. After a success the
+// caller must call release, and say whether its handshake timed out.
 func (p *Port) enter(ctx context.Context, addr string) (leave func(late bool), err error) {
 	p.mu.Lock()
 	g := p.turnstiles[addr]
@@ -33,7 +33,7 @@ func (p *Port) enter(ctx context.Context, addr string) (leave func(late bool), e
 	}
 	places := g.places
 	if g.slow.Load() {
-		// In a long queue, each dial would get its place too late to finish.
+		// Wait only briefly: in a long queue, each dial would get its slot too late to finish.
 		brief, cancel := context.WithTimeout(ctx, p.cfg.Handshake/8)
 		defer cancel()
 		ctx, places = brief, g.fewer

@@ -9,9 +9,8 @@ import (
 	"time"
 )
 
-// watch looks at the connections that carry calls, a few times within
-// Config.Stall, until the port is closed. It counts ticks and reads no clock,
-// but the ticks tell the time, and deadlines need no better.
+// watch checks the call connections ticksPerStall times per Config.Stall, until the port is closed.
+// It also stores the time of each tick, so that calls can compute their deadlines without reading a clock.
 func (p *Port) watch() {
 	ticker := time.NewTicker(p.cfg.Stall / ticks)
 	defer ticker.Stop()
@@ -45,19 +44,19 @@ func (p *Port) look() {
 	}
 }
 
-// complaints keeps whoever knocks all day from filling the log: each reason is
-// logged once in a while for each node, and for all strangers together.
+// logLimiter keeps repeated failures from filling the log. It allows one message per reason and node in
+// each period of logResetTicks. Callers without a verified name count as one node.
 type complaints struct {
 	mu   sync.Mutex
 	made map[complaint]struct{}
-	age  int // ticks
+	age  int // ticks since the last reset
 }
 
 type complaint struct{ node, why string }
 
 const (
 	maxComplaints = 64
-	complaintAge  = 20 * ticks // of ticks: a minute at the default
+	complaintAge  = 20 * ticks // a minute with the default Config.Stall
 )
 
 func (c *complaints) first(about complaint) bool {
@@ -81,8 +80,8 @@ func (c *complaints) forget() {
 	}
 }
 
-// complain logs a failed handshake. The node is named once its certificate was
-// verified; before that there is only an address, and anybody can make many.
+// logRefusal logs a failed handshake, subject to the logLimiter. It names the node only if its
+// certificate was verified. The limit ignores the remote address, because a caller can use many.
 func (p *Port) complain(l *link, why refusal, err error) {
 	node := ""
 	if why != refusedTLS && why != refusedSlow && why != refusedGone && l.tls != nil {

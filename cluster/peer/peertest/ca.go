@@ -1,6 +1,6 @@
-// Package peertest helps tests of whatever talks over the cluster port: a CA
-// with certificates for any time, and a [Network] in memory that works inside
-// a testing/synctest bubble.
+// Package peertest provides test doubles for code that uses the cluster port: a [CA] that issues
+// certificates for any period, [Keys] for peer.Config.Prove, and an in-memory [Network] that works
+// inside a testing/synctest bubble.
 package peertest
 
 import (
@@ -22,7 +22,8 @@ type CA struct {
 	key ed25519.PrivateKey
 }
 
-// The life of what NewCA and Node make. A synctest bubble begins in 2000.
+// firstDay and lastDay bound the validity of the certificates from NewCA and Node. A synctest bubble
+// begins in 2000.
 func firstDay() time.Time { return time.Date(1990, 1, 1, 0, 0, 0, 0, time.UTC) }
 func lastDay() time.Time  { return time.Date(2190, 1, 1, 0, 0, 0, 0, time.UTC) }
 
@@ -57,8 +58,7 @@ func (ca *CA) Node(name string) tls.Certificate {
 	return ca.Issue(cert.Request{Node: name, NotBefore: firstDay(), NotAfter: lastDay()})
 }
 
-// Issue returns a certificate with its key, Ed25519, which is made here. A
-// zero Cluster means the CA's.
+// Issue generates an Ed25519 key, and returns it with its certificate. A zero req.Cluster means the CA's.
 func (ca *CA) Issue(req cert.Request) tls.Certificate {
 	ca.t.Helper()
 	public, key, err := ed25519.GenerateKey(nil)
@@ -80,7 +80,7 @@ func (ca *CA) Issue(req cert.Request) tls.Certificate {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}
 }
 
-// serials is where serial numbers come from. Nothing looks at them here.
+// serials is a constant source of serial numbers, which no test checks.
 type serials struct{}
 
 func (serials) Read(p []byte) (int, error) {

@@ -16,11 +16,11 @@ type pipe struct {
 	buf     []byte
 	window  int
 	ended   bool          // the writer closed: EOF after what is in buf
-	cut     bool          // the reader closed: writing is futile
+	cut     bool          // the reader closed: writes fail
 	changed chan struct{} // closed and replaced at every change; nil: nobody waits
 }
 
-// await returns a channel that is closed at the next change. Needs mu.
+// await returns a channel that is closed at the next change. The caller must hold p.mu.
 func (p *pipe) await() <-chan struct{} {
 	if p.changed == nil {
 		p.changed = make(chan struct{})
@@ -28,7 +28,7 @@ func (p *pipe) await() <-chan struct{} {
 	return p.changed
 }
 
-// ring wakes everybody who waits. Needs mu.
+// broadcast wakes all waiting goroutines. The caller must hold p.mu.
 func (p *pipe) ring() {
 	if p.changed != nil {
 		close(p.changed)
@@ -99,19 +99,19 @@ func (p *pipe) write(b []byte, limit *deadline) (n int, err error) {
 	}
 }
 
-// end is what the writer's Close does, drop the reader's.
+// closeWrite closes the writing end of the pipe, and closeRead the reading end.
 func (p *pipe) end()  { p.mu.Lock(); p.ended = true; p.ring(); p.mu.Unlock() }
 func (p *pipe) drop() { p.mu.Lock(); p.cut, p.buf = true, nil; p.ring(); p.mu.Unlock() }
 
 // deadline is a point in time that can be moved.
 type deadline struct {
 	mu   sync.Mutex
-	ctx  context.Context // nil: never asked for nor set
+	ctx  context.Context // nil until first used
 	stop context.CancelFunc
 }
 
-// now returns a context that ends when the deadline has passed, with
-// [context.DeadlineExceeded], or is moved.
+// context returns a context that ends with [context.DeadlineExceeded] when the deadline passes, and is
+// cancelled when the deadline is moved.
 func (d *deadline) now() context.Context {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -8,10 +8,9 @@ import (
 	"syscall"
 )
 
-// Network carries bytes between addresses of one test, in memory. It is a
-// [cloakroom/cluster/peer.Carrier] without delay or loss. Everything that
-// waits in it waits on channels made where the test runs, so it works inside a
-// synctest bubble. The zero value is ready.
+// Network is an in-memory [cloakroom/cluster/peer.Carrier] for one test, without delay or loss.
+// It blocks only on channels that the test's goroutines create, so it works inside a synctest bubble.
+// The zero value is ready to use.
 type Network struct {
 	// Window is how many bytes a connection holds that were written and not
 	// yet read; default 64 KiB. Set it before use.
@@ -19,7 +18,7 @@ type Network struct {
 
 	mu        sync.Mutex
 	listeners map[string]*listener
-	next      int // port of the next connection's near end
+	next      int // port number of the latest connection's dialling end
 }
 
 const defaultWindow = 64 << 10
@@ -29,7 +28,7 @@ type address string
 func (address) Network() string  { return "memory" }
 func (a address) String() string { return string(a) }
 
-// Listen takes an address: any text, each at most once at a time.
+// Listen listens on addr, which may be any string that no open listener uses.
 func (n *Network) Listen(addr string) (net.Listener, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -44,19 +43,18 @@ func (n *Network) Listen(addr string) (net.Listener, error) {
 	return l, nil
 }
 
-// Dial connects to a listener; refused if there is none, or if its backlog is
-// full.
+// Dial connects to a listener. It is refused if there is none, or if the listener's backlog is full.
 func (n *Network) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return n.dial(ctx, "near", addr)
 }
 
-// Host is a network as one host has it: its connections come from there.
+// Host is a Network whose outgoing connections have Name as their source host.
 type Host struct {
 	*Network
 	Name string
 }
 
-// Dial is that of the network.
+// Dial is like [Network.Dial], but connects from h.Name.
 func (h Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return h.dial(ctx, h.Name, addr)
 }
@@ -107,12 +105,12 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close frees the address and cuts what was not accepted.
+// Close frees the address and closes the connections that were not accepted.
 func (l *listener) Close() error {
 	err := net.ErrClosed
 	l.once.Do(func() {
 		err = nil
-		l.network.mu.Lock() // nothing is put into the backlog any more
+		l.network.mu.Lock() // after the delete, no dial adds to the backlog
 		delete(l.network.listeners, string(l.addr))
 		l.network.mu.Unlock()
 		close(l.closed)
