@@ -22,7 +22,7 @@ func (p *Port) accept() {
 		raw, err := p.listener.Accept()
 		if err == nil {
 			pause = shortest
-			if l := p.track(raw, true); l != nil && !p.spawn(func() { p.receive(l) }) {
+			if l := p.track(raw, true); l != nil && !p.spawn(func() { p.handleConn(l) }) {
 				l.cut(net.ErrClosed)
 			}
 			continue
@@ -40,10 +40,10 @@ func (p *Port) accept() {
 
 // handleConn runs the handshakes of an accepted connection, and then serves it according to its kind.
 // It returns when the connection is closed, or was handed to a stream or to Config.Gossip.
-func (p *Port) receive(l *link) {
+func (p *Port) handleConn(l *link) {
 	ctx, cancel := context.WithTimeout(l.ctx, p.cfg.Handshake)
 	inTime := context.AfterFunc(ctx, func() { l.cut(refusedSlow) })
-	err := p.welcome(ctx, l)
+	err := p.acceptHandshake(ctx, l)
 	if !inTime() && (err == nil || errors.Is(err, refusedGone)) {
 		err = refusedSlow
 	}
@@ -51,19 +51,19 @@ func (p *Port) receive(l *link) {
 	if err != nil {
 		l.cut(err)
 		if errors.Is(err, refusedGone) || errors.Is(err, refusedSlow) {
-			err = l.why(err) // prefer the cause for which the link was cut, if any
+			err = l.causeOr(err) // prefer the cause for which the link was cut, if any
 		}
-		p.turnedAway(l, err)
+		p.recordRefusal(l, err)
 		return
 	}
 	switch l.kind {
 	case raft:
 		p.deliver(l)
 	case gossip:
-		p.hearGossip(l)
-	case stranger:
-		p.answerStranger(l)
-	case guest, overdue:
+		p.serveGossip(l)
+	case unauthenticated:
+		p.serveUnauthenticated(l)
+	case guest, expiredGuest:
 		ctx, cancel := context.WithTimeout(l.ctx, MaxCall) // a guest connects for a single call
 		defer cancel()
 		defer context.AfterFunc(ctx, func() { l.cut(errFinished) })()
@@ -74,21 +74,21 @@ func (p *Port) receive(l *link) {
 }
 
 // acceptHandshake runs the accepting side of the TLS handshake and of the hello exchange.
-func (p *Port) welcome(ctx context.Context, l *link) error {
-	l.tls, l.waiting = tls.Server(l.raw, p.server), p.papers.Load().waiting
+func (p *Port) acceptHandshake(ctx context.Context, l *link) error {
+	l.tls, l.waiting = tls.Server(l.raw, p.server), p.tlsCredentials.Load().waiting
 	if err := l.tls.HandshakeContext(ctx); err != nil {
 		return tlsFailure(err)
 	}
 	if l.tls.ConnectionState().NegotiatedProtocol == joinProtocol {
-		return p.hearStranger(l)
+		return p.readUnauthenticated(l)
 	}
 	h, err := readHello(l.tls)
-	if err != nil && !errors.Is(err, errShake) {
+	if err != nil && !errors.Is(err, errHandshake) {
 		return refusedGone
 	}
 	why := refusedMalformed
 	if err == nil {
-		why = p.examine(l, h)
+		why = p.checkHello(l, h)
 	}
 	reply, why := p.reply(l, h, why)
 	if _, err := tlsrecord.Write(l.tls, reply); err != nil && why == admitted {
@@ -107,16 +107,16 @@ func (p *Port) reply(l *link, h *hello, why refusal) ([]byte, refusal) {
 		return (&answer{refusal: why}).append(nil), why
 	}
 	lineage, _ := p.lineage(h.kind)
-	message := (&answer{life: p.life, boot: p.boot.Load(), node: p.cfg.Node, end: h.want, lineage: lineage}).append(nil)
-	if h.kind.proves() && p.sign(byAnswerer, l.peer.Bound, h.append(nil), message) != nil {
+	message := (&answer{life: p.life, boot: p.boot.Load(), node: p.cfg.Node, endpoint: h.want, lineage: lineage}).append(nil)
+	if h.kind.needsProof() && p.sign(byAnswerer, l.peer.Bound, h.append(nil), message) != nil {
 		return (&answer{refusal: refusedSealed}).append(nil), refusedSealed // this node has just lost its keys
 	}
 	return message, admitted
 }
 
 // checkHello checks the dialler's certificate, and then its hello. If both pass, it registers the link.
-func (p *Port) examine(l *link, h *hello) refusal {
-	peer, err := l.present()
+func (p *Port) checkHello(l *link, h *hello) refusal {
+	peer, err := l.peerIdentity()
 	switch {
 	case err != nil || h.cluster != p.cfg.Cluster:
 		return refusedCluster
@@ -130,29 +130,29 @@ func (p *Port) examine(l *link, h *hello) refusal {
 		return refusedLife
 	}
 	peer.Life, peer.Boot = h.life.String(), h.boot
-	if !p.cfg.pinned(peer.Node, peer.Key) || h.kind == overdue && !p.cfg.pinnedSurely(peer.Node, peer.Key) {
+	if !p.cfg.pinned(peer.Node, peer.Key) || h.kind == expiredGuest && !p.cfg.pinnedStrictly(peer.Node, peer.Key) {
 		return refusedKey
 	}
-	if h.kind.proves() {
+	if h.kind.needsProof() {
 		if why := p.verify(byDialler, peer.Bound, nil, h.append(nil)); why != admitted {
 			return why
 		}
 	}
-	if why := p.akin(h.kind, peer.Node, h.lineage); why != admitted {
+	if why := p.compareLineage(h.kind, peer.Node, h.lineage); why != admitted {
 		return why
 	}
 	if h.kind.member() {
-		if why := p.examineMember(peer, h); why != admitted {
+		if why := p.checkMember(peer, h); why != admitted {
 			return why
 		}
 		peer.Admitted = true
 	}
-	return p.seat(l, peer, h)
+	return p.register(l, peer, h)
 }
 
 // checkMember checks that the dialler is a member and, for a raft connection, that the wanted replica
 // is here and accepts it.
-func (p *Port) examineMember(peer Peer, h *hello) refusal {
+func (p *Port) checkMember(peer Peer, h *hello) refusal {
 	var s *Stream
 	if h.kind == raft {
 		p.mu.Lock()
@@ -165,20 +165,20 @@ func (p *Port) examineMember(peer Peer, h *hello) refusal {
 		}
 	}
 	if h.kind == raft {
-		return examineReplica(s, peer, h)
+		return matchReplica(s, peer, h)
 	}
 	return admitted
 }
 
 // matchReplica checks that s is exactly the replica that a raft hello asks for. Otherwise an empty
 // replica could grant votes, and be credited with writes, in place of another one.
-func examineReplica(s *Stream, peer Peer, h *hello) refusal {
+func matchReplica(s *Stream, peer Peer, h *hello) refusal {
 	switch {
 	case s == nil:
 		return refusedReplica
-	case s.end.group != h.want.group:
+	case s.endpoint.group != h.want.group:
 		return refusedGroup
-	case s.end.generation != h.want.generation:
+	case s.endpoint.generation != h.want.generation:
 		return refusedGeneration
 	case s.cfg.Admit != nil:
 		return sourceRefusal(s.cfg.Admit(peer, h.source))
@@ -204,34 +204,34 @@ func sourceRefusal(err error) refusal {
 
 // register records the peer of an admitted link, and enforces the limits on connections from one node.
 // It refuses a surplus raft connection. For other kinds it cuts the node's oldest connection instead.
-func (p *Port) seat(l *link, peer Peer, h *hello) refusal {
+func (p *Port) register(l *link, peer Peer, h *hello) refusal {
 	p.mu.Lock()
 	var oldest *link
 	same := 0
 	for other := range p.links {
 		if other.accepted && other.peer.Node == peer.Node && other.kind.class() == h.kind.class() {
 			same++
-			if oldest == nil || other.seated < oldest.seated {
+			if oldest == nil || other.admitSeq < oldest.admitSeq {
 				oldest = other
 			}
 		}
 	}
 	if h.kind == raft && same >= maxStreams {
 		p.mu.Unlock()
-		return refusedCrowd
+		return refusedTooMany
 	}
-	if p.parting && h.kind == calls {
+	if p.shuttingDown && h.kind == calls {
 		p.mu.Unlock()
 		return refusedEnding
 	}
-	p.seats++
-	l.kind, l.peer, l.end, l.source, l.seated = h.kind, peer, h.want, h.source, p.seats
-	if h.kind.proves() {
-		p.comeIn(l)
+	p.admissions++
+	l.kind, l.peer, l.endpoint, l.source, l.admitSeq = h.kind, peer, h.want, h.source, p.admissions
+	if h.kind.needsProof() {
+		p.removeNonMember(l)
 	}
 	p.mu.Unlock()
 	if h.kind != raft && same >= maxPerNode {
-		oldest.cut(refusedCrowd)
+		oldest.cut(refusedTooMany)
 	}
 	return admitted
 }
@@ -254,7 +254,7 @@ func (t tlsRefused) Error() string   { return "TLS failed: " + t.cause.Error() +
 func (t tlsRefused) Unwrap() []error { return []error{refusedTLS, t.cause} }
 
 // recordRefusal counts and logs a failed handshake.
-func (p *Port) turnedAway(l *link, err error) {
+func (p *Port) recordRefusal(l *link, err error) {
 	why := refusedGone
 	if errors.As(err, &why); p.ctx.Err() != nil {
 		return // the port is closing
@@ -262,5 +262,5 @@ func (p *Port) turnedAway(l *link, err error) {
 	if p.refused[why].Add(1); why == refusedEnding {
 		return // expected during a shutdown
 	}
-	p.complain(l, why, err)
+	p.logRefusal(l, why, err)
 }

@@ -22,10 +22,10 @@ func (p *Port) Call(ctx context.Context, node string, method uint8, body []byte)
 	if len(body) > MaxMessage {
 		return nil, fmt.Errorf("call node %q: %w", node, cloakroom.ErrTooLarge)
 	}
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withCallTimeout(ctx)
 	defer cancel()
 	for again := false; ; again = true {
-		c, err := p.reach(ctx, node)
+		c, err := p.callerFor(ctx, node)
 		if err != nil {
 			return nil, fmt.Errorf("call node %q: %w", node, err)
 		}
@@ -59,7 +59,7 @@ func (p *Port) CallLate(ctx context.Context, addr string, method uint8, body []b
 	if p.cfg.Pin == nil {
 		return nil, Peer{}, fmt.Errorf("call %s: %w: no registered keys are known", addr, ErrUnreachable)
 	}
-	return p.callAs(ctx, overdue, addr, method, body)
+	return p.callAs(ctx, expiredGuest, addr, method, body)
 }
 
 // callAs dials a connection of the given kind, makes one call, and closes the connection.
@@ -67,7 +67,7 @@ func (p *Port) callAs(ctx context.Context, as kind, addr string, method uint8, b
 	if len(body) > MaxMessage {
 		return nil, Peer{}, fmt.Errorf("call %s: %w", addr, cloakroom.ErrTooLarge)
 	}
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withCallTimeout(ctx)
 	defer cancel()
 	l, err := p.dial(ctx, addr, hello{kind: as})
 	if err != nil {
@@ -86,7 +86,7 @@ func (p *Port) callAs(ctx context.Context, as kind, addr string, method uint8, b
 }
 
 // withCallTimeout gives ctx a timeout of MaxCall, unless it already has a deadline.
-func bounded(ctx context.Context) (context.Context, context.CancelFunc) {
+func withCallTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, has := ctx.Deadline(); has {
 		return ctx, func() {}
 	}
@@ -94,12 +94,12 @@ func bounded(ctx context.Context) (context.Context, context.CancelFunc) {
 }
 
 var (
-	errFinished = errors.New("connection no longer needed")
-	errDead     = errors.New("the connection was lost before")
-	errGhosts   = errors.New("the peer owes too many answers")
-	errSilent   = errors.New("the peer owes an answer and is silent")
-	errParted   = errors.New("the peer is about to end")
-	errBacklog  = errors.New("too much waits to be written")
+	errFinished         = errors.New("connection no longer needed")
+	errDead             = errors.New("the connection was lost before")
+	errTooManyAbandoned = errors.New("the peer owes too many answers")
+	errSilent           = errors.New("the peer owes an answer and is silent")
+	errParted           = errors.New("the peer is about to end")
+	errBacklog          = errors.New("too much waits to be written")
 )
 
 // caller is the client side of a connection that carries calls. It shares the lock of its sender.
@@ -109,46 +109,46 @@ type caller struct {
 	slots chan struct{} // holds one value for each unanswered call
 
 	// Guarded by out.mu:
-	waiting map[uint32]*call // by id; includes abandoned calls
-	next    uint32
-	owed    int // total weight of the unanswered calls, in bytes
-	ghosts  int
-	dead    bool
-	parted  bool // the peer has sent a farewell: no more requests may be sent
+	waiting        map[uint32]*call // by id; includes abandoned calls
+	next           uint32
+	owed           int // total weight of the unanswered calls, in bytes
+	abandonedCalls int
+	dead           bool
+	parted         bool // the peer has sent a farewell: no more requests may be sent
 
 	free *sync.Pool // *call; see Port.bodies
 
 	// Used only by the goroutine Port.watch.
-	heard   uint64 // the link's read count at the last tick
-	quiet   int    // ticks since that count changed
-	haunted int    // consecutive ticks with more than maxAbandonedCalls
+	lastReads      uint64 // the link's read count at the last tick
+	silentTicks    int    // ticks since that count changed
+	abandonedTicks int    // consecutive ticks with more than maxAbandonedCalls
 }
 
 // call is one request in flight. The waiting goroutine returns it to the pool. If the call was
 // abandoned, the read loop does so when the answer arrives.
 type call struct {
-	done   chan struct{} // gets one value when body and err are set
-	id     uint32
-	batch  uint64
-	at     int
-	weight int
-	ghost  bool // no goroutine waits for the answer any more
-	body   []byte
-	err    error
+	done      chan struct{} // gets one value when body and err are set
+	id        uint32
+	batch     uint64
+	at        int
+	weight    int
+	abandoned bool // no goroutine waits for the answer any more
+	body      []byte
+	err       error
 }
 
 const (
 	// maxInlineWrite is the most unanswered bytes at which a calling goroutine writes its own request.
 	// That much fits any socket's send buffer, so a peer that does not read cannot block the write
 	// past the call's deadline. Above it, the sender's goroutine writes.
-	writeHere = 32 << 10
+	maxInlineWrite = 32 << 10
 	// overhead is what the kernel may need for a small write beyond its bytes.
 	overhead = 1 << 10
 )
 
 // newCaller starts the goroutines that make l carry calls. onClose, if not nil, is called when l is cut.
 // If the port is closed, newCaller cuts l and returns nil.
-func (p *Port) newCaller(l *link, gone func()) *caller {
+func (p *Port) newCaller(l *link, onClose func()) *caller {
 	c := &caller{
 		link:    l,
 		out:     newSender(l.tls, l.cut),
@@ -158,14 +158,14 @@ func (p *Port) newCaller(l *link, gone func()) *caller {
 	c.free = new(sync.Pool)
 	c.free.New = func() any { return &call{done: make(chan struct{}, 1)} }
 	write := func() { c.out.run(l.ctx.Done()) } // write and readLoop end with the link
-	if !p.spawn(write) || !p.spawn(c.listen) {
+	if !p.spawn(write) || !p.spawn(c.readLoop) {
 		l.cut(net.ErrClosed)
 		return nil
 	}
-	l.attend(c.tick, func() {
+	l.setCallbacks(c.tick, func() {
 		c.fail()
-		if gone != nil {
-			gone()
+		if onClose != nil {
+			onClose()
 		}
 	})
 	return c
@@ -174,7 +174,7 @@ func (p *Port) newCaller(l *link, gone func()) *caller {
 // call sends one request and waits for its answer.
 func (c *caller) call(ctx context.Context, method uint8, body []byte) ([]byte, error) {
 	if ctx.Err() != nil {
-		return nil, late(ctx)
+		return nil, unsentError(ctx)
 	}
 	select {
 	case c.slots <- struct{}{}: // released when the answer arrives, even for an abandoned call
@@ -183,7 +183,7 @@ func (c *caller) call(ctx context.Context, method uint8, body []byte) ([]byte, e
 			return nil, err
 		}
 	}
-	q, err := c.ask(ctx, method, body)
+	q, err := c.send(ctx, method, body)
 	if err != nil {
 		<-c.slots
 		return nil, err
@@ -207,7 +207,7 @@ func (c *caller) queue(ctx context.Context) error {
 	case c.slots <- struct{}{}:
 		return nil
 	case <-ctx.Done():
-		return late(ctx)
+		return unsentError(ctx)
 	case <-c.link.ctx.Done():
 		return c.lost(false)
 	}
@@ -222,20 +222,20 @@ func (p *Port) millis(ctx context.Context) uint32 {
 }
 
 // unsentError returns the error of a call whose context ended before anything was sent.
-func late(ctx context.Context) error {
+func unsentError(ctx context.Context) error {
 	return fmt.Errorf("%w: %w", ErrUnreachable, context.Cause(ctx))
 }
 
 // lost returns the error of a call whose connection was cut.
 func (c *caller) lost(sent bool) error {
 	if sent {
-		return fmt.Errorf("%w: %w", cloakroom.ErrOutcomeUnknown, c.link.why(errFinished))
+		return fmt.Errorf("%w: %w", cloakroom.ErrOutcomeUnknown, c.link.causeOr(errFinished))
 	}
-	return fmt.Errorf("%w: %w: %w", ErrUnreachable, errDead, c.link.why(errFinished))
+	return fmt.Errorf("%w: %w: %w", ErrUnreachable, errDead, c.link.causeOr(errFinished))
 }
 
 // send queues a request frame, and either writes it or wakes the sender's goroutine to write it.
-func (c *caller) ask(ctx context.Context, method uint8, body []byte) (*call, error) {
+func (c *caller) send(ctx context.Context, method uint8, body []byte) (*call, error) {
 	f := frame{kind: request, detail: method, millis: c.link.port.millis(ctx)}
 	q := c.free.Get().(*call)
 	q.weight = overhead + frameHead + len(body)
@@ -259,7 +259,7 @@ func (c *caller) ask(ctx context.Context, method uint8, body []byte) (*call, err
 	c.waiting[q.id] = q
 	c.owed += q.weight
 	q.batch, q.at = c.out.add(f, body)
-	c.out.flush(c.owed <= writeHere, len(c.waiting) > 1) // unlocks
+	c.out.flush(c.owed <= maxInlineWrite, len(c.waiting) > 1) // unlocks
 	return q, nil
 }
 
@@ -272,22 +272,22 @@ func (c *caller) abandon(ctx context.Context, q *call) (err error, abandoned boo
 		return nil, false
 	}
 	if err = fmt.Errorf("%w: %w", cloakroom.ErrOutcomeUnknown, context.Cause(ctx)); c.out.unsent(q.batch) {
-		c.out.takeBack(q.batch, q.at)
-		err = late(ctx)
+		c.out.voidFrame(q.batch, q.at)
+		err = unsentError(ctx)
 	}
-	q.ghost = true
-	c.ghosts++
+	q.abandoned = true
+	c.abandonedCalls++
 	c.out.mu.Unlock()
 	return err, true
 }
 
 func (c *caller) recycle(q *call) {
-	q.ghost, q.body, q.err = false, nil, nil
+	q.abandoned, q.body, q.err = false, nil, nil
 	c.free.Put(q)
 }
 
 // readLoop reads frames and delivers them until the link is cut.
-func (c *caller) listen() {
+func (c *caller) readLoop() {
 	r := bufio.NewReaderSize(c.link.tls, readBuffer)
 	for {
 		f, err := readFrame(r, false)
@@ -296,7 +296,7 @@ func (c *caller) listen() {
 			body, err = readBody(r, nil, f.size)
 		}
 		if err == nil {
-			err = c.answered(f, body)
+			err = c.handleFrame(f, body)
 		}
 		if err != nil {
 			c.link.cut(err)
@@ -307,12 +307,12 @@ func (c *caller) listen() {
 
 // handleFrame processes a frame from the server, and delivers an answer to its call.
 // Each request must get exactly one answer.
-func (c *caller) answered(f frame, body []byte) error {
+func (c *caller) handleFrame(f frame, body []byte) error {
 	switch f.kind {
 	case pong:
 		return nil
 	case farewell:
-		return c.part()
+		return c.handleFarewell()
 	}
 	c.out.mu.Lock()
 	q := c.waiting[f.id]
@@ -322,8 +322,8 @@ func (c *caller) answered(f frame, body []byte) error {
 	}
 	delete(c.waiting, f.id)
 	c.owed -= q.weight
-	if q.ghost {
-		c.ghosts--
+	if q.abandoned {
+		c.abandonedCalls--
 		c.recycle(q)
 	} else {
 		if q.body = body; f.kind == failure {
@@ -344,7 +344,7 @@ func (c *caller) fail() {
 	c.dead = true
 	for id, q := range c.waiting {
 		delete(c.waiting, id)
-		if !q.ghost {
+		if !q.abandoned {
 			q.err = c.lost(!c.out.unsent(q.batch))
 			q.done <- struct{}{}
 		}
@@ -357,27 +357,27 @@ func (c *caller) tick() error {
 	if err := c.out.tick(c.link.raw.writes.Load()); err != nil {
 		return err
 	}
-	heard := c.link.raw.reads.Load()
+	lastReads := c.link.raw.reads.Load()
 	c.out.mu.Lock()
-	if c.haunted++; c.ghosts <= maxGhosts {
-		c.haunted = 0
+	if c.abandonedTicks++; c.abandonedCalls <= maxAbandonedCalls {
+		c.abandonedTicks = 0
 	}
-	if c.haunted > ticks {
+	if c.abandonedTicks > ticksPerStall {
 		c.out.mu.Unlock()
-		return errGhosts
+		return errTooManyAbandoned
 	}
 	asking := c.out.writing && !c.out.paused // still writing, so the peer may have no whole request yet
 	c.out.paused = false
-	if len(c.waiting) == 0 || heard != c.heard || asking {
+	if len(c.waiting) == 0 || lastReads != c.lastReads || asking {
 		c.out.mu.Unlock()
-		c.heard, c.quiet = heard, 0
+		c.lastReads, c.silentTicks = lastReads, 0
 		return nil
 	}
-	switch c.quiet++; c.quiet {
-	case ticks / 3:
+	switch c.silentTicks++; c.silentTicks {
+	case ticksPerStall / 3:
 		c.out.add(frame{kind: ping}, nil)
 		c.out.flush(false, false) // unlocks
-	case ticks:
+	case ticksPerStall:
 		c.out.mu.Unlock()
 		return errSilent
 	default:

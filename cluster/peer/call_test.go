@@ -302,8 +302,8 @@ func TestACallBesideACutGoesAnotherWay(t *testing.T) {
 		r.start("b")
 		wellFor(t, a, "b")
 		c := a.routes["b"].caller
-		tell := c.link.gone
-		c.link.attend(c.tick, func() { wellFor(t, a, "b"); tell() })
+		tell := c.link.onClose
+		c.link.setCallbacks(c.tick, func() { wellFor(t, a, "b"); tell() })
 		c.link.cut(errFinished)
 	})
 }

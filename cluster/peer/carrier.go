@@ -18,12 +18,12 @@ type Carrier interface {
 // TCP returns the carrier of real clusters.
 func TCP() Carrier {
 	var dial net.Dialer // with keep-alive probes and no delay of small writes
-	return &tcp{connect: dial.DialContext, names: names{lookup: net.DefaultResolver.LookupHost}}
+	return &tcp{connect: dial.DialContext, resolver: resolver{lookup: net.DefaultResolver.LookupHost}}
 }
 
 type tcp struct {
-	connect func(ctx context.Context, network, addr string) (net.Conn, error)
-	names   names
+	connect  func(ctx context.Context, network, addr string) (net.Conn, error)
+	resolver resolver
 }
 
 func (*tcp) Listen(addr string) (net.Listener, error) {
@@ -36,7 +36,7 @@ func (t *tcp) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if _, err := netip.ParseAddr(host); err == nil || host == "" {
 		return t.connect(ctx, "tcp", addr)
 	}
-	ips, err := t.names.resolve(ctx, host)
+	ips, err := t.resolver.resolve(ctx, host)
 	if err != nil {
 		return nil, err
 	}

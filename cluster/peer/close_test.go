@@ -56,10 +56,10 @@ func TestCloseEndsEverything(t *testing.T) {
 			if _, err := r.carrier.Listen("silent:1"); err != nil {
 				t.Fatal(err)
 			}
-			at := places{"vb1": {"b", "b:1", "b1"}, "vs": {"silent", "silent:1", "s"}}
+			at := slots{"vb1": {"b", "b:1", "b1"}, "vs": {"silent", "silent:1", "s"}}
 			a1, b1 := openStream(t, a, replicaConfig("a1", at)), openStream(t, b, replicaConfig("b1", at))
 			near, far := connected(t, a1, b1)
-			stranger := r.raw("b:1")
+			unauthenticated := r.raw("b:1")
 			var results [5]error
 			var under sync.WaitGroup
 			under.Go(func() { _, results[0] = a.Call(t.Context(), "b", 1, nil) })
@@ -87,7 +87,7 @@ func TestCloseEndsEverything(t *testing.T) {
 				t.Error("the other end is open")
 			}
 			near.Close()
-			if _, err := io.ReadAll(stranger); err != nil {
+			if _, err := io.ReadAll(unauthenticated); err != nil {
 				t.Error("the handshake goes on:", err)
 			}
 			synctest.Wait()
@@ -110,7 +110,7 @@ func TestAThousandConnectionsLeaveNothing(t *testing.T) {
 	}
 	r := newRig(t, nil)
 	a, b := r.start("a"), r.start("b", func(cfg *Config) { cfg.Guests = []uint8{1} })
-	at := places{"vb1": {"b", b.Addr(), "b1"}}
+	at := slots{"vb1": {"b", b.Addr(), "b1"}}
 	a1, b1 := openStream(t, a, replicaConfig("a1", at)), openStream(t, b, replicaConfig("b1", at))
 	var accepting sync.WaitGroup
 	accepting.Go(func() { // ends with b1

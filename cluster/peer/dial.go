@@ -17,12 +17,12 @@ import (
 func (p *Port) dial(ctx context.Context, addr string, h hello) (*link, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.Handshake)
 	defer cancel()
-	leave, err := p.enter(ctx, addr)
+	release, err := p.acquireDialSlot(ctx, addr)
 	if err != nil {
 		return nil, fmt.Errorf("dial %s: %w: %w", addr, ErrUnreachable, err)
 	}
-	late := false
-	defer func() { leave(late) }()
+	timedOut := false
+	defer func() { release(timedOut) }()
 	raw, err := p.cfg.Carrier.Dial(ctx, addr)
 	if err != nil {
 		return nil, fmt.Errorf("dial %s: %w: %w", addr, ErrUnreachable, err)
@@ -32,17 +32,17 @@ func (p *Port) dial(ctx context.Context, addr string, h hello) (*link, error) {
 		return nil, fmt.Errorf("dial %s: %w: %w", addr, ErrUnreachable, net.ErrClosed)
 	}
 	inTime := context.AfterFunc(ctx, func() { l.cut(context.Cause(ctx)) })
-	err = p.introduce(ctx, l, h)
+	err = p.dialHandshake(ctx, l, h)
 	if !inTime() && err == nil {
 		err = context.Cause(ctx)
 	}
 	if err != nil {
 		l.cut(err)
-		late = ctx.Err() == context.DeadlineExceeded
-		if h.kind.proves() && clockHint(err) != "" && p.complaints.first(complaint{addr, "clock"}) {
+		timedOut = ctx.Err() == context.DeadlineExceeded
+		if h.kind.needsProof() && clockHint(err) != "" && p.logLimiter.first(logKey{addr, "clock"}) {
 			p.cfg.Logger.Warn("another node's certificate is not valid by this node's clock: compare the clocks of both machines", "at", addr, "reason", dates.Refusal(err, p.cfg.Now()))
 		}
-		return nil, fmt.Errorf("dial %s: %w", addr, asUnreachable(l.why(err)))
+		return nil, fmt.Errorf("dial %s: %w", addr, asUnreachable(l.causeOr(err)))
 	}
 	return l, nil
 }
@@ -68,36 +68,36 @@ func isAlert(err error) bool {
 }
 
 // dialHandshake runs the dialling side of the TLS handshake and of the hello exchange.
-func (p *Port) introduce(ctx context.Context, l *link, h hello) error {
-	settings := p.papers.Load().client.Clone()
-	if h.kind == overdue {
-		settings = p.papers.Load().lateClient.Clone()
+func (p *Port) dialHandshake(ctx context.Context, l *link, h hello) error {
+	settings := p.tlsCredentials.Load().client.Clone()
+	if h.kind == expiredGuest {
+		settings = p.tlsCredentials.Load().lateClient.Clone()
 	}
 	settings.NextProtos = []string{h.kind.protocol()}
 	l.tls = tls.Client(l.raw, settings)
 	if err := l.tls.HandshakeContext(ctx); err != nil {
 		return err
 	}
-	peer, err := l.present()
+	peer, err := l.peerIdentity()
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: %w", refusedCluster, err)
 	case peer.Node != h.wantNode && h.wantNode != "":
 		return refusedNode // before the hello reveals anything to the wrong node
-	case !h.anyKey && !p.cfg.pinned(peer.Node, peer.Key), h.kind == overdue && l.past() && !p.cfg.pinnedSurely(peer.Node, peer.Key):
+	case !h.anyKey && !p.cfg.pinned(peer.Node, peer.Key), h.kind == expiredGuest && l.peerExpired() && !p.cfg.pinnedStrictly(peer.Node, peer.Key):
 		return refusedKey
 	case l.tls.ConnectionState().NegotiatedProtocol != h.kind.protocol():
 		return refusedMalformed
 	}
 	h.cluster, h.life, h.boot, h.node = p.cfg.Cluster, p.life, p.boot.Load(), p.cfg.Node
 	h.lineage, _ = p.lineage(h.kind)
-	a, err := p.greet(l, peer, &h)
+	a, err := p.exchangeHello(l, peer, &h)
 	if err != nil {
 		return err
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	l.kind, l.end, l.source = h.kind, h.want, h.source
+	l.kind, l.endpoint, l.source = h.kind, h.want, h.source
 	peer.Boot = a.boot
 	peer.Life, peer.Admitted = a.life.String(), h.kind.member()
 	l.peer = peer
@@ -106,9 +106,9 @@ func (p *Port) introduce(ctx context.Context, l *link, h hello) error {
 
 // exchangeHello sends h and reads the answer. It returns an error unless the answer admits this node
 // and comes from the wanted node, incarnation and replica.
-func (p *Port) greet(l *link, peer Peer, h *hello) (*answer, error) {
+func (p *Port) exchangeHello(l *link, peer Peer, h *hello) (*answer, error) {
 	said := h.append(nil)
-	if h.kind.proves() {
+	if h.kind.needsProof() {
 		if err := p.sign(byDialler, peer.Bound, nil, said); err != nil {
 			return nil, err
 		}
@@ -118,7 +118,7 @@ func (p *Port) greet(l *link, peer Peer, h *hello) (*answer, error) {
 	switch {
 	case unwritten != nil && !isAlert(err):
 		return nil, unwritten
-	case errors.Is(err, errShake):
+	case errors.Is(err, errHandshake):
 		return nil, refusedMalformed
 	case errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF):
 		return nil, errors.New("hung up during the handshake")
@@ -127,12 +127,12 @@ func (p *Port) greet(l *link, peer Peer, h *hello) (*answer, error) {
 	case a.refusal != admitted:
 		return nil, refusedBy{a.refusal}
 	}
-	why := h.agrees(peer.Node, a)
-	if why == admitted && h.kind.proves() {
+	why := h.checkAnswer(peer.Node, a)
+	if why == admitted && h.kind.needsProof() {
 		why = p.verify(byAnswerer, peer.Bound, said, a.append(nil))
 	}
 	if why == admitted {
-		why = p.akin(h.kind, peer.Node, a.lineage)
+		why = p.compareLineage(h.kind, peer.Node, a.lineage)
 	}
 	if why != admitted {
 		return nil, why
@@ -142,17 +142,17 @@ func (p *Port) greet(l *link, peer Peer, h *hello) (*answer, error) {
 
 // checkAnswer checks that a names the node of the peer's certificate, and the incarnation and replica
 // that h asked for.
-func (h *hello) agrees(node string, a *answer) refusal {
+func (h *hello) checkAnswer(node string, a *answer) refusal {
 	switch {
 	case a.node != node:
 		return refusedIdentity
 	case a.life != h.wantLife && h.wantLife != life{}:
 		return refusedLife
-	case a.end.replica != h.want.replica:
+	case a.endpoint.replica != h.want.replica:
 		return refusedReplica
-	case a.end.group != h.want.group:
+	case a.endpoint.group != h.want.group:
 		return refusedGroup
-	case a.end.generation != h.want.generation:
+	case a.endpoint.generation != h.want.generation:
 		return refusedGeneration
 	}
 	return admitted

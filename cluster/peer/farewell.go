@@ -10,13 +10,13 @@ import (
 // early if ctx ends. Outgoing calls, streams and guests are not affected.
 func (p *Port) Farewell(ctx context.Context) {
 	p.mu.Lock()
-	p.parting = true // new call connections are refused from now on
+	p.shuttingDown = true // new call connections are refused from now on
 	p.mu.Unlock()
-	look := time.NewTicker(partLook)
-	defer look.Stop()
-	for !p.parted() {
+	poll := time.NewTicker(farewellPoll)
+	defer poll.Stop()
+	for !p.sendFarewells() {
 		select {
-		case <-look.C:
+		case <-poll.C:
 		case <-ctx.Done():
 			return
 		}
@@ -24,11 +24,11 @@ func (p *Port) Farewell(ctx context.Context) {
 }
 
 // farewellPoll is how often Farewell checks whether all requests are answered.
-const partLook = 2 * time.Millisecond
+const farewellPoll = 2 * time.Millisecond
 
 // sendFarewells sends a farewell on each accepted call connection that has not had one.
 // It reports whether all requests on these connections are answered.
-func (p *Port) parted() bool {
+func (p *Port) sendFarewells() bool {
 	p.mu.Lock()
 	var servers []*server
 	all := true
@@ -43,14 +43,14 @@ func (p *Port) parted() bool {
 	}
 	p.mu.Unlock()
 	for _, s := range servers {
-		all = s.part() && all
+		all = s.sendFarewell() && all
 	}
 	return all
 }
 
 // sendFarewell sends the farewell frame, once. It reports whether the last request is answered,
 // or the connection is dead.
-func (s *server) part() bool {
+func (s *server) sendFarewell() bool {
 	s.out.mu.Lock()
 	if !s.parted {
 		s.parted = true
@@ -64,7 +64,7 @@ func (s *server) part() bool {
 
 // handleFarewell stops new requests on this connection, and queues a last frame behind the earlier
 // ones. A second farewell is an error, because each one would add a frame to the queue.
-func (c *caller) part() error {
+func (c *caller) handleFarewell() error {
 	c.out.mu.Lock()
 	if c.parted {
 		c.out.mu.Unlock()

@@ -22,10 +22,10 @@ func sampleHellos() map[string]hello {
 		"guest":     {kind: guest, cluster: id, life: me, node: "node-1"},
 		"newcomer":  {kind: newcomer, cluster: id, life: me, node: "node-1", proof: [32]byte{0xcc, 31: 0xcd}},
 		"recovered": {kind: newcomer, cluster: id, life: me, node: "node-1", lineage: Lineage{3: 1, 27: 0xee}, proof: [32]byte{0xcc, 31: 0xcd}},
-		"late":      {kind: overdue, cluster: id, life: me, node: "node-1"},
+		"late":      {kind: expiredGuest, cluster: id, life: me, node: "node-1"},
 		"gossip":    {kind: gossip, cluster: id, life: me, node: "node-1", wantLife: you, wantNode: "node-2"},
 		"raft": {kind: raft, cluster: id, life: me, node: "node-1", wantNode: "node-2",
-			want: end{group: 7, generation: 3, replica: "r-7-b"}, source: "r-7-a"},
+			want: endpoint{group: 7, generation: 3, replica: "r-7-b"}, source: "r-7-a"},
 	}
 }
 
@@ -33,7 +33,7 @@ func sampleAnswers() map[string]answer {
 	you := life{0xbb, 15: 0xbc}
 	return map[string]answer{
 		"calls":     {life: you, boot: 0x0807060504030201, node: "node-2", proof: [32]byte{0xdd, 31: 0xde}},
-		"raft":      {life: you, node: "node-2", end: end{group: 7, generation: 3, replica: "r-7-b"}},
+		"raft":      {life: you, node: "node-2", endpoint: endpoint{group: 7, generation: 3, replica: "r-7-b"}},
 		"recovered": {life: you, node: "node-2", lineage: Lineage{3: 1, 27: 0xee}, proof: [32]byte{0xdd, 31: 0xde}},
 		"refused":   {refusal: refusedReplica},
 	}
@@ -93,7 +93,7 @@ func TestGoldenBytes(t *testing.T) {
 	}
 	if admitted != 0 || refusedMalformed != 1 || refusedCluster != 2 || refusedNode != 3 || refusedLife != 4 ||
 		refusedIdentity != 5 || refusedMember != 6 || refusedReplica != 7 || refusedGroup != 8 ||
-		refusedGeneration != 9 || refusedSource != 10 || refusedCrowd != 11 || refusedKey != 12 || refusedBoot != 13 || refusedProof != 14 || refusedSealed != 15 || refusedEnding != 16 || refusedLineage != 17 {
+		refusedGeneration != 9 || refusedSource != 10 || refusedTooMany != 11 || refusedKey != 12 || refusedBoot != 13 || refusedProof != 14 || refusedSealed != 15 || refusedEnding != 16 || refusedLineage != 17 {
 		t.Error("a refusal has got another number")
 	}
 }
@@ -145,12 +145,12 @@ func TestHandshakeRefusesWhatItDoesNotKnow(t *testing.T) {
 		"destination, too long": encoded(func(h *hello) { h.want.replica = strings.Repeat("r", maxReplica+1) }),
 		"node, too long":        encoded(func(h *hello) { h.node = strings.Repeat("n", 65) }),
 	} {
-		if got, err := readHello(bytes.NewReader(bad)); !errors.Is(err, errShake) && !errors.Is(err, io.ErrUnexpectedEOF) {
+		if got, err := readHello(bytes.NewReader(bad)); !errors.Is(err, errHandshake) && !errors.Is(err, io.ErrUnexpectedEOF) {
 			t.Errorf("%s: got %+v, %v", name, got, err)
 		}
 	}
-	extended := endShake(append(bytes.Clone(base), 0), 0)
-	if _, err := readHello(bytes.NewReader(extended)); !errors.Is(err, errShake) {
+	extended := endMessage(append(bytes.Clone(base), 0), 0)
+	if _, err := readHello(bytes.NewReader(extended)); !errors.Is(err, errHandshake) {
 		t.Error("a byte more:", err)
 	}
 	for n := range base {
@@ -159,7 +159,7 @@ func TestHandshakeRefusesWhatItDoesNotKnow(t *testing.T) {
 		}
 	}
 	for _, code := range []refusal{refusedTLS, refusals, 255} {
-		if _, err := readAnswer(bytes.NewReader((&answer{refusal: code}).append(nil))); !errors.Is(err, errShake) {
+		if _, err := readAnswer(bytes.NewReader((&answer{refusal: code}).append(nil))); !errors.Is(err, errHandshake) {
 			t.Errorf("refusal %d: %v", code, err)
 		}
 	}

@@ -117,7 +117,7 @@ func parseFrame(head []byte, fromDialler bool) (f frame, err error) {
 		return f, errFrame
 	}
 	f.size = int(length) - minFrame
-	if f.kind.fromDialler() != fromDialler || !f.sound() {
+	if f.kind.fromDialler() != fromDialler || !f.valid() {
 		return f, errFrame
 	}
 	return f, nil
@@ -126,7 +126,7 @@ func parseFrame(head []byte, fromDialler bool) (f frame, err error) {
 func (k frameKind) fromDialler() bool { return k == request || k == ping || k == void || k == last }
 
 // valid reports whether the frame's fields are allowed for its kind.
-func (f *frame) sound() bool {
+func (f *frame) valid() bool {
 	switch f.kind {
 	case request:
 		return f.millis > 0 && f.millis <= uint32(MaxCall/time.Millisecond)

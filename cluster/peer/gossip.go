@@ -25,6 +25,6 @@ func (p *Port) DialGossip(ctx context.Context, node string) (net.Conn, error) {
 }
 
 // serveGossip passes an accepted gossip connection to Config.Gossip.
-func (p *Port) hearGossip(l *link) {
+func (p *Port) serveGossip(l *link) {
 	p.cfg.Gossip(&conn{link: l, local: virtual(p.cfg.Node), remote: virtual(l.peer.Node)}, l.peer)
 }

@@ -159,11 +159,11 @@ func TestManyStrangersKeepNobodyOut(t *testing.T) {
 		wellFor(t, a, "b")
 		first := a.way("b")
 		var strangers []net.Conn
-		for range 3 * maxOutside {
+		for range 3 * maxNonMembers {
 			strangers = append(strangers, r.raw("b:1"))
 			synctest.Wait()
 		}
-		if got := b.Stats(); got.Connections != maxOutside+1 || got.Refused["too many connections"] != 2*maxOutside {
+		if got := b.Stats(); got.Connections != maxNonMembers+1 || got.Refused["too many connections"] != 2*maxNonMembers {
 			t.Error(got)
 		}
 		if took := hungUp(t, strangers[0]); took != 0 {
@@ -216,19 +216,19 @@ func TestWrongCallersAreRefused(t *testing.T) {
 			if test.alpn == "" {
 				test.alpn = h.kind.protocol()
 			}
-			before := b.Stats().Refused[test.want.words()]
+			before := b.Stats().Refused[test.want.reason()]
 			conn := r.rawTLS("b:1", &mine, test.alpn)
 			conn.Write(proven(t, conn, byDialler, nil, h.append(nil)))
 			if got, err := readAnswer(conn); err != nil || got.refusal != test.want {
-				t.Errorf("%s: got %+v, %v, want %q", test.name, got, err, test.want.words())
+				t.Errorf("%s: got %+v, %v, want %q", test.name, got, err, test.want.reason())
 			}
 			if test.want != admitted {
 				hungUp(t, conn)
 				synctest.Wait()
-				if got := b.Stats().Refused[test.want.words()]; got != before+1 {
+				if got := b.Stats().Refused[test.want.reason()]; got != before+1 {
 					t.Errorf("%s: counted %d times", test.name, got-before)
 				}
-				if log := r.log.String(); !strings.Contains(log, test.want.words()) {
+				if log := r.log.String(); !strings.Contains(log, test.want.reason()) {
 					t.Errorf("%s: not in the log:\n%s", test.name, log)
 				}
 			}
@@ -238,7 +238,7 @@ func TestWrongCallersAreRefused(t *testing.T) {
 
 func toReplica(id string) func(*hello) {
 	return func(h *hello) {
-		h.kind, h.want, h.source = raft, end{group: 1, generation: 1, replica: id}, "ra"
+		h.kind, h.want, h.source = raft, endpoint{group: 1, generation: 1, replica: id}, "ra"
 	}
 }
 
@@ -303,9 +303,9 @@ func TestWrongPeersAreRefused(t *testing.T) {
 			{"expired", expired, nil, "certificate has expired"},
 			{"says it is another node", mine, func(a *answer) { a.node = "c" }, "not the node its certificate names"},
 			{"another life", mine, func(a *answer) { a.life[0]++ }, "another life"},
-			{"answers for a replica", mine, func(a *answer) { a.end.replica = "rb" }, "no such replica"},
-			{"answers for a group", mine, func(a *answer) { a.end.group = 1 }, "another group"},
-			{"answers for a generation", mine, func(a *answer) { a.end.generation = 1 }, "another generation"},
+			{"answers for a replica", mine, func(a *answer) { a.endpoint.replica = "rb" }, "no such replica"},
+			{"answers for a group", mine, func(a *answer) { a.endpoint.group = 1 }, "another group"},
+			{"answers for a generation", mine, func(a *answer) { a.endpoint.generation = 1 }, "another generation"},
 			{"refuses", mine, func(a *answer) { a.refusal = refusedMember }, "refused by the peer: not a member"},
 			{"refuses for no reason", mine, func(a *answer) { a.refusal = 200 }, "malformed"},
 		} {

@@ -55,10 +55,10 @@ import (
 //	        28    [lineage, as above]
 //	        32    proof of the keys; zeros for a guest
 const (
-	formatHello = 1
-	headBytes   = 8
-	maxShake    = 540 // bytes of a hello or an answer, including the header
-	maxReplica  = 128 // bytes of a replica's ID
+	formatHello       = 1
+	headBytes         = 8
+	maxHandshakeBytes = 540 // bytes of a hello or an answer, including the header
+	maxReplica        = 128 // bytes of a replica's ID
 
 	helloMagic  = "CRhi"
 	answerMagic = "CRok"
@@ -71,9 +71,9 @@ const (
 	guest
 	raft
 	gossip
-	overdue
-	newcomer // has the keys; its incarnation need not be registered
-	stranger // has no certificate, and sends no hello
+	expiredGuest
+	newcomer        // has the keys; its incarnation need not be registered
+	unauthenticated // has no certificate, and sends no hello
 )
 
 // member reports whether a connection of this kind is for members only.
@@ -81,7 +81,7 @@ func (k kind) member() bool { return k == calls || k == raft || k == gossip }
 
 // needsProof reports whether both sides of a connection of this kind must prove that they have the
 // cluster's keys.
-func (k kind) proves() bool { return k.member() || k == newcomer }
+func (k kind) needsProof() bool { return k.member() || k == newcomer }
 
 // protocol returns the ALPN name for this kind. Guests and newcomers share the name of members' calls.
 func (k kind) protocol() string {
@@ -90,7 +90,7 @@ func (k kind) protocol() string {
 		return "cloakroom-raft"
 	case gossip:
 		return "cloakroom-gossip"
-	case overdue:
+	case expiredGuest:
 		return "cloakroom-late"
 	default:
 		return "cloakroom-rpc"
@@ -101,7 +101,7 @@ func (k kind) protocol() string {
 // separately, so that an attacker with only a node's TLS key cannot evict that node's connections.
 func (k kind) class() kind {
 	switch k {
-	case overdue:
+	case expiredGuest:
 		return guest
 	case newcomer:
 		return calls
@@ -124,7 +124,7 @@ func parseLife(text string) (l life, err error) {
 }
 
 // endpoint identifies the replica at one end of a raft connection.
-type end struct {
+type endpoint struct {
 	group, generation uint32
 	replica           string
 }
@@ -136,10 +136,10 @@ type hello struct {
 	boot    uint64
 	node    string
 
-	wantLife life   // zero: any
-	wantNode string // empty: any
-	want     end    // raft only
-	source   string // raft only: replica
+	wantLife life     // zero: any
+	wantNode string   // empty: any
+	want     endpoint // raft only
+	source   string   // raft only: replica
 
 	lineage Lineage
 	proof   [proofBytes]byte // guests: zeros
@@ -148,17 +148,17 @@ type hello struct {
 }
 
 type answer struct {
-	refusal refusal // the other fields are set only if this is admitted
-	life    life
-	boot    uint64
-	node    string
-	end     end
-	lineage Lineage
-	proof   [proofBytes]byte // for guests: zeros
+	refusal  refusal // the other fields are set only if this is admitted
+	life     life
+	boot     uint64
+	node     string
+	endpoint endpoint
+	lineage  Lineage
+	proof    [proofBytes]byte // for guests: zeros
 }
 
 func (h *hello) append(dst []byte) []byte {
-	dst, from := beginShake(dst, helloMagic, byte(h.kind))
+	dst, from := beginMessage(dst, helloMagic, byte(h.kind))
 	dst = append(dst, h.cluster[:]...)
 	dst = append(dst, h.life[:]...)
 	dst = append(dst, h.wantLife[:]...)
@@ -172,30 +172,30 @@ func (h *hello) append(dst []byte) []byte {
 		dst = appendText(dst, h.source)
 	}
 	dst = append(h.lineage.appendTo(dst), h.proof[:]...)
-	return endShake(dst, from)
+	return endMessage(dst, from)
 }
 
 func (a *answer) append(dst []byte) []byte {
-	dst, from := beginShake(dst, answerMagic, byte(a.refusal))
+	dst, from := beginMessage(dst, answerMagic, byte(a.refusal))
 	if a.refusal == admitted {
 		dst = append(dst, a.life[:]...)
 		dst = binary.BigEndian.AppendUint64(dst, a.boot)
-		dst = binary.BigEndian.AppendUint32(dst, a.end.group)
-		dst = binary.BigEndian.AppendUint32(dst, a.end.generation)
-		dst = appendText(dst, a.end.replica)
+		dst = binary.BigEndian.AppendUint32(dst, a.endpoint.group)
+		dst = binary.BigEndian.AppendUint32(dst, a.endpoint.generation)
+		dst = appendText(dst, a.endpoint.replica)
 		dst = appendText(dst, a.node)
 		dst = append(a.lineage.appendTo(dst), a.proof[:]...)
 	}
-	return endShake(dst, from)
+	return endMessage(dst, from)
 }
 
-func beginShake(dst []byte, magic string, what byte) ([]byte, int) {
+func beginMessage(dst []byte, magic string, what byte) ([]byte, int) {
 	from := len(dst)
 	dst = append(dst, magic...)
 	return append(dst, formatHello, what, 0, 0), from
 }
 
-func endShake(dst []byte, from int) []byte {
+func endMessage(dst []byte, from int) []byte {
 	binary.BigEndian.PutUint16(dst[from+6:], uint16(len(dst)-from-headBytes))
 	return dst
 }
@@ -204,18 +204,18 @@ func appendText(dst []byte, text string) []byte {
 	return append(append(dst, byte(len(text))), text...)
 }
 
-var errShake = errors.New("malformed handshake")
+var errHandshake = errors.New("malformed handshake")
 
 // readMessage reads one handshake message. It returns byte 5 of the header (the kind or status) and the
 // body. It never reads past the message, and checks the header before it reads the body.
-func readShake(r io.Reader, magic string, most int) (what byte, rest []byte, err error) {
+func readMessage(r io.Reader, magic string, most int) (what byte, rest []byte, err error) {
 	var head [headBytes]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return 0, nil, err
 	}
 	n := int(binary.BigEndian.Uint16(head[6:]))
 	if string(head[:4]) != magic || head[4] != formatHello || n > most-headBytes {
-		return 0, nil, errShake
+		return 0, nil, errHandshake
 	}
 	rest = make([]byte, n)
 	if _, err := io.ReadFull(r, rest); err != nil {
@@ -225,7 +225,7 @@ func readShake(r io.Reader, magic string, most int) (what byte, rest []byte, err
 }
 
 func readHello(r io.Reader) (*hello, error) {
-	what, rest, err := readShake(r, helloMagic, maxShake)
+	what, rest, err := readMessage(r, helloMagic, maxHandshakeBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -242,22 +242,22 @@ func readHello(r io.Reader) (*hello, error) {
 	switch h.kind {
 	case calls, gossip:
 		in.bad = in.bad || h.wantNode == ""
-	case guest, overdue, newcomer:
+	case guest, expiredGuest, newcomer:
 	case raft:
 		in.bad = in.bad || h.wantNode == ""
-		h.want = end{group: in.uint32(), generation: in.uint32(), replica: in.replica()}
+		h.want = endpoint{group: in.uint32(), generation: in.uint32(), replica: in.replica()}
 		h.source = in.replica()
 	default:
 		in.bad = true
 	}
 	h.lineage = in.lineage()
 	in.fixed(h.proof[:])
-	in.bad = in.bad || !h.kind.proves() && h.proof != [proofBytes]byte{}
+	in.bad = in.bad || !h.kind.needsProof() && h.proof != [proofBytes]byte{}
 	return h, in.done()
 }
 
 func readAnswer(r io.Reader) (*answer, error) {
-	what, rest, err := readShake(r, answerMagic, maxShake)
+	what, rest, err := readMessage(r, answerMagic, maxHandshakeBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -269,8 +269,8 @@ func readAnswer(r io.Reader) (*answer, error) {
 	}
 	in.fixed(a.life[:])
 	a.boot = in.uint64()
-	a.end = end{group: in.uint32(), generation: in.uint32(), replica: in.text(maxReplica)}
-	if a.end.replica != "" && checkReplica(a.end.replica) != nil {
+	a.endpoint = endpoint{group: in.uint32(), generation: in.uint32(), replica: in.text(maxReplica)}
+	if a.endpoint.replica != "" && checkReplica(a.endpoint.replica) != nil {
 		in.bad = true
 	}
 	a.node = in.node()
@@ -332,7 +332,7 @@ func (in *input) replica() string {
 
 func (in *input) done() error {
 	if in.bad || len(in.rest) > 0 {
-		return errShake
+		return errHandshake
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ const (
 	maxInFlight = 1024
 	// maxAbandonedCalls is the most calls whose callers have given up that may stay unanswered for longer
 	// than Config.Stall. A peer that owes more is ignoring the calls' deadlines, and is cut off.
-	maxGhosts = maxInFlight / 2
+	maxAbandonedCalls = maxInFlight / 2
 	// maxBodies bounds, for one connection, the bytes of requests being handled and the bytes of frames
 	// waiting to be written. Beyond it the server stops reading. A larger frame is processed alone.
 	maxBodies = 64 << 20
@@ -23,12 +23,12 @@ const (
 	// maxNonMembers is the most accepted connections that have not proven the cluster's keys: those in their
 	// handshake, of guests and of unauthenticated callers. One more evicts the oldest connection of the
 	// origin that has the most.
-	maxOutside = 256
+	maxNonMembers = 256
 	// maxUnauthenticated is the most unauthenticated requests that are handled at a time, and
 	// maxUnauthenticatedPerOrigin the most from one origin. Further callers are told to retry.
 	// Each request may cost a commit of the directory.
-	maxStrangers     = 16
-	maxStrangersEach = 4
+	maxUnauthenticated          = 16
+	maxUnauthenticatedPerOrigin = 4
 	// maxGuestCalls bounds the unanswered calls on a connection that is not a member's, and maxGuestBody
 	// the bytes of each call.
 	maxGuestCalls = 4
@@ -36,7 +36,7 @@ const (
 	// MaxKnock is the largest request of an unauthenticated caller, and the largest reply, in bytes.
 	MaxKnock = 16 << 10
 	// welcomeTimeout bounds the handling of an unauthenticated request.
-	maxWelcome = 20 * time.Second
+	welcomeTimeout = 20 * time.Second
 	// maxPerNode is the most call connections accepted from one node; beyond it the oldest is cut.
 	// An honest node has one, and briefly two.
 	maxPerNode = 8
@@ -61,5 +61,5 @@ const (
 	// dialPause is how long the error of a failed dial is returned to further calls without a new dial.
 	dialPause = 100 * time.Millisecond
 	// ticksPerStall is how many times the connections are checked within Config.Stall.
-	ticks = 6
+	ticksPerStall = 6
 )

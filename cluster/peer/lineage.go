@@ -28,7 +28,7 @@ func (in *input) lineage() (l Lineage) {
 
 // lineage returns the lineage that this node sends on a connection of kind k, and whether it has one.
 func (p *Port) lineage(k kind) (own Lineage, known bool) {
-	if p.cfg.Lineage == nil || !k.proves() {
+	if p.cfg.Lineage == nil || !k.needsProof() {
 		return own, false
 	}
 	return p.cfg.Lineage()
@@ -37,7 +37,7 @@ func (p *Port) lineage(k kind) (own Lineage, known bool) {
 // compareLineage refuses a peer whose lineage differs from this node's, and calls Config.Superseded if
 // the peer's is newer. A peer that sent no lineage is admitted, because it may be new to the cluster.
 // If it is not new, it detects the difference itself.
-func (p *Port) akin(k kind, node string, said Lineage) refusal {
+func (p *Port) compareLineage(k kind, node string, said Lineage) refusal {
 	own, known := p.lineage(k)
 	if !known || said == own || said == (Lineage{}) {
 		return admitted

@@ -15,7 +15,7 @@ import (
 // link is one connection, during or after its handshake.
 type link struct {
 	port     *Port
-	raw      *counted
+	raw      *countingConn
 	tls      *tls.Conn
 	accepted bool   // true: accepted by the listener; false: dialled
 	origin   string // accepted only: the dialler's [Origin]
@@ -29,24 +29,24 @@ type link struct {
 	// Set once, under Port.mu, at the end of the handshake.
 	kind     kind // 0 during the handshake
 	peer     Peer
-	end      end     // raft: the replica at the accepting side
-	source   string  // raft: the replica at the dialling side
-	question []byte  // the request of an unauthenticated caller
-	answered bool    // under Port.mu: an unauthenticated request is being handled
-	seated   uint64  // accepted: the order of admission
-	server   *server // under Port.mu: answers the calls of this link
+	endpoint endpoint // raft: the replica at the accepting side
+	source   string   // raft: the replica at the dialling side
+	question []byte   // the request of an unauthenticated caller
+	handling bool     // under Port.mu: an unauthenticated request is being handled
+	admitSeq uint64   // accepted: the order of admission
+	server   *server  // under Port.mu: answers the calls of this link
 
-	gone  func()       // under Port.mu: called by cut
-	watch func() error // under Port.mu: called at every tick; an error cuts the link
+	onClose func()       // under Port.mu: called by cut
+	watch   func() error // under Port.mu: called at every tick; an error cuts the link
 }
 
 // countingConn counts the reads and writes that transferred at least one byte.
-type counted struct {
+type countingConn struct {
 	net.Conn
 	reads, writes atomic.Uint64
 }
 
-func (c *counted) Read(b []byte) (int, error) {
+func (c *countingConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if n > 0 {
 		c.reads.Add(1)
@@ -54,7 +54,7 @@ func (c *counted) Read(b []byte) (int, error) {
 	return n, err
 }
 
-func (c *counted) Write(b []byte) (int, error) {
+func (c *countingConn) Write(b []byte) (int, error) {
 	n, err := c.Conn.Write(b)
 	if n > 0 {
 		c.writes.Add(1)
@@ -65,7 +65,7 @@ func (c *counted) Write(b []byte) (int, error) {
 // track wraps raw in a link and adds it to the port, which may evict a non-member's link.
 // If the port is closed, track closes raw and returns nil.
 func (p *Port) track(raw net.Conn, accepted bool) *link {
-	l := &link{port: p, raw: &counted{Conn: raw}, accepted: accepted}
+	l := &link{port: p, raw: &countingConn{Conn: raw}, accepted: accepted}
 	l.ctx, l.cancel = context.WithCancel(p.ctx)
 	p.mu.Lock()
 	if p.closed {
@@ -78,22 +78,22 @@ func (p *Port) track(raw net.Conn, accepted bool) *link {
 	var oldest *link
 	if accepted {
 		l.origin = Origin(raw.RemoteAddr())
-		if p.outside = append(p.outside, l); len(p.outside) > maxOutside {
-			oldest = p.crowding()
-			p.comeIn(oldest)
+		if p.nonMembers = append(p.nonMembers, l); len(p.nonMembers) > maxNonMembers {
+			oldest = p.evictionCandidate()
+			p.removeNonMember(oldest)
 		}
 	}
 	p.mu.Unlock()
 	if oldest != nil {
-		oldest.cut(refusedCrowd)
+		oldest.cut(refusedTooMany)
 	}
 	return l
 }
 
 // removeNonMember removes l from p.nonMembers. The caller must hold p.mu.
-func (p *Port) comeIn(l *link) {
-	if at := slices.Index(p.outside, l); at >= 0 {
-		p.outside = slices.Delete(p.outside, at, at+1)
+func (p *Port) removeNonMember(l *link) {
+	if at := slices.Index(p.nonMembers, l); at >= 0 {
+		p.nonMembers = slices.Delete(p.nonMembers, at, at+1)
 	}
 }
 
@@ -107,31 +107,31 @@ func (l *link) cut(cause error) {
 		l.cancel()
 		l.port.mu.Lock()
 		delete(l.port.links, l)
-		l.port.comeIn(l)
-		gone := l.gone
+		l.port.removeNonMember(l)
+		onClose := l.onClose
 		l.port.mu.Unlock()
-		if gone != nil {
-			gone()
+		if onClose != nil {
+			onClose()
 		}
 	})
 }
 
 // setCallbacks sets watch to run at every tick, and onClose to run when the link is cut.
 // If the link is already cut, it calls onClose immediately.
-func (l *link) attend(watch func() error, gone func()) {
+func (l *link) setCallbacks(watch func() error, onClose func()) {
 	l.port.mu.Lock()
 	_, open := l.port.links[l]
 	if open {
-		l.watch, l.gone = watch, gone
+		l.watch, l.onClose = watch, onClose
 	}
 	l.port.mu.Unlock()
-	if !open && gone != nil {
-		gone()
+	if !open && onClose != nil {
+		onClose()
 	}
 }
 
 // causeOr returns the cause for which the link was cut, or err if it was not cut.
-func (l *link) why(err error) error {
+func (l *link) causeOr(err error) error {
 	if cause := l.cause.Load(); cause != nil {
 		return *cause
 	}
@@ -139,7 +139,7 @@ func (l *link) why(err error) error {
 }
 
 // resetOnClose makes Close reset the connection, if it is a TCP connection.
-func (l *link) linger() {
+func (l *link) resetOnClose() {
 	if conn, ok := l.raw.Conn.(*net.TCPConn); ok {
 		conn.SetLinger(0)
 	}
@@ -158,7 +158,7 @@ func (l *link) identify() (string, error) {
 func (l *link) reviewReplica(peer Peer) error {
 	p := l.port
 	p.mu.Lock()
-	s, source := p.streams[l.end.replica], l.source
+	s, source := p.streams[l.endpoint.replica], l.source
 	p.mu.Unlock()
 	switch {
 	case s != nil && s.cfg.Admit != nil:

@@ -25,13 +25,13 @@ func Origin(addr net.Addr) string {
 
 // evictionCandidate returns the oldest non-member link of the origin that has the most such links.
 // A flood from one origin therefore evicts only its own connections. The caller must hold p.mu.
-func (p *Port) crowding() *link {
-	count, most := make(map[string]int, len(p.outside)), 0
-	for _, l := range p.outside {
+func (p *Port) evictionCandidate() *link {
+	count, most := make(map[string]int, len(p.nonMembers)), 0
+	for _, l := range p.nonMembers {
 		count[l.origin]++
 		most = max(most, count[l.origin])
 	}
-	for _, l := range p.outside {
+	for _, l := range p.nonMembers {
 		if count[l.origin] == most {
 			return l
 		}
@@ -41,18 +41,18 @@ func (p *Port) crowding() *link {
 
 // tryStartHandling marks the request of an unauthenticated link as being handled, unless that would
 // exceed the total limit or its origin's. It reports whether it did.
-func (p *Port) hasTime(l *link) bool {
+func (p *Port) tryStartHandling(l *link) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	all, same := 0, 0
-	for _, other := range p.outside {
-		if other.answered {
+	for _, other := range p.nonMembers {
+		if other.handling {
 			all++
 			if other.origin == l.origin {
 				same++
 			}
 		}
 	}
-	l.answered = all < maxStrangers && same < maxStrangersEach
-	return l.answered
+	l.handling = all < maxUnauthenticated && same < maxUnauthenticatedPerOrigin
+	return l.handling
 }

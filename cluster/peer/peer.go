@@ -41,31 +41,31 @@ var (
 
 // Port is the cluster port of a node.
 type Port struct {
-	cfg      Config
-	life     life
-	boot     atomic.Uint64
-	listener net.Listener
-	server   *tls.Config
-	papers   atomic.Pointer[papers]
-	ctx      context.Context // ends with Close or Cut
-	cancel   context.CancelFunc
-	running  sync.WaitGroup // every goroutine of the port
-	bodies   *sync.Pool     // *[]byte for request bodies; a pointer, as the runtime retains a used pool for a while
+	cfg            Config
+	life           life
+	boot           atomic.Uint64
+	listener       net.Listener
+	server         *tls.Config
+	tlsCredentials atomic.Pointer[tlsCredentials]
+	ctx            context.Context // ends with Close or Cut
+	cancel         context.CancelFunc
+	running        sync.WaitGroup // every goroutine of the port
+	bodies         *sync.Pool     // *[]byte for request bodies; a pointer, as the runtime retains a used pool for a while
 
-	mu         sync.Mutex // guards what follows
-	closed     bool
-	parting    bool // see Farewell
-	links      map[*link]struct{}
-	outside    []*link               // accepted links that have not proven the keys; oldest first
-	routes     map[string]*route     // by node
-	streams    map[string]*Stream    // by replica
-	turnstiles map[string]*turnstile // by address
-	seats      uint64                // number of accepted connections admitted so far
+	mu           sync.Mutex // guards what follows
+	closed       bool
+	shuttingDown bool // see Farewell
+	links        map[*link]struct{}
+	nonMembers   []*link                 // accepted links that have not proven the keys; oldest first
+	routes       map[string]*route       // by node
+	streams      map[string]*Stream      // by replica
+	dialLimiters map[string]*dialLimiter // by address
+	admissions   uint64                  // number of accepted connections admitted so far
 
 	ticked       atomic.Pointer[time.Time] // time of watch's last tick, on the timers' clock
 	made, served atomic.Uint64
 	refused      refusalCounts
-	complaints   complaints
+	logLimiter   logLimiter
 }
 
 // Open starts listening on cfg.Listen, and serves connections until the port is closed.
@@ -83,12 +83,12 @@ func Open(cfg Config) (*Port, error) {
 	p := &Port{
 		cfg: cfg, listener: listener,
 		links: map[*link]struct{}{}, routes: map[string]*route{}, streams: map[string]*Stream{},
-		turnstiles: map[string]*turnstile{},
+		dialLimiters: map[string]*dialLimiter{},
 	}
 	p.life, _ = parseLife(cfg.Life) // cfg.check has validated it
 	p.boot.Store(cfg.Boot)
-	p.papers.Store(cfg.newPapers(cfg.Certificate, cfg.Roots))
-	p.server = p.listening()
+	p.tlsCredentials.Store(cfg.newTLSCredentials(cfg.Certificate, cfg.Roots))
+	p.server = p.listenerConfig()
 	p.bodies = new(sync.Pool)
 	p.bodies.New = func() any { return new([]byte) }
 	p.ctx, p.cancel = context.WithCancel(context.Background())
@@ -125,7 +125,7 @@ func (p *Port) stop(hard bool) {
 	p.listener.Close()
 	for _, l := range links {
 		if hard {
-			l.linger()
+			l.resetOnClose()
 		}
 		l.cut(net.ErrClosed)
 	}

@@ -54,9 +54,9 @@ func (r *rig) doors() map[string]hello {
 	doors := map[string]hello{}
 	for name, k := range map[string]kind{"calls": calls, "raft": raft, "gossip": gossip, "newcomer": newcomer} {
 		if h.kind = k; k == raft {
-			h.want, h.source = end{4, 2, "b1"}, "a1"
+			h.want, h.source = endpoint{4, 2, "b1"}, "a1"
 		} else {
-			h.want, h.source = end{}, ""
+			h.want, h.source = endpoint{}, ""
 		}
 		doors[name] = h
 	}
@@ -96,10 +96,10 @@ func TestAStolenKeyIsNoMember(t *testing.T) {
 		stolen := r.ca.Node("a")
 		for name, h := range r.doors() {
 			if why := r.knocks(&stolen, h.kind, func(c *tls.Conn) []byte { return proven(t, c, byDialler, nil, h.append(nil)) }); why != admitted {
-				t.Errorf("%s: the node itself is refused: %q", name, why.words())
+				t.Errorf("%s: the node itself is refused: %q", name, why.reason())
 			}
 			if why := r.knocks(&stolen, h.kind, func(*tls.Conn) []byte { return h.append(nil) }); why != refusedProof {
-				t.Errorf("%s without a proof: %q", name, why.words())
+				t.Errorf("%s without a proof: %q", name, why.reason())
 			}
 		}
 		for name, prove := range map[string]func([]byte) ([32]byte, bool){"sealed": sealed, "other-keys": peertest.Keys("made up").Prove} {
@@ -123,7 +123,7 @@ func TestAStolenKeyIsNoMember(t *testing.T) {
 			}
 		}
 		synctest.Wait() // the port counts a refusal after it has sent it
-		if n := b.Stats().Refused[refusedProof.words()]; n != 6 {
+		if n := b.Stats().Refused[refusedProof.reason()]; n != 6 {
 			t.Error(n, "were refused for want of a proof")
 		}
 	})
@@ -141,17 +141,17 @@ func TestAProofIsGoodForOneConnection(t *testing.T) {
 				return seen
 			})
 			if why := r.knocks(&mine, h.kind, func(*tls.Conn) []byte { return seen }); why != refusedProof {
-				t.Errorf("%s, replayed: %q", name, why.words())
+				t.Errorf("%s, replayed: %q", name, why.reason())
 			}
 			if why := r.knocks(&mine, h.kind, func(c *tls.Conn) []byte { return proven(t, c, byAnswerer, nil, h.append(nil)) }); why != refusedProof {
-				t.Errorf("%s, with a proof of the other side: %q", name, why.words())
+				t.Errorf("%s, with a proof of the other side: %q", name, why.reason())
 			}
 			if why := r.knocks(&mine, h.kind, func(c *tls.Conn) []byte {
 				said := proven(t, c, byDialler, nil, h.append(nil))
 				said[headBytes+16+15]++ // the life
 				return said
 			}); why != refusedProof {
-				t.Errorf("%s, changed on the way: %q", name, why.words())
+				t.Errorf("%s, changed on the way: %q", name, why.reason())
 			}
 		}
 
@@ -177,7 +177,7 @@ func TestASealedNodeHasNoMembers(t *testing.T) {
 		mine := r.ca.Node("a")
 		for name, h := range r.doors() {
 			if why := r.knocks(&mine, h.kind, func(c *tls.Conn) []byte { return proven(t, c, byDialler, nil, h.append(nil)) }); why != refusedSealed {
-				t.Errorf("%s: %q", name, why.words())
+				t.Errorf("%s: %q", name, why.reason())
 			}
 		}
 		if _, who, err := a.CallAt(t.Context(), "b:1", 7, nil); err != nil || who.Node != "b" || who.Admitted {

@@ -20,7 +20,7 @@ const (
 	refusedGroup
 	refusedGeneration
 	refusedSource
-	refusedCrowd
+	refusedTooMany
 	refusedKey
 	refusedBoot
 	refusedProof
@@ -35,7 +35,7 @@ const (
 )
 
 // reason returns the text for logs and for the labels of the counters.
-func (r refusal) words() string {
+func (r refusal) reason() string {
 	return [refusals]string{
 		admitted:          "admitted",
 		refusedMalformed:  "malformed handshake",
@@ -48,7 +48,7 @@ func (r refusal) words() string {
 		refusedGroup:      "replica of another group",
 		refusedGeneration: "another generation of the group",
 		refusedSource:     "source replica not known there",
-		refusedCrowd:      "too many connections",
+		refusedTooMany:    "too many connections",
 		refusedKey:        "another TLS key than the registered one",
 		refusedBoot:       "its folder was copied or rolled back",
 		refusedProof:      "no proof that it has the keys of the cluster",
@@ -66,7 +66,7 @@ func (r refusal) known() bool { return r > admitted && r < refusedTLS }
 
 // transient reports whether r is expected while a node starts or stops: one side does not know the
 // other's new state yet, and the dialler retries.
-func (r refusal) passing() bool {
+func (r refusal) transient() bool {
 	switch r {
 	case refusedLife, refusedMember, refusedReplica, refusedGeneration, refusedSource, refusedSealed, refusedEnding:
 		return true
@@ -75,13 +75,13 @@ func (r refusal) passing() bool {
 }
 
 // Error makes a refusal an error that wraps [ErrRefused].
-func (r refusal) Error() string { return r.words() }
+func (r refusal) Error() string { return r.reason() }
 func (r refusal) Unwrap() error { return ErrRefused }
 
 // refusedBy is a refusal that came from the other side.
 type refusedBy struct{ refusal }
 
-func (r refusedBy) Error() string { return fmt.Sprintf("refused by the peer: %s", r.words()) }
+func (r refusedBy) Error() string { return fmt.Sprintf("refused by the peer: %s", r.reason()) }
 func (r refusedBy) Unwrap() error { return r.refusal }
 
 type refusalCounts [refusals]atomic.Uint64
@@ -91,7 +91,7 @@ func (c *refusalCounts) byReason() map[string]uint64 {
 	out := map[string]uint64{}
 	for r := range c {
 		if n := c[r].Load(); n > 0 {
-			out[refusal(r).words()] = n
+			out[refusal(r).reason()] = n
 		}
 	}
 	return out

@@ -18,7 +18,7 @@ type route struct {
 
 // callerFor returns the call connection to a node, and dials one if needed. The dial runs in its own
 // goroutine, so each call waits only until its own ctx ends.
-func (p *Port) reach(ctx context.Context, node string) (*caller, error) {
+func (p *Port) callerFor(ctx context.Context, node string) (*caller, error) {
 	addr, life, ok := p.cfg.Resolve(node)
 	if !ok {
 		return nil, fmt.Errorf("%w: not registered", ErrUnreachable)
@@ -41,7 +41,7 @@ func (p *Port) reach(ctx context.Context, node string) (*caller, error) {
 	case <-r.ready:
 		return r.caller, r.err
 	case <-ctx.Done():
-		return nil, late(ctx)
+		return nil, unsentError(ctx)
 	}
 }
 
@@ -65,7 +65,7 @@ func (r *route) drop() {
 func (p *Port) open(node string, r *route) {
 	c, err := p.connect(node, r)
 	if err == nil {
-		if err = p.settle(node, r, c); err == nil {
+		if err = p.installRoute(node, r, c); err == nil {
 			return
 		}
 		c.link.cut(err)
@@ -78,7 +78,7 @@ func (p *Port) open(node string, r *route) {
 
 // installRoute makes c the connection of r. It fails if r is no longer the node's route, because the
 // node has moved or c was already cut.
-func (p *Port) settle(node string, r *route, c *caller) error {
+func (p *Port) installRoute(node string, r *route, c *caller) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.routes[node] != r {

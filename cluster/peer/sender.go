@@ -17,21 +17,21 @@ import (
 // Frames are gathered in numbered batches. Until the write of a batch begins, its frames are certain
 // not to have been sent.
 type sender struct {
-	conn io.Writer
-	fail func(error) // cuts the connection
-	wake chan struct{}
-	room *sync.Cond // on mu: signalled when a batch was written, or failed
+	conn       io.Writer
+	fail       func(error) // cuts the connection
+	wake       chan struct{}
+	spaceFreed *sync.Cond // on mu: signalled when a batch was written, or failed
 
-	mu      sync.Mutex
-	queue   [][]byte // the batches that wait
-	queued  int      // bytes in them
-	batch   uint64   // number of queue[0]; the writes of lower batches have begun
-	spare   []byte   // a buffer for the next batch
-	writing bool
-	paused  bool // writing has stopped at least once since the last caller.tick
-	failed  bool
-	seen    uint64 // progress at the last tick
-	still   int    // ticks since progress last changed
+	mu           sync.Mutex
+	queue        [][]byte // the batches that wait
+	queued       int      // bytes in them
+	batch        uint64   // number of queue[0]; the writes of lower batches have begun
+	spare        []byte   // a buffer for the next batch
+	writing      bool
+	paused       bool // writing has stopped at least once since the last caller.tick
+	failed       bool
+	seen         uint64 // progress at the last tick
+	stalledTicks int    // ticks since progress last changed
 }
 
 const (
@@ -39,12 +39,12 @@ const (
 	// the cost of the write, and count as "may have been sent" together.
 	batchBytes = 64 << 10
 	// maxReusedBuffer is the largest buffer that is reused, in bytes.
-	keepBuffer = 2 * batchBytes
+	maxReusedBuffer = 2 * batchBytes
 )
 
 func newSender(conn io.Writer, fail func(error)) *sender {
 	s := &sender{conn: conn, fail: fail, wake: make(chan struct{}, 1)}
-	s.room = sync.NewCond(&s.mu)
+	s.spaceFreed = sync.NewCond(&s.mu)
 	return s
 }
 
@@ -66,7 +66,7 @@ func (s *sender) add(f frame, body []byte) (batch uint64, at int) {
 func (s *sender) unsent(batch uint64) bool { return batch >= s.batch }
 
 // voidFrame turns a frame of an unsent batch into a void frame. The caller must hold s.mu.
-func (s *sender) takeBack(batch uint64, at int) {
+func (s *sender) voidFrame(batch uint64, at int) {
 	s.queue[batch-s.batch][at+kindOffset] = byte(void)
 }
 
@@ -107,8 +107,8 @@ func (s *sender) writeBatch() (more bool) {
 		}
 		s.mu.Lock()
 		s.failed = s.failed || err != nil
-		s.room.Broadcast()
-		if cap(batch) <= keepBuffer {
+		s.spaceFreed.Broadcast()
+		if cap(batch) <= maxReusedBuffer {
 			s.spare = batch
 		}
 	}
@@ -141,10 +141,10 @@ func (s *sender) tick(progress uint64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.writing || progress != s.seen {
-		s.seen, s.still = progress, 0
+		s.seen, s.stalledTicks = progress, 0
 		return nil
 	}
-	if s.still++; s.still >= ticks {
+	if s.stalledTicks++; s.stalledTicks >= ticksPerStall {
 		return errStalled
 	}
 	return nil

@@ -42,7 +42,7 @@ type work struct {
 func (p *Port) serve(l *link) {
 	s := &server{link: l, peer: l.peer, out: newSender(l.tls, l.cut), work: make(chan work)}
 	s.workers.Go(func() { s.out.run(l.ctx.Done()) }) // ends with the link
-	l.attend(func() error { return s.out.tick(l.raw.writes.Load()) }, s.fail)
+	l.setCallbacks(func() error { return s.out.tick(l.raw.writes.Load()) }, s.fail)
 	p.mu.Lock()
 	l.server = s
 	p.mu.Unlock()
@@ -53,7 +53,7 @@ func (p *Port) serve(l *link) {
 func (s *server) fail() {
 	s.out.mu.Lock()
 	s.dead = true
-	s.out.room.Broadcast()
+	s.out.spaceFreed.Broadcast()
 	s.out.mu.Unlock()
 }
 
@@ -84,7 +84,7 @@ func (s *server) read() error {
 			}
 			f.size = 0
 		}
-		if err := s.await(f.size); err != nil {
+		if err := s.reserve(f.size); err != nil {
 			return err
 		}
 		body := s.link.port.bodies.Get().(*[]byte)
@@ -117,7 +117,7 @@ func (s *server) pong() error {
 
 // reserve waits until the connection's limits allow one more call with a body of size bytes, and then
 // counts that call. reply releases it.
-func (s *server) await(size int) error {
+func (s *server) reserve(size int) error {
 	s.out.mu.Lock()
 	defer s.out.mu.Unlock()
 	most, calls := s.link.port.cfg.bodies, maxInFlight
@@ -125,10 +125,10 @@ func (s *server) await(size int) error {
 		calls = maxGuestCalls
 	}
 	for !s.dead && (s.calls >= calls || s.calls > 0 && s.bodies+size > most || s.out.writing && s.out.queued > most) {
-		s.out.room.Wait()
+		s.out.spaceFreed.Wait()
 	}
 	if s.dead {
-		return s.link.why(errFinished)
+		return s.link.causeOr(errFinished)
 	}
 	s.calls++
 	s.bodies += size
@@ -162,9 +162,9 @@ func (s *server) worker(w work) {
 }
 
 // allowedMethods returns the methods that the caller may use if it is not a member.
-func (s *server) open() []uint8 {
+func (s *server) allowedMethods() []uint8 {
 	switch s.link.kind {
-	case overdue:
+	case expiredGuest:
 		return s.link.port.cfg.LateMethods
 	case newcomer:
 		return s.link.port.cfg.Newcomers
@@ -177,7 +177,7 @@ func (s *server) answer(w work) {
 	ctx, cancel := context.WithTimeout(s.link.ctx, time.Duration(w.millis)*time.Millisecond)
 	defer cancel()
 	cfg := &s.link.port.cfg
-	if !s.peer.Admitted && !slices.Contains(s.open(), w.method) {
+	if !s.peer.Admitted && !slices.Contains(s.allowedMethods(), w.method) {
 		s.reply(w, nil, cloakroom.ErrDenied)
 		return
 	}
@@ -185,7 +185,7 @@ func (s *server) answer(w work) {
 	if err == nil && len(body) > MaxMessage {
 		err = fmt.Errorf("reply of %d bytes: %w", len(body), cloakroom.ErrOutcomeUnknown)
 	}
-	if err != nil && outcomeOf(err) == outcomeUnknown && s.link.port.complaints.first(complaint{s.peer.Node, "call"}) {
+	if err != nil && outcomeOf(err) == outcomeUnknown && s.link.port.logLimiter.first(logKey{s.peer.Node, "call"}) {
 		cfg.Logger.Warn("call failed", "node", s.peer.Node, "method", w.method, "error", err)
 	}
 	s.link.port.served.Add(1)
@@ -213,7 +213,7 @@ func (s *server) reply(w work, body []byte, err error) {
 	if overflow {
 		s.link.cut(errNotRead)
 	}
-	if cap(*w.body) <= keepBuffer {
+	if cap(*w.body) <= maxReusedBuffer {
 		s.link.port.bodies.Put(w.body)
 	}
 }

@@ -373,7 +373,7 @@ func TestAPeerThatOwesTooMuchIsCutOff(t *testing.T) {
 		})
 		defer stop()
 		var done sync.WaitGroup
-		for range maxGhosts + 1 {
+		for range maxAbandonedCalls + 1 {
 			done.Go(func() {
 				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 				defer cancel()
@@ -516,8 +516,8 @@ func TestUnaskedAnswersEndTheConnection(t *testing.T) {
 // Questions that are asked just as the watch looks, as those on a timer can be, do not keep a
 // dead connection alive.
 func TestShortWritesDoNotHideSilence(t *testing.T) {
-	c := &caller{link: &link{raw: &counted{}}, out: newSender(io.Discard, nil), waiting: map[uint32]*call{1: {}}}
-	for range 2 * ticks {
+	c := &caller{link: &link{raw: &countingConn{}}, out: newSender(io.Discard, nil), waiting: map[uint32]*call{1: {}}}
+	for range 2 * ticksPerStall {
 		c.out.writing = true
 		if errors.Is(c.tick(), errSilent) {
 			return

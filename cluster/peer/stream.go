@@ -13,13 +13,13 @@ import (
 
 // Stream is the stream layer of one raft replica: it accepts and dials that replica's connections.
 type Stream struct {
-	port   *Port
-	cfg    StreamConfig
-	end    end
-	queue  chan net.Conn
-	ctx    context.Context // ends with Close
-	cancel context.CancelFunc
-	once   sync.Once
+	port     *Port
+	cfg      StreamConfig
+	endpoint endpoint
+	queue    chan net.Conn
+	ctx      context.Context // ends with Close
+	cancel   context.CancelFunc
+	once     sync.Once
 }
 
 // Stream opens the stream layer of a local replica. A replica can have only one open stream.
@@ -34,7 +34,7 @@ func (p *Port) Stream(cfg StreamConfig) (*Stream, error) {
 	if err := errors.Join(append(faults, checkReplica(cfg.Replica))...); err != nil {
 		return nil, fmt.Errorf("open stream: %w", err)
 	}
-	s := &Stream{port: p, cfg: cfg, end: end{cfg.Group, cfg.Generation, cfg.Replica}, queue: make(chan net.Conn, maxQueued)}
+	s := &Stream{port: p, cfg: cfg, endpoint: endpoint{cfg.Group, cfg.Generation, cfg.Replica}, queue: make(chan net.Conn, maxQueued)}
 	s.ctx, s.cancel = context.WithCancel(p.ctx)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -87,7 +87,7 @@ func (l *link) belongsTo(replica string) bool {
 	l.port.mu.Lock()
 	defer l.port.mu.Unlock()
 	if l.accepted {
-		return l.kind == raft && l.end.replica == replica
+		return l.kind == raft && l.endpoint.replica == replica
 	}
 	return l.kind == raft && l.source == replica
 }
@@ -95,16 +95,16 @@ func (l *link) belongsTo(replica string) bool {
 // deliver queues an accepted raft connection for the Accept of its destination replica.
 func (p *Port) deliver(l *link) {
 	p.mu.Lock()
-	s := p.streams[l.end.replica]
+	s := p.streams[l.endpoint.replica]
 	p.mu.Unlock()
-	if s == nil || s.end != l.end {
+	if s == nil || s.endpoint != l.endpoint {
 		l.cut(refusedReplica)
 		return
 	}
 	select {
 	case s.queue <- &conn{link: l, local: virtual(s.cfg.Address), remote: virtual(l.source)}:
 	default:
-		l.cut(refusedCrowd) // the replica is not accepting
+		l.cut(refusedTooMany) // the replica is not accepting
 	}
 	if s.ctx.Err() != nil { // closed meanwhile: Close may have missed this link
 		l.cut(net.ErrClosed)
@@ -123,7 +123,7 @@ func (s *Stream) Dial(virtualAddr string, timeout time.Duration) (net.Conn, erro
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	defer cancel()
-	want := end{s.cfg.Group, s.cfg.Generation, replica}
+	want := endpoint{s.cfg.Group, s.cfg.Generation, replica}
 	l, err := s.port.dial(ctx, addr, hello{kind: raft, wantNode: node, want: want, source: s.cfg.Replica})
 	if err != nil {
 		return nil, fmt.Errorf("dial replica at %s: %w", virtualAddr, err)

@@ -18,14 +18,14 @@ import (
 // place is where a replica of a test is.
 type place struct{ node, addr, replica string }
 
-type places map[string]place
+type slots map[string]place
 
-func (p places) locate(virtualAddr string) (node, addr, replica string, ok bool) {
+func (p slots) locate(virtualAddr string) (node, addr, replica string, ok bool) {
 	at, ok := p[virtualAddr]
 	return at.node, at.addr, at.replica, ok
 }
 
-func replicaConfig(replica string, at places) StreamConfig {
+func replicaConfig(replica string, at slots) StreamConfig {
 	return StreamConfig{Group: 4, Generation: 2, Replica: replica, Address: "v" + replica, Locate: at.locate}
 }
 
@@ -54,7 +54,7 @@ func connected(t *testing.T, from, to *Stream) (near, far net.Conn) {
 func TestStreamsReachTheReplicaTheyName(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a, b := r.start("a"), r.start("b")
-		at := places{"vb1": {"b", "b:1", "b1"}, "vb2": {"b", "b:1", "b2"}, "va1": {"a", "a:1", "a1"}}
+		at := slots{"vb1": {"b", "b:1", "b1"}, "vb2": {"b", "b:1", "b2"}, "va1": {"a", "a:1", "a1"}}
 		a1, b1, b2 := openStream(t, a, replicaConfig("a1", at)), openStream(t, b, replicaConfig("b1", at)), openStream(t, b, replicaConfig("b2", at))
 		for _, to := range []*Stream{b1, b2} {
 			near, far := connected(t, a1, to)
@@ -95,7 +95,7 @@ func TestStreamsToTheWrongReplicaAreRefused(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a, b := r.start("a"), r.start("b")
 		r.register("removed", "removed:1", fmt.Sprintf("%032x", 77))
-		at := places{
+		at := slots{
 			"right":        {"b", "b:1", "b1"},
 			"old replica":  {"b", "b:1", "b0"},
 			"old node":     {"c", "b:1", "b1"},
@@ -183,7 +183,7 @@ func TestStreamConfigIsChecked(t *testing.T) {
 func TestStreamCloseCutsItsConnections(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a, b := r.start("a"), r.start("b")
-		at := places{"vb1": {"b", "b:1", "b1"}, "vb2": {"b", "b:1", "b2"}, "va1": {"a", "a:1", "a1"}}
+		at := slots{"vb1": {"b", "b:1", "b1"}, "vb2": {"b", "b:1", "b2"}, "va1": {"a", "a:1", "a1"}}
 		a1, b1, b2 := openStream(t, a, replicaConfig("a1", at)), openStream(t, b, replicaConfig("b1", at)), openStream(t, b, replicaConfig("b2", at))
 		out, in := connected(t, b1, a1)
 		out2, in2 := connected(t, a1, b1)
@@ -224,7 +224,7 @@ func TestStreamCloseCutsItsConnections(t *testing.T) {
 func TestAStuckReplicaHoldsUpNoOther(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a, b := r.start("a"), r.start("b")
-		at := places{"vb1": {"b", "b:1", "b1"}, "vb2": {"b", "b:1", "b2"}}
+		at := slots{"vb1": {"b", "b:1", "b1"}, "vb2": {"b", "b:1", "b2"}}
 		a1, b1, b2 := openStream(t, a, replicaConfig("a1", at)), openStream(t, b, replicaConfig("b1", at)), openStream(t, b, replicaConfig("b2", at))
 		unread, _ := connected(t, a1, b1)
 		var stuck sync.WaitGroup
@@ -259,7 +259,7 @@ func TestReviewCutsWhoIsGone(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		a, b := r.start("a"), r.start("b")
 		c := r.start("c")
-		at := places{"vb1": {"b", "b:1", "b1"}}
+		at := slots{"vb1": {"b", "b:1", "b1"}}
 		b1 := openStream(t, b, replicaConfig("b1", at))
 		gone, goneFar := connected(t, openStream(t, a, replicaConfig("a1", at)), b1)
 		stays, staysFar := connected(t, openStream(t, c, replicaConfig("c1", at)), b1)

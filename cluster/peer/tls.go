@@ -13,10 +13,10 @@ import (
 
 // tlsCredentials holds the port's TLS configurations, with its certificate and trusted roots.
 // It is immutable; [Port.Trust] replaces it as a whole.
-type papers struct {
-	member, stranger, late *tls.Config // for accepting, chosen by the dialler's ALPN offer
-	client, lateClient     *tls.Config // for dialling
-	waiting                bool        // see [cert.Waits]
+type tlsCredentials struct {
+	member, unauthenticated, late *tls.Config // for accepting, chosen by the dialler's ALPN offer
+	client, lateClient            *tls.Config // for dialling
+	waiting                       bool        // see [cert.Waits]
 }
 
 // newTLSCredentials builds the TLS configurations for all kinds of connection. They verify the peer's
@@ -25,7 +25,7 @@ type papers struct {
 //
 // Session tickets are off: connections are long-lived, and a ticket would keep a connection's key
 // material alive after it has closed.
-func (c *Config) newPapers(certificate tls.Certificate, roots *x509.CertPool) *papers {
+func (c *Config) newTLSCredentials(certificate tls.Certificate, roots *x509.CertPool) *tlsCredentials {
 	leaf := certificate
 	leaf.Certificate = certificate.Certificate[:1] // nodes have the root
 	common := tls.Config{
@@ -35,17 +35,17 @@ func (c *Config) newPapers(certificate tls.Certificate, roots *x509.CertPool) *p
 		SessionTicketsDisabled:      true,
 		DynamicRecordSizingDisabled: true, // small first records help web pages, but cost throughput here
 	}
-	p := &papers{member: common.Clone(), stranger: common.Clone(), late: common.Clone(), client: common.Clone(), lateClient: common.Clone()}
+	p := &tlsCredentials{member: common.Clone(), unauthenticated: common.Clone(), late: common.Clone(), client: common.Clone(), lateClient: common.Clone()}
 	p.waiting = cert.Waits(certificate.Leaf)
 
 	p.member.NextProtos = c.memberProtocols()
 	p.member.ClientAuth = tls.RequireAndVerifyClientCert
 	p.member.ClientCAs = roots
 
-	p.stranger.NextProtos = []string{joinProtocol}
-	p.stranger.Certificates = []tls.Certificate{certificate} // with the root, whose key a join token pins
+	p.unauthenticated.NextProtos = []string{joinProtocol}
+	p.unauthenticated.Certificates = []tls.Certificate{certificate} // with the root, whose key a join token pins
 
-	p.late.NextProtos = []string{overdue.protocol()}
+	p.late.NextProtos = []string{expiredGuest.protocol()}
 	p.late.ClientAuth = tls.RequireAnyClientCert
 	p.late.VerifyConnection = func(state tls.ConnectionState) error {
 		return verifyLate(state, x509.VerifyOptions{Roots: roots, CurrentTime: c.Now(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
@@ -74,15 +74,15 @@ func (c *Config) memberProtocols() []string {
 
 // listenerConfig returns the listener's TLS configuration. For each connection it picks one of the
 // current configurations, by the ALPN names that the dialler offers.
-func (p *Port) listening() *tls.Config {
+func (p *Port) listenerConfig() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-			now := p.papers.Load()
+			now := p.tlsCredentials.Load()
 			switch {
 			case p.cfg.Welcome != nil && slices.Contains(hello.SupportedProtos, joinProtocol):
-				return now.stranger, nil
-			case p.cfg.Pin != nil && slices.Contains(hello.SupportedProtos, overdue.protocol()):
+				return now.unauthenticated, nil
+			case p.cfg.Pin != nil && slices.Contains(hello.SupportedProtos, expiredGuest.protocol()):
 				return now.late, nil
 			default:
 				return now.member, nil
@@ -101,7 +101,7 @@ func (p *Port) Trust(certificate tls.Certificate, roots *x509.CertPool) error {
 	if err := p.cfg.checkCertificate(&certificate); err != nil {
 		return fmt.Errorf("replace certificate: %w", err)
 	}
-	p.papers.Store(p.cfg.newPapers(certificate, roots))
+	p.tlsCredentials.Store(p.cfg.newTLSCredentials(certificate, roots))
 	return nil
 }
 
@@ -122,7 +122,7 @@ func verifyLate(state tls.ConnectionState, opts x509.VerifyOptions) error {
 }
 
 // peerExpired reports whether the peer's certificate has expired.
-func (l *link) past() bool {
+func (l *link) peerExpired() bool {
 	return l.port.cfg.Now().After(l.tls.ConnectionState().PeerCertificates[0].NotAfter)
 }
 
@@ -144,7 +144,7 @@ const bindLabel = "EXPORTER-cloakroom-keys"
 
 // peerIdentity returns the fields of Peer that follow from the TLS handshake: the node name, key and
 // waiting state from its certificate, and the connection's exporter value.
-func (l *link) present() (peer Peer, err error) {
+func (l *link) peerIdentity() (peer Peer, err error) {
 	state := l.tls.ConnectionState()
 	if len(state.PeerCertificates) == 0 {
 		return peer, errors.New("no certificate")
@@ -175,7 +175,7 @@ func (c *Config) pinned(node string, key [32]byte) bool {
 }
 
 // pinnedStrictly is like pinned, but false for a node without a registered key.
-func (c *Config) pinnedSurely(node string, key [32]byte) bool {
+func (c *Config) pinnedStrictly(node string, key [32]byte) bool {
 	want, known := c.Pin(node)
 	return known && want == key
 }

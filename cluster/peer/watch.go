@@ -12,21 +12,21 @@ import (
 // watch checks the call connections ticksPerStall times per Config.Stall, until the port is closed.
 // It also stores the time of each tick, so that calls can compute their deadlines without reading a clock.
 func (p *Port) watch() {
-	ticker := time.NewTicker(p.cfg.Stall / ticks)
+	ticker := time.NewTicker(p.cfg.Stall / ticksPerStall)
 	defer ticker.Stop()
 	for {
 		select {
 		case now := <-ticker.C:
 			p.ticked.Store(&now)
-			p.look()
+			p.checkLinks()
 		case <-p.ctx.Done():
 			return
 		}
 	}
 }
 
-func (p *Port) look() {
-	p.complaints.forget()
+func (p *Port) checkLinks() {
+	p.logLimiter.forget()
 	p.mu.Lock()
 	links := p.openLinks()
 	watches := make([]func() error, len(links))
@@ -46,53 +46,53 @@ func (p *Port) look() {
 
 // logLimiter keeps repeated failures from filling the log. It allows one message per reason and node in
 // each period of logResetTicks. Callers without a verified name count as one node.
-type complaints struct {
+type logLimiter struct {
 	mu   sync.Mutex
-	made map[complaint]struct{}
+	made map[logKey]struct{}
 	age  int // ticks since the last reset
 }
 
-type complaint struct{ node, why string }
+type logKey struct{ node, why string }
 
 const (
-	maxComplaints = 64
-	complaintAge  = 20 * ticks // a minute with the default Config.Stall
+	maxLogKeys    = 64
+	logResetTicks = 20 * ticksPerStall // a minute with the default Config.Stall
 )
 
-func (c *complaints) first(about complaint) bool {
+func (c *logLimiter) first(about logKey) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if _, is := c.made[about]; is || len(c.made) >= maxComplaints {
+	if _, is := c.made[about]; is || len(c.made) >= maxLogKeys {
 		return false
 	}
 	if c.made == nil {
-		c.made = map[complaint]struct{}{}
+		c.made = map[logKey]struct{}{}
 	}
 	c.made[about] = struct{}{}
 	return true
 }
 
-func (c *complaints) forget() {
+func (c *logLimiter) forget() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.age++; c.age >= complaintAge {
+	if c.age++; c.age >= logResetTicks {
 		c.made, c.age = nil, 0
 	}
 }
 
 // logRefusal logs a failed handshake, subject to the logLimiter. It names the node only if its
 // certificate was verified. The limit ignores the remote address, because a caller can use many.
-func (p *Port) complain(l *link, why refusal, err error) {
+func (p *Port) logRefusal(l *link, why refusal, err error) {
 	node := ""
 	if why != refusedTLS && why != refusedSlow && why != refusedGone && l.tls != nil {
 		node, _ = l.identify()
 	}
-	if p.complaints.first(complaint{node, why.words()}) {
+	if p.logLimiter.first(logKey{node, why.reason()}) {
 		at := slog.LevelWarn
-		if why == refusedGone || node != "" && why.passing() || l.refusedAsWaiting(err) {
+		if why == refusedGone || node != "" && why.transient() || l.refusedAsWaiting(err) {
 			at = slog.LevelDebug
 		}
-		p.cfg.Logger.Log(context.Background(), at, "refused a connection", "node", node, "from", l.raw.RemoteAddr().String(), "reason", why.words(), "error", err)
+		p.cfg.Logger.Log(context.Background(), at, "refused a connection", "node", node, "from", l.raw.RemoteAddr().String(), "reason", why.reason(), "error", err)
 	}
 }
 

@@ -29,7 +29,7 @@ func (p *pipe) await() <-chan struct{} {
 }
 
 // broadcast wakes all waiting goroutines. The caller must hold p.mu.
-func (p *pipe) ring() {
+func (p *pipe) broadcast() {
 	if p.changed != nil {
 		close(p.changed)
 		p.changed = nil
@@ -38,7 +38,7 @@ func (p *pipe) ring() {
 
 func (p *pipe) read(b []byte, limit *deadline) (int, error) {
 	for {
-		over := limit.now()
+		over := limit.context()
 		p.mu.Lock()
 		if passed(over) {
 			p.mu.Unlock()
@@ -51,7 +51,7 @@ func (p *pipe) read(b []byte, limit *deadline) (int, error) {
 		if len(p.buf) > 0 || len(b) == 0 {
 			n := copy(b, p.buf)
 			p.buf = p.buf[:copy(p.buf, p.buf[n:])]
-			p.ring()
+			p.broadcast()
 			p.mu.Unlock()
 			return n, nil
 		}
@@ -70,7 +70,7 @@ func (p *pipe) read(b []byte, limit *deadline) (int, error) {
 
 func (p *pipe) write(b []byte, limit *deadline) (n int, err error) {
 	for {
-		over := limit.now()
+		over := limit.context()
 		p.mu.Lock()
 		switch {
 		case p.ended:
@@ -84,7 +84,7 @@ func (p *pipe) write(b []byte, limit *deadline) (n int, err error) {
 			some := min(len(b)-n, p.window-len(p.buf))
 			p.buf = append(p.buf, b[n:n+some]...)
 			n += some
-			p.ring()
+			p.broadcast()
 		}
 		if err != nil || n == len(b) {
 			p.mu.Unlock()
@@ -100,8 +100,8 @@ func (p *pipe) write(b []byte, limit *deadline) (n int, err error) {
 }
 
 // closeWrite closes the writing end of the pipe, and closeRead the reading end.
-func (p *pipe) end()  { p.mu.Lock(); p.ended = true; p.ring(); p.mu.Unlock() }
-func (p *pipe) drop() { p.mu.Lock(); p.cut, p.buf = true, nil; p.ring(); p.mu.Unlock() }
+func (p *pipe) closeWrite() { p.mu.Lock(); p.ended = true; p.broadcast(); p.mu.Unlock() }
+func (p *pipe) closeRead()  { p.mu.Lock(); p.cut, p.buf = true, nil; p.broadcast(); p.mu.Unlock() }
 
 // deadline is a point in time that can be moved.
 type deadline struct {
@@ -112,7 +112,7 @@ type deadline struct {
 
 // context returns a context that ends with [context.DeadlineExceeded] when the deadline passes, and is
 // cancelled when the deadline is moved.
-func (d *deadline) now() context.Context {
+func (d *deadline) context() context.Context {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.ctx == nil {
@@ -155,8 +155,8 @@ func (c *conn) LocalAddr() net.Addr         { return c.local }
 func (c *conn) RemoteAddr() net.Addr        { return c.remote }
 
 func (c *conn) Close() error {
-	c.out.end()
-	c.in.drop()
+	c.out.closeWrite()
+	c.in.closeRead()
 	c.readLimit.set(time.Time{})
 	c.outLimit.set(time.Time{})
 	return nil

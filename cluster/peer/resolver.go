@@ -11,42 +11,42 @@ import (
 const (
 	// lookupTimeout bounds a look-up. It is longer than a dial, because a resolver waits 5 s
 	// for a dead name server before it asks the next one.
-	lookupTime = 20 * time.Second
+	lookupTimeout = 20 * time.Second
 	// lookupFallbackDelay is how long a dial waits for a look-up before it uses the last answer.
-	lookupPatience = 250 * time.Millisecond
+	lookupFallbackDelay = 250 * time.Millisecond
 	// maxCachedHosts bounds the host names whose last answer is kept.
-	maxNames = 1024
+	maxCachedHosts = 1024
 )
 
 // resolver resolves host names. It starts a look-up for every dial, and uses the last answer while
 // the name servers fail or are slow. A stale answer does no harm, because the handshake
 // verifies the peer's identity.
-type names struct {
+type resolver struct {
 	lookup func(ctx context.Context, host string) ([]string, error)
 
 	mu    sync.Mutex
-	hosts map[string]*answers
+	hosts map[string]*hostEntry
 }
 
 // hostEntry holds the look-up state of one host name. resolver.mu guards it.
-type answers struct {
+type hostEntry struct {
 	ips     []string
 	err     error         // of the last look-up
 	pending chan struct{} // closed when the running look-up ends; nil: none runs
 }
 
 // resolve returns at least one IP address of a host, or an error.
-func (n *names) resolve(ctx context.Context, host string) ([]string, error) {
-	a, done, known := n.ask(host)
-	var impatient <-chan time.Time
+func (n *resolver) resolve(ctx context.Context, host string) ([]string, error) {
+	a, done, known := n.startLookup(host)
+	var fallback <-chan time.Time
 	if known {
-		timer := time.NewTimer(lookupPatience)
+		timer := time.NewTimer(lookupFallbackDelay)
 		defer timer.Stop()
-		impatient = timer.C
+		fallback = timer.C
 	}
 	select {
 	case <-done:
-	case <-impatient:
+	case <-fallback:
 	case <-ctx.Done():
 		return nil, &net.DNSError{Name: host, Err: "no answer in time", IsTimeout: true, UnwrapErr: ctx.Err()}
 	}
@@ -60,14 +60,14 @@ func (n *names) resolve(ctx context.Context, host string) ([]string, error) {
 
 // startLookup starts a look-up of host unless one is running. done is closed when the look-up ends.
 // known reports whether an earlier look-up found addresses.
-func (n *names) ask(host string) (a *answers, done <-chan struct{}, known bool) {
+func (n *resolver) startLookup(host string) (a *hostEntry, done <-chan struct{}, known bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if a = n.hosts[host]; a == nil {
-		if n.hosts == nil || len(n.hosts) >= maxNames {
-			n.hosts = map[string]*answers{}
+		if n.hosts == nil || len(n.hosts) >= maxCachedHosts {
+			n.hosts = map[string]*hostEntry{}
 		}
-		a = new(answers)
+		a = new(hostEntry)
 		n.hosts[host] = a
 	}
 	if a.pending == nil {
@@ -77,8 +77,8 @@ func (n *names) ask(host string) (a *answers, done <-chan struct{}, known bool) 
 	return a, a.pending, len(a.ips) > 0
 }
 
-func (n *names) refresh(host string, a *answers) {
-	ctx, cancel := context.WithTimeout(context.Background(), lookupTime)
+func (n *resolver) refresh(host string, a *hostEntry) {
+	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
 	defer cancel()
 	ips, err := n.lookup(ctx, host)
 	if err == nil && len(ips) == 0 {

@@ -37,8 +37,8 @@ func TestOneHostKeepsNobodyFromJoining(t *testing.T) {
 			}
 			return []byte("in")
 		}))
-		ends := make(chan error, maxStrangers)
-		for range maxStrangers {
+		ends := make(chan error, maxUnauthenticated)
+		for range maxUnauthenticated {
 			go func() { // ends with its answer
 				k := r.knock("b:1")
 				k.Carrier = r.from("one")
@@ -53,12 +53,12 @@ func TestOneHostKeepsNobodyFromJoining(t *testing.T) {
 			t.Error("another host:", err)
 		}
 		busy := 0
-		for range maxStrangers {
+		for range maxUnauthenticated {
 			if err := <-ends; errors.Is(err, ErrBusy) {
 				busy++
 			}
 		}
-		if busy != maxStrangers-maxStrangersEach {
+		if busy != maxUnauthenticated-maxUnauthenticatedPerOrigin {
 			t.Errorf("%d of one host were told to come again", busy)
 		}
 	})
@@ -68,11 +68,11 @@ func TestOneHostKeepsNobodyFromJoining(t *testing.T) {
 func TestALingeringStrangerIsInNobodysWay(t *testing.T) {
 	bubbled(t, func(t *testing.T, r *rig) {
 		r.start("b", r.welcoming(func(context.Context, Stranger, []byte) []byte { return []byte("in") }))
-		for i := range maxStrangers {
+		for i := range maxUnauthenticated {
 			conf := &tls.Config{RootCAs: r.ca.Roots(), ServerName: cert.ServerName, NextProtos: []string{joinProtocol}}
 			conn := tls.Client(r.rawFrom(fmt.Sprint("h", i), "b:1"), conf)
-			dst, at := beginShake(nil, questionMagic, 0)
-			if _, err := conn.Write(endShake(append(dst, 'q'), at)); err != nil {
+			dst, at := beginMessage(nil, questionMagic, 0)
+			if _, err := conn.Write(endMessage(append(dst, 'q'), at)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -91,7 +91,7 @@ func TestAFloodPushesOutItsOwn(t *testing.T) {
 		conn := tls.Client(r.rawFrom("two", "b:1"), &tls.Config{RootCAs: r.ca.Roots(), ServerName: cert.ServerName,
 			NextProtos: []string{calls.protocol()}, Certificates: []tls.Certificate{certificate}})
 		synctest.Wait()
-		for range 2 * maxOutside {
+		for range 2 * maxNonMembers {
 			r.rawFrom("one", "b:1")
 			synctest.Wait()
 		}
@@ -99,7 +99,7 @@ func TestAFloodPushesOutItsOwn(t *testing.T) {
 			t.Error(err)
 		}
 		synctest.Wait()
-		if got := b.Stats().Connections; got != maxOutside {
+		if got := b.Stats().Connections; got != maxNonMembers {
 			t.Errorf("%d connections", got)
 		}
 	})

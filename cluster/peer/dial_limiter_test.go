@@ -56,7 +56,7 @@ func TestDialsToOneAddressQueue(t *testing.T) {
 		_, other := carrier.at("other:1")
 		now, _ := carrier.at("silent:1")
 		p.mu.Lock()
-		waiting := p.turnstiles["silent:1"] != nil && p.turnstiles["silent:1"].users == 100
+		waiting := p.dialLimiters["silent:1"] != nil && p.dialLimiters["silent:1"].users == 100
 		p.mu.Unlock()
 		if now == maxDialling && other == 1 && waiting {
 			break
@@ -72,7 +72,7 @@ func TestDialsToOneAddressQueue(t *testing.T) {
 	if _, most := carrier.at("silent:1"); most != maxDialling {
 		t.Errorf("%d concurrent dials, want %d", most, maxDialling)
 	}
-	if n := len(p.turnstiles); n != 0 {
+	if n := len(p.dialLimiters); n != 0 {
 		t.Errorf("%d addresses are remembered that nobody dials", n)
 	}
 }
@@ -93,16 +93,16 @@ func (d *deaf) Dial(context.Context, string) (net.Conn, error) {
 func TestALateHandshakeNarrowsTheQueue(t *testing.T) {
 	carrier := &deaf{Carrier: TCP()}
 	p := newRig(t, nil).start("a", func(cfg *Config) { cfg.Carrier, cfg.Handshake = carrier, time.Hour })
-	enter := func(limit time.Duration) error {
+	acquireDialSlot := func(limit time.Duration) error {
 		ctx, cancel := context.WithTimeout(t.Context(), limit)
 		defer cancel()
-		leave, err := p.enter(ctx, "busy:1")
+		leave, err := p.acquireDialSlot(ctx, "busy:1")
 		if err == nil {
 			t.Cleanup(func() { leave(false) })
 		}
 		return err
 	}
-	if err := enter(time.Hour); err != nil { // keeps the address in use
+	if err := acquireDialSlot(time.Hour); err != nil { // keeps the address in use
 		t.Fatal(err)
 	}
 	for !carrier.dialled {
@@ -113,11 +113,11 @@ func TestALateHandshakeNarrowsTheQueue(t *testing.T) {
 		}
 	}
 	for range maxDiallingSlow {
-		if err := enter(time.Hour); err != nil {
+		if err := acquireDialSlot(time.Hour); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if enter(40*time.Millisecond) == nil {
+	if acquireDialSlot(40*time.Millisecond) == nil {
 		t.Errorf("more than %d dials got a place", maxDiallingSlow)
 	}
 }

@@ -30,7 +30,7 @@ func TestADialFollowsAName(t *testing.T) {
 			conn, _ := net.Pipe()
 			return conn, nil
 		}}
-		c.names.lookup = func(ctx context.Context, _ string) ([]string, error) {
+		c.resolver.lookup = func(ctx context.Context, _ string) ([]string, error) {
 			s := now
 			_ = wait.For(ctx, s.delay)
 			return s.ips, s.err
@@ -51,7 +51,7 @@ func TestADialFollowsAName(t *testing.T) {
 				t.Errorf("%s: reached %q, %v; want %q", s.what, reached, err, s.want)
 			}
 			cancel()
-			_ = wait.For(t.Context(), lookupTime)
+			_ = wait.For(t.Context(), lookupTimeout)
 			synctest.Wait()
 		}
 	})

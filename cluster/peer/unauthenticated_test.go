@@ -103,7 +103,7 @@ func TestHostileStrangers(t *testing.T) {
 			heard.Add(1)
 			return []byte("answer")
 		}))
-		stranger := func(protocols ...string) *tls.Conn {
+		unauthenticated := func(protocols ...string) *tls.Conn {
 			cfg := &tls.Config{RootCAs: r.ca.Roots(), ServerName: cert.ServerName, NextProtos: protocols}
 			return tls.Client(r.raw("b:1"), cfg)
 		}
@@ -119,15 +119,15 @@ func TestHostileStrangers(t *testing.T) {
 			"an answer":       head("CRja", 1, 0, 0),
 			"a length beyond": head("CRjq", 1, 0, MaxKnock),
 		} {
-			conn := stranger(joinProtocol)
+			conn := unauthenticated(joinProtocol)
 			conn.Write([]byte(said))
 			if took := hungUp(t, conn); took != 0 {
 				t.Errorf("%s: cut after %v", name, took)
 			}
 		}
 		for name, say := range map[string]func(){
-			"silence": func() { stranger(joinProtocol).Handshake() },
-			"half":    func() { stranger(joinProtocol).Write([]byte(head("CRjq", 1, 0, 100) + "x")) },
+			"silence": func() { unauthenticated(joinProtocol).Handshake() },
+			"half":    func() { unauthenticated(joinProtocol).Write([]byte(head("CRjq", 1, 0, 100) + "x")) },
 		} {
 			before := b.Stats().Refused["handshake too slow"]
 			say()
@@ -138,13 +138,13 @@ func TestHostileStrangers(t *testing.T) {
 			}
 		}
 		// The join protocol beside another does not open the other.
-		conn := stranger(calls.protocol(), joinProtocol)
+		conn := unauthenticated(calls.protocol(), joinProtocol)
 		conn.Handshake()
 		if got := conn.ConnectionState().NegotiatedProtocol; got != joinProtocol {
 			t.Errorf("a stranger got %q", got)
 		}
 		conn.Close()
-		if conn = stranger(calls.protocol()); conn.Handshake() == nil {
+		if conn = unauthenticated(calls.protocol()); conn.Handshake() == nil {
 			hungUp(t, conn)
 		}
 		if heard.Load() != 0 {
@@ -166,8 +166,8 @@ func TestManyStrangersAtOnce(t *testing.T) {
 			}
 			return []byte("in")
 		}))
-		ends := make(chan error, maxStrangers+5)
-		for i := range maxStrangers + 5 {
+		ends := make(chan error, maxUnauthenticated+5)
+		for i := range maxUnauthenticated + 5 {
 			go func() { // ends with its answer
 				k := r.knock("b:1")
 				k.Carrier = r.from(fmt.Sprint("h", i))
@@ -182,7 +182,7 @@ func TestManyStrangersAtOnce(t *testing.T) {
 		}
 		wellFor(t, a, "b")
 		close(open)
-		for range maxStrangers {
+		for range maxUnauthenticated {
 			if err := <-ends; err != nil {
 				t.Error(err)
 			}
@@ -203,7 +203,7 @@ func TestAStrangerWaitsOnlySoLong(t *testing.T) {
 		}))
 		from := time.Now()
 		answer, _, err := r.knock("b:1").Ask(t.Context(), []byte("slow"))
-		if took := time.Since(from); err != nil || string(answer) != "late" || took != maxWelcome {
+		if took := time.Since(from); err != nil || string(answer) != "late" || took != welcomeTimeout {
 			t.Errorf("got %q, %v after %v", answer, err, took)
 		}
 		if _, _, err := r.knock("b:1").Ask(t.Context(), []byte("long")); err == nil {

@@ -43,53 +43,53 @@ var (
 
 // readUnauthenticated reads the request of a caller without a certificate. It runs under the
 // handshake's timeout.
-func (p *Port) hearStranger(l *link) error {
-	what, question, err := readShake(l.tls, questionMagic, MaxKnock)
+func (p *Port) readUnauthenticated(l *link) error {
+	what, question, err := readMessage(l.tls, questionMagic, MaxKnock)
 	switch {
-	case errors.Is(err, errShake) || err == nil && what != 0:
+	case errors.Is(err, errHandshake) || err == nil && what != 0:
 		return refusedMalformed
 	case err != nil:
 		return refusedGone
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	l.kind, l.question = stranger, question
+	l.kind, l.question = unauthenticated, question
 	return nil
 }
 
 // serveUnauthenticated passes the link's request to Config.Welcome, sends the reply and closes the link.
-func (p *Port) answerStranger(l *link) {
+func (p *Port) serveUnauthenticated(l *link) {
 	defer l.cut(errFinished)
 	question := l.question
 	l.question = nil
 	defer clear(question) // it holds a join token
-	if !p.hasTime(l) {
-		p.refused[refusedCrowd].Add(1)
-		dst, from := beginShake(nil, replyMagic, knockBusy)
-		p.farewell(l, endShake(dst, from))
+	if !p.tryStartHandling(l) {
+		p.refused[refusedTooMany].Add(1)
+		dst, from := beginMessage(nil, replyMagic, knockBusy)
+		p.writeFinal(l, endMessage(dst, from))
 		return
 	}
 	bound, err := binding(l.tls.ConnectionState())
 	if err != nil {
 		return // cannot happen with TLS 1.3
 	}
-	ctx, cancel := context.WithTimeout(l.ctx, maxWelcome)
+	ctx, cancel := context.WithTimeout(l.ctx, welcomeTimeout)
 	defer cancel()
 	reply := p.cfg.Welcome(ctx, Stranger{Addr: l.raw.RemoteAddr().String(), Bound: bound}, question)
 	p.mu.Lock()
-	l.answered = false // free the slot now, because hanging up may take long
+	l.handling = false // free the slot now, because hanging up may take long
 	p.mu.Unlock()
 	if len(reply) > MaxKnock-headBytes {
 		p.cfg.Logger.Error("the answer to a joining node is too large", "bytes", len(reply))
 		return
 	}
-	dst, from := beginShake(nil, replyMagic, knockAnswered)
-	p.farewell(l, endShake(append(dst, reply...), from))
+	dst, from := beginMessage(nil, replyMagic, knockAnswered)
+	p.writeFinal(l, endMessage(append(dst, reply...), from))
 }
 
 // writeFinal writes the reply to an unauthenticated caller, and waits up to Config.Stall for the caller
 // to hang up. Closing a connection with unread bytes resets it, which could discard the reply.
-func (p *Port) farewell(l *link, message []byte) {
+func (p *Port) writeFinal(l *link, message []byte) {
 	ctx, cancel := context.WithTimeout(l.ctx, p.cfg.Stall)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { l.cut(errFinished) })()
@@ -125,7 +125,7 @@ func (k Knock) Ask(ctx context.Context, question []byte) (answer []byte, root *x
 	if k.Carrier == nil {
 		k.Carrier = TCP()
 	}
-	ctx, cancel := context.WithTimeout(ctx, maxWelcome+defaultHandshake)
+	ctx, cancel := context.WithTimeout(ctx, welcomeTimeout+defaultHandshake)
 	defer cancel()
 	raw, err := k.Carrier.Dial(ctx, k.Addr)
 	if err != nil {
@@ -133,15 +133,15 @@ func (k Knock) Ask(ctx context.Context, question []byte) (answer []byte, root *x
 	}
 	defer raw.Close()
 	defer context.AfterFunc(ctx, func() { raw.Close() })()
-	conn := tls.Client(raw, k.settings(&root))
+	conn := tls.Client(raw, k.tlsConfig(&root))
 	if err := conn.HandshakeContext(ctx); err != nil {
 		if !errors.Is(err, ErrPin) {
 			err = fmt.Errorf("%w: %w%s", ErrUnreachable, err, clockHint(err))
 		}
 		return nil, nil, fmt.Errorf("ask %s: %w", k.Addr, err)
 	}
-	dst, from := beginShake(make([]byte, 0, headBytes+len(question)), questionMagic, 0)
-	message := endShake(append(dst, question...), from)
+	dst, from := beginMessage(make([]byte, 0, headBytes+len(question)), questionMagic, 0)
+	message := endMessage(append(dst, question...), from)
 	defer clear(message)
 	if k.Sign != nil {
 		bound, err := binding(conn.ConnectionState())
@@ -153,7 +153,7 @@ func (k Knock) Ask(ctx context.Context, question []byte) (answer []byte, root *x
 	if _, err := tlsrecord.Write(conn, message); err != nil {
 		return nil, nil, fmt.Errorf("ask %s: %w", k.Addr, err)
 	}
-	what, answer, err := readShake(conn, replyMagic, MaxKnock)
+	what, answer, err := readMessage(conn, replyMagic, MaxKnock)
 	switch {
 	case err != nil:
 		if errors.Is(err, io.EOF) {
@@ -163,14 +163,14 @@ func (k Knock) Ask(ctx context.Context, question []byte) (answer []byte, root *x
 	case what == knockBusy:
 		return nil, nil, fmt.Errorf("ask %s: %w", k.Addr, ErrBusy)
 	case what != knockAnswered:
-		return nil, nil, fmt.Errorf("ask %s: %w", k.Addr, errShake)
+		return nil, nil, fmt.Errorf("ask %s: %w", k.Addr, errHandshake)
 	}
 	return answer, root, nil
 }
 
 // tlsConfig returns a TLS configuration that verifies the server's chain against the last certificate
 // in that chain, which must have the pinned key. On success it stores that certificate in *root.
-func (k Knock) settings(root **x509.Certificate) *tls.Config {
+func (k Knock) tlsConfig(root **x509.Certificate) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: []string{joinProtocol}, ServerName: cert.ServerName, Time: k.Now,
 		SessionTicketsDisabled: true, DynamicRecordSizingDisabled: true, // as in tls.go
