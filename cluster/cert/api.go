@@ -10,12 +10,12 @@ import (
 	"time"
 )
 
-// maxAPILife stays below the 825 days that Apple's systems accept for a server
+// maxAPIValidity stays below the 825 days that Apple's systems accept for a server
 // (https://support.apple.com/103769).
 const maxAPILife = 824 * 24 * time.Hour
 
-// NewAPIRoot returns the self-signed root for callers of the API that do not know
-// Ed25519, in DER. signer holds a key on P-256.
+// NewAPIRoot returns the self-signed root, in DER, for API clients that do not support Ed25519.
+// signer holds a P-256 key.
 func NewAPIRoot(signer crypto.Signer, cluster [16]byte, notBefore, notAfter time.Time, random io.Reader) ([]byte, error) {
 	if err := checkLifetime(notBefore, notAfter, random); err != nil {
 		return nil, fmt.Errorf("root of the API: %w", err)

@@ -2,10 +2,12 @@
 // root per cluster, signed by the cluster CA key, and one certificate per node
 // that names node and cluster. A second root, on P-256, is for the API alone.
 //
-// It holds no key: the CA signs through a [crypto.Signer], and only the public
-// half of a node's key comes here. It has no clock and no randomness of its own.
-// A certificate proves a name; the directory decides whether that node is still a
-// member. All functions are safe for concurrent use.
+// [NewRoot] makes the root when a cluster is founded, and [Issue] signs a node's public key when the node
+// joins or renews. After TLS has verified a peer's chain, [NodeOf] returns the peer's name. A certificate
+// proves only that name; the directory decides whether the node is still a member.
+//
+// The package holds no private key: the CA signs through a [crypto.Signer]. The caller supplies times and
+// randomness. All functions are safe for concurrent use.
 package cert
 
 import (
@@ -25,9 +27,8 @@ import (
 	"time"
 )
 
-// ServerName is the DNS name in every node's certificate, and the one a dialler
-// asks for: it lets TLS do its ordinary verification. Which node and which
-// cluster it is stands in the URI, which [NodeOf] reads.
+// ServerName is the DNS name that all nodes share in their certificates, so that a dialler can use
+// ordinary TLS verification. The certificate's URI names the node and the cluster; see [NodeOf].
 const ServerName = "node.cloakroom.internal"
 
 // MaxNodeName bounds the name of a node, in bytes. It fits the common name of
@@ -36,8 +37,8 @@ const MaxNodeName = 64
 
 const scheme = "cloakroom"
 
-// CheckNode says whether a certificate can carry this name: 1 to [MaxNodeName]
-// letters, digits, '.', '_' and '-' of ASCII, the first a letter or digit.
+// CheckNode returns an error unless name is a valid node name: 1 to [MaxNodeName] ASCII letters, digits,
+// '.', '_' and '-', starting with a letter or digit.
 func CheckNode(name string) error {
 	if name == "" || len(name) > MaxNodeName {
 		return fmt.Errorf("node name: want 1 to %d characters", MaxNodeName)
@@ -71,7 +72,7 @@ func signRoot(signer crypto.Signer, name string, notBefore, notAfter time.Time, 
 		KeyUsage:              x509.KeyUsageCertSign,
 		BasicConstraintsValid: true,
 		IsCA:                  true,
-		MaxPathLenZero:        true, // it signs nodes, no other authority
+		MaxPathLenZero:        true, // it signs nodes, never another CA
 	}
 	der, err := x509.CreateCertificate(random, template, template, signer.Public(), signer)
 	if err != nil {
@@ -80,20 +81,20 @@ func signRoot(signer crypto.Signer, name string, notBefore, notAfter time.Time, 
 	return der, nil
 }
 
-// Request is what a node's certificate is made from.
+// Request describes the certificate to issue for a node.
 type Request struct {
-	Node      string // as CheckNode wants it
+	Node      string // must pass CheckNode
 	Cluster   [16]byte
 	PublicKey crypto.PublicKey // Ed25519 or P-256
-	Hosts     []string         // names and IP addresses for clients that dial one; may be empty
-	Waiting   bool             // the node may ask others, and be asked by nobody: it has no names
+	Hosts     []string         // DNS names and IP addresses that clients dial; may be empty
+	Waiting   bool             // the node awaits admission: the certificate is for a client only, with no hosts
 	NotBefore time.Time
 	NotAfter  time.Time
 	Rand      io.Reader // for the serial number
 }
 
-// Issue returns a certificate for a node, in DER, signed by root's key. It
-// reports every fault of the request. A certificate never outlives its root.
+// Issue returns a certificate for a node, in DER, signed by root's key. It reports every fault of the
+// request. It refuses a certificate that would outlive its root.
 func Issue(root *x509.Certificate, signer crypto.Signer, req Request) ([]byte, error) {
 	if err := errors.Join(req.check(root), checkSigner(signer)); err != nil {
 		return nil, err
@@ -141,8 +142,8 @@ func (r *Request) check(root *x509.Certificate) error {
 	return errors.Join(faults...)
 }
 
-// Waits reports whether a certificate is that of a node that waits to be
-// admitted: whoever verifies a server refuses it.
+// Waits reports whether c belongs to a node that awaits admission. Such a certificate is not valid for a
+// server, so every dialler rejects it.
 func Waits(c *x509.Certificate) bool {
 	return !slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
 }
@@ -176,7 +177,7 @@ func checkNodeKey(key crypto.PublicKey) error {
 	return errors.New("node key: want Ed25519 or P-256")
 }
 
-// identity is cloakroom://<cluster, 32 hex digits>/<node>.
+// identity returns the URI cloakroom://<cluster, 32 hex digits>/<node>.
 func identity(cluster [16]byte, node string) *url.URL {
 	return &url.URL{Scheme: scheme, Host: hex.EncodeToString(cluster[:]), Path: "/" + node}
 }

@@ -9,17 +9,16 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// events hears that something has changed. It is called under memberlist's
-// lock: it must not wait, nor ask what has changed. So it says "look" and no
-// more, and a second one that comes before anybody has looked is dropped.
+// eventDelegate is memberlist's EventDelegate. It runs under memberlist's lock, so it must neither block
+// nor call memberlist. It only wakes the goroutine refreshLoop; wake-ups that pile up are merged into one.
 type events Gossip
 
 func (e *events) NotifyJoin(*memberlist.Node)   { (*Gossip)(e).Look() }
 func (e *events) NotifyLeave(*memberlist.Node)  { (*Gossip)(e).Look() }
 func (e *events) NotifyUpdate(*memberlist.Node) {}
 
-// gate keeps out whom the directory does not know: a life that is over, a node
-// that was removed. Under memberlist's lock, too.
+// aliveDelegate is memberlist's AliveDelegate. It rejects members that the directory does not register,
+// such as an ended incarnation or a removed node. It also runs under memberlist's lock.
 type gate Gossip
 
 var errUnknown = errors.New("not registered with that life")
@@ -32,7 +31,7 @@ func (a *gate) NotifyAlive(peer *memberlist.Node) error {
 	return nil
 }
 
-// registered reports whether m is the registered life of its node.
+// registered reports whether m is the registered incarnation of its node.
 func (c *Config) registered(m Member) bool {
 	for _, other := range c.Members() {
 		if other == m {
@@ -42,7 +41,7 @@ func (c *Config) registered(m Member) bool {
 	return false
 }
 
-// pings hears who has answered.
+// pingDelegate is memberlist's PingDelegate. It passes each answered ping to Config.Heard.
 type pings Gossip
 
 func (p *pings) AckPayload() []byte { return nil }
@@ -53,13 +52,12 @@ func (p *pings) NotifyPingComplete(other *memberlist.Node, _ time.Duration, _ []
 	}
 }
 
-// logLines passes memberlist's lines on, for those who debug: what it has to
-// say of others are hints.
+// logWriter logs memberlist's output at debug level, because its reports about other nodes are only hints.
 type logLines struct{ to *slog.Logger }
 
 func (l logLines) Write(line []byte) (int, error) {
 	text := line
-	if at := bytes.IndexByte(text, '['); at >= 0 { // behind date and time
+	if at := bytes.IndexByte(text, '['); at >= 0 { // strip the date and time
 		text = text[at:]
 	}
 	l.to.Debug("gossip", "detail", string(bytes.TrimSpace(text)))

@@ -2,12 +2,15 @@
 // reach: a second opinion beside this node's own calls. It gives hints and
 // decides nothing. Only the directory says which nodes are members.
 //
-// A name in the gossip is a node and its life (one run of its process). Addresses
-// are made up from the life, so nothing real, personal or authoritative travels.
-// Connections come through [Config] from the cluster port, which knows the real
-// addresses and admits members only.
+// Create a [Gossip] with [New], pass incoming connections to [Gossip.Serve], and call [Gossip.Start].
+// [Gossip.Alive] then reports on other members. Call [Gossip.Look] when the directory changes, and
+// [Gossip.Close] at the end.
 //
-// A Gossip is safe for concurrent use. No func of the Config may call it.
+// A member's name in the gossip is its node and incarnation (one run of its process). Its address is
+// derived from the incarnation, so the gossip carries no real addresses, personal data or authoritative
+// state. Connections come from the cluster port, which knows the real addresses and admits only members.
+//
+// A Gossip is safe for concurrent use, but the funcs in its [Config] must not call it.
 package gossip
 
 import (
@@ -25,13 +28,13 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Member is one life of a node.
+// Member is one incarnation of a node.
 type Member struct{ Node, Life string }
 
-// name is what a member is called in the gossip.
+// name returns the member's name in memberlist.
 func (m Member) name() string { return m.Node + ":" + m.Life }
 
-// parseName reads what name writes.
+// parseName is the inverse of [Member.name].
 func parseName(name string) (Member, bool) {
 	node, life, found := strings.Cut(name, ":")
 	raw, err := hex.DecodeString(life)
@@ -39,34 +42,32 @@ func parseName(name string) (Member, bool) {
 		err == nil && len(raw) == 16 && hex.EncodeToString(raw) == life
 }
 
-// Config is what a Gossip is made from. All but Logger, Heard and Probe must be
-// given.
+// Config configures a Gossip. All fields except Logger, Heard and Probe are required.
 type Config struct {
 	Self    Member // Life: 32 hex digits
 	Cluster [16]byte
 
-	// Members returns the registered nodes with their registered lives, this one
-	// or not. It is asked often, also under memberlist's lock: it must be quick.
+	// Members returns the registered nodes and their incarnations; it may include this node.
+	// It is called often, also under memberlist's lock, so it must be fast.
 	Members func() []Member
-	// Dial connects to the registered life of a node; the other side's Serve
-	// gets the connection.
+	// Dial connects to the registered incarnation of a node. The other side passes the connection to
+	// its Serve.
 	Dial   func(ctx context.Context, node string) (net.Conn, error)
 	Now    func() time.Time
 	Logger *slog.Logger // default: none
 
-	// Heard is called when a member has answered a ping of this one.
+	// Heard is called when a member has answered a ping from this node.
 	Heard func(Member)
-	// Probe is how often a member is asked, one after the other; default 1 s.
+	// Probe is the interval between pings, which go to one member after another; default 1 s.
 	Probe time.Duration
 }
 
 const (
-	// roundTime lies between two looks for members that nobody here speaks of.
+	// refreshInterval is the longest time between two rounds of refreshLoop.
 	roundTime = 5 * time.Second
-	// leaveTime is how long word of a leaving has to get out.
+	// leaveTimeout bounds how long Leave waits for its announcement to be sent.
 	leaveTime = time.Second
-	// metLimit is how many unknown nodes are contacted in one look by a node that
-	// knows no other.
+	// maxJoinAttempts is how many members are tried in one round by a node that knows no live member.
 	metLimit = 3
 )
 
@@ -94,22 +95,22 @@ func (c *Config) check() error {
 	return errors.Join(faults...)
 }
 
-// Gossip is this node's part of the gossip.
+// Gossip is this node's participant in the gossip.
 type Gossip struct {
 	cfg       Config
 	transport *transport
 	list      *memberlist.Memberlist // nil before Start
 
-	news    chan struct{} // of length 1: something has changed
+	news    chan struct{} // capacity 1: wakes refreshLoop
 	alive   atomic.Pointer[map[Member]struct{}]
-	next    int // where the next look begins; of the goroutine that looks
+	next    int // rotates joinUnknown through the members; used only by refreshLoop
 	ctx     context.Context
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 	once    sync.Once
 }
 
-// New makes a Gossip that takes connections. It speaks from Start on.
+// New returns a Gossip that accepts connections. It sends nothing before [Gossip.Start].
 func New(cfg Config) (*Gossip, error) {
 	if err := cfg.check(); err != nil {
 		return nil, err
@@ -121,7 +122,7 @@ func New(cfg Config) (*Gossip, error) {
 	return g, nil
 }
 
-// Start begins to gossip. It is called once.
+// Start starts gossiping. It must be called only once.
 func (g *Gossip) Start() error {
 	conf := g.cfg.memberlist()
 	conf.Transport = g.transport
@@ -135,15 +136,15 @@ func (g *Gossip) Start() error {
 	return nil
 }
 
-// memberlist returns the settings. Packets travel over TCP, so there is no
-// second way to ping by, and nothing to compress or encrypt.
+// memberlist returns memberlist's configuration. Packets already travel over TLS, so the TCP fallback
+// ping would take the same path, and encryption is unnecessary. DESIGN.md says why compression is off.
 func (c *Config) memberlist() *memberlist.Config {
 	conf := memberlist.DefaultLANConfig()
 	conf.Name = c.Self.name()
 	conf.Label = hex.EncodeToString(c.Cluster[:])
 	conf.RequireNodeNames = true
 	conf.ProbeInterval, conf.ProbeTimeout = c.Probe, c.Probe/2
-	conf.AwarenessMaxMultiplier = 2 // after Close a probe goes on for as long
+	conf.AwarenessMaxMultiplier = 2 // a probe outlasts Close by up to this many intervals
 	conf.DisableTcpPings = true
 	conf.TCPTimeout = streamTime
 	conf.EnableCompression = false
@@ -152,28 +153,27 @@ func (c *Config) memberlist() *memberlist.Config {
 	return conf
 }
 
-// Serve takes a connection from another node's Dial, and owns it. It is to be
-// given to the cluster port.
+// Serve takes ownership of a connection that another node opened with its Config.Dial.
+// The cluster port calls it.
 func (g *Gossip) Serve(conn net.Conn, from Member) { g.transport.serve(conn, from) }
 
-// Alive reports whether word has it that a member lives. That it does not may
-// also mean that nobody has spoken of it yet.
+// Alive reports whether the gossip considers a member alive. It is also false for a member that the
+// gossip has not heard of yet.
 func (g *Gossip) Alive(m Member) bool {
 	_, there := (*g.alive.Load())[m]
 	return there
 }
 
-// Look has the members looked through soon: the directory has changed.
+// Look triggers a refresh of the members, without waiting for it. Call it when the directory has changed.
 func (g *Gossip) Look() {
 	select {
 	case g.news <- struct{}{}:
-	default: // it will be
+	default: // a refresh is already pending
 	}
 }
 
-// look keeps what Alive says up to date, and meets members nobody here speaks
-// of: new ones, and those that were cut off for so long that they were
-// forgotten.
+// refreshLoop keeps the result of Alive up to date until Close. It also contacts registered members that
+// memberlist does not know: new ones, and those that were unreachable for so long that it forgot them.
 func (g *Gossip) look() {
 	ticker := time.NewTicker(roundTime)
 	defer ticker.Stop()
@@ -191,7 +191,7 @@ func (g *Gossip) look() {
 	}
 }
 
-// sync takes over whom memberlist takes for alive.
+// sync copies memberlist's live members, except this node, to g.alive, and returns them.
 func (g *Gossip) sync() map[Member]struct{} {
 	alive := map[Member]struct{}{}
 	for _, node := range g.list.Members() {
@@ -203,8 +203,8 @@ func (g *Gossip) sync() map[Member]struct{} {
 	return alive
 }
 
-// meet exchanges everything with one registered member of whom nothing is
-// known, or with a few if nobody is. It returns whether one answered.
+// joinUnknown does a full state exchange with one registered member that is not in known. If known is
+// empty, it tries up to maxJoinAttempts members. It reports whether one answered.
 func (g *Gossip) meet(known map[Member]struct{}) bool {
 	var strangers []Member
 	for _, m := range g.cfg.Members() {
@@ -229,9 +229,8 @@ func (g *Gossip) meet(known map[Member]struct{}) bool {
 	return false
 }
 
-// Leave tells the others that this node will not come back, so that nobody
-// looks for it. For a node that was decommissioned only: one that restarts is
-// found missing, and then found again, as another life.
+// Leave tells the other members that this node will not return, so that they stop probing it. Call it
+// only for a decommissioned node. A node that restarts must appear as failed, and then as a new incarnation.
 func (g *Gossip) Leave() error {
 	if g.list == nil || g.ctx.Err() != nil {
 		return nil
@@ -242,10 +241,9 @@ func (g *Gossip) Leave() error {
 	return nil
 }
 
-// Close stops gossiping and closes the connections that were dialled from
-// here. memberlist may finish a probe for two of [Config.Probe] after that: it
-// offers no way to wait for it. It is to be called before the port is closed
-// and not at the same time as Start.
+// Close stops gossiping and closes the connections that this node dialled. memberlist may continue a probe
+// for twice [Config.Probe] afterwards, and offers no way to wait for it. Call Close before closing the
+// cluster port, and not concurrently with Start.
 func (g *Gossip) Close() {
 	g.once.Do(func() {
 		g.cancel()
@@ -259,9 +257,9 @@ func (g *Gossip) Close() {
 
 // Stats are the counters of a Gossip since it was made.
 type Stats struct {
-	Alive   int    // members that word has it are alive, this one apart
+	Alive   int    // other members that are considered alive
 	Sent    uint64 // packets
-	Dropped uint64 // packets that nobody took: there is no way to the member, or it is slow
+	Dropped uint64 // packets dropped because the member was unreachable or a queue was full
 }
 
 // Stats returns the counters.

@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// lane is the way packets take to one member: a queue, and a goroutine with a
-// connection while there is something to send.
+// sendQueue holds the outgoing packets for one member. A goroutine sends them over one connection, and
+// ends when the queue has been idle for idleTimeout.
 type lane struct {
 	to    Member
 	queue chan []byte
 }
 
-// push queues a packet. It returns false if there is no room, or all is over.
+// push queues a packet for m. It returns false if the queue is full or the transport is closed.
 func (t *transport) push(m Member, b []byte) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -25,7 +25,7 @@ func (t *transport) push(m Member, b []byte) bool {
 	if l == nil {
 		l = &lane{to: m, queue: make(chan []byte, laneQueue)}
 		t.lanes[m] = l
-		t.running.Go(func() { t.run(l) }) // ends with t.ctx, or when it has nothing to do
+		t.running.Go(func() { t.run(l) }) // ends with t.ctx, or when the queue is idle
 	}
 	select {
 	case l.queue <- slices.Clone(b):
@@ -35,7 +35,7 @@ func (t *transport) push(m Member, b []byte) bool {
 	}
 }
 
-// run sends what is queued until there has been nothing for a while.
+// run sends the queued packets, dialling as needed, until the queue is idle or the transport is closed.
 func (t *transport) run(l *lane) {
 	var conn net.Conn
 	hang := func() {
@@ -64,7 +64,8 @@ func (t *transport) run(l *lane) {
 	}
 }
 
-// pull waits for the next packet. It returns false when the lane is given up.
+// pull waits for the next packet. It returns false if the transport is closed, or if the queue was idle
+// for idleTimeout; it then removes the queue.
 func (t *transport) pull(l *lane) ([]byte, bool) {
 	idle := time.NewTimer(idleTime)
 	defer idle.Stop()
@@ -88,8 +89,8 @@ func (t *transport) pull(l *lane) ([]byte, bool) {
 	}
 }
 
-// open connects. If it can't, what waits is dropped: it would be old when it
-// got there.
+// open dials the queue's member. On failure it returns nil and drops all queued packets, because they
+// would be stale on arrival.
 func (t *transport) open(l *lane) net.Conn {
 	ctx, cancel := context.WithTimeout(t.ctx, streamTime)
 	defer cancel()
@@ -98,7 +99,7 @@ func (t *transport) open(l *lane) net.Conn {
 			return conn
 		}
 	}
-	t.dropped.Add(1) // the one that was taken
+	t.dropped.Add(1) // the packet that run has already pulled
 	for {
 		select {
 		case <-l.queue:

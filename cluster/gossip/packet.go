@@ -10,13 +10,12 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// A connection begins with one byte: what it is for. For an exchange, all that
-// follows is memberlist's. For packets, they follow one after the other, to the
-// member that was dialled:
+// A connection begins with one byte that gives its purpose. After 's', memberlist uses the connection for
+// a full state exchange. After 'p', the dialler sends packets, each in this format:
 //
 //	offset  size  content
 //	0       2     length n of the packet, 1 to 8192, big-endian
-//	2       n     the packet, memberlist's
+//	2       n     memberlist's packet
 const (
 	packets = 'p'
 	streams = 's'
@@ -30,7 +29,7 @@ func appendPacket(dst, b []byte) []byte {
 	return append(binary.BigEndian.AppendUint16(dst, uint16(len(b))), b...)
 }
 
-// readPacket reads the next packet, into memory of its own.
+// readPacket reads the next packet into a new buffer.
 func readPacket(r io.Reader) ([]byte, error) {
 	var head [2]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
@@ -47,8 +46,8 @@ func readPacket(r io.Reader) ([]byte, error) {
 	return b, nil
 }
 
-// serve takes what comes by a connection that a member opened, and hands it to
-// memberlist until one of them has had enough.
+// serve handles a connection that a member opened. It hands a state exchange to memberlist, or forwards
+// packets until the connection fails or the transport is closed.
 func (t *transport) serve(conn net.Conn, from Member) {
 	use, err := t.readUse(conn)
 	switch {
@@ -63,7 +62,7 @@ func (t *transport) serve(conn net.Conn, from Member) {
 	conn.Close()
 }
 
-// readUse reads what a connection is for.
+// readPurpose reads the first byte of a connection, which gives its purpose.
 func (t *transport) readUse(conn net.Conn) (byte, error) {
 	ctx, cancel := context.WithTimeout(t.ctx, streamTime)
 	defer cancel()
@@ -74,7 +73,7 @@ func (t *transport) readUse(conn net.Conn) (byte, error) {
 	return use[0], err
 }
 
-// offer queues an exchange, unless there are too many.
+// offer queues a state exchange for memberlist. It returns false if the queue is full or closed.
 func (t *transport) offer(conn net.Conn) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -89,7 +88,7 @@ func (t *transport) offer(conn net.Conn) bool {
 	}
 }
 
-// receive hands packets on. One that memberlist has no room for is dropped.
+// receive forwards packets to memberlist until a read fails. It drops them while memberlist's queue is full.
 func (t *transport) receive(conn net.Conn, from Member) {
 	for {
 		b, err := readPacket(conn)

@@ -14,22 +14,23 @@ import (
 )
 
 const (
-	// streamTime bounds an exchange of everything, and the way to it.
+	// streamTimeout bounds a full state exchange, and each dial.
 	streamTime = 3 * time.Second
-	// streamBytes is the most that is read of one. A member takes about 200.
+	// maxStreamBytes is the most bytes that are read in one state exchange. A member's state takes about 200.
 	streamBytes = 1 << 20
-	// idleTime is how long a connection for packets stays unused.
+	// idleTimeout is how long an unused packet connection stays open.
 	idleTime = time.Minute
-	// writeTime is how long a packet may take to be written.
+	// writeTimeout bounds the write of one packet.
 	writeTime = time.Second
-	// laneQueue is how many packets wait for one member, arrivals for memberlist.
+	// sendQueueLen bounds the outgoing packets queued for one member, and receiveQueueLen the incoming
+	// packets queued for memberlist.
 	laneQueue, arrivals = 32, 256
-	// waitingStreams is how many exchanges wait for memberlist.
+	// waitingStreams bounds the incoming state exchanges queued for memberlist.
 	waitingStreams = 16
 )
 
-// transport is memberlist's network. A packet that can't be sent immediately is
-// dropped, as UDP would.
+// transport implements memberlist's network on top of the cluster port. Like UDP, it drops a packet that
+// it cannot queue immediately.
 type transport struct {
 	cfg     *Config
 	packets chan *memberlist.Packet
@@ -54,15 +55,14 @@ func newTransport(cfg *Config) *transport {
 	return t
 }
 
-// virtual is the address of a member in the gossip: one of a local network,
-// made up from its life.
+// virtual is the address of a member in the gossip: a private IPv6 address derived from its incarnation.
 type virtual Member
 
 func (virtual) Network() string  { return "cloakroom-gossip" }
 func (v virtual) String() string { return net.JoinHostPort(v.ip().String(), "1") }
 func (v virtual) ip() (ip net.IP) {
 	ip = make(net.IP, net.IPv6len)
-	life, _ := hex.DecodeString(v.Life) // parsed before
+	life, _ := hex.DecodeString(v.Life) // parseName has validated it
 	copy(ip[1:], life)
 	ip[0] = 0xfd
 	return ip
@@ -75,7 +75,7 @@ func (t *transport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 
 var errNameless = errors.New("gossip goes to names only")
 
-// WriteTo and DialTimeout belong to transports that know addresses.
+// WriteTo and DialTimeout always fail, because this transport routes by name, not by address.
 func (t *transport) WriteTo([]byte, string) (time.Time, error) { return time.Time{}, errNameless }
 func (t *transport) DialTimeout(string, time.Duration) (net.Conn, error) {
 	return nil, errNameless
@@ -84,7 +84,7 @@ func (t *transport) DialTimeout(string, time.Duration) (net.Conn, error) {
 func (t *transport) PacketCh() <-chan *memberlist.Packet { return t.packets }
 func (t *transport) StreamCh() <-chan net.Conn           { return t.streams }
 
-// WriteToAddress sends a packet, or drops it. It waits for nothing.
+// WriteToAddress queues a packet, or drops it. It never blocks.
 func (t *transport) WriteToAddress(b []byte, to memberlist.Address) (time.Time, error) {
 	now := t.cfg.Now()
 	m, ok := parseName(to.Name)
@@ -102,7 +102,7 @@ func (t *transport) WriteToAddress(b []byte, to memberlist.Address) (time.Time, 
 	return now, nil
 }
 
-// DialAddressTimeout connects for an exchange of everything.
+// DialAddressTimeout opens a connection for a full state exchange.
 func (t *transport) DialAddressTimeout(to memberlist.Address, timeout time.Duration) (net.Conn, error) {
 	m, ok := parseName(to.Name)
 	if !ok {
@@ -120,7 +120,7 @@ func (t *transport) DialAddressTimeout(to memberlist.Address, timeout time.Durat
 	return &stream{Conn: conn, left: streamBytes}, nil
 }
 
-// connect dials a member and says what the connection is for.
+// connect dials a member, and sends the byte that gives the connection's purpose.
 func (t *transport) connect(ctx context.Context, m Member, use byte) (net.Conn, error) {
 	conn, err := t.cfg.Dial(ctx, m.Node)
 	if err != nil {
@@ -141,7 +141,8 @@ func writeInTime(ctx context.Context, conn net.Conn, b []byte) error {
 	return err
 }
 
-// Shutdown drops everything and waits for the lanes. memberlist calls it, too.
+// Shutdown drops all queued packets and exchanges, and waits for the sending goroutines.
+// Both Close and memberlist call it.
 func (t *transport) Shutdown() error {
 	t.mu.Lock()
 	t.closed = true
@@ -158,7 +159,7 @@ func (t *transport) Shutdown() error {
 	}
 }
 
-// stream bounds what is read of an exchange.
+// stream is the connection of a state exchange. It limits how many bytes are read.
 type stream struct {
 	net.Conn
 	left int // bytes

@@ -10,13 +10,13 @@ import (
 // MaxChanges bounds the changes of one [ChangesReply].
 const MaxChanges = 1 << 15
 
-// ChangesRequest asks several groups what changed after an entry.
+// ChangesRequest asks several groups for their changes after a log index.
 //
 //	offset  size  content
 //	0       1     format, 1
 //	1       4     number of parts, at most MaxGroups
 //	5       …     parts, groups strictly ascending: 4 group, 4 generation,
-//	              8 index of the entry
+//	              8 index after which changes are wanted
 type ChangesRequest struct{ Parts []ChangesPart }
 
 // ChangesPart is one group's part of a [ChangesRequest].
@@ -66,23 +66,22 @@ type SubjectChange struct {
 //	0       1     format, 1
 //	1       4     number of parts, at most MaxGroups
 //	5       …     parts: 1 code, then if it is ok:
-//	              1 bit 0: changes before reach are missing, and none is told;
-//	                bit 1: complete; bit 2: there are more
-//	              8 reach: all changes up to that entry are told
+//	              1 bit 0: gap: changes before reach are missing, and none is listed;
+//	                bit 1: complete; bit 2: more changes follow
+//	              8 reach: the index up to which the reply covers the log
 //	              4 number of changes, in all parts at most MaxChanges
 //	              27 × change: 8 index of its entry, never descending and at
 //	              most reach, 16 token, 2 domain, 1 kind
 //
-// Complete: whatever was acknowledged before the request came lies within
-// reach, or within what is told next if there are more.
+// Complete means that every write acknowledged before the request arrived lies within reach or, if more
+// changes follow, within the next replies.
 type ChangesReply struct {
 	Parts []ChangesAnswer
 
 	changes []SubjectChange // decoded, of all parts
 }
 
-// ChangesAnswer is one group's part of a [ChangesReply]. All but Code are there
-// if it is [OK].
+// ChangesAnswer is one group's part of a [ChangesReply]. The other fields are set only if Code is [OK].
 type ChangesAnswer struct {
 	Code                Code
 	Gap, Complete, More bool
@@ -130,8 +129,7 @@ func (a *ChangesAnswer) append(dst []byte) []byte {
 	return dst
 }
 
-// Decode reads one message and reuses its memory; the changes are copies, good
-// until the next Decode.
+// Decode reads one message and reuses m's memory. The changes are copies, valid until the next Decode.
 func (m *ChangesReply) Decode(b []byte) error {
 	r := open(b)
 	n := r.count(MaxGroups, 1)

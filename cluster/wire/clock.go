@@ -2,10 +2,11 @@ package wire
 
 import "encoding/binary"
 
-// clockWord tells the messages about clocks from an [EnterRequest] and its reply.
+// clockTag distinguishes the clock messages from an [EnterRequest] and its reply.
 const clockWord = "clock"
 
-// ClockRequest is a stranger's question for the time. Earlier releases answer with an [EnterReply].
+// ClockRequest asks a node for its time. It needs no authentication. Earlier releases answer with an
+// [EnterReply].
 //
 //	offset  size  content
 //	0       1     format, 1

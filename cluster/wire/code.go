@@ -7,21 +7,20 @@ import (
 	"cloakroom"
 )
 
-// Code says what became of a request. The numbers never change; 0 is none of
-// them.
+// Code is the outcome of a request. The numbers never change, and 0 is invalid.
 type Code uint8
 
 // The codes. All but OK and Unknown mean that nothing was done.
 const (
 	// OK: done, and the answer follows.
 	OK Code = 1
-	// NotLeader: asked the wrong replica; the hint names the leader, if known.
+	// NotLeader: the replica is not the leader; the hint names the leader, if known.
 	NotLeader Code = 2
 	// Unavailable: the group can't answer now.
 	Unavailable Code = 3
 	// Unknown: some or all of it may have been done, or may yet be.
 	Unknown Code = 4
-	// Overloaded: too much is waiting there.
+	// Overloaded: the receiver has too many requests waiting.
 	Overloaded Code = 5
 	// MemoryFull: a replica of the shard has too little record memory left.
 	MemoryFull Code = 6
@@ -29,9 +28,9 @@ const (
 	Malformed Code = 7
 	// Starting: the node or the group is not up yet.
 	Starting Code = 8
-	// TooLarge: the request is larger than the receiver takes.
+	// TooLarge: the request exceeds the receiver's size limit.
 	TooLarge Code = 9
-	// Refused: the rules forbid it, now and later.
+	// Refused: the request is not allowed, and a retry cannot help.
 	Refused Code = 10
 )
 
@@ -51,12 +50,11 @@ func (c Code) String() string {
 
 func (c Code) valid() bool { return c >= OK && c <= Refused }
 
-// ErrNotLeader is the error of [NotLeader]: nothing was done, ask another.
+// ErrNotLeader is the error of [NotLeader]: nothing was done, and another replica should be asked.
 var ErrNotLeader = fmt.Errorf("asked a replica that does not lead: %w", cloakroom.ErrUnavailable)
 
-// sentinels pairs codes with errors. CodeOf takes the first that matches: an
-// unknown outcome wins over whatever else an error says, and ErrNotLeader over
-// the ErrUnavailable it wraps.
+// sentinels pairs codes with errors. CodeOf takes the first match, so ErrOutcomeUnknown wins over every
+// other error, and ErrNotLeader over the ErrUnavailable that it wraps.
 var sentinels = [...]struct {
 	err  error
 	code Code
@@ -73,9 +71,8 @@ var sentinels = [...]struct {
 	{cloakroom.ErrDenied, Refused},
 }
 
-// CodeOf returns the code that tells of err: [OK] for nil, and [Unknown] for
-// an error that wraps no sentinel with a code, since only a sentinel promises
-// that nothing was done.
+// CodeOf returns the code for err: [OK] for nil, and [Unknown] for an error that wraps none of the known
+// sentinels, since only a sentinel promises that nothing was done.
 func CodeOf(err error) Code {
 	if err == nil {
 		return OK
@@ -88,9 +85,8 @@ func CodeOf(err error) Code {
 	return Unknown
 }
 
-// Err returns the sentinel error of the code: nil for [OK],
-// [cloakroom.ErrConflict] for [Refused], [cloakroom.ErrOutcomeUnknown] for
-// what is no code.
+// Err returns the sentinel error of the code: nil for [OK], [cloakroom.ErrConflict] for [Refused],
+// and [cloakroom.ErrOutcomeUnknown] for an invalid code.
 func (c Code) Err() error {
 	if c == OK {
 		return nil

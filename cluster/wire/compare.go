@@ -2,11 +2,11 @@ package wire
 
 import "encoding/binary"
 
-// Start is one life of a node, with a boot number that it has reached.
+// Start identifies one incarnation of a node, with a boot number that it has reached.
 //
 //	size  content
 //	2+…   node
-//	2+…   life
+//	2+…   incarnation
 //	8     boot number
 type Start struct {
 	Node string `json:"node"`
@@ -20,18 +20,19 @@ func (s *Start) append(dst []byte) []byte {
 
 func (r *reader) start() Start { return Start{Node: r.string(), Life: r.string(), Boot: r.uint64()} }
 
-// Rollback says that a life of a node runs on an old copy of its folder.
+// Rollback reports that an incarnation of a node runs on an old copy of its data folder.
 type Rollback struct {
 	Start
 	Witness string `json:"witness"` // the node that knows a later state of that folder
 }
 
-// String says it for the log.
+// String describes the rollback for the log.
 func (r *Rollback) String() string {
 	return r.Node + " runs on an old copy of its folder, and " + r.Witness + " has newer data"
 }
 
-// Comparison is the request and the reply of [Compare]. Earlier releases refuse the call.
+// Comparison is the request and the reply of [Compare], with which two nodes detect a rolled-back data
+// folder. Earlier releases refuse the call.
 //
 //	offset  size  content
 //	0       1     format, 1
@@ -40,7 +41,7 @@ func (r *Rollback) String() string {
 //	…       4     number of nodes in that directory, at most 64
 //	…       …     the registered Start of each
 //	…       1     1: the sender follows a leader of the directory, else 0
-//	…       1     1: the request knew a state of the sender's folder that the folder lacks, else 0
+//	…       1     in a reply, 1: the request showed that the sender's own folder is old; else 0
 //	…       2+…   witness of the rollback that has stopped the sender; empty: there is none
 //	…       …     the Start of that rollback, if there is one
 type Comparison struct {

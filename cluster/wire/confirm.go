@@ -8,7 +8,7 @@ import (
 	"cloakroom"
 )
 
-// Question asks whether a replica is still in the asker's term.
+// Question asks whether a replica is still in the caller's Raft term.
 type Question struct {
 	Group   uint32
 	Replica []byte // ID of the replica asked; aliases the message
@@ -16,8 +16,8 @@ type Question struct {
 }
 
 // A confirm request is a list of questions to the replicas of one node. It has
-// no struct: [BeginConfirm], [AppendQuestion] and [EndConfirm] write it,
-// [OpenConfirm] reads it, neither allocating for a question.
+// no struct: [BeginConfirm], [AppendQuestion] and [EndConfirm] write it, and
+// [OpenConfirm] reads it, without an allocation per question.
 //
 //	offset  size  content
 //	0       1     format, 1
@@ -25,11 +25,11 @@ type Question struct {
 //	5       …     questions: 4 group, 2+… replica ID, 8 term
 const questionBytes = 4 + 2 + 8 // at least
 
-// MaxQuestions bounds the questions of one request: a node may hold, for a
-// while, the last and the next replica of each group.
+// MaxQuestions bounds the questions of one request. It allows two per group, because a node may briefly
+// hold both an old and a new replica of a group.
 const MaxQuestions = 2 * MaxGroups
 
-// BeginConfirm appends the head of a confirm request to dst.
+// BeginConfirm appends the header of a confirm request to dst.
 func BeginConfirm(dst []byte) []byte { return append(dst, format, 0, 0, 0, 0) }
 
 // AppendQuestion appends one question to a request begun with [BeginConfirm].
@@ -39,19 +39,18 @@ func AppendQuestion(dst []byte, group uint32, replica string, term uint64) []byt
 	return binary.BigEndian.AppendUint64(dst, term)
 }
 
-// EndConfirm writes the number of questions into the head; request starts at
-// the head.
+// EndConfirm writes the number of questions into the header, with which request must start.
 func EndConfirm(request []byte, questions int) {
 	binary.BigEndian.PutUint32(request[1:], uint32(questions))
 }
 
-// Questions walks over a confirm request, which it aliases.
+// Questions iterates over the questions of a confirm request. It aliases the request.
 type Questions struct {
 	rest reader
 	left int
 }
 
-// OpenConfirm checks a whole confirm request.
+// OpenConfirm validates a whole confirm request, and returns an iterator over its questions.
 func OpenConfirm(b []byte) (Questions, error) {
 	r := open(b)
 	n := r.count(MaxQuestions, questionBytes)
@@ -87,16 +86,16 @@ func (q *Questions) Next() (Question, bool) {
 //	0       1     format, 1
 //	1       8     wall clock of the node, unix milliseconds
 //	9       8     free record memory of the node, bytes
-//	17      8     limit of its record memory, bytes; the highest bit says that
-//	              its disk is nearly full, which the first release refuses:
-//	              it is never set below level 1
+//	17      8     limit of its record memory, bytes; the highest bit means that
+//	              its disk is nearly full. The first release rejects that bit,
+//	              so it is never set below cluster level 1
 //	25      4     number of answers, at most MaxQuestions
 //	29      1 ×   answers: 1 yes, 0 no
 //	…       4     number of groups that the node leads, at most MaxGroups
 //	        4 ×   groups, strictly ascending
 //
-// The groups are there if nothing was asked: rounds come with every read, and the
-// leaders are needed only once a second.
+// The groups are listed only if the request had no questions. Confirm rounds run for every read, but the
+// list of leaders is needed only once a second.
 type ConfirmReply struct {
 	Yes         []bool   // one for each question
 	Now         int64    // unix milliseconds

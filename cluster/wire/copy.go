@@ -2,7 +2,7 @@ package wire
 
 import "encoding/binary"
 
-// CopyRequest asks a node what it has of a shard that stands still. Level 1.
+// CopyRequest asks a node for its best copy of a shard that has stopped working. It needs cluster level 1.
 //
 //	offset  size  content
 //	0       1     format, 1
@@ -21,20 +21,20 @@ func (m *CopyRequest) Decode(b []byte) error {
 	return r.end()
 }
 
-// CopyReply names the newest copy that can be read.
+// CopyReply describes the node's newest readable copy of the shard.
 //
 //	offset  size  content
 //	0       1     format, 1
-//	1       1     1: a replica here votes, or is about to start
-//	2       1     1: it knows a leader
+//	1       1     1: a replica on the node votes, or is about to start
+//	2       1     1: that replica knows a leader
 //	3       4     generation
-//	7       8     term of its last entry
-//	15      8     index of its last entry
-//	23      8     living subjects
+//	7       8     term of the copy's last entry
+//	15      8     index of the copy's last entry
+//	23      8     number of subjects that are not erased
 //	31      8     shard time, unix milliseconds
 //	39      4     schema epoch
 //	43      2+…   replica ID; empty: there is no copy
-//	        2+…   why a folder can't be read, for people
+//	        2+…   why a folder can't be read, for the operator
 type CopyReply struct {
 	Votes, Led     bool
 	Generation     uint32

@@ -5,19 +5,19 @@ import (
 	"slices"
 )
 
-// Verdict says what became of somebody who asks to be let in, for the keys, or
-// for a certificate. The numbers never change; 0 is none of them.
+// Verdict is the answer to a node that asks to join, for the keys, or for a certificate.
+// The numbers never change, and 0 is invalid.
 type Verdict uint8
 
 // The verdicts.
 const (
-	// Granted: it is done, and what was asked for follows.
+	// Granted: the request succeeded, and the requested data follows.
 	Granted Verdict = 1
-	// NotNow: nothing was done; the same may be asked again, here or elsewhere.
+	// NotNow: nothing was done; the request may be retried, at this node or another.
 	NotNow Verdict = 2
 	// Unadmitted: a person has to admit the node first; then it may ask again.
 	Unadmitted Verdict = 3
-	// Alive: another process is that node.
+	// Alive: another running process has this node's identity.
 	Alive Verdict = 4
 	// Copied: the node's folder is a copy, or was rolled back.
 	Copied Verdict = 5
@@ -28,7 +28,7 @@ const (
 	Differs Verdict = 7
 	// BadToken: the join token is not known to this cluster.
 	BadToken Verdict = 8
-	// UsedToken: the join token has let in another node.
+	// UsedToken: another node has already used the join token.
 	UsedToken Verdict = 9
 	// OldToken: the join token has expired.
 	OldToken Verdict = 10
@@ -54,10 +54,10 @@ func (v Verdict) String() string {
 
 func (v Verdict) valid() bool { return v >= Granted && v <= Unreadable }
 
-// Final reports whether asking again, there or elsewhere, can't help.
+// Final reports whether v is a refusal that no retry, at any node, can change.
 func (v Verdict) Final() bool { return v != Granted && v != NotNow && v != Unadmitted }
 
-// Verdicts lists all of them.
+// Verdicts returns all verdicts.
 func Verdicts() []Verdict {
 	all := make([]Verdict, 0, Unreadable)
 	for v := Granted; v.valid(); v++ {
@@ -67,16 +67,16 @@ func Verdicts() []Verdict {
 }
 
 const (
-	// TicketBytes is the length of the ticket in a join token, and of the proof
-	// that its secret is there too.
+	// TicketBytes is the length of the ticket in a join token, and of the proof that the sender also has
+	// the token's secret.
 	TicketBytes = 32
-	// MaxDER bounds a certificate or the request for one, in bytes.
+	// MaxDER bounds a certificate or a certificate request, in bytes.
 	MaxDER = 4 << 10
 )
 
-// EnterRequest asks, with the ticket of a join token, to have a node
-// registered. It goes over the ALPN cloakroom-join, where there is no client
-// certificate; the request for one in it proves that the sender has the key.
+// EnterRequest asks to register a node, with the ticket of a join token. It is sent with the ALPN name
+// cloakroom-join, without a client certificate. Its certificate request proves that the sender has the
+// TLS key.
 //
 //	offset  size  content
 //	0       1     format, 1
@@ -84,13 +84,13 @@ const (
 //	33      2+…   node
 //	        2+…   address of the node, host:port
 //	        2+…   zone
-//	        2+…   address of its front door, may be empty
-//	        2+…   recovery mode of its configuration; empty: not said
-//	        2     shards of its configuration; 0: not said
-//	        2     replication of its configuration; 0: not said
-//	        4+…   PKCS #10 request in DER, at most MaxDER; its name counts nothing
-//	        32    proof of the token's secret (node/entry), good for what is
-//	              before it, on this connection
+//	        2+…   address of its API server, may be empty
+//	        2+…   recovery mode of its configuration; empty: not set
+//	        2     shards of its configuration; 0: not set
+//	        2     replication of its configuration; 0: not set
+//	        4+…   PKCS #10 request in DER, at most MaxDER; the name in it is ignored
+//	        32    proof of the token's secret (node/entry); it covers the preceding
+//	              bytes, and is valid only on this connection
 type EnterRequest struct {
 	Ticket                   [TicketBytes]byte
 	Node, Address, Zone, API string
@@ -112,7 +112,7 @@ func (m *EnterRequest) strings() [5]*string {
 
 // Append appends the message to dst.
 func (m *EnterRequest) Append(dst []byte) []byte {
-	dst = slices.Grow(dst, 160+len(m.Certificate)) // so that the ticket is in one place only
+	dst = slices.Grow(dst, 160+len(m.Certificate)) // grow first, so that no discarded buffer holds the ticket
 	dst = append(append(dst, format), m.Ticket[:]...)
 	for _, s := range m.strings() {
 		dst = appendString(dst, *s)
@@ -272,7 +272,7 @@ func (r *reader) blob(limit int) []byte {
 	return r.take(int(n))
 }
 
-// appendBlob appends b behind its length.
+// appendBlob appends the 4-byte length of b, and then b.
 func appendBlob(dst, b []byte) []byte {
 	return append(binary.BigEndian.AppendUint32(dst, uint32(len(b))), b...)
 }

@@ -3,19 +3,19 @@ package wire
 import "encoding/binary"
 
 // JoinRequest asks a member of the directory group to register a node and to
-// take its directory replica into the group.
+// add its directory replica to the group.
 //
 //	offset  size  content
 //	0       1     format, 1
 //	1       2+…   node
-//	        2+…   life
+//	        2+…   incarnation
 //	        2+…   address of the node, host:port
 //	        2+…   zone
 //	        2+…   ID of its directory replica
 //	        2+…   virtual address of that replica
-//	        2+…   address of the node's front door, may be empty
-//	        8     boot number of its folder; 0: it has none
-//	        1     1: that replica has a log that was kept, else 0
+//	        2+…   address of the node's API server, may be empty
+//	        8     boot number of its data folder; 0: it has none
+//	        1     1: that replica is not new (its log was kept, or it was listed), else 0
 type JoinRequest struct {
 	Node, Life, Address, Zone string
 	Replica                   Identity
@@ -28,7 +28,7 @@ func (m *JoinRequest) strings() [7]*string {
 	return [...]*string{&m.Node, &m.Life, &m.Address, &m.Zone, &m.Replica.ID, &m.Replica.Address, &m.API}
 }
 
-// Identity names a replica, as raft knows it.
+// Identity is the Raft server ID and virtual address of a replica.
 type Identity struct{ ID, Address string }
 
 // Append appends the message to dst.
@@ -51,44 +51,43 @@ func (m *JoinRequest) Decode(b []byte) error {
 	return r.end()
 }
 
-// JoinReply says who the voters of the directory group are, so that the node
-// can be reached by them and reach them before it has a view of its own.
+// JoinReply lists the voters of the directory group, so that the joining node and the voters can
+// connect before the node has a view of its own.
 //
 //	offset  size  content
 //	0       1     format, 1
 //	1       1     code
-//	2       1     reason, if the node itself can do something about it
+//	2       1     reason for a refusal, if the joining node can act on it
 //	3       8     boot number that is registered for the node
 //	11      2+…   text for the operator
 //	        4     generation of the directory group
 //	        8     epoch of the view that the members are taken from
 //	        4     number of members, at most MaxMembers
 //	        …     members, each: 2+… replica ID, 2+… its virtual address,
-//	              2+… node, 2+… life, 2+… address of the node
+//	              2+… node, 2+… incarnation, 2+… address of the node
 type JoinReply struct {
 	Code       Code
 	Reason     JoinReason
 	Boot       uint64 // registered for the node
-	Text       string // why not, or empty
+	Text       string // explains a refusal; otherwise empty
 	Generation uint32
 	Epoch      uint64 // of the view that Members are taken from
 	Members    []Member
 }
 
-// JoinReason is why a node was not taken in, where the node itself can do
-// something about it.
+// JoinReason is a reason for refusing a join that the joining node can act on.
 type JoinReason uint8
 
 // The reasons.
 const (
 	NoReason    JoinReason = iota
-	RolledBack             // its folder counts a start that was counted before
-	ReplicaLeft            // the replica it brings has left the group
-	NodeRemoved            // it is not of the cluster any more
-	joinReasons            // how many there are
+	RolledBack             // its boot number was used before
+	ReplicaLeft            // its directory replica has left the group
+	NodeRemoved            // it was removed from the cluster
+	joinReasons            // the number of reasons
 )
 
-// Member is one voter of the directory group and where it lives.
+// Member is one voter of the directory group, and the node that hosts it.
 type Member struct {
 	ID, Address             string // of the replica
 	Node, Life, NodeAddress string

@@ -3,27 +3,27 @@ package wire
 import "encoding/binary"
 
 const (
-	// SealKeyBytes is the length of the public key that a hand-over is sealed
-	// to: MLKEM768-X25519.
+	// SealKeyBytes is the length of the MLKEM768-X25519 public key to which a hand-over is encrypted.
 	SealKeyBytes = 1216
-	// EncapsulationBytes is the length of what its other half is drawn from.
+	// EncapsulationBytes is the length of the encapsulated key, from which the holder of the private key
+	// derives the shared secret.
 	EncapsulationBytes = 1120
-	// MaxSealedKeys bounds a sealed keyring: 64 KiB and a tag.
+	// MaxSealedKeys bounds an encrypted keyring: 64 KiB and a tag.
 	MaxSealedKeys = 64<<10 + 16
 )
 
 // KeysRequest asks for the keys of the cluster. The connection identifies the
-// node and its life.
+// node and its incarnation.
 //
 //	offset  size  content
 //	0       1     format, 1
-//	1       8     boot number of the asker
-//	9       8     the highest seal epoch it has heard of
+//	1       8     boot number of the caller
+//	9       8     the highest seal epoch that the caller knows
 //	17      1216  public key, made for this one hand-over
-//	1233    2+…   address at which the asker can be dialled back
+//	1233    2+…   address at which the caller can be dialled back
 type KeysRequest struct {
 	Boot, SealEpoch uint64
-	Key             []byte // SealKeyBytes of them
+	Key             []byte // SealKeyBytes long
 	Address         string
 }
 
@@ -43,7 +43,7 @@ func (m *KeysRequest) Decode(b []byte) error {
 	return r.end()
 }
 
-// KeysReply hands the keys over, sealed to the key of the request.
+// KeysReply hands over the keys, encrypted to the public key in the request.
 //
 //	offset  size  content
 //	0       1     format, 1
@@ -54,13 +54,13 @@ func (m *KeysRequest) Decode(b []byte) error {
 //	        32    its hash
 //	        8     seal epoch
 //	        1120  encapsulated key
-//	        4+…   sealed keyring, at most MaxSealedKeys
+//	        4+…   encrypted keyring, at most MaxSealedKeys
 type KeysReply struct {
 	Verdict            Verdict
 	Text               string
 	Version, SealEpoch uint64
 	Hash               [32]byte
-	Encapsulated       []byte // EncapsulationBytes of them
+	Encapsulated       []byte // EncapsulationBytes long
 	Sealed             []byte
 }
 

@@ -2,14 +2,13 @@ package wire
 
 import "encoding/binary"
 
-// GiveLeadRequest asks the leader of a group to hand its lead to another
-// voter.
+// GiveLeadRequest asks the leader of a group to transfer leadership to another voter.
 //
 //	offset  size  content
 //	0       1     format, 1
 //	1       4     group
 //	5       4     generation
-//	9       2+…   ID of the replica that is to lead, not empty
+//	9       2+…   ID of the new leader's replica, not empty
 type GiveLeadRequest struct {
 	Group, Generation uint32
 	To                string
@@ -30,8 +29,7 @@ func (m *GiveLeadRequest) Decode(b []byte) error {
 	return r.end()
 }
 
-// GiveLeadReply says what became of a [GiveLeadRequest]. [OK]: the node does
-// not lead the group any more.
+// GiveLeadReply answers a [GiveLeadRequest]. [OK] means that the node no longer leads the group.
 //
 //	offset  size  content
 //	0       1     format, 1

@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// LeaseRequest asks the leader of groups for read leases, for replicas of the
-// asker's node.
+// LeaseRequest asks a node for read leases for the caller's replicas of the groups that the node leads.
 //
 //	offset  size  content
 //	0       1     format, 1
@@ -15,15 +14,15 @@ import (
 //	5       …     parts, groups strictly ascending: 4 group, 4 generation,
 //	              8 term of the replica, 8 index it has applied, 2+… its ID, not empty
 //
-// The term is the replica's vote in a confirm round, as in a [ReadRequest]. The
+// The term counts as the replica's vote in a confirm round, as in a [ReadRequest]. The
 // index tells the leader whether the replica could use a lease at all.
 type LeaseRequest struct{ Parts []LeasePart }
 
 // LeasePart is one replica of a [LeaseRequest].
 type LeasePart struct {
 	Group, Generation uint32
-	Term              uint64 // of Replica, when the asker wrote this
-	Applied           uint64 // index, the same
+	Term              uint64 // of Replica, when the request was made
+	Applied           uint64 // Replica's applied index at that time
 	Replica           []byte // its ID; aliases the message
 }
 
@@ -71,8 +70,7 @@ type LeaseReply struct {
 	Parts  []LeaseAnswer
 }
 
-// LeaseAnswer is what became of one part of a [LeaseRequest]. Index is there if
-// Code is [OK], Hint if not.
+// LeaseAnswer answers one part of a [LeaseRequest]. Index is set if Code is [OK], and Hint otherwise.
 type LeaseAnswer struct {
 	Code  Code
 	Index uint64

@@ -2,13 +2,13 @@ package wire
 
 import "encoding/binary"
 
-// LevelRequest asks a node which level it knows: the newest set of rules that
-// its program can go by. The first release answers malformed, which means 0.
+// LevelRequest asks a node for the newest cluster level that its program supports.
+// The first release answers malformed, which means level 0.
 //
 //	offset  size  content
 //	0       1     format, 1
-//	1       4     level that is about to hold: the node makes its folder ready
-//	              for it before it answers; 0: it only answers
+//	1       4     level that the cluster is about to raise to: the node prepares its
+//	              data folder for it before answering; 0: nothing to prepare
 type LevelRequest struct{ Prepare uint32 }
 
 // Append appends the message to dst.

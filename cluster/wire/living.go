@@ -9,13 +9,13 @@ import (
 // MaxLiving bounds the tokens of one [LivingReply].
 const MaxLiving = 8192
 
-// LivingRequest asks the leader of a shard for its next subjects, in token order.
+// LivingRequest asks the leader of a shard for the next page of its subjects' storage tokens, in order.
 //
 //	offset  size  content
 //	0       1     format, 1
 //	1       4     group
 //	5       4     generation
-//	9       16    the token to go on after
+//	9       16    the token after which the page starts
 type LivingRequest struct {
 	Group, Generation uint32
 	After             cloakroom.Token
@@ -34,7 +34,7 @@ func (m *LivingRequest) Decode(b []byte) error {
 	return r.end()
 }
 
-// LivingReply answers a [LivingRequest]. It has no token after the last subject.
+// LivingReply answers a [LivingRequest]. An empty list means that there are no more subjects.
 //
 //	offset  size  content
 //	0       1     format, 1

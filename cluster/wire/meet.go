@@ -2,7 +2,7 @@ package wire
 
 import "encoding/binary"
 
-// Addresses says where the sender is, and where it has last known other nodes to be. It
+// Addresses holds the sender's address, and the last addresses that it knows of other nodes. It
 // is the request of [Beckon], and both request and reply of [Meet].
 //
 //	offset  size  content

@@ -2,7 +2,7 @@ package wire
 
 import "encoding/binary"
 
-// ProgressRequest asks how far a replica has come.
+// ProgressRequest asks for a replica's term and log indexes.
 //
 //	offset  size  content
 //	0       1     format, 1
@@ -59,7 +59,7 @@ func (m *ProgressReply) Decode(b []byte) error {
 	return r.end()
 }
 
-// PingRequest asks who lives there.
+// PingRequest asks a node for its name and incarnation.
 //
 //	offset  size  content
 //	0       1     format, 1
@@ -74,12 +74,12 @@ func (m *PingRequest) Decode(b []byte) error {
 	return r.end()
 }
 
-// PingReply says who lives there.
+// PingReply answers a [PingRequest].
 //
 //	offset  size  content
 //	0       1     format, 1
 //	1       2+…   node
-//	        2+…   life
+//	        2+…   incarnation
 type PingReply struct{ Node, Life string }
 
 // Append appends the message to dst.

@@ -12,7 +12,7 @@ import (
 // batch deposit.
 const MaxItems = cloakroom.MaxBatchSubjects
 
-// ProposeRequest hands commands to the leader of a group.
+// ProposeRequest sends commands to the leader of a group.
 //
 //	offset  size  content
 //	0       1     format, 1
@@ -21,7 +21,7 @@ const MaxItems = cloakroom.MaxBatchSubjects
 //	9       4     number of items, 1 to MaxItems
 //	13      …     items: 4 length, … command
 //
-// The frame of the items is checked here, the commands by the shard.
+// Decode checks only the items' lengths. The shard validates the commands.
 type ProposeRequest struct {
 	Group, Generation uint32
 	Count             int
@@ -51,8 +51,7 @@ func (m *ProposeRequest) Decode(b []byte) error {
 	return r.end()
 }
 
-// Ends appends to dst where in Items each item ends, in bytes. The message is
-// one that was decoded.
+// Ends appends the end offset of each item in Items to dst. m must come from a successful Decode.
 func (m *ProposeRequest) Ends(dst []int) []int {
 	dst = slices.Grow(dst, m.Count)
 	for at := 0; at < len(m.Items); {
@@ -125,11 +124,11 @@ func (m *ProposeReply) Decode(b []byte) error {
 	return r.end()
 }
 
-// ChangeRequest hands one encoded command to the leader of the directory.
+// ChangeRequest sends one encoded command to the leader of the directory.
 //
 //	offset  size  content
 //	0       1     format, 1
-//	1       …     command, not looked into
+//	1       …     command, opaque to this package
 type ChangeRequest struct{ Data []byte }
 
 // Append appends the message to dst.
@@ -144,15 +143,14 @@ func (m *ChangeRequest) Decode(b []byte) error {
 	return r.end()
 }
 
-// ChangeReply answers a [ChangeRequest]. Index and Result are there if Code is
-// [OK], Hint if not.
+// ChangeReply answers a [ChangeRequest]. Index and Result are set if Code is [OK], and Hint otherwise.
 //
 //	offset  size  content
 //	0       1     format, 1
 //	1       1     code
 //	ok:
 //	2       8     index
-//	10      …     result, not looked into
+//	10      …     result, opaque to this package
 //	otherwise:
 //	2       2+…   ID of the replica that leads, empty if unknown
 type ChangeReply struct {

@@ -9,28 +9,28 @@ import (
 )
 
 const (
-	// MaxReadTokens bounds the tokens of one [ReadRequest]. A reply is full with as
-	// many records of 128 bytes; a caller that wants more asks again.
+	// MaxReadTokens bounds the tokens of one [ReadRequest]. That many records of 128 bytes fill a reply.
+	// A caller that needs more sends further requests.
 	MaxReadTokens = MaxReadBytes / 128
 	// MaxReadBytes is how many bytes of records a [ReadReply] carries at most.
 	// The largest record fits many times, so a reply always answers something.
 	MaxReadBytes = 1 << 20
 )
 
-// ReadRequest asks for the records of tokens in several groups.
+// ReadRequest asks for the records stored under storage tokens, in several groups.
 //
 //	offset  size  content
 //	0       1     format, 1
-//	1       1     level
+//	1       1     consistency
 //	2       4     number of parts, at most MaxGroups
 //	6       …     parts, groups strictly ascending: 4 group, 4 generation,
 //	              8 index to wait for, of that generation, 0: none,
-//	              8 term of the asker's own replica of the group,
-//	              2+… ID of that replica, empty: it says nothing,
+//	              8 term of the caller's own replica of the group,
+//	              2+… ID of that replica, empty: no vote,
 //	              4 number of tokens, 16 × tokens; at most MaxReadTokens in all
 //
-// The term is the asker's vote in a confirm round: with it and its own a
-// leader of three needs no round. Without an ID there is none.
+// The term counts as the caller's vote in a confirm round. In a group of three, that vote and the leader's
+// own are a majority, so the leader needs no round. Without a replica ID the term must be 0.
 type ReadRequest struct {
 	Level cloakroom.Level
 	Parts []ReadPart
@@ -42,8 +42,8 @@ type ReadRequest struct {
 type ReadPart struct {
 	Group, Generation uint32
 	Index             uint64 // to wait for; 0: none
-	Term              uint64 // of Replica, when the asker wrote this
-	Replica           []byte // ID of the asker's own replica of the group; aliases the message
+	Term              uint64 // of Replica, when the request was made
+	Replica           []byte // ID of the caller's own replica of the group; aliases the message
 	Tokens            []cloakroom.Token
 }
 
@@ -79,8 +79,7 @@ func (m *ReadRequest) Append(dst []byte) []byte {
 	return dst
 }
 
-// Decode reads one message and reuses its memory; the tokens are copies, good
-// until the next Decode.
+// Decode reads one message and reuses m's memory. The tokens are copies, valid until the next Decode.
 func (m *ReadRequest) Decode(b []byte) error {
 	r := open(b)
 	m.Level = cloakroom.Level(r.byte())
@@ -120,9 +119,9 @@ func (m *ReadRequest) Decode(b []byte) error {
 // asks again for the rest.
 type ReadReply struct {
 	Time   uint64 // the latest shard time of the parts
-	Schema uint32 // the highest schema epoch that their shards have heard of
+	Schema uint32 // the highest schema epoch that the parts' shards have seen
 	Parts  []ReadAnswer
-	Buf    []byte // where the spans of all parts point to
+	Buf    []byte // holds the records to which the spans of all parts point
 
 	spans []command.Span // decoded, of all parts
 }
@@ -135,9 +134,8 @@ type ReadAnswer struct {
 	Spans []command.Span // in Buf of the reply; one for each token answered
 }
 
-// Limit cuts the spans off where the records would be more than
-// [MaxReadBytes] together. What follows the first token cut off is cut off as
-// well, in later parts too.
+// Limit truncates the spans so that their records total at most [MaxReadBytes]. It drops the first record
+// that does not fit and all records after it, including those of later parts.
 func (m *ReadReply) Limit() {
 	left, full := uint64(MaxReadBytes), false
 	for i := range m.Parts {
@@ -185,7 +183,7 @@ func (m *ReadReply) Append(dst []byte) []byte {
 	return dst
 }
 
-// size is about how many bytes Append appends: hints come on top.
+// size estimates the length of the encoding. It leaves out the hints.
 func (m *ReadReply) size() int {
 	n := 17
 	for i := range m.Parts {
@@ -198,8 +196,8 @@ func (m *ReadReply) size() int {
 	return n
 }
 
-// Decode reads one message and reuses its memory. Buf aliases b and holds the
-// records of all parts in order; the spans are good until the next Decode.
+// Decode reads one message and reuses m's memory. Buf aliases b and holds the
+// records of all parts in order. The spans are valid until the next Decode.
 func (m *ReadReply) Decode(b []byte) error {
 	r := open(b)
 	m.Time, m.Schema = r.uint64(), r.uint32()

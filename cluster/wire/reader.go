@@ -6,29 +6,28 @@ import (
 	"cloakroom"
 )
 
-// reader takes bytes from the front of a message. Once it runs out or meets
-// what the format forbids it is bad and hands out zeros, so that decoders
-// check once, at the end.
+// reader consumes a message from the front. After it runs out of bytes or finds an invalid value, it is
+// marked bad and returns only zeros, so a decoder needs to check for errors only once, at the end.
 type reader struct {
 	rest []byte
 	bad  bool
 }
 
-// open starts reading a message and checks its format byte.
+// newReader returns a reader for a message, and checks its format byte.
 func open(b []byte) reader {
 	r := reader{rest: b}
 	r.demand(r.byte() == format)
 	return r
 }
 
-// demand makes the reader bad unless the rule holds.
+// require marks the reader bad if rule is false.
 func (r *reader) demand(rule bool) {
 	if !rule {
 		r.bad, r.rest = true, nil
 	}
 }
 
-// end checks that the message is read to its last byte.
+// end returns ErrMalformed if the reader is bad or has bytes left.
 func (r *reader) end() error {
 	if r.bad || len(r.rest) != 0 {
 		return cloakroom.ErrMalformed
@@ -36,8 +35,7 @@ func (r *reader) end() error {
 	return nil
 }
 
-// zeros is what a bad reader hands out for parts of fixed size; it is never
-// written to.
+// zeros is what a bad reader returns for fields of fixed size. It is never modified.
 var zeros [16]byte
 
 // take returns the next n bytes. A bad reader returns at most 16 zeros.
@@ -56,7 +54,7 @@ func (r *reader) uint16() uint16 { return binary.BigEndian.Uint16(r.take(2)) }
 func (r *reader) uint32() uint32 { return binary.BigEndian.Uint32(r.take(4)) }
 func (r *reader) uint64() uint64 { return binary.BigEndian.Uint64(r.take(8)) }
 
-// size reads an amount of bytes that an int64 holds.
+// size reads an 8-byte number, which must fit an int64.
 func (r *reader) size() int64 {
 	n := int64(r.uint64())
 	r.demand(n >= 0)
@@ -69,8 +67,8 @@ func (r *reader) code() Code {
 	return c
 }
 
-// count reads a 4-byte count of things that take at least size bytes each, and
-// there are at most limit of. What it returns fits into the bytes left.
+// count reads the 4-byte length of a list whose items take at least size bytes each. The length must be at
+// most limit, and that many items must fit the remaining bytes.
 func (r *reader) count(limit, size int) int {
 	n := r.uint32()
 	r.demand(uint64(n) <= uint64(limit) && uint64(n)*uint64(size) <= uint64(len(r.rest)))
@@ -80,7 +78,7 @@ func (r *reader) count(limit, size int) int {
 	return int(n)
 }
 
-// raw reads the bytes of a string; they alias the message.
+// raw reads a string and returns its bytes, which alias the message.
 func (r *reader) raw() []byte {
 	n := int(r.uint16())
 	r.demand(n <= MaxStringBytes)

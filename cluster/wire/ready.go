@@ -17,12 +17,12 @@ func (*Empty) Decode(b []byte) error {
 	return r.end()
 }
 
-// ReadyReply says whether a node serves its callers, and which nodes it does not hear.
+// ReadyReply says whether a node serves API requests, and from which nodes it has not heard.
 //
 //	offset  size  content
 //	0       1     format, 1
-//	1       2+…   the problem type with which it refuses them, empty if it serves
-//	…       4     the number of nodes that it does not hear
+//	1       2+…   the problem type with which it refuses requests, empty if it serves
+//	…       4     the number of nodes from which it has not heard
 //	…       2+…   the name of each
 type ReadyReply struct {
 	Refusal string

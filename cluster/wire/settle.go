@@ -2,8 +2,8 @@ package wire
 
 import "encoding/binary"
 
-// SettleRequest asks the leader of a group to see to it that no replica
-// answers from a state before an index.
+// SettleRequest asks the leader of a group for a barrier: it must make sure that no replica
+// answers from a state older than Index.
 //
 //	offset  size  content
 //	0       1     format, 1
@@ -29,13 +29,13 @@ func (m *SettleRequest) Decode(b []byte) error {
 	return r.end()
 }
 
-// SettleReply answers a [SettleRequest]. [Unavailable] says that it is not so
-// yet; asking again is always right. Hint is there unless Code is [OK].
+// SettleReply answers a [SettleRequest]. [Unavailable] means that the barrier is not complete yet.
+// A retry is always safe. Hint is set unless Code is [OK].
 //
 //	offset  size  content
 //	0       1     format, 1
 //	1       1     code
-//	otherwise than ok:
+//	unless ok:
 //	2       2+…   ID of the replica that leads, empty if unknown
 type SettleReply struct {
 	Code Code
@@ -88,8 +88,8 @@ func (m *AwaitRequest) Decode(b []byte) error {
 	return r.end()
 }
 
-// AwaitReply answers an [AwaitRequest]: [OK] if that very replica has applied
-// the index, or is out of service for good.
+// AwaitReply answers an [AwaitRequest]. Code is [OK] if the named replica has applied the index, or is
+// permanently out of service.
 //
 //	offset  size  content
 //	0       1     format, 1

@@ -2,7 +2,7 @@ package wire
 
 import "encoding/binary"
 
-// StateRequest asks a node how it is. Earlier releases answer malformed.
+// StateRequest asks a node for its version, free disk space and warnings. Earlier releases answer malformed.
 //
 //	offset  size  content
 //	0       1     format, 1
@@ -32,7 +32,7 @@ type StateReply struct {
 	Warnings []Warning
 }
 
-// Warning is something on a node that a person should put right.
+// Warning describes a problem on a node that an operator should fix.
 type Warning struct{ Kind, Text, Action string }
 
 const maxWarnings = 16

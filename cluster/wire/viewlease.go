@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// ViewLeaseRequest asks the leader of the directory for a lease of the asker's
-// view, for the life in which the asker is.
+// ViewLeaseRequest asks the leader of the directory for a lease on the caller's view. The lease is for
+// the caller's current incarnation.
 //
 //	offset  size  content
 //	0       1     format, 1
-//	1       8     term of the asker's replica of the directory
-//	9       2+…   its ID, empty if it has none in service
+//	1       8     term of the caller's replica of the directory
+//	9       2+…   ID of that replica, empty if the caller has none in service
 //
-// The term is the replica's vote in a confirm round, as in a [ReadRequest].
+// The term counts as the replica's vote in a confirm round, as in a [ReadRequest].
 type ViewLeaseRequest struct {
 	Term    uint64
 	Replica []byte // aliases the message
@@ -32,15 +32,14 @@ func (m *ViewLeaseRequest) Decode(b []byte) error {
 	return r.end()
 }
 
-// ViewLeaseReply answers a [ViewLeaseRequest]. Length and Epoch are there if
-// Code is [OK], Hint if not.
+// ViewLeaseReply answers a [ViewLeaseRequest]. Length and Epoch are set if Code is [OK], and Hint otherwise.
 //
 //	offset  size  content
 //	0       1     format, 1
 //	1       1     code
 //	ok:
 //	2       4     length of the lease, milliseconds
-//	6       8     epoch that the asker's view has before it uses the lease
+//	6       8     epoch that the caller's view must reach before it uses the lease
 //	otherwise:
 //	2       2+…   ID of the replica that leads, empty if unknown
 type ViewLeaseReply struct {
@@ -72,13 +71,13 @@ func (m *ViewLeaseReply) Decode(b []byte) error {
 	return r.end()
 }
 
-// ViewAwaitRequest asks a node, in that very life, to answer once its view of
-// the directory has an epoch.
+// ViewAwaitRequest asks one incarnation of a node to answer once its view of the directory has reached
+// an epoch.
 //
 //	offset  size  content
 //	0       1     format, 1
 //	1       8     epoch
-//	9       2+…   life
+//	9       2+…   incarnation
 //
 // The answer is an [AwaitReply].
 type ViewAwaitRequest struct {
@@ -98,8 +97,8 @@ func (m *ViewAwaitRequest) Decode(b []byte) error {
 	return r.end()
 }
 
-// ViewSettleRequest asks the leader of the directory to see to it that no node
-// goes by a view from before an epoch. The answer is a [SettleReply].
+// ViewSettleRequest asks the leader of the directory for a barrier: it must make sure that no node uses
+// a view older than Epoch. The answer is a [SettleReply].
 //
 //	offset  size  content
 //	0       1     format, 1

@@ -1,41 +1,41 @@
-// Package wire defines the messages between nodes: one request and one reply for
-// each [Method]. A byte table beside each type gives its format.
+// Package wire defines the messages between nodes: one request and one reply for each [Method].
+// The sender encodes a message with its Append method, and passes the bytes and the Method to the
+// cluster port (package peer). The receiver calls Decode on a message of the same type. Most replies
+// carry a [Code]; [CodeOf] and [Code.Err] convert between codes and errors.
 //
-// Every message starts with a format byte; integers are big-endian; a string
-// is a 2-byte length and its bytes. A decoder accepts exactly what Append
-// writes, so accepted bytes encode to themselves again; it returns
-// [cloakroom.ErrMalformed] for anything else, and checks every count against
-// the bytes that are left before it makes room for it. After an error the
-// message is undefined.
+// A byte table beside each type gives its format. Every message starts with a format byte, integers are
+// big-endian, and a string ("2+…") is a 2-byte length and its bytes. Each message has exactly one
+// encoding: Decode accepts only what Append writes, and returns [cloakroom.ErrMalformed] for anything
+// else. It checks every count against the remaining bytes before it allocates. After an error the
+// message's contents are undefined.
 //
-// Decoded byte slices alias the input. Decoders reuse the slices of the
-// message they decode into, so that a message that is used again costs no
-// allocation for each item of a read, a confirm round or a proposal.
+// Decoded byte slices alias the input. Decode reuses the slices of its receiver, so a reused message
+// needs no allocation per item of a read, a confirm round or a proposal.
 //
-// It sees tokens, sealed records and sealed commands, never a value or a key.
-// Its types are plain values; its functions have no state.
+// The messages hold storage tokens and encrypted records, commands and keys, never a plaintext value or
+// a secret key. The types are plain values, and the package has no state.
 package wire
 
 import "cloakroom"
 
-// Method says what is asked of another node. The numbers never change.
+// Method identifies the operation that a node calls on another. The numbers never change.
 type Method uint8
 
 // The methods.
 const (
-	// Join asks a member of the directory group to take in a node.
+	// Join asks a member of the directory group to add a node.
 	Join Method = 1
-	// Propose hands commands to the leader of a shard.
+	// Propose sends commands to the leader of a shard.
 	Propose Method = 2
-	// Change hands one command to the leader of the directory.
+	// Change sends one command to the leader of the directory.
 	Change Method = 3
 	// Read asks for records of several groups.
 	Read Method = 4
-	// Confirm asks whether replicas are still in the asker's terms.
+	// Confirm asks whether replicas are still in the caller's Raft terms.
 	Confirm Method = 5
-	// Progress asks how far a replica has come.
+	// Progress asks for a replica's term and log indexes.
 	Progress Method = 6
-	// Ping asks who lives there.
+	// Ping asks a node for its name and incarnation.
 	Ping Method = 7
 	// Lease asks the leader of groups for read leases.
 	Lease Method = 8
@@ -45,38 +45,37 @@ const (
 	Await Method = 10
 	// Changes asks which subjects changed in several groups.
 	Changes Method = 11
-	// Keys asks for the keys of the cluster, by a node that starts.
+	// Keys asks for the keys of the cluster. A starting node calls it.
 	Keys Method = 12
-	// Renew asks for a new certificate, by a node that can't make its own.
+	// Renew asks for a new certificate. A node that cannot sign its own calls it.
 	Renew Method = 13
-	// ViewLease asks the leader of the directory for a lease of the asker's view.
+	// ViewLease asks the leader of the directory for a lease on the caller's view.
 	ViewLease Method = 14
-	// ViewAwait asks a node whether its view has come to an epoch.
+	// ViewAwait asks a node whether its view has reached an epoch.
 	ViewAwait Method = 15
-	// ViewSettle asks the leader of the directory to see to it that no node goes
-	// by a view from before an epoch.
+	// ViewSettle asks the leader of the directory to make sure that no node uses a view older than an epoch.
 	ViewSettle Method = 17
-	// GiveLead asks a leader to hand its lead to another voter.
+	// GiveLead asks a leader to transfer leadership to another voter.
 	GiveLead Method = 16
-	// Level asks which level a node knows.
+	// Level asks for the newest cluster level that a node supports.
 	Level Method = 18
-	// State asks how a node is.
+	// State asks a node for its version, free disk space and warnings.
 	State Method = 19
-	// Copy asks what a node has of a shard that stands still.
+	// Copy asks a node for its best copy of a shard that has stopped working.
 	Copy Method = 20
 	// Audit asks a node about its audit log. Package node/audittrail defines the messages.
 	Audit Method = 21
-	// Living asks the leader of a shard for the tokens of its subjects.
+	// Living asks the leader of a shard for the storage tokens of its subjects.
 	Living Method = 22
-	// Ready asks whether a node serves its callers.
+	// Ready asks whether a node serves API requests.
 	Ready Method = 23
-	// Farewell says that the caller stops in order.
+	// Farewell announces that the caller is shutting down gracefully.
 	Farewell Method = 24
 	// Meet exchanges [Addresses] between two nodes that have the keys.
 	Meet Method = 25
 	// Beckon tells a sealed node where it can ask for the keys. The reply is empty.
 	Beckon Method = 26
-	// Retire asks a drained node to finish its callers' requests before it is removed.
+	// Retire asks a drained node to finish its API requests before it is removed.
 	// Request and reply are empty.
 	Retire Method = 27
 	// Compare exchanges a [Comparison] between two nodes that have the keys.
@@ -85,7 +84,7 @@ const (
 	// node/subjects defines the messages. Level 2.
 	Search Method = 29
 
-	// Last is the highest of them.
+	// Last is the highest method number.
 	Last = Search
 )
 
@@ -106,12 +105,11 @@ func (m Method) String() string {
 	return methodNames[m]
 }
 
-// format is the number that every message of this format starts with.
+// format is the first byte of every message.
 const format = 1
 
 const (
-	// MaxStringBytes bounds a name, life, address, replica ID or text. Append
-	// cuts what is longer.
+	// MaxStringBytes bounds a name, incarnation, address, replica ID or text. Append truncates longer strings.
 	MaxStringBytes = 1024
 	// MaxGroups bounds the groups one message names: all shards and the
 	// directory.
