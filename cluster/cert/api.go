@@ -12,7 +12,7 @@ import (
 
 // maxAPIValidity stays below the 825 days that Apple's systems accept for a server
 // (https://support.apple.com/103769).
-const maxAPILife = 824 * 24 * time.Hour
+const maxAPIValidity = 824 * 24 * time.Hour
 
 // NewAPIRoot returns the self-signed root, in DER, for API clients that do not support Ed25519.
 // signer holds a P-256 key.
@@ -26,7 +26,7 @@ func NewAPIRoot(signer crypto.Signer, cluster [16]byte, notBefore, notAfter time
 // IssueAPI returns a server certificate for the hosts of req, in DER. It has neither
 // [ServerName] nor a node's URI, so it is useless at the cluster port.
 func IssueAPI(root *x509.Certificate, signer crypto.Signer, req Request) ([]byte, error) {
-	if latest := req.NotBefore.Add(maxAPILife); req.NotAfter.After(latest) {
+	if latest := req.NotBefore.Add(maxAPIValidity); req.NotAfter.After(latest) {
 		req.NotAfter = latest
 	}
 	if err := req.check(root); err != nil {

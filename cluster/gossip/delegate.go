@@ -11,19 +11,19 @@ import (
 
 // eventDelegate is memberlist's EventDelegate. It runs under memberlist's lock, so it must neither block
 // nor call memberlist. It only wakes the goroutine refreshLoop; wake-ups that pile up are merged into one.
-type events Gossip
+type eventDelegate Gossip
 
-func (e *events) NotifyJoin(*memberlist.Node)   { (*Gossip)(e).Look() }
-func (e *events) NotifyLeave(*memberlist.Node)  { (*Gossip)(e).Look() }
-func (e *events) NotifyUpdate(*memberlist.Node) {}
+func (e *eventDelegate) NotifyJoin(*memberlist.Node)   { (*Gossip)(e).Look() }
+func (e *eventDelegate) NotifyLeave(*memberlist.Node)  { (*Gossip)(e).Look() }
+func (e *eventDelegate) NotifyUpdate(*memberlist.Node) {}
 
 // aliveDelegate is memberlist's AliveDelegate. It rejects members that the directory does not register,
 // such as an ended incarnation or a removed node. It also runs under memberlist's lock.
-type gate Gossip
+type aliveDelegate Gossip
 
 var errUnknown = errors.New("not registered with that life")
 
-func (a *gate) NotifyAlive(peer *memberlist.Node) error {
+func (a *aliveDelegate) NotifyAlive(peer *memberlist.Node) error {
 	m, ok := parseName(peer.Name)
 	if !ok || m != a.cfg.Self && !a.cfg.registered(m) {
 		return errUnknown
@@ -42,20 +42,20 @@ func (c *Config) registered(m Member) bool {
 }
 
 // pingDelegate is memberlist's PingDelegate. It passes each answered ping to Config.Heard.
-type pings Gossip
+type pingDelegate Gossip
 
-func (p *pings) AckPayload() []byte { return nil }
+func (p *pingDelegate) AckPayload() []byte { return nil }
 
-func (p *pings) NotifyPingComplete(other *memberlist.Node, _ time.Duration, _ []byte) {
+func (p *pingDelegate) NotifyPingComplete(other *memberlist.Node, _ time.Duration, _ []byte) {
 	if m, ok := parseName(other.Name); ok && p.ctx.Err() == nil {
 		p.cfg.Heard(m)
 	}
 }
 
 // logWriter logs memberlist's output at debug level, because its reports about other nodes are only hints.
-type logLines struct{ to *slog.Logger }
+type logWriter struct{ to *slog.Logger }
 
-func (l logLines) Write(line []byte) (int, error) {
+func (l logWriter) Write(line []byte) (int, error) {
 	text := line
 	if at := bytes.IndexByte(text, '['); at >= 0 { // strip the date and time
 		text = text[at:]

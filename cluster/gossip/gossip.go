@@ -64,11 +64,11 @@ type Config struct {
 
 const (
 	// refreshInterval is the longest time between two rounds of refreshLoop.
-	roundTime = 5 * time.Second
+	refreshInterval = 5 * time.Second
 	// leaveTimeout bounds how long Leave waits for its announcement to be sent.
-	leaveTime = time.Second
+	leaveTimeout = time.Second
 	// maxJoinAttempts is how many members are tried in one round by a node that knows no live member.
-	metLimit = 3
+	maxJoinAttempts = 3
 )
 
 // check fills defaults and reports every fault.
@@ -101,7 +101,7 @@ type Gossip struct {
 	transport *transport
 	list      *memberlist.Memberlist // nil before Start
 
-	news    chan struct{} // capacity 1: wakes refreshLoop
+	wake    chan struct{} // capacity 1: wakes refreshLoop
 	alive   atomic.Pointer[map[Member]struct{}]
 	next    int // rotates joinUnknown through the members; used only by refreshLoop
 	ctx     context.Context
@@ -115,7 +115,7 @@ func New(cfg Config) (*Gossip, error) {
 	if err := cfg.check(); err != nil {
 		return nil, err
 	}
-	g := &Gossip{cfg: cfg, news: make(chan struct{}, 1)}
+	g := &Gossip{cfg: cfg, wake: make(chan struct{}, 1)}
 	g.alive.Store(&map[Member]struct{}{})
 	g.ctx, g.cancel = context.WithCancel(context.Background())
 	g.transport = newTransport(&g.cfg)
@@ -126,13 +126,13 @@ func New(cfg Config) (*Gossip, error) {
 func (g *Gossip) Start() error {
 	conf := g.cfg.memberlist()
 	conf.Transport = g.transport
-	conf.Events, conf.Alive, conf.Ping = (*events)(g), (*gate)(g), (*pings)(g)
+	conf.Events, conf.Alive, conf.Ping = (*eventDelegate)(g), (*aliveDelegate)(g), (*pingDelegate)(g)
 	list, err := memberlist.Create(conf)
 	if err != nil {
 		return fmt.Errorf("start gossip: %w", err)
 	}
 	g.list = list
-	g.running.Go(g.look) // ends with Close
+	g.running.Go(g.refreshLoop) // ends with Close
 	return nil
 }
 
@@ -146,10 +146,10 @@ func (c *Config) memberlist() *memberlist.Config {
 	conf.ProbeInterval, conf.ProbeTimeout = c.Probe, c.Probe/2
 	conf.AwarenessMaxMultiplier = 2 // a probe outlasts Close by up to this many intervals
 	conf.DisableTcpPings = true
-	conf.TCPTimeout = streamTime
+	conf.TCPTimeout = streamTimeout
 	conf.EnableCompression = false
 	conf.UDPBufferSize = maxPacket / 2
-	conf.LogOutput = logLines{c.Logger}
+	conf.LogOutput = logWriter{c.Logger}
 	return conf
 }
 
@@ -167,23 +167,23 @@ func (g *Gossip) Alive(m Member) bool {
 // Look triggers a refresh of the members, without waiting for it. Call it when the directory has changed.
 func (g *Gossip) Look() {
 	select {
-	case g.news <- struct{}{}:
+	case g.wake <- struct{}{}:
 	default: // a refresh is already pending
 	}
 }
 
 // refreshLoop keeps the result of Alive up to date until Close. It also contacts registered members that
 // memberlist does not know: new ones, and those that were unreachable for so long that it forgot them.
-func (g *Gossip) look() {
-	ticker := time.NewTicker(roundTime)
+func (g *Gossip) refreshLoop() {
+	ticker := time.NewTicker(refreshInterval)
 	defer ticker.Stop()
 	for {
 		known := g.sync()
-		if g.meet(known) {
+		if g.joinUnknown(known) {
 			g.sync()
 		}
 		select {
-		case <-g.news:
+		case <-g.wake:
 		case <-ticker.C:
 		case <-g.ctx.Done():
 			return
@@ -205,19 +205,19 @@ func (g *Gossip) sync() map[Member]struct{} {
 
 // joinUnknown does a full state exchange with one registered member that is not in known. If known is
 // empty, it tries up to maxJoinAttempts members. It reports whether one answered.
-func (g *Gossip) meet(known map[Member]struct{}) bool {
-	var strangers []Member
+func (g *Gossip) joinUnknown(known map[Member]struct{}) bool {
+	var unknown []Member
 	for _, m := range g.cfg.Members() {
 		if _, is := known[m]; !is && m != g.cfg.Self {
-			strangers = append(strangers, m)
+			unknown = append(unknown, m)
 		}
 	}
 	tries := 1
 	if len(known) == 0 {
-		tries = metLimit
+		tries = maxJoinAttempts
 	}
-	for range min(tries, len(strangers)) {
-		m := strangers[g.next%len(strangers)]
+	for range min(tries, len(unknown)) {
+		m := unknown[g.next%len(unknown)]
 		g.next++
 		if n, err := g.list.Join([]string{m.name() + "/" + virtual(m).String()}); err == nil && n > 0 {
 			return true
@@ -235,7 +235,7 @@ func (g *Gossip) Leave() error {
 	if g.list == nil || g.ctx.Err() != nil {
 		return nil
 	}
-	if err := g.list.Leave(leaveTime); err != nil {
+	if err := g.list.Leave(leaveTimeout); err != nil {
 		return fmt.Errorf("leave gossip: %w", err)
 	}
 	return nil

@@ -313,7 +313,7 @@ func TestNobodyHoldsUpTheGossip(t *testing.T) {
 		}
 		defer listener.Close()
 		big := make([]byte, maxPacket)
-		for range 4 * laneQueue {
+		for range 4 * sendQueueLen {
 			if !a.transport.push(silent, big) {
 				a.transport.dropped.Add(1)
 			}
@@ -328,7 +328,7 @@ func TestNobodyHoldsUpTheGossip(t *testing.T) {
 		}
 		defer flood.Close()
 		flood.Write([]byte("b/p"))
-		for range 4 * arrivals {
+		for range 4 * receiveQueueLen {
 			if _, err := flood.Write(appendPacket(nil, []byte("no packet of memberlist's"))); err != nil {
 				t.Fatal(err)
 			}
@@ -351,18 +351,18 @@ func TestLanesEndWhenIdle(t *testing.T) {
 		for range 3 {
 			tr.push(b, []byte("x"))
 		}
-		<-time.After(idleTime / 2)
-		lanes := func() int {
+		<-time.After(idleTimeout / 2)
+		sendQueues := func() int {
 			synctest.Wait()
 			tr.mu.Lock()
 			defer tr.mu.Unlock()
-			return len(tr.lanes)
+			return len(tr.sendQueues)
 		}
-		if n := lanes(); n != 1 {
+		if n := sendQueues(); n != 1 {
 			t.Fatalf("%d lanes, want 1", n)
 		}
-		<-time.After(idleTime)
-		if n := lanes(); n != 0 {
+		<-time.After(idleTimeout)
+		if n := sendQueues(); n != 0 {
 			t.Errorf("%d lanes after a minute of silence", n)
 		}
 	})

@@ -49,12 +49,12 @@ func readPacket(r io.Reader) ([]byte, error) {
 // serve handles a connection that a member opened. It hands a state exchange to memberlist, or forwards
 // packets until the connection fails or the transport is closed.
 func (t *transport) serve(conn net.Conn, from Member) {
-	use, err := t.readUse(conn)
+	purpose, err := t.readPurpose(conn)
 	switch {
 	case err != nil:
-	case use == streams && t.offer(&stream{Conn: conn, left: streamBytes}):
+	case purpose == streams && t.offer(&stream{Conn: conn, left: maxStreamBytes}):
 		return // memberlist closes it
-	case use == packets:
+	case purpose == packets:
 		stop := context.AfterFunc(t.ctx, func() { conn.Close() })
 		defer stop()
 		t.receive(conn, from)
@@ -63,14 +63,14 @@ func (t *transport) serve(conn net.Conn, from Member) {
 }
 
 // readPurpose reads the first byte of a connection, which gives its purpose.
-func (t *transport) readUse(conn net.Conn) (byte, error) {
-	ctx, cancel := context.WithTimeout(t.ctx, streamTime)
+func (t *transport) readPurpose(conn net.Conn) (byte, error) {
+	ctx, cancel := context.WithTimeout(t.ctx, streamTimeout)
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	defer stop()
-	var use [1]byte
-	_, err := io.ReadFull(conn, use[:])
-	return use[0], err
+	var purpose [1]byte
+	_, err := io.ReadFull(conn, purpose[:])
+	return purpose[0], err
 }
 
 // offer queues a state exchange for memberlist. It returns false if the queue is full or closed.

@@ -15,16 +15,16 @@ import (
 
 const (
 	// streamTimeout bounds a full state exchange, and each dial.
-	streamTime = 3 * time.Second
+	streamTimeout = 3 * time.Second
 	// maxStreamBytes is the most bytes that are read in one state exchange. A member's state takes about 200.
-	streamBytes = 1 << 20
+	maxStreamBytes = 1 << 20
 	// idleTimeout is how long an unused packet connection stays open.
-	idleTime = time.Minute
+	idleTimeout = time.Minute
 	// writeTimeout bounds the write of one packet.
-	writeTime = time.Second
+	writeTimeout = time.Second
 	// sendQueueLen bounds the outgoing packets queued for one member, and receiveQueueLen the incoming
 	// packets queued for memberlist.
-	laneQueue, arrivals = 32, 256
+	sendQueueLen, receiveQueueLen = 32, 256
 	// waitingStreams bounds the incoming state exchanges queued for memberlist.
 	waitingStreams = 16
 )
@@ -41,16 +41,16 @@ type transport struct {
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 
-	mu     sync.Mutex // guards what follows
-	closed bool
-	lanes  map[Member]*lane
+	mu         sync.Mutex // guards what follows
+	closed     bool
+	sendQueues map[Member]*sendQueue
 }
 
 var _ memberlist.NodeAwareTransport = (*transport)(nil)
 
 func newTransport(cfg *Config) *transport {
-	t := &transport{cfg: cfg, lanes: map[Member]*lane{},
-		packets: make(chan *memberlist.Packet, arrivals), streams: make(chan net.Conn, waitingStreams)}
+	t := &transport{cfg: cfg, sendQueues: map[Member]*sendQueue{},
+		packets: make(chan *memberlist.Packet, receiveQueueLen), streams: make(chan net.Conn, waitingStreams)}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	return t
 }
@@ -117,16 +117,16 @@ func (t *transport) DialAddressTimeout(to memberlist.Address, timeout time.Durat
 	if err != nil {
 		return nil, err
 	}
-	return &stream{Conn: conn, left: streamBytes}, nil
+	return &stream{Conn: conn, left: maxStreamBytes}, nil
 }
 
 // connect dials a member, and sends the byte that gives the connection's purpose.
-func (t *transport) connect(ctx context.Context, m Member, use byte) (net.Conn, error) {
+func (t *transport) connect(ctx context.Context, m Member, purpose byte) (net.Conn, error) {
 	conn, err := t.cfg.Dial(ctx, m.Node)
 	if err != nil {
 		return nil, err
 	}
-	if err := writeInTime(ctx, conn, []byte{use}); err != nil {
+	if err := writeInTime(ctx, conn, []byte{purpose}); err != nil {
 		conn.Close()
 		return nil, err
 	}

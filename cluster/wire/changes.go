@@ -42,12 +42,12 @@ func (m *ChangesRequest) Append(dst []byte) []byte {
 
 // Decode reads one message and reuses its memory.
 func (m *ChangesRequest) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	n := r.count(MaxGroups, changesPartBytes)
 	m.Parts = slices.Grow(m.Parts[:0], n)[:n]
 	for i := range m.Parts {
 		m.Parts[i] = ChangesPart{Group: r.uint32(), Generation: r.uint32(), After: r.uint64()}
-		r.demand(i == 0 || m.Parts[i-1].Group < m.Parts[i].Group)
+		r.require(i == 0 || m.Parts[i-1].Group < m.Parts[i].Group)
 	}
 	return r.end()
 }
@@ -131,7 +131,7 @@ func (a *ChangesAnswer) append(dst []byte) []byte {
 
 // Decode reads one message and reuses m's memory. The changes are copies, valid until the next Decode.
 func (m *ChangesReply) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	n := r.count(MaxGroups, 1)
 	m.Parts = slices.Grow(m.Parts[:0], n)[:n]
 	m.changes = slices.Grow(m.changes[:0], min(len(r.rest)/changeBytes, MaxChanges))
@@ -146,13 +146,13 @@ func (m *ChangesReply) Decode(b []byte) error {
 
 func (m *ChangesReply) decodePart(r *reader, a *ChangesAnswer) {
 	flags := r.byte()
-	r.demand(flags < changesMore<<1)
+	r.require(flags < changesMore<<1)
 	a.Gap, a.Complete, a.More = flags&changesGap != 0, flags&changesComplete != 0, flags&changesMore != 0
 	a.Reach = r.uint64()
 	from, last := len(m.changes), uint64(0)
 	for range r.count(MaxChanges-from, changeBytes) {
 		c := SubjectChange{Index: r.uint64(), Token: cloakroom.Token(r.take(16)), Domain: cloakroom.Domain(r.uint16()), Kind: r.byte()}
-		r.demand(c.Index >= last && c.Index <= a.Reach && !a.Gap)
+		r.require(c.Index >= last && c.Index <= a.Reach && !a.Gap)
 		last = c.Index
 		m.changes = append(m.changes, c)
 	}

@@ -3,7 +3,7 @@ package wire
 import "encoding/binary"
 
 // clockTag distinguishes the clock messages from an [EnterRequest] and its reply.
-const clockWord = "clock"
+const clockTag = "clock"
 
 // ClockRequest asks a node for its time. It needs no authentication. Earlier releases answer with an
 // [EnterReply].
@@ -14,12 +14,12 @@ const clockWord = "clock"
 type ClockRequest struct{}
 
 // Append appends the message to dst.
-func (m *ClockRequest) Append(dst []byte) []byte { return appendString(append(dst, format), clockWord) }
+func (m *ClockRequest) Append(dst []byte) []byte { return appendString(append(dst, format), clockTag) }
 
 // Decode reads one message.
 func (m *ClockRequest) Decode(b []byte) error {
-	r := open(b)
-	r.demand(string(r.raw()) == clockWord)
+	r := newReader(b)
+	r.require(string(r.raw()) == clockTag)
 	return r.end()
 }
 
@@ -37,14 +37,14 @@ type ClockReply struct {
 
 // Append appends the message to dst.
 func (m *ClockReply) Append(dst []byte) []byte {
-	dst = appendString(append(dst, format), clockWord)
+	dst = appendString(append(dst, format), clockTag)
 	return appendString(binary.BigEndian.AppendUint64(dst, uint64(m.Now)), m.Node)
 }
 
 // Decode reads one message.
 func (m *ClockReply) Decode(b []byte) error {
-	r := open(b)
-	r.demand(string(r.raw()) == clockWord)
+	r := newReader(b)
+	r.require(string(r.raw()) == clockTag)
 	m.Now, m.Node = int64(r.uint64()), r.string()
 	return r.end()
 }

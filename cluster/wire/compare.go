@@ -71,7 +71,7 @@ func (m *Comparison) Append(dst []byte) []byte {
 
 // Decode reads one message.
 func (m *Comparison) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	*m = Comparison{Address: r.string(), Epoch: r.uint64()}
 	for range r.count(maxRegistered, 2+2+8) {
 		m.Registered = append(m.Registered, r.start())

@@ -52,7 +52,7 @@ type Questions struct {
 
 // OpenConfirm validates a whole confirm request, and returns an iterator over its questions.
 func OpenConfirm(b []byte) (Questions, error) {
-	r := open(b)
+	r := newReader(b)
 	n := r.count(MaxQuestions, questionBytes)
 	q := Questions{rest: r, left: n}
 	for range n {
@@ -128,7 +128,7 @@ func (m *ConfirmReply) Append(dst []byte) []byte {
 
 // Decode reads one message and reuses Yes and Leads.
 func (m *ConfirmReply) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	m.Now, m.Free = int64(r.uint64()), r.size()
 	limit := r.uint64()
 	m.Limit, m.Crowded = int64(limit&math.MaxInt64), limit>>63 == 1
@@ -144,7 +144,7 @@ func (m *ConfirmReply) Decode(b []byte) error {
 	m.Leads = slices.Grow(m.Leads[:0], n)[:n]
 	for i := range m.Leads {
 		m.Leads[i] = r.uint32()
-		r.demand(i == 0 || m.Leads[i-1] < m.Leads[i])
+		r.require(i == 0 || m.Leads[i-1] < m.Leads[i])
 	}
 	return r.end()
 }

@@ -16,7 +16,7 @@ func (m *CopyRequest) Append(dst []byte) []byte {
 
 // Decode reads one message.
 func (m *CopyRequest) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	m.Group = r.uint32()
 	return r.end()
 }
@@ -55,7 +55,7 @@ func (m *CopyReply) Append(dst []byte) []byte {
 
 // Decode reads one message.
 func (m *CopyReply) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	*m = CopyReply{Votes: r.flag(), Led: r.flag(), Generation: r.uint32(), Term: r.uint64(), Index: r.uint64(),
 		Subjects: r.size(), Time: r.size(), Schema: r.uint32(), Replica: r.string(), Fault: r.string()}
 	return r.end()

@@ -124,7 +124,7 @@ func (m *EnterRequest) Append(dst []byte) []byte {
 
 // Decode reads one message.
 func (m *EnterRequest) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	copy(m.Ticket[:], r.take(TicketBytes))
 	for _, s := range m.strings() {
 		*s = r.string()
@@ -178,7 +178,7 @@ func (m *EnterReply) Append(dst []byte) []byte {
 
 // Decode reads one message.
 func (m *EnterReply) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	*m = EnterReply{Verdict: r.verdict(), Text: r.string(), Peers: m.Peers[:0]}
 	if m.Verdict == Granted {
 		copy(m.Cluster[:], r.take(len(m.Cluster)))
@@ -204,7 +204,7 @@ func (m *RenewRequest) Append(dst []byte) []byte { return appendBlob(append(dst,
 
 // Decode reads one message; the key aliases b.
 func (m *RenewRequest) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	m.PublicKey = r.blob(MaxDER)
 	return r.end()
 }
@@ -235,7 +235,7 @@ func (m *RenewReply) Append(dst []byte) []byte {
 
 // Decode reads one message; its byte slices alias b.
 func (m *RenewReply) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	*m = RenewReply{Verdict: r.verdict(), Text: r.string()}
 	if m.Verdict == Granted {
 		m.Certificate, m.Root = r.blob(MaxDER), r.blob(MaxDER)
@@ -252,20 +252,20 @@ func bit(set bool) byte {
 
 func (r *reader) flag() bool {
 	b := r.byte()
-	r.demand(b <= 1)
+	r.require(b <= 1)
 	return b == 1
 }
 
 func (r *reader) verdict() Verdict {
 	v := Verdict(r.byte())
-	r.demand(v.valid())
+	r.require(v.valid())
 	return v
 }
 
 // blob reads a 4-byte length, at most limit, and that many bytes.
 func (r *reader) blob(limit int) []byte {
 	n := r.uint32()
-	r.demand(uint64(n) <= uint64(limit))
+	r.require(uint64(n) <= uint64(limit))
 	if r.bad {
 		return nil
 	}

@@ -42,7 +42,7 @@ func (m *JoinRequest) Append(dst []byte) []byte {
 
 // Decode reads one message.
 func (m *JoinRequest) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	for _, s := range m.strings() {
 		*s = r.string()
 	}
@@ -115,9 +115,9 @@ func (m *JoinReply) Append(dst []byte) []byte {
 
 // Decode reads one message.
 func (m *JoinReply) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	m.Code, m.Reason, m.Boot = r.code(), JoinReason(r.byte()), r.uint64()
-	r.demand(m.Reason < joinReasons)
+	r.require(m.Reason < joinReasons)
 	m.Text, m.Generation, m.Epoch = r.string(), r.uint32(), r.uint64()
 	m.Members = m.Members[:0]
 	for range r.count(MaxMembers, 5*2) {

@@ -36,7 +36,7 @@ func (m *KeysRequest) Append(dst []byte) []byte {
 
 // Decode reads one message; Key aliases b.
 func (m *KeysRequest) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	m.Boot, m.SealEpoch = r.uint64(), r.uint64()
 	m.Key = r.take(SealKeyBytes)
 	m.Address = r.string()
@@ -77,7 +77,7 @@ func (m *KeysReply) Append(dst []byte) []byte {
 
 // Decode reads one message; its byte slices alias b.
 func (m *KeysReply) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	*m = KeysReply{Verdict: r.verdict(), Text: r.string()}
 	if m.Verdict == Granted {
 		m.Version = r.uint64()

@@ -23,9 +23,9 @@ func (m *GiveLeadRequest) Append(dst []byte) []byte {
 
 // Decode reads one message.
 func (m *GiveLeadRequest) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	m.Group, m.Generation, m.To = r.uint32(), r.uint32(), r.string()
-	r.demand(m.To != "")
+	r.require(m.To != "")
 	return r.end()
 }
 
@@ -41,7 +41,7 @@ func (m *GiveLeadReply) Append(dst []byte) []byte { return append(dst, format, b
 
 // Decode reads one message.
 func (m *GiveLeadReply) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	m.Code = r.code()
 	return r.end()
 }

@@ -45,13 +45,13 @@ func (m *LeaseRequest) Append(dst []byte) []byte {
 
 // Decode reads one message and reuses Parts.
 func (m *LeaseRequest) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	n := r.count(MaxGroups, leasePartBytes)
 	m.Parts = slices.Grow(m.Parts[:0], n)[:n]
 	for i := range m.Parts {
 		m.Parts[i] = LeasePart{Group: r.uint32(), Generation: r.uint32(), Term: r.uint64(), Applied: r.uint64(), Replica: r.raw()}
-		r.demand(len(m.Parts[i].Replica) > 0)
-		r.demand(i == 0 || m.Parts[i-1].Group < m.Parts[i].Group)
+		r.require(len(m.Parts[i].Replica) > 0)
+		r.require(i == 0 || m.Parts[i-1].Group < m.Parts[i].Group)
 	}
 	return r.end()
 }
@@ -96,7 +96,7 @@ func (m *LeaseReply) Append(dst []byte) []byte {
 
 // Decode reads one message and reuses Parts.
 func (m *LeaseReply) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	m.Length = time.Duration(r.uint32()) * time.Millisecond
 	n := r.count(MaxGroups, 3)
 	m.Parts = slices.Grow(m.Parts[:0], n)[:n]

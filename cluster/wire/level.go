@@ -18,7 +18,7 @@ func (m *LevelRequest) Append(dst []byte) []byte {
 
 // Decode reads one message.
 func (m *LevelRequest) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	m.Prepare = r.uint32()
 	return r.end()
 }
@@ -41,7 +41,7 @@ func (m *LevelReply) Append(dst []byte) []byte {
 
 // Decode reads one message.
 func (m *LevelReply) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	m.Level, m.Version = r.uint32(), r.string()
 	return r.end()
 }

@@ -29,7 +29,7 @@ func (m *LivingRequest) Append(dst []byte) []byte {
 
 // Decode reads one message.
 func (m *LivingRequest) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	*m = LivingRequest{r.uint32(), r.uint32(), cloakroom.Token(r.take(16))}
 	return r.end()
 }
@@ -57,7 +57,7 @@ func (m *LivingReply) Append(dst []byte) []byte {
 
 // Decode reads one message and reuses its memory.
 func (m *LivingReply) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	m.Code, m.Tokens = r.code(), m.Tokens[:0]
 	for range r.count(MaxLiving, 16) {
 		m.Tokens = append(m.Tokens, cloakroom.Token(r.take(16)))

@@ -26,7 +26,7 @@ func (m *Addresses) Append(dst []byte) []byte {
 
 // Decode reads one message.
 func (m *Addresses) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	*m = Addresses{Own: r.string()}
 	for range r.count(MaxPeers, 2) {
 		m.Others = append(m.Others, r.string())

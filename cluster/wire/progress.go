@@ -21,7 +21,7 @@ func (m *ProgressRequest) Append(dst []byte) []byte {
 
 // Decode reads one message.
 func (m *ProgressRequest) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	m.Group, m.Replica = r.uint32(), r.string()
 	return r.end()
 }
@@ -54,7 +54,7 @@ func (m *ProgressReply) Append(dst []byte) []byte {
 
 // Decode reads one message.
 func (m *ProgressReply) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	*m = ProgressReply{Code: r.code(), Term: r.uint64(), Last: r.uint64(), Commit: r.uint64(), Applied: r.uint64(), Voter: r.flag()}
 	return r.end()
 }
@@ -70,7 +70,7 @@ func (m *PingRequest) Append(dst []byte) []byte { return append(dst, format) }
 
 // Decode reads one message.
 func (m *PingRequest) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	return r.end()
 }
 
@@ -89,7 +89,7 @@ func (m *PingReply) Append(dst []byte) []byte {
 
 // Decode reads one message.
 func (m *PingReply) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	m.Node, m.Life = r.string(), r.string()
 	return r.end()
 }

@@ -40,10 +40,10 @@ func (m *ProposeRequest) Append(dst []byte) []byte {
 
 // Decode reads one message. Items alias b.
 func (m *ProposeRequest) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	m.Group, m.Generation = r.uint32(), r.uint32()
 	m.Count = r.count(MaxItems, command.ItemOverhead)
-	r.demand(m.Count > 0)
+	r.require(m.Count > 0)
 	m.Items = r.rest
 	for range m.Count {
 		r.take(int(r.uint32()))
@@ -103,7 +103,7 @@ func (m *ProposeReply) Append(dst []byte) []byte {
 
 // Decode reads one message and reuses Results.
 func (m *ProposeReply) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	*m = ProposeReply{Code: r.code(), Results: m.Results[:0]}
 	if m.Code != OK {
 		m.Hint = r.string()
@@ -119,7 +119,7 @@ func (m *ProposeReply) Decode(b []byte) error {
 			Expiry:  r.uint32(),
 			Domain:  cloakroom.Domain(r.uint16()),
 		}
-		r.demand(m.Results[i].Code.Known())
+		r.require(m.Results[i].Code.Known())
 	}
 	return r.end()
 }
@@ -138,7 +138,7 @@ func (m *ChangeRequest) Append(dst []byte) []byte {
 
 // Decode reads one message. Data aliases b.
 func (m *ChangeRequest) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	m.Data = r.take(len(r.rest))
 	return r.end()
 }
@@ -172,7 +172,7 @@ func (m *ChangeReply) Append(dst []byte) []byte {
 
 // Decode reads one message. Result aliases b.
 func (m *ChangeReply) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	*m = ChangeReply{Code: r.code()}
 	if m.Code != OK {
 		m.Hint = r.string()

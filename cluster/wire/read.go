@@ -81,16 +81,16 @@ func (m *ReadRequest) Append(dst []byte) []byte {
 
 // Decode reads one message and reuses m's memory. The tokens are copies, valid until the next Decode.
 func (m *ReadRequest) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	m.Level = cloakroom.Level(r.byte())
-	r.demand(m.Level <= cloakroom.Linearizable)
+	r.require(m.Level <= cloakroom.Linearizable)
 	parts := r.count(MaxGroups, readPartHead)
 	m.Parts, m.tokens = slices.Grow(m.Parts[:0], parts)[:parts], slices.Grow(m.tokens[:0], min(len(r.rest)/tokenBytes, MaxReadTokens))
 	for i := range m.Parts {
 		p := &m.Parts[i]
 		p.Group, p.Generation, p.Index, p.Term, p.Replica = r.uint32(), r.uint32(), r.uint64(), r.uint64(), r.raw()
-		r.demand(p.Term == 0 || len(p.Replica) > 0)
-		r.demand(i == 0 || m.Parts[i-1].Group < p.Group)
+		r.require(p.Term == 0 || len(p.Replica) > 0)
+		r.require(i == 0 || m.Parts[i-1].Group < p.Group)
 		n := r.count(MaxReadTokens-len(m.tokens), tokenBytes)
 		from := len(m.tokens)
 		for b := r.take(n * tokenBytes); len(b) > 0; b = b[tokenBytes:] {
@@ -199,7 +199,7 @@ func (m *ReadReply) size() int {
 // Decode reads one message and reuses m's memory. Buf aliases b and holds the
 // records of all parts in order. The spans are valid until the next Decode.
 func (m *ReadReply) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	m.Time, m.Schema = r.uint64(), r.uint32()
 	parts := r.count(MaxGroups, 1)
 	m.Parts, m.spans = slices.Grow(m.Parts[:0], parts)[:parts], slices.Grow(m.spans[:0], min(len(r.rest)/4, MaxReadTokens))
@@ -215,7 +215,7 @@ func (m *ReadReply) Decode(b []byte) error {
 		lengths := r.take(4 * r.count(MaxReadTokens-len(m.spans), 4))
 		for ; len(lengths) > 0; lengths = lengths[4:] {
 			span := command.Span{Off: uint32(total), Len: binary.BigEndian.Uint32(lengths)}
-			r.demand(span.Len <= command.MaxRecordBytes)
+			r.require(span.Len <= command.MaxRecordBytes)
 			if span.Len == 0 {
 				span.Off = 0
 			}

@@ -14,14 +14,14 @@ type reader struct {
 }
 
 // newReader returns a reader for a message, and checks its format byte.
-func open(b []byte) reader {
+func newReader(b []byte) reader {
 	r := reader{rest: b}
-	r.demand(r.byte() == format)
+	r.require(r.byte() == format)
 	return r
 }
 
 // require marks the reader bad if rule is false.
-func (r *reader) demand(rule bool) {
+func (r *reader) require(rule bool) {
 	if !rule {
 		r.bad, r.rest = true, nil
 	}
@@ -57,13 +57,13 @@ func (r *reader) uint64() uint64 { return binary.BigEndian.Uint64(r.take(8)) }
 // size reads an 8-byte number, which must fit an int64.
 func (r *reader) size() int64 {
 	n := int64(r.uint64())
-	r.demand(n >= 0)
+	r.require(n >= 0)
 	return max(n, 0)
 }
 
 func (r *reader) code() Code {
 	c := Code(r.byte())
-	r.demand(c.valid())
+	r.require(c.valid())
 	return c
 }
 
@@ -71,7 +71,7 @@ func (r *reader) code() Code {
 // most limit, and that many items must fit the remaining bytes.
 func (r *reader) count(limit, size int) int {
 	n := r.uint32()
-	r.demand(uint64(n) <= uint64(limit) && uint64(n)*uint64(size) <= uint64(len(r.rest)))
+	r.require(uint64(n) <= uint64(limit) && uint64(n)*uint64(size) <= uint64(len(r.rest)))
 	if r.bad {
 		return 0
 	}
@@ -81,7 +81,7 @@ func (r *reader) count(limit, size int) int {
 // raw reads a string and returns its bytes, which alias the message.
 func (r *reader) raw() []byte {
 	n := int(r.uint16())
-	r.demand(n <= MaxStringBytes)
+	r.require(n <= MaxStringBytes)
 	return r.take(n)
 }
 

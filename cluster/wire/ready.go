@@ -13,7 +13,7 @@ func (*Empty) Append(dst []byte) []byte { return append(dst, format) }
 
 // Decode reads one message.
 func (*Empty) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	return r.end()
 }
 
@@ -43,7 +43,7 @@ func (m *ReadyReply) Append(dst []byte) []byte {
 
 // Decode reads one message.
 func (m *ReadyReply) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	m.Refusal, m.Unheard = r.string(), nil
 	for range r.count(maxUnheard, 2) {
 		m.Unheard = append(m.Unheard, r.string())

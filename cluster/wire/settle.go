@@ -24,7 +24,7 @@ func (m *SettleRequest) Append(dst []byte) []byte {
 
 // Decode reads one message.
 func (m *SettleRequest) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	m.Group, m.Generation, m.Index = r.uint32(), r.uint32(), r.uint64()
 	return r.end()
 }
@@ -53,7 +53,7 @@ func (m *SettleReply) Append(dst []byte) []byte {
 
 // Decode reads one message.
 func (m *SettleReply) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	*m = SettleReply{Code: r.code()}
 	if m.Code != OK {
 		m.Hint = r.string()
@@ -83,7 +83,7 @@ func (m *AwaitRequest) Append(dst []byte) []byte {
 
 // Decode reads one message.
 func (m *AwaitRequest) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	m.Group, m.Generation, m.Index, m.Replica = r.uint32(), r.uint32(), r.uint64(), r.string()
 	return r.end()
 }
@@ -101,7 +101,7 @@ func (m *AwaitReply) Append(dst []byte) []byte { return append(dst, format, byte
 
 // Decode reads one message.
 func (m *AwaitReply) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	m.Code = r.code()
 	return r.end()
 }

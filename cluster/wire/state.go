@@ -13,7 +13,7 @@ func (m *StateRequest) Append(dst []byte) []byte { return append(dst, format) }
 
 // Decode reads one message.
 func (m *StateRequest) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	return r.end()
 }
 
@@ -49,7 +49,7 @@ func (m *StateReply) Append(dst []byte) []byte {
 
 // Decode reads one message.
 func (m *StateReply) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	m.Level, m.Room, m.Version = r.uint32(), r.uint64(), r.string()
 	for m.Warnings = nil; len(r.rest) > 0 && len(m.Warnings) < maxWarnings; {
 		m.Warnings = append(m.Warnings, Warning{r.string(), r.string(), r.string()})

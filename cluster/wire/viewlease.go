@@ -27,7 +27,7 @@ func (m *ViewLeaseRequest) Append(dst []byte) []byte {
 
 // Decode reads one message.
 func (m *ViewLeaseRequest) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	m.Term, m.Replica = r.uint64(), r.raw()
 	return r.end()
 }
@@ -61,7 +61,7 @@ func (m *ViewLeaseReply) Append(dst []byte) []byte {
 
 // Decode reads one message.
 func (m *ViewLeaseReply) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	*m = ViewLeaseReply{Code: r.code()}
 	if m.Code == OK {
 		m.Length, m.Epoch = time.Duration(r.uint32())*time.Millisecond, r.uint64()
@@ -92,7 +92,7 @@ func (m *ViewAwaitRequest) Append(dst []byte) []byte {
 
 // Decode reads one message.
 func (m *ViewAwaitRequest) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	m.Epoch, m.Life = r.uint64(), r.string()
 	return r.end()
 }
@@ -112,7 +112,7 @@ func (m *ViewSettleRequest) Append(dst []byte) []byte {
 
 // Decode reads one message.
 func (m *ViewSettleRequest) Decode(b []byte) error {
-	r := open(b)
+	r := newReader(b)
 	m.Epoch = r.uint64()
 	return r.end()
 }

@@ -9,7 +9,7 @@ import (
 
 // sendQueue holds the outgoing packets for one member. A goroutine sends them over one connection, and
 // ends when the queue has been idle for idleTimeout.
-type lane struct {
+type sendQueue struct {
 	to    Member
 	queue chan []byte
 }
@@ -21,10 +21,10 @@ func (t *transport) push(m Member, b []byte) bool {
 	if t.closed {
 		return false
 	}
-	l := t.lanes[m]
+	l := t.sendQueues[m]
 	if l == nil {
-		l = &lane{to: m, queue: make(chan []byte, laneQueue)}
-		t.lanes[m] = l
+		l = &sendQueue{to: m, queue: make(chan []byte, sendQueueLen)}
+		t.sendQueues[m] = l
 		t.running.Go(func() { t.run(l) }) // ends with t.ctx, or when the queue is idle
 	}
 	select {
@@ -36,15 +36,15 @@ func (t *transport) push(m Member, b []byte) bool {
 }
 
 // run sends the queued packets, dialling as needed, until the queue is idle or the transport is closed.
-func (t *transport) run(l *lane) {
+func (t *transport) run(l *sendQueue) {
 	var conn net.Conn
-	hang := func() {
+	hangUp := func() {
 		if conn != nil {
 			conn.Close()
 			conn = nil
 		}
 	}
-	defer hang()
+	defer hangUp()
 	for {
 		b, ok := t.pull(l)
 		if !ok {
@@ -55,10 +55,10 @@ func (t *transport) run(l *lane) {
 				continue
 			}
 		}
-		ctx, cancel := context.WithTimeout(t.ctx, writeTime)
+		ctx, cancel := context.WithTimeout(t.ctx, writeTimeout)
 		if writeInTime(ctx, conn, appendPacket(nil, b)) != nil {
 			t.dropped.Add(1)
-			hang()
+			hangUp()
 		}
 		cancel()
 	}
@@ -66,8 +66,8 @@ func (t *transport) run(l *lane) {
 
 // pull waits for the next packet. It returns false if the transport is closed, or if the queue was idle
 // for idleTimeout; it then removes the queue.
-func (t *transport) pull(l *lane) ([]byte, bool) {
-	idle := time.NewTimer(idleTime)
+func (t *transport) pull(l *sendQueue) ([]byte, bool) {
+	idle := time.NewTimer(idleTimeout)
 	defer idle.Stop()
 	for {
 		select {
@@ -79,7 +79,7 @@ func (t *transport) pull(l *lane) ([]byte, bool) {
 			t.mu.Lock()
 			unused := len(l.queue) == 0 // push holds mu, too
 			if unused {
-				delete(t.lanes, l.to)
+				delete(t.sendQueues, l.to)
 			}
 			t.mu.Unlock()
 			if unused {
@@ -91,8 +91,8 @@ func (t *transport) pull(l *lane) ([]byte, bool) {
 
 // open dials the queue's member. On failure it returns nil and drops all queued packets, because they
 // would be stale on arrival.
-func (t *transport) open(l *lane) net.Conn {
-	ctx, cancel := context.WithTimeout(t.ctx, streamTime)
+func (t *transport) open(l *sendQueue) net.Conn {
+	ctx, cancel := context.WithTimeout(t.ctx, streamTimeout)
 	defer cancel()
 	if t.cfg.registered(l.to) {
 		if conn, err := t.connect(ctx, l.to, packets); err == nil {
