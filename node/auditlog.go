@@ -31,8 +31,8 @@ func (n *Node) openAudit() (err error) {
 	return err
 }
 
-// openAuditFile opens the file of the audit log, if one is named. It comes
-// after the folder: a second process on it must not touch the first one's file.
+// openAuditFile opens the audit log file, if one is configured. Call it after the folder is locked,
+// so that a second process on the same folder cannot touch the first one's file.
 func (n *Node) openAuditFile() (err error) {
 	if n.cfg.AuditFile == "" {
 		return nil
@@ -50,10 +50,10 @@ func (n *Node) openAuditFile() (err error) {
 	return nil
 }
 
-// ownWait bounds an audit entry about what this node does by itself.
+// ownAuditTimeout bounds the write of an audit entry in recordOwn.
 const ownWait = 2 * time.Second
 
-// recordOwn writes such an entry.
+// recordOwn writes an audit entry for an action that the node took on its own initiative.
 func (n *Node) recordOwn(action, target, outcome string) error {
 	ctx, cancel := context.WithTimeout(n.ctx, ownWait)
 	defer cancel()
@@ -62,7 +62,7 @@ func (n *Node) recordOwn(action, target, outcome string) error {
 	return n.audit.Write(ctx, &audit.Entry{Request: hex.AppendEncode(nil, id[:]), Principal: n.cfg.Name, Action: action, Target: target, Outcome: outcome})
 }
 
-// recordRefounding writes into the audit log that a shard lost all it had.
+// recordRefounding writes an audit entry for a shard that lost all its data and started over.
 func (n *Node) recordRefounding(shard cloakroom.ShardID, generation uint32) {
 	if err := n.recordOwn("shard-refound", fmt.Sprintf("shard %d, generation %d", shard, generation), "ok"); err != nil {
 		n.cfg.Logger.Error("a shard began anew, and the audit log cannot be written", "shard", shard, "error", err)
@@ -70,14 +70,14 @@ func (n *Node) recordRefounding(shard cloakroom.ShardID, generation uint32) {
 }
 
 const (
-	// headsEvery is how often the directory is told where the audit log stands:
-	// what was done to entries older than that can be proven.
+	// headInterval is how often the node reports the head of its audit log to the directory.
+	// Tampering with entries older than that can be proven.
 	headsEvery = 10 * time.Second
-	// headsWait bounds one try, and what the end of a node waits for.
+	// headTimeout bounds one report, and the wait for unwritten entries at shutdown.
 	headsWait = 2 * time.Second
 )
 
-// keepHeads tells the directory where the audit log stands, until ctx ends.
+// reportAuditHeads periodically reports the head of the audit log to the directory, until ctx ends.
 func (n *Node) keepHeads(ctx context.Context) {
 	var kept audit.Head
 	failed := 0
@@ -86,14 +86,14 @@ func (n *Node) keepHeads(ctx context.Context) {
 		kept, err = n.keepHead(ctx, kept)
 		if err == nil {
 			failed = 0
-		} else if failed++; failed == 2 { // a change of leader costs one try, and a full disk may last
+		} else if failed++; failed == 2 { // one failure may be a leader change; a full disk would warn every time
 			n.cfg.Logger.Warn("cannot report the newest audit entry to the cluster: 'audit verify' cannot prove recent entries yet", "error", err)
 		}
 	})
 }
 
-// keepHead tells the directory the head of the audit log unless it has it. What
-// fails is tried again with the next head, which says more.
+// reportAuditHead reports the head of the audit log unless it equals kept, and returns the head that
+// the directory now has. A failed report is not repeated, because the next head supersedes it.
 func (n *Node) keepHead(ctx context.Context, kept audit.Head) (audit.Head, error) {
 	head, _ := n.audit.Head()
 	if head == kept || head.Seq == 0 {
@@ -103,15 +103,15 @@ func (n *Node) keepHead(ctx context.Context, kept audit.Head) (audit.Head, error
 	defer cancel()
 	if err := n.cluster.KeepAuditHead(ctx, head.Seq, head.Hash); err != nil {
 		if ctx.Err() != nil {
-			err = nil // there was no time, which says nothing
+			err = nil // a timeout is not worth a warning
 		}
 		return kept, err
 	}
 	return head, nil
 }
 
-// keepLastHead tells the directory where the audit log ends, once no request is
-// under way any more and all entries are on disk.
+// reportLastAuditHead reports the final head of the audit log once all entries are on disk.
+// Call it after the last request has finished.
 func (n *Node) keepLastHead() {
 	if n.cfg.AuditFile == "" || n.audit == nil || n.Stage() != Ready {
 		return

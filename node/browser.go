@@ -11,12 +11,12 @@ import (
 
 // Browser configures the browser listener.
 type Browser struct {
-	TLS  *tls.Config  // nil: the same as the API has, if any
+	TLS  *tls.Config  // nil: the API server's configuration, if any
 	Demo http.Handler // serves /demo and below; nil: there is none
 }
 
-// ServeBrowsers is like [Node.Serve] for the listener that takes browser grants. It has its own
-// limits on connections and requests, so a flood there leaves the API its places.
+// ServeBrowsers is like [Node.Serve] for the listener that accepts browser grants. That listener has
+// its own limits on connections and requests, so a flood there does not use up those of the API server.
 func (n *Node) ServeBrowsers(listener net.Listener, b Browser) error {
 	if b.TLS == nil {
 		b.TLS = n.apiTLS()

@@ -9,17 +9,18 @@ import (
 	"cloakroom"
 )
 
-// catchUp remembers that a node has caught up since its start. The answer never turns
-// back: a replica that moves later must not take the node out of a load balancer.
+// catchUp records that the node has caught up since it started. It is never reset, so that a
+// replica that moves later does not take the node out of a load balancer.
 type catchUp struct {
 	done   atomic.Bool
-	asking sync.Mutex // anybody may probe, so only one probe at a time calls other nodes
+	asking sync.Mutex // probes are unauthenticated, so only one at a time may call other nodes
 }
 
-// catchUpTime bounds the calls of one probe.
+// catchUpTimeout bounds the calls of one probe.
 const catchUpTime = 3 * time.Second
 
-// caughtUp returns nil once the replicas of this ready node have been up-to-date voters.
+// caughtUp returns nil if the replicas of this ready node are up-to-date voters, or have been at
+// an earlier call.
 func (n *Node) caughtUp(ctx context.Context) error {
 	if n.catchUp.done.Load() {
 		return nil

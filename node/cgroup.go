@@ -11,9 +11,9 @@ import (
 
 const noLimit = math.MaxUint64
 
-// cgroupLimits returns the memory limit of this process's own control group, and the lowest of those
-// above it, which other processes share. memory.high counts as a limit, because the kernel stalls a
-// process above it. automemlimit tells neither the two apart nor reads memory.high.
+// cgroupLimits returns the memory limit of this process's own control group, and the lowest limit of
+// its ancestors, which other processes share. memory.high counts as a limit, because the kernel stalls a
+// process above it. The automemlimit library neither separates the two limits nor reads memory.high.
 func cgroupLimits(root fs.FS) (own, shared uint64) {
 	own, shared = noLimit, noLimit
 	mount, group := findCgroup(root)
@@ -28,7 +28,7 @@ func cgroupLimits(root fs.FS) (own, shared uint64) {
 	return own, shared
 }
 
-// readLimit returns the lowest limit that is set in the folder of a control group, of either version.
+// readLimit returns the lowest memory limit in the folder of a control group (cgroup v1 or v2).
 func readLimit(root fs.FS, dir string) uint64 {
 	lowest := uint64(noLimit)
 	for _, name := range []string{"memory.max", "memory.high", "memory.limit_in_bytes"} {
@@ -48,7 +48,7 @@ func findCgroup(root fs.FS) (mount, group string) {
 		case len(f) < 3:
 		case listsMemory(f[1]):
 			kind, group = "cgroup", f[2]
-		case f[0] == "0" && kind == "": // version 2 has the controller only if version 1 has not
+		case f[0] == "0" && kind == "": // v2 has the memory controller only if v1 does not
 			kind, group = "cgroup2", f[2]
 		}
 	}

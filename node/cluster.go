@@ -14,8 +14,8 @@ import (
 	"cloakroom/snapshot"
 )
 
-// openCluster opens the cluster port. Shards need keys, keys take numbers from
-// the directory, and the directory's log on disk is sealed with keys.
+// openCluster opens the cluster port and starts the background jobs that need it. It may run before
+// the node has its keys, so the callbacks that encrypt look the keys up when they are called.
 func (n *Node) openCluster(context.Context) (err error) {
 	arena := n.memory.Arena()
 	if n.feed, err = subjects.NewFeed(n.cfg.Shards, func() *cluster.Cluster { return n.cluster }, n.cfg.Uptime); err != nil {
@@ -41,7 +41,7 @@ func (n *Node) openCluster(context.Context) (err error) {
 		LogBudget: n.cfg.LogBudget, RecordMemory: n.recordMemory, Installs: n.cfg.Installs,
 	}
 	cfg.Settings = directory.Settings{Replication: 1, RecoveryMode: "none", LeaseMillis: leaseMillis, SinglePerson: !n.cfg.Approvals}
-	if n.folder == nil { // its nodes share a process, so none is older
+	if n.folder == nil { // all nodes share one process, so none runs an older release
 		cfg.Settings.Level, cfg.Settings.Strict = directory.Level, true
 	}
 	if n.cfg.Network != nil {
@@ -75,7 +75,7 @@ func (n *Node) openCluster(context.Context) (err error) {
 	return nil
 }
 
-// disk is where a node with a folder keeps its logs.
+// disk returns the storage configuration of a node with a folder.
 func (n *Node) disk() *cluster.Disk {
 	return &cluster.Disk{
 		FS: n.folder.FS(), Dir: n.folder.DirectoryDir(), Shards: n.folder.ShardsDir(), Boot: n.folder.Node().Boot,
@@ -84,14 +84,14 @@ func (n *Node) disk() *cluster.Disk {
 	}
 }
 
-// noteOpened notes in node.json that the log of the directory was opened.
+// saveDirectoryBoot records in node.json the boot number with which the directory's log was opened.
 func (n *Node) noteOpened(boot uint64) error {
 	return n.folder.Update(func(node *folder.Node) { node.DirectoryBoot = boot })
 }
 
-// disown numbers this start above one that the cluster knows of: the folder was found
-// to be an old copy. What is in it from before is then known to be old, also after a
-// crash.
+// raiseBoot raises the boot number above the one that the cluster has registered. It is called when the
+// folder turns out to be an old copy. The folder's earlier contents are then recognizable as old, even
+// after a crash.
 func (n *Node) disown(registered uint64) (boot uint64, err error) {
 	err = n.folder.Update(func(node *folder.Node) {
 		boot = max(node.Boot, registered) + 1
@@ -100,26 +100,25 @@ func (n *Node) disown(registered uint64) (boot uint64, err error) {
 	return boot, err
 }
 
-// recordMemory returns the free and all bytes of record memory, as far as deposits
-// may use it.
+// recordMemory returns the free and total bytes of the record memory that deposits may use.
 func (n *Node) recordMemory() (free, limit int64) {
 	free, limit = n.memory.Arena().Free()
 	return max(free-n.cfg.spareMemory, 0), limit - n.cfg.spareMemory
 }
 
-// wallClock is the clock of package cluster.
+// wallClock adapts Config.Now to the clock interface of package cluster.
 type wallClock struct{ now func() time.Time }
 
 func (c wallClock) Now() time.Time { return c.now() }
 
-// After sends what the clock shows then.
+// After returns a channel that receives the clock's time once d has passed.
 func (c wallClock) After(d time.Duration) <-chan time.Time {
 	at := make(chan time.Time, 1)
 	time.AfterFunc(d, func() { at <- c.now() })
 	return at
 }
 
-// serveSearch answers the search of another node, once this one has its request path.
+// serveSearch answers a search request from another node. It fails until this node is ready.
 func (n *Node) serveSearch(ctx context.Context, request []byte) ([]byte, error) {
 	if n.stage.Get() != Ready {
 		return nil, cloakroom.ErrStarting

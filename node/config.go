@@ -20,74 +20,70 @@ import (
 	"cloakroom/securemem"
 )
 
-// Config is what a node is made of. The zero value of every field but Schema
-// and Principals has a default.
+// Config configures a node. Every field except Schema and Principals has a default.
 type Config struct {
-	// Name is this node's in the directory; default "n1".
+	// Name is the node's name in the directory; default "n1".
 	Name string
-	// Network is where this node meets the others of its cluster. nil: it is
-	// alone for good.
+	// Network configures the cluster port. If it is nil, the node never has peers.
 	Network *Network
-	// Moved gives the new addresses (host:port) of nodes that have left their
-	// registered ones, by name.
+	// Moved maps the names of nodes that have left their registered addresses to their new
+	// addresses (host:port).
 	Moved map[string]string
-	// Linger is what the node gives [Node.Leave] before it is removed from its cluster.
+	// Linger is the timeout that the node passes to [Node.Leave] before it is removed from its cluster.
 	Linger time.Duration
-	// Folder is where the node keeps its directory log, its keyring and who it
-	// is. Empty: nothing is on disk, and the node founds a cluster or joins that
-	// of the nodes Beside it, with Schema, Principals and Domains; with a folder
-	// those stand in the directory.
+	// Folder holds the node's logs, keyring file and identity. If it is empty, nothing is on disk, and
+	// the node either founds a cluster from Schema, Principals and Domains or joins the nodes in Beside.
+	// A node with a folder reads schema, principals and domains from the directory instead.
 	Folder string
-	FS     disk.FS // of the folder; default: the machine's
-	// JoinToken has a node without a cluster taken into one.
+	FS     disk.FS // holds Folder; default: the operating system's
+	// JoinToken lets a node that is in no cluster join one.
 	JoinToken []byte
 	// ShareFiles hold one share each, in clear. They count toward every unseal of this
 	// node. With enough of them, it unseals itself when no other node gives it the keys.
 	ShareFiles []string
-	// SecretFiles are further files that status names if other users can read them.
+	// SecretFiles lists further files that the status warns about if other users can read them.
 	SecretFiles []string
-	// CertificateLife is how long a certificate signed here is good for; default
-	// 90 days. It is replaced when two thirds of it are over.
+	// CertificateLife is the lifetime of the certificates that this node signs; default 90 days.
+	// A certificate is renewed after two thirds of its lifetime.
 	CertificateLife time.Duration
-	// RecoveryMode is held to that of the cluster; "" says nothing.
+	// RecoveryMode, if not empty, is checked against the cluster's recovery mode.
 	RecoveryMode string
 
-	// Beside lists live nodes of this process whose cluster this one joins. It
-	// takes the keys over from the first that still has them. Empty: this node
-	// founds a cluster.
+	// Beside lists running nodes of this process whose cluster this node joins. It copies the keys
+	// from the first one that still has them. If Beside is empty, a node without a folder founds a cluster.
 	Beside []*Node
 
 	Memory securemem.Config
 	Audit  audit.Config
-	// AuditFile is where the audit log is written, unless Audit.File says.
+	// AuditFile is the path of the audit log. If it is set, the node sets Audit.File.
 	AuditFile string
 	// AuditMaxSize is the size in bytes at which AuditFile is rotated; 0: never.
 	AuditMaxSize int64
 	AuditKeep    int // rotated files that are kept; 0: all
 	Limits       api.Limits
-	TLS          *tls.Config // of the data listener; nil: no TLS
-	OwnTLS       bool        // the data listener presents the node's certificate of the cluster
+	TLS          *tls.Config // for the API server; nil: no TLS
+	OwnTLS       bool        // the API server presents the node's cluster certificate
 	APINames     []string    // further hosts in that certificate
-	// Shards and Replication are fixed when a cluster is founded. With a folder,
-	// 0 says nothing; another value than the cluster's is refused.
+	// Shards and Replication are fixed when a cluster is founded. With a folder, 0 means unspecified,
+	// and any other value is checked against the cluster's.
 	Shards      int   // data shards, 1 to 64, default 16
-	Replication int   // voters of a group, 1 or 3
-	spareMemory int64 // of Memory.Limit, that deposits leave free; see FitMemory
+	Replication int   // voters per group, 1 or 3
+	spareMemory int64 // the part of Memory.Limit that deposits leave free; see FitMemory
 	LogBudget   int   // bytes of log for each group, in memory or on disk, default 64 MiB
 	Installs    int   // replicas that one node takes over at the same time, default 2
-	// DeadAfter and HandoverWindow are the cluster's; 0 says nothing, another
-	// value than its own is refused.
+	// DeadAfter and HandoverWindow are cluster settings. 0 means unspecified, and any other value is
+	// checked against the cluster's.
 	DeadAfter, HandoverWindow time.Duration
 
 	Schema     []directory.Field
 	Principals []Principal
-	Domains    []string // beside "default", numbered from 1 in this order
-	// Approvals has rights that lead to values approved by a second principal, as
-	// in a cluster that several people founded. Without a folder only.
+	Domains    []string // in addition to "default", numbered from 1 in this order
+	// Approvals requires a second principal to approve rights that give access to values, as in a
+	// cluster founded by several people. It applies only without a folder.
 	Approvals bool
 
-	// KeepDumpable leaves out the hardening of the process as a whole
-	// (RLIMIT_CORE, PR_SET_DUMPABLE): for tests, where the process is shared.
+	// KeepDumpable skips the process-wide hardening (RLIMIT_CORE, PR_SET_DUMPABLE). It is for tests,
+	// which share their process.
 	KeepDumpable bool
 	// Fixed is for the bench only: see api.Config.
 	Fixed func(method, path string) []byte
@@ -98,14 +94,14 @@ type Config struct {
 	Random io.Reader            // default crypto/rand
 }
 
-// Principal is somebody who may call, with the token as it was given out.
+// Principal is a caller with its bearer token in clear.
 type Principal struct {
 	Name  string
 	Token []byte
 	Grant directory.Grant
 }
 
-// SetBudgets gives the principal budgets such as 100/1m.
+// SetBudgets parses budgets such as 100/1m and puts them into the principal's grant.
 func (p *Principal) SetBudgets(texts []string) (err error) {
 	p.Grant.Budgets, err = directory.ParseBudgets(texts)
 	return err
@@ -117,7 +113,7 @@ func (p Principal) String() string { return "principal " + p.Name }
 // GoString hides the token.
 func (p Principal) GoString() string { return p.String() }
 
-// fill returns cfg with its defaults, or all its faults.
+// fill returns cfg with defaults filled in, and an error that lists every invalid field.
 func (cfg Config) fill() (Config, error) {
 	if cfg.Name == "" {
 		cfg.Name = "n1"
@@ -181,37 +177,37 @@ func (cfg Config) fill() (Config, error) {
 	return cfg, errors.Join(faults...)
 }
 
-// A new cluster gets these unless its founder says otherwise.
+// Defaults for a new cluster.
 const (
 	defaultShards = 16
-	replication   = 3 // nodes that hold a shard, if there are as many
+	replication   = 3 // replicas per shard, if there are that many nodes
 	leaseMillis   = 3000
 )
 
-// LimitMemory sets what a command line says about memory: the lock mode by its
-// name, and the size of the record arena in bytes, 0 for the default.
+// LimitMemory sets the memory lock mode by name, and the size of the record arena in bytes.
+// A limit of 0 selects the default.
 func (cfg *Config) LimitMemory(lock string, limit int64) (err error) {
 	cfg.Memory.Limit = limit
 	cfg.Memory.Lock, err = securemem.ParseLockMode(lock)
 	return err
 }
 
-// RecordIn sets the file of the audit log and what becomes of a request that
-// cannot be recorded, by its name in a configuration file.
+// RecordIn sets the path of the audit log. onFailure names, as in the configuration file, the policy
+// for a request whose audit entry cannot be written.
 func (cfg *Config) RecordIn(path, onFailure string) (err error) {
 	cfg.AuditFile = path
 	cfg.Audit.OnFailure, err = audit.ParseOnFailure(onFailure)
 	return err
 }
 
-// LimitCallers sets how many connections, requests and streams, of all callers
-// and of one, the front door serves at the same time. 0 is the default.
+// LimitCallers limits the API server's concurrent connections, requests and streams. each limits the
+// streams of one caller. 0 selects the default.
 func (cfg *Config) LimitCallers(connections, requests, streams, each int) {
 	cfg.Limits.Connections, cfg.Limits.Requests = connections, requests
 	cfg.Limits.Streams, cfg.Limits.StreamsEach = streams, each
 }
 
-// settings returns what the configuration says about the whole cluster.
+// settings returns the cluster-wide settings in cfg.
 func (cfg *Config) settings() entry.Settings {
 	return entry.Settings{Shards: cfg.Shards, Replication: cfg.Replication, RecoveryMode: cfg.RecoveryMode,
 		DeadAfter: cfg.DeadAfter, Handover: cfg.HandoverWindow}

@@ -7,13 +7,12 @@ import (
 	"cloakroom/node/audit"
 )
 
-// devLogBudget keeps a throw-away node small: the log serves only followers,
-// and a single node has none.
+// devLogBudget keeps a development node small. The log serves only followers, and a single node
+// has none.
 const devLogBudget = 2 << 20
 
-// DevConfig is the configuration of `cloakroom dev`: a throw-away node with
-// nothing on disk, a schema to play with, and one principal with that token
-// who may do everything, which no real principal may.
+// DevConfig returns the configuration of `cloakroom dev`: nothing on disk, a sample schema, and one
+// principal with the given bearer token. That principal has every right, which a real cluster forbids.
 func DevConfig(token []byte) Config {
 	return Config{
 		LogBudget: devLogBudget,
@@ -26,7 +25,7 @@ func DevConfig(token []byte) Config {
 	}
 }
 
-// firstSchema is that of a cluster that is founded without one.
+// defaultSchema returns the schema of a cluster that is founded without one.
 func firstSchema() []directory.Field {
 	const year = 365 * 24 * time.Hour
 	field := func(name string, typ directory.FieldType, purposes ...string) directory.Field {

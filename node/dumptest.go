@@ -14,17 +14,15 @@ import (
 	"cloakroom/node/api"
 )
 
-// hooks is what the dump test adds to a node: a way to learn its keys, and
-// ways to break the promise, so that the test can be seen to fail.
+// hooks holds the keys that the dump test leaks on purpose, to prove that the test detects a leak.
 type hooks struct {
 	careless bool
 	keys     [][]byte
 	blocks   []cipher.Block
 }
 
-// TellKeys writes the node's raw keys of this moment, a line each, `<hex, every
-// bit inverted> <node>: <name>`. It exists in builds with the tag dumptest
-// only.
+// TellKeys writes the node's current raw keys to out, one per line, as
+// `<hex with every bit inverted> <node>: <name>`. It exists only in builds with the tag dumptest.
 func (n *Node) TellKeys(out io.Writer) error {
 	for _, key := range n.keys.RawKeysForTest() {
 		if _, err := fmt.Fprintf(out, "%x %s: %s\n", key.Inverted, n.cfg.Name, key.Name); err != nil {
@@ -34,8 +32,8 @@ func (n *Node) TellKeys(out io.Writer) error {
 	return nil
 }
 
-// LeakForTest breaks the promise on purpose: values pass through the Go heap,
-// and copies of keys stay there. Call it before Serve.
+// LeakForTest makes the node leak on purpose: values pass through the Go heap, and copies of the keys
+// stay there. Call it before Serve.
 func (n *Node) LeakForTest() error {
 	n.careless = true
 	return n.leakKeys()
@@ -59,7 +57,7 @@ func (n *Node) leakKeys() error {
 	return nil
 }
 
-// service is what the front door asks.
+// service returns the service behind the API server.
 func (n *Node) service() api.Service {
 	if n.careless {
 		return &careless{Service: &n.front}
@@ -67,8 +65,8 @@ func (n *Node) service() api.Service {
 	return &n.front
 }
 
-// careless does what a program does that takes no care: it makes a string of
-// a value. The strings live as long as the node.
+// leaky wraps a service and copies values into strings on the heap, as an ordinary program would.
+// The strings live as long as the node.
 type careless struct {
 	api.Service
 	mu      sync.Mutex

@@ -9,12 +9,12 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// drainWait is how long requests under way have to end: longer than the front
-// door lets one take, so that no memory is unmapped under a handler.
+// shutdownTimeout is how long requests in flight have to finish. It is longer than the API server's
+// request timeout, so that no memory is unmapped while a handler uses it.
 const drainWait = 25 * time.Second
 
-// Shut closes the front door and lets the requests under way end. The node
-// goes on as a member of its cluster until Close. A second call does nothing.
+// Shut closes the API and browser servers and waits for requests in flight. The node stays a member
+// of its cluster until Close. A second call does nothing.
 func (n *Node) Shut() error {
 	n.ready.Store(false)
 	servers := n.servers()
@@ -32,8 +32,8 @@ func (n *Node) Shut() error {
 	return errors.Join(faults...)
 }
 
-// AwaitOthers returns when every group can go on without this node. If waiting does
-// not help, it returns the reasons.
+// AwaitOthers waits until every group can go on without this node. If waiting does not help, it
+// returns the reasons.
 func (n *Node) AwaitOthers(ctx context.Context) (reasons []string) {
 	if !n.ready.Load() || n.cfg.Network == nil {
 		return nil
@@ -41,13 +41,12 @@ func (n *Node) AwaitOthers(ctx context.Context) (reasons []string) {
 	return n.desk.AwaitOthers(ctx)
 }
 
-// Leave prepares an end that nobody notices: the node says that it is not ready
-// any more, gives away what it leads, and has callers go elsewhere with their
-// next request. It returns when they have, after linger at the latest. Close
-// comes next; until then the node answers all that comes.
+// Leave prepares a shutdown that callers do not notice. The node reports that it is not ready, transfers
+// its leaderships, and tells callers to send their next request elsewhere. Leave returns when the API
+// server has no connections left, or after linger. The node keeps answering until Close.
 func (n *Node) Leave(linger time.Duration) {
 	if !n.ready.Swap(false) {
-		return // nobody was told that it is
+		return // the node was not reporting ready
 	}
 	n.cluster.Leave()
 	for _, server := range n.servers() {
@@ -59,7 +58,7 @@ func (n *Node) Leave(linger time.Duration) {
 	wait.Until(context.Background(), linger, func() bool { return n.server.Stats().Connections == 0 })
 }
 
-// Close lets requests under way end, stops every room and wipes all memory.
+// Close waits for requests in flight, stops every component and wipes all memory.
 func (n *Node) Close() error {
 	faults := []error{n.Shut(), n.closeSide(sideWait)}
 	n.releaseBudgets()
@@ -72,7 +71,7 @@ func (n *Node) Close() error {
 	return errors.Join(append(faults, n.wipe())...)
 }
 
-// releaseWait bounds how long a node that stops tries to return its part of the budgets.
+// releaseTimeout bounds how long a stopping node tries to return its part of the budgets.
 const releaseWait = time.Second
 
 func (n *Node) releaseBudgets() {
@@ -83,9 +82,8 @@ func (n *Node) releaseBudgets() {
 	}
 }
 
-// Kill ends the node like a crash: no request under way is answered, no other
-// node is told, nothing that is queued is finished. Unlike after a crash all
-// its memory has been wiped when Kill returns.
+// Kill stops the node as a crash would: it answers no request in flight, tells no other node and
+// finishes no queued work. Unlike a crash, it wipes all memory before it returns.
 func (n *Node) Kill() error {
 	n.ready.Store(false)
 	n.cancel()
@@ -104,7 +102,7 @@ func (n *Node) Kill() error {
 	return errors.Join(append(faults, n.wipe())...)
 }
 
-// awaitJobs waits for all that runs in the background. n.ctx has ended.
+// awaitJobs waits for all background goroutines. The caller has canceled n.ctx.
 func (n *Node) awaitJobs() {
 	if n.desk != nil {
 		n.desk.Close()
@@ -112,8 +110,8 @@ func (n *Node) awaitJobs() {
 	n.running.Wait()
 }
 
-// wipe closes the rooms that hold keys and values, once nobody uses them. A
-// handler that does not end keeps its memory: it would fault without.
+// wipe closes the components that hold keys and values, once no handler uses them. If a handler does
+// not finish in time, wipe returns an error and leaves the memory mapped, or the handler would fault.
 func (n *Node) wipe() error {
 	ctx, cancel := context.WithTimeout(context.Background(), drainWait)
 	defer cancel()

@@ -6,7 +6,8 @@ import (
 	"cloakroom/node/folder"
 )
 
-// Exposed names the node's folder and each secret file that other users can read, with the remedy.
+// Exposed returns a warning, with its remedy, for the node's folder and for each secret file that
+// other users can read.
 func (cfg *Config) Exposed() (list []string) {
 	for _, e := range cfg.exposures() {
 		list = append(list, e.Text+": "+e.Action)

@@ -11,13 +11,12 @@ import (
 	"cloakroom/securemem/keyring"
 )
 
-// foundKeys makes the keys of the cluster that this node founds, and writes its
-// keyring file: from then on custodians can bring them back.
+// foundKeys generates the keys of the cluster that this node founds and writes the keyring file, from
+// which custodians can restore them.
 //
-// founding.json is removed when all is founded, and nothing is acknowledged to
-// anybody before that. So a start that finds one begins anew, with other keys.
-// What a start before it began is set aside and not removed: should somebody
-// have put an old founding.json back, it is all there is of a cluster.
+// founding.json is removed only when founding is complete, and the node acknowledges nothing before that.
+// So a start that finds the file begins again with new keys. It sets the files of the earlier attempt aside
+// instead of deleting them: if somebody has restored an old founding.json, they are a cluster's only data.
 func (n *Node) foundKeys(context.Context) error {
 	data, err := n.folder.Founding()
 	if err != nil {
@@ -49,7 +48,7 @@ func (n *Node) foundKeys(context.Context) error {
 	return n.useKeys(keys, false)
 }
 
-// found writes what node init decided into the directory of the new cluster.
+// found writes the contents of founding.json into the directory of the new cluster.
 func (n *Node) found(ctx context.Context) error {
 	for _, cmd := range n.founds.commands(n.keys.Hash(), n.subjects.CredentialOf) {
 		if err := n.cluster.Order(ctx, &cmd); err != nil {
@@ -59,8 +58,8 @@ func (n *Node) found(ctx context.Context) error {
 	return n.subjects.Warm()
 }
 
-// endFounding removes founding.json. It runs when every shard has its log: a later
-// start would take a shard without one for lost.
+// endFounding removes founding.json. It must run after every shard has created its log, because a
+// later start treats a shard without a log as lost.
 func (n *Node) endFounding(context.Context) error {
 	if n.founds == nil {
 		return nil
@@ -68,8 +67,8 @@ func (n *Node) endFounding(context.Context) error {
 	return n.folder.DropFounding()
 }
 
-// fillDirectory declares the schema and the principals of the configuration in
-// a new cluster; one that is joined has its own.
+// fillDirectory writes the configured schema and principals into the directory of a new cluster.
+// A node that joins a cluster only checks its keys against the directory.
 func (n *Node) fillDirectory(ctx context.Context) error {
 	if len(n.cfg.Beside) > 0 {
 		if err := n.door.CheckKeys(n.cluster.Directory()); err != nil {
@@ -82,7 +81,7 @@ func (n *Node) fillDirectory(ctx context.Context) error {
 		directory.Command{SetSchema: &directory.SetSchema{Fields: n.cfg.Schema}})
 }
 
-// declare gives the directory those commands, and then domains and principals.
+// declare commits the commands to the directory, followed by the domains and principals.
 func (n *Node) declare(ctx context.Context, domains []string, principals []Principal, commands ...directory.Command) error {
 	for _, name := range domains {
 		commands = append(commands, directory.Command{PutDomain: &directory.PutDomain{Name: name}})

@@ -12,16 +12,15 @@ import (
 	"cloakroom/securemem/recovery"
 )
 
-// foundationFormat is the number of the form of founding.json: one JSON object
-// with the members of [foundation] and no others.
+// foundingFormat is the format version of founding.json: one JSON object with exactly the fields
+// of [foundingSpec].
 const foundationFormat = 1
 
-// maxFoundation bounds founding.json.
+// maxFoundingBytes bounds founding.json.
 const maxFoundation = 1 << 20
 
-// foundation is what `node init` decided about a cluster and its first start
-// puts into the directory. None of it is secret: the first principals are
-// named by the hash of their tokens, and shares by theirs.
+// foundingSpec is the content of founding.json. `node init` writes it, and the first start copies it
+// into the directory. It holds no secret, only the hashes of bearer tokens and shares.
 type foundation struct {
 	Format     int                `json:"format"`
 	Cluster    directory.ID       `json:"cluster"`
@@ -32,7 +31,7 @@ type foundation struct {
 	Recovery   recovery.Public    `json:"recovery"`
 }
 
-// founder is one of the first principals.
+// initialPrincipal is one of the principals that a cluster is founded with.
 type founder struct {
 	Name      string           `json:"name"`
 	TokenHash directory.Digest `json:"token_hash"` // SHA-256
@@ -66,8 +65,8 @@ func decodeFoundation(data []byte) (*foundation, error) {
 	return f, nil
 }
 
-// commands are what founds the directory behind Init. Credentials are made from
-// the hashes by credential.
+// commands returns the commands that follow the directory's Init command. credential derives a
+// principal's credential from its token hash.
 func (f *foundation) commands(keyringHash [32]byte, credential func(tokenHash [32]byte) directory.Digest) []directory.Command {
 	list := []directory.Command{
 		{SetKeyring: &directory.SetKeyring{Version: 1, Hash: keyringHash}},
@@ -82,7 +81,7 @@ func (f *foundation) commands(keyringHash [32]byte, credential func(tokenHash [3
 	return list
 }
 
-// directoryRecovery is p as the directory has it.
+// directoryRecovery converts p to the directory's type.
 func directoryRecovery(p *recovery.Public) *directory.Recovery {
 	r := &directory.Recovery{Recipient: p.Recipient, Threshold: p.Threshold}
 	for _, hash := range p.Shares {
@@ -96,8 +95,8 @@ func (f *foundation) check() error {
 	return errors.Join(f.Recovery.Check(), f.checkDirectory())
 }
 
-// checkDirectory founds a directory in memory, so that whatever it would refuse
-// at the first start is refused now.
+// checkDirectory applies f to a directory in memory, so that a command that would fail at the first
+// start fails now.
 func (f *foundation) checkDirectory() error {
 	var faults []error
 	if f.Shards < 1 || f.Shards > cloakroom.MaxShards {
@@ -116,16 +115,16 @@ func (f *foundation) checkDirectory() error {
 	if err := try(f.rehearsal()); err != nil {
 		return errors.Join(append(faults, err)...)
 	}
-	// An HMAC of a hash is as different as the hash itself.
+	// The hash stands in for its HMAC: only uniqueness matters here.
 	for _, cmd := range f.commands([32]byte{1}, func(h [32]byte) directory.Digest { return h }) {
-		if cmd.SetRecovery == nil { // checked by itself, and not there yet when init rehearses
+		if cmd.SetRecovery == nil { // check validates it separately, and dryRun has none yet
 			faults = append(faults, try(&cmd))
 		}
 	}
 	return errors.Join(faults...)
 }
 
-// rehearsal is an Init with these settings and some node.
+// trialInit returns an Init command with the settings of f and a placeholder node.
 func (f *foundation) rehearsal() *directory.Command {
 	life := strings.Repeat("1", 32)
 	group := func(number int) directory.GroupInfo {

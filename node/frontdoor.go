@@ -13,8 +13,8 @@ import (
 	"cloakroom/node/subjects"
 )
 
-// Serve opens the front door on listener, which the node owns from then on,
-// and returns immediately. Close ends it.
+// Serve starts the API server on listener and returns immediately. The node takes ownership of the
+// listener. Close stops the server.
 func (n *Node) Serve(listener net.Listener) error {
 	server, err := api.New(api.Config{
 		Service: n.service(), Grants: &n.front, Pool: n.memory.Pool(), Listener: listener, TLS: n.apiTLS(),
@@ -28,10 +28,10 @@ func (n *Node) Serve(listener net.Listener) error {
 	return nil
 }
 
-// listening is a server that runs.
+// runningServer is an api.Server whose Serve method runs in a goroutine.
 type listening struct {
 	*api.Server
-	ended chan error // gets what Serve returned
+	ended chan error // receives the result of Serve
 }
 
 func serve(server *api.Server) *listening {
@@ -40,7 +40,7 @@ func serve(server *api.Server) *listening {
 	return l
 }
 
-// servers returns the API and the browser listener, as far as they are open.
+// servers returns the API server and the browser server, if they were started.
 func (n *Node) servers() []*listening {
 	return slices.DeleteFunc([]*listening{n.server, n.browser.Load()}, func(l *listening) bool { return l == nil })
 }
@@ -66,8 +66,7 @@ func (n *Node) apiChain() [][]byte {
 	return nil
 }
 
-// LimitCallers does for a running node what [Config.LimitCallers] does for one
-// to come.
+// LimitCallers is like [Config.LimitCallers] for a running node.
 func (n *Node) LimitCallers(connections, requests, streams, each int) error {
 	var cfg Config
 	cfg.LimitCallers(connections, requests, streams, each)
@@ -79,9 +78,8 @@ func (n *Node) LimitCallers(connections, requests, streams, each int) error {
 	return nil
 }
 
-// frontDoor is the api.Service of a node. Requests about subjects go straight to the
-// request path. That does not exist before the node has keys, but no caller gets past
-// Authenticate until then.
+// apiService implements api.Service. Requests about subjects go straight to the embedded service.
+// That service is nil until the node has its keys, but Authenticate rejects every caller until then.
 type frontDoor struct {
 	*subjects.Service
 	subjects.Rights

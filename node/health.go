@@ -13,29 +13,28 @@ import (
 	"cloakroom/node/metrics"
 )
 
-// Health is what whoever runs several nodes needs to know of one to end and
-// begin them safely.
+// Health holds the facts that a program needs to stop and start several nodes safely.
 type Health struct {
 	Ready  bool   // the node answers
-	Life   string // new at every start
+	Life   string // identifies the incarnation; new at every start
 	Groups []GroupHealth
 }
 
 // GroupHealth is one Raft group as this node sees it.
 type GroupHealth struct {
 	Name       string  // "directory", "shard 3"
-	Leads      bool    // by this node
+	Leads      bool    // this node is the leader
 	CatchingUp bool    // the replica here has no vote yet
-	Settled    bool    // it has a leader, and a voter on as many nodes as it should
-	Tolerates  int     // further nodes it can lose
-	Quorum     int     // voters it needs
-	Voters     []Voter // all of them, heard lately or not
+	Settled    bool    // the group has a leader and the wanted number of voters
+	Tolerates  int     // further nodes that the group can lose
+	Quorum     int     // voters that make a majority
+	Voters     []Voter // all voters, including silent ones
 }
 
-// Voter is a node that holds a voter, in the life in which it holds it.
+// Voter names a node that holds a voting replica, and the node's incarnation.
 type Voter struct{ Node, Life string }
 
-// Health returns how the node and its groups are.
+// Health returns the health of the node and its groups.
 func (n *Node) Health() Health {
 	all, view := n.cluster.Status(), n.cluster.Directory()
 	want := view.Wanted()
@@ -47,8 +46,8 @@ func (n *Node) Health() Health {
 	return h
 }
 
-// directoryVoters returns how many voters the directory should have now. Of five, it does
-// without those that have died.
+// directoryVoters returns how many voters the directory should have now. A directory of five voters
+// does without those that have died.
 func directoryVoters(view *directory.View, s *cluster.GroupStatus) int {
 	candidates := 0
 	for _, m := range s.Members {
@@ -71,21 +70,21 @@ func groupHealth(name string, s *cluster.GroupStatus, want int) GroupHealth {
 			g.Voters = append(g.Voters, Voter{m.Node, m.Life})
 		}
 	}
-	g.Quorum = (voters+leaving)/2 + 1 // one that leaves counts until it is gone
+	g.Quorum = (voters+leaving)/2 + 1 // a leaving voter counts until it is gone
 	g.Settled = s.Leader != "" && voters == want && leaving == 0
 	return g
 }
 
-// errNoShard is why a node is not ready whose shards all stand still.
+// errNoShard is the reason for not being ready when no shard has a majority.
 var errNoShard = cloakroom.Because(cloakroom.ErrUnavailable, "no shard has a majority")
 
-// able returns why this node answers no requests about subjects, nil if it does.
+// checkReady returns nil if the node can answer requests about subjects, and otherwise the reason.
 func (n *Node) able() error {
 	if !n.ready.Load() {
 		if err := n.Stage().Err(); err != nil {
 			return err
 		}
-		return cloakroom.ErrStarting // it is about to end
+		return cloakroom.ErrStarting // the node is shutting down
 	}
 	if n.audit.Denies() {
 		return cloakroom.ErrAuditUnavailable
@@ -99,7 +98,7 @@ func (n *Node) able() error {
 	return nil
 }
 
-// refusal is the problem type of what able returns, or "".
+// refusal returns the problem type of checkReady's error, or "" if the node is ready.
 func (n *Node) refusal() string {
 	if err := n.able(); err != nil {
 		return problem.Operator.Of(err).Name
@@ -107,7 +106,7 @@ func (n *Node) refusal() string {
 	return ""
 }
 
-// sample reads the counters of all rooms, for the page of metrics.
+// sample collects the counters of all components for the metrics page.
 func (n *Node) sample() *metrics.Sample {
 	s := n.desk.Sample()
 	s.Public = n.publicSample().Public

@@ -4,10 +4,10 @@ package node
 
 import "cloakroom/node/api"
 
-// hooks is where builds with the tag dumptest keep what they leak on purpose.
+// hooks is empty here. Builds with the tag dumptest use it to leak keys on purpose.
 //
 //lint:ignore U1000 only those builds use it
 type hooks struct{}
 
-// service is what the front door asks.
+// service returns the service behind the API server.
 func (n *Node) service() api.Service { return &n.front }

@@ -14,17 +14,17 @@ import (
 	"cloakroom/securemem/recovery"
 )
 
-// Initialised is what [Init] leaves to its caller. Shares and Tokens are those
-// that were not encrypted to anybody. Close wipes them.
+// Initialised is the result of [Init]. Shares and Tokens are set only if they were not encrypted to
+// recipients. Close wipes them.
 type Initialised struct {
 	Cluster     string // id
 	Fingerprint string // of the node's TLS key
 	Recovery    string // fingerprint of the shares
 	Shares      []*securemem.Secret
 	Tokens      []RoleToken
-	Threshold   int        // how many shares it takes
-	Count       int        // of how many
-	Files       []Delivery // what was delivered, without Data
+	Threshold   int        // shares needed to unseal
+	Count       int        // shares in total
+	Files       []Delivery // the delivered files, without Data
 
 	memory *securemem.Memory
 }
@@ -38,10 +38,9 @@ type RoleToken struct {
 // Close wipes all secrets.
 func (i *Initialised) Close() error { return i.memory.Close() }
 
-// Init makes the folder of a node that founds a cluster at its first start. It
-// draws the recovery secret, the first tokens and the node's TLS key, and none
-// but the last of them gets to the disk. It reports every fault of cfg, and
-// nothing is left behind after an error.
+// Init creates the folder of a node that founds a cluster at its first start. It generates the recovery
+// secret, the first bearer tokens and the node's TLS key, and stores only the TLS key in the folder.
+// It reports every fault of cfg, and leaves no node behind after an error.
 func Init(cfg InitConfig) (*Initialised, error) {
 	plan, err := cfg.plan()
 	if err != nil {
@@ -52,7 +51,7 @@ func Init(cfg InitConfig) (*Initialised, error) {
 		return nil, fmt.Errorf("found cluster: %w", err)
 	}
 	if !cfg.KeepDumpable {
-		memory.Harden() // what could not be had is told by the node that runs
+		memory.Harden() // failures are reported later, by the running node
 	}
 	made := &Initialised{memory: memory, Cluster: plan.foundation.Cluster.String(), Threshold: plan.threshold, Count: plan.shares}
 	if err := plan.run(made); err != nil {
@@ -61,7 +60,7 @@ func Init(cfg InitConfig) (*Initialised, error) {
 	return made, nil
 }
 
-// run draws, delivers and writes.
+// run generates the secrets, delivers them and writes the folder.
 func (p *initPlan) run(made *Initialised) error {
 	public, shares, err := recovery.Make(made.memory, p.foundation.Cluster, p.threshold, p.shares)
 	if err != nil {
@@ -84,7 +83,7 @@ func (p *initPlan) run(made *Initialised) error {
 	made.Fingerprint = entry.FingerprintOf(&private.PublicKey)
 	founding, err := p.foundation.encode()
 	if err == nil {
-		_, err = decodeFoundation(founding) // what can't be read later is not written
+		_, err = decodeFoundation(founding) // never write a file that cannot be read back
 	}
 	if err != nil {
 		return err
@@ -97,8 +96,8 @@ func (p *initPlan) run(made *Initialised) error {
 	return p.write(key, founding)
 }
 
-// deliver encrypts everything to its holder, hands it to the caller, and keeps
-// nothing in clear.
+// deliver encrypts each share and bearer token to its holder, wipes the plaintext, and passes the
+// files to InitConfig.Deliver.
 func (p *initPlan) deliver(made *Initialised) error {
 	var files []Delivery
 	add := func(name, who, what string, to recovery.Holder, secret *securemem.Secret) error {
@@ -113,7 +112,7 @@ func (p *initPlan) deliver(made *Initialised) error {
 		}
 		share.Destroy()
 	}
-	next := 0 // custodian who is asked to pass the next token on
+	next := 0 // the custodian who gets the next token that has no recipient
 	for _, t := range made.Tokens {
 		to, who := p.holders[t.Principal], t.Principal
 		var number int
@@ -135,8 +134,8 @@ func (p *initPlan) deliver(made *Initialised) error {
 	return p.cfg.Deliver(made.Cluster, made.Fingerprint, files)
 }
 
-// write makes the folder. What it has written when something fails is removed:
-// the folder held no node before.
+// write creates the folder. After a failure it removes the node's files, which is safe because the
+// folder held no node before.
 func (p *initPlan) write(key, founding []byte) error {
 	owner := folder.Borrowed(p.cfg.Folder)
 	f, err := folder.Create(p.cfg.FS, p.cfg.Folder, folder.Node{Name: p.cfg.Name, Cluster: folder.Cluster(p.foundation.Cluster)})

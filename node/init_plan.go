@@ -17,58 +17,57 @@ import (
 	"cloakroom/securemem/recovery"
 )
 
-// InitConfig is what a cluster is founded with.
+// InitConfig configures [Init].
 type InitConfig struct {
 	Folder string
-	FS     disk.FS // default: the machine's
+	FS     disk.FS // default: the operating system's
 	Name   string  // of the founding node
 
-	// Of the whole cluster, for good or until somebody changes it.
+	// Cluster-wide configuration.
 	Settings directory.Settings // Replication and LeaseMillis: 0 is the default
 	Shards   int                // 0: 16
-	Schema   []directory.Field  // none: one to begin with
+	Schema   []directory.Field  // empty: a sample schema
 
-	// Custodians are age recipients: each is sent one share. Without any the
-	// caller prints Shares shares.
+	// Custodians are age recipients, each of whom gets one share. If there are none, Init returns
+	// the shares for the caller to print.
 	Custodians []string
 	Shares     int // 0: one per custodian; 1 for a single person, otherwise 3
-	Threshold  int // 0: a majority of the shares, and 2 at least unless SinglePerson
+	Threshold  int // 0: a majority of the shares, and at least 2 unless SinglePerson
 	// SinglePerson founds a cluster in which nothing needs a second person.
 	SinglePerson bool
 	// AppBudgets, such as 100/1m, add the principal "app" with the role app and these budgets.
 	// It needs SinglePerson, because nobody approves it.
 	AppBudgets []string
-	// Operator, Access and Auditor are age recipients of the tokens of these
-	// roles. Where none is named a custodian gets the token, to pass it on.
+	// Operator, Access and Auditor are the age recipients of those roles' bearer tokens. The token of
+	// a role without a recipient goes to a custodian, who passes it on.
 	Operator, Auditor string
 	Access            []string // two, or one for a single person
 
-	// Deliver takes the encrypted files before the folder is made, so that no
-	// cluster is founded whose shares went nowhere. It is needed where there
-	// are custodians.
+	// Deliver receives the encrypted files. It is called before the folder is created, so that no
+	// cluster is founded whose shares were lost. It is required if there are custodians.
 	Deliver func(cluster, fingerprint string, files []Delivery) error
 
 	Memory securemem.Config
-	// KeepDumpable leaves the process as it is; for tests, which share it.
+	// KeepDumpable skips the process-wide hardening. It is for tests, which share their process.
 	KeepDumpable bool
 }
 
 // Delivery is an age file for one person.
 type Delivery struct {
 	Name string // of the file
-	For  string // who can open it: "custodian 2", "operator"
-	What string // what is in it, in words
+	For  string // the person who can decrypt it: "custodian-2", "operator"
+	What string // a description of the content
 	Data []byte
 }
 
-// initPlan is an InitConfig that was understood.
+// initPlan is a parsed InitConfig with its defaults filled in.
 type initPlan struct {
 	cfg        InitConfig
 	foundation foundation
 	shares     int
 	threshold  int
 	custodians []recovery.Holder
-	holders    map[string]recovery.Holder // of tokens, by principal
+	holders    map[string]recovery.Holder // recipients of bearer tokens, by principal
 	roles      []role
 }
 
@@ -110,7 +109,7 @@ func (cfg InitConfig) plan() (*initPlan, error) {
 	return p, errors.Join(faults...)
 }
 
-// settingsOf fills in what a cluster is founded with.
+// settingsWithDefaults returns the settings that a new cluster starts with.
 func settingsOf(s directory.Settings, singlePerson bool) directory.Settings {
 	if s.Replication == 0 {
 		s.Replication = replication
@@ -125,7 +124,7 @@ func settingsOf(s directory.Settings, singlePerson bool) directory.Settings {
 	return s
 }
 
-// count finds how many shares there are, and how many it takes.
+// countShares sets the number of shares and the threshold.
 func (p *initPlan) count() (faults []error) {
 	cfg, n := &p.cfg, p.cfg.Shares
 	least, usual := 2, 3
@@ -156,7 +155,7 @@ func (p *initPlan) count() (faults []error) {
 	return faults
 }
 
-// people reads the recipients.
+// parseRecipients parses and checks the age recipients of shares and bearer tokens.
 func (p *initPlan) people() (faults []error) {
 	cfg := &p.cfg
 	read := func(who, text string) (h recovery.Holder) {
@@ -201,12 +200,11 @@ func (p *initPlan) people() (faults []error) {
 	return faults
 }
 
-// twofold reports a person who holds two roles that are meant to watch each other.
-// With both access tokens, they approve their own requests. With access and a share,
-// they shut the other holder out and stand in. As operator and custodian, they give the
-// keys to a node of their own.
+// conflictingRoles reports each person who holds two roles that should check each other. A person with
+// both access tokens could approve their own requests. One with access and a share could lock out the other
+// access holder and take their place. An operator with a share could give the keys to a node of their own.
 func (cfg *InitConfig) twofold() (faults []error) {
-	holds := map[string]string{} // recipient → what
+	holds := map[string]string{} // recipient → role
 	for i, text := range cfg.Custodians {
 		holds[strings.TrimSpace(text)] = fmt.Sprintf("custodian %d", i+1)
 	}
@@ -256,8 +254,8 @@ func (cfg *InitConfig) dualControlFaults() (faults []error) {
 	return faults
 }
 
-// rolesOf lists the first principals. Custodians are people of their own where
-// there is more than one person.
+// rolesOf returns the first principals. Custodians get principals of their own, except in a
+// single-person cluster.
 func rolesOf(singlePerson bool, custodians int) []role {
 	grant := func(actions ...directory.Action) directory.Grant {
 		return directory.Grant{Actions: actions, Form: directory.FormMasked}
@@ -292,7 +290,7 @@ func (p *initPlan) addApp() error {
 	return err
 }
 
-// roleNames lists the roles of a kind: "access" is access, access-1, access-2.
+// roleNames returns the names of the roles of one kind: "access" matches access, access-1 and access-2.
 func roleNames(roles []role, kind string) (names []string) {
 	for _, r := range roles {
 		if r.name == kind || len(r.name) > len(kind) && r.name[:len(kind)+1] == kind+"-" {
@@ -302,8 +300,8 @@ func roleNames(roles []role, kind string) (names []string) {
 	return names
 }
 
-// rehearse holds settings and schema to what the directory takes, with made-up
-// hashes in place of those to come.
+// dryRun fills in p.spec, with placeholders for the token hashes, and checks that the directory
+// would accept it.
 func (p *initPlan) rehearse() error {
 	_, _ = rand.Read(p.foundation.Cluster[:]) // never fails
 	f := &p.foundation
@@ -314,7 +312,7 @@ func (p *initPlan) rehearse() error {
 	return f.checkDirectory()
 }
 
-// vacant returns an error if there is something of a node in dir.
+// checkVacant returns an error if dir holds a node, or parts of one.
 func vacant(fsys disk.FS, dir string) error {
 	f, err := folder.Open(fsys, dir)
 	switch {

@@ -8,9 +8,9 @@ import (
 	"cloakroom/node/folder"
 )
 
-// Join makes the folder of a node, registers it in the cluster of cfg.JoinToken, and
-// returns its fingerprint. It opens no port and gets no keys: the node asks for them
-// when it runs. After an error it can be called again.
+// Join creates a node's folder, registers the node in the cluster of cfg.JoinToken, and returns the
+// node's fingerprint. It opens no port and gets no keys: the node asks for them when it runs.
+// After an error it can be called again.
 func Join(ctx context.Context, cfg Config) (fingerprint string, err error) {
 	if cfg.Folder == "" {
 		return "", errors.New("a node that joins needs a folder")
@@ -26,7 +26,7 @@ func Join(ctx context.Context, cfg Config) (fingerprint string, err error) {
 // Prepared reports whether [Init] or [Join] has finished with a folder.
 func Prepared(dir, name string) (bool, error) {
 	if lacking, err := CheckFolder(dir, name); lacking != nil || err != nil {
-		return false, err // without taking the lock, which they need
+		return false, err // avoids the folder's lock, which Init and Join need
 	}
 	f, err := folder.Open(disk.OS(), dir)
 	if errors.Is(err, folder.ErrTaken) || errors.Is(err, ErrNone) {

@@ -12,7 +12,7 @@ import (
 	"cloakroom/securemem/keyring"
 )
 
-// openKeys gets the keys of a node without a folder.
+// openKeys generates or copies the keys of a node without a folder.
 func (n *Node) openKeys(ctx context.Context) error {
 	var beside []*entry.Door
 	for _, other := range n.cfg.Beside {
@@ -25,7 +25,7 @@ func (n *Node) openKeys(ctx context.Context) error {
 	return n.useKeys(keys, false)
 }
 
-// awaitKeys gets the keys of a node that joins or comes back.
+// awaitKeys waits for the keys of a node that joins or restarts.
 func (n *Node) awaitKeys(ctx context.Context) error {
 	keys, byPeople, err := n.door.AwaitKeys(ctx)
 	if err != nil {
@@ -34,7 +34,7 @@ func (n *Node) awaitKeys(ctx context.Context) error {
 	return n.useKeys(keys, byPeople)
 }
 
-// useKeys makes the node the owner of keys. byPeople: custodians brought them.
+// useKeys makes the node the owner of keys. byCustodians says that they came from an unseal.
 func (n *Node) useKeys(keys *keyring.Keyring, byPeople bool) (err error) {
 	n.keys = keys
 	if n.records, err = record.New(record.Config{Keyring: keys, Memory: n.memory, Cluster: n.door.ClusterID()}); err != nil {
@@ -43,8 +43,8 @@ func (n *Node) useKeys(keys *keyring.Keyring, byPeople bool) (err error) {
 	return n.door.UseKeys(keys, byPeople)
 }
 
-// takeSealing takes the key that this node seals under. The first write would
-// wait for the directory otherwise, and all others behind it.
+// acquireSealingKey gets the key under which this node encrypts records. Otherwise the first write
+// would wait for the directory, and block all other writes meanwhile.
 func (n *Node) takeSealing(ctx context.Context) error {
 	const patience = 5 // tries; an election costs one or two
 	for try := 1; ; try++ {

@@ -10,11 +10,11 @@ import (
 
 // Budget is how a node divides the memory it may use.
 type Budget struct {
-	There   int64 // what the machine has, or the control groups of the process allow
-	Total   int64 // what the node goes by: all that its own control group allows, or else half of There
-	Bounded bool  // by a control group: the kernel ends or stalls a process that goes beyond it
-	Records int64 // sealed records, up to which deposits are taken
-	Log     int   // of each group; a log may take twice as much for a moment
+	There   int64 // memory of the machine, or the limit of the process's control groups
+	Total   int64 // memory to divide: all of There if its own control group sets that limit, or else half
+	Bounded bool  // a control group sets the limit, so the kernel kills or stalls the process beyond it
+	Records int64 // for encrypted records; deposits are refused beyond it
+	Log     int   // for each group's log; a log may briefly take twice as much
 	Heap    int64 // everything else
 }
 
@@ -23,16 +23,16 @@ const (
 	leastLog    = 1 << 20
 	mostLog     = 64 << 20
 	usualGroups = defaultShards + 1
-	// leastRecords is what a node has for records however small the machine is.
+	// minRecords is the record memory that a node gets however small the machine is.
 	leastRecords = 8 << 20
 )
 
-// FindBudget divides what this process may use. Its own control group is the node's alone.
-// The machine and the control groups above may have other work, so half of them counts.
+// FindBudget divides the memory that this process may use. The node takes the whole limit of its own
+// control group, but only half of the machine or of an ancestor group, which may run other programs.
 func FindBudget() (Budget, error) {
 	own, shared := cgroupLimits(os.DirFS("/"))
 	if lowest, err := memlimit.FromCgroup(); err == nil {
-		shared = min(shared, lowest) // in version 1, it also knows the groups above a container
+		shared = min(shared, lowest) // in cgroup v1 this also covers the groups above a container
 	}
 	machine, err := memlimit.FromSystem()
 	if err != nil {
@@ -56,7 +56,7 @@ func budgetWithin(machine, own, shared uint64) Budget {
 	return b
 }
 
-// Whose says whose memory it is, for people.
+// Whose names the source of the memory limit, for messages.
 func (b *Budget) Whose() string {
 	switch {
 	case !b.Bounded:
@@ -76,18 +76,18 @@ func divide(total int64) Budget {
 	return b
 }
 
-// spare is the part of the record memory that deposits leave free, as a divisor: a
-// replica that loads its state, or catches up, is never stopped by the limit that
-// holds for deposits.
+// spareDivisor sets the part of the record memory that deposits leave free (one sixth). So the limit
+// on deposits never stops a replica that loads its state or catches up.
 const spare = 6
 
-// FitMemory sizes a node by a budget, where nobody has said how much it may take.
+// FitMemory sets the memory limits in cfg, and the Go runtime's, from b. Use it when the operator has
+// configured no limit.
 func (cfg *Config) FitMemory(b Budget) {
 	cfg.spareMemory = b.Records / (spare - 1)
 	cfg.Memory.Limit, cfg.LogBudget = b.Records+cfg.spareMemory, b.Log
-	debug.SetMemoryLimit(min(b.Heap, debug.SetMemoryLimit(-1))) // what GOMEMLIMIT says holds if it is less
+	debug.SetMemoryLimit(min(b.Heap, debug.SetMemoryLimit(-1))) // a lower GOMEMLIMIT stays in force
 }
 
-// readersBytes bounds the memory in which the audit log, and each budget, remembers who was read.
-// A person takes a tenth as much there as in the records, so most of a full node's people fit.
+// readersBytes bounds the memory in which the audit log, and each budget, remembers the subjects read.
+// A subject takes a tenth as much there as in the records, so most subjects of a full node fit.
 func (cfg *Config) readersBytes() int { return int(max(cfg.Memory.Limit/16, 16<<20)) }

@@ -8,7 +8,7 @@ import (
 	"cloakroom/node/metrics"
 )
 
-// publicSample reads what /readyz tells any caller.
+// publicSample returns the metrics that need no token, because /readyz reveals them anyway.
 func (n *Node) publicSample() *metrics.Sample {
 	at := n.Stage()
 	return &metrics.Sample{Public: metrics.Public{Stage: at, Stopping: at == Ready && !n.ready.Load(), Ready: n.able() == nil}}

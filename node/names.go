@@ -9,12 +9,12 @@ import (
 	"cloakroom/node/subjects"
 )
 
-// A program that runs a node needs these names from the rooms below.
+// These aliases spare a program that runs a node from importing the subpackages.
 
 type (
-	// Network is where a node meets the others of its cluster.
+	// Network configures the cluster port.
 	Network = entry.Network
-	// ShareFileError says why one of Config.ShareFiles is of no use.
+	// ShareFileError says why one of Config.ShareFiles is unusable.
 	ShareFileError = entry.ShareFileError
 	// Stage is how far a node has come since it started.
 	Stage = stage.Stage

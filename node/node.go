@@ -1,15 +1,25 @@
-// Package node assembles, starts and ends one Cloakroom node. The work is done in the
-// rooms below it:
+// Package node assembles, starts and stops one Cloakroom node.
 //
-//	api       the HTTP port for services
-//	subjects  the request path: reads, writes, erasures, events, expiry
-//	operator  the HTTP port for operators
-//	admin     what operators do: status, members, principals, settings, recovery
-//	entry     the way in: joining, certificates, hand-over of keys, unsealing
+// [Init] prepares the folder of a node that founds a cluster. Other nodes join with a join token, either
+// at their first start or ahead of it with [Join]. To run a node:
 //
-// Room audittrail knows who has read whom.
+//  1. [Open] locks the folder and opens guarded memory and the audit log.
+//  2. [Node.ServeOperators] and [Node.Serve] start the operator server and the API server. They can
+//     start this early, because custodians unseal a node through the operator server.
+//  3. [Node.Run] waits for the keys, starts the replicas and returns when the node is ready.
+//  4. [Node.Leave] sends callers elsewhere, and [Node.Close] stops the node and wipes its memory.
 //
-// A [Node] is safe for concurrent use.
+// [New] combines Open and Run for a node without a folder. [Node.Gone] signals that the cluster has
+// removed the node. Apart from the order above, a [Node] is safe for concurrent use.
+//
+// The subpackages do the work:
+//
+//	api         the HTTP server for services
+//	subjects    the request path: reads, writes, erasures, events, expiry
+//	operator    the HTTP server for operators
+//	admin       status, members, principals, settings, recovery
+//	entry       joining, certificates, hand-over of keys, unsealing
+//	audittrail  queries for who has read which subject
 package node
 
 import (
@@ -42,7 +52,7 @@ type Node struct {
 	// Open builds these, in this order.
 	metrics *metrics.Page
 	folder  *folder.Folder // nil: nothing is on disk
-	owner   *folder.Owner  // of the folder, if root has borrowed it
+	owner   *folder.Owner  // the folder's owner, if root runs the node in another user's folder
 	memory  *securemem.Memory
 	audit   *audit.Log
 	trail   *audittrail.Trail
@@ -50,7 +60,7 @@ type Node struct {
 	desk    *admin.Desk
 
 	// Run builds these.
-	founds   *foundation // of the cluster that this start founds; nil: none
+	founds   *foundation // nil unless this start founds the cluster
 	keys     *keyring.Keyring
 	records  *record.Room
 	feed     *subjects.Feed
@@ -62,17 +72,17 @@ type Node struct {
 	front   frontDoor
 	server  *listening
 	browser atomic.Pointer[listening]
-	side    *operator.Server // nil: operators come through the front door only
-	shed    operator.Shed    // by side
+	side    *operator.Server // nil until ServeOperators
+	shed    operator.Shed    // counts the connections that operatorServer refuses or evicts
 
 	ctx       context.Context // ends with Close and Kill
 	cancel    context.CancelFunc
-	running   sync.WaitGroup // Run, and what goes on beside it until the node ends
+	running   sync.WaitGroup // Run and the background jobs
 	gone      chan struct{}  // see Gone
 	ready     atomic.Bool
 	catchUp   catchUp
 	shut      atomic.Bool
-	installed atomic.Uint64 // snapshots that were opened and verified
+	installed atomic.Uint64 // snapshots that were decrypted and verified
 
 	retirement retirement
 
@@ -86,13 +96,13 @@ func (n *Node) Stage() Stage { return n.stage.Get() }
 // Able returns nil if the node can answer requests now, as /readyz does.
 func (n *Node) Able() error { return n.able() }
 
-// Name returns the name of the node, the same in all its lives.
+// Name returns the name of the node, which stays the same across restarts.
 func (n *Node) Name() string { return n.cfg.Name }
 
-// Life returns 32 hexadecimal digits, new at every start.
+// Life returns the id of this incarnation: 32 hexadecimal digits, new at every start.
 func (n *Node) Life() string { return n.cluster.Life() }
 
-// ClusterAddr returns where other nodes reach this one, "" if it is alone.
+// ClusterAddr returns the address at which other nodes reach this one, or "" without a cluster port.
 func (n *Node) ClusterAddr() string {
 	info, _ := n.cluster.Directory().Node(n.cfg.Name)
 	return info.Address
@@ -101,8 +111,8 @@ func (n *Node) ClusterAddr() string {
 // SetMoved replaces [Config.Moved] while the node runs.
 func (n *Node) SetMoved(addresses map[string]string) { n.door.SetMoved(addresses) }
 
-// Certificate returns the node's newest certificate with the cluster's root behind it.
-// It fits tls.Config.GetCertificate.
+// Certificate returns the node's newest certificate, followed by the cluster's root.
+// It can be used as tls.Config.GetCertificate.
 func (n *Node) Certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	return n.door.Certificate(hello)
 }
@@ -116,7 +126,7 @@ func (n *Node) Authority() ([]byte, error) { return n.door.Authority() }
 // ClusterFingerprint returns the fingerprint of the cluster's CA key, or "" before it is known.
 func (n *Node) ClusterFingerprint() string { return n.door.ClusterFingerprint() }
 
-// background runs jobs until the node ends.
+// background runs each job in a goroutine until the node stops.
 func (n *Node) background(jobs ...func(context.Context)) {
 	for _, job := range jobs {
 		n.running.Go(func() { job(n.ctx) }) // ends with n.ctx

@@ -14,9 +14,9 @@ import (
 	"cloakroom/securemem"
 )
 
-// Open takes the node's folder, if it has one, and its memory, and opens the
-// audit log. Nothing is asked of others, and no key is needed: from now on
-// [Node.Serve] and the operator's side door may answer, and say how far it is.
+// Open locks the node's folder, if it has one, and opens guarded memory and the audit log. It contacts no
+// other node and needs no keys. Afterwards [Node.Serve] and [Node.ServeOperators] may be called. Until
+// the node is ready, their servers report its stage.
 func Open(_ context.Context, cfg Config) (*Node, error) {
 	cfg, err := cfg.fill()
 	if err != nil {
@@ -36,13 +36,13 @@ func Open(_ context.Context, cfg Config) (*Node, error) {
 
 func (n *Node) openMemory() (err error) {
 	if n.memory, err = securemem.Open(n.cfg.Memory); err != nil || n.folder == nil {
-		return err // without a folder it hardens itself when all is there
+		return err // a node without a folder is hardened later, in finish
 	}
 	return n.harden()
 }
 
-// harden keeps the process from being looked into, before a share of anybody
-// gets here.
+// harden protects the process against core dumps and debuggers. It must run before a share reaches
+// the process.
 func (n *Node) harden() error {
 	if n.cfg.KeepDumpable {
 		return nil
@@ -55,7 +55,7 @@ func (n *Node) harden() error {
 	return nil
 }
 
-// openDoors builds what answers other nodes and operators before there are keys.
+// openServices builds the services that answer other nodes and operators before there are keys.
 func (n *Node) openDoors() (err error) {
 	cfg := &n.cfg
 	n.door, err = entry.New(entry.Config{

@@ -14,10 +14,9 @@ import (
 	"cloakroom/node/folder"
 )
 
-// openFolder takes the folder and numbers the start: one above the latest number that
-// came to the directory. A start that was refused, or that got no keys, uses up no number,
-// so an old copy of a folder stays below what the cluster knows. The number is on disk
-// before the cluster port opens.
+// openFolder locks the folder and sets the boot number to one above the last one that reached the
+// directory. A start that was refused or got no keys uses up no number, so an old copy of a folder stays
+// below the number that the cluster has registered. The number is on disk before the cluster port opens.
 func (n *Node) openFolder() error {
 	if n.cfg.Folder == "" {
 		return nil
@@ -61,7 +60,8 @@ func (n *Node) openFolder() error {
 	return n.folder.Update(func(node *folder.Node) { node.Boot = max(node.DirectoryBoot+1, count+1, latestBoot(n.folder)) })
 }
 
-// goal returns the cluster of the join token. A member drops a token that is malformed.
+// joinTarget returns the id of the join token's cluster. A node that has already joined ignores a
+// malformed token.
 func (n *Node) goal() (directory.ID, error) {
 	goal, err := entry.Goal(n.cfg.JoinToken, n.cfg.Network)
 	if !errors.Is(err, entry.ErrToken) {
@@ -75,7 +75,7 @@ func (n *Node) goal() (directory.ID, error) {
 	return directory.ID{}, nil
 }
 
-// closeFolder leaves the folder as its owner can use it.
+// closeFolder returns the files that root has written to the folder's owner, and closes the folder.
 func (n *Node) closeFolder() error {
 	if err := n.owner.Return(n.cfg.Folder, n.cfg.AuditFile); err != nil {
 		n.cfg.Logger.Warn("the folder's owner cannot use the files that root has written", "error", err)
@@ -83,14 +83,14 @@ func (n *Node) closeFolder() error {
 	return n.folder.Close()
 }
 
-// latestBoot returns the latest start that a log in the folder knows, 0 if there is no
-// log. It may be above what node.json has of the directory: a start that failed on the
-// way there had noted itself in the logs, and such a log refuses an earlier start.
+// latestBoot returns the highest boot number in the folder's logs, or 0 if there is no log. It may
+// exceed DirectoryBoot in node.json, because a start can write its number into the logs and then fail.
+// Such a log refuses a lower number.
 func latestBoot(f *folder.Folder) (latest uint64) {
 	for _, dir := range []string{f.DirectoryDir(), f.ShardsDir()} {
 		entries, err := wal.Folders(f.FS(), dir)
 		if err != nil {
-			continue // there is none yet; whoever opens the logs tells of other errors
+			continue // no logs yet; other errors are reported when the logs are opened
 		}
 		for _, entry := range entries {
 			if strings.Contains(entry.Name(), wal.AsideMark) {
@@ -104,7 +104,7 @@ func latestBoot(f *folder.Folder) (latest uint64) {
 	return latest
 }
 
-// isOf says why the folder of one node is not for another.
+// checkNodeName returns an error unless its, the node name stored in dir, equals name.
 func isOf(dir, its, name string) error {
 	if its == name {
 		return nil
@@ -112,9 +112,8 @@ func isOf(dir, its, name string) error {
 	return fmt.Errorf("the folder %s is of node %q, and node.name is %q: name it so, or give this node another folder", dir, its, name)
 }
 
-// CheckFolder looks into the folder of a node, which may be running, and changes
-// nothing. lacking says what keeps the node from starting without a join token, err
-// what keeps it from starting at all.
+// CheckFolder inspects the folder of a node, which may be running, and changes nothing. lacking is the
+// reason why the node needs a join token to start. err is the reason why it cannot start at all.
 func CheckFolder(dir, name string) (lacking, err error) {
 	if err := folder.CheckAccess(dir); err != nil {
 		return nil, err
@@ -131,8 +130,8 @@ func CheckFolder(dir, name string) (lacking, err error) {
 	return nil, isOf(dir, node.Name, name)
 }
 
-// LeastRoom is how many bytes have to be free on the disk of a node. With fewer it
-// refuses changes of the cluster that can wait, if it leads the directory.
+// LeastRoom is the free disk space, in bytes, that a node needs. With less, the directory's leader
+// refuses cluster changes that can wait.
 const LeastRoom = wal.DefaultFloor
 
 // FreeSpace returns how many bytes can still be written in a folder.

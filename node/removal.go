@@ -12,19 +12,19 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// retirement is how a drained node ends its service before it is removed. Afterwards
-// the others refuse its calls, so a request that was still open would fail.
+// retirement coordinates how a drained node stops serving before it is removed. After the removal the
+// other nodes refuse its calls, so a request still in flight would fail.
 type retirement struct {
 	once        sync.Once
 	asked, done chan struct{}
-	refused     error // why the removal did not follow; set before Node.gone is closed
+	refused     error // why the removal failed; set before Node.gone is closed
 }
 
-// Gone is closed when a node that was up finds that the cluster has removed it.
-// It answers nobody any more, and only Close helps.
+// Gone returns a channel that is closed when the running node finds that the cluster has removed it.
+// The node then serves no requests, and the caller should call Close.
 func (n *Node) Gone() <-chan struct{} { return n.gone }
 
-// WhyGone says why, once it is.
+// WhyGone returns the reason why the channel of Gone was closed. Call it only after that.
 func (n *Node) WhyGone() error {
 	if n.cluster.Superseded() {
 		return ErrSuperseded
@@ -35,9 +35,8 @@ func (n *Node) WhyGone() error {
 	return errors.New("this node was removed from the cluster")
 }
 
-// watchMembership ends the service of a node that is removed from its cluster,
-// immediately when it hears of it: its replicas are no part of any group any more,
-// so whatever it answered would soon be old.
+// watchMembership stops serving as soon as the node learns of its removal, or is asked to retire.
+// A removed node's replicas belong to no group, so its answers would soon be stale.
 func (n *Node) watchMembership(ctx context.Context) {
 	look := time.NewTicker(time.Second)
 	defer look.Stop()
@@ -68,7 +67,7 @@ func (n *Node) watchMembership(ctx context.Context) {
 	close(n.gone)
 }
 
-// awaitRetirement has watchMembership end the service, and waits until it has.
+// awaitRetirement asks watchMembership to stop serving, and waits until it has.
 func (n *Node) awaitRetirement(ctx context.Context) error {
 	if n.folder == nil || n.Stage() != Ready {
 		return nil
@@ -85,11 +84,11 @@ func (n *Node) awaitRetirement(ctx context.Context) error {
 	return nil
 }
 
-// removalWait is how long a retired node waits for its removal before it proposes that itself.
+// removalTimeout is how long a retired node waits for its removal before it proposes the removal itself.
 const removalWait = 5 * time.Second
 
-// retire sends callers elsewhere, finishes their requests, and returns when this node is
-// removed. The node that asked may have ended or given up meanwhile.
+// retire sends callers elsewhere, finishes their requests, and returns when this node is removed.
+// It proposes the removal itself if necessary, because the requesting node may have stopped or given up.
 func (n *Node) retire(ctx context.Context) error {
 	n.cfg.Logger.Info("this node is about to be removed: callers are sent elsewhere, requests end")
 	n.Leave(n.cfg.Linger)

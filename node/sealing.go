@@ -11,7 +11,8 @@ import (
 	"cloakroom/snapshot"
 )
 
-// sealBatch and openBatch come into use when the keys are there, after the port.
+// sealBatch and openBatch look up n.records at each call, because the cluster port opens before the
+// node has its keys.
 func (n *Node) sealBatch(dst []byte, group, generation uint32, batch []byte) ([]byte, error) {
 	return n.records.SealBatch(dst, group, generation, batch)
 }
@@ -20,14 +21,14 @@ func (n *Node) openBatch(dst []byte, group, generation uint32, sealed []byte) ([
 	return n.records.OpenBatch(dst, group, generation, sealed)
 }
 
-// signLog makes of a checksum what nobody without the keys can make.
+// signLog returns the MAC of a log checksum.
 func (n *Node) signLog(sum [32]byte) (signed [32]byte) {
 	n.keys.LogMAC(&signed, &sum)
 	return signed
 }
 
-// sealDirectory and openDirectory stand between the directory's commands and
-// its log, in memory and on disk.
+// sealDirectory and openDirectory encrypt and decrypt the commands in the directory's log, both in
+// memory and on disk.
 func (n *Node) sealDirectory(dst []byte, group, generation uint32, command []byte) ([]byte, error) {
 	return n.keys.SealDirectory(dst, group, generation, command)
 }
@@ -36,13 +37,11 @@ func (n *Node) openDirectory(dst []byte, group, generation uint32, sealed []byte
 	return n.keys.OpenDirectory(dst, group, generation, sealed)
 }
 
-// A replica that is new or far behind gets the state of its group as a
-// snapshot. Its records are sealed already; the snapshot is encrypted as a
-// whole, to the epoch's snapshot identity, and signed. So what arrives is what
-// a node with the cluster's keys sent, and nobody between them learned a token.
+// A replica that is new or far behind gets its group's state as a snapshot. The records in it are already
+// encrypted. The snapshot is also encrypted as a whole, to the epoch's snapshot identity, and signed. So the
+// receiver knows that a node with the cluster's keys sent it, and an eavesdropper learns no storage token.
 
-// sealSnapshot returns the writer that stands between a state and another
-// replica.
+// sealSnapshot returns a writer that encrypts and signs a snapshot for another replica.
 func (n *Node) sealSnapshot(w io.Writer, at cluster.SnapshotInfo) (io.WriteCloser, error) {
 	origin, err := n.originOf(at)
 	if err != nil {
@@ -65,8 +64,8 @@ func (n *Node) sealSnapshot(w io.Writer, at cluster.SnapshotInfo) (io.WriteClose
 	return sealed, nil
 }
 
-// openSnapshot returns the reader that stands between another replica and a
-// state. It ends without an error only after the signature was verified.
+// openSnapshot returns a reader that decrypts a snapshot from another replica. The reader returns
+// io.EOF only after it has verified the signature.
 func (n *Node) openSnapshot(r io.Reader, at cluster.SnapshotInfo) (io.Reader, error) {
 	origin, err := n.originOf(at)
 	if err != nil {
@@ -81,8 +80,8 @@ func (n *Node) openSnapshot(r io.Reader, at cluster.SnapshotInfo) (io.Reader, er
 	return &counted{opened, &n.installed}, nil
 }
 
-// counted counts a snapshot once it was read to its end, which comes without
-// an error only if the signature holds.
+// countingReader increments count once, when its reader returns io.EOF. For a snapshot, that means
+// that the signature is valid.
 type counted struct {
 	io.Reader
 	count *atomic.Uint64
@@ -92,12 +91,12 @@ func (c *counted) Read(p []byte) (int, error) {
 	n, err := c.Reader.Read(p)
 	if err == io.EOF && c.count != nil {
 		c.count.Add(1)
-		c.count = nil // EOF may be asked for again
+		c.count = nil // Read may return EOF again
 	}
 	return n, err
 }
 
-// originOf says what a snapshot is of, in the words of package snapshot.
+// originOf converts at to a snapshot.Origin.
 func (n *Node) originOf(at cluster.SnapshotInfo) (snapshot.Origin, error) {
 	for g := range directory.GroupID(1 + cloakroom.MaxShards) {
 		if g.String() == at.Group {

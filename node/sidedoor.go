@@ -13,10 +13,9 @@ import (
 	"cloakroom/node/operator"
 )
 
-// ServeOperators opens the side door on listener, which the node owns from then
-// on, and returns immediately. It can be called as soon as the node is open: a
-// sealed node is unsealed through it. On a unix socket there is no TLS, and the
-// metrics take no token. Close ends it.
+// ServeOperators starts the operator server on listener and returns immediately. The node takes ownership
+// of the listener. It can be called right after Open, because custodians unseal a node through this server.
+// On a unix socket there is no TLS, and the metrics need no token. Close stops the server.
 func (n *Node) ServeOperators(listener net.Listener) error {
 	cfg := operator.Config{
 		Keys: n.door, Entry: n.door, Approvals: n.desk, Budgets: n.desk, Grants: n.desk,
@@ -42,10 +41,10 @@ func (n *Node) ServeOperators(listener net.Listener) error {
 	return nil
 }
 
-// sideWait is how long calls of operators have to end.
+// operatorTimeout is how long operator calls have to finish at shutdown, or may wait for guarded memory.
 const sideWait = 5 * time.Second
 
-// closeSide ends the side door, if there is one.
+// closeOperatorServer stops the operator server, if there is one.
 func (n *Node) closeSide(wait time.Duration) error {
 	if n.side == nil {
 		return nil
@@ -58,7 +57,7 @@ func (n *Node) closeSide(wait time.Duration) error {
 	return nil
 }
 
-// lendGuarded lends guarded memory for what an operator sends in confidence.
+// lendGuarded returns a buffer in guarded memory for an operator's secret, and a function to release it.
 func (n *Node) lendGuarded(size int) ([]byte, func(), error) {
 	ctx, cancel := context.WithTimeout(context.Background(), sideWait)
 	defer cancel()

@@ -11,9 +11,8 @@ import (
 	"cloakroom/node/subjects"
 )
 
-// New is [Open] and [Node.Run] in one: it builds a node without a folder, that
-// founds a cluster or joins that of the nodes beside it, and waits until every
-// shard answers. [Node.Serve] opens the front door.
+// New calls [Open] and [Node.Run]. It is meant for a node without a folder, which founds a cluster or
+// joins the nodes in Config.Beside. Call [Node.Serve] afterwards to start the API server.
 func New(ctx context.Context, cfg Config) (*Node, error) {
 	n, err := Open(ctx, cfg)
 	if err != nil {
@@ -25,10 +24,9 @@ func New(ctx context.Context, cfg Config) (*Node, error) {
 	return n, nil
 }
 
-// Run brings an opened node up and returns when it is ready: when it has its
-// keys, sees the directory and every shard answers. A node with a folder may
-// wait for a custodian on the way, as long as it takes. It can be called once;
-// an error is final, and only Close helps.
+// Run starts an opened node and returns when it is ready: it has its keys, it sees the directory, and
+// every shard answers. A node with a folder may wait indefinitely for a custodian. Call Run only once.
+// After an error, call Close.
 func (n *Node) Run(ctx context.Context) error {
 	n.running.Add(1)
 	defer n.running.Done()
@@ -47,13 +45,13 @@ func (n *Node) Run(ctx context.Context) error {
 	return nil
 }
 
-// throwAway lists what brings up a node that has nothing on disk.
+// inMemorySteps returns the first start-up steps of a node without a folder.
 func (n *Node) throwAway() []func(context.Context) error {
 	return []func(context.Context) error{n.openKeys, n.openCluster, n.openSubjects, n.enter, n.fillDirectory}
 }
 
-// fromFolder lists what brings up a node from its folder: it founds a cluster,
-// joins one, or comes back to it.
+// folderSteps returns the first start-up steps of a node with a folder, which founds a cluster, joins
+// one or returns to one.
 func (n *Node) fromFolder() []func(context.Context) error {
 	if _, err := n.folder.Founding(); err == nil {
 		return []func(context.Context) error{n.foundKeys, n.openCluster, n.door.ShowNames, n.openSubjects, n.enter, n.found}
@@ -81,7 +79,7 @@ func (n *Node) openSubjects(context.Context) (err error) {
 	return nil
 }
 
-// enter brings up the directory; from then on operators can be answered.
+// startDirectory starts the directory. Operators can be authenticated from then on.
 func (n *Node) enter(ctx context.Context) error {
 	n.stage.Set(Starting)
 	defer n.desk.TellIfAlone()()
@@ -93,7 +91,8 @@ func (n *Node) enter(ctx context.Context) error {
 	return err
 }
 
-// resume holds what this node has against the directory it came back to.
+// resume checks the node's keys and settings against the directory, rewrites the keyring file, and marks
+// the folder as a member's.
 func (n *Node) resume(context.Context) error {
 	if err := n.door.CheckKeys(n.cluster.Directory()); err != nil {
 		return err

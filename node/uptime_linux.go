@@ -8,9 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// newUptime returns a clock of the time since the machine was started. Unlike Go's monotonic
-// clock it goes on while the machine sleeps: a node that slept must not take its read leases
-// for fresh.
+// newUptime returns a clock that measures the time since the machine booted. Unlike Go's monotonic clock
+// it advances while the machine sleeps, so a node that has slept sees that its read leases have expired.
 func newUptime() func() time.Duration {
 	started := time.Now()
 	c := &bootClock{boot: bootTime, now: func() (monotonic, wall time.Duration) {
@@ -28,19 +27,19 @@ func bootTime() time.Duration {
 	return time.Duration(now.Nano())
 }
 
-// clockTolerance bounds the error of a [bootClock], and so the sleep that it can miss.
+// clockTolerance bounds the error of a [bootClock], and so the length of a sleep that it can miss.
 const clockTolerance = 50 * time.Microsecond
 
-// bootClock derives the boot time from the monotonic clock, because reading it is a system call
-// that costs a read of one id 3 %. Linux adds a sleep to the boot time and to the wall clock
-// alike. So the difference to the monotonic clock holds for the one while it holds for the other.
+// bootClock derives the boot time from the monotonic clock, because reading CLOCK_BOOTTIME is a system call
+// that slows the read of one id by 3 %. Linux adds a sleep to both the boot time and the wall clock. So the
+// cached boot offset is valid as long as the wall clock's offset from the monotonic clock is unchanged.
 type bootClock struct {
 	boot    func() time.Duration
 	now     func() (monotonic, wall time.Duration)
 	offsets atomic.Pointer[clockOffsets]
 }
 
-// clockOffsets say how far two clocks are ahead of the monotonic one.
+// clockOffsets holds how far the wall clock and the boot time are ahead of the monotonic clock.
 type clockOffsets struct{ wall, boot time.Duration }
 
 func (c *bootClock) uptime() time.Duration {
@@ -50,7 +49,7 @@ func (c *bootClock) uptime() time.Duration {
 	}
 	boot := c.boot()
 	if monotonic2, wall2 := c.now(); monotonic2-monotonic < clockTolerance && (wall2-wall).Abs() < clockTolerance {
-		c.offsets.Store(&clockOffsets{wall: wall - monotonic, boot: boot - monotonic}) // nothing came between the readings
+		c.offsets.Store(&clockOffsets{wall: wall - monotonic, boot: boot - monotonic}) // no pause or clock step between the readings
 	}
 	return boot
 }

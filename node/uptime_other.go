@@ -4,10 +4,8 @@ package node
 
 import "time"
 
-// newUptime returns a clock that counts from now and is never set. Where
-// monotonic time stands still while the machine sleeps, a node that slept may
-// answer from a lease that is over: Cloakroom is served on Linux, elsewhere it
-// is for trying out.
+// newUptime returns a monotonic clock that starts at zero. If that clock stops while the machine sleeps,
+// a node that has slept may answer from an expired lease. So only Linux is supported in production.
 func newUptime() func() time.Duration {
 	begin := time.Now()
 	return func() time.Duration { return time.Since(begin) }

@@ -2,12 +2,11 @@ package node
 
 import "runtime/debug"
 
-// stamp is the version that a build was given:
-// -ldflags "-X cloakroom/node.stamp=v1.2.3". Nothing else sets it.
+// stamp is the version set at build time with -ldflags "-X cloakroom/node.stamp=v1.2.3".
 var stamp string
 
-// Version returns the version of the program: the one it was stamped with, the
-// module's, or the commit it was built from, or "devel".
+// Version returns the program's version: the first that is known of the stamped version, the module's
+// version and the commit. Otherwise it returns "devel".
 func Version() string {
 	if stamp != "" {
 		return stamp
