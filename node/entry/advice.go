@@ -11,8 +11,8 @@ import (
 
 const setAddress = "cloakroom nodes set-address "
 
-// Advice says what keeps this node or a moved one out of the cluster, and which command
-// helps. It is "" if nothing of that kind is known.
+// Advice returns the reason why this node, or a node that has moved, is not in the cluster, together with
+// the command that helps. It returns "" if it knows no such reason.
 func (d *Door) Advice() string {
 	if advice := d.moveAdvice(); advice != "" {
 		return "addresses have changed: " + advice
@@ -28,7 +28,8 @@ func (d *Door) Advice() string {
 	return ""
 }
 
-// moveAdvice names the nodes that are not at their registered addresses and need a person.
+// moveAdvice returns advice about nodes that are not at their registered addresses and need a person's
+// consent, or "".
 func (d *Door) moveAdvice() string {
 	at := d.cfg.Stage.Get()
 	if at < stage.Sealed || at == stage.Removed {
@@ -71,8 +72,8 @@ func (d *Door) moveAdvice() string {
 	return fmt.Sprintf("%s. If you moved these nodes, %s this at %s: %s%s", strings.Join(facts, "; "), who, d.cfg.Name, setAddress, strings.Join(pairs, " "))
 }
 
-// AsksFrom returns the address from which a silent node asks for the keys, if it is
-// neither registered nor agreed.
+// AsksFrom returns the address from which a silent node asks for the keys. It returns "" if that address
+// is the registered one, or is already agreed or known.
 func (d *Door) AsksFrom(info *directory.NodeInfo) string {
 	now := d.claimed()[info.Name]
 	if now == info.Address || !info.Joined() || d.cluster.Alive(info.Name) || d.agreed(info, now) || now == d.foundAt(info.Name) {
@@ -81,8 +82,8 @@ func (d *Door) AsksFrom(info *directory.NodeInfo) string {
 	return now
 }
 
-// MoveNeeds returns who must still agree to the address from which a node asks, once
-// somebody has: "operator" or "custodian".
+// MoveNeeds returns the role that must still agree to the address from which a node asks for the keys:
+// "operator" or "custodian". It returns "" if neither has agreed yet, or both have.
 func (d *Door) MoveNeeds(info *directory.NodeInfo) string {
 	if o := d.orderFor(info); o.Address != "" && o.Address == d.AsksFrom(info) {
 		return o.lacks()
@@ -90,7 +91,8 @@ func (d *Door) MoveNeeds(info *directory.NodeInfo) string {
 	return ""
 }
 
-// Unreached names the members that this node has not found with the keys since it started.
+// Unreached returns the silent members that have not proven to this node, since it started, that they
+// have the keys.
 func (d *Door) Unreached() (names []string) {
 	for _, info := range d.roll() {
 		if info.Name != d.cfg.Name && info.Joined() && !d.cluster.Alive(info.Name) && !d.hasMet(info.Name) {

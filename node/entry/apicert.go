@@ -9,12 +9,12 @@ import (
 	"cloakroom/node/folder"
 )
 
-// APITLS returns the settings of an API with the cluster's own certificates. Unlike
-// [Door.TLS] it serves callers without TLS 1.3 or Ed25519.
+// APITLS returns the TLS configuration of an API server that uses the cluster's own certificates.
+// Unlike [Door.TLS], it also serves callers without TLS 1.3 or Ed25519.
 func (d *Door) APITLS() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12, GetCertificate: d.apiCertificate,
-		CipherSuites: []uint16{ // of TLS 1.2; the default includes CBC
+		CipherSuites: []uint16{ // for TLS 1.2; the default includes CBC
 			tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,
 			tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384,
 			tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256,
@@ -33,7 +33,7 @@ func (d *Door) apiCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, err
 	return d.ownCertificate(hello)
 }
 
-// recallAPIPapers reads api.crt, so that callers can verify this node while it is sealed.
+// loadAPICertificate reads api.crt, so that callers can verify this node while it is sealed.
 func (d *Door) recallAPIPapers() {
 	d.apiPapers.useKey(d.papers.own())
 	text, err := d.cfg.Folder.APICertificate()
@@ -45,8 +45,8 @@ func (d *Door) recallAPIPapers() {
 	}
 }
 
-// renewAPIPapers signs this node's certificate under the P-256 root, if it has the keys.
-// A node with a folder does so whatever its API uses: any node may be asked for the root.
+// renewAPICertificate signs this node's certificate under the P-256 root, if the node has the keys.
+// A node with a folder does so even if its API uses other certificates: any node may be asked for the root.
 func (d *Door) renewAPIPapers() error {
 	d.apiPapers.keeping.Lock()
 	defer d.apiPapers.keeping.Unlock()

@@ -13,16 +13,17 @@ import (
 	"cloakroom/node/audit"
 )
 
-// recordEntry writes down that a node was answered, before the answer leaves.
-// Only a name that is well-formed is written.
+// auditAnswer writes the verdict on a peer's request to the audit log. Call it before the answer is sent.
 func (d *Door) recordEntry(ctx context.Context, from cluster.Peer, action string, verdict wire.Verdict) error {
 	_, err := d.noteEntry(ctx, from.Node, action, cert.Fingerprint(from.Key), verdict)
 	return err
 }
 
-// noteEntry is recordEntry for the node that it is for certain, "" for a
-// stranger, and the fingerprint of its TLS key. alone reports whether it has a
-// line of its own: what can be had again and again is counted, all but the keys.
+// auditVerdict writes a verdict to the audit log. node is the caller's authenticated name, or "" for an
+// unauthenticated caller; a malformed name is left out. key is the fingerprint of the caller's TLS key.
+//
+// A caller can repeat requests at will, so repeats may only be counted. A granted hand-over of the keys
+// always gets an entry of its own. logged reports whether this verdict got one.
 func (d *Door) noteEntry(ctx context.Context, node, action, key string, verdict wire.Verdict) (alone bool, err error) {
 	var id [16]byte
 	if _, err := io.ReadFull(d.cfg.Random, id[:]); err != nil {
@@ -42,7 +43,7 @@ func (d *Door) noteEntry(ctx context.Context, node, action, key string, verdict 
 	return d.cfg.Audit.WriteBounded(ctx, node, entry)
 }
 
-// Verdicts counts the answers to nodes that asked to join, and to those that asked for the keys.
+// Verdicts returns the number of answers, by verdict, to requests to join and to requests for the keys.
 func (d *Door) Verdicts() (entries, handovers map[string]uint64) {
 	return d.entries.byName(), d.handovers.byName()
 }

@@ -10,8 +10,8 @@ import (
 	"cloakroom/securemem/keyring"
 )
 
-// KeysBeside returns the keys for a node without a folder. It copies them from the first
-// of those nodes of this process that still has them. With no nodes it founds a cluster.
+// KeysBeside returns the keys for a node without a folder. others are nodes of this process, and it copies
+// the keys from the first that still has them. If others is empty, it generates the keys of a new cluster.
 func (d *Door) KeysBeside(ctx context.Context, others []*Door) (*keyring.Keyring, error) {
 	if len(others) == 0 {
 		if _, err := io.ReadFull(d.cfg.Random, d.id[:]); err != nil {
@@ -31,10 +31,9 @@ func (d *Door) KeysBeside(ctx context.Context, others []*Door) (*keyring.Keyring
 	return nil, fmt.Errorf("take over the keys: %w", errors.Join(faults...))
 }
 
-// handOver builds a second keyring of the same keys, for a node of the same process.
-// The blob passes from the key region to a guarded buffer of the taker, who
-// decodes and wipes it: the keys are never on the heap and never leave the
-// process. While they are handed over the door can't be closed.
+// handOver copies the keyring for another node of the same process. The encoded keyring passes from the
+// key region to a guarded buffer of the taker, where it is decoded and wiped. So the keys are never on the
+// heap and never leave the process. Close waits until the copy is done.
 func (d *Door) handOver(ctx context.Context, taker keyring.Config) (*keyring.Keyring, error) {
 	d.giving.RLock()
 	defer d.giving.RUnlock()

@@ -14,19 +14,19 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// Members tell each other the time every second. But a clock that is far off keeps them from
-// connecting, just when it must be named. So a node also tells the time to strangers. Such a
-// reading goes into messages and metrics, and decides nothing.
+// Members exchange their time every second. But a clock that is far off keeps them from connecting, which
+// is just when operators need to hear of it. So a node also tells its time to unauthenticated callers.
+// Such a reading is used only in messages and metrics, never for a decision.
 const (
-	// askClocksEvery is the pause between two rounds of questions to silent nodes.
+	// clockInterval is the pause between two rounds of reading the clocks of silent nodes.
 	askClocksEvery = 5 * time.Second
-	// clockFresh is how long a reading counts.
+	// clockMaxAge is how long a reading stays valid.
 	clockFresh = 3 * askClocksEvery
-	// clockWait bounds one question, and with it the error of the reading.
+	// clockTimeout bounds one request, and so the error of the reading.
 	clockWait = 3 * time.Second
 )
 
-// clockReading is what a node's clock showed at a moment of this node's uptime.
+// clockReading is the time that another node reported, and this node's uptime at that moment.
 type clockReading struct {
 	node string // "": the node runs a program that does not tell the time
 	said time.Time
@@ -38,7 +38,7 @@ func (d *Door) ahead(r clockReading) time.Duration {
 	return r.said.Add(d.cfg.Uptime() - r.at).Sub(d.cfg.Now())
 }
 
-// tellClock answers a stranger who asks for the time, and returns nil for other requests.
+// serveClock answers an unauthenticated request for the time. It returns nil for any other request.
 func (d *Door) tellClock(request []byte) []byte {
 	if new(wire.ClockRequest).Decode(request) != nil {
 		return nil
@@ -58,7 +58,7 @@ func (d *Door) askClock(ctx context.Context, addr string, pin [32]byte) (clockRe
 	return clockReading{reply.Node, time.UnixMilli(reply.Now), d.cfg.Uptime()}, nil
 }
 
-// blameClock adds the difference of the clocks to an error about the dates of a certificate.
+// addClockOffset adds the difference between the two clocks to an error about a certificate's dates.
 func (d *Door) blameClock(ctx context.Context, err error, addr string, pin [32]byte) error {
 	if dates.Refused(err) == nil {
 		return err
@@ -70,8 +70,8 @@ func (d *Door) blameClock(ctx context.Context, err error, addr string, pin [32]b
 	return fmt.Errorf("the clock of %s is %s this node's: %w", r.node, dates.Offset(d.ahead(r)), err)
 }
 
-// Clocks returns how far the clock of each node is ahead of this one's, as far as it was read
-// lately. This node is among them. Call it after [Door.Attach].
+// Clocks returns how far each node's clock is ahead of this one's, for this node and every node with
+// a recent reading. Call it after [Door.Attach].
 func (d *Door) Clocks() map[string]time.Duration {
 	all := map[string]time.Duration{}
 	if asked := d.askedClocks.Load(); asked != nil {
@@ -116,7 +116,7 @@ func (d *Door) AskClocks(ctx context.Context) {
 	})
 }
 
-// silent returns the addresses of the other nodes that were not heard lately.
+// silent returns the addresses of the other nodes that this node has not heard from recently.
 func (d *Door) silent() []string {
 	addrs := slices.Clone(d.Others())
 	for _, n := range d.cluster.Directory().Nodes {

@@ -1,16 +1,29 @@
-// Package entry is the way into a cluster. A node joins with a token, gets a
-// certificate, and then gets the keys: from another node, or from the shares of
-// custodians. Each step has two sides:
+// Package entry gets a node into its cluster, and lets other nodes in. A node joins with a join token,
+// gets a certificate, and then gets the cluster's keys from another node or from custodians' shares.
+//
+// [Door] holds the state of all these steps. When a node starts, one goroutine calls, in this order:
+//
+//  1. [New], which loads or generates the node's TLS key.
+//  2. [Door.Join], which uses the join token unless the node is already a member.
+//  3. [Door.Port] for the configuration of the cluster port, and [Door.Attach] once that port is open.
+//  4. [Door.AwaitKeys] and [Door.UseKeys].
+//  5. [Door.CheckKeys] once the directory is up, and [Door.Confirm] to let other nodes have the keys.
+//
+// A node that founds a cluster generates its keys and calls UseKeys before Port. [Door.Tend],
+// [Door.FindOthers] and [Door.AskClocks] run in the background after Attach. The methods for operators,
+// such as [Door.Unseal], [Door.Admit] and [Door.CreateJoinTokens], are safe for concurrent use.
+//
+// Each step has two sides:
 //
 //	               this node asks    this node answers
-//	join           join.go           welcome.go, invite.go, replace.go
+//	join           join.go           join_serve.go, invite.go, replace.go
 //	certificate    renew.go          issue.go
-//	keys           take.go           give.go
-//	addresses      find.go           move.go, move_order.go
+//	keys           keys_take.go      keys_give.go
+//	addresses      discovery.go      move.go, move_order.go
 //	shares         unseal.go
 //
-// The secret of a join token is on the heap while its holder keeps it. The keyring
-// passes from guarded memory to guarded memory.
+// The secret of a join token is on the heap while its holder keeps it. The keyring passes from guarded
+// memory to guarded memory.
 package entry
 
 import (
@@ -30,16 +43,16 @@ import (
 	"cloakroom/securemem/recovery"
 )
 
-// Config is what a Door works with.
+// Config configures a Door.
 type Config struct {
 	Name      string
-	Network   *Network       // nil: the node is alone for good
+	Network   *Network       // nil: the node never has peers
 	Folder    *folder.Folder // nil: nothing is on disk
 	JoinToken []byte
 	Settings  Settings
 	Moved     map[string]string // see [Door.SetMoved]
-	OwnTLS    bool              // the API presents the certificates of the cluster
-	APINames  []string          // further hosts in them
+	OwnTLS    bool              // the API server presents the cluster's certificates
+	APINames  []string          // further hosts in those certificates
 	// CertificateLife is how long a certificate signed here is valid; default 90 days.
 	CertificateLife time.Duration
 	// ShareFiles hold one share each; see [Door.ReadShareFiles].
@@ -54,51 +67,51 @@ type Config struct {
 	Random io.Reader
 }
 
-// Door gets this node into its cluster, and lets other nodes in. One goroutine takes
-// the steps of a start. All other methods are safe for concurrent use.
+// Door gets this node into its cluster, and lets other nodes in. One goroutine calls the start-up
+// methods (see the package comment). All other methods are safe for concurrent use.
 type Door struct {
 	cfg     Config
 	id      directory.ID     // of the cluster; zero until the node has joined
 	cluster *cluster.Cluster // nil until Attach
 	papers  papers
-	// apiPapers are for the same TLS key under the P-256 root. They never reach the cluster port.
+	// apiCreds certify the same TLS key under the P-256 root. The cluster port never uses them.
 	apiPapers papers
 	unrenewed atomic.Bool // the last renewal failed
 
 	askedClocks atomic.Pointer[[]clockReading] // of silent nodes
 
 	keys      *keyring.Keyring      // nil until UseKeys; the node owns them
-	giving    sync.RWMutex          // read-locked while another goroutine uses the keys
+	giving    sync.RWMutex          // read-locked while the keys are in use, so that Close waits
 	keyed     atomic.Pointer[keyed] // set while the node has keys
 	confirmed atomic.Bool           // the keys match the directory
-	brought   chan *keyring.Keyring // the keys that custodians unsealed here
+	brought   chan *keyring.Keyring // passes the keys from an unseal to AwaitKeys
 	unsealing unsealing
 
-	remembered         atomic.Pointer[roster]            // the other nodes, as the folder has them
+	remembered         atomic.Pointer[roster]            // the content of members.json
 	moved              atomic.Pointer[map[string]string] // see SetMoved
 	where              whereabouts
-	refusal            atomic.Pointer[Refusal] // why another node has this one wait
+	refusal            atomic.Pointer[Refusal] // why another node makes this one wait
 	entries, handovers verdicts
 	turned             turned
-	rejoined           bool // by its token, after a removal
+	rejoined           bool // the node has used its join token after a removal
 }
 
-// keyed says how the node came by its keys, and when.
+// keyState records how and when the node got its keys.
 type keyed struct {
 	at       time.Duration // of Config.Uptime
-	byPeople bool          // custodians unsealed it
+	byPeople bool          // the keys came from an unseal
 }
 
-// unsealing is how custodians bring a sealed node its keys.
+// unsealing is the state of an unseal in progress.
 type unsealing struct {
 	mu        sync.Mutex
 	gathering *recovery.Gathering // nil before the first share
-	file      []byte              // the keyring file it is for
+	file      []byte              // the keyring file that the shares must open
 	own       ownShares
 	closed    bool
 }
 
-// close wipes the shares gathered so far; no further one is taken.
+// close wipes the shares gathered so far, and refuses further ones.
 func (u *unsealing) close() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -109,8 +122,8 @@ func (u *unsealing) close() {
 	}
 }
 
-// New makes a door. With a folder it reads or makes the TLS key, so that operators
-// can recognise the node while it waits to be let in.
+// New returns a Door. With a folder it reads or generates the TLS key, so that operators can recognise
+// the node by its fingerprint while it waits for admission.
 func New(cfg Config) (*Door, error) {
 	d := &Door{cfg: cfg, brought: make(chan *keyring.Keyring, 1)}
 	d.where = whereabouts{claims: map[string]claim{}, met: map[string]meeting{}, orders: map[string]order{}}
@@ -127,14 +140,14 @@ func New(cfg Config) (*Door, error) {
 	return d, nil
 }
 
-// Attach gives the door the cluster that was opened with its [Door.Port].
+// Attach sets the cluster that was opened with the configuration from [Door.Port].
 func (d *Door) Attach(c *cluster.Cluster) { d.cluster = c }
 
 // ClusterID returns the id of the cluster, once the node has joined one.
 func (d *Door) ClusterID() directory.ID { return d.id }
 
-// Close waits until the door no longer uses the keys. It wipes the shares that it has
-// gathered, and keys that custodians brought too late.
+// Close waits until the Door no longer uses the keys. It wipes the gathered shares, and any unsealed
+// keys that AwaitKeys did not take.
 func (d *Door) Close() {
 	d.giving.Lock()
 	defer d.giving.Unlock()

@@ -8,11 +8,11 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// rootNotice is how long before a root expires operators are told to hand out its successor.
-// A running node has made the successor by then.
+// rootNotice is how long before a root expires the status tells operators to distribute its successor.
+// A running node has created the successor by then.
 const rootNotice = 30 * 24 * time.Hour
 
-// EndingCertificates says which of the cluster's own certificates need a person on this node.
+// EndingCertificates returns warnings about this node's cluster certificates that need an operator.
 func (d *Door) EndingCertificates() (list []sysapi.Warning) {
 	warn := func(text, action string) {
 		list = append(list, sysapi.Warning{Kind: sysapi.WarnCertificate, Text: text, Action: action})
@@ -33,7 +33,7 @@ func (d *Door) EndingCertificates() (list []sysapi.Warning) {
 	return list
 }
 
-// formerRootEnd returns when the root before the present one ends. For a first root that
+// formerRootEnd returns when the previous root expires. If the current root is the first, the result
 // lies years in the past.
 func (p *papers) formerRootEnd() time.Time {
 	p.mu.Lock()

@@ -10,31 +10,31 @@ import (
 	"cloakroom/securemem"
 )
 
-// Sealed keyring, format 1: HPKE (RFC 9180) in its export-only mode, KEM
-// MLKEM768-X25519, KDF HKDF-SHA-256, gives a key of 32 bytes under
+// Encrypted keyring, format 1. HPKE (RFC 9180) in export-only mode, with the KEM MLKEM768-X25519 and
+// the KDF HKDF-SHA-256, derives a 32-byte key from
 //
 //	info     "cloakroom/v1/hand-over" ‖ 0x00 ‖ cluster (16) ‖
-//	         giver, taker, life of the taker, each behind its length (1)
+//	         giver, taker, incarnation of the taker, each after its length (1)
 //	context  "keyring"
 //
-// with which AES-256-GCM seals the blob, once: nonce zeros, additional data the
-// TLS exporter of the connection (32). The mode leaves the AEAD to us: that of
-// the library would open the keyring onto the heap.
+// That key is used once, to encrypt the keyring with AES-256-GCM. The nonce is all zeros, and the
+// additional data is the connection's TLS exporter value (32). Export-only mode is used because the
+// library's AEAD would decrypt the keyring onto the heap.
 const (
 	infoPrefix    = "cloakroom/v1/hand-over\x00"
 	exportContext = "keyring"
 )
 
-// ErrSealed is what [Request.Open] returns for what was not sealed for it, on
-// that connection, by that node.
+// ErrSealed is returned by [Request.Open] if the keyring is damaged, or was encrypted for another
+// request or connection, or by another node.
 var ErrSealed = errors.New("the keys were sealed for another hand-over, or damaged")
 
-// Parties are the two ends of a hand-over. What is sealed between them opens
-// between the very same only.
+// Parties identifies the two ends of a hand-over and their connection. Decryption succeeds only with
+// the same Parties as encryption.
 type Parties struct {
 	Cluster      [16]byte
 	Giver, Taker string
-	Life         string // of the taker
+	Life         string // the taker's incarnation
 	Bound        [32]byte
 }
 
@@ -46,20 +46,19 @@ func (p *Parties) info() []byte {
 	return info
 }
 
-// suite is the key encapsulation and key derivation that both ends use.
+// suite returns the HPKE algorithms that both ends use.
 func suite() (hpke.KEM, hpke.KDF, hpke.AEAD) {
 	return hpke.MLKEM768X25519(), hpke.HKDFSHA256(), hpke.ExportOnly()
 }
 
-// Request is the taker's side of one hand-over: a key that is made for it and
-// used once. The private key is on the heap until it is collected; it opens
-// nothing but what was also protected by the TLS connection.
+// Request is the taker's single-use key pair for one hand-over. The private key stays on the heap until
+// it is collected. It can decrypt only a message that the TLS connection protects as well.
 type Request struct {
 	key    hpke.PrivateKey
 	public []byte
 }
 
-// NewRequest makes the key.
+// NewRequest generates a key pair.
 func NewRequest() (*Request, error) {
 	r := new(Request)
 	var err error
@@ -84,8 +83,8 @@ func (*Request) String() string { return concealed }
 // GoString hides the key.
 func (*Request) GoString() string { return concealed }
 
-// Seal seals a keyring for the node that made a request with that public key.
-// The keyring is read where it is, in guarded memory.
+// Seal encrypts the encoded keyring in blob to the public key of a [Request]. It reads blob in place,
+// in guarded memory.
 func Seal(mem *securemem.Memory, public []byte, parties Parties, blob *securemem.Secret) (encapsulated, sealed []byte, err error) {
 	defer collector.Soon()
 	var key []byte
@@ -120,9 +119,9 @@ func export(public, info []byte) (encapsulated, key []byte, err error) {
 	return encapsulated, key, err
 }
 
-// Open opens a sealed keyring and hands it to use, in a guarded buffer that is
-// wiped afterwards. It returns [ErrSealed] for anything that was not sealed for
-// r and these parties; ctx bounds the wait for a buffer.
+// Open decrypts a keyring into a guarded buffer, passes the buffer to use, and wipes it afterwards.
+// It returns [ErrSealed] unless the keyring was encrypted for r and these parties. ctx bounds the wait
+// for a buffer.
 func (r *Request) Open(ctx context.Context, mem *securemem.Memory, parties Parties, encapsulated, sealed []byte, use func(blob []byte) error) error {
 	if len(sealed) < securemem.TagBytes {
 		return ErrSealed

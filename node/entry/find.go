@@ -15,11 +15,11 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// findEvery is how often a node with the keys looks for the nodes that it does not hear.
+// findInterval is how often a node with the keys looks for silent nodes.
 const findEvery = 2 * time.Second
 
-// whereabouts is what this node knows of addresses beyond the directory, by node name.
-// Only an order has a say in who gets the keys.
+// addressBook holds the addresses that this node knows besides those in the directory, by node name.
+// Only orders influence which node gets the keys.
 type whereabouts struct {
 	mu     sync.Mutex
 	claims map[string]claim
@@ -27,23 +27,25 @@ type whereabouts struct {
 	orders map[string]order
 }
 
-// claim is where a caller says that it is, which has proven only a node's TLS key.
+// claim is an address that a caller has given as its own. The caller has proven only a node's TLS key.
 type claim struct {
 	address string
 	at      time.Duration // of Config.Uptime
 }
 
-// claimLife is how long a claim counts. Its node repeats it, but may first wait for many dead addresses.
+// claimLife is how long a claim is valid. The claiming node repeats it, but may first wait for many
+// dead addresses.
 const claimLife = time.Minute
 
-// meeting is what a node said that has proven the cluster's keys.
+// meeting holds the addresses reported by a node that has proven that it has the cluster's keys.
 type meeting struct {
 	wire.Addresses
 	boot uint64
 	key  directory.Digest
 }
 
-// roll returns the registered nodes. While this node is sealed, nothing proves the list.
+// knownNodes returns the registered nodes, from the directory or from members.json, whichever is newer.
+// The list is unverified while this node is sealed.
 func (d *Door) roll() []directory.NodeInfo {
 	view := d.cluster.Known()
 	if m := d.remembered.Load(); m != nil && m.Epoch > view.Epoch {
@@ -52,20 +54,19 @@ func (d *Door) roll() []directory.NodeInfo {
 	return view.Nodes
 }
 
-// FindOthers looks for nodes that may have moved, and logs what people must do about
-// them, until ctx ends.
+// FindOthers looks for nodes that may have moved, and logs advice about them, until ctx ends.
 func (d *Door) FindOthers(ctx context.Context) {
 	var before, told string
 	wait.Every(ctx, findEvery, func() {
 		if d.keyed.Load() != nil {
 			var calls sync.WaitGroup
 			for _, addr := range d.placesToLook() {
-				calls.Go(func() { d.call(ctx, addr) }) // ends with its time
+				calls.Go(func() { d.call(ctx, addr) }) // bounded by its own timeout
 			}
 			calls.Wait()
 		}
 		advice := d.moveAdvice()
-		if advice == before && advice != told { // what passes within a round needs nobody
+		if advice == before && advice != told { // log only advice that has lasted for two rounds
 			if told = advice; advice != "" {
 				d.cfg.Logger.Warn("addresses have changed: " + advice)
 			}
@@ -74,7 +75,7 @@ func (d *Door) FindOthers(ctx context.Context) {
 	})
 }
 
-// placesToLook lists the addresses at which a node may be that this one does not hear.
+// searchAddresses returns the addresses at which a silent node may be.
 func (d *Door) placesToLook() []string {
 	var places []string
 	taken, missing := []string{"", d.cluster.Addr()}, false
@@ -101,7 +102,8 @@ func (d *Door) placesToLook() []string {
 	return slices.DeleteFunc(slices.Compact(places), func(addr string) bool { return slices.Contains(taken, addr) })
 }
 
-// call exchanges addresses with the node at addr. A sealed node only learns where to ask for the keys.
+// call exchanges addresses with the node at addr. If that node is sealed, call only tells it where to
+// ask for the keys.
 func (d *Door) call(ctx context.Context, addr string) {
 	ctx, cancel := context.WithTimeout(ctx, 2*answerTime)
 	defer cancel()
@@ -116,7 +118,7 @@ func (d *Door) call(ctx context.Context, addr string) {
 	}
 }
 
-// knownAddresses is what this node says in a meeting.
+// knownAddresses returns the body of a Meet message: this node's address and those of the other nodes.
 func (d *Door) knownAddresses() []byte {
 	nodes := slices.Clone(d.roll())
 	for i := range nodes {
@@ -128,7 +130,7 @@ func (d *Door) knownAddresses() []byte {
 	return (&wire.Addresses{Own: d.cluster.Addr(), Others: others[:min(len(others), wire.MaxPeers)]}).Append(nil)
 }
 
-// serveMeet answers a node that has proven the cluster's keys.
+// serveMeet exchanges addresses with a node that has proven that it has the cluster's keys.
 func (d *Door) serveMeet(_ context.Context, from cluster.Peer, body []byte) ([]byte, error) {
 	if d.cfg.Stage.Unsealed() != nil {
 		return nil, cloakroom.ErrUnavailable
@@ -154,13 +156,15 @@ func (d *Door) noteMeeting(with cluster.Peer, body []byte) error {
 	return nil
 }
 
-// foreign reports whether this node knows the members, and no other one has that name.
+// notPeer reports whether name is this node's own, or is no member's. While the member list is
+// unknown, every other name passes.
 func (d *Door) foreign(name string) bool {
 	nodes := d.roll()
 	return name == d.cfg.Name || len(nodes) > 0 && !slices.ContainsFunc(nodes, func(info directory.NodeInfo) bool { return info.Name == name && info.Joined() })
 }
 
-// metAt returns where a node was met in a later start than the registered one, or "".
+// metAt returns the address at which a node was met with a higher boot number than its registered
+// one, or "".
 func (d *Door) metAt(info *directory.NodeInfo) string {
 	d.where.mu.Lock()
 	defer d.where.mu.Unlock()
@@ -170,7 +174,7 @@ func (d *Door) metAt(info *directory.NodeInfo) string {
 	return ""
 }
 
-// foundAt returns where a node is to be dialled until the directory has its new address, or "".
+// foundAt returns the address at which to dial a node until the directory has its new one, or "".
 func (d *Door) foundAt(name string) string {
 	info, _ := d.cluster.Known().Node(name)
 	if addr := d.metAt(&info); addr != "" {
@@ -179,7 +183,7 @@ func (d *Door) foundAt(name string) string {
 	return d.movedTo(name)
 }
 
-// metAddresses lists where nodes with the keys were met.
+// metAddresses returns the addresses at which nodes with the keys were met.
 func (d *Door) metAddresses() (addrs []string) {
 	d.where.mu.Lock()
 	defer d.where.mu.Unlock()
@@ -189,7 +193,7 @@ func (d *Door) metAddresses() (addrs []string) {
 	return addrs
 }
 
-// serveBeckon notes where another member says that it can be asked for the keys.
+// serveBeckon records the address at which another member offers to be asked for the keys.
 func (d *Door) serveBeckon(_ context.Context, from cluster.Peer, body []byte) ([]byte, error) {
 	var said wire.Addresses
 	if err := said.Decode(body); err != nil {

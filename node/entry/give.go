@@ -13,11 +13,11 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// giveTime bounds what a giver finds out about a taker.
+// giveTimeout bounds the checks that a giver makes on a taker.
 const giveTime = 8 * time.Second
 
-// giveKeys hands the keys over to a node that starts, if it may have them.
-// Decided, written down, then done.
+// serveKeys answers a starting node's request for the keys. It decides, writes the audit entry, and
+// only then encrypts the keys for that node.
 func (d *Door) giveKeys(ctx context.Context, from cluster.Peer, body []byte) ([]byte, error) {
 	var req wire.KeysRequest
 	if err := req.Decode(body); err != nil {
@@ -37,7 +37,7 @@ func (d *Door) giveKeys(ctx context.Context, from cluster.Peer, body []byte) ([]
 		}
 	}
 	if v := reply.Verdict; v.Final() && v != wire.Alive && d.cluster.Stale(d.cluster.Shown(), 0) {
-		// Nobody is sent away for good by what this node knew before it lost the directory.
+		// This node's view of the directory is stale, so its refusal must not be final.
 		reply.Verdict, reply.Text = wire.NotNow, "as far as this node has heard, "+reply.Text
 	}
 	d.handovers.count(reply.Verdict)
@@ -53,8 +53,8 @@ func (d *Door) giveKeys(ctx context.Context, from cluster.Peer, body []byte) ([]
 	return reply.Append(nil), nil
 }
 
-// recordHandover writes a hand-over, or its refusal, into audit log and log. A
-// node that has to wait asks again and again, and is not written down each time.
+// recordHandover writes a hand-over, or its refusal, to the audit log and the log. A waiting node
+// asks every second, so a repeated refusal is not written again.
 func (d *Door) recordHandover(ctx context.Context, from cluster.Peer, reply *wire.KeysReply) error {
 	switch reply.Verdict {
 	case wire.NotNow:
@@ -70,9 +70,8 @@ func (d *Door) recordHandover(ctx context.Context, from cluster.Peer, reply *wir
 	return d.recordEntry(ctx, from, "keys-give", reply.Verdict)
 }
 
-// mayHaveKeys decides about a request for the keys. The asker must be the
-// registered node, in its registered place, and either a person has admitted
-// it or its life before ended a short while ago.
+// mayHaveKeys decides a request for the keys. The asker must be the registered node, at its registered
+// address. In addition, either a person has admitted it or its previous incarnation ended recently.
 func (d *Door) mayHaveKeys(ctx context.Context, from cluster.Peer, req *wire.KeysRequest) (wire.Verdict, string) {
 	if !d.mayGive() {
 		return wire.NotNow, sealedText
@@ -109,15 +108,14 @@ func (d *Door) mayHaveKeys(ctx context.Context, from cluster.Peer, req *wire.Key
 	return wire.Unadmitted, admitText(&info)
 }
 
-// admitText tells what a person has to do for a node to get the keys.
+// admitText returns the instruction for admitting a node.
 func admitText(info *directory.NodeInfo) string {
 	return fmt.Sprintf("a custodian has to admit it: cloakroom nodes admit %s %s (compare the fingerprint with the one that the node itself logs)",
 		info.Name, cert.Fingerprint(info.Key))
 }
 
-// isThere dials back: the asker must be the one who listens at the registered
-// address. A former life that still listened there would be found as well, and
-// so is one that others were put in front of.
+// dialBack checks that the asker is the node that listens at info.Address. It also detects a previous
+// incarnation that still runs, whether at that address or on a connection that was opened earlier.
 func (d *Door) isThere(ctx context.Context, from cluster.Peer, info *directory.NodeInfo) (wire.Verdict, string) {
 	who, err := d.cluster.Reach(ctx, info.Address)
 	switch {
@@ -144,22 +142,23 @@ func cause(err error) string {
 	return "nothing answers there"
 }
 
-// sealedText is the answer of a node that has no keys to give. Every release says the same.
+// sealedText is the answer of a node that has no keys to give. Askers compare the text, so it is the
+// same in every release.
 const sealedText = "this node is sealed or starting"
 
 // admissionLife is how long a node has to fetch the keys after its admission.
 const admissionLife = time.Hour
 
-// admitted reports whether a person's admission of the node holds now. One from a
-// clock that was far ahead does not, or it would hold until that day.
+// admitted reports whether the node's admission is still valid. An admission dated far in the future
+// comes from a wrong clock and is invalid, or it would last until that date.
 func admitted(info *directory.NodeInfo, now time.Time) bool {
 	return info.Admitted != 0 && now.Sub(time.UnixMilli(info.Admitted)).Abs() < admissionLife
 }
 
-// lately reports whether no person is needed: one has admitted the node for
-// this life, or the life before ended within the window, by the clock of this
-// node. After a stop of the whole cluster nobody heard anybody: there the
-// custodians who unsealed this node have spoken, for as long as the window.
+// admittedOrRecent reports whether the node may have the keys without a further admission. That is so if
+// it has a valid admission, or if this node heard its previous incarnation within the hand-over window.
+// After a stop of the whole cluster no node has heard another. An unseal of this node then counts as an
+// admission, for the length of the window.
 func (d *Door) lately(info *directory.NodeInfo) bool {
 	if admitted(info, d.cluster.Now()) {
 		return true
@@ -171,8 +170,8 @@ func (d *Door) lately(info *directory.NodeInfo) bool {
 	return d.unsealedWithin(window)
 }
 
-// handoverWindow is how long after the end of its life a node gets the keys
-// without a person.
+// handoverWindow returns how long after its previous incarnation ended a node gets the keys without
+// an admission.
 func (d *Door) handoverWindow() time.Duration {
 	view := d.cluster.Directory()
 	seconds := view.Settings.HandoverSec
@@ -185,8 +184,7 @@ func (d *Door) handoverWindow() time.Duration {
 	return time.Duration(seconds) * time.Second
 }
 
-// sealKeys seals the keys for one taker, on one connection. While that lasts
-// they can't be wiped.
+// sealKeys encrypts the keys for one taker and one connection. The keys cannot be wiped meanwhile.
 func (d *Door) sealKeys(to cluster.Peer, public []byte, reply *wire.KeysReply) error {
 	d.giving.RLock()
 	defer d.giving.RUnlock()

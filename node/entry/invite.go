@@ -13,9 +13,8 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// CreateJoinTokens makes tokens, each of which lets one node in, once, within
-// ttl, in the name of the principal caller. The directory keeps what stands for
-// them and never the tokens.
+// CreateJoinTokens creates count join tokens on behalf of the principal caller. Each lets one node join,
+// once, within ttl. The directory stores only a hash of each token's secret.
 func (d *Door) CreateJoinTokens(ctx context.Context, caller string, ttl time.Duration, count int) ([]string, error) {
 	if err := d.cfg.Stage.Get().Err(); err != nil {
 		return nil, err
@@ -60,8 +59,7 @@ func (d *Door) createJoinToken(ctx context.Context, token *Token, caller string,
 		Token: directory.JoinToken{Hash: sha256.Sum256(token.Secret[:]), Expires: token.Expires.UnixMilli(), By: caller}, At: now.UnixMilli()}})
 }
 
-// meetingPoints are the cluster ports that a join token names: this node's and
-// some others'.
+// joinAddresses returns the cluster addresses to put into a join token: this node's, then other nodes'.
 func (d *Door) meetingPoints() []string {
 	var points []string
 	if addr := d.cluster.Addr(); addr != "" {
@@ -75,8 +73,8 @@ func (d *Door) meetingPoints() []string {
 	return points
 }
 
-// joinSecret returns the secret of the join token with that ticket, by whose
-// hash the directory knows it. false: this node has no keys now.
+// joinSecret derives the secret of the join token with that ticket. The directory knows the token by
+// the secret's hash. ok is false if this node has no keys.
 func (d *Door) joinSecret(ticket *[SecretBytes]byte) (secret [SecretBytes]byte, ok bool) {
 	d.giving.RLock()
 	defer d.giving.RUnlock()
@@ -88,10 +86,9 @@ func (d *Door) joinSecret(ticket *[SecretBytes]byte) (secret [SecretBytes]byte, 
 	return secret, true
 }
 
-// Admit lets a node have the keys, by word of the principal caller, who has
-// compared the fingerprint with what the node itself shows. One whose registered
-// life answers has them: an admission said again must not be good for its next
-// start.
+// Admit lets a node have the keys. The principal caller has compared fingerprint with the one that the
+// node itself shows. Admit does nothing if the node's registered incarnation answers: that node has the
+// keys, and a repeated admission must not carry over to its next start.
 func (d *Door) Admit(ctx context.Context, caller, name, fingerprint string) error {
 	if err := d.cfg.Stage.Get().Err(); err != nil {
 		return err
@@ -111,23 +108,23 @@ func (d *Door) Admit(ctx context.Context, caller, name, fingerprint string) erro
 	return nil
 }
 
-// Waits reports whether a custodian has to admit a node: one that has joined, or
-// one that starts again late and asks this one for the keys.
+// Waits reports whether a node waits for a custodian's admission. Either it has just joined, or it
+// restarted after the hand-over window and is asking this node for the keys.
 func (d *Door) Waits(info *directory.NodeInfo) bool {
 	return info.State == directory.Pending ||
 		info.State != directory.Removed && !admitted(info, d.cluster.Now()) && d.turned.waits(info.Name, info.Life, d.cfg.Uptime())
 }
 
-// answerTime is how long a node has to show that it is there.
+// answerTimeout is how long a node has to answer a dial.
 const answerTime = 2 * time.Second
 
-// Answers reports whether a node answers now, and in its registered life.
+// Answers reports whether a node's registered incarnation answers now.
 func (d *Door) Answers(ctx context.Context, info *directory.NodeInfo) bool {
 	life, there := d.listener(ctx, info)
 	return there && life == info.Life
 }
 
-// listener returns the life of a node that answers at its registered address, sealed or not.
+// listener returns the incarnation of the node if it answers at its registered address, sealed or not.
 func (d *Door) listener(ctx context.Context, info *directory.NodeInfo) (life string, there bool) {
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()

@@ -19,18 +19,16 @@ import (
 
 const (
 	certBefore = 24 * time.Hour // covers a clock that is set to any time zone
-	// defaultCertLife is how long a certificate is good for. It is renewed when
-	// two thirds of that are over.
+	// defaultCertLife is the default lifetime of a certificate. It is renewed after two thirds of that.
 	defaultCertLife = 90 * 24 * time.Hour
-	// rootLife is how long a root is good for; no certificate outlives its own.
+	// rootLife is the lifetime of the first root. No certificate outlives its root.
 	rootLife = 10 * 365 * 24 * time.Hour
 	// nextRootLife is how long a root outlives the one before it. It differs from rootLife,
 	// so that a root shows whether there is a former one and when that ends.
 	nextRootLife = 2 * rootLife
 )
 
-// serveRenew signs a new certificate for a registered node, by the key of the
-// connection it asks over.
+// serveRenew signs a new certificate for a registered node, for the TLS key of its connection.
 func (d *Door) serveRenew(ctx context.Context, from cluster.Peer, body []byte) ([]byte, error) {
 	var req wire.RenewRequest
 	if err := req.Decode(body); err != nil {
@@ -52,8 +50,8 @@ func (d *Door) serveRenew(ctx context.Context, from cluster.Peer, body []byte) (
 	return reply.Append(nil), nil
 }
 
-// mayRenew says whether a node may have a new certificate: it must be
-// registered, with the key that the connection and the request have.
+// mayRenew decides whether a node may have a new certificate. The node must be registered, and the
+// registered key must match both the connection and the request.
 func (d *Door) mayRenew(from cluster.Peer, spki []byte) (wire.Verdict, string) {
 	if d.keyed.Load() == nil {
 		return wire.NotNow, "this node is sealed or starting"
@@ -71,7 +69,7 @@ func (d *Door) mayRenew(from cluster.Peer, spki []byte) (wire.Verdict, string) {
 	return wire.Granted, ""
 }
 
-// issueFor signs a certificate for another node, as long as there are keys.
+// issueFor signs a certificate for another node. It fails if this node has no keys.
 func (d *Door) issueFor(info *directory.NodeInfo, spki []byte) (leaf, root []byte, err error) {
 	d.giving.RLock()
 	defer d.giving.RUnlock()
@@ -81,11 +79,10 @@ func (d *Door) issueFor(info *directory.NodeInfo, spki []byte) (leaf, root []byt
 	return d.issue(requestOf(info), spki)
 }
 
-// requestOf is that for a certificate of a registered node, which gets no more
-// than it has earned. One that waits for a person can ask others, and pass for
-// nobody: no server is believed with it. One that was admitted can be called
-// back. The names of its registration it gets once it has had the keys: until
-// then they are what it asked for, and might be another's.
+// requestOf returns the certificate request for a registered node, limited to what the node has proven.
+// A node that waits for admission gets a client certificate only, so it cannot pose as a server. An admitted
+// node can also be dialled. It gets its registered host names only after it has had the keys, because
+// until then they are its own claim and might be another node's.
 func requestOf(info *directory.NodeInfo) cert.Request {
 	req := cert.Request{Node: info.Name, Waiting: !info.Joined()}
 	if info.Seated() {
@@ -94,8 +91,8 @@ func requestOf(info *directory.NodeInfo) cert.Request {
 	return req
 }
 
-// issue signs a certificate for a node's public key, and returns it with the
-// root it is good under. The caller holds d.giving, or has the keys to itself.
+// issue signs a certificate for a node's public key, and returns it with its root. The caller holds
+// d.keysMu, or is the only user of the keys.
 func (d *Door) issue(req cert.Request, spki []byte) (leaf, root []byte, err error) {
 	public, err := x509.ParsePKIXPublicKey(spki)
 	if err != nil {
@@ -128,10 +125,9 @@ func (d *Door) complete(req cert.Request, public crypto.PublicKey, root *x509.Ce
 // rootMaker is [cert.NewRoot] or [cert.NewAPIRoot].
 type rootMaker func(crypto.Signer, [16]byte, time.Time, time.Time, io.Reader) ([]byte, error)
 
-// rootFor returns the root to sign under: that of p as long as it has the
-// signer's key and outlives a certificate, else a new one under that key.
-// Roots of different nodes may differ in their bytes and hold the same key,
-// which is what verification uses.
+// rootFor returns the root to sign under. That is the root of p if it has the signer's key, is already
+// valid and outlives a new certificate. Otherwise rootFor creates a root for the signer's key. The roots of
+// different nodes may differ in their bytes, but verification uses only the key, which is the same.
 func (d *Door) rootFor(p *papers, signer crypto.Signer, newRoot rootMaker) (*x509.Certificate, error) {
 	p.mu.Lock()
 	root := p.root
@@ -148,21 +144,21 @@ func (d *Door) rootFor(p *papers, signer crypto.Signer, newRoot rootMaker) (*x50
 	return x509.ParseCertificate(der)
 }
 
-// rootEnd returns when a root ends that replaces former, which may be nil. A clock that is
-// years behind must not leave an expired root.
+// rootEnd returns the expiry of a root that replaces former, which may be nil. A clock that is years
+// behind must not produce an expired root.
 func (d *Door) rootEnd(former *x509.Certificate, now time.Time) time.Time {
 	ends := []time.Time{now.Add(rootLife), dates.Earliest().Add(rootLife)}
 	switch {
 	case former == nil:
 	case former.NotAfter.After(now.Add(d.certLife())):
-		return former.NotAfter // it is not replaced for its end
+		return former.NotAfter // former is not near its expiry, so keep the date
 	default:
 		ends = append(ends, former.NotAfter.Add(nextRootLife))
 	}
 	return slices.MaxFunc(ends, time.Time.Compare)
 }
 
-// longAgo is a beginning that lies in the past by this clock, and by any that is right.
+// backdatedStart returns a start date that is in the past both by this clock and by any correct clock.
 func longAgo(now time.Time) time.Time {
 	return slices.MinFunc([]time.Time{now.Add(-certBefore), dates.Earliest()}, time.Time.Compare)
 }
@@ -174,8 +170,7 @@ func (d *Door) certLife() time.Duration {
 	return defaultCertLife
 }
 
-// hostsOf returns the hosts of addresses, each once. What is no host:port, and
-// an address that means all of them, names nothing.
+// hostsOf returns the distinct hosts of addresses. It skips malformed addresses and wildcard addresses.
 func hostsOf(addresses ...string) []string {
 	var hosts []string
 	for _, addr := range addresses {

@@ -20,12 +20,12 @@ import (
 	"cloakroom/node/stage"
 )
 
-// ErrNotJoined is where a node ends that was made by a start with a join token which
-// let it into no cluster.
+// ErrNotJoined is returned by [Door.Join] if an earlier start created the folder but did not join a
+// cluster, and this start has no join token.
 var ErrNotJoined = errors.New("the node in this folder has not joined a cluster yet, and has no join token")
 
-// Join has a node without a cluster taken into one by its join token. A node
-// that has joined before goes on, and needs none.
+// Join joins a cluster with the configured join token. A node that is already a member needs no token,
+// and only loads its list of members.
 func (d *Door) Join(ctx context.Context) error {
 	if node := d.cfg.Folder.Node(); node.Joined() {
 		if err := d.recall(); err != nil {
@@ -44,19 +44,19 @@ func (d *Door) Join(ctx context.Context) error {
 	return d.enterByToken(ctx)
 }
 
-// learnAddresses notes where the join token says that the cluster is: a node
-// that was killed before it heard of the others, or whose others are all gone,
-// has nobody else to ask for the keys.
+// learnAddresses saves the addresses in the join token as peers. Otherwise a node would have nobody to ask
+// for the keys if it was killed before it learned of its peers, or if they are all gone.
 func (d *Door) learnAddresses() error {
 	token, err := ParseToken(d.cfg.JoinToken)
 	if err != nil || token.Cluster != d.id {
-		return nil // it is not used
+		return nil // a member ignores an unusable token
 	}
 	token.Wipe()
 	return d.cfg.Folder.Update(func(node *folder.Node) { node.Peers = d.peers(token.Addresses, node.Peers) })
 }
 
-// peers returns addresses of others as the folder keeps them.
+// peers merges lists of addresses for node.json: sorted, distinct, without this node's own, and at most
+// folder.MaxPeers.
 func (d *Door) peers(addrs ...[]string) []string {
 	own, _ := d.cfg.Network.reachable()
 	peers := slices.DeleteFunc(slices.Concat(addrs...), func(peer string) bool { return peer == own })
@@ -65,8 +65,8 @@ func (d *Door) peers(addrs ...[]string) []string {
 	return slices.Clone(peers[:min(len(peers), folder.MaxPeers)])
 }
 
-// Goal returns the cluster that the join token is of, the zero ID without one.
-// What can't lead into any cluster is refused here, before anything is written.
+// Goal returns the id of the join token's cluster, or the zero ID if there is no token. It refuses a
+// malformed token, and a network address that others cannot dial, before anything is written to disk.
 func Goal(joinToken []byte, network *Network) (cluster directory.ID, err error) {
 	if len(joinToken) == 0 {
 		return cluster, nil
@@ -80,9 +80,8 @@ func Goal(joinToken []byte, network *Network) (cluster directory.ID, err error) 
 	return token.Cluster, err
 }
 
-// enterByToken shows the join token at its addresses, again and again, until
-// one lets this node in, one refuses for good, or ctx ends. The folder knows
-// the cluster once it returns.
+// joinByToken presents the join token at each of its addresses, repeatedly, until a node accepts it, a
+// node gives a final refusal, or ctx ends. On success, node.json has the cluster's id.
 func (d *Door) enterByToken(ctx context.Context) error {
 	token, err := ParseToken(d.cfg.JoinToken)
 	if err != nil {
@@ -104,7 +103,7 @@ func (d *Door) enterByToken(ctx context.Context) error {
 		foreign := 0
 		for _, addr := range token.Addresses {
 			done, err := d.enterAt(ctx, token, addr, request)
-			if errors.Is(err, cluster.ErrPin) { // one old address may lead into another cluster by now
+			if errors.Is(err, cluster.ErrPin) { // an old address may belong to another cluster by now
 				foreign++
 				done = foreign == len(token.Addresses)
 			}
@@ -121,7 +120,7 @@ func (d *Door) enterByToken(ctx context.Context) error {
 			refusal = d.refusal.Load() // this round was cut short
 		}
 		if d.refusal.Store(refusal); refusal != nil {
-			faults = []error{refusal} // it says more than the addresses that are silent
+			faults = []error{refusal} // a refusal says more than the failed dials
 		}
 		if why := digitless(errors.Join(faults...)); why != told {
 			told = why
@@ -133,12 +132,12 @@ func (d *Door) enterByToken(ctx context.Context) error {
 	}
 }
 
-// digitless returns the text of err without times and ports, which differ at every try.
+// withoutDigits returns the text of err without digits, because times and ports differ at every try.
 func digitless(err error) string {
 	return strings.Join(strings.FieldsFunc(fmt.Sprint(err), unicode.IsDigit), "")
 }
 
-// enterRequest says who this node is, and proves that it has its TLS key.
+// joinRequest encodes a request that identifies this node and proves that it has its TLS key.
 func (d *Door) enterRequest(token *Token) ([]byte, error) {
 	csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, d.papers.own())
 	if err != nil {
@@ -155,7 +154,7 @@ func (d *Door) enterRequest(token *Token) ([]byte, error) {
 	return req.Append(nil), nil
 }
 
-// enterAt asks one node to be let in. done: the answer is final.
+// joinAt sends the join request to one node. done reports whether the answer is final.
 func (d *Door) enterAt(ctx context.Context, token *Token, addr string, request []byte) (done bool, err error) {
 	body, root, err := cluster.Knock{Addr: addr, Pin: token.Pin, Now: d.cfg.Now, Sign: token.Sign}.Ask(ctx, request)
 	if err != nil {
@@ -177,9 +176,8 @@ func (d *Door) enterAt(ctx context.Context, token *Token, addr string, request [
 	return true, d.entered(&reply, addr, root)
 }
 
-// entered keeps what a cluster gave this node. The key was on disk before it
-// was registered; the cluster's name comes last, and with it the node belongs
-// to it.
+// saveJoin stores the certificate and peers from a granted join. The TLS key was on disk before it was
+// registered. The cluster's id is written last, because it marks the folder as a member's.
 func (d *Door) entered(reply *wire.EnterReply, addr string, shown *x509.Certificate) error {
 	root, err := x509.ParseCertificate(reply.Root)
 	if err != nil {

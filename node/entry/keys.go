@@ -12,7 +12,7 @@ import (
 	"cloakroom/securemem/recovery"
 )
 
-// UseKeys tells the door that the node has its keys. byPeople: custodians brought them.
+// UseKeys gives the Door the node's keys. byCustodians says that they came from an unseal.
 func (d *Door) UseKeys(keys *keyring.Keyring, byPeople bool) error {
 	d.keys = keys
 	d.dropShares()
@@ -23,11 +23,11 @@ func (d *Door) UseKeys(keys *keyring.Keyring, byPeople bool) error {
 	return nil
 }
 
-// Confirm lets the door hand the keys on. Call it once they match the directory.
+// Confirm allows the Door to hand the keys to other nodes. Call it once they match the directory.
 func (d *Door) Confirm() { d.confirmed.Store(true) }
 
-// CheckKeys holds the keys that were taken over to what the directory has
-// committed: keys of another version would seal what nobody else can open.
+// CheckKeys returns an error unless the keys have the version and hash that the directory has committed.
+// Other nodes could not decrypt records that were encrypted with different keys.
 func (d *Door) CheckKeys(view *directory.View) error {
 	if view.KeyringVersion != d.keys.Version() || view.KeyringHash != directory.Digest(d.keys.Hash()) {
 		return fmt.Errorf("the keys taken over are version %d, and not what the directory has committed as version %d",
@@ -36,15 +36,15 @@ func (d *Door) CheckKeys(view *directory.View) error {
 	return nil
 }
 
-// outlives reports whether keys have the CA key that this node trusts already:
-// then at least they are of its cluster.
+// matchesCA reports whether keys contain the CA key that this node already trusts, which shows that they
+// belong to its cluster. It returns true if the node has no root yet.
 func (d *Door) outlives(keys *keyring.Keyring) bool {
 	d.papers.mu.Lock()
 	defer d.papers.mu.Unlock()
 	return d.papers.root == nil || keys.CAPublicKey().Equal(d.papers.root.PublicKey)
 }
 
-// sealEpoch is the highest seal of the cluster that this node heard of.
+// sealEpoch returns the highest seal epoch of the cluster that this node knows.
 func (d *Door) sealEpoch() uint64 {
 	if d.cfg.Folder == nil {
 		return 0
@@ -52,15 +52,15 @@ func (d *Door) sealEpoch() uint64 {
 	return d.cfg.Folder.Node().SealEpoch
 }
 
-// mayGive reports whether this node's keys can be handed on. What another node
-// gave it could be anything until the directory has confirmed it.
+// mayGive reports whether this node may hand its keys to another. Keys that came from another node
+// are not trusted until the directory has confirmed them.
 func (d *Door) mayGive() bool {
 	had := d.keyed.Load()
 	return had != nil && (had.byPeople || d.confirmed.Load())
 }
 
-// proveKeys returns what only a node with the keys can make of a statement.
-// false: this one has none now.
+// proveKeys returns the MAC of statement, which proves that this node has the cluster's keys.
+// ok is false if it has none.
 func (d *Door) proveKeys(statement []byte) (proof [32]byte, ok bool) {
 	d.giving.RLock()
 	defer d.giving.RUnlock()
@@ -73,7 +73,7 @@ func (d *Door) proveKeys(statement []byte) (proof [32]byte, ok bool) {
 
 var errNoKeys = errors.New("this node has no keys")
 
-// KeyringConfig is what every keyring of this node is made with.
+// KeyringConfig returns the configuration for every keyring of this node.
 func (d *Door) KeyringConfig() keyring.Config {
 	return keyring.Config{Memory: d.cfg.Memory, Cluster: d.id, Rand: d.cfg.Random, Now: d.cfg.Now, NextSealingNumber: d.nextSealing}
 }
@@ -85,11 +85,11 @@ func (d *Door) nextSealing() (cloakroom.SealingNumber, error) {
 	return d.cluster.NextSealingNumber(ctx)
 }
 
-// sealingWait is how long a seal may wait for the directory.
+// sealingTimeout is how long an encryption may wait for a sealing number from the directory.
 const sealingWait = 5 * time.Second
 
-// SaveKeyring writes the keyring file of keys, sealed to the cluster's recovery
-// recipient. It is on disk when SaveKeyring returns. A new node checks its share files here.
+// SaveKeyring writes the keyring file, encrypted to the cluster's recovery recipient. The file is on disk
+// when SaveKeyring returns. It also checks the share files of a new node.
 func (d *Door) SaveKeyring(keys *keyring.Keyring, public recovery.Public) error {
 	file, err := keys.SealFile(public)
 	if err != nil {
@@ -99,11 +99,9 @@ func (d *Door) SaveKeyring(keys *keyring.Keyring, public recovery.Public) error 
 	return errors.Join(d.cfg.Folder.SaveKeyring(file), d.checkOwnShares(&public))
 }
 
-// KeepKeyring writes the keyring file anew, of the version and to the recipient that
-// the directory names. Keys that were handed over reach the disk in this way. It is
-// written at each start, because nobody but the custodians can tell whether the one
-// that is there still opens: a byte that rotted would show when all nodes have
-// stopped, and they have come.
+// KeepKeyring rewrites the keyring file, encrypted to the recipient that the directory names. This is how
+// keys from a hand-over reach the disk. It runs at every start, because only the custodians can check that
+// the existing file still decrypts: corruption would otherwise show only when all nodes need an unseal.
 func (d *Door) KeepKeyring(view *directory.View) error {
 	public := publicRecovery(view.Recovery)
 	if d.cfg.Folder == nil || public == nil {

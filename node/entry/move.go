@@ -12,7 +12,7 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// SetMoved replaces the new addresses of nodes, by name, that an operator has given this node.
+// SetMoved replaces the configured new addresses of other nodes (cluster.moved), by node name.
 func (d *Door) SetMoved(addresses map[string]string) {
 	addresses = maps.Clone(addresses)
 	delete(addresses, d.cfg.Name)
@@ -22,7 +22,7 @@ func (d *Door) SetMoved(addresses map[string]string) {
 // movedTo returns the new address of a node, "" if none was given.
 func (d *Door) movedTo(name string) string { return (*d.moved.Load())[name] }
 
-// withMoved puts the new addresses before known ones, which may take long to fail.
+// withMoved returns the configured new addresses, followed by the known ones, which may be slow to fail.
 func (d *Door) withMoved(known []string) []string {
 	all := slices.Sorted(maps.Values(*d.moved.Load()))
 	for _, addr := range known {
@@ -33,8 +33,8 @@ func (d *Door) withMoved(known []string) []string {
 	return all
 }
 
-// tellOfMoves logs the addresses that differ from the registered ones. Custodians can
-// read there where the keys will go.
+// logMoves logs the addresses that differ from the registered ones, so that custodians can see where
+// the keys will go.
 func (d *Door) tellOfMoves() {
 	m := d.remembered.Load()
 	if m == nil || len(d.addresses(m.Nodes)) == 0 {
@@ -51,9 +51,9 @@ func (d *Door) tellOfMoves() {
 	}
 }
 
-// mayMove decides about the keys for a node that is not at its registered address. A
-// copied folder looks just the same, so it takes two people. Either both have named the
-// address, or cluster.moved names it and custodians have admitted the node or unsealed this one.
+// mayMove decides a request for the keys from a node that is not at its registered address. A copied folder
+// looks the same, so two people must agree. Either an operator and a custodian have both named the address,
+// or cluster.moved names it and custodians have admitted the node or unsealed this one.
 func (d *Door) mayMove(ctx context.Context, from cluster.Peer, info directory.NodeInfo, to string) (wire.Verdict, string) {
 	if !directory.ValidAddress(to) {
 		return wire.Unreadable, "its address is not host:port"
@@ -81,7 +81,7 @@ func (d *Door) agreed(info *directory.NodeInfo, address string) bool {
 	return o.Address == address && o.lacks() == ""
 }
 
-// unsealedWithin reports whether custodians brought this node its keys that recently.
+// unsealedWithin reports whether this node got its keys from an unseal less than window ago.
 func (d *Door) unsealedWithin(window time.Duration) bool {
 	had := d.keyed.Load()
 	return had != nil && had.byPeople && d.cfg.Uptime()-had.at < window

@@ -13,21 +13,21 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// Consent is one caller's word for new addresses.
+// Consent says in which roles a caller agrees to new addresses.
 type Consent struct {
-	Operator, Custodian string // the caller's name, under the duties that it has
+	Operator, Custodian string // the caller's name, in each role that the caller has
 }
 
-// order is a new address that people have named for the next start of one node.
+// moveOrder is a new address that people have named for the next start of one node.
 type order struct {
 	Consent
 	Address string
 	key     directory.Digest
-	life    string        // that was registered then
+	life    string        // the incarnation that was registered at the time
 	at      time.Duration // of Config.Uptime
 }
 
-// lacks says whose word is missing: "operator", "custodian" or "".
+// lacks returns the role whose consent is missing: "operator", "custodian" or "".
 func (o order) lacks() string {
 	switch {
 	case o.Operator == "":
@@ -43,7 +43,7 @@ func (o order) holds(info *directory.NodeInfo, now time.Duration) bool {
 	return o.key == info.Key && o.life == info.Life && now-o.at < admissionLife
 }
 
-// orderFor returns the order that holds for a node, or the zero order.
+// orderFor returns the valid order for a node, or the zero order.
 func (d *Door) orderFor(info *directory.NodeInfo) order {
 	d.where.mu.Lock()
 	defer d.where.mu.Unlock()
@@ -53,10 +53,9 @@ func (d *Door) orderFor(info *directory.NodeInfo) order {
 	return order{}
 }
 
-// SetAddresses notes a caller's word for new addresses, by node: for all of them, or for
-// none. This node gives the keys at an address that an operator and a custodian have both
-// named. A node's registered address takes back what was said of it before. record
-// writes the audit entry for one node.
+// SetAddresses records a caller's consent to new addresses, given by node name. It records all or none.
+// This node gives the keys at an address that an operator and a custodian have both named. Naming a node's
+// registered address cancels an earlier order. record writes the audit entry for one node.
 func (d *Door) SetAddresses(by Consent, addresses map[string]string, record func(name string) error) ([]sysapi.Move, error) {
 	if !d.mayGive() {
 		return nil, cloakroom.Because(cloakroom.ErrStarting, "this node cannot give the keys yet: ask a ready node, or the one that was unsealed")
@@ -100,7 +99,7 @@ func (d *Door) checkAddress(name, address string) (directory.NodeInfo, error) {
 	return info, nil
 }
 
-// noteOrder returns whose word is still missing.
+// noteOrder records the consent, and returns the role whose consent is still missing.
 func (d *Door) noteOrder(by Consent, info *directory.NodeInfo, address string) (lacks string) {
 	d.where.mu.Lock()
 	defer d.where.mu.Unlock()
@@ -117,7 +116,7 @@ func (d *Door) noteOrder(by Consent, info *directory.NodeInfo, address string) (
 	return o.lacks()
 }
 
-// UnsealedHere reports whether custodians brought this node its keys.
+// UnsealedHere reports whether this node got its keys from an unseal.
 func (d *Door) UnsealedHere() bool {
 	had := d.keyed.Load()
 	return had != nil && had.byPeople

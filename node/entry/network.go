@@ -5,16 +5,15 @@ import (
 	"net"
 )
 
-// Network is where a node meets the others of its cluster.
+// Network configures a node's cluster port.
 type Network struct {
 	Listen    string // host:port of the cluster port; port 0: any free one
-	Advertise string // what others dial; default: what Listen came to
-	Zone      string // what fails together with this node; may be empty
-	API       string // host:port of the front door as callers reach it; may be empty
+	Advertise string // the address that other nodes dial; default: the listener's
+	Zone      string // failure domain; may be empty
+	API       string // host:port at which callers reach the API server; may be empty
 }
 
-// reachable returns the address under which others are to find this node,
-// before the port is open.
+// reachable returns the address at which other nodes can dial this node. It works before the port is open.
 func (c *Network) reachable() (string, error) {
 	address := c.Advertise
 	if address == "" {
@@ -27,8 +26,8 @@ func (c *Network) reachable() (string, error) {
 	return address, nil
 }
 
-// advertised returns what others dial, or "" for the address that the listener gets. A
-// host name in Listen stays a name, unless this node is registered with an IP address.
+// advertised returns the address that other nodes dial, or "" to use the listener's address. A host name
+// in Listen stays a name, unless this node is registered with an IP address.
 func (d *Door) advertised() string {
 	conf := d.cfg.Network
 	address, err := conf.reachable()

@@ -18,12 +18,12 @@ import (
 	"cloakroom/node/folder"
 )
 
-// papers are the node's TLS key and certificate, and the root behind it. The
-// key lies on the heap like any TLS key; the directory knows the node by it.
+// tlsCredentials holds the node's TLS key, its certificate and the root that signed it. The key is on
+// the heap like any TLS key. The directory identifies the node by it.
 type papers struct {
-	life    time.Duration // of a certificate that this node signs, from then on
-	keeping sync.Mutex    // held while new ones are put into force; taken before mu
-	unsaved atomic.Bool   // the folder has older ones
+	life    time.Duration // lifetime of the certificates that this node signs
+	keeping sync.Mutex    // held while a new certificate is installed; taken before mu
+	unsaved atomic.Bool   // the current certificate could not be saved to the folder
 
 	mu   sync.Mutex
 	key  *ecdsa.PrivateKey
@@ -33,7 +33,7 @@ type papers struct {
 
 var errNoPapers = errors.New("this node has no certificate yet")
 
-// openKey reads the key of the folder, or makes one and keeps it there.
+// openKey reads the TLS key from the folder, or generates one and saves it there. f may be nil.
 func (p *papers) openKey(f *folder.Folder, random io.Reader) error {
 	if p.own() != nil {
 		return nil
@@ -65,14 +65,14 @@ func (p *papers) useKey(key *ecdsa.PrivateKey) {
 	p.key = key
 }
 
-// own returns the node's TLS key, nil as long as there is none.
+// own returns the node's TLS key, or nil if there is none yet.
 func (p *papers) own() *ecdsa.PrivateKey {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.key
 }
 
-// current returns what TLS presents, leaf and root, and the pool of the root.
+// current returns the certificate chain (leaf and root) and a pool that holds the root.
 func (p *papers) current() (tls.Certificate, *x509.CertPool, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -86,8 +86,8 @@ func (p *papers) current() (tls.Certificate, *x509.CertPool, error) {
 	return tls.Certificate{Certificate: [][]byte{p.leaf.Raw, p.root.Raw}, PrivateKey: p.key, Leaf: p.leaf}, roots, nil
 }
 
-// set takes over a certificate and its root after making sure that they belong
-// together, and to the key.
+// set replaces the certificate and its root. It checks that the root signed the certificate, and that
+// the certificate is for the node's key.
 func (p *papers) set(leafDER, rootDER []byte) error {
 	leaf, err := x509.ParseCertificate(leafDER)
 	if err != nil {
@@ -116,7 +116,7 @@ func (p *papers) pin() [32]byte {
 	return cert.KeyDigest(p.root)
 }
 
-// backdated reports whether the certificate has begun by any clock that was set.
+// backdated reports whether the certificate starts so early that it has begun by any plausible clock.
 func (p *papers) backdated() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -126,7 +126,7 @@ func (p *papers) backdated() bool {
 // spki returns the public key in DER.
 func (p *papers) spki() ([]byte, error) { return x509.MarshalPKIXPublicKey(&p.own().PublicKey) }
 
-// dueAt is when the certificate should be replaced: two thirds into its life.
+// dueAt returns when the certificate should be replaced: after two thirds of its lifetime.
 func (p *papers) dueAt() (time.Time, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -160,8 +160,7 @@ func (p *papers) invalid(now time.Time) bool {
 	return p.leaf != nil && (now.After(p.leaf.NotAfter) || now.Before(p.leaf.NotBefore) || now.Before(p.root.NotBefore))
 }
 
-// named reports whether the certificate is that of a server with those names
-// and no others.
+// named reports whether the certificate is a server certificate for exactly those hosts.
 func (p *papers) named(hosts []string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -171,8 +170,7 @@ func (p *papers) named(hosts []string) bool {
 	return !slices.ContainsFunc(hosts, func(host string) bool { return p.leaf.VerifyHostname(host) != nil })
 }
 
-// waits reports whether the certificate is that of a node that waits to be
-// admitted.
+// waits reports whether the certificate marks the node as waiting for admission.
 func (p *papers) waits() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -187,7 +185,7 @@ func chainText(chain ...[]byte) (text []byte) {
 	return text
 }
 
-// readChain takes over what a file holds: the certificate, then the root.
+// readChain parses a certificate followed by its root, in PEM, and sets them.
 func (p *papers) readChain(text []byte) error {
 	leaf, rest := pem.Decode(text)
 	root, rest := pem.Decode(rest)
@@ -197,7 +195,7 @@ func (p *papers) readChain(text []byte) error {
 	return p.set(leaf.Bytes, root.Bytes)
 }
 
-// sameAuthority makes sure that a root has the CA key that this node trusts.
+// sameAuthority returns an error unless the root in der has the CA key that this node trusts.
 func (p *papers) sameAuthority(der []byte) error {
 	root, err := x509.ParseCertificate(der)
 	if err != nil {

@@ -4,7 +4,7 @@ import (
 	"cloakroom/cluster"
 )
 
-// Port makes what package cluster needs to meet the others.
+// Port loads or creates the node's TLS credentials, and returns the configuration of the cluster port.
 func (d *Door) Port() (*cluster.Network, error) {
 	if err := d.openPapers(); err != nil {
 		return nil, err
@@ -17,12 +17,12 @@ func (d *Door) Port() (*cluster.Network, error) {
 		Listen: d.cfg.Network.Listen, Advertise: d.advertised(), Zone: d.cfg.Network.Zone,
 		Certificate: own, Roots: roots, Gossip: true,
 		Gate: cluster.Gate{Welcome: d.welcome, Keys: d.giveKeys, Renew: d.serveRenew, Pin: d.pinned, Prove: d.proveKeys,
-			Meet: d.serveMeet, Beckon: d.serveBeckon, Unregistered: d.cfg.Folder == nil}, // those beside this one, in its process
+			Meet: d.serveMeet, Beckon: d.serveBeckon, Unregistered: d.cfg.Folder == nil}, // nodes of one process have no registered keys
 		API: d.cfg.Network.API, Moved: d.foundAt, Found: d.metAddresses,
 	}
 	if d.cfg.Folder != nil {
 		conf.Boot = d.cfg.Folder.Node().Boot
-		conf.Seeds = d.withMoved(d.cfg.Folder.Node().Peers) // none: it founds its cluster, or was alone in it
+		conf.Seeds = d.withMoved(d.cfg.Folder.Node().Peers) // empty for a founder or an only member
 	}
 	return conf, nil
 }

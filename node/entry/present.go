@@ -14,8 +14,7 @@ import (
 	"cloakroom/cluster/cert"
 )
 
-// Certificate returns what this node's listeners present: its certificate and
-// the cluster's root behind it, always the newest. It fits
+// Certificate returns the node's newest certificate, followed by the cluster's root. It can be used as
 // tls.Config.GetCertificate.
 func (d *Door) Certificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	own, _, err := d.papers.current()
@@ -25,7 +24,7 @@ func (d *Door) Certificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	return &own, nil
 }
 
-// Fingerprint returns that of the node's TLS key, "" as long as there is none.
+// Fingerprint returns the fingerprint of the node's TLS key, or "" if there is none yet.
 func (d *Door) Fingerprint() string {
 	key := d.papers.own()
 	if key == nil {
@@ -34,7 +33,7 @@ func (d *Door) Fingerprint() string {
 	return FingerprintOf(&key.PublicKey)
 }
 
-// ClusterFingerprint returns that of the cluster's CA key, "" before it is known.
+// ClusterFingerprint returns the fingerprint of the cluster's CA key, or "" before it is known.
 func (d *Door) ClusterFingerprint() string {
 	d.papers.mu.Lock()
 	defer d.papers.mu.Unlock()
@@ -57,14 +56,13 @@ func (d *Door) Authority() ([]byte, error) {
 	return chainText(own.Certificate[1]), nil
 }
 
-// TLS presents the node's certificate, always the newest.
+// TLS returns a TLS 1.3 configuration that always presents the node's newest certificate.
 func (d *Door) TLS() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS13, GetCertificate: d.ownCertificate}
 }
 
-// ownCertificate returns the node's certificate of the cluster with its root.
-// Before there is one the node signs for itself: its fingerprint is that of its
-// key, which stays.
+// ownCertificate returns the node's cluster certificate with its root. Until the node has one, it returns a
+// self-signed certificate. Both have the same key, and so the same fingerprint.
 func (d *Door) ownCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	own, err := d.Certificate(hello)
 	key := d.papers.own()
@@ -84,6 +82,5 @@ func (d *Door) ownCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, err
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, nil
 }
 
-// provisional is how long a certificate is good for that a node signs for
-// itself, at each connection anew.
+// selfSignedLife is the lifetime of a self-signed certificate. The node signs one for each connection.
 const provisional = 24 * time.Hour

@@ -13,8 +13,8 @@ import (
 	"cloakroom/node/folder"
 )
 
-// openPapers reads key and certificate from the folder. Without a folder, or
-// where there is none yet, it makes them, which takes the keys of the cluster.
+// openCredentials reads the TLS key and certificate from the folder, and creates them if they are missing
+// or there is no folder. Creating a certificate needs the cluster's keys.
 func (d *Door) openPapers() error {
 	if err := d.papers.openKey(d.cfg.Folder, d.cfg.Random); err != nil {
 		return err
@@ -45,8 +45,8 @@ func (d *Door) openPapers() error {
 	return errors.Join(d.keepPapers(leaf, root), d.renewAPIPapers())
 }
 
-// keepPapers puts a new certificate into force: into the folder, then at the
-// port, even if the folder fails. Connections that are open stay.
+// installCertificate saves a new certificate to the folder and then gives it to the cluster port, even if
+// saving fails. Open connections stay open.
 func (d *Door) keepPapers(leaf, root []byte) error {
 	d.papers.keeping.Lock() // a start and Tend may both renew
 	defer d.papers.keeping.Unlock()
@@ -75,10 +75,10 @@ func (d *Door) savePapers(leaf, root []byte) error {
 	return d.cfg.Folder.Update(func(node *folder.Node) { node.CA = slices.Clone(root) })
 }
 
-// ownRequest is that for a certificate of this node, which it signs itself.
+// ownRequest returns the request for a certificate that this node signs for itself.
 func (d *Door) ownRequest() cert.Request { return cert.Request{Node: d.cfg.Name, Hosts: d.hosts()} }
 
-// hosts are the names under which clients may reach this node's listeners.
+// hosts returns the names under which clients may reach this node's listeners.
 func (d *Door) hosts() []string {
 	if d.cfg.Network == nil {
 		return nil
@@ -93,10 +93,9 @@ func (d *Door) hosts() []string {
 	return hostsOf(addresses...)
 }
 
-// ShowNames gives this node the certificate that it signs for itself, with the
-// names under which it is reached now, unless it has that one. Where a founding
-// begins anew there is one of the keys before; a node that was sealed or off for
-// long may have one that nobody accepts any more.
+// ShowNames makes sure that the node has a current certificate for its present host names, and signs a new
+// one if not. After a repeated founding the old certificate is from discarded keys, and after a long
+// downtime it may have expired.
 func (d *Door) ShowNames(ctx context.Context) error {
 	if d.papers.named(d.hosts()) && d.outlives(d.keys) && !d.papers.due(d.cfg.Now()) {
 		return d.renewAPIPapers()
@@ -104,8 +103,7 @@ func (d *Door) ShowNames(ctx context.Context) error {
 	return d.Renew(ctx)
 }
 
-// Tend replaces the certificate in time, and remembers who the others
-// are. It ends with ctx.
+// Tend renews the certificate when it is due and keeps members.json up to date, until ctx ends.
 func (d *Door) Tend(ctx context.Context) {
 	life := d.certLife()
 	pause := time.NewTicker(min(max(life/100, 20*time.Millisecond), time.Second))
@@ -115,11 +113,11 @@ func (d *Door) Tend(ctx context.Context) {
 	for news := d.cluster.News(); ; {
 		select {
 		case <-pause.C:
-		case <-news: // who the others are may have changed
+		case <-news: // the members may have changed
 		case <-ctx.Done():
 			return
 		}
-		news = d.cluster.News() // before the look, or what comes while it is written is missed
+		news = d.cluster.News() // subscribe first, or a change during saveMembers is missed
 		err := d.rememberOthers()
 		now := d.cfg.Now()
 		if d.keyed.Load() != nil && d.misdated(now) || (d.papers.due(now) || d.papers.unsaved.Load()) && !now.Before(next) {
@@ -137,15 +135,14 @@ func (d *Door) Tend(ctx context.Context) {
 	}
 }
 
-// misdated reports whether a certificate of this node does not fit its clock, or might
-// keep it from the others once the clock is set back.
+// misdated reports whether a certificate of this node disagrees with its clock, or could lock the node
+// out of the cluster if the clock is set back.
 func (d *Door) misdated(now time.Time) bool {
 	return d.papers.invalid(now) || d.apiPapers.invalid(now) || d.papers.signedAt().After(now.Add(certBefore)) ||
 		!d.papers.backdated() && len(d.Others()) > 0
 }
 
-// Renew gets a new certificate: signed here where the keys are, else by
-// another node.
+// Renew gets a new certificate. A node with the keys signs it itself, and any other asks its peers.
 func (d *Door) Renew(ctx context.Context) (err error) {
 	defer func() { d.unrenewed.Store(err != nil) }()
 	spki, err := d.papers.spki()
@@ -173,7 +170,7 @@ func (d *Door) Renew(ctx context.Context) (err error) {
 	return errors.Join(append(faults, errors.New("no other node renewed it"))...)
 }
 
-// renewTime bounds one request for a certificate.
+// renewTimeout bounds one request for a certificate.
 const renewTime = 5 * time.Second
 
 func (d *Door) renewAt(ctx context.Context, addr string, spki []byte) error {

@@ -9,7 +9,8 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// holderOf returns the member that has the name which a newcomer with a good token asks for.
+// holderOf returns the member that has the newcomer's name. taken reports whether that member has
+// another TLS key, and the join token with that hash is still valid.
 func (d *Door) holderOf(hash directory.Digest, newcomer *directory.NodeInfo) (holder directory.NodeInfo, taken bool) {
 	view := d.cluster.Directory()
 	token, _ := view.JoinToken(hash)
@@ -17,8 +18,8 @@ func (d *Door) holderOf(hash directory.Digest, newcomer *directory.NodeInfo) (ho
 	return holder, there && holder.Joined() && holder.Key != newcomer.Key && token.UsedBy == "" && token.Expires > d.cluster.Now().UnixMilli()
 }
 
-// mayReplace decides whether a newcomer takes a member's place without a person. It may
-// be that member, which has lost its disk.
+// mayReplace decides whether a newcomer replaces a member without an operator. The newcomer may be
+// that member, after the loss of its disk.
 func (d *Door) mayReplace(ctx context.Context, holder, newcomer *directory.NodeInfo) (wire.Verdict, string) {
 	name := holder.Name
 	if _, there := d.listener(ctx, holder); there || name == d.cfg.Name {
@@ -30,7 +31,7 @@ func (d *Door) mayReplace(ctx context.Context, holder, newcomer *directory.NodeI
 	case !safe || d.cluster.Stale(d.cluster.Shown(), 0):
 		return wire.NotNow, taken + mount + "The cluster cannot do without it now: start the other nodes, or see 'cloakroom recover'"
 	case !d.cluster.Directory().Settings.SinglePerson || holder.Address != newcomer.Address:
-		// With custodians, a join token alone must not put a member out.
+		// With custodians, a join token alone must not remove a member.
 		return wire.NotNow, taken + mount + "If that folder is lost, run this at another node, and the join goes on by itself: cloakroom nodes remove " + name + " --dead"
 	case d.cluster.HeardByAny(name):
 		return wire.NotNow, taken + "This node takes its place as soon as no node hears it any more"

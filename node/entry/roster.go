@@ -10,8 +10,8 @@ import (
 	"cloakroom/node/folder"
 )
 
-// recall reads members.json. A folder without one remembers nobody, nor does
-// one where it is damaged: it only spares waiting.
+// loadMembers reads members.json. A missing or damaged file is no error, because the file only
+// saves waiting for the directory.
 func (d *Door) recall() error {
 	data, err := d.cfg.Folder.Members()
 	if errors.Is(err, folder.ErrMissing) {
@@ -31,8 +31,8 @@ func (d *Door) recall() error {
 	return nil
 }
 
-// prove checks the MAC of what was recalled, now that the keys are there. What
-// is not proven is not used for any decision.
+// verifyMembers checks the MAC of the loaded members.json, and drops the list if the MAC is wrong.
+// It needs the keys. An unverified list never decides which node gets the keys.
 func (d *Door) prove() error {
 	m := d.remembered.Load()
 	if m == nil || m.proven {
@@ -55,7 +55,7 @@ func (d *Door) prove() error {
 	return nil
 }
 
-// rememberOthers writes down who the nodes are, if that has changed.
+// saveMembers writes members.json and the peers in node.json, if they have changed.
 func (d *Door) rememberOthers() error {
 	if d.cfg.Folder == nil || d.keyed.Load() == nil {
 		return nil
@@ -92,7 +92,7 @@ func (d *Door) rememberOthers() error {
 	return d.cfg.Folder.Update(func(node *folder.Node) { node.Peers = peers })
 }
 
-// addresses returns where the others among nodes are.
+// addresses returns the addresses of the members in nodes, except this node's.
 func (d *Door) addresses(nodes []directory.NodeInfo) []string {
 	var peers []string
 	for i := range nodes {
@@ -117,8 +117,8 @@ func (d *Door) Others() []string {
 	return d.withMoved(d.cfg.Folder.Node().Peers)
 }
 
-// pinned returns the TLS key of a node as the folder remembers it: anybody who could
-// write there might as well have written the root.
+// pinned returns a node's TLS key digest from members.json, even if the MAC is unverified: anybody who
+// can write that file could also replace the root certificate.
 func (d *Door) pinned(name string) (key [32]byte, ok bool) {
 	m := d.remembered.Load()
 	if m == nil {
@@ -128,8 +128,8 @@ func (d *Door) pinned(name string) (key [32]byte, ok bool) {
 	return info.Key, info.Key != directory.Digest{}
 }
 
-// registered returns what is known of a node: in the directory, or, while that
-// is older than what the folder remembers, there.
+// registered returns a node's registration from the directory, or from a verified members.json if
+// that is newer.
 func (d *Door) registered(name string) (directory.NodeInfo, bool) {
 	view := d.cluster.Directory()
 	if m := d.remembered.Load(); m != nil && m.proven && m.Epoch > view.Epoch {

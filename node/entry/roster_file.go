@@ -9,14 +9,12 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// roster is what a node's folder keeps of the directory in clear: who the
-// nodes are, so that it knows whom to ask, and whom it may give the keys to,
-// before the directory itself is there again. members.json, format 1: one JSON
-// object.
+// memberList is the content of members.json, format 1: one JSON object. It is a copy in clear of the
+// directory's nodes. It tells a node which nodes to ask for the keys, and which may have them, before the
+// directory is up.
 //
-// mac is HMAC-SHA-256 under the source key of the rest: what a node decides by
-// it nobody can write who does not have the keys. Until it has them itself it
-// decides nothing by it but whom to ask.
+// mac is the HMAC-SHA-256 of the other fields under the source key, so the list cannot be forged without the
+// keys. Until a node has the keys to verify it, the node uses the list only to find and recognise its peers.
 type roster struct {
 	Format  int                  `json:"format"`
 	Cluster directory.ID         `json:"cluster"`
@@ -25,7 +23,7 @@ type roster struct {
 	Nodes   []directory.NodeInfo `json:"nodes"` // by name
 	MAC     directory.Digest     `json:"mac"`
 
-	proven bool // mac is right
+	proven bool // MAC has been verified
 }
 
 const (
@@ -45,7 +43,7 @@ func (m *roster) node(name string) (directory.NodeInfo, bool) {
 	return m.Nodes[at], true
 }
 
-// body is what the MAC covers.
+// body returns the bytes that the MAC covers.
 func (m *roster) body() ([]byte, error) {
 	bare := *m
 	bare.MAC = directory.Digest{}

@@ -41,11 +41,11 @@ func (o *ownShares) has(share []byte) (found bool) {
 	return found
 }
 
-// addTo offers the shares to a gathering, and returns the seed if that makes enough.
+// addTo offers the shares to g, and returns the seed if g then has enough.
 func (o *ownShares) addTo(g *recovery.Gathering) (have recovery.Progress, seed *securemem.Secret, err error) {
 	for _, own := range o.list {
 		own.text.Use(func(room []byte) { have, seed, err = g.Offer(shareIn(room)) })
-		if seed != nil || err != nil && !errors.Is(err, cloakroom.ErrShare) { // it may be there already
+		if seed != nil || err != nil && !errors.Is(err, cloakroom.ErrShare) { // ErrShare: g may already have this share
 			return have, seed, err
 		}
 	}
@@ -131,7 +131,7 @@ func (d *Door) unsealItself(ctx context.Context) bool {
 		return false
 	}
 	if d.rejoined || d.papers.waits() {
-		return false // a new member, whose keyring file is from before its removal
+		return false // it has rejoined, and its keyring file is from before its removal
 	}
 	if r := d.refusal.Load(); r != nil && r.Verdict.Final() || d.leftAddress() != "" {
 		return false // this may be a clone of the machine, so people decide
@@ -174,7 +174,7 @@ func (d *Door) NoteRemoval() {
 	}
 }
 
-// recordOwnShares writes into the audit log which share files are about to be used.
+// recordOwnShares writes an audit entry that names the share files about to be used.
 func (d *Door) recordOwnShares(ctx context.Context) error {
 	var numbers []string
 	for _, own := range d.unsealing.own.list {

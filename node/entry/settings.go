@@ -8,15 +8,14 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// Settings is what a node's file says about settings of the whole cluster. A zero
-// value says nothing.
+// Settings holds the cluster-wide settings in a node's configuration file. A zero field is unspecified.
 type Settings struct {
 	Shards, Replication int
 	RecoveryMode        string
 	DeadAfter, Handover time.Duration
 }
 
-// Against returns where the file disagrees with the cluster.
+// Against returns an error that lists each specified setting that differs from the cluster's.
 func (s Settings) Against(shards int, all *directory.Settings) error {
 	var faults []error
 	hold := func(name string, here, there any, given bool) {

@@ -23,7 +23,7 @@ type ownShare struct {
 	text   *securemem.Secret // the whole file; see shareIn
 }
 
-// ShareFileError says why a share file is of no use.
+// ShareFileError says why a share file is unusable.
 type ShareFileError struct {
 	path string
 	err  error
@@ -62,7 +62,7 @@ func readShareFile(memory *securemem.Memory, path string) (ownShare, error) {
 	return ownShare{}, &ShareFileError{path, err}
 }
 
-// fillFrom reads as much of a file as fits into room.
+// fillFrom reads as much of a file as fits into buf.
 func fillFrom(path string, room []byte) error {
 	in, err := os.Open(path)
 	if err != nil {
@@ -75,12 +75,12 @@ func fillFrom(path string, room []byte) error {
 	return nil
 }
 
-// shareIn cuts off a byte order mark, white space, and the room that the file did not fill.
+// shareIn returns buf without a byte order mark, white space and zero padding.
 func shareIn(room []byte) []byte {
 	return bytes.Trim(bytes.TrimPrefix(room, []byte("\ufeff")), " \t\r\n\x00")
 }
 
-// mistakeIn recognises the files that people give instead of a share.
+// checkShareText returns a helpful error for files that people commonly give instead of a share.
 func mistakeIn(text []byte) error {
 	begins := func(prefix string) bool { return bytes.HasPrefix(text, []byte(prefix)) }
 	switch {

@@ -16,8 +16,8 @@ import (
 	"cloakroom/securemem/keyring"
 )
 
-// AwaitKeys waits until another node hands the keys over, or custodians bring them.
-// byPeople says which. The caller owns the keys.
+// AwaitKeys waits until another node hands the keys over or this node is unsealed. byCustodians reports
+// an unseal. The caller owns the keys.
 func (d *Door) AwaitKeys(ctx context.Context) (keys *keyring.Keyring, byPeople bool, err error) {
 	d.cfg.Stage.Set(stage.Sealed)
 	d.tellOfMoves()
@@ -53,18 +53,19 @@ func (d *Door) AwaitKeys(ctx context.Context) (keys *keyring.Keyring, byPeople b
 	}
 }
 
-// waitLog is what the log has said of the wait for the keys.
+// waitLog tracks which messages about the wait for the keys have been logged.
 type waitLog struct {
 	alone   int           // rounds in which no node with keys answered
-	refused bool          // one has answered "not now"
-	since   time.Duration // when first, of Config.Uptime
+	refused bool          // a node has answered "not now"
+	since   time.Duration // the first such answer, by Config.Uptime
 	warned  bool
 }
 
-// refusedPatience is how long "not now" needs nobody. Name servers may give an old address for 30 s.
+// warnAfterRefused is how long "not now" may last before the node warns. Name servers may return an
+// old address for 30 s.
 const refusedPatience = time.Minute
 
-// tellOfWaiting logs why a round of asking brought no keys, once for each kind of reason.
+// logWaiting logs why a round of requests brought no keys, once for each kind of reason.
 func (d *Door) tellOfWaiting(w *waitLog) {
 	switch r := d.refusal.Load(); {
 	case d.cfg.Stage.Get() != stage.Sealed:
@@ -94,8 +95,8 @@ func (d *Door) givers(known []string) []string {
 	return all
 }
 
-// askForKeys asks each of the others once for the keys. It returns no keys if
-// nobody gives them now, and an error where asking again can't help.
+// askForKeys asks each of the other nodes once for the keys. It returns nil, nil if none gives them now,
+// and an error if asking again cannot help.
 func (d *Door) askForKeys(ctx context.Context) (*keyring.Keyring, error) {
 	if len(d.brought) > 0 {
 		return nil, nil
@@ -117,7 +118,7 @@ func (d *Door) askForKeys(ctx context.Context) (*keyring.Keyring, error) {
 		case refusal.Verdict == wire.Unadmitted:
 			pending = refusal
 		case refusal.Verdict.Final() && refusal.Verdict != wire.Differs && slices.Contains(others, addr):
-			final = refusal // people can agree to a new address, and a claimed one has no last word
+			final = refusal // Differs can be resolved by people, and a claimed address is not trusted
 		case refusal.Text == sealedText:
 			other = refusal
 		default:
@@ -136,15 +137,14 @@ func (d *Door) askForKeys(ctx context.Context) (*keyring.Keyring, error) {
 	case pending == nil && other != nil && d.papers.waits():
 		if err := d.Renew(ctx); err == nil && !d.papers.waits() {
 			d.cfg.Stage.Set(stage.Sealed)
-			return d.askForKeys(ctx) // admitted: now it can be called back
+			return d.askForKeys(ctx) // admitted: the node can now be dialled back
 		}
 	}
 	return nil, nil
 }
 
-// askKeysAt asks one node for the keys. What it gives is of use only once the
-// directory has confirmed version and hash ([Door.CheckKeys]); its word that
-// they are right counts nothing.
+// askKeysAt asks one node for the keys. The giver is not trusted: the keys must not be used until
+// [Door.CheckKeys] has compared their version and hash with the directory.
 func (d *Door) askKeysAt(ctx context.Context, addr string) (*keyring.Keyring, error) {
 	ctx, cancel := context.WithTimeout(ctx, giveTime+2*time.Second)
 	defer cancel()
@@ -183,17 +183,17 @@ func (d *Door) askKeysAt(ctx context.Context, addr string) (*keyring.Keyring, er
 	return keys, nil
 }
 
-// removed is what becomes of a node that the cluster has removed: with a new
-// token it joins anew, in its old folder.
+// handleRemoval handles the answer that the cluster has removed this node. With a new join token, the node
+// joins again in its old folder.
 func (d *Door) removed(ctx context.Context, why *Refusal) error {
 	d.NoteRemoval()
 	if why.Text == leftOutText {
-		return cluster.ErrSuperseded // the token is kept for the start with an empty folder
+		return cluster.ErrSuperseded // keep the join token for a start with an empty folder
 	}
 	if len(d.cfg.JoinToken) == 0 || d.rejoined {
 		return errors.Join(errRemoved, why)
 	}
-	d.rejoined = true // a token is good for one entry
+	d.rejoined = true // a join token works only once
 	d.cfg.Logger.Warn("this node was removed from the cluster, and joins it anew by its token", "reason", why.Text)
 	if err := d.enterByToken(ctx); err != nil {
 		return errors.Join(errRemoved, err)
@@ -201,5 +201,5 @@ func (d *Door) removed(ctx context.Context, why *Refusal) error {
 	return nil
 }
 
-// errRemoved is the last word to a node that the cluster has removed.
+// errRemoved ends the start of a node that the cluster has removed.
 var errRemoved = errors.New("this node was removed from the cluster: give it a new join token to join anew")

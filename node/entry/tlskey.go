@@ -14,7 +14,7 @@ import (
 	"cloakroom/node/folder"
 )
 
-// folderKey reads the TLS key in the folder, nil if there is none.
+// folderKey reads the TLS key in the folder. It returns nil if there is none.
 func folderKey(f *folder.Folder) (*ecdsa.PrivateKey, error) {
 	if f == nil {
 		return nil, nil
@@ -29,8 +29,8 @@ func folderKey(f *folder.Folder) (*ecdsa.PrivateKey, error) {
 	return parseTLSKey(text)
 }
 
-// NewTLSKey makes the TLS key of a node, and its text: P-256 in PEM of PKCS #8.
-// It is the one secret in a node's folder.
+// NewTLSKey generates a node's P-256 TLS key, and also returns it as PKCS #8 in PEM. It is the only
+// unencrypted secret in a node's folder.
 func NewTLSKey(random io.Reader) (key *ecdsa.PrivateKey, text []byte, err error) {
 	if key, err = ecdsa.GenerateKey(elliptic.P256(), random); err != nil {
 		return nil, nil, fmt.Errorf("make TLS key: %w", err)
@@ -43,7 +43,7 @@ func NewTLSKey(random io.Reader) (key *ecdsa.PrivateKey, text []byte, err error)
 	return key, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), nil
 }
 
-// parseTLSKey reads a PEM of a P-256 key.
+// parseTLSKey parses a P-256 key in PEM.
 func parseTLSKey(text []byte) (*ecdsa.PrivateKey, error) {
 	block, _ := pem.Decode(text)
 	if block == nil {
@@ -52,7 +52,7 @@ func parseTLSKey(text []byte) (*ecdsa.PrivateKey, error) {
 	defer clear(block.Bytes)
 	parsed, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 	if err != nil {
-		return nil, fmt.Errorf("node.key holds no key in PKCS #8: %w", folder.ErrDamagedFile) // the cause may quote it
+		return nil, fmt.Errorf("node.key holds no key in PKCS #8: %w", folder.ErrDamagedFile) // err may quote the key
 	}
 	key, is := parsed.(*ecdsa.PrivateKey)
 	if !is || key.Curve != elliptic.P256() {

@@ -20,7 +20,7 @@ const SecretBytes = 32
 const (
 	// MaxAddresses bounds the addresses in a token.
 	MaxAddresses = 8
-	// maxAddress bounds one of them, in bytes: a host name of 255, ":65535".
+	// maxAddress bounds one address, in bytes: a host name of 255, and ":65535".
 	maxAddress = 261
 
 	tokenPrefix = "cloakroom-join-1."
@@ -30,22 +30,22 @@ const (
 	MaxTokenText = len(tokenPrefix) + ((tokenHead+MaxAddresses*(2+maxAddress)+tokenCheck)*4+2)/3
 )
 
-// Token lets one node in, once. Its text is "cloakroom-join-1." and in
-// base64url without padding:
+// Token is a join token, which lets one node join, once. Its text is "cloakroom-join-1." followed by these
+// bytes in base64url without padding:
 //
 //	offset  size  content
 //	0       16    cluster
 //	16      32    pin: SHA-256 of the SubjectPublicKeyInfo of the cluster's CA key
-//	48      8     when it expires, Unix seconds, big-endian
+//	48      8     expiry, Unix seconds, big-endian
 //	56      32    ticket
 //	88      32    secret
 //	120     1     number of addresses, 1 to 8
 //	121     2+n   each: its length, big-endian, and host:port of a cluster port
-//	        4     the first bytes of SHA-256 of all that, for copies gone wrong
+//	        4     the first bytes of SHA-256 of all the above, to detect copying mistakes
 //
-// Only the ticket is shown, and whoever sees it can't use it: the secret, which
-// every node with the keys can make of the ticket, signs what it is shown with.
-// So a stolen TLS key of a node lets nobody collect tokens.
+// A joining node sends only the ticket, and signs its request with the secret. Every node with the keys can
+// derive the secret from the ticket. The ticket alone is useless, so an attacker who has stolen a node's
+// TLS key cannot collect join tokens.
 type Token struct {
 	Cluster   [16]byte
 	Pin       [32]byte
@@ -56,7 +56,7 @@ type Token struct {
 }
 
 var (
-	// ErrToken is what [ParseToken] returns for a text that is none.
+	// ErrToken is returned by [ParseToken] for a text that is not a join token.
 	ErrToken = errors.New("not a join token, or a damaged one: give the whole line that 'cloakroom join-token create' printed")
 
 	encoding = base64.RawURLEncoding.Strict()
@@ -83,8 +83,8 @@ func (t *Token) Append(dst []byte) ([]byte, error) {
 	return encoding.AppendEncode(append(dst, tokenPrefix...), raw), nil
 }
 
-// ParseToken reads the text of a token, with white space around it or not. It
-// returns [ErrToken] for anything but what [Token.Append] writes.
+// ParseToken parses the text of a join token, ignoring surrounding white space. It returns [ErrToken]
+// for any text that [Token.Append] could not have written.
 func ParseToken(text []byte) (*Token, error) {
 	text = bytes.TrimSpace(text)
 	coded, found := bytes.CutPrefix(text, []byte(tokenPrefix))
@@ -139,9 +139,8 @@ func (t *Token) Wipe() {
 	clear(t.Secret[:])
 }
 
-// Digest is what stands for the ticket before it is put under the cluster's
-// key, which makes the secret: no API token is ever taken for a join token, nor
-// the other way round.
+// Digest returns a domain-separated hash of the ticket. The MAC of this hash under the cluster's key is the
+// token's secret. The separation keeps a bearer token from passing as a join token, and vice versa.
 func Digest(ticket *[SecretBytes]byte) [32]byte {
 	h := sha256.New()
 	io.WriteString(h, "cloakroom/v1/join-token\x00")
@@ -149,15 +148,15 @@ func Digest(ticket *[SecretBytes]byte) [32]byte {
 	return [32]byte(h.Sum(nil))
 }
 
-// Sign ends a request with the proof that the secret is here. It is good on the
-// TLS connection with that exporter alone: HMAC-SHA-256 under the secret of the
-// exporter and all that is before the proof.
+// Sign overwrites the last 32 bytes of request with a proof that the sender has the secret. The proof is the
+// HMAC-SHA-256, under the secret, of bound and the rest of the request. bound is the TLS exporter value, so
+// the proof is valid on that connection only.
 func (t *Token) Sign(bound [32]byte, request []byte) {
 	proof := prove(&t.Secret, bound, request)
 	copy(request[len(request)-len(proof):], proof[:])
 }
 
-// Signed reports whether a request ends as [Token.Sign] ends it.
+// Signed reports whether request ends with a valid proof from [Token.Sign].
 func Signed(secret *[SecretBytes]byte, bound [32]byte, request []byte) bool {
 	if len(request) < SecretBytes {
 		return false

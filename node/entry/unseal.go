@@ -17,10 +17,9 @@ import (
 	"cloakroom/securemem/recovery"
 )
 
-// Unseal takes one share, in guarded memory. With the last one needed it opens
-// the keyring file of this node and gives it the keys. A share that does not
-// help is [cloakroom.ErrShare], with the reason, and changes nothing. A node
-// that has its keys says so and looks at no share.
+// Unseal accepts one share, in guarded memory. With the last share needed, it decrypts this node's keyring
+// file and gives the node the keys. A wrong or repeated share returns [cloakroom.ErrShare] with the reason,
+// and changes nothing. A node that has its keys reports that, and ignores the share.
 func (d *Door) Unseal(ctx context.Context, share []byte) (sysapi.UnsealStatus, error) {
 	switch d.cfg.Stage.Get() {
 	case stage.Sealed, stage.Pending:
@@ -40,7 +39,7 @@ func (d *Door) Unseal(ctx context.Context, share []byte) (sysapi.UnsealStatus, e
 	}
 	have, seed, err := u.gathering.Offer(share)
 	if err == nil && seed == nil {
-		have, seed, err = u.own.addTo(u.gathering) // each time, because a gathering lapses
+		have, seed, err = u.own.addTo(u.gathering) // every time, because a gathering expires
 	}
 	status := d.UnsealStatus(have)
 	if err != nil || seed == nil {
@@ -53,7 +52,8 @@ func (d *Door) Unseal(ctx context.Context, share []byte) (sysapi.UnsealStatus, e
 	return status, nil
 }
 
-// openWith gives the node the keys that seed opens, and destroys the seed. The mutex of unsealing is held.
+// openWith decrypts the keyring file with seed, gives the node the keys, and destroys the seed.
+// The caller holds d.unsealing.mu.
 func (d *Door) openWith(ctx context.Context, seed *securemem.Secret, by string) error {
 	defer seed.Destroy()
 	if err := d.recordOwnShares(ctx); err != nil {
@@ -71,7 +71,7 @@ func (d *Door) openWith(ctx context.Context, seed *securemem.Secret, by string) 
 	return nil
 }
 
-// OpenKeyring opens a keyring file with the seed that shares made, and destroys the seed.
+// OpenKeyring decrypts a keyring file with the seed that was combined from shares, and destroys the seed.
 func (d *Door) OpenKeyring(file []byte, seed *securemem.Secret) (*keyring.Keyring, error) {
 	defer seed.Destroy()
 	keys, _, err := keyring.OpenFile(d.KeyringConfig(), file, hybrid.NewIdentity(seed))
@@ -84,7 +84,7 @@ func (d *Door) OpenKeyring(file []byte, seed *securemem.Secret) (*keyring.Keyrin
 	return keys, nil
 }
 
-// beginUnseal makes ready for shares. The mutex of unsealing is held.
+// beginUnseal creates the gathering of shares if there is none. The caller holds d.unsealing.mu.
 func (d *Door) beginUnseal() (err error) {
 	u := &d.unsealing
 	if u.closed {
@@ -96,7 +96,8 @@ func (d *Door) beginUnseal() (err error) {
 	return err
 }
 
-// NewGathering reads the keyring file, whose header says whose shares open it.
+// NewGathering reads the keyring file, and returns it with an empty gathering for the shares that its
+// header lists.
 func (d *Door) NewGathering() (*recovery.Gathering, []byte, error) {
 	if d.cfg.Folder == nil {
 		return nil, nil, cloakroom.Because(cloakroom.ErrState, "this node keeps nothing on disk")
@@ -119,13 +120,13 @@ func (d *Door) NewGathering() (*recovery.Gathering, []byte, error) {
 	return gathering, file, err
 }
 
-// damagedKeyring is what a custodian is told who can do nothing about it.
+// damagedKeyring logs err, and returns an error that tells the custodian what to do instead.
 func (d *Door) damagedKeyring(err error) error {
 	d.cfg.Logger.Error("keyring file cannot be used", "error", err)
 	return cloakroom.Because(cloakroom.ErrState, "the keyring file of this node is damaged: unseal another node, it hands the keys over. If there is none, copy keyring.age from a backup into its folder")
 }
 
-// UnsealProgress tells how far an unseal is.
+// UnsealProgress returns the progress of the unseal.
 func (d *Door) UnsealProgress() sysapi.UnsealStatus {
 	u := &d.unsealing
 	u.mu.Lock()
@@ -139,14 +140,14 @@ func (d *Door) UnsealProgress() sysapi.UnsealStatus {
 	return d.gathered()
 }
 
-// gathered counts the share files too. The mutex of unsealing is held.
+// gathered returns the progress of the unseal, including share files. The caller holds d.unsealing.mu.
 func (d *Door) gathered() sysapi.UnsealStatus {
 	p := d.unsealing.gathering.Progress()
 	p.Have = max(p.Have, min(len(d.unsealing.own.list), p.Threshold))
 	return d.UnsealStatus(p)
 }
 
-// UnsealStatus says for operators how far a gathering is.
+// UnsealStatus converts the progress of a gathering to the document for operators.
 func (d *Door) UnsealStatus(p recovery.Progress) sysapi.UnsealStatus {
 	s := sysapi.UnsealStatus{Sealed: true, Given: p.Have, Needed: p.Threshold}
 	if !p.Until.IsZero() {
@@ -155,8 +156,8 @@ func (d *Door) UnsealStatus(p recovery.Progress) sysapi.UnsealStatus {
 	return s
 }
 
-// Bring gives the node the keys that custodians unsealed. It returns false if
-// it has some already; then keys stay the caller's.
+// Bring passes unsealed keys to [Door.AwaitKeys]. It returns false if earlier keys are still waiting
+// there; the caller then still owns keys.
 func (d *Door) Bring(keys *keyring.Keyring) bool {
 	select {
 	case d.brought <- keys:

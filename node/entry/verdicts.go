@@ -11,12 +11,12 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// verdicts counts what was answered.
+// verdicts counts answers by verdict.
 type verdicts [wire.Unreadable + 1]atomic.Uint64
 
 func (v *verdicts) count(verdict wire.Verdict) { v[verdict].Add(1) }
 
-// Refusal is why others do not let this node in, or not yet.
+// Refusal is another node's refusal, final or temporary, of a request to join, renew or get the keys.
 type Refusal struct {
 	Verdict wire.Verdict
 	By      string // the node that refused, or its address
@@ -26,9 +26,8 @@ type Refusal struct {
 // Error says who refused and why.
 func (r *Refusal) Error() string { return fmt.Sprintf("%s says: %s", r.By, r.Text) }
 
-// Unwrap is [cloakroom.ErrUnavailable] where the same may be asked again,
-// [cloakroom.ErrJoinToken] where another token helps, and else
-// [cloakroom.ErrDenied].
+// Unwrap returns [cloakroom.ErrJoinToken] if another join token would help, [cloakroom.ErrDenied] for
+// any other final refusal, and [cloakroom.ErrUnavailable] if the request may be repeated.
 func (r *Refusal) Unwrap() error {
 	switch r.Verdict {
 	case wire.BadToken, wire.UsedToken, wire.OldToken:
@@ -49,15 +48,15 @@ func (v *verdicts) byName() map[string]uint64 {
 	return counts
 }
 
-// removedText is what a node is told that comes back after its removal.
+// removedText is the answer to a node that comes back after its removal.
 const removedText = "the node was removed from the cluster: give it a new join token to join anew, nothing has to be wiped by hand"
 
-// leftOutText is what a node is told whose folder is from before a recovery. The node compares
-// the text, so it must not change.
+// leftOutText is the answer to a node whose folder is from before a recovery. That node compares the
+// text, so it must not change.
 const leftOutText = "the cluster was recovered without this node, and takes it back only with an empty folder. Keep the old one: it may hold what the recovery lacks"
 
-// strangerText returns what a node that is no member is told. One that is not registered has a
-// zero info.
+// nonMemberText returns the answer to a node that is not a member. info is zero if the node is not
+// registered.
 func strangerText(view *directory.View, info *directory.NodeInfo) string {
 	switch {
 	case leftOut(view, info):
@@ -68,23 +67,21 @@ func strangerText(view *directory.View, info *directory.NodeInfo) string {
 	return "no node of that name is registered"
 }
 
-// leftOut reports whether a node that is no member left before the last recovery, or in it. Its
-// log of the directory is then of another lineage, with which it cannot start.
+// leftOut reports whether a non-member was removed before or during the last recovery. Its directory log
+// then belongs to another lineage, so the node cannot start with it.
 func leftOut(view *directory.View, info *directory.NodeInfo) bool {
 	return view.Lineage.Serial > 0 && info.Removed <= view.Lineage.Epoch
 }
 
-// askEvery is how often a sealed node asks the others for the keys, and tellAfter
-// after how many times in vain its log says what it waits for. A node that restarts
-// beside others has its keys before.
+// askInterval is how often a sealed node asks the others for the keys. After warnAfterRounds rounds
+// without success it logs a warning. A node that restarts beside running nodes gets its keys sooner.
 const (
 	askEvery  = time.Second
 	tellAfter = 3
 )
 
-// turned remembers which node was last turned away in which life for what, so
-// that one that asks every second is written down once, and can be shown to
-// wait.
+// refusalLog remembers the last refusal given to each node. With it, a node that asks every second is
+// logged only once, and can be shown as waiting.
 type turned struct {
 	mu   sync.Mutex
 	last map[string]refused // by node
@@ -93,13 +90,14 @@ type turned struct {
 type refused struct {
 	life    string
 	verdict wire.Verdict
-	at      time.Duration // last, of Config.Uptime
+	at      time.Duration // by Config.Uptime
 }
 
-// maxTurned bounds the nodes that are remembered; all have certificates.
+// maxTrackedNodes bounds the refusals and claims that are remembered. Only nodes with a certificate
+// get into either map.
 const maxTurned = 1 << 10
 
-// news reports whether that is another refusal than the last of this node.
+// record stores a refusal, and reports whether its incarnation or verdict differs from the node's last one.
 func (t *turned) news(node, life string, verdict wire.Verdict, at time.Duration) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -111,12 +109,11 @@ func (t *turned) news(node, life string, verdict wire.Verdict, at time.Duration)
 	return last.life != life || last.verdict != verdict
 }
 
-// stillAsks is for how long a node that was turned away counts as waiting: it
-// asks again every second.
+// waitingTTL is how long a refused node counts as waiting. Such a node asks again every second.
 const stillAsks = 10 * askEvery
 
-// waits reports whether a node was told lately, in another life than the one
-// registered, that a custodian has to admit it.
+// waits reports whether a node was recently told that a custodian must admit it, in an incarnation other
+// than the registered one.
 func (t *turned) waits(node, registered string, now time.Duration) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

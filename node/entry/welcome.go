@@ -13,8 +13,8 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// welcome answers somebody who has a join token and no certificate, or has
-// neither: request may be anything.
+// serveJoin answers a caller without a certificate, which may ask to join or ask for the time.
+// request is untrusted.
 func (d *Door) welcome(ctx context.Context, from cluster.Stranger, request []byte) []byte {
 	if answer := d.tellClock(request); answer != nil {
 		return answer
@@ -29,7 +29,7 @@ func (d *Door) welcome(ctx context.Context, from cluster.Stranger, request []byt
 	if reply.Verdict == wire.NotNow {
 		return reply.Append(nil)
 	}
-	by, key := "", "" // of a stranger anything may be said
+	by, key := "", "" // the caller's name and key are untrusted unless the join was granted
 	if csr, err := readCSR(req.Certificate); reply.Verdict == wire.Granted && err == nil {
 		by, key = req.Node, cert.Fingerprint(cert.KeyDigest(csr))
 	}
@@ -43,7 +43,7 @@ func (d *Door) welcome(ctx context.Context, from cluster.Stranger, request []byt
 	return reply.Append(nil)
 }
 
-// tellOfEntry logs how somebody who wanted to join was answered.
+// logJoin logs the answer to a request to join.
 func (d *Door) tellOfEntry(req *wire.EnterRequest, reply *wire.EnterReply, from string) {
 	switch reply.Verdict {
 	case wire.Granted:
@@ -56,8 +56,8 @@ func (d *Door) tellOfEntry(req *wire.EnterRequest, reply *wire.EnterReply, from 
 	}
 }
 
-// letIn decides about a request to join, which signed says to be made with that
-// secret. What it says about a token it says only to its holder.
+// decideJoin decides a request to join. signed reports whether the request was signed with a given secret.
+// Only the holder of a join token's secret learns the token's state.
 func (d *Door) letIn(ctx context.Context, req *wire.EnterRequest, signed func(secret *[SecretBytes]byte) bool) (reply wire.EnterReply) {
 	refuse := func(v wire.Verdict, text string) wire.EnterReply { return wire.EnterReply{Verdict: v, Text: text} }
 	secret, ok := d.joinSecret(&req.Ticket)
@@ -79,11 +79,11 @@ func (d *Door) letIn(ctx context.Context, req *wire.EnterRequest, signed func(se
 	return reply
 }
 
-// tokenWait is for how long a token that is not known may be on its way here.
+// tokenWait is how long an unknown join token may take to reach this node's view of the directory.
 const tokenWait = 300 * time.Millisecond
 
-// knowsToken reports whether the directory has that token, used or not. So
-// nobody without one costs the directory a commit.
+// knowsToken reports whether the directory has that join token, used or not. This check keeps a caller
+// without a token from causing a commit.
 func (d *Door) knowsToken(ctx context.Context, hash directory.Digest) bool {
 	known := func() bool {
 		_, known := d.cluster.Directory().JoinToken(hash)
@@ -96,7 +96,7 @@ func (d *Door) knowsToken(ctx context.Context, hash directory.Digest) bool {
 	return known()
 }
 
-// register uses the token up and registers the node, both or neither.
+// register consumes the join token and registers the node, atomically.
 func (d *Door) register(ctx context.Context, hash directory.Digest, req *wire.EnterRequest) (wire.Verdict, string, directory.NodeInfo) {
 	var none directory.NodeInfo
 	if text := d.disagrees(req); text != "" {
@@ -133,7 +133,7 @@ func (d *Door) register(ctx context.Context, hash directory.Digest, req *wire.En
 		if registered, there := view.Node(req.Node); there && registered.Key == info.Key && registered.State != directory.Removed {
 			return wire.Granted, "", registered
 		}
-		if !view.Settings.SinglePerson { // the view here is behind
+		if !view.Settings.SinglePerson { // this node's view is behind
 			info.State = directory.Pending
 		}
 		return wire.Granted, "", info
@@ -153,7 +153,7 @@ func (d *Door) register(ctx context.Context, hash directory.Digest, req *wire.En
 	}
 }
 
-// disagrees holds what a node's file says to what the cluster has decided.
+// disagrees describes how the settings in a join request differ from the cluster's, or returns "".
 func (d *Door) disagrees(req *wire.EnterRequest) string {
 	view := d.cluster.Directory()
 	here := Settings{Shards: int(req.Shards), Replication: int(req.Replication), RecoveryMode: req.RecoveryMode}
@@ -163,8 +163,8 @@ func (d *Door) disagrees(req *wire.EnterRequest) string {
 	return ""
 }
 
-// readCSR reads a request for a certificate and makes sure that its sender has
-// the key. Only the key in it counts.
+// readCSR parses a certificate request and verifies that its sender has the private key. It returns
+// only the public key, in an otherwise empty certificate.
 func readCSR(der []byte) (*x509.Certificate, error) {
 	csr, err := x509.ParseCertificateRequest(der)
 	if err != nil {
@@ -176,7 +176,7 @@ func readCSR(der []byte) (*x509.Certificate, error) {
 	return &x509.Certificate{RawSubjectPublicKeyInfo: csr.RawSubjectPublicKeyInfo, PublicKey: csr.PublicKey}, nil
 }
 
-// certifyNew makes the answer to a node that was registered.
+// certifyNew signs a certificate for a newly registered node, and returns the reply to its join request.
 func (d *Door) certifyNew(info directory.NodeInfo, req *wire.EnterRequest) (wire.EnterReply, wire.Verdict, string) {
 	csr, err := readCSR(req.Certificate)
 	if err != nil {
