@@ -9,8 +9,7 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// Approvals lists the actions that wait for a second person or have their
-// approval, oldest first.
+// Approvals lists the actions that wait for a second person or are already approved, oldest first.
 func (d *Desk) Approvals(context.Context) ([]sysapi.Approval, error) {
 	if err := d.cfg.Stage.Unsealed(); err != nil {
 		return nil, err
@@ -26,8 +25,8 @@ func (d *Desk) Approvals(context.Context) ([]sysapi.Approval, error) {
 	return list, nil
 }
 
-// Decide approves or rejects the action with that hash. It returns the action's
-// kind, asker and the start of its hash, if this node knows it.
+// Decide approves or rejects the action with that hash. target names the action for the audit log: its kind,
+// its requester and the start of its hash. target is "" if this node does not know the action.
 func (d *Desk) Decide(ctx context.Context, caller, hash string, reject bool) (target string, err error) {
 	cmd := &directory.DecideApproval{By: caller, At: d.cluster.Now().Unix(), Reject: reject}
 	if cmd.Hash.UnmarshalText([]byte(strings.TrimPrefix(hash, hashPrefix))) != nil {

@@ -8,7 +8,7 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// AuditHeads lists where the audit logs of all nodes stood.
+// AuditHeads lists the audit log heads that the nodes have reported to the directory.
 func (d *Desk) AuditHeads(context.Context) ([]sysapi.AuditHead, error) {
 	if err := d.cfg.Stage.Unsealed(); err != nil {
 		return nil, err

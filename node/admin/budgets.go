@@ -15,7 +15,7 @@ import (
 
 const budgetsNeedLevel = "budgets need level 1, and the cluster is at level 0: update all nodes, then run 'cloakroom settings set level 1'"
 
-// SetBudgets changes the budgets of a principal, and waits until that holds on every node.
+// SetBudgets changes the budgets of a principal, and waits until the change applies on every node.
 func (d *Desk) SetBudgets(ctx context.Context, caller, name string, change sysapi.BudgetChange) error {
 	if err := d.cfg.Stage.Unsealed(); err != nil {
 		return err
@@ -43,7 +43,7 @@ func (d *Desk) SetBudgets(ctx context.Context, caller, name string, change sysap
 	return d.takeAway(ctx, &directory.Command{SetBudgets: cmd})
 }
 
-// describeBudgets tells the approver what changes.
+// describeBudgets describes the change for the approver.
 func describeBudgets(cmd *directory.SetBudgets, old []directory.Budget) string {
 	words := func(budgets []directory.Budget) string {
 		return cmp.Or(strings.Join(namedBudgets(&directory.Grant{Budgets: budgets}), ", "), directory.NoBudget)
@@ -58,7 +58,7 @@ func describeBudgets(cmd *directory.SetBudgets, old []directory.Budget) string {
 	return strings.Join(lines, "\n")
 }
 
-// budgetsFrom reads the budgets that were asked for a grant, or chooses the default.
+// budgetsFrom parses the requested budgets of a grant, or returns the default.
 func budgetsFrom(view *directory.View, g *directory.Grant, texts []string) ([]directory.Budget, error) {
 	if len(texts) == 0 && view.Settings.Strict && g.ReadsValues() {
 		return directory.DefaultBudgets(), nil
@@ -70,7 +70,7 @@ func budgetsFrom(view *directory.View, g *directory.Grant, texts []string) ([]di
 	return budgets, err
 }
 
-// namedBudgets returns the budgets of a grant in words.
+// namedBudgets returns the budgets of a grant as text.
 func namedBudgets(g *directory.Grant) (texts []string) {
 	if len(g.Budgets) == 0 && g.ReadsValues() {
 		return []string{directory.NoBudget}
@@ -81,7 +81,7 @@ func namedBudgets(g *directory.Grant) (texts []string) {
 	return texts
 }
 
-// budgetUse returns what a principal has used of each budget.
+// budgetUse returns how much of each budget a principal has used.
 func budgetUse(spending *directory.Spending, p *directory.Principal) (list []sysapi.BudgetUse) {
 	for _, b := range p.Grant.Budgets {
 		people, reserved := spending.Used(p.Name, b)

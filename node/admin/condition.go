@@ -9,15 +9,14 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// nearly is by how many times the room that is needed the disk of a node is nearly full
-// already: there is time to act then. memoryLeft is the same for record memory, as a
-// part of all of it that deposits may still fill.
+// A disk counts as low when its free space is under lowDiskFactor times the required minimum, which leaves
+// time to act. Record memory counts as low when less than 1/lowMemoryDivisor of it is free for deposits.
 const (
 	nearly     = 2
 	memoryLeft = 20
 )
 
-// conditions returns what each node says of itself that answers now.
+// conditions returns the self-reported condition of each node that answers now, with clock warnings added.
 func (d *Desk) conditions(ctx context.Context) map[string]sysapi.Condition {
 	all := map[string]sysapi.Condition{}
 	for name, state := range d.cluster.States(ctx) {

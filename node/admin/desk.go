@@ -1,8 +1,13 @@
-// Package admin does what operators, custodians and auditors ask of a node: status,
-// members, principals, settings and recovery. It also tells them in the log what needs
-// their attention. Package operator is the HTTP port in front of it.
+// Package admin carries out the requests of operators, custodians and auditors: status, members,
+// principals, settings and recovery. It also logs the conditions that need their attention.
+// Package operator is the HTTP server in front of it.
 //
-// Nothing here can open a value.
+// [Desk] implements most of that server's interfaces. [New] creates it before the node has keys, when it
+// serves only the public status and the shares for a recovery. [Desk.Attach] adds the cluster and the keys.
+// For each call the server runs [Desk.Authenticate], [Desk.Allow] and [Desk.Record], so the methods that do
+// the work need not check the caller's actions. The node runs each Watch method in a goroutine.
+//
+// A Desk is safe for concurrent use. Nothing in this package can decrypt a value.
 package admin
 
 import (
@@ -27,7 +32,7 @@ import (
 	"cloakroom/securemem/keyring"
 )
 
-// Config is what a Desk works with from the moment the node is open.
+// Config holds the dependencies of a Desk that exist before the node has keys.
 type Config struct {
 	Name, Version string
 	Folder        *folder.Folder // nil: nothing is on disk
@@ -40,16 +45,16 @@ type Config struct {
 	Audit  *audit.Log
 	Trail  *audittrail.Trail
 
-	// Able returns why the node answers no requests about subjects, or nil.
+	// Able returns nil if the node can answer requests about subjects, and otherwise the reason.
 	Able func() error
 	// APIChain returns the operator's own certificate for the API and its issuers, in DER.
 	APIChain func() [][]byte
 	Exposed  func() []folder.Exposure // files that other users have access to
 	// RecordOwn writes an audit entry in the name of the node.
 	RecordOwn func(action, target, outcome string) error
-	// Search returns how far the search index is. The desk calls it only after Attach.
+	// Search returns the state of the search index. It is called only after Attach.
 	Search func() sysapi.SearchStatus
-	// Refusals returns the budgets at which a principal has lately been refused. The desk calls it only after Attach.
+	// Refusals returns the budgets at which a principal was recently refused. It is called only after Attach.
 	Refusals func(*directory.Principal) []*budget.Refusal
 	// Metrics serves the page of metrics.
 	Metrics http.Handler
@@ -59,13 +64,13 @@ type Config struct {
 	Uptime func() time.Duration
 }
 
-// Callers knows the principals by their tokens.
+// Callers identifies principals by their bearer tokens.
 type Callers interface {
 	Authenticate(token []byte) (api.Caller, error)
 	CredentialOf(tokenHash [sha256.Size]byte) directory.Digest
 }
 
-// Desk carries out what operators ask. It is safe for concurrent use.
+// Desk carries out operators' requests. It is safe for concurrent use.
 type Desk struct {
 	cfg            Config
 	ctx            context.Context // ends with the node
@@ -79,13 +84,13 @@ type Desk struct {
 	callers Callers
 }
 
-// New makes the desk of a node that has no keys yet. ctx ends with the node.
+// New returns a Desk for a node that has no keys yet. ctx ends when the node stops.
 func New(ctx context.Context, cfg Config) *Desk { return &Desk{cfg: cfg, ctx: ctx} }
 
-// Attach gives the desk what exists once the node has its keys.
+// Attach adds the dependencies that exist once the node has its keys.
 func (d *Desk) Attach(c *cluster.Cluster, keys *keyring.Keyring, callers Callers) {
 	d.cluster, d.keys, d.callers = c, keys, callers
 }
 
-// Close ends a recovery that is under way. Call it after the context of New has ended.
+// Close stops a recovery in progress. Call it after the context of New has ended.
 func (d *Desk) Close() { d.recovering.close() }

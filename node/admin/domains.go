@@ -19,8 +19,8 @@ func (d *Desk) Domains(context.Context) ([]string, error) {
 	return names, nil
 }
 
-// CreateDomain makes a domain. Grants of all domains cover it immediately, others
-// never do. It stays.
+// CreateDomain creates a domain, which can never be removed. Grants for all domains cover it immediately.
+// Other grants do not.
 func (d *Desk) CreateDomain(ctx context.Context, name string) error {
 	return d.direct(ctx, &directory.Command{PutDomain: &directory.PutDomain{Name: name}})
 }

@@ -15,7 +15,7 @@ import (
 	"cloakroom/node/stage"
 )
 
-// Authenticate finds the principal whose token this is.
+// Authenticate returns the name of the principal that owns the bearer token.
 func (d *Desk) Authenticate(token []byte) (string, error) {
 	if err := d.cfg.Stage.Unsealed(); err != nil {
 		return "", d.advised(err)
@@ -39,9 +39,9 @@ func (d *Desk) founding() bool {
 	return err == nil
 }
 
-// Allow asks the grant of the caller as it is now. Where one person does
-// everything, the operator is the custodian too. What only shows how things are
-// is answered by an old view of the directory as well: it is needed most then.
+// Allow checks the call against the caller's current grant. In a single-person cluster, the operator also
+// counts as a custodian. Monitoring calls are allowed even if this node's view of the directory is stale,
+// because they are needed most then.
 func (d *Desk) Allow(call *operator.Call) error {
 	shown := d.cluster.Shown()
 	if err := d.granted(call, shown.View); err != nil {
@@ -78,7 +78,7 @@ func (d *Desk) granted(call *operator.Call, view *directory.View) error {
 // Record writes one entry of the audit log.
 func (d *Desk) Record(ctx context.Context, call *operator.Call, outcome string) error {
 	call.Entry.Entry = audit.Entry{Request: hex.AppendEncode(nil, call.ID[:]), Principal: call.Caller, Action: call.Name, Address: call.Address}
-	if call.Caller != "" { // anybody may have written the target otherwise
+	if call.Caller != "" { // an unauthenticated caller could put anything into the target
 		call.Entry.Target, call.Entry.Value, call.Entry.Subjects = call.Target, call.Value, call.Subjects
 	}
 	return (&gate.Gate{Log: d.cfg.Audit, Trail: d.cfg.Trail}).Write(ctx, &call.Entry, outcome)

@@ -13,9 +13,8 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// grantFrom turns names into the numbers of view and reports all faults: each
-// names what the caller wrote only where it is one of a few fixed words or was
-// found to be a well-formed name.
+// grantFrom converts a requested grant from names to the numbers in view, and reports all faults. A fault
+// quotes the caller's text only if it is one of a few fixed words or a well-formed name.
 func (d *Desk) grantFrom(view *directory.View, want *sysapi.Grant) (directory.Grant, error) {
 	spellOut(view, want)
 	g := directory.Grant{AllFields: want.AllFields, AllDomains: want.AllDomains, AllIssuers: want.AllIssuers,
@@ -72,7 +71,7 @@ func (d *Desk) grantFrom(view *directory.View, want *sysapi.Grant) (directory.Gr
 	return g, nil
 }
 
-// grantFaults returns what makes no sense in a grant whoever asks for it.
+// grantFaults returns the faults of a grant that do not depend on the requester.
 func grantFaults(view *directory.View, want *sysapi.Grant) (faults []string) {
 	for _, name := range want.Actions {
 		if a := actions.Action(name); !actions.Known(a) {
@@ -109,8 +108,8 @@ func actionList() string {
 	return strings.Join(names, ", ")
 }
 
-// quoted is a name of the cluster's own things. What is no such name is not
-// repeated: it may be anything.
+// quoted returns name in quotes for an error message. It does not repeat a malformed name, which might
+// be personal data.
 func quoted(name string) string {
 	if !cloakroom.ValidName(name) {
 		return "of that name"
@@ -118,7 +117,7 @@ func quoted(name string) string {
 	return "'" + name + "'"
 }
 
-// expiryFrom reads when a grant ends: a moment, or how long from now.
+// expiryFrom parses a grant's expiry, either a timestamp or a duration from now, into unix seconds.
 func (d *Desk) expiryFrom(text string) (int64, error) {
 	if life, err := duration.Parse(text); err == nil && life > 0 {
 		return d.cluster.Now().Add(life).Unix(), nil
@@ -130,8 +129,8 @@ func (d *Desk) expiryFrom(text string) (int64, error) {
 	return at.Unix(), nil
 }
 
-// namedGrant is a grant in names. A field that has retired is shown as such:
-// its name may be another's by now.
+// namedGrant converts a grant from numbers to names. It marks retired fields, because another field may
+// have taken the name.
 func namedGrant(view *directory.View, name string, g *directory.Grant) sysapi.Grant {
 	out := sysapi.Grant{Name: name, AllFields: g.AllFields, AllDomains: g.AllDomains, AllIssuers: g.AllIssuers,
 		Form: string(g.Form), Purposes: g.Purposes, AnyPurpose: forAnyPurpose(g), Issuers: g.Issuers}
@@ -161,5 +160,5 @@ func namedGrant(view *directory.View, name string, g *directory.Grant) sysapi.Gr
 	return out
 }
 
-// moment writes unix seconds as RFC 3339.
+// formatUnix formats unix seconds as RFC 3339.
 func moment(seconds int64) string { return time.Unix(seconds, 0).UTC().Format(time.RFC3339) }

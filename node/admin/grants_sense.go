@@ -11,7 +11,7 @@ import (
 // anyPurpose is the word for a grant that is bound to no purpose.
 const anyPurpose = "any"
 
-// forAnyPurpose reports whether g reaches people without naming a purpose.
+// forAnyPurpose reports whether g has an action that takes a purpose, and is limited to none.
 func forAnyPurpose(g *directory.Grant) bool {
 	return len(g.Purposes) == 0 && actions.Any(g.Actions, actions.NeedsPurpose)
 }
@@ -20,14 +20,15 @@ func hasOne[T comparable](list []T, wanted ...T) bool {
 	return slices.ContainsFunc(list, func(item T) bool { return slices.Contains(wanted, item) })
 }
 
-// spellOut replaces the short forms in a requested grant.
+// expandShortForms replaces the short forms in a requested grant.
 func spellOut(view *directory.View, want *sysapi.Grant) {
-	// A schema may have a purpose of that name. Then the word must not widen the grant.
+	// If the schema declares a purpose called "any", that word must not widen the grant.
 	declared := slices.ContainsFunc(view.Schema.Fields, func(f directory.Field) bool { return slices.Contains(f.Purposes, anyPurpose) })
 	if at := slices.Index(want.Purposes, anyPurpose); at >= 0 && !declared {
 		want.AnyPurpose, want.Purposes = true, slices.Delete(slices.Clone(want.Purposes), at, at+1)
 	}
-	// An eraser that names no field erases whole people. It must gain no other field that way.
+	// An erase grant without fields erases whole subjects, so it gets all fields. That must not widen
+	// another action.
 	others := slices.ContainsFunc(want.Actions, func(a string) bool {
 		return !slices.Contains([]string{"erase", "events", "schema-read", "schema-write", "status", "metrics", "audit"}, a)
 	})
@@ -36,10 +37,10 @@ func spellOut(view *directory.View, want *sysapi.Grant) {
 	}
 }
 
-// contradictions lists the parts of a grant that contradict each other. An approver
-// could read the narrow part and miss that the wide one counts.
+// contradictions lists the parts of a grant that contradict each other. An approver could read the narrow
+// part and miss that the wide one applies.
 func contradictions(view *directory.View, want *sysapi.Grant) (faults []string) {
-	strict := view.Settings.Strict // without it, what was accepted stays accepted
+	strict := view.Settings.Strict // without it, grants that earlier releases accepted stay valid
 	for _, c := range []struct {
 		found bool
 		text  string
@@ -64,6 +65,6 @@ func readsNothing(view *directory.View, want *sysapi.Grant) bool {
 	}
 	return !slices.ContainsFunc(want.Fields, func(name string) bool {
 		f := view.Schema.Field([]byte(name))
-		return f == nil || hasOne(f.Purposes, want.Purposes...) // an unknown field is a fault of its own
+		return f == nil || hasOne(f.Purposes, want.Purposes...) // an unknown field is reported elsewhere
 	})
 }

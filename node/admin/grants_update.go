@@ -15,7 +15,7 @@ import (
 	"cloakroom/node/approval"
 )
 
-// UpdateGrant changes the grant of a principal, and waits until that holds on every node.
+// UpdateGrant changes the grant of a principal, and waits until the change applies on every node.
 func (d *Desk) UpdateGrant(ctx context.Context, caller, name string, change sysapi.GrantChange) (update sysapi.GrantUpdate, err error) {
 	if err := d.cfg.Stage.Unsealed(); err != nil {
 		return update, err
@@ -78,7 +78,7 @@ func (d *Desk) changedGrant(view *directory.View, p *directory.Principal, c *sys
 	if err == nil && c.RequireActor != nil && g.RequireActor != *c.RequireActor {
 		err = cloakroom.Because(cloakroom.ErrSchema, "a budget for each actor requires the actor: set that budget to none too")
 	}
-	// Names lose these parts of the old grant.
+	// The conversion to names and back loses these parts of the old grant.
 	if c.Expires == "" {
 		g.Expires = old.Expires
 	}
@@ -102,7 +102,7 @@ func changedSet(old []string, oldAll bool, list []string, all, add bool) ([]stri
 	return slices.Concat(old, list), false
 }
 
-// grantChanges says what differs between two grants, one part in each line.
+// grantChanges describes the differences between two grants, one line for each part that differs.
 func grantChanges(old, g sysapi.Grant) []string {
 	changes, was := []string{}, grantParts(&old)
 	for i, part := range grantParts(&g) {

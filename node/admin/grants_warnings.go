@@ -9,8 +9,8 @@ import (
 	"cloakroom/internal/actions"
 )
 
-// grantWarnings names what the grant of p has but can never do under the present schema and
-// settings. Each warning has its remedy.
+// grantWarnings lists the parts of p's grant that cannot work under the current schema and settings.
+// Each warning includes its remedy.
 func grantWarnings(view *directory.View, p *directory.Principal) (list []string) {
 	g, update := &p.Grant, "`cloakroom principals update "+p.Name
 	has := func(a ...actions.Action) bool { return hasOne(g.Actions, a...) }
@@ -34,7 +34,7 @@ func grantWarnings(view *directory.View, p *directory.Principal) (list []string)
 	return list
 }
 
-// grantFields describes the live fields from the view of one grant.
+// grantFields describes how one grant relates to the fields that are not retired.
 type grantFields struct {
 	granted    int
 	searched   bool     // a granted field has search

@@ -8,7 +8,8 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// AcceptLoss has shards call missing what they have lost.
+// AcceptLoss returns the losses of the given shards. With confirm it also accepts them: the shards then
+// report lost subjects as not found.
 func (d *Desk) AcceptLoss(ctx context.Context, caller string, shards []cloakroom.ShardID, confirm bool) ([]sysapi.Loss, error) {
 	losses, err := d.cluster.AcceptLoss(ctx, shards, confirm)
 	for i := 0; confirm && i < len(losses); i++ {
@@ -17,7 +18,7 @@ func (d *Desk) AcceptLoss(ctx context.Context, caller string, shards []cloakroom
 	return lossesOf(losses), err
 }
 
-// Wiped takes an operator's word that the disk of a removed node is empty.
+// Wiped records an operator's statement that the disk of a removed node has been wiped.
 func (d *Desk) Wiped(ctx context.Context, name string) error { return d.cluster.Wiped(ctx, name) }
 
 func lossesOf(losses []cluster.Loss) []sysapi.Loss {

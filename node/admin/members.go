@@ -11,8 +11,7 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// Nodes lists the nodes of the cluster, removed ones included, as this one sees
-// them.
+// Nodes lists the nodes of the cluster, including removed ones, as this node sees them.
 func (d *Desk) Nodes(ctx context.Context) ([]sysapi.Node, error) {
 	if d.cluster == nil {
 		return nil, cloakroom.ErrStarting
@@ -42,8 +41,7 @@ func (d *Desk) Nodes(ctx context.Context) ([]sysapi.Node, error) {
 	return list, nil
 }
 
-// keyFingerprint is how people name the TLS key of a node that the directory
-// knows; "" for none.
+// keyFingerprint formats the digest of a node's TLS key as a fingerprint. It returns "" for a zero digest.
 func keyFingerprint(key directory.Digest) string {
 	if key == (directory.Digest{}) {
 		return ""
@@ -51,7 +49,7 @@ func keyFingerprint(key directory.Digest) string {
 	return cert.Fingerprint(key)
 }
 
-// drainOf says for people how far a drain is.
+// drainOf converts the progress of a drain to the document for operators.
 func drainOf(s *cluster.DrainStatus) *sysapi.Drain {
 	d := &sysapi.Drain{LeadersOnly: s.LeadersOnly, Done: s.Done, Left: s.Replicas, Nowhere: len(s.Stuck) > 0}
 	switch {
@@ -67,8 +65,8 @@ func drainOf(s *cluster.DrainStatus) *sysapi.Drain {
 	return d
 }
 
-// Drain has replicas and leads leave a node, or only leads; cancel ends that.
-// It returns immediately: [Desk.Nodes] tells how far it is.
+// Drain starts to move a node's replicas and leaderships to other nodes, or with leadersOnly only its
+// leaderships. cancel stops a drain. Drain does not wait: [Desk.Nodes] reports the progress.
 func (d *Desk) Drain(ctx context.Context, caller, name string, leadersOnly, cancel bool) error {
 	if d.cluster == nil {
 		return cloakroom.ErrStarting
@@ -76,8 +74,7 @@ func (d *Desk) Drain(ctx context.Context, caller, name string, leadersOnly, canc
 	return d.cluster.Drain(ctx, name, leadersOnly, cancel)
 }
 
-// Remove ends a node's membership: one that is empty, or, with dead, one that
-// will not come back.
+// Remove removes a drained node from the cluster, or with dead a node that will not come back.
 func (d *Desk) Remove(ctx context.Context, caller, name string, dead bool) error {
 	if d.cluster == nil {
 		return cloakroom.ErrStarting

@@ -14,16 +14,16 @@ import (
 	"cloakroom/securemem"
 )
 
-// Moves takes the new addresses of nodes.
+// Moves implements operator.Moves: it accepts new addresses for nodes.
 type Moves struct{ *Desk }
 
-// stranded reports whether custodians have unsealed this node, and it has not found its
-// cluster since. It then knows the callers only from its own disk.
+// stranded reports whether this node was unsealed and has not found its cluster since. It then knows the
+// principals only from its own disk.
 func (m Moves) stranded() bool {
 	return m.cfg.Stage.Get() == stage.Starting && m.cfg.Door.UnsealedHere()
 }
 
-// Authenticate finds the principal whose token this is. A stranded node takes only
+// Authenticate returns the name of the principal that owns the bearer token. A stranded node accepts only
 // a principal's newest token.
 func (m Moves) Authenticate(token []byte) (string, error) {
 	if !m.stranded() {
@@ -34,7 +34,7 @@ func (m Moves) Authenticate(token []byte) (string, error) {
 		return "", cloakroom.Because(cloakroom.ErrStarting, "this node has not read the directory from its disk: try again, or unseal another node")
 	}
 	var sum [sha256.Size]byte
-	securemem.Do(func() { sum = sha256.Sum256(token) }) // it copies the token to the stack
+	securemem.Do(func() { sum = sha256.Sum256(token) }) // Sum256 copies the token to the stack
 	credential := m.callers.CredentialOf(sum)
 	for _, p := range view.Principals {
 		if p.Live() && !p.Wrapped() && subtle.ConstantTimeCompare(p.Credential[:], credential[:]) == 1 {
@@ -44,7 +44,7 @@ func (m Moves) Authenticate(token []byte) (string, error) {
 	return "", cloakroom.ErrUnauthenticated
 }
 
-// Allow asks the grant of the caller.
+// Allow checks the call against the caller's grant.
 func (m Moves) Allow(call *operator.Call) error {
 	if !m.stranded() {
 		return m.Desk.Allow(call)
@@ -52,8 +52,8 @@ func (m Moves) Allow(call *operator.Call) error {
 	return m.granted(call, m.cluster.Known())
 }
 
-// SetAddresses gives the caller's word for new addresses. Only in a single-person
-// cluster does one caller speak as both operator and custodian.
+// SetAddresses records the caller's consent to new addresses. One caller counts as both operator and
+// custodian only in a single-person cluster.
 func (m Moves) SetAddresses(ctx context.Context, call operator.Call, addresses map[string]string) ([]sysapi.Move, error) {
 	view, caller := m.cluster.Known(), call.Caller
 	var by entry.Consent
@@ -71,7 +71,7 @@ func (m Moves) SetAddresses(ctx context.Context, call operator.Call, addresses m
 	})
 }
 
-// advised adds to a refusal what keeps this node out of its cluster, if that is known.
+// withAdvice replaces err with the reason why this node is not in its cluster, if one is known.
 func (d *Desk) advised(err error) error {
 	cause := d.cfg.Stage.Get().Err()
 	if cause == nil || errors.Is(err, cloakroom.ErrUnauthenticated) {

@@ -7,8 +7,8 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// oldFolders says which old copies of folders keep this node from serving, and what helps.
-// It returns nil if there are none.
+// oldFolders returns a warning, with its remedy, if old copies of folders keep this node from serving.
+// Otherwise it returns nil.
 func (d *Desk) oldFolders() *sysapi.Warning {
 	if d.cfg.Stage.Unsealed() != nil {
 		return nil

@@ -21,8 +21,8 @@ import (
 // requestLife is how long a request waits for its approval.
 const requestLife = 7 * 24 * time.Hour
 
-// Ask asks for a principal. Where nobody else has to approve it, it is approved
-// immediately, in the name of the caller; only there the node may draw its token.
+// Ask requests a new principal. If the grant needs no second person, Ask also approves the request in the
+// caller's name. Only in that case may the node generate the bearer token.
 func (d *Desk) Ask(ctx context.Context, caller string, want sysapi.Grant) (sysapi.Asked, error) {
 	view := d.cluster.Directory()
 	grant, err := d.grantFrom(view, &want)
@@ -44,7 +44,7 @@ func (d *Desk) Ask(ctx context.Context, caller string, want sysapi.Grant) (sysap
 		return sysapi.Asked{}, err
 	}
 	view = d.cluster.Directory()
-	waits := view.RequestNamed(want.Name) // the lists of its grant in their order
+	waits := view.RequestNamed(want.Name) // the stored request has the grant's lists normalized
 	if waits == nil || waits.Token != hash {
 		return sysapi.Asked{}, cloakroom.Because(cloakroom.ErrConflict, "somebody took the request back, or approved it")
 	}
@@ -62,9 +62,8 @@ func (d *Desk) Ask(ctx context.Context, caller string, want sysapi.Grant) (sysap
 	return sysapi.Asked{Name: want.Name, Token: token}, nil
 }
 
-// tokenOf reads the hash of the token that whoever is to have it has drawn.
-// Without one it draws a token, but only where nobody else has to approve the
-// grant: what takes two people must not end up with one of them.
+// tokenOf parses the hash of a bearer token that its future holder has generated. Without a hash it generates
+// a token itself, but only if alone is set: neither of the two people behind a grant may get its token.
 func (d *Desk) tokenOf(hash string, alone bool) (digest directory.Digest, token string, err error) {
 	switch {
 	case hash != "":
@@ -85,7 +84,7 @@ func (d *Desk) tokenOf(hash string, alone bool) (digest directory.Digest, token 
 	return digest, token, nil
 }
 
-// Approve puts a request into force. It can be said again.
+// Approve approves the request for a principal. It is idempotent.
 func (d *Desk) Approve(ctx context.Context, caller, name, hash string) error {
 	var digest directory.Digest
 	if digest.UnmarshalText([]byte(strings.TrimPrefix(hash, hashPrefix))) != nil {
@@ -98,8 +97,7 @@ func (d *Desk) Approve(ctx context.Context, caller, name, hash string) error {
 	return d.insist(ctx, &directory.Command{ApprovePrincipal: &directory.ApprovePrincipal{Name: name, Hash: digest, By: caller, At: d.cluster.Now().Unix()}})
 }
 
-// insist has the directory carry out a command that can be sent again, and
-// sends it again as long as nobody knows what became of it.
+// proposeWithRetry proposes an idempotent command, and repeats it as long as its outcome is unknown.
 func (d *Desk) insist(ctx context.Context, cmd *directory.Command) error {
 	for {
 		err := d.direct(ctx, cmd)
@@ -109,7 +107,7 @@ func (d *Desk) insist(ctx context.Context, cmd *directory.Command) error {
 	}
 }
 
-// Suspend shuts a principal out, or lets it in again.
+// Suspend suspends a principal, or with resume lifts the suspension.
 func (d *Desk) Suspend(ctx context.Context, caller, name string, resume bool) error {
 	view := d.cluster.Directory()
 	if p := view.PrincipalNamed(name); resume && p != nil && p.Suspended && !p.Revoked && view.Settings.Strict && view.TakesTwo(p) {
@@ -121,13 +119,13 @@ func (d *Desk) Suspend(ctx context.Context, caller, name string, resume bool) er
 	return d.takeAway(ctx, &directory.Command{SuspendPrincipal: &directory.SuspendPrincipal{Name: name, By: caller, Suspended: !resume}})
 }
 
-// Revoke ends a principal, or takes back the request for one.
+// Revoke permanently revokes a principal, or withdraws the request for one.
 func (d *Desk) Revoke(ctx context.Context, caller, name string) error {
 	return d.takeAway(ctx, &directory.Command{RevokePrincipal: &directory.RevokePrincipal{Name: name, By: caller}})
 }
 
-// takeAway changes rights and waits until no node goes by what they were. It
-// can be asked again: what is so already is waited for all the same.
+// proposeAndWait proposes a change of rights and waits until no node uses the old rights. A repeated call
+// also waits, even if the command changes nothing.
 func (d *Desk) takeAway(ctx context.Context, cmd *directory.Command) error {
 	if err := d.direct(ctx, cmd); err != nil {
 		return err
@@ -135,7 +133,7 @@ func (d *Desk) takeAway(ctx context.Context, cmd *directory.Command) error {
 	return d.settle(ctx)
 }
 
-// settle waits until no node goes by an older view than this node's.
+// waitForViews waits until no node uses an older view of the directory than this node's.
 func (d *Desk) settle(ctx context.Context) error {
 	if err := d.cluster.SettleView(ctx, d.cluster.Directory().Epoch); err != nil {
 		if errors.Is(err, cloakroom.ErrOutcomeUnknown) {
@@ -146,8 +144,7 @@ func (d *Desk) settle(ctx context.Context) error {
 	return nil
 }
 
-// direct has the directory carry out a command, and says to the caller what it
-// said.
+// propose proposes a command to the directory, and converts the result to an error.
 func (d *Desk) direct(ctx context.Context, cmd *directory.Command) error {
 	if err := d.cfg.Stage.Unsealed(); err != nil {
 		return err
@@ -159,7 +156,7 @@ func (d *Desk) direct(ctx context.Context, cmd *directory.Command) error {
 	return refusalOf(result)
 }
 
-// refusalOf turns a result of the directory into what the caller hears.
+// refusalOf converts a result of the directory to the error for the caller, or nil.
 func refusalOf(result directory.Result) (err error) {
 	switch result.Code {
 	case directory.Done, directory.Already:
@@ -178,7 +175,7 @@ func refusalOf(result directory.Result) (err error) {
 	return cloakroom.Because(err, result.Detail)
 }
 
-// Principals lists all there are, revoked ones included, by name.
+// Principals lists all principals, including revoked ones, sorted by name.
 func (d *Desk) Principals(context.Context) ([]sysapi.Principal, error) {
 	if err := d.cfg.Stage.Unsealed(); err != nil {
 		return nil, err
@@ -195,10 +192,10 @@ func (d *Desk) Principals(context.Context) ([]sysapi.Principal, error) {
 	return list, nil
 }
 
-// principalStates are what a principal can be.
+// principalStates lists the results of principalState.
 var principalStates = [...]string{"live", "suspended", "expired", "revoked"}
 
-// principalState is what p is at that moment, in unix seconds.
+// principalState returns the state of p at now, in unix seconds.
 func principalState(p *directory.Principal, now int64) string {
 	switch {
 	case p.Revoked:
@@ -215,7 +212,7 @@ func principalExpired(p *directory.Principal, now int64) bool {
 	return p.Grant.Expires != 0 && p.Grant.Expires <= now
 }
 
-// Requests lists what waits to be approved, by name.
+// Requests lists the requests for principals that wait for approval, sorted by name.
 func (d *Desk) Requests(context.Context) ([]sysapi.Request, error) {
 	if err := d.cfg.Stage.Unsealed(); err != nil {
 		return nil, err
@@ -244,7 +241,7 @@ func hashText(d directory.Digest) string {
 	return hashPrefix + string(text)
 }
 
-// DrawToken draws a bearer token: 32 random bytes, base64url.
+// DrawToken generates a bearer token: 32 random bytes in base64url.
 func DrawToken(memory *securemem.Memory) (*securemem.Secret, error) {
 	const random = 32
 	token, err := memory.NewSecret(base64.RawURLEncoding.EncodedLen(random))

@@ -20,8 +20,8 @@ import (
 	"cloakroom/securemem/recovery"
 )
 
-// recoveryJob is one recovery from its plan to its end. It outlasts the calls about it:
-// reading copies and waiting for leases take longer than a call may.
+// recoveryJob is one recovery, from planning to its end. It runs in the background, because reading copies
+// and waiting for leases take longer than an operator's call may.
 type recoveryJob struct {
 	ticket    string
 	cancel    context.CancelFunc
@@ -44,7 +44,7 @@ func (j *recoveryJob) tell(p sysapi.RecoveryProgress) {
 	j.state = p
 }
 
-// confirm has a plan carried out, if one waits for that.
+// confirm releases a job that waits for the confirmation of its plan.
 func (j *recoveryJob) confirm() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -54,7 +54,7 @@ func (j *recoveryJob) confirm() {
 	}
 }
 
-// stop ends the job, if there is one.
+// stop cancels the job and waits for it. j may be nil.
 func (j *recoveryJob) stop() {
 	if j != nil {
 		j.cancel()
@@ -62,7 +62,7 @@ func (j *recoveryJob) stop() {
 	}
 }
 
-// startRecovery begins a job. keys is the hash of the keyring that the custodians opened.
+// startRecovery starts a job. keys is the hash of the keyring that the custodians' shares decrypted.
 func (d *Desk) startRecovery(order sysapi.RecoveryOrder, ticket string, keys [32]byte) *recoveryJob {
 	ctx, cancel := context.WithCancel(d.ctx)
 	j := &recoveryJob{ticket: ticket, cancel: cancel, confirmed: make(chan struct{}), state: sysapi.RecoveryProgress{State: operator.Planning}}
@@ -82,9 +82,9 @@ func (d *Desk) startRecovery(order sysapi.RecoveryOrder, ticket string, keys [32
 }
 
 const (
-	// upPatience is how long a node that was just unsealed has to come up by itself.
+	// startTimeout is how long a node that was just unsealed has to become ready without a recovery.
 	upPatience = 3 * time.Second
-	// seedPatience is how long shards have to get their states.
+	// seedTimeout is how long the shards have to load their recovered states.
 	seedPatience = 15 * time.Minute
 )
 
@@ -122,7 +122,7 @@ func (d *Desk) runRecovery(ctx context.Context, j *recoveryJob, order sysapi.Rec
 	return err
 }
 
-// planRecovery finds the backup, if the order names one, and has the plan made.
+// planRecovery locates the backup, if the order names one, and asks the cluster for a plan.
 func (d *Desk) planRecovery(ctx context.Context, order sysapi.RecoveryOrder) (*cluster.Plan, error) {
 	from := cluster.Recovery{Gone: order.Gone}
 	if order.From != "" {
@@ -138,7 +138,8 @@ func (d *Desk) planRecovery(ctx context.Context, order sysapi.RecoveryOrder) (*c
 	return d.cluster.PlanRecovery(ctx, from)
 }
 
-// recovered reports whether this node is up, and each shard of a plan that has a copy is led.
+// recovered reports whether this node is ready, and every shard for which the plan found a copy has loaded
+// it and has a leader.
 func (d *Desk) recovered(plan *cluster.Plan) bool {
 	if d.cfg.Stage.Get() != stage.Ready || d.cluster.Stale(d.cluster.Shown(), 0) {
 		return false
@@ -149,7 +150,7 @@ func (d *Desk) recovered(plan *cluster.Plan) bool {
 	})
 }
 
-// planOf says a plan for operators.
+// planOf converts a plan to the document for operators.
 func planOf(p *cluster.Plan, wait time.Duration) *sysapi.RecoveryPlan {
 	told := &sysapi.RecoveryPlan{Alone: p.Alone, Shards: []sysapi.ShardPlan{}, Newest: p.Newest.UTC(), WaitSec: int(wait.Round(time.Second).Seconds()), Warnings: slices.Clone(p.Warnings)}
 	for _, f := range p.Shards {

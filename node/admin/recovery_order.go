@@ -15,20 +15,20 @@ import (
 	"cloakroom/securemem/recovery"
 )
 
-// recovering is how custodians order a recovery. The directory may be what is lost, so no
-// token counts: shares do, as many as an unseal takes, and all for the same order.
+// recovering collects custodians' shares for a recovery. The directory may be lost, so bearer tokens cannot
+// authorize one. It takes as many shares as an unseal, all given for the same order.
 type recovering struct {
-	ordered atomic.Bool // an order has had all its shares
+	ordered atomic.Bool // an order has received enough shares
 
 	mu        sync.Mutex
 	gathering *recovery.Gathering // nil before the first share
-	file      []byte              // the keyring file it is for
+	file      []byte              // the keyring file that the shares must open
 	order     sysapi.RecoveryOrder
-	job       *recoveryJob // of the last order that had all its shares
+	job       *recoveryJob // of the last order that received enough shares
 }
 
-// OrderRecovery takes one share, in guarded memory. With the last one needed it unseals the
-// node if that is sealed, and begins to plan.
+// OrderRecovery accepts one share, in guarded memory. With the last share needed, it unseals the node if
+// necessary and starts to plan the recovery.
 func (d *Desk) OrderRecovery(_ context.Context, order sysapi.RecoveryOrder, share []byte) (sysapi.RecoveryShares, error) {
 	r := &d.recovering
 	r.mu.Lock()
@@ -39,7 +39,7 @@ func (d *Desk) OrderRecovery(_ context.Context, order sysapi.RecoveryOrder, shar
 	}
 	have, seed, err := gathering.Offer(share)
 	if err != nil {
-		return sysapi.RecoveryShares{}, err // a gathering without a share holds nothing
+		return sysapi.RecoveryShares{}, err // a new gathering is empty and needs no Close
 	}
 	status := d.cfg.Door.UnsealStatus(have)
 	told := sysapi.RecoveryShares{Given: status.Given, Needed: status.Needed, LapsesSec: status.LapsesSec}
@@ -65,7 +65,8 @@ func (d *Desk) OrderRecovery(_ context.Context, order sysapi.RecoveryOrder, shar
 	return told, nil
 }
 
-// gatheringFor returns where a share for that order goes. The mutex of recovering is held.
+// gatheringFor returns the gathering of shares for order, or a new one if the order differs from the
+// current one. The caller holds d.recovering.mu.
 func (d *Desk) gatheringFor(order sysapi.RecoveryOrder) (*recovery.Gathering, []byte, error) {
 	r := &d.recovering
 	switch at := d.cfg.Stage.Get(); {
@@ -84,8 +85,7 @@ func (d *Desk) gatheringFor(order sysapi.RecoveryOrder) (*recovery.Gathering, []
 // RecoveryOrdered reports whether custodians have given this node all shares for a recovery.
 func (d *Desk) RecoveryOrdered() bool { return d.recovering.ordered.Load() }
 
-// FollowRecovery tells how far the recovery of that ticket is. With confirm its plan is
-// carried out.
+// FollowRecovery returns the progress of the recovery with that ticket. confirm lets its plan go ahead.
 func (d *Desk) FollowRecovery(ticket string, confirm bool) (sysapi.RecoveryProgress, error) {
 	r := &d.recovering
 	r.mu.Lock()
@@ -99,7 +99,7 @@ func (d *Desk) FollowRecovery(ticket string, confirm bool) (sysapi.RecoveryProgr
 	return r.job.progress(), nil
 }
 
-// close ends a recovery and wipes the shares. The node's context is over, so none comes after.
+// close stops the job and wipes the shares. The node's context has ended, so no new job can start.
 func (r *recovering) close() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

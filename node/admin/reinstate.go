@@ -15,8 +15,8 @@ import (
 	"cloakroom/securemem/recovery"
 )
 
-// One access manager can suspend or revoke every other principal, so no token can be relied on
-// to undo that. Shares can: as many as an unseal takes, all given for the same request.
+// One principal with the action access can suspend or revoke every other principal, so no bearer token can
+// be relied on to undo that. Shares can: as many as an unseal takes, all given for the same request.
 
 // reinstatements holds the request that each share was last given for. It keeps no share.
 type reinstatements struct {
@@ -29,7 +29,7 @@ type shareVote struct {
 	at      time.Duration // uptime
 }
 
-// Reinstate takes one share, in guarded memory. With the last one needed, it carries the request out.
+// Reinstate accepts one share, in guarded memory. With the last share needed, it carries out the request.
 func (d *Desk) Reinstate(ctx context.Context, request sysapi.Reinstatement, share []byte) (sysapi.ReinstateStatus, error) {
 	if err := d.cfg.Stage.Unsealed(); err != nil {
 		return sysapi.ReinstateStatus{}, d.advised(err)
@@ -86,7 +86,7 @@ func (r *reinstatements) vote(share int, request sysapi.Reinstatement, now time.
 	return status
 }
 
-// reinstated checks a request, and returns the approver as it will be.
+// reinstated checks a request, and returns the approver's principal as it will be stored.
 func (d *Desk) reinstated(request *sysapi.Reinstatement) (*directory.Principal, error) {
 	view := d.cluster.Directory()
 	for _, name := range request.Revoke {
@@ -120,8 +120,8 @@ func (d *Desk) reinstated(request *sysapi.Reinstatement) (*directory.Principal, 
 	return &p, nil
 }
 
-// reinstate changes the principals, on the audit record. It uses only commands of level 0,
-// because the operator who could raise the level may be suspended too.
+// reinstate changes the principals, with an audit entry before and after. It uses only commands of cluster
+// level 0, because the operator who could raise the level may be suspended too.
 func (d *Desk) reinstate(ctx context.Context, approver *directory.Principal, revoke []string) error {
 	target := strings.Join(append([]string{approver.Name}, revoke...), ".revoke.")
 	if err := d.cfg.RecordOwn("reinstate", target, "intent"); err != nil {
@@ -138,8 +138,8 @@ func (d *Desk) reinstate(ctx context.Context, approver *directory.Principal, rev
 }
 
 func (d *Desk) replaceApprovers(ctx context.Context, approver *directory.Principal, revoke []string) error {
-	// The last approver cannot be revoked before the new one exists, and could suspend the new
-	// one at once. So its token ends first.
+	// The last approver cannot be revoked before the new one exists, and could suspend the new one at
+	// once. So its bearer token is invalidated first.
 	for _, name := range revoke {
 		if p := *d.cluster.Directory().PrincipalNamed(name); p.Live() {
 			p.Old, p.Wrap = nil, directory.Wrap{}

@@ -14,8 +14,8 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// SafeToStop reports whether the cluster goes on without a node, and if not, why. Another
-// node counts only if it serves requests and can write.
+// SafeToStop reports whether the cluster can go on without a node, and if not, why. Another node counts
+// only if it serves requests and can write.
 func (d *Desk) SafeToStop(ctx context.Context, name string) (safe bool, reasons []string, err error) {
 	if safe, reasons, err = d.keepsMajorities(ctx, name); !safe {
 		return false, reasons, err
@@ -34,11 +34,11 @@ const (
 	auditFails = "refuses requests because it cannot write its audit log: make room on that disk, or repair it"
 )
 
-// repairs reports whether a node shares another's disk fault. Equal disks fill together and a
-// repair may need a stop, so neither must wait for the other.
+// sameDiskFault reports whether two nodes have the same disk fault. Equal disks fill up together and a
+// repair may need a stop, so neither node must wait for the other.
 func repairs(own, other string) bool { return own == other && (own == diskIsFull || own == auditFails) }
 
-// unfit says why a node that answers cannot stand in for another, or returns "".
+// unfit returns the reason why a running node cannot stand in for another, or "".
 func unfit(refusal string, room uint64) string {
 	switch {
 	case room < sysapi.FullDisk:
@@ -51,9 +51,8 @@ func unfit(refusal string, room uint64) string {
 	return ""
 }
 
-// keepsMajorities reports whether every group goes on without a node, and if not,
-// why. What this node heard lately may be some seconds old, and another node
-// gone since: so those that are to go on are asked now.
+// keepsMajorities reports whether every group keeps its majority without a node, and if not, why. It asks
+// the remaining voters now, because the last contact with them may be some seconds old.
 func (d *Desk) keepsMajorities(ctx context.Context, name string) (safe bool, reasons []string, err error) {
 	if d.cluster == nil {
 		return false, nil, cloakroom.ErrStarting
@@ -73,8 +72,7 @@ func (d *Desk) keepsMajorities(ctx context.Context, name string) (safe bool, rea
 	return len(reasons) == 0, reasons, nil
 }
 
-// beside returns the nodes that vote in a group in which the node called name
-// votes as well.
+// coVoters returns the other nodes that vote in a group in which the named node votes.
 func beside(view *directory.View, name string) (nodes []directory.NodeInfo) {
 	found := make(map[string]bool)
 	for g := range view.Groups() {
@@ -93,7 +91,7 @@ func beside(view *directory.View, name string) (nodes []directory.NodeInfo) {
 	return nodes
 }
 
-// silent returns those of the nodes that do not answer now.
+// silent returns the names of the nodes that do not answer now.
 func (d *Desk) silent(ctx context.Context, nodes []directory.NodeInfo) (names []string) {
 	answers := make([]bool, len(nodes))
 	var asked sync.WaitGroup
@@ -102,7 +100,7 @@ func (d *Desk) silent(ctx context.Context, nodes []directory.NodeInfo) (names []
 			answers[i] = true
 			continue
 		}
-		asked.Go(func() { // ends with its time
+		asked.Go(func() { // bounded by its own timeout
 			answers[i] = d.cfg.Door.Answers(ctx, &nodes[i])
 		})
 	}
@@ -115,7 +113,7 @@ func (d *Desk) silent(ctx context.Context, nodes []directory.NodeInfo) (names []
 	return names
 }
 
-// vanished returns the nodes that were heard lately and do not answer now.
+// vanished returns the nodes that were heard from recently but do not answer now.
 func (d *Desk) vanished(ctx context.Context) []string {
 	nodes := slices.DeleteFunc(slices.Clone(d.cluster.Directory().Nodes), func(info directory.NodeInfo) bool {
 		return !d.cluster.Alive(info.Name)
@@ -123,9 +121,9 @@ func (d *Desk) vanished(ctx context.Context) []string {
 	return d.silent(ctx, nodes)
 }
 
-// together says once what is the same for several groups.
+// mergeReasons merges the reasons that differ only in their "group: " prefix.
 func together(reasons []string) (lines []string) {
-	groups := make(map[string][]string) // by what is said of them
+	groups := make(map[string][]string) // by reason
 	var order []string
 	for _, reason := range reasons {
 		group, what, named := strings.Cut(reason, ": ")
@@ -151,19 +149,18 @@ func together(reasons []string) (lines []string) {
 }
 
 const (
-	// mendTime is how long a node that was told to stop stays for groups that are
-	// about to get another vote, awayTime for a node that may be back in a moment.
+	// A stopping node waits up to repairTimeout for groups that are about to get another voter, and up to
+	// awayTimeout for a node that may be back in a moment.
 	mendTime = time.Minute
 	awayTime = 10 * time.Second
 )
 
-// AwaitOthers returns when every group goes on without this node, or when waiting
-// does not help: then it says why not. Restarted one after the other, each as soon
-// as the one before was ready, all nodes would otherwise lose what is in memory:
-// it takes a moment until a replica is made anew.
+// AwaitOthers waits until every group can go on without this node. If waiting does not help, it returns
+// the reasons. Rebuilding a replica takes a moment. Without this wait, a rolling restart that only waits
+// for each node to be ready would lose the data in memory.
 func (d *Desk) AwaitOthers(ctx context.Context) (reasons []string) {
 	if old := d.cluster.OldFolders(); old != nil && old.Witness != d.cfg.Name {
-		return nil // it is behind, and serves nobody
+		return nil // this node is behind, and serves nobody
 	}
 	begun := d.cfg.Uptime()
 	for {
@@ -175,7 +172,7 @@ func (d *Desk) AwaitOthers(ctx context.Context) (reasons []string) {
 		if d.cluster.Mending() {
 			patience = mendTime
 		} else if len(d.away()) > 0 || len(d.vanished(ctx)) > 0 {
-			patience = awayTime // one that was heard a moment ago may have ended since, to start again
+			patience = awayTime // a node heard a moment ago may be restarting
 		} else if d.othersLag() {
 			patience = awayTime
 		}
@@ -186,14 +183,14 @@ func (d *Desk) AwaitOthers(ctx context.Context) (reasons []string) {
 	}
 }
 
-// othersLag reports whether enough other voters are there and none is stopping. If this node
-// is needed all the same, they only have to catch up.
+// othersLag reports whether enough other voters are up and none is stopping. If this node is still
+// needed then, they only have to catch up.
 func (d *Desk) othersLag() bool {
 	enough, _ := d.cluster.SafeToStop(d.cfg.Name)
 	return enough && !slices.ContainsFunc(d.cluster.Directory().Nodes, func(n directory.NodeInfo) bool { return d.cluster.ExpectedBack(n.Name) })
 }
 
-// away returns the nodes of the cluster that were not heard lately.
+// away returns the active members that this node has not heard from recently.
 func (d *Desk) away() (names []string) {
 	for _, info := range d.cluster.Directory().Nodes {
 		if info.Seated() && !d.cluster.Alive(info.Name) {

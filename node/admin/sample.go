@@ -4,7 +4,7 @@ import (
 	"cloakroom/node/metrics"
 )
 
-// Sample reads the counters that the desk knows, for the page of metrics.
+// Sample collects the counters that the Desk has access to, for the metrics page.
 func (d *Desk) Sample() *metrics.Sample {
 	view, memory, now := d.cluster.Directory(), d.cfg.Memory, d.cfg.Now().Unix()
 	s := &metrics.Sample{

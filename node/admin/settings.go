@@ -14,22 +14,22 @@ import (
 	"cloakroom/node/approval"
 )
 
-// shared is a setting of the whole cluster, as its operators see it.
+// clusterSetting describes one cluster-wide setting for operators.
 type shared struct {
 	name string
 	text func(*directory.View) string
-	// change puts a value into the settings, or says what is wrong with it. nil: the
-	// setting has a way of its own, or is fixed.
+	// change parses value into s, or returns why it is invalid. It is nil for a fixed setting, and for
+	// the cluster level, which ChangeSetting handles itself.
 	change func(s *directory.Settings, value string) error
-	fixed  string // why it can't be changed
-	// final says why there is nothing left to change it to, "" if there is.
+	fixed  string // why the setting can never change
+	// final returns why the setting cannot change any further, or "" if it can.
 	final func(*directory.View) string
 }
 
-// levelSetting is the name of the level among the settings.
+// levelSetting is the name of the setting for the cluster level.
 const levelSetting = "level"
 
-// sharedSettings lists them in the order of a node's file.
+// clusterSettings lists the settings in the order of a node's configuration file.
 func sharedSettings() []shared {
 	return []shared{
 		{name: levelSetting, text: func(v *directory.View) string { return strconv.Itoa(int(v.Settings.Level)) }, final: newestLevel},
@@ -53,7 +53,8 @@ func newestLevel(v *directory.View) string {
 	return "it is the newest that this program knows"
 }
 
-// logsOnDisk says how far a cluster is that is to have its logs on the disks.
+// logsOnDisk returns why recovery.mode cannot change once it is continuous, with the progress of moving
+// the logs to disk. In any other mode it returns "".
 func logsOnDisk(v *directory.View) string {
 	if v.Settings.RecoveryMode != directory.Continuous {
 		return ""
@@ -73,12 +74,12 @@ func logsOnDisk(v *directory.View) string {
 	return "there is no way back from logs on disk"
 }
 
-// wrong says what is wrong with a value.
+// malformedf returns a [cloakroom.ErrMalformed] with a formatted detail.
 func wrong(format string, args ...any) error {
 	return cloakroom.Because(cloakroom.ErrMalformed, fmt.Sprintf(format, args...))
 }
 
-// setDeadAfter takes what a node's file takes.
+// setDeadAfter accepts the same range as a node's configuration file.
 func setDeadAfter(s *directory.Settings, value string) error {
 	d, err := duration.Parse(value)
 	if err != nil || d < 5*time.Second || d > 24*time.Hour {
@@ -88,8 +89,8 @@ func setDeadAfter(s *directory.Settings, value string) error {
 	return nil
 }
 
-// setHandover makes the window shorter. Within it a node gets the keys without a
-// person: whoever operates alone must not make it longer.
+// setHandover can only shorten the window. Within it a node gets the keys without an admission, so one
+// operator alone must not lengthen it.
 func setHandover(s *directory.Settings, value string) error {
 	d, err := duration.Parse(value)
 	if err != nil || d < time.Second || d > 24*time.Hour {
@@ -165,7 +166,8 @@ func setDualControl(s *directory.Settings, value string) error {
 	return nil
 }
 
-// approveSettings holds new settings back until a second person has approved what they loosen.
+// approveSettings requires a second person's approval for a change that loosens the settings. It also
+// refuses to turn on dual control with fewer than two approvers.
 func (d *Desk) approveSettings(ctx context.Context, caller string, view *directory.View, next *directory.Settings) error {
 	action := approval.Action{By: caller}
 	switch old := &view.Settings; {
@@ -183,7 +185,7 @@ func (d *Desk) approveSettings(ctx context.Context, caller string, view *directo
 	return approval.Require(ctx, d.cluster, d.cluster.LatestNow(), action)
 }
 
-// Settings lists what all nodes of the cluster have in common.
+// Settings lists the cluster-wide settings.
 func (d *Desk) Settings(context.Context) ([]sysapi.Setting, error) {
 	if d.cluster == nil || d.cluster.Directory().Epoch == 0 {
 		return nil, cloakroom.ErrStarting
@@ -200,7 +202,7 @@ func (d *Desk) Settings(context.Context) ([]sysapi.Setting, error) {
 	return list, nil
 }
 
-// ChangeSetting changes one of them.
+// ChangeSetting changes one cluster-wide setting.
 func (d *Desk) ChangeSetting(ctx context.Context, caller, name, value string) error {
 	if err := d.cfg.Stage.Get().Err(); err != nil {
 		return err

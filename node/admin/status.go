@@ -15,7 +15,7 @@ import (
 	"cloakroom/node/stage"
 )
 
-// Public is what anybody may know who reaches the side door.
+// Public returns the status that any caller of the operator port may see.
 func (d *Desk) Public() sysapi.Public {
 	at := d.cfg.Stage.Get()
 	p := sysapi.Public{
@@ -42,8 +42,8 @@ func (d *Desk) Public() sysapi.Public {
 	return p
 }
 
-// readiness reports whether this node serves requests. If not, it gives the reason that
-// its stage does not show.
+// readiness reports whether this node serves requests. If not, it returns a reason, unless the stage
+// already explains it.
 func (d *Desk) readiness(at stage.Stage) (ready bool, reason string) {
 	if at == stage.Starting {
 		if missing := d.cfg.Door.Unreached(); len(missing) > 0 {
@@ -73,7 +73,8 @@ func (d *Desk) readiness(at stage.Stage) (ready bool, reason string) {
 // Authority returns the root certificate of this node, as PEM.
 func (d *Desk) Authority() ([]byte, error) { return d.cfg.Door.Authority() }
 
-// Ready reports whether this node can answer.
+// Ready returns nil if this node can answer requests. With verbose it also returns the state of the
+// groups, as JSON.
 func (d *Desk) Ready(verbose bool) ([]byte, error) {
 	if err := d.cfg.Able(); err != nil {
 		return nil, err
@@ -88,7 +89,7 @@ func (d *Desk) Ready(verbose bool) ([]byte, error) {
 	}{true, groups(&all)})
 }
 
-// MetricsPage serves the metrics.
+// MetricsPage returns the handler of the metrics page.
 func (d *Desk) MetricsPage() (http.Handler, error) {
 	if err := d.cfg.Stage.Unsealed(); err != nil {
 		return nil, err
@@ -96,8 +97,7 @@ func (d *Desk) MetricsPage() (http.Handler, error) {
 	return d.cfg.Metrics, nil
 }
 
-// FullStatus returns the status of the node, as JSON, after a look at who is
-// there now.
+// FullStatus returns the status of the node as JSON, after asking the other nodes for their condition.
 func (d *Desk) FullStatus(ctx context.Context) ([]byte, error) {
 	if err := d.cfg.Stage.Unsealed(); err != nil {
 		return nil, err
@@ -105,8 +105,8 @@ func (d *Desk) FullStatus(ctx context.Context) ([]byte, error) {
 	var conditions map[string]sysapi.Condition
 	var checkup *sysapi.Checkup
 	var asked sync.WaitGroup
-	asked.Go(func() { conditions = d.conditions(ctx) }) // ends with its time
-	asked.Go(func() { checkup = d.checkup(ctx) })       // ends with its time
+	asked.Go(func() { conditions = d.conditions(ctx) }) // bounded by its own timeout
+	asked.Go(func() { checkup = d.checkup(ctx) })       // bounded by its own timeout
 	gone := d.vanished(ctx)
 	asked.Wait()
 	s := d.status()

@@ -13,7 +13,7 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// checkup asks all nodes how they are. `cloakroom health` judges the answers.
+// checkup collects a health report from every node. `cloakroom health` evaluates the reports.
 func (d *Desk) checkup(ctx context.Context) *sysapi.Checkup {
 	answers, view := d.cluster.Checkups(ctx), d.cluster.Directory()
 	nodes := slices.DeleteFunc(slices.Clone(view.Nodes), func(info directory.NodeInfo) bool { return info.State == directory.Removed })
@@ -27,7 +27,7 @@ func (d *Desk) checkup(ctx context.Context) *sysapi.Checkup {
 			n.Answers, n.Refusal, n.Unheard, n.Behind = true, a.Refusal, a.Unheard, a.Behind
 			continue
 		}
-		asked.Go(func() { // ends with its time
+		asked.Go(func() { // bounded by its own timeout
 			if again, err := d.restarted(ctx, &info); again {
 				n.Refusal = "starting"
 			} else {
@@ -40,7 +40,7 @@ func (d *Desk) checkup(ctx context.Context) *sysapi.Checkup {
 	return all
 }
 
-// restarted reports whether a new process of a node runs that is not registered yet.
+// restarted reports whether a new incarnation of a node is running that is not registered yet.
 func (d *Desk) restarted(ctx context.Context, info *directory.NodeInfo) (bool, error) {
 	if info.Address == "" || d.cluster.Addr() == "" {
 		return false, nil
@@ -51,7 +51,8 @@ func (d *Desk) restarted(ctx context.Context, info *directory.NodeInfo) (bool, e
 	return err == nil && who.Node == info.Name && who.Life != info.Life, err
 }
 
-// unresolved reports whether a dial failed for its host name. A slow name server proves nothing.
+// unresolved reports whether a dial failed because the host name does not resolve. A DNS timeout does
+// not count.
 func unresolved(err error) bool {
 	lookup, failed := errors.AsType[*net.DNSError](err)
 	return failed && !lookup.IsTimeout

@@ -11,7 +11,7 @@ import (
 
 type status sysapi.Status[securemem.Status]
 
-// groups returns where the Raft groups stand.
+// groups returns the status of the Raft groups.
 func groups(all *cluster.Status) sysapi.GroupsStatus {
 	s := sysapi.GroupsStatus{
 		Node: all.Node, ClockSkew: all.ClockSkew, ViewMS: all.View.Valid.Milliseconds(),
@@ -28,8 +28,7 @@ func groups(all *cluster.Status) sysapi.GroupsStatus {
 	return s
 }
 
-// nodesOf lists the registered nodes. One is alive if any of its replicas was
-// heard of lately.
+// nodesOf lists the registered nodes. A node is alive if any of its replicas was heard from recently.
 func nodesOf(view *directory.View, all *cluster.Status) []sysapi.NodeStatus {
 	alive := map[string]bool{all.Node: true}
 	note := func(g *cluster.GroupStatus) {
@@ -62,14 +61,14 @@ func groupOf(s *cluster.GroupStatus) sysapi.GroupStatus {
 	return g
 }
 
-// tell adds what the nodes say of themselves.
+// setConditions adds each node's self-reported condition.
 func (s *status) tell(conditions map[string]sysapi.Condition) {
 	for i := range s.Nodes {
 		s.Nodes[i].Condition = conditions[s.Nodes[i].Name]
 	}
 }
 
-// forget takes back what was said of nodes that are gone.
+// markGone marks the named nodes as not alive, and corrects the groups that they belong to.
 func (s *status) forget(gone []string) {
 	if len(gone) == 0 {
 		return

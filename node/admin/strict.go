@@ -26,17 +26,17 @@ func (d *Desk) Confirm(ctx context.Context, caller, name string) error {
 	return d.insist(ctx, &directory.Command{ConfirmPrincipal: &directory.ConfirmPrincipal{Name: name}})
 }
 
-// actionOn describes an action on p, with its whole grant.
+// actionOn returns an action on p for approval. Its description includes p's whole grant.
 func actionOn(view *directory.View, p *directory.Principal, kind, caller, what string) approval.Action {
 	grant, err := json.Marshal(namedGrant(view, p.Name, &p.Grant))
 	if err != nil {
-		panic("a grant that can't be written") // it is made of texts and numbers
+		panic("a grant that can't be written") // it holds only strings and numbers
 	}
 	return approval.Action{Kind: kind, By: caller, Content: directory.PrincipalContent(p.Name), Description: what + "\nIts grant: " + string(grant)}
 }
 
-// accessStatus reports the grants that deserve a look, at that moment in unix seconds.
-// Suspended principals count, because they can be resumed.
+// accessStatus reports the grants that deserve a review at now, in unix seconds. Suspended principals
+// count, because they can be resumed.
 func accessStatus(view *directory.View, now int64) *sysapi.AccessStatus {
 	s := &sysapi.AccessStatus{Strict: view.Settings.Strict}
 	if !view.Settings.SinglePerson {

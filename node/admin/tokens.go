@@ -22,7 +22,7 @@ import (
 
 const (
 	defaultOverlap = "24h"
-	// spreadWait is how long an exchange waits for all nodes to learn the token.
+	// spreadTimeout is how long an exchange waits for all nodes to learn the new bearer token.
 	spreadWait = time.Second
 )
 
@@ -92,7 +92,7 @@ func describeRotation(p *directory.Principal, cmd *directory.RotateToken, hash s
 	return fmt.Sprintf("Give %s %v %s Earlier tokens end after %v.", p.Name, p.Grant.Actions, what, time.Duration(cmd.OverlapSec)*time.Second)
 }
 
-// EndOld ends all tokens of a principal but the newest, and returns when no node takes them.
+// EndOld invalidates all tokens of a principal but the newest, and returns when no node accepts them.
 func (t Tokens) EndOld(ctx context.Context, caller, name string) error {
 	if t.desk.cluster.Directory().Settings.Level == 0 {
 		return cluster.ErrLevelFirst
@@ -120,7 +120,7 @@ func (t Tokens) Exchange(ctx context.Context, id api.RequestID, code []byte, has
 	if entry.Outcome = problem.Outcome(err); reused {
 		entry.Outcome = "code-reused"
 	}
-	// A spent code is no secret any more, so its holders must not fill the logs.
+	// A spent code is no longer secret, so the entries that its holders can cause are bounded.
 	written, failed := d.cfg.Audit.WriteBounded(context.WithoutCancel(ctx), entry.Principal, entry)
 	if reused && written {
 		d.cfg.Logger.Error("a single-use code was used twice: the token may be a thief's", "principal", entry.Principal,
@@ -164,7 +164,7 @@ func (t Tokens) exchange(ctx context.Context, cmd *directory.ExchangeCode, entry
 	return nil
 }
 
-// wrapSeconds reads how long a code lasts. It returns 0 if no code is wanted.
+// wrapSeconds parses the lifetime of a single-use code. It returns 0 if no code is wanted.
 func wrapSeconds(view *directory.View, text, hash string) (int64, error) {
 	life, err := duration.Parse(text)
 	switch {
@@ -185,7 +185,7 @@ func wrapText(seconds int64) string {
 	return (time.Duration(seconds) * time.Second).String()
 }
 
-// tokensOf describes the old tokens and the code of p at that moment, in unix seconds.
+// tokensOf describes p's old tokens and single-use code at now, in unix seconds.
 func tokensOf(p *directory.Principal, now int64) (t sysapi.Tokens) {
 	if p.Revoked {
 		return t

@@ -13,8 +13,8 @@ import (
 // maxBudgetWarnings keeps a node's warnings short.
 const maxBudgetWarnings = 8
 
-// budgetWarnings names the principals that this node has lately refused at a budget. The
-// directory's leader also names those that have used a budget up.
+// budgetWarnings names the principals that this node has recently refused because of a budget. The
+// directory's leader also names those that have used up a budget.
 func (d *Desk) budgetWarnings() (list []cluster.Warning) {
 	if d.cfg.Stage.Get() != stage.Ready {
 		return nil

@@ -14,18 +14,18 @@ import (
 )
 
 const (
-	// clockTolerance is the difference from which a clock is named. Shard time allows the same.
+	// clockTolerance is the offset above which a clock is reported. Shard time allows the same offset.
 	clockTolerance = 10 * time.Second
-	// wrongLooks is how often in a row a clock must look wrong before the log names it. A
-	// stall can spoil one reading.
+	// wrongChecks is how many times in a row a clock must be wrong before it is logged. A stall can spoil
+	// one reading.
 	wrongLooks = 3
 )
 
 // clocks holds how far the clock of each node is ahead of this one's.
 type clocks map[string]time.Duration
 
-// offset returns how far a node's clock is ahead of the median of the others. Of two in the
-// middle it takes the nearer, so one wrong clock among three blames only itself.
+// offset returns how far a node's clock is ahead of the median of the others. Of two middle values it
+// takes the nearer, so that one wrong clock among three does not make the other two look wrong.
 func (c clocks) offset(node string) time.Duration {
 	var apart []time.Duration
 	for name, ahead := range c {
@@ -44,7 +44,7 @@ func (c clocks) offset(node string) time.Duration {
 	return high
 }
 
-// wrong names the clocks that disagree.
+// wrong returns a warning for each clock that disagrees with the others, by node.
 func (c clocks) wrong() map[string]sysapi.Warning {
 	list := map[string]sysapi.Warning{}
 	names := slices.Sorted(maps.Keys(c))

@@ -8,11 +8,10 @@ import (
 	"cloakroom/cluster/wal"
 )
 
-// roomEvery is how often a node looks how much room its disk has.
+// diskInterval is how often a node checks its free disk space.
 const roomEvery = 5 * time.Second
 
-// WatchDisk tells the log when the disk of this node is nearly full, and when it has
-// room again, until ctx ends.
+// WatchDisk logs when this node's disk becomes nearly full, and when it has space again, until ctx ends.
 func (d *Desk) WatchDisk(ctx context.Context) {
 	ticker := time.NewTicker(roomEvery)
 	defer ticker.Stop()
@@ -28,8 +27,8 @@ func (d *Desk) WatchDisk(ctx context.Context) {
 	}
 }
 
-// tellRoom says whether a disk with so much room is nearly full, and logs it if that is
-// news.
+// logDiskSpace reports whether a disk with that much free space is nearly full, and logs if that differs
+// from before.
 func tellRoom(log *slog.Logger, folder string, free uint64, before bool) (low bool) {
 	switch low = free < wal.DefaultFloor; {
 	case low && !before:

@@ -7,7 +7,7 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// fileWarnings says whether this machine keeps shares, and which secret files other users can read.
+// fileWarnings warns about share files on this machine, and secret files that other users can read.
 func (d *Desk) fileWarnings() (list []cluster.Warning) {
 	if have, needed := d.cfg.Door.OwnShares(); have > 0 {
 		text := d.cfg.Name + " can open itself with its share files, without custodians"

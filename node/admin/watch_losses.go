@@ -10,8 +10,8 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// lossLook lies between two looks for losses. A loss is logged at the second look, since a
-// shard that is about to begin anew stands still for a moment.
+// lossInterval is the time between two checks for losses. A loss is logged only at the second check,
+// because a shard that is about to start over also stops for a moment.
 const lossLook = 2 * time.Second
 
 // WatchLosses logs each loss once, until ctx ends.

@@ -12,19 +12,19 @@ import (
 )
 
 const (
-	// missedAfter is for how many seconds a node has to be silent before the logs of
-	// the others name it: a restart takes less.
+	// missedAfter is the number of seconds that a node must be silent before the others log it.
+	// A restart takes less.
 	missedAfter = 15
-	// enterPatience is how long a node that has its keys waits for the directory
-	// before its log says so. Beside others it takes some seconds.
+	// directoryWarnAfter is how long a node with keys waits for the directory before it logs a warning.
+	// With other nodes running, the wait takes a few seconds.
 	enterPatience = missedAfter * time.Second
 )
 
-// unheard counts for how many seconds each node was not heard of.
+// unheard counts the seconds for which each node has been silent.
 type unheard map[string]int
 
-// look takes those who are away now, of all that take part, and returns who is missed
-// from now on, and who is back.
+// update is called once a second with the nodes that are silent now. It returns the nodes that have just
+// reached missedAfter, and the missed nodes that are back.
 func (a unheard) look(away []string) (missed, back []string) {
 	for name, seconds := range a {
 		if !slices.Contains(away, name) {
@@ -42,13 +42,12 @@ func (a unheard) look(away []string) (missed, back []string) {
 	return missed, back
 }
 
-// WatchOthers tells the log which nodes are not heard of any more, and when they are
-// again, until ctx ends.
+// WatchOthers logs when another node falls silent, and when it is back, until ctx ends.
 func (d *Desk) WatchOthers(ctx context.Context) {
 	away := unheard{}
 	wait.Every(ctx, time.Second, func() {
 		if d.cluster.OldFolders() != nil {
-			return // the silent node may have the newest data, and must not be taken out
+			return // the silent node may have the newest data, so do not suggest removing it
 		}
 		missed, back := away.look(slices.DeleteFunc(d.away(), d.cluster.ExpectedBack))
 		for _, name := range missed {
@@ -62,16 +61,15 @@ func (d *Desk) WatchOthers(ctx context.Context) {
 	})
 }
 
-// TellIfAlone has the log say what this node waits for if the directory does not come
-// up soon. The caller stops it.
+// TellIfAlone starts a timer that logs a warning if the directory does not come up soon. The caller must
+// call stop.
 func (d *Desk) TellIfAlone() (stop func() bool) {
 	return time.AfterFunc(enterPatience, func() {
 		d.cfg.Logger.Warn("this node has its keys and waits for others: most of the nodes that have the directory must run", "others", strings.Join(d.cfg.Door.Others(), ", "))
 	}).Stop
 }
 
-// WatchAbility tells the log when this node ceases to answer, and when it does
-// again, until ctx ends.
+// WatchAbility logs when this node stops answering requests, and when it answers again, until ctx ends.
 func (d *Desk) WatchAbility(ctx context.Context) {
 	down := false
 	wait.Every(ctx, time.Second, func() {

@@ -14,8 +14,8 @@ import (
 	"cloakroom/node/stage"
 )
 
-// OwnWarnings lists what only this node can know: certificates that end, an audit log that
-// fails, and a time that cannot be right. It needs no keys.
+// OwnWarnings lists the problems that only this node can see: expiring certificates, an implausible time,
+// a failing audit log, exposed files, and refusals for lack of memory or budget. It needs no keys.
 func (d *Desk) OwnWarnings() (list []cluster.Warning) {
 	for _, w := range slices.Concat(d.endingCertificates(), d.wrongTime()) {
 		list = append(list, cluster.Warning(w))
@@ -65,8 +65,8 @@ func (d *Desk) endingCertificates() []sysapi.Warning {
 	return list
 }
 
-// WatchDates logs certificates that end soon and a time that cannot be right: now, and then
-// daily until ctx ends.
+// WatchDates logs certificates that expire soon and an implausible time, until ctx ends. It logs a problem
+// when it appears, and then daily.
 func (d *Desk) WatchDates(ctx context.Context) {
 	certificates := reminder{message: "a certificate needs attention", over: "the certificates are in order again"}
 	clock := reminder{message: "the time needs attention", over: "the time is in order again"}
@@ -81,7 +81,7 @@ func (d *Desk) WatchDates(ctx context.Context) {
 // reminder repeats a warning once a day while there are reasons for it.
 type reminder struct {
 	message, over string
-	reasons       int           // at the last look
+	reasons       int           // at the last check
 	told          time.Duration // uptime
 }
 
