@@ -6,7 +6,7 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// Approvals is about the actions that need a second person.
+// Approvals manages the actions that need a second person.
 type Approvals interface {
 	Approvals(ctx context.Context) ([]sysapi.Approval, error)
 	// Decide approves or rejects an action. target names it for the audit log.
@@ -15,7 +15,7 @@ type Approvals interface {
 	Confirm(ctx context.Context, caller, name string) error
 }
 
-// The directory decides when a custodian stands in, and who may reject.
+// The directory decides when a custodian may stand in for an approver, and which callers may reject.
 var approvalRoutes = [...]route{
 	{method: "GET", path: "/v1/sys/approvals", name: "list-approvals", any: []Action{Access, Custody, Audit, SchemaWrite}, serve: (*exchange).approvals},
 	{method: "POST", path: "/v1/sys/approvals/approve", name: "approve-action", any: []Action{Access, Custody}, change: true, body: true,

@@ -2,7 +2,7 @@ package operator
 
 import "context"
 
-// Trail is about the record of what was done.
+// Trail lists the heads of the nodes' audit logs.
 type Trail interface {
 	AuditHeads(ctx context.Context) ([]AuditHead, error)
 }

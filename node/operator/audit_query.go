@@ -10,7 +10,7 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// Logs answers from the audit logs of all nodes.
+// Logs answers queries from the audit logs of all nodes.
 type Logs interface {
 	Readers(ctx context.Context, id cloakroom.Pseudonym, from, to time.Time) sysapi.Readers
 	// MaySee checks the second person's approval that Seen needs.
@@ -19,7 +19,7 @@ type Logs interface {
 	Export(ctx context.Context, want sysapi.AuditExport) (sysapi.AuditPiece, error)
 }
 
-// actorLogs is implemented by [Logs] that know actors, and the calls that are no reads.
+// actorLogs is an optional interface of [Logs]. It adds queries by actor, and calls other than reads.
 type actorLogs interface {
 	History(ctx context.Context, id cloakroom.Pseudonym, q sysapi.ReadersQuery) sysapi.Readers
 	MaySeeByActor(ctx context.Context, caller string, q sysapi.SeenQuery) error
@@ -88,7 +88,7 @@ func (x *exchange) seen() (any, error) {
 	return answerOf(seen, err)
 }
 
-// listPeople runs a query that a second person has approved.
+// listPeople checks that a second person has approved the query, and runs it.
 func (x *exchange) listPeople(q sysapi.SeenQuery, after *cloakroom.Pseudonym) (seen sysapi.Seen, err error) {
 	logs := x.server.cfg.Logs
 	if q.Actor != "" {
@@ -115,8 +115,8 @@ func (x *exchange) exportLog() (any, error) {
 	return answerOf(x.server.cfg.Logs.Export(x.ctx, want))
 }
 
-// about checks a name from the body, and makes it the target of the audit entry. Some
-// pseudonyms have the form of a name, and a mix-up must not put one into the log.
+// setTarget checks a name from the body, and makes it the target of the audit entry. It refuses a pseudonym:
+// some have the form of a name, and a caller's mix-up must not put one into the log.
 func (x *exchange) about(name string) error {
 	if _, err := cloakroom.ParsePseudonym([]byte(name)); err == nil || !cloakroom.ValidName(name) {
 		return malformed("a name has 1 to 64 lower-case letters, digits, '_', '-' and '.', starts with a letter, and is not a pseudonym")

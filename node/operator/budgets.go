@@ -9,7 +9,7 @@ import (
 
 // Budgets changes how many people a principal may read.
 type Budgets interface {
-	// SetBudgets returns when the change holds on every node.
+	// SetBudgets returns when the change applies on every node.
 	SetBudgets(ctx context.Context, caller, name string, change sysapi.BudgetChange) error
 }
 

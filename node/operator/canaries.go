@@ -7,7 +7,7 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// Canaries is about the invented people whose readers are reported.
+// Canaries manages canaries: invented subjects that raise an alarm when they are read.
 type Canaries interface {
 	Canaries() []sysapi.Canary
 	AddCanary(ctx context.Context, id cloakroom.Pseudonym, c sysapi.Canary) error

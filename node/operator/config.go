@@ -10,20 +10,19 @@ import (
 	"time"
 )
 
-// Config says what a door is made of. Gate, Health, Listener and Lend must be
-// given; the routes of a part that is nil are not there.
+// Config configures a [Server]. Gate, Health, Listener, Lend and Random are required. If any other
+// interface is nil, the server does not have its routes.
 type Config struct {
-	Gate    Gate
-	Health  Health
-	Keys    Keys
-	Members Members
-	Entry   Entry
-	Moves   Moves
-	Rights  Rights
-	Tokens  Tokens
-	Roll    Roll
-	Domains Domains
-	// Settings changes what all nodes have in common; nil: no such calls.
+	Gate       Gate
+	Health     Health
+	Keys       Keys
+	Members    Members
+	Entry      Entry
+	Moves      Moves
+	Rights     Rights
+	Tokens     Tokens
+	Roll       Roll
+	Domains    Domains
 	Settings   Settings
 	Trail      Trail
 	Logs       Logs
@@ -34,23 +33,23 @@ type Config struct {
 	Approvals Approvals
 	Budgets   Budgets
 	Grants    Grants
-	// CaughtUp returns why the other nodes cannot rely on this ready node yet. nil: they always can.
+	// CaughtUp returns an error while the other nodes cannot rely on this ready node yet. It may be nil.
 	CaughtUp func(context.Context) error
 
 	Listener net.Listener // owned by the server from New on
 	TLS      *tls.Config  // nil: a unix socket
-	// Open needs no token for metrics: on a unix socket, whose file mode says
-	// who may come.
+	// Open serves the metrics without a token. It is meant for a unix socket, whose file mode restricts
+	// the callers.
 	Open bool
-	// PublicMetrics returns the page that takes the place of a refusal at /metrics, or nil
-	// if the refusal stands. It may be nil.
+	// PublicMetrics returns the page to serve instead of a refusal at /metrics, or nil to keep the refusal.
+	// The field may be nil.
 	PublicMetrics func(refusal error) http.Handler
-	// Lend returns memory that is wiped and taken back by release: for shares.
+	// Lend returns guarded memory for a share. release wipes the memory and gives it back.
 	Lend func(size int) (memory []byte, release func(), err error)
-	// Origin says what the connections of one caller have in common: a host. nil:
-	// they all come from one.
+	// Origin maps a remote address to the key for Limits.Each, such as the host. If it is nil, all
+	// connections have the same origin.
 	Origin func(net.Addr) string
-	// Random draws request ids.
+	// Random fills id with a random request id.
 	Random func(id []byte)
 
 	Limits Limits
@@ -58,13 +57,12 @@ type Config struct {
 	Logger *slog.Logger // nil: no log
 }
 
-// Limits bound what callers can make a door hold. A zero field takes the
-// default.
+// Limits bounds the resources that callers can hold. A zero field selects the default.
 type Limits struct {
-	Connections int           // open at the same time, 256
-	Each        int           // of these, of one origin, 64
-	Request     time.Duration // for one request, 30 s: a drain answers immediately, an unseal within seconds
-	Idle        time.Duration // between two requests, 1 min
+	Connections int           // open connections; default 256
+	Each        int           // open connections of one origin; default a quarter of Connections
+	Request     time.Duration // per request; default 30 s, since a drain answers at once and an unseal in seconds
+	Idle        time.Duration // between two requests; default 1 min
 }
 
 // maxBody bounds the body of a request.

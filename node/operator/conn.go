@@ -13,14 +13,14 @@ import (
 	"cloakroom/internal/tlsrecord"
 )
 
-// connKey finds the connection in a request's context.
+// connKey is the context key for a request's connection.
 type connKey struct{}
 
-// conn is a connection as net/http sees it, above TLS if there is TLS. It wipes tokens
-// and shares from the buffers of net/http and crypto/tls. All but Close is for the
-// goroutine that serves the connection.
+// conn is the connection that net/http uses, above TLS if there is TLS. It wipes bearer tokens and shares
+// from the buffers of net/http and crypto/tls. Only the goroutine that serves the connection may call its
+// methods, except for Close.
 type conn struct {
-	net.Conn // at, or a tls.Conn
+	net.Conn // slot, or a tls.Conn above it
 	at       *place
 	below    *tlsrecord.Reader // nil without TLS
 	token    bearer.Guard
@@ -36,17 +36,17 @@ func baseConn(c net.Conn) *conn {
 	return c.(*conn)
 }
 
-// Read clears p before it waits, so that an idle connection holds no request.
+// Read clears p before it blocks, so that an idle connection holds no old request.
 //
-// It answers with nothing when net/http asks for the one byte by which it
-// learns early, beside the handler, that the caller went away: a buffer must
-// not be written to while it is wiped. A request is bounded by its deadline.
+// While a handler runs, net/http reads one byte in the background to detect that the caller has gone.
+// Read returns no data to that call, because no buffer may be written while it is being wiped. The request
+// is still bounded by its deadline.
 func (c *conn) Read(p []byte) (int, error) {
 	switch {
 	case c.reader == nil:
 		c.reader = p[:cap(p)]
 	case len(p) == 1 && cap(p) == 1 && &p[0] != &c.reader[len(c.reader)-1]:
-		return 0, nil // on a goroutine of its own
+		return 0, nil // net/http's background read
 	}
 	if c.dead {
 		return 0, io.EOF
@@ -65,10 +65,10 @@ func (c *conn) Write(p []byte) (int, error) {
 	return tlsrecord.Write(c.Conn, p)
 }
 
-// ReadFrom lets a handler write past the buffers of net/http.
+// ReadFrom lets a handler write without going through the buffers of net/http.
 func (c *conn) ReadFrom(src io.Reader) (int64, error) { return io.Copy(struct{ io.Writer }{c}, src) }
 
-// retire wipes what came, and ends the reading.
+// stopReading wipes the read buffers, and makes further reads return io.EOF.
 func (c *conn) retire() {
 	c.dead = true
 	clear(c.reader)
@@ -77,8 +77,8 @@ func (c *conn) retire() {
 	}
 }
 
-// onState wipes what a request left. After a close it must not touch net/http's
-// buffer, which may serve another connection by then.
+// onState wipes the remains of a request. After a close it must not touch net/http's buffer, which may
+// serve another connection by then.
 func onState(wrapped net.Conn, state http.ConnState) {
 	c := baseConn(wrapped)
 	if state == http.StateIdle || state == http.StateClosed {
@@ -95,8 +95,8 @@ type secureConn struct {
 	tls *tls.Conn
 }
 
-// ConnectionState is asked by net/http when it begins to serve; it shakes hands
-// first. A failed handshake fails the first Read as well.
+// ConnectionState performs the TLS handshake and returns its state. net/http calls it before it serves the
+// connection. After a failed handshake, the first Read fails too.
 func (c secureConn) ConnectionState() tls.ConnectionState {
 	c.SetDeadline(time.Now().Add(headerTime)) //nolint:errcheck // then the handshake fails, too
 	if err := c.tls.Handshake(); err != nil {
@@ -107,10 +107,10 @@ func (c secureConn) ConnectionState() tls.ConnectionState {
 	return c.tls.ConnectionState()
 }
 
-// CloseWrite ends our side first.
+// CloseWrite shuts down the writing side of the connection.
 func (c secureConn) CloseWrite() error { return c.tls.CloseWrite() }
 
-// doorway wraps accepted connections and gives each a place.
+// listener applies the connection limits, and wraps each accepted connection in a conn.
 type doorway struct {
 	net.Listener
 	tls    *tls.Config
@@ -124,12 +124,12 @@ func newDoorway(cfg Config) *doorway {
 		d.tls = d.tls.Clone()
 		d.tls.NextProtos = []string{"http/1.1"}
 		d.tls.MinVersion = tls.VersionTLS13
-		d.tls.DynamicRecordSizingDisabled = true // tlsrecord chooses
+		d.tls.DynamicRecordSizingDisabled = true // tlsrecord chooses the record sizes
 	}
 	return d
 }
 
-// Accept returns the next connection that finds a place.
+// Accept returns the next connection that the limits allow.
 func (d *doorway) Accept() (net.Conn, error) {
 	for {
 		raw, err := d.Listener.Accept()

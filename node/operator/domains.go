@@ -7,8 +7,7 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// Domains is about the domains that pseudonyms belong to. There is no way to
-// remove one.
+// Domains lists and creates the domains that pseudonyms belong to. A domain cannot be removed.
 type Domains interface {
 	Domains(ctx context.Context) ([]string, error)
 	CreateDomain(ctx context.Context, name string) error

@@ -28,8 +28,8 @@ type exchange struct {
 	r      *http.Request
 	ctx    context.Context
 	call   Call
-	name   string // in the path
-	intent bool   // stands in the record
+	name   string // the {name} in the path
+	intent bool   // the intent is in the audit log
 }
 
 // ServeHTTP serves one request.
@@ -46,7 +46,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		r.Close = true
 		w.Header().Set("Connection", "close")
 	}
-	w.Header()[httpspec.RequestIDHeader], _ = httpspec.RequestID(r.Header) // shape refuses a malformed one
+	w.Header()[httpspec.RequestIDHeader], _ = httpspec.RequestID(r.Header) // checkShape refuses a malformed one
 	found, name, allow := s.find(r)
 	if len(allow) > 0 && (found == nil || r.Method == http.MethodOptions) {
 		w.Header().Set("Allow", httpspec.Allow(allow))
@@ -66,7 +66,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // wipe clears the caller's token.
 func (x *exchange) wipe() {
 	bearer.Wipe(x.r.Header)
-	if x.r.Close && x.r.ContentLength == 0 { // no Read follows that would clear a pipelined one
+	if x.r.Close && x.r.ContentLength == 0 { // no further Read will clear the token of a pipelined request
 		x.conn.retire()
 	}
 }
@@ -90,8 +90,8 @@ func (x *exchange) run(found *route, name string) {
 	x.answer(answer)
 }
 
-// serve takes a request through its gates: who, whether, the record, then what
-// it is about. A change is recorded before it is made.
+// serve authorizes a request, checks its shape, and runs the route's handler. For a change, it first writes
+// the intent to the audit log.
 func (x *exchange) serve(found *route) (any, error) {
 	if err := x.authorize(found); err != nil {
 		return nil, err
@@ -108,8 +108,8 @@ func (x *exchange) serve(found *route) (any, error) {
 	return found.serve(x)
 }
 
-// authorize finds the caller and asks whether it may. It runs again after a body has
-// arrived: the client decides how long that takes, and may have been revoked meanwhile.
+// authorize authenticates the caller and checks its grant. It runs again after the body has arrived,
+// because the client controls how long that takes and may have been revoked meanwhile.
 func (x *exchange) authorize(found *route) error {
 	if len(found.any) == 0 || found.name == "metrics" && x.server.cfg.Open {
 		return nil
@@ -131,7 +131,7 @@ func (x *exchange) authorize(found *route) error {
 	return err
 }
 
-// wanted names the actions of which one is needed.
+// wanted describes, for an error message, the actions of which the caller needs one.
 func wanted(any []Action) string {
 	names := make([]string, len(any))
 	for i, a := range any {
@@ -143,7 +143,8 @@ func wanted(any []Action) string {
 	return "one of the actions " + strings.Join(names, ", ")
 }
 
-// shape refuses what a call has no place for: a body, a query, a wish not to overwrite.
+// checkShape refuses a body, query or If-None-Match header that the route does not take, a malformed
+// request id, and a body of the wrong type or size.
 func (x *exchange) shape(found *route) error {
 	if x.r.URL.RawQuery != "" && !found.query {
 		return malformed("this call takes no query")
@@ -182,8 +183,8 @@ func (x *exchange) hasBody() bool {
 	return err != io.EOF
 }
 
-// record writes how a call ended and returns what the caller hears. A change
-// whose end cannot be recorded was made all the same.
+// record writes the outcome of a call to the audit log, and returns the error for the caller. If a change
+// succeeded but its outcome cannot be recorded, the caller gets ErrOutcomeUnknown.
 func (x *exchange) record(err error) error {
 	outcome := "ok"
 	if err != nil {
@@ -201,7 +202,7 @@ func (x *exchange) record(err error) error {
 	return err
 }
 
-// decode reads the body into a struct, strictly.
+// decode parses the JSON body, and refuses unknown members. It authorizes the caller again first.
 func (x *exchange) decode(into any) error {
 	body, err := io.ReadAll(io.LimitReader(x.r.Body, maxBody+1))
 	if err != nil {

@@ -7,9 +7,9 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// Grants changes what an existing principal may do.
+// Grants changes the grant of an existing principal.
 type Grants interface {
-	// UpdateGrant returns when the change holds on every node.
+	// UpdateGrant returns when the change applies on every node.
 	UpdateGrant(ctx context.Context, caller, name string, change sysapi.GrantChange) (sysapi.GrantUpdate, error)
 }
 

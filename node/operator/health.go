@@ -30,8 +30,8 @@ func (x *exchange) problemPage() (any, error) {
 
 func (x *exchange) livez() (any, error) { return map[string]bool{"live": true}, nil }
 
-// readyz speaks of this node only; a shard without a quorum stands under
-// ?verbose, and empties no load balancer while another shard answers.
+// readyz reports on this node only. A shard without a majority shows under ?verbose, but does not take the
+// node out of a load balancer while another shard answers.
 func (x *exchange) readyz() (any, error) {
 	body, err := x.server.cfg.Health.Ready(httpspec.Verbose(x.r.URL.RawQuery))
 	if err == nil && x.server.cfg.CaughtUp != nil && httpspec.Flag(x.r.URL.RawQuery, "caught-up") {
@@ -62,11 +62,11 @@ func (x *exchange) publicMetrics(refusal error) http.Handler {
 	return x.server.cfg.PublicMetrics(refusal)
 }
 
-// status answers what anybody may know; a token of an operator gets all.
+// status returns the public status, or the full status to a caller whose token allows it.
 func (x *exchange) status() (any, error) {
 	public := x.server.cfg.Health.Public()
 	if len(x.r.Header["Authorization"]) == 0 || public.Sealed {
-		return public, nil // a sealed node knows no caller
+		return public, nil // a sealed node cannot check tokens
 	}
 	x.call.Any = []Action{Status, Operate}
 	if err := x.authorize(&route{name: "status", any: x.call.Any}); err != nil {
@@ -82,7 +82,7 @@ func (x *exchange) status() (any, error) {
 	})
 }
 
-// authority answers anybody: the certificate is shown in every handshake.
+// authority needs no token, because every handshake shows the certificate anyway.
 func (x *exchange) authority() (any, error) {
 	root, err := x.server.cfg.Health.Authority()
 	if err != nil {
@@ -97,7 +97,7 @@ func (x *exchange) shards() (any, error) {
 	})
 }
 
-// full has the status of the node made into an answer.
+// withFullStatus passes the members of the node's full status to answer, and returns its result.
 func (x *exchange) full(answer func(map[string]json.RawMessage) any) (any, error) {
 	document, err := x.server.cfg.Health.FullStatus(x.r.Context())
 	if err != nil {
@@ -116,7 +116,7 @@ func (x *exchange) full(answer func(map[string]json.RawMessage) any) (any, error
 func members(v any) (all map[string]json.RawMessage) {
 	text, err := json.Marshal(v)
 	if err != nil || json.Unmarshal(text, &all) != nil {
-		panic("operator: a status cannot be encoded") // it is made of texts and numbers
+		panic("operator: a status cannot be encoded") // it holds only strings and numbers
 	}
 	return all
 }

@@ -6,8 +6,8 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// Moves is about new addresses of nodes. It has a gate of its own, because a cluster
-// that has moved has no majority to confirm who the callers are.
+// Moves accepts new addresses for nodes. It has its own Gate, because a cluster that has moved has no
+// majority to confirm the callers' rights.
 type Moves interface {
 	Gate
 	SetAddresses(ctx context.Context, call Call, addresses map[string]string) ([]sysapi.Move, error)
@@ -34,7 +34,7 @@ func (x *exchange) setAddresses() (any, error) {
 	return sysapi.Moves{Moves: moves}, err
 }
 
-// gateOf returns the gate that decides about the callers of a route.
+// gateOf returns the Gate that authorizes the callers of a route.
 func (s *Server) gateOf(r *route) Gate {
 	if r.name == setAddresses {
 		return s.cfg.Moves

@@ -44,7 +44,7 @@ func (x *exchange) node() (any, error) {
 	return nil, cloakroom.ErrNoNode
 }
 
-// ofNode is err of a call about a node: what was not found is that node.
+// nodeError converts ErrNotFound from a call about a node to ErrNoNode.
 func ofNode(err error) error {
 	if errors.Is(err, cloakroom.ErrNotFound) {
 		return cloakroom.ErrNoNode
@@ -52,8 +52,8 @@ func ofNode(err error) error {
 	return err
 }
 
-// drain begins, or with "cancel" ends, the draining of a node. It answers
-// immediately; the node itself says how far it is.
+// drain starts to drain a node, or stops with "cancel". It answers immediately. The node's entry in
+// /v1/sys/nodes shows the progress.
 func (x *exchange) drain() (any, error) {
 	var body sysapi.DrainNode
 	if err := x.decode(&body); err != nil {

@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 )
 
-// places bounds the connections that are open, in all and of one origin. At a
-// limit, a new connection replaces the oldest that has shown no token (of its own
-// origin, if that origin is full). Holding connections thus locks no operator out.
+// connLimiter bounds the open connections, in total and per origin. At a limit, a new connection replaces
+// the oldest unauthenticated one (of its own origin, if that origin is full). So an attacker cannot lock
+// operators out by holding connections.
 type places struct {
 	most, each int
 	origin     func(net.Addr) string
@@ -21,19 +21,19 @@ type places struct {
 
 // Shed counts the connections that were closed because of a limit.
 type Shed struct {
-	Refused atomic.Uint64 // new ones that found no room
-	Evicted atomic.Uint64 // those without a token that made room
+	Refused atomic.Uint64 // new connections that were refused
+	Evicted atomic.Uint64 // unauthenticated connections that were closed for a new one
 }
 
-// place is one connection.
+// limitedConn is a connection that counts against the limits.
 type place struct {
 	net.Conn
 	of     *places
 	origin string
-	known  atomic.Bool // it has brought the token of a principal
+	known  atomic.Bool // a valid bearer token was sent on it
 }
 
-// take gives a connection its place, or returns nil and closes it.
+// admit registers a new connection. If the limits do not allow it, admit closes it and returns nil.
 func (p *places) take(conn net.Conn) *place {
 	new := &place{Conn: conn, of: p, origin: p.origin(conn.RemoteAddr())}
 	p.mu.Lock()
@@ -54,8 +54,8 @@ func (p *places) take(conn net.Conn) *place {
 	return new
 }
 
-// room reports whether there is room for one more of that origin, and which
-// connection has to go for it. It needs mu.
+// reserve reports whether another connection of that origin fits. If one must be evicted for it, reserve
+// removes that connection from the list and returns it. The caller holds mu.
 func (p *places) room(origin string) (room bool, oldest *place) {
 	same := 0
 	for _, other := range p.taken {
@@ -75,7 +75,7 @@ func (p *places) room(origin string) (room bool, oldest *place) {
 	return false, nil
 }
 
-// Close gives the place back.
+// Close closes the connection and removes it from the limiter.
 func (c *place) Close() error {
 	c.of.mu.Lock()
 	if at := slices.Index(c.of.taken, c); at >= 0 {
@@ -85,5 +85,5 @@ func (c *place) Close() error {
 	return c.Conn.Close()
 }
 
-// recognise notes that the caller on this connection is known.
+// markAuthenticated protects the connection from eviction.
 func (c *place) recognise() { c.known.Store(true) }

@@ -7,20 +7,20 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// Rights changes who may do what. caller is the name of the principal that
-// asks, which the directory checks again when it carries the change out.
+// Rights creates, suspends and revokes principals. caller is the name of the requesting principal, whose
+// rights the directory checks again when it applies the change.
 type Rights interface {
-	// Ask asks for a principal. It exists immediately if nobody else has to
-	// approve it, with a token if none was named. The server overwrites that
-	// string after it has answered, so it must not be a constant.
+	// Ask requests a principal. If no second person is needed, the principal exists immediately, and the
+	// result has a new bearer token unless want has a token hash. The server overwrites that string after
+	// it has answered, so it must not be a constant.
 	Ask(ctx context.Context, caller string, want Grant) (Asked, error)
-	// Approve puts a request into force, that with this hash.
+	// Approve approves the request with that hash.
 	Approve(ctx context.Context, caller, name, hash string) error
-	// Suspend shuts a principal out, or with resume lets it in again. It returns
-	// when no node goes by what was before.
+	// Suspend suspends a principal, or with resume lifts the suspension. It returns when the change applies
+	// on every node.
 	Suspend(ctx context.Context, caller, name string, resume bool) error
-	// Revoke ends a principal for good, or takes back the request for one. It
-	// returns when no node goes by what was before.
+	// Revoke permanently revokes a principal, or withdraws the request for one. It returns when the change
+	// applies on every node.
 	Revoke(ctx context.Context, caller, name string) error
 }
 
@@ -32,7 +32,7 @@ type Roll interface {
 
 var rightsRoutes = [...]route{
 	{method: "POST", path: "/v1/sys/principals", name: "ask-principal", any: []Action{Access}, change: true, body: true, serve: (*exchange).ask},
-	// The directory decides when one with the action custody stands in.
+	// The directory decides when a custodian may stand in for an approver.
 	{method: "POST", path: "/v1/sys/principals/{name}/approve", name: "approve-principal", any: []Action{Access, Custody}, change: true, body: true, serve: (*exchange).approve},
 	{method: "POST", path: "/v1/sys/principals/{name}/suspend", name: "suspend-principal", any: []Action{Access}, change: true, serve: (*exchange).suspend},
 	{method: "POST", path: "/v1/sys/principals/{name}/resume", name: "resume-principal", any: []Action{Access}, change: true, serve: (*exchange).resume},
@@ -95,7 +95,7 @@ func (x *exchange) requests() (any, error) {
 	return answerOf(map[string][]Request{"requests": list}, err)
 }
 
-// answerOf is value, or nothing with an error.
+// answerOf returns value, or nil if there is an error.
 func answerOf[T any](value T, err error) (any, error) {
 	if err != nil {
 		return nil, err

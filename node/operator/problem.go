@@ -37,7 +37,7 @@ func failureOf(err error, id [16]byte) failure {
 
 func malformed(detail string) error { return cloakroom.Because(cloakroom.ErrMalformed, detail) }
 
-// retryAfter returns the seconds an error says to wait, at least 1 with a 503.
+// retryAfter returns the Retry-After header for err in seconds, or "" for none. It is at least 1 for a 503.
 func retryAfter(err error, status int) string {
 	var waits interface{ RetryAfter() time.Duration }
 	seconds := 0
@@ -66,7 +66,7 @@ func (x *exchange) fail(err error) {
 	}
 	body, err := json.Marshal(p)
 	if err != nil {
-		panic("operator: a problem cannot be encoded") // it is made of texts and numbers
+		panic("operator: a problem cannot be encoded") // it holds only strings and numbers
 	}
 	if p.Status == http.StatusRequestEntityTooLarge || x.r.ContentLength > maxBody {
 		x.w.Header().Set("Connection", "close")
@@ -75,7 +75,8 @@ func (x *exchange) fail(err error) {
 	x.send(p.Status, "application/problem+json", body)
 }
 
-// dropBody sends the answer off and lets the client finish a body that is too long.
+// dropBody flushes the answer, and discards the rest of a body that is too long so that the client can
+// finish sending it.
 func (x *exchange) dropBody() {
 	x.conn.retire()
 	if http.NewResponseController(x.w).Flush() == nil {

@@ -13,9 +13,9 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// Recovery is about going on when nodes or disks are lost. caller is the name of a principal.
+// Recovery restores a cluster after the loss of nodes or disks. caller is the name of a principal.
 type Recovery interface {
-	// OrderRecovery takes one share, which lies in lent memory and dies with the call.
+	// OrderRecovery accepts one share. share is in guarded memory and is wiped after the call.
 	OrderRecovery(ctx context.Context, order RecoveryOrder, share []byte) (RecoveryShares, error)
 	FollowRecovery(ticket string, confirm bool) (RecoveryProgress, error)
 	AcceptLoss(ctx context.Context, caller string, shards []cloakroom.ShardID, confirm bool) ([]Loss, error)
@@ -31,7 +31,7 @@ const (
 	Failed     = "failed"
 )
 
-// A recovery takes no token: the directory that knows the callers may be what is lost.
+// A recovery needs no token, because the directory that knows the principals may be lost.
 var recoveryRoutes = [...]route{
 	{method: "POST", path: "/v1/sys/recovery/shares", name: "order-recovery", change: true, body: true, query: true, serve: (*exchange).orderRecovery},
 	{method: "POST", path: "/v1/sys/recovery", name: "follow-recovery", body: true, serve: (*exchange).followRecovery},
@@ -40,7 +40,7 @@ var recoveryRoutes = [...]route{
 	{method: "DELETE", path: "/v1/sys/nodes/{name}/files", name: "note-wiped", any: []Action{Operate}, change: true, serve: (*exchange).wiped},
 }
 
-// query reads a query that has no other keys than those.
+// query parses the URL's query, and refuses any key that is not in keys.
 func (x *exchange) query(keys ...string) (url.Values, error) {
 	values, err := url.ParseQuery(x.r.URL.RawQuery)
 	for key := range values {
@@ -54,7 +54,7 @@ func (x *exchange) query(keys ...string) (url.Values, error) {
 	return values, nil
 }
 
-// orderRecovery has the order in the query, so that the body is a share and nothing else.
+// orderRecovery reads the order from the query, so that the body holds only a share.
 func (x *exchange) orderRecovery() (any, error) {
 	return x.withShare(func(share []byte) (any, error) {
 		query, err := x.query("gone", "from")

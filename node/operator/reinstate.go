@@ -10,7 +10,7 @@ import (
 
 // Reinstater lets custodians bring an approver back with their shares.
 type Reinstater interface {
-	// Reinstate takes one share, which lies in lent memory and ends with the call.
+	// Reinstate accepts one share. share is in guarded memory and is wiped after the call.
 	Reinstate(ctx context.Context, request sysapi.Reinstatement, share []byte) (sysapi.ReinstateStatus, error)
 }
 
@@ -19,7 +19,7 @@ var reinstateRoutes = [...]route{
 	{method: "POST", path: "/v1/sys/principals/{name}/reinstate", name: "reinstate-share", change: true, body: true, query: true, serve: (*exchange).reinstate},
 }
 
-// reinstate has the request in the query, so that the body is a share and nothing else.
+// reinstate reads the request from the query, so that the body holds only a share.
 func (x *exchange) reinstate() (any, error) {
 	return x.withShare(func(share []byte) (any, error) {
 		query, err := x.query("token_hash", "revoke")

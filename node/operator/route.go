@@ -9,8 +9,7 @@ import (
 	"cloakroom/internal/httpspec"
 )
 
-// route is one call. A part of the path in braces is the name of a node or a
-// principal.
+// route describes one call. {name} in its path matches a well-formed name, such as a node's or a principal's.
 type route struct {
 	method, path string
 	name         string // in the audit log
@@ -22,14 +21,14 @@ type route struct {
 	serve        func(*exchange) (any, error)
 }
 
-// reply is an answer that is not plain JSON of a value.
+// reply is an answer whose body is already encoded.
 type reply struct {
 	status int
 	kind   string // Content-Type
 	body   []byte
 }
 
-// routes returns the calls of a server, those of missing parts left out.
+// routes returns the routes of every interface that the Config has.
 func (s *Server) routes() []route {
 	list := slices.Clone(healthRoutes[:])
 	if s.cfg.Keys != nil {
@@ -86,8 +85,7 @@ func (s *Server) routes() []route {
 	return list
 }
 
-// find returns the route of a request, the name in its path, and the methods
-// of the path.
+// find returns the route of a request, the name in its path, and the methods that the path allows.
 func (s *Server) find(r *http.Request) (found *route, name string, allow []string) {
 	path := httpspec.Path(r)
 	for i := range s.table {
@@ -108,7 +106,7 @@ func (r *route) takes(method string) bool {
 	return method == r.method || method == http.MethodHead && r.method == http.MethodGet || method == http.MethodOptions && r.probe
 }
 
-// match compares a path with a pattern and returns what stands in its braces.
+// match compares a path with a pattern, and returns the part that matches {name}.
 func match(pattern, path string) (name string, fits bool) {
 	want, got := strings.Split(pattern, "/"), strings.Split(path, "/")
 	if len(want) != len(got) {

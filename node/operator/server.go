@@ -14,25 +14,25 @@ import (
 	"time"
 )
 
-// Server is a side door on one listener.
+// Server serves the operator API on one listener.
 type Server struct {
 	cfg   Config
 	log   *slog.Logger
 	table []route
 	http  *http.Server
-	ended chan error // what Serve returned
+	ended chan error // receives the result of Serve
 
-	ctx     context.Context // of all requests; over when Close waits no longer
+	ctx     context.Context // parent of all requests; canceled when Close stops waiting
 	cancel  context.CancelFunc
 	running sync.WaitGroup // requests
 	started atomic.Bool
 	closing sync.Once
 }
 
-// headerTime is from the first byte to the end of a header, TLS included.
+// headerTimeout bounds the TLS handshake, and the reading of a request's header.
 const headerTime = 5 * time.Second
 
-// New builds a door; [Server.Start] opens it.
+// New returns a Server. Call [Server.Start] to serve requests.
 func New(cfg Config) (*Server, error) {
 	cfg, err := cfg.fill()
 	if err != nil {
@@ -58,15 +58,14 @@ func New(cfg Config) (*Server, error) {
 	return s, nil
 }
 
-// Start answers requests until Close.
+// Start serves requests in the background until Close.
 func (s *Server) Start() {
 	s.started.Store(true)
 	go func() { s.ended <- s.http.Serve(newDoorway(s.cfg)) }() // Close ends it and waits
 }
 
-// Close stops accepting and lets the requests under way end; when ctx ends they
-// are told to. None is running any more when it returns. A second call does
-// nothing.
+// Close stops accepting connections and waits for requests in flight. When ctx ends, it cancels them. No
+// request is running when it returns. A second call does nothing.
 func (s *Server) Close(ctx context.Context) (err error) {
 	s.closing.Do(func() {
 		err = s.http.Shutdown(ctx)
@@ -86,8 +85,8 @@ func (s *Server) Close(ctx context.Context) (err error) {
 	return err
 }
 
-// silent takes what net/http would log. Its texts may quote the caller, so
-// only the fact is logged.
+// redactingWriter receives net/http's error log. Those messages may quote the caller, so it logs only that
+// a connection failed.
 type silent struct{ log *slog.Logger }
 
 func (l silent) Write(p []byte) (int, error) {

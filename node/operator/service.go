@@ -1,14 +1,13 @@
-// Package operator is the side door of a node: /v1/sys, health and metrics, as
-// ordinary HTTP and JSON on a listener of its own. It authenticates, asks
-// whether the caller may, has every change recorded before and after it, and
-// turns errors into problem documents (RFC 9457).
+// Package operator is a node's HTTP server for operators: /v1/sys, health and metrics, as ordinary JSON on
+// its own listener. It authenticates and authorizes each caller, writes an audit entry before and after every
+// change, and turns errors into problem documents (RFC 9457).
 //
-// It never sees a value, and pseudonyms only in calls of the auditor.
-// The one secret that comes in is a share
-// of the recovery key: it is read into the buffer that [Config] lends, and what
-// net/http and crypto/tls hold of it is wiped before it is used.
+// The work is done behind the interfaces in [Config], one for each topic. Pass them to [New], then call
+// [Server.Start], and [Server.Close] at the end. A [Server] is safe for concurrent use.
 //
-// A [Server] is safe for concurrent use.
+// The server never sees a value, and sees pseudonyms only in an auditor's calls. The only secret in a request
+// body is a share of the recovery key. The server reads it into a buffer from Config.Lend, and wipes the
+// copies in net/http and crypto/tls before it uses the share.
 package operator
 
 import (
@@ -21,10 +20,10 @@ import (
 	"cloakroom/node/internal/gate"
 )
 
-// Action is what a caller must be allowed to do, as grants name it.
+// Action is a right that a grant can give.
 type Action = actions.Action
 
-// The actions that calls of this port ask for.
+// The actions that the routes require.
 const (
 	Operate     = actions.Operate
 	Custody     = actions.Custody
@@ -36,14 +35,14 @@ const (
 	SchemaWrite = actions.SchemaWrite
 )
 
-// Call is one request as it is decided on and recorded. Names are those of the
-// cluster's own things. The log holds Subjects in encrypted form.
+// Call describes one request for authorization and for the audit log. Its names identify parts of the
+// cluster, never subjects. The log holds Subjects in encrypted form.
 type Call struct {
 	ID     [16]byte // random, of this request
 	Caller string   // name of the principal; "" for a call without a token
 	Name   string   // "drain-node"
-	Any    []Action // the caller needs one of them; none: no token is asked for
-	Target string   // node or principal it is about, as far as the name is well formed
+	Any    []Action // the caller needs one of them; empty: no token is needed
+	Target string   // the node or principal concerned, if its name is well-formed
 
 	Address  string                // the caller's IP address; "" on a unix socket
 	Value    string                // the new value of a setting or a budget, once it is known to be valid
@@ -52,10 +51,10 @@ type Call struct {
 	Entry gate.Entry // only the Gate uses it
 }
 
-// Gate knows the callers and keeps the record.
+// Gate authenticates and authorizes callers, and writes the audit log.
 type Gate interface {
-	// Authenticate returns the name of the principal whose token this is, or
-	// [cloakroom.ErrUnauthenticated]. It must not keep token.
+	// Authenticate returns the name of the principal that owns the bearer token, or
+	// [cloakroom.ErrUnauthenticated]. It must not retain token.
 	Authenticate(token []byte) (principal string, err error)
 	// Allow returns [cloakroom.ErrDenied] if the caller's grant has none of the
 	// actions.
@@ -65,27 +64,27 @@ type Gate interface {
 	Record(ctx context.Context, call *Call, outcome string) error
 }
 
-// Health is what can be asked without changing anything.
+// Health reports the state of the node.
 type Health interface {
-	// Public is what anybody may know who can reach the listener.
+	// Public returns the status that any caller may see.
 	Public() Public
 	// Authority returns the root certificate of the cluster, PEM.
 	Authority() ([]byte, error)
 	// FullStatus returns the status of the node, as JSON.
 	FullStatus(ctx context.Context) ([]byte, error)
-	// Ready says whether this node can answer; body is JSON for ?verbose.
+	// Ready returns nil if this node can answer requests. body is the JSON for ?verbose.
 	Ready(verbose bool) (body []byte, err error)
-	// MetricsPage serves the metrics.
+	// MetricsPage returns the handler of the metrics page.
 	MetricsPage() (http.Handler, error)
 }
 
-// Keys is about the keys of a sealed node.
+// Keys unseals a node.
 type Keys interface {
-	// Unseal takes one share. share lies in lent memory and dies with the call.
+	// Unseal accepts one share. share is in guarded memory and is wiped after the call.
 	Unseal(ctx context.Context, share []byte) (UnsealStatus, error)
 }
 
-// Members is about the nodes of the cluster. caller is the name of a principal.
+// Members lists, drains and removes the nodes of the cluster. caller is the name of a principal.
 type Members interface {
 	Nodes(ctx context.Context) ([]Node, error)
 	Drain(ctx context.Context, caller, name string, leadersOnly, cancel bool) error
@@ -93,7 +92,7 @@ type Members interface {
 	SafeToStop(ctx context.Context, name string) (safe bool, reasons []string, err error)
 }
 
-// Entry is about who comes in. caller is the name of a principal.
+// Entry lets new nodes into the cluster. caller is the name of a principal.
 type Entry interface {
 	Admit(ctx context.Context, caller, name, fingerprint string) error
 	CreateJoinTokens(ctx context.Context, caller string, ttl time.Duration, count int) (tokens []string, err error)

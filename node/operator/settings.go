@@ -8,8 +8,7 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// Settings is about what all nodes of the cluster have in common. caller is the name
-// of a principal.
+// Settings lists and changes the cluster-wide settings. caller is the name of a principal.
 type Settings interface {
 	Settings(ctx context.Context) ([]Setting, error)
 	ChangeSetting(ctx context.Context, caller, name, value string) error
@@ -38,8 +37,8 @@ func (x *exchange) changeSetting() (any, error) {
 	return answerOf(Setting{Name: x.name, Value: body.Value}, err)
 }
 
-// noteValue puts a new value into the audit entry, unless the change was refused: a
-// value that is not valid may be anything.
+// noteValue puts a new value into the audit entry, unless the change was refused: an invalid value might be
+// personal data.
 func (x *exchange) noteValue(value string, err error) {
 	if err == nil || errors.Is(err, cloakroom.ErrApproval) || errors.Is(err, cloakroom.ErrOutcomeUnknown) {
 		x.call.Value = value

@@ -9,8 +9,7 @@ import (
 	"cloakroom/internal/httpspec"
 )
 
-// keyRoutes need no token: a sealed node knows no caller, and a share is worth
-// nothing without the others.
+// keyRoutes need no token: a sealed node cannot check one, and a share is useless without the others.
 var keyRoutes = [...]route{
 	{method: "POST", path: "/v1/sys/unseal", name: "unseal", change: true, body: true, serve: (*exchange).unseal},
 }
@@ -22,9 +21,8 @@ func (x *exchange) unseal() (any, error) {
 	return x.withShare(func(share []byte) (any, error) { return x.server.cfg.Keys.Unseal(x.ctx, share) })
 }
 
-// withShare takes one share. Its text goes from the socket into lent memory, is
-// parsed in place, and what net/http and crypto/tls still hold of it is wiped;
-// so is the connection's use: nothing more is read from it.
+// withShare reads one share from the body into guarded memory, parses it in place, and passes it to use.
+// Before that it wipes the copies in net/http and crypto/tls, and stops reading from the connection.
 func (x *exchange) withShare(use func(share []byte) (any, error)) (any, error) {
 	length := x.r.ContentLength
 	switch {
@@ -57,8 +55,8 @@ func (x *exchange) withShare(use func(share []byte) (any, error)) (any, error) {
 
 var errShareBody = errors.New(`want {"share":"…"} and nothing else`)
 
-// shareIn finds the share in {"share":"…"} without a copy. A share is plain
-// ASCII, so that an escape has no place in it.
+// shareIn returns the share in {"share":"…"} without copying it. A share is plain ASCII, so escapes
+// are refused.
 func shareIn(body []byte) ([]byte, error) {
 	rest := bytes.TrimSpace(body)
 	for _, token := range [...]string{"{", `"share"`, ":", `"`} {
