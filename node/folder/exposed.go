@@ -16,8 +16,8 @@ import (
 // Exposure is a file that other users have access to, and the remedy.
 type Exposure struct{ Text, Action string }
 
-// Exposed names what other users can read or change, each with its remedy: the node's folder
-// dir, its TLS key, and the files in secrets. It skips what does not exist.
+// Exposed lists the paths that other users can read or change, each with its remedy. It checks the node's
+// folder dir, its TLS key, and the files in secrets. It skips paths that do not exist.
 func Exposed(dir string, secrets []string) (list []Exposure) {
 	groups := ownGroups(dir)
 	for _, path := range append([]string{dir, filepath.Join(dir, keyFile)}, secrets...) {
@@ -35,7 +35,7 @@ func Exposed(dir string, secrets []string) (list []Exposure) {
 	return list
 }
 
-// strangers returns who must lose access, in the letters of chmod.
+// exposedTo returns the classes of users that must lose access, in chmod's letters: "g", "o", "go" or "".
 func strangers(info fs.FileInfo, groups []int) (who string) {
 	if info.Mode()&0o060 != 0 && !slices.Contains(groups, ownerOf(info).gid) {
 		who = "g"
@@ -46,9 +46,9 @@ func strangers(info fs.FileInfo, groups []int) (who string) {
 	return who
 }
 
-// ownGroups lists the groups through which the node itself gets at files: those of this process,
-// such as a pod's fsGroup; root's, which systemd's credentials have; and those of the
-// folder's owner, for a check that root runs.
+// ownGroups lists the groups through which the node itself may access files: those of this process,
+// such as a pod's fsGroup; root's, which systemd's credentials have; and those of the folder's owner,
+// for a check that root runs.
 func ownGroups(dir string) []int {
 	groups, _ := os.Getgroups()
 	groups = append(groups, 0, os.Getegid())
@@ -73,8 +73,8 @@ func projected(path string) bool {
 	return err == nil && strings.Contains(target, "/..2")
 }
 
-// volume reports whether path is a folder that a container's platform has mounted and keeps for
-// root. The node cannot change its mode, and the platform would change it back.
+// volume reports whether path is a root-owned folder that a container platform has mounted. The node cannot
+// change its mode, and the platform would change it back.
 func volume(path string, info fs.FileInfo) bool {
 	if !info.IsDir() || ownerOf(info).uid != 0 || os.Geteuid() == 0 {
 		return false

@@ -1,11 +1,11 @@
-// Package folder owns what a node keeps on disk beside its logs: its identity,
-// the addresses of its peers, its TLS key and certificate, and the encrypted
-// keyring. DESIGN.md lists the files.
+// Package folder owns the files that a node keeps on disk beside its logs: its identity, the addresses of
+// its peers, its TLS key and certificate, and the encrypted keyring. DESIGN.md lists the files.
 //
-// It sees no PII and no key but the node's TLS key; the keyring is ciphertext
-// when it gets here. One process at a time works on a folder: [Open] and
-// [Create] take a lock that ends with [Folder.Close], and with the process.
+// [Create] and [Open] return a [Folder] and lock it, so that only one process uses it at a time. The lock
+// ends with [Folder.Close] or with the process. Every write replaces a file atomically and is on disk when
+// the method returns. [Look] reads the identity of a running node without the lock.
 //
+// The package sees no PII and no key but the node's TLS key; it gets the keyring as ciphertext.
 // A Folder is safe for concurrent use.
 package folder
 
@@ -22,7 +22,7 @@ import (
 	"cloakroom/cluster/disk"
 )
 
-// The files of a folder, and its folders.
+// The names of the files and subfolders.
 const (
 	nodeFile        = "node.json"
 	keyFile         = "node.key"
@@ -41,13 +41,13 @@ const (
 )
 
 var (
-	// ErrTaken says that another process works on the folder.
+	// ErrTaken says that another process has locked the folder.
 	ErrTaken = errors.New("another process runs on this folder")
-	// ErrNone says that no node was made in the folder.
+	// ErrNone says that the folder holds no node.
 	ErrNone = errors.New("no node was made in this folder")
-	// ErrExists says that a node was made in the folder before.
+	// ErrExists says that the folder already holds a node.
 	ErrExists = errors.New("a node is in this folder already")
-	// ErrMissing says that the folder has not got that file.
+	// ErrMissing says that the requested file is not in the folder.
 	ErrMissing = errors.New("the folder does not have it")
 	// ErrDamagedFile says that node.json, node.key or node.crt cannot be parsed.
 	ErrDamagedFile = errors.New("the file is damaged")
@@ -64,8 +64,8 @@ type Folder struct {
 	closed bool
 }
 
-// Create makes the folder dir, if need be, with a node in it. It returns
-// [ErrExists] for a folder that has one and [ErrTaken] for one that is open.
+// Create creates dir if necessary, locks it and writes node.json. It returns [ErrExists] if the folder
+// already holds a node, and [ErrTaken] if it is locked.
 func Create(fsys disk.FS, dir string, node Node) (*Folder, error) {
 	node.Format = Format
 	if err := node.check(); err != nil {
@@ -90,8 +90,8 @@ func Create(fsys disk.FS, dir string, node Node) (*Folder, error) {
 	return f, nil
 }
 
-// Open opens the folder of a node. It returns [ErrNone] where there is no node
-// and [ErrTaken] for a folder that is open.
+// Open locks the folder of a node and reads node.json. It returns [ErrNone] if there is no node, and
+// [ErrTaken] if the folder is locked.
 func Open(fsys disk.FS, dir string) (*Folder, error) {
 	if err := vacant(fsys, dir); err != nil {
 		return nil, err
@@ -121,7 +121,7 @@ func claim(fsys disk.FS, dir string) (*Folder, error) {
 	return &Folder{fs: fsys, dir: dir, lock: lock}, nil
 }
 
-// Close gives the lock back.
+// Close releases the lock.
 func (f *Folder) Close() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -132,18 +132,18 @@ func (f *Folder) Close() error {
 	return f.lock.Close()
 }
 
-// Dir returns where the folder is.
+// Dir returns the path of the folder.
 func (f *Folder) Dir() string { return f.dir }
 
-// Node returns what node.json says. The slices in it must not be written to.
+// Node returns the content of node.json. The caller must not modify its slices.
 func (f *Folder) Node() Node {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.node
 }
 
-// Update changes node.json and returns once the change is on disk. After an
-// error it counts as not made, though a crash may show it.
+// Update changes node.json and returns once the change is on disk. After an error [Folder.Node] returns the
+// old content, although the new one may appear after a crash.
 func (f *Folder) Update(change func(*Node)) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -156,8 +156,8 @@ func (f *Folder) Update(change func(*Node)) error {
 	return f.save(next)
 }
 
-// Raise makes the folder one of a cluster at that level, which programs that don't
-// know the level refuse to open. It is on disk when Raise returns.
+// Raise sets the format of node.json for that cluster level, so that programs that do not know the level
+// refuse the folder. It never lowers the format. The change is on disk when Raise returns.
 func (f *Folder) Raise(level uint32) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -171,7 +171,7 @@ func (f *Folder) Raise(level uint32) error {
 	return f.save(next)
 }
 
-// save writes node.json; f.mu is held, or f not shared yet.
+// save writes node.json. The caller holds f.mu, or has not shared f yet.
 func (f *Folder) save(node Node) error {
 	data, err := node.encode()
 	if err != nil {
@@ -195,17 +195,17 @@ func (f *Folder) ShardsDir() string { return filepath.Join(f.dir, shardsDir) }
 // HistoryFile returns the file in which package cluster remembers the starts of this folder.
 func (f *Folder) HistoryFile() string { return filepath.Join(f.dir, historyFile) }
 
-// KeyringFile returns where the encrypted keyring is, or will be.
+// KeyringFile returns the path of the encrypted keyring. It need not exist.
 func (f *Folder) KeyringFile() string { return filepath.Join(f.dir, keyringFile) }
 
 // FS returns the file system that the folder is on.
 func (f *Folder) FS() disk.FS { return f.fs }
 
-// Key returns the node's TLS key, PEM of PKCS #8.
+// Key returns the node's TLS key, as PKCS #8 in PEM.
 func (f *Folder) Key() ([]byte, error) { return f.read(keyFile) }
 
-// SaveKey writes the TLS key. It refuses to replace one with [ErrExists]: the
-// directory knows the node by it.
+// SaveKey writes the TLS key. It returns [ErrExists] instead of replacing a key, because the directory
+// identifies the node by it.
 func (f *Folder) SaveKey(pem []byte) error {
 	if _, err := f.read(keyFile); !errors.Is(err, ErrMissing) {
 		return errors.Join(fmt.Errorf("save %s: %w", keyFile, ErrExists), err)
@@ -213,7 +213,7 @@ func (f *Folder) SaveKey(pem []byte) error {
 	return f.write(keyFile, pem)
 }
 
-// Certificate returns the node's certificate and what signed it, PEM.
+// Certificate returns the node's certificate and its root, in PEM.
 func (f *Folder) Certificate() ([]byte, error) { return f.read(certificateFile) }
 
 // SaveCertificate replaces the certificate.
@@ -222,7 +222,7 @@ func (f *Folder) SaveCertificate(pem []byte) error { return f.write(certificateF
 // APICertificate returns the certificate under the API's P-256 root, and that root, PEM.
 func (f *Folder) APICertificate() ([]byte, error) { return f.read(apiFile) }
 
-// SaveAPICertificate replaces it.
+// SaveAPICertificate replaces api.crt.
 func (f *Folder) SaveAPICertificate(pem []byte) error { return f.write(apiFile, pem) }
 
 // Keyring returns the encrypted keyring.
@@ -231,14 +231,14 @@ func (f *Folder) Keyring() ([]byte, error) { return f.read(keyringFile) }
 // SaveKeyring replaces the encrypted keyring.
 func (f *Folder) SaveKeyring(sealed []byte) error { return f.write(keyringFile, sealed) }
 
-// Members returns what the node remembers of the other nodes.
+// Members returns the content of members.json, the node's saved list of members.
 func (f *Folder) Members() ([]byte, error) { return f.read(membersFile) }
 
-// SaveMembers replaces it.
+// SaveMembers replaces members.json.
 func (f *Folder) SaveMembers(data []byte) error { return f.write(membersFile, data) }
 
-// Count returns the highest number of a start that the directory may know, 0 if none was
-// noted: numbers grow while a node runs.
+// Count returns the highest boot number that the directory may know, or 0 if none was saved. That number
+// grows while a node runs.
 func (f *Folder) Count() (uint64, error) {
 	data, err := f.read(countFile)
 	if errors.Is(err, ErrMissing) {
@@ -254,30 +254,30 @@ func (f *Folder) Count() (uint64, error) {
 	return count, nil
 }
 
-// SaveCount replaces it. It has a file of its own: node.json changes seldom.
+// SaveCount replaces the number that Count returns. It has its own file so that node.json rarely changes.
 func (f *Folder) SaveCount(boot uint64) error {
 	return f.write(countFile, append(strconv.AppendUint(nil, boot, 10), '\n'))
 }
 
-// Founding returns what 'node init' left for the first start.
+// Founding returns the content of founding.json, which 'node init' writes for the first start.
 func (f *Folder) Founding() ([]byte, error) { return f.read(foundingFile) }
 
-// SaveFounding writes what the first start needs.
+// SaveFounding writes founding.json.
 func (f *Folder) SaveFounding(data []byte) error { return f.write(foundingFile, data) }
 
-// DropFounding removes it; it is no error if it is gone.
+// DropFounding removes founding.json. A missing file is no error.
 func (f *Folder) DropFounding() error { return f.drop(foundingFile) }
 
-// Removed reports whether the folder has the mark of [Folder.MarkRemoved], or may have it.
+// Removed reports whether the folder has the mark of [Folder.MarkRemoved]. A read error counts as a mark.
 func (f *Folder) Removed() bool {
 	_, err := f.read(removedFile)
 	return !errors.Is(err, ErrMissing)
 }
 
-// MarkRemoved notes that the cluster goes on without this node.
+// MarkRemoved records that the cluster has removed this node.
 func (f *Folder) MarkRemoved() error { return f.write(removedFile, nil) }
 
-// MarkMember takes that mark away, if it is there.
+// MarkMember deletes the mark of [Folder.MarkRemoved], if there is one.
 func (f *Folder) MarkMember() error {
 	if !f.Removed() {
 		return nil
@@ -285,7 +285,7 @@ func (f *Folder) MarkMember() error {
 	return f.drop(removedFile)
 }
 
-// drop removes a file; that is on disk when drop returns.
+// remove deletes a file durably.
 func (f *Folder) drop(name string) error {
 	if err := f.fs.Remove(filepath.Join(f.dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove %s: %w", name, err)
@@ -296,7 +296,7 @@ func (f *Folder) drop(name string) error {
 	return nil
 }
 
-// read returns a file, [ErrMissing] if it is not there.
+// read returns the content of a file, or [ErrMissing] if it does not exist.
 func (f *Folder) read(name string) ([]byte, error) {
 	data, err := f.fs.ReadFile(filepath.Join(f.dir, name))
 	switch {

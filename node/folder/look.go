@@ -9,8 +9,8 @@ import (
 	"cloakroom/cluster/disk"
 )
 
-// Look returns what node.json says of the node in the folder dir, without a lock:
-// the node may be running. It returns [ErrNone] where there is no node.
+// Look returns the content of node.json in dir. It takes no lock, so the node may be running.
+// It returns [ErrNone] if there is no node.
 func Look(fsys disk.FS, dir string) (node Node, err error) {
 	if err := vacant(fsys, dir); err != nil {
 		return node, err
@@ -25,11 +25,11 @@ func Look(fsys disk.FS, dir string) (node Node, err error) {
 	return node, nil
 }
 
-// vacant says what a folder is in which no node was made, nil for that of a node.
-// It leaves nothing there.
+// checkHasNode returns nil if dir has a node.json, and otherwise an [ErrNone] that describes the folder.
+// It creates no file.
 func vacant(fsys disk.FS, dir string) error {
 	if _, err := fsys.Stat(filepath.Join(dir, nodeFile)); !errors.Is(err, fs.ErrNotExist) {
-		return nil // whoever reads it tells of other errors
+		return nil // other errors are reported when the file is read
 	}
 	entries, err := fsys.ReadDir(dir)
 	switch {
@@ -52,8 +52,7 @@ type noneError struct{ text string }
 func (e *noneError) Error() string { return e.text }
 func (e *noneError) Unwrap() error { return ErrNone }
 
-// Logs returns where the folder dir, or a copy of it, has the logs of the directory and those
-// of shards.
+// Logs returns the paths of the directory's logs and the shards' logs in dir, a node's folder or a copy of one.
 func Logs(dir string) (directory, shards string) {
 	return filepath.Join(dir, directoryDir), filepath.Join(dir, shardsDir)
 }

@@ -12,7 +12,7 @@ import (
 // The number is the cluster's level plus one, and is all that differs. It keeps a program
 // from opening a folder whose logs have a level that the program does not know.
 const (
-	Format     = 1 // of a cluster at level 0, and before there is one
+	Format     = 1 // for cluster level 0, and before the node has joined
 	lastFormat = 3
 )
 
@@ -39,27 +39,25 @@ func (c *Cluster) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// Node is what node.json says, in clear: none of it is secret.
+// Node is the content of node.json. None of it is secret.
 type Node struct {
 	Format  int     `json:"format"`
 	Cluster Cluster `json:"cluster"` // zero: it has not joined one yet
 	Name    string  `json:"name"`    // of the node
-	// Boot is the number of the latest start. It is on disk before the cluster
-	// port opens, and the directory remembers the highest it saw: a start that is
-	// not above it is one of a copied or rolled-back folder.
+	// Boot is the number of the latest start. It is on disk before the cluster port opens. The directory
+	// remembers the highest number it has seen, so a number that is not higher exposes a copied or
+	// rolled-back folder.
 	Boot uint64 `json:"boot"`
-	// DirectoryBoot is the latest start in which the log of the directory was
-	// opened, 0 if it never was. It is on disk before the directory hears of that
-	// start. The next one has the number after it. A log that knows only earlier
-	// ones was put back from a copy.
+	// DirectoryBoot is the latest Boot with which the directory's log was opened, or 0. It is on disk
+	// before the directory learns of that start, and the next start has a higher number. A log that knows
+	// only lower numbers was restored from a copy.
 	DirectoryBoot uint64 `json:"directory_boot,omitempty"`
-	// SealEpoch is the highest seal of the cluster that this node heard of.
+	// SealEpoch is the highest seal epoch of the cluster that this node knows.
 	SealEpoch uint64 `json:"seal_epoch"`
-	// Peers are addresses of cluster ports to begin with; the directory has
-	// the truth.
+	// Peers are the cluster addresses to try first. The directory is authoritative.
 	Peers []string `json:"peers,omitempty"`
-	// CA holds the cluster's root certificates in DER, one after the other, the
-	// one in force first. Empty: the node has not joined, or founds a cluster.
+	// CA holds the cluster's root certificates in DER, concatenated, the current one first. It is empty if
+	// the node has not joined, or is founding a cluster.
 	CA []byte `json:"ca,omitempty"`
 }
 

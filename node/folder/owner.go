@@ -14,7 +14,7 @@ import (
 	"cloakroom/internal/osfile"
 )
 
-// This file is about the users of the machine, so it bypasses [disk.FS].
+// This file deals with the operating system's users, so it bypasses [disk.FS].
 
 // Owner is the user and group that a file belongs to.
 type Owner struct{ uid, gid int }
@@ -32,9 +32,8 @@ func (o Owner) String() string {
 	return strconv.Itoa(o.uid)
 }
 
-// walk opens and visits the wanted files and folders in dir, at any depth. It never
-// leaves dir, whatever links the folder's owner makes meanwhile. If owner is not nil, it
-// skips a dir that is somebody else's.
+// walk opens and visits the wanted files and folders in dir, at any depth. It never leaves dir, whatever
+// links the folder's owner creates meanwhile. If owner is not nil and does not own dir, walk does nothing.
 func walk(dir string, owner *Owner, wanted func(path string) bool, visit func(*os.File, fs.FileInfo) error) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
@@ -86,15 +85,15 @@ func Borrowed(dir string) *Owner {
 	return new(ownerOf(info))
 }
 
-// Return gives o the files that root has written in the node's folder, and the audit logs
-// if their folder is o's too. A nil Owner gets nothing.
+// Return changes the owner of the node's files from root to o. It does the same for the audit logs if o owns
+// their folder. It does nothing if o is nil.
 func (o *Owner) Return(dir, auditFile string) error {
 	if o == nil {
 		return nil
 	}
 	give := func(file *os.File, info fs.FileInfo) error {
 		if ownerOf(info).uid != 0 || !info.IsDir() && osfile.InodeOf(info).Links > 1 {
-			return nil // a hard link may lead to any file of root
+			return nil // a hard link may point to any of root's files
 		}
 		return file.Chown(o.uid, o.gid)
 	}
