@@ -1,8 +1,8 @@
 // Package approval holds an action back until a second person has approved it.
 //
-// The first attempt files a request in the directory and fails with the request's
-// hash. A principal with the action access approves that hash. The asker then
-// repeats the same call within a day, and it goes ahead. The package has no state.
+// Call [Require] before the action. The first call files a request in the directory and fails with the
+// request's hash. A principal with the action access approves that hash. The requester then repeats the same
+// call within a day, and Require succeeds. The package has no state.
 package approval
 
 import (
@@ -17,7 +17,7 @@ import (
 // Life is how long a request waits for its approval.
 const Life = 7 * 24 * time.Hour
 
-// Cluster is the directory as a node reaches it.
+// Cluster gives access to the directory.
 type Cluster interface {
 	Directory() *directory.View
 	ProposeDirectory(ctx context.Context, cmd *directory.Command) (directory.Result, error)
@@ -27,11 +27,11 @@ type Cluster interface {
 type Action struct {
 	Kind string // a name such as "schema"
 	By   string // the principal, whose right to the action the caller has checked
-	// Content is a hash of all that decides what the action does. It must be the same
-	// when the asker repeats the call, so it must not depend on the present time.
+	// Content is a hash of every input that determines the action's effect. It must be the same when the
+	// requester repeats the call, so it must not depend on the current time.
 	Content directory.Digest
-	// Description is what the approver reads, and may have several lines. The text of
-	// the first attempt stays. It holds no value, pseudonym or token.
+	// Description is the text that the approver reads, and may have several lines. The directory keeps the
+	// text of the first attempt. It must hold no value, pseudonym or token.
 	Description string
 }
 
@@ -49,7 +49,7 @@ func Require(ctx context.Context, c Cluster, now time.Time, action Action) error
 	}
 	ask := &directory.Approval{Kind: action.Kind, Description: action.Description, Content: action.Content,
 		By: action.By, At: now.Unix(), Expires: now.Add(Life).Unix()}
-	// Always propose: the view here is then as new as any approval or rejection before it.
+	// Always propose, so that this node's view includes every earlier approval or rejection.
 	result, err := c.ProposeDirectory(ctx, &directory.Command{AskApproval: ask})
 	if err == nil {
 		err = result.Err()

@@ -13,10 +13,10 @@ import (
 const (
 	gauge   = prometheus.GaugeValue
 	counter = prometheus.CounterValue
-	untyped = prometheus.UntypedValue // a released gauge with the name of a counter
+	untyped = prometheus.UntypedValue // for a gauge that was released with the name of a counter
 )
 
-// Requests feed these two as they end.
+// Page.Observe updates these two metrics at the end of each request.
 var (
 	requestSeconds = metric{name: "cloakroom_request_seconds", source: source{labels: []string{"route"}},
 		help: "Time from the header of a request to the last byte of its answer."}
@@ -24,7 +24,7 @@ var (
 		"Requests answered."}
 )
 
-// topic is one section of the reference.
+// topic is one section of docs/metrics.md.
 type topic struct {
 	title   string
 	metrics []metric

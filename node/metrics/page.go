@@ -19,17 +19,17 @@ type Page struct {
 
 	seconds *prometheus.HistogramVec
 	total   *prometheus.CounterVec
-	byRoute sync.Map // route → *succeeded
+	byRoute sync.Map // route → *okSeries
 }
 
-// succeeded are the series of a route's answers with status 200. Finding them by their labels
-// takes two locks that all requests share.
+// okSeries caches the series for a route's answers with status 200. Looking them up by label takes two
+// locks that all requests share.
 type succeeded struct {
 	seconds prometheus.Observer
 	total   prometheus.Counter
 }
 
-// New makes a page that takes one sample for each visit. publicSample need only fill Sample.Public.
+// New returns a page that takes one sample for each scrape. publicSample need only fill Sample.Public.
 func New(sample, publicSample func() *Sample) *Page {
 	p := &Page{
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: requestSeconds.name, Help: requestSeconds.help, Buckets: requestBuckets}, requestSeconds.labels),
@@ -65,7 +65,7 @@ func (p *Page) Observe(route string, status int, took time.Duration) {
 	series.total.Inc()
 }
 
-// requestBuckets are in seconds, four to a power of ten where answers lie.
+// requestBuckets are in seconds. They are densest between 25 µs and 1 ms, where most answers lie.
 var requestBuckets = []float64{25e-6, 50e-6, 75e-6, 100e-6, 150e-6, 200e-6, 300e-6, 400e-6, 500e-6, 750e-6,
 	1e-3, 1.5e-3, 2.5e-3, 5e-3, 10e-3, 25e-3, 50e-3, 100e-3, 250e-3, 1, 2.5, 10}
 

@@ -1,6 +1,10 @@
-// Package metrics is the page of metrics of one node. catalogue.go declares each metric
-// once, and docs/metrics.md is generated from it. Labels hold only names of this program,
-// of the schema and of the directory.
+// Package metrics serves the Prometheus metrics of one node.
+//
+// The node passes [New] a function that returns a [Sample] of its counters, which the [Page] calls at each
+// scrape. The API server calls [Page.Observe] for each request.
+//
+// catalogue.go declares each metric once, and docs/metrics.md is generated from it. Labels hold only names
+// from this program, the schema and the directory.
 package metrics
 
 import (
@@ -22,7 +26,7 @@ type Public struct {
 	Stopping, Ready bool
 }
 
-// Sample holds the counters of all rooms at one moment.
+// Sample holds the counters of all components at one moment.
 type Sample struct {
 	Public
 
@@ -80,7 +84,7 @@ type source struct {
 	read   func(*Sample, emit)
 }
 
-// emit takes one series.
+// emit outputs one series.
 type emit func(value float64, labels ...string)
 
 type number interface {

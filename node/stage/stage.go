@@ -1,4 +1,7 @@
-// Package stage says how far a node has come since it started.
+// Package stage tracks how far a node has come since it started.
+//
+// The node sets a [Tracker] as it starts. Request handlers read the tracker to learn whether they may use the
+// cluster and the keys, and [Stage.Err] gives them the error to return if not.
 package stage
 
 import (
@@ -8,22 +11,21 @@ import (
 	"cloakroom"
 )
 
-// Stage is how far the life of a node has come.
+// Stage is a step in a node's start-up, or its removal.
 type Stage uint32
 
-// The stages, in the order in which they come; a node skips what it need not
-// go through.
+// The stages, in order. A node skips the stages that it does not need.
 const (
 	Opening  Stage = iota // nothing answers yet
-	Joining               // it asks to be taken in
-	Sealed                // its port is open; it has no keys
-	Pending               // the same, and a custodian must admit it first
+	Joining               // the node asks to join a cluster
+	Sealed                // its cluster port is open, but it has no keys
+	Pending               // like Sealed, and a custodian must admit it first
 	Starting              // it has its keys, and brings up the directory and the shards
-	Ready                 // it answers
+	Ready                 // it answers requests
 	Removed               // the cluster has removed it
 )
 
-// String returns the stage's name, as status and logs have it.
+// String returns the name of the stage, as the status and the log show it.
 func (s Stage) String() string {
 	switch s {
 	case Joining:
@@ -41,7 +43,7 @@ func (s Stage) String() string {
 	}
 }
 
-// Err returns why a node of this stage answers no request, nil if it does.
+// Err returns the error with which a node in this stage refuses requests, or nil if it is ready.
 func (s Stage) Err() error {
 	switch s {
 	case Ready:
@@ -57,10 +59,10 @@ func (s Stage) Err() error {
 	}
 }
 
-// errPending is what a node answers that a custodian has to admit.
+// errPending is the answer of a node that waits for admission.
 var errPending = cloakroom.Because(cloakroom.ErrSealed, "this node waits until a custodian admits it: ask another one")
 
-// errGone is what a removed node answers.
+// errRemoved is the answer of a removed node.
 var errGone = cloakroom.Because(cloakroom.ErrStarting, "this node was removed from the cluster: ask another one")
 
 // Tracker holds the stage of one node. It is safe for concurrent use.
