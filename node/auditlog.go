@@ -51,11 +51,11 @@ func (n *Node) openAuditFile() (err error) {
 }
 
 // ownAuditTimeout bounds the write of an audit entry in recordOwn.
-const ownWait = 2 * time.Second
+const ownAuditTimeout = 2 * time.Second
 
 // recordOwn writes an audit entry for an action that the node took on its own initiative.
 func (n *Node) recordOwn(action, target, outcome string) error {
-	ctx, cancel := context.WithTimeout(n.ctx, ownWait)
+	ctx, cancel := context.WithTimeout(n.ctx, ownAuditTimeout)
 	defer cancel()
 	var id [16]byte
 	_, _ = io.ReadFull(n.cfg.Random, id[:]) // an entry without an id is better than none
@@ -72,18 +72,18 @@ func (n *Node) recordRefounding(shard cloakroom.ShardID, generation uint32) {
 const (
 	// headInterval is how often the node reports the head of its audit log to the directory.
 	// Tampering with entries older than that can be proven.
-	headsEvery = 10 * time.Second
+	headInterval = 10 * time.Second
 	// headTimeout bounds one report, and the wait for unwritten entries at shutdown.
-	headsWait = 2 * time.Second
+	headTimeout = 2 * time.Second
 )
 
 // reportAuditHeads periodically reports the head of the audit log to the directory, until ctx ends.
-func (n *Node) keepHeads(ctx context.Context) {
+func (n *Node) reportAuditHeads(ctx context.Context) {
 	var kept audit.Head
 	failed := 0
-	wait.Every(ctx, headsEvery, func() {
+	wait.Every(ctx, headInterval, func() {
 		var err error
-		kept, err = n.keepHead(ctx, kept)
+		kept, err = n.reportAuditHead(ctx, kept)
 		if err == nil {
 			failed = 0
 		} else if failed++; failed == 2 { // one failure may be a leader change; a full disk would warn every time
@@ -94,12 +94,12 @@ func (n *Node) keepHeads(ctx context.Context) {
 
 // reportAuditHead reports the head of the audit log unless it equals kept, and returns the head that
 // the directory now has. A failed report is not repeated, because the next head supersedes it.
-func (n *Node) keepHead(ctx context.Context, kept audit.Head) (audit.Head, error) {
+func (n *Node) reportAuditHead(ctx context.Context, kept audit.Head) (audit.Head, error) {
 	head, _ := n.audit.Head()
 	if head == kept || head.Seq == 0 {
 		return kept, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, headsWait)
+	ctx, cancel := context.WithTimeout(ctx, headTimeout)
 	defer cancel()
 	if err := n.cluster.KeepAuditHead(ctx, head.Seq, head.Hash); err != nil {
 		if ctx.Err() != nil {
@@ -112,16 +112,16 @@ func (n *Node) keepHead(ctx context.Context, kept audit.Head) (audit.Head, error
 
 // reportLastAuditHead reports the final head of the audit log once all entries are on disk.
 // Call it after the last request has finished.
-func (n *Node) keepLastHead() {
+func (n *Node) reportLastAuditHead() {
 	if n.cfg.AuditFile == "" || n.audit == nil || n.Stage() != Ready {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), headsWait)
+	ctx, cancel := context.WithTimeout(context.Background(), headTimeout)
 	defer cancel()
-	if !wait.Until(ctx, headsWait, func() bool { _, all := n.audit.Head(); return all }) {
+	if !wait.Until(ctx, headTimeout, func() bool { _, all := n.audit.Head(); return all }) {
 		return
 	}
-	if _, err := n.keepHead(ctx, audit.Head{}); err != nil {
+	if _, err := n.reportAuditHead(ctx, audit.Head{}); err != nil {
 		n.cfg.Logger.Warn("cannot report the last audit entry to the cluster: 'audit verify' cannot prove recent entries yet", "error", err)
 	}
 }

@@ -22,7 +22,7 @@ func (n *Node) ServeBrowsers(listener net.Listener, b Browser) error {
 		b.TLS = n.apiTLS()
 	}
 	server, err := api.New(api.Config{
-		Service: n.service(), Grants: &n.front, Pool: n.memory.Pool(), Listener: listener, TLS: b.TLS,
+		Service: n.service(), Grants: &n.apiService, Pool: n.memory.Pool(), Listener: listener, TLS: b.TLS,
 		Browser: &api.Browser{Script: elements.Script, Demo: b.Demo},
 		Limits:  n.cfg.Limits, Logger: n.cfg.Logger, Observe: n.metrics.Observe,
 	})
@@ -34,7 +34,7 @@ func (n *Node) ServeBrowsers(listener net.Listener, b Browser) error {
 }
 
 // OpenGrant implements api.Grants.
-func (f *frontDoor) OpenGrant(grant, origin []byte) (api.Holder, error) {
+func (f *apiService) OpenGrant(grant, origin []byte) (api.Holder, error) {
 	if err := f.node.Stage().Err(); err != nil {
 		return api.Holder{}, err
 	}

@@ -12,12 +12,12 @@ import (
 // catchUp records that the node has caught up since it started. It is never reset, so that a
 // replica that moves later does not take the node out of a load balancer.
 type catchUp struct {
-	done   atomic.Bool
-	asking sync.Mutex // probes are unauthenticated, so only one at a time may call other nodes
+	done    atomic.Bool
+	probing sync.Mutex // probes are unauthenticated, so only one at a time may call other nodes
 }
 
 // catchUpTimeout bounds the calls of one probe.
-const catchUpTime = 3 * time.Second
+const catchUpTimeout = 3 * time.Second
 
 // caughtUp returns nil if the replicas of this ready node are up-to-date voters, or have been at
 // an earlier call.
@@ -25,11 +25,11 @@ func (n *Node) caughtUp(ctx context.Context) error {
 	if n.catchUp.done.Load() {
 		return nil
 	}
-	if !n.catchUp.asking.TryLock() {
+	if !n.catchUp.probing.TryLock() {
 		return cloakroom.Because(cloakroom.ErrStarting, "this node is catching up")
 	}
-	defer n.catchUp.asking.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, catchUpTime)
+	defer n.catchUp.probing.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	if reason := n.cluster.Lags(ctx); reason != "" {
 		return cloakroom.Because(cloakroom.ErrStarting, "this node is catching up: "+reason)

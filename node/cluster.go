@@ -22,7 +22,7 @@ func (n *Node) openCluster(context.Context) (err error) {
 		return err
 	}
 	cfg := cluster.Config{
-		Node: n.cfg.Name, ClusterID: n.door.ClusterID(), Shards: n.cfg.Shards, Version: Version(), Refusal: n.refusal,
+		Node: n.cfg.Name, ClusterID: n.entry.ClusterID(), Shards: n.cfg.Shards, Version: Version(), Refusal: n.refusal,
 		Clock: wallClock{n.cfg.Now}, Uptime: n.cfg.Uptime, Rand: n.cfg.Random, Logger: n.cfg.Logger,
 		Machine: func(shard cloakroom.ShardID) (cluster.Machine, error) {
 			return cluster.StateMachine(cluster.StateConfig{
@@ -32,7 +32,7 @@ func (n *Node) openCluster(context.Context) (err error) {
 		SealBatch: n.sealBatch, OpenBatch: n.openBatch,
 		SealDirectory: n.sealDirectory, OpenDirectory: n.openDirectory,
 		Refounded:    n.recordRefounding,
-		Warnings:     n.desk.OwnWarnings,
+		Warnings:     n.admin.OwnWarnings,
 		Audit:        n.trail.Serve,
 		Search:       n.serveSearch,
 		SealSnapshot: n.sealSnapshot, OpenSnapshot: n.openSnapshot, SnapshotSize: snapshot.Size,
@@ -46,10 +46,10 @@ func (n *Node) openCluster(context.Context) (err error) {
 	}
 	if n.cfg.Network != nil {
 		cfg.Settings.Replication = replication
-		if n.founds != nil {
-			cfg.Settings, cfg.Shards = n.founds.Settings, n.founds.Shards
+		if n.founding != nil {
+			cfg.Settings, cfg.Shards = n.founding.Settings, n.founding.Shards
 		}
-		if cfg.Network, err = n.door.Port(); err != nil {
+		if cfg.Network, err = n.entry.Port(); err != nil {
 			return err
 		}
 		cfg.Network.Retire = n.awaitRetirement
@@ -63,14 +63,14 @@ func (n *Node) openCluster(context.Context) (err error) {
 	if n.cluster, err = cluster.Open(cfg); err != nil {
 		return err
 	}
-	n.door.Attach(n.cluster)
-	n.background(n.desk.WatchDates)
+	n.entry.Attach(n.cluster)
+	n.background(n.admin.WatchDates)
 	if cfg.Network != nil {
-		n.background(n.door.AskClocks, n.desk.WatchClocks)
-		n.background(n.door.Tend)
+		n.background(n.entry.AskClocks, n.admin.WatchClocks)
+		n.background(n.entry.Tend)
 	}
 	if n.folder != nil {
-		n.background(n.door.FindOthers)
+		n.background(n.entry.FindOthers)
 	}
 	return nil
 }
@@ -79,20 +79,20 @@ func (n *Node) openCluster(context.Context) (err error) {
 func (n *Node) disk() *cluster.Disk {
 	return &cluster.Disk{
 		FS: n.folder.FS(), Dir: n.folder.DirectoryDir(), Shards: n.folder.ShardsDir(), Boot: n.folder.Node().Boot,
-		Raise: n.disown, Count: n.folder.SaveCount, Returning: n.founds == nil, Recovering: n.desk.RecoveryOrdered,
-		Seen: n.folder.Node().DirectoryBoot, Opened: n.noteOpened, History: n.folder.HistoryFile(),
+		Raise: n.raiseBoot, Count: n.folder.SaveCount, Returning: n.founding == nil, Recovering: n.admin.RecoveryOrdered,
+		Seen: n.folder.Node().DirectoryBoot, Opened: n.saveDirectoryBoot, History: n.folder.HistoryFile(),
 	}
 }
 
 // saveDirectoryBoot records in node.json the boot number with which the directory's log was opened.
-func (n *Node) noteOpened(boot uint64) error {
+func (n *Node) saveDirectoryBoot(boot uint64) error {
 	return n.folder.Update(func(node *folder.Node) { node.DirectoryBoot = boot })
 }
 
 // raiseBoot raises the boot number above the one that the cluster has registered. It is called when the
 // folder turns out to be an old copy. The folder's earlier contents are then recognizable as old, even
 // after a crash.
-func (n *Node) disown(registered uint64) (boot uint64, err error) {
+func (n *Node) raiseBoot(registered uint64) (boot uint64, err error) {
 	err = n.folder.Update(func(node *folder.Node) {
 		boot = max(node.Boot, registered) + 1
 		node.Boot, node.DirectoryBoot = boot, boot

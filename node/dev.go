@@ -16,7 +16,7 @@ const devLogBudget = 2 << 20
 func DevConfig(token []byte) Config {
 	return Config{
 		LogBudget: devLogBudget,
-		Schema:    firstSchema(),
+		Schema:    defaultSchema(),
 		Audit:     audit.Config{RingBytes: 4 << 20},
 		Principals: []Principal{{Name: "dev", Token: token, Grant: directory.Grant{
 			Actions: directory.Actions(), AllFields: true, AllDomains: true, AllIssuers: true,
@@ -26,7 +26,7 @@ func DevConfig(token []byte) Config {
 }
 
 // defaultSchema returns the schema of a cluster that is founded without one.
-func firstSchema() []directory.Field {
+func defaultSchema() []directory.Field {
 	const year = 365 * 24 * time.Hour
 	field := func(name string, typ directory.FieldType, purposes ...string) directory.Field {
 		return directory.Field{Name: name, Type: typ, Purposes: purposes, MaxRetention: 10 * year}

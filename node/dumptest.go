@@ -16,9 +16,9 @@ import (
 
 // hooks holds the keys that the dump test leaks on purpose, to prove that the test detects a leak.
 type hooks struct {
-	careless bool
-	keys     [][]byte
-	blocks   []cipher.Block
+	leaky  bool
+	keys   [][]byte
+	blocks []cipher.Block
 }
 
 // TellKeys writes the node's current raw keys to out, one per line, as
@@ -35,7 +35,7 @@ func (n *Node) TellKeys(out io.Writer) error {
 // LeakForTest makes the node leak on purpose: values pass through the Go heap, and copies of the keys
 // stay there. Call it before Serve.
 func (n *Node) LeakForTest() error {
-	n.careless = true
+	n.leaky = true
 	return n.leakKeys()
 }
 
@@ -59,28 +59,28 @@ func (n *Node) leakKeys() error {
 
 // service returns the service behind the API server.
 func (n *Node) service() api.Service {
-	if n.careless {
-		return &careless{Service: &n.front}
+	if n.leaky {
+		return &leaky{Service: &n.apiService}
 	}
-	return &n.front
+	return &n.apiService
 }
 
 // leaky wraps a service and copies values into strings on the heap, as an ordinary program would.
 // The strings live as long as the node.
-type careless struct {
+type leaky struct {
 	api.Service
 	mu      sync.Mutex
 	strings []string
 }
 
-func (c *careless) keep(value []byte) {
+func (c *leaky) keep(value []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.strings = append(c.strings, string(value))
 }
 
 // Deposit implements api.Service.
-func (c *careless) Deposit(ctx context.Context, req *api.Request, d *api.Deposit) (api.Deposited, error) {
+func (c *leaky) Deposit(ctx context.Context, req *api.Request, d *api.Deposit) (api.Deposited, error) {
 	for _, f := range d.Fields {
 		c.keep(f.Value)
 	}
@@ -88,7 +88,7 @@ func (c *careless) Deposit(ctx context.Context, req *api.Request, d *api.Deposit
 }
 
 // Get implements api.Service.
-func (c *careless) Get(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, q *api.Query, reply *api.SubjectReply) error {
+func (c *leaky) Get(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, q *api.Query, reply *api.SubjectReply) error {
 	err := c.Service.Get(ctx, req, id, q, reply)
 	if content, fault := reply.Content(); fault == nil {
 		c.keep(content)

@@ -21,7 +21,7 @@ import (
 )
 
 // Front is what the API port asks.
-func (n *Node) Front() api.Service { return &n.front }
+func (n *Node) Front() api.Service { return &n.apiService }
 
 // Gate returns a gate like that of the API.
 func (n *Node) Gate() *gate.Gate {
@@ -29,10 +29,10 @@ func (n *Node) Gate() *gate.Gate {
 }
 
 // Desk is what the operator port asks.
-func (n *Node) Desk() *admin.Desk { return n.desk }
+func (n *Node) Desk() *admin.Desk { return n.admin }
 
 // Door is the way into the cluster.
-func (n *Node) Door() *entry.Door { return n.door }
+func (n *Node) Door() *entry.Door { return n.entry }
 
 // Revoke revokes a principal as the directory would be told to.
 func (n *Node) Revoke(ctx context.Context, name string) error {
@@ -164,7 +164,7 @@ func (n *Node) ShowStage(s Stage) { n.stage.Set(s) }
 func (n *Node) ShowSealed() { n.stage.Set(Sealed) }
 
 // KeepKeyring writes the keyring file as each start does.
-func (n *Node) KeepKeyring() error { return n.door.KeepKeyring(n.cluster.Directory()) }
+func (n *Node) KeepKeyring() error { return n.entry.KeepKeyring(n.cluster.Directory()) }
 
 // Declare adds domains and principals.
 func (n *Node) Declare(ctx context.Context, domains []string, principals []Principal) error {
@@ -185,11 +185,11 @@ func (n *Node) ShardTime(shard cloakroom.ShardID) time.Time {
 
 // Brought takes the keys that custodians brought and returns their version.
 func (n *Node) Brought() (uint64, error) {
-	if n.door.Bring(nil) { // there was room, so none were brought
-		_, _, err := n.door.AwaitKeys(n.ctx)
+	if n.entry.Bring(nil) { // there was room, so none were brought
+		_, _, err := n.entry.AwaitKeys(n.ctx)
 		return 0, errors.Join(err, errors.New("none were brought"))
 	}
-	keys, _, err := n.door.AwaitKeys(n.ctx)
+	keys, _, err := n.entry.AwaitKeys(n.ctx)
 	if err != nil {
 		return 0, err
 	}

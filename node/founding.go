@@ -22,13 +22,13 @@ func (n *Node) foundKeys(context.Context) error {
 	if err != nil {
 		return err
 	}
-	if n.founds, err = decodeFoundation(data); err != nil {
+	if n.founding, err = decodeFounding(data); err != nil {
 		return err
 	}
-	if n.founds.Cluster != n.door.ClusterID() {
+	if n.founding.Cluster != n.entry.ClusterID() {
 		return errors.New("founding.json is of another cluster than node.json: remove the folder and run 'cloakroom node init' again")
 	}
-	if err := n.cfg.settings().Against(n.founds.Shards, &n.founds.Settings); err != nil {
+	if err := n.cfg.settings().Against(n.founding.Shards, &n.founding.Settings); err != nil {
 		return err
 	}
 	for _, path := range []string{n.folder.DirectoryDir(), n.folder.ShardsDir(), n.folder.KeyringFile()} {
@@ -36,21 +36,21 @@ func (n *Node) foundKeys(context.Context) error {
 			return fmt.Errorf("begin anew: %w", err)
 		}
 	}
-	keys, err := keyring.New(n.door.KeyringConfig())
+	keys, err := keyring.New(n.entry.KeyringConfig())
 	if err != nil {
 		return err
 	}
-	if err := n.door.SaveKeyring(keys, n.founds.Recovery); err != nil {
+	if err := n.entry.SaveKeyring(keys, n.founding.Recovery); err != nil {
 		keys.Close()
 		return err
 	}
-	n.cfg.Logger.Info("keys of a new cluster made", "version", keys.Version(), "recovery", n.founds.Recovery.Fingerprint())
+	n.cfg.Logger.Info("keys of a new cluster made", "version", keys.Version(), "recovery", n.founding.Recovery.Fingerprint())
 	return n.useKeys(keys, false)
 }
 
 // found writes the contents of founding.json into the directory of the new cluster.
 func (n *Node) found(ctx context.Context) error {
-	for _, cmd := range n.founds.commands(n.keys.Hash(), n.subjects.CredentialOf) {
+	for _, cmd := range n.founding.commands(n.keys.Hash(), n.subjects.CredentialOf) {
 		if err := n.cluster.Order(ctx, &cmd); err != nil {
 			return fmt.Errorf("found directory: %w", err)
 		}
@@ -61,7 +61,7 @@ func (n *Node) found(ctx context.Context) error {
 // endFounding removes founding.json. It must run after every shard has created its log, because a
 // later start treats a shard without a log as lost.
 func (n *Node) endFounding(context.Context) error {
-	if n.founds == nil {
+	if n.founding == nil {
 		return nil
 	}
 	return n.folder.DropFounding()
@@ -71,7 +71,7 @@ func (n *Node) endFounding(context.Context) error {
 // A node that joins a cluster only checks its keys against the directory.
 func (n *Node) fillDirectory(ctx context.Context) error {
 	if len(n.cfg.Beside) > 0 {
-		if err := n.door.CheckKeys(n.cluster.Directory()); err != nil {
+		if err := n.entry.CheckKeys(n.cluster.Directory()); err != nil {
 			return err
 		}
 		return n.subjects.Warm()

@@ -14,50 +14,50 @@ import (
 
 // foundingFormat is the format version of founding.json: one JSON object with exactly the fields
 // of [foundingSpec].
-const foundationFormat = 1
+const foundingFormat = 1
 
 // maxFoundingBytes bounds founding.json.
-const maxFoundation = 1 << 20
+const maxFoundingBytes = 1 << 20
 
 // foundingSpec is the content of founding.json. `node init` writes it, and the first start copies it
 // into the directory. It holds no secret, only the hashes of bearer tokens and shares.
-type foundation struct {
+type foundingSpec struct {
 	Format     int                `json:"format"`
 	Cluster    directory.ID       `json:"cluster"`
 	Shards     int                `json:"shards"`
 	Settings   directory.Settings `json:"settings"`
 	Schema     []directory.Field  `json:"schema"`
-	Principals []founder          `json:"principals"`
+	Principals []initialPrincipal `json:"principals"`
 	Recovery   recovery.Public    `json:"recovery"`
 }
 
 // initialPrincipal is one of the principals that a cluster is founded with.
-type founder struct {
+type initialPrincipal struct {
 	Name      string           `json:"name"`
 	TokenHash directory.Digest `json:"token_hash"` // SHA-256
 	Grant     directory.Grant  `json:"grant"`
 }
 
-func (f *foundation) encode() ([]byte, error) {
+func (f *foundingSpec) encode() ([]byte, error) {
 	data, err := json.MarshalIndent(f, "", "  ")
 	if err != nil {
 		return nil, fmt.Errorf("write founding.json: %w", err)
 	}
-	if data = append(data, '\n'); len(data) > maxFoundation {
+	if data = append(data, '\n'); len(data) > maxFoundingBytes {
 		return nil, fmt.Errorf("write founding.json: %w", cloakroom.ErrTooLarge)
 	}
 	return data, nil
 }
 
-func decodeFoundation(data []byte) (*foundation, error) {
-	f := new(foundation)
+func decodeFounding(data []byte) (*foundingSpec, error) {
+	f := new(foundingSpec)
 	read := json.NewDecoder(bytes.NewReader(data))
 	read.DisallowUnknownFields()
-	if len(data) > maxFoundation || read.Decode(f) != nil || read.More() {
+	if len(data) > maxFoundingBytes || read.Decode(f) != nil || read.More() {
 		return nil, fmt.Errorf("read founding.json: %w", cloakroom.ErrMalformed)
 	}
-	if f.Format != foundationFormat {
-		return nil, fmt.Errorf("read founding.json: format %d is not known to this version: want %d", f.Format, foundationFormat)
+	if f.Format != foundingFormat {
+		return nil, fmt.Errorf("read founding.json: format %d is not known to this version: want %d", f.Format, foundingFormat)
 	}
 	if err := f.check(); err != nil {
 		return nil, fmt.Errorf("read founding.json: %w", err)
@@ -67,7 +67,7 @@ func decodeFoundation(data []byte) (*foundation, error) {
 
 // commands returns the commands that follow the directory's Init command. credential derives a
 // principal's credential from its token hash.
-func (f *foundation) commands(keyringHash [32]byte, credential func(tokenHash [32]byte) directory.Digest) []directory.Command {
+func (f *foundingSpec) commands(keyringHash [32]byte, credential func(tokenHash [32]byte) directory.Digest) []directory.Command {
 	list := []directory.Command{
 		{SetKeyring: &directory.SetKeyring{Version: 1, Hash: keyringHash}},
 		{SetRecovery: directoryRecovery(&f.Recovery)},
@@ -91,13 +91,13 @@ func directoryRecovery(p *recovery.Public) *directory.Recovery {
 }
 
 // check reports every fault of f.
-func (f *foundation) check() error {
+func (f *foundingSpec) check() error {
 	return errors.Join(f.Recovery.Check(), f.checkDirectory())
 }
 
 // checkDirectory applies f to a directory in memory, so that a command that would fail at the first
 // start fails now.
-func (f *foundation) checkDirectory() error {
+func (f *foundingSpec) checkDirectory() error {
 	var faults []error
 	if f.Shards < 1 || f.Shards > cloakroom.MaxShards {
 		return errors.Join(append(faults, fmt.Errorf("cluster.shards is %d: want 1 to %d", f.Shards, cloakroom.MaxShards))...)
@@ -112,7 +112,7 @@ func (f *foundation) checkDirectory() error {
 		result := machine.Apply(index, data)
 		return result.Err()
 	}
-	if err := try(f.rehearsal()); err != nil {
+	if err := try(f.trialInit()); err != nil {
 		return errors.Join(append(faults, err)...)
 	}
 	// The hash stands in for its HMAC: only uniqueness matters here.
@@ -125,7 +125,7 @@ func (f *foundation) checkDirectory() error {
 }
 
 // trialInit returns an Init command with the settings of f and a placeholder node.
-func (f *foundation) rehearsal() *directory.Command {
+func (f *foundingSpec) trialInit() *directory.Command {
 	life := strings.Repeat("1", 32)
 	group := func(number int) directory.GroupInfo {
 		return directory.GroupInfo{Generation: 1, Replicas: []directory.ReplicaInfo{{

@@ -79,7 +79,7 @@ func groupHealth(name string, s *cluster.GroupStatus, want int) GroupHealth {
 var errNoShard = cloakroom.Because(cloakroom.ErrUnavailable, "no shard has a majority")
 
 // checkReady returns nil if the node can answer requests about subjects, and otherwise the reason.
-func (n *Node) able() error {
+func (n *Node) checkReady() error {
 	if !n.ready.Load() {
 		if err := n.Stage().Err(); err != nil {
 			return err
@@ -100,7 +100,7 @@ func (n *Node) able() error {
 
 // refusal returns the problem type of checkReady's error, or "" if the node is ready.
 func (n *Node) refusal() string {
-	if err := n.able(); err != nil {
+	if err := n.checkReady(); err != nil {
 		return problem.Operator.Of(err).Name
 	}
 	return ""
@@ -108,7 +108,7 @@ func (n *Node) refusal() string {
 
 // sample collects the counters of all components for the metrics page.
 func (n *Node) sample() *metrics.Sample {
-	s := n.desk.Sample()
+	s := n.admin.Sample()
 	s.Public = n.publicSample().Public
 	s.OperatorRefused, s.OperatorEvicted = n.shed.Refused.Load(), n.shed.Evicted.Load()
 	s.Budgets = n.budgets.Stats(n.cluster.Directory().Principals)

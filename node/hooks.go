@@ -10,4 +10,4 @@ import "cloakroom/node/api"
 type hooks struct{}
 
 // service returns the service behind the API server.
-func (n *Node) service() api.Service { return &n.front }
+func (n *Node) service() api.Service { return &n.apiService }

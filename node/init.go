@@ -53,7 +53,7 @@ func Init(cfg InitConfig) (*Initialised, error) {
 	if !cfg.KeepDumpable {
 		memory.Harden() // failures are reported later, by the running node
 	}
-	made := &Initialised{memory: memory, Cluster: plan.foundation.Cluster.String(), Threshold: plan.threshold, Count: plan.shares}
+	made := &Initialised{memory: memory, Cluster: plan.spec.Cluster.String(), Threshold: plan.threshold, Count: plan.shares}
 	if err := plan.run(made); err != nil {
 		return nil, errors.Join(fmt.Errorf("found cluster: %w", err), made.Close())
 	}
@@ -62,17 +62,17 @@ func Init(cfg InitConfig) (*Initialised, error) {
 
 // run generates the secrets, delivers them and writes the folder.
 func (p *initPlan) run(made *Initialised) error {
-	public, shares, err := recovery.Make(made.memory, p.foundation.Cluster, p.threshold, p.shares)
+	public, shares, err := recovery.Make(made.memory, p.spec.Cluster, p.threshold, p.shares)
 	if err != nil {
 		return err
 	}
-	p.foundation.Recovery, made.Shares, made.Recovery = *public, shares, public.Fingerprint()
-	for i := range p.foundation.Principals {
+	p.spec.Recovery, made.Shares, made.Recovery = *public, shares, public.Fingerprint()
+	for i := range p.spec.Principals {
 		token, err := admin.DrawToken(made.memory)
 		if err != nil {
 			return err
 		}
-		who := &p.foundation.Principals[i]
+		who := &p.spec.Principals[i]
 		made.Tokens = append(made.Tokens, RoleToken{who.Name, token})
 		token.Use(func(b []byte) { who.TokenHash = sha256.Sum256(b) })
 	}
@@ -81,9 +81,9 @@ func (p *initPlan) run(made *Initialised) error {
 		return err
 	}
 	made.Fingerprint = entry.FingerprintOf(&private.PublicKey)
-	founding, err := p.foundation.encode()
+	founding, err := p.spec.encode()
 	if err == nil {
-		_, err = decodeFoundation(founding) // never write a file that cannot be read back
+		_, err = decodeFounding(founding) // never write a file that cannot be read back
 	}
 	if err != nil {
 		return err
@@ -138,7 +138,7 @@ func (p *initPlan) deliver(made *Initialised) error {
 // folder held no node before.
 func (p *initPlan) write(key, founding []byte) error {
 	owner := folder.Borrowed(p.cfg.Folder)
-	f, err := folder.Create(p.cfg.FS, p.cfg.Folder, folder.Node{Name: p.cfg.Name, Cluster: folder.Cluster(p.foundation.Cluster)})
+	f, err := folder.Create(p.cfg.FS, p.cfg.Folder, folder.Node{Name: p.cfg.Name, Cluster: folder.Cluster(p.spec.Cluster)})
 	if err != nil {
 		return folder.Advise(p.cfg.Folder, err)
 	}

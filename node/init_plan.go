@@ -63,7 +63,7 @@ type Delivery struct {
 // initPlan is a parsed InitConfig with its defaults filled in.
 type initPlan struct {
 	cfg        InitConfig
-	foundation foundation
+	spec       foundingSpec
 	shares     int
 	threshold  int
 	custodians []recovery.Holder
@@ -82,21 +82,21 @@ func (cfg InitConfig) plan() (*initPlan, error) {
 	if cfg.FS == nil {
 		cfg.FS = disk.OS()
 	}
-	cfg.Settings = settingsOf(cfg.Settings, cfg.SinglePerson)
+	cfg.Settings = settingsWithDefaults(cfg.Settings, cfg.SinglePerson)
 	if cfg.Shards == 0 {
 		cfg.Shards = defaultShards
 	}
 	if len(cfg.Schema) == 0 {
-		cfg.Schema = firstSchema()
+		cfg.Schema = defaultSchema()
 	}
 	p := &initPlan{cfg: cfg, holders: map[string]recovery.Holder{}}
-	faults := p.count()
+	faults := p.countShares()
 	p.roles = rolesOf(cfg.SinglePerson, p.shares)
 	faults = append(faults, p.addApp())
-	faults = append(faults, p.people()...)
+	faults = append(faults, p.parseRecipients()...)
 	if cfg.Folder == "" {
 		faults = append(faults, errors.New("node.data is missing: a node that founds a cluster needs a folder"))
-	} else if err := vacant(cfg.FS, cfg.Folder); err != nil {
+	} else if err := checkVacant(cfg.FS, cfg.Folder); err != nil {
 		faults = append(faults, err)
 	}
 	if mode := cfg.Settings.RecoveryMode; mode != "none" && mode != directory.Continuous {
@@ -105,12 +105,12 @@ func (cfg InitConfig) plan() (*initPlan, error) {
 	if !cloakroom.ValidName(cfg.Name) {
 		faults = append(faults, fmt.Errorf("node.name %q: want lower-case letters, digits, '_', '-' and '.', a letter first", cfg.Name))
 	}
-	faults = append(faults, p.rehearse())
+	faults = append(faults, p.dryRun())
 	return p, errors.Join(faults...)
 }
 
 // settingsWithDefaults returns the settings that a new cluster starts with.
-func settingsOf(s directory.Settings, singlePerson bool) directory.Settings {
+func settingsWithDefaults(s directory.Settings, singlePerson bool) directory.Settings {
 	if s.Replication == 0 {
 		s.Replication = replication
 	}
@@ -125,7 +125,7 @@ func settingsOf(s directory.Settings, singlePerson bool) directory.Settings {
 }
 
 // countShares sets the number of shares and the threshold.
-func (p *initPlan) count() (faults []error) {
+func (p *initPlan) countShares() (faults []error) {
 	cfg, n := &p.cfg, p.cfg.Shares
 	least, usual := 2, 3
 	if cfg.SinglePerson {
@@ -156,7 +156,7 @@ func (p *initPlan) count() (faults []error) {
 }
 
 // parseRecipients parses and checks the age recipients of shares and bearer tokens.
-func (p *initPlan) people() (faults []error) {
+func (p *initPlan) parseRecipients() (faults []error) {
 	cfg := &p.cfg
 	read := func(who, text string) (h recovery.Holder) {
 		h, err := recovery.ParseHolder(text)
@@ -186,7 +186,7 @@ func (p *initPlan) people() (faults []error) {
 		}
 	}
 	if !cfg.SinglePerson {
-		faults = append(faults, cfg.twofold()...)
+		faults = append(faults, cfg.conflictingRoles()...)
 	}
 	if cfg.Settings.DualControl {
 		faults = append(faults, cfg.dualControlFaults()...)
@@ -203,7 +203,7 @@ func (p *initPlan) people() (faults []error) {
 // conflictingRoles reports each person who holds two roles that should check each other. A person with
 // both access tokens could approve their own requests. One with access and a share could lock out the other
 // access holder and take their place. An operator with a share could give the keys to a node of their own.
-func (cfg *InitConfig) twofold() (faults []error) {
+func (cfg *InitConfig) conflictingRoles() (faults []error) {
 	holds := map[string]string{} // recipient → role
 	for i, text := range cfg.Custodians {
 		holds[strings.TrimSpace(text)] = fmt.Sprintf("custodian %d", i+1)
@@ -302,18 +302,18 @@ func roleNames(roles []role, kind string) (names []string) {
 
 // dryRun fills in p.spec, with placeholders for the token hashes, and checks that the directory
 // would accept it.
-func (p *initPlan) rehearse() error {
-	_, _ = rand.Read(p.foundation.Cluster[:]) // never fails
-	f := &p.foundation
-	f.Format, f.Shards, f.Settings, f.Schema = foundationFormat, p.cfg.Shards, p.cfg.Settings, p.cfg.Schema
+func (p *initPlan) dryRun() error {
+	_, _ = rand.Read(p.spec.Cluster[:]) // never fails
+	f := &p.spec
+	f.Format, f.Shards, f.Settings, f.Schema = foundingFormat, p.cfg.Shards, p.cfg.Settings, p.cfg.Schema
 	for _, r := range p.roles {
-		f.Principals = append(f.Principals, founder{Name: r.name, Grant: r.grant, TokenHash: sha256.Sum256([]byte(r.name))})
+		f.Principals = append(f.Principals, initialPrincipal{Name: r.name, Grant: r.grant, TokenHash: sha256.Sum256([]byte(r.name))})
 	}
 	return f.checkDirectory()
 }
 
 // checkVacant returns an error if dir holds a node, or parts of one.
-func vacant(fsys disk.FS, dir string) error {
+func checkVacant(fsys disk.FS, dir string) error {
 	f, err := folder.Open(fsys, dir)
 	switch {
 	case errors.Is(err, folder.ErrNone):

@@ -19,12 +19,12 @@ type Budget struct {
 }
 
 const (
-	leastHeap   = 64 << 20
-	leastLog    = 1 << 20
-	mostLog     = 64 << 20
-	usualGroups = defaultShards + 1
+	minHeap       = 64 << 20
+	minLog        = 1 << 20
+	maxLog        = 64 << 20
+	defaultGroups = defaultShards + 1
 	// minRecords is the record memory that a node gets however small the machine is.
-	leastRecords = 8 << 20
+	minRecords = 8 << 20
 )
 
 // FindBudget divides the memory that this process may use. The node takes the whole limit of its own
@@ -69,21 +69,21 @@ func (b *Budget) Whose() string {
 
 // divide sizes the parts. An eighth is for logs, a quarter for the heap.
 func divide(total int64) Budget {
-	b := Budget{Total: total, Heap: max(total/4, leastHeap)}
-	b.Log = int(min(max(total/8/(2*usualGroups), leastLog), mostLog))
-	b.Records = max(total-b.Heap-2*usualGroups*int64(b.Log), leastRecords)
-	b.Records -= b.Records / spare
+	b := Budget{Total: total, Heap: max(total/4, minHeap)}
+	b.Log = int(min(max(total/8/(2*defaultGroups), minLog), maxLog))
+	b.Records = max(total-b.Heap-2*defaultGroups*int64(b.Log), minRecords)
+	b.Records -= b.Records / spareDivisor
 	return b
 }
 
 // spareDivisor sets the part of the record memory that deposits leave free (one sixth). So the limit
 // on deposits never stops a replica that loads its state or catches up.
-const spare = 6
+const spareDivisor = 6
 
 // FitMemory sets the memory limits in cfg, and the Go runtime's, from b. Use it when the operator has
 // configured no limit.
 func (cfg *Config) FitMemory(b Budget) {
-	cfg.spareMemory = b.Records / (spare - 1)
+	cfg.spareMemory = b.Records / (spareDivisor - 1)
 	cfg.Memory.Limit, cfg.LogBudget = b.Records+cfg.spareMemory, b.Log
 	debug.SetMemoryLimit(min(b.Heap, debug.SetMemoryLimit(-1))) // a lower GOMEMLIMIT stays in force
 }

@@ -8,14 +8,14 @@ func TestABudgetFits(t *testing.T) {
 	for _, total := range []int64{160 << 20, 256 << 20, 512 << 20, 1 << 30, 4 << 30, 64 << 30, 1 << 40} {
 		b := divide(total)
 		// A log takes twice its budget for a moment, and loading a part of what deposits leave.
-		if used := b.Records + b.Records/(spare-1) + 2*usualGroups*int64(b.Log) + b.Heap; used > total {
+		if used := b.Records + b.Records/(spareDivisor-1) + 2*defaultGroups*int64(b.Log) + b.Heap; used > total {
 			t.Errorf("of %d MiB, %d are given away: %+v", total>>20, used>>20, b)
 		}
 		if total >= 1<<30 && b.Records < total/2 {
 			t.Errorf("of %d MiB, records get %d", total>>20, b.Records>>20)
 		}
 	}
-	if b := divide(64 << 20); b.Records != leastRecords-leastRecords/spare || b.Log != leastLog {
+	if b := divide(64 << 20); b.Records != minRecords-minRecords/spareDivisor || b.Log != minLog {
 		t.Errorf("a tiny machine: %+v", b)
 	}
 }

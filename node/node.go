@@ -56,11 +56,11 @@ type Node struct {
 	memory  *securemem.Memory
 	audit   *audit.Log
 	trail   *audittrail.Trail
-	door    *entry.Door
-	desk    *admin.Desk
+	entry   *entry.Door
+	admin   *admin.Desk
 
 	// Run builds these.
-	founds   *foundation // nil unless this start founds the cluster
+	founding *foundingSpec // nil unless this start founds the cluster
 	keys     *keyring.Keyring
 	records  *record.Room
 	feed     *subjects.Feed
@@ -69,11 +69,11 @@ type Node struct {
 	sweeper  *subjects.Sweeper
 	budgets  *budget.Gate
 
-	front   frontDoor
-	server  *listening
-	browser atomic.Pointer[listening]
-	side    *operator.Server // nil until ServeOperators
-	shed    operator.Shed    // counts the connections that operatorServer refuses or evicts
+	apiService     apiService
+	server         *runningServer
+	browser        atomic.Pointer[runningServer]
+	operatorServer *operator.Server // nil until ServeOperators
+	shed           operator.Shed    // counts the connections that operatorServer refuses or evicts
 
 	ctx       context.Context // ends with Close and Kill
 	cancel    context.CancelFunc
@@ -94,7 +94,7 @@ type Node struct {
 func (n *Node) Stage() Stage { return n.stage.Get() }
 
 // Able returns nil if the node can answer requests now, as /readyz does.
-func (n *Node) Able() error { return n.able() }
+func (n *Node) Able() error { return n.checkReady() }
 
 // Name returns the name of the node, which stays the same across restarts.
 func (n *Node) Name() string { return n.cfg.Name }
@@ -109,22 +109,22 @@ func (n *Node) ClusterAddr() string {
 }
 
 // SetMoved replaces [Config.Moved] while the node runs.
-func (n *Node) SetMoved(addresses map[string]string) { n.door.SetMoved(addresses) }
+func (n *Node) SetMoved(addresses map[string]string) { n.entry.SetMoved(addresses) }
 
 // Certificate returns the node's newest certificate, followed by the cluster's root.
 // It can be used as tls.Config.GetCertificate.
 func (n *Node) Certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-	return n.door.Certificate(hello)
+	return n.entry.Certificate(hello)
 }
 
 // Fingerprint returns the fingerprint of the node's TLS key, or "" if it has none yet.
-func (n *Node) Fingerprint() string { return n.door.Fingerprint() }
+func (n *Node) Fingerprint() string { return n.entry.Fingerprint() }
 
 // Authority returns the certificates, in PEM, with which callers verify an API with internal TLS.
-func (n *Node) Authority() ([]byte, error) { return n.door.Authority() }
+func (n *Node) Authority() ([]byte, error) { return n.entry.Authority() }
 
 // ClusterFingerprint returns the fingerprint of the cluster's CA key, or "" before it is known.
-func (n *Node) ClusterFingerprint() string { return n.door.ClusterFingerprint() }
+func (n *Node) ClusterFingerprint() string { return n.entry.ClusterFingerprint() }
 
 // background runs each job in a goroutine until the node stops.
 func (n *Node) background(jobs ...func(context.Context)) {

@@ -25,9 +25,9 @@ func Open(_ context.Context, cfg Config) (*Node, error) {
 	n := &Node{cfg: cfg, gone: make(chan struct{})}
 	n.retirement.asked, n.retirement.done = make(chan struct{}), make(chan struct{})
 	n.ctx, n.cancel = context.WithCancel(context.Background())
-	n.stage.Logger, n.front.node, n.metrics = cfg.Logger, n, metrics.New(n.sample, n.publicSample)
-	for _, room := range []func() error{n.openFolder, n.openMemory, n.openAudit, n.openDoors} {
-		if err := room(); err != nil {
+	n.stage.Logger, n.apiService.node, n.metrics = cfg.Logger, n, metrics.New(n.sample, n.publicSample)
+	for _, open := range []func() error{n.openFolder, n.openMemory, n.openAudit, n.openServices} {
+		if err := open(); err != nil {
 			return nil, errors.Join(fmt.Errorf("start node: %w", err), n.Close())
 		}
 	}
@@ -56,9 +56,9 @@ func (n *Node) harden() error {
 }
 
 // openServices builds the services that answer other nodes and operators before there are keys.
-func (n *Node) openDoors() (err error) {
+func (n *Node) openServices() (err error) {
 	cfg := &n.cfg
-	n.door, err = entry.New(entry.Config{
+	n.entry, err = entry.New(entry.Config{
 		Name: cfg.Name, Network: cfg.Network, Folder: n.folder, JoinToken: cfg.JoinToken, Settings: cfg.settings(),
 		Moved: cfg.Moved, OwnTLS: cfg.OwnTLS, APINames: cfg.APINames, CertificateLife: cfg.CertificateLife, Stage: &n.stage, Memory: n.memory, Audit: n.audit,
 		Logger: cfg.Logger, Now: cfg.Now, Uptime: cfg.Uptime, Random: cfg.Random, ShareFiles: cfg.ShareFiles,
@@ -66,13 +66,13 @@ func (n *Node) openDoors() (err error) {
 	if err != nil {
 		return err
 	}
-	n.desk = admin.New(n.ctx, admin.Config{
+	n.admin = admin.New(n.ctx, admin.Config{
 		Name: cfg.Name, Version: Version(), Folder: n.folder, Path: cfg.Folder, SpareMemory: cfg.spareMemory,
-		Stage: &n.stage, Door: n.door, Memory: n.memory, Audit: n.audit, Trail: n.trail,
+		Stage: &n.stage, Door: n.entry, Memory: n.memory, Audit: n.audit, Trail: n.trail,
 		Refusals: func(p *directory.Principal) []*budget.Refusal { return n.budgets.Refusals(p) },
 		APIChain: n.apiChain, Search: func() sysapi.SearchStatus { return n.subjects.SearchStatus() },
-		Able: n.able, RecordOwn: n.recordOwn, Exposed: cfg.exposures, Metrics: n.metrics,
+		Able: n.checkReady, RecordOwn: n.recordOwn, Exposed: cfg.exposures, Metrics: n.metrics,
 		Logger: cfg.Logger, Now: cfg.Now, Uptime: cfg.Uptime,
 	})
-	return n.door.ReadShareFiles()
+	return n.entry.ReadShareFiles()
 }

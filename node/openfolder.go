@@ -24,7 +24,7 @@ func (n *Node) openFolder() error {
 	if err := folder.CheckAccess(n.cfg.Folder); err != nil {
 		return err
 	}
-	goal, err := n.goal()
+	goal, err := n.joinTarget()
 	if err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func (n *Node) openFolder() error {
 		n.cfg.Logger.Warn("root runs a node whose folder belongs to another user, who gets the new files when the node stops",
 			"after_a_crash_run", fmt.Sprintf("chown -R %s %s", n.owner, n.cfg.Folder))
 	}
-	if err := isOf(n.cfg.Folder, n.folder.Node().Name, n.cfg.Name); err != nil {
+	if err := checkNodeName(n.cfg.Folder, n.folder.Node().Name, n.cfg.Name); err != nil {
 		return err
 	}
 	if strays := n.folder.Strays(); len(strays) > 0 {
@@ -62,7 +62,7 @@ func (n *Node) openFolder() error {
 
 // joinTarget returns the id of the join token's cluster. A node that has already joined ignores a
 // malformed token.
-func (n *Node) goal() (directory.ID, error) {
+func (n *Node) joinTarget() (directory.ID, error) {
 	goal, err := entry.Goal(n.cfg.JoinToken, n.cfg.Network)
 	if !errors.Is(err, entry.ErrToken) {
 		return goal, err
@@ -105,7 +105,7 @@ func latestBoot(f *folder.Folder) (latest uint64) {
 }
 
 // checkNodeName returns an error unless its, the node name stored in dir, equals name.
-func isOf(dir, its, name string) error {
+func checkNodeName(dir, its, name string) error {
 	if its == name {
 		return nil
 	}
@@ -125,9 +125,9 @@ func CheckFolder(dir, name string) (lacking, err error) {
 	case err != nil:
 		return nil, err
 	case !node.Joined():
-		return ErrNotJoined, isOf(dir, node.Name, name)
+		return ErrNotJoined, checkNodeName(dir, node.Name, name)
 	}
-	return nil, isOf(dir, node.Name, name)
+	return nil, checkNodeName(dir, node.Name, name)
 }
 
 // LeastRoom is the free disk space, in bytes, that a node needs. With less, the directory's leader

@@ -58,7 +58,7 @@ func (n *Node) watchMembership(ctx context.Context) {
 	n.ready.Store(false)
 	n.stage.Set(Removed)
 	if n.retirement.refused == nil {
-		n.door.NoteRemoval()
+		n.entry.NoteRemoval()
 		n.cfg.Logger.Log(ctx, level, "this node was removed from the cluster, and ends", "node", n.cfg.Name)
 	}
 	for _, server := range n.servers() {
@@ -85,7 +85,7 @@ func (n *Node) awaitRetirement(ctx context.Context) error {
 }
 
 // removalTimeout is how long a retired node waits for its removal before it proposes the removal itself.
-const removalWait = 5 * time.Second
+const removalTimeout = 5 * time.Second
 
 // retire sends callers elsewhere, finishes their requests, and returns when this node is removed.
 // It proposes the removal itself if necessary, because the requesting node may have stopped or given up.
@@ -95,9 +95,9 @@ func (n *Node) retire(ctx context.Context) error {
 	if err := n.Shut(); err != nil {
 		n.cfg.Logger.Warn("not all requests ended in time", "error", err)
 	}
-	n.keepLastHead()
+	n.reportLastAuditHead()
 	close(n.retirement.done)
-	for !wait.Until(ctx, removalWait, n.cluster.Removed) && ctx.Err() == nil {
+	for !wait.Until(ctx, removalTimeout, n.cluster.Removed) && ctx.Err() == nil {
 		soon, cancel := context.WithTimeout(ctx, time.Second)
 		err := n.cluster.Remove(soon, n.cfg.Name, false)
 		cancel()

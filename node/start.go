@@ -33,11 +33,11 @@ func (n *Node) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(n.ctx, cancel)()
-	way := n.throwAway
+	steps := n.inMemorySteps
 	if n.folder != nil {
-		way = n.fromFolder
+		steps = n.folderSteps
 	}
-	for _, step := range append(way(), n.takeSealing, n.startShards, n.endFounding, n.finish) {
+	for _, step := range append(steps(), n.acquireSealingKey, n.startShards, n.endFounding, n.finish) {
 		if err := step(ctx); err != nil {
 			return fmt.Errorf("start node: %w", err)
 		}
@@ -46,17 +46,17 @@ func (n *Node) Run(ctx context.Context) error {
 }
 
 // inMemorySteps returns the first start-up steps of a node without a folder.
-func (n *Node) throwAway() []func(context.Context) error {
-	return []func(context.Context) error{n.openKeys, n.openCluster, n.openSubjects, n.enter, n.fillDirectory}
+func (n *Node) inMemorySteps() []func(context.Context) error {
+	return []func(context.Context) error{n.openKeys, n.openCluster, n.openSubjects, n.startDirectory, n.fillDirectory}
 }
 
 // folderSteps returns the first start-up steps of a node with a folder, which founds a cluster, joins
 // one or returns to one.
-func (n *Node) fromFolder() []func(context.Context) error {
+func (n *Node) folderSteps() []func(context.Context) error {
 	if _, err := n.folder.Founding(); err == nil {
-		return []func(context.Context) error{n.foundKeys, n.openCluster, n.door.ShowNames, n.openSubjects, n.enter, n.found}
+		return []func(context.Context) error{n.foundKeys, n.openCluster, n.entry.ShowNames, n.openSubjects, n.startDirectory, n.found}
 	}
-	return []func(context.Context) error{n.door.Join, n.openCluster, n.awaitKeys, n.door.ShowNames, n.openSubjects, n.enter, n.resume}
+	return []func(context.Context) error{n.entry.Join, n.openCluster, n.awaitKeys, n.entry.ShowNames, n.openSubjects, n.startDirectory, n.resume}
 }
 
 // openSubjects builds the request path, once there are keys and a cluster.
@@ -73,19 +73,19 @@ func (n *Node) openSubjects(context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	n.front.Rights = subjects.RightsOf(n.subjects)
-	n.front.Service, n.sweeper = n.subjects, subjects.NewSweeper(n.subjects)
-	n.desk.Attach(n.cluster, n.keys, n.subjects)
+	n.apiService.Rights = subjects.RightsOf(n.subjects)
+	n.apiService.Service, n.sweeper = n.subjects, subjects.NewSweeper(n.subjects)
+	n.admin.Attach(n.cluster, n.keys, n.subjects)
 	return nil
 }
 
 // startDirectory starts the directory. Operators can be authenticated from then on.
-func (n *Node) enter(ctx context.Context) error {
+func (n *Node) startDirectory(ctx context.Context) error {
 	n.stage.Set(Starting)
-	defer n.desk.TellIfAlone()()
+	defer n.admin.TellIfAlone()()
 	err := n.cluster.Enter(ctx)
 	if errors.Is(err, cluster.ErrRemoved) || errors.Is(err, ErrSuperseded) {
-		n.door.NoteRemoval()
+		n.entry.NoteRemoval()
 		n.stage.Set(Removed)
 	}
 	return err
@@ -94,43 +94,43 @@ func (n *Node) enter(ctx context.Context) error {
 // resume checks the node's keys and settings against the directory, rewrites the keyring file, and marks
 // the folder as a member's.
 func (n *Node) resume(context.Context) error {
-	if err := n.door.CheckKeys(n.cluster.Directory()); err != nil {
+	if err := n.entry.CheckKeys(n.cluster.Directory()); err != nil {
 		return err
 	}
 	view := n.cluster.Directory()
 	if err := n.cfg.settings().Against(len(view.Shards), &view.Settings); err != nil {
 		n.cfg.Logger.Warn("this node's configuration differs from the cluster's settings, which apply", "differences", err)
 	}
-	if err := errors.Join(n.door.KeepKeyring(n.cluster.Directory()), n.folder.MarkMember()); err != nil {
+	if err := errors.Join(n.entry.KeepKeyring(n.cluster.Directory()), n.folder.MarkMember()); err != nil {
 		return err
 	}
 	return n.subjects.Warm()
 }
 
 func (n *Node) startShards(ctx context.Context) error {
-	n.door.Confirm() // an earlier step has compared the keys with the directory
+	n.entry.Confirm() // an earlier step has compared the keys with the directory
 	return n.cluster.Start(ctx)
 }
 
 // finish starts the background work and declares the node ready.
 func (n *Node) finish(context.Context) error {
-	n.background(n.sweeper.Run, n.budgets.Run, n.desk.WatchAbility)
+	n.background(n.sweeper.Run, n.budgets.Run, n.admin.WatchAbility)
 	n.background(n.trail.WriteCounts, n.trail.RaiseAlarms)
 	n.background(subjects.NewAnnouncer(n.subjects, n.feed).Run, n.subjects.UpdateIndex)
 	if n.cfg.Network != nil {
-		n.background(n.desk.WatchOthers, n.feed.Poll)
+		n.background(n.admin.WatchOthers, n.feed.Poll)
 	}
 	if err := n.harden(); err != nil {
 		return err
 	}
-	collector.Run() // wipes what the start left of the keys on the heap
+	collector.Run() // wipes copies of the keys that start-up left on the heap
 	n.ready.Store(true)
 	n.stage.Set(Ready)
 	if n.cfg.AuditFile != "" {
-		n.background(n.keepHeads)
+		n.background(n.reportAuditHeads)
 	}
 	if n.folder != nil {
-		n.background(n.desk.WatchLosses, n.desk.WatchDisk, n.watchMembership)
+		n.background(n.admin.WatchLosses, n.admin.WatchDisk, n.watchMembership)
 	}
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 
 // shutdownTimeout is how long requests in flight have to finish. It is longer than the API server's
 // request timeout, so that no memory is unmapped while a handler uses it.
-const drainWait = 25 * time.Second
+const shutdownTimeout = 25 * time.Second
 
 // Shut closes the API and browser servers and waits for requests in flight. The node stays a member
 // of its cluster until Close. A second call does nothing.
@@ -21,7 +21,7 @@ func (n *Node) Shut() error {
 	if len(servers) == 0 || n.shut.Swap(true) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), drainWait)
+	ctx, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
 	defer cancel()
 	faults := make([]error, len(servers))
 	var closing sync.WaitGroup
@@ -38,7 +38,7 @@ func (n *Node) AwaitOthers(ctx context.Context) (reasons []string) {
 	if !n.ready.Load() || n.cfg.Network == nil {
 		return nil
 	}
-	return n.desk.AwaitOthers(ctx)
+	return n.admin.AwaitOthers(ctx)
 }
 
 // Leave prepares a shutdown that callers do not notice. The node reports that it is not ready, transfers
@@ -60,9 +60,9 @@ func (n *Node) Leave(linger time.Duration) {
 
 // Close waits for requests in flight, stops every component and wipes all memory.
 func (n *Node) Close() error {
-	faults := []error{n.Shut(), n.closeSide(sideWait)}
+	faults := []error{n.Shut(), n.closeOperatorServer(operatorTimeout)}
 	n.releaseBudgets()
-	n.keepLastHead()
+	n.reportLastAuditHead()
 	n.cancel()
 	n.awaitJobs()
 	if n.cluster != nil {
@@ -72,11 +72,11 @@ func (n *Node) Close() error {
 }
 
 // releaseTimeout bounds how long a stopping node tries to return its part of the budgets.
-const releaseWait = time.Second
+const releaseTimeout = time.Second
 
 func (n *Node) releaseBudgets() {
 	if n.Stage() == Ready {
-		ctx, cancel := context.WithTimeout(n.ctx, releaseWait)
+		ctx, cancel := context.WithTimeout(n.ctx, releaseTimeout)
 		defer cancel()
 		n.budgets.Release(ctx)
 	}
@@ -93,7 +93,7 @@ func (n *Node) Kill() error {
 			<-server.ended
 		}
 	}
-	n.closeSide(0) //nolint:errcheck // whoever waits there is on their own
+	n.closeOperatorServer(0) //nolint:errcheck // Kill does not wait for operator calls
 	n.awaitJobs()
 	var faults []error
 	if n.cluster != nil {
@@ -104,8 +104,8 @@ func (n *Node) Kill() error {
 
 // awaitJobs waits for all background goroutines. The caller has canceled n.ctx.
 func (n *Node) awaitJobs() {
-	if n.desk != nil {
-		n.desk.Close()
+	if n.admin != nil {
+		n.admin.Close()
 	}
 	n.running.Wait()
 }
@@ -113,15 +113,15 @@ func (n *Node) awaitJobs() {
 // wipe closes the components that hold keys and values, once no handler uses them. If a handler does
 // not finish in time, wipe returns an error and leaves the memory mapped, or the handler would fault.
 func (n *Node) wipe() error {
-	ctx, cancel := context.WithTimeout(context.Background(), drainWait)
+	ctx, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
 	defer cancel()
 	for _, server := range n.servers() {
 		if err := server.Quiesce(ctx); err != nil {
 			return err
 		}
 	}
-	if n.door != nil {
-		n.door.Close()
+	if n.entry != nil {
+		n.entry.Close()
 	}
 	var faults []error
 	if n.audit != nil {

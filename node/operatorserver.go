@@ -18,40 +18,40 @@ import (
 // On a unix socket there is no TLS, and the metrics need no token. Close stops the server.
 func (n *Node) ServeOperators(listener net.Listener) error {
 	cfg := operator.Config{
-		Keys: n.door, Entry: n.door, Approvals: n.desk, Budgets: n.desk, Grants: n.desk,
+		Keys: n.entry, Entry: n.entry, Approvals: n.admin, Budgets: n.admin, Grants: n.admin,
 		Logs: n.trail, Canaries: n.trail, CaughtUp: n.caughtUp,
-		Gate: n.desk, Health: n.desk, Members: n.desk, Rights: n.desk, Roll: n.desk, Domains: n.desk,
-		Trail: n.desk, Settings: n.desk, Recovery: n.desk, Reinstater: n.desk,
+		Gate: n.admin, Health: n.admin, Members: n.admin, Rights: n.admin, Roll: n.admin, Domains: n.admin,
+		Trail: n.admin, Settings: n.admin, Recovery: n.admin, Reinstater: n.admin,
 		Listener: listener, Logger: n.cfg.Logger, PublicMetrics: n.publicMetrics, Shed: &n.shed,
-		Tokens: admin.TokensOf(n.desk),
-		Moves:  admin.Moves{Desk: n.desk},
+		Tokens: admin.TokensOf(n.admin),
+		Moves:  admin.Moves{Desk: n.admin},
 		Lend:   n.lendGuarded,
 		Origin: cluster.Origin,
 		Random: func(id []byte) { rand.Read(id) }, //nolint:errcheck // it never fails
 	}
 	if _, cfg.Open = listener.Addr().(*net.UnixAddr); !cfg.Open {
-		cfg.TLS = n.door.TLS()
+		cfg.TLS = n.entry.TLS()
 	}
 	server, err := operator.New(cfg)
 	if err != nil {
 		return errors.Join(err, listener.Close())
 	}
-	n.side = server
+	n.operatorServer = server
 	server.Start()
 	return nil
 }
 
 // operatorTimeout is how long operator calls have to finish at shutdown, or may wait for guarded memory.
-const sideWait = 5 * time.Second
+const operatorTimeout = 5 * time.Second
 
 // closeOperatorServer stops the operator server, if there is one.
-func (n *Node) closeSide(wait time.Duration) error {
-	if n.side == nil {
+func (n *Node) closeOperatorServer(wait time.Duration) error {
+	if n.operatorServer == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), wait)
 	defer cancel()
-	if err := n.side.Close(ctx); err != nil {
+	if err := n.operatorServer.Close(ctx); err != nil {
 		return fmt.Errorf("close operator listener: %w", err)
 	}
 	return nil
@@ -59,7 +59,7 @@ func (n *Node) closeSide(wait time.Duration) error {
 
 // lendGuarded returns a buffer in guarded memory for an operator's secret, and a function to release it.
 func (n *Node) lendGuarded(size int) ([]byte, func(), error) {
-	ctx, cancel := context.WithTimeout(context.Background(), sideWait)
+	ctx, cancel := context.WithTimeout(context.Background(), operatorTimeout)
 	defer cancel()
 	buf, err := n.memory.Pool().Get(ctx, max(size, 1))
 	if err != nil {

@@ -77,17 +77,17 @@ func (n *Node) openSnapshot(r io.Reader, at cluster.SnapshotInfo) (io.Reader, er
 	if err != nil {
 		return nil, err
 	}
-	return &counted{opened, &n.installed}, nil
+	return &countingReader{opened, &n.installed}, nil
 }
 
 // countingReader increments count once, when its reader returns io.EOF. For a snapshot, that means
 // that the signature is valid.
-type counted struct {
+type countingReader struct {
 	io.Reader
 	count *atomic.Uint64
 }
 
-func (c *counted) Read(p []byte) (int, error) {
+func (c *countingReader) Read(p []byte) (int, error) {
 	n, err := c.Reader.Read(p)
 	if err == io.EOF && c.count != nil {
 		c.count.Add(1)
@@ -100,7 +100,7 @@ func (c *counted) Read(p []byte) (int, error) {
 func (n *Node) originOf(at cluster.SnapshotInfo) (snapshot.Origin, error) {
 	for g := range directory.GroupID(1 + cloakroom.MaxShards) {
 		if g.String() == at.Group {
-			return snapshot.Origin{Cluster: n.door.ClusterID(), Group: uint32(g), Generation: at.Generation, Index: at.Index, Term: at.Term}, nil
+			return snapshot.Origin{Cluster: n.entry.ClusterID(), Group: uint32(g), Generation: at.Generation, Index: at.Index, Term: at.Term}, nil
 		}
 	}
 	return snapshot.Origin{}, fmt.Errorf("snapshot of %q, which is no group", at.Group)

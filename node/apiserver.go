@@ -17,9 +17,9 @@ import (
 // listener. Close stops the server.
 func (n *Node) Serve(listener net.Listener) error {
 	server, err := api.New(api.Config{
-		Service: n.service(), Grants: &n.front, Pool: n.memory.Pool(), Listener: listener, TLS: n.apiTLS(),
+		Service: n.service(), Grants: &n.apiService, Pool: n.memory.Pool(), Listener: listener, TLS: n.apiTLS(),
 		Limits: n.cfg.Limits, Logger: n.cfg.Logger, Fixed: n.cfg.Fixed,
-		Observe: n.metrics.Observe, PublicMetrics: n.publicMetrics, ExchangeCode: admin.TokensOf(n.desk).Exchange,
+		Observe: n.metrics.Observe, PublicMetrics: n.publicMetrics, ExchangeCode: admin.TokensOf(n.admin).Exchange,
 	})
 	if err != nil {
 		return err
@@ -29,25 +29,25 @@ func (n *Node) Serve(listener net.Listener) error {
 }
 
 // runningServer is an api.Server whose Serve method runs in a goroutine.
-type listening struct {
+type runningServer struct {
 	*api.Server
 	ended chan error // receives the result of Serve
 }
 
-func serve(server *api.Server) *listening {
-	l := &listening{server, make(chan error, 1)}
+func serve(server *api.Server) *runningServer {
+	l := &runningServer{server, make(chan error, 1)}
 	go func() { l.ended <- server.Serve() }() // Close ends the server and waits
 	return l
 }
 
 // servers returns the API server and the browser server, if they were started.
-func (n *Node) servers() []*listening {
-	return slices.DeleteFunc([]*listening{n.server, n.browser.Load()}, func(l *listening) bool { return l == nil })
+func (n *Node) servers() []*runningServer {
+	return slices.DeleteFunc([]*runningServer{n.server, n.browser.Load()}, func(l *runningServer) bool { return l == nil })
 }
 
 func (n *Node) apiTLS() *tls.Config {
 	if n.cfg.OwnTLS {
-		return n.door.APITLS()
+		return n.entry.APITLS()
 	}
 	return n.cfg.TLS
 }
@@ -80,14 +80,14 @@ func (n *Node) LimitCallers(connections, requests, streams, each int) error {
 
 // apiService implements api.Service. Requests about subjects go straight to the embedded service.
 // That service is nil until the node has its keys, but Authenticate rejects every caller until then.
-type frontDoor struct {
+type apiService struct {
 	*subjects.Service
 	subjects.Rights
 	node *Node
 }
 
 // Authenticate implements api.Service.
-func (f *frontDoor) Authenticate(token []byte) (api.Caller, error) {
+func (f *apiService) Authenticate(token []byte) (api.Caller, error) {
 	if err := f.node.Stage().Err(); err != nil {
 		return nil, err
 	}
@@ -95,12 +95,12 @@ func (f *frontDoor) Authenticate(token []byte) (api.Caller, error) {
 }
 
 // Refused implements api.Service.
-func (f *frontDoor) Refused(ctx context.Context, req *api.Request, call string, why error) error {
+func (f *apiService) Refused(ctx context.Context, req *api.Request, call string, why error) error {
 	return subjects.Refused(ctx, f.node.audit, req, call, why)
 }
 
 // PublicKeys implements api.Service.
-func (f *frontDoor) PublicKeys() ([]byte, error) {
+func (f *apiService) PublicKeys() ([]byte, error) {
 	if err := f.node.stage.Unsealed(); err != nil {
 		return nil, err
 	}
@@ -108,18 +108,18 @@ func (f *frontDoor) PublicKeys() ([]byte, error) {
 }
 
 // Ready implements api.Service.
-func (f *frontDoor) Ready(verbose bool) ([]byte, error) { return f.node.desk.Ready(verbose) }
+func (f *apiService) Ready(verbose bool) ([]byte, error) { return f.node.admin.Ready(verbose) }
 
 // Status implements api.Service.
-func (f *frontDoor) Status(ctx context.Context, req *api.Request) ([]byte, error) {
+func (f *apiService) Status(ctx context.Context, req *api.Request) ([]byte, error) {
 	if err := f.Permit(ctx, req, policy.Status); err != nil {
 		return nil, err
 	}
-	return f.node.desk.Status()
+	return f.node.admin.Status()
 }
 
 // Metrics implements api.Service.
-func (f *frontDoor) Metrics(ctx context.Context, req *api.Request) (http.Handler, error) {
+func (f *apiService) Metrics(ctx context.Context, req *api.Request) (http.Handler, error) {
 	if err := f.Permit(ctx, req, policy.Metrics); err != nil {
 		return nil, err
 	}
