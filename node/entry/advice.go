@@ -17,7 +17,7 @@ func (d *Door) Advice() string {
 	if advice := d.moveAdvice(); advice != "" {
 		return "addresses have changed: " + advice
 	}
-	if r := d.refusal.Load(); r != nil && d.keyed.Load() == nil {
+	if r := d.refusal.Load(); r != nil && d.keyState.Load() == nil {
 		return r.Error()
 	}
 	if at := d.cfg.Stage.Get(); at == stage.Sealed || at == stage.Pending {
@@ -47,7 +47,7 @@ func (d *Door) moveAdvice() string {
 		return facts[0] + ". Put cluster.advertise back, or run this at a node that has the keys (unseal one if none has): " + setAddress + d.cfg.Name + "=" + own
 	}
 	claimed := d.claimed()
-	for _, info := range d.roll() {
+	for _, info := range d.knownNodes() {
 		if info.Name == d.cfg.Name || !info.Joined() {
 			continue
 		}
@@ -94,7 +94,7 @@ func (d *Door) MoveNeeds(info *directory.NodeInfo) string {
 // Unreached returns the silent members that have not proven to this node, since it started, that they
 // have the keys.
 func (d *Door) Unreached() (names []string) {
-	for _, info := range d.roll() {
+	for _, info := range d.knownNodes() {
 		if info.Name != d.cfg.Name && info.Joined() && !d.cluster.Alive(info.Name) && !d.hasMet(info.Name) {
 			names = append(names, info.Name)
 		}
@@ -104,7 +104,7 @@ func (d *Door) Unreached() (names []string) {
 
 // OnlyMember reports whether this node knows of no other member of its cluster.
 func (d *Door) OnlyMember() bool {
-	if nodes := d.roll(); len(nodes) > 0 {
+	if nodes := d.knownNodes(); len(nodes) > 0 {
 		return len(d.addresses(nodes)) == 0
 	}
 	return len(d.Others()) == 0
@@ -112,7 +112,7 @@ func (d *Door) OnlyMember() bool {
 
 // leftAddress returns this node's registered address, if it runs at another one.
 func (d *Door) leftAddress() string {
-	for _, info := range d.roll() {
+	for _, info := range d.knownNodes() {
 		if info.Name == d.cfg.Name && info.Joined() && info.Address != d.cluster.Addr() {
 			return info.Address
 		}
@@ -121,7 +121,7 @@ func (d *Door) leftAddress() string {
 }
 
 func (d *Door) hasMet(name string) bool {
-	d.where.mu.Lock()
-	defer d.where.mu.Unlock()
-	return d.where.met[name].Own != ""
+	d.book.mu.Lock()
+	defer d.book.mu.Unlock()
+	return d.book.met[name].Own != ""
 }

@@ -25,7 +25,7 @@ func (d *Door) APITLS() *tls.Config {
 // apiCertificate chooses the certificate that the caller can verify.
 func (d *Door) apiCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	if !slices.Contains(hello.SignatureSchemes, tls.Ed25519) {
-		if own, _, err := d.apiPapers.current(); err == nil {
+		if own, _, err := d.apiCreds.current(); err == nil {
 			own.Certificate = own.Certificate[:1] // the caller may have another node's copy of the root
 			return &own, nil
 		}
@@ -34,11 +34,11 @@ func (d *Door) apiCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, err
 }
 
 // loadAPICertificate reads api.crt, so that callers can verify this node while it is sealed.
-func (d *Door) recallAPIPapers() {
-	d.apiPapers.useKey(d.papers.own())
+func (d *Door) loadAPICertificate() {
+	d.apiCreds.useKey(d.creds.own())
 	text, err := d.cfg.Folder.APICertificate()
 	if err == nil {
-		err = d.apiPapers.readChain(text)
+		err = d.apiCreds.readChain(text)
 	}
 	if err != nil && !errors.Is(err, folder.ErrMissing) {
 		d.cfg.Logger.Warn("api.crt is ignored; the node replaces it once it has the keys", "error", err)
@@ -47,29 +47,29 @@ func (d *Door) recallAPIPapers() {
 
 // renewAPICertificate signs this node's certificate under the P-256 root, if the node has the keys.
 // A node with a folder does so even if its API uses other certificates: any node may be asked for the root.
-func (d *Door) renewAPIPapers() error {
-	d.apiPapers.keeping.Lock()
-	defer d.apiPapers.keeping.Unlock()
-	d.giving.RLock()
-	defer d.giving.RUnlock()
-	if d.keyed.Load() == nil || d.cfg.Folder == nil && !d.cfg.OwnTLS {
+func (d *Door) renewAPICertificate() error {
+	d.apiCreds.installMu.Lock()
+	defer d.apiCreds.installMu.Unlock()
+	d.keysMu.RLock()
+	defer d.keysMu.RUnlock()
+	if d.keyState.Load() == nil || d.cfg.Folder == nil && !d.cfg.OwnTLS {
 		return nil
 	}
 	signer, err := d.keys.APICA()
 	if err != nil {
 		return err
 	}
-	root, err := d.rootFor(&d.apiPapers, signer, cert.NewAPIRoot)
+	root, err := d.rootFor(&d.apiCreds, signer, cert.NewAPIRoot)
 	if err != nil {
 		return err
 	}
-	key := d.papers.own()
+	key := d.creds.own()
 	leaf, err := cert.IssueAPI(root, signer, d.complete(d.ownRequest(), key.Public(), root))
 	if err != nil {
 		return err
 	}
-	d.apiPapers.useKey(key)
-	if err := d.apiPapers.set(leaf, root.Raw); err != nil || d.cfg.Folder == nil {
+	d.apiCreds.useKey(key)
+	if err := d.apiCreds.set(leaf, root.Raw); err != nil || d.cfg.Folder == nil {
 		return err
 	}
 	if err := d.cfg.Folder.SaveAPICertificate(chainText(leaf, root.Raw)); err != nil {

@@ -14,8 +14,8 @@ import (
 )
 
 // auditAnswer writes the verdict on a peer's request to the audit log. Call it before the answer is sent.
-func (d *Door) recordEntry(ctx context.Context, from cluster.Peer, action string, verdict wire.Verdict) error {
-	_, err := d.noteEntry(ctx, from.Node, action, cert.Fingerprint(from.Key), verdict)
+func (d *Door) auditAnswer(ctx context.Context, from cluster.Peer, action string, verdict wire.Verdict) error {
+	_, err := d.auditVerdict(ctx, from.Node, action, cert.Fingerprint(from.Key), verdict)
 	return err
 }
 
@@ -24,7 +24,7 @@ func (d *Door) recordEntry(ctx context.Context, from cluster.Peer, action string
 //
 // A caller can repeat requests at will, so repeats may only be counted. A granted hand-over of the keys
 // always gets an entry of its own. logged reports whether this verdict got one.
-func (d *Door) noteEntry(ctx context.Context, node, action, key string, verdict wire.Verdict) (alone bool, err error) {
+func (d *Door) auditVerdict(ctx context.Context, node, action, key string, verdict wire.Verdict) (logged bool, err error) {
 	var id [16]byte
 	if _, err := io.ReadFull(d.cfg.Random, id[:]); err != nil {
 		return false, fmt.Errorf("draw request id: %w", err)

@@ -35,8 +35,8 @@ func (d *Door) KeysBeside(ctx context.Context, others []*Door) (*keyring.Keyring
 // key region to a guarded buffer of the taker, where it is decoded and wiped. So the keys are never on the
 // heap and never leave the process. Close waits until the copy is done.
 func (d *Door) handOver(ctx context.Context, taker keyring.Config) (*keyring.Keyring, error) {
-	d.giving.RLock()
-	defer d.giving.RUnlock()
+	d.keysMu.RLock()
+	defer d.keysMu.RUnlock()
 	if !d.mayGive() {
 		return nil, fmt.Errorf("node %s has none to give: %w", d.cfg.Name, cloakroom.ErrUnavailable)
 	}

@@ -19,11 +19,11 @@ import (
 // Such a reading is used only in messages and metrics, never for a decision.
 const (
 	// clockInterval is the pause between two rounds of reading the clocks of silent nodes.
-	askClocksEvery = 5 * time.Second
+	clockInterval = 5 * time.Second
 	// clockMaxAge is how long a reading stays valid.
-	clockFresh = 3 * askClocksEvery
+	clockMaxAge = 3 * clockInterval
 	// clockTimeout bounds one request, and so the error of the reading.
-	clockWait = 3 * time.Second
+	clockTimeout = 3 * time.Second
 )
 
 // clockReading is the time that another node reported, and this node's uptime at that moment.
@@ -39,7 +39,7 @@ func (d *Door) ahead(r clockReading) time.Duration {
 }
 
 // serveClock answers an unauthenticated request for the time. It returns nil for any other request.
-func (d *Door) tellClock(request []byte) []byte {
+func (d *Door) serveClock(request []byte) []byte {
 	if new(wire.ClockRequest).Decode(request) != nil {
 		return nil
 	}
@@ -48,7 +48,7 @@ func (d *Door) tellClock(request []byte) []byte {
 
 // askClock reads the clock of the node at addr, which must belong to the cluster with that CA key.
 func (d *Door) askClock(ctx context.Context, addr string, pin [32]byte) (clockReading, error) {
-	ctx, cancel := context.WithTimeout(ctx, clockWait)
+	ctx, cancel := context.WithTimeout(ctx, clockTimeout)
 	defer cancel()
 	body, _, err := cluster.Knock{Addr: addr, Pin: pin, Now: d.cfg.Now, AnyDate: true}.Ask(ctx, new(wire.ClockRequest).Append(nil))
 	var reply wire.ClockReply
@@ -59,7 +59,7 @@ func (d *Door) askClock(ctx context.Context, addr string, pin [32]byte) (clockRe
 }
 
 // addClockOffset adds the difference between the two clocks to an error about a certificate's dates.
-func (d *Door) blameClock(ctx context.Context, err error, addr string, pin [32]byte) error {
+func (d *Door) addClockOffset(ctx context.Context, err error, addr string, pin [32]byte) error {
 	if dates.Refused(err) == nil {
 		return err
 	}
@@ -76,13 +76,13 @@ func (d *Door) Clocks() map[string]time.Duration {
 	all := map[string]time.Duration{}
 	if asked := d.askedClocks.Load(); asked != nil {
 		for _, r := range *asked {
-			if r.node != "" && d.cfg.Uptime()-r.at < clockFresh {
+			if r.node != "" && d.cfg.Uptime()-r.at < clockMaxAge {
 				all[r.node] = d.ahead(r)
 			}
 		}
 	}
 	for _, c := range d.cluster.Clocks() {
-		if _, asked := all[c.Node]; c.Before >= 0 && (c.Before < askClocksEvery || c.Before < clockFresh && !asked) {
+		if _, asked := all[c.Node]; c.Before >= 0 && (c.Before < clockInterval || c.Before < clockMaxAge && !asked) {
 			all[c.Node] = c.Ahead
 		}
 	}
@@ -94,15 +94,15 @@ func (d *Door) Clocks() map[string]time.Duration {
 func (d *Door) AskClocks(ctx context.Context) {
 	var before []string // silent in the previous round
 	var mute sync.Map   // addresses of older programs, which log each question as a failed join
-	wait.Every(ctx, askClocksEvery, func() {
-		silent, pin := d.silent(), d.papers.pin()
+	wait.Every(ctx, clockInterval, func() {
+		silent, pin := d.silent(), d.creds.pin()
 		readings := make([]clockReading, len(silent))
 		var asking sync.WaitGroup
 		for i, addr := range silent {
 			if !slices.Contains(before, addr) {
 				mute.Delete(addr)
 			} else if _, older := mute.Load(addr); !older {
-				asking.Go(func() { // ends with ctx, or after clockWait
+				asking.Go(func() { // ends with ctx, or after clockTimeout
 					var err error
 					if readings[i], err = d.askClock(ctx, addr, pin); err == nil && readings[i].node == "" {
 						mute.Store(addr, true)

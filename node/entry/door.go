@@ -73,33 +73,33 @@ type Door struct {
 	cfg     Config
 	id      directory.ID     // of the cluster; zero until the node has joined
 	cluster *cluster.Cluster // nil until Attach
-	papers  papers
+	creds   tlsCredentials
 	// apiCreds certify the same TLS key under the P-256 root. The cluster port never uses them.
-	apiPapers papers
-	unrenewed atomic.Bool // the last renewal failed
+	apiCreds    tlsCredentials
+	renewFailed atomic.Bool
 
 	askedClocks atomic.Pointer[[]clockReading] // of silent nodes
 
-	keys      *keyring.Keyring      // nil until UseKeys; the node owns them
-	giving    sync.RWMutex          // read-locked while the keys are in use, so that Close waits
-	keyed     atomic.Pointer[keyed] // set while the node has keys
-	confirmed atomic.Bool           // the keys match the directory
-	brought   chan *keyring.Keyring // passes the keys from an unseal to AwaitKeys
-	unsealing unsealing
+	keys         *keyring.Keyring         // nil until UseKeys; the node owns them
+	keysMu       sync.RWMutex             // read-locked while the keys are in use, so that Close waits
+	keyState     atomic.Pointer[keyState] // set while the node has keys
+	confirmed    atomic.Bool              // the keys match the directory
+	unsealedKeys chan *keyring.Keyring    // passes the keys from an unseal to AwaitKeys
+	unsealing    unsealing
 
-	remembered         atomic.Pointer[roster]            // the content of members.json
+	savedMembers       atomic.Pointer[memberList]        // the content of members.json
 	moved              atomic.Pointer[map[string]string] // see SetMoved
-	where              whereabouts
+	book               addressBook
 	refusal            atomic.Pointer[Refusal] // why another node makes this one wait
 	entries, handovers verdicts
-	turned             turned
+	refusals           refusalLog
 	rejoined           bool // the node has used its join token after a removal
 }
 
 // keyState records how and when the node got its keys.
-type keyed struct {
-	at       time.Duration // of Config.Uptime
-	byPeople bool          // the keys came from an unseal
+type keyState struct {
+	at           time.Duration // of Config.Uptime
+	byCustodians bool          // the keys came from an unseal
 }
 
 // unsealing is the state of an unseal in progress.
@@ -125,18 +125,18 @@ func (u *unsealing) close() {
 // New returns a Door. With a folder it reads or generates the TLS key, so that operators can recognise
 // the node by its fingerprint while it waits for admission.
 func New(cfg Config) (*Door, error) {
-	d := &Door{cfg: cfg, brought: make(chan *keyring.Keyring, 1)}
-	d.where = whereabouts{claims: map[string]claim{}, met: map[string]meeting{}, orders: map[string]order{}}
+	d := &Door{cfg: cfg, unsealedKeys: make(chan *keyring.Keyring, 1)}
+	d.book = addressBook{claims: map[string]claim{}, met: map[string]meeting{}, orders: map[string]moveOrder{}}
 	d.SetMoved(cfg.Moved)
-	d.papers.life = d.certLife()
+	d.creds.life = d.certLife()
 	if cfg.Folder == nil {
 		return d, nil
 	}
 	d.id = directory.ID(cfg.Folder.Node().Cluster)
-	if err := d.papers.openKey(cfg.Folder, cfg.Random); err != nil {
+	if err := d.creds.openKey(cfg.Folder, cfg.Random); err != nil {
 		return nil, err
 	}
-	d.recallAPIPapers()
+	d.loadAPICertificate()
 	return d, nil
 }
 
@@ -149,12 +149,12 @@ func (d *Door) ClusterID() directory.ID { return d.id }
 // Close waits until the Door no longer uses the keys. It wipes the gathered shares, and any unsealed
 // keys that AwaitKeys did not take.
 func (d *Door) Close() {
-	d.giving.Lock()
-	defer d.giving.Unlock()
-	d.keyed.Store(nil)
+	d.keysMu.Lock()
+	defer d.keysMu.Unlock()
+	d.keyState.Store(nil)
 	d.unsealing.close()
 	select {
-	case keys := <-d.brought:
+	case keys := <-d.unsealedKeys:
 		keys.Close()
 	default:
 	}

@@ -19,13 +19,13 @@ func (d *Door) CreateJoinTokens(ctx context.Context, caller string, ttl time.Dur
 	if err := d.cfg.Stage.Get().Err(); err != nil {
 		return nil, err
 	}
-	token := Token{Cluster: d.id, Addresses: d.meetingPoints()}
+	token := Token{Cluster: d.id, Addresses: d.joinAddresses()}
 	defer token.Wipe()
-	d.papers.mu.Lock()
-	if d.papers.root != nil {
-		token.Pin = cert.KeyDigest(d.papers.root)
+	d.creds.mu.Lock()
+	if d.creds.root != nil {
+		token.Pin = cert.KeyDigest(d.creds.root)
 	}
-	d.papers.mu.Unlock()
+	d.creds.mu.Unlock()
 	if len(token.Addresses) == 0 || token.Pin == [32]byte{} {
 		return nil, fmt.Errorf("this node has no cluster port that others could join at: %w", cloakroom.ErrConflict)
 	}
@@ -60,7 +60,7 @@ func (d *Door) createJoinToken(ctx context.Context, token *Token, caller string,
 }
 
 // joinAddresses returns the cluster addresses to put into a join token: this node's, then other nodes'.
-func (d *Door) meetingPoints() []string {
+func (d *Door) joinAddresses() []string {
 	var points []string
 	if addr := d.cluster.Addr(); addr != "" {
 		points = append(points, addr)
@@ -76,9 +76,9 @@ func (d *Door) meetingPoints() []string {
 // joinSecret derives the secret of the join token with that ticket. The directory knows the token by
 // the secret's hash. ok is false if this node has no keys.
 func (d *Door) joinSecret(ticket *[SecretBytes]byte) (secret [SecretBytes]byte, ok bool) {
-	d.giving.RLock()
-	defer d.giving.RUnlock()
-	if d.keyed.Load() == nil {
+	d.keysMu.RLock()
+	defer d.keysMu.RUnlock()
+	if d.keyState.Load() == nil {
 		return secret, false
 	}
 	digest := Digest(ticket)
@@ -112,11 +112,11 @@ func (d *Door) Admit(ctx context.Context, caller, name, fingerprint string) erro
 // restarted after the hand-over window and is asking this node for the keys.
 func (d *Door) Waits(info *directory.NodeInfo) bool {
 	return info.State == directory.Pending ||
-		info.State != directory.Removed && !admitted(info, d.cluster.Now()) && d.turned.waits(info.Name, info.Life, d.cfg.Uptime())
+		info.State != directory.Removed && !admitted(info, d.cluster.Now()) && d.refusals.waits(info.Name, info.Life, d.cfg.Uptime())
 }
 
 // answerTimeout is how long a node has to answer a dial.
-const answerTime = 2 * time.Second
+const answerTimeout = 2 * time.Second
 
 // Answers reports whether a node's registered incarnation answers now.
 func (d *Door) Answers(ctx context.Context, info *directory.NodeInfo) bool {
@@ -126,7 +126,7 @@ func (d *Door) Answers(ctx context.Context, info *directory.NodeInfo) bool {
 
 // listener returns the incarnation of the node if it answers at its registered address, sealed or not.
 func (d *Door) listener(ctx context.Context, info *directory.NodeInfo) (life string, there bool) {
-	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
 	who, err := d.cluster.Reach(ctx, info.Address)
 	return who.Life, err == nil && who.Node == info.Name

@@ -44,7 +44,7 @@ func (d *Door) serveRenew(ctx context.Context, from cluster.Peer, body []byte) (
 			d.cfg.Logger.Error("cannot sign a certificate", "node", from.Node, "error", err)
 		}
 	}
-	if err := d.recordEntry(ctx, from, "node-renew", reply.Verdict); err != nil {
+	if err := d.auditAnswer(ctx, from, "node-renew", reply.Verdict); err != nil {
 		reply = wire.RenewReply{Verdict: wire.NotNow, Text: "the audit log cannot be written"}
 	}
 	return reply.Append(nil), nil
@@ -53,7 +53,7 @@ func (d *Door) serveRenew(ctx context.Context, from cluster.Peer, body []byte) (
 // mayRenew decides whether a node may have a new certificate. The node must be registered, and the
 // registered key must match both the connection and the request.
 func (d *Door) mayRenew(from cluster.Peer, spki []byte) (wire.Verdict, string) {
-	if d.keyed.Load() == nil {
+	if d.keyState.Load() == nil {
 		return wire.NotNow, "this node is sealed or starting"
 	}
 	info, there := d.registered(from.Node)
@@ -71,9 +71,9 @@ func (d *Door) mayRenew(from cluster.Peer, spki []byte) (wire.Verdict, string) {
 
 // issueFor signs a certificate for another node. It fails if this node has no keys.
 func (d *Door) issueFor(info *directory.NodeInfo, spki []byte) (leaf, root []byte, err error) {
-	d.giving.RLock()
-	defer d.giving.RUnlock()
-	if d.keyed.Load() == nil {
+	d.keysMu.RLock()
+	defer d.keysMu.RUnlock()
+	if d.keyState.Load() == nil {
 		return nil, nil, errNoKeys
 	}
 	return d.issue(requestOf(info), spki)
@@ -98,14 +98,14 @@ func (d *Door) issue(req cert.Request, spki []byte) (leaf, root []byte, err erro
 	if err != nil {
 		return nil, nil, fmt.Errorf("read public key: %w", err)
 	}
-	authority, err := d.rootFor(&d.papers, d.keys.CA(), cert.NewRoot)
+	authority, err := d.rootFor(&d.creds, d.keys.CA(), cert.NewRoot)
 	if err != nil {
 		return nil, nil, err
 	}
 	req = d.complete(req, public, authority)
 	if req.Node == d.cfg.Name && len(d.Others()) > 0 {
 		// If this clock turns out to be fast, the node must still get the keys with this certificate.
-		req.NotBefore = longAgo(d.cfg.Now())
+		req.NotBefore = backdatedStart(d.cfg.Now())
 	}
 	leaf, err = cert.Issue(authority, d.keys.CA(), req)
 	return leaf, authority.Raw, err
@@ -128,7 +128,7 @@ type rootMaker func(crypto.Signer, [16]byte, time.Time, time.Time, io.Reader) ([
 // rootFor returns the root to sign under. That is the root of p if it has the signer's key, is already
 // valid and outlives a new certificate. Otherwise rootFor creates a root for the signer's key. The roots of
 // different nodes may differ in their bytes, but verification uses only the key, which is the same.
-func (d *Door) rootFor(p *papers, signer crypto.Signer, newRoot rootMaker) (*x509.Certificate, error) {
+func (d *Door) rootFor(p *tlsCredentials, signer crypto.Signer, newRoot rootMaker) (*x509.Certificate, error) {
 	p.mu.Lock()
 	root := p.root
 	p.mu.Unlock()
@@ -137,7 +137,7 @@ func (d *Door) rootFor(p *papers, signer crypto.Signer, newRoot rootMaker) (*x50
 	if root != nil && key.Equal(root.PublicKey) && root.NotAfter.After(now.Add(d.certLife())) && root.NotBefore.Before(now) {
 		return root, nil
 	}
-	der, err := newRoot(signer, d.id, longAgo(now), d.rootEnd(root, now), d.cfg.Random)
+	der, err := newRoot(signer, d.id, backdatedStart(now), d.rootEnd(root, now), d.cfg.Random)
 	if err != nil {
 		return nil, err
 	}
@@ -159,7 +159,7 @@ func (d *Door) rootEnd(former *x509.Certificate, now time.Time) time.Time {
 }
 
 // backdatedStart returns a start date that is in the past both by this clock and by any correct clock.
-func longAgo(now time.Time) time.Time {
+func backdatedStart(now time.Time) time.Time {
 	return slices.MinFunc([]time.Time{now.Add(-certBefore), dates.Earliest()}, time.Time.Compare)
 }
 

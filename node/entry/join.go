@@ -28,7 +28,7 @@ var ErrNotJoined = errors.New("the node in this folder has not joined a cluster 
 // and only loads its list of members.
 func (d *Door) Join(ctx context.Context) error {
 	if node := d.cfg.Folder.Node(); node.Joined() {
-		if err := d.recall(); err != nil {
+		if err := d.loadMembers(); err != nil {
 			return err
 		}
 		if len(d.cfg.JoinToken) > 0 {
@@ -41,7 +41,7 @@ func (d *Door) Join(ctx context.Context) error {
 	if len(d.cfg.JoinToken) == 0 {
 		return ErrNotJoined
 	}
-	return d.enterByToken(ctx)
+	return d.joinByToken(ctx)
 }
 
 // learnAddresses saves the addresses in the join token as peers. Otherwise a node would have nobody to ask
@@ -82,16 +82,16 @@ func Goal(joinToken []byte, network *Network) (cluster directory.ID, err error) 
 
 // joinByToken presents the join token at each of its addresses, repeatedly, until a node accepts it, a
 // node gives a final refusal, or ctx ends. On success, node.json has the cluster's id.
-func (d *Door) enterByToken(ctx context.Context) error {
+func (d *Door) joinByToken(ctx context.Context) error {
 	token, err := ParseToken(d.cfg.JoinToken)
 	if err != nil {
 		return err
 	}
 	defer token.Wipe()
-	if err := d.papers.openKey(d.cfg.Folder, d.cfg.Random); err != nil {
+	if err := d.creds.openKey(d.cfg.Folder, d.cfg.Random); err != nil {
 		return err
 	}
-	request, err := d.enterRequest(token)
+	request, err := d.joinRequest(token)
 	if err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (d *Door) enterByToken(ctx context.Context) error {
 		var refusal *Refusal
 		foreign := 0
 		for _, addr := range token.Addresses {
-			done, err := d.enterAt(ctx, token, addr, request)
+			done, err := d.joinAt(ctx, token, addr, request)
 			if errors.Is(err, cluster.ErrPin) { // an old address may belong to another cluster by now
 				foreign++
 				done = foreign == len(token.Addresses)
@@ -122,24 +122,24 @@ func (d *Door) enterByToken(ctx context.Context) error {
 		if d.refusal.Store(refusal); refusal != nil {
 			faults = []error{refusal} // a refusal says more than the failed dials
 		}
-		if why := digitless(errors.Join(faults...)); why != told {
+		if why := withoutDigits(errors.Join(faults...)); why != told {
 			told = why
 			d.cfg.Logger.Warn("this node was not let in to the cluster yet; trying again", "error", errors.Join(faults...))
 		}
-		if err := wait.For(ctx, askEvery); err != nil {
+		if err := wait.For(ctx, askInterval); err != nil {
 			return errors.Join(append(faults, err)...)
 		}
 	}
 }
 
 // withoutDigits returns the text of err without digits, because times and ports differ at every try.
-func digitless(err error) string {
+func withoutDigits(err error) string {
 	return strings.Join(strings.FieldsFunc(fmt.Sprint(err), unicode.IsDigit), "")
 }
 
 // joinRequest encodes a request that identifies this node and proves that it has its TLS key.
-func (d *Door) enterRequest(token *Token) ([]byte, error) {
-	csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, d.papers.own())
+func (d *Door) joinRequest(token *Token) ([]byte, error) {
+	csr, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, d.creds.own())
 	if err != nil {
 		return nil, fmt.Errorf("make request for a certificate: %w", err)
 	}
@@ -155,13 +155,13 @@ func (d *Door) enterRequest(token *Token) ([]byte, error) {
 }
 
 // joinAt sends the join request to one node. done reports whether the answer is final.
-func (d *Door) enterAt(ctx context.Context, token *Token, addr string, request []byte) (done bool, err error) {
+func (d *Door) joinAt(ctx context.Context, token *Token, addr string, request []byte) (done bool, err error) {
 	body, root, err := cluster.Knock{Addr: addr, Pin: token.Pin, Now: d.cfg.Now, Sign: token.Sign}.Ask(ctx, request)
 	if err != nil {
 		if errors.Is(err, cluster.ErrPin) {
 			return true, fmt.Errorf("the join token is of another cluster, or somebody is in between: %w", err)
 		}
-		return false, d.blameClock(ctx, err, addr, token.Pin)
+		return false, d.addClockOffset(ctx, err, addr, token.Pin)
 	}
 	var reply wire.EnterReply
 	if err := reply.Decode(body); err != nil {
@@ -173,12 +173,12 @@ func (d *Door) enterAt(ctx context.Context, token *Token, addr string, request [
 	if reply.Cluster != token.Cluster {
 		return true, fmt.Errorf("join at %s: it is of another cluster than the token", addr)
 	}
-	return true, d.entered(&reply, addr, root)
+	return true, d.saveJoin(&reply, addr, root)
 }
 
 // saveJoin stores the certificate and peers from a granted join. The TLS key was on disk before it was
 // registered. The cluster's id is written last, because it marks the folder as a member's.
-func (d *Door) entered(reply *wire.EnterReply, addr string, shown *x509.Certificate) error {
+func (d *Door) saveJoin(reply *wire.EnterReply, addr string, shown *x509.Certificate) error {
 	root, err := x509.ParseCertificate(reply.Root)
 	if err != nil {
 		return fmt.Errorf("join at %s: read root certificate: %w", addr, err)
@@ -187,7 +187,7 @@ func (d *Door) entered(reply *wire.EnterReply, addr string, shown *x509.Certific
 		return fmt.Errorf("join at %s: the root it gives has not the key it has shown", addr)
 	}
 	d.id = directory.ID(reply.Cluster)
-	if err := d.keepPapers(slices.Clone(reply.Certificate), slices.Clone(reply.Root)); err != nil {
+	if err := d.installCertificate(slices.Clone(reply.Certificate), slices.Clone(reply.Root)); err != nil {
 		return fmt.Errorf("join at %s: %w", addr, err)
 	}
 	err = d.cfg.Folder.Update(func(node *folder.Node) {

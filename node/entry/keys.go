@@ -13,13 +13,13 @@ import (
 )
 
 // UseKeys gives the Door the node's keys. byCustodians says that they came from an unseal.
-func (d *Door) UseKeys(keys *keyring.Keyring, byPeople bool) error {
+func (d *Door) UseKeys(keys *keyring.Keyring, byCustodians bool) error {
 	d.keys = keys
 	d.dropShares()
-	if err := d.prove(); err != nil {
+	if err := d.verifyMembers(); err != nil {
 		return err
 	}
-	d.keyed.Store(&keyed{at: d.cfg.Uptime(), byPeople: byPeople})
+	d.keyState.Store(&keyState{at: d.cfg.Uptime(), byCustodians: byCustodians})
 	return nil
 }
 
@@ -38,10 +38,10 @@ func (d *Door) CheckKeys(view *directory.View) error {
 
 // matchesCA reports whether keys contain the CA key that this node already trusts, which shows that they
 // belong to its cluster. It returns true if the node has no root yet.
-func (d *Door) outlives(keys *keyring.Keyring) bool {
-	d.papers.mu.Lock()
-	defer d.papers.mu.Unlock()
-	return d.papers.root == nil || keys.CAPublicKey().Equal(d.papers.root.PublicKey)
+func (d *Door) matchesCA(keys *keyring.Keyring) bool {
+	d.creds.mu.Lock()
+	defer d.creds.mu.Unlock()
+	return d.creds.root == nil || keys.CAPublicKey().Equal(d.creds.root.PublicKey)
 }
 
 // sealEpoch returns the highest seal epoch of the cluster that this node knows.
@@ -55,16 +55,16 @@ func (d *Door) sealEpoch() uint64 {
 // mayGive reports whether this node may hand its keys to another. Keys that came from another node
 // are not trusted until the directory has confirmed them.
 func (d *Door) mayGive() bool {
-	had := d.keyed.Load()
-	return had != nil && (had.byPeople || d.confirmed.Load())
+	had := d.keyState.Load()
+	return had != nil && (had.byCustodians || d.confirmed.Load())
 }
 
 // proveKeys returns the MAC of statement, which proves that this node has the cluster's keys.
 // ok is false if it has none.
 func (d *Door) proveKeys(statement []byte) (proof [32]byte, ok bool) {
-	d.giving.RLock()
-	defer d.giving.RUnlock()
-	if d.keyed.Load() == nil {
+	d.keysMu.RLock()
+	defer d.keysMu.RUnlock()
+	if d.keyState.Load() == nil {
 		return proof, false
 	}
 	d.keys.MemberMAC(&proof, statement)
@@ -80,13 +80,13 @@ func (d *Door) KeyringConfig() keyring.Config {
 
 // nextSealing takes a sealing number from the directory.
 func (d *Door) nextSealing() (cloakroom.SealingNumber, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), sealingWait)
+	ctx, cancel := context.WithTimeout(context.Background(), sealingTimeout)
 	defer cancel()
 	return d.cluster.NextSealingNumber(ctx)
 }
 
 // sealingTimeout is how long an encryption may wait for a sealing number from the directory.
-const sealingWait = 5 * time.Second
+const sealingTimeout = 5 * time.Second
 
 // SaveKeyring writes the keyring file, encrypted to the cluster's recovery recipient. The file is on disk
 // when SaveKeyring returns. It also checks the share files of a new node.

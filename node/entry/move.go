@@ -35,8 +35,8 @@ func (d *Door) withMoved(known []string) []string {
 
 // logMoves logs the addresses that differ from the registered ones, so that custodians can see where
 // the keys will go.
-func (d *Door) tellOfMoves() {
-	m := d.remembered.Load()
+func (d *Door) logMoves() {
+	m := d.savedMembers.Load()
 	if m == nil || len(d.addresses(m.Nodes)) == 0 {
 		return
 	}
@@ -66,7 +66,7 @@ func (d *Door) mayMove(ctx context.Context, from cluster.Peer, info directory.No
 		return wire.Alive, fmt.Sprintf("a node called %s still runs at %s: has its folder been copied?", info.Name, info.Address)
 	}
 	info.Address = to
-	if verdict, text := d.isThere(ctx, from, &info); verdict != wire.Granted {
+	if verdict, text := d.dialBack(ctx, from, &info); verdict != wire.Granted {
 		return verdict, text
 	}
 	if !agreed && !admitted(&info, d.cluster.Now()) && !d.unsealedWithin(d.handoverWindow()) {
@@ -83,6 +83,6 @@ func (d *Door) agreed(info *directory.NodeInfo, address string) bool {
 
 // unsealedWithin reports whether this node got its keys from an unseal less than window ago.
 func (d *Door) unsealedWithin(window time.Duration) bool {
-	had := d.keyed.Load()
-	return had != nil && had.byPeople && d.cfg.Uptime()-had.at < window
+	had := d.keyState.Load()
+	return had != nil && had.byCustodians && d.cfg.Uptime()-had.at < window
 }

@@ -19,7 +19,7 @@ type Consent struct {
 }
 
 // moveOrder is a new address that people have named for the next start of one node.
-type order struct {
+type moveOrder struct {
 	Consent
 	Address string
 	key     directory.Digest
@@ -28,7 +28,7 @@ type order struct {
 }
 
 // lacks returns the role whose consent is missing: "operator", "custodian" or "".
-func (o order) lacks() string {
+func (o moveOrder) lacks() string {
 	switch {
 	case o.Operator == "":
 		return "operator"
@@ -39,18 +39,18 @@ func (o order) lacks() string {
 }
 
 // holds reports whether the order is recent, and the node has not started since.
-func (o order) holds(info *directory.NodeInfo, now time.Duration) bool {
+func (o moveOrder) holds(info *directory.NodeInfo, now time.Duration) bool {
 	return o.key == info.Key && o.life == info.Life && now-o.at < admissionLife
 }
 
 // orderFor returns the valid order for a node, or the zero order.
-func (d *Door) orderFor(info *directory.NodeInfo) order {
-	d.where.mu.Lock()
-	defer d.where.mu.Unlock()
-	if o := d.where.orders[info.Name]; o.holds(info, d.cfg.Uptime()) {
+func (d *Door) orderFor(info *directory.NodeInfo) moveOrder {
+	d.book.mu.Lock()
+	defer d.book.mu.Unlock()
+	if o := d.book.orders[info.Name]; o.holds(info, d.cfg.Uptime()) {
 		return o
 	}
-	return order{}
+	return moveOrder{}
 }
 
 // SetAddresses records a caller's consent to new addresses, given by node name. It records all or none.
@@ -101,23 +101,23 @@ func (d *Door) checkAddress(name, address string) (directory.NodeInfo, error) {
 
 // noteOrder records the consent, and returns the role whose consent is still missing.
 func (d *Door) noteOrder(by Consent, info *directory.NodeInfo, address string) (lacks string) {
-	d.where.mu.Lock()
-	defer d.where.mu.Unlock()
+	d.book.mu.Lock()
+	defer d.book.mu.Unlock()
 	if info.Name == d.cfg.Name || address == info.Address {
-		delete(d.where.orders, info.Name)
+		delete(d.book.orders, info.Name)
 		return ""
 	}
-	o, now := d.where.orders[info.Name], d.cfg.Uptime()
+	o, now := d.book.orders[info.Name], d.cfg.Uptime()
 	if o.Address != address || !o.holds(info, now) || by.Operator == by.Custodian {
-		o = order{Address: address, key: info.Key, life: info.Life, at: now}
+		o = moveOrder{Address: address, key: info.Key, life: info.Life, at: now}
 	}
 	o.Operator, o.Custodian = cmp.Or(by.Operator, o.Operator), cmp.Or(by.Custodian, o.Custodian)
-	d.where.orders[info.Name] = o
+	d.book.orders[info.Name] = o
 	return o.lacks()
 }
 
 // UnsealedHere reports whether this node got its keys from an unseal.
 func (d *Door) UnsealedHere() bool {
-	had := d.keyed.Load()
-	return had != nil && had.byPeople
+	had := d.keyState.Load()
+	return had != nil && had.byCustodians
 }

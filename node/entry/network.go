@@ -34,7 +34,7 @@ func (d *Door) advertised() string {
 	if conf.Advertise != "" || err != nil {
 		return conf.Advertise
 	}
-	if m := d.remembered.Load(); m != nil {
+	if m := d.savedMembers.Load(); m != nil {
 		info, _ := m.node(d.cfg.Name)
 		if host, _, _ := net.SplitHostPort(info.Address); info.Address != address && net.ParseIP(host) != nil {
 			return ""

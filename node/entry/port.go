@@ -6,18 +6,18 @@ import (
 
 // Port loads or creates the node's TLS credentials, and returns the configuration of the cluster port.
 func (d *Door) Port() (*cluster.Network, error) {
-	if err := d.openPapers(); err != nil {
+	if err := d.openCredentials(); err != nil {
 		return nil, err
 	}
-	own, roots, err := d.papers.current()
+	own, roots, err := d.creds.current()
 	if err != nil {
 		return nil, err
 	}
 	conf := &cluster.Network{
 		Listen: d.cfg.Network.Listen, Advertise: d.advertised(), Zone: d.cfg.Network.Zone,
 		Certificate: own, Roots: roots, Gossip: true,
-		Gate: cluster.Gate{Welcome: d.welcome, Keys: d.giveKeys, Renew: d.serveRenew, Pin: d.pinned, Prove: d.proveKeys,
-			Meet: d.serveMeet, Beckon: d.serveBeckon, Unregistered: d.cfg.Folder == nil}, // nodes of one process have no registered keys
+		Gate: cluster.Gate{Welcome: d.serveJoin, Keys: d.serveKeys, Renew: d.serveRenew, Pin: d.pinned, Prove: d.proveKeys,
+			Meet: d.serveMeet, Beckon: d.serveBeckon, Unregistered: d.cfg.Folder == nil}, // nodes of one process join without a token
 		API: d.cfg.Network.API, Moved: d.foundAt, Found: d.metAddresses,
 	}
 	if d.cfg.Folder != nil {

@@ -15,14 +15,14 @@ import (
 
 // openCredentials reads the TLS key and certificate from the folder, and creates them if they are missing
 // or there is no folder. Creating a certificate needs the cluster's keys.
-func (d *Door) openPapers() error {
-	if err := d.papers.openKey(d.cfg.Folder, d.cfg.Random); err != nil {
+func (d *Door) openCredentials() error {
+	if err := d.creds.openKey(d.cfg.Folder, d.cfg.Random); err != nil {
 		return err
 	}
 	if d.cfg.Folder != nil {
 		chain, err := d.cfg.Folder.Certificate()
 		if err == nil {
-			if err := d.papers.readChain(chain); err != nil {
+			if err := d.creds.readChain(chain); err != nil {
 				return fmt.Errorf("node.crt: %w: %w", folder.ErrDamagedFile, err)
 			}
 			return nil
@@ -32,9 +32,9 @@ func (d *Door) openPapers() error {
 		}
 	}
 	if d.keys == nil {
-		return errNoPapers
+		return errNoCertificate
 	}
-	spki, err := d.papers.spki()
+	spki, err := d.creds.spki()
 	if err != nil {
 		return err
 	}
@@ -42,30 +42,30 @@ func (d *Door) openPapers() error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(d.keepPapers(leaf, root), d.renewAPIPapers())
+	return errors.Join(d.installCertificate(leaf, root), d.renewAPICertificate())
 }
 
 // installCertificate saves a new certificate to the folder and then gives it to the cluster port, even if
 // saving fails. Open connections stay open.
-func (d *Door) keepPapers(leaf, root []byte) error {
-	d.papers.keeping.Lock() // a start and Tend may both renew
-	defer d.papers.keeping.Unlock()
-	if err := d.papers.set(leaf, root); err != nil {
+func (d *Door) installCertificate(leaf, root []byte) error {
+	d.creds.installMu.Lock() // a start and Tend may both renew
+	defer d.creds.installMu.Unlock()
+	if err := d.creds.set(leaf, root); err != nil {
 		return err
 	}
-	unsaved := d.savePapers(leaf, root)
-	d.papers.unsaved.Store(unsaved != nil)
+	unsaved := d.saveCertificate(leaf, root)
+	d.creds.unsaved.Store(unsaved != nil)
 	if d.cluster == nil {
 		return unsaved
 	}
-	own, roots, err := d.papers.current()
+	own, roots, err := d.creds.current()
 	if err != nil {
 		return err
 	}
 	return errors.Join(unsaved, d.cluster.Trust(own, roots))
 }
 
-func (d *Door) savePapers(leaf, root []byte) error {
+func (d *Door) saveCertificate(leaf, root []byte) error {
 	if d.cfg.Folder == nil {
 		return nil
 	}
@@ -97,8 +97,8 @@ func (d *Door) hosts() []string {
 // one if not. After a repeated founding the old certificate is from discarded keys, and after a long
 // downtime it may have expired.
 func (d *Door) ShowNames(ctx context.Context) error {
-	if d.papers.named(d.hosts()) && d.outlives(d.keys) && !d.papers.due(d.cfg.Now()) {
-		return d.renewAPIPapers()
+	if d.creds.named(d.hosts()) && d.matchesCA(d.keys) && !d.creds.due(d.cfg.Now()) {
+		return d.renewAPICertificate()
 	}
 	return d.Renew(ctx)
 }
@@ -118,9 +118,9 @@ func (d *Door) Tend(ctx context.Context) {
 			return
 		}
 		news = d.cluster.News() // subscribe first, or a change during saveMembers is missed
-		err := d.rememberOthers()
+		err := d.saveMembers()
 		now := d.cfg.Now()
-		if d.keyed.Load() != nil && d.misdated(now) || (d.papers.due(now) || d.papers.unsaved.Load()) && !now.Before(next) {
+		if d.keyState.Load() != nil && d.misdated(now) || (d.creds.due(now) || d.creds.unsaved.Load()) && !now.Before(next) {
 			if err = d.Renew(ctx); err == nil {
 				d.cfg.Logger.Info("renewed the certificate of this node")
 				next = d.cfg.Now().Add(min(life/10, time.Hour))
@@ -131,34 +131,34 @@ func (d *Door) Tend(ctx context.Context) {
 		if err != nil && !complained {
 			d.cfg.Logger.Warn("cannot renew this node's certificate, or save it or the list of members", "error", err)
 		}
-		complained = err != nil || d.unrenewed.Load()
+		complained = err != nil || d.renewFailed.Load()
 	}
 }
 
 // misdated reports whether a certificate of this node disagrees with its clock, or could lock the node
 // out of the cluster if the clock is set back.
 func (d *Door) misdated(now time.Time) bool {
-	return d.papers.invalid(now) || d.apiPapers.invalid(now) || d.papers.signedAt().After(now.Add(certBefore)) ||
-		!d.papers.backdated() && len(d.Others()) > 0
+	return d.creds.invalid(now) || d.apiCreds.invalid(now) || d.creds.signedAt().After(now.Add(certBefore)) ||
+		!d.creds.backdated() && len(d.Others()) > 0
 }
 
 // Renew gets a new certificate. A node with the keys signs it itself, and any other asks its peers.
 func (d *Door) Renew(ctx context.Context) (err error) {
-	defer func() { d.unrenewed.Store(err != nil) }()
-	spki, err := d.papers.spki()
+	defer func() { d.renewFailed.Store(err != nil) }()
+	spki, err := d.creds.spki()
 	if err != nil {
 		return err
 	}
-	d.giving.RLock()
-	if d.keyed.Load() != nil {
+	d.keysMu.RLock()
+	if d.keyState.Load() != nil {
 		leaf, root, err := d.issue(d.ownRequest(), spki)
-		d.giving.RUnlock()
+		d.keysMu.RUnlock()
 		if err != nil {
 			return err
 		}
-		return errors.Join(d.keepPapers(leaf, root), d.renewAPIPapers())
+		return errors.Join(d.installCertificate(leaf, root), d.renewAPICertificate())
 	}
-	d.giving.RUnlock()
+	d.keysMu.RUnlock()
 	var faults []error
 	for _, addr := range d.Others() {
 		err := d.renewAt(ctx, addr, spki)
@@ -171,10 +171,10 @@ func (d *Door) Renew(ctx context.Context) (err error) {
 }
 
 // renewTimeout bounds one request for a certificate.
-const renewTime = 5 * time.Second
+const renewTimeout = 5 * time.Second
 
 func (d *Door) renewAt(ctx context.Context, addr string, spki []byte) error {
-	ctx, cancel := context.WithTimeout(ctx, renewTime)
+	ctx, cancel := context.WithTimeout(ctx, renewTimeout)
 	defer cancel()
 	body, who, err := d.cluster.AskAt(ctx, addr, wire.Renew, (&wire.RenewRequest{PublicKey: spki}).Append(nil))
 	if err != nil {
@@ -187,8 +187,8 @@ func (d *Door) renewAt(ctx context.Context, addr string, spki []byte) error {
 	if reply.Verdict != wire.Granted {
 		return &Refusal{Verdict: reply.Verdict, By: who.Node, Text: reply.Text}
 	}
-	if err := d.papers.sameAuthority(reply.Root); err != nil {
+	if err := d.creds.sameAuthority(reply.Root); err != nil {
 		return fmt.Errorf("renew at %s: %w", who.Node, err)
 	}
-	return d.keepPapers(slices.Clone(reply.Certificate), slices.Clone(reply.Root))
+	return d.installCertificate(slices.Clone(reply.Certificate), slices.Clone(reply.Root))
 }

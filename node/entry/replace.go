@@ -41,7 +41,7 @@ func (d *Door) mayReplace(ctx context.Context, holder, newcomer *directory.NodeI
 
 // replace removes a member as dead, so that a newcomer can have its name.
 func (d *Door) replace(ctx context.Context, holder, newcomer *directory.NodeInfo) error {
-	if _, err := d.noteEntry(ctx, holder.Name, "node-replace", cert.Fingerprint(newcomer.Key), wire.Granted); err != nil {
+	if _, err := d.auditVerdict(ctx, holder.Name, "node-replace", cert.Fingerprint(newcomer.Key), wire.Granted); err != nil {
 		return err
 	}
 	if err := d.cluster.Remove(ctx, holder.Name, true); err != nil {

@@ -36,7 +36,7 @@ func (o *ownShares) wipe() {
 // has reports whether a file holds that share.
 func (o *ownShares) has(share []byte) (found bool) {
 	for _, own := range o.list {
-		own.text.Use(func(room []byte) { found = subtle.ConstantTimeCompare(shareIn(room), shareIn(share)) == 1 || found })
+		own.text.Use(func(buf []byte) { found = subtle.ConstantTimeCompare(shareIn(buf), shareIn(share)) == 1 || found })
 	}
 	return found
 }
@@ -44,7 +44,7 @@ func (o *ownShares) has(share []byte) (found bool) {
 // addTo offers the shares to g, and returns the seed if g then has enough.
 func (o *ownShares) addTo(g *recovery.Gathering) (have recovery.Progress, seed *securemem.Secret, err error) {
 	for _, own := range o.list {
-		own.text.Use(func(room []byte) { have, seed, err = g.Offer(shareIn(room)) })
+		own.text.Use(func(buf []byte) { have, seed, err = g.Offer(shareIn(buf)) })
 		if seed != nil || err != nil && !errors.Is(err, cloakroom.ErrShare) { // ErrShare: g may already have this share
 			return have, seed, err
 		}
@@ -88,7 +88,7 @@ func (d *Door) checkOwnShares(public *recovery.Public) (err error) {
 		return nil
 	}
 	for _, own := range u.own.list {
-		own.text.Use(func(room []byte) { _, err = recovery.CheckShare(d.cfg.Memory, public, shareIn(room)) })
+		own.text.Use(func(buf []byte) { _, err = recovery.CheckShare(d.cfg.Memory, public, shareIn(buf)) })
 		if err != nil {
 			return &ShareFileError{own.path, err}
 		}
@@ -130,7 +130,7 @@ func (d *Door) unsealItself(ctx context.Context) bool {
 	if have, needed := d.OwnShares(); have == 0 || have < needed {
 		return false
 	}
-	if d.rejoined || d.papers.waits() {
+	if d.rejoined || d.creds.waits() {
 		return false // it has rejoined, and its keyring file is from before its removal
 	}
 	if r := d.refusal.Load(); r != nil && r.Verdict.Final() || d.leftAddress() != "" {

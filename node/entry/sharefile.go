@@ -44,12 +44,12 @@ func readShareFile(memory *securemem.Memory, path string) (ownShare, error) {
 		return ownShare{}, err
 	}
 	own := ownShare{path: path, text: text}
-	text.Use(func(room []byte) {
-		if err = fillFrom(path, room); err == nil {
-			err = mistakeIn(shareIn(room))
+	text.Use(func(buf []byte) {
+		if err = fillFrom(path, buf); err == nil {
+			err = checkShareText(shareIn(buf))
 		}
 		if err == nil {
-			own.number, err = recovery.CheckShare(memory, nil, shareIn(room))
+			own.number, err = recovery.CheckShare(memory, nil, shareIn(buf))
 		}
 	})
 	if err == nil {
@@ -63,25 +63,25 @@ func readShareFile(memory *securemem.Memory, path string) (ownShare, error) {
 }
 
 // fillFrom reads as much of a file as fits into buf.
-func fillFrom(path string, room []byte) error {
+func fillFrom(path string, buf []byte) error {
 	in, err := os.Open(path)
 	if err != nil {
 		return err
 	}
 	defer in.Close() //nolint:errcheck // it was read only
-	if _, err := io.ReadFull(in, room); err != io.EOF && err != io.ErrUnexpectedEOF {
+	if _, err := io.ReadFull(in, buf); err != io.EOF && err != io.ErrUnexpectedEOF {
 		return err
 	}
 	return nil
 }
 
 // shareIn returns buf without a byte order mark, white space and zero padding.
-func shareIn(room []byte) []byte {
-	return bytes.Trim(bytes.TrimPrefix(room, []byte("\ufeff")), " \t\r\n\x00")
+func shareIn(buf []byte) []byte {
+	return bytes.Trim(bytes.TrimPrefix(buf, []byte("\ufeff")), " \t\r\n\x00")
 }
 
 // checkShareText returns a helpful error for files that people commonly give instead of a share.
-func mistakeIn(text []byte) error {
+func checkShareText(text []byte) error {
 	begins := func(prefix string) bool { return bytes.HasPrefix(text, []byte(prefix)) }
 	switch {
 	case len(text) == 0:

@@ -152,7 +152,7 @@ func Digest(ticket *[SecretBytes]byte) [32]byte {
 // HMAC-SHA-256, under the secret, of bound and the rest of the request. bound is the TLS exporter value, so
 // the proof is valid on that connection only.
 func (t *Token) Sign(bound [32]byte, request []byte) {
-	proof := prove(&t.Secret, bound, request)
+	proof := requestProof(&t.Secret, bound, request)
 	copy(request[len(request)-len(proof):], proof[:])
 }
 
@@ -161,11 +161,11 @@ func Signed(secret *[SecretBytes]byte, bound [32]byte, request []byte) bool {
 	if len(request) < SecretBytes {
 		return false
 	}
-	proof := prove(secret, bound, request)
+	proof := requestProof(secret, bound, request)
 	return subtle.ConstantTimeCompare(proof[:], request[len(request)-len(proof):]) == 1
 }
 
-func prove(secret *[SecretBytes]byte, bound [32]byte, request []byte) [SecretBytes]byte {
+func requestProof(secret *[SecretBytes]byte, bound [32]byte, request []byte) [SecretBytes]byte {
 	mac := hmac.New(sha256.New, secret[:])
 	mac.Write(bound[:])
 	mac.Write(request[:len(request)-SecretBytes])

@@ -160,7 +160,7 @@ func (d *Door) UnsealStatus(p recovery.Progress) sysapi.UnsealStatus {
 // there; the caller then still owns keys.
 func (d *Door) Bring(keys *keyring.Keyring) bool {
 	select {
-	case d.brought <- keys:
+	case d.unsealedKeys <- keys:
 		return true
 	default:
 		return false

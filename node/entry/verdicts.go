@@ -57,7 +57,7 @@ const leftOutText = "the cluster was recovered without this node, and takes it b
 
 // nonMemberText returns the answer to a node that is not a member. info is zero if the node is not
 // registered.
-func strangerText(view *directory.View, info *directory.NodeInfo) string {
+func nonMemberText(view *directory.View, info *directory.NodeInfo) string {
 	switch {
 	case leftOut(view, info):
 		return leftOutText
@@ -76,18 +76,18 @@ func leftOut(view *directory.View, info *directory.NodeInfo) bool {
 // askInterval is how often a sealed node asks the others for the keys. After warnAfterRounds rounds
 // without success it logs a warning. A node that restarts beside running nodes gets its keys sooner.
 const (
-	askEvery  = time.Second
-	tellAfter = 3
+	askInterval     = time.Second
+	warnAfterRounds = 3
 )
 
 // refusalLog remembers the last refusal given to each node. With it, a node that asks every second is
 // logged only once, and can be shown as waiting.
-type turned struct {
+type refusalLog struct {
 	mu   sync.Mutex
-	last map[string]refused // by node
+	last map[string]lastRefusal // by node
 }
 
-type refused struct {
+type lastRefusal struct {
 	life    string
 	verdict wire.Verdict
 	at      time.Duration // by Config.Uptime
@@ -95,28 +95,28 @@ type refused struct {
 
 // maxTrackedNodes bounds the refusals and claims that are remembered. Only nodes with a certificate
 // get into either map.
-const maxTurned = 1 << 10
+const maxTrackedNodes = 1 << 10
 
 // record stores a refusal, and reports whether its incarnation or verdict differs from the node's last one.
-func (t *turned) news(node, life string, verdict wire.Verdict, at time.Duration) bool {
+func (t *refusalLog) record(node, life string, verdict wire.Verdict, at time.Duration) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	last := t.last[node]
-	if t.last == nil || len(t.last) >= maxTurned {
-		t.last = make(map[string]refused)
+	if t.last == nil || len(t.last) >= maxTrackedNodes {
+		t.last = make(map[string]lastRefusal)
 	}
-	t.last[node] = refused{life: life, verdict: verdict, at: at}
+	t.last[node] = lastRefusal{life: life, verdict: verdict, at: at}
 	return last.life != life || last.verdict != verdict
 }
 
 // waitingTTL is how long a refused node counts as waiting. Such a node asks again every second.
-const stillAsks = 10 * askEvery
+const waitingTTL = 10 * askInterval
 
 // waits reports whether a node was recently told that a custodian must admit it, in an incarnation other
 // than the registered one.
-func (t *turned) waits(node, registered string, now time.Duration) bool {
+func (t *refusalLog) waits(node, registered string, now time.Duration) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	last, there := t.last[node]
-	return there && last.verdict == wire.Unadmitted && last.life != registered && now-last.at < stillAsks
+	return there && last.verdict == wire.Unadmitted && last.life != registered && now-last.at < waitingTTL
 }

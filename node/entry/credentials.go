@@ -20,10 +20,10 @@ import (
 
 // tlsCredentials holds the node's TLS key, its certificate and the root that signed it. The key is on
 // the heap like any TLS key. The directory identifies the node by it.
-type papers struct {
-	life    time.Duration // lifetime of the certificates that this node signs
-	keeping sync.Mutex    // held while a new certificate is installed; taken before mu
-	unsaved atomic.Bool   // the current certificate could not be saved to the folder
+type tlsCredentials struct {
+	life      time.Duration // lifetime of the certificates that this node signs
+	installMu sync.Mutex    // held while a new certificate is installed; taken before mu
+	unsaved   atomic.Bool   // the current certificate could not be saved to the folder
 
 	mu   sync.Mutex
 	key  *ecdsa.PrivateKey
@@ -31,10 +31,10 @@ type papers struct {
 	root *x509.Certificate
 }
 
-var errNoPapers = errors.New("this node has no certificate yet")
+var errNoCertificate = errors.New("this node has no certificate yet")
 
 // openKey reads the TLS key from the folder, or generates one and saves it there. f may be nil.
-func (p *papers) openKey(f *folder.Folder, random io.Reader) error {
+func (p *tlsCredentials) openKey(f *folder.Folder, random io.Reader) error {
 	if p.own() != nil {
 		return nil
 	}
@@ -59,25 +59,25 @@ func (p *papers) openKey(f *folder.Folder, random io.Reader) error {
 	return nil
 }
 
-func (p *papers) useKey(key *ecdsa.PrivateKey) {
+func (p *tlsCredentials) useKey(key *ecdsa.PrivateKey) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.key = key
 }
 
 // own returns the node's TLS key, or nil if there is none yet.
-func (p *papers) own() *ecdsa.PrivateKey {
+func (p *tlsCredentials) own() *ecdsa.PrivateKey {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.key
 }
 
 // current returns the certificate chain (leaf and root) and a pool that holds the root.
-func (p *papers) current() (tls.Certificate, *x509.CertPool, error) {
+func (p *tlsCredentials) current() (tls.Certificate, *x509.CertPool, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.leaf == nil {
-		return tls.Certificate{}, nil, errNoPapers
+		return tls.Certificate{}, nil, errNoCertificate
 	}
 	roots := x509.NewCertPool()
 	anchor := *p.root
@@ -88,7 +88,7 @@ func (p *papers) current() (tls.Certificate, *x509.CertPool, error) {
 
 // set replaces the certificate and its root. It checks that the root signed the certificate, and that
 // the certificate is for the node's key.
-func (p *papers) set(leafDER, rootDER []byte) error {
+func (p *tlsCredentials) set(leafDER, rootDER []byte) error {
 	leaf, err := x509.ParseCertificate(leafDER)
 	if err != nil {
 		return fmt.Errorf("read certificate: %w", err)
@@ -110,24 +110,24 @@ func (p *papers) set(leafDER, rootDER []byte) error {
 }
 
 // pin returns the digest of the CA key. The node must have a certificate.
-func (p *papers) pin() [32]byte {
+func (p *tlsCredentials) pin() [32]byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return cert.KeyDigest(p.root)
 }
 
 // backdated reports whether the certificate starts so early that it has begun by any plausible clock.
-func (p *papers) backdated() bool {
+func (p *tlsCredentials) backdated() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.leaf != nil && !p.leaf.NotBefore.After(dates.Earliest())
 }
 
 // spki returns the public key in DER.
-func (p *papers) spki() ([]byte, error) { return x509.MarshalPKIXPublicKey(&p.own().PublicKey) }
+func (p *tlsCredentials) spki() ([]byte, error) { return x509.MarshalPKIXPublicKey(&p.own().PublicKey) }
 
 // dueAt returns when the certificate should be replaced: after two thirds of its lifetime.
-func (p *papers) dueAt() (time.Time, bool) {
+func (p *tlsCredentials) dueAt() (time.Time, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.leaf == nil {
@@ -138,7 +138,7 @@ func (p *papers) dueAt() (time.Time, bool) {
 }
 
 // signedAt returns when the certificate was signed, judging by its end; zero without one.
-func (p *papers) signedAt() time.Time {
+func (p *tlsCredentials) signedAt() time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.leaf == nil {
@@ -148,20 +148,20 @@ func (p *papers) signedAt() time.Time {
 }
 
 // due reports whether the certificate should be replaced by now.
-func (p *papers) due(now time.Time) bool {
+func (p *tlsCredentials) due(now time.Time) bool {
 	at, has := p.dueAt()
 	return has && !now.Before(at) || p.invalid(now)
 }
 
 // invalid reports whether the certificate has expired, or it or its root is from the future.
-func (p *papers) invalid(now time.Time) bool {
+func (p *tlsCredentials) invalid(now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.leaf != nil && (now.After(p.leaf.NotAfter) || now.Before(p.leaf.NotBefore) || now.Before(p.root.NotBefore))
 }
 
 // named reports whether the certificate is a server certificate for exactly those hosts.
-func (p *papers) named(hosts []string) bool {
+func (p *tlsCredentials) named(hosts []string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.leaf == nil || cert.Waits(p.leaf) || len(hosts)+1 != len(p.leaf.DNSNames)+len(p.leaf.IPAddresses) {
@@ -171,7 +171,7 @@ func (p *papers) named(hosts []string) bool {
 }
 
 // waits reports whether the certificate marks the node as waiting for admission.
-func (p *papers) waits() bool {
+func (p *tlsCredentials) waits() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.leaf != nil && cert.Waits(p.leaf)
@@ -186,7 +186,7 @@ func chainText(chain ...[]byte) (text []byte) {
 }
 
 // readChain parses a certificate followed by its root, in PEM, and sets them.
-func (p *papers) readChain(text []byte) error {
+func (p *tlsCredentials) readChain(text []byte) error {
 	leaf, rest := pem.Decode(text)
 	root, rest := pem.Decode(rest)
 	if leaf == nil || root == nil || len(rest) > 0 {
@@ -196,7 +196,7 @@ func (p *papers) readChain(text []byte) error {
 }
 
 // sameAuthority returns an error unless the root in der has the CA key that this node trusts.
-func (p *papers) sameAuthority(der []byte) error {
+func (p *tlsCredentials) sameAuthority(der []byte) error {
 	root, err := x509.ParseCertificate(der)
 	if err != nil {
 		return fmt.Errorf("read root certificate: %w", err)

@@ -18,13 +18,13 @@ import (
 
 // AwaitKeys waits until another node hands the keys over or this node is unsealed. byCustodians reports
 // an unseal. The caller owns the keys.
-func (d *Door) AwaitKeys(ctx context.Context) (keys *keyring.Keyring, byPeople bool, err error) {
+func (d *Door) AwaitKeys(ctx context.Context) (keys *keyring.Keyring, byCustodians bool, err error) {
 	d.cfg.Stage.Set(stage.Sealed)
-	d.tellOfMoves()
-	if own, _, err := d.papers.current(); err == nil && own.Leaf.NotBefore.After(d.cfg.Now()) {
+	d.logMoves()
+	if own, _, err := d.creds.current(); err == nil && own.Leaf.NotBefore.After(d.cfg.Now()) {
 		d.cfg.Logger.Warn("this node's certificate is from the future: check the clock. If it is right, unseal this node with shares", "begins", own.Leaf.NotBefore)
 	}
-	pause := time.NewTicker(askEvery)
+	pause := time.NewTicker(askInterval)
 	defer pause.Stop()
 	var waiting waitLog
 	for {
@@ -40,11 +40,11 @@ func (d *Door) AwaitKeys(ctx context.Context) (keys *keyring.Keyring, byPeople b
 			return keys, false, nil
 		}
 		if d.unsealItself(ctx) {
-			return <-d.brought, true, nil
+			return <-d.unsealedKeys, true, nil
 		}
-		d.tellOfWaiting(&waiting)
+		d.logWaiting(&waiting)
 		select {
-		case keys := <-d.brought:
+		case keys := <-d.unsealedKeys:
 			return keys, true, nil
 		case <-pause.C:
 		case <-ctx.Done():
@@ -63,21 +63,21 @@ type waitLog struct {
 
 // warnAfterRefused is how long "not now" may last before the node warns. Name servers may return an
 // old address for 30 s.
-const refusedPatience = time.Minute
+const warnAfterRefused = time.Minute
 
 // logWaiting logs why a round of requests brought no keys, once for each kind of reason.
-func (d *Door) tellOfWaiting(w *waitLog) {
+func (d *Door) logWaiting(w *waitLog) {
 	switch r := d.refusal.Load(); {
 	case d.cfg.Stage.Get() != stage.Sealed:
 	case r == nil:
-		if w.alone++; w.alone == tellAfter {
+		if w.alone++; w.alone == warnAfterRounds {
 			d.cfg.Logger.Warn("this node is sealed and waits for its keys: another node gives them as soon as it has them; if all nodes stood still, give one of them the shares with 'cloakroom unseal'",
 				"asked", strings.Join(d.Others(), ", "))
 		}
 	case !w.refused:
 		w.refused, w.since = true, d.cfg.Uptime()
 		d.cfg.Logger.Info("this node does not get its keys yet, and asks again", "reason", r.Error())
-	case !w.warned && d.cfg.Uptime()-w.since >= refusedPatience:
+	case !w.warned && d.cfg.Uptime()-w.since >= warnAfterRefused:
 		w.warned = true
 		d.cfg.Logger.Warn("this node still does not get its keys", "reason", r.Error())
 	}
@@ -98,13 +98,13 @@ func (d *Door) givers(known []string) []string {
 // askForKeys asks each of the other nodes once for the keys. It returns nil, nil if none gives them now,
 // and an error if asking again cannot help.
 func (d *Door) askForKeys(ctx context.Context) (*keyring.Keyring, error) {
-	if len(d.brought) > 0 {
+	if len(d.unsealedKeys) > 0 {
 		return nil, nil
 	}
 	var pending, final, other, telling *Refusal
 	others := d.Others()
 	for _, addr := range d.givers(others) {
-		if len(d.brought) > 0 {
+		if len(d.unsealedKeys) > 0 {
 			return nil, nil // custodians must not wait for dead addresses
 		}
 		keys, err := d.askKeysAt(ctx, addr)
@@ -128,14 +128,14 @@ func (d *Door) askForKeys(ctx context.Context) (*keyring.Keyring, error) {
 	d.refusal.Store(telling)
 	switch {
 	case final != nil && final.Verdict == wire.Stranger:
-		return nil, d.removed(ctx, final)
+		return nil, d.handleRemoval(ctx, final)
 	case final != nil:
 		return nil, final
 	case pending != nil && d.cfg.Stage.Get() != stage.Pending:
 		d.cfg.Stage.Set(stage.Pending)
 		d.cfg.Logger.Warn("this node waits to be admitted", "fingerprint", d.Fingerprint(), "reason", pending.Text)
-	case pending == nil && other != nil && d.papers.waits():
-		if err := d.Renew(ctx); err == nil && !d.papers.waits() {
+	case pending == nil && other != nil && d.creds.waits():
+		if err := d.Renew(ctx); err == nil && !d.creds.waits() {
 			d.cfg.Stage.Set(stage.Sealed)
 			return d.askForKeys(ctx) // admitted: the node can now be dialled back
 		}
@@ -146,7 +146,7 @@ func (d *Door) askForKeys(ctx context.Context) (*keyring.Keyring, error) {
 // askKeysAt asks one node for the keys. The giver is not trusted: the keys must not be used until
 // [Door.CheckKeys] has compared their version and hash with the directory.
 func (d *Door) askKeysAt(ctx context.Context, addr string) (*keyring.Keyring, error) {
-	ctx, cancel := context.WithTimeout(ctx, giveTime+2*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, giveTimeout+2*time.Second)
 	defer cancel()
 	mine, err := NewRequest()
 	if err != nil {
@@ -175,7 +175,7 @@ func (d *Door) askKeysAt(ctx context.Context, addr string) (*keyring.Keyring, er
 	if err != nil {
 		return nil, fmt.Errorf("keys from %s: %w", who.Node, err)
 	}
-	if keys.Version() != reply.Version || keys.Hash() != reply.Hash || !d.outlives(keys) {
+	if keys.Version() != reply.Version || keys.Hash() != reply.Hash || !d.matchesCA(keys) {
 		keys.Close()
 		return nil, fmt.Errorf("keys from %s: not the version that it says, or of another cluster's CA", who.Node)
 	}
@@ -185,7 +185,7 @@ func (d *Door) askKeysAt(ctx context.Context, addr string) (*keyring.Keyring, er
 
 // handleRemoval handles the answer that the cluster has removed this node. With a new join token, the node
 // joins again in its old folder.
-func (d *Door) removed(ctx context.Context, why *Refusal) error {
+func (d *Door) handleRemoval(ctx context.Context, why *Refusal) error {
 	d.NoteRemoval()
 	if why.Text == leftOutText {
 		return cluster.ErrSuperseded // keep the join token for a start with an empty folder
@@ -195,7 +195,7 @@ func (d *Door) removed(ctx context.Context, why *Refusal) error {
 	}
 	d.rejoined = true // a join token works only once
 	d.cfg.Logger.Warn("this node was removed from the cluster, and joins it anew by its token", "reason", why.Text)
-	if err := d.enterByToken(ctx); err != nil {
+	if err := d.joinByToken(ctx); err != nil {
 		return errors.Join(errRemoved, err)
 	}
 	return nil

@@ -17,7 +17,7 @@ import (
 // Certificate returns the node's newest certificate, followed by the cluster's root. It can be used as
 // tls.Config.GetCertificate.
 func (d *Door) Certificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-	own, _, err := d.papers.current()
+	own, _, err := d.creds.current()
 	if err != nil {
 		return nil, err
 	}
@@ -26,7 +26,7 @@ func (d *Door) Certificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 
 // Fingerprint returns the fingerprint of the node's TLS key, or "" if there is none yet.
 func (d *Door) Fingerprint() string {
-	key := d.papers.own()
+	key := d.creds.own()
 	if key == nil {
 		return ""
 	}
@@ -35,22 +35,22 @@ func (d *Door) Fingerprint() string {
 
 // ClusterFingerprint returns the fingerprint of the cluster's CA key, or "" before it is known.
 func (d *Door) ClusterFingerprint() string {
-	d.papers.mu.Lock()
-	defer d.papers.mu.Unlock()
-	if d.papers.root == nil {
+	d.creds.mu.Lock()
+	defer d.creds.mu.Unlock()
+	if d.creds.root == nil {
 		return ""
 	}
-	return cert.Fingerprint(cert.KeyDigest(d.papers.root))
+	return cert.Fingerprint(cert.KeyDigest(d.creds.root))
 }
 
 // Authority returns the cluster's root certificate in PEM. The API's P-256 root
 // follows, unless this node has never had the keys to sign it.
 func (d *Door) Authority() ([]byte, error) {
-	own, _, err := d.papers.current()
+	own, _, err := d.creds.current()
 	if err != nil {
 		return nil, errors.Join(err, cloakroom.ErrStarting)
 	}
-	if second, _, err := d.apiPapers.current(); err == nil {
+	if second, _, err := d.apiCreds.current(); err == nil {
 		return chainText(own.Certificate[1], second.Certificate[1]), nil
 	}
 	return chainText(own.Certificate[1]), nil
@@ -65,14 +65,14 @@ func (d *Door) TLS() *tls.Config {
 // self-signed certificate. Both have the same key, and so the same fingerprint.
 func (d *Door) ownCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	own, err := d.Certificate(hello)
-	key := d.papers.own()
+	key := d.creds.own()
 	if err == nil || key == nil {
 		return own, err
 	}
 	now := d.cfg.Now()
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(now.UnixNano()), Subject: pkix.Name{CommonName: d.cfg.Name}, DNSNames: []string{cert.ServerName},
-		NotBefore: now.Add(-certBefore), NotAfter: now.Add(provisional), KeyUsage: x509.KeyUsageDigitalSignature,
+		NotBefore: now.Add(-certBefore), NotAfter: now.Add(selfSignedLife), KeyUsage: x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
@@ -83,4 +83,4 @@ func (d *Door) ownCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, err
 }
 
 // selfSignedLife is the lifetime of a self-signed certificate. The node signs one for each connection.
-const provisional = 24 * time.Hour
+const selfSignedLife = 24 * time.Hour

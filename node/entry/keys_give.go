@@ -14,19 +14,19 @@ import (
 )
 
 // giveTimeout bounds the checks that a giver makes on a taker.
-const giveTime = 8 * time.Second
+const giveTimeout = 8 * time.Second
 
 // serveKeys answers a starting node's request for the keys. It decides, writes the audit entry, and
 // only then encrypts the keys for that node.
-func (d *Door) giveKeys(ctx context.Context, from cluster.Peer, body []byte) ([]byte, error) {
+func (d *Door) serveKeys(ctx context.Context, from cluster.Peer, body []byte) ([]byte, error) {
 	var req wire.KeysRequest
 	if err := req.Decode(body); err != nil {
 		return nil, err
 	}
-	if d.keyed.Load() != nil {
+	if d.keyState.Load() != nil {
 		d.noteClaim(from.Node, req.Address)
 	}
-	ctx, cancel := context.WithTimeout(ctx, giveTime)
+	ctx, cancel := context.WithTimeout(ctx, giveTimeout)
 	defer cancel()
 	reply := wire.KeysReply{}
 	reply.Verdict, reply.Text = d.mayHaveKeys(ctx, from, &req)
@@ -62,12 +62,12 @@ func (d *Door) recordHandover(ctx context.Context, from cluster.Peer, reply *wir
 	case wire.Granted:
 		d.cfg.Logger.Info("the keys are handed over to a node that starts", "node", from.Node, "life", from.Life, "fingerprint", cert.Fingerprint(from.Key))
 	default:
-		if !d.turned.news(from.Node, from.Life, reply.Verdict, d.cfg.Uptime()) {
+		if !d.refusals.record(from.Node, from.Life, reply.Verdict, d.cfg.Uptime()) {
 			return nil
 		}
 		d.cfg.Logger.Warn("the keys were not handed over", "node", from.Node, "verdict", reply.Verdict.String(), "reason", reply.Text)
 	}
-	return d.recordEntry(ctx, from, "keys-give", reply.Verdict)
+	return d.auditAnswer(ctx, from, "keys-give", reply.Verdict)
 }
 
 // mayHaveKeys decides a request for the keys. The asker must be the registered node, at its registered
@@ -80,10 +80,10 @@ func (d *Door) mayHaveKeys(ctx context.Context, from cluster.Peer, req *wire.Key
 	switch {
 	case from.Node == d.cfg.Name:
 		return wire.Alive, "this node is it, and runs"
-	case !there && d.cluster.Directory().Epoch == 0 && d.remembered.Load() == nil:
+	case !there && d.cluster.Directory().Epoch == 0 && d.savedMembers.Load() == nil:
 		return wire.NotNow, "this node does not see the directory yet"
 	case !there || info.State == directory.Removed:
-		return wire.Stranger, strangerText(d.cluster.Known(), &info)
+		return wire.Stranger, nonMemberText(d.cluster.Known(), &info)
 	case info.Key != directory.Digest(from.Key) || from.Key == [32]byte{}:
 		return wire.Differs, "another TLS key is registered for the node: another folder has taken its place, so stop this one"
 	case info.Life == from.Life:
@@ -99,10 +99,10 @@ func (d *Door) mayHaveKeys(ctx context.Context, from cluster.Peer, req *wire.Key
 	case req.Address != info.Address:
 		return d.mayMove(ctx, from, info, req.Address)
 	}
-	if verdict, text := d.isThere(ctx, from, &info); verdict != wire.Granted {
+	if verdict, text := d.dialBack(ctx, from, &info); verdict != wire.Granted {
 		return verdict, text
 	}
-	if d.lately(&info) {
+	if d.admittedOrRecent(&info) {
 		return wire.Granted, ""
 	}
 	return wire.Unadmitted, admitText(&info)
@@ -116,7 +116,7 @@ func admitText(info *directory.NodeInfo) string {
 
 // dialBack checks that the asker is the node that listens at info.Address. It also detects a previous
 // incarnation that still runs, whether at that address or on a connection that was opened earlier.
-func (d *Door) isThere(ctx context.Context, from cluster.Peer, info *directory.NodeInfo) (wire.Verdict, string) {
+func (d *Door) dialBack(ctx context.Context, from cluster.Peer, info *directory.NodeInfo) (wire.Verdict, string) {
 	who, err := d.cluster.Reach(ctx, info.Address)
 	switch {
 	case err != nil:
@@ -159,7 +159,7 @@ func admitted(info *directory.NodeInfo, now time.Time) bool {
 // it has a valid admission, or if this node heard its previous incarnation within the hand-over window.
 // After a stop of the whole cluster no node has heard another. An unseal of this node then counts as an
 // admission, for the length of the window.
-func (d *Door) lately(info *directory.NodeInfo) bool {
+func (d *Door) admittedOrRecent(info *directory.NodeInfo) bool {
 	if admitted(info, d.cluster.Now()) {
 		return true
 	}
@@ -175,7 +175,7 @@ func (d *Door) lately(info *directory.NodeInfo) bool {
 func (d *Door) handoverWindow() time.Duration {
 	view := d.cluster.Directory()
 	seconds := view.Settings.HandoverSec
-	if m := d.remembered.Load(); m != nil && m.proven && m.Epoch > view.Epoch {
+	if m := d.savedMembers.Load(); m != nil && m.verified && m.Epoch > view.Epoch {
 		seconds = m.Window
 	}
 	if seconds == 0 {
@@ -186,8 +186,8 @@ func (d *Door) handoverWindow() time.Duration {
 
 // sealKeys encrypts the keys for one taker and one connection. The keys cannot be wiped meanwhile.
 func (d *Door) sealKeys(to cluster.Peer, public []byte, reply *wire.KeysReply) error {
-	d.giving.RLock()
-	defer d.giving.RUnlock()
+	d.keysMu.RLock()
+	defer d.keysMu.RUnlock()
 	if !d.mayGive() {
 		return errNoKeys
 	}

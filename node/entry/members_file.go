@@ -15,7 +15,7 @@ import (
 //
 // mac is the HMAC-SHA-256 of the other fields under the source key, so the list cannot be forged without the
 // keys. Until a node has the keys to verify it, the node uses the list only to find and recognise its peers.
-type roster struct {
+type memberList struct {
 	Format  int                  `json:"format"`
 	Cluster directory.ID         `json:"cluster"`
 	Epoch   uint64               `json:"epoch"` // of the directory
@@ -23,19 +23,19 @@ type roster struct {
 	Nodes   []directory.NodeInfo `json:"nodes"` // by name
 	MAC     directory.Digest     `json:"mac"`
 
-	proven bool // MAC has been verified
+	verified bool // MAC has been verified
 }
 
 const (
-	rosterFormat = 1
-	// maxRosterBytes bounds members.json.
-	maxRosterBytes = 1 << 20
+	membersFormat = 1
+	// maxMembersBytes bounds members.json.
+	maxMembersBytes = 1 << 20
 )
 
-// rosterContext keeps this MAC apart from others under the source key.
-const rosterContext = "members"
+// membersContext keeps this MAC apart from others under the source key.
+const membersContext = "members"
 
-func (m *roster) node(name string) (directory.NodeInfo, bool) {
+func (m *memberList) node(name string) (directory.NodeInfo, bool) {
 	at := slices.IndexFunc(m.Nodes, func(info directory.NodeInfo) bool { return info.Name == name })
 	if at < 0 {
 		return directory.NodeInfo{}, false
@@ -44,18 +44,18 @@ func (m *roster) node(name string) (directory.NodeInfo, bool) {
 }
 
 // body returns the bytes that the MAC covers.
-func (m *roster) body() ([]byte, error) {
+func (m *memberList) body() ([]byte, error) {
 	bare := *m
 	bare.MAC = directory.Digest{}
 	return json.Marshal(&bare)
 }
 
-func parseRoster(data []byte) (*roster, error) {
-	m := new(roster)
-	if len(data) > maxRosterBytes || json.Unmarshal(data, m) != nil {
+func parseMembers(data []byte) (*memberList, error) {
+	m := new(memberList)
+	if len(data) > maxMembersBytes || json.Unmarshal(data, m) != nil {
 		return nil, errors.New("members.json: not what this version writes")
 	}
-	if m.Format != rosterFormat || len(m.Nodes) > directory.MaxNodes+directory.MaxRemoved {
+	if m.Format != membersFormat || len(m.Nodes) > directory.MaxNodes+directory.MaxRemoved {
 		return nil, fmt.Errorf("members.json: format %d is not known to this version, or too many nodes", m.Format)
 	}
 	return m, nil

@@ -12,7 +12,7 @@ import (
 
 // loadMembers reads members.json. A missing or damaged file is no error, because the file only
 // saves waiting for the directory.
-func (d *Door) recall() error {
+func (d *Door) loadMembers() error {
 	data, err := d.cfg.Folder.Members()
 	if errors.Is(err, folder.ErrMissing) {
 		return nil
@@ -20,22 +20,22 @@ func (d *Door) recall() error {
 	if err != nil {
 		return err
 	}
-	m, err := parseRoster(data)
+	m, err := parseMembers(data)
 	if err != nil {
 		d.cfg.Logger.Warn("members.json cannot be read; it is ignored", "error", err)
 		return nil
 	}
 	if m.Cluster == d.id {
-		d.remembered.Store(m)
+		d.savedMembers.Store(m)
 	}
 	return nil
 }
 
 // verifyMembers checks the MAC of the loaded members.json, and drops the list if the MAC is wrong.
 // It needs the keys. An unverified list never decides which node gets the keys.
-func (d *Door) prove() error {
-	m := d.remembered.Load()
-	if m == nil || m.proven {
+func (d *Door) verifyMembers() error {
+	m := d.savedMembers.Load()
+	if m == nil || m.verified {
 		return nil
 	}
 	body, err := m.body()
@@ -43,40 +43,40 @@ func (d *Door) prove() error {
 		return err
 	}
 	var mac directory.Digest
-	d.keys.SourceMAC((*[32]byte)(&mac), rosterContext, body)
+	d.keys.SourceMAC((*[32]byte)(&mac), membersContext, body)
 	if subtle.ConstantTimeCompare(mac[:], m.MAC[:]) != 1 {
 		d.cfg.Logger.Warn("members.json was not written by a node of this cluster, or is damaged; it is ignored")
-		d.remembered.Store(nil)
+		d.savedMembers.Store(nil)
 		return nil
 	}
-	proven := *m
-	proven.proven = true
-	d.remembered.Store(&proven)
+	verified := *m
+	verified.verified = true
+	d.savedMembers.Store(&verified)
 	return nil
 }
 
 // saveMembers writes members.json and the peers in node.json, if they have changed.
-func (d *Door) rememberOthers() error {
-	if d.cfg.Folder == nil || d.keyed.Load() == nil {
+func (d *Door) saveMembers() error {
+	if d.cfg.Folder == nil || d.keyState.Load() == nil {
 		return nil
 	}
 	view := d.cluster.Directory()
-	old := d.remembered.Load()
-	if view.Epoch == 0 || old != nil && (old.Epoch >= view.Epoch || old.proven && slices.Equal(old.Nodes, view.Nodes) && old.Window == view.Settings.HandoverSec) {
+	old := d.savedMembers.Load()
+	if view.Epoch == 0 || old != nil && (old.Epoch >= view.Epoch || old.verified && slices.Equal(old.Nodes, view.Nodes) && old.Window == view.Settings.HandoverSec) {
 		return nil
 	}
-	m := &roster{Format: rosterFormat, Cluster: d.id, Epoch: view.Epoch, Window: view.Settings.HandoverSec, Nodes: view.Nodes, proven: true}
+	m := &memberList{Format: membersFormat, Cluster: d.id, Epoch: view.Epoch, Window: view.Settings.HandoverSec, Nodes: view.Nodes, verified: true}
 	body, err := m.body()
 	if err != nil {
 		return err
 	}
-	d.giving.RLock()
-	if d.keyed.Load() == nil {
-		d.giving.RUnlock()
+	d.keysMu.RLock()
+	if d.keyState.Load() == nil {
+		d.keysMu.RUnlock()
 		return nil
 	}
-	d.keys.SourceMAC((*[32]byte)(&m.MAC), rosterContext, body)
-	d.giving.RUnlock()
+	d.keys.SourceMAC((*[32]byte)(&m.MAC), membersContext, body)
+	d.keysMu.RUnlock()
 	data, err := json.Marshal(m)
 	if err != nil {
 		return err
@@ -84,7 +84,7 @@ func (d *Door) rememberOthers() error {
 	if err := d.cfg.Folder.SaveMembers(data); err != nil {
 		return err
 	}
-	d.remembered.Store(m)
+	d.savedMembers.Store(m)
 	peers := d.addresses(view.Nodes)
 	if slices.Equal(peers, d.cfg.Folder.Node().Peers) || len(peers) == 0 {
 		return nil
@@ -120,7 +120,7 @@ func (d *Door) Others() []string {
 // pinned returns a node's TLS key digest from members.json, even if the MAC is unverified: anybody who
 // can write that file could also replace the root certificate.
 func (d *Door) pinned(name string) (key [32]byte, ok bool) {
-	m := d.remembered.Load()
+	m := d.savedMembers.Load()
 	if m == nil {
 		return key, false
 	}
@@ -132,7 +132,7 @@ func (d *Door) pinned(name string) (key [32]byte, ok bool) {
 // that is newer.
 func (d *Door) registered(name string) (directory.NodeInfo, bool) {
 	view := d.cluster.Directory()
-	if m := d.remembered.Load(); m != nil && m.proven && m.Epoch > view.Epoch {
+	if m := d.savedMembers.Load(); m != nil && m.verified && m.Epoch > view.Epoch {
 		return m.node(name)
 	}
 	return view.Node(name)

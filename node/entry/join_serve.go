@@ -15,15 +15,15 @@ import (
 
 // serveJoin answers a caller without a certificate, which may ask to join or ask for the time.
 // request is untrusted.
-func (d *Door) welcome(ctx context.Context, from cluster.Stranger, request []byte) []byte {
-	if answer := d.tellClock(request); answer != nil {
+func (d *Door) serveJoin(ctx context.Context, from cluster.Stranger, request []byte) []byte {
+	if answer := d.serveClock(request); answer != nil {
 		return answer
 	}
 	var req wire.EnterRequest
 	defer func() { clear(req.Ticket[:]) }()
 	reply := wire.EnterReply{Verdict: wire.Unreadable, Text: "this version cannot read the request: are both of one release?"}
 	if err := req.Decode(request); err == nil {
-		reply = d.letIn(ctx, &req, func(secret *[SecretBytes]byte) bool { return Signed(secret, from.Bound, request) })
+		reply = d.decideJoin(ctx, &req, func(secret *[SecretBytes]byte) bool { return Signed(secret, from.Bound, request) })
 	}
 	d.entries.count(reply.Verdict)
 	if reply.Verdict == wire.NotNow {
@@ -33,18 +33,18 @@ func (d *Door) welcome(ctx context.Context, from cluster.Stranger, request []byt
 	if csr, err := readCSR(req.Certificate); reply.Verdict == wire.Granted && err == nil {
 		by, key = req.Node, cert.Fingerprint(cert.KeyDigest(csr))
 	}
-	alone, err := d.noteEntry(ctx, by, "node-enter", key, reply.Verdict)
+	logged, err := d.auditVerdict(ctx, by, "node-enter", key, reply.Verdict)
 	if err != nil {
 		reply = wire.EnterReply{Verdict: wire.NotNow, Text: "the audit log cannot be written"}
 	}
-	if alone {
-		d.tellOfEntry(&req, &reply, from.Addr)
+	if logged {
+		d.logJoin(&req, &reply, from.Addr)
 	}
 	return reply.Append(nil)
 }
 
 // logJoin logs the answer to a request to join.
-func (d *Door) tellOfEntry(req *wire.EnterRequest, reply *wire.EnterReply, from string) {
+func (d *Door) logJoin(req *wire.EnterRequest, reply *wire.EnterReply, from string) {
 	switch reply.Verdict {
 	case wire.Granted:
 		d.cfg.Logger.Info("a node has joined", "node", req.Node, "from", from, "pending", reply.Pending)
@@ -58,7 +58,7 @@ func (d *Door) tellOfEntry(req *wire.EnterRequest, reply *wire.EnterReply, from 
 
 // decideJoin decides a request to join. signed reports whether the request was signed with a given secret.
 // Only the holder of a join token's secret learns the token's state.
-func (d *Door) letIn(ctx context.Context, req *wire.EnterRequest, signed func(secret *[SecretBytes]byte) bool) (reply wire.EnterReply) {
+func (d *Door) decideJoin(ctx context.Context, req *wire.EnterRequest, signed func(secret *[SecretBytes]byte) bool) (reply wire.EnterReply) {
 	refuse := func(v wire.Verdict, text string) wire.EnterReply { return wire.EnterReply{Verdict: v, Text: text} }
 	secret, ok := d.joinSecret(&req.Ticket)
 	defer clear(secret[:])
@@ -187,7 +187,7 @@ func (d *Door) certifyNew(info directory.NodeInfo, req *wire.EnterRequest) (wire
 		d.cfg.Logger.Error("cannot sign a certificate", "node", info.Name, "error", err)
 		return wire.EnterReply{}, wire.NotNow, "the certificate could not be signed"
 	}
-	peers := d.meetingPoints()
+	peers := d.joinAddresses()
 	return wire.EnterReply{Verdict: wire.Granted, Cluster: d.id, Pending: info.State == directory.Pending,
 		Certificate: leaf, Root: root, Peers: peers}, wire.Granted, ""
 }

@@ -16,15 +16,15 @@ import (
 )
 
 // findInterval is how often a node with the keys looks for silent nodes.
-const findEvery = 2 * time.Second
+const findInterval = 2 * time.Second
 
 // addressBook holds the addresses that this node knows besides those in the directory, by node name.
 // Only orders influence which node gets the keys.
-type whereabouts struct {
+type addressBook struct {
 	mu     sync.Mutex
 	claims map[string]claim
 	met    map[string]meeting
-	orders map[string]order
+	orders map[string]moveOrder
 }
 
 // claim is an address that a caller has given as its own. The caller has proven only a node's TLS key.
@@ -46,9 +46,9 @@ type meeting struct {
 
 // knownNodes returns the registered nodes, from the directory or from members.json, whichever is newer.
 // The list is unverified while this node is sealed.
-func (d *Door) roll() []directory.NodeInfo {
+func (d *Door) knownNodes() []directory.NodeInfo {
 	view := d.cluster.Known()
-	if m := d.remembered.Load(); m != nil && m.Epoch > view.Epoch {
+	if m := d.savedMembers.Load(); m != nil && m.Epoch > view.Epoch {
 		return m.Nodes
 	}
 	return view.Nodes
@@ -57,10 +57,10 @@ func (d *Door) roll() []directory.NodeInfo {
 // FindOthers looks for nodes that may have moved, and logs advice about them, until ctx ends.
 func (d *Door) FindOthers(ctx context.Context) {
 	var before, told string
-	wait.Every(ctx, findEvery, func() {
-		if d.keyed.Load() != nil {
+	wait.Every(ctx, findInterval, func() {
+		if d.keyState.Load() != nil {
 			var calls sync.WaitGroup
-			for _, addr := range d.placesToLook() {
+			for _, addr := range d.searchAddresses() {
 				calls.Go(func() { d.call(ctx, addr) }) // bounded by its own timeout
 			}
 			calls.Wait()
@@ -76,36 +76,36 @@ func (d *Door) FindOthers(ctx context.Context) {
 }
 
 // searchAddresses returns the addresses at which a silent node may be.
-func (d *Door) placesToLook() []string {
-	var places []string
+func (d *Door) searchAddresses() []string {
+	var addrs []string
 	taken, missing := []string{"", d.cluster.Addr()}, false
-	for _, info := range d.roll() {
+	for _, info := range d.knownNodes() {
 		switch {
 		case info.Name == d.cfg.Name:
-			places = append(places, info.Address) // another node may have it now
+			addrs = append(addrs, info.Address) // another node may have it now
 		case d.cluster.Alive(info.Name):
 			taken = append(taken, info.Address)
 		case info.Joined():
 			missing = true
-			places = append(places, info.Address, d.movedTo(info.Name), d.orderFor(&info).Address)
+			addrs = append(addrs, info.Address, d.movedTo(info.Name), d.orderFor(&info).Address)
 		}
 	}
 	if !missing {
 		return nil
 	}
-	d.where.mu.Lock()
-	for _, m := range d.where.met {
-		places = append(append(places, m.Own), m.Others...)
+	d.book.mu.Lock()
+	for _, m := range d.book.met {
+		addrs = append(append(addrs, m.Own), m.Others...)
 	}
-	d.where.mu.Unlock()
-	slices.Sort(places)
-	return slices.DeleteFunc(slices.Compact(places), func(addr string) bool { return slices.Contains(taken, addr) })
+	d.book.mu.Unlock()
+	slices.Sort(addrs)
+	return slices.DeleteFunc(slices.Compact(addrs), func(addr string) bool { return slices.Contains(taken, addr) })
 }
 
 // call exchanges addresses with the node at addr. If that node is sealed, call only tells it where to
 // ask for the keys.
 func (d *Door) call(ctx context.Context, addr string) {
-	ctx, cancel := context.WithTimeout(ctx, 2*answerTime)
+	ctx, cancel := context.WithTimeout(ctx, 2*answerTimeout)
 	defer cancel()
 	body, who, err := d.cluster.AskKeyHolder(ctx, addr, wire.Meet, d.knownAddresses())
 	if err == nil {
@@ -120,7 +120,7 @@ func (d *Door) call(ctx context.Context, addr string) {
 
 // knownAddresses returns the body of a Meet message: this node's address and those of the other nodes.
 func (d *Door) knownAddresses() []byte {
-	nodes := slices.Clone(d.roll())
+	nodes := slices.Clone(d.knownNodes())
 	for i := range nodes {
 		if addr := d.metAt(&nodes[i]); addr != "" {
 			nodes[i].Address = addr
@@ -146,29 +146,29 @@ func (d *Door) noteMeeting(with cluster.Peer, body []byte) error {
 	if err := m.Decode(body); err != nil {
 		return err
 	}
-	if d.foreign(with.Node) {
+	if d.notPeer(with.Node) {
 		return cloakroom.ErrDenied
 	}
-	d.where.mu.Lock()
-	defer d.where.mu.Unlock()
-	maps.DeleteFunc(d.where.met, func(name string, _ meeting) bool { return d.foreign(name) })
-	d.where.met[with.Node] = m
+	d.book.mu.Lock()
+	defer d.book.mu.Unlock()
+	maps.DeleteFunc(d.book.met, func(name string, _ meeting) bool { return d.notPeer(name) })
+	d.book.met[with.Node] = m
 	return nil
 }
 
 // notPeer reports whether name is this node's own, or is no member's. While the member list is
 // unknown, every other name passes.
-func (d *Door) foreign(name string) bool {
-	nodes := d.roll()
+func (d *Door) notPeer(name string) bool {
+	nodes := d.knownNodes()
 	return name == d.cfg.Name || len(nodes) > 0 && !slices.ContainsFunc(nodes, func(info directory.NodeInfo) bool { return info.Name == name && info.Joined() })
 }
 
 // metAt returns the address at which a node was met with a higher boot number than its registered
 // one, or "".
 func (d *Door) metAt(info *directory.NodeInfo) string {
-	d.where.mu.Lock()
-	defer d.where.mu.Unlock()
-	if m := d.where.met[info.Name]; m.boot > info.Boot && m.key == info.Key {
+	d.book.mu.Lock()
+	defer d.book.mu.Unlock()
+	if m := d.book.met[info.Name]; m.boot > info.Boot && m.key == info.Key {
 		return m.Own
 	}
 	return ""
@@ -185,9 +185,9 @@ func (d *Door) foundAt(name string) string {
 
 // metAddresses returns the addresses at which nodes with the keys were met.
 func (d *Door) metAddresses() (addrs []string) {
-	d.where.mu.Lock()
-	defer d.where.mu.Unlock()
-	for _, m := range d.where.met {
+	d.book.mu.Lock()
+	defer d.book.mu.Unlock()
+	for _, m := range d.book.met {
 		addrs = append(addrs, m.Own)
 	}
 	return addrs
@@ -199,10 +199,10 @@ func (d *Door) serveBeckon(_ context.Context, from cluster.Peer, body []byte) ([
 	if err := said.Decode(body); err != nil {
 		return nil, err
 	}
-	if d.foreign(from.Node) {
+	if d.notPeer(from.Node) {
 		return nil, cloakroom.ErrDenied // a removed node must not unseal the cluster
 	}
-	if d.keyed.Load() == nil && !from.Waiting {
+	if d.keyState.Load() == nil && !from.Waiting {
 		d.noteClaim(from.Node, said.Own)
 	}
 	return nil, nil
@@ -212,20 +212,20 @@ func (d *Door) noteClaim(name, address string) {
 	if name == d.cfg.Name || !directory.ValidAddress(address) {
 		return
 	}
-	d.where.mu.Lock()
-	defer d.where.mu.Unlock()
-	if len(d.where.claims) >= maxTurned {
-		clear(d.where.claims)
+	d.book.mu.Lock()
+	defer d.book.mu.Unlock()
+	if len(d.book.claims) >= maxTrackedNodes {
+		clear(d.book.claims)
 	}
-	d.where.claims[name] = claim{address: address, at: d.cfg.Uptime()}
+	d.book.claims[name] = claim{address: address, at: d.cfg.Uptime()}
 }
 
 // claimed returns the recent claims, by node.
 func (d *Door) claimed() map[string]string {
-	d.where.mu.Lock()
-	defer d.where.mu.Unlock()
+	d.book.mu.Lock()
+	defer d.book.mu.Unlock()
 	recent := map[string]string{}
-	for name, c := range d.where.claims {
+	for name, c := range d.book.claims {
 		if d.cfg.Uptime()-c.at < claimLife {
 			recent[name] = c.address
 		}

@@ -18,12 +18,12 @@ func (d *Door) EndingCertificates() (list []sysapi.Warning) {
 		list = append(list, sysapi.Warning{Kind: sysapi.WarnCertificate, Text: text, Action: action})
 	}
 	now := d.cfg.Now()
-	if own, _, err := d.papers.current(); d.papers.unsaved.Load() {
+	if own, _, err := d.creds.current(); d.creds.unsaved.Load() {
 		warn(d.cfg.Name+" has renewed its certificate but cannot save it", "check its node.data; its log says why")
-	} else if err == nil && d.unrenewed.Load() && dates.Ending(own.Leaf, now) != "" {
+	} else if err == nil && d.renewFailed.Load() && dates.Ending(own.Leaf, now) != "" {
 		warn(fmt.Sprintf("the node certificate of %s %s, and its renewal fails", d.cfg.Name, dates.Ending(own.Leaf, now)), "check its clock, and see that it gets its keys")
 	}
-	for _, p := range []*papers{&d.papers, &d.apiPapers} {
+	for _, p := range []*tlsCredentials{&d.creds, &d.apiCreds} {
 		if end := p.formerRootEnd(); end.After(now) && end.Sub(now) < rootNotice {
 			warn(fmt.Sprintf("the former CA certificate of %s expires on %s, in %s", d.cfg.Name, dates.Stamp(end), dates.Amount(end.Sub(now))),
 				"give your services the output of `cloakroom nodes ca` again")
@@ -35,7 +35,7 @@ func (d *Door) EndingCertificates() (list []sysapi.Warning) {
 
 // formerRootEnd returns when the previous root expires. If the current root is the first, the result
 // lies years in the past.
-func (p *papers) formerRootEnd() time.Time {
+func (p *tlsCredentials) formerRootEnd() time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.root == nil {

@@ -49,7 +49,7 @@ func FuzzReadMembers(f *testing.F) {
 
 // readRoster reads members.json and writes it again.
 func readRoster(data []byte) ([]byte, error) {
-	m, err := parseRoster(data)
+	m, err := parseMembers(data)
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +58,7 @@ func readRoster(data []byte) ([]byte, error) {
 
 // sampleRoster is a members.json.
 func sampleRoster() ([]byte, error) {
-	return json.Marshal(&roster{Format: rosterFormat, Cluster: directory.ID{0xc1}, Epoch: 7, Window: 600, MAC: directory.Digest{0xaa},
+	return json.Marshal(&memberList{Format: membersFormat, Cluster: directory.ID{0xc1}, Epoch: 7, Window: 600, MAC: directory.Digest{0xaa},
 		Nodes: []directory.NodeInfo{
 			{Name: "n1", Life: "00112233445566778899aabbccddeeff", Address: "a:1", Zone: "z", API: "a:2", Key: directory.Digest{1}, Boot: 3},
 			{Name: "n2", Address: "b:1", Key: directory.Digest{2}, State: directory.Pending},
