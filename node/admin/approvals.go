@@ -19,7 +19,7 @@ func (d *Desk) Approvals(context.Context) ([]sysapi.Approval, error) {
 	for _, a := range view.Approvals {
 		if view.Stands(a, now) {
 			list = append(list, sysapi.Approval{Hash: hashText(view.ApprovalHash(a)), Kind: a.Kind, Description: a.Description,
-				By: a.By, At: moment(a.At), Expires: moment(a.Expires), ApprovedBy: a.ApprovedBy})
+				By: a.By, At: formatUnix(a.At), Expires: formatUnix(a.Expires), ApprovedBy: a.ApprovedBy})
 		}
 	}
 	return list, nil
@@ -30,7 +30,7 @@ func (d *Desk) Approvals(context.Context) ([]sysapi.Approval, error) {
 func (d *Desk) Decide(ctx context.Context, caller, hash string, reject bool) (target string, err error) {
 	cmd := &directory.DecideApproval{By: caller, At: d.cluster.Now().Unix(), Reject: reject}
 	if cmd.Hash.UnmarshalText([]byte(strings.TrimPrefix(hash, hashPrefix))) != nil {
-		return "", wrong("the hash is sha256: and 64 hex digits, as the list of approvals shows it")
+		return "", malformedf("the hash is sha256: and 64 hex digits, as the list of approvals shows it")
 	}
 	view := d.cluster.Directory()
 	if view.Settings.Level == 0 {
@@ -42,7 +42,7 @@ func (d *Desk) Decide(ctx context.Context, caller, hash string, reject bool) (ta
 		}
 	}
 	if reject {
-		return target, d.direct(ctx, &directory.Command{DecideApproval: cmd})
+		return target, d.propose(ctx, &directory.Command{DecideApproval: cmd})
 	}
-	return target, d.insist(ctx, &directory.Command{DecideApproval: cmd})
+	return target, d.proposeWithRetry(ctx, &directory.Command{DecideApproval: cmd})
 }

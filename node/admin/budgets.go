@@ -40,7 +40,7 @@ func (d *Desk) SetBudgets(ctx context.Context, caller, name string, change sysap
 			return err
 		}
 	}
-	return d.takeAway(ctx, &directory.Command{SetBudgets: cmd})
+	return d.proposeAndWait(ctx, &directory.Command{SetBudgets: cmd})
 }
 
 // describeBudgets describes the change for the approver.

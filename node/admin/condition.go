@@ -12,8 +12,8 @@ import (
 // A disk counts as low when its free space is under lowDiskFactor times the required minimum, which leaves
 // time to act. Record memory counts as low when less than 1/lowMemoryDivisor of it is free for deposits.
 const (
-	nearly     = 2
-	memoryLeft = 20
+	lowDiskFactor    = 2
+	lowMemoryDivisor = 20
 )
 
 // conditions returns the self-reported condition of each node that answers now, with clock warnings added.
@@ -33,10 +33,10 @@ func (d *Desk) conditions(ctx context.Context) map[string]sysapi.Condition {
 func conditionOf(s *cluster.State) sysapi.Condition {
 	c := sysapi.Condition{Version: s.Version, Level: s.Level}
 	if s.Room < math.MaxInt64 {
-		c.DiskFree, c.DiskLow = int64(s.Room), s.Room < nearly*wal.DefaultFloor
+		c.DiskFree, c.DiskLow = int64(s.Room), s.Room < lowDiskFactor*wal.DefaultFloor
 	}
 	if s.Limit > 0 {
-		c.MemoryFree, c.MemoryLow = s.Memory, s.Memory < s.Limit/memoryLeft
+		c.MemoryFree, c.MemoryLow = s.Memory, s.Memory < s.Limit/lowMemoryDivisor
 	}
 	for _, w := range s.Warnings {
 		c.Warnings = append(c.Warnings, sysapi.Warning(w))

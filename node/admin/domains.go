@@ -22,5 +22,5 @@ func (d *Desk) Domains(context.Context) ([]string, error) {
 // CreateDomain creates a domain, which can never be removed. Grants for all domains cover it immediately.
 // Other grants do not.
 func (d *Desk) CreateDomain(ctx context.Context, name string) error {
-	return d.direct(ctx, &directory.Command{PutDomain: &directory.PutDomain{Name: name}})
+	return d.propose(ctx, &directory.Command{PutDomain: &directory.PutDomain{Name: name}})
 }

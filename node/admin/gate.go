@@ -18,14 +18,14 @@ import (
 // Authenticate returns the name of the principal that owns the bearer token.
 func (d *Desk) Authenticate(token []byte) (string, error) {
 	if err := d.cfg.Stage.Unsealed(); err != nil {
-		return "", d.advised(err)
+		return "", d.withAdvice(err)
 	}
 	if d.founding() {
 		return "", cloakroom.ErrStarting
 	}
 	c, err := d.callers.Authenticate(token)
 	if err != nil {
-		return "", d.advised(err)
+		return "", d.withAdvice(err)
 	}
 	return c.Name(), nil
 }

@@ -16,7 +16,7 @@ import (
 // grantFrom converts a requested grant from names to the numbers in view, and reports all faults. A fault
 // quotes the caller's text only if it is one of a few fixed words or a well-formed name.
 func (d *Desk) grantFrom(view *directory.View, want *sysapi.Grant) (directory.Grant, error) {
-	spellOut(view, want)
+	expandShortForms(view, want)
 	g := directory.Grant{AllFields: want.AllFields, AllDomains: want.AllDomains, AllIssuers: want.AllIssuers,
 		Form: directory.Form(want.Form), Purposes: want.Purposes, Issuers: want.Issuers}
 	if g.Form == "" {
@@ -155,10 +155,10 @@ func namedGrant(view *directory.View, name string, g *directory.Grant) sysapi.Gr
 		out.ActorBudgets = append(out.ActorBudgets, b.String())
 	}
 	if g.Expires != 0 {
-		out.Expires = moment(g.Expires)
+		out.Expires = formatUnix(g.Expires)
 	}
 	return out
 }
 
 // formatUnix formats unix seconds as RFC 3339.
-func moment(seconds int64) string { return time.Unix(seconds, 0).UTC().Format(time.RFC3339) }
+func formatUnix(seconds int64) string { return time.Unix(seconds, 0).UTC().Format(time.RFC3339) }

@@ -50,7 +50,7 @@ func (d *Desk) UpdateGrant(ctx context.Context, caller, name string, change sysa
 			return update, err
 		}
 	}
-	return update, d.takeAway(ctx, &directory.Command{UpdateGrant: cmd})
+	return update, d.proposeAndWait(ctx, &directory.Command{UpdateGrant: cmd})
 }
 
 // changedGrant applies a change to the grant of p.

@@ -72,7 +72,7 @@ func (m Moves) SetAddresses(ctx context.Context, call operator.Call, addresses m
 }
 
 // withAdvice replaces err with the reason why this node is not in its cluster, if one is known.
-func (d *Desk) advised(err error) error {
+func (d *Desk) withAdvice(err error) error {
 	cause := d.cfg.Stage.Get().Err()
 	if cause == nil || errors.Is(err, cloakroom.ErrUnauthenticated) {
 		return err

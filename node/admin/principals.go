@@ -40,7 +40,7 @@ func (d *Desk) Ask(ctx context.Context, caller string, want sysapi.Grant) (sysap
 	if ask.WrapSec, err = wrapSeconds(view, want.Wrap, want.TokenHash); err != nil {
 		return sysapi.Asked{}, err
 	}
-	if err := d.insist(ctx, &directory.Command{RequestPrincipal: &ask}); err != nil {
+	if err := d.proposeWithRetry(ctx, &directory.Command{RequestPrincipal: &ask}); err != nil {
 		return sysapi.Asked{}, err
 	}
 	view = d.cluster.Directory()
@@ -49,9 +49,9 @@ func (d *Desk) Ask(ctx context.Context, caller string, want sysapi.Grant) (sysap
 		return sysapi.Asked{}, cloakroom.Because(cloakroom.ErrConflict, "somebody took the request back, or approved it")
 	}
 	if !alone {
-		return sysapi.Asked{Name: want.Name, Hash: hashText(view.RequestHash(waits)), Expires: moment(waits.Expires)}, nil
+		return sysapi.Asked{Name: want.Name, Hash: hashText(view.RequestHash(waits)), Expires: formatUnix(waits.Expires)}, nil
 	}
-	err = d.insist(ctx, &directory.Command{ApprovePrincipal: &directory.ApprovePrincipal{
+	err = d.proposeWithRetry(ctx, &directory.Command{ApprovePrincipal: &directory.ApprovePrincipal{
 		Name: want.Name, Hash: view.RequestHash(waits), By: caller, At: now.Unix()}})
 	if errors.Is(err, cloakroom.ErrOutcomeUnknown) && token != "" {
 		return sysapi.Asked{}, cloakroom.Because(err, "if it is in the list of principals now, its token is lost: revoke it and ask for another name")
@@ -94,13 +94,13 @@ func (d *Desk) Approve(ctx context.Context, caller, name, hash string) error {
 	if view, now := d.cluster.Directory(), d.cluster.Now().Unix(); view.RequestNamed(name) != nil && !view.Accessor(caller, now) && view.Officers(now) >= 2 {
 		return cloakroom.Because(cloakroom.ErrDenied, "two principals have the action access, so one of them must approve")
 	}
-	return d.insist(ctx, &directory.Command{ApprovePrincipal: &directory.ApprovePrincipal{Name: name, Hash: digest, By: caller, At: d.cluster.Now().Unix()}})
+	return d.proposeWithRetry(ctx, &directory.Command{ApprovePrincipal: &directory.ApprovePrincipal{Name: name, Hash: digest, By: caller, At: d.cluster.Now().Unix()}})
 }
 
 // proposeWithRetry proposes an idempotent command, and repeats it as long as its outcome is unknown.
-func (d *Desk) insist(ctx context.Context, cmd *directory.Command) error {
+func (d *Desk) proposeWithRetry(ctx context.Context, cmd *directory.Command) error {
 	for {
-		err := d.direct(ctx, cmd)
+		err := d.propose(ctx, cmd)
 		if !errors.Is(err, cloakroom.ErrOutcomeUnknown) || ctx.Err() != nil {
 			return err
 		}
@@ -116,25 +116,25 @@ func (d *Desk) Suspend(ctx context.Context, caller, name string, resume bool) er
 			return err
 		}
 	}
-	return d.takeAway(ctx, &directory.Command{SuspendPrincipal: &directory.SuspendPrincipal{Name: name, By: caller, Suspended: !resume}})
+	return d.proposeAndWait(ctx, &directory.Command{SuspendPrincipal: &directory.SuspendPrincipal{Name: name, By: caller, Suspended: !resume}})
 }
 
 // Revoke permanently revokes a principal, or withdraws the request for one.
 func (d *Desk) Revoke(ctx context.Context, caller, name string) error {
-	return d.takeAway(ctx, &directory.Command{RevokePrincipal: &directory.RevokePrincipal{Name: name, By: caller}})
+	return d.proposeAndWait(ctx, &directory.Command{RevokePrincipal: &directory.RevokePrincipal{Name: name, By: caller}})
 }
 
 // proposeAndWait proposes a change of rights and waits until no node uses the old rights. A repeated call
 // also waits, even if the command changes nothing.
-func (d *Desk) takeAway(ctx context.Context, cmd *directory.Command) error {
-	if err := d.direct(ctx, cmd); err != nil {
+func (d *Desk) proposeAndWait(ctx context.Context, cmd *directory.Command) error {
+	if err := d.propose(ctx, cmd); err != nil {
 		return err
 	}
-	return d.settle(ctx)
+	return d.waitForViews(ctx)
 }
 
 // waitForViews waits until no node uses an older view of the directory than this node's.
-func (d *Desk) settle(ctx context.Context) error {
+func (d *Desk) waitForViews(ctx context.Context) error {
 	if err := d.cluster.SettleView(ctx, d.cluster.Directory().Epoch); err != nil {
 		if errors.Is(err, cloakroom.ErrOutcomeUnknown) {
 			return cloakroom.Because(err, "it is in force, and a node that does not answer may go by what was before for up to half a minute: ask again to be told when it does not")
@@ -145,7 +145,7 @@ func (d *Desk) settle(ctx context.Context) error {
 }
 
 // propose proposes a command to the directory, and converts the result to an error.
-func (d *Desk) direct(ctx context.Context, cmd *directory.Command) error {
+func (d *Desk) propose(ctx context.Context, cmd *directory.Command) error {
 	if err := d.cfg.Stage.Unsealed(); err != nil {
 		return err
 	}
@@ -224,7 +224,7 @@ func (d *Desk) Requests(context.Context) ([]sysapi.Request, error) {
 			grant := namedGrant(view, q.Name, &q.Grant)
 			grant.TokenHash, grant.Wrap = hashText(q.Token), wrapText(q.WrapSec)
 			list = append(list, sysapi.Request{Principal: grant, Warnings: grantWarnings(view, &directory.Principal{Name: q.Name, Grant: q.Grant}),
-				Hash: hashText(view.RequestHash(q)), By: q.By, At: moment(q.At), Expires: moment(q.Expires)})
+				Hash: hashText(view.RequestHash(q)), By: q.By, At: formatUnix(q.At), Expires: formatUnix(q.Expires)})
 		}
 	}
 	return list, nil

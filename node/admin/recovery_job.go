@@ -38,7 +38,7 @@ func (j *recoveryJob) progress() sysapi.RecoveryProgress {
 	return j.state
 }
 
-func (j *recoveryJob) tell(p sysapi.RecoveryProgress) {
+func (j *recoveryJob) setProgress(p sysapi.RecoveryProgress) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.state = p
@@ -76,16 +76,16 @@ func (d *Desk) startRecovery(order sysapi.RecoveryOrder, ticket string, keys [32
 			}
 			d.cfg.Logger.Warn("no recovery", "error", end.Error)
 		}
-		j.tell(end)
+		j.setProgress(end)
 	})
 	return j
 }
 
 const (
 	// startTimeout is how long a node that was just unsealed has to become ready without a recovery.
-	upPatience = 3 * time.Second
+	startTimeout = 3 * time.Second
 	// seedTimeout is how long the shards have to load their recovered states.
-	seedPatience = 15 * time.Minute
+	seedTimeout = 15 * time.Minute
 )
 
 func (d *Desk) runRecovery(ctx context.Context, j *recoveryJob, order sysapi.RecoveryOrder, keys [32]byte) error {
@@ -95,12 +95,12 @@ func (d *Desk) runRecovery(ctx context.Context, j *recoveryJob, order sysapi.Rec
 	if keys != d.keys.Hash() {
 		return errors.New("the keyring file that the shares open does not hold the keys of this node")
 	}
-	wait.Until(ctx, upPatience, func() bool { return d.cfg.Stage.Get() == stage.Ready })
+	wait.Until(ctx, startTimeout, func() bool { return d.cfg.Stage.Get() == stage.Ready })
 	plan, err := d.planRecovery(ctx, order)
 	if err != nil {
 		return err
 	}
-	j.tell(sysapi.RecoveryProgress{State: operator.Planned, Plan: planOf(plan, d.cluster.LeasesLeft(plan))})
+	j.setProgress(sysapi.RecoveryProgress{State: operator.Planned, Plan: planOf(plan, d.cluster.LeasesLeft(plan))})
 	select {
 	case <-j.confirmed:
 	case <-time.After(recovery.Patience):
@@ -116,7 +116,7 @@ func (d *Desk) runRecovery(ctx context.Context, j *recoveryJob, order sysapi.Rec
 	if failed := d.cfg.RecordOwn("recover", target, problem.Outcome(err)); failed != nil {
 		d.cfg.Logger.Error("the end of a recovery cannot be written to the audit log", "error", failed)
 	}
-	if err == nil && !wait.Until(ctx, seedPatience, func() bool { return d.recovered(plan) }) {
+	if err == nil && !wait.Until(ctx, seedTimeout, func() bool { return d.recovered(plan) }) {
 		return errors.New("the recovery is decided, but not every shard answers yet: the logs of the nodes say why")
 	}
 	return err

@@ -32,7 +32,7 @@ type shareVote struct {
 // Reinstate accepts one share, in guarded memory. With the last share needed, it carries out the request.
 func (d *Desk) Reinstate(ctx context.Context, request sysapi.Reinstatement, share []byte) (sysapi.ReinstateStatus, error) {
 	if err := d.cfg.Stage.Unsealed(); err != nil {
-		return sysapi.ReinstateStatus{}, d.advised(err)
+		return sysapi.ReinstateStatus{}, d.withAdvice(err)
 	}
 	shares := d.cluster.Directory().Recovery
 	if shares == nil {
@@ -144,18 +144,18 @@ func (d *Desk) replaceApprovers(ctx context.Context, approver *directory.Princip
 		if p := *d.cluster.Directory().PrincipalNamed(name); p.Live() {
 			p.Old, p.Wrap = nil, directory.Wrap{}
 			_, _ = rand.Read(p.Credential[:]) // never fails
-			if err := d.insist(ctx, &directory.Command{PutPrincipal: &p}); err != nil {
+			if err := d.proposeWithRetry(ctx, &directory.Command{PutPrincipal: &p}); err != nil {
 				return err
 			}
 		}
 	}
-	if err := d.insist(ctx, &directory.Command{PutPrincipal: approver}); err != nil {
+	if err := d.proposeWithRetry(ctx, &directory.Command{PutPrincipal: approver}); err != nil {
 		return err
 	}
 	for _, name := range revoke {
-		if err := d.insist(ctx, &directory.Command{RevokePrincipal: &directory.RevokePrincipal{Name: name}}); err != nil {
+		if err := d.proposeWithRetry(ctx, &directory.Command{RevokePrincipal: &directory.RevokePrincipal{Name: name}}); err != nil {
 			return err
 		}
 	}
-	return d.settle(ctx)
+	return d.waitForViews(ctx)
 }

@@ -21,8 +21,8 @@ func (d *Desk) SafeToStop(ctx context.Context, name string) (safe bool, reasons 
 		return false, reasons, err
 	}
 	own := unfit(d.cluster.Ability(ctx, name))
-	for _, other := range beside(d.cluster.Directory(), name) {
-		if why := unfit(d.cluster.Ability(ctx, other.Name)); why != "" && !repairs(own, why) {
+	for _, other := range coVoters(d.cluster.Directory(), name) {
+		if why := unfit(d.cluster.Ability(ctx, other.Name)); why != "" && !sameDiskFault(own, why) {
 			reasons = append(reasons, other.Name+" "+why)
 		}
 	}
@@ -36,12 +36,14 @@ const (
 
 // sameDiskFault reports whether two nodes have the same disk fault. Equal disks fill up together and a
 // repair may need a stop, so neither node must wait for the other.
-func repairs(own, other string) bool { return own == other && (own == diskIsFull || own == auditFails) }
+func sameDiskFault(own, other string) bool {
+	return own == other && (own == diskIsFull || own == auditFails)
+}
 
 // unfit returns the reason why a running node cannot stand in for another, or "".
-func unfit(refusal string, room uint64) string {
+func unfit(refusal string, free uint64) string {
 	switch {
-	case room < sysapi.FullDisk:
+	case free < sysapi.FullDisk:
 		return diskIsFull
 	case refusal == "audit-unavailable":
 		return auditFails
@@ -61,19 +63,19 @@ func (d *Desk) keepsMajorities(ctx context.Context, name string) (safe bool, rea
 	if _, there := view.Node(name); !there {
 		return false, nil, fmt.Errorf("no node called %s: %w", name, cloakroom.ErrNotFound)
 	}
-	for _, silent := range d.silent(ctx, beside(view, name)) {
+	for _, silent := range d.silent(ctx, coVoters(view, name)) {
 		reasons = append(reasons, silent+" does not answer now: start it, unless it is restarting")
 	}
 	_, needs := d.cluster.SafeToStop(name)
 	if len(reasons) == 0 && len(needs) == 0 {
 		needs = d.cluster.Behind(ctx, name)
 	}
-	reasons = append(reasons, together(needs)...)
+	reasons = append(reasons, mergeReasons(needs)...)
 	return len(reasons) == 0, reasons, nil
 }
 
 // coVoters returns the other nodes that vote in a group in which the named node votes.
-func beside(view *directory.View, name string) (nodes []directory.NodeInfo) {
+func coVoters(view *directory.View, name string) (nodes []directory.NodeInfo) {
 	found := make(map[string]bool)
 	for g := range view.Groups() {
 		group, _ := view.Group(g)
@@ -122,7 +124,7 @@ func (d *Desk) vanished(ctx context.Context) []string {
 }
 
 // mergeReasons merges the reasons that differ only in their "group: " prefix.
-func together(reasons []string) (lines []string) {
+func mergeReasons(reasons []string) (lines []string) {
 	groups := make(map[string][]string) // by reason
 	var order []string
 	for _, reason := range reasons {
@@ -151,8 +153,8 @@ func together(reasons []string) (lines []string) {
 const (
 	// A stopping node waits up to repairTimeout for groups that are about to get another voter, and up to
 	// awayTimeout for a node that may be back in a moment.
-	mendTime = time.Minute
-	awayTime = 10 * time.Second
+	repairTimeout = time.Minute
+	awayTimeout   = 10 * time.Second
 )
 
 // AwaitOthers waits until every group can go on without this node. If waiting does not help, it returns
@@ -168,15 +170,15 @@ func (d *Desk) AwaitOthers(ctx context.Context) (reasons []string) {
 		if safe || err != nil {
 			return nil
 		}
-		patience := time.Duration(0)
+		timeout := time.Duration(0)
 		if d.cluster.Mending() {
-			patience = mendTime
+			timeout = repairTimeout
 		} else if len(d.away()) > 0 || len(d.vanished(ctx)) > 0 {
-			patience = awayTime // a node heard a moment ago may be restarting
+			timeout = awayTimeout // a node heard a moment ago may be restarting
 		} else if d.othersLag() {
-			patience = awayTime
+			timeout = awayTimeout
 		}
-		if d.cfg.Uptime()-begun >= patience || wait.For(ctx, 20*time.Millisecond) != nil {
+		if d.cfg.Uptime()-begun >= timeout || wait.For(ctx, 20*time.Millisecond) != nil {
 			return reasons
 		}
 

@@ -10,10 +10,10 @@ import (
 func TestOnlyANodeThatServesAndWritesStandsInForAnother(t *testing.T) {
 	for _, tt := range []struct {
 		refusal string
-		room    uint64
+		free    uint64
 		fit     bool
 	}{{"", math.MaxUint64, true}, {"", 100 << 20, true}, {"", 0, false}, {"audit-unavailable", 1 << 30, false}, {"starting", 1 << 30, false}} {
-		if why := unfit(tt.refusal, tt.room); (why == "") != tt.fit {
+		if why := unfit(tt.refusal, tt.free); (why == "") != tt.fit {
 			t.Errorf("%+v: %q", tt, why)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 // clusterSetting describes one cluster-wide setting for operators.
-type shared struct {
+type clusterSetting struct {
 	name string
 	text func(*directory.View) string
 	// change parses value into s, or returns why it is invalid. It is nil for a fixed setting, and for
@@ -30,8 +30,8 @@ type shared struct {
 const levelSetting = "level"
 
 // clusterSettings lists the settings in the order of a node's configuration file.
-func sharedSettings() []shared {
-	return []shared{
+func clusterSettings() []clusterSetting {
+	return []clusterSetting{
 		{name: levelSetting, text: func(v *directory.View) string { return strconv.Itoa(int(v.Settings.Level)) }, final: newestLevel},
 		{name: "cluster.replication", text: func(v *directory.View) string { return strconv.Itoa(v.Settings.Replication) },
 			fixed: "it is fixed when the cluster is founded"},
@@ -75,7 +75,7 @@ func logsOnDisk(v *directory.View) string {
 }
 
 // malformedf returns a [cloakroom.ErrMalformed] with a formatted detail.
-func wrong(format string, args ...any) error {
+func malformedf(format string, args ...any) error {
 	return cloakroom.Because(cloakroom.ErrMalformed, fmt.Sprintf(format, args...))
 }
 
@@ -83,7 +83,7 @@ func wrong(format string, args ...any) error {
 func setDeadAfter(s *directory.Settings, value string) error {
 	d, err := duration.Parse(value)
 	if err != nil || d < 5*time.Second || d > 24*time.Hour {
-		return wrong("want a time such as 90s or 10m, from 5s to 24h")
+		return malformedf("want a time such as 90s or 10m, from 5s to 24h")
 	}
 	s.DeadAfterSec = uint32(d.Seconds())
 	return nil
@@ -94,7 +94,7 @@ func setDeadAfter(s *directory.Settings, value string) error {
 func setHandover(s *directory.Settings, value string) error {
 	d, err := duration.Parse(value)
 	if err != nil || d < time.Second || d > 24*time.Hour {
-		return wrong("want a time such as 90s or 10m, from 1s to 24h")
+		return malformedf("want a time such as 90s or 10m, from 1s to 24h")
 	}
 	if d > s.Handover() {
 		return cloakroom.Because(cloakroom.ErrState, fmt.Sprintf("it is %v and can only become shorter: within it a node is given the keys without a person", s.Handover()))
@@ -108,7 +108,7 @@ func setRecoveryMode(s *directory.Settings, value string) error {
 	case value == s.RecoveryMode:
 		return nil
 	case value != directory.Continuous && value != "none":
-		return wrong("want continuous or none")
+		return malformedf("want continuous or none")
 	case value == "none":
 		return cloakroom.Because(cloakroom.ErrState, "in this version there is no way back from logs on disk")
 	case s.Level == 0:
@@ -121,7 +121,7 @@ func setRecoveryMode(s *directory.Settings, value string) error {
 func setForget(s *directory.Settings, value string) error {
 	d, err := duration.Parse(value)
 	if err != nil || d < 10*time.Minute || d > 720*time.Hour {
-		return wrong("want a time such as 6h, from 10m to 720h")
+		return malformedf("want a time such as 6h, from 10m to 720h")
 	}
 	if s.Level == 0 {
 		return cluster.ErrLevelFirst
@@ -133,7 +133,7 @@ func setForget(s *directory.Settings, value string) error {
 func setStrict(s *directory.Settings, value string) error {
 	switch {
 	case value != "true" && value != "false":
-		return wrong("want true or false")
+		return malformedf("want true or false")
 	case value == "true" && s.Level == 0:
 		return cluster.ErrLevelFirst
 	case value == "false" && s.DualControl:
@@ -153,7 +153,7 @@ func onePerson(v *directory.View) string {
 func setDualControl(s *directory.Settings, value string) error {
 	switch {
 	case value != "true" && value != "false":
-		return wrong("want true or false")
+		return malformedf("want true or false")
 	case value == "false":
 	case s.SinglePerson:
 		return cloakroom.Because(cloakroom.ErrState, "the cluster was founded for a single person")
@@ -192,7 +192,7 @@ func (d *Desk) Settings(context.Context) ([]sysapi.Setting, error) {
 	}
 	view := d.cluster.Directory()
 	var list []sysapi.Setting
-	for _, s := range sharedSettings() {
+	for _, s := range clusterSettings() {
 		fixed := s.fixed
 		if s.final != nil {
 			fixed = s.final(view)
@@ -207,7 +207,7 @@ func (d *Desk) ChangeSetting(ctx context.Context, caller, name, value string) er
 	if err := d.cfg.Stage.Get().Err(); err != nil {
 		return err
 	}
-	for _, s := range sharedSettings() {
+	for _, s := range clusterSettings() {
 		switch {
 		case s.name != name:
 			continue
@@ -216,7 +216,7 @@ func (d *Desk) ChangeSetting(ctx context.Context, caller, name, value string) er
 		case name == levelSetting:
 			level, err := strconv.ParseUint(value, 10, 32)
 			if err != nil {
-				return wrong("want the number of a level")
+				return malformedf("want the number of a level")
 			}
 			return d.cluster.RaiseLevel(ctx, uint32(level))
 		}
@@ -234,5 +234,5 @@ func (d *Desk) ChangeSetting(ctx context.Context, caller, name, value string) er
 		d.cfg.Logger.Warn("a setting of the cluster was changed", "setting", name, "value", value, "by", caller)
 		return nil
 	}
-	return wrong("there is no setting called %s; 'cloakroom settings show' lists them", name)
+	return malformedf("there is no setting called %s; 'cloakroom settings show' lists them", name)
 }

@@ -111,8 +111,8 @@ func (d *Desk) FullStatus(ctx context.Context) ([]byte, error) {
 	asked.Wait()
 	s := d.status()
 	s.Checkup = checkup
-	s.tell(conditions)
-	s.forget(gone)
+	s.setConditions(conditions)
+	s.markGone(gone)
 	return json.Marshal(s)
 }
 

@@ -62,27 +62,27 @@ func groupOf(s *cluster.GroupStatus) sysapi.GroupStatus {
 }
 
 // setConditions adds each node's self-reported condition.
-func (s *status) tell(conditions map[string]sysapi.Condition) {
+func (s *status) setConditions(conditions map[string]sysapi.Condition) {
 	for i := range s.Nodes {
 		s.Nodes[i].Condition = conditions[s.Nodes[i].Name]
 	}
 }
 
 // markGone marks the named nodes as not alive, and corrects the groups that they belong to.
-func (s *status) forget(gone []string) {
+func (s *status) markGone(gone []string) {
 	if len(gone) == 0 {
 		return
 	}
 	for i := range s.Nodes {
 		s.Nodes[i].Alive = s.Nodes[i].Alive && !slices.Contains(gone, s.Nodes[i].Name)
 	}
-	forgetIn(&s.Directory, gone)
+	markGoneIn(&s.Directory, gone)
 	for i := range s.Shards {
-		forgetIn(&s.Shards[i].GroupStatus, gone)
+		markGoneIn(&s.Shards[i].GroupStatus, gone)
 	}
 }
 
-func forgetIn(g *sysapi.GroupStatus, gone []string) {
+func markGoneIn(g *sysapi.GroupStatus, gone []string) {
 	if slices.Contains(gone, g.Leader) {
 		g.Leader = ""
 	}

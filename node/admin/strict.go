@@ -23,7 +23,7 @@ func (d *Desk) Confirm(ctx context.Context, caller, name string) error {
 			return err
 		}
 	}
-	return d.insist(ctx, &directory.Command{ConfirmPrincipal: &directory.ConfirmPrincipal{Name: name}})
+	return d.proposeWithRetry(ctx, &directory.Command{ConfirmPrincipal: &directory.ConfirmPrincipal{Name: name}})
 }
 
 // actionOn returns an action on p for approval. Its description includes p's whole grant.

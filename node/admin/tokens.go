@@ -23,7 +23,7 @@ import (
 const (
 	defaultOverlap = "24h"
 	// spreadTimeout is how long an exchange waits for all nodes to learn the new bearer token.
-	spreadWait = time.Second
+	spreadTimeout = time.Second
 )
 
 var errCodeReused = cloakroom.Because(cloakroom.ErrConflict,
@@ -53,7 +53,7 @@ func (t Tokens) Rotate(ctx context.Context, caller, name string, want sysapi.Rot
 			Kind: directory.KindToken, By: caller, Content: cmd.Content(), Description: describeRotation(p, cmd, want.TokenHash)})
 	}
 	if err == nil {
-		err = d.takeAway(ctx, &directory.Command{RotateToken: cmd})
+		err = d.proposeAndWait(ctx, &directory.Command{RotateToken: cmd})
 	}
 	return tokensOf(d.cluster.Directory().PrincipalNamed(name), cmd.At), err
 }
@@ -69,7 +69,7 @@ func (t Tokens) rotationFrom(caller, name string, want *sysapi.Rotation) (*direc
 	}
 	overlap, err := duration.Parse(cmp.Or(want.Overlap, defaultOverlap))
 	if err != nil || overlap < 0 {
-		return nil, wrong("overlap is a time such as 24h, or 0")
+		return nil, malformedf("overlap is a time such as 24h, or 0")
 	}
 	wrap, err := wrapSeconds(view, want.Wrap, want.TokenHash)
 	return &directory.RotateToken{Name: name, Credential: credential, OverlapSec: int64(overlap / time.Second), WrapSec: wrap,
@@ -79,7 +79,7 @@ func (t Tokens) rotationFrom(caller, name string, want *sysapi.Rotation) (*direc
 func (t Tokens) credentialFrom(hash string) (directory.Digest, error) {
 	digest, _, err := t.desk.tokenOf(hash, false)
 	if err != nil {
-		return digest, wrong("the hash of the new token must be sha256: and 64 hex digits")
+		return digest, malformedf("the hash of the new token must be sha256: and 64 hex digits")
 	}
 	return t.desk.callers.CredentialOf(digest), nil
 }
@@ -97,7 +97,7 @@ func (t Tokens) EndOld(ctx context.Context, caller, name string) error {
 	if t.desk.cluster.Directory().Settings.Level == 0 {
 		return cluster.ErrLevelFirst
 	}
-	return t.desk.takeAway(ctx, &directory.Command{EndOldTokens: &directory.EndOldTokens{Name: name, By: caller}})
+	return t.desk.proposeAndWait(ctx, &directory.Command{EndOldTokens: &directory.EndOldTokens{Name: name, By: caller}})
 }
 
 // Exchange replaces a single-use code by the token with that hash, and returns the principal's
@@ -148,7 +148,7 @@ func (t Tokens) exchange(ctx context.Context, cmd *directory.ExchangeCode, entry
 		if _, err := d.cfg.Audit.WriteBounded(ctx, p.Name, entry); err != nil {
 			return err
 		}
-		if err := d.insist(ctx, &directory.Command{ExchangeCode: cmd}); errors.Is(err, cloakroom.ErrNoPrincipal) {
+		if err := d.proposeWithRetry(ctx, &directory.Command{ExchangeCode: cmd}); errors.Is(err, cloakroom.ErrNoPrincipal) {
 			return cloakroom.ErrUnauthenticated
 		} else if err != nil {
 			return err
@@ -158,7 +158,7 @@ func (t Tokens) exchange(ctx context.Context, cmd *directory.ExchangeCode, entry
 	if view.PrincipalNamed(p.Name).Credential != cmd.Credential {
 		return errCodeReused
 	}
-	ctx, cancel := context.WithTimeout(ctx, spreadWait)
+	ctx, cancel := context.WithTimeout(ctx, spreadTimeout)
 	defer cancel()
 	d.cluster.SettleView(ctx, view.Epoch) //nolint:errcheck // a node that is down must not keep a service from starting
 	return nil
@@ -171,7 +171,7 @@ func wrapSeconds(view *directory.View, text, hash string) (int64, error) {
 	case text == "":
 		return 0, nil
 	case err != nil || life < time.Second || hash == "":
-		return 0, wrong("wrap is a time such as 24h, and needs the hash of the code in token_hash")
+		return 0, malformedf("wrap is a time such as 24h, and needs the hash of the code in token_hash")
 	case view.Settings.Level == 0:
 		return 0, cluster.ErrLevelFirst
 	}
@@ -191,7 +191,7 @@ func tokensOf(p *directory.Principal, now int64) (t sysapi.Tokens) {
 		return t
 	}
 	if ends := p.OldEnds(); ends > now {
-		t.OldEnds = moment(ends)
+		t.OldEnds = formatUnix(ends)
 	}
 	switch {
 	case p.Wrap == directory.Wrap{}:
@@ -202,7 +202,7 @@ func tokensOf(p *directory.Principal, now int64) (t sysapi.Tokens) {
 	case p.Wrap.Ends <= now:
 		t.Code = "expired"
 	default:
-		t.Code, t.CodeEnds = "waiting", moment(p.Wrap.Ends)
+		t.Code, t.CodeEnds = "waiting", formatUnix(p.Wrap.Ends)
 	}
 	return t
 }

@@ -18,7 +18,7 @@ const (
 	clockTolerance = 10 * time.Second
 	// wrongChecks is how many times in a row a clock must be wrong before it is logged. A stall can spoil
 	// one reading.
-	wrongLooks = 3
+	wrongChecks = 3
 )
 
 // clocks holds how far the clock of each node is ahead of this one's.
@@ -67,22 +67,22 @@ func (d *Desk) clocks() clocks { return d.cfg.Door.Clocks() }
 // needs no keys.
 func (d *Desk) WatchClocks(ctx context.Context) {
 	seen := wrongClocks{}
-	wait.Every(ctx, time.Second, func() { seen.look(d.cfg.Logger, d.clocks()) })
+	wait.Every(ctx, time.Second, func() { seen.update(d.cfg.Logger, d.clocks()) })
 }
 
 // wrongClocks counts how often in a row the clock of each node looked wrong.
 type wrongClocks map[string]int
 
-func (seen wrongClocks) look(log *slog.Logger, now clocks) {
+func (seen wrongClocks) update(log *slog.Logger, now clocks) {
 	for name, w := range now.wrong() {
-		if seen[name]++; seen[name] == wrongLooks {
+		if seen[name]++; seen[name] == wrongChecks {
 			log.Warn("a clock disagrees: check its time synchronization", "node", name, "reason", w.Text)
 		}
 	}
-	for name, looks := range seen {
+	for name, checks := range seen {
 		if _, heard := now[name]; heard && len(now) > 1 && now.offset(name).Abs() < clockTolerance/2 {
 			delete(seen, name)
-			if looks >= wrongLooks {
+			if checks >= wrongChecks {
 				log.Info("a clock agrees again", "node", name)
 			}
 		}

@@ -29,7 +29,7 @@ func TestAWrongClockIsLoggedOnceAndSoIsItsRecovery(t *testing.T) {
 	var out strings.Builder
 	log, seen := slog.New(slog.NewTextHandler(&out, nil)), wrongClocks{}
 	for _, seconds := range []time.Duration{60, 0, 60, 60, 60, 9, 11, 11, 11, 0, 0} {
-		seen.look(log, clocks{"a": 0, "b": 0, "c": seconds * time.Second})
+		seen.update(log, clocks{"a": 0, "b": 0, "c": seconds * time.Second})
 	}
 	if got := out.String(); strings.Count(got, "\n") != 2 || !strings.Contains(got, "c is 60 seconds ahead") || !strings.Contains(got, "agrees again") {
 		t.Error(got)
@@ -44,7 +44,7 @@ func TestAReminderComesOnceADay(t *testing.T) {
 		if hour < 60 {
 			reasons = make([]sysapi.Warning, 1)
 		}
-		r.look(log, hour*time.Hour, reasons)
+		r.update(log, hour*time.Hour, reasons)
 	}
 	if got := out.String(); strings.Count(got, "WARN") != 3 || strings.Count(got, "INFO") != 1 {
 		t.Error(got)

@@ -9,15 +9,15 @@ import (
 )
 
 // diskInterval is how often a node checks its free disk space.
-const roomEvery = 5 * time.Second
+const diskInterval = 5 * time.Second
 
 // WatchDisk logs when this node's disk becomes nearly full, and when it has space again, until ctx ends.
 func (d *Desk) WatchDisk(ctx context.Context) {
-	ticker := time.NewTicker(roomEvery)
+	ticker := time.NewTicker(diskInterval)
 	defer ticker.Stop()
 	for low := false; ; {
 		if free, err := d.cfg.Folder.FS().Free(d.cfg.Path); err == nil {
-			low = tellRoom(d.cfg.Logger, d.cfg.Path, free, low)
+			low = logDiskSpace(d.cfg.Logger, d.cfg.Path, free, low)
 		}
 		select {
 		case <-ctx.Done():
@@ -29,7 +29,7 @@ func (d *Desk) WatchDisk(ctx context.Context) {
 
 // logDiskSpace reports whether a disk with that much free space is nearly full, and logs if that differs
 // from before.
-func tellRoom(log *slog.Logger, folder string, free uint64, before bool) (low bool) {
+func logDiskSpace(log *slog.Logger, folder string, free uint64, before bool) (low bool) {
 	switch low = free < wal.DefaultFloor; {
 	case low && !before:
 		log.Error("the disk of this node is nearly full: make room. Other nodes take over as leaders, and this one stalls when the disk is full",

@@ -13,7 +13,7 @@ func TestANearlyFullDiskIsToldOnce(t *testing.T) {
 	var text strings.Builder
 	log, low := slog.New(slog.NewTextHandler(&text, nil)), false
 	for _, free := range []uint64{wal.DefaultFloor, wal.DefaultFloor - 1, 5 << 20, wal.DefaultFloor, wal.DefaultFloor} {
-		low = tellRoom(log, "/data", free, low)
+		low = logDiskSpace(log, "/data", free, low)
 	}
 	if lines := strings.Split(strings.TrimSpace(text.String()), "\n"); len(lines) != 2 ||
 		!strings.Contains(lines[0], "level=ERROR") || !strings.Contains(lines[0], "free_mib=255") || !strings.Contains(lines[1], "has room again") {

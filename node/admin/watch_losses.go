@@ -12,12 +12,12 @@ import (
 
 // lossInterval is the time between two checks for losses. A loss is logged only at the second check,
 // because a shard that is about to start over also stops for a moment.
-const lossLook = 2 * time.Second
+const lossInterval = 2 * time.Second
 
 // WatchLosses logs each loss once, until ctx ends.
 func (d *Desk) WatchLosses(ctx context.Context) {
 	var before, told []cluster.Loss
-	wait.Every(ctx, lossLook, func() {
+	wait.Every(ctx, lossInterval, func() {
 		now := d.cluster.Losses()
 		lasting := slices.DeleteFunc(before, func(l cluster.Loss) bool { return !slices.Contains(now, l) })
 		for _, l := range lasting {

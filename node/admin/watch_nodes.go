@@ -17,7 +17,7 @@ const (
 	missedAfter = 15
 	// directoryWarnAfter is how long a node with keys waits for the directory before it logs a warning.
 	// With other nodes running, the wait takes a few seconds.
-	enterPatience = missedAfter * time.Second
+	directoryWarnAfter = missedAfter * time.Second
 )
 
 // unheard counts the seconds for which each node has been silent.
@@ -25,7 +25,7 @@ type unheard map[string]int
 
 // update is called once a second with the nodes that are silent now. It returns the nodes that have just
 // reached missedAfter, and the missed nodes that are back.
-func (a unheard) look(away []string) (missed, back []string) {
+func (a unheard) update(away []string) (missed, back []string) {
 	for name, seconds := range a {
 		if !slices.Contains(away, name) {
 			delete(a, name)
@@ -49,7 +49,7 @@ func (d *Desk) WatchOthers(ctx context.Context) {
 		if d.cluster.OldFolders() != nil {
 			return // the silent node may have the newest data, so do not suggest removing it
 		}
-		missed, back := away.look(slices.DeleteFunc(d.away(), d.cluster.ExpectedBack))
+		missed, back := away.update(slices.DeleteFunc(d.away(), d.cluster.ExpectedBack))
 		for _, name := range missed {
 			d.missed.Store(name, true)
 			d.cfg.Logger.Warn("a node is not heard of: start it. If it is lost for good, take it out with 'cloakroom nodes remove --dead "+name+"'", "node", name)
@@ -64,7 +64,7 @@ func (d *Desk) WatchOthers(ctx context.Context) {
 // TellIfAlone starts a timer that logs a warning if the directory does not come up soon. The caller must
 // call stop.
 func (d *Desk) TellIfAlone() (stop func() bool) {
-	return time.AfterFunc(enterPatience, func() {
+	return time.AfterFunc(directoryWarnAfter, func() {
 		d.cfg.Logger.Warn("this node has its keys and waits for others: most of the nodes that have the directory must run", "others", strings.Join(d.cfg.Door.Others(), ", "))
 	}).Stop
 }

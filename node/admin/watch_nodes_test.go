@@ -13,12 +13,12 @@ func TestAbsentNodesAreMissedOnce(t *testing.T) {
 		if second < missedAfter-1 {
 			away = append(away, "n2") // a restart
 		}
-		missed, back := a.look(away)
+		missed, back := a.update(away)
 		if want := second == missedAfter-1; slices.Contains(missed, "n3") != want || len(missed) > 1 || len(back) > 0 {
 			t.Errorf("after %d s: missed %v, back %v", second+1, missed, back)
 		}
 	}
-	if missed, back := a.look(nil); len(missed) > 0 || !slices.Equal(back, []string{"n3"}) {
+	if missed, back := a.update(nil); len(missed) > 0 || !slices.Equal(back, []string{"n3"}) {
 		t.Errorf("when it is back: missed %v, back %v", missed, back)
 	}
 }

@@ -70,12 +70,12 @@ func (d *Desk) endingCertificates() []sysapi.Warning {
 func (d *Desk) WatchDates(ctx context.Context) {
 	certificates := reminder{message: "a certificate needs attention", over: "the certificates are in order again"}
 	clock := reminder{message: "the time needs attention", over: "the time is in order again"}
-	look := func() {
-		clock.look(d.cfg.Logger, d.cfg.Uptime(), d.wrongTime())
-		certificates.look(d.cfg.Logger, d.cfg.Uptime(), d.endingCertificates())
+	update := func() {
+		clock.update(d.cfg.Logger, d.cfg.Uptime(), d.wrongTime())
+		certificates.update(d.cfg.Logger, d.cfg.Uptime(), d.endingCertificates())
 	}
-	look()
-	wait.Every(ctx, 10*time.Second, look)
+	update()
+	wait.Every(ctx, 10*time.Second, update)
 }
 
 // reminder repeats a warning once a day while there are reasons for it.
@@ -85,7 +85,7 @@ type reminder struct {
 	told          time.Duration // uptime
 }
 
-func (r *reminder) look(log *slog.Logger, uptime time.Duration, reasons []sysapi.Warning) {
+func (r *reminder) update(log *slog.Logger, uptime time.Duration, reasons []sysapi.Warning) {
 	switch {
 	case len(reasons) == 0 && r.reasons > 0:
 		log.Info(r.over)

@@ -21,7 +21,7 @@ func hasOne[T comparable](list []T, wanted ...T) bool {
 }
 
 // expandShortForms replaces the short forms in a requested grant.
-func spellOut(view *directory.View, want *sysapi.Grant) {
+func expandShortForms(view *directory.View, want *sysapi.Grant) {
 	// If the schema declares a purpose called "any", that word must not widen the grant.
 	declared := slices.ContainsFunc(view.Schema.Fields, func(f directory.Field) bool { return slices.Contains(f.Purposes, anyPurpose) })
 	if at := slices.Index(want.Purposes, anyPurpose); at >= 0 && !declared {
