@@ -74,7 +74,7 @@ func (x *exchange) seen() (any, error) {
 		*after, err = pseudonymIn("after", q.After)
 	}
 	if err == nil && q.Principal != "" {
-		err = x.about(q.Principal)
+		err = x.setTarget(q.Principal)
 	}
 	if err != nil {
 		return nil, err
@@ -109,7 +109,7 @@ func (x *exchange) exportLog() (any, error) {
 	if want.Offset < 0 {
 		return nil, malformed("offset must not be negative")
 	}
-	if err := x.about(want.Node); err != nil {
+	if err := x.setTarget(want.Node); err != nil {
 		return nil, err
 	}
 	return answerOf(x.server.cfg.Logs.Export(x.ctx, want))
@@ -117,7 +117,7 @@ func (x *exchange) exportLog() (any, error) {
 
 // setTarget checks a name from the body, and makes it the target of the audit entry. It refuses a pseudonym:
 // some have the form of a name, and a caller's mix-up must not put one into the log.
-func (x *exchange) about(name string) error {
+func (x *exchange) setTarget(name string) error {
 	if _, err := cloakroom.ParsePseudonym([]byte(name)); err == nil || !cloakroom.ValidName(name) {
 		return malformed("a name has 1 to 64 lower-case letters, digits, '_', '-' and '.', starts with a letter, and is not a pseudonym")
 	}

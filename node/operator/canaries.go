@@ -36,7 +36,7 @@ func (x *exchange) addCanary() (any, error) {
 	}
 	id, err := pseudonymIn("subject", body.Subject)
 	if err == nil {
-		err = x.about(body.Name)
+		err = x.setTarget(body.Name)
 	}
 	if approver, asks := x.server.cfg.Canaries.(canaryApprover); asks && err == nil {
 		err = approver.MayAddCanary(x.ctx, x.call.Caller, id, body.Canary)

@@ -21,7 +21,7 @@ type connKey struct{}
 // methods, except for Close.
 type conn struct {
 	net.Conn // slot, or a tls.Conn above it
-	at       *place
+	slot     *limitedConn
 	below    *tlsrecord.Reader // nil without TLS
 	token    bearer.Guard
 	framing  httpspec.Framing
@@ -69,7 +69,7 @@ func (c *conn) Write(p []byte) (int, error) {
 func (c *conn) ReadFrom(src io.Reader) (int64, error) { return io.Copy(struct{ io.Writer }{c}, src) }
 
 // stopReading wipes the read buffers, and makes further reads return io.EOF.
-func (c *conn) retire() {
+func (c *conn) stopReading() {
 	c.dead = true
 	clear(c.reader)
 	if c.below != nil {
@@ -98,10 +98,10 @@ type secureConn struct {
 // ConnectionState performs the TLS handshake and returns its state. net/http calls it before it serves the
 // connection. After a failed handshake, the first Read fails too.
 func (c secureConn) ConnectionState() tls.ConnectionState {
-	c.SetDeadline(time.Now().Add(headerTime)) //nolint:errcheck // then the handshake fails, too
+	c.SetDeadline(time.Now().Add(headerTimeout)) //nolint:errcheck // then the handshake fails, too
 	if err := c.tls.Handshake(); err != nil {
 		cloakroom.TellTLS(err)
-		c.retire()
+		c.stopReading()
 	}
 	c.SetDeadline(time.Time{}) //nolint:errcheck // as above
 	return c.tls.ConnectionState()
@@ -111,15 +111,15 @@ func (c secureConn) ConnectionState() tls.ConnectionState {
 func (c secureConn) CloseWrite() error { return c.tls.CloseWrite() }
 
 // listener applies the connection limits, and wraps each accepted connection in a conn.
-type doorway struct {
+type listener struct {
 	net.Listener
-	tls    *tls.Config
-	places *places
+	tls     *tls.Config
+	limiter *connLimiter
 }
 
-func newDoorway(cfg Config) *doorway {
-	d := &doorway{Listener: cfg.Listener, tls: cfg.TLS,
-		places: &places{most: cfg.Limits.Connections, each: cfg.Limits.Each, origin: cfg.Origin, shed: cfg.Shed}}
+func newListener(cfg Config) *listener {
+	d := &listener{Listener: cfg.Listener, tls: cfg.TLS,
+		limiter: &connLimiter{maxTotal: cfg.Limits.Connections, maxPerOrigin: cfg.Limits.Each, origin: cfg.Origin, shed: cfg.Shed}}
 	if d.tls != nil {
 		d.tls = d.tls.Clone()
 		d.tls.NextProtos = []string{"http/1.1"}
@@ -130,21 +130,21 @@ func newDoorway(cfg Config) *doorway {
 }
 
 // Accept returns the next connection that the limits allow.
-func (d *doorway) Accept() (net.Conn, error) {
+func (d *listener) Accept() (net.Conn, error) {
 	for {
 		raw, err := d.Listener.Accept()
 		if err != nil {
 			return nil, err
 		}
-		at := d.places.take(raw)
-		if at == nil {
+		slot := d.limiter.admit(raw)
+		if slot == nil {
 			continue
 		}
 		if d.tls == nil {
-			return &conn{Conn: at, at: at}, nil
+			return &conn{Conn: slot, slot: slot}, nil
 		}
-		below := &tlsrecord.Reader{Conn: at}
+		below := &tlsrecord.Reader{Conn: slot}
 		secure := tls.Server(below, d.tls)
-		return secureConn{&conn{Conn: secure, at: at, below: below}, secure}, nil
+		return secureConn{&conn{Conn: secure, slot: slot, below: below}, secure}, nil
 	}
 }

@@ -67,7 +67,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (x *exchange) wipe() {
 	bearer.Wipe(x.r.Header)
 	if x.r.Close && x.r.ContentLength == 0 { // no further Read will clear the token of a pipelined request
-		x.conn.retire()
+		x.conn.stopReading()
 	}
 }
 
@@ -96,7 +96,7 @@ func (x *exchange) serve(found *route) (any, error) {
 	if err := x.authorize(found); err != nil {
 		return nil, err
 	}
-	if err := x.shape(found); err != nil {
+	if err := x.checkShape(found); err != nil {
 		return nil, err
 	}
 	if found.change {
@@ -123,7 +123,7 @@ func (x *exchange) authorize(found *route) error {
 		return err
 	}
 	x.call.Caller = caller
-	x.conn.at.recognise()
+	x.conn.slot.markAuthenticated()
 	err = x.server.gateOf(found).Allow(&x.call)
 	if errors.Is(err, cloakroom.ErrDenied) {
 		return cloakroom.Because(err, "this takes the token of a principal with "+wanted(found.any))
@@ -145,7 +145,7 @@ func wanted(any []Action) string {
 
 // checkShape refuses a body, query or If-None-Match header that the route does not take, a malformed
 // request id, and a body of the wrong type or size.
-func (x *exchange) shape(found *route) error {
+func (x *exchange) checkShape(found *route) error {
 	if x.r.URL.RawQuery != "" && !found.query {
 		return malformed("this call takes no query")
 	}

@@ -72,7 +72,7 @@ func (x *exchange) status() (any, error) {
 	if err := x.authorize(&route{name: "status", any: x.call.Any}); err != nil {
 		return nil, x.record(err)
 	}
-	return x.full(func(all map[string]json.RawMessage) any {
+	return x.withFullStatus(func(all map[string]json.RawMessage) any {
 		for name, value := range members(public) {
 			if _, there := all[name]; !there {
 				all[name] = value
@@ -92,13 +92,13 @@ func (x *exchange) authority() (any, error) {
 }
 
 func (x *exchange) shards() (any, error) {
-	return x.full(func(all map[string]json.RawMessage) any {
+	return x.withFullStatus(func(all map[string]json.RawMessage) any {
 		return map[string]json.RawMessage{"directory": all["directory"], "shards": all["shards"]}
 	})
 }
 
 // withFullStatus passes the members of the node's full status to answer, and returns its result.
-func (x *exchange) full(answer func(map[string]json.RawMessage) any) (any, error) {
+func (x *exchange) withFullStatus(answer func(map[string]json.RawMessage) any) (any, error) {
 	document, err := x.server.cfg.Health.FullStatus(x.r.Context())
 	if err != nil {
 		return nil, err

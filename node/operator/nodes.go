@@ -45,7 +45,7 @@ func (x *exchange) node() (any, error) {
 }
 
 // nodeError converts ErrNotFound from a call about a node to ErrNoNode.
-func ofNode(err error) error {
+func nodeError(err error) error {
 	if errors.Is(err, cloakroom.ErrNotFound) {
 		return cloakroom.ErrNoNode
 	}
@@ -62,7 +62,7 @@ func (x *exchange) drain() (any, error) {
 	if body.LeadersOnly && body.Cancel {
 		return nil, malformed("leaders_only and cancel exclude each other")
 	}
-	return nil, ofNode(x.server.cfg.Members.Drain(x.ctx, x.call.Caller, x.name, body.LeadersOnly, body.Cancel))
+	return nil, nodeError(x.server.cfg.Members.Drain(x.ctx, x.call.Caller, x.name, body.LeadersOnly, body.Cancel))
 }
 
 func (x *exchange) remove() (any, error) {
@@ -74,7 +74,7 @@ func (x *exchange) remove() (any, error) {
 	default:
 		return nil, malformed("the query must be dead=true, or none")
 	}
-	return nil, ofNode(x.server.cfg.Members.Remove(x.ctx, x.call.Caller, x.name, dead))
+	return nil, nodeError(x.server.cfg.Members.Remove(x.ctx, x.call.Caller, x.name, dead))
 }
 
 func (x *exchange) safeToStop() (any, error) {
@@ -82,7 +82,7 @@ func (x *exchange) safeToStop() (any, error) {
 	if reasons == nil {
 		reasons = []string{}
 	}
-	return sysapi.SafeToStop{Safe: safe, Reasons: reasons}, ofNode(err)
+	return sysapi.SafeToStop{Safe: safe, Reasons: reasons}, nodeError(err)
 }
 
 func (x *exchange) admit() (any, error) {
@@ -93,7 +93,7 @@ func (x *exchange) admit() (any, error) {
 	if body.Fingerprint == "" {
 		return nil, malformed("fingerprint is missing")
 	}
-	return nil, ofNode(x.server.cfg.Entry.Admit(x.ctx, x.call.Caller, x.name, body.Fingerprint))
+	return nil, nodeError(x.server.cfg.Entry.Admit(x.ctx, x.call.Caller, x.name, body.Fingerprint))
 }
 
 const (

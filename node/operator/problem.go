@@ -78,8 +78,8 @@ func (x *exchange) fail(err error) {
 // dropBody flushes the answer, and discards the rest of a body that is too long so that the client can
 // finish sending it.
 func (x *exchange) dropBody() {
-	x.conn.retire()
+	x.conn.stopReading()
 	if http.NewResponseController(x.w).Flush() == nil {
-		httpspec.Drain(x.conn.at, func() bool { return x.call.Caller != "" && x.ctx.Err() == nil })
+		httpspec.Drain(x.conn.slot, func() bool { return x.call.Caller != "" && x.ctx.Err() == nil })
 	}
 }

@@ -30,7 +30,7 @@ type Server struct {
 }
 
 // headerTimeout bounds the TLS handshake, and the reading of a request's header.
-const headerTime = 5 * time.Second
+const headerTimeout = 5 * time.Second
 
 // New returns a Server. Call [Server.Start] to serve requests.
 func New(cfg Config) (*Server, error) {
@@ -45,10 +45,10 @@ func New(cfg Config) (*Server, error) {
 	protocols.SetHTTP1(true) // the buffers of HTTP/2 can't be wiped
 	s.http = &http.Server{
 		Handler: s, Protocols: protocols, DisableGeneralOptionsHandler: true,
-		ReadHeaderTimeout: headerTime, ReadTimeout: cfg.Limits.Request, WriteTimeout: cfg.Limits.Request + headerTime,
+		ReadHeaderTimeout: headerTimeout, ReadTimeout: cfg.Limits.Request, WriteTimeout: cfg.Limits.Request + headerTimeout,
 		IdleTimeout: cfg.Limits.Idle, MaxHeaderBytes: 8 << 10,
 		TLSNextProto: map[string]func(*http.Server, *tls.Conn, http.Handler){},
-		ErrorLog:     log.New(silent{s.log}, "", 0),
+		ErrorLog:     log.New(redactingWriter{s.log}, "", 0),
 		ConnState:    onState,
 		BaseContext:  func(net.Listener) context.Context { return s.ctx },
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
@@ -61,7 +61,7 @@ func New(cfg Config) (*Server, error) {
 // Start serves requests in the background until Close.
 func (s *Server) Start() {
 	s.started.Store(true)
-	go func() { s.ended <- s.http.Serve(newDoorway(s.cfg)) }() // Close ends it and waits
+	go func() { s.ended <- s.http.Serve(newListener(s.cfg)) }() // Close ends it and waits
 }
 
 // Close stops accepting connections and waits for requests in flight. When ctx ends, it cancels them. No
@@ -87,9 +87,9 @@ func (s *Server) Close(ctx context.Context) (err error) {
 
 // redactingWriter receives net/http's error log. Those messages may quote the caller, so it logs only that
 // a connection failed.
-type silent struct{ log *slog.Logger }
+type redactingWriter struct{ log *slog.Logger }
 
-func (l silent) Write(p []byte) (int, error) {
+func (l redactingWriter) Write(p []byte) (int, error) {
 	l.log.Debug("operator connection failed")
 	return len(p), nil
 }

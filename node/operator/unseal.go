@@ -39,7 +39,7 @@ func (x *exchange) withShare(use func(share []byte) (any, error)) (any, error) {
 	body := memory[:length]
 	_, err = io.ReadFull(x.r.Body, body)
 	x.w.Header().Set("Connection", "close")
-	x.conn.retire()
+	x.conn.stopReading()
 	if err != nil {
 		return nil, malformed("the body is incomplete")
 	}

@@ -10,13 +10,13 @@ import (
 // connLimiter bounds the open connections, in total and per origin. At a limit, a new connection replaces
 // the oldest unauthenticated one (of its own origin, if that origin is full). So an attacker cannot lock
 // operators out by holding connections.
-type places struct {
-	most, each int
-	origin     func(net.Addr) string
-	shed       *Shed
+type connLimiter struct {
+	maxTotal, maxPerOrigin int
+	origin                 func(net.Addr) string
+	shed                   *Shed
 
 	mu    sync.Mutex
-	taken []*place // oldest first
+	conns []*limitedConn // oldest first
 }
 
 // Shed counts the connections that were closed because of a limit.
@@ -26,29 +26,29 @@ type Shed struct {
 }
 
 // limitedConn is a connection that counts against the limits.
-type place struct {
+type limitedConn struct {
 	net.Conn
-	of     *places
-	origin string
-	known  atomic.Bool // a valid bearer token was sent on it
+	limiter       *connLimiter
+	origin        string
+	authenticated atomic.Bool // a valid bearer token was sent on it
 }
 
 // admit registers a new connection. If the limits do not allow it, admit closes it and returns nil.
-func (p *places) take(conn net.Conn) *place {
-	new := &place{Conn: conn, of: p, origin: p.origin(conn.RemoteAddr())}
+func (p *connLimiter) admit(conn net.Conn) *limitedConn {
+	new := &limitedConn{Conn: conn, limiter: p, origin: p.origin(conn.RemoteAddr())}
 	p.mu.Lock()
-	room, oldest := p.room(new.origin)
-	if room {
-		p.taken = append(p.taken, new)
+	ok, oldest := p.reserve(new.origin)
+	if ok {
+		p.conns = append(p.conns, new)
 	}
 	p.mu.Unlock()
 	if oldest != nil {
 		p.shed.Evicted.Add(1)
-		oldest.Close() //nolint:errcheck // it makes room
+		oldest.Close() //nolint:errcheck // it is evicted either way
 	}
-	if !room {
+	if !ok {
 		p.shed.Refused.Add(1)
-		conn.Close() //nolint:errcheck // nothing was promised
+		conn.Close() //nolint:errcheck // it is refused either way
 		return nil
 	}
 	return new
@@ -56,19 +56,19 @@ func (p *places) take(conn net.Conn) *place {
 
 // reserve reports whether another connection of that origin fits. If one must be evicted for it, reserve
 // removes that connection from the list and returns it. The caller holds mu.
-func (p *places) room(origin string) (room bool, oldest *place) {
+func (p *connLimiter) reserve(origin string) (ok bool, oldest *limitedConn) {
 	same := 0
-	for _, other := range p.taken {
+	for _, other := range p.conns {
 		if other.origin == origin {
 			same++
 		}
 	}
-	if same < p.each && len(p.taken) < p.most {
+	if same < p.maxPerOrigin && len(p.conns) < p.maxTotal {
 		return true, nil
 	}
-	for at, other := range p.taken {
-		if !other.known.Load() && (same < p.each || other.origin == origin) {
-			p.taken = slices.Delete(p.taken, at, at+1)
+	for at, other := range p.conns {
+		if !other.authenticated.Load() && (same < p.maxPerOrigin || other.origin == origin) {
+			p.conns = slices.Delete(p.conns, at, at+1)
 			return true, other
 		}
 	}
@@ -76,14 +76,14 @@ func (p *places) room(origin string) (room bool, oldest *place) {
 }
 
 // Close closes the connection and removes it from the limiter.
-func (c *place) Close() error {
-	c.of.mu.Lock()
-	if at := slices.Index(c.of.taken, c); at >= 0 {
-		c.of.taken = slices.Delete(c.of.taken, at, at+1)
+func (c *limitedConn) Close() error {
+	c.limiter.mu.Lock()
+	if at := slices.Index(c.limiter.conns, c); at >= 0 {
+		c.limiter.conns = slices.Delete(c.limiter.conns, at, at+1)
 	}
-	c.of.mu.Unlock()
+	c.limiter.mu.Unlock()
 	return c.Conn.Close()
 }
 
 // markAuthenticated protects the connection from eviction.
-func (c *place) recognise() { c.known.Store(true) }
+func (c *limitedConn) markAuthenticated() { c.authenticated.Store(true) }
