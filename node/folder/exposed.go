@@ -25,7 +25,7 @@ func Exposed(dir string, secrets []string) (list []Exposure) {
 		if err != nil || !info.IsDir() && (!info.Mode().IsRegular() || info.Size() == 0) {
 			continue
 		}
-		if who := strangers(info, groups); who != "" && !projected(path) && !volume(path, info) {
+		if who := exposedTo(info, groups); who != "" && !projected(path) && !volume(path, info) {
 			list = append(list, Exposure{
 				Text:   fmt.Sprintf("other users have access to %s (mode %04o)", path, info.Mode().Perm()),
 				Action: fmt.Sprintf("run `chmod %s-rwx %s`", who, path),
@@ -36,7 +36,7 @@ func Exposed(dir string, secrets []string) (list []Exposure) {
 }
 
 // exposedTo returns the classes of users that must lose access, in chmod's letters: "g", "o", "go" or "".
-func strangers(info fs.FileInfo, groups []int) (who string) {
+func exposedTo(info fs.FileInfo, groups []int) (who string) {
 	if info.Mode()&0o060 != 0 && !slices.Contains(groups, ownerOf(info).gid) {
 		who = "g"
 	}

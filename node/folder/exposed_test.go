@@ -34,7 +34,7 @@ func TestOnlyFilesThatStrangersCanReadAreNamed(t *testing.T) {
 			t.Errorf("%+v: got %q", c, got)
 		}
 	}
-	if info, err := os.Stat(share); err != nil || strangers(info, nil) != "go" {
+	if info, err := os.Stat(share); err != nil || exposedTo(info, nil) != "go" {
 		t.Errorf("a foreign group keeps its access: %v", err)
 	}
 }

@@ -74,7 +74,7 @@ func Create(fsys disk.FS, dir string, node Node) (*Folder, error) {
 	if err := errors.Join(fsys.MkdirAll(dir), fsys.SyncDir(filepath.Dir(dir))); err != nil {
 		return nil, fmt.Errorf("create folder: %w", err)
 	}
-	f, err := claim(fsys, dir)
+	f, err := lockFolder(fsys, dir)
 	if err != nil {
 		return nil, fmt.Errorf("create folder %s: %w", dir, err)
 	}
@@ -93,10 +93,10 @@ func Create(fsys disk.FS, dir string, node Node) (*Folder, error) {
 // Open locks the folder of a node and reads node.json. It returns [ErrNone] if there is no node, and
 // [ErrTaken] if the folder is locked.
 func Open(fsys disk.FS, dir string) (*Folder, error) {
-	if err := vacant(fsys, dir); err != nil {
+	if err := checkHasNode(fsys, dir); err != nil {
 		return nil, err
 	}
-	f, err := claim(fsys, dir)
+	f, err := lockFolder(fsys, dir)
 	if err != nil {
 		return nil, fmt.Errorf("open folder %s: %w", dir, err)
 	}
@@ -110,7 +110,7 @@ func Open(fsys disk.FS, dir string) (*Folder, error) {
 	return f, nil
 }
 
-func claim(fsys disk.FS, dir string) (*Folder, error) {
+func lockFolder(fsys disk.FS, dir string) (*Folder, error) {
 	lock, err := fsys.Lock(filepath.Join(dir, lockFile))
 	switch {
 	case errors.Is(err, disk.ErrLocked):
@@ -266,7 +266,7 @@ func (f *Folder) Founding() ([]byte, error) { return f.read(foundingFile) }
 func (f *Folder) SaveFounding(data []byte) error { return f.write(foundingFile, data) }
 
 // DropFounding removes founding.json. A missing file is no error.
-func (f *Folder) DropFounding() error { return f.drop(foundingFile) }
+func (f *Folder) DropFounding() error { return f.remove(foundingFile) }
 
 // Removed reports whether the folder has the mark of [Folder.MarkRemoved]. A read error counts as a mark.
 func (f *Folder) Removed() bool {
@@ -282,11 +282,11 @@ func (f *Folder) MarkMember() error {
 	if !f.Removed() {
 		return nil
 	}
-	return f.drop(removedFile)
+	return f.remove(removedFile)
 }
 
 // remove deletes a file durably.
-func (f *Folder) drop(name string) error {
+func (f *Folder) remove(name string) error {
 	if err := f.fs.Remove(filepath.Join(f.dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove %s: %w", name, err)
 	}

@@ -12,7 +12,7 @@ import (
 // Look returns the content of node.json in dir. It takes no lock, so the node may be running.
 // It returns [ErrNone] if there is no node.
 func Look(fsys disk.FS, dir string) (node Node, err error) {
-	if err := vacant(fsys, dir); err != nil {
+	if err := checkHasNode(fsys, dir); err != nil {
 		return node, err
 	}
 	data, err := fsys.ReadFile(filepath.Join(dir, nodeFile))
@@ -27,7 +27,7 @@ func Look(fsys disk.FS, dir string) (node Node, err error) {
 
 // checkHasNode returns nil if dir has a node.json, and otherwise an [ErrNone] that describes the folder.
 // It creates no file.
-func vacant(fsys disk.FS, dir string) error {
+func checkHasNode(fsys disk.FS, dir string) error {
 	if _, err := fsys.Stat(filepath.Join(dir, nodeFile)); !errors.Is(err, fs.ErrNotExist) {
 		return nil // other errors are reported when the file is read
 	}
@@ -46,7 +46,7 @@ func vacant(fsys disk.FS, dir string) error {
 	return &noneError{"the folder " + dir + " is empty"}
 }
 
-// noneError is an [ErrNone] that says what is there instead.
+// noneError is an [ErrNone] that describes the folder.
 type noneError struct{ text string }
 
 func (e *noneError) Error() string { return e.text }
