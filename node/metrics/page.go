@@ -24,7 +24,7 @@ type Page struct {
 
 // okSeries caches the series for a route's answers with status 200. Looking them up by label takes two
 // locks that all requests share.
-type succeeded struct {
+type okSeries struct {
 	seconds prometheus.Observer
 	total   prometheus.Counter
 }
@@ -57,10 +57,10 @@ func (p *Page) Observe(route string, status int, took time.Duration) {
 	}
 	found, known := p.byRoute.Load(route)
 	if !known {
-		found = &succeeded{p.seconds.WithLabelValues(route), p.total.WithLabelValues(route, "200")}
+		found = &okSeries{p.seconds.WithLabelValues(route), p.total.WithLabelValues(route, "200")}
 		p.byRoute.Store(route, found)
 	}
-	series := found.(*succeeded)
+	series := found.(*okSeries)
 	series.seconds.Observe(took.Seconds())
 	series.total.Inc()
 }

@@ -53,7 +53,7 @@ func (s Stage) Err() error {
 	case Pending:
 		return errPending
 	case Removed:
-		return errGone
+		return errRemoved
 	default:
 		return cloakroom.ErrStarting
 	}
@@ -63,11 +63,11 @@ func (s Stage) Err() error {
 var errPending = cloakroom.Because(cloakroom.ErrSealed, "this node waits until a custodian admits it: ask another one")
 
 // errRemoved is the answer of a removed node.
-var errGone = cloakroom.Because(cloakroom.ErrStarting, "this node was removed from the cluster: ask another one")
+var errRemoved = cloakroom.Because(cloakroom.ErrStarting, "this node was removed from the cluster: ask another one")
 
 // Tracker holds the stage of one node. It is safe for concurrent use.
 //
-// A node builds what a stage needs before it sets that stage. So code that reads
+// A node builds the parts that a stage needs before it sets that stage. So code that reads
 // Starting or Ready may use the cluster and the keys.
 type Tracker struct {
 	Logger *slog.Logger
