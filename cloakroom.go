@@ -1,12 +1,9 @@
-// Package cloakroom is the vocabulary of the project: its nouns, its sentinel
-// errors and its limits. Every other package may import it, so it imports none
-// of them and holds no implementation, only what reads and prints these nouns.
-// The one exception is plain.go: [TellTLS] answers a client that sends plain HTTP
-// to a TLS port.
+// Package cloakroom defines the project's basic types, sentinel errors and limits. Every other package
+// may import it, so it imports none of them. Its only logic parses and prints these types, with one
+// exception: [TellTLS] answers a client that sends plain HTTP to a TLS port.
 //
-// A [Pseudonym] stands for a subject; a [Token] is the keyed handle under which
-// one record of that subject is stored; a [Slot] is the part of the token space
-// that decides which shard owns the subject.
+// A [Pseudonym] identifies a subject. A [Token] is the key under which one record of that subject is
+// stored. A [Slot] is a part of the token space, and decides which shard owns the subject.
 package cloakroom
 
 import (
@@ -80,14 +77,14 @@ func (p Pseudonym) String() string { return string(p.AppendText(nil)) }
 // MarshalText returns the canonical text form, for JSON among others.
 func (p Pseudonym) MarshalText() ([]byte, error) { return p.AppendText(nil), nil }
 
-// UnmarshalText reads what [ParsePseudonym] takes.
+// UnmarshalText parses text with [ParsePseudonym].
 func (p *Pseudonym) UnmarshalText(text []byte) (err error) {
 	*p, err = ParsePseudonym(text)
 	return err
 }
 
-// lanes repeats a byte eight times: pseudonyms are read and written eight hex
-// digits at a time, since a resolve does it a hundred times.
+// lanes, multiplied by a byte, repeats the byte eight times. Pseudonyms are parsed and printed eight
+// hex digits at a time, because one resolve handles a hundred of them.
 const lanes = 0x0101010101010101
 
 // unhex decodes eight hex digits, the first in the lowest byte, into four
@@ -102,7 +99,7 @@ func unhex(digits uint64) (out uint32, bad uint64) {
 	return uint32(pairs | pairs>>16), bad
 }
 
-// hexed is the inverse of unhex, in lower case.
+// toHex is the inverse of fromHex. It returns lower-case digits.
 func hexed(in uint32) uint64 {
 	pairs := (uint64(in) | uint64(in)<<16) & 0x0000ffff0000ffff
 	pairs = (pairs | pairs<<8) & 0x00ff00ff00ff00ff
@@ -115,9 +112,9 @@ func digitsOf(nibbles uint64) uint64 {
 	return nibbles + lanes*'0' + letters*('a'-'0'-10)
 }
 
-// Token is the keyed, fixed-length handle under which one record is stored:
-// AES-256 of the pseudonym under the token key of the field. Without that key
-// it says nothing about the pseudonym, nor about other tokens of the subject.
+// Token is a storage token: the fixed-length key under which one record is stored. It is the
+// pseudonym, encrypted with AES-256 under the field's token key. Without that key it reveals nothing
+// about the pseudonym or about the subject's other tokens.
 type Token [16]byte
 
 // Slot is one of the [Slots] parts of the token space. All records of a
@@ -134,7 +131,7 @@ type FieldNumber uint16
 const (
 	// SubjectField is the number of the subject record, which holds no PII.
 	SubjectField FieldNumber = 0
-	// AliasField is reserved for the sealed record with source handle,
+	// AliasField is reserved for the encrypted record that holds a subject's source handle,
 	// aliases, restriction and hold.
 	AliasField FieldNumber = 1
 	// FirstField is the lowest number a schema may declare.
@@ -147,11 +144,11 @@ type Domain uint16
 // DefaultDomain is the number of the domain named "default".
 const DefaultDomain Domain = 0
 
-// Epoch counts the data keys of a keyring, from 1.
+// Epoch numbers the data keys of a keyring, starting at 1.
 type Epoch uint16
 
-// SealingNumber names one sealing key within its epoch. The directory hands
-// every number out once.
+// SealingNumber identifies one sealing (encryption) key within its epoch. The directory assigns
+// each number only once.
 type SealingNumber uint32
 
 // Version changes with every change of a subject. It is opaque and has no
@@ -162,7 +159,7 @@ type Version [8]byte
 // String returns 16 hex digits, the form the API uses.
 func (v Version) String() string { return hex.EncodeToString(v[:]) }
 
-// ParseVersion reads what [Version.String] wrote.
+// ParseVersion parses the output of [Version.String].
 func ParseVersion(text []byte) (Version, error) {
 	var v Version
 	if len(text) != 2*len(v) {
@@ -182,12 +179,12 @@ type Index struct {
 	Index      uint64
 }
 
-// Level says how fresh a read must be.
+// Level is the consistency of a read: how fresh the answer must be.
 type Level uint8
 
 const (
 	// Lease answers from local memory while the replica's read lease holds.
 	Lease Level = iota
-	// Linearizable answers after a confirm round that starts after the request.
+	// Linearizable answers after a round of leader confirmation that starts after the request arrives.
 	Linearizable
 )

@@ -57,7 +57,7 @@ var (
 	ErrOutcomeUnknown = errors.New("outcome unknown: retry with the same idempotency key")
 	// The proposer's schema is behind the shard's; it refreshes and retries.
 	ErrStaleSchema = errors.New("schema epoch is behind")
-	// A file was sealed under a key that this node does not have. The file is not
-	// damaged: a newer keyring opens it.
+	// A file was encrypted under a key that this node does not have. The file is not
+	// damaged: a newer keyring can decrypt it.
 	ErrNoKey = errors.New("a key is missing")
 )

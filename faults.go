@@ -15,7 +15,7 @@ type Fault struct {
 // they unwrap to [ErrSchema]; nothing was written.
 type Faults []Fault
 
-// Error names how many faults there are and the first of them.
+// Error returns the number of faults and describes the first one.
 func (f Faults) Error() string {
 	if len(f) == 0 {
 		return ErrSchema.Error()

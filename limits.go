@@ -22,8 +22,8 @@ const (
 	MaxSourceBytes = 1024
 	// MaxIdempotencyKeyBytes bounds the Idempotency-Key header.
 	MaxIdempotencyKeyBytes = 255
-	// MaxEntryBytes bounds one batch of commands before it is sealed, except
-	// that a single larger command travels alone.
+	// MaxEntryBytes bounds one batch of commands before encryption. A single larger
+	// command gets a batch of its own.
 	MaxEntryBytes = 256 << 10
 )
 

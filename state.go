@@ -1,9 +1,9 @@
 package cloakroom
 
-// State is what a deposit would meet under a pseudonym or a source.
+// State describes a pseudonym or a source as a deposit would find it.
 type State string
 
-// The states. The pseudonym decides first, and then the source.
+// The states. The state of the pseudonym takes precedence over that of the source.
 const (
 	StateStored     State = "stored"     // the person exists, even if no read returns them
 	StateErased     State = "erased"     // the pseudonym never takes a value again

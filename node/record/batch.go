@@ -12,38 +12,37 @@ import (
 	"cloakroom"
 )
 
-// Sealed batch, format 1, all numbers big-endian:
+// Encrypted batch, format 1, all numbers big-endian:
 //
 //	offset  bytes  what
 //	     0      1  format, 1
 //	     1      2  epoch of the data key
 //	     3      4  sealing number
 //	     7     12  nonce, random
-//	    19      c  ciphertext, c a padded length (batchClass)
+//	    19      c  ciphertext, c a padded length (paddedBatchLen)
 //	     …     16  tag
 //
 // Additional data: "cloakroom/v1/batch" ‖ 0x00 ‖ the first 7 bytes ‖ cluster id
-// (16) ‖ group (4) ‖ generation (4). It begins with a letter, which no record's
-// does, so a batch never opens as a record nor the other way round. Plaintext:
-// length (4) ‖ batch ‖ zeros up to c.
+// (16) ‖ group (4) ‖ generation (4). It begins with a letter, and a record's additional data
+// never does, so neither can be decrypted as the other. Plaintext: length (4) ‖ batch ‖ zeros up to c.
 const (
 	batchFormat      = 1
 	batchHeaderBytes = 1 + 2 + 4
 	batchLengthBytes = 4
 	batchLabel       = "cloakroom/v1/batch\x00"
 
-	// MaxBatchBytes bounds a batch before it is sealed.
+	// MaxBatchBytes bounds a batch before encryption.
 	MaxBatchBytes = 1 << 20
-	// minBatchClass hides which of the small commands is in a batch.
+	// minPaddedBatchLen makes all batches of one small command the same length.
 	minBatchClass = 256
 )
 
-// ErrBatch is the one error for a batch that cannot be opened.
+// ErrBatch is the error for any batch that cannot be decrypted.
 var ErrBatch = errors.New("sealed batch cannot be opened")
 
-// batchClass returns the padded length of a batch of n bytes and its length
-// field: the next multiple of a quarter of the power of two below it, so that
-// padding takes a fifth at most and a length tells log log n bits.
+// paddedBatchLen returns the padded length of a batch of n bytes plus its length field. It rounds up
+// to a multiple of a quarter of the next lower power of two. Padding thus takes at most a fifth
+// of the result, and the length reveals only about log log n bits.
 func batchClass(n int) int {
 	n += batchLengthBytes
 	if n <= minBatchClass {
@@ -53,11 +52,9 @@ func batchClass(n int) int {
 	return (n + step - 1) &^ (step - 1)
 }
 
-// SealBatch appends the sealed form of a batch of commands to dst, for one
-// group (shard) and generation of it. The values in the batch are sealed
-// records; sealing it once more hides which tokens arrived together. So the
-// batch is no plaintext in the sense of this room, and lies in dst for the
-// moment before it is encrypted in place.
+// SealBatch encrypts a batch of commands for one generation of a group (shard) and appends the result
+// to dst. The values in the batch are already encrypted; encrypting the batch hides which tokens
+// arrived together. The batch therefore needs no guarded memory: it is copied to dst and encrypted in place.
 func (r *Room) SealBatch(dst []byte, group, generation uint32, batch []byte) ([]byte, error) {
 	if len(batch) > MaxBatchBytes {
 		return dst, fmt.Errorf("seal batch: %w", cloakroom.ErrTooLarge)
@@ -87,9 +84,8 @@ func (r *Room) SealBatch(dst []byte, group, generation uint32, batch []byte) ([]
 	return dst, nil
 }
 
-// OpenBatch appends the batch that was sealed for this group and generation to
-// dst. It returns [ErrBatch] for anything else, or the keyring's error when the
-// key is not there.
+// OpenBatch decrypts a batch of this group and generation and appends it to dst. It returns the
+// keyring's error if the key is missing, and [ErrBatch] for any other failure.
 func (r *Room) OpenBatch(dst []byte, group, generation uint32, sealed []byte) ([]byte, error) {
 	padded := len(sealed) - batchHeaderBytes - nonceBytes - tagBytes
 	if padded < minBatchClass || padded > batchClass(MaxBatchBytes) || sealed[0] != batchFormat {

@@ -1,7 +1,6 @@
 package record
 
-// checkDate wants an RFC 3339 full-date that exists in the (proleptic)
-// Gregorian calendar.
+// checkDate accepts an RFC 3339 full-date that exists in the (proleptic) Gregorian calendar.
 func checkDate(value []byte) Reason {
 	if len(value) != len("2006-01-02") || value[4] != '-' || value[7] != '-' ||
 		!allDigits(value[:4]) || !allDigits(value[5:7]) || !allDigits(value[8:]) {

@@ -1,18 +1,17 @@
-// Package record turns values into sealed records and back, and pseudonyms
-// into tokens. It is the one room that sees plaintext and key together: here a
-// reviewer looks for plaintext.
+// Package record encrypts values into records, decrypts them, and derives storage tokens from
+// pseudonyms. It is the only package that sees values and keys together. It also defines the formats of
+// records and of encrypted command batches, validates values, and masks them. It knows nothing about
+// callers, grants or storage.
 //
-// It owns the record format, the format of sealed command batches, the checks
-// that a value must pass before it is sealed, and the masks. It never sees who
-// asks, what a caller may do, or where a record is kept, and it keeps nothing:
-// values live in the caller's guarded memory and, while one is being sealed,
-// in a pad of guarded memory that is wiped before the call returns.
+// [New] returns a [Room], which does the cryptography. To write a value, call [Check], derive its
+// storage token with [Room.Token], and encrypt it with [Room.Seal]. To read, derive the tokens with
+// [Room.Tokens], decrypt the records with an [Opener], and call [Mask] if needed.
 //
-// Values are bytes throughout, never Go strings, because a string can neither
-// be wiped nor be kept off the heap. No error, log line or panic of this room
-// holds a value, a token or a key.
+// The package retains no values. They live in the caller's guarded memory and, during encryption, in a
+// pad: a scratch buffer of guarded memory that is wiped before the call returns. Values are always
+// byte slices, because a string can neither be wiped nor be kept off the heap. No error, log line or
+// panic of this package contains a value, a token or a key.
 //
-// Everything here is safe for concurrent use. Callers wrap a whole request in
-// [cloakroom/securemem.Do]; nothing in this room allocates on the way of a
-// read, so that the wrapping costs nothing.
+// Everything but an Opener is safe for concurrent use. Callers wrap a whole request in
+// [cloakroom/securemem.Do]. Allocation is slow there, so reads do not allocate.
 package record

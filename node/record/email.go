@@ -6,19 +6,17 @@ import (
 	"unicode/utf8"
 )
 
-// Limits of RFC 5321, section 4.5.3.1, in bytes: the path of 256 with its
-// angle brackets taken off, the local part, and the label of RFC 1035.
+// Limits in bytes, from RFC 5321, section 4.5.3.1: the path (256) without its angle brackets, and the
+// local part. The limit of a label is from RFC 1035.
 const (
 	maxEmail      = 254
 	maxEmailLocal = 64
 	maxLabel      = 63
 )
 
-// checkEmail wants local@domain: a dot-string (RFC 5321) in which UTF-8 is
-// allowed (RFC 6531), and a host name of two labels or more, ASCII or
-// internationalised. Quoted local parts, address literals and single-label
-// hosts are refused: they are legal, and in a person's record nearly always a
-// mistake.
+// checkEmail accepts local@domain: a dot-string (RFC 5321) that may contain UTF-8 (RFC 6531), and an
+// ASCII or internationalised host name of at least two labels. It refuses quoted local parts, address
+// literals and single-label hosts. They are legal, but in a person's record nearly always a mistake.
 func checkEmail(value []byte) Reason {
 	if len(value) > maxEmail {
 		return reasonLong
@@ -57,7 +55,7 @@ func isDotString(b []byte) bool {
 	return atom > 0
 }
 
-// isAtomRune reports whether r is atext of RFC 5322 or, beyond ASCII, visible.
+// isAtomRune reports whether r is atext of RFC 5322 or a visible non-ASCII character.
 func isAtomRune(r rune) bool {
 	switch {
 	case r >= utf8.RuneSelf:
@@ -91,8 +89,8 @@ func isHostName(b []byte) bool {
 
 var dot = []byte{'.'}
 
-// isLabel reports whether b is one label of a host name: letters, digits and
-// inner hyphens, beyond ASCII letters, marks and digits (a U-label).
+// isLabel reports whether b is one label of a host name: letters, digits and inner hyphens.
+// Non-ASCII letters, marks and digits are allowed too (a U-label).
 func isLabel(b []byte) bool {
 	if len(b) == 0 || len(b) > maxLabel || b[0] == '-' || b[len(b)-1] == '-' {
 		return false

@@ -32,7 +32,7 @@ const (
 
 	flagDays    = 1 << 0
 	flagSeconds = 1 << 1
-	flagSlow    = 1 << 2 // reserved: sealed a second time under scrypt
+	flagSlow    = 1 << 2 // reserved: encrypted a second time, under scrypt
 	flagsMask   = 0x0f
 
 	fixedHeader = 9
@@ -42,22 +42,22 @@ const (
 
 	// MaxHeaderBytes is the longest header, with expiry and dates.
 	MaxHeaderBytes = fixedHeader + 3*4
-	// MaxRecordBytes is the longest sealed record.
+	// MaxRecordBytes is the length of the longest record.
 	MaxRecordBytes = MaxHeaderBytes + nonceBytes + maxClass + tagBytes
 	minRecordBytes = fixedHeader + nonceBytes + minClass + tagBytes
 
 	minClass = 16
 	maxClass = 64 << 10
 
-	recordADBytes = 16 + 16 + 2 // cluster, token, field, behind the header
+	recordADBytes = 16 + 16 + 2 // cluster id, token and field number, which follow the header
 )
 
-// ErrRecord is the one error for a record that cannot be opened: damaged, of
-// an unknown format, or sealed for another cluster, token or field. It does
-// not say which, since whoever can choose records could learn from it.
+// ErrRecord is the error for any record that cannot be decrypted: it is damaged, has an unknown
+// format, or belongs to another cluster, token or field. The error does not say which, because an
+// attacker who can choose records could learn from the difference.
 var ErrRecord = errors.New("sealed record cannot be opened")
 
-// Header is what stands in clear before a sealed value.
+// Header is the unencrypted start of a record.
 type Header struct {
 	Epoch   cloakroom.Epoch
 	Sealing cloakroom.SealingNumber
@@ -65,20 +65,19 @@ type Header struct {
 	Expiry  uint32 // Unix seconds, 0 when the record does not expire
 	Fine    bool   // the expiry counts seconds rather than whole days
 
-	// When the subject's field got a value, and when that was last written, in Unix
-	// seconds. 0 is unknown. Show only their day in UTC: it may be all that was kept.
+	// Collected is when the field first got a value, and Written is when it was last written, in Unix
+	// seconds. 0 means unknown. Show only the day in UTC, because the record may store no more than that.
 	Collected, Written uint32
 }
 
-// day0 is 2000-01-01T00:00:00Z in Unix seconds, from which coarse expiries
-// count days of UTC.
+// day0 is 2000-01-01T00:00:00Z in Unix seconds. Day numbers count UTC days from it.
 const (
 	day0          = 946_684_800
 	secondsPerDay = uint32(24 * time.Hour / time.Second)
 )
 
-// coarse rounds an expiry down to its day, so that a record never lives longer
-// than was asked.
+// dayNumber converts Unix seconds to days since day0. It rounds down, so that a record never lives
+// longer than requested.
 func coarse(expiry uint32) (days uint16) {
 	if expiry <= day0 {
 		return 0
@@ -86,7 +85,7 @@ func coarse(expiry uint32) (days uint16) {
 	return uint16((expiry - day0) / secondsPerDay)
 }
 
-// class returns the padded length of a plaintext that holds n bytes of value.
+// paddedLen returns the length of the plaintext for a value of n bytes, with length field and padding.
 func class(n int) int {
 	n += lengthBytes
 	switch {
@@ -98,14 +97,13 @@ func class(n int) int {
 	return (n + 63) &^ 63
 }
 
-// isClass reports whether a plaintext can have n bytes. A page mixes 16 and 32 at random,
-// so one test covers both: a branch between them would often be mispredicted.
+// isPaddedLen reports whether a plaintext can have n bytes. One comparison covers both 16 and 32:
+// a resolve meets these lengths in random order, so a branch between them would often be mispredicted.
 func isClass(n int) bool {
 	return (n-minClass)&^minClass == 0 || n > 0 && n%64 == 0 && n <= maxClass
 }
 
-// SealedSize returns the length of the record of a value of n bytes with that
-// expiry.
+// SealedSize returns the length of a record without dates, for a value of n bytes and the given expiry.
 func SealedSize(n int, expiry uint32, fine bool) int {
 	return headerSize(expiry, fine) + nonceBytes + class(n) + tagBytes
 }
@@ -143,9 +141,8 @@ func (h *Header) append(dst []byte) []byte {
 	return h.appendDates(dst)
 }
 
-// ParseHeader reads the header of a sealed record without opening it, so
-// nothing of it is proven yet. It returns [ErrRecord] for anything that cannot
-// be a record of a known format.
+// ParseHeader parses the header of a record. It does not decrypt the record, so the header is not
+// authenticated. It returns [ErrRecord] if rec cannot be a record of a known format.
 func ParseHeader(rec []byte) (h Header, err error) {
 	err = h.Parse(rec)
 	return h, err
@@ -193,7 +190,7 @@ func headerLen(rec []byte) (n int) {
 	case flagDays:
 		n = fixedHeader + 2 + 2*dates
 	case flagSeconds:
-		if binary.BigEndian.Uint32(rec[9:]) == 0 { // would be written without the flag
+		if binary.BigEndian.Uint32(rec[9:]) == 0 { // "no expiry" is written without the flag
 			return 0
 		}
 		n = fixedHeader + 4 + 4*dates
@@ -206,7 +203,7 @@ func headerLen(rec []byte) (n int) {
 	return n
 }
 
-// keyOf returns what names the sealing key of a record.
+// keyOf returns the epoch and number of the key that a record is encrypted under.
 func keyOf(rec []byte) (cloakroom.Epoch, cloakroom.SealingNumber) {
 	return cloakroom.Epoch(binary.BigEndian.Uint16(rec[1:3])), cloakroom.SealingNumber(binary.BigEndian.Uint32(rec[3:7]))
 }

@@ -2,15 +2,15 @@ package record
 
 import "encoding/binary"
 
-// Formats 2 and 3 say since when a value is held. They are format 1 with dates
-// between expiry and nonce, and belong to level 1:
+// Formats 2 and 3 record when a value was collected and written. They are format 1 with dates
+// between expiry and nonce, and need cluster level 1:
 //
 //	format  dates
 //	     2  written, which is also when the value was collected
 //	     3  written, collected (0: unknown)
 //
-// A date has 4 bytes of Unix seconds if the expiry has, and otherwise 2 bytes of days
-// since 2000-01-01. Headers are not encrypted, and equal seconds would show which
+// If the expiry is in seconds, a date is 4 bytes of Unix seconds. Otherwise it is 2 bytes of days
+// since 2000-01-01, because headers are not encrypted, and equal seconds would show which
 // records belong to one person.
 const (
 	formatCollected = 2
@@ -52,8 +52,8 @@ func (h *Header) appendDates(dst []byte) []byte {
 	return dst
 }
 
-// parseDate reads one date. A day becomes its last second, so that a time counted
-// from it never ends too early.
+// parseDate parses one date. For a day number it returns the day's last second, so that a period
+// counted from the date never ends too early.
 func parseDate(b []byte) uint32 {
 	if len(b) == 4 {
 		return binary.BigEndian.Uint32(b)

@@ -2,32 +2,33 @@ package record
 
 import "cloakroom"
 
-// Lead is what lies sealed under a handle. Its plaintext has one of three lengths:
+// Lead points from a handle to a person's pseudonym. It is stored, encrypted, under the handle.
+// Its plaintext has one of three lengths:
 //
 //	offset  size  content
 //	0       16    ID
-//	16      8     [Issuer, from level 1 on]
+//	16      8     [Issuer, from cluster level 1 on]
 //	24      32    [From and Root, if the source was tied to an existing person]
 type Lead struct {
 	ID     cloakroom.Pseudonym
-	Domain cloakroom.Domain // of ID; it stands in the record's header
-	Issuer IssuerTag        // zero: unknown, or the lead is a further domain's
+	Domain cloakroom.Domain // the domain of ID; stored in the record's header
+	Issuer IssuerTag        // zero if unknown, or if the lead points to an alias
 	From   cloakroom.Token  // the handle of the tied source
-	Root   cloakroom.Token  // the handles of the person's further domains follow from it
+	Root   cloakroom.Token  // the handles of the person's aliases are derived from Root
 }
 
-// Tied reports whether the source came after the person.
+// Tied reports whether the source was tied to a person who already existed.
 func (l *Lead) Tied() bool { return l.From != cloakroom.Token{} }
 
 // IssuerTag tells whether two sources of one person have the same issuer. The tags of
 // two people cannot be compared.
 type IssuerTag [8]byte
 
-// IssuerTag returns the tag of an issuer for the person with that first pseudonym.
+// IssuerTag returns the tag of an issuer for the person whose first pseudonym is id.
 func (r *Room) IssuerTag(id cloakroom.Pseudonym, issuer []byte) IssuerTag {
 	var sum [32]byte
 	r.keys.SourceMAC(&sum, contextIssuer, id[:], issuer)
-	clear(id[:]) // it is on the heap
+	clear(id[:]) // id has escaped to the heap
 	sum[0] |= 1  // zero means unknown
 	return IssuerTag(sum[:])
 }
@@ -38,8 +39,8 @@ const (
 	tiedLead   = taggedLead + 32
 )
 
-// SealLead appends a sealed lead to dst, to be kept under tok. Unless it is tied, it
-// takes [SealedPseudonym] bytes.
+// SealLead encrypts l for storage under tok and appends the record to dst. Unless l is tied, the
+// record has [SealedPseudonym] bytes.
 func (r *Room) SealLead(dst []byte, tok cloakroom.Token, l Lead) ([]byte, error) {
 	var text [tiedLead]byte
 	copy(text[:], l.ID[:])
@@ -55,12 +56,12 @@ func (r *Room) SealLead(dst []byte, tok cloakroom.Token, l Lead) ([]byte, error)
 	return r.Seal(dst, tok, cloakroom.AliasField, l.Domain, 0, false, text[:size])
 }
 
-// OpenLead opens what was sealed for this token. It returns [ErrRecord] for anything else.
+// OpenLead decrypts the lead that is stored under tok. It returns [ErrRecord] if rec is not that lead.
 func (r *Room) OpenLead(tok cloakroom.Token, rec []byte) (Lead, error) {
 	if len(rec) > len(draws{}) {
 		return Lead{}, ErrRecord
 	}
-	// On the heap, as in every request that names it: a pseudonym is no value.
+	// The heap is good enough: a lead holds no value, and requests keep pseudonyms on the heap too.
 	b := r.draws.Get().(*draws)
 	defer r.draws.Put(b)
 	defer clear(b[:len(rec)])

@@ -8,9 +8,8 @@ import (
 	"cloakroom"
 )
 
-// A mask shows enough to recognise a value one knows already and too little to
-// learn one. It has a fixed length, so that it does not tell the value's, and
-// the JSON type that the value has.
+// A mask shows enough to recognise a known value and too little to learn an unknown one. It has
+// a fixed length, which hides the length of the value, and it keeps the value's JSON type.
 //
 //	text     Ada Lovelace          A***
 //	email    ada.l@example.org     a***@***.org
@@ -19,25 +18,24 @@ import (
 //	json     {"zip":"12345","n":7} {"zip":"***","n":0}
 //	sealed   (opaque)              ***
 //
-// Whatever has fewer than four characters, the part of an address before its @
-// included, is masked fully.
+// A text, or the local part of an address, is masked fully if it has fewer than four characters.
 const fullMask = "***"
 
-// minShown is the number of characters from which on a mask shows one.
+// minShown is how many characters a text must have for its mask to show the first one.
 const minShown = 4
 
-// MaskBound is the room that [Mask] wants behind len(dst) for a value of n
+// MaskBound returns the spare capacity that [Mask] needs in dst for a value of n
 // bytes. A JSON value must have passed [Check], as every stored one has.
 func MaskBound(t Type, n int) int {
 	if t == JSON {
-		return 2*n + 8 // "" becomes "***", and a comma comes with it
+		return 2*n + 8 // at worst, the three bytes "", grow to the six bytes "***",
 	}
 	return n + 16
 }
 
 // Mask appends the masked form of value to dst and returns the appended part.
-// The masked form is still personal data: dst is guarded memory. Mask never
-// moves dst; when its capacity is short it returns [cloakroom.ErrTooLarge].
+// The masked form is still personal data, so dst must be guarded memory. Mask never
+// reallocates dst; it returns [cloakroom.ErrTooLarge] if dst has too little capacity.
 func Mask(dst []byte, t Type, value []byte) ([]byte, error) {
 	if cap(dst)-len(dst) < MaskBound(t, len(value)) {
 		return nil, cloakroom.ErrTooLarge
@@ -60,7 +58,7 @@ func Mask(dst []byte, t Type, value []byte) ([]byte, error) {
 	return dst[from:], nil
 }
 
-// maskText shows the first character of four or more.
+// maskText shows the first character if the value has at least four.
 func maskText(dst, value []byte) []byte {
 	if first := firstShown(value); first > 0 {
 		dst = append(dst, value[:first]...)
@@ -100,7 +98,7 @@ func maskEmail(dst, value []byte) []byte {
 	return append(dst, value[top:]...)
 }
 
-// maskPhone shows the last two digits of seven or more.
+// maskPhone shows the last two digits if the number has at least seven.
 func maskPhone(dst, value []byte) []byte {
 	dst = append(append(dst, '+'), fullMask...)
 	if len(value) >= len("+1234567") {
@@ -117,9 +115,8 @@ func maskDate(dst, value []byte) []byte {
 	return append(append(dst, value[:4]...), "-**-**"...)
 }
 
-// maskJSON keeps the shape and the names of a value that [Check] has accepted
-// and replaces every leaf: strings fully, numbers by 0, booleans by false.
-// Names are taken for part of the schema.
+// maskJSON masks a value that [Check] has accepted. It replaces strings with "***", numbers with 0
+// and booleans with false. It keeps the structure and the member names, which count as schema.
 func maskJSON(dst, value []byte) []byte {
 	for i := 0; i < len(value); {
 		switch c := value[i]; {
@@ -150,7 +147,7 @@ func maskJSON(dst, value []byte) []byte {
 	return dst
 }
 
-// stringEnd returns the offset behind the closing quote of the string at i.
+// stringEnd returns the offset after the closing quote of the string that starts at i.
 func stringEnd(value []byte, i int) int {
 	for i++; i < len(value); i++ {
 		switch value[i] {

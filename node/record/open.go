@@ -8,20 +8,19 @@ import (
 	"cloakroom/securemem"
 )
 
-// Opener opens records of one field, many in a row: it remembers the sealing
-// keys and the additional data that they share. It serves one goroutine, holds
-// nothing secret, and goes back with Close.
+// Opener decrypts many records of one field. It caches their keys and their common additional data.
+// It holds nothing secret and is not safe for concurrent use. Call Close to return it to its pool.
 type Opener struct {
 	room *Room
 	ad   additional
 
-	// A page mixes the keys of all nodes and their restarts. The directory counts sealing
-	// numbers up, so the low bits give recent keys a place each.
+	// keys is a cache, indexed by the low bits of the sealing number. One resolve meets the keys of all
+	// nodes and their restarts. The directory assigns the numbers in order, so recent keys do not collide.
 	keys [16]openingKey
 }
 
 type openingKey struct {
-	aead   *securemem.AEAD // of epoch and number; nil at first
+	aead   *securemem.AEAD // the cipher for epoch and number; nil in an unused entry
 	epoch  cloakroom.Epoch
 	number cloakroom.SealingNumber
 }
@@ -39,21 +38,20 @@ func (r *Room) Opener(f cloakroom.FieldNumber) *Opener {
 	return o
 }
 
-// Close gives the opener back. It must not be used any more.
+// Close returns the opener to its pool. The opener must not be used afterwards.
 func (o *Opener) Close() {
 	clear(o.keys[:]) // so that the keyring can drop them
 	o.room.openers.Put(o)
 }
 
-// Open proves that rec was sealed for this token and field and returns its
-// value, which it appends to dst together with its length and padding, and its
-// header. dst is guarded memory with room for len(rec) more bytes: Open never
-// moves it, since that would put plaintext on the heap, and returns
-// [cloakroom.ErrTooLarge] when the room is short. Everything else that can be
-// wrong with a record is [ErrRecord]; when its key is not in the keyring, the
-// error is the keyring's.
+// Open authenticates and decrypts rec, the record of this token and field, and returns its value and
+// header. It writes the plaintext, with length field and padding, into the spare capacity of dst.
 //
-// It does not allocate.
+// dst must be guarded memory with capacity for len(rec) more bytes. Otherwise Open returns
+// [cloakroom.ErrTooLarge], because growing dst would put plaintext on the heap. It returns the
+// keyring's error if the key is missing, and [ErrRecord] for any other fault of the record.
+//
+// Open does not allocate.
 func (o *Opener) Open(dst []byte, tok *cloakroom.Token, rec []byte) (value []byte, h Header, err error) {
 	if value, err = o.Value(dst, tok, rec); err == nil {
 		err = h.Parse(rec)
@@ -92,8 +90,7 @@ func (o *Opener) Value(dst []byte, tok *cloakroom.Token, rec []byte) ([]byte, er
 	return value, nil
 }
 
-// Open opens one record, see [Opener.Open]. For more than one record of a
-// field an Opener is faster.
+// Open decrypts one record, as [Opener.Open] does. For several records of a field an Opener is faster.
 func (r *Room) Open(dst []byte, tok cloakroom.Token, f cloakroom.FieldNumber, rec []byte) (value []byte, h Header, err error) {
 	o := r.Opener(f)
 	value, h, err = o.Open(dst, &tok, rec)
@@ -101,8 +98,8 @@ func (r *Room) Open(dst []byte, tok cloakroom.Token, f cloakroom.FieldNumber, re
 	return value, h, err
 }
 
-// ValueLen returns the length of the value in a record. It opens the record in guarded
-// memory of its own.
+// ValueLen returns the length of the value in a record. It decrypts the record into a pad, so the
+// caller needs no guarded memory.
 func (r *Room) ValueLen(tok cloakroom.Token, f cloakroom.FieldNumber, rec []byte) (length int, err error) {
 	n := headerLen(rec)
 	if n == 0 {
@@ -127,15 +124,15 @@ func (r *Room) ValueLen(tok cloakroom.Token, f cloakroom.FieldNumber, rec []byte
 	return length, nil
 }
 
-// unpad takes the value out of a plaintext and insists on the one form that
-// Seal writes: the smallest class, zeros behind the value.
+// unpad returns the value in a plaintext. It accepts only the form that Seal writes: the
+// shortest padded length, and zeros after the value.
 func unpad(plain []byte) (value []byte, ok bool) {
 	n := int(binary.BigEndian.Uint16(plain))
 	if class(n) != len(plain) {
 		return nil, false
 	}
-	// The padding lies in the last 64 bytes. Shifting the value out of each word makes the
-	// loop as long for every value of a class, so the processor predicts its end.
+	// The padding lies in the last 64 bytes. The loop reads all of them and shifts the value's bytes
+	// out. Its length thus depends only on the padded length, so the processor predicts its end.
 	end := lengthBytes + n
 	var rest uint64
 	for at := max(len(plain)-64, 0); at < len(plain); at += 8 {

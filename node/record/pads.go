@@ -6,15 +6,14 @@ import (
 	"cloakroom/securemem"
 )
 
-// A value is sealed from a pad: a piece of guarded memory in which its length,
-// its bytes and its padding come together, since they must not on the heap.
-// Values of up to padBytes share a few small pads; longer ones, which are
-// rare, wait for the one large pad. Pads are wiped before they go back.
+// pads is a pool of scratch buffers in guarded memory. A value's length, bytes and padding are
+// assembled in a pad before encryption, which keeps them off the heap. Values of up to padBytes
+// share a few small pads. Longer values are rare and wait for the one large pad. A pad is wiped
+// before it returns to the pool.
 //
-// The small pads are key memory. The large one is a request buffer that the
-// room holds for its life: 64 KiB in one piece are not to be had for sure
-// between the keys, and a buffer taken when a value is sealed, by a request
-// that holds others, could wait for itself.
+// The small pads are key memory. The large pad is a request buffer that is held until Close. Key memory
+// may not have 64 KiB in one piece, and a request that already holds buffers could deadlock if it
+// waited for another.
 type pads struct {
 	all   []*securemem.Secret
 	small chan *securemem.Secret
@@ -36,7 +35,7 @@ func (p *pads) make(mem *securemem.Memory, n int) error {
 		p.small <- s
 	}
 	now, cancel := context.WithCancel(context.Background())
-	cancel() // at start the pool is free, or too small
+	cancel() // do not wait: at start-up the pool is unused, so a failure means that it is too small
 	large, err := mem.Pool().Get(now, maxClass)
 	if err != nil {
 		p.destroy()
@@ -46,8 +45,8 @@ func (p *pads) make(mem *securemem.Memory, n int) error {
 	return nil
 }
 
-// with calls f with a zeroed pad of n bytes, n at most maxClass. The wait is
-// short: a pad is held for one encryption.
+// with calls f with a zeroed pad of n bytes; n is at most maxPaddedLen. It may wait for a pad,
+// but not for long, because a pad is held for only one encryption.
 func (p *pads) with(n int, f func(pad []byte)) {
 	if n > padBytes {
 		b := <-p.large

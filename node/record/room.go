@@ -12,23 +12,23 @@ import (
 	"cloakroom/securemem/keyring"
 )
 
-// Config is what [New] needs to know.
+// Config configures a [Room].
 type Config struct {
-	// Keyring hands out the ciphers. Close the room before it.
+	// Keyring supplies the ciphers. Close the Room before the keyring.
 	Keyring *keyring.Keyring
-	// Memory holds the pads that values are sealed from.
+	// Memory supplies the pads: the scratch buffers in which values are assembled for encryption.
 	Memory *securemem.Memory
 	// Cluster is the id of the cluster, the same as the keyring's.
 	Cluster [16]byte
-	// Rand makes nonces; nil is crypto/rand. Nonces that repeat give the
-	// sealed values away, so nothing but a test sets it.
+	// Rand is the source of nonces; nil means crypto/rand. Repeated nonces reveal the
+	// encrypted values, so only tests set it.
 	Rand io.Reader
-	// Pads is how many values can be sealed at the same time, 4 if 0, at most
-	// 64; each takes 1 KiB of key memory.
+	// Pads is how many values can be encrypted at the same time: 4 if 0, at most
+	// 64. Each pad takes 1 KiB of key memory.
 	Pads int
 }
 
-// Room seals and opens. It is safe for concurrent use.
+// Room encrypts and decrypts records and derives storage tokens. It is safe for concurrent use.
 type Room struct {
 	keys    *keyring.Keyring
 	cluster [16]byte
@@ -36,10 +36,10 @@ type Room struct {
 	pads    pads
 	openers sync.Pool // of *Opener, which hold nothing secret
 	blocks  sync.Pool // of *block
-	draws   sync.Pool // of *draws
+	draws   sync.Pool // of *blockBuffer
 }
 
-// New returns a room over a keyring.
+// New returns a Room that uses the keys of cfg.Keyring.
 func New(cfg Config) (*Room, error) {
 	if cfg.Rand == nil {
 		cfg.Rand = rand.Reader
@@ -73,11 +73,11 @@ func New(cfg Config) (*Room, error) {
 	return r, nil
 }
 
-// Close frees the pads. The caller makes sure that nobody seals any more.
+// Close frees the pads. No other call may be running or follow.
 func (r *Room) Close() { r.pads.destroy() }
 
-// additional is the additional data of one record, built in place: the header
-// ends where the part that all records of an Opener share begins.
+// additionalData is a buffer for the additional data of one record: header, cluster id, token and
+// field number. The header varies in length and is right-aligned, so the other parts never move.
 type additional [MaxHeaderBytes + recordADBytes]byte
 
 func (a *additional) setCluster(id [16]byte) { copy(a[MaxHeaderBytes:], id[:]) }
@@ -86,7 +86,7 @@ func (a *additional) setField(f cloakroom.FieldNumber) {
 	a[len(a)-2], a[len(a)-1] = byte(f>>8), byte(f)
 }
 
-// of completes the data with a record's own parts and returns it.
+// of fills in a record's header and token and returns the complete additional data.
 func (a *additional) of(header []byte, tok *cloakroom.Token) []byte {
 	*(*cloakroom.Token)(a[MaxHeaderBytes+16:]) = *tok
 	return a[MaxHeaderBytes-copy(a[MaxHeaderBytes-len(header):], header):]

@@ -10,12 +10,11 @@ import (
 	"cloakroom"
 )
 
-// Seal appends the sealed record of a value to dst and returns it. The value
-// has passed [Check]; expiry is in Unix seconds, 0 for none, and kept to the
-// second when fine, else rounded down to its day (UTC). It returns
-// [cloakroom.ErrTooLarge] for a value of more than [MaxValueBytes].
+// Seal encrypts a value, appends the record to dst and returns the result. The value must have
+// passed [Check]. expiry is in Unix seconds, or 0 for none. It is rounded down to its day (UTC) unless
+// fine is set. Seal returns [cloakroom.ErrTooLarge] for a value of more than [MaxValueBytes].
 //
-// dst may be ordinary memory: only the ciphertext is ever in it.
+// dst may be ordinary memory, because it never holds the plaintext.
 func (r *Room) Seal(dst []byte, tok cloakroom.Token, f cloakroom.FieldNumber, domain cloakroom.Domain, expiry uint32, fine bool, value []byte) ([]byte, error) {
 	return r.SealAs(dst, tok, f, Header{Domain: domain, Expiry: expiry, Fine: fine}, value)
 }
@@ -54,7 +53,7 @@ func (r *Room) Reseal(tok cloakroom.Token, f cloakroom.FieldNumber, rec []byte, 
 	})
 }
 
-// seal encrypts the plaintext that fill writes into a pad for n bytes of value.
+// seal appends a record for a value of n bytes to dst. fill writes the plaintext into the pad.
 func (r *Room) seal(dst []byte, tok cloakroom.Token, f cloakroom.FieldNumber, h Header, n int, fill func(pad []byte) error) ([]byte, error) {
 	epoch, number, aead, err := r.keys.Sealing(1)
 	if err != nil {

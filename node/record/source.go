@@ -8,16 +8,14 @@ import (
 	"cloakroom"
 )
 
-// A person who is known by an issuer (an identity provider) and a subject (its
-// name for the person) is found by a handle: HMAC-SHA-256 under the source key,
-// cut to a token's 16 bytes. Under the handle lies a sealed pseudonym. Another
-// one, per further domain, leads to the person's pseudonym of that domain.
+// A source is an issuer (an identity provider) and the issuer's name for a person. Its handle is
+// the HMAC-SHA-256 of both under the source key, cut to the 16 bytes of a token. The person's
+// encrypted pseudonym is stored under the handle. Each alias of the person has a further handle.
 //
-// The handle also says in which slot the person's records are, and every
-// pseudonym of the person is drawn into it, so that one command in one shard
-// makes, finds or erases all there is of somebody.
+// The handle also determines the slot of the person's records. All pseudonyms of the person are
+// drawn from that slot, so that one command in one shard can create, find or erase the whole person.
 
-// The contexts of the source key; each names one use.
+// Contexts separate the uses of the source key.
 const (
 	contextHandle  = "source/handle"
 	contextIssuer  = "source/issuer"
@@ -27,8 +25,8 @@ const (
 	contextActor   = "source/actor"
 )
 
-// Handle returns the token under which the person is found whom issuer calls
-// subject. Both lie in guarded memory and nothing of them stays behind.
+// Handle returns the handle of the person whom issuer calls subject. Both arguments are in
+// guarded memory, and Handle leaves no copy of them.
 func (r *Room) Handle(issuer, subject []byte) cloakroom.Token {
 	var sum [32]byte
 	r.keys.SourceMAC(&sum, contextHandle, issuer, subject)
@@ -42,8 +40,8 @@ func (r *Room) ActorHash(actor []byte) uint64 {
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-// DomainHandle returns the token under which the pseudonym of a further domain
-// is found of the person with that handle.
+// DomainHandle returns the token under which a person's alias in domain is stored. handle is the
+// person's handle.
 func (r *Room) DomainHandle(handle cloakroom.Token, domain cloakroom.Domain) cloakroom.Token {
 	var number [2]byte
 	binary.BigEndian.PutUint16(number[:], uint16(domain))
@@ -68,21 +66,18 @@ func (r *Room) ValueToken(f cloakroom.FieldNumber, form []byte) cloakroom.Token 
 	return cloakroom.Token(sum[:16])
 }
 
-// HandleSlot returns the slot that owns a handle and all pseudonyms of its
-// person: the first 12 bits of the handle under the slot key, like an id's. The
-// bits of the handle itself would not do, since a shard's index counts on them
-// being spread.
+// HandleSlot returns the slot of a handle and of all pseudonyms of its person. As for an id, the slot
+// is the first 12 bits after encryption with the slot key. The handle's own first bits would not do,
+// because a shard's index needs them to be evenly distributed.
 func (r *Room) HandleSlot(handle cloakroom.Token) cloakroom.Slot {
 	return r.Slot(cloakroom.Pseudonym(handle))
 }
 
-// Draw returns a new random pseudonym of a slot, from random. Every pseudonym of
-// the slot is as likely as any other.
+// Draw returns a uniformly random pseudonym that belongs to slot.
 //
-// Drawing ids until one falls into the slot takes 4,096 of them. The slot is the
-// beginning of the id's block under the slot key, which is a permutation: so
-// this draws among the blocks that begin with the slot, turns each back, and
-// takes the first that has the form of a version-4 UUID, one in 64.
+// Trying random ids would take 4,096 attempts on average. But an id's slot is the first 12 bits of
+// the id encrypted with the slot key. So Draw decrypts random blocks that begin with the slot, and
+// returns the first result that has the form of a version-4 UUID, which one in 64 has.
 func (r *Room) Draw(slot cloakroom.Slot, random io.Reader) (cloakroom.Pseudonym, error) {
 	c := r.keys.SlotCipher()
 	b := r.draws.Get().(*draws)
@@ -127,14 +122,13 @@ func putSlot(block []byte, slot cloakroom.Slot) {
 	block[0], block[1] = byte(slot>>4), byte(slot<<4)|block[1]&0x0f
 }
 
-// draws is memory for 32 blocks of Draw or Slots, or for one record to open.
+// blockBuffer is scratch space: 32 AES blocks for Draw or Slots, or one decrypted lead.
 type draws [32 * 16]byte
 
 // SealedPseudonym is the length of the record of a pseudonym, in bytes.
 const SealedPseudonym = fixedHeader + nonceBytes + 2*minClass + tagBytes
 
-// OpenPseudonym returns the pseudonym of the [Lead] that was sealed for this token, and
-// its domain.
+// OpenPseudonym decrypts the [Lead] that is stored under tok and returns its pseudonym and domain.
 func (r *Room) OpenPseudonym(tok cloakroom.Token, rec []byte) (cloakroom.Pseudonym, cloakroom.Domain, error) {
 	lead, err := r.OpenLead(tok, rec)
 	return lead.ID, lead.Domain, err

@@ -5,9 +5,8 @@ import (
 	"unicode/utf8"
 )
 
-// checkText wants valid UTF-8 without control characters: C0 (NUL and line
-// breaks among them), DEL and C1. Such characters have no place in a name and
-// are what log and terminal injection is made of.
+// checkText accepts valid UTF-8 without control characters: C0 (which includes NUL and line
+// breaks), DEL and C1. Names do not need them, and they allow injection into logs and terminals.
 func checkText(value []byte) Reason {
 	for i := 0; i < len(value); {
 		c := value[i]

@@ -5,12 +5,12 @@ import (
 	"cloakroom/securemem"
 )
 
-// A token is one AES-256 block: the id under the token key of the field. That
-// is a permutation, so two ids never share a token, and ids are random, so a
-// block cipher is all it takes. With the key it can be turned back.
+// A storage token is one AES-256 block: the id, encrypted with the field's token key. Encryption
+// is a permutation, so two ids never share a token, and the key recovers the id from the token.
+// Ids are random, so a plain block cipher is enough.
 
-// block is where a single id is encrypted: what is passed to a cipher behind
-// an interface escapes, so it must not be a local variable of a hot path.
+// block is a pooled buffer for encrypting one id. Arguments of a cipher behind an interface escape
+// to the heap, so a local variable would cost an allocation on a hot path.
 type block struct{ in, out [16]byte }
 
 // release wipes b and returns it to the pool.
@@ -32,8 +32,7 @@ func (r *Room) Token(f cloakroom.FieldNumber, id cloakroom.Pseudonym) (cloakroom
 	return b.out, nil
 }
 
-// Tokens writes the tokens of ids to dst, which has room for as many. It does
-// not allocate.
+// Tokens writes the tokens of ids to dst, which must be at least as long. It does not allocate.
 func (r *Room) Tokens(f cloakroom.FieldNumber, ids []cloakroom.Pseudonym, dst []cloakroom.Token) error {
 	c, err := r.keys.TokenCipher(f)
 	if err != nil {
@@ -43,8 +42,8 @@ func (r *Room) Tokens(f cloakroom.FieldNumber, ids []cloakroom.Pseudonym, dst []
 	return nil
 }
 
-// IDOf turns a token back into the id. A sweep of expired subjects needs it to
-// name the other records of a subject whose subject token is all it has.
+// IDOf returns the id that a token was derived from. The sweep of expired subjects has only the token
+// of the subject record, and needs the id to find the subject's other records.
 func (r *Room) IDOf(f cloakroom.FieldNumber, tok cloakroom.Token) (cloakroom.Pseudonym, error) {
 	c, err := r.keys.TokenCipher(f)
 	if err != nil {
@@ -57,7 +56,7 @@ func (r *Room) IDOf(f cloakroom.FieldNumber, tok cloakroom.Token) (cloakroom.Pse
 	return b.out, nil
 }
 
-// IDsOf is [Room.IDOf] for many tokens. dst has room for as many ids.
+// IDsOf is [Room.IDOf] for many tokens. dst must be at least as long as tokens.
 func (r *Room) IDsOf(f cloakroom.FieldNumber, tokens []cloakroom.Token, dst []cloakroom.Pseudonym) error {
 	c, err := r.keys.TokenCipher(f)
 	if err != nil {
@@ -67,8 +66,7 @@ func (r *Room) IDsOf(f cloakroom.FieldNumber, tokens []cloakroom.Token, dst []cl
 	return nil
 }
 
-// Slot returns the slot that owns an id: the first 12 bits of the id under the
-// slot key.
+// Slot returns the slot of an id: the first 12 bits of the id encrypted with the slot key.
 func (r *Room) Slot(id cloakroom.Pseudonym) cloakroom.Slot {
 	b := r.blocks.Get().(*block)
 	defer r.release(b)
@@ -77,7 +75,7 @@ func (r *Room) Slot(id cloakroom.Pseudonym) cloakroom.Slot {
 	return slotOf(b.out[:])
 }
 
-// Slots writes the slots of ids to dst, which has room for as many.
+// Slots writes the slots of ids to dst, which must be at least as long.
 func (r *Room) Slots(ids []cloakroom.Pseudonym, dst []cloakroom.Slot) {
 	b := r.draws.Get().(*draws)
 	out := b[:min(len(b), 16*len(ids))]

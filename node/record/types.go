@@ -2,8 +2,7 @@ package record
 
 import "cloakroom"
 
-// Type says what a field's values look like. The numbers stand in schemas and
-// never change.
+// Type is the type of a field's values. The numbers are stored in schemas and never change.
 type Type uint8
 
 const (
@@ -12,7 +11,7 @@ const (
 	Phone  Type = 3 // an E.164 number with its plus sign
 	Date   Type = 4 // an RFC 3339 full-date: 2006-01-02
 	JSON   Type = 5 // any JSON value but null, strict, at most [MaxJSONDepth] deep
-	Sealed Type = 6 // sealed by the client: opaque bytes, base64 in the API
+	Sealed Type = 6 // encrypted by the client: opaque bytes, base64 in the API
 
 	// Lines is text with line breaks. A schema declares it as text with lines: true.
 	Lines Type = 128
@@ -46,9 +45,8 @@ func (t Type) RawJSON() bool { return t == JSON }
 // stay within 64 KiB.
 const MaxValueBytes = 64<<10 - lengthBytes
 
-// Reason says why a value does not fit its field, in words that can follow the
-// field's name. It is always one of the constants below, so it never holds
-// anything of the value. It unwraps to [cloakroom.ErrSchema].
+// Reason says why a value does not fit its field, in words that can follow the field's name.
+// It is always a constant, so it never contains any part of the value. It unwraps to [cloakroom.ErrSchema].
 type Reason string
 
 // Error returns the reason.
@@ -74,9 +72,8 @@ const (
 	reasonRepeated = Reason("names a member twice")
 )
 
-// Check reports whether value may be sealed as a value of type t of at most
-// maxBytes bytes; maxBytes 0 stands for [MaxValueBytes]. The error is a
-// [Reason]. It neither keeps nor copies value and does not allocate.
+// Check returns a [Reason] unless value is a valid value of type t with at most maxBytes bytes.
+// A maxBytes of 0 means [MaxValueBytes]. Check neither retains nor copies value, and does not allocate.
 func Check(t Type, value []byte, maxBytes int) error {
 	if maxBytes <= 0 || maxBytes > MaxValueBytes {
 		maxBytes = MaxValueBytes
