@@ -32,10 +32,10 @@ func ParsePseudonym(text []byte) (Pseudonym, error) {
 		return Pseudonym{}, ErrMalformedID
 	}
 	le := binary.LittleEndian
-	a, badA := unhex(le.Uint64(text))
-	b, badB := unhex(uint64(le.Uint32(text[9:])) | uint64(le.Uint32(text[14:]))<<32)
-	c, badC := unhex(uint64(le.Uint32(text[19:])) | uint64(le.Uint32(text[24:]))<<32)
-	d, badD := unhex(le.Uint64(text[28:]))
+	a, badA := fromHex(le.Uint64(text))
+	b, badB := fromHex(uint64(le.Uint32(text[9:])) | uint64(le.Uint32(text[14:]))<<32)
+	c, badC := fromHex(uint64(le.Uint32(text[19:])) | uint64(le.Uint32(text[24:]))<<32)
+	d, badD := fromHex(le.Uint64(text[28:]))
 	if badA|badB|badC|badD != 0 || a|b|c|d == 0 {
 		return Pseudonym{}, ErrMalformedID
 	}
@@ -61,13 +61,13 @@ func (p Pseudonym) AppendText(dst []byte) []byte {
 	from := len(dst)
 	dst = append(dst, "------------------------------------"...)
 	text := dst[from : from+PseudonymTextLen]
-	b, c := hexed(le.Uint32(p[4:])), hexed(le.Uint32(p[8:]))
-	le.PutUint64(text[0:], hexed(le.Uint32(p[0:])))
+	b, c := toHex(le.Uint32(p[4:])), toHex(le.Uint32(p[8:]))
+	le.PutUint64(text[0:], toHex(le.Uint32(p[0:])))
 	le.PutUint32(text[9:], uint32(b))
 	le.PutUint32(text[14:], uint32(b>>32))
 	le.PutUint32(text[19:], uint32(c))
 	le.PutUint32(text[24:], uint32(c>>32))
-	le.PutUint64(text[28:], hexed(le.Uint32(p[12:])))
+	le.PutUint64(text[28:], toHex(le.Uint32(p[12:])))
 	return dst
 }
 
@@ -90,7 +90,7 @@ const lanes = 0x0101010101010101
 // unhex decodes eight hex digits, the first in the lowest byte, into four
 // bytes, the first in the lowest byte. bad is not 0 if a byte is not a hex digit.
 // Such a byte gives a nibble above 15, or one that encodes to a different digit.
-func unhex(digits uint64) (out uint32, bad uint64) {
+func fromHex(digits uint64) (out uint32, bad uint64) {
 	letters := digits >> 6 & lanes // 1 where the byte can only be a letter
 	nibbles := digits&(lanes*0x0f) + letters*9
 	bad = nibbles&(lanes*0xf0) | (digitsOf(nibbles) ^ (digits | letters<<5))
@@ -100,7 +100,7 @@ func unhex(digits uint64) (out uint32, bad uint64) {
 }
 
 // toHex is the inverse of fromHex. It returns lower-case digits.
-func hexed(in uint32) uint64 {
+func toHex(in uint32) uint64 {
 	pairs := (uint64(in) | uint64(in)<<16) & 0x0000ffff0000ffff
 	pairs = (pairs | pairs<<8) & 0x00ff00ff00ff00ff
 	return digitsOf(pairs>>4&0x000f000f000f000f | pairs<<8&0x0f000f000f000f00)

@@ -34,7 +34,7 @@ const (
 	// MaxBatchBytes bounds a batch before encryption.
 	MaxBatchBytes = 1 << 20
 	// minPaddedBatchLen makes all batches of one small command the same length.
-	minBatchClass = 256
+	minPaddedBatchLen = 256
 )
 
 // ErrBatch is the error for any batch that cannot be decrypted.
@@ -43,10 +43,10 @@ var ErrBatch = errors.New("sealed batch cannot be opened")
 // paddedBatchLen returns the padded length of a batch of n bytes plus its length field. It rounds up
 // to a multiple of a quarter of the next lower power of two. Padding thus takes at most a fifth
 // of the result, and the length reveals only about log log n bits.
-func batchClass(n int) int {
+func paddedBatchLen(n int) int {
 	n += batchLengthBytes
-	if n <= minBatchClass {
-		return minBatchClass
+	if n <= minPaddedBatchLen {
+		return minPaddedBatchLen
 	}
 	step := 1 << (bits.Len(uint(n-1)) - 3)
 	return (n + step - 1) &^ (step - 1)
@@ -63,7 +63,7 @@ func (r *Room) SealBatch(dst []byte, group, generation uint32, batch []byte) ([]
 	if err != nil {
 		return dst, fmt.Errorf("seal batch: %w", err)
 	}
-	start, padded := len(dst), batchClass(len(batch))
+	start, padded := len(dst), paddedBatchLen(len(batch))
 	dst = slices.Grow(dst, batchHeaderBytes+nonceBytes+padded+tagBytes)
 	dst = append(dst, batchFormat)
 	dst = binary.BigEndian.AppendUint16(dst, uint16(epoch))
@@ -88,7 +88,7 @@ func (r *Room) SealBatch(dst []byte, group, generation uint32, batch []byte) ([]
 // keyring's error if the key is missing, and [ErrBatch] for any other failure.
 func (r *Room) OpenBatch(dst []byte, group, generation uint32, sealed []byte) ([]byte, error) {
 	padded := len(sealed) - batchHeaderBytes - nonceBytes - tagBytes
-	if padded < minBatchClass || padded > batchClass(MaxBatchBytes) || sealed[0] != batchFormat {
+	if padded < minPaddedBatchLen || padded > paddedBatchLen(MaxBatchBytes) || sealed[0] != batchFormat {
 		return dst, ErrBatch
 	}
 	epoch := cloakroom.Epoch(binary.BigEndian.Uint16(sealed[1:]))
@@ -105,7 +105,7 @@ func (r *Room) OpenBatch(dst []byte, group, generation uint32, sealed []byte) ([
 		return dst, ErrBatch
 	}
 	n := binary.BigEndian.Uint32(plain[start:])
-	if n > MaxBatchBytes || batchClass(int(n)) != padded {
+	if n > MaxBatchBytes || paddedBatchLen(int(n)) != padded {
 		return dst, ErrBatch
 	}
 	copy(plain[start:], plain[start+batchLengthBytes:start+batchLengthBytes+int(n)])

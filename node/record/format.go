@@ -43,11 +43,11 @@ const (
 	// MaxHeaderBytes is the longest header, with expiry and dates.
 	MaxHeaderBytes = fixedHeader + 3*4
 	// MaxRecordBytes is the length of the longest record.
-	MaxRecordBytes = MaxHeaderBytes + nonceBytes + maxClass + tagBytes
-	minRecordBytes = fixedHeader + nonceBytes + minClass + tagBytes
+	MaxRecordBytes = MaxHeaderBytes + nonceBytes + maxPaddedLen + tagBytes
+	minRecordBytes = fixedHeader + nonceBytes + minPaddedLen + tagBytes
 
-	minClass = 16
-	maxClass = 64 << 10
+	minPaddedLen = 16
+	maxPaddedLen = 64 << 10
 
 	recordADBytes = 16 + 16 + 2 // cluster id, token and field number, which follow the header
 )
@@ -78,7 +78,7 @@ const (
 
 // dayNumber converts Unix seconds to days since day0. It rounds down, so that a record never lives
 // longer than requested.
-func coarse(expiry uint32) (days uint16) {
+func dayNumber(expiry uint32) (days uint16) {
 	if expiry <= day0 {
 		return 0
 	}
@@ -86,26 +86,26 @@ func coarse(expiry uint32) (days uint16) {
 }
 
 // paddedLen returns the length of the plaintext for a value of n bytes, with length field and padding.
-func class(n int) int {
+func paddedLen(n int) int {
 	n += lengthBytes
 	switch {
-	case n <= minClass:
-		return minClass
-	case n <= 2*minClass:
-		return 2 * minClass
+	case n <= minPaddedLen:
+		return minPaddedLen
+	case n <= 2*minPaddedLen:
+		return 2 * minPaddedLen
 	}
 	return (n + 63) &^ 63
 }
 
 // isPaddedLen reports whether a plaintext can have n bytes. One comparison covers both 16 and 32:
 // a resolve meets these lengths in random order, so a branch between them would often be mispredicted.
-func isClass(n int) bool {
-	return (n-minClass)&^minClass == 0 || n > 0 && n%64 == 0 && n <= maxClass
+func isPaddedLen(n int) bool {
+	return (n-minPaddedLen)&^minPaddedLen == 0 || n > 0 && n%64 == 0 && n <= maxPaddedLen
 }
 
 // SealedSize returns the length of a record without dates, for a value of n bytes and the given expiry.
 func SealedSize(n int, expiry uint32, fine bool) int {
-	return headerSize(expiry, fine) + nonceBytes + class(n) + tagBytes
+	return headerSize(expiry, fine) + nonceBytes + paddedLen(n) + tagBytes
 }
 
 func headerSize(expiry uint32, fine bool) int {
@@ -136,7 +136,7 @@ func (h *Header) append(dst []byte) []byte {
 	case first&flagSeconds != 0:
 		dst = binary.BigEndian.AppendUint32(dst, h.Expiry)
 	case first&flagDays != 0:
-		dst = binary.BigEndian.AppendUint16(dst, coarse(h.Expiry))
+		dst = binary.BigEndian.AppendUint16(dst, dayNumber(h.Expiry))
 	}
 	return h.appendDates(dst)
 }
@@ -197,7 +197,7 @@ func headerLen(rec []byte) (n int) {
 	default:
 		return 0
 	}
-	if !isClass(len(rec) - n - nonceBytes - tagBytes) {
+	if !isPaddedLen(len(rec) - n - nonceBytes - tagBytes) {
 		return 0
 	}
 	return n

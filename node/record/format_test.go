@@ -112,7 +112,7 @@ func unhex(t testing.TB, text string) []byte {
 func TestCoarseExpiryIsNeverLater(t *testing.T) {
 	for _, expiry := range []uint32{1, day0 - 1, day0, day0 + 1, day0 + secondsPerDay - 1, day0 + secondsPerDay, 1_800_000_000, 1<<32 - 1} {
 		h := Header{Expiry: expiry}
-		rec := append(h.append(nil), make([]byte, nonceBytes+minClass+tagBytes)...)
+		rec := append(h.append(nil), make([]byte, nonceBytes+minPaddedLen+tagBytes)...)
 		got, err := ParseHeader(rec)
 		if err != nil {
 			t.Fatal(err)
@@ -128,12 +128,12 @@ func TestClasses(t *testing.T) {
 	for _, c := range []struct{ value, want int }{
 		{0, 16}, {14, 16}, {15, 32}, {30, 32}, {31, 64}, {62, 64}, {63, 128}, {126, 128}, {127, 192}, {MaxValueBytes, 65536},
 	} {
-		if got := class(c.value); got != c.want || !isClass(got) {
+		if got := paddedLen(c.value); got != c.want || !isPaddedLen(got) {
 			t.Errorf("class(%d) = %d, want %d", c.value, got, c.want)
 		}
 	}
-	for _, n := range []int{-64, 0, 1, 15, 17, 48, 65, 96, maxClass + 64} {
-		if isClass(n) {
+	for _, n := range []int{-64, 0, 1, 15, 17, 48, 65, 96, maxPaddedLen + 64} {
+		if isPaddedLen(n) {
 			t.Errorf("isClass(%d)", n)
 		}
 	}

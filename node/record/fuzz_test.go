@@ -101,7 +101,7 @@ func FuzzOpenBatch(f *testing.F) {
 			}
 			return
 		}
-		if batchHeaderBytes+nonceBytes+batchClass(len(batch))+tagBytes != len(sealed) {
+		if batchHeaderBytes+nonceBytes+paddedBatchLen(len(batch))+tagBytes != len(sealed) {
 			t.Fatalf("%x opens, but would not be sealed like this", sealed)
 		}
 	})

@@ -58,12 +58,12 @@ func (r *Room) SealLead(dst []byte, tok cloakroom.Token, l Lead) ([]byte, error)
 
 // OpenLead decrypts the lead that is stored under tok. It returns [ErrRecord] if rec is not that lead.
 func (r *Room) OpenLead(tok cloakroom.Token, rec []byte) (Lead, error) {
-	if len(rec) > len(draws{}) {
+	if len(rec) > len(blockBuffer{}) {
 		return Lead{}, ErrRecord
 	}
 	// The heap is good enough: a lead holds no value, and requests keep pseudonyms on the heap too.
-	b := r.draws.Get().(*draws)
-	defer r.draws.Put(b)
+	b := r.buffers.Get().(*blockBuffer)
+	defer r.buffers.Put(b)
 	defer clear(b[:len(rec)])
 	text, h, err := r.Open(b[:0], tok, cloakroom.AliasField, rec)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 // It holds nothing secret and is not safe for concurrent use. Call Close to return it to its pool.
 type Opener struct {
 	room *Room
-	ad   additional
+	ad   additionalData
 
 	// keys is a cache, indexed by the low bits of the sealing number. One resolve meets the keys of all
 	// nodes and their restarts. The directory assigns the numbers in order, so recent keys do not collide.
@@ -128,7 +128,7 @@ func (r *Room) ValueLen(tok cloakroom.Token, f cloakroom.FieldNumber, rec []byte
 // shortest padded length, and zeros after the value.
 func unpad(plain []byte) (value []byte, ok bool) {
 	n := int(binary.BigEndian.Uint16(plain))
-	if class(n) != len(plain) {
+	if paddedLen(n) != len(plain) {
 		return nil, false
 	}
 	// The padding lies in the last 64 bytes. The loop reads all of them and shifts the value's bytes

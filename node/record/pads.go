@@ -36,7 +36,7 @@ func (p *pads) make(mem *securemem.Memory, n int) error {
 	}
 	now, cancel := context.WithCancel(context.Background())
 	cancel() // do not wait: at start-up the pool is unused, so a failure means that it is too small
-	large, err := mem.Pool().Get(now, maxClass)
+	large, err := mem.Pool().Get(now, maxPaddedLen)
 	if err != nil {
 		p.destroy()
 		return err
@@ -51,15 +51,15 @@ func (p *pads) with(n int, f func(pad []byte)) {
 	if n > padBytes {
 		b := <-p.large
 		defer func() { p.large <- b }()
-		securemem.Do(func() { sealFrom(b.Bytes()[:n], f) })
+		securemem.Do(func() { callAndWipe(b.Bytes()[:n], f) })
 		return
 	}
 	s := <-p.small
 	defer func() { p.small <- s }()
-	s.UseInLoop(func(b []byte) { sealFrom(b[:n], f) })
+	s.UseInLoop(func(b []byte) { callAndWipe(b[:n], f) })
 }
 
-func sealFrom(pad []byte, f func(pad []byte)) {
+func callAndWipe(pad []byte, f func(pad []byte)) {
 	defer clear(pad)
 	f(pad)
 }

@@ -53,7 +53,7 @@ func TestPagesOfEverySizeMatchSingleIDs(t *testing.T) {
 
 func TestUnpadSeesEveryByteOfPadding(t *testing.T) {
 	for n := range 200 {
-		plain := make([]byte, class(n))
+		plain := make([]byte, paddedLen(n))
 		binary.BigEndian.PutUint16(plain, uint16(n))
 		for at := lengthBytes; at < len(plain); at++ {
 			for bit := range 8 {
@@ -68,8 +68,8 @@ func TestUnpadSeesEveryByteOfPadding(t *testing.T) {
 }
 
 func TestIsClassMatchesClass(t *testing.T) {
-	for n := -100; n < maxClass+100; n++ {
-		if want := n <= maxClass && class(n-lengthBytes) == n; isClass(n) != want {
+	for n := -100; n < maxPaddedLen+100; n++ {
+		if want := n <= maxPaddedLen && paddedLen(n-lengthBytes) == n; isPaddedLen(n) != want {
 			t.Fatalf("isClass(%d) is not %v", n, want)
 		}
 	}

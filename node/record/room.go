@@ -36,7 +36,7 @@ type Room struct {
 	pads    pads
 	openers sync.Pool // of *Opener, which hold nothing secret
 	blocks  sync.Pool // of *block
-	draws   sync.Pool // of *blockBuffer
+	buffers sync.Pool // of *blockBuffer
 }
 
 // New returns a Room that uses the keys of cfg.Keyring.
@@ -65,7 +65,7 @@ func New(cfg Config) (*Room, error) {
 	}
 	r := &Room{keys: cfg.Keyring, cluster: cfg.Cluster, rand: cfg.Rand}
 	r.blocks.New = func() any { return new(block) }
-	r.draws.New = func() any { return new(draws) }
+	r.buffers.New = func() any { return new(blockBuffer) }
 	r.openers.New = func() any { return newOpener(r) }
 	if err := r.pads.make(cfg.Memory, cfg.Pads); err != nil {
 		return nil, fmt.Errorf("new record room: %w", err)
@@ -78,16 +78,16 @@ func (r *Room) Close() { r.pads.destroy() }
 
 // additionalData is a buffer for the additional data of one record: header, cluster id, token and
 // field number. The header varies in length and is right-aligned, so the other parts never move.
-type additional [MaxHeaderBytes + recordADBytes]byte
+type additionalData [MaxHeaderBytes + recordADBytes]byte
 
-func (a *additional) setCluster(id [16]byte) { copy(a[MaxHeaderBytes:], id[:]) }
+func (a *additionalData) setCluster(id [16]byte) { copy(a[MaxHeaderBytes:], id[:]) }
 
-func (a *additional) setField(f cloakroom.FieldNumber) {
+func (a *additionalData) setField(f cloakroom.FieldNumber) {
 	a[len(a)-2], a[len(a)-1] = byte(f>>8), byte(f)
 }
 
 // of fills in a record's header and token and returns the complete additional data.
-func (a *additional) of(header []byte, tok *cloakroom.Token) []byte {
+func (a *additionalData) of(header []byte, tok *cloakroom.Token) []byte {
 	*(*cloakroom.Token)(a[MaxHeaderBytes+16:]) = *tok
 	return a[MaxHeaderBytes-copy(a[MaxHeaderBytes-len(header):], header):]
 }

@@ -70,7 +70,7 @@ func (r *Room) seal(dst []byte, tok cloakroom.Token, f cloakroom.FieldNumber, h 
 	}
 	o := r.Opener(f)
 	ad := o.ad.of(dst[start:nonceAt], &tok)
-	r.pads.with(class(n), func(pad []byte) {
+	r.pads.with(paddedLen(n), func(pad []byte) {
 		if err = fill(pad); err == nil {
 			dst = aead.Seal(dst, nonce, pad, ad)
 		}

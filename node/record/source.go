@@ -80,8 +80,8 @@ func (r *Room) HandleSlot(handle cloakroom.Token) cloakroom.Slot {
 // returns the first result that has the form of a version-4 UUID, which one in 64 has.
 func (r *Room) Draw(slot cloakroom.Slot, random io.Reader) (cloakroom.Pseudonym, error) {
 	c := r.keys.SlotCipher()
-	b := r.draws.Get().(*draws)
-	defer r.draws.Put(b)
+	b := r.buffers.Get().(*blockBuffer)
+	defer r.buffers.Put(b)
 	defer clear(b[:])
 	for {
 		if _, err := io.ReadFull(random, b[:]); err != nil {
@@ -123,10 +123,10 @@ func putSlot(block []byte, slot cloakroom.Slot) {
 }
 
 // blockBuffer is scratch space: 32 AES blocks for Draw or Slots, or one decrypted lead.
-type draws [32 * 16]byte
+type blockBuffer [32 * 16]byte
 
 // SealedPseudonym is the length of the record of a pseudonym, in bytes.
-const SealedPseudonym = fixedHeader + nonceBytes + 2*minClass + tagBytes
+const SealedPseudonym = fixedHeader + nonceBytes + 2*minPaddedLen + tagBytes
 
 // OpenPseudonym decrypts the [Lead] that is stored under tok and returns its pseudonym and domain.
 func (r *Room) OpenPseudonym(tok cloakroom.Token, rec []byte) (cloakroom.Pseudonym, cloakroom.Domain, error) {

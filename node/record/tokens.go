@@ -77,7 +77,7 @@ func (r *Room) Slot(id cloakroom.Pseudonym) cloakroom.Slot {
 
 // Slots writes the slots of ids to dst, which must be at least as long.
 func (r *Room) Slots(ids []cloakroom.Pseudonym, dst []cloakroom.Slot) {
-	b := r.draws.Get().(*draws)
+	b := r.buffers.Get().(*blockBuffer)
 	out := b[:min(len(b), 16*len(ids))]
 	for dst = dst[:len(ids)]; len(ids) > 0; {
 		n := min(len(ids), len(out)/16)
@@ -88,7 +88,7 @@ func (r *Room) Slots(ids []cloakroom.Pseudonym, dst []cloakroom.Slot) {
 		ids, dst = ids[n:], dst[n:]
 	}
 	clear(out)
-	r.draws.Put(b)
+	r.buffers.Put(b)
 }
 
 func slotOf(encrypted []byte) cloakroom.Slot {

@@ -39,7 +39,7 @@ func TestGoldenRecordsWithDates(t *testing.T) {
 		if err != nil || string(value) != "Ada" || h.Collected != c.collected || h.Written != c.written || h.Expiry != c.h.Expiry {
 			t.Errorf("%s: opens with %+v, %v", c.name, h, err)
 		}
-		rec[len(rec)-tagBytes-minClass-nonceBytes-1]++
+		rec[len(rec)-tagBytes-minPaddedLen-nonceBytes-1]++
 		if _, err := room.Reseal(token, 2, rec, c.h); err == nil {
 			t.Errorf("%s: opens with another date", c.name)
 		}

@@ -22,7 +22,7 @@ func (h *Header) format() byte {
 	switch {
 	case h.Written == 0:
 		return format1
-	case h.Collected == h.Written, h.dateBytes() == 2 && coarse(h.Collected) == coarse(h.Written):
+	case h.Collected == h.Written, h.dateBytes() == 2 && dayNumber(h.Collected) == dayNumber(h.Written):
 		return formatCollected
 	}
 	return formatRewritten
@@ -46,7 +46,7 @@ func (h *Header) appendDates(dst []byte) []byte {
 		if h.dateBytes() == 4 {
 			dst = binary.BigEndian.AppendUint32(dst, at)
 		} else {
-			dst = binary.BigEndian.AppendUint16(dst, coarse(at))
+			dst = binary.BigEndian.AppendUint16(dst, dayNumber(at))
 		}
 	}
 	return dst
