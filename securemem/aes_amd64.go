@@ -11,13 +11,13 @@ import (
 	"golang.org/x/sys/cpu"
 )
 
-// haveOwnAES reports whether the assembly of this room may run. In FIPS mode, all AES has
+// haveOwnAES reports whether this package's assembly may run. In FIPS mode, all AES has
 // to come from Go's validated module.
 func haveOwnAES() bool {
 	return cpu.X86.HasAES && cpu.X86.HasPCLMULQDQ && cpu.X86.HasAVX && !fips140.Enabled()
 }
 
-// These lie in the key region only. The assembly needs enc at the start of gcmKeys.
+// Values of these types exist only in the key region. The assembly needs enc at the start of gcmKeys.
 type (
 	roundKeys [15][aes.BlockSize]byte
 	blockKeys struct{ enc, dec roundKeys }
@@ -37,8 +37,8 @@ func takeKeys[T blockKeys | gcmKeys](heap *keyHeap) (keys *T, free func(), err e
 	return (*T)(unsafe.Pointer(&mem[0])), func() { heap.give(mem) }, nil
 }
 
-// fastestBlock works on eight blocks at a time where it can. The standard library takes
-// one for each call. DESIGN.md has the figures.
+// fastestBlock returns the assembly cipher if it may run, and otherwise the standard library's. The
+// assembly handles eight blocks at a time, and the library one. DESIGN.md has the figures.
 func (m *Memory) fastestBlock(key *[KeyBytes]byte) (*Block, error) {
 	if !haveOwnAES() {
 		return m.libraryBlock(key)
@@ -56,10 +56,10 @@ func (m *Memory) fastestBlock(key *[KeyBytes]byte) (*Block, error) {
 	}, nil
 }
 
-var errTag = errors.New("cipher: message authentication failed") // the standard library's words
+var errTag = errors.New("cipher: message authentication failed") // the same text as in the standard library
 
-// fastestAEAD takes short messages through the assembly where it can. Everything else goes
-// to the standard library, which also panics on misuse.
+// fastestAEAD returns a cipher that uses the assembly for short messages, if the assembly may run.
+// All other calls go to the standard library, including misuse, on which it panics.
 func (m *Memory) fastestAEAD(key *[KeyBytes]byte) (*AEAD, error) {
 	library, err := m.libraryAEAD(key)
 	if err != nil || !haveOwnAES() {
@@ -96,7 +96,7 @@ func (m *Memory) fastestAEAD(key *[KeyBytes]byte) (*AEAD, error) {
 	return &AEAD{seal: seal, open: open, free: func() { free(); library.Destroy() }}, nil
 }
 
-// isShort reports whether the assembly takes a message with n bytes of text.
+// isShort reports whether the assembly can handle a message with n bytes of text.
 func isShort(nonce []byte, n int, ad []byte) bool {
 	return len(nonce) == NonceBytes &&
 		n >= aes.BlockSize && n <= maxShort && n%aes.BlockSize == 0 &&

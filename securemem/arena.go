@@ -19,49 +19,47 @@ const (
 	maxLimit     = 1 << 40
 )
 
-// Arena is the source of the chunks from which the slabs of all shards carve
-// their slots. It maps regions of 64 MiB as they are needed; a region costs
-// RAM only where chunks were used.
+// Arena supplies the chunks that the slabs of all shards cut into slots. It maps regions of 64 MiB
+// as they are needed. A region takes RAM only where chunks have been used.
 //
-// A chunk lies at a random place within its group of 2 MiB, a group at a
-// random place within its region. Chunks come from begun groups first, so that
-// large pages stay few and groups fall empty and go back to the kernel.
+// A chunk lies at a random place within its group of 2 MiB, and a group at a random place within its
+// region. New chunks come from partly used groups first, so that few large pages are in use and
+// groups can become empty and return to the kernel.
 //
 // Arena is safe for concurrent use.
 type Arena struct {
 	memory   *Memory
 	limit    int64 // bytes
-	fallBack bool  // to plain pages when the kernel refuses to lock more
+	fallBack bool  // use unlocked pages when the kernel refuses to lock more
 
 	mu      sync.Mutex
 	how     protection // of the next region
 	regions []*arenaRegion
-	handed  int64 // bytes of chunks in the hands of slabs
+	handed  int64 // bytes of the chunks that slabs hold
 	slabs   map[*Slab]struct{}
 }
 
 // arenaRegion is one region cut into chunks. Guarded by Arena.mu.
 type arenaRegion struct {
 	*region
-	free    int                  // chunks
-	taken   [regionGroups]uint16 // bit set: chunk taken, or behind the region's end
-	touched [regionGroups]bool   // group has cost RAM since it was last discarded
+	free    int                  // number of free chunks
+	taken   [regionGroups]uint16 // bit set: the chunk is in use, or lies past the region's end
+	touched [regionGroups]bool   // the group has been used since it was last discarded, so it takes RAM
 	groups  int
 }
 
 // ArenaStats are counters of an [Arena], in bytes.
 type ArenaStats struct {
 	Limit         int64
-	Mapped        int64            // chunks in the hands of slabs
+	Mapped        int64            // chunks that slabs hold
 	Used          int64            // live slots and pages, by class
 	Free          int64            // Limit − Mapped: what any shard can still use for any size
-	Reusable      int64            // Mapped − Used: free slots, each of use only to its shard and class
+	Reusable      int64            // Mapped − Used: free slots, each usable only by its shard and class
 	Fragmentation float64          // Reusable ÷ Mapped
 	Purposes      map[string]int64 // :: purpose of the slab → bytes used
 }
 
-// newArena maps the first region immediately, so that Open finds out what the
-// kernel refuses.
+// newArena maps the first region immediately, so that Open fails if the kernel refuses the mapping.
 func newArena(m *Memory, limit int64, how protection, fallBack bool) (*Arena, error) {
 	a := &Arena{memory: m, limit: limit, how: how, fallBack: fallBack, slabs: make(map[*Slab]struct{})}
 	a.mu.Lock()
@@ -82,7 +80,7 @@ func (a *Arena) mapRegion() (*arenaRegion, error) {
 	if err != nil {
 		return nil, err
 	}
-	reg.wiped = true // each chunk is by its slab, or by close
+	reg.wiped = true // each chunk is wiped by its slab, or by Arena.close
 	chunks := size / chunkBytes
 	r := &arenaRegion{region: reg, free: chunks, groups: (chunks + groupChunks - 1) / groupChunks}
 	if rest := chunks % groupChunks; rest != 0 {
@@ -92,7 +90,7 @@ func (a *Arena) mapRegion() (*arenaRegion, error) {
 	return r, nil
 }
 
-// take hands out a zeroed chunk, or cloakroom.ErrMemoryFull.
+// alloc returns a zeroed chunk, or cloakroom.ErrMemoryFull.
 func (a *Arena) take() (unsafe.Pointer, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -107,7 +105,7 @@ func (a *Arena) take() (unsafe.Pointer, error) {
 	return r.take(), nil
 }
 
-// roomiest returns the fullest region that has a chunk left. a.mu is held.
+// pickRegion returns the fullest region that has a free chunk, or maps a new region. a.mu is held.
 func (a *Arena) roomiest() (*arenaRegion, error) {
 	var best *arenaRegion
 	for _, r := range a.regions {
@@ -121,7 +119,7 @@ func (a *Arena) roomiest() (*arenaRegion, error) {
 	return a.mapRegion()
 }
 
-// take picks a random chunk of a random begun group, else of a random new one.
+// alloc takes a random free chunk from a random partly used group, or else from a random empty group.
 func (r *arenaRegion) take() unsafe.Pointer {
 	group := r.pick(func(taken uint16) bool { return taken != 0 && taken != ^uint16(0) })
 	if group < 0 {
@@ -138,7 +136,7 @@ func (r *arenaRegion) take() unsafe.Pointer {
 	return unsafe.Add(r.mem.at, (group*groupChunks+chunk)*chunkBytes)
 }
 
-// pick returns a random group that fits, or -1.
+// pick returns a random group for which fits returns true, or -1.
 func (r *arenaRegion) pick(fits func(taken uint16) bool) int {
 	found, chosen := 0, -1
 	for i := range r.groups {
@@ -151,7 +149,7 @@ func (r *arenaRegion) pick(fits func(taken uint16) bool) int {
 	return chosen
 }
 
-// give takes back a chunk that its slab has wiped.
+// free takes back a chunk that its slab has wiped.
 func (a *Arena) give(chunk unsafe.Pointer) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -170,8 +168,8 @@ func (a *Arena) give(chunk unsafe.Pointer) {
 	panic("securemem: chunk of no region")
 }
 
-// spare reports whether r is empty and another region has room: one empty
-// region stays, so that a store at the edge does not map and unmap all day.
+// canUnmap reports whether r is empty and another region has a free chunk. The last region with free
+// chunks stays mapped, so that a store whose size hovers at a region boundary does not keep remapping.
 func (a *Arena) spare(r *arenaRegion) bool {
 	if r.free != r.mem.n/chunkBytes {
 		return false
@@ -184,8 +182,8 @@ func (a *Arena) spare(r *arenaRegion) bool {
 	return false
 }
 
-// give marks a chunk free and returns an emptied group to the kernel, if it is
-// not the only one that is empty and warm.
+// free marks a chunk as free. If that empties its group, the group's pages return to the kernel,
+// unless it is the region's only empty group that still has pages.
 func (r *arenaRegion) give(chunk unsafe.Pointer) {
 	at := int((uintptr(chunk) - r.mem.addr()) / chunkBytes)
 	group, bit := at/groupChunks, uint16(1)<<(at%groupChunks)
@@ -195,7 +193,7 @@ func (r *arenaRegion) give(chunk unsafe.Pointer) {
 	r.taken[group] &^= bit
 	r.free++
 	if r.taken[group] != 0 || r.how == secretPages {
-		return // secretmem gives back whole regions only
+		return // secretmem pages can only be returned as a whole region
 	}
 	for i := range r.groups {
 		if i != group && r.touched[i] && r.taken[i] == 0 {
@@ -206,9 +204,9 @@ func (r *arenaRegion) give(chunk unsafe.Pointer) {
 	}
 }
 
-// close wipes what slabs still have, and keeps the arena from handing out memory
-// that is unmapped next. What nobody has was wiped before it came back, or never
-// touched: to wipe it now would first have the kernel find memory for it.
+// close wipes the chunks that slabs still hold, and makes further allocations fail. The caller unmaps
+// the regions next. Free chunks are already wiped or were never touched, and wiping them would
+// make the kernel allocate their pages.
 func (a *Arena) close() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -222,7 +220,7 @@ func (a *Arena) close() {
 	a.limit, a.regions = 0, nil
 }
 
-// locked reports whether all regions are locked, and will be.
+// locked reports whether all present and future regions are locked.
 func (a *Arena) locked() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -234,8 +232,8 @@ func (a *Arena) locked() bool {
 	return a.how.locked()
 }
 
-// Free returns how many bytes no slab has yet, and the limit of the arena. It
-// is for the write path, which asks before every deposit; Stats adds up more.
+// Free returns the bytes that no slab holds, and the limit of the arena. It is cheaper than
+// Stats, because the write path calls it before every deposit.
 func (a *Arena) Free() (free, limit int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -8,9 +8,9 @@ import (
 // leafBytes is the smallest buffer.
 const leafBytes = 4 << 10
 
-// buddy divides memory of whole largest blocks into blocks of 4 KiB × 2^order
-// (Knuth, TAOCP 1, 2.5). The block freed last is given out first: its lines
-// are still in the cache. Its bookkeeping lies on the Go heap.
+// buddy is a buddy allocator (Knuth, TAOCP 1, 2.5) for blocks of 4 KiB × 2^order. A block is
+// identified by its first leaf, which is the index of a 4 KiB unit. The block freed last is allocated
+// first, because it is still in the CPU cache. The bookkeeping is on the Go heap.
 //
 // The caller provides the locking.
 type buddy struct {
@@ -48,7 +48,7 @@ func orderFor(n int) int {
 	return bits.Len(uint(max(n, 1)-1) / leafBytes)
 }
 
-// take returns the first leaf of a block of that order.
+// alloc allocates a block of the given order and returns its first leaf.
 func (b *buddy) take(order int) (leaf int32, ok bool) {
 	from := order
 	for from < len(b.heads) && b.heads[from] == none {
@@ -66,7 +66,7 @@ func (b *buddy) take(order int) (leaf int32, ok bool) {
 	return leaf, true
 }
 
-// give takes a block back and joins it with its free neighbours.
+// free takes a block back and merges it with its free neighbours.
 func (b *buddy) give(leaf int32, order int) {
 	for order < len(b.heads)-1 {
 		neighbour := leaf ^ 1<<order

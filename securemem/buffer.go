@@ -13,11 +13,11 @@ type Buffer struct {
 	at    unsafe.Pointer // nil once released
 	n     int
 	order int
-	first bool // the request held none before
+	first bool // the buffer came from Get or GetInto
 }
 
-// Bytes returns the buffer: as long as was asked for, with the capacity of its
-// class. The slice dies with [Buffer.Release] and [Buffer.Grow].
+// Bytes returns the buffer's memory, with the requested length and the capacity of its size
+// class. The slice is invalid after [Buffer.Release] or [Buffer.Grow].
 func (b *Buffer) Bytes() []byte {
 	if b.at == nil {
 		panic("securemem: use of a released buffer")
@@ -25,9 +25,9 @@ func (b *Buffer) Bytes() []byte {
 	return unsafe.Slice((*byte)(b.at), leafBytes<<b.order)[:b.n]
 }
 
-// Grow makes the buffer n bytes long and keeps its content. If its class is
-// too small, the whole content of the class moves to a larger one and the old
-// place is wiped; it waits and fails like [Pool.More], and then b is as before.
+// Grow makes the buffer at least n bytes long and keeps its content. If the capacity is too small,
+// Grow copies the whole capacity to a larger block and wipes the old one. It then waits and fails
+// like [Pool.More]. After an error, b is unchanged.
 func (b *Buffer) Grow(ctx context.Context, n int) error {
 	if n <= cap(b.Bytes()) {
 		b.n = max(b.n, n)
@@ -44,8 +44,8 @@ func (b *Buffer) Grow(ctx context.Context, n int) error {
 	return nil
 }
 
-// Release wipes the whole class and returns it to the pool. A second Release
-// panics: somebody else may have the memory by then.
+// Release wipes the buffer's whole capacity and returns it to the pool. A second Release
+// panics, because another request may own the memory by then.
 func (b *Buffer) Release() {
 	if b.at == nil {
 		panic("securemem: buffer released twice")

@@ -11,32 +11,33 @@ const (
 	KeyBytes = 32
 	// NonceBytes is the length of an AES-GCM nonce.
 	NonceBytes = 12
-	// TagBytes is what sealing adds.
+	// TagBytes is the length of the authentication tag that Seal appends.
 	TagBytes = 16
 
-	// maxShort is the most text, and the most additional data, that our own GCM takes.
+	// maxShort is the most bytes of text, and of additional data, that the GCM assembly handles.
 	maxShort = 64
 )
 
 var errKeyLength = fmt.Errorf("key must have %d bytes", KeyBytes)
 
-// AEAD is AES-256-GCM, or XChaCha20-Poly1305 if [Memory.NewXAEAD] made it, whose
-// key lies in the key region only. Seal and Open are safe for concurrent use and do not allocate when dst has room; what
-// is passed to them escapes, so keep nonces and scratch out of the stack of a
-// hot loop. It prints as "[secret]".
+// AEAD is AES-256-GCM, or XChaCha20-Poly1305 if it comes from [Memory.NewXAEAD]. Its key exists only
+// in the key region, and it prints as "[secret]".
+//
+// Seal and Open are safe for concurrent use, and do not allocate if dst has enough capacity. Their
+// arguments escape to the heap, so a hot loop should not pass local arrays as nonces or buffers.
 type AEAD struct {
 	concealed
-	// Functions over the state. They are not an interface because fmt,
-	// given a wrong verb and a holder of a private AEAD, follows one of those
-	// and prints the round keys; of a func it prints the address.
+	// The cipher state is hidden in closures, not behind an interface. Given a wrong verb and a struct with
+	// an unexported AEAD, fmt would follow an interface and print the round keys. For a func it prints
+	// only the address.
 	seal func(dst, nonce, plaintext, ad []byte) []byte
 	open func(dst, nonce, sealed, ad []byte) ([]byte, error)
 	free func()
 }
 
-// NewAEAD expands key (32 bytes) inside [Do], moves the state into the key
-// region and wipes what was built on the heap. The caller wipes key, and calls
-// runtime.GC twice when done with a load of keys.
+// NewAEAD returns AES-256-GCM for a key of 32 bytes. It expands the key inside [Do], moves the state
+// into the key region and wipes the copies on the heap. The caller wipes key, and calls runtime.GC
+// twice after it has loaded a set of keys.
 func (m *Memory) NewAEAD(key []byte) (a *AEAD, err error) {
 	if len(key) != KeyBytes {
 		return nil, fmt.Errorf("new aead: %w", errKeyLength)
@@ -77,34 +78,34 @@ func (m *Memory) moveAEAD(original cipher.AEAD) (*AEAD, error) {
 	return &AEAD{seal: state.Seal, open: state.Open, free: func() { m.keys.give(mem) }}, nil
 }
 
-// Seal appends the ciphertext and tag of plaintext to dst. nonce has 12 bytes
-// (XChaCha20: 24) and is never used twice under one key. It panics on another nonce length.
+// Seal appends the ciphertext and tag of plaintext to dst. A nonce must never be used twice under
+// one key. Seal panics unless nonce has 12 bytes (XChaCha20: 24).
 func (a *AEAD) Seal(dst, nonce, plaintext, ad []byte) []byte {
 	return a.seal(dst, nonce, plaintext, ad)
 }
 
-// Open appends the plaintext of sealed to dst. It fails on anything that was
-// not sealed like this; then what it wrote into dst's spare room is wiped. dst
-// may be sealed[:0]. It panics on another nonce length.
+// Open authenticates and decrypts sealed, and appends the plaintext to dst. dst may be sealed[:0].
+// If authentication fails, Open wipes any bytes that it wrote to dst's spare capacity. It panics
+// on a nonce of the wrong length.
 func (a *AEAD) Open(dst, nonce, sealed, ad []byte) ([]byte, error) {
 	return a.open(dst, nonce, sealed, ad)
 }
 
-// Destroy wipes the state. The caller makes sure that nobody uses it any more:
-// a later use panics. A second call does nothing.
+// Destroy wipes the cipher state. No other call may be running, and a later Seal or Open panics.
+// A second Destroy does nothing.
 func (a *AEAD) Destroy() {
 	if a.open == nil {
 		return
 	}
-	a.seal, a.open = nil, nil // a wiped state would go on sealing, under a key of zeros
+	a.seal, a.open = nil, nil // a wiped state would go on encrypting, under a key of zeros
 	a.free()
 }
 
-// Block is AES-256 on single blocks whose key schedule lies in the key region
-// only. It is safe for concurrent use and prints as "[secret]".
+// Block is the AES-256 block cipher. Its key schedule exists only in the key region. It is
+// safe for concurrent use and prints as "[secret]".
 type Block struct {
 	concealed
-	encrypt, decrypt func(dst, src []byte) // of whole blocks; functions, as in AEAD
+	encrypt, decrypt func(dst, src []byte) // take whole blocks; closures for the same reason as in AEAD
 	free             func()
 }
 
@@ -152,10 +153,9 @@ func (b *Block) Decrypt(dst, src []byte) { b.DecryptAll(firstBlock(dst), firstBl
 // firstBlock panics if b is shorter than a block, whatever its capacity.
 func firstBlock(b []byte) []byte { return (*[aes.BlockSize]byte)(b)[:] }
 
-// EncryptAll encrypts src block by block (ECB: each block on its own, which is
-// right for ids that are random and distinct and for nothing else). Both have
-// the same length, a multiple of 16, and may be the same. [ViewBlocks] turns a
-// slice of ids into such bytes.
+// EncryptAll encrypts each block of src on its own (ECB), which is safe only for ids that are random
+// and distinct. dst and src have the same length, a multiple of 16, and may be the same slice.
+// [ViewBlocks] turns a slice of ids into such bytes.
 func (b *Block) EncryptAll(dst, src []byte) {
 	checkBlocks(dst, src)
 	b.encrypt(dst, src)
@@ -173,8 +173,8 @@ func checkBlocks(dst, src []byte) {
 	}
 }
 
-// Destroy wipes the state. The caller makes sure that nobody uses it any more:
-// a later use panics. A second call does nothing.
+// Destroy wipes the cipher state. No other call may be running, and a later use panics.
+// A second Destroy does nothing.
 func (b *Block) Destroy() {
 	if b.encrypt == nil {
 		return

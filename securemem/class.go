@@ -12,7 +12,7 @@ const (
 	minSlot     = 16
 	exactSlots  = 512
 	sharedSlots = 28 << 10 // largest slot that shares its chunk with others of its class
-	// MaxSlot is the largest slot in bytes: a subject's 64 KiB and room for headers.
+	// MaxSlot is the largest slot in bytes: a subject's 64 KiB plus space for headers.
 	MaxSlot = 72 << 10
 
 	exactClasses = exactSlots - minSlot + 1

@@ -6,16 +6,14 @@ import (
 	"log/slog"
 )
 
-// concealedText is all that a secret ever shows of itself.
+// concealedText is printed in place of every secret.
 const concealedText = "[secret]"
 
-// concealed is embedded by every type that holds plaintext or keys. Its
-// methods have value receivers so that a copied secret is concealed as well as
-// a pointer to one.
+// concealed is embedded by every type that holds plaintext or keys. Its methods have value receivers,
+// so that both a secret and a pointer to one are concealed.
 //
-// fmt does not call methods of unexported fields of other people's structs;
-// therefore such types must hold their memory behind an unsafe.Pointer, of
-// which fmt can only print the address.
+// fmt does not call these methods if the secret is an unexported field of another struct. So the
+// embedding types must also hold their memory behind an unsafe.Pointer, which fmt prints as an address.
 type concealed struct{}
 
 // Format writes "[secret]" for every verb and flag.

@@ -6,7 +6,7 @@ import (
 	"log/slog"
 )
 
-// LockMode says what must be locked into RAM, the setting memory.lock.
+// LockMode says which memory must be locked into RAM. It is the setting memory.lock.
 type LockMode uint8
 
 const (
@@ -32,7 +32,7 @@ func ParseLockMode(text string) (LockMode, error) {
 	return 0, fmt.Errorf("memory.lock is %q: want required, auto or off", text)
 }
 
-// String returns what [ParseLockMode] reads.
+// String returns the name that [ParseLockMode] accepts.
 func (m LockMode) String() string {
 	switch m {
 	case LockAuto:
@@ -52,19 +52,19 @@ const (
 	BackendPlain     = "plain" // only with LockOff
 )
 
-// Config is what [Open] needs to know.
+// Config configures [Open].
 type Config struct {
-	// Lock says what must be locked.
+	// Lock says which memory must be locked.
 	Lock LockMode
-	// Backend forces "secretmem" or "memguard"; "" is the best there is.
+	// Backend forces "secretmem" or "memguard". "" selects the best one available.
 	Backend string
 	// Limit is the size of the record arena in bytes, 4 GiB if 0. It is
 	// rounded up to whole chunks of 128 KiB.
 	Limit int64
-	// Share says how many Memories this process is going to have; each takes
-	// one part in Share of what can be locked. 1 if 0.
+	// Share is the number of Memory values that this process will open, 1 if 0. Each gets an
+	// equal part of the lockable memory.
 	Share int
-	// Logger is told what could not be had; nil discards.
+	// Logger receives a message for each protection that is unavailable. nil discards them.
 	Logger *slog.Logger
 }
 
@@ -73,7 +73,7 @@ const (
 	maxShare     = 64
 )
 
-// normal returns cfg with its defaults filled in, or every fault it has.
+// withDefaults returns cfg with its defaults filled in, and an error that lists every invalid field.
 func (cfg Config) normal() (Config, error) {
 	if cfg.Limit == 0 {
 		cfg.Limit = defaultLimit

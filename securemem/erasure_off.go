@@ -2,7 +2,7 @@
 
 package securemem
 
-// Do calls f. In a build with GOEXPERIMENT=runtimesecret it also erases what f
+// Do calls f. In a build with GOEXPERIMENT=runtimesecret it also erases the data that f
 // leaves in registers, on the stack and on the heap.
 func Do(f func()) { f() }
 

@@ -1,11 +1,10 @@
 package securemem
 
-// Harden keeps the process from being looked into and proves what it can:
-// no core dumps, the flags of its own regions, a read of its own keys through
-// the kernel that must fail, and then PR_SET_DUMPABLE 0. The result also
-// stands in [Memory.Status]. A second call returns the first result.
+// Harden protects the process from inspection and returns the result of each step. It disables core
+// dumps, checks the flags of its regions, checks that the kernel refuses to read its keys, and then
+// sets PR_SET_DUMPABLE to 0. [Memory.Status] reports the result too. A second call returns the first result.
 //
-// What could not be had is not an error here: the caller decides by lock mode.
+// A failed step is not an error: the caller decides, by lock mode, whether to go on.
 func (m *Memory) Harden() []Check {
 	m.mu.Lock()
 	defer m.mu.Unlock()

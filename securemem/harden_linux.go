@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// harden runs the steps in their order. The self-tests come before
-// PR_SET_DUMPABLE 0, which makes /proc/self/* root's. m.mu is held.
+// harden runs the hardening steps. The self-tests must come before PR_SET_DUMPABLE 0, which makes
+// root the owner of /proc/self/*. m.mu is held.
 func (m *Memory) harden() []Check {
 	return []Check{
 		checkCoreLimit(),
@@ -41,7 +41,7 @@ func (m *Memory) checkRegions() Check {
 	}
 	for reg := range m.regions {
 		want := []string{"dd", "dc"}                    // not dumped, not copied on fork
-		if reg.how.locked() && reg.how != secretPages { // those are never swapped, whatever the flags
+		if reg.how.locked() && reg.how != secretPages { // secret pages are never swapped, whatever their flags
 			want = append(want, "lo")
 		}
 		if missing := maps.missing(reg, want); missing != "" {
@@ -83,7 +83,7 @@ func readMappings() (mappings, error) {
 	return all, lines.Err()
 }
 
-// missing names what the kernel does not say about a region, "" if nothing.
+// missing returns "" if mappings with all wanted flags cover the region. Otherwise it describes the fault.
 func (all mappings) missing(reg *region, want []string) string {
 	at, end := reg.mem.addr(), reg.mem.addr()+uintptr(reg.mem.n)
 	for _, m := range all { // in order of address
@@ -105,7 +105,7 @@ func (all mappings) missing(reg *region, want []string) string {
 	return "not found in /proc/self/smaps"
 }
 
-// checkSelfRead reads keys and buffers the way an attacker would. It must fail.
+// checkSelfRead tries to read keys and buffers as an attacker would. The check passes if the read fails.
 func (m *Memory) checkSelfRead() Check {
 	if m.filtered != nil {
 		return Check{Name: "self_read", Detail: "root can read keys and buffers, because " + m.filtered.Error()}
@@ -161,9 +161,8 @@ func checkPtraceScope() Check {
 	return c
 }
 
-// checkSwap is content when there is no swap. Keys and buffers are locked in
-// any case unless memory.lock is off; sealed records and the rest of the
-// process may be swapped out.
+// checkSwap passes if the machine has no swap. With swap, encrypted records and the rest of the
+// process may be swapped out. Keys and buffers are locked unless memory.lock is off.
 func (m *Memory) checkSwap() Check {
 	c := Check{Name: "swap"}
 	var machine unix.Sysinfo_t // ProcSubset=pid hides /proc/swaps

@@ -4,7 +4,7 @@ package securemem
 
 import "golang.org/x/sys/unix"
 
-// harden does what systems other than Linux have in common. m.mu is held.
+// harden disables core dumps, the only step that is portable beyond Linux. m.mu is held.
 func (m *Memory) harden() []Check {
 	err := unix.Setrlimit(unix.RLIMIT_CORE, &unix.Rlimit{})
 	return []Check{

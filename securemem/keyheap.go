@@ -13,9 +13,8 @@ import (
 // states never share one.
 const granule = 64
 
-// keyHeap carves keys and cipher states out of one small region. Its own
-// bookkeeping, one bit a granule, lies on the Go heap and holds nothing secret.
-// It is safe for concurrent use.
+// keyHeap allocates keys and cipher states from one small region. Its bookkeeping, one bit per
+// granule, is on the Go heap and holds nothing secret. It is safe for concurrent use.
 type keyHeap struct {
 	mem span
 
@@ -28,7 +27,7 @@ func newKeyHeap(mem []byte) *keyHeap {
 	return &keyHeap{mem: spanOf(mem), used: make([]uint64, (len(mem)/granule+63)/64)}
 }
 
-// take returns n zeroed bytes at a multiple of 64, from a random position on.
+// alloc returns n zeroed bytes, aligned to 64. It starts its search at a random position.
 func (h *keyHeap) take(n int) ([]byte, error) {
 	want := (n + granule - 1) / granule
 	h.mu.Lock()
@@ -49,8 +48,8 @@ func (h *keyHeap) take(n int) ([]byte, error) {
 	return h.mem.bytes()[at*granule : at*granule+n : at*granule+n], nil
 }
 
-// give wipes what take returned and takes it back. After close it does
-// nothing: keys may be destroyed in any order at the end.
+// free wipes and frees a slice that alloc returned. After close it does nothing, so that keys may be
+// destroyed in any order at shutdown.
 func (h *keyHeap) give(b []byte) {
 	at := int(uintptr(unsafe.Pointer(unsafe.SliceData(b)))-h.mem.addr()) / granule
 	h.mu.Lock()

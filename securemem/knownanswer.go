@@ -8,7 +8,7 @@ import (
 	"reflect"
 )
 
-// pointerFreeState checks the struct behind a cipher.
+// pointerFreeState returns an error unless pointer points to a cipher state that holds no pointers.
 func pointerFreeState(pointer any) error {
 	typ := reflect.TypeOf(pointer)
 	if typ.Kind() != reflect.Pointer {
@@ -17,9 +17,8 @@ func pointerFreeState(pointer any) error {
 	return pointerFree(typ.Elem())
 }
 
-// testCiphers proves at start that relocated states compute what the standards
-// say: a Go release that changed them must not seal a single record. The key
-// is zero, and so nobody's.
+// testCiphers checks relocated cipher states against known answers at start-up. If a Go release
+// breaks relocation, the node must not encrypt a single record. The test keys are not secret.
 func (m *Memory) testCiphers() error {
 	key := make([]byte, KeyBytes)
 	zeros := make([]byte, 16)
@@ -76,7 +75,7 @@ func fromHex(constant string) []byte {
 	return b
 }
 
-// testShortMessages holds our own GCM to NIST's answer, and to the standard library for
+// testShortMessages compares our own GCM with NIST's answer, and with the standard library for
 // each number of blocks.
 func (m *Memory) testShortMessages() error {
 	key, nonce := fromHex(nistKey), fromHex(nistNonce)
@@ -101,7 +100,7 @@ func (m *Memory) testShortMessages() error {
 	return nil
 }
 
-// gives reports whether a seals text as want, opens that, and refuses it with another tag.
+// matchesVector reports whether a encrypts text to want, decrypts want to text, and refuses a wrong tag.
 func (a *AEAD) gives(want, nonce, text, ad []byte) bool {
 	sealed := a.Seal(make([]byte, 0, len(want)), nonce, text, ad)
 	opened, err := a.Open(make([]byte, 0, len(text)), nonce, want, ad)
@@ -113,7 +112,7 @@ func (a *AEAD) gives(want, nonce, text, ad []byte) bool {
 	return err != nil
 }
 
-// testManyBlocks holds a group of eight blocks and a ninth to the standard library.
+// testManyBlocks compares our own AES with the standard library on nine blocks: a group of eight and one.
 func (m *Memory) testManyBlocks() error {
 	key := fromHex(nistKey)
 	own, err := m.NewBlock(key)
@@ -137,8 +136,7 @@ func (m *Memory) testManyBlocks() error {
 	return nil
 }
 
-// testXCipher does the same for XChaCha20-Poly1305, with the example of
-// draft-irtf-cfrg-xchacha-03, appendix A.3.1.
+// testXCipher checks XChaCha20-Poly1305 against the example in draft-irtf-cfrg-xchacha-03, appendix A.3.1.
 func (m *Memory) testXCipher() error {
 	key, nonce := make([]byte, KeyBytes), make([]byte, NonceXBytes)
 	for i := range key {

@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lockable returns how many bytes one of share Memories may still lock,
-// MaxInt64 for no limit. A soft limit below the hard one is raised first: the
-// hard limit is what the administrator allowed.
+// lockable returns how many more bytes one Memory may lock if the process opens share of them, or
+// MaxInt64 for no limit. It first raises the soft limit to the hard limit, which the administrator
+// has allowed.
 func lockable(share int) int64 {
 	var limit unix.Rlimit
 	if unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit) != nil {
@@ -31,10 +31,9 @@ func lockable(share int) int64 {
 	return min(left, int64(limit.Cur)/int64(share))
 }
 
-// mayExceed reports whether the process can lock more than the limit of that
-// many bytes. It has the right with CAP_IPC_LOCK, but the flag alone proves
-// nothing: in a user namespace (rootless containers) it is set and the kernel
-// does not honour it. So it tries, on pages that nobody touches.
+// mayExceed reports whether the process can lock more than limit bytes. CAP_IPC_LOCK allows that, but
+// in a user namespace (rootless containers) the flag is set and the kernel ignores it. So mayExceed
+// tries to lock that many pages, without touching them.
 func mayExceed(limit int) bool {
 	const more = 1 << 20
 	n := uintptr(limit + more)

@@ -4,6 +4,6 @@ package securemem
 
 import "math"
 
-// lockable returns how many bytes one of share Memories may lock. Systems other
-// than Linux have no portable way to ask; mapping tells.
+// lockable reports no limit. Systems other than Linux have no portable way to query it, so a
+// limit shows only when a mapping fails.
 func lockable(int) int64 { return math.MaxInt64 }

@@ -32,17 +32,16 @@ type Memory struct {
 
 	mu        sync.Mutex
 	regions   map[*region]struct{}
-	plain     map[unsafe.Pointer]*region // what MapPlain gave out
+	plain     map[unsafe.Pointer]*region // the regions of MapPlain, by address
 	hardening []Check
 	closed    bool
 }
 
-// Open maps the keys and the pool, tests that ciphers work from there, and
-// prepares the arena. It checks RLIMIT_MEMLOCK before it locks anything.
+// Open maps the key region and the pool, tests the ciphers in the key region, and prepares the arena.
+// It checks RLIMIT_MEMLOCK before it locks anything.
 //
-// Under [LockRequired] it fails when not everything can be locked; under
-// [LockAuto] only when not even keys and buffers can be. The error names the
-// limit, what is needed and how to raise it.
+// Under [LockRequired] it fails unless all memory can be locked. Under [LockAuto] it fails only if
+// keys and buffers cannot be locked. The error gives the limit, the amount needed, and how to raise the limit.
 func Open(cfg Config) (*Memory, error) {
 	cfg, err := cfg.normal()
 	if err != nil {
@@ -61,7 +60,7 @@ func Open(cfg Config) (*Memory, error) {
 	return m, err
 }
 
-// openPlanned opens what a plan asks for.
+// openPlanned opens a Memory according to p.
 func openPlanned(cfg Config, p plan) (*Memory, error) {
 	m := &Memory{
 		mode: cfg.Lock, backend: p.backend, lockable: p.lockable, filtered: p.filtered, logger: cfg.Logger,
@@ -74,7 +73,7 @@ func openPlanned(cfg Config, p plan) (*Memory, error) {
 	return m, nil
 }
 
-// mapAll maps what a plan asks for and tests it.
+// mapAll maps the regions of p and tests the ciphers.
 func (m *Memory) mapAll(cfg Config, p plan) error {
 	keys, err := m.mapRegion(purposeKeys, p.keyBytes, 1<<12, p.small)
 	if err != nil {
@@ -89,12 +88,12 @@ func (m *Memory) mapAll(cfg Config, p plan) error {
 		return err
 	}
 	m.pool = newPool(pool.mem.bytes())
-	pool.wiped = true // each buffer is by whoever releases it, or by close
+	pool.wiped = true // each buffer is wiped by Release, or by Pool.close
 	m.arena, err = newArena(m, cfg.Limit, p.arena, cfg.Lock != LockRequired)
 	return err
 }
 
-// report tells the operator once what could not be had.
+// logLimitations logs each protection or capacity that this Memory lacks.
 func (m *Memory) report(p plan) {
 	if p.filtered != nil {
 		m.logger.Warn("keys and buffers are locked, but root can read them", "reason", p.filtered)
@@ -111,7 +110,7 @@ func (m *Memory) report(p plan) {
 	}
 }
 
-// mapRegion maps a region and counts it.
+// mapRegion maps a region and adds it to m.regions.
 func (m *Memory) mapRegion(purpose string, n, align int, how protection) (*region, error) {
 	reg, err := mapRegion(purpose, n, align, how)
 	if err != nil {
@@ -126,7 +125,7 @@ func (m *Memory) mapRegion(purpose string, n, align int, how protection) (*regio
 	return reg, nil
 }
 
-// unmapRegion wipes and unmaps a region that mapRegion gave.
+// unmapRegion wipes and unmaps a region that mapRegion returned.
 func (m *Memory) unmapRegion(reg *region) error {
 	m.mu.Lock()
 	_, known := m.regions[reg]
@@ -138,8 +137,8 @@ func (m *Memory) unmapRegion(reg *region) error {
 	return reg.close()
 }
 
-// MapPlain maps n zeroed bytes outside the Go heap for ciphertext: never
-// locked, kept out of core dumps and of children. purpose is for the counters.
+// MapPlain maps n zeroed bytes for ciphertext, outside the Go heap. They are never locked, but are
+// kept out of core dumps and child processes. purpose labels them in [Status].
 func (m *Memory) MapPlain(purpose string, n int) ([]byte, error) {
 	if n <= 0 || n > math.MaxInt32 {
 		return nil, fmt.Errorf("map plain memory: %d bytes: want 1 to %d", n, math.MaxInt32)
@@ -155,8 +154,8 @@ func (m *Memory) MapPlain(purpose string, n int) ([]byte, error) {
 	return reg.mem.bytes()[:n:n], nil
 }
 
-// UnmapPlain wipes and unmaps what [Memory.MapPlain] returned; b must start
-// where that slice started. Anything else panics.
+// UnmapPlain wipes and unmaps a slice that [Memory.MapPlain] returned. It panics unless b starts
+// where such a slice starts.
 func (m *Memory) UnmapPlain(b []byte) {
 	at := unsafe.Pointer(unsafe.SliceData(b))
 	m.mu.Lock()
@@ -174,9 +173,8 @@ func (m *Memory) UnmapPlain(b []byte) {
 
 var errClosed = errors.New("guarded memory is closed")
 
-// Close wipes and unmaps everything. Nothing that came from m may be used
-// afterwards: such a use faults, except for Destroy. A second Close does
-// nothing.
+// Close wipes and unmaps all memory. Afterwards any use of memory from m faults, but Destroy
+// methods may still be called. A second Close does nothing.
 func (m *Memory) Close() error {
 	m.mu.Lock()
 	regions := m.regions
@@ -201,5 +199,5 @@ func (m *Memory) Close() error {
 // Pool returns the pool of request and reply buffers.
 func (m *Memory) Pool() *Pool { return m.pool }
 
-// Arena returns the arena of the sealed records.
+// Arena returns the arena of the encrypted records.
 func (m *Memory) Arena() *Arena { return m.arena }

@@ -11,9 +11,8 @@ const (
 	chunkPages = chunkBytes / pageBytes
 )
 
-// pageRuns carves runs of 4 KiB pages out of the arena's chunks: for index
-// segments, for slots too large to share a chunk, and for a class's first
-// chunks.
+// pageRuns allocates runs of 4 KiB pages from the arena's chunks. They hold index segments, slots
+// that are too large to share a chunk, and the small first chunks of a size class.
 type pageRuns struct {
 	chunks []*pageChunk
 	byBase map[unsafe.Pointer]*pageChunk
@@ -40,15 +39,14 @@ func (s *Slab) AllocPages(n int) ([]byte, error) {
 	return unsafe.Slice((*byte)(base), n), nil
 }
 
-// FreePages wipes what [Slab.AllocPages] returned and takes it back, also
-// while the slab is held.
+// FreePages wipes and frees a slice that [Slab.AllocPages] returned.
 func (s *Slab) FreePages(b []byte) {
 	clear(b)
 	s.used.Add(-int64(len(b)))
 	s.pages.give(s, unsafe.Pointer(unsafe.SliceData(b)), len(b))
 }
 
-// take finds a run in the chunk with the least room for it.
+// alloc allocates a run of n bytes in the fullest chunk that has one, or in a new chunk.
 func (p *pageRuns) take(s *Slab, n int) (unsafe.Pointer, error) {
 	pages := n / pageBytes
 	var best *pageChunk
@@ -76,9 +74,9 @@ func (p *pageRuns) take(s *Slab, n int) (unsafe.Pointer, error) {
 	return unsafe.Add(best.base, first*pageBytes), nil
 }
 
-// give takes a wiped run back; an empty chunk returns to the arena.
+// free takes a wiped run back, and returns its chunk to the arena if the chunk is now empty.
 func (p *pageRuns) give(s *Slab, at unsafe.Pointer, n int) {
-	// Chunks lie at multiples of their size, because regions do.
+	// Chunks are aligned to their size, because regions are.
 	offset := uintptr(at) % chunkBytes
 	c := p.byBase[unsafe.Add(at, -int(offset))]
 	mask := runMask(int(offset/pageBytes), n/pageBytes)
@@ -111,7 +109,7 @@ func (p *pageRuns) close(s *Slab) {
 func (c *pageChunk) findRun(pages int) (int, bool) {
 	for first := 0; first+pages <= chunkPages; first++ {
 		if busy := c.used & runMask(first, pages); busy != 0 {
-			first = bits.Len32(busy) - 1 // go on behind the last busy page
+			first = bits.Len32(busy) - 1 // continue after the last used page
 			continue
 		}
 		return first, true

@@ -7,29 +7,29 @@ import (
 )
 
 const (
-	keyBytesSmall = 512 << 10 // with less than roomy lockable
+	keyBytesSmall = 512 << 10 // if less than largeLockLimit can be locked
 	keyBytesLarge = 960 << 10
 	minPoolBytes  = 256 << 10
 	smallPool     = 1 << 20
 	maxPoolBytes  = 64 << 20
 	roomy         = 16 << 20
-	enoughBytes   = 1 << 20 // for keys and buffers, which take half of it each
-	usualLimit    = 8 << 20 // what an ordinary user may lock on most systems
+	enoughBytes   = 1 << 20 // the least lockable memory: half for keys, half for buffers
+	usualLimit    = 8 << 20 // the limit of an ordinary user on most systems
 )
 
-// plan is what [Open] maps, and how.
+// plan holds the sizes and protections of the regions that [Open] maps.
 type plan struct {
 	backend   string
 	lockable  int64
-	small     protection // keys and pool
+	small     protection // of the key region and the pool
 	arena     protection
 	keyBytes  int
 	poolBytes int
-	filtered  error // why a seccomp filter leaves only memguard
+	filtered  error // not nil if a seccomp filter rules out secretmem
 }
 
-// CheckLock returns why [Open] would refuse cfg for what can be locked now, nil
-// if it would not. A program that may do without locks asks before it opens several.
+// CheckLock returns an error if cfg is invalid or [Open] could not lock enough memory for it now.
+// A program that can run without locked memory calls it before it opens several Memory values.
 func (cfg Config) CheckLock() error {
 	cfg, err := cfg.normal()
 	if err == nil {
@@ -47,7 +47,7 @@ func (cfg Config) CheckFilter() (filtered error) {
 	return filtered
 }
 
-// makePlan decides by the lock mode, the kernel and RLIMIT_MEMLOCK.
+// makePlan returns the plan for cfg under this kernel and the current RLIMIT_MEMLOCK.
 func makePlan(cfg Config) (plan, error) {
 	p, err := planWith(cfg, lockable(cfg.Share))
 	if err == nil && p.small == secretPages {
@@ -61,7 +61,7 @@ func makePlan(cfg Config) (plan, error) {
 var errSecretTaken = errors.New("this kernel counts the memfd_secret pages of all processes of a user against RLIMIT_MEMLOCK, with CAP_IPC_LOCK too, " +
 	"and too few are left: raise it (systemd: LimitMEMLOCK=infinity; container: --ulimit memlock=-1), or give each node a user of its own")
 
-// planWith plans for so many bytes that can be locked.
+// planWith returns the plan for cfg if lockable bytes can be locked.
 func planWith(cfg Config, lockable int64) (plan, error) {
 	if cfg.Lock == LockOff {
 		return plan{backend: BackendPlain, lockable: lockable, small: plainPages, arena: hugePages,
@@ -87,8 +87,8 @@ func planWith(cfg Config, lockable int64) (plan, error) {
 	if p.lockable < small {
 		return plan{}, tooLittle(p.lockable, cfg.enough(), cfg.Share, cfg.Lock.what(), orLockNothing)
 	}
-	// Not secretmem: the arena holds sealed records only, secretmem knows no
-	// large pages and never gives one back (DESIGN.md, "The arena").
+	// The arena does not use secretmem: it holds only encrypted records, and secretmem has no
+	// large pages and cannot free single pages (DESIGN.md, "The arena").
 	p.arena = lockedPages
 	if p.lockable < small+regionBytesFor(cfg.Limit) {
 		if cfg.Lock == LockRequired {
@@ -99,7 +99,7 @@ func planWith(cfg Config, lockable int64) (plan, error) {
 	return p, nil
 }
 
-// smallParts are the bytes of keys and pool where so many can be locked.
+// keyAndPoolSizes returns the sizes of the key region and the pool if lockable bytes can be locked.
 func smallParts(lockable int64) (keys, pool int) {
 	keys = keyBytesSmall
 	if lockable >= roomy {
@@ -108,8 +108,8 @@ func smallParts(lockable int64) (keys, pool int) {
 	return keys, poolSize(lockable)
 }
 
-// enough is with how many lockable bytes cfg can be had. The pool grows with them,
-// so it is asked for until it fits.
+// minLockable returns how many bytes must be lockable for cfg. The pool grows with that number,
+// so the loop repeats until everything fits.
 func (cfg Config) enough() int64 {
 	n := int64(enoughBytes)
 	for cfg.Lock == LockRequired {
@@ -123,7 +123,7 @@ func (cfg Config) enough() int64 {
 	return n
 }
 
-// what says in an error what has to be locked.
+// lockedParts names the memory that this mode must lock, for an error message.
 func (m LockMode) what() string {
 	if m == LockRequired {
 		return "keys, buffers and the record arena"
@@ -131,15 +131,15 @@ func (m LockMode) what() string {
 	return "keys and buffers"
 }
 
-// poolSize is a quarter of what can be locked, at most 64 MiB, in whole
-// largest buffers. Of less than 4 MiB it is up to a half: a small pool has small
-// buffers, and a page of pseudonyms must fit into one.
+// poolSize returns a quarter of lockable, at most 64 MiB, rounded down to a multiple of the largest
+// buffer. Below 4 MiB it returns up to half of lockable, because a small pool has small buffers,
+// and the pseudonyms of one resolve must fit into one buffer.
 func poolSize(lockable int64) int {
 	n := int(min(max(lockable/4, min(lockable/2, smallPool)), maxPoolBytes))
 	return n &^ (largestBlock(n) - 1)
 }
 
-// regionBytesFor is what an arena of limit bytes maps at most.
+// regionBytesFor returns the most bytes that an arena with this limit maps.
 func regionBytesFor(limit int64) int64 {
 	if limit <= regionBytes {
 		return limit
@@ -150,18 +150,18 @@ func regionBytesFor(limit int64) int64 {
 // limitError says that too little can be locked, and how to raise the limit.
 type limitError struct {
 	text, orElse string
-	enough       int64 // KiB of the limit that the text names
+	enough       int64 // the limit that the text recommends, in KiB
 }
 
 func (e *limitError) Error() string { return e.text }
 
-// What there is to choose where the limit stays as it is.
+// Alternatives to raising the limit, for the end of an error message.
 const (
 	orLockLess    = ", or set memory.lock to auto: that locks keys and buffers, and records where they fit"
 	orLockNothing = ", or set memory.lock to off: keys can be swapped out to disk then"
 )
 
-// withChoice adds to an error about the limit what there is to choose instead.
+// withAlternative appends the alternative to raising the limit, if err is a limitError.
 func withChoice(err error) error {
 	var limit *limitError
 	if errors.As(err, &limit) {
@@ -170,8 +170,8 @@ func withChoice(err error) error {
 	return err
 }
 
-// tooLittle says which limit stands in the way and how to raise it. have and
-// need are bytes of one of share nodes in this process.
+// newLimitError returns an error that says how far to raise RLIMIT_MEMLOCK. have and need are bytes
+// per node, and share is the number of nodes in this process.
 func tooLittle(have, need int64, share int, what, orElse string) error {
 	haveText := "no limit"
 	if have != math.MaxInt64 {

@@ -16,21 +16,19 @@ const (
 	maxWaiters = 4096     // requests that wait for a buffer; more are refused immediately
 )
 
-// largestBlock is the largest buffer of a pool of n bytes: the power of two at
-// or below a quarter of it, at most 16 MiB, so that no request takes it all.
+// largestBlock returns the size of the largest buffer in a pool of n bytes: a quarter of n, rounded
+// down to a power of two, and at most 16 MiB. So no single request takes the whole pool.
 func largestBlock(n int) int {
 	quarter := max(n/4, leafBytes)
 	return min(1<<(bits.Len(uint(quarter))-1), maxBuffer)
 }
 
-// Pool hands out guarded buffers in classes of 4 KiB × 2^k. A caller that finds
-// it empty waits in line: first come, first served, whatever the size, so that
-// large requests are not starved by small ones.
+// Pool allocates guarded buffers in size classes of 4 KiB × 2^k. When it is exhausted, callers wait
+// in order of arrival, whatever their size, so that small requests cannot starve large ones.
 //
-// A request's first buffer comes from [Pool.Get], all further ones from
-// [Pool.More]. First buffers take half of the pool at most, and those who hold
-// one are served before those who don't, so that requests which wait for their
-// second buffer are not waiting for each other's first.
+// A request takes its first buffer from [Pool.Get] and all further ones from [Pool.More]. First
+// buffers take at most half of the pool, and callers of More are served before callers of Get.
+// Otherwise requests could deadlock, each holding one buffer and waiting for a second.
 //
 // Pool is safe for concurrent use.
 type Pool struct {
@@ -39,15 +37,15 @@ type Pool struct {
 
 	mu      sync.Mutex
 	blocks  *buddy
-	inUse   int       // bytes, by class
-	firsts  int       // of these, by first buffers
-	waiting []*waiter // for a first buffer
-	holding []*waiter // for a further one
+	inUse   int       // bytes, rounded up to size classes
+	firsts  int       // the part of inUse that is in first buffers
+	waiting []*waiter // callers of Get
+	holding []*waiter // callers of More
 	refused uint64
 	closed  bool
 }
 
-// waiter is one Get in line. ready is closed once leaf is its.
+// waiter is a queued call of Get or More. ready is closed when leaf is set or the pool is closed.
 type waiter struct {
 	order int
 	first bool
@@ -58,9 +56,9 @@ type waiter struct {
 // PoolStats are counters of a [Pool].
 type PoolStats struct {
 	Total   int    // bytes
-	InUse   int    // bytes, by class
-	Waiting int    // requests in line
-	Refused uint64 // requests that gave up waiting, or found the line full
+	InUse   int    // bytes, rounded up to size classes
+	Waiting int    // queued requests
+	Refused uint64 // requests that gave up waiting, or found the queue full
 }
 
 func newPool(mem []byte) *Pool {
@@ -71,9 +69,9 @@ func newPool(mem []byte) *Pool {
 // MaxBuffer is the largest buffer one request may have, in bytes.
 func (p *Pool) MaxBuffer() int { return leafBytes << p.order }
 
-// Get returns a zeroed buffer of n bytes. It waits for its share until ctx ends,
-// then returns cloakroom.ErrOverloaded. If the line is full it returns that
-// immediately. More than [Pool.MaxBuffer] bytes is cloakroom.ErrTooLarge.
+// Get returns a zeroed buffer of n bytes, and waits for one if necessary. It returns
+// cloakroom.ErrOverloaded if ctx ends first or the queue is full, and cloakroom.ErrTooLarge if n
+// exceeds [Pool.MaxBuffer].
 //
 // A request calls Get once, and [Pool.More] while it holds a buffer.
 func (p *Pool) Get(ctx context.Context, n int) (*Buffer, error) { return p.get(ctx, n, true) }
@@ -112,7 +110,7 @@ func (p *Pool) fill(ctx context.Context, b *Buffer, n int, first bool) error {
 	return nil
 }
 
-// take reserves a block or waits for one.
+// alloc allocates a block, and waits for one if necessary.
 func (p *Pool) take(ctx context.Context, order int, first bool) (int32, error) {
 	p.mu.Lock()
 	if p.closed {
@@ -145,7 +143,7 @@ func (p *Pool) take(ctx context.Context, order int, first bool) (int32, error) {
 	return w.leaf, nil
 }
 
-// line is where a request waits.
+// queue returns the queue for first buffers, or the one for further buffers.
 func (p *Pool) line(first bool) *[]*waiter {
 	if first {
 		return &p.waiting
@@ -153,7 +151,8 @@ func (p *Pool) line(first bool) *[]*waiter {
 	return &p.holding
 }
 
-// tryTake takes a block if there is one that may be taken. p.mu is held.
+// tryAlloc allocates a block without waiting. It refuses a first buffer if first buffers would then
+// take more than half of the pool. p.mu is held.
 func (p *Pool) tryTake(order int, first bool) (int32, bool) {
 	size := leafBytes << order
 	if first && p.firsts > 0 && p.firsts+size > p.mem.n/2 {
@@ -170,7 +169,7 @@ func (p *Pool) tryTake(order int, first bool) (int32, bool) {
 	return leaf, true
 }
 
-// giveUp leaves the line, unless the share came at the same moment.
+// giveUp removes w from its queue. If w has been given a block in the meantime, it returns the block.
 func (p *Pool) giveUp(ctx context.Context, w *waiter) (int32, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -181,12 +180,12 @@ func (p *Pool) giveUp(ctx context.Context, w *waiter) (int32, error) {
 	if i := slices.Index(*line, w); i >= 0 {
 		*line = slices.Delete(*line, i, i+1)
 	}
-	p.serve() // the next in line may want less than w did
+	p.serve() // the next waiter may need less than w did
 	p.refused++
 	return 0, fmt.Errorf("%w: %w", cloakroom.ErrOverloaded, context.Cause(ctx))
 }
 
-// give takes a wiped block back.
+// free takes a wiped block back and serves the waiters.
 func (p *Pool) give(leaf int32, order int, first bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -198,8 +197,7 @@ func (p *Pool) give(leaf int32, order int, first bool) {
 	p.serve()
 }
 
-// serve gives blocks to the heads of the lines while they last, to those who
-// hold a buffer first. p.mu is held.
+// serve gives free blocks to waiters in order, first to the callers of More. p.mu is held.
 func (p *Pool) serve() {
 	p.serveLine(&p.holding)
 	if len(p.holding) == 0 {
@@ -221,8 +219,8 @@ func (p *Pool) serveLine(line *[]*waiter) {
 	*line = slices.Delete(*line, 0, served)
 }
 
-// close sends everyone in line away and wipes the buffers that are in use; the
-// others are. The memory is unmapped by its owner.
+// close fails all waiters and wipes the buffers in use. Free buffers are already wiped. The caller
+// unmaps the memory.
 func (p *Pool) close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -2,7 +2,7 @@ package securemem
 
 import "slices"
 
-// protection is how a region's pages are kept from being seen.
+// protection is the kind of pages that a region has.
 type protection uint8
 
 const (
@@ -10,7 +10,7 @@ const (
 	plainPages protection = iota
 	// hugePages are plainPages for which the kernel is asked for 2 MiB pages.
 	hugePages
-	// lockedPages are hugePages locked into RAM as they are touched.
+	// lockedPages are hugePages that are locked into RAM when they are first touched.
 	lockedPages
 	// secretPages are memfd_secret(2) pages: locked, and outside the kernel's
 	// direct map, so that not even root reads them from outside.
@@ -29,12 +29,12 @@ type region struct {
 	mem     span
 	purpose string
 	how     protection
-	wiped   bool         // or will be, by whoever hands out parts of it
-	release func() error // unmaps; mem is wiped before
+	wiped   bool         // the region's allocator wipes the memory, so close need not
+	release func() error // unmaps the region, after mem is wiped
 }
 
-// wipeStep is how much is wiped in one go. The runtime can't stop a goroutine in
-// the middle of a clear, so all others would wait for it with the next collection.
+// wipeStep is how many bytes one clear wipes. The runtime cannot preempt a clear, so a long one would
+// stall all goroutines at the next garbage collection.
 const wipeStep = 256 << 10
 
 // close wipes and unmaps the region. Any pointer into it faults from now on.

@@ -12,8 +12,8 @@ const (
 	mlockOnFault = 1 // MLOCK_ONFAULT, which x/sys does not name
 )
 
-// lockOnFault locks pages as they are touched, so that a reserved arena does
-// not cost RAM that it does not use yet.
+// lockOnFault locks each page of mem when it is first touched, so that the unused part of the arena
+// takes no RAM.
 func lockOnFault(mem []byte) error {
 	at := uintptr(unsafe.Pointer(unsafe.SliceData(mem)))
 	if _, _, errno := unix.Syscall(unix.SYS_MLOCK2, at, uintptr(len(mem)), mlockOnFault); errno != 0 {
@@ -31,14 +31,15 @@ func advise(mem []byte, how protection) error {
 		return fmt.Errorf("madvise MADV_DONTFORK: %w", err)
 	}
 	if how == hugePages || how == lockedPages {
-		// Dependent random reads were 15 % faster (DESIGN.md). A kernel without transparent huge pages answers EINVAL: slower, not wrong.
+		// Large pages speed up random reads (DESIGN.md). A kernel without transparent huge pages
+		// returns EINVAL, which is harmless.
 		_ = unix.Madvise(mem, unix.MADV_HUGEPAGE)
 	}
 	return nil
 }
 
-// discard gives the pages of mem, which is wiped, back to the kernel. Where a
-// kernel cannot (locked pages: before Linux 5.18), they stay, and stay zero.
+// discard returns the pages of mem, which is wiped, to the kernel. If the kernel refuses, as it does for
+// locked pages before Linux 5.18, the pages stay mapped and zero.
 func discard(mem []byte, how protection) {
 	advice := unix.MADV_DONTNEED
 	if how == lockedPages {

@@ -11,7 +11,7 @@ import (
 // panics.
 func mapMemguard(purpose string, n int) (reg *region, err error) {
 	defer func() {
-		if recover() != nil { // its text names an address, nothing secret; errno is inside a string
+		if recover() != nil { // the panic is dropped: it holds an address and an errno as text, and nothing secret
 			reg, err = nil, fmt.Errorf("map %d bytes for %s: memguard could not lock them", n, purpose)
 		}
 	}()

@@ -16,7 +16,7 @@ func mapSecret(unsafe.Pointer, int) error { return errors.ErrUnsupported }
 
 func lockOnFault(mem []byte) error { return unix.Mlock(mem) }
 
-// advise does nothing: MADV_DONTDUMP and MADV_DONTFORK are Linux's.
+// advise does nothing: only Linux has MADV_DONTDUMP and MADV_DONTFORK.
 func advise([]byte, protection) error { return nil }
 
 // discard does nothing: only Linux promises zeros afterwards.

@@ -6,15 +6,14 @@ import (
 	"unsafe"
 )
 
-// A cipher state is moved out of the Go heap by copying its bytes. That is
-// sound only while the concrete type holds no pointer: the collector does not
-// look into guarded memory, and a copied pointer could dangle. The types are
-// the standard library's own, so the shape is checked each time, and [Open]
-// tests with known answers that the copy computes what the original does.
+// A cipher state is moved out of the Go heap by copying its bytes. That is sound only if its type
+// holds no pointer, because the garbage collector does not scan guarded memory. The types belong to
+// the standard library and may change. So relocate checks the type each time, and [Open] tests the
+// copies against known answers.
 
-// relocate copies the object behind original, a pointer to a pointer-free
-// struct, into the key region and wipes the original. moved has original's
-// dynamic type; mem is what to give back to the heap.
+// relocate copies the struct that original points to into the key region, and wipes the original.
+// The struct must hold no pointers. moved has the dynamic type of original. The caller later
+// passes mem to heap.free.
 func relocate(heap *keyHeap, original any) (moved any, mem []byte, err error) {
 	from := reflect.ValueOf(original)
 	if from.Kind() != reflect.Pointer || from.IsNil() {
@@ -39,8 +38,8 @@ func stateBytes(pointer any) []byte {
 	return unsafe.Slice((*byte)(v.UnsafePointer()), v.Type().Elem().Size())
 }
 
-// wipeState zeroes the struct that pointer points to, unless it holds
-// pointers: then the collector must not find it half-written.
+// wipeState zeroes the struct that pointer points to. It skips a struct that holds pointers,
+// because the garbage collector must not see those half-written.
 func wipeState(pointer any) {
 	typ := reflect.TypeOf(pointer)
 	if typ.Kind() == reflect.Pointer && pointerFree(typ.Elem()) == nil {
@@ -48,8 +47,8 @@ func wipeState(pointer any) {
 	}
 }
 
-// pointerFree walks a type and reports where it holds a pointer. It does not
-// allocate when it holds none, because it runs inside [Do].
+// pointerFree returns an error that names the first pointer in t. It does not allocate if t
+// has none, because it runs inside [Do].
 func pointerFree(t reflect.Type) error {
 	switch t.Kind() {
 	case reflect.Bool,

@@ -7,7 +7,7 @@ import (
 	"cloakroom"
 )
 
-// allocLarge gives a slot of whole pages a row of its own.
+// allocLarge allocates a slot of whole pages, which gets a table row of its own.
 func (s *Slab) allocLarge(n int) (Ref, []byte, error) {
 	n = (n + pageBytes - 1) &^ (pageBytes - 1)
 	r, err := s.newRow()
@@ -26,7 +26,7 @@ func (s *Slab) allocLarge(n int) (Ref, []byte, error) {
 	return Ref(r << slotBits), s.Bytes(Ref(r << slotBits)), nil
 }
 
-// addChunk returns the row of a new chunk.
+// addChunk allocates a chunk for a size class and returns its row.
 func (s *Slab) addChunk(class int, c *sizeClass) (uint32, error) {
 	r, err := s.newRow()
 	if err != nil {
@@ -45,7 +45,7 @@ func (s *Slab) addChunk(class int, c *sizeClass) (uint32, error) {
 	return r, nil
 }
 
-// giveRow gives the wiped chunk of a row back.
+// freeRow frees a row and its chunk, which is already wiped.
 func (s *Slab) giveRow(c *sizeClass, r uint32) {
 	c.chunks--
 	s.giveRun(s.table[r].base, int(s.slots[r].pages)*pageBytes)
@@ -71,7 +71,7 @@ func (s *Slab) vacate(r uint32) {
 	s.vacant = append(s.vacant, r)
 }
 
-// takeRun returns n zeroed bytes: a chunk of its own or a part of one.
+// allocRun returns n zeroed bytes: a whole arena chunk, or a run of pages in one.
 func (s *Slab) takeRun(n int) (unsafe.Pointer, error) {
 	if n == chunkBytes {
 		return s.takeChunk()
@@ -79,7 +79,7 @@ func (s *Slab) takeRun(n int) (unsafe.Pointer, error) {
 	return s.pages.take(s, n)
 }
 
-// giveRun takes back what takeRun returned, wiped.
+// freeRun frees memory that allocRun returned. The caller has wiped it.
 func (s *Slab) giveRun(base unsafe.Pointer, n int) {
 	if n == chunkBytes {
 		s.giveChunk(base)

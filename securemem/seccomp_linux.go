@@ -34,7 +34,7 @@ func probeSecretmem() (have bool, filtered error) {
 	return false, errors.New("a seccomp filter forbids memfd_secret: " + allowSecretmem)
 }
 
-// trySecretmem needs Linux 5.14, without secretmem.enable=0.
+// trySecretmem calls memfd_secret(2), which needs Linux 5.14 or later without secretmem.enable=0.
 func trySecretmem() error {
 	fd, err := unix.MemfdSecret(unix.O_CLOEXEC)
 	if err == nil {
@@ -43,7 +43,8 @@ func trySecretmem() error {
 	return err
 }
 
-// childSurvivesSecretmem makes the call in a child, which a filter may kill in our place.
+// childSurvivesSecretmem calls memfd_secret in a child process and reports whether the child survived.
+// A seccomp filter may kill the caller.
 func childSurvivesSecretmem() (bool, error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -55,7 +56,7 @@ func childSurvivesSecretmem() (bool, error) {
 		return false, err
 	}
 	pid, errno := forkAndTry()
-	_ = unix.PthreadSigmask(unix.SIG_SETMASK, &before, nil) // it has just worked
+	_ = unix.PthreadSigmask(unix.SIG_SETMASK, &before, nil) // cannot fail: the same call has just succeeded
 	if errno != 0 {
 		return false, errno
 	}
@@ -67,9 +68,9 @@ func childSurvivesSecretmem() (bool, error) {
 	}
 }
 
-// forkAndTry starts that child. It has one thread and no usable Go runtime, so it makes
-// only raw calls and must not grow its stack. With CLONE_FILES it holds no second
-// reference to a locked file or a listener.
+// forkAndTry forks a child that calls memfd_secret and exits. The child has one thread and no usable
+// Go runtime, so it makes only raw system calls and must not grow its stack. CLONE_FILES keeps it from
+// holding a second reference to a locked file or a listener.
 //
 //go:nosplit
 //go:norace

@@ -33,9 +33,8 @@ func (m *Memory) NewSecret(n int) (*Secret, error) {
 	return &Secret{heap: m.keys, at: unsafe.Pointer(unsafe.SliceData(b)), n: n}, nil
 }
 
-// Use calls f with the bytes of the secret, inside [Do]. They must not outlive
-// f. Use and UseInLoop are the only ways in, so a search for them lists every reader.
-// Use after Destroy panics.
+// Use calls f with the bytes of the secret, inside [Do]. f must not retain them. Use and UseInLoop
+// are the only accessors, so a search for them finds every reader. Use panics after Destroy.
 func (s *Secret) Use(f func(b []byte)) { s.use(f, true) }
 
 // UseInLoop is [Secret.Use], except that it leaves the erasing to a surrounding [Do] if there

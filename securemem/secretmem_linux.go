@@ -10,7 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// mapSecret maps n bytes of memfd_secret(2) at p, all of which can be used.
+// mapSecret maps n bytes of memfd_secret(2) memory at p. If it succeeds, the kernel will not refuse
+// any of the pages later.
 func mapSecret(p unsafe.Pointer, n int) error {
 	mem, err := mapSecretFile(p, n, unix.MAP_FIXED)
 	if err != nil || !chargedOnTouch(mem) || memlockLimit() == math.MaxInt64 {
@@ -19,8 +20,8 @@ func mapSecret(p unsafe.Pointer, n int) error {
 	return touch(mem)
 }
 
-// mapSecretFile closes the descriptor immediately: an open one could be taken
-// with pidfd_getfd(2) and mapped by another.
+// mapSecretFile creates and maps a memfd_secret file of n bytes. It closes the descriptor immediately,
+// because another process could take an open one with pidfd_getfd(2) and map it.
 func mapSecretFile(p unsafe.Pointer, n, flags int) ([]byte, error) {
 	fd, err := unix.MemfdSecret(unix.O_CLOEXEC)
 	if err != nil {
@@ -30,8 +31,7 @@ func mapSecretFile(p unsafe.Pointer, n, flags int) ([]byte, error) {
 	if err := unix.Ftruncate(fd, int64(n)); err != nil {
 		return nil, fmt.Errorf("size memfd_secret: %w", err)
 	}
-	// MAP_SHARED is the only kind memfd_secret knows; MADV_DONTFORK keeps it
-	// from children.
+	// memfd_secret supports only MAP_SHARED. MADV_DONTFORK keeps the mapping out of child processes.
 	at, err := unix.MmapPtr(fd, 0, p, uintptr(n), unix.PROT_READ|unix.PROT_WRITE, flags|unix.MAP_SHARED)
 	if err != nil {
 		return nil, err
@@ -44,7 +44,7 @@ func mapSecretFile(p unsafe.Pointer, n, flags int) ([]byte, error) {
 // one, and madvise(2) refuses MADV_DONTNEED for those.
 func chargedOnTouch(fresh []byte) bool { return unix.Madvise(fresh, unix.MADV_DONTNEED) == nil }
 
-// touch takes every page now. One that the kernel refuses later would end the process in
+// touch faults in every page of mem. If the kernel refused a page later, the process would die in
 // the middle of a request.
 func touch(mem []byte) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
@@ -64,7 +64,7 @@ func touch(mem []byte) (err error) {
 func secretLimit() int64 {
 	page, err := mapSecretFile(nil, os.Getpagesize(), 0)
 	if err != nil {
-		return math.MaxInt64 // what can be locked says enough
+		return math.MaxInt64 // the ordinary lock limit still applies
 	}
 	defer func() { _ = unix.MunmapPtr(unsafe.Pointer(unsafe.SliceData(page)), uintptr(len(page))) }()
 	if !chargedOnTouch(page) {

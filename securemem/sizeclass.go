@@ -2,7 +2,7 @@ package securemem
 
 import "math/rand/v2"
 
-// fullness is the number of lists by which a class sorts its chunks.
+// fullnessLevels is the number of lists into which a class sorts its chunks, by how full they are.
 const fullness = 4
 
 const (
@@ -10,13 +10,13 @@ const (
 	minChunkSlots   = 4
 )
 
-// sizeClass is what a slab knows of the chunks of one slot size. A chunk
-// without a free slot, and the one being filled, is in no list.
+// sizeClass tracks a slab's chunks of one slot size. A full chunk, and the chunk being filled,
+// are in none of its lists.
 type sizeClass struct {
 	size    int
-	filling uint32 // row; 0: none
+	filling uint32 // row of the chunk being filled; 0 if none
 	chunks  int
-	open    [fullness][]uint32 // rows with free slots, by quarters in use
+	open    [fullness][]uint32 // rows with free slots, by how many quarters are in use
 }
 
 // chunkSize is how many bytes the next chunk of the class has: it doubles from
@@ -29,8 +29,8 @@ func (c *sizeClass) chunkSize() int {
 	return n
 }
 
-// choose takes a random row of the fullest ones off its list, so that emptier
-// chunks fall empty and go back. It returns 0 if there is none.
+// choose removes a random row from the list of the fullest chunks and returns it, or returns 0 if all
+// lists are empty. Preferring full chunks lets the others become empty and return to the arena.
 func (s *Slab) choose(c *sizeClass) uint32 {
 	for i := fullness - 1; i >= 0; i-- {
 		if open := c.open[i]; len(open) > 0 {

@@ -16,8 +16,8 @@ const (
 	maxRows  = 1 << (32 - slotBits)
 )
 
-// row is what finding a slot needs: 16 bytes, so that the table of a gigabyte
-// of chunks stays in the cache.
+// row is the entry of one chunk in the slab's table. It holds only the 16 bytes needed to locate a
+// slot, so that the table for a gigabyte of chunks stays in the CPU cache.
 type row struct {
 	base  unsafe.Pointer // first slot; nil: row is vacant
 	size  uint32         // of a slot, bytes
@@ -26,23 +26,22 @@ type row struct {
 
 // slots is the bookkeeping of one chunk: one bit for each slot.
 type slots struct {
-	used  []uint64 // bit set: slot taken, or behind the last one
+	used  []uint64 // bit set: the slot is in use, or lies past the last slot
 	free  uint32
 	at    int32  // position in the class's list, -1: in none
 	class uint16 // pageClass: the row is one slot of whole pages
 	pages uint8  // length of the chunk in 4 KiB
-	list  uint8  // of the class's open lists
+	list  uint8  // index into the class's open lists
 }
 
 const pageClass = ^uint16(0)
 
-// Slab carves the slots and pages of one shard out of chunks of 16 to
-// 128 KiB. Each chunk holds slots of one size; a slot is chosen at random among the free
-// ones of its chunk, so that its place does not tell when it was written.
+// Slab allocates the slots and pages of one shard from chunks of 16 to 128 KiB. Each chunk holds
+// slots of one size. A slot is chosen at random among the free ones of its chunk, so that its
+// position does not reveal when it was written.
 //
-// The caller provides the locking: Alloc, Free, AllocPages, FreePages and
-// Close exclude everything else; any number may call Bytes at the same time.
-// Stats is safe at any time.
+// The caller provides the locking. Alloc, Free, AllocPages, FreePages and Close need exclusive
+// access. Bytes may be called concurrently with itself, and Stats at any time.
 type Slab struct {
 	arena   *Arena
 	purpose string
@@ -75,8 +74,8 @@ func (a *Arena) NewSlab(purpose string) *Slab {
 	return s
 }
 
-// Alloc returns a zeroed slot for n bytes, 1 to [MaxSlot], as long as its
-// class. It fails with cloakroom.ErrMemoryFull.
+// Alloc returns a zeroed slot for n bytes, 1 to [MaxSlot]. The slice has the length of the slot's size
+// class. Alloc returns cloakroom.ErrMemoryFull if the arena is full.
 func (s *Slab) Alloc(n int) (Ref, []byte, error) {
 	if n < 1 || n > MaxSlot {
 		return 0, nil, fmt.Errorf("allocate slot: %d bytes: want 1 to %d", n, MaxSlot)
@@ -111,10 +110,10 @@ func (s *Slab) Alloc(n int) (Ref, []byte, error) {
 	return ref, s.Bytes(ref), nil
 }
 
-// Bytes returns the whole slot, as long as its class. It touches no byte of the chunk.
+// Bytes returns the whole slot, with the length of its size class. It reads no byte of the chunk.
 func (s *Slab) Bytes(ref Ref) []byte {
 	r := &s.table[ref>>slotBits]
-	if r.base == nil { // the compiler's own check would load the chunk's first byte: a cache miss
+	if r.base == nil { // the compiler's own nil check would load the chunk's first byte: a cache miss
 		panic("securemem: slot of no chunk")
 	}
 	// Slicing a chunk-sized array keeps a wrong slot number inside the chunk.
@@ -146,7 +145,7 @@ func (s *Slab) Free(ref Ref) {
 		c.filling = 0
 		s.giveRow(c, r)
 	case empty:
-		if book.at >= 0 { // a chunk of one slot was full before
+		if book.at >= 0 { // a chunk of one slot was full, and so in no list
 			s.unlist(c, r)
 		}
 		s.giveRow(c, r)

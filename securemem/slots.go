@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 )
 
-// newSlots returns the bookkeeping of n free slots in a chunk of some bytes.
+// newSlots returns the bookkeeping for a chunk of the given size with n free slots.
 func newSlots(n uint32, class uint16, bytes int) slots {
 	used := make([]uint64, (n+63)/64)
 	if rest := n % 64; rest != 0 {
@@ -14,12 +14,11 @@ func newSlots(n uint32, class uint16, bytes int) slots {
 	return slots{used: used, free: n, class: class, pages: uint8(bytes / pageBytes), at: -1}
 }
 
-// takeRandom takes one of the free slots, each with the same probability. The
-// generator is the runtime's ChaCha8, seeded by the system: knowing some places
-// does not reveal the next.
+// allocRandom allocates one of the free slots, each with the same probability. The generator is the
+// runtime's ChaCha8, seeded by the system, so earlier positions do not reveal the next.
 //
-// It first tries a few random slots. A try that hits is as fair as counting through the free
-// ones, and a slot takes 50 ns instead of 110.
+// It first tries a few random slots. That is as uniform as counting through the free ones, and
+// takes 50 ns instead of 110.
 func (s *slots) takeRandom() uint32 {
 	const tries = 6
 	for range tries {
@@ -32,7 +31,7 @@ func (s *slots) takeRandom() uint32 {
 	return s.takeAfter(rand.IntN(int(s.free)))
 }
 
-// takeAfter takes the free slot that has skip free ones before it.
+// allocNth allocates the free slot that has skip free slots before it.
 func (s *slots) takeAfter(skip int) uint32 {
 	for i, word := range s.used {
 		free := bits.OnesCount64(^word)

@@ -2,16 +2,15 @@ package securemem
 
 import "unsafe"
 
-// span is a piece of guarded memory. It is not a slice because fmt prints the
-// bytes of a slice even in private fields: given a wrong verb it follows a
-// holder's private pointers down to here. Of a span it prints address and
-// length.
+// span is a range of guarded memory. It is not a slice because fmt, given a wrong verb, follows
+// pointers in unexported fields and prints the bytes of any slice that it finds. For a span it
+// prints only the address and length.
 type span struct {
 	at unsafe.Pointer
 	n  int
 }
 
-// spanOf remembers where b lies.
+// spanOf returns the span that covers b.
 func spanOf(b []byte) span { return span{at: unsafe.Pointer(unsafe.SliceData(b)), n: len(b)} }
 
 // bytes is the whole span.

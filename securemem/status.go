@@ -1,6 +1,6 @@
 package securemem
 
-// Status is what an operator may know about the guarded memory.
+// Status describes the guarded memory for an operator. It holds nothing secret.
 type Status struct {
 	Backend     string           `json:"backend"`      // of keys and buffers: secretmem, memguard or plain
 	Lock        string           `json:"lock"`         // required, auto or off
@@ -12,7 +12,7 @@ type Status struct {
 	Hardening   []Check          `json:"hardening"`    // empty before Harden
 }
 
-// Check is one hardening step and whether it could be had.
+// Check is the result of one hardening step.
 type Check struct {
 	Name   string `json:"name"`
 	OK     bool   `json:"ok"`

@@ -2,19 +2,18 @@ package securemem
 
 import "unsafe"
 
-// ViewString views s as bytes without a copy. Nobody may change them: the
-// compiler takes a string for constant. It stands here so that unsafe stands
-// in this room only.
+// ViewString returns the bytes of s without a copy. The caller must not change them, because the compiler
+// assumes that strings are constant. The function is here so that no other package imports unsafe.
 func ViewString(s string) []byte {
 	return unsafe.Slice(unsafe.StringData(s), len(s))
 }
 
-// ViewBytes views b as a string without a copy. Nobody may use the string once b has changed.
+// ViewBytes returns b as a string without a copy. The string must not be used after b has changed.
 func ViewBytes(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
-// OwnString returns the bytes of s so that the caller can overwrite them. s must have
-// been made from bytes at run time, and nobody may rely on its text afterwards. It
-// returns nil for a string of one byte, which Go keeps in a read-only table.
+// OwnString returns the bytes of s so that the caller can overwrite them. s must have been made from
+// bytes at run time, and must not be used afterwards. OwnString returns nil for a string of one byte,
+// which Go keeps in a read-only table.
 func OwnString(s string) []byte {
 	if len(s) < 2 {
 		return nil

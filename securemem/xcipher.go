@@ -10,9 +10,8 @@ import (
 // drawn at random for as long as a key lives.
 const NonceXBytes = chacha20poly1305.NonceSizeX
 
-// NewXAEAD returns XChaCha20-Poly1305 under key (32 bytes), made and kept like
-// what [Memory.NewAEAD] returns, with nonces of [NonceXBytes]. It is for few
-// messages under a key that nobody counts the messages of.
+// NewXAEAD is like [Memory.NewAEAD], but returns XChaCha20-Poly1305, with nonces of [NonceXBytes].
+// It is meant for a key that encrypts few messages and has no counter for them.
 func (m *Memory) NewXAEAD(key []byte) (a *AEAD, err error) {
 	Do(func() { a, err = m.newXAEAD(key) })
 	if err != nil {

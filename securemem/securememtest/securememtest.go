@@ -9,14 +9,14 @@ import (
 	"cloakroom/securemem"
 )
 
-// Open returns memory of which nothing is locked, closed with the test.
+// Open returns unlocked memory that is closed when the test ends.
 func Open(t testing.TB) *securemem.Memory {
 	t.Helper()
 	return open(t, securemem.Config{Lock: securemem.LockOff, Limit: 1 << 20})
 }
 
-// Secret returns memory whose keys and buffers root cannot read. Where the process gets
-// none, the test is skipped and says what it needs.
+// Secret returns memory whose keys and buffers root cannot read. If such memory is unavailable, it
+// skips the test with the reason.
 func Secret(t testing.TB) *securemem.Memory {
 	t.Helper()
 	cfg := securemem.Config{Limit: 1 << 20}
