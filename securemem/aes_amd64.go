@@ -28,13 +28,13 @@ type (
 	}
 )
 
-// takeKeys returns a zeroed T in the key region, and the function that wipes and frees it.
-func takeKeys[T blockKeys | gcmKeys](heap *keyHeap) (keys *T, free func(), err error) {
-	mem, err := heap.take(int(unsafe.Sizeof(*keys)))
+// allocKeys returns a zeroed T in the key region, and the function that wipes and frees it.
+func allocKeys[T blockKeys | gcmKeys](heap *keyHeap) (keys *T, free func(), err error) {
+	mem, err := heap.alloc(int(unsafe.Sizeof(*keys)))
 	if err != nil {
 		return nil, nil, err
 	}
-	return (*T)(unsafe.Pointer(&mem[0])), func() { heap.give(mem) }, nil
+	return (*T)(unsafe.Pointer(&mem[0])), func() { heap.free(mem) }, nil
 }
 
 // fastestBlock returns the assembly cipher if it may run, and otherwise the standard library's. The
@@ -43,7 +43,7 @@ func (m *Memory) fastestBlock(key *[KeyBytes]byte) (*Block, error) {
 	if !haveOwnAES() {
 		return m.libraryBlock(key)
 	}
-	k, free, err := takeKeys[blockKeys](m.keys)
+	k, free, err := allocKeys[blockKeys](m.keys)
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +65,7 @@ func (m *Memory) fastestAEAD(key *[KeyBytes]byte) (*AEAD, error) {
 	if err != nil || !haveOwnAES() {
 		return library, err
 	}
-	k, free, err := takeKeys[gcmKeys](m.keys)
+	k, free, err := allocKeys[gcmKeys](m.keys)
 	if err != nil {
 		library.Destroy()
 		return nil, err

@@ -125,7 +125,7 @@ func TestPublishedVectors(t *testing.T) {
 			"eadc3b8766a77ded1a58cb727eca2a9790496c298654cda78febf0da16b6903b3d49a5b32fde7eafcce90079217ffb57"},
 		{nistKey, nistNonce, nistText, nistAdditional, nistSealed},
 	} {
-		if !newTwins(fromHex(v.key)).aead.gives(fromHex(v.sealed), fromHex(v.nonce), fromHex(v.text), fromHex(v.ad)) {
+		if !newTwins(fromHex(v.key)).aead.matchesVector(fromHex(v.sealed), fromHex(v.nonce), fromHex(v.text), fromHex(v.ad)) {
 			t.Errorf("GCM vector %d fails", i)
 		}
 	}

@@ -32,17 +32,17 @@ type Arena struct {
 	limit    int64 // bytes
 	fallBack bool  // use unlocked pages when the kernel refuses to lock more
 
-	mu      sync.Mutex
-	how     protection // of the next region
-	regions []*arenaRegion
-	handed  int64 // bytes of the chunks that slabs hold
-	slabs   map[*Slab]struct{}
+	mu        sync.Mutex
+	prot      protection // of the next region
+	regions   []*arenaRegion
+	allocated int64 // bytes of the chunks that slabs hold
+	slabs     map[*Slab]struct{}
 }
 
 // arenaRegion is one region cut into chunks. Guarded by Arena.mu.
 type arenaRegion struct {
 	*region
-	free    int                  // number of free chunks
+	numFree int                  // number of free chunks
 	taken   [regionGroups]uint16 // bit set: the chunk is in use, or lies past the region's end
 	touched [regionGroups]bool   // the group has been used since it was last discarded, so it takes RAM
 	groups  int
@@ -60,8 +60,8 @@ type ArenaStats struct {
 }
 
 // newArena maps the first region immediately, so that Open fails if the kernel refuses the mapping.
-func newArena(m *Memory, limit int64, how protection, fallBack bool) (*Arena, error) {
-	a := &Arena{memory: m, limit: limit, how: how, fallBack: fallBack, slabs: make(map[*Slab]struct{})}
+func newArena(m *Memory, limit int64, prot protection, fallBack bool) (*Arena, error) {
+	a := &Arena{memory: m, limit: limit, prot: prot, fallBack: fallBack, slabs: make(map[*Slab]struct{})}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	_, err := a.mapRegion()
@@ -71,18 +71,18 @@ func newArena(m *Memory, limit int64, how protection, fallBack bool) (*Arena, er
 // mapRegion adds a region. a.mu is held.
 func (a *Arena) mapRegion() (*arenaRegion, error) {
 	size := int(min(a.limit, regionBytes))
-	reg, err := a.memory.mapRegion(purposeArena, size, groupBytes, a.how)
-	if err != nil && a.how.locked() && a.fallBack {
-		a.how = hugePages
+	reg, err := a.memory.mapRegion(purposeArena, size, groupBytes, a.prot)
+	if err != nil && a.prot.locked() && a.fallBack {
+		a.prot = hugePages
 		a.memory.logger.Warn("record arena cannot be locked further: using plain memory for sealed records", "err", err)
-		reg, err = a.memory.mapRegion(purposeArena, size, groupBytes, a.how)
+		reg, err = a.memory.mapRegion(purposeArena, size, groupBytes, a.prot)
 	}
 	if err != nil {
 		return nil, err
 	}
 	reg.wiped = true // each chunk is wiped by its slab, or by Arena.close
 	chunks := size / chunkBytes
-	r := &arenaRegion{region: reg, free: chunks, groups: (chunks + groupChunks - 1) / groupChunks}
+	r := &arenaRegion{region: reg, numFree: chunks, groups: (chunks + groupChunks - 1) / groupChunks}
 	if rest := chunks % groupChunks; rest != 0 {
 		r.taken[r.groups-1] = ^uint16(0) << rest
 	}
@@ -91,25 +91,25 @@ func (a *Arena) mapRegion() (*arenaRegion, error) {
 }
 
 // alloc returns a zeroed chunk, or cloakroom.ErrMemoryFull.
-func (a *Arena) take() (unsafe.Pointer, error) {
+func (a *Arena) alloc() (unsafe.Pointer, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.handed+chunkBytes > a.limit {
+	if a.allocated+chunkBytes > a.limit {
 		return nil, fmt.Errorf("arena of %d bytes: %w", a.limit, cloakroom.ErrMemoryFull)
 	}
-	r, err := a.roomiest()
+	r, err := a.pickRegion()
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", cloakroom.ErrMemoryFull, err)
 	}
-	a.handed += chunkBytes
-	return r.take(), nil
+	a.allocated += chunkBytes
+	return r.alloc(), nil
 }
 
 // pickRegion returns the fullest region that has a free chunk, or maps a new region. a.mu is held.
-func (a *Arena) roomiest() (*arenaRegion, error) {
+func (a *Arena) pickRegion() (*arenaRegion, error) {
 	var best *arenaRegion
 	for _, r := range a.regions {
-		if r.free > 0 && (best == nil || r.free < best.free) {
+		if r.numFree > 0 && (best == nil || r.numFree < best.numFree) {
 			best = r
 		}
 	}
@@ -120,7 +120,7 @@ func (a *Arena) roomiest() (*arenaRegion, error) {
 }
 
 // alloc takes a random free chunk from a random partly used group, or else from a random empty group.
-func (r *arenaRegion) take() unsafe.Pointer {
+func (r *arenaRegion) alloc() unsafe.Pointer {
 	group := r.pick(func(taken uint16) bool { return taken != 0 && taken != ^uint16(0) })
 	if group < 0 {
 		group = r.pick(func(taken uint16) bool { return taken != ^uint16(0) })
@@ -132,7 +132,7 @@ func (r *arenaRegion) take() unsafe.Pointer {
 	chunk := bits.TrailingZeros16(free)
 	r.taken[group] |= 1 << chunk
 	r.touched[group] = true
-	r.free--
+	r.numFree--
 	return unsafe.Add(r.mem.at, (group*groupChunks+chunk)*chunkBytes)
 }
 
@@ -150,16 +150,16 @@ func (r *arenaRegion) pick(fits func(taken uint16) bool) int {
 }
 
 // free takes back a chunk that its slab has wiped.
-func (a *Arena) give(chunk unsafe.Pointer) {
+func (a *Arena) free(chunk unsafe.Pointer) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for i, r := range a.regions {
 		if !r.mem.has(chunk) {
 			continue
 		}
-		a.handed -= chunkBytes
-		r.give(chunk)
-		if a.spare(r) {
+		a.allocated -= chunkBytes
+		r.free(chunk)
+		if a.canUnmap(r) {
 			a.regions = append(a.regions[:i], a.regions[i+1:]...)
 			_ = a.memory.unmapRegion(r.region)
 		}
@@ -170,12 +170,12 @@ func (a *Arena) give(chunk unsafe.Pointer) {
 
 // canUnmap reports whether r is empty and another region has a free chunk. The last region with free
 // chunks stays mapped, so that a store whose size hovers at a region boundary does not keep remapping.
-func (a *Arena) spare(r *arenaRegion) bool {
-	if r.free != r.mem.n/chunkBytes {
+func (a *Arena) canUnmap(r *arenaRegion) bool {
+	if r.numFree != r.mem.n/chunkBytes {
 		return false
 	}
 	for _, other := range a.regions {
-		if other != r && other.free > 0 {
+		if other != r && other.numFree > 0 {
 			return true
 		}
 	}
@@ -184,20 +184,20 @@ func (a *Arena) spare(r *arenaRegion) bool {
 
 // free marks a chunk as free. If that empties its group, the group's pages return to the kernel,
 // unless it is the region's only empty group that still has pages.
-func (r *arenaRegion) give(chunk unsafe.Pointer) {
+func (r *arenaRegion) free(chunk unsafe.Pointer) {
 	at := int((uintptr(chunk) - r.mem.addr()) / chunkBytes)
 	group, bit := at/groupChunks, uint16(1)<<(at%groupChunks)
 	if r.taken[group]&bit == 0 {
 		panic("securemem: chunk given back twice")
 	}
 	r.taken[group] &^= bit
-	r.free++
-	if r.taken[group] != 0 || r.how == secretPages {
+	r.numFree++
+	if r.taken[group] != 0 || r.prot == secretPages {
 		return // secretmem pages can only be returned as a whole region
 	}
 	for i := range r.groups {
 		if i != group && r.touched[i] && r.taken[i] == 0 {
-			discard(r.mem.bytes()[group*groupBytes:(group+1)*groupBytes], r.how)
+			discard(r.mem.bytes()[group*groupBytes:(group+1)*groupBytes], r.prot)
 			r.touched[group] = false
 			return
 		}
@@ -225,11 +225,11 @@ func (a *Arena) locked() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, r := range a.regions {
-		if !r.how.locked() {
+		if !r.prot.locked() {
 			return false
 		}
 	}
-	return a.how.locked()
+	return a.prot.locked()
 }
 
 // Free returns the bytes that no slab holds, and the limit of the arena. It is cheaper than
@@ -237,14 +237,14 @@ func (a *Arena) locked() bool {
 func (a *Arena) Free() (free, limit int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.limit - a.handed, a.limit
+	return a.limit - a.allocated, a.limit
 }
 
 // Stats sums up the counters of all slabs.
 func (a *Arena) Stats() ArenaStats {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	s := ArenaStats{Limit: a.limit, Mapped: a.handed, Free: a.limit - a.handed, Purposes: map[string]int64{}}
+	s := ArenaStats{Limit: a.limit, Mapped: a.allocated, Free: a.limit - a.allocated, Purposes: map[string]int64{}}
 	for slab := range a.slabs {
 		used := slab.used.Load()
 		s.Used += used

@@ -46,11 +46,11 @@ func TestArenaLimit(t *testing.T) {
 // TestRegionsComeAndGo maps more than one region and gives them back, for
 // each kind of page.
 func TestRegionsComeAndGo(t *testing.T) {
-	for _, how := range []protection{plainPages, hugePages, lockedPages, secretPages} {
+	for _, prot := range []protection{plainPages, hugePages, lockedPages, secretPages} {
 		m := openTest(t, Config{Lock: LockOff, Limit: chunkBytes})
-		arena, err := newArena(m, 3*regionBytes, how, false)
+		arena, err := newArena(m, 3*regionBytes, prot, false)
 		if err != nil {
-			t.Logf("protection %d cannot be had here: %v", how, err)
+			t.Logf("protection %d cannot be had here: %v", prot, err)
 			continue
 		}
 		s := arena.NewSlab("test")
@@ -64,22 +64,22 @@ func TestRegionsComeAndGo(t *testing.T) {
 			all = append(all, b)
 		}
 		if got := len(arena.regions); got != 3 {
-			t.Errorf("protection %d: %d regions, want 3", how, got)
+			t.Errorf("protection %d: %d regions, want 3", prot, got)
 		}
 		rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 		for _, b := range all {
 			s.FreePages(b)
 		}
 		if got := len(arena.regions); got != 1 {
-			t.Errorf("protection %d: %d regions are left, want 1", how, got)
+			t.Errorf("protection %d: %d regions are left, want 1", prot, got)
 		}
 		if got := m.Status().Mapped[purposeArena]; got != regionBytes+chunkBytes {
-			t.Errorf("protection %d: %d bytes are mapped", how, got)
+			t.Errorf("protection %d: %d bytes are mapped", prot, got)
 		}
 		for range 100 {
 			b, err := s.AllocPages(chunkBytes)
 			if err != nil || !bytes.Equal(b, make([]byte, chunkBytes)) {
-				t.Fatalf("protection %d: a chunk used again is not zero: %v", how, err)
+				t.Fatalf("protection %d: a chunk used again is not zero: %v", prot, err)
 			}
 		}
 	}

@@ -49,7 +49,7 @@ func orderFor(n int) int {
 }
 
 // alloc allocates a block of the given order and returns its first leaf.
-func (b *buddy) take(order int) (leaf int32, ok bool) {
+func (b *buddy) alloc(order int) (leaf int32, ok bool) {
 	from := order
 	for from < len(b.heads) && b.heads[from] == none {
 		from++
@@ -67,7 +67,7 @@ func (b *buddy) take(order int) (leaf int32, ok bool) {
 }
 
 // free takes a block back and merges it with its free neighbours.
-func (b *buddy) give(leaf int32, order int) {
+func (b *buddy) free(leaf int32, order int) {
 	for order < len(b.heads)-1 {
 		neighbour := leaf ^ 1<<order
 		if b.state[neighbour] != int8(order) {

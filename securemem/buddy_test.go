@@ -26,12 +26,12 @@ func TestBuddyAgainstModel(t *testing.T) {
 			for at := live[i].leaf; at < live[i].leaf+1<<live[i].order; at++ {
 				owner[at] = false
 			}
-			b.give(live[i].leaf, live[i].order)
+			b.free(live[i].leaf, live[i].order)
 			live = append(live[:i], live[i+1:]...)
 			continue
 		}
 		order := rng.IntN(top + 1)
-		leaf, ok := b.take(order)
+		leaf, ok := b.alloc(order)
 		if !ok {
 			if hasRoom(owner[:], order) {
 				t.Fatalf("no block of order %d although one is free", order)
@@ -50,10 +50,10 @@ func TestBuddyAgainstModel(t *testing.T) {
 		live = append(live, block{leaf, order})
 	}
 	for _, l := range live {
-		b.give(l.leaf, l.order)
+		b.free(l.leaf, l.order)
 	}
 	for range leaves >> top {
-		if _, ok := b.take(top); !ok {
+		if _, ok := b.alloc(top); !ok {
 			t.Fatal("free blocks do not join up again")
 		}
 	}

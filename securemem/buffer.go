@@ -54,5 +54,5 @@ func (b *Buffer) Release() {
 	clear(whole)
 	leaf := (uintptr(b.at) - b.pool.mem.addr()) / leafBytes
 	b.at = nil
-	b.pool.give(int32(leaf), b.order, b.first)
+	b.pool.free(int32(leaf), b.order, b.first)
 }

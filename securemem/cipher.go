@@ -75,7 +75,7 @@ func (m *Memory) moveAEAD(original cipher.AEAD) (*AEAD, error) {
 		return nil, err
 	}
 	state := moved.(cipher.AEAD)
-	return &AEAD{seal: state.Seal, open: state.Open, free: func() { m.keys.give(mem) }}, nil
+	return &AEAD{seal: state.Seal, open: state.Open, free: func() { m.keys.free(mem) }}, nil
 }
 
 // Seal appends the ciphertext and tag of plaintext to dst. A nonce must never be used twice under
@@ -133,7 +133,7 @@ func (m *Memory) libraryBlock(key *[KeyBytes]byte) (*Block, error) {
 		return nil, err
 	}
 	state := moved.(cipher.Block)
-	return &Block{encrypt: oneByOne(state.Encrypt), decrypt: oneByOne(state.Decrypt), free: func() { m.keys.give(mem) }}, nil
+	return &Block{encrypt: oneByOne(state.Encrypt), decrypt: oneByOne(state.Decrypt), free: func() { m.keys.free(mem) }}, nil
 }
 
 func oneByOne(crypt func(dst, src []byte)) func(dst, src []byte) {

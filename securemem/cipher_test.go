@@ -212,7 +212,7 @@ func TestRelocate(t *testing.T) {
 	if *original != (state{}) {
 		t.Error("the original is not wiped")
 	}
-	heap.give(mem)
+	heap.free(mem)
 	if *moved.(*state) != (state{}) {
 		t.Error("the state was not moved into the heap given")
 	}

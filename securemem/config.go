@@ -74,7 +74,7 @@ const (
 )
 
 // withDefaults returns cfg with its defaults filled in, and an error that lists every invalid field.
-func (cfg Config) normal() (Config, error) {
+func (cfg Config) withDefaults() (Config, error) {
 	if cfg.Limit == 0 {
 		cfg.Limit = defaultLimit
 	}

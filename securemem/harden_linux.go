@@ -40,8 +40,8 @@ func (m *Memory) checkRegions() Check {
 		return c
 	}
 	for reg := range m.regions {
-		want := []string{"dd", "dc"}                    // not dumped, not copied on fork
-		if reg.how.locked() && reg.how != secretPages { // secret pages are never swapped, whatever their flags
+		want := []string{"dd", "dc"}                      // not dumped, not copied on fork
+		if reg.prot.locked() && reg.prot != secretPages { // secret pages are never swapped, whatever their flags
 			want = append(want, "lo")
 		}
 		if missing := maps.missing(reg, want); missing != "" {
@@ -107,8 +107,8 @@ func (all mappings) missing(reg *region, want []string) string {
 
 // checkSelfRead tries to read keys and buffers as an attacker would. The check passes if the read fails.
 func (m *Memory) checkSelfRead() Check {
-	if m.filtered != nil {
-		return Check{Name: "self_read", Detail: "root can read keys and buffers, because " + m.filtered.Error()}
+	if m.seccompErr != nil {
+		return Check{Name: "self_read", Detail: "root can read keys and buffers, because " + m.seccompErr.Error()}
 	}
 	c := Check{Name: "self_read", OK: true, Detail: "the kernel refuses to read keys and buffers through /proc/PID/mem"}
 	for reg := range m.regions {
@@ -118,7 +118,7 @@ func (m *Memory) checkSelfRead() Check {
 		switch n, err := readThroughKernel(reg); {
 		case n > 0:
 			return Check{Name: c.Name, Detail: fmt.Sprintf("backend %s: root can read %s through /proc/PID/mem", m.backend, reg.purpose)}
-		case reg.how != secretPages:
+		case reg.prot != secretPages:
 			return Check{Name: c.Name, Detail: fmt.Sprintf("backend %s: reading %s could not be tested: %v", m.backend, reg.purpose, err)}
 		}
 	}

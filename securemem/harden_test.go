@@ -80,10 +80,10 @@ func TestKernelCannotReadSecretmem(t *testing.T) {
 		t.Skip("the kernel has no memfd_secret")
 	}
 	for _, c := range []struct {
-		how      protection
+		prot     protection
 		readable bool
 	}{{secretPages, false}, {plainPages, true}, {lockedPages, true}} {
-		reg, err := mapRegion("test", 1<<16, 1<<12, c.how)
+		reg, err := mapRegion("test", 1<<16, 1<<12, c.prot)
 		if err != nil {
 			skipIfTaken(t, err.Error())
 			t.Fatal(err)
@@ -91,7 +91,7 @@ func TestKernelCannotReadSecretmem(t *testing.T) {
 		copy(reg.mem.bytes(), "some content that makes the page present")
 		n, err := readThroughKernel(reg)
 		if (n > 0) != c.readable {
-			t.Errorf("protection %d: read %d bytes, %v", c.how, n, err)
+			t.Errorf("protection %d: read %d bytes, %v", c.prot, n, err)
 		}
 		if err := reg.close(); err != nil {
 			t.Error(err)
@@ -130,21 +130,21 @@ func TestMissingFlagIsFound(t *testing.T) {
 // TestGuardPages runs over both ends of regions.
 func TestGuardPages(t *testing.T) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	for _, how := range []protection{plainPages, hugePages, lockedPages, secretPages, memguardPages} {
-		if how == secretPages && !haveSecretmem() {
+	for _, prot := range []protection{plainPages, hugePages, lockedPages, secretPages, memguardPages} {
+		if prot == secretPages && !haveSecretmem() {
 			continue
 		}
-		reg, err := mapRegion("test", 1<<16, 1<<12, how)
+		reg, err := mapRegion("test", 1<<16, 1<<12, prot)
 		if err != nil {
 			skipIfTaken(t, err.Error())
 			t.Fatal(err)
 		}
 		first := reg.mem.at
 		if !faults(unsafe.Add(first, -1)) || !faults(unsafe.Add(first, reg.mem.n)) {
-			t.Errorf("protection %d: no guard page", how)
+			t.Errorf("protection %d: no guard page", prot)
 		}
 		if faults(first) || faults(unsafe.Add(first, reg.mem.n-1)) {
-			t.Errorf("protection %d: the region itself faults", how)
+			t.Errorf("protection %d: the region itself faults", prot)
 		}
 		if err := reg.close(); err != nil {
 			t.Error(err)

@@ -28,7 +28,7 @@ func newKeyHeap(mem []byte) *keyHeap {
 }
 
 // alloc returns n zeroed bytes, aligned to 64. It starts its search at a random position.
-func (h *keyHeap) take(n int) ([]byte, error) {
+func (h *keyHeap) alloc(n int) ([]byte, error) {
 	want := (n + granule - 1) / granule
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -50,7 +50,7 @@ func (h *keyHeap) take(n int) ([]byte, error) {
 
 // free wipes and frees a slice that alloc returned. After close it does nothing, so that keys may be
 // destroyed in any order at shutdown.
-func (h *keyHeap) give(b []byte) {
+func (h *keyHeap) free(b []byte) {
 	at := int(uintptr(unsafe.Pointer(unsafe.SliceData(b)))-h.mem.addr()) / granule
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -89,10 +89,10 @@ func (m *Memory) testShortMessages() error {
 		return err
 	}
 	defer library.Destroy()
-	ok := own.gives(fromHex(nistSealed), nonce, fromHex(nistText), fromHex(nistAdditional))
+	ok := own.matchesVector(fromHex(nistSealed), nonce, fromHex(nistText), fromHex(nistAdditional))
 	for n := 16; n <= maxShort; n += 16 {
 		text, ad := []byte(xText[:n]), []byte(xText[1:][:max(n-3, 16)])
-		ok = ok && own.gives(library.Seal(nil, nonce, text, ad), nonce, text, ad)
+		ok = ok && own.matchesVector(library.Seal(nil, nonce, text, ad), nonce, text, ad)
 	}
 	if !ok {
 		return errKnownAnswer
@@ -101,7 +101,7 @@ func (m *Memory) testShortMessages() error {
 }
 
 // matchesVector reports whether a encrypts text to want, decrypts want to text, and refuses a wrong tag.
-func (a *AEAD) gives(want, nonce, text, ad []byte) bool {
+func (a *AEAD) matchesVector(want, nonce, text, ad []byte) bool {
 	sealed := a.Seal(make([]byte, 0, len(want)), nonce, text, ad)
 	opened, err := a.Open(make([]byte, 0, len(text)), nonce, want, ad)
 	if err != nil || !bytes.Equal(sealed, want) || !bytes.Equal(opened, text) {

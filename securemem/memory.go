@@ -20,11 +20,11 @@ const (
 
 // Memory is the process's guarded memory. It is safe for concurrent use.
 type Memory struct {
-	mode     LockMode
-	backend  string
-	lockable int64 // bytes the process could lock when Open was called; MaxInt64: no limit
-	filtered error // see plan
-	logger   *slog.Logger
+	mode       LockMode
+	backend    string
+	lockable   int64 // bytes the process could lock when Open was called; MaxInt64: no limit
+	seccompErr error // see plan
+	logger     *slog.Logger
 
 	keys  *keyHeap
 	pool  *Pool
@@ -43,13 +43,13 @@ type Memory struct {
 // Under [LockRequired] it fails unless all memory can be locked. Under [LockAuto] it fails only if
 // keys and buffers cannot be locked. The error gives the limit, the amount needed, and how to raise the limit.
 func Open(cfg Config) (*Memory, error) {
-	cfg, err := cfg.normal()
+	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return nil, fmt.Errorf("open guarded memory: %w", err)
 	}
 	p, err := makePlan(cfg)
 	if err != nil {
-		return nil, fmt.Errorf("open guarded memory: %w", withChoice(err))
+		return nil, fmt.Errorf("open guarded memory: %w", withAlternative(err))
 	}
 	m, err := openPlanned(cfg, p)
 	if errors.Is(err, errSecretTaken) && cfg.Backend == "" && cfg.Lock == LockAuto {
@@ -63,13 +63,13 @@ func Open(cfg Config) (*Memory, error) {
 // openPlanned opens a Memory according to p.
 func openPlanned(cfg Config, p plan) (*Memory, error) {
 	m := &Memory{
-		mode: cfg.Lock, backend: p.backend, lockable: p.lockable, filtered: p.filtered, logger: cfg.Logger,
+		mode: cfg.Lock, backend: p.backend, lockable: p.lockable, seccompErr: p.seccompErr, logger: cfg.Logger,
 		regions: make(map[*region]struct{}), plain: make(map[unsafe.Pointer]*region),
 	}
 	if err := m.mapAll(cfg, p); err != nil {
 		return nil, fmt.Errorf("open guarded memory: %w", errors.Join(err, m.Close()))
 	}
-	m.report(p)
+	m.logLimitations(p)
 	return m, nil
 }
 
@@ -94,11 +94,11 @@ func (m *Memory) mapAll(cfg Config, p plan) error {
 }
 
 // logLimitations logs each protection or capacity that this Memory lacks.
-func (m *Memory) report(p plan) {
-	if p.filtered != nil {
-		m.logger.Warn("keys and buffers are locked, but root can read them", "reason", p.filtered)
+func (m *Memory) logLimitations(p plan) {
+	if p.seccompErr != nil {
+		m.logger.Warn("keys and buffers are locked, but root can read them", "reason", p.seccompErr)
 	}
-	if _, pool := smallParts(p.lockable); p.poolBytes < pool && m.mode != LockOff {
+	if _, pool := keyAndPoolSizes(p.lockable); p.poolBytes < pool && m.mode != LockOff {
 		m.logger.Info("request buffers are small: this kernel holds memfd_secret to RLIMIT_MEMLOCK, with CAP_IPC_LOCK too; raise it for larger batches", "bytes", p.poolBytes)
 	}
 	switch {
@@ -111,8 +111,8 @@ func (m *Memory) report(p plan) {
 }
 
 // mapRegion maps a region and adds it to m.regions.
-func (m *Memory) mapRegion(purpose string, n, align int, how protection) (*region, error) {
-	reg, err := mapRegion(purpose, n, align, how)
+func (m *Memory) mapRegion(purpose string, n, align int, prot protection) (*region, error) {
+	reg, err := mapRegion(purpose, n, align, prot)
 	if err != nil {
 		return nil, err
 	}

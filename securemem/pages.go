@@ -31,7 +31,7 @@ func (s *Slab) AllocPages(n int) ([]byte, error) {
 	if n <= 0 || n > chunkBytes || n%pageBytes != 0 {
 		return nil, fmt.Errorf("allocate pages: %d bytes: want a multiple of %d up to %d", n, pageBytes, chunkBytes)
 	}
-	base, err := s.pages.take(s, n)
+	base, err := s.pages.alloc(s, n)
 	if err != nil {
 		return nil, fmt.Errorf("allocate pages: %w", err)
 	}
@@ -43,11 +43,11 @@ func (s *Slab) AllocPages(n int) ([]byte, error) {
 func (s *Slab) FreePages(b []byte) {
 	clear(b)
 	s.used.Add(-int64(len(b)))
-	s.pages.give(s, unsafe.Pointer(unsafe.SliceData(b)), len(b))
+	s.pages.free(s, unsafe.Pointer(unsafe.SliceData(b)), len(b))
 }
 
 // alloc allocates a run of n bytes in the fullest chunk that has one, or in a new chunk.
-func (p *pageRuns) take(s *Slab, n int) (unsafe.Pointer, error) {
+func (p *pageRuns) alloc(s *Slab, n int) (unsafe.Pointer, error) {
 	pages := n / pageBytes
 	var best *pageChunk
 	bestFree := chunkPages + 1
@@ -61,7 +61,7 @@ func (p *pageRuns) take(s *Slab, n int) (unsafe.Pointer, error) {
 		}
 	}
 	if best == nil {
-		base, err := s.takeChunk()
+		base, err := s.allocChunk()
 		if err != nil {
 			return nil, err
 		}
@@ -75,7 +75,7 @@ func (p *pageRuns) take(s *Slab, n int) (unsafe.Pointer, error) {
 }
 
 // free takes a wiped run back, and returns its chunk to the arena if the chunk is now empty.
-func (p *pageRuns) give(s *Slab, at unsafe.Pointer, n int) {
+func (p *pageRuns) free(s *Slab, at unsafe.Pointer, n int) {
 	// Chunks are aligned to their size, because regions are.
 	offset := uintptr(at) % chunkBytes
 	c := p.byBase[unsafe.Add(at, -int(offset))]
@@ -93,14 +93,14 @@ func (p *pageRuns) give(s *Slab, at unsafe.Pointer, n int) {
 	p.chunks[last] = nil
 	p.chunks = p.chunks[:last]
 	delete(p.byBase, c.base)
-	s.giveChunk(c.base)
+	s.freeChunk(c.base)
 }
 
 // close wipes and returns all chunks.
 func (p *pageRuns) close(s *Slab) {
 	for _, c := range p.chunks {
 		clear(unsafe.Slice((*byte)(c.base), chunkBytes))
-		s.giveChunk(c.base)
+		s.freeChunk(c.base)
 	}
 	*p = pageRuns{}
 }

@@ -7,31 +7,31 @@ import (
 )
 
 const (
-	keyBytesSmall = 512 << 10 // if less than largeLockLimit can be locked
-	keyBytesLarge = 960 << 10
-	minPoolBytes  = 256 << 10
-	smallPool     = 1 << 20
-	maxPoolBytes  = 64 << 20
-	roomy         = 16 << 20
-	enoughBytes   = 1 << 20 // the least lockable memory: half for keys, half for buffers
-	usualLimit    = 8 << 20 // the limit of an ordinary user on most systems
+	keyBytesSmall    = 512 << 10 // if less than largeLockLimit can be locked
+	keyBytesLarge    = 960 << 10
+	minPoolBytes     = 256 << 10
+	smallPool        = 1 << 20
+	maxPoolBytes     = 64 << 20
+	largeLockLimit   = 16 << 20
+	minLockableBytes = 1 << 20 // the least lockable memory: half for keys, half for buffers
+	usualLimit       = 8 << 20 // the limit of an ordinary user on most systems
 )
 
 // plan holds the sizes and protections of the regions that [Open] maps.
 type plan struct {
-	backend   string
-	lockable  int64
-	small     protection // of the key region and the pool
-	arena     protection
-	keyBytes  int
-	poolBytes int
-	filtered  error // not nil if a seccomp filter rules out secretmem
+	backend    string
+	lockable   int64
+	small      protection // of the key region and the pool
+	arena      protection
+	keyBytes   int
+	poolBytes  int
+	seccompErr error // not nil if a seccomp filter rules out secretmem
 }
 
 // CheckLock returns an error if cfg is invalid or [Open] could not lock enough memory for it now.
 // A program that can run without locked memory calls it before it opens several Memory values.
 func (cfg Config) CheckLock() error {
-	cfg, err := cfg.normal()
+	cfg, err := cfg.withDefaults()
 	if err == nil {
 		_, err = makePlan(cfg)
 	}
@@ -40,19 +40,19 @@ func (cfg Config) CheckLock() error {
 
 // CheckFilter returns an error if a seccomp filter makes [Open] fall back from memfd_secret
 // to locked pages, which root can read. The error says what to allow.
-func (cfg Config) CheckFilter() (filtered error) {
+func (cfg Config) CheckFilter() (seccompErr error) {
 	if cfg.Lock != LockOff && cfg.Backend != BackendMemguard {
-		_, filtered = probeSecretmem()
+		_, seccompErr = probeSecretmem()
 	}
-	return filtered
+	return seccompErr
 }
 
 // makePlan returns the plan for cfg under this kernel and the current RLIMIT_MEMLOCK.
 func makePlan(cfg Config) (plan, error) {
 	p, err := planWith(cfg, lockable(cfg.Share))
 	if err == nil && p.small == secretPages {
-		secret := max(secretLimit()/int64(cfg.Share), enoughBytes)
-		p.keyBytes, p.poolBytes = smallParts(min(p.lockable, secret))
+		secret := max(secretLimit()/int64(cfg.Share), minLockableBytes)
+		p.keyBytes, p.poolBytes = keyAndPoolSizes(min(p.lockable, secret))
 	}
 	return p, err
 }
@@ -68,31 +68,31 @@ func planWith(cfg Config, lockable int64) (plan, error) {
 			keyBytes: keyBytesLarge, poolBytes: maxPoolBytes}, nil
 	}
 	p := plan{lockable: lockable}
-	p.keyBytes, p.poolBytes = smallParts(lockable)
+	p.keyBytes, p.poolBytes = keyAndPoolSizes(lockable)
 	have := false
 	if cfg.Backend != BackendMemguard {
-		have, p.filtered = probeSecretmem()
+		have, p.seccompErr = probeSecretmem()
 	}
 	switch {
 	case have:
 		p.backend, p.small = BackendSecretmem, secretPages
 	case cfg.Backend != BackendSecretmem:
 		p.backend, p.small = BackendMemguard, memguardPages
-	case p.filtered != nil:
-		return plan{}, p.filtered
+	case p.seccompErr != nil:
+		return plan{}, p.seccompErr
 	default:
 		return plan{}, errors.New("memfd_secret is not available: it needs Linux 5.14 and secretmem.enable=1")
 	}
 	small := int64(p.keyBytes + max(p.poolBytes, minPoolBytes))
 	if p.lockable < small {
-		return plan{}, tooLittle(p.lockable, cfg.enough(), cfg.Share, cfg.Lock.what(), orLockNothing)
+		return plan{}, newLimitError(p.lockable, cfg.minLockable(), cfg.Share, cfg.Lock.lockedParts(), orLockNothing)
 	}
 	// The arena does not use secretmem: it holds only encrypted records, and secretmem has no
 	// large pages and cannot free single pages (DESIGN.md, "The arena").
 	p.arena = lockedPages
 	if p.lockable < small+regionBytesFor(cfg.Limit) {
 		if cfg.Lock == LockRequired {
-			return plan{}, tooLittle(p.lockable, cfg.enough(), cfg.Share, cfg.Lock.what(), orLockLess)
+			return plan{}, newLimitError(p.lockable, cfg.minLockable(), cfg.Share, cfg.Lock.lockedParts(), orLockLess)
 		}
 		p.arena = hugePages
 	}
@@ -100,9 +100,9 @@ func planWith(cfg Config, lockable int64) (plan, error) {
 }
 
 // keyAndPoolSizes returns the sizes of the key region and the pool if lockable bytes can be locked.
-func smallParts(lockable int64) (keys, pool int) {
+func keyAndPoolSizes(lockable int64) (keys, pool int) {
 	keys = keyBytesSmall
-	if lockable >= roomy {
+	if lockable >= largeLockLimit {
 		keys = keyBytesLarge
 	}
 	return keys, poolSize(lockable)
@@ -110,10 +110,10 @@ func smallParts(lockable int64) (keys, pool int) {
 
 // minLockable returns how many bytes must be lockable for cfg. The pool grows with that number,
 // so the loop repeats until everything fits.
-func (cfg Config) enough() int64 {
-	n := int64(enoughBytes)
+func (cfg Config) minLockable() int64 {
+	n := int64(minLockableBytes)
 	for cfg.Lock == LockRequired {
-		keys, pool := smallParts(n)
+		keys, pool := keyAndPoolSizes(n)
 		need := int64(keys+pool) + regionBytesFor(cfg.Limit)
 		if need <= n {
 			break
@@ -124,7 +124,7 @@ func (cfg Config) enough() int64 {
 }
 
 // lockedParts names the memory that this mode must lock, for an error message.
-func (m LockMode) what() string {
+func (m LockMode) lockedParts() string {
 	if m == LockRequired {
 		return "keys, buffers and the record arena"
 	}
@@ -149,8 +149,8 @@ func regionBytesFor(limit int64) int64 {
 
 // limitError says that too little can be locked, and how to raise the limit.
 type limitError struct {
-	text, orElse string
-	enough       int64 // the limit that the text recommends, in KiB
+	text, alternative string
+	enough            int64 // the limit that the text recommends, in KiB
 }
 
 func (e *limitError) Error() string { return e.text }
@@ -162,17 +162,17 @@ const (
 )
 
 // withAlternative appends the alternative to raising the limit, if err is a limitError.
-func withChoice(err error) error {
+func withAlternative(err error) error {
 	var limit *limitError
 	if errors.As(err, &limit) {
-		return fmt.Errorf("%w%s", err, limit.orElse)
+		return fmt.Errorf("%w%s", err, limit.alternative)
 	}
 	return err
 }
 
 // newLimitError returns an error that says how far to raise RLIMIT_MEMLOCK. have and need are bytes
 // per node, and share is the number of nodes in this process.
-func tooLittle(have, need int64, share int, what, orElse string) error {
+func newLimitError(have, need int64, share int, what, alternative string) error {
 	haveText := "no limit"
 	if have != math.MaxInt64 {
 		haveText = fmt.Sprintf("%d KiB", have>>10)
@@ -182,6 +182,6 @@ func tooLittle(have, need int64, share int, what, orElse string) error {
 		what += " of one of them"
 	}
 	raised := max(usualLimit, need*int64(share)+1023) >> 10
-	return &limitError{enough: raised, orElse: orElse, text: fmt.Sprintf("RLIMIT_MEMLOCK leaves %s to lock, %s need %d KiB: raise it (as root: ulimit -l %d; systemd: LimitMEMLOCK=%dK; container: --ulimit memlock=%d) "+
+	return &limitError{enough: raised, alternative: alternative, text: fmt.Sprintf("RLIMIT_MEMLOCK leaves %s to lock, %s need %d KiB: raise it (as root: ulimit -l %d; systemd: LimitMEMLOCK=%dK; container: --ulimit memlock=%d) "+
 		"or give the process CAP_IPC_LOCK", haveText, what, (need+1023)>>10, raised, raised, raised<<10)}
 }

@@ -35,14 +35,14 @@ type Pool struct {
 	mem   span
 	order int // of the largest buffer
 
-	mu      sync.Mutex
-	blocks  *buddy
-	inUse   int       // bytes, rounded up to size classes
-	firsts  int       // the part of inUse that is in first buffers
-	waiting []*waiter // callers of Get
-	holding []*waiter // callers of More
-	refused uint64
-	closed  bool
+	mu          sync.Mutex
+	blocks      *buddy
+	inUse       int       // bytes, rounded up to size classes
+	firstBytes  int       // the part of inUse that is in first buffers
+	waiting     []*waiter // callers of Get
+	waitingMore []*waiter // callers of More
+	refused     uint64
+	closed      bool
 }
 
 // waiter is a queued call of Get or More. ready is closed when leaf is set or the pool is closed.
@@ -101,7 +101,7 @@ func (p *Pool) fill(ctx context.Context, b *Buffer, n int, first bool) error {
 		return fmt.Errorf("get buffer of %d bytes: %w", n, cloakroom.ErrTooLarge)
 	}
 	order := orderFor(n)
-	leaf, err := p.take(ctx, order, first)
+	leaf, err := p.alloc(ctx, order, first)
 	if err != nil {
 		return fmt.Errorf("get buffer: %w", err)
 	}
@@ -111,26 +111,26 @@ func (p *Pool) fill(ctx context.Context, b *Buffer, n int, first bool) error {
 }
 
 // alloc allocates a block, and waits for one if necessary.
-func (p *Pool) take(ctx context.Context, order int, first bool) (int32, error) {
+func (p *Pool) alloc(ctx context.Context, order int, first bool) (int32, error) {
 	p.mu.Lock()
 	if p.closed {
 		p.mu.Unlock()
 		return 0, errClosed
 	}
-	if len(p.holding) == 0 && (!first || len(p.waiting) == 0) {
-		if leaf, ok := p.tryTake(order, first); ok {
+	if len(p.waitingMore) == 0 && (!first || len(p.waiting) == 0) {
+		if leaf, ok := p.tryAlloc(order, first); ok {
 			p.mu.Unlock()
 			return leaf, nil
 		}
 	}
-	if len(p.waiting)+len(p.holding) >= maxWaiters {
+	if len(p.waiting)+len(p.waitingMore) >= maxWaiters {
 		p.refused++
 		p.mu.Unlock()
 		return 0, fmt.Errorf("%d requests wait already: %w", maxWaiters, cloakroom.ErrOverloaded)
 	}
 	w := &waiter{order: order, first: first, leaf: none, ready: make(chan struct{})}
-	line := p.line(first)
-	*line = append(*line, w)
+	queue := p.queue(first)
+	*queue = append(*queue, w)
 	p.mu.Unlock()
 	select {
 	case <-w.ready:
@@ -144,27 +144,27 @@ func (p *Pool) take(ctx context.Context, order int, first bool) (int32, error) {
 }
 
 // queue returns the queue for first buffers, or the one for further buffers.
-func (p *Pool) line(first bool) *[]*waiter {
+func (p *Pool) queue(first bool) *[]*waiter {
 	if first {
 		return &p.waiting
 	}
-	return &p.holding
+	return &p.waitingMore
 }
 
 // tryAlloc allocates a block without waiting. It refuses a first buffer if first buffers would then
 // take more than half of the pool. p.mu is held.
-func (p *Pool) tryTake(order int, first bool) (int32, bool) {
+func (p *Pool) tryAlloc(order int, first bool) (int32, bool) {
 	size := leafBytes << order
-	if first && p.firsts > 0 && p.firsts+size > p.mem.n/2 {
+	if first && p.firstBytes > 0 && p.firstBytes+size > p.mem.n/2 {
 		return none, false
 	}
-	leaf, ok := p.blocks.take(order)
+	leaf, ok := p.blocks.alloc(order)
 	if !ok {
 		return none, false
 	}
 	p.inUse += size
 	if first {
-		p.firsts += size
+		p.firstBytes += size
 	}
 	return leaf, true
 }
@@ -176,9 +176,9 @@ func (p *Pool) giveUp(ctx context.Context, w *waiter) (int32, error) {
 	if w.leaf != none {
 		return w.leaf, nil
 	}
-	line := p.line(w.first)
-	if i := slices.Index(*line, w); i >= 0 {
-		*line = slices.Delete(*line, i, i+1)
+	queue := p.queue(w.first)
+	if i := slices.Index(*queue, w); i >= 0 {
+		*queue = slices.Delete(*queue, i, i+1)
 	}
 	p.serve() // the next waiter may need less than w did
 	p.refused++
@@ -186,29 +186,29 @@ func (p *Pool) giveUp(ctx context.Context, w *waiter) (int32, error) {
 }
 
 // free takes a wiped block back and serves the waiters.
-func (p *Pool) give(leaf int32, order int, first bool) {
+func (p *Pool) free(leaf int32, order int, first bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.blocks.give(leaf, order)
+	p.blocks.free(leaf, order)
 	p.inUse -= leafBytes << order
 	if first {
-		p.firsts -= leafBytes << order
+		p.firstBytes -= leafBytes << order
 	}
 	p.serve()
 }
 
 // serve gives free blocks to waiters in order, first to the callers of More. p.mu is held.
 func (p *Pool) serve() {
-	p.serveLine(&p.holding)
-	if len(p.holding) == 0 {
-		p.serveLine(&p.waiting)
+	p.serveQueue(&p.waitingMore)
+	if len(p.waitingMore) == 0 {
+		p.serveQueue(&p.waiting)
 	}
 }
 
-func (p *Pool) serveLine(line *[]*waiter) {
+func (p *Pool) serveQueue(queue *[]*waiter) {
 	served := 0
-	for _, w := range *line {
-		leaf, ok := p.tryTake(w.order, w.first)
+	for _, w := range *queue {
+		leaf, ok := p.tryAlloc(w.order, w.first)
 		if !ok {
 			break
 		}
@@ -216,7 +216,7 @@ func (p *Pool) serveLine(line *[]*waiter) {
 		close(w.ready)
 		served++
 	}
-	*line = slices.Delete(*line, 0, served)
+	*queue = slices.Delete(*queue, 0, served)
 }
 
 // close fails all waiters and wipes the buffers in use. Free buffers are already wiped. The caller
@@ -228,15 +228,15 @@ func (p *Pool) close() {
 		clear(p.mem.bytes()[leaf*leafBytes:][:leafBytes])
 	}
 	p.closed = true
-	for _, w := range slices.Concat(p.waiting, p.holding) {
+	for _, w := range slices.Concat(p.waiting, p.waitingMore) {
 		close(w.ready)
 	}
-	p.waiting, p.holding = nil, nil
+	p.waiting, p.waitingMore = nil, nil
 }
 
 // Stats returns the pool's counters.
 func (p *Pool) Stats() PoolStats {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return PoolStats{Total: p.mem.n, InUse: p.inUse, Waiting: len(p.waiting) + len(p.holding), Refused: p.refused}
+	return PoolStats{Total: p.mem.n, InUse: p.inUse, Waiting: len(p.waiting) + len(p.waitingMore), Refused: p.refused}
 }

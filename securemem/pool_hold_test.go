@@ -13,18 +13,18 @@ func TestRequestsDoNotWaitForEachOthersFirstBuffer(t *testing.T) {
 	now, cancel := context.WithCancel(t.Context())
 	cancel() // so that nobody waits
 	size := p.MaxBuffer()
-	var firsts []*Buffer
+	var firstBytes []*Buffer
 	for {
 		b, err := p.Get(now, size)
 		if err != nil {
 			break
 		}
-		firsts = append(firsts, b)
+		firstBytes = append(firstBytes, b)
 	}
-	if got, want := len(firsts)*size, 1<<20; got != want {
+	if got, want := len(firstBytes)*size, 1<<20; got != want {
 		t.Errorf("first buffers take %d bytes of a pool of 2 MiB, want %d", got, want)
 	}
-	for _, first := range firsts {
+	for _, first := range firstBytes {
 		second, err := p.More(now, size)
 		if err != nil {
 			t.Fatalf("second buffer: %v", err)
@@ -32,8 +32,8 @@ func TestRequestsDoNotWaitForEachOthersFirstBuffer(t *testing.T) {
 		second.Release()
 		first.Release()
 	}
-	if s := p.Stats(); s.InUse != 0 || s.Waiting != 0 || p.firsts != 0 {
-		t.Errorf("afterwards: %+v, %d bytes of first buffers", s, p.firsts)
+	if s := p.Stats(); s.InUse != 0 || s.Waiting != 0 || p.firstBytes != 0 {
+		t.Errorf("afterwards: %+v, %d bytes of first buffers", s, p.firstBytes)
 	}
 }
 
@@ -48,7 +48,7 @@ func TestWhoHoldsABufferIsServedFirst(t *testing.T) {
 	}
 	first := &waiter{order: p.order, first: true, leaf: none, ready: make(chan struct{})}
 	further := &waiter{order: p.order, leaf: none, ready: make(chan struct{})}
-	p.waiting, p.holding = append(p.waiting, first), append(p.holding, further)
+	p.waiting, p.waitingMore = append(p.waiting, first), append(p.waitingMore, further)
 	all[0].Release()
 	if further.leaf == none || first.leaf != none {
 		t.Errorf("the block went to leaf %d of the further and %d of the first buffer", further.leaf, first.leaf)

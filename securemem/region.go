@@ -28,7 +28,7 @@ func (p protection) locked() bool { return p >= lockedPages }
 type region struct {
 	mem     span
 	purpose string
-	how     protection
+	prot    protection
 	wiped   bool         // the region's allocator wipes the memory, so close need not
 	release func() error // unmaps the region, after mem is wiped
 }

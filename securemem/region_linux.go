@@ -23,14 +23,14 @@ func lockOnFault(mem []byte) error {
 }
 
 // advise keeps mem out of core dumps and of forked children.
-func advise(mem []byte, how protection) error {
+func advise(mem []byte, prot protection) error {
 	if err := unix.Madvise(mem, unix.MADV_DONTDUMP); err != nil {
 		return fmt.Errorf("madvise MADV_DONTDUMP: %w", err)
 	}
 	if err := unix.Madvise(mem, unix.MADV_DONTFORK); err != nil {
 		return fmt.Errorf("madvise MADV_DONTFORK: %w", err)
 	}
-	if how == hugePages || how == lockedPages {
+	if prot == hugePages || prot == lockedPages {
 		// Large pages speed up random reads (DESIGN.md). A kernel without transparent huge pages
 		// returns EINVAL, which is harmless.
 		_ = unix.Madvise(mem, unix.MADV_HUGEPAGE)
@@ -40,9 +40,9 @@ func advise(mem []byte, how protection) error {
 
 // discard returns the pages of mem, which is wiped, to the kernel. If the kernel refuses, as it does for
 // locked pages before Linux 5.18, the pages stay mapped and zero.
-func discard(mem []byte, how protection) {
+func discard(mem []byte, prot protection) {
 	advice := unix.MADV_DONTNEED
-	if how == lockedPages {
+	if prot == lockedPages {
 		advice = unix.MADV_DONTNEED_LOCKED
 	}
 	_ = unix.Madvise(mem, advice)

@@ -22,6 +22,6 @@ func advise([]byte, protection) error { return nil }
 // discard does nothing: only Linux promises zeros afterwards.
 func discard([]byte, protection) {}
 
-func probeSecretmem() (have bool, filtered error) { return false, nil }
+func probeSecretmem() (have bool, seccompErr error) { return false, nil }
 
 func secretLimit() int64 { return math.MaxInt64 }

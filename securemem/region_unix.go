@@ -12,8 +12,8 @@ import (
 
 // mapRegion maps n bytes (whole pages) at a multiple of align (a power of
 // two). It fails when the kernel refuses the protection; it never falls back.
-func mapRegion(purpose string, n, align int, how protection) (*region, error) {
-	if how == memguardPages {
+func mapRegion(purpose string, n, align int, prot protection) (*region, error) {
+	if prot == memguardPages {
 		return mapMemguard(purpose, n)
 	}
 	page := os.Getpagesize()
@@ -25,18 +25,18 @@ func mapRegion(purpose string, n, align int, how protection) (*region, error) {
 	unmap := func() error { return unix.MunmapPtr(start, uintptr(outer)) }
 	first := (uintptr(start) + uintptr(page) + uintptr(align) - 1) &^ (uintptr(align) - 1)
 	at := unsafe.Add(start, first-uintptr(start))
-	if err := fillRegion(at, n, how); err != nil {
+	if err := fillRegion(at, n, prot); err != nil {
 		_ = unmap()
 		return nil, fmt.Errorf("map %d bytes for %s: %w", n, purpose, err)
 	}
-	return &region{mem: span{at: at, n: n}, purpose: purpose, how: how, release: unmap}, nil
+	return &region{mem: span{at: at, n: n}, purpose: purpose, prot: prot, release: unmap}, nil
 }
 
 // fillRegion maps readable pages over the reservation at p and advises the
 // kernel about them.
-func fillRegion(p unsafe.Pointer, n int, how protection) error {
+func fillRegion(p unsafe.Pointer, n int, prot protection) error {
 	const rw = unix.PROT_READ | unix.PROT_WRITE
-	if how == secretPages {
+	if prot == secretPages {
 		if err := mapSecret(p, n); err != nil {
 			return err
 		}
@@ -44,10 +44,10 @@ func fillRegion(p unsafe.Pointer, n int, how protection) error {
 		return err
 	}
 	mem := unsafe.Slice((*byte)(p), n)
-	if how == lockedPages {
+	if prot == lockedPages {
 		if err := lockOnFault(mem); err != nil {
 			return err
 		}
 	}
-	return advise(mem, how)
+	return advise(mem, prot)
 }

@@ -14,7 +14,7 @@ func advise([]byte, protection) error { return nil }
 
 func discard([]byte, protection) {}
 
-func probeSecretmem() (have bool, filtered error) { return false, nil }
+func probeSecretmem() (have bool, seccompErr error) { return false, nil }
 
 func secretLimit() int64 { return 0 }
 

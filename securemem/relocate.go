@@ -23,7 +23,7 @@ func relocate(heap *keyHeap, original any) (moved any, mem []byte, err error) {
 	if err := pointerFree(typ); err != nil {
 		return nil, nil, fmt.Errorf("relocate cipher state: %s: %w", typ, err)
 	}
-	mem, err = heap.take(int(typ.Size()))
+	mem, err = heap.alloc(int(typ.Size()))
 	if err != nil {
 		return nil, nil, fmt.Errorf("relocate cipher state: %w", err)
 	}

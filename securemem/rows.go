@@ -14,7 +14,7 @@ func (s *Slab) allocLarge(n int) (Ref, []byte, error) {
 	if err != nil {
 		return 0, nil, fmt.Errorf("allocate slot: %w", err)
 	}
-	base, err := s.takeRun(n)
+	base, err := s.allocRun(n)
 	if err != nil {
 		s.vacate(r)
 		return 0, nil, fmt.Errorf("allocate slot: %w", err)
@@ -33,7 +33,7 @@ func (s *Slab) addChunk(class int, c *sizeClass) (uint32, error) {
 		return 0, err
 	}
 	bytes := c.chunkSize()
-	base, err := s.takeRun(bytes)
+	base, err := s.allocRun(bytes)
 	if err != nil {
 		s.vacate(r)
 		return 0, err
@@ -46,9 +46,9 @@ func (s *Slab) addChunk(class int, c *sizeClass) (uint32, error) {
 }
 
 // freeRow frees a row and its chunk, which is already wiped.
-func (s *Slab) giveRow(c *sizeClass, r uint32) {
+func (s *Slab) freeRow(c *sizeClass, r uint32) {
 	c.chunks--
-	s.giveRun(s.table[r].base, int(s.slots[r].pages)*pageBytes)
+	s.freeRun(s.table[r].base, int(s.slots[r].pages)*pageBytes)
 	s.vacate(r)
 }
 
@@ -72,31 +72,31 @@ func (s *Slab) vacate(r uint32) {
 }
 
 // allocRun returns n zeroed bytes: a whole arena chunk, or a run of pages in one.
-func (s *Slab) takeRun(n int) (unsafe.Pointer, error) {
+func (s *Slab) allocRun(n int) (unsafe.Pointer, error) {
 	if n == chunkBytes {
-		return s.takeChunk()
+		return s.allocChunk()
 	}
-	return s.pages.take(s, n)
+	return s.pages.alloc(s, n)
 }
 
 // freeRun frees memory that allocRun returned. The caller has wiped it.
-func (s *Slab) giveRun(base unsafe.Pointer, n int) {
+func (s *Slab) freeRun(base unsafe.Pointer, n int) {
 	if n == chunkBytes {
-		s.giveChunk(base)
+		s.freeChunk(base)
 		return
 	}
-	s.pages.give(s, base, n)
+	s.pages.free(s, base, n)
 }
 
-func (s *Slab) takeChunk() (unsafe.Pointer, error) {
-	base, err := s.arena.take()
+func (s *Slab) allocChunk() (unsafe.Pointer, error) {
+	base, err := s.arena.alloc()
 	if err == nil {
 		s.chunks.Add(1)
 	}
 	return base, err
 }
 
-func (s *Slab) giveChunk(base unsafe.Pointer) {
+func (s *Slab) freeChunk(base unsafe.Pointer) {
 	s.chunks.Add(-1)
-	s.arena.give(base)
+	s.arena.free(base)
 }

@@ -26,7 +26,7 @@ func (m *Memory) NewSecret(n int) (*Secret, error) {
 	if n < 1 || n > MaxSecret {
 		return nil, fmt.Errorf("new secret: %d bytes: want 1 to %d", n, MaxSecret)
 	}
-	b, err := m.keys.take(n)
+	b, err := m.keys.alloc(n)
 	if err != nil {
 		return nil, fmt.Errorf("new secret: %w", err)
 	}
@@ -66,6 +66,6 @@ func (s *Secret) Destroy() {
 	if s.at == nil {
 		return
 	}
-	s.heap.give(unsafe.Slice((*byte)(s.at), s.n))
+	s.heap.free(unsafe.Slice((*byte)(s.at), s.n))
 	s.at = nil
 }

@@ -3,7 +3,7 @@ package securemem
 import "math/rand/v2"
 
 // fullnessLevels is the number of lists into which a class sorts its chunks, by how full they are.
-const fullness = 4
+const fullnessLevels = 4
 
 const (
 	firstChunkBytes = 16 << 10 // a class begins small: most shards hold few records of most sizes
@@ -16,7 +16,7 @@ type sizeClass struct {
 	size    int
 	filling uint32 // row of the chunk being filled; 0 if none
 	chunks  int
-	open    [fullness][]uint32 // rows with free slots, by how many quarters are in use
+	open    [fullnessLevels][]uint32 // rows with free slots, by how many quarters are in use
 }
 
 // chunkSize is how many bytes the next chunk of the class has: it doubles from
@@ -32,7 +32,7 @@ func (c *sizeClass) chunkSize() int {
 // choose removes a random row from the list of the fullest chunks and returns it, or returns 0 if all
 // lists are empty. Preferring full chunks lets the others become empty and return to the arena.
 func (s *Slab) choose(c *sizeClass) uint32 {
-	for i := fullness - 1; i >= 0; i-- {
+	for i := fullnessLevels - 1; i >= 0; i-- {
 		if open := c.open[i]; len(open) > 0 {
 			r := open[rand.IntN(len(open))]
 			s.unlist(c, r)
@@ -44,26 +44,26 @@ func (s *Slab) choose(c *sizeClass) uint32 {
 
 // relist puts a row that has free slots on the list it belongs to.
 func (s *Slab) relist(c *sizeClass, r uint32) {
-	book := &s.slots[r]
+	meta := &s.slots[r]
 	all := s.table[r].slots
-	want := uint8((all - book.free) * fullness / all)
-	if book.at >= 0 {
-		if book.list == want {
+	want := uint8((all - meta.numFree) * fullnessLevels / all)
+	if meta.at >= 0 {
+		if meta.list == want {
 			return
 		}
 		s.unlist(c, r)
 	}
-	book.list, book.at = want, int32(len(c.open[want]))
+	meta.list, meta.at = want, int32(len(c.open[want]))
 	c.open[want] = append(c.open[want], r)
 }
 
 // unlist takes a row off its list.
 func (s *Slab) unlist(c *sizeClass, r uint32) {
-	book := &s.slots[r]
-	open := c.open[book.list]
+	meta := &s.slots[r]
+	open := c.open[meta.list]
 	last := len(open) - 1
-	open[book.at] = open[last]
-	s.slots[open[book.at]].at = book.at
-	book.at = -1
-	c.open[book.list] = open[:last]
+	open[meta.at] = open[last]
+	s.slots[open[meta.at]].at = meta.at
+	meta.at = -1
+	c.open[meta.list] = open[:last]
 }

@@ -26,12 +26,12 @@ type row struct {
 
 // slots is the bookkeeping of one chunk: one bit for each slot.
 type slots struct {
-	used  []uint64 // bit set: the slot is in use, or lies past the last slot
-	free  uint32
-	at    int32  // position in the class's list, -1: in none
-	class uint16 // pageClass: the row is one slot of whole pages
-	pages uint8  // length of the chunk in 4 KiB
-	list  uint8  // index into the class's open lists
+	used    []uint64 // bit set: the slot is in use, or lies past the last slot
+	numFree uint32
+	at      int32  // position in the class's list, -1: in none
+	class   uint16 // pageClass: the row is one slot of whole pages
+	pages   uint8  // length of the chunk in 4 KiB
+	list    uint8  // index into the class's open lists
 }
 
 const pageClass = ^uint16(0)
@@ -100,8 +100,8 @@ func (s *Slab) Alloc(n int) (Ref, []byte, error) {
 		c.filling = r
 	}
 	r := c.filling
-	slot := s.slots[r].takeRandom()
-	if s.slots[r].free == 0 {
+	slot := s.slots[r].allocRandom()
+	if s.slots[r].numFree == 0 {
 		c.filling = 0
 	}
 	s.used.Add(int64(size))
@@ -132,23 +132,23 @@ func (s *Slab) Free(ref Ref) {
 	clear(b)
 	s.used.Add(-int64(len(b)))
 	s.count.Add(-1)
-	book := &s.slots[r]
-	if book.class == pageClass {
-		s.giveRun(s.table[r].base, len(b))
+	meta := &s.slots[r]
+	if meta.class == pageClass {
+		s.freeRun(s.table[r].base, len(b))
 		s.vacate(r)
 		return
 	}
-	book.give(slot)
-	c := s.classes[book.class]
-	switch empty := book.free == s.table[r].slots; {
+	meta.free(slot)
+	c := s.classes[meta.class]
+	switch empty := meta.numFree == s.table[r].slots; {
 	case empty && c.filling == r:
 		c.filling = 0
-		s.giveRow(c, r)
+		s.freeRow(c, r)
 	case empty:
-		if book.at >= 0 { // a chunk of one slot was full, and so in no list
+		if meta.at >= 0 { // a chunk of one slot was full, and so in no list
 			s.unlist(c, r)
 		}
-		s.giveRow(c, r)
+		s.freeRow(c, r)
 	case c.filling != r:
 		s.relist(c, r)
 	}
@@ -167,7 +167,7 @@ func (s *Slab) Close() {
 	for r := range s.table {
 		if base := s.table[r].base; base != nil && s.slots[r].pages == chunkPages {
 			clear(unsafe.Slice((*byte)(base), chunkBytes))
-			s.giveChunk(base)
+			s.freeChunk(base)
 		}
 	}
 	s.pages.close(s)

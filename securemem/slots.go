@@ -11,7 +11,7 @@ func newSlots(n uint32, class uint16, bytes int) slots {
 	if rest := n % 64; rest != 0 {
 		used[len(used)-1] = ^uint64(0) << rest
 	}
-	return slots{used: used, free: n, class: class, pages: uint8(bytes / pageBytes), at: -1}
+	return slots{used: used, numFree: n, class: class, pages: uint8(bytes / pageBytes), at: -1}
 }
 
 // allocRandom allocates one of the free slots, each with the same probability. The generator is the
@@ -19,20 +19,20 @@ func newSlots(n uint32, class uint16, bytes int) slots {
 //
 // It first tries a few random slots. That is as uniform as counting through the free ones, and
 // takes 50 ns instead of 110.
-func (s *slots) takeRandom() uint32 {
+func (s *slots) allocRandom() uint32 {
 	const tries = 6
 	for range tries {
 		if slot := rand.Uint32N(uint32(64 * len(s.used))); !s.taken(slot) {
 			s.used[slot/64] |= 1 << (slot % 64)
-			s.free--
+			s.numFree--
 			return slot
 		}
 	}
-	return s.takeAfter(rand.IntN(int(s.free)))
+	return s.allocNth(rand.IntN(int(s.numFree)))
 }
 
 // allocNth allocates the free slot that has skip free slots before it.
-func (s *slots) takeAfter(skip int) uint32 {
+func (s *slots) allocNth(skip int) uint32 {
 	for i, word := range s.used {
 		free := bits.OnesCount64(^word)
 		if skip >= free {
@@ -45,15 +45,15 @@ func (s *slots) takeAfter(skip int) uint32 {
 		}
 		bit := bits.TrailingZeros64(word)
 		s.used[i] |= 1 << bit
-		s.free--
+		s.numFree--
 		return uint32(i*64 + bit)
 	}
 	panic("securemem: free slots are miscounted")
 }
 
-func (s *slots) give(slot uint32) {
+func (s *slots) free(slot uint32) {
 	s.used[slot/64] &^= 1 << (slot % 64)
-	s.free++
+	s.numFree++
 }
 
 func (s *slots) taken(slot uint32) bool {

@@ -32,7 +32,7 @@ func (m *Memory) Status() Status {
 	defer m.mu.Unlock()
 	for reg := range m.regions {
 		s.Mapped[reg.purpose] += int64(reg.mem.n)
-		if reg.how.locked() {
+		if reg.prot.locked() {
 			s.Locked[reg.purpose] += int64(reg.mem.n)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 // What one of several nodes may lock is its share: the message must not pass
 // that off as the limit.
 func TestAShareIsNotTheLimit(t *testing.T) {
-	alone, one := tooLittle(1<<20, 2<<20, 1, "keys", "").Error(), tooLittle(1<<20, 2<<20, 3, "keys", "").Error()
+	alone, one := newLimitError(1<<20, 2<<20, 1, "keys", "").Error(), newLimitError(1<<20, 2<<20, 3, "keys", "").Error()
 	if strings.Contains(alone, "node") {
 		t.Error(alone)
 	}
