@@ -1,11 +1,10 @@
-// Package hybrid makes post-quantum age identities from a seed of 32 bytes in
-// guarded memory (age-encryption.org/v1, recipient type mlkem768x25519: HPKE, RFC
-// 9180, with X-Wing). The age module makes identities from text only, so each use
-// would copy the seed into a string. Here the standard library's HPKE makes the
-// key from the bytes. Tests check that both kinds open each other's files.
+// Package hybrid makes post-quantum age identities from a 32-byte seed in guarded memory
+// (age-encryption.org/v1, recipient type mlkem768x25519: HPKE, RFC 9180, with X-Wing). The age module
+// makes identities only from text, which would copy the seed into a string. This package uses the
+// standard library's HPKE instead. Tests check that it and the age module decrypt each other's files.
 //
-// It never keeps a seed, and expands one only inside securemem.Do. Everything
-// here is safe for concurrent use.
+// Pass [NewRecipient] to age.Encrypt and [NewIdentity] to age.Decrypt. The package never copies a
+// seed, and expands one only inside securemem.Do. Everything is safe for concurrent use.
 package hybrid
 
 import (
@@ -23,17 +22,16 @@ import (
 const (
 	stanzaType   = "mlkem768x25519"
 	stanzaInfo   = "age-encryption.org/mlkem768x25519"
-	stanzaLabel  = "postquantum" // age mixes this kind with no other
+	stanzaLabel  = "postquantum" // age refuses to mix recipients with and without this label
 	wrappedBytes = 16 + 16       // a file key and its tag
 
 	// SeedBytes is the length of a seed.
 	SeedBytes = 32
 )
 
-// Unwrap returns the file key that one of stanzas holds for the identity of
-// seed, or nil if none does. A stanza that is not ours in every way is one that
-// does not fit. The caller collects (runtime.GC, twice) when it is done: what
-// the seed was expanded to is wiped then.
+// Unwrap returns the file key that one of stanzas holds for the identity of seed, or nil if none does.
+// It skips malformed stanzas and those of other types. Afterwards the caller runs the garbage collector
+// twice, which wipes the expanded seed.
 func Unwrap(seed *securemem.Secret, stanzas []*age.Stanza) (fileKey []byte) {
 	for _, s := range stanzas {
 		if s.Type != stanzaType || len(s.Args) != 1 || len(s.Body) != wrappedBytes {
@@ -51,7 +49,7 @@ func Unwrap(seed *securemem.Secret, stanzas []*age.Stanza) (fileKey []byte) {
 	return nil
 }
 
-// unwrap returns the file key, or nil when it was wrapped for somebody else.
+// unwrap returns the file key, or nil if it was wrapped for another recipient.
 func unwrap(seed, enc, wrapped []byte) []byte {
 	to, err := hpke.NewRecipient(enc, privateKey(seed), hpke.HKDFSHA256(), hpke.ChaCha20Poly1305(), []byte(stanzaInfo))
 	if err != nil {
@@ -72,12 +70,12 @@ func privateKey(seed []byte) hpke.PrivateKey {
 	return key
 }
 
-// Identity opens what was sealed to the recipient of a seed. It holds no key:
-// each Unwrap expands the seed, which takes 0.3 ms, and collects, which takes
-// milliseconds. It is good as long as the seed is.
+// Identity decrypts files that were encrypted to the recipient of a seed. It holds no expanded key:
+// each Unwrap expands the seed (0.3 ms) and then runs the garbage collector (milliseconds).
+// It is valid until the seed is destroyed.
 type Identity struct{ seed *securemem.Secret }
 
-// NewIdentity returns the identity of seed, which stays the caller's.
+// NewIdentity returns the identity of seed. The caller still owns seed.
 func NewIdentity(seed *securemem.Secret) *Identity { return &Identity{seed} }
 
 // Unwrap implements age.Identity.
@@ -95,12 +93,12 @@ type Recipient struct {
 	text string
 }
 
-// NewRecipient computes the recipient of seed. The caller collects when it is
-// done.
+// NewRecipient computes the recipient of seed. Afterwards the caller runs the garbage collector,
+// as after [Unwrap].
 func NewRecipient(seed *securemem.Secret) *Recipient {
 	var public []byte
 	seed.Use(func(seed []byte) { public = privateKey(seed).PublicKey().Bytes() })
-	// Built anew, out of what securemem.Do wipes.
+	// Copy the key out of the memory that securemem.Do wipes.
 	public = slices.Clone(public)
 	key, err := hpke.MLKEM768X25519().NewPublicKey(public)
 	if err != nil {
@@ -118,8 +116,8 @@ func (r *Recipient) Wrap(fileKey []byte) ([]*age.Stanza, error) {
 	return stanzas, err
 }
 
-// WrapWithLabels implements age.RecipientWithLabels. What it makes on the way
-// is as secret as the file key: call it inside securemem.Do.
+// WrapWithLabels implements age.RecipientWithLabels. Call it inside securemem.Do, because its
+// intermediate values are as secret as the file key.
 func (r *Recipient) WrapWithLabels(fileKey []byte) ([]*age.Stanza, []string, error) {
 	enc, to, err := hpke.NewSender(r.key, hpke.HKDFSHA256(), hpke.ChaCha20Poly1305(), []byte(stanzaInfo))
 	if err != nil {

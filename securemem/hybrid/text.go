@@ -2,8 +2,8 @@ package hybrid
 
 import "strings"
 
-// The text of a recipient is Bech32 (BIP 173, without its limit of 90
-// characters), as the age module writes it but does not let others.
+// The text of a recipient is Bech32 (BIP 173, without its limit of 90 characters). The age
+// module uses the same encoding, but does not export it.
 const (
 	textPrefix  = "age1pq"
 	textLetters = "qpzry9x8gf2tvdw0s3jn54khce6mua7l"
@@ -36,7 +36,7 @@ func encodeText(public []byte) string {
 	return text.String()
 }
 
-// checksum is that of Bech32 over the prefix and groups of five bits.
+// checksum returns the Bech32 checksum of the prefix and the five-bit groups.
 func checksum(groups []byte) uint32 {
 	sum := uint32(1)
 	take := func(value byte) {

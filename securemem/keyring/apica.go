@@ -14,10 +14,10 @@ import (
 
 const apiCAPurpose = "api-ca"
 
-// APICA returns the key of the API's second authority as a signer for crypto/x509:
-// ECDSA on P-256 with SHA-256. It is derived from the newest cluster CA key, so all
-// nodes have the same. The signer holds no secret: each signature derives the key
-// again and has it collected. After Close both return [ErrClosed].
+// APICA returns the key of the API's second certificate authority as a signer for crypto/x509:
+// ECDSA on P-256 with SHA-256. It is derived from the newest cluster CA key, so all nodes have the
+// same key. The signer holds no secret: each signature derives the key again and schedules a garbage
+// collection that wipes it. After Close, APICA and the signer return [ErrClosed].
 func (k *Keyring) APICA() (crypto.Signer, error) {
 	s := &apiSigner{keyring: k, parent: k.ring.Load().newest(caKey)}
 	err := s.use(func(key *ecdsa.PrivateKey) error {
@@ -36,7 +36,7 @@ type apiSigner struct {
 	public  ecdsa.PublicKey
 }
 
-// Public implements crypto.Signer: an *ecdsa.PublicKey.
+// Public implements crypto.Signer. It returns an *ecdsa.PublicKey.
 func (s *apiSigner) Public() crypto.PublicKey { return &s.public }
 
 // Sign implements crypto.Signer. It takes no randomness (RFC 6979).
@@ -51,11 +51,11 @@ func (s *apiSigner) Sign(_ io.Reader, digest []byte, opts crypto.SignerOpts) (si
 	return sig, nil
 }
 
-// use calls f with the private key, inside securemem.Do. One candidate in 2^32 is no
-// valid scalar, and the next one is taken (rejection sampling).
+// use derives the private key and calls f with it, inside securemem.Do. One candidate in 2^32 is not a
+// valid scalar; then the next candidate is derived (rejection sampling).
 func (s *apiSigner) use(f func(*ecdsa.PrivateKey) error) error {
 	k := s.keyring
-	k.mu.Lock() // Close wipes the parent under it
+	k.mu.Lock() // keeps Close from wiping the parent key
 	defer k.mu.Unlock()
 	if k.closed {
 		return ErrClosed
@@ -78,9 +78,9 @@ func (s *apiSigner) use(f func(*ecdsa.PrivateKey) error) error {
 
 var errScalar = errors.New("not a scalar of P-256")
 
-// uncache destroys key and takes it out of the global cache of crypto/ecdsa. The cache
-// would keep a copy until a cleanup has run, which nobody can wait for. It is indexed
-// by the key's address, so signing with another key at that address replaces the copy.
+// uncache destroys key and evicts it from the global cache of crypto/ecdsa. The cache would keep a
+// copy until a runtime cleanup runs, and there is no way to wait for that. The cache is indexed by
+// the key's address, so signing with another key at that address replaces the copy.
 func uncache(key *ecdsa.PrivateKey) error {
 	one, err := ecdsa.ParseRawPrivateKey(elliptic.P256(), []byte{keyBytes - 1: 1})
 	if err != nil {

@@ -15,18 +15,16 @@ import (
 //	     0      4  "ckrg"
 //	     4      1  format, 1
 //	     5      8  version, from 1
-//	    13     32  SHA-256 of the blob of the version before; zeros in version 1
+//	    13     32  SHA-256 of the blob of the previous version; zeros in version 1
 //	    45     16  cluster id
 //	    61      2  number of keys
 //	    63     45  per key, ascending by purpose and number, none twice:
 //	               purpose (1) ‖ number (4) ‖ created, Unix seconds (8) ‖ key (32)
 //
-// There is one index key, number 0; of the other purposes at least one key,
-// numbers from 1. A data key and a snapshot identity of one number, up to
-// 65535, make an epoch; neither is without the other. A keyring of 30 epochs
-// has 2,988 bytes. The blob has no checksum: it is kept encrypted and
-// authenticated, and whoever takes one over compares its hash with the
-// directory's.
+// There is one index key, number 0. Every other purpose has at least one key, numbered from 1. An
+// epoch, up to 65535, is a data key and a snapshot identity with the same number; neither exists
+// without the other. A keyring of 30 epochs has 2,988 bytes. The blob has no checksum: it is stored
+// encrypted and authenticated, and a node that receives one compares its hash with the directory's.
 const (
 	blobMagic       = "ckrg"
 	blobFormat      = 1
@@ -35,13 +33,12 @@ const (
 	maxBlobEntries  = (securemem.MaxSecret - blobHeaderBytes) / blobEntryBytes
 )
 
-// ErrBlob is what [Decode] returns for bytes that are not the blob of a
-// keyring of this cluster.
+// ErrBlob is returned by [Decode] for bytes that are not a keyring blob of this cluster.
 var ErrBlob = errors.New("not a keyring blob of this cluster, or damaged")
 
 // Encode returns the blob of the current version. The caller destroys it.
 func (k *Keyring) Encode() (*securemem.Secret, error) {
-	k.mu.Lock() // Close wipes the keys under it
+	k.mu.Lock() // keeps Close from wiping the keys
 	defer k.mu.Unlock()
 	if k.closed {
 		return nil, fmt.Errorf("encode keyring: %w", ErrClosed)
@@ -74,10 +71,9 @@ func (r *ring) encode(cfg Config) (*securemem.Secret, error) {
 	return blob, nil
 }
 
-// Decode builds the keyring that [Keyring.Encode] wrote. blob lies in guarded
-// memory and belongs to the caller, who compares Version and Hash with what
-// the directory has committed before using the keyring. It returns [ErrBlob]
-// for anything but the exact form.
+// Decode builds a keyring from the output of [Keyring.Encode]. blob is in guarded memory, and the
+// caller still owns it. Before using the keyring, the caller compares its Version and Hash with those
+// that the directory has committed. Decode returns [ErrBlob] unless blob has exactly the right form.
 func Decode(cfg Config, blob []byte) (*Keyring, error) {
 	cfg, err := cfg.normal()
 	if err != nil {
@@ -154,8 +150,8 @@ func checkBlob(cfg Config, blob []byte) (count int, err error) {
 	return count, nil
 }
 
-// sameEpochs reports whether data keys and snapshot identities, which lie in
-// order, have the same numbers.
+// sameEpochs reports whether the data keys and snapshot identities in the sorted entries have the
+// same numbers.
 func sameEpochs(entries []byte, have map[purpose]int) bool {
 	n := have[dataKey]
 	if have[snapshotKey] != n {
@@ -172,14 +168,14 @@ func sameEpochs(entries []byte, have map[purpose]int) bool {
 	return true
 }
 
-// lastEpoch is the highest there can be: records have two bytes for it.
+// lastEpoch is the highest possible epoch: records have two bytes for it.
 const lastEpoch = 1<<16 - 1
 
 func validNumber(p purpose, number uint32) bool {
 	switch p {
 	case indexKey:
 		return number == 0
-	case dataKey: // and with it a snapshot identity, see sameEpochs
+	case dataKey: // sameEpochs applies this limit to snapshot identities
 		return number >= 1 && number <= lastEpoch
 	}
 	return number >= 1

@@ -14,9 +14,8 @@ func (k *Keyring) CAPublicKey() ed25519.PublicKey {
 	return slices.Clone(k.ring.Load().newest(caKey).public.Key)
 }
 
-// CA returns the newest cluster CA key as a signer for crypto/x509. It signs
-// node certificates and nothing else: plain Ed25519 over the message, without
-// the context that [Keyring.Sign] adds, so nothing else may have this key.
+// CA returns the newest cluster CA key as a signer for crypto/x509. Use it only for node certificates:
+// it signs with plain Ed25519, without the context by which [Keyring.Sign] separates kinds of messages.
 func (k *Keyring) CA() crypto.Signer {
 	return &caSigner{keyring: k, entry: k.ring.Load().newest(caKey)}
 }
@@ -28,18 +27,18 @@ type caSigner struct {
 	entry   *entry
 }
 
-// Public implements crypto.Signer: an ed25519.PublicKey.
+// Public implements crypto.Signer. It returns an ed25519.PublicKey.
 func (s *caSigner) Public() crypto.PublicKey {
 	return ed25519.PublicKey(slices.Clone(s.entry.public.Key))
 }
 
-// Sign implements crypto.Signer. It takes no randomness (RFC 8032) and about
+// Sign implements crypto.Signer. It needs no randomness (RFC 8032) and takes about
 // 60 µs. After Close it returns [ErrClosed].
 func (s *caSigner) Sign(_ io.Reader, message []byte, opts crypto.SignerOpts) ([]byte, error) {
 	if o, is := opts.(*ed25519.Options); opts == nil || opts.HashFunc() != 0 || is && o.Context != "" {
 		return nil, fmt.Errorf("sign with the cluster CA: %w", errCAOptions)
 	}
-	s.keyring.mu.Lock() // Close wipes the key under it
+	s.keyring.mu.Lock() // keeps Close from wiping the key
 	defer s.keyring.mu.Unlock()
 	if s.keyring.closed {
 		return nil, fmt.Errorf("sign with the cluster CA: %w", ErrClosed)

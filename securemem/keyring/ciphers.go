@@ -12,17 +12,17 @@ import (
 	"cloakroom/securemem"
 )
 
-// ciphers and openers are immutable maps behind atomic pointers: a reader
-// never waits, a writer (rare: a new field, a new sealing key) copies the map.
+// These caches are immutable maps behind atomic pointers, so readers never wait. A writer copies
+// the map, which happens only for a new field or a new sealing key.
 type (
 	ciphers map[cloakroom.FieldNumber]*securemem.Block
 	openers map[uint64]*opener
 )
 
-// opener is a sealing key ready to open with.
+// cachedKey is the cipher of one sealing key, cached for decryption.
 type opener struct {
 	aead *securemem.AEAD
-	used atomic.Bool // since the last round of evict; see there
+	used atomic.Bool // used since evict last passed over it
 }
 
 // SlotCipher is AES-256 under the slot key.
@@ -31,7 +31,7 @@ func (k *Keyring) SlotCipher() *securemem.Block { return k.slot }
 // GrantCipher returns XChaCha20-Poly1305 under the key of browser grants. The keyring owns it.
 func (k *Keyring) GrantCipher() *securemem.AEAD { return k.grants }
 
-// GrantIDCipher returns the cipher for the hash of a browser grant's people. The keyring owns it.
+// GrantIDCipher returns the cipher that hashes the subjects of a browser grant. The keyring owns it.
 func (k *Keyring) GrantIDCipher() *securemem.Block { return k.grantIDs }
 
 // TokenCipher is AES-256 under the token key of a field. The first call for a
@@ -43,7 +43,7 @@ func (k *Keyring) TokenCipher(f cloakroom.FieldNumber) (*securemem.Block, error)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if b := (*k.tokens.Load())[f]; b != nil {
-		return b, nil // another made it meanwhile
+		return b, nil // another goroutine built it in the meantime
 	}
 	if k.closed {
 		return nil, fmt.Errorf("token cipher of field %d: %w", f, ErrClosed)
@@ -65,7 +65,8 @@ func (k *Keyring) MakeTokenCiphers(fields ...cloakroom.FieldNumber) error {
 	return nil
 }
 
-// buildTokenCipher is called with k.mu held; its caller has the collector run.
+// buildTokenCipher derives and caches the token cipher of a field. The caller holds k.mu and calls
+// collector.Soon afterwards.
 func (k *Keyring) buildTokenCipher(f cloakroom.FieldNumber) (block *securemem.Block, err error) {
 	defer func() {
 		if err != nil {
@@ -96,15 +97,14 @@ func (k *Keyring) buildTokenCipher(f cloakroom.FieldNumber) (block *securemem.Bl
 	return block, nil
 }
 
-// Opening returns the cipher that opens messages sealed under an epoch and a
-// sealing number, or [ErrUnknownKey]. It takes no lock when the cipher was
-// used lately; otherwise it derives it.
+// Opening returns the cipher that decrypts messages of an epoch and a sealing number, or
+// [ErrUnknownKey]. It takes no lock if the cipher is cached, and otherwise derives it.
 //
-// The cipher stays usable as long as the caller refers to it
-// (runtime.KeepAlive after the last use), even if the keyring drops it.
+// The cipher stays usable as long as the caller refers to it, even if the keyring evicts it. Call
+// runtime.KeepAlive after its last use.
 func (k *Keyring) Opening(e cloakroom.Epoch, n cloakroom.SealingNumber) (*securemem.AEAD, error) {
 	if o := (*k.openings.Load())[sealingID(e, n)]; o != nil {
-		if !o.used.Load() { // a shared line is written to once a round only
+		if !o.used.Load() { // avoids writing to a shared cache line on every call
 			o.used.Store(true)
 		}
 		return o.aead, nil
@@ -122,8 +122,8 @@ func sealingID(e cloakroom.Epoch, n cloakroom.SealingNumber) uint64 {
 	return uint64(e)<<32 | uint64(n)
 }
 
-// buildSealingKey derives a sealing key and adds it to the openers, unless it
-// is among them. k.mu is held.
+// buildSealingKey returns the cipher of a sealing key, which it derives and caches if necessary.
+// k.mu is held.
 func (k *Keyring) buildSealingKey(e cloakroom.Epoch, n cloakroom.SealingNumber) (aead *securemem.AEAD, err error) {
 	if k.closed {
 		return nil, ErrClosed
@@ -140,7 +140,7 @@ func (k *Keyring) buildSealingKey(e cloakroom.Epoch, n cloakroom.SealingNumber) 
 	defer collector.Soon()
 	if len(next) >= k.cfg.maxOpenings {
 		k.evict(next)
-		defer collector.Run() // the next one needs its room
+		defer collector.Run() // frees the evicted cipher's key memory for the next derivation
 	}
 	err = k.derive(parent.secret, "sealing", binary.BigEndian.AppendUint32(nil, uint32(n)), func(key []byte) (err error) {
 		aead, err = k.cfg.Memory.NewAEAD(key)
@@ -154,9 +154,9 @@ func (k *Keyring) buildSealingKey(e cloakroom.Epoch, n cloakroom.SealingNumber) 
 	return aead, nil
 }
 
-// evict drops one opener that was not used since the last round, or any if all
-// were. A reader may hold its cipher this moment, and readers count nothing;
-// so the collector, who knows when the last of them let go, destroys it.
+// evict removes one key that has not been used since the last pass, or an arbitrary key if all have
+// (second chance). It spares the current sealing key. Readers may still hold the cipher and are not
+// counted, so a finalizer destroys it.
 func (k *Keyring) evict(from openers) {
 	current := k.sealing.Load()
 	var victim uint64
@@ -174,8 +174,8 @@ func (k *Keyring) evict(from openers) {
 	delete(from, victim)
 }
 
-// reap destroys a dropped cipher, unless the keyring was closed: then its
-// memory may be gone, and was wiped before.
+// destroyEvicted is the finalizer of an evicted cipher. It does nothing after Close, because the
+// cipher's memory may have been wiped and unmapped by then.
 func (k *Keyring) reap(a *securemem.AEAD) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -7,18 +7,17 @@ import (
 	"cloakroom/securemem"
 )
 
-// infoPrefix begins the info of every derivation, as it begins the context of
-// every signature: it keeps our keys apart from anything else that might use
-// HKDF on the same parent one day.
+// infoPrefix begins the info of every derivation and the context of every signature. It separates
+// our keys from any other future use of HKDF on the same parent key.
 const infoPrefix = "cloakroom/v1/"
 
-// derive hands use the key
+// derive calls use with the 32-byte key (RFC 5869)
 //
 //	HKDF-SHA-256(parent, salt = cluster id, info = "cloakroom/v1/" ‖ purpose ‖ 0x00 ‖ context)
 //
-// of 32 bytes (RFC 5869), which is wiped afterwards. context has one length
-// per purpose. The intermediate keys that crypto/hkdf leaves on the heap were
-// allocated inside securemem.Do; the caller ends with collect.
+// and wipes the key afterwards. context must have a fixed length for each purpose. crypto/hkdf leaves
+// intermediate keys on the heap. They are allocated inside securemem.Do, so the caller wipes them
+// by calling collector.Soon.
 func (k *Keyring) derive(parent *securemem.Secret, purpose string, context []byte, use func(key []byte) error) error {
 	info := infoPrefix + purpose + "\x00" + string(context)
 	var err error

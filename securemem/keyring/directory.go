@@ -13,7 +13,7 @@ import (
 	"cloakroom/securemem"
 )
 
-// Sealed entry of the directory's log, format 1, all numbers big-endian:
+// Encrypted entry of the directory's log, format 1, all numbers big-endian:
 //
 //	offset  bytes  what
 //	     0      1  format, 1
@@ -27,9 +27,8 @@ import (
 // cluster id (16) ‖ group (4) ‖ generation (4). Plaintext: length (4) ‖ entry ‖
 // zeros up to c.
 //
-// The directory hands out the numbers that other sealing keys are derived
-// with, so its own entries can have none; hence the cipher whose nonces may be
-// drawn at random as long as the key lives.
+// The directory assigns sealing numbers, so its own entries cannot depend on one. They use one key
+// per epoch, and XChaCha20 because its random nonces are safe for any number of messages.
 const (
 	entryFormat      = 1
 	entryHeaderBytes = 1 + 2
@@ -38,19 +37,19 @@ const (
 	entryClass       = 256
 	entryPurpose     = "directory-log"
 
-	// maxSealedEntry bounds a sealed entry.
+	// maxSealedEntry bounds an encrypted entry.
 	maxSealedEntry = entrySealedAt + (entryLengthBytes+cloakroom.MaxEntryBytes+entryClass-1)/entryClass*entryClass + securemem.TagBytes
 )
 
-// ErrDirectoryEntry is the one error for an entry of the directory's log that
-// was not sealed for this cluster, group and generation, or is damaged.
+// ErrDirectoryEntry is the error for any entry of the directory's log that is damaged or belongs
+// to another cluster, group or generation.
 var ErrDirectoryEntry = errors.New("entry of the directory's log cannot be opened")
 
-// directoryCiphers are those of the epochs used so far.
+// directoryCiphers caches the cipher of the directory's log for each epoch used so far.
 type directoryCiphers map[cloakroom.Epoch]*securemem.AEAD
 
-// SealDirectory appends the sealed form of an entry of the directory's log to
-// dst, for one group and generation of it, under the newest epoch.
+// SealDirectory encrypts an entry of the directory's log for one generation of a group, under the
+// newest epoch, and appends the result to dst.
 func (k *Keyring) SealDirectory(dst []byte, group, generation uint32, entry []byte) ([]byte, error) {
 	if len(entry) > cloakroom.MaxEntryBytes {
 		return dst, fmt.Errorf("seal directory entry: %w", cloakroom.ErrTooLarge)
@@ -78,9 +77,8 @@ func (k *Keyring) SealDirectory(dst []byte, group, generation uint32, entry []by
 	return aead.Seal(dst, nonce, plain, ad), nil
 }
 
-// OpenDirectory appends the entry that was sealed for this group and generation
-// to dst. It opens entries of every epoch of the keyring, and returns
-// [ErrDirectoryEntry] for anything else, or [ErrUnknownKey].
+// OpenDirectory decrypts an entry of this group and generation and appends it to dst. It returns
+// [ErrUnknownKey] if the keyring lacks the entry's epoch, and [ErrDirectoryEntry] for a bad entry.
 func (k *Keyring) OpenDirectory(dst []byte, group, generation uint32, sealed []byte) ([]byte, error) {
 	padded := len(sealed) - entrySealedAt - securemem.TagBytes
 	if padded < entryClass || padded%entryClass != 0 || len(sealed) > maxSealedEntry || sealed[0] != entryFormat {
@@ -112,8 +110,7 @@ func (k *Keyring) entryAD(header []byte, group, generation uint32) []byte {
 	return binary.BigEndian.AppendUint32(ad, generation)
 }
 
-// directoryCipher returns the cipher of an epoch; the first call for one
-// derives it.
+// directoryCipher returns the directory's cipher for an epoch, and derives it on first use.
 func (k *Keyring) directoryCipher(e cloakroom.Epoch) (*securemem.AEAD, error) {
 	if a := (*k.entries.Load())[e]; a != nil {
 		return a, nil

@@ -16,27 +16,27 @@ import (
 	"cloakroom/securemem/recovery"
 )
 
-// Keyring file, format 1: the blob of one version, sealed to the recovery
-// recipient, as it lies on the disk of each node.
+// Keyring file, format 1. Each node stores on its disk the blob of one version, encrypted to the
+// recovery recipient:
 //
 //	one JSON object (FileHeader, canonical) and a line feed
 //	an age file (age-encryption.org/v1) of
 //	  32 bytes  SHA-256 of the header, its line feed included
 //	  …         the blob, format 1
 //
-// The header can be read without a key: it says which version this is and whose
-// shares open it. The hash inside holds it to what was sealed, so that nobody who
-// can write to the disk has shares collected for something else. The blob is held
-// to the hash in the header, which the directory has committed.
+// The header can be read without a key. It gives the version and says which shares decrypt the file.
+// The encrypted hash binds the header to the content, so an attacker who can write to the disk cannot
+// make the node collect shares for a forged header. The blob must match the hash in the header, which
+// the directory has committed.
 const fileFormat = 1
 
 // MaxFileBytes bounds a keyring file.
 const MaxFileBytes = 128 << 10
 
-// maxFileHeader bounds its first line.
+// maxFileHeader bounds the first line of a keyring file.
 const maxFileHeader = 16 << 10
 
-// FileHeader is what anybody can read of a keyring file.
+// FileHeader is the unencrypted first line of a keyring file.
 type FileHeader struct {
 	Format   int             `json:"format"`
 	Cluster  clusterID       `json:"cluster"`
@@ -51,7 +51,7 @@ type clusterID [16]byte
 // MarshalText returns 32 hex digits.
 func (id clusterID) MarshalText() ([]byte, error) { return hex.AppendEncode(nil, id[:]), nil }
 
-// UnmarshalText reads what MarshalText wrote.
+// UnmarshalText parses 32 hex digits.
 func (id *clusterID) UnmarshalText(text []byte) error {
 	if n, err := hex.Decode(id[:], text[:min(len(text), 2*len(id))]); err != nil || n != len(id) || len(text) != 2*n {
 		return errors.New("want 32 hex digits")
@@ -59,13 +59,12 @@ func (id *clusterID) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// ErrFile is what [OpenFile] and [ReadFileHeader] return for bytes that are no
-// keyring file of this cluster, or a damaged one.
+// ErrFile is returned by [OpenFile] and [ReadFileHeader] for a file that is damaged or is not a
+// keyring file of this cluster.
 var ErrFile = errors.New("not a keyring file of this cluster, or damaged")
 
-// SealFile returns the keyring file of the current version, sealed to the
-// recovery recipient of the cluster. Every node writes its own, anew at every
-// version. It takes milliseconds.
+// SealFile returns the keyring file of the current version, encrypted to the cluster's recovery
+// recipient. Every node writes its own file for each version. SealFile takes milliseconds.
 func (k *Keyring) SealFile(public recovery.Public) ([]byte, error) {
 	recipient, err := public.AgeRecipient()
 	if err == nil {
@@ -74,7 +73,7 @@ func (k *Keyring) SealFile(public recovery.Public) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("seal keyring file: %w", err)
 	}
-	k.mu.Lock() // Close wipes the keys under it
+	k.mu.Lock() // keeps Close from wiping the keys
 	defer k.mu.Unlock()
 	if k.closed {
 		return nil, fmt.Errorf("seal keyring file: %w", ErrClosed)
@@ -92,7 +91,7 @@ func (k *Keyring) SealFile(public recovery.Public) ([]byte, error) {
 		return nil, fmt.Errorf("seal keyring file: %w", err)
 	}
 	sum, out := sha256.Sum256(file), bytes.NewBuffer(file)
-	out.Grow(MaxFileBytes) // no growing inside
+	out.Grow(MaxFileBytes) // so that the buffer does not grow inside securemem.Do
 	blob.Use(func(blob []byte) { err = sealAge(out, recipient, sum[:], blob) })
 	if err != nil {
 		return nil, fmt.Errorf("seal keyring file: %w", err)
@@ -100,7 +99,7 @@ func (k *Keyring) SealFile(public recovery.Public) ([]byte, error) {
 	return bytes.Clone(out.Bytes()), nil
 }
 
-// sealAge writes an age file of parts. It is called inside securemem.Do.
+// sealAge encrypts parts into one age file. It is called inside securemem.Do.
 func sealAge(out io.Writer, to age.Recipient, parts ...[]byte) error {
 	w, err := age.Encrypt(out, to)
 	if err != nil {
@@ -114,7 +113,7 @@ func sealAge(out io.Writer, to age.Recipient, parts ...[]byte) error {
 	return w.Close()
 }
 
-// line returns the header as it stands in the file.
+// line returns the header as the first line of a file.
 func (h *FileHeader) line() ([]byte, error) {
 	b, err := json.Marshal(h)
 	if err == nil && len(b) >= maxFileHeader {
@@ -123,8 +122,7 @@ func (h *FileHeader) line() ([]byte, error) {
 	return append(b, '\n'), err
 }
 
-// ReadFileHeader reads the first line of a keyring file. Nothing vouches for
-// what it says: [OpenFile] does.
+// ReadFileHeader parses the first line of a keyring file. Only [OpenFile] authenticates it.
 func ReadFileHeader(file []byte) (FileHeader, error) {
 	h, _, err := splitFile(file)
 	if err != nil {
@@ -149,10 +147,10 @@ func splitFile(file []byte) (h FileHeader, end int, err error) {
 	return h, end, nil
 }
 
-// OpenFile builds the keyring in a file. identity is the recovery identity,
-// made of a seed in guarded memory. It returns [ErrFile] for anything but the
-// exact form, and age's error for another identity. The caller compares Version
-// and Hash with what the directory has committed as soon as it can be read.
+// OpenFile decrypts a keyring file. identity is the recovery identity, made from a seed in guarded
+// memory. OpenFile returns [ErrFile] unless the file has exactly the right form, and a different error
+// if the file is encrypted to another identity. As soon as the caller can read the directory, it
+// compares Version and Hash with the committed ones.
 func OpenFile(cfg Config, file []byte, identity age.Identity) (*Keyring, FileHeader, error) {
 	cfg, err := cfg.normal()
 	if err != nil {
@@ -165,8 +163,8 @@ func OpenFile(cfg Config, file []byte, identity age.Identity) (*Keyring, FileHea
 	if err != nil {
 		return nil, FileHeader{}, fmt.Errorf("open keyring file: %w", err)
 	}
-	// The plaintext is shorter than what follows age's "---". The whole file has over
-	// 4 KiB, and a running node may have no such gap between its ciphers.
+	// Size the buffer by the part after age's "---" line, which is longer than the plaintext. The whole
+	// file has over 4 KiB, and the key region of a running node may have no free range that large.
 	payload := end + max(bytes.Index(file[end:], []byte("\n--- ")), 0)
 	room, err := cfg.Memory.NewSecret(min(len(file)-payload+1, securemem.MaxSecret))
 	if err != nil {
@@ -191,14 +189,14 @@ func OpenFile(cfg Config, file []byte, identity age.Identity) (*Keyring, FileHea
 	return k, h, nil
 }
 
-// openAge opens the age file into room and returns the blob in it. It is called
-// inside securemem.Do.
+// openAge decrypts an age file into buf, checks the hash of the header, and returns the blob. It is
+// called inside securemem.Do.
 func openAge(room, file []byte, header [32]byte, identity age.Identity) ([]byte, error) {
 	stream, err := age.Decrypt(bytes.NewReader(file), identity)
 	if errors.Is(err, age.ErrIncorrectIdentity) {
 		return nil, errors.New("it is sealed to somebody else")
 	}
-	if err != nil { // age's error quotes what it read
+	if err != nil { // not wrapped, because age's error quotes its input
 		return nil, ErrFile
 	}
 	n, err := io.ReadFull(stream, room)
@@ -208,7 +206,7 @@ func openAge(room, file []byte, header [32]byte, identity age.Identity) ([]byte,
 	return room[len(header):n], nil
 }
 
-// decode reads the blob of a file and holds it to the header.
+// decode decodes the blob of a file, and checks its hash and version against the header.
 func (h *FileHeader) decode(cfg Config, blob []byte) (*ring, error) {
 	if recovery.Hash(sha256.Sum256(blob)) != h.Hash {
 		return nil, ErrFile

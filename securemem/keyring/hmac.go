@@ -17,7 +17,7 @@ type hmacFields struct {
 	outer, inner hash.Hash
 }
 
-// movedHMACBytes is room for the struct (96 bytes in Go 1.26), two SHA-256
+// movedHMACBytes is the space for the HMAC struct (96 bytes in Go 1.26), two SHA-256
 // states (120 each) and two marshalled ones (108 each), each rounded up to 8.
 const movedHMACBytes = 640
 
@@ -26,14 +26,12 @@ var errHMACShape = errors.New("the standard library's HMAC state has another sha
 // moveHMAC builds crypto/hmac's HMAC-SHA-256 under key, moves it into mem and
 // wipes the original. It is called inside securemem.Do.
 //
-// hmac.New leaves the padded key on the heap, for as long as the object is in
-// use and until a collection after that; and one made per call costs 2.6 µs
-// inside securemem.Do. So it is made once and brought into the state in which
-// it keeps hash states in place of the key (what Reset does; FIPS 198-1,
-// section 6). Then its five parts are copied into guarded memory, like a
-// cipher state: the struct, the two hashes, the two saved states. Every
-// pointer in the copy leads to guarded memory or to a type's method table, so
-// the collector, which does not look there, has nothing to miss.
+// hmac.New leaves the padded key on the heap until the object is collected, and a new object for each
+// call would cost 2.6 µs inside securemem.Do. So moveHMAC builds one object and calls Reset, which
+// replaces the padded keys with saved hash states (FIPS 198-1, section 6). It then copies five parts
+// into guarded memory: the struct, the two hashes and the two saved states. Every pointer in the copy
+// points to guarded memory or to a type's method table, so it does not matter that the garbage
+// collector does not scan the copy.
 func moveHMAC(mem, key []byte) (hash.Hash, error) {
 	original := hmac.New(sha256.New, key)
 	typ, err := checkHMAC(original)
@@ -65,8 +63,7 @@ func moveHMAC(mem, key []byte) (hash.Hash, error) {
 	return moved, sameHMAC(moved, original)
 }
 
-// sameHMAC is the known-answer test: two messages through both, the second
-// after a Reset.
+// sameHMAC returns an error unless moved and original compute the same MACs for two test messages.
 func sameHMAC(moved, original hash.Hash) error {
 	for _, message := range []string{"a first message", "another one"} {
 		for _, h := range []hash.Hash{moved, original} {
@@ -133,10 +130,10 @@ func objectBytes(pointer any) []byte {
 	return unsafe.Slice((*byte)(v.UnsafePointer()), v.Type().Elem().Size())
 }
 
-// arena hands out the rest of some guarded memory, aligned for any object.
+// arena is a bump allocator over guarded memory. It aligns to 8 bytes.
 type arena []byte
 
-// take returns n bytes, or nil when there is no room or no alignment.
+// alloc returns n bytes, or nil if the arena is too small or misaligned.
 func (a *arena) take(n int) []byte {
 	padded := (n + 7) &^ 7
 	if padded == 0 || padded > len(*a) || uintptr(unsafe.Pointer(unsafe.SliceData(*a)))%8 != 0 {

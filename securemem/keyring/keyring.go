@@ -15,20 +15,19 @@ import (
 	"cloakroom/securemem"
 )
 
-// Config is what [New] and [Decode] need to know.
+// Config configures [New], [Decode] and [OpenFile].
 type Config struct {
 	// Memory holds the keys. Close the keyring before it.
 	Memory *securemem.Memory
 	// Cluster is the id of the cluster, the salt of every derivation.
 	Cluster [16]byte
-	// Rand makes keys; nil is crypto/rand.
+	// Rand is the source of keys and nonces; nil means crypto/rand.
 	Rand io.Reader
-	// Now dates keys; nil is time.Now.
+	// Now gives the creation time of keys; nil means time.Now.
 	Now func() time.Time
-	// NextSealingNumber takes a number that no node of this cluster has had
-	// and will have. It is called at the first seal, after each 2^31 seals and
-	// after a rotation, while other seals wait, so it must not seal; opening
-	// goes on.
+	// NextSealingNumber returns a number that is never given out again in this cluster. It is called
+	// for the first message, after every 2^31 messages, and after a rotation. Calls of [Keyring.Sealing]
+	// wait for it, so it must not call Sealing. Decryption continues meanwhile.
 	NextSealingNumber func() (cloakroom.SealingNumber, error)
 
 	// maxSeals and maxOpenings are limits that tests lower.
@@ -37,22 +36,21 @@ type Config struct {
 }
 
 const (
-	// maxSeals is how many messages one sealing key seals. With random 96-bit
-	// nonces the chance that two of them are equal is then below 2^-35.
+	// maxSeals is how many messages one sealing key encrypts. The chance that two random 96-bit
+	// nonces are equal is then below 2^-35.
 	maxSeals = 1 << 31
-	// maxOpenings bounds the sealing keys that are kept ready to open with; a
-	// cluster uses a few of them at a time. 256 take up to 288 KiB of key memory.
+	// maxOpenings bounds the sealing keys that are cached for decryption. A cluster uses only a few
+	// at a time. 256 keys take up to 288 KiB of key memory.
 	maxOpenings = 256
 	// maxTokenCiphers bounds the token ciphers: a schema's fields, the subject
 	// record and the alias record.
 	maxTokenCiphers = cloakroom.MaxFields + 2
 )
 
-// ErrUnknownKey is what a sealed message under a key gets that this keyring
-// does not hold.
+// ErrUnknownKey is returned for a message that is encrypted under a key that this keyring lacks.
 var ErrUnknownKey = fmt.Errorf("not in the keyring: %w", cloakroom.ErrNoKey)
 
-// ErrClosed is what every call on a closed keyring gets that can return one.
+// ErrClosed is returned by calls on a closed keyring.
 var ErrClosed = errors.New("keyring is closed")
 
 // Keyring holds the keys of one cluster.
@@ -62,8 +60,8 @@ type Keyring struct {
 	ring     atomic.Pointer[ring]             // the current version
 	slot     *securemem.Block                 // slot cipher, built up front
 	tokens   atomic.Pointer[ciphers]          // token ciphers built so far
-	openings atomic.Pointer[openers]          // sealing keys ready to open with
-	sealing  atomic.Pointer[sealing]          // the one to seal with, nil at first
+	openings atomic.Pointer[openers]          // sealing keys cached for decryption
+	sealing  atomic.Pointer[sealing]          // the current key for encryption; nil at first
 	entries  atomic.Pointer[directoryCiphers] // of the directory's log
 	request  *mac                             // under the newest request key
 	creds    *mac                             // under the newest credential key
@@ -71,19 +69,19 @@ type Keyring struct {
 	member   *mac                             // under the member key, built up front
 	logs     *mac                             // under the log key, built up front
 	grants   *securemem.AEAD                  // of browser grants, built up front
-	grantIDs *securemem.Block                 // for the hash of their people, built up front
+	grantIDs *securemem.Block                 // hashes the subjects of browser grants, built up front
 
-	// taking is held while a sealing number is taken, which may last; others
-	// can open meanwhile. It comes before mu.
+	// numberMu is held while a sealing number is fetched. That can be slow, so it is not done under
+	// mu, which decryption may need. Lock numberMu before mu.
 	taking sync.Mutex
 
-	// mu is held while any of the above is replaced. It is never taken on the
-	// way of a read or a seal that finds its cipher ready.
+	// mu is held while any field above is replaced. Encryption and decryption do not take it
+	// if their cipher is cached.
 	mu     sync.Mutex
 	closed bool
 }
 
-// normal returns cfg with its defaults filled in, or every fault it has.
+// withDefaults returns cfg with its defaults filled in, and an error that lists every invalid field.
 func (cfg Config) normal() (Config, error) {
 	if cfg.Rand == nil {
 		cfg.Rand = rand.Reader
@@ -130,7 +128,8 @@ func New(cfg Config) (*Keyring, error) {
 	return start(cfg, r)
 }
 
-// start builds what every use needs from the keys of r, which it takes over.
+// newKeyring builds a keyring and its permanent ciphers from r. It takes ownership of r, and
+// destroys it on an error.
 func start(cfg Config, r *ring) (*Keyring, error) {
 	k := &Keyring{cfg: cfg}
 	k.tokens.Store(&ciphers{})
@@ -201,10 +200,10 @@ func (k *Keyring) build(r *ring) (err error) {
 	return err
 }
 
-// Rotate makes the data key and the snapshot identity of the next epoch, in a
-// new version of the keyring. From then on messages and snapshots are sealed
-// under them; the keys before them keep opening. Where several nodes hold the keyring, the caller makes sure that
-// they have the new version before anybody rotates.
+// Rotate creates a new version of the keyring, with the data key and snapshot identity of the next
+// epoch. New messages and snapshots are encrypted under them, and the older keys still decrypt.
+// If several nodes hold the keyring, the caller must make sure that all have the new version before
+// any of them uses it.
 func (k *Keyring) Rotate() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -227,16 +226,15 @@ func (k *Keyring) Rotate() error {
 	return nil
 }
 
-// Version counts the versions of the keyring from 1.
+// Version returns the number of the current version, counted from 1.
 func (k *Keyring) Version() uint64 { return k.ring.Load().version }
 
-// Hash is SHA-256 of the current version's blob, which holds the hash of the
-// version before. The directory commits it; it says nothing about the keys,
-// which have 256 random bits each.
+// Hash returns the SHA-256 of the current version's blob, which includes the hash of the previous
+// version. The directory commits it. It reveals nothing about the keys, which have 256 random bits each.
 func (k *Keyring) Hash() [32]byte { return k.ring.Load().hash }
 
-// Close wipes all keys and the ciphers built from them. The caller makes sure
-// that nobody uses either any more. A second call does nothing.
+// Close wipes all keys and the ciphers built from them. The caller makes sure that neither is
+// still in use. A second call does nothing.
 func (k *Keyring) Close() {
 	k.mu.Lock()
 	defer k.mu.Unlock()

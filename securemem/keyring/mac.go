@@ -10,39 +10,34 @@ import (
 	"cloakroom/securemem"
 )
 
-// RequestMAC writes HMAC-SHA-256 under the request key of context and parts to
-// dst. Each of them goes in behind its length (8 bytes, big-endian), so that no
-// two lists of parts are one message.
+// RequestMAC writes to dst the HMAC-SHA-256 of context and parts under the request key. Each of them
+// is prefixed with its length (8 bytes, big-endian), so different lists never form the same message.
 func (k *Keyring) RequestMAC(dst *[32]byte, context string, parts ...[]byte) {
 	k.request.sum(dst, context, parts)
 }
 
-// CredentialMAC writes HMAC-SHA-256 under the credential key of SHA-256 of an
-// API token, length-prefixed like [Keyring.RequestMAC], to dst. The hash and
-// not the token, so that whoever founds a cluster can name its first
-// principals before there is a credential key.
+// CredentialMAC writes to dst the HMAC-SHA-256 of tokenHash under the credential key, length-prefixed
+// like [Keyring.RequestMAC]. tokenHash is the SHA-256 of a bearer token. Taking the hash lets the
+// founder of a cluster name its first principals before a credential key exists.
 func (k *Keyring) CredentialMAC(dst *[32]byte, tokenHash *[32]byte) {
 	k.creds.sum(dst, "credential", [][]byte{tokenHash[:]})
 }
 
-// SourceMAC writes HMAC-SHA-256 under the source key of context and parts,
-// length-prefixed like [Keyring.RequestMAC], to dst. Parts may lie in guarded
-// memory: nothing of them stays anywhere else.
+// SourceMAC writes to dst the HMAC-SHA-256 of context and parts under the source key, length-prefixed
+// like [Keyring.RequestMAC]. The parts may be in guarded memory, and no copy of them remains.
 func (k *Keyring) SourceMAC(dst *[32]byte, context string, parts ...[]byte) {
 	k.source.sum(dst, context, parts)
 }
 
-// MemberMAC writes HMAC-SHA-256 under the member key of a statement,
-// length-prefixed like [Keyring.RequestMAC], to dst. Every node that has the
-// keys makes the same of it, whichever version of the keyring it has, and
-// nobody else can: so nodes tell each other apart from who has only a
-// certificate.
+// MemberMAC writes to dst the HMAC-SHA-256 of statement under the member key, length-prefixed like
+// [Keyring.RequestMAC]. The result is the same in every version of the keyring. A node uses it to
+// prove that it has the keys, and not just a certificate.
 func (k *Keyring) MemberMAC(dst *[32]byte, statement []byte) {
 	k.member.sum(dst, "connection", [][]byte{statement})
 }
 
-// LogMAC writes HMAC-SHA-256 under the log key of the checksum of a piece of a log to
-// dst. It is the same in every version of the keyring.
+// LogMAC writes to dst the HMAC-SHA-256 of a log checksum under the log key. The result is the same
+// in every version of the keyring.
 func (k *Keyring) LogMAC(dst *[32]byte, sum *[32]byte) {
 	k.logs.sum(dst, "log", [][]byte{sum[:]})
 }
@@ -55,20 +50,19 @@ type mac struct {
 }
 
 type macLane struct {
-	state *securemem.Secret // scratch, then the moved HMAC
+	state *securemem.Secret // scratch space, followed by the moved HMAC
 
 	mu  sync.Mutex
-	sha hash.Hash // behind it: state's memory
+	sha hash.Hash // points into state
 }
 
-// newMAC builds the lanes under a key of the ring. The caller ends with
-// collect.
+// newMAC builds a mac under a key of the ring. The caller calls collector.Soon afterwards.
 func newMAC(mem *securemem.Memory, key *securemem.Secret) (m *mac, err error) {
 	key.Use(func(key []byte) { m, err = buildMAC(mem, key) })
 	return m, err
 }
 
-// buildMAC builds the lanes inside securemem.Do.
+// buildMAC builds a mac under a raw key. It is called inside securemem.Do.
 func buildMAC(mem *securemem.Memory, key []byte) (*mac, error) {
 	m := new(mac)
 	for i := range m.lanes {
@@ -85,11 +79,10 @@ func buildMAC(mem *securemem.Memory, key []byte) (*mac, error) {
 	return m, nil
 }
 
-// macScratch is the room for a length, a context or a sum, so that none of
-// them has to be on the heap.
+// macScratch is the size of the scratch space that keeps a length, a context or a sum off the heap.
 const macScratch = 64
 
-// destroy wipes the lanes; m may be nil or half made.
+// destroy wipes the lanes. m may be nil or partly built.
 func (m *mac) destroy() {
 	if m == nil {
 		return
@@ -114,6 +107,6 @@ func (m *mac) sum(dst *[32]byte, context string, parts [][]byte) {
 			lane.sha.Write(p)
 		}
 		copy(dst[:], lane.sha.Sum(scratch))
-		lane.sha.Reset() // the last block of the message goes as well
+		lane.sha.Reset() // also drops the last block of the message
 	})
 }

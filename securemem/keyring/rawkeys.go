@@ -8,16 +8,16 @@ import (
 	"fmt"
 )
 
-// RawKey is one key as the dump test is told it: with every bit inverted, so
-// that the list, which is on the heap, is not what the test then finds.
+// RawKey is one key for the dump test. Every bit is inverted, so that the test does not find
+// this copy on the heap.
 type RawKey struct {
 	Name     string
 	Inverted []byte
 }
 
-// RawKeysForTest lists every raw key: those of the ring, what Ed25519 makes of
-// its seeds and X-Wing of its own, the slot key, the source key, the member key, the log key, the token
-// keys built and the sealing keys ready. It exists in builds with the tag dumptest only.
+// RawKeysForTest lists the raw keys: those of the ring, the keys that Ed25519 and X-Wing expand from
+// their seeds, the API CA, slot, source, member and log keys, and the cached token, directory and
+// sealing keys. It exists only in builds with the tag dumptest.
 func (k *Keyring) RawKeysForTest() []RawKey {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -39,7 +39,7 @@ func (k *Keyring) RawKeysForTest() []RawKey {
 				add(fmt.Sprintf("scalar of Ed25519 key %d of purpose %d", e.number, e.purpose), s.Bytes())
 				add(fmt.Sprintf("prefix of Ed25519 key %d of purpose %d", e.number, e.purpose), prefix[:])
 			case snapshotKey:
-				// What X-Wing expands its seed to: ML-KEM's two, X25519's one.
+				// X-Wing expands its seed to two seeds for ML-KEM and one for X25519.
 				parts := sha3.SumSHAKE256(b, 3*keyBytes)
 				for i, part := range []string{"d", "z", "x"} {
 					add(fmt.Sprintf("%s of snapshot identity %d", part, e.number), parts[i*keyBytes:(i+1)*keyBytes])

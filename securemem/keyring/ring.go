@@ -10,13 +10,13 @@ import (
 	"cloakroom/securemem/hybrid"
 )
 
-// purpose says what a key of the ring is for. The numbers stand in the blob
-// and never change; 6, 8 and 9 are reserved for former signing keys (public
+// purpose says what a key of the ring is for. The numbers are stored in the blob
+// and never change. 6, 8 and 9 are reserved for former signing keys (public
 // halves), audit keys and slow peppers.
 type purpose uint8
 
 const (
-	indexKey      purpose = 1 // parent of the token keys, the slot key, the source key and the member key
+	indexKey      purpose = 1 // parent of the token, slot, source, member, log and audit keys
 	dataKey       purpose = 2 // parent of the sealing keys of an epoch
 	credentialKey purpose = 3
 	requestKey    purpose = 4
@@ -25,7 +25,7 @@ const (
 	snapshotKey   purpose = 10 // of an epoch: the seed of an age identity
 )
 
-// purposes are all there are, ascending; a keyring has keys of each.
+// purposes returns all purposes in ascending order. A keyring has keys of each.
 func purposes() []purpose {
 	return []purpose{indexKey, dataKey, credentialKey, requestKey, signingKey, caKey, snapshotKey}
 }
@@ -48,12 +48,12 @@ type entry struct {
 // ring is one version of the keyring: immutable once it is in use.
 type ring struct {
 	version uint64
-	before  [32]byte // hash of the version before; zeros in version 1
+	before  [32]byte // hash of the previous version; zeros in version 1
 	hash    [32]byte // of this version
 	entries []*entry // ascending by purpose, then number
 }
 
-// addNew makes a random key.
+// addNew generates a random key and adds it to the ring.
 func (r *ring) addNew(cfg Config, p purpose, number uint32) error {
 	s, err := cfg.Memory.NewSecret(keyBytes)
 	if err != nil {
@@ -68,8 +68,7 @@ func (r *ring) addNew(cfg Config, p purpose, number uint32) error {
 	return nil
 }
 
-// addEpoch makes the keys of an epoch and ends the making of the version. On
-// an error no key is left.
+// addEpoch generates the keys of an epoch and finishes the version. On an error it destroys the new keys.
 func (r *ring) addEpoch(cfg Config, epoch uint32) error {
 	err := r.addNew(cfg, dataKey, epoch)
 	if err == nil {
@@ -120,12 +119,12 @@ func (r *ring) newest(p purpose) *entry {
 	panic("keyring: a version lacks a key")
 }
 
-// next returns the beginnings of the version after r.
+// next returns an unfinished successor of r with the same keys.
 func (r *ring) next() *ring {
 	return &ring{version: r.version + 1, before: r.hash, entries: slices.Clone(r.entries)}
 }
 
-// seal sets the hash, which ends the making of a version.
+// finish computes the hash of the version. No key may be added afterwards.
 func (r *ring) seal(cfg Config) error {
 	blob, err := r.encode(cfg)
 	if err != nil {
@@ -136,8 +135,7 @@ func (r *ring) seal(cfg Config) error {
 	return nil
 }
 
-// publish computes the public halves that are missing. The caller ends with
-// collect.
+// computePublicKeys computes the public keys that are missing. The caller calls collector.Soon afterwards.
 func (r *ring) publish() {
 	for _, e := range r.entries {
 		switch {

@@ -9,20 +9,19 @@ import (
 	"cloakroom/securemem"
 )
 
-// sealing is the key that messages are sealed under at the moment.
+// sealingKey is the key that currently encrypts messages.
 type sealing struct {
 	epoch  cloakroom.Epoch
 	number cloakroom.SealingNumber
 	aead   *securemem.AEAD
-	seals  atomic.Uint64 // reserved so far, never lowered
+	seals  atomic.Uint64 // messages reserved so far; never decreases
 }
 
 var errReusedNumber = errors.New("sealing number was handed out twice")
 
-// Sealing reserves n seals under the current sealing key and returns the key,
-// so that the caller seals at most n messages with it. It takes no lock, except
-// that the first call and those after each 2^31 seals and each rotation take a
-// sealing number from the directory and derive the key.
+// Sealing returns the current sealing key and reserves n messages under it. The caller must not encrypt
+// more than n. Sealing takes no lock unless it needs a new key: at the first call, after every 2^31
+// messages, and after a rotation. Then it fetches a sealing number from the directory.
 func (k *Keyring) Sealing(n int) (cloakroom.Epoch, cloakroom.SealingNumber, *securemem.AEAD, error) {
 	if n < 1 || uint64(n) > k.cfg.maxSeals {
 		return 0, 0, nil, fmt.Errorf("reserve %d seals: want 1 to %d", n, k.cfg.maxSeals)
@@ -37,13 +36,14 @@ func (k *Keyring) Sealing(n int) (cloakroom.Epoch, cloakroom.SealingNumber, *sec
 	return s.epoch, s.number, s.aead, nil
 }
 
-// reserve reports whether n more seals are within the limit. What it refuses
-// stays counted: nobody seals under this key again.
+// reserve counts n more messages and reports whether they are within the limit. Refused messages
+// stay counted, so every later reservation under this key fails too.
 func (s *sealing) reserve(n int, limit uint64) bool {
 	return s != nil && s.seals.Add(uint64(n)) <= limit
 }
 
-// nextSealing replaces the current sealing key, unless somebody else has.
+// nextSealing replaces the current sealing key, unless another goroutine already has, and reserves
+// n messages.
 func (k *Keyring) nextSealing(n int) (*sealing, error) {
 	k.taking.Lock()
 	defer k.taking.Unlock()

@@ -15,15 +15,13 @@ import (
 //
 //	"cloakroom/v1/" ‖ context ‖ 0x00 ‖ message
 //
-// so that a receipt can never pass for a checkpoint; context holds no zero.
-// It is plain Ed25519 and not Ed25519ctx, because browsers verify only that.
+// so that a receipt can never pass for a checkpoint. context contains no zero byte.
+// It is plain Ed25519 and not Ed25519ctx, because browsers verify only the former.
 //
-// The standard library verifies, but does not sign: its Sign keeps the
-// expanded private key on the heap, in a cache that lives as long as the key's
-// first byte, and throws when that byte is not on the heap. With the curve
-// arithmetic of the same authors all of the private key stays in guarded
-// memory and on the stack, which securemem.Do wipes. Tests hold both to the
-// same bytes.
+// The standard library verifies signatures, but this file makes them. ed25519.Sign caches the expanded
+// private key on the heap for as long as the key lives, and crashes if the key is not on the heap.
+// With filippo.io/edwards25519, by the same authors, the private key stays in guarded memory and on
+// the stack, which securemem.Do wipes. Tests check that both produce the same signatures.
 
 // PublicKey is the public half of a signing key, as /v1/keys serves it.
 type PublicKey struct {
@@ -37,7 +35,7 @@ type PublicKey struct {
 const SignatureBytes = ed25519.SignatureSize
 
 // Sign signs message under the newest signing key. context names the kind of
-// message and is a constant of the calling room. It takes about 60 µs.
+// message and is a constant of the calling package. Sign takes about 60 µs.
 func (k *Keyring) Sign(context string, message []byte) []byte {
 	return k.ring.Load().newest(signingKey).sign(context, message)
 }
@@ -49,8 +47,7 @@ func (e *entry) sign(context string, message []byte) []byte {
 	return sig
 }
 
-// SignNamed is [Keyring.Sign] for formats that name the key: id is that of
-// [KeyID].
+// SignNamed is like [Keyring.Sign], but also returns the [KeyID] of the signing key.
 func (k *Keyring) SignNamed(context string, message []byte) (id [8]byte, sig []byte) {
 	e := k.ring.Load().newest(signingKey)
 	return KeyID(e.public.Key), e.sign(context, message)
@@ -106,7 +103,7 @@ func publicKey(e *entry) PublicKey {
 		s, _ := expandSeed(seed)
 		p.Key = new(edwards25519.Point).ScalarBaseMult(&s).Bytes()
 	})
-	p.Key = slices.Clone(p.Key) // out of what securemem.Do wipes
+	p.Key = slices.Clone(p.Key) // copy it out of the memory that securemem.Do wipes
 	id := KeyID(p.Key)
 	p.ID = hex.EncodeToString(id[:])
 	return p

@@ -11,18 +11,16 @@ import (
 	"cloakroom/securemem/hybrid"
 )
 
-// SnapshotRecipient returns the newest epoch and the public half of its
-// snapshot identity, which is of age's post-quantum kind: what a snapshot is
-// sealed to.
+// SnapshotRecipient returns the newest epoch and the post-quantum age recipient to which
+// snapshots of that epoch are encrypted.
 func (k *Keyring) SnapshotRecipient() (cloakroom.Epoch, age.Recipient) {
 	e := k.ring.Load().newest(snapshotKey)
 	return cloakroom.Epoch(e.number), e.recipient
 }
 
-// SnapshotIdentity returns the snapshot identity of an epoch, or
-// [ErrUnknownKey]. It holds no key itself; each Unwrap builds one from the
-// seed, uses it inside securemem.Do, drops it and collects, which takes
-// milliseconds. After Close it returns [ErrClosed].
+// SnapshotIdentity returns the age identity that decrypts the snapshots of an epoch, or [ErrUnknownKey].
+// The identity holds no expanded key: each Unwrap expands the seed inside securemem.Do and then
+// schedules a garbage collection. After Close, Unwrap returns [ErrClosed].
 func (k *Keyring) SnapshotIdentity(epoch cloakroom.Epoch) (age.Identity, error) {
 	e := k.ring.Load().find(snapshotKey, uint32(epoch))
 	if e == nil {
@@ -31,8 +29,8 @@ func (k *Keyring) SnapshotIdentity(epoch cloakroom.Epoch) (age.Identity, error) 
 	return &snapshotIdentity{keyring: k, secret: e.secret}, nil
 }
 
-// Epochs returns the lowest and the highest epoch of this keyring: any record
-// that it can open is sealed under one of them or one between.
+// Epochs returns the lowest and the highest epoch of this keyring. It cannot decrypt records of an
+// epoch outside that range.
 func (k *Keyring) Epochs() (lowest, highest cloakroom.Epoch) {
 	r := k.ring.Load()
 	for _, e := range r.entries {
@@ -50,7 +48,7 @@ type snapshotIdentity struct {
 
 // Unwrap implements age.Identity.
 func (i *snapshotIdentity) Unwrap(stanzas []*age.Stanza) ([]byte, error) {
-	i.keyring.mu.Lock() // Close wipes the seed under it
+	i.keyring.mu.Lock() // keeps Close from wiping the seed
 	defer i.keyring.mu.Unlock()
 	if i.keyring.closed {
 		return nil, ErrClosed

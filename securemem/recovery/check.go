@@ -27,7 +27,7 @@ func CheckShare(memory *securemem.Memory, public *Public, text []byte) (number i
 	return number, nil
 }
 
-// gaveOut returns an error unless s is one of the shares that p lists.
+// checkIssued returns an error unless s is one of the shares that p lists.
 func (p *Public) gaveOut(s *share, hash Hash) error {
 	if s.fingerprint != p.fingerprint() {
 		return fmt.Errorf("it is of another cluster, or of shares that were replaced: its fingerprint is %x, wanted is %s",

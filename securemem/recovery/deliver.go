@@ -12,7 +12,7 @@ import (
 	"cloakroom/securemem"
 )
 
-// Holder is somebody who is sent a secret: an age recipient, of either kind.
+// Holder is a person to whom a secret is sent: an X25519 or post-quantum age recipient.
 type Holder struct{ to age.Recipient }
 
 // ParseHolder reads "age1…". The error does not repeat the text.
@@ -39,10 +39,10 @@ func ParseHolder(text string) (Holder, error) {
 // x25519Letters is the length of an ordinary recipient's text.
 const x25519Letters = 62
 
-// Deliver returns an age file of secret, which only h can open.
+// Deliver returns secret as an age file that only h can decrypt.
 func Deliver(h Holder, secret *securemem.Secret) ([]byte, error) {
 	var out bytes.Buffer
-	out.Grow(1<<12 + secret.Len()) // no growing inside
+	out.Grow(1<<12 + secret.Len()) // so that the buffer does not grow inside securemem.Do
 	var err error
 	secret.Use(func(b []byte) {
 		w, fault := age.Encrypt(&out, h.to)

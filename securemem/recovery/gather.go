@@ -13,18 +13,18 @@ import (
 	"cloakroom/securemem/hybrid"
 )
 
-// Patience is how long the shares of an attempt are kept, from the first one
-// on: people who do not get together in that time begin anew.
+// Patience is the timeout of an attempt, counted from its first share. When it passes, the shares
+// are wiped and the custodians must start again.
 const Patience = 15 * time.Minute
 
-// Progress is how far a [Gathering] has come.
+// Progress says how many shares a [Gathering] has and needs.
 type Progress struct {
 	Have      int       `json:"have"`
 	Threshold int       `json:"threshold"`
-	Until     time.Time `json:"until,omitzero"` // when what there is lapses
+	Until     time.Time `json:"until,omitzero"` // when the collected shares expire
 }
 
-// Config is what a [Gathering] is for.
+// Config configures a [Gathering].
 type Config struct {
 	Memory  *securemem.Memory
 	Cluster [16]byte
@@ -38,15 +38,15 @@ type Gathering struct {
 	cfg Config
 
 	mu      sync.Mutex
-	values  *securemem.Secret // of the shares so far, in the order they came
-	indexes []byte            // of the same
+	values  *securemem.Secret // scratch space for one share, then the values of the accepted shares in order
+	indexes []byte            // the indexes of the accepted shares, in the same order
 	until   time.Time
 	lapse   *time.Timer
-	round   int // counts attempts, for a timer that comes late
+	round   int // counts attempts, so that a late timer does not reset the next one
 	closed  bool
 }
 
-// NewGathering returns one that has no share yet. Close it.
+// NewGathering returns a Gathering without shares. The caller must close it.
 func NewGathering(cfg Config) (*Gathering, error) {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
@@ -64,7 +64,7 @@ func NewGathering(cfg Config) (*Gathering, error) {
 	return &Gathering{cfg: cfg}, nil
 }
 
-// Progress tells how far it has come.
+// Progress returns the progress of the current attempt.
 func (g *Gathering) Progress() Progress {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -75,11 +75,11 @@ func (g *Gathering) progress() Progress {
 	return Progress{Have: len(g.indexes), Threshold: g.cfg.Public.Threshold, Until: g.until}
 }
 
-// Offer takes the text of a share, in guarded memory. With the last one needed
-// it returns the seed of the recovery identity, which belongs to the caller,
-// and forgets all shares. It returns [cloakroom.ErrShare], with the reason, for a share that is malformed,
-// of another cluster, none of those given out, or there already; nothing has
-// changed then.
+// Offer adds a share, whose text is in guarded memory. When the threshold is reached, it wipes all
+// shares and returns the seed of the recovery identity, which the caller then owns.
+//
+// It returns [cloakroom.ErrShare] with a reason, and changes nothing, if the share is malformed,
+// belongs to another cluster, was never issued, or has already been offered.
 func (g *Gathering) Offer(text []byte) (Progress, *securemem.Secret, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -113,8 +113,8 @@ func (g *Gathering) Offer(text []byte) (Progress, *securemem.Secret, error) {
 	return have, seed, err
 }
 
-// take reads a share into the first bytes of room and adds its value to those
-// behind.
+// add decodes a share into the first shareBytes of buf, checks it, and appends its value to the
+// values that follow in buf.
 func (g *Gathering) take(room, text []byte) error {
 	defer clear(room[:shareBytes])
 	s, hash, err := readShare(room[:shareBytes], text)
@@ -134,7 +134,7 @@ func (g *Gathering) take(room, text []byte) error {
 
 // restore combines the shares.
 func (g *Gathering) restore() (*securemem.Secret, error) {
-	defer collector.Run() // a share that is refused leaves nothing: nobody keeps the collector busy
+	defer collector.Run() // only here, so that refused shares cannot keep the collector busy
 	seed, err := g.cfg.Memory.NewSecret(hybrid.SeedBytes)
 	if err != nil {
 		return nil, fmt.Errorf("combine shares: %w", err)
@@ -150,11 +150,11 @@ func (g *Gathering) restore() (*securemem.Secret, error) {
 	return seed, nil
 }
 
-// patience has what there is lapse in time.
+// startTimer starts the timeout of the current attempt.
 func (g *Gathering) patience() {
 	g.until = g.cfg.Now().Add(Patience)
 	round := g.round
-	g.lapse = time.AfterFunc(Patience, func() { // forget stops it
+	g.lapse = time.AfterFunc(Patience, func() { // reset stops it
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		if g.round == round {
@@ -163,7 +163,7 @@ func (g *Gathering) patience() {
 	})
 }
 
-// forget wipes what there is.
+// reset wipes the collected shares and ends the attempt.
 func (g *Gathering) forget() {
 	if g.lapse != nil {
 		g.lapse.Stop()
@@ -175,7 +175,7 @@ func (g *Gathering) forget() {
 	g.round++
 }
 
-// Close wipes what there is; no share is taken any more.
+// Close wipes the collected shares. Offer fails afterwards.
 func (g *Gathering) Close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()

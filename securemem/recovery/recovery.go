@@ -1,14 +1,14 @@
-// Package recovery makes and combines the shares of a cluster's recovery secret.
-// Enough shares together open the cluster's keyring files. After all nodes have
-// stopped, nothing else does.
+// Package recovery makes and combines the shares of a cluster's recovery secret. After all nodes have
+// stopped, only this secret can decrypt the cluster's keyring files.
 //
-// The secret is a random scalar of Ristretto255, shared among n people so that
-// any k can restore it and k-1 know nothing (Shamir, by circl's secretsharing).
-// HKDF of it is the seed of an age identity of the post-quantum kind, to which
-// keyring files are sealed. Once the shares are made the secret is nowhere.
+// The secret is a random scalar of Ristretto255, split among n custodians so that any k can restore it
+// and k-1 learn nothing (Shamir, by circl's secretsharing). HKDF derives from it the seed of a
+// post-quantum age identity, to which keyring files are encrypted. The secret itself is stored nowhere.
 //
-// Secrets and shares lie in guarded memory only; what leaves the room is
-// public. A [Gathering] is safe for concurrent use.
+// [Make] creates the shares when a cluster is founded, and [Deliver] encrypts each to its custodian.
+// After a full stop, [Gathering.Offer] takes the shares one by one and returns the seed when it has k.
+//
+// Secrets and shares exist only in guarded memory. A [Gathering] is safe for concurrent use.
 package recovery
 
 import (
@@ -30,16 +30,15 @@ import (
 // MaxShares bounds how many people share a secret.
 const MaxShares = 32
 
-// Public is what everybody may know of a recovery secret. It stands in the
-// head of every keyring file and in the directory.
+// Public is the public information about a recovery secret. It is stored in the
+// header of every keyring file and in the directory.
 type Public struct {
 	// Recipient is the public half of the age identity, "age1pq1…".
 	Recipient string `json:"recipient"`
 	// Threshold is how many shares restore the secret.
 	Threshold int `json:"threshold"`
-	// Shares are the SHA-256 of all shares; the share of index i stands at i-1.
-	// They tell a wrong share from a right one and say nothing else: a share
-	// has 252 random bits.
+	// Shares holds the SHA-256 of each share; share i is at index i-1. The hashes identify a wrong
+	// share and reveal nothing else, because a share has 252 random bits.
 	Shares []Hash `json:"shares"`
 }
 
@@ -49,7 +48,7 @@ type Hash [sha256.Size]byte
 // MarshalText returns 64 hex digits.
 func (h Hash) MarshalText() ([]byte, error) { return hex.AppendEncode(nil, h[:]), nil }
 
-// UnmarshalText reads what MarshalText wrote.
+// UnmarshalText parses 64 hex digits.
 func (h *Hash) UnmarshalText(text []byte) error {
 	if len(text) != 2*len(h) {
 		return errors.New("want 64 hex digits")
@@ -60,7 +59,7 @@ func (h *Hash) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// Check reports what is wrong with p, or nil.
+// Check returns an error if the recipient, the threshold or the number of shares is invalid.
 func (p *Public) Check() error {
 	if _, err := age.ParseHybridRecipient(p.Recipient); err != nil {
 		return errors.New("recovery: the recipient is none of age's post-quantum kind")
@@ -78,8 +77,8 @@ func checkNumbers(k, n int) error {
 	return nil
 }
 
-// Fingerprint returns 16 hex digits that name the secret: the first of
-// SHA-256 of the recipient's text. Every share carries it.
+// Fingerprint identifies the secret: it returns the first 16 hex digits of the
+// SHA-256 of the recipient's text. Every share carries the fingerprint.
 func (p *Public) Fingerprint() string {
 	f := p.fingerprint()
 	return hex.EncodeToString(f[:])
@@ -90,7 +89,7 @@ func (p *Public) fingerprint() fingerprint {
 	return fingerprint(sum[:])
 }
 
-// AgeRecipient returns what a keyring file is sealed to.
+// AgeRecipient returns the recipient to which keyring files are encrypted.
 func (p *Public) AgeRecipient() (age.Recipient, error) {
 	r, err := age.ParseHybridRecipient(p.Recipient)
 	if err != nil {
@@ -99,9 +98,8 @@ func (p *Public) AgeRecipient() (age.Recipient, error) {
 	return r, nil
 }
 
-// Make draws a recovery secret for a cluster and splits it into n shares, any k
-// of which restore it. The shares, which are texts, belong to the caller, who
-// gives each away and destroys it.
+// Make generates a recovery secret for a cluster and splits it into n shares, any k of which restore
+// it. The shares are texts. The caller delivers each one and then destroys it.
 func Make(memory *securemem.Memory, cluster [16]byte, k, n int) (*Public, []*securemem.Secret, error) {
 	if err := checkNumbers(k, n); err != nil {
 		return nil, nil, err
@@ -133,8 +131,8 @@ func Make(memory *securemem.Memory, cluster [16]byte, k, n int) (*Public, []*sec
 	return public, shares, nil
 }
 
-// split draws a scalar and returns the values of n shares of it, one after the
-// other, and the seed that it stands for.
+// split generates a secret scalar. It returns the concatenated values of its n shares, and the seed
+// derived from it.
 func split(memory *securemem.Memory, cluster [16]byte, k, n int) (values, seed *securemem.Secret, err error) {
 	if values, err = memory.NewSecret(n * valueBytes); err != nil {
 		return nil, nil, err
@@ -158,8 +156,8 @@ func split(memory *securemem.Memory, cluster [16]byte, k, n int) (values, seed *
 	return values, seed, nil
 }
 
-// combine restores the secret from the values of exactly k shares, one after
-// the other, whose indexes differ, and writes its seed.
+// combine restores the secret from the concatenated values of exactly k shares with distinct
+// indexes, and writes the derived seed to seed.
 func combine(seed *securemem.Secret, cluster [16]byte, indexes []byte, values []byte) error {
 	shares := make([]secretsharing.Share, len(indexes))
 	for i, index := range indexes {

@@ -14,10 +14,10 @@ import (
 //	     8      1  k, how many shares restore the secret
 //	     9      1  index, from 1
 //	    10     32  value: a scalar of Ristretto255 (RFC 9496)
-//	    42      4  checksum: the first bytes of SHA-256 of what stands before
+//	    42      4  checksum: the first bytes of SHA-256 of the preceding bytes
 //
-// The checksum finds a slip of the pen; that the share is one of those that
-// were given out is known by its SHA-256 (all 46 bytes), see [Public].
+// The checksum only detects typing mistakes. The SHA-256 of all 46 bytes shows whether the share
+// was issued; see [Public].
 const (
 	sharePrefix  = "cloakroom-share-1."
 	shareBytes   = 46
@@ -32,8 +32,7 @@ const (
 
 type fingerprint [8]byte
 
-// share is one that was read, or is to be written. value lies in guarded
-// memory.
+// share is a decoded share. value points into guarded memory.
 type share struct {
 	fingerprint      fingerprint
 	threshold, index byte
@@ -42,7 +41,7 @@ type share struct {
 
 var errShareForm = errors.New("it is not a share as it was given out: copy all of it, from cloakroom-share-1 to the end of the line")
 
-// write writes the text of s to to, of TextBytes bytes, and returns its hash.
+// write encodes s as text into to, which has TextBytes bytes, and returns the share's hash.
 // It is called inside securemem.Do.
 func (s *share) write(to []byte) Hash {
 	var b [shareBytes]byte
@@ -56,16 +55,15 @@ func (s *share) write(to []byte) Hash {
 	return sha256.Sum256(b[:])
 }
 
-// readShare reads a text into room, of shareBytes bytes in guarded memory,
-// which the share then refers to. White space around it is skipped. It is
-// called inside securemem.Do.
+// readShare decodes text into buf, which is shareBytes of guarded memory. The returned share points
+// into buf. White space around text is ignored. It is called inside securemem.Do.
 func readShare(room, text []byte) (share, Hash, error) {
 	text = trim(text)
 	if len(text) != TextBytes || string(text[:len(sharePrefix)]) != sharePrefix {
 		return share{}, Hash{}, errShareForm
 	}
 	n, err := base64.RawURLEncoding.Strict().Decode(room, text[len(sharePrefix):])
-	if err != nil || n != shareBytes { // the error quotes what it read
+	if err != nil || n != shareBytes { // not wrapped, so that nothing about the input leaks
 		return share{}, Hash{}, errShareForm
 	}
 	sum := sha256.Sum256(room[:checksumAt])
@@ -77,7 +75,7 @@ func readShare(room, text []byte) (share, Hash, error) {
 	return s, sha256.Sum256(room[:shareBytes]), nil
 }
 
-// trim returns text without the spaces and ends of line around it; unlike
+// trim returns text without the ASCII white space around it. Unlike
 // bytes.TrimSpace it never decodes runes.
 func trim(text []byte) []byte {
 	space := func(c byte) bool { return c == ' ' || c == '\n' || c == '\r' || c == '\t' }
