@@ -58,7 +58,7 @@ func (r *ring) encode(cfg Config) (*securemem.Secret, error) {
 		b = append(b[:0], blobMagic...)
 		b = append(b, blobFormat)
 		b = binary.BigEndian.AppendUint64(b, r.version)
-		b = append(b, r.before[:]...)
+		b = append(b, r.prevHash[:]...)
 		b = append(b, cfg.Cluster[:]...)
 		b = binary.BigEndian.AppendUint16(b, uint16(len(r.entries)))
 		for _, e := range r.entries {
@@ -75,7 +75,7 @@ func (r *ring) encode(cfg Config) (*securemem.Secret, error) {
 // caller still owns it. Before using the keyring, the caller compares its Version and Hash with those
 // that the directory has committed. Decode returns [ErrBlob] unless blob has exactly the right form.
 func Decode(cfg Config, blob []byte) (*Keyring, error) {
-	cfg, err := cfg.normal()
+	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return nil, fmt.Errorf("decode keyring: %w", err)
 	}
@@ -84,7 +84,7 @@ func Decode(cfg Config, blob []byte) (*Keyring, error) {
 	if err != nil {
 		return nil, fmt.Errorf("decode keyring: %w", err)
 	}
-	return start(cfg, r)
+	return newKeyring(cfg, r)
 }
 
 func decodeRing(cfg Config, blob []byte) (*ring, error) {
@@ -93,7 +93,7 @@ func decodeRing(cfg Config, blob []byte) (*ring, error) {
 		return nil, err
 	}
 	r := &ring{version: binary.BigEndian.Uint64(blob[5:])}
-	copy(r.before[:], blob[13:])
+	copy(r.prevHash[:], blob[13:])
 	for rest := blob[blobHeaderBytes:]; len(rest) > 0; rest = rest[blobEntryBytes:] {
 		s, err := cfg.Memory.NewSecret(keyBytes)
 		if err != nil {

@@ -15,12 +15,12 @@ import (
 // These caches are immutable maps behind atomic pointers, so readers never wait. A writer copies
 // the map, which happens only for a new field or a new sealing key.
 type (
-	ciphers map[cloakroom.FieldNumber]*securemem.Block
-	openers map[uint64]*opener
+	ciphers  map[cloakroom.FieldNumber]*securemem.Block
+	keyCache map[uint64]*cachedKey
 )
 
 // cachedKey is the cipher of one sealing key, cached for decryption.
-type opener struct {
+type cachedKey struct {
 	aead *securemem.AEAD
 	used atomic.Bool // used since evict last passed over it
 }
@@ -149,7 +149,7 @@ func (k *Keyring) buildSealingKey(e cloakroom.Epoch, n cloakroom.SealingNumber) 
 	if err != nil {
 		return nil, err
 	}
-	next[sealingID(e, n)] = &opener{aead: aead}
+	next[sealingID(e, n)] = &cachedKey{aead: aead}
 	k.openings.Store(&next)
 	return aead, nil
 }
@@ -157,7 +157,7 @@ func (k *Keyring) buildSealingKey(e cloakroom.Epoch, n cloakroom.SealingNumber) 
 // evict removes one key that has not been used since the last pass, or an arbitrary key if all have
 // (second chance). It spares the current sealing key. Readers may still hold the cipher and are not
 // counted, so a finalizer destroys it.
-func (k *Keyring) evict(from openers) {
+func (k *Keyring) evict(from keyCache) {
 	current := k.sealing.Load()
 	var victim uint64
 	for id, o := range from {
@@ -170,13 +170,13 @@ func (k *Keyring) evict(from openers) {
 		}
 		o.used.Store(false)
 	}
-	runtime.SetFinalizer(from[victim].aead, k.reap)
+	runtime.SetFinalizer(from[victim].aead, k.destroyEvicted)
 	delete(from, victim)
 }
 
 // destroyEvicted is the finalizer of an evicted cipher. It does nothing after Close, because the
 // cipher's memory may have been wiped and unmapped by then.
-func (k *Keyring) reap(a *securemem.AEAD) {
+func (k *Keyring) destroyEvicted(a *securemem.AEAD) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if !k.closed {

@@ -34,11 +34,11 @@ const (
 	entryHeaderBytes = 1 + 2
 	entrySealedAt    = entryHeaderBytes + securemem.NonceXBytes
 	entryLengthBytes = 4
-	entryClass       = 256
+	entryPadding     = 256
 	entryPurpose     = "directory-log"
 
 	// maxSealedEntry bounds an encrypted entry.
-	maxSealedEntry = entrySealedAt + (entryLengthBytes+cloakroom.MaxEntryBytes+entryClass-1)/entryClass*entryClass + securemem.TagBytes
+	maxSealedEntry = entrySealedAt + (entryLengthBytes+cloakroom.MaxEntryBytes+entryPadding-1)/entryPadding*entryPadding + securemem.TagBytes
 )
 
 // ErrDirectoryEntry is the error for any entry of the directory's log that is damaged or belongs
@@ -60,7 +60,7 @@ func (k *Keyring) SealDirectory(dst []byte, group, generation uint32, entry []by
 		return dst, fmt.Errorf("seal directory entry: %w", err)
 	}
 	start := len(dst)
-	padded := (entryLengthBytes + len(entry) + entryClass - 1) / entryClass * entryClass
+	padded := (entryLengthBytes + len(entry) + entryPadding - 1) / entryPadding * entryPadding
 	dst = slices.Grow(dst, entrySealedAt+padded+securemem.TagBytes)
 	dst = append(dst, entryFormat)
 	dst = binary.BigEndian.AppendUint16(dst, uint16(epoch))
@@ -81,7 +81,7 @@ func (k *Keyring) SealDirectory(dst []byte, group, generation uint32, entry []by
 // [ErrUnknownKey] if the keyring lacks the entry's epoch, and [ErrDirectoryEntry] for a bad entry.
 func (k *Keyring) OpenDirectory(dst []byte, group, generation uint32, sealed []byte) ([]byte, error) {
 	padded := len(sealed) - entrySealedAt - securemem.TagBytes
-	if padded < entryClass || padded%entryClass != 0 || len(sealed) > maxSealedEntry || sealed[0] != entryFormat {
+	if padded < entryPadding || padded%entryPadding != 0 || len(sealed) > maxSealedEntry || sealed[0] != entryFormat {
 		return dst, ErrDirectoryEntry
 	}
 	aead, err := k.directoryCipher(cloakroom.Epoch(binary.BigEndian.Uint16(sealed[1:])))
@@ -95,7 +95,7 @@ func (k *Keyring) OpenDirectory(dst []byte, group, generation uint32, sealed []b
 		return dst, ErrDirectoryEntry
 	}
 	n := int(binary.BigEndian.Uint32(plain[start:]))
-	if n > cloakroom.MaxEntryBytes || (entryLengthBytes+n+entryClass-1)/entryClass*entryClass != padded {
+	if n > cloakroom.MaxEntryBytes || (entryLengthBytes+n+entryPadding-1)/entryPadding*entryPadding != padded {
 		return dst, ErrDirectoryEntry
 	}
 	copy(plain[start:], plain[start+entryLengthBytes:start+entryLengthBytes+n])

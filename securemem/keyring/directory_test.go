@@ -183,8 +183,8 @@ func TestDirectoryCipherAllocatesNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	nonce, room := make([]byte, securemem.NonceXBytes), make([]byte, 0, 1<<10)
-	if n := testing.AllocsPerRun(100, func() { aead.Seal(room, nonce, sealed, nil) }); n != 0 {
+	nonce, buf := make([]byte, securemem.NonceXBytes), make([]byte, 0, 1<<10)
+	if n := testing.AllocsPerRun(100, func() { aead.Seal(buf, nonce, sealed, nil) }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 }

@@ -152,7 +152,7 @@ func splitFile(file []byte) (h FileHeader, end int, err error) {
 // if the file is encrypted to another identity. As soon as the caller can read the directory, it
 // compares Version and Hash with the committed ones.
 func OpenFile(cfg Config, file []byte, identity age.Identity) (*Keyring, FileHeader, error) {
-	cfg, err := cfg.normal()
+	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return nil, FileHeader{}, fmt.Errorf("open keyring file: %w", err)
 	}
@@ -166,23 +166,23 @@ func OpenFile(cfg Config, file []byte, identity age.Identity) (*Keyring, FileHea
 	// Size the buffer by the part after age's "---" line, which is longer than the plaintext. The whole
 	// file has over 4 KiB, and the key region of a running node may have no free range that large.
 	payload := end + max(bytes.Index(file[end:], []byte("\n--- ")), 0)
-	room, err := cfg.Memory.NewSecret(min(len(file)-payload+1, securemem.MaxSecret))
+	buf, err := cfg.Memory.NewSecret(min(len(file)-payload+1, securemem.MaxSecret))
 	if err != nil {
 		return nil, FileHeader{}, fmt.Errorf("open keyring file: %w", err)
 	}
 	defer collector.Soon()
-	defer room.Destroy()
+	defer buf.Destroy()
 	var r *ring
-	room.Use(func(room []byte) {
+	buf.Use(func(buf []byte) {
 		var blob []byte
-		if blob, err = openAge(room, file[end:], sha256.Sum256(file[:end]), identity); err == nil {
+		if blob, err = openAge(buf, file[end:], sha256.Sum256(file[:end]), identity); err == nil {
 			r, err = h.decode(cfg, blob)
 		}
 	})
 	if err != nil {
 		return nil, FileHeader{}, fmt.Errorf("open keyring file: %w", err)
 	}
-	k, err := start(cfg, r)
+	k, err := newKeyring(cfg, r)
 	if err != nil {
 		return nil, FileHeader{}, fmt.Errorf("open keyring file: %w", err)
 	}
@@ -191,7 +191,7 @@ func OpenFile(cfg Config, file []byte, identity age.Identity) (*Keyring, FileHea
 
 // openAge decrypts an age file into buf, checks the hash of the header, and returns the blob. It is
 // called inside securemem.Do.
-func openAge(room, file []byte, header [32]byte, identity age.Identity) ([]byte, error) {
+func openAge(buf, file []byte, header [32]byte, identity age.Identity) ([]byte, error) {
 	stream, err := age.Decrypt(bytes.NewReader(file), identity)
 	if errors.Is(err, age.ErrIncorrectIdentity) {
 		return nil, errors.New("it is sealed to somebody else")
@@ -199,11 +199,11 @@ func openAge(room, file []byte, header [32]byte, identity age.Identity) ([]byte,
 	if err != nil { // not wrapped, because age's error quotes its input
 		return nil, ErrFile
 	}
-	n, err := io.ReadFull(stream, room)
-	if !errors.Is(err, io.ErrUnexpectedEOF) || n < len(header) || [32]byte(room[:len(header)]) != header {
+	n, err := io.ReadFull(stream, buf)
+	if !errors.Is(err, io.ErrUnexpectedEOF) || n < len(header) || [32]byte(buf[:len(header)]) != header {
 		return nil, ErrFile
 	}
-	return room[len(header):n], nil
+	return buf[len(header):n], nil
 }
 
 // decode decodes the blob of a file, and checks its hash and version against the header.

@@ -12,7 +12,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add(readHex(f, "testdata/keyring-1.version-1.hex"))
 	f.Add(readHex(f, "testdata/keyring-1.version-2.hex"))
 	f.Add([]byte("ckrg\x01"))
-	cfg, err := testConfig(f).normal()
+	cfg, err := testConfig(f).withDefaults()
 	if err != nil {
 		f.Fatal(err)
 	}

@@ -50,10 +50,10 @@ func moveHMAC(mem, key []byte) (hash.Hash, error) {
 		clear(objectBytes(from.inner))
 	}()
 
-	room := arena(mem)
-	at := room.take(int(typ.Size()))
-	outer, inner := room.copyObject(from.outer), room.copyObject(from.inner)
-	opad, ipad := room.copyBytes(from.opad), room.copyBytes(from.ipad)
+	buf := arena(mem)
+	at := buf.alloc(int(typ.Size()))
+	outer, inner := buf.copyObject(from.outer), buf.copyObject(from.inner)
+	opad, ipad := buf.copyBytes(from.opad), buf.copyBytes(from.ipad)
 	if at == nil || outer == nil || inner == nil || opad == nil || ipad == nil {
 		return nil, errHMACShape
 	}
@@ -134,7 +134,7 @@ func objectBytes(pointer any) []byte {
 type arena []byte
 
 // alloc returns n bytes, or nil if the arena is too small or misaligned.
-func (a *arena) take(n int) []byte {
+func (a *arena) alloc(n int) []byte {
 	padded := (n + 7) &^ 7
 	if padded == 0 || padded > len(*a) || uintptr(unsafe.Pointer(unsafe.SliceData(*a)))%8 != 0 {
 		return nil
@@ -145,7 +145,7 @@ func (a *arena) take(n int) []byte {
 }
 
 func (a *arena) copyBytes(b []byte) []byte {
-	to := a.take(len(b))
+	to := a.alloc(len(b))
 	copy(to, b)
 	return to
 }

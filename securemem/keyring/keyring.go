@@ -60,8 +60,8 @@ type Keyring struct {
 	ring     atomic.Pointer[ring]             // the current version
 	slot     *securemem.Block                 // slot cipher, built up front
 	tokens   atomic.Pointer[ciphers]          // token ciphers built so far
-	openings atomic.Pointer[openers]          // sealing keys cached for decryption
-	sealing  atomic.Pointer[sealing]          // the current key for encryption; nil at first
+	openings atomic.Pointer[keyCache]         // sealing keys cached for decryption
+	sealing  atomic.Pointer[sealingKey]       // the current key for encryption; nil at first
 	entries  atomic.Pointer[directoryCiphers] // of the directory's log
 	request  *mac                             // under the newest request key
 	creds    *mac                             // under the newest credential key
@@ -73,7 +73,7 @@ type Keyring struct {
 
 	// numberMu is held while a sealing number is fetched. That can be slow, so it is not done under
 	// mu, which decryption may need. Lock numberMu before mu.
-	taking sync.Mutex
+	numberMu sync.Mutex
 
 	// mu is held while any field above is replaced. Encryption and decryption do not take it
 	// if their cipher is cached.
@@ -82,7 +82,7 @@ type Keyring struct {
 }
 
 // withDefaults returns cfg with its defaults filled in, and an error that lists every invalid field.
-func (cfg Config) normal() (Config, error) {
+func (cfg Config) withDefaults() (Config, error) {
 	if cfg.Rand == nil {
 		cfg.Rand = rand.Reader
 	}
@@ -110,7 +110,7 @@ func (cfg Config) normal() (Config, error) {
 
 // New makes the keys of a new cluster, version 1 of its keyring.
 func New(cfg Config) (*Keyring, error) {
-	cfg, err := cfg.normal()
+	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return nil, fmt.Errorf("new keyring: %w", err)
 	}
@@ -125,15 +125,15 @@ func New(cfg Config) (*Keyring, error) {
 			return nil, fmt.Errorf("new keyring: %w", err)
 		}
 	}
-	return start(cfg, r)
+	return newKeyring(cfg, r)
 }
 
 // newKeyring builds a keyring and its permanent ciphers from r. It takes ownership of r, and
 // destroys it on an error.
-func start(cfg Config, r *ring) (*Keyring, error) {
+func newKeyring(cfg Config, r *ring) (*Keyring, error) {
 	k := &Keyring{cfg: cfg}
 	k.tokens.Store(&ciphers{})
-	k.openings.Store(&openers{})
+	k.openings.Store(&keyCache{})
 	k.entries.Store(&directoryCiphers{})
 	err := k.build(r)
 	collector.Soon()
@@ -147,10 +147,10 @@ func start(cfg Config, r *ring) (*Keyring, error) {
 }
 
 func (k *Keyring) build(r *ring) (err error) {
-	if err = r.seal(k.cfg); err != nil {
+	if err = r.finish(k.cfg); err != nil {
 		return err
 	}
-	r.publish()
+	r.computePublicKeys()
 	err = k.derive(r.newest(indexKey).secret, "slot", nil, func(key []byte) (err error) {
 		k.slot, err = k.cfg.Memory.NewBlock(key)
 		return err
@@ -219,7 +219,7 @@ func (k *Keyring) Rotate() error {
 	if err := r.addEpoch(k.cfg, epoch); err != nil {
 		return fmt.Errorf("rotate data key: %w", err)
 	}
-	r.publish()
+	r.computePublicKeys()
 	collector.Soon()
 	k.ring.Store(r)
 	k.sealing.Store(nil)
@@ -252,7 +252,7 @@ func (k *Keyring) destroyCiphers() {
 	for _, b := range *k.tokens.Swap(&ciphers{}) {
 		b.Destroy()
 	}
-	for _, o := range *k.openings.Swap(&openers{}) {
+	for _, o := range *k.openings.Swap(&keyCache{}) {
 		o.aead.Destroy()
 	}
 	for _, a := range *k.entries.Swap(&directoryCiphers{}) {

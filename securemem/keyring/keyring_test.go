@@ -337,9 +337,9 @@ func TestEvictedCiphersAreReaped(t *testing.T) {
 	cfg := testConfig(t)
 	cfg.maxOpenings = 2
 	k := newTestKeyring(t, cfg)
-	const room = 16 << 10
-	leaveRoom(t, cfg.Memory, room)
-	for n := range cloakroom.SealingNumber(room/768 + 10) {
+	const buf = 16 << 10
+	leaveRoom(t, cfg.Memory, buf)
+	for n := range cloakroom.SealingNumber(buf/768 + 10) {
 		if _, err := k.Opening(1, n); err != nil {
 			t.Fatalf("cipher %d: %v", n, err)
 		}
@@ -347,9 +347,9 @@ func TestEvictedCiphersAreReaped(t *testing.T) {
 }
 
 // leaveRoom takes all of the key region but room bytes until the test ends.
-func leaveRoom(t *testing.T, mem *securemem.Memory, room int) {
+func leaveRoom(t *testing.T, mem *securemem.Memory, buf int) {
 	t.Helper()
-	reserve, err := mem.NewSecret(room)
+	reserve, err := mem.NewSecret(buf)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -47,10 +47,10 @@ type entry struct {
 
 // ring is one version of the keyring: immutable once it is in use.
 type ring struct {
-	version uint64
-	before  [32]byte // hash of the previous version; zeros in version 1
-	hash    [32]byte // of this version
-	entries []*entry // ascending by purpose, then number
+	version  uint64
+	prevHash [32]byte // hash of the previous version; zeros in version 1
+	hash     [32]byte // of this version
+	entries  []*entry // ascending by purpose, then number
 }
 
 // addNew generates a random key and adds it to the ring.
@@ -75,7 +75,7 @@ func (r *ring) addEpoch(cfg Config, epoch uint32) error {
 		err = r.addNew(cfg, snapshotKey, epoch)
 	}
 	if err == nil {
-		err = r.seal(cfg)
+		err = r.finish(cfg)
 	}
 	if err != nil {
 		for _, p := range []purpose{dataKey, snapshotKey} {
@@ -121,11 +121,11 @@ func (r *ring) newest(p purpose) *entry {
 
 // next returns an unfinished successor of r with the same keys.
 func (r *ring) next() *ring {
-	return &ring{version: r.version + 1, before: r.hash, entries: slices.Clone(r.entries)}
+	return &ring{version: r.version + 1, prevHash: r.hash, entries: slices.Clone(r.entries)}
 }
 
 // finish computes the hash of the version. No key may be added afterwards.
-func (r *ring) seal(cfg Config) error {
+func (r *ring) finish(cfg Config) error {
 	blob, err := r.encode(cfg)
 	if err != nil {
 		return err
@@ -136,7 +136,7 @@ func (r *ring) seal(cfg Config) error {
 }
 
 // computePublicKeys computes the public keys that are missing. The caller calls collector.Soon afterwards.
-func (r *ring) publish() {
+func (r *ring) computePublicKeys() {
 	for _, e := range r.entries {
 		switch {
 		case (e.purpose == signingKey || e.purpose == caKey) && e.public.Key == nil:

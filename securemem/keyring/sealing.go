@@ -10,7 +10,7 @@ import (
 )
 
 // sealingKey is the key that currently encrypts messages.
-type sealing struct {
+type sealingKey struct {
 	epoch  cloakroom.Epoch
 	number cloakroom.SealingNumber
 	aead   *securemem.AEAD
@@ -38,15 +38,15 @@ func (k *Keyring) Sealing(n int) (cloakroom.Epoch, cloakroom.SealingNumber, *sec
 
 // reserve counts n more messages and reports whether they are within the limit. Refused messages
 // stay counted, so every later reservation under this key fails too.
-func (s *sealing) reserve(n int, limit uint64) bool {
+func (s *sealingKey) reserve(n int, limit uint64) bool {
 	return s != nil && s.seals.Add(uint64(n)) <= limit
 }
 
 // nextSealing replaces the current sealing key, unless another goroutine already has, and reserves
 // n messages.
-func (k *Keyring) nextSealing(n int) (*sealing, error) {
-	k.taking.Lock()
-	defer k.taking.Unlock()
+func (k *Keyring) nextSealing(n int) (*sealingKey, error) {
+	k.numberMu.Lock()
+	defer k.numberMu.Unlock()
 	old := k.sealing.Load()
 	if old.reserve(n, k.cfg.maxSeals) {
 		return old, nil
@@ -68,7 +68,7 @@ func (k *Keyring) nextSealing(n int) (*sealing, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &sealing{epoch: epoch, number: number, aead: aead}
+	s := &sealingKey{epoch: epoch, number: number, aead: aead}
 	s.seals.Store(uint64(n))
 	k.sealing.Store(s)
 	return s, nil

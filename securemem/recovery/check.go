@@ -10,15 +10,15 @@ import (
 // CheckShare returns the number of the share in text, which is in guarded memory. It returns
 // [cloakroom.ErrShare] if the share is malformed, or if public is not nil and does not list it.
 func CheckShare(memory *securemem.Memory, public *Public, text []byte) (number int, err error) {
-	room, err := memory.NewSecret(shareBytes)
+	buf, err := memory.NewSecret(shareBytes)
 	if err != nil {
 		return 0, fmt.Errorf("check share: %w", err)
 	}
-	defer room.Destroy()
-	room.Use(func(room []byte) {
-		s, hash, fault := readShare(room, text)
+	defer buf.Destroy()
+	buf.Use(func(buf []byte) {
+		s, hash, fault := readShare(buf, text)
 		if number, err = int(s.index), fault; err == nil && public != nil {
-			err = public.gaveOut(&s, hash)
+			err = public.checkIssued(&s, hash)
 		}
 	})
 	if err != nil {
@@ -28,7 +28,7 @@ func CheckShare(memory *securemem.Memory, public *Public, text []byte) (number i
 }
 
 // checkIssued returns an error unless s is one of the shares that p lists.
-func (p *Public) gaveOut(s *share, hash Hash) error {
+func (p *Public) checkIssued(s *share, hash Hash) error {
 	if s.fingerprint != p.fingerprint() {
 		return fmt.Errorf("it is of another cluster, or of shares that were replaced: its fingerprint is %x, wanted is %s",
 			s.fingerprint, p.Fingerprint())

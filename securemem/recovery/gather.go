@@ -41,8 +41,8 @@ type Gathering struct {
 	values  *securemem.Secret // scratch space for one share, then the values of the accepted shares in order
 	indexes []byte            // the indexes of the accepted shares, in the same order
 	until   time.Time
-	lapse   *time.Timer
-	round   int // counts attempts, so that a late timer does not reset the next one
+	timer   *time.Timer
+	attempt int // counts attempts, so that a late timer does not reset the next one
 	closed  bool
 }
 
@@ -94,40 +94,40 @@ func (g *Gathering) Offer(text []byte) (Progress, *securemem.Secret, error) {
 		g.values = values
 	}
 	var err error
-	g.values.Use(func(room []byte) { err = g.take(room, text) })
+	g.values.Use(func(buf []byte) { err = g.add(buf, text) })
 	if err != nil {
 		if len(g.indexes) == 0 {
-			g.forget()
+			g.reset()
 		}
 		return g.progress(), nil, cloakroom.Because(cloakroom.ErrShare, err.Error())
 	}
 	if len(g.indexes) == 1 {
-		g.patience()
+		g.startTimer()
 	}
 	if len(g.indexes) < g.cfg.Public.Threshold {
 		return g.progress(), nil, nil
 	}
 	have := g.progress()
 	seed, err := g.restore()
-	g.forget()
+	g.reset()
 	return have, seed, err
 }
 
 // add decodes a share into the first shareBytes of buf, checks it, and appends its value to the
 // values that follow in buf.
-func (g *Gathering) take(room, text []byte) error {
-	defer clear(room[:shareBytes])
-	s, hash, err := readShare(room[:shareBytes], text)
+func (g *Gathering) add(buf, text []byte) error {
+	defer clear(buf[:shareBytes])
+	s, hash, err := readShare(buf[:shareBytes], text)
 	if err != nil {
 		return err
 	}
-	if err := g.cfg.Public.gaveOut(&s, hash); err != nil {
+	if err := g.cfg.Public.checkIssued(&s, hash); err != nil {
 		return err
 	}
 	if slices.Contains(g.indexes, s.index) {
 		return fmt.Errorf("share %d is here already: bring another one", s.index)
 	}
-	copy(room[shareBytes+len(g.indexes)*valueBytes:], s.value)
+	copy(buf[shareBytes+len(g.indexes)*valueBytes:], s.value)
 	g.indexes = append(g.indexes, s.index)
 	return nil
 }
@@ -139,7 +139,7 @@ func (g *Gathering) restore() (*securemem.Secret, error) {
 	if err != nil {
 		return nil, fmt.Errorf("combine shares: %w", err)
 	}
-	g.values.Use(func(room []byte) { err = combine(seed, g.cfg.Cluster, g.indexes, room[shareBytes:]) })
+	g.values.Use(func(buf []byte) { err = combine(seed, g.cfg.Cluster, g.indexes, buf[shareBytes:]) })
 	if err == nil && hybrid.NewRecipient(seed).String() != g.cfg.Public.Recipient {
 		err = errors.New("combine shares: they do not make the secret of this cluster")
 	}
@@ -151,34 +151,34 @@ func (g *Gathering) restore() (*securemem.Secret, error) {
 }
 
 // startTimer starts the timeout of the current attempt.
-func (g *Gathering) patience() {
+func (g *Gathering) startTimer() {
 	g.until = g.cfg.Now().Add(Patience)
-	round := g.round
-	g.lapse = time.AfterFunc(Patience, func() { // reset stops it
+	attempt := g.attempt
+	g.timer = time.AfterFunc(Patience, func() { // reset stops it
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		if g.round == round {
-			g.forget()
+		if g.attempt == attempt {
+			g.reset()
 		}
 	})
 }
 
 // reset wipes the collected shares and ends the attempt.
-func (g *Gathering) forget() {
-	if g.lapse != nil {
-		g.lapse.Stop()
+func (g *Gathering) reset() {
+	if g.timer != nil {
+		g.timer.Stop()
 	}
 	if g.values != nil {
 		g.values.Destroy()
 	}
-	g.values, g.indexes, g.until, g.lapse = nil, nil, time.Time{}, nil
-	g.round++
+	g.values, g.indexes, g.until, g.timer = nil, nil, time.Time{}, nil
+	g.attempt++
 }
 
 // Close wipes the collected shares. Offer fails afterwards.
 func (g *Gathering) Close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.forget()
+	g.reset()
 	g.closed = true
 }

@@ -276,8 +276,8 @@ func TestShareFormat1(t *testing.T) {
 
 func FuzzReadShare(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text []byte) {
-		room := make([]byte, shareBytes)
-		s, hash, err := readShare(room, text)
+		buf := make([]byte, shareBytes)
+		s, hash, err := readShare(buf, text)
 		if err != nil {
 			return
 		}

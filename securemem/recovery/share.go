@@ -57,22 +57,22 @@ func (s *share) write(to []byte) Hash {
 
 // readShare decodes text into buf, which is shareBytes of guarded memory. The returned share points
 // into buf. White space around text is ignored. It is called inside securemem.Do.
-func readShare(room, text []byte) (share, Hash, error) {
+func readShare(buf, text []byte) (share, Hash, error) {
 	text = trim(text)
 	if len(text) != TextBytes || string(text[:len(sharePrefix)]) != sharePrefix {
 		return share{}, Hash{}, errShareForm
 	}
-	n, err := base64.RawURLEncoding.Strict().Decode(room, text[len(sharePrefix):])
+	n, err := base64.RawURLEncoding.Strict().Decode(buf, text[len(sharePrefix):])
 	if err != nil || n != shareBytes { // not wrapped, so that nothing about the input leaks
 		return share{}, Hash{}, errShareForm
 	}
-	sum := sha256.Sum256(room[:checksumAt])
-	if subtle.ConstantTimeCompare(sum[:checksumSize], room[checksumAt:shareBytes]) != 1 {
+	sum := sha256.Sum256(buf[:checksumAt])
+	if subtle.ConstantTimeCompare(sum[:checksumSize], buf[checksumAt:shareBytes]) != 1 {
 		return share{}, Hash{}, errors.New("a character of the share is wrong: copy it again")
 	}
-	s := share{threshold: room[8], index: room[9], value: room[valueAt:checksumAt]}
-	copy(s.fingerprint[:], room)
-	return s, sha256.Sum256(room[:shareBytes]), nil
+	s := share{threshold: buf[8], index: buf[9], value: buf[valueAt:checksumAt]}
+	copy(s.fingerprint[:], buf)
+	return s, sha256.Sum256(buf[:shareBytes]), nil
 }
 
 // trim returns text without the ASCII white space around it. Unlike
