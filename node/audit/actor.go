@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Actor is the person on whose behalf a service says that it calls, in encrypted form. A line
+// Actor is the encrypted name of the person on whose behalf a service says that it calls. A line
 // holds the base64url of:
 //
 //	bytes  what
@@ -46,12 +46,12 @@ type Actors struct {
 	key  sharedKey[AEAD]
 }
 
-// NewActors returns an encrypter that has no key yet. Close it before the keys.
+// NewActors returns an Actors that derives its key on first use. Close it before the keyring behind keys.
 func NewActors(keys ActorKeys) *Actors {
 	return &Actors{seed: maphash.MakeSeed(), key: sharedKey[AEAD]{key: monthKey[AEAD]{keys: keys}}}
 }
 
-// Encrypt encrypts an actor, which has no zero byte, under the key of the month of now.
+// Encrypt encrypts an actor under the key for the month of now. actor must contain no zero byte.
 func (a *Actors) Encrypt(actor []byte, now time.Time) (Actor, error) {
 	const start = actorHeader + actorNonce
 	year, month, _ := now.UTC().Date()
@@ -70,7 +70,7 @@ func (a *Actors) Encrypt(actor []byte, now time.Time) (Actor, error) {
 // Close destroys the key.
 func (a *Actors) Close() { a.key.close() }
 
-// decryptActor reads the member of a line.
+// decryptActor decrypts the "actor" member of a line.
 func decryptActor(key *monthKey[AEAD], text string) (string, error) {
 	const start = actorHeader + actorNonce
 	b, err := base64.RawURLEncoding.DecodeString(text)

@@ -1,16 +1,16 @@
-// Package audit keeps the record of who asked for what: one JSON line per
-// request, written before the request is answered.
+// Package audit writes and reads the audit log: one JSON line per request, written before the request
+// is answered. The log never holds a value or a caller's free text: every name in an [Entry] comes
+// from the schema or the directory. A pseudonym appears only encrypted, as an audit [Token].
 //
-// It owns the format of the line and the promise about the sink: with a file,
-// [Log.Write] returns when the line has been handed to the operating system,
-// and it is on disk within a second; when that cannot be had, the request is
-// denied, or counted, as configured. It never sees a value, writes a pseudonym
-// only as a [Token] (see [Reads] and [Search]),
-// and takes no free text of a caller: every name in an [Entry] comes from the
-// schema or the directory. Lines are chained by hashes; [Check] holds a file
-// to them and to a [Head] that was kept elsewhere.
+// Open a file with [OpenFile], pass it to [New], and call [Log.Write] for each request. Write returns
+// when the operating system has the line, and the line is on disk within a second. If that fails, the
+// request is denied or only counted, as configured. [Reads] wraps a Log and adds the audit tokens of the
+// people that a request concerns.
 //
-// A [Log] is safe for concurrent use.
+// Lines are chained by hashes. [Check] verifies files against the chain and against each [Head] that
+// was stored elsewhere. [Search] finds the lines about a person, a principal or an actor.
+//
+// [Log], [Reads] and [Actors] are safe for concurrent use. Check and Search are not.
 package audit
 
 import (
@@ -25,7 +25,7 @@ import (
 	"cloakroom"
 )
 
-// File is where lines go. [OpenFile] returns one on disk.
+// File receives the lines of a [Log]. [OpenFile] returns one on disk.
 type File interface {
 	Write(line []byte) (int, error)
 	Sync() error
@@ -36,16 +36,16 @@ type File interface {
 type SyncMode uint8
 
 const (
-	SyncWithin SyncMode = iota // the write; fsync follows within a second
-	SyncEach                   // the fsync too; one covers all that wait together
+	SyncWithin SyncMode = iota // wait for the write; the fsync follows within a second
+	SyncEach                   // wait for the fsync too; concurrent requests share one
 )
 
-// OnFailure says what becomes of a request that cannot be recorded.
+// OnFailure says what happens to a request that cannot be recorded.
 type OnFailure uint8
 
 const (
-	Deny  OnFailure = iota // it is answered with ErrAuditUnavailable
-	Count                  // it goes on, and Stats.Lost grows
+	Deny  OnFailure = iota // the request fails with ErrAuditUnavailable
+	Count                  // the request proceeds, and Stats.Lost counts it
 )
 
 // ParseOnFailure reads "deny" or "count".
@@ -59,20 +59,20 @@ func ParseOnFailure(text string) (OnFailure, error) {
 	return 0, errors.New(`audit.on_failure: want "deny" or "count"`)
 }
 
-// Config is what a Log is made of.
+// Config configures a [Log].
 type Config struct {
 	File      File // closed by Close; nil keeps the latest lines in memory
-	After     Head // what File ends with, as OpenFile says
-	RingBytes int  // size of that memory, in bytes, default 1 MiB
+	After     Head // the head of File, as OpenFile returned it
+	RingBytes int  // size of the memory used if File is nil, default 1 MiB
 	Sync      SyncMode
 	OnFailure OnFailure
-	// CountRepeats gives a read no line of its own if the log already names all its people.
+	// CountRepeats makes [Reads] only count a read if the log already names all its people.
 	CountRepeats bool
 
 	SyncEvery     time.Duration // pause between two fsyncs, default 500 ms, at most 1 s
 	Deadline      time.Duration // longest wait of one request for the file, default 2 s
 	MaxPending    int           // bytes that may wait for the file, default 32 MiB
-	MaxNamedBytes int           // memory in which [Reads] remembers whom the log names, default 16 MiB
+	MaxNamedBytes int           // memory for the set of people whom [Reads] has named, default 16 MiB
 
 	Now    func() time.Time // default time.Now
 	Logger *slog.Logger     // default discards
@@ -119,50 +119,50 @@ func (c *Config) fill() error {
 	return errors.Join(faults...)
 }
 
-// Log records requests. See the package comment for what it promises.
+// Log records requests. See the package comment for its guarantees.
 type Log struct {
 	cfg     Config
-	started time.Time     // by the clock of timers
+	started time.Time     // from time.Now and not cfg.Now, because timers measure from it
 	waiters sync.Pool     // of *waiter
-	wake    chan struct{} // holds one when there are pending lines
+	wake    chan struct{} // capacity 1; signals the writer that lines are pending
 	stop    chan struct{} // closed by Close
 	stopped chan struct{} // closed when both goroutines ended and the file is closed
 
-	syncFailures atomic.Uint64 // every read looks at it
+	syncFailures atomic.Uint64 // atomic, because every read checks it
 
 	mu      sync.Mutex
 	lines   encoder
-	chain   chain // of the lines in memory; with a file the writer has it
+	chain   chain // of the lines in the ring; with a file, the writer has its own copy
 	whole   []byte
 	ring    ring
-	pending batch       // what the writer takes next
-	writing batch       // what it has taken
-	alarm   *time.Timer // calls endOverdue; nil: it is not set
+	pending batch       // the lines that the writer takes next
+	writing batch       // the lines that the writer is writing
+	alarm   *time.Timer // calls endOverdue; nil if not running
 	state   health
 	stats   Stats
 
 	crowds map[kind]*crowd
 }
 
-// health is what a Log knows of its file. It is guarded by Log.mu.
+// health is the state of a Log's file. It is guarded by Log.mu.
 type health struct {
 	closed     bool
-	stalled    bool      // a request gave up waiting, and the writer is still out
+	stalled    bool      // a request timed out, and the writer has not returned yet
 	syncFailed bool      // the latest fsync failed
 	dirtySince time.Time // when the oldest line not yet fsynced was written; zero: none
 	written    uint64    // bytes written so far
-	head       Head      // of what was written
-	durable    Head      // of what is on disk for certain
+	head       Head      // of the lines written
+	durable    Head      // of the lines that are certainly on disk
 	doubted    uint64    // the last entry that a failed fsync may have dropped
-	failing    bool      // the latest thing logged was that the file fails
-	unwritten  time.Time // when a write failed, if none was done since; zero: none
+	failing    bool      // a failure was logged, and no recovery since
+	unwritten  time.Time // time of the latest write if it failed; otherwise zero
 }
 
-// Stats counts what a Log did since it was made.
+// Stats holds the counters of a Log since New.
 type Stats struct {
 	Entries       uint64        // recorded: in the file, or in memory
 	Denied        uint64        // requests answered with ErrAuditUnavailable
-	Lost          uint64        // requests that went on without a sure record
+	Lost          uint64        // requests that proceeded although their line may be missing
 	WriteFailures uint64        // writes of the file that failed or fell short
 	SyncFailures  uint64        // fsyncs that failed
 	Stalls        uint64        // times a request gave up waiting for the file
@@ -196,10 +196,9 @@ func New(cfg Config) (*Log, error) {
 	return l, nil
 }
 
-// Write records e. It returns [cloakroom.ErrAuditUnavailable] when that was
-// not possible within the deadline of ctx or of the Log and failures deny;
-// the line may reach the file later all the same: too much is recorded
-// rather than too little. Neither e nor what it points at is kept.
+// Write records e, and waits until ctx ends or [Config.Deadline] passes. If the line is not written
+// by then and OnFailure is Deny, it returns [cloakroom.ErrAuditUnavailable]. The line may still reach
+// the file later, because recording too much is the safer mistake. Write retains no part of e.
 func (l *Log) Write(ctx context.Context, e *Entry) error {
 	if l.writeAt(ctx, l.cfg.Now(), e) {
 		return nil
@@ -207,11 +206,11 @@ func (l *Log) Write(ctx context.Context, e *Entry) error {
 	return l.failed()
 }
 
-// Note records an entry that no request waits for, and reports whether it was written for
-// certain. The caller can try again later.
+// Note records an entry that belongs to no request, and reports whether it was certainly written.
+// A failure is not counted as denied or lost, so the caller can try again later.
 func (l *Log) Note(e *Entry) bool { return l.writeAt(context.Background(), l.cfg.Now(), e) }
 
-// writeAt records e with that time, and reports whether the line was written for certain.
+// writeAt records e with the time now, and reports whether the line was certainly written.
 func (l *Log) writeAt(ctx context.Context, now time.Time, e *Entry) bool {
 	if l.cfg.File == nil {
 		l.mu.Lock()
@@ -234,14 +233,14 @@ func (l *Log) writeAt(ctx context.Context, now time.Time, e *Entry) bool {
 	return l.await(ctx, w)
 }
 
-// keep records e in memory. l.mu is held.
+// writeToRing records e in memory. l.mu is held.
 func (l *Log) keep(now time.Time, e *Entry) {
 	l.whole = l.chain.append(l.whole[:0], l.lines.line(now, e))
 	l.ring.append(l.whole)
 	l.stats.Entries++
 }
 
-// ready says whether a line can be taken now. l.mu is held.
+// ready reports whether the log can accept a line now. l.mu is held.
 func (l *Log) ready(now time.Time) bool {
 	s := &l.state
 	if s.closed {
@@ -250,20 +249,20 @@ func (l *Log) ready(now time.Time) bool {
 	if l.cfg.File == nil {
 		return true
 	}
-	// An fsync that hangs shows as lines that stay dirty for too long.
+	// If lines stay unsynced for too long, an fsync hangs.
 	late := !s.dirtySince.IsZero() && now.Sub(s.dirtySince) > time.Second+l.cfg.Deadline
 	return !s.stalled && !s.syncFailed && !late && l.stats.PendingBytes < l.cfg.MaxPending
 }
 
-// works reports whether the file takes lines.
+// healthy reports whether the log is ready and its file is not failing.
 func (l *Log) works(now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.ready(now) && !l.state.failing
 }
 
-// failed counts a request that could not be recorded and says what it is
-// told. A Log that was closed denies in either mode.
+// failed counts a request that could not be recorded, and returns the error for it, which is nil
+// under Count. A closed Log denies in either mode.
 func (l *Log) failed() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -296,15 +295,15 @@ func (l *Log) Recent(dst []byte) []byte {
 	return l.ring.appendTo(dst)
 }
 
-// Head returns where the log stands, as far as it is on disk for certain, and
-// whether that is all that was written. Without a file it is the zero Head.
+// Head returns the head of the lines that are certainly on disk, and whether those are all the
+// lines written. Without a file it returns the zero Head.
 func (l *Log) Head() (durable Head, all bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.state.durable, l.state.durable == l.state.head
 }
 
-// Written returns the head of all that is in the file, whether it is on disk yet or not.
+// Written returns the head of all lines in the file, whether or not they are on disk yet.
 func (l *Log) Written() Head {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -327,9 +326,8 @@ func (l *Log) Stats() Stats {
 	return s
 }
 
-// Close writes what is pending, syncs and closes the file, and waits for
-// that, but for no longer than the deadline: a file that hangs is left
-// behind, with an error. Writes after Close are denied.
+// Close writes the pending lines, then syncs and closes the file. If that takes longer than
+// [Config.Deadline], it abandons the file and returns an error. Writes after Close are denied.
 func (l *Log) Close() error {
 	l.mu.Lock()
 	again := l.state.closed

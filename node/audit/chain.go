@@ -8,10 +8,9 @@ import (
 	"strconv"
 )
 
-// Head is where a log stands: the number of its latest entry, and a hash that
-// covers that entry and all before it. The zero Head is that of a log without
-// entries. A Head that is kept elsewhere proves later that none of the entries up
-// to it was changed, taken out or put in.
+// Head identifies the state of a log: the number of its latest entry, and a hash that covers
+// that entry and all earlier ones. The zero Head belongs to an empty log. A Head that is stored
+// elsewhere later proves that no entry up to it was changed, removed or inserted.
 type Head struct {
 	Seq  uint64
 	Hash [sha256.Size]byte
@@ -29,17 +28,17 @@ const (
 	lineEnd = `"}`
 )
 
-// chain gives lines their end.
+// chain adds the sequence number and the hash to each line.
 type chain struct {
 	head   Head
 	digest hash.Hash
-	sum    [sha256.Size]byte // scratch: what goes through an interface escapes
+	sum    [sha256.Size]byte // scratch; a local would escape through the hash.Hash interface
 }
 
 func newChain(after Head) chain { return chain{head: after, digest: sha256.New()} }
 
-// append appends line to dst, whole and with its newline. line is what
-// [encoder.line] made, without its newline.
+// append appends line to dst, followed by its number, its hash and a newline. line comes from
+// [encoder.line].
 func (c *chain) append(dst, line []byte) []byte {
 	start := len(dst)
 	dst = append(dst, line...)
@@ -51,7 +50,7 @@ func (c *chain) append(dst, line []byte) []byte {
 	return append(dst, lineEnd+"\n"...)
 }
 
-// next returns the head after a line of which covered is all but the hash.
+// next returns the head after the next line. covered is that line up to its hash member.
 func (c *chain) next(covered []byte) Head {
 	c.digest.Reset()
 	c.sum = c.head.Hash
@@ -61,8 +60,8 @@ func (c *chain) next(covered []byte) Head {
 	return Head{Seq: c.head.Seq + 1, Hash: c.sum}
 }
 
-// cut takes a line apart: what its hash covers, and the head that it states.
-// It is not ok for a line that was cut short, or is none of this log.
+// splitLine returns the part of a line that its hash covers, and the head that the line states.
+// ok is false if the line is truncated or is not an audit line.
 func cut(line []byte) (covered []byte, stated Head, ok bool) {
 	const tail = len(hashKey) + 2*sha256.Size + len(lineEnd)
 	at := len(line) - tail

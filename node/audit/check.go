@@ -14,13 +14,13 @@ const maxLine = 1 << 20
 // maxFaults bounds the faults that a [Report] lists.
 const maxFaults = 20
 
-// Check holds the files of one node's log to their hashes and to heads that
-// were kept elsewhere. It is not safe for concurrent use.
+// Check verifies the files of one node's log against their hash chain and against heads that
+// were stored elsewhere. It is not safe for concurrent use.
 type Check struct {
 	chain  chain
-	heads  map[Head]bool // those to be found; true: found
-	known  bool          // one was found since the log began, or began anew
-	since  uint64        // entries that the next head proves
+	heads  map[Head]bool // the stored heads; true once found in the files
+	known  bool          // a stored head was found since the chain last started
+	since  uint64        // entries that the next stored head will prove
 	report Report
 
 	repeats repeats
@@ -28,28 +28,27 @@ type Check struct {
 	opening bool   // the file has had no entry yet
 }
 
-// Report is what a [Check] found.
+// Report is the result of a [Check].
 type Report struct {
 	Entries uint64 // whole lines
-	First   uint64 // number of the first; above 1: earlier files are missing
+	First   uint64 // number of the first entry; if above 1, earlier files are missing
 	Last    Head   // the latest entry
 	Proven  uint64 // entries up to the latest head that was found
 	Torn    int    // lines cut short, by a crash or a full disk: never acknowledged
-	Begun   int    // times the log began anew: its file was not there when the node started
-	Absent  []Head // heads that were kept and are not in the files
+	Begun   int    // times the chain restarted, because the node started without its file
+	Absent  []Head // stored heads that are not in the files
 	Faults  []Fault
 	More    int // faults beyond those listed
 	Between int // faults that are only entries missing between two files
 }
 
-// Fault is a place where entries were changed, taken out or put in.
+// Fault is a place where entries were changed, removed or inserted.
 type Fault struct {
 	Line uint64 // in all files together, from 1
 	Text string
 }
 
-// NewCheck returns a Check of a log whose heads were kept: any of them, in any
-// order.
+// NewCheck returns a Check. kept holds any of the log's stored heads, in any order.
 func NewCheck(kept []Head) *Check {
 	c := &Check{chain: newChain(Head{}), heads: make(map[Head]bool, len(kept))}
 	for _, head := range kept {
@@ -85,8 +84,8 @@ func (c *Check) line(number uint64, line []byte) {
 	}
 	c.since++
 	switch expected := c.chain.next(covered); {
-	case c.report.Entries == 0 && stated.Seq > 1: // its predecessor is in an earlier file,
-		c.since = 0 // without which it could say anything
+	case c.report.Entries == 0 && stated.Seq > 1: // the previous entry is in an earlier file,
+		c.since = 0 // so this one cannot be verified
 	case stated == expected:
 	case stated.Seq == 1 && c.report.Entries > 0:
 		c.beginAnew(number)
@@ -112,8 +111,8 @@ func (c *Check) line(number uint64, line []byte) {
 	}
 }
 
-// beginAnew notes that the log begins once more with the entry on a line. The
-// hashes take no key, so what stands before it and has no head may be anybody's.
+// restartChain handles an entry number 1 in the middle of the log. The hashes use no key, so anybody
+// could have written the earlier entries. That is a fault unless a stored head was found among them.
 func (c *Check) beginAnew(number uint64) {
 	if !c.known {
 		c.fault(number, "the log begins here, and the cluster remembers nothing of what stands before it")
@@ -122,8 +121,8 @@ func (c *Check) beginAnew(number uint64) {
 	c.chain.head, c.known, c.since = Head{}, false, 1
 }
 
-// fault notes that an entry is not what was written. A later head proves neither
-// it nor what stands before it, which only its own text binds to what follows.
+// fault records that an entry differs from what was written. A later head proves neither this entry
+// nor earlier ones, because the chain is broken here.
 func (c *Check) fault(line uint64, text string) {
 	c.since = 0
 	if len(c.report.Faults) == maxFaults {
@@ -133,8 +132,8 @@ func (c *Check) fault(line uint64, text string) {
 	c.report.Faults = append(c.report.Faults, Fault{line, text})
 }
 
-// Report returns what was found so far. Heads from before the first entry are
-// not called absent: their files were not given.
+// Report returns the result so far. It does not list heads from before the first entry as absent,
+// because their files were not given.
 func (c *Check) Report() Report {
 	r := c.report
 	r.Last = c.chain.head

@@ -6,30 +6,30 @@ import (
 )
 
 const (
-	// crowdLines is how many entries of one kind have a line of their own within
-	// crowdWindow; those beyond are counted, and one line tells how many.
+	// maxLinesPerWindow is how many entries with the same limitKey get their own line within
+	// limitWindow. Further entries are counted, and one line reports their number.
 	crowdLines  = 10
 	crowdWindow = 5 * time.Minute
-	// maxCrowds bounds the kinds that are told apart.
+	// maxLimitKeys bounds the keys that are tracked. Beyond it, new callers count as unauthenticated.
 	maxCrowds = 1024
 )
 
-// kind is what entries of a crowd have in common.
+// limitKey identifies the entries that share a limit.
 type kind struct{ by, action, outcome string }
 
-// crowd is what came of one kind since a moment.
+// lineLimit counts the entries of one limitKey in the window that began at since.
 type crowd struct {
 	since time.Time
-	lines int // of their own
-	more  int // counted
+	lines int // entries that got their own line
+	more  int // entries that were only counted
 }
 
-// WriteBounded is Write for what anybody can cause as often as they like: a
-// refusal of a stranger, a node that asks again and again. by is who it was, if
-// that is certain, so that nobody uses up the lines of another; "" for
-// strangers. alone reports whether the entry has a line of its own, and should
-// be told elsewhere too. What is counted is written within five minutes, or
-// when the Log is closed.
+// WriteBounded is a rate-limited Write, for entries that anybody can cause at will, such as the
+// refusal of an unauthenticated caller or a node's repeated request. by names the authenticated caller,
+// or is "", so that no caller uses up the lines of another.
+//
+// alone reports whether the entry got its own line; only then should the caller log it elsewhere too.
+// The number of the other entries is written within five minutes, or when the Log is closed.
 func (l *Log) WriteBounded(ctx context.Context, by string, e *Entry) (alone bool, err error) {
 	if !l.hasLine(kind{by, e.Action, e.Outcome}) {
 		return false, nil
@@ -37,7 +37,7 @@ func (l *Log) WriteBounded(ctx context.Context, by string, e *Entry) (alone bool
 	return true, l.Write(ctx, e)
 }
 
-// hasLine reports whether one more of that kind has a line of its own.
+// allowLine counts an entry with key k and reports whether it gets its own line.
 func (l *Log) hasLine(k kind) bool {
 	now := l.cfg.Now()
 	l.mu.Lock()
@@ -64,8 +64,8 @@ func (l *Log) hasLine(k kind) bool {
 	return false
 }
 
-// tellCrowds writes how many came of each kind whose time is over, or of all,
-// and forgets them. What can't be written now is counted on. l.mu is held.
+// flushSuppressed ends the windows that have expired, or all windows, and writes how many entries each
+// has suppressed. Unless all is set, a window stays open while its count cannot be written. l.mu is held.
 func (l *Log) tellCrowds(now time.Time, all bool) {
 	for k, c := range l.crowds {
 		if age := now.Sub(c.since); !all && age >= 0 && age < crowdWindow {
@@ -83,7 +83,7 @@ func (l *Log) tellCrowds(now time.Time, all bool) {
 			l.keep(now, e)
 			continue
 		}
-		l.enqueue(l.waiterFor(now, e)) // nobody waits
+		l.enqueue(l.waiterFor(now, e)) // no request waits for the result
 		l.callWriter()
 	}
 }

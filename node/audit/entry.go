@@ -8,19 +8,19 @@ import (
 	"unicode/utf8"
 )
 
-// Entry is one request as it is recorded. Every string in it is a name that
-// the schema, the directory or this program gave; none is the caller's text.
+// Entry describes one request. Every string in it is a name from the schema, the directory or
+// this program, and never the caller's text.
 type Entry struct {
 	Request   []byte   // the request's own random id, as text
-	RequestID [16]byte // the same as bytes, which saves making the text; zero: Request counts
+	RequestID [16]byte // the same id as bytes, which saves formatting it; if zero, Request is used
 	Trace     [16]byte // trace id; zero: none
 	Principal string
 	Address   string // the caller's IP address
 	Actor     Actor
 	Action    string
-	Target    string   // the node or principal that a call of an operator is about
-	Value     string   // what a setting or a budget was changed to
-	Key       string   // fingerprint of the TLS key that a node had when it was let in, given the keys or a certificate
+	Target    string   // the node or principal that an operator's call concerns
+	Value     string   // the new value of a setting or a budget
+	Key       string   // fingerprint of a node's TLS key when it joined, or got the keys or a certificate
 	Fields    []string // names of the fields asked for or written
 	Form      string
 	Purpose   string
@@ -29,12 +29,12 @@ type Entry struct {
 	Missing   int
 	Withheld  int    // ids that did not fit a budget
 	Outcome   string // "ok", "denied", "intent", …
-	Times     int    // how many requests a line stands for that tells of several; see WriteBounded
+	Times     int    // the number of requests, if the line stands for several; see WriteBounded
 
 	// [Reads] sets these.
 	since    time.Time // of the first request that Times counts
-	people   []byte    // their tokens; not nil in the line of a read, even if it names nobody new
-	subjects []byte    // tokens of the people whom a call is about, without reading their values
+	people   []byte    // audit tokens of the people read; never nil for a read, even if it names nobody new
+	subjects []byte    // audit tokens of the people whom a call concerns without reading their values
 }
 
 const (
@@ -62,7 +62,7 @@ type encoder struct {
 	buf    []byte
 }
 
-// line returns e as a line without its end; it is valid until the next call.
+// line returns e as a line without number and hash. The result is valid until the next call.
 func (c *encoder) line(now time.Time, e *Entry) []byte {
 	b := append(c.buf[:0], lineStart...)
 	b = c.appendTime(b, now)
@@ -129,8 +129,8 @@ func appendTokens(b []byte, key string, people []byte) []byte {
 	return b
 }
 
-// appendTime writes RFC 3339 with microseconds. Formatting a date is most of
-// the cost of a line, so the part that stays for a second is kept.
+// appendTime appends now as RFC 3339 with microseconds. Formatting the date is most of
+// the cost of a line, so the text up to the second is cached.
 func (c *encoder) appendTime(b []byte, now time.Time) []byte {
 	if second := now.Unix(); second != c.second || c.prefix == nil {
 		c.second = second
@@ -166,8 +166,8 @@ func appendFields(b []byte, names []string) []byte {
 
 const hexDigits = "0123456789abcdef"
 
-// appendQuoted writes s as a JSON string. Names are plain ASCII; whatever
-// else might come is escaped so that it can end neither string nor line.
+// appendQuoted appends s as a JSON string. Names are plain ASCII, but other bytes are escaped
+// anyway, so that they can end neither the string nor the line.
 func appendQuoted[S string | []byte](b []byte, s S) []byte {
 	b = append(b, '"')
 	for i := 0; i < len(s); {

@@ -22,21 +22,20 @@ import (
 type diskFile struct {
 	path      string
 	rotation  Rotation
-	looked    time.Time    // when Write last checked the name; only the writer uses it
+	looked    time.Time    // when Write last checked the path; only the writer uses it
 	size      atomic.Int64 // bytes that count towards the next rotation
-	truncated atomic.Bool  // somebody has cut the file short while it was open
+	truncated atomic.Bool  // another process has truncated the file while it was open
 
-	mu       sync.RWMutex // held shared by Write and fsync, alone by a change of file
+	mu       sync.RWMutex // read-locked by Write and Sync; write-locked to switch files
 	f        *os.File
 	info     fs.FileInfo           // of f, when it was opened
 	syncer   *syncer               // of f
-	refused  time.Time             // when ownerWait last passed in vain
-	unsynced atomic.Pointer[error] // why a former file may not be on disk; the next Sync reports it
+	refused  time.Time             // when a wait of ownerWait last timed out
+	unsynced atomic.Pointer[error] // why a previous file may not be on disk; the next Sync reports it
 }
 
-// OpenFile opens the file at path for appending and creates it with mode 0600
-// if there is none. The mode of a file that is there stays as it is. It returns
-// the head that the log in it has: a node goes on where it was.
+// OpenFile opens the file at path for appending, and creates it with mode 0600 if necessary. It does
+// not change the mode of an existing file. It also returns the head of the log, for [Config.After].
 func OpenFile(path string) (File, Head, error) { return OpenRotating(path, Rotation{}) }
 
 // OpenRotating is [OpenFile] for a file that rotates by itself.
@@ -58,7 +57,7 @@ func OpenRotating(path string, rotation Rotation) (File, Head, error) {
 	return d, head, nil
 }
 
-// tailBytes is how much of a file is looked through for its last whole line.
+// tailBytes is how much of a file's end is searched for the last complete line.
 const tailBytes = 256 << 10
 
 // lastHead returns the head that the last whole line of f states, the zero
@@ -117,12 +116,12 @@ func endLine(f *os.File) error {
 }
 
 const (
-	// lookEvery is how long Write trusts the name. logrotate needs longer to start
-	// a compressor, after which lines in the old file would be lost.
+	// checkInterval is how long Write assumes that the path still names the open file. logrotate needs
+	// longer than that to start a compressor, after which new lines in the old file would be lost.
 	lookEvery = time.Millisecond
-	// createWait is how long a missing file is left for logrotate to create.
+	// createWait is how long to wait for logrotate to create a missing file.
 	createWait = 20 * time.Millisecond
-	// ownerWait is how long a new file may belong to somebody else.
+	// ownerWait is how long to wait for logrotate to change the owner of a new file.
 	ownerWait = 500 * time.Millisecond
 )
 
@@ -135,7 +134,8 @@ func (d *diskFile) Write(lines []byte) (int, error) {
 	return d.write(lines)
 }
 
-// write is the part of Write that trusts the name.
+// write appends lines to the open file, and repeats them in the new file if a compressor may have
+// missed them.
 func (d *diskFile) write(lines []byte) (int, error) {
 	n, missed, err := d.append(lines)
 	if missed {
@@ -152,8 +152,7 @@ func (d *diskFile) append(lines []byte) (n int, missed bool, err error) {
 	return n, err == nil && d.missed(), err
 }
 
-// Sync makes what was written durable, then looks whether the name still
-// belongs to the file.
+// Sync makes the written lines durable, and then reopens the file if it was moved.
 func (d *diskFile) Sync() error {
 	d.mu.RLock()
 	err := d.syncer.sync()
@@ -165,7 +164,7 @@ func (d *diskFile) Sync() error {
 	return err
 }
 
-// follow changes to the file that has the name now, if that is another one.
+// reopenIfMoved switches files if the path no longer names the open file. It also logs a truncation.
 func (d *diskFile) follow() error {
 	d.mu.RLock()
 	written := d.size.Load()
@@ -186,7 +185,7 @@ func (d *diskFile) follow() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if err = d.open(); errors.Is(err, fs.ErrPermission) && time.Since(d.refused) > time.Minute {
-		// logrotate creates the file as root, and hands it over a moment later.
+		// logrotate creates the file as root, and changes its owner a moment later.
 		wait.Until(context.Background(), ownerWait, func() bool { err = d.open(); return err == nil })
 		if err != nil {
 			d.refused = time.Now()
@@ -195,7 +194,7 @@ func (d *diskFile) follow() error {
 	return err
 }
 
-// open opens the name, and syncs and closes the former file. d.mu is held.
+// open opens the path, and syncs and closes the previous file. d.mu is held.
 func (d *diskFile) open() error {
 	next, err := openAppend(d.path)
 	if err != nil {

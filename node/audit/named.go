@@ -6,29 +6,29 @@ import (
 	"cloakroom/internal/hashmap"
 )
 
-// period is a time in which nobody is named twice. A failed fsync ends it too, because the
-// kernel may have dropped lines.
+// period is the time in which a person is named only once: an hour. A failed fsync also ends it,
+// because the kernel may have dropped lines.
 type period struct {
 	hour         int64
 	syncFailures uint64
 }
 
-// maxKinds bounds the kinds of reads that share their marks in one period.
+// maxKinds bounds the kinds of reads that share marks in one period. Further kinds get their own.
 const maxKinds = 4096
 
-// named has a mark for each person whom the log names in a period. Eight kinds of reads share
-// a mark and have one bit of it each, so ten renderers do not take ten times the memory. If
-// a mark is forgotten, the person is named again.
+// namedSet holds a mark (a hash) for each person whom the log has named in a period. Eight kinds of
+// reads share a mark, with one bit each, so that ten renderers do not take ten times the memory. If
+// a mark is evicted, the person is named again.
 type named struct {
 	period period
-	places sync.Map // kind → place
+	places sync.Map // kind → markPosition
 
-	mu    sync.Mutex // for changes
+	mu    sync.Mutex // held for changes; readers take no lock
 	marks hashmap.Map
 	kinds int
 }
 
-// place is where the marks of a kind of read are.
+// markPosition locates the marks of one kind of read.
 type place struct {
 	group uint64 // added to the hash of a person
 	bit   byte
@@ -50,7 +50,7 @@ func (n *named) placeOf(kind uint64) place {
 	return p.(place)
 }
 
-// add notes that the log names these people.
+// add sets bit in each mark, to record that the log names these people.
 func (n *named) add(marks []uint64, bit byte) {
 	n.marks.Prefetch(marks) // the goroutine may be on another core by now
 	n.mu.Lock()

@@ -7,13 +7,13 @@ import (
 	"slices"
 )
 
-// sortVolumes puts files in the order in which they were written. A clock can be wrong, so the
-// numbers of their first entries decide, unless the log began anew and numbers come twice.
+// sortFiles sorts files in the order in which they were written. A clock can be wrong, so it sorts
+// by the number of the first entry. If the chain has restarted, numbers repeat, and it sorts by time.
 func sortVolumes(list []volume) {
 	byNumber := func(a, b volume) int {
 		return cmp.Or(cmp.Compare(a.first.Seq, b.first.Seq), cmp.Compare(a.blanks, b.blanks))
 	}
-	// While a file is being compressed, the whole one has the shorter name.
+	// While a file is being compressed, the complete original has the shorter name.
 	slices.SortFunc(list, func(a, b volume) int {
 		return cmp.Or(byTime(a, b), byNumber(a, b), cmp.Compare(len(a.name), len(b.name)))
 	})

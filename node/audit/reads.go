@@ -20,24 +20,24 @@ const maxCounted = 4096
 // actionGap is the action of a line that counts reads which were answered without a record.
 const actionGap = "audit-gap"
 
-// Reads records reads together with the people that they show. It names a person once an
-// hour for each kind of read: principal, address, actor, action, fields, form and purpose.
-// It is safe for concurrent use.
+// Reads records reads together with the people whose values they return. It names a person once an
+// hour for each kind of read. A kind is a combination of principal, address, actor, action, fields,
+// form, purpose and outcome. Reads is safe for concurrent use.
 type Reads struct {
 	log     *Log
 	started time.Time
 	seed    maphash.Seed
-	scratch sync.Pool             // of *firsts
-	named   atomic.Pointer[named] // changes under mu
+	scratch sync.Pool             // of *newPeople
+	named   atomic.Pointer[named] // replaced under mu
 
 	key sharedKey[Cipher]
 
-	mu      sync.Mutex        // comes before Log.mu
-	repeats map[uint64]*Entry // by kind
-	lost    Entry             // the next line of actionGap
+	mu      sync.Mutex        // lock before Log.mu
+	repeats map[uint64]*Entry // counted reads, by kind
+	lost    Entry             // counts unrecorded reads for the next actionGap line
 }
 
-// firsts are the people of one read whom the log does not name yet.
+// newPeople holds the people of one read whom the log does not name yet.
 type firsts struct {
 	at     time.Time
 	marks  []uint64
@@ -55,7 +55,7 @@ func NewReads(log *Log, keys Keys) (*Reads, error) {
 	return r, nil
 }
 
-// Record is [Log.Write] for a read that is about to show these people.
+// Record is [Log.Write] for a read that is about to return the values of these people.
 func (r *Reads) Record(e *Entry, people []cloakroom.Pseudonym) error {
 	f := r.scratch.Get().(*firsts)
 	defer r.scratch.Put(f)
@@ -80,7 +80,7 @@ func (r *Reads) Record(e *Entry, people []cloakroom.Pseudonym) error {
 	return r.failed(f.at, len(f.marks) > 0)
 }
 
-// Write is [Log.Write] for a call that is about these people, and shows none of their values.
+// Write is [Log.Write] for a call that concerns these people but returns none of their values.
 // The line names all of them, each time.
 func (r *Reads) Write(ctx context.Context, e *Entry, people []cloakroom.Pseudonym) error {
 	f := r.scratch.Get().(*firsts)
@@ -99,8 +99,8 @@ func (r *Reads) Write(ctx context.Context, e *Entry, people []cloakroom.Pseudony
 	return r.failed(f.at, len(people) > 0)
 }
 
-// failed returns what a call hears whose line was not written. It counts a call that goes on
-// although the line would have named somebody.
+// failed returns the error for a call whose line was not written. If the call proceeds anyway and the
+// line would have named people, it counts the call as a gap.
 func (r *Reads) failed(at time.Time, names bool) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -114,7 +114,7 @@ func (r *Reads) failed(at time.Time, names bool) error {
 	return err
 }
 
-// namedNow sets the time of a read, and returns who is named in its period.
+// currentSet sets f.at to the current time, and returns the set of people named in that period.
 func (r *Reads) namedNow(f *firsts) *named {
 	look := func() period {
 		f.at = r.log.cfg.Now()
@@ -125,14 +125,14 @@ func (r *Reads) namedNow(f *firsts) *named {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	// Look again, or a read that was held up would bring the former hour back.
+	// Read the clock again, or a delayed read would bring back the previous hour.
 	if n, now := r.named.Load(), look(); n == nil || n.period != now {
 		r.named.Store(&named{period: now, marks: hashmap.Map{MaxBytes: r.log.cfg.MaxNamedBytes}})
 	}
 	return r.named.Load()
 }
 
-// sift fills f with the people who have to be named. Their tokens are still pseudonyms.
+// findNew fills f with the people who are not in n. f.tokens still holds their plain pseudonyms.
 func (r *Reads) sift(f *firsts, n *named, at place, people []cloakroom.Pseudonym) {
 	marks := slices.Grow(f.marks[:0], len(people))[:len(people)]
 	for i := range people {
@@ -148,7 +148,7 @@ func (r *Reads) sift(f *firsts, n *named, at place, people []cloakroom.Pseudonym
 	}
 }
 
-// encrypt turns the pseudonyms in f into tokens.
+// encrypt turns the pseudonyms in f into audit tokens, in place.
 func (r *Reads) encrypt(f *firsts) error {
 	err := r.key.use(f.at, func(c Cipher) { c.EncryptAll(f.tokens, f.tokens) })
 	if err != nil {
@@ -169,14 +169,15 @@ func (r *Reads) kindOf(e *Entry) uint64 {
 	return h.Sum64() + e.Actor.hash
 }
 
-// countRepeat counts a read that shows nobody new, and reports whether it could.
+// countRepeat counts a read that returns no new people. If it reports false, the read needs its own line.
 func (r *Reads) countRepeat(kind uint64, e *Entry, at time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.log.works(at) && r.count(kind, e, at, 1)
 }
 
-// count adds reads to the repeats of their kind, if there is room. r.mu is held.
+// count adds reads to the counter of their kind. It reports false if that would need more than
+// maxCounted counters. r.mu is held.
 func (r *Reads) count(kind uint64, e *Entry, since time.Time, times int) bool {
 	sum := r.repeats[kind]
 	if sum == nil {
@@ -195,8 +196,8 @@ func (r *Reads) count(kind uint64, e *Entry, since time.Time, times int) bool {
 	return true
 }
 
-// Flush writes what was counted. What cannot be written waits for the next call. One
-// goroutine calls it, once a minute.
+// Flush writes the counts of repeated and unrecorded reads. It keeps counts that cannot be written for
+// the next call. One goroutine calls it, once a minute.
 func (r *Reads) Flush() {
 	r.mu.Lock()
 	repeats, lost := r.repeats, r.lost
@@ -216,7 +217,7 @@ func (r *Reads) Flush() {
 	}
 }
 
-// Gaps describes the reads in a time that may have been answered without any trace in the log.
+// Gaps describes the reads within a span that may have been answered without any trace in the log.
 func (r *Reads) Gaps(in Span) (gaps []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -233,7 +234,7 @@ func unrecorded(reads int, from, to time.Time) string {
 	return fmt.Sprintf("%d reads between %s and %s were answered without a record", reads, stamp(from), stamp(to))
 }
 
-// Close writes what was counted, and destroys the key.
+// Close flushes the counts and destroys the key.
 func (r *Reads) Close() {
 	r.Flush()
 	r.key.close()

@@ -11,13 +11,13 @@ import (
 	"time"
 )
 
-// A process can stall between checking the file's name and writing, while logrotate renames,
-// compresses and deletes the file. Nobody can tell afterwards whether the compressor has read
-// that write. So the writer repeats its lines in the new file, after an empty line, and readers
-// skip those that they have seen.
+// A process can stall between checking the file's path and writing, while logrotate renames,
+// compresses and deletes the file. There is no way to tell whether the compressor has read that
+// write. So the writer repeats its lines in the new file, after an empty line, and readers skip the
+// lines that they have already seen.
 
-// missed reports whether a compressor may have missed the write that has just ended. d.mu is
-// held. If all is well, this check takes the place of the one before the next write.
+// missed reports whether a compressor may have missed the write that has just ended. If the file has
+// not moved, this check also serves as the check before the next write. d.mu is held.
 func (d *diskFile) missed() bool {
 	now := time.Now()
 	if now.Sub(d.looked) < lookEvery || !d.info.Mode().IsRegular() {
@@ -34,7 +34,7 @@ func (d *diskFile) missed() bool {
 // untouched reports whether a file is in dir, with no compressed copy such as NAME.gz beside it.
 // A compressor's output exists before it reads.
 func untouched(dir string, file fs.FileInfo) bool {
-	entries, _ := os.ReadDir(dir) // in doubt, it is not
+	entries, _ := os.ReadDir(dir) // on an error the result is false, which is the safe answer
 	for _, entry := range entries {
 		if info, err := entry.Info(); err == nil && os.SameFile(info, file) {
 			return !slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return strings.HasPrefix(e.Name(), entry.Name()+".") })
@@ -43,7 +43,7 @@ func untouched(dir string, file fs.FileInfo) bool {
 	return false
 }
 
-// repeat writes lines again, into the file that has the name now. The next Sync reports a failure.
+// repeat writes lines again, to the file that is now at the path. The next Sync reports a failure.
 func (d *diskFile) repeat(lines []byte) {
 	lines = append([]byte{'\n'}, lines...)
 	for again := true; again; {
@@ -73,8 +73,8 @@ type repeats struct {
 	last     uint64              // number of the last copy since that line; 0: none
 }
 
-// skip reports whether a line is empty, or an exact copy of a recent entry that follows an
-// empty line. Copies must come in order. It must see every line, before c does.
+// skip reports whether a line is empty, or is an exact copy of a recent entry that follows an empty
+// line. Copies must come in order. The caller passes every line to skip before it advances c.
 func (r *repeats) skip(c *chain, line []byte) bool {
 	if len(r.hashes) == 2*maxRepeated {
 		r.hashes = append(r.hashes[:0], r.hashes[maxRepeated:]...)

@@ -8,8 +8,8 @@ type ring struct {
 	total int // bytes ever written; the next goes to total % len(bytes)
 }
 
-// append adds a line, over the oldest ones. A line that is longer than the
-// ring leaves its end.
+// append adds a line and overwrites the oldest ones. Of a line that is longer than the ring, only
+// the end is kept.
 func (r *ring) append(line []byte) {
 	if over := len(line) - len(r.bytes); over > 0 {
 		r.total += over

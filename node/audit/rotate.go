@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// Rotation says when a file is renamed and a new one begun. The zero value never does.
+// Rotation says when a file is renamed and a new one begun. The zero value never rotates.
 // Rotated files are called NAME.000000001 and so on, so they sort oldest first.
 type Rotation struct {
 	MaxBytes int64        // only a single larger write makes a file exceed it; 0: no limit
@@ -25,8 +25,8 @@ func (d *diskFile) rotates() bool {
 	return d.rotation.MaxBytes > 0 && err == nil && info.Mode().IsRegular()
 }
 
-// makeRoom rotates the file if n more bytes would not fit. If that fails the file
-// grows on, and the next try comes after another MaxBytes.
+// rotateIfFull rotates the file if n more bytes would not fit. If that fails, the file
+// keeps growing, and the next attempt comes after another MaxBytes.
 func (d *diskFile) makeRoom(n int) {
 	if size := d.size.Load(); d.rotation.MaxBytes == 0 || size == 0 || size+int64(n) <= d.rotation.MaxBytes {
 		return

@@ -16,10 +16,10 @@ import (
 	"cloakroom/internal/actions"
 )
 
-// Span is the time from From up to, but without, To. A zero end is open.
+// Span is the time interval [From, To). A zero bound is unlimited.
 type Span struct{ From, To time.Time }
 
-// WholeHours widens the span, because a line stands for all like reads in its hour.
+// WholeHours widens the span to whole hours, because a line stands for all reads of its kind in its hour.
 func (s Span) WholeHours() Span {
 	return Span{s.From.UTC().Truncate(time.Hour), s.To.UTC().Add(time.Hour - 1).Truncate(time.Hour)}
 }
@@ -39,8 +39,8 @@ type Anchor struct {
 	At   time.Time
 }
 
-// Query asks for the lines that name one of People, or else for all lines of Principal and Actor
-// that name somebody. An empty Principal or Actor matches any.
+// Query selects the lines that name one of People. Without People, it selects all lines of Principal
+// and Actor that name any person. An empty Principal or Actor matches any.
 type Query struct {
 	Span
 	People    []cloakroom.Pseudonym
@@ -48,7 +48,7 @@ type Query struct {
 	Actor     string
 	// History also asks for the lines of [Reads.Write], and for the actor of each line.
 	History bool
-	// Refused also asks for the actors whom a budget has refused under Principal.
+	// Refused also asks for the actors of Principal whose requests a budget has refused.
 	Refused bool
 }
 
@@ -59,25 +59,26 @@ type Line struct {
 	Request, Actor, Outcome                   string
 	Fields                                    []string
 	Times                                     int
-	Call                                      bool `json:"-"` // it is a line of [Reads.Write], and no read
+	Call                                      bool `json:"-"` // the line comes from [Reads.Write], not from a read
 	// People is set unless the query names people. It is valid until the next line.
 	People []cloakroom.Pseudonym `json:"-"`
 }
 
-// Search reads one log once, in constant memory. It checks the hash chain on the way, so it
-// can tell where lines are missing or were changed. Call Shelf or Memory, once.
+// Search reads one log once, in constant memory. It verifies the hash chain as it reads, so it
+// can report where lines are missing or were changed. Call either Shelf or Memory, once.
 type Search struct {
 	Query
 	Keys         Keys
-	ActorKeys    ActorKeys // History needs them
+	ActorKeys    ActorKeys // required if History or Refused is set
 	Now          time.Time // zero: not known
 	Found        func(*Line)
 	FoundRefused func(actor string)
-	// Anchors loses those that the search finds, and those in files outside the span.
+	// Anchors holds the heads to look for. The search removes those that it finds, and those that lie
+	// in files outside the span.
 	Anchors []Anchor
 	// Gaps says in words why lines may be missing from the result.
 	Gaps []string
-	// Unnamed is the time of the last change that an older program recorded, which names nobody.
+	// Unnamed is the time of the last change that an older release recorded without naming its people.
 	Unnamed time.Time
 
 	key      monthKey[Cipher]
@@ -86,12 +87,12 @@ type Search struct {
 	repeats  repeats
 	last     time.Time // of the previous line
 	anchored bool      // the previous line is an anchor
-	by       []byte    // the principal, as it stands in a line
-	tokens   [][]byte  // People, as they stand in a line of this month
+	by       []byte    // the "principal" member, encoded as in a line
+	tokens   [][]byte  // the quoted audit tokens of People for the current month
 	people   []cloakroom.Pseudonym
 	buffer   []byte
-	unnamed  int       // reads that an older program recorded
-	older    time.Time // of the last of them
+	unnamed  int       // reads that an older release recorded without naming people
+	older    time.Time // time of the last of those reads
 }
 
 // Shelf searches the files of a log. It skips those that lie over an hour outside the span.
@@ -105,7 +106,8 @@ func (s *Search) Shelf(ctx context.Context, shelf Shelf) {
 	if len(list) == 0 && shelf.Live == "" {
 		s.gap("the folder for its log has no entries")
 	}
-	// A file that a wrong clock has dated may hold entries of any time.
+	// Skip files by time only if their times are plausible. After a wrong clock, a file may hold
+	// entries of any time.
 	dated := slices.IsSortedFunc(list, byTime) && (s.Now.IsZero() || len(list) == 0 || list[len(list)-1].at.Before(s.Now.Add(time.Hour)))
 	for ; dated && len(list) > 1 && !s.From.IsZero() && list[1].at.Add(time.Hour).Before(s.From); list = list[1:] {
 		s.excuse(func(a Anchor) bool { return a.Head.Seq >= list[0].first.Seq && a.Head.Seq < list[1].first.Seq })
@@ -174,7 +176,7 @@ func (s *Search) read(ctx context.Context, file io.Reader) error {
 			continue
 		}
 		covered, head, whole := cut(lines.Bytes())
-		if !whole { // never acknowledged, or the next number shows it
+		if !whole { // never acknowledged, or else the next entry's number shows the gap
 			continue
 		}
 		s.link(covered, head)
@@ -185,7 +187,7 @@ func (s *Search) read(ctx context.Context, file io.Reader) error {
 	return errors.Join(lines.Err(), ctx.Err())
 }
 
-// link checks a line against the one before it.
+// link verifies a line against the previous one, and advances the chain.
 func (s *Search) link(covered []byte, head Head) {
 	at := timeOf(covered)
 	if s.follows(head.Seq, at) && s.chain.next(covered) != head {
@@ -200,7 +202,8 @@ func (s *Search) link(covered []byte, head Head) {
 	}
 }
 
-// follows reports whether the chain leads to an entry, and notes what is missing before it.
+// follows reports whether entry seq continues or restarts the chain, so that its hash can be verified.
+// It records a gap if entries within the span may be missing before it.
 func (s *Search) follows(seq uint64, at time.Time) bool {
 	next := s.chain.head.Seq + 1
 	switch {
@@ -218,7 +221,7 @@ func (s *Search) follows(seq uint64, at time.Time) bool {
 
 var errLine = errors.New("it is malformed")
 
-// match reports a line if the query asks for it. It decodes only those lines.
+// match passes a line to s.Found if the query selects it. It avoids decoding lines that cannot match.
 func (s *Search) match(covered []byte) error {
 	front, people, read := bytes.Cut(covered, []byte(peopleKey))
 	if err := s.matchRefused(front); err != nil {
@@ -254,7 +257,7 @@ func (s *Search) match(covered []byte) error {
 	return err
 }
 
-// matchRefused reports the actor of a line in which a budget has refused somebody.
+// matchRefused passes the actor of a line to s.FoundRefused if a budget refused all or part of the request.
 func (s *Search) matchRefused(front []byte) error {
 	if !s.Refused {
 		return nil
@@ -293,7 +296,8 @@ func (s *Search) decode(front []byte) (line *Line, err error) {
 var namedCalls = map[string]string{"deposit": "intent", "update": "intent", "erase": "intent", "tie": "intent", "lookup": "ok",
 	"hold": "intent", "lift-hold": "intent", "restrict": "intent", "lift-restriction": "intent", "object": "intent", "lift-objection": "intent"}
 
-// matchUnnamed notes a line that stands for reads of unknown people.
+// matchUnnamed handles a line without audit tokens. It notes reads and changes that an older release
+// recorded, and actionGap lines.
 func (s *Search) matchUnnamed(covered []byte) error {
 	_, action, _ := bytes.Cut(covered, []byte(`,"action":"`))
 	action, rest, _ := bytes.Cut(action, []byte(`"`))
@@ -316,7 +320,7 @@ func (s *Search) matchUnnamed(covered []byte) error {
 	return nil
 }
 
-// turnKey changes to the month of the current line.
+// switchKey switches to the key for the month of the current line, and recomputes s.tokens.
 func (s *Search) turnKey() error {
 	changed, err := s.key.turnTo(s.last)
 	if changed {
@@ -332,7 +336,7 @@ func (s *Search) turnKey() error {
 	return err
 }
 
-// namesOne reports whether a list of tokens has one that is wanted.
+// namesOne reports whether a list of audit tokens contains one of s.tokens.
 func (s *Search) namesOne(list []byte) bool {
 	for _, token := range s.tokens {
 		for at := 0; at+quotedToken <= len(list); at += quotedToken + 1 {
@@ -344,7 +348,7 @@ func (s *Search) namesOne(list []byte) bool {
 	return false
 }
 
-// open turns a list of tokens back into pseudonyms.
+// open decrypts a list of audit tokens to pseudonyms.
 func (s *Search) open(list []byte) ([]cloakroom.Pseudonym, error) {
 	s.people = s.people[:0]
 	for quoted := range bytes.SplitSeq(list, []byte(",")) {

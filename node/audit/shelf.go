@@ -17,7 +17,7 @@ import (
 	"time"
 )
 
-// Shelf is where the files of one log are.
+// Shelf is the set of files of one log: the live file and the rotated ones.
 type Shelf struct {
 	Dir string
 	// Live is the name of the file that is being written. Rotated files add "." or "-" and a
@@ -25,13 +25,13 @@ type Shelf struct {
 	Live string
 }
 
-// volume is one file of a log, with its first entry.
+// logFile describes one file of a log by its name and its first entry.
 type volume struct {
 	name   string
 	first  Head
 	at     time.Time
 	plain  bool // not compressed
-	blanks int  // empty lines before the first entry: it may be a repeat
+	blanks int  // empty lines before the first entry, which may then be a repeat
 }
 
 // id identifies the bytes of a file, even after it was renamed.
@@ -104,7 +104,7 @@ func (v *volume) readFirst(file io.Reader) error {
 	return cmp.Or(err, lines.Err())
 }
 
-// volumes lists the files that have entries, oldest first, and says which cannot be read.
+// listFiles returns the files that have entries, oldest first, and a fault for each unreadable one.
 func (s Shelf) volumes(ctx context.Context) (list []volume, faults []string) {
 	add := func(name string) {
 		f, v, err := s.open(name)
@@ -118,7 +118,7 @@ func (s Shelf) volumes(ctx context.Context) (list []volume, faults []string) {
 		}
 	}
 	if s.Live != "" {
-		add(s.Live) // first, so that a rotation shows the file twice instead of never
+		add(s.Live) // first, so that a concurrent rotation lists the file twice instead of never
 	}
 	entries, err := os.ReadDir(s.Dir)
 	for _, entry := range entries {
@@ -153,7 +153,7 @@ func (s Shelf) openIf(name, id string) *os.File {
 		return nil
 	}
 	f, v, err := s.open(name)
-	if err == nil && (v.first.Seq == 0 || v.id() != id) { // without an entry, it may be any file
+	if err == nil && (v.first.Seq == 0 || v.id() != id) { // a file without entries cannot be identified
 		f.Close()
 		return nil
 	}
@@ -172,7 +172,7 @@ func (s Shelf) Files(ctx context.Context) (handles []string, err error) {
 	return handles, nil
 }
 
-// Piece returns up to size bytes of a file as it is stored. Fewer mean that it ends there.
+// Piece returns up to size bytes of a file as it is stored. A shorter result means the end of the file.
 func (s Shelf) Piece(ctx context.Context, handle string, offset, size int64) ([]byte, error) {
 	id, name, _ := strings.Cut(handle, ":")
 	f, err := s.reopen(ctx, name, id)

@@ -17,7 +17,7 @@ type syncer struct {
 
 	mu      sync.Mutex // one fsync at a time
 	durable int64      // bytes at the start of the file that are on disk
-	failed  bool       // the latest fsync did
+	failed  bool       // the latest fsync failed
 }
 
 // syncable is what a syncer needs of an [os.File].
@@ -28,7 +28,7 @@ type syncable interface {
 	Sync() error
 }
 
-// newSyncer takes over f. It opens the second descriptor now, while the file has its name.
+// newSyncer takes ownership of f. It opens the second descriptor now, before the file can be renamed.
 func newSyncer(f *os.File, info fs.FileInfo) *syncer {
 	s := &syncer{file: f, durable: info.Size()}
 	if !info.Mode().IsRegular() {
@@ -44,7 +44,7 @@ func newSyncer(f *os.File, info fs.FileInfo) *syncer {
 	return s
 }
 
-// sync lets pipes and terminals pass, which have nothing to sync.
+// sync makes the file durable. It does nothing for a pipe or a terminal.
 func (s *syncer) sync() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -53,7 +53,7 @@ func (s *syncer) sync() error {
 		return err
 	}
 	if s.durable > info.Size() {
-		s.durable = 0 // somebody has truncated the file
+		s.durable = 0 // another process has truncated the file
 	}
 	if s.failed && s.inPlace != nil {
 		doubtful := io.NewSectionReader(s.file, s.durable, info.Size()-s.durable)
@@ -68,7 +68,7 @@ func (s *syncer) sync() error {
 	return err
 }
 
-// close closes the file. Lines whose fsync has failed get a last try.
+// close closes the file. If the latest fsync failed, it first tries once more.
 func (s *syncer) close() (err error) {
 	if s.failed {
 		err = s.sync()

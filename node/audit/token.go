@@ -10,14 +10,14 @@ import (
 	"cloakroom"
 )
 
-// Token names a person in the log. It is a pseudonym, encrypted with the key of the month
-// in which the line was written.
+// Token is an audit token, which names a person in the log. It is a pseudonym, encrypted with the key
+// of the month in which the line was written.
 type Token [16]byte
 
 // quotedToken is the length of a token in a line: 22 characters of base64url, in quotes.
 const quotedToken = 24
 
-// quote writes the token as it stands in a line. It looks up two characters at a time, which
+// quote writes the token as a quoted base64url string. It looks up two characters at a time, which
 // takes 20 ns where encoding/base64 takes 33 (BenchmarkQuote).
 func (t *Token) quote(dst *[quotedToken]byte) {
 	eight := func(x uint64) uint64 { // characters of the top 48 bits
@@ -63,13 +63,13 @@ type monthKey[C interface {
 	month  time.Month
 }
 
-// serves reports whether the cipher is that of the month of t.
+// isFor reports whether k holds the cipher for the month of t.
 func (k *monthKey[C]) serves(t time.Time) bool {
 	year, month, _ := t.UTC().Date()
 	return k.cipher != *new(C) && year == k.year && month == k.month
 }
 
-// turnTo makes the cipher that of the month of t.
+// switchTo loads the cipher for the month of t, and reports whether it had to replace the current one.
 func (k *monthKey[C]) turnTo(t time.Time) (changed bool, err error) {
 	if k.serves(t) {
 		return false, nil

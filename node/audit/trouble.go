@@ -1,7 +1,7 @@
 package audit
 
-// Trouble says what is wrong with the file and what follows from it, as the predicate of a
-// sentence. It returns "" while the file works.
+// Trouble describes the file's failure and its consequence, in words that can follow the file's name
+// in a sentence. It returns "" while the file works.
 func (l *Log) Trouble() string {
 	switch {
 	case l.works(l.cfg.Now()):

@@ -9,19 +9,19 @@ import (
 // waiter is one request that waits for its line to be written.
 type waiter struct {
 	encoder encoder
-	line    []byte        // without its end
-	since   time.Duration // when it began to wait, from Log.started
-	overdue bool          // it was told errHangs; guarded by Log.mu
-	result  chan error    // holds one, so that the writer never waits for a request
+	line    []byte        // without number and hash
+	since   time.Duration // when the wait began, measured from Log.started
+	overdue bool          // the waiter was sent errHangs; guarded by Log.mu
+	result  chan error    // capacity 1, so that the writer never blocks on a request
 
 	// The writer sets these.
-	end  int  // offset of the end of its line in what is written
-	head Head // of the log with its line
+	end  int  // offset of the end of the line in the batch
+	head Head // the head after this line
 }
 
 var errHangs = errors.New("audit file hangs")
 
-// waiterFor formats the line of e. It needs no lock.
+// waiterFor returns a waiter with the encoded line of e. It needs no lock.
 func (l *Log) waiterFor(now time.Time, e *Entry) *waiter {
 	w, _ := l.waiters.Get().(*waiter)
 	if w == nil {
@@ -31,7 +31,7 @@ func (l *Log) waiterFor(now time.Time, e *Entry) *waiter {
 	return w
 }
 
-// tell ends the wait, unless it has a result already.
+// notify sends the waiter its result, unless it already has one.
 func (w *waiter) tell(result error) {
 	select {
 	case w.result <- result:
@@ -39,7 +39,7 @@ func (w *waiter) tell(result error) {
 	}
 }
 
-// enqueue adds w to the next batch. l.mu is held. The caller then calls the writer.
+// enqueue adds w to the next batch. l.mu is held. The caller then calls wakeWriter.
 func (l *Log) enqueue(w *waiter) {
 	l.pending = append(l.pending, w)
 	l.stats.PendingBytes += len(w.line) + 1
@@ -51,7 +51,7 @@ func (l *Log) enqueue(w *waiter) {
 func (l *Log) callWriter() {
 	select {
 	case l.wake <- struct{}{}:
-	default: // it is called already
+	default: // a signal is already pending
 	}
 }
 
@@ -64,7 +64,7 @@ func (l *Log) await(ctx context.Context, w *waiter) bool {
 		select {
 		case err = <-w.result:
 		case <-done:
-			return len(w.result) > 0 && <-w.result == nil // it may have come at the last moment
+			return len(w.result) > 0 && <-w.result == nil // the result may have arrived at the last moment
 		}
 	}
 	if err == nil { // otherwise the writer may still hold w
@@ -73,8 +73,8 @@ func (l *Log) await(ctx context.Context, w *waiter) bool {
 	return err == nil
 }
 
-// endOverdue ends the waits that have reached the deadline, and sets the alarm for the next.
-// Later requests do not wait at all, until the writer is back. One alarm serves all requests,
+// endOverdue fails the waiters that have reached the deadline, and resets the timer for the next one.
+// After a timeout, new requests fail at once until the writer returns. One timer serves all requests,
 // because a timer and a select for each cost 0.9 µs under load.
 func (l *Log) endOverdue() {
 	l.mu.Lock()

@@ -12,16 +12,15 @@ import (
 //	  ▲                           │
 //	  └───────── result ──────────┘
 //
-// A request adds its line to the batch and waits. The writer takes the whole
-// batch, links its lines to those before them, writes it with one call and tells each request whether its line got
-// there, so that many requests share a call and none waits for an fsync (but
-// for SyncEach). No request touches the file itself: a write(2) that hangs
-// cannot be interrupted, waiting for a channel can.
+// A request adds its line to the batch and waits. The writer takes the whole batch, chains its lines,
+// writes them with one call, and tells each request whether its line was written. So many requests share
+// a system call, and none waits for an fsync unless SyncEach is set. Requests never touch the file,
+// because a write(2) that hangs cannot be interrupted, but a wait on a channel can.
 
-// batch is what the writer takes in one turn.
+// batch holds the waiters whose lines go into one write.
 type batch []*waiter
 
-// link appends the lines of b to dst, whole.
+// link chains the lines of b and appends them to dst.
 func (b batch) link(dst []byte, c *chain) []byte {
 	for _, w := range b {
 		dst = c.append(dst, w.line)
@@ -30,7 +29,7 @@ func (b batch) link(dst []byte, c *chain) []byte {
 	return dst
 }
 
-// writeLoop writes batches until Close, then what is left, and closes the file.
+// writeLoop writes batches until Close. Then it writes the remaining lines, and syncs and closes the file.
 func (l *Log) writeLoop(synced <-chan struct{}) {
 	defer close(l.stopped)
 	var mine batch
@@ -62,17 +61,16 @@ func (l *Log) writeLoop(synced <-chan struct{}) {
 	}
 }
 
-// output is what the writer knows of the end of the file.
+// output is the writer's state of the end of the file.
 type output struct {
 	chain chain
 	torn  bool   // the file ends in the middle of a line
-	lines []byte // used again and again
+	lines []byte // reused buffer
 }
 
-// writeBatch writes b and answers its waiters. Where the file ends in the
-// middle of a line the batch starts a new one, so that no whole line is ever
-// glued to half of another. Lines that were not written whole are no part of
-// the chain: the next one follows the last that was.
+// writeBatch writes b and notifies its waiters. If the file ends in a partial line, it first writes a
+// newline, so that the partial line does not spoil the next one. Lines that were not written completely
+// are dropped from the chain: the next line follows the last complete one.
 func (l *Log) writeBatch(b batch, out *output) {
 	before := out.chain.head
 	out.lines = b.link(out.lines[:0], &out.chain)
@@ -103,9 +101,8 @@ func (l *Log) writeBatch(b batch, out *output) {
 	}
 }
 
-// head returns the head of the log when the first written bytes of b's lines
-// are in the file. A line that lacks only its newline is there: it gets that
-// with the next one.
+// head returns the head of the log after the first written bytes of b. A line that lacks only its
+// newline counts as written, because the next write adds the newline.
 func (b batch) head(written int, before Head) Head {
 	for _, w := range slices.Backward(b) {
 		if w.end-1 <= written {
@@ -115,7 +112,8 @@ func (b batch) head(written int, before Head) Head {
 	return before
 }
 
-// report notes how the file is, and counts the lines of b that are among the first written bytes.
+// noteWrite updates the file's health and the counters after a write of b, of which written bytes
+// reached the file.
 func (l *Log) report(b batch, written int, head Head, err, syncErr error) {
 	now := l.cfg.Now()
 	l.mu.Lock()
@@ -148,9 +146,9 @@ func (l *Log) report(b batch, written int, head Head, err, syncErr error) {
 	}
 }
 
-// noteSync takes the result of an fsync that began when the log stood at head. A line that
-// was written before a failure never becomes the durable head: the kernel may have dropped
-// it before the file could write it again. l.mu is held.
+// noteSync records the result of an fsync that began when the log was at head. A line that
+// was written before a failed fsync never becomes the durable head, because the kernel may have dropped
+// it before the syncer could write it again. l.mu is held.
 func (l *Log) noteSync(head Head, err error) {
 	if err != nil {
 		l.syncFailures.Add(1)
@@ -160,7 +158,8 @@ func (l *Log) noteSync(head Head, err error) {
 	}
 }
 
-// syncLoop syncs the file every SyncEvery until Close, and has crowds told of.
+// syncLoop runs until Close. Every SyncEvery it writes the counts of suppressed entries, retries a
+// failed file, and syncs.
 func (l *Log) syncLoop(synced chan<- struct{}) {
 	defer close(synced)
 	ticker := time.NewTicker(l.cfg.SyncEvery)
@@ -185,17 +184,17 @@ func (l *Log) syncLoop(synced chan<- struct{}) {
 // retryAfter is the pause between a failed write and the log's own next try.
 const retryAfter = 2 * time.Second
 
-// retry writes an entry to find out whether a file that failed works again. No request may
-// come to do that, because load balancers avoid a node that is not ready. l.mu is held.
+// retry writes an entry to find out whether a failed file works again. The log cannot rely on a
+// request to do that, because load balancers avoid a node that is not ready. l.mu is held.
 func (l *Log) retry(now time.Time) {
 	if failed := l.state.unwritten; !failed.IsZero() && now.Sub(failed).Abs() >= retryAfter && len(l.pending)+len(l.writing) == 0 && l.ready(now) {
-		l.enqueue(l.waiterFor(now, &Entry{Action: "audit-resumed", Outcome: "ok"})) // nobody waits
+		l.enqueue(l.waiterFor(now, &Entry{Action: "audit-resumed", Outcome: "ok"})) // no request waits for the result
 		l.callWriter()
 	}
 }
 
-// sync makes what was written before it durable. It runs when nothing was
-// written too: that is when a file on disk notices that it was moved away.
+// sync makes the lines written so far durable. It also runs if nothing was written, because that is
+// how an idle file notices that it was moved.
 func (l *Log) sync() {
 	start := l.cfg.Now()
 	l.mu.Lock()
@@ -215,12 +214,12 @@ func (l *Log) sync() {
 	if l.state.written == before {
 		l.state.dirtySince = time.Time{}
 	} else {
-		l.state.dirtySince = start // what was written since then
+		l.state.dirtySince = start // lines were written during the fsync
 	}
 	l.logRecovered()
 }
 
-// logFailing tells the operator once that the file fails. l.mu is held.
+// logFailing logs a failure of the file, once until it recovers. l.mu is held.
 func (l *Log) logFailing(message string, err error) {
 	if l.state.failing {
 		return
@@ -229,7 +228,7 @@ func (l *Log) logFailing(message string, err error) {
 	l.cfg.Logger.Error(message, "error", err, "on_failure", l.cfg.OnFailure.String())
 }
 
-// logRecovered tells the operator once that it works again. l.mu is held.
+// logRecovered logs once that the file works again. l.mu is held.
 func (l *Log) logRecovered() {
 	if !l.state.failing || l.state.syncFailed || l.state.stalled || !l.state.unwritten.IsZero() {
 		return
