@@ -78,7 +78,7 @@ func decryptActor(key *monthKey[AEAD], text string) (string, error) {
 		return "", errLine
 	}
 	months := int(binary.BigEndian.Uint16(b[1:]))
-	if _, err := key.turnTo(time.Date(months/12, time.Month(months%12+1), 1, 0, 0, 0, 0, time.UTC)); err != nil {
+	if _, err := key.switchTo(time.Date(months/12, time.Month(months%12+1), 1, 0, 0, 0, 0, time.UTC)); err != nil {
 		return "", err
 	}
 	actor, err := key.cipher.Open(b[start:start], b[actorHeader:start], b[start:], b[:actorHeader])

@@ -78,7 +78,7 @@ type Config struct {
 	Logger *slog.Logger     // default discards
 }
 
-func (c *Config) fill() error {
+func (c *Config) setDefaults() error {
 	if c.RingBytes == 0 {
 		c.RingBytes = 1 << 20
 	}
@@ -130,32 +130,32 @@ type Log struct {
 
 	syncFailures atomic.Uint64 // atomic, because every read checks it
 
-	mu      sync.Mutex
-	lines   encoder
-	chain   chain // of the lines in the ring; with a file, the writer has its own copy
-	whole   []byte
-	ring    ring
-	pending batch       // the lines that the writer takes next
-	writing batch       // the lines that the writer is writing
-	alarm   *time.Timer // calls endOverdue; nil if not running
-	state   health
-	stats   Stats
+	mu            sync.Mutex
+	lines         encoder
+	chain         chain // of the lines in the ring; with a file, the writer has its own copy
+	lineBuf       []byte
+	ring          ring
+	pending       batch       // the lines that the writer takes next
+	writing       batch       // the lines that the writer is writing
+	deadlineTimer *time.Timer // calls endOverdue; nil if not running
+	state         health
+	stats         Stats
 
-	crowds map[kind]*crowd
+	limits map[limitKey]*lineLimit
 }
 
 // health is the state of a Log's file. It is guarded by Log.mu.
 type health struct {
-	closed     bool
-	stalled    bool      // a request timed out, and the writer has not returned yet
-	syncFailed bool      // the latest fsync failed
-	dirtySince time.Time // when the oldest line not yet fsynced was written; zero: none
-	written    uint64    // bytes written so far
-	head       Head      // of the lines written
-	durable    Head      // of the lines that are certainly on disk
-	doubted    uint64    // the last entry that a failed fsync may have dropped
-	failing    bool      // a failure was logged, and no recovery since
-	unwritten  time.Time // time of the latest write if it failed; otherwise zero
+	closed        bool
+	stalled       bool      // a request timed out, and the writer has not returned yet
+	syncFailed    bool      // the latest fsync failed
+	dirtySince    time.Time // when the oldest line not yet fsynced was written; zero: none
+	written       uint64    // bytes written so far
+	head          Head      // of the lines written
+	durable       Head      // of the lines that are certainly on disk
+	lastUnsafeSeq uint64    // the last entry that a failed fsync may have dropped
+	failing       bool      // a failure was logged, and no recovery since
+	writeFailedAt time.Time // time of the latest write if it failed; otherwise zero
 }
 
 // Stats holds the counters of a Log since New.
@@ -173,7 +173,7 @@ type Stats struct {
 // New makes a Log. With a file it starts two goroutines, one that writes and
 // one that syncs; Close stops both and waits for them.
 func New(cfg Config) (*Log, error) {
-	if err := cfg.fill(); err != nil {
+	if err := cfg.setDefaults(); err != nil {
 		return nil, fmt.Errorf("configure audit log: %w", err)
 	}
 	l := &Log{
@@ -216,7 +216,7 @@ func (l *Log) writeAt(ctx context.Context, now time.Time, e *Entry) bool {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if !l.state.closed {
-			l.keep(now, e)
+			l.writeToRing(now, e)
 		}
 		return !l.state.closed
 	}
@@ -229,14 +229,14 @@ func (l *Log) writeAt(ctx context.Context, now time.Time, e *Entry) bool {
 	}
 	l.enqueue(w)
 	l.mu.Unlock()
-	l.callWriter()
+	l.wakeWriter()
 	return l.await(ctx, w)
 }
 
 // writeToRing records e in memory. l.mu is held.
-func (l *Log) keep(now time.Time, e *Entry) {
-	l.whole = l.chain.append(l.whole[:0], l.lines.line(now, e))
-	l.ring.append(l.whole)
+func (l *Log) writeToRing(now time.Time, e *Entry) {
+	l.lineBuf = l.chain.append(l.lineBuf[:0], l.lines.line(now, e))
+	l.ring.append(l.lineBuf)
 	l.stats.Entries++
 }
 
@@ -255,7 +255,7 @@ func (l *Log) ready(now time.Time) bool {
 }
 
 // healthy reports whether the log is ready and its file is not failing.
-func (l *Log) works(now time.Time) bool {
+func (l *Log) healthy(now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.ready(now) && !l.state.failing
@@ -282,7 +282,7 @@ func (l *Log) Denies() bool {
 	if l.cfg.OnFailure == Count {
 		return l.state.closed
 	}
-	return !l.ready(now) || !l.state.unwritten.IsZero()
+	return !l.ready(now) || !l.state.writeFailedAt.IsZero()
 }
 
 // Recent appends the latest lines kept in memory to dst, oldest first. With a
@@ -291,7 +291,7 @@ func (l *Log) Recent(dst []byte) []byte {
 	now := l.cfg.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.tellCrowds(now, false)
+	l.flushSuppressed(now, false)
 	return l.ring.appendTo(dst)
 }
 
@@ -332,7 +332,7 @@ func (l *Log) Close() error {
 	l.mu.Lock()
 	again := l.state.closed
 	if !again {
-		l.tellCrowds(l.cfg.Now(), true)
+		l.flushSuppressed(l.cfg.Now(), true)
 	}
 	l.state.closed = true
 	l.mu.Unlock()

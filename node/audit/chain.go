@@ -62,7 +62,7 @@ func (c *chain) next(covered []byte) Head {
 
 // splitLine returns the part of a line that its hash covers, and the head that the line states.
 // ok is false if the line is truncated or is not an audit line.
-func cut(line []byte) (covered []byte, stated Head, ok bool) {
+func splitLine(line []byte) (covered []byte, stated Head, ok bool) {
 	const tail = len(hashKey) + 2*sha256.Size + len(lineEnd)
 	at := len(line) - tail
 	if at < 0 || !bytes.HasPrefix(line[at:], []byte(hashKey)) || !bytes.HasSuffix(line, []byte(lineEnd)) {

@@ -77,7 +77,7 @@ func (c *Check) Read(r io.Reader) error {
 }
 
 func (c *Check) line(number uint64, line []byte) {
-	covered, stated, ok := cut(line)
+	covered, stated, ok := splitLine(line)
 	if !ok {
 		c.report.Torn++
 		return
@@ -88,7 +88,7 @@ func (c *Check) line(number uint64, line []byte) {
 		c.since = 0 // so this one cannot be verified
 	case stated == expected:
 	case stated.Seq == 1 && c.report.Entries > 0:
-		c.beginAnew(number)
+		c.restartChain(number)
 		if c.chain.next(covered) != stated {
 			c.fault(number, "the entry was changed")
 		}
@@ -113,7 +113,7 @@ func (c *Check) line(number uint64, line []byte) {
 
 // restartChain handles an entry number 1 in the middle of the log. The hashes use no key, so anybody
 // could have written the earlier entries. That is a fault unless a stored head was found among them.
-func (c *Check) beginAnew(number uint64) {
+func (c *Check) restartChain(number uint64) {
 	if !c.known {
 		c.fault(number, "the log begins here, and the cluster remembers nothing of what stands before it")
 	}

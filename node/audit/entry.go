@@ -100,7 +100,7 @@ func (c *encoder) line(now time.Time, e *Entry) []byte {
 		b = strconv.AppendInt(b, int64(e.Times), 10)
 	}
 	if !e.since.IsZero() {
-		b = appendMember(b, `,"since":`, stamp(e.since))
+		b = appendMember(b, `,"since":`, formatTime(e.since))
 	}
 	b = appendMember(b, `,"address":`, e.Address)
 	if e.Actor.text != "" {

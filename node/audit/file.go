@@ -22,7 +22,7 @@ import (
 type diskFile struct {
 	path      string
 	rotation  Rotation
-	looked    time.Time    // when Write last checked the path; only the writer uses it
+	checkedAt time.Time    // when Write last checked the path; only the writer uses it
 	size      atomic.Int64 // bytes that count towards the next rotation
 	truncated atomic.Bool  // another process has truncated the file while it was open
 
@@ -75,7 +75,7 @@ func lastHead(f *os.File) (Head, error) {
 	for len(tail) > 0 {
 		tail = bytes.TrimSuffix(tail, []byte{'\n'})
 		at := bytes.LastIndexByte(tail, '\n') + 1
-		if _, head, ok := cut(tail[at:]); ok {
+		if _, head, ok := splitLine(tail[at:]); ok {
 			return head, nil
 		}
 		tail = tail[:at]
@@ -118,7 +118,7 @@ func endLine(f *os.File) error {
 const (
 	// checkInterval is how long Write assumes that the path still names the open file. logrotate needs
 	// longer than that to start a compressor, after which new lines in the old file would be lost.
-	lookEvery = time.Millisecond
+	checkInterval = time.Millisecond
 	// createWait is how long to wait for logrotate to create a missing file.
 	createWait = 20 * time.Millisecond
 	// ownerWait is how long to wait for logrotate to change the owner of a new file.
@@ -126,11 +126,11 @@ const (
 )
 
 func (d *diskFile) Write(lines []byte) (int, error) {
-	if now := time.Now(); now.Sub(d.looked) >= lookEvery {
-		d.looked = now
-		_ = d.follow() // the old file is better than none, and Sync reports the error
+	if now := time.Now(); now.Sub(d.checkedAt) >= checkInterval {
+		d.checkedAt = now
+		_ = d.reopenIfMoved() // the old file is better than none, and Sync reports the error
 	}
-	d.makeRoom(len(lines))
+	d.rotateIfFull(len(lines))
 	return d.write(lines)
 }
 
@@ -157,7 +157,7 @@ func (d *diskFile) Sync() error {
 	d.mu.RLock()
 	err := d.syncer.sync()
 	d.mu.RUnlock()
-	err = errors.Join(err, d.follow())
+	err = errors.Join(err, d.reopenIfMoved())
 	if former := d.unsynced.Swap(nil); former != nil {
 		return errors.Join(err, *former)
 	}
@@ -165,7 +165,7 @@ func (d *diskFile) Sync() error {
 }
 
 // reopenIfMoved switches files if the path no longer names the open file. It also logs a truncation.
-func (d *diskFile) follow() error {
+func (d *diskFile) reopenIfMoved() error {
 	d.mu.RLock()
 	written := d.size.Load()
 	there, err := os.Stat(d.path)

@@ -19,9 +19,9 @@ const maxKinds = 4096
 // namedSet holds a mark (a hash) for each person whom the log has named in a period. Eight kinds of
 // reads share a mark, with one bit each, so that ten renderers do not take ten times the memory. If
 // a mark is evicted, the person is named again.
-type named struct {
-	period period
-	places sync.Map // kind → markPosition
+type namedSet struct {
+	period    period
+	positions sync.Map // kind → markPosition
 
 	mu    sync.Mutex // held for changes; readers take no lock
 	marks hashmap.Map
@@ -29,29 +29,29 @@ type named struct {
 }
 
 // markPosition locates the marks of one kind of read.
-type place struct {
+type markPosition struct {
 	group uint64 // added to the hash of a person
 	bit   byte
 }
 
-func (n *named) placeOf(kind uint64) place {
-	if p, known := n.places.Load(kind); known {
-		return p.(place)
+func (n *namedSet) positionOf(kind uint64) markPosition {
+	if p, known := n.positions.Load(kind); known {
+		return p.(markPosition)
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.kinds == maxKinds {
-		return place{kind, 1}
+		return markPosition{kind, 1}
 	}
-	p, known := n.places.LoadOrStore(kind, place{uint64(n.kinds/8) * 0x9e3779b97f4a7c15, 1 << (n.kinds % 8)})
+	p, known := n.positions.LoadOrStore(kind, markPosition{uint64(n.kinds/8) * 0x9e3779b97f4a7c15, 1 << (n.kinds % 8)})
 	if !known {
 		n.kinds++
 	}
-	return p.(place)
+	return p.(markPosition)
 }
 
 // add sets bit in each mark, to record that the log names these people.
-func (n *named) add(marks []uint64, bit byte) {
+func (n *namedSet) add(marks []uint64, bit byte) {
 	n.marks.Prefetch(marks) // the goroutine may be on another core by now
 	n.mu.Lock()
 	defer n.mu.Unlock()

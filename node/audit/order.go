@@ -9,25 +9,25 @@ import (
 
 // sortFiles sorts files in the order in which they were written. A clock can be wrong, so it sorts
 // by the number of the first entry. If the chain has restarted, numbers repeat, and it sorts by time.
-func sortVolumes(list []volume) {
-	byNumber := func(a, b volume) int {
+func sortFiles(list []logFile) {
+	byNumber := func(a, b logFile) int {
 		return cmp.Or(cmp.Compare(a.first.Seq, b.first.Seq), cmp.Compare(a.blanks, b.blanks))
 	}
 	// While a file is being compressed, the complete original has the shorter name.
-	slices.SortFunc(list, func(a, b volume) int {
+	slices.SortFunc(list, func(a, b logFile) int {
 		return cmp.Or(byTime(a, b), byNumber(a, b), cmp.Compare(len(a.name), len(b.name)))
 	})
-	if !slices.ContainsFunc(list, func(v volume) bool { return v.first.Seq == 1 && v.first != list[0].first }) {
+	if !slices.ContainsFunc(list, func(v logFile) bool { return v.first.Seq == 1 && v.first != list[0].first }) {
 		slices.SortStableFunc(list, byNumber)
 	}
 }
 
-func byTime(a, b volume) int { return a.at.Compare(b.at) }
+func byTime(a, b logFile) int { return a.at.Compare(b.at) }
 
 // InOrder returns the files of one log oldest first, whatever their names. It keeps the given
 // order if one of them cannot be read, or is a pipe and can be read only once.
 func InOrder(paths []string) []string {
-	var list []volume
+	var list []logFile
 	var empty, sorted []string
 	for _, path := range paths {
 		f, v, err := Shelf{}.open(path)
@@ -40,7 +40,7 @@ func InOrder(paths []string) []string {
 			list = append(list, v)
 		}
 	}
-	sortVolumes(list)
+	sortFiles(list)
 	for _, v := range list {
 		sorted = append(sorted, v.name)
 	}
@@ -50,7 +50,7 @@ func InOrder(paths []string) []string {
 // lastHead returns the head of the newest file that has entries. It returns the zero Head if
 // there is none, or if it cannot be read.
 func (s Shelf) lastHead() (head Head) {
-	list, _ := s.volumes(context.Background())
+	list, _ := s.listFiles(context.Background())
 	if len(list) == 0 {
 		return Head{}
 	}
@@ -69,7 +69,7 @@ func (s Shelf) lastHead() (head Head) {
 	}
 	lines := bufio.NewScanner(text)
 	for lines.Buffer(nil, maxLine); lines.Scan(); {
-		if _, stated, whole := cut(lines.Bytes()); whole {
+		if _, stated, whole := splitLine(lines.Bytes()); whole {
 			head = stated
 		}
 	}

@@ -27,8 +27,8 @@ type Reads struct {
 	log     *Log
 	started time.Time
 	seed    maphash.Seed
-	scratch sync.Pool             // of *newPeople
-	named   atomic.Pointer[named] // replaced under mu
+	scratch sync.Pool                // of *newPeople
+	named   atomic.Pointer[namedSet] // replaced under mu
 
 	key sharedKey[Cipher]
 
@@ -38,7 +38,7 @@ type Reads struct {
 }
 
 // newPeople holds the people of one read whom the log does not name yet.
-type firsts struct {
+type newPeople struct {
 	at     time.Time
 	marks  []uint64
 	tokens []byte // never nil
@@ -48,8 +48,8 @@ type firsts struct {
 func NewReads(log *Log, keys Keys) (*Reads, error) {
 	r := &Reads{log: log, started: log.cfg.Now(), seed: maphash.MakeSeed(), repeats: map[uint64]*Entry{}}
 	r.key.key.keys = keys
-	r.scratch.New = func() any { return &firsts{tokens: []byte{}} }
-	if _, err := r.key.key.turnTo(r.started); err != nil {
+	r.scratch.New = func() any { return &newPeople{tokens: []byte{}} }
+	if _, err := r.key.key.switchTo(r.started); err != nil {
 		return nil, fmt.Errorf("make audit key: %w", err)
 	}
 	return r, nil
@@ -57,11 +57,11 @@ func NewReads(log *Log, keys Keys) (*Reads, error) {
 
 // Record is [Log.Write] for a read that is about to return the values of these people.
 func (r *Reads) Record(e *Entry, people []cloakroom.Pseudonym) error {
-	f := r.scratch.Get().(*firsts)
+	f := r.scratch.Get().(*newPeople)
 	defer r.scratch.Put(f)
-	named, kind := r.namedNow(f), r.kindOf(e)
-	place := named.placeOf(kind)
-	r.sift(f, named, place, people)
+	named, kind := r.currentSet(f), r.kindOf(e)
+	place := named.positionOf(kind)
+	r.findNew(f, named, place, people)
 	if len(f.marks) > 0 {
 		if err := r.encrypt(f); err != nil {
 			return err
@@ -83,7 +83,7 @@ func (r *Reads) Record(e *Entry, people []cloakroom.Pseudonym) error {
 // Write is [Log.Write] for a call that concerns these people but returns none of their values.
 // The line names all of them, each time.
 func (r *Reads) Write(ctx context.Context, e *Entry, people []cloakroom.Pseudonym) error {
-	f := r.scratch.Get().(*firsts)
+	f := r.scratch.Get().(*newPeople)
 	defer r.scratch.Put(f)
 	f.at, f.tokens = r.log.cfg.Now(), slices.Grow(f.tokens[:0], len(people)*len(Token{}))
 	for i := range people {
@@ -115,7 +115,7 @@ func (r *Reads) failed(at time.Time, names bool) error {
 }
 
 // currentSet sets f.at to the current time, and returns the set of people named in that period.
-func (r *Reads) namedNow(f *firsts) *named {
+func (r *Reads) currentSet(f *newPeople) *namedSet {
 	look := func() period {
 		f.at = r.log.cfg.Now()
 		return period{f.at.Unix() / 3600, r.log.syncFailures.Load()}
@@ -127,13 +127,13 @@ func (r *Reads) namedNow(f *firsts) *named {
 	defer r.mu.Unlock()
 	// Read the clock again, or a delayed read would bring back the previous hour.
 	if n, now := r.named.Load(), look(); n == nil || n.period != now {
-		r.named.Store(&named{period: now, marks: hashmap.Map{MaxBytes: r.log.cfg.MaxNamedBytes}})
+		r.named.Store(&namedSet{period: now, marks: hashmap.Map{MaxBytes: r.log.cfg.MaxNamedBytes}})
 	}
 	return r.named.Load()
 }
 
 // findNew fills f with the people who are not in n. f.tokens still holds their plain pseudonyms.
-func (r *Reads) sift(f *firsts, n *named, at place, people []cloakroom.Pseudonym) {
+func (r *Reads) findNew(f *newPeople, n *namedSet, at markPosition, people []cloakroom.Pseudonym) {
 	marks := slices.Grow(f.marks[:0], len(people))[:len(people)]
 	for i := range people {
 		marks[i] = at.group + maphash.Bytes(r.seed, people[i][:])
@@ -149,7 +149,7 @@ func (r *Reads) sift(f *firsts, n *named, at place, people []cloakroom.Pseudonym
 }
 
 // encrypt turns the pseudonyms in f into audit tokens, in place.
-func (r *Reads) encrypt(f *firsts) error {
+func (r *Reads) encrypt(f *newPeople) error {
 	err := r.key.use(f.at, func(c Cipher) { c.EncryptAll(f.tokens, f.tokens) })
 	if err != nil {
 		clear(f.tokens)
@@ -173,7 +173,7 @@ func (r *Reads) kindOf(e *Entry) uint64 {
 func (r *Reads) countRepeat(kind uint64, e *Entry, at time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.log.works(at) && r.count(kind, e, at, 1)
+	return r.log.healthy(at) && r.count(kind, e, at, 1)
 }
 
 // count adds reads to the counter of their kind. It reports false if that would need more than
@@ -225,13 +225,13 @@ func (r *Reads) Gaps(in Span) (gaps []string) {
 		gaps = append(gaps, unrecorded(r.lost.Times, r.lost.since, now))
 	}
 	if cfg := &r.log.cfg; cfg.OnFailure == Count && cfg.After.Seq > 0 && in.Meets(time.Time{}, r.started) {
-		gaps = append(gaps, "audit.on_failure is count, so the node cannot tell whether it recorded all reads before its start at "+stamp(r.started))
+		gaps = append(gaps, "audit.on_failure is count, so the node cannot tell whether it recorded all reads before its start at "+formatTime(r.started))
 	}
 	return gaps
 }
 
 func unrecorded(reads int, from, to time.Time) string {
-	return fmt.Sprintf("%d reads between %s and %s were answered without a record", reads, stamp(from), stamp(to))
+	return fmt.Sprintf("%d reads between %s and %s were answered without a record", reads, formatTime(from), formatTime(to))
 }
 
 // Close flushes the counts and destroys the key.

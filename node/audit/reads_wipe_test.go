@@ -14,7 +14,7 @@ func TestALargerReadLeavesNoPseudonymInTheOldList(t *testing.T) {
 	id := cloakroom.Pseudonym([]byte("0123456789abcdef"))
 	old := make([]byte, 2*len(id))
 	r := &Reads{seed: maphash.MakeSeed()}
-	r.sift(&firsts{tokens: old}, new(named), place{bit: 1}, slices.Repeat([]cloakroom.Pseudonym{id}, 3))
+	r.findNew(&newPeople{tokens: old}, new(namedSet), markPosition{bit: 1}, slices.Repeat([]cloakroom.Pseudonym{id}, 3))
 	if bytes.Contains(old, id[:]) {
 		t.Error("a pseudonym is left on the heap")
 	}

@@ -20,12 +20,12 @@ import (
 // not moved, this check also serves as the check before the next write. d.mu is held.
 func (d *diskFile) missed() bool {
 	now := time.Now()
-	if now.Sub(d.looked) < lookEvery || !d.info.Mode().IsRegular() {
+	if now.Sub(d.checkedAt) < checkInterval || !d.info.Mode().IsRegular() {
 		return false
 	}
 	there, err := os.Stat(d.path)
 	if err == nil && os.SameFile(there, d.info) || err != nil && !errors.Is(err, fs.ErrNotExist) {
-		d.looked = now
+		d.checkedAt = now
 		return false
 	}
 	return !untouched(filepath.Dir(d.path), d.info)
@@ -47,8 +47,8 @@ func untouched(dir string, file fs.FileInfo) bool {
 func (d *diskFile) repeat(lines []byte) {
 	lines = append([]byte{'\n'}, lines...)
 	for again := true; again; {
-		d.looked = time.Now()
-		err := d.follow()
+		d.checkedAt = time.Now()
+		err := d.reopenIfMoved()
 		if err == nil {
 			_, again, err = d.append(lines)
 		}
@@ -91,7 +91,7 @@ func (r *repeats) skip(c *chain, line []byte) bool {
 }
 
 func (r *repeats) known(c *chain, line []byte) bool {
-	covered, stated, whole := cut(line)
+	covered, stated, whole := splitLine(line)
 	if !whole || stated.Seq > c.head.Seq || c.head.Seq-stated.Seq >= uint64(len(r.hashes)-1) {
 		return false
 	}

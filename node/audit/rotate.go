@@ -27,7 +27,7 @@ func (d *diskFile) rotates() bool {
 
 // rotateIfFull rotates the file if n more bytes would not fit. If that fails, the file
 // keeps growing, and the next attempt comes after another MaxBytes.
-func (d *diskFile) makeRoom(n int) {
+func (d *diskFile) rotateIfFull(n int) {
 	if size := d.size.Load(); d.rotation.MaxBytes == 0 || size == 0 || size+int64(n) <= d.rotation.MaxBytes {
 		return
 	}

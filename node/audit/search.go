@@ -99,7 +99,7 @@ type Search struct {
 func (s *Search) Shelf(ctx context.Context, shelf Shelf) {
 	s.begin()
 	defer s.end()
-	list, faults := shelf.volumes(ctx)
+	list, faults := shelf.listFiles(ctx)
 	for _, fault := range faults {
 		s.gap("%s", fault)
 	}
@@ -110,12 +110,12 @@ func (s *Search) Shelf(ctx context.Context, shelf Shelf) {
 	// entries of any time.
 	dated := slices.IsSortedFunc(list, byTime) && (s.Now.IsZero() || len(list) == 0 || list[len(list)-1].at.Before(s.Now.Add(time.Hour)))
 	for ; dated && len(list) > 1 && !s.From.IsZero() && list[1].at.Add(time.Hour).Before(s.From); list = list[1:] {
-		s.excuse(func(a Anchor) bool { return a.Head.Seq >= list[0].first.Seq && a.Head.Seq < list[1].first.Seq })
+		s.dropAnchors(func(a Anchor) bool { return a.Head.Seq >= list[0].first.Seq && a.Head.Seq < list[1].first.Seq })
 	}
 	for _, v := range list {
 		if dated && !s.To.IsZero() && v.at.After(s.To.Add(time.Hour)) {
 			s.follows(v.first.Seq, v.at)
-			s.excuse(func(a Anchor) bool { return !a.At.Before(v.at.Truncate(time.Second)) })
+			s.dropAnchors(func(a Anchor) bool { return !a.At.Before(v.at.Truncate(time.Second)) })
 			return
 		}
 		f, err := shelf.reopen(ctx, v.name, v.id())
@@ -123,7 +123,7 @@ func (s *Search) Shelf(ctx context.Context, shelf Shelf) {
 			err = errors.Join(s.read(ctx, f), f.Close())
 		}
 		if ctx.Err() != nil {
-			s.gap("the search ran out of time in %s, at %s: ask for a shorter time", v.name, stamp(s.last))
+			s.gap("the search ran out of time in %s, at %s: ask for a shorter time", v.name, formatTime(s.last))
 			s.Anchors = nil
 			return
 		} else if err != nil {
@@ -150,7 +150,7 @@ func (s *Search) end() {
 	s.key.close()
 	s.actorKey.close()
 	if s.unnamed > 0 {
-		s.gap("%d reads up to %s were recorded by an older program, which names nobody", s.unnamed, stamp(s.older))
+		s.gap("%d reads up to %s were recorded by an older program, which names nobody", s.unnamed, formatTime(s.older))
 	}
 }
 
@@ -162,7 +162,9 @@ func (s *Search) gap(format string, args ...any) {
 	}
 }
 
-func (s *Search) excuse(which func(Anchor) bool) { s.Anchors = slices.DeleteFunc(s.Anchors, which) }
+func (s *Search) dropAnchors(which func(Anchor) bool) {
+	s.Anchors = slices.DeleteFunc(s.Anchors, which)
+}
 
 func (s *Search) read(ctx context.Context, file io.Reader) error {
 	text, _, err := Unpack(file)
@@ -175,7 +177,7 @@ func (s *Search) read(ctx context.Context, file io.Reader) error {
 		if s.repeats.skip(&s.chain, lines.Bytes()) {
 			continue
 		}
-		covered, head, whole := cut(lines.Bytes())
+		covered, head, whole := splitLine(lines.Bytes())
 		if !whole { // never acknowledged, or else the next entry's number shows the gap
 			continue
 		}
@@ -198,7 +200,7 @@ func (s *Search) link(covered []byte, head Head) {
 		s.anchored = s.anchored || s.Anchors[i].Head.Seq == head.Seq && s.Anchors[i].Head == head
 	}
 	if s.anchored {
-		s.excuse(func(a Anchor) bool { return a.Head == head })
+		s.dropAnchors(func(a Anchor) bool { return a.Head == head })
 	}
 }
 
@@ -211,9 +213,9 @@ func (s *Search) follows(seq uint64, at time.Time) bool {
 		return true
 	case !s.Meets(s.last, at), seq == 1 && s.anchored:
 	case seq > next:
-		s.gap("entries %d to %d, before %s, are missing", next, seq-1, stamp(at))
+		s.gap("entries %d to %d, before %s, are missing", next, seq-1, formatTime(at))
 	default:
-		s.gap("the log starts again with entry %d at %s, so entries after %s may be missing", seq, stamp(at), stamp(s.last))
+		s.gap("the log starts again with entry %d at %s, so entries after %s may be missing", seq, formatTime(at), formatTime(s.last))
 	}
 	s.chain.head = Head{}
 	return seq == 1
@@ -238,7 +240,7 @@ func (s *Search) match(covered []byte) error {
 	if len(people) == 0 || !s.Meets(s.last, s.last) || !bytes.Contains(front, s.by) || s.Actor != "" && !bytes.Contains(front, []byte(`,"actor":"`)) {
 		return nil
 	}
-	if err := s.turnKey(); err != nil {
+	if err := s.switchKey(); err != nil {
 		return err
 	}
 	if !s.Lists() && !s.namesOne(people) {
@@ -321,8 +323,8 @@ func (s *Search) matchUnnamed(covered []byte) error {
 }
 
 // switchKey switches to the key for the month of the current line, and recomputes s.tokens.
-func (s *Search) turnKey() error {
-	changed, err := s.key.turnTo(s.last)
+func (s *Search) switchKey() error {
+	changed, err := s.key.switchTo(s.last)
 	if changed {
 		s.tokens = s.tokens[:0]
 		for i := range s.People {
@@ -381,4 +383,4 @@ func timeOf(line []byte) (at time.Time) {
 	return at
 }
 
-func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }

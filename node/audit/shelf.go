@@ -26,7 +26,7 @@ type Shelf struct {
 }
 
 // logFile describes one file of a log by its name and its first entry.
-type volume struct {
+type logFile struct {
 	name   string
 	first  Head
 	at     time.Time
@@ -35,7 +35,7 @@ type volume struct {
 }
 
 // id identifies the bytes of a file, even after it was renamed.
-func (v *volume) id() string {
+func (v *logFile) id() string {
 	id := fmt.Sprintf("%x", v.first.Hash[:16])
 	if v.blanks > 0 {
 		id += "r"
@@ -69,8 +69,8 @@ func (s Shelf) holds(name string) bool {
 }
 
 // open opens a file and reads its first entry. An empty file has the zero Head.
-func (s Shelf) open(name string) (*os.File, volume, error) {
-	path, v := filepath.Join(s.Dir, name), volume{name: name}
+func (s Shelf) open(name string) (*os.File, logFile, error) {
+	path, v := filepath.Join(s.Dir, name), logFile{name: name}
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return nil, v, errors.New("it is not a regular file") // reading a pipe would take lines out of it
 	}
@@ -84,14 +84,14 @@ func (s Shelf) open(name string) (*os.File, volume, error) {
 	return f, v, nil
 }
 
-func (v *volume) readFirst(file io.Reader) error {
+func (v *logFile) readFirst(file io.Reader) error {
 	text, plain, err := Unpack(file)
 	if err != nil {
 		return err
 	}
 	lines := bufio.NewScanner(io.LimitReader(text, maxLine))
 	for lines.Scan() {
-		if _, head, ok := cut(lines.Bytes()); ok {
+		if _, head, ok := splitLine(lines.Bytes()); ok {
 			v.first, v.at, v.plain = head, timeOf(lines.Bytes()), plain
 			return nil
 		}
@@ -105,7 +105,7 @@ func (v *volume) readFirst(file io.Reader) error {
 }
 
 // listFiles returns the files that have entries, oldest first, and a fault for each unreadable one.
-func (s Shelf) volumes(ctx context.Context) (list []volume, faults []string) {
+func (s Shelf) listFiles(ctx context.Context) (list []logFile, faults []string) {
 	add := func(name string) {
 		f, v, err := s.open(name)
 		if err == nil {
@@ -129,8 +129,8 @@ func (s Shelf) volumes(ctx context.Context) (list []volume, faults []string) {
 	if err = cmp.Or(err, ctx.Err()); err != nil {
 		faults = append(faults, fmt.Sprintf("the files cannot be listed: %v", err))
 	}
-	sortVolumes(list)
-	return slices.CompactFunc(list, func(a, b volume) bool { return a.first == b.first && a.blanks == b.blanks }), faults
+	sortFiles(list)
+	return slices.CompactFunc(list, func(a, b logFile) bool { return a.first == b.first && a.blanks == b.blanks }), faults
 }
 
 // reopen opens a file that was listed, and may have another name by now.
@@ -138,8 +138,8 @@ func (s Shelf) reopen(ctx context.Context, name, id string) (*os.File, error) {
 	if f := s.openIf(name, id); f != nil {
 		return f, nil
 	}
-	list, _ := s.volumes(ctx)
-	if at := slices.IndexFunc(list, func(v volume) bool { return v.id() == id }); at >= 0 {
+	list, _ := s.listFiles(ctx)
+	if at := slices.IndexFunc(list, func(v logFile) bool { return v.id() == id }); at >= 0 {
 		if f := s.openIf(list[at].name, id); f != nil {
 			return f, nil
 		}
@@ -162,7 +162,7 @@ func (s Shelf) openIf(name, id string) *os.File {
 
 // Files returns a handle for each file, oldest first.
 func (s Shelf) Files(ctx context.Context) (handles []string, err error) {
-	list, faults := s.volumes(ctx)
+	list, faults := s.listFiles(ctx)
 	if len(faults) > 0 {
 		return nil, errors.New(faults[0])
 	}

@@ -64,14 +64,14 @@ type monthKey[C interface {
 }
 
 // isFor reports whether k holds the cipher for the month of t.
-func (k *monthKey[C]) serves(t time.Time) bool {
+func (k *monthKey[C]) isFor(t time.Time) bool {
 	year, month, _ := t.UTC().Date()
 	return k.cipher != *new(C) && year == k.year && month == k.month
 }
 
 // switchTo loads the cipher for the month of t, and reports whether it had to replace the current one.
-func (k *monthKey[C]) turnTo(t time.Time) (changed bool, err error) {
-	if k.serves(t) {
+func (k *monthKey[C]) switchTo(t time.Time) (changed bool, err error) {
+	if k.isFor(t) {
 		return false, nil
 	}
 	k.close()
@@ -103,7 +103,7 @@ type sharedKey[C interface {
 // use calls f with the cipher of the month of t.
 func (s *sharedKey[C]) use(t time.Time, f func(C)) error {
 	s.mu.RLock()
-	if s.key.serves(t) {
+	if s.key.isFor(t) {
 		defer s.mu.RUnlock()
 		f(s.key.cipher)
 		return nil
@@ -111,7 +111,7 @@ func (s *sharedKey[C]) use(t time.Time, f func(C)) error {
 	s.mu.RUnlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, err := s.key.turnTo(t); err != nil {
+	if _, err := s.key.switchTo(t); err != nil {
 		return fmt.Errorf("%w: make audit key: %v", cloakroom.ErrAuditUnavailable, err)
 	}
 	f(s.key.cipher)

@@ -4,7 +4,7 @@ package audit
 // in a sentence. It returns "" while the file works.
 func (l *Log) Trouble() string {
 	switch {
-	case l.works(l.cfg.Now()):
+	case l.healthy(l.cfg.Now()):
 		return ""
 	case l.cfg.OnFailure == Count:
 		return "cannot be written, so requests go unrecorded"

@@ -32,7 +32,7 @@ func (l *Log) waiterFor(now time.Time, e *Entry) *waiter {
 }
 
 // notify sends the waiter its result, unless it already has one.
-func (w *waiter) tell(result error) {
+func (w *waiter) notify(result error) {
 	select {
 	case w.result <- result:
 	default:
@@ -43,12 +43,12 @@ func (w *waiter) tell(result error) {
 func (l *Log) enqueue(w *waiter) {
 	l.pending = append(l.pending, w)
 	l.stats.PendingBytes += len(w.line) + 1
-	if l.alarm == nil {
-		l.alarm = time.AfterFunc(l.cfg.Deadline, l.endOverdue)
+	if l.deadlineTimer == nil {
+		l.deadlineTimer = time.AfterFunc(l.cfg.Deadline, l.endOverdue)
 	}
 }
 
-func (l *Log) callWriter() {
+func (l *Log) wakeWriter() {
 	select {
 	case l.wake <- struct{}{}:
 	default: // a signal is already pending
@@ -82,16 +82,16 @@ func (l *Log) endOverdue() {
 	for _, waiters := range []batch{l.writing, l.pending} {
 		for _, w := range waiters {
 			if left := w.since + l.cfg.Deadline - time.Since(l.started); left > 0 {
-				l.alarm.Reset(left)
+				l.deadlineTimer.Reset(left)
 				return
 			}
 			if !w.overdue {
 				w.overdue, l.state.stalled = true, true
 				l.stats.Stalls++
 				l.logFailing("audit file hangs", nil)
-				w.tell(errHangs)
+				w.notify(errHangs)
 			}
 		}
 	}
-	l.alarm = nil
+	l.deadlineTimer = nil
 }

@@ -32,7 +32,7 @@ func (b batch) link(dst []byte, c *chain) []byte {
 // writeLoop writes batches until Close. Then it writes the remaining lines, and syncs and closes the file.
 func (l *Log) writeLoop(synced <-chan struct{}) {
 	defer close(l.stopped)
-	var mine batch
+	var current batch
 	out := output{chain: l.chain}
 	for open := true; open; {
 		select {
@@ -44,12 +44,12 @@ func (l *Log) writeLoop(synced <-chan struct{}) {
 			open = false
 		}
 		l.mu.Lock()
-		mine, l.pending = l.pending, mine[:0]
-		l.writing, l.stats.PendingBytes = mine, 0
+		current, l.pending = l.pending, current[:0]
+		l.writing, l.stats.PendingBytes = current, 0
 		l.mu.Unlock()
-		if len(mine) > 0 {
-			l.writeBatch(mine, &out)
-			clear(mine)
+		if len(current) > 0 {
+			l.writeBatch(current, &out)
+			clear(current)
 		}
 	}
 	<-synced
@@ -91,12 +91,12 @@ func (l *Log) writeBatch(b batch, out *output) {
 		syncErr = l.cfg.File.Sync()
 	}
 	out.chain.head = b.head(written, before)
-	l.report(b, written, out.chain.head, err, syncErr)
+	l.noteWrite(b, written, out.chain.head, err, syncErr)
 	for _, w := range b {
 		if w.end > written {
-			w.tell(err)
+			w.notify(err)
 		} else {
-			w.tell(syncErr)
+			w.notify(syncErr)
 		}
 	}
 }
@@ -114,7 +114,7 @@ func (b batch) head(written int, before Head) Head {
 
 // noteWrite updates the file's health and the counters after a write of b, of which written bytes
 // reached the file.
-func (l *Log) report(b batch, written int, head Head, err, syncErr error) {
+func (l *Log) noteWrite(b batch, written int, head Head, err, syncErr error) {
 	now := l.cfg.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -129,14 +129,14 @@ func (l *Log) report(b batch, written int, head Head, err, syncErr error) {
 	}
 	switch {
 	case err != nil:
-		l.state.unwritten = now
+		l.state.writeFailedAt = now
 		l.stats.WriteFailures++
 		l.logFailing("audit file cannot be written", err)
 	case syncErr != nil:
-		l.state.unwritten = time.Time{}
+		l.state.writeFailedAt = time.Time{}
 		l.logFailing("audit file cannot be synced", syncErr)
 	default:
-		l.state.unwritten = time.Time{}
+		l.state.writeFailedAt = time.Time{}
 		l.logRecovered()
 	}
 	for _, w := range b {
@@ -152,8 +152,8 @@ func (l *Log) report(b batch, written int, head Head, err, syncErr error) {
 func (l *Log) noteSync(head Head, err error) {
 	if err != nil {
 		l.syncFailures.Add(1)
-		l.state.doubted = l.state.head.Seq + uint64(len(l.writing))
-	} else if head.Seq > l.state.doubted {
+		l.state.lastUnsafeSeq = l.state.head.Seq + uint64(len(l.writing))
+	} else if head.Seq > l.state.lastUnsafeSeq {
 		l.state.durable = head
 	}
 }
@@ -169,7 +169,7 @@ func (l *Log) syncLoop(synced chan<- struct{}) {
 		case <-ticker.C:
 			now := l.cfg.Now()
 			l.mu.Lock()
-			l.tellCrowds(now, false)
+			l.flushSuppressed(now, false)
 			l.retry(now)
 			l.mu.Unlock()
 			if l.cfg.Sync == SyncWithin { // otherwise the writer syncs
@@ -187,9 +187,9 @@ const retryAfter = 2 * time.Second
 // retry writes an entry to find out whether a failed file works again. The log cannot rely on a
 // request to do that, because load balancers avoid a node that is not ready. l.mu is held.
 func (l *Log) retry(now time.Time) {
-	if failed := l.state.unwritten; !failed.IsZero() && now.Sub(failed).Abs() >= retryAfter && len(l.pending)+len(l.writing) == 0 && l.ready(now) {
+	if failed := l.state.writeFailedAt; !failed.IsZero() && now.Sub(failed).Abs() >= retryAfter && len(l.pending)+len(l.writing) == 0 && l.ready(now) {
 		l.enqueue(l.waiterFor(now, &Entry{Action: "audit-resumed", Outcome: "ok"})) // no request waits for the result
-		l.callWriter()
+		l.wakeWriter()
 	}
 }
 
@@ -230,7 +230,7 @@ func (l *Log) logFailing(message string, err error) {
 
 // logRecovered logs once that the file works again. l.mu is held.
 func (l *Log) logRecovered() {
-	if !l.state.failing || l.state.syncFailed || l.state.stalled || !l.state.unwritten.IsZero() {
+	if !l.state.failing || l.state.syncFailed || l.state.stalled || !l.state.writeFailedAt.IsZero() {
 		return
 	}
 	l.state.failing = false

@@ -8,20 +8,20 @@ import (
 const (
 	// maxLinesPerWindow is how many entries with the same limitKey get their own line within
 	// limitWindow. Further entries are counted, and one line reports their number.
-	crowdLines  = 10
-	crowdWindow = 5 * time.Minute
+	maxLinesPerWindow = 10
+	limitWindow       = 5 * time.Minute
 	// maxLimitKeys bounds the keys that are tracked. Beyond it, new callers count as unauthenticated.
-	maxCrowds = 1024
+	maxLimitKeys = 1024
 )
 
 // limitKey identifies the entries that share a limit.
-type kind struct{ by, action, outcome string }
+type limitKey struct{ by, action, outcome string }
 
 // lineLimit counts the entries of one limitKey in the window that began at since.
-type crowd struct {
-	since time.Time
-	lines int // entries that got their own line
-	more  int // entries that were only counted
+type lineLimit struct {
+	since      time.Time
+	lines      int // entries that got their own line
+	suppressed int // entries that were only counted
 }
 
 // WriteBounded is a rate-limited Write, for entries that anybody can cause at will, such as the
@@ -31,59 +31,59 @@ type crowd struct {
 // alone reports whether the entry got its own line; only then should the caller log it elsewhere too.
 // The number of the other entries is written within five minutes, or when the Log is closed.
 func (l *Log) WriteBounded(ctx context.Context, by string, e *Entry) (alone bool, err error) {
-	if !l.hasLine(kind{by, e.Action, e.Outcome}) {
+	if !l.allowLine(limitKey{by, e.Action, e.Outcome}) {
 		return false, nil
 	}
 	return true, l.Write(ctx, e)
 }
 
 // allowLine counts an entry with key k and reports whether it gets its own line.
-func (l *Log) hasLine(k kind) bool {
+func (l *Log) allowLine(k limitKey) bool {
 	now := l.cfg.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.tellCrowds(now, false)
-	c := l.crowds[k]
+	l.flushSuppressed(now, false)
+	c := l.limits[k]
 	if c == nil {
-		if len(l.crowds) >= maxCrowds {
+		if len(l.limits) >= maxLimitKeys {
 			k.by = ""
 		}
-		if c = l.crowds[k]; c == nil {
-			if l.crowds == nil {
-				l.crowds = map[kind]*crowd{}
+		if c = l.limits[k]; c == nil {
+			if l.limits == nil {
+				l.limits = map[limitKey]*lineLimit{}
 			}
-			c = &crowd{since: now}
-			l.crowds[k] = c
+			c = &lineLimit{since: now}
+			l.limits[k] = c
 		}
 	}
-	if c.lines < crowdLines {
+	if c.lines < maxLinesPerWindow {
 		c.lines++
 		return true
 	}
-	c.more++
+	c.suppressed++
 	return false
 }
 
 // flushSuppressed ends the windows that have expired, or all windows, and writes how many entries each
 // has suppressed. Unless all is set, a window stays open while its count cannot be written. l.mu is held.
-func (l *Log) tellCrowds(now time.Time, all bool) {
-	for k, c := range l.crowds {
-		if age := now.Sub(c.since); !all && age >= 0 && age < crowdWindow {
+func (l *Log) flushSuppressed(now time.Time, all bool) {
+	for k, c := range l.limits {
+		if age := now.Sub(c.since); !all && age >= 0 && age < limitWindow {
 			continue
 		}
-		if c.more > 0 && !all && !l.ready(now) {
+		if c.suppressed > 0 && !all && !l.ready(now) {
 			continue
 		}
-		delete(l.crowds, k)
-		if c.more == 0 {
+		delete(l.limits, k)
+		if c.suppressed == 0 {
 			continue
 		}
-		e := &Entry{Principal: k.by, Action: k.action, Outcome: k.outcome, Times: c.more}
+		e := &Entry{Principal: k.by, Action: k.action, Outcome: k.outcome, Times: c.suppressed}
 		if l.cfg.File == nil {
-			l.keep(now, e)
+			l.writeToRing(now, e)
 			continue
 		}
 		l.enqueue(l.waiterFor(now, e)) // no request waits for the result
-		l.callWriter()
+		l.wakeWriter()
 	}
 }
