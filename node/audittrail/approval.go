@@ -15,8 +15,8 @@ import (
 	"cloakroom/node/audit"
 )
 
-// MaySee returns nil if a second person has approved that the caller runs [Trail.Seen] with
-// these arguments. Otherwise it asks for that approval.
+// MaySee returns nil if a second person has approved the caller's [Trail.Seen] with
+// these arguments. Otherwise it requests that approval and returns an error.
 func (t *Trail) MaySee(ctx context.Context, caller, principal string, from, to time.Time) error {
 	return t.mayList(ctx, caller, principal+" has read", from, to)
 }
@@ -53,7 +53,8 @@ func (t *Trail) MayAddCanary(ctx context.Context, caller string, id cloakroom.Ps
 		Content: canary.Content(), Description: what + ".\nThe person must be invented. " + t.describeReaders(ctx, id)})
 }
 
-// describeReaders tells an approver who has read a person. Readers suggest that the person is real.
+// describeReaders tells an approver which principals have read a person. Any reader suggests that the
+// person is real.
 func (t *Trail) describeReaders(ctx context.Context, id cloakroom.Pseudonym) string {
 	ctx, cancel := context.WithTimeout(ctx, 4*time.Second)
 	defer cancel()

@@ -11,21 +11,22 @@ import (
 )
 
 // callFormat is the first byte of a call between nodes, and of its reply. The JSON of a
-// question or an answer follows, so the names of their fields must not change.
+// request or a response follows, so the names of their fields must not change.
 const callFormat = 1
 
-// question is what one node asks of another: a piece of a file, or else a search.
+// request is a call from one node to another. It asks for a piece of a file if Export is set, and
+// otherwise for a search.
 type question struct {
 	Export *sysapi.AuditExport
 
 	Query   audit.Query
 	Anchors []audit.Anchor
 	After   *cloakroom.Pseudonym // in a search by principal: only people after this one
-	Limit   int                  // rows in the answer
+	Limit   int                  // the most rows in the response
 	Within  time.Duration
 }
 
-// answer is what a node has found.
+// response is a node's reply to a request.
 type answer struct {
 	Piece   sysapi.AuditPiece
 	Refusal string // why there is no piece
@@ -38,10 +39,10 @@ type answer struct {
 
 	Refused   []string `json:",omitempty"` // actors, sorted
 	MoreCalls bool
-	History   bool // the node knows that member of a query, and the actor
+	History   bool // the node supports Query.History and Query.Actor; an older release ignores them
 }
 
-// searched describes one log that a node has read.
+// logResult describes the gaps of one log that a node has searched.
 type searched struct {
 	Node   string
 	Gaps   []string
@@ -62,7 +63,7 @@ func decode(body []byte, message any) error {
 	return nil
 }
 
-// ask puts a question to a node, which may be this one.
+// ask sends a request to a node, which may be this one.
 func (t *Trail) ask(ctx context.Context, node string, q *question) (*answer, error) {
 	if node == t.cfg.Node {
 		return t.answer(ctx, q)
@@ -91,7 +92,8 @@ func (t *Trail) Serve(ctx context.Context, body []byte) ([]byte, error) {
 	return encode(a)
 }
 
-// answer works in a goroutine of its own, because a read from a hung disk cannot be interrupted.
+// handle runs a request on this node. The work has its own goroutine, because a read from a hung disk
+// cannot be interrupted.
 func (t *Trail) answer(ctx context.Context, q *question) (*answer, error) {
 	if !t.attached.Load() {
 		return nil, cloakroom.ErrSealed
@@ -106,7 +108,7 @@ func (t *Trail) answer(ctx context.Context, q *question) (*answer, error) {
 		return nil, cloakroom.ErrOverloaded
 	}
 	done := make(chan *answer, 1)
-	go func() { // ends with work; Close waits for it
+	go func() { // ends when the context work does; Close waits for it
 		defer func() { <-t.searches }()
 		if q.Export != nil {
 			done <- t.piece(work, q.Export)

@@ -39,7 +39,7 @@ func (t *Trail) RemoveCanary(ctx context.Context, name string) error {
 	return t.changeCanaries(ctx, &directory.Command{DropCanary: &directory.DropCanary{Name: name}})
 }
 
-// changeCanaries returns when the change holds on every node.
+// changeCanaries commits cmd, and returns when the change is in effect on every node.
 func (t *Trail) changeCanaries(ctx context.Context, cmd *directory.Command) error {
 	if t.cluster.Directory().Settings.Level == 0 {
 		return cloakroom.Because(cloakroom.ErrState, "canaries need level 1: update every node, then run 'cloakroom settings set level 1'")

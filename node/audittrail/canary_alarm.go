@@ -13,7 +13,7 @@ import (
 const (
 	alarmEvery  = 100 * time.Millisecond
 	alarmRepeat = time.Minute // the same alarm is raised at most this often
-	maxAlarms   = 10_000      // in that time; further ones are only counted
+	maxAlarms   = 10_000      // per alarmRepeat; further ones are only counted
 	suspendTime = 2 * time.Second
 )
 
@@ -23,14 +23,14 @@ type alarm struct {
 	suspends                   bool
 }
 
-// alarms acts on what the watch has noted. It belongs to one goroutine.
+// alarms raises the alarms for the reads that the watch has noted. Only one goroutine uses it.
 type alarms struct {
 	trail    *Trail
-	recorded map[alarm]time.Time // zero: the audit entry is still due
+	recorded map[alarm]time.Time // when each alarm was written to the audit log; zero if not yet
 }
 
-// RaiseAlarms reports and suspends the readers of canaries, until ctx ends. It runs on a
-// timer, because waking it would cost the request time.
+// RaiseAlarms reports and suspends the readers of canaries, until ctx ends. It polls, because waking
+// it from a request would make that request take longer.
 func (t *Trail) RaiseAlarms(ctx context.Context) {
 	a := &alarms{trail: t, recorded: map[alarm]time.Time{}}
 	wait.Every(ctx, alarmEvery, a.round)
@@ -45,7 +45,7 @@ func (a *alarms) round() {
 	raised, suspend := t.watch.take()
 	maps.DeleteFunc(a.recorded, func(_ alarm, at time.Time) bool { return !at.IsZero() && t.cfg.Now().Sub(at).Abs() >= alarmRepeat })
 	for _, one := range raised {
-		if at, lately := a.recorded[one]; lately && (at.IsZero() || !one.suspends) { // each suspension has its entry
+		if at, lately := a.recorded[one]; lately && (at.IsZero() || !one.suspends) { // every suspension gets its own entry
 			continue
 		}
 		t.alarms.Add(1)
@@ -61,7 +61,7 @@ func (a *alarms) round() {
 }
 
 // suspend suspends principals on all nodes. If the directory does not answer, they stay
-// barred here and the next round tries again.
+// blocked on this node and the next round tries again.
 func (a *alarms) suspend(principals []string) {
 	ctx, cancel := context.WithTimeout(context.Background(), suspendTime)
 	defer cancel()
@@ -77,7 +77,7 @@ func (a *alarms) suspend(principals []string) {
 	}
 }
 
-// record writes the entries that are due, as long as the log takes them.
+// record writes the audit entries of new alarms, and stops at the first failure.
 func (a *alarms) record() {
 	cfg := &a.trail.cfg
 	for one, at := range a.recorded {

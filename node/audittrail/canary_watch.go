@@ -11,19 +11,19 @@ import (
 	"cloakroom/node/record"
 )
 
-// hits has a bit for each canary of a table.
+// canarySet has one bit for each canary of a canaryTable.
 type hits [directory.MaxCanaries / 64]uint64
 
-// tableSlots is so large that about one seed in 55 gives each of 256 canaries its own slot.
+// tableSlots is large enough that about one seed in 55 gives each of 256 canaries its own slot.
 const tableSlots = 8192
 
-// table recognises canaries by a perfect hash.
+// canaryTable recognises canaries by a perfect hash.
 type table struct {
 	canaries []*directory.Canary
 	seed     maphash.Seed
-	slots    [tableSlots]uint8             // a position in canaries
-	hashes   [directory.MaxCanaries]uint64 // by position
-	suspends map[string]hits               // by principal, filled as they come
+	slots    [tableSlots]uint8             // index into canaries
+	hashes   [directory.MaxCanaries]uint64 // in the order of canaries
+	suspends map[string]hits               // caches the results of suspending, by principal
 }
 
 func newTable(canaries []*directory.Canary, ids []cloakroom.Pseudonym) *table {
@@ -39,7 +39,7 @@ func newTable(canaries []*directory.Canary, ids []cloakroom.Pseudonym) *table {
 	return t
 }
 
-// match adds the canaries among ids to found. No branch depends on whether an id is one.
+// match adds the canaries among ids to found. No branch depends on whether an id is a canary.
 func (t *table) match(found *hits, ids []cloakroom.Pseudonym) {
 	for i := range ids {
 		h := maphash.Bytes(t.seed, ids[i][:])
@@ -69,17 +69,17 @@ type reader struct {
 	principal, address string
 }
 
-// watch notes which canaries each caller has read. Every read does the same work here,
-// and [alarms] later finds out which of them matter.
+// watch notes which canaries each caller has read. It does the same work for every read, so timing
+// does not reveal a canary. [alarms] evaluates the notes later.
 type watch struct {
 	mu     sync.Mutex
 	epoch  uint64 // of the view that table comes from
 	table  *table
 	heard  map[reader]hits
-	barred map[string]uint64 // by principal; not zero: its suspension is under way
+	barred map[string]uint64 // by principal; not zero while its suspension is pending
 }
 
-// note matches one read against the canaries of a view.
+// note matches one read against the canaries of a view. See [Trail.Record] for shown and primaries.
 func (w *watch) note(view *directory.View, records *record.Room, e *audit.Entry, shown, behind []cloakroom.Pseudonym) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -101,7 +101,7 @@ func (w *watch) note(view *directory.View, records *record.Room, e *audit.Entry,
 	return nil
 }
 
-// compile brings the table up to date. w.mu is held.
+// updateTable rebuilds the table if the view has other canaries. w.mu is held.
 func (w *watch) compile(view *directory.View, records *record.Room) (err error) {
 	if w.table == nil || !slices.Equal(w.table.canaries, view.Canaries) {
 		ids := make([]cloakroom.Pseudonym, len(view.Canaries))
@@ -117,21 +117,21 @@ func (w *watch) compile(view *directory.View, records *record.Room) (err error) 
 	return nil
 }
 
-// bars reports whether a principal's suspension is under way.
+// isBlocked reports whether a principal's suspension is pending.
 func (w *watch) bars(principal string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.barred[principal] != 0
 }
 
-// release leaves a principal to the directory, which has decided on its suspension.
+// unblock ends the local block of a principal, once the directory has decided on its suspension.
 func (w *watch) release(principal string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	delete(w.barred, principal)
 }
 
-// take returns the reads of canaries since its last call, and the principals to suspend.
+// drain returns the reads of canaries since its last call, and the principals to suspend.
 func (w *watch) take() (raised []alarm, suspend []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -14,13 +14,13 @@ import (
 // afterAnchor is how long a node may have served after the last head that it reported.
 const afterAnchor = time.Minute
 
-// coverage works out what an answer lacks.
+// coverage collects the gaps of a query: the reasons why its result may be incomplete.
 type coverage struct {
 	sysapi.AuditCoverage
-	anchors []audit.Anchor // all that the cluster keeps
-	absent  []audit.Anchor // those that no node has found
+	anchors []audit.Anchor // all heads that the directory stores
+	absent  []audit.Anchor // the anchors that no node has found
 
-	historyGaps []sysapi.AuditGap // they concern the history and the actors, but no read
+	historyGaps []sysapi.AuditGap // gaps that affect only the history and the actors, not the reads
 }
 
 func newCoverage(q *question) *coverage {
@@ -54,7 +54,7 @@ func (c *coverage) add(logs []searched) {
 	}
 }
 
-// silent notes a node that did not answer.
+// addUnanswered adds a gap for a node that did not answer.
 func (c *coverage) silent(node string, view *directory.View) {
 	c.gap(node, "%s", noAnswer(view))
 	c.absent = slices.DeleteFunc(c.absent, func(a audit.Anchor) bool { return a.Node == node })
@@ -67,7 +67,7 @@ func noAnswer(view *directory.View) string {
 	return "the node did not answer"
 }
 
-// close reports the logs, and the ends of logs, that nobody has read.
+// close adds a gap for each log, and each end of a log, that no node has read, and sorts the gaps.
 func (c *coverage) close(view *directory.View) {
 	const removed = "the node was removed, and no node has its log in " + removedDir + "/%s"
 	for _, a := range c.absent {

@@ -10,14 +10,14 @@ import (
 	"cloakroom/node/audit"
 )
 
-// An expiry removes the links between a person's pseudonyms. If an import brings one of
-// them back, only the audit log knows that there were others.
+// An expiry removes the links between a person's pseudonyms. If an import later stores one of
+// them again, only the audit log shows that the person had others.
 
-// actionExpiry is the action of a line that names such pseudonyms. It is no read.
+// actionExpiry is the action of a line that names such pseudonyms. The line does not count as a read.
 const actionExpiry = "expire-pseudonyms"
 
 // RecordExpiry records the subject tokens of people with several pseudonyms, before they are
-// wiped. Below level 2 it does nothing, because an older node would list the line as a read.
+// wiped. Below cluster level 2 it does nothing, because an older node would list the line as a read.
 func (t *Trail) RecordExpiry(tokens []cloakroom.Token) error {
 	if len(tokens) == 0 || t.cluster.Directory().Settings.Level < 2 {
 		return nil
@@ -40,8 +40,8 @@ func (t *Trail) RecordExpiry(tokens []cloakroom.Token) error {
 
 func isExpiry(r sysapi.Reading) bool { return r.Action == actionExpiry }
 
-// expiryGap returns the gap that an earlier expiry of a stored person leaves, or "". found are
-// the person's lines up to the time to. It searches the later ones itself.
+// expiryGap describes the gap that an earlier expiry of a stored person leaves, or returns "". found
+// holds the person's lines up to the time to. expiryGap searches the later lines itself.
 func (t *Trail) expiryGap(ctx context.Context, p *person, found []sysapi.Reading, to time.Time) string {
 	expired := slices.ContainsFunc(found, isExpiry)
 	if !expired && !to.IsZero() && to.Before(t.cfg.Now()) && len(t.cluster.Directory().Domains) > 1 {

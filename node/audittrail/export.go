@@ -11,7 +11,7 @@ import (
 // pieceBytes is how much of a file one call returns.
 const pieceBytes = 4 << 20
 
-// Export lists the audit files of any node, or returns a piece of one. It checks no rights.
+// Export lists the audit files of any node, or returns a piece of one. It does not check permissions.
 func (t *Trail) Export(ctx context.Context, want sysapi.AuditExport) (sysapi.AuditPiece, error) {
 	view := t.cluster.Directory()
 	if n, there := view.Node(want.Node); !there || n.State == directory.Removed {
@@ -37,7 +37,7 @@ func (t *Trail) piece(ctx context.Context, want *sysapi.AuditExport) *answer {
 	case t.cfg.Log.InMemory() && want.File == "":
 		p.Files = []string{"memory"}
 	case t.cfg.Log.InMemory():
-		p.Data = t.cfg.Log.Recent(nil) // in one piece, because it moves
+		p.Data = t.cfg.Log.Recent(nil) // in one piece, because the ring changes between calls
 	case t.cfg.File == "":
 		a.Refusal = noPath
 	case want.File == "":

@@ -9,16 +9,16 @@ import (
 	"cloakroom/securemem"
 )
 
-// person is what a shard knows of somebody's pseudonyms.
+// person holds the pseudonyms of one person, as far as the shard knows them.
 type person struct {
 	ids   []cloakroom.Pseudonym // all of them, starting with the one asked for
 	known bool                  // stored, or marked as erased
 	first cloakroom.Token       // the subject token of the first pseudonym; zero unless the person is stored
-	gap   string                // why ids may lack some; "": it has all
+	gap   string                // why ids may be incomplete; "" if it is complete
 }
 
-// personOf follows the links between pseudonyms. An erasure keeps them from level 1 on.
-// After an error, the result holds what was found so far.
+// personOf collects a person's pseudonyms by following the links between them. From cluster level 1 on,
+// an erasure keeps the links. After an error, the result holds the pseudonyms found so far.
 func (t *Trail) personOf(ctx context.Context, id cloakroom.Pseudonym) (person, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTime)
 	defer cancel()

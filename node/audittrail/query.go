@@ -19,14 +19,14 @@ const (
 
 	maxRows        = 100_000
 	maxAnswerBytes = 16 << 20 // half of what a call between nodes can carry
-	// The most JSON that a row takes, without its fields.
+	// The most bytes of JSON that a row takes, without its field names.
 	readingBytes  = 420
 	sightingBytes = 110
 	actionsBytes  = 250 // all actions, in a search by actor
 )
 
-// Readers says who has read a person, under any of the person's pseudonyms and at any node.
-// It answers before ctx ends, and lists as gaps what it could not search. It checks no rights.
+// Readers lists the reads of a person, under any of the person's pseudonyms and at any node. It returns
+// before ctx ends, and reports every log that it could not search as a gap. It does not check permissions.
 func (t *Trail) Readers(ctx context.Context, id cloakroom.Pseudonym, from, to time.Time) sysapi.Readers {
 	return t.about(ctx, id, audit.Query{Span: audit.Span{From: from, To: to}})
 }
@@ -65,7 +65,7 @@ func (t *Trail) about(ctx context.Context, id cloakroom.Pseudonym, query audit.Q
 }
 
 // Seen returns one page of the people whom a principal has read, at any node. after is nil
-// for the first page. It checks no rights.
+// for the first page. It does not check permissions.
 func (t *Trail) Seen(ctx context.Context, principal string, from, to time.Time, after *cloakroom.Pseudonym) sysapi.Seen {
 	return t.list(ctx, &question{Query: audit.Query{Span: audit.Span{From: from, To: to}, Principal: principal, Refused: after == nil}, After: after, Limit: t.rows(sightingBytes)})
 }
@@ -78,7 +78,7 @@ func (t *Trail) SeenByActor(ctx context.Context, q sysapi.SeenQuery, after *cloa
 
 func (t *Trail) list(ctx context.Context, q *question) sysapi.Seen {
 	found, c := t.askAll(ctx, q)
-	if name := q.Query.Principal; name != "" && t.cluster.Directory().PrincipalNamed(name) == nil { // not an error: a recovery can lose one
+	if name := q.Query.Principal; name != "" && t.cluster.Directory().PrincipalNamed(name) == nil { // not an error: a recovery can lose a principal
 		c.gap("", "the cluster knows no principal of this name")
 	}
 	seen := sysapi.Seen{People: make([]sysapi.SeenPerson, len(found.People)), RefusedActors: found.Refused, AuditCoverage: c.AuditCoverage}
@@ -91,7 +91,7 @@ func (t *Trail) list(ctx context.Context, q *question) sysapi.Seen {
 	return seen
 }
 
-// rows returns how many rows fit into an answer, even if each names all fields.
+// rows returns how many rows fit into a response, even if each names all fields.
 func (t *Trail) rows(rowBytes int) int {
 	for _, f := range t.cluster.Directory().Schema.Fields {
 		rowBytes += len(f.Name) + len(`"",`)
@@ -99,7 +99,7 @@ func (t *Trail) rows(rowBytes int) int {
 	return min(maxRows, maxAnswerBytes/rowBytes)
 }
 
-// askAll puts a question to all nodes at the same time, and merges the answers.
+// askAll sends a request to all nodes concurrently, and merges the responses.
 func (t *Trail) askAll(ctx context.Context, q *question) (*answer, *coverage) {
 	patience := searchTime
 	if end, limited := ctx.Deadline(); limited {
@@ -107,7 +107,7 @@ func (t *Trail) askAll(ctx context.Context, q *question) (*answer, *coverage) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	q.Query.Span, q.Within = q.Query.WholeHours(), patience/10*9 // leaves time to send a partial answer
+	q.Query.Span, q.Within = q.Query.WholeHours(), patience/10*9 // leaves time to send a partial response
 	for _, h := range t.cluster.AuditHeads() {
 		q.Anchors = append(q.Anchors, audit.Anchor{Node: h.Node, Head: audit.Head{Seq: h.Seq, Hash: h.Hash}, At: time.UnixMilli(h.At)})
 	}
@@ -131,7 +131,7 @@ func (t *Trail) askAll(ctx context.Context, q *question) (*answer, *coverage) {
 				const older = "the node runs an older program, which records no actors and names nobody in changes"
 				if c.historyGap(n.Name, older); q.Query.Actor != "" {
 					c.gap(n.Name, older)
-					a.Reads, a.People, a.More = nil, nil, false // it has ignored the actor
+					a.Reads, a.People, a.More = nil, nil, false // the node has ignored the actor filter
 				}
 			}
 			found.addAnswer(a)

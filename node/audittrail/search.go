@@ -10,7 +10,8 @@ import (
 	"cloakroom/node/audit"
 )
 
-// removedDir lies beside the audit file. It has a folder for each removed node whose log was kept.
+// removedDir is a directory beside the audit file. It has a subdirectory for each removed node whose
+// log was kept.
 const removedDir = "audit-removed"
 
 const noPath = "the node writes its log to a place that it cannot read"
@@ -29,7 +30,7 @@ func (t *Trail) search(ctx context.Context, q *question) *answer {
 	logs := []searched{t.searchOwn(ctx, of(t.cfg.Node))}
 	if t.cfg.File != "" {
 		dir := filepath.Join(t.shelf().Dir, removedDir)
-		folders, _ := os.ReadDir(dir) // the asking node reports each log that nobody has read
+		folders, _ := os.ReadDir(dir) // on an error, the requesting node reports the unread logs as gaps
 		for _, folder := range folders {
 			if node := folder.Name(); cloakroom.ValidName(node) {
 				s := of(node)

@@ -13,8 +13,8 @@ import (
 	"cloakroom/node/audit"
 )
 
-// tally merges lines, or the answers of nodes, into a bounded number of rows. Adding the
-// same thing twice changes nothing, so two copies of a log do no harm.
+// merger merges lines, or the responses of nodes, into a bounded number of rows. Adding the
+// same row twice changes nothing, so two copies of a log do no harm.
 type tally struct {
 	q      *question
 	reads  map[string]sysapi.Reading
@@ -28,11 +28,11 @@ type tally struct {
 	refused               []string
 }
 
-// extraBytes bounds the JSON of the actors in reads, and that of the calls. A byte of an
-// actor takes at most six.
+// extraBytes bounds the JSON of the actors in reads, and separately the JSON of the calls. One byte of
+// an actor takes at most six bytes of JSON.
 const extraBytes = 6 << 20
 
-// sighting is one pseudonym that a principal has read.
+// seenPerson is one pseudonym that a principal has read.
 type sighting struct {
 	ID          cloakroom.Pseudonym
 	First, Last int64 // unix microseconds
@@ -80,7 +80,7 @@ func (t *tally) addAnswer(a *answer) {
 	}
 }
 
-// maxRefused bounds the actors in an answer whom a budget has refused.
+// maxRefused bounds the list of actors whom a budget has refused.
 const maxRefused = 1000
 
 func (t *tally) addRefused(actor string) {

@@ -1,7 +1,12 @@
-// Package audittrail knows who has read whom. It records reads in this node's audit log, answers
-// questions from the logs of all nodes, and raises the alarm when somebody reads a canary.
+// Package audittrail records which principal has read which person. It writes reads to this node's
+// audit log, answers queries from the logs of all nodes, and raises an alarm when a canary is read.
 //
-// It sees pseudonyms, and never a value. A [Trail] is safe for concurrent use.
+// A node calls [New] at start-up and [Trail.Attach] once it has its keys. It then runs
+// [Trail.WriteCounts] and [Trail.RaiseAlarms] in the background. Requests call [Trail.Record] or
+// [Trail.Write] before they answer. [Trail.Readers] and [Trail.Seen] query all nodes, and each node
+// answers in [Trail.Serve].
+//
+// The package sees pseudonyms, but never a value. A [Trail] is safe for concurrent use.
 package audittrail
 
 import (
@@ -21,28 +26,28 @@ import (
 	"cloakroom/securemem/keyring"
 )
 
-// Config is what a Trail works with from the moment the node is open.
+// Config holds the dependencies of a Trail that exist before the node has its keys.
 type Config struct {
 	Node   string
 	Log    *audit.Log
-	File   string // the path of the log; "": it has none
+	File   string // the path of the log file; "" if there is none
 	Logger *slog.Logger
 	Now    func() time.Time
 
 	Restarted bool // the node has run before, so a log in memory lacks entries
 }
 
-// maxSearches bounds the questions that one node works on at the same time.
+// maxSearches bounds the requests that one node handles at the same time.
 const maxSearches = 2
 
-// maxSubjects bounds the people in one line, which then has 500 kB. Every batch fits.
+// maxSubjects bounds the people in one line, which then has 500 kB. Every batch deposit fits.
 const maxSubjects = 20_000
 
-// Trail is one node's part of the record of reads.
+// Trail is one node's part of the audit trail.
 type Trail struct {
 	cfg      Config
 	ctx      context.Context // ends with the node
-	searches chan struct{}   // holds one for each question under way
+	searches chan struct{}   // semaphore; holds one element for each running request
 	watch    watch
 	alarms   atomic.Uint64
 
@@ -62,7 +67,7 @@ func New(ctx context.Context, cfg Config) *Trail {
 		watch: watch{heard: map[reader]hits{}, barred: map[string]uint64{}}}
 }
 
-// Attach gives the trail what exists once the node has its keys.
+// Attach gives the trail the dependencies that exist only once the node has its keys.
 func (t *Trail) Attach(c *cluster.Cluster, records *record.Room, keys *keyring.Keyring) (err error) {
 	t.cluster, t.records = c, records
 	t.keys = func(year int, month time.Month) (audit.Cipher, error) { return keys.AuditCipher(year, month) }
@@ -73,15 +78,15 @@ func (t *Trail) Attach(c *cluster.Cluster, records *record.Room, keys *keyring.K
 	return err
 }
 
-// Record records a read before it is answered. shown are the pseudonyms in the answer, and
-// behind are the first pseudonyms of those that are aliases. It refuses a caller whom a canary
-// has suspended.
+// Record records a read before it is answered. shown holds the pseudonyms in the answer. For each of
+// them that is an alias, primaries holds the person's first pseudonym. Record refuses a caller that
+// is suspended for reading a canary.
 func (t *Trail) Record(e *audit.Entry, shown, behind []cloakroom.Pseudonym) error {
 	view := t.cluster.Directory()
 	if len(view.Canaries) == 0 {
 		return t.reads.Record(e, shown)
 	}
-	// The watch lets go of a principal after the view shows the suspension, so ask in this order.
+	// The order matters: the watch unblocks a principal only after the view shows its suspension.
 	if t.watch.bars(e.Principal) || t.suspended(e.Principal) {
 		e.Found, e.Missing, e.Outcome = 0, 0, problem.Outcome(cloakroom.ErrUnauthenticated)
 		_, err := t.cfg.Log.WriteBounded(context.Background(), e.Principal, e)
@@ -93,7 +98,7 @@ func (t *Trail) Record(e *audit.Entry, shown, behind []cloakroom.Pseudonym) erro
 	return t.watch.note(view, t.records, e, shown, behind)
 }
 
-// Write records a call that is about these people, and shows none of their values.
+// Write records a call that concerns these people but returns none of their values.
 func (t *Trail) Write(ctx context.Context, e *audit.Entry, people []cloakroom.Pseudonym) error {
 	for len(people) > maxSubjects {
 		if err := t.reads.Write(ctx, e, people[:maxSubjects]); err != nil {
@@ -104,7 +109,7 @@ func (t *Trail) Write(ctx context.Context, e *audit.Entry, people []cloakroom.Ps
 	return t.reads.Write(ctx, e, people)
 }
 
-// EncryptActor returns an actor as an entry holds it.
+// EncryptActor encrypts an actor for [audit.Entry.Actor].
 func (t *Trail) EncryptActor(actor []byte) (audit.Actor, error) {
 	return t.actors.Encrypt(actor, t.cfg.Now())
 }
@@ -117,8 +122,8 @@ func (t *Trail) suspended(principal string) bool {
 // WriteCounts writes the counted reads once a minute, until ctx ends.
 func (t *Trail) WriteCounts(ctx context.Context) { wait.Every(ctx, time.Minute, t.reads.Flush) }
 
-// Close waits for searches and writes what is left. Call it after the context of New has ended.
-// After an error, a search hangs on its disk and still needs the memory of its key.
+// Close writes the remaining counts and waits for running searches. Call it after the context of New has
+// ended. An error means that a search hangs on its disk and still uses key memory.
 func (t *Trail) Close() error {
 	if !t.attached.Swap(false) {
 		return nil

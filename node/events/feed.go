@@ -1,10 +1,13 @@
-// Package events keeps the latest changes of every shard, in log order, and hands
-// them to subscribers. It owns one ring buffer for each shard, the position of
-// each subscriber, and the time up to which a subscriber has missed nothing.
+// Package events keeps the latest changes of every shard, in log order, for subscribers such as
+// caches. A subscriber gets every change, or learns that there is a gap: changes that it has missed.
 //
-// It sees tokens and domains, never a pseudonym, a value or a key; it has no
-// clock and no goroutine. A [Feed] is safe for concurrent use, a
-// [Subscription] belongs to one goroutine.
+// A [Feed] has one ring buffer for each shard. The node fills it with [Feed.Applied] for shards with a
+// local replica, and with [Feed.Mirror] for the others. A subscriber calls [Feed.Subscribe] and then
+// [Subscription.Read]. [Subscription.Marks] lets it resume on any node, and [Feed.Complete] says up
+// to which time it has missed nothing.
+//
+// The package sees storage tokens and domains, never a pseudonym, a value or a key. It has no clock and
+// no goroutine. A Feed is safe for concurrent use, but a [Subscription] is not.
 package events
 
 import (
@@ -15,19 +18,19 @@ import (
 	"cloakroom"
 )
 
-// Kind says what happened to a pseudonym. The numbers travel between nodes.
+// Kind says what happened to a pseudonym. The numbers are sent between nodes.
 type Kind uint8
 
 const (
-	// Changed: its values are others now.
+	// Changed means that the pseudonym's values have changed.
 	Changed Kind = 1
-	// Erased: its values are gone for good.
+	// Erased means that its values were erased permanently.
 	Erased Kind = 2
-	// Expired: the time of all its values is over.
+	// Expired means that all its values have expired.
 	Expired Kind = 3
 )
 
-// Valid says whether k is a kind.
+// Valid reports whether k is a known kind.
 func (k Kind) Valid() bool { return k >= Changed && k <= Expired }
 
 // Change is one change of one pseudonym.
@@ -38,28 +41,26 @@ type Change struct {
 	Kind   Kind
 }
 
-// Config says what a feed is made of.
+// Config configures a [Feed].
 type Config struct {
-	// Bytes bounds the memory of all rings together; default 16 MiB. A ring that is
-	// full forgets its oldest changes, and a subscriber that had not read them is
-	// told of a gap.
+	// Bytes bounds the memory of all rings together; default 16 MiB. A full ring overwrites its
+	// oldest changes, and a subscriber that has not read them gets a gap.
 	Bytes int
-	// Shards is how many rings share the bytes; default 16. A ring takes its
-	// share as it fills.
+	// Shards is how many rings share the bytes; default 16. A ring grows to its share as it fills.
 	Shards int
-	// Fresh says whether the replica of a shard here holds a read lease: then
-	// every erasure that was acknowledged before the call is applied here.
+	// Fresh reports whether this node's replica of a shard holds a read lease. If so, the replica
+	// has applied every erasure that was acknowledged before the call.
 	Fresh func(cloakroom.ShardID) bool
 }
 
 const (
 	defaultBytes  = 16 << 20
 	defaultShards = 16
-	// minRing is the smallest ring, in changes.
+	// minRing is the smallest capacity of a ring, in changes.
 	minRing = 256
 )
 
-// Feed is the rings of all shards.
+// Feed holds the rings of all shards.
 type Feed struct {
 	fresh func(cloakroom.ShardID) bool
 	rings [cloakroom.MaxShards]ring
@@ -96,21 +97,19 @@ func New(cfg Config) (*Feed, error) {
 	return f, nil
 }
 
-// Applied takes in the changes of one log entry, all together; their Index is not
-// looked at. An entry that is known already changes nothing: a replica that
-// starts anew applies its log once more. It copies the changes and waits for
-// nobody.
+// Applied adds all changes of one log entry, and ignores their Index fields. It skips an entry that
+// it already has, because a restarted replica applies its log again. It copies the changes and never
+// waits for a subscriber.
 func (f *Feed) Applied(shard cloakroom.ShardID, index uint64, changes []Change) {
 	f.rings[shard].apply(index, changes)
 }
 
-// Restored notes that the replica here has come to index without the entries
-// before it.
+// Restored notes that the local replica has jumped to index without applying the entries before it.
 func (f *Feed) Restored(shard cloakroom.ShardID, index uint64) { f.rings[shard].restored(index) }
 
-// Status is what a feed holds at one moment.
+// Status holds the counters of a feed.
 type Status struct {
-	Subscribers int    // there now
+	Subscribers int    // open subscriptions
 	Changes     int    // in all rings
 	Gaps        uint64 // how often a subscriber was told that it missed changes
 }
@@ -124,19 +123,17 @@ func (f *Feed) Status() Status {
 	return s
 }
 
-// Subscribers returns how many there are.
+// Subscribers returns the number of open subscriptions.
 func (f *Feed) Subscribers() int { return int(f.subscribers.Load()) }
 
-// Complete returns up to which moment a subscription over that many shards,
-// read out after the call, has been told of every erasure that was
-// acknowledged, and of every other change that was acknowledged a lease's
-// length before. now is the present on a clock that never steps; false means
-// that for some shard nothing can be said.
+// Complete returns a time up to which the rings of the first shards shards are complete. A
+// subscription that is read to its end after the call has then seen every erasure acknowledged before
+// that time, and every other change acknowledged at least a lease's length earlier. now is the current
+// time on a monotonic clock. Complete returns false if it knows no such time for some shard.
 //
-// A shard with a fresh replica here is complete now: its lease could only be
-// had, or an erasure only be acknowledged, after the other was known here. Any
-// other is complete as of when a node with such a replica was asked
-// ([Feed.Mirror]).
+// A shard whose local replica holds a read lease is complete up to now, because an erasure is
+// acknowledged only after every lease holder has applied it. Any other shard is complete up to the time
+// when a node with such a replica was last asked ([Feed.Mirror]).
 func (f *Feed) Complete(shards int, now time.Duration) (time.Duration, bool) {
 	at := now
 	for i := range shards {
@@ -152,29 +149,28 @@ func (f *Feed) Complete(shards int, now time.Duration) (time.Duration, bool) {
 	return at, true
 }
 
-// Since appends to dst the changes of a shard after index, whole entries, at
-// most limit changes unless the first entry alone has more. It returns up to
-// which index they reach, and false if changes after index are missing: then
-// dst is as it was and reach is where to go on.
+// Since appends to dst the changes of a shard after index. It appends whole log entries with at most
+// limit changes in total, unless the first entry alone has more. reach is the index up to which the
+// result is complete. If changes after index are missing, ok is false, dst is unchanged, and reach is
+// the index from which to continue.
 func (f *Feed) Since(shard cloakroom.ShardID, index uint64, limit int, dst []Change) (all []Change, reach uint64, ok bool) {
 	return f.rings[shard].since(index, limit, dst)
 }
 
-// Reach returns up to which index the ring of a shard holds changes.
+// Reach returns the index of the newest log entry that the ring of a shard knows.
 func (f *Feed) Reach(shard cloakroom.ShardID) uint64 { return f.rings[shard].reach() }
 
-// Mirror is what a node with a replica answered about a shard that has none
-// here.
+// Mirror is another node's answer about a shard that has no replica on this node.
 type Mirror struct {
 	Changes []Change // whole entries in ascending order
-	Reach   uint64   // up to which index they reach
+	Reach   uint64   // the index up to which Changes is complete
 	Gap     bool     // changes before Reach are missing
-	// Asked is when the node was asked, if its replica was fresh and it told all
-	// it had; 0: it did not.
+	// Asked is when the node was asked, if its replica held a read lease and it sent all its
+	// changes. Otherwise it is 0.
 	Asked time.Duration
 }
 
-// Mirror takes in what another node answered to "since [Feed.Reach]".
+// Mirror adds another node's answer to a request for the changes after [Feed.Reach].
 func (f *Feed) Mirror(shard cloakroom.ShardID, m Mirror) {
 	f.rings[shard].mirror(&m)
 }

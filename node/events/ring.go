@@ -7,28 +7,28 @@ import (
 	"time"
 )
 
-// changeBytes is what one change takes in a ring; a test holds it to that.
+// changeBytes is the size of a Change; a test checks it.
 const changeBytes = 32
 
-// ring holds the latest changes of one shard. Changes have sequence numbers,
-// counted here: begin is that of the oldest one held, end that of the next. A
-// subscriber that stands before begin has a gap.
+// ring holds the latest changes of one shard. Changes have local sequence numbers: begin is the number
+// of the oldest change held, and end the number of the next. A subscriber whose position is before
+// begin has a gap.
 //
-// The lock is held for one entry's copy, or for a few hundred changes read, so
-// that applying never waits for a subscriber.
+// The lock is held only to copy one entry or a bounded number of changes, so a slow subscriber never
+// blocks the shard.
 type ring struct {
 	limit      int // changes held at most
 	mu         sync.Mutex
-	changes    []Change // once limit are held, each takes the place of the oldest
-	oldest     int      // where the one numbered begin stands
+	changes    []Change // at limit, each new change overwrites the oldest
+	oldest     int      // position in changes of the change numbered begin
 	begin, end uint64
-	floor      uint64        // every change of a later entry, up to last, is held
-	last       uint64        // newest entry known
-	fed        bool          // a replica here applied or restored something
-	asked      time.Duration // another node answered for all that was acknowledged before; 0: never
+	floor      uint64        // the ring holds all changes of the entries after floor, up to last
+	last       uint64        // index of the newest known entry
+	fed        bool          // a local replica has applied or restored something
+	asked      time.Duration // the latest Mirror.Asked; 0 if there was none
 }
 
-// apply takes in one entry of the log, unless it is known.
+// apply adds one log entry, unless the ring already knows it.
 func (r *ring) apply(index uint64, changes []Change) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -38,7 +38,7 @@ func (r *ring) apply(index uint64, changes []Change) {
 	}
 }
 
-// append puts one entry in. An entry that is larger than the ring is a gap.
+// append adds the changes of one entry. An entry that is larger than the ring becomes a gap.
 func (r *ring) append(index uint64, changes []Change) {
 	if len(changes) > r.limit {
 		r.skipTo(index)
@@ -51,7 +51,7 @@ func (r *ring) append(index uint64, changes []Change) {
 			r.grow()
 			r.changes = append(r.changes, c)
 		} else {
-			r.floor = r.changes[r.oldest].Index // the rest of that entry is no longer whole
+			r.floor = r.changes[r.oldest].Index // that entry is no longer complete
 			r.changes[r.oldest] = c
 			r.begin++
 			if r.oldest++; r.oldest == r.limit {
@@ -63,15 +63,15 @@ func (r *ring) append(index uint64, changes []Change) {
 	r.last = index
 }
 
-// grow makes room for one change more, never for more than limit.
+// grow makes sure that there is capacity for one more change. It never grows beyond limit.
 func (r *ring) grow() {
 	if n := len(r.changes); n == cap(r.changes) {
 		r.changes = append(make([]Change, 0, min(max(2*n, minRing), r.limit)), r.changes...)
 	}
 }
 
-// restored notes that the shard's state jumped to index. What the ring holds
-// up to there, or beyond, is as good as before.
+// restored notes that the shard's state jumped to index. That is a gap, unless the ring already
+// reaches index.
 func (r *ring) restored(index uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -81,8 +81,8 @@ func (r *ring) restored(index uint64) {
 	}
 }
 
-// skipTo forgets everything: what lies before index is not known. The number
-// that is left out puts every reader before begin.
+// skipTo empties the ring and continues after index. It skips one sequence number, so that every
+// subscriber's position is before begin and it sees the gap.
 func (r *ring) skipTo(index uint64) {
 	r.changes, r.oldest = r.changes[:0], 0
 	r.end++
@@ -90,7 +90,7 @@ func (r *ring) skipTo(index uint64) {
 	r.floor, r.last = index, index
 }
 
-// mirror takes in what another node answered.
+// mirror implements [Feed.Mirror].
 func (r *ring) mirror(m *Mirror) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -114,7 +114,7 @@ func (r *ring) mirror(m *Mirror) {
 	r.asked = max(r.asked, m.Asked)
 }
 
-// at returns the change with that number, which is held.
+// at returns the change with that sequence number, which must be in the ring.
 func (r *ring) at(number uint64) *Change {
 	i := r.oldest + int(number-r.begin)
 	if i >= len(r.changes) {
@@ -123,15 +123,15 @@ func (r *ring) at(number uint64) *Change {
 	return &r.changes[i]
 }
 
-// after returns the number of the first change after index, end if there is
-// none. The entry of index itself is held, or index is at least floor.
+// after returns the sequence number of the first change after index, or end if there is none.
+// The ring must hold the entry at index, or index must be at least floor.
 func (r *ring) after(index uint64) uint64 {
 	held := int(r.end - r.begin)
 	return r.begin + uint64(sort.Search(held, func(i int) bool { return r.at(r.begin+uint64(i)).Index > index }))
 }
 
-// seek returns the number of the first change after index, and false if
-// changes after it are missing. A ring that knows nothing yet begins there.
+// seek returns the sequence number of the first change after index, and false if changes after
+// index are missing. A ring that knows no entry yet starts at index.
 func (r *ring) seek(index uint64) (number uint64, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -144,16 +144,16 @@ func (r *ring) seek(index uint64) (number uint64, ok bool) {
 	return r.after(index), true
 }
 
-// present returns where who wants to know of later changes only begins.
+// tail returns the sequence number of the next change and the index of the newest entry.
 func (r *ring) present() (number, last uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.end, r.last
 }
 
-// read copies changes from number on to dst. It returns how many, whether
-// these are all there are, and the newest entry known; false if changes from
-// number on are missing.
+// read copies changes to dst, starting at sequence number number. It returns how many it copied,
+// whether it reached the end, and the index of the newest entry. ok is false if the ring no longer
+// holds that number.
 func (r *ring) read(number uint64, dst []Change) (n int, all bool, last uint64, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -167,7 +167,7 @@ func (r *ring) read(number uint64, dst []Change) (n int, all bool, last uint64, 
 	return n, number == r.end, r.last, true
 }
 
-// since is [Feed.Since].
+// since implements [Feed.Since].
 func (r *ring) since(index uint64, limit int, dst []Change) (all []Change, reach uint64, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -186,11 +186,11 @@ func (r *ring) since(index uint64, limit int, dst []Change) (all []Change, reach
 	return dst, reach, true
 }
 
-// whole cuts limit changes off behind the last entry that fits, or the first
-// one. It returns how many are left and the index of their last entry. More
-// than limit changes follow from.
+// wholeEntries returns how many changes, starting at from, form whole entries within limit, and the
+// index of the last of these entries. It always includes the first entry. The ring must hold more
+// than limit changes starting at from.
 func (r *ring) whole(from uint64, limit int) (n int, reach uint64) {
-	cut := r.at(from + uint64(limit)).Index // the first one left out
+	cut := r.at(from + uint64(limit)).Index // the entry of the first change beyond limit
 	first := r.at(from).Index
 	if cut != first {
 		n = sort.Search(limit, func(i int) bool { return r.at(from+uint64(i)).Index >= cut })

@@ -2,25 +2,24 @@ package events
 
 import "cloakroom"
 
-// Subscription reads the changes of all shards from where it stands on.
+// Subscription reads the changes of all shards, and keeps its position in each.
 type Subscription struct {
 	feed  *Feed
 	at    []position // by shard
-	first int        // shard to begin with: a busy one must not starve the others
+	first int        // the shard to read first; it rotates so that a busy shard cannot starve the others
 	batch [128]Change
 }
 
 // position is how far a subscription has read one shard.
 type position struct {
 	number  uint64 // of the next change in the ring
-	told    uint64 // every change of the entries up to this one was read
-	current uint64 // entry of the change read last
+	told    uint64 // all changes of the entries up to this index have been read
+	current uint64 // index of the entry of the last change read
 }
 
-// Subscribe returns a subscription that goes on behind marks, one index for
-// each shard, as [Subscription.Marks] gave them on any node. It says false if
-// changes since then are missing, or marks is nil: then the subscription begins
-// with the present. Close it.
+// Subscribe returns a subscription that continues after marks, which [Subscription.Marks] returned on
+// any node. If marks is nil or changes after them are missing, resumed is false and the subscription
+// starts with the next new change. The caller must close it.
 func (f *Feed) Subscribe(shards int, marks []uint64) (s *Subscription, resumed bool) {
 	s = &Subscription{feed: f, at: make([]position, shards)}
 	f.subscribers.Add(1)
@@ -42,7 +41,7 @@ func (s *Subscription) resume(marks []uint64) bool {
 	return true
 }
 
-// Skip goes on with the present: what was not read is not told any more.
+// Skip drops all unread changes.
 func (s *Subscription) Skip() {
 	for i := range s.at {
 		number, last := s.feed.rings[i].present()
@@ -53,10 +52,9 @@ func (s *Subscription) Skip() {
 // Close ends the subscription.
 func (s *Subscription) Close() { s.feed.subscribers.Add(-1) }
 
-// Read fills dst with the next changes of the wanted domains. more says that
-// there are others; otherwise all shards were read to their end during the
-// call. It says false if changes are missing: none is told, and the
-// subscription has skipped to the present.
+// Read fills dst with the next changes of the wanted domains. more is false if the call read all
+// shards to their end. If changes are missing, Read returns no changes and a false ok, and the
+// subscription continues with the next new change.
 func (s *Subscription) Read(dst []Change, wanted func(cloakroom.Domain) bool) (n int, more, ok bool) {
 	for range s.at {
 		shard := s.first
@@ -74,8 +72,7 @@ func (s *Subscription) Read(dst []Change, wanted func(cloakroom.Domain) bool) (n
 	return n, false, true
 }
 
-// readShard fills dst from n on with changes of one shard. all says that its
-// end was reached.
+// readShard fills dst[n:] with changes of one shard. all reports whether it reached the shard's end.
 func (s *Subscription) readShard(shard int, dst []Change, n int, wanted func(cloakroom.Domain) bool) (filled int, all, ok bool) {
 	p := &s.at[shard]
 	for {
@@ -100,8 +97,8 @@ func (s *Subscription) readShard(shard int, dst []Change, n int, wanted func(clo
 	}
 }
 
-// pass steps over a change. It says false if the change was told before the
-// subscription began: a node that lags applies it only now.
+// advance moves the position past c. It reports false if the subscriber had read c before it resumed,
+// which happens when this node lags behind the previous one.
 func (p *position) pass(c *Change) bool {
 	p.number++
 	if c.Index > p.current {
@@ -110,7 +107,7 @@ func (p *position) pass(c *Change) bool {
 	return c.Index > p.told
 }
 
-// Marks appends, for each shard, up to which entry everything was read.
+// Marks appends to dst, for each shard, the log index up to which all changes have been read.
 func (s *Subscription) Marks(dst []uint64) []uint64 {
 	for i := range s.at {
 		dst = append(dst, s.at[i].told)
