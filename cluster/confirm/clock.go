@@ -6,42 +6,41 @@ import (
 	"time"
 )
 
-// errNoAnswer stands for every way an ask can fail.
+// errNoAnswer is the error for any failed call of Config.Ask.
 var errNoAnswer = errors.New("confirm: no answer")
 
-// Reading is what a node last said of itself.
+// Reading is the latest reading of a node's wall clock.
 type Reading struct {
 	Node   string
-	Offset time.Duration // of its wall clock from what this node's shows now, to half a round trip
-	Age    time.Duration // since it said so
+	Offset time.Duration // from this node's wall clock now, accurate to half a round trip
+	Age    time.Duration // time since the answer
 }
 
-// reading is a Reading as it is kept: what the node's clock showed at a moment
-// of this node's. Not as the offset between the two: when this node's wall
-// clock is set wrong, an offset from before would carry the other clock along,
-// and while a third is silent that makes a majority that agrees on the wrong
-// time. What has passed since is measured by monotonic readings, which a wall
-// clock that is set does not touch.
+// reading is the stored form of a Reading: the time that the other node's clock showed at a local
+// moment. The elapsed time since then is measured with the monotonic clock.
+//
+// It is not stored as an offset. If this node's wall clock were set wrong, an old offset would make the
+// other clock seem wrong too. With a third node silent, a majority would then agree on the wrong time.
 type reading struct {
 	at   time.Time // by this node's clock
 	said time.Time
 }
 
-// read makes a reading of an answer that was on its way between sent and got. It
-// counts at most a second for the way back: shard time may lag, but is slow to go back.
+// newReading returns the reading for an answer that was requested at sent and received at got. It adds
+// at most a second for the return trip: shard time may lag, but an overshoot is slow to undo.
 func read(sent, got time.Time, answer *Answer) reading {
 	return reading{got, answer.Now.Add(min(got.Sub(sent)/2, time.Second)).Round(0)}
 }
 
-// seen returns what a reading comes to at a moment of this node's clock.
+// offsetAt returns the offset and the age of the reading at the local time now.
 func (r *reading) seen(now time.Time) (offset, age time.Duration) {
 	age = now.Sub(r.at)
 	return r.said.Add(age).Sub(now.Round(0)), age
 }
 
-// Clocks returns the last answer of every node that ever gave one, by name.
-// Nodes answer when they are asked about a group; who wants fresh readings
-// confirms first, or asks and says so ([Rounds.Told]).
+// Clocks returns the latest reading of every node that has ever answered, sorted by name. Readings come
+// with the answers of rounds. For fresh ones, call Confirm first, or ask the nodes directly and pass
+// their answers to [Rounds.Told].
 func (r *Rounds) Clocks() []Reading {
 	now := r.cfg.Now()
 	r.mu.Lock()
@@ -62,7 +61,7 @@ func (r *Rounds) Clocks() []Reading {
 	return all
 }
 
-// Told notes an answer that was asked for outside a round, at sent.
+// Told records the clock of an answer that was requested outside a round, at the time sent.
 func (r *Rounds) Told(node string, sent time.Time, answer *Answer) {
 	got := r.cfg.Now()
 	r.mu.Lock()
@@ -89,14 +88,12 @@ func (r *Rounds) Heard(node string) (time.Duration, bool) {
 // Agreement is how far apart the clocks of a majority may be.
 const Agreement = 10 * time.Second
 
-// Median returns shard time: the median of the leader's clock and those of the
-// other voters it heard, of two in the middle the earlier. It returns false
-// unless the clocks of a majority of all configured voters, which need not
-// hold the leader's own, were heard and agree within [Agreement].
+// Median returns shard time: the median of the leader's clock and the clocks of the other voters that it
+// has heard. Of two middle clocks it takes the earlier. It returns false unless the clocks of a majority
+// of all configured voters agree within [Agreement]. That majority need not include the leader.
 //
-// The clocks of that majority stand next to each other in order, and are more
-// than half, so the median is one of them: no minority can move it further
-// than [Agreement].
+// The clocks of that majority are adjacent when sorted and are more than half of all, so the median is
+// one of them. A minority cannot move it by more than [Agreement].
 func Median(self time.Time, others []time.Time, configured int) (time.Time, bool) {
 	clocks := make([]time.Time, 0, 1+len(others))
 	clocks = append(clocks, self.Round(0)) // wall clocks are compared, not monotonic ones

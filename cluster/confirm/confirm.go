@@ -1,15 +1,15 @@
-// Package confirm answers one question for the groups this node leads: was
-// there, when I was asked, no newer leader anywhere? It asks the voters of the
-// group's latest configuration, by replica identity, whether they are still in
-// the leader's term; a quorum of yes proves it (DESIGN.md has the proof). It
-// also keeps the wall clocks that come with the answers, for shard time.
+// Package confirm proves, for the Raft groups that this node leads, that no newer leader existed
+// when a call began. Linearizable reads and read leases need that proof. A round asks each voter of the
+// group's latest configuration, by replica identity, whether its term is still at most the leader's.
+// A quorum of yes is the proof (see DESIGN.md).
 //
-// Callers share rounds: whoever arrives while the round of a group is under
-// way shares the next one. One ask carries the questions of all groups to a
-// node, and each node has at most one ask outstanding.
+// Create one [Rounds] per node with [New], and call [Rounds.Confirm]. Callers that arrive while a
+// group's round is running share the next round. One call of [Config.Ask] carries the questions of all
+// groups to a node, and each node has at most one call outstanding. The answers also carry the nodes'
+// wall clocks, from which [Median] computes shard time.
 //
-// It sees names of nodes and replicas and terms, no token and no record, and
-// does not know how a question travels. [Rounds] is safe for concurrent use.
+// The package sees no token and no record, and leaves the transport to Config.Ask. Rounds is safe for
+// concurrent use.
 package confirm
 
 import (
@@ -22,53 +22,51 @@ import (
 // Voter is one voter of a group and the node it lives on.
 type Voter struct {
 	Replica string
-	Node    string // empty: nobody knows; it can't be asked
+	Node    string // empty if unknown; the voter then cannot be asked
 }
 
-// Lead is what this node knows of a group it leads.
+// Lead describes a group that this node leads.
 type Lead struct {
 	Term   uint64
-	Self   string  // the leading replica; its voters' node is this one
+	Self   string  // the leading replica, which is on this node
 	Voters []Voter // of the latest configuration, committed or not; never changed afterwards
 }
 
-// Question asks the node where Replica lives: is that very replica there, not
-// parked, and its current raft term at most Term?
+// Question asks a node whether it has exactly this Replica, the replica is not parked (out of
+// service after a fault), and its current Raft term is at most Term.
 type Question struct {
 	Group   uint32
 	Replica string
 	Term    uint64
 }
 
-// Answer is what a node says to a list of questions.
+// Answer is a node's reply to a list of questions.
 type Answer struct {
 	Yes []bool    // one for each question
 	Now time.Time // the node's wall clock
 }
 
-// Want is one group of a call: is Term still the newest?
+// Want asks [Rounds.Confirm] whether Term is still the newest term of Group.
 type Want struct {
 	Group uint32
 	Term  uint64
 }
 
-// Config is what Rounds are made from.
+// Config configures [Rounds].
 type Config struct {
-	// Ask puts questions to a node. It keeps neither ctx nor questions, and
-	// returns soon after ctx is over. The node must look at its replicas after
-	// the questions have arrived.
+	// Ask sends questions to a node. It must not retain ctx or questions, and must return soon after
+	// ctx ends. The node must inspect its replicas after the questions have arrived.
 	Ask func(ctx context.Context, node string, questions []Question) (Answer, error)
-	// Led returns what is known of a group now, and false if this node does not
-	// lead it. It is called afresh in every round, without a lock held.
+	// Led returns the current state of a group, and false if this node does not lead it. It is called
+	// in every round, with no lock held.
 	Led func(group uint32) (Lead, bool)
-	// Here answers a question about a replica of this node, as it would answer
-	// a peer: among others it is the leader's own vote. It must read the
-	// replica's raft term at that moment, not one remembered from its election.
-	// It is called without a lock held.
+	// Here answers a question about a local replica, as this node would answer a peer. That includes
+	// the leader's own vote. It must read the replica's current Raft term, not the term remembered from
+	// its election. It is called with no lock held.
 	Here func(Question) bool
 	// Now is the wall clock of this node.
 	Now func() time.Time
-	// Timeout bounds one ask; default 500 ms.
+	// Timeout bounds one call of Ask; default 500 ms.
 	Timeout time.Duration
 }
 
@@ -96,31 +94,30 @@ func (c *Config) check() error {
 // Rounds runs the confirm rounds of one node.
 type Rounds struct {
 	cfg     Config
-	ctx     context.Context // of every ask; over with Close
+	ctx     context.Context // the parent context of every Ask; Close cancels it
 	cancel  context.CancelFunc
-	running sync.WaitGroup // lanes and starts; joined only under mu, while not closed
-	callers *sync.Pool     // of *caller, whom nobody refers to
+	running sync.WaitGroup // the goroutines of peers and of startLater; added to only under mu
+	callers *sync.Pool     // of *caller; holds only those that no round refers to
 
 	mu     sync.Mutex
 	closed bool
-	groups map[uint32]*group // all that were ever asked for
-	lanes  map[string]*lane  // one per node that was ever a voter's
+	groups map[uint32]*group // every group ever passed to Confirm
+	lanes  map[string]*lane  // by node name; never removed
 }
 
-// New returns Rounds with nothing under way.
+// New returns an idle Rounds.
 func New(cfg Config) (*Rounds, error) {
 	if err := cfg.check(); err != nil {
 		return nil, err
 	}
 	r := &Rounds{cfg: cfg, groups: map[uint32]*group{}, lanes: map[string]*lane{}}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
-	r.callers = new(sync.Pool) // apart: the runtime holds on to it for a while, and to all that it lies in
+	r.callers = new(sync.Pool) // not embedded: the runtime retains a pool for a while, and would retain r too
 	r.callers.New = func() any { return &caller{done: make(chan struct{}, 1)} }
 	return r, nil
 }
 
-// Close ends every ask and waits for it; who still waits for an answer gets a
-// no. Confirm says no from then on.
+// Close cancels all calls of Ask and waits for them. Waiting and later calls of Confirm get a no.
 func (r *Rounds) Close() {
 	r.mu.Lock()
 	r.closed = true
@@ -136,19 +133,16 @@ type caller struct {
 	// Guarded by Rounds.mu.
 	ok   []bool
 	left int           // wants without an answer
-	gone bool          // its ctx is over: ok is no longer ours to write
-	done chan struct{} // cap 1: gets a token when left is 0
+	gone bool          // the caller's ctx has ended, so ok must not be written
+	done chan struct{} // capacity 1; signalled when left is 0
 }
 
-// Confirm sets ok[i] if, when it was called, no newer leader of group
-// want[i].Group than the one of want[i].Term existed anywhere. It returns when
-// a round that started after the call has answered for each group, yes or no,
-// or when ctx is over; what has no answer by then is a no. ok is as long as
-// want.
+// Confirm sets ok[i] to true if, at the time of the call, group want[i].Group had no leader of a term
+// above want[i].Term anywhere. ok must be as long as want. Confirm returns when a round that began after
+// the call has ended for each group, or when ctx ends. A group without an answer by then gets a no.
 //
-// A no says nothing about the group: its quorum may be out of reach, or the term may be
-// over. It can come immediately, but not faster than every 20 ms for a group whose voters
-// can't be reached.
+// A no proves nothing: the quorum may be unreachable, or the term may be over. It can come
+// immediately, but for a group whose voters are unreachable at most every 20 ms.
 func (r *Rounds) Confirm(ctx context.Context, want []Want, ok []bool) {
 	ok = ok[:len(want)]
 	clear(ok)
@@ -166,7 +160,7 @@ func (r *Rounds) Confirm(ctx context.Context, want []Want, ok []bool) {
 		g := r.group(w.Group)
 		g.waiting = append(g.waiting, waiter{c, i, w.Term})
 	}
-	// Only now, since a group may be wanted twice.
+	// Begin rounds only after all waiters are queued, because want may name a group twice.
 	for _, w := range want {
 		if g := r.groups[w.Group]; g.state == idle {
 			g.begin()
@@ -181,7 +175,7 @@ func (r *Rounds) Confirm(ctx context.Context, want []Want, ok []bool) {
 		r.callers.Put(c)
 	case <-ctx.Done():
 		r.mu.Lock()
-		c.gone = true // rounds may still refer to it: it is not used again
+		c.gone = true // rounds may still refer to c, so it does not return to the pool
 		r.mu.Unlock()
 	}
 }

@@ -8,38 +8,39 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// lane is the way to one node: one ask at a time, with the questions of every
-// group that needs it. Guarded by Rounds.mu, except where said.
+// peer is the queue of questions for one node. It makes one call of Ask at a time, with the questions
+// of all groups. It is guarded by Rounds.mu, except where noted.
 type lane struct {
 	node    string
-	busy    bool     // a goroutine runs it
-	pending []*group // each once; whose rounds may be over by now
+	busy    bool     // a goroutine is running Rounds.run for this peer
+	pending []*group // groups to ask about, each once; their rounds may have ended by now
 
-	// Of the ask outstanding. While busy they belong to the goroutine.
+	// These describe the outstanding call. While busy is set, only the goroutine uses them.
 	questions []Question
 	asked     []asked
 	next      []*group
 
-	tried   time.Time // when the last ask began
+	tried   time.Time // when the last call began
 	reading           // of the last answer
 	heard   bool
 }
 
-// asked is the round a question belongs to.
+// asked identifies the round that a question belongs to.
 type asked struct {
 	group *group
 	round uint64
 }
 
 const (
-	// rest is how long a node is left alone after an ask that failed.
+	// retryDelay is the pause after a failed call to a node.
 	rest = 20 * time.Millisecond
-	// stale is how old the last ask may be before one is made for the sake of
-	// the node's clock alone: others may always be quicker to form a quorum.
+	// maxCallAge is how long a node may go without a call while rounds run. After that it is called
+	// even without questions, to read its clock, because faster nodes may always form the quorum.
 	stale = 500 * time.Millisecond
 )
 
-// enlist has the node asked about the group's round. The caller holds mu.
+// enqueue queues the group's round for a node, and starts the node's goroutine if necessary. The
+// caller holds mu.
 func (r *Rounds) enlist(node string, g *group) {
 	l := r.lanes[node]
 	if l == nil {
@@ -51,11 +52,11 @@ func (r *Rounds) enlist(node string, g *group) {
 	}
 	if !l.busy {
 		l.busy = true
-		r.running.Go(func() { r.run(l) }) // ends when nothing is pending; Close ends its ask
+		r.running.Go(func() { r.run(l) }) // ends when nothing is pending; Close cancels its call
 	}
 }
 
-// run asks until nothing is pending.
+// run calls the node until nothing is pending.
 func (r *Rounds) run(l *lane) {
 	for r.take(l) {
 		answer, reading, err := r.ask(l)
@@ -74,9 +75,9 @@ func (r *Rounds) run(l *lane) {
 	}
 }
 
-// take forms the next ask of what is pending: the questions of all rounds that
-// are still open, or none if it is time to hear of the node again. It reports
-// false, and that the lane is free, if there is nothing to ask.
+// prepareCall collects the questions of all pending rounds that are still open, and reports whether
+// to call the node. Without questions it reports true only if the last call is older than maxCallAge.
+// If it reports false, it also clears l.busy.
 func (r *Rounds) take(l *lane) bool {
 	now := r.cfg.Now()
 	r.mu.Lock()
@@ -84,7 +85,7 @@ func (r *Rounds) take(l *lane) bool {
 	l.questions, l.asked = l.questions[:0], l.asked[:0]
 	for _, g := range l.pending {
 		if g.state != asking {
-			continue // over; or a new round, which enlists again
+			continue // the round has ended; a new round enqueues the group again
 		}
 		for i := range g.lead.Voters {
 			if v := &g.lead.Voters[i]; v.Node == l.node {
@@ -103,7 +104,7 @@ func (r *Rounds) take(l *lane) bool {
 	return l.busy
 }
 
-// ask puts the questions and reads the clocks around them.
+// ask sends the questions, and returns the answer and a reading of the node's clock.
 func (r *Rounds) ask(l *lane) (Answer, reading, error) {
 	ctx, cancel := context.WithTimeout(r.ctx, r.cfg.Timeout)
 	defer cancel()
@@ -116,10 +117,10 @@ func (r *Rounds) ask(l *lane) (Answer, reading, error) {
 	return answer, read(sent, got, &answer), nil
 }
 
-// count counts the answers to the lane's questions, no for every one if yes is
-// empty. An answer to a round that is over counts for nothing: its question
-// was asked before the sharers of the present one came. The groups whose next
-// round has begun and must be started are in next then.
+// count adds the node's answers to their rounds. An empty yes counts as no for every question. It
+// ignores an answer to an earlier round, whose question was sent before the current round's callers
+// arrived. It leaves in l.next the groups whose next round has begun and must be started.
+// The caller holds mu.
 func (r *Rounds) count(l *lane, yes []bool) {
 	l.next = l.next[:0]
 	for i, a := range l.asked {

@@ -2,21 +2,20 @@ package confirm
 
 import "slices"
 
-// state says where a group stands between two rounds.
+// state is the phase of a group's round.
 type state uint8
 
 const (
-	idle     state = iota // no round under way, and nobody waits
+	idle     state = iota // no round is running, and no caller waits
 	starting              // the round belongs to the goroutine that starts it
 	asking                // voters are being asked
 )
 
-// group is one group and the round that is under way for it. Guarded by
-// Rounds.mu, except that what the round knows belongs to the goroutine that
-// starts it while state is starting.
+// group is one group and its current round. It is guarded by Rounds.mu, except that the goroutine
+// that starts a round owns lead, leads, leaderNode, yes and no while state is starting.
 type group struct {
 	number  uint32
-	waiting []waiter // arrived since the round began: they share the next
+	waiting []waiter // arrived after the round began; they share the next one
 
 	state   state
 	round   uint64 // counts rounds; an answer to an earlier one does not count
@@ -24,17 +23,17 @@ type group struct {
 	lead    Lead
 	leads   bool   // lead is valid
 	home    string // the leader's node, empty if the leader is no voter
-	yes, no int    // votes; an ask that failed is a no
+	yes, no int    // votes; a failed call counts as no
 }
 
 // waiter is one group that one caller waits for.
 type waiter struct {
 	caller *caller
-	at     int // in caller.ok
+	at     int // index into caller.ok
 	term   uint64
 }
 
-// answer tells the caller.
+// answer stores the result for the caller, and wakes the caller if it was the last one outstanding.
 func (w *waiter) answer(yes bool) {
 	c := w.caller
 	if c.gone {
@@ -56,16 +55,16 @@ func (r *Rounds) group(number uint32) *group {
 	return g
 }
 
-// begin closes the round to come: a caller that waits now shares it, a later one does not.
-// The caller holds mu and sees to it that start is called.
+// begin fixes the callers of the next round: those waiting now share it, and later ones do not.
+// The caller holds mu, and must call start afterwards.
 func (g *group) begin() {
 	g.sharers, g.waiting = g.waiting, g.sharers
 	g.state = starting
 	g.round++
 }
 
-// start looks at the groups anew and asks their voters. The rounds have begun,
-// and it is called without mu: everybody who shares them came before.
+// start reads the current state of the groups and asks their voters. It is called without mu, after
+// begin, so every caller of these rounds arrived before the state is read.
 func (r *Rounds) start(groups []*group) {
 	for _, g := range groups {
 		r.look(g)
@@ -83,8 +82,8 @@ func (r *Rounds) start(groups []*group) {
 	}
 }
 
-// look takes the group's lead and the votes of this node's own replicas, the
-// leader's first of all. A voter that nobody can place counts against.
+// voteLocally reads the group's term and voters, and collects the votes of this node's replicas,
+// including the leader. A voter whose node is unknown counts as no.
 func (r *Rounds) look(g *group) {
 	g.lead, g.leads = r.cfg.Led(g.number)
 	g.home, g.yes, g.no = "", 0, 0
@@ -106,15 +105,15 @@ func (r *Rounds) look(g *group) {
 	}
 }
 
-// startLater starts rounds in a goroutine: those that need no peer could keep
-// a caller busy for others for ever. The caller holds mu.
+// startLater starts rounds in a new goroutine. Otherwise rounds that need no peer could keep one
+// caller working for others indefinitely. The caller holds mu.
 func (r *Rounds) startLater(groups []*group) {
-	r.running.Go(func() { r.start(groups) }) // Close refuses who waits for them
+	r.running.Go(func() { r.start(groups) }) // after Close, these rounds answer no and no more begin
 }
 
-// launch refuses whom the round can't answer and puts the group on the lanes
-// of its voters' nodes. It reports whether another round has begun and must be
-// started, because this one needed nobody else.
+// askVoters answers no to the callers whose term is not the leader's, and enqueues the group for the
+// nodes of its other voters. It reports true if the round ended without them, and the next round has
+// begun and must be started. The caller holds mu.
 func (r *Rounds) launch(g *group) bool {
 	g.state = asking
 	g.sharers = slices.DeleteFunc(g.sharers, func(w waiter) bool {
@@ -143,9 +142,8 @@ func (g *group) vote(yes bool) {
 	}
 }
 
-// decide ends the round if its outcome is known or nobody shares it any more,
-// and begins the next one if somebody waits. It reports whether the round is
-// over.
+// decide ends the round if its outcome is known or it has no callers left, and begins the next round
+// if callers are waiting. It reports whether the round has ended.
 func (r *Rounds) decide(g *group) bool {
 	voters := len(g.lead.Voters)
 	quorum := voters/2 + 1
@@ -165,7 +163,7 @@ func (r *Rounds) decide(g *group) bool {
 	return true
 }
 
-// settle answers everybody who shares the round.
+// answerAll answers all callers of the current round.
 func (g *group) settle(yes bool) {
 	for i := range g.sharers {
 		g.sharers[i].answer(yes)

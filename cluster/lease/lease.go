@@ -1,12 +1,14 @@
-// Package lease is the bookkeeping of read leases, on both sides: a [Table] at the leader
-// of a group, which remembers what it granted, and a [Holder] at each replica, which knows
-// until when it may answer reads. LEASES.md of package cluster has the protocol and the
-// argument for each rule.
+// Package lease keeps the records of read leases. A group's leader has a [Table] of the leases that it
+// has granted, and each replica has a [Holder], which says until when it may answer reads. LEASES.md of
+// package cluster has the protocol and the reason for each rule.
 //
-// All times are those of one node's clock, which is never set: the time since
-// the machine was started. The room looks at no clock and sends nothing; it
-// sees identities of replicas, names of nodes and indexes, no token and no
-// record. Its types are safe for concurrent use.
+// The leader calls [Table.Enter] for each lease that it grants. The replica applies its log up to the
+// returned index and calls [Holder.Extend]. A read calls [Holder.Until], copies its records, and then
+// checks the clock. Before the leader acknowledges an erasure, it waits for the replicas that
+// [Table.Before] returns, and until the time that [Table.Young] returns.
+//
+// All times are the uptime of one node's machine, which is never set back. The package reads no clock
+// and sends nothing. Its types are safe for concurrent use.
 package lease
 
 import (
@@ -14,18 +16,17 @@ import (
 	"time"
 )
 
-// Usable is how much of a lease of that length its holder uses. The rest is
-// for clocks: as long as the granter's goes less than a ninth faster than the
-// holder's, the lease is over here before its length has passed there.
+// Usable returns how much of a lease of that length its holder may use. The rest is a margin for clock
+// drift: if the leader's clock runs less than a ninth faster than the holder's, the holder stops using
+// the lease before it expires at the leader.
 func Usable(length time.Duration) time.Duration { return length - length/10 }
 
-// Holder is until when one replica may answer reads from its own state. The
-// zero value may not.
+// Holder records until when one replica may answer reads from its own state. The zero value holds
+// no lease.
 type Holder struct{ until atomic.Int64 }
 
-// Extend notes that the replica may answer until then. The index of the grant
-// is applied when it is called. An earlier moment than is noted changes
-// nothing: grants may come in any order.
+// Extend allows the replica to answer reads up to the time until. The replica must already have applied
+// the index of the lease. Extend never shortens the lease, because grants may arrive in any order.
 func (h *Holder) Extend(until time.Duration) {
 	for {
 		now := h.until.Load()
@@ -35,7 +36,7 @@ func (h *Holder) Extend(until time.Duration) {
 	}
 }
 
-// Until returns until when the replica may answer. A read takes it before it
-// copies anything out, and looks at the clock after: an index applied between
-// copy and grant would not be in what it copied.
+// Until returns the time until which the replica may answer reads. A read must call it before it
+// copies data, and check the clock afterwards. A lease that arrives after the copy may cover an index
+// that the copy lacks.
 func (h *Holder) Until() time.Duration { return time.Duration(h.until.Load()) }

@@ -6,35 +6,34 @@ import (
 	"time"
 )
 
-// Table is what a replica that leads granted to the replicas of its group:
-// voters, learners, those that are members no more, and itself. The zero value
-// is empty.
+// Table records the leases that a leader has granted to the replicas of its group: voters, learners,
+// former members, and itself. The zero value is empty.
 type Table struct {
 	mu       sync.Mutex
-	term     uint64        // the newest led that was noted here
-	since    time.Duration // when it was noted: not before it began
-	founded  bool          // there was no leader before that term
-	replicas []replica     // who was granted something that lasts
+	term     uint64        // the newest term in which this replica is known to lead
+	since    time.Duration // when term was recorded, which is not before it began
+	founded  bool          // the group had no leader before term
+	replicas []replica     // the replicas that were granted a lease; prune removes them when it expires
 }
 
-// replica is one that asked, by its identity.
+// replica holds the leases of one replica, which is identified by id.
 type replica struct {
 	id, node string
-	applied  uint64  // it said that it has applied
-	grants   []grant // that last, oldest first
+	applied  uint64  // the highest index that it has reported as applied
+	grants   []grant // oldest first
 }
 
-// grant is one lease as it stands in the table.
+// grant is one lease in the table.
 type grant struct {
-	index uint64        // that the holder applies before it uses the lease
-	over  time.Duration // when its length has passed
+	index uint64        // the holder applies this index before it uses the lease
+	over  time.Duration // when the lease's full length has passed
 }
 
-// maxGrants bounds what is remembered of one replica. One that asks six times
-// in the length of a lease stays below it.
+// maxGrants bounds the grants that are kept for one replica. A replica that renews six times per lease
+// length stays below it.
 const maxGrants = 8
 
-// Lead notes that the replica leads in term, at a moment after it was elected.
+// Lead records that this replica leads in term. now must be after its election.
 func (t *Table) Lead(term uint64, now time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -47,8 +46,7 @@ func (t *Table) lead(term uint64, now time.Duration) {
 	}
 }
 
-// Found notes that the replica leads in term, and that nobody ever led the
-// group before.
+// Found records that this replica leads in term, and that it is the group's first leader.
 func (t *Table) Found(term uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -57,8 +55,9 @@ func (t *Table) Found(term uint64) {
 	}
 }
 
-// Young returns until when leases of earlier leaders may be in use, of which
-// this table knows nothing. It is in the past for a leader that is not young.
+// Young returns the time until which leases of earlier leaders may still be in use. The table does not
+// know those leases. The time is in the past once this replica has led for one lease length, or if it
+// is the group's first leader.
 func (t *Table) Young(term uint64, now, length time.Duration) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -69,9 +68,9 @@ func (t *Table) Young(term uint64, now, length time.Duration) time.Duration {
 	return t.since + length
 }
 
-// Enter notes a lease of that length for a replica on a node, and returns its
-// index: what index returns under the table's lock. Whoever looks at the table
-// later sees the entry; whoever looked before had applied no more than that.
+// Enter records a lease of that length for a replica on a node. It calls index under the table's lock
+// and returns the result, which is the index of the lease. So a call of [Table.Before] either sees the
+// lease, or ran earlier, with an applied index that the lease includes.
 func (t *Table) Enter(term uint64, id, node string, now, length time.Duration, index func() uint64) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -89,9 +88,8 @@ func (t *Table) Enter(term uint64, id, node string, now, length time.Duration, i
 	return g.index
 }
 
-// add appends a grant. Two of the same index are one that lasts as long as the
-// later, and so are the last two when there are too many: as little as the
-// earlier, as long as the later.
+// add appends a grant. It merges the grant into the last one if its index is not higher, or if there are
+// already maxGrants. The merged grant has the lower index and the later expiry, which is the safe side.
 func (r *replica) add(g grant) {
 	n := len(r.grants)
 	if n == 0 || r.grants[n-1].index < g.index && n < maxGrants {
@@ -102,7 +100,7 @@ func (r *replica) add(g grant) {
 	last.index, last.over = min(last.index, g.index), max(last.over, g.over)
 }
 
-// prune forgets what is over.
+// prune removes the expired grants, and the replicas that have none left.
 func (t *Table) prune(now time.Duration) {
 	for i := range t.replicas {
 		r := &t.replicas[i]
@@ -111,7 +109,7 @@ func (t *Table) prune(now time.Duration) {
 	t.replicas = slices.DeleteFunc(t.replicas, func(r replica) bool { return len(r.grants) == 0 })
 }
 
-// Applied notes that a replica has applied an index. It never goes back.
+// Applied records that a replica has applied an index. The recorded index never decreases.
 func (t *Table) Applied(id string, index uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -122,14 +120,14 @@ func (t *Table) Applied(id string, index uint64) {
 	}
 }
 
-// Standing is a replica that may answer reads from a state before an index.
+// Standing is a replica whose lease lets it answer reads from a state before some index.
 type Standing struct {
 	Replica, Node string
-	Over          time.Duration // until when, at the latest
+	Over          time.Duration // when that lease expires, at the latest
 }
 
-// Before appends to dst who may at that moment answer from a state before
-// index, which is applied here already: grants made later include it.
+// Before appends to dst the replicas that may, at the time now, answer reads from a state before index.
+// The leader must already have applied index, so that all later leases include it.
 func (t *Table) Before(index uint64, now time.Duration, dst []Standing) []Standing {
 	t.mu.Lock()
 	defer t.mu.Unlock()

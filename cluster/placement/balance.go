@@ -4,9 +4,9 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// balance adds a replica on a node that holds too few, in a group that one can
-// then leave. It moves nothing while anything else is under way or any node is
-// silent: that node's replicas may yet have to be made anew.
+// balance starts a move that spreads a group over more zones or evens out the load. It adds a replica,
+// and removeSurplus later removes another. It does nothing while other changes are in progress or any
+// node is silent, because that node's replicas may have to be replaced.
 func (b *board) balance() (Step, bool) {
 	if !b.calm() {
 		return Step{}, false
@@ -42,8 +42,9 @@ func (b *board) balance() (Step, bool) {
 	return b.add(best.g, best.n, Unbalanced)
 }
 
-// calm reports whether nothing but a few moves is under way, and counts what
-// these moves will take away as gone.
+// canBalance reports whether all nodes are alive and the only changes in progress are fewer than
+// maxMoves moves. As a side effect, it subtracts from each node's load the replicas that these moves
+// will remove.
 func (b *board) calm() bool {
 	for _, n := range b.order {
 		if !n.alive {
@@ -76,7 +77,7 @@ func (b *board) movable(g *group) bool {
 	return g.id != directory.DirectoryGroup && len(g.standing) == b.wanted && g.places < directory.MaxReplicas
 }
 
-// takes reports whether n may be given a replica of g.
+// canTake reports whether n may be given a replica of g.
 func (b *board) takes(g *group, n *seat) bool {
 	if !n.open || b.full(g, n) {
 		return false
@@ -89,12 +90,12 @@ func (b *board) takes(g *group, n *seat) bool {
 	return true
 }
 
-// with returns the replicas of g and one on n.
+// withReplicaOn returns the staying replicas of g plus a new one on n.
 func with(g *group, n *seat) []*directory.ReplicaInfo {
 	return append(append([]*directory.ReplicaInfo{}, g.standing...), &directory.ReplicaInfo{Node: n.Name, Life: n.Life})
 }
 
-// spread adds a replica in a zone that g is not in, where g has two in one.
+// spread adds a replica if moving one would put g into more zones.
 func (b *board) spread(g *group) (Step, bool) {
 	if !b.zoned || !b.movable(g) {
 		return Step{}, false

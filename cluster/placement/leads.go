@@ -7,22 +7,23 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// Transfer is a lead that should move.
+// Transfer asks for the leadership of a group to move to another node.
 type Transfer struct {
 	Group    directory.GroupID
 	From, To string // nodes
 	Replica  string // Raft server ID of the replica on To
 }
 
-// NextLead returns the next lead that should move, and false if there is none:
-// no draining node leads a group that another living voter could lead, and no
-// living node leads two groups more than another that could lead one of them. A
-// node whose disk is nearly full leads nothing that is kept there, if another can.
-// leads names the node that leads each group, as far as is known; groups in
-// shun are left alone.
+// NextLead returns the next leadership transfer. It returns false once all of these hold:
 //
-// Leads are balanced only while no replica comes or goes: an erasure waits for
-// a lease's length after each change of a leader.
+//   - No draining node leads a group that another living voter could lead.
+//   - No node with a nearly full disk leads a group that is kept on disk, if another node can.
+//   - No living node leads two groups more than another node that could lead one of them.
+//
+// leads names the node that leads each group, where known. Groups in skip are left alone.
+//
+// Leaders are balanced only while no replica is being added or removed, because after each change of
+// leader an erasure waits for one lease length.
 func NextLead(v *directory.View, s Sight, leads map[directory.GroupID]string, shun map[directory.GroupID]bool) (Transfer, bool) {
 	b := leadBoard{v: v, s: s, leads: leads, count: make(map[string]int), voters: make(map[directory.GroupID][]*directory.ReplicaInfo)}
 	for i := range v.Nodes {
@@ -50,7 +51,7 @@ func NextLead(v *directory.View, s Sight, leads map[directory.GroupID]string, sh
 	return b.balanced()
 }
 
-// restless reports whether a replica comes or goes.
+// replicasMoving reports whether any replica is being added or removed.
 func restless(v *directory.View) bool {
 	for g := range v.Groups() {
 		group, _ := v.Group(g)
@@ -63,19 +64,19 @@ func restless(v *directory.View) bool {
 	return false
 }
 
-// leadBoard is who leads what, and who could.
+// leadPlanner holds the current and the possible leaders of each group.
 type leadBoard struct {
 	v      *directory.View
 	s      Sight
 	leads  map[directory.GroupID]string
-	nodes  []string       // that may lead, by name
-	count  map[string]int // of groups, by node that may lead
+	nodes  []string       // the nodes that may lead, sorted by name
+	count  map[string]int // number of groups led, for each of nodes
 	groups []directory.GroupID
-	voters map[directory.GroupID][]*directory.ReplicaInfo // that could lead, but for the one that does
+	voters map[directory.GroupID][]*directory.ReplicaInfo // the voters that could take over each group
 }
 
-// eligible returns the voters of g that could lead it besides leader. Those without
-// room on their disks are among them only where that makes nothing worse.
+// eligible returns the voters that could take over g from leader. It returns voters with nearly full
+// disks only if there are no others, and the leader is draining or has a nearly full disk too.
 func (b *leadBoard) eligible(g directory.GroupID, leader string) []*directory.ReplicaInfo {
 	var roomy, crowded []*directory.ReplicaInfo
 	group, _ := b.v.Group(g)
@@ -95,12 +96,12 @@ func (b *leadBoard) eligible(g directory.GroupID, leader string) []*directory.Re
 	return roomy
 }
 
-// crowded reports whether a node has too little room for the log of g.
+// diskFull reports whether g is kept on disk and the node's disk is nearly full.
 func (b *leadBoard) crowded(g directory.GroupID, node string) bool {
 	return b.s.Crowded[node] && b.v.Keeps(g)
 }
 
-// goes reports whether the lead of g should leave its node.
+// mustMove reports whether the leadership of g should leave its node.
 func (b *leadBoard) goes(g directory.GroupID) bool {
 	if len(b.voters[g]) == 0 {
 		return false
@@ -109,8 +110,8 @@ func (b *leadBoard) goes(g directory.GroupID) bool {
 	return n.State == directory.Draining || b.crowded(g, n.Name) && !b.crowded(g, b.voters[g][0].Node)
 }
 
-// drained moves a lead away from a node that is draining, or has no room on its disk,
-// to the one that has the fewest.
+// evacuate moves a leadership away from a node that is draining or has a nearly full disk, to the
+// eligible node that leads the fewest groups.
 func (b *leadBoard) drained() (Transfer, bool) {
 	for _, g := range b.groups {
 		if !b.goes(g) {
@@ -131,15 +132,15 @@ func (b *leadBoard) transfer(g directory.GroupID, to *directory.ReplicaInfo) (Tr
 	return Transfer{Group: g, From: b.leads[g], To: to.Node, Replica: to.ID}, true
 }
 
-// hop is one edge of a path along which leads can move.
+// hop is one edge of a path along which leaderships can move.
 type hop struct {
 	g  directory.GroupID
 	to *directory.ReplicaInfo
 }
 
-// balanced finds a path from a node to one that leads two groups fewer, each
-// hop a group that one node leads and the next could, and returns its last hop:
-// carried out from its end, every step leaves nobody worse off than before.
+// balance searches, breadth first, for a path from a node to one that leads at least two groups fewer.
+// Each hop is a group that one node leads and the next could lead. balance returns the last hop. Taking
+// the path from its end means that no intermediate node ever leads more groups than before.
 func (b *leadBoard) balanced() (Transfer, bool) {
 	from := slices.Clone(b.nodes)
 	slices.SortStableFunc(from, func(x, y string) int { return b.count[y] - b.count[x] })
@@ -164,7 +165,7 @@ func (b *leadBoard) balanced() (Transfer, bool) {
 	return Transfer{}, false
 }
 
-// hops lists the groups that a node leads, with who could instead.
+// hops returns a hop for each group that node leads and each voter that could take it over.
 func (b *leadBoard) hops(node string) (all []hop) {
 	for _, g := range b.groups {
 		if b.leads[g] == node {

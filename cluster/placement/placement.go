@@ -1,10 +1,9 @@
-// Package placement decides where replicas should be, which of them may vote and
-// which should lead. Its functions depend only on the directory's view and on
-// what the directory's leader sees of the nodes: no clock, no randomness, no
-// state. Carry out an answer and ask again to get the next step. A balanced
-// cluster gets none.
+// Package placement decides where replicas should be ([Next]), which of them may vote ([Votes]) and
+// which should lead ([NextLead]).
 //
-// Its functions are safe for concurrent use.
+// The directory's leader calls these functions with its view and a [Sight] of the nodes' health. It
+// carries out the step that it gets and calls again, until there is none. The functions use no clock,
+// no randomness and no state, and are safe for concurrent use.
 package placement
 
 import (
@@ -13,19 +12,18 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// Sight is what the leader of the directory sees of the nodes, by name. A nil
-// map says that all are alive, or none dead.
+// Sight is the health of the nodes, by name, as the directory's leader sees it. A nil Alive means that
+// all nodes are alive, and a nil Dead that none is dead.
 type Sight struct {
-	Alive map[string]bool // heard lately
-	// Dead holds nodes that were silent for so long that their replicas are
-	// made anew elsewhere.
+	Alive map[string]bool // nodes that answered recently
+	// Dead holds the nodes that have been silent for so long that their replicas are replaced.
 	Dead map[string]bool
-	// Crowded holds nodes whose disks are nearly full: they lead what is kept there
-	// only if nobody else can.
+	// Crowded holds the nodes whose disks are nearly full. They lead a group that is kept on disk only
+	// if no other node can.
 	Crowded map[string]bool
 }
 
-// alive reports whether a node was heard lately.
+// alive reports whether a node answered recently.
 func (s *Sight) alive(node string) bool { return s.Alive == nil || s.Alive[node] }
 
 // Kind is what a [Step] asks for.
@@ -33,14 +31,14 @@ type Kind uint8
 
 // The kinds.
 const (
-	Add   Kind = iota // a new replica of Group on Node
-	Leave             // Replica is to leave Group
+	Add   Kind = iota // add a replica of Group on Node
+	Leave             // remove Replica from Group
 )
 
 // Reason is why a step is taken, for logs.
 type Reason string
 
-// The reasons, in the order in which they are looked for.
+// The reasons, in order of priority.
 const (
 	Dead       Reason = "its node is dead"
 	Missing    Reason = "a replica is missing"
@@ -55,33 +53,29 @@ type Step struct {
 	Kind  Kind
 	Group directory.GroupID
 	Why   Reason
-	Seen  uint64 // epoch of the view: what changed since refuses the step
+	Seen  uint64 // epoch of the view; the directory refuses the step if the group has changed since
 
-	Node, Life string // Add: of a node in the view
-	Replica    string // Leave: Raft server ID
+	Node, Life string // for Add: a node of the view and its incarnation
+	Replica    string // for Leave: the Raft server ID
 }
 
 const (
-	// zonesNeeded is how many zones there must be before they count. With two,
-	// the one of them that holds two replicas of three takes the quorum with it
-	// anyway.
+	// zonesNeeded is how many zones there must be for placement to consider them. With two zones, one
+	// holds two of three replicas, and losing it loses the quorum anyway.
 	zonesNeeded = 3
-	// maxMoves bounds the groups that have a replica more than they need, on its
-	// way to another node for balance.
+	// maxMoves bounds the groups that have a surplus replica because one is moving to another node.
 	maxMoves = 2
 )
 
-// Next returns the next step, and false if there is none: every group that can
-// change has as many replicas as it should, on living nodes that are not being
-// emptied, in zones of their own where there are three, and no node holds two
-// more than another. At most installs replicas of shards are being made on one
-// node at a time.
+// Next returns the next step. It returns false if there is none, for example because every group that can
+// change has its full number of replicas, on living nodes that are not being drained, in separate zones
+// if there are three, and no node holds two replicas more than another. At most installs replicas of
+// shards are built on one node at a time.
 //
-// The dead are replaced first, then what is missing is made, then nodes are
-// emptied, then balanced; the directory comes before the shards, and those in
-// their order. Without a majority of living nodes there is no step: whoever
-// sees so little may be the one that is cut off. A group without a majority of
-// living voters is left alone: nobody could carry a step out.
+// Next first replaces replicas on dead nodes, then adds missing ones, drains nodes, removes surplus
+// replicas, and balances. The directory comes before the shards, and the shards go in order. There is
+// no step unless a majority of the nodes is alive, because the caller may itself be cut off. A group
+// without a majority of living voters is skipped, because it has no leader to carry out a step.
 func Next(v *directory.View, s Sight, installs int) (Step, bool) {
 	b := newBoard(v, s, installs)
 	if !b.quorate() {
@@ -97,34 +91,34 @@ func Next(v *directory.View, s Sight, installs int) (Step, bool) {
 	return b.balance()
 }
 
-// board is a view, prepared for looking for a step.
+// planner indexes a view for the search for the next step.
 type board struct {
 	v        *directory.View
 	s        Sight
 	installs int
 	wanted   int // voters that every group needs; the directory may have more
 	seats    map[string]*seat
-	order    []*seat // by name
-	groups   []group // those that can change
+	order    []*seat // sorted by name
+	groups   []group // the groups that can change
 	zoned    bool
 }
 
-// seat is a node that may keep replicas.
+// nodeState is a node that may hold replicas, with its load and health.
 type seat struct {
 	*directory.NodeInfo
-	load       int  // replicas of shards, but for those that are to go
-	installing int  // of which have no vote yet
-	alive      bool // heard lately
+	load       int  // replicas of shards, except those that are leaving
+	installing int  // the part of load that has no vote yet
+	alive      bool // answered recently
 	dead       bool
-	open       bool // it may be given replicas
+	open       bool // the node may be given replicas
 }
 
-// group is one group, and its replicas that do not leave.
+// group is one Raft group. staying holds its replicas that are not leaving.
 type group struct {
 	id       directory.GroupID
-	places   int // replicas, leaving ones included
+	places   int // number of replicas, including leaving ones
 	standing []*directory.ReplicaInfo
-	leaving  bool // one is leaving
+	leaving  bool // a replica is leaving
 }
 
 func newBoard(v *directory.View, s Sight, installs int) *board {
@@ -161,7 +155,7 @@ func newBoard(v *directory.View, s Sight, installs int) *board {
 	return b
 }
 
-// install counts the replicas of g that are being made.
+// countInstalls adds the replicas of g that are being built to their nodes' counts.
 func (b *board) install(g *group) {
 	for _, r := range g.standing {
 		if at := b.seats[r.Node]; at != nil && g.id != directory.DirectoryGroup && r.State == directory.Preparing {
@@ -170,7 +164,7 @@ func (b *board) install(g *group) {
 	}
 }
 
-// quorate reports whether more than half of the nodes were heard lately.
+// quorate reports whether more than half of the nodes are alive.
 func (b *board) quorate() bool {
 	alive := 0
 	for _, n := range b.order {
@@ -181,7 +175,7 @@ func (b *board) quorate() bool {
 	return 2*alive > len(b.order)
 }
 
-// led reports whether enough voters of g live for it to have a leader.
+// canElect reports whether a majority of the voters of g is alive, so that it can have a leader.
 func (b *board) led(g *group) bool {
 	voters, alive := 0, 0
 	for _, r := range g.standing {
@@ -196,8 +190,8 @@ func (b *board) led(g *group) bool {
 	return alive > voters/2
 }
 
-// on returns the seat of a replica. One that stands on a node without a seat is
-// the last voter of a life that is over, whose group is not looked at.
+// nodeOf returns the node of a replica. It is not nil for the groups in b.groups: a replica on an
+// unlisted node is the last voter of a past incarnation, and its group is skipped.
 func (b *board) on(r *directory.ReplicaInfo) *seat { return b.seats[r.Node] }
 
 func (b *board) add(g *group, on *seat, why Reason) (Step, bool) {
@@ -208,10 +202,9 @@ func (b *board) leave(g *group, r *directory.ReplicaInfo, why Reason) (Step, boo
 	return Step{Kind: Leave, Group: g.id, Why: why, Seen: b.v.Epoch, Replica: r.ID}, true
 }
 
-// dead has a replica made in the place of one on a dead node, and the dead one leave
-// once there are enough voters without it: until then it counts, for it may come back,
-// and a group that had begun to remove it could not go on from it. Where no node can
-// take its place nothing is gained by forgetting it.
+// replaceDead adds a successor for a replica on a dead node, and removes the dead replica once the group
+// has enough voters without it. Until then the dead replica stays: its node may return, and a group that
+// had begun to remove it could not recover from it. It also stays if no node can take a successor.
 func (b *board) dead(g *group) (Step, bool) {
 	var gone *directory.ReplicaInfo
 	living := group{id: g.id, places: g.places}
@@ -228,10 +221,10 @@ func (b *board) dead(g *group) (Step, bool) {
 		return Step{}, false
 	case b.voting(g) >= b.wanted, gone.State == directory.Preparing && b.open(&living) != nil:
 		return b.leave(g, gone, Dead)
-	case g.id == directory.DirectoryGroup: // every node has one: see Votes
+	case g.id == directory.DirectoryGroup: // every node already has a replica; see Votes
 		return Step{}, false
 	case len(living.standing) >= b.wanted || g.places >= directory.MaxReplicas:
-		return Step{}, false // its successor is being made
+		return Step{}, false // the successor is being built
 	}
 	if n := b.pick(&living, func(n *seat) bool { return n.open && !b.full(g, n) }); n != nil {
 		return b.add(g, n, Dead)
@@ -239,7 +232,7 @@ func (b *board) dead(g *group) (Step, bool) {
 	return Step{}, false
 }
 
-// voting counts the voters of g on living nodes.
+// liveVoters counts the voters of g on living nodes.
 func (b *board) voting(g *group) (n int) {
 	for _, r := range g.standing {
 		if r.State == directory.Voter && b.on(r).alive {
@@ -249,11 +242,11 @@ func (b *board) voting(g *group) (n int) {
 	return n
 }
 
-// open returns the node that should take the next replica of g, nil if there is none.
+// bestTarget returns the node that should take the next replica of g, or nil. It ignores the limit
+// on installs.
 func (b *board) open(g *group) *seat { return b.pick(g, func(n *seat) bool { return n.open }) }
 
-// missing adds a replica to a group that has too few. A node that is being
-// emptied takes one only if no other can.
+// addMissing adds a replica to a group that has too few. A draining node takes one only if no other can.
 func (b *board) missing(g *group) (Step, bool) {
 	if len(g.standing) >= b.wanted || g.places >= directory.MaxReplicas {
 		return Step{}, false
@@ -261,7 +254,7 @@ func (b *board) missing(g *group) (Step, bool) {
 	if n := b.open(g); n != nil {
 		if b.full(g, n) {
 			if n = b.pick(g, func(n *seat) bool { return n.open && !b.full(g, n) }); n == nil {
-				return Step{}, false // a place is soon free
+				return Step{}, false // wait: an install will finish soon
 			}
 		}
 		return b.add(g, n, Missing)
@@ -272,14 +265,15 @@ func (b *board) missing(g *group) (Step, bool) {
 	return Step{}, false
 }
 
-// full reports whether n makes as many replicas as it may at a time.
+// atInstallLimit reports whether n is already building as many replicas as it may. The limit does not
+// apply to the directory.
 func (b *board) full(g *group, n *seat) bool {
 	return g.id != directory.DirectoryGroup && n.installing >= b.installs
 }
 
-// emptied has a replica leave a node that is being emptied, once there are
-// enough voters elsewhere, and adds one elsewhere until there are. The one of
-// the directory without a vote stays: it is the node's view.
+// drain removes a replica from a draining node once the group has enough voters elsewhere, and adds
+// replicas elsewhere until then. A replica of the directory without a vote stays, because it is the
+// node's view.
 func (b *board) emptied(g *group) (Step, bool) {
 	var here *directory.ReplicaInfo
 	elsewhere, votes := 0, 0
@@ -295,7 +289,7 @@ func (b *board) emptied(g *group) (Step, bool) {
 				votes++
 			}
 		default:
-			elsewhere++ // it comes back, or is found dead
+			elsewhere++ // the node will either return or be declared dead
 		}
 	}
 	switch {
@@ -312,8 +306,8 @@ func (b *board) emptied(g *group) (Step, bool) {
 	return Step{}, false
 }
 
-// surplus has one leave of a group that has more voters than it should, all of
-// them alive: what a move leaves behind.
+// removeSurplus removes a replica from a group that has too many voters, if all of them are alive. It is
+// the second step of a move.
 func (b *board) surplus(g *group) (Step, bool) {
 	var voters []*directory.ReplicaInfo
 	for _, r := range g.standing {
@@ -330,16 +324,15 @@ func (b *board) surplus(g *group) (Step, bool) {
 		return Step{}, false
 	}
 	if g.id == directory.DirectoryGroup && g.leaving {
-		return Step{}, false // the one that leaves may be dead, and Raft still counts it
+		return Step{}, false // the leaving replica may be dead, and Raft still counts it
 	}
 	return b.leave(g, b.spare(voters), Surplus)
 }
 
-// spare returns the one of replicas that can best be done without: it is on a
-// node that is being emptied, if any is, or else what was just made for that one
-// would go again, and be made again; then the others are in as many zones as
-// possible, then its zone has the most of them, then its node holds the most, then it
-// came last.
+// mostExpendable returns the best replica to remove. If any is on a draining node, it chooses among
+// those; otherwise their new successors would be removed and rebuilt forever. It prefers, in order: the
+// replica whose removal leaves the most zones, the one in the zone with the most replicas, the one on
+// the node with the highest load, and the last in the list.
 func (b *board) spare(replicas []*directory.ReplicaInfo) *directory.ReplicaInfo {
 	var best *directory.ReplicaInfo
 	var bestScore [3]int
@@ -366,8 +359,7 @@ func (b *board) inZone(replicas []*directory.ReplicaInfo, zone string) (n int) {
 	return n
 }
 
-// zonesOf counts the zones that replicas are in, but for one of them; 0 if
-// zones don't count.
+// zonesOf counts the zones of replicas, leaving out the replica but. It returns 0 if zones don't count.
 func (b *board) zonesOf(replicas []*directory.ReplicaInfo, but *directory.ReplicaInfo) int {
 	if !b.zoned {
 		return 0
@@ -381,9 +373,9 @@ func (b *board) zonesOf(replicas []*directory.ReplicaInfo, but *directory.Replic
 	return len(zones)
 }
 
-// pick returns the node that should take a replica of g, of those that fit, nil
-// if there is none: one in a zone that has none before others, then the one
-// with the fewest replicas, then the first by name.
+// pick returns the best node for a new replica of g, or nil. It considers the nodes that have no replica
+// of g and for which fits returns true. It prefers, in order: a zone without a replica of g, the lowest
+// load, and the first name.
 func (b *board) pick(g *group, fits func(*seat) bool) *seat {
 	holds, zones := make(map[string]bool), make(map[string]bool)
 	for _, r := range g.standing {
@@ -398,7 +390,7 @@ func (b *board) pick(g *group, fits func(*seat) bool) *seat {
 		if b.zoned && zones[n.Zone] != zones[best.Zone] {
 			return !zones[n.Zone]
 		}
-		return n.load < best.load // nodes come by name
+		return n.load < best.load // b.order is sorted, so the first name wins a tie
 	}
 	for _, n := range b.order {
 		if !holds[n.Name] && fits(n) && better(n) {
@@ -408,7 +400,7 @@ func (b *board) pick(g *group, fits func(*seat) bool) *seat {
 	return best
 }
 
-// countZones counts the zones that seated nodes name.
+// countZones counts the distinct zones of the nodes that may hold replicas.
 func countZones(v *directory.View) int {
 	zones := make(map[string]bool)
 	for i := range v.Nodes {

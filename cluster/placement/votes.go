@@ -13,7 +13,7 @@ const (
 )
 
 // Voters returns how many voters a group should have. The directory has five if five nodes
-// can hold one. That needs level 2, because an older leader would remove two again.
+// can hold one. That needs cluster level 2, because an older leader would remove two again.
 func Voters(v *directory.View, g directory.GroupID) int {
 	if g != directory.DirectoryGroup || v.Settings.Level < 2 || v.Settings.Replication == 1 {
 		return v.Wanted()
@@ -31,16 +31,14 @@ func Voters(v *directory.View, g directory.GroupID) int {
 	return fiveVoters
 }
 
-// Votes says who may vote in a group: how many replicas at most, and how well
-// one that has no vote yet fits, the lower the better; one that does not fit
-// gets none.
+// Votes returns the most voters that a group may have, and a function that ranks a replica without a vote.
+// The lowest rank should get the next vote. A replica for which ok is false must not get one.
 //
-// Every replica of a shard is made in order to vote, also the one more that is
-// there while a replica moves. Of the directory every node has a replica, for
-// its view; the voters are chosen among them, not on nodes that are being
-// emptied, unless there are too few others, and spread over the zones where
-// there are three. A voter on a dead node, or the third of five in one zone, allows
-// one more vote for its successor.
+// Every replica of a shard gets a vote, including the extra one during a move. Every node has a replica
+// of the directory, for its view, and the voters are chosen among those. They avoid draining nodes unless
+// there are too few others, and are spread over the zones if there are three. A voter that must be
+// replaced, because its node is dead or draining or it is the third of five in one zone, raises the
+// limit by one for its successor.
 func Votes(v *directory.View, s Sight, g directory.GroupID) (limit int, fits func(*directory.ReplicaInfo) (rank int, ok bool)) {
 	group, _ := v.Group(g)
 	limit = Voters(v, g)
