@@ -87,7 +87,7 @@ func (p *Pseudonym) UnmarshalText(text []byte) (err error) {
 // hex digits at a time, because one resolve handles a hundred of them.
 const lanes = 0x0101010101010101
 
-// unhex decodes eight hex digits, the first in the lowest byte, into four
+// fromHex decodes eight hex digits, the first in the lowest byte, into four
 // bytes, the first in the lowest byte. bad is not 0 if a byte is not a hex digit.
 // Such a byte gives a nibble above 15, or one that encodes to a different digit.
 func fromHex(digits uint64) (out uint32, bad uint64) {
