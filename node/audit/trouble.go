@@ -1,6 +1,6 @@
 package audit
 
-// Trouble describes the file's failure and its consequence, in words that can follow the file's name
+// Trouble describes the file's failure and its consequence, in words that can follow "the audit log"
 // in a sentence. It returns "" while the file works.
 func (l *Log) Trouble() string {
 	switch {

@@ -16,7 +16,7 @@ const callFormat = 1
 
 // request is a call from one node to another. It asks for a piece of a file if Export is set, and
 // otherwise for a search.
-type question struct {
+type request struct {
 	Export *sysapi.AuditExport
 
 	Query   audit.Query
@@ -27,15 +27,15 @@ type question struct {
 }
 
 // response is a node's reply to a request.
-type answer struct {
+type response struct {
 	Piece   sysapi.AuditPiece
 	Refusal string // why there is no piece
 
 	Reads  []sysapi.Reading
 	Calls  []sysapi.HistoryEntry
-	People []sighting
+	People []seenPerson
 	More   bool // there are more rows than the limit
-	Logs   []searched
+	Logs   []logResult
 
 	Refused   []string `json:",omitempty"` // actors, sorted
 	MoreCalls bool
@@ -43,7 +43,7 @@ type answer struct {
 }
 
 // logResult describes the gaps of one log that a node has searched.
-type searched struct {
+type logResult struct {
 	Node   string
 	Gaps   []string
 	Absent []audit.Anchor
@@ -64,9 +64,9 @@ func decode(body []byte, message any) error {
 }
 
 // ask sends a request to a node, which may be this one.
-func (t *Trail) ask(ctx context.Context, node string, q *question) (*answer, error) {
+func (t *Trail) ask(ctx context.Context, node string, q *request) (*response, error) {
 	if node == t.cfg.Node {
-		return t.answer(ctx, q)
+		return t.handle(ctx, q)
 	}
 	body, err := encode(q)
 	if err == nil {
@@ -75,17 +75,17 @@ func (t *Trail) ask(ctx context.Context, node string, q *question) (*answer, err
 	if err != nil {
 		return nil, err
 	}
-	var a answer
+	var a response
 	return &a, decode(body, &a)
 }
 
 // Serve answers the call of another node.
 func (t *Trail) Serve(ctx context.Context, body []byte) ([]byte, error) {
-	var q question
+	var q request
 	if decode(body, &q) != nil || q.Export == nil && (q.Limit < 1 || q.Limit > maxRows) {
 		return nil, cloakroom.ErrMalformed
 	}
-	a, err := t.answer(ctx, &q)
+	a, err := t.handle(ctx, &q)
 	if err != nil {
 		return nil, err
 	}
@@ -94,7 +94,7 @@ func (t *Trail) Serve(ctx context.Context, body []byte) ([]byte, error) {
 
 // handle runs a request on this node. The work has its own goroutine, because a read from a hung disk
 // cannot be interrupted.
-func (t *Trail) answer(ctx context.Context, q *question) (*answer, error) {
+func (t *Trail) handle(ctx context.Context, q *request) (*response, error) {
 	if !t.attached.Load() {
 		return nil, cloakroom.ErrSealed
 	}
@@ -107,7 +107,7 @@ func (t *Trail) answer(ctx context.Context, q *question) (*answer, error) {
 	case <-ctx.Done():
 		return nil, cloakroom.ErrOverloaded
 	}
-	done := make(chan *answer, 1)
+	done := make(chan *response, 1)
 	go func() { // ends when the context work does; Close waits for it
 		defer func() { <-t.searches }()
 		if q.Export != nil {

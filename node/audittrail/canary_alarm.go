@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	alarmEvery  = 100 * time.Millisecond
-	alarmRepeat = time.Minute // the same alarm is raised at most this often
-	maxAlarms   = 10_000      // per alarmRepeat; further ones are only counted
-	suspendTime = 2 * time.Second
+	alarmEvery     = 100 * time.Millisecond
+	alarmRepeat    = time.Minute // the same alarm is raised at most this often
+	maxAlarms      = 10_000      // per alarmRepeat; further ones are only counted
+	suspendTimeout = 2 * time.Second
 )
 
 // alarm says that a caller has read a canary.
@@ -42,10 +42,10 @@ func (t *Trail) Alarms() uint64 { return t.alarms.Load() }
 
 func (a *alarms) round() {
 	t := a.trail
-	raised, suspend := t.watch.take()
+	raised, suspend := t.watch.drain()
 	maps.DeleteFunc(a.recorded, func(_ alarm, at time.Time) bool { return !at.IsZero() && t.cfg.Now().Sub(at).Abs() >= alarmRepeat })
 	for _, one := range raised {
-		if at, lately := a.recorded[one]; lately && (at.IsZero() || !one.suspends) { // every suspension gets its own entry
+		if at, recent := a.recorded[one]; recent && (at.IsZero() || !one.suspends) { // every suspension gets its own entry
 			continue
 		}
 		t.alarms.Add(1)
@@ -63,7 +63,7 @@ func (a *alarms) round() {
 // suspend suspends principals on all nodes. If the directory does not answer, they stay
 // blocked on this node and the next round tries again.
 func (a *alarms) suspend(principals []string) {
-	ctx, cancel := context.WithTimeout(context.Background(), suspendTime)
+	ctx, cancel := context.WithTimeout(context.Background(), suspendTimeout)
 	defer cancel()
 	for _, name := range principals {
 		result, err := a.trail.cluster.ProposeDirectory(ctx, &directory.Command{SuspendPrincipal: &directory.SuspendPrincipal{Name: name, Suspended: true}})
@@ -73,7 +73,7 @@ func (a *alarms) suspend(principals []string) {
 		if err := result.Err(); err != nil {
 			a.trail.cfg.Logger.Error("the reader of a canary cannot be suspended", "principal", name, "error", err)
 		}
-		a.trail.watch.release(name)
+		a.trail.watch.unblock(name)
 	}
 }
 

@@ -12,22 +12,22 @@ import (
 )
 
 // canarySet has one bit for each canary of a canaryTable.
-type hits [directory.MaxCanaries / 64]uint64
+type canarySet [directory.MaxCanaries / 64]uint64
 
 // tableSlots is large enough that about one seed in 55 gives each of 256 canaries its own slot.
 const tableSlots = 8192
 
 // canaryTable recognises canaries by a perfect hash.
-type table struct {
+type canaryTable struct {
 	canaries []*directory.Canary
 	seed     maphash.Seed
 	slots    [tableSlots]uint8             // index into canaries
 	hashes   [directory.MaxCanaries]uint64 // in the order of canaries
-	suspends map[string]hits               // caches the results of suspending, by principal
+	suspends map[string]canarySet          // caches the results of suspending, by principal
 }
 
-func newTable(canaries []*directory.Canary, ids []cloakroom.Pseudonym) *table {
-	t := &table{canaries: canaries, suspends: map[string]hits{}}
+func newTable(canaries []*directory.Canary, ids []cloakroom.Pseudonym) *canaryTable {
+	t := &canaryTable{canaries: canaries, suspends: map[string]canarySet{}}
 	for collides := true; collides; {
 		t.seed, t.slots = maphash.MakeSeed(), [tableSlots]uint8{}
 		for i := range ids {
@@ -40,7 +40,7 @@ func newTable(canaries []*directory.Canary, ids []cloakroom.Pseudonym) *table {
 }
 
 // match adds the canaries among ids to found. No branch depends on whether an id is a canary.
-func (t *table) match(found *hits, ids []cloakroom.Pseudonym) {
+func (t *canaryTable) match(found *canarySet, ids []cloakroom.Pseudonym) {
 	for i := range ids {
 		h := maphash.Bytes(t.seed, ids[i][:])
 		at := t.slots[h%tableSlots]
@@ -50,7 +50,7 @@ func (t *table) match(found *hits, ids []cloakroom.Pseudonym) {
 }
 
 // suspending returns the canaries that suspend a principal.
-func (t *table) suspending(principal string) hits {
+func (t *canaryTable) suspending(principal string) canarySet {
 	set, known := t.suspends[principal]
 	if !known {
 		for i, c := range t.canaries {
@@ -65,44 +65,44 @@ func (t *table) suspending(principal string) hits {
 
 // reader is a caller whose reads were matched against one table.
 type reader struct {
-	table              *table
+	table              *canaryTable
 	principal, address string
 }
 
 // watch notes which canaries each caller has read. It does the same work for every read, so timing
 // does not reveal a canary. [alarms] evaluates the notes later.
 type watch struct {
-	mu     sync.Mutex
-	epoch  uint64 // of the view that table comes from
-	table  *table
-	heard  map[reader]hits
-	barred map[string]uint64 // by principal; not zero while its suspension is pending
+	mu      sync.Mutex
+	epoch   uint64 // of the view that table comes from
+	table   *canaryTable
+	matches map[reader]canarySet
+	blocked map[string]uint64 // by principal; not zero while its suspension is pending
 }
 
 // note matches one read against the canaries of a view. See [Trail.Record] for shown and primaries.
-func (w *watch) note(view *directory.View, records *record.Room, e *audit.Entry, shown, behind []cloakroom.Pseudonym) error {
+func (w *watch) note(view *directory.View, records *record.Room, e *audit.Entry, shown, primaries []cloakroom.Pseudonym) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if view.Epoch > w.epoch {
-		if err := w.compile(view, records); err != nil {
+		if err := w.updateTable(view, records); err != nil {
 			return err
 		}
 	}
 	who := reader{w.table, e.Principal, e.Address}
-	found := w.heard[who]
+	found := w.matches[who]
 	w.table.match(&found, shown)
-	w.table.match(&found, behind)
+	w.table.match(&found, primaries)
 	var suspend uint64
 	for i, word := range w.table.suspending(e.Principal) {
 		suspend |= word & found[i]
 	}
-	w.heard[who] = found
-	w.barred[e.Principal] |= suspend
+	w.matches[who] = found
+	w.blocked[e.Principal] |= suspend
 	return nil
 }
 
 // updateTable rebuilds the table if the view has other canaries. w.mu is held.
-func (w *watch) compile(view *directory.View, records *record.Room) (err error) {
+func (w *watch) updateTable(view *directory.View, records *record.Room) (err error) {
 	if w.table == nil || !slices.Equal(w.table.canaries, view.Canaries) {
 		ids := make([]cloakroom.Pseudonym, len(view.Canaries))
 		defer clear(ids)
@@ -118,36 +118,36 @@ func (w *watch) compile(view *directory.View, records *record.Room) (err error) 
 }
 
 // isBlocked reports whether a principal's suspension is pending.
-func (w *watch) bars(principal string) bool {
+func (w *watch) isBlocked(principal string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.barred[principal] != 0
+	return w.blocked[principal] != 0
 }
 
 // unblock ends the local block of a principal, once the directory has decided on its suspension.
-func (w *watch) release(principal string) {
+func (w *watch) unblock(principal string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	delete(w.barred, principal)
+	delete(w.blocked, principal)
 }
 
 // drain returns the reads of canaries since its last call, and the principals to suspend.
-func (w *watch) take() (raised []alarm, suspend []string) {
+func (w *watch) drain() (raised []alarm, suspend []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for who, found := range w.heard {
+	for who, found := range w.matches {
 		for i, c := range who.table.canaries {
 			if found[i/64]>>(i%64)&1 != 0 {
 				raised = append(raised, alarm{c.Name, who.principal, who.address, c.Suspends(who.principal)})
 			}
 		}
 	}
-	clear(w.heard)
-	for principal, barred := range w.barred {
-		if barred != 0 {
+	clear(w.matches)
+	for principal, blocked := range w.blocked {
+		if blocked != 0 {
 			suspend = append(suspend, principal)
 		} else {
-			delete(w.barred, principal)
+			delete(w.blocked, principal)
 		}
 	}
 	return raised, suspend

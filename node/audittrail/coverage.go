@@ -23,7 +23,7 @@ type coverage struct {
 	historyGaps []sysapi.AuditGap // gaps that affect only the history and the actors, not the reads
 }
 
-func newCoverage(q *question) *coverage {
+func newCoverage(q *request) *coverage {
 	return &coverage{anchors: q.Anchors, absent: slices.Clone(q.Anchors),
 		AuditCoverage: sysapi.AuditCoverage{From: q.Query.From, To: q.Query.To, Complete: true, Logs: []string{}, Gaps: []sysapi.AuditGap{}}}
 }
@@ -39,7 +39,7 @@ func (c *coverage) historyGap(node, detail string) {
 }
 
 // add notes the logs that one node has read.
-func (c *coverage) add(logs []searched) {
+func (c *coverage) add(logs []logResult) {
 	for _, log := range logs {
 		c.Logs = union(c.Logs, []string{log.Node})
 		if !log.Unnamed.IsZero() {
@@ -55,7 +55,7 @@ func (c *coverage) add(logs []searched) {
 }
 
 // addUnanswered adds a gap for a node that did not answer.
-func (c *coverage) silent(node string, view *directory.View) {
+func (c *coverage) addUnanswered(node string, view *directory.View) {
 	c.gap(node, "%s", noAnswer(view))
 	c.absent = slices.DeleteFunc(c.absent, func(a audit.Anchor) bool { return a.Node == node })
 }

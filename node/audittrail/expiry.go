@@ -45,7 +45,7 @@ func isExpiry(r sysapi.Reading) bool { return r.Action == actionExpiry }
 func (t *Trail) expiryGap(ctx context.Context, p *person, found []sysapi.Reading, to time.Time) string {
 	expired := slices.ContainsFunc(found, isExpiry)
 	if !expired && !to.IsZero() && to.Before(t.cfg.Now()) && len(t.cluster.Directory().Domains) > 1 {
-		later, c := t.askAll(ctx, &question{Query: audit.Query{Span: audit.Span{From: to}, People: p.ids}, Limit: t.rows(readingBytes)})
+		later, c := t.askAll(ctx, &request{Query: audit.Query{Span: audit.Span{From: to}, People: p.ids}, Limit: t.rows(readingBytes)})
 		if expired = slices.ContainsFunc(later.Reads, isExpiry); !expired && (!c.Complete || later.More) {
 			return "the logs after this time could not all be searched for an expiry of the person; reads under earlier pseudonyms may be missing"
 		}

@@ -17,9 +17,9 @@ func (t *Trail) Export(ctx context.Context, want sysapi.AuditExport) (sysapi.Aud
 	if n, there := view.Node(want.Node); !there || n.State == directory.Removed {
 		return sysapi.AuditPiece{}, cloakroom.ErrNoNode
 	}
-	ctx, cancel := context.WithTimeout(ctx, searchTime)
+	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
-	a, err := t.ask(ctx, want.Node, &question{Export: &want, Within: searchTime})
+	a, err := t.ask(ctx, want.Node, &request{Export: &want, Within: searchTimeout})
 	switch {
 	case err != nil:
 		return sysapi.AuditPiece{}, cloakroom.Because(cloakroom.ErrUnavailable, noAnswer(view))
@@ -30,8 +30,8 @@ func (t *Trail) Export(ctx context.Context, want sysapi.AuditExport) (sysapi.Aud
 }
 
 // piece answers an export from this node's log.
-func (t *Trail) piece(ctx context.Context, want *sysapi.AuditExport) *answer {
-	var a answer
+func (t *Trail) piece(ctx context.Context, want *sysapi.AuditExport) *response {
+	var a response
 	var err error
 	switch p := &a.Piece; {
 	case t.cfg.Log.InMemory() && want.File == "":

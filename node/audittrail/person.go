@@ -20,7 +20,7 @@ type person struct {
 // personOf collects a person's pseudonyms by following the links between them. From cluster level 1 on,
 // an erasure keeps the links. After an error, the result holds the pseudonyms found so far.
 func (t *Trail) personOf(ctx context.Context, id cloakroom.Pseudonym) (person, error) {
-	ctx, cancel := context.WithTimeout(ctx, lookupTime)
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	p := person{ids: []cloakroom.Pseudonym{id}}
 	view, slot := t.cluster.Directory(), t.records.Slot(id)

@@ -14,42 +14,42 @@ import (
 
 const (
 	// Together these stay below the 30 s of a call to the operator port.
-	lookupTime = 3 * time.Second
-	searchTime = 24 * time.Second
+	lookupTimeout = 3 * time.Second
+	searchTimeout = 24 * time.Second
 
-	maxRows        = 100_000
-	maxAnswerBytes = 16 << 20 // half of what a call between nodes can carry
+	maxRows          = 100_000
+	maxResponseBytes = 16 << 20 // half of what a call between nodes can carry
 	// The most bytes of JSON that a row takes, without its field names.
-	readingBytes  = 420
-	sightingBytes = 110
-	actionsBytes  = 250 // all actions, in a search by actor
+	readingBytes    = 420
+	seenPersonBytes = 110
+	actionsBytes    = 250 // all actions, in a search by actor
 )
 
 // Readers lists the reads of a person, under any of the person's pseudonyms and at any node. It returns
 // before ctx ends, and reports every log that it could not search as a gap. It does not check permissions.
 func (t *Trail) Readers(ctx context.Context, id cloakroom.Pseudonym, from, to time.Time) sysapi.Readers {
-	return t.about(ctx, id, audit.Query{Span: audit.Span{From: from, To: to}})
+	return t.querySubject(ctx, id, audit.Query{Span: audit.Span{From: from, To: to}})
 }
 
 // History is like [Trail.Readers]. It also lists the other calls about the person, and shows
 // actors. With an actor, it lists only that actor's reads and calls.
 func (t *Trail) History(ctx context.Context, id cloakroom.Pseudonym, q sysapi.ReadersQuery) sysapi.Readers {
-	return t.about(ctx, id, audit.Query{Span: audit.Span{From: q.From, To: q.To}, Actor: q.Actor, History: true})
+	return t.querySubject(ctx, id, audit.Query{Span: audit.Span{From: q.From, To: q.To}, Actor: q.Actor, History: true})
 }
 
-func (t *Trail) about(ctx context.Context, id cloakroom.Pseudonym, query audit.Query) sysapi.Readers {
+func (t *Trail) querySubject(ctx context.Context, id cloakroom.Pseudonym, query audit.Query) sysapi.Readers {
 	p, err := t.personOf(ctx, id)
 	query.People = p.ids
-	q := &question{Query: query, Limit: t.rows(readingBytes)}
+	q := &request{Query: query, Limit: t.rows(readingBytes)}
 	found, c := t.askAll(ctx, q)
 	if err != nil {
 		p.gap = "the person's shard did not answer, so reads under other pseudonyms are missing"
 	} else if p.gap == "" && c.Complete {
-		searched := query.To
+		searchedTo := query.To
 		if query.Actor != "" { // the line of an expiry has no actor
-			searched = time.Unix(0, 0)
+			searchedTo = time.Unix(0, 0)
 		}
-		p.gap = t.expiryGap(ctx, &p, found.Reads, searched)
+		p.gap = t.expiryGap(ctx, &p, found.Reads, searchedTo)
 	}
 	if p.gap != "" {
 		c.gap("", "%s", p.gap)
@@ -67,16 +67,16 @@ func (t *Trail) about(ctx context.Context, id cloakroom.Pseudonym, query audit.Q
 // Seen returns one page of the people whom a principal has read, at any node. after is nil
 // for the first page. It does not check permissions.
 func (t *Trail) Seen(ctx context.Context, principal string, from, to time.Time, after *cloakroom.Pseudonym) sysapi.Seen {
-	return t.list(ctx, &question{Query: audit.Query{Span: audit.Span{From: from, To: to}, Principal: principal, Refused: after == nil}, After: after, Limit: t.rows(sightingBytes)})
+	return t.list(ctx, &request{Query: audit.Query{Span: audit.Span{From: from, To: to}, Principal: principal, Refused: after == nil}, After: after, Limit: t.rows(seenPersonBytes)})
 }
 
 // SeenByActor is like [Trail.Seen] for the people whom an actor has read or changed.
 func (t *Trail) SeenByActor(ctx context.Context, q sysapi.SeenQuery, after *cloakroom.Pseudonym) sysapi.Seen {
 	query := audit.Query{Span: audit.Span{From: q.From, To: q.To}, Principal: q.Principal, Actor: q.Actor, History: true}
-	return t.list(ctx, &question{Query: query, After: after, Limit: t.rows(sightingBytes + actionsBytes)})
+	return t.list(ctx, &request{Query: query, After: after, Limit: t.rows(seenPersonBytes + actionsBytes)})
 }
 
-func (t *Trail) list(ctx context.Context, q *question) sysapi.Seen {
+func (t *Trail) list(ctx context.Context, q *request) sysapi.Seen {
 	found, c := t.askAll(ctx, q)
 	if name := q.Query.Principal; name != "" && t.cluster.Directory().PrincipalNamed(name) == nil { // not an error: a recovery can lose a principal
 		c.gap("", "the cluster knows no principal of this name")
@@ -96,22 +96,22 @@ func (t *Trail) rows(rowBytes int) int {
 	for _, f := range t.cluster.Directory().Schema.Fields {
 		rowBytes += len(f.Name) + len(`"",`)
 	}
-	return min(maxRows, maxAnswerBytes/rowBytes)
+	return min(maxRows, maxResponseBytes/rowBytes)
 }
 
 // askAll sends a request to all nodes concurrently, and merges the responses.
-func (t *Trail) askAll(ctx context.Context, q *question) (*answer, *coverage) {
-	patience := searchTime
+func (t *Trail) askAll(ctx context.Context, q *request) (*response, *coverage) {
+	timeout := searchTimeout
 	if end, limited := ctx.Deadline(); limited {
-		patience = min(patience, time.Until(end)/10*9)
+		timeout = min(timeout, time.Until(end)/10*9)
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	q.Query.Span, q.Within = q.Query.WholeHours(), patience/10*9 // leaves time to send a partial response
+	q.Query.Span, q.Within = q.Query.WholeHours(), timeout/10*9 // leaves time to send a partial response
 	for _, h := range t.cluster.AuditHeads() {
 		q.Anchors = append(q.Anchors, audit.Anchor{Node: h.Node, Head: audit.Head{Seq: h.Seq, Hash: h.Hash}, At: time.UnixMilli(h.At)})
 	}
-	view, found, c := t.cluster.Directory(), newTally(q), newCoverage(q)
+	view, found, c := t.cluster.Directory(), newMerger(q), newCoverage(q)
 	var merging sync.Mutex
 	var asked sync.WaitGroup
 	for _, n := range view.Nodes {
@@ -124,7 +124,7 @@ func (t *Trail) askAll(ctx context.Context, q *question) (*answer, *coverage) {
 			defer merging.Unlock()
 			if err != nil {
 				t.cfg.Logger.Warn("a node did not answer an audit query", "node", n.Name, "error", err)
-				c.silent(n.Name, view)
+				c.addUnanswered(n.Name, view)
 				return
 			}
 			if q.Query.History && !a.History {
@@ -134,11 +134,11 @@ func (t *Trail) askAll(ctx context.Context, q *question) (*answer, *coverage) {
 					a.Reads, a.People, a.More = nil, nil, false // the node has ignored the actor filter
 				}
 			}
-			found.addAnswer(a)
+			found.addResponse(a)
 			c.add(a.Logs)
 		})
 	}
 	asked.Wait()
 	c.close(view)
-	return found.answer(), c
+	return found.response(), c
 }

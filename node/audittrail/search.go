@@ -21,13 +21,13 @@ func (t *Trail) shelf() audit.Shelf {
 }
 
 // search reads this node's log, and the logs of removed nodes that it keeps.
-func (t *Trail) search(ctx context.Context, q *question) *answer {
-	found := newTally(q)
+func (t *Trail) search(ctx context.Context, q *request) *response {
+	found := newMerger(q)
 	of := func(node string) *audit.Search {
 		anchors := slices.DeleteFunc(slices.Clone(q.Anchors), func(a audit.Anchor) bool { return a.Node != node })
 		return &audit.Search{Query: q.Query, Keys: t.keys, ActorKeys: t.actorKeys, Now: t.cfg.Now(), Found: found.addLine, FoundRefused: found.addRefused, Anchors: anchors}
 	}
-	logs := []searched{t.searchOwn(ctx, of(t.cfg.Node))}
+	logs := []logResult{t.searchOwn(ctx, of(t.cfg.Node))}
 	if t.cfg.File != "" {
 		dir := filepath.Join(t.shelf().Dir, removedDir)
 		folders, _ := os.ReadDir(dir) // on an error, the requesting node reports the unread logs as gaps
@@ -35,16 +35,16 @@ func (t *Trail) search(ctx context.Context, q *question) *answer {
 			if node := folder.Name(); cloakroom.ValidName(node) {
 				s := of(node)
 				s.Shelf(ctx, audit.Shelf{Dir: filepath.Join(dir, node)})
-				logs = append(logs, searched{node, s.Gaps, s.Anchors, s.Unnamed})
+				logs = append(logs, logResult{node, s.Gaps, s.Anchors, s.Unnamed})
 			}
 		}
 	}
-	a := found.answer()
+	a := found.response()
 	a.Logs, a.History = logs, true
 	return a
 }
 
-func (t *Trail) searchOwn(ctx context.Context, s *audit.Search) searched {
+func (t *Trail) searchOwn(ctx context.Context, s *audit.Search) logResult {
 	gaps := t.reads.Gaps(s.Span)
 	switch {
 	case t.cfg.Log.InMemory():
@@ -62,5 +62,5 @@ func (t *Trail) searchOwn(ctx context.Context, s *audit.Search) searched {
 			gaps = append(gaps, "the newest entries are not in the files")
 		}
 	}
-	return searched{t.cfg.Node, append(gaps, s.Gaps...), s.Anchors, s.Unnamed}
+	return logResult{t.cfg.Node, append(gaps, s.Gaps...), s.Anchors, s.Unnamed}
 }

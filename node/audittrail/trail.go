@@ -64,7 +64,7 @@ type Trail struct {
 // New makes the trail of a node that has no keys yet. ctx ends with the node.
 func New(ctx context.Context, cfg Config) *Trail {
 	return &Trail{cfg: cfg, ctx: ctx, searches: make(chan struct{}, maxSearches),
-		watch: watch{heard: map[reader]hits{}, barred: map[string]uint64{}}}
+		watch: watch{matches: map[reader]canarySet{}, blocked: map[string]uint64{}}}
 }
 
 // Attach gives the trail the dependencies that exist only once the node has its keys.
@@ -81,13 +81,13 @@ func (t *Trail) Attach(c *cluster.Cluster, records *record.Room, keys *keyring.K
 // Record records a read before it is answered. shown holds the pseudonyms in the answer. For each of
 // them that is an alias, primaries holds the person's first pseudonym. Record refuses a caller that
 // is suspended for reading a canary.
-func (t *Trail) Record(e *audit.Entry, shown, behind []cloakroom.Pseudonym) error {
+func (t *Trail) Record(e *audit.Entry, shown, primaries []cloakroom.Pseudonym) error {
 	view := t.cluster.Directory()
 	if len(view.Canaries) == 0 {
 		return t.reads.Record(e, shown)
 	}
 	// The order matters: the watch unblocks a principal only after the view shows its suspension.
-	if t.watch.bars(e.Principal) || t.suspended(e.Principal) {
+	if t.watch.isBlocked(e.Principal) || t.suspended(e.Principal) {
 		e.Found, e.Missing, e.Outcome = 0, 0, problem.Outcome(cloakroom.ErrUnauthenticated)
 		_, err := t.cfg.Log.WriteBounded(context.Background(), e.Principal, e)
 		return cmp.Or(err, cloakroom.ErrUnauthenticated)
@@ -95,7 +95,7 @@ func (t *Trail) Record(e *audit.Entry, shown, behind []cloakroom.Pseudonym) erro
 	if err := t.reads.Record(e, shown); err != nil {
 		return err
 	}
-	return t.watch.note(view, t.records, e, shown, behind)
+	return t.watch.note(view, t.records, e, shown, primaries)
 }
 
 // Write records a call that concerns these people but returns none of their values.
@@ -130,7 +130,7 @@ func (t *Trail) Close() error {
 	}
 	t.reads.Close()
 	t.actors.Close()
-	limit := time.After(searchTime)
+	limit := time.After(searchTimeout)
 	for range maxSearches {
 		select {
 		case t.searches <- struct{}{}:

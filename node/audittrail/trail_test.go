@@ -24,19 +24,19 @@ func someIDs(n int) []cloakroom.Pseudonym {
 
 func TestPagesListEverybodyOnceInBoundedMemory(t *testing.T) {
 	ids := someIDs(200)
-	q := &question{Query: audit.Query{Principal: "web"}, Limit: 7}
+	q := &request{Query: audit.Query{Principal: "web"}, Limit: 7}
 	var got []cloakroom.Pseudonym
 	for more := true; more; {
-		all := newTally(q)
+		all := newMerger(q)
 		for node, part := range [][]cloakroom.Pseudonym{ids[:150], ids[50:]} {
-			one := newTally(q)
+			one := newMerger(q)
 			one.addLine(&audit.Line{People: part, Fields: []string{fmt.Sprint(node)}})
 			if len(one.people) > 2*q.Limit {
 				t.Fatalf("a node holds %d people", len(one.people))
 			}
-			all.addAnswer(one.answer())
+			all.addResponse(one.response())
 		}
-		page := all.answer()
+		page := all.response()
 		for _, s := range page.People {
 			if got = append(got, s.ID); slices.Contains(ids[50:150], s.ID) != (len(s.Fields) == 2) {
 				t.Errorf("wrong fields: %v", s.Fields)
@@ -50,20 +50,20 @@ func TestPagesListEverybodyOnceInBoundedMemory(t *testing.T) {
 }
 
 func TestReadsAreMergedByDayUpToALimit(t *testing.T) {
-	found := newTally(&question{Limit: 1})
+	found := newMerger(&request{Limit: 1})
 	for _, hour := range []int{9, 7, 9, 30} {
 		found.addLine(&audit.Line{Time: time.Date(2026, 1, 1, hour, 0, 0, 0, time.UTC)})
 	}
-	if a := found.answer(); !a.More || len(a.Reads) != 1 || a.Reads[0].First.Hour() != 7 || !slices.Equal(a.Reads[0].Hours, []int{7, 9}) {
+	if a := found.response(); !a.More || len(a.Reads) != 1 || a.Reads[0].First.Hour() != 7 || !slices.Equal(a.Reads[0].Hours, []int{7, 9}) {
 		t.Errorf("got %+v", a)
 	}
 }
 
 func TestTheEarlierLogOfAReusedNameIsAGapUntilItIsKept(t *testing.T) {
 	anchors := []audit.Anchor{{Node: "n1", Head: audit.Head{Seq: 9}}, {Node: "n1", Head: audit.Head{Seq: 2}}}
-	logs := []searched{{Node: "n1", Absent: anchors[:1]}, {Node: "n1", Absent: anchors[1:]}}
+	logs := []logResult{{Node: "n1", Absent: anchors[:1]}, {Node: "n1", Absent: anchors[1:]}}
 	for n, want := range []string{"removed", "entry 9", "[]"} {
-		c := newCoverage(&question{Anchors: anchors})
+		c := newCoverage(&request{Anchors: anchors})
 		c.add(logs[:n])
 		if c.close(&directory.View{}); c.Complete != (n == 2) || !strings.Contains(fmt.Sprint(c.Gaps), want) {
 			t.Errorf("%d logs: got %v, want %q", n, c.Gaps, want)
@@ -75,7 +75,7 @@ func TestAFullTableFindsEachCanaryAndNobodyElse(t *testing.T) {
 	ids := someIDs(10_000)
 	table := newTable(nil, ids[:directory.MaxCanaries])
 	for i := range ids {
-		var got, want hits
+		var got, want canarySet
 		if i < directory.MaxCanaries {
 			want[i/64] = 1 << (i % 64)
 		}
@@ -86,11 +86,11 @@ func TestAFullTableFindsEachCanaryAndNobodyElse(t *testing.T) {
 }
 
 func BenchmarkWatch100(b *testing.B) {
-	w := watch{table: newTable(nil, someIDs(directory.MaxCanaries)), heard: map[reader]hits{}, barred: map[string]uint64{}}
+	w := watch{table: newTable(nil, someIDs(directory.MaxCanaries)), matches: map[reader]canarySet{}, blocked: map[string]uint64{}}
 	view, e, page := &directory.View{}, &audit.Entry{Principal: "web"}, someIDs(100)
 	b.ReportAllocs()
 	for b.Loop() {
-		if w.bars(e.Principal) || w.note(view, nil, e, page, nil) != nil {
+		if w.isBlocked(e.Principal) || w.note(view, nil, e, page, nil) != nil {
 			b.Fatal("refused")
 		}
 	}

@@ -24,7 +24,7 @@ type ring struct {
 	begin, end uint64
 	floor      uint64        // the ring holds all changes of the entries after floor, up to last
 	last       uint64        // index of the newest known entry
-	fed        bool          // a local replica has applied or restored something
+	hasReplica bool          // a local replica has applied or restored something
 	asked      time.Duration // the latest Mirror.Asked; 0 if there was none
 }
 
@@ -32,7 +32,7 @@ type ring struct {
 func (r *ring) apply(index uint64, changes []Change) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.fed = true
+	r.hasReplica = true
 	if index > r.last {
 		r.append(index, changes)
 	}
@@ -75,7 +75,7 @@ func (r *ring) grow() {
 func (r *ring) restored(index uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.fed = true
+	r.hasReplica = true
 	if index > r.last {
 		r.skipTo(index)
 	}
@@ -135,7 +135,7 @@ func (r *ring) after(index uint64) uint64 {
 func (r *ring) seek(index uint64) (number uint64, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.fed && r.last == 0 {
+	if !r.hasReplica && r.last == 0 {
 		r.floor, r.last = index, index
 	}
 	if index < r.floor {
@@ -145,7 +145,7 @@ func (r *ring) seek(index uint64) (number uint64, ok bool) {
 }
 
 // tail returns the sequence number of the next change and the index of the newest entry.
-func (r *ring) present() (number, last uint64) {
+func (r *ring) tail() (number, last uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.end, r.last
@@ -178,7 +178,7 @@ func (r *ring) since(index uint64, limit int, dst []Change) (all []Change, reach
 	n := int(r.end - from)
 	reach = max(r.last, index)
 	if n > limit {
-		n, reach = r.whole(from, limit)
+		n, reach = r.wholeEntries(from, limit)
 	}
 	for i := range n {
 		dst = append(dst, *r.at(from + uint64(i)))
@@ -189,7 +189,7 @@ func (r *ring) since(index uint64, limit int, dst []Change) (all []Change, reach
 // wholeEntries returns how many changes, starting at from, form whole entries within limit, and the
 // index of the last of these entries. It always includes the first entry. The ring must hold more
 // than limit changes starting at from.
-func (r *ring) whole(from uint64, limit int) (n int, reach uint64) {
+func (r *ring) wholeEntries(from uint64, limit int) (n int, reach uint64) {
 	cut := r.at(from + uint64(limit)).Index // the entry of the first change beyond limit
 	first := r.at(from).Index
 	if cut != first {

@@ -12,9 +12,9 @@ type Subscription struct {
 
 // position is how far a subscription has read one shard.
 type position struct {
-	number  uint64 // of the next change in the ring
-	told    uint64 // all changes of the entries up to this index have been read
-	current uint64 // index of the entry of the last change read
+	number   uint64 // of the next change in the ring
+	readUpTo uint64 // all changes of the entries up to this index have been read
+	current  uint64 // index of the entry of the last change read
 }
 
 // Subscribe returns a subscription that continues after marks, which [Subscription.Marks] returned on
@@ -36,7 +36,7 @@ func (s *Subscription) resume(marks []uint64) bool {
 		if !ok {
 			return false
 		}
-		s.at[i] = position{number: number, told: mark, current: mark}
+		s.at[i] = position{number: number, readUpTo: mark, current: mark}
 	}
 	return true
 }
@@ -44,8 +44,8 @@ func (s *Subscription) resume(marks []uint64) bool {
 // Skip drops all unread changes.
 func (s *Subscription) Skip() {
 	for i := range s.at {
-		number, last := s.feed.rings[i].present()
-		s.at[i] = position{number: number, told: last, current: last}
+		number, last := s.feed.rings[i].tail()
+		s.at[i] = position{number: number, readUpTo: last, current: last}
 	}
 }
 
@@ -85,13 +85,13 @@ func (s *Subscription) readShard(shard int, dst []Change, n int, wanted func(clo
 			if n == len(dst) {
 				return n, false, true
 			}
-			if p.pass(c) && wanted(c.Domain) {
+			if p.advance(c) && wanted(c.Domain) {
 				dst[n] = *c
 				n++
 			}
 		}
 		if all {
-			p.told, p.current = max(p.told, last), max(p.current, last)
+			p.readUpTo, p.current = max(p.readUpTo, last), max(p.current, last)
 			return n, true, true
 		}
 	}
@@ -99,18 +99,18 @@ func (s *Subscription) readShard(shard int, dst []Change, n int, wanted func(clo
 
 // advance moves the position past c. It reports false if the subscriber had read c before it resumed,
 // which happens when this node lags behind the previous one.
-func (p *position) pass(c *Change) bool {
+func (p *position) advance(c *Change) bool {
 	p.number++
 	if c.Index > p.current {
-		p.told, p.current = p.current, c.Index
+		p.readUpTo, p.current = p.current, c.Index
 	}
-	return c.Index > p.told
+	return c.Index > p.readUpTo
 }
 
 // Marks appends to dst, for each shard, the log index up to which all changes have been read.
 func (s *Subscription) Marks(dst []uint64) []uint64 {
 	for i := range s.at {
-		dst = append(dst, s.at[i].told)
+		dst = append(dst, s.at[i].readUpTo)
 	}
 	return dst
 }

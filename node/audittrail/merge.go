@@ -15,11 +15,11 @@ import (
 
 // merger merges lines, or the responses of nodes, into a bounded number of rows. Adding the
 // same row twice changes nothing, so two copies of a log do no harm.
-type tally struct {
-	q      *question
+type merger struct {
+	q      *request
 	reads  map[string]sysapi.Reading
 	calls  map[[3]string]sysapi.HistoryEntry // by request, action and purpose
-	people map[cloakroom.Pseudonym]sighting
+	people map[cloakroom.Pseudonym]seenPerson
 	last   *cloakroom.Pseudonym // people after this one belong to a later page
 	more   bool
 
@@ -33,27 +33,27 @@ type tally struct {
 const extraBytes = 6 << 20
 
 // seenPerson is one pseudonym that a principal has read.
-type sighting struct {
+type seenPerson struct {
 	ID          cloakroom.Pseudonym
 	First, Last int64 // unix microseconds
 	Fields      []string
 	Actions     []string `json:",omitempty"` // in a search by actor
 }
 
-func newTally(q *question) *tally {
-	return &tally{q: q, reads: map[string]sysapi.Reading{}, calls: map[[3]string]sysapi.HistoryEntry{}, people: map[cloakroom.Pseudonym]sighting{}}
+func newMerger(q *request) *merger {
+	return &merger{q: q, reads: map[string]sysapi.Reading{}, calls: map[[3]string]sysapi.HistoryEntry{}, people: map[cloakroom.Pseudonym]seenPerson{}}
 }
 
-func (t *tally) addLine(l *audit.Line) {
+func (t *merger) addLine(l *audit.Line) {
 	fields := union([]string{}, l.Fields)
 	switch {
 	case t.q.Query.Lists():
-		s := sighting{First: l.Time.UnixMicro(), Last: l.Time.UnixMicro(), Fields: fields}
+		s := seenPerson{First: l.Time.UnixMicro(), Last: l.Time.UnixMicro(), Fields: fields}
 		if t.q.Query.Actor != "" {
 			s.Actions = []string{l.Action}
 		}
 		for _, s.ID = range l.People {
-			t.addSighting(s)
+			t.addSeenPerson(s)
 		}
 	case !l.Call:
 		t.addReading(sysapi.Reading{First: l.Time, Hours: []int{l.Time.Hour()}, Principal: l.Principal, Actor: l.Actor, Address: l.Address,
@@ -64,7 +64,7 @@ func (t *tally) addLine(l *audit.Line) {
 	}
 }
 
-func (t *tally) addAnswer(a *answer) {
+func (t *merger) addResponse(a *response) {
 	t.more, t.moreCalls = t.more || a.More, t.moreCalls || a.MoreCalls
 	for _, r := range a.Reads {
 		t.addReading(r)
@@ -76,21 +76,21 @@ func (t *tally) addAnswer(a *answer) {
 		t.addCall(c)
 	}
 	for _, s := range a.People {
-		t.addSighting(s)
+		t.addSeenPerson(s)
 	}
 }
 
 // maxRefused bounds the list of actors whom a budget has refused.
 const maxRefused = 1000
 
-func (t *tally) addRefused(actor string) {
+func (t *merger) addRefused(actor string) {
 	if len(t.refused) < maxRefused {
 		t.refused = union(t.refused, []string{actor})
 	}
 }
 
 // addCall adds a line about a call. The line of its outcome replaces that of its intent.
-func (t *tally) addCall(c sysapi.HistoryEntry) {
+func (t *merger) addCall(c sysapi.HistoryEntry) {
 	key := [3]string{c.Request, c.Action, c.Purpose}
 	if old, there := t.calls[key]; there && old.Outcome != "intent" {
 		return
@@ -103,7 +103,7 @@ func (t *tally) addCall(c sysapi.HistoryEntry) {
 	t.calls[key] = c
 }
 
-func (t *tally) addReading(r sysapi.Reading) {
+func (t *merger) addReading(r sysapi.Reading) {
 	key := strings.Join(append([]string{r.First.Format(time.DateOnly), r.Principal, r.Address, r.Action, r.Form, r.Purpose}, r.Fields...), " ") + "\n" + r.Actor
 	if old, there := t.reads[key]; there {
 		r.Hours = union(old.Hours, r.Hours)
@@ -117,7 +117,7 @@ func (t *tally) addReading(r sysapi.Reading) {
 	t.reads[key] = r
 }
 
-func (t *tally) addSighting(s sighting) {
+func (t *merger) addSeenPerson(s seenPerson) {
 	if t.q.After != nil && compareIDs(s.ID, *t.q.After) <= 0 || t.last != nil && compareIDs(s.ID, *t.last) > 0 {
 		return
 	}
@@ -132,7 +132,7 @@ func (t *tally) addSighting(s sighting) {
 }
 
 // page drops the people who belong to a later page, and returns the ids of the others in order.
-func (t *tally) page() []cloakroom.Pseudonym {
+func (t *merger) page() []cloakroom.Pseudonym {
 	ids := slices.SortedFunc(maps.Keys(t.people), compareIDs)
 	if len(ids) <= t.q.Limit {
 		return ids
@@ -144,8 +144,8 @@ func (t *tally) page() []cloakroom.Pseudonym {
 	return ids[:t.q.Limit]
 }
 
-func (t *tally) answer() *answer {
-	a := &answer{Reads: []sysapi.Reading{}}
+func (t *merger) response() *response {
+	a := &response{Reads: []sysapi.Reading{}}
 	for _, key := range slices.Sorted(maps.Keys(t.reads)) {
 		a.Reads = append(a.Reads, t.reads[key])
 	}
