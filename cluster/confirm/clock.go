@@ -22,20 +22,20 @@ type Reading struct {
 // It is not stored as an offset. If this node's wall clock were set wrong, an old offset would make the
 // other clock seem wrong too. With a third node silent, a majority would then agree on the wrong time.
 type reading struct {
-	at   time.Time // by this node's clock
-	said time.Time
+	at     time.Time // by this node's clock
+	remote time.Time
 }
 
 // newReading returns the reading for an answer that was requested at sent and received at got. It adds
 // at most a second for the return trip: shard time may lag, but an overshoot is slow to undo.
-func read(sent, got time.Time, answer *Answer) reading {
+func newReading(sent, got time.Time, answer *Answer) reading {
 	return reading{got, answer.Now.Add(min(got.Sub(sent)/2, time.Second)).Round(0)}
 }
 
 // offsetAt returns the offset and the age of the reading at the local time now.
-func (r *reading) seen(now time.Time) (offset, age time.Duration) {
+func (r *reading) offsetAt(now time.Time) (offset, age time.Duration) {
 	age = now.Sub(r.at)
-	return r.said.Add(age).Sub(now.Round(0)), age
+	return r.remote.Add(age).Sub(now.Round(0)), age
 }
 
 // Clocks returns the latest reading of every node that has ever answered, sorted by name. Readings come
@@ -46,10 +46,10 @@ func (r *Rounds) Clocks() []Reading {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var all []Reading
-	for _, l := range r.lanes {
-		if l.heard {
-			offset, age := l.seen(now)
-			all = append(all, Reading{l.node, offset, age})
+	for _, p := range r.peers {
+		if p.heard {
+			offset, age := p.offsetAt(now)
+			all = append(all, Reading{p.node, offset, age})
 		}
 	}
 	slices.SortFunc(all, func(a, b Reading) int {
@@ -66,12 +66,12 @@ func (r *Rounds) Told(node string, sent time.Time, answer *Answer) {
 	got := r.cfg.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	l := r.lanes[node]
-	if l == nil {
-		l = &lane{node: node}
-		r.lanes[node] = l
+	p := r.peers[node]
+	if p == nil {
+		p = &peer{node: node}
+		r.peers[node] = p
 	}
-	l.reading, l.heard = read(sent, got, answer), true
+	p.reading, p.heard = newReading(sent, got, answer), true
 }
 
 // Heard returns how long ago a node last answered, and false if it never did.
@@ -79,8 +79,8 @@ func (r *Rounds) Heard(node string) (time.Duration, bool) {
 	now := r.cfg.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if l := r.lanes[node]; l != nil && l.heard {
-		return now.Sub(l.at), true
+	if p := r.peers[node]; p != nil && p.heard {
+		return now.Sub(p.at), true
 	}
 	return 0, false
 }

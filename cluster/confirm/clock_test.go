@@ -45,7 +45,7 @@ func TestWhoIsNeverNeededIsHeardAllTheSame(t *testing.T) {
 		c := g.confirm(t.Context(), one)
 		g.at("b").answer(true)
 		c.saysNow(true)
-		sleep(stale)
+		sleep(maxCallAge)
 		// c failed to answer and rests; then its turn comes for a round long over.
 		hold.says(false)
 		c = g.confirm(t.Context(), one)
@@ -53,7 +53,7 @@ func TestWhoIsNeverNeededIsHeardAllTheSame(t *testing.T) {
 			b.answer(true)
 		}
 		c.saysNow(true)
-		sleep(stale)
+		sleep(maxCallAge)
 		last := g.at("c")
 		if last == nil || len(last.questions) != 0 {
 			t.Fatalf("c is asked %v, want an ask without a question", last)
@@ -79,7 +79,7 @@ func TestTheClockIsSetBack(t *testing.T) {
 		g.at("b").answer(true)
 		c.saysNow(true)
 		g.setBack(time.Hour)
-		sleep(rest)
+		sleep(retryDelay)
 		last := g.at("c")
 		if last == nil {
 			t.Fatal("c is not asked")
@@ -105,12 +105,12 @@ func stepped(t time.Time, d uint64) time.Time {
 func TestAStepOfTheOwnClockMovesNoOther(t *testing.T) {
 	const year = 365 * 24 * 3600
 	got := time.Now()
-	last := read(got, got, &Answer{Now: got.Round(0)})
+	last := newReading(got, got, &Answer{Now: got.Round(0)})
 	now := stepped(got.Add(time.Second), year)
 	if now.Unix()-got.Unix() < year || now.Sub(got) != time.Second {
 		t.Skip("times are kept in another form")
 	}
-	if offset, age := last.seen(now); offset != -year*time.Second || age != time.Second {
+	if offset, age := last.offsetAt(now); offset != -year*time.Second || age != time.Second {
 		t.Errorf("got %v ahead, %v old; want a year behind, a second old", offset, age)
 	}
 }
@@ -204,8 +204,8 @@ func TestNoMajorityNoTime(t *testing.T) {
 // The whole delay may have been on the way there, or this node stood still before it sent.
 func TestALongRoundTripPutsNoClockAhead(t *testing.T) {
 	got := time.UnixMilli(1_800_000_000_000)
-	r := read(got.Add(-time.Minute), got, &Answer{Now: got})
-	if offset, _ := r.seen(got); offset > time.Second {
+	r := newReading(got.Add(-time.Minute), got, &Answer{Now: got})
+	if offset, _ := r.offsetAt(got); offset > time.Second {
 		t.Errorf("a clock that is right seems %v ahead", offset)
 	}
 }

@@ -102,7 +102,7 @@ type Rounds struct {
 	mu     sync.Mutex
 	closed bool
 	groups map[uint32]*group // every group ever passed to Confirm
-	lanes  map[string]*lane  // by node name; never removed
+	peers  map[string]*peer  // by node name; never removed
 }
 
 // New returns an idle Rounds.
@@ -110,7 +110,7 @@ func New(cfg Config) (*Rounds, error) {
 	if err := cfg.check(); err != nil {
 		return nil, err
 	}
-	r := &Rounds{cfg: cfg, groups: map[uint32]*group{}, lanes: map[string]*lane{}}
+	r := &Rounds{cfg: cfg, groups: map[uint32]*group{}, peers: map[string]*peer{}}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.callers = new(sync.Pool) // not embedded: the runtime retains a pool for a while, and would retain r too
 	r.callers.New = func() any { return &caller{done: make(chan struct{}, 1)} }
@@ -131,10 +131,10 @@ type caller struct {
 	starts []*group // scratch of the call
 
 	// Guarded by Rounds.mu.
-	ok   []bool
-	left int           // wants without an answer
-	gone bool          // the caller's ctx has ended, so ok must not be written
-	done chan struct{} // capacity 1; signalled when left is 0
+	ok        []bool
+	left      int           // wants without an answer
+	abandoned bool          // the caller's ctx has ended, so ok must not be written
+	done      chan struct{} // capacity 1; signalled when left is 0
 }
 
 // Confirm sets ok[i] to true if, at the time of the call, group want[i].Group had no leader of a term
@@ -175,7 +175,7 @@ func (r *Rounds) Confirm(ctx context.Context, want []Want, ok []bool) {
 		r.callers.Put(c)
 	case <-ctx.Done():
 		r.mu.Lock()
-		c.gone = true // rounds may still refer to c, so it does not return to the pool
+		c.abandoned = true // rounds may still refer to c, so it does not return to the pool
 		r.mu.Unlock()
 	}
 }

@@ -116,11 +116,11 @@ func TestDeadPeersAnswerNoAndAreLeftAlone(t *testing.T) {
 		if n := g.asked(); n != 2 {
 			t.Errorf("%d asks while the dead rest, want 2", n)
 		}
-		sleep(rest)
+		sleep(retryDelay)
 		g.at("b").answer(true)
 		again.saysNow(true)
-		if again.took != rest {
-			t.Errorf("took %v, want %v", again.took, rest)
+		if again.took != retryDelay {
+			t.Errorf("took %v, want %v", again.took, retryDelay)
 		}
 	})
 }

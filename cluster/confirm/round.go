@@ -17,13 +17,13 @@ type group struct {
 	number  uint32
 	waiting []waiter // arrived after the round began; they share the next one
 
-	state   state
-	round   uint64 // counts rounds; an answer to an earlier one does not count
-	sharers []waiter
-	lead    Lead
-	leads   bool   // lead is valid
-	home    string // the leader's node, empty if the leader is no voter
-	yes, no int    // votes; a failed call counts as no
+	state      state
+	round      uint64 // counts rounds; an answer to an earlier one does not count
+	current    []waiter
+	lead       Lead
+	leads      bool   // lead is valid
+	leaderNode string // the leader's node, empty if the leader is no voter
+	yes, no    int    // votes; a failed call counts as no
 }
 
 // waiter is one group that one caller waits for.
@@ -36,7 +36,7 @@ type waiter struct {
 // answer stores the result for the caller, and wakes the caller if it was the last one outstanding.
 func (w *waiter) answer(yes bool) {
 	c := w.caller
-	if c.gone {
+	if c.abandoned {
 		return
 	}
 	c.ok[w.at] = yes
@@ -58,7 +58,7 @@ func (r *Rounds) group(number uint32) *group {
 // begin fixes the callers of the next round: those waiting now share it, and later ones do not.
 // The caller holds mu, and must call start afterwards.
 func (g *group) begin() {
-	g.sharers, g.waiting = g.waiting, g.sharers
+	g.current, g.waiting = g.waiting, g.current
 	g.state = starting
 	g.round++
 }
@@ -67,13 +67,13 @@ func (g *group) begin() {
 // begin, so every caller of these rounds arrived before the state is read.
 func (r *Rounds) start(groups []*group) {
 	for _, g := range groups {
-		r.look(g)
+		r.voteLocally(g)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var again []*group
 	for _, g := range groups {
-		if r.launch(g) {
+		if r.askVoters(g) {
 			again = append(again, g)
 		}
 	}
@@ -84,20 +84,20 @@ func (r *Rounds) start(groups []*group) {
 
 // voteLocally reads the group's term and voters, and collects the votes of this node's replicas,
 // including the leader. A voter whose node is unknown counts as no.
-func (r *Rounds) look(g *group) {
+func (r *Rounds) voteLocally(g *group) {
 	g.lead, g.leads = r.cfg.Led(g.number)
-	g.home, g.yes, g.no = "", 0, 0
+	g.leaderNode, g.yes, g.no = "", 0, 0
 	if !g.leads {
 		return
 	}
 	for i := range g.lead.Voters {
 		if v := &g.lead.Voters[i]; v.Replica == g.lead.Self {
-			g.home = v.Node
+			g.leaderNode = v.Node
 		}
 	}
 	for i := range g.lead.Voters {
 		switch v := &g.lead.Voters[i]; {
-		case v.Replica == g.lead.Self || v.Node == g.home && v.Node != "":
+		case v.Replica == g.lead.Self || v.Node == g.leaderNode && v.Node != "":
 			g.vote(r.cfg.Here(Question{g.number, v.Replica, g.lead.Term}))
 		case v.Node == "":
 			g.vote(false)
@@ -114,21 +114,21 @@ func (r *Rounds) startLater(groups []*group) {
 // askVoters answers no to the callers whose term is not the leader's, and enqueues the group for the
 // nodes of its other voters. It reports true if the round ended without them, and the next round has
 // begun and must be started. The caller holds mu.
-func (r *Rounds) launch(g *group) bool {
+func (r *Rounds) askVoters(g *group) bool {
 	g.state = asking
-	g.sharers = slices.DeleteFunc(g.sharers, func(w waiter) bool {
+	g.current = slices.DeleteFunc(g.current, func(w waiter) bool {
 		over := r.closed || !g.leads || w.term != g.lead.Term
 		if over {
 			w.answer(false)
 		}
-		return over || w.caller.gone
+		return over || w.caller.abandoned
 	})
 	if r.decide(g) {
 		return g.state == starting
 	}
 	for i := range g.lead.Voters {
-		if node := g.lead.Voters[i].Node; node != "" && node != g.home {
-			r.enlist(node, g)
+		if node := g.lead.Voters[i].Node; node != "" && node != g.leaderNode {
+			r.enqueue(node, g)
 		}
 	}
 	return false
@@ -147,14 +147,14 @@ func (g *group) vote(yes bool) {
 func (r *Rounds) decide(g *group) bool {
 	voters := len(g.lead.Voters)
 	quorum := voters/2 + 1
-	if len(g.sharers) > 0 && g.yes < quorum && g.no <= voters-quorum {
+	if len(g.current) > 0 && g.yes < quorum && g.no <= voters-quorum {
 		return false
 	}
-	g.settle(g.yes >= quorum)
+	g.answerAll(g.yes >= quorum)
 	g.state = idle
 	if r.closed {
 		g.begin()
-		g.settle(false)
+		g.answerAll(false)
 		g.state = idle
 	}
 	if len(g.waiting) > 0 {
@@ -164,10 +164,10 @@ func (r *Rounds) decide(g *group) bool {
 }
 
 // answerAll answers all callers of the current round.
-func (g *group) settle(yes bool) {
-	for i := range g.sharers {
-		g.sharers[i].answer(yes)
+func (g *group) answerAll(yes bool) {
+	for i := range g.current {
+		g.current[i].answer(yes)
 	}
-	clear(g.sharers)
-	g.sharers = g.sharers[:0]
+	clear(g.current)
+	g.current = g.current[:0]
 }

@@ -25,8 +25,8 @@ type replica struct {
 
 // grant is one lease in the table.
 type grant struct {
-	index uint64        // the holder applies this index before it uses the lease
-	over  time.Duration // when the lease's full length has passed
+	index  uint64        // the holder applies this index before it uses the lease
+	expiry time.Duration // when the lease's full length has passed
 }
 
 // maxGrants bounds the grants that are kept for one replica. A replica that renews six times per lease
@@ -83,7 +83,7 @@ func (t *Table) Enter(term uint64, id, node string, now, length time.Duration, i
 	}
 	r := &t.replicas[at]
 	r.node = node
-	g := grant{index: index(), over: now + length}
+	g := grant{index: index(), expiry: now + length}
 	r.add(g)
 	return g.index
 }
@@ -97,14 +97,14 @@ func (r *replica) add(g grant) {
 		return
 	}
 	last := &r.grants[n-1]
-	last.index, last.over = min(last.index, g.index), max(last.over, g.over)
+	last.index, last.expiry = min(last.index, g.index), max(last.expiry, g.expiry)
 }
 
 // prune removes the expired grants, and the replicas that have none left.
 func (t *Table) prune(now time.Duration) {
 	for i := range t.replicas {
 		r := &t.replicas[i]
-		r.grants = slices.DeleteFunc(r.grants, func(g grant) bool { return g.over <= now })
+		r.grants = slices.DeleteFunc(r.grants, func(g grant) bool { return g.expiry <= now })
 	}
 	t.replicas = slices.DeleteFunc(t.replicas, func(r replica) bool { return len(r.grants) == 0 })
 }
@@ -136,14 +136,14 @@ func (t *Table) Before(index uint64, now time.Duration, dst []Standing) []Standi
 		if r.applied >= index {
 			continue
 		}
-		over := time.Duration(0)
+		expiry := time.Duration(0)
 		for _, g := range r.grants {
 			if g.index < index {
-				over = max(over, g.over)
+				expiry = max(expiry, g.expiry)
 			}
 		}
-		if over > now {
-			dst = append(dst, Standing{r.id, r.node, over})
+		if expiry > now {
+			dst = append(dst, Standing{r.id, r.node, expiry})
 		}
 	}
 	return dst

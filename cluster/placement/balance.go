@@ -7,30 +7,30 @@ import (
 // balance starts a move that spreads a group over more zones or evens out the load. It adds a replica,
 // and removeSurplus later removes another. It does nothing while other changes are in progress or any
 // node is silent, because that node's replicas may have to be replaced.
-func (b *board) balance() (Step, bool) {
-	if !b.calm() {
+func (p *planner) balance() (Step, bool) {
+	if !p.canBalance() {
 		return Step{}, false
 	}
-	for i := range b.groups {
-		if step, found := b.spread(&b.groups[i]); found {
+	for i := range p.groups {
+		if step, found := p.spread(&p.groups[i]); found {
 			return step, true
 		}
 	}
 	var best struct {
 		g    *group
-		n    *seat
+		n    *nodeState
 		gain int
 	}
-	for i := range b.groups {
-		g := &b.groups[i]
-		if !b.movable(g) {
+	for i := range p.groups {
+		g := &p.groups[i]
+		if !p.movable(g) {
 			continue
 		}
-		for _, n := range b.order {
-			if !b.takes(g, n) {
+		for _, n := range p.order {
+			if !p.canTake(g, n) {
 				continue
 			}
-			from := b.on(b.spare(with(g, n)))
+			from := p.nodeOf(p.mostExpendable(withReplicaOn(g, n)))
 			if gain := from.load - n.load; from != n && gain >= 2 && gain > best.gain {
 				best.g, best.n, best.gain = g, n, gain
 			}
@@ -39,32 +39,32 @@ func (b *board) balance() (Step, bool) {
 	if best.g == nil {
 		return Step{}, false
 	}
-	return b.add(best.g, best.n, Unbalanced)
+	return p.add(best.g, best.n, Unbalanced)
 }
 
 // canBalance reports whether all nodes are alive and the only changes in progress are fewer than
 // maxMoves moves. As a side effect, it subtracts from each node's load the replicas that these moves
 // will remove.
-func (b *board) calm() bool {
-	for _, n := range b.order {
+func (p *planner) canBalance() bool {
+	for _, n := range p.order {
 		if !n.alive {
 			return false
 		}
 	}
-	if len(b.groups) <= len(b.v.Shards) {
+	if len(p.groups) <= len(p.v.Shards) {
 		return false // a group is lost
 	}
 	moves := 0
-	for i := range b.groups {
-		g := &b.groups[i]
+	for i := range p.groups {
+		g := &p.groups[i]
 		preparing := false
-		for _, r := range g.standing {
+		for _, r := range g.staying {
 			preparing = preparing || r.State == directory.Preparing && g.id != directory.DirectoryGroup
 		}
-		surplus := g.id != directory.DirectoryGroup && len(g.standing) > b.wanted
+		surplus := g.id != directory.DirectoryGroup && len(g.staying) > p.wanted
 		if surplus {
 			moves++
-			b.on(b.spare(g.standing)).load--
+			p.nodeOf(p.mostExpendable(g.staying)).load--
 		} else if g.leaving || preparing {
 			return false
 		}
@@ -73,16 +73,16 @@ func (b *board) calm() bool {
 }
 
 // movable reports whether a replica of g may move for balance.
-func (b *board) movable(g *group) bool {
-	return g.id != directory.DirectoryGroup && len(g.standing) == b.wanted && g.places < directory.MaxReplicas
+func (p *planner) movable(g *group) bool {
+	return g.id != directory.DirectoryGroup && len(g.staying) == p.wanted && g.total < directory.MaxReplicas
 }
 
 // canTake reports whether n may be given a replica of g.
-func (b *board) takes(g *group, n *seat) bool {
-	if !n.open || b.full(g, n) {
+func (p *planner) canTake(g *group, n *nodeState) bool {
+	if !n.accepting || p.atInstallLimit(g, n) {
 		return false
 	}
-	for _, r := range g.standing {
+	for _, r := range g.staying {
 		if r.Node == n.Name {
 			return false
 		}
@@ -91,27 +91,27 @@ func (b *board) takes(g *group, n *seat) bool {
 }
 
 // withReplicaOn returns the staying replicas of g plus a new one on n.
-func with(g *group, n *seat) []*directory.ReplicaInfo {
-	return append(append([]*directory.ReplicaInfo{}, g.standing...), &directory.ReplicaInfo{Node: n.Name, Life: n.Life})
+func withReplicaOn(g *group, n *nodeState) []*directory.ReplicaInfo {
+	return append(append([]*directory.ReplicaInfo{}, g.staying...), &directory.ReplicaInfo{Node: n.Name, Life: n.Life})
 }
 
 // spread adds a replica if moving one would put g into more zones.
-func (b *board) spread(g *group) (Step, bool) {
-	if !b.zoned || !b.movable(g) {
+func (p *planner) spread(g *group) (Step, bool) {
+	if !p.zoned || !p.movable(g) {
 		return Step{}, false
 	}
-	var best *seat
-	for _, n := range b.order {
-		if !b.takes(g, n) {
+	var best *nodeState
+	for _, n := range p.order {
+		if !p.canTake(g, n) {
 			continue
 		}
-		more := with(g, n)
-		if b.zonesOf(more, b.spare(more)) > b.zonesOf(g.standing, nil) && (best == nil || n.load < best.load) {
+		more := withReplicaOn(g, n)
+		if p.zonesOf(more, p.mostExpendable(more)) > p.zonesOf(g.staying, nil) && (best == nil || n.load < best.load) {
 			best = n
 		}
 	}
 	if best == nil {
 		return Step{}, false
 	}
-	return b.add(g, best, Zones)
+	return p.add(g, best, Zones)
 }

@@ -24,35 +24,35 @@ type Transfer struct {
 //
 // Leaders are balanced only while no replica is being added or removed, because after each change of
 // leader an erasure waits for one lease length.
-func NextLead(v *directory.View, s Sight, leads map[directory.GroupID]string, shun map[directory.GroupID]bool) (Transfer, bool) {
-	b := leadBoard{v: v, s: s, leads: leads, count: make(map[string]int), voters: make(map[directory.GroupID][]*directory.ReplicaInfo)}
+func NextLead(v *directory.View, s Sight, leads map[directory.GroupID]string, skip map[directory.GroupID]bool) (Transfer, bool) {
+	p := leadPlanner{v: v, s: s, leads: leads, count: make(map[string]int), voters: make(map[directory.GroupID][]*directory.ReplicaInfo)}
 	for i := range v.Nodes {
 		if n := &v.Nodes[i]; n.Seated() && n.State == directory.Member && s.alive(n.Name) {
-			b.count[n.Name] = 0
-			b.nodes = append(b.nodes, n.Name)
+			p.count[n.Name] = 0
+			p.nodes = append(p.nodes, n.Name)
 		}
 	}
 	for g := range v.Groups() {
 		leader, known := leads[g]
-		if _, counts := b.count[leader]; counts {
-			b.count[leader]++
+		if _, counts := p.count[leader]; counts {
+			p.count[leader]++
 		}
-		if known && !shun[g] {
-			b.groups = append(b.groups, g)
-			b.voters[g] = b.eligible(g, leader)
+		if known && !skip[g] {
+			p.groups = append(p.groups, g)
+			p.voters[g] = p.eligible(g, leader)
 		}
 	}
-	if t, found := b.drained(); found {
+	if t, found := p.evacuate(); found {
 		return t, true
 	}
-	if restless(v) {
+	if replicasMoving(v) {
 		return Transfer{}, false
 	}
-	return b.balanced()
+	return p.balance()
 }
 
 // replicasMoving reports whether any replica is being added or removed.
-func restless(v *directory.View) bool {
+func replicasMoving(v *directory.View) bool {
 	for g := range v.Groups() {
 		group, _ := v.Group(g)
 		for i := range group.Replicas {
@@ -65,7 +65,7 @@ func restless(v *directory.View) bool {
 }
 
 // leadPlanner holds the current and the possible leaders of each group.
-type leadBoard struct {
+type leadPlanner struct {
 	v      *directory.View
 	s      Sight
 	leads  map[directory.GroupID]string
@@ -77,59 +77,59 @@ type leadBoard struct {
 
 // eligible returns the voters that could take over g from leader. It returns voters with nearly full
 // disks only if there are no others, and the leader is draining or has a nearly full disk too.
-func (b *leadBoard) eligible(g directory.GroupID, leader string) []*directory.ReplicaInfo {
-	var roomy, crowded []*directory.ReplicaInfo
-	group, _ := b.v.Group(g)
+func (p *leadPlanner) eligible(g directory.GroupID, leader string) []*directory.ReplicaInfo {
+	var withSpace, nearlyFull []*directory.ReplicaInfo
+	group, _ := p.v.Group(g)
 	for i := range group.Replicas {
 		r := &group.Replicas[i]
-		if _, counts := b.count[r.Node]; counts && r.Node != leader && r.State == directory.Voter && b.v.Lives(r) {
-			if b.crowded(g, r.Node) {
-				crowded = append(crowded, r)
+		if _, counts := p.count[r.Node]; counts && r.Node != leader && r.State == directory.Voter && p.v.Lives(r) {
+			if p.diskFull(g, r.Node) {
+				nearlyFull = append(nearlyFull, r)
 			} else {
-				roomy = append(roomy, r)
+				withSpace = append(withSpace, r)
 			}
 		}
 	}
-	if n, _ := b.v.Node(leader); len(roomy) == 0 && (b.crowded(g, leader) || n.State == directory.Draining) {
-		return crowded
+	if n, _ := p.v.Node(leader); len(withSpace) == 0 && (p.diskFull(g, leader) || n.State == directory.Draining) {
+		return nearlyFull
 	}
-	return roomy
+	return withSpace
 }
 
 // diskFull reports whether g is kept on disk and the node's disk is nearly full.
-func (b *leadBoard) crowded(g directory.GroupID, node string) bool {
-	return b.s.Crowded[node] && b.v.Keeps(g)
+func (p *leadPlanner) diskFull(g directory.GroupID, node string) bool {
+	return p.s.Crowded[node] && p.v.Keeps(g)
 }
 
 // mustMove reports whether the leadership of g should leave its node.
-func (b *leadBoard) goes(g directory.GroupID) bool {
-	if len(b.voters[g]) == 0 {
+func (p *leadPlanner) mustMove(g directory.GroupID) bool {
+	if len(p.voters[g]) == 0 {
 		return false
 	}
-	n, _ := b.v.Node(b.leads[g])
-	return n.State == directory.Draining || b.crowded(g, n.Name) && !b.crowded(g, b.voters[g][0].Node)
+	n, _ := p.v.Node(p.leads[g])
+	return n.State == directory.Draining || p.diskFull(g, n.Name) && !p.diskFull(g, p.voters[g][0].Node)
 }
 
 // evacuate moves a leadership away from a node that is draining or has a nearly full disk, to the
 // eligible node that leads the fewest groups.
-func (b *leadBoard) drained() (Transfer, bool) {
-	for _, g := range b.groups {
-		if !b.goes(g) {
+func (p *leadPlanner) evacuate() (Transfer, bool) {
+	for _, g := range p.groups {
+		if !p.mustMove(g) {
 			continue
 		}
-		to := slices.MinFunc(b.voters[g], func(x, y *directory.ReplicaInfo) int {
-			if b.count[x.Node] != b.count[y.Node] {
-				return b.count[x.Node] - b.count[y.Node]
+		to := slices.MinFunc(p.voters[g], func(x, y *directory.ReplicaInfo) int {
+			if p.count[x.Node] != p.count[y.Node] {
+				return p.count[x.Node] - p.count[y.Node]
 			}
 			return strings.Compare(x.Node, y.Node)
 		})
-		return b.transfer(g, to)
+		return p.transfer(g, to)
 	}
 	return Transfer{}, false
 }
 
-func (b *leadBoard) transfer(g directory.GroupID, to *directory.ReplicaInfo) (Transfer, bool) {
-	return Transfer{Group: g, From: b.leads[g], To: to.Node, Replica: to.ID}, true
+func (p *leadPlanner) transfer(g directory.GroupID, to *directory.ReplicaInfo) (Transfer, bool) {
+	return Transfer{Group: g, From: p.leads[g], To: to.Node, Replica: to.ID}, true
 }
 
 // hop is one edge of a path along which leaderships can move.
@@ -141,21 +141,21 @@ type hop struct {
 // balance searches, breadth first, for a path from a node to one that leads at least two groups fewer.
 // Each hop is a group that one node leads and the next could lead. balance returns the last hop. Taking
 // the path from its end means that no intermediate node ever leads more groups than before.
-func (b *leadBoard) balanced() (Transfer, bool) {
-	from := slices.Clone(b.nodes)
-	slices.SortStableFunc(from, func(x, y string) int { return b.count[y] - b.count[x] })
+func (p *leadPlanner) balance() (Transfer, bool) {
+	from := slices.Clone(p.nodes)
+	slices.SortStableFunc(from, func(x, y string) int { return p.count[y] - p.count[x] })
 	for _, node := range from {
 		reached := map[string]bool{node: true}
 		queue := []string{node}
 		for len(queue) > 0 {
 			at := queue[0]
 			queue = queue[1:]
-			for _, h := range b.hops(at) {
+			for _, h := range p.hops(at) {
 				if reached[h.to.Node] {
 					continue
 				}
-				if b.count[h.to.Node] <= b.count[node]-2 {
-					return b.transfer(h.g, h.to)
+				if p.count[h.to.Node] <= p.count[node]-2 {
+					return p.transfer(h.g, h.to)
 				}
 				reached[h.to.Node] = true
 				queue = append(queue, h.to.Node)
@@ -166,10 +166,10 @@ func (b *leadBoard) balanced() (Transfer, bool) {
 }
 
 // hops returns a hop for each group that node leads and each voter that could take it over.
-func (b *leadBoard) hops(node string) (all []hop) {
-	for _, g := range b.groups {
-		if b.leads[g] == node {
-			for _, to := range b.voters[g] {
+func (p *leadPlanner) hops(node string) (all []hop) {
+	for _, g := range p.groups {
+		if p.leads[g] == node {
+			for _, to := range p.voters[g] {
 				all = append(all, hop{g, to})
 			}
 		}

@@ -4,6 +4,9 @@
 // The directory's leader calls these functions with its view and a [Sight] of the nodes' health. It
 // carries out the step that it gets and calls again, until there is none. The functions use no clock,
 // no randomness and no state, and are safe for concurrent use.
+//
+// Where these comments speak of moving replicas, a draining node is one for which
+// [directory.NodeInfo.Emptying] is true. A drain of leaders only moves no replica.
 package placement
 
 import (
@@ -77,52 +80,52 @@ const (
 // no step unless a majority of the nodes is alive, because the caller may itself be cut off. A group
 // without a majority of living voters is skipped, because it has no leader to carry out a step.
 func Next(v *directory.View, s Sight, installs int) (Step, bool) {
-	b := newBoard(v, s, installs)
-	if !b.quorate() {
+	p := newPlanner(v, s, installs)
+	if !p.quorate() {
 		return Step{}, false
 	}
-	for _, look := range []func(*group) (Step, bool){b.dead, b.missing, b.emptied, b.surplus} {
-		for i := range b.groups {
-			if step, found := look(&b.groups[i]); found {
+	for _, find := range []func(*group) (Step, bool){p.replaceDead, p.addMissing, p.drain, p.removeSurplus} {
+		for i := range p.groups {
+			if step, found := find(&p.groups[i]); found {
 				return step, true
 			}
 		}
 	}
-	return b.balance()
+	return p.balance()
 }
 
 // planner indexes a view for the search for the next step.
-type board struct {
+type planner struct {
 	v        *directory.View
 	s        Sight
 	installs int
 	wanted   int // voters that every group needs; the directory may have more
-	seats    map[string]*seat
-	order    []*seat // sorted by name
-	groups   []group // the groups that can change
+	nodes    map[string]*nodeState
+	order    []*nodeState // sorted by name
+	groups   []group      // the groups that can change
 	zoned    bool
 }
 
 // nodeState is a node that may hold replicas, with its load and health.
-type seat struct {
+type nodeState struct {
 	*directory.NodeInfo
 	load       int  // replicas of shards, except those that are leaving
 	installing int  // the part of load that has no vote yet
 	alive      bool // answered recently
 	dead       bool
-	open       bool // the node may be given replicas
+	accepting  bool // the node may be given replicas
 }
 
 // group is one Raft group. staying holds its replicas that are not leaving.
 type group struct {
-	id       directory.GroupID
-	places   int // number of replicas, including leaving ones
-	standing []*directory.ReplicaInfo
-	leaving  bool // a replica is leaving
+	id      directory.GroupID
+	total   int // number of replicas, including leaving ones
+	staying []*directory.ReplicaInfo
+	leaving bool // a replica is leaving
 }
 
-func newBoard(v *directory.View, s Sight, installs int) *board {
-	b := &board{v: v, s: s, installs: installs, wanted: v.Wanted(), seats: make(map[string]*seat), zoned: countZones(v) >= zonesNeeded}
+func newPlanner(v *directory.View, s Sight, installs int) *planner {
+	p := &planner{v: v, s: s, installs: installs, wanted: v.Wanted(), nodes: make(map[string]*nodeState), zoned: countZones(v) >= zonesNeeded}
 	for i := range v.Nodes {
 		n := &v.Nodes[i]
 		if !n.Seated() {
@@ -130,88 +133,88 @@ func newBoard(v *directory.View, s Sight, installs int) *board {
 		}
 		alive := s.alive(n.Name)
 		dead := !alive && s.Dead[n.Name]
-		b.order = append(b.order, &seat{NodeInfo: n, alive: alive, dead: dead, open: alive && !n.Emptying()})
-		b.seats[n.Name] = b.order[len(b.order)-1]
+		p.order = append(p.order, &nodeState{NodeInfo: n, alive: alive, dead: dead, accepting: alive && !n.Emptying()})
+		p.nodes[n.Name] = p.order[len(p.order)-1]
 	}
 	for g := range v.Groups() {
 		info, _ := v.Group(g)
-		group := group{id: g, places: len(info.Replicas)}
+		group := group{id: g, total: len(info.Replicas)}
 		for i := range info.Replicas {
 			r := &info.Replicas[i]
 			if r.State == directory.Leaving {
 				group.leaving = true
 				continue
 			}
-			group.standing = append(group.standing, r)
-			if at := b.seats[r.Node]; at != nil && g != directory.DirectoryGroup {
+			group.staying = append(group.staying, r)
+			if at := p.nodes[r.Node]; at != nil && g != directory.DirectoryGroup {
 				at.load++
 			}
 		}
-		if b.led(&group) {
-			b.groups = append(b.groups, group)
-			b.install(&group)
+		if p.canElect(&group) {
+			p.groups = append(p.groups, group)
+			p.countInstalls(&group)
 		}
 	}
-	return b
+	return p
 }
 
 // countInstalls adds the replicas of g that are being built to their nodes' counts.
-func (b *board) install(g *group) {
-	for _, r := range g.standing {
-		if at := b.seats[r.Node]; at != nil && g.id != directory.DirectoryGroup && r.State == directory.Preparing {
+func (p *planner) countInstalls(g *group) {
+	for _, r := range g.staying {
+		if at := p.nodes[r.Node]; at != nil && g.id != directory.DirectoryGroup && r.State == directory.Preparing {
 			at.installing++
 		}
 	}
 }
 
 // quorate reports whether more than half of the nodes are alive.
-func (b *board) quorate() bool {
+func (p *planner) quorate() bool {
 	alive := 0
-	for _, n := range b.order {
+	for _, n := range p.order {
 		if n.alive {
 			alive++
 		}
 	}
-	return 2*alive > len(b.order)
+	return 2*alive > len(p.order)
 }
 
 // canElect reports whether a majority of the voters of g is alive, so that it can have a leader.
-func (b *board) led(g *group) bool {
+func (p *planner) canElect(g *group) bool {
 	voters, alive := 0, 0
-	for _, r := range g.standing {
+	for _, r := range g.staying {
 		if r.State != directory.Voter {
 			continue
 		}
 		voters++
-		if b.v.Lives(r) && b.s.alive(r.Node) {
+		if p.v.Lives(r) && p.s.alive(r.Node) {
 			alive++
 		}
 	}
 	return alive > voters/2
 }
 
-// nodeOf returns the node of a replica. It is not nil for the groups in b.groups: a replica on an
+// nodeOf returns the node of a replica. It is not nil for the groups in p.groups: a replica on an
 // unlisted node is the last voter of a past incarnation, and its group is skipped.
-func (b *board) on(r *directory.ReplicaInfo) *seat { return b.seats[r.Node] }
+func (p *planner) nodeOf(r *directory.ReplicaInfo) *nodeState { return p.nodes[r.Node] }
 
-func (b *board) add(g *group, on *seat, why Reason) (Step, bool) {
-	return Step{Kind: Add, Group: g.id, Why: why, Seen: b.v.Epoch, Node: on.Name, Life: on.Life}, true
+func (p *planner) add(g *group, on *nodeState, why Reason) (Step, bool) {
+	return Step{Kind: Add, Group: g.id, Why: why, Seen: p.v.Epoch, Node: on.Name, Life: on.Life}, true
 }
 
-func (b *board) leave(g *group, r *directory.ReplicaInfo, why Reason) (Step, bool) {
-	return Step{Kind: Leave, Group: g.id, Why: why, Seen: b.v.Epoch, Replica: r.ID}, true
+func (p *planner) leave(g *group, r *directory.ReplicaInfo, why Reason) (Step, bool) {
+	return Step{Kind: Leave, Group: g.id, Why: why, Seen: p.v.Epoch, Replica: r.ID}, true
 }
 
 // replaceDead adds a successor for a replica on a dead node, and removes the dead replica once the group
 // has enough voters without it. Until then the dead replica stays: its node may return, and a group that
 // had begun to remove it could not recover from it. It also stays if no node can take a successor.
-func (b *board) dead(g *group) (Step, bool) {
+func (p *planner) replaceDead(g *group) (Step, bool) {
 	var gone *directory.ReplicaInfo
-	living := group{id: g.id, places: g.places}
-	for _, r := range g.standing {
+	living := group{id: g.id, total: g.total}
+	for _, r := range g.staying {
 		switch {
-		case !b.on(r).dead:
-			living.standing = append(living.standing, r)
+		case !p.nodeOf(r).dead:
+			living.staying = append(living.staying, r)
 		case gone == nil && (g.id != directory.DirectoryGroup || r.State == directory.Voter):
 			gone = r
 		}
@@ -219,23 +222,23 @@ func (b *board) dead(g *group) (Step, bool) {
 	switch {
 	case gone == nil:
 		return Step{}, false
-	case b.voting(g) >= b.wanted, gone.State == directory.Preparing && b.open(&living) != nil:
-		return b.leave(g, gone, Dead)
+	case p.liveVoters(g) >= p.wanted, gone.State == directory.Preparing && p.bestTarget(&living) != nil:
+		return p.leave(g, gone, Dead)
 	case g.id == directory.DirectoryGroup: // every node already has a replica; see Votes
 		return Step{}, false
-	case len(living.standing) >= b.wanted || g.places >= directory.MaxReplicas:
+	case len(living.staying) >= p.wanted || g.total >= directory.MaxReplicas:
 		return Step{}, false // the successor is being built
 	}
-	if n := b.pick(&living, func(n *seat) bool { return n.open && !b.full(g, n) }); n != nil {
-		return b.add(g, n, Dead)
+	if n := p.pick(&living, func(n *nodeState) bool { return n.accepting && !p.atInstallLimit(g, n) }); n != nil {
+		return p.add(g, n, Dead)
 	}
 	return Step{}, false
 }
 
 // liveVoters counts the voters of g on living nodes.
-func (b *board) voting(g *group) (n int) {
-	for _, r := range g.standing {
-		if r.State == directory.Voter && b.on(r).alive {
+func (p *planner) liveVoters(g *group) (n int) {
+	for _, r := range g.staying {
+		if r.State == directory.Voter && p.nodeOf(r).alive {
 			n++
 		}
 	}
@@ -244,41 +247,43 @@ func (b *board) voting(g *group) (n int) {
 
 // bestTarget returns the node that should take the next replica of g, or nil. It ignores the limit
 // on installs.
-func (b *board) open(g *group) *seat { return b.pick(g, func(n *seat) bool { return n.open }) }
+func (p *planner) bestTarget(g *group) *nodeState {
+	return p.pick(g, func(n *nodeState) bool { return n.accepting })
+}
 
 // addMissing adds a replica to a group that has too few. A draining node takes one only if no other can.
-func (b *board) missing(g *group) (Step, bool) {
-	if len(g.standing) >= b.wanted || g.places >= directory.MaxReplicas {
+func (p *planner) addMissing(g *group) (Step, bool) {
+	if len(g.staying) >= p.wanted || g.total >= directory.MaxReplicas {
 		return Step{}, false
 	}
-	if n := b.open(g); n != nil {
-		if b.full(g, n) {
-			if n = b.pick(g, func(n *seat) bool { return n.open && !b.full(g, n) }); n == nil {
+	if n := p.bestTarget(g); n != nil {
+		if p.atInstallLimit(g, n) {
+			if n = p.pick(g, func(n *nodeState) bool { return n.accepting && !p.atInstallLimit(g, n) }); n == nil {
 				return Step{}, false // wait: an install will finish soon
 			}
 		}
-		return b.add(g, n, Missing)
+		return p.add(g, n, Missing)
 	}
-	if n := b.pick(g, func(n *seat) bool { return n.alive && !b.full(g, n) }); n != nil {
-		return b.add(g, n, Missing)
+	if n := p.pick(g, func(n *nodeState) bool { return n.alive && !p.atInstallLimit(g, n) }); n != nil {
+		return p.add(g, n, Missing)
 	}
 	return Step{}, false
 }
 
 // atInstallLimit reports whether n is already building as many replicas as it may. The limit does not
 // apply to the directory.
-func (b *board) full(g *group, n *seat) bool {
-	return g.id != directory.DirectoryGroup && n.installing >= b.installs
+func (p *planner) atInstallLimit(g *group, n *nodeState) bool {
+	return g.id != directory.DirectoryGroup && n.installing >= p.installs
 }
 
 // drain removes a replica from a draining node once the group has enough voters elsewhere, and adds
 // replicas elsewhere until then. A replica of the directory without a vote stays, because it is the
 // node's view.
-func (b *board) emptied(g *group) (Step, bool) {
+func (p *planner) drain(g *group) (Step, bool) {
 	var here *directory.ReplicaInfo
 	elsewhere, votes := 0, 0
-	for _, r := range g.standing {
-		switch n := b.on(r); {
+	for _, r := range g.staying {
+		switch n := p.nodeOf(r); {
 		case n.Emptying():
 			if g.id != directory.DirectoryGroup || r.State == directory.Voter {
 				here = r
@@ -295,23 +300,23 @@ func (b *board) emptied(g *group) (Step, bool) {
 	switch {
 	case here == nil:
 		return Step{}, false
-	case votes >= b.wanted, here.State == directory.Preparing && elsewhere >= b.wanted:
-		return b.leave(g, here, Draining)
-	case g.id == directory.DirectoryGroup || elsewhere >= b.wanted || g.places >= directory.MaxReplicas:
+	case votes >= p.wanted, here.State == directory.Preparing && elsewhere >= p.wanted:
+		return p.leave(g, here, Draining)
+	case g.id == directory.DirectoryGroup || elsewhere >= p.wanted || g.total >= directory.MaxReplicas:
 		return Step{}, false
 	}
-	if n := b.pick(g, func(n *seat) bool { return n.open && !b.full(g, n) }); n != nil {
-		return b.add(g, n, Draining)
+	if n := p.pick(g, func(n *nodeState) bool { return n.accepting && !p.atInstallLimit(g, n) }); n != nil {
+		return p.add(g, n, Draining)
 	}
 	return Step{}, false
 }
 
 // removeSurplus removes a replica from a group that has too many voters, if all of them are alive. It is
 // the second step of a move.
-func (b *board) surplus(g *group) (Step, bool) {
+func (p *planner) removeSurplus(g *group) (Step, bool) {
 	var voters []*directory.ReplicaInfo
-	for _, r := range g.standing {
-		n := b.on(r)
+	for _, r := range g.staying {
+		n := p.nodeOf(r)
 		if g.id == directory.DirectoryGroup && r.State != directory.Voter {
 			continue
 		}
@@ -320,28 +325,28 @@ func (b *board) surplus(g *group) (Step, bool) {
 		}
 		voters = append(voters, r)
 	}
-	if len(voters) <= Voters(b.v, g.id) {
+	if len(voters) <= Voters(p.v, g.id) {
 		return Step{}, false
 	}
 	if g.id == directory.DirectoryGroup && g.leaving {
 		return Step{}, false // the leaving replica may be dead, and Raft still counts it
 	}
-	return b.leave(g, b.spare(voters), Surplus)
+	return p.leave(g, p.mostExpendable(voters), Surplus)
 }
 
 // mostExpendable returns the best replica to remove. If any is on a draining node, it chooses among
 // those; otherwise their new successors would be removed and rebuilt forever. It prefers, in order: the
 // replica whose removal leaves the most zones, the one in the zone with the most replicas, the one on
 // the node with the highest load, and the last in the list.
-func (b *board) spare(replicas []*directory.ReplicaInfo) *directory.ReplicaInfo {
+func (p *planner) mostExpendable(replicas []*directory.ReplicaInfo) *directory.ReplicaInfo {
 	var best *directory.ReplicaInfo
 	var bestScore [3]int
-	draining := slices.ContainsFunc(replicas, func(r *directory.ReplicaInfo) bool { return b.on(r).Emptying() })
+	draining := slices.ContainsFunc(replicas, func(r *directory.ReplicaInfo) bool { return p.nodeOf(r).Emptying() })
 	for _, r := range replicas {
-		if draining && !b.on(r).Emptying() {
+		if draining && !p.nodeOf(r).Emptying() {
 			continue
 		}
-		score := [3]int{b.zonesOf(replicas, r), b.inZone(replicas, b.on(r).Zone), b.on(r).load}
+		score := [3]int{p.zonesOf(replicas, r), p.inZone(replicas, p.nodeOf(r).Zone), p.nodeOf(r).load}
 		if best == nil || slices.Compare(score[:], bestScore[:]) >= 0 {
 			best, bestScore = r, score
 		}
@@ -350,9 +355,9 @@ func (b *board) spare(replicas []*directory.ReplicaInfo) *directory.ReplicaInfo 
 }
 
 // inZone counts the replicas in a zone; 0 if zones don't count.
-func (b *board) inZone(replicas []*directory.ReplicaInfo, zone string) (n int) {
+func (p *planner) inZone(replicas []*directory.ReplicaInfo, zone string) (n int) {
 	for _, r := range replicas {
-		if b.zoned && b.on(r).Zone == zone {
+		if p.zoned && p.nodeOf(r).Zone == zone {
 			n++
 		}
 	}
@@ -360,14 +365,14 @@ func (b *board) inZone(replicas []*directory.ReplicaInfo, zone string) (n int) {
 }
 
 // zonesOf counts the zones of replicas, leaving out the replica but. It returns 0 if zones don't count.
-func (b *board) zonesOf(replicas []*directory.ReplicaInfo, but *directory.ReplicaInfo) int {
-	if !b.zoned {
+func (p *planner) zonesOf(replicas []*directory.ReplicaInfo, but *directory.ReplicaInfo) int {
+	if !p.zoned {
 		return 0
 	}
 	zones := make(map[string]bool)
 	for _, r := range replicas {
 		if r != but {
-			zones[b.on(r).Zone] = true
+			zones[p.nodeOf(r).Zone] = true
 		}
 	}
 	return len(zones)
@@ -376,23 +381,23 @@ func (b *board) zonesOf(replicas []*directory.ReplicaInfo, but *directory.Replic
 // pick returns the best node for a new replica of g, or nil. It considers the nodes that have no replica
 // of g and for which fits returns true. It prefers, in order: a zone without a replica of g, the lowest
 // load, and the first name.
-func (b *board) pick(g *group, fits func(*seat) bool) *seat {
+func (p *planner) pick(g *group, fits func(*nodeState) bool) *nodeState {
 	holds, zones := make(map[string]bool), make(map[string]bool)
-	for _, r := range g.standing {
+	for _, r := range g.staying {
 		holds[r.Node] = true
-		zones[b.on(r).Zone] = true
+		zones[p.nodeOf(r).Zone] = true
 	}
-	var best *seat
-	better := func(n *seat) bool {
+	var best *nodeState
+	better := func(n *nodeState) bool {
 		if best == nil {
 			return true
 		}
-		if b.zoned && zones[n.Zone] != zones[best.Zone] {
+		if p.zoned && zones[n.Zone] != zones[best.Zone] {
 			return !zones[n.Zone]
 		}
-		return n.load < best.load // b.order is sorted, so the first name wins a tie
+		return n.load < best.load // p.order is sorted, so the first name wins a tie
 	}
-	for _, n := range b.order {
+	for _, n := range p.order {
 		if !holds[n.Name] && fits(n) && better(n) {
 			best = n
 		}

@@ -43,28 +43,28 @@ func Votes(v *directory.View, s Sight, g directory.GroupID) (limit int, fits fun
 	group, _ := v.Group(g)
 	limit = Voters(v, g)
 	if g != directory.DirectoryGroup {
-		standing := 0
+		staying := 0
 		for i := range group.Replicas {
 			if group.Replicas[i].State != directory.Leaving {
-				standing++
+				staying++
 			}
 		}
-		return max(limit, standing), func(*directory.ReplicaInfo) (int, bool) { return 0, true }
+		return max(limit, staying), func(*directory.ReplicaInfo) (int, bool) { return 0, true }
 	}
-	room := 0
+	candidates := 0
 	for i := range v.Nodes {
 		if n := &v.Nodes[i]; n.Seated() && !n.Emptying() {
-			room++
+			candidates++
 		}
 	}
-	enough, five := room >= limit, limit == fiveVoters
-	goes := func(n *directory.NodeInfo) bool { return s.Dead[n.Name] || enough && n.Emptying() }
+	enough, five := candidates >= limit, limit == fiveVoters
+	mustReplace := func(n *directory.NodeInfo) bool { return s.Dead[n.Name] || enough && n.Emptying() }
 	zoned, zones := countZones(v) >= zonesNeeded, make(map[string]int)
-	crowded := func(zone string) bool { return five && zoned && zones[zone] >= votersPerZone }
+	zoneFull := func(zone string) bool { return five && zoned && zones[zone] >= votersPerZone }
 	for i := range group.Replicas {
 		r := &group.Replicas[i]
 		if n, _ := v.Node(r.Node); r.State == directory.Voter {
-			if goes(&n) || crowded(n.Zone) {
+			if mustReplace(&n) || zoneFull(n.Zone) {
 				limit++
 			} else {
 				zones[n.Zone]++
@@ -74,8 +74,8 @@ func Votes(v *directory.View, s Sight, g directory.GroupID) (limit int, fits fun
 	return limit, func(r *directory.ReplicaInfo) (int, bool) {
 		n, _ := v.Node(r.Node)
 		if !zoned {
-			return 0, !goes(&n)
+			return 0, !mustReplace(&n)
 		}
-		return zones[n.Zone], !goes(&n) && !crowded(n.Zone)
+		return zones[n.Zone], !mustReplace(&n) && !zoneFull(n.Zone)
 	}
 }
