@@ -30,7 +30,7 @@ func BenchmarkAMillionErasures(b *testing.B) {
 		}
 		h.decide("n1", &directory.Command{RecordErasures: &rows})
 	}
-	ledger := n.dir.member.Load().ledger
+	ledger := n.dir.member.Load().dirState
 	var image bytes.Buffer
 	if _, err := ledger.Snapshot().WriteTo(&image); err != nil {
 		b.Fatal(err)
@@ -48,8 +48,8 @@ func BenchmarkAMillionErasures(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
-			p := &shardCopy{seedling: machine.(seedling)}
-			if err := n.bury(p, 0, ledger); err != nil || p.Stats().Erased != erasures {
+			p := &shardCopy{seedableMachine: machine.(seedableMachine)}
+			if err := n.applyErasures(p, 0, ledger); err != nil || p.Stats().Erased != erasures {
 				b.Fatal(p.Stats().Erased, err)
 			}
 			p.Close()

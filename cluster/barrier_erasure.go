@@ -67,25 +67,25 @@ func (*readLeases) position(m *member) uint64 { return m.replica.AppliedIndex() 
 
 func (rl *readLeases) holders(_ context.Context, m *member, term, at uint64) ([]lease.Standing, time.Duration, error) {
 	now := rl.uptime()
-	rest := m.table.Young(term, now, rl.leaseLength())
+	waitUntil := m.table.Young(term, now, rl.leaseLength())
 	all := m.table.Before(at, now, nil)
-	ask := all[:0]
+	poll := all[:0]
 	for _, who := range all {
 		switch {
 		case who.Replica == m.self.ID: // it had applied at before the table was read
 		case who.Node == rl.cfg.Node: // an earlier replica of this node
-			rest = max(rest, who.Over)
+			waitUntil = max(waitUntil, who.Over)
 		default:
-			ask = append(ask, who)
+			poll = append(poll, who)
 		}
 	}
-	return ask, rest, nil
+	return poll, waitUntil, nil
 }
 
-func (rl *readLeases) reached(ctx context.Context, g *group, who *lease.Standing, at uint64) bool {
+func (rl *readLeases) pollHolder(ctx context.Context, g *group, who *lease.Standing, at uint64) bool {
 	request := wire.AwaitRequest{Group: uint32(g.id), Generation: g.generation.Load(), Index: at, Replica: who.Replica}
 	var reply wire.AwaitReply
-	return rl.net.ask(ctx, who.Node, wire.Await, request.Append(nil), &reply) == nil && reply.Code == wire.OK
+	return rl.net.invoke(ctx, who.Node, wire.Await, request.Append(nil), &reply) == nil && reply.Code == wire.OK
 }
 
 func (*readLeases) settleCall(g *group, at uint64) (wire.Method, []byte) {
@@ -101,9 +101,9 @@ func (rl *readLeases) serveAwait(ctx context.Context, body []byte) ([]byte, erro
 	}
 	reply := wire.AwaitReply{Code: wire.Unavailable}
 	if s, err := rl.shardOf(groupID(request.Group), request.Generation); err == nil {
-		ctx, cancel := early(ctx)
+		ctx, cancel := withReplyMargin(ctx)
 		defer cancel()
-		if rl.beyond(ctx, s, request.Replica, request.Index) {
+		if rl.awaitReplica(ctx, s, request.Replica, request.Index) {
 			reply.Code = wire.OK
 		}
 	}
@@ -113,10 +113,10 @@ func (rl *readLeases) serveAwait(ctx context.Context, body []byte) ([]byte, erro
 // beyond waits until a replica answers no read from before an index any more:
 // it has applied it, or it lived in this process and is out of service. One
 // that this process does not know may live on in another.
-func (rl *readLeases) beyond(ctx context.Context, s *shard, id string, index uint64) bool {
+func (rl *readLeases) awaitReplica(ctx context.Context, s *shard, id string, index uint64) bool {
 	m := s.member.Load()
 	if m == nil || m.self.ID != id {
-		return rl.ranHere(id)
+		return rl.startedLocally(id)
 	}
 	return m.replica.AwaitApplied(ctx, index) == nil || !m.replica.InService()
 }

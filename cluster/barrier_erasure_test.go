@@ -82,7 +82,7 @@ func (s *ward) followers() {
 		}
 		c := s.node("n3")
 		m := c.group(1).member.Load()
-		c.passOn(s.t.Context(), c.group(1), m, c.heirs(m, nil)) //nolint:errcheck // tried again
+		c.transferToAny(s.t.Context(), c.group(1), m, c.transferees(m, nil)) //nolint:errcheck // tried again
 		return false, "it leads"
 	})
 }
@@ -318,7 +318,7 @@ func TestBarriersShareTheirAsks(t *testing.T) {
 		for range many {
 			go func() { done <- s.node(leader).Settle(t.Context(), at) }()
 		}
-		l := &s.node(leader).readLeases.barrier.lanes
+		l := &s.node(leader).readLeases.barrier.waits
 		s.await("all barriers wait", func() (bool, string) {
 			l.mu.Lock()
 			defer l.mu.Unlock()
@@ -365,7 +365,7 @@ func TestADeadNodeIsWaitedOut(t *testing.T) {
 // came before it had done so.
 func TestABarrierOutlastsNoLease(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		const length = 2 * settleStep // or a leader would come to its end
+		const length = 2 * settleServeTimeout // or a leader would come to its end
 		s := newWard(t, length, hazards{})
 		s.awaitLeases()
 		ctx, cancel := context.WithTimeout(t.Context(), 10*length)
@@ -410,13 +410,13 @@ func TestNobodyWaitsForAReplicaThatIsGone(t *testing.T) {
 		c := s.node("n3").Cluster
 		shard := (*c.shards.Load())[0]
 		gone := shard.member.Load().self.ID
-		c.retire(shard.group)
+		c.stopMember(shard.group)
 		ctx, cancel := context.WithTimeout(t.Context(), leaseLong/2)
 		defer cancel()
-		if !c.beyond(ctx, shard, gone, 1<<40) {
+		if !c.awaitReplica(ctx, shard, gone, 1<<40) {
 			t.Error("it is waited for")
 		}
-		if c.beyond(ctx, shard, "r-of-another-process", 1) {
+		if c.awaitReplica(ctx, shard, "r-of-another-process", 1) {
 			t.Error("a replica that this process does not know counts as gone")
 		}
 	})

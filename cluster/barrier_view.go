@@ -42,41 +42,41 @@ func (vl *viewLeases) serveViewSettle(ctx context.Context, body []byte) ([]byte,
 	return vl.barrier.serve(ctx, vl.dir, request.Epoch), nil
 }
 
-func (*viewLeases) position(m *member) uint64 { return m.ledger.Load().Epoch }
+func (*viewLeases) position(m *member) uint64 { return m.dirState.Load().Epoch }
 
 func (vl *viewLeases) holders(ctx context.Context, m *member, term, epoch uint64) ([]lease.Standing, time.Duration, error) {
 	if err := vl.awaitEpoch(ctx, epoch); err != nil { // it is shown a moment after it is applied
 		return nil, 0, err
 	}
 	now := vl.uptime()
-	ask, rest := vl.inherited(m.table.Young(term, now, vl.viewLength()), now)
-	return m.table.Before(epoch, now, ask), rest, nil
+	poll, waitUntil := vl.inheritedLeases(m.table.Young(term, now, vl.viewLength()), now)
+	return m.table.Before(epoch, now, poll), waitUntil, nil
 }
 
 // inherited lists who may have a lease until young that an earlier leader granted,
 // of which the table knows nothing: only registered lives were granted one. Those
 // that still are can be asked. None was granted after this node saw the life end,
 // so rest is until when those may have one that are over.
-func (vl *viewLeases) inherited(young, now time.Duration) (lives []lease.Standing, rest time.Duration) {
-	if young <= now {
+func (vl *viewLeases) inheritedLeases(priorExpiry, now time.Duration) (lives []lease.Standing, waitUntil time.Duration) {
+	if priorExpiry <= now {
 		return nil, 0
 	}
 	nodes := vl.Directory().Nodes // before lastEnd: a life that ends now is in one of them
 	for i := range nodes {
 		if n := &nodes[i]; n.Seated() {
-			lives = append(lives, lease.Standing{Replica: n.Life, Node: n.Name, Over: young})
+			lives = append(lives, lease.Standing{Replica: n.Life, Node: n.Name, Over: priorExpiry})
 		}
 	}
-	return lives, min(young, vl.views.lastEnd()+vl.viewLength())
+	return lives, min(priorExpiry, vl.views.lastEnd()+vl.viewLength())
 }
 
-func (vl *viewLeases) reached(ctx context.Context, _ *group, who *lease.Standing, epoch uint64) bool {
+func (vl *viewLeases) pollHolder(ctx context.Context, _ *group, who *lease.Standing, epoch uint64) bool {
 	if who.Replica == vl.life {
 		return vl.awaitEpoch(ctx, epoch) == nil
 	}
 	request := wire.ViewAwaitRequest{Epoch: epoch, Life: who.Replica}
 	var reply wire.AwaitReply
-	return vl.net.ask(ctx, who.Node, wire.ViewAwait, request.Append(nil), &reply) == nil && reply.Code == wire.OK
+	return vl.net.invoke(ctx, who.Node, wire.ViewAwait, request.Append(nil), &reply) == nil && reply.Code == wire.OK
 }
 
 func (*viewLeases) settleCall(_ *group, epoch uint64) (wire.Method, []byte) {
@@ -89,7 +89,7 @@ func (vl *viewLeases) serveViewAwait(ctx context.Context, body []byte) ([]byte, 
 	if err := request.Decode(body); err != nil {
 		return nil, err
 	}
-	ctx, cancel := early(ctx)
+	ctx, cancel := withReplyMargin(ctx)
 	defer cancel()
 	reply := wire.AwaitReply{Code: wire.Unavailable}
 	if request.Life == vl.life && vl.awaitEpoch(ctx, request.Epoch) == nil {

@@ -14,7 +14,7 @@ func TestARightTakenAwayNeedNotOutwaitTheLeaderBefore(t *testing.T) {
 			from := h.node(h.whoDecides())
 			for _, name := range h.names() {
 				if name != from.name {
-					err := from.handLead(t.Context(), from.dir, h.node(name).dir.member.Load().self.ID)
+					err := from.transferToVoter(t.Context(), from.dir, h.node(name).dir.member.Load().self.ID)
 					return err == nil, "not handed over"
 				}
 			}

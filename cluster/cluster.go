@@ -31,12 +31,12 @@ import (
 // and hands them the calls of other nodes. Each part uses only those listed before it.
 type Cluster struct {
 	*groups
-	*pulse
+	*tracker
 	net *network
 	*comparer
 	*router
 	*monitor
-	*registrar
+	*dirClient
 	*replicas
 	*writer
 	*reader
@@ -45,14 +45,14 @@ type Cluster struct {
 	*admitter
 	*joiner
 	*recoverer
-	*keeper
-	*janitor
+	*reconciler
+	*diskManager
 
 	mu    sync.Mutex // guards stage; never held during a wait
 	stage stage
 	busy  sync.WaitGroup // Enter and Start, while they run
 	open  chan struct{}  // closed once the port is open
-	ended chan struct{}  // closed when all is over
+	done  chan struct{}  // closed when all is over
 
 	running sync.WaitGroup // the loops of the parts
 }
@@ -74,7 +74,7 @@ func New(ctx context.Context, cfg Config) (*Cluster, error) {
 		return nil, err
 	}
 	if err := c.Enter(ctx); err != nil {
-		c.end(true)
+		c.shutdown(true)
 		return nil, err
 	}
 	return c, nil
@@ -83,7 +83,7 @@ func New(ctx context.Context, cfg Config) (*Cluster, error) {
 // Open opens the cluster port, if there is a network, and starts no group yet:
 // a node without its keys can be asked who it is, and ask others for them.
 func Open(cfg Config) (*Cluster, error) {
-	if err := cfg.check(); err != nil {
+	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
 	lo, err := newLocal(cfg)
@@ -97,7 +97,7 @@ func Open(cfg Config) (*Cluster, error) {
 	if !c.alone() {
 		if err := c.openNetwork(); err != nil {
 			c.cancel()
-			c.desk.close()
+			c.proposer.close()
 			return nil, fmt.Errorf("start cluster: %w", err)
 		}
 	}
@@ -107,32 +107,32 @@ func Open(cfg Config) (*Cluster, error) {
 // assemble makes the parts and gives each what it needs of the others.
 func assemble(lo *local) *Cluster {
 	gs := &groups{local: lo, dir: newGroup(directory.DirectoryGroup, lo.cfg.Generation)}
-	c := &Cluster{groups: gs, open: make(chan struct{}), ended: make(chan struct{})}
-	c.pulse = &pulse{groups: gs, nodes: make(map[string]*vitals)}
-	c.net = &network{local: lo, pulse: c.pulse}
-	c.net.book.Store(&book{})
-	c.comparer = &comparer{groups: gs, pulse: c.pulse, net: c.net, callers: make(map[string]string), sealed: make(map[string]verdict)}
-	c.net.compared = c.comparer.check
+	c := &Cluster{groups: gs, open: make(chan struct{}), done: make(chan struct{})}
+	c.tracker = &tracker{groups: gs, nodes: make(map[string]*peerState)}
+	c.net = &network{local: lo, tracker: c.tracker}
+	c.net.voterList.Store(&voterList{})
+	c.comparer = &comparer{groups: gs, tracker: c.tracker, net: c.net, callers: make(map[string]string), sealed: make(map[string]verdict)}
+	c.net.checkCompared = c.comparer.checkPeer
 	c.router = &router{groups: gs, net: c.net}
-	c.monitor = &monitor{groups: gs, pulse: c.pulse, net: c.net, router: c.router}
-	c.registrar = &registrar{groups: gs, net: c.net, router: c.router, monitor: c.monitor,
-		desk: newDesk(gs.dir, gs.stampAndSeal), scribe: newScribe()}
-	c.replicas = &replicas{groups: gs, net: c.net, newReplica: replica.New, snapshotTurn: make(chan struct{}, 1)}
-	c.spent.ids, c.spent.settled = make(map[string]bool), make(map[string]bool)
+	c.monitor = &monitor{groups: gs, tracker: c.tracker, net: c.net, router: c.router}
+	c.dirClient = &dirClient{groups: gs, net: c.net, router: c.router, monitor: c.monitor,
+		proposer: newProposer(gs.dir, gs.stampAndSeal), erasures: newErasureBatcher()}
+	c.replicas = &replicas{groups: gs, net: c.net, newReplica: replica.New, snapshotSlot: make(chan struct{}, 1)}
+	c.used.ids, c.used.settled = make(map[string]bool), make(map[string]bool)
 
-	c.writer = &writer{groups: gs, pulse: c.pulse, net: c.net, router: c.router, monitor: c.monitor, proposals: new(sync.Pool)}
+	c.writer = &writer{groups: gs, tracker: c.tracker, net: c.net, router: c.router, monitor: c.monitor, proposals: new(sync.Pool)}
 	c.reader = &reader{groups: gs, net: c.net, router: c.router, quorum: c.monitor,
-		agreedTime: c.agreed.Load, timedCopy: (*reading).copyThenLook, reads: readings{new(sync.Pool)}, servings: new(sync.Pool)}
-	c.readLeases = newReadLeases(c.router, c.monitor, c.isSpent)
+		agreedTime: c.agreed.Load, timedCopy: (*readOp).copyThenReadClock, reads: readPool{new(sync.Pool)}, servedReads: new(sync.Pool)}
+	c.readLeases = newReadLeases(c.router, c.monitor, c.isUsed)
 	c.viewLeases = newViewLeases(c.router, c.monitor)
 
-	c.admitter = &admitter{groups: gs, pulse: c.pulse, comparer: c.comparer, router: c.router, registrar: c.registrar, stale: c.Stale}
-	c.joiner = &joiner{groups: gs, net: c.net, comparer: c.comparer, registrar: c.registrar, replicas: c.replicas, admitter: c.admitter}
-	c.recoverer = &recoverer{groups: gs, pulse: c.pulse, net: c.net, router: c.router, monitor: c.monitor, registrar: c.registrar, replicas: c.replicas,
-		directoryAnswers: c.askView, opened: lo.uptime(), errands: make(chan func() error)}
-	c.keeper = &keeper{groups: gs, pulse: c.pulse, net: c.net, router: c.router, monitor: c.monitor, registrar: c.registrar, replicas: c.replicas, joiner: c.joiner, recoverer: c.recoverer,
-		leaderChanged: c.readLeases.due.Ring, votes: placement.Votes, nextMoves: moves, nextLead: placement.NextLead}
-	c.janitor = &janitor{groups: gs, pulse: c.pulse, net: c.net, monitor: c.monitor, registrar: c.registrar, writer: c.writer}
+	c.admitter = &admitter{groups: gs, tracker: c.tracker, comparer: c.comparer, router: c.router, dirClient: c.dirClient, stale: c.Stale}
+	c.joiner = &joiner{groups: gs, net: c.net, comparer: c.comparer, dirClient: c.dirClient, replicas: c.replicas, admitter: c.admitter}
+	c.recoverer = &recoverer{groups: gs, tracker: c.tracker, net: c.net, router: c.router, monitor: c.monitor, dirClient: c.dirClient, replicas: c.replicas,
+		directoryAnswers: c.requestViewLease, opened: lo.uptime(), directoryTasks: make(chan func() error)}
+	c.reconciler = &reconciler{groups: gs, tracker: c.tracker, net: c.net, router: c.router, monitor: c.monitor, dirClient: c.dirClient, replicas: c.replicas, joiner: c.joiner, recoverer: c.recoverer,
+		leaderChanged: c.readLeases.renewNow.Ring, votePolicy: placement.Votes, nextMoves: pendingMoves, nextLead: placement.NextLead}
+	c.diskManager = &diskManager{groups: gs, tracker: c.tracker, net: c.net, monitor: c.monitor, dirClient: c.dirClient, writer: c.writer}
 	return c
 }
 
@@ -187,13 +187,13 @@ func (c *Cluster) handle(ctx context.Context, from peer.Peer, method uint8, body
 	case wire.GiveLead:
 		return c.serveGiveLead(ctx, body)
 	case wire.Keys:
-		return atGate(ctx, c.cfg.Network.Gate.Keys, from, body)
+		return callGate(ctx, c.cfg.Network.Gate.Keys, from, body)
 	case wire.Renew:
-		return atGate(ctx, c.cfg.Network.Gate.Renew, from, body)
+		return callGate(ctx, c.cfg.Network.Gate.Renew, from, body)
 	case wire.Meet:
-		return atGate(ctx, c.cfg.Network.Gate.Meet, from, body)
+		return callGate(ctx, c.cfg.Network.Gate.Meet, from, body)
 	case wire.Beckon:
-		return atGate(ctx, c.cfg.Network.Gate.Beckon, from, body)
+		return callGate(ctx, c.cfg.Network.Gate.Beckon, from, body)
 	case wire.Retire:
 		return nil, c.serveRetire(ctx)
 	case wire.ViewLease:
@@ -224,8 +224,8 @@ func (c *Cluster) handle(ctx context.Context, from peer.Peer, method uint8, body
 // errNoGate refuses what this node does not do for others.
 var errNoGate = fmt.Errorf("nobody gets in at this node: %w", cloakroom.ErrDenied)
 
-// atGate hands a request to what answers it.
-func atGate(ctx context.Context, answer func(context.Context, Peer, []byte) ([]byte, error), from Peer, body []byte) ([]byte, error) {
+// callGate hands a request to what answers it.
+func callGate(ctx context.Context, answer func(context.Context, Peer, []byte) ([]byte, error), from Peer, body []byte) ([]byte, error) {
 	if answer == nil {
 		return nil, errNoGate
 	}
@@ -243,22 +243,22 @@ func (c *Cluster) Leave() {
 	c.sayFarewell()
 	c.leaving.Store(true)
 	if table := c.shards.Load(); table != nil {
-		c.handOver(*table)
+		c.transferAllLeads(*table)
 	}
 }
 
 // Close refuses new work, finishes what is queued, and stops every group. It
 // leaves no goroutine and no log memory behind.
-func (c *Cluster) Close() error { return c.end(false) }
+func (c *Cluster) Close() error { return c.shutdown(false) }
 
 // Kill ends the node like a crash: every connection is cut first, nobody is
 // told, and what is queued gets no answer that says it was done. It leaves no
 // goroutine and no memory behind either.
-func (c *Cluster) Kill() error { return c.end(true) }
+func (c *Cluster) Kill() error { return c.shutdown(true) }
 
 // shut takes the life of c to its end. It returns false if that was reached
 // before.
-func (c *Cluster) shut() bool {
+func (c *Cluster) markClosed() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	first := c.stage != closed
@@ -266,17 +266,17 @@ func (c *Cluster) shut() bool {
 	return first
 }
 
-func (c *Cluster) end(crash bool) error {
+func (c *Cluster) shutdown(crash bool) error {
 	if crash && !c.alone() {
 		c.net.Cut()
 	}
 	c.leaving.Store(true)
 	c.cancel()
-	if !c.shut() {
-		<-c.ended
+	if !c.markClosed() {
+		<-c.done
 		return nil
 	}
-	defer close(c.ended)
+	defer close(c.done)
 	c.busy.Wait()
 	c.running.Wait()
 	var shards []*shard
@@ -284,42 +284,42 @@ func (c *Cluster) end(crash bool) error {
 		shards = *table
 	}
 	if crash {
-		c.dir.giveUp()
+		c.dir.cancelOutcomes()
 		c.abandon(shards)
 	}
 	c.flush(shards)
-	c.desk.close() // after the shards: sealing a batch may ask it for a number
+	c.proposer.close() // after the shards: sealing a batch may ask it for a number
 	if !c.alone() && !crash {
-		c.handOver(shards)
-		c.farewell()
+		c.transferAllLeads(shards)
+		c.drainPort()
 	}
 	if !c.alone() {
 		c.rounds.Close()
 		c.net.Close()
 	}
-	c.endShards(shards)
-	c.retire(c.dir)
+	c.stopShards(shards)
+	c.stopMember(c.dir)
 	return nil
 }
 
-// endShards drains shards and ends their replicas, all together.
-func (c *Cluster) endShards(shards []*shard) {
+// stopShards drains shards and ends their replicas, all together.
+func (c *Cluster) stopShards(shards []*shard) {
 	c.flush(shards)
 	var wg sync.WaitGroup
 	for _, s := range shards {
-		wg.Go(func() { c.retire(s.group) })
+		wg.Go(func() { c.stopMember(s.group) })
 	}
 	wg.Wait()
 }
 
-// farewellTime bounds the answering of what other nodes have asked before the
+// portDrainTimeout bounds the answering of what other nodes have asked before the
 // port closes.
-const farewellTime = time.Second
+const portDrainTimeout = time.Second
 
 // farewell has other nodes ask elsewhere, and answers what they asked before: a caller
 // that loses the connection before the answer must say that the outcome is unknown.
-func (c *Cluster) farewell() {
-	ctx, cancel := context.WithTimeout(context.Background(), farewellTime)
+func (c *Cluster) drainPort() {
+	ctx, cancel := context.WithTimeout(context.Background(), portDrainTimeout)
 	defer cancel()
 	c.net.Farewell(ctx)
 }

@@ -14,7 +14,7 @@ func (c *Cluster) Lags(ctx context.Context) string {
 	}
 	view := c.Directory()
 	for g := range view.Groups() {
-		if reason := c.lags(ctx, view, g); reason != "" {
+		if reason := c.lagReason(ctx, view, g); reason != "" {
 			return g.String() + ": " + reason
 		}
 	}
@@ -22,7 +22,7 @@ func (c *Cluster) Lags(ctx context.Context) string {
 }
 
 // lags is Lags for one group.
-func (c *Cluster) lags(ctx context.Context, view *directory.View, g directory.GroupID) string {
+func (c *Cluster) lagReason(ctx context.Context, view *directory.View, g directory.GroupID) string {
 	group, _ := view.Group(g)
 	var own *directory.ReplicaInfo
 	var heard []*directory.ReplicaInfo
@@ -38,16 +38,16 @@ func (c *Cluster) lags(ctx context.Context, view *directory.View, g directory.Gr
 		voters++
 		if n, _ := view.Node(r.Node); view.Lives(r) {
 			living++
-			if c.there(&n) {
+			if c.isAlive(&n) {
 				heard = append(heard, r)
 			}
 		}
 	}
 	self, _ := view.Node(c.cfg.Node)
-	switch stands := len(heard) <= voters/2; {
-	case stands && g == directory.DirectoryGroup:
+	switch noMajority := len(heard) <= voters/2; {
+	case noMajority && g == directory.DirectoryGroup:
 		return "this node has not heard a majority"
-	case stands:
+	case noMajority:
 		return "" // waiting does not help, and the other shards need this node
 	case own == nil && living < view.Wanted() && !self.Emptying():
 		return "a replica is still to be made"

@@ -32,7 +32,7 @@ type DrainStatus struct {
 // [cloakroom.ErrNotFound]: no such node. [cloakroom.ErrConflict]: one that is
 // pending or removed, which holds nothing.
 func (c *Cluster) Drain(ctx context.Context, node string, leadersOnly, cancel bool) error {
-	return c.propose(ctx, "drain "+node, &directory.Command{DrainNode: &directory.DrainNode{
+	return c.orderIfMajority(ctx, "drain "+node, &directory.Command{DrainNode: &directory.DrainNode{
 		Name: node, LeadersOnly: leadersOnly, Cancel: cancel}})
 }
 
@@ -44,9 +44,9 @@ func (c *Cluster) Drain(ctx context.Context, node string, leadersOnly, cancel bo
 // [cloakroom.ErrNotFound]: no such node. [cloakroom.ErrConflict]: it holds
 // something, or lives, or is the last; the text says which and what to do.
 func (c *Cluster) Remove(ctx context.Context, node string, dead bool) error {
-	info, there := c.Directory().Node(node)
+	info, ok := c.Directory().Node(node)
 	switch {
-	case !there:
+	case !ok:
 		return fmt.Errorf("remove %s: no such node: %w", node, cloakroom.ErrNotFound)
 	case dead && info.Seated() && (node == c.cfg.Node || c.answers(ctx, &info)):
 		return fmt.Errorf("remove %s: %w", node, cloakroom.Because(cloakroom.ErrConflict,
@@ -56,16 +56,16 @@ func (c *Cluster) Remove(ctx context.Context, node string, dead bool) error {
 			return fmt.Errorf("remove %s: %w", node, err)
 		}
 	}
-	return c.propose(ctx, "remove "+node, &directory.Command{RemoveNode: &directory.RemoveNode{Name: node, Dead: dead}})
+	return c.orderIfMajority(ctx, "remove "+node, &directory.Command{RemoveNode: &directory.RemoveNode{Name: node, Dead: dead}})
 }
 
-// retireTime is how long a removal waits for a node's callers. An operator's call has 30 s.
-const retireTime = 20 * time.Second
+// retireTimeout is how long a removal waits for a node's callers. An operator's call has 30 s.
+const retireTimeout = 20 * time.Second
 
 // askToRetire waits until a drained node has finished its callers' requests. A node that is
 // off has none, and the first release does not know the call.
 func (c *Cluster) askToRetire(ctx context.Context, node string) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, retireTime)
+	ctx, cancel := context.WithTimeout(ctx, retireTimeout)
 	defer cancel()
 	if node == c.cfg.Node {
 		err = c.serveRetire(ctx)
@@ -90,8 +90,8 @@ func (c *Cluster) serveRetire(ctx context.Context) error {
 // DrainStatus returns how far a node is on its way to being empty.
 func (c *Cluster) DrainStatus(node string) (DrainStatus, error) {
 	view := c.Directory()
-	info, there := view.Node(node)
-	if !there {
+	info, ok := view.Node(node)
+	if !ok {
 		return DrainStatus{}, fmt.Errorf("status of %s: no such node: %w", node, cloakroom.ErrNotFound)
 	}
 	s := DrainStatus{Draining: info.State == directory.Draining, LeadersOnly: info.LeadersOnly, Replicas: view.Holds(node)}
@@ -99,25 +99,25 @@ func (c *Cluster) DrainStatus(node string) (DrainStatus, error) {
 	for g, leader := range c.leaders(view) {
 		if leader == node {
 			s.Leads++
-			if c.relievable(view, g, node) {
+			if c.canMoveLead(view, g, node) {
 				relievable++
 			}
 		}
 	}
 	if info.Emptying() {
-		s.Stuck = c.stuck(view, node)
+		s.Stuck = c.stuckGroups(view, node)
 	}
-	s.Done = s.Draining && relievable == 0 && (s.LeadersOnly || s.Replicas == len(s.Stuck) && !c.tidies(node))
+	s.Done = s.Draining && relievable == 0 && (s.LeadersOnly || s.Replicas == len(s.Stuck) && !c.cleanupPending(node))
 	return s, nil
 }
 
 // relievable reports whether another node than that one could lead g.
-func (c *Cluster) relievable(view *directory.View, g directory.GroupID, node string) bool {
+func (c *Cluster) canMoveLead(view *directory.View, g directory.GroupID, node string) bool {
 	group, _ := view.Group(g)
 	for i := range group.Replicas {
 		r := &group.Replicas[i]
-		if n, there := view.Node(r.Node); there && r.Node != node && r.State == directory.Voter && view.Lives(r) &&
-			n.State == directory.Member && c.there(&n) {
+		if n, ok := view.Node(r.Node); ok && r.Node != node && r.State == directory.Voter && view.Lives(r) &&
+			n.State == directory.Member && c.isAlive(&n) {
 			return true
 		}
 	}
@@ -126,10 +126,10 @@ func (c *Cluster) relievable(view *directory.View, g directory.GroupID, node str
 
 // stuck lists the groups of which a node keeps a replica that no other node
 // could take: each that is not being emptied has one, or is silent.
-func (c *Cluster) stuck(view *directory.View, node string) (groups []string) {
+func (c *Cluster) stuckGroups(view *directory.View, node string) (groups []string) {
 	for g := range view.Groups() {
 		group, _ := view.Group(g)
-		keeps, elsewhere, room := false, 0, 0
+		keeps, elsewhere, candidates := false, 0, 0
 		held := make(map[string]bool)
 		for i := range group.Replicas {
 			r := &group.Replicas[i]
@@ -144,11 +144,11 @@ func (c *Cluster) stuck(view *directory.View, node string) (groups []string) {
 			held[r.Node] = held[r.Node] || r.State != directory.Leaving
 		}
 		for i := range view.Nodes {
-			if n := &view.Nodes[i]; n.Seated() && !n.Emptying() && !held[n.Name] && c.there(n) {
-				room++
+			if n := &view.Nodes[i]; n.Seated() && !n.Emptying() && !held[n.Name] && c.isAlive(n) {
+				candidates++
 			}
 		}
-		if keeps && elsewhere+room < view.Wanted() {
+		if keeps && elsewhere+candidates < view.Wanted() {
 			groups = append(groups, g.String())
 		}
 	}
@@ -161,15 +161,15 @@ func (c *Cluster) stuck(view *directory.View, node string) (groups []string) {
 // stops two nodes together stops groups.
 func (c *Cluster) SafeToStop(node string) (safe bool, reasons []string) {
 	view := c.Directory()
-	info, there := view.Node(node)
-	if !there || !info.Seated() {
-		return there, nil // it runs nothing
+	info, ok := view.Node(node)
+	if !ok || !info.Seated() {
+		return ok, nil // it runs nothing
 	}
 	if c.alone() {
 		return false, []string{"it is the only node: stopping it stops the service"}
 	}
 	for g := range view.Groups() {
-		if reason := c.needs(view, g, node); reason != "" {
+		if reason := c.stopBlocker(view, g, node); reason != "" {
 			reasons = append(reasons, g.String()+": "+reason)
 		}
 	}
@@ -189,7 +189,7 @@ func (c *Cluster) Behind(ctx context.Context, node string) (reasons []string) {
 	for g := range view.Groups() {
 		places <- struct{}{}
 		asking.Go(func() { // ends with its questions
-			found[g] = c.behind(ctx, view, g, node)
+			found[g] = c.behindReason(ctx, view, g, node)
 			<-places
 		})
 	}
@@ -202,7 +202,7 @@ func (c *Cluster) Behind(ctx context.Context, node string) (reasons []string) {
 	return reasons
 }
 
-func (c *Cluster) behind(ctx context.Context, view *directory.View, g directory.GroupID, node string) string {
+func (c *Cluster) behindReason(ctx context.Context, view *directory.View, g directory.GroupID, node string) string {
 	group, _ := view.Group(g)
 	known, voters, here := uint64(0), 0, false
 	for i := range group.Replicas {
@@ -252,7 +252,7 @@ func (c *Cluster) Mending() bool {
 				continue
 			}
 			voters++
-			if view.Lives(r) && c.there(&n) {
+			if view.Lives(r) && c.isAlive(&n) {
 				votes[r.Node] = true
 			}
 		}
@@ -260,7 +260,7 @@ func (c *Cluster) Mending() bool {
 			continue
 		}
 		for i := range view.Nodes {
-			if n := &view.Nodes[i]; n.Seated() && !n.Emptying() && !votes[n.Name] && c.there(n) {
+			if n := &view.Nodes[i]; n.Seated() && !n.Emptying() && !votes[n.Name] && c.isAlive(n) {
 				return true
 			}
 		}
@@ -269,7 +269,7 @@ func (c *Cluster) Mending() bool {
 }
 
 // needs says why a group could not go on without a node, or "".
-func (c *Cluster) needs(view *directory.View, g directory.GroupID, node string) string {
+func (c *Cluster) stopBlocker(view *directory.View, g directory.GroupID, node string) string {
 	group, _ := view.Group(g)
 	voters, others, here, coming := 0, 0, false, 0
 	for i := range group.Replicas {
@@ -283,7 +283,7 @@ func (c *Cluster) needs(view *directory.View, g directory.GroupID, node string) 
 			continue
 		case r.Node == node && view.Lives(r):
 			here = true
-		case r.State == directory.Voter && view.Lives(r) && c.there(&n):
+		case r.State == directory.Voter && view.Lives(r) && c.isAlive(&n):
 			others++
 		}
 		voters++ // one that leaves counts until it is gone

@@ -23,29 +23,29 @@ import (
 // Enter can be called once; after an error only Close helps.
 // [cloakroom.ErrConflict] says that a node of this name lives already.
 func (c *Cluster) Enter(ctx context.Context) error {
-	ctx, leave, err := c.enter(ctx, entering)
+	ctx, leave, err := c.enterStage(ctx, entering)
 	if err != nil {
 		return fmt.Errorf("start cluster: %w", err)
 	}
 	defer leave()
-	if err := c.begin(ctx); err != nil {
+	if err := c.enterDirectory(ctx); err != nil {
 		return fmt.Errorf("start cluster: %w", err)
 	}
 	return nil
 }
 
 // begin gets the directory going.
-func (c *Cluster) begin(ctx context.Context) error {
+func (c *Cluster) enterDirectory(ctx context.Context) error {
 	m, kept, err := c.startDirectory()
 	if err != nil {
 		return err
 	}
-	c.running.Go(c.recordErasures) // stopped by end
+	c.running.Go(c.recordErasuresLoop) // stopped by end
 	if c.cfg.Disk != nil {
 		c.comparer.loaded.Store(true)
-		c.running.Go(func() { c.compareFolders(c.acquaintances) }) // stopped by end
+		c.running.Go(func() { c.compareLoop(c.peerAddrs) }) // stopped by end
 	}
-	err = c.unlessRecovered(ctx, func(ctx context.Context) error { return c.arrive(ctx, m, kept) })
+	err = c.unlessRecovered(ctx, func(ctx context.Context) error { return c.foundOrJoin(ctx, m, kept) })
 	if err == nil {
 		err = c.prepareLevel(c.Directory().Settings.Level)
 	}
@@ -55,19 +55,19 @@ func (c *Cluster) begin(ctx context.Context) error {
 	if c.history.Load().Since == notJoined {
 		c.noteInHistory(func(h *folderHistory) { h.Since = c.Directory().Epoch })
 	}
-	c.recalled.Store(nil)                  // the own view knows better
-	c.running.Go(func() { c.tend(c.dir) }) // stopped by end
-	c.running.Go(c.tick)                   // stopped by end
-	c.running.Go(c.renewView)              // stopped by end
+	c.diskView.Store(nil)                           // the own view knows better
+	c.running.Go(func() { c.reconcileLoop(c.dir) }) // stopped by end
+	c.running.Go(c.tickLoop)                        // stopped by end
+	c.running.Go(c.renewViewLoop)                   // stopped by end
 	if c.cfg.Disk != nil {
-		c.running.Go(c.tellOfDisk)   // stopped by end
-		c.running.Go(c.forgetOnDisk) // stopped by end
-		c.running.Go(c.herald)       // stopped by end
+		c.running.Go(c.reportLoop)           // stopped by end
+		c.running.Go(c.cleanupLoop)          // stopped by end
+		c.running.Go(c.announceRecoveryLoop) // stopped by end
 	}
 	if c.net.gossip != nil {
 		c.running.Go(c.net.runGossip) // stopped by end
 	}
-	c.running.Go(c.balanceLeads) // stopped by end
+	c.running.Go(c.balanceLeadsLoop) // stopped by end
 	return nil
 }
 
@@ -82,7 +82,7 @@ func (c *Cluster) unlessRecovered(ctx context.Context, enter func(context.Contex
 	select {
 	case err := <-entered:
 		return err
-	case instead = <-c.errands:
+	case instead = <-c.directoryTasks:
 	case <-c.superseded.Done():
 	}
 	cancel()
@@ -95,7 +95,7 @@ func (c *Cluster) unlessRecovered(ctx context.Context, enter func(context.Contex
 // leader that answers it; its own replicas come up meanwhile ([Cluster.Status] tells
 // when). Start can be called once; after an error only Close helps.
 func (c *Cluster) Start(ctx context.Context) error {
-	ctx, leave, err := c.enter(ctx, starting)
+	ctx, leave, err := c.enterStage(ctx, starting)
 	if err != nil {
 		return fmt.Errorf("start shards: %w", err)
 	}
@@ -106,28 +106,28 @@ func (c *Cluster) Start(ctx context.Context) error {
 		shards[i] = newShard(cloakroom.ShardID(i), view.Shards[i].Generation)
 		c.startBatcher(shards[i])
 	}
-	founder := c.founds()
+	founder := c.isFounder()
 	if founder {
 		if err := c.startFounded(ctx, view, shards); err != nil {
-			c.endShards(shards)
+			c.stopShards(shards)
 			return fmt.Errorf("start shards: %w", err)
 		}
 	}
 	c.shards.Store(&shards) // other nodes are answered from now on
 	if c.alone() {
-		c.running.Go(c.tick) // stopped by end
+		c.running.Go(c.tickLoop) // stopped by end
 	} else {
 		for _, s := range shards {
-			c.running.Go(func() { c.tend(s.group) }) // stopped by end
+			c.running.Go(func() { c.reconcileLoop(s.group) }) // stopped by end
 		}
-		c.running.Go(c.renewLeases) // stopped by end
+		c.running.Go(c.renewLeasesLoop) // stopped by end
 	}
 	if !founder {
-		if err := c.reachAll(ctx, shards); err != nil {
+		if err := c.awaitShards(ctx, shards); err != nil {
 			return fmt.Errorf("start shards: %w", err)
 		}
 	}
-	if err := c.awaitView(ctx); err != nil {
+	if err := c.awaitViewLease(ctx); err != nil {
 		return fmt.Errorf("start shards: %w", err)
 	}
 	if !founder && view.Settings.RecoveryMode == directory.Continuous {
@@ -142,7 +142,7 @@ var errStage = errors.New("started before, or closed")
 
 // enter takes the life of c to the next stage. The context it returns ends
 // with c too; leave must be called when the work of the stage is done.
-func (c *Cluster) enter(ctx context.Context, next stage) (_ context.Context, leave func(), err error) {
+func (c *Cluster) enterStage(ctx context.Context, next stage) (_ context.Context, leave func(), err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.stage != next-1 {
@@ -161,14 +161,14 @@ func (c *Cluster) enter(ctx context.Context, next stage) (_ context.Context, lea
 
 // startFounded starts the founder's replicas, all together.
 func (c *Cluster) startFounded(ctx context.Context, view *directory.View, shards []*shard) error {
-	faults := make([]error, len(shards))
+	errs := make([]error, len(shards))
 	var wg sync.WaitGroup
 	for i, s := range shards {
 		r := view.Shards[i].Replicas[0] // the founder's own: nobody was placed before
-		wg.Go(func() { faults[i] = c.startShard(ctx, s, replica.Identity{ID: r.ID, Addr: r.Address}) })
+		wg.Go(func() { errs[i] = c.startShard(ctx, s, replica.Identity{ID: r.ID, Addr: r.Address}) })
 	}
 	wg.Wait()
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
 // startShard brings one founded shard to where it answers.
@@ -177,7 +177,7 @@ func (c *Cluster) startShard(ctx context.Context, s *shard, self replica.Identit
 	if err != nil {
 		return err
 	}
-	c.seat(s.group, m)
+	c.setMember(s.group, m)
 	if err := m.replica.AwaitLead(ctx); err != nil {
 		return err
 	}
@@ -189,7 +189,7 @@ func (c *Cluster) startShard(ctx context.Context, s *shard, self replica.Identit
 
 // tick rings once a second, moves the time of every shard this node leads, and
 // finds out who is there, until the cluster closes.
-func (c *Cluster) tick() {
+func (c *Cluster) tickLoop() {
 	var listening sync.WaitGroup
 	defer listening.Wait()
 	defer c.rewinding.Wait()
@@ -197,7 +197,7 @@ func (c *Cluster) tick() {
 	listen := func() {
 		if !c.alone() && busy.CompareAndSwap(false, true) {
 			listening.Go(func() { // ends with c.ctx
-				c.listen(c.ctx)
+				c.pollPeers(c.ctx)
 				busy.Store(false)
 			})
 		}
@@ -205,10 +205,10 @@ func (c *Cluster) tick() {
 	for {
 		listen()
 		select {
-		case now := <-c.cfg.Clock.After(timeStep):
-			c.ticked.Add(1)
+		case now := <-c.cfg.Clock.After(tickInterval):
+			c.tickCount.Add(1)
 			c.ticks.Ring()
-			c.moveTime(now)
+			c.advanceTime(now)
 			c.checkClock()
 		case <-c.ctx.Done():
 			return
@@ -216,27 +216,27 @@ func (c *Cluster) tick() {
 	}
 }
 
-// reachPatience is how long a node that starts waits for a shard without a
+// shardStartTimeout is how long a node that starts waits for a shard without a
 // majority: others may be starting too.
-const reachPatience = 20 * time.Second
+const shardStartTimeout = 20 * time.Second
 
-// reachLook is how often it looks meanwhile whether waiting can help.
-const reachLook = 4 * time.Second
+// shardProbeTimeout is how often it looks meanwhile whether waiting can help.
+const shardProbeTimeout = 4 * time.Second
 
 // waitsForOperator reports whether a shard on disk has lost too many logs. One in memory may
 // yet begin anew by itself.
 func (c *Cluster) waitsForOperator(view *directory.View, s *shard) bool {
-	return view.Keeps(s.id) && c.beyondElection(view, &view.Shards[s.shard])
+	return view.Keeps(s.id) && c.cannotElect(view, &view.Shards[s.shard])
 }
 
-// reachAll returns when every shard has a leader that answers, or can't have
+// awaitShards returns when every shard has a leader that answers, or can't have
 // one: too many of its voters are gone. Such a shard must not keep the node from
 // answering for all others.
-func (c *Cluster) reachAll(ctx context.Context, shards []*shard) error {
+func (c *Cluster) awaitShards(ctx context.Context, shards []*shard) error {
 	for begun := c.uptime(); ; {
-		soon, cancel := context.WithTimeout(ctx, reachLook)
-		silent, err := c.reach(soon, shards)
-		final := soon.Err() == nil || ctx.Err() != nil
+		attempt, cancel := context.WithTimeout(ctx, shardProbeTimeout)
+		silent, err := c.probeShards(attempt, shards)
+		final := attempt.Err() == nil || ctx.Err() != nil
 		cancel()
 		if err == nil || final {
 			return err
@@ -244,25 +244,25 @@ func (c *Cluster) reachAll(ctx context.Context, shards []*shard) error {
 		view := c.Directory()
 		if slices.ContainsFunc(silent, func(s *shard) bool {
 			status, _ := c.groupStatus(s.group, nil)
-			return !c.waitsForOperator(view, s) && (status.Majority || c.uptime()-begun < reachPatience)
+			return !c.waitsForOperator(view, s) && (status.Majority || c.uptime()-begun < shardStartTimeout)
 		}) {
 			continue
 		}
 		for _, s := range silent {
 			c.cfg.Logger.Error("shard without a majority: this node answers for the others, and for this one once it has a leader",
-				"group", s.id.String(), "copies on", strings.Join(c.copies(s.id), ", "))
+				"group", s.id.String(), "copies on", strings.Join(c.liveVoterNodes(s.id), ", "))
 		}
 		return nil
 	}
 }
 
 // copies returns the nodes that are there and hold a replica of a group.
-func (c *Cluster) copies(g directory.GroupID) (nodes []string) {
+func (c *Cluster) liveVoterNodes(g directory.GroupID) (nodes []string) {
 	view := c.Directory()
 	group, _ := view.Group(g)
 	for i := range group.Replicas {
 		r := &group.Replicas[i]
-		if n, _ := view.Node(r.Node); r.State == directory.Voter && view.Lives(r) && c.there(&n) {
+		if n, _ := view.Node(r.Node); r.State == directory.Voter && view.Lives(r) && c.isAlive(&n) {
 			nodes = append(nodes, r.Node)
 		}
 	}

@@ -41,7 +41,7 @@ func (c *Cluster) Status() Status {
 	var ready bool
 	led := c.Leaders()
 	if m := c.dir.member.Load(); m != nil {
-		s.Erasures = m.ledger.ErasureCount()
+		s.Erasures = m.dirState.ErasureCount()
 		s.DiskFull = m.replica.Full()
 	}
 	s.Directory, ready = c.groupStatus(c.dir, led)

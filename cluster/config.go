@@ -129,12 +129,12 @@ const (
 )
 
 // check fills defaults and reports every fault.
-func (c *Config) check() error {
-	c.fill()
-	var faults []error
+func (c *Config) validate() error {
+	c.setDefaults()
+	var errs []error
 	fault := func(bad bool, text string) {
 		if bad {
-			faults = append(faults, errors.New("cluster: "+text))
+			errs = append(errs, errors.New("cluster: "+text))
 		}
 	}
 	fault(c.Node == "", "Node is missing")
@@ -152,16 +152,16 @@ func (c *Config) check() error {
 	fault(c.LogBudget < minDirectoryLog, fmt.Sprintf("LogBudget is under %d bytes", minDirectoryLog))
 	fault(c.QueueBytes < cloakroom.MaxEntryBytes, fmt.Sprintf("QueueBytes is under %d", cloakroom.MaxEntryBytes))
 	if c.Network != nil {
-		faults = append(faults, c.Network.check()...)
+		errs = append(errs, c.Network.validate()...)
 	}
 	if c.Disk != nil {
-		faults = append(faults, c.Disk.check()...)
+		errs = append(errs, c.Disk.validate()...)
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
 // fill puts the defaults in.
-func (c *Config) fill() {
+func (c *Config) setDefaults() {
 	if c.Shards == 0 {
 		c.Shards = defaultShards
 	}

@@ -45,11 +45,11 @@ type Disk struct {
 }
 
 // check returns the faults of a disk.
-func (d *Disk) check() (faults []error) {
+func (d *Disk) validate() (errs []error) {
 	if d.FS == nil || d.Dir == "" || d.Shards == "" || d.Boot == 0 || d.Raise == nil || d.Count == nil || d.Opened == nil {
-		faults = append(faults, errors.New("cluster: Disk.FS, Dir, Shards, Boot, Raise, Count and Opened are needed"))
+		errs = append(errs, errors.New("cluster: Disk.FS, Dir, Shards, Boot, Raise, Count and Opened are needed"))
 	}
-	return faults
+	return errs
 }
 
 // make makes one of the two folders, durably.

@@ -40,22 +40,22 @@ type Network struct {
 }
 
 // check returns the faults of a network.
-func (n *Network) check() []error {
-	var faults []error
+func (n *Network) validate() []error {
+	var errs []error
 	if n.Listen == "" {
-		faults = append(faults, errors.New("cluster: Network.Listen is missing"))
+		errs = append(errs, errors.New("cluster: Network.Listen is missing"))
 	}
 	if len(n.Certificate.Certificate) == 0 || n.Roots == nil {
-		faults = append(faults, errors.New("cluster: Network.Certificate and Network.Roots are needed"))
+		errs = append(errs, errors.New("cluster: Network.Certificate and Network.Roots are needed"))
 	}
 	if n.Gate.Prove == nil {
-		faults = append(faults, errors.New("cluster: Network.Gate.Prove is missing"))
+		errs = append(errs, errors.New("cluster: Network.Gate.Prove is missing"))
 	}
-	return faults
+	return errs
 }
 
 // self returns what a node says of itself when it founds a cluster.
-func (n *Network) self(node directory.NodeInfo, addr string) (directory.NodeInfo, error) {
+func (n *Network) nodeInfo(node directory.NodeInfo, addr string) (directory.NodeInfo, error) {
 	node.Address, node.Zone, node.API, node.Boot = addr, n.Zone, n.API, n.Boot
 	if n.Boot == 0 {
 		return node, nil

@@ -7,15 +7,15 @@ import (
 )
 
 // Budgets is this node's way to the budgets that the directory keeps.
-type Budgets struct{ registrar *registrar }
+type Budgets struct{ dirClient *dirClient }
 
 // Budgets returns the way to the budgets.
-func (rg *registrar) Budgets() Budgets { return Budgets{rg} }
+func (dc *dirClient) Budgets() Budgets { return Budgets{dc} }
 
 // Claim has the directory decide on a claim of this node.
 func (b Budgets) Claim(ctx context.Context, claim directory.Claim) (directory.Allowance, error) {
-	claim.Holder, claim.Binary = b.registrar.life, b.Level() >= 2 && claim.Actor == ""
-	result, err := b.registrar.change(ctx, &directory.Command{Claim: &claim})
+	claim.Holder, claim.Binary = b.dirClient.life, b.Level() >= 2 && claim.Actor == ""
+	result, err := b.dirClient.change(ctx, &directory.Command{Claim: &claim})
 	if err != nil {
 		return directory.Allowance{}, err
 	}
@@ -24,18 +24,18 @@ func (b Budgets) Claim(ctx context.Context, claim directory.Claim) (directory.Al
 
 // Spending returns what was used, as far as this node's replica knows.
 func (b Budgets) Spending() *directory.Spending {
-	if m := b.registrar.dir.member.Load(); m != nil {
-		return m.ledger.Spending()
+	if m := b.dirClient.dir.member.Load(); m != nil {
+		return m.dirState.Spending()
 	}
 	return new(directory.Spending)
 }
 
 // Level returns the cluster's level, as far as this node's replica knows.
-func (b Budgets) Level() uint32 { return b.registrar.Directory().Settings.Level }
+func (b Budgets) Level() uint32 { return b.dirClient.Directory().Settings.Level }
 
 // Leads reports whether this node leads the directory.
 func (b Budgets) Leads() bool {
-	m, _ := b.registrar.dir.lead()
+	m, _ := b.dirClient.dir.lead()
 	return m != nil
 }
 

@@ -25,7 +25,7 @@ func erased(serial uint64) directory.Erasure {
 func ledgerOf(c *Cluster) map[uint64]int {
 	found := make(map[uint64]int)
 	if m := c.dir.member.Load(); m != nil {
-		for e := range m.ledger.Erasures() {
+		for e := range m.dirState.Erasures() {
 			found[binary.BigEndian.Uint64(e.Subject[8:])]++
 		}
 	}
@@ -167,52 +167,52 @@ func TestManyErasuresTakeFewEntries(t *testing.T) {
 
 // What gathers while a page is on its way is the next page.
 func TestAPageTakesWhatGathered(t *testing.T) {
-	s := newScribe()
+	s := newErasureBatcher()
 	notes := func(count int) {
 		for i := range count {
-			if err := s.push(&note{erasure: erased(uint64(i + 1)), done: make(chan struct{})}); err != nil {
+			if err := s.push(&pendingErasure{erasure: erased(uint64(i + 1)), done: make(chan struct{})}); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
 	notes(directory.MaxRecorded + 44)
 	for _, want := range []int{directory.MaxRecorded, 44} {
-		if p := s.take(t.Context()); p == nil || len(p.notes) != want {
+		if p := s.nextBatch(t.Context()); p == nil || len(p.erasures) != want {
 			t.Fatalf("got %+v, want %d notes", p, want)
 		}
 	}
-	if p := s.take(t.Context()); p != nil {
-		t.Fatalf("got %d notes, want none", len(p.notes))
+	if p := s.nextBatch(t.Context()); p != nil {
+		t.Fatalf("got %d notes, want none", len(p.erasures))
 	}
-	notes(maxNotes)
-	if err := s.push(&note{}); !errors.Is(err, cloakroom.ErrOverloaded) {
+	notes(maxPendingErasures)
+	if err := s.push(&pendingErasure{}); !errors.Is(err, cloakroom.ErrOverloaded) {
 		t.Errorf("one more: %v", err)
 	}
 	s.close()
-	if err := s.push(&note{}); !errors.Is(err, cloakroom.ErrUnavailable) {
+	if err := s.push(&pendingErasure{}); !errors.Is(err, cloakroom.ErrUnavailable) {
 		t.Errorf("after the end: %v", err)
 	}
 }
 
 // A page goes on for as long as one of its callers waits.
 func TestAPageEndsWithItsLastCaller(t *testing.T) {
-	s := newScribe()
-	notes := []*note{{erasure: erased(1), done: make(chan struct{})}, {erasure: erased(2), done: make(chan struct{})},
+	s := newErasureBatcher()
+	notes := []*pendingErasure{{erasure: erased(1), done: make(chan struct{})}, {erasure: erased(2), done: make(chan struct{})},
 		{erasure: erased(3), done: make(chan struct{})}}
 	for _, n := range notes {
 		if err := s.push(n); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := s.leave(notes[2]); !errors.Is(err, cloakroom.ErrUnavailable) {
+	if err := s.abandon(notes[2]); !errors.Is(err, cloakroom.ErrUnavailable) {
 		t.Errorf("before it was on its way: %v", err)
 	}
-	p := s.take(t.Context())
-	if len(p.notes) != 2 {
-		t.Fatalf("%d notes, want 2", len(p.notes))
+	p := s.nextBatch(t.Context())
+	if len(p.erasures) != 2 {
+		t.Fatalf("%d notes, want 2", len(p.erasures))
 	}
 	for i, over := range []bool{false, true} {
-		if err := s.leave(notes[i]); !errors.Is(err, cloakroom.ErrOutcomeUnknown) {
+		if err := s.abandon(notes[i]); !errors.Is(err, cloakroom.ErrOutcomeUnknown) {
 			t.Errorf("on its way: %v", err)
 		}
 		if (p.ctx.Err() != nil) != over {

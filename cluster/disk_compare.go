@@ -23,13 +23,13 @@ import (
 // folders, also where they agree among themselves. RECOVERY.md has the rules.
 type comparer struct {
 	*groups
-	pulse *pulse
-	net   *network
+	tracker *tracker
+	net     *network
 
-	loaded   atomic.Bool // the history has this life, and the directory's log was read
-	due      bell.Bell   // asks for a round
-	compared bell.Bell   // rings after each round
-	verdicts atomic.Pointer[map[string]verdict]
+	loaded     atomic.Bool // the history has this life, and the directory's log was read
+	compareNow bell.Bell   // asks for a round
+	roundDone  bell.Bell   // rings after each round
+	verdicts   atomic.Pointer[map[string]verdict]
 	// rejoinAbove is set once a working cluster can take this stopped node in. It is the boot
 	// number to count on from.
 	rejoinAbove atomic.Uint64
@@ -48,8 +48,8 @@ type verdict struct {
 }
 
 const (
-	// compareTime bounds one call, and so a round.
-	compareTime = 2 * time.Second
+	// compareTimeout bounds one call, and so a round.
+	compareTimeout = 2 * time.Second
 	// comparePause is the least time between two rounds.
 	comparePause = 20 * time.Millisecond
 )
@@ -73,8 +73,8 @@ func (cp *comparer) verdictOn(who peer.Peer) (v verdict, known bool) {
 
 // check returns errNotCompared unless a node may change this node's log of the directory: its
 // life is the registered one, or a comparison has cleared it.
-func (cp *comparer) check(who peer.Peer) error {
-	view := cp.known()
+func (cp *comparer) checkPeer(who peer.Peer) error {
+	view := cp.latestView()
 	if info, _ := view.Node(who.Node); cp.cfg.Disk == nil || view.Epoch == 0 || info.Life == who.Life {
 		return nil
 	}
@@ -89,7 +89,7 @@ func (cp *comparer) callSoon(node, addr string) {
 	cp.mu.Lock()
 	defer cp.mu.Unlock()
 	cp.callers[node] = addr
-	cp.due.Ring()
+	cp.compareNow.Ring()
 }
 
 // NoteOldFolder notes that a sealed node was refused the keys for its boot number. It cannot
@@ -100,12 +100,12 @@ func (cp *comparer) NoteOldFolder(who Peer) {
 	cp.sealed[who.Node] = verdict{life: who.Life, old: true, refused: true}
 }
 
-// compareFolders runs a round once a second and on request, until the cluster closes.
-func (cp *comparer) compareFolders(acquaintances func() []string) {
+// compareLoop runs a round once a second and on request, until the cluster closes.
+func (cp *comparer) compareLoop(peerAddrs func() []string) {
 	for {
-		due := cp.due.Wait()
-		cp.round(cp.targets(acquaintances()))
-		if wait.For(cp.ctx, comparePause) != nil || cp.rest(cp.ctx, due, timeStep) != nil {
+		due := cp.compareNow.Wait()
+		cp.round(cp.targets(peerAddrs()))
+		if wait.For(cp.ctx, comparePause) != nil || cp.sleep(cp.ctx, due, tickInterval) != nil {
 			return
 		}
 	}
@@ -116,7 +116,7 @@ func (cp *comparer) targets(addrs []string) []string {
 	if cp.serving() {
 		nodes := cp.Directory().Nodes
 		addrs = slices.DeleteFunc(addrs, func(addr string) bool {
-			return !slices.ContainsFunc(nodes, func(n directory.NodeInfo) bool { return n.Seated() && n.Address == addr && !cp.pulse.there(&n) })
+			return !slices.ContainsFunc(nodes, func(n directory.NodeInfo) bool { return n.Seated() && n.Address == addr && !cp.tracker.isAlive(&n) })
 		})
 	}
 	cp.mu.Lock()
@@ -131,7 +131,7 @@ func (cp *comparer) targets(addrs []string) []string {
 func (cp *comparer) serving() bool {
 	_, led := cp.dir.leader()
 	shown := cp.Shown()
-	return led && cp.shows(shown.View) && shown.Until() > cp.uptime()
+	return led && cp.isRegisteredIn(shown.View) && shown.Until() > cp.uptime()
 }
 
 // comparison is one node's reply.
@@ -146,12 +146,12 @@ func (cp *comparer) round(addrs []string) {
 	replies := make([]*comparison, len(addrs))
 	var calls sync.WaitGroup
 	for i, addr := range addrs {
-		calls.Go(func() { replies[i] = cp.compareAt(addr) }) // ends within compareTime
+		calls.Go(func() { replies[i] = cp.compareAt(addr) }) // ends within compareTimeout
 	}
 	calls.Wait()
 	replies = slices.DeleteFunc(replies, func(r *comparison) bool { return r == nil })
 
-	all := cp.standingVerdicts()
+	all := cp.carriedVerdicts()
 	for _, r := range replies {
 		old := r.Old || r.Stopped != nil && r.Stopped.Node == r.who.Node
 		all[r.who.Node] = verdict{life: r.who.Life, old: old, refused: old || r.Stopped != nil, empty: r.Address != "" && r.Epoch == 0}
@@ -162,12 +162,12 @@ func (cp *comparer) round(addrs []string) {
 		all[r.who.Node] = v
 	}
 	cp.verdicts.Store(&all)
-	cp.compared.Ring()
+	cp.roundDone.Ring()
 }
 
-// standingVerdicts returns a new map of the verdicts that a round begins with. A node that
+// carriedVerdicts returns a new map of the verdicts that a round begins with. A node that
 // serves needs none from earlier rounds.
-func (cp *comparer) standingVerdicts() map[string]verdict {
+func (cp *comparer) carriedVerdicts() map[string]verdict {
 	all := map[string]verdict{}
 	cp.mu.Lock()
 	defer cp.mu.Unlock()
@@ -181,7 +181,7 @@ func (cp *comparer) standingVerdicts() map[string]verdict {
 
 // compareAt calls one address and acts on the reply. It returns nil if there is none.
 func (cp *comparer) compareAt(addr string) *comparison {
-	ctx, cancel := context.WithTimeout(cp.ctx, compareTime)
+	ctx, cancel := context.WithTimeout(cp.ctx, compareTimeout)
 	defer cancel()
 	request := cp.describe()
 	cp.net.calls.count(wire.Compare)
@@ -195,13 +195,13 @@ func (cp *comparer) compareAt(addr string) *comparison {
 	case err != nil || r.Decode(body) != nil:
 		return nil
 	}
-	cp.learn(r, request.Stopped)
+	cp.checkOwnFolder(r, request.Stopped)
 	return r
 }
 
 // learn stops this node if the reply shows that it is behind. sent is the rollback that the
 // request has named.
-func (cp *comparer) learn(r *comparison, sent *wire.Rollback) {
+func (cp *comparer) checkOwnFolder(r *comparison, sent *wire.Rollback) {
 	if r.Stopped != nil {
 		cp.stopIfFollowing(r.Stopped)
 		return
@@ -225,14 +225,14 @@ func (cp *comparer) learn(r *comparison, sent *wire.Rollback) {
 	}
 	if r.Serving && (shown || sent != nil && (r.who.Node == sent.Witness || own.Life == "")) {
 		cp.rejoinAbove.Store(max(own.Boot, cp.history.Load().boot()))
-		cp.compared.Ring()
+		cp.roundDone.Ring()
 	}
 }
 
 // stopIfFollowing stops this node if its directory has taken in a life that runs on an old
 // copy. A life that has given the copy up has a higher number.
 func (cp *comparer) stopIfFollowing(rollback *wire.Rollback) {
-	if info, _ := cp.known().Node(rollback.Node); info.Life == rollback.Life && info.Boot <= rollback.Boot && !cp.rolledBack() {
+	if info, _ := cp.latestView().Node(rollback.Node); info.Life == rollback.Life && info.Boot <= rollback.Boot && !cp.rolledBack() {
 		cp.stop(func(h *folderHistory) *wire.Rollback { return cmp.Or(h.Stopped, rollback) })
 	}
 }
@@ -245,13 +245,13 @@ func (cp *comparer) stop(reason func(*folderHistory) *wire.Rollback) {
 			cp.cfg.Logger.Error("this node does not serve: 'cloakroom health' says what to do", "reason", h.Stopped.String())
 		}
 	})
-	cp.compared.Ring()
-	cp.due.Ring()
+	cp.roundDone.Ring()
+	cp.compareNow.Ring()
 }
 
 // describe returns what this node tells others.
 func (cp *comparer) describe() wire.Comparison {
-	view := cp.known()
+	view := cp.latestView()
 	m := wire.Comparison{Address: cp.net.Addr(), Epoch: view.Epoch, Serving: cp.serving(), Stopped: cp.history.Load().Stopped}
 	for i := range view.Nodes {
 		if n := &view.Nodes[i]; n.Seated() {
@@ -276,7 +276,7 @@ func (cp *comparer) serveCompare(from peer.Peer, body []byte) ([]byte, error) {
 	}
 	reply := cp.describe()
 	reply.Old = cp.history.Load().lacks(request.Of(cp.cfg.Node), request.Epoch)
-	if v, known := cp.verdictOn(from); !known && cp.check(from) != nil || reply.Old && reply.Stopped == nil && !v.refused {
+	if v, known := cp.verdictOn(from); !known && cp.checkPeer(from) != nil || reply.Old && reply.Stopped == nil && !v.refused {
 		cp.callSoon(from.Node, request.Address)
 	}
 	return reply.Append(nil), nil
@@ -285,22 +285,22 @@ func (cp *comparer) serveCompare(from peer.Peer, body []byte) ([]byte, error) {
 // awaitFirstRound waits briefly for the nodes in reach, so that a node hears of a newer folder
 // before it serves.
 func (cp *comparer) awaitFirstRound(ctx context.Context) error {
-	done := cp.compared.Wait()
+	done := cp.roundDone.Wait()
 	if cp.verdicts.Load() != nil || cp.rolledBack() {
 		return nil
 	}
-	return cp.rest(ctx, done, compareTime/4)
+	return cp.sleep(ctx, done, compareTimeout/4)
 }
 
 // awaitRejoin waits until a working cluster can take this stopped node in, and returns the boot
 // number to count on from.
 func (cp *comparer) awaitRejoin(ctx context.Context) (uint64, error) {
 	for {
-		done := cp.compared.Wait()
+		done := cp.roundDone.Wait()
 		if boot := cp.rejoinAbove.Load(); boot > 0 {
 			return boot, nil
 		}
-		if err := cp.rest(ctx, done, whenever); err != nil {
+		if err := cp.sleep(ctx, done, onNextEvent); err != nil {
 			return 0, fmt.Errorf("wait for nodes with current folders: %w", err)
 		}
 	}

@@ -30,11 +30,11 @@ func (cp *comparer) OldFolders() *OldFolders {
 	verdicts := cp.allVerdicts()
 	for node, v := range verdicts {
 		out[node] = out[node] || v.refused || v.empty
-		if info, _ := cp.known().Node(node); v.old && info.Seated() { // else a recovery has removed it
+		if info, _ := cp.latestView().Node(node); v.old && info.Seated() { // else a recovery has removed it
 			old[node] = true
 		}
 	}
-	voters, left := cp.votersBut(out)
+	voters, left := cp.votersExcept(out)
 	found.Majority = len(left) > len(voters)/2 || len(voters) == 0 || cp.rejoinAbove.Load() > 0
 	for _, node := range voters {
 		if !found.Majority && verdicts[node].empty && !old[node] {
@@ -48,9 +48,9 @@ func (cp *comparer) OldFolders() *OldFolders {
 	return found
 }
 
-// votersBut returns the nodes with a vote in the directory, and those of them that are not out.
-func (cp *comparer) votersBut(out map[string]bool) (voters, left []string) {
-	for _, r := range cp.known().Directory.Replicas {
+// votersExcept returns the nodes with a vote in the directory, and those of them that are not out.
+func (cp *comparer) votersExcept(out map[string]bool) (voters, left []string) {
+	for _, r := range cp.latestView().Directory.Replicas {
 		if r.State != directory.Voter {
 			continue
 		}

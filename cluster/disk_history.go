@@ -74,7 +74,7 @@ func (h *folderHistory) begin(life string, boot uint64) {
 }
 
 // reach returns how far the log of a replica of the directory must reach.
-func (h *folderHistory) reach(replica string) wal.Reach {
+func (h *folderHistory) minPosition(replica string) wal.Reach {
 	if h.Directory.Replica != replica {
 		return wal.Reach{}
 	}
@@ -127,8 +127,8 @@ func (lo *local) changeHistory(change func(*folderHistory)) error {
 	if d == nil {
 		return nil
 	}
-	lo.historyTurn <- struct{}{} // no mutex, because it is held while the disk works
-	defer func() { <-lo.historyTurn }()
+	lo.historyLock <- struct{}{} // no mutex, because it is held while the disk works
+	defer func() { <-lo.historyLock }()
 	h := *lo.history.Load()
 	h.Lives = slices.Clone(h.Lives)
 	change(&h)

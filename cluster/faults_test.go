@@ -139,7 +139,7 @@ func TestAFailedDirectoryIsRebuilt(t *testing.T) {
 			old := n.dir.member.Load()
 			old.broken.Store(true)
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-			for old.serves() {
+			for old.inService() {
 				if _, err := h.node("n3").NextSealingNumber(ctx); err != nil && !errors.Is(err, cloakroom.ErrOutcomeUnknown) {
 					t.Fatal(err)
 				}
@@ -171,7 +171,7 @@ func TestPoisonIsRejectedByAll(t *testing.T) {
 				p.ends = append(p.ends, len(p.items))
 			}
 			s := (*c.shards.Load())[0]
-			if err := c.carry(t.Context(), s.group, &proposing{c.writer, s, p}); err != nil {
+			if err := c.sendToLeader(t.Context(), s.group, &proposeRequest{c.writer, s, p}); err != nil {
 				t.Fatal(err)
 			}
 			for i, r := range p.results {
@@ -179,8 +179,8 @@ func TestPoisonIsRejectedByAll(t *testing.T) {
 					t.Errorf("%s: result %d: %v", name, i, r.Code)
 				}
 			}
-			e := &changing{registrar: c.registrar, data: []byte("\x01{\"poison\":1}")}
-			if err := c.carry(t.Context(), c.dir, e); err != nil || !errors.Is(e.result.Err(), cloakroom.ErrMalformed) {
+			e := &changeRequest{dirClient: c.dirClient, data: []byte("\x01{\"poison\":1}")}
+			if err := c.sendToLeader(t.Context(), c.dir, e); err != nil || !errors.Is(e.result.Err(), cloakroom.ErrMalformed) {
 				t.Errorf("%s: directory: %+v, %v", name, e.result, err)
 			}
 		}

@@ -12,29 +12,29 @@ import (
 
 // group is one Raft group as this node sees it.
 type group struct {
-	lost       atomic.Bool // the log of this node's replica, which can't be replaced
+	logLost    atomic.Bool // the log of this node's replica, which can't be replaced
 	id         directory.GroupID
 	generation atomic.Uint32 // grows when the group begins anew
 
 	failure atomic.Pointer[error] // why this node's replica failed, until it has caught up again
 
-	member  atomic.Pointer[member] // the replica that lives here; nil: none
-	changed bell.Bell              // rings when member changes
-	hint    atomic.Pointer[string] // the node that led when last heard of; nil: unknown
-	ledAt   atomic.Int64           // the last tick with a sign of a leader; see router.down
+	member       atomic.Pointer[member] // the replica that lives here; nil: none
+	changed      bell.Bell              // rings when member changes
+	lastLeader   atomic.Pointer[string] // the node that led when last heard of; nil: unknown
+	leaderSeenAt atomic.Int64           // the last tick with a sign of a leader; see router.down
 
 	// patience ends the wait to learn whether an entry was committed after its
-	// leader was deposed: giveUp is called in a crash and at the end.
-	patience context.Context
-	giveUp   context.CancelFunc
+	// leader was deposed: fail is called in a crash and at the end.
+	outcomeCtx     context.Context
+	cancelOutcomes context.CancelFunc
 
-	troubles troubles // only the goroutine that tends the group uses it
+	failureLog failureLog // only the goroutine that tends the group uses it
 }
 
 // newGroup makes a group without a replica.
 func newGroup(id directory.GroupID, generation uint32) *group {
 	g := &group{id: id}
-	g.patience, g.giveUp = context.WithCancel(context.Background())
+	g.outcomeCtx, g.cancelOutcomes = context.WithCancel(context.Background())
 	g.generation.Store(generation)
 	return g
 }
@@ -53,26 +53,26 @@ func (g *group) lead() (*member, uint64) {
 }
 
 // still reports whether m leads in that term.
-func (g *group) still(m *member, term uint64) bool {
+func (g *group) stillLeads(m *member, term uint64) bool {
 	now, ok := m.replica.Lead()
 	return ok && now == term && g.member.Load() == m
 }
 
 // news returns two channels, of which one is closed when the local replica,
 // or what it knows of its leader, changes. The second may be nil.
-func (g *group) news() (mine, its <-chan struct{}) {
-	mine = g.changed.Wait()
+func (g *group) watch() (memberChanged, leaderChanged <-chan struct{}) {
+	memberChanged = g.changed.Wait()
 	if m := g.member.Load(); m != nil {
-		its = m.replica.Changed()
+		leaderChanged = m.replica.Changed()
 	}
-	return mine, its
+	return memberChanged, leaderChanged
 }
 
 // remember notes which node led.
-func (g *group) remember(node string) {
-	if now := g.hint.Load(); now == nil || *now != node {
+func (g *group) setLeaderHint(node string) {
+	if now := g.lastLeader.Load(); now == nil || *now != node {
 		led := node // so that only a change allocates
-		g.hint.Store(&led)
+		g.lastLeader.Store(&led)
 	}
 }
 

@@ -24,41 +24,41 @@ type member struct {
 	id         []byte // of self, for the wire
 	replica    *replica.Replica
 	machine    Machine            // of a shard; nil for the directory
-	ledger     *directory.Machine // of the directory; nil for a shard
+	dirState   *directory.Machine // of the directory; nil for a shard
 	state      io.Closer          // gives the state's memory back; nil: nothing to give
 	stream     io.Closer          // nil: reaches nobody
 	store      *wal.Store         // of its log; nil: in memory
 
 	broken atomic.Bool                // for tests: a machine of the directory that fails
-	voters atomic.Pointer[electorate] // of its group while it leads
+	voters atomic.Pointer[voterCache] // of its group while it leads
 
 	// written is the index of the last entry applied, the last time apart; 0
 	// after a snapshot was taken over. See grantIndex.
 	written atomic.Uint64
 
-	table   lease.Table  // what it granted while it led
-	lease   lease.Holder // until when it may answer reads
-	holding atomic.Int32 // grants that wait for their index
-	// Of renewLeases: whom it asked last for a lease, and when.
-	leader string
-	asked  time.Duration
+	table         lease.Table  // what it granted while it led
+	lease         lease.Holder // until when it may answer reads
+	pendingLeases atomic.Int32 // grants that wait for their index
+	// Of renewLeasesLoop: whom it asked last for a lease, and when.
+	leaseLeader  string
+	leaseAskedAt time.Duration
 }
 
 // electorate is the voters of one configuration, as rounds want them.
-type electorate struct {
+type voterCache struct {
 	latest *replica.Member // first of the configuration, which is made anew, never changed
 	epoch  uint64          // of the directory that named the nodes
 	voters []confirm.Voter
 }
 
 // serves reports whether the replica is in service: not parked, not closed.
-func (m *member) serves() bool {
+func (m *member) inService() bool {
 	_, _, err := m.replica.Members()
 	return err == nil
 }
 
 // votes reports whether m has a vote, as far as it knows.
-func (m *member) votes() bool {
+func (m *member) isVoter() bool {
 	_, members, err := m.replica.Members()
 	return err == nil && slices.ContainsFunc(members, func(o replica.Member) bool { return o.ID == m.self.ID && o.Voter })
 }
@@ -76,16 +76,16 @@ func (m *member) grantIndex() uint64 {
 
 // release gives back what a member holds beside its replica.
 func (m *member) release() error {
-	var faults []error
+	var errs []error
 	for _, part := range []io.Closer{m.stream, m.state} {
 		if part != nil {
-			faults = append(faults, part.Close())
+			errs = append(errs, part.Close())
 		}
 	}
 	if m.store != nil {
-		faults = append(faults, m.store.Close())
+		errs = append(errs, m.store.Close())
 	}
-	for _, err := range faults {
+	for _, err := range errs {
 		if err != nil {
 			return err
 		}
@@ -94,13 +94,13 @@ func (m *member) release() error {
 }
 
 // moved turns an error of m's replica after which nothing was done, because m
-// does not lead any more or is handing its lead over, into errMoved.
-func moved(m *member, err error) error {
+// does not lead any more or is handing its lead over, into errNotLeader.
+func redirectIfDeposed(m *member, err error) error {
 	if errors.Is(err, replica.ErrTransferring) {
-		return fmt.Errorf("%w: %w", errMoved, err) // it leads on if the transfer fails, and takes entries again
+		return fmt.Errorf("%w: %w", errNotLeader, err) // it leads on if the transfer fails, and takes entries again
 	}
 	if !errors.Is(err, cloakroom.ErrUnavailable) || errors.Is(err, cloakroom.ErrOutcomeUnknown) || m.replica.Leads() {
 		return err
 	}
-	return fmt.Errorf("%w: %w", errMoved, err)
+	return fmt.Errorf("%w: %w", errNotLeader, err)
 }

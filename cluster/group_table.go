@@ -18,7 +18,7 @@ type groups struct {
 	ready  atomic.Pointer[[]*shard] // the same; nil before Start has returned
 	// reading is held for reading while a replica's state is read, and for writing
 	// while a member is taken out of its group.
-	reading sync.RWMutex
+	membersMu sync.RWMutex
 }
 
 // group returns a group by its number, nil if it is not known here yet.
@@ -65,26 +65,26 @@ func (gs *groups) shardOf(g directory.GroupID, generation uint32) (*shard, error
 }
 
 // ledger returns the state of this node's replica of the directory, an empty one if it has none.
-func (gs *groups) ledger() *directory.Machine {
+func (gs *groups) dirState() *directory.Machine {
 	if m := gs.dir.member.Load(); m != nil {
-		return m.ledger
+		return m.dirState
 	}
 	return directory.New()
 }
 
 // seat makes m the group's member.
-func (gs *groups) seat(g *group, m *member) {
+func (gs *groups) setMember(g *group, m *member) {
 	g.member.Store(m)
-	g.lost.Store(false)
+	g.logLost.Store(false)
 	g.changed.Ring()
 }
 
 // retire takes the member out of its group, waits for its readers, stops it
 // and gives back what it held.
-func (gs *groups) retire(g *group) {
-	gs.reading.Lock()
+func (gs *groups) stopMember(g *group) {
+	gs.membersMu.Lock()
 	m := g.member.Swap(nil)
-	gs.reading.Unlock()
+	gs.membersMu.Unlock()
 	if m == nil {
 		return
 	}
@@ -131,7 +131,7 @@ func (gs *groups) ledGroups(dst []confirm.Want) []confirm.Want {
 }
 
 // leads lists the groups that this node leads, ascending.
-func (gs *groups) leads() (groups []uint32) {
+func (gs *groups) ledGroupIDs() (groups []uint32) {
 	for _, want := range gs.ledGroups(nil) {
 		groups = append(groups, want.Group)
 	}
@@ -139,15 +139,15 @@ func (gs *groups) leads() (groups []uint32) {
 }
 
 // crowded reports whether the disk of this node is nearly full.
-func (gs *groups) crowded() bool {
+func (gs *groups) diskNearlyFull() bool {
 	m := gs.dir.member.Load()
 	return m != nil && m.replica.Full()
 }
 
 // count returns what the local replica of a shard holds.
 func (gs *groups) count(s *shard) (subjects, erased, records int) {
-	gs.reading.RLock()
-	defer gs.reading.RUnlock()
+	gs.membersMu.RLock()
+	defer gs.membersMu.RUnlock()
 	if m := s.member.Load(); m != nil {
 		if counting, ok := m.machine.(interface{ Count() (int, int, int) }); ok {
 			return counting.Count()
@@ -158,8 +158,8 @@ func (gs *groups) count(s *shard) (subjects, erased, records int) {
 
 // trouble logs why a step was not taken; the next tick tries again. Only the
 // goroutine that tends g calls it.
-func (gs *groups) trouble(g *group, what string, err error) {
-	gs.cfg.Logger.Log(gs.ctx, g.troubles.level(what, err, gs.ticked.Load()), what, "group", g.id.String(), "error", err)
+func (gs *groups) logFailure(g *group, what string, err error) {
+	gs.cfg.Logger.Log(gs.ctx, g.failureLog.level(what, err, gs.tickCount.Load()), what, "group", g.id.String(), "error", err)
 }
 
 // sealDirectory and openDirectory stand between commands of the directory and

@@ -51,7 +51,7 @@ func (h hazards) rewire(c *Cluster) {
 		conf.Hazards = h.replica
 		return replica.New(conf)
 	}
-	h.rewireKeeper(c.keeper)
+	h.rewireKeeper(c.reconciler)
 	h.rewireReader(c.reader)
 	h.rewireLeases(c.readLeases)
 	if h.viewNoRound {
@@ -68,16 +68,16 @@ func slowStores(before func(group string)) func(*Cluster) {
 	return hazards{leadsStay: true, replica: replica.Hazards{BeforeStore: before}}.rewire
 }
 
-func (h hazards) rewireKeeper(kp *keeper) {
+func (h hazards) rewireKeeper(kp *reconciler) {
 	if h.oneMoreWaits {
-		kp.votes = func(view *directory.View, sight placement.Sight, g directory.GroupID) (int, fitness) {
+		kp.votePolicy = func(view *directory.View, sight placement.Sight, g directory.GroupID) (int, voteRank) {
 			_, fits := placement.Votes(view, sight, g)
 			return view.Wanted(), fits
 		}
 	}
 	if h.membersStay {
-		kp.nextMoves = func(info *directory.GroupInfo, members []replica.Member, committed bool, voters int, fits fitness) []move {
-			return slices.DeleteFunc(moves(info, members, committed, voters, fits), func(m move) bool { return m.kind == remove })
+		kp.nextMoves = func(info *directory.GroupInfo, members []replica.Member, committed bool, voters int, fits voteRank) []move {
+			return slices.DeleteFunc(pendingMoves(info, members, committed, voters, fits), func(m move) bool { return m.kind == moveRemove })
 		}
 	}
 	if h.leadsStay {
@@ -92,7 +92,7 @@ func (h hazards) rewireReader(rd *reader) {
 		rd.quorum = credulous{}
 	}
 	if h.leaseNoRecheck {
-		rd.timedCopy = func(r *reading, set partSet) time.Duration {
+		rd.timedCopy = func(r *readOp, set partSet) time.Duration {
 			now := rd.uptime()
 			r.copyOut(set)
 			return now
@@ -107,7 +107,7 @@ func (h hazards) rewireLeases(rl *readLeases) {
 	case h.leaseIndexFirst:
 		rl.onGrant = func(m *member, term uint64, id, node string) uint64 {
 			index := m.grantIndex()
-			ctx, cancel := context.WithTimeout(rl.ctx, rl.leaseLength()/leaseSteps)
+			ctx, cancel := context.WithTimeout(rl.ctx, rl.leaseLength()/renewalsPerLease)
 			defer cancel()
 			g, _, _ := rl.Directory().Replica(m.self.ID)
 			rl.quorum.confirm(ctx, []confirm.Want{{Group: uint32(g), Term: term}}, make([]bool, 1))
@@ -117,12 +117,12 @@ func (h hazards) rewireLeases(rl *readLeases) {
 		rl.quorum = credulous{}
 	case h.leaseFullTerm:
 		rl.onLease = func(m *member, index uint64, start, length time.Duration) {
-			rl.hold(m, index, start+length*5/4-lease.Usable(length), length)
+			rl.acceptLease(m, index, start+length*5/4-lease.Usable(length), length)
 		}
 	case h.leaseFromAnswer:
-		rl.onLease = func(m *member, index uint64, _, length time.Duration) { rl.hold(m, index, rl.uptime(), length) }
+		rl.onLease = func(m *member, index uint64, _, length time.Duration) { rl.acceptLease(m, index, rl.uptime(), length) }
 	case h.leaseUnapplied:
-		rl.onLease = func(m *member, _ uint64, start, length time.Duration) { rl.hold(m, 0, start, length) }
+		rl.onLease = func(m *member, _ uint64, start, length time.Duration) { rl.acceptLease(m, 0, start, length) }
 	case h.leaseWallClock:
 		rl.cfg.Uptime = func() time.Duration { return time.Duration(rl.cfg.Clock.Now().UnixNano()) }
 	}
@@ -166,7 +166,7 @@ func (f faultyBarrier) holders(ctx context.Context, m *member, term, at uint64) 
 
 func (f faultyBarrier) reached(ctx context.Context, g *group, who *lease.Standing, at uint64) bool {
 	if !f.byNode {
-		return f.leaseKind.reached(ctx, g, who, at)
+		return f.leaseKind.pollHolder(ctx, g, who, at)
 	}
 	node, _ := f.Directory().Node(who.Node)
 	info, _ := f.Directory().Group(g.id)
@@ -176,5 +176,5 @@ func (f faultyBarrier) reached(ctx context.Context, g *group, who *lease.Standin
 			successor.Replica = r.ID
 		}
 	}
-	return f.leaseKind.reached(ctx, g, &successor, at)
+	return f.leaseKind.pollHolder(ctx, g, &successor, at)
 }

@@ -289,7 +289,7 @@ func (h *house) decide(by string, cmd *directory.Command) {
 	h.await("the directory decides", func() (bool, string) {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
-		err := h.node(by).step(ctx, cmd)
+		err := h.node(by).orderWithTimeout(ctx, cmd)
 		return err == nil || errors.Is(err, cloakroom.ErrNotFound), fmt.Sprint(err)
 	})
 }

@@ -19,26 +19,26 @@ type joiner struct {
 	*groups
 	net       *network
 	comparer  *comparer
-	registrar *registrar
+	dirClient *dirClient
 	replicas  *replicas
 	admitter  *admitter
 
-	listedID atomic.Pointer[string] // replica of the directory that its own view has listed
-	keptID   string                 // replica of the directory whose log was on disk; set before the first knock
-	logless  atomic.Bool            // this start found no usable log of the directory, or gave it up
-	later    atomic.Uint64          // boot of this node that the cluster was found to know
-	expelled atomic.Bool            // another node said that this one was removed
+	listedID       atomic.Pointer[string] // replica of the directory that its own view has listed
+	diskReplicaID  string                 // replica of the directory whose log was on disk; set before the first knock
+	noDirectoryLog atomic.Bool            // this start found no usable log of the directory, or gave it up
+	registeredBoot atomic.Uint64          // boot of this node that the cluster was found to know
+	removed        atomic.Bool            // another node said that this one was removed
 }
 
 // join has this node taken into the cluster of its seeds and returns when the
 // directory's own view, which is here by then, says so.
 func (j *joiner) join(ctx context.Context, self replica.Identity) error {
 	for {
-		if err := j.knock(ctx, self); err != nil {
+		if err := j.requestJoin(ctx, self); err != nil {
 			return err
 		}
-		soon, cancel := context.WithTimeout(ctx, shownTime)
-		err := j.views.await(soon, j.shows)
+		attempt, cancel := context.WithTimeout(ctx, firstViewTimeout)
+		err := j.views.await(attempt, j.isRegisteredIn)
 		cancel()
 		if err == nil {
 			return nil
@@ -50,7 +50,7 @@ func (j *joiner) join(ctx context.Context, self replica.Identity) error {
 }
 
 // acquaintances are the addresses of other nodes that may have the directory.
-func (j *joiner) acquaintances() []string {
+func (j *joiner) peerAddrs() []string {
 	seen := map[string]bool{j.net.Addr(): true, "": true}
 	var addrs []string
 	add := func(addr string) {
@@ -59,10 +59,10 @@ func (j *joiner) acquaintances() []string {
 			addrs = append(addrs, addr)
 		}
 	}
-	view := j.known()
+	view := j.latestView()
 	for i := range view.Nodes {
 		if n := &view.Nodes[i]; n.Seated() && n.Name != j.cfg.Node {
-			add(cmp.Or(j.net.moved(n.Name), n.Address))
+			add(cmp.Or(j.net.movedAddr(n.Name), n.Address))
 		}
 	}
 	if found := j.cfg.Network.Found; found != nil {
@@ -78,12 +78,12 @@ func (j *joiner) acquaintances() []string {
 
 // others returns the addresses of the nodes with a voter of the directory, but
 // for this one.
-func (j *joiner) others() []string {
+func (j *joiner) voterAddrs() []string {
 	var addrs []string
 	_, voters := directoryVoters(j.Directory())
 	for _, m := range voters {
 		if m.Node != j.cfg.Node {
-			addrs = append(addrs, cmp.Or(j.net.moved(m.Node), m.NodeAddress))
+			addrs = append(addrs, cmp.Or(j.net.movedAddr(m.Node), m.NodeAddress))
 		}
 	}
 	return addrs
@@ -91,25 +91,25 @@ func (j *joiner) others() []string {
 
 // knock asks at each address to be taken in until one does, one refuses, or
 // ctx ends.
-func (j *joiner) knock(ctx context.Context, self replica.Identity) error {
+func (j *joiner) requestJoin(ctx context.Context, self replica.Identity) error {
 	for {
-		var faults []error
-		for _, addr := range j.acquaintances() {
-			err := j.knockAt(ctx, addr, self)
-			if err == nil || sentAway(err) {
+		var errs []error
+		for _, addr := range j.peerAddrs() {
+			err := j.requestJoinAt(ctx, addr, self)
+			if err == nil || isFinalRefusal(err) {
 				return err
 			}
-			faults = append(faults, err)
+			errs = append(errs, err)
 		}
-		if err := wait.For(ctx, knockPause); err != nil {
-			return errors.Join(append(faults, err)...)
+		if err := wait.For(ctx, joinRetryDelay); err != nil {
+			return errors.Join(append(errs, err)...)
 		}
 	}
 }
 
-// knockAt asks one node, and notes in the book whom it names.
-func (j *joiner) knockAt(ctx context.Context, addr string, self replica.Identity) error {
-	ctx, cancel := context.WithTimeout(ctx, knockTime)
+// requestJoinAt asks one node, and notes in the book whom it names.
+func (j *joiner) requestJoinAt(ctx context.Context, addr string, self replica.Identity) error {
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	req := j.joinRequest(self)
 	body, who, err := j.net.CallNew(ctx, addr, uint8(wire.Join), req.Append(nil))
@@ -119,7 +119,7 @@ func (j *joiner) knockAt(ctx context.Context, addr string, self replica.Identity
 	if who.Life == j.life {
 		return fmt.Errorf("join at %s: it leads to this node itself: %w", addr, cloakroom.ErrUnavailable)
 	}
-	if err := j.comparer.check(who); err != nil {
+	if err := j.comparer.checkPeer(who); err != nil {
 		if _, known := j.comparer.verdictOn(who); !known {
 			j.comparer.callSoon(who.Node, addr)
 		}
@@ -129,9 +129,9 @@ func (j *joiner) knockAt(ctx context.Context, addr string, self replica.Identity
 	if err := reply.Decode(body); err != nil {
 		return fmt.Errorf("join at %s: %w", addr, err)
 	}
-	if known := refusedJoin[reply.Reason]; known != nil {
-		j.later.Store(reply.Boot)
-		j.expelled.Store(errors.Is(known, ErrRemoved))
+	if known := joinErrors[reply.Reason]; known != nil {
+		j.registeredBoot.Store(reply.Boot)
+		j.removed.Store(errors.Is(known, ErrRemoved))
 		return fmt.Errorf("join at %s: %w: %s", who.Node, known, reply.Text)
 	}
 	if err := reply.Code.Err(); err != nil {
@@ -140,8 +140,8 @@ func (j *joiner) knockAt(ctx context.Context, addr string, self replica.Identity
 	if reply.Generation != j.dir.generation.Load() {
 		return fmt.Errorf("join at %s: %w: the directory is of generation %d", who.Node, cloakroom.ErrConflict, reply.Generation)
 	}
-	if reply.Epoch > j.net.book.Load().epoch {
-		j.net.book.Store(&book{epoch: reply.Epoch, members: reply.Members})
+	if reply.Epoch > j.net.voterList.Load().epoch {
+		j.net.voterList.Store(&voterList{epoch: reply.Epoch, members: reply.Members})
 		j.net.Review()
 	}
 	return nil
@@ -151,26 +151,28 @@ func (j *joiner) knockAt(ctx context.Context, addr string, self replica.Identity
 // brings.
 func (j *joiner) joinRequest(self replica.Identity) wire.JoinRequest {
 	return wire.JoinRequest{Node: j.cfg.Node, Life: j.life, Address: j.net.Addr(), Zone: j.cfg.Network.Zone,
-		API: j.cfg.Network.API, Boot: j.boot(), Replica: wire.Identity{ID: self.ID, Address: self.Addr}, Kept: j.knows(self.ID)}
+		API: j.cfg.Network.API, Boot: j.boot(), Replica: wire.Identity{ID: self.ID, Address: self.Addr}, Kept: j.wasListed(self.ID)}
 }
 
 // listed notes that the directory has listed this node's replica of it.
-func (j *joiner) listed(id string) { j.listedID.Store(&id) }
+func (j *joiner) markListed(id string) { j.listedID.Store(&id) }
 
 // knows reports whether the directory has listed that replica of its own: one
 // that it lists no more must not be listed again.
-func (j *joiner) knows(id string) bool {
+func (j *joiner) wasListed(id string) bool {
 	listed := j.listedID.Load()
-	return id == j.keptID || listed != nil && id == *listed
+	return id == j.diskReplicaID || listed != nil && id == *listed
 }
 
 // LacksDirectory reports whether this node has started without a log of the directory, and has
 // not got one since.
-func (j *joiner) LacksDirectory() bool { return j.logless.Load() && j.ledger().Load().Epoch == 0 }
+func (j *joiner) LacksDirectory() bool {
+	return j.noDirectoryLog.Load() && j.dirState().Load().Epoch == 0
+}
 
 // Removed reports whether this node was removed from the cluster, as far as it
 // knows.
 func (j *joiner) Removed() bool {
-	info, there := j.Directory().Node(j.cfg.Node)
-	return !j.alone() && (j.expelled.Load() || j.Superseded() || there && info.State == directory.Removed)
+	info, ok := j.Directory().Node(j.cfg.Node)
+	return !j.alone() && (j.removed.Load() || j.Superseded() || ok && info.State == directory.Removed)
 }

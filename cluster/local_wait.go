@@ -16,14 +16,14 @@ func (lo *local) awaitTick() bool {
 }
 
 // rest waits for a bell, and no longer than that.
-func (lo *local) rest(ctx context.Context, ring <-chan struct{}, longest time.Duration) error {
+func (lo *local) sleep(ctx context.Context, wake <-chan struct{}, longest time.Duration) error {
 	timer := time.NewTimer(max(longest, time.Millisecond))
 	defer timer.Stop()
 	select {
-	case <-ring:
+	case <-wake:
 	case <-timer.C:
 	case <-ctx.Done():
-		return unsettled(ctx.Err())
+		return notSettled(ctx.Err())
 	case <-lo.ctx.Done():
 		return errClosing
 	}
@@ -37,7 +37,7 @@ func (lo *local) waitUntil(ctx context.Context, moment time.Duration) error {
 		if left <= 0 {
 			return nil
 		}
-		if err := lo.rest(ctx, nil, left); err != nil {
+		if err := lo.sleep(ctx, nil, left); err != nil {
 			return err
 		}
 	}
@@ -46,19 +46,19 @@ func (lo *local) waitUntil(ctx context.Context, moment time.Duration) error {
 // The pauses between two looks for a leader grow from the first to the last.
 // They end early when the local replica has news.
 const (
-	firstPause = 2 * time.Millisecond
-	lastPause  = 64 * time.Millisecond
+	minBackoff = 2 * time.Millisecond
+	maxBackoff = 64 * time.Millisecond
 )
 
 // pause waits a little before the next look. It returns why there should be
 // none.
-func (lo *local) pause(ctx context.Context, mine, its <-chan struct{}, try int) error {
-	timer := time.NewTimer(min(firstPause<<min(try, 10), lastPause))
+func (lo *local) backoff(ctx context.Context, memberChanged, leaderChanged <-chan struct{}, try int) error {
+	timer := time.NewTimer(min(minBackoff<<min(try, 10), maxBackoff))
 	defer timer.Stop()
 	select {
 	case <-timer.C:
-	case <-mine:
-	case <-its:
+	case <-memberChanged:
+	case <-leaderChanged:
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-lo.ctx.Done():

@@ -39,7 +39,7 @@ func (mo *monitor) majorityTime() (at, latest time.Time) {
 	view := mo.Directory()
 	var others []time.Time
 	for _, r := range mo.rounds.Clocks() {
-		if n, _ := view.Node(r.Node); n.Seated() && r.Node != mo.cfg.Node && r.Age >= 0 && r.Age < fresh {
+		if n, _ := view.Node(r.Node); n.Seated() && r.Node != mo.cfg.Node && r.Age >= 0 && r.Age < maxClockAge {
 			others = append(others, own.Add(r.Offset).Round(0))
 		}
 	}

@@ -15,9 +15,9 @@ import (
 // monitor asks the other nodes how they are, and whether a lead held here still stands.
 type monitor struct {
 	*groups
-	pulse  *pulse
-	net    *network
-	router *router
+	tracker *tracker
+	net     *network
+	router  *router
 
 	rounds *confirm.Rounds // nil if the node is alone
 
@@ -28,23 +28,23 @@ type monitor struct {
 
 // openRounds prepares the confirm rounds. The caller closes them.
 func (mo *monitor) openRounds() (err error) {
-	mo.rounds, err = confirm.New(confirm.Config{Ask: mo.askToConfirm, Led: mo.led, Here: mo.inTerm, Now: mo.cfg.Clock.Now})
+	mo.rounds, err = confirm.New(confirm.Config{Ask: mo.askToConfirm, Led: mo.leadInfo, Here: mo.answerQuestion, Now: mo.cfg.Clock.Now})
 	return err
 }
 
 // listen runs one confirm round for all groups led here, which brings the
 // others' clocks and memory, and pings the nodes that it did not reach. It pings
 // all nodes if this one has to know who leads what.
-func (mo *monitor) listen(ctx context.Context) {
+func (mo *monitor) pollPeers(ctx context.Context) {
 	var others sync.WaitGroup
-	tick := mo.ticked.Load()
+	tick := mo.tickCount.Load()
 	allKnown := mo.router.noteLocalLeaders()
 	if want := mo.ledGroups(nil); len(want) > 0 {
 		mo.rounds.Confirm(ctx, want, make([]bool, len(want)))
 	}
 	deciding, _ := mo.dir.lead()
 	for _, info := range mo.Directory().Nodes {
-		if info.Name != mo.cfg.Node && info.Seated() && info.Address != "" && (deciding != nil || !allKnown || !mo.pulse.heardSince(info.Name, tick)) {
+		if info.Name != mo.cfg.Node && info.Seated() && info.Address != "" && (deciding != nil || !allKnown || !mo.tracker.heardSince(info.Name, tick)) {
 			others.Go(func() { mo.ping(ctx, info.Name) }) // ends with ctx or its own time
 		}
 	}
@@ -54,7 +54,7 @@ func (mo *monitor) listen(ctx context.Context) {
 
 // ping asks a node how it is, by a confirm request without a question.
 func (mo *monitor) ping(ctx context.Context, node string) {
-	ctx, cancel := context.WithTimeout(ctx, timeStep/2)
+	ctx, cancel := context.WithTimeout(ctx, tickInterval/2)
 	defer cancel()
 	sent := mo.cfg.Clock.Now()
 	if answer, err := mo.askToConfirm(ctx, node, nil); err == nil {
@@ -64,7 +64,7 @@ func (mo *monitor) ping(ctx context.Context, node string) {
 
 // askToConfirm puts the questions of a round to a node.
 func (mo *monitor) askToConfirm(ctx context.Context, node string, questions []confirm.Question) (confirm.Answer, error) {
-	asked := mo.pulse.usage() // before the node looks at its memory
+	asked := mo.tracker.usage() // before the node looks at its memory
 	request := wire.BeginConfirm(nil)
 	for i := range questions {
 		q := &questions[i]
@@ -72,19 +72,19 @@ func (mo *monitor) askToConfirm(ctx context.Context, node string, questions []co
 	}
 	wire.EndConfirm(request, len(questions))
 	var reply wire.ConfirmReply
-	if err := mo.net.ask(ctx, node, wire.Confirm, request, &reply); err != nil {
+	if err := mo.net.invoke(ctx, node, wire.Confirm, request, &reply); err != nil {
 		return confirm.Answer{}, err
 	}
-	mo.pulse.heard(node, asked, questions, &reply)
+	mo.tracker.recordReply(node, asked, questions, &reply)
 	if len(questions) == 0 {
-		mo.pulse.leading(node, reply.Leads)
+		mo.tracker.recordLeads(node, reply.Leads)
 		mo.router.noteRemoteLeader(node, reply.Leads)
 	}
 	return confirm.Answer{Yes: reply.Yes, Now: time.UnixMilli(reply.Now)}, nil
 }
 
 // led is what a confirm round needs to know of a group led here.
-func (mo *monitor) led(number uint32) (confirm.Lead, bool) {
+func (mo *monitor) leadInfo(number uint32) (confirm.Lead, bool) {
 	g := mo.group(directory.GroupID(number))
 	if g == nil {
 		return confirm.Lead{}, false
@@ -104,12 +104,12 @@ func (mo *monitor) votersOf(m *member) ([]confirm.Voter, bool) {
 		return nil, false
 	}
 	// Not by its index: a newer leader may put another configuration there.
-	latest := first(members)
+	latest := firstMember(members)
 	epoch := mo.Directory().Epoch
 	if e := m.voters.Load(); e != nil && e.latest == latest && e.epoch == epoch {
 		return e.voters, true
 	}
-	e := &electorate{latest: latest, epoch: epoch}
+	e := &voterCache{latest: latest, epoch: epoch}
 	for i := range members {
 		if members[i].Voter {
 			e.voters = append(e.voters, confirm.Voter{Replica: members[i].ID, Node: mo.router.nodeOf(members[i].ID)})
@@ -120,34 +120,34 @@ func (mo *monitor) votersOf(m *member) ([]confirm.Voter, bool) {
 }
 
 // first returns where a configuration begins, nil if it has no members.
-func first(members []replica.Member) *replica.Member {
+func firstMember(members []replica.Member) *replica.Member {
 	if len(members) == 0 {
 		return nil
 	}
 	return &members[0]
 }
 
-// inTerm answers a question of a round about a replica of this node.
-func (mo *monitor) inTerm(q confirm.Question) bool {
-	return mo.stillIn(q.Group, []byte(q.Replica), q.Term)
+// answerQuestion answers a question of a round about a replica of this node.
+func (mo *monitor) answerQuestion(q confirm.Question) bool {
+	return mo.replicaInTerm(q.Group, []byte(q.Replica), q.Term)
 }
 
-// stillIn reports whether that very replica lives here, in service, and has
+// replicaInTerm reports whether that very replica lives here, in service, and has
 // seen no later term.
-func (mo *monitor) stillIn(number uint32, replica []byte, term uint64) bool {
+func (mo *monitor) replicaInTerm(number uint32, replica []byte, term uint64) bool {
 	g := mo.group(directory.GroupID(number))
 	if g == nil {
 		return false
 	}
 	m := g.member.Load()
-	return m != nil && m.self.ID == string(replica) && m.serves() && m.replica.Term() <= term
+	return m != nil && m.self.ID == string(replica) && m.inService() && m.replica.Term() <= term
 }
 
 // Speaks reports whether the registered life of a node answers as a member. It
 // is asked over the connection there is, so also where new ones to its address
 // find somebody else.
 func (mo *monitor) Speaks(ctx context.Context, node string) bool {
-	ctx, cancel := context.WithTimeout(ctx, pingTime)
+	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
 	_, err := mo.askToConfirm(ctx, node, nil)
 	return err == nil
@@ -161,12 +161,12 @@ func (mo *monitor) serveConfirm(body []byte) ([]byte, error) {
 		return nil, err
 	}
 	free, limit := mo.cfg.RecordMemory()
-	reply := wire.ConfirmReply{Yes: make([]bool, 0, questions.Len()), Free: max(free, 0), Limit: max(limit, 0), Crowded: mo.crowded() && mo.Directory().Settings.Level > 0}
+	reply := wire.ConfirmReply{Yes: make([]bool, 0, questions.Len()), Free: max(free, 0), Limit: max(limit, 0), Crowded: mo.diskNearlyFull() && mo.Directory().Settings.Level > 0}
 	for q, more := questions.Next(); more; q, more = questions.Next() {
-		reply.Yes = append(reply.Yes, mo.stillIn(q.Group, q.Replica, q.Term))
+		reply.Yes = append(reply.Yes, mo.replicaInTerm(q.Group, q.Replica, q.Term))
 	}
 	if len(reply.Yes) == 0 {
-		reply.Leads = mo.leads()
+		reply.Leads = mo.ledGroupIDs()
 	}
 	reply.Now = mo.cfg.Clock.Now().UnixMilli()
 	return reply.Append(nil), nil

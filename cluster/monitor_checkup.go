@@ -19,9 +19,9 @@ type Checkup struct {
 	Behind          int // its voters that are out of service or have not caught up
 }
 
-// catchUpTime is how long a replica gets to apply what was committed before a checkup.
+// catchUpTimeout is how long a replica gets to apply what was committed before a checkup.
 // Under load a sound replica is always a little behind.
-const catchUpTime = 500 * time.Millisecond
+const catchUpTimeout = 500 * time.Millisecond
 
 // Checkups asks every node and every voter how it is. A node that does not answer is
 // missing from the result.
@@ -31,8 +31,8 @@ func (mo *monitor) Checkups(ctx context.Context) map[string]*Checkup {
 	var asked sync.WaitGroup
 	for i := range view.Nodes {
 		if n := &view.Nodes[i]; n.Seated() {
-			asked.Go(func() { // ends within stateTime
-				if reply, there := mo.askReady(ctx, n.Name); there {
+			asked.Go(func() { // ends within stateTimeout
+				if reply, ok := mo.askReady(ctx, n.Name); ok {
 					mu.Lock()
 					defer mu.Unlock()
 					all[n.Name] = &Checkup{ReadyReply: reply}
@@ -56,16 +56,16 @@ func (mo *monitor) Checkups(ctx context.Context) map[string]*Checkup {
 }
 
 // askReady asks one node. It also renews what the pulse knows of that node's leads.
-func (mo *monitor) askReady(ctx context.Context, node string) (reply wire.ReadyReply, there bool) {
+func (mo *monitor) askReady(ctx context.Context, node string) (reply wire.ReadyReply, ok bool) {
 	if node == mo.cfg.Node {
-		return mo.readyHere(), true
+		return mo.localReady(), true
 	}
-	ctx, cancel := context.WithTimeout(ctx, stateTime)
+	ctx, cancel := context.WithTimeout(ctx, stateTimeout)
 	defer cancel()
 	if mo.alone() || !mo.Speaks(ctx, node) {
 		return reply, false
 	}
-	err := mo.net.ask(ctx, node, wire.Ready, new(wire.Empty).Append(nil), &reply)
+	err := mo.net.invoke(ctx, node, wire.Ready, new(wire.Empty).Append(nil), &reply)
 	return reply, err == nil || errors.Is(err, cloakroom.ErrMalformed) // an earlier release lacks the call
 }
 
@@ -73,17 +73,17 @@ func (mo *monitor) serveReady(body []byte) ([]byte, error) {
 	if err := new(wire.Empty).Decode(body); err != nil {
 		return nil, err
 	}
-	reply := mo.readyHere()
+	reply := mo.localReady()
 	return reply.Append(nil), nil
 }
 
-func (mo *monitor) readyHere() (reply wire.ReadyReply) {
+func (mo *monitor) localReady() (reply wire.ReadyReply) {
 	if mo.cfg.Refusal != nil {
 		reply.Refusal = mo.cfg.Refusal()
 	}
 	nodes := mo.Directory().Nodes
 	for i := range nodes {
-		if n := &nodes[i]; n.Seated() && !mo.pulse.there(n) {
+		if n := &nodes[i]; n.Seated() && !mo.tracker.isAlive(n) {
 			reply.Unheard = append(reply.Unheard, n.Name)
 		}
 	}
@@ -111,11 +111,11 @@ func (mo *monitor) lateVoters(ctx context.Context, view *directory.View, g direc
 		}
 		found[r], newest.Term, newest.Commit = p, max(newest.Term, p.Term), max(newest.Commit, p.Commit)
 	}
-	ctx, cancel := context.WithTimeout(ctx, catchUpTime)
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	for r, p := range found {
 		for p.Term < newest.Term || p.Applied+maxLag < newest.Commit {
-			if wait.For(ctx, catchUpTime/10) != nil {
+			if wait.For(ctx, catchUpTimeout/10) != nil {
 				late = append(late, r.Node)
 				break
 			}

@@ -11,8 +11,8 @@ import (
 // A node that stops in order says farewell, so that the others do not warn about a planned
 // reboot. This changes only what operators are told. Placement and keys ignore it.
 
-// rebootTime is how long such a node is expected back.
-const rebootTime = 5 * time.Minute
+// rebootGrace is how long such a node is expected back.
+const rebootGrace = 5 * time.Minute
 
 // farewell is the last one of a node.
 type farewell struct {
@@ -22,13 +22,13 @@ type farewell struct {
 
 // sayFarewell tells the nodes that are there that this one stops in order.
 func (mo *monitor) sayFarewell() {
-	ctx, cancel := context.WithTimeout(context.Background(), askTime)
+	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
 	defer cancel()
 	var told sync.WaitGroup
 	for _, n := range mo.Directory().Nodes {
-		if n.Name != mo.cfg.Node && mo.pulse.Alive(n.Name) {
+		if n.Name != mo.cfg.Node && mo.tracker.Alive(n.Name) {
 			told.Go(func() { // ends with ctx
-				mo.net.ask(ctx, n.Name, wire.Farewell, new(wire.Empty).Append(nil), new(wire.Empty)) //nolint:errcheck // it only warns sooner
+				mo.net.invoke(ctx, n.Name, wire.Farewell, new(wire.Empty).Append(nil), new(wire.Empty)) //nolint:errcheck // it only warns sooner
 			})
 		}
 	}
@@ -39,7 +39,7 @@ func (mo *monitor) serveFarewell(from Peer, body []byte) ([]byte, error) {
 	if err := new(wire.Empty).Decode(body); err != nil {
 		return nil, err
 	}
-	mo.farewells.Store(from.Node, farewell{from.Life, mo.ticked.Load()})
+	mo.farewells.Store(from.Node, farewell{from.Life, mo.tickCount.Load()})
 	mo.cfg.Logger.Info("a node stops in order", "node", from.Node)
 	return new(wire.Empty).Append(nil), nil
 }
@@ -53,5 +53,5 @@ func (mo *monitor) ExpectedBack(node string) bool {
 	stored, _ := mo.farewells.Load(node)
 	last, said := stored.(farewell)
 	return said && last.life == info.LastLife() &&
-		time.Duration(mo.ticked.Load()-last.tick)*timeStep < min(rebootTime, view.Settings.Handover()/2)
+		time.Duration(mo.tickCount.Load()-last.tick)*tickInterval < min(rebootGrace, view.Settings.Handover()/2)
 }

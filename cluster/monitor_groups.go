@@ -52,7 +52,7 @@ func (mo *monitor) groupStatus(g *group, led map[directory.GroupID]string) (s Gr
 	for i := range info.Replicas {
 		r := &info.Replicas[i]
 		node, _ := view.Node(r.Node)
-		alive := view.Lives(r) && mo.pulse.there(&node) && !(r.Node == mo.cfg.Node && g.lost.Load())
+		alive := view.Lives(r) && mo.tracker.isAlive(&node) && !(r.Node == mo.cfg.Node && g.logLost.Load())
 		s.Members = append(s.Members, MemberStatus{Node: r.Node, Life: r.Life, State: r.State, Alive: alive})
 		if r.Node == mo.cfg.Node && r.State != directory.Leaving {
 			here = true
@@ -71,7 +71,7 @@ func (mo *monitor) groupStatus(g *group, led map[directory.GroupID]string) (s Gr
 		s.Status = m.replica.Status()
 		s.Role, s.Lag = roleOf(m)
 		s.Leader = mo.router.leaderNode(g, m)
-	} else if hint := g.hint.Load(); hint != nil {
+	} else if hint := g.lastLeader.Load(); hint != nil {
 		s.Leader = *hint
 	}
 	fit := s.Role == Leader || s.Role == Follower || s.Role == Absent && !here ||
@@ -88,12 +88,12 @@ func roleOf(m *member) (Role, uint64) {
 	p := m.replica.Progress()
 	lag := p.Commit - min(p.Commit, p.Applied)
 	switch {
-	case !m.serves():
+	case !m.inService():
 		return Parked, lag
 	case m.replica.Leads():
 		return Leader, 0
 	}
-	if m.votes() {
+	if m.isVoter() {
 		return Follower, lag
 	}
 	return CatchingUp, lag
@@ -108,13 +108,13 @@ func (mo *monitor) leaders(view *directory.View) map[directory.GroupID]string {
 	known := make(map[directory.GroupID]string)
 	for g := range view.Groups() {
 		if group := mo.group(g); group != nil {
-			if m := group.member.Load(); m != nil && m.serves() {
+			if m := group.member.Load(); m != nil && m.inService() {
 				if node := mo.router.leaderNode(group, m); node != "" {
 					known[g] = node
 				}
 			}
 		}
 	}
-	mo.pulse.addLeaders(view, known)
+	mo.tracker.addLeaders(view, known)
 	return known
 }

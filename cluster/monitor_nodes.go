@@ -40,13 +40,13 @@ func (mo *monitor) OwnState() State {
 	return s
 }
 
-// stateTime is how long a node has to say how it is.
-const stateTime = time.Second
+// stateTimeout is how long a node has to say how it is.
+const stateTimeout = time.Second
 
 // States asks all nodes that take part how they are, and returns what each says that
 // answers, by its name.
 func (mo *monitor) States(ctx context.Context) map[string]State {
-	ctx, cancel := context.WithTimeout(ctx, stateTime)
+	ctx, cancel := context.WithTimeout(ctx, stateTimeout)
 	defer cancel()
 	nodes := mo.Directory().Nodes
 	all := make(map[string]State, len(nodes))
@@ -57,7 +57,7 @@ func (mo *monitor) States(ctx context.Context) map[string]State {
 			continue
 		}
 		asked.Go(func() { // ends with ctx
-			if state, there := mo.state(ctx, nodes[i].Name); there {
+			if state, ok := mo.state(ctx, nodes[i].Name); ok {
 				mu.Lock()
 				defer mu.Unlock()
 				all[nodes[i].Name] = state
@@ -70,37 +70,37 @@ func (mo *monitor) States(ctx context.Context) map[string]State {
 
 // Ability asks a node for the problem type with which it refuses requests, and for the free
 // bytes on its disk. If it does not say, they are "" and math.MaxUint64.
-func (mo *monitor) Ability(ctx context.Context, node string) (refusal string, room uint64) {
+func (mo *monitor) Ability(ctx context.Context, node string) (refusal string, freeDisk uint64) {
 	ready, _ := mo.askReady(ctx, node)
-	ctx, cancel := context.WithTimeout(ctx, stateTime)
+	ctx, cancel := context.WithTimeout(ctx, stateTimeout)
 	defer cancel()
-	if s, there := mo.state(ctx, node); there {
+	if s, ok := mo.state(ctx, node); ok {
 		return ready.Refusal, s.Room
 	}
 	return ready.Refusal, math.MaxUint64
 }
 
 // state asks one node. false: it does not answer.
-func (mo *monitor) state(ctx context.Context, node string) (s State, there bool) {
+func (mo *monitor) state(ctx context.Context, node string) (s State, ok bool) {
 	if node == mo.cfg.Node {
 		free, limit := mo.cfg.RecordMemory()
-		return State{Version: mo.cfg.Version, Level: directory.Level, Room: mo.room(), Memory: max(free-mo.pulse.reserve(limit), 0), Limit: limit,
+		return State{Version: mo.cfg.Version, Level: directory.Level, Room: mo.freeDisk(), Memory: max(free-mo.tracker.reserve(limit), 0), Limit: limit,
 			Warnings: mo.warnings()}, true
 	}
 	if mo.alone() {
 		return s, false
 	}
 	var reply wire.StateReply
-	err := mo.net.ask(ctx, node, wire.State, (&wire.StateRequest{}).Append(nil), &reply)
+	err := mo.net.invoke(ctx, node, wire.State, (&wire.StateRequest{}).Append(nil), &reply)
 	if errors.Is(err, cloakroom.ErrMalformed) || errors.Is(err, cloakroom.ErrDenied) { // an earlier release
-		level, unknown := levelIn(mo.net.Call(ctx, node, uint8(wire.Level), (&wire.LevelRequest{}).Append(nil)))
+		level, unknown := decodeLevelReply(mo.net.Call(ctx, node, uint8(wire.Level), (&wire.LevelRequest{}).Append(nil)))
 		reply, err = wire.StateReply{Level: level.Level, Version: level.Version, Room: math.MaxUint64}, unknown
 	}
 	if err != nil {
 		return s, false
 	}
 	s = State{Version: reply.Version, Level: reply.Level, Room: reply.Room, Warnings: reply.Warnings}
-	s.Memory, s.Limit = mo.pulse.memoryOf(node)
+	s.Memory, s.Limit = mo.tracker.memoryOf(node)
 	return s, true
 }
 
@@ -110,23 +110,23 @@ func (mo *monitor) serveState(body []byte) ([]byte, error) {
 	if err := req.Decode(body); err != nil {
 		return nil, err
 	}
-	return (&wire.StateReply{Level: directory.Level, Room: mo.room(), Version: mo.cfg.Version, Warnings: mo.warnings()}).Append(nil), nil
+	return (&wire.StateReply{Level: directory.Level, Room: mo.freeDisk(), Version: mo.cfg.Version, Warnings: mo.warnings()}).Append(nil), nil
 }
 
-// refusedForRoom says whether a node that leads the directory and did not take a change
+// checkLeaderDisk says whether a node that leads the directory and did not take a change
 // has too little room for it, nil if it is not that. An earlier release does not say.
-func (mo *monitor) refusedForRoom(ctx context.Context, node string) error {
-	ctx, cancel := context.WithTimeout(ctx, stateTime)
+func (mo *monitor) checkLeaderDisk(ctx context.Context, node string) error {
+	ctx, cancel := context.WithTimeout(ctx, stateTimeout)
 	defer cancel()
-	if s, there := mo.state(ctx, node); there && s.Room < wal.DefaultFloor {
-		return diskFull(node, s.Room)
+	if s, ok := mo.state(ctx, node); ok && s.Room < wal.DefaultFloor {
+		return diskFullError(node, s.Room)
 	}
 	return nil
 }
 
-// levelIn asks a node which level it knows, and reads its answer. The first
+// decodeLevelReply asks a node which level it knows, and reads its answer. The first
 // release does not know the question, and says so.
-func levelIn(body []byte, err error) (wire.LevelReply, error) {
+func decodeLevelReply(body []byte, err error) (wire.LevelReply, error) {
 	var reply wire.LevelReply
 	switch {
 	case err == nil:

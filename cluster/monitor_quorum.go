@@ -9,8 +9,8 @@ import (
 // quorum proves that no newer leader of a group has been elected: by the votes at hand,
 // or else by a round. The monitor implements it.
 type quorum interface {
-	assured(m *member, term uint64, v vote) bool
-	confirm(ctx context.Context, wants []confirm.Want, sure []bool)
+	hasMajority(m *member, term uint64, v vote) bool
+	confirm(ctx context.Context, wants []confirm.Want, confirmed []bool)
 }
 
 // vote is what a node that asks for a part says of its own replica of the
@@ -26,7 +26,7 @@ type vote struct {
 // that of a round (cluster/confirm): two voters that were in no later term after the read
 // began, of three, meet every majority that could have elected a newer leader before. The
 // leader's own term is looked immediately more before and after the copy.
-func (mo *monitor) assured(m *member, term uint64, v vote) bool {
+func (mo *monitor) hasMajority(m *member, term uint64, v vote) bool {
 	voters, ok := mo.votersOf(m)
 	if !ok || len(voters) > 3 {
 		return false
@@ -44,6 +44,6 @@ func (mo *monitor) assured(m *member, term uint64, v vote) bool {
 }
 
 // confirm runs one round, and notes in sure which leads a majority confirmed.
-func (mo *monitor) confirm(ctx context.Context, wants []confirm.Want, sure []bool) {
-	mo.rounds.Confirm(ctx, wants, sure)
+func (mo *monitor) confirm(ctx context.Context, wants []confirm.Want, confirmed []bool) {
+	mo.rounds.Confirm(ctx, wants, confirmed)
 }

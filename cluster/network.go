@@ -18,13 +18,13 @@ import (
 // network is the cluster port. It knows where each node is and who may connect.
 type network struct {
 	*local
-	*peer.Port // nil if the node is alone
-	pulse      *pulse
-	compared   func(peer.Peer) error // see comparer.check
+	*peer.Port    // nil if the node is alone
+	tracker       *tracker
+	checkCompared func(peer.Peer) error // see comparer.check
 
-	gossip *gossip.Gossip // nil: none
-	book   atomic.Pointer[book]
-	calls  calls
+	gossip    *gossip.Gossip // nil: none
+	voterList atomic.Pointer[voterList]
+	calls     callCounts
 }
 
 // open opens the port, which hands calls to handle.
@@ -36,7 +36,7 @@ func (n *network) open(handle func(context.Context, Peer, uint8, []byte) ([]byte
 		Listen: conf.Listen, Advertise: conf.Advertise, Carrier: conf.Carrier,
 		Now: n.cfg.Clock.Now, Logger: n.cfg.Logger,
 		Resolve: n.resolve, Admit: n.admit, Handle: handle,
-		Prove: conf.Gate.Prove, Guests: guests(), Newcomers: newcomers(), LateMethods: guests(),
+		Prove: conf.Gate.Prove, Guests: guestMethods(), Newcomers: newcomerMethods(), LateMethods: guestMethods(),
 		Pin: n.pin, Welcome: conf.Gate.Welcome, Lineage: n.lineage, Superseded: n.supersede,
 	}
 	if conf.Gossip {
@@ -50,14 +50,14 @@ func (n *network) open(handle func(context.Context, Peer, uint8, []byte) ([]byte
 
 // guests are the methods that are open to a caller that has only a certificate, also when
 // that is past its end.
-func guests() []uint8 {
+func guestMethods() []uint8 {
 	return []uint8{uint8(wire.Ping), uint8(wire.Keys), uint8(wire.Renew), uint8(wire.Beckon)}
 }
 
 // newcomers are those that are open to a node that has the keys, and is not a member in
 // this life. A node without the keys is never registered. Otherwise one that was refused
 // the keys could be heard, restart, and ask for them as a member that has just restarted.
-func newcomers() []uint8 {
+func newcomerMethods() []uint8 {
 	return []uint8{uint8(wire.Join), uint8(wire.Ping), uint8(wire.Level), uint8(wire.Meet), uint8(wire.Compare)}
 }
 
@@ -65,22 +65,22 @@ func newcomers() []uint8 {
 // the directory itself can't yet: before the first view, and for a replica that has lost
 // sight of its leader. Once this node's own view has come as far the book is closed: it
 // would know lives that are over.
-type book struct {
+type voterList struct {
 	epoch   uint64 // of the view it was taken from
 	members []wire.Member
 }
 
 // newer returns who is in the book, as long as it is newer than the view.
-func (n *network) newer(view *directory.View) []wire.Member {
-	if b := n.book.Load(); b.epoch > view.Epoch {
+func (n *network) newerVoters(view *directory.View) []wire.Member {
+	if b := n.voterList.Load(); b.epoch > view.Epoch {
 		return b.members
 	}
 	return nil
 }
 
 // whois returns what a newer book says of a node.
-func (n *network) whois(view *directory.View, node string) (m wire.Member, there bool) {
-	for _, m := range n.newer(view) {
+func (n *network) findNewerVoter(view *directory.View, node string) (m wire.Member, ok bool) {
+	for _, m := range n.newerVoters(view) {
 		if m.Node == node {
 			return m, true
 		}
@@ -88,24 +88,24 @@ func (n *network) whois(view *directory.View, node string) (m wire.Member, there
 	return m, false
 }
 
-// errStranger refuses a node that the directory does not know with that life.
-var errStranger = fmt.Errorf("not a node of this cluster: %w", cloakroom.ErrDenied)
+// errUnknownNode refuses a node that the directory does not know with that life.
+var errUnknownNode = fmt.Errorf("not a node of this cluster: %w", cloakroom.ErrDenied)
 
 // resolve says where a node is, and which of its lives.
 func (n *network) resolve(node string) (addr, life string, ok bool) {
-	if m, there := n.whois(n.Directory(), node); there {
+	if m, found := n.findNewerVoter(n.Directory(), node); found {
 		return m.NodeAddress, m.Life, true
 	}
-	info, there := n.known().Node(node)
-	return info.Address, info.Life, there && info.Seated()
+	info, found := n.latestView().Node(node)
+	return info.Address, info.Life, found && info.Seated()
 }
 
 // admit says why a caller is not a node of the cluster.
 func (n *network) admit(node, life string) error {
-	if _, now, there := n.resolve(node); there && now == life {
+	if _, now, ok := n.resolve(node); ok && now == life {
 		return nil
 	}
-	return errStranger
+	return errUnknownNode
 }
 
 // errUnlisted refuses a replica that the directory does not know there.
@@ -119,14 +119,14 @@ func (n *network) admitReplica(g directory.GroupID, from peer.Peer, id string) e
 		if g != directory.DirectoryGroup {
 			return err
 		}
-		return n.returning(from, id)
+		return n.admitReturning(from, id)
 	}
 	view := n.Directory()
-	if m, there := n.whois(view, node); there && g == directory.DirectoryGroup && m.ID == id {
+	if m, ok := n.findNewerVoter(view, node); ok && g == directory.DirectoryGroup && m.ID == id {
 		return nil
 	}
 	_, life, _ := n.resolve(node)
-	if group, r, there := n.known().Replica(id); there && group == g && r.Node == node && (r.Durable || r.Life == life) {
+	if group, r, ok := n.latestView().Replica(id); ok && group == g && r.Node == node && (r.Durable || r.Life == life) {
 		return nil
 	}
 	return errUnlisted
@@ -137,16 +137,16 @@ func (n *network) admitReplica(g directory.GroupID, from peer.Peer, id string) e
 func (n *network) locate(g directory.GroupID, addr string) (node, at, id string, ok bool) {
 	view := n.Directory()
 	if g == directory.DirectoryGroup {
-		for _, m := range n.newer(view) {
+		for _, m := range n.newerVoters(view) {
 			if m.Address == addr {
-				return m.Node, cmp.Or(n.moved(m.Node), m.NodeAddress), m.ID, true
+				return m.Node, cmp.Or(n.movedAddr(m.Node), m.NodeAddress), m.ID, true
 			}
 		}
 	}
-	if group, r, there := n.known().ReplicaAt(addr); there {
+	if group, r, found := n.latestView().ReplicaAt(addr); found {
 		at, life, known := n.resolve(r.Node)
 		if g == directory.DirectoryGroup {
-			at = cmp.Or(n.moved(r.Node), at)
+			at = cmp.Or(n.movedAddr(r.Node), at)
 		}
 		return r.Node, at, r.ID, known && group == g && (r.Durable || life == r.Life)
 	}
@@ -156,11 +156,11 @@ func (n *network) locate(g directory.GroupID, addr string) (node, at, id string,
 // moved returns the address that a node has moved to, or "". The directory
 // needs it to elect the leader that registers the address. It does not count while the
 // registered life is heard, so a forgotten entry cannot cut a running node off.
-func (n *network) moved(node string) string {
+func (n *network) movedAddr(node string) string {
 	if n.alone() || n.cfg.Network.Moved == nil {
 		return ""
 	}
-	if info, _ := n.known().Node(node); n.pulse.there(&info) {
+	if info, _ := n.latestView().Node(node); n.tracker.isAlive(&info) {
 		return ""
 	}
 	return n.cfg.Network.Moved(node)
@@ -172,12 +172,12 @@ func (n *network) stream(g *group, self replica.Identity) (*peer.Stream, error) 
 		Group: uint32(g.id), Generation: g.generation.Load(), Replica: self.ID, Address: self.Addr,
 		Locate: func(addr string) (node, at, id string, ok bool) { return n.locate(g.id, addr) },
 		Admit:  func(from peer.Peer, id string) error { return n.admitReplica(g.id, from, id) },
-		Meet:   n.meet,
+		Meet:   n.checkDialed,
 	})
 }
 
 // ask calls a node and decodes its answer.
-func (n *network) ask(ctx context.Context, node string, method wire.Method, request []byte, reply interface{ Decode([]byte) error }) error {
+func (n *network) invoke(ctx context.Context, node string, method wire.Method, request []byte, reply interface{ Decode([]byte) error }) error {
 	n.calls.count(method)
 	body, err := n.Call(ctx, node, uint8(method), request)
 	if err == nil {
@@ -193,7 +193,7 @@ func (n *network) ask(ctx context.Context, node string, method wire.Method, requ
 
 // pin returns the TLS key that a node is registered with.
 func (n *network) pin(node string) (key [32]byte, ok bool) {
-	view := n.known()
+	view := n.latestView()
 	if view.Epoch == 0 {
 		if remembered := n.cfg.Network.Gate.Pin; remembered != nil {
 			return remembered(node)
@@ -207,41 +207,41 @@ func (n *network) pin(node string) (key [32]byte, ok bool) {
 // returning says why a node whose life is not registered may not speak for its durable
 // replica of the directory: it has come back, and the leader that registers it must be
 // elected first. Its former life must be over, and the folder no copy.
-func (n *network) returning(from peer.Peer, id string) error {
-	view := n.known()
-	info, there := view.Node(from.Node)
+func (n *network) admitReturning(from peer.Peer, id string) error {
+	view := n.latestView()
+	info, ok := view.Node(from.Node)
 	g, r, known := view.Replica(id)
 	switch {
-	case !there || !info.Joined() || !known || g != directory.DirectoryGroup || r.Node != from.Node || !r.Durable:
-		return errStranger
-	case n.pulse.there(&info):
-		return errStranger // the life before is there
+	case !ok || !info.Joined() || !known || g != directory.DirectoryGroup || r.Node != from.Node || !r.Durable:
+		return errUnknownNode
+	case n.tracker.isAlive(&info):
+		return errUnknownNode // the life before is there
 	}
-	return n.overtaken(&info, from)
+	return n.checkBoot(&info, from)
 }
 
 // overtaken returns peer.ErrBoot if a later start of a node's folder is
 // registered than the one that speaks, or the same one under another life. A higher
 // number proves nothing before a comparison, since an old copy can count on.
-func (n *network) overtaken(info *directory.NodeInfo, who peer.Peer) error {
+func (n *network) checkBoot(info *directory.NodeInfo, who peer.Peer) error {
 	switch {
 	case info.Boot == 0 || who.Life == info.Life:
 		return nil
 	case who.Boot <= info.Boot:
 		return peer.ErrBoot
 	}
-	return n.compared(who)
+	return n.checkCompared(who)
 }
 
 // meet says why the node where a replica was found may not be dealt with.
-func (n *network) meet(at peer.Peer) error {
-	info, _ := n.known().Node(at.Node)
-	return n.overtaken(&info, at)
+func (n *network) checkDialed(at peer.Peer) error {
+	info, _ := n.latestView().Node(at.Node)
+	return n.checkBoot(&info, at)
 }
 
 // lineage is what this node says in handshakes.
 func (n *network) lineage() (said peer.Lineage, known bool) {
-	view := n.known()
+	view := n.latestView()
 	binary.BigEndian.PutUint32(said[:], view.Lineage.Serial)
 	binary.BigEndian.PutUint64(said[4:], uint64(view.Lineage.At))
 	copy(said[12:], view.Lineage.ID[:])
@@ -253,13 +253,13 @@ func (n *network) supersede(by string) {
 	if !n.Superseded() {
 		n.cfg.Logger.Error("another node went on from a newer recovery: this one stops answering, and keeps its folder", "node", by)
 	}
-	n.giveWay()
+	n.markSuperseded()
 }
 
 // calls counts calls by their method.
-type calls [wire.Last + 1]atomic.Uint64
+type callCounts [wire.Last + 1]atomic.Uint64
 
-func (c *calls) count(m wire.Method) {
+func (c *callCounts) count(m wire.Method) {
 	if int(m) < len(c) {
 		c[m].Add(1)
 	}

@@ -83,11 +83,11 @@ func TestALifeThatWasNeverHeardDidNotEndLately(t *testing.T) {
 		if err = errors.Join(err, result.Err()); err != nil {
 			t.Fatal(err)
 		}
-		n1.sight(n1.Directory(), 0, n1.net.patience) // as it plans
+		n1.liveness(n1.Directory(), 0, n1.net.deadAfterTicks) // as it plans
 		if silent, heard := n1.SilentFor(gone.Name, gone.Life); heard {
 			t.Errorf("heard, and silent for %v", silent)
 		}
-		n1.met(gone.Name, gone.Life)
+		n1.recordJoin(gone.Name, gone.Life)
 		if silent, heard := n1.SilentFor(gone.Name, gone.Life); !heard || silent > time.Minute {
 			t.Error("one that has just proven itself was not heard:", silent, heard)
 		}

@@ -11,14 +11,14 @@ import (
 
 // Gossip gives only hints, and the cluster works without it. A node that answers its ping
 // counts as heard. A silent node that others still hear gets more time before it is
-// replaced (spokenOf).
+// replaced (aliveByGossip).
 
 // newGossip makes the gossip of n, and has the port take connections for it.
 func (n *network) newGossip(conf *peer.Config) error {
 	g, err := gossip.New(gossip.Config{
 		Self: gossip.Member{Node: n.cfg.Node, Life: n.life}, Cluster: [16]byte(n.cfg.ClusterID),
-		Members: n.gossipers, Now: n.cfg.Clock.Now, Logger: n.cfg.Logger,
-		Heard: n.pulse.heardFrom,
+		Members: n.gossipMembers, Now: n.cfg.Clock.Now, Logger: n.cfg.Logger,
+		Heard: n.tracker.recordGossip,
 		Dial: func(ctx context.Context, node string) (net.Conn, error) {
 			return n.DialGossip(ctx, node) // the port is opened after this
 		},
@@ -34,7 +34,7 @@ func (n *network) newGossip(conf *peer.Config) error {
 }
 
 // gossipers lists the registered lives of all nodes.
-func (n *network) gossipers() []gossip.Member {
+func (n *network) gossipMembers() []gossip.Member {
 	nodes := n.Directory().Nodes
 	members := make([]gossip.Member, 0, len(nodes))
 	for i := range nodes {
@@ -45,21 +45,21 @@ func (n *network) gossipers() []gossip.Member {
 	return members
 }
 
-// spokenOf reports whether gossip says that the registered life of a node is alive: some
+// aliveByGossip reports whether gossip says that the registered life of a node is alive: some
 // node hears it, this one or another.
-func (n *network) spokenOf(info *directory.NodeInfo) bool {
+func (n *network) aliveByGossip(info *directory.NodeInfo) bool {
 	return n.gossip != nil && n.gossip.Alive(gossip.Member{Node: info.Name, Life: info.Life})
 }
 
 // reprieve is how many times longer a silent node is waited for that others still hear: it
 // may be this node that is cut off from it. The wait ends all the same, since the leader
 // of the directory cannot reach it.
-const reprieve = 3
+const gossipGraceFactor = 3
 
 // patience is for how many ticks a node may be silent before it is dead.
-func (n *network) patience(info *directory.NodeInfo, limit int64) int64 {
-	if n.spokenOf(info) {
-		return reprieve * limit
+func (n *network) deadAfterTicks(info *directory.NodeInfo, limit int64) int64 {
+	if n.aliveByGossip(info) {
+		return gossipGraceFactor * limit
 	}
 	return limit
 }

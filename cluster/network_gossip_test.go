@@ -26,14 +26,14 @@ func TestNodesSpeakOfEachOther(t *testing.T) {
 		}
 		a := h.node("n1")
 		b, _ := a.Directory().Node("n2")
-		if !a.net.spokenOf(&b) {
+		if !a.net.aliveByGossip(&b) {
 			t.Error("n2 is not spoken of")
 		}
 		other := b
-		if other.Life = a.life; a.net.spokenOf(&other) {
+		if other.Life = a.life; a.net.aliveByGossip(&other) {
 			t.Error("another life of n2 is spoken of")
 		}
-		if got, less := a.net.patience(&b, 10), a.net.patience(&other, 10); got != 10*reprieve || less != 10 {
+		if got, less := a.net.deadAfterTicks(&b, 10), a.net.deadAfterTicks(&other, 10); got != 10*gossipGraceFactor || less != 10 {
 			t.Errorf("one that others hear is waited for %d ticks, another %d", got, less)
 		}
 
@@ -53,22 +53,22 @@ func TestAnswersInTheGossipAreHeard(t *testing.T) {
 		a := h.node("n1")
 		b, _ := a.Directory().Node("n2")
 		silent := func() {
-			a.pulse.mu.Lock()
-			defer a.pulse.mu.Unlock()
-			a.pulse.nodes["n2"] = &vitals{life: b.Life, tick: a.ticked.Load() + 100}
+			a.tracker.mu.Lock()
+			defer a.tracker.mu.Unlock()
+			a.tracker.nodes["n2"] = &peerState{life: b.Life, lastHeard: a.tickCount.Load() + 100}
 		}
 		heard := func() bool {
-			a.pulse.mu.Lock()
-			defer a.pulse.mu.Unlock()
-			return a.pulse.nodes["n2"].tick <= a.ticked.Load()
+			a.tracker.mu.Lock()
+			defer a.tracker.mu.Unlock()
+			return a.tracker.nodes["n2"].lastHeard <= a.tickCount.Load()
 		}
 		silent() // as if heard in a hundred ticks: nobody asks until then
-		a.heardFrom(gossip.Member{Node: "n2", Life: a.life})
-		a.heardFrom(gossip.Member{Node: "nobody", Life: b.Life})
+		a.recordGossip(gossip.Member{Node: "n2", Life: a.life})
+		a.recordGossip(gossip.Member{Node: "nobody", Life: b.Life})
 		if heard() {
 			t.Error("another life was heard")
 		}
-		a.heardFrom(gossip.Member{Node: "n2", Life: b.Life})
+		a.recordGossip(gossip.Member{Node: "n2", Life: b.Life})
 		if !heard() {
 			t.Error("the registered life was not heard")
 		}

@@ -20,11 +20,11 @@ type reader struct {
 	net        *network
 	router     *router
 	quorum     quorum
-	agreedTime func() int64                          // what the clocks agree on, unix milliseconds
-	timedCopy  func(*reading, partSet) time.Duration // copyThenLook
+	agreedTime func() int64                         // what the clocks agree on, unix milliseconds
+	timedCopy  func(*readOp, partSet) time.Duration // copyThenReadClock
 
-	reads    readings
-	servings *sync.Pool // a pointer for the same reason as writer.proposals
+	reads       readPool
+	servedReads *sync.Pool // a pointer for the same reason as writer.proposals
 }
 
 // Part is one shard's part of a read.
@@ -74,17 +74,17 @@ func (rd *reader) Read(ctx context.Context, shard cloakroom.ShardID, level cloak
 //
 // It returns when it looked at [Config.Uptime] last, for [Cluster.Stale]; 0 if it
 // did not.
-func (rd *reader) ReadParts(ctx context.Context, level cloakroom.Level, parts []Part, dst *command.Records) (looked time.Duration) {
+func (rd *reader) ReadParts(ctx context.Context, level cloakroom.Level, parts []Part, dst *command.Records) (checkedAt time.Duration) {
 	r := rd.reads.get()
-	r.begin(rd, rd.ready.Load(), level, parts, dst)
+	r.init(rd, rd.ready.Load(), level, parts, dst)
 	if rd.alone() {
-		r.alone(ctx)
+		r.readStandalone(ctx)
 	} else {
-		r.everywhere(ctx)
+		r.readWithRetries(ctx)
 	}
-	looked = r.looked
+	checkedAt = r.checkedAt
 	rd.reads.put(r)
-	return looked
+	return checkedAt
 }
 
 // partSet is a set of positions in the parts of a read. There is one part for
@@ -101,7 +101,7 @@ func (s partSet) each(yield func(int) bool) {
 }
 
 // reading is one call of ReadParts on its way. It is used again.
-type reading struct {
+type readOp struct {
 	reader *reader
 	level  cloakroom.Level
 	parts  []Part
@@ -109,23 +109,23 @@ type reading struct {
 
 	limit int // bytes of dst.Buf: the caller asks again for the rest; 0: none
 
-	open   partSet       // without an answer yet
-	looked time.Duration // at the clock, the last time; 0: not yet
-	shards [cloakroom.MaxShards]*shard
-	done   [cloakroom.MaxShards]int // tokens of a part that are answered
+	pending   partSet       // without an answer yet
+	checkedAt time.Duration // at the clock, the last time; 0: not yet
+	shards    [cloakroom.MaxShards]*shard
+	done      [cloakroom.MaxShards]int // tokens of a part that are answered
 
 	// Of the parts read here.
-	votes   [cloakroom.MaxShards]vote
-	members [cloakroom.MaxShards]*member
-	terms   [cloakroom.MaxShards]uint64
-	untils  [cloakroom.MaxShards]time.Duration // of the lease tried last; 0: none was
-	wants   []confirm.Want
-	sure    []bool
-	shares  []state.Share
+	votes     [cloakroom.MaxShards]vote
+	members   [cloakroom.MaxShards]*member
+	terms     [cloakroom.MaxShards]uint64
+	leaseEnds [cloakroom.MaxShards]time.Duration // of the lease tried last; 0: none was
+	wants     []confirm.Want
+	confirmed []bool
+	shares    []state.Share
 
 	// Of the parts read elsewhere.
-	asks       []*ask // one for each node asked
-	spare      []*ask // all that were ever made
+	calls      []*readCall // one for each node asked
+	spare      []*readCall // all that were ever made
 	hints      [cloakroom.MaxShards]string
 	redirects  int
 	failed     string                     // the node whose call failed last
@@ -134,23 +134,23 @@ type reading struct {
 }
 
 // readings lends them out.
-type readings struct{ pool *sync.Pool }
+type readPool struct{ pool *sync.Pool }
 
-func (p *readings) get() *reading {
-	if r, _ := p.pool.Get().(*reading); r != nil {
+func (p *readPool) get() *readOp {
+	if r, _ := p.pool.Get().(*readOp); r != nil {
 		return r
 	}
-	return &reading{}
+	return &readOp{}
 }
 
-func (p *readings) put(r *reading) {
+func (p *readPool) put(r *readOp) {
 	r.release()
 	p.pool.Put(r)
 }
 
 // begin takes a call in. A part that names no shard of the table is answered immediately.
-func (r *reading) begin(rd *reader, table *[]*shard, level cloakroom.Level, parts []Part, dst *command.Records) {
-	r.reader, r.level, r.parts, r.dst, r.open, r.redirects, r.limit, r.looked = rd, level, parts, dst, 0, 0, 0, 0
+func (r *readOp) init(rd *reader, table *[]*shard, level cloakroom.Level, parts []Part, dst *command.Records) {
+	r.reader, r.level, r.parts, r.dst, r.pending, r.redirects, r.limit, r.checkedAt = rd, level, parts, dst, 0, 0, 0, 0
 	r.failed, r.waitIfDown = "", false
 	for i := range parts {
 		p := &parts[i]
@@ -163,41 +163,41 @@ func (r *reading) begin(rd *reader, table *[]*shard, level cloakroom.Level, part
 			p.Err = fmt.Errorf("read shard %d: unknown level: %w", p.Shard, cloakroom.ErrMalformed)
 		default:
 			p.Err = nil
-			r.shards[i], r.done[i], r.votes[i], r.untils[i], r.probes[i] = (*table)[p.Shard], 0, vote{}, 0, 0
-			r.open |= 1 << i
+			r.shards[i], r.done[i], r.votes[i], r.leaseEnds[i], r.probes[i] = (*table)[p.Shard], 0, vote{}, 0, 0
+			r.pending |= 1 << i
 		}
 	}
 }
 
 // release forgets what belongs to others.
-func (r *reading) release() {
+func (r *readOp) release() {
 	r.reader, r.parts, r.dst = nil, nil, nil
 	clear(r.members[:])
 	clear(r.votes[:])
 	clear(r.shares)
-	r.shares, r.asks = r.shares[:0], r.asks[:0]
+	r.shares, r.calls = r.shares[:0], r.calls[:0]
 }
 
 // alone reads every part from the one replica there is. Those that wait for
 // their index come after all others.
-func (r *reading) alone(ctx context.Context) {
-	r.here(ctx, r.open)
-	for i := range r.open.each {
+func (r *readOp) readStandalone(ctx context.Context) {
+	r.readAsLeader(ctx, r.pending)
+	for i := range r.pending.each {
 		m, _ := r.shards[i].lead()
-		if m == nil || m.replica.AwaitApplied(ctx, r.awaited(i)) != nil {
+		if m == nil || m.replica.AwaitApplied(ctx, r.minIndex(i)) != nil {
 			break
 		}
-		r.here(ctx, 1<<i)
+		r.readAsLeader(ctx, 1<<i)
 	}
-	r.giveUp(r.open, nil)
+	r.fail(r.pending, nil)
 }
 
 // leased reads those of the parts in set whose replica here has a lease, and
 // takes them off r.open. It waits for nothing.
-func (r *reading) leased(set partSet) {
+func (r *readOp) readLeased(set partSet) {
 	rd := r.reader
-	rd.reading.RLock()
-	defer rd.reading.RUnlock()
+	rd.membersMu.RLock()
+	defer rd.membersMu.RUnlock()
 	// A replica that is seated now keeps its state until we are done.
 	for i := range set.each {
 		m := r.shards[i].member.Load()
@@ -206,33 +206,33 @@ func (r *reading) leased(set partSet) {
 			continue
 		}
 		until := m.lease.Until() // before the copy: see lease.Holder
-		if until == r.untils[i] || m.replica.AppliedIndex() < r.awaited(i) {
+		if until == r.leaseEnds[i] || m.replica.AppliedIndex() < r.minIndex(i) {
 			set &^= 1 << i // none; over when it was tried before; or too early
 			continue
 		}
-		r.members[i], r.untils[i] = m, until
+		r.members[i], r.leaseEnds[i] = m, until
 	}
 	if set == 0 {
 		return
 	}
 	before := len(r.dst.Buf)
 	now := rd.timedCopy(r, set)
-	r.looked = now
+	r.checkedAt = now
 	for i := range set.each {
 		// A replica parked meanwhile may have stopped half way through an entry.
-		if now >= r.untils[i] || !r.members[i].replica.InService() {
-			r.forget(i)
+		if now >= r.leaseEnds[i] || !r.members[i].replica.InService() {
+			r.discard(i)
 			set &^= 1 << i
 		}
 	}
 	if set == 0 {
 		r.dst.Buf = r.dst.Buf[:before]
 	}
-	r.open &^= set
+	r.pending &^= set
 }
 
 // forget drops what was copied for part i. What another node answered stays.
-func (r *reading) forget(i int) {
+func (r *readOp) discard(i int) {
 	p := &r.parts[i]
 	p.Spans = p.Spans[:len(p.Tokens)] // copyOut may have cut it
 	clear(p.Spans[r.done[i]:])
@@ -240,50 +240,50 @@ func (r *reading) forget(i int) {
 
 // here reads those of the parts in set that this node leads, and takes them
 // off r.open.
-func (r *reading) here(ctx context.Context, set partSet) {
-	set = r.confirmed(ctx, r.led(set))
+func (r *readOp) readAsLeader(ctx context.Context, set partSet) {
+	set = r.confirmLeads(ctx, r.ledParts(set))
 	if set == 0 {
 		return
 	}
 	rd := r.reader
-	rd.reading.RLock()
-	defer rd.reading.RUnlock()
+	rd.membersMu.RLock()
+	defer rd.membersMu.RUnlock()
 	// A replica that is still seated keeps its state until we are done.
 	for i := range set.each {
-		if !r.shards[i].still(r.members[i], r.terms[i]) {
+		if !r.shards[i].stillLeads(r.members[i], r.terms[i]) {
 			set &^= 1 << i
 		}
 	}
 	r.copyOut(set)
 	for i := range set.each {
 		// A replica parked meanwhile may have stopped half way through an entry.
-		if !r.shards[i].still(r.members[i], r.terms[i]) {
-			r.forget(i)
+		if !r.shards[i].stillLeads(r.members[i], r.terms[i]) {
+			r.discard(i)
 			set &^= 1 << i
 		}
 	}
-	r.open &^= set
+	r.pending &^= set
 }
 
 // led returns the parts of set that this node leads, and that have applied the
 // index they wait for. A leader has applied what anybody was told: one that
 // has not is deposed, or the index is made up. Nobody waits for it here.
-func (r *reading) led(set partSet) partSet {
-	var mine partSet
+func (r *readOp) ledParts(set partSet) partSet {
+	var leading partSet
 	for i := range set.each {
 		s := r.shards[i]
 		m, term := s.lead()
-		if m == nil || m.replica.AppliedIndex() < r.awaited(i) {
+		if m == nil || m.replica.AppliedIndex() < r.minIndex(i) {
 			continue
 		}
 		r.members[i], r.terms[i] = m, term
-		mine |= 1 << i
+		leading |= 1 << i
 	}
-	return mine
+	return leading
 }
 
 // awaited returns the index that part i waits for, 0 if none.
-func (r *reading) awaited(i int) uint64 {
+func (r *readOp) minIndex(i int) uint64 {
 	if p := &r.parts[i]; p.Generation == r.shards[i].generation.Load() {
 		return p.Index
 	}
@@ -293,14 +293,14 @@ func (r *reading) awaited(i int) uint64 {
 // confirmed returns the parts of set that no newer leader can have taken over
 // when the read began: by the asker's vote where that makes a majority with
 // the leader's own, else by one round for all the others.
-func (r *reading) confirmed(ctx context.Context, set partSet) partSet {
+func (r *readOp) confirmLeads(ctx context.Context, set partSet) partSet {
 	if r.reader.alone() || set == 0 {
 		return set // one voter: nobody else could have acknowledged anything
 	}
 	r.wants = r.wants[:0]
 	var asked partSet
 	for i := range set.each {
-		if !r.reader.quorum.assured(r.members[i], r.terms[i], r.votes[i]) {
+		if !r.reader.quorum.hasMajority(r.members[i], r.terms[i], r.votes[i]) {
 			asked |= 1 << i
 			r.wants = append(r.wants, confirm.Want{Group: uint32(r.shards[i].id), Term: r.terms[i]})
 		}
@@ -308,11 +308,11 @@ func (r *reading) confirmed(ctx context.Context, set partSet) partSet {
 	if asked == 0 {
 		return set
 	}
-	r.sure = grown(r.sure, len(r.wants))
-	r.reader.quorum.confirm(ctx, r.wants, r.sure)
+	r.confirmed = resize(r.confirmed, len(r.wants))
+	r.reader.quorum.confirm(ctx, r.wants, r.confirmed)
 	n := 0
 	for i := range asked.each {
-		if !r.sure[n] {
+		if !r.confirmed[n] {
 			set &^= 1 << i
 		}
 		n++
@@ -323,7 +323,7 @@ func (r *reading) confirmed(ctx context.Context, set partSet) partSet {
 // copyOut copies the records of the parts in set out of their machines, all together where
 // they are of the known kind: their cache misses overlap then. What is beyond the limit is
 // cut off: a part has a span for each token answered.
-func (r *reading) copyOut(set partSet) {
+func (r *readOp) copyOut(set partSet) {
 	r.shares = r.shares[:0]
 	for i := range set.each {
 		p, from := &r.parts[i], r.done[i]
@@ -349,8 +349,8 @@ func (r *reading) copyOut(set partSet) {
 	}
 }
 
-// giveUp fails the parts in set, and takes them off r.open.
-func (r *reading) giveUp(set partSet, cause error) {
+// fail fails the parts in set, and takes them off r.open.
+func (r *readOp) fail(set partSet, cause error) {
 	for i := range set.each {
 		p := &r.parts[i]
 		clear(p.Spans)
@@ -359,20 +359,20 @@ func (r *reading) giveUp(set partSet, cause error) {
 			p.Err = fmt.Errorf("%w: %w", p.Err, cause)
 		}
 	}
-	r.open &^= set
+	r.pending &^= set
 }
 
 // grown returns s with length n, its content undefined.
-func grown[T any](s []T, n int) []T {
+func resize[T any](s []T, n int) []T {
 	if cap(s) < n {
 		return make([]T, n)
 	}
 	return s[:n]
 }
 
-// copyThenLook copies the parts in set, and then reads the clock once for all of them.
+// copyThenReadClock copies the parts in set, and then reads the clock once for all of them.
 // In the other order, a process that stalls in between would answer after its lease.
-func (r *reading) copyThenLook(set partSet) time.Duration {
+func (r *readOp) copyThenReadClock(set partSet) time.Duration {
 	r.copyOut(set)
 	return r.reader.uptime()
 }

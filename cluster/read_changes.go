@@ -53,13 +53,13 @@ func (rd *reader) Changes(ctx context.Context, parts []ChangesPart, try int) {
 			p.Err = err
 			continue
 		}
-		node := rd.router.whoLeads(s.group, "", try)
+		node := rd.router.guessLeader(s.group, "", try)
 		p.Err = fmt.Errorf("changes of shard %d: %w", p.Shard, cloakroom.ErrUnavailable)
 		if node != "" {
 			byNode[node] = append(byNode[node], p)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, attemptTime)
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	var others sync.WaitGroup
 	for node, asked := range byNode {
@@ -80,7 +80,7 @@ func (rd *reader) askChanges(ctx context.Context, node string, asked []*ChangesP
 		request.Parts = append(request.Parts, wire.ChangesPart{Group: uint32(s.id), Generation: s.generation.Load(), After: p.After})
 	}
 	var reply wire.ChangesReply
-	err := rd.net.ask(ctx, node, wire.Changes, request.Append(nil), &reply)
+	err := rd.net.invoke(ctx, node, wire.Changes, request.Append(nil), &reply)
 	if err == nil && len(reply.Parts) != len(asked) {
 		err = fmt.Errorf("%s answered %d parts of %d: %w", node, len(reply.Parts), len(asked), cloakroom.ErrUnavailable)
 	}
@@ -104,7 +104,7 @@ func (rd *reader) serveChanges(body []byte) ([]byte, error) {
 		return nil, err
 	}
 	reply := wire.ChangesReply{Parts: make([]wire.ChangesAnswer, len(request.Parts))}
-	budget, room := changesBudget, wire.MaxChanges
+	budget, capacity := changesBudget, wire.MaxChanges
 	for i, p := range request.Parts {
 		a := &reply.Parts[i]
 		s, err := rd.shardOf(directory.GroupID(p.Group), p.Generation)
@@ -121,11 +121,11 @@ func (rd *reader) serveChanges(body []byte) ([]byte, error) {
 			continue
 		}
 		a.Changes, a.Reach, a.Gap, a.More = rd.cfg.Changes(s.shard, p.After, budget)
-		if len(a.Changes) > room {
+		if len(a.Changes) > capacity {
 			a.Changes, a.Gap = nil, true // an entry that no answer has room for
 		}
 		budget -= len(a.Changes)
-		room -= len(a.Changes)
+		capacity -= len(a.Changes)
 	}
 	return reply.Append(nil), nil
 }
@@ -142,8 +142,8 @@ func (rd *reader) Fresh(id cloakroom.ShardID) bool {
 	if err != nil {
 		return false
 	}
-	rd.reading.RLock()
-	defer rd.reading.RUnlock()
+	rd.membersMu.RLock()
+	defer rd.membersMu.RUnlock()
 	m := s.member.Load()
 	if m == nil {
 		return false

@@ -233,9 +233,9 @@ func TestALeaseIsTakenBeforeTheCopyAndTheTimeAfter(t *testing.T) {
 		var dst command.Records
 		parts := []Part{{Tokens: make([]cloakroom.Token, 2), Spans: dst.Extend(2), Index: c.index, Generation: 1}}
 		reading := r.reads.get()
-		reading.begin(r.reader, r.ready.Load(), cloakroom.Lease, parts, &dst)
-		reading.leased(reading.open)
-		if got := reading.open == 0; got != c.want {
+		reading.init(r.reader, r.ready.Load(), cloakroom.Lease, parts, &dst)
+		reading.readLeased(reading.pending)
+		if got := reading.pending == 0; got != c.want {
 			t.Errorf("%s: answered %v, want %v", name, got, c.want)
 		}
 		*during = nil
@@ -253,15 +253,15 @@ func TestACutOffPartIsWholeAgain(t *testing.T) {
 	var dst command.Records
 	parts := []Part{{Tokens: make([]cloakroom.Token, 3), Spans: dst.Extend(3)}}
 	reading := r.reads.get()
-	reading.begin(r.reader, r.ready.Load(), cloakroom.Lease, parts, &dst)
+	reading.init(r.reader, r.ready.Load(), cloakroom.Lease, parts, &dst)
 	parts[0].Spans = parts[0].Spans[:1] // as a limit leaves it
-	reading.forget(0)
+	reading.discard(0)
 	if len(parts[0].Spans) != 3 {
 		t.Errorf("%d spans for 3 tokens", len(parts[0].Spans))
 	}
-	reading.leased(reading.open)
-	if reading.open != 1 || len(dst.Buf) != 0 {
-		t.Errorf("open %b, %d bytes kept", reading.open, len(dst.Buf))
+	reading.readLeased(reading.pending)
+	if reading.pending != 1 || len(dst.Buf) != 0 {
+		t.Errorf("open %b, %d bytes kept", reading.pending, len(dst.Buf))
 	}
 	r.reads.put(reading)
 }
@@ -386,7 +386,7 @@ func TestALeaseIsRefusedToWhoIsFarBehind(t *testing.T) {
 		if m == nil {
 			t.Skip("the lead has moved")
 		}
-		for serial := uint64(1); m.grantIndex() <= leaseLag; serial++ {
+		for serial := uint64(1); m.grantIndex() <= maxLeaseLag; serial++ {
 			if err := n.surely(t.Context(), 0, serial, "value"); err != nil {
 				t.Fatal(err)
 			}

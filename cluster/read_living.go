@@ -22,11 +22,11 @@ func (rd *reader) ListLiving(ctx context.Context, id cloakroom.ShardID, after cl
 		if tokens, err := rd.Living(id, after, wire.MaxLiving); err == nil || rd.alone() {
 			return tokens, err
 		}
-		if node := rd.router.whoLeads(s.group, "", try); node != "" {
+		if node := rd.router.guessLeader(s.group, "", try); node != "" {
 			request := wire.LivingRequest{Group: uint32(s.id), Generation: s.generation.Load(), After: after}
 			var reply wire.LivingReply
-			attempt, cancel := context.WithTimeout(ctx, attemptTime)
-			err := rd.net.ask(attempt, node, wire.Living, request.Append(nil), &reply)
+			attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
+			err := rd.net.invoke(attempt, node, wire.Living, request.Append(nil), &reply)
 			cancel()
 			if err == nil && reply.Code == wire.OK {
 				return reply.Tokens, nil

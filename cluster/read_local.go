@@ -30,8 +30,8 @@ func (gs *groups) LocalReplica(id cloakroom.ShardID) (LocalReplica, bool) {
 
 // use calls f while the copy keeps its memory.
 func (l LocalReplica) use(f func(Machine)) error {
-	l.groups.reading.RLock()
-	defer l.groups.reading.RUnlock()
+	l.groups.membersMu.RLock()
+	defer l.groups.membersMu.RUnlock()
 	if l.shard.member.Load() == l.member {
 		if f(l.member.machine); l.member.replica.InService() {
 			return nil
@@ -42,7 +42,7 @@ func (l LocalReplica) use(f func(Machine)) error {
 
 // Living is [Cluster.Living] for this copy, whether it leads or not.
 func (l LocalReplica) Living(after cloakroom.Token, limit int) (tokens []cloakroom.Token, err error) {
-	err = l.use(func(m Machine) { tokens = m.(sweeping).Living(after, limit, nil) })
+	err = l.use(func(m Machine) { tokens = m.(sweepableMachine).Living(after, limit, nil) })
 	return tokens, err
 }
 
@@ -57,16 +57,16 @@ func (l LocalReplica) Read(tokens []cloakroom.Token, dst *command.Records) error
 func (rd *reader) CheckLocal(ctx context.Context, level cloakroom.Level, parts []Part) {
 	r := rd.reads.get()
 	defer rd.reads.put(r)
-	r.begin(rd, rd.ready.Load(), level, parts, new(command.Records))
+	r.init(rd, rd.ready.Load(), level, parts, new(command.Records))
 	if level == cloakroom.Lease && !rd.alone() {
-		r.leased(r.open)
+		r.readLeased(r.pending)
 	}
-	r.here(ctx, r.open)
-	for i := range r.open.each {
-		parts[i].Err = errMoved
+	r.readAsLeader(ctx, r.pending)
+	for i := range r.pending.each {
+		parts[i].Err = errNotLeader
 	}
 	for i := range parts {
-		if l, there := rd.LocalReplica(parts[i].Shard); there && level == cloakroom.Linearizable && parts[i].Err == nil {
+		if l, ok := rd.LocalReplica(parts[i].Shard); ok && level == cloakroom.Linearizable && parts[i].Err == nil {
 			// An entry can be read before its Apply has told the watcher.
 			parts[i].Err = l.use(func(m Machine) { m.(stateMachine).AwaitEntry() })
 		}
@@ -102,5 +102,5 @@ func (c *Cluster) serveSearch(ctx context.Context, request []byte) ([]byte, erro
 // HasRoom reports whether that much more record memory can be used without touching the reserve.
 func (w *writer) HasRoom(bytes int) bool {
 	free, limit := w.cfg.RecordMemory()
-	return limit == 0 || free-w.claimed.Load()-int64(bytes) >= w.pulse.reserve(limit)
+	return limit == 0 || free-w.claimed.Load()-int64(bytes) >= w.tracker.reserve(limit)
 }

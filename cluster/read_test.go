@@ -42,15 +42,15 @@ func TestALostLeadKeepsWhatAnotherNodeAnswered(t *testing.T) {
 	var dst command.Records
 	parts := []Part{{Tokens: make([]cloakroom.Token, 2), Spans: dst.Extend(2)}}
 	r := c.reads.get()
-	r.begin(c.reader, c.ready.Load(), cloakroom.Linearizable, parts, &dst)
+	r.init(c.reader, c.ready.Load(), cloakroom.Linearizable, parts, &dst)
 	r.fill(0, []command.Span{{Len: 5}}, 0)
 	during = func() { g.member.Store(nil) }
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
-	r.here(ctx, r.open)
+	r.readAsLeader(ctx, r.pending)
 	g.member.Store(m)
-	if r.open != 1 || r.done[0] != 1 || parts[0].Spans[0].Len != 5 {
-		t.Errorf("open %b, %d done, spans %v; want 1, 1 and the first of 5 bytes", r.open, r.done[0], parts[0].Spans)
+	if r.pending != 1 || r.done[0] != 1 || parts[0].Spans[0].Len != 5 {
+		t.Errorf("open %b, %d done, spans %v; want 1, 1 and the first of 5 bytes", r.pending, r.done[0], parts[0].Spans)
 	}
 }
 

@@ -15,29 +15,29 @@ import (
 // recoverer has groups go on that have lost their majority. RECOVERY.md says how.
 type recoverer struct {
 	*groups
-	pulse            *pulse
+	tracker          *tracker
 	net              *network
 	router           *router
 	monitor          *monitor
-	registrar        *registrar
+	dirClient        *dirClient
 	replicas         *replicas
 	directoryAnswers func() bool // with a majority
 
-	opened    time.Duration     // when this life began, by Config.Uptime
-	errands   chan func() error // see atDesk
-	refounded atomic.Uint64     // shards that this node began anew
+	opened         time.Duration     // when this life began, by Config.Uptime
+	directoryTasks chan func() error // see runInDirectoryLoop
+	refounded      atomic.Uint64     // shards that this node began anew
 
 	// Of unstick: the tick of its last look, and the epoch at which each shard was stuck then.
-	looked  int64
-	stuckAt [cloakroom.MaxShards]uint64
+	stuckCheckedAt int64
+	stuckAt        [cloakroom.MaxShards]uint64
 }
 
-// atDesk has the goroutine that looks after this node's replica of the directory do
+// runInDirectoryLoop has the goroutine that looks after this node's replica of the directory do
 // something.
-func (rc *recoverer) atDesk(ctx context.Context, do func() error) error {
+func (rc *recoverer) runInDirectoryLoop(ctx context.Context, do func() error) error {
 	done := make(chan error, 1)
 	select {
-	case rc.errands <- func() error { err := do(); done <- err; return err }:
+	case rc.directoryTasks <- func() error { err := do(); done <- err; return err }:
 		return <-done
 	case <-ctx.Done():
 		return ctx.Err()
@@ -61,15 +61,15 @@ type Finding struct {
 }
 
 // survey asks nodes what they have of a shard. Each of them has to answer.
-func (rc *recoverer) survey(ctx context.Context, shard cloakroom.ShardID, nodes []string, ledger *directory.Machine) (f Finding, err error) {
+func (rc *recoverer) survey(ctx context.Context, shard cloakroom.ShardID, nodes []string, dirState *directory.Machine) (f Finding, err error) {
 	f.Shard = shard
 	g := directory.ShardGroup(shard)
 	for _, node := range nodes {
 		var reply wire.CopyReply
 		if node == rc.cfg.Node {
-			reply, err = rc.replicas.copyHere(g, ledger)
+			reply, err = rc.replicas.localCopy(g, dirState)
 		} else {
-			err = rc.net.ask(ctx, node, wire.Copy, (&wire.CopyRequest{Group: uint32(g)}).Append(nil), &reply)
+			err = rc.net.invoke(ctx, node, wire.Copy, (&wire.CopyRequest{Group: uint32(g)}).Append(nil), &reply)
 		}
 		if err != nil {
 			return f, cloakroom.Because(cloakroom.ErrUnavailable, fmt.Sprintf("%s cannot say what it has of %s: %v", node, g, err))
@@ -95,7 +95,7 @@ func (f *Finding) add(node, backup string, reply *wire.CopyReply) {
 }
 
 // stands reports whether a shard has no leader and too few votes to elect one.
-func (f *Finding) stands(view *directory.View) bool {
+func (f *Finding) lacksMajority(view *directory.View) bool {
 	voters, _ := votesOf(view, &view.Shards[f.Shard])
 	return !f.led && f.votes <= voters/2
 }
@@ -114,10 +114,10 @@ func votesOf(view *directory.View, s *directory.ShardInfo) (all int, living []di
 	return all, living
 }
 
-// seatedBut returns the nodes that take part, but for some.
-func seatedBut(view *directory.View, but []string) (nodes []string) {
+// activeNodesExcept returns the nodes that take part, but for some.
+func activeNodesExcept(view *directory.View, except []string) (nodes []string) {
 	for i := range view.Nodes {
-		if n := &view.Nodes[i]; n.Seated() && !slices.Contains(but, n.Name) {
+		if n := &view.Nodes[i]; n.Seated() && !slices.Contains(except, n.Name) {
 			nodes = append(nodes, n.Name)
 		}
 	}
@@ -125,7 +125,7 @@ func seatedBut(view *directory.View, but []string) (nodes []string) {
 }
 
 // revival returns the command that has a shard go on from what was found, on f.Node.
-func (rc *recoverer) revival(view *directory.View, f *Finding, loss *directory.Loss) (*directory.Command, error) {
+func (rc *recoverer) reviveCommand(view *directory.View, f *Finding, loss *directory.Loss) (*directory.Command, error) {
 	self, err := newIdentity(rc.cfg.Rand)
 	if err != nil {
 		return nil, err
@@ -139,16 +139,16 @@ func (rc *recoverer) revival(view *directory.View, f *Finding, loss *directory.L
 
 // revive carries that command out.
 func (rc *recoverer) revive(ctx context.Context, view *directory.View, f *Finding, loss *directory.Loss) error {
-	cmd, err := rc.revival(view, f, loss)
+	cmd, err := rc.reviveCommand(view, f, loss)
 	if err != nil {
 		return err
 	}
-	return rc.registrar.step(ctx, cmd)
+	return rc.dirClient.orderWithTimeout(ctx, cmd)
 }
 
 // had returns how many subjects a shard had, those of a loss that nobody accepted included.
-func had(ledger *directory.Machine, s *directory.ShardInfo) int {
-	count := ledger.LastCount(s.ID)
+func subjectsBeforeLoss(dirState *directory.Machine, s *directory.ShardInfo) int {
+	count := dirState.LastCount(s.ID)
 	if s.Loss != nil && s.Seed != nil {
 		return max(count, s.Loss.Had)
 	}

@@ -22,11 +22,11 @@ type Loss struct {
 // Losses lists the shards that wait for an operator, as far as this node can tell without
 // asking others.
 func (rc *recoverer) Losses() (losses []Loss) {
-	view, desk := rc.Directory(), rc.dir.member.Load()
+	view, dir := rc.Directory(), rc.dir.member.Load()
 	for i := range view.Shards {
 		switch s := &view.Shards[i]; {
-		case rc.beyondElection(view, s) && desk != nil:
-			losses = append(losses, Loss{Shard: s.ID, Loss: directory.Loss{Had: had(desk.ledger, s)}, Stands: true})
+		case rc.cannotElect(view, s) && dir != nil:
+			losses = append(losses, Loss{Shard: s.ID, Loss: directory.Loss{Had: subjectsBeforeLoss(dir.dirState, s)}, Stands: true})
 		case s.Loss != nil:
 			losses = append(losses, Loss{Shard: s.ID, Loss: *s.Loss})
 		}
@@ -34,9 +34,9 @@ func (rc *recoverer) Losses() (losses []Loss) {
 	return losses
 }
 
-// beyondElection reports whether a shard is without a leader, and so many of its logs are
+// cannotElect reports whether a shard is without a leader, and so many of its logs are
 // known to be gone that no node's return would bring one.
-func (rc *recoverer) beyondElection(view *directory.View, s *directory.ShardInfo) bool {
+func (rc *recoverer) cannotElect(view *directory.View, s *directory.ShardInfo) bool {
 	g := rc.group(directory.ShardGroup(s.ID))
 	if g == nil {
 		return false
@@ -46,7 +46,7 @@ func (rc *recoverer) beyondElection(view *directory.View, s *directory.ShardInfo
 	}
 	all, living := votesOf(view, s)
 	living = slices.DeleteFunc(living, func(r directory.ReplicaInfo) bool {
-		return r.State == directory.Leaving || r.Node == rc.cfg.Node && g.lost.Load()
+		return r.State == directory.Leaving || r.Node == rc.cfg.Node && g.logLost.Load()
 	})
 	return len(living) <= all/2 && rc.monitor.leaders(view)[g.id] == ""
 }
@@ -59,11 +59,11 @@ func (rc *recoverer) AcceptLoss(ctx context.Context, shards []cloakroom.ShardID,
 	losses := slices.DeleteFunc(rc.Losses(), func(l Loss) bool { return len(shards) > 0 && !slices.Contains(shards, l.Shard) })
 	for _, shard := range shards {
 		if !slices.ContainsFunc(losses, func(l Loss) bool { return l.Shard == shard }) {
-			return nil, refusal("shard %d has no loss to accept", shard)
+			return nil, stateError("shard %d has no loss to accept", shard)
 		}
 	}
 	for _, l := range losses {
-		if err := rc.nothingLeft(ctx, view, l); err != nil {
+		if err := rc.checkNoCopyLeft(ctx, view, l); err != nil {
 			return nil, err
 		}
 	}
@@ -75,23 +75,23 @@ func (rc *recoverer) AcceptLoss(ctx context.Context, shards []cloakroom.ShardID,
 	return losses, nil
 }
 
-// nothingLeft says why a shard that stands still must not begin anew.
-func (rc *recoverer) nothingLeft(ctx context.Context, view *directory.View, l Loss) error {
+// checkNoCopyLeft says why a shard that stands still must not begin anew.
+func (rc *recoverer) checkNoCopyLeft(ctx context.Context, view *directory.View, l Loss) error {
 	if !l.Stands {
 		return nil
 	}
 	if view.Settings.Level == 0 {
 		return ErrLevelFirst
 	}
-	switch f, err := rc.survey(ctx, l.Shard, seatedBut(view, nil), rc.ledger()); {
+	switch f, err := rc.survey(ctx, l.Shard, activeNodesExcept(view, nil), rc.dirState()); {
 	case err != nil:
 		return err
-	case !f.stands(view):
+	case !f.lacksMajority(view):
 		return cloakroom.Because(cloakroom.ErrUnavailable, fmt.Sprintf("shard %d is about to go on by itself", l.Shard))
 	case f.Copy.Replica != "":
-		return refusal("%s has a copy of shard %d with %d subjects: go on from it with 'cloakroom recover'", f.Node, l.Shard, f.Copy.Subjects)
+		return stateError("%s has a copy of shard %d with %d subjects: go on from it with 'cloakroom recover'", f.Node, l.Shard, f.Copy.Subjects)
 	case len(f.Faults) > 0:
-		return refusal("a damaged copy of shard %d would be deleted: move its folder away first: %s", l.Shard, strings.Join(f.Faults, "; "))
+		return stateError("a damaged copy of shard %d would be deleted: move its folder away first: %s", l.Shard, strings.Join(f.Faults, "; "))
 	}
 	if left := rc.views.lastEnd() + rc.viewLength() - rc.uptime(); left > 0 && slices.ContainsFunc(view.Shards[l.Shard].Replicas, func(r directory.ReplicaInfo) bool {
 		n, _ := view.Node(r.Node)
@@ -110,5 +110,5 @@ func (rc *recoverer) accept(ctx context.Context, view *directory.View, l Loss) e
 		}
 		generation++
 	}
-	return rc.registrar.step(ctx, &directory.Command{AcceptLoss: &directory.AcceptLoss{Shard: l.Shard, Generation: generation}})
+	return rc.dirClient.orderWithTimeout(ctx, &directory.Command{AcceptLoss: &directory.AcceptLoss{Shard: l.Shard, Generation: generation}})
 }

@@ -34,17 +34,17 @@ type Plan struct {
 	Shards   []Finding // those that can't go on by themselves
 	Warnings []string  // about the directory
 
-	order  Recovery
-	ledger *directory.Machine // of the directory that goes on
-	index  uint64             // of its last entry, if it goes on alone
-	view   *directory.View    // by which it was made
+	order    Recovery
+	dirState *directory.Machine // of the directory that goes on
+	index    uint64             // of its last entry, if it goes on alone
+	view     *directory.View    // by which it was made
 }
 
 // PlanRecovery finds out what is left, and changes nothing. It refuses while a node that is
 // said to be gone answers, or one that does not answer is not said to be.
 func (rc *recoverer) PlanRecovery(ctx context.Context, order Recovery) (*Plan, error) {
 	if rc.cfg.Disk == nil {
-		return nil, refusal("this node keeps nothing on disk")
+		return nil, stateError("this node keeps nothing on disk")
 	}
 	p := &Plan{order: order}
 	if err := rc.planDirectory(p); err != nil {
@@ -53,7 +53,7 @@ func (rc *recoverer) PlanRecovery(ctx context.Context, order Recovery) (*Plan, e
 	if err := rc.checkOldCopies(p); err != nil {
 		return nil, err
 	}
-	p.view = p.ledger.Load()
+	p.view = p.dirState.Load()
 	if p.Schema = p.view.Schema.Epoch; !p.Alone && p.view.Settings.Level == 0 {
 		return nil, ErrLevelFirst
 	}
@@ -66,7 +66,7 @@ func (rc *recoverer) PlanRecovery(ctx context.Context, order Recovery) (*Plan, e
 		}
 	}
 	if len(p.Shards) == 0 && !p.Alone {
-		return nil, refusal("there is nothing to recover: the directory and every shard have a majority. 'cloakroom nodes remove --dead' takes out a node that is gone")
+		return nil, stateError("there is nothing to recover: the directory and every shard have a majority. 'cloakroom nodes remove --dead' takes out a node that is gone")
 	}
 	return p, nil
 }
@@ -83,38 +83,38 @@ func (rc *recoverer) checkOldCopies(p *Plan) error {
 	}
 	file := filepath.Join(filepath.Dir(p.order.Directory), filepath.Base(rc.cfg.Disk.History))
 	if h, err := readHistory(rc.cfg.Disk.FS, file); err == nil && h.Stopped != nil {
-		return refusal("the backup is behind, because %v: recover without --from first, and use it only for shards that are still stopped then", h.Stopped)
+		return stateError("the backup is behind, because %v: recover without --from first, and use it only for shards that are still stopped then", h.Stopped)
 	}
 	return nil
 }
 
-// leadLooks is for how many seconds a replica may go on naming a leader without a majority.
-const leadLooks = 5
+// staleLeaderChecks is for how many seconds a replica may go on naming a leader without a majority.
+const staleLeaderChecks = 5
 
 // planShard adds a shard to the plan, unless it works: then no copy may take its place.
 func (rc *recoverer) planShard(ctx context.Context, p *Plan, s *directory.ShardInfo) error {
-	nodes := seatedBut(p.view, p.order.Gone)
+	nodes := activeNodesExcept(p.view, p.order.Gone)
 	if p.Alone {
 		nodes = []string{rc.cfg.Node}
 	}
-	f, err := rc.survey(ctx, s.ID, nodes, p.ledger)
+	f, err := rc.survey(ctx, s.ID, nodes, p.dirState)
 	voters, _ := votesOf(p.view, s)
-	for look := 0; err == nil && f.led && p.Alone && voters > 1 && look < leadLooks; look++ {
-		if err = rc.rest(ctx, nil, time.Second); err == nil {
-			f, err = rc.survey(ctx, s.ID, nodes, p.ledger)
+	for look := 0; err == nil && f.led && p.Alone && voters > 1 && look < staleLeaderChecks; look++ {
+		if err = rc.sleep(ctx, nil, time.Second); err == nil {
+			f, err = rc.survey(ctx, s.ID, nodes, p.dirState)
 		}
 	}
-	if err != nil || f.led || !p.Alone && !f.stands(p.view) {
+	if err != nil || f.led || !p.Alone && !f.lacksMajority(p.view) {
 		return err
 	}
 	if p.order.Shards != "" {
-		kept, err := rc.replicas.bestIn(p.order.Shards, directory.ShardGroup(s.ID), "", p.ledger)
+		kept, err := rc.replicas.newestCopyIn(p.order.Shards, directory.ShardGroup(s.ID), "", p.dirState)
 		if err != nil {
-			return refusal("the backup cannot be read: %v", err)
+			return stateError("the backup cannot be read: %v", err)
 		}
 		f.add(rc.cfg.Node, p.order.Shards, &kept)
 	}
-	f.Had = had(p.ledger, s)
+	f.Had = subjectsBeforeLoss(p.dirState, s)
 	p.Shards = append(p.Shards, f)
 	return nil
 }
@@ -122,11 +122,11 @@ func (rc *recoverer) planShard(ctx context.Context, p *Plan, s *directory.ShardI
 // checkGone asks at the address of every other node, and holds the answers against the order.
 func (rc *recoverer) checkGone(ctx context.Context, p *Plan) error {
 	for _, name := range p.order.Gone {
-		if _, there := p.view.Node(name); !there || name == rc.cfg.Node {
-			return refusal("%s is no other node of this cluster", name)
+		if _, ok := p.view.Node(name); !ok || name == rc.cfg.Node {
+			return stateError("%s is no other node of this cluster", name)
 		}
 	}
-	faults := make([]string, len(p.view.Nodes))
+	reasons := make([]string, len(p.view.Nodes))
 	var asked sync.WaitGroup
 	for i := range p.view.Nodes {
 		n := &p.view.Nodes[i]
@@ -134,24 +134,24 @@ func (rc *recoverer) checkGone(ctx context.Context, p *Plan) error {
 			continue
 		}
 		asked.Go(func() { // ends with its pings
-			if moved := *n; rc.net.moved(n.Name) != "" {
-				if moved.Address = rc.net.moved(n.Name); rc.listens(ctx, &moved) {
+			if moved := *n; rc.net.movedAddr(n.Name) != "" {
+				if moved.Address = rc.net.movedAddr(n.Name); rc.isReachable(ctx, &moved) {
 					n = &moved
 				}
 			}
-			switch answers, gone := rc.listens(ctx, n), slices.Contains(p.order.Gone, n.Name); {
+			switch answers, gone := rc.isReachable(ctx, n), slices.Contains(p.order.Gone, n.Name); {
 			case answers && p.Alone:
-				faults[i] = fmt.Sprintf("%s answers at %s: if it has its folder, let it come up; if not, stop it and name it with --gone: what only its memory holds is lost then", n.Name, n.Address)
+				reasons[i] = fmt.Sprintf("%s answers at %s: if it has its folder, let it come up; if not, stop it and name it with --gone: what only its memory holds is lost then", n.Name, n.Address)
 			case answers && gone:
-				faults[i] = fmt.Sprintf("%s is not gone: it answers at %s", n.Name, n.Address)
+				reasons[i] = fmt.Sprintf("%s is not gone: it answers at %s", n.Name, n.Address)
 			case !answers && !gone:
-				faults[i] = fmt.Sprintf("%s does not answer at %s: start it, or say --gone %s if it will not come back", n.Name, n.Address, n.Name)
+				reasons[i] = fmt.Sprintf("%s does not answer at %s: start it, or say --gone %s if it will not come back", n.Name, n.Address, n.Name)
 			}
 		})
 	}
 	asked.Wait()
-	if faults = slices.DeleteFunc(faults, func(fault string) bool { return fault == "" }); len(faults) > 0 {
-		return refusal("%s", strings.Join(faults, "; "))
+	if reasons = slices.DeleteFunc(reasons, func(fault string) bool { return fault == "" }); len(reasons) > 0 {
+		return stateError("%s", strings.Join(reasons, "; "))
 	}
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("%w: %w", cloakroom.ErrUnavailable, err)
@@ -160,10 +160,10 @@ func (rc *recoverer) checkGone(ctx context.Context, p *Plan) error {
 }
 
 // listens reports whether a node of this cluster, sealed or not, is at the address of n.
-func (rc *recoverer) listens(ctx context.Context, n *directory.NodeInfo) bool {
-	for range pings {
-		soon, cancel := context.WithTimeout(ctx, pingTime)
-		who, err := rc.router.Reach(soon, n.Address)
+func (rc *recoverer) isReachable(ctx context.Context, n *directory.NodeInfo) bool {
+	for range pingAttempts {
+		attempt, cancel := context.WithTimeout(ctx, pingTimeout)
+		who, err := rc.router.Reach(attempt, n.Address)
 		cancel()
 		if err == nil && who.Node != rc.cfg.Node {
 			return true
@@ -194,27 +194,27 @@ func (d directoryCopy) newer(than directoryCopy) bool {
 // majority, else the newer of this node's copy and the backup's.
 func (rc *recoverer) planDirectory(p *Plan) error {
 	other, err := rc.bestDirectory(p, p.order.Directory)
-	chosen := directoryCopy{Machine: rc.ledger()}
-	if p.Alone = chosen.Load().Epoch == 0 || !rc.shows(rc.Directory()) || !rc.directoryAnswers(); p.Alone && err == nil {
+	chosen := directoryCopy{Machine: rc.dirState()}
+	if p.Alone = chosen.Load().Epoch == 0 || !rc.isRegisteredIn(rc.Directory()) || !rc.directoryAnswers(); p.Alone && err == nil {
 		if chosen, err = rc.bestDirectory(p, rc.cfg.Disk.Dir); other.newer(chosen) {
 			chosen, other = other, chosen
 		}
 	}
 	switch view := chosen.Load(); {
 	case err != nil:
-		return refusal("%v", err)
+		return stateError("%v", err)
 	case view.Epoch == 0:
-		return refusal("%s", strings.Join(append([]string{"no copy of the directory can be read here: recover on another node, or name a backup with --from"}, p.Warnings...), "; "))
+		return stateError("%s", strings.Join(append([]string{"no copy of the directory can be read here: recover on another node, or name a backup with --from"}, p.Warnings...), "; "))
 	case !view.Lineage.Follows(&other.Load().Lineage):
 		// Generations and indexes of the two say nothing about each other.
-		return refusal("the backup and this node went on from different recoveries, so erasures cannot be applied to it")
+		return stateError("the backup and this node went on from different recoveries, so erasures cannot be applied to it")
 	case view.Settings.Level == 0:
 		p.Warnings = append(p.Warnings, "the cluster goes to level 1, with no way back. Nodes of the first release cannot be told to stop: see to that yourself")
 	}
-	if count := lacks(chosen.Machine, other.Machine); count > 0 {
+	if count := missingErasures(chosen.Machine, other.Machine); count > 0 {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("the directory that goes on lacks %d erasures that the other copy has: repeat them, or begin again from that copy", count))
 	}
-	p.ledger, p.index = chosen.Machine, chosen.last.Index
+	p.dirState, p.index = chosen.Machine, chosen.last.Index
 	if newest := chosen.Newest(); p.Alone && newest > 0 {
 		p.Newest = time.UnixMilli(newest)
 	}
@@ -222,9 +222,9 @@ func (rc *recoverer) planDirectory(p *Plan) error {
 }
 
 // lacks counts the subjects that only the other ledger knows to be erased.
-func lacks(ledger, other *directory.Machine) (count int) {
+func missingErasures(dirState, other *directory.Machine) (count int) {
 	for e := range other.Erasures() {
-		if _, known := ledger.Erased(e.Shard, e.Subject); !known && len(e.Fields) == 0 {
+		if _, known := dirState.Erased(e.Shard, e.Subject); !known && len(e.Fields) == 0 {
 			count++
 		}
 	}
@@ -243,7 +243,7 @@ func (rc *recoverer) bestDirectory(p *Plan, dir string) (directoryCopy, error) {
 		return best, err
 	}
 	for _, entry := range entries {
-		past := &recall{groups: rc.groups, machine: directory.New()}
+		past := &directoryReplay{groups: rc.groups, machine: directory.New()}
 		conf := wal.Config{FS: rc.cfg.Disk.FS, Dir: filepath.Join(dir, entry.Name()), Sign: rc.cfg.SignLog, Check: past.entry, CheckSnapshot: past.snapshot}
 		last, err := wal.Read(conf)
 		if err == nil && conf.Sign != nil && past.machine.Load().Settings.Level > 0 {

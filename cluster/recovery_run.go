@@ -19,7 +19,7 @@ import (
 // LeasesLeft returns how long the nodes that a plan calls gone may still answer by a lease,
 // if they are only cut off.
 func (rc *recoverer) LeasesLeft(p *Plan) (left time.Duration) {
-	length := viewFactor * time.Duration(p.view.Settings.LeaseMillis) * time.Millisecond
+	length := viewLeaseFactor * time.Duration(p.view.Settings.LeaseMillis) * time.Millisecond
 	for i := range p.view.Nodes {
 		n := &p.view.Nodes[i]
 		holds := slices.ContainsFunc(p.Shards, func(f Finding) bool {
@@ -29,8 +29,8 @@ func (rc *recoverer) LeasesLeft(p *Plan) (left time.Duration) {
 			continue
 		}
 		silent := rc.uptime() - rc.opened
-		if since, heard := rc.pulse.SilentFor(n.Name, n.LastLife()); heard {
-			silent = since - 2*timeStep
+		if since, heard := rc.tracker.SilentFor(n.Name, n.LastLife()); heard {
+			silent = since - 2*tickInterval
 		}
 		left = max(left, length-silent)
 	}
@@ -47,17 +47,17 @@ func (rc *recoverer) Recover(ctx context.Context, said *Plan) error {
 	if err != nil {
 		return err
 	}
-	if !p.same(said) || rc.LeasesLeft(p) > 2*timeStep {
-		return refusal("things have changed since the plan was shown, and nothing was done: begin again")
+	if !p.same(said) || rc.LeasesLeft(p) > 2*tickInterval {
+		return stateError("things have changed since the plan was shown, and nothing was done: begin again")
 	}
 	if p.Alone {
-		return rc.atDesk(ctx, func() error { return rc.goOnAlone(p) })
+		return rc.runInDirectoryLoop(ctx, func() error { return rc.recoverDirectory(p) })
 	}
-	if err := rc.reviveAll(p, p.view, func(cmd *directory.Command) error { return rc.registrar.step(ctx, cmd) }); err != nil {
+	if err := rc.reviveAll(p, p.view, func(cmd *directory.Command) error { return rc.dirClient.orderWithTimeout(ctx, cmd) }); err != nil {
 		return err
 	}
 	for _, name := range p.order.Gone {
-		if err := rc.registrar.step(ctx, &directory.Command{RemoveNode: &directory.RemoveNode{Name: name, Dead: true}}); err != nil {
+		if err := rc.dirClient.orderWithTimeout(ctx, &directory.Command{RemoveNode: &directory.RemoveNode{Name: name, Dead: true}}); err != nil {
 			return fmt.Errorf("remove %s: %w", name, err)
 		}
 	}
@@ -72,7 +72,7 @@ func (rc *recoverer) reviveAll(p *Plan, view *directory.View, order func(*direct
 		if f.Copy.Replica == "" {
 			continue
 		}
-		cmd, err := rc.revival(view, f, &directory.Loss{Had: f.Had, Kept: int(f.Copy.Subjects)})
+		cmd, err := rc.reviveCommand(view, f, &directory.Loss{Had: f.Had, Kept: int(f.Copy.Subjects)})
 		if err == nil {
 			err = order(cmd)
 		}
@@ -83,18 +83,18 @@ func (rc *recoverer) reviveAll(p *Plan, view *directory.View, order func(*direct
 	return nil
 }
 
-// goOnAlone makes a new log of the directory whose one voter is here. Whatever a crash leaves
+// recoverDirectory makes a new log of the directory whose one voter is here. Whatever a crash leaves
 // of that, a second recovery finds either the old log or the new one.
-func (rc *recoverer) goOnAlone(p *Plan) error {
+func (rc *recoverer) recoverDirectory(p *Plan) error {
 	self, err := newIdentity(rc.cfg.Rand)
 	if err != nil {
 		return err
 	}
-	index, err := rc.leaveBehind(p, self)
+	index, err := rc.removeOtherNodes(p, self)
 	if err != nil {
 		return err
 	}
-	if err := rc.registrar.prepareLevel(p.ledger.Load().Settings.Level); err != nil {
+	if err := rc.dirClient.prepareLevel(p.dirState.Load().Settings.Level); err != nil {
 		return err
 	}
 	d, g := rc.cfg.Disk, rc.dir
@@ -105,12 +105,12 @@ func (rc *recoverer) goOnAlone(p *Plan) error {
 	if err != nil {
 		return err
 	}
-	conf := rc.replicas.replicaConfig(g, self, &directoryMachine{Machine: p.ledger})
+	conf := rc.replicas.replicaConfig(g, self, &directoryMachine{Machine: p.dirState})
 	conf.Store, conf.Seed = store, index
 	if err := errors.Join(replica.Sow(conf), store.Close()); err != nil {
 		return errors.Join(err, wal.Remove(d.FS, logs.Dir))
 	}
-	rc.retire(g)
+	rc.stopMember(g)
 	if err := rc.replaceDirectory(logs.Dir, home); err != nil {
 		return err
 	}
@@ -118,36 +118,36 @@ func (rc *recoverer) goOnAlone(p *Plan) error {
 	if err != nil {
 		return err
 	}
-	rc.seat(g, m)
-	rc.recalled.Store(nil)
+	rc.setMember(g, m)
+	rc.diskView.Store(nil)
 	rc.noteInHistory(func(h *folderHistory) { h.Stopped = nil })
-	rc.cfg.Logger.Warn("the directory goes on from one copy; every other node is removed", "recovery", p.ledger.Load().Lineage.ID.String())
+	rc.cfg.Logger.Warn("the directory goes on from one copy; every other node is removed", "recovery", p.dirState.Load().Lineage.ID.String())
 	return nil
 }
 
-// leaveBehind makes the plan's directory that of this node alone, with its shards about to go
+// removeOtherNodes makes the plan's directory that of this node alone, with its shards about to go
 // on, and returns the index at which it stands.
-func (rc *recoverer) leaveBehind(p *Plan, self replica.Identity) (index uint64, err error) {
-	s := directory.Survivor{At: rc.cfg.Clock.Now().UnixMilli(), Seen: rc.known().Epoch,
+func (rc *recoverer) removeOtherNodes(p *Plan, self replica.Identity) (index uint64, err error) {
+	s := directory.Survivor{At: rc.cfg.Clock.Now().UnixMilli(), Seen: rc.latestView().Epoch,
 		Replica: directory.ReplicaInfo{ID: self.ID, Address: self.Addr, Node: rc.cfg.Node, Life: rc.life, State: directory.Voter, Durable: true}}
 	if _, err := io.ReadFull(rc.cfg.Rand, s.ID[:]); err != nil {
 		return 0, fmt.Errorf("draw recovery id: %w", err)
 	}
-	if s.Node, err = rc.cfg.Network.self(directory.NodeInfo{Name: rc.cfg.Node, Life: rc.life}, rc.net.Addr()); err != nil {
+	if s.Node, err = rc.cfg.Network.nodeInfo(directory.NodeInfo{Name: rc.cfg.Node, Life: rc.life}, rc.net.Addr()); err != nil {
 		return 0, err
 	}
 	s.Node.Boot = rc.boot()
-	if err := p.ledger.GoOnAlone(&s); err != nil {
+	if err := p.dirState.GoOnAlone(&s); err != nil {
 		return 0, err
 	}
 	index = p.index + 1
-	err = rc.reviveAll(p, p.ledger.Load(), func(cmd *directory.Command) error {
+	err = rc.reviveAll(p, p.dirState.Load(), func(cmd *directory.Command) error {
 		data, err := cmd.Append(nil)
 		if err != nil {
 			return err
 		}
 		index++
-		result := p.ledger.Apply(index, data)
+		result := p.dirState.Apply(index, data)
 		return result.Err()
 	})
 	return index, err
@@ -169,20 +169,20 @@ func (rc *recoverer) replaceDirectory(made, home string) error {
 }
 
 const (
-	// heraldPause lies between two calls at the addresses of those that a recovery left behind.
-	heraldPause = 5 * time.Second
-	// heraldTime is how long after the recovery they are called: the addresses pass to others.
-	heraldTime = 30 * 24 * time.Hour
+	// announceInterval lies between two calls at the addresses of those that a recovery left behind.
+	announceInterval = 5 * time.Second
+	// announcePeriod is how long after the recovery they are called: the addresses pass to others.
+	announcePeriod = 30 * 24 * time.Hour
 )
 
 // herald greets the nodes that a recovery took for gone, until the cluster closes. A majority
 // that was only cut off learns from the handshake that it has to stop.
-func (rc *recoverer) herald() {
-	for wait.For(rc.ctx, heraldPause) == nil {
+func (rc *recoverer) announceRecoveryLoop() {
+	for wait.For(rc.ctx, announceInterval) == nil {
 		view := rc.Directory()
 		for _, address := range view.Lineage.Left {
 			taken := slices.ContainsFunc(view.Nodes, func(n directory.NodeInfo) bool { return n.Seated() && n.Address == address })
-			if !taken && rc.cfg.Clock.Now().Sub(time.UnixMilli(view.Lineage.At)) < heraldTime {
+			if !taken && rc.cfg.Clock.Now().Sub(time.UnixMilli(view.Lineage.At)) < announcePeriod {
 				rc.net.Herald(rc.ctx, address)
 			}
 		}

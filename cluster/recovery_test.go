@@ -28,7 +28,7 @@ func TestOneSurvivorIsEnough(t *testing.T) {
 			t.Error("a node without a shard says that it answers")
 		}
 		plan := w.recover("n1", without("n2", "n3"))
-		if f := plan.Shards[0]; !plan.Alone || f.Had != 9 || f.Copy.Subjects != 9 || lost.Sub(plan.Newest) > idleStep {
+		if f := plan.Shards[0]; !plan.Alone || f.Had != 9 || f.Copy.Subjects != 9 || lost.Sub(plan.Newest) > idleTimeInterval {
 			t.Errorf("the plan: %+v", plan)
 		}
 		if waited := time.Since(lost); waited < w.node("n1").viewLength() {
@@ -223,7 +223,7 @@ func TestOfTwoRecoveriesOneGivesWay(t *testing.T) {
 		w.bring(w.cellar.copyOf(w.node("n2")).disk, "n1")
 		w.refuses("n1", backup, "different recoveries")
 		w.net.Heal()
-		passes(6 * heraldPause)
+		passes(6 * announceInterval)
 		if one, other := w.node("n1").Superseded(), w.node("n2").Superseded(); one == other {
 			t.Errorf("gave way: %v and %v", one, other)
 		}

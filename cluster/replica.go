@@ -18,9 +18,9 @@ type replicas struct {
 	net        *network
 	newReplica func(replica.Config) (*replica.Replica, error)
 
-	snapshotTurn chan struct{} // shards write their snapshots to disk one after the other
+	snapshotSlot chan struct{} // shards write their snapshots to disk one after the other
 
-	spent struct { // identities of replicas that were ever started here
+	used struct { // identities of replicas that were ever started here
 		sync.Mutex
 		ids     map[string]bool
 		settled map[string]bool // brought onto the disk since
@@ -46,11 +46,11 @@ func (rs *replicas) startMember(g *group, self replica.Identity, found bool) (*m
 	return m, nil
 }
 
-// startOn starts the one voter of a shard's new generation in memory, on a state that stands
+// startSeeded starts the one voter of a shard's new generation in memory, on a state that stands
 // at index. The state is the member's once it has started.
-func (rs *replicas) startOn(g *group, self replica.Identity, state seedling, index uint64) (*member, error) {
+func (rs *replicas) startSeeded(g *group, self replica.Identity, state seedableMachine, index uint64) (*member, error) {
 	m := newMember(g, self)
-	conf := rs.replicaConfig(g, self, rs.sealed(g, m, state))
+	conf := rs.replicaConfig(g, self, rs.attachMachine(g, m, state))
 	conf.Seed = index
 	if err := rs.launch(g, m, conf); err != nil {
 		return nil, errors.Join(err, m.release())
@@ -69,7 +69,7 @@ func (rs *replicas) replicaConfig(g *group, self replica.Identity, machine repli
 		Group: g.id.String(), Generation: g.generation.Load(), Identity: self, Machine: machine,
 		MapLog: rs.cfg.MapLog, UnmapLog: rs.cfg.UnmapLog, LogBudget: rs.cfg.LogBudget, Logger: rs.cfg.Logger,
 		SealSnapshot: rs.cfg.SealSnapshot, OpenSnapshot: rs.cfg.OpenSnapshot, SnapshotSize: rs.cfg.SnapshotSize,
-		SnapshotTurn: rs.snapshotTurn,
+		SnapshotTurn: rs.snapshotSlot,
 	}
 	if shard, ok := machine.(*sealedMachine); ok {
 		if state, ok := shard.Machine.(interface{ Size() int64 }); ok {
@@ -84,12 +84,12 @@ func (rs *replicas) replicaConfig(g *group, self replica.Identity, machine repli
 
 // launch opens what a member needs and starts its replica.
 func (rs *replicas) launch(g *group, m *member, conf replica.Config) (err error) {
-	if !rs.spend(m.self.ID) {
+	if !rs.markUsed(m.self.ID) {
 		return fmt.Errorf("start replica of %s: its identity was used before: %w", g.id, cloakroom.ErrConflict)
 	}
 	defer func() {
 		if err != nil {
-			rs.unspent(m.self.ID) // it never ran
+			rs.unmarkUsed(m.self.ID) // it never ran
 		}
 	}()
 	// The caller's view may be older. Only a listed replica is known to be in memory, and an
@@ -99,7 +99,7 @@ func (rs *replicas) launch(g *group, m *member, conf replica.Config) (err error)
 	if ofShard && !listed && !conf.Found {
 		return fmt.Errorf("start replica of %s: %w", g.id, errReplicaLeft)
 	}
-	if rs.cfg.Disk != nil && (!ofShard || listed && info.Durable || rs.isSettled(m.self.ID)) {
+	if rs.cfg.Disk != nil && (!ofShard || listed && info.Durable || rs.isMigrated(m.self.ID)) {
 		if m.store, err = rs.openStore(g, m.self); err != nil {
 			return err
 		}
@@ -113,28 +113,28 @@ func (rs *replicas) launch(g *group, m *member, conf replica.Config) (err error)
 }
 
 // spend marks an identity as used. It returns false if it was before.
-func (rs *replicas) spend(id string) bool {
-	rs.spent.Lock()
-	defer rs.spent.Unlock()
-	if rs.spent.ids[id] {
+func (rs *replicas) markUsed(id string) bool {
+	rs.used.Lock()
+	defer rs.used.Unlock()
+	if rs.used.ids[id] {
 		return false
 	}
-	rs.spent.ids[id] = true
+	rs.used.ids[id] = true
 	return true
 }
 
-func (rs *replicas) unspent(id string) {
-	rs.spent.Lock()
-	defer rs.spent.Unlock()
-	delete(rs.spent.ids, id)
+func (rs *replicas) unmarkUsed(id string) {
+	rs.used.Lock()
+	defer rs.used.Unlock()
+	delete(rs.used.ids, id)
 }
 
-// isSpent reports whether a replica of that identity was started in this
+// isUsed reports whether a replica of that identity was started in this
 // process.
-func (rs *replicas) isSpent(id string) bool {
-	rs.spent.Lock()
-	defer rs.spent.Unlock()
-	return rs.spent.ids[id]
+func (rs *replicas) isUsed(id string) bool {
+	rs.used.Lock()
+	defer rs.used.Unlock()
+	return rs.used.ids[id]
 }
 
 // connect gives a replica its way to the others, if there are any.
@@ -154,37 +154,37 @@ func (rs *replicas) connect(g *group, m *member, conf *replica.Config) error {
 func (rs *replicas) machineFor(g *group, m *member) (replica.Machine, error) {
 	shard, ok := g.id.Shard()
 	if !ok {
-		m.ledger = directory.New()
-		return &directoryMachine{Machine: m.ledger, publish: rs.publish, open: rs.openDirectory, broken: &m.broken}, nil
+		m.dirState = directory.New()
+		return &directoryMachine{Machine: m.dirState, publish: rs.publish, open: rs.openDirectory, broken: &m.broken}, nil
 	}
 	machine, err := rs.cfg.Machine(shard)
 	if err != nil {
 		return nil, err
 	}
 	m.state, _ = machine.(io.Closer)
-	return rs.sealed(g, m, machine), nil
+	return rs.attachMachine(g, m, machine), nil
 }
 
 // sealed gives a member its state, behind what opens the entries.
-func (rs *replicas) sealed(g *group, m *member, machine Machine) replica.Machine {
+func (rs *replicas) attachMachine(g *group, m *member, machine Machine) replica.Machine {
 	shard, _ := g.id.Shard()
 	m.machine = machine
 	return &sealedMachine{Machine: machine, open: rs.cfg.OpenBatch, group: uint32(shard), generation: m.generation, written: &m.written, wrote: &rs.wrote}
 }
 
 // settled notes that a replica that ran in memory can go on from its disk.
-func (rs *replicas) settled(id string) {
-	rs.spent.Lock()
-	defer rs.spent.Unlock()
-	delete(rs.spent.ids, id)
-	rs.spent.settled[id] = true
+func (rs *replicas) markMigrated(id string) {
+	rs.used.Lock()
+	defer rs.used.Unlock()
+	delete(rs.used.ids, id)
+	rs.used.settled[id] = true
 }
 
-// isSettled reports whether a replica's log was brought onto the disk in this life.
-func (rs *replicas) isSettled(id string) bool {
-	rs.spent.Lock()
-	defer rs.spent.Unlock()
-	return rs.spent.settled[id]
+// isMigrated reports whether a replica's log was brought onto the disk in this life.
+func (rs *replicas) isMigrated(id string) bool {
+	rs.used.Lock()
+	defer rs.used.Unlock()
+	return rs.used.settled[id]
 }
 
 // wanted returns the replica of g that this life of the node should have, nil
@@ -195,9 +195,9 @@ func (rs *replicas) wanted(view *directory.View, g *group, m *member) (want *dir
 	info, _ := view.Group(g.id)
 	for i := range info.Replicas {
 		r := &info.Replicas[i]
-		mine := m != nil && r.ID == m.self.ID
-		listed = listed || mine
-		if r.Node == rs.cfg.Node && r.State != directory.Leaving && (mine || rs.hasLog(g.id, r) && !rs.isSpent(r.ID)) {
+		isRunning := m != nil && r.ID == m.self.ID
+		listed = listed || isRunning
+		if r.Node == rs.cfg.Node && r.State != directory.Leaving && (isRunning || rs.hasLog(g.id, r) && !rs.isUsed(r.ID)) {
 			want = r
 		}
 	}
@@ -211,13 +211,13 @@ func (rs *replicas) hasLog(g directory.GroupID, r *directory.ReplicaInfo) bool {
 	return r.Life == rs.life || r.Durable && g != directory.DirectoryGroup
 }
 
-// leavingHere returns a replica that is to leave its shard and has its log on this
+// leavingOnDisk returns a replica that is to leave its shard and has its log on this
 // node's disk, nil if there is none: it votes until its group has let it go.
-func (rs *replicas) leavingHere(view *directory.View, g *group) *directory.ReplicaInfo {
+func (rs *replicas) leavingOnDisk(view *directory.View, g *group) *directory.ReplicaInfo {
 	info, _ := view.Group(g.id)
 	for i := range info.Replicas {
 		r := &info.Replicas[i]
-		if r.Node != rs.cfg.Node || r.State != directory.Leaving || !r.Durable || rs.cfg.Disk == nil || g.id == directory.DirectoryGroup || rs.isSpent(r.ID) {
+		if r.Node != rs.cfg.Node || r.State != directory.Leaving || !r.Durable || rs.cfg.Disk == nil || g.id == directory.DirectoryGroup || rs.isUsed(r.ID) {
 			continue
 		}
 		if _, _, err := wal.Look(rs.cfg.Disk.FS, rs.cfg.Disk.folderOf(g.id, r.ID)); err == nil {
@@ -227,9 +227,9 @@ func (rs *replicas) leavingHere(view *directory.View, g *group) *directory.Repli
 	return nil
 }
 
-// startOther sets the kept replica's folder aside, which was found damaged, and
+// replaceDamaged sets the kept replica's folder aside, which was found damaged, and
 // starts another one, whose identity is in self then.
-func (rs *replicas) startOther(self *replica.Identity, reason error) (m *member, err error) {
+func (rs *replicas) replaceDamaged(self *replica.Identity, reason error) (m *member, err error) {
 	if err := rs.setAside(self.ID, reason); err != nil {
 		return nil, err
 	}

@@ -17,20 +17,20 @@ import (
 
 // shardCopy is the state of a shard outside of any group. Its owner closes it.
 type shardCopy struct {
-	seedling
+	seedableMachine
 	replica    string // whose it was; "": it is empty
 	generation uint32
 	last       wal.Snapshot // entry
 }
 
 // reply says what the copy of g holds, less those whom the ledger will take out of it.
-func (p *shardCopy) reply(g directory.GroupID, ledger *directory.Machine) wire.CopyReply {
+func (p *shardCopy) reply(g directory.GroupID, dirState *directory.Machine) wire.CopyReply {
 	s, erased := p.Stats(), map[cloakroom.Token]bool{}
-	for e := range ledger.Erasures() {
+	for e := range dirState.Erasures() {
 		if directory.ShardGroup(e.Shard) != g || len(e.Fields) > 0 {
 			continue
 		}
-		if record, there := p.Subject(e.Subject); there && !record.Erased && !record.Alias {
+		if record, ok := p.Subject(e.Subject); ok && !record.Erased && !record.Alias {
 			erased[e.Subject] = true
 		}
 	}
@@ -51,12 +51,12 @@ func (rs *replicas) emptyCopy(g directory.GroupID) (*shardCopy, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &shardCopy{seedling: machine.(seedling)}, nil
+	return &shardCopy{seedableMachine: machine.(seedableMachine)}, nil
 }
 
 // copyOf returns the state of a member, which stays the member's.
 func copyOf(m *member) *shardCopy {
-	p := &shardCopy{seedling: m.machine.(seedling), replica: m.self.ID, generation: m.generation}
+	p := &shardCopy{seedableMachine: m.machine.(seedableMachine), replica: m.self.ID, generation: m.generation}
 	p.last.Index, p.last.Term = m.replica.Last()
 	return p
 }
@@ -73,7 +73,7 @@ func (rs *replicas) readCopy(g directory.GroupID, dir string) (*shardCopy, error
 	}
 	shard, _ := g.Shard()
 	sealed := &sealedMachine{Machine: p, open: rs.cfg.OpenBatch, group: uint32(shard), generation: id.Generation, written: new(atomic.Uint64), wrote: new(atomic.Bool)}
-	opening := &shardLog{local: rs.local, group: g, generation: id.Generation, into: p}
+	opening := &shardLogChecker{local: rs.local, group: g, generation: id.Generation, into: p}
 	p.replica, p.generation = filepath.Base(dir), id.Generation
 	p.last, err = wal.Read(wal.Config{FS: rs.cfg.Disk.FS, Dir: dir, Sign: rs.cfg.SignLog, Signed: rs.cfg.SignLog != nil, CheckSnapshot: opening.snapshot,
 		Check: func(index uint64, data []byte) error {
@@ -86,18 +86,18 @@ func (rs *replicas) readCopy(g directory.GroupID, dir string) (*shardCopy, error
 	return p, nil
 }
 
-// bestIn returns the newest copy of g among the folders in dir, but for that of one replica.
+// newestCopyIn returns the newest copy of g among the folders in dir, but for that of one replica.
 // An error says that one may be there that can't be read now.
-func (rs *replicas) bestIn(dir string, g directory.GroupID, but string, ledger *directory.Machine) (best wire.CopyReply, err error) {
+func (rs *replicas) newestCopyIn(dir string, g directory.GroupID, except string, dirState *directory.Machine) (best wire.CopyReply, err error) {
 	entries, err := rs.cfg.Disk.FS.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return best, err
 	}
-	var faults []string
+	var reasons []string
 	for _, entry := range entries {
 		folder := filepath.Join(dir, entry.Name())
 		id, err := wal.Whose(rs.cfg.Disk.FS, folder)
-		if !entry.IsDir() || entry.Name() == but || errors.Is(err, wal.ErrNone) || err == nil && id.Group != g.String() {
+		if !entry.IsDir() || entry.Name() == except || errors.Is(err, wal.ErrNone) || err == nil && id.Group != g.String() {
 			continue
 		}
 		if err != nil && !wal.IsFolderName(entry.Name()) {
@@ -105,31 +105,31 @@ func (rs *replicas) bestIn(dir string, g directory.GroupID, but string, ledger *
 		}
 		p, err := rs.readCopy(g, folder)
 		if errors.Is(err, wal.ErrDamaged) && !errors.Is(err, cloakroom.ErrMemoryFull) {
-			faults = append(faults, err.Error())
+			reasons = append(reasons, err.Error())
 			continue
 		}
 		if err != nil {
 			return best, err
 		}
-		if found := p.reply(g, ledger); newer(&found, &best) {
+		if found := p.reply(g, dirState); newer(&found, &best) {
 			best = found
 		}
 		if err := p.Close(); err != nil {
 			return best, err
 		}
 	}
-	best.Fault = strings.Join(faults, "; ")
+	best.Fault = strings.Join(reasons, "; ")
 	return best, nil
 }
 
-// copyHere returns what this node has of a shard. It reads no folder while the shard has a
+// localCopy returns what this node has of a shard. It reads no folder while the shard has a
 // leader.
-func (rs *replicas) copyHere(id directory.GroupID, ledger *directory.Machine) (wire.CopyReply, error) {
-	running := rs.runningCopy(id, ledger)
+func (rs *replicas) localCopy(id directory.GroupID, dirState *directory.Machine) (wire.CopyReply, error) {
+	running := rs.runningCopy(id, dirState)
 	if running.Led || rs.cfg.Disk == nil {
 		return running, nil
 	}
-	best, err := rs.bestIn(rs.cfg.Disk.Shards, id, running.Replica, ledger)
+	best, err := rs.newestCopyIn(rs.cfg.Disk.Shards, id, running.Replica, dirState)
 	if !newer(&best, &running) {
 		running.Fault = best.Fault
 		best = running
@@ -140,23 +140,23 @@ func (rs *replicas) copyHere(id directory.GroupID, ledger *directory.Machine) (w
 
 // runningCopy says how this node's replica of a shard is, and what it holds if it holds all
 // that its log has.
-func (rs *replicas) runningCopy(id directory.GroupID, ledger *directory.Machine) (reply wire.CopyReply) {
+func (rs *replicas) runningCopy(id directory.GroupID, dirState *directory.Machine) (reply wire.CopyReply) {
 	g := rs.group(id)
 	if g == nil {
 		return wire.CopyReply{Votes: true} // it has yet to start
 	}
-	rs.reading.RLock()
-	defer rs.reading.RUnlock()
+	rs.membersMu.RLock()
+	defer rs.membersMu.RUnlock()
 	m := g.member.Load()
-	if m == nil || !m.serves() {
+	if m == nil || !m.inService() {
 		want, _ := rs.wanted(rs.Directory(), g, m)
-		return wire.CopyReply{Votes: want != nil && want.State == directory.Voter && !g.lost.Load()}
+		return wire.CopyReply{Votes: want != nil && want.State == directory.Voter && !g.logLost.Load()}
 	}
 	_, led := m.replica.Leader()
 	if !led && m.store == nil { // one on disk applies nothing of its log before it has a leader
-		reply = copyOf(m).reply(id, ledger)
+		reply = copyOf(m).reply(id, dirState)
 	}
-	reply.Led, reply.Votes = led, m.votes()
+	reply.Led, reply.Votes = led, m.isVoter()
 	return reply
 }
 
@@ -166,10 +166,10 @@ func (rs *replicas) serveCopy(body []byte) ([]byte, error) {
 	if err := req.Decode(body); err != nil {
 		return nil, err
 	}
-	if _, there := rs.Directory().Group(groupID(req.Group)); !there || groupID(req.Group) == directory.DirectoryGroup {
+	if _, ok := rs.Directory().Group(groupID(req.Group)); !ok || groupID(req.Group) == directory.DirectoryGroup {
 		return nil, cloakroom.ErrMalformed
 	}
-	reply, err := rs.copyHere(groupID(req.Group), rs.ledger())
+	reply, err := rs.localCopy(groupID(req.Group), rs.dirState())
 	if err != nil {
 		rs.cfg.Logger.Error("a copy of a shard cannot be read", "group", groupID(req.Group).String(), "error", err)
 		return nil, cloakroom.ErrUnavailable

@@ -10,31 +10,31 @@ import (
 
 // bury brings the ledger into a copy, before anybody can ask it. The row of a field acts
 // only on a copy that ends before it: the field may have been written again.
-func (rs *replicas) bury(p *shardCopy, shard cloakroom.ShardID, ledger *directory.Machine) error {
+func (rs *replicas) applyErasures(p *shardCopy, shard cloakroom.ShardID, dirState *directory.Machine) error {
 	var declared []cloakroom.FieldNumber
-	for _, f := range ledger.Load().Schema.Fields {
+	for _, f := range dirState.Load().Schema.Fields {
 		declared = append(declared, f.Number)
 	}
 	applied := p.Stats().Applied
-	for e := range ledger.Erasures() {
+	for e := range dirState.Erasures() {
 		var err error
 		switch {
 		case e.Shard != shard:
 		case len(e.Fields) == 0:
-			err = rs.burySubject(p, &e, declared)
+			err = rs.eraseSubject(p, &e, declared)
 		case e.Generation > p.generation || e.Generation == p.generation && e.Index > applied:
-			err = rs.buryFields(p, &e)
+			err = rs.eraseFields(p, &e)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return holdAgain(p, shard, ledger.Load())
+	return applyHolds(p, shard, dirState.Load())
 }
 
-// holdAgain brings the directory's legal holds into a copy. It ends none: the copy may be
+// applyHolds brings the directory's legal holds into a copy. It ends none: the copy may be
 // newer than the directory.
-func holdAgain(p *shardCopy, shard cloakroom.ShardID, view *directory.View) error {
+func applyHolds(p *shardCopy, shard cloakroom.ShardID, view *directory.View) error {
 	for f := range view.Flags.All() {
 		if view.ShardOf(f.Slot) == shard && view.Flags.Has(f.Slot, cloakroom.Token(f.Token), directory.LegalHold) {
 			if err := p.Hold(cloakroom.Token(f.Token)); err != nil {
@@ -45,18 +45,18 @@ func holdAgain(p *shardCopy, shard cloakroom.ShardID, view *directory.View) erro
 	return nil
 }
 
-func (rs *replicas) burySubject(p *shardCopy, e *directory.Erasure, declared []cloakroom.FieldNumber) (err error) {
+func (rs *replicas) eraseSubject(p *shardCopy, e *directory.Erasure, declared []cloakroom.FieldNumber) (err error) {
 	mark := command.SubjectRecord{Version: e.Version, Domain: e.Domain, Expiry: uint32(e.At / 1000)}
 	if mark.Version == (cloakroom.Version{}) { // a row of level 0
 		binary.BigEndian.PutUint64(mark.Version[:], e.Index)
 	}
 	subject := e.Subject
-	record, there := p.Subject(subject)
+	record, ok := p.Subject(subject)
 	if record.Alias {
 		subject, err = rs.cfg.Tokens.Behind(subject, record.Sealed)
 	}
 	var fields []cloakroom.Token
-	if err == nil && there && !record.Erased {
+	if err == nil && ok && !record.Erased {
 		fields, err = rs.cfg.Tokens.Fields(subject, declared)
 	}
 	if err != nil {
@@ -65,8 +65,8 @@ func (rs *replicas) burySubject(p *shardCopy, e *directory.Erasure, declared []c
 	return p.Bury(subject, mark, fields)
 }
 
-func (rs *replicas) buryFields(p *shardCopy, e *directory.Erasure) error {
-	if _, there := p.Subject(e.Subject); !there {
+func (rs *replicas) eraseFields(p *shardCopy, e *directory.Erasure) error {
+	if _, ok := p.Subject(e.Subject); !ok {
 		return nil
 	}
 	fields, err := rs.cfg.Tokens.Fields(e.Subject, e.Fields)

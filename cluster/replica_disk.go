@@ -28,17 +28,17 @@ func (rs *replicas) openStore(g *group, self replica.Identity) (*wal.Store, erro
 	if g.id == directory.DirectoryGroup {
 		return rs.openDirectoryStore(conf)
 	}
-	opening := &shardLog{local: rs.local, group: g.id, generation: conf.Identity.Generation}
+	opening := &shardLogChecker{local: rs.local, group: g.id, generation: conf.Identity.Generation}
 	conf.Check, conf.CheckSnapshot, conf.Signed = opening.entry, opening.snapshot, conf.Sign != nil
-	conf.Reached = rs.witnessed(self.ID)
+	conf.Reached = rs.reportedPosition(self.ID)
 	if err := d.make(d.Shards); err != nil {
 		return nil, fmt.Errorf("make folder of the shards: %w", err)
 	}
-	return openOrMake(conf)
+	return openOrCreate(conf)
 }
 
-// openOrMake opens a folder that has a replica, and makes one where there is none.
-func openOrMake(conf wal.Config) (*wal.Store, error) {
+// openOrCreate opens a folder that has a replica, and makes one where there is none.
+func openOrCreate(conf wal.Config) (*wal.Store, error) {
 	switch _, _, err := wal.Look(conf.FS, conf.Dir); {
 	case err == nil:
 		return wal.Open(conf)
@@ -49,8 +49,8 @@ func openOrMake(conf wal.Config) (*wal.Store, error) {
 	}
 }
 
-// shardLog makes sure that what a shard's log holds can be opened.
-type shardLog struct {
+// shardLogChecker makes sure that what a shard's log holds can be opened.
+type shardLogChecker struct {
 	local      *local
 	group      directory.GroupID
 	generation uint32
@@ -58,7 +58,7 @@ type shardLog struct {
 	opened     []byte  // reused; one caller at a time
 }
 
-func (l *shardLog) entry(_ uint64, sealed []byte) error {
+func (l *shardLogChecker) entry(_ uint64, sealed []byte) error {
 	shard, _ := l.group.Shard()
 	opened, err := l.local.cfg.OpenBatch(l.opened[:0], uint32(shard), l.generation, sealed)
 	if err == nil {
@@ -68,7 +68,7 @@ func (l *shardLog) entry(_ uint64, sealed []byte) error {
 }
 
 // snapshot reads a snapshot to its end.
-func (l *shardLog) snapshot(from io.Reader, of wal.Snapshot) error {
+func (l *shardLogChecker) snapshot(from io.Reader, of wal.Snapshot) error {
 	if l.local.cfg.OpenSnapshot != nil {
 		opened, err := l.local.cfg.OpenSnapshot(from, SnapshotInfo{Group: l.group.String(), Generation: l.generation, Index: of.Index, Term: of.Term})
 		if err != nil {
@@ -87,9 +87,9 @@ func (l *shardLog) snapshot(from io.Reader, of wal.Snapshot) error {
 
 // dismiss ends the group's member for good: its identity is not used again. Its
 // folder goes with it.
-func (rs *replicas) dismiss(g *group, reason error) {
+func (rs *replicas) destroyMember(g *group, reason error) {
 	m := g.member.Load()
-	rs.retire(g)
+	rs.stopMember(g)
 	if m == nil || m.store == nil {
 		return
 	}
@@ -105,13 +105,13 @@ func (rs *replicas) discard(g *group, id string, reason error) error {
 	if g.id == directory.DirectoryGroup {
 		return rs.setAside(id, reason)
 	}
-	rs.cfg.Logger.Log(rs.ctx, unlessMoved(slog.LevelWarn, reason), "log of a shard's replica removed", "group", g.id.String(), "replica", id, "reason", reason)
+	rs.cfg.Logger.Log(rs.ctx, logLevelFor(slog.LevelWarn, reason), "log of a shard's replica removed", "group", g.id.String(), "replica", id, "reason", reason)
 	return wal.Remove(rs.cfg.Disk.FS, rs.cfg.Disk.folderOf(g.id, id))
 }
 
-// unlessMoved is the log level for giving up a replica. Nobody needs to act if the cluster
+// logLevelFor is the log level for giving up a replica. Nobody needs to act if the cluster
 // has moved it elsewhere, as it does after a join or during a long reboot.
-func unlessMoved(level slog.Level, reason error) slog.Level {
+func logLevelFor(level slog.Level, reason error) slog.Level {
 	if errors.Is(reason, errReplicaLeft) {
 		return slog.LevelInfo
 	}
@@ -145,11 +145,11 @@ func (rs *replicas) stampShards() error {
 
 // witnessed returns how far the log of a shard's replica must reach. The directory takes
 // positions from the registered life only, so all that former lives told is here by now.
-func (rs *replicas) witnessed(replica string) wal.Reach {
+func (rs *replicas) reportedPosition(replica string) wal.Reach {
 	m := rs.dir.member.Load()
 	if m == nil {
 		return wal.Reach{}
 	}
-	noted := m.ledger.Holdings()[replica]
+	noted := m.dirState.Holdings()[replica]
 	return wal.Reach{Term: noted.Term, Index: noted.Index}
 }

@@ -20,9 +20,9 @@ var ErrDamaged = errors.New("this node's log of the directory is damaged, and it
 
 // own returns the identity of this node's replica of the directory: the one
 // whose log is on disk (kept), or a new one.
-func (rs *replicas) own() (self replica.Identity, kept bool, err error) {
+func (rs *replicas) directoryIdentity() (self replica.Identity, kept bool, err error) {
 	if rs.cfg.Disk != nil {
-		if self, kept, err = rs.kept(); kept || err != nil {
+		if self, kept, err = rs.findDirectoryLog(); kept || err != nil {
 			return self, kept, err
 		}
 	}
@@ -33,7 +33,7 @@ func (rs *replicas) own() (self replica.Identity, kept bool, err error) {
 // kept returns the replica whose folder is here. It removes the folders that a crash or an
 // unfinished founding has left, and sets a damaged one aside if others may have the directory
 // or a recovery is ordered.
-func (rs *replicas) kept() (self replica.Identity, found bool, err error) {
+func (rs *replicas) findDirectoryLog() (self replica.Identity, found bool, err error) {
 	d := rs.cfg.Disk
 	if !d.Returning {
 		if err := errors.Join(d.removeLogs(d.Dir), d.removeLogs(d.Shards)); err != nil {
@@ -75,23 +75,23 @@ func (rs *replicas) setAside(id string, reason error) error {
 	if errors.Is(reason, wal.ErrDamaged) && len(rs.cfg.Network.Seeds) == 0 && (d.Recovering == nil || !d.Recovering()) {
 		return fmt.Errorf("%w: %w", ErrDamaged, reason)
 	}
-	rs.cfg.Logger.Log(rs.ctx, unlessMoved(slog.LevelError, reason), "replica of the directory set aside", "replica", id, "error", reason)
+	rs.cfg.Logger.Log(rs.ctx, logLevelFor(slog.LevelError, reason), "replica of the directory set aside", "replica", id, "error", reason)
 	return wal.SetAside(d.FS, filepath.Join(d.Dir, id), rs.boot())
 }
 
 // openDirectoryStore opens the folder of a replica of the directory, or makes it.
 func (rs *replicas) openDirectoryStore(conf wal.Config) (*wal.Store, error) {
-	past := &recall{groups: rs.groups, machine: directory.New()}
+	past := &directoryReplay{groups: rs.groups, machine: directory.New()}
 	conf.Check, conf.CheckSnapshot, conf.Seen = past.entry, past.snapshot, rs.cfg.Disk.Seen
-	conf.Reached = rs.history.Load().reach(conf.Identity.ID)
+	conf.Reached = rs.history.Load().minPosition(conf.Identity.ID)
 	if _, _, err := wal.Look(conf.FS, conf.Dir); errors.Is(err, wal.ErrNone) {
-		level := rs.known().Settings.Level
-		if rs.founds() {
+		level := rs.latestView().Settings.Level
+		if rs.isFounder() {
 			level = rs.cfg.Settings.Level
 		}
 		conf.Signed = conf.Sign != nil && level > 0 // else the first release can be put back
 	}
-	store, err := openOrMake(conf)
+	store, err := openOrCreate(conf)
 	if err != nil {
 		return nil, err
 	}
@@ -101,36 +101,36 @@ func (rs *replicas) openDirectoryStore(conf wal.Config) (*wal.Store, error) {
 	if err := rs.cfg.Disk.Opened(conf.Boot); err != nil {
 		return nil, errors.Join(fmt.Errorf("note that the log was opened: %w", err), store.Close())
 	}
-	past.end()
+	past.finish()
 	return store, nil
 }
 
 // recall is the directory as the log on disk has it, committed or not: who
 // the others are and where, until the group itself can say.
-type recall struct {
+type directoryReplay struct {
 	groups  *groups
 	machine *directory.Machine
 	index   uint64      // up to which machine has it
-	over    atomic.Bool // the log was read
+	done    atomic.Bool // the log was read
 }
 
 // end shows what was read.
-func (r *recall) end() {
-	r.over.Store(true)
+func (r *directoryReplay) finish() {
+	r.done.Store(true)
 	if view := r.machine.Load(); view.Epoch > 0 {
-		r.groups.recalled.Store(view)
+		r.groups.diskView.Store(view)
 	}
 	r.machine = nil // the store keeps the recall, to check what it writes later
 }
 
 // entry opens an entry of the log. The log of a directory that can't be opened
 // is not the cluster's, or damaged.
-func (r *recall) entry(index uint64, sealed []byte) error {
+func (r *directoryReplay) entry(index uint64, sealed []byte) error {
 	data, err := r.groups.openDirectory(nil, sealed)
 	if err != nil {
 		return err
 	}
-	if !r.over.Load() && index > r.index { // the log begins before the snapshot ends
+	if !r.done.Load() && index > r.index { // the log begins before the snapshot ends
 		r.machine.Apply(index, data)
 		r.index = index
 	}
@@ -138,7 +138,7 @@ func (r *recall) entry(index uint64, sealed []byte) error {
 }
 
 // snapshot reads a snapshot to its end.
-func (r *recall) snapshot(from io.Reader, of wal.Snapshot) error {
+func (r *directoryReplay) snapshot(from io.Reader, of wal.Snapshot) error {
 	opened, err := from, error(nil)
 	if r.groups.cfg.OpenSnapshot != nil {
 		opened, err = r.groups.cfg.OpenSnapshot(from, SnapshotInfo{Group: directory.DirectoryGroup.String(),
@@ -154,7 +154,7 @@ func (r *recall) snapshot(from io.Reader, of wal.Snapshot) error {
 	if _, err := io.Copy(io.Discard, opened); err != nil {
 		return err
 	}
-	if !r.over.Load() {
+	if !r.done.Load() {
 		r.machine, r.index = machine, of.Index
 	}
 	return nil

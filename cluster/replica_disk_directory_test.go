@@ -29,7 +29,7 @@ func TestARecallCarriesNothingOutTwice(t *testing.T) {
 	snapshot.Release()
 	w.Feed(next)
 
-	r := &recall{groups: &groups{local: &local{}}, machine: directory.New()}
+	r := &directoryReplay{groups: &groups{local: &local{}}, machine: directory.New()}
 	if err := r.snapshot(&image, wal.Snapshot{Index: at, Term: 1}); err != nil {
 		t.Fatal(err)
 	}

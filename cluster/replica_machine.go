@@ -19,7 +19,7 @@ type sealedMachine struct {
 	open              func(dst []byte, group, generation uint32, sealed []byte) ([]byte, error)
 	group, generation uint32
 	batch             []byte         // reused; Apply has one caller at a time
-	told              uint64         // index of the last time; 0: none since the state was taken over
+	lastTimeIndex     uint64         // index of the last time; 0: none since the state was taken over
 	written           *atomic.Uint64 // see member.written
 	wrote             *atomic.Bool   // see local.wrote
 }
@@ -43,10 +43,10 @@ func (m *sealedMachine) Apply(index uint64, data []byte) (any, error) {
 	if results, err = m.Machine.Apply(index, batch, results); err != nil {
 		return nil, err
 	}
-	if tellsTime(batch) {
+	if isTimeOnly(batch) {
 		// A time counts when the next one has come: one that stopped would
 		// leave what has expired visible.
-		index, m.told = m.told, index
+		index, m.lastTimeIndex = m.lastTimeIndex, index
 	} else {
 		m.wrote.Store(true)
 	}
@@ -59,13 +59,13 @@ func (m *sealedMachine) Apply(index uint64, data []byte) (any, error) {
 // Restore implements replica.Machine. What the state was written by last is
 // not known then.
 func (m *sealedMachine) Restore(r io.Reader) error {
-	m.told = 0
+	m.lastTimeIndex = 0
 	m.written.Store(0)
 	return m.Machine.Restore(r)
 }
 
-// tellsTime reports whether a batch is one time command and nothing else.
-func tellsTime(batch []byte) bool {
+// isTimeOnly reports whether a batch is one time command and nothing else.
+func isTimeOnly(batch []byte) bool {
 	frame, err := command.OpenBatch(batch)
 	if err != nil || frame.Len() != 1 {
 		return false
@@ -75,7 +75,7 @@ func tellsTime(batch []byte) bool {
 }
 
 // seedling is what a machine must be able to do for a shard to go on from it.
-type seedling interface {
+type seedableMachine interface {
 	Machine
 	io.Closer
 	Stats() state.Stats

@@ -17,12 +17,12 @@ type router struct {
 }
 
 // errand is work for the leader of a group: the same, done here or sent there.
-type errand interface {
+type leaderRequest interface {
 	// here does it with the local replica, which leads.
-	here(ctx context.Context) error
+	runLocal(ctx context.Context) error
 	// there has node do it. hint names the node to ask instead, "" if the
 	// answer did not say.
-	there(ctx context.Context, node string) (hint string, err error)
+	runRemote(ctx context.Context, node string) (hint string, err error)
 }
 
 // maxRedirects bounds how often a hint is followed without a pause: two nodes
@@ -30,21 +30,21 @@ type errand interface {
 const maxRedirects = 3
 
 // carry takes an errand to the leader of g. As long as nothing was done
-// (errMoved) it looks for the leader again, until ctx ends. An unknown outcome
+// (errNotLeader) it looks for the leader again, until ctx ends. An unknown outcome
 // is never tried again here.
-func (rt *router) carry(ctx context.Context, g *group, e errand) error {
+func (rt *router) sendToLeader(ctx context.Context, g *group, e leaderRequest) error {
 	hint, redirects := "", 0
 	for try := 0; ; try++ {
-		mine, its := g.news()
-		node, err := "", errMoved
+		memberChanged, leaderChanged := g.watch()
+		node, err := "", errNotLeader
 		if m, _ := g.lead(); m != nil {
-			err = e.here(ctx)
-		} else if node = rt.whoLeads(g, hint, try); node != "" {
-			hint, err = e.there(ctx, node)
+			err = e.runLocal(ctx)
+		} else if node = rt.guessLeader(g, hint, try); node != "" {
+			hint, err = e.runRemote(ctx, node)
 		}
-		if !errors.Is(err, errMoved) {
+		if !errors.Is(err, errNotLeader) {
 			if err == nil && node != "" {
-				g.remember(node)
+				g.setLeaderHint(node)
 			}
 			return err
 		}
@@ -56,15 +56,15 @@ func (rt *router) carry(ctx context.Context, g *group, e errand) error {
 			continue
 		}
 		hint, redirects = "", 0
-		if over := rt.pause(ctx, mine, its, try); over != nil {
+		if over := rt.backoff(ctx, memberChanged, leaderChanged, try); over != nil {
 			return fmt.Errorf("%w: %w", err, over)
 		}
 	}
 }
 
-// whoLeads guesses the node that leads g: what the last answer said, what the
+// guessLeader guesses the node that leads g: what the last answer said, what the
 // local replica knows, who led before, and every other replica in turn.
-func (rt *router) whoLeads(g *group, hint string, try int) string {
+func (rt *router) guessLeader(g *group, hint string, try int) string {
 	if hint != "" && hint != rt.cfg.Node {
 		return hint
 	}
@@ -88,11 +88,11 @@ func (rt *router) whoLeads(g *group, hint string, try int) string {
 // or as it was heard of last; "" if neither, or if it would be this one.
 func (rt *router) knownLeader(g *group) string {
 	if id, known := g.leader(); known {
-		if _, r, there := rt.Directory().Replica(id.ID); there && r.Node != rt.cfg.Node {
+		if _, r, ok := rt.Directory().Replica(id.ID); ok && r.Node != rt.cfg.Node {
 			return r.Node
 		}
 	}
-	if hint := g.hint.Load(); hint != nil && *hint != rt.cfg.Node {
+	if hint := g.lastLeader.Load(); hint != nil && *hint != rt.cfg.Node {
 		return *hint
 	}
 	return ""
@@ -100,11 +100,11 @@ func (rt *router) knownLeader(g *group) string {
 
 // nodeOf returns the node on which a replica lives, "" if unknown.
 func (rt *router) nodeOf(id string) string {
-	if _, r, there := rt.Directory().Replica(id); there {
+	if _, r, ok := rt.Directory().Replica(id); ok {
 		return r.Node
 	}
 	if !rt.alone() {
-		for _, m := range rt.net.newer(rt.Directory()) {
+		for _, m := range rt.net.newerVoters(rt.Directory()) {
 			if m.ID == id {
 				return m.Node
 			}

@@ -19,8 +19,8 @@ const (
 
 // sawLeader notes that g had a leader at that tick.
 func (g *group) sawLeader(tick int64) {
-	if g.ledAt.Load() < tick { // a race can lose one sign, and another follows
-		g.ledAt.Store(tick)
+	if g.leaderSeenAt.Load() < tick { // a race can lose one sign, and another follows
+		g.leaderSeenAt.Store(tick)
 	}
 }
 
@@ -40,7 +40,7 @@ func (rt *router) noteLocalLeaders() (all bool) {
 	all = true
 	for _, s := range rt.allShards() {
 		if s.followsLeader() {
-			s.sawLeader(rt.ticked.Load())
+			s.sawLeader(rt.tickCount.Load())
 		} else {
 			all = false
 		}
@@ -52,8 +52,8 @@ func (rt *router) noteLocalLeaders() (all bool) {
 func (rt *router) noteRemoteLeader(node string, groups []uint32) {
 	for _, number := range groups {
 		if g := rt.group(groupID(number)); g != nil && g != rt.dir {
-			g.sawLeader(rt.ticked.Load())
-			g.remember(node)
+			g.sawLeader(rt.tickCount.Load())
+			g.setLeaderHint(node)
 		}
 	}
 }
@@ -66,7 +66,7 @@ func (rt *router) allShards() []*shard {
 }
 
 func (rt *router) down(g *group) bool {
-	return rt.ticked.Load()-g.ledAt.Load() > downAfter && !g.followsLeader()
+	return rt.tickCount.Load()-g.leaderSeenAt.Load() > downAfter && !g.followsLeader()
 }
 
 // ShardDown reports whether a shard has had no leader for longer than an election takes, as
@@ -82,7 +82,7 @@ func (rt *router) liveHolder(g *group, n int) string {
 	info, _ := rt.Directory().Group(g.id)
 	for i := range info.Replicas {
 		r := &info.Replicas[i]
-		if r.Node != rt.cfg.Node && r.State != directory.Leaving && rt.net.pulse.Alive(r.Node) {
+		if r.Node != rt.cfg.Node && r.State != directory.Leaving && rt.net.tracker.Alive(r.Node) {
 			if n--; n < 0 {
 				return r.Node
 			}
@@ -91,12 +91,12 @@ func (rt *router) liveHolder(g *group, n int) string {
 	return ""
 }
 
-// readNode returns the node to ask for a read. It is the guess of whoLeads, unless that node
+// readNode returns the node to ask for a read. It is the guess of guessLeader, unless that node
 // is silent or has just failed, and another holder is there. A call to a silent node would
 // cost the whole time of a try.
 func (rt *router) readNode(g *group, try int, failed string) string {
-	guess := rt.whoLeads(g, "", try)
-	if guess != failed && rt.net.pulse.Alive(guess) {
+	guess := rt.guessLeader(g, "", try)
+	if guess != failed && rt.net.tracker.Alive(guess) {
 		return guess
 	}
 	for _, n := range [...]int{try % 2, 1 - try%2} { // tries alternate, so that one holder does not hide the other

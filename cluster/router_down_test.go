@@ -40,7 +40,7 @@ func newFiveHosts(t *testing.T) fiveHosts {
 			t.Fatal(err)
 		}
 	}
-	<-time.After(3 * timeStep) // every node has asked the others since
+	<-time.After(3 * tickInterval) // every node has asked the others since
 	return h
 }
 
@@ -109,7 +109,7 @@ func TestAPageDoesNotWaitForAShardOfKilledNodes(t *testing.T) {
 		for _, node := range lost {
 			h.kill(node)
 		}
-		<-time.After((downAfter + 2) * timeStep) // no read has to find it out
+		<-time.After((downAfter + 2) * tickInterval) // no read has to find it out
 		h.wantPages(h.names(), down)
 	})
 }
@@ -128,7 +128,7 @@ func TestAPageDoesNotWaitForAShardOfSilentNodes(t *testing.T) {
 				if _, took := h.page(rest[0], cloakroom.Linearizable); took < 3*time.Second {
 					t.Errorf("a page gave up after %v, in which an election can succeed", took)
 				}
-				<-time.After(3 * timeStep)
+				<-time.After(3 * tickInterval)
 				h.wantPages(rest, down)
 
 				h.net.Heal()
@@ -137,7 +137,7 @@ func TestAPageDoesNotWaitForAShardOfSilentNodes(t *testing.T) {
 				}
 				for _, node := range rest {
 					if silent == 3 { // it asks no holder before it has heard one
-						<-time.After(timeStep)
+						<-time.After(tickInterval)
 					}
 					if failed, _ := h.page(node, cloakroom.Lease); slices.Contains(failed, 0) {
 						t.Errorf("%s does not use the shard that is back", node)
@@ -160,14 +160,14 @@ func TestPagesStayWholeThroughElections(t *testing.T) {
 				if failed, took := h.page(rest[i/2%len(rest)], cloakroom.Level(i%2)); len(failed) > 0 {
 					t.Fatalf("without %s, the shards %v failed after %v", silent, failed, took)
 				}
-				<-time.After(timeStep / 4)
+				<-time.After(tickInterval / 4)
 			}
 			h.wantPages(rest, nil)
 			h.net.Resume(silent)
 			h.awaitLeases()
 			h.await("the node that was cut off has heard the leaders again", func() (bool, string) {
 				n := h.node(silent)
-				return !slices.ContainsFunc(n.allShards(), func(s *shard) bool { return n.ticked.Load()-s.ledAt.Load() > 1 }), silent
+				return !slices.ContainsFunc(n.allShards(), func(s *shard) bool { return n.tickCount.Load()-s.leaderSeenAt.Load() > 1 }), silent
 			})
 		}
 	})

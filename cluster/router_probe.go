@@ -53,12 +53,12 @@ func (rt *router) AskKeyHolder(ctx context.Context, addr string, method wire.Met
 
 // Known returns the view, or the directory as the log on disk has it if that is newer.
 // No majority may have confirmed it.
-func (rt *router) Known() *directory.View { return rt.known() }
+func (rt *router) Known() *directory.View { return rt.latestView() }
 
 // HeardByAny reports whether this node, or by gossip another, has lately heard a node.
 func (rt *router) HeardByAny(node string) bool {
 	info, _ := rt.Directory().Node(node)
-	return rt.net.pulse.there(&info) || rt.net.spokenOf(&info)
+	return rt.net.tracker.isAlive(&info) || rt.net.aliveByGossip(&info)
 }
 
 // Reach dials an address and returns who answers there.
@@ -83,9 +83,9 @@ func (rt *router) answers(ctx context.Context, info *directory.NodeInfo) bool {
 	if info.Address == "" {
 		return false
 	}
-	for range pings {
-		if there, sure := rt.answersOnce(ctx, info); sure {
-			return there
+	for range pingAttempts {
+		if alive, certain := rt.answersOnce(ctx, info); certain {
+			return alive
 		}
 	}
 	return false
@@ -94,8 +94,8 @@ func (rt *router) answers(ctx context.Context, info *directory.NodeInfo) bool {
 // answersOnce asks once. It is sure of a life that answers, and of one whose node answers
 // as another. An answer without the keys does not count: a life that is registered has
 // them, and whoever took over the address must not hold the name.
-func (rt *router) answersOnce(ctx context.Context, info *directory.NodeInfo) (there, sure bool) {
-	ctx, cancel := context.WithTimeout(ctx, pingTime)
+func (rt *router) answersOnce(ctx context.Context, info *directory.NodeInfo) (alive, certain bool) {
+	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
 	body, _, err := rt.net.CallNew(ctx, info.Address, uint8(wire.Ping), (&wire.PingRequest{}).Append(nil))
 	var reply wire.PingReply
@@ -108,17 +108,17 @@ func (rt *router) answersOnce(ctx context.Context, info *directory.NodeInfo) (th
 // maxLag is how many entries a replica may be behind when it gets its vote.
 const maxLag = 64
 
-// errNotThere says that a replica does not answer.
-var errNotThere = errors.New("the replica does not answer")
+// errNoAnswer says that a replica does not answer.
+var errNoAnswer = errors.New("the replica does not answer")
 
-// progress asks a node how far its replica is. The only error is errNotThere.
+// progress asks a node how far its replica is. The only error is errNoAnswer.
 func (rt *router) progress(ctx context.Context, g *group, node, id string) (replica.Progress, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTime)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	var reply wire.ProgressReply
 	req := wire.ProgressRequest{Group: uint32(g.id), Replica: id}
-	if err := rt.net.ask(ctx, node, wire.Progress, req.Append(nil), &reply); err != nil || reply.Code != wire.OK {
-		return replica.Progress{}, errNotThere
+	if err := rt.net.invoke(ctx, node, wire.Progress, req.Append(nil), &reply); err != nil || reply.Code != wire.OK {
+		return replica.Progress{}, errNoAnswer
 	}
 	return replica.Progress{Term: reply.Term, Last: reply.Last, Commit: reply.Commit, Applied: reply.Applied}, nil
 }
@@ -131,7 +131,7 @@ func (rt *router) progressOf(ctx context.Context, g directory.GroupID, r *direct
 	if m := rt.group(g).member.Load(); m != nil && m.self.ID == r.ID && rt.group(g).reliable(m) {
 		return m.replica.Progress(), nil
 	}
-	return replica.Progress{}, errNotThere
+	return replica.Progress{}, errNoAnswer
 }
 
 // serveProgress says how far a replica has come.
@@ -140,17 +140,17 @@ func (rt *router) serveProgress(body []byte) ([]byte, error) {
 	if err := req.Decode(body); err != nil {
 		return nil, err
 	}
-	reply := rt.progressHere(&req)
+	reply := rt.localProgress(&req)
 	return reply.Append(nil), nil
 }
 
-// progressHere says how far a replica of this node has come.
-func (rt *router) progressHere(req *wire.ProgressRequest) wire.ProgressReply {
+// localProgress says how far a replica of this node has come.
+func (rt *router) localProgress(req *wire.ProgressRequest) wire.ProgressReply {
 	reply := wire.ProgressReply{Code: wire.Unavailable}
 	if g := rt.group(directory.GroupID(req.Group)); g != nil {
 		if m := g.member.Load(); m != nil && m.self.ID == req.Replica && g.reliable(m) {
 			p := m.replica.Progress()
-			reply = wire.ProgressReply{Code: wire.OK, Term: p.Term, Last: p.Last, Commit: p.Commit, Applied: p.Applied, Voter: m.votes()}
+			reply = wire.ProgressReply{Code: wire.OK, Term: p.Term, Last: p.Last, Commit: p.Commit, Applied: p.Applied, Voter: m.isVoter()}
 			if rt.leaving.Load() {
 				reply.Code = wire.Unavailable // it is to get no lead any more, and no vote
 			}

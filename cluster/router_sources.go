@@ -19,7 +19,7 @@ func (rt *router) chooseSources(since int64) {
 	var nodes []string
 	self := slices.IndexFunc(view.Nodes, func(n directory.NodeInfo) bool { return n.Name == rt.cfg.Node })
 	for i := range view.Nodes { // each node begins with its successor, so that ties spread the load
-		if name := view.Nodes[(self+1+i)%len(view.Nodes)].Name; name != rt.cfg.Node && rt.net.pulse.heardSince(name, since) {
+		if name := view.Nodes[(self+1+i)%len(view.Nodes)].Name; name != rt.cfg.Node && rt.net.tracker.heardSince(name, since) {
 			nodes = append(nodes, name)
 		}
 	}

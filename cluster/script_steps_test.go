@@ -142,9 +142,9 @@ func (s *script) sees(n *resident, fact string, args []string) error {
 	case "no-majority": // shard=N
 		return expect(!n.Status().Shards[s.number(args[0])].Majority, "a majority")
 	case "itself-lead-directory":
-		return expect(slices.Contains(n.leads(), uint32(directory.DirectoryGroup)), n.leads())
+		return expect(slices.Contains(n.ledGroupIDs(), uint32(directory.DirectoryGroup)), n.ledGroupIDs())
 	case "itself-lead-nothing":
-		return expect(len(n.leads()) == 0, n.leads())
+		return expect(len(n.ledGroupIDs()) == 0, n.ledGroupIDs())
 	case "itself-removed":
 		return expect(n.Removed(), "a member")
 	case "empty": // NODE

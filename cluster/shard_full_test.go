@@ -38,7 +38,7 @@ func TestANearlyFullDiskTakesNoDeposits(t *testing.T) {
 		}
 		c.disks["n1"].SetFree(1 << 40)
 		h.await("the disk has room", func() (bool, string) {
-			return !n1.group(1).member.Load().replica.Full() && !n1.crowded(), "it is full" // each replica looks by itself
+			return !n1.group(1).member.Load().replica.Full() && !n1.diskNearlyFull(), "it is full" // each replica looks by itself
 		})
 		if err := n1.surely(t.Context(), 0, 3, "after"); err != nil {
 			t.Error(err)

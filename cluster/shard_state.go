@@ -60,7 +60,7 @@ func (m stateMachine) Count() (subjects, erased, records int) {
 }
 
 // sweeping is what a machine must be able to do for [Cluster.Expired].
-type sweeping interface {
+type sweepableMachine interface {
 	Time() uint64
 	Expired(after cloakroom.Token, now uint32, limit int, dst []cloakroom.Token) []cloakroom.Token
 	Living(after cloakroom.Token, limit int, dst []cloakroom.Token) []cloakroom.Token
@@ -70,30 +70,30 @@ type sweeping interface {
 // subjects after the given one whose expiry is at or before the given time, in
 // unix seconds by shard time. This node leads the shard.
 func (gs *groups) Expired(shard cloakroom.ShardID, after cloakroom.Token, before uint32, limit int) (tokens []cloakroom.Token, err error) {
-	err = gs.sweep(shard, func(m sweeping) { tokens = m.Expired(after, before, limit, nil) })
+	err = gs.sweep(shard, func(m sweepableMachine) { tokens = m.Expired(after, before, limit, nil) })
 	return tokens, err
 }
 
 // Living returns, in token order, the subject tokens of at most limit living
 // subjects after the given one. This node leads the shard.
 func (gs *groups) Living(shard cloakroom.ShardID, after cloakroom.Token, limit int) (tokens []cloakroom.Token, err error) {
-	err = gs.sweep(shard, func(m sweeping) { tokens = m.Living(after, limit, nil) })
+	err = gs.sweep(shard, func(m sweepableMachine) { tokens = m.Living(after, limit, nil) })
 	return tokens, err
 }
 
 // sweep hands look the machine of a shard that this node leads.
-func (gs *groups) sweep(shard cloakroom.ShardID, look func(sweeping)) error {
+func (gs *groups) sweep(shard cloakroom.ShardID, look func(sweepableMachine)) error {
 	s, err := gs.shard(shard)
 	if err != nil {
 		return err
 	}
-	gs.reading.RLock()
-	defer gs.reading.RUnlock()
+	gs.membersMu.RLock()
+	defer gs.membersMu.RUnlock()
 	member, _ := s.lead()
 	if member == nil {
-		return fmt.Errorf("sweep shard %d: %w", shard, errMoved)
+		return fmt.Errorf("sweep shard %d: %w", shard, errNotLeader)
 	}
-	m, ok := member.machine.(sweeping)
+	m, ok := member.machine.(sweepableMachine)
 	if !ok {
 		return fmt.Errorf("sweep shard %d: its machine knows no expiry", shard)
 	}
@@ -108,10 +108,10 @@ func (gs *groups) ShardTime(shard cloakroom.ShardID) uint64 {
 	if err != nil {
 		return 0
 	}
-	gs.reading.RLock()
-	defer gs.reading.RUnlock()
+	gs.membersMu.RLock()
+	defer gs.membersMu.RUnlock()
 	if member := s.member.Load(); member != nil {
-		if m, ok := member.machine.(sweeping); ok {
+		if m, ok := member.machine.(sweepableMachine); ok {
 			return m.Time()
 		}
 	}

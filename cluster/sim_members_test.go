@@ -98,17 +98,17 @@ func (w *simWorld) readmit(n *simNode) {
 		case directory.Member, directory.Draining:
 			return nil
 		case directory.Pending:
-			return c.propose(ctx, "admit", &directory.Command{AdmitNode: &directory.AdmitNode{Name: n.name, Key: info.Key, At: now}})
+			return c.orderIfMajority(ctx, "admit", &directory.Command{AdmitNode: &directory.AdmitNode{Name: n.name, Key: info.Key, At: now}})
 		}
 		token := directory.JoinToken{Hash: hash, Expires: now + 60_000, By: "operator"}
-		if err := c.propose(ctx, "token", &directory.Command{PutJoinToken: &directory.PutJoinToken{Token: token, At: now}}); err != nil {
+		if err := c.orderIfMajority(ctx, "token", &directory.Command{PutJoinToken: &directory.PutJoinToken{Token: token, At: now}}); err != nil {
 			return err
 		}
-		if err := c.propose(ctx, "join", &directory.Command{UseJoinToken: &directory.UseJoinToken{Hash: hash, At: now,
+		if err := c.orderIfMajority(ctx, "join", &directory.Command{UseJoinToken: &directory.UseJoinToken{Hash: hash, At: now,
 			Node: directory.NodeInfo{Name: n.name, Address: n.name + ":7000", Key: key}}}); err != nil {
 			return err
 		}
-		return c.propose(ctx, "admit", &directory.Command{AdmitNode: &directory.AdmitNode{Name: n.name, Key: key, At: now}})
+		return c.orderIfMajority(ctx, "admit", &directory.Command{AdmitNode: &directory.AdmitNode{Name: n.name, Key: key, At: now}})
 	})
 	w.tell("%s taken in again: %v", n.name, err)
 }
@@ -241,7 +241,7 @@ func (w *simWorld) balanced() bool {
 	holds, leads := map[string]int{}, map[string]int{}
 	for _, n := range w.nodes {
 		c := n.alive().serving.Load()
-		holds[n.name], leads[n.name] = 0, len(c.leads())
+		holds[n.name], leads[n.name] = 0, len(c.ledGroupIDs())
 		for i := range c.Directory().Shards {
 			for _, r := range c.Directory().Shards[i].Replicas {
 				if r.Node == n.name {

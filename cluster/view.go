@@ -27,14 +27,14 @@ type Shown struct {
 // was told so must not meet the older. A node that is alone has no such moment.
 func (s *Shown) Until() time.Duration { return s.until.Until() }
 
-// forEver is until when the view of a node that is alone may decide requests.
-const forEver = time.Duration(math.MaxInt64)
+// forever is until when the view of a node that is alone may decide requests.
+const forever = time.Duration(math.MaxInt64)
 
 // views is the newest view of the directory that this node has seen. A
 // replica of the directory that is made anew and catches up goes through older
 // ones; they are not shown.
 type views struct {
-	now     atomic.Pointer[Shown] // never nil
+	current atomic.Pointer[Shown] // never nil
 	changed bell.Bell
 
 	mu sync.Mutex // publish and extend: two lives of the directory may overlap
@@ -48,10 +48,10 @@ type views struct {
 // newViews returns an empty view. until is how long any may decide requests without
 // a lease: for ever, or not at all.
 func newViews(until time.Duration) *views {
-	v := &views{ended: -forEver / 2} // long ago
+	v := &views{ended: -forever / 2} // long ago
 	none := &Shown{View: directory.New().Load()}
 	none.until.Extend(until)
-	v.now.Store(none)
+	v.current.Store(none)
 	return v
 }
 
@@ -59,19 +59,19 @@ func newViews(until time.Duration) *views {
 func (v *views) publish(view *directory.View, now time.Duration) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if old := v.now.Load(); view.Epoch > old.Epoch {
-		if view.Epoch > old.Epoch+1 || ends(old.View, view) {
+	if old := v.current.Load(); view.Epoch > old.Epoch {
+		if view.Epoch > old.Epoch+1 || endsIncarnation(old.View, view) {
 			v.ended = now
 		}
 		shown := &Shown{View: view}
 		shown.until.Extend(old.Until()) // a lease of a view is one of all newer
-		v.now.Store(shown)
+		v.current.Store(shown)
 		v.changed.Ring()
 	}
 }
 
 // ends reports whether a registered life of a node is over with the next view.
-func ends(old, next *directory.View) bool {
+func endsIncarnation(old, next *directory.View) bool {
 	return slices.ContainsFunc(old.Nodes, func(was directory.NodeInfo) bool {
 		now, _ := next.Node(was.Name)
 		return was.Seated() && (!now.Seated() || now.Life != was.Life)
@@ -88,12 +88,12 @@ func (v *views) lastEnd() time.Duration {
 // await waits until a view is fine.
 func (v *views) await(ctx context.Context, fine func(*directory.View) bool) error {
 	for {
-		ring := v.changed.Wait()
-		if fine(v.now.Load().View) {
+		wake := v.changed.Wait()
+		if fine(v.current.Load().View) {
 			return nil
 		}
 		select {
-		case <-ring:
+		case <-wake:
 		case <-ctx.Done():
 			return fmt.Errorf("wait for the directory: %w", ctx.Err())
 		}
@@ -104,7 +104,7 @@ func (v *views) await(ctx context.Context, fine func(*directory.View) bool) erro
 func (v *views) extend(epoch uint64, until time.Duration) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if shown := v.now.Load(); shown.Epoch >= epoch && !v.suspended {
+	if shown := v.current.Load(); shown.Epoch >= epoch && !v.suspended {
 		shown.until.Extend(until)
 	}
 }
@@ -114,7 +114,7 @@ func (v *views) suspend(on bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if on && !v.suspended {
-		v.now.Store(&Shown{View: v.now.Load().View})
+		v.current.Store(&Shown{View: v.current.Load().View})
 		v.changed.Ring()
 	}
 	v.suspended = on
@@ -122,8 +122,8 @@ func (v *views) suspend(on bool) {
 
 // forget goes back to the empty view. The views of an old copy may have higher epochs than the
 // cluster's.
-func (v *views) forget() {
+func (v *views) reset() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.now.Store(&Shown{View: directory.New().Load()})
+	v.current.Store(&Shown{View: directory.New().Load()})
 }

@@ -21,9 +21,9 @@ type viewLeases struct {
 	router *router
 	quorum quorum
 
-	barrier barrier
-	due     bell.Bell     // rings when a request met a view whose lease was over
-	failed  atomic.Uint64 // requests that got no lease
+	barrier  barrier
+	renewNow bell.Bell     // rings when a request met a view whose lease was over
+	failed   atomic.Uint64 // requests that got no lease
 }
 
 func newViewLeases(rt *router, q quorum) *viewLeases {
@@ -33,53 +33,53 @@ func newViewLeases(rt *router, q quorum) *viewLeases {
 }
 
 const (
-	// viewSteps is how many times in its length the lease of a view is renewed,
-	viewSteps = 6
-	// viewRetries how many times after an ask that came to nothing.
-	viewRetries = 60
+	// renewalsPerViewLease is how many times in its length the lease of a view is renewed,
+	renewalsPerViewLease = 6
+	// retriesPerViewLease how many times after an ask that came to nothing.
+	retriesPerViewLease = 60
 )
 
 // Stale reports whether a request may not be decided by a view any more. looked
 // is a look at [Config.Uptime] from after the request came, as [Cluster.ReadParts]
 // returns it; 0: there was none, so the clock is looked at here.
-func (vl *viewLeases) Stale(s *Shown, looked time.Duration) bool {
+func (vl *viewLeases) Stale(s *Shown, checkedAt time.Duration) bool {
 	until := s.Until()
-	if until == forEver {
+	if until == forever {
 		return false
 	}
-	if looked == 0 {
-		looked = vl.uptime()
+	if checkedAt == 0 {
+		checkedAt = vl.uptime()
 	}
-	if looked < until {
+	if checkedAt < until {
 		return false
 	}
-	vl.due.Ring()
+	vl.renewNow.Ring()
 	return true
 }
 
-// renewView asks for a lease of this node's view, a few times in its length, until the
+// renewViewLoop asks for a lease of this node's view, a few times in its length, until the
 // cluster closes. One that is over though the last ask went well is that of a machine that
 // slept: it asks immediately.
-func (vl *viewLeases) renewView() {
+func (vl *viewLeases) renewViewLoop() {
 	for {
-		ring, pause := vl.due.Wait(), vl.viewLength()/viewSteps
-		if !vl.askView() {
+		wake, pause := vl.renewNow.Wait(), vl.viewLength()/renewalsPerViewLease
+		if !vl.requestViewLease() {
 			vl.failed.Add(1)
-			ring, pause = nil, vl.viewLength()/viewRetries
+			wake, pause = nil, vl.viewLength()/retriesPerViewLease
 		}
-		if vl.rest(vl.ctx, ring, pause) != nil {
+		if vl.sleep(vl.ctx, wake, pause) != nil {
 			return
 		}
 	}
 }
 
-// askView asks once for a lease, and waits until the view is as new as it
+// requestViewLease asks once for a lease, and waits until the view is as new as it
 // wants.
-func (vl *viewLeases) askView() bool {
-	ctx, cancel := context.WithTimeout(vl.ctx, max(min(vl.viewLength()/viewSteps, attemptTime), time.Millisecond))
+func (vl *viewLeases) requestViewLease() bool {
+	ctx, cancel := context.WithTimeout(vl.ctx, max(min(vl.viewLength()/renewalsPerViewLease, attemptTimeout), time.Millisecond))
 	defer cancel()
-	e := &viewAsk{leases: vl}
-	if err := vl.router.carry(ctx, vl.dir, e); err != nil {
+	e := &viewLeaseRequest{leases: vl}
+	if err := vl.router.sendToLeader(ctx, vl.dir, e); err != nil {
 		return false
 	}
 	if vl.views.await(ctx, func(v *directory.View) bool { return v.Epoch >= e.reply.Epoch }) != nil {
@@ -89,43 +89,43 @@ func (vl *viewLeases) askView() bool {
 	return true
 }
 
-// viewAsk is the errand of askView.
-type viewAsk struct {
+// viewLeaseRequest is the errand of requestViewLease.
+type viewLeaseRequest struct {
 	leases *viewLeases
 	// The lease counts from here: before the question leaves, and before the
-	// term in it is looked at. See leaseAsk.
+	// term in it is looked at. See leaseCall.
 	start   time.Duration
 	request wire.ViewLeaseRequest
 	reply   wire.ViewLeaseReply
 }
 
 // begin notes the time, then the vote of this node.
-func (e *viewAsk) begin() {
+func (e *viewLeaseRequest) begin() {
 	e.start = e.leases.uptime()
 	e.request = wire.ViewLeaseRequest{}
-	if m := e.leases.dir.member.Load(); m != nil && m.serves() {
+	if m := e.leases.dir.member.Load(); m != nil && m.inService() {
 		e.request = wire.ViewLeaseRequest{Term: m.replica.Term(), Replica: m.id}
 	}
 }
 
-func (e *viewAsk) here(ctx context.Context) error {
+func (e *viewLeaseRequest) runLocal(ctx context.Context) error {
 	e.begin()
 	e.reply = e.leases.grantView(ctx, e.leases.cfg.Node, e.leases.life, &e.request)
-	return e.outcome()
+	return e.replyErr()
 }
 
-func (e *viewAsk) there(ctx context.Context, node string) (string, error) {
+func (e *viewLeaseRequest) runRemote(ctx context.Context, node string) (string, error) {
 	e.begin()
-	if err := e.leases.net.ask(ctx, node, wire.ViewLease, e.request.Append(nil), &e.reply); err != nil {
-		return "", fmt.Errorf("%w: %v", errMoved, err)
+	if err := e.leases.net.invoke(ctx, node, wire.ViewLease, e.request.Append(nil), &e.reply); err != nil {
+		return "", fmt.Errorf("%w: %v", errNotLeader, err)
 	}
-	return e.leases.router.nodeOf(e.reply.Hint), e.outcome()
+	return e.leases.router.nodeOf(e.reply.Hint), e.replyErr()
 }
 
-// outcome is errMoved for whatever is no lease: asking again does no harm.
-func (e *viewAsk) outcome() error {
+// outcome is errNotLeader for whatever is no lease: asking again does no harm.
+func (e *viewLeaseRequest) replyErr() error {
 	if e.reply.Code != wire.OK {
-		return fmt.Errorf("%w: %v", errMoved, e.reply.Code.Err())
+		return fmt.Errorf("%w: %v", errNotLeader, e.reply.Code.Err())
 	}
 	return nil
 }
@@ -136,7 +136,7 @@ func (vl *viewLeases) serveViewLease(ctx context.Context, node, life string, bod
 	if err := request.Decode(body); err != nil {
 		return nil, err
 	}
-	ctx, cancel := early(ctx)
+	ctx, cancel := withReplyMargin(ctx)
 	defer cancel()
 	reply := vl.grantView(ctx, node, life, &request)
 	return reply.Append(nil), nil
@@ -154,17 +154,17 @@ func (vl *viewLeases) grantView(ctx context.Context, node, life string, request 
 	if p := m.replica.Progress(); p.Applied < p.Commit { // an end that others have seen must be seen here: see inherited
 		return wire.ViewLeaseReply{Code: wire.Unavailable}
 	}
-	if info, there := m.ledger.Load().Node(node); !there || info.Life != life || !info.Joined() {
+	if info, ok := m.dirState.Load().Node(node); !ok || info.Life != life || !info.Joined() {
 		return wire.ViewLeaseReply{Code: wire.Unavailable}
 	}
 	reply := wire.ViewLeaseReply{Code: wire.OK, Length: vl.viewLength()}
-	reply.Epoch = m.table.Enter(term, life, node, vl.uptime(), reply.Length, func() uint64 { return m.ledger.Load().Epoch })
-	if vl.quorum.assured(m, term, vote{request.Replica, request.Term}) {
+	reply.Epoch = m.table.Enter(term, life, node, vl.uptime(), reply.Length, func() uint64 { return m.dirState.Load().Epoch })
+	if vl.quorum.hasMajority(m, term, vote{request.Replica, request.Term}) {
 		return reply
 	}
-	sure := make([]bool, 1)
-	vl.quorum.confirm(ctx, []confirm.Want{{Group: uint32(directory.DirectoryGroup), Term: term}}, sure)
-	if !sure[0] {
+	confirmed := make([]bool, 1)
+	vl.quorum.confirm(ctx, []confirm.Want{{Group: uint32(directory.DirectoryGroup), Term: term}}, confirmed)
+	if !confirmed[0] {
 		return wire.ViewLeaseReply{Code: wire.Unavailable}
 	}
 	return reply
@@ -184,15 +184,15 @@ func (vl *viewLeases) viewStatus() (l LeaseStatus) {
 	return l
 }
 
-// awaitView waits until this node may go by its view.
-func (vl *viewLeases) awaitView(ctx context.Context) error {
+// awaitViewLease waits until this node may go by its view.
+func (vl *viewLeases) awaitViewLease(ctx context.Context) error {
 	for !vl.alone() && vl.Shown().Until() <= vl.uptime() {
-		if err := vl.rest(ctx, nil, firstLook); err != nil {
+		if err := vl.sleep(ctx, nil, viewLeasePollInterval); err != nil {
 			return fmt.Errorf("wait for a lease of the directory: %w", err)
 		}
 	}
 	return nil
 }
 
-// firstLook is how often a node that starts looks whether its view has a lease.
-const firstLook = 10 * time.Millisecond
+// viewLeasePollInterval is how often a node that starts looks whether its view has a lease.
+const viewLeasePollInterval = 10 * time.Millisecond

@@ -17,7 +17,7 @@ import (
 // memory, forms the entries, and moves shard time.
 type writer struct {
 	*groups
-	pulse   *pulse
+	tracker *tracker
 	net     *network
 	router  *router
 	monitor *monitor
@@ -29,7 +29,7 @@ type writer struct {
 	claimed   atomic.Int64 // record memory that commands on their way may need
 
 	skewed atomic.Bool  // clocks disagree in a shard led here
-	agreed atomic.Int64 // see noteTime, unix milliseconds
+	agreed atomic.Int64 // see storeAgreedTime, unix milliseconds
 
 	rewinding sync.WaitGroup // the tick starts these, and waits for them
 }
@@ -54,30 +54,32 @@ func (w *writer) Propose(ctx context.Context, shard cloakroom.ShardID, commands 
 		return nil, cloakroom.Index{}, nil
 	}
 	p := w.newProposal(commands)
-	defer w.recycle(p)
-	if err := w.router.carry(ctx, s.group, &proposing{w, s, p}); err != nil {
-		w.pulse.noteRefusal(err)
+	defer w.putProposal(p)
+	if err := w.router.sendToLeader(ctx, s.group, &proposeRequest{w, s, p}); err != nil {
+		w.tracker.noteRefusal(err)
 		return nil, cloakroom.Index{}, fmt.Errorf("propose to shard %d: %w", shard, err)
 	}
 	return p.results, s.index(p.index), nil
 }
 
 // proposing is the errand of Propose.
-type proposing struct {
+type proposeRequest struct {
 	writer *writer
 	s      *shard
 	p      *proposal
 }
 
-func (e *proposing) here(ctx context.Context) error { return e.writer.proposeHere(ctx, e.s, e.p) }
-
-func (e *proposing) there(ctx context.Context, node string) (string, error) {
-	return e.writer.proposeThere(ctx, node, e.s, e.p)
+func (e *proposeRequest) runLocal(ctx context.Context) error {
+	return e.writer.proposeLocal(ctx, e.s, e.p)
 }
 
-// proposeHere claims memory for p and proposes it to the local replica.
-func (w *writer) proposeHere(ctx context.Context, s *shard, p *proposal) (err error) {
-	p.renew()
+func (e *proposeRequest) runRemote(ctx context.Context, node string) (string, error) {
+	return e.writer.proposeRemote(ctx, node, e.s, e.p)
+}
+
+// proposeLocal claims memory for p and proposes it to the local replica.
+func (w *writer) proposeLocal(ctx context.Context, s *shard, p *proposal) (err error) {
+	p.reset()
 	if p.claim, err = w.claim(s, p.growth()); err != nil {
 		if p.claim, err = w.claimWhenFull(s, p, err); err != nil {
 			return err
@@ -85,7 +87,7 @@ func (w *writer) proposeHere(ctx context.Context, s *shard, p *proposal) (err er
 	}
 	b := w.batchers[s.shard]
 	if m, _ := s.lead(); m != nil {
-		w.wakeTime(b, m)
+		w.refreshIdleTime(b, m)
 	}
 	return b.propose(ctx, p)
 }
@@ -94,10 +96,10 @@ func (w *writer) proposeHere(ctx context.Context, s *shard, p *proposal) (err er
 // hold up all others on the same connection.
 const maxForward = 2 << 20
 
-// proposeThere sends p to a node that may lead its shard, in as many calls as
+// proposeRemote sends p to a node that may lead its shard, in as many calls as
 // it takes.
-func (w *writer) proposeThere(ctx context.Context, node string, s *shard, p *proposal) (hint string, err error) {
-	p.renew()
+func (w *writer) proposeRemote(ctx context.Context, node string, s *shard, p *proposal) (hint string, err error) {
+	p.reset()
 	for from := 0; from < len(p.ends); {
 		to := from + 1
 		for to < len(p.ends) && to-from < wire.MaxItems && p.ends[to]-p.start(from) <= maxForward {
@@ -105,7 +107,7 @@ func (w *writer) proposeThere(ctx context.Context, node string, s *shard, p *pro
 		}
 		if hint, err = w.forward(ctx, node, s, p, from, to); err != nil {
 			if from > 0 {
-				err = fmt.Errorf("%w: applied in part: %w", cloakroom.ErrOutcomeUnknown, hide(err))
+				err = fmt.Errorf("%w: applied in part: %w", cloakroom.ErrOutcomeUnknown, withoutSentinels(err))
 			}
 			return hint, err
 		}
@@ -122,11 +124,11 @@ func (w *writer) forward(ctx context.Context, node string, s *shard, p *proposal
 	if from == 0 && to == len(p.ends) {
 		reply.Results = p.results // room for all
 	}
-	if err := w.net.ask(ctx, node, wire.Propose, req.Append(nil), &reply); err != nil {
-		return "", elsewhere(err)
+	if err := w.net.invoke(ctx, node, wire.Propose, req.Append(nil), &reply); err != nil {
+		return "", redirectIfUnapplied(err)
 	}
 	if reply.Code != wire.OK {
-		return w.router.nodeOf(reply.Hint), elsewhere(reply.Code.Err())
+		return w.router.nodeOf(reply.Hint), redirectIfUnapplied(reply.Code.Err())
 	}
 	if len(reply.Results) != to-from {
 		return "", fmt.Errorf("%s answered %d of %d commands: %w", node, len(reply.Results), to-from, cloakroom.ErrOutcomeUnknown)
@@ -149,15 +151,15 @@ func (w *writer) servePropose(ctx context.Context, body []byte) ([]byte, error) 
 	reply := wire.ProposeReply{}
 	s, err := w.shardOf(directory.GroupID(req.Group), req.Generation)
 	if err == nil {
-		ctx, cancel := early(ctx)
+		ctx, cancel := withReplyMargin(ctx)
 		defer cancel()
-		p := w.blank()
-		defer w.recycle(p)
-		p.take(req.Items, req.Ends(p.ends))
-		if err = w.proposeHere(ctx, s, p); err == nil {
+		p := w.getProposal()
+		defer w.putProposal(p)
+		p.setItems(req.Items, req.Ends(p.ends))
+		if err = w.proposeLocal(ctx, s, p); err == nil {
 			reply.Index, reply.Results = p.index, p.results
 		} else {
-			w.pulse.noteRefusal(err)
+			w.tracker.noteRefusal(err)
 			reply.Hint = s.leaderHint()
 		}
 	}
@@ -165,8 +167,8 @@ func (w *writer) servePropose(ctx context.Context, body []byte) ([]byte, error) 
 	return reply.Append(nil), nil
 }
 
-// errNoRoom refuses deposits while disks have too little room for the log.
-var errNoRoom = fmt.Errorf("the disks of too many nodes that hold the shard are nearly full: %w", cloakroom.ErrMemoryFull)
+// errDisksFull refuses deposits while disks have too little room for the log.
+var errDisksFull = fmt.Errorf("the disks of too many nodes that hold the shard are nearly full: %w", cloakroom.ErrMemoryFull)
 
 // claim reserves memory for commands that may make a shard led here grow by
 // that many bytes; it returns nil for none, and [cloakroom.ErrMemoryFull] if
@@ -175,25 +177,25 @@ func (w *writer) claim(s *shard, bytes int64) (*claim, error) {
 	if bytes == 0 {
 		return nil, nil
 	}
-	if w.pulse.noRoom(s) {
-		return nil, errNoRoom
+	if w.tracker.disksFull(s) {
+		return nil, errDisksFull
 	}
-	return w.claimMemory(s, bytes, w.pulse.reserve)
+	return w.claimMemory(s, bytes, w.tracker.reserve)
 }
 
 // claimMemory is claim without the disks. reserve returns how much of a node's limit must stay free.
 func (w *writer) claimMemory(s *shard, bytes int64, reserve func(limit int64) int64) (*claim, error) {
 	free, limit := w.cfg.RecordMemory()
-	now := usage{granted: w.pulse.granted.Add(bytes), free: free - w.claimed.Add(bytes)}
+	now := usage{granted: w.tracker.granted.Add(bytes), free: free - w.claimed.Add(bytes)}
 	full := ""
 	if limit > 0 && now.free < reserve(limit) {
 		full = w.cfg.Node
 	} else if !w.alone() {
-		full = w.pulse.fullVoter(s, now, reserve)
+		full = w.tracker.fullVoter(s, now, reserve)
 	}
 	if full != "" {
 		w.claimed.Add(-bytes)
-		w.pulse.granted.Add(-bytes)
+		w.tracker.granted.Add(-bytes)
 		return nil, fmt.Errorf("%w on %s", cloakroom.ErrMemoryFull, full)
 	}
 	return &claim{total: &w.claimed, bytes: bytes}, nil
@@ -202,20 +204,20 @@ func (w *writer) claimMemory(s *shard, bytes int64, reserve func(limit int64) in
 // blank returns a proposal without items. They are used again: a single
 // deposit allocates its results and little else. The pool is the cluster's,
 // not the process's, since in a simulation a channel may not leave its bubble.
-func (w *writer) blank() *proposal {
+func (w *writer) getProposal() *proposal {
 	p, _ := w.proposals.Get().(*proposal)
 	if p == nil {
 		p = &proposal{done: make(chan struct{}, 1)}
 	}
-	p.items, p.ends, p.left, p.forget = p.items[:0], p.ends[:0], false, nil
+	p.items, p.ends, p.abandoned, p.onDone = p.items[:0], p.ends[:0], false, nil
 	p.results = nil
-	p.renew()
+	p.reset()
 	return p
 }
 
 // newProposal encodes commands.
 func (w *writer) newProposal(commands []command.Command) *proposal {
-	p := w.blank()
+	p := w.getProposal()
 	size := 0
 	for i := range commands {
 		size += commands[i].Size() + command.ItemOverhead
@@ -230,11 +232,11 @@ func (w *writer) newProposal(commands []command.Command) *proposal {
 }
 
 // recycle gives p back, unless it was left to the batcher.
-func (w *writer) recycle(p *proposal) {
-	if p.left {
+func (w *writer) putProposal(p *proposal) {
+	if p.abandoned {
 		return
 	}
-	p.results, p.claim, p.forget = nil, nil, nil // they lead to others
+	p.results, p.claim, p.onDone = nil, nil, nil // they lead to others
 	if cap(p.items) <= cloakroom.MaxEntryBytes {
 		w.proposals.Put(p)
 	}
@@ -243,7 +245,7 @@ func (w *writer) recycle(p *proposal) {
 // startBatcher starts to take writes for a shard.
 func (w *writer) startBatcher(s *shard) {
 	b := &batcher{group: s.group, shard: s.shard, cfg: &w.cfg, queue: newQueue(w.cfg.QueueBytes)}
-	b.running.Go(b.write) // stopped by drain
+	b.running.Go(b.run) // stopped by drain
 	w.batchers[s.shard] = b
 }
 
@@ -254,7 +256,7 @@ func (w *writer) queued(s *shard) int { return w.batchers[s.shard].queue.size() 
 func (w *writer) abandon(shards []*shard) {
 	for _, s := range shards {
 		w.batchers[s.shard].queue.refuse(errClosing)
-		s.giveUp()
+		s.cancelOutcomes()
 	}
 }
 

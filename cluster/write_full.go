@@ -19,17 +19,17 @@ func (w *writer) claimWhenFull(s *shard, p *proposal, refusal error) (*claim, er
 	switch {
 	case !stores:
 		return nil, nil
-	case grows, w.pulse.noRoom(s) && w.room() < wal.DefaultFloor/2:
+	case grows, w.tracker.disksFull(s) && w.freeDisk() < wal.DefaultFloor/2:
 		return nil, refusal
 	}
-	return w.claimMemory(s, p.growth(), func(limit int64) int64 { return w.pulse.reserve(limit) / 2 })
+	return w.claimMemory(s, p.growth(), func(limit int64) int64 { return w.tracker.reserve(limit) / 2 })
 }
 
 // effect reports whether a proposal stores any record, and whether it would make a subject
 // of the local replica larger. If it cannot tell, it reports both.
 func (w *writer) effect(s *shard, p *proposal) (stores, grows bool) {
-	w.reading.RLock()
-	defer w.reading.RUnlock()
+	w.membersMu.RLock()
+	defer w.membersMu.RUnlock()
 	m := s.member.Load()
 	var c command.Command
 	var tokens []cloakroom.Token

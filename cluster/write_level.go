@@ -7,12 +7,12 @@ import "cloakroom/cluster/command"
 func (w *writer) raiseShardLevel(b *batcher, m *member) {
 	level := w.Directory().Settings.Level
 	machine, has := m.machine.(interface{ Level() uint32 })
-	if !has || level < command.FirstLevel || machine.Level() >= level || !b.raising.CompareAndSwap(false, true) {
+	if !has || level < command.FirstLevel || machine.Level() >= level || !b.levelPending.CompareAndSwap(false, true) {
 		return
 	}
 	p := w.newProposal([]command.Command{{Kind: command.Level, Value: uint64(level)}})
-	p.forget = func() { b.raising.Store(false) }
+	p.onDone = func() { b.levelPending.Store(false) }
 	if err := b.queue.push(p); err != nil {
-		p.answer()
+		p.finish()
 	}
 }

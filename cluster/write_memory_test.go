@@ -36,7 +36,7 @@ func TestAFullFollowerStopsDepositsOnlyWhileItServes(t *testing.T) {
 	for name, fault := range map[string]func(w *wreck, node string){
 		"dead":    func(w *wreck, node string) { w.kill(node) },
 		"cut off": func(w *wreck, node string) { w.cutOff(node) },
-		"parked":  func(w *wreck, node string) { w.node(node).retire(w.node(node).group(1)) },
+		"parked":  func(w *wreck, node string) { w.node(node).stopMember(w.node(node).group(1)) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -62,7 +62,7 @@ func TestAFullFollowerStopsDepositsOnlyWhileItServes(t *testing.T) {
 				fault(w, small)
 				passes(4 * time.Second)
 				w.must(w.node(leader).surely(t.Context(), 0, 100, "taken"))
-				passes(refusalTicks * timeStep)
+				passes(refusalTicks * tickInterval)
 				if err := w.node(leader).MemoryRefusal(); err != nil {
 					t.Errorf("the leader still reports %v", err)
 				}

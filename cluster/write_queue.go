@@ -24,30 +24,30 @@ type proposal struct {
 	index   uint64 // of the last entry
 	err     error
 	done    chan struct{} // cap 1: gets a token when all is answered
-	forget  func()        // called instead, if nobody waits
+	onDone  func()        // called instead, if nobody waits
 
-	claim *claim // on record memory, nil for none
-	left  bool   // its caller left it to the batcher: not to be used again
+	claim     *claim // on record memory, nil for none
+	abandoned bool   // its caller left it to the batcher: not to be used again
 }
 
 // answer tells whoever waits that all is known.
-func (p *proposal) answer() {
+func (p *proposal) finish() {
 	p.claim.release()
-	if p.forget != nil {
-		p.forget()
+	if p.onDone != nil {
+		p.onDone()
 		return
 	}
 	p.done <- struct{}{}
 }
 
 // renew makes ready for another try.
-func (p *proposal) renew() {
+func (p *proposal) reset() {
 	p.taken, p.index, p.err, p.claim, p.results = 0, 0, nil, nil, p.results[:0]
 }
 
 // take takes items as another node encoded them, and where each ends. What is
 // in them is the shard's to judge.
-func (p *proposal) take(items []byte, ends []int) {
+func (p *proposal) setItems(items []byte, ends []int) {
 	p.items, p.ends = append(p.items, items...), ends
 	p.results = make([]command.Result, 0, len(ends))
 }
@@ -105,12 +105,12 @@ func (q *queue) push(p *proposal) error {
 	}
 	q.waiting = append(q.waiting, p)
 	q.bytes += len(p.items)
-	q.rouse()
+	q.signal()
 	return nil
 }
 
 // rouse wakes the batcher. The caller holds mu.
-func (q *queue) rouse() {
+func (q *queue) signal() {
 	select {
 	case q.wake <- struct{}{}:
 	default:
@@ -131,7 +131,7 @@ func (q *queue) withdraw(p *proposal) bool {
 }
 
 // part says that the next n results belong to p.
-type part struct {
+type entryPart struct {
 	p *proposal
 	n int
 }
@@ -152,7 +152,7 @@ func (q *queue) await() bool {
 
 // fill forms one entry of what is waiting: up to [cloakroom.MaxEntryBytes], or
 // one item if that is larger. It appends to batch and parts.
-func (q *queue) fill(batch []byte, parts []part) ([]byte, []part) {
+func (q *queue) fill(batch []byte, parts []entryPart) ([]byte, []entryPart) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	batch = command.BeginBatch(batch)
@@ -160,8 +160,8 @@ func (q *queue) fill(batch []byte, parts []part) ([]byte, []part) {
 	for len(q.waiting) > 0 {
 		p := q.waiting[0]
 		first, n := p.taken, 0
-		room := cloakroom.MaxEntryBytes - len(batch)
-		for first+n < len(p.ends) && p.ends[first+n]-p.start(first) <= room {
+		free := cloakroom.MaxEntryBytes - len(batch)
+		for first+n < len(p.ends) && p.ends[first+n]-p.start(first) <= free {
 			n++
 		}
 		if n == 0 && items == 0 {
@@ -172,7 +172,7 @@ func (q *queue) fill(batch []byte, parts []part) ([]byte, []part) {
 		}
 		piece := p.items[p.start(first):p.ends[first+n-1]]
 		batch = append(batch, piece...)
-		parts = append(parts, part{p, n})
+		parts = append(parts, entryPart{p, n})
 		p.taken += n
 		items += n
 		q.bytes -= len(piece)
@@ -204,7 +204,7 @@ func (q *queue) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.closed = true
-	q.rouse()
+	q.signal()
 }
 
 // refuse lets nobody in any more and has the batcher answer everybody who waits with err.
@@ -213,7 +213,7 @@ func (q *queue) refuse(err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.closed, q.refusal = true, err
-	q.rouse()
+	q.signal()
 }
 
 // refused returns what the batcher is to answer everything with, nil if it is to go on.
@@ -229,7 +229,7 @@ const busyWait = 2 * time.Millisecond
 
 // rests reports whether nothing waits, even after those who were answered just now had a chance
 // to ask for more. A shard is busy if several writers shared its last entry.
-func (q *queue) rests(busy bool) bool {
+func (q *queue) staysEmpty(busy bool) bool {
 	runtime.Gosched()
 	if !busy || q.size() > 0 {
 		return q.size() == 0

@@ -11,7 +11,7 @@ func TestOnlyABusyShardWaitsBeforeItAnnounces(t *testing.T) {
 		q := newQueue(1 << 20)
 		check := func(name string, busy, want bool, wait time.Duration) {
 			start := time.Now()
-			if got := q.rests(busy); got != want || time.Since(start) != wait {
+			if got := q.staysEmpty(busy); got != want || time.Since(start) != wait {
 				t.Errorf("%s: got %v after %v, want %v after %v", name, got, time.Since(start), want, wait)
 			}
 		}

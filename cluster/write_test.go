@@ -348,7 +348,7 @@ func TestParkedShardLeavesTheOthersAlone(t *testing.T) {
 // without an answer and stopped the process.
 func TestAnEmptyProposalIsRefused(t *testing.T) {
 	r := open(t, nil)
-	p := r.blank()
+	p := r.getProposal()
 	if err := r.batchers[0].queue.push(p); !errors.Is(err, cloakroom.ErrMalformed) {
 		t.Fatalf("pushed: %v, want ErrMalformed", err)
 	}

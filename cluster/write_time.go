@@ -12,15 +12,15 @@ import (
 // setTime moves shard time to now and waits for it. This node leads.
 func (w *writer) setTime(ctx context.Context, s *shard, now time.Time) error {
 	b := w.batchers[s.shard]
-	b.told.Store(now.UnixMilli())
-	b.pace.note(now, now)
+	b.lastTime.Store(now.UnixMilli())
+	b.pace.record(now, now)
 	p := w.newProposal([]command.Command{{Kind: command.Time, Value: uint64(now.UnixMilli())}})
-	defer w.recycle(p)
+	defer w.putProposal(p)
 	return b.propose(ctx, p)
 }
 
-// moveTime moves the time of every shard this node leads.
-func (w *writer) moveTime(now time.Time) {
+// advanceTime moves the time of every shard this node leads.
+func (w *writer) advanceTime(now time.Time) {
 	shards := w.shards.Load()
 	if shards == nil {
 		return
@@ -41,23 +41,23 @@ func (w *writer) moveTime(now time.Time) {
 		}
 		if lead, _ := s.lead(); lead != m {
 			if agreed && voters > 1 && m.store != nil {
-				w.noteTime(at)
+				w.storeAgreedTime(at)
 			}
 			continue
 		}
 		b := w.batchers[s.shard]
 		w.raiseShardLevel(b, m)
-		if !agreed || voters == 1 && !b.pace.keeps(at, now) {
+		if !agreed || voters == 1 && !b.pace.allows(at, now) {
 			skewed = skewed || heard > voters/2 // a new leader may have heard nobody yet
 			continue
 		}
 		if m.store != nil {
-			w.noteTime(at)
+			w.storeAgreedTime(at)
 		}
-		if m.store != nil && m.replica.Progress().Last == b.timed.Load() && at.UnixMilli()-b.told.Load() < idleStep.Milliseconds() {
+		if m.store != nil && m.replica.Progress().Last == b.lastTimeIndex.Load() && at.UnixMilli()-b.lastTime.Load() < idleTimeInterval.Milliseconds() {
 			continue // nothing was written since
 		}
-		w.tellTime(b, at, now)
+		w.proposeTime(b, at, now)
 	}
 	if w.skewed.Swap(skewed) != skewed {
 		if skewed {
@@ -68,9 +68,9 @@ func (w *writer) moveTime(now time.Time) {
 	}
 }
 
-// noteTime notes what the clocks of the nodes agree on. Reads go by it where shard time
+// storeAgreedTime notes what the clocks of the nodes agree on. Reads go by it where shard time
 // stands still between writes: what has expired is hidden immediately.
-func (w *writer) noteTime(at time.Time) {
+func (w *writer) storeAgreedTime(at time.Time) {
 	for ms := at.UnixMilli(); ; {
 		known := w.agreed.Load()
 		if ms <= known || w.agreed.CompareAndSwap(known, ms) {
@@ -83,12 +83,12 @@ func (w *writer) noteTime(at time.Time) {
 // nodes were down must not be shown. Where they don't agree, nothing expires.
 func (w *writer) awaitTime(ctx context.Context, shards []*shard) {
 	const pause = 50 * time.Millisecond
-	for range int(fresh / pause) {
+	for range int(maxClockAge / pause) {
 		now, clocks := w.cfg.Clock.Now(), w.monitor.rounds.Clocks()
 		for _, s := range shards { // the next tick may be a second away
 			if m := s.member.Load(); m != nil && m.store != nil {
 				if at, voters, _, agreed := w.shardTime(m, now, clocks); agreed && voters > 1 {
-					w.noteTime(at)
+					w.storeAgreedTime(at)
 				}
 			}
 		}
@@ -98,16 +98,16 @@ func (w *writer) awaitTime(ctx context.Context, shards []*shard) {
 	}
 }
 
-// wakeTime moves the time of a shard that has stood still, ahead of what is to be
+// refreshIdleTime moves the time of a shard that has stood still, ahead of what is to be
 // written there: it is decided by it.
-func (w *writer) wakeTime(b *batcher, m *member) {
-	if at := w.agreed.Load(); m.store != nil && at-b.told.Load() > 2*timeStep.Milliseconds() {
-		w.tellTime(b, time.UnixMilli(at), w.cfg.Clock.Now())
+func (w *writer) refreshIdleTime(b *batcher, m *member) {
+	if at := w.agreed.Load(); m.store != nil && at-b.lastTime.Load() > 2*tickInterval.Milliseconds() {
+		w.proposeTime(b, time.UnixMilli(at), w.cfg.Clock.Now())
 	}
 }
 
 // fresh is how old a reading of a clock may be. A node is asked every second.
-const fresh = 3 * timeStep
+const maxClockAge = 3 * tickInterval
 
 // shardTime returns the median of the clocks of a shard's voters, how many
 // voters there are and were heard, and false if no majority of them agrees. m
@@ -128,7 +128,7 @@ func (w *writer) shardTime(m *member, now time.Time, clocks []confirm.Reading) (
 		voters++
 		node := w.router.nodeOf(members[i].ID)
 		for _, reading := range clocks {
-			if node != w.cfg.Node && reading.Node == node && reading.Age >= 0 && reading.Age < fresh {
+			if node != w.cfg.Node && reading.Node == node && reading.Age >= 0 && reading.Age < maxClockAge {
 				others = append(others, now.Add(reading.Offset))
 			}
 		}
@@ -137,22 +137,22 @@ func (w *writer) shardTime(m *member, now time.Time, clocks []confirm.Reading) (
 	return at, voters, 1 + len(others), agreed
 }
 
-// tellTime queues a time command and waits for nothing. It tells no time that
+// proposeTime queues a time command and waits for nothing. It tells no time that
 // is not later than the last one, and none while the last is on its way.
 // moment is this node's clock.
-func (w *writer) tellTime(b *batcher, at, moment time.Time) {
+func (w *writer) proposeTime(b *batcher, at, moment time.Time) {
 	ms := at.UnixMilli()
-	if ms <= b.told.Load() || !b.telling.CompareAndSwap(false, true) {
+	if ms <= b.lastTime.Load() || !b.timePending.CompareAndSwap(false, true) {
 		return
 	}
-	b.told.Store(ms)
-	b.pace.note(at, moment)
+	b.lastTime.Store(ms)
+	b.pace.record(at, moment)
 	p := w.newProposal([]command.Command{{Kind: command.Time, Value: uint64(ms)}})
-	p.forget = func() {
-		b.timed.Store(p.index)
-		b.telling.Store(false)
+	p.onDone = func() {
+		b.lastTimeIndex.Store(p.index)
+		b.timePending.Store(false)
 	}
 	if err := b.queue.push(p); err != nil {
-		p.answer() // refused: the next tick tries again
+		p.finish() // refused: the next tick tries again
 	}
 }

@@ -20,54 +20,54 @@ const (
 // overrun watches for shard time that a fast clock has left in the future. Until it is set
 // back, values are hidden too early and new ones expire too late.
 type overrun struct {
-	by atomic.Int64 // a time.Duration; 0 unless it is farAhead
+	ahead atomic.Int64 // a time.Duration; 0 unless it is farAhead
 
 	// Only the tick uses these.
-	lasted time.Duration
-	found  time.Time // shard time before this process first moved it; zero: it has not
+	lasted  time.Duration
+	initial time.Time // shard time before this process first moved it; zero: it has not
 }
 
 // patience returns how long the clocks must show at before shard time goes back to it. A
 // single clock may be the one that is wrong now, so it needs as long as for a step forward.
 // The exception is a clock that is corrected soon after the start, and takes back only what
 // it has added since.
-func (o *overrun) patience(at time.Time, voters int, running time.Duration) time.Duration {
-	if voters > 1 || running < steady && !at.Before(o.found) {
+func (o *overrun) rewindDelay(at time.Time, voters int, running time.Duration) time.Duration {
+	if voters > 1 || running < clockStepDelay && !at.Before(o.initial) {
 		return rewindAfter
 	}
-	return steady
+	return clockStepDelay
 }
 
 // rewindTime sets a shard's time back to at, on which its clocks agree, if that is due. The
 // leader does it for the log, and every node for its own reads.
 func (w *writer) rewindTime(s *shard, m *member, at, moment time.Time, voters int) {
-	machine, timed := m.machine.(sweeping)
+	machine, timed := m.machine.(sweepableMachine)
 	if !timed {
 		return
 	}
 	b, logged := w.batchers[s.shard], int64(machine.Time())
 	o := &b.overrun
-	if b.told.Load() == 0 {
-		o.found = time.UnixMilli(logged)
+	if b.lastTime.Load() == 0 {
+		o.initial = time.UnixMilli(logged)
 	}
-	ahead := time.UnixMilli(max(logged, b.told.Load(), w.agreed.Load())).Sub(at)
+	ahead := time.UnixMilli(max(logged, b.lastTime.Load(), w.agreed.Load())).Sub(at)
 	if ahead < farAhead {
-		o.by.Store(0)
+		o.ahead.Store(0)
 		o.lasted = 0
 		return
 	}
-	o.by.Store(int64(ahead))
+	o.ahead.Store(int64(ahead))
 	if at.Before(dates.Earliest()) || w.Directory().Settings.Level == 0 {
 		o.lasted = 0
 		return
 	}
-	if o.lasted += timeStep; o.lasted < o.patience(at, voters, time.Duration(w.ticked.Load())*timeStep) {
+	if o.lasted += tickInterval; o.lasted < o.rewindDelay(at, voters, time.Duration(w.tickCount.Load())*tickInterval) {
 		return
 	}
 	o.lasted = 0 // if the entry is lost, the wait begins again
 	w.agreed.Store(min(w.agreed.Load(), at.UnixMilli()))
-	b.told.Store(at.UnixMilli())
-	b.pace.note(at, moment)
+	b.lastTime.Store(at.UnixMilli())
+	b.pace.record(at, moment)
 	if lead, _ := s.lead(); lead == m {
 		w.rewinding.Go(func() { w.proposeRewind(b, at, ahead) }) // ends with its questions
 	}
@@ -81,8 +81,8 @@ func (w *writer) proposeRewind(b *batcher, at time.Time, ahead time.Duration) {
 		if !n.Seated() || n.Name == w.cfg.Node || w.alone() {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(w.ctx, stateTime)
-		err := w.net.ask(ctx, n.Name, wire.Ready, new(wire.Empty).Append(nil), new(wire.ReadyReply))
+		ctx, cancel := context.WithTimeout(w.ctx, stateTimeout)
+		err := w.net.invoke(ctx, n.Name, wire.Ready, new(wire.Empty).Append(nil), new(wire.ReadyReply))
 		cancel()
 		if err != nil {
 			w.cfg.Logger.Warn("the time of a shard cannot go back while a node is down or runs an older program", "group", b.id.String(), "node", n.Name)
@@ -91,9 +91,9 @@ func (w *writer) proposeRewind(b *batcher, at time.Time, ahead time.Duration) {
 	}
 	w.cfg.Logger.Info("the time of a shard is set back to what the clocks show", "group", b.id.String(), "by", dates.Amount(ahead))
 	p := w.newProposal([]command.Command{{Kind: command.Rewind, Value: uint64(at.UnixMilli())}})
-	p.forget = func() {}
+	p.onDone = func() {}
 	if b.queue.push(p) != nil {
-		p.answer()
+		p.finish()
 	}
 }
 
@@ -103,7 +103,7 @@ func (w *writer) TimeAhead() (most time.Duration) {
 	if shards := w.shards.Load(); shards != nil {
 		for _, s := range *shards {
 			if s.member.Load() != nil {
-				most = max(most, time.Duration(w.batchers[s.shard].overrun.by.Load()))
+				most = max(most, time.Duration(w.batchers[s.shard].overrun.ahead.Load()))
 			}
 		}
 	}

@@ -84,13 +84,13 @@ func TestShardTimeGoesBackOnlyWhenEveryNodeKnowsHow(t *testing.T) {
 }
 
 func TestASingleClockQuicklyTakesBackOnlyItsOwnLeap(t *testing.T) {
-	o := overrun{found: time.Unix(1_800_000_000, 0)}
+	o := overrun{initial: time.Unix(1_800_000_000, 0)}
 	for _, test := range []struct{ after, running, want time.Duration }{
 		{time.Minute, time.Minute, rewindAfter},
-		{-time.Hour, time.Minute, steady},
-		{time.Minute, year, steady},
+		{-time.Hour, time.Minute, clockStepDelay},
+		{time.Minute, year, clockStepDelay},
 	} {
-		if got := o.patience(o.found.Add(test.after), 1, test.running); got != test.want {
+		if got := o.rewindDelay(o.initial.Add(test.after), 1, test.running); got != test.want {
 			t.Errorf("%+v: waits %v", test, got)
 		}
 	}

@@ -38,7 +38,7 @@ func TestMovesOneByOne(t *testing.T) {
 		{"a member the directory does not know stays", []directory.ReplicaInfo{r("a", v)}, []replica.Member{m("a", true), m("x", true)}, ""},
 	} {
 		got := ""
-		for _, move := range moves(&directory.GroupInfo{Replicas: test.known}, test.members, true, 3, anyFits) {
+		for _, move := range pendingMoves(&directory.GroupInfo{Replicas: test.known}, test.members, true, 3, anyFits) {
 			got += fmt.Sprintf("%s %s;", move.kind, move.id.ID)
 		}
 		if got != test.want {
@@ -55,7 +55,7 @@ func TestNothingIsToldOfMembersNotCommitted(t *testing.T) {
 	members := []replica.Member{{Identity: replica.Identity{ID: "a"}, Voter: true}, {Identity: replica.Identity{ID: "b"}, Voter: true}}
 	for committed, want := range map[bool]string{false: "addition d;", true: "dropping c;registration b;addition d;"} {
 		got := ""
-		for _, move := range moves(&directory.GroupInfo{Replicas: known}, members, committed, 3, anyFits) {
+		for _, move := range pendingMoves(&directory.GroupInfo{Replicas: known}, members, committed, 3, anyFits) {
 			got += fmt.Sprintf("%s %s;", move.kind, move.id.ID)
 		}
 		if got != want {
@@ -91,7 +91,7 @@ func TestMovesLeadHome(t *testing.T) {
 					next++
 				}
 			}
-			all := moves(&directory.GroupInfo{Replicas: known}, members, true, 3, anyFits)
+			all := pendingMoves(&directory.GroupInfo{Replicas: known}, members, true, 3, anyFits)
 			if len(all) == 0 && len(known) == 3 && step >= 60 {
 				break
 			}
@@ -129,9 +129,9 @@ func carriedOut(t *testing.T, next move, known []directory.ReplicaInfo, members 
 	var nowKnown []directory.ReplicaInfo
 	for _, r := range known {
 		switch {
-		case r.ID != next.id.ID || next.kind != drop && next.kind != settle:
+		case r.ID != next.id.ID || next.kind != moveDrop && next.kind != moveMarkVoter:
 			nowKnown = append(nowKnown, r)
-		case next.kind == settle:
+		case next.kind == moveMarkVoter:
 			r.State = directory.Voter
 			nowKnown = append(nowKnown, r)
 		}
@@ -139,10 +139,10 @@ func carriedOut(t *testing.T, next move, known []directory.ReplicaInfo, members 
 	var nowMembers []replica.Member
 	votes := 0
 	for _, m := range members {
-		if m.ID == next.id.ID && next.kind == remove {
+		if m.ID == next.id.ID && next.kind == moveRemove {
 			continue
 		}
-		if m.ID == next.id.ID && next.kind == promote {
+		if m.ID == next.id.ID && next.kind == movePromote {
 			m.Voter = true
 		}
 		if m.Voter {
@@ -150,7 +150,7 @@ func carriedOut(t *testing.T, next move, known []directory.ReplicaInfo, members 
 		}
 		nowMembers = append(nowMembers, m)
 	}
-	if next.kind == add {
+	if next.kind == moveAdd {
 		nowMembers = append(nowMembers, replica.Member{Identity: next.id})
 	}
 	if votes < 1 || votes > 3 {

@@ -41,7 +41,7 @@ func (w *wreck) heldBy(want ...string) {
 
 // forgetTime is half of recovery.forget, and the longest that an idle shard takes for its next
 // entry. That fits into the other half of what an operator can set.
-const forgetTime = time.Duration(forgetSeconds/2+2*stirTicks) * time.Second
+const forgetTime = time.Duration(forgetSeconds/2+2*noopTicks) * time.Second
 
 func TestWhatWasErasedLeavesTheFiles(t *testing.T) {
 	t.Parallel()

@@ -18,37 +18,37 @@ import (
 const WarnReplicaStopped = "replica-stopped"
 
 // fail records why this node's replica stopped or did not start.
-func (k *keeping) fail(reason error) {
-	k.g.failure.Store(&reason)
-	k.catchUpTo = 0
+func (gr *groupReconciler) fail(reason error) {
+	gr.g.failure.Store(&reason)
+	gr.catchUpTo = 0
 }
 
 // failToStart is fail for the errors after which the same replica is tried again.
-func (k *keeping) failToStart(err error) {
+func (gr *groupReconciler) failToStart(err error) {
 	if !errors.Is(err, wal.ErrDamaged) && !errors.Is(err, wal.ErrNone) && !errors.Is(err, cloakroom.ErrConflict) {
-		k.fail(err)
+		gr.fail(err)
 	}
 }
 
 // trackFailure records the failure of m, or clears one that is over. m and want may be nil.
-func (k *keeping) trackFailure(ctx context.Context, m *member, want *directory.ReplicaInfo) {
+func (gr *groupReconciler) trackFailure(ctx context.Context, m *member, want *directory.ReplicaInfo) {
 	switch {
 	case m != nil && m.replica.Parked() != nil:
-		k.fail(m.replica.Parked())
-	case k.g.failure.Load() == nil:
-	case m == nil && want == nil && k.again.ID == "" && k.movedAway(), m != nil && k.caughtUp(ctx, m):
-		k.g.failure.Store(nil)
+		gr.fail(m.replica.Parked())
+	case gr.g.failure.Load() == nil:
+	case m == nil && want == nil && gr.toRestart.ID == "" && gr.movedAway(), m != nil && gr.caughtUp(ctx, m):
+		gr.g.failure.Store(nil)
 	}
 }
 
 // movedAway reports whether the group has all its voters on other nodes. Until then this node may
 // get the next replica, which would fail like the last.
-func (k *keeping) movedAway() bool {
-	view := k.Directory()
-	info, _ := view.Group(k.g.id)
+func (gr *groupReconciler) movedAway() bool {
+	view := gr.Directory()
+	info, _ := view.Group(gr.g.id)
 	elsewhere := 0
 	for _, r := range info.Replicas {
-		if r.State == directory.Voter && r.Node != k.cfg.Node {
+		if r.State == directory.Voter && r.Node != gr.cfg.Node {
 			elsewhere++
 		}
 	}
@@ -56,20 +56,20 @@ func (k *keeping) movedAway() bool {
 }
 
 // caughtUp reports whether m has applied all that its leader had committed after the failure.
-func (k *keeping) caughtUp(ctx context.Context, m *member) bool {
-	if leader, known := m.replica.Leader(); k.catchUpTo == 0 && known && leader.ID != m.self.ID {
-		if p, err := k.router.progress(ctx, k.g, k.router.nodeOf(leader.ID), leader.ID); err == nil {
-			k.catchUpTo = p.Commit
+func (gr *groupReconciler) caughtUp(ctx context.Context, m *member) bool {
+	if leader, known := m.replica.Leader(); gr.catchUpTo == 0 && known && leader.ID != m.self.ID {
+		if p, err := gr.router.progress(ctx, gr.g, gr.router.nodeOf(leader.ID), leader.ID); err == nil {
+			gr.catchUpTo = p.Commit
 		}
 	}
 	_, leads := m.replica.Lead()
-	return leads || k.catchUpTo > 0 && m.replica.Progress().Applied >= k.catchUpTo
+	return leads || gr.catchUpTo > 0 && m.replica.Progress().Applied >= gr.catchUpTo
 }
 
 // reliable reports whether others may count on m. A replica without a vote needs to report
 // its progress to be added to its group, and nobody counts on it.
 func (g *group) reliable(m *member) bool {
-	return m.serves() && (g.failure.Load() == nil || !m.votes())
+	return m.inService() && (g.failure.Load() == nil || !m.isVoter())
 }
 
 // failureWarnings returns one warning if replicas of this node have failed.

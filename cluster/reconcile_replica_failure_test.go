@@ -14,7 +14,7 @@ import (
 
 // failingState is a state that fails on demand, after a while of work on an entry.
 type failingState struct {
-	seedling
+	seedableMachine
 	fails *atomic.Pointer[error]
 }
 
@@ -23,7 +23,7 @@ func (m failingState) Apply(index uint64, batch []byte, results []command.Result
 		passes(2 * time.Second)
 		return nil, *err
 	}
-	return m.seedling.Apply(index, batch, results)
+	return m.seedableMachine.Apply(index, batch, results)
 }
 
 // Between its failures such a replica looked sound, so its neighbours were safe to stop.
@@ -46,7 +46,7 @@ func failInALoop(t *testing.T, mode string) {
 				if err != nil {
 					return nil, err
 				}
-				return failingState{m.(seedling), &fails}, nil
+				return failingState{m.(seedableMachine), &fails}, nil
 			}
 		}
 	})
@@ -83,12 +83,12 @@ func failInALoop(t *testing.T, mode string) {
 // follow wants the node to give that advice, and to have no warning a little over a minute after remedy.
 func (n *resident) follow(h *house, advice string, remedy func()) {
 	h.t.Helper()
-	passes((maxWait + 10) * timeStep)
+	passes((maxBackoffTicks + 10) * tickInterval)
 	if told := n.OwnState().Warnings; len(told) != 1 || !strings.Contains(told[0].Action, advice) {
 		h.t.Fatalf("got %v, want %q", told, advice)
 	}
 	remedy()
-	passes((maxWait + 10) * timeStep)
+	passes((maxBackoffTicks + 10) * tickInterval)
 	if told := n.OwnState().Warnings; len(told) > 0 {
 		h.t.Fatalf("it has not helped: %v", told)
 	}

@@ -18,17 +18,17 @@ const (
 
 // reserve returns how much of record memory deposits leave alone. A memory too
 // small for the slack of all shards keeps half of it.
-func (p *pulse) reserve(limit int64) int64 {
-	return max(limit/memoryReserve, min(limit/2, int64(len(p.Directory().Shards))*shardSlack))
+func (tr *tracker) reserve(limit int64) int64 {
+	return max(limit/memoryReserve, min(limit/2, int64(len(tr.Directory().Shards))*shardSlack))
 }
 
 // memoryOf returns how much record memory deposits may still take on another node, and
 // how much it has; zeros if that is not known.
-func (p *pulse) memoryOf(node string) (left, limit int64) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if v := p.nodes[node]; v != nil && v.limit > 0 {
-		return max(v.free-p.reserve(v.limit), 0), v.limit
+func (tr *tracker) memoryOf(node string) (left, limit int64) {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	if v := tr.nodes[node]; v != nil && v.limit > 0 {
+		return max(v.free-tr.reserve(v.limit), 0), v.limit
 	}
 	return 0, 0
 }
@@ -39,9 +39,9 @@ type usage struct {
 	free    int64
 }
 
-func (p *pulse) usage() usage {
-	free, _ := p.cfg.RecordMemory()
-	return usage{granted: p.granted.Load(), free: free}
+func (tr *tracker) usage() usage {
+	free, _ := tr.cfg.RecordMemory()
+	return usage{granted: tr.granted.Load(), free: free}
 }
 
 // growthSince returns how much the writes led here can have added to another node since an
@@ -57,51 +57,51 @@ func (u usage) growthSince(earlier usage) int64 {
 //
 // Only voters that answer and serve count. The others apply nothing, and must not stop the
 // majority.
-func (p *pulse) fullVoter(s *shard, now usage, reserve func(limit int64) int64) string {
-	info, _ := p.Directory().Group(s.id)
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (tr *tracker) fullVoter(s *shard, now usage, reserve func(limit int64) int64) string {
+	info, _ := tr.Directory().Group(s.id)
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
 	for i := range info.Replicas {
 		r := &info.Replicas[i]
-		v := p.nodes[r.Node]
-		if v == nil || v.limit == 0 || r.State != directory.Voter || v.stopped[s.id] || p.ticked.Load()-v.tick > alive {
+		v := tr.nodes[r.Node]
+		if v == nil || v.limit == 0 || r.State != directory.Voter || v.stopped[s.id] || tr.tickCount.Load()-v.lastHeard > aliveTicks {
 			continue
 		}
-		if v.free-now.growthSince(v.asked) < reserve(v.limit) {
+		if v.free-now.growthSince(v.usageAtPoll) < reserve(v.limit) {
 			return r.Node
 		}
 	}
 	return ""
 }
 
-// noRoom reports whether so many disks are nearly full that the rest of a shard's nodes
+// disksFull reports whether so many disks are nearly full that the rest of a shard's nodes
 // is no majority: what room is left is for erasures. One node without room costs nobody
 // a deposit, and soon leads nothing.
-func (p *pulse) noRoom(s *shard) bool {
+func (tr *tracker) disksFull(s *shard) bool {
 	m := s.member.Load()
 	if m == nil || m.store == nil {
 		return false
 	}
-	own := m.replica.Full() || p.crowded()
-	info, _ := p.Directory().Group(s.id)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	voters, roomy := 0, 0
+	own := m.replica.Full() || tr.diskNearlyFull()
+	info, _ := tr.Directory().Group(s.id)
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	voters, withSpace := 0, 0
 	for i := range info.Replicas {
 		r := &info.Replicas[i]
 		if r.State != directory.Voter {
 			continue
 		}
 		voters++
-		if r.Node == p.cfg.Node {
+		if r.Node == tr.cfg.Node {
 			if !own {
-				roomy++
+				withSpace++
 			}
-		} else if v := p.nodes[r.Node]; v == nil || !v.crowded {
-			roomy++
+		} else if v := tr.nodes[r.Node]; v == nil || !v.diskFull {
+			withSpace++
 		}
 	}
-	return voters > 0 && roomy <= voters/2
+	return voters > 0 && withSpace <= voters/2
 }
 
 // memoryRefusal is the last write that this node refused with [cloakroom.ErrMemoryFull].
@@ -114,16 +114,16 @@ type memoryRefusal struct {
 const refusalTicks = 10
 
 // noteRefusal remembers err if it refuses a write for lack of memory.
-func (p *pulse) noteRefusal(err error) {
+func (tr *tracker) noteRefusal(err error) {
 	if errors.Is(err, cloakroom.ErrMemoryFull) {
-		p.refusal.Store(&memoryRefusal{tick: p.ticked.Load(), err: err})
+		tr.refusal.Store(&memoryRefusal{tick: tr.tickCount.Load(), err: err})
 	}
 }
 
 // MemoryRefusal returns the error with which this node has refused a write for lack of memory
 // in the last ten seconds, or nil.
-func (p *pulse) MemoryRefusal() error {
-	if r := p.refusal.Load(); r != nil && p.ticked.Load()-r.tick <= refusalTicks {
+func (tr *tracker) MemoryRefusal() error {
+	if r := tr.refusal.Load(); r != nil && tr.tickCount.Load()-r.tick <= refusalTicks {
 		return r.err
 	}
 	return nil

@@ -16,14 +16,14 @@ import (
 // for certain. While one of them may still live nothing is done: a partition
 // must not cost anybody what a majority has. A shard on disk waits for an operator, who may
 // have a copy. It returns when to look again.
-func (rc *recoverer) refound(ctx context.Context) time.Duration {
+func (rc *recoverer) restartLostShards(ctx context.Context) time.Duration {
 	m, term := rc.dir.lead()
 	if m == nil || rc.alone() {
-		return whenever
+		return onNextEvent
 	}
 	view := rc.Directory()
-	rc.unstick(ctx, view)
-	asking, cancel := context.WithTimeout(ctx, askTime) // all of them: the directory waits meanwhile
+	rc.recoverStuckRemovals(ctx, view)
+	asking, cancel := context.WithTimeout(ctx, probeTimeout) // all of them: the directory waits meanwhile
 	defer cancel()
 	for i := range view.Shards {
 		g := directory.ShardGroup(view.Shards[i].ID)
@@ -31,17 +31,17 @@ func (rc *recoverer) refound(ctx context.Context) time.Duration {
 		if onDisk || !view.Lost(g) || rc.mayServe(m, term, view, g) || rc.mayVote(asking, view, g) {
 			continue
 		}
-		node, there := rc.leastLoaded(view)
-		if !there {
-			return whenever
+		node, ok := rc.leastLoaded(view)
+		if !ok {
+			return onNextEvent
 		}
-		if err := rc.refoundOn(ctx, m, view, &view.Shards[i], node); err != nil {
-			rc.trouble(rc.dir, "cannot restart a lost shard as an empty one", err)
-			return whenever
+		if err := rc.restartShardOn(ctx, m, view, &view.Shards[i], node); err != nil {
+			rc.logFailure(rc.dir, "cannot restart a lost shard as an empty one", err)
+			return onNextEvent
 		}
 		return immediately
 	}
-	return whenever
+	return onNextEvent
 }
 
 // mayServe reports whether a node that was removed as dead may still live, cut
@@ -49,14 +49,14 @@ func (rc *recoverer) refound(ctx context.Context) time.Duration {
 // m, the leading replica of the directory, knows.
 func (rc *recoverer) mayServe(m *member, term uint64, view *directory.View, g directory.GroupID) bool {
 	now := rc.uptime()
-	young := m.table.Young(term, now, rc.viewLength()) > now
+	priorLeases := m.table.Young(term, now, rc.viewLength()) > now
 	leased := m.table.Before(math.MaxUint64, now, nil)
 	info, _ := view.Group(g)
 	return slices.ContainsFunc(info.Replicas, func(r directory.ReplicaInfo) bool {
-		if n, there := view.Node(r.Node); there && n.Seated() {
+		if n, ok := view.Node(r.Node); ok && n.Seated() {
 			return false // its next life has come, and knows that this one is over
 		}
-		return young || slices.ContainsFunc(leased, func(s lease.Standing) bool { return s.Replica == r.Life })
+		return priorLeases || slices.ContainsFunc(leased, func(s lease.Standing) bool { return s.Replica == r.Life })
 	})
 }
 
@@ -64,16 +64,16 @@ func (rc *recoverer) mayServe(m *member, term uint64, view *directory.View, g di
 // all that had their content were gone.
 func (rc *recoverer) Refounded() uint64 { return rc.refounded.Load() }
 
-// refoundOn begins a shard anew on a node.
-func (rc *recoverer) refoundOn(ctx context.Context, m *member, view *directory.View, s *directory.ShardInfo, node *directory.NodeInfo) error {
-	cmd, err := rc.revival(view, &Finding{Shard: s.ID, Node: node.Name}, &directory.Loss{Had: had(m.ledger, s)})
+// restartShardOn begins a shard anew on a node.
+func (rc *recoverer) restartShardOn(ctx context.Context, m *member, view *directory.View, s *directory.ShardInfo, node *directory.NodeInfo) error {
+	cmd, err := rc.reviveCommand(view, &Finding{Shard: s.ID, Node: node.Name}, &directory.Loss{Had: subjectsBeforeLoss(m.dirState, s)})
 	if err != nil {
 		return err
 	}
 	if r := cmd.ReviveGroup; view.Settings.Level == 0 {
 		cmd = &directory.Command{RefoundGroup: &directory.RefoundGroup{Group: r.Group, Seen: r.Seen, Replica: r.Replica}}
 	}
-	if err := rc.registrar.step(ctx, cmd); err != nil {
+	if err := rc.dirClient.orderWithTimeout(ctx, cmd); err != nil {
 		return err
 	}
 	rc.refounded.Add(1)
@@ -96,21 +96,21 @@ func (rc *recoverer) mayVote(ctx context.Context, view *directory.View, g direct
 		}
 		req := wire.ProgressRequest{Group: uint32(g), Replica: r.ID}
 		if r.Node == rc.cfg.Node {
-			return rc.router.progressHere(&req).Voter
+			return rc.router.localProgress(&req).Voter
 		}
 		node, _ := view.Node(r.Node)
-		if !rc.pulse.there(&node) {
+		if !rc.tracker.isAlive(&node) {
 			return true // no time is lost on a silent node
 		}
 		var reply wire.ProgressReply
-		err := rc.net.ask(ctx, r.Node, wire.Progress, req.Append(nil), &reply)
+		err := rc.net.invoke(ctx, r.Node, wire.Progress, req.Append(nil), &reply)
 		return err != nil || reply.Voter
 	})
 }
 
 // leastLoaded returns the node with the fewest replicas of those that are
 // there, the first by name of several.
-func (rc *recoverer) leastLoaded(view *directory.View) (best *directory.NodeInfo, there bool) {
+func (rc *recoverer) leastLoaded(view *directory.View) (best *directory.NodeInfo, ok bool) {
 	load := make(map[string]int)
 	for g := range view.Groups() {
 		info, _ := view.Group(g)
@@ -122,7 +122,7 @@ func (rc *recoverer) leastLoaded(view *directory.View) (best *directory.NodeInfo
 	}
 	for i := range view.Nodes {
 		n := &view.Nodes[i]
-		if n.Seated() && !n.Emptying() && rc.pulse.there(n) && (best == nil || load[n.Name] < load[best.Name]) {
+		if n.Seated() && !n.Emptying() && rc.tracker.isAlive(n) && (best == nil || load[n.Name] < load[best.Name]) {
 			best = n
 		}
 	}
@@ -136,13 +136,13 @@ const stuckTicks = 10
 // another voter ended for good at that moment: raft counts without the one that leaves. The
 // living are a bare majority of the configuration before, so the newest of their logs holds
 // all that was acknowledged, and nothing can be committed without it.
-func (rc *recoverer) unstick(ctx context.Context, view *directory.View) {
-	now := rc.ticked.Load()
-	if view.Settings.Level == 0 || now < rc.looked+stuckTicks {
+func (rc *recoverer) recoverStuckRemovals(ctx context.Context, view *directory.View) {
+	now := rc.tickCount.Load()
+	if view.Settings.Level == 0 || now < rc.stuckCheckedAt+stuckTicks {
 		return
 	}
-	rc.looked = now
-	ctx, cancel := context.WithTimeout(ctx, stepTime)
+	rc.stuckCheckedAt = now
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	for i := range view.Shards {
 		s, before := &view.Shards[i], rc.stuckAt[i]
@@ -158,7 +158,7 @@ func (rc *recoverer) unstick(ctx context.Context, view *directory.View) {
 				nodes = append(nodes, r.Node)
 			}
 		}
-		f, err := rc.survey(ctx, s.ID, nodes, rc.ledger())
+		f, err := rc.survey(ctx, s.ID, nodes, rc.dirState())
 		unread := slices.ContainsFunc(living, func(r directory.ReplicaInfo) bool { return !slices.Contains(f.read, r.ID) })
 		if err != nil || f.led || unread || len(f.Faults) > 0 || f.Copy.Generation != s.Generation {
 			continue
@@ -168,7 +168,7 @@ func (rc *recoverer) unstick(ctx context.Context, view *directory.View) {
 		}
 		rc.cfg.Logger.Warn("a removal cannot be committed: the shard goes on from the newest log of its majority", "shard", s.ID, "node", f.Node)
 		if err := rc.revive(ctx, view, &f, nil); err != nil {
-			rc.trouble(rc.dir, "cannot restart a shard that is stuck removing a replica", err)
+			rc.logFailure(rc.dir, "cannot restart a shard that is stuck removing a replica", err)
 		}
 	}
 }

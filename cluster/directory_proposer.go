@@ -14,10 +14,10 @@ import (
 
 // desk is the one goroutine that changes the directory while this node leads it, one
 // command per entry: changes are rare, and each needs the view of the one before.
-type desk struct {
+type proposer struct {
 	*group
-	clerk sync.WaitGroup
-	seal  func(dst, data []byte) ([]byte, error)
+	running sync.WaitGroup
+	seal    func(dst, data []byte) ([]byte, error)
 
 	mu      sync.RWMutex // guards closed, and sends to changes
 	closed  bool
@@ -29,55 +29,55 @@ const maxChanges = 256
 
 // change is one command on its way.
 type change struct {
-	data   []byte
-	claim  atomic.Bool // set by whoever comes first: the clerk, or a caller who leaves
-	result directory.Result
-	err    error
-	done   chan struct{}
+	data    []byte
+	claimed atomic.Bool // set by whoever comes first: the clerk, or a caller who leaves
+	result  directory.Result
+	err     error
+	done    chan struct{}
 }
 
-// newDesk makes the desk and starts its clerk.
-func newDesk(g *group, seal func(dst, data []byte) ([]byte, error)) *desk {
-	d := &desk{group: g, seal: seal, changes: make(chan *change, maxChanges)}
-	d.clerk.Go(d.serve) // stopped by close
+// newProposer makes the desk and starts its clerk.
+func newProposer(g *group, seal func(dst, data []byte) ([]byte, error)) *proposer {
+	d := &proposer{group: g, seal: seal, changes: make(chan *change, maxChanges)}
+	d.running.Go(d.run) // stopped by close
 	return d
 }
 
 // serve carries out changes until the desk is closed and none is left.
-func (d *desk) serve() {
-	for c := range d.changes {
-		if !c.claim.CompareAndSwap(false, true) {
+func (pr *proposer) run() {
+	for c := range pr.changes {
+		if !c.claimed.CompareAndSwap(false, true) {
 			continue // its caller has left
 		}
-		c.err = d.carryOut(c)
+		c.err = pr.apply(c)
 		close(c.done)
 	}
 }
 
-func (d *desk) carryOut(c *change) error {
-	m, _ := d.lead()
+func (pr *proposer) apply(c *change) error {
+	m, _ := pr.lead()
 	if m == nil {
-		return errMoved
+		return errNotLeader
 	}
-	if m.replica.Full() && !pressing(c.data) {
+	if m.replica.Full() && !isUrgent(c.data) {
 		return errDiskFull
 	}
 	if err := m.replica.AwaitRoom(context.Background()); err != nil {
-		return moved(m, err)
+		return redirectIfDeposed(m, err)
 	}
-	sealed, err := d.seal(nil, c.data)
+	sealed, err := pr.seal(nil, c.data)
 	if err != nil {
 		return fmt.Errorf("seal command: %w", err)
 	}
 	_, answer, err := m.replica.Apply(sealed)
 	if lost := new(replica.Undecided); errors.As(err, &lost) {
-		_, answer, err = fateOf(d.patience, lost, briefFate)
+		_, answer, err = awaitOutcome(pr.outcomeCtx, lost, shortOutcomeTimeout)
 	}
 	if err != nil {
-		return moved(m, err)
+		return redirectIfDeposed(m, err)
 	}
 	c.result = answer.(directory.Result)
-	if len(d.changes) == 0 {
+	if len(pr.changes) == 0 {
 		m.replica.Nudge() // the others' views wait for it
 	}
 	return nil
@@ -86,7 +86,7 @@ func (d *desk) carryOut(c *change) error {
 // pressing reports whether a command is carried out all the same: room is kept
 // for erasures, for taking rights away, and for what heals the cluster, lets a
 // node come back or empties the very node.
-func pressing(data []byte) bool {
+func isUrgent(data []byte) bool {
 	var cmd directory.Command
 	if directory.Decode(data, &cmd) != nil {
 		return false
@@ -103,32 +103,32 @@ func pressing(data []byte) bool {
 	return false
 }
 
-// propose carries out one encoded command here. errMoved says that this node
+// propose carries out one encoded command here. errNotLeader says that this node
 // does not lead the directory.
-func (d *desk) propose(ctx context.Context, data []byte) (directory.Result, error) {
+func (pr *proposer) propose(ctx context.Context, data []byte) (directory.Result, error) {
 	c := &change{data: data, done: make(chan struct{})}
-	if err := d.push(c); err != nil {
+	if err := pr.push(c); err != nil {
 		return directory.Result{}, err
 	}
 	select {
 	case <-c.done:
 		return c.result, c.err
 	case <-ctx.Done():
-		if c.claim.CompareAndSwap(false, true) {
+		if c.claimed.CompareAndSwap(false, true) {
 			return directory.Result{}, fmt.Errorf("%w: %w", cloakroom.ErrOverloaded, ctx.Err())
 		}
 		return directory.Result{}, fmt.Errorf("%w: %w", cloakroom.ErrOutcomeUnknown, ctx.Err())
 	}
 }
 
-func (d *desk) push(c *change) error {
-	d.mu.RLock()
-	defer d.mu.RUnlock()
-	if d.closed {
+func (pr *proposer) push(c *change) error {
+	pr.mu.RLock()
+	defer pr.mu.RUnlock()
+	if pr.closed {
 		return errClosing
 	}
 	select {
-	case d.changes <- c:
+	case pr.changes <- c:
 		return nil
 	default:
 		return fmt.Errorf("%d changes wait: %w", maxChanges, cloakroom.ErrOverloaded)
@@ -136,11 +136,11 @@ func (d *desk) push(c *change) error {
 }
 
 // close finishes what waits and lets nothing more in.
-func (d *desk) close() {
-	d.mu.Lock()
-	d.closed = true
-	close(d.changes)
-	d.mu.Unlock()
-	d.clerk.Wait()
-	d.giveUp()
+func (pr *proposer) close() {
+	pr.mu.Lock()
+	pr.closed = true
+	close(pr.changes)
+	pr.mu.Unlock()
+	pr.running.Wait()
+	pr.cancelOutcomes()
 }

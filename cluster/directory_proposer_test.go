@@ -8,7 +8,7 @@ import (
 
 func TestOldTokensCanEndOnAFullDisk(t *testing.T) {
 	cmd := directory.Command{EndOldTokens: &directory.EndOldTokens{Name: "web", By: "access-1"}}
-	if data, err := cmd.Append(nil); err != nil || !pressing(data) {
+	if data, err := cmd.Append(nil); err != nil || !isUrgent(data) {
 		t.Error("the command must wait for room", err)
 	}
 }

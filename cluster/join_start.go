@@ -17,31 +17,31 @@ import (
 // startDirectory starts this node's replica of the directory. kept says that it goes on
 // from a log on disk.
 func (j *joiner) startDirectory() (m *member, kept bool, err error) {
-	self, kept, err := j.replicas.own()
+	self, kept, err := j.replicas.directoryIdentity()
 	if err != nil {
 		return nil, false, err
 	}
 	if err := j.replicas.stampShards(); err != nil {
 		return nil, false, err
 	}
-	m, err = j.replicas.startMember(j.dir, self, j.founds())
+	m, err = j.replicas.startMember(j.dir, self, j.isFounder())
 	if kept && errors.Is(err, wal.ErrDamaged) {
-		m, err = j.replicas.startOther(&self, err)
+		m, err = j.replicas.replaceDamaged(&self, err)
 		kept = false
 	}
 	if err != nil {
 		return nil, false, err
 	}
-	j.seat(j.dir, m)
-	j.logless.Store(!kept && !j.founds())
+	j.setMember(j.dir, m)
+	j.noDirectoryLog.Store(!kept && !j.isFounder())
 	if kept {
-		j.keptID = self.ID
+		j.diskReplicaID = self.ID
 	}
 	j.noteInHistory(func(h *folderHistory) {
 		if !kept {
 			h.Since = notJoined
 		} else if len(h.Lives) == 0 {
-			h.Since = j.known().Epoch
+			h.Since = j.latestView().Epoch
 		}
 		h.begin(j.life, j.boot())
 	})
@@ -50,22 +50,22 @@ func (j *joiner) startDirectory() (m *member, kept bool, err error) {
 
 // arrive founds the cluster, comes back to it, or joins it. m is this node's replica of the
 // directory.
-func (j *joiner) arrive(ctx context.Context, m *member, kept bool) error {
+func (j *joiner) foundOrJoin(ctx context.Context, m *member, kept bool) error {
 	switch {
-	case j.founds():
-		return j.found(ctx, m)
+	case j.isFounder():
+		return j.bootstrap(ctx, m)
 	case kept || j.rolledBack():
-		return j.comeBack(ctx, m.self)
+		return j.resume(ctx, m.self)
 	}
 	err := j.join(ctx, m.self)
 	if errors.Is(err, errRolledBack) {
-		return j.beginAnew(ctx, err)
+		return j.joinWithNewReplica(ctx, err)
 	}
 	return err
 }
 
 // found writes the first command of a new cluster: who is there.
-func (j *joiner) found(ctx context.Context, m *member) error {
+func (j *joiner) bootstrap(ctx context.Context, m *member) error {
 	founded := func(self replica.Identity) directory.GroupInfo {
 		return directory.GroupInfo{Generation: j.cfg.Generation, Replicas: []directory.ReplicaInfo{
 			{ID: self.ID, Address: self.Addr, Node: j.cfg.Node, Life: j.life, State: directory.Voter}}}
@@ -85,7 +85,7 @@ func (j *joiner) found(ctx context.Context, m *member) error {
 	node := directory.NodeInfo{Name: j.cfg.Node, Life: j.life}
 	if !j.alone() {
 		var err error
-		if node, err = j.cfg.Network.self(node, j.net.Addr()); err != nil {
+		if node, err = j.cfg.Network.nodeInfo(node, j.net.Addr()); err != nil {
 			return err
 		}
 	}
@@ -95,33 +95,33 @@ func (j *joiner) found(ctx context.Context, m *member) error {
 	if term, ok := m.replica.Lead(); ok {
 		m.table.Found(term) // it is the one voter: nobody else ever led
 	}
-	return j.registrar.Order(ctx, &directory.Command{Init: &directory.Init{
+	return j.dirClient.Order(ctx, &directory.Command{Init: &directory.Init{
 		ClusterID: j.cfg.ClusterID, Settings: j.cfg.Settings,
 		Nodes: []directory.NodeInfo{node}, Directory: durable, Shards: shards}})
 }
 
-// comePause lies between two tries to be registered.
-const comePause = 250 * time.Millisecond
+// registerRetryDelay lies between two tries to be registered.
+const registerRetryDelay = 250 * time.Millisecond
 
-// comeBack has this life of a node registered whose replica of the directory
+// startFromDisk has this life of a node registered whose replica of the directory
 // was kept, and returns when its own view shows it. Where the cluster knows
 // better than the folder, a new replica takes the place of the one kept.
-func (j *joiner) comeBack(ctx context.Context, self replica.Identity) error {
+func (j *joiner) resume(ctx context.Context, self replica.Identity) error {
 	if err := j.comparer.awaitFirstRound(ctx); err != nil {
 		return fmt.Errorf("come back: %w", err)
 	}
 	for !j.rolledBack() {
-		err := j.report(ctx, self)
+		err := j.registerOnce(ctx, self)
 		switch {
 		case errors.Is(err, errRolledBack), errors.Is(err, errReplicaLeft):
-			return j.beginAnew(ctx, err)
+			return j.joinWithNewReplica(ctx, err)
 		case errors.Is(err, ErrRemoved):
 			return err
 		}
-		soon, cancel := context.WithTimeout(ctx, comePause)
-		seen := j.views.await(soon, j.shows)
+		attempt, cancel := context.WithTimeout(ctx, registerRetryDelay)
+		seen := j.views.await(attempt, j.isRegisteredIn)
 		cancel()
-		j.startAgain(self)
+		j.restartIfParked(self)
 		switch {
 		case seen == nil:
 			return nil
@@ -129,91 +129,91 @@ func (j *joiner) comeBack(ctx context.Context, self replica.Identity) error {
 			return fmt.Errorf("come back: %w", errors.Join(err, ctx.Err()))
 		}
 	}
-	return j.giveUpCopy(ctx, self)
+	return j.discardOldFolder(ctx, self)
 }
 
-// giveUpCopy keeps this stopped node out of the directory until the nodes with current folders
+// discardOldFolder keeps this stopped node out of the directory until the nodes with current folders
 // have a majority. Then it joins them with new replicas.
-func (j *joiner) giveUpCopy(ctx context.Context, self replica.Identity) error {
-	j.retire(j.dir)
+func (j *joiner) discardOldFolder(ctx context.Context, self replica.Identity) error {
+	j.stopMember(j.dir)
 	boot, err := j.comparer.awaitRejoin(ctx)
 	if err != nil {
 		return err
 	}
-	j.later.Store(boot)
+	j.registeredBoot.Store(boot)
 	if err := j.replicas.setAside(self.ID, errRolledBack); err != nil {
 		return err
 	}
-	return j.beginAnew(ctx, errRolledBack)
+	return j.joinWithNewReplica(ctx, errRolledBack)
 }
 
-// startAgain starts this node's replica of the directory again if it was parked with a
+// restartIfParked starts this node's replica of the directory again if it was parked with a
 // sound log: its disk may have been full for a moment. Until the node has come back
 // nobody else looks after it.
-func (j *joiner) startAgain(self replica.Identity) {
+func (j *joiner) restartIfParked(self replica.Identity) {
 	g := j.dir
 	if m := g.member.Load(); m != nil {
-		if m.serves() || m.store == nil || m.replica.Retired() != nil {
+		if m.inService() || m.store == nil || m.replica.Retired() != nil {
 			return
 		}
-		j.retire(g)
-		j.replicas.unspent(self.ID)
+		j.stopMember(g)
+		j.replicas.unmarkUsed(self.ID)
 	}
 	m, err := j.replicas.startMember(g, self, false)
 	if err != nil {
-		j.trouble(g, "replica not started again", err)
+		j.logFailure(g, "replica not started again", err)
 		return
 	}
-	j.seat(g, m)
+	j.setMember(g, m)
 }
 
 // report asks once, here or at each of the others, for this life to be
 // registered.
-func (j *joiner) report(ctx context.Context, self replica.Identity) error {
+func (j *joiner) registerOnce(ctx context.Context, self replica.Identity) error {
 	if m, _ := j.dir.lead(); m != nil {
 		// Should it lose its lead meanwhile, the next one would not listen to a life that
 		// nobody has registered: then this node has to knock.
-		ctx, cancel := context.WithTimeout(ctx, knockTime)
+		ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 		defer cancel()
 		req := j.joinRequest(self)
-		own, err := j.cfg.Network.self(directory.NodeInfo{}, "")
+		own, err := j.cfg.Network.nodeInfo(directory.NodeInfo{}, "")
 		if err != nil {
 			return err
 		}
-		return j.admitter.enrol(ctx, &req, own.Key)
+		return j.admitter.register(ctx, &req, own.Key)
 	}
-	var faults []error
-	for _, addr := range j.acquaintances() {
-		err := j.knockAt(ctx, addr, self)
+	var errs []error
+	for _, addr := range j.peerAddrs() {
+		err := j.requestJoinAt(ctx, addr, self)
 		if err == nil {
 			return nil
 		}
 		if reasonOf(err) != wire.NoReason {
 			return err
 		}
-		faults = append(faults, err)
+		errs = append(errs, err)
 	}
-	return errors.Join(faults...)
+	return errors.Join(errs...)
 }
 
-// beginAnew gives up the replica that was kept, and joins with a new one.
-func (j *joiner) beginAnew(ctx context.Context, reason error) error {
-	j.cfg.Logger.Log(ctx, unlessMoved(slog.LevelWarn, reason), "this node begins anew", "error", reason)
+// joinWithNewReplica gives up the replica that was kept, and joins with a new one.
+func (j *joiner) joinWithNewReplica(ctx context.Context, reason error) error {
+	j.cfg.Logger.Log(ctx, logLevelFor(slog.LevelWarn, reason), "this node begins anew", "error", reason)
 	if errors.Is(reason, errRolledBack) {
 		if err := j.cfg.Disk.retireShards(reason); err != nil {
 			return err // before the start is counted: the next one must find it as well
 		}
-		boot, err := j.cfg.Disk.Raise(j.later.Load())
+		boot, err := j.cfg.Disk.Raise(j.registeredBoot.Load())
 		if err != nil {
 			return fmt.Errorf("count the start: %w", err)
 		}
-		j.started.Store(boot)
+		j.bootNumber.Store(boot)
 		j.net.SetBoot(boot)
 	}
-	j.replicas.dismiss(j.dir, reason)
-	j.recalled.Store(nil)
+	j.replicas.destroyMember(j.dir, reason)
+	j.diskView.Store(nil)
 	if errors.Is(reason, errRolledBack) {
-		j.views.forget()
+		j.views.reset()
 		j.comparer.rejoinAbove.Store(0)
 		j.noteInHistory(func(h *folderHistory) {
 			*h = folderHistory{Format: historyFormat, Since: notJoined}
@@ -228,7 +228,7 @@ func (j *joiner) beginAnew(ctx context.Context, reason error) error {
 	if err != nil {
 		return err
 	}
-	j.seat(j.dir, m)
-	j.logless.Store(true)
+	j.setMember(j.dir, m)
+	j.noDirectoryLog.Store(true)
 	return j.join(ctx, self)
 }

@@ -37,28 +37,28 @@ func TestNoReplicaLivesTwice(t *testing.T) {
 // A replica that fails soon after each start is replaced more and more slowly.
 func TestFailuresInARowWait(t *testing.T) {
 	c := &local{}
-	k := &keeping{keeper: &keeper{groups: &groups{local: c}}}
+	k := &groupReconciler{reconciler: &reconciler{groups: &groups{local: c}}}
 	var waits []int64
 	for range 9 {
-		k.since = c.ticked.Load()
-		for k.early() {
-			c.ticked.Add(1)
+		k.startedAt = c.tickCount.Load()
+		for k.inBackoff() {
+			c.tickCount.Add(1)
 		}
-		waits = append(waits, c.ticked.Load()-k.since)
-		k.replaced()
+		waits = append(waits, c.tickCount.Load()-k.startedAt)
+		k.countFailure()
 	}
 	for i, w := range waits {
-		if want := min(int64(1)<<i-1, maxWait); w != want {
+		if want := min(int64(1)<<i-1, maxBackoffTicks); w != want {
 			t.Errorf("failure %d: waited %d ticks, want %d", i, w, want)
 		}
-		if w >= soon {
+		if w >= stableTicks {
 			break
 		}
 	}
-	k.since = c.ticked.Load()
-	c.ticked.Add(soon)
-	if k.replaced(); k.strikes != 0 || k.early() {
-		t.Errorf("after a long life: %d strikes", k.strikes)
+	k.startedAt = c.tickCount.Load()
+	c.tickCount.Add(stableTicks)
+	if k.countFailure(); k.quickFailures != 0 || k.inBackoff() {
+		t.Errorf("after a long life: %d strikes", k.quickFailures)
 	}
 }
 
@@ -110,8 +110,8 @@ func TestALeavingVoterStaysUntilItIsRemoved(t *testing.T) {
 		{"it was dropped", nil, false, true, true},
 		{"it was dropped, and its successor is listed", other, false, true, true},
 	} {
-		k := &keeping{known: "mine"}
-		if got := k.over("mine", c.want, c.listed, c.votes); got != c.over {
+		k := &groupReconciler{listedID: "mine"}
+		if got := k.isObsolete("mine", c.want, c.listed, c.votes); got != c.over {
 			t.Errorf("%s: over is %v", c.what, got)
 		}
 	}

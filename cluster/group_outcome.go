@@ -15,19 +15,19 @@ import (
 // leader commits. A caller that wrote to a shard leaves earlier, at its deadline. Where
 // the next one waits behind it, as at the desk, and when the node ends, the wait is brief.
 const (
-	fateTime  = 30 * time.Second
-	briefFate = 3 * time.Second
+	outcomeTimeout      = 30 * time.Second
+	shortOutcomeTimeout = 3 * time.Second
 )
 
-// fateOf waits until it is known whether an entry whose leader was deposed was
-// carried out, and returns its index and result if so. errMoved says that
+// awaitOutcome waits until it is known whether an entry whose leader was deposed was
+// carried out, and returns its index and result if so. errNotLeader says that
 // another entry took its place: it can be sent to the next leader.
-func fateOf(ctx context.Context, lost *replica.Undecided, patience time.Duration) (uint64, any, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func awaitOutcome(ctx context.Context, lost *replica.Undecided, timeout time.Duration) (uint64, any, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	index, answer, err := lost.Await(ctx)
 	if err != nil && !errors.Is(err, cloakroom.ErrOutcomeUnknown) {
-		err = fmt.Errorf("%w: %w", errMoved, err)
+		err = fmt.Errorf("%w: %w", errNotLeader, err)
 	}
 	return index, answer, err
 }

@@ -9,15 +9,15 @@ import (
 	"cloakroom"
 )
 
-// toldAfter is how many tries in a row must fail before the log says so. An election
+// warnAfter is how many tries in a row must fail before the log says so. An election
 // costs a few.
-const toldAfter = 10
+const warnAfter = 10
 
-// sayAgain is how many ticks pass before the log repeats a warning.
-const sayAgain = 60
+// warnRepeatTicks is how many ticks pass before the log repeats a warning.
+const warnRepeatTicks = 60
 
 // troubles decides which failed steps of one group deserve a warning. Its times are ticks.
-type troubles struct {
+type failureLog struct {
 	failing     bool
 	first, last int64 // of the current run of failures
 	warned      string
@@ -26,15 +26,15 @@ type troubles struct {
 
 // level notes a failed step and returns its log level. An operator acts on a warning, so
 // an error that the next try usually mends gets one only if it lasts.
-func (t *troubles) level(what string, err error, now int64) slog.Level {
+func (t *failureLog) level(what string, err error, now int64) slog.Level {
 	if errors.Is(err, context.Canceled) {
 		return slog.LevelDebug
 	}
-	if !t.failing || now-t.last > sayAgain/4 {
+	if !t.failing || now-t.last > warnRepeatTicks/4 {
 		t.failing, t.first = true, now
 	}
 	t.last = now
-	if transient(err) && now-t.first < toldAfter || t.warned == what && now-t.warnedAt < sayAgain {
+	if transient(err) && now-t.first < warnAfter || t.warned == what && now-t.warnedAt < warnRepeatTicks {
 		return slog.LevelDebug
 	}
 	t.warned, t.warnedAt = what, now

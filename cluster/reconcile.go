@@ -9,22 +9,22 @@ import (
 )
 
 // keeper brings replicas, votes and leads to where the directory wants them.
-type keeper struct {
+type reconciler struct {
 	*groups
-	pulse         *pulse
+	tracker       *tracker
 	net           *network
 	router        *router
 	monitor       *monitor
-	registrar     *registrar
+	dirClient     *dirClient
 	replicas      *replicas
 	joiner        *joiner
 	recoverer     *recoverer
 	leaderChanged func() // of a shard that has a replica here
 
 	// Pure functions decide, and the keeper carries their steps out.
-	votes     func(*directory.View, placement.Sight, directory.GroupID) (int, fitness)
-	nextMoves func(*directory.GroupInfo, []replica.Member, bool, int, fitness) []move
-	nextLead  func(*directory.View, placement.Sight, map[directory.GroupID]string, map[directory.GroupID]bool) (placement.Transfer, bool)
+	votePolicy func(*directory.View, placement.Sight, directory.GroupID) (int, voteRank)
+	nextMoves  func(*directory.GroupInfo, []replica.Member, bool, int, voteRank) []move
+	nextLead   func(*directory.View, placement.Sight, map[directory.GroupID]string, map[directory.GroupID]bool) (placement.Transfer, bool)
 
 	// Only the goroutine that tends the directory uses these; see plan.
 	missing      placement.Step // the replica of the directory that is missing, if any
@@ -40,34 +40,34 @@ type keeper struct {
 //
 // It looks again whenever the directory, the replica or its leader changes,
 // and once a second.
-func (kp *keeper) tend(g *group) {
-	ctx := kp.ctx
-	k := &keeping{keeper: kp, g: g}
-	defer k.forget()
-	defer k.sowing.drop()
-	var errands chan func() error
+func (rec *reconciler) reconcileLoop(g *group) {
+	ctx := rec.ctx
+	k := &groupReconciler{reconciler: rec, g: g}
+	defer k.closePaused()
+	defer k.seeding.closeCopy()
+	var tasks chan func() error
 	if g.id == directory.DirectoryGroup {
-		errands = kp.recoverer.errands
+		tasks = rec.recoverer.directoryTasks
 	}
 	for {
-		mine, its := g.news()
-		views, tick := kp.views.changed.Wait(), kp.ticks.Wait()
-		k.follow()
-		again := min(k.keep(ctx), kp.drive(ctx, g))
+		memberChanged, leaderChanged := g.watch()
+		views, tick := rec.views.changed.Wait(), rec.ticks.Wait()
+		k.trackLeader()
+		again := min(k.reconcileReplica(ctx), rec.reconcileMembers(ctx, g))
 		if g.id == directory.DirectoryGroup {
-			k.review()
-			again = min(again, kp.recoverer.refound(ctx), kp.plan(ctx))
+			k.reviewConnections()
+			again = min(again, rec.recoverer.restartLostShards(ctx), rec.reconcilePlacement(ctx))
 		}
 		timer := time.NewTimer(again)
 		select {
 		case <-timer.C:
-		case <-mine:
-		case <-its:
+		case <-memberChanged:
+		case <-leaderChanged:
 		case <-views:
 		case <-tick:
-		case do := <-errands:
+		case do := <-tasks:
 			if do() == nil {
-				*k = keeping{keeper: kp, g: g} // it is another replica
+				*k = groupReconciler{reconciler: rec, g: g} // it is another replica
 			}
 		case <-ctx.Done():
 			timer.Stop()

@@ -23,7 +23,7 @@ func TestOnlyTroubleThatLastsIsAWarning(t *testing.T) {
 		{"a broken disk", syscall.EIO, []int64{0, 1, 60}, []int64{0, 60}},
 		{"the node ends", context.Canceled, []int64{0, 6, 12}, nil},
 	} {
-		var seen troubles
+		var seen failureLog
 		var warned []int64
 		for _, tick := range c.failed {
 			if seen.level("step", c.err, tick) == slog.LevelWarn {

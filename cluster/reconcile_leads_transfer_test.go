@@ -25,7 +25,7 @@ func TestANodeThatEndsTakesNoLead(t *testing.T) {
 				ending.Leave()
 				return false, "it was elected"
 			}
-			err := h.node(leader).handLead(t.Context(), h.node(leader).group(1), to)
+			err := h.node(leader).transferToVoter(t.Context(), h.node(leader).group(1), to)
 			if err == nil {
 				t.Fatal("it was given the lead")
 			}
@@ -54,10 +54,10 @@ func TestAHandOverThatFailsFailsNoRequest(t *testing.T) {
 		t.Fatal("alone, and does not lead")
 	}
 	refusal := fmt.Errorf("propose: %w", replica.ErrTransferring)
-	if err := moved(m, refusal); !errors.Is(err, errMoved) {
+	if err := redirectIfDeposed(m, refusal); !errors.Is(err, errNotLeader) {
 		t.Errorf("got %v, want it tried again", err)
 	}
-	if err := moved(m, cloakroom.ErrUnavailable); errors.Is(err, errMoved) {
+	if err := redirectIfDeposed(m, cloakroom.ErrUnavailable); errors.Is(err, errNotLeader) {
 		t.Errorf("any other refusal of a leader: %v", err)
 	}
 }

@@ -22,7 +22,7 @@ func TestDisksThatAreNearlyFull(t *testing.T) {
 		free := func(name string, room uint64) { c.disks[name].SetFree(room) }
 		leadsNothing := func(name string) {
 			h.await(name+" leads nothing", func() (bool, string) {
-				return len(h.node(name).leads()) == 0, describe(new(h.node(name).Status()))
+				return len(h.node(name).ledGroupIDs()) == 0, describe(new(h.node(name).Status()))
 			})
 		}
 		free(full, 100<<20)
