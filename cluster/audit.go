@@ -7,7 +7,7 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// AskAudit sends a question about its audit log to another node, which hands it to [Config.Audit].
+// AskAudit sends an audit log query to another node, which passes it to [Config.Audit].
 func (c *Cluster) AskAudit(ctx context.Context, node string, question []byte) ([]byte, error) {
 	c.net.calls.count(wire.Audit)
 	return c.net.Call(ctx, node, uint8(wire.Audit), question)

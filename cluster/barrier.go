@@ -12,34 +12,33 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// barrier waits until no holder of a lease can answer from before a position: an index of
-// a shard, or an epoch of the directory. LEASES.md has the proof.
+// barrier waits until no lease holder can answer from a state older than a given position.
+// A position is a log index of a shard, or an epoch of the directory. LEASES.md has the proof.
 type barrier struct {
 	*router
 	leases leaseKind
 	waits  holderWaits
 }
 
-// leaseKind is what differs between the barrier of a shard and that of the directory.
+// leaseKind holds the steps that differ between a shard's barrier and the directory's.
 type leaseKind interface {
-	// position returns what m has applied.
+	// position returns the last position that m has applied.
 	position(m *member) uint64
-	// holders returns who may still answer from before at, as the leader m knows it, and
-	// until when there may be others, which cannot be asked.
+	// holders returns the lease holders that may still answer from a state older than at, as far
+	// as the leader m knows. Other holders, which cannot be polled, may exist until the uptime rest.
 	holders(ctx context.Context, m *member, term, at uint64) (ask []lease.Standing, rest time.Duration, err error)
-	// reached asks a holder whether it has come to at, and gives it until ctx ends.
+	// pollHolder reports whether a holder confirms, before ctx ends, that it has applied at.
 	pollHolder(ctx context.Context, g *group, who *lease.Standing, at uint64) bool
-	// settleCall returns the call that has another node complete the barrier.
+	// settleCall returns the RPC that asks another node to run the barrier.
 	settleCall(g *group, at uint64) (wire.Method, []byte)
 }
 
-// settle has the leader of g complete the barrier.
+// settle runs the barrier on the leader of g.
 func (b *barrier) settle(ctx context.Context, g *group, at uint64) error {
 	return b.sendToLeader(ctx, g, &settleRequest{b, g, at})
 }
 
-// settling is the errand of a barrier. Repeating it does no harm, so every failure is
-// tried again.
+// settleRequest is the leaderRequest of a barrier. It is idempotent, so every failure is retried.
 type settleRequest struct {
 	b  *barrier
 	g  *group
@@ -62,11 +61,11 @@ func (e *settleRequest) runRemote(ctx context.Context, node string) (string, err
 	return "", nil
 }
 
-// settleServeTimeout is how long a leader works on the barrier of another node before
-// it says "not yet": a leader that falls silent is given up soon after.
+// settleServeTimeout is how long a leader runs a barrier for another node before it tells
+// that node to ask again. The caller thus notices a silent leader quickly.
 const settleServeTimeout = attemptTimeout - 500*time.Millisecond
 
-// serve completes the barrier for another node and returns the reply.
+// serve runs the barrier for another node and returns the encoded reply.
 func (b *barrier) serve(ctx context.Context, g *group, at uint64) []byte {
 	ctx, cancel := context.WithTimeout(ctx, settleServeTimeout)
 	defer cancel()
@@ -77,14 +76,14 @@ func (b *barrier) serve(ctx context.Context, g *group, at uint64) []byte {
 	return reply.Append(nil)
 }
 
-// complete is the barrier at the leader: every holder of a lease from before at
-// applies it, or is waited out.
+// runAsLeader runs the barrier on this node, which must lead g. It returns once every holder
+// of a lease from before at has applied at, or that lease has expired.
 func (b *barrier) runAsLeader(ctx context.Context, g *group, at uint64) error {
 	m, term := g.lead()
 	if m == nil || b.leases.position(m) < at || !g.stillLeads(m, term) {
-		// A leader has applied all that was acknowledged, unless a newer leader did that.
-		// The lead is checked again because at may have come from a newer leader in
-		// between, whose grants are not in this table.
+		// A leader has applied every acknowledged write, unless a newer leader acknowledged it.
+		// Leadership is checked again because at may have come from a newer leader in the
+		// meantime, whose leases are not in m's table.
 		return errNotLeader
 	}
 	poll, waitUntil, err := b.leases.holders(ctx, m, term, at)
@@ -95,7 +94,7 @@ func (b *barrier) runAsLeader(ctx context.Context, g *group, at uint64) error {
 	var others sync.WaitGroup
 	for i := range poll {
 		if i+1 < len(poll) {
-			others.Go(func() { errs[i] = b.awaitHolder(ctx, g, m, &poll[i], at) }) // ends with ctx, or the lease
+			others.Go(func() { errs[i] = b.awaitHolder(ctx, g, m, &poll[i], at) }) // ends with ctx or the lease
 		} else {
 			errs[i] = b.awaitHolder(ctx, g, m, &poll[i], at)
 		}
@@ -104,7 +103,7 @@ func (b *barrier) runAsLeader(ctx context.Context, g *group, at uint64) error {
 	return errors.Join(append(errs, b.waitUntil(ctx, waitUntil))...)
 }
 
-// await waits until one holder has come to at, or its lease is over.
+// awaitHolder waits until one holder has applied at, or its lease has expired.
 func (b *barrier) awaitHolder(ctx context.Context, g *group, m *member, who *lease.Standing, at uint64) error {
 	l := b.waits.join(who)
 	defer b.waits.leave(l)
@@ -133,35 +132,35 @@ func (b *barrier) awaitHolder(ctx context.Context, g *group, m *member, who *lea
 			continue
 		}
 		err := b.sleep(ctx, nil, min(left, pollRetryDelay))
-		l.endPoll(upTo, false) // only now, or the others would ask without a pause
+		l.endPoll(upTo, false) // after the sleep, or the other barriers would poll without a pause
 		if err != nil {
 			return err
 		}
 	}
 }
 
-// pollRetryDelay is when a replica that gave no answer is asked again.
+// pollRetryDelay is the pause before a holder that did not answer is polled again.
 const pollRetryDelay = 20 * time.Millisecond
 
-// lanes are the ways to the holders that barriers wait for: one
-// ask at a time to each, for all that wait.
+// holderWaits lets concurrent barriers share their polls: each lease holder gets one poll at
+// a time, on behalf of all barriers that wait for it.
 type holderWaits struct {
 	mu  sync.Mutex
-	all map[string]*holderWait // by replica; those that somebody waits at
+	all map[string]*holderWait // by replica ID; only holders that a barrier waits for
 }
 
-// lane is the way to one replica.
+// holderWait is the shared state of the barriers that wait for one holder.
 type holderWait struct {
 	replica string
-	mu      *sync.Mutex // of lanes
-	polled  bell.Bell   // rings after every ask
-	waiting int         // barriers
-	busy    bool        // one of them asks
-	want    uint64      // highest index that any waits for
-	applied uint64      // highest index it said it has applied
+	mu      *sync.Mutex // holderWaits.mu
+	polled  bell.Bell   // rings after every poll
+	waiting int         // number of barriers
+	busy    bool        // a poll is in flight
+	want    uint64      // highest index that a barrier waits for
+	applied uint64      // highest index that the holder has confirmed
 }
 
-// join has the caller wait at the lane of a replica, until leave.
+// join registers a barrier as waiting for a holder. The caller must call leave.
 func (ws *holderWaits) join(who *lease.Standing) *holderWait {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -185,8 +184,8 @@ func (ws *holderWaits) leave(at *holderWait) {
 	}
 }
 
-// claim returns 0 if index is applied there. Otherwise it returns the index to
-// ask for and whether the caller is the one to ask.
+// beginPoll returns 0 if the holder has applied index. Otherwise it returns the index to poll
+// for, and whether it is the caller's turn to poll. In that case the caller must call endPoll.
 func (w *holderWait) beginPoll(index uint64) (upTo uint64, myTurn bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -199,7 +198,7 @@ func (w *holderWait) beginPoll(index uint64) (upTo uint64, myTurn bool) {
 	return w.want, myTurn
 }
 
-// answered notes what became of an ask.
+// endPoll records the result of a poll and wakes the other barriers.
 func (w *holderWait) endPoll(index uint64, applied bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -10,15 +10,15 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// Settle is the barrier of an erasure: it returns nil once no replica answers
-// a read that starts later from a state before at, which is the index that
-// [Cluster.Propose] returned for the write. Normally that takes a round trip;
-// who does not answer is waited out, and so is a leader that has just come. It
-// never takes longer than a lease lasts, whatever becomes of the shard.
+// Settle is the barrier after an erasure. It returns nil once no replica can answer a new read
+// from a state older than at, the index that [Cluster.Propose] returned for the erasure.
+// That normally takes one round trip. Settle waits out the leases of replicas that do not
+// answer, and those that a new leader's predecessor may have granted. It never takes longer
+// than one lease, whatever happens to the shard.
 //
-// [cloakroom.ErrOutcomeUnknown] says that ctx ended first: some replica may
-// still answer from before. Calling it again is always right.
-// [cloakroom.ErrMalformed] is for an index that is none of this shard.
+// [cloakroom.ErrOutcomeUnknown] means that ctx ended first, so a replica may still answer from
+// the old state. It is always safe to call Settle again. [cloakroom.ErrMalformed] means that at
+// is not an index of the shard's current generation.
 func (rl *readLeases) Settle(ctx context.Context, at cloakroom.Index) error {
 	s, err := rl.shard(at.Shard)
 	if err != nil {
@@ -28,7 +28,7 @@ func (rl *readLeases) Settle(ctx context.Context, at cloakroom.Index) error {
 		return fmt.Errorf("settle shard %d: no index of this generation: %w", at.Shard, cloakroom.ErrMalformed)
 	}
 	if rl.alone() {
-		return nil // alone: the one replica has applied what it acknowledged
+		return nil // the only replica has applied every write that it acknowledged
 	}
 	if err := rl.settle(ctx, s, at.Index); err != nil {
 		return fmt.Errorf("settle shard %d: %w: %w", at.Shard, cloakroom.ErrOutcomeUnknown, err)
@@ -36,9 +36,8 @@ func (rl *readLeases) Settle(ctx context.Context, at cloakroom.Index) error {
 	return nil
 }
 
-// settle has the leader complete a barrier, or waits until all leases from
-// before it are over: the caller knows already that at is carried out, so none
-// that is asked for from now on is from before.
+// settle asks the leader to run the barrier. If that fails, it waits for one lease length
+// instead: the caller knows that at is applied, so every lease requested from now on includes it.
 func (rl *readLeases) settle(ctx context.Context, s *shard, at uint64) error {
 	length := rl.leaseLength()
 	over := rl.uptime() + length
@@ -50,7 +49,7 @@ func (rl *readLeases) settle(ctx context.Context, s *shard, at uint64) error {
 	return rl.waitUntil(ctx, over)
 }
 
-// serveSettle completes a barrier for another node, if this one leads.
+// serveSettle runs a barrier for another node, if this node leads the shard.
 func (rl *readLeases) serveSettle(ctx context.Context, body []byte) ([]byte, error) {
 	var request wire.SettleRequest
 	if err := request.Decode(body); err != nil {
@@ -72,7 +71,7 @@ func (rl *readLeases) holders(_ context.Context, m *member, term, at uint64) ([]
 	poll := all[:0]
 	for _, who := range all {
 		switch {
-		case who.Replica == m.self.ID: // it had applied at before the table was read
+		case who.Replica == m.self.ID: // the leader applied at before it read its table
 		case who.Node == rl.cfg.Node: // an earlier replica of this node
 			waitUntil = max(waitUntil, who.Over)
 		default:
@@ -92,8 +91,7 @@ func (*readLeases) settleCall(g *group, at uint64) (wire.Method, []byte) {
 	return wire.Settle, (&wire.SettleRequest{Group: uint32(g.id), Generation: g.generation.Load(), Index: at}).Append(nil)
 }
 
-// serveAwait answers once a replica of this node, that very one, is beyond an
-// index.
+// serveAwait answers a barrier's poll once the named replica has applied the index.
 func (rl *readLeases) serveAwait(ctx context.Context, body []byte) ([]byte, error) {
 	var request wire.AwaitRequest
 	if err := request.Decode(body); err != nil {
@@ -110,9 +108,9 @@ func (rl *readLeases) serveAwait(ctx context.Context, body []byte) ([]byte, erro
 	return reply.Append(nil), nil
 }
 
-// beyond waits until a replica answers no read from before an index any more:
-// it has applied it, or it lived in this process and is out of service. One
-// that this process does not know may live on in another.
+// awaitReplica waits until replica id can no longer answer reads from before index, and reports
+// whether that is so: the replica has applied index, or it ran in this process and is out of
+// service. A replica that is unknown here may still run in another process.
 func (rl *readLeases) awaitReplica(ctx context.Context, s *shard, id string, index uint64) bool {
 	m := s.member.Load()
 	if m == nil || m.self.ID != id {

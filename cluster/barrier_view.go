@@ -11,16 +11,16 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// SettleView is the barrier of a change that takes rights away: it returns nil
-// once no node decides a request that comes later by a view from before epoch,
-// which is in the result of the change. Normally that takes a round trip; a node
-// that does not answer is waited out, for the length of a view's lease at most.
+// SettleView is the barrier after a directory change that revokes rights. It returns nil once
+// no node can authorize a new request by a view older than epoch, which is in the change's
+// result. That normally takes one round trip. For a node that does not answer, SettleView waits
+// until its view lease has expired.
 //
-// [cloakroom.ErrOutcomeUnknown] says that ctx ended first: some node may still
-// go by an older view. Calling it again is always right.
+// [cloakroom.ErrOutcomeUnknown] means that ctx ended first, so a node may still use an older
+// view. It is always safe to call SettleView again.
 func (vl *viewLeases) SettleView(ctx context.Context, epoch uint64) error {
 	if vl.alone() {
-		return nil // the one view there is was shown before the change was acknowledged
+		return nil // the only view was published before the change was acknowledged
 	}
 	err := vl.barrier.settle(ctx, vl.dir, epoch)
 	if errors.Is(err, cloakroom.ErrUnavailable) {
@@ -32,8 +32,7 @@ func (vl *viewLeases) SettleView(ctx context.Context, epoch uint64) error {
 	return nil
 }
 
-// serveViewSettle completes a barrier for another node, if this one leads the
-// directory.
+// serveViewSettle runs a barrier for another node, if this node leads the directory.
 func (vl *viewLeases) serveViewSettle(ctx context.Context, body []byte) ([]byte, error) {
 	var request wire.ViewSettleRequest
 	if err := request.Decode(body); err != nil {
@@ -45,7 +44,7 @@ func (vl *viewLeases) serveViewSettle(ctx context.Context, body []byte) ([]byte,
 func (*viewLeases) position(m *member) uint64 { return m.dirState.Load().Epoch }
 
 func (vl *viewLeases) holders(ctx context.Context, m *member, term, epoch uint64) ([]lease.Standing, time.Duration, error) {
-	if err := vl.awaitEpoch(ctx, epoch); err != nil { // it is shown a moment after it is applied
+	if err := vl.awaitEpoch(ctx, epoch); err != nil { // a view is published just after it is applied
 		return nil, 0, err
 	}
 	now := vl.uptime()
@@ -53,15 +52,15 @@ func (vl *viewLeases) holders(ctx context.Context, m *member, term, epoch uint64
 	return m.table.Before(epoch, now, poll), waitUntil, nil
 }
 
-// inherited lists who may have a lease until young that an earlier leader granted,
-// of which the table knows nothing: only registered lives were granted one. Those
-// that still are can be asked. None was granted after this node saw the life end,
-// so rest is until when those may have one that are over.
+// inheritedLeases covers the leases that earlier leaders granted. They are not in this leader's
+// table, and expire by priorExpiry. Only registered incarnations get leases. Those that are still
+// registered are returned, to be polled. One that has ended got no lease after this node saw it
+// end, so the leases of all ended incarnations expire by waitUntil.
 func (vl *viewLeases) inheritedLeases(priorExpiry, now time.Duration) (lives []lease.Standing, waitUntil time.Duration) {
 	if priorExpiry <= now {
 		return nil, 0
 	}
-	nodes := vl.Directory().Nodes // before lastEnd: a life that ends now is in one of them
+	nodes := vl.Directory().Nodes // read before lastEnd, so that one of the two covers an incarnation that ends now
 	for i := range nodes {
 		if n := &nodes[i]; n.Seated() {
 			lives = append(lives, lease.Standing{Replica: n.Life, Node: n.Name, Over: priorExpiry})
@@ -83,7 +82,7 @@ func (*viewLeases) settleCall(_ *group, epoch uint64) (wire.Method, []byte) {
 	return wire.ViewSettle, (&wire.ViewSettleRequest{Epoch: epoch}).Append(nil)
 }
 
-// serveViewAwait answers once the view shown here has come to an epoch.
+// serveViewAwait answers a barrier's poll once this node's view has reached the epoch.
 func (vl *viewLeases) serveViewAwait(ctx context.Context, body []byte) ([]byte, error) {
 	var request wire.ViewAwaitRequest
 	if err := request.Decode(body); err != nil {

@@ -1,14 +1,40 @@
-// Package cluster is the way from a token to the replica that holds its
-// record: it runs this node's replicas of the directory group and the shard
-// groups, forms the entries of their logs, reads from their state, and hands
-// what is led elsewhere to the node that leads it.
+// Package cluster stores records in sharded Raft groups, and routes each request to a replica
+// that can answer it. A [Cluster] is one node's part of that. It runs the node's replicas of the
+// shards and of the directory, the group that holds the cluster's metadata, and it replaces
+// replicas that are lost.
 //
-// It never sees a value or a key. Records are sealed before they get here, and
-// sealing and opening of whole batches come in as funcs. Clock, randomness,
-// memory and network come through [Config] too, so that a simulation can hold
-// them.
+// # Starting and stopping
 //
-// A read begins in read.go, a write in write.go. DESIGN.md lists the other parts.
+// A node starts in three steps, because each needs more keys than the one before:
+//
+//	c, err := cluster.Open(cfg) // opens the cluster port, so that a sealed node can ask for keys
+//	err = c.Enter(ctx)          // founds or joins the cluster, and starts the directory
+//	err = c.Start(ctx)          // starts the shards
+//	defer c.Close()
+//
+// [New] combines the first two steps. Without a [Config.Network], the cluster consists of this
+// process alone.
+//
+// # Reading and writing
+//
+// [Cluster.ReadParts] (read.go) reads records by storage token. [Cluster.Propose] (write.go)
+// applies commands to a shard, whichever node leads it. Replicas answer reads under leases, so
+// after an erasure the caller must call [Cluster.Settle] before it acknowledges, and
+// [Cluster.RecordErasure] to enter the erasure in the ledger.
+//
+// [Cluster.Shown] returns the node's immutable view of the directory, and [Cluster.Stale] reports
+// whether that view's lease has expired. [Cluster.ProposeDirectory] changes the directory. After
+// a change that revokes rights, the caller must call [Cluster.SettleView].
+//
+// # Terms
+//
+// An incarnation is one run of a node's process; identifiers call it a life ([Cluster.Life]).
+// A tick is one second, counted and not read from a clock. A parked replica has taken itself out
+// of service after a local fault. DESIGN.md describes the components and their locks.
+//
+// The package never sees a plaintext value or a key. Records arrive encrypted, and [Config]
+// supplies the functions that encrypt log entries and snapshots. Clock, randomness, memory and
+// network come from Config too, so that a simulation can replace them.
 //
 // A Cluster is safe for concurrent use.
 package cluster
@@ -27,8 +53,8 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// Cluster is this node's share of the cluster. It assembles the parts, starts and ends them,
-// and hands them the calls of other nodes. Each part uses only those listed before it.
+// Cluster is this node's part of the cluster. It builds, starts and stops its components, and
+// dispatches RPCs to them. Each component uses only those listed before it.
 type Cluster struct {
 	*groups
 	*tracker
@@ -52,12 +78,12 @@ type Cluster struct {
 	stage stage
 	busy  sync.WaitGroup // Enter and Start, while they run
 	open  chan struct{}  // closed once the port is open
-	done  chan struct{}  // closed when all is over
+	done  chan struct{}  // closed when shutdown has finished
 
-	running sync.WaitGroup // the loops of the parts
+	running sync.WaitGroup // the components' background loops
 }
 
-// stage is how far a Cluster's life has come.
+// stage is a step in the lifecycle of a Cluster.
 type stage uint8
 
 const (
@@ -67,7 +93,7 @@ const (
 	closed
 )
 
-// New is [Open] and [Cluster.Enter] in one.
+// New calls [Open] and then [Cluster.Enter].
 func New(ctx context.Context, cfg Config) (*Cluster, error) {
 	c, err := Open(cfg)
 	if err != nil {
@@ -80,8 +106,8 @@ func New(ctx context.Context, cfg Config) (*Cluster, error) {
 	return c, nil
 }
 
-// Open opens the cluster port, if there is a network, and starts no group yet:
-// a node without its keys can be asked who it is, and ask others for them.
+// Open opens the cluster port, if cfg has a network, but starts no Raft group. A sealed node
+// can then identify itself and ask other nodes for the keys.
 func Open(cfg Config) (*Cluster, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -104,7 +130,7 @@ func Open(cfg Config) (*Cluster, error) {
 	return c, nil
 }
 
-// assemble makes the parts and gives each what it needs of the others.
+// assemble builds the components and connects them.
 func assemble(lo *local) *Cluster {
 	gs := &groups{local: lo, dir: newGroup(directory.DirectoryGroup, lo.cfg.Generation)}
 	c := &Cluster{groups: gs, open: make(chan struct{}), done: make(chan struct{})}
@@ -136,7 +162,7 @@ func assemble(lo *local) *Cluster {
 	return c
 }
 
-// openNetwork opens the port. Calls are answered from now on.
+// openNetwork opens the cluster port and starts to answer RPCs.
 func (c *Cluster) openNetwork() error {
 	if err := c.monitor.openRounds(); err != nil {
 		return err
@@ -149,8 +175,8 @@ func (c *Cluster) openNetwork() error {
 	return nil
 }
 
-// handle answers a call of another node. What can be said in a reply is said
-// there; an error is only for a call that can't be read.
+// handle dispatches an RPC from another node. Most handlers report failures in their reply,
+// and return an error only for a request that they cannot decode.
 func (c *Cluster) handle(ctx context.Context, from peer.Peer, method uint8, body []byte) ([]byte, error) {
 	select {
 	case <-c.open:
@@ -221,10 +247,10 @@ func (c *Cluster) handle(ctx context.Context, from peer.Peer, method uint8, body
 	}
 }
 
-// errNoGate refuses what this node does not do for others.
+// errNoGate refuses an RPC for which the [Gate] has no handler.
 var errNoGate = fmt.Errorf("nobody gets in at this node: %w", cloakroom.ErrDenied)
 
-// callGate hands a request to what answers it.
+// callGate passes a request to a handler of the [Gate], which may be nil.
 func callGate(ctx context.Context, answer func(context.Context, Peer, []byte) ([]byte, error), from Peer, body []byte) ([]byte, error) {
 	if answer == nil {
 		return nil, errNoGate
@@ -232,10 +258,9 @@ func callGate(ctx context.Context, answer func(context.Context, Peer, []byte) ([
 	return answer(ctx, from, body)
 }
 
-// Leave gives away what this node leads, to nodes that can take it, and returns
-// when they have or within a second. The node stays a member that answers and
-// passes on, until Close; callers may well be gone by then. It is given no lead
-// any more.
+// Leave transfers this node's leaderships to other nodes, and waits up to a second for that.
+// The node accepts no further leadership. It remains a member, and answers and forwards requests
+// until Close, so that its callers have time to go elsewhere.
 func (c *Cluster) Leave() {
 	if c.alone() {
 		return
@@ -251,13 +276,11 @@ func (c *Cluster) Leave() {
 // leaves no goroutine and no log memory behind.
 func (c *Cluster) Close() error { return c.shutdown(false) }
 
-// Kill ends the node like a crash: every connection is cut first, nobody is
-// told, and what is queued gets no answer that says it was done. It leaves no
-// goroutine and no memory behind either.
+// Kill stops the node as a crash would: it cuts every connection first, tells no other node,
+// and fails the queued writes. Like Close, it leaves no goroutine and no memory behind.
 func (c *Cluster) Kill() error { return c.shutdown(true) }
 
-// shut takes the life of c to its end. It returns false if that was reached
-// before.
+// markClosed moves c to its last stage. It returns false if c was closed already.
 func (c *Cluster) markClosed() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -288,7 +311,7 @@ func (c *Cluster) shutdown(crash bool) error {
 		c.abandon(shards)
 	}
 	c.flush(shards)
-	c.proposer.close() // after the shards: sealing a batch may ask it for a number
+	c.proposer.close() // after the shards: encrypting a batch may need a new sealing number
 	if !c.alone() && !crash {
 		c.transferAllLeads(shards)
 		c.drainPort()
@@ -302,7 +325,7 @@ func (c *Cluster) shutdown(crash bool) error {
 	return nil
 }
 
-// stopShards drains shards and ends their replicas, all together.
+// stopShards flushes the shards' queues and stops their replicas, in parallel.
 func (c *Cluster) stopShards(shards []*shard) {
 	c.flush(shards)
 	var wg sync.WaitGroup
@@ -312,12 +335,11 @@ func (c *Cluster) stopShards(shards []*shard) {
 	wg.Wait()
 }
 
-// portDrainTimeout bounds the answering of what other nodes have asked before the
-// port closes.
+// portDrainTimeout limits how long a closing node keeps answering RPCs that are in flight.
 const portDrainTimeout = time.Second
 
-// farewell has other nodes ask elsewhere, and answers what they asked before: a caller
-// that loses the connection before the answer must say that the outcome is unknown.
+// drainPort sends other nodes elsewhere, and answers the RPCs in flight. A caller that lost
+// its connection before the answer would have to report an unknown outcome.
 func (c *Cluster) drainPort() {
 	ctx, cancel := context.WithTimeout(context.Background(), portDrainTimeout)
 	defer cancel()

@@ -21,7 +21,7 @@ func (c *Cluster) Lags(ctx context.Context) string {
 	return ""
 }
 
-// lags is Lags for one group.
+// lagReason is Lags for one group.
 func (c *Cluster) lagReason(ctx context.Context, view *directory.View, g directory.GroupID) string {
 	group, _ := view.Group(g)
 	var own *directory.ReplicaInfo

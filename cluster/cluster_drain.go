@@ -12,37 +12,35 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// DrainStatus is how far a node is on its way to being empty, as this node
-// sees it.
+// DrainStatus is the progress of a node's drain, as this node sees it.
 type DrainStatus struct {
-	Draining    bool // somebody asked for it
+	Draining    bool // a drain was requested
 	LeadersOnly bool
-	Replicas    int // that it still keeps, but for its view of the directory
-	Leads       int // groups that it leads
+	Replicas    int // replicas left on the node, without a non-voting one of the directory
+	Leads       int // groups that the node leads
 	// Stuck lists the groups whose replica has no other node to go to.
 	Stuck []string
-	// Done: nothing is left that is to leave and could.
+	// Done means that every replica and leadership that can move has moved.
 	Done bool
 }
 
-// Drain has replicas and leads leave a node, or only its leads; cancel ends
-// that. It returns once the wish is in the directory, whose leader carries it
-// out: [Cluster.DrainStatus] tells how far it is.
+// Drain asks for a node's replicas and leaderships, or only its leaderships, to be moved to
+// other nodes. With cancel it ends a drain. It returns once the directory has stored the
+// request. The directory's leader does the work, and [Cluster.DrainStatus] reports the progress.
 //
-// [cloakroom.ErrNotFound]: no such node. [cloakroom.ErrConflict]: one that is
-// pending or removed, which holds nothing.
+// It returns [cloakroom.ErrNotFound] for an unknown node, and [cloakroom.ErrConflict] for a
+// pending or removed one, which holds nothing.
 func (c *Cluster) Drain(ctx context.Context, node string, leadersOnly, cancel bool) error {
 	return c.orderIfMajority(ctx, "drain "+node, &directory.Command{DrainNode: &directory.DrainNode{
 		Name: node, LeadersOnly: leadersOnly, Cancel: cancel}})
 }
 
-// Remove ends a node's membership. One that is not dead must be empty; one that
-// is dead must not answer, since a living node that was removed could do
-// nothing about the requests it is in the middle of. For the same reason a drained
-// node first finishes its requests.
+// Remove ends a node's membership. Unless dead is set, the node must be empty, and it first
+// finishes its requests. If dead is set, the node must not answer: a running node could not
+// finish the requests in flight after its removal.
 //
-// [cloakroom.ErrNotFound]: no such node. [cloakroom.ErrConflict]: it holds
-// something, or lives, or is the last; the text says which and what to do.
+// It returns [cloakroom.ErrNotFound] for an unknown node. [cloakroom.ErrConflict] means that
+// the node holds replicas, still runs, or is the last one; the message says which, and what to do.
 func (c *Cluster) Remove(ctx context.Context, node string, dead bool) error {
 	info, ok := c.Directory().Node(node)
 	switch {
@@ -62,8 +60,8 @@ func (c *Cluster) Remove(ctx context.Context, node string, dead bool) error {
 // retireTimeout is how long a removal waits for a node's callers. An operator's call has 30 s.
 const retireTimeout = 20 * time.Second
 
-// askToRetire waits until a drained node has finished its callers' requests. A node that is
-// off has none, and the first release does not know the call.
+// askToRetire waits until a drained node has finished its callers' requests. It ignores most
+// errors: a stopped node has no callers, and the first release does not know the RPC.
 func (c *Cluster) askToRetire(ctx context.Context, node string) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, retireTimeout)
 	defer cancel()
@@ -87,7 +85,7 @@ func (c *Cluster) serveRetire(ctx context.Context) error {
 	return nil
 }
 
-// DrainStatus returns how far a node is on its way to being empty.
+// DrainStatus returns the progress of a node's drain.
 func (c *Cluster) DrainStatus(node string) (DrainStatus, error) {
 	view := c.Directory()
 	info, ok := view.Node(node)
@@ -111,7 +109,7 @@ func (c *Cluster) DrainStatus(node string) (DrainStatus, error) {
 	return s, nil
 }
 
-// relievable reports whether another node than that one could lead g.
+// canMoveLead reports whether a node other than node could lead g.
 func (c *Cluster) canMoveLead(view *directory.View, g directory.GroupID, node string) bool {
 	group, _ := view.Group(g)
 	for i := range group.Replicas {
@@ -124,8 +122,8 @@ func (c *Cluster) canMoveLead(view *directory.View, g directory.GroupID, node st
 	return false
 }
 
-// stuck lists the groups of which a node keeps a replica that no other node
-// could take: each that is not being emptied has one, or is silent.
+// stuckGroups lists the groups whose replica on node has nowhere to go, because every other
+// node already has one, is being drained, or is silent.
 func (c *Cluster) stuckGroups(view *directory.View, node string) (groups []string) {
 	for g := range view.Groups() {
 		group, _ := view.Group(g)
@@ -155,15 +153,14 @@ func (c *Cluster) stuckGroups(view *directory.View, node string) (groups []strin
 	return groups
 }
 
-// SafeToStop reports whether every group goes on without a node, as this node sees it:
-// whether each group with a voter there has enough other voters that were heard lately. If
-// not, the reasons say what to wait for or to do. It is a look at one moment: whoever
-// stops two nodes together stops groups.
+// SafeToStop reports whether every group with a voter on node has a majority of other voters
+// that this node heard recently. If not, reasons say what to wait for or to do. The answer holds
+// for this moment only: stopping two nodes together can still stop groups.
 func (c *Cluster) SafeToStop(node string) (safe bool, reasons []string) {
 	view := c.Directory()
 	info, ok := view.Node(node)
 	if !ok || !info.Seated() {
-		return ok, nil // it runs nothing
+		return ok, nil // the node runs no replicas
 	}
 	if c.alone() {
 		return false, []string{"it is the only node: stopping it stops the service"}
@@ -176,8 +173,8 @@ func (c *Cluster) SafeToStop(node string) (safe bool, reasons []string) {
 	return len(reasons) == 0, reasons
 }
 
-// Behind says which groups could not go on immediately without a node, although enough of
-// their voters answer: some have not kept up, as on a disk that is full.
+// Behind returns a reason for each group that would stall without node although enough voters
+// answer, because some of them lag, for example on a full disk.
 func (c *Cluster) Behind(ctx context.Context, node string) (reasons []string) {
 	view := c.Directory()
 	if c.alone() || c.shards.Load() == nil {
@@ -188,7 +185,7 @@ func (c *Cluster) Behind(ctx context.Context, node string) (reasons []string) {
 	places := make(chan struct{}, 16)
 	for g := range view.Groups() {
 		places <- struct{}{}
-		asking.Go(func() { // ends with its questions
+		asking.Go(func() { // ends when its RPCs time out
 			found[g] = c.behindReason(ctx, view, g, node)
 			<-places
 		})
@@ -225,10 +222,10 @@ func (c *Cluster) behindReason(ctx context.Context, view *directory.View, g dire
 		if r.State == directory.Preparing || r.Node == node {
 			continue
 		}
-		switch p, err := c.progressOf(ctx, g, r); { // later: it may only have got further
+		switch p, err := c.progressOf(ctx, g, r); { // asked after known was taken, so a healthy replica has reached it
 		case err == nil && p.Last+maxLag >= known:
 			ready++
-		default: // also one that is still read from its disk, or whose node is stopping
+		default: // includes a replica that is still loading its log, or whose node is stopping
 			late = r.Node
 		}
 	}
@@ -238,8 +235,8 @@ func (c *Cluster) behindReason(ctx context.Context, view *directory.View, g dire
 	return "the replica on " + late + " has not kept up or is out of service: if that lasts, `cloakroom health` says what to do"
 }
 
-// Mending reports whether some group is about to get another vote: a node that is
-// there, and may keep one, has none yet. A group that has lost its majority is not.
+// Mending reports whether a group is being repaired: it has too few live voters, and an
+// available node has no vote in it yet. Groups that have lost their majority do not count.
 func (c *Cluster) Mending() bool {
 	view := c.Directory()
 	for g := range view.Groups() {
@@ -268,7 +265,7 @@ func (c *Cluster) Mending() bool {
 	return false
 }
 
-// needs says why a group could not go on without a node, or "".
+// stopBlocker returns the reason why group g could not continue without node, or "".
 func (c *Cluster) stopBlocker(view *directory.View, g directory.GroupID, node string) string {
 	group, _ := view.Group(g)
 	voters, others, here, coming := 0, 0, false, 0
@@ -286,7 +283,7 @@ func (c *Cluster) stopBlocker(view *directory.View, g directory.GroupID, node st
 		case r.State == directory.Voter && view.Lives(r) && c.isAlive(&n):
 			others++
 		}
-		voters++ // one that leaves counts until it is gone
+		voters++ // a leaving voter counts until it is dropped
 	}
 	switch {
 	case !here || others > voters/2:

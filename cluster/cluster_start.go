@@ -15,13 +15,12 @@ import (
 	"cloakroom/cluster/replica"
 )
 
-// Enter founds a cluster, or joins the one of its seeds. It starts the
-// directory group only, and returns when this node's own view of the directory
-// shows the node. The shards start with [Cluster.Start]: sealing keys take
-// their numbers from the directory, and shards need sealing keys.
+// Enter founds a cluster, or joins the cluster of its seed nodes. It starts only the directory
+// group, and returns when this node's own view lists the node. The shards start later, with
+// [Cluster.Start], because their encryption keys take their numbers from the directory.
 //
-// Enter can be called once; after an error only Close helps.
-// [cloakroom.ErrConflict] says that a node of this name lives already.
+// Enter can be called once. After an error the caller must call Close.
+// [cloakroom.ErrConflict] means that a node of this name is already running.
 func (c *Cluster) Enter(ctx context.Context) error {
 	ctx, leave, err := c.enterStage(ctx, entering)
 	if err != nil {
@@ -34,16 +33,16 @@ func (c *Cluster) Enter(ctx context.Context) error {
 	return nil
 }
 
-// begin gets the directory going.
+// enterDirectory starts the directory replica, registers this node, and starts the background loops.
 func (c *Cluster) enterDirectory(ctx context.Context) error {
 	m, kept, err := c.startDirectory()
 	if err != nil {
 		return err
 	}
-	c.running.Go(c.recordErasuresLoop) // stopped by end
+	c.running.Go(c.recordErasuresLoop) // stopped by shutdown
 	if c.cfg.Disk != nil {
 		c.comparer.loaded.Store(true)
-		c.running.Go(func() { c.compareLoop(c.peerAddrs) }) // stopped by end
+		c.running.Go(func() { c.compareLoop(c.peerAddrs) }) // stopped by shutdown
 	}
 	err = c.unlessRecovered(ctx, func(ctx context.Context) error { return c.foundOrJoin(ctx, m, kept) })
 	if err == nil {
@@ -55,24 +54,25 @@ func (c *Cluster) enterDirectory(ctx context.Context) error {
 	if c.history.Load().Since == notJoined {
 		c.noteInHistory(func(h *folderHistory) { h.Since = c.Directory().Epoch })
 	}
-	c.diskView.Store(nil)                           // the own view knows better
-	c.running.Go(func() { c.reconcileLoop(c.dir) }) // stopped by end
-	c.running.Go(c.tickLoop)                        // stopped by end
-	c.running.Go(c.renewViewLoop)                   // stopped by end
+	c.diskView.Store(nil)                           // this node's view is now more recent
+	c.running.Go(func() { c.reconcileLoop(c.dir) }) // stopped by shutdown
+	c.running.Go(c.tickLoop)                        // stopped by shutdown
+	c.running.Go(c.renewViewLoop)                   // stopped by shutdown
 	if c.cfg.Disk != nil {
-		c.running.Go(c.reportLoop)           // stopped by end
-		c.running.Go(c.cleanupLoop)          // stopped by end
-		c.running.Go(c.announceRecoveryLoop) // stopped by end
+		c.running.Go(c.reportLoop)           // stopped by shutdown
+		c.running.Go(c.cleanupLoop)          // stopped by shutdown
+		c.running.Go(c.announceRecoveryLoop) // stopped by shutdown
 	}
 	if c.net.gossip != nil {
-		c.running.Go(c.net.runGossip) // stopped by end
+		c.running.Go(c.net.runGossip) // stopped by shutdown
 	}
-	c.running.Go(c.balanceLeadsLoop) // stopped by end
+	c.running.Go(c.balanceLeadsLoop) // stopped by shutdown
 	return nil
 }
 
-// unlessRecovered runs what brings this node into its cluster, until that is done or a
-// recovery makes it needless.
+// unlessRecovered runs enter and returns its result. If a recovery is ordered on this node
+// first, it cancels enter and runs the recovery. If a newer recovery supersedes the node, it
+// cancels enter and returns ErrSuperseded.
 func (c *Cluster) unlessRecovered(ctx context.Context, enter func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -90,10 +90,11 @@ func (c *Cluster) unlessRecovered(ctx context.Context, enter func(context.Contex
 	return instead()
 }
 
-// Start starts the shard groups. A founder starts all of them at the same time and returns
-// when it leads each and each knows the time. A joiner returns when every shard has a
-// leader that answers it; its own replicas come up meanwhile ([Cluster.Status] tells
-// when). Start can be called once; after an error only Close helps.
+// Start starts the shard groups. On a founder it returns when the node leads every shard and
+// has set its time. On a joiner it returns when every shard's leader has answered; the node's own
+// replicas start in the background, and [Cluster.Status] shows their progress.
+//
+// Start can be called once. After an error the caller must call Close.
 func (c *Cluster) Start(ctx context.Context) error {
 	ctx, leave, err := c.enterStage(ctx, starting)
 	if err != nil {
@@ -113,14 +114,14 @@ func (c *Cluster) Start(ctx context.Context) error {
 			return fmt.Errorf("start shards: %w", err)
 		}
 	}
-	c.shards.Store(&shards) // other nodes are answered from now on
+	c.shards.Store(&shards) // from now on, RPCs for shards are answered
 	if c.alone() {
-		c.running.Go(c.tickLoop) // stopped by end
+		c.running.Go(c.tickLoop) // stopped by shutdown
 	} else {
 		for _, s := range shards {
-			c.running.Go(func() { c.reconcileLoop(s.group) }) // stopped by end
+			c.running.Go(func() { c.reconcileLoop(s.group) }) // stopped by shutdown
 		}
-		c.running.Go(c.renewLeasesLoop) // stopped by end
+		c.running.Go(c.renewLeasesLoop) // stopped by shutdown
 	}
 	if !founder {
 		if err := c.awaitShards(ctx, shards); err != nil {
@@ -137,11 +138,11 @@ func (c *Cluster) Start(ctx context.Context) error {
 	return nil
 }
 
-// errStage says that a stage of a Cluster's life was reached before.
+// errStage means that Enter or Start was called twice, out of order, or after Close.
 var errStage = errors.New("started before, or closed")
 
-// enter takes the life of c to the next stage. The context it returns ends
-// with c too; leave must be called when the work of the stage is done.
+// enterStage moves c to the next stage. The returned context also ends when c closes.
+// The caller must call leave when the work of the stage is done.
 func (c *Cluster) enterStage(ctx context.Context, next stage) (_ context.Context, leave func(), err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -159,19 +160,19 @@ func (c *Cluster) enterStage(ctx context.Context, next stage) (_ context.Context
 	}, nil
 }
 
-// startFounded starts the founder's replicas, all together.
+// startFounded starts the founder's shard replicas in parallel.
 func (c *Cluster) startFounded(ctx context.Context, view *directory.View, shards []*shard) error {
 	errs := make([]error, len(shards))
 	var wg sync.WaitGroup
 	for i, s := range shards {
-		r := view.Shards[i].Replicas[0] // the founder's own: nobody was placed before
+		r := view.Shards[i].Replicas[0] // the founder's replica: no other has been placed yet
 		wg.Go(func() { errs[i] = c.startShard(ctx, s, replica.Identity{ID: r.ID, Addr: r.Address}) })
 	}
 	wg.Wait()
 	return errors.Join(errs...)
 }
 
-// startShard brings one founded shard to where it answers.
+// startShard bootstraps one shard, waits until this node leads it, and sets its time.
 func (c *Cluster) startShard(ctx context.Context, s *shard, self replica.Identity) error {
 	m, err := c.startMember(s.group, self, true)
 	if err != nil {
@@ -182,13 +183,13 @@ func (c *Cluster) startShard(ctx context.Context, s *shard, self replica.Identit
 		return err
 	}
 	if term, ok := m.replica.Lead(); ok {
-		m.table.Found(term) // it is the one voter: nobody else ever led
+		m.table.Found(term) // the only voter: there was no earlier leader
 	}
 	return c.setTime(ctx, s, c.cfg.Clock.Now())
 }
 
-// tick rings once a second, moves the time of every shard this node leads, and
-// finds out who is there, until the cluster closes.
+// tickLoop runs once a second until the cluster closes. It counts and signals the tick,
+// advances the time of the shards that this node leads, and polls the other nodes.
 func (c *Cluster) tickLoop() {
 	var listening sync.WaitGroup
 	defer listening.Wait()
@@ -216,22 +217,21 @@ func (c *Cluster) tickLoop() {
 	}
 }
 
-// shardStartTimeout is how long a node that starts waits for a shard without a
-// majority: others may be starting too.
+// shardStartTimeout is how long a starting node waits for a shard without a majority. Other
+// nodes may be starting too.
 const shardStartTimeout = 20 * time.Second
 
-// shardProbeTimeout is how often it looks meanwhile whether waiting can help.
+// shardProbeTimeout is how often the starting node checks whether further waiting can help.
 const shardProbeTimeout = 4 * time.Second
 
-// waitsForOperator reports whether a shard on disk has lost too many logs. One in memory may
-// yet begin anew by itself.
+// waitsForOperator reports whether a shard on disk has lost too many logs to elect a leader.
+// A shard in memory may still restart empty by itself.
 func (c *Cluster) waitsForOperator(view *directory.View, s *shard) bool {
 	return view.Keeps(s.id) && c.cannotElect(view, &view.Shards[s.shard])
 }
 
-// awaitShards returns when every shard has a leader that answers, or can't have
-// one: too many of its voters are gone. Such a shard must not keep the node from
-// answering for all others.
+// awaitShards returns when every shard either has a leader that answers, or has lost too many
+// voters to elect one. Such a shard must not keep the node from serving the others.
 func (c *Cluster) awaitShards(ctx context.Context, shards []*shard) error {
 	for begun := c.uptime(); ; {
 		attempt, cancel := context.WithTimeout(ctx, shardProbeTimeout)
@@ -256,7 +256,7 @@ func (c *Cluster) awaitShards(ctx context.Context, shards []*shard) error {
 	}
 }
 
-// copies returns the nodes that are there and hold a replica of a group.
+// liveVoterNodes returns the nodes that were heard recently and hold a voter of g.
 func (c *Cluster) liveVoterNodes(g directory.GroupID) (nodes []string) {
 	view := c.Directory()
 	group, _ := view.Group(g)

@@ -4,38 +4,37 @@ import (
 	"slices"
 )
 
-// Status is what an operator sees of the groups from this node.
+// Status is the state of all groups, as this node sees it.
 type Status struct {
-	// Ready: this node's replicas vote where they should, and every group has
-	// a leader in sight.
+	// Ready means that this node's replicas vote where they should, and that every group has a
+	// known leader.
 	Ready     bool
 	Node      string
 	Life      string
 	Directory GroupStatus
-	// View is the lease of the directory's view here, and how many nodes hold one
-	// that the replica of the directory here granted.
+	// View describes this node's view lease, and the view leases that it has granted.
 	View     LeaseStatus
-	Shards   []ShardStatus // none before Start has returned
-	Erasures int           // rows of the directory's ledger, in the replica here
-	// ClockSkew: no majority of clocks agrees in a shard led here, or the only
-	// one was set, so that nothing expires there.
+	Shards   []ShardStatus // empty until Start has returned
+	Erasures int           // rows of the ledger in the local directory replica
+	// ClockSkew means that nothing expires in a shard that this node leads, because no majority
+	// of its voters' clocks agrees, or the only clock has jumped.
 	ClockSkew bool
-	// DiskFull: the disk of this node's replica of the directory has so little
-	// room left that, leading, it refuses all but what must not wait.
+	// DiskFull means that the disk of the local directory replica is nearly full. As the
+	// directory's leader, the node then accepts only urgent changes.
 	DiskFull bool
 }
 
-// ShardStatus is one shard's.
+// ShardStatus is the state of one shard on this node.
 type ShardStatus struct {
 	GroupStatus
-	QueueBytes int // commands that wait here
+	QueueBytes int // size of the commands queued on this node
 	Lease      LeaseStatus
-	Subjects   int // living
+	Subjects   int // without erased ones
 	Erased     int // marks of erased subjects
 	Records    int // subject records, marks and field records
 }
 
-// Status returns where every group stands.
+// Status returns the state of every group.
 func (c *Cluster) Status() Status {
 	s := Status{Node: c.cfg.Node, Life: c.life, ClockSkew: c.skewed.Load(), View: c.viewStatus()}
 	var ready bool

@@ -6,30 +6,28 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// Traffic is what passes between this node and the others, counted since the
-// start. All of it is empty where there is one node.
+// Traffic counts this node's exchanges with other nodes since it started. It is empty for a
+// node without a network.
 type Traffic struct {
 	Connections int               // open at the cluster port
-	Calls       map[string]uint64 // made from here, by method: propose and read are requests taken to a leader elsewhere
+	Calls       map[string]uint64 // outgoing RPCs by method; propose and read are forwarded requests
 	Refused     map[string]uint64 // handshakes refused here, by reason
 	Clocks      []ClockStatus
-	// LeaseFailures are leases that replicas here asked a leader for and did
-	// not get.
+	// LeaseFailures counts the failed requests for a read lease by this node's replicas.
 	LeaseFailures uint64
-	// ViewFailures are leases of the directory's view that this node asked for
-	// and did not get.
+	// ViewFailures counts this node's failed requests for a view lease.
 	ViewFailures uint64
-	// Spoken is how many other nodes the gossip has alive.
+	// Spoken is the number of other nodes that are alive according to gossip.
 	Spoken int
-	// GossipDropped are packets of gossip that found no way.
+	// GossipDropped counts the gossip packets that could not be delivered.
 	GossipDropped uint64
 }
 
-// ClockStatus is how a node's clock looked from here when it last answered.
+// ClockStatus is the last reading of another node's clock.
 type ClockStatus struct {
 	Node   string
-	Ahead  time.Duration // of the clock here
-	Before time.Duration // since then
+	Ahead  time.Duration // relative to this node's clock
+	Before time.Duration // age of the reading
 }
 
 // Traffic returns the counters.
@@ -52,7 +50,7 @@ func (c *Cluster) Traffic() Traffic {
 	return t
 }
 
-// Clocks returns the last reading of every node that ever answered.
+// Clocks returns the last clock reading of every node that has ever answered.
 func (c *Cluster) Clocks() (all []ClockStatus) {
 	if c.alone() {
 		return nil

@@ -15,108 +15,104 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// Clock tells the time. In this room nothing else does.
+// Clock is this package's source of wall time.
 type Clock interface {
 	Now() time.Time
 	After(d time.Duration) <-chan time.Time
 }
 
-// SnapshotInfo says what a snapshot is of.
+// SnapshotInfo identifies the group and log position of a snapshot.
 type SnapshotInfo = replica.SnapshotInfo
 
-// Config is what a cluster is made from. A field without a default must be
-// given.
+// Config configures a [Cluster]. Fields are required unless they have a default or may be nil.
 type Config struct {
 	Node       string             // this node's name
 	ClusterID  directory.ID       // random, not zero
-	Version    string             // of the program, for people
+	Version    string             // of the program, for display
 	Refusal    func() string      // the problem type with which the node refuses callers, or ""; may be nil
-	Shards     int                // data shards, 1 to 64; default 16; fixed for the cluster's life
+	Shards     int                // data shards, 1 to 64; default 16; fixed when the cluster is founded
 	Generation uint32             // of all groups; default 1
 	Settings   directory.Settings // default: one voter, recovery mode none, lease 3 s
 
-	// Network is this node's place among others; nil: a cluster of this
-	// process alone. Then, and for a founder, Shards, Generation and Settings
-	// count; a joiner takes them from the directory, Generation apart.
+	// Network connects this node to others. If it is nil, the cluster is this process alone.
+	// Shards and Settings apply only then and on a founder; a joiner takes them from the directory.
 	Network *Network
 
-	// Disk is where the directory's log is kept; nil: in memory. It needs
-	// Network.
+	// Disk says where logs are stored. If it is nil, they are in memory. Disk needs Network.
 	Disk *Disk
-	// SignLog signs the checksums of logs on disk, so that nobody without the keys can
-	// change what stands there; nil: they are not signed.
+	// SignLog returns the MAC of a log checksum, so that a log on disk cannot be altered without
+	// the keys. If it is nil, logs are not signed.
 	SignLog func(sum [32]byte) [32]byte
-	// SealDirectory and OpenDirectory append to dst, as SealBatch and OpenBatch
-	// do for shards; default: the directory's commands are not sealed.
+	// SealDirectory and OpenDirectory encrypt and decrypt a directory command, and append the
+	// result to dst. By default these commands are not encrypted.
 	SealDirectory func(dst []byte, group, generation uint32, command []byte) ([]byte, error)
 	OpenDirectory func(dst []byte, group, generation uint32, sealed []byte) ([]byte, error)
 
-	// Warnings returns what this node adds to its [State]. It may be nil.
+	// Warnings returns further warnings for this node's [State]. It may be nil.
 	Warnings func() []Warning
 
 	Clock Clock
-	// Uptime is the time since this machine was started. It is never set and
-	// goes on while the machine sleeps (CLOCK_BOOTTIME), and two nodes' must
-	// differ by less than 10 % in how fast they go: read leases are measured by
-	// it.
+	// Uptime returns the time since the machine booted, and measures leases. It must never be
+	// set, and must keep running while the machine sleeps (CLOCK_BOOTTIME). Its rate must differ
+	// by less than 10 % between any two nodes.
 	Uptime func() time.Duration
 	Rand   io.Reader    // for replica identities
 	Logger *slog.Logger // default: none
 
-	// Machine makes the state of a shard; see [StateMachine].
+	// Machine creates the state machine of a shard; see [StateMachine].
 	Machine func(cloakroom.ShardID) (Machine, error)
-	// Tokens is needed with a Disk.
+	// Tokens is required if Disk is set.
 	Tokens Tokens
-	// SealBatch and OpenBatch append to dst; group is the shard's number.
+	// SealBatch and OpenBatch encrypt and decrypt a shard's log entry, and append the result to
+	// dst. group is the shard's number.
 	SealBatch func(dst []byte, group, generation uint32, batch []byte) ([]byte, error)
 	OpenBatch func(dst []byte, group, generation uint32, sealed []byte) ([]byte, error)
 
-	// SealSnapshot and OpenSnapshot stand between a replica's state and another
-	// replica of the group that takes it over; default: nothing does.
+	// SealSnapshot and OpenSnapshot encrypt and decrypt a snapshot stream. By default snapshots
+	// are not encrypted.
 	SealSnapshot func(w io.Writer, at SnapshotInfo) (io.WriteCloser, error)
 	OpenSnapshot func(r io.Reader, at SnapshotInfo) (io.Reader, error)
-	// SnapshotSize returns the length of what SealSnapshot writes from the
-	// length of what it is given; default: it is sealed twice and counted.
+	// SnapshotSize returns the length of SealSnapshot's output for a payload of the given
+	// length. By default the snapshot is encrypted an extra time to count the bytes.
 	SnapshotSize func(payload int64) int64
 
-	// Changes returns the changes of a shard behind an entry, whole entries and
-	// about limit at most, up to which entry they reach, whether changes before
-	// that are missing (then it returns none), and whether there are more. nil:
-	// other nodes are told of none.
+	// Changes returns a shard's changes after a log index: whole entries, and about limit changes
+	// at most. reach is the last index covered. gap means that changes up to reach are missing, and
+	// then none are returned. more means that further changes follow. If Changes is nil, other
+	// nodes get no changes from this one.
 	Changes func(shard cloakroom.ShardID, after uint64, limit int) (changes []LoggedChange, reach uint64, gap, more bool)
-	// Audit answers [Cluster.AskAudit] of another node. nil: it is refused.
+	// Audit answers another node's [Cluster.AskAudit]. If it is nil, the call is refused.
 	Audit func(ctx context.Context, question []byte) ([]byte, error)
-	// Search answers [Cluster.AskSearch] of another node. nil: it is refused.
+	// Search answers another node's [Cluster.AskSearch]. If it is nil, the call is refused.
 	Search func(ctx context.Context, request []byte) ([]byte, error)
 
-	// PrepareLevel makes what the node has on disk ready for a level of the
-	// directory ([directory.Level]), so that programs that don't know the level refuse
-	// it. It is called before the level holds, and at each start. nil: nothing is done.
+	// PrepareLevel marks the node's folder for a cluster level ([directory.Level]), so that
+	// programs that do not know the level refuse the folder. It is called before the level takes
+	// effect, and at each start. It may be nil.
 	PrepareLevel func(level uint32) error
 
-	// Refounded is told of each shard that this node, leading the directory, began anew
-	// because all its voters were gone. nil: nobody is.
+	// Refounded is called when this node, as the directory's leader, has restarted a shard empty
+	// because all its voters were lost. It may be nil.
 	Refounded func(shard cloakroom.ShardID, generation uint32)
 
-	// MapLog and UnmapLog hand out off-heap memory for logs that are not on disk.
+	// MapLog and UnmapLog allocate and free off-heap memory for logs that are not on disk.
 	MapLog   func(n int) ([]byte, error)
 	UnmapLog func(mem []byte)
 	// LogBudget and DirectoryLogBudget bound the log of one group, in memory or on disk,
 	// in bytes; defaults 64 MiB and a quarter of LogBudget, at least 1 MiB.
 	LogBudget, DirectoryLogBudget int
 
-	// RecordMemory returns the free and all bytes of record memory; it is
-	// called for every Propose. Deposits leave a tenth free. Default, or a
-	// limit of 0: no bound.
+	// RecordMemory returns the free and the total bytes of record memory. Every Propose calls
+	// it, and deposits leave a tenth free. If it is nil or the limit is 0, there is no bound.
 	RecordMemory func() (free, limit int64)
 	// QueueBytes bounds the commands that wait for one shard; default 8 MiB.
 	QueueBytes int
 
-	// Installs bounds the replicas of shards that one node makes at a time, each
-	// of which takes the whole state of its shard; default 2.
+	// Installs limits how many new shard replicas a node creates at a time, since each receives
+	// the whole state of its shard; default 2.
 	Installs int
 
-	// rewire lets a test replace what the parts were given, before anything runs.
+	// rewire lets a test replace the components' dependencies before anything runs.
 	rewire func(*Cluster)
 }
 
@@ -128,7 +124,7 @@ const (
 	minDirectoryLog  = 1 << 20
 )
 
-// check fills defaults and reports every fault.
+// validate sets the defaults and reports every invalid field.
 func (c *Config) validate() error {
 	c.setDefaults()
 	var errs []error
@@ -160,7 +156,6 @@ func (c *Config) validate() error {
 	return errors.Join(errs...)
 }
 
-// fill puts the defaults in.
 func (c *Config) setDefaults() {
 	if c.Shards == 0 {
 		c.Shards = defaultShards
@@ -194,23 +189,23 @@ func (c *Config) setDefaults() {
 	}
 }
 
-// Machine is the state of one shard. One that is an [io.Closer] is closed once
-// its replica has stopped and nobody reads from it any more.
+// Machine is the state machine of one shard. If it is an [io.Closer], it is closed once its
+// replica has stopped and its last reader has finished.
 type Machine interface {
-	// Apply carries out an opened batch and appends one result per item.
+	// Apply applies a decrypted batch and appends one result per item.
 	Apply(index uint64, batch []byte, results []command.Result) ([]command.Result, error)
-	// Read fills one span per token; it may run beside Apply.
+	// Read fills one span per storage token. It may run concurrently with Apply.
 	Read(tokens []cloakroom.Token, spans []command.Span, dst *command.Records)
 	Snapshot() (replica.View, error)
 	Restore(r io.Reader) error
 }
 
-// Tokens is what only the holder of the keys can tell of a subject. A shard that goes on
-// from an older copy needs it to take out the subjects that were erased since.
+// Tokens derives storage tokens, which needs the keys. A shard that is recovered from an older
+// copy uses it to remove the subjects that were erased since.
 type Tokens interface {
-	// Fields returns the tokens of those fields of a subject.
+	// Fields returns the storage tokens of the given fields of a subject.
 	Fields(subject cloakroom.Token, numbers []cloakroom.FieldNumber) ([]cloakroom.Token, error)
-	// Behind returns the token of the subject whose alias this is.
+	// Behind returns the storage token of the subject to which an alias belongs.
 	Behind(alias cloakroom.Token, sealed []byte) (cloakroom.Token, error)
 }
 

@@ -11,40 +11,39 @@ import (
 	"cloakroom/cluster/wal"
 )
 
-// Disk is where this node's replicas keep their logs: that of the directory, and
-// those of shards if the settings say so.
+// Disk says where this node's replicas store their logs: the directory's always, and the
+// shards' if the settings ask for it.
 type Disk struct {
 	FS     disk.FS
-	Dir    string // a folder for each replica of the directory; made if need be
-	Shards string // a folder for each replica of a shard; made if need be
-	// History is the file in which the folder remembers its starts. Without one, old copies
-	// are recognised only until their next start.
+	Dir    string // holds a folder for each directory replica; created if missing
+	Shards string // holds a folder for each shard replica; created if missing
+	// History is the file that records the starts of the node's folder. Without it, an old copy
+	// of the folder is recognised only until the copy's next start.
 	History string
-	// Boot is the number of this start of the node's folder, from 1. It is on
-	// disk already, and higher than in every start before.
+	// Boot is the boot number of this start, from 1. It must be on disk already, and higher
+	// than that of every earlier start.
 	Boot uint64
-	// Raise gives this start another number, above one that the cluster knows of and
-	// the folder does not: it is an old copy, and no log in it may be gone on from.
+	// Raise gives this start a new boot number above registered, which the cluster knows and the
+	// folder does not. The folder is then an old copy, and none of its logs may be used.
 	Raise func(registered uint64) (boot uint64, err error)
-	// Count notes a number that the directory may hear of while this start runs: the
-	// next start is above it. The logs know nothing of it.
+	// Count durably records a boot number that the running node is about to report to the
+	// directory. The next start must use a higher one. Logs do not record this number.
 	Count func(boot uint64) error
-	// Seen is the latest boot that Opened was told, in an earlier start: a log
-	// that knows only earlier ones was put back from a copy, and is damaged. 0:
-	// none. Opened notes that the log was opened, durably. Those of shards have all
-	// noted the same start by then.
+	// Seen is the last boot number that an earlier start passed to Opened, or 0. A log that knows
+	// only lower numbers was restored from a copy, and counts as damaged. Opened durably records
+	// that the directory's log was opened. By then every shard's log has recorded the same start.
 	Seen   uint64
 	Opened func(boot uint64) error
-	// Returning: the node belongs to the cluster. It never founds one.
+	// Returning means that the node already belongs to a cluster, and must not found one.
 	Returning bool
 	// Recovering reports whether custodians have ordered a recovery. The node then starts
 	// without a damaged log of the directory, even if that is the only one. It may be nil.
 	Recovering func() bool
 
-	segment int // for tests: bytes of one file of a log; 0: as ever
+	segment int // for tests: size of a log segment in bytes; 0 for the default
 }
 
-// check returns the faults of a disk.
+// validate returns an error for each invalid setting.
 func (d *Disk) validate() (errs []error) {
 	if d.FS == nil || d.Dir == "" || d.Shards == "" || d.Boot == 0 || d.Raise == nil || d.Count == nil || d.Opened == nil {
 		errs = append(errs, errors.New("cluster: Disk.FS, Dir, Shards, Boot, Raise, Count and Opened are needed"))
@@ -52,12 +51,12 @@ func (d *Disk) validate() (errs []error) {
 	return errs
 }
 
-// make makes one of the two folders, durably.
+// make durably creates dir, which is d.Dir or d.Shards.
 func (d *Disk) make(dir string) error {
 	return errors.Join(d.FS.MkdirAll(dir), d.FS.SyncDir(filepath.Dir(dir)))
 }
 
-// removeLogs removes the folders of all replicas in one of the two folders.
+// removeLogs removes every replica folder in dir, which is d.Dir or d.Shards.
 func (d *Disk) removeLogs(dir string) error {
 	entries, err := wal.Folders(d.FS, dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -69,7 +68,7 @@ func (d *Disk) removeLogs(dir string) error {
 	return err
 }
 
-// folderOf returns where a replica of this node has its log.
+// folderOf returns the folder that holds the log of a local replica.
 func (d *Disk) folderOf(g directory.GroupID, id string) string {
 	if g == directory.DirectoryGroup {
 		return filepath.Join(d.Dir, id)
@@ -77,7 +76,7 @@ func (d *Disk) folderOf(g directory.GroupID, id string) string {
 	return filepath.Join(d.Shards, id)
 }
 
-// shardLogs returns the names of the folders of shards' replicas, none without a disk.
+// shardLogs returns the names of the shard replicas' folders. d may be nil.
 func (d *Disk) shardLogs() (names []string, err error) {
 	if d == nil {
 		return nil, nil
@@ -92,8 +91,8 @@ func (d *Disk) shardLogs() (names []string, err error) {
 	return names, nil
 }
 
-// retireShards notes that no log of a shard on this disk may be gone on from: the
-// disk is a copy, and has forgotten votes and writes that were counted.
+// retireShards marks every shard log on this disk as unusable. The disk is an old copy, and
+// lacks votes and writes that other nodes have counted.
 func (d *Disk) retireShards(reason error) error {
 	names, err := d.shardLogs()
 	for _, name := range names {

@@ -12,34 +12,34 @@ import (
 	"cloakroom/cluster/peer"
 )
 
-// Network is a node's place among others.
+// Network configures how a node connects to the other nodes.
 type Network struct {
 	Listen    string   // host:port of the cluster port
-	Advertise string   // what others dial; default: what Listen came to
-	Zone      string   // what fails together with this node; may be empty
+	Advertise string   // the address that other nodes dial; default: the address bound for Listen
+	Zone      string   // failure domain; may be empty
 	Seeds     []string // addresses of nodes to join; none: found a new cluster
 	// Moved returns the address that a node has moved to, or "". It may be nil.
 	Moved func(node string) string
-	// Found returns further addresses at which nodes were met. It may be nil.
+	// Found returns further addresses at which nodes were discovered. It may be nil.
 	Found func() []string
-	// Retire has this node finish its callers' requests, because it is about to be removed.
-	// It returns when that is done or ctx ends. It may be nil.
+	// Retire finishes the requests of this node's callers, because the node is about to be removed.
+	// It returns when they are finished or ctx ends. It may be nil.
 	Retire func(ctx context.Context) error
 
 	Certificate tls.Certificate // of this node
 	Roots       *x509.CertPool  // the cluster's CA
 	Carrier     peer.Carrier    // default: TCP
 
-	// Gossip has nodes tell each other whom they hear: hints, and nothing
-	// depends on them. Simulations leave it out.
+	// Gossip lets nodes tell each other which nodes they hear. That gives only hints, and
+	// simulations leave it out.
 	Gossip bool
-	Gate   Gate // how others get in here
+	Gate   Gate // authenticates and admits other nodes
 
-	API  string // host:port of the node's front door, for lists; may be empty
-	Boot uint64 // of the node's folder, Disk's if there is one; 0: it has none, and a TLS key for this life only
+	API  string // host:port of the node's API server, for display; may be empty
+	Boot uint64 // boot number, taken from Disk if set; 0: no folder, and a TLS key for this incarnation only
 }
 
-// check returns the faults of a network.
+// validate returns an error for each invalid setting.
 func (n *Network) validate() []error {
 	var errs []error
 	if n.Listen == "" {
@@ -54,7 +54,7 @@ func (n *Network) validate() []error {
 	return errs
 }
 
-// self returns what a node says of itself when it founds a cluster.
+// nodeInfo completes node with this node's addresses, zone, boot number and TLS key digest.
 func (n *Network) nodeInfo(node directory.NodeInfo, addr string) (directory.NodeInfo, error) {
 	node.Address, node.Zone, node.API, node.Boot = addr, n.Zone, n.API, n.Boot
 	if n.Boot == 0 {
@@ -68,39 +68,38 @@ func (n *Network) nodeInfo(node directory.NodeInfo, addr string) (directory.Node
 	return node, nil
 }
 
-// Gate is how others get in at this node: it answers those that are not
-// members, or not yet in this life. What is nil is refused.
+// Gate holds the handlers for callers that are not members, or whose current incarnation is not
+// registered yet. A call to a nil handler is refused.
 type Gate struct {
 	// Welcome answers a caller that has no certificate yet; see [peer.Config].
 	Welcome func(ctx context.Context, from Stranger, request []byte) (reply []byte)
-	// Keys, Renew, Meet and Beckon answer the methods of these names. The caller has a
-	// certificate of the cluster, and the key that is registered for its node.
+	// Keys, Renew, Meet and Beckon answer the RPCs of these names. The caller has a certificate
+	// of the cluster, and the TLS key that is registered for its node.
 	Keys, Renew, Meet, Beckon func(ctx context.Context, from Peer, request []byte) (reply []byte, err error)
-	// Pin returns the digest of a node's TLS key as this node remembers it. It
-	// counts only while the directory is not here.
+	// Pin returns the remembered digest of a node's TLS key. It is used only while this node
+	// has no copy of the directory.
 	Pin func(node string) (key [32]byte, ok bool)
-	// Prove returns what nobody without the keys can make of a statement; see [peer.Config].
-	// It must be set: a caller that cannot prove that it has the keys is a guest.
+	// Prove returns a proof over statement that only a holder of the keys can compute; see
+	// [peer.Config]. It is required. A caller without such a proof may use only the guest methods.
 	Prove func(statement []byte) (proof [32]byte, ok bool)
-	// Unregistered lets in nodes that have the keys and that nobody registered:
-	// for those of one process, which hand each other the keys. Everywhere else
-	// a node is registered by its join token first.
+	// Unregistered admits nodes that have the keys but were never registered. It is for nodes in
+	// one process, which share the keys. Otherwise a node must register with a join token first.
 	Unregistered bool
 }
 
 // Peer is the node at the other end of a connection.
 type Peer = peer.Peer
 
-// Stranger is a caller without a certificate.
+// Stranger is an unauthenticated caller: it has no certificate.
 type Stranger = peer.Stranger
 
-// Origin returns what connections from one host have in common.
+// Origin returns a key that is the same for all connections from one host.
 func Origin(addr net.Addr) string { return peer.Origin(addr) }
 
-// Knock is what somebody without a certificate asks a cluster with.
+// Knock is a request to a cluster from a caller without a certificate.
 type Knock = peer.Knock
 
-// ErrPin means that whoever answered a [Knock] is of another cluster.
+// ErrPin means that the node that answered a [Knock] belongs to another cluster.
 var ErrPin = peer.ErrPin
 
 // ErrRefused means that something answered at an address, and the handshake failed.

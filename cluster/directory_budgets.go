@@ -6,13 +6,13 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// Budgets is this node's way to the budgets that the directory keeps.
+// Budgets gives access to the budgets in the directory.
 type Budgets struct{ dirClient *dirClient }
 
-// Budgets returns the way to the budgets.
+// Budgets returns this node's handle on the budgets.
 func (dc *dirClient) Budgets() Budgets { return Budgets{dc} }
 
-// Claim has the directory decide on a claim of this node.
+// Claim submits this node's claim to the directory and returns the allowance granted.
 func (b Budgets) Claim(ctx context.Context, claim directory.Claim) (directory.Allowance, error) {
 	claim.Holder, claim.Binary = b.dirClient.life, b.Level() >= 2 && claim.Actor == ""
 	result, err := b.dirClient.change(ctx, &directory.Command{Claim: &claim})
@@ -22,7 +22,7 @@ func (b Budgets) Claim(ctx context.Context, claim directory.Claim) (directory.Al
 	return result.Allowance()
 }
 
-// Spending returns what was used, as far as this node's replica knows.
+// Spending returns the budgets' usage according to the local directory replica.
 func (b Budgets) Spending() *directory.Spending {
 	if m := b.dirClient.dir.member.Load(); m != nil {
 		return m.dirState.Spending()
@@ -39,8 +39,8 @@ func (b Budgets) Leads() bool {
 	return m != nil
 }
 
-// stampAndSeal seals a command for the directory's log. A claim first gets this leader's
-// uptime, by which budgets measure their windows.
+// stampAndSeal encrypts a command for the directory's log. It first stamps a claim with this
+// leader's uptime, by which budgets measure their windows.
 func (gs *groups) stampAndSeal(dst, data []byte) ([]byte, error) {
 	data, err := directory.StampClaim(data, gs.life, gs.uptime())
 	if err != nil {

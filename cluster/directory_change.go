@@ -10,21 +10,20 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// registrar changes the directory, wherever it is led.
+// dirClient submits changes to the directory, whichever node leads it.
 type dirClient struct {
 	*groups
 	net     *network
 	router  *router
 	monitor *monitor
 
-	proposer *proposer       // changes, while this node leads the directory
-	erasures *erasureBatcher // erasures on their way to the ledger
+	proposer *proposer       // applies changes while this node leads the directory
+	erasures *erasureBatcher // erasures that wait to be recorded in the ledger
 }
 
-// ProposeDirectory carries out one command on the directory, wherever it is
-// led, and returns once the view of this node shows it. The error is about the
-// way there, as with [Cluster.Propose]; whether the directory accepted the
-// command is in the result ([directory.Result.Err]).
+// ProposeDirectory applies one command to the directory, whichever node leads it, and returns
+// once this node's view includes the change. The error concerns only the delivery, as with
+// [Cluster.Propose]. [directory.Result.Err] says whether the directory accepted the command.
 func (dc *dirClient) ProposeDirectory(ctx context.Context, cmd *directory.Command) (directory.Result, error) {
 	result, err := dc.change(ctx, cmd)
 	if err != nil {
@@ -37,8 +36,7 @@ func (dc *dirClient) ProposeDirectory(ctx context.Context, cmd *directory.Comman
 	return result, nil
 }
 
-// Order is ProposeDirectory for a command whose answer is yes or no: a refusal by the
-// directory is the error.
+// Order is like ProposeDirectory, but returns the directory's refusal as the error.
 func (dc *dirClient) Order(ctx context.Context, cmd *directory.Command) error {
 	result, err := dc.ProposeDirectory(ctx, cmd)
 	if err != nil {
@@ -47,7 +45,7 @@ func (dc *dirClient) Order(ctx context.Context, cmd *directory.Command) error {
 	return result.Err()
 }
 
-// change carries out one command on the directory.
+// change applies one command to the directory. It does not wait for this node's view.
 func (dc *dirClient) change(ctx context.Context, cmd *directory.Command) (directory.Result, error) {
 	data, err := cmd.Append(nil)
 	if err != nil {
@@ -60,9 +58,9 @@ func (dc *dirClient) change(ctx context.Context, cmd *directory.Command) (direct
 	return e.result, nil
 }
 
-// NextSealingNumber takes a sealing number that nobody had before. An unknown
-// outcome may waste one; numbers need not be dense. It does not wait for the
-// view of this node, whose disk may stand still: the number is in the answer.
+// NextSealingNumber allocates a sealing number that was never used before. An unknown outcome
+// may waste a number, which is harmless. It does not wait for this node's view, because the local
+// disk may be stalled, and the number is in the result.
 func (dc *dirClient) NextSealingNumber(ctx context.Context) (cloakroom.SealingNumber, error) {
 	result, err := dc.change(ctx, &directory.Command{NextSealing: &directory.NextSealing{}})
 	if err == nil {
@@ -74,8 +72,8 @@ func (dc *dirClient) NextSealingNumber(ctx context.Context) (cloakroom.SealingNu
 	return result.SealingNumber, nil
 }
 
-// KeepAuditHead has the directory keep where the audit log of this node stands:
-// the number of its latest entry, and the hash over all of them.
+// KeepAuditHead stores the head of this node's audit log in the directory: the sequence number
+// of the latest entry, and the hash over all entries.
 func (dc *dirClient) KeepAuditHead(ctx context.Context, seq uint64, hash [32]byte) error {
 	head := directory.AuditHead{Node: dc.cfg.Node, Life: dc.life, Seq: seq, Hash: hash, At: dc.cfg.Clock.Now().UnixMilli()}
 	if err := dc.Order(ctx, &directory.Command{PutAuditHead: &directory.PutAuditHead{Head: head}}); err != nil {
@@ -84,8 +82,8 @@ func (dc *dirClient) KeepAuditHead(ctx context.Context, seq uint64, hash [32]byt
 	return nil
 }
 
-// AuditHeads returns the audit heads that the directory keeps, as far as this
-// node knows; see [directory.Machine.AuditHeads].
+// AuditHeads returns the audit heads in the local directory replica; see
+// [directory.Machine.AuditHeads].
 func (dc *dirClient) AuditHeads() []directory.AuditHead {
 	if m := dc.dir.member.Load(); m != nil {
 		return m.dirState.AuditHeads()
@@ -93,7 +91,7 @@ func (dc *dirClient) AuditHeads() []directory.AuditHead {
 	return nil
 }
 
-// changing is the errand of ProposeDirectory.
+// changeRequest is the leaderRequest of a directory change.
 type changeRequest struct {
 	dirClient *dirClient
 	data      []byte
@@ -129,8 +127,7 @@ func (e *changeRequest) runRemote(ctx context.Context, node string) (string, err
 	return "", nil
 }
 
-// serveChange carries out a directory command of another node, if this one
-// leads the directory.
+// serveChange applies another node's directory command, if this node leads the directory.
 func (dc *dirClient) serveChange(ctx context.Context, body []byte) ([]byte, error) {
 	var req wire.ChangeRequest
 	if err := req.Decode(body); err != nil {
@@ -139,7 +136,7 @@ func (dc *dirClient) serveChange(ctx context.Context, body []byte) ([]byte, erro
 	reply := wire.ChangeReply{}
 	ctx, cancel := withReplyMargin(ctx)
 	defer cancel()
-	// The desk keeps it, and body is only lent.
+	// The data is copied because the proposer retains it, and body is valid only during this call.
 	result, err := dc.proposer.propose(ctx, append([]byte(nil), req.Data...))
 	if err != nil {
 		reply.Hint = dc.dir.leaderHint()
@@ -150,17 +147,15 @@ func (dc *dirClient) serveChange(ctx context.Context, body []byte) ([]byte, erro
 	return reply.Append(nil), nil
 }
 
-// step carries out one directory command on the way of a group. It returns
-// what the directory says to it.
+// orderWithTimeout is Order, limited to stepTimeout.
 func (dc *dirClient) orderWithTimeout(ctx context.Context, cmd *directory.Command) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	return dc.Order(ctx, cmd)
 }
 
-// propose carries out a command about a node. Without a majority of the directory it is
-// refused: it would wait at the node that took it, and be carried out once nobody wants it
-// any more.
+// orderIfMajority is Order for an operator's command about a node. It refuses while the directory
+// has no majority: the command would wait in the queue, and be applied when it is no longer wanted.
 func (dc *dirClient) orderIfMajority(ctx context.Context, what string, cmd *directory.Command) error {
 	if status, _ := dc.monitor.groupStatus(dc.dir, nil); !dc.alone() && !status.Majority {
 		return fmt.Errorf("%s: %w", what, cloakroom.Because(cloakroom.ErrUnavailable,
@@ -172,11 +167,11 @@ func (dc *dirClient) orderIfMajority(ctx context.Context, what string, cmd *dire
 	return nil
 }
 
-// maxConflictRetries bounds how often a change that met a conflict is made up anew.
+// maxConflictRetries limits how many commands retryOnConflict proposes.
 const maxConflictRetries = 8
 
-// repeat carries out the commands that next makes up from the newest view,
-// until it makes up none. A conflict is another chance: the view was old.
+// retryOnConflict proposes the commands that next builds from the newest view, until next
+// returns nil. A conflict only means that the view was old, so next is called again.
 func (dc *dirClient) retryOnConflict(ctx context.Context, next func() (*directory.Command, error)) error {
 	var last error
 	for range maxConflictRetries {

@@ -10,33 +10,33 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// maxPendingErasures bounds the erasures that wait to be recorded.
+// maxPendingErasures limits the queue of erasures that wait to be recorded.
 const maxPendingErasures = 4096
 
-// scribe gathers the erasures of this node that are to be recorded. While one
-// command is on its way, the next one fills.
+// erasureBatcher collects this node's erasures for the ledger. While one batch is in flight,
+// the next one fills.
 type erasureBatcher struct {
-	wake chan struct{} // holds one
+	wake chan struct{} // capacity 1
 
 	mu      sync.Mutex
 	closed  bool
 	waiting []*pendingErasure
 }
 
-// note is one erasure to be recorded.
+// pendingErasure is one erasure that waits to be recorded.
 type pendingErasure struct {
 	erasure directory.Erasure
-	batch   *erasureBatch // nil while it waits; under scribe.mu
+	batch   *erasureBatch // nil while queued; guarded by erasureBatcher.mu
 	done    chan struct{}
 	err     error // set before done is closed
 }
 
-// page is a command on its way, and its notes.
+// erasureBatch is the erasures of one command in flight.
 type erasureBatch struct {
 	erasures  []*pendingErasure
-	ctx       context.Context // over when nobody waits for any of them
+	ctx       context.Context // cancelled when all callers have given up
 	cancel    context.CancelFunc
-	abandoned int // callers that wait no longer; under scribe.mu
+	abandoned int // number of callers that gave up; guarded by erasureBatcher.mu
 }
 
 func newErasureBatcher() *erasureBatcher { return &erasureBatcher{wake: make(chan struct{}, 1)} }
@@ -58,7 +58,8 @@ func (b *erasureBatcher) push(n *pendingErasure) error {
 	return nil
 }
 
-// leave tells that n's caller waits no longer. It returns how n stands.
+// abandon records that n's caller has given up. It returns the error for that caller, which
+// depends on whether n was already sent.
 func (b *erasureBatcher) abandon(n *pendingErasure) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -72,7 +73,7 @@ func (b *erasureBatcher) abandon(n *pendingErasure) error {
 	return cloakroom.ErrOutcomeUnknown
 }
 
-// take makes a page of what waits, nil if nothing does.
+// nextBatch takes the next batch from the queue. It returns nil if the queue is empty.
 func (b *erasureBatcher) nextBatch(ctx context.Context) *erasureBatch {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -89,7 +90,7 @@ func (b *erasureBatcher) nextBatch(ctx context.Context) *erasureBatch {
 	return p
 }
 
-// close answers what waits and lets nothing more in.
+// close fails the queued erasures and refuses new ones.
 func (b *erasureBatcher) close() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -100,7 +101,7 @@ func (b *erasureBatcher) close() {
 	b.waiting = nil
 }
 
-// settle tells the caller of n what came of it.
+// finish delivers the result to the caller of RecordErasure.
 func (e *pendingErasure) finish(err error) {
 	e.err = err
 	close(e.done)

@@ -11,19 +11,17 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// recordTimeout is how long one try to record waits for its answer. The next
-// one may go to another node; recording twice does no harm.
+// recordTimeout limits one attempt to record a batch. The next attempt may go to another node;
+// recording an erasure twice is harmless.
 const recordTimeout = time.Second
 
-// RecordErasure enters e in the ledger of the directory, wherever it is led, and returns
-// once the entry is committed. It may be repeated: there is one entry whatever happens.
-// Erasures that come while others are on their way go together in the next command, so
-// many erasures cost few commands.
+// RecordErasure adds e to the directory's ledger and returns once it is committed. It is
+// idempotent. Erasures that arrive while a command is in flight share the next command.
 //
-// [cloakroom.ErrMalformed] says that e does not fit the directory. When ctx
-// ends first it is [cloakroom.ErrOutcomeUnknown] if e was on its way,
-// [cloakroom.ErrUnavailable] if not. [cloakroom.ErrMemoryFull] says that the
-// ledger is full, [cloakroom.ErrOverloaded] that too many wait.
+// [cloakroom.ErrMalformed] means that e does not match the directory. If ctx ends first, the
+// error is [cloakroom.ErrOutcomeUnknown] if e was sent, and [cloakroom.ErrUnavailable] if not.
+// [cloakroom.ErrMemoryFull] means that the ledger is full, and [cloakroom.ErrOverloaded] that
+// too many erasures are queued.
 func (dc *dirClient) RecordErasure(ctx context.Context, e directory.Erasure) error {
 	e.Fields = slices.Clone(e.Fields)
 	slices.Sort(e.Fields)
@@ -47,8 +45,7 @@ func (dc *dirClient) RecordErasure(ctx context.Context, e directory.Erasure) err
 	return nil
 }
 
-// recordErasuresLoop records what comes, a page at a time, until the cluster
-// closes.
+// recordErasuresLoop records the queued erasures, one batch at a time, until the cluster closes.
 func (dc *dirClient) recordErasuresLoop() {
 	defer dc.erasures.close()
 	for {
@@ -67,7 +64,8 @@ func (dc *dirClient) recordErasuresLoop() {
 	}
 }
 
-// record has the directory enter p, until it is done or nobody waits any more.
+// recordBatch adds p to the ledger. It retries until it succeeds, fails permanently, or all
+// callers have given up.
 func (dc *dirClient) recordBatch(p *erasureBatch) error {
 	cmd := directory.RecordErasures{Entries: make([]directory.Erasure, len(p.erasures))}
 	for i, n := range p.erasures {
@@ -99,15 +97,15 @@ func (dc *dirClient) recordBatch(p *erasureBatch) error {
 	}
 }
 
-// tryRecord takes the errand to the directory's leader once.
+// tryRecord makes one attempt to send e to the directory's leader.
 func (dc *dirClient) tryRecord(ctx context.Context, e *changeRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
 	return dc.router.sendToLeader(ctx, dc.dir, e)
 }
 
-// passing reports whether trying again may help after err. What may have been
-// done already may be tried again too: the ledger has one entry all the same.
+// isRetryable reports whether recording may succeed if it is tried again. That includes an
+// unknown outcome, because the ledger ignores duplicates.
 func isRetryable(err error) bool {
 	for _, kind := range []error{cloakroom.ErrOutcomeUnknown, cloakroom.ErrOverloaded, cloakroom.ErrUnavailable, cloakroom.ErrStarting} {
 		if errors.Is(err, kind) {

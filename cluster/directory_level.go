@@ -11,8 +11,8 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// serveLevel says which level this node knows, and makes its folder ready for one
-// that is about to hold.
+// serveLevel returns the highest cluster level that this program knows. On request it also
+// prepares this node's folder for a level that is about to take effect.
 func (dc *dirClient) serveLevel(body []byte) ([]byte, error) {
 	var req wire.LevelRequest
 	if err := req.Decode(body); err != nil {
@@ -27,8 +27,8 @@ func (dc *dirClient) serveLevel(body []byte) ([]byte, error) {
 	return reply.Append(nil), nil
 }
 
-// prepareLevel makes what this node has on disk ready for a level: first the folder,
-// which older programs refuse from then on, then the log of the directory.
+// prepareLevel prepares this node's disk for a cluster level. It first marks the folder, which
+// older programs refuse from then on, and then signs the directory's log.
 func (dc *dirClient) prepareLevel(level uint32) error {
 	if level == 0 {
 		return nil
@@ -46,9 +46,9 @@ func (dc *dirClient) prepareLevel(level uint32) error {
 	return nil
 }
 
-// RaiseLevel has the cluster go by the rules of a higher level. Every node that
-// takes part must answer, and know it: first all are asked, and only if nothing is
-// against it their folders are made ready, which older programs then refuse.
+// RaiseLevel raises the cluster level. Every active node must answer and know that level.
+// RaiseLevel asks all nodes first, and only if all agree does it prepare their folders, which
+// older programs then refuse.
 func (dc *dirClient) RaiseLevel(ctx context.Context, level uint32) error {
 	switch now := dc.Directory().Settings.Level; {
 	case level == now:
@@ -71,7 +71,8 @@ func (dc *dirClient) RaiseLevel(ctx context.Context, level uint32) error {
 	return nil
 }
 
-// askLevels asks all nodes that take part whether they know a level.
+// askLevels checks that all active nodes know level. Unless prepare is 0, they also prepare
+// their folders for it.
 func (dc *dirClient) askLevels(ctx context.Context, view *directory.View, level, prepare uint32) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
@@ -103,7 +104,7 @@ func (dc *dirClient) askLevels(ctx context.Context, view *directory.View, level,
 	return nil
 }
 
-// askLevel returns why a node cannot go to a level, or "".
+// askLevel returns the reason why a node cannot use level, or "".
 func (dc *dirClient) askLevel(ctx context.Context, node string, level, prepare uint32) string {
 	dc.net.calls.count(wire.Level)
 	reply, err := decodeLevelReply(dc.net.Call(ctx, node, uint8(wire.Level), (&wire.LevelRequest{Prepare: prepare}).Append(nil)))
@@ -116,8 +117,7 @@ func (dc *dirClient) askLevel(ctx context.Context, node string, level, prepare u
 	return ""
 }
 
-// fits says why a node that asks to be registered may not be: its program does not
-// know the rules of the cluster's level.
+// checkJoinerLevel returns an error unless the program of a joining node knows the cluster level.
 func (dc *dirClient) checkJoinerLevel(ctx context.Context, node, addr string, level uint32) error {
 	if node == dc.cfg.Node && level > directory.Level {
 		return fmt.Errorf("this cluster is at level %d, and this program knows %d: upgrade it: %w", level, directory.Level, cloakroom.ErrConflict)

@@ -12,8 +12,8 @@ import (
 	"cloakroom/cluster/replica"
 )
 
-// desk is the one goroutine that changes the directory while this node leads it, one
-// command per entry: changes are rare, and each needs the view of the one before.
+// proposer applies directory changes while this node leads the directory. One goroutine proposes
+// one command per entry: changes are rare, and each depends on the result of the one before.
 type proposer struct {
 	*group
 	running sync.WaitGroup
@@ -24,30 +24,30 @@ type proposer struct {
 	changes chan *change
 }
 
-// maxChanges bounds the changes that wait.
+// maxChanges limits the queue of changes.
 const maxChanges = 256
 
-// change is one command on its way.
+// change is one queued command.
 type change struct {
 	data    []byte
-	claimed atomic.Bool // set by whoever comes first: the clerk, or a caller who leaves
+	claimed atomic.Bool // set by the proposer or by a caller that gives up, whichever is first
 	result  directory.Result
 	err     error
 	done    chan struct{}
 }
 
-// newProposer makes the desk and starts its clerk.
+// newProposer creates a proposer and starts its goroutine.
 func newProposer(g *group, seal func(dst, data []byte) ([]byte, error)) *proposer {
 	d := &proposer{group: g, seal: seal, changes: make(chan *change, maxChanges)}
 	d.running.Go(d.run) // stopped by close
 	return d
 }
 
-// serve carries out changes until the desk is closed and none is left.
+// run applies changes until the proposer is closed and its queue is empty.
 func (pr *proposer) run() {
 	for c := range pr.changes {
 		if !c.claimed.CompareAndSwap(false, true) {
-			continue // its caller has left
+			continue // the caller has given up
 		}
 		c.err = pr.apply(c)
 		close(c.done)
@@ -78,14 +78,13 @@ func (pr *proposer) apply(c *change) error {
 	}
 	c.result = answer.(directory.Result)
 	if len(pr.changes) == 0 {
-		m.replica.Nudge() // the others' views wait for it
+		m.replica.Nudge() // the other nodes' views wait for this commit
 	}
 	return nil
 }
 
-// pressing reports whether a command is carried out all the same: room is kept
-// for erasures, for taking rights away, and for what heals the cluster, lets a
-// node come back or empties the very node.
+// isUrgent reports whether a command is applied even on a nearly full disk. The remaining space
+// is for erasures, revocations, repairs, and for letting a node return or be drained.
 func isUrgent(data []byte) bool {
 	var cmd directory.Command
 	if directory.Decode(data, &cmd) != nil {
@@ -97,14 +96,14 @@ func isUrgent(data []byte) bool {
 		cmd.AddReplica != nil, cmd.SetReplica != nil, cmd.DropReplica != nil, cmd.RefoundGroup != nil,
 		cmd.ReviveGroup != nil, cmd.Seeded != nil, cmd.AcceptLoss != nil:
 		return true
-	case cmd.Claim != nil: // reads go on
+	case cmd.Claim != nil: // so that reads keep working
 		return cmd.Claim.Principal != ""
 	}
 	return false
 }
 
-// propose carries out one encoded command here. errNotLeader says that this node
-// does not lead the directory.
+// propose queues one encoded command and waits for its result. It returns errNotLeader if this
+// node does not lead the directory.
 func (pr *proposer) propose(ctx context.Context, data []byte) (directory.Result, error) {
 	c := &change{data: data, done: make(chan struct{})}
 	if err := pr.push(c); err != nil {
@@ -135,7 +134,7 @@ func (pr *proposer) push(c *change) error {
 	}
 }
 
-// close finishes what waits and lets nothing more in.
+// close refuses new changes and waits for the queued ones.
 func (pr *proposer) close() {
 	pr.mu.Lock()
 	pr.closed = true

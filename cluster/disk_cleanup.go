@@ -15,7 +15,7 @@ import (
 	"cloakroom/cluster/wal"
 )
 
-// janitor removes old files from this node's disk, and tells the directory what the disk holds.
+// diskManager removes old files from this node's disk, and reports the disk's contents to the directory.
 type diskManager struct {
 	*groups
 	tracker   *tracker
@@ -25,17 +25,17 @@ type diskManager struct {
 	writer    *writer
 }
 
-// firstRewriteDelay is how soon after its start a node rids its files of what was erased: it does
-// not know how old they are.
+// firstRewriteDelay is the longest time from a start to the first rewrite of the node's files.
+// The node does not know how old they are.
 const firstRewriteDelay = 10 * time.Minute
 
-// cleanupLoop has every replica of a shard renew its files twice within recovery.forget,
-// and removes the folders that no replica needs, until the cluster closes. It counts ticks,
-// since clocks get set.
+// cleanupLoop removes erased values from the disk until the cluster closes. It rewrites the files
+// of every shard replica twice within recovery.forget, and removes the folders that no replica
+// needs. It counts ticks, because clocks can be set.
 func (dm *diskManager) cleanupLoop() {
 	var last int64
 	var reached [cloakroom.MaxShards]uint64
-	var cleanedEpoch uint64 // epoch
+	var cleanedEpoch uint64 // the last epoch at which no unlisted log was left
 	for warned := false; dm.awaitTick(); {
 		view, shards, now := dm.Directory(), dm.shards.Load(), dm.tickCount.Load()
 		if shards == nil || view.Settings.Level == 0 || dm.Superseded() {
@@ -65,12 +65,12 @@ func (dm *diskManager) cleanupLoop() {
 	}
 }
 
-// noopTicks is a little more than an idle shard takes from one entry to the next.
+// noopTicks is slightly longer than the interval between two entries of an idle shard.
 const noopTicks = int64(idleTimeInterval/tickInterval) + 5
 
-// stir gives each shard that is led here an entry without effect, if it has had none since
-// it reached that index. A replica forgets only behind a later entry, and shard time gives it
-// none while clocks are set back or disagree.
+// proposeNoops proposes an entry without effect to each shard that this node leads and whose
+// applied index is still the one in reached, which it updates. A replica can drop its log only
+// after a later entry, and shard time adds no entries while clocks are set back or disagree.
 func (dm *diskManager) proposeNoops(shards []*shard, reached []uint64) {
 	for i, s := range shards {
 		m, _ := s.lead()
@@ -80,14 +80,14 @@ func (dm *diskManager) proposeNoops(shards []*shard, reached []uint64) {
 		before := reached[i]
 		if reached[i] = m.replica.AppliedIndex(); reached[i] == before {
 			ctx, cancel := context.WithTimeout(dm.ctx, stepTimeout)
-			dm.writer.Propose(ctx, s.shard, []command.Command{{Kind: command.Time, Value: 1}}) //nolint:errcheck // the next look tries again
+			dm.writer.Propose(ctx, s.shard, []command.Command{{Kind: command.Time, Value: 1}}) //nolint:errcheck // the next check tries again
 			cancel()
 		}
 	}
 }
 
-// rewriteFiles has each replica forget. Logs of the directory that were set aside go too,
-// unless a recovery may need them.
+// rewriteFiles asks each shard replica to take a snapshot and drop its log. It also removes the
+// directory logs that were set aside, unless the directory has no leader: a recovery may need them.
 func (dm *diskManager) rewriteFiles(shards []*shard) error {
 	for _, s := range shards {
 		if m := s.member.Load(); m != nil {
@@ -107,16 +107,16 @@ func (dm *diskManager) rewriteFiles(shards []*shard) error {
 	return err
 }
 
-// removeUnlistedLogs removes the logs of replicas that the directory does not have any more: each
-// was registered before its folder was made. It reports whether none is left. While a shard
-// has no state or no majority, any of them may be all that is left of it.
+// removeUnlistedLogs removes the logs of replicas that the directory no longer lists, and reports
+// whether none is left. That is safe because a replica is registered before its folder is created.
+// The logs of a shard without a state or a majority stay, since they may be its last copy.
 func (dm *diskManager) removeUnlistedLogs() (done bool, err error) {
 	d := dm.cfg.Disk
 	names, err := d.shardLogs()
 	if err != nil {
 		return false, err
 	}
-	view := dm.Directory() // after the names
+	view := dm.Directory() // read after the names, so it lists every new folder among them
 	done = true
 	for _, name := range names {
 		if _, r, ok := view.Replica(name); ok && r.Node == dm.cfg.Node {
@@ -137,7 +137,7 @@ func (dm *diskManager) removeUnlistedLogs() (done bool, err error) {
 	return done, nil
 }
 
-// needsCopy reports whether the folder of a replica that is not listed has to stay for now.
+// needsCopy reports whether the folder of an unlisted replica must be kept for now.
 func (dm *diskManager) needsCopy(s *directory.ShardInfo, replica string) bool {
 	g := dm.group(directory.ShardGroup(s.ID))
 	m := g.member.Load()
@@ -145,7 +145,7 @@ func (dm *diskManager) needsCopy(s *directory.ShardInfo, replica string) bool {
 	return s.Seed != nil || !status.Majority || m != nil && m.self.ID == replica
 }
 
-// tidies reports whether a node is there and has yet to remove the files of a replica that left.
+// cleanupPending reports whether a live node has yet to remove the files of a replica that left.
 func (dm *diskManager) cleanupPending(node string) bool {
 	m := dm.dir.member.Load()
 	if m == nil || !dm.tracker.Alive(node) {
@@ -199,7 +199,7 @@ func (dm *diskManager) Unwiped() (nodes []string) {
 	return slices.Compact(nodes)
 }
 
-// Wiped takes an operator's word that the disk of a removed node holds nothing any more.
+// Wiped records an operator's statement that the disk of a removed node has been wiped.
 func (dm *diskManager) Wiped(ctx context.Context, node string) error {
 	if _, ok := dm.Directory().Node(node); !ok && !slices.Contains(dm.Unwiped(), node) {
 		return cloakroom.ErrNoNode

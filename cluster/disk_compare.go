@@ -19,45 +19,45 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// comparer holds each node's directory against the other's history. That finds old copies of
-// folders, also where they agree among themselves. RECOVERY.md has the rules.
+// comparer detects old copies of node folders, even copies that agree with each other. It checks
+// each node's directory against the other node's folder history. RECOVERY.md has the rules.
 type comparer struct {
 	*groups
 	tracker *tracker
 	net     *network
 
-	loaded     atomic.Bool // the history has this life, and the directory's log was read
-	compareNow bell.Bell   // asks for a round
+	loaded     atomic.Bool // the history includes this incarnation, and the directory's log was read
+	compareNow bell.Bell   // requests a round
 	roundDone  bell.Bell   // rings after each round
 	verdicts   atomic.Pointer[map[string]verdict]
-	// rejoinAbove is set once a working cluster can take this stopped node in. It is the boot
-	// number to count on from.
+	// rejoinAbove is set once a working cluster can readmit this stopped node. The node's next boot
+	// number must be above it.
 	rejoinAbove atomic.Uint64
 
 	mu      sync.Mutex
 	callers map[string]string  // :: node → an address to call in the next round
-	sealed  map[string]verdict // on nodes that were refused the keys since the last round
+	sealed  map[string]verdict // nodes that were refused the keys since the last round
 }
 
 // verdict is the result of the last comparison with a node.
 type verdict struct {
 	life    string
-	old     bool // its folder is an old copy
-	refused bool // it is old, has stopped, or follows a directory that has taken an old copy in
-	empty   bool // it has no usable log of the directory
+	old     bool // the node's folder is an old copy
+	refused bool // the node is old, has stopped, or its directory has registered an old copy
+	empty   bool // the node has no usable log of the directory
 }
 
 const (
-	// compareTimeout bounds one call, and so a round.
+	// compareTimeout limits one call, and therefore a round.
 	compareTimeout = 2 * time.Second
 	// comparePause is the least time between two rounds.
 	comparePause = 20 * time.Millisecond
 )
 
-// errNotCompared keeps a node away from this node's log of the directory.
+// errNotCompared denies a node access to this node's log of the directory.
 var errNotCompared = fmt.Errorf("its folder has yet to be compared with this one, or is an old copy: %w", cloakroom.ErrUnavailable)
 
-// allVerdicts returns the verdicts by node. Nobody may change the map.
+// allVerdicts returns the verdicts by node. The caller must not modify the map.
 func (cp *comparer) allVerdicts() map[string]verdict {
 	if all := cp.verdicts.Load(); all != nil {
 		return *all
@@ -65,14 +65,14 @@ func (cp *comparer) allVerdicts() map[string]verdict {
 	return nil
 }
 
-// verdictOn returns what is known of one life of a node.
+// verdictOn returns the verdict on one incarnation of a node.
 func (cp *comparer) verdictOn(who peer.Peer) (v verdict, known bool) {
 	v = cp.allVerdicts()[who.Node]
 	return v, v.life == who.Life
 }
 
-// check returns errNotCompared unless a node may change this node's log of the directory: its
-// life is the registered one, or a comparison has cleared it.
+// checkPeer returns errNotCompared unless who may change this node's log of the directory: its
+// incarnation is the registered one, or a comparison has cleared it.
 func (cp *comparer) checkPeer(who peer.Peer) error {
 	view := cp.latestView()
 	if info, _ := view.Node(who.Node); cp.cfg.Disk == nil || view.Epoch == 0 || info.Life == who.Life {
@@ -84,7 +84,7 @@ func (cp *comparer) checkPeer(who peer.Peer) error {
 	return errNotCompared
 }
 
-// callSoon has the next round begin now, and include a node's address.
+// callSoon starts the next round now, and adds a node's address to it.
 func (cp *comparer) callSoon(node, addr string) {
 	cp.mu.Lock()
 	defer cp.mu.Unlock()
@@ -111,7 +111,8 @@ func (cp *comparer) compareLoop(peerAddrs func() []string) {
 	}
 }
 
-// targets returns the addresses to call. A node that serves leaves out the members that it hears.
+// targets returns the addresses to call. A serving node calls only the members that it does not
+// hear, and the addresses from callSoon.
 func (cp *comparer) targets(addrs []string) []string {
 	if cp.serving() {
 		nodes := cp.Directory().Nodes
@@ -140,8 +141,8 @@ type comparison struct {
 	wire.Comparison
 }
 
-// round compares with the nodes at addrs. It clears nobody before all have answered, because
-// one reply may show that another node follows an old copy.
+// round compares this node with the nodes at addrs. It publishes its verdicts only after all
+// calls have ended, because one reply may show that another node follows an old copy.
 func (cp *comparer) round(addrs []string) {
 	replies := make([]*comparison, len(addrs))
 	var calls sync.WaitGroup
@@ -165,8 +166,8 @@ func (cp *comparer) round(addrs []string) {
 	cp.roundDone.Ring()
 }
 
-// carriedVerdicts returns a new map of the verdicts that a round begins with. A node that
-// serves needs none from earlier rounds.
+// carriedVerdicts returns a new map with the verdicts that the next round starts from. A serving
+// node carries none over.
 func (cp *comparer) carriedVerdicts() map[string]verdict {
 	all := map[string]verdict{}
 	cp.mu.Lock()
@@ -199,23 +200,23 @@ func (cp *comparer) compareAt(addr string) *comparison {
 	return r
 }
 
-// learn stops this node if the reply shows that it is behind. sent is the rollback that the
-// request has named.
+// checkOwnFolder stops this node if the reply shows that its folder is behind. sent is the
+// rollback that this node's request reported, or nil.
 func (cp *comparer) checkOwnFolder(r *comparison, sent *wire.Rollback) {
 	if r.Stopped != nil {
 		cp.stopIfFollowing(r.Stopped)
 		return
 	}
 	if r.Old {
-		return // each lacks something of the other, and neither can say which is right
+		return // each node lacks something of the other, so neither can tell which is right
 	}
 	own := r.Of(cp.cfg.Node)
 	h := cp.history.Load()
 	shown := h.lacks(own, r.Epoch)
-	if shown && (h.Stopped == nil || h.Stopped.Witness != r.who.Node && cp.allVerdicts()[h.Stopped.Witness].refused) { // a witness may be old itself
+	if shown && (h.Stopped == nil || h.Stopped.Witness != r.who.Node && cp.allVerdicts()[h.Stopped.Witness].refused) { // the earlier witness may itself be old
 		cp.stop(func(h *folderHistory) *wire.Rollback {
 			if !h.lacks(own, r.Epoch) {
-				return h.Stopped // it has begun anew meanwhile
+				return h.Stopped // the history was reset in the meantime
 			}
 			if h.Stopped != nil {
 				return &wire.Rollback{Witness: r.who.Node, Start: h.Stopped.Start}
@@ -229,16 +230,16 @@ func (cp *comparer) checkOwnFolder(r *comparison, sent *wire.Rollback) {
 	}
 }
 
-// stopIfFollowing stops this node if its directory has taken in a life that runs on an old
-// copy. A life that has given the copy up has a higher number.
+// stopIfFollowing stops this node if its directory has registered an incarnation that runs on an
+// old copy. An incarnation that has discarded its copy has a higher boot number.
 func (cp *comparer) stopIfFollowing(rollback *wire.Rollback) {
 	if info, _ := cp.latestView().Node(rollback.Node); info.Life == rollback.Life && info.Boot <= rollback.Boot && !cp.rolledBack() {
 		cp.stop(func(h *folderHistory) *wire.Rollback { return cmp.Or(h.Stopped, rollback) })
 	}
 }
 
-// stop notes the rollback that reason returns. That ends the lease of the view, and this
-// node's part in the directory.
+// stop records the rollback that reason returns in the history. That ends the view lease, and
+// this node's participation in the directory.
 func (cp *comparer) stop(reason func(*folderHistory) *wire.Rollback) {
 	cp.noteInHistory(func(h *folderHistory) {
 		if h.Stopped = reason(h); h.Stopped != nil {
@@ -249,7 +250,7 @@ func (cp *comparer) stop(reason func(*folderHistory) *wire.Rollback) {
 	cp.compareNow.Ring()
 }
 
-// describe returns what this node tells others.
+// describe returns this node's side of a comparison.
 func (cp *comparer) describe() wire.Comparison {
 	view := cp.latestView()
 	m := wire.Comparison{Address: cp.net.Addr(), Epoch: view.Epoch, Serving: cp.serving(), Stopped: cp.history.Load().Stopped}
@@ -262,7 +263,7 @@ func (cp *comparer) describe() wire.Comparison {
 }
 
 // serveCompare answers a comparison. Only the caller sees both results, so this node calls back
-// where it has something to learn.
+// if it needs them too.
 func (cp *comparer) serveCompare(from peer.Peer, body []byte) ([]byte, error) {
 	var request wire.Comparison
 	if err := request.Decode(body); err != nil {
@@ -282,7 +283,7 @@ func (cp *comparer) serveCompare(from peer.Peer, body []byte) ([]byte, error) {
 	return reply.Append(nil), nil
 }
 
-// awaitFirstRound waits briefly for the nodes in reach, so that a node hears of a newer folder
+// awaitFirstRound waits briefly for the first round, so that this node learns of a newer folder
 // before it serves.
 func (cp *comparer) awaitFirstRound(ctx context.Context) error {
 	done := cp.roundDone.Wait()
@@ -292,8 +293,8 @@ func (cp *comparer) awaitFirstRound(ctx context.Context) error {
 	return cp.sleep(ctx, done, compareTimeout/4)
 }
 
-// awaitRejoin waits until a working cluster can take this stopped node in, and returns the boot
-// number to count on from.
+// awaitRejoin waits until a working cluster can readmit this stopped node. It returns the boot
+// number that the node must exceed.
 func (cp *comparer) awaitRejoin(ctx context.Context) (uint64, error) {
 	for {
 		done := cp.roundDone.Wait()

@@ -9,10 +9,10 @@ import (
 
 // OldFolders says which nodes run on old copies of their folders.
 type OldFolders struct {
-	Nodes   []string // in order
-	Damaged bool     // some of them have no usable log of the directory, which may also be damaged or lost
+	Nodes   []string // sorted
+	Damaged bool     // some of them have no usable log of the directory, so it may be damaged or lost instead
 	Witness string   // a node with a newer folder
-	// Majority: the other nodes have a majority of the directory, once they run. Otherwise
+	// Majority means that the other nodes, once they run, are a majority of the directory. Otherwise
 	// only a recovery or the current folders help.
 	Majority bool
 }
@@ -30,7 +30,7 @@ func (cp *comparer) OldFolders() *OldFolders {
 	verdicts := cp.allVerdicts()
 	for node, v := range verdicts {
 		out[node] = out[node] || v.refused || v.empty
-		if info, _ := cp.latestView().Node(node); v.old && info.Seated() { // else a recovery has removed it
+		if info, _ := cp.latestView().Node(node); v.old && info.Seated() { // otherwise a recovery has removed the node
 			old[node] = true
 		}
 	}
@@ -48,7 +48,7 @@ func (cp *comparer) OldFolders() *OldFolders {
 	return found
 }
 
-// votersExcept returns the nodes with a vote in the directory, and those of them that are not out.
+// votersExcept returns the nodes that vote in the directory, and those of them that are not in out.
 func (cp *comparer) votersExcept(out map[string]bool) (voters, left []string) {
 	for _, r := range cp.latestView().Directory.Replicas {
 		if r.State != directory.Voter {

@@ -15,23 +15,23 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// folderHistory is what a node's folder remembers of its own past. A copy that is put back lacks
-// a part of it, however often it counts on afterwards. A published history is immutable.
+// folderHistory records the starts of a node's folder. A restored copy lacks a part of the
+// history, however high its boot number grows afterwards. A published history is immutable.
 //
 // The file has one line of JSON, and one with the CRC-32 of that line in hex.
 type folderHistory struct {
 	Format int `json:"format"`
-	// Since is the directory's epoch at which the history begins. A directory that ends there
-	// or earlier may know another folder of this node.
+	// Since is the directory's epoch at which the history begins. A directory at that epoch or an
+	// earlier one may know another folder of this node.
 	Since uint64       `json:"since"`
 	Lives []folderLife `json:"lives"` // the oldest first
-	// Directory is how far the directory's log had come at the last count.
+	// Directory is the position of the directory's log when the boot number was last raised.
 	Directory logPosition `json:"directory,omitzero"`
 	// Stopped is the rollback for which this node has stopped serving.
 	Stopped *wire.Rollback `json:"stopped,omitempty"`
 }
 
-// folderLife is one life that ran on the folder, and the boot numbers that it has used.
+// folderLife is one incarnation that ran on the folder, and the range of boot numbers that it used.
 type folderLife struct {
 	Life  string `json:"life"`
 	First uint64 `json:"first"`
@@ -52,9 +52,10 @@ const (
 	notJoined = math.MaxUint64
 )
 
-// lacks reports whether a directory of that epoch has registered a start that this folder has
-// not seen. Each number is on disk before a directory hears of it, so no crash can cause that.
-// Numbers that no remembered life has used prove nothing: an earlier release may have run.
+// lacks reports whether registered, a start that a directory at epoch knows, is missing from
+// this history. A crash cannot cause that, because each boot number is on disk before a directory
+// learns it. A lower number that no recorded incarnation used proves nothing: an earlier release,
+// which keeps no history, may have run.
 func (h *folderHistory) lacks(registered wire.Start, epoch uint64) bool {
 	if epoch <= h.Since || len(h.Lives) == 0 {
 		return false
@@ -64,16 +65,17 @@ func (h *folderHistory) lacks(registered wire.Start, epoch uint64) bool {
 	})
 }
 
-// boot returns the highest number that the present life has used.
+// boot returns the highest boot number that the current incarnation has used.
 func (h *folderHistory) boot() uint64 { return h.Lives[len(h.Lives)-1].Last }
 
-// begin adds a life. Its number may be below those of others, in a folder that was pieced together.
+// begin adds an incarnation. In a folder that was pieced together from backups, boot may be below
+// recorded numbers; those incarnations are dropped.
 func (h *folderHistory) begin(life string, boot uint64) {
 	h.Lives = slices.DeleteFunc(h.Lives, func(l folderLife) bool { return l.Last >= boot })
 	h.Lives = append(h.Lives[max(len(h.Lives)+1-maxLives, 0):], folderLife{Life: life, First: boot, Last: boot})
 }
 
-// reach returns how far the log of a replica of the directory must reach.
+// minPosition returns the position that the log of a directory replica must have reached.
 func (h *folderHistory) minPosition(replica string) wal.Reach {
 	if h.Directory.Replica != replica {
 		return wal.Reach{}
@@ -84,7 +86,7 @@ func (h *folderHistory) minPosition(replica string) wal.Reach {
 func (h *folderHistory) encode() []byte {
 	line, err := json.Marshal(h)
 	if err != nil {
-		panic(err) // strings and numbers
+		panic(err) // cannot happen: h has only strings and numbers
 	}
 	return fmt.Appendf(line, "\n%08x\n", crc32.ChecksumIEEE(line))
 }
@@ -106,8 +108,8 @@ func readHistory(fsys disk.FS, file string) (*folderHistory, error) {
 	return decodeHistory(data)
 }
 
-// loadHistory reads the folder's history. A node can do without one: it then notices fewer
-// old copies, and never takes a sound folder for one.
+// loadHistory reads the folder's history. A node can run without one: it then detects fewer old
+// copies, but never mistakes a current folder for one.
 func (lo *local) loadHistory() {
 	d := lo.cfg.Disk
 	if d == nil || d.History == "" || !d.Returning {
@@ -120,14 +122,14 @@ func (lo *local) loadHistory() {
 	}
 }
 
-// changeHistory applies a change and writes the file. The change holds in memory even if the
-// disk refuses it.
+// changeHistory applies a change and writes the file. The change takes effect in memory even if
+// the write fails.
 func (lo *local) changeHistory(change func(*folderHistory)) error {
 	d := lo.cfg.Disk
 	if d == nil {
 		return nil
 	}
-	lo.historyLock <- struct{}{} // no mutex, because it is held while the disk works
+	lo.historyLock <- struct{}{} // not a mutex, because it is held during disk I/O
 	defer func() { <-lo.historyLock }()
 	h := *lo.history.Load()
 	h.Lives = slices.Clone(h.Lives)
@@ -140,8 +142,8 @@ func (lo *local) changeHistory(change func(*folderHistory)) error {
 	return disk.Replace(d.FS, d.History, h.encode())
 }
 
-// noteInHistory is changeHistory for callers that go on after an error. The next count writes
-// the file again.
+// noteInHistory is changeHistory for callers that continue after an error, which it logs.
+// The next raiseBoot writes the file again.
 func (lo *local) noteInHistory(change func(*folderHistory)) {
 	if err := lo.changeHistory(change); err != nil {
 		lo.cfg.Logger.Warn("the history of this folder cannot be written", "error", err)

@@ -9,31 +9,31 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// A disk that is put back from a copy has forgotten votes and writes, and agrees with
-// itself. So the directory is its witness: it keeps how far each log of a shard has come,
-// and a number that stands for the log of the directory itself.
+// A disk that is restored from a copy has lost votes and writes, but looks consistent. To detect
+// that, each node reports to the directory the position of each shard log, and a growing boot
+// number that stands for the position of the directory's own log.
 
 const (
-	// bootRaiseInterval is how often a node counts on although the directory decides nothing.
+	// bootRaiseInterval is how often an idle node raises its boot number.
 	bootRaiseInterval = time.Minute
-	// bootRaiseTicks is how often it counts while its shards store writes. Each count is a new
-	// view for every node.
+	// bootRaiseTicks is how often a node raises it while its shards store writes. Each raise
+	// publishes a new view on every node.
 	bootRaiseTicks = 2
-	// bootStride is how far it counts. A start counts by one, so an old copy does not
-	// catch up by being started again and again.
+	// bootStride is the size of a raise. A start adds only one, so an old copy cannot catch up by
+	// restarting repeatedly.
 	bootStride = 10_000
 )
 
-// witness remembers what the directory was last told of this node's disk.
+// diskReporter holds the state of reportLoop.
 type diskReporter struct {
 	diskManager     *diskManager
-	term, decisions uint64 // of this node's replica of the directory, at the last count
-	raisedAt        int64  // tick
-	wrote           bool   // since then
+	term, decisions uint64 // of the local directory replica, at the last raise
+	raisedAt        int64  // tick of the last raise
+	wrote           bool   // a shard has stored a write since then
 }
 
-// reportLoop keeps the directory within a second of this node's disk, until the cluster
-// closes.
+// reportLoop reports the state of this node's disk to the directory once a second, until the
+// cluster closes.
 func (dm *diskManager) reportLoop() {
 	w := diskReporter{diskManager: dm}
 	for failures := 0; dm.awaitTick(); {
@@ -49,7 +49,7 @@ func (dm *diskManager) reportLoop() {
 	}
 }
 
-// reportPositions tells of the replicas that have changed, and of those whose files are gone.
+// reportPositions reports the replicas whose position has changed, and those whose files are gone.
 func (w *diskReporter) reportPositions(ctx context.Context) error {
 	ja := w.diskManager
 	dir, shards := ja.dir.member.Load(), ja.shards.Load()
@@ -66,7 +66,7 @@ func (w *diskReporter) reportPositions(ctx context.Context) error {
 		}
 		was, listed := noted[m.self.ID]
 		now := was.Position
-		if m.lease.Until() > ja.uptime() { // else it may be catching up
+		if m.lease.Until() > ja.uptime() { // without a lease it may still be catching up
 			now.Subjects, _, _ = ja.count(s)
 		}
 		if m.store != nil {
@@ -82,7 +82,7 @@ func (w *diskReporter) reportPositions(ctx context.Context) error {
 	return ja.dirClient.orderWithTimeout(ctx, &directory.Command{NotePositions: &cmd})
 }
 
-// removedReplicas returns this node's replicas that have left and whose folders are gone.
+// removedReplicas returns this node's replicas that have left their group and whose folders are gone.
 func (dm *diskManager) removedReplicas(dirState *directory.Machine) (ids []string) {
 	for id, h := range dirState.Holdings() {
 		if _, _, listed := dirState.Load().Replica(id); listed || h.Node != dm.cfg.Node || h.Orphan {
@@ -95,13 +95,13 @@ func (dm *diskManager) removedReplicas(dirState *directory.Machine) (ids []strin
 	return ids
 }
 
-// count raises the boot number after each decision or election of the directory, after
-// writes to shards on disk, and after bootRaiseInterval.
+// raiseBootIfDue raises the boot number after each decision or election of the directory, after
+// writes to shards on disk, and otherwise every bootRaiseInterval.
 func (w *diskReporter) raiseBootIfDue(ctx context.Context) error {
 	ja := w.diskManager
 	m := ja.dir.member.Load()
 	if m == nil || len(ja.Directory().Nodes) == 1 {
-		return nil // one disk is no witness of itself
+		return nil // a single node's directory would be restored together with its disk
 	}
 	term, decisions, now := m.replica.Term(), m.dirState.Decisions(), ja.tickCount.Load()
 	step := int64(bootRaiseInterval / tickInterval)
@@ -120,7 +120,7 @@ func (w *diskReporter) raiseBootIfDue(ctx context.Context) error {
 }
 
 // raiseBoot raises this node's boot number, first in its folder and then in the directory.
-// Logs go on noting the number of the start.
+// The logs keep recording the number with which the node started.
 func (dm *diskManager) raiseBoot(ctx context.Context, m *member) error {
 	info, _ := dm.Directory().Node(dm.cfg.Node)
 	boot := max(info.Boot, dm.boot()) + bootStride
@@ -129,7 +129,7 @@ func (dm *diskManager) raiseBoot(ctx context.Context, m *member) error {
 	}
 	err := dm.changeHistory(func(h *folderHistory) {
 		h.Lives[len(h.Lives)-1].Last = max(h.boot(), boot)
-		if len(activeNodesExcept(dm.Directory(), nil)) > 1 { // a node that is alone may start from any backup
+		if len(activeNodesExcept(dm.Directory(), nil)) > 1 { // a single node may start from any backup
 			h.Directory = logPosition{Replica: m.self.ID, Term: m.replica.Term(), Index: m.replica.AppliedIndex()}
 		}
 	})

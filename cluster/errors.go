@@ -9,19 +9,18 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// errNotLeader says that the group has no leader where it was sought, and that
-// nothing was done: whoever gets it looks again. To callers of this room it is
-// no more than [cloakroom.ErrUnavailable].
+// errNotLeader means that the request did not reach a leader and had no effect, so it can be
+// retried elsewhere. Callers outside this package see it as [cloakroom.ErrUnavailable].
 var errNotLeader = fmt.Errorf("no leader here: %w", wire.ErrNotLeader)
 
 // errDown says why a read did not wait for a shard.
 var errDown = errors.New("the shard is down")
 
-// errClosing refuses new work for good.
+// errClosing refuses new work during and after shutdown.
 var errClosing = fmt.Errorf("closing: %w", cloakroom.ErrUnavailable)
 
-// elsewhere turns an error after which nothing was done into errNotLeader, so that
-// another node is asked.
+// redirectIfUnapplied wraps err in errNotLeader if it guarantees that the request had no effect
+// and another node might succeed. The router then retries.
 func redirectIfUnapplied(err error) error {
 	if errors.Is(err, cloakroom.ErrOutcomeUnknown) {
 		return err
@@ -34,41 +33,40 @@ func redirectIfUnapplied(err error) error {
 	return err
 }
 
-// unsettled says that a barrier did not come to its end in time.
+// notSettled returns the error of a wait, such as a barrier's, whose context ended first.
 func notSettled(why error) error {
 	return fmt.Errorf("not settled in time: %w: %w", errNotLeader, why)
 }
 
-// hide keeps the text of err and drops its sentinels, which would claim that
-// nothing happened.
+// withoutSentinels returns an error with only the text of err. Its sentinels would claim that the
+// request had no effect.
 func withoutSentinels(err error) error { return fmt.Errorf("%v", err) }
 
-// errDiskFull refuses a change while the disk has too little room for the log.
+// errDiskFull refuses a directory change while the leader's disk is nearly full.
 var errDiskFull = fmt.Errorf("the disk of the node that leads the directory is nearly full: %w", cloakroom.ErrUnavailable)
 
-// diskFullError is errDiskFull in words: whose disk it is, and how much room it has.
+// diskFullError returns errDiskFull with the node's name and its free space in the message.
 func diskFullError(node string, free uint64) error {
 	return cloakroom.Because(errDiskFull, fmt.Sprintf("%s leads the directory, and its folder has %d MiB left: make room there. With less than %d MiB only what cannot wait is changed",
 		node, free>>20, wal.DefaultFloor>>20))
 }
 
 var (
-	// errRolledBack says that the cluster knows a later start of this node's
-	// folder: it was copied, or put back from a copy.
+	// errRolledBack means that the cluster knows a later start of this node's folder, so the
+	// folder is a copy or was restored from one.
 	errRolledBack = fmt.Errorf("the cluster knows a later start of this node: its folder was copied or rolled back: %w", cloakroom.ErrConflict)
-	// errReplicaLeft says that the replica this node kept has left its group.
+	// errReplicaLeft means that this node's replica has left its group.
 	errReplicaLeft = fmt.Errorf("the replica has left the group: %w", cloakroom.ErrConflict)
-	// ErrRemoved says that the node is not of the cluster any more.
+	// ErrRemoved means that the node is no longer a member of the cluster.
 	ErrRemoved = fmt.Errorf("the node was removed from the cluster: %w", cloakroom.ErrDenied)
 )
 
-// joinErrors are the errors that a node can do something about, by the reason
-// that travels.
+// joinErrors maps the reasons in a join reply to the errors that the joining node acts on.
 var joinErrors = map[wire.JoinReason]error{
 	wire.RolledBack: errRolledBack, wire.ReplicaLeft: errReplicaLeft, wire.NodeRemoved: ErrRemoved,
 }
 
-// reasonOf returns the reason that travels for an error.
+// reasonOf returns the join reply's reason for err.
 func reasonOf(err error) wire.JoinReason {
 	for reason, known := range joinErrors {
 		if errors.Is(err, known) {
@@ -78,7 +76,7 @@ func reasonOf(err error) wire.JoinReason {
 	return wire.NoReason
 }
 
-// isFinalRefusal reports whether a node that asks to be taken in need not ask again.
+// isFinalRefusal reports whether a joining node should stop asking after err.
 func isFinalRefusal(err error) bool {
 	return errors.Is(err, cloakroom.ErrConflict) || errors.Is(err, ErrRemoved)
 }
@@ -94,10 +92,10 @@ func (supersededError) Error() string {
 	return "the cluster was recovered without this node. Its folder stays as it is, and may hold what the recovery lacks"
 }
 
-// refusal says why something is not done as things are.
+// stateError returns a [cloakroom.ErrState] with a formatted reason.
 func stateError(format string, args ...any) error {
 	return cloakroom.Because(cloakroom.ErrState, fmt.Sprintf(format, args...))
 }
 
-// ErrLevelFirst refuses what belongs to level 1.
+// ErrLevelFirst refuses an operation that needs cluster level 1.
 var ErrLevelFirst = stateError("the cluster is at level 0: update every node, then say 'cloakroom settings set level 1'")

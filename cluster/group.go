@@ -12,26 +12,26 @@ import (
 
 // group is one Raft group as this node sees it.
 type group struct {
-	logLost    atomic.Bool // the log of this node's replica, which can't be replaced
+	logLost    atomic.Bool // the local replica's log is lost, and the replica cannot be replaced
 	id         directory.GroupID
-	generation atomic.Uint32 // grows when the group begins anew
+	generation atomic.Uint32 // grows when the group starts over
 
 	failure atomic.Pointer[error] // why this node's replica failed, until it has caught up again
 
-	member       atomic.Pointer[member] // the replica that lives here; nil: none
+	member       atomic.Pointer[member] // the local replica, or nil
 	changed      bell.Bell              // rings when member changes
-	lastLeader   atomic.Pointer[string] // the node that led when last heard of; nil: unknown
+	lastLeader   atomic.Pointer[string] // the last node known to lead, or nil
 	leaderSeenAt atomic.Int64           // the last tick with a sign of a leader; see router.down
 
-	// patience ends the wait to learn whether an entry was committed after its
-	// leader was deposed: fail is called in a crash and at the end.
+	// outcomeCtx limits the wait for the outcome of an entry whose leader was deposed. Kill and
+	// Close call cancelOutcomes.
 	outcomeCtx     context.Context
 	cancelOutcomes context.CancelFunc
 
-	failureLog failureLog // only the goroutine that tends the group uses it
+	failureLog failureLog // used only by the group's reconcileLoop
 }
 
-// newGroup makes a group without a replica.
+// newGroup returns a group without a local replica.
 func newGroup(id directory.GroupID, generation uint32) *group {
 	g := &group{id: id}
 	g.outcomeCtx, g.cancelOutcomes = context.WithCancel(context.Background())
@@ -39,7 +39,7 @@ func newGroup(id directory.GroupID, generation uint32) *group {
 	return g
 }
 
-// lead returns the local replica if it leads, and its term.
+// lead returns the local replica and its term if it leads, and nil otherwise.
 func (g *group) lead() (*member, uint64) {
 	m := g.member.Load()
 	if m == nil {
@@ -52,14 +52,14 @@ func (g *group) lead() (*member, uint64) {
 	return m, term
 }
 
-// still reports whether m leads in that term.
+// stillLeads reports whether m is still the group's local replica and leads in term.
 func (g *group) stillLeads(m *member, term uint64) bool {
 	now, ok := m.replica.Lead()
 	return ok && now == term && g.member.Load() == m
 }
 
-// news returns two channels, of which one is closed when the local replica,
-// or what it knows of its leader, changes. The second may be nil.
+// watch returns two channels. The first is closed when the local replica is replaced, and the
+// second when that replica's leader, members or state change. Without a replica the second is nil.
 func (g *group) watch() (memberChanged, leaderChanged <-chan struct{}) {
 	memberChanged = g.changed.Wait()
 	if m := g.member.Load(); m != nil {
@@ -68,7 +68,7 @@ func (g *group) watch() (memberChanged, leaderChanged <-chan struct{}) {
 	return memberChanged, leaderChanged
 }
 
-// remember notes which node led.
+// setLeaderHint records node as the group's last known leader.
 func (g *group) setLeaderHint(node string) {
 	if now := g.lastLeader.Load(); now == nil || *now != node {
 		led := node // so that only a change allocates
@@ -91,7 +91,7 @@ func (g *group) leaderHint() string {
 	return id.ID
 }
 
-// groupID is a group as messages number it.
+// groupID converts the group number of a wire message.
 func groupID(number uint32) directory.GroupID { return directory.GroupID(number) }
 
 // shard is the group of one data shard.
@@ -104,7 +104,7 @@ func newShard(id cloakroom.ShardID, generation uint32) *shard {
 	return &shard{newGroup(directory.ShardGroup(id), generation), id}
 }
 
-// index returns where the entry at i stands in the shard's history.
+// index qualifies log index i with the shard and its generation.
 func (s *shard) index(i uint64) cloakroom.Index {
 	return cloakroom.Index{Shard: s.shard, Generation: s.generation.Load(), Index: i}
 }

@@ -9,14 +9,14 @@ import (
 	"cloakroom"
 )
 
-// warnAfter is how many tries in a row must fail before the log says so. An election
-// costs a few.
+// warnAfter is for how many ticks the attempts must keep failing before a warning is logged.
+// An election costs a few.
 const warnAfter = 10
 
-// warnRepeatTicks is how many ticks pass before the log repeats a warning.
+// warnRepeatTicks is how many ticks pass before a warning is repeated.
 const warnRepeatTicks = 60
 
-// troubles decides which failed steps of one group deserve a warning. Its times are ticks.
+// failureLog decides which failed steps of one group deserve a warning. Its times are ticks.
 type failureLog struct {
 	failing     bool
 	first, last int64 // of the current run of failures
@@ -24,8 +24,8 @@ type failureLog struct {
 	warnedAt    int64
 }
 
-// level notes a failed step and returns its log level. An operator acts on a warning, so
-// an error that the next try usually mends gets one only if it lasts.
+// level records a failed step and returns its log level. Operators act on warnings, so an error
+// that a retry usually fixes gets one only if it persists.
 func (t *failureLog) level(what string, err error, now int64) slog.Level {
 	if errors.Is(err, context.Canceled) {
 		return slog.LevelDebug

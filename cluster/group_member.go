@@ -16,57 +16,57 @@ import (
 	"cloakroom/cluster/wal"
 )
 
-// member is one life of a local replica, with its state. A caller that finds it in its
-// group while holding groups.reading may use the state until it unlocks.
+// member is one run of a local replica, with its state machine. A caller that loads it from its
+// group while holding groups.membersMu may use the state until it unlocks.
 type member struct {
 	self       replica.Identity
 	generation uint32 // of its group
-	id         []byte // of self, for the wire
+	id         []byte // self.ID, for wire messages
 	replica    *replica.Replica
 	machine    Machine            // of a shard; nil for the directory
 	dirState   *directory.Machine // of the directory; nil for a shard
-	state      io.Closer          // gives the state's memory back; nil: nothing to give
-	stream     io.Closer          // nil: reaches nobody
-	store      *wal.Store         // of its log; nil: in memory
+	state      io.Closer          // frees the state's memory; may be nil
+	stream     io.Closer          // Raft transport; nil without a network
+	store      *wal.Store         // the log on disk; nil if the log is in memory
 
-	broken atomic.Bool                // for tests: a machine of the directory that fails
-	voters atomic.Pointer[voterCache] // of its group while it leads
+	broken atomic.Bool                // for tests: makes the directory's state machine fail
+	voters atomic.Pointer[voterCache] // see monitor.votersOf
 
-	// written is the index of the last entry applied, the last time apart; 0
-	// after a snapshot was taken over. See grantIndex.
+	// written is the index of the last applied entry, not counting the latest time command. It
+	// is 0 after a snapshot was restored. See grantIndex.
 	written atomic.Uint64
 
-	table         lease.Table  // what it granted while it led
-	lease         lease.Holder // until when it may answer reads
-	pendingLeases atomic.Int32 // grants that wait for their index
-	// Of renewLeasesLoop: whom it asked last for a lease, and when.
+	table         lease.Table  // leases that it granted as the leader
+	lease         lease.Holder // its own read lease
+	pendingLeases atomic.Int32 // granted leases whose index it has yet to apply
+	// The node that renewLeasesLoop last asked for this replica's lease, and the uptime then.
 	leaseLeader  string
 	leaseAskedAt time.Duration
 }
 
-// electorate is the voters of one configuration, as rounds want them.
+// voterCache holds the voters of one Raft configuration in the form that confirm rounds need.
 type voterCache struct {
-	latest *replica.Member // first of the configuration, which is made anew, never changed
-	epoch  uint64          // of the directory that named the nodes
+	latest *replica.Member // identifies the configuration, whose slice is replaced but never modified
+	epoch  uint64          // of the view that mapped replicas to nodes
 	voters []confirm.Voter
 }
 
-// serves reports whether the replica is in service: not parked, not closed.
+// inService reports whether the replica is neither parked nor closed.
 func (m *member) inService() bool {
 	_, _, err := m.replica.Members()
 	return err == nil
 }
 
-// votes reports whether m has a vote, as far as it knows.
+// isVoter reports whether m is a voter in its own latest configuration.
 func (m *member) isVoter() bool {
 	_, members, err := m.replica.Members()
 	return err == nil && slices.ContainsFunc(members, func(o replica.Member) bool { return o.ID == m.self.ID && o.Voter })
 }
 
-// grantIndex is the index of the lease that m grants: every acknowledged write is at or
-// below it. The last time command is left out: no caller waits for it, and followers hear
-// of it as much as a second late (its commit is not announced): a lease that waited for it
-// would come with half of it gone.
+// grantIndex returns the index that the holder of a lease from m must apply first. Every
+// acknowledged write is at or below it. The latest time command is left out: no caller waits for
+// it, and its commit is not announced, so followers learn of it up to a second late. A lease
+// that waited for it would be half over.
 func (m *member) grantIndex() uint64 {
 	if written := m.written.Load(); written > 0 {
 		return written
@@ -74,7 +74,7 @@ func (m *member) grantIndex() uint64 {
 	return m.replica.AppliedIndex()
 }
 
-// release gives back what a member holds beside its replica.
+// release closes the member's stream, state and store, but not its replica.
 func (m *member) release() error {
 	var errs []error
 	for _, part := range []io.Closer{m.stream, m.state} {
@@ -93,11 +93,11 @@ func (m *member) release() error {
 	return nil
 }
 
-// moved turns an error of m's replica after which nothing was done, because m
-// does not lead any more or is handing its lead over, into errNotLeader.
+// redirectIfDeposed wraps an error of m's replica in errNotLeader if the request had no effect
+// because m no longer leads or is transferring its leadership.
 func redirectIfDeposed(m *member, err error) error {
 	if errors.Is(err, replica.ErrTransferring) {
-		return fmt.Errorf("%w: %w", errNotLeader, err) // it leads on if the transfer fails, and takes entries again
+		return fmt.Errorf("%w: %w", errNotLeader, err) // if the transfer fails, m accepts entries again
 	}
 	if !errors.Is(err, cloakroom.ErrUnavailable) || errors.Is(err, cloakroom.ErrOutcomeUnknown) || m.replica.Leads() {
 		return err

@@ -10,14 +10,14 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// groups is the table of the Raft groups, in which the parts find this node's replicas.
+// groups is the table of Raft groups, in which the components find this node's replicas.
 type groups struct {
 	*local
 	dir    *group                   // of the directory
 	shards atomic.Pointer[[]*shard] // nil before Start
 	ready  atomic.Pointer[[]*shard] // the same; nil before Start has returned
-	// reading is held for reading while a replica's state is read, and for writing
-	// while a member is taken out of its group.
+	// membersMu is read-locked while a replica's state is read, and write-locked while a member is
+	// removed from its group.
 	membersMu sync.RWMutex
 }
 
@@ -34,7 +34,7 @@ func (gs *groups) group(id directory.GroupID) *group {
 	return (*shards)[shard].group
 }
 
-// shard returns the group of a shard, if it answers.
+// shard returns the shard with that ID. It fails until Start has returned.
 func (gs *groups) shard(id cloakroom.ShardID) (*shard, error) {
 	shards := gs.ready.Load()
 	if shards == nil {
@@ -46,7 +46,7 @@ func (gs *groups) shard(id cloakroom.ShardID) (*shard, error) {
 	return (*shards)[id], nil
 }
 
-// shardOf returns the shard of a group of that generation.
+// shardOf returns the shard that another node's request names by group and generation.
 func (gs *groups) shardOf(g directory.GroupID, generation uint32) (*shard, error) {
 	id, ok := g.Shard()
 	if !ok {
@@ -64,7 +64,7 @@ func (gs *groups) shardOf(g directory.GroupID, generation uint32) (*shard, error
 	return (*shards)[id], nil
 }
 
-// ledger returns the state of this node's replica of the directory, an empty one if it has none.
+// dirState returns the state of the local directory replica, or an empty one if there is none.
 func (gs *groups) dirState() *directory.Machine {
 	if m := gs.dir.member.Load(); m != nil {
 		return m.dirState
@@ -72,15 +72,15 @@ func (gs *groups) dirState() *directory.Machine {
 	return directory.New()
 }
 
-// seat makes m the group's member.
+// setMember makes m the group's local replica.
 func (gs *groups) setMember(g *group, m *member) {
 	g.member.Store(m)
 	g.logLost.Store(false)
 	g.changed.Ring()
 }
 
-// retire takes the member out of its group, waits for its readers, stops it
-// and gives back what it held.
+// stopMember removes the local replica from its group, waits for its readers, stops it, and
+// frees its resources.
 func (gs *groups) stopMember(g *group) {
 	gs.membersMu.Lock()
 	m := g.member.Swap(nil)
@@ -98,8 +98,8 @@ func (gs *groups) stopMember(g *group) {
 	}
 }
 
-// Leads reports whether a replica of this node leads the shard, so that
-// background work on it (wiping what expired) is this node's to do.
+// Leads reports whether this node leads the shard. The leader does the shard's background work,
+// such as wiping expired values.
 func (gs *groups) Leads(id cloakroom.ShardID) bool {
 	s, err := gs.shard(id)
 	if err != nil {
@@ -109,7 +109,7 @@ func (gs *groups) Leads(id cloakroom.ShardID) bool {
 	return m != nil
 }
 
-// Generation returns that of a shard's group, 0 if the shard is not known.
+// Generation returns a shard's generation, or 0 if the shard is not known.
 func (gs *groups) Generation(id cloakroom.ShardID) uint32 {
 	s, err := gs.shard(id)
 	if err != nil {
@@ -130,7 +130,7 @@ func (gs *groups) ledGroups(dst []confirm.Want) []confirm.Want {
 	return dst
 }
 
-// leads lists the groups that this node leads, ascending.
+// ledGroupIDs lists the groups that this node leads, in ascending order.
 func (gs *groups) ledGroupIDs() (groups []uint32) {
 	for _, want := range gs.ledGroups(nil) {
 		groups = append(groups, want.Group)
@@ -138,13 +138,13 @@ func (gs *groups) ledGroupIDs() (groups []uint32) {
 	return groups
 }
 
-// crowded reports whether the disk of this node is nearly full.
+// diskNearlyFull reports whether this node's disk is nearly full.
 func (gs *groups) diskNearlyFull() bool {
 	m := gs.dir.member.Load()
 	return m != nil && m.replica.Full()
 }
 
-// count returns what the local replica of a shard holds.
+// count returns the numbers of subjects, erasure marks and records in the local replica of s.
 func (gs *groups) count(s *shard) (subjects, erased, records int) {
 	gs.membersMu.RLock()
 	defer gs.membersMu.RUnlock()
@@ -156,14 +156,13 @@ func (gs *groups) count(s *shard) (subjects, erased, records int) {
 	return 0, 0, 0
 }
 
-// trouble logs why a step was not taken; the next tick tries again. Only the
-// goroutine that tends g calls it.
+// logFailure logs a failed reconcile step, which the next tick retries. Only the goroutine that
+// reconciles g may call it.
 func (gs *groups) logFailure(g *group, what string, err error) {
 	gs.cfg.Logger.Log(gs.ctx, g.failureLog.level(what, err, gs.tickCount.Load()), what, "group", g.id.String(), "error", err)
 }
 
-// sealDirectory and openDirectory stand between commands of the directory and
-// its log.
+// sealDirectory encrypts a command for the directory's log, and openDirectory decrypts one.
 func (gs *groups) sealDirectory(dst, data []byte) ([]byte, error) {
 	if gs.cfg.SealDirectory == nil {
 		return append(dst, data...), nil

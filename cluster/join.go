@@ -14,7 +14,7 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// joiner brings this node into its cluster: it founds it, joins it, or comes back to it.
+// joiner brings this node into its cluster: by founding it, joining it, or returning to it.
 type joiner struct {
 	*groups
 	net       *network
@@ -23,15 +23,14 @@ type joiner struct {
 	replicas  *replicas
 	admitter  *admitter
 
-	listedID       atomic.Pointer[string] // replica of the directory that its own view has listed
-	diskReplicaID  string                 // replica of the directory whose log was on disk; set before the first knock
-	noDirectoryLog atomic.Bool            // this start found no usable log of the directory, or gave it up
-	registeredBoot atomic.Uint64          // boot of this node that the cluster was found to know
+	listedID       atomic.Pointer[string] // the local directory replica that this node's view has listed
+	diskReplicaID  string                 // the directory replica found on disk; set before the first join request
+	noDirectoryLog atomic.Bool            // this start found no usable log of the directory, or discarded it
+	registeredBoot atomic.Uint64          // a later boot number of this node, which the cluster knows
 	removed        atomic.Bool            // another node said that this one was removed
 }
 
-// join has this node taken into the cluster of its seeds and returns when the
-// directory's own view, which is here by then, says so.
+// join asks the other nodes to register this one, and returns when its own view lists it.
 func (j *joiner) join(ctx context.Context, self replica.Identity) error {
 	for {
 		if err := j.requestJoin(ctx, self); err != nil {
@@ -49,7 +48,7 @@ func (j *joiner) join(ctx context.Context, self replica.Identity) error {
 	}
 }
 
-// acquaintances are the addresses of other nodes that may have the directory.
+// peerAddrs returns the addresses of other nodes that may have the directory.
 func (j *joiner) peerAddrs() []string {
 	seen := map[string]bool{j.net.Addr(): true, "": true}
 	var addrs []string
@@ -76,8 +75,7 @@ func (j *joiner) peerAddrs() []string {
 	return addrs
 }
 
-// others returns the addresses of the nodes with a voter of the directory, but
-// for this one.
+// voterAddrs returns the addresses of the other nodes that vote in the directory.
 func (j *joiner) voterAddrs() []string {
 	var addrs []string
 	_, voters := directoryVoters(j.Directory())
@@ -89,8 +87,8 @@ func (j *joiner) voterAddrs() []string {
 	return addrs
 }
 
-// knock asks at each address to be taken in until one does, one refuses, or
-// ctx ends.
+// requestJoin sends a join request to each known address in turn, until a node accepts it or
+// refuses it for good, or ctx ends.
 func (j *joiner) requestJoin(ctx context.Context, self replica.Identity) error {
 	for {
 		var errs []error
@@ -107,7 +105,7 @@ func (j *joiner) requestJoin(ctx context.Context, self replica.Identity) error {
 	}
 }
 
-// requestJoinAt asks one node, and notes in the book whom it names.
+// requestJoinAt sends a join request to one address, and stores the reply's list of voters.
 func (j *joiner) requestJoinAt(ctx context.Context, addr string, self replica.Identity) error {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
@@ -147,18 +145,17 @@ func (j *joiner) requestJoinAt(ctx context.Context, addr string, self replica.Id
 	return nil
 }
 
-// joinRequest says who this node is, and which replica of the directory it
-// brings.
+// joinRequest describes this node and its directory replica, self.
 func (j *joiner) joinRequest(self replica.Identity) wire.JoinRequest {
 	return wire.JoinRequest{Node: j.cfg.Node, Life: j.life, Address: j.net.Addr(), Zone: j.cfg.Network.Zone,
 		API: j.cfg.Network.API, Boot: j.boot(), Replica: wire.Identity{ID: self.ID, Address: self.Addr}, Kept: j.wasListed(self.ID)}
 }
 
-// listed notes that the directory has listed this node's replica of it.
+// markListed records that the directory has listed the local directory replica id.
 func (j *joiner) markListed(id string) { j.listedID.Store(&id) }
 
-// knows reports whether the directory has listed that replica of its own: one
-// that it lists no more must not be listed again.
+// wasListed reports whether the directory has ever listed the local directory replica id.
+// A replica that was listed and then dropped must not be listed again.
 func (j *joiner) wasListed(id string) bool {
 	listed := j.listedID.Load()
 	return id == j.diskReplicaID || listed != nil && id == *listed

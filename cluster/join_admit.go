@@ -12,7 +12,7 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// admitter registers the nodes that ask to join or to come back.
+// admitter registers the nodes that ask to join or to return.
 type admitter struct {
 	*groups
 	tracker   *tracker
@@ -24,7 +24,7 @@ type admitter struct {
 	lostVoters lostVoters
 }
 
-// serveJoin takes a node into the cluster.
+// serveJoin answers a join request.
 func (ad *admitter) serveJoin(ctx context.Context, from peer.Peer, body []byte) ([]byte, error) {
 	var req wire.JoinRequest
 	if err := req.Decode(body); err != nil {
@@ -35,7 +35,7 @@ func (ad *admitter) serveJoin(ctx context.Context, from peer.Peer, body []byte) 
 	reply := wire.JoinReply{Generation: ad.dir.generation.Load()}
 	err := ad.admitNode(ctx, from, &req)
 	if isFinalRefusal(err) && ad.stale(ad.Shown(), 0) {
-		// An old view must not send a node away for good.
+		// A refusal that rests on a stale view must not be final.
 		err = fmt.Errorf("as far as this node has heard, %v: %w", err, cloakroom.ErrUnavailable)
 	}
 	if err != nil {
@@ -48,8 +48,7 @@ func (ad *admitter) serveJoin(ctx context.Context, from peer.Peer, body []byte) 
 	return reply.Append(nil), nil
 }
 
-// welcome registers a node and the replica of the directory that it brings.
-// All of it can be asked again.
+// admitNode checks a join request, and registers the node and its directory replica. It is idempotent.
 func (ad *admitter) admitNode(ctx context.Context, from peer.Peer, req *wire.JoinRequest) error {
 	switch {
 	case from.Node != req.Node || from.Life != req.Life:
@@ -64,16 +63,15 @@ func (ad *admitter) admitNode(ctx context.Context, from peer.Peer, req *wire.Joi
 		return errNotCompared
 	}
 	if m, _ := ad.dir.lead(); m == nil && !ad.isRegisteredIn(ad.Directory()) {
-		return cloakroom.ErrStarting // nobody listens to this life yet: another node has to see to it
+		return cloakroom.ErrStarting // other nodes do not accept this incarnation yet, so one of them must do it
 	}
 	return ad.register(ctx, req, directory.Digest(from.Key))
 }
 
-// enrol registers a life of a node with that TLS key, and the replica of the
-// directory that it brings.
+// register registers an incarnation of a node with its TLS key, and then its directory replica.
 func (ad *admitter) register(ctx context.Context, req *wire.JoinRequest, key directory.Digest) error {
 	if req.Boot == 0 {
-		key = directory.Digest{} // of one life only
+		key = directory.Digest{} // a node without a folder has a new key in each incarnation
 	}
 	if err := ad.dirClient.retryOnConflict(ctx, func() (*directory.Command, error) { return ad.nextNodeCommand(ctx, req, key) }); err != nil {
 		return fmt.Errorf("register node: %w", err)
@@ -88,8 +86,8 @@ func (ad *admitter) register(ctx context.Context, req *wire.JoinRequest, key dir
 	return nil
 }
 
-// register returns the next command that registers a node, nil if it is
-// registered. The life that holds the name keeps it as long as it answers.
+// nextNodeCommand returns the command that registers the node, or nil if it is registered.
+// The registered incarnation keeps the node's name as long as it answers.
 func (ad *admitter) nextNodeCommand(ctx context.Context, req *wire.JoinRequest, key directory.Digest) (*directory.Command, error) {
 	info, ok := ad.Directory().Node(req.Node)
 	if ok && info.Life == req.Life {
@@ -116,10 +114,9 @@ func (ad *admitter) nextNodeCommand(ctx context.Context, req *wire.JoinRequest, 
 			API: req.API, Key: key, Boot: req.Boot}}}, nil
 }
 
-// forgotten says that req's replica was listed and is no more: it must not come
-// again. Where this node's view does not have it, which may be from before it
-// was listed, the leader of the directory is asked, by a command that can change
-// nothing: the group has changed since epoch 1.
+// checkReplicaNotDropped returns errReplicaLeft if req's replica was once listed and has been
+// dropped. This node's view may be too old to list it, so the directory's leader is asked. The
+// command cannot take effect, because the group has changed since epoch 1.
 func (ad *admitter) checkReplicaNotDropped(ctx context.Context, req *wire.JoinRequest) error {
 	if _, _, ok := ad.Directory().Replica(req.Replica.ID); ok || !req.Kept {
 		return nil
@@ -132,19 +129,19 @@ func (ad *admitter) checkReplicaNotDropped(ctx context.Context, req *wire.JoinRe
 	return err
 }
 
-// enlist returns the next command that makes req's directory replica the one
-// of its node, nil if it is.
+// nextReplicaCommand returns the next command that makes req's replica the node's only directory
+// replica, or nil if none is needed.
 func (ad *admitter) nextReplicaCommand(req *wire.JoinRequest) (*directory.Command, error) {
 	view := ad.Directory()
 	if _, r, ok := view.Replica(req.Replica.ID); ok && r.State == directory.Leaving {
-		return nil, nil // it votes until the others have let it go: they may need it for that
+		return nil, nil // it votes until it is removed, since the removal may need its vote
 	}
 	for _, r := range view.Directory.Replicas {
 		switch {
 		case r.Node != req.Node || r.State == directory.Leaving:
 		case r.ID == req.Replica.ID:
 			return nil, nil
-		default: // of a life or a replica that is over
+		default: // an earlier replica of that node
 			return &directory.Command{SetReplica: &directory.SetReplica{
 				Group: directory.DirectoryGroup, ID: r.ID, State: directory.Leaving}}, nil
 		}
@@ -154,8 +151,7 @@ func (ad *admitter) nextReplicaCommand(req *wire.JoinRequest) (*directory.Comman
 			Node: req.Node, Life: req.Life, State: directory.Preparing}}}, nil
 }
 
-// directoryVoters lists the living voters of the directory, for the book of
-// another node, and says of which epoch they are.
+// directoryVoters returns the view's epoch and the directory's live voters, for a voterList.
 func directoryVoters(view *directory.View) (epoch uint64, members []wire.Member) {
 	for i := range view.Directory.Replicas {
 		r := &view.Directory.Replicas[i]
@@ -166,22 +162,21 @@ func directoryVoters(view *directory.View) (epoch uint64, members []wire.Member)
 	return view.Epoch, members
 }
 
-// errMajorityLost says that the directory can't go on: too many of its logs are lost.
-// Nobody may found it anew from what is left without being told so: it would
-// forget rights that were taken away, and erasures.
+// errMajorityLost means that too many of the directory's logs are lost. Only an operator may
+// restart it from the remaining ones, because it could forget revocations and erasures.
 var errMajorityLost = fmt.Errorf("a majority of the directory's voters came back without their logs, and it can't go on without them: "+
 	"put the folder of one of these nodes back as it was when the node stopped, or stop them and go on with 'cloakroom recover': %w", cloakroom.ErrUnavailable)
 
-// gone are the voters of the directory whose nodes came without them.
+// lostVoters records the directory's voters whose nodes have returned without them.
 type lostVoters struct {
 	mu     sync.Mutex
 	ids    map[string]bool
 	logged bool
 }
 
-// forsaken returns errMajorityLost, and logs it once, if so many nodes have asked to be
-// taken in with another replica of the directory than they had, while it has no
-// leader, that those left are no majority.
+// checkMajorityLost records that node asks to join with that directory replica. It returns
+// errMajorityLost, and logs it once, if the directory has no leader and so many nodes have
+// returned with a new replica that the remaining voters are no majority.
 func (ad *admitter) checkMajorityLost(node, replica string) error {
 	g := &ad.lostVoters
 	g.mu.Lock()

@@ -14,8 +14,7 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// startDirectory starts this node's replica of the directory. kept says that it goes on
-// from a log on disk.
+// startDirectory starts the local directory replica. kept means that it resumes from a log on disk.
 func (j *joiner) startDirectory() (m *member, kept bool, err error) {
 	self, kept, err := j.replicas.directoryIdentity()
 	if err != nil {
@@ -48,8 +47,7 @@ func (j *joiner) startDirectory() (m *member, kept bool, err error) {
 	return m, kept, nil
 }
 
-// arrive founds the cluster, comes back to it, or joins it. m is this node's replica of the
-// directory.
+// foundOrJoin founds the cluster, returns to it, or joins it. m is the local directory replica.
 func (j *joiner) foundOrJoin(ctx context.Context, m *member, kept bool) error {
 	switch {
 	case j.isFounder():
@@ -64,7 +62,7 @@ func (j *joiner) foundOrJoin(ctx context.Context, m *member, kept bool) error {
 	return err
 }
 
-// found writes the first command of a new cluster: who is there.
+// bootstrap proposes the first command of a new cluster, which lists this node and its replicas.
 func (j *joiner) bootstrap(ctx context.Context, m *member) error {
 	founded := func(self replica.Identity) directory.GroupInfo {
 		return directory.GroupInfo{Generation: j.cfg.Generation, Replicas: []directory.ReplicaInfo{
@@ -93,19 +91,19 @@ func (j *joiner) bootstrap(ctx context.Context, m *member) error {
 		return err
 	}
 	if term, ok := m.replica.Lead(); ok {
-		m.table.Found(term) // it is the one voter: nobody else ever led
+		m.table.Found(term) // the only voter: there was no earlier leader
 	}
 	return j.dirClient.Order(ctx, &directory.Command{Init: &directory.Init{
 		ClusterID: j.cfg.ClusterID, Settings: j.cfg.Settings,
 		Nodes: []directory.NodeInfo{node}, Directory: durable, Shards: shards}})
 }
 
-// registerRetryDelay lies between two tries to be registered.
+// registerRetryDelay is the pause between a returning node's attempts to register.
 const registerRetryDelay = 250 * time.Millisecond
 
-// startFromDisk has this life of a node registered whose replica of the directory
-// was kept, and returns when its own view shows it. Where the cluster knows
-// better than the folder, a new replica takes the place of the one kept.
+// resume registers this incarnation with the directory replica from its disk, and returns when
+// this node's view lists it. If the folder is an old copy or the replica was dropped, the node
+// joins with a new replica instead.
 func (j *joiner) resume(ctx context.Context, self replica.Identity) error {
 	if err := j.comparer.awaitFirstRound(ctx); err != nil {
 		return fmt.Errorf("come back: %w", err)
@@ -132,8 +130,8 @@ func (j *joiner) resume(ctx context.Context, self replica.Identity) error {
 	return j.discardOldFolder(ctx, self)
 }
 
-// discardOldFolder keeps this stopped node out of the directory until the nodes with current folders
-// have a majority. Then it joins them with new replicas.
+// discardOldFolder keeps this stopped node out of the directory until the nodes with current
+// folders have a majority. Then it joins them with new replicas.
 func (j *joiner) discardOldFolder(ctx context.Context, self replica.Identity) error {
 	j.stopMember(j.dir)
 	boot, err := j.comparer.awaitRejoin(ctx)
@@ -147,9 +145,9 @@ func (j *joiner) discardOldFolder(ctx context.Context, self replica.Identity) er
 	return j.joinWithNewReplica(ctx, errRolledBack)
 }
 
-// restartIfParked starts this node's replica of the directory again if it was parked with a
-// sound log: its disk may have been full for a moment. Until the node has come back
-// nobody else looks after it.
+// restartIfParked restarts the local directory replica if it was parked with an intact log, for
+// example because the disk was full for a moment. The reconciler, which would do that, runs only
+// after the node has registered.
 func (j *joiner) restartIfParked(self replica.Identity) {
 	g := j.dir
 	if m := g.member.Load(); m != nil {
@@ -167,12 +165,12 @@ func (j *joiner) restartIfParked(self replica.Identity) {
 	j.setMember(g, m)
 }
 
-// report asks once, here or at each of the others, for this life to be
-// registered.
+// registerOnce makes one attempt to register this incarnation: locally if this node leads the
+// directory, and otherwise at each other node in turn.
 func (j *joiner) registerOnce(ctx context.Context, self replica.Identity) error {
 	if m, _ := j.dir.lead(); m != nil {
-		// Should it lose its lead meanwhile, the next one would not listen to a life that
-		// nobody has registered: then this node has to knock.
+		// The timeout matters if this node loses the leadership meanwhile. The next leader ignores an
+		// unregistered incarnation, so the node must then send a join request.
 		ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 		defer cancel()
 		req := j.joinRequest(self)
@@ -196,12 +194,12 @@ func (j *joiner) registerOnce(ctx context.Context, self replica.Identity) error 
 	return errors.Join(errs...)
 }
 
-// joinWithNewReplica gives up the replica that was kept, and joins with a new one.
+// joinWithNewReplica discards the local directory replica, and joins with a new one.
 func (j *joiner) joinWithNewReplica(ctx context.Context, reason error) error {
 	j.cfg.Logger.Log(ctx, logLevelFor(slog.LevelWarn, reason), "this node begins anew", "error", reason)
 	if errors.Is(reason, errRolledBack) {
 		if err := j.cfg.Disk.retireShards(reason); err != nil {
-			return err // before the start is counted: the next one must find it as well
+			return err // the boot number is not raised yet, so the next start detects the rollback too
 		}
 		boot, err := j.cfg.Disk.Raise(j.registeredBoot.Load())
 		if err != nil {

@@ -14,31 +14,31 @@ import (
 	"cloakroom/cluster/replica"
 )
 
-// local is what every part knows of this node: its configuration, its life, its clocks and
-// its view of the directory.
+// local holds the facts about this node that every component needs: its configuration,
+// incarnation, clocks and view of the directory.
 type local struct {
 	cfg        Config
-	life       string        // new at every start
+	life       string        // incarnation ID, new at every start
 	bootNumber atomic.Uint64 // see boot
 
 	views    *views
-	diskView atomic.Pointer[directory.View] // see known; nil: nothing, or not needed any more
+	diskView atomic.Pointer[directory.View] // see latestView; nil if there is none or it is no longer needed
 
 	history     atomic.Pointer[folderHistory] // never nil
-	historyLock chan struct{}                 // cap 1: held during a change
-	wrote       atomic.Bool                   // a shard has stored something since the last count
+	historyLock chan struct{}                 // capacity 1; held during a change of the history
+	wrote       atomic.Bool                   // a shard has stored a write since the diskReporter last checked
 
 	ticks     bell.Bell    // rings once a second
-	tickCount atomic.Int64 // how often
+	tickCount atomic.Int64 // ticks since the start
 
-	leaving        atomic.Bool     // this node is about to end, and takes no lead
+	leaving        atomic.Bool     // this node is stopping, and accepts no leadership
 	ctx            context.Context // ends with Close and Kill
 	cancel         context.CancelFunc
-	superseded     context.Context // ends when this node meets one of a newer recovery
+	superseded     context.Context // ends when this node meets a node from a newer recovery
 	markSuperseded context.CancelFunc
 }
 
-// newLocal begins a life of the node.
+// newLocal begins a new incarnation of the node.
 func newLocal(cfg Config) (*local, error) {
 	life, err := newLife(cfg.Rand)
 	if err != nil {
@@ -66,7 +66,7 @@ func newLocal(cfg Config) (*local, error) {
 // alone reports whether the cluster is this process alone, without a port.
 func (lo *local) alone() bool { return lo.cfg.Network == nil }
 
-// founds reports whether this node is to found the cluster.
+// isFounder reports whether this node is to found the cluster.
 func (lo *local) isFounder() bool {
 	if lo.cfg.Disk != nil {
 		return !lo.cfg.Disk.Returning
@@ -74,16 +74,16 @@ func (lo *local) isFounder() bool {
 	return lo.alone() || len(lo.cfg.Network.Seeds) == 0
 }
 
-// Life returns what tells this start of the node from all others.
+// Life returns the ID of this incarnation, which is new at every start of the node.
 func (lo *local) Life() string { return lo.life }
 
-// boot is the number of this start, 0 without a folder.
+// boot returns the boot number of this start, or 0 if the node has no folder.
 func (lo *local) boot() uint64 { return lo.bootNumber.Load() }
 
-// Superseded reports whether this node has met one of a newer recovery.
+// Superseded reports whether this node has met a node from a newer recovery.
 func (lo *local) Superseded() bool { return lo.superseded.Err() != nil }
 
-// room returns how many bytes are free in this node's folder.
+// freeDisk returns the free bytes in this node's folder, or math.MaxUint64 if that is unknown.
 func (lo *local) freeDisk() uint64 {
 	if lo.cfg.Disk == nil {
 		return math.MaxUint64
@@ -98,15 +98,15 @@ func (lo *local) freeDisk() uint64 {
 // Directory returns the newest view of the directory. It is immutable.
 func (lo *local) Directory() *directory.View { return lo.views.current.Load().View }
 
-// Shown returns the newest view of the directory with its lease. It is the same
-// pointer until a newer view is shown.
+// Shown returns the newest view of the directory with its lease. The pointer stays the same until
+// a newer view is published.
 func (lo *local) Shown() *Shown { return lo.views.current.Load() }
 
-// News returns a channel that is closed when a newer view is shown.
+// News returns a channel that is closed when a newer view is published.
 func (lo *local) News() <-chan struct{} { return lo.views.changed.Wait() }
 
-// known is the newest this node knows of the directory: its view, or before it
-// has one what the log on disk recalls.
+// latestView returns this node's view or, if that is newer, the directory as replayed from the log
+// on disk, which may include uncommitted entries.
 func (lo *local) latestView() *directory.View {
 	view := lo.Directory()
 	if recalled := lo.diskView.Load(); recalled != nil && recalled.Epoch > view.Epoch {
@@ -115,37 +115,37 @@ func (lo *local) latestView() *directory.View {
 	return view
 }
 
-// shows reports whether a view shows this life of the node.
+// isRegisteredIn reports whether v lists this incarnation of the node.
 func (lo *local) isRegisteredIn(v *directory.View) bool {
 	n, ok := v.Node(lo.cfg.Node)
 	return ok && n.Life == lo.life
 }
 
-// publish shows a view of the directory.
+// publish makes view this node's current view, if it is newer.
 func (lo *local) publish(view *directory.View) { lo.views.publish(view, lo.uptime()) }
 
-// awaitEpoch waits until the view shown here has come to epoch.
+// awaitEpoch waits until this node's view has reached epoch.
 func (lo *local) awaitEpoch(ctx context.Context, epoch uint64) error {
 	return lo.views.await(ctx, func(v *directory.View) bool { return v.Epoch >= epoch })
 }
 
-// uptime is the clock that leases are measured by.
+// uptime reads the clock that measures leases.
 func (lo *local) uptime() time.Duration { return lo.cfg.Uptime() }
 
-// leaseLength returns L, one number for the whole cluster; 0 before the
-// directory is known.
+// leaseLength returns the length of a read lease, which is the same on all nodes. It is 0 until
+// this node has a view.
 func (lo *local) leaseLength() time.Duration {
 	return time.Duration(lo.Directory().Settings.LeaseMillis) * time.Millisecond
 }
 
-// viewLeaseFactor is how many read leases the lease of a view is long: 30 s where
-// those are of 3. Like theirs its length is fixed when the cluster is founded.
+// viewLeaseFactor is the length of a view lease in read leases: 30 s for read leases of 3 s.
+// Both lengths are fixed when the cluster is founded.
 const viewLeaseFactor = 10
 
-// viewLength returns how long the lease of a view is.
+// viewLength returns the length of a view lease.
 func (lo *local) viewLength() time.Duration { return viewLeaseFactor * lo.leaseLength() }
 
-// newIdentity makes up a name and a virtual address that nobody had before.
+// newIdentity returns a random replica ID and virtual address.
 func newIdentity(rand io.Reader) (replica.Identity, error) {
 	name, err := randomHex(rand)
 	if err != nil {
@@ -154,7 +154,7 @@ func newIdentity(rand io.Reader) (replica.Identity, error) {
 	return replica.Identity{ID: "r-" + name, Addr: "at-" + name}, nil
 }
 
-// newLife makes up what tells this start of the node from all others.
+// newLife returns a random incarnation ID.
 func newLife(rand io.Reader) (string, error) {
 	life, err := randomHex(rand)
 	if err != nil {
@@ -163,7 +163,7 @@ func newLife(rand io.Reader) (string, error) {
 	return life, nil
 }
 
-// draw returns 32 random hex digits.
+// randomHex returns 32 random hex digits.
 func randomHex(rand io.Reader) (string, error) {
 	var b [16]byte
 	if _, err := io.ReadFull(rand, b[:]); err != nil {

@@ -15,7 +15,8 @@ func (lo *local) awaitTick() bool {
 	}
 }
 
-// rest waits for a bell, and no longer than that.
+// sleep waits until wake is closed or longest has passed. It returns an error if ctx ends or the
+// cluster closes first.
 func (lo *local) sleep(ctx context.Context, wake <-chan struct{}, longest time.Duration) error {
 	timer := time.NewTimer(max(longest, time.Millisecond))
 	defer timer.Stop()
@@ -30,7 +31,7 @@ func (lo *local) sleep(ctx context.Context, wake <-chan struct{}, longest time.D
 	return nil
 }
 
-// waitUntil waits until a moment of this node's uptime.
+// waitUntil waits until this node's uptime has reached moment.
 func (lo *local) waitUntil(ctx context.Context, moment time.Duration) error {
 	for {
 		left := moment - lo.uptime()
@@ -43,15 +44,14 @@ func (lo *local) waitUntil(ctx context.Context, moment time.Duration) error {
 	}
 }
 
-// The pauses between two looks for a leader grow from the first to the last.
-// They end early when the local replica has news.
+// The pause between two attempts to find a leader doubles from minBackoff to maxBackoff.
 const (
 	minBackoff = 2 * time.Millisecond
 	maxBackoff = 64 * time.Millisecond
 )
 
-// pause waits a little before the next look. It returns why there should be
-// none.
+// backoff waits before the next attempt, or until one of the channels from [group.watch] is closed.
+// It returns an error if ctx ends or the cluster closes.
 func (lo *local) backoff(ctx context.Context, memberChanged, leaderChanged <-chan struct{}, try int) error {
 	timer := time.NewTimer(min(minBackoff<<min(try, 10), maxBackoff))
 	defer timer.Stop()

@@ -7,8 +7,8 @@ import (
 	"cloakroom/cluster/confirm"
 )
 
-// Now returns the time by which grants, tokens and approvals end. That is this node's clock,
-// unless most nodes agree on another time. It costs one atomic load more than the clock.
+// Now returns the time by which grants, bearer tokens and approvals expire. That is this node's
+// clock, unless most nodes agree on another time. It usually costs one atomic load more than the clock.
 func (mo *monitor) Now() time.Time {
 	if !mo.outvoted.Load() {
 		return mo.cfg.Clock.Now()
@@ -24,7 +24,7 @@ func (mo *monitor) LatestNow() time.Time {
 	return latest
 }
 
-// checkClock notes whether most nodes agree on another time than this node's. The tick calls it.
+// checkClock records whether most nodes agree on another time than this node's. tickLoop calls it.
 func (mo *monitor) checkClock() {
 	at, _ := mo.majorityTime()
 	mo.outvoted.Store(at.Round(0).Sub(mo.cfg.Clock.Now()).Abs() > confirm.Agreement)

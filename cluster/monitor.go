@@ -12,7 +12,7 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// monitor asks the other nodes how they are, and whether a lead held here still stands.
+// monitor polls the state of the other nodes, and confirms this node's leaderships.
 type monitor struct {
 	*groups
 	tracker *tracker
@@ -32,9 +32,9 @@ func (mo *monitor) openRounds() (err error) {
 	return err
 }
 
-// listen runs one confirm round for all groups led here, which brings the
-// others' clocks and memory, and pings the nodes that it did not reach. It pings
-// all nodes if this one has to know who leads what.
+// pollPeers runs one confirm round for all groups that this node leads, which also collects the
+// other nodes' clocks and free memory. Then it pings the nodes that the round did not reach. It pings
+// all nodes if this one leads the directory or does not know the leader of every shard.
 func (mo *monitor) pollPeers(ctx context.Context) {
 	var others sync.WaitGroup
 	tick := mo.tickCount.Load()
@@ -45,14 +45,14 @@ func (mo *monitor) pollPeers(ctx context.Context) {
 	deciding, _ := mo.dir.lead()
 	for _, info := range mo.Directory().Nodes {
 		if info.Name != mo.cfg.Node && info.Seated() && info.Address != "" && (deciding != nil || !allKnown || !mo.tracker.heardSince(info.Name, tick)) {
-			others.Go(func() { mo.ping(ctx, info.Name) }) // ends with ctx or its own time
+			others.Go(func() { mo.ping(ctx, info.Name) }) // ends with ctx or its timeout
 		}
 	}
 	others.Wait()
 	mo.router.chooseSources(tick)
 }
 
-// ping asks a node how it is, by a confirm request without a question.
+// ping polls a node with a confirm request that has no questions.
 func (mo *monitor) ping(ctx context.Context, node string) {
 	ctx, cancel := context.WithTimeout(ctx, tickInterval/2)
 	defer cancel()
@@ -62,9 +62,9 @@ func (mo *monitor) ping(ctx context.Context, node string) {
 	}
 }
 
-// askToConfirm puts the questions of a round to a node.
+// askToConfirm sends the questions of a confirm round to a node, and records its reply in the tracker.
 func (mo *monitor) askToConfirm(ctx context.Context, node string, questions []confirm.Question) (confirm.Answer, error) {
-	asked := mo.tracker.usage() // before the node looks at its memory
+	asked := mo.tracker.usage() // taken before the other node reads its own memory
 	request := wire.BeginConfirm(nil)
 	for i := range questions {
 		q := &questions[i]
@@ -83,7 +83,7 @@ func (mo *monitor) askToConfirm(ctx context.Context, node string, questions []co
 	return confirm.Answer{Yes: reply.Yes, Now: time.UnixMilli(reply.Now)}, nil
 }
 
-// led is what a confirm round needs to know of a group led here.
+// leadInfo returns the term and the voters of a group that this node leads, for a confirm round.
 func (mo *monitor) leadInfo(number uint32) (confirm.Lead, bool) {
 	g := mo.group(directory.GroupID(number))
 	if g == nil {
@@ -103,7 +103,7 @@ func (mo *monitor) votersOf(m *member) ([]confirm.Voter, bool) {
 	if err != nil {
 		return nil, false
 	}
-	// Not by its index: a newer leader may put another configuration there.
+	// The cache is not keyed by log index: a newer leader may put another configuration at that index.
 	latest := firstMember(members)
 	epoch := mo.Directory().Epoch
 	if e := m.voters.Load(); e != nil && e.latest == latest && e.epoch == epoch {
@@ -119,7 +119,7 @@ func (mo *monitor) votersOf(m *member) ([]confirm.Voter, bool) {
 	return e.voters, true
 }
 
-// first returns where a configuration begins, nil if it has no members.
+// firstMember returns a pointer to the first member, which identifies the slice, or nil.
 func firstMember(members []replica.Member) *replica.Member {
 	if len(members) == 0 {
 		return nil
@@ -127,13 +127,13 @@ func firstMember(members []replica.Member) *replica.Member {
 	return &members[0]
 }
 
-// answerQuestion answers a question of a round about a replica of this node.
+// answerQuestion answers a confirm round's question about a local replica.
 func (mo *monitor) answerQuestion(q confirm.Question) bool {
 	return mo.replicaInTerm(q.Group, []byte(q.Replica), q.Term)
 }
 
-// replicaInTerm reports whether that very replica lives here, in service, and has
-// seen no later term.
+// replicaInTerm reports whether the named replica runs on this node, is in service, and has seen
+// no term after term.
 func (mo *monitor) replicaInTerm(number uint32, replica []byte, term uint64) bool {
 	g := mo.group(directory.GroupID(number))
 	if g == nil {
@@ -143,9 +143,8 @@ func (mo *monitor) replicaInTerm(number uint32, replica []byte, term uint64) boo
 	return m != nil && m.self.ID == string(replica) && m.inService() && m.replica.Term() <= term
 }
 
-// Speaks reports whether the registered life of a node answers as a member. It
-// is asked over the connection there is, so also where new ones to its address
-// find somebody else.
+// Speaks reports whether the registered incarnation of a node answers as a member. It uses the
+// existing connection, so it works even if the node's address now leads to another node.
 func (mo *monitor) Speaks(ctx context.Context, node string) bool {
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
@@ -153,8 +152,8 @@ func (mo *monitor) Speaks(ctx context.Context, node string) bool {
 	return err == nil
 }
 
-// serveConfirm says for each question whether that very replica lives here, in
-// service, and has seen no later term.
+// serveConfirm answers each question of a confirm round with replicaInTerm. The reply also has
+// this node's clock and free memory and, if there are no questions, the groups that it leads.
 func (mo *monitor) serveConfirm(body []byte) ([]byte, error) {
 	questions, err := wire.OpenConfirm(body)
 	if err != nil {

@@ -13,18 +13,17 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// Checkup is what a node and its replicas answered just now.
+// Checkup is the current health of a node and its replicas.
 type Checkup struct {
 	wire.ReadyReply     // empty for a node of an earlier release
-	Behind          int // its voters that are out of service or have not caught up
+	Behind          int // number of its voters that are out of service or have not caught up
 }
 
-// catchUpTimeout is how long a replica gets to apply what was committed before a checkup.
-// Under load a sound replica is always a little behind.
+// catchUpTimeout is how long a replica gets to apply the entries committed before a checkup.
+// Under load even a healthy replica is always a little behind.
 const catchUpTimeout = 500 * time.Millisecond
 
-// Checkups asks every node and every voter how it is. A node that does not answer is
-// missing from the result.
+// Checkups polls every node and every voter. A node that does not answer is missing from the result.
 func (mo *monitor) Checkups(ctx context.Context) map[string]*Checkup {
 	view, all := mo.Directory(), map[string]*Checkup{}
 	var mu sync.Mutex
@@ -42,7 +41,7 @@ func (mo *monitor) Checkups(ctx context.Context) map[string]*Checkup {
 	}
 	asked.Wait()
 	for g := range view.Groups() {
-		asked.Go(func() { // ends with its questions
+		asked.Go(func() { // ends when its RPCs time out
 			late := mo.lateVoters(ctx, view, g, all)
 			mu.Lock()
 			defer mu.Unlock()
@@ -55,7 +54,8 @@ func (mo *monitor) Checkups(ctx context.Context) map[string]*Checkup {
 	return all
 }
 
-// askReady asks one node. It also renews what the pulse knows of that node's leads.
+// askReady asks one node whether it is ready. It also refreshes the tracker's list of the groups
+// that the node leads.
 func (mo *monitor) askReady(ctx context.Context, node string) (reply wire.ReadyReply, ok bool) {
 	if node == mo.cfg.Node {
 		return mo.localReady(), true
@@ -90,11 +90,11 @@ func (mo *monitor) localReady() (reply wire.ReadyReply) {
 	return reply
 }
 
-// lateVoters returns those of the answering nodes whose voter of g is out of service, or
-// lacks what another voter knew to be committed when the call began.
+// lateVoters returns those of the answering nodes whose voter of g is out of service, or lacks
+// entries that another voter knew to be committed when the call began.
 func (mo *monitor) lateVoters(ctx context.Context, view *directory.View, g directory.GroupID, answering map[string]*Checkup) (late []string) {
 	if mo.group(g) == nil {
-		return nil // this node is starting, and says so
+		return nil // this node is starting, and its own checkup reports that
 	}
 	group, _ := view.Group(g)
 	var newest replica.Progress
@@ -119,7 +119,7 @@ func (mo *monitor) lateVoters(ctx context.Context, view *directory.View, g direc
 				late = append(late, r.Node)
 				break
 			}
-			p, _ = mo.router.progressOf(ctx, g, r) // no answer is no progress
+			p, _ = mo.router.progressOf(ctx, g, r) // an error counts as no progress
 		}
 	}
 	return late

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// A checkup asks now, so it sees what the pulse learns only seconds later.
+// A checkup asks now, so it sees what the tracker learns only seconds later.
 func TestACheckupSeesNodesStopAndDie(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		h := newHouse(t, 3, 1, func(name string, cfg *Config) {

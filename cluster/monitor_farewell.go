@@ -8,19 +8,19 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// A node that stops in order says farewell, so that the others do not warn about a planned
-// reboot. This changes only what operators are told. Placement and keys ignore it.
+// A node that shuts down cleanly sends a farewell, so that the others do not warn about a planned
+// reboot. This changes only what operators are told. Placement and the hand-over of keys ignore it.
 
 // rebootGrace is how long such a node is expected back.
 const rebootGrace = 5 * time.Minute
 
-// farewell is the last one of a node.
+// farewell records a node's last clean shutdown.
 type farewell struct {
 	life string
 	tick int64
 }
 
-// sayFarewell tells the nodes that are there that this one stops in order.
+// sayFarewell tells the live nodes that this one is shutting down cleanly.
 func (mo *monitor) sayFarewell() {
 	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
 	defer cancel()
@@ -28,7 +28,7 @@ func (mo *monitor) sayFarewell() {
 	for _, n := range mo.Directory().Nodes {
 		if n.Name != mo.cfg.Node && mo.tracker.Alive(n.Name) {
 			told.Go(func() { // ends with ctx
-				mo.net.invoke(ctx, n.Name, wire.Farewell, new(wire.Empty).Append(nil), new(wire.Empty)) //nolint:errcheck // it only warns sooner
+				mo.net.invoke(ctx, n.Name, wire.Farewell, new(wire.Empty).Append(nil), new(wire.Empty)) //nolint:errcheck // that node then only warns sooner
 			})
 		}
 	}
@@ -44,7 +44,7 @@ func (mo *monitor) serveFarewell(from Peer, body []byte) ([]byte, error) {
 	return new(wire.Empty).Append(nil), nil
 }
 
-// ExpectedBack reports whether a node stopped in order a short while ago. That ends after
+// ExpectedBack reports whether a node shut down cleanly a short while ago. That ends after
 // half the handover window at the latest: a warning must come while the node can still get
 // the keys without a custodian.
 func (mo *monitor) ExpectedBack(node string) bool {

@@ -5,29 +5,29 @@ import (
 	"cloakroom/cluster/replica"
 )
 
-// Role is what this node's replica of a group is.
+// Role is the role of this node's replica in a group.
 type Role string
 
 // The roles.
 const (
-	Absent     Role = "absent"      // none lives here
+	Absent     Role = "absent"      // this node has no replica
 	CatchingUp Role = "catching-up" // it has no vote yet
 	Follower   Role = "follower"
 	Leader     Role = "leader"
 	Parked     Role = "parked" // out of service, to be replaced
 )
 
-// GroupStatus is where one group stands, as seen from this node.
+// GroupStatus is the state of one group, as this node sees it.
 type GroupStatus struct {
 	replica.Status        // of the local replica; zero if there is none
 	Role           Role   // of the local replica
 	Leader         string // node that leads, "" if unknown
 	Members        []MemberStatus
-	// Majority: of the voters, enough to go on were heard lately. Without, the
-	// group answers nothing.
+	// Majority means that a majority of the voters was heard recently. Without one, the group
+	// cannot answer.
 	Majority bool
-	// Tolerates is how many more of the voters may be lost before the group
-	// stops: those heard lately less a majority, never below 0.
+	// Tolerates is how many more voters the group can lose before it stops: the number heard
+	// recently minus a majority, and at least 0.
 	Tolerates int
 	// Lag is how many entries the local replica knows committed and has not
 	// applied.
@@ -37,14 +37,14 @@ type GroupStatus struct {
 // MemberStatus is one replica of a group.
 type MemberStatus struct {
 	Node  string
-	Life  string                 // of the node, when it took the replica
-	State directory.ReplicaState // what the directory says
-	Alive bool                   // its node was heard lately
+	Life  string                 // the node's incarnation when it got the replica
+	State directory.ReplicaState // according to the directory
+	Alive bool                   // its node was heard recently
 }
 
-// groupStatus returns where a group stands, and whether this node's part in it
-// is in order. Where no replica is here, led says who leads: whom requests went
-// to last may lead no more.
+// groupStatus returns the state of a group, and whether the group has a known leader and the local
+// replica has its intended role. Without a local replica the reported leader comes from led,
+// because the node that last answered a request may no longer lead.
 func (mo *monitor) groupStatus(g *group, led map[directory.GroupID]string) (s GroupStatus, ready bool) {
 	view := mo.Directory()
 	info, _ := view.Group(g.id)
@@ -60,7 +60,7 @@ func (mo *monitor) groupStatus(g *group, led map[directory.GroupID]string) (s Gr
 		if r.State == directory.Preparing {
 			continue
 		}
-		voters++ // one that leaves counts until it is gone
+		voters++ // a leaving voter counts until it is dropped
 		if alive && r.State == directory.Voter {
 			present++
 		}
@@ -75,7 +75,7 @@ func (mo *monitor) groupStatus(g *group, led map[directory.GroupID]string) (s Gr
 		s.Leader = *hint
 	}
 	fit := s.Role == Leader || s.Role == Follower || s.Role == Absent && !here ||
-		s.Role == CatchingUp && voters >= view.Settings.Replication // a learner has nothing to wait for
+		s.Role == CatchingUp && voters >= view.Settings.Replication // the group has enough voters, so a non-voter is in its final role
 	ready = fit && s.Leader != ""
 	if s.Role == Absent {
 		s.Leader = led[g.id]
@@ -83,7 +83,7 @@ func (mo *monitor) groupStatus(g *group, led map[directory.GroupID]string) (s Gr
 	return s, ready
 }
 
-// roleOf returns what m is in its group, and how far it is behind.
+// roleOf returns m's role, and the number of committed entries that it has not applied.
 func roleOf(m *member) (Role, uint64) {
 	p := m.replica.Progress()
 	lag := p.Commit - min(p.Commit, p.Applied)
@@ -99,11 +99,11 @@ func roleOf(m *member) (Role, uint64) {
 	return CatchingUp, lag
 }
 
-// Leaders returns the node that leads each group, as far as is known here.
+// Leaders returns the node that leads each group, as far as this node knows.
 func (mo *monitor) Leaders() map[directory.GroupID]string { return mo.leaders(mo.Directory()) }
 
-// leaders returns the node that leads each group, as far as is known here: what
-// the nodes said of themselves lately, and what the replicas here know.
+// leaders returns the node that leads each group, according to the local replicas, or else to
+// the other nodes' recent replies.
 func (mo *monitor) leaders(view *directory.View) map[directory.GroupID]string {
 	known := make(map[directory.GroupID]string)
 	for g := range view.Groups() {

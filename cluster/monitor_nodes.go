@@ -13,18 +13,18 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// State is what a node says of itself when it is asked.
+// State is a node's report about itself.
 type State struct {
 	Version string // of its program
-	Level   uint32 // the newest that its program knows
-	Room    uint64 // bytes that are free in its folder; math.MaxUint64: not known
-	// Memory is how many bytes of records deposits may still bring to it, and Limit
-	// what it has for records; 0: not known.
+	Level   uint32 // the highest cluster level that its program knows
+	Room    uint64 // free bytes in its folder; math.MaxUint64 if unknown
+	// Memory is the record memory that deposits may still use on the node, and Limit is its total
+	// record memory, in bytes. Both are 0 if unknown.
 	Memory, Limit int64
 	Warnings      []Warning
 }
 
-// Warning is something on a node that a person should put right.
+// Warning is a problem on a node that an operator should fix.
 type Warning = wire.Warning
 
 func (mo *monitor) warnings() []Warning {
@@ -34,17 +34,16 @@ func (mo *monitor) warnings() []Warning {
 	return append(mo.failureWarnings(), mo.cfg.Warnings()...)
 }
 
-// OwnState returns what this node tells others about itself.
+// OwnState returns this node's State.
 func (mo *monitor) OwnState() State {
 	s, _ := mo.state(context.Background(), mo.cfg.Node)
 	return s
 }
 
-// stateTimeout is how long a node has to say how it is.
+// stateTimeout limits a request for a node's state.
 const stateTimeout = time.Second
 
-// States asks all nodes that take part how they are, and returns what each says that
-// answers, by its name.
+// States returns the State of every active node that answers, by node name.
 func (mo *monitor) States(ctx context.Context) map[string]State {
 	ctx, cancel := context.WithTimeout(ctx, stateTimeout)
 	defer cancel()
@@ -80,7 +79,7 @@ func (mo *monitor) Ability(ctx context.Context, node string) (refusal string, fr
 	return ready.Refusal, math.MaxUint64
 }
 
-// state asks one node. false: it does not answer.
+// state returns the State of one node, and false if the node does not answer.
 func (mo *monitor) state(ctx context.Context, node string) (s State, ok bool) {
 	if node == mo.cfg.Node {
 		free, limit := mo.cfg.RecordMemory()
@@ -104,7 +103,7 @@ func (mo *monitor) state(ctx context.Context, node string) (s State, ok bool) {
 	return s, true
 }
 
-// serveState says how this node is.
+// serveState returns this node's state to another node.
 func (mo *monitor) serveState(body []byte) ([]byte, error) {
 	var req wire.StateRequest
 	if err := req.Decode(body); err != nil {
@@ -113,8 +112,8 @@ func (mo *monitor) serveState(body []byte) ([]byte, error) {
 	return (&wire.StateReply{Level: directory.Level, Room: mo.freeDisk(), Version: mo.cfg.Version, Warnings: mo.warnings()}).Append(nil), nil
 }
 
-// checkLeaderDisk says whether a node that leads the directory and did not take a change
-// has too little room for it, nil if it is not that. An earlier release does not say.
+// checkLeaderDisk is called after the directory's leader, node, has refused a change. It returns
+// errDiskFull if that node's disk is nearly full. An earlier release does not report its free space.
 func (mo *monitor) checkLeaderDisk(ctx context.Context, node string) error {
 	ctx, cancel := context.WithTimeout(ctx, stateTimeout)
 	defer cancel()
@@ -124,8 +123,8 @@ func (mo *monitor) checkLeaderDisk(ctx context.Context, node string) error {
 	return nil
 }
 
-// decodeLevelReply asks a node which level it knows, and reads its answer. The first
-// release does not know the question, and says so.
+// decodeLevelReply decodes the result of a wire.Level call. The first release refuses that call,
+// which counts as cluster level 0.
 func decodeLevelReply(body []byte, err error) (wire.LevelReply, error) {
 	var reply wire.LevelReply
 	switch {

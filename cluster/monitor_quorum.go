@@ -6,26 +6,24 @@ import (
 	"cloakroom/cluster/confirm"
 )
 
-// quorum proves that no newer leader of a group has been elected: by the votes at hand,
-// or else by a round. The monitor implements it.
+// quorum proves that no newer leader of a group has been elected: by the votes at hand, or else
+// by a confirm round. The monitor implements it.
 type quorum interface {
 	hasMajority(m *member, term uint64, v vote) bool
 	confirm(ctx context.Context, wants []confirm.Want, confirmed []bool)
 }
 
-// vote is what a node that asks for a part says of its own replica of the
-// group: in which term it was when the request was written. It answers the
-// question of a confirm round before it is asked.
+// vote is the term of the requester's own replica at the time it built a request. It answers the
+// question of a confirm round in advance.
 type vote struct {
-	replica []byte // ID; none: it says nothing
+	replica []byte // replica ID; empty if the requester has no vote to send
 	term    uint64
 }
 
-// assured reports whether the votes that are here already make a majority of m's group:
-// that of m, which leads in term, and the one that came with the request. The proof is
-// that of a round (cluster/confirm): two voters that were in no later term after the read
-// began, of three, meet every majority that could have elected a newer leader before. The
-// leader's own term is looked immediately more before and after the copy.
+// hasMajority reports whether m, which leads in term, and the vote v are a majority of m's group.
+// The proof is that of a confirm round (cluster/confirm): if two of three voters were in no later
+// term after the read began, no majority can have elected a newer leader before it. A read checks
+// the leader's own term again before and after its copy.
 func (mo *monitor) hasMajority(m *member, term uint64, v vote) bool {
 	voters, ok := mo.votersOf(m)
 	if !ok || len(voters) > 3 {
@@ -43,7 +41,8 @@ func (mo *monitor) hasMajority(m *member, term uint64, v vote) bool {
 	return yes > len(voters)/2
 }
 
-// confirm runs one round, and notes in sure which leads a majority confirmed.
+// confirm runs one confirm round, and sets an element of confirmed for each leadership that a
+// majority has confirmed.
 func (mo *monitor) confirm(ctx context.Context, wants []confirm.Want, confirmed []bool) {
 	mo.rounds.Confirm(ctx, wants, confirmed)
 }

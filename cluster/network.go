@@ -20,14 +20,14 @@ type network struct {
 	*local
 	*peer.Port    // nil if the node is alone
 	tracker       *tracker
-	checkCompared func(peer.Peer) error // see comparer.check
+	checkCompared func(peer.Peer) error // see comparer.checkPeer
 
-	gossip    *gossip.Gossip // nil: none
+	gossip    *gossip.Gossip // nil if gossip is off
 	voterList atomic.Pointer[voterList]
 	calls     callCounts
 }
 
-// open opens the port, which hands calls to handle.
+// open opens the port, which passes RPCs to handle.
 func (n *network) open(handle func(context.Context, Peer, uint8, []byte) ([]byte, error)) (err error) {
 	conf := n.cfg.Network
 	at := peer.Config{
@@ -48,29 +48,28 @@ func (n *network) open(handle func(context.Context, Peer, uint8, []byte) ([]byte
 	return err
 }
 
-// guests are the methods that are open to a caller that has only a certificate, also when
-// that is past its end.
+// guestMethods returns the RPCs that are open to a caller that has only a certificate, even an
+// expired one.
 func guestMethods() []uint8 {
 	return []uint8{uint8(wire.Ping), uint8(wire.Keys), uint8(wire.Renew), uint8(wire.Beckon)}
 }
 
-// newcomers are those that are open to a node that has the keys, and is not a member in
-// this life. A node without the keys is never registered. Otherwise one that was refused
+// newcomerMethods returns the RPCs that are open to a node that has the keys, but whose incarnation
+// is not registered. A node without the keys is never registered. Otherwise a node that was refused
 // the keys could be heard, restart, and ask for them as a member that has just restarted.
 func newcomerMethods() []uint8 {
 	return []uint8{uint8(wire.Join), uint8(wire.Ping), uint8(wire.Level), uint8(wire.Meet), uint8(wire.Compare)}
 }
 
-// book lists the voters of the directory, as another node reported them. It serves where
-// the directory itself can't yet: before the first view, and for a replica that has lost
-// sight of its leader. Once this node's own view has come as far the book is closed: it
-// would know lives that are over.
+// voterList lists the directory's voters as another node reported them. It stands in for the view
+// before this node has one, and while the local replica has lost its leader. It is ignored once
+// the view has reached its epoch, because it may name incarnations that have ended.
 type voterList struct {
 	epoch   uint64 // of the view it was taken from
 	members []wire.Member
 }
 
-// newer returns who is in the book, as long as it is newer than the view.
+// newerVoters returns the voterList's members if the list is newer than view, and nil otherwise.
 func (n *network) newerVoters(view *directory.View) []wire.Member {
 	if b := n.voterList.Load(); b.epoch > view.Epoch {
 		return b.members
@@ -78,7 +77,7 @@ func (n *network) newerVoters(view *directory.View) []wire.Member {
 	return nil
 }
 
-// whois returns what a newer book says of a node.
+// findNewerVoter looks a node up in newerVoters.
 func (n *network) findNewerVoter(view *directory.View, node string) (m wire.Member, ok bool) {
 	for _, m := range n.newerVoters(view) {
 		if m.Node == node {
@@ -88,10 +87,10 @@ func (n *network) findNewerVoter(view *directory.View, node string) (m wire.Memb
 	return m, false
 }
 
-// errUnknownNode refuses a node that the directory does not know with that life.
+// errUnknownNode refuses a caller that is not the registered incarnation of a node.
 var errUnknownNode = fmt.Errorf("not a node of this cluster: %w", cloakroom.ErrDenied)
 
-// resolve says where a node is, and which of its lives.
+// resolve returns the address and the registered incarnation of a node.
 func (n *network) resolve(node string) (addr, life string, ok bool) {
 	if m, found := n.findNewerVoter(n.Directory(), node); found {
 		return m.NodeAddress, m.Life, true
@@ -100,7 +99,7 @@ func (n *network) resolve(node string) (addr, life string, ok bool) {
 	return info.Address, info.Life, found && info.Seated()
 }
 
-// admit says why a caller is not a node of the cluster.
+// admit returns an error unless life is the registered incarnation of node.
 func (n *network) admit(node, life string) error {
 	if _, now, ok := n.resolve(node); ok && now == life {
 		return nil
@@ -108,11 +107,11 @@ func (n *network) admit(node, life string) error {
 	return errUnknownNode
 }
 
-// errUnlisted refuses a replica that the directory does not know there.
+// errUnlisted refuses a replica that the directory does not list on the caller's node.
 var errUnlisted = fmt.Errorf("not a replica of the group on that node: %w", cloakroom.ErrDenied)
 
-// admitReplica says why a replica may not speak for a group: it must be one of
-// the group's, on its node's disk or of the life in which its node is.
+// admitReplica returns an error unless replica id may connect to group g. The directory must list
+// it in that group on the caller's node, either on disk or for the node's current incarnation.
 func (n *network) admitReplica(g directory.GroupID, from peer.Peer, id string) error {
 	node := from.Node
 	if err := n.admit(node, from.Life); err != nil {
@@ -132,8 +131,8 @@ func (n *network) admitReplica(g directory.GroupID, from peer.Peer, id string) e
 	return errUnlisted
 }
 
-// locate finds a replica of a group by its virtual address. One of a life
-// that is over is nowhere.
+// locate finds a replica of g by its virtual address. It does not find a replica that was in the
+// memory of an incarnation that has ended.
 func (n *network) locate(g directory.GroupID, addr string) (node, at, id string, ok bool) {
 	view := n.Directory()
 	if g == directory.DirectoryGroup {
@@ -153,9 +152,9 @@ func (n *network) locate(g directory.GroupID, addr string) (node, at, id string,
 	return "", "", "", false
 }
 
-// moved returns the address that a node has moved to, or "". The directory
-// needs it to elect the leader that registers the address. It does not count while the
-// registered life is heard, so a forgotten entry cannot cut a running node off.
+// movedAddr returns the address that a node has moved to, or "". The directory needs it to elect
+// the leader that registers the address. It is ignored while the registered incarnation is heard,
+// so that an outdated entry cannot cut a running node off.
 func (n *network) movedAddr(node string) string {
 	if n.alone() || n.cfg.Network.Moved == nil {
 		return ""
@@ -176,7 +175,7 @@ func (n *network) stream(g *group, self replica.Identity) (*peer.Stream, error) 
 	})
 }
 
-// ask calls a node and decodes its answer.
+// invoke calls a method on a node and decodes the reply.
 func (n *network) invoke(ctx context.Context, node string, method wire.Method, request []byte, reply interface{ Decode([]byte) error }) error {
 	n.calls.count(method)
 	body, err := n.Call(ctx, node, uint8(method), request)
@@ -191,7 +190,7 @@ func (n *network) invoke(ctx context.Context, node string, method wire.Method, r
 	return nil
 }
 
-// pin returns the TLS key that a node is registered with.
+// pin returns the digest of a node's registered TLS key.
 func (n *network) pin(node string) (key [32]byte, ok bool) {
 	view := n.latestView()
 	if view.Epoch == 0 {
@@ -204,9 +203,9 @@ func (n *network) pin(node string) (key [32]byte, ok bool) {
 	return info.Key, info.Key != directory.Digest{}
 }
 
-// returning says why a node whose life is not registered may not speak for its durable
-// replica of the directory: it has come back, and the leader that registers it must be
-// elected first. Its former life must be over, and the folder no copy.
+// admitReturning returns an error unless an unregistered incarnation may connect with its directory
+// replica from disk. A restarted node needs that to help elect the leader that will register it.
+// Its previous incarnation must be silent, and its folder must not be a copy.
 func (n *network) admitReturning(from peer.Peer, id string) error {
 	view := n.latestView()
 	info, ok := view.Node(from.Node)
@@ -215,14 +214,14 @@ func (n *network) admitReturning(from peer.Peer, id string) error {
 	case !ok || !info.Joined() || !known || g != directory.DirectoryGroup || r.Node != from.Node || !r.Durable:
 		return errUnknownNode
 	case n.tracker.isAlive(&info):
-		return errUnknownNode // the life before is there
+		return errUnknownNode // the previous incarnation still answers
 	}
 	return n.checkBoot(&info, from)
 }
 
-// overtaken returns peer.ErrBoot if a later start of a node's folder is
-// registered than the one that speaks, or the same one under another life. A higher
-// number proves nothing before a comparison, since an old copy can count on.
+// checkBoot returns peer.ErrBoot if who is not the registered incarnation and its boot number is
+// not above the registered one. A higher number counts only after a comparison, because an old copy
+// can raise its number too.
 func (n *network) checkBoot(info *directory.NodeInfo, who peer.Peer) error {
 	switch {
 	case info.Boot == 0 || who.Life == info.Life:
@@ -233,13 +232,13 @@ func (n *network) checkBoot(info *directory.NodeInfo, who peer.Peer) error {
 	return n.checkCompared(who)
 }
 
-// meet says why the node where a replica was found may not be dealt with.
+// checkDialed applies checkBoot to a node that a local replica has dialed.
 func (n *network) checkDialed(at peer.Peer) error {
 	info, _ := n.latestView().Node(at.Node)
 	return n.checkBoot(&info, at)
 }
 
-// lineage is what this node says in handshakes.
+// lineage returns the recovery lineage that this node presents in handshakes.
 func (n *network) lineage() (said peer.Lineage, known bool) {
 	view := n.latestView()
 	binary.BigEndian.PutUint32(said[:], view.Lineage.Serial)
@@ -248,7 +247,7 @@ func (n *network) lineage() (said peer.Lineage, known bool) {
 	return said, view.Epoch > 0
 }
 
-// supersede notes that a node has proven a newer recovery than this one's.
+// supersede records that the node by has proven a newer recovery than this node's.
 func (n *network) supersede(by string) {
 	if !n.Superseded() {
 		n.cfg.Logger.Error("another node went on from a newer recovery: this one stops answering, and keeps its folder", "node", by)
@@ -256,7 +255,7 @@ func (n *network) supersede(by string) {
 	n.markSuperseded()
 }
 
-// calls counts calls by their method.
+// callCounts counts outgoing RPCs by method.
 type callCounts [wire.Last + 1]atomic.Uint64
 
 func (c *callCounts) count(m wire.Method) {

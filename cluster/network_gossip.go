@@ -11,9 +11,9 @@ import (
 
 // Gossip gives only hints, and the cluster works without it. A node that answers its ping
 // counts as heard. A silent node that others still hear gets more time before it is
-// replaced (aliveByGossip).
+// replaced (deadAfterTicks).
 
-// newGossip makes the gossip of n, and has the port take connections for it.
+// newGossip creates n's gossip, and configures the port to pass gossip connections to it.
 func (n *network) newGossip(conf *peer.Config) error {
 	g, err := gossip.New(gossip.Config{
 		Self: gossip.Member{Node: n.cfg.Node, Life: n.life}, Cluster: [16]byte(n.cfg.ClusterID),
@@ -33,7 +33,7 @@ func (n *network) newGossip(conf *peer.Config) error {
 	return nil
 }
 
-// gossipers lists the registered lives of all nodes.
+// gossipMembers lists the registered incarnations of all nodes.
 func (n *network) gossipMembers() []gossip.Member {
 	nodes := n.Directory().Nodes
 	members := make([]gossip.Member, 0, len(nodes))
@@ -45,18 +45,18 @@ func (n *network) gossipMembers() []gossip.Member {
 	return members
 }
 
-// aliveByGossip reports whether gossip says that the registered life of a node is alive: some
-// node hears it, this one or another.
+// aliveByGossip reports whether, according to gossip, any node hears the registered incarnation
+// of a node.
 func (n *network) aliveByGossip(info *directory.NodeInfo) bool {
 	return n.gossip != nil && n.gossip.Alive(gossip.Member{Node: info.Name, Life: info.Life})
 }
 
-// reprieve is how many times longer a silent node is waited for that others still hear: it
-// may be this node that is cut off from it. The wait ends all the same, since the leader
-// of the directory cannot reach it.
+// gossipGraceFactor multiplies the timeout for a silent node that others still hear, since this
+// node may be the one that is cut off. The wait still ends, because the directory's leader must be
+// able to reach every node.
 const gossipGraceFactor = 3
 
-// patience is for how many ticks a node may be silent before it is dead.
+// deadAfterTicks returns how many ticks a node may be silent before it counts as dead.
 func (n *network) deadAfterTicks(info *directory.NodeInfo, limit int64) int64 {
 	if n.aliveByGossip(info) {
 		return gossipGraceFactor * limit
@@ -64,8 +64,8 @@ func (n *network) deadAfterTicks(info *directory.NodeInfo, limit int64) int64 {
 	return limit
 }
 
-// runGossip takes part in the gossip until the cluster closes. A node that was
-// removed says so to the others, who then need not look for it.
+// runGossip takes part in the gossip until the cluster closes. A node that was removed announces
+// that, so that the others stop probing it.
 func (n *network) runGossip() {
 	g := n.gossip
 	defer g.Close()

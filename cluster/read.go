@@ -13,15 +13,14 @@ import (
 	"cloakroom/cluster/state"
 )
 
-// reader answers reads: from a replica here that has a lease or leads, or else from
-// another node.
+// reader answers reads: from a local replica that has a lease or leads, or else from another node.
 type reader struct {
 	*groups
 	net        *network
 	router     *router
 	quorum     quorum
-	agreedTime func() int64                         // what the clocks agree on, unix milliseconds
-	timedCopy  func(*readOp, partSet) time.Duration // copyThenReadClock
+	agreedTime func() int64                         // the time on which the clocks agree, in Unix milliseconds
+	timedCopy  func(*readOp, partSet) time.Duration // copyThenReadClock; tests replace it
 
 	reads       readPool
 	servedReads *sync.Pool // a pointer for the same reason as writer.proposals
@@ -30,20 +29,19 @@ type reader struct {
 // Part is one shard's part of a read.
 type Part struct {
 	Shard cloakroom.ShardID
-	// Index is the write to wait for, of that generation of the shard. 0: none;
-	// one of another generation is ignored.
+	// Index is a write that the read must see, in that Generation of the shard. It is ignored if
+	// it is 0 or of another generation.
 	Index      uint64
 	Generation uint32
-	Tokens     []cloakroom.Token // all of this shard
-	Spans      []command.Span    // as many as tokens, filled by the read
-	// Err says why the shard did not answer, [cloakroom.ErrUnavailable] if it
-	// can't in time; its spans are empty then.
+	Tokens     []cloakroom.Token // storage tokens, all of this shard
+	Spans      []command.Span    // one per token, filled by the read
+	// Err says why the part failed; its spans are then empty. It is [cloakroom.ErrUnavailable] if
+	// the shard did not answer in time.
 	Err error
 }
 
-// Read appends the records of tokens, all of one shard, to dst, one span for
-// each in the order asked. It is [Cluster.ReadParts] for one part; an index of
-// another shard is ignored.
+// Read appends the records of tokens, which all belong to shard, to dst: one span per token, in
+// order. It is [Cluster.ReadParts] for one part. An index of another shard is ignored.
 func (rd *reader) Read(ctx context.Context, shard cloakroom.ShardID, level cloakroom.Level, index cloakroom.Index, tokens []cloakroom.Token, dst *command.Records) error {
 	before := len(dst.Spans)
 	parts := [1]Part{{Shard: shard, Tokens: tokens, Spans: dst.Extend(len(tokens))}}
@@ -57,23 +55,20 @@ func (rd *reader) Read(ctx context.Context, shard cloakroom.ShardID, level cloak
 	return parts[0].Err
 }
 
-// ReadParts reads from many shards in one call. Parts come in ascending order of their
-// shards, each shard once, and each succeeds or fails by itself. One that names an index
-// waits until that write is applied where it is read.
+// ReadParts reads from many shards in one call. Parts must be in ascending order of their shards,
+// with each shard at most once. Each part succeeds or fails independently. A part that names an
+// index is answered only by a replica that has applied it.
 //
-// At [cloakroom.Linearizable] what was acknowledged before the call is seen,
-// whichever node acknowledged it: the leader of each shard answers, after a
-// confirm round that starts after the request has come. At [cloakroom.Lease]
-// the replica of this node answers from its own state while it has a lease,
-// which may lack what was acknowledged within the length of a lease; what was
-// settled ([Cluster.Settle]) it has. What has no lease here is read from another
-// node.
+// A [cloakroom.Linearizable] read sees every write that any node acknowledged before the call:
+// each shard's leader answers, and confirms its leadership after the request arrives.
+// A [cloakroom.Lease] read is answered by the local replica while that has a lease, and otherwise
+// by another node. It may miss writes that were acknowledged within the last lease length, but
+// it sees every settled write ([Cluster.Settle]).
 //
 // A part waits for an election until ctx ends, but not for a shard that is down
 // ([Cluster.ShardDown]).
 //
-// It returns when it looked at [Config.Uptime] last, for [Cluster.Stale]; 0 if it
-// did not.
+// ReadParts returns its last reading of [Config.Uptime], for [Cluster.Stale], or 0 if it took none.
 func (rd *reader) ReadParts(ctx context.Context, level cloakroom.Level, parts []Part, dst *command.Records) (checkedAt time.Duration) {
 	r := rd.reads.get()
 	r.init(rd, rd.ready.Load(), level, parts, dst)
@@ -87,11 +82,11 @@ func (rd *reader) ReadParts(ctx context.Context, level cloakroom.Level, parts []
 	return checkedAt
 }
 
-// partSet is a set of positions in the parts of a read. There is one part for
-// each shard at most, and 64 shards.
+// partSet is a bit set of indexes into the parts of a read. A read has at most one part per
+// shard, and there are at most 64 shards.
 type partSet uint64
 
-// each yields the positions in ascending order.
+// each yields the indexes in ascending order.
 func (s partSet) each(yield func(int) bool) {
 	for ; s != 0; s &= s - 1 {
 		if !yield(bits.TrailingZeros64(uint64(s))) {
@@ -100,40 +95,40 @@ func (s partSet) each(yield func(int) bool) {
 	}
 }
 
-// reading is one call of ReadParts on its way. It is used again.
+// readOp is the state of one call of ReadParts. It is pooled.
 type readOp struct {
 	reader *reader
 	level  cloakroom.Level
 	parts  []Part
 	dst    *command.Records
 
-	limit int // bytes of dst.Buf: the caller asks again for the rest; 0: none
+	limit int // maximum size of dst.Buf, or 0; the caller asks again for the rest
 
-	pending   partSet       // without an answer yet
-	checkedAt time.Duration // at the clock, the last time; 0: not yet
+	pending   partSet       // parts without an answer yet
+	checkedAt time.Duration // last reading of the uptime, or 0
 	shards    [cloakroom.MaxShards]*shard
-	done      [cloakroom.MaxShards]int // tokens of a part that are answered
+	done      [cloakroom.MaxShards]int // number of answered tokens, per part
 
-	// Of the parts read here.
+	// For the parts that are read locally.
 	votes     [cloakroom.MaxShards]vote
 	members   [cloakroom.MaxShards]*member
 	terms     [cloakroom.MaxShards]uint64
-	leaseEnds [cloakroom.MaxShards]time.Duration // of the lease tried last; 0: none was
+	leaseEnds [cloakroom.MaxShards]time.Duration // end of the lease that was last tried, or 0
 	wants     []confirm.Want
 	confirmed []bool
 	shares    []state.Share
 
-	// Of the parts read elsewhere.
-	calls      []*readCall // one for each node asked
-	spare      []*readCall // all that were ever made
+	// For the parts that are read from other nodes.
+	calls      []*readCall // one per node in the current round
+	spare      []*readCall // every readCall allocated so far, for reuse
 	hints      [cloakroom.MaxShards]string
 	redirects  int
 	failed     string                     // the node whose call failed last
-	probes     [cloakroom.MaxShards]uint8 // holders asked since the shard is down
-	waitIfDown bool                       // as a starting node does
+	probes     [cloakroom.MaxShards]uint8 // replicas asked since the shard went down
+	waitIfDown bool                       // set by a starting node
 }
 
-// readings lends them out.
+// readPool is a pool of readOps.
 type readPool struct{ pool *sync.Pool }
 
 func (p *readPool) get() *readOp {
@@ -148,7 +143,7 @@ func (p *readPool) put(r *readOp) {
 	p.pool.Put(r)
 }
 
-// begin takes a call in. A part that names no shard of the table is answered immediately.
+// init prepares r for a call. A part with an unknown shard or consistency fails immediately.
 func (r *readOp) init(rd *reader, table *[]*shard, level cloakroom.Level, parts []Part, dst *command.Records) {
 	r.reader, r.level, r.parts, r.dst, r.pending, r.redirects, r.limit, r.checkedAt = rd, level, parts, dst, 0, 0, 0, 0
 	r.failed, r.waitIfDown = "", false
@@ -169,7 +164,7 @@ func (r *readOp) init(rd *reader, table *[]*shard, level cloakroom.Level, parts 
 	}
 }
 
-// release forgets what belongs to others.
+// release drops r's references, so that the pool does not keep their targets alive.
 func (r *readOp) release() {
 	r.reader, r.parts, r.dst = nil, nil, nil
 	clear(r.members[:])
@@ -178,8 +173,8 @@ func (r *readOp) release() {
 	r.shares, r.calls = r.shares[:0], r.calls[:0]
 }
 
-// alone reads every part from the one replica there is. Those that wait for
-// their index come after all others.
+// readStandalone reads every part on a node without a network. Parts that must wait for their
+// index are read after all others.
 func (r *readOp) readStandalone(ctx context.Context) {
 	r.readAsLeader(ctx, r.pending)
 	for i := range r.pending.each {
@@ -192,13 +187,13 @@ func (r *readOp) readStandalone(ctx context.Context) {
 	r.fail(r.pending, nil)
 }
 
-// leased reads those of the parts in set whose replica here has a lease, and
-// takes them off r.open. It waits for nothing.
+// readLeased reads the parts in set whose local replica has a lease, and removes them from
+// r.pending. It never waits.
 func (r *readOp) readLeased(set partSet) {
 	rd := r.reader
 	rd.membersMu.RLock()
 	defer rd.membersMu.RUnlock()
-	// A replica that is seated now keeps its state until we are done.
+	// While the lock is held, no member loses its state.
 	for i := range set.each {
 		m := r.shards[i].member.Load()
 		if m == nil {
@@ -207,7 +202,7 @@ func (r *readOp) readLeased(set partSet) {
 		}
 		until := m.lease.Until() // before the copy: see lease.Holder
 		if until == r.leaseEnds[i] || m.replica.AppliedIndex() < r.minIndex(i) {
-			set &^= 1 << i // none; over when it was tried before; or too early
+			set &^= 1 << i // no lease, a lease that already failed, or the index is not applied yet
 			continue
 		}
 		r.members[i], r.leaseEnds[i] = m, until
@@ -219,7 +214,7 @@ func (r *readOp) readLeased(set partSet) {
 	now := rd.timedCopy(r, set)
 	r.checkedAt = now
 	for i := range set.each {
-		// A replica parked meanwhile may have stopped half way through an entry.
+		// A replica that was parked meanwhile may have stopped halfway through an entry.
 		if now >= r.leaseEnds[i] || !r.members[i].replica.InService() {
 			r.discard(i)
 			set &^= 1 << i
@@ -231,15 +226,14 @@ func (r *readOp) readLeased(set partSet) {
 	r.pending &^= set
 }
 
-// forget drops what was copied for part i. What another node answered stays.
+// discard drops the records that were copied locally for part i. Remote answers are kept.
 func (r *readOp) discard(i int) {
 	p := &r.parts[i]
-	p.Spans = p.Spans[:len(p.Tokens)] // copyOut may have cut it
+	p.Spans = p.Spans[:len(p.Tokens)] // copyOut may have shortened it
 	clear(p.Spans[r.done[i]:])
 }
 
-// here reads those of the parts in set that this node leads, and takes them
-// off r.open.
+// readAsLeader reads the parts in set whose shard this node leads, and removes them from r.pending.
 func (r *readOp) readAsLeader(ctx context.Context, set partSet) {
 	set = r.confirmLeads(ctx, r.ledParts(set))
 	if set == 0 {
@@ -248,7 +242,7 @@ func (r *readOp) readAsLeader(ctx context.Context, set partSet) {
 	rd := r.reader
 	rd.membersMu.RLock()
 	defer rd.membersMu.RUnlock()
-	// A replica that is still seated keeps its state until we are done.
+	// While the lock is held, no member loses its state.
 	for i := range set.each {
 		if !r.shards[i].stillLeads(r.members[i], r.terms[i]) {
 			set &^= 1 << i
@@ -256,7 +250,7 @@ func (r *readOp) readAsLeader(ctx context.Context, set partSet) {
 	}
 	r.copyOut(set)
 	for i := range set.each {
-		// A replica parked meanwhile may have stopped half way through an entry.
+		// A replica that was parked meanwhile may have stopped halfway through an entry.
 		if !r.shards[i].stillLeads(r.members[i], r.terms[i]) {
 			r.discard(i)
 			set &^= 1 << i
@@ -265,9 +259,9 @@ func (r *readOp) readAsLeader(ctx context.Context, set partSet) {
 	r.pending &^= set
 }
 
-// led returns the parts of set that this node leads, and that have applied the
-// index they wait for. A leader has applied what anybody was told: one that
-// has not is deposed, or the index is made up. Nobody waits for it here.
+// ledParts returns the parts in set whose shard this node leads and whose index it has applied.
+// It does not wait for an index: a leader has applied every acknowledged write, so either this
+// node was deposed or the index is invalid.
 func (r *readOp) ledParts(set partSet) partSet {
 	var leading partSet
 	for i := range set.each {
@@ -282,7 +276,7 @@ func (r *readOp) ledParts(set partSet) partSet {
 	return leading
 }
 
-// awaited returns the index that part i waits for, 0 if none.
+// minIndex returns the index that the read of part i must see, or 0.
 func (r *readOp) minIndex(i int) uint64 {
 	if p := &r.parts[i]; p.Generation == r.shards[i].generation.Load() {
 		return p.Index
@@ -290,12 +284,12 @@ func (r *readOp) minIndex(i int) uint64 {
 	return 0
 }
 
-// confirmed returns the parts of set that no newer leader can have taken over
-// when the read began: by the asker's vote where that makes a majority with
-// the leader's own, else by one round for all the others.
+// confirmLeads returns the parts in set whose shard had no newer leader when the read began.
+// The requester's vote proves that if it makes a majority with the leader's own. One confirm
+// round covers all other parts.
 func (r *readOp) confirmLeads(ctx context.Context, set partSet) partSet {
 	if r.reader.alone() || set == 0 {
-		return set // one voter: nobody else could have acknowledged anything
+		return set // a single voter: no other node can have acknowledged a write
 	}
 	r.wants = r.wants[:0]
 	var asked partSet
@@ -320,9 +314,9 @@ func (r *readOp) confirmLeads(ctx context.Context, set partSet) partSet {
 	return set
 }
 
-// copyOut copies the records of the parts in set out of their machines, all together where
-// they are of the known kind: their cache misses overlap then. What is beyond the limit is
-// cut off: a part has a span for each token answered.
+// copyOut copies the records of the parts in set to r.dst. It reads all stateMachines in one
+// call, so that their cache misses overlap. Records beyond r.limit are left out, and a part's
+// Spans is then cut to the tokens answered.
 func (r *readOp) copyOut(set partSet) {
 	r.shares = r.shares[:0]
 	for i := range set.each {
@@ -349,7 +343,7 @@ func (r *readOp) copyOut(set partSet) {
 	}
 }
 
-// fail fails the parts in set, and takes them off r.open.
+// fail fails the parts in set, and removes them from r.pending.
 func (r *readOp) fail(set partSet, cause error) {
 	for i := range set.each {
 		p := &r.parts[i]
@@ -362,7 +356,7 @@ func (r *readOp) fail(set partSet, cause error) {
 	r.pending &^= set
 }
 
-// grown returns s with length n, its content undefined.
+// resize returns s with length n and undefined content.
 func resize[T any](s []T, n int) []T {
 	if cap(s) < n {
 		return make([]T, n)
@@ -370,8 +364,8 @@ func resize[T any](s []T, n int) []T {
 	return s[:n]
 }
 
-// copyThenReadClock copies the parts in set, and then reads the clock once for all of them.
-// In the other order, a process that stalls in between would answer after its lease.
+// copyThenReadClock copies the parts in set, and then reads the uptime once for all of them.
+// In the other order, a process that stalls in between would answer after its lease has expired.
 func (r *readOp) copyThenReadClock(set partSet) time.Duration {
 	r.copyOut(set)
 	return r.reader.uptime()

@@ -11,33 +11,31 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// Watcher is told by the state of a shard what its entries change, for
-// [StateConfig].
+// Watcher receives the changes that a shard's entries make; see [StateConfig].
 type Watcher = state.Watcher
 
-// Change is one change that a [Watcher] is told of.
+// Change is one change that a [Watcher] receives.
 type Change = state.Change
 
-// ChangesPart asks one shard of another node what changed behind an entry.
+// ChangesPart asks another node for one shard's changes after a log index.
 type ChangesPart struct {
 	Shard cloakroom.ShardID
 	After uint64
 
-	// The answer. Complete: whatever was acknowledged before the call lies
-	// within Reach, or is told next if there is More.
-	Changes             []LoggedChange // in the order of their entries, whole entries
-	Reach               uint64         // all changes up to that entry are told
-	Gap, Complete, More bool           // Gap: changes up to Reach are missing, none is told
+	// The remaining fields are the answer. Complete means that the answering replica was
+	// [Cluster.Fresh]: every write that Fresh guarantees lies within Reach, or follows if More is set.
+	Changes             []LoggedChange // whole entries, in log order
+	Reach               uint64         // the last index that the answer covers
+	Gap, Complete, More bool           // Gap: changes up to Reach are missing, and Changes is empty
 	Err                 error
 }
 
-// changesBudget is how many changes one answer aims at; a whole entry may come
-// on top.
+// changesBudget is the target number of changes in one reply. The last entry may exceed it.
 const changesBudget = wire.MaxChanges / 2
 
-// Changes asks the other nodes that have them for the changes of shards, in
-// ascending order, each shard once. It asks once: try counts how often in a row
-// the caller got no answer, and has others asked.
+// Changes fetches the changes of shards from other nodes. Parts must be in ascending order of
+// their shards, with each shard at most once. Changes makes one attempt. try is the number of the
+// caller's consecutive failures, and selects the replicas to ask.
 func (rd *reader) Changes(ctx context.Context, parts []ChangesPart, try int) {
 	if rd.alone() {
 		for i := range parts {
@@ -97,7 +95,7 @@ func (rd *reader) askChanges(ctx context.Context, node string, asked []*ChangesP
 	}
 }
 
-// serveChanges answers with what this node knows of the changes of its shards.
+// serveChanges returns the changes of this node's replicas to another node.
 func (rd *reader) serveChanges(body []byte) ([]byte, error) {
 	var request wire.ChangesRequest
 	if err := request.Decode(body); err != nil {
@@ -114,7 +112,7 @@ func (rd *reader) serveChanges(body []byte) ([]byte, error) {
 		if a.Code = wire.CodeOf(err); err != nil {
 			continue
 		}
-		// Fresh first: what is acknowledged between the two is known by then.
+		// Fresh is called first, so the changes that are read next are at least that recent.
 		a.Complete = rd.Fresh(s.shard)
 		if budget <= 0 {
 			a.Reach, a.More = p.After, true
@@ -122,7 +120,7 @@ func (rd *reader) serveChanges(body []byte) ([]byte, error) {
 		}
 		a.Changes, a.Reach, a.Gap, a.More = rd.cfg.Changes(s.shard, p.After, budget)
 		if len(a.Changes) > capacity {
-			a.Changes, a.Gap = nil, true // an entry that no answer has room for
+			a.Changes, a.Gap = nil, true // the entry is too large for a reply
 		}
 		budget -= len(a.Changes)
 		capacity -= len(a.Changes)
@@ -130,10 +128,9 @@ func (rd *reader) serveChanges(body []byte) ([]byte, error) {
 	return reply.Append(nil), nil
 }
 
-// Fresh reports whether the replica here has applied every erasure of a shard
-// that was settled before the call, and every other write that was acknowledged
-// before the call by more than the length of a lease: whether it may answer reads.
-// What is looked at after the call is at least as new.
+// Fresh reports whether the local replica of a shard may answer reads. It has then applied every
+// erasure that was settled before the call, and every write that was acknowledged more than a
+// lease length before the call. State that is read after the call is at least that recent.
 func (rd *reader) Fresh(id cloakroom.ShardID) bool {
 	if rd.alone() {
 		return rd.Leads(id)

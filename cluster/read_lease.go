@@ -12,19 +12,20 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// readLeases gets read leases for the replicas here, and grants those of the shards led here.
+// readLeases renews the read leases of the local replicas, and grants leases for the shards that
+// this node leads.
 type readLeases struct {
 	*groups
 	net            *network
 	router         *router
 	quorum         quorum
-	startedLocally func(replica string) bool                                  // it was started in this process
-	onGrant        func(m *member, term uint64, replica, node string) uint64  // recordLease
-	onLease        func(m *member, index uint64, start, length time.Duration) // hold
+	startedLocally func(replica string) bool                                  // reports whether this process has started the replica
+	onGrant        func(m *member, term uint64, replica, node string) uint64  // recordLease; tests replace it
+	onLease        func(m *member, index uint64, start, length time.Duration) // acceptLease; tests replace it
 
 	barrier  barrier
-	renewNow bell.Bell     // rings when a replica here may need a lease immediately
-	failed   atomic.Uint64 // requests of one replica that got none
+	renewNow bell.Bell     // rings when a local replica may need a lease immediately
+	failed   atomic.Uint64 // failed lease requests, counted per replica
 	running  sync.WaitGroup
 }
 
@@ -35,17 +36,15 @@ func newReadLeases(rt *router, q quorum, ranHere func(string) bool) *readLeases 
 	return rl
 }
 
-// renewalsPerLease is how many times in the length of a lease it is asked for.
+// renewalsPerLease is how often a replica renews its lease within one lease length.
 const renewalsPerLease = 6
 
-// maxLeaseLag is how many entries a replica may be behind when it is granted a
-// lease. One that takes a snapshot is behind by all of them: it would not come
-// to use its lease, and every erasure meanwhile would wait for the end of it.
+// maxLeaseLag is how many entries a replica may be behind and still get a lease. One that is
+// receiving a snapshot could not use its lease, and every erasure would wait for that lease to expire.
 const maxLeaseLag = 1024
 
-// renewLeasesLoop asks for leases for all replicas of this node, a few times in the length of
-// a lease, until the cluster closes. When a replica has a new leader it asks for that one
-// immediately.
+// renewLeasesLoop renews the leases of all local replicas until the cluster closes. A replica
+// whose leader has changed asks immediately.
 func (rl *readLeases) renewLeasesLoop() {
 	defer rl.running.Wait()
 	out := make(map[string]*leaseCall)
@@ -53,7 +52,7 @@ func (rl *readLeases) renewLeasesLoop() {
 		wake := rl.renewNow.Wait()
 		every := max(rl.leaseLength()/renewalsPerLease, time.Millisecond)
 		for node, a := range rl.dueLeaseCalls(out, every) {
-			rl.running.Go(func() { // ends with its own time, or rl.ctx
+			rl.running.Go(func() { // ends with its timeout or rl.ctx
 				rl.requestLeases(node, a)
 				a.busy.Store(false)
 			})
@@ -64,20 +63,20 @@ func (rl *readLeases) renewLeasesLoop() {
 	}
 }
 
-// leaseCall is what one node is asked for, and by whom.
+// leaseCall is one request for leases to one node, for several local replicas.
 type leaseCall struct {
-	busy atomic.Bool // on its way: the node is not asked again meanwhile
-	// The leases count from here. It is before the question leaves, since the
-	// granter counts from its arrival, and before the terms in it are looked at:
-	// a vote from before start would not rule out a leader elected before it.
+	busy atomic.Bool // in flight: the node gets no second request meanwhile
+	// start is the uptime from which the leases count. It is taken before the request is sent,
+	// because the leader counts from its arrival. It is also taken before the terms are read: an
+	// earlier vote would not rule out a leader that was elected before start.
 	start   time.Duration
 	request wire.LeaseRequest
 	members []*member
 }
 
-// dueLeaseCalls returns whom to ask for what. A replica that asked its leader
-// within the last half of a step waits for its turn: news of one group is no
-// reason to ask for all.
+// dueLeaseCalls returns the requests to send now, by node, and records them in out. It skips a
+// replica that asked the same leader within half a renewal interval, so that a leader change in
+// one group does not renew the leases of all.
 func (rl *readLeases) dueLeaseCalls(out map[string]*leaseCall, every time.Duration) map[string]*leaseCall {
 	asks := make(map[string]*leaseCall)
 	now := rl.uptime()
@@ -110,8 +109,7 @@ func (rl *readLeases) dueLeaseCalls(out map[string]*leaseCall, every time.Durati
 	return asks
 }
 
-// requestLeases asks one node, which may be this one, and has the replicas hold
-// what it grants.
+// requestLeases sends a to one node, which may be this one, and accepts the leases granted.
 func (rl *readLeases) requestLeases(node string, a *leaseCall) {
 	ctx, cancel := context.WithTimeout(rl.ctx, rl.leaseLength()/3)
 	defer cancel()
@@ -131,12 +129,11 @@ func (rl *readLeases) requestLeases(node string, a *leaseCall) {
 	}
 }
 
-// maxPendingLeases bounds the grants of one replica that wait for their index. More
-// are not needed: the first of them is over by then.
+// maxPendingLeases limits how many leases of one replica may wait for their index. More are not
+// needed, because the oldest has expired by then.
 const maxPendingLeases = renewalsPerLease
 
-// hold lets m answer reads under a lease that it asked for at start, once it has
-// applied index.
+// acceptLease lets m answer reads under a lease that it requested at start, once m has applied index.
 func (rl *readLeases) acceptLease(m *member, index uint64, start, length time.Duration) {
 	until := start + lease.Usable(length)
 	if m.replica.AppliedIndex() >= index {
@@ -168,9 +165,9 @@ func (rl *readLeases) serveLease(ctx context.Context, node string, body []byte) 
 	return reply.Append(nil), nil
 }
 
-// grant grants leases of the groups led here to replicas of a node. Each is
-// entered in the leader's table before anything is said of it, and said only
-// if no newer leader had been elected when it was asked for.
+// grant grants leases to a node's replicas, for the shards that this node leads. It records each
+// lease in the leader's table first, and then grants it only if no newer leader had been elected
+// when it was requested.
 func (rl *readLeases) grant(ctx context.Context, node string, request *wire.LeaseRequest, reply *wire.LeaseReply) {
 	ctx, cancel := context.WithTimeout(ctx, rl.leaseLength()/renewalsPerLease)
 	defer cancel()
@@ -190,15 +187,16 @@ func (rl *readLeases) grant(ctx context.Context, node string, request *wire.Leas
 	}
 }
 
-// granting is one call of grant.
+// leaseGrants is the state of one call of grant.
 type leaseGrants struct {
 	leases      *readLeases
 	node        string
-	wants       []confirm.Want // rounds that are still needed
+	wants       []confirm.Want // leaderships that need a confirm round
 	unconfirmed []*wire.LeaseAnswer
 }
 
-// enter enters one lease and notes what is missing to grant it.
+// add records one lease and fills in answer. If the requester's vote makes no majority, it also
+// adds the group to the confirm round.
 func (g *leaseGrants) add(p *wire.LeasePart, answer *wire.LeaseAnswer) {
 	s, err := g.leases.shardOf(groupID(p.Group), p.Generation)
 	if err != nil {
@@ -211,7 +209,7 @@ func (g *leaseGrants) add(p *wire.LeasePart, answer *wire.LeaseAnswer) {
 		return
 	}
 	if index := m.grantIndex(); index > p.Applied && index-p.Applied > maxLeaseLag {
-		*answer = wire.LeaseAnswer{Code: wire.Unavailable} // it could not use it, and an erasure would wait for it
+		*answer = wire.LeaseAnswer{Code: wire.Unavailable} // the replica could not use the lease, and erasures would wait for it
 		return
 	}
 	*answer = wire.LeaseAnswer{Code: wire.OK, Index: g.leases.onGrant(m, term, string(p.Replica), g.node)}
@@ -222,23 +220,22 @@ func (g *leaseGrants) add(p *wire.LeasePart, answer *wire.LeaseAnswer) {
 	g.unconfirmed = append(g.unconfirmed, answer)
 }
 
-// recordLease enters a lease in the table of the leader m. It takes the lease's index in the
-// same step, so that no barrier can come in between.
+// recordLease records a lease in the table of the leader m, and returns the lease's index. Both
+// happen in one atomic step, so that no barrier can run in between.
 func (rl *readLeases) recordLease(m *member, term uint64, replica, node string) uint64 {
 	return m.table.Enter(term, replica, node, rl.uptime(), rl.leaseLength(), m.grantIndex)
 }
 
-// LeaseStatus is the read lease of one replica, and what it granted.
+// LeaseStatus describes the lease of a local replica, and the leases that it has granted.
 type LeaseStatus struct {
-	// Valid is how long the replica here may still answer reads by itself; 0:
-	// it may not. A node that is alone needs no lease and has all of one.
+	// Valid is how much longer the replica may answer reads by itself, or 0. A node without a
+	// network needs no lease, and reports a full one.
 	Valid time.Duration
-	// Granted is how many replicas hold a lease that the replica here granted,
-	// its own included.
+	// Granted is how many replicas, including this one, hold a lease that it granted.
 	Granted int
 }
 
-// leaseStatus returns the leases of a shard as far as they are of this node.
+// leaseStatus returns the LeaseStatus of the local replica of s.
 func (rl *readLeases) leaseStatus(s *shard) (l LeaseStatus) {
 	m := s.member.Load()
 	switch {

@@ -11,7 +11,7 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// ListLiving is [Cluster.Living] for a shard that any node leads. It needs level 1.
+// ListLiving is [Cluster.Living] for a shard that any node leads. It needs cluster level 1.
 func (rd *reader) ListLiving(ctx context.Context, id cloakroom.ShardID, after cloakroom.Token) ([]cloakroom.Token, error) {
 	const pause = 20 * time.Millisecond
 	s, err := rd.shard(id)

@@ -28,7 +28,7 @@ func (gs *groups) LocalReplica(id cloakroom.ShardID) (LocalReplica, bool) {
 	return LocalReplica{gs, s, m}, m != nil && m.replica.InService()
 }
 
-// use calls f while the copy keeps its memory.
+// use calls f with the copy's state machine, which cannot be freed during the call.
 func (l LocalReplica) use(f func(Machine)) error {
 	l.groups.membersMu.RLock()
 	defer l.groups.membersMu.RUnlock()
@@ -51,9 +51,9 @@ func (l LocalReplica) Read(tokens []cloakroom.Token, dst *command.Records) error
 	return l.use(func(m Machine) { m.Read(tokens, dst.Extend(len(tokens)), dst) })
 }
 
-// CheckLocal sets Err of each part whose shard this node could not read at that level without
-// asking another node. For the others, the watcher has been told of all that such a read would
-// see. Parts come as for [Cluster.ReadParts], without tokens.
+// CheckLocal sets Err of each part whose shard this node could not read at that consistency
+// without asking another node. For the other parts, the [Watcher] has received every change that
+// such a read would see. Parts are as for [Cluster.ReadParts], without tokens.
 func (rd *reader) CheckLocal(ctx context.Context, level cloakroom.Level, parts []Part) {
 	r := rd.reads.get()
 	defer rd.reads.put(r)
@@ -67,14 +67,14 @@ func (rd *reader) CheckLocal(ctx context.Context, level cloakroom.Level, parts [
 	}
 	for i := range parts {
 		if l, ok := rd.LocalReplica(parts[i].Shard); ok && level == cloakroom.Linearizable && parts[i].Err == nil {
-			// An entry can be read before its Apply has told the watcher.
+			// An entry is readable before its Apply has notified the watcher.
 			parts[i].Err = l.use(func(m Machine) { m.(stateMachine).AwaitEntry() })
 		}
 	}
 }
 
 // ReplicaNode returns another node to ask about a shard, or "". Successive tries return the
-// leader and each replica in turn, but no silent node if another is there or the shard is down.
+// leader and each replica in turn. It skips a silent node if a live one exists or the shard is down.
 func (rt *router) ReplicaNode(id cloakroom.ShardID, try int) string {
 	s, err := rt.shard(id)
 	if err != nil || rt.alone() {

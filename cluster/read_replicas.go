@@ -12,17 +12,16 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// leaseAttemptTimeout bounds the first try of a read that any replica may answer: a
-// leader that fell silent must not keep it from the others.
+// leaseAttemptTimeout limits the first attempt of a read that any replica may answer, so that a
+// silent node leaves time to ask the others.
 const leaseAttemptTimeout = 400 * time.Millisecond
 
-// everywhere reads every part where its leader is, here or by one call for
-// each other node, and looks for leaders again until all have answered, the
-// rest is down, or ctx ends.
+// readWithRetries reads every part, locally or with one call to each other node. It retries until
+// every part is answered or its shard is down, or until ctx ends.
 func (r *readOp) readWithRetries(ctx context.Context) {
 	for try := 0; r.pending != 0; try++ {
 		var memberChanged, leaderChanged <-chan struct{}
-		if try > 0 { // nearly always the first try does it, without bells
+		if try > 0 { // the first attempt nearly always succeeds, and needs no channels
 			memberChanged, leaderChanged = r.watch()
 		}
 		if r.round(ctx, try) || try == 0 || r.pending == 0 {
@@ -35,7 +34,7 @@ func (r *readOp) readWithRetries(ctx context.Context) {
 	}
 }
 
-// news returns the bells of the first part that has no answer.
+// watch calls [group.watch] for the first pending part.
 func (r *readOp) watch() (memberChanged, leaderChanged <-chan struct{}) {
 	for i := range r.pending.each {
 		return r.shards[i].watch()
@@ -43,8 +42,8 @@ func (r *readOp) watch() (memberChanged, leaderChanged <-chan struct{}) {
 	return nil, nil
 }
 
-// round asks once for every part that has no answer. It returns true if there is more to
-// get immediately: the rest of a part, a hint to follow, or another holder of a shard that is down.
+// round makes one attempt for every pending part. It returns true if another round should follow
+// immediately: for the rest of a part, a leader hint, or the next replica of a shard that is down.
 func (r *readOp) round(ctx context.Context, try int) bool {
 	if r.level == cloakroom.Lease {
 		if r.readLeased(r.pending); r.pending == 0 {
@@ -64,7 +63,7 @@ func (r *readOp) round(ctx context.Context, try int) bool {
 	var others sync.WaitGroup
 	own := len(r.calls)
 	if local == 0 && own > 0 {
-		own-- // the last one is called from here
+		own-- // this goroutine makes the last call itself
 	}
 	for _, a := range r.calls[:own] {
 		others.Go(func() { a.send(calls, r.reader) }) // ends with calls, at the latest
@@ -82,9 +81,9 @@ func (r *readOp) round(ctx context.Context, try int) bool {
 	return more
 }
 
-// route deals the parts without an answer out: those led here, and one ask for each other
-// node. A shard that is down gets one question to each holder that is there, so that it is
-// used as soon as it is back, and then fails. probing says that there was such a question.
+// route splits the pending parts into those that this node leads, which it returns, and one
+// readCall for each other node. For a shard that is down, each live replica is asked once before
+// the part fails, so that the shard is used as soon as it is back. probing reports such a call.
 func (r *readOp) route(try int) (local partSet, probing bool) {
 	r.calls = r.calls[:0]
 	rt := r.reader.router
@@ -110,7 +109,7 @@ func (r *readOp) nodeFor(i, try int) string {
 	if hint := r.hints[i]; hint != "" && hint != rt.cfg.Node {
 		return hint
 	}
-	// A lone part takes one call anyway, and only the leader is sure to have an index.
+	// A single part takes one call anyway, and only the leader is sure to have applied an index.
 	if try == 0 && r.level == cloakroom.Lease && r.pending != 1<<i && r.minIndex(i) == 0 {
 		if node := rt.source(s); node != "" {
 			return node
@@ -119,8 +118,8 @@ func (r *readOp) nodeFor(i, try int) string {
 	return rt.readNode(s.group, try, r.failed)
 }
 
-// add puts part i into the ask of a node. It returns false if there is no node, or if the ask
-// is full. The next round then takes the part.
+// add adds part i to the call to node. It returns false if node is "" or the call is full.
+// The part then waits for the next round.
 func (r *readOp) add(i int, node string) bool {
 	if node == "" {
 		return false
@@ -140,18 +139,18 @@ func (r *readOp) add(i int, node string) bool {
 	return true
 }
 
-// ask is what one node is asked in one round, and what it answered.
+// readCall is the request to one node in one round, and its reply.
 type readCall struct {
 	node    string
 	set     partSet
-	left    int // tokens that the request may still take
+	left    int // number of tokens that the request can still take
 	request wire.ReadRequest
-	body    []byte // encoded request, used again
+	body    []byte // the encoded request; reused
 	reply   wire.ReadReply
 	err     error
 }
 
-// callFor returns the ask of a node.
+// callFor returns this round's call to node, and creates it if necessary.
 func (r *readOp) callFor(node string) *readCall {
 	for _, a := range r.calls {
 		if a.node == node {
@@ -169,18 +168,18 @@ func (r *readOp) callFor(node string) *readCall {
 	return a
 }
 
-// call asks the node.
+// send makes the call, and stores the reply or the error in a.
 func (a *readCall) send(ctx context.Context, rd *reader) {
 	a.body = a.request.Append(a.body[:0])
 	if a.err = rd.net.invoke(ctx, a.node, wire.Read, a.body, &a.reply); a.err != nil {
-		a.body = nil // it may still be on its way
+		a.body = nil // the transport may still be using the buffer
 	} else if len(a.reply.Parts) != len(a.request.Parts) {
 		a.err = fmt.Errorf("%s answered %d parts of %d: %w", a.node, len(a.reply.Parts), len(a.request.Parts), cloakroom.ErrUnavailable)
 	}
 }
 
-// merge takes an answer into the read and drops what was lent. It returns true if asking
-// again immediately may get more.
+// merge copies a call's reply into the read, and releases the call. It returns true if an
+// immediate retry may get more.
 func (r *readOp) merge(a *readCall) (more bool) {
 	defer a.release()
 	if a.err != nil {
@@ -200,7 +199,7 @@ func (r *readOp) merge(a *readCall) (more bool) {
 			if r.level == cloakroom.Linearizable {
 				r.shards[i].setLeaderHint(a.node)
 				r.shards[i].sawLeader(tick)
-			} else { // it may be any replica with a lease
+			} else { // any replica with a lease may have answered
 				r.shards[i].sawLeader(tick - leaseAge)
 			}
 		case wire.NotLeader, wire.Unavailable, wire.Starting, wire.Unknown:
@@ -219,15 +218,15 @@ func (r *readOp) merge(a *readCall) (more bool) {
 	if more {
 		r.redirects++
 	}
-	// Whoever filled a request or a reply may have left whole parts out.
+	// If the request or the reply was full, whole parts may have been left out.
 	full := a.left == 0 || len(a.reply.Buf) > wire.MaxReadBytes-command.MaxRecordBytes
 	more = more || answered > 0 && full
 	r.dst.Time, r.dst.Schema = max(r.dst.Time, a.reply.Time, uint64(r.reader.agreedTime())), max(r.dst.Schema, a.reply.Schema)
 	return more
 }
 
-// fill notes the spans of a part's next tokens. It returns true if some are
-// left to ask for.
+// fill stores the spans of the next tokens of part i. It returns true if it made progress and
+// tokens remain.
 func (r *readOp) fill(i int, spans []command.Span, base uint32) (more bool) {
 	p := &r.parts[i]
 	to := p.Spans[r.done[i]:]
@@ -248,14 +247,14 @@ func (r *readOp) fill(i int, spans []command.Span, base uint32) (more bool) {
 	return len(spans) > 0
 }
 
-// forget drops what belongs to others.
+// release drops a's references to the caller's tokens and to the reply's buffer.
 func (a *readCall) release() {
 	clear(a.request.Parts)
 	a.reply.Buf = nil
 }
 
-// reach asks the leader of every shard for an answer. It returns those that
-// had none when ctx ended.
+// probeShards sends an empty linearizable read to every shard. It returns the shards that had
+// not answered when ctx ended.
 func (rd *reader) probeShards(ctx context.Context, shards []*shard) (silent []*shard, err error) {
 	parts := make([]Part, len(shards))
 	for i, s := range shards {

@@ -10,7 +10,7 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// serving is the working memory of answering a read of another node.
+// servedRead is the pooled scratch space for answering another node's read.
 type servedRead struct {
 	request wire.ReadRequest
 	parts   []Part
@@ -19,11 +19,11 @@ type servedRead struct {
 	reply   wire.ReadReply
 }
 
-// maxPooledBytes bounds the memory for records that is kept for the next read.
+// maxPooledBytes is the largest record buffer that is returned to the pool.
 const maxPooledBytes = 2 * wire.MaxReadBytes
 
-// serveRead answers with the records of those groups that this node leads, or
-// holds a lease of where that is enough.
+// serveRead answers another node's read from the shards that this node leads or, at lease
+// consistency, holds a lease for.
 func (rd *reader) serveRead(ctx context.Context, body []byte) ([]byte, error) {
 	s, _ := rd.servedReads.Get().(*servedRead)
 	if s == nil {
@@ -55,7 +55,7 @@ func (rd *reader) serveRead(ctx context.Context, body []byte) ([]byte, error) {
 	return s.reply.Append(nil), nil
 }
 
-// begin lays the parts of a request out for a read. A group that is not here is answered
+// init converts the request into Parts. It answers a part with an unknown group or generation
 // immediately.
 func (s *servedRead) init(rd *reader) {
 	asked := s.request.Parts
@@ -93,7 +93,7 @@ func (s *servedRead) answer(to *wire.ReadAnswer, p *Part, shard *shard) {
 	}
 }
 
-// putServedRead keeps working memory for the next read.
+// putServedRead returns s to the pool, unless its buffer is too large.
 func (rd *reader) putServedRead(s *servedRead) {
 	if cap(s.records.Buf) <= maxPooledBytes {
 		rd.servedReads.Put(s)

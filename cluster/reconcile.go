@@ -8,7 +8,7 @@ import (
 	"cloakroom/cluster/replica"
 )
 
-// keeper brings replicas, votes and leads to where the directory wants them.
+// reconciler moves replicas, votes and leaderships to where the directory wants them.
 type reconciler struct {
 	*groups
 	tracker       *tracker
@@ -19,27 +19,26 @@ type reconciler struct {
 	replicas      *replicas
 	joiner        *joiner
 	recoverer     *recoverer
-	leaderChanged func() // of a shard that has a replica here
+	leaderChanged func() // called when the leader of a shard with a local replica changes
 
-	// Pure functions decide, and the keeper carries their steps out.
+	// These pure functions decide, and the reconciler carries out their steps.
 	votePolicy func(*directory.View, placement.Sight, directory.GroupID) (int, voteRank)
 	nextMoves  func(*directory.GroupInfo, []replica.Member, bool, int, voteRank) []move
 	nextLead   func(*directory.View, placement.Sight, map[directory.GroupID]string, map[directory.GroupID]bool) (placement.Transfer, bool)
 
-	// Only the goroutine that tends the directory uses these; see plan.
-	missing      placement.Step // the replica of the directory that is missing, if any
+	// Only the directory's reconcileLoop uses these; see reconcilePlacement.
+	missing      placement.Step // the step that would add a missing directory replica, if any
 	missingSince int64          // tick
 	ledTerm      uint64         // in which this node last led the directory
-	ledSince     int64          // the tick at which that began
+	ledSince     int64          // the tick at which that leadership began
 }
 
-// tend looks after one group until the cluster closes: it starts and ends this
-// node's replica as the directory says (keep_replica.go), and while that replica leads
-// it brings the group's members to what the directory says (keep_members.go). One
-// goroutine for each group, so that a slow one holds up no other.
+// reconcileLoop reconciles one group until the cluster closes. It starts and stops the local
+// replica as the directory says (reconcile_replica.go). While that replica leads, it also changes
+// the group's Raft members (reconcile_members.go). Each group has its own goroutine, so that a
+// slow group delays no other.
 //
-// It looks again whenever the directory, the replica or its leader changes,
-// and once a second.
+// A pass runs whenever the view, the local replica or its leader changes, and once a tick.
 func (rec *reconciler) reconcileLoop(g *group) {
 	ctx := rec.ctx
 	k := &groupReconciler{reconciler: rec, g: g}
@@ -67,7 +66,7 @@ func (rec *reconciler) reconcileLoop(g *group) {
 		case <-tick:
 		case do := <-tasks:
 			if do() == nil {
-				*k = groupReconciler{reconciler: rec, g: g} // it is another replica
+				*k = groupReconciler{reconciler: rec, g: g} // the recovery has replaced the replica
 			}
 		case <-ctx.Done():
 			timer.Stop()

@@ -15,20 +15,19 @@ import (
 )
 
 const (
-	// maxTransfersPerTick bounds the leads that are moved in one tick: each costs its
-	// shard a pause of a round trip or two.
+	// maxTransfersPerTick limits the leadership transfers in one tick. Each pauses its shard for
+	// a round trip or two.
 	maxTransfersPerTick = 8
-	// transferTimeout bounds one of them.
+	// transferTimeout limits one transfer.
 	transferTimeout = 2 * time.Second
-	// shunned is for how many ticks a group is left alone after its lead could
-	// not be moved.
+	// transferBackoffTicks is how long a group is skipped after a failed transfer.
 	transferBackoffTicks = 10
 )
 
-// balanceLeadsLoop moves leads where they should be, once a tick, while this node
-// leads the directory, until the cluster closes.
+// balanceLeadsLoop balances the leaderships once a tick while this node leads the directory. It
+// returns when the cluster closes.
 func (rec *reconciler) balanceLeadsLoop() {
-	backoff := make(map[directory.GroupID]int64) // :: group → tick until which it is left alone
+	backoff := make(map[directory.GroupID]int64) // :: group → tick until which it is skipped
 	for {
 		wake := rec.ticks.Wait()
 		if m, _ := rec.dir.lead(); m != nil {
@@ -42,7 +41,7 @@ func (rec *reconciler) balanceLeadsLoop() {
 	}
 }
 
-// moveLeads moves a few leads.
+// moveLeads makes up to maxTransfersPerTick leadership transfers.
 func (rec *reconciler) moveLeads(ctx context.Context, backoff map[directory.GroupID]int64) {
 	view, tick := rec.Directory(), rec.tickCount.Load()
 	s, leads := rec.tracker.liveness(view, tick, rec.net.deadAfterTicks), rec.monitor.leaders(view)
@@ -59,22 +58,22 @@ func (rec *reconciler) moveLeads(ctx context.Context, backoff map[directory.Grou
 		if !due || ctx.Err() != nil {
 			return
 		}
-		skip[next.Group] = true // once a tick
+		skip[next.Group] = true // at most one transfer per group and tick
 		err := rec.requestTransfer(ctx, next)
 		switch {
 		case err == nil:
 			leads[next.Group] = next.To
 			rec.tracker.recordTransfer(next)
 		case errors.Is(err, cloakroom.ErrConflict):
-			s.Alive[next.To] = false // it is about to end, or too far behind: nothing for it in this tick
-		case !errors.Is(err, wire.ErrNotLeader): // which says that this was old news
+			s.Alive[next.To] = false // the target is stopping or lags, so skip it in this tick
+		case !errors.Is(err, wire.ErrNotLeader): // ErrNotLeader only means that leads was out of date
 			rec.cfg.Logger.Debug("lead not moved", "group", next.Group.String(), "from", next.From, "to", next.To, "error", err)
 			backoff[next.Group] = tick + transferBackoffTicks
 		}
 	}
 }
 
-// requestTransfer has the leader of a group hand its lead over.
+// requestTransfer asks the leader of a group to transfer its leadership.
 func (rec *reconciler) requestTransfer(ctx context.Context, t placement.Transfer) error {
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
@@ -93,7 +92,7 @@ func (rec *reconciler) requestTransfer(ctx context.Context, t placement.Transfer
 	return reply.Code.Err()
 }
 
-// serveGiveLead hands a lead over for the leader of the directory.
+// serveGiveLead transfers a leadership at the request of the directory's leader.
 func (rec *reconciler) serveGiveLead(ctx context.Context, body []byte) ([]byte, error) {
 	var req wire.GiveLeadRequest
 	if err := req.Decode(body); err != nil {
@@ -108,7 +107,7 @@ func (rec *reconciler) serveGiveLead(ctx context.Context, body []byte) ([]byte, 
 	return (&wire.GiveLeadReply{Code: wire.CodeOf(err)}).Append(nil), nil
 }
 
-// transferToVoter hands the lead of a group over to one of its voters.
+// transferToVoter transfers this node's leadership of g to the voter with replica ID to.
 func (rec *reconciler) transferToVoter(ctx context.Context, g *group, to string) error {
 	m, _ := g.lead()
 	if m == nil {

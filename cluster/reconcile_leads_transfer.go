@@ -12,11 +12,11 @@ import (
 	"cloakroom/cluster/replica"
 )
 
-// transferAllTimeout bounds the giving away of all leads at Close.
+// transferAllTimeout limits transferAllLeads.
 const transferAllTimeout = time.Second
 
-// transferAllLeads gives away every lead that another node can take, all together, so that an
-// orderly end costs nobody an election.
+// transferAllLeads transfers, in parallel, every leadership that another node can take, so that an
+// orderly shutdown causes no election.
 func (rec *reconciler) transferAllLeads(shards []*shard) {
 	ctx, cancel := context.WithTimeout(context.Background(), transferAllTimeout)
 	defer cancel()
@@ -24,7 +24,7 @@ func (rec *reconciler) transferAllLeads(shards []*shard) {
 	for _, s := range shards {
 		groups = append(groups, s.group)
 	}
-	given := make(map[string]int) // :: node → leads it was given
+	given := make(map[string]int) // :: node → number of leaderships assigned to it
 	var wg sync.WaitGroup
 	for _, g := range groups {
 		m, _ := g.lead()
@@ -39,10 +39,10 @@ func (rec *reconciler) transferAllLeads(shards []*shard) {
 	wg.Wait()
 }
 
-// errTransferRefused says that a replica does not take a lead now. Nothing was done.
+// errTransferRefused means that a replica cannot take the leadership now. Nothing has changed.
 var errTransferRefused = fmt.Errorf("it does not take the lead: %w", cloakroom.ErrConflict)
 
-// transferToAny hands m's lead over to the first of its heirs that takes it.
+// transferToAny transfers m's leadership to the first of the candidates that takes it.
 func (rec *reconciler) transferToAny(ctx context.Context, g *group, m *member, candidates []transferee) (err error) {
 	for _, to := range candidates {
 		if err = rec.transferTo(ctx, g, m, to); err == nil || ctx.Err() != nil {
@@ -52,11 +52,10 @@ func (rec *reconciler) transferToAny(ctx context.Context, g *group, m *member, c
 	return err
 }
 
-// transferTo hands m's lead over to one replica, which is asked first: while raft
-// tries, the group takes no entries, and a node that is about to end would only
-// have to give the lead away again.
+// transferTo transfers m's leadership to one replica. It asks that replica first, because the group
+// accepts no entries during a transfer, and a stopping node would have to pass the leadership on.
 func (rec *reconciler) transferTo(ctx context.Context, g *group, m *member, to transferee) error {
-	own := m.replica.Progress() // before the other is asked: it may only get further
+	own := m.replica.Progress() // read first: the target only has to reach this position
 	theirs, err := rec.router.progress(ctx, g, to.node, to.ID)
 	if err != nil || !theirs.CaughtUp(own, maxLag) {
 		return fmt.Errorf("hand %s over to %s: %w", g.id, to.node, errTransferRefused)
@@ -64,15 +63,15 @@ func (rec *reconciler) transferTo(ctx context.Context, g *group, m *member, to t
 	return m.replica.TransferLead(ctx, to.Identity)
 }
 
-// heir is a voter that may take the lead of its group.
+// transferee is a voter that may take over the leadership of its group.
 type transferee struct {
 	replica.Identity
 	node string
 }
 
-// heirs returns the voters of the group that may take m's lead, the best first:
-// others that do not leave, on nodes that were heard lately; those on a node
-// that is draining come last, and those on one that was given few come first.
+// transferees returns the voters that may take over m's leadership: those that are not leaving, on
+// other nodes that were heard recently. Nodes with the lowest count in given come first, and
+// draining nodes last.
 func (rec *reconciler) transferees(m *member, given map[string]int) (all []transferee) {
 	_, members, err := m.replica.Members()
 	if err != nil {

@@ -11,12 +11,11 @@ import (
 	"cloakroom/cluster/replica"
 )
 
-// fitness says whether a replica may get a vote. Lower ranks get theirs first.
+// voteRank reports whether a replica may become a voter. Lower ranks are promoted first.
 type voteRank = func(*directory.ReplicaInfo) (rank int, ok bool)
 
-// move is one step that brings the members of a group closer to what the directory says.
-// Raft decides which replicas are members; the directory knows the identities and the
-// intention.
+// move is one step that brings a group's Raft configuration closer to the directory's list.
+// Raft decides which replicas are members. The directory holds their identities and intended states.
 type move struct {
 	kind moveKind
 	id   replica.Identity
@@ -26,18 +25,18 @@ type move struct {
 type moveKind uint8
 
 const (
-	moveRemove    moveKind = iota // it is leaving, and a member: out of the group
-	moveDrop                      // it is leaving, and no member any more: forget it
-	moveMarkVoter                 // it votes: tell the directory
-	movePromote                   // it has caught up: let it vote
-	moveAdd                       // it waits to be contacted: make it a member without a vote
+	moveRemove    moveKind = iota // leaving and still a member: remove it from the Raft configuration
+	moveDrop                      // leaving and no longer a member: drop it from the directory
+	moveMarkVoter                 // votes: record that in the directory
+	movePromote                   // has caught up: make it a voter
+	moveAdd                       // waits to be contacted: add it as a non-voter
 )
 
-// moves returns what is left to do in a group, in the order to try it. What is to leave is
-// removed before anybody is promoted. At most voters replicas get a vote, and of those
-// that fit the ones of the lowest rank first. While the members are not committed the
-// directory hears nothing of them: another leader may yet undo the change, and a replica
-// that was forgotten too early would keep its vote for good.
+// pendingMoves returns the remaining steps for a group, in the order in which to try them.
+// Leaving replicas are removed before any replica is promoted. At most voters replicas get a
+// vote, those with the lowest rank first. The directory is not updated while the configuration is
+// uncommitted: another leader may undo the change, and a replica that was dropped too early would
+// keep its vote for ever.
 func pendingMoves(info *directory.GroupInfo, members []replica.Member, committed bool, voters int, fits voteRank) []move {
 	var byKind [moveAdd + 1][]move
 	at := make(map[string]*replica.Member, len(members))
@@ -61,7 +60,7 @@ func pendingMoves(info *directory.GroupInfo, members []replica.Member, committed
 			note(moveRemove, r)
 		case m == nil && r.State == directory.Preparing:
 			note(moveAdd, r)
-		case m == nil: // a voter that raft does not know: nothing helps here
+		case m == nil: // a voter that Raft does not know: no step applies
 		case m.Voter && r.State == directory.Preparing:
 			note(moveMarkVoter, r)
 		case !m.Voter && voting < voters:
@@ -85,8 +84,8 @@ func pendingMoves(info *directory.GroupInfo, members []replica.Member, committed
 	return all
 }
 
-// drive takes the next step in the membership of a group, if this node leads
-// it, and returns when to look again.
+// reconcileMembers takes the next membership step of g, if this node leads it. It returns the
+// delay until the next pass.
 func (rec *reconciler) reconcileMembers(ctx context.Context, g *group) time.Duration {
 	m, _ := g.lead()
 	if m == nil || rec.alone() {
@@ -105,7 +104,7 @@ func (rec *reconciler) reconcileMembers(ctx context.Context, g *group) time.Dura
 		done, err := rec.applyMove(ctx, g, m, next, prev)
 		switch {
 		case errors.Is(err, errNoAnswer):
-			// It may come up yet, or its node registers a new life.
+			// The replica may still start, or its node may register a new incarnation.
 		case err != nil:
 			rec.logFailure(g, next.kind.String()+" of a replica failed", err)
 			return onNextEvent
@@ -118,28 +117,28 @@ func (rec *reconciler) reconcileMembers(ctx context.Context, g *group) time.Dura
 	return again
 }
 
-// livenessForVotes is what the leader of the directory sees of the nodes, as far as who
-// votes in it depends on that.
+// livenessForVotes returns the liveness of the nodes, for choosing the directory's voters. For a
+// shard it returns an empty result.
 func (rec *reconciler) livenessForVotes(view *directory.View, g *group) placement.Sight {
 	if _, term := rec.dir.lead(); g.id != directory.DirectoryGroup || term != rec.ledTerm {
-		return placement.Sight{} // it has only just begun to listen
+		return placement.Sight{} // a shard, or a new leader that has no observations yet
 	}
 	return rec.tracker.liveness(view, rec.ledSince, rec.net.deadAfterTicks)
 }
 
-// take takes one step. It returns false if it is too early for it.
+// applyMove takes one step. It returns false if it is too early for that step.
 func (rec *reconciler) applyMove(ctx context.Context, g *group, m *member, next move, prev uint64) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	switch next.kind {
 	case moveRemove:
 		if !rec.canRemove(ctx, g, m, next.id.ID) {
-			return false, nil // it may have come back: without it nothing could be written
+			return false, nil // the group could not commit without this replica, which may have come back
 		}
 		if candidates := rec.transferees(m, nil); len(candidates) > 0 && next.id.ID == m.self.ID {
-			err := rec.transferToAny(ctx, g, m, candidates) // whoever leads then removes it, and nobody waits for an election
+			err := rec.transferToAny(ctx, g, m, candidates) // the next leader removes m, which avoids an election
 			if errors.Is(err, errTransferRefused) {
-				return false, nil // it leads on meanwhile
+				return false, nil // m remains the leader for now
 			}
 			return true, err
 		}
@@ -150,7 +149,7 @@ func (rec *reconciler) applyMove(ctx context.Context, g *group, m *member, next 
 		return true, rec.dirClient.orderWithTimeout(ctx, &directory.Command{SetReplica: &directory.SetReplica{
 			Group: g.id, ID: next.id.ID, State: directory.Voter}})
 	}
-	own := m.replica.Progress() // before the other is asked: it may only get further
+	own := m.replica.Progress() // read first: the other replica only has to reach this position
 	theirs, err := rec.router.progress(ctx, g, next.node, next.id.ID)
 	if err != nil {
 		return false, err
@@ -164,8 +163,8 @@ func (rec *reconciler) applyMove(ctx context.Context, g *group, m *member, next 
 	return true, m.replica.Promote(ctx, next.id, prev)
 }
 
-// spares reports whether a group can go on without one of its members: more than half
-// of the other voters answer. Raft counts without it as soon as its removal is proposed.
+// canRemove reports whether a group can work without member id: id has no vote, or more than half
+// of the other voters answer. Raft stops counting a member as soon as its removal is proposed.
 func (rec *reconciler) canRemove(ctx context.Context, g *group, m *member, id string) bool {
 	_, members, err := m.replica.Members()
 	if err != nil {

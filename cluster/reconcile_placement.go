@@ -8,13 +8,13 @@ import (
 	"cloakroom/cluster/placement"
 )
 
-// joinerGraceTicks is how many ticks a node has to bring the replica of the
-// directory that it drew itself, as joiners do, before one is made up for it.
-// A node that is dead by then would hold up all later steps.
+// joinerGraceTicks is how long a node has to register its own directory replica, as joiners do,
+// before the leader places one there. If the node were dead by then, that replica would block all
+// later steps.
 const joinerGraceTicks = 3
 
-// plan carries out the next step of the placement, if this node leads the
-// directory. It returns when to look again.
+// reconcilePlacement takes the next placement step, if this node leads the directory. It returns
+// the delay until the next pass.
 func (rec *reconciler) reconcilePlacement(ctx context.Context) time.Duration {
 	m, term := rec.dir.lead()
 	if m == nil || rec.alone() {
@@ -40,7 +40,7 @@ func (rec *reconciler) reconcilePlacement(ctx context.Context) time.Duration {
 	return immediately
 }
 
-// applyPlacement takes a step of the placement.
+// applyPlacement records a placement step in the directory.
 func (rec *reconciler) applyPlacement(ctx context.Context, step placement.Step) error {
 	if step.Kind == placement.Leave {
 		_, r, _ := rec.Directory().Replica(step.Replica)
@@ -60,8 +60,8 @@ func (rec *reconciler) applyPlacement(ctx context.Context, step placement.Step) 
 			Node: step.Node, Life: step.Life, State: directory.Preparing}}})
 }
 
-// overdue reports whether a replica of the directory has been missing on a
-// node for long enough to make one up. Only plan calls it.
+// overdue reports whether a node has lacked a directory replica for joinerGraceTicks. Only
+// reconcilePlacement calls it.
 func (rec *reconciler) overdue(step placement.Step, tick int64) bool {
 	if rec.missing.Node != step.Node || rec.missing.Life != step.Life {
 		rec.missing, rec.missingSince = step, tick

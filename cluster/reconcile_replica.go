@@ -12,39 +12,40 @@ import (
 	"cloakroom/cluster/wal"
 )
 
-// keeping is what looking after this node's replica of a group remembers.
+// groupReconciler is the state of one group's reconcileLoop. Its methods that return a
+// time.Duration return the delay until the next pass.
 type groupReconciler struct {
 	*reconciler
 	g *group
 
-	listedID string               // the replica that the directory was last seen to list
-	nodes    []directory.NodeInfo // that connections were last reviewed by
+	listedID string               // the local replica that the directory was last seen to list
+	nodes    []directory.NodeInfo // the nodes at the last reviewConnections
 
 	startedAt     int64 // tick of the last start
-	quickFailures int   // lives in a row that ended soon after their start
+	quickFailures int   // consecutive runs of the replica that failed soon after their start
 
 	catchUpTo uint64 // the index that a replica must apply after a failure; 0: not known yet
 
-	leaderlessTicks int   // ticks in a row without a leader of the directory in sight
-	checkedAt       int64 // the tick counted last
+	leaderlessTicks int   // consecutive ticks without a known leader of the directory
+	checkedAt       int64 // the last tick that findDirectoryLeader counted
 
-	leader string // of the group, a replica's ID
+	leader string // replica ID of the group's leader
 
 	seeding seeding
 
-	toRestart replica.Identity // parked, with a sound log on disk: it is started again
-	paused    *member          // its log is being brought onto the disk; see rewrite
+	toRestart replica.Identity // a parked or migrated replica to restart from its intact log on disk
+	paused    *member          // a replica whose log is being written to disk; see writeToDisk
 }
 
-// follow asks for a lease when somebody else leads the group than before, and
-// notes in a new leader's table when it began to lead.
+// trackLeader triggers a lease renewal when the shard's leader has changed. If the local replica
+// has become the leader, it records the time in the replica's lease table.
 func (gr *groupReconciler) trackLeader() {
 	m := gr.g.member.Load()
 	if m == nil || m.machine == nil {
-		return // no shard
+		return // no replica, or the directory
 	}
 	if node := gr.router.leaderNode(gr.g, m); node != "" {
-		gr.g.setLeaderHint(node) // for when there is no replica here any more
+		gr.g.setLeaderHint(node) // for the time when this node no longer has a replica
 	}
 	leader := ""
 	if term, ok := m.replica.Lead(); ok {
@@ -59,19 +60,19 @@ func (gr *groupReconciler) trackLeader() {
 	}
 }
 
-// keep brings this node's replica to what the directory says and returns when
-// to look again.
+// reconcileReplica starts, stops or replaces the local replica as the directory says. It returns
+// the delay until the next pass.
 func (gr *groupReconciler) reconcileReplica(ctx context.Context) time.Duration {
 	g := gr.g
 	if gr.alone() {
-		return onNextEvent // alone: nothing ever changes
+		return onNextEvent // without other nodes the placement never changes
 	}
 	if g.id == directory.DirectoryGroup && gr.rolledBack() {
 		gr.stopMember(g)
 		return onNextEvent
 	}
-	// One view for both: with a newer one in between, the replica of a group that
-	// begins anew was started in the generation before, and ended for good with it.
+	// The generation and the wanted replica must come from the same view. Otherwise the replica of a
+	// new generation could start in the old one, and be stopped for good with it.
 	view := gr.Directory()
 	gr.syncGeneration(view)
 	m := g.member.Load()
@@ -100,11 +101,10 @@ func (gr *groupReconciler) reconcileReplica(ctx context.Context) time.Duration {
 	return gr.migrateToDisk(ctx, view, m)
 }
 
-// over reports whether the life of this node's replica has come to its end: it was
-// dropped, or another stands in its place. One that is listed and still votes stays until
-// its group has let it go, and its successor waits: with another voter away there would be
-// nobody left to do so. A replica of the directory that has no vote any more hears of
-// nothing, and goes immediately.
+// isObsolete reports whether the local replica id must be destroyed, because the directory has
+// dropped it or wants another one here. A listed voter keeps running until its group has removed
+// it, and its successor waits: with another voter down, the removal needs its vote. A directory
+// replica that has lost its vote gets no more updates, so it is obsolete immediately.
 func (gr *groupReconciler) isObsolete(id string, want *directory.ReplicaInfo, listed, votes bool) bool {
 	if want != nil && want.ID != id {
 		return !listed || !votes
@@ -112,7 +112,7 @@ func (gr *groupReconciler) isObsolete(id string, want *directory.ReplicaInfo, li
 	return gr.listedID == id && !listed
 }
 
-// review has the port cut the connections of lives that are over.
+// reviewConnections closes the connections of ended incarnations when the list of nodes changes.
 func (gr *groupReconciler) reviewConnections() {
 	if gr.alone() {
 		return
@@ -123,15 +123,15 @@ func (gr *groupReconciler) reviewConnections() {
 	}
 }
 
-// begin brings a replica here where there is none. Without one of the
-// directory no view would ever name another.
+// startMissing starts a local replica for a group that has none, if one is due. For the directory
+// it creates one itself, because without that replica no new view could assign one.
 func (gr *groupReconciler) startMissing(ctx context.Context, view *directory.View, want *directory.ReplicaInfo) time.Duration {
 	if gr.paused != nil {
 		return gr.writeToDisk(ctx)
 	}
 	if gr.toRestart.ID != "" {
 		if _, _, ok := view.Replica(gr.toRestart.ID); !ok && gr.listedID == gr.toRestart.ID && gr.g.id != directory.DirectoryGroup {
-			return gr.cancelRestart() // meanwhile
+			return gr.cancelRestart() // the replica was dropped in the meantime
 		}
 		return gr.restart(ctx)
 	}
@@ -144,11 +144,11 @@ func (gr *groupReconciler) startMissing(ctx context.Context, view *directory.Vie
 	}
 	switch {
 	case want != nil && want.State == directory.Voter && gr.g.id != directory.DirectoryGroup && (!want.Durable || seedOf(view, gr.g.id) != nil):
-		return gr.seedShard(ctx, view, want) // no other voter was ever started before it was preparing
+		return gr.seedShard(ctx, view, want) // every other voter starts as a preparing replica
 	case want != nil && want.Durable && gr.g.id != directory.DirectoryGroup:
 		return gr.startFromDisk(ctx, want)
 	case want != nil && want.State == directory.Voter:
-		return onNextEvent // of the directory, and not here: no identity is started empty as a voter
+		return onNextEvent // a directory voter whose log is not here must not start empty
 	case want != nil:
 		return gr.start(replica.Identity{ID: want.ID, Addr: want.Address})
 	case gr.g.id == directory.DirectoryGroup:
@@ -157,8 +157,7 @@ func (gr *groupReconciler) startMissing(ctx context.Context, view *directory.Vie
 	return onNextEvent
 }
 
-// dropped gives up a replica that was to be started again, and that its shard has let
-// go.
+// cancelRestart gives up the restart of a replica that its shard has dropped.
 func (gr *groupReconciler) cancelRestart() time.Duration {
 	id := gr.toRestart.ID
 	gr.toRestart = replica.Identity{}
@@ -166,7 +165,7 @@ func (gr *groupReconciler) cancelRestart() time.Duration {
 	return immediately
 }
 
-// start starts a replica that waits to be contacted.
+// start starts a replica that waits for its leader to contact it.
 func (gr *groupReconciler) start(self replica.Identity) time.Duration {
 	if err := gr.startAndSet(self); err != nil {
 		gr.logFailure(gr.g, "replica not started", err)
@@ -186,8 +185,8 @@ func (gr *groupReconciler) startAndSet(self replica.Identity) error {
 	return nil
 }
 
-// revive starts a replica that was parked again, from its log on disk. While the
-// disk has no room that fails, and is tried again.
+// restart starts gr.toRestart from its log on disk. While the disk is full that fails, and the
+// next pass retries.
 func (gr *groupReconciler) restart(ctx context.Context) time.Duration {
 	self := gr.toRestart
 	err := gr.startAndSet(self)
@@ -210,20 +209,19 @@ func (gr *groupReconciler) restart(ctx context.Context) time.Duration {
 }
 
 const (
-	// soon is how many ticks a replica must live for the next one not to wait.
+	// stableTicks is how long a replica must run for its failure to reset the backoff.
 	stableTicks = 60
-	// maxBackoffTicks is the longest that a replica waits for its successor, in ticks.
+	// maxBackoffTicks is the longest wait before a failed replica is restarted or replaced.
 	maxBackoffTicks = 64
 )
 
-// early reports whether it is too early to replace a parked replica. One that
-// fails again and again, because memory is short, must not have the whole
-// state sent to it once a second: each time it waits twice as long.
+// inBackoff reports whether it is too early to replace a parked replica. The wait doubles with each
+// quick failure, so that a node that is short of memory is not sent the whole state every second.
 func (gr *groupReconciler) inBackoff() bool {
 	return gr.tickCount.Load()-gr.startedAt < min(int64(1)<<gr.quickFailures-1, maxBackoffTicks)
 }
 
-// replaced counts a life that has ended.
+// countFailure updates the backoff after the replica has failed.
 func (gr *groupReconciler) countFailure() {
 	if gr.tickCount.Load()-gr.startedAt < stableTicks {
 		gr.quickFailures = min(gr.quickFailures+1, 10)
@@ -232,14 +230,14 @@ func (gr *groupReconciler) countFailure() {
 	}
 }
 
-// replace sees to it that a parked replica leaves and makes room for a new
-// one. The last voter stays as it is: it has nobody to catch up from.
+// handleParked restarts a parked replica if its log on disk is intact, and otherwise removes it so
+// that a new one takes its place. The last voter stays parked: a successor could not catch up.
 func (gr *groupReconciler) handleParked(ctx context.Context, m *member) time.Duration {
 	if gr.inBackoff() {
 		return onNextEvent
 	}
 	if m.store != nil && m.replica.Retired() == nil {
-		// Its log is sound: a full disk, or memory that was short, costs nobody a copy.
+		// The log is intact, so a full disk or a lack of memory need not cost a copy.
 		gr.countFailure()
 		gr.stopMember(gr.g)
 		gr.replicas.unmarkUsed(m.self.ID)
@@ -265,8 +263,8 @@ func (gr *groupReconciler) handleParked(ctx context.Context, m *member) time.Dur
 	return immediately
 }
 
-// rejoin brings a new replica of the directory here. This node sees no new
-// view without one, so it draws the identity itself and knocks like a new node.
+// rejoin starts a new directory replica. This node gets no new view without one, so it generates
+// the identity itself and sends a join request like a new node.
 func (gr *groupReconciler) rejoin(ctx context.Context) time.Duration {
 	if len(gr.joiner.voterAddrs()) == 0 {
 		return onNextEvent
@@ -277,17 +275,17 @@ func (gr *groupReconciler) rejoin(ctx context.Context) time.Duration {
 		return onNextEvent
 	}
 	if gr.start(self) == immediately {
-		gr.requestJoinAtVoters(ctx, self) //nolint:errcheck // it was told, and knocks again
+		gr.requestJoinAtVoters(ctx, self) //nolint:errcheck // the error is logged, and a later pass asks again
 	}
 	return onNextEvent
 }
 
-// maxLeaderlessTicks is how many ticks the directory may be without a leader in sight
-// before its whereabouts are asked for.
+// maxLeaderlessTicks is how long the directory may have no known leader before this node asks the
+// other voters.
 const maxLeaderlessTicks = 3
 
-// seek looks for the leader of the directory where the own view may be too
-// old to let it in: it came back with a life this node has not heard of.
+// findDirectoryLeader sends a join request while the directory has no known leader. The leader may
+// have restarted as an incarnation that this node's view does not know and therefore refuses.
 func (gr *groupReconciler) findDirectoryLeader(ctx context.Context, m *member) time.Duration {
 	tick := gr.tickCount.Load()
 	if tick == gr.checkedAt {
@@ -308,8 +306,8 @@ func (gr *groupReconciler) findDirectoryLeader(ctx context.Context, m *member) t
 	return onNextEvent
 }
 
-// visit knocks once at every other node that holds a voter of the directory,
-// until one answers or knows that the replica has left.
+// requestJoinAtVoters sends a join request to each other voter of the directory in turn, until one
+// accepts it or reports that the replica has left.
 func (gr *groupReconciler) requestJoinAtVoters(ctx context.Context, self replica.Identity) error {
 	var last error
 	for _, addr := range gr.joiner.voterAddrs() {
@@ -324,12 +322,12 @@ func (gr *groupReconciler) requestJoinAtVoters(ctx context.Context, self replica
 	return last
 }
 
-// startFromDisk starts a replica of a shard from its log on disk. One whose log is gone
-// or damaged leaves: an empty one under its name would forget votes and writes.
+// startFromDisk starts a shard replica from its log on disk. If the log is missing or damaged, the
+// replica leaves its group: an empty log under the same identity would forget votes and writes.
 func (gr *groupReconciler) startFromDisk(ctx context.Context, r *directory.ReplicaInfo) time.Duration {
 	d := gr.cfg.Disk
 	if d == nil {
-		return onNextEvent // its node's file says nothing of a folder any more
+		return onNextEvent // the node is no longer configured with a folder
 	}
 	_, _, err := wal.Look(d.FS, d.folderOf(gr.g.id, r.ID))
 	fresh := errors.Is(err, wal.ErrNone) && r.Life == gr.life && r.ID != gr.seeding.seededID
@@ -345,8 +343,8 @@ func (gr *groupReconciler) startFromDisk(ctx context.Context, r *directory.Repli
 	return gr.replaceLostLog(ctx, r.ID, err)
 }
 
-// lost has a replica leave whose log can't be gone on from. The last voter stays
-// as it is, since there is nobody to catch up from, and its folder with it.
+// replaceLostLog marks a replica with an unusable log as leaving. The directory refuses that for the
+// last voter, since a successor could not catch up. That replica and its folder then stay.
 func (gr *groupReconciler) replaceLostLog(ctx context.Context, id string, reason error) time.Duration {
 	err := gr.dirClient.orderWithTimeout(ctx, &directory.Command{SetReplica: &directory.SetReplica{Group: gr.g.id, ID: id, State: directory.Leaving}})
 	if err != nil && !errors.Is(err, cloakroom.ErrNotFound) {

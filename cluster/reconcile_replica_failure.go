@@ -10,9 +10,9 @@ import (
 	"cloakroom/cluster/wal"
 )
 
-// A replica that fails is started again, and looks sound until it reaches the entry at which
-// it failed. So the node remembers the failure until the replica has caught up with its
-// leader. Meanwhile the replica reports no progress, and no node relies on it.
+// A replica that fails is restarted, and looks healthy until it reaches the entry at which it
+// failed. So the node remembers the failure until the replica has caught up with its leader.
+// Meanwhile the replica reports no progress, and no node relies on it.
 
 // WarnReplicaStopped is the kind of the [Warning] about such a replica.
 const WarnReplicaStopped = "replica-stopped"
@@ -23,7 +23,7 @@ func (gr *groupReconciler) fail(reason error) {
 	gr.catchUpTo = 0
 }
 
-// failToStart is fail for the errors after which the same replica is tried again.
+// failToStart calls fail if err is one after which the same replica is tried again.
 func (gr *groupReconciler) failToStart(err error) {
 	if !errors.Is(err, wal.ErrDamaged) && !errors.Is(err, wal.ErrNone) && !errors.Is(err, cloakroom.ErrConflict) {
 		gr.fail(err)
@@ -66,8 +66,8 @@ func (gr *groupReconciler) caughtUp(ctx context.Context, m *member) bool {
 	return leads || gr.catchUpTo > 0 && m.replica.Progress().Applied >= gr.catchUpTo
 }
 
-// reliable reports whether others may count on m. A replica without a vote needs to report
-// its progress to be added to its group, and nobody counts on it.
+// reliable reports whether other nodes may count on m. A non-voter in service always passes: it
+// must report its progress to be added to its group, and no majority depends on it.
 func (g *group) reliable(m *member) bool {
 	return m.inService() && (g.failure.Load() == nil || !m.isVoter())
 }

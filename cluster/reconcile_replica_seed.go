@@ -14,14 +14,14 @@ import (
 	"cloakroom/cluster/wal"
 )
 
-// sowing is how far this node is with the first state of a new generation.
+// seeding is this node's progress in creating the first state of a shard's new generation.
 type seeding struct {
-	copy     *shardCopy // what it goes on from
+	copy     *shardCopy // the copy that becomes the first state
 	seededID string     // the replica whose first state is on disk
 	retryAt  int64      // the tick of the next try
 }
 
-// drop gives back the copy's memory.
+// closeCopy frees the copy's memory.
 func (s *seeding) closeCopy() {
 	if s.copy != nil {
 		s.copy.Close() //nolint:errcheck // it only frees memory
@@ -29,7 +29,7 @@ func (s *seeding) closeCopy() {
 	}
 }
 
-// seedOf returns from what a shard has yet to get its state, nil if it has one.
+// seedOf returns the source of a shard's first state, or nil if the shard already has its state.
 func seedOf(view *directory.View, g directory.GroupID) *directory.Seed {
 	if shard, ok := g.Shard(); ok {
 		return view.Shards[shard].Seed
@@ -37,8 +37,8 @@ func seedOf(view *directory.View, g directory.GroupID) *directory.Seed {
 	return nil
 }
 
-// begun brings a group into its newest generation. What this node has of one that is over
-// ends; its memory stays if the new one goes on from it.
+// syncGeneration moves the group to the generation in view, and stops the replica of an earlier
+// one. If that replica is in memory and is the new generation's seed, its state is kept.
 func (gr *groupReconciler) syncGeneration(view *directory.View) {
 	info, ok := view.Group(gr.g.id)
 	if !ok || info.Generation <= gr.g.generation.Load() {
@@ -59,11 +59,11 @@ func (gr *groupReconciler) syncGeneration(view *directory.View) {
 	gr.g.generation.Store(info.Generation)
 }
 
-// seedRetryTicks is how many ticks lie between two tries to make a first state.
+// seedRetryTicks is the pause between two attempts to create the first state.
 const seedRetryTicks = 5
 
-// sow makes the first state of a shard whose one voter is to be here. A replica in memory
-// starts on it immediately; one on disk when the directory has heard that it is there.
+// seedShard creates the first state of a shard whose only voter is on this node. A replica in
+// memory starts immediately. One on disk starts once the directory has recorded that it is seeded.
 func (gr *groupReconciler) seedShard(ctx context.Context, view *directory.View, want *directory.ReplicaInfo) time.Duration {
 	if gr.seeding.seededID == want.ID {
 		return gr.reportSeeded(ctx, want.ID)
@@ -72,7 +72,7 @@ func (gr *groupReconciler) seedShard(ctx context.Context, view *directory.View, 
 		return onNextEvent
 	}
 	if gr.dirState().Load().Epoch < view.Epoch {
-		return onNextEvent // a new replica of the directory shows its view before it has its seat
+		return onNextEvent // a new directory replica publishes its view before setMember is called for it
 	}
 	index, err := gr.prepareSeed(view)
 	if err == nil {
@@ -87,8 +87,8 @@ func (gr *groupReconciler) seedShard(ctx context.Context, view *directory.View, 
 	return immediately
 }
 
-// prepare gets the copy, takes out the erased subjects, and returns the index at which it
-// stands.
+// prepareSeed loads the copy and removes the erased subjects from it. It returns the log index of
+// the resulting state.
 func (gr *groupReconciler) prepareSeed(view *directory.View) (index uint64, err error) {
 	dir := gr.dir.member.Load()
 	if dir == nil || dir.dirState.Load().Epoch < view.Epoch {
@@ -111,14 +111,14 @@ func (gr *groupReconciler) prepareSeed(view *directory.View) (index uint64, err 
 	if err := gr.replicas.applyErasures(p, shard, dir.dirState); err != nil {
 		return 0, fmt.Errorf("apply the ledger: %w", err)
 	}
-	// Indexes grow from generation to generation, also where a copy is old: those who follow
-	// the changes of a shard count by them.
+	// Indexes must grow from one generation to the next, even if the copy is old, because the
+	// readers of a shard's changes use them as their position.
 	index = max(p.last.Index+1, uint64(gr.g.generation.Load()-1)<<32)
 	p.Rebase(index, view.Schema.Epoch, uint64(gr.cfg.Clock.Now().UnixMilli()))
 	return index, nil
 }
 
-// plant gives the prepared copy to a new replica.
+// installSeed makes the prepared copy the state of the new replica self.
 func (gr *groupReconciler) installSeed(self replica.Identity, durable bool, index uint64) error {
 	g, p := gr.g, gr.seeding.copy
 	if !durable {
@@ -130,7 +130,7 @@ func (gr *groupReconciler) installSeed(self replica.Identity, durable bool, inde
 		gr.setMember(g, m)
 		return nil
 	}
-	if err := wal.Remove(gr.cfg.Disk.FS, gr.cfg.Disk.folderOf(g.id, self.ID)); err != nil { // of a try before
+	if err := wal.Remove(gr.cfg.Disk.FS, gr.cfg.Disk.folderOf(g.id, self.ID)); err != nil { // left by an earlier attempt
 		return err
 	}
 	store, err := gr.replicas.openStore(g, self)
@@ -147,7 +147,7 @@ func (gr *groupReconciler) installSeed(self replica.Identity, durable bool, inde
 	return nil
 }
 
-// sown tells the directory that the first state is there.
+// reportSeeded tells the directory that the first state exists.
 func (gr *groupReconciler) reportSeeded(ctx context.Context, id string) time.Duration {
 	if err := gr.dirClient.orderWithTimeout(ctx, &directory.Command{Seeded: &directory.Seeded{Group: gr.g.id, ID: id, Life: gr.life}}); err != nil {
 		gr.logFailure(gr.g, "the first state of a shard is not registered", err)

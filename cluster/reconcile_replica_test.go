@@ -117,7 +117,7 @@ func TestALeavingVoterStaysUntilItIsRemoved(t *testing.T) {
 	}
 }
 
-// A recovery drops the old replica while its keeper, a view behind, still tries to start it.
+// A recovery drops the old replica while its reconciler, a view behind, still tries to start it.
 // It used to start empty and in memory then, and the shard went on from it instead of the backup.
 func TestADroppedReplicaDoesNotStartEmpty(t *testing.T) {
 	inBubble(t, func(t *testing.T) {

@@ -11,13 +11,12 @@ import (
 	"cloakroom/cluster/wal"
 )
 
-// settle brings the log of this node's replica onto its disk, if the cluster keeps
-// logs there and this one is in memory: the cluster did not before, or the shard began
-// anew. It returns when to look again.
+// migrateToDisk moves the log of the local replica from memory to disk, if the cluster stores logs
+// there. That is needed after the setting has changed, or the shard has started over. It returns
+// the delay until the next pass.
 //
-// The replica stands still for as long as its state takes to be written and read, and
-// is the same one afterwards. One of a group does so at a time, in the order in which
-// the directory lists them.
+// The replica pauses while its state is written and read back, and keeps its identity. The
+// replicas of a group migrate one at a time, in the order in which the directory lists them.
 func (gr *groupReconciler) migrateToDisk(ctx context.Context, view *directory.View, m *member) time.Duration {
 	g := gr.g
 	_, r, ok := view.Replica(m.self.ID)
@@ -55,8 +54,8 @@ func (gr *groupReconciler) migrateToDisk(ctx context.Context, view *directory.Vi
 	return gr.writeToDisk(ctx)
 }
 
-// mayPause reports whether it is this replica's turn to stand still: those before it
-// have their logs on disk, and every other one is a voter that has caught up.
+// mayPause reports whether it is m's turn to migrate: the replicas listed before it have their
+// logs on disk, and every other replica is a voter that has caught up.
 func (rec *reconciler) mayPause(ctx context.Context, view *directory.View, g *group, m *member) bool {
 	info, _ := view.Group(g.id)
 	own, before := m.replica.Progress(), true
@@ -76,8 +75,8 @@ func (rec *reconciler) mayPause(ctx context.Context, view *directory.View, g *gr
 	return true
 }
 
-// checkDiskSpace says why a replica can't be written down, nil if there is room: for all
-// records of this node, and its log.
+// checkDiskSpace returns an error unless the disk has space for all records of this node and for
+// m's log.
 func (rec *reconciler) checkDiskSpace(m *member) error {
 	free, limit := rec.cfg.RecordMemory()
 	need := uint64(max(limit-free, 0)) + uint64(m.replica.Status().LogBytes) + wal.DefaultFloor
@@ -88,8 +87,8 @@ func (rec *reconciler) checkDiskSpace(m *member) error {
 	return err
 }
 
-// rewrite writes a replica down and starts it again from there. It stands still from
-// the first try on, and keeps its memory until one has succeeded.
+// writeToDisk writes the paused replica to disk and schedules its restart from there. The replica
+// keeps its memory until an attempt has succeeded.
 func (gr *groupReconciler) writeToDisk(ctx context.Context) time.Duration {
 	g, m := gr.g, gr.paused
 	folder := gr.cfg.Disk.folderOf(g.id, m.self.ID)
@@ -116,7 +115,7 @@ func (gr *groupReconciler) writeToDisk(ctx context.Context) time.Duration {
 	return immediately
 }
 
-// forget gives back what a stopped replica holds.
+// closePaused closes the paused replica, if any, and frees its resources.
 func (gr *groupReconciler) closePaused() {
 	if gr.paused == nil {
 		return

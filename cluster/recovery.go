@@ -12,7 +12,7 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// recoverer has groups go on that have lost their majority. RECOVERY.md says how.
+// recoverer restarts groups that have lost their majority. RECOVERY.md describes the procedure.
 type recoverer struct {
 	*groups
 	tracker          *tracker
@@ -21,19 +21,20 @@ type recoverer struct {
 	monitor          *monitor
 	dirClient        *dirClient
 	replicas         *replicas
-	directoryAnswers func() bool // with a majority
+	directoryAnswers func() bool // reports whether the directory has a working majority
 
-	opened         time.Duration     // when this life began, by Config.Uptime
+	opened         time.Duration     // Config.Uptime at the start of this incarnation
 	directoryTasks chan func() error // see runInDirectoryLoop
-	refounded      atomic.Uint64     // shards that this node began anew
+	refounded      atomic.Uint64     // number of shards that this node has restarted empty
 
-	// Of unstick: the tick of its last look, and the epoch at which each shard was stuck then.
+	// For recoverStuckRemovals: the tick of its last check, and the epoch at which each shard was
+	// stuck then.
 	stuckCheckedAt int64
 	stuckAt        [cloakroom.MaxShards]uint64
 }
 
-// runInDirectoryLoop has the goroutine that looks after this node's replica of the directory do
-// something.
+// runInDirectoryLoop runs do on the goroutine that manages the local directory replica, and returns
+// its result.
 func (rc *recoverer) runInDirectoryLoop(ctx context.Context, do func() error) error {
 	done := make(chan error, 1)
 	select {
@@ -46,21 +47,21 @@ func (rc *recoverer) runInDirectoryLoop(ctx context.Context, do func() error) er
 	}
 }
 
-// Finding is what is left of a shard that can't go on by itself.
+// Finding describes the remaining copies of a shard that cannot continue by itself.
 type Finding struct {
 	Shard  cloakroom.ShardID
-	Had    int            // subjects, as last told
-	Copy   wire.CopyReply // the newest; without a Replica there is none
-	Node   string         // that has it
-	Backup string         // the folder that has it; "": the node's own
-	Faults []string       // of folders that can't be read
+	Had    int            // the last reported number of subjects
+	Copy   wire.CopyReply // the newest copy; its Replica is empty if there is none
+	Node   string         // the node that has the copy
+	Backup string         // the backup folder that has the copy, or "" for the node's own
+	Faults []string       // errors from folders that cannot be read
 
-	votes int // of replicas that are there
+	votes int // number of available voters
 	led   bool
 	read  []string // replicas whose copies were compared
 }
 
-// survey asks nodes what they have of a shard. Each of them has to answer.
+// survey asks nodes for their copies of a shard. It fails unless each of them answers.
 func (rc *recoverer) survey(ctx context.Context, shard cloakroom.ShardID, nodes []string, dirState *directory.Machine) (f Finding, err error) {
 	f.Shard = shard
 	g := directory.ShardGroup(shard)
@@ -81,7 +82,7 @@ func (rc *recoverer) survey(ctx context.Context, shard cloakroom.ShardID, nodes 
 	return f, nil
 }
 
-// add takes in what one place has.
+// add merges the reply from one node or backup into f.
 func (f *Finding) add(node, backup string, reply *wire.CopyReply) {
 	if f.read = append(f.read, reply.Replica); reply.Votes {
 		f.votes++
@@ -94,14 +95,14 @@ func (f *Finding) add(node, backup string, reply *wire.CopyReply) {
 	}
 }
 
-// stands reports whether a shard has no leader and too few votes to elect one.
+// lacksMajority reports whether the shard has no leader and too few voters to elect one.
 func (f *Finding) lacksMajority(view *directory.View) bool {
 	voters, _ := votesOf(view, &view.Shards[f.Shard])
 	return !f.led && f.votes <= voters/2
 }
 
 // votesOf counts the replicas of a shard that have a vote or may still have one, and returns
-// those of them whose logs can be there.
+// those of them whose logs may still exist.
 func votesOf(view *directory.View, s *directory.ShardInfo) (all int, living []directory.ReplicaInfo) {
 	for _, r := range s.Replicas {
 		if r.State == directory.Preparing {
@@ -114,7 +115,7 @@ func votesOf(view *directory.View, s *directory.ShardInfo) (all int, living []di
 	return all, living
 }
 
-// activeNodesExcept returns the nodes that take part, but for some.
+// activeNodesExcept returns the names of the active nodes that are not in except.
 func activeNodesExcept(view *directory.View, except []string) (nodes []string) {
 	for i := range view.Nodes {
 		if n := &view.Nodes[i]; n.Seated() && !slices.Contains(except, n.Name) {
@@ -124,7 +125,7 @@ func activeNodesExcept(view *directory.View, except []string) (nodes []string) {
 	return nodes
 }
 
-// revival returns the command that has a shard go on from what was found, on f.Node.
+// reviveCommand returns the command that starts a new generation of a shard on f.Node, from f's copy.
 func (rc *recoverer) reviveCommand(view *directory.View, f *Finding, loss *directory.Loss) (*directory.Command, error) {
 	self, err := newIdentity(rc.cfg.Rand)
 	if err != nil {
@@ -137,7 +138,7 @@ func (rc *recoverer) reviveCommand(view *directory.View, f *Finding, loss *direc
 		Seed:    directory.Seed{Copy: f.Copy.Replica, Backup: f.Backup}, Loss: loss}}, nil
 }
 
-// revive carries that command out.
+// revive submits the reviveCommand.
 func (rc *recoverer) revive(ctx context.Context, view *directory.View, f *Finding, loss *directory.Loss) error {
 	cmd, err := rc.reviveCommand(view, f, loss)
 	if err != nil {
@@ -146,7 +147,8 @@ func (rc *recoverer) revive(ctx context.Context, view *directory.View, f *Findin
 	return rc.dirClient.orderWithTimeout(ctx, cmd)
 }
 
-// had returns how many subjects a shard had, those of a loss that nobody accepted included.
+// subjectsBeforeLoss returns how many subjects a shard had, including those of an earlier loss that
+// was not accepted.
 func subjectsBeforeLoss(dirState *directory.Machine, s *directory.ShardInfo) int {
 	count := dirState.LastCount(s.ID)
 	if s.Loss != nil && s.Seed != nil {

@@ -10,12 +10,12 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// Loss is what a shard has lost, or would lose.
+// Loss describes the subjects that a shard has lost, or would lose.
 type Loss struct {
 	Shard cloakroom.ShardID
 	directory.Loss
-	// Stands: it has lost its majority for good and answers nothing. Otherwise it goes on, and
-	// reports no subject as missing until the loss is accepted.
+	// Stands means that the shard has lost its majority for good and cannot answer. Otherwise it
+	// works, but reports no subject as missing until the loss is accepted.
 	Stands bool
 }
 
@@ -34,8 +34,8 @@ func (rc *recoverer) Losses() (losses []Loss) {
 	return losses
 }
 
-// cannotElect reports whether a shard is without a leader, and so many of its logs are
-// known to be gone that no node's return would bring one.
+// cannotElect reports whether a shard has no leader, and has lost so many logs that it could not
+// elect one even if every node returned.
 func (rc *recoverer) cannotElect(view *directory.View, s *directory.ShardInfo) bool {
 	g := rc.group(directory.ShardGroup(s.ID))
 	if g == nil {
@@ -51,9 +51,9 @@ func (rc *recoverer) cannotElect(view *directory.View, s *directory.ShardInfo) b
 	return len(living) <= all/2 && rc.monitor.leaders(view)[g.id] == ""
 }
 
-// AcceptLoss lets shards report their lost subjects as missing. A shard without any copy
-// begins anew. If shards is empty, it covers every shard with a loss. Unless forGood is
-// set it only says what it would do.
+// AcceptLoss lets shards report their lost subjects as missing. A shard without any copy restarts
+// empty. If shards is empty, it covers every shard with a loss. Unless forGood is set, it only
+// returns the losses that it would accept.
 func (rc *recoverer) AcceptLoss(ctx context.Context, shards []cloakroom.ShardID, forGood bool) ([]Loss, error) {
 	view := rc.Directory()
 	losses := slices.DeleteFunc(rc.Losses(), func(l Loss) bool { return len(shards) > 0 && !slices.Contains(shards, l.Shard) })
@@ -75,7 +75,8 @@ func (rc *recoverer) AcceptLoss(ctx context.Context, shards []cloakroom.ShardID,
 	return losses, nil
 }
 
-// checkNoCopyLeft says why a shard that stands still must not begin anew.
+// checkNoCopyLeft returns an error if a stopped shard must not restart empty, for example because
+// a copy of it exists.
 func (rc *recoverer) checkNoCopyLeft(ctx context.Context, view *directory.View, l Loss) error {
 	if !l.Stands {
 		return nil
@@ -95,7 +96,7 @@ func (rc *recoverer) checkNoCopyLeft(ctx context.Context, view *directory.View, 
 	}
 	if left := rc.views.lastEnd() + rc.viewLength() - rc.uptime(); left > 0 && slices.ContainsFunc(view.Shards[l.Shard].Replicas, func(r directory.ReplicaInfo) bool {
 		n, _ := view.Node(r.Node)
-		return !n.Seated() && n.Removed != view.Lineage.Epoch // a recovery has waited
+		return !n.Seated() && n.Removed != view.Lineage.Epoch // a recovery has already waited out the leases of the nodes that it removed
 	}) {
 		return cloakroom.Because(cloakroom.ErrUnavailable, fmt.Sprintf("a node that was removed may still answer for shard %d, for %.0f s more", l.Shard, left.Seconds()+1))
 	}

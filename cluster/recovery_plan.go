@@ -17,31 +17,31 @@ import (
 	"cloakroom/cluster/wal"
 )
 
-// Recovery is an order to go on from what is left.
+// Recovery is an operator's order to continue from the remaining copies.
 type Recovery struct {
 	Gone []string // nodes that will not come back
-	// Directory and Shards are the two folders of a backup, as in [Disk]; "": there is none.
+	// Directory and Shards are the two folders of a backup, as in [Disk], or "" without a backup.
 	Directory, Shards string
 }
 
-// Plan is what a recovery would do.
+// Plan describes what a recovery would do.
 type Plan struct {
-	// Alone: the directory has lost its majority, and goes on from one copy on this node.
-	// That knows nothing of what happened after Newest; zero: it does not say when.
+	// Alone means that the directory has lost its majority, and continues from one copy on this
+	// node. That copy has no changes after Newest, which is zero if unknown.
 	Alone    bool
 	Newest   time.Time
-	Schema   uint32    // epoch that the directory knows
-	Shards   []Finding // those that can't go on by themselves
+	Schema   uint32    // the schema's epoch in that directory
+	Shards   []Finding // the shards that cannot continue by themselves
 	Warnings []string  // about the directory
 
 	order    Recovery
-	dirState *directory.Machine // of the directory that goes on
-	index    uint64             // of its last entry, if it goes on alone
-	view     *directory.View    // by which it was made
+	dirState *directory.Machine // the directory from which the cluster continues
+	index    uint64             // of its last entry, if Alone is set
+	view     *directory.View    // on which the plan is based
 }
 
-// PlanRecovery finds out what is left, and changes nothing. It refuses while a node that is
-// said to be gone answers, or one that does not answer is not said to be.
+// PlanRecovery finds the remaining copies, and changes nothing. It fails if a node in order.Gone
+// answers, or if a node that is not in order.Gone does not.
 func (rc *recoverer) PlanRecovery(ctx context.Context, order Recovery) (*Plan, error) {
 	if rc.cfg.Disk == nil {
 		return nil, stateError("this node keeps nothing on disk")
@@ -71,8 +71,8 @@ func (rc *recoverer) PlanRecovery(ctx context.Context, order Recovery) (*Plan, e
 	return p, nil
 }
 
-// checkOldCopies warns if this node is known to be behind, and refuses a backup that is. An old
-// copy that has served may have the longer logs, and would be preferred to this node's.
+// checkOldCopies warns if this node is known to be an old copy, and refuses a backup that is one.
+// An old copy that has served may have the longer logs, and would be preferred to this node's.
 func (rc *recoverer) checkOldCopies(p *Plan) error {
 	if r := rc.history.Load().Stopped; r != nil {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("%s has newer data than this node: people who were erased there come back, and people who were stored there are lost. Recover at %[1]s instead, if you can", r.Witness))
@@ -88,10 +88,10 @@ func (rc *recoverer) checkOldCopies(p *Plan) error {
 	return nil
 }
 
-// staleLeaderChecks is for how many seconds a replica may go on naming a leader without a majority.
+// staleLeaderChecks is for how many seconds a replica may still name a leader that has no majority.
 const staleLeaderChecks = 5
 
-// planShard adds a shard to the plan, unless it works: then no copy may take its place.
+// planShard adds a shard to the plan, unless the shard works. A copy must never replace a working shard.
 func (rc *recoverer) planShard(ctx context.Context, p *Plan, s *directory.ShardInfo) error {
 	nodes := activeNodesExcept(p.view, p.order.Gone)
 	if p.Alone {
@@ -119,7 +119,7 @@ func (rc *recoverer) planShard(ctx context.Context, p *Plan, s *directory.ShardI
 	return nil
 }
 
-// checkGone asks at the address of every other node, and holds the answers against the order.
+// checkGone pings every other node, and checks the results against the order's list of gone nodes.
 func (rc *recoverer) checkGone(ctx context.Context, p *Plan) error {
 	for _, name := range p.order.Gone {
 		if _, ok := p.view.Node(name); !ok || name == rc.cfg.Node {
@@ -159,7 +159,7 @@ func (rc *recoverer) checkGone(ctx context.Context, p *Plan) error {
 	return nil
 }
 
-// listens reports whether a node of this cluster, sealed or not, is at the address of n.
+// isReachable reports whether a node of this cluster, sealed or not, answers at the address of n.
 func (rc *recoverer) isReachable(ctx context.Context, n *directory.NodeInfo) bool {
 	for range pingAttempts {
 		attempt, cancel := context.WithTimeout(ctx, pingTimeout)
@@ -172,17 +172,17 @@ func (rc *recoverer) isReachable(ctx context.Context, n *directory.NodeInfo) boo
 	return rc.monitor.Speaks(ctx, n.Name)
 }
 
-// same reports whether a plan does what another one said.
+// same reports whether p still matches said, the plan that was shown to the operator.
 func (p *Plan) same(said *Plan) bool {
 	return p.Alone == said.Alone && slices.EqualFunc(p.Shards, said.Shards, func(a, b Finding) bool {
 		return a.Shard == b.Shard && !newer(&b.Copy, &a.Copy)
 	})
 }
 
-// directoryCopy is the state of the directory as a folder has it; without an epoch there is none.
+// directoryCopy is the directory's state as read from a folder. Epoch 0 means that there is no copy.
 type directoryCopy struct {
 	*directory.Machine
-	last wal.Snapshot // entry
+	last wal.Snapshot // position of the last entry
 }
 
 func (d directoryCopy) newer(than directoryCopy) bool {
@@ -190,8 +190,8 @@ func (d directoryCopy) newer(than directoryCopy) bool {
 		cmp.Compare(d.last.Term, than.last.Term), cmp.Compare(d.last.Index, than.last.Index)) > 0
 }
 
-// planDirectory puts into the plan which directory goes on: the running one if it has a
-// majority, else the newer of this node's copy and the backup's.
+// planDirectory chooses the directory from which the cluster continues: the running one if it has a
+// majority, and otherwise the newer of this node's copy and the backup's.
 func (rc *recoverer) planDirectory(p *Plan) error {
 	other, err := rc.bestDirectory(p, p.order.Directory)
 	chosen := directoryCopy{Machine: rc.dirState()}
@@ -206,7 +206,7 @@ func (rc *recoverer) planDirectory(p *Plan) error {
 	case view.Epoch == 0:
 		return stateError("%s", strings.Join(append([]string{"no copy of the directory can be read here: recover on another node, or name a backup with --from"}, p.Warnings...), "; "))
 	case !view.Lineage.Follows(&other.Load().Lineage):
-		// Generations and indexes of the two say nothing about each other.
+		// The generations and indexes of the two are not comparable.
 		return stateError("the backup and this node went on from different recoveries, so erasures cannot be applied to it")
 	case view.Settings.Level == 0:
 		p.Warnings = append(p.Warnings, "the cluster goes to level 1, with no way back. Nodes of the first release cannot be told to stop: see to that yourself")
@@ -221,7 +221,7 @@ func (rc *recoverer) planDirectory(p *Plan) error {
 	return nil
 }
 
-// lacks counts the subjects that only the other ledger knows to be erased.
+// missingErasures counts the erased subjects that only other's ledger records.
 func missingErasures(dirState, other *directory.Machine) (count int) {
 	for e := range other.Erasures() {
 		if _, known := dirState.Erased(e.Shard, e.Subject); !known && len(e.Fields) == 0 {
@@ -231,8 +231,8 @@ func missingErasures(dirState, other *directory.Machine) (count int) {
 	return count
 }
 
-// bestDirectory reads every log in dir, those set aside too, and returns the newest. Those that
-// can't be read become warnings of the plan.
+// bestDirectory reads every log in dir, including those set aside, and returns the newest. Logs that
+// cannot be read become warnings of the plan.
 func (rc *recoverer) bestDirectory(p *Plan, dir string) (directoryCopy, error) {
 	best := directoryCopy{Machine: directory.New()}
 	if dir == "" {

@@ -11,11 +11,11 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// refound begins a shard anew, empty, whose voters' lives are all over, if this
-// node leads the directory: their logs were in memory, so what it held is gone
-// for certain. While one of them may still live nothing is done: a partition
-// must not cost anybody what a majority has. A shard on disk waits for an operator, who may
-// have a copy. It returns when to look again.
+// restartLostShards restarts a shard empty if all its voters were in memory and their incarnations
+// have ended, so that its data is certainly gone. It runs only on the directory's leader. It does
+// nothing while a voter may still run, because a partition must not destroy data that a majority
+// has. A shard on disk waits for an operator, who may have a copy. It returns the delay until the
+// next pass.
 func (rc *recoverer) restartLostShards(ctx context.Context) time.Duration {
 	m, term := rc.dir.lead()
 	if m == nil || rc.alone() {
@@ -23,7 +23,7 @@ func (rc *recoverer) restartLostShards(ctx context.Context) time.Duration {
 	}
 	view := rc.Directory()
 	rc.recoverStuckRemovals(ctx, view)
-	asking, cancel := context.WithTimeout(ctx, probeTimeout) // all of them: the directory waits meanwhile
+	asking, cancel := context.WithTimeout(ctx, probeTimeout) // for all shards together, since this blocks the directory's loop
 	defer cancel()
 	for i := range view.Shards {
 		g := directory.ShardGroup(view.Shards[i].ID)
@@ -44,9 +44,8 @@ func (rc *recoverer) restartLostShards(ctx context.Context) time.Duration {
 	return onNextEvent
 }
 
-// mayServe reports whether a node that was removed as dead may still live, cut
-// off, and answer for a lost group: until the lease of its view is over, as far as
-// m, the leading replica of the directory, knows.
+// mayServe reports whether a node that was removed as dead may only be cut off, and still answer for
+// the lost group g. It can until its view lease expires. m is the directory's leader.
 func (rc *recoverer) mayServe(m *member, term uint64, view *directory.View, g directory.GroupID) bool {
 	now := rc.uptime()
 	priorLeases := m.table.Young(term, now, rc.viewLength()) > now
@@ -54,17 +53,17 @@ func (rc *recoverer) mayServe(m *member, term uint64, view *directory.View, g di
 	info, _ := view.Group(g)
 	return slices.ContainsFunc(info.Replicas, func(r directory.ReplicaInfo) bool {
 		if n, ok := view.Node(r.Node); ok && n.Seated() {
-			return false // its next life has come, and knows that this one is over
+			return false // the node has restarted, so the replica's incarnation has ended
 		}
 		return priorLeases || slices.ContainsFunc(leased, func(s lease.Standing) bool { return s.Replica == r.Life })
 	})
 }
 
-// Refounded counts the shards that this node, leading the directory, began anew because
-// all that had their content were gone.
+// Refounded counts the shards that this node, as the directory's leader, has restarted empty because
+// all their copies were lost.
 func (rc *recoverer) Refounded() uint64 { return rc.refounded.Load() }
 
-// restartShardOn begins a shard anew on a node.
+// restartShardOn restarts a shard empty, with its only voter on node.
 func (rc *recoverer) restartShardOn(ctx context.Context, m *member, view *directory.View, s *directory.ShardInfo, node *directory.NodeInfo) error {
 	cmd, err := rc.reviveCommand(view, &Finding{Shard: s.ID, Node: node.Name}, &directory.Loss{Had: subjectsBeforeLoss(m.dirState, s)})
 	if err != nil {
@@ -85,9 +84,9 @@ func (rc *recoverer) restartShardOn(ctx context.Context, m *member, view *direct
 	return nil
 }
 
-// mayVote reports whether a replica of a lost group that the directory has as
-// preparing may have got a vote before its leader could say so, or does not
-// answer: then it may have what the others lost.
+// mayVote reports whether a preparing replica of the lost group g is in fact a voter, or does not
+// answer. Its leader may have promoted it without telling the directory, and then it may have the
+// data that the others lost.
 func (rc *recoverer) mayVote(ctx context.Context, view *directory.View, g directory.GroupID) bool {
 	info, _ := view.Group(g)
 	return slices.ContainsFunc(info.Replicas, func(r directory.ReplicaInfo) bool {
@@ -100,7 +99,7 @@ func (rc *recoverer) mayVote(ctx context.Context, view *directory.View, g direct
 		}
 		node, _ := view.Node(r.Node)
 		if !rc.tracker.isAlive(&node) {
-			return true // no time is lost on a silent node
+			return true // do not wait for a silent node
 		}
 		var reply wire.ProgressReply
 		err := rc.net.invoke(ctx, r.Node, wire.Progress, req.Append(nil), &reply)
@@ -108,8 +107,7 @@ func (rc *recoverer) mayVote(ctx context.Context, view *directory.View, g direct
 	})
 }
 
-// leastLoaded returns the node with the fewest replicas of those that are
-// there, the first by name of several.
+// leastLoaded returns the live node with the fewest replicas. Ties go to the first name.
 func (rc *recoverer) leastLoaded(view *directory.View) (best *directory.NodeInfo, ok bool) {
 	load := make(map[string]int)
 	for g := range view.Groups() {
@@ -132,10 +130,10 @@ func (rc *recoverer) leastLoaded(view *directory.View) (best *directory.NodeInfo
 // stuckTicks is how often the leader of the directory looks for removals that are stuck.
 const stuckTicks = 10
 
-// unstick has a shard go on whose removal of a living voter can never be committed, because
-// another voter ended for good at that moment: raft counts without the one that leaves. The
-// living are a bare majority of the configuration before, so the newest of their logs holds
-// all that was acknowledged, and nothing can be committed without it.
+// recoverStuckRemovals restarts a shard in which the removal of a live voter can never be committed,
+// because another voter was lost at that moment and Raft no longer counts the leaving one. The live
+// replicas are a bare majority of the previous configuration. So the newest of their logs has every
+// acknowledged write, and nothing can be committed without them.
 func (rc *recoverer) recoverStuckRemovals(ctx context.Context, view *directory.View) {
 	now := rc.tickCount.Load()
 	if view.Settings.Level == 0 || now < rc.stuckCheckedAt+stuckTicks {
@@ -164,7 +162,7 @@ func (rc *recoverer) recoverStuckRemovals(ctx context.Context, view *directory.V
 			continue
 		}
 		if rc.stuckAt[i] = s.Changed; before != s.Changed {
-			continue // it may be an election
+			continue // wait for a second check: it may only be an election
 		}
 		rc.cfg.Logger.Warn("a removal cannot be committed: the shard goes on from the newest log of its majority", "shard", s.ID, "node", f.Node)
 		if err := rc.revive(ctx, view, &f, nil); err != nil {

@@ -16,7 +16,7 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// LeasesLeft returns how long the nodes that a plan calls gone may still answer by a lease,
+// LeasesLeft returns how much longer the nodes that a plan treats as gone may answer under a lease,
 // if they are only cut off.
 func (rc *recoverer) LeasesLeft(p *Plan) (left time.Duration) {
 	length := viewLeaseFactor * time.Duration(p.view.Settings.LeaseMillis) * time.Millisecond
@@ -37,8 +37,8 @@ func (rc *recoverer) LeasesLeft(p *Plan) (left time.Duration) {
 	return left
 }
 
-// Recover carries out a plan. It waits until the leases of those who are gone are over, looks
-// at everything once more, and returns when each shard that has a copy is about to go on.
+// Recover carries out a plan. It waits until the leases of the gone nodes have expired, plans again,
+// and fails if the result differs. It returns when each shard that has a copy is about to restart.
 func (rc *recoverer) Recover(ctx context.Context, said *Plan) error {
 	if err := rc.waitUntil(ctx, rc.uptime()+rc.LeasesLeft(said)); err != nil {
 		return err
@@ -64,8 +64,8 @@ func (rc *recoverer) Recover(ctx context.Context, said *Plan) error {
 	return nil
 }
 
-// reviveAll has each shard of a plan go on that has a copy. Nobody can know that one copy has
-// all that the others acknowledged, so each has a loss to be accepted.
+// reviveAll submits a reviveCommand for each shard of the plan that has a copy. One copy may lack
+// writes that the others acknowledged, so each shard gets a loss that an operator must accept.
 func (rc *recoverer) reviveAll(p *Plan, view *directory.View, order func(*directory.Command) error) error {
 	for i := range p.Shards {
 		f := &p.Shards[i]
@@ -83,8 +83,8 @@ func (rc *recoverer) reviveAll(p *Plan, view *directory.View, order func(*direct
 	return nil
 }
 
-// recoverDirectory makes a new log of the directory whose one voter is here. Whatever a crash leaves
-// of that, a second recovery finds either the old log or the new one.
+// recoverDirectory creates a new log of the directory, whose only voter is on this node. After a
+// crash at any point, a second recovery finds either the old log or the new one.
 func (rc *recoverer) recoverDirectory(p *Plan) error {
 	self, err := newIdentity(rc.cfg.Rand)
 	if err != nil {
@@ -125,8 +125,8 @@ func (rc *recoverer) recoverDirectory(p *Plan) error {
 	return nil
 }
 
-// removeOtherNodes makes the plan's directory that of this node alone, with its shards about to go
-// on, and returns the index at which it stands.
+// removeOtherNodes changes the plan's copy of the directory: this node becomes the only member, and
+// the shards are revived. It returns the log index of the resulting state.
 func (rc *recoverer) removeOtherNodes(p *Plan, self replica.Identity) (index uint64, err error) {
 	s := directory.Survivor{At: rc.cfg.Clock.Now().UnixMilli(), Seen: rc.latestView().Epoch,
 		Replica: directory.ReplicaInfo{ID: self.ID, Address: self.Addr, Node: rc.cfg.Node, Life: rc.life, State: directory.Voter, Durable: true}}
@@ -153,7 +153,7 @@ func (rc *recoverer) removeOtherNodes(p *Plan, self replica.Identity) (index uin
 	return index, err
 }
 
-// replaceDirectory sets every log of the directory aside, and then gives the new one its name.
+// replaceDirectory sets every log of the directory aside, and then renames the folder made to home.
 func (rc *recoverer) replaceDirectory(made, home string) error {
 	d := rc.cfg.Disk
 	entries, err := wal.Folders(d.FS, d.Dir)
@@ -169,14 +169,14 @@ func (rc *recoverer) replaceDirectory(made, home string) error {
 }
 
 const (
-	// announceInterval lies between two calls at the addresses of those that a recovery left behind.
+	// announceInterval is the pause between two calls to the nodes that a recovery has removed.
 	announceInterval = 5 * time.Second
-	// announcePeriod is how long after the recovery they are called: the addresses pass to others.
+	// announcePeriod is how long after the recovery the calls continue. Addresses get reused later.
 	announcePeriod = 30 * 24 * time.Hour
 )
 
-// herald greets the nodes that a recovery took for gone, until the cluster closes. A majority
-// that was only cut off learns from the handshake that it has to stop.
+// announceRecoveryLoop dials the nodes that a recovery treated as gone, until the cluster closes.
+// A majority that was only cut off learns from the handshake that it has to stop.
 func (rc *recoverer) announceRecoveryLoop() {
 	for wait.For(rc.ctx, announceInterval) == nil {
 		view := rc.Directory()

@@ -12,26 +12,26 @@ import (
 	"cloakroom/cluster/wal"
 )
 
-// replicas starts and stops this node's replicas, and opens their logs. Others decide when.
+// replicas starts and stops this node's replicas, and opens their logs. Its callers decide when.
 type replicas struct {
 	*groups
 	net        *network
 	newReplica func(replica.Config) (*replica.Replica, error)
 
-	snapshotSlot chan struct{} // shards write their snapshots to disk one after the other
+	snapshotSlot chan struct{} // lets one shard at a time write its snapshot to disk
 
-	used struct { // identities of replicas that were ever started here
+	used struct { // IDs of the replicas that this process has started
 		sync.Mutex
 		ids     map[string]bool
-		settled map[string]bool // brought onto the disk since
+		settled map[string]bool // those that were then migrated to disk
 	}
 }
 
-// startMember starts a replica. It founds its group, or waits to be contacted
-// by the group's leader. It is not put into the group yet.
+// startMember starts a replica. If found is set, the replica bootstraps its group; otherwise it
+// waits for the leader to contact it. The caller must then call setMember.
 //
-// No identity is started twice: the second replica has an empty log, and would
-// forget what the first has voted for and stored.
+// No identity is started twice: the second replica would have an empty log, and would forget the
+// votes and entries of the first.
 func (rs *replicas) startMember(g *group, self replica.Identity, found bool) (*member, error) {
 	m := newMember(g, self)
 	machine, err := rs.machineFor(g, m)
@@ -46,8 +46,8 @@ func (rs *replicas) startMember(g *group, self replica.Identity, found bool) (*m
 	return m, nil
 }
 
-// startSeeded starts the one voter of a shard's new generation in memory, on a state that stands
-// at index. The state is the member's once it has started.
+// startSeeded starts the only voter of a shard's new generation, in memory, on a state at index.
+// On success the member owns the state.
 func (rs *replicas) startSeeded(g *group, self replica.Identity, state seedableMachine, index uint64) (*member, error) {
 	m := newMember(g, self)
 	conf := rs.replicaConfig(g, self, rs.attachMachine(g, m, state))
@@ -63,7 +63,7 @@ func newMember(g *group, self replica.Identity) *member {
 	return &member{self: self, generation: g.generation.Load(), id: []byte(self.ID)}
 }
 
-// replicaConfig is what every replica of g is made from.
+// replicaConfig returns the configuration that all local replicas of g have in common.
 func (rs *replicas) replicaConfig(g *group, self replica.Identity, machine replica.Machine) replica.Config {
 	conf := replica.Config{
 		Group: g.id.String(), Generation: g.generation.Load(), Identity: self, Machine: machine,
@@ -82,7 +82,7 @@ func (rs *replicas) replicaConfig(g *group, self replica.Identity, machine repli
 	return conf
 }
 
-// launch opens what a member needs and starts its replica.
+// launch opens the member's log and stream, and starts its replica.
 func (rs *replicas) launch(g *group, m *member, conf replica.Config) (err error) {
 	if !rs.markUsed(m.self.ID) {
 		return fmt.Errorf("start replica of %s: its identity was used before: %w", g.id, cloakroom.ErrConflict)
@@ -92,8 +92,8 @@ func (rs *replicas) launch(g *group, m *member, conf replica.Config) (err error)
 			rs.unmarkUsed(m.self.ID) // it never ran
 		}
 	}()
-	// The caller's view may be older. Only a listed replica is known to be in memory, and an
-	// empty one under the name of a log on disk would pass for that copy in a recovery.
+	// The caller's view may be outdated, so check again. Only the listing says whether a replica is in
+	// memory, and an empty one with the ID of a log on disk would pass for that copy in a recovery.
 	_, info, listed := rs.Directory().Replica(m.self.ID)
 	ofShard := g.id != directory.DirectoryGroup
 	if ofShard && !listed && !conf.Found {
@@ -112,7 +112,7 @@ func (rs *replicas) launch(g *group, m *member, conf replica.Config) (err error)
 	return err
 }
 
-// spend marks an identity as used. It returns false if it was before.
+// markUsed marks a replica ID as used. It returns false if it was used already.
 func (rs *replicas) markUsed(id string) bool {
 	rs.used.Lock()
 	defer rs.used.Unlock()
@@ -129,15 +129,14 @@ func (rs *replicas) unmarkUsed(id string) {
 	delete(rs.used.ids, id)
 }
 
-// isUsed reports whether a replica of that identity was started in this
-// process.
+// isUsed reports whether this process has started a replica with that ID.
 func (rs *replicas) isUsed(id string) bool {
 	rs.used.Lock()
 	defer rs.used.Unlock()
 	return rs.used.ids[id]
 }
 
-// connect gives a replica its way to the others, if there are any.
+// connect opens the member's Raft transport, if the node has a network.
 func (rs *replicas) connect(g *group, m *member, conf *replica.Config) error {
 	if rs.alone() {
 		return nil
@@ -165,14 +164,14 @@ func (rs *replicas) machineFor(g *group, m *member) (replica.Machine, error) {
 	return rs.attachMachine(g, m, machine), nil
 }
 
-// sealed gives a member its state, behind what opens the entries.
+// attachMachine makes machine the member's state, and wraps it so that entries are decrypted first.
 func (rs *replicas) attachMachine(g *group, m *member, machine Machine) replica.Machine {
 	shard, _ := g.id.Shard()
 	m.machine = machine
 	return &sealedMachine{Machine: machine, open: rs.cfg.OpenBatch, group: uint32(shard), generation: m.generation, written: &m.written, wrote: &rs.wrote}
 }
 
-// settled notes that a replica that ran in memory can go on from its disk.
+// markMigrated records that a replica that ran in memory may now restart from its log on disk.
 func (rs *replicas) markMigrated(id string) {
 	rs.used.Lock()
 	defer rs.used.Unlock()
@@ -180,17 +179,16 @@ func (rs *replicas) markMigrated(id string) {
 	rs.used.settled[id] = true
 }
 
-// isMigrated reports whether a replica's log was brought onto the disk in this life.
+// isMigrated reports whether this incarnation has moved a replica's log to disk.
 func (rs *replicas) isMigrated(id string) bool {
 	rs.used.Lock()
 	defer rs.used.Unlock()
 	return rs.used.settled[id]
 }
 
-// wanted returns the replica of g that this life of the node should have, nil
-// if none, and whether the directory lists m in any state. A replica that ran
-// here before m is not wanted any more: the view is old, as it is while a
-// replica of the directory that this node drew itself has yet to be listed.
+// wanted returns the replica of g that this incarnation should run, or nil, and whether the
+// directory lists m in any state. A replica that ran here before m is never wanted. A view that
+// names one is outdated, as it is until a directory replica that this node created gets listed.
 func (rs *replicas) wanted(view *directory.View, g *group, m *member) (want *directory.ReplicaInfo, listed bool) {
 	info, _ := view.Group(g.id)
 	for i := range info.Replicas {
@@ -204,15 +202,14 @@ func (rs *replicas) wanted(view *directory.View, g *group, m *member) (want *dir
 	return want, listed
 }
 
-// hasLog reports whether the log of a replica of this node can be here: it is of
-// this life, or that of a shard on disk. The directory's was looked for when the
-// node started.
+// hasLog reports whether this node can have the log of its replica r: r belongs to this incarnation,
+// or is a shard replica on disk. The directory's log was already looked for at the start.
 func (rs *replicas) hasLog(g directory.GroupID, r *directory.ReplicaInfo) bool {
 	return r.Life == rs.life || r.Durable && g != directory.DirectoryGroup
 }
 
-// leavingOnDisk returns a replica that is to leave its shard and has its log on this
-// node's disk, nil if there is none: it votes until its group has let it go.
+// leavingOnDisk returns a leaving shard replica whose log is on this node's disk, or nil. Such a
+// replica must run and vote until its group has removed it.
 func (rs *replicas) leavingOnDisk(view *directory.View, g *group) *directory.ReplicaInfo {
 	info, _ := view.Group(g.id)
 	for i := range info.Replicas {
@@ -227,8 +224,8 @@ func (rs *replicas) leavingOnDisk(view *directory.View, g *group) *directory.Rep
 	return nil
 }
 
-// replaceDamaged sets the kept replica's folder aside, which was found damaged, and
-// starts another one, whose identity is in self then.
+// replaceDamaged sets the damaged folder of the directory replica *self aside, and starts a new
+// replica, whose identity it stores in *self.
 func (rs *replicas) replaceDamaged(self *replica.Identity, reason error) (m *member, err error) {
 	if err := rs.setAside(self.ID, reason); err != nil {
 		return nil, err

@@ -18,12 +18,12 @@ import (
 // shardCopy is the state of a shard outside of any group. Its owner closes it.
 type shardCopy struct {
 	seedableMachine
-	replica    string // whose it was; "": it is empty
+	replica    string // ID of the replica that it came from; "" for an empty copy
 	generation uint32
-	last       wal.Snapshot // entry
+	last       wal.Snapshot // position of the last entry
 }
 
-// reply says what the copy of g holds, less those whom the ledger will take out of it.
+// reply describes the copy of g. The count of subjects leaves out those that the ledger lists as erased.
 func (p *shardCopy) reply(g directory.GroupID, dirState *directory.Machine) wire.CopyReply {
 	s, erased := p.Stats(), map[cloakroom.Token]bool{}
 	for e := range dirState.Erasures() {
@@ -38,7 +38,7 @@ func (p *shardCopy) reply(g directory.GroupID, dirState *directory.Machine) wire
 		Subjects: int64(max(s.Subjects-len(erased), 0)), Time: int64(s.Time), Schema: s.Schema}
 }
 
-// newer reports whether a copy is to be preferred to another, as raft prefers logs.
+// newer reports whether copy a is preferred to b: by generation, and then as Raft compares logs.
 func newer(a, b *wire.CopyReply) bool {
 	return a.Replica != "" && a.Index > 0 &&
 		cmp.Or(cmp.Compare(a.Generation, b.Generation), cmp.Compare(a.Term, b.Term), cmp.Compare(a.Index, b.Index)) > 0
@@ -54,7 +54,7 @@ func (rs *replicas) emptyCopy(g directory.GroupID) (*shardCopy, error) {
 	return &shardCopy{seedableMachine: machine.(seedableMachine)}, nil
 }
 
-// copyOf returns the state of a member, which stays the member's.
+// copyOf wraps the state of a member, which still owns it.
 func copyOf(m *member) *shardCopy {
 	p := &shardCopy{seedableMachine: m.machine.(seedableMachine), replica: m.self.ID, generation: m.generation}
 	p.last.Index, p.last.Term = m.replica.Last()
@@ -86,8 +86,8 @@ func (rs *replicas) readCopy(g directory.GroupID, dir string) (*shardCopy, error
 	return p, nil
 }
 
-// newestCopyIn returns the newest copy of g among the folders in dir, but for that of one replica.
-// An error says that one may be there that can't be read now.
+// newestCopyIn returns the newest copy of g among the folders in dir, without the folder named
+// except. An error means that a copy may exist but cannot be read now.
 func (rs *replicas) newestCopyIn(dir string, g directory.GroupID, except string, dirState *directory.Machine) (best wire.CopyReply, err error) {
 	entries, err := rs.cfg.Disk.FS.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -122,7 +122,7 @@ func (rs *replicas) newestCopyIn(dir string, g directory.GroupID, except string,
 	return best, nil
 }
 
-// localCopy returns what this node has of a shard. It reads no folder while the shard has a
+// localCopy describes this node's newest copy of a shard. It reads no folder while the shard has a
 // leader.
 func (rs *replicas) localCopy(id directory.GroupID, dirState *directory.Machine) (wire.CopyReply, error) {
 	running := rs.runningCopy(id, dirState)
@@ -138,12 +138,12 @@ func (rs *replicas) localCopy(id directory.GroupID, dirState *directory.Machine)
 	return best, err
 }
 
-// runningCopy says how this node's replica of a shard is, and what it holds if it holds all
-// that its log has.
+// runningCopy reports whether the running replica of a shard votes and knows a leader. For a replica
+// in memory without a leader, it also describes the state.
 func (rs *replicas) runningCopy(id directory.GroupID, dirState *directory.Machine) (reply wire.CopyReply) {
 	g := rs.group(id)
 	if g == nil {
-		return wire.CopyReply{Votes: true} // it has yet to start
+		return wire.CopyReply{Votes: true} // the shards have not started yet
 	}
 	rs.membersMu.RLock()
 	defer rs.membersMu.RUnlock()
@@ -153,14 +153,14 @@ func (rs *replicas) runningCopy(id directory.GroupID, dirState *directory.Machin
 		return wire.CopyReply{Votes: want != nil && want.State == directory.Voter && !g.logLost.Load()}
 	}
 	_, led := m.replica.Leader()
-	if !led && m.store == nil { // one on disk applies nothing of its log before it has a leader
+	if !led && m.store == nil { // a replica on disk applies none of its log until it has a leader
 		reply = copyOf(m).reply(id, dirState)
 	}
 	reply.Led, reply.Votes = led, m.isVoter()
 	return reply
 }
 
-// serveCopy says what this node has of a shard.
+// serveCopy describes this node's newest copy of a shard to another node.
 func (rs *replicas) serveCopy(body []byte) ([]byte, error) {
 	var req wire.CopyRequest
 	if err := req.Decode(body); err != nil {

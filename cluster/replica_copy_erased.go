@@ -8,8 +8,9 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// bury brings the ledger into a copy, before anybody can ask it. The row of a field acts
-// only on a copy that ends before it: the field may have been written again.
+// applyErasures applies the ledger and the legal holds to a copy, before the copy can be read.
+// The erasure of a field applies only to a copy that is older than it, because the field may have
+// been written again.
 func (rs *replicas) applyErasures(p *shardCopy, shard cloakroom.ShardID, dirState *directory.Machine) error {
 	var declared []cloakroom.FieldNumber
 	for _, f := range dirState.Load().Schema.Fields {
@@ -32,8 +33,8 @@ func (rs *replicas) applyErasures(p *shardCopy, shard cloakroom.ShardID, dirStat
 	return applyHolds(p, shard, dirState.Load())
 }
 
-// applyHolds brings the directory's legal holds into a copy. It ends none: the copy may be
-// newer than the directory.
+// applyHolds applies the directory's legal holds to a copy. It releases none, because the copy may
+// be newer than the directory.
 func applyHolds(p *shardCopy, shard cloakroom.ShardID, view *directory.View) error {
 	for f := range view.Flags.All() {
 		if view.ShardOf(f.Slot) == shard && view.Flags.Has(f.Slot, cloakroom.Token(f.Token), directory.LegalHold) {
@@ -47,7 +48,7 @@ func applyHolds(p *shardCopy, shard cloakroom.ShardID, view *directory.View) err
 
 func (rs *replicas) eraseSubject(p *shardCopy, e *directory.Erasure, declared []cloakroom.FieldNumber) (err error) {
 	mark := command.SubjectRecord{Version: e.Version, Domain: e.Domain, Expiry: uint32(e.At / 1000)}
-	if mark.Version == (cloakroom.Version{}) { // a row of level 0
+	if mark.Version == (cloakroom.Version{}) { // a ledger row of cluster level 0
 		binary.BigEndian.PutUint64(mark.Version[:], e.Index)
 	}
 	subject := e.Subject

@@ -12,7 +12,7 @@ import (
 	"cloakroom/cluster/wal"
 )
 
-// logConfig says where the log of a replica of this node is, and whose.
+// logConfig returns the location and the identity of a local replica's log.
 func (rs *replicas) logConfig(g *group, self replica.Identity) wal.Config {
 	d := rs.cfg.Disk
 	return wal.Config{
@@ -22,7 +22,7 @@ func (rs *replicas) logConfig(g *group, self replica.Identity) wal.Config {
 	}
 }
 
-// openStore opens the folder of a replica, or makes it.
+// openStore opens or creates the log of a replica.
 func (rs *replicas) openStore(g *group, self replica.Identity) (*wal.Store, error) {
 	d, conf := rs.cfg.Disk, rs.logConfig(g, self)
 	if g.id == directory.DirectoryGroup {
@@ -37,7 +37,7 @@ func (rs *replicas) openStore(g *group, self replica.Identity) (*wal.Store, erro
 	return openOrCreate(conf)
 }
 
-// openOrCreate opens a folder that has a replica, and makes one where there is none.
+// openOrCreate opens the log in conf.Dir, or creates one if there is none.
 func openOrCreate(conf wal.Config) (*wal.Store, error) {
 	switch _, _, err := wal.Look(conf.FS, conf.Dir); {
 	case err == nil:
@@ -49,12 +49,12 @@ func openOrCreate(conf wal.Config) (*wal.Store, error) {
 	}
 }
 
-// shardLogChecker makes sure that what a shard's log holds can be opened.
+// shardLogChecker verifies that the entries and snapshots of a shard's log can be decrypted.
 type shardLogChecker struct {
 	local      *local
 	group      directory.GroupID
 	generation uint32
-	into       Machine // takes the snapshot; nil: it is only read
+	into       Machine // if set, the snapshot is restored into it
 	opened     []byte  // reused; one caller at a time
 }
 
@@ -85,8 +85,8 @@ func (l *shardLogChecker) snapshot(from io.Reader, of wal.Snapshot) error {
 	return err
 }
 
-// dismiss ends the group's member for good: its identity is not used again. Its
-// folder goes with it.
+// destroyMember stops the group's local replica for good and discards its folder. The replica's
+// identity is not used again.
 func (rs *replicas) destroyMember(g *group, reason error) {
 	m := g.member.Load()
 	rs.stopMember(g)
@@ -98,9 +98,8 @@ func (rs *replicas) destroyMember(g *group, reason error) {
 	}
 }
 
-// discard takes away the folder of a replica that is done with. One of the
-// directory is kept for whoever wants to know what happened; one of a shard holds
-// what may have been erased since.
+// discard gets rid of the folder of a replica that has ended. A directory log is set aside for
+// diagnosis. A shard log is deleted, because it may hold values that were erased since.
 func (rs *replicas) discard(g *group, id string, reason error) error {
 	if g.id == directory.DirectoryGroup {
 		return rs.setAside(id, reason)
@@ -109,8 +108,8 @@ func (rs *replicas) discard(g *group, id string, reason error) error {
 	return wal.Remove(rs.cfg.Disk.FS, rs.cfg.Disk.folderOf(g.id, id))
 }
 
-// logLevelFor is the log level for giving up a replica. Nobody needs to act if the cluster
-// has moved it elsewhere, as it does after a join or during a long reboot.
+// logLevelFor returns the log level for discarding a replica: level, or Info if the cluster has
+// moved the replica elsewhere, as it does after a join or during a long reboot.
 func logLevelFor(level slog.Level, reason error) slog.Level {
 	if errors.Is(reason, errReplicaLeft) {
 		return slog.LevelInfo
@@ -118,9 +117,8 @@ func logLevelFor(level slog.Level, reason error) slog.Level {
 	return level
 }
 
-// stampShards notes this start in the log of every shard, before the start is noted in
-// the node's own file: a log that does not know a start which is there was put back from
-// a copy.
+// stampShards records this boot number in every shard's log, before the node's own file records it.
+// A log that lacks the boot number in that file was therefore restored from a copy, and is retired.
 func (rs *replicas) stampShards() error {
 	d := rs.cfg.Disk
 	names, err := d.shardLogs()
@@ -136,15 +134,15 @@ func (rs *replicas) stampShards() error {
 		case err == nil:
 			err = wal.Stamp(d.FS, dir, rs.boot(), rs.cfg.SignLog)
 		}
-		if err != nil && !errors.Is(err, wal.ErrDamaged) && !errors.Is(err, wal.ErrNone) { // which is found when it is to be opened
+		if err != nil && !errors.Is(err, wal.ErrDamaged) && !errors.Is(err, wal.ErrNone) { // these two are handled when the log is opened
 			return err
 		}
 	}
 	return nil
 }
 
-// witnessed returns how far the log of a shard's replica must reach. The directory takes
-// positions from the registered life only, so all that former lives told is here by now.
+// reportedPosition returns the position that a shard replica's log must have reached. The directory
+// accepts positions only from the registered incarnation, so it has all earlier reports by now.
 func (rs *replicas) reportedPosition(replica string) wal.Reach {
 	m := rs.dir.member.Load()
 	if m == nil {

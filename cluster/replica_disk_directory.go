@@ -14,12 +14,12 @@ import (
 	"cloakroom/cluster/wal"
 )
 
-// ErrDamaged says that this node's log of the directory can't be trusted, and
-// that no other node is known that has it.
+// ErrDamaged means that this node's log of the directory cannot be trusted, and that no other node
+// is known to have one.
 var ErrDamaged = errors.New("this node's log of the directory is damaged, and it knows no other node that has it")
 
-// own returns the identity of this node's replica of the directory: the one
-// whose log is on disk (kept), or a new one.
+// directoryIdentity returns the identity of the local directory replica: the one whose log is on
+// disk (kept is true), or a new one.
 func (rs *replicas) directoryIdentity() (self replica.Identity, kept bool, err error) {
 	if rs.cfg.Disk != nil {
 		if self, kept, err = rs.findDirectoryLog(); kept || err != nil {
@@ -30,9 +30,9 @@ func (rs *replicas) directoryIdentity() (self replica.Identity, kept bool, err e
 	return self, false, err
 }
 
-// kept returns the replica whose folder is here. It removes the folders that a crash or an
-// unfinished founding has left, and sets a damaged one aside if others may have the directory
-// or a recovery is ordered.
+// findDirectoryLog returns the directory replica whose log is on disk. It removes the folders that a
+// crash or an unfinished founding has left, and sets a damaged one aside if other nodes may have the
+// directory or a recovery is ordered.
 func (rs *replicas) findDirectoryLog() (self replica.Identity, found bool, err error) {
 	d := rs.cfg.Disk
 	if !d.Returning {
@@ -68,8 +68,8 @@ func (rs *replicas) findDirectoryLog() (self replica.Identity, found bool, err e
 	return self, found, nil
 }
 
-// setAside takes the folder of a replica that is damaged or done with out of
-// the way.
+// setAside renames the folder of a damaged or obsolete directory replica. It returns ErrDamaged
+// instead if the log is damaged, the node has no seeds, and no recovery is ordered.
 func (rs *replicas) setAside(id string, reason error) error {
 	d := rs.cfg.Disk
 	if errors.Is(reason, wal.ErrDamaged) && len(rs.cfg.Network.Seeds) == 0 && (d.Recovering == nil || !d.Recovering()) {
@@ -79,7 +79,7 @@ func (rs *replicas) setAside(id string, reason error) error {
 	return wal.SetAside(d.FS, filepath.Join(d.Dir, id), rs.boot())
 }
 
-// openDirectoryStore opens the folder of a replica of the directory, or makes it.
+// openDirectoryStore opens or creates the log of a directory replica.
 func (rs *replicas) openDirectoryStore(conf wal.Config) (*wal.Store, error) {
 	past := &directoryReplay{groups: rs.groups, machine: directory.New()}
 	conf.Check, conf.CheckSnapshot, conf.Seen = past.entry, past.snapshot, rs.cfg.Disk.Seen
@@ -89,7 +89,7 @@ func (rs *replicas) openDirectoryStore(conf wal.Config) (*wal.Store, error) {
 		if rs.isFounder() {
 			level = rs.cfg.Settings.Level
 		}
-		conf.Signed = conf.Sign != nil && level > 0 // else the first release can be put back
+		conf.Signed = conf.Sign != nil && level > 0 // at cluster level 0, a downgrade to the first release must work
 	}
 	store, err := openOrCreate(conf)
 	if err != nil {
@@ -105,32 +105,32 @@ func (rs *replicas) openDirectoryStore(conf wal.Config) (*wal.Store, error) {
 	return store, nil
 }
 
-// recall is the directory as the log on disk has it, committed or not: who
-// the others are and where, until the group itself can say.
+// directoryReplay rebuilds the directory from the log on disk, including uncommitted entries. It tells
+// a starting node where the other nodes are, until the group has a leader.
 type directoryReplay struct {
 	groups  *groups
 	machine *directory.Machine
-	index   uint64      // up to which machine has it
+	index   uint64      // the last index applied to machine
 	done    atomic.Bool // the log was read
 }
 
-// end shows what was read.
+// finish publishes the replayed state as local.diskView.
 func (r *directoryReplay) finish() {
 	r.done.Store(true)
 	if view := r.machine.Load(); view.Epoch > 0 {
 		r.groups.diskView.Store(view)
 	}
-	r.machine = nil // the store keeps the recall, to check what it writes later
+	r.machine = nil // the store keeps r, to check the files that it writes later
 }
 
-// entry opens an entry of the log. The log of a directory that can't be opened
-// is not the cluster's, or damaged.
+// entry decrypts and replays one log entry. If decryption fails, the log is damaged or belongs to
+// another cluster.
 func (r *directoryReplay) entry(index uint64, sealed []byte) error {
 	data, err := r.groups.openDirectory(nil, sealed)
 	if err != nil {
 		return err
 	}
-	if !r.done.Load() && index > r.index { // the log begins before the snapshot ends
+	if !r.done.Load() && index > r.index { // the log may overlap the snapshot
 		r.machine.Apply(index, data)
 		r.index = index
 	}

@@ -13,19 +13,19 @@ import (
 	"cloakroom/cluster/state"
 )
 
-// sealedMachine opens entries before its machine sees them.
+// sealedMachine decrypts log entries before it passes them to its Machine.
 type sealedMachine struct {
 	Machine
 	open              func(dst []byte, group, generation uint32, sealed []byte) ([]byte, error)
 	group, generation uint32
 	batch             []byte         // reused; Apply has one caller at a time
-	lastTimeIndex     uint64         // index of the last time; 0: none since the state was taken over
+	lastTimeIndex     uint64         // index of the last time command; 0 if there was none since Restore
 	written           *atomic.Uint64 // see member.written
 	wrote             *atomic.Bool   // see local.wrote
 }
 
-// Apply implements replica.Machine. An entry that can't be opened here may be
-// opened by the others, so it stops this replica.
+// Apply implements replica.Machine. A decryption error parks this replica, because the other
+// replicas may be able to decrypt the entry.
 func (m *sealedMachine) Apply(index uint64, data []byte) (any, error) {
 	batch, err := m.open(m.batch[:0], m.group, m.generation, data)
 	if err != nil {
@@ -35,7 +35,7 @@ func (m *sealedMachine) Apply(index uint64, data []byte) (any, error) {
 	if cap(m.batch) > 2*cloakroom.MaxEntryBytes {
 		m.batch = nil
 	}
-	// Fresh for every entry: the proposer reads it while the next is applied.
+	// Each entry gets a new slice, because the batcher reads it while the next entry is applied.
 	var results []command.Result
 	if frame, err := command.OpenBatch(batch); err == nil {
 		results = make([]command.Result, 0, frame.Len())
@@ -44,8 +44,8 @@ func (m *sealedMachine) Apply(index uint64, data []byte) (any, error) {
 		return nil, err
 	}
 	if isTimeOnly(batch) {
-		// A time counts when the next one has come: one that stopped would
-		// leave what has expired visible.
+		// A time command counts as written once the next one is applied. If none counted, a stalled
+		// replica could keep its lease and show expired values.
 		index, m.lastTimeIndex = m.lastTimeIndex, index
 	} else {
 		m.wrote.Store(true)
@@ -56,15 +56,14 @@ func (m *sealedMachine) Apply(index uint64, data []byte) (any, error) {
 	return results, nil
 }
 
-// Restore implements replica.Machine. What the state was written by last is
-// not known then.
+// Restore implements replica.Machine. The index of the last write is unknown afterwards.
 func (m *sealedMachine) Restore(r io.Reader) error {
 	m.lastTimeIndex = 0
 	m.written.Store(0)
 	return m.Machine.Restore(r)
 }
 
-// isTimeOnly reports whether a batch is one time command and nothing else.
+// isTimeOnly reports whether a batch consists of a single time command.
 func isTimeOnly(batch []byte) bool {
 	frame, err := command.OpenBatch(batch)
 	if err != nil || frame.Len() != 1 {
@@ -74,7 +73,7 @@ func isTimeOnly(batch []byte) bool {
 	return command.KindOf(item) == command.Time
 }
 
-// seedling is what a machine must be able to do for a shard to go on from it.
+// seedableMachine is a Machine from which a new generation of a shard can start.
 type seedableMachine interface {
 	Machine
 	io.Closer
@@ -86,7 +85,7 @@ type seedableMachine interface {
 	Rebase(index uint64, schema uint32, now uint64)
 }
 
-// directoryMachine fits the directory to a replica.
+// directoryMachine adapts the directory's state to replica.Machine, and publishes each new view.
 type directoryMachine struct {
 	*directory.Machine
 	publish func(*directory.View)

@@ -9,29 +9,28 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// router finds the node that a request must go to, and takes it there.
+// router finds the node that can answer a request, and sends the request there.
 type router struct {
 	*groups
 	net     *network
-	sources atomic.Pointer[sources] // nil until the other nodes were asked
+	sources atomic.Pointer[sources] // nil until the first poll of the other nodes
 }
 
-// errand is work for the leader of a group: the same, done here or sent there.
+// leaderRequest is a request that only a group's leader can answer.
 type leaderRequest interface {
-	// here does it with the local replica, which leads.
+	// runLocal runs the request on the local replica, which leads.
 	runLocal(ctx context.Context) error
-	// there has node do it. hint names the node to ask instead, "" if the
-	// answer did not say.
+	// runRemote sends the request to node. hint is the node to ask instead, or "" if the reply
+	// names none.
 	runRemote(ctx context.Context, node string) (hint string, err error)
 }
 
-// maxRedirects bounds how often a hint is followed without a pause: two nodes
-// that each believe in the other must not keep a request spinning.
+// maxRedirects limits how many hints are followed without a pause. Two nodes that each name the
+// other as the leader must not keep a request spinning.
 const maxRedirects = 3
 
-// carry takes an errand to the leader of g. As long as nothing was done
-// (errNotLeader) it looks for the leader again, until ctx ends. An unknown outcome
-// is never tried again here.
+// sendToLeader runs e on the leader of g. After errNotLeader, which means that e had no effect, it
+// looks for the leader again, until ctx ends. It never retries an unknown outcome.
 func (rt *router) sendToLeader(ctx context.Context, g *group, e leaderRequest) error {
 	hint, redirects := "", 0
 	for try := 0; ; try++ {
@@ -49,7 +48,7 @@ func (rt *router) sendToLeader(ctx context.Context, g *group, e leaderRequest) e
 			return err
 		}
 		if rt.alone() {
-			return err // nobody else could lead
+			return err // no other node could lead
 		}
 		if hint != "" && hint != node && redirects < maxRedirects {
 			redirects++
@@ -62,8 +61,8 @@ func (rt *router) sendToLeader(ctx context.Context, g *group, e leaderRequest) e
 	}
 }
 
-// guessLeader guesses the node that leads g: what the last answer said, what the
-// local replica knows, who led before, and every other replica in turn.
+// guessLeader returns another node that may lead g, or "". It prefers hint. Otherwise even tries
+// return the knownLeader, and the remaining tries go through the other replicas in turn.
 func (rt *router) guessLeader(g *group, hint string, try int) string {
 	if hint != "" && hint != rt.cfg.Node {
 		return hint
@@ -84,8 +83,8 @@ func (rt *router) guessLeader(g *group, hint string, try int) string {
 	return ""
 }
 
-// knownLeader returns the node of the leader as the local replica knows it,
-// or as it was heard of last; "" if neither, or if it would be this one.
+// knownLeader returns the leader's node according to the local replica, or else the last node known
+// to lead. It returns "" if there is none other than this node.
 func (rt *router) knownLeader(g *group) string {
 	if id, known := g.leader(); known {
 		if _, r, ok := rt.Directory().Replica(id.ID); ok && r.Node != rt.cfg.Node {
@@ -98,7 +97,7 @@ func (rt *router) knownLeader(g *group) string {
 	return ""
 }
 
-// nodeOf returns the node on which a replica lives, "" if unknown.
+// nodeOf returns the node of a replica, or "" if it is unknown.
 func (rt *router) nodeOf(id string) string {
 	if _, r, ok := rt.Directory().Replica(id); ok {
 		return r.Node
@@ -113,7 +112,7 @@ func (rt *router) nodeOf(id string) string {
 	return ""
 }
 
-// leaderNode returns the node that leads as m knows it, "" if it knows none.
+// leaderNode returns the leader's node according to m, or "" if m knows no leader.
 func (rt *router) leaderNode(g *group, m *member) string {
 	if m.replica.Leads() {
 		return rt.cfg.Node

@@ -77,7 +77,7 @@ func (rt *router) ShardDown(id cloakroom.ShardID) bool {
 }
 
 // liveHolder returns the nth of the other nodes that hold a replica of g and were heard
-// lately, or "". Only these are asked for a shard that is down: they answer immediately.
+// recently, or "". Only these are asked for a shard that is down, because they answer immediately.
 func (rt *router) liveHolder(g *group, n int) string {
 	info, _ := rt.Directory().Group(g.id)
 	for i := range info.Replicas {
@@ -91,9 +91,9 @@ func (rt *router) liveHolder(g *group, n int) string {
 	return ""
 }
 
-// readNode returns the node to ask for a read. It is the guess of guessLeader, unless that node
-// is silent or has just failed, and another holder is there. A call to a silent node would
-// cost the whole time of a try.
+// readNode returns the node to ask for a read. That is the result of guessLeader, unless that node
+// is silent or has just failed and another live node has a replica. A call to a silent node would
+// use up the attempt's whole timeout.
 func (rt *router) readNode(g *group, try int, failed string) string {
 	guess := rt.guessLeader(g, "", try)
 	if guess != failed && rt.net.tracker.Alive(guess) {

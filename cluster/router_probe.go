@@ -20,7 +20,7 @@ func (rt *router) Trust(certificate tls.Certificate, roots *x509.CertPool) error
 	return rt.net.Trust(certificate, roots)
 }
 
-// Addr returns where others dial this node, "" if it is alone.
+// Addr returns the address at which other nodes dial this one, or "" if it has no network.
 func (rt *router) Addr() string {
 	if rt.alone() {
 		return ""
@@ -28,8 +28,8 @@ func (rt *router) Addr() string {
 	return rt.net.Addr()
 }
 
-// AskAt asks whoever is at an address, as one who need not be a member, and says who that
-// is. If TLS fails it tries the handshake for expired certificates, which only some
+// AskAt calls the node at an address, and returns its reply and its identity. This node need not be
+// a member. If TLS fails, AskAt retries with the handshake for expired certificates, which only some
 // methods allow.
 func (rt *router) AskAt(ctx context.Context, addr string, method wire.Method, request []byte) ([]byte, Peer, error) {
 	rt.net.calls.count(method)
@@ -44,24 +44,24 @@ func (rt *router) AskAt(ctx context.Context, addr string, method wire.Method, re
 	return reply, who, err
 }
 
-// AskKeyHolder asks the node at an address. Both prove that they have the keys, and
-// neither needs to be registered in its present life.
+// AskKeyHolder calls the node at an address. Both nodes prove that they have the keys, and
+// neither incarnation needs to be registered.
 func (rt *router) AskKeyHolder(ctx context.Context, addr string, method wire.Method, request []byte) ([]byte, Peer, error) {
 	rt.net.calls.count(method)
 	return rt.net.CallNew(ctx, addr, uint8(method), request)
 }
 
-// Known returns the view, or the directory as the log on disk has it if that is newer.
-// No majority may have confirmed it.
+// Known returns this node's view or, if that is newer, the directory as replayed from the log on
+// disk. The result may include uncommitted changes.
 func (rt *router) Known() *directory.View { return rt.latestView() }
 
-// HeardByAny reports whether this node, or by gossip another, has lately heard a node.
+// HeardByAny reports whether this node, or according to gossip another one, has recently heard node.
 func (rt *router) HeardByAny(node string) bool {
 	info, _ := rt.Directory().Node(node)
 	return rt.net.tracker.isAlive(&info) || rt.net.aliveByGossip(&info)
 }
 
-// Reach dials an address and returns who answers there.
+// Reach dials an address and returns the identity of the node that answers.
 func (rt *router) Reach(ctx context.Context, addr string) (Peer, error) {
 	body, who, err := rt.AskAt(ctx, addr, wire.Ping, (&wire.PingRequest{}).Append(nil))
 	if err != nil {
@@ -77,8 +77,8 @@ func (rt *router) Reach(ctx context.Context, addr string) (Peer, error) {
 	return who, nil
 }
 
-// answers reports whether a registered life of a node answers. Where nobody listens any
-// more that is known immediately.
+// answers reports whether the registered incarnation of a node answers one of pingAttempts pings.
+// If nothing listens at its address, answers returns immediately.
 func (rt *router) answers(ctx context.Context, info *directory.NodeInfo) bool {
 	if info.Address == "" {
 		return false
@@ -91,9 +91,9 @@ func (rt *router) answers(ctx context.Context, info *directory.NodeInfo) bool {
 	return false
 }
 
-// answersOnce asks once. It is sure of a life that answers, and of one whose node answers
-// as another. An answer without the keys does not count: a life that is registered has
-// them, and whoever took over the address must not hold the name.
+// answersOnce sends one ping. The result is certain if the node answers, as the registered
+// incarnation or as another. A reply without proof of the keys does not count: a registered
+// incarnation has them, and a process that took over the address must not block the node's name.
 func (rt *router) answersOnce(ctx context.Context, info *directory.NodeInfo) (alive, certain bool) {
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
@@ -108,10 +108,10 @@ func (rt *router) answersOnce(ctx context.Context, info *directory.NodeInfo) (al
 // maxLag is how many entries a replica may be behind when it gets its vote.
 const maxLag = 64
 
-// errNoAnswer says that a replica does not answer.
+// errNoAnswer means that a replica does not answer.
 var errNoAnswer = errors.New("the replica does not answer")
 
-// progress asks a node how far its replica is. The only error is errNoAnswer.
+// progress asks a node for the log position of its replica id. The only error is errNoAnswer.
 func (rt *router) progress(ctx context.Context, g *group, node, id string) (replica.Progress, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -123,7 +123,7 @@ func (rt *router) progress(ctx context.Context, g *group, node, id string) (repl
 	return replica.Progress{Term: reply.Term, Last: reply.Last, Commit: reply.Commit, Applied: reply.Applied}, nil
 }
 
-// progressOf returns how far a replica is, here or elsewhere.
+// progressOf returns the log position of a local or remote replica.
 func (rt *router) progressOf(ctx context.Context, g directory.GroupID, r *directory.ReplicaInfo) (replica.Progress, error) {
 	if r.Node != rt.cfg.Node {
 		return rt.progress(ctx, rt.group(g), r.Node, r.ID)
@@ -134,7 +134,7 @@ func (rt *router) progressOf(ctx context.Context, g directory.GroupID, r *direct
 	return replica.Progress{}, errNoAnswer
 }
 
-// serveProgress says how far a replica has come.
+// serveProgress returns the log position of a local replica to another node.
 func (rt *router) serveProgress(body []byte) ([]byte, error) {
 	var req wire.ProgressRequest
 	if err := req.Decode(body); err != nil {
@@ -144,7 +144,7 @@ func (rt *router) serveProgress(body []byte) ([]byte, error) {
 	return reply.Append(nil), nil
 }
 
-// localProgress says how far a replica of this node has come.
+// localProgress returns the log position of the local replica that req names.
 func (rt *router) localProgress(req *wire.ProgressRequest) wire.ProgressReply {
 	reply := wire.ProgressReply{Code: wire.Unavailable}
 	if g := rt.group(directory.GroupID(req.Group)); g != nil {
@@ -152,7 +152,7 @@ func (rt *router) localProgress(req *wire.ProgressRequest) wire.ProgressReply {
 			p := m.replica.Progress()
 			reply = wire.ProgressReply{Code: wire.OK, Term: p.Term, Last: p.Last, Commit: p.Commit, Applied: p.Applied, Voter: m.isVoter()}
 			if rt.leaving.Load() {
-				reply.Code = wire.Unavailable // it is to get no lead any more, and no vote
+				reply.Code = wire.Unavailable // a stopping node must get no leadership and no vote
 			}
 		}
 	}

@@ -7,13 +7,13 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// sources names, for each shard without a replica here, the node that pages read it from at
-// level lease. It is "" if no holder answers.
+// sources names, for each shard without a local replica, the node to ask in a read of several shards
+// at lease consistency. An element is "" if no node with a replica answers.
 type sources []string
 
 // chooseSources covers the shards that this node lacks with few of the nodes that have answered
 // since a tick. A call costs far more than the records in it, and any replica with a lease may
-// answer. One of five nodes thus asks two others for a page, instead of four leaders.
+// answer. In a cluster of five, a read of all shards thus calls two nodes instead of four leaders.
 func (rt *router) chooseSources(since int64) {
 	view := rt.Directory()
 	var nodes []string
@@ -40,7 +40,8 @@ func (rt *router) chooseSources(since int64) {
 	rt.sources.Store(&chosen)
 }
 
-// cover takes the node that holds most of the remaining shards, until no node adds any.
+// cover is a greedy set cover: it takes the node that holds most of the remaining shards, until no
+// node adds any.
 func cover(shards int, nodes []string, holds []partSet) sources {
 	chosen := make(sources, shards)
 	for covered := partSet(0); ; {
@@ -60,7 +61,7 @@ func cover(shards int, nodes []string, holds []partSet) sources {
 	}
 }
 
-// source returns the node that pages read a shard from, or "".
+// source returns the node that chooseSources has chosen for s, or "".
 func (rt *router) source(s *shard) string {
 	if chosen := rt.sources.Load(); chosen != nil && int(s.shard) < len(*chosen) {
 		return (*chosen)[s.shard]

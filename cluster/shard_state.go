@@ -9,11 +9,11 @@ import (
 	"cloakroom/cluster/state"
 )
 
-// StateConfig says what the state of one shard is made of.
+// StateConfig configures the state machine of one shard.
 type StateConfig = state.Config
 
-// StateMachine makes the state of one shard, for [Config.Machine]. The slab is
-// closed with it.
+// StateMachine creates the state machine of one shard, for [Config.Machine]. It takes ownership of
+// cfg.Slab, and closes it with the machine or after an error.
 func StateMachine(cfg StateConfig) (Machine, error) {
 	m, err := state.New(cfg)
 	if err != nil {
@@ -25,19 +25,19 @@ func StateMachine(cfg StateConfig) (Machine, error) {
 	return stateMachine{m, cfg.Slab.Close}, nil
 }
 
-// stateMachine fits the shard machine to what a shard drives.
+// stateMachine adapts state.Machine to [Machine].
 type stateMachine struct {
 	*state.Machine
-	free func() // gives the memory back
+	free func() // closes the slab
 }
 
-// Close implements [io.Closer]. Nobody uses the machine or a view any more.
+// Close implements [io.Closer]. The machine and its snapshots must no longer be in use.
 func (m stateMachine) Close() error {
 	m.free()
 	return nil
 }
 
-// Snapshot implements [Machine]. A nil *state.View must not become a View.
+// Snapshot implements [Machine]. It avoids returning a nil *state.View in a non-nil interface.
 func (m stateMachine) Snapshot() (replica.View, error) {
 	view, err := m.Machine.Snapshot()
 	if err != nil {
@@ -52,36 +52,34 @@ func (m stateMachine) Read(tokens []cloakroom.Token, spans []command.Span, dst *
 	state.ReadShares(share[:], dst, 0)
 }
 
-// Count returns how many subjects live in the shard, how many marks of erased
-// ones it keeps, and how many records these and all fields take.
+// Count returns the numbers of living subjects, of erasure marks, and of all records, including fields.
 func (m stateMachine) Count() (subjects, erased, records int) {
 	stats := m.Stats()
 	return stats.Subjects, stats.Erased, stats.Records
 }
 
-// sweeping is what a machine must be able to do for [Cluster.Expired].
+// sweepableMachine is a Machine that supports [Cluster.Expired] and [Cluster.Living].
 type sweepableMachine interface {
 	Time() uint64
 	Expired(after cloakroom.Token, now uint32, limit int, dst []cloakroom.Token) []cloakroom.Token
 	Living(after cloakroom.Token, limit int, dst []cloakroom.Token) []cloakroom.Token
 }
 
-// Expired returns, in token order, the subject tokens of at most limit
-// subjects after the given one whose expiry is at or before the given time, in
-// unix seconds by shard time. This node leads the shard.
+// Expired returns the storage tokens of up to limit subjects that expire at or before before, in Unix
+// seconds of shard time. The tokens are in order, and start after after. This node must lead the shard.
 func (gs *groups) Expired(shard cloakroom.ShardID, after cloakroom.Token, before uint32, limit int) (tokens []cloakroom.Token, err error) {
 	err = gs.sweep(shard, func(m sweepableMachine) { tokens = m.Expired(after, before, limit, nil) })
 	return tokens, err
 }
 
-// Living returns, in token order, the subject tokens of at most limit living
-// subjects after the given one. This node leads the shard.
+// Living returns the storage tokens of up to limit living subjects. The tokens are in order, and
+// start after after. This node must lead the shard.
 func (gs *groups) Living(shard cloakroom.ShardID, after cloakroom.Token, limit int) (tokens []cloakroom.Token, err error) {
 	err = gs.sweep(shard, func(m sweepableMachine) { tokens = m.Living(after, limit, nil) })
 	return tokens, err
 }
 
-// sweep hands look the machine of a shard that this node leads.
+// sweep calls look with the state machine of a shard that this node leads.
 func (gs *groups) sweep(shard cloakroom.ShardID, look func(sweepableMachine)) error {
 	s, err := gs.shard(shard)
 	if err != nil {
@@ -101,8 +99,8 @@ func (gs *groups) sweep(shard cloakroom.ShardID, look func(sweepableMachine)) er
 	return nil
 }
 
-// ShardTime returns how late it is in a shard, in unix milliseconds, as far as
-// the replica here has heard; 0 if there is none.
+// ShardTime returns the shard time of the local replica in Unix milliseconds, or 0 if there is no
+// local replica.
 func (gs *groups) ShardTime(shard cloakroom.ShardID) uint64 {
 	s, err := gs.shard(shard)
 	if err != nil {
@@ -118,8 +116,8 @@ func (gs *groups) ShardTime(shard cloakroom.ShardID) uint64 {
 	return 0
 }
 
-// ReadTime returns the time by which reads here hide expired values, in Unix milliseconds.
-// It is ahead of [Cluster.ShardTime] in a shard that nobody writes to.
+// ReadTime returns the time by which local reads hide expired values, in Unix milliseconds.
+// In an idle shard it is ahead of [Cluster.ShardTime].
 func (rd *reader) ReadTime(shard cloakroom.ShardID) uint64 {
 	return max(rd.ShardTime(shard), uint64(rd.agreedTime()))
 }

@@ -5,54 +5,50 @@ import (
 	"time"
 )
 
-// tickInterval is how often shard time moves, and how often everything that has
-// no bell is looked at.
+// tickInterval is the length of a tick: how often shard time advances and periodic checks run.
 const tickInterval = time.Second
 
-// idleTimeInterval is how often the time of a shard moves that has its log on disk and no
-// writes: each time is an fsync on every node that has the shard.
+// idleTimeInterval is how often the time of an idle shard on disk advances. Each time command
+// costs an fsync on every replica.
 const idleTimeInterval = time.Minute
 
-// stepTimeout bounds one step of looking after a group: an RPC, a commit.
+// stepTimeout limits one step of reconciling a group, such as an RPC or a commit.
 const stepTimeout = 5 * time.Second
 
-// probeTimeout bounds a question to one node about one replica.
+// probeTimeout limits a query to one node about one replica.
 const probeTimeout = time.Second
 
-// attemptTimeout bounds one try of a read: a node that fell silent must not use
-// up the time of a caller whom a new leader could answer.
+// attemptTimeout limits one attempt of a read, so that a silent node does not use up the time in
+// which a new leader could answer.
 const attemptTimeout = 1500 * time.Millisecond
 
 const (
-	// joinTimeout bounds one call to join: registering takes a few commits, and
-	// before them all pings.
+	// joinTimeout limits one join request. Registering takes up to pingAttempts pings and a few commits.
 	joinTimeout = 5 * time.Second
-	// firstViewTimeout is how long a node waits for its first view before it asks
-	// again to be taken in.
+	// firstViewTimeout is how long a joiner waits for its first view before it repeats its request.
 	firstViewTimeout = 3 * time.Second
-	// joinRetryDelay lies between two rounds over all seeds.
+	// joinRetryDelay is the pause between two passes over all seeds.
 	joinRetryDelay = 100 * time.Millisecond
-	// pings is how often a life that is registered is asked whether it lives, and pingTimeout how
-	// long it has to say so each time. Only a life that is silent to all of them loses the
-	// name: a busy machine stands still for a second.
+	// pingAttempts is how often a registered incarnation is pinged, and pingTimeout limits each ping.
+	// It loses its node's name only if it misses all of them: a busy machine can stall for a second.
 	pingAttempts = 3
 	pingTimeout  = 700 * time.Millisecond
 )
 
 const (
-	// immediately asks for another look without a pause: a step was taken.
+	// immediately requests the next reconcile pass without a pause, because a step was taken.
 	immediately time.Duration = 0
-	// catchUpInterval is how often a replica that catches up is asked how far it is.
+	// catchUpInterval is how often a replica that is catching up is asked for its position.
 	catchUpInterval = 20 * time.Millisecond
-	// whenever asks for no look before the next change or tick.
+	// onNextEvent requests no pass before the next change or tick.
 	onNextEvent = time.Hour
 )
 
-// margin is what an answer gets to travel back before the asker's deadline.
+// replyMargin is the time that a reply gets to reach the caller before the caller's deadline.
 const replyMargin = 10 * time.Millisecond
 
-// early is ctx with a deadline a little before its own: an answer that comes
-// too late is an unknown outcome, one that says "not in time" is not.
+// withReplyMargin shortens the deadline of ctx by replyMargin. The caller then learns that its
+// request timed out without effect, where a late reply would mean an unknown outcome.
 func withReplyMargin(ctx context.Context) (context.Context, context.CancelFunc) {
 	at, limited := ctx.Deadline()
 	if !limited {

@@ -13,40 +13,40 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// pulse remembers when each node was last heard, and what it said of itself. It asks nobody.
+// tracker records when each node was last heard, and what it reported. It makes no calls itself.
 type tracker struct {
 	*groups
-	granted atomic.Int64 // record memory that writes led here ever claimed, released or not
+	granted atomic.Int64 // total record memory ever claimed by writes that this node led
 	refusal atomic.Pointer[memoryRefusal]
 
 	mu    sync.Mutex
 	nodes map[string]*peerState
 }
 
-// vitals are what a node last said of itself.
+// peerState is the tracker's record of one node.
 type peerState struct {
-	life         string   // that was registered then
-	firstSeen    int64    // the tick at which that life was first known here
-	answered     bool     // it was heard at all
-	predatesLead bool     // it registered before this node came to lead the directory
-	lastHeard    int64    // when last, or unheard: ticks go on however clocks are set
+	life         string   // the incarnation that this record describes
+	firstSeen    int64    // the tick at which this node first knew that incarnation
+	answered     bool     // it has answered at least once
+	predatesLead bool     // it registered before this node became the directory's leader
+	lastHeard    int64    // a tick, which setting a clock does not affect, or neverHeard
 	free         int64    // record memory, bytes
-	limit        int64    // 0: not known
-	usageAtPoll  usage    // of this node, when it asked
-	leads        []uint32 // groups, when it was last asked
+	limit        int64    // total record memory; 0 if unknown
+	usageAtPoll  usage    // this node's usage when it asked for free
+	leads        []uint32 // the groups that it led at the last ping
 	diskFull     bool     // its disk is nearly full
 
-	stopped [wire.MaxGroups]bool // groups whose replica there did not confirm the lead
+	stopped [wire.MaxGroups]bool // groups whose replica on that node did not confirm this node's leadership
 }
 
-// unheard is the tick of a life that was not heard here so far.
+// neverHeard is the lastHeard of an incarnation that this node has not heard yet.
 const neverHeard = -1
 
-// alive is how many ticks a node counts as there after it was heard.
+// aliveTicks is how long a node counts as alive after it was heard.
 const aliveTicks = 2
 
-// heard notes a node's answer to questions. asked is this node's usage when it sent them.
-// said is nil if the node said nothing of itself.
+// recordReply records a node's reply to the questions of a confirm round. asked is this node's
+// usage when it sent them. said is nil if the node was only heard, and reported nothing.
 func (tr *tracker) recordReply(node string, asked usage, questions []confirm.Question, said *wire.ConfirmReply) {
 	info, ok := tr.Directory().Node(node)
 	if !ok {
@@ -67,14 +67,14 @@ func (tr *tracker) recordReply(node string, asked usage, questions []confirm.Que
 	}
 }
 
-// recordGossip notes that a life of a node has answered, if it is the registered one.
+// recordGossip records that m has answered a gossip ping, if m is the registered incarnation.
 func (tr *tracker) recordGossip(m gossip.Member) {
 	if info, ok := tr.Directory().Node(m.Node); ok && info.Life == m.Life {
 		tr.recordReply(m.Node, usage{}, nil, nil)
 	}
 }
 
-// met notes that a life of a node has just proven itself here.
+// recordJoin records that an incarnation has just registered through this node.
 func (tr *tracker) recordJoin(node, life string) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -82,8 +82,8 @@ func (tr *tracker) recordJoin(node, life string) {
 	tr.stateLocked(&directory.NodeInfo{Name: node, Life: life}, tick).lastHeard = tick
 }
 
-// of returns what is known of the registered life of a node. Its caller holds
-// p.mu.
+// stateLocked returns the record of a node's registered incarnation, and creates it if necessary.
+// The caller holds mu.
 func (tr *tracker) stateLocked(info *directory.NodeInfo, tick int64) *peerState {
 	v := tr.nodes[info.Name]
 	if v == nil || v.life != info.Life {
@@ -93,8 +93,8 @@ func (tr *tracker) stateLocked(info *directory.NodeInfo, tick int64) *peerState 
 	return v
 }
 
-// succeed counts the nodes that were never heard here as silent: this node has just come
-// to lead the directory, and may not have listened before.
+// becameLeader is called when this node becomes the directory's leader. The nodes that it has never
+// heard then count as silent, and not as just registered.
 func (tr *tracker) becameLeader(view *directory.View, tick int64) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -105,7 +105,7 @@ func (tr *tracker) becameLeader(view *directory.View, tick int64) {
 	}
 }
 
-// there reports whether the registered life of a node was heard lately.
+// isAlive reports whether the registered incarnation of a node was heard recently.
 func (tr *tracker) isAlive(info *directory.NodeInfo) bool {
 	if info.Name == tr.cfg.Node {
 		return info.Life == tr.life
@@ -116,8 +116,7 @@ func (tr *tracker) isAlive(info *directory.NodeInfo) bool {
 	return v != nil && v.life == info.Life && v.answered && tr.tickCount.Load()-v.lastHeard <= aliveTicks
 }
 
-// Alive reports whether the registered life of a node was heard lately by this
-// one.
+// Alive reports whether this node has recently heard the registered incarnation of a node.
 func (tr *tracker) Alive(node string) bool {
 	info, ok := tr.Directory().Node(node)
 	return ok && info.Seated() && tr.isAlive(&info)
@@ -131,8 +130,8 @@ func (tr *tracker) heardSince(node string, tick int64) bool {
 	return v != nil && v.answered && v.lastHeard >= tick
 }
 
-// SilentFor returns for how long nothing was heard of a life of a node, by the
-// ticks of this one, a second or two too long. false: it was never heard here.
+// SilentFor returns how long this node has not heard an incarnation of a node. It counts ticks, and
+// may overestimate by up to two seconds. It returns false if it has never heard that incarnation.
 func (tr *tracker) SilentFor(node, life string) (time.Duration, bool) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -143,7 +142,7 @@ func (tr *tracker) SilentFor(node, life string) (time.Duration, bool) {
 	return time.Duration(tr.tickCount.Load()-v.lastHeard+1) * time.Second, true
 }
 
-// leading notes which groups a node leads.
+// recordLeads records the groups that a node leads.
 func (tr *tracker) recordLeads(node string, groups []uint32) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -152,7 +151,7 @@ func (tr *tracker) recordLeads(node string, groups []uint32) {
 	}
 }
 
-// moved notes a lead that moved since the nodes were asked.
+// recordTransfer records a leadership transfer that happened after the last poll.
 func (tr *tracker) recordTransfer(t placement.Transfer) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -164,7 +163,7 @@ func (tr *tracker) recordTransfer(t placement.Transfer) {
 	}
 }
 
-// addLeaders fills the gaps in known with what the nodes lately said that they lead.
+// addLeaders adds the groups that live nodes have reported to lead, where known has no entry.
 func (tr *tracker) addLeaders(view *directory.View, known map[directory.GroupID]string) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -182,13 +181,13 @@ func (tr *tracker) addLeaders(view *directory.View, known map[directory.GroupID]
 	}
 }
 
-// sight is what this node sees of the others. One is dead if it was silent for as long as
-// the settings say, in which this node led the directory all the time: a new leader may
-// not have listened before. One that others still hear gets more time.
+// liveness classifies the nodes for placement. A node is dead once it has been silent for
+// Settings.DeadAfter, counted from the tick since at the earliest: a new leader of the directory may
+// not have polled it before. deadAfter extends the limit for a node that others still hear.
 func (tr *tracker) liveness(view *directory.View, since int64, deadAfter func(*directory.NodeInfo, int64) int64) placement.Sight {
 	s := placement.Sight{Alive: make(map[string]bool), Dead: make(map[string]bool), Crowded: make(map[string]bool)}
 	limit, now := int64(view.Settings.DeadAfter()/tickInterval), tr.tickCount.Load()
-	own := tr.diskNearlyFull() && view.Settings.Level > 0 // below it the others do not say so of themselves
+	own := tr.diskNearlyFull() && view.Settings.Level > 0 // at cluster level 0 the other nodes do not report a full disk
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	for i := range view.Nodes {
@@ -202,7 +201,7 @@ func (tr *tracker) liveness(view *directory.View, since int64, deadAfter func(*d
 		}
 		v := tr.stateLocked(n, now)
 		s.Crowded[n.Name] = v.diskFull
-		s.Alive[n.Name] = v.answered && now-v.lastHeard <= aliveTicks || !v.answered && !v.predatesLead && now-v.firstSeen <= aliveTicks // it has just registered
+		s.Alive[n.Name] = v.answered && now-v.lastHeard <= aliveTicks || !v.answered && !v.predatesLead && now-v.firstSeen <= aliveTicks // or it has just registered
 		s.Dead[n.Name] = now-max(v.lastHeard, v.firstSeen, since) >= deadAfter(n, limit)
 	}
 	return s

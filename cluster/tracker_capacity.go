@@ -7,23 +7,22 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// Deposits leave a part of record memory alone, so that erasures always find
-// room, and so that what was let in can be stored: records of another size
-// than before take a piece of memory of their own in each shard, of which they
-// fill only a part.
+// Deposits leave a reserve of record memory free, so that erasures always succeed and accepted
+// writes can be stored. A record of a new size takes a new block of memory in its shard, and fills
+// only a part of it.
 const (
-	memoryReserve = 10      // one byte in so many, at least
-	shardSlack    = 2 << 20 // for each shard: one such piece for each size of record
+	memoryReserve = 10      // the reserve is at least a tenth of the limit
+	shardSlack    = 2 << 20 // per shard: one block for each size of record
 )
 
-// reserve returns how much of record memory deposits leave alone. A memory too
-// small for the slack of all shards keeps half of it.
+// reserve returns how much record memory deposits must leave free. If limit is too small for the
+// slack of all shards, the reserve is half of it.
 func (tr *tracker) reserve(limit int64) int64 {
 	return max(limit/memoryReserve, min(limit/2, int64(len(tr.Directory().Shards))*shardSlack))
 }
 
-// memoryOf returns how much record memory deposits may still take on another node, and
-// how much it has; zeros if that is not known.
+// memoryOf returns the record memory that deposits may still use on another node, and that node's
+// total. Both are 0 if unknown.
 func (tr *tracker) memoryOf(node string) (left, limit int64) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -35,7 +34,7 @@ func (tr *tracker) memoryOf(node string) (left, limit int64) {
 
 // usage is this node's record memory at one moment.
 type usage struct {
-	granted int64 // see pulse
+	granted int64 // see tracker.granted
 	free    int64
 }
 
@@ -44,9 +43,9 @@ func (tr *tracker) usage() usage {
 	return usage{granted: tr.granted.Load(), free: free}
 }
 
-// growthSince returns how much the writes led here can have added to another node since an
-// earlier moment. That is at most what was granted, and at most what this node has grown by
-// itself: an update is granted its whole size, and mostly adds nothing.
+// growthSince returns how much the writes that this node led can have added to another node since
+// earlier. That is at most the memory claimed, and at most this node's own growth: an update claims
+// its whole size, but usually adds nothing.
 func (u usage) growthSince(earlier usage) int64 {
 	return min(u.granted-earlier.granted, max(earlier.free-u.free, 0))
 }
@@ -74,9 +73,8 @@ func (tr *tracker) fullVoter(s *shard, now usage, reserve func(limit int64) int6
 	return ""
 }
 
-// disksFull reports whether so many disks are nearly full that the rest of a shard's nodes
-// is no majority: what room is left is for erasures. One node without room costs nobody
-// a deposit, and soon leads nothing.
+// disksFull reports whether the voters of s that have free disk space are no majority. The remaining
+// space is then kept for erasures. One full disk blocks no deposit, and that node soon leads nothing.
 func (tr *tracker) disksFull(s *shard) bool {
 	m := s.member.Load()
 	if m == nil || m.store == nil {

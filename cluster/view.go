@@ -14,39 +14,37 @@ import (
 	"cloakroom/cluster/lease"
 )
 
-// Shown is a view of the directory and until when requests may be decided by it. The view
-// is immutable; Until changes as its lease is renewed, and no more once a newer
-// view is shown: what was decided by a view is held to the leases of that view.
+// Shown is a view of the directory together with its lease. The view is immutable. Until grows as
+// the lease is renewed, but stops growing once a newer view is published: a request is bound to the
+// lease of the view that authorized it.
 type Shown struct {
 	*directory.View
 	until lease.Holder
 }
 
-// Until returns until when, by [Config.Uptime], requests may be decided by the
-// view: from that moment on a newer one may be in force elsewhere, and whoever
-// was told so must not meet the older. A node that is alone has no such moment.
+// Until returns the [Config.Uptime] at which the view's lease expires. After that, a newer view may
+// have been acknowledged elsewhere, and this one must not authorize requests. On a node without a
+// network the lease never expires.
 func (s *Shown) Until() time.Duration { return s.until.Until() }
 
-// forever is until when the view of a node that is alone may decide requests.
+// forever is the end of the view lease on a node without a network.
 const forever = time.Duration(math.MaxInt64)
 
-// views is the newest view of the directory that this node has seen. A
-// replica of the directory that is made anew and catches up goes through older
-// ones; they are not shown.
+// views holds the newest view of the directory that this node has seen. A new directory replica passes
+// through older views while it catches up; those are not published.
 type views struct {
 	current atomic.Pointer[Shown] // never nil
 	changed bell.Bell
 
-	mu sync.Mutex // publish and extend: two lives of the directory may overlap
-	// ended is when this node last saw the life of a node end, or may have missed
-	// one that did, since it was sent a whole directory.
+	mu sync.Mutex // serializes changes, since two local directory replicas may overlap
+	// ended is the uptime at which this node last saw an incarnation end, or skipped epochs in
+	// which one may have ended, as it does when it receives a snapshot.
 	ended time.Duration
 
 	suspended bool // no view gets a lease
 }
 
-// newViews returns an empty view. until is how long any may decide requests without
-// a lease: for ever, or not at all.
+// newViews returns views that hold an empty view, whose lease ends at until: forever, or 0.
 func newViews(until time.Duration) *views {
 	v := &views{ended: -forever / 2} // long ago
 	none := &Shown{View: directory.New().Load()}
@@ -55,7 +53,7 @@ func newViews(until time.Duration) *views {
 	return v
 }
 
-// publish shows a view if it is newer.
+// publish makes view the current one, if it is newer.
 func (v *views) publish(view *directory.View, now time.Duration) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -64,13 +62,13 @@ func (v *views) publish(view *directory.View, now time.Duration) {
 			v.ended = now
 		}
 		shown := &Shown{View: view}
-		shown.until.Extend(old.Until()) // a lease of a view is one of all newer
+		shown.until.Extend(old.Until()) // a lease on a view also covers all newer views
 		v.current.Store(shown)
 		v.changed.Ring()
 	}
 }
 
-// ends reports whether a registered life of a node is over with the next view.
+// endsIncarnation reports whether an incarnation that is registered in old has ended in next.
 func endsIncarnation(old, next *directory.View) bool {
 	return slices.ContainsFunc(old.Nodes, func(was directory.NodeInfo) bool {
 		now, _ := next.Node(was.Name)
@@ -78,14 +76,14 @@ func endsIncarnation(old, next *directory.View) bool {
 	})
 }
 
-// lastEnd returns the latest moment at which a life may have ended.
+// lastEnd returns the latest uptime at which an incarnation may have ended.
 func (v *views) lastEnd() time.Duration {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.ended
 }
 
-// await waits until a view is fine.
+// await waits until fine returns true for the current view.
 func (v *views) await(ctx context.Context, fine func(*directory.View) bool) error {
 	for {
 		wake := v.changed.Wait()
@@ -100,7 +98,7 @@ func (v *views) await(ctx context.Context, fine func(*directory.View) bool) erro
 	}
 }
 
-// extend notes that a view that has epoch may decide requests until then.
+// extend extends the lease of the current view to until, if the view has reached epoch.
 func (v *views) extend(epoch uint64, until time.Duration) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -109,7 +107,7 @@ func (v *views) extend(epoch uint64, until time.Duration) {
 	}
 }
 
-// suspend ends the lease of the view and lets it have no other, or lifts that ban.
+// suspend ends the lease of the view and prevents new ones if on is set. Otherwise it allows them again.
 func (v *views) suspend(on bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -120,8 +118,7 @@ func (v *views) suspend(on bool) {
 	v.suspended = on
 }
 
-// forget goes back to the empty view. The views of an old copy may have higher epochs than the
-// cluster's.
+// reset returns to the empty view. The views of an old copy may have higher epochs than the cluster's.
 func (v *views) reset() {
 	v.mu.Lock()
 	defer v.mu.Unlock()

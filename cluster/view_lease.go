@@ -13,8 +13,8 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// viewLeases gets the lease of this node's view, and grants such leases while this node
-// leads the directory.
+// viewLeases renews the lease of this node's view, and grants view leases while this node leads the
+// directory.
 type viewLeases struct {
 	*groups
 	net    *network
@@ -22,8 +22,8 @@ type viewLeases struct {
 	quorum quorum
 
 	barrier  barrier
-	renewNow bell.Bell     // rings when a request met a view whose lease was over
-	failed   atomic.Uint64 // requests that got no lease
+	renewNow bell.Bell     // rings when a request finds the view's lease expired
+	failed   atomic.Uint64 // failed lease requests
 }
 
 func newViewLeases(rt *router, q quorum) *viewLeases {
@@ -33,15 +33,15 @@ func newViewLeases(rt *router, q quorum) *viewLeases {
 }
 
 const (
-	// renewalsPerViewLease is how many times in its length the lease of a view is renewed,
+	// renewalsPerViewLease is how often a view lease is renewed within its length.
 	renewalsPerViewLease = 6
-	// retriesPerViewLease how many times after an ask that came to nothing.
+	// retriesPerViewLease is the rate that applies instead after a failed request.
 	retriesPerViewLease = 60
 )
 
-// Stale reports whether a request may not be decided by a view any more. looked
-// is a look at [Config.Uptime] from after the request came, as [Cluster.ReadParts]
-// returns it; 0: there was none, so the clock is looked at here.
+// Stale reports whether the lease of s has expired, so that s must not authorize a request.
+// checkedAt is a reading of [Config.Uptime] from after the request arrived, as [Cluster.ReadParts]
+// returns it. If it is 0, Stale reads the clock itself.
 func (vl *viewLeases) Stale(s *Shown, checkedAt time.Duration) bool {
 	until := s.Until()
 	if until == forever {
@@ -57,9 +57,8 @@ func (vl *viewLeases) Stale(s *Shown, checkedAt time.Duration) bool {
 	return true
 }
 
-// renewViewLoop asks for a lease of this node's view, a few times in its length, until the
-// cluster closes. One that is over though the last ask went well is that of a machine that
-// slept: it asks immediately.
+// renewViewLoop renews this node's view lease until the cluster closes. If Stale finds the lease
+// expired although the last renewal succeeded, the machine has slept, and the loop renews immediately.
 func (vl *viewLeases) renewViewLoop() {
 	for {
 		wake, pause := vl.renewNow.Wait(), vl.viewLength()/renewalsPerViewLease
@@ -73,8 +72,8 @@ func (vl *viewLeases) renewViewLoop() {
 	}
 }
 
-// requestViewLease asks once for a lease, and waits until the view is as new as it
-// wants.
+// requestViewLease requests one view lease, and waits until the view has reached the lease's epoch.
+// It reports whether it succeeded.
 func (vl *viewLeases) requestViewLease() bool {
 	ctx, cancel := context.WithTimeout(vl.ctx, max(min(vl.viewLength()/renewalsPerViewLease, attemptTimeout), time.Millisecond))
 	defer cancel()
@@ -89,17 +88,17 @@ func (vl *viewLeases) requestViewLease() bool {
 	return true
 }
 
-// viewLeaseRequest is the errand of requestViewLease.
+// viewLeaseRequest is the leaderRequest of requestViewLease.
 type viewLeaseRequest struct {
 	leases *viewLeases
-	// The lease counts from here: before the question leaves, and before the
-	// term in it is looked at. See leaseCall.
+	// start is the uptime from which the lease counts. It is taken before the term is read and the
+	// request is sent; see leaseCall.
 	start   time.Duration
 	request wire.ViewLeaseRequest
 	reply   wire.ViewLeaseReply
 }
 
-// begin notes the time, then the vote of this node.
+// begin records the start time, and only then this node's vote.
 func (e *viewLeaseRequest) begin() {
 	e.start = e.leases.uptime()
 	e.request = wire.ViewLeaseRequest{}
@@ -122,7 +121,7 @@ func (e *viewLeaseRequest) runRemote(ctx context.Context, node string) (string, 
 	return e.leases.router.nodeOf(e.reply.Hint), e.replyErr()
 }
 
-// outcome is errNotLeader for whatever is no lease: asking again does no harm.
+// replyErr returns errNotLeader for every refusal, because asking again is harmless.
 func (e *viewLeaseRequest) replyErr() error {
 	if e.reply.Code != wire.OK {
 		return fmt.Errorf("%w: %v", errNotLeader, e.reply.Code.Err())
@@ -142,16 +141,15 @@ func (vl *viewLeases) serveViewLease(ctx context.Context, node, life string, bod
 	return reply.Append(nil), nil
 }
 
-// grantView grants one life of a node a lease of its view, if the directory is led here.
-// It is entered in the table, with the epoch it is for, before anything is said of it, and
-// said only if no newer leader had been elected when it was asked for. A life that is not
-// registered gets none.
+// grantView grants a view lease to a registered incarnation, if this node leads the directory. It
+// records the lease and its epoch in the table first, and then grants it only if no newer leader had
+// been elected when it was requested.
 func (vl *viewLeases) grantView(ctx context.Context, node, life string, request *wire.ViewLeaseRequest) wire.ViewLeaseReply {
 	m, term := vl.dir.lead()
 	if m == nil {
 		return wire.ViewLeaseReply{Code: wire.NotLeader, Hint: vl.dir.leaderHint()}
 	}
-	if p := m.replica.Progress(); p.Applied < p.Commit { // an end that others have seen must be seen here: see inherited
+	if p := m.replica.Progress(); p.Applied < p.Commit { // others may have seen an incarnation end; see inheritedLeases
 		return wire.ViewLeaseReply{Code: wire.Unavailable}
 	}
 	if info, ok := m.dirState.Load().Node(node); !ok || info.Life != life || !info.Joined() {
@@ -170,8 +168,8 @@ func (vl *viewLeases) grantView(ctx context.Context, node, life string, request 
 	return reply
 }
 
-// viewStatus returns the lease of the view here, and how many views are leased
-// by the replica of the directory here.
+// viewStatus returns the state of this node's view lease, and the number of view leases that it
+// has granted.
 func (vl *viewLeases) viewStatus() (l LeaseStatus) {
 	if vl.alone() {
 		return LeaseStatus{Valid: lease.Usable(vl.viewLength())}
@@ -184,7 +182,7 @@ func (vl *viewLeases) viewStatus() (l LeaseStatus) {
 	return l
 }
 
-// awaitViewLease waits until this node may go by its view.
+// awaitViewLease waits until this node's view has a lease.
 func (vl *viewLeases) awaitViewLease(ctx context.Context) error {
 	for !vl.alone() && vl.Shown().Until() <= vl.uptime() {
 		if err := vl.sleep(ctx, nil, viewLeasePollInterval); err != nil {
@@ -194,5 +192,5 @@ func (vl *viewLeases) awaitViewLease(ctx context.Context) error {
 	return nil
 }
 
-// viewLeasePollInterval is how often a node that starts looks whether its view has a lease.
+// viewLeasePollInterval is how often a starting node checks whether its view has a lease.
 const viewLeasePollInterval = 10 * time.Millisecond

@@ -13,8 +13,8 @@ import (
 	"cloakroom/cluster/wire"
 )
 
-// writer takes commands to the leader of their shard. For the shards led here it claims
-// memory, forms the entries, and moves shard time.
+// writer sends commands to the leader of their shard. For the shards that this node leads, it
+// claims memory, batches commands into log entries, and advances shard time.
 type writer struct {
 	*groups
 	tracker *tracker
@@ -23,28 +23,26 @@ type writer struct {
 	monitor *monitor
 
 	batchers [cloakroom.MaxShards]*batcher // set before the table of shards is published
-	// A pool is allocated separately: the runtime holds on to it for two rounds of the
-	// collector, and so to whatever contains it.
+	// The pool is allocated separately, because the runtime keeps a pool, and so the struct that
+	// contains it, alive for two garbage collections.
 	proposals *sync.Pool
-	claimed   atomic.Int64 // record memory that commands on their way may need
+	claimed   atomic.Int64 // record memory that the commands in flight may need
 
-	skewed atomic.Bool  // clocks disagree in a shard led here
-	agreed atomic.Int64 // see storeAgreedTime, unix milliseconds
+	skewed atomic.Bool  // clocks disagree in a shard that this node leads
+	agreed atomic.Int64 // see storeAgreedTime; Unix milliseconds
 
-	rewinding sync.WaitGroup // the tick starts these, and waits for them
+	rewinding sync.WaitGroup // tickLoop starts these goroutines and waits for them
 }
 
-// Propose has shard carry out commands and returns one result for each, in
-// order, once they are applied, together with the index a read can wait for.
-// Each command is applied whole or not at all, by itself. The shard's leader
-// may be on any node; while there is none, Propose waits for one.
+// Propose applies commands to a shard. It returns one result per command, in order, and the index
+// that a read can wait for. Each command is atomic, but the call as a whole is not. The shard's
+// leader may be on any node. While there is no leader, Propose waits for one.
 //
-// [cloakroom.ErrOverloaded], [cloakroom.ErrMemoryFull], [cloakroom.ErrStarting]
-// and [cloakroom.ErrUnavailable] mean that nothing was done;
-// [cloakroom.ErrOutcomeUnknown] that some or all of it may have been, or may
-// yet be. When ctx ends first it is ErrUnavailable if there was no leader,
-// ErrOverloaded if the commands were still waiting for their turn, and
-// ErrOutcomeUnknown if they were on their way.
+// [cloakroom.ErrOverloaded], [cloakroom.ErrMemoryFull], [cloakroom.ErrStarting] and
+// [cloakroom.ErrUnavailable] mean that no command was applied. [cloakroom.ErrOutcomeUnknown]
+// means that some or all may have been applied, or may still be. If ctx ends first, the error is
+// ErrUnavailable if there was no leader, ErrOverloaded if the commands were still queued, and
+// ErrOutcomeUnknown if they were in flight.
 func (w *writer) Propose(ctx context.Context, shard cloakroom.ShardID, commands []command.Command) ([]command.Result, cloakroom.Index, error) {
 	s, err := w.shard(shard)
 	if err != nil {
@@ -62,7 +60,7 @@ func (w *writer) Propose(ctx context.Context, shard cloakroom.ShardID, commands 
 	return p.results, s.index(p.index), nil
 }
 
-// proposing is the errand of Propose.
+// proposeRequest is the leaderRequest of Propose.
 type proposeRequest struct {
 	writer *writer
 	s      *shard
@@ -92,12 +90,11 @@ func (w *writer) proposeLocal(ctx context.Context, s *shard, p *proposal) (err e
 	return b.propose(ctx, p)
 }
 
-// maxForward bounds the items of one call, in bytes: a larger message would
-// hold up all others on the same connection.
+// maxForward limits the bytes of commands in one RPC. A larger message would delay all others on
+// the same connection.
 const maxForward = 2 << 20
 
-// proposeRemote sends p to a node that may lead its shard, in as many calls as
-// it takes.
+// proposeRemote sends p to a node that may lead its shard, in as many RPCs as necessary.
 func (w *writer) proposeRemote(ctx context.Context, node string, s *shard, p *proposal) (hint string, err error) {
 	p.reset()
 	for from := 0; from < len(p.ends); {
@@ -116,13 +113,13 @@ func (w *writer) proposeRemote(ctx context.Context, node string, s *shard, p *pr
 	return "", nil
 }
 
-// forward sends the items of p from one to before another.
+// forward sends the items [from, to) of p to node in one RPC.
 func (w *writer) forward(ctx context.Context, node string, s *shard, p *proposal, from, to int) (hint string, err error) {
 	req := wire.ProposeRequest{Group: uint32(s.id), Generation: s.generation.Load(),
 		Count: to - from, Items: p.items[p.start(from):p.ends[to-1]]}
 	var reply wire.ProposeReply
 	if from == 0 && to == len(p.ends) {
-		reply.Results = p.results // room for all
+		reply.Results = p.results // it has capacity for all results
 	}
 	if err := w.net.invoke(ctx, node, wire.Propose, req.Append(nil), &reply); err != nil {
 		return "", redirectIfUnapplied(err)
@@ -142,7 +139,7 @@ func (w *writer) forward(ctx context.Context, node string, s *shard, p *proposal
 	return "", nil
 }
 
-// servePropose carries out the commands of another node, if this one leads.
+// servePropose applies another node's commands, if this node leads the shard.
 func (w *writer) servePropose(ctx context.Context, body []byte) ([]byte, error) {
 	var req wire.ProposeRequest
 	if err := req.Decode(body); err != nil {
@@ -167,12 +164,12 @@ func (w *writer) servePropose(ctx context.Context, body []byte) ([]byte, error) 
 	return reply.Append(nil), nil
 }
 
-// errDisksFull refuses deposits while disks have too little room for the log.
+// errDisksFull refuses deposits while too many of a shard's disks are nearly full.
 var errDisksFull = fmt.Errorf("the disks of too many nodes that hold the shard are nearly full: %w", cloakroom.ErrMemoryFull)
 
-// claim reserves memory for commands that may make a shard led here grow by
-// that many bytes; it returns nil for none, and [cloakroom.ErrMemoryFull] if
-// they would touch the reserve of a node that holds a replica of the shard.
+// claim reserves memory for commands that may grow s, which this node leads, by bytes. It returns
+// nil if bytes is 0. It returns [cloakroom.ErrMemoryFull] if the commands would use the memory
+// reserve of a voter, or if too many of the shard's disks are nearly full.
 func (w *writer) claim(s *shard, bytes int64) (*claim, error) {
 	if bytes == 0 {
 		return nil, nil
@@ -183,7 +180,8 @@ func (w *writer) claim(s *shard, bytes int64) (*claim, error) {
 	return w.claimMemory(s, bytes, w.tracker.reserve)
 }
 
-// claimMemory is claim without the disks. reserve returns how much of a node's limit must stay free.
+// claimMemory is claim without the check of the disks. reserve returns how much of a node's
+// memory limit must stay free.
 func (w *writer) claimMemory(s *shard, bytes int64, reserve func(limit int64) int64) (*claim, error) {
 	free, limit := w.cfg.RecordMemory()
 	now := usage{granted: w.tracker.granted.Add(bytes), free: free - w.claimed.Add(bytes)}
@@ -201,9 +199,9 @@ func (w *writer) claimMemory(s *shard, bytes int64, reserve func(limit int64) in
 	return &claim{total: &w.claimed, bytes: bytes}, nil
 }
 
-// blank returns a proposal without items. They are used again: a single
-// deposit allocates its results and little else. The pool is the cluster's,
-// not the process's, since in a simulation a channel may not leave its bubble.
+// getProposal returns an empty proposal from the pool, so that a single deposit allocates little
+// more than its results. The pool belongs to the cluster and not to the process, because in a
+// simulation a channel may not leave its synctest bubble.
 func (w *writer) getProposal() *proposal {
 	p, _ := w.proposals.Get().(*proposal)
 	if p == nil {
@@ -215,7 +213,7 @@ func (w *writer) getProposal() *proposal {
 	return p
 }
 
-// newProposal encodes commands.
+// newProposal returns a proposal with the encoded commands.
 func (w *writer) newProposal(commands []command.Command) *proposal {
 	p := w.getProposal()
 	size := 0
@@ -231,28 +229,28 @@ func (w *writer) newProposal(commands []command.Command) *proposal {
 	return p
 }
 
-// recycle gives p back, unless it was left to the batcher.
+// putProposal returns p to the pool, unless its caller abandoned it to the batcher.
 func (w *writer) putProposal(p *proposal) {
 	if p.abandoned {
 		return
 	}
-	p.results, p.claim, p.onDone = nil, nil, nil // they lead to others
+	p.results, p.claim, p.onDone = nil, nil, nil // the pool must not keep these alive
 	if cap(p.items) <= cloakroom.MaxEntryBytes {
 		w.proposals.Put(p)
 	}
 }
 
-// startBatcher starts to take writes for a shard.
+// startBatcher starts accepting writes for a shard.
 func (w *writer) startBatcher(s *shard) {
 	b := &batcher{group: s.group, shard: s.shard, cfg: &w.cfg, queue: newQueue(w.cfg.QueueBytes)}
 	b.running.Go(b.run) // stopped by drain
 	w.batchers[s.shard] = b
 }
 
-// queued returns how many bytes of commands wait for a shard.
+// queued returns the bytes of commands in a shard's queue.
 func (w *writer) queued(s *shard) int { return w.batchers[s.shard].queue.size() }
 
-// abandon refuses what is queued for shards, and stops waiting for what is in flight.
+// abandon fails the queued writes of shards, and stops waiting for the outcomes of those in flight.
 func (w *writer) abandon(shards []*shard) {
 	for _, s := range shards {
 		w.batchers[s.shard].queue.refuse(errClosing)
@@ -260,7 +258,7 @@ func (w *writer) abandon(shards []*shard) {
 	}
 }
 
-// flush has all shards finish what is queued, and refuses further writes.
+// flush refuses further writes to shards, and waits for the queued ones.
 func (w *writer) flush(shards []*shard) {
 	var wg sync.WaitGroup
 	for _, s := range shards {

@@ -21,16 +21,15 @@ type batcher struct {
 	queue   *queue
 	running sync.WaitGroup
 
-	lastTime      atomic.Int64  // newest shard time proposed, unix milliseconds
-	timePending   atomic.Bool   // a time command is on its way
-	levelPending  atomic.Bool   // a level command is on its way
-	lastTimeIndex atomic.Uint64 // index of the last one; 0 if a write came with it or after it
-	pace          pace          // of the times told
+	lastTime      atomic.Int64  // newest shard time proposed, in Unix milliseconds
+	timePending   atomic.Bool   // a time command is in flight
+	levelPending  atomic.Bool   // a level command is in flight
+	lastTimeIndex atomic.Uint64 // index of the last time command; 0 if a write came with it or after it
+	pace          pace          // of the proposed times
 	overrun       overrun
 }
 
-// propose queues p and waits for its results. The claim of p is released here, or left to
-// the batcher.
+// propose queues p and waits for its results. Either propose or the batcher releases p's claim.
 func (b *batcher) propose(ctx context.Context, p *proposal) error {
 	if err := ctx.Err(); err != nil {
 		p.claim.release()
@@ -49,14 +48,13 @@ func (b *batcher) propose(ctx context.Context, p *proposal) error {
 		p.claim.release()
 		return fmt.Errorf("%w: not proposed in time: %w", cloakroom.ErrOverloaded, ctx.Err())
 	}
-	p.abandoned = true // the batcher still has it
+	p.abandoned = true // the batcher still owns p
 	return fmt.Errorf("%w: %w", cloakroom.ErrOutcomeUnknown, ctx.Err())
 }
 
-// write forms entries and proposes them, one at a time: while one is in
-// flight, what arrives becomes the next. There is no timer, so a lone writer
-// waits for nothing and many share an entry. It ends when the queue is closed
-// and empty.
+// run forms entries and proposes them one at a time. Commands that arrive while an entry is in
+// flight become the next entry. There is no timer, so a single writer never waits, and many
+// writers share an entry. run returns when the queue is closed and empty.
 func (b *batcher) run() {
 	var batch, sealed []byte
 	var parts []entryPart
@@ -76,7 +74,7 @@ func (b *batcher) run() {
 		}
 		batch, parts = b.queue.fill(batch[:0], parts[:0])
 		if len(parts) == 0 {
-			continue // the last one was withdrawn meanwhile
+			continue // the last proposal was withdrawn meanwhile
 		}
 		awaited := hasWaiter(parts)
 		var err error
@@ -86,7 +84,7 @@ func (b *batcher) run() {
 		} else if err != nil {
 			b.fail(parts, err)
 		} else if awaited {
-			b.lastTimeIndex.Store(0) // a time may have shared the entry
+			b.lastTimeIndex.Store(0) // a time command may have shared the entry
 			if b.queue.staysEmpty(len(parts) > 1) {
 				m.replica.Announce()
 			}
@@ -98,9 +96,8 @@ func (b *batcher) run() {
 	}
 }
 
-// send seals and proposes one entry and hands out its results. It returns the
-// buffer for the next sealed entry: nil after an error, since raft may still
-// hold the one that failed.
+// send encrypts and proposes one entry, and delivers its results. It returns the buffer for the
+// next encrypted entry. After an error that is nil, because Raft may still hold the buffer.
 func (b *batcher) send(m *member, batch, sealed []byte, parts []entryPart) ([]byte, error) {
 	sealed, err := b.cfg.SealBatch(sealed[:0], uint32(b.shard), m.generation, batch)
 	if err != nil {
@@ -116,8 +113,7 @@ func (b *batcher) send(m *member, batch, sealed []byte, parts []entryPart) ([]by
 	return sealed, nil
 }
 
-// deliver hands out the results of an entry, and answers those who have all of
-// theirs.
+// deliver distributes the results of an entry, and finishes each proposal that has all its results.
 func (b *batcher) deliver(parts []entryPart, index uint64, answer any) error {
 	results, ok := answer.([]command.Result)
 	if want := countItems(parts); !ok || len(results) != want {
@@ -134,8 +130,8 @@ func (b *batcher) deliver(parts []entryPart, index uint64, answer any) error {
 	return nil
 }
 
-// awaited reports whether somebody waits for an entry. Nobody waits for the
-// time, and so the others may learn of it a little later.
+// hasWaiter reports whether a caller waits for an entry. No caller waits for a time command, so
+// followers may learn of its commit a little later.
 func hasWaiter(parts []entryPart) bool {
 	for _, part := range parts {
 		if part.p.onDone == nil {
@@ -145,7 +141,7 @@ func hasWaiter(parts []entryPart) bool {
 	return false
 }
 
-// items counts the items of an entry.
+// countItems returns the number of commands in an entry.
 func countItems(parts []entryPart) int {
 	n := 0
 	for _, part := range parts {
@@ -154,9 +150,9 @@ func countItems(parts []entryPart) int {
 	return n
 }
 
-// fail answers everybody who had a part in an entry with err. A writer that had something in an
-// earlier entry gets an unknown outcome, since that was done. Only the batcher calls it:
-// it knows that nothing else is in flight.
+// fail fails every proposal in parts with err. A proposal that was partly applied by an earlier
+// entry gets an unknown outcome. Only the batcher may call fail, because only it knows that
+// nothing else is in flight.
 func (b *batcher) fail(parts []entryPart, err error) {
 	for _, part := range parts {
 		b.queue.drop(part.p)
@@ -164,7 +160,7 @@ func (b *batcher) fail(parts []entryPart, err error) {
 	failParts(parts, err)
 }
 
-// tell is fail for what is in no queue any more.
+// failParts is fail for proposals that are no longer queued.
 func failParts(parts []entryPart, err error) {
 	for _, part := range parts {
 		part.p.err = err
@@ -175,8 +171,8 @@ func failParts(parts []entryPart, err error) {
 	}
 }
 
-// refuse answers everybody in the queue with err: nothing of theirs is in an entry that is
-// in flight. Only the batcher calls it.
+// failQueued fails every queued proposal with err. Only the batcher may call it, while no entry
+// is in flight.
 func (b *batcher) failQueued(err error) {
 	b.queue.mu.Lock()
 	waiting := b.queue.waiting
@@ -189,15 +185,15 @@ func (b *batcher) failQueued(err error) {
 	b.fail(parts, err)
 }
 
-// leave answers everybody who has a part in an entry whose leader was deposed, once it is
-// known what became of it. The batcher, which alone calls it, goes on meanwhile.
+// resolveUndecided finishes the proposals of an entry whose leader was deposed, once the entry's
+// outcome is known. It waits in a new goroutine, so that the batcher, its only caller, can continue.
 func (b *batcher) resolveUndecided(parts []entryPart, lost *replica.Undecided) {
 	for _, part := range parts {
 		b.queue.drop(part.p)
 	}
-	last := parts[len(parts)-1].p // of the others nothing is left
+	last := parts[len(parts)-1].p // only the last proposal can have items that are not in the entry
 	cut := last.taken < len(last.ends)
-	b.running.Go(func() { // ends after outcomeTimeout, or with b.patience
+	b.running.Go(func() { // ends after outcomeTimeout, or with b.outcomeCtx
 		index, answer, err := awaitOutcome(b.outcomeCtx, lost, outcomeTimeout)
 		if err == nil {
 			err = b.deliver(parts, index, answer)
@@ -211,7 +207,7 @@ func (b *batcher) resolveUndecided(parts []entryPart, lost *replica.Undecided) {
 	})
 }
 
-// drain finishes what is queued and lets nothing more in.
+// drain refuses new proposals and waits for the queued ones.
 func (b *batcher) drain() {
 	b.queue.close()
 	defer b.cancelOutcomes()

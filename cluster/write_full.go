@@ -13,7 +13,7 @@ import (
 // headerGrowth is how much a record's dates can add when the same value is written again.
 const headerGrowth = 8
 
-// claimWhenFull is [writer.claim] for a proposal that it has refused with refusal.
+// claimWhenFull makes those exceptions for a proposal that [writer.claim] has refused with refusal.
 func (w *writer) claimWhenFull(s *shard, p *proposal, refusal error) (*claim, error) {
 	stores, grows := w.effect(s, p)
 	switch {

@@ -2,8 +2,8 @@ package cluster
 
 import "cloakroom/cluster/command"
 
-// raiseShardLevel queues a command that brings a shard to the cluster's level, if the shard
-// is below it. m leads the shard. It waits for nothing, and the next tick tries again.
+// raiseShardLevel queues a command that brings a shard to the cluster level, if the shard is
+// below it. m leads the shard. It does not wait; if the command is lost, the next tick retries.
 func (w *writer) raiseShardLevel(b *batcher, m *member) {
 	level := w.Directory().Settings.Level
 	machine, has := m.machine.(interface{ Level() uint32 })

@@ -12,25 +12,25 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// proposal is one call of Propose on its way through a queue. From push until done it
-// belongs to the queue and the batcher; then to the caller again.
+// proposal is the state of one call of Propose. From push until finish it belongs to the queue
+// and the batcher, and then to the caller again.
 type proposal struct {
-	items []byte // encoded, each behind its length, as in a batch
+	items []byte // encoded commands, each prefixed with its length, as in a batch
 	ends  []int  // where each item ends in items
 
 	// Set by the batcher.
-	taken   int // items that are in an entry
+	taken   int // number of items that were put into entries
 	results []command.Result
 	index   uint64 // of the last entry
 	err     error
-	done    chan struct{} // cap 1: gets a token when all is answered
-	onDone  func()        // called instead, if nobody waits
+	done    chan struct{} // capacity 1; finish sends on it
+	onDone  func()        // if set, no caller waits, and finish calls it instead
 
 	claim     *claim // on record memory, nil for none
-	abandoned bool   // its caller left it to the batcher: not to be used again
+	abandoned bool   // the caller gave up while the batcher had it, so it must not be reused
 }
 
-// answer tells whoever waits that all is known.
+// finish releases p's claim and signals that its results or its error are complete.
 func (p *proposal) finish() {
 	p.claim.release()
 	if p.onDone != nil {
@@ -40,20 +40,20 @@ func (p *proposal) finish() {
 	p.done <- struct{}{}
 }
 
-// renew makes ready for another try.
+// reset prepares p for another attempt.
 func (p *proposal) reset() {
 	p.taken, p.index, p.err, p.claim, p.results = 0, 0, nil, nil, p.results[:0]
 }
 
-// take takes items as another node encoded them, and where each ends. What is
-// in them is the shard's to judge.
+// setItems copies the items that another node encoded; ends says where each one ends. The shard's
+// state machine validates their content.
 func (p *proposal) setItems(items []byte, ends []int) {
 	p.items, p.ends = append(p.items, items...), ends
 	p.results = make([]command.Result, 0, len(ends))
 }
 
-// growth returns by how much a shard may grow for p, in bytes; what is kept of
-// an item is a little less than its encoding.
+// growth returns an upper bound of the bytes that p adds to a shard. A stored item is slightly
+// smaller than its encoding.
 func (p *proposal) growth() int64 {
 	n := 0
 	for i, end := range p.ends {
@@ -74,23 +74,23 @@ func (p *proposal) start(i int) int {
 	return p.ends[i-1]
 }
 
-// queue holds the commands that wait for a shard, in the order they came.
+// queue holds the proposals that wait for a shard, in order of arrival.
 type queue struct {
 	limit int           // bytes
-	wake  chan struct{} // cap 1: something is waiting, or the queue was closed
+	wake  chan struct{} // capacity 1; signals a new proposal, or that the queue was closed
 
 	mu      sync.Mutex
 	waiting []*proposal
 	bytes   int // of items not yet taken
 	closed  bool
-	refusal error // if set, the batcher answers everything with it
+	refusal error // if set, the batcher fails every proposal with it
 }
 
 func newQueue(limit int) *queue {
 	return &queue{limit: limit, wake: make(chan struct{}, 1)}
 }
 
-// push adds p. A proposal above the limit gets in when nobody waits.
+// push adds p. A proposal that is larger than the limit is accepted only by an empty queue.
 func (q *queue) push(p *proposal) error {
 	if len(p.ends) == 0 {
 		return fmt.Errorf("no commands: %w", cloakroom.ErrMalformed)
@@ -109,7 +109,7 @@ func (q *queue) push(p *proposal) error {
 	return nil
 }
 
-// rouse wakes the batcher. The caller holds mu.
+// signal wakes the batcher. The caller holds mu.
 func (q *queue) signal() {
 	select {
 	case q.wake <- struct{}{}:
@@ -117,7 +117,7 @@ func (q *queue) signal() {
 	}
 }
 
-// withdraw takes p out again if nothing of it is in an entry yet.
+// withdraw removes p if none of its items is in an entry yet, and reports whether it did.
 func (q *queue) withdraw(p *proposal) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -130,14 +130,13 @@ func (q *queue) withdraw(p *proposal) bool {
 	return true
 }
 
-// part says that the next n results belong to p.
+// entryPart says that the next n commands of an entry belong to p.
 type entryPart struct {
 	p *proposal
 	n int
 }
 
-// await waits until something is in the queue. It returns false once the queue
-// is closed and empty.
+// await waits until the queue has a proposal. It returns false once the queue is closed and empty.
 func (q *queue) await() bool {
 	for {
 		q.mu.Lock()
@@ -150,8 +149,8 @@ func (q *queue) await() bool {
 	}
 }
 
-// fill forms one entry of what is waiting: up to [cloakroom.MaxEntryBytes], or
-// one item if that is larger. It appends to batch and parts.
+// fill forms one entry from the queued items: up to [cloakroom.MaxEntryBytes], or a single larger
+// item. It appends to batch and parts.
 func (q *queue) fill(batch []byte, parts []entryPart) ([]byte, []entryPart) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -183,13 +182,13 @@ func (q *queue) fill(batch []byte, parts []entryPart) ([]byte, []entryPart) {
 		q.waiting = q.waiting[1:]
 	}
 	if len(q.waiting) == 0 {
-		q.waiting = nil // or the array in front of it would grow for ever
+		q.waiting = nil // release the underlying array
 	}
 	command.EndBatch(batch, items)
 	return batch, parts
 }
 
-// drop takes out what is left of p, whose last entry failed.
+// drop removes the remaining items of p, whose last entry failed.
 func (q *queue) drop(p *proposal) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -199,7 +198,7 @@ func (q *queue) drop(p *proposal) {
 	}
 }
 
-// close lets nobody in any more.
+// close makes push fail from now on.
 func (q *queue) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -207,8 +206,8 @@ func (q *queue) close() {
 	q.signal()
 }
 
-// refuse lets nobody in any more and has the batcher answer everybody who waits with err.
-// Nobody else may: a proposal may be in flight in part.
+// refuse closes the queue and tells the batcher to fail every queued proposal with err. Only the
+// batcher can do that safely, because a part of a proposal may be in flight.
 func (q *queue) refuse(err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -216,7 +215,7 @@ func (q *queue) refuse(err error) {
 	q.signal()
 }
 
-// refused returns what the batcher is to answer everything with, nil if it is to go on.
+// refused returns the error that was passed to refuse, or nil.
 func (q *queue) refused() error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -227,8 +226,8 @@ func (q *queue) refused() error {
 // commit. That write tells the followers too, and saves a request to each of them.
 const busyWait = 2 * time.Millisecond
 
-// rests reports whether nothing waits, even after those who were answered just now had a chance
-// to ask for more. A shard is busy if several writers shared its last entry.
+// staysEmpty reports whether the queue is still empty after the writers that were just answered
+// have had a chance to write again. busy means that several writers shared the last entry.
 func (q *queue) staysEmpty(busy bool) bool {
 	runtime.Gosched()
 	if !busy || q.size() > 0 {
@@ -238,7 +237,7 @@ func (q *queue) staysEmpty(busy bool) bool {
 	defer timer.Stop()
 	for q.size() == 0 {
 		select {
-		case <-q.wake: // await looks at the queue before it waits, so it misses nothing
+		case <-q.wake: // await checks the queue before it waits, so it does not need this signal
 		case <-timer.C:
 			return q.size() == 0
 		}
@@ -246,21 +245,21 @@ func (q *queue) staysEmpty(busy bool) bool {
 	return false
 }
 
-// size returns the bytes that wait.
+// size returns the queued bytes.
 func (q *queue) size() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.bytes
 }
 
-// claim is record memory that commands on their way may need. The memory
-// itself shows them only once they are applied, and many can be on their way.
+// claim is record memory that is reserved for commands in flight. Config.RecordMemory counts
+// commands only once they are applied, and many can be in flight.
 type claim struct {
 	total *atomic.Int64 // of all claims
 	bytes int64
 }
 
-// release gives a claim up. There is none to give up if c is nil.
+// release ends the reservation. c may be nil.
 func (c *claim) release() {
 	if c != nil {
 		c.total.Add(-c.bytes)

@@ -9,7 +9,7 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// setTime moves shard time to now and waits for it. This node leads.
+// setTime sets the time of s, which this node leads, to now, and waits until that is applied.
 func (w *writer) setTime(ctx context.Context, s *shard, now time.Time) error {
 	b := w.batchers[s.shard]
 	b.lastTime.Store(now.UnixMilli())
@@ -19,7 +19,7 @@ func (w *writer) setTime(ctx context.Context, s *shard, now time.Time) error {
 	return b.propose(ctx, p)
 }
 
-// advanceTime moves the time of every shard this node leads.
+// advanceTime advances the time of every shard that this node leads. It runs once a tick.
 func (w *writer) advanceTime(now time.Time) {
 	shards := w.shards.Load()
 	if shards == nil {
@@ -48,14 +48,14 @@ func (w *writer) advanceTime(now time.Time) {
 		b := w.batchers[s.shard]
 		w.raiseShardLevel(b, m)
 		if !agreed || voters == 1 && !b.pace.allows(at, now) {
-			skewed = skewed || heard > voters/2 // a new leader may have heard nobody yet
+			skewed = skewed || heard > voters/2 // a new leader may not have heard any clock yet
 			continue
 		}
 		if m.store != nil {
 			w.storeAgreedTime(at)
 		}
 		if m.store != nil && m.replica.Progress().Last == b.lastTimeIndex.Load() && at.UnixMilli()-b.lastTime.Load() < idleTimeInterval.Milliseconds() {
-			continue // nothing was written since
+			continue // nothing was written since the last time command
 		}
 		w.proposeTime(b, at, now)
 	}
@@ -68,8 +68,8 @@ func (w *writer) advanceTime(now time.Time) {
 	}
 }
 
-// storeAgreedTime notes what the clocks of the nodes agree on. Reads go by it where shard time
-// stands still between writes: what has expired is hidden immediately.
+// storeAgreedTime records the time on which the nodes' clocks agree. Reads use it while the time
+// of an idle shard stands still, so that expired values are hidden immediately.
 func (w *writer) storeAgreedTime(at time.Time) {
 	for ms := at.UnixMilli(); ; {
 		known := w.agreed.Load()
@@ -79,8 +79,8 @@ func (w *writer) storeAgreedTime(at time.Time) {
 	}
 }
 
-// awaitTime waits for the first time that the clocks agree on: what expired while the
-// nodes were down must not be shown. Where they don't agree, nothing expires.
+// awaitTime waits up to maxClockAge for the clocks to agree on a time, because values that expired
+// while the nodes were down must not be shown. If the clocks disagree, nothing expires.
 func (w *writer) awaitTime(ctx context.Context, shards []*shard) {
 	const pause = 50 * time.Millisecond
 	for range int(maxClockAge / pause) {
@@ -98,20 +98,18 @@ func (w *writer) awaitTime(ctx context.Context, shards []*shard) {
 	}
 }
 
-// refreshIdleTime moves the time of a shard that has stood still, ahead of what is to be
-// written there: it is decided by it.
+// refreshIdleTime advances the time of an idle shard before a write, whose result depends on it.
 func (w *writer) refreshIdleTime(b *batcher, m *member) {
 	if at := w.agreed.Load(); m.store != nil && at-b.lastTime.Load() > 2*tickInterval.Milliseconds() {
 		w.proposeTime(b, time.UnixMilli(at), w.cfg.Clock.Now())
 	}
 }
 
-// fresh is how old a reading of a clock may be. A node is asked every second.
+// maxClockAge is how old a reading of another node's clock may be. Nodes are polled every second.
 const maxClockAge = 3 * tickInterval
 
-// shardTime returns the median of the clocks of a shard's voters, how many
-// voters there are and were heard, and false if no majority of them agrees. m
-// leads the shard.
+// shardTime returns the median of the clocks of the voters in m's group, the number of voters,
+// the number of clocks heard, and whether a majority agrees.
 func (w *writer) shardTime(m *member, now time.Time, clocks []confirm.Reading) (at time.Time, voters, heard int, agreed bool) {
 	if w.alone() {
 		return now, 1, 1, true
@@ -137,9 +135,8 @@ func (w *writer) shardTime(m *member, now time.Time, clocks []confirm.Reading) (
 	return at, voters, 1 + len(others), agreed
 }
 
-// proposeTime queues a time command and waits for nothing. It tells no time that
-// is not later than the last one, and none while the last is on its way.
-// moment is this node's clock.
+// proposeTime queues a time command for at, without waiting. It does nothing if at is not later
+// than the last proposed time, or if that command is still in flight. moment is this node's clock.
 func (w *writer) proposeTime(b *batcher, at, moment time.Time) {
 	ms := at.UnixMilli()
 	if ms <= b.lastTime.Load() || !b.timePending.CompareAndSwap(false, true) {

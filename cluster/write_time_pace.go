@@ -7,32 +7,32 @@ import (
 	"cloakroom/cluster/confirm"
 )
 
-// steady is how long a clock that was set must keep its pace before shard time
-// follows it. Whoever set it wrong has that long to set it right.
+// clockStepDelay is how long a clock must run steadily after a jump before shard time follows it.
+// An operator who set it wrong has that long to correct it.
 const clockStepDelay = time.Hour
 
-// pace holds shard time to the pace of this node's monotonic clock where one
-// wall clock decides alone: no other clock outvotes it when it is set wrong,
-// and shard time is slow to go back. A moment is a time of Config.Clock with its
-// monotonic reading; without one, wall time stands in and no step is seen.
+// pace limits shard time to the rate of this node's monotonic clock in a shard with a single
+// voter. No other clock can outvote a wrong one there, and shard time is slow to go back.
+// A moment is a time from Config.Clock with its monotonic reading. Without that reading, wall
+// time is used, and no jump is detected.
 type pace struct {
 	mu         sync.Mutex
-	lastMoment time.Time // moment of the last time told; zero: none since this process began
-	lastTime   time.Time // what was told
+	lastMoment time.Time // when lastTime was proposed; zero if this process has proposed none
+	lastTime   time.Time // the last proposed shard time
 
-	since time.Time     // first moment of a step that lasts; zero: there is none
-	step  time.Duration // how far from the pace it was then
+	since time.Time     // the moment at which the current jump was first seen; zero if there is none
+	step  time.Duration // the size of that jump
 }
 
-// note remembers a time that was told.
+// record notes that shard time at was proposed at moment.
 func (p *pace) record(at, moment time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.lastMoment, p.lastTime, p.since = moment, at.Round(0), time.Time{}
 }
 
-// keeps reports whether at is a time to tell: no further on than time went by
-// since the last one, within [confirm.Agreement], or a step that has lasted.
+// allows reports whether at may be proposed. Either it has gained at most [confirm.Agreement] on
+// the monotonic clock since the last proposal, or the jump has lasted for clockStepDelay.
 func (p *pace) allows(at, moment time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// farAhead is the lead from which shard time is set back. It waits out a smaller one.
+	// farAhead is how far shard time must be ahead of the clocks to be set back. With a smaller
+	// difference it stands still until the clocks catch up.
 	farAhead = time.Minute
 	// rewindAfter is how long the clocks must agree that shard time is far ahead.
 	rewindAfter = time.Minute
@@ -20,17 +21,17 @@ const (
 // overrun watches for shard time that a fast clock has left in the future. Until it is set
 // back, values are hidden too early and new ones expire too late.
 type overrun struct {
-	ahead atomic.Int64 // a time.Duration; 0 unless it is farAhead
+	ahead atomic.Int64 // a time.Duration; 0 unless it is at least farAhead
 
-	// Only the tick uses these.
+	// Only tickLoop uses these.
 	lasted  time.Duration
-	initial time.Time // shard time before this process first moved it; zero: it has not
+	initial time.Time // shard time before this process first advanced it
 }
 
-// patience returns how long the clocks must show at before shard time goes back to it. A
-// single clock may be the one that is wrong now, so it needs as long as for a step forward.
-// The exception is a clock that is corrected soon after the start, and takes back only what
-// it has added since.
+// rewindDelay returns how long the clocks must stay behind before shard time goes back to at.
+// A single clock may itself be wrong now, so it must wait as long as for a jump forward. The
+// exception is a clock that is corrected soon after the start, if the rewind undoes only time
+// that this process has added.
 func (o *overrun) rewindDelay(at time.Time, voters int, running time.Duration) time.Duration {
 	if voters > 1 || running < clockStepDelay && !at.Before(o.initial) {
 		return rewindAfter
@@ -39,7 +40,7 @@ func (o *overrun) rewindDelay(at time.Time, voters int, running time.Duration) t
 }
 
 // rewindTime sets a shard's time back to at, on which its clocks agree, if that is due. The
-// leader does it for the log, and every node for its own reads.
+// leader proposes the rewind, and every node resets the time that its own reads use.
 func (w *writer) rewindTime(s *shard, m *member, at, moment time.Time, voters int) {
 	machine, timed := m.machine.(sweepableMachine)
 	if !timed {
@@ -69,13 +70,13 @@ func (w *writer) rewindTime(s *shard, m *member, at, moment time.Time, voters in
 	b.lastTime.Store(at.UnixMilli())
 	b.pace.record(at, moment)
 	if lead, _ := s.lead(); lead == m {
-		w.rewinding.Go(func() { w.proposeRewind(b, at, ahead) }) // ends with its questions
+		w.rewinding.Go(func() { w.proposeRewind(b, at, ahead) }) // ends when its RPCs time out
 	}
 }
 
-// proposeRewind queues a Rewind if every node knows the command. Earlier programs of level 1
-// would skip it, and then decide writes differently from the other replicas. They also lack
-// the call wire.Ready, which tells them apart.
+// proposeRewind queues a Rewind if every node knows the command. Earlier programs of cluster
+// level 1 would skip it, and then decide writes differently from the other replicas. They also
+// lack the RPC wire.Ready, which identifies them.
 func (w *writer) proposeRewind(b *batcher, at time.Time, ahead time.Duration) {
 	for _, n := range w.Directory().Nodes {
 		if !n.Seated() || n.Name == w.cfg.Node || w.alone() {
