@@ -19,7 +19,7 @@ import (
 	"cloakroom/securemem/keyring"
 )
 
-// access knows the callers and their rules, by the newest view of the directory.
+// access authenticates callers and compiles their rules from the newest view of the directory.
 type access struct {
 	cluster     *cluster.Cluster
 	keys        *keyring.Keyring
@@ -31,8 +31,8 @@ type access struct {
 // MaxTokenBytes bounds a bearer token.
 const MaxTokenBytes = 512
 
-// Authenticate finds the live principal whose token this is. Unknown, suspended
-// and revoked tokens get the same error.
+// Authenticate returns the live principal that owns a bearer token. Unknown, suspended and revoked
+// tokens get the same error.
 func (a *access) Authenticate(token []byte) (api.Caller, error) {
 	if len(token) == 0 || len(token) > MaxTokenBytes {
 		return nil, cloakroom.ErrUnauthenticated
@@ -43,7 +43,7 @@ func (a *access) Authenticate(token []byte) (api.Caller, error) {
 	case !known && bytes.HasPrefix(token, []byte(grantPrefix)):
 		return nil, errGrantOnAPI
 	case !known && a.current(r, 0) != nil:
-		return nil, cloakroom.ErrDirectoryStale // it may be a new one
+		return nil, cloakroom.ErrDirectoryStale // the token may be newer than the view
 	case !known, c.grant.Expires != 0 && a.now().Unix() >= c.grant.Expires:
 		return nil, cloakroom.ErrUnauthenticated
 	}
@@ -53,14 +53,14 @@ func (a *access) Authenticate(token []byte) (api.Caller, error) {
 // credential returns the keyed hash under which the directory knows token.
 func (a *access) credential(token []byte) directory.Digest {
 	var sum [sha256.Size]byte
-	securemem.Do(func() { sum = sha256.Sum256(token) }) // it copies the token to the stack
+	securemem.Do(func() { sum = sha256.Sum256(token) }) // Sum256 copies the token to the stack
 	slot := maphash.Bytes(a.credentials.seed, sum[:])
 	if v, ok := a.credentials.cache.Get(slot); ok && subtle.ConstantTimeCompare(v.sum[:], sum[:]) == 1 {
 		return v.credential
 	}
 	v := &verified{sum: sum, credential: a.CredentialOf(sum)}
 	if _, known := a.rulesNow().callers[v.credential]; known {
-		a.credentials.cache.Set(slot, v, 1) // guesses find no room here
+		a.credentials.cache.Set(slot, v, 1) // only valid tokens, so guesses cannot fill the cache
 	}
 	return v.credential
 }
@@ -84,12 +84,11 @@ func (a *access) rulesNow() *rules {
 	return r
 }
 
-// current returns [cloakroom.ErrDirectoryStale] once something may not be decided
-// by r any more, because a newer view of the directory may be in force on other
-// nodes, and whoever took a right away was told so. It is the gate of all that
-// touches subjects, the schema or events, behind the decision itself: what counts
-// is that the clock was looked at after the request had come. looked is such a
-// look that was needed anyway; 0: there was none.
+// checkView returns [cloakroom.ErrDirectoryStale] if the lease of r's view has expired. Other nodes may
+// then enforce a newer view, and an operator may have been told that a right is revoked.
+//
+// Every request for subjects, the schema or events must pass this check, with a clock reading taken after
+// the request arrived. checkedAt is such a reading if the caller has one, and 0 otherwise.
 func (a *access) current(r *rules, looked time.Duration) error {
 	if a.cluster.Stale(r.shown, looked) {
 		return cloakroom.ErrDirectoryStale
@@ -97,17 +96,16 @@ func (a *access) current(r *rules, looked time.Duration) error {
 	return nil
 }
 
-// writeRetries bounds how often a write starts again because the schema or,
-// for a patch, the subject changed between its gate and its shard.
+// writeRetries limits how often a request is retried because the schema or the subject changed between
+// authorization and execution in the shard.
 const writeRetries = 10
 
-// schemaWait is how long a write waits for a schema that a shard has heard of
-// already; a replica of the directory is rarely milliseconds behind.
+// schemaTimeout is how long a request waits for a schema that a shard already knows. The local replica of
+// the directory is rarely more than milliseconds behind.
 const schemaWait = time.Second
 
-// awaitSchema waits until the schema is newer than that of old rules, for a
-// moment. A shard may know of a schema before the directory's replica here
-// does: another node proposes under it as soon as it is committed.
+// awaitSchema waits up to schemaTimeout for a schema newer than the one in old. A shard may learn of a
+// schema before this node's directory does, because other nodes use the schema as soon as it is committed.
 func (a *access) awaitSchema(ctx context.Context, old *rules) {
 	ctx, cancel := context.WithTimeout(ctx, schemaWait)
 	defer cancel()
@@ -122,12 +120,11 @@ func (a *access) awaitSchema(ctx context.Context, old *rules) {
 	}
 }
 
-// outdatedWait bounds the question whether there is a newer schema.
+// schemaProbeTimeout limits the read that asks a shard for its schema epoch.
 const outdatedWait = 250 * time.Millisecond
 
-// outdated reports whether err, which says that a request does not fit the
-// schema of r, may be due to a schema newer than r. A change of the schema is
-// answered when every shard knows it, so any shard can tell.
+// schemaOutdated reports whether err is a schema or purpose error and a schema newer than r's exists. It
+// asks only shard 0, because a schema change is acknowledged only after every shard knows it.
 func (a *access) outdated(ctx context.Context, r *rules, err error) bool {
 	if !errors.Is(err, cloakroom.ErrSchema) && !errors.Is(err, cloakroom.ErrPurpose) {
 		return false
@@ -139,11 +136,11 @@ func (a *access) outdated(ctx context.Context, r *rules, err error) bool {
 	return err == nil && records.Schema > r.view.Schema.Epoch
 }
 
-// callerAnew returns c under a schema newer than its own.
+// refreshCaller waits for a schema newer than c's, and returns c under the newest rules.
 func (a *access) callerAnew(ctx context.Context, c *caller) (*caller, error) {
 	a.awaitSchema(ctx, c.rules)
 	if anew, known := c.under(a.rulesNow()); known {
 		return anew, nil
 	}
-	return c, cloakroom.ErrDenied // revoked since
+	return c, cloakroom.ErrDenied // the token was revoked in the meantime
 }

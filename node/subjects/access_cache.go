@@ -10,17 +10,15 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// credentials remembers which token has which credential, so that the HMAC
-// under the guarded credential key, which takes microseconds, is computed once
-// per token and not once per request. Losing an entry costs that time again
-// and nothing else; rights are never cached here, they are looked up in the
-// newest view every time.
+// credentials caches the credential of each bearer token, because the HMAC under the guarded credential key
+// takes microseconds. A lost entry is simply computed again. Rights are never cached: every request looks
+// them up in the newest view.
 type credentials struct {
 	cache *ristretto.Cache[uint64, *verified]
 	seed  maphash.Seed
 }
 
-// verified is a token seen before, by its SHA-256.
+// verified is a cache entry: the SHA-256 of a valid bearer token, and its credential.
 type verified struct {
 	sum        [sha256.Size]byte
 	credential directory.Digest

@@ -2,9 +2,9 @@ package subjects
 
 import "cloakroom/cluster/directory"
 
-// addTokens makes each token of p lead to a caller like c. An old token has the same name,
-// and so the same idempotency keys, cursors and budgets. Its grant expires when the token
-// ends, which also ends its streams.
+// addTokens registers a caller for each bearer token of p. An old token gets a copy of c with the same name,
+// and so the same idempotency keys, cursors and budgets. The copy's grant expires with the old token, which
+// also ends its event streams.
 func (r *rules) addTokens(p *directory.Principal, c *caller) {
 	if !p.Wrapped() {
 		r.callers[p.Credential] = c

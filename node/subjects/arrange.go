@@ -12,8 +12,9 @@ import (
 	"cloakroom/securemem"
 )
 
-// Arrange filters and sorts people by a field. Repeated filters spell a value out, so it is
-// authorized, charged and recorded as a plain resolve of all of them. It needs no index.
+// Arrange filters and sorts the given people by a field. Repeated filters could reveal a value letter by
+// letter, so the call is authorized, charged and audited as a plain resolve of all the people. It needs no
+// search index.
 func (s *Service) Arrange(ctx context.Context, req *api.Request, a *api.Arrange) (api.Arranged, error) {
 	r := s.reads.get()
 	defer s.reads.put(r)
@@ -55,8 +56,8 @@ func (s *Service) Arrange(ctx context.Context, req *api.Request, a *api.Arrange)
 	return done, err
 }
 
-// filter appends the positions of the people who were found, and whose value has the words if
-// there are any.
+// filter appends to kept the positions of the people who were found. If words is not nil, their value must
+// also match the words.
 func (r *read) filter(kept []int, query *search.Query, words []byte) ([]int, error) {
 	query.SetWords(words)
 	for i := range r.ids {

@@ -16,11 +16,10 @@ import (
 // targetBrowser marks the audit entry of a call with a browser grant.
 const targetBrowser = "browser"
 
-// entryOf starts the audit entry of a request. Purpose and fields are filled
-// in only once they are known to be names of the schema: what a caller wrote
-// may be anything, a value included.
+// newEntry starts the audit entry of a request. It leaves out purpose and fields until they are known to be
+// names from the schema, because a caller may have sent a personal value in their place.
 func entryOf(req *api.Request, name string) gate.Entry {
-	req.Recorded = true // by the handler that asked for the entry, before the answer
+	req.Recorded = true // the caller of newEntry writes the entry before it answers
 	entry := gate.Entry{Entry: audit.Entry{RequestID: req.ID, Trace: req.Trace, Action: name}, ActorText: req.Actor}
 	if c, known := req.Caller.(*caller); known {
 		if entry.Principal = c.name; c.browser != nil {
@@ -33,17 +32,17 @@ func entryOf(req *api.Request, name string) gate.Entry {
 	return entry
 }
 
-// authorize decides on a request by the grant of c.
+// authorize checks a request against c's grant.
 func (c *caller) authorize(entry *gate.Entry, r *policy.Request, now int64) (policy.Decision, error) {
 	entry.ActorBudgets = c.stored.ActorBudgets
 	return entry.Authorize(&c.grant, c.stored.Budgets, r, now)
 }
 
-// operate authorizes a request that needs only an action. It records a refusal.
+// authorizeAction authorizes a request that names only an action. It audits a refusal.
 func (s *Service) operate(req *api.Request, c *caller, action policy.Action) (gate.Entry, error) {
 	entry := entryOf(req, string(action))
 	_, err := c.authorize(&entry, &policy.Request{Action: action}, s.now().Unix())
-	if err == nil && !actions.Has(action, actions.Monitors) { // these are needed most when the directory is lost
+	if err == nil && !actions.Has(action, actions.Monitors) { // monitoring must work without the directory
 		err = s.current(c.rules, 0)
 	}
 	if err != nil {
@@ -52,9 +51,8 @@ func (s *Service) operate(req *api.Request, c *caller, action policy.Action) (ga
 	return entry, nil
 }
 
-// Permit decides on a request that only shows how things are, and records it. Of
-// requests for metrics it records only refusals: operators need metrics most when the
-// audit log is broken.
+// Permit authorizes and audits a request that only reports state. For metrics it audits only refusals,
+// because operators need metrics most when the audit log is broken.
 func (s *Service) Permit(ctx context.Context, req *api.Request, action policy.Action) error {
 	entry, err := s.operate(req, req.Caller.(*caller), action)
 	if err != nil || action == policy.Metrics {
@@ -63,8 +61,8 @@ func (s *Service) Permit(ctx context.Context, req *api.Request, action policy.Ac
 	return s.gate.Write(ctx, &entry, problem.Outcome(nil))
 }
 
-// authorizePerson authorizes a call about a person that names no field. source is nil if it
-// names none. The caller records a refusal.
+// authorizePerson authorizes a call that concerns a person but names no field. source is nil if the call
+// names no source. It does not audit a refusal.
 func (s *Service) authorizePerson(req *api.Request, call string, action policy.Action, source *api.Source) (entry gate.Entry, how sight, err error) {
 	c := req.Caller.(*caller)
 	request, now := policy.Request{Action: action, NoFields: true}, s.now().Unix()
@@ -83,8 +81,8 @@ func (s *Service) authorizePerson(req *api.Request, call string, action policy.A
 	return entry, how, err
 }
 
-// Refused records a request that never reached a Service: an unknown
-// caller, a body that cannot be read.
+// Refused audits a request that never reached a Service, such as one with an unknown bearer token or an
+// unreadable body.
 func Refused(ctx context.Context, log *audit.Log, req *api.Request, call string, why error) error {
 	entry := entryOf(req, call)
 	entry.ActorText = nil                                            // the node may have no keys
@@ -96,7 +94,8 @@ func Refused(ctx context.Context, log *audit.Log, req *api.Request, call string,
 	return (&gate.Gate{Log: log}).Write(ctx, &entry, problem.Outcome(why))
 }
 
-// refused records a refusal, also when the request's time is over, and returns why with advice.
+// refused audits a refusal, even if the request has timed out. It returns why with advice for the caller,
+// or the error of the audit log.
 func (s *Service) refused(entry gate.Entry, why error) error {
 	if err := s.gate.Write(context.Background(), &entry, problem.Outcome(why)); err != nil {
 		return err

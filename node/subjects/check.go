@@ -11,8 +11,8 @@ import (
 	"cloakroom/node/policy"
 )
 
-// Check tells a depositor what a deposit of each person would meet. A read cannot, because
-// it calls restricted, erased and lost people missing. Check opens no value and changes nothing.
+// Check returns the state that a deposit of each person would find. A read cannot tell this, because it
+// reports restricted, erased and lost people as missing. Check decrypts no value and changes nothing.
 func (r Rights) Check(ctx context.Context, req *api.Request, check *api.Check) ([]cloakroom.State, error) {
 	var issuer *api.Source
 	if check.Issuer != nil {
@@ -33,8 +33,7 @@ func (r Rights) Check(ctx context.Context, req *api.Request, check *api.Check) (
 	return states, r.s.gate.Record(ctx, &entry, nil, nil)
 }
 
-// checkIDs sets the states of the pseudonyms that the caller's domains have. It reads each
-// shard once.
+// checkIDs sets the states of the pseudonyms that exist in the caller's domains. It reads each shard once.
 func (r Rights) checkIDs(ctx context.Context, c *caller, people []api.Checked, states []cloakroom.State) error {
 	positions, tokens := map[cloakroom.ShardID][]int{}, map[cloakroom.ShardID][]cloakroom.Token{}
 	for i := range people {
@@ -90,7 +89,8 @@ func (r Rights) checkSources(ctx context.Context, how sight, check *api.Check, s
 	return err
 }
 
-// checkSource finds out whether a new person for a source would escape a block or a restriction.
+// checkSource reports whether the source is blocked, or leads to a restricted person. It returns
+// StateAbsent otherwise.
 func (r Rights) checkSource(t *trail) (cloakroom.State, error) {
 	err := r.admit(t)
 	if errors.Is(err, cloakroom.ErrBlocked) {

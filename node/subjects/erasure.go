@@ -16,14 +16,16 @@ import (
 	"cloakroom/node/policy"
 )
 
-// An erasure is acknowledged when three things are so: its shard has carried it
-// out, the directory's ledger holds it (or a restore would bring the value
-// back), and no replica answers from before it any more. The last two run
-// side by side. What did not come about in time is
-// cloakroom.ErrOutcomeUnknown: the value is gone from the shard, and asking
-// again does the rest.
+// An erasure is acknowledged after three steps:
+//
+//   - The shard has applied it.
+//   - The directory's ledger holds it. Otherwise a restore would bring the values back.
+//   - No replica serves the earlier state any more.
+//
+// The last two run in parallel. If either fails, the error is cloakroom.ErrOutcomeUnknown: the values are
+// gone from the shard, and a repeated call completes the erasure.
 
-// Erase removes a subject for good and returns the signed receipt.
+// Erase removes a subject permanently and returns the signed receipt.
 func (s *Service) Erase(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) ([]byte, error) {
 	c := req.Caller.(*caller)
 	entry, _, err := s.authorizePerson(req, "erase", policy.Erase, nil)
@@ -47,8 +49,8 @@ func (s *Service) Erase(ctx context.Context, req *api.Request, id cloakroom.Pseu
 	return s.sign(contextReceipt, body), nil
 }
 
-// FilesReceipt states that no file of the cluster holds an erased subject any more, or
-// counts the nodes that have yet to report that.
+// FilesReceipt returns a signed statement that no file of the cluster holds an erased subject any more. If
+// some nodes have not confirmed that yet, it returns their number instead.
 func (s *Service) FilesReceipt(ctx context.Context, req *api.Request, id cloakroom.Pseudonym) (receipt []byte, missing int, err error) {
 	c := req.Caller.(*caller)
 	entry, _, err := s.authorizePerson(req, "receipt", policy.Erase, nil)
@@ -64,9 +66,8 @@ func (s *Service) FilesReceipt(ctx context.Context, req *api.Request, id cloakro
 	return receipt, missing, err
 }
 
-// eraseForGood carries the erasure of a subject to its end, and that of one
-// which was erased before as well: what came of the first try's end nobody
-// knows.
+// eraseAndConfirm performs all steps of an erasure. It does so for an already erased subject too, because
+// the earlier call may not have finished.
 func (s *Service) eraseForGood(ctx context.Context, req *api.Request, c *caller, id cloakroom.Pseudonym) (command.Result, error) {
 	e := &erasure{req: req, caller: c, id: id}
 	done, err := s.proposeErase(ctx, e)
@@ -74,7 +75,7 @@ func (s *Service) eraseForGood(ctx context.Context, req *api.Request, c *caller,
 		done, err = s.proposeErase(ctx, e)
 	}
 	if len(e.blocks) > 0 && (errors.Is(err, cloakroom.ErrHeld) || errors.Is(err, cloakroom.ErrVersion)) {
-		_ = RightsOf(s).order(ctx, directory.SetFlags{Lift: e.blocks}) // if they stay, they wait for the person's end
+		_ = RightsOf(s).order(ctx, directory.SetFlags{Lift: e.blocks}) // a leftover block is idle while the person exists
 	}
 	if err != nil {
 		return done.Result, err
@@ -96,7 +97,7 @@ func (s *Service) eraseForGood(ctx context.Context, req *api.Request, c *caller,
 	return done.Result, nil
 }
 
-// erasure carries one call of [Service.Erase] through its tries.
+// erasure is the state of one call of [Service.Erase] across its attempts.
 type erasure struct {
 	req    *api.Request
 	caller *caller
@@ -104,13 +105,13 @@ type erasure struct {
 
 	person flagged
 	leads  []ownLead        // of the person's sources
-	blocks []directory.Flag // that this call has placed; nil if it blocks nothing
+	blocks []directory.Flag // placed by this call; nil if it blocks no sources
 }
 
-// erased is what became of an erasure in its shard.
+// erased is the shard's result of an erasure.
 type erased struct {
 	command.Result
-	subject cloakroom.Token // whose mark stays
+	subject cloakroom.Token // the token under which the erasure mark is stored
 	at      cloakroom.Index
 }
 
@@ -124,7 +125,7 @@ func (s *Service) proposeErase(ctx context.Context, e *erasure) (erased, error) 
 		return erased{}, err
 	}
 	if !base.mayKnow(c) {
-		// A caller can erase a subject that may be lost, so that no import brings it back.
+		// A subject that may be lost can still be erased, so that no import brings it back.
 		granted := false
 		base.domain, granted = c.grant.Domains.First()
 		if err := s.unknown(e.id); !errors.Is(err, errMayBeLost) || !base.record.IsZero() || !granted || e.req.HasIfMatch {
@@ -137,7 +138,7 @@ func (s *Service) proposeErase(ctx context.Context, e *erasure) (erased, error) 
 	if !base.record.Erased && rights.holdFlagged(&e.person) { // a shard that lost the person cannot refuse
 		return erased{}, cloakroom.ErrHeld
 	}
-	e.leads, _ = s.leadsOf(ctx, &base) // only for untie, so a failure must not stop the erasure
+	e.leads, _ = s.leadsOf(ctx, &base) // only for removeForwards, so a failure must not stop the erasure
 	if e.req.BlockSource {
 		return rights.eraseAndBlock(ctx, e)
 	}
@@ -180,13 +181,13 @@ func (s *Service) eraseOnce(ctx context.Context, e *erasure) (erased, error) {
 		s.awaitSchema(ctx, rules)
 	}
 	if base.record.IsZero() && result.Code != command.Erased {
-		return erased{}, errMayBeLost // somebody was faster, maybe of another domain
+		return erased{}, errMayBeLost // a concurrent write created the id, maybe in another domain
 	}
 	return erased{Result: result, subject: d.command.Subject, at: at}, result.Err(command.Erase)
 }
 
-// eraseUnknown returns the commands that leave a mark where nothing is: they make a subject
-// without a field, and erase that one and no other.
+// eraseUnknown returns the commands that leave an erasure mark for an id without a record. The first creates
+// an empty subject, and the second erases exactly that version.
 func eraseUnknown(erase command.Command, domain cloakroom.Domain) []command.Command {
 	made := command.Command{Kind: command.Put, Flags: command.CreateOnly, Domain: domain,
 		SchemaEpoch: erase.SchemaEpoch, Subject: erase.Subject, Version: erase.Version}
@@ -195,8 +196,8 @@ func eraseUnknown(erase command.Command, domain cloakroom.Domain) []command.Comm
 	return []command.Command{made, erase}
 }
 
-// ledgerRows returns a row for each pseudonym of an erased subject. Their marks name each
-// other, from level 1 on.
+// ledgerRows returns a ledger row for each pseudonym of an erased subject. From cluster level 1 on, the
+// erasure marks of these pseudonyms link to each other.
 func (s *Service) ledgerRows(ctx context.Context, done *erased) ([]directory.Erasure, error) {
 	rows := []directory.Erasure{{Subject: done.subject, At: int64(done.Expiry) * 1000}}
 	if s.cluster.Directory().Settings.Level == 0 {
@@ -221,8 +222,8 @@ func (s *Service) ledgerRows(ctx context.Context, done *erased) ([]directory.Era
 	return rows, nil
 }
 
-// confirmErasure enters an erasure that its shard carried out at that index in
-// the ledger, and waits until nothing answers from before.
+// confirmErasure adds to the ledger an erasure that a shard applied at the given index. It also waits until
+// no replica serves an earlier state.
 func (s *Service) confirmErasure(ctx context.Context, at cloakroom.Index, rows ...directory.Erasure) error {
 	entered := make([]error, len(rows))
 	var ledger sync.WaitGroup
@@ -238,17 +239,17 @@ func (s *Service) confirmErasure(ctx context.Context, at cloakroom.Index, rows .
 	return nil
 }
 
-// unconfirmed is the answer then. It does not wrap err: whatever that is, the shard has erased.
+// unconfirmed logs err and returns the error for an erasure that was applied but not confirmed. It does not
+// wrap err, which could suggest that nothing was erased.
 func (s *Service) unconfirmed(at cloakroom.Index, err error) error {
 	s.log.Warn("erasure not confirmed", "shard", at.Shard, "error", err)
 	return fmt.Errorf("%w: erased, not confirmed: %v", cloakroom.ErrOutcomeUnknown, err)
 }
 
-// untieWait bounds untie: another shard must not hold up a receipt.
+// cleanupTimeout limits each cleanup after an erasure, so that another shard cannot delay the receipt.
 const untieWait = time.Second
 
-// untie frees the forwarded handles of an erased person. They lead nowhere by now,
-// and the sweep frees those that are left.
+// removeForwards removes the forwards that led to an erased person. The sweeper removes any that remain.
 func (s *Service) untie(ctx context.Context, leads []ownLead) {
 	ctx, cancel := context.WithTimeout(ctx, untieWait)
 	defer cancel()

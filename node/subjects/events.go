@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	// eventStep is how often a stream looks for changes: what was applied here
-	// is on its way within half a second, a second at the latest.
+	// eventPollInterval is how often a stream looks for changes. A change that was applied on this node is
+	// sent within half a second, or a second at most.
 	eventStep = 500 * time.Millisecond
-	// eventPulse is how long a stream is silent at most.
+	// eventHeartbeat is the longest time between two events of a stream.
 	eventPulse = time.Second
 	// eventBatch bounds the pseudonyms in one event.
 	eventBatch = 256
@@ -26,7 +26,7 @@ const (
 	eventAuditWait = 5 * time.Second
 )
 
-// eventStream is one subscription, for the goroutine of its connection.
+// eventStream is one subscription. Only the goroutine of its connection uses it.
 type eventStream struct {
 	service *Service
 	caller  *caller
@@ -38,13 +38,13 @@ type eventStream struct {
 
 	greeted bool
 	gap     bool // a reset is due
-	more    bool // there is something to say immediately
+	more    bool // the next event can be sent without waiting
 	told    int
-	failed  error // why this side ended it, nil if it did not
+	failed  error // why the server ended the stream, if it did
 
 	batch  []events.Change
 	marks  []uint64
-	cursor []byte // sealed
+	cursor []byte // encrypted
 }
 
 // Events opens a stream of changes in the domains of the caller's grant.
@@ -71,9 +71,8 @@ func (s *Service) Events(ctx context.Context, req *api.Request, at []byte) (api.
 	return e, nil
 }
 
-// resumeAt returns the marks of a sealed cursor, nil if the subscriber has to
-// begin anew: it has none, or one from before a restore, or was told of
-// changes under other rules.
+// resumeAt returns the log index of each shard from an encrypted cursor. It returns nil if the subscriber
+// must start over: the cursor is empty, predates a restore, or was issued under another grant or schema.
 func (s *Service) resumeAt(e *eventStream, sealed []byte) ([]uint64, error) {
 	if len(sealed) == 0 {
 		return nil, nil
@@ -119,7 +118,7 @@ func (e *eventStream) Next(ctx context.Context, reply *api.EventReply) error {
 	}
 }
 
-// pause waits for the next look, unless there is something to say already.
+// pause waits for one poll interval, unless an event is already due.
 func (e *eventStream) pause(ctx context.Context) error {
 	if e.more || e.gap {
 		return ctx.Err()
@@ -127,8 +126,8 @@ func (e *eventStream) pause(ctx context.Context) error {
 	return wait.For(ctx, eventStep)
 }
 
-// recheck ends a stream whose caller was revoked or lost the right, and has it
-// begin anew when it may see something else than before.
+// recheck returns an error if the caller was revoked or has lost the right to events. If the grant or the
+// schema has changed, it schedules a reset.
 func (e *eventStream) recheck() error {
 	if rules := e.service.rulesNow(); rules != e.caller.rules {
 		c, known := rules.callers[e.caller.credential]
@@ -148,11 +147,11 @@ func (e *eventStream) recheck() error {
 	return err
 }
 
-// say writes what there is to say; false: nothing yet.
+// emit writes the next event to reply. It returns false if no event is due.
 func (e *eventStream) say(ctx context.Context, reply *api.EventReply) (said bool, err error) {
 	now := e.service.uptime()
-	// First up to when all is known here, then what is known: the other way
-	// round an erasure between the two would be taken for told.
+	// Take the time up to which the feed is complete before reading the changes. In the other order, an
+	// erasure between the two steps would count as delivered.
 	at, complete := e.service.feed.Complete(len(e.caller.rules.view.Shards), now)
 	at -= e.begun
 	complete = complete && at >= 0
@@ -164,7 +163,7 @@ func (e *eventStream) say(ctx context.Context, reply *api.EventReply) (said bool
 	case e.gap || !ok:
 		e.gap, e.more = false, true
 		reply.Reset(e.seal())
-		now = 0 // and immediately how far it is known that nothing else is missing
+		now = 0 // so that a heartbeat follows the reset immediately
 	case n > 0:
 		if e.more || !complete {
 			at = -1
@@ -181,7 +180,7 @@ func (e *eventStream) say(ctx context.Context, reply *api.EventReply) (said bool
 	return true, err
 }
 
-// write names the changed pseudonyms. They appear in guarded memory only.
+// write writes an event with the changed pseudonyms. They appear in guarded memory only.
 func (e *eventStream) write(ctx context.Context, reply *api.EventReply, changes []events.Change, at time.Duration) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, eventPoolWait)
 	defer cancel()
@@ -197,7 +196,7 @@ func (e *eventStream) write(ctx context.Context, reply *api.EventReply, changes 
 // eventPoolWait is how long a stream waits for guarded memory.
 const eventPoolWait = 10 * time.Second
 
-// writeChanges writes the erased first, as an event lists them.
+// writeChanges writes the pseudonyms of changes to reply: first the erased ones, then the changed ones.
 func (s *Service) writeChanges(reply *api.EventReply, changes []events.Change) error {
 	for i := range changes {
 		if changes[i].Kind == events.Changed {
@@ -222,7 +221,7 @@ func (s *Service) writeChanges(reply *api.EventReply, changes []events.Change) e
 	return nil
 }
 
-// seal returns the cursor of where the stream stands.
+// seal returns the encrypted cursor of the stream's current position.
 func (e *eventStream) seal() []byte {
 	e.marks = e.sub.Marks(e.marks[:0])
 	c := cursor{print: e.print, marks: make([]mark, len(e.marks))}
@@ -233,8 +232,7 @@ func (e *eventStream) seal() []byte {
 	return e.cursor
 }
 
-// Close implements api.EventStream. It records how many changes were told of,
-// and why no more were.
+// Close implements api.EventStream. It audits how many changes were sent, and why the stream ended.
 func (e *eventStream) Close() {
 	e.sub.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), eventAuditWait)
@@ -245,8 +243,7 @@ func (e *eventStream) Close() {
 	}
 }
 
-// leaseTime is how old an answer to a resolve can be on any node: a node alone
-// always answers from the present.
+// leaseTime returns how stale a resolve can be on any node. It is 0 for a node without a cluster port.
 func (s *Service) leaseTime() time.Duration {
 	if s.alone {
 		return 0

@@ -7,40 +7,38 @@ import (
 	"cloakroom/node/api"
 )
 
-// This file seals the cursor of a stream of events: how far a subscriber has
-// been told of each shard. Log indexes are the same on all nodes, so any node
-// goes on where another stopped.
+// This file encrypts the cursor of an event stream, which is the subscriber's position in each shard's log.
+// Log indexes are the same on all nodes, so any node can resume the stream.
 //
-// Plaintext of format 1, sealed as opaque.go says:
+// Plaintext of format 1, encrypted as opaque.go describes:
 //
 //	offset  size  content
 //	0       1     format, 1
-//	1       8     print of what the subscriber may see ([printOf])
+//	1       8     hash of the subscriber's rules ([rulesHashOf])
 //	9       …     for each shard in order: generation, index (uvarints)
 
 const cursorFormat = 1
 
-// opaqueCursor seals them.
+// opaqueCursor holds the key contexts for event cursors.
 var opaqueCursor = opaqueKind{"cursor/tag", "cursor/stream"}
 
-// cursor is where a subscriber stands.
+// cursor is the position of a subscriber.
 type cursor struct {
 	print print
 	marks []mark // by shard
 }
 
-// mark is how far it was told of one shard.
+// mark is a subscriber's position in the log of one shard.
 type mark struct {
 	generation uint32
 	index      uint64
 }
 
-// print tells two sets of rules apart under which a subscriber was told of
-// changes: other domains, or other fields of a schema, and it may hold what it
-// was not told of.
+// rulesHash identifies the grant and schema under which a subscriber received changes. If either changes,
+// the subscriber may have cached values whose changes it is not sent.
 type print [8]byte
 
-// printOf returns the print of a caller under its rules.
+// rulesHashOf hashes the caller's name, its grant and the schema epoch.
 func printOf(c *caller) (p print) {
 	h := sha256.New()
 	h.Write(mustJSON(struct {
@@ -52,17 +50,17 @@ func printOf(c *caller) (p print) {
 	return p
 }
 
-// errCursor is the one answer to a cursor that this cluster did not give out.
+// errCursor is the error for every cursor that this cluster did not issue.
 var errCursor = api.Malformed("the cursor is not one that this cluster gave out")
 
-// sealCursor appends the sealed form of c to dst.
+// sealCursor appends the encrypted form of c to dst.
 func (o Opaque) sealCursor(dst []byte, c *cursor) []byte {
 	text := c.append(make([]byte, opaqueTagBytes, opaqueTagBytes+16+len(c.marks)*8))
 	return o.seal(dst, opaqueCursor, text)
 }
 
-// openCursor reads what sealCursor wrote on a node of this cluster. It returns
-// [cloakroom.ErrMalformed] for anything else.
+// openCursor decrypts a cursor that a node of this cluster issued. It returns [cloakroom.ErrMalformed] for
+// any other input.
 func (o Opaque) openCursor(sealed []byte) (*cursor, error) {
 	body := o.open(opaqueCursor, sealed)
 	if body == nil {
@@ -82,7 +80,7 @@ func (c *cursor) append(dst []byte) []byte {
 	return dst
 }
 
-// readCursor reads a plaintext. It accepts what append writes and nothing else.
+// readCursor parses the plaintext of a cursor. It accepts only the exact encoding of [cursor.append].
 func readCursor(body []byte) (*cursor, error) {
 	c := &cursor{}
 	if len(body) < 1+len(c.print) || body[0] != cursorFormat {
@@ -93,7 +91,7 @@ func readCursor(body []byte) (*cursor, error) {
 		var pair [2]uint64
 		for i := range pair {
 			value, n := binary.Uvarint(body)
-			if n <= 0 || n > 1 && body[n-1] == 0 { // cut off, too large, or longer than need be
+			if n <= 0 || n > 1 && body[n-1] == 0 { // truncated, too large, or not minimal
 				return nil, errCursor
 			}
 			pair[i], body = value, body[n:]

@@ -21,7 +21,8 @@ type Feed struct {
 	queues  search.Queues               // for the search index
 }
 
-// NewFeed makes a feed. The cluster needs the feed to open, so the feed asks for it later.
+// NewFeed returns a feed. The feed must exist before the cluster is opened, so it takes a function that
+// returns the cluster later.
 func NewFeed(shards int, of func() *cluster.Cluster, uptime func() time.Duration) (*Feed, error) {
 	rings, err := events.New(events.Config{Shards: shards, Fresh: func(shard cloakroom.ShardID) bool { return of().Fresh(shard) }})
 	if err != nil {
@@ -30,7 +31,7 @@ func NewFeed(shards int, of func() *cluster.Cluster, uptime func() time.Duration
 	return &Feed{rings: rings, cluster: of, uptime: uptime}, nil
 }
 
-// Watcher returns where one replica of a shard reports its changes.
+// Watcher returns the watcher to which the local replica of a shard reports its changes.
 func (f *Feed) Watcher(shard cloakroom.ShardID) cluster.Watcher {
 	return &watcher{feed: f.rings, shard: shard, agenda: &f.agendas[shard], queue: &f.queues[shard]}
 }
@@ -38,21 +39,21 @@ func (f *Feed) Watcher(shard cloakroom.ShardID) cluster.Watcher {
 // Gaps counts how often a subscriber had missed changes.
 func (f *Feed) Gaps() uint64 { return f.rings.Status().Gaps }
 
-// watcher hands what a shard's state tells to the ring of the shard. It is
-// called by one goroutine at a time, which applies the log: it must not wait.
+// watcher passes the changes of a shard to its event ring, expiry schedule and search queue. The goroutine
+// that applies the log calls it, so it must not block.
 type watcher struct {
 	feed   *events.Feed
 	shard  cloakroom.ShardID
 	agenda *agenda
 	queue  *search.Queue
-	batch  []events.Change // used again
+	batch  []events.Change // reused
 }
 
-// keptBatch is how much of it is kept from one entry to the next.
+// keptBatch is the largest capacity of watcher.batch that is kept for the next log entry.
 const keptBatch = 4096
 
-// Applied implements cluster.Watcher. A pseudonym that is new is left out:
-// nobody can hold anything of it, and an import would flush the rings.
+// Applied implements cluster.Watcher. It sends no event for a new pseudonym: no subscriber can have cached
+// it, and an import would overflow the rings.
 func (w *watcher) Applied(index uint64, changes []cluster.Change) {
 	w.batch = w.batch[:0]
 	for i := range changes {
@@ -81,7 +82,7 @@ func (w *watcher) Restored(index uint64) {
 	w.queue.Reset()
 }
 
-// Changes tells another node what changed in a shard.
+// Changes returns the changes of a shard after a log index, for another node.
 func (f *Feed) Changes(shard cloakroom.ShardID, after uint64, limit int) (list []cluster.LoggedChange, reach uint64, gap, more bool) {
 	held, reach, ok := f.rings.Since(shard, after, limit, nil)
 	if !ok {
@@ -98,12 +99,12 @@ func (f *Feed) Changes(shard cloakroom.ShardID, after uint64, limit int) (list [
 // have no replica here, while there is a subscriber.
 const pollEvery = time.Second
 
-// pollRounds bounds the questions in a row while they have more to tell.
+// pollRounds limits the consecutive requests of one poll, if the other nodes have more changes.
 const pollRounds = 64
 
-// Poll asks until ctx ends.
+// Poll fetches the changes of shards without an up-to-date local replica from other nodes, until ctx ends.
 func (f *Feed) Poll(ctx context.Context) {
-	var tries [cloakroom.MaxShards]int // in a row without an answer
+	var tries [cloakroom.MaxShards]int // consecutive failures
 	wait.Every(ctx, pollEvery, func() {
 		for range pollRounds {
 			if f.rings.Subscribers() == 0 || !f.pollOnce(ctx, &tries) {
@@ -113,8 +114,8 @@ func (f *Feed) Poll(ctx context.Context) {
 	})
 }
 
-// pollOnce asks once for all shards about which nothing can be said here. It
-// returns true if there is more to get immediately.
+// pollOnce asks other nodes for the changes of all shards that have no up-to-date local replica. It reports
+// whether more changes are ready.
 func (f *Feed) pollOnce(ctx context.Context, tries *[cloakroom.MaxShards]int) (more bool) {
 	var parts []cluster.ChangesPart
 	try := 0
@@ -146,8 +147,7 @@ func (f *Feed) pollOnce(ctx context.Context, tries *[cloakroom.MaxShards]int) (m
 	return more
 }
 
-// mirrorOf turns what another node answered into what the ring takes in. It
-// says false if the answer is not one.
+// mirrorOf converts another node's reply for the event ring. It returns false if the reply is invalid.
 func mirrorOf(part *cluster.ChangesPart, asked time.Duration) (events.Mirror, bool) {
 	m := events.Mirror{Gap: part.Gap, Reach: part.Reach, Changes: make([]events.Change, len(part.Changes))}
 	for i, c := range part.Changes {

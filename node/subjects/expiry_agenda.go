@@ -10,37 +10,38 @@ import (
 )
 
 const (
-	// agendaReach is how far an agenda looks ahead, in seconds. A walk through the shard
-	// fills it twice in that time.
+	// scheduleHorizon is how far a schedule looks ahead, in seconds. The shard is walked twice in that time
+	// to fill the schedule.
 	agendaReach = 3600
-	// agendaRoom bounds the entries of one shard, which take about 60 bytes each.
+	// scheduleCapacity limits the entries of one shard, which take about 60 bytes each.
 	agendaRoom = 1 << 16
 )
 
-// noteDue has a write tell the shard's leader of an expiry that the next walk could miss.
+// noteDue stores the expiry end in c if it is within the horizon and the earliest so far. The shard's leader
+// then schedules it, because the next walk could come too late.
 func noteDue(c *command.Command, end uint32, now time.Time) {
 	if end != 0 && int64(end) <= now.Unix()+agendaReach && (c.Value == 0 || uint64(end) < c.Value) {
 		c.Value = uint64(end)
 	}
 }
 
-// appointment says that something of a subject expires at that time, in Unix seconds.
+// dueExpiry says that a subject or one of its values expires at a time, in Unix seconds.
 type appointment struct {
 	subject cloakroom.Token
 	at      uint32
 }
 
-// agenda lists the subjects of a shard of which something expires soon. Only the shard's
-// leader keeps one. It is safe for concurrent use.
+// schedule lists the subjects of a shard that have an expiry soon. Only the shard's leader maintains one.
+// It is safe for concurrent use.
 type agenda struct {
 	mu       sync.Mutex
-	earliest map[cloakroom.Token]uint32 // nil: not kept
-	queue    appointments               // may hold some that an earlier one has replaced
+	earliest map[cloakroom.Token]uint32 // nil while the schedule is inactive
+	queue    appointments               // may hold entries that an earlier expiry has superseded
 	covered  uint32                     // expiries up to here are listed, or were announced
 	nextWalk uint32
 }
 
-// drop stops keeping the agenda until the next walk.
+// drop empties the schedule, and deactivates it until the next walk.
 func (a *agenda) drop() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -51,7 +52,8 @@ func (a *agenda) drop() {
 func (a *agenda) beginWalk(now uint32) (from uint32, due bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	// Nobody knows what the last leader has announced, or what holds after the time was set back.
+	// Start over if this node has just become leader or the time was set back: it is then unknown which
+	// expiries were announced.
 	if a.earliest == nil || a.nextWalk > now+agendaReach/2 {
 		a.earliest, a.queue, a.covered, a.nextWalk = make(map[cloakroom.Token]uint32), nil, 0, 0
 	}
@@ -63,7 +65,7 @@ func (a *agenda) beginWalk(now uint32) (from uint32, due bool) {
 	return from, true
 }
 
-// add lists an expiry. If there is no room, a walk at that time finds it.
+// add schedules an expiry. If the schedule is full, it moves the next walk forward to that time instead.
 func (a *agenda) add(next appointment) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -78,7 +80,7 @@ func (a *agenda) add(next appointment) {
 	}
 }
 
-// take removes and returns the appointments that are due.
+// take removes and returns up to sweepBatch entries that are due.
 func (a *agenda) take(now uint32) (due []appointment) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -91,7 +93,7 @@ func (a *agenda) take(now uint32) (due []appointment) {
 	return due
 }
 
-// appointments is a heap with the earliest on top.
+// expiryHeap is a heap with the earliest expiry on top.
 type appointments []appointment
 
 func (q appointments) Len() int           { return len(q) }

@@ -18,8 +18,8 @@ const (
 	walkStep = 2048
 )
 
-// Announcer makes an event of each expiry. Reads hide a value without any change in its
-// shard, so the leader writes an entry that only says so. It needs level 1.
+// Announcer emits an event for each expiry. An expiry changes nothing in a shard, since reads simply hide
+// the value. So the leader proposes a Touch command, which causes the event. It needs cluster level 1.
 type Announcer struct {
 	service *Service
 	cluster *cluster.Cluster
@@ -32,7 +32,7 @@ type Announcer struct {
 type expiryWalk struct {
 	running bool
 	after   cloakroom.Token
-	from    uint32 // earlier expiries are in the agenda, or were announced
+	from    uint32 // earlier expiries are scheduled, or were announced
 }
 
 // NewAnnouncer returns the announcer for the subjects of a service.
@@ -40,7 +40,7 @@ func NewAnnouncer(service *Service, feed *Feed) *Announcer {
 	return &Announcer{service: service, cluster: service.cluster, agendas: &feed.agendas}
 }
 
-// Run announces until ctx ends.
+// Run announces expiries until ctx ends.
 func (a *Announcer) Run(ctx context.Context) {
 	wait.Every(ctx, announceEvery, func() {
 		a.stock = stock{rules: a.service.rulesNow()}
@@ -56,7 +56,8 @@ func (a *Announcer) Run(ctx context.Context) {
 	})
 }
 
-// round announces what is due in a shard, and walks on. The next round repeats what fails.
+// round announces the due expiries of a shard, and advances its walk. After a failure, the next round
+// repeats the step.
 func (a *Announcer) round(ctx context.Context, shard cloakroom.ShardID) error {
 	list, walk, now := &a.agendas[shard], &a.walks[shard], uint32(a.cluster.ReadTime(shard)/1000)
 	for due := list.take(now); len(due) > 0; due = list.take(now) {
@@ -89,8 +90,8 @@ func (a *Announcer) round(ctx context.Context, shard cloakroom.ShardID) error {
 	return err
 }
 
-// visit announces the subjects of which something has expired at or after the appointed
-// time, and lists their next expiry.
+// visit announces each subject that has a past expiry at or after the time of its entry in due. It also
+// schedules each subject's next expiry.
 func (a *Announcer) visit(ctx context.Context, shard cloakroom.ShardID, due []appointment) error {
 	ctx, cancel := context.WithTimeout(ctx, sweepPatience)
 	defer cancel()
@@ -101,7 +102,7 @@ func (a *Announcer) visit(ctx context.Context, shard cloakroom.ShardID, due []ap
 	if err := k.read(ctx, a.service, shard, cloakroom.Lease, subjects); err != nil {
 		return err
 	}
-	// The time goes first, so that a replica that sends the event also hides the value.
+	// Advance the shard's time first, so that a replica that sends the event also hides the value.
 	commands := []command.Command{{Kind: command.Time, Value: k.records.Time}}
 	for i := range due {
 		head, there := k.subject(i)
@@ -114,7 +115,7 @@ func (a *Announcer) visit(ctx context.Context, shard cloakroom.ShardID, due []ap
 		}
 		if last >= due[i].at {
 			c := k.command(command.Touch, i, &head)
-			if a.service.current(k.rules, 0) == nil { // an old view may hold a cut that was taken back
+			if a.service.current(k.rules, 0) == nil { // a stale view may hold a retention cut that was reverted
 				c.Expiry = k.outlived(i, &head)
 			}
 			commands = append(commands, c)
@@ -123,7 +124,7 @@ func (a *Announcer) visit(ctx context.Context, shard cloakroom.ShardID, due []ap
 	if len(commands) == 1 {
 		return nil
 	}
-	// A write that came between makes an event itself.
+	// A version mismatch needs no retry: the concurrent write has caused its own event.
 	results, _, err := a.cluster.Propose(ctx, shard, commands)
 	if err == nil && slices.ContainsFunc(results, func(r command.Result) bool { return r.Code == command.StaleSchema }) {
 		return cloakroom.ErrStaleSchema

@@ -11,15 +11,15 @@ import (
 	"cloakroom/node/record"
 )
 
-// stock is what a shard holds of some subjects. Nothing of it is opened.
+// recordBatch holds all records of some subjects of one shard. The values stay encrypted.
 type stock struct {
 	rules   *rules
-	tokens  []cloakroom.Token // for each subject its own, then that of every declared field
+	tokens  []cloakroom.Token // for each subject: its subject token, then one for each declared field
 	slots   []cloakroom.Slot  // by subject
 	records command.Records
 }
 
-// read replaces the stock. A subject's record is read no later than its fields, so a
+// read fills the batch with the given subjects. A subject's record is read no later than its fields, so a
 // command that expects its version is refused if a field has changed since.
 func (k *stock) read(ctx context.Context, s *Service, shard cloakroom.ShardID, level cloakroom.Level, subjects []cloakroom.Token) (err error) {
 	ids, column := make([]cloakroom.Pseudonym, len(subjects)), make([]cloakroom.Token, len(subjects))
@@ -50,19 +50,19 @@ func (k *stock) row(i int) int { return i * (1 + len(k.rules.declared)) }
 // now returns the shard's time at the read, in Unix seconds.
 func (k *stock) now() uint32 { return uint32(k.records.Time / 1000) }
 
-// subject returns the record of subject i, unless it has gone since it was listed.
+// subject returns the record of subject i. It returns false if that is missing, erased or an alias.
 func (k *stock) subject(i int) (command.SubjectRecord, bool) {
 	head, err := command.DecodeSubject(k.records.At(k.row(i)))
 	return head, err == nil && !head.Erased && !head.Alias
 }
 
-// held reports whether subject i is under a legal hold. After a call that failed halfway,
-// only the directory has it.
+// held reports whether subject i is under a legal hold. It also checks the directory, because a call that
+// failed halfway may have left the hold only there.
 func (k *stock) held(i int, head *command.SubjectRecord) bool {
 	return head.Held || k.rules.view.Flags.Has(k.slots[i], k.tokens[k.row(i)], directory.LegalHold)
 }
 
-// storedValue is one value in a stock.
+// storedValue is one value in a recordBatch.
 type storedValue struct {
 	field  *field
 	token  cloakroom.Token
@@ -92,14 +92,14 @@ func (k *stock) values(i int) iter.Seq[storedValue] {
 	}
 }
 
-// command starts a command that holds only while subject i has that record.
+// command returns a command for subject i that applies only while the subject has head's version.
 func (k *stock) command(kind command.Kind, i int, head *command.SubjectRecord) command.Command {
 	return command.Command{Kind: kind, Flags: command.HasExpected, Expected: head.Version,
 		Subject: k.tokens[k.row(i)], SchemaEpoch: k.rules.view.Schema.Epoch}
 }
 
-// outlived returns when the last value of subject i expired, if the subject's own expiry
-// is later because it dates from before a shorter retention. Otherwise it returns 0.
+// earlyExpiry returns when the last value of subject i expired, if a shortened retention has ended all its
+// values before the subject's own expiry. Otherwise it returns 0.
 func (k *stock) outlived(i int, head *command.SubjectRecord) (last uint32) {
 	for v := range k.values(i) {
 		if !v.endedBy(k.now()) {
@@ -113,7 +113,7 @@ func (k *stock) outlived(i int, head *command.SubjectRecord) (last uint32) {
 	return last
 }
 
-// hasCuts reports whether a shorter retention has reached stored values by that time.
+// hasCuts reports whether a shortened retention applies to stored values by the given time.
 func (r *rules) hasCuts(by uint32) bool {
 	return slices.ContainsFunc(r.declared, func(n cloakroom.FieldNumber) bool {
 		cuts := r.fields[n].Cuts

@@ -10,31 +10,31 @@ import (
 	"cloakroom/securemem"
 )
 
-// finder follows pseudonyms and sources to their subjects. It opens no value.
+// finder resolves pseudonyms and sources to their subjects. It decrypts no value.
 type finder struct {
 	cluster *cluster.Cluster
 	records *record.Room
 }
 
-// found is a subject as one of its pseudonyms leads to it.
+// found is the result of looking up a pseudonym.
 type found struct {
-	// id is the pseudonym that the subject's records are kept under: the one
-	// asked for or, if that is an alias, the one the subject was made with.
+	// id is the pseudonym under which the subject's records are stored. For an alias, it is the subject's
+	// first pseudonym.
 	id cloakroom.Pseudonym
-	// domain is that of the pseudonym asked for. A grant has to cover it; the
-	// domain of the record decides nothing for a caller who came by an alias.
+	// domain is the domain of the requested pseudonym, which the grant must cover. For an alias, the domain
+	// in record does not matter.
 	domain cloakroom.Domain
-	record command.SubjectRecord // the subject's own; zero: there is none
+	record command.SubjectRecord // zero if there is no subject
 	time   uint64                // of the shard, in unix milliseconds
 }
 
-// mayKnow says whether there is anything at all for a caller with these rights.
+// visibleTo reports whether the subject has a record, and c's grant covers its domain.
 func (f *found) mayKnow(c *caller) bool {
 	return !f.record.IsZero() && c.grant.Domains.Has(f.domain)
 }
 
-// find reads the subject that a pseudonym stands for, as it is now. It says
-// nothing about rights. waits are writes that it must have seen.
+// find reads the subject of a pseudonym linearizably, and follows an alias. It checks no rights. waits are
+// writes that the read must see.
 func (s *finder) find(ctx context.Context, r *rules, waits []cloakroom.Index, id cloakroom.Pseudonym) (found, error) {
 	record, at, err := s.subjectRecord(ctx, r, waits, id)
 	f := found{id, record.Domain, record, at}
@@ -48,8 +48,8 @@ func (s *finder) find(ctx context.Context, r *rules, waits []cloakroom.Index, id
 	return f, err
 }
 
-// findLiving finds a subject that a caller wants to change. One that the grant's domains
-// do not cover, or that has expired, is not there.
+// findLiving finds a subject that c wants to change. It treats a subject as not found if it has expired or
+// is outside the grant's domains.
 func (s *finder) findLiving(ctx context.Context, c *caller, waits []cloakroom.Index, id cloakroom.Pseudonym) (found, error) {
 	f, err := s.find(ctx, c.rules, waits, id)
 	switch {
@@ -65,8 +65,7 @@ func (s *finder) findLiving(ctx context.Context, c *caller, waits []cloakroom.In
 	return f, nil
 }
 
-// openAlias opens what stands under the token of an alias: the pseudonym that
-// the subject was made with.
+// openAlias decrypts the record of an alias, and returns the subject's first pseudonym.
 func openAlias(records *record.Room, alias cloakroom.Pseudonym, sealed []byte) (id cloakroom.Pseudonym, err error) {
 	token, err := records.Token(cloakroom.SubjectField, alias)
 	if err != nil {
@@ -76,8 +75,8 @@ func openAlias(records *record.Room, alias cloakroom.Pseudonym, sealed []byte) (
 	return id, err
 }
 
-// subjectRecord reads the subject record of id, the zero record if there is
-// none, and the shard's time. It says nothing about rights.
+// subjectRecord returns the subject record of id, which is zero if there is none, and the shard's time. It
+// checks no rights.
 func (s *finder) subjectRecord(ctx context.Context, r *rules, waits []cloakroom.Index, id cloakroom.Pseudonym) (command.SubjectRecord, uint64, error) {
 	token, err := s.records.Token(cloakroom.SubjectField, id)
 	if err != nil {

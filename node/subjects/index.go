@@ -8,24 +8,23 @@ import (
 	"cloakroom/node/api"
 )
 
-// This file seals Cloakroom-Index: where a write stands in the history of its
-// shards, for readers that must see it. Whoever holds one learns nothing of
-// shards, of how much is written, or of who wrote, and can make none that was
-// not given out; any node of the cluster opens it.
+// This file encrypts the Cloakroom-Index header: the log position of a write in each of its shards. A reader
+// sends the header back to see that write. The header reveals nothing about shards, the volume of writes or
+// the writer, and cannot be forged. Any node of the cluster can decrypt it.
 //
-// Plaintext of format 1, sealed as opaque.go says: format (1 byte), then shard,
-// generation and index of each entry (uvarints), shards strictly ascending.
+// Plaintext of format 1, encrypted as opaque.go describes: format (1 byte), then shard, generation and index
+// of each entry (uvarints), shards strictly ascending.
 
 const indexFormat = 1
 
-// opaqueIndex seals them.
+// opaqueIndex holds the key contexts for Cloakroom-Index.
 var opaqueIndex = opaqueKind{"index/tag", "index/stream"}
 
-// errIndex is the one answer to an index that this cluster did not give out.
+// errIndex is the error for every index that this cluster did not issue.
 var errIndex = api.Malformed("header Cloakroom-Index is not one that this cluster gave out")
 
-// answerIndex has the request answered with where its write left the histories
-// of its shards, each shard once. at is sorted.
+// answerIndex sets the Cloakroom-Index of the reply to at, which has one entry for each shard that was
+// written. It sorts at in place.
 func (o Opaque) answerIndex(req *api.Request, at []cloakroom.Index) {
 	if len(at) > 0 {
 		slices.SortFunc(at, func(a, b cloakroom.Index) int { return int(a.Shard) - int(b.Shard) })
@@ -33,15 +32,14 @@ func (o Opaque) answerIndex(req *api.Request, at []cloakroom.Index) {
 	}
 }
 
-// SealIndex appends the sealed form of at, in ascending order of shards.
+// SealIndex appends the encrypted form of at to dst. at must be in ascending order of shards.
 func (o Opaque) SealIndex(dst []byte, at []cloakroom.Index) []byte {
 	text := writeIndex(make([]byte, opaqueTagBytes, opaqueTagBytes+1+len(at)*8), at)
 	return o.seal(dst, opaqueIndex, text)
 }
 
-// OpenIndex appends what was sealed to dst, nothing if there is no header. It
-// returns [cloakroom.ErrMalformed] and dst as it was for what no node of this
-// cluster sealed.
+// OpenIndex decrypts a Cloakroom-Index header, which may be empty, and appends its entries to dst. If this
+// cluster did not issue the header, it returns dst unchanged and [cloakroom.ErrMalformed].
 func (o Opaque) OpenIndex(dst []cloakroom.Index, header []byte) ([]cloakroom.Index, error) {
 	if len(header) == 0 {
 		return dst, nil
@@ -64,8 +62,7 @@ func writeIndex(dst []byte, at []cloakroom.Index) []byte {
 	return dst
 }
 
-// readIndex appends the entries of a plaintext to dst. It accepts what
-// writeIndex writes and nothing else.
+// readIndex appends the entries of a plaintext to dst. It accepts only the exact encoding of writeIndex.
 func readIndex(dst []cloakroom.Index, body []byte) ([]cloakroom.Index, error) {
 	start := len(dst)
 	if len(body) < 2 || body[0] != indexFormat {
@@ -75,7 +72,7 @@ func readIndex(dst []cloakroom.Index, body []byte) ([]cloakroom.Index, error) {
 		var entry [3]uint64
 		for i := range entry {
 			value, n := binary.Uvarint(body)
-			if n <= 0 || n > 1 && body[n-1] == 0 { // cut off, too large, or longer than need be
+			if n <= 0 || n > 1 && body[n-1] == 0 { // truncated, too large, or not minimal
 				return dst[:start], errIndex
 			}
 			entry[i], body = value, body[n:]

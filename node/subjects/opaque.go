@@ -8,34 +8,31 @@ import (
 	"cloakroom/securemem/keyring"
 )
 
-// This file seals small texts that callers carry back and forth, a
-// Cloakroom-Index or the cursor of a stream. Whoever holds one learns nothing
-// from it and can make none that was not given out; any node of the cluster
-// opens it.
+// This file encrypts the small strings that callers receive and send back, such as Cloakroom-Index and
+// cursors. They reveal nothing and cannot be forged. Any node of the cluster can decrypt them.
 //
 // As the caller sees it (base64url without padding):
 //
 //	offset  size  content
 //	0       16    tag: HMAC-SHA-256 under the request key, context "…/tag", of
-//	              the plaintext, cut off
+//	              the plaintext, truncated
 //	16      n     plaintext XOR keystream; block i of the keystream is the
 //	              HMAC, context "…/stream", of the tag and i (4 bytes)
 //
-// The tag stands for the nonce, as in SIV (RFC 5297): equal plaintexts have
-// equal texts, and nothing has to be drawn. It is not sealed under a data key,
-// because a made-up text could name any sealing number, and deriving one costs
-// a garbage collection.
+// The tag serves as the nonce, as in SIV (RFC 5297): equal plaintexts give equal ciphertexts, and no
+// randomness is needed. A data key is not used, because a forged string could name any key-derivation
+// number, and deriving a key costs a garbage collection.
 
-// Opaque seals and opens such texts.
+// Opaque encrypts and decrypts the opaque strings that callers send back, such as cursors.
 type Opaque struct{ Keys *keyring.Keyring }
 
-// opaqueKind is one kind of such texts: its contexts for the request key.
+// opaqueKind holds the two contexts of the request key for one kind of opaque string.
 type opaqueKind struct{ tag, stream string }
 
 const opaqueTagBytes = 16
 
-// seal appends the sealed form of text[opaqueTagBytes:] to dst; the room
-// in front of it is for the tag. text is changed.
+// seal encrypts text[opaqueTagBytes:] and appends the encoded result to dst. The first opaqueTagBytes of text
+// are reserved for the tag. seal overwrites text.
 func (o Opaque) seal(dst []byte, kind opaqueKind, text []byte) []byte {
 	var tag [32]byte
 	o.Keys.RequestMAC(&tag, kind.tag, text[opaqueTagBytes:])
@@ -44,8 +41,7 @@ func (o Opaque) seal(dst []byte, kind opaqueKind, text []byte) []byte {
 	return base64.RawURLEncoding.AppendEncode(dst, text)
 }
 
-// open returns the plaintext of what seal wrote on a node of this
-// cluster, nil for anything else.
+// open decrypts a string that a node of this cluster encrypted. It returns nil for any other input.
 func (o Opaque) open(kind opaqueKind, sealed []byte) []byte {
 	text, err := base64.RawURLEncoding.Strict().AppendDecode(nil, sealed)
 	if err != nil || len(text) <= opaqueTagBytes {
@@ -61,7 +57,7 @@ func (o Opaque) open(kind opaqueKind, sealed []byte) []byte {
 	return body
 }
 
-// cross encrypts or decrypts body in place.
+// xorKeystream encrypts or decrypts body in place.
 func (o Opaque) cross(kind opaqueKind, tag, body []byte) {
 	var block [32]byte
 	var number [4]byte

@@ -13,7 +13,7 @@ import (
 	"cloakroom/securemem"
 )
 
-// Resolve answers a page of pseudonyms.
+// Resolve writes the values of a page of pseudonyms to reply.
 func (s *Service) Resolve(ctx context.Context, req *api.Request, q *api.Query, reply *api.ResolveReply) error {
 	r := s.reads.get()
 	defer s.reads.put(r)
@@ -29,7 +29,7 @@ func (s *Service) Resolve(ctx context.Context, req *api.Request, q *api.Query, r
 	return err
 }
 
-// Get answers one subject with its version.
+// Get writes one subject and its version to reply.
 func (s *Service) Get(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, q *api.Query, reply *api.SubjectReply) error {
 	r := s.reads.get()
 	defer s.reads.put(r)
@@ -50,8 +50,9 @@ func (s *Service) Get(ctx context.Context, req *api.Request, id cloakroom.Pseudo
 	return err
 }
 
-// fetchGranted takes a read through its first two gates, once more where the
-// schema changes between them. A read of one subject is given its version, too.
+// fetchGranted authorizes a read, charges the budget and fetches the encrypted records. If the schema changes
+// meanwhile, it authorizes and fetches again. For policy.Read it also fetches the subject record, which has
+// the version. It audits a refusal.
 func (s *Service) fetchGranted(ctx context.Context, r *read, req *api.Request, q *api.Query, action policy.Action, ids []cloakroom.Pseudonym) error {
 	if err := s.authorizeRead(ctx, r, req, q, action); err != nil {
 		return err
@@ -74,8 +75,8 @@ func (s *Service) fetchGranted(ctx context.Context, r *read, req *api.Request, q
 	return nil
 }
 
-// charge charges the ids of a read, and returns how many may be read. With some, these can
-// be fewer than all. They are then at the front.
+// charge charges ids to the caller's budget, and returns how many may be read. If some is true, that can be
+// fewer than all, and the ids that fit are then at the front.
 func (s *Service) charge(ctx context.Context, r *read, ids []cloakroom.Pseudonym, some bool) (int, error) {
 	if r.budgetWait = 0; !some {
 		return len(ids), s.gate.Charge(ctx, &r.entry, ids...)
@@ -89,7 +90,7 @@ func (s *Service) charge(ctx context.Context, r *read, ids []cloakroom.Pseudonym
 	return fit, err
 }
 
-// authorizeRead decides on the request alone what of it may be answered.
+// authorizeRead decides which fields a read may return, without looking at stored data. It audits a refusal.
 func (s *Service) authorizeRead(ctx context.Context, r *read, req *api.Request, q *api.Query, action policy.Action) error {
 	r.caller, r.entry = req.Caller.(*caller), entryOf(req, cmp.Or(r.scope.name, string(action)))
 	err := s.decideRead(r, req, q, action)
@@ -104,7 +105,7 @@ func (s *Service) authorizeRead(ctx context.Context, r *read, req *api.Request, 
 	return nil
 }
 
-// readAnew takes a read that met a newer schema through its gate once more.
+// reauthorizeRead authorizes a read again after it has met a newer schema.
 func (s *Service) readAnew(ctx context.Context, r *read, req *api.Request, q *api.Query, action policy.Action) (err error) {
 	if r.caller, err = s.callerAnew(ctx, r.caller); err == nil {
 		err = s.decideRead(r, req, q, action)
@@ -112,7 +113,7 @@ func (s *Service) readAnew(ctx context.Context, r *read, req *api.Request, q *ap
 	return err
 }
 
-// request turns the names of a read into numbers, by the rules of its caller.
+// request builds the policy request of a read. It translates names into numbers by the caller's rules.
 func (r *read) request(q *api.Query, action policy.Action) (policy.Request, error) {
 	rules, want := r.caller.rules, policy.Request{Action: action}
 	if r.scope.field != nil {
@@ -147,7 +148,7 @@ func (r *read) request(q *api.Query, action policy.Action) (policy.Request, erro
 // decideRead authorizes a read under the rules of its caller.
 func (s *Service) decideRead(r *read, req *api.Request, q *api.Query, action policy.Action) error {
 	c := r.caller
-	r.entry.Purpose, r.entry.Fields, r.entry.Form = "", nil, "" // of an earlier decision
+	r.entry.Purpose, r.entry.Fields, r.entry.Form = "", nil, "" // clear an earlier attempt
 	want, err := r.request(q, action)
 	if err != nil {
 		return err
@@ -155,10 +156,10 @@ func (s *Service) decideRead(r *read, req *api.Request, q *api.Query, action pol
 	want.Purpose, r.entry.Purpose = c.rules.purpose(req.Purpose)
 	decision, err := c.authorize(&r.entry, &want, s.now().Unix())
 	if err == nil && decision.Form < policy.Masked {
-		err = cloakroom.ErrDenied // granted, but only masks and values can be shown yet
+		err = cloakroom.ErrDenied // only the masked and plain forms are implemented
 	}
 	if err != nil {
-		r.entry.Fields = c.rules.names(want.Fields) // the record says what was tried
+		r.entry.Fields = c.rules.names(want.Fields) // audit the fields that were requested
 		return err
 	}
 	r.form = decision.Form
@@ -176,10 +177,9 @@ func (s *Service) decideRead(r *read, req *api.Request, q *api.Query, action pol
 	return err
 }
 
-// route turns ids into tokens, sorts them by shard, and copies the sealed
-// records out of every shard. withSubject also fetches the subject records. It
-// returns [cloakroom.ErrStaleSchema] if a shard knows a newer schema than the
-// read was authorized by.
+// route turns ids into storage tokens, sorts them by shard, and copies the encrypted records from each shard.
+// withSubject also fetches the subject records. It returns [cloakroom.ErrStaleSchema] if a shard knows a
+// newer schema than the one that authorized the read.
 func (s *Service) route(ctx context.Context, r *read, req *api.Request, ids []cloakroom.Pseudonym, withSubject bool) error {
 	r.ids = ids
 	r.alias.begin()
@@ -203,8 +203,8 @@ func (s *Service) route(ctx context.Context, r *read, req *api.Request, ids []cl
 	return s.lookForBare(ctx, r, req)
 }
 
-// place computes slots and tokens and lays the tokens out shard by shard: all
-// fields of an id side by side, so that one read lock covers them.
+// place computes the slots and storage tokens of r.ids, and orders the tokens by shard. All fields of an id
+// are adjacent, so that one read lock covers them.
 func (s *Service) place(r *read) error {
 	size := len(r.ids)
 	r.slots = grow(r.slots, size)
@@ -228,8 +228,8 @@ func (s *Service) place(r *read) error {
 	return nil
 }
 
-// fetch reads from all shards in parallel. Ids of a shard that cannot answer are
-// unreachable; only when no shard could is that an error.
+// fetch reads from all shards in parallel. It marks the ids of a failed shard as unreachable, and returns a
+// shard's error only if all shards failed.
 func (s *Service) fetch(ctx context.Context, r *read, req *api.Request) error {
 	r.states = grow(r.states, len(r.ids))
 	clear(r.states)
@@ -264,8 +264,8 @@ func (s *Service) fetch(ctx context.Context, r *read, req *api.Request) error {
 	return r.dropRestricted(&s.cluster.Directory().Flags, s.records, req.Purpose)
 }
 
-// fetchFurther fetches b, a further read for some ids of r. If that fails, these ids are
-// unreachable: their records may be there, but no restriction was applied to them.
+// fetchFurther fetches b, a follow-up read for some ids of r. If that fails, it marks b's ids as unreachable,
+// because restrictions were not applied to their records. It returns the error only if b has all ids of r.
 func (r *read) fetchFurther(ctx context.Context, s *Service, b *read, req *api.Request) error {
 	b.sharing(r)
 	if err := s.place(b); err != nil {
@@ -280,8 +280,8 @@ func (r *read) fetchFurther(ctx context.Context, s *Service, b *read, req *api.R
 	return nil
 }
 
-// judge finds out which ids have something the caller may be told. What may
-// not be told is dropped here, so that what is left can be opened.
+// markPresent drops the records that the caller may not see, and marks the ids with remaining records as
+// present.
 func (r *read) judge() {
 	r.found = 0
 	for i := range r.ids {
@@ -295,8 +295,8 @@ func (r *read) judge() {
 	}
 }
 
-// judgeSubject is judge for a single read, where the subject record is the
-// last column and says whether there is anything at all.
+// markSubject is markPresent for a read of one subject. The subject record in the last column decides whether
+// the subject exists.
 func (s *Service) judgeSubject(ctx context.Context, r *read, req *api.Request) error {
 	r.found = 0
 	if r.states[0] == unreachable {
@@ -317,10 +317,9 @@ func (s *Service) judgeSubject(ctx context.Context, r *read, req *api.Request) e
 	return nil
 }
 
-// lookForBare asks for the subject records of the ids that have none of the
-// fields: a subject without them is {} in the answer, not missing, and an alias
-// has none itself. It asks for the fields once more: a subject that was made
-// between the two reads has them by now, and never was without.
+// lookForBare reads the subject records of the ids that have none of the requested fields. Such an id may be
+// an alias, or a subject that must appear as {} instead of missing. It reads the fields again too. Otherwise
+// a subject created between the two reads would appear as {}, which it never was.
 func (s *Service) lookForBare(ctx context.Context, r *read, req *api.Request) error {
 	b := r.second
 	b.ids, b.asked = b.ids[:0], b.asked[:0]
@@ -353,8 +352,7 @@ func (s *Service) lookForBare(ctx context.Context, r *read, req *api.Request) er
 	return s.readBehind(ctx, r, req)
 }
 
-// readBehind reads what the subjects have whose aliases were found, and judges
-// it.
+// readAliasTargets reads the subjects to which the aliases in r.alias point, and sets the aliases' states.
 func (s *Service) readBehind(ctx context.Context, r *read, req *api.Request) error {
 	if len(r.alias.at) == 0 {
 		return nil
@@ -385,7 +383,7 @@ func (s *Service) readBehind(ctx context.Context, r *read, req *api.Request) err
 	return nil
 }
 
-// auditRead records a read with the people that its answer will show, before a value is opened.
+// auditRead audits a read, with the people that its reply will show. Call it before decrypting a value.
 func (s *Service) auditRead(ctx context.Context, r *read, asked int) error {
 	r.entry.Asked, r.entry.Found, r.entry.Missing = asked, r.found, len(r.ids)-r.found
 	var behind []cloakroom.Pseudonym

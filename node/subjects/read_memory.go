@@ -13,9 +13,8 @@ import (
 	"cloakroom/node/record"
 )
 
-// read is the working memory of one read. It holds pseudonyms, tokens and
-// sealed records, never a value, and is used again for the next request, so
-// that a read allocates nothing per pseudonym.
+// read is the working memory of one read. It holds pseudonyms, storage tokens and encrypted records, never a
+// value. It is reused, so that a read allocates nothing per pseudonym.
 type read struct {
 	scope  readScope
 	caller *caller
@@ -45,34 +44,34 @@ type read struct {
 	shown   []cloakroom.Pseudonym // see auditRead
 
 	lapsed   bool         // a value that was fetched has expired
-	recalled recollection // of a write that has borrowed this memory
+	recalled recollection // used by a write that has borrowed this memory
 
-	second *read // for the few ids that have none of the fields: are they there?
-	behind *read // for those of them that are aliases: what the subjects have
+	second *read // follow-up read for the ids that have none of the fields
+	behind *read // follow-up read for the subjects to which aliases point
 	alias  aliases
 	asked  []uint16 // of a second read: position among its ids → position in the request
 }
 
-// readScope is what a read has besides its query. A handler sets it before it authorizes.
+// readScope holds the parameters of a read besides its query. A handler sets it before it authorizes.
 type readScope struct {
-	name   string // in the audit log, if it is not that of the action
+	name   string // the action in the audit log, if it differs from the policy action
 	field  []byte // a field that must be allowed; no other is read unless the query names it
 	domain []byte // for an action that names a domain
 }
 
-// idState is what routing found out about one id.
+// idState is the result of a read for one id.
 type idState uint8
 
 const (
-	absent      idState = iota // nothing the caller may know of
-	present                    // at least one record to open
-	bare                       // the subject is there, without the fields
-	late                       // as present, but the records are those of [read.second]
-	aliased                    // as present, but the records are those of [read.behind]
+	absent      idState = iota // does not exist, or the caller may not see it
+	present                    // has at least one record to decrypt
+	bare                       // exists, but has none of the fields
+	late                       // like present, but the records are in [read.second]
+	aliased                    // like present, but the records are in [read.aliasTargets]
 	unreachable                // its shard could not answer in time, or may have lost it
 )
 
-// reads lends out working memory.
+// reads is a pool of working memory.
 type reads struct{ pool sync.Pool }
 
 func (p *reads) get() *read {
@@ -119,8 +118,7 @@ func (r *read) sortByShard(rules *rules) {
 	}
 }
 
-// dropHidden drops the field records of id i that the caller may not be told,
-// and returns how many are left.
+// dropHidden drops the field records of id i that the caller may not see, and returns how many are left.
 func (r *read) dropHidden(i int) (left int) {
 	first := int(r.at[i]) * r.columns
 	for k := first; k < first+len(r.fields); k++ {
@@ -136,7 +134,7 @@ func (r *read) dropHidden(i int) (left int) {
 	return left
 }
 
-// record returns the sealed record of field c of id i, nil if there is none.
+// record returns the encrypted record of field c of id i, or nil.
 func (r *read) record(i, c int) []byte {
 	return r.records.At(int(r.at[i])*r.columns + c)
 }
@@ -146,13 +144,12 @@ func (r *read) token(i, c int) *cloakroom.Token {
 	return &r.tokens[int(r.at[i])*r.columns+c]
 }
 
-// visible says whether a field record has not expired by shard time and
-// belongs to a domain of the grant. What stands in its header is proven only
-// when it is opened.
+// visible reports whether a field record is unexpired by shard time and belongs to a domain of the grant.
+// It trusts the header, which is authenticated only when the record is decrypted.
 func (r *read) visible(f *field, rec []byte) bool {
 	var header record.Header
 	if header.Parse(rec) != nil {
-		return true // let opening it fail loudly
+		return true // let decryption report the error
 	}
 	if expired(f.end(&header), r.records.Time) {
 		r.lapsed = true
@@ -161,14 +158,13 @@ func (r *read) visible(f *field, rec []byte) bool {
 	return r.covers(header.Domain)
 }
 
-// expired says whether an expiry in unix seconds has passed at the time now,
-// in unix milliseconds.
+// expired reports whether expiry, in Unix seconds, has passed at now, in Unix milliseconds.
 func expired(expiry uint32, now uint64) bool {
 	return expiry != 0 && uint64(expiry)*1000 <= now
 }
 
-// subject returns the subject record of id i in column c, which may be an
-// alias's, if the caller may know of the subject.
+// subject returns the subject or alias record of id i in column c. It returns false if the record is missing,
+// erased, expired or outside the caller's domains.
 func (r *read) subject(i, c int) (command.SubjectRecord, bool) {
 	rec := r.record(i, c)
 	if rec == nil {
@@ -181,25 +177,22 @@ func (r *read) subject(i, c int) (command.SubjectRecord, bool) {
 	return subject, true
 }
 
-// sharing makes b a further read of the same request: of the same fields, and
-// of the subject records.
+// inheritFrom makes b a follow-up read of r. It reads the same fields, and the subject records.
 func (b *read) sharing(r *read) {
 	b.caller, b.waits, b.fields, b.openers, b.form = r.caller, r.waits, r.fields, r.openers, r.form
 	b.columns = len(b.fields) + 1
 }
 
-// position returns where the id in position i of the request is among those of
-// this second read.
+// position maps position i of the request to a position in the follow-up read b.
 func (b *read) position(i int) int {
 	j, _ := slices.BinarySearch(b.asked, uint16(i))
 	return j
 }
 
-// aliases are those ids of a read that are aliases of the caller's domains. An
-// id is known to be one only after it turned out to have no field of its own,
-// so the ids of a subject that has one name cost nothing for it.
+// aliases lists the ids of a read that are aliases in the caller's domains. Only ids without fields are
+// checked for being aliases, so other ids cost nothing extra.
 type aliases struct {
-	every  bool // this read is of what is behind aliases: their domains decided
+	every  bool // this read is of alias targets, so the aliases' domains were already checked
 	at     []uint16
 	tokens []*cloakroom.Token
 	sealed [][]byte
@@ -212,20 +205,19 @@ func (a *aliases) add(i int, token *cloakroom.Token, sealed []byte) {
 	a.at, a.tokens, a.sealed = append(a.at, uint16(i)), append(a.tokens, token), append(a.sealed, sealed)
 }
 
-// position returns where the id in position i of the request is among the
-// aliases, in whose order their subjects were read.
+// position maps position i of the request to a position among the aliases and their targets.
 func (a *aliases) position(i int) int {
 	j, _ := slices.BinarySearch(a.at, uint16(i))
 	return j
 }
 
-// covers says whether what belongs to a domain may be answered. Behind an alias
-// everything may: it is the alias's domain that the caller asks in.
+// covers reports whether the caller may see records of a domain. For the target of an alias it is always
+// true, because only the alias's domain counts.
 func (r *read) covers(domain cloakroom.Domain) bool {
 	return r.alias.every || r.caller.grant.Domains.Has(domain)
 }
 
-// stateBehind judges the subject behind alias j.
+// targetState returns the state of alias j, given the records of its target.
 func (r *read) stateBehind(j int) idState {
 	if r.states[j] == unreachable {
 		return unreachable

@@ -8,8 +8,7 @@ import (
 	"cloakroom/node/record"
 )
 
-// openPage opens what routing found and writes the answer. It runs inside
-// securemem.Do and allocates nothing.
+// openPage decrypts the fetched records into reply. It runs inside securemem.Do and allocates nothing.
 func (r *read) openPage(ids []cloakroom.Pseudonym, reply *api.ResolveReply) error {
 	for i, id := range ids {
 		switch r.states[i] {
@@ -43,8 +42,7 @@ func (r *read) openPage(ids []cloakroom.Pseudonym, reply *api.ResolveReply) erro
 	return nil
 }
 
-// value opens the first field of id i in the memory of a query. It returns nil if the caller
-// may see none.
+// value decrypts the first field of id i into the query's memory. It returns nil if no value is visible.
 func (r *read) value(i int, query *search.Query) ([]byte, error) {
 	from := r
 	switch r.states[i] {
@@ -67,7 +65,7 @@ func (r *read) subjectFound() (from *read, version cloakroom.Version, err error)
 		return nil, version, cloakroom.ErrUnavailable
 	case absent:
 		return nil, version, cloakroom.ErrNotFound
-	case aliased, bare: // a single read finds something bare only behind an alias
+	case aliased, bare: // a single read is bare only for an alias
 		from = r.behind
 	}
 	subject, there := from.subject(0, from.columns-1)
@@ -77,7 +75,7 @@ func (r *read) subjectFound() (from *read, version cloakroom.Version, err error)
 	return from, subject.Version, nil
 }
 
-// openSubject opens the fields of a single read.
+// openSubject decrypts the fields of a single read into reply.
 func (r *read) openSubject(id cloakroom.Pseudonym, version cloakroom.Version, reply *api.SubjectReply) error {
 	reply.Begin(id, version)
 	reply.Lapsed = r.lapsed
@@ -94,7 +92,7 @@ type valueWriter interface {
 	Value(quotedName, value []byte, rawJSON bool) error
 }
 
-// openFields opens what judging left of the fields of id i into the reply.
+// openFields decrypts the remaining records of id i into reply, and masks them if the form requires it.
 func (r *read) openFields(i int, reply valueWriter) error {
 	for c, f := range r.fields {
 		rec := r.record(i, c)
@@ -109,7 +107,7 @@ func (r *read) openFields(i int, reply valueWriter) error {
 		if err != nil {
 			return err
 		}
-		if r.form != policy.Plain { // whatever is less than plain is at least masked
+		if r.form != policy.Plain { // every form other than plain is masked
 			if value, err = record.Mask(scratch[len(rec):len(rec)], f.typ, value); err != nil {
 				return err
 			}

@@ -15,9 +15,8 @@ const (
 	contextFields  = "fields-receipt"
 )
 
-// receiptBody is what an erasure receipt states. It is built from what the
-// shard keeps of the erasure alone, so that a repeated DELETE gives the same
-// bytes and the same signature (Ed25519 is deterministic).
+// receiptBody is the statement in an erasure receipt. It depends only on the shard's erasure mark, so a
+// repeated DELETE gives the same bytes and the same signature (Ed25519 is deterministic).
 type receiptBody struct {
 	Format    int    `json:"format"`
 	Cluster   string `json:"cluster"`
@@ -31,8 +30,8 @@ type receiptBody struct {
 	BlockedSources *int     `json:"blocked_sources,omitempty"`
 }
 
-// signedReceipt is the answer to DELETE. Signed is the exact text the
-// signature covers, base64; Receipt shows the same to people.
+// signedReceipt is the reply to DELETE. Signed is the exact signed text in base64. Receipt is the same
+// statement in readable form.
 type signedReceipt struct {
 	Receipt   receiptBody `json:"receipt"`
 	Signed    string      `json:"signed"`
@@ -40,7 +39,7 @@ type signedReceipt struct {
 	Key       string      `json:"key"` // id of the signing key, see /v1/keys
 }
 
-// receiptOf states that a subject, erased at that unix second, is no longer served.
+// receiptOf returns the statement that a subject is no longer served. erased is in Unix seconds.
 func (s *Service) receiptOf(id cloakroom.Pseudonym, erased uint32, version cloakroom.Version) receiptBody {
 	return receiptBody{
 		Format:    1,
@@ -52,8 +51,8 @@ func (s *Service) receiptOf(id cloakroom.Pseudonym, erased uint32, version cloak
 	}
 }
 
-// filesReceipt asks the shard whether a subject is erased, and the directory whose files may
-// still hold it.
+// filesReceipt checks that a subject is erased. It returns the receipt, or the number of nodes whose files
+// may still hold the subject.
 func (s *Service) filesReceipt(ctx context.Context, c *caller, id cloakroom.Pseudonym) (receipt []byte, missing int, err error) {
 	mark, err := s.find(ctx, c.rules, nil, id)
 	switch {
@@ -76,7 +75,7 @@ func (s *Service) filesReceipt(ctx context.Context, c *caller, id cloakroom.Pseu
 	return s.sign(contextFiles, body), 0, nil
 }
 
-// sign makes a receipt of a statement.
+// sign signs body and returns the receipt as JSON.
 func (s *Service) sign(purpose string, body receiptBody) []byte {
 	signed := mustJSON(body)
 	keys := s.keys.PublicKeys()

@@ -36,8 +36,8 @@ type fieldReport struct {
 	Retired  bool      `json:"retired,omitempty"`
 }
 
-// Report writes what the cluster holds about a person. The caller needs the actions rights and
-// read, and sees the fields that a read would show, and retired ones. Restrictions do not hide them here.
+// Report writes all data that the cluster holds about a person to reply. The caller needs the actions rights
+// and read. It sees the fields that a read would show, and retired ones. Restrictions do not hide them here.
 func (r Rights) Report(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, reply *api.SubjectReply) error {
 	_, entry, err := r.authorize(req, "report", id)
 	if clear(entry.Subjects); err != nil {
@@ -53,10 +53,10 @@ func (r Rights) Report(ctx context.Context, req *api.Request, id cloakroom.Pseud
 	if err := r.s.gate.Charge(ctx, &rd.entry, id); err != nil {
 		return r.s.refused(rd.entry, err)
 	}
-	if _, err := r.find(ctx, rd.caller, id); err != nil { // a stranger's id costs no search
+	if _, err := r.find(ctx, rd.caller, id); err != nil { // skip the audit search for an unknown id
 		return r.s.refused(rd.entry, err)
 	}
-	// The search can take seconds, so the values and the caller are looked at after it.
+	// The audit search can take seconds, so read the values and check the caller again afterwards.
 	readers, gaps := r.seenBy(ctx, rd.caller, id)
 	p, err := r.fetchReport(ctx, rd, id)
 	if rules := r.s.rulesNow(); rules.callers[rd.caller.credential] == nil {
@@ -116,13 +116,13 @@ func (r Rights) fetchReport(ctx context.Context, rd *read, id cloakroom.Pseudony
 		return p, cloakroom.ErrStaleSchema
 	}
 	p.record, err = command.DecodeSubject(rd.record(0, len(rd.fields)))
-	if errors.Is(err, cloakroom.ErrMalformed) || p.record.Domain != domain { // wiped, and maybe somebody else's by now
+	if errors.Is(err, cloakroom.ErrMalformed) || p.record.Domain != domain { // wiped meanwhile, and the id may have been reused
 		return p, r.s.unknown(id)
 	}
 	return p, err
 }
 
-// judgeReport describes what was fetched, and drops the values that have expired and are not held.
+// buildReport describes the fetched records. It drops expired values, unless the person is under a hold.
 func (r Rights) judgeReport(rd *read, p *flagged) report {
 	doc := report{Made: timeAt(uint32(r.s.now().Unix())), State: "stored", Form: rd.form.String(),
 		About: map[string]fieldReport{}, Withheld: []string{}, Flags: r.describe(p)}
@@ -141,7 +141,7 @@ func (r Rights) judgeReport(rd *read, p *flagged) report {
 	for c, f := range rd.fields {
 		header, err := record.ParseHeader(rd.record(0, c))
 		if err != nil {
-			continue // there is none, or opening it fails loudly
+			continue // there is no record, or decryption will report the error
 		}
 		end := f.end(&header)
 		about := fieldReport{Purposes: append([]string{}, f.Purposes...), Since: timeAt(header.Collected).Truncate(oneDay),

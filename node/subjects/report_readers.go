@@ -18,8 +18,8 @@ type seenBy struct {
 	Last      time.Time `json:"last"`
 }
 
-// seenBy says who has read a person, and why the list may be incomplete. It leaves out the
-// readers' addresses, which are the personal data of others.
+// seenBy returns the principals that have read a person, and the reasons why the list may be incomplete. It
+// leaves out the readers' addresses, which are the personal data of others.
 func (r Rights) seenBy(ctx context.Context, c *caller, id cloakroom.Pseudonym) (rows []seenBy, gaps []string) {
 	found := r.s.trail.Readers(ctx, id, time.Time{}, time.Time{})
 	rows, gaps = []seenBy{}, []string{}

@@ -6,10 +6,10 @@ import (
 	"cloakroom"
 )
 
-// All domains share the times of a person's flags, values and readers. To the second, they
-// would join the pseudonyms of two domains.
+// The times of a person's flags, values and readers are the same in all domains. Exact times would let two
+// domains match their pseudonyms.
 
-// seesOnlyDays reports whether a caller is told days instead of times about a person.
+// seesOnlyDays reports whether times about p must be truncated to days for c.
 func (c *caller) seesOnlyDays(p *flagged) bool {
 	return p.domain != cloakroom.DefaultDomain && !c.coversAllDomains()
 }

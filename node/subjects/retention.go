@@ -19,7 +19,7 @@ func (f *field) end(h *record.Header) uint32 {
 	return f.End(h.Expiry, h.Collected, h.Written)
 }
 
-// endOfNew is end for a header that is not sealed yet. Sealing rounds its expiry down.
+// endOfNew is like end for a header that is not encrypted yet. Encryption rounds a coarse expiry down to days.
 func (f *field) endOfNew(h record.Header) uint32 {
 	if !h.Fine {
 		h.Expiry -= h.Expiry % uint32(oneDay/time.Second)
@@ -27,22 +27,23 @@ func (f *field) endOfNew(h record.Header) uint32 {
 	return f.end(&h)
 }
 
-// living returns the header of a sealed record, if there is one that has not expired at
-// now, in Unix milliseconds.
+// liveHeader returns the header of an encrypted record, and reports whether the record exists and is unexpired
+// at now, in Unix milliseconds.
 func (f *field) living(sealed []byte, now uint64) (record.Header, bool) {
 	h, err := record.ParseHeader(sealed)
 	return h, err == nil && !expired(f.end(&h), now)
 }
 
-// inherit changes the header of a value that replaces a living one. asked says whether
-// its expiry comes from a ttl.
+// inherit updates h, the header of a new value, from the header of the unexpired value that it replaces. asked
+// says whether the expiry in h comes from a ttl.
 func (f *field) inherit(h, old *record.Header, asked bool) {
 	h.Collected = old.Collected
 	if h.Expiry == 0 {
 		return
 	}
 	if !asked && f.Pending(h.Written) != 0 && (old.Expiry == 0 || old.Expiry > h.Expiry) {
-		// The cut will end it. Until then it can be taken back, also after a nightly sync.
+		// Keep the old expiry, which the pending cut will shorten. The cut can then still be reverted, even
+		// after a nightly sync has rewritten the value.
 		h.Expiry, h.Fine = old.Expiry, h.Fine || old.Fine
 	}
 	if f.RetentionFrom != directory.Collection || f.MaxRetention == 0 || old.Expiry == 0 {
@@ -54,12 +55,13 @@ func (f *field) inherit(h, old *record.Header, asked bool) {
 	}
 }
 
-// dateSchema prepares a change of the schema for the cluster's level, and gives it the time.
+// timestampSchema sets the times of a schema change. At cluster level 0, which has no such times, it clears
+// RetentionFrom instead.
 func dateSchema(s *Service, change *directory.SetSchema) {
 	view := s.cluster.Directory()
 	if view.Settings.Level == 0 {
 		for i := range change.Fields {
-			change.Fields[i].RetentionFrom = "" // last_write, the only kind there
+			change.Fields[i].RetentionFrom = "" // means last_write, the only kind at level 0
 		}
 		return
 	}

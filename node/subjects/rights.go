@@ -15,21 +15,22 @@ import (
 	"cloakroom/node/policy"
 )
 
-// Rights carries out a person's rights. It implements [api.Rights] and is safe for concurrent use.
+// Rights serves the requests about a person's rights. It implements [api.Rights] and is safe for concurrent use.
 type Rights struct{ s *Service }
 
-// RightsOf returns the rights of the people that a service keeps.
+// RightsOf returns the Rights of a service.
 func RightsOf(s *Service) Rights { return Rights{s} }
 
 var errFlagLevel = cloakroom.Because(cloakroom.ErrConflict,
 	"restrictions, objections, holds and blocked sources need level 1: an operator runs 'cloakroom settings set level 1'")
 
-// flagged is a person with the place of their flags. All pseudonyms of a person share it.
+// flagged is a person with the slot and token under which the directory stores their flags. All pseudonyms of
+// a person share these flags.
 type flagged struct {
 	found
 	slot   cloakroom.Slot
 	token  cloakroom.Token
-	linked []cloakroom.Token // the others that shared the flags when the call began
+	linked []cloakroom.Token // the other pseudonyms that shared the flags when the call began
 }
 
 func (r Rights) locate(f found) (flagged, error) {
@@ -43,8 +44,8 @@ func (r Rights) flagsOf(p *flagged) []directory.Flag {
 	return r.s.cluster.Directory().Flags.Of(p.slot, p.token)
 }
 
-// find returns the person of a pseudonym, also an erased or expired one. Flags outlive a person
-// who was wiped or lost. No domain is known then, so only a grant for all domains finds them.
+// find returns the person of a pseudonym, even an erased or expired one. Flags outlive a person who was wiped
+// or lost. The domain is then unknown, so only a grant for all domains finds that person.
 func (r Rights) find(ctx context.Context, c *caller, id cloakroom.Pseudonym) (flagged, error) {
 	f, err := r.s.find(ctx, c.rules, nil, id)
 	if err != nil {
@@ -57,7 +58,7 @@ func (r Rights) find(ctx context.Context, c *caller, id cloakroom.Pseudonym) (fl
 	return p, r.s.unknown(id)
 }
 
-// authorize is the gate of the action rights. It records a refusal.
+// authorize checks that the caller has the action rights. It audits a refusal.
 func (r Rights) authorize(req *api.Request, call string, id cloakroom.Pseudonym) (*caller, gate.Entry, error) {
 	c := req.Caller.(*caller)
 	entry, err := r.s.operate(req, c, policy.Rights)
@@ -94,7 +95,7 @@ var flagMembers = map[string]struct {
 	"hold":         {directory.LegalHold, "hold", "lift-hold"},
 }
 
-// SetFlags places and lifts flags. It returns when they hold on every node.
+// SetFlags places and lifts flags. It returns when every node enforces the change.
 func (r Rights) SetFlags(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, changes []api.FlagChange) ([]byte, error) {
 	c, entry, err := r.authorize(req, "set-flags", id)
 	defer clear(entry.Subjects)
@@ -148,8 +149,8 @@ func (r Rights) plan(p *flagged, changes []api.FlagChange, entry gate.Entry) (cm
 	return cmd, entries, nil
 }
 
-// purposeNamed returns the purpose that a caller's text names, or "". A purpose that has left
-// the schema counts while the person has a flag for it, so that it can be lifted.
+// purposeNamed returns the purpose that a caller's text names, or "". A purpose that has left the schema is
+// accepted while the person has a flag for it, so that the flag can be lifted.
 func (r Rights) purposeNamed(p *flagged, text []byte) string {
 	if string(text) == directory.AnyPurpose {
 		return directory.AnyPurpose
@@ -169,14 +170,15 @@ func (r Rights) purposeNamed(p *flagged, text []byte) string {
 	return name
 }
 
-// carryOut changes a person's flags in the directory and in the shard.
+// applyFlags changes a person's flags in the directory and in the shard.
 func (r Rights) carryOut(ctx context.Context, p *flagged, cmd directory.SetFlags) error {
 	epoch, err := r.propose(ctx, cmd)
 	if err != nil {
 		return err
 	}
 	if changesHold(cmd) && r.holdFlagged(p) {
-		// The barrier can outlast the call, and the hold already shows. tellShard reports a failure.
+		// Copy the hold now: it is already visible, and the barrier can outlast the call. notifyShard
+		// repeats the copy and reports a failure.
 		_, _ = r.copyHold(ctx, p)
 	}
 	if err := r.s.cluster.SettleView(ctx, epoch); err != nil {
@@ -189,7 +191,7 @@ func (r Rights) carryOut(ctx context.Context, p *flagged, cmd directory.SetFlags
 	return halfDone(r.linkIfFlagged(ctx, p))
 }
 
-// order changes flags in the directory, and waits until no node decides by an older view.
+// commitFlags changes flags in the directory, and waits until no node uses an older view.
 func (r Rights) order(ctx context.Context, cmd directory.SetFlags) error {
 	epoch, err := r.propose(ctx, cmd)
 	if err != nil {
@@ -210,7 +212,8 @@ func (r Rights) propose(ctx context.Context, cmd directory.SetFlags) (uint64, er
 	return result.Epoch, err
 }
 
-// halfDone is the error of a step that follows a change of the directory.
+// flagsUnconfirmed turns the failure of a step after the directory was changed into ErrOutcomeUnknown. It
+// returns nil if err is nil.
 func halfDone(err error) error {
 	if err == nil {
 		return nil
@@ -218,8 +221,8 @@ func halfDone(err error) error {
 	return fmt.Errorf("%w: flags changed, not confirmed: %v", cloakroom.ErrOutcomeUnknown, err)
 }
 
-// tellShard has the person's shard enforce a changed hold, and send an event for each pseudonym.
-// The event comes after the barrier, so a cache that asks again gets the new answer.
+// notifyShard copies a changed hold to the person's shard, and emits an event for each pseudonym. Call it
+// after the barrier, so that a cache that asks again gets the new answer.
 func (r Rights) tellShard(ctx context.Context, p *flagged, cmd directory.SetFlags) (err error) {
 	var result command.Result
 	if changesHold(cmd) {
@@ -234,8 +237,8 @@ func (r Rights) tellShard(ctx context.Context, p *flagged, cmd directory.SetFlag
 	return result.Err(command.Hold)
 }
 
-// forget frees the flags of a person who is gone. They stay while a linked pseudonym may need
-// them. If freeing fails they stay too, and do no harm.
+// removeFlags removes the flags of a person who is gone, unless a linked pseudonym may still need them. It
+// ignores errors, because leftover flags do no harm.
 func (r Rights) forget(ctx context.Context, p *flagged) {
 	if flags := r.flagsOf(p); len(flags) > 0 {
 		ctx, cancel := context.WithTimeout(ctx, untieWait)
@@ -277,7 +280,7 @@ func (r Rights) describe(p *flagged) flagsDocument {
 	return d
 }
 
-// timeAt turns unix seconds into a time, and 0 into none.
+// timeAt converts Unix seconds to a time, and 0 to the zero time.
 func timeAt(seconds uint32) time.Time {
 	if seconds == 0 {
 		return time.Time{}

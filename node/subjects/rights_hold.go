@@ -9,8 +9,8 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// A legal hold is kept twice. The directory's flag outlives the loss of a shard. The bit in
-// the subject record stops writes, also those that were under way when the hold came.
+// A legal hold is stored twice. The directory's flag outlives the loss of a shard. The bit in the subject
+// record stops writes, including those that were in flight when the hold was placed.
 
 func changesHold(cmd directory.SetFlags) bool {
 	return slices.ContainsFunc(slices.Concat(cmd.Lift, cmd.Place), func(f directory.Flag) bool { return f.Kind == directory.LegalHold })
@@ -21,8 +21,8 @@ func (r Rights) holdFlagged(p *flagged) bool {
 	return r.s.cluster.Directory().Flags.Has(p.slot, p.token, directory.LegalHold)
 }
 
-// copyHold makes the person's shard agree with the directory. It looks again afterwards,
-// because an opposite call may have overtaken this one.
+// copyHold copies the person's hold from the directory to the shard. It then checks the directory again,
+// because a concurrent call may have changed the hold.
 func (r Rights) copyHold(ctx context.Context, p *flagged) (command.Result, error) {
 	for range writeRetries {
 		c := command.Command{Kind: command.Hold}

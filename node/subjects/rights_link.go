@@ -10,8 +10,8 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// Flags stand under a person's first pseudonym, and only the shard knows the others. So that
-// flags reach those after the shard is lost, the directory gets a link for each. Level 2.
+// Flags are stored under a person's first pseudonym, and only the shard knows the aliases. From cluster level 2
+// on, the directory also has a link for each alias, so that the flags still cover it after the shard is lost.
 
 // linkEvery is how often a shard's leader looks for flagged people whose links are missing.
 const linkEvery = time.Hour
@@ -74,7 +74,8 @@ func (r Rights) linkNewAlias(ctx context.Context, w *write) {
 	}
 }
 
-// LinkShard adds the links that a failure, or a level below 2, has left out.
+// LinkShard adds the links that are missing after a failure or from before cluster level 2. It works only on
+// the shard's leader, and at most once per linkEvery.
 func (s *Sweeper) LinkShard(ctx context.Context, shard cloakroom.ShardID) error {
 	view, now := s.cluster.Directory(), s.service.uptime()
 	if !linksAllowed(view) || !s.cluster.Leads(shard) || now < time.Duration(s.linkDue[shard].Load()) {
@@ -98,8 +99,8 @@ func (s *Sweeper) LinkShard(ctx context.Context, shard cloakroom.ShardID) error 
 	return nil
 }
 
-// proposeToAll proposes a command for a person, and for each linked pseudonym: after a loss,
-// an import makes those subjects of their own. It returns the result for the person.
+// proposeToAll proposes a command for a person and for each linked pseudonym, because an import after a loss
+// turns those into separate subjects. It returns the result for the person.
 func (r Rights) proposeToAll(ctx context.Context, p *flagged, c command.Command) (command.Result, error) {
 	var commands []command.Command
 	for _, c.Subject = range append([]cloakroom.Token{p.token}, p.linked...) {

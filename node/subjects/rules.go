@@ -14,15 +14,13 @@ import (
 	"cloakroom/node/record"
 )
 
-// rules is one directory view compiled for the gates: who may call, what each
-// may do, and how fields and purposes are looked up. It is immutable; a request
-// uses one rules from its first gate to its last, so that it never sees half
-// of a change.
+// rules is one view of the directory, compiled for fast lookup of callers, grants, fields and purposes. It is
+// immutable. Each attempt of a request uses a single rules, so it never sees half of a change.
 type rules struct {
 	view     *directory.View
 	shown    *cluster.Shown // the same view, with its lease
 	callers  map[directory.Digest]*caller
-	minters  map[[16]byte]*caller // the same, by the half of the credential that a browser grant has
+	minters  map[[16]byte]*caller // the callers, by the half of the credential that a browser grant carries
 	purposes map[string]purpose
 	fields   [policy.MaxField + 1]*field // by number, retired ones included
 	declared []cloakroom.FieldNumber     // every number ever declared, ascending
@@ -33,7 +31,7 @@ type rules struct {
 	maxBytes int // of the values of all live fields together
 }
 
-// field is one declared field with its member name as the answer writes it.
+// field is a declared field, with its name quoted for JSON replies.
 type field struct {
 	directory.Field
 	typ    record.Type
@@ -46,13 +44,13 @@ type caller struct {
 	credential directory.Digest
 	grant      policy.Grant
 	stored     *directory.Grant
-	addsOnly   bool          // it replaces nobody
-	someFields bool          // it has the action erase, but not for whole people
-	browser    *browserGrant // nil: it calls with its own token
+	addsOnly   bool          // may create people, but not replace them
+	someFields bool          // has the action erase, but not for all fields
+	browser    *browserGrant // nil unless the call uses a browser grant
 	rules      *rules
 }
 
-// under returns c under other rules. It returns false if its token has ended.
+// under returns the same caller under the rules r. It returns false if r does not know c's bearer token.
 func (c *caller) under(r *rules) (*caller, bool) {
 	anew, known := r.callers[c.credential]
 	if known && c.browser != nil {
@@ -119,9 +117,8 @@ func compile(view *directory.View) *rules {
 	return r
 }
 
-// grantOf compiles a grant. A purpose of the grant that no field declares any
-// more gets a number no request can name, so that losing its purposes never
-// turns a restricted grant into an unrestricted one.
+// grantOf compiles a grant. A purpose that no field declares any more becomes unusedPurpose. Dropping it could
+// leave an empty set, which allows every purpose.
 func grantOf(g *directory.Grant, purposes map[string]int) policy.Grant {
 	grant := policy.Grant{
 		Actions: actions.NewSet(g.Actions...),
@@ -151,14 +148,14 @@ func grantOf(g *directory.Grant, purposes map[string]int) policy.Grant {
 	return grant
 }
 
-// unusedPurpose is given to no purpose of a schema.
+// unusedPurpose is a purpose number that no request can name.
 const unusedPurpose = policy.MaxPurpose
 
 // maxPurposes is how many purposes one schema can name.
 const maxPurposes = unusedPurpose - 1
 
-// purpose looks up what the caller named; no name is the zero purpose. The
-// name comes back only if the schema declares it.
+// purpose looks up a purpose by name. An empty name gives the zero purpose. The string is the name if the
+// schema declares it, and "" otherwise.
 func (r *rules) purpose(name []byte) (policy.Purpose, string) {
 	if len(name) == 0 {
 		return policy.Purpose{}, ""
@@ -175,8 +172,8 @@ type purpose struct {
 	name string
 }
 
-// numberPurposes gives each purpose a number, from 1 on in the order of the
-// names. Those beyond the last number get none and are unknown to every gate.
+// numberPurposes numbers the purposes from 1, in the order of their names. Purposes beyond maxPurposes get no
+// number and count as unknown.
 func numberPurposes(declared map[string]policy.Fields) map[string]int {
 	numbers := make(map[string]int, len(declared))
 	for i, name := range slices.Sorted(maps.Keys(declared)) {
@@ -207,7 +204,7 @@ func (r *rules) names(set policy.Fields) []string {
 	return names
 }
 
-// domain looks up what the caller named; no name is the default domain.
+// domain looks up a domain by name. An empty name gives the default domain.
 func (r *rules) domain(name []byte) (cloakroom.Domain, bool) {
 	if len(name) == 0 {
 		return cloakroom.DefaultDomain, true

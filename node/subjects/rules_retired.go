@@ -29,7 +29,7 @@ func (r *rules) retiredField(name []byte) *field {
 	return nil
 }
 
-// withRetired adds to the names of fields the granted retired fields that once had one of them.
+// withRetired returns names, plus the granted retired fields that once had one of these names.
 func (c *caller) withRetired(names [][]byte) (all []string) {
 	for _, name := range names {
 		count := len(all)

@@ -13,7 +13,7 @@ func (c *caller) errSomeFields() error {
 	return cloakroom.Because(cloakroom.ErrDenied, "erasing a person takes a grant for all fields, and this one lacks "+c.rules.fieldList(lacking))
 }
 
-// tighten applies access.strict to the caller of p.
+// applyStrict limits c, the caller of p, if the setting access.strict is on.
 func (c *caller) tighten(view *directory.View, p *directory.Principal) {
 	if !view.Settings.Strict {
 		return

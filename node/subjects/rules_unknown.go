@@ -18,7 +18,8 @@ const (
 // a name, so the pattern leaves out e-mail addresses, numbers, tokens and capitalized words.
 var fieldLike = regexp.MustCompile(`^[a-z][A-Za-z_]{0,31}[0-9]?$`)
 
-// unknownField returns the fault for a name that no live field has. It goes only into the answer.
+// unknownField returns the fault for a name that no live field has. The fault may quote the name, so it
+// belongs only in the reply.
 func (c *caller) unknownField(item int, name []byte) cloakroom.Fault {
 	fault := cloakroom.Fault{Item: item, Reason: reasonUnknownField}
 	named := fieldLike.Match(name)

@@ -49,14 +49,12 @@ func (s *Service) Schema(ctx context.Context, req *api.Request) ([]byte, error) 
 	return schemaText(req.Caller.(*caller).rules.view.Schema), nil
 }
 
-// SetSchema declares the live fields anew. Fields left out are retired: they
-// take no values any more and are erased with their subjects all the same. A
-// retired field that is listed by its number as live is restored.
+// SetSchema replaces the list of live fields. Omitted fields are retired: they take no more values, but are
+// still erased with their subjects. Listing a retired field by its number as live restores it.
 //
-// It returns once every shard knows the schema and answers nobody from before,
-// so that no node reads or writes by an older one from then on.
-// [cloakroom.ErrOutcomeUnknown] says that it may be in force, and is perhaps
-// not known everywhere yet.
+// It returns once every shard knows the schema and no replica serves an earlier state, so that no node uses
+// the old schema afterwards. [cloakroom.ErrOutcomeUnknown] means that the schema may be in force, but may
+// not be known everywhere yet.
 func (s *Service) SetSchema(ctx context.Context, req *api.Request, body []byte) ([]byte, error) {
 	c := req.Caller.(*caller)
 	entry, err := s.operate(req, c, policy.SchemaWrite)
@@ -105,9 +103,8 @@ func (s *Service) applySchema(ctx context.Context, change *directory.SetSchema) 
 	return err
 }
 
-// schemaFaults returns what is wrong with a change, as [cloakroom.Faults], as
-// far as this node can tell: it may not know the schema yet that the change
-// builds on.
+// schemaFaults validates a change and returns [cloakroom.Faults]. It checks only the cluster level if this
+// node is not at the epoch that the change builds on.
 func (s *Service) schemaFaults(change *directory.SetSchema) error {
 	view := s.cluster.Directory()
 	if at := slices.IndexFunc(change.Fields, directory.HasLines); at >= 0 && view.Settings.Level == 0 {
@@ -147,8 +144,8 @@ func nameFaults(faults cloakroom.Faults, change *directory.SetSchema) error {
 
 var errOtherEpoch = api.Because(cloakroom.ErrConflict, "the schema is at another epoch: get it, and build the change on what it says")
 
-// changeSchema has the directory carry out the change and returns the epoch of
-// the new schema. A refusal says why.
+// changeSchema proposes the change to the directory and returns the epoch of the new schema. If the directory
+// refuses it, the error gives the reason.
 func (s *Service) changeSchema(ctx context.Context, change *directory.SetSchema) (uint32, error) {
 	dateSchema(s, change)
 	result, err := s.cluster.ProposeDirectory(ctx, &directory.Command{SetSchema: change})
@@ -168,8 +165,7 @@ func (s *Service) changeSchema(ctx context.Context, change *directory.SetSchema)
 	return result.SchemaEpoch, err
 }
 
-// tellShards makes every shard know the schema, and waits until none of its
-// replicas answers from before it did.
+// notifyShards sends the schema epoch to every shard, and waits until no replica serves an earlier state.
 func (s *Service) tellShards(ctx context.Context, epoch uint32) error {
 	faults := make([]error, len(s.cluster.Directory().Shards))
 	var shards sync.WaitGroup
@@ -187,7 +183,7 @@ func (s *Service) tellShards(ctx context.Context, epoch uint32) error {
 func (s *Service) tellShard(ctx context.Context, shard cloakroom.ShardID, epoch uint32) error {
 	level := []command.Command{{Kind: command.Level, SchemaEpoch: epoch}}
 	results, at, err := s.cluster.Propose(ctx, shard, level)
-	for errors.Is(err, cloakroom.ErrOutcomeUnknown) && ctx.Err() == nil { // telling it twice does no harm
+	for errors.Is(err, cloakroom.ErrOutcomeUnknown) && ctx.Err() == nil { // the command is idempotent
 		results, at, err = s.cluster.Propose(ctx, shard, level)
 	}
 	if err == nil {
@@ -212,11 +208,11 @@ func ParseSchema(document []byte) ([]directory.Field, error) {
 // and a longest retention: data protection by default (GDPR art. 25).
 func parseSchema(body []byte) (*directory.SetSchema, error) {
 	var wire schemaJSON
-	// encoding/json takes another case of a name for the name.
+	// This is encoding/json/v2, because encoding/json matches member names case-insensitively.
 	if err := json.Unmarshal(body, &wire, json.RejectUnknownMembers(true)); err != nil {
 		return nil, fmt.Errorf("read schema: %w", cloakroom.ErrMalformed)
 	}
-	if wire.Fields == nil { // to leave the member out is no way to retire every field
+	if wire.Fields == nil { // a forgotten member must not retire every field
 		return nil, fmt.Errorf("read schema: no member fields: %w", cloakroom.ErrMalformed)
 	}
 	change := &directory.SetSchema{ExpectedEpoch: wire.Epoch}

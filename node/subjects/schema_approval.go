@@ -8,11 +8,11 @@ import (
 	"cloakroom/node/approval"
 )
 
-// approveSchema holds a change back until it has the approval that it needs. The
-// directory checks that again. reach says how many stored values the change ends earlier.
+// approveSchema returns an error if the change needs an approval that it lacks. The directory checks this
+// again. reach describes, for the approver, the stored values that the change affects.
 func (a *access) approveSchema(ctx context.Context, c *caller, change *directory.SetSchema, reach func() []string) error {
 	if r := a.rulesNow(); change.ExpectedEpoch == r.view.Schema.Epoch+1 {
-		a.awaitSchema(ctx, r) // the caller may have it from another node
+		a.awaitSchema(ctx, r) // the caller may have read that epoch from another node
 	}
 	lines, content := a.cluster.Directory().Review(change)
 	if len(lines) == 0 {

@@ -13,17 +13,17 @@ import (
 	"cloakroom/node/policy"
 )
 
-// censusTime is how long a census counts. It estimates the rest.
+// censusTimeout is how long a census counts. It estimates the rest.
 const censusTime = 2 * time.Second
 
-// census counts the stored values that a change of the schema reaches.
+// census counts the stored values that a schema change affects.
 type census struct {
 	Fields     []censusField     `json:"fields"`
 	Retired    []retiringField   `json:"retired,omitempty"`
 	Restorable []restorableField `json:"restorable,omitempty"`
 	Estimated  bool              `json:"estimated"`
 
-	stock stock // of those fields only, under the rules that apply now
+	stock stock // reads only the affected fields, under the current rules
 }
 
 type censusField struct {
@@ -51,7 +51,7 @@ type restorableField struct {
 	Reused       bool                  `json:"reused,omitzero"` // the change gives its name to another field
 }
 
-// PreviewSchema says how many stored values a schema would end early or retire. It changes nothing.
+// PreviewSchema reports how many stored values a schema would expire early or retire. It changes nothing.
 func (s *Service) PreviewSchema(ctx context.Context, req *api.Request, body []byte) ([]byte, error) {
 	entry, err := s.operate(req, req.Caller.(*caller), policy.SchemaWrite)
 	if err != nil {
@@ -62,7 +62,7 @@ func (s *Service) PreviewSchema(ctx context.Context, req *api.Request, body []by
 	change, err := parseSchema(body)
 	if err == nil {
 		if r := s.rulesNow(); change.ExpectedEpoch == r.view.Schema.Epoch+1 {
-			s.awaitSchema(ctx, r) // the caller may have it from another node
+			s.awaitSchema(ctx, r) // the caller may have read that epoch from another node
 		}
 		err = s.schemaFaults(change)
 	}
@@ -75,8 +75,7 @@ func (s *Service) PreviewSchema(ctx context.Context, req *api.Request, body []by
 	return mustJSON(&c), s.gate.Record(ctx, &entry, nil, nil)
 }
 
-// take counts for every field whose rule, after the change, has yet to reach stored values,
-// and for every field that the change retires.
+// take counts the values of each field that the change retires, or that has a pending retention cut after it.
 func (c *census) take(ctx context.Context, s *Service, change *directory.SetSchema) error {
 	dateSchema(s, change)
 	view := s.cluster.Directory()
@@ -114,8 +113,8 @@ func (c *census) take(ctx context.Context, s *Service, change *directory.SetSche
 	return nil
 }
 
-// countShard adds the values of one shard. Tokens are random, so the subjects that it has
-// seen when the time is over are a fair sample, and the last token tells their share.
+// countShard counts the values of one shard until the given uptime, and estimates the rest. Storage tokens are
+// random, so the subjects seen by then are a fair sample, and the last token tells which fraction they are.
 func (c *census) countShard(ctx context.Context, s *Service, shard cloakroom.ShardID, until time.Duration) error {
 	const leastSample = 2048
 	before, seen := slices.Clone(c.Fields), 0
@@ -141,7 +140,7 @@ func (c *census) countShard(ctx context.Context, s *Service, shard cloakroom.Sha
 	}
 }
 
-// count adds the living values of subject i of the stock.
+// count adds the unexpired values of subject i of the batch.
 func (c *census) count(i int) {
 	for v := range c.stock.values(i) {
 		if v.endedBy(c.stock.now()) {
@@ -159,7 +158,7 @@ func (c *census) count(i int) {
 	}
 }
 
-// extrapolate scales what was counted since before from the tokens up to last to all.
+// extrapolate scales the counts added since before, which cover the tokens up to last, to the whole shard.
 func (c *census) extrapolate(before []censusField, last cloakroom.Token) {
 	share := (float64(binary.BigEndian.Uint32(last[:])) + 1) / (1 << 32)
 	scale := func(from, to int) int { return from + int(float64(to-from)/share) }
@@ -170,8 +169,8 @@ func (c *census) extrapolate(before []censusField, last cloakroom.Token) {
 	c.Estimated = true
 }
 
-// describeReach tells an approver how many values a change reaches. A shard that is down
-// does not hold the change up, because it may be the one that takes a mistake back.
+// describeReach tells an approver how many values a change affects. A shard that is down does not block the
+// change, because the change may be needed to revert a mistake.
 func describeReach(ctx context.Context, s *Service, change *directory.SetSchema) (lines []string) {
 	ctx, cancel := context.WithTimeout(ctx, sweepPatience)
 	defer cancel()

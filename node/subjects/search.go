@@ -17,7 +17,7 @@ import (
 	"cloakroom/securemem"
 )
 
-// pageTime is how long a search looks for the hits of one page.
+// pageTimeout is how long a search looks for the hits of one page.
 const pageTime = 2500 * time.Millisecond
 
 const (
@@ -27,7 +27,7 @@ const (
 
 var errFewCharacters = api.Malformed("contains needs at least 2 characters, without spaces and accents")
 
-// Search finds people by a value. The indexes only suggest them: each hit passes an ordinary read.
+// Search finds people by a value. The indexes only supply candidates, and an ordinary read verifies each one.
 func (s *Service) Search(ctx context.Context, req *api.Request, q *api.Search, subjects *api.ResolveReply) (api.Found, error) {
 	r := s.reads.get()
 	defer s.reads.put(r)
@@ -47,7 +47,7 @@ func (s *Service) Search(ctx context.Context, req *api.Request, q *api.Search, s
 		return api.Found{}, s.refused(r.entry, err)
 	}
 	r.entry.Asked, r.entry.Found = len(found.IDs), len(found.IDs)
-	if err := s.gate.Record(ctx, &r.entry, found.IDs, nil); err != nil { // it charges the hits
+	if err := s.gate.Record(ctx, &r.entry, found.IDs, nil); err != nil { // Record also charges the hits
 		return api.Found{}, err
 	}
 	if len(q.Fields) > 0 && len(found.IDs) > 0 {
@@ -56,7 +56,7 @@ func (s *Service) Search(ctx context.Context, req *api.Request, q *api.Search, s
 	return found, err
 }
 
-// searching is one page of a search on its way.
+// pageSearch is the state of the search for one page.
 type searching struct {
 	*scan
 	req    *api.Request
@@ -108,7 +108,7 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 	return found, err
 }
 
-// newQuery holds a search against its field, and prepares it.
+// newQuery checks that the field supports the search, and builds the query.
 func (s *Service) newQuery(ctx context.Context, f *field, q *api.Search) (*search.Query, error) {
 	if !q.Contains && f.Type != directory.Text { // no stored value has spaces around it, but a typed one may
 		securemem.Do(func() { q.Text = bytes.TrimSpace(q.Text) })
@@ -168,7 +168,7 @@ func (x *searching) fill(ctx context.Context, limit int) error {
 	return nil
 }
 
-// leftOut reports whether the scan has passed a shard that failed or may have lost people.
+// leftOut reports whether the scan has reached a shard that failed or may have lost people.
 func (x *searching) leftOut() bool {
 	for _, shard := range x.s.cluster.Directory().Shards {
 		if shard.Loss != nil {
@@ -178,8 +178,8 @@ func (x *searching) leftOut() bool {
 	return x.gap < x.shards && x.gap <= x.at.shard
 }
 
-// take adds the hits that the caller may see to the page, until that is full. It returns how
-// many it has looked at.
+// take adds the hits that the caller may see to the page, until the page is full. It returns how many hits
+// it has examined.
 func (x *searching) take(ctx context.Context, hits []position, limit int) (int, error) {
 	ids, from, err := x.pseudonyms(ctx, hits)
 	defer clear(ids)
@@ -209,8 +209,8 @@ func (x *searching) take(ctx context.Context, hits []position, limit int) (int, 
 	return taken, err
 }
 
-// pseudonyms returns the pseudonyms that hits have in the domain of the search, and for each the
-// number of its hit. It leaves canaries out, because an honest search would suspend its caller.
+// pseudonyms returns the pseudonyms of the hits in the domain of the search, and for each its position in
+// hits. It leaves canaries out, because they would get an honest caller suspended.
 func (x *searching) pseudonyms(ctx context.Context, hits []position) (ids []cloakroom.Pseudonym, from []int, err error) {
 	view, names := x.s.cluster.Directory(), slices.Clone(hits)
 	if len(view.Domains) > 1 {
@@ -227,7 +227,8 @@ func (x *searching) pseudonyms(ctx context.Context, hits []position) (ids []cloa
 	return ids, from, x.s.records.IDsOf(cloakroom.SubjectField, tokens, ids)
 }
 
-// inDomain replaces the token of each subject by that of its pseudonym in the domain, or by zero.
+// inDomain replaces each subject token with the token of the subject's pseudonym in x.domain, or with zero if
+// there is none.
 func (x *searching) inDomain(ctx context.Context, names []position) {
 	how := sight{x.req.Level, x.waits}
 	var aliases []position
@@ -254,8 +255,8 @@ func (x *searching) inDomain(ctx context.Context, names []position) {
 	}
 }
 
-// readValues fetches the fields that the caller asks for into r, and drops the people from
-// found who have gone since they were checked. It reports whether a shard failed.
+// readValues fetches the requested fields into r, and removes from found the people who have gone since they
+// were verified. It reports whether a shard failed.
 func (s *Service) readValues(ctx context.Context, r *read, req *api.Request, q *api.Search, found *api.Found) (failed bool, err error) {
 	if !slices.ContainsFunc(q.Fields, func(name []byte) bool { return string(name) == string(q.Field) }) {
 		at := slices.Index(r.fields, r.caller.rules.field(q.Field))

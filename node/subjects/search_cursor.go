@@ -9,8 +9,8 @@ import (
 	"cloakroom/securemem"
 )
 
-// searchCursor says where a search goes on. Any node can continue it. Its plaintext, sealed as
-// opaque.go says:
+// searchCursor is the position at which a search resumes, on any node. Its plaintext, encrypted as opaque.go
+// describes:
 //
 //	offset  size  content
 //	0       1     1, or 2 if an earlier page was incomplete
@@ -30,7 +30,7 @@ var (
 	errSearchCursor = api.Malformed("cursor is not one that this cluster gave to this caller for this search")
 )
 
-// openCursor returns the cursor of a search, which is the beginning if it has none.
+// openCursor decrypts and verifies the cursor of q. If q has none, it returns a cursor at the beginning.
 func (s *Service) openCursor(r *read, f *field, q *api.Search) (c searchCursor, err error) {
 	kind := binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(nil, uint16(f.Number)), uint16(r.domain))
 	if q.Contains {

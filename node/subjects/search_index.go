@@ -27,7 +27,7 @@ func (s *Service) newIndex(cfg *Config) (*search.Index, error) {
 // UpdateIndex keeps the search index up to date until ctx ends.
 func (s *Service) UpdateIndex(ctx context.Context) { s.index.Run(ctx) }
 
-// SearchStatus returns how far the search index of this node is.
+// SearchStatus returns the size and build progress of this node's search index.
 func (s *Service) SearchStatus() sysapi.SearchStatus {
 	rules, status := s.rulesNow(), sysapi.SearchStatus{SearchBytes: s.index.Bytes()}
 	for _, f := range rules.indexed {

@@ -12,12 +12,11 @@ import (
 	"cloakroom/securemem"
 )
 
-// searchRequest asks another node to search its replicas. It travels as JSON. The reply is
-// the list of parts, answered.
+// searchRequest asks another node to search its replicas. It is sent as JSON. The reply is Parts, filled in.
 type searchRequest struct {
 	Field  cloakroom.FieldNumber `json:"field"`
 	Words  bool                  `json:"words,omitzero"`
-	Values [][]byte              `json:"values"` // sealed as values of the field, under the zero token
+	Values [][]byte              `json:"values"` // encrypted like values of the field, under the zero token
 	Level  cloakroom.Level       `json:"level,omitzero"`
 	Limit  int                   `json:"limit"`
 	Parts  []*searchPart         `json:"parts"` // in ascending order of shards
@@ -30,10 +29,10 @@ type searchPart struct {
 	Generation uint32            `json:"generation,omitzero"`
 	search.Page
 	Failed   bool `json:"failed,omitzero"`
-	Building bool `json:"building,omitzero"` // that is why it failed
+	Building bool `json:"building,omitzero"` // it failed because the index is still being built
 }
 
-// seal puts the values of the query into the request, once.
+// seal encrypts the values of the query into the request, unless that is already done.
 func (c *scan) seal() (err error) {
 	if c.request.Values != nil {
 		return nil
@@ -50,7 +49,7 @@ func (c *scan) seal() (err error) {
 	return err
 }
 
-// askNode has another node answer parts. After any failure they stay as they are.
+// askNode sends parts to another node and stores the results in them. After a failure they are unchanged.
 func (c *scan) askNode(ctx context.Context, node string, parts []*searchPart) {
 	ctx, cancel := context.WithTimeout(ctx, 3*findTime)
 	defer cancel()
@@ -109,7 +108,7 @@ func decodeSearchRequest(body []byte) (r searchRequest, err error) {
 	return r, nil
 }
 
-// open gives the values of the request to a query.
+// open decrypts the values of the request into query.
 func (r *searchRequest) open(query *search.Query) error {
 	for _, sealed := range r.Values {
 		switch value, err := query.Open(&cloakroom.Token{}, sealed); {

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	findTime  = 500 * time.Millisecond // that one node spends on one round
+	findTime  = 500 * time.Millisecond // for one round on one node
 	retryTime = 2 * time.Second        // for a shard that does not answer; an election takes less
 	maxRound  = 1024                   // hits that one round asks for
 )
@@ -25,23 +25,23 @@ type position struct {
 	token cloakroom.Token
 }
 
-// scan asks the indexes of all shards in order, on this node where it can. It finds subjects
-// whose stored value matches, and says nothing about rights.
+// scan searches the indexes of all shards in order, locally where possible. It finds subjects whose stored
+// value matches, and checks no rights.
 type scan struct {
 	s         *Service
 	query     *search.Query
-	values    [][]byte      // that the query was made of, guarded
+	values    [][]byte      // the values of the query, in guarded memory
 	request   searchRequest // without parts
 	waits     []cloakroom.Index
 	buildTime time.Duration // how long it waits for an index
 
-	at     position          // all up to here is done
+	at     position          // the scan is done up to here
 	shards cloakroom.ShardID // how many there are
-	gap    cloakroom.ShardID // the first one that may have left somebody out, or shards
+	gap    cloakroom.ShardID // the first shard with incomplete results, or shards
 	began  time.Duration
 }
 
-// newScan starts a scan at the beginning. The caller keeps the query.
+// newScan starts a scan at the first shard. The caller remains responsible for closing query.
 func (s *Service) newScan(query *search.Query, f search.Field, values [][]byte, how sight) *scan {
 	shards := cloakroom.ShardID(len(s.cluster.Directory().Shards))
 	return &scan{s: s, query: query, values: values, waits: how.waits, buildTime: retryTime / 8, shards: shards, gap: shards, began: s.uptime(),
@@ -50,7 +50,7 @@ func (s *Service) newScan(query *search.Query, f search.Field, values [][]byte, 
 
 func (c *scan) done() bool { return c.at.shard >= c.shards }
 
-// skip notes that a shard could not say everything.
+// skip notes that the results of a shard are incomplete.
 func (c *scan) skip(shard cloakroom.ShardID) { c.gap = min(c.gap, shard) }
 
 // next returns the next hits: about limit, or fewer if a round's time is over.
@@ -86,8 +86,8 @@ func (c *scan) next(ctx context.Context, limit int) (hits []position) {
 	return hits
 }
 
-// toRepeat returns the parts that have no answer and are needed. With timed, it leaves out
-// those whose time is over, or whose shard is down.
+// toRepeat returns the failed parts that are needed to reach the limit. If timed is true, it leaves out the
+// parts that have timed out or whose shard is down.
 func (c *scan) toRepeat(parts []searchPart, timed bool) (open []*searchPart) {
 	spent, hits := c.s.uptime()-c.began, 0
 	for i := 0; i < len(parts) && hits < c.request.Limit; i++ {
@@ -103,14 +103,14 @@ func (c *scan) toRepeat(parts []searchPart, timed bool) (open []*searchPart) {
 	return open
 }
 
-// ask has each part answered by this node or by another, all nodes at the same time.
+// ask searches each part on this node or on another one. It asks all nodes in parallel.
 func (c *scan) ask(ctx context.Context, parts []*searchPart, try int) {
 	current := c.s.checkLocal(ctx, c.request.Level, parts)
 	var local []*searchPart
 	remote := map[string][]*searchPart{}
 	for i, p := range parts {
 		node := ""
-		if !current[i] || p.Building && try%2 == 1 { // another replica may be further
+		if !current[i] || p.Building && try%2 == 1 { // another replica may have finished its index
 			node = c.s.cluster.ReplicaNode(p.Shard, try)
 		}
 		if node != "" {
@@ -122,7 +122,7 @@ func (c *scan) ask(ctx context.Context, parts []*searchPart, try int) {
 	var asked sync.WaitGroup
 	if len(remote) > 0 && c.seal() == nil {
 		for node, parts := range remote {
-			asked.Go(func() { c.askNode(ctx, node, parts) }) // ends with its time
+			asked.Go(func() { c.askNode(ctx, node, parts) }) // ends with askNode's timeout
 		}
 	}
 	findLocal(ctx, c.query, local, c.request.Limit)
@@ -144,7 +144,7 @@ func (s *Service) checkLocal(ctx context.Context, level cloakroom.Level, parts [
 	return current
 }
 
-// findLocal answers parts in order, until it has limit hits. It leaves the others where they are.
+// findLocal searches parts in order, until it has limit hits. The remaining parts keep their start position.
 func findLocal(ctx context.Context, query *search.Query, parts []*searchPart, limit int) {
 	ctx, cancel := context.WithTimeout(ctx, findTime)
 	defer cancel()

@@ -1,16 +1,19 @@
-// Package subjects is the request path: it takes every call about a subject
-// through the same steps, in the same order.
+// Package subjects is the request path. Package api parses a request and calls a [Service], which takes every
+// request of one kind through the same steps:
 //
-//	read.go     authorize → budget → route → current → audit → open → reply
-//	write.go    current → authorize → seal → audit → propose → audit
-//	erasure.go  authorize → current → audit → propose → ledger and barrier → audit
+//	read.go     authorize → charge budget → fetch → check view → audit → decrypt → reply
+//	write.go    check view → authorize → encrypt → audit → propose → audit
+//	erasure.go  authorize → check view → audit → propose → ledger and barrier → audit
 //
-// It decides rights on the request alone, before it looks anything up. It writes an
-// audit entry before it opens a value or proposes a command, so a broken log denies
-// the request instead of missing it.
+// A node creates a [Feed] before it opens its cluster, and a Service with [New] once it has the keys.
+// [RightsOf] returns the part of the service that handles reports, restrictions and holds. The node runs
+// [Sweeper.Run], [Announcer.Run], [Feed.Poll] and [Service.UpdateIndex] in the background, and calls
+// [Service.Close] after the last request. Service and Rights are safe for concurrent use.
 //
-// Plaintext exists only in the guarded buffers of the request. Everything that goes
-// to package cluster is sealed.
+// Authorization depends only on the request and the grant, never on stored data. The audit entry is written
+// before a value is decrypted or a command is proposed, so a broken audit log fails the request.
+//
+// Plaintext exists only in guarded memory. Every value that goes to package cluster is encrypted.
 package subjects
 
 import (
@@ -33,7 +36,7 @@ import (
 	"cloakroom/securemem/keyring"
 )
 
-// Config is what a Service works with. Every field is needed.
+// Config holds the dependencies of a Service. Every field is required.
 type Config struct {
 	Cluster *cluster.Cluster
 	Records *record.Room
@@ -43,7 +46,7 @@ type Config struct {
 	Feed    *Feed
 	Budgets *budget.Gate
 	Memory  *securemem.Memory
-	Alone   bool // the node has no cluster port, so its answers are never old
+	Alone   bool // the node has no cluster port, so its reads are never stale
 
 	Logger *slog.Logger
 	Now    func() time.Time
@@ -102,7 +105,7 @@ func New(cfg Config) (*Service, error) {
 // Close stops the cache of credentials, and wipes the search index.
 func (s *Service) Close() {
 	s.closing.Do(func() {
-		s.serving.Lock() // for good
+		s.serving.Lock() // never unlocked
 		s.credentials.cache.Close()
 		s.index.Close()
 	})

@@ -16,13 +16,13 @@ import (
 // source, the handle lies in the person's shard. If the source was tied later, its handle
 // is forwarded to a second, random handle that lies there.
 
-// sight is how new a read must be.
+// consistency says how up to date a read must be.
 type sight struct {
 	level cloakroom.Level
 	waits []cloakroom.Index
 }
 
-// newest sees every acknowledged write.
+// linearizable sees every acknowledged write.
 var newest = sight{level: cloakroom.Linearizable}
 
 // readSlot reads tokens from the shard that owns a slot.
@@ -41,20 +41,20 @@ func (s *finder) proposeOne(ctx context.Context, slot cloakroom.Slot, c command.
 	return results[0], at, nil
 }
 
-// trail is where the handle of a source has led.
+// sourcePath is the result of following the handle of a source.
 type trail struct {
 	record.Lead // of the person, if known
 	known       bool
 	handle      cloakroom.Token
-	slot        cloakroom.Slot // where the trail ended
-	forward     []byte         // the sealed forward under the handle, if there is one
+	slot        cloakroom.Slot // of the last handle on the path
+	forward     []byte         // the encrypted forward under the handle, if there is one
 }
 
 // deadEnd reports whether the handle is forwarded to a person who is gone. That never
 // changes, because the second handle is random and was bound before the forward.
 func (t *trail) deadEnd() bool { return !t.known && t.forward != nil }
 
-// mayBeLost reports whether a shard on the trail has a loss that nobody has accepted.
+// mayBeLost reports whether a shard on the path has an unaccepted loss.
 func (s *finder) mayBeLost(t *trail) bool {
 	return s.mayHaveLost(t.slot) || !t.known && s.mayHaveLost(s.records.HandleSlot(t.handle))
 }
@@ -64,7 +64,7 @@ func (s *finder) handleOf(source *api.Source) (handle cloakroom.Token) {
 	return handle
 }
 
-// follow finds the person of a handle. It says nothing about rights.
+// follow finds the person of a handle. It checks no rights.
 func (s *finder) follow(ctx context.Context, how sight, handle cloakroom.Token) (trail, error) {
 	t := trail{handle: handle, slot: s.records.HandleSlot(handle)}
 	records, err := s.readSlot(ctx, how, t.slot, handle)
@@ -92,7 +92,7 @@ func (s *finder) follow(ctx context.Context, how sight, handle cloakroom.Token) 
 	return t, err
 }
 
-// pseudonymIn returns the pseudonym that the person of a trail has in a domain, if any.
+// pseudonymIn returns the pseudonym that the person of t has in a domain, if any.
 func (s *finder) pseudonymIn(ctx context.Context, how sight, t *trail, domain cloakroom.Domain) (id cloakroom.Pseudonym, has bool, err error) {
 	if !t.known || t.Domain == domain {
 		return t.ID, t.known, nil
@@ -106,7 +106,7 @@ func (s *finder) pseudonymIn(ctx context.Context, how sight, t *trail, domain cl
 	return lead.ID, err == nil, err
 }
 
-// standing is how a person stands now.
+// personState is the stored state of a person.
 type standing struct {
 	lives   bool // neither erased nor expired
 	version cloakroom.Version
@@ -115,7 +115,7 @@ type standing struct {
 	records *command.Records // the subject's, then those of these fields
 }
 
-// standingOf reads the subject record of the person of a trail, and those fields.
+// stateOf reads the subject record and the given fields of the person of t.
 func (s *Service) standingOf(ctx context.Context, how sight, t *trail, fields ...cloakroom.FieldNumber) (now standing, err error) {
 	tokens := make([]cloakroom.Token, 1+len(fields))
 	for i, number := range append([]cloakroom.FieldNumber{cloakroom.SubjectField}, fields...) {
@@ -144,7 +144,7 @@ func (s *Service) standingOf(ctx context.Context, how sight, t *trail, fields ..
 	return now, nil
 }
 
-// openLead opens what a read found under a handle.
+// openLead decodes and decrypts the record that is stored under a handle.
 func (s *finder) openLead(handle cloakroom.Token, stored []byte) (lead record.Lead, err error) {
 	sealed, err := command.DecodeHandle(stored)
 	if err != nil {
@@ -184,14 +184,14 @@ func (s *finder) leadsOf(ctx context.Context, person *found) (leads []ownLead, e
 	return leads, err
 }
 
-// unforward frees a handle that is a dead end.
+// unforward removes the forward of a path that is a dead end.
 func (s *finder) unforward(ctx context.Context, t *trail) error {
 	_, _, err := s.proposeOne(ctx, s.records.HandleSlot(t.handle), command.Command{
 		Kind: command.Unforward, Links: []command.Link{{Kind: command.Handle, Token: t.handle, Record: t.forward}}})
-	return err // not-found means that somebody else was faster
+	return err // the result does not matter: not-found means that the forward is already gone
 }
 
-// tidy frees a handle if it is a dead end, unless its person may be lost.
+// removeDeadForward removes the forward under a handle if it is a dead end, unless its person may be lost.
 func (s *finder) tidy(ctx context.Context, handle cloakroom.Token) error {
 	t, err := s.follow(ctx, sight{}, handle)
 	if err != nil || !t.deadEnd() || s.mayHaveLost(t.slot) {

@@ -63,7 +63,7 @@ func (s *finder) followAll(ctx context.Context, how sight, handles []cloakroom.T
 	return trails, err
 }
 
-// readScattered is [finder.readPositions] for positions in any order. It needs every shard.
+// readScattered is [finder.readPositions] for positions in any order. It fails if any shard fails.
 func (s *finder) readScattered(ctx context.Context, how sight, at []position) (command.Records, error) {
 	order, sorted := make([]int, len(at)), make([]position, len(at))
 	for i := range order {

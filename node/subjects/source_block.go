@@ -18,8 +18,8 @@ var (
 	errKeepsMoving = cloakroom.Because(cloakroom.ErrUnavailable, "the person changed during every attempt to erase them")
 )
 
-// BlockSource forbids or allows a new person for a source. Allowing takes the action rights,
-// so that the sync which a block holds off cannot lift it.
+// BlockSource forbids or allows creating a person for a source. Lifting a block needs the action rights, so
+// that a sync job cannot lift the block that stops it.
 func (r Rights) BlockSource(ctx context.Context, req *api.Request, source *api.Source, blocked bool) error {
 	call, action := "block-source", policy.Erase
 	if !blocked {
@@ -51,8 +51,8 @@ func (r Rights) blockOf(handle cloakroom.Token) directory.Flag {
 	return directory.Flag{Slot: r.s.records.HandleSlot(handle), Token: directory.ID(handle), Kind: directory.SourceBlock, Since: uint32(r.s.now().Unix())}
 }
 
-// admit refuses a source that is blocked and has no person. Call it after the trail was read:
-// a block holds everywhere before its person is erased.
+// checkNotBlocked refuses a source that is blocked and has no person. Call it after reading the path: a block
+// is in force on every node before its person is erased.
 func (r Rights) admit(t *trail) error {
 	if t.known {
 		return nil
@@ -64,9 +64,9 @@ func (r Rights) admit(t *trail) error {
 	return r.s.current(rules, 0)
 }
 
-// eraseAndBlock blocks a person's sources and then erases the person. The blocks come first,
-// because nothing leads to the sources afterwards. The erasure builds on the version whose
-// sources were blocked, so it cannot miss a tie.
+// eraseAndBlock blocks a person's sources and then erases the person. The blocks come first, because the
+// sources cannot be found afterwards. The erasure expects the version whose sources were blocked, so it
+// cannot miss a concurrent tie.
 func (r Rights) eraseAndBlock(ctx context.Context, e *erasure) (done erased, err error) {
 	switch {
 	case e.person.record.IsZero():
@@ -117,8 +117,8 @@ func (r Rights) blocksOf(ctx context.Context, person *found) ([]directory.Flag, 
 	return blocks, nil
 }
 
-// The mark of an erasure that blocked sources has this version, with their number in the last
-// byte. Shard and ledger both keep the version, so every repetition gives the same receipt.
+// blockedVersion is the version of an erasure mark if the erasure blocked sources. Its last byte is replaced
+// by their number. Shard and ledger both keep the version, so every repetition gives the same receipt.
 const blockedVersion = "blocked\x00"
 
 func versionBlocking(sources int) cloakroom.Version {
@@ -127,7 +127,7 @@ func versionBlocking(sources int) cloakroom.Version {
 	return v
 }
 
-// sourcesBlocked returns how many sources an erasure blocked, nil if it was not asked to.
+// sourcesBlocked returns how many sources an erasure blocked, or nil if blocking was not requested.
 func sourcesBlocked(mark cloakroom.Version) *int {
 	if n := int(mark[len(mark)-1]); mark == versionBlocking(n) {
 		return &n

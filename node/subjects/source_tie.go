@@ -22,7 +22,7 @@ var (
 	errTieLevel    = cloakroom.Because(cloakroom.ErrConflict, "tying a source needs level 1: an operator runs 'cloakroom settings set level 1'")
 )
 
-// tie carries one call of [Service.Tie] through its tries.
+// tie is the state of one call of [Service.Tie] across its attempts.
 type tie struct {
 	req    *api.Request
 	id     cloakroom.Pseudonym
@@ -80,7 +80,7 @@ func (s *Service) tieOnce(ctx context.Context, t *tie) error {
 		return nil
 	}
 	second, err := s.secondHandle(ctx, t, &person, &now)
-	if err != nil || now.known { // then only the issuer of an old source was missing
+	if err != nil || now.known { // a known source lacked only its issuer tag
 		return err
 	}
 	if now.deadEnd() {
@@ -126,7 +126,7 @@ func (s *Service) secondHandle(ctx context.Context, t *tie, person *found, now *
 	return s.bindSecond(ctx, t, person, lead)
 }
 
-// allows returns an error if one of a person's leads rules out a further source of that issuer.
+// allows returns an error if lead, one of a person's leads, rules out adding a source of the given issuer.
 func (s *Service) allows(ctx context.Context, lead *ownLead, all []ownLead, issuer record.IssuerTag) error {
 	explains := func(other ownLead) bool { return other.From == lead.handle }
 	switch {
@@ -137,7 +137,7 @@ func (s *Service) allows(ctx context.Context, lead *ownLead, all []ownLead, issu
 	case !lead.Tied():
 		return errHasIssuer
 	}
-	// That tie may have lost its source to another person, between its two steps.
+	// The tie that made this lead may have lost its source to another person between its two steps.
 	t, err := s.follow(ctx, newest, lead.From)
 	if err != nil || t.known && t.ID != lead.ID {
 		return err
@@ -145,8 +145,8 @@ func (s *Service) allows(ctx context.Context, lead *ownLead, all []ownLead, issu
 	return errHasIssuer
 }
 
-// bindSecond adds a random handle to a person. It builds on the person's version, so
-// that of two ties at the same time the later one sees the earlier one.
+// bindSecond adds a random handle to a person. It expects the person's version, so that the later of two
+// concurrent ties sees the earlier one.
 func (s *Service) bindSecond(ctx context.Context, t *tie, person *found, lead record.Lead) (second cloakroom.Token, err error) {
 	if t.req.HasIfMatch && t.req.IfMatch != t.version {
 		return second, cloakroom.ErrVersion
@@ -182,7 +182,7 @@ func (s *Service) bindSecond(ctx context.Context, t *tie, person *found, lead re
 	return second, result.Err(command.Bind)
 }
 
-// bindCommand starts a command that adds a handle to a person who still has that record.
+// bindCommand returns a command, still without links, that adds a handle if the person has head's version.
 func bindCommand(subject cloakroom.Token, head *command.SubjectRecord, epoch uint32) command.Command {
 	return command.Command{Kind: command.Bind, Flags: command.ReplaceOnly | command.HasExpected, Expected: head.Version,
 		Subject: subject, Domain: head.Domain, Expiry: head.Expiry, SchemaEpoch: epoch}

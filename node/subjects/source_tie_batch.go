@@ -46,7 +46,7 @@ func (r Rights) TieBatch(ctx context.Context, req *api.Request, batch *api.Check
 	if err == nil {
 		s.proposeTies(ctx, ties, tied)
 	}
-	if err == nil { // the outcome names only those whose tie holds
+	if err == nil { // the outcome entry names only the people who were tied
 		entry.Subjects = entry.Subjects[:0]
 	}
 	for i, holds := range tied {
@@ -91,7 +91,7 @@ func (s *Service) planTies(ctx context.Context, c *caller, batch *api.Check, tie
 	return ties, s.sealTies(ties, batch, trails)
 }
 
-// sealTies draws the second handles, and gives the commands their leads.
+// sealTies draws the second handles, and encrypts the leads into the commands.
 func (s *Service) sealTies(ties []firstTie, batch *api.Check, trails []trail) error {
 	if len(ties) == 0 {
 		return nil

@@ -13,18 +13,18 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// The sweep wipes subjects an hour after their expiry. Reads hide them from
-// the moment on; the hour is for clocks that were wrong (sweep_grace.go).
+// The sweeper wipes subjects an hour after their expiry, although reads hide them immediately. The hour leaves
+// time to correct wrong clocks (sweep_grace.go).
 const (
 	sweepEvery = 10 * time.Second
 	sweepBatch = 256 // subjects of one shard in one entry
 
-	// sweepPatience is how long one entry, and what is read for it, may take: a
-	// shard that lost its majority must not keep the sweep from all others.
+	// sweepTimeout limits the read and the proposal of one batch, so that a shard without a majority does
+	// not block the sweep of the others.
 	sweepPatience = 5 * time.Second
 )
 
-// Sweeper wipes what has expired.
+// Sweeper wipes expired subjects and values.
 type Sweeper struct {
 	service *Service
 	cluster *cluster.Cluster
@@ -43,7 +43,7 @@ func NewSweeper(service *Service) *Sweeper {
 // Run sweeps until ctx ends.
 func (s *Sweeper) Run(ctx context.Context) {
 	wait.Every(ctx, sweepEvery, func() {
-		// Only a collection wipes what securemem.Do has allocated, so an idle node needs one too.
+		// Only a garbage collection wipes allocations made in securemem.Do, so an idle node needs one too.
 		collector.Tidy(sweepEvery / 2)
 		for _, shard := range s.cluster.Directory().Shards {
 			if err := s.Shard(ctx, shard.ID); err != nil && ctx.Err() == nil && s.cluster.Leads(shard.ID) { // else the next leader sweeps
@@ -56,14 +56,13 @@ func (s *Sweeper) Run(ctx context.Context) {
 	})
 }
 
-// Shard wipes all subjects of a shard that this node leads whose grace is
-// over, in entries that leave room for others' between them, and some fields
-// (sweep_fields.go). Of other shards that are here it notes the time only, for when it
-// leads them.
+// Shard sweeps one shard. If this node leads it, Shard wipes all subjects whose grace period is over, in small
+// batches so that other writes get through, and some expired fields (sweep_fields.go). On a follower it only
+// samples the shard's time, in case the node becomes leader.
 func (s *Sweeper) Shard(ctx context.Context, shard cloakroom.ShardID) error {
 	time := uint32(min(s.cluster.ShardTime(shard)/1000, math.MaxUint32))
 	if time == 0 {
-		return nil // no replica, or none that knows
+		return nil // no local replica, or the shard has no time yet
 	}
 	// A fast clock may have left shard time in the future.
 	time -= min(time, uint32(s.cluster.TimeAhead().Seconds()))
@@ -86,8 +85,8 @@ func (s *Sweeper) Shard(ctx context.Context, shard cloakroom.ShardID) error {
 	}
 }
 
-// sweepSome wipes the next subjects of a shard that expired before, and returns
-// the last token it looked at, zero when there is none left.
+// sweepSome wipes the next batch of subjects whose expiry is at most before. It returns the last token that
+// it examined, or zero if none is left.
 func (s *Sweeper) sweepSome(ctx context.Context, shard cloakroom.ShardID, after cloakroom.Token, before uint32) (cloakroom.Token, error) {
 	if !s.cluster.Leads(shard) {
 		return cloakroom.Token{}, nil
@@ -122,7 +121,7 @@ func (s *Sweeper) sweepSome(ctx context.Context, shard cloakroom.ShardID, after 
 			linked = append(append(linked, token), aliases...)
 		}
 	}
-	if err := s.service.trail.RecordExpiry(linked); err != nil { // values must not stay longer for that
+	if err := s.service.trail.RecordExpiry(linked); err != nil { // a broken audit log must not delay wiping
 		s.service.log.Warn("an expiry could not be recorded", "error", err)
 	}
 	if err := s.wipe(ctx, shard, &w); err != nil {
@@ -131,7 +130,7 @@ func (s *Sweeper) sweepSome(ctx context.Context, shard cloakroom.ShardID, after 
 	return tokens[len(tokens)-1], nil
 }
 
-// expire is the command that wipes a subject if it still has this expiry.
+// expire returns the command that wipes a subject if its expiry is unchanged.
 func (s *Sweeper) expire(rules *rules, token cloakroom.Token, subject command.SubjectRecord) (command.Command, error) {
 	var d draft
 	var err error

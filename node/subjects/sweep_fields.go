@@ -10,18 +10,17 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// The scrub wipes fields that expired before their subject. A shard can't list
-// them: when a field expires stands in the header of its sealed record, which
-// only a node reads. So the node that leads a shard walks through its subjects,
-// a part of them at every sweep, in about an hour once round.
+// The scrub wipes fields that expired before their subject. A shard cannot list them, because it does not parse
+// the record headers that hold their expiries. So the shard's leader walks through all subjects, a few at each
+// sweep. A full pass takes about an hour.
 
 const (
-	scrubRounds = 360  // sweeps in which a shard is walked through once
-	scrubLeast  = 256  // subjects looked at in one sweep of a shard, at least
-	scrubMost   = 4096 // at most: then once round takes longer
+	scrubRounds = 360  // sweeps in one pass through a shard
+	scrubLeast  = 256  // fewest subjects that one sweep of a shard examines
+	scrubMost   = 4096 // most subjects; a larger shard needs longer for a pass
 )
 
-// scrub is how far the walks have come.
+// scrub holds the position of the pass through each shard.
 type scrub struct {
 	mu    sync.Mutex
 	after [cloakroom.MaxShards]cloakroom.Token
@@ -39,8 +38,7 @@ func (s *scrub) set(shard cloakroom.ShardID, after cloakroom.Token) {
 	s.after[shard] = after
 }
 
-// scrubShard looks at the next subjects of a shard that this node leads and
-// wipes their fields that expired before.
+// scrubShard scrubs the next subjects of a shard, if this node leads it.
 func (s *Sweeper) scrubShard(ctx context.Context, shard cloakroom.ShardID, before uint32) error {
 	subjects := 0
 	if all := s.cluster.Status().Shards; int(shard) < len(all) {
@@ -54,7 +52,7 @@ func (s *Sweeper) scrubShard(ctx context.Context, shard cloakroom.ShardID, befor
 		if err != nil {
 			return err
 		}
-		if len(tokens) == 0 { // once round
+		if len(tokens) == 0 { // the pass is complete
 			s.scrub.set(shard, cloakroom.Token{})
 			return nil
 		}
@@ -66,15 +64,15 @@ func (s *Sweeper) scrubShard(ctx context.Context, shard cloakroom.ShardID, befor
 	return nil
 }
 
-// Scrub wipes those fields of subjects that expired before. Whatever is
-// written meanwhile wins: a subject's record is read before its fields, and
-// its version must still hold.
+// Scrub wipes those fields of subjects whose expiry is at most before. A concurrent write wins, because each
+// command expects the version that was read before the fields. Scrub also removes leftover reservations and
+// dead forwards among the tokens.
 func (s *Sweeper) Scrub(ctx context.Context, shard cloakroom.ShardID, before uint32, subjects []cloakroom.Token) error {
 	ctx, cancel := context.WithTimeout(ctx, sweepPatience)
 	defer cancel()
 	k := stock{rules: s.service.rulesNow()}
 	if err := s.service.current(k.rules, 0); err != nil && k.rules.hasCuts(math.MaxUint32) {
-		return err // a shorter retention may have been taken back
+		return err // the stale view may hold a retention cut that was reverted
 	}
 	if err := k.read(ctx, s.service, shard, cloakroom.Linearizable, subjects); err != nil {
 		return err
@@ -90,7 +88,7 @@ func (s *Sweeper) Scrub(ctx context.Context, shard cloakroom.ShardID, before uin
 	}
 	for i, token := range subjects {
 		if r, there := command.DecodeReservation(token, k.records.At(k.row(i))); there {
-			// Its writer has probably died. If not, it starts again.
+			// The reservation's writer has probably died. If not, it retries.
 			if _, _, err := s.cluster.Propose(ctx, shard, []command.Command{r.Command(command.Unforward)}); err != nil {
 				return err
 			}
@@ -108,7 +106,7 @@ func (s *Sweeper) scrubOne(w *wiping, k *stock, i int, before uint32) error {
 		return nil
 	}
 	c := k.command(command.Expire, i, &head)
-	if end := k.outlived(i, &head); end != 0 { // the sweep then wipes it whole
+	if end := k.outlived(i, &head); end != 0 { // the sweep later wipes the whole subject
 		c.Kind, c.Expiry = command.Touch, end
 		w.add(c, nil)
 		return nil

@@ -10,12 +10,10 @@ import (
 // sweepGrace is how long a value stays after it has expired.
 const sweepGrace = time.Hour
 
-// grace remembers how late it was in each shard when, by a clock that nobody
-// sets. Shard time hides what has expired, but it follows the clocks of a
-// majority, and a majority can be set wrong together: a jump forward would wipe
-// immediately what then can't be brought back. So nothing is wiped before this
-// process has seen it expired for an hour of its own. A process that starts
-// anew counts anew.
+// grace records samples of each shard's time against this node's monotonic clock. Shard time follows the
+// clocks of a majority, which can all be set wrong together. A jump forward would then wipe data irreversibly.
+// So a value is wiped only after this process has seen it expired for an hour of uptime. A restart begins that
+// hour again.
 //
 // grace is safe for concurrent use.
 type grace struct {
@@ -23,16 +21,16 @@ type grace struct {
 	seen [cloakroom.MaxShards][]sighting // in the order of time
 }
 
-// sighting is what a shard's clock showed at a moment.
+// clockSample is a shard's time at one moment of this node's uptime.
 type sighting struct {
 	at   time.Duration // since the machine was started
 	time uint32        // of the shard, unix seconds
 }
 
-// graceStep is how far apart sightings are kept, so that an hour is 60 of them.
+// graceStep is the least time between two samples, so an hour has about 60 of them.
 const graceStep = time.Minute
 
-// note remembers that a shard's clock shows time now.
+// note records that the shard's clock shows time at the uptime now.
 func (g *grace) note(shard cloakroom.ShardID, now time.Duration, time uint32) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -41,14 +39,13 @@ func (g *grace) note(shard cloakroom.ShardID, now time.Duration, time uint32) {
 		return
 	}
 	for len(list) > 1 && now-list[1].at >= sweepGrace {
-		list = list[1:] // what follows is old enough too
+		list = list[1:] // the next sample is old enough too
 	}
 	g.seen[shard] = append(list, sighting{now, time})
 }
 
-// before returns up to which expiry, in unix seconds by shard time, subjects
-// may be wiped now: what this process has seen expired for [sweepGrace], and
-// what expired as long ago by shard time. 0: none.
+// before returns the latest expiry, in Unix seconds of shard time, that may be wiped now, or 0 for none. It is
+// at least [sweepGrace] in the past, both by this process's uptime and by shard time.
 func (g *grace) before(shard cloakroom.ShardID, now time.Duration, time uint32) uint32 {
 	g.mu.Lock()
 	defer g.mu.Unlock()

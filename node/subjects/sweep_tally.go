@@ -8,7 +8,7 @@ import (
 	"cloakroom/node/audit"
 )
 
-// wiping is a list of commands, with the fields whose values each of them wipes.
+// wipeBatch is a list of commands, with the fields whose values each command wipes.
 type wiping struct {
 	commands []command.Command
 	fields   [][]*field
@@ -18,11 +18,11 @@ func (w *wiping) add(c command.Command, fields []*field) {
 	w.commands, w.fields = append(w.commands, c), append(w.fields, fields)
 }
 
-// Wiped returns how many expired subjects and values this node has had wiped since it started.
+// Wiped returns how many expired subjects and values this node has wiped as a leader since it started.
 func (s *Sweeper) Wiped() (subjects, values uint64) { return s.subjects.Load(), s.values.Load() }
 
-// wipe proposes the commands, and counts and records what the shard carried out. A broken
-// audit log does not stop it: values must not stay longer for that.
+// wipe proposes the commands, and counts and audits those that the shard applied. A broken audit log does not
+// stop it, because that must not delay wiping.
 func (s *Sweeper) wipe(ctx context.Context, shard cloakroom.ShardID, w *wiping) error {
 	results, _, err := s.cluster.Propose(ctx, shard, w.commands)
 	if err != nil {

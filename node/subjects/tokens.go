@@ -5,10 +5,10 @@ import (
 	"cloakroom/node/record"
 )
 
-// Tokens tells package cluster which records belong to a subject, so that it can take
-// the erased out of an older copy.
+// Tokens tells package cluster which records belong to a subject, so that the cluster can remove erased
+// subjects from an older copy of a shard.
 type Tokens struct {
-	// Records returns the record room. The cluster opens before the node has one.
+	// Records returns the record codec. It is a function because the cluster opens before the codec exists.
 	Records func() *record.Room
 }
 
@@ -22,7 +22,7 @@ func (t Tokens) Fields(subject cloakroom.Token, numbers []cloakroom.FieldNumber)
 	return tokens, err
 }
 
-// Behind returns the token of the subject whose alias this is.
+// Behind returns the token of the subject to which an alias points. sealed is the alias's encrypted target.
 func (t Tokens) Behind(alias cloakroom.Token, sealed []byte) (cloakroom.Token, error) {
 	id, err := t.Records().IDOf(cloakroom.SubjectField, alias)
 	if err == nil {

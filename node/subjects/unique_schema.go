@@ -12,19 +12,18 @@ import (
 	"cloakroom/securemem"
 )
 
-// A field with stored values becomes unique in three steps. The node counts its duplicates. It
-// sets the schema, with the field marked as unchecked, so that no write makes a new one. Then it
-// counts again, and takes away the mark or the uniqueness. If it dies before that, the next
-// change of the schema counts.
+// A field with stored values becomes unique in three steps. First the node counts the duplicates. Then it sets
+// the schema with the field marked as unchecked, which stops new duplicates. Then it counts again, and clears
+// either the mark or the uniqueness. If the node dies before that, the next schema change does the count.
 
-// countTime bounds such a change, which may outlast the request's time.
+// countTimeout limits a schema change with unique fields. It replaces the request's shorter timeout.
 const countTime = 5 * time.Minute
 
 // refuseDuplicates marks the fields that a change makes unique as unchecked, and returns
 // faults for those that have duplicates.
 func (s *Service) refuseDuplicates(ctx context.Context, change *directory.SetSchema) error {
 	if r := s.rulesNow(); change.ExpectedEpoch == r.view.Schema.Epoch+1 {
-		s.awaitSchema(ctx, r) // the caller may have it from another node
+		s.awaitSchema(ctx, r) // the caller may have read that epoch from another node
 	}
 	rules := s.rulesNow()
 	if change.ExpectedEpoch != rules.view.Schema.Epoch {
@@ -55,7 +54,8 @@ func (s *Service) refuseDuplicates(ctx context.Context, change *directory.SetSch
 func isUnique(f directory.Field) bool    { return f.Unique }
 func isUnchecked(f directory.Field) bool { return f.Unchecked }
 
-// confirmUnique is the last step. Every shard knows the schema by now.
+// confirmUnique counts the duplicates of the unchecked fields again. It clears their mark, and their uniqueness
+// if there are duplicates. Call it after every shard knows the schema.
 func (s *Service) confirmUnique(ctx context.Context) error {
 	rules := s.rulesNow()
 	change := &directory.SetSchema{ExpectedEpoch: rules.view.Schema.Epoch, Fields: slices.Clone(rules.view.Schema.Fields)}
@@ -79,7 +79,7 @@ func (s *Service) confirmUnique(ctx context.Context) error {
 	return faults
 }
 
-// duplicates says how many living values of a field are not unique, or returns "".
+// duplicates describes how many unexpired values of a field are not unique, or returns "".
 func (s *Service) duplicates(ctx context.Context, rules *rules, f *field) (string, error) {
 	query, err := s.index.NewQuery(ctx, s.pool.More, f.searched(false), 0)
 	if err != nil {

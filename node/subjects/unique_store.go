@@ -78,7 +78,7 @@ func (x *reserving) Remove(ctx context.Context, list []unique.Reservation) error
 	return cmp.Or(errs...)
 }
 
-// readNewest reads positions linearizably, or fails.
+// readLinearizable reads positions linearizably. It fails if any shard fails.
 func (x *reserving) readNewest(ctx context.Context, at []position) (command.Records, error) {
 	ctx, cancel := context.WithTimeout(ctx, uniqueTime)
 	defer cancel()
@@ -147,7 +147,7 @@ func (x *reserving) restores(item int) bool {
 	return x.w.items[item].HasID && x.w.drafts[item].command.Flags&command.CreateOnly != 0
 }
 
-// noteHolders reads the hits, and notes those whose value has not expired.
+// noteHolders reads the hits, and adds those with an unexpired value to x.holders.
 func (x *reserving) noteHolders(ctx context.Context, f *field, query *search.Query, hits []position) error {
 	var at []position
 	for _, hit := range hits {
@@ -185,8 +185,8 @@ func (x *reserving) noteHolders(ctx context.Context, f *field, query *search.Que
 	return x.newVersions(ctx, hits, lapsed, &records)
 }
 
-// newVersions gives a new version to people whose value has expired. A write that still saw it
-// living has no reservation and would renew it. Now that write fails.
+// newVersions gives a new version to people whose value has expired. A concurrent write that saw the value
+// unexpired would otherwise renew it without a reservation. The new version makes that write fail.
 func (x *reserving) newVersions(ctx context.Context, hits []position, lapsed []int, records *command.Records) error {
 	errs := make([]error, len(lapsed))
 	x.s.proposeEach(ctx, len(lapsed), func(k int) (cloakroom.ShardID, command.Command) {
@@ -208,8 +208,9 @@ func (x *reserving) newVersions(ctx context.Context, hits []position, lapsed []i
 	return cmp.Or(errs...)
 }
 
-// taken reports whether a person other than the item's has a value. A write may name its person
-// by an alias or a source that it does not know yet. Then the shard refuses it, and it starts again.
+// taken reports whether a person other than the item's has the value. The item may name the holder by an alias
+// or source that the write has not resolved yet, which is no conflict: the shard refuses that write, and it
+// is retried.
 func (x *reserving) taken(v *uniqueValue) bool {
 	own := x.w.drafts[v.item].command.Subject
 	return slices.ContainsFunc(x.holders[v.token], func(h holder) bool {

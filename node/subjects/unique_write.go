@@ -23,7 +23,7 @@ type uniqueValue struct {
 	token  cloakroom.Token // of its reservations
 }
 
-// reserving is one attempt of a write to get its unique values. It is the [unique.Store].
+// reserver reserves the unique values for one attempt of a write. It implements [unique.Store].
 type reserving struct {
 	s       *Service
 	w       *write
@@ -32,14 +32,14 @@ type reserving struct {
 	holders map[cloakroom.Token][]holder // by the token of the value
 }
 
-// claim belongs to the first item that wants a value.
+// claim is the claim on a value by the first item that wants it.
 type claim struct {
 	unique.Claim
 	value *uniqueValue
 }
 
-// withReservations calls propose with the unique values of a write reserved. Items that cannot
-// have theirs get their result here, and are marked as refused.
+// withReservations reserves the unique values of a write and calls propose. An item whose value cannot be
+// reserved gets its error here, and is marked as refused.
 func (s *Service) withReservations(ctx context.Context, w *write, propose func() error) error {
 	for i := range w.drafts {
 		d := &w.drafts[i]
@@ -66,7 +66,7 @@ func (s *Service) withReservations(ctx context.Context, w *write, propose func()
 }
 
 func (x *reserving) refuse(item int, err error) {
-	if errors.Is(err, cloakroom.ErrOutcomeUnknown) { // that of a reservation, which changes nobody
+	if errors.Is(err, cloakroom.ErrOutcomeUnknown) { // only a reservation is in doubt, and no person was changed
 		err = cloakroom.ErrUnavailable
 	}
 	if d := &x.w.drafts[item]; !d.refused {
@@ -107,8 +107,8 @@ func (x *reserving) eachField(ctx context.Context, visit func(f *field, query *s
 	return nil
 }
 
-// dropUnchanged makes the tokens of the values, and drops those values that their people have
-// already. Such a write expects the version at which that was so, and needs no other shard.
+// dropUnchanged computes the tokens of the values, and drops the values that their people already have. The
+// write then expects the version that was read, and needs no other shard.
 func (x *reserving) dropUnchanged(ctx context.Context) (err error) {
 	w := x.w
 	var asked []int // values, by shard
@@ -178,7 +178,7 @@ func (x *reserving) acquire(ctx context.Context) {
 		for ; to < len(x.values) && x.values[to].item == item; to++ {
 			first = first && x.claims[x.values[to].token] == nil
 		}
-		for k := from; k < to && first; k++ { // another item waits for the next attempt
+		for k := from; k < to && first; k++ { // an item that repeats a value waits for the next attempt
 			c := &claim{value: &x.values[k]}
 			c.Shard, c.Token = x.w.drafts[item].shard, x.values[k].token
 			if _, err := io.ReadFull(x.s.random, c.ID[:]); err != nil {

@@ -25,8 +25,9 @@ func (s *finder) versionIn(domain cloakroom.Domain, stored cloakroom.Version) cl
 	return s.records.DomainVersion(domain, stored)
 }
 
-// expectedVersion turns a domain's If-Match into the version that the shard must find, given
-// the one that was just read. A mismatch is left to the shard, which first recognises retries.
+// expectedVersion turns a domain's If-Match into the version that the shard must find. stored is the version
+// that was just read. On a mismatch it returns a wrong version instead of an error, because the shard must
+// first check whether the write is a retry.
 func (s *finder) expectedVersion(domain cloakroom.Domain, ifMatch, stored cloakroom.Version) cloakroom.Version {
 	if !s.hashesVersions(domain) {
 		return ifMatch

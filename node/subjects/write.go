@@ -13,7 +13,7 @@ import (
 	"cloakroom/node/policy"
 )
 
-// Deposit stores a new subject under a pseudonym drawn here.
+// Deposit stores a new subject under a new pseudonym.
 func (s *Service) Deposit(ctx context.Context, req *api.Request, d *api.Deposit) (api.Deposited, error) {
 	return s.subjectWrite(ctx, req, *d, true)
 }
@@ -25,13 +25,12 @@ func (s *Service) Put(ctx context.Context, req *api.Request, id cloakroom.Pseudo
 	return s.subjectWrite(ctx, req, item, false)
 }
 
-// DepositBatch stores many subjects, each whole or not at all. An item with an
-// id is a Put, one without is a Deposit.
+// DepositBatch stores many subjects, each atomically. An item with an id is a Put, one without is a Deposit.
 func (s *Service) DepositBatch(ctx context.Context, req *api.Request, items []api.Deposit, results []api.Deposited) error {
 	return s.write(ctx, &write{req: req, action: policy.Deposit, creates: true, batch: true, items: items, results: results})
 }
 
-// Patch changes some fields of a subject that is there.
+// Patch changes some fields of an existing subject.
 func (s *Service) Patch(ctx context.Context, req *api.Request, id cloakroom.Pseudonym, d *api.Deposit) (api.Deposited, error) {
 	var result [1]api.Deposited
 	defer clear(result[:])
@@ -74,7 +73,7 @@ func (s *Service) subjectWrite(ctx context.Context, req *api.Request, item api.D
 	return result[0], nil
 }
 
-// write takes items through authorize → seal → audit → propose → audit.
+// write takes the items of w through authorize → encrypt → audit → propose → audit.
 func (s *Service) write(ctx context.Context, w *write) error {
 	w.space = s.borrowWorkspace()
 	defer s.returnWorkspace(w.space)
@@ -87,7 +86,7 @@ func (s *Service) write(ctx context.Context, w *write) error {
 	if s.outdated(ctx, w.rules, err) {
 		err = s.authorizeAnew(ctx, w)
 	}
-	entry.Fields = w.rules.names(w.named) // the record says what was tried, too
+	entry.Fields = w.rules.names(w.named) // also for a refusal
 	if err != nil {
 		return s.refused(entry, err)
 	}
@@ -133,7 +132,7 @@ func (s *Service) write(ctx context.Context, w *write) error {
 	return s.gate.Finish(&entry, err)
 }
 
-// prepare reads what a write builds on, if anything, and seals.
+// prepare reads the state that a write builds on, if any, and encrypts the items.
 func (s *Service) prepare(ctx context.Context, w *write) (err error) {
 	switch {
 	case w.person != nil:
@@ -154,9 +153,8 @@ func (s *Service) prepare(ctx context.Context, w *write) (err error) {
 	return s.sealItems(ctx, w)
 }
 
-// proposeAgain takes what is still to do through the gates once more, under
-// the newest rules: the grant is read anew with them, since its purposes and
-// fields are numbered by its own schema.
+// proposeAgain authorizes, prepares and proposes the pending items again, under the newest rules. It looks the
+// grant up again too, because the numbers of its purposes and fields depend on the schema.
 func (s *Service) proposeAgain(ctx context.Context, w *write, why error) error {
 	w.retry = true
 	var err error
@@ -194,7 +192,7 @@ func appendDone(ids []cloakroom.Pseudonym, results []api.Deposited) []cloakroom.
 	return ids
 }
 
-// propose makes one attempt at the items that are still to do.
+// propose makes one attempt at the pending items.
 func (s *Service) propose(ctx context.Context, w *write) error {
 	if w.answerKnown() {
 		return w.results[0].Err
@@ -215,7 +213,7 @@ func (s *Service) proposeAll(ctx context.Context, w *write) error {
 	}
 	order := w.pendingByShard()
 	if len(order) == 0 {
-		return nil // what was still to do turned out to be refused
+		return nil // all pending items were refused
 	}
 	var wait sync.WaitGroup
 	var errs [cloakroom.MaxShards]error
@@ -238,8 +236,8 @@ func (s *Service) proposeAll(ctx context.Context, w *write) error {
 	return batchError(errs[:groups])
 }
 
-// pendingByShard returns the positions of the items that are still to do, sorted by
-// shard. The items of one shard keep their order.
+// pendingByShard returns the positions of the pending items, sorted by shard. The items of one shard keep
+// their order.
 func (w *write) pendingByShard() []int {
 	var next [cloakroom.MaxShards + 1]int
 	for i := range w.drafts {
@@ -260,9 +258,8 @@ func (w *write) pendingByShard() []int {
 	return order
 }
 
-// batchError is what a batch as a whole is told. As soon as one shard did its
-// part, or may have, every item tells its own end; a stale schema sends the
-// whole batch through the gates again.
+// batchError combines the errors of a batch's shards. A retryable error comes first. Otherwise it returns nil
+// if any shard applied its items or may have, because each item then reports its own result.
 func batchError(errs []error) error {
 	for _, err := range errs {
 		if again(err) {
@@ -277,9 +274,9 @@ func batchError(errs []error) error {
 	return errs[0]
 }
 
-// proposeGroup proposes the items of one shard, fills in their results, and
-// returns where the shard's history stands then. It returns an error when all
-// of them share it. commands is memory for one command of each item.
+// proposeGroup proposes the items of one shard, fills in their results, and returns the log index of the
+// proposal. It returns an error that all items share, or a retryable error of one item. commands is scratch
+// space for one command per item.
 func (s *Service) proposeGroup(ctx context.Context, w *write, group []int, commands []command.Command) (cloakroom.Index, error) {
 	for i, at := range group {
 		commands[i] = w.drafts[at].command
@@ -310,7 +307,7 @@ func (s *Service) proposeGroup(ctx context.Context, w *write, group []int, comma
 	return end, stale
 }
 
-// settle turns a shard's answer into the item's result.
+// setResult turns a shard's result into the result of the item at position at.
 func (w *write) settle(at int, c *command.Command, result command.Result) {
 	out := api.Deposited{
 		ID:      w.drafts[at].answer,
@@ -319,8 +316,8 @@ func (w *write) settle(at int, c *command.Command, result command.Result) {
 		Err:     result.Err(c.Kind),
 	}
 	if result.Code == command.Exists && w.key.given && c.Flags&command.CreateOnly != 0 {
-		// The id comes from the key: this is the caller's own earlier deposit,
-		// changed since. It stands, and is not written again.
+		// The id derives from the idempotency key, so this is the caller's own earlier deposit, which has
+		// changed since. Report success without writing again.
 		out.Err = nil
 	}
 	switch refusal := w.outOfBounds(at, result); {

@@ -8,9 +8,8 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// draftAlias turns the put of item i onto an alias into one onto the subject,
-// in whose domain its records stay. It must not make the subject anew: by then
-// the pseudonym would be nobody's alias.
+// draftAlias adapts the put of item i if its id is an alias. The records stay in the target's domain. The put
+// must not recreate a target that has gone, because the alias has then gone too.
 func (w *write) draftAlias(i int) {
 	if main, alias := w.mains[i]; alias {
 		c := &w.drafts[i].command
@@ -19,9 +18,8 @@ func (w *write) draftAlias(i int) {
 	}
 }
 
-// followAliases finds the subjects of the puts whose shard said that their id
-// is an alias. A put that names another domain than the alias's is refused, as
-// one is that names another than the subject's.
+// followAliases finds the targets of the puts whose id the shard reported as an alias. It refuses a put that
+// names another domain than the alias's, just as the shard does for an ordinary subject.
 func (s *Service) followAliases(ctx context.Context, w *write) error {
 	for i := range w.items {
 		if !errors.Is(w.results[i].Err, errElsewhere) {

@@ -12,9 +12,8 @@ var (
 	errAddsOnlyTaken = cloakroom.Because(cloakroom.ErrConflict, "the id is taken, and "+addsOnlyText)
 )
 
-// outOfBounds returns the refusal of a put that met a subject which its caller must
-// not replace, or nil. Outside the grant's domains, an erased person, an alias and a
-// living person all get the same answer.
+// outOfBounds returns an error if a put met a subject that its caller must not replace. Outside the grant's
+// domains, an erased person, an alias and a living person all give the same error.
 func (w *write) outOfBounds(at int, result command.Result) error {
 	_, followed := w.mains[at] // the caller came by an alias of its own domain
 	met := result.Code == command.Erased || result.Code == command.Aliased || result.Code == command.Exists

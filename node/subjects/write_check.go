@@ -14,7 +14,7 @@ import (
 	"cloakroom/securemem"
 )
 
-// authorizeAnew takes w through its gate under a schema newer than its own.
+// reauthorizeWrite waits for a schema newer than w's, and authorizes w again.
 func (s *Service) authorizeAnew(ctx context.Context, w *write) error {
 	s.awaitSchema(ctx, w.rules)
 	return s.authorizeUnder(w, s.rulesNow())
@@ -23,14 +23,14 @@ func (s *Service) authorizeAnew(ctx context.Context, w *write) error {
 func (s *Service) authorizeUnder(w *write, rules *rules) error {
 	c, known := w.caller.under(rules)
 	if !known {
-		return cloakroom.ErrDenied // revoked since
+		return cloakroom.ErrDenied // the token was revoked in the meantime
 	}
 	w.caller, w.rules = c, rules
 	return s.authorizeWrite(w)
 }
 
-// authorizeWrite decides on every item, and checks every value, before
-// anything is sealed. All faults are reported together.
+// authorizeWrite authorizes every item and validates every value, before anything is encrypted. It reports all
+// faults together.
 func (s *Service) authorizeWrite(w *write) error {
 	if err := s.current(w.rules, 0); err != nil {
 		return err
@@ -43,7 +43,7 @@ func (s *Service) authorizeWrite(w *write) error {
 	var err error
 	securemem.Do(func() { faults, err = s.decideItems(w) })
 	if err == nil && len(faults) > 0 {
-		return slices.Clone(faults) // out of what Do erases
+		return slices.Clone(faults) // copy them out of the memory that Do erases
 	}
 	return err
 }
@@ -72,8 +72,8 @@ func (s *Service) decideItems(w *write) (faults cloakroom.Faults, err error) {
 	return faults, nil
 }
 
-// Reasons of this room; those for values come from package record. They are
-// constant texts: nothing the caller sent comes back in one.
+// Reasons for faults of an item. Those for values come from package record. They are constants, so they never
+// echo the caller's input.
 const (
 	reasonKind       = "has the wrong JSON type"
 	reasonNoFields   = "has no fields"
@@ -85,14 +85,15 @@ const (
 	reasonTTLAlone   = "has a ttl for a field without a value"
 )
 
-// explainedFaults keeps the answer to a large batch from listing the schema in every fault.
+// explainedFaults is how many faults of one write may list the schema's fields. It keeps the reply to a large
+// batch small.
 const explainedFaults = 10
 
 // noFields is the empty set of fields.
 var noFields policy.Fields
 
-// check holds item i against the schema. It returns the fields the item names
-// and faults with what is wrong added.
+// check validates item i against the schema. It returns the fields that the item names, and appends any
+// problems to faults.
 func (w *write) check(i int, faults cloakroom.Faults) (policy.Fields, cloakroom.Faults) {
 	item, at := &w.items[i], w.faultItem(i)
 	var named policy.Fields
@@ -155,8 +156,8 @@ func (w *write) checkValue(item *api.Deposit, f *field, v *api.FieldValue) strin
 	return ""
 }
 
-// checkTTL returns what is wrong with the time to live of a field, or "". One
-// for all fields that is wrong by itself is a fault of the item.
+// checkTTL returns the reason why a field's ttl is invalid, or "". If the item has one ttl for all fields,
+// [write.check] checks its range instead.
 func checkTTL(item *api.Deposit, f *field) string {
 	ttl, has := item.TTLOf(f.Name)
 	switch {

@@ -14,10 +14,9 @@ import (
 	"cloakroom/securemem"
 )
 
-// idempotency is what an Idempotency-Key makes of a write: the same key by the
-// same principal gives the same tag, and the same body under it the same
-// versions, so that a shard can tell a retry from a reused key by comparing
-// two numbers in the subject record (cluster/command).
+// idempotency holds the values derived from an Idempotency-Key. The same key and principal give the same tag.
+// With the same body they also give the same versions. So a shard can tell a retry from a reused key by
+// comparing tag and version with the subject record (cluster/command).
 type idempotency struct {
 	given bool
 	tag   command.KeyTag
@@ -32,7 +31,7 @@ const (
 	contextVersions = "idempotency/versions"
 )
 
-// idempotency derives what the request's key stands for.
+// idempotency derives the tag and the keys for ids and versions from the request's Idempotency-Key.
 func (s *Service) idempotency(req *api.Request, c *caller, action policy.Action, fixed cloakroom.Pseudonym) idempotency {
 	if len(req.IdempotencyKey) == 0 {
 		return idempotency{}
@@ -57,7 +56,7 @@ func (s *Service) identify(w *write) error {
 		fixed = w.items[0].ID
 	}
 	if w.person != nil {
-		fixed = cloakroom.Pseudonym(w.person.handle) // for the version: one body is two writes to two people
+		fixed = cloakroom.Pseudonym(w.person.handle) // the same body for two people must give two versions
 	}
 	w.key = s.idempotency(w.req, w.caller, w.action, fixed)
 	const perItem = 16 + 8
@@ -116,7 +115,7 @@ func (k *idempotency) deriver() deriver {
 	return deriver{hmac.New(sha256.New, k.ids[:]), hmac.New(sha256.New, k.body[:]), make([]byte, sha256.Size)}
 }
 
-// sum returns what h makes of position i. It is good until the next call.
+// sum returns the HMAC h of position i. The result is valid until the next call.
 func (v *deriver) sum(h hash.Hash, i int) []byte {
 	h.Reset()
 	h.Write(binary.BigEndian.AppendUint32(v.buf[:0], uint32(i)))

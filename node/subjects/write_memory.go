@@ -9,9 +9,9 @@ import (
 	"cloakroom/node/record"
 )
 
-// workspace is the working memory of one write, about 1 KB for a person with three
-// fields. It holds pseudonyms, tokens and sealed records, never a value. It is wiped and
-// used again, so that an import does not keep the collector busy.
+// workspace is the working memory of one write, about 1 KB for a person with three fields. It holds pseudonyms,
+// storage tokens and encrypted records, never a value. It is wiped and reused, so that an import does not keep
+// the garbage collector busy.
 type workspace struct {
 	drafts   []draft
 	values   []value
@@ -20,7 +20,7 @@ type workspace struct {
 	commands []command.Command
 
 	ids     []cloakroom.Pseudonym   // of the drafts
-	columns []cloakroom.FieldNumber // the fields whose tokens are made
+	columns []cloakroom.FieldNumber // the fields whose tokens are computed
 	tokens  []cloakroom.Token       // for each of these, one for each id
 }
 
@@ -51,13 +51,13 @@ func (m *workspace) token(room *record.Room, f cloakroom.FieldNumber, i int) (cl
 	return tokens[made+i], nil
 }
 
-// Single writes could keep a workspace alive for ever, so a larger one than this is dropped.
+// A larger workspace than this is not pooled, because small writes could keep it alive for ever.
 const (
 	keptFields = 32 << 10
 	keptSealed = 2 << 20
 )
 
-// workspaces lends out working memory.
+// workspaces is a pool of working memory.
 type workspaces struct{ idle sync.Pool }
 
 func (p *workspaces) borrowWorkspace() *workspace {
@@ -73,14 +73,14 @@ func (p *workspaces) returnWorkspace(m *workspace) {
 	resize(&m.fields, 0)
 	resize(&m.sealed, 0)
 	resize(&m.commands, 0)
-	m.takeIDs() // there are none left
+	m.takeIDs() // wipes the ids and tokens, since no drafts are left
 	if max(cap(m.values), cap(m.tokens), cap(m.fields)) <= keptFields && cap(m.sealed) <= keptSealed {
 		p.idle.Put(m)
 	}
 }
 
-// resize gives a list the length n and returns it. A list of that length keeps its content,
-// which a retry needs. Any other is wiped, so all beyond a list's length is always zero.
+// resize sets the length of a list to n and returns it. If the length is already n, the content is kept, which
+// a retry needs. Otherwise the list is wiped, so the elements beyond its length are always zero.
 func resize[T any](list *[]T, n int) []T {
 	if len(*list) != n {
 		clear(*list)

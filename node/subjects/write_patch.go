@@ -8,7 +8,7 @@ import (
 	"cloakroom/node/policy"
 )
 
-// readBase reads what a patch builds on.
+// readBase reads the subject record that a patch builds on.
 func (s *Service) readBase(ctx context.Context, w *write) error {
 	base, err := s.findLiving(ctx, w.caller, w.waits, w.items[0].ID)
 	if err != nil {
@@ -19,8 +19,8 @@ func (s *Service) readBase(ctx context.Context, w *write) error {
 	return nil
 }
 
-// confirmRemovals confirms the erasure of the fields that a patch set to null, if
-// any. It counts a retry of the patch too.
+// confirmRemovals confirms the erasure of the fields that a patch set to null, if any. It also does so for a
+// replayed patch.
 func (s *Service) confirmRemovals(ctx context.Context, w *write) error {
 	var removed policy.Fields
 	for i := range w.items[0].Fields {

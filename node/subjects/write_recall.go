@@ -9,18 +9,18 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// recallPatience is how long a batch waits for the headers of one shard. The other shards
-// need the rest of its time.
+// headerTimeout is how long a batch waits for the old headers from a shard. The rest of the request's time is
+// left for writing to the other shards.
 const recallPatience = 6 * time.Second
 
-// recollection is the working memory of [write.recall].
+// headerScratch is the working memory of [write.readOldHeaders].
 type recollection struct {
 	tokens  [cloakroom.MaxShards][]cloakroom.Token
 	parts   []cluster.Part
 	records command.Records
 }
 
-// replaces reports whether item i may meet stored values.
+// replaces reports whether item i may replace stored values.
 func (w *write) replaces(i int) bool {
 	if w.person != nil {
 		return w.person.known && !w.person.now.lives
@@ -28,8 +28,8 @@ func (w *write) replaces(i int) bool {
 	return w.items[i].HasID && !w.req.IfAbsent && w.pending(i)
 }
 
-// recall reads the headers of the values that a write replaces, which say when they were
-// collected. In a batch, a shard that does not answer fails only its own items.
+// readOldHeaders reads the headers of the values that a write replaces, which say when they were collected.
+// In a batch, a shard that does not answer fails only its own items.
 func (w *write) recall(ctx context.Context, s *Service) error {
 	w.unread = nil
 	if w.rules.view.Settings.Level == 0 {

@@ -9,11 +9,11 @@ import (
 	"cloakroom/node/record"
 )
 
-// renewPatience is how long a login waits for its renewal.
+// renewTimeout is how long a login waits for its renewal.
 const renewPatience = 2 * time.Second
 
-// renew restarts the retention of the last_write fields that a login names. Their stored
-// values stay. The login stands even if this fails, and the next one tries again.
+// renew restarts the retention of the last_write fields that a login names, without changing their values.
+// The login succeeds even if this fails, and the next login tries again.
 func (w *write) renew(ctx context.Context, s *Service) {
 	p := w.person
 	if p == nil || !p.now.lives || w.req.IfAbsent || w.rules.view.Settings.Level == 0 {
@@ -30,10 +30,10 @@ func (w *write) renew(ctx context.Context, s *Service) {
 	}
 }
 
-// renewal seals those stored values again that are worth it.
+// renewal returns a command that re-encrypts the stored values that are worth renewing, with new dates.
 func (w *write) renewal(s *Service) (command.Command, error) {
 	d, stored := &w.drafts[0], w.person.now.records
-	// A login in a new domain has made another version, on the one that was read.
+	// Expect the login's version: a login in a new domain has replaced the version that was read.
 	c := command.Command{Kind: command.Reseal, Flags: command.HasExpected, Expected: w.results[0].Version,
 		Subject: d.command.Subject, SchemaEpoch: d.command.SchemaEpoch, Expiry: w.person.now.expiry}
 	now := s.timeOf(w.rules, d.shard)
@@ -63,8 +63,9 @@ func (w *write) renewal(s *Service) (command.Command, error) {
 	return c, nil
 }
 
-// worthRenewing keeps most logins from writing. A value is renewed once a day, or after a
-// tenth of its time if that counts in seconds and is less. It never loses time.
+// worthRenewing reports whether the header h should replace old. To keep most logins from writing, a value is
+// renewed once a day. If its expiry is in seconds, a tenth of its lifetime is enough. A renewal never shortens
+// the lifetime.
 func (f *field) worthRenewing(h, old *record.Header) bool {
 	end, pause := f.end(old), uint32(0) // a date in days is the end of that day
 	if old.Fine {

@@ -13,8 +13,7 @@ import (
 	"cloakroom/securemem"
 )
 
-// sealItems turns every checked item into a command of sealed records. After
-// it nothing of the request's values is needed any more.
+// sealItems turns every validated item into a command with encrypted records.
 func (s *Service) sealItems(ctx context.Context, w *write) error {
 	if err := s.identify(w); err != nil {
 		return err
@@ -38,9 +37,8 @@ func (s *Service) sealItems(ctx context.Context, w *write) error {
 	return err
 }
 
-// draftItems drafts every command and gives it room for its fields. It returns room for
-// all sealed records, so that sealing allocates nothing: inside securemem.Do, growing
-// the list of three fields took 1.5 µs.
+// draftItems drafts every command and allocates its list of fields. It returns a buffer for all encrypted
+// records, so that encryption allocates nothing: inside securemem.Do, growing a list of three fields took 1.5 µs.
 func (s *Service) draftItems(w *write) (memory []byte) {
 	granted := 0
 	for _, number := range w.rules.declared {
@@ -57,8 +55,7 @@ func (s *Service) draftItems(w *write) (memory []byte) {
 		}
 		w.draft(i, times[d.shard])
 		if d.replacesAll() && granted < len(w.rules.declared) {
-			// The fields outside the grant keep their time, and the subject
-			// lives as long as the last of its fields.
+			// The fields outside the grant keep their expiry, and the subject lives as long as its last field.
 			d.command.Flags |= command.LaterExpiry
 		}
 		sealed, listed = sealed+d.bytes, listed+d.lists(granted)
@@ -84,12 +81,11 @@ func (d *draft) lists(granted int) int {
 	return len(d.values)
 }
 
-// timeOf returns how late it is for a deposit into a shard: what the clock here
-// shows, or the shard's own if that is later. A clock that is behind would have
-// values expire as soon as they come.
+// timeOf returns the time for a deposit into a shard: this node's clock or the shard's time, whichever is
+// later. With a slow clock alone, values could expire on arrival.
 func (s *Service) timeOf(r *rules, shard cloakroom.ShardID) time.Time {
 	late := s.cluster.ShardTime(shard)
-	for i := 0; late == 0 && i < len(r.view.Shards); i++ { // no replica here: any other's
+	for i := 0; late == 0 && i < len(r.view.Shards); i++ { // without a local replica, use another shard's time
 		late = s.cluster.ShardTime(r.view.Shards[i].ID)
 	}
 	now := s.now()
@@ -99,7 +95,7 @@ func (s *Service) timeOf(r *rules, shard cloakroom.ShardID) time.Time {
 	return now
 }
 
-// draft fills in what of an item's command needs no key. Expiries count from now.
+// draft fills in the parts of item i's command that need no key. Expiries count from now.
 func (w *write) draft(i int, now time.Time) {
 	item, d := &w.items[i], &w.drafts[i]
 	c := &d.command
@@ -149,9 +145,9 @@ func (w *write) draft(i int, now time.Time) {
 	}
 }
 
-// headerOf returns the expiry and the dates of a value. It is kept for its ttl, or as long
-// as the schema allows, and in a PATCH no longer than the subject. Whole days are enough
-// unless somebody asked for less.
+// headerOf returns the expiry and the dates of a value. The value is kept for its ttl, or as long as the schema
+// allows, and in a PATCH no longer than the subject. The expiry is in whole days, unless there is a ttl, the
+// retention is under two days, or the subject's expiry limits it.
 func (w *write) headerOf(item *api.Deposit, v *value, now time.Time) (h record.Header) {
 	keep, asked := item.TTLOf(v.field.Name)
 	if !asked {
@@ -160,7 +156,7 @@ func (w *write) headerOf(item *api.Deposit, v *value, now time.Time) (h record.H
 	if keep > 0 {
 		h.Expiry, h.Fine = unixAfter(now, keep), asked || keep < 2*oneDay
 	}
-	if w.rules.view.Settings.Level > 0 { // the first release opens no record with dates
+	if w.rules.view.Settings.Level > 0 { // the first release cannot read records with dates
 		h.Written = unixAfter(now, 0)
 		h.Collected = h.Written
 	}
@@ -189,8 +185,8 @@ func unixAfter(now time.Time, d time.Duration) uint32 {
 	return uint32(min(now.Add(d).Unix(), math.MaxUint32))
 }
 
-// sealItem seals the values of item i into memory and lists them, and the
-// fields to remove, in its command.
+// sealItem encrypts the values of item i, appending to memory. It adds the records, and the fields to remove,
+// to the item's command.
 func (s *Service) sealItem(w *write, i int, memory []byte) ([]byte, error) {
 	item, d := &w.items[i], &w.drafts[i]
 	c := &d.command
@@ -238,9 +234,8 @@ func (s *Service) sealItem(w *write, i int, memory []byte) ([]byte, error) {
 	return memory, nil
 }
 
-// removeOthers lists every declared field within the given ones that is not
-// written. A put replaces what its grant covers of a subject; the rest is not
-// its caller's to remove.
+// removeOthers adds a removal for every declared field that is in within but not in written. A put replaces only
+// the fields that its grant covers.
 func (d *draft) removeOthers(r *rules, written, within policy.Fields, tokenOf func(cloakroom.FieldNumber) (cloakroom.Token, error)) error {
 	for _, number := range r.declared {
 		if written.Has(number) || !within.Has(number) {
@@ -255,8 +250,7 @@ func (d *draft) removeOthers(r *rules, written, within policy.Fields, tokenOf fu
 	return nil
 }
 
-// listAll makes d the command of that kind that removes every field ever
-// declared.
+// listAll makes d a command of the given kind that removes every field ever declared.
 func (s *Service) listAll(r *rules, d *draft, kind command.Kind) error {
 	tokenOf := func(f cloakroom.FieldNumber) (cloakroom.Token, error) { return s.records.Token(f, d.id) }
 	subject, err := tokenOf(cloakroom.SubjectField)

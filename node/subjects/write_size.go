@@ -62,8 +62,8 @@ func (w *write) effect(i int) (kept policy.Fields, added int) {
 	return kept, added
 }
 
-// growsTooLarge reads the subject of item i. It opens values only near the limit, to learn
-// their length.
+// growsTooLarge reports whether item i makes its subject grow beyond the limit. It reads the stored records,
+// and decrypts them for their exact length only near the limit.
 func (s *Service) growsTooLarge(ctx context.Context, w *write, i int, kept policy.Fields, added int) (bool, error) {
 	live, id := w.rules.live, w.drafts[i].id
 	tokens := make([]cloakroom.Token, len(live))

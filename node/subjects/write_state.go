@@ -14,8 +14,8 @@ import (
 	"cloakroom/node/record"
 )
 
-// write carries one deposit, of one subject or many, through its gates. It
-// aliases the values in the guarded request only until they are sealed.
+// write is the state of one write request, for one subject or many. Its items point into the guarded request
+// body, and do not copy the values.
 type write struct {
 	req    *api.Request
 	caller *caller
@@ -33,20 +33,19 @@ type write struct {
 	results []api.Deposited
 	batch   bool // a fault names its item
 	creates bool // POST: no item may replace a subject
-	retry   bool // only what [write.pending] says is still to do
+	retry   bool // not the first attempt; see [write.pending]
 
 	person *person // of an upsert
 
-	// mains are the pseudonyms that the subjects of those items were made with
-	// whose id is an alias.
+	// targets holds, by position, the subject of each item whose id is an alias.
 	mains map[int]found
 
-	unread map[cloakroom.ShardID]error // shards that did not answer [write.recall]
+	unread map[cloakroom.ShardID]error // shards that did not answer a read before the proposal
 
 	drafts []draft
 	space  *workspace
 	named  policy.Fields     // fields that some item names
-	at     []cloakroom.Index // where the shards' histories stand after it, each shard once
+	at     []cloakroom.Index // the log index of the write in each of its shards
 }
 
 // wipe clears the pseudonyms of a write that is over. The items of a batch are the caller's,
@@ -61,30 +60,30 @@ func (w *write) wipe() {
 	}
 }
 
-// draft is one item on its way to a shard.
+// draft is an item that is being turned into a command.
 type draft struct {
-	id      cloakroom.Pseudonym // its records are kept under
-	answer  cloakroom.Pseudonym // the caller knows it by
+	id      cloakroom.Pseudonym // under which the records are stored
+	answer  cloakroom.Pseudonym // the pseudonym that the caller sees
 	domain  cloakroom.Domain    // of answer
 	shard   cloakroom.ShardID
 	command command.Command
 	values  []value // one for each field of the item, in the same order
-	bytes   int     // of its sealed records
+	bytes   int     // size of the encrypted records
 
 	// For unique fields.
 	refused bool // this attempt does not propose it
-	guarded bool // it expects a version only because it keeps a value
-	raced   bool // that has failed once, so it reserves its values
+	guarded bool // it expects a version only because a unique value is unchanged
+	raced   bool // that version was wrong once, so it now reserves its values
 }
 
-// value is what the gates have found out about one field of an item.
+// value is the state of one field of an item.
 type value struct {
-	field    *field        // set by the check
-	header   record.Header // of the value that it replaces, and from the draft on its own
-	replaces bool          // there is such a value
+	field    *field        // set by [write.check]
+	header   record.Header // first of the replaced value; after [write.draft], of the new one
+	replaces bool          // an unexpired value is being replaced
 }
 
-// makeDrafts gives every item a draft with room for its values.
+// makeDrafts allocates a draft for every item, with a value for each of its fields.
 func (w *write) makeDrafts() {
 	w.drafts = resize(&w.space.drafts, len(w.items))
 	total := 0
@@ -98,9 +97,8 @@ func (w *write) makeDrafts() {
 	}
 }
 
-// person is the subject of an upsert, whom the caller knows by the name that an
-// issuer has for it. What links the two is a handle, a token that follows from
-// issuer and name (node/record); the sealed pseudonym lies under it.
+// person is the subject of an upsert, whom the caller names by a source. The source's handle is a storage token
+// derived from issuer and name (node/record). The encrypted pseudonym is stored under it.
 type person struct {
 	source *api.Source
 	keep   bool // a known person keeps the fields that it has
@@ -113,32 +111,31 @@ type person struct {
 	links  [2]command.Link     // memory for those of the command
 }
 
-// errElsewhere is what a write gets whose shard found another state of things
-// than the write was made for: the pseudonym is an alias, a handle was bound, a
-// subject went. Nothing was done; the write looks again. A caller sees
-// it only after writeRetries tries in a row.
+// errStateChanged means that the shard's state differs from the one that the write was prepared for: the
+// pseudonym is an alias, a handle was bound, or the subject has gone. Nothing was written, and the write is
+// retried. A caller sees this error only after writeRetries retries.
 var errElsewhere = fmt.Errorf("the subject is elsewhere: %w", cloakroom.ErrConflict)
 
-// again says whether err is a reason to start again: nothing was done, and
-// the caller named no version.
+// retryable reports whether the write should be retried after err. That includes a version conflict of a patch
+// without If-Match.
 func (w *write) again(err error) bool {
 	return again(err) ||
 		w.action == policy.Update && !w.req.HasIfMatch && errors.Is(err, cloakroom.ErrVersion)
 }
 
-// again says whether an item is to be proposed once more.
+// retryable reports whether err means that nothing was written and another attempt may succeed.
 func again(err error) bool {
 	return errors.Is(err, cloakroom.ErrStaleSchema) || errors.Is(err, errElsewhere) || errors.Is(err, unique.ErrContended)
 }
 
-// begun says whether some item was done, or may have been.
+// begun reports whether some item was written, or may have been.
 func (w *write) begun() bool {
 	return slices.ContainsFunc(w.results, func(r api.Deposited) bool {
 		return r.Err == nil || errors.Is(r.Err, cloakroom.ErrOutcomeUnknown)
 	})
 }
 
-// refuseRest answers the items that are still to do with err.
+// refuseRest fails the pending items with err.
 func (w *write) refuseRest(err error) {
 	for i := range w.results {
 		if w.pending(i) {
@@ -147,9 +144,8 @@ func (w *write) refuseRest(err error) {
 	}
 }
 
-// pending says whether item i is to be proposed: in a retry only what met an old
-// schema or an alias, since doing the others again would make subjects under
-// pseudonyms that nobody is told, or undo a later change.
+// pending reports whether item i must be proposed. A retry of a batch repeats only the items with a retryable
+// error. Repeating the others could create subjects whose pseudonyms nobody learns, or undo a later change.
 func (w *write) pending(i int) bool {
 	return !w.retry || !w.batch || again(w.results[i].Err)
 }
@@ -162,7 +158,7 @@ func (w *write) noteUnread(shard cloakroom.ShardID, err error) {
 	w.unread[shard] = err
 }
 
-// faultItem returns how a fault names item i.
+// faultItem returns the Item of a fault about item i: i in a batch, and -1 otherwise.
 func (w *write) faultItem(i int) int {
 	if w.batch {
 		return i
@@ -170,10 +166,10 @@ func (w *write) faultItem(i int) int {
 	return -1
 }
 
-// reached notes where a shard's history stands; a later try moves it on.
+// reached records the log index of the write in one shard. It replaces that of an earlier attempt.
 func (w *write) reached(at cloakroom.Index) {
 	if at.Index == 0 {
-		return // no answer, and the shard is not named either
+		return // the proposal failed, so at names no shard either
 	}
 	for i := range w.at {
 		if w.at[i].Shard == at.Shard {
@@ -184,7 +180,7 @@ func (w *write) reached(at cloakroom.Index) {
 	w.at = append(w.at, at)
 }
 
-// behind notes what stands behind the id of item i.
+// noteTarget records f as the target of item i if the item's id is an alias.
 func (w *write) behind(i int, f found) {
 	if f.id == w.items[i].ID {
 		delete(w.mains, i)

@@ -10,13 +10,12 @@ import (
 	"cloakroom/securemem"
 )
 
-// reasonPseudonyms is told of a person who has all pseudonyms that there is room
-// for in its record.
+// reasonPseudonyms is the fault for a person whose record has no space for another pseudonym.
 const reasonPseudonyms = "names a person with pseudonyms of too many domains"
 
-// meet finds out whether the person is known. The first look is at what this
-// node has. A replica that is behind shows in what the shard answers, and then
-// the next look is linearizable.
+// findPerson looks up the person of an upsert, and draws a pseudonym if one is needed. The first attempt reads
+// at the request's consistency. If that read was stale, the shard refuses the write, and the retry reads
+// linearizably.
 func (s *Service) meet(ctx context.Context, w *write) (err error) {
 	p, how := w.person, sight{w.req.Level, w.waits}
 	if w.retry {
@@ -48,7 +47,7 @@ func (s *Service) meet(ctx context.Context, w *write) (err error) {
 	return err
 }
 
-// readStanding finds out which fields of the request a known person has.
+// readPersonState finds out which fields of the request a known person has.
 func (s *Service) readStanding(ctx context.Context, how sight, w *write) (err error) {
 	p := w.person
 	var fields []cloakroom.FieldNumber
@@ -71,13 +70,13 @@ func (s *Service) drawPerson(ctx context.Context, w *write) (err error) {
 	}
 	p.ID, err = s.records.Draw(s.records.HandleSlot(p.handle), s.random)
 	p.Domain, p.answer = p.domain, p.ID
-	if w.rules.view.Settings.Level > 0 { // the first release opens only a bare lead
+	if w.rules.view.Settings.Level > 0 { // the first release cannot read a lead with an issuer
 		securemem.Do(func() { p.Issuer = s.records.IssuerTag(p.ID, p.source.Issuer) })
 	}
 	return err
 }
 
-// answerKnown answers a write that has nothing to change, and reports whether it did.
+// answerKnown sets the result of an upsert that has nothing to change, and reports whether it did.
 func (w *write) answerKnown() bool {
 	p := w.person
 	if p == nil || !p.now.lives || !p.bound {
@@ -91,9 +90,9 @@ func (w *write) answerKnown() bool {
 	return true
 }
 
-// draft fills in what makes a command that of an upsert: one that makes the
-// person with its handle, one that replaces its fields, or one that also
-// adds a pseudonym. A known person is never made anew without the handle.
+// draft sets the kind and flags of an upsert's command. The command creates the person with a handle, replaces
+// the fields, or also adds a pseudonym. For a known person it is replace-only, because recreating a wiped
+// person would leave them without a handle.
 func (p *person) draft(c *command.Command) {
 	c.Domain = p.Domain
 	switch {
@@ -109,11 +108,11 @@ func (p *person) draft(c *command.Command) {
 	}
 }
 
-// linkBytes is room for what sealLinks seals.
+// linkBytes is the space that sealLinks needs.
 const linkBytes = 2 * record.SealedPseudonym
 
-// sealLinks adds to the command of a bind what links the person's names, and
-// returns memory with it.
+// sealLinks adds the handle, and for a further domain the alias, to a bind command. It appends their encrypted
+// records to memory and returns it.
 func (s *Service) sealLinks(p *person, c *command.Command, memory []byte) ([]byte, error) {
 	c.Links = nil
 	if c.Kind != command.Bind {
@@ -139,7 +138,7 @@ func (s *Service) sealLinks(p *person, c *command.Command, memory []byte) ([]byt
 	return memory, err
 }
 
-// sealLink seals the pseudonym that a link leads to.
+// sealLink encrypts the lead to as the record of l, appending to memory.
 func (s *Service) sealLink(l *command.Link, to record.Lead, memory []byte) ([]byte, error) {
 	from := len(memory)
 	memory, err := s.records.SealLead(memory, l.Token, to)
@@ -147,7 +146,7 @@ func (s *Service) sealLink(l *command.Link, to record.Lead, memory []byte) ([]by
 	return memory, err
 }
 
-// settle turns the shard's answer to an upsert into what becomes of it.
+// setResult adjusts out for the shard's result of an upsert.
 func (p *person) settle(c *command.Command, result command.Result, out *api.Deposited) {
 	out.Created = !p.bound
 	switch result.Code {
@@ -158,8 +157,7 @@ func (p *person) settle(c *command.Command, result command.Result, out *api.Depo
 			out.Err = errElsewhere
 		}
 	case command.Replayed:
-		// A bind that was done before was another's: what it bound is not
-		// what this one drew.
+		// An earlier request did the bind, with another pseudonym than the one that this request drew.
 		if c.Kind == command.Bind {
 			out.Err = errElsewhere
 		}
@@ -168,8 +166,7 @@ func (p *person) settle(c *command.Command, result command.Result, out *api.Depo
 	}
 }
 
-// issuer is whose name for the subject an upsert goes by, nil for any other
-// write.
+// issuer returns the issuer of an upsert's source, and nil for any other write.
 func (w *write) issuer() []byte {
 	if w.person == nil {
 		return nil
