@@ -37,12 +37,12 @@ func (a *access) Authenticate(token []byte) (api.Caller, error) {
 	if len(token) == 0 || len(token) > MaxTokenBytes {
 		return nil, cloakroom.ErrUnauthenticated
 	}
-	r := a.rulesNow()
+	r := a.currentRules()
 	c, known := r.callers[a.credential(token)]
 	switch {
 	case !known && bytes.HasPrefix(token, []byte(grantPrefix)):
 		return nil, errGrantOnAPI
-	case !known && a.current(r, 0) != nil:
+	case !known && a.checkView(r, 0) != nil:
 		return nil, cloakroom.ErrDirectoryStale // the token may be newer than the view
 	case !known, c.grant.Expires != 0 && a.now().Unix() >= c.grant.Expires:
 		return nil, cloakroom.ErrUnauthenticated
@@ -59,7 +59,7 @@ func (a *access) credential(token []byte) directory.Digest {
 		return v.credential
 	}
 	v := &verified{sum: sum, credential: a.CredentialOf(sum)}
-	if _, known := a.rulesNow().callers[v.credential]; known {
+	if _, known := a.currentRules().callers[v.credential]; known {
 		a.credentials.cache.Set(slot, v, 1) // only valid tokens, so guesses cannot fill the cache
 	}
 	return v.credential
@@ -72,8 +72,8 @@ func (a *access) CredentialOf(tokenHash [sha256.Size]byte) (c directory.Digest) 
 	return c
 }
 
-// rulesNow returns the rules of the newest view.
-func (a *access) rulesNow() *rules {
+// currentRules returns the rules of the newest view.
+func (a *access) currentRules() *rules {
 	shown := a.cluster.Shown()
 	r := a.rules.Load()
 	if r == nil || r.shown != shown {
@@ -89,8 +89,8 @@ func (a *access) rulesNow() *rules {
 //
 // Every request for subjects, the schema or events must pass this check, with a clock reading taken after
 // the request arrived. checkedAt is such a reading if the caller has one, and 0 otherwise.
-func (a *access) current(r *rules, looked time.Duration) error {
-	if a.cluster.Stale(r.shown, looked) {
+func (a *access) checkView(r *rules, checkedAt time.Duration) error {
+	if a.cluster.Stale(r.shown, checkedAt) {
 		return cloakroom.ErrDirectoryStale
 	}
 	return nil
@@ -102,12 +102,12 @@ const writeRetries = 10
 
 // schemaTimeout is how long a request waits for a schema that a shard already knows. The local replica of
 // the directory is rarely more than milliseconds behind.
-const schemaWait = time.Second
+const schemaTimeout = time.Second
 
 // awaitSchema waits up to schemaTimeout for a schema newer than the one in old. A shard may learn of a
 // schema before this node's directory does, because other nodes use the schema as soon as it is committed.
 func (a *access) awaitSchema(ctx context.Context, old *rules) {
-	ctx, cancel := context.WithTimeout(ctx, schemaWait)
+	ctx, cancel := context.WithTimeout(ctx, schemaTimeout)
 	defer cancel()
 	step := time.NewTicker(time.Millisecond)
 	defer step.Stop()
@@ -121,15 +121,15 @@ func (a *access) awaitSchema(ctx context.Context, old *rules) {
 }
 
 // schemaProbeTimeout limits the read that asks a shard for its schema epoch.
-const outdatedWait = 250 * time.Millisecond
+const schemaProbeTimeout = 250 * time.Millisecond
 
 // schemaOutdated reports whether err is a schema or purpose error and a schema newer than r's exists. It
 // asks only shard 0, because a schema change is acknowledged only after every shard knows it.
-func (a *access) outdated(ctx context.Context, r *rules, err error) bool {
+func (a *access) schemaOutdated(ctx context.Context, r *rules, err error) bool {
 	if !errors.Is(err, cloakroom.ErrSchema) && !errors.Is(err, cloakroom.ErrPurpose) {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, outdatedWait)
+	ctx, cancel := context.WithTimeout(ctx, schemaProbeTimeout)
 	defer cancel()
 	var records command.Records
 	err = a.cluster.Read(ctx, 0, cloakroom.Lease, cloakroom.Index{}, []cloakroom.Token{{}}, &records)
@@ -137,10 +137,10 @@ func (a *access) outdated(ctx context.Context, r *rules, err error) bool {
 }
 
 // refreshCaller waits for a schema newer than c's, and returns c under the newest rules.
-func (a *access) callerAnew(ctx context.Context, c *caller) (*caller, error) {
+func (a *access) refreshCaller(ctx context.Context, c *caller) (*caller, error) {
 	a.awaitSchema(ctx, c.rules)
-	if anew, known := c.under(a.rulesNow()); known {
-		return anew, nil
+	if updated, known := c.under(a.currentRules()); known {
+		return updated, nil
 	}
 	return c, cloakroom.ErrDenied // the token was revoked in the meantime
 }

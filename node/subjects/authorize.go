@@ -18,7 +18,7 @@ const targetBrowser = "browser"
 
 // newEntry starts the audit entry of a request. It leaves out purpose and fields until they are known to be
 // names from the schema, because a caller may have sent a personal value in their place.
-func entryOf(req *api.Request, name string) gate.Entry {
+func newEntry(req *api.Request, name string) gate.Entry {
 	req.Recorded = true // the caller of newEntry writes the entry before it answers
 	entry := gate.Entry{Entry: audit.Entry{RequestID: req.ID, Trace: req.Trace, Action: name}, ActorText: req.Actor}
 	if c, known := req.Caller.(*caller); known {
@@ -39,11 +39,11 @@ func (c *caller) authorize(entry *gate.Entry, r *policy.Request, now int64) (pol
 }
 
 // authorizeAction authorizes a request that names only an action. It audits a refusal.
-func (s *Service) operate(req *api.Request, c *caller, action policy.Action) (gate.Entry, error) {
-	entry := entryOf(req, string(action))
+func (s *Service) authorizeAction(req *api.Request, c *caller, action policy.Action) (gate.Entry, error) {
+	entry := newEntry(req, string(action))
 	_, err := c.authorize(&entry, &policy.Request{Action: action}, s.now().Unix())
 	if err == nil && !actions.Has(action, actions.Monitors) { // monitoring must work without the directory
-		err = s.current(c.rules, 0)
+		err = s.checkView(c.rules, 0)
 	}
 	if err != nil {
 		return entry, s.refused(entry, err)
@@ -54,7 +54,7 @@ func (s *Service) operate(req *api.Request, c *caller, action policy.Action) (ga
 // Permit authorizes and audits a request that only reports state. For metrics it audits only refusals,
 // because operators need metrics most when the audit log is broken.
 func (s *Service) Permit(ctx context.Context, req *api.Request, action policy.Action) error {
-	entry, err := s.operate(req, req.Caller.(*caller), action)
+	entry, err := s.authorizeAction(req, req.Caller.(*caller), action)
 	if err != nil || action == policy.Metrics {
 		return err
 	}
@@ -63,17 +63,17 @@ func (s *Service) Permit(ctx context.Context, req *api.Request, action policy.Ac
 
 // authorizePerson authorizes a call that concerns a person but names no field. source is nil if the call
 // names no source. It does not audit a refusal.
-func (s *Service) authorizePerson(req *api.Request, call string, action policy.Action, source *api.Source) (entry gate.Entry, how sight, err error) {
+func (s *Service) authorizePerson(req *api.Request, call string, action policy.Action, source *api.Source) (entry gate.Entry, how consistency, err error) {
 	c := req.Caller.(*caller)
 	request, now := policy.Request{Action: action, NoFields: true}, s.now().Unix()
-	entry = entryOf(req, call)
+	entry = newEntry(req, call)
 	request.Purpose, entry.Purpose = c.rules.purpose(req.Purpose)
 	if entry.Asked = 1; source != nil {
 		request.Issuer = source.Issuer
 	}
 	securemem.Do(func() { _, err = c.authorize(&entry, &request, now) })
 	if err == nil {
-		err = s.current(c.rules, 0)
+		err = s.checkView(c.rules, 0)
 	}
 	if how.level = req.Level; err == nil {
 		how.waits, err = s.opaque.OpenIndex(nil, req.Index)
@@ -84,7 +84,7 @@ func (s *Service) authorizePerson(req *api.Request, call string, action policy.A
 // Refused audits a request that never reached a Service, such as one with an unknown bearer token or an
 // unreadable body.
 func Refused(ctx context.Context, log *audit.Log, req *api.Request, call string, why error) error {
-	entry := entryOf(req, call)
+	entry := newEntry(req, call)
 	entry.ActorText = nil                                            // the node may have no keys
 	if c, known := req.Caller.(*caller); known && c.browser != nil { // anybody can get a grant from a public page
 		entry.Outcome = problem.Outcome(why)
@@ -100,5 +100,5 @@ func (s *Service) refused(entry gate.Entry, why error) error {
 	if err := s.gate.Write(context.Background(), &entry, problem.Outcome(why)); err != nil {
 		return err
 	}
-	return s.rulesNow().explain(&entry, why)
+	return s.currentRules().explain(&entry, why)
 }

@@ -71,7 +71,7 @@ func (r Rights) checkIDs(ctx context.Context, c *caller, people []api.Checked, s
 }
 
 // checkSources sets the states of the absent people who have a source.
-func (r Rights) checkSources(ctx context.Context, how sight, check *api.Check, states []cloakroom.State) error {
+func (r Rights) checkSources(ctx context.Context, how consistency, check *api.Check, states []cloakroom.State) error {
 	var items []int
 	var handles []cloakroom.Token
 	for i, handle := range r.s.handlesOf(check.Issuer, check.People) {
@@ -82,17 +82,17 @@ func (r Rights) checkSources(ctx context.Context, how sight, check *api.Check, s
 	if len(items) == 0 {
 		return nil
 	}
-	trails, err := r.s.followAll(ctx, how, handles)
+	paths, err := r.s.followAll(ctx, how, handles)
 	for k := 0; k < len(items) && err == nil; k++ {
-		states[items[k]], err = r.checkSource(&trails[k])
+		states[items[k]], err = r.checkSource(&paths[k])
 	}
 	return err
 }
 
 // checkSource reports whether the source is blocked, or leads to a restricted person. It returns
 // StateAbsent otherwise.
-func (r Rights) checkSource(t *trail) (cloakroom.State, error) {
-	err := r.admit(t)
+func (r Rights) checkSource(t *sourcePath) (cloakroom.State, error) {
+	err := r.checkNotBlocked(t)
 	if errors.Is(err, cloakroom.ErrBlocked) {
 		return cloakroom.StateBlocked, nil
 	}

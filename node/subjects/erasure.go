@@ -40,7 +40,7 @@ func (s *Service) Erase(ctx context.Context, req *api.Request, id cloakroom.Pseu
 	if err := s.gate.Intent(ctx, &entry); err != nil {
 		return nil, err
 	}
-	result, err := s.eraseForGood(ctx, req, c, id)
+	result, err := s.eraseAndConfirm(ctx, req, c, id)
 	if err := s.gate.Finish(&entry, err); err != nil {
 		return nil, err
 	}
@@ -68,14 +68,14 @@ func (s *Service) FilesReceipt(ctx context.Context, req *api.Request, id cloakro
 
 // eraseAndConfirm performs all steps of an erasure. It does so for an already erased subject too, because
 // the earlier call may not have finished.
-func (s *Service) eraseForGood(ctx context.Context, req *api.Request, c *caller, id cloakroom.Pseudonym) (command.Result, error) {
+func (s *Service) eraseAndConfirm(ctx context.Context, req *api.Request, c *caller, id cloakroom.Pseudonym) (command.Result, error) {
 	e := &erasure{req: req, caller: c, id: id}
 	done, err := s.proposeErase(ctx, e)
-	for try := 1; try < writeRetries && (errors.Is(err, cloakroom.ErrStaleSchema) || errors.Is(err, errKeepsMoving)); try++ {
+	for try := 1; try < writeRetries && (errors.Is(err, cloakroom.ErrStaleSchema) || errors.Is(err, errKeepsChanging)); try++ {
 		done, err = s.proposeErase(ctx, e)
 	}
 	if len(e.blocks) > 0 && (errors.Is(err, cloakroom.ErrHeld) || errors.Is(err, cloakroom.ErrVersion)) {
-		_ = RightsOf(s).order(ctx, directory.SetFlags{Lift: e.blocks}) // a leftover block is idle while the person exists
+		_ = RightsOf(s).commitFlags(ctx, directory.SetFlags{Lift: e.blocks}) // a leftover block is idle while the person exists
 	}
 	if err != nil {
 		return done.Result, err
@@ -88,8 +88,8 @@ func (s *Service) eraseForGood(ctx context.Context, req *api.Request, c *caller,
 		return done.Result, err
 	}
 	s.opaque.answerIndex(req, []cloakroom.Index{done.at})
-	s.untie(ctx, e.leads)
-	RightsOf(s).forget(ctx, &e.person)
+	s.removeForwards(ctx, e.leads)
+	RightsOf(s).removeFlags(ctx, &e.person)
 	done.Domain = e.person.domain // of the pseudonym that the caller named
 	if req.BlockSource && sourcesBlocked(done.Version) == nil {
 		return done.Result, errSourcesGone
@@ -124,11 +124,11 @@ func (s *Service) proposeErase(ctx context.Context, e *erasure) (erased, error) 
 	if err != nil {
 		return erased{}, err
 	}
-	if !base.mayKnow(c) {
+	if !base.visibleTo(c) {
 		// A subject that may be lost can still be erased, so that no import brings it back.
 		granted := false
 		base.domain, granted = c.grant.Domains.First()
-		if err := s.unknown(e.id); !errors.Is(err, errMayBeLost) || !base.record.IsZero() || !granted || e.req.HasIfMatch {
+		if err := s.notFoundError(e.id); !errors.Is(err, errMayBeLost) || !base.record.IsZero() || !granted || e.req.HasIfMatch {
 			return erased{}, err
 		}
 	}
@@ -146,9 +146,9 @@ func (s *Service) proposeErase(ctx context.Context, e *erasure) (erased, error) 
 }
 
 func (s *Service) eraseOnce(ctx context.Context, e *erasure) (erased, error) {
-	req, base, rules := e.req, e.person.found, s.rulesNow()
+	req, base, rules := e.req, e.person.found, s.currentRules()
 	w := &write{req: req, caller: e.caller, rules: rules, items: []api.Deposit{{ID: e.id, HasID: true}}, drafts: make([]draft, 1)}
-	w.behind(0, base)
+	w.noteTarget(0, base)
 	err := s.identify(w)
 	d := &w.drafts[0]
 	if err == nil {
@@ -247,15 +247,15 @@ func (s *Service) unconfirmed(at cloakroom.Index, err error) error {
 }
 
 // cleanupTimeout limits each cleanup after an erasure, so that another shard cannot delay the receipt.
-const untieWait = time.Second
+const cleanupTimeout = time.Second
 
 // removeForwards removes the forwards that led to an erased person. The sweeper removes any that remain.
-func (s *Service) untie(ctx context.Context, leads []ownLead) {
-	ctx, cancel := context.WithTimeout(ctx, untieWait)
+func (s *Service) removeForwards(ctx context.Context, leads []ownLead) {
+	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
 	defer cancel()
 	for _, lead := range leads {
 		if lead.Tied() {
-			_ = s.tidy(ctx, lead.From)
+			_ = s.removeDeadForward(ctx, lead.From)
 		}
 	}
 }

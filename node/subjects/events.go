@@ -17,30 +17,30 @@ import (
 const (
 	// eventPollInterval is how often a stream looks for changes. A change that was applied on this node is
 	// sent within half a second, or a second at most.
-	eventStep = 500 * time.Millisecond
+	eventPollInterval = 500 * time.Millisecond
 	// eventHeartbeat is the longest time between two events of a stream.
-	eventPulse = time.Second
+	eventHeartbeat = time.Second
 	// eventBatch bounds the pseudonyms in one event.
 	eventBatch = 256
-	// eventAuditWait bounds the writing of a stream's last audit entry.
-	eventAuditWait = 5 * time.Second
+	// eventAuditTimeout bounds the writing of a stream's last audit entry.
+	eventAuditTimeout = 5 * time.Second
 )
 
 // eventStream is one subscription. Only the goroutine of its connection uses it.
 type eventStream struct {
-	service *Service
-	caller  *caller
-	entry   gate.Entry
-	print   print
-	sub     *events.Subscription
-	begun   time.Duration // on the node's clock
-	spoken  time.Duration
+	service   *Service
+	caller    *caller
+	entry     gate.Entry
+	rulesHash rulesHash
+	sub       *events.Subscription
+	begun     time.Duration // on the node's clock
+	lastSent  time.Duration
 
-	greeted bool
-	gap     bool // a reset is due
-	more    bool // the next event can be sent without waiting
-	told    int
-	failed  error // why the server ended the stream, if it did
+	helloSent bool
+	gap       bool // a reset is due
+	more      bool // the next event can be sent without waiting
+	sent      int
+	failed    error // why the server ended the stream, if it did
 
 	batch  []events.Change
 	marks  []uint64
@@ -50,12 +50,12 @@ type eventStream struct {
 // Events opens a stream of changes in the domains of the caller's grant.
 func (s *Service) Events(ctx context.Context, req *api.Request, at []byte) (api.EventStream, error) {
 	c := req.Caller.(*caller)
-	entry, err := s.operate(req, c, policy.Events)
+	entry, err := s.authorizeAction(req, c, policy.Events)
 	if err != nil {
 		return nil, err
 	}
 	e := &eventStream{
-		service: s, caller: c, entry: entry, print: printOf(c), begun: s.uptime(),
+		service: s, caller: c, entry: entry, rulesHash: rulesHashOf(c), begun: s.uptime(),
 		more: true, batch: make([]events.Change, eventBatch),
 	}
 	marks, err := s.resumeAt(e, at)
@@ -81,7 +81,7 @@ func (s *Service) resumeAt(e *eventStream, sealed []byte) ([]uint64, error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.print != e.print || len(c.marks) != len(e.caller.rules.view.Shards) {
+	if c.rulesHash != e.rulesHash || len(c.marks) != len(e.caller.rules.view.Shards) {
 		return nil, nil
 	}
 	marks := make([]uint64, len(c.marks))
@@ -96,8 +96,8 @@ func (s *Service) resumeAt(e *eventStream, sealed []byte) ([]uint64, error) {
 
 // Next implements api.EventStream.
 func (e *eventStream) Next(ctx context.Context, reply *api.EventReply) error {
-	if !e.greeted {
-		e.greeted = true
+	if !e.helloSent {
+		e.helloSent = true
 		reply.Hello(e.service.leaseTime())
 		return nil
 	}
@@ -105,14 +105,14 @@ func (e *eventStream) Next(ctx context.Context, reply *api.EventReply) error {
 		if err := e.pause(ctx); err != nil {
 			return err
 		}
-		said, err := false, e.recheck()
+		emitted, err := false, e.recheck()
 		if err == nil {
-			said, err = e.say(ctx, reply)
+			emitted, err = e.emit(ctx, reply)
 		}
 		if ctx.Err() == nil {
 			e.failed = err
 		}
-		if said || err != nil {
+		if emitted || err != nil {
 			return err
 		}
 	}
@@ -123,32 +123,32 @@ func (e *eventStream) pause(ctx context.Context) error {
 	if e.more || e.gap {
 		return ctx.Err()
 	}
-	return wait.For(ctx, eventStep)
+	return wait.For(ctx, eventPollInterval)
 }
 
 // recheck returns an error if the caller was revoked or has lost the right to events. If the grant or the
 // schema has changed, it schedules a reset.
 func (e *eventStream) recheck() error {
-	if rules := e.service.rulesNow(); rules != e.caller.rules {
+	if rules := e.service.currentRules(); rules != e.caller.rules {
 		c, known := rules.callers[e.caller.credential]
 		if !known {
 			return cloakroom.ErrUnauthenticated
 		}
 		e.caller = c
-		if now := printOf(c); now != e.print {
-			e.print, e.gap = now, true
+		if now := rulesHashOf(c); now != e.rulesHash {
+			e.rulesHash, e.gap = now, true
 			e.sub.Skip()
 		}
 	}
 	_, err := e.caller.authorize(&e.entry, &policy.Request{Action: policy.Events}, e.service.now().Unix())
 	if err == nil {
-		err = e.service.current(e.caller.rules, 0)
+		err = e.service.checkView(e.caller.rules, 0)
 	}
 	return err
 }
 
 // emit writes the next event to reply. It returns false if no event is due.
-func (e *eventStream) say(ctx context.Context, reply *api.EventReply) (said bool, err error) {
+func (e *eventStream) emit(ctx context.Context, reply *api.EventReply) (emitted bool, err error) {
 	now := e.service.uptime()
 	// Take the time up to which the feed is complete before reading the changes. In the other order, an
 	// erasure between the two steps would count as delivered.
@@ -169,32 +169,32 @@ func (e *eventStream) say(ctx context.Context, reply *api.EventReply) (said bool
 			at = -1
 		}
 		err = e.write(ctx, reply, e.batch[:n], at)
-	case now-e.spoken < eventPulse && e.spoken > 0:
+	case now-e.lastSent < eventHeartbeat && e.lastSent > 0:
 		return false, nil
 	case complete:
 		reply.Alive(at)
 	default:
 		reply.Quiet()
 	}
-	e.spoken = now
+	e.lastSent = now
 	return true, err
 }
 
 // write writes an event with the changed pseudonyms. They appear in guarded memory only.
 func (e *eventStream) write(ctx context.Context, reply *api.EventReply, changes []events.Change, at time.Duration) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, eventPoolWait)
+	ctx, cancel := context.WithTimeout(ctx, eventPoolTimeout)
 	defer cancel()
 	if err := reply.Begin(ctx, e.service.pool, e.seal(), len(changes)); err != nil {
 		return err
 	}
-	e.told += len(changes)
+	e.sent += len(changes)
 	securemem.Do(func() { err = e.service.writeChanges(reply, changes) })
 	reply.End(at)
 	return err
 }
 
-// eventPoolWait is how long a stream waits for guarded memory.
-const eventPoolWait = 10 * time.Second
+// eventPoolTimeout is how long a stream waits for guarded memory.
+const eventPoolTimeout = 10 * time.Second
 
 // writeChanges writes the pseudonyms of changes to reply: first the erased ones, then the changed ones.
 func (s *Service) writeChanges(reply *api.EventReply, changes []events.Change) error {
@@ -224,7 +224,7 @@ func (s *Service) writeChanges(reply *api.EventReply, changes []events.Change) e
 // seal returns the encrypted cursor of the stream's current position.
 func (e *eventStream) seal() []byte {
 	e.marks = e.sub.Marks(e.marks[:0])
-	c := cursor{print: e.print, marks: make([]mark, len(e.marks))}
+	c := cursor{rulesHash: e.rulesHash, marks: make([]mark, len(e.marks))}
 	for i, index := range e.marks {
 		c.marks[i] = mark{e.service.cluster.Generation(cloakroom.ShardID(i)), index}
 	}
@@ -235,9 +235,9 @@ func (e *eventStream) seal() []byte {
 // Close implements api.EventStream. It audits how many changes were sent, and why the stream ended.
 func (e *eventStream) Close() {
 	e.sub.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), eventAuditWait)
+	ctx, cancel := context.WithTimeout(context.Background(), eventAuditTimeout)
 	defer cancel()
-	e.entry.Found = e.told
+	e.entry.Found = e.sent
 	if err := e.service.gate.Write(ctx, &e.entry, problem.Outcome(e.failed)); err != nil {
 		e.service.log.Warn("the end of a stream could not be recorded", "error", err)
 	}

@@ -24,8 +24,8 @@ var opaqueCursor = opaqueKind{"cursor/tag", "cursor/stream"}
 
 // cursor is the position of a subscriber.
 type cursor struct {
-	print print
-	marks []mark // by shard
+	rulesHash rulesHash
+	marks     []mark // by shard
 }
 
 // mark is a subscriber's position in the log of one shard.
@@ -36,10 +36,10 @@ type mark struct {
 
 // rulesHash identifies the grant and schema under which a subscriber received changes. If either changes,
 // the subscriber may have cached values whose changes it is not sent.
-type print [8]byte
+type rulesHash [8]byte
 
 // rulesHashOf hashes the caller's name, its grant and the schema epoch.
-func printOf(c *caller) (p print) {
+func rulesHashOf(c *caller) (p rulesHash) {
 	h := sha256.New()
 	h.Write(mustJSON(struct {
 		Name   string
@@ -72,7 +72,7 @@ func (o Opaque) openCursor(sealed []byte) (*cursor, error) {
 // append appends the plaintext of c to dst.
 func (c *cursor) append(dst []byte) []byte {
 	dst = append(dst, cursorFormat)
-	dst = append(dst, c.print[:]...)
+	dst = append(dst, c.rulesHash[:]...)
 	for _, m := range c.marks {
 		dst = binary.AppendUvarint(dst, uint64(m.generation))
 		dst = binary.AppendUvarint(dst, m.index)
@@ -83,10 +83,10 @@ func (c *cursor) append(dst []byte) []byte {
 // readCursor parses the plaintext of a cursor. It accepts only the exact encoding of [cursor.append].
 func readCursor(body []byte) (*cursor, error) {
 	c := &cursor{}
-	if len(body) < 1+len(c.print) || body[0] != cursorFormat {
+	if len(body) < 1+len(c.rulesHash) || body[0] != cursorFormat {
 		return nil, errCursor
 	}
-	body = body[1+copy(c.print[:], body[1:]):]
+	body = body[1+copy(c.rulesHash[:], body[1:]):]
 	for len(body) > 0 {
 		var pair [2]uint64
 		for i := range pair {

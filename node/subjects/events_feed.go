@@ -14,11 +14,11 @@ import (
 // Feed collects the changes of all shards for the streams of events: from the replicas
 // on this node, and from other nodes for the rest.
 type Feed struct {
-	rings   *events.Feed
-	cluster func() *cluster.Cluster
-	uptime  func() time.Duration
-	agendas [cloakroom.MaxShards]agenda // for the [Announcer]
-	queues  search.Queues               // for the search index
+	rings     *events.Feed
+	cluster   func() *cluster.Cluster
+	uptime    func() time.Duration
+	schedules [cloakroom.MaxShards]schedule // for the [Announcer]
+	queues    search.Queues                 // for the search index
 }
 
 // NewFeed returns a feed. The feed must exist before the cluster is opened, so it takes a function that
@@ -33,7 +33,7 @@ func NewFeed(shards int, of func() *cluster.Cluster, uptime func() time.Duration
 
 // Watcher returns the watcher to which the local replica of a shard reports its changes.
 func (f *Feed) Watcher(shard cloakroom.ShardID) cluster.Watcher {
-	return &watcher{feed: f.rings, shard: shard, agenda: &f.agendas[shard], queue: &f.queues[shard]}
+	return &watcher{feed: f.rings, shard: shard, schedule: &f.schedules[shard], queue: &f.queues[shard]}
 }
 
 // Gaps counts how often a subscriber had missed changes.
@@ -42,11 +42,11 @@ func (f *Feed) Gaps() uint64 { return f.rings.Status().Gaps }
 // watcher passes the changes of a shard to its event ring, expiry schedule and search queue. The goroutine
 // that applies the log calls it, so it must not block.
 type watcher struct {
-	feed   *events.Feed
-	shard  cloakroom.ShardID
-	agenda *agenda
-	queue  *search.Queue
-	batch  []events.Change // reused
+	feed     *events.Feed
+	shard    cloakroom.ShardID
+	schedule *schedule
+	queue    *search.Queue
+	batch    []events.Change // reused
 }
 
 // keptBatch is the largest capacity of watcher.batch that is kept for the next log entry.
@@ -61,7 +61,7 @@ func (w *watcher) Applied(index uint64, changes []cluster.Change) {
 			w.queue.Add(changes[i].Subject)
 		}
 		if changes[i].Due != 0 {
-			w.agenda.add(appointment{changes[i].Subject, changes[i].Due})
+			w.schedule.add(dueExpiry{changes[i].Subject, changes[i].Due})
 		}
 		if kind := events.Kind(changes[i].Kind); kind.Valid() {
 			w.batch = append(w.batch, events.Change{Token: changes[i].Subject, Domain: changes[i].Domain, Kind: kind})
@@ -78,7 +78,7 @@ func (w *watcher) Applied(index uint64, changes []cluster.Change) {
 // Restored implements cluster.Watcher.
 func (w *watcher) Restored(index uint64) {
 	w.feed.Restored(w.shard, index)
-	w.agenda.drop()
+	w.schedule.drop()
 	w.queue.Reset()
 }
 

@@ -25,7 +25,7 @@ func testFeed(t testing.TB) *events.Feed {
 // out, and kinds that a later version may know as well.
 func TestTheWatcherTellsKindsApart(t *testing.T) {
 	feed := testFeed(t)
-	w := &watcher{agenda: new(agenda), queue: new(search.Queue), feed: feed, shard: 3}
+	w := &watcher{schedule: new(schedule), queue: new(search.Queue), feed: feed, shard: 3}
 	token := func(n byte) cloakroom.Token { return cloakroom.Token{n} }
 	w.Applied(7, []cluster.Change{
 		{Subject: token(1), Domain: 5, Kind: state.Changed}, {Subject: token(2), Kind: state.Created}, {Subject: token(3), Kind: state.Erased},

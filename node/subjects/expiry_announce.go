@@ -21,11 +21,11 @@ const (
 // Announcer emits an event for each expiry. An expiry changes nothing in a shard, since reads simply hide
 // the value. So the leader proposes a Touch command, which causes the event. It needs cluster level 1.
 type Announcer struct {
-	service *Service
-	cluster *cluster.Cluster
-	agendas *[cloakroom.MaxShards]agenda
-	walks   [cloakroom.MaxShards]expiryWalk
-	stock   stock
+	service     *Service
+	cluster     *cluster.Cluster
+	schedules   *[cloakroom.MaxShards]schedule
+	walks       [cloakroom.MaxShards]expiryWalk
+	recordBatch recordBatch
 }
 
 // expiryWalk is how far a walk through a shard has come.
@@ -37,29 +37,29 @@ type expiryWalk struct {
 
 // NewAnnouncer returns the announcer for the subjects of a service.
 func NewAnnouncer(service *Service, feed *Feed) *Announcer {
-	return &Announcer{service: service, cluster: service.cluster, agendas: &feed.agendas}
+	return &Announcer{service: service, cluster: service.cluster, schedules: &feed.schedules}
 }
 
 // Run announces expiries until ctx ends.
 func (a *Announcer) Run(ctx context.Context) {
 	wait.Every(ctx, announceEvery, func() {
-		a.stock = stock{rules: a.service.rulesNow()}
-		for _, shard := range a.stock.rules.view.Shards {
-			if !a.cluster.Leads(shard.ID) || a.stock.rules.view.Settings.Level == 0 {
-				a.agendas[shard.ID].drop()
+		a.recordBatch = recordBatch{rules: a.service.currentRules()}
+		for _, shard := range a.recordBatch.rules.view.Shards {
+			if !a.cluster.Leads(shard.ID) || a.recordBatch.rules.view.Settings.Level == 0 {
+				a.schedules[shard.ID].drop()
 				a.walks[shard.ID] = expiryWalk{}
 			} else if err := a.round(ctx, shard.ID); err != nil && ctx.Err() == nil && !errors.Is(err, cloakroom.ErrUnavailable) {
 				a.service.log.Warn("expiries could not be announced", "shard", shard.ID, "error", err)
 			}
 		}
-		a.stock = stock{} // copies of records must not outlast an erasure
+		a.recordBatch = recordBatch{} // copies of records must not outlast an erasure
 	})
 }
 
 // round announces the due expiries of a shard, and advances its walk. After a failure, the next round
 // repeats the step.
 func (a *Announcer) round(ctx context.Context, shard cloakroom.ShardID) error {
-	list, walk, now := &a.agendas[shard], &a.walks[shard], uint32(a.cluster.ReadTime(shard)/1000)
+	list, walk, now := &a.schedules[shard], &a.walks[shard], uint32(a.cluster.ReadTime(shard)/1000)
 	for due := list.take(now); len(due) > 0; due = list.take(now) {
 		if err := a.visit(ctx, shard, due); err != nil {
 			for _, missed := range due {
@@ -78,9 +78,9 @@ func (a *Announcer) round(ctx context.Context, shard cloakroom.ShardID) error {
 		*walk = expiryWalk{}
 	}
 	for some := range slices.Chunk(tokens, sweepBatch) {
-		due := make([]appointment, len(some))
+		due := make([]dueExpiry, len(some))
 		for i, token := range some {
-			due[i] = appointment{token, walk.from}
+			due[i] = dueExpiry{token, walk.from}
 		}
 		if err := a.visit(ctx, shard, due); err != nil {
 			return err
@@ -92,10 +92,10 @@ func (a *Announcer) round(ctx context.Context, shard cloakroom.ShardID) error {
 
 // visit announces each subject that has a past expiry at or after the time of its entry in due. It also
 // schedules each subject's next expiry.
-func (a *Announcer) visit(ctx context.Context, shard cloakroom.ShardID, due []appointment) error {
-	ctx, cancel := context.WithTimeout(ctx, sweepPatience)
+func (a *Announcer) visit(ctx context.Context, shard cloakroom.ShardID, due []dueExpiry) error {
+	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
 	defer cancel()
-	k, subjects := &a.stock, make([]cloakroom.Token, len(due))
+	k, subjects := &a.recordBatch, make([]cloakroom.Token, len(due))
 	for i := range due {
 		subjects[i] = due[i].subject
 	}
@@ -110,13 +110,13 @@ func (a *Announcer) visit(ctx context.Context, shard cloakroom.ShardID, due []ap
 			continue
 		}
 		last, next := k.expiriesAround(i, &head)
-		if next != 0 && next <= k.now()+agendaReach {
-			a.agendas[shard].add(appointment{subjects[i], next})
+		if next != 0 && next <= k.now()+scheduleHorizon {
+			a.schedules[shard].add(dueExpiry{subjects[i], next})
 		}
 		if last >= due[i].at {
 			c := k.command(command.Touch, i, &head)
-			if a.service.current(k.rules, 0) == nil { // a stale view may hold a retention cut that was reverted
-				c.Expiry = k.outlived(i, &head)
+			if a.service.checkView(k.rules, 0) == nil { // a stale view may hold a retention cut that was reverted
+				c.Expiry = k.earlyExpiry(i, &head)
 			}
 			commands = append(commands, c)
 		}
@@ -134,7 +134,7 @@ func (a *Announcer) visit(ctx context.Context, shard cloakroom.ShardID, due []ap
 
 // expiriesAround returns the last past and the first future expiry of subject i and its
 // values, 0 where there is none.
-func (k *stock) expiriesAround(i int, head *command.SubjectRecord) (last, next uint32) {
+func (k *recordBatch) expiriesAround(i int, head *command.SubjectRecord) (last, next uint32) {
 	note := func(end uint32) {
 		if end <= k.now() {
 			last = max(last, end)

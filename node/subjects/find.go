@@ -29,7 +29,7 @@ type found struct {
 }
 
 // visibleTo reports whether the subject has a record, and c's grant covers its domain.
-func (f *found) mayKnow(c *caller) bool {
+func (f *found) visibleTo(c *caller) bool {
 	return !f.record.IsZero() && c.grant.Domains.Has(f.domain)
 }
 
@@ -55,12 +55,12 @@ func (s *finder) findLiving(ctx context.Context, c *caller, waits []cloakroom.In
 	switch {
 	case err != nil:
 		return f, err
-	case !f.mayKnow(c):
-		return f, s.unknown(id)
+	case !f.visibleTo(c):
+		return f, s.notFoundError(id)
 	case f.record.Erased:
 		return f, cloakroom.ErrErased
 	case expired(f.record.Expiry, f.time):
-		return f, s.unknown(id)
+		return f, s.notFoundError(id)
 	}
 	return f, nil
 }
@@ -94,7 +94,7 @@ func (s *finder) subjectRecord(ctx context.Context, r *rules, waits []cloakroom.
 
 // readPositions reads the records at positions that are sorted by shard, from all shards at the
 // same time. It also returns the shards that did not answer.
-func (s *finder) readPositions(ctx context.Context, how sight, at []position) (records command.Records, failed []cloakroom.ShardID) {
+func (s *finder) readPositions(ctx context.Context, how consistency, at []position) (records command.Records, failed []cloakroom.ShardID) {
 	tokens, spans := make([]cloakroom.Token, len(at)), records.Extend(len(at))
 	var parts []cluster.Part
 	for from, to := 0, 0; from < len(at); from = to {

@@ -17,13 +17,13 @@ var errGrantText = api.Malformed(fmt.Sprintf("a browser grant has room for %d by
 // MintGrant returns a browser grant for something that the caller may do itself. It looks
 // nobody up, so its answer does not show who exists.
 func (s *Service) MintGrant(ctx context.Context, req *api.Request, want *api.GrantRequest) (granted api.Granted, err error) {
-	c, entry := req.Caller.(*caller), entryOf(req, string(policy.Delegate))
+	c, entry := req.Caller.(*caller), newEntry(req, string(policy.Delegate))
 	entry.Asked = want.Asked
 	defer func() { clear(entry.Subjects) }()
 	g, err := s.authorizeMint(c, &entry, req, want)
 	defer clear(g.people[:])
-	if s.outdated(ctx, c.rules, err) {
-		if c, err = s.callerAnew(ctx, c); err == nil {
+	if s.schemaOutdated(ctx, c.rules, err) {
+		if c, err = s.refreshCaller(ctx, c); err == nil {
 			g, err = s.authorizeMint(c, &entry, req, want)
 		}
 	}
@@ -81,7 +81,7 @@ func (s *Service) authorizeMint(c *caller, entry *gate.Entry, req *api.Request, 
 		return g, err
 	}
 	g.form, entry.Form = decision.Form, decision.Form.String()
-	return g, s.current(c.rules, 0)
+	return g, s.checkView(c.rules, 0)
 }
 
 // bindGrant puts the people into a grant. It charges those who will be read.

@@ -42,9 +42,9 @@ func (s *Service) OpenGrant(text, origin []byte) (holder api.Holder, err error) 
 		}
 	}()
 	holder.ForOrigin, holder.Creates = g.origin == hashOrigin(origin), g.kind == grantCreate
-	r, now := s.rulesNow(), s.now().Unix()
+	r, now := s.currentRules(), s.now().Unix()
 	minter, known := r.minters[g.minter]
-	if !known && s.current(r, 0) != nil {
+	if !known && s.checkView(r, 0) != nil {
 		return holder, cloakroom.ErrDirectoryStale // it may be a new one
 	}
 	if !known || now >= g.expires() || g.expires() > now+maxGrantLife || minter.grant.Expires != 0 && now >= minter.grant.Expires {
@@ -76,7 +76,7 @@ func (s *Service) CloseGrant(holder api.Caller) { clear(holder.(*caller).browser
 // AdmitGrant counts a request against the limit of its grant.
 func (s *Service) AdmitGrant(holder api.Caller) error {
 	g := holder.(*caller).browser
-	return s.grantLimits.admit(g.nonce, g.kind != grantRead, s.uptime())
+	return s.grantLimits.checkNotBlocked(g.nonce, g.kind != grantRead, s.uptime())
 }
 
 // ResolveGranted is the minter's resolve of exactly the people of a grant.

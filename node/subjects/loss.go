@@ -19,7 +19,7 @@ func (s *finder) mayHaveLost(slot cloakroom.Slot) bool {
 }
 
 // notFoundError returns the error for an id that does not exist or that the caller may not see.
-func (s *finder) unknown(id cloakroom.Pseudonym) error {
+func (s *finder) notFoundError(id cloakroom.Pseudonym) error {
 	if s.mayHaveLost(s.records.Slot(id)) {
 		return errMayBeLost
 	}
@@ -28,7 +28,7 @@ func (s *finder) unknown(id cloakroom.Pseudonym) error {
 
 // missingState returns the state of id i, for which r found nothing visible: absent, or unreachable if the
 // subject may be lost. The last column of r must hold the subject records.
-func (s *finder) absence(r *read, i int) idState {
+func (s *finder) missingState(r *read, i int) idState {
 	if !s.mayHaveLost(r.slots[i]) {
 		return absent
 	}

@@ -37,7 +37,7 @@ func (o Opaque) seal(dst []byte, kind opaqueKind, text []byte) []byte {
 	var tag [32]byte
 	o.Keys.RequestMAC(&tag, kind.tag, text[opaqueTagBytes:])
 	copy(text, tag[:opaqueTagBytes])
-	o.cross(kind, text[:opaqueTagBytes], text[opaqueTagBytes:])
+	o.xorKeystream(kind, text[:opaqueTagBytes], text[opaqueTagBytes:])
 	return base64.RawURLEncoding.AppendEncode(dst, text)
 }
 
@@ -48,7 +48,7 @@ func (o Opaque) open(kind opaqueKind, sealed []byte) []byte {
 		return nil
 	}
 	tag, body := text[:opaqueTagBytes], text[opaqueTagBytes:]
-	o.cross(kind, tag, body)
+	o.xorKeystream(kind, tag, body)
 	var want [32]byte
 	o.Keys.RequestMAC(&want, kind.tag, body)
 	if subtle.ConstantTimeCompare(want[:opaqueTagBytes], tag) != 1 {
@@ -58,7 +58,7 @@ func (o Opaque) open(kind opaqueKind, sealed []byte) []byte {
 }
 
 // xorKeystream encrypts or decrypts body in place.
-func (o Opaque) cross(kind opaqueKind, tag, body []byte) {
+func (o Opaque) xorKeystream(kind opaqueKind, tag, body []byte) {
 	var block [32]byte
 	var number [4]byte
 	for i := uint32(0); len(body) > 0; i++ {

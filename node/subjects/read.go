@@ -65,7 +65,7 @@ func (s *Service) fetchGranted(ctx context.Context, r *read, req *api.Request, q
 	ids = ids[:fit]
 	err = s.route(ctx, r, req, ids, action == policy.Read)
 	for try := 0; try < writeRetries && errors.Is(err, cloakroom.ErrStaleSchema); try++ {
-		if err = s.readAnew(ctx, r, req, q, action); err == nil {
+		if err = s.reauthorizeRead(ctx, r, req, q, action); err == nil {
 			err = s.route(ctx, r, req, ids, action == policy.Read)
 		}
 	}
@@ -92,10 +92,10 @@ func (s *Service) charge(ctx context.Context, r *read, ids []cloakroom.Pseudonym
 
 // authorizeRead decides which fields a read may return, without looking at stored data. It audits a refusal.
 func (s *Service) authorizeRead(ctx context.Context, r *read, req *api.Request, q *api.Query, action policy.Action) error {
-	r.caller, r.entry = req.Caller.(*caller), entryOf(req, cmp.Or(r.scope.name, string(action)))
+	r.caller, r.entry = req.Caller.(*caller), newEntry(req, cmp.Or(r.scope.name, string(action)))
 	err := s.decideRead(r, req, q, action)
-	if s.outdated(ctx, r.caller.rules, err) {
-		if r.caller, err = s.callerAnew(ctx, r.caller); err == nil {
+	if s.schemaOutdated(ctx, r.caller.rules, err) {
+		if r.caller, err = s.refreshCaller(ctx, r.caller); err == nil {
 			err = s.decideRead(r, req, q, action)
 		}
 	}
@@ -106,8 +106,8 @@ func (s *Service) authorizeRead(ctx context.Context, r *read, req *api.Request, 
 }
 
 // reauthorizeRead authorizes a read again after it has met a newer schema.
-func (s *Service) readAnew(ctx context.Context, r *read, req *api.Request, q *api.Query, action policy.Action) (err error) {
-	if r.caller, err = s.callerAnew(ctx, r.caller); err == nil {
+func (s *Service) reauthorizeRead(ctx context.Context, r *read, req *api.Request, q *api.Query, action policy.Action) (err error) {
+	if r.caller, err = s.refreshCaller(ctx, r.caller); err == nil {
 		err = s.decideRead(r, req, q, action)
 	}
 	return err
@@ -197,9 +197,9 @@ func (s *Service) route(ctx context.Context, r *read, req *api.Request, ids []cl
 		return cloakroom.ErrStaleSchema // some of the fields may have retired
 	}
 	if withSubject {
-		return s.judgeSubject(ctx, r, req)
+		return s.markSubject(ctx, r, req)
 	}
-	r.judge()
+	r.markPresent()
 	return s.lookForBare(ctx, r, req)
 }
 
@@ -245,8 +245,8 @@ func (s *Service) fetch(ctx context.Context, r *read, req *api.Request) error {
 				Index: wait.Index, Generation: wait.Generation, Tokens: r.tokens[from:to], Spans: spans[from:to]})
 		}
 	}
-	looked := s.cluster.ReadParts(ctx, req.Level, r.parts, &r.records)
-	if err := s.current(r.caller.rules, looked); err != nil {
+	checkedAt := s.cluster.ReadParts(ctx, req.Level, r.parts, &r.records)
+	if err := s.checkView(r.caller.rules, checkedAt); err != nil {
 		return err
 	}
 	failed := 0
@@ -267,7 +267,7 @@ func (s *Service) fetch(ctx context.Context, r *read, req *api.Request) error {
 // fetchFurther fetches b, a follow-up read for some ids of r. If that fails, it marks b's ids as unreachable,
 // because restrictions were not applied to their records. It returns the error only if b has all ids of r.
 func (r *read) fetchFurther(ctx context.Context, s *Service, b *read, req *api.Request) error {
-	b.sharing(r)
+	b.inheritFrom(r)
 	if err := s.place(b); err != nil {
 		return err
 	}
@@ -282,7 +282,7 @@ func (r *read) fetchFurther(ctx context.Context, s *Service, b *read, req *api.R
 
 // markPresent drops the records that the caller may not see, and marks the ids with remaining records as
 // present.
-func (r *read) judge() {
+func (r *read) markPresent() {
 	r.found = 0
 	for i := range r.ids {
 		if r.states[i] == unreachable {
@@ -297,7 +297,7 @@ func (r *read) judge() {
 
 // markSubject is markPresent for a read of one subject. The subject record in the last column decides whether
 // the subject exists.
-func (s *Service) judgeSubject(ctx context.Context, r *read, req *api.Request) error {
+func (s *Service) markSubject(ctx context.Context, r *read, req *api.Request) error {
 	r.found = 0
 	if r.states[0] == unreachable {
 		return nil
@@ -307,11 +307,11 @@ func (s *Service) judgeSubject(ctx context.Context, r *read, req *api.Request) e
 	if r.domain = subject.Domain; there && subject.Alias {
 		r.alias.begin()
 		r.alias.add(0, r.token(0, r.columns-1), subject.Sealed)
-		return s.readBehind(ctx, r, req)
+		return s.readAliasTargets(ctx, r, req)
 	}
 	if there {
 		r.states[0], r.found = present, 1
-	} else if s.absence(r, 0) == unreachable {
+	} else if s.missingState(r, 0) == unreachable {
 		return errMayBeLost
 	}
 	return nil
@@ -346,18 +346,18 @@ func (s *Service) lookForBare(ctx context.Context, r *read, req *api.Request) er
 			}
 			r.found++
 		} else {
-			r.states[i] = s.absence(b, j)
+			r.states[i] = s.missingState(b, j)
 		}
 	}
-	return s.readBehind(ctx, r, req)
+	return s.readAliasTargets(ctx, r, req)
 }
 
 // readAliasTargets reads the subjects to which the aliases in r.alias point, and sets the aliases' states.
-func (s *Service) readBehind(ctx context.Context, r *read, req *api.Request) error {
+func (s *Service) readAliasTargets(ctx context.Context, r *read, req *api.Request) error {
 	if len(r.alias.at) == 0 {
 		return nil
 	}
-	b := r.behind
+	b := r.aliasTargets
 	b.ids = grow(b.ids, len(r.alias.at))
 	var err error
 	securemem.Do(func() {
@@ -374,7 +374,7 @@ func (s *Service) readBehind(ctx context.Context, r *read, req *api.Request) err
 		return err
 	}
 	for j, i := range r.alias.at {
-		if r.states[i] = b.stateBehind(j); r.states[i] == aliased || r.states[i] == bare {
+		if r.states[i] = b.targetState(j); r.states[i] == aliased || r.states[i] == bare {
 			r.found++
 		} else {
 			clear(b.ids[j][:]) // not shown, so it must not count as a canary
@@ -386,12 +386,12 @@ func (s *Service) readBehind(ctx context.Context, r *read, req *api.Request) err
 // auditRead audits a read, with the people that its reply will show. Call it before decrypting a value.
 func (s *Service) auditRead(ctx context.Context, r *read, asked int) error {
 	r.entry.Asked, r.entry.Found, r.entry.Missing = asked, r.found, len(r.ids)-r.found
-	var behind []cloakroom.Pseudonym
+	var aliasTargets []cloakroom.Pseudonym
 	if len(r.alias.at) > 0 {
-		behind = r.behind.ids
+		aliasTargets = r.aliasTargets.ids
 	}
 	if r.found == len(r.ids) {
-		return s.gate.Record(ctx, &r.entry, r.ids, behind)
+		return s.gate.Record(ctx, &r.entry, r.ids, aliasTargets)
 	}
 	r.shown = r.shown[:0]
 	for i, id := range r.ids {
@@ -400,5 +400,5 @@ func (s *Service) auditRead(ctx context.Context, r *read, asked int) error {
 		}
 	}
 	defer clear(r.shown)
-	return s.gate.Record(ctx, &r.entry, r.shown, behind)
+	return s.gate.Record(ctx, &r.entry, r.shown, aliasTargets)
 }

@@ -43,13 +43,13 @@ type read struct {
 	domain  cloakroom.Domain      // of the id of a single read, or of the scope
 	shown   []cloakroom.Pseudonym // see auditRead
 
-	lapsed   bool         // a value that was fetched has expired
-	recalled recollection // used by a write that has borrowed this memory
+	lapsed  bool          // a value that was fetched has expired
+	headers headerScratch // used by a write that has borrowed this memory
 
-	second *read // follow-up read for the ids that have none of the fields
-	behind *read // follow-up read for the subjects to which aliases point
-	alias  aliases
-	asked  []uint16 // of a second read: position among its ids → position in the request
+	second       *read // follow-up read for the ids that have none of the fields
+	aliasTargets *read // follow-up read for the subjects to which aliases point
+	alias        aliases
+	asked        []uint16 // of a second read: position among its ids → position in the request
 }
 
 // readScope holds the parameters of a read besides its query. A handler sets it before it authorizes.
@@ -78,12 +78,12 @@ func (p *reads) get() *read {
 	if r, _ := p.pool.Get().(*read); r != nil {
 		return r
 	}
-	return &read{second: &read{}, behind: &read{alias: aliases{every: true}}}
+	return &read{second: &read{}, aliasTargets: &read{alias: aliases{every: true}}}
 }
 
 func (p *reads) put(r *read) {
 	r.scope, r.caller, r.entry = readScope{}, nil, gate.Entry{}
-	for _, b := range []*read{r.second, r.behind} {
+	for _, b := range []*read{r.second, r.aliasTargets} {
 		b.caller, b.waits, b.fields, b.openers = nil, nil, nil, nil
 		clear(b.ids)
 		b.ids = b.ids[:0]
@@ -178,7 +178,7 @@ func (r *read) subject(i, c int) (command.SubjectRecord, bool) {
 }
 
 // inheritFrom makes b a follow-up read of r. It reads the same fields, and the subject records.
-func (b *read) sharing(r *read) {
+func (b *read) inheritFrom(r *read) {
 	b.caller, b.waits, b.fields, b.openers, b.form = r.caller, r.waits, r.fields, r.openers, r.form
 	b.columns = len(b.fields) + 1
 }
@@ -218,7 +218,7 @@ func (r *read) covers(domain cloakroom.Domain) bool {
 }
 
 // targetState returns the state of alias j, given the records of its target.
-func (r *read) stateBehind(j int) idState {
+func (r *read) targetState(j int) idState {
 	if r.states[j] == unreachable {
 		return unreachable
 	}

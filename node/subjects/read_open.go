@@ -33,7 +33,7 @@ func (r *read) openPage(ids []cloakroom.Pseudonym, reply *api.ResolveReply) erro
 			reply.End()
 		case aliased:
 			reply.Begin(id)
-			if err := r.behind.openFields(r.alias.position(i), reply); err != nil {
+			if err := r.aliasTargets.openFields(r.alias.position(i), reply); err != nil {
 				return err
 			}
 			reply.End()
@@ -50,7 +50,7 @@ func (r *read) value(i int, query *search.Query) ([]byte, error) {
 	case late:
 		from, i = r.second, r.second.position(i)
 	case aliased:
-		from, i = r.behind, r.alias.position(i)
+		from, i = r.aliasTargets, r.alias.position(i)
 	default:
 		return nil, nil
 	}
@@ -66,7 +66,7 @@ func (r *read) subjectFound() (from *read, version cloakroom.Version, err error)
 	case absent:
 		return nil, version, cloakroom.ErrNotFound
 	case aliased, bare: // a single read is bare only for an alias
-		from = r.behind
+		from = r.aliasTargets
 	}
 	subject, there := from.subject(0, from.columns-1)
 	if !there {

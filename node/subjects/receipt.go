@@ -58,8 +58,8 @@ func (s *Service) filesReceipt(ctx context.Context, c *caller, id cloakroom.Pseu
 	switch {
 	case err != nil:
 		return nil, 0, err
-	case !mark.mayKnow(c):
-		return nil, 0, s.unknown(id)
+	case !mark.visibleTo(c):
+		return nil, 0, s.notFoundError(id)
 	case !mark.record.Erased:
 		return nil, 0, cloakroom.Because(cloakroom.ErrConflict, "the subject is not erased")
 	}

@@ -59,15 +59,15 @@ func (r Rights) Report(ctx context.Context, req *api.Request, id cloakroom.Pseud
 	// The audit search can take seconds, so read the values and check the caller again afterwards.
 	readers, gaps := r.seenBy(ctx, rd.caller, id)
 	p, err := r.fetchReport(ctx, rd, id)
-	if rules := r.s.rulesNow(); rules.callers[rd.caller.credential] == nil {
+	if rules := r.s.currentRules(); rules.callers[rd.caller.credential] == nil {
 		err = cloakroom.ErrUnauthenticated
 	} else if err == nil {
-		err = r.s.current(rules, 0)
+		err = r.s.checkView(rules, 0)
 	}
 	if err != nil {
 		return r.s.refused(rd.entry, err)
 	}
-	doc := r.judgeReport(rd, &p)
+	doc := r.buildReport(rd, &p)
 	doc.SeenBy, doc.Gaps = readers, gaps
 	if rd.caller.seesOnlyDays(&p) {
 		doc.keepOnlyDays()
@@ -117,13 +117,13 @@ func (r Rights) fetchReport(ctx context.Context, rd *read, id cloakroom.Pseudony
 	}
 	p.record, err = command.DecodeSubject(rd.record(0, len(rd.fields)))
 	if errors.Is(err, cloakroom.ErrMalformed) || p.record.Domain != domain { // wiped meanwhile, and the id may have been reused
-		return p, r.s.unknown(id)
+		return p, r.s.notFoundError(id)
 	}
 	return p, err
 }
 
 // buildReport describes the fetched records. It drops expired values, unless the person is under a hold.
-func (r Rights) judgeReport(rd *read, p *flagged) report {
+func (r Rights) buildReport(rd *read, p *flagged) report {
 	doc := report{Made: timeAt(uint32(r.s.now().Unix())), State: "stored", Form: rd.form.String(),
 		About: map[string]fieldReport{}, Withheld: []string{}, Flags: r.describe(p)}
 	switch {

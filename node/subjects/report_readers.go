@@ -21,7 +21,7 @@ type seenBy struct {
 // seenBy returns the principals that have read a person, and the reasons why the list may be incomplete. It
 // leaves out the readers' addresses, which are the personal data of others.
 func (r Rights) seenBy(ctx context.Context, c *caller, id cloakroom.Pseudonym) (rows []seenBy, gaps []string) {
-	found := r.s.trail.Readers(ctx, id, time.Time{}, time.Time{})
+	found := r.s.auditTrail.Readers(ctx, id, time.Time{}, time.Time{})
 	rows, gaps = []seenBy{}, []string{}
 	for _, gap := range found.Gaps {
 		gaps = append(gaps, strings.TrimPrefix(gap.Node+": "+gap.Detail, ": "))

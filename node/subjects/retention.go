@@ -29,7 +29,7 @@ func (f *field) endOfNew(h record.Header) uint32 {
 
 // liveHeader returns the header of an encrypted record, and reports whether the record exists and is unexpired
 // at now, in Unix milliseconds.
-func (f *field) living(sealed []byte, now uint64) (record.Header, bool) {
+func (f *field) liveHeader(sealed []byte, now uint64) (record.Header, bool) {
 	h, err := record.ParseHeader(sealed)
 	return h, err == nil && !expired(f.end(&h), now)
 }
@@ -57,7 +57,7 @@ func (f *field) inherit(h, old *record.Header, asked bool) {
 
 // timestampSchema sets the times of a schema change. At cluster level 0, which has no such times, it clears
 // RetentionFrom instead.
-func dateSchema(s *Service, change *directory.SetSchema) {
+func timestampSchema(s *Service, change *directory.SetSchema) {
 	view := s.cluster.Directory()
 	if view.Settings.Level == 0 {
 		for i := range change.Fields {

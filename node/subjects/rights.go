@@ -52,16 +52,16 @@ func (r Rights) find(ctx context.Context, c *caller, id cloakroom.Pseudonym) (fl
 		return flagged{}, err
 	}
 	p, err := r.locate(f)
-	if err != nil || f.mayKnow(c) || len(r.flagsOf(&p)) > 0 && c.coversAllDomains() {
+	if err != nil || f.visibleTo(c) || len(r.flagsOf(&p)) > 0 && c.coversAllDomains() {
 		return p, err
 	}
-	return p, r.s.unknown(id)
+	return p, r.s.notFoundError(id)
 }
 
 // authorize checks that the caller has the action rights. It audits a refusal.
 func (r Rights) authorize(req *api.Request, call string, id cloakroom.Pseudonym) (*caller, gate.Entry, error) {
 	c := req.Caller.(*caller)
-	entry, err := r.s.operate(req, c, policy.Rights)
+	entry, err := r.s.authorizeAction(req, c, policy.Rights)
 	entry.Action, entry.Asked, entry.Subjects = call, 1, []cloakroom.Pseudonym{id}
 	if errors.Is(err, cloakroom.ErrDenied) && c.rules.view.Settings.Level == 0 {
 		err = api.Because(cloakroom.ErrDenied, "it takes a grant with the action rights, which needs level 1")
@@ -115,7 +115,7 @@ func (r Rights) SetFlags(ctx context.Context, req *api.Request, id cloakroom.Pse
 			return nil, err
 		}
 	}
-	err = r.carryOut(ctx, &p, cmd)
+	err = r.applyFlags(ctx, &p, cmd)
 	for _, entry := range entries {
 		err = r.s.gate.Finish(&entry, err)
 	}
@@ -139,7 +139,7 @@ func (r Rights) plan(p *flagged, changes []api.FlagChange, entry gate.Entry) (cm
 		case p.record.Erased:
 			return cmd, nil, cloakroom.ErrErased
 		case p.record.IsZero():
-			return cmd, nil, r.s.unknown(p.id)
+			return cmd, nil, r.s.notFoundError(p.id)
 		default:
 			cmd.Place, entry.Action = append(cmd.Place, flag), member.place
 		}
@@ -160,7 +160,7 @@ func (r Rights) purposeNamed(p *flagged, text []byte) string {
 			return f.Purpose
 		}
 	}
-	rules := r.s.rulesNow()
+	rules := r.s.currentRules()
 	for _, f := range rules.retired { // the field may be restored
 		if at := slices.Index(f.Purposes, string(text)); at >= 0 && f.RestoreUntil != 0 {
 			return f.Purposes[at]
@@ -171,7 +171,7 @@ func (r Rights) purposeNamed(p *flagged, text []byte) string {
 }
 
 // applyFlags changes a person's flags in the directory and in the shard.
-func (r Rights) carryOut(ctx context.Context, p *flagged, cmd directory.SetFlags) error {
+func (r Rights) applyFlags(ctx context.Context, p *flagged, cmd directory.SetFlags) error {
 	epoch, err := r.propose(ctx, cmd)
 	if err != nil {
 		return err
@@ -182,22 +182,22 @@ func (r Rights) carryOut(ctx context.Context, p *flagged, cmd directory.SetFlags
 		_, _ = r.copyHold(ctx, p)
 	}
 	if err := r.s.cluster.SettleView(ctx, epoch); err != nil {
-		return halfDone(err)
+		return flagsUnconfirmed(err)
 	}
-	if err := r.tellShard(ctx, p, cmd); err != nil {
+	if err := r.notifyShard(ctx, p, cmd); err != nil {
 		return err
 	}
 	// After the barrier, a login that adds a pseudonym sees the flags and links it itself.
-	return halfDone(r.linkIfFlagged(ctx, p))
+	return flagsUnconfirmed(r.linkIfFlagged(ctx, p))
 }
 
 // commitFlags changes flags in the directory, and waits until no node uses an older view.
-func (r Rights) order(ctx context.Context, cmd directory.SetFlags) error {
+func (r Rights) commitFlags(ctx context.Context, cmd directory.SetFlags) error {
 	epoch, err := r.propose(ctx, cmd)
 	if err != nil {
 		return err
 	}
-	return halfDone(r.s.cluster.SettleView(ctx, epoch))
+	return flagsUnconfirmed(r.s.cluster.SettleView(ctx, epoch))
 }
 
 // propose changes flags in the directory, and returns the epoch of a view that has them.
@@ -214,7 +214,7 @@ func (r Rights) propose(ctx context.Context, cmd directory.SetFlags) (uint64, er
 
 // flagsUnconfirmed turns the failure of a step after the directory was changed into ErrOutcomeUnknown. It
 // returns nil if err is nil.
-func halfDone(err error) error {
+func flagsUnconfirmed(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -223,7 +223,7 @@ func halfDone(err error) error {
 
 // notifyShard copies a changed hold to the person's shard, and emits an event for each pseudonym. Call it
 // after the barrier, so that a cache that asks again gets the new answer.
-func (r Rights) tellShard(ctx context.Context, p *flagged, cmd directory.SetFlags) (err error) {
+func (r Rights) notifyShard(ctx context.Context, p *flagged, cmd directory.SetFlags) (err error) {
 	var result command.Result
 	if changesHold(cmd) {
 		result, err = r.copyHold(ctx, p)
@@ -231,20 +231,20 @@ func (r Rights) tellShard(ctx context.Context, p *flagged, cmd directory.SetFlag
 		result, err = r.proposeToAll(ctx, p, command.Command{Kind: command.Announce})
 	}
 	if err != nil || result.Code == command.Done || len(cmd.Place) == 0 {
-		return halfDone(err)
+		return flagsUnconfirmed(err)
 	}
-	r.forget(ctx, p) // an erasure or the sweep came first
+	r.removeFlags(ctx, p) // an erasure or the sweep came first
 	return result.Err(command.Hold)
 }
 
 // removeFlags removes the flags of a person who is gone, unless a linked pseudonym may still need them. It
 // ignores errors, because leftover flags do no harm.
-func (r Rights) forget(ctx context.Context, p *flagged) {
+func (r Rights) removeFlags(ctx context.Context, p *flagged) {
 	if flags := r.flagsOf(p); len(flags) > 0 {
-		ctx, cancel := context.WithTimeout(ctx, untieWait)
+		ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
 		defer cancel()
 		if r.linkedErased(ctx, p) {
-			_ = r.order(ctx, directory.SetFlags{Lift: flags})
+			_ = r.commitFlags(ctx, directory.SetFlags{Lift: flags})
 		}
 	}
 }

@@ -31,7 +31,7 @@ func (r Rights) copyHold(ctx context.Context, p *flagged) (command.Result, error
 		}
 		result, err := r.proposeToAll(ctx, p, c)
 		if err == nil {
-			err = r.s.current(r.s.rulesNow(), 0)
+			err = r.s.checkView(r.s.currentRules(), 0)
 		}
 		if err != nil || p.record.Held == r.holdFlagged(p) {
 			return result, err
@@ -50,7 +50,7 @@ func (r Rights) renewHolds(ctx context.Context, w *write) error {
 		p := flagged{slot: r.s.records.Slot(d.id), token: d.command.Subject}
 		if w.results[i].Err == nil && r.holdFlagged(&p) {
 			if _, err := r.copyHold(ctx, &p); err != nil {
-				return halfDone(err)
+				return flagsUnconfirmed(err)
 			}
 		}
 	}

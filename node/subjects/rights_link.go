@@ -27,7 +27,7 @@ func (r Rights) link(ctx context.Context, people ...flagged) error {
 	for i := range people {
 		tokens[i] = people[i].token
 	}
-	records, err := r.s.readSlot(ctx, newest, people[0].slot, tokens...)
+	records, err := r.s.readSlot(ctx, linearizable, people[0].slot, tokens...)
 	if err != nil {
 		return err
 	}
@@ -67,7 +67,7 @@ func (r Rights) linkNewAlias(ctx context.Context, w *write) {
 	if p := w.person; p == nil || !p.known || p.bound {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, renewPatience)
+	ctx, cancel := context.WithTimeout(ctx, renewTimeout)
 	defer cancel()
 	if err := r.linkIfFlagged(ctx, &flagged{slot: w.person.slot, token: w.drafts[0].command.Subject}); err != nil {
 		r.s.log.Warn("cannot link a new pseudonym to its flags", "error", err)
@@ -89,7 +89,7 @@ func (s *Sweeper) LinkShard(ctx context.Context, shard cloakroom.ShardID) error 
 	}
 	people = slices.CompactFunc(people, func(a, b flagged) bool { return a.token == b.token })
 	for some := range slices.Chunk(people, sweepBatch) {
-		ctx, cancel := context.WithTimeout(ctx, sweepPatience)
+		ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
 		err := RightsOf(s.service).link(ctx, some...)
 		if cancel(); err != nil {
 			return err
@@ -118,7 +118,7 @@ func (r Rights) linkedErased(ctx context.Context, p *flagged) bool {
 	if len(p.linked) == 0 {
 		return true
 	}
-	records, err := r.s.readSlot(ctx, newest, p.slot, p.linked...)
+	records, err := r.s.readSlot(ctx, linearizable, p.slot, p.linked...)
 	for i := 0; err == nil && i < len(p.linked); i++ {
 		if mark, _ := command.DecodeSubject(records.At(i)); !mark.Erased {
 			return false

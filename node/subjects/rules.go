@@ -52,11 +52,11 @@ type caller struct {
 
 // under returns the same caller under the rules r. It returns false if r does not know c's bearer token.
 func (c *caller) under(r *rules) (*caller, bool) {
-	anew, known := r.callers[c.credential]
+	updated, known := r.callers[c.credential]
 	if known && c.browser != nil {
-		anew = c.browser.narrow(anew)
+		updated = c.browser.narrow(updated)
 	}
-	return anew, known
+	return updated, known
 }
 
 // Name returns the principal's name.
@@ -106,7 +106,7 @@ func compile(view *directory.View) *rules {
 	for _, p := range view.Principals {
 		if p.Live() {
 			c := &caller{name: p.Name, stored: &p.Grant, credential: p.Credential, grant: grantOf(&p.Grant, numbers), rules: r}
-			c.tighten(view, p)
+			c.applyStrict(view, p)
 			r.addTokens(p, c)
 		}
 	}

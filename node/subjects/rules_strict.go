@@ -14,7 +14,7 @@ func (c *caller) errSomeFields() error {
 }
 
 // applyStrict limits c, the caller of p, if the setting access.strict is on.
-func (c *caller) tighten(view *directory.View, p *directory.Principal) {
+func (c *caller) applyStrict(view *directory.View, p *directory.Principal) {
 	if !view.Settings.Strict {
 		return
 	}

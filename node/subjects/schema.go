@@ -57,7 +57,7 @@ func (s *Service) Schema(ctx context.Context, req *api.Request) ([]byte, error) 
 // not be known everywhere yet.
 func (s *Service) SetSchema(ctx context.Context, req *api.Request, body []byte) ([]byte, error) {
 	c := req.Caller.(*caller)
-	entry, err := s.operate(req, c, policy.SchemaWrite)
+	entry, err := s.authorizeAction(req, c, policy.SchemaWrite)
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +67,7 @@ func (s *Service) SetSchema(ctx context.Context, req *api.Request, body []byte) 
 	}
 	if err == nil && slices.ContainsFunc(change.Fields, isUnique) {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), countTime)
+		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), countTimeout)
 		defer cancel()
 		err = s.refuseDuplicates(ctx, change)
 	}
@@ -98,7 +98,7 @@ func (s *Service) applySchema(ctx context.Context, change *directory.SetSchema) 
 		err = s.Warm()
 	}
 	if err == nil {
-		err = s.tellShards(ctx, epoch)
+		err = s.notifyShards(ctx, epoch)
 	}
 	return err
 }
@@ -123,7 +123,7 @@ func (s *Service) schemaFaults(change *directory.SetSchema) error {
 	}
 	faults := schema.Faults(change.Fields)
 	if len(faults) == 0 {
-		dateSchema(s, change)
+		timestampSchema(s, change)
 		faults = schema.LateRestores(change)
 	}
 	return nameFaults(faults, change)
@@ -147,7 +147,7 @@ var errOtherEpoch = api.Because(cloakroom.ErrConflict, "the schema is at another
 // changeSchema proposes the change to the directory and returns the epoch of the new schema. If the directory
 // refuses it, the error gives the reason.
 func (s *Service) changeSchema(ctx context.Context, change *directory.SetSchema) (uint32, error) {
-	dateSchema(s, change)
+	timestampSchema(s, change)
 	result, err := s.cluster.ProposeDirectory(ctx, &directory.Command{SetSchema: change})
 	if err != nil {
 		return 0, err
@@ -166,11 +166,11 @@ func (s *Service) changeSchema(ctx context.Context, change *directory.SetSchema)
 }
 
 // notifyShards sends the schema epoch to every shard, and waits until no replica serves an earlier state.
-func (s *Service) tellShards(ctx context.Context, epoch uint32) error {
+func (s *Service) notifyShards(ctx context.Context, epoch uint32) error {
 	faults := make([]error, len(s.cluster.Directory().Shards))
 	var shards sync.WaitGroup
 	for i := range faults {
-		shards.Go(func() { faults[i] = s.tellShard(ctx, cloakroom.ShardID(i), epoch) }) // ends with the shard's answer or ctx
+		shards.Go(func() { faults[i] = s.notifyShard(ctx, cloakroom.ShardID(i), epoch) }) // ends with the shard's answer or ctx
 	}
 	shards.Wait()
 	if err := errors.Join(faults...); err != nil {
@@ -180,7 +180,7 @@ func (s *Service) tellShards(ctx context.Context, epoch uint32) error {
 	return nil
 }
 
-func (s *Service) tellShard(ctx context.Context, shard cloakroom.ShardID, epoch uint32) error {
+func (s *Service) notifyShard(ctx context.Context, shard cloakroom.ShardID, epoch uint32) error {
 	level := []command.Command{{Kind: command.Level, SchemaEpoch: epoch}}
 	results, at, err := s.cluster.Propose(ctx, shard, level)
 	for errors.Is(err, cloakroom.ErrOutcomeUnknown) && ctx.Err() == nil { // the command is idempotent
@@ -208,7 +208,7 @@ func ParseSchema(document []byte) ([]directory.Field, error) {
 // and a longest retention: data protection by default (GDPR art. 25).
 func parseSchema(body []byte) (*directory.SetSchema, error) {
 	var wire schemaJSON
-	// This is encoding/json/v2, because encoding/json matches member names case-insensitively.
+	// Unlike encoding/json, this JSON package matches member names case-sensitively.
 	if err := json.Unmarshal(body, &wire, json.RejectUnknownMembers(true)); err != nil {
 		return nil, fmt.Errorf("read schema: %w", cloakroom.ErrMalformed)
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // censusTimeout is how long a census counts. It estimates the rest.
-const censusTime = 2 * time.Second
+const censusTimeout = 2 * time.Second
 
 // census counts the stored values that a schema change affects.
 type census struct {
@@ -23,7 +23,7 @@ type census struct {
 	Restorable []restorableField `json:"restorable,omitempty"`
 	Estimated  bool              `json:"estimated"`
 
-	stock stock // reads only the affected fields, under the current rules
+	recordBatch recordBatch // reads only the affected fields, under the current rules
 }
 
 type censusField struct {
@@ -53,7 +53,7 @@ type restorableField struct {
 
 // PreviewSchema reports how many stored values a schema would expire early or retire. It changes nothing.
 func (s *Service) PreviewSchema(ctx context.Context, req *api.Request, body []byte) ([]byte, error) {
-	entry, err := s.operate(req, req.Caller.(*caller), policy.SchemaWrite)
+	entry, err := s.authorizeAction(req, req.Caller.(*caller), policy.SchemaWrite)
 	if err != nil {
 		return nil, err
 	}
@@ -61,7 +61,7 @@ func (s *Service) PreviewSchema(ctx context.Context, req *api.Request, body []by
 	var c census
 	change, err := parseSchema(body)
 	if err == nil {
-		if r := s.rulesNow(); change.ExpectedEpoch == r.view.Schema.Epoch+1 {
+		if r := s.currentRules(); change.ExpectedEpoch == r.view.Schema.Epoch+1 {
 			s.awaitSchema(ctx, r) // the caller may have read that epoch from another node
 		}
 		err = s.schemaFaults(change)
@@ -77,14 +77,14 @@ func (s *Service) PreviewSchema(ctx context.Context, req *api.Request, body []by
 
 // take counts the values of each field that the change retires, or that has a pending retention cut after it.
 func (c *census) take(ctx context.Context, s *Service, change *directory.SetSchema) error {
-	dateSchema(s, change)
+	timestampSchema(s, change)
 	view := s.cluster.Directory()
 	after := view.SchemaAfter(change)
 	if after == nil || change.ExpectedEpoch != view.Schema.Epoch {
 		return errOtherEpoch
 	}
 	present := &rules{view: view}
-	c.Fields, c.stock.rules = []censusField{}, present
+	c.Fields, c.recordBatch.rules = []censusField{}, present
 	for _, f := range after.Fields {
 		old := view.Schema.Number(f.Number)
 		if old == nil {
@@ -100,7 +100,7 @@ func (c *census) take(ctx context.Context, s *Service, change *directory.SetSche
 		}
 	}
 	for i := 0; i < len(view.Shards) && len(c.Fields) > 0; i++ {
-		if err := c.countShard(ctx, s, view.Shards[i].ID, s.uptime()+censusTime/time.Duration(len(view.Shards))); err != nil {
+		if err := c.countShard(ctx, s, view.Shards[i].ID, s.uptime()+censusTimeout/time.Duration(len(view.Shards))); err != nil {
 			return err
 		}
 	}
@@ -129,7 +129,7 @@ func (c *census) countShard(ctx context.Context, s *Service, shard cloakroom.Sha
 				c.extrapolate(before, last)
 				return nil
 			}
-			if err := c.stock.read(ctx, s, shard, cloakroom.Lease, some); err != nil {
+			if err := c.recordBatch.read(ctx, s, shard, cloakroom.Lease, some); err != nil {
 				return err
 			}
 			for i := range some {
@@ -142,11 +142,11 @@ func (c *census) countShard(ctx context.Context, s *Service, shard cloakroom.Sha
 
 // count adds the unexpired values of subject i of the batch.
 func (c *census) count(i int) {
-	for v := range c.stock.values(i) {
-		if v.endedBy(c.stock.now()) {
+	for v := range c.recordBatch.values(i) {
+		if v.endedBy(c.recordBatch.now()) {
 			continue
 		}
-		at, _ := slices.BinarySearch(c.stock.rules.declared, v.field.Number)
+		at, _ := slices.BinarySearch(c.recordBatch.rules.declared, v.field.Number)
 		f := &c.Fields[at]
 		f.Stored++
 		if end := f.after.end(&v.header); !v.endedBy(end) {
@@ -172,7 +172,7 @@ func (c *census) extrapolate(before []censusField, last cloakroom.Token) {
 // describeReach tells an approver how many values a change affects. A shard that is down does not block the
 // change, because the change may be needed to revert a mistake.
 func describeReach(ctx context.Context, s *Service, change *directory.SetSchema) (lines []string) {
-	ctx, cancel := context.WithTimeout(ctx, sweepPatience)
+	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
 	defer cancel()
 	var c census
 	if c.take(ctx, s, change) != nil {

@@ -18,7 +18,7 @@ import (
 )
 
 // pageTimeout is how long a search looks for the hits of one page.
-const pageTime = 2500 * time.Millisecond
+const pageTimeout = 2500 * time.Millisecond
 
 const (
 	reasonNoSearch  = "has no search: declare it with search exact or partial"
@@ -38,8 +38,8 @@ func (s *Service) Search(ctx context.Context, req *api.Request, q *api.Search, s
 		return api.Found{}, err
 	}
 	found, err := s.searchPage(ctx, r, req, q)
-	for try := 0; try < writeRetries && (errors.Is(err, cloakroom.ErrStaleSchema) || s.outdated(ctx, r.caller.rules, err)); try++ {
-		if err = s.readAnew(ctx, r, req, query, policy.Search); err == nil {
+	for try := 0; try < writeRetries && (errors.Is(err, cloakroom.ErrStaleSchema) || s.schemaOutdated(ctx, r.caller.rules, err)); try++ {
+		if err = s.reauthorizeRead(ctx, r, req, query, policy.Search); err == nil {
 			found, err = s.searchPage(ctx, r, req, q)
 		}
 	}
@@ -57,7 +57,7 @@ func (s *Service) Search(ctx context.Context, req *api.Request, q *api.Search, s
 }
 
 // pageSearch is the state of the search for one page.
-type searching struct {
+type pageSearch struct {
 	*scan
 	req    *api.Request
 	read   *read // of the searched field alone
@@ -77,7 +77,7 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 		return api.Found{}, err
 	}
 	defer query.Close()
-	x := searching{scan: s.newScan(query, f.searched(q.Contains), [][]byte{q.Text}, sight{req.Level, r.waits}),
+	x := pageSearch{scan: s.newScan(query, f.searched(q.Contains), [][]byte{q.Text}, consistency{req.Level, r.waits}),
 		req: req, read: s.reads.get(), domain: r.domain, ids: make([]cloakroom.Pseudonym, 0, q.Limit)}
 	defer s.reads.put(x.read)
 	x.read.caller, x.read.waits = r.caller, append(x.read.waits[:0], r.waits...)
@@ -102,7 +102,7 @@ func (s *Service) searchPage(ctx context.Context, r *read, req *api.Request, q *
 	if !x.done() {
 		found.Cursor = s.sealCursor(&c)
 	}
-	if err = s.current(r.caller.rules, 0); err == nil && len(found.IDs) == 0 {
+	if err = s.checkView(r.caller.rules, 0); err == nil && len(found.IDs) == 0 {
 		err = s.gate.Charge(ctx, &r.entry, c.binding) // a miss costs one person, and none if it is repeated
 	}
 	return found, err
@@ -150,7 +150,7 @@ func (s *Service) newQuery(ctx context.Context, f *field, q *api.Search) (*searc
 }
 
 // fill finds hits until the page is full, all shards are done, or the time is over.
-func (x *searching) fill(ctx context.Context, limit int) error {
+func (x *pageSearch) fill(ctx context.Context, limit int) error {
 	// If the caller may see few of the hits, later rounds ask for more.
 	for want := limit; !x.done() && len(x.ids) < limit; want = min(4*want, maxRound) {
 		hits := x.next(ctx, want)
@@ -161,7 +161,7 @@ func (x *searching) fill(ctx context.Context, limit int) error {
 		if taken < len(hits) {
 			x.at = hits[taken-1]
 		}
-		if x.s.uptime()-x.began > pageTime || ctx.Err() != nil {
+		if x.s.uptime()-x.began > pageTimeout || ctx.Err() != nil {
 			break
 		}
 	}
@@ -169,7 +169,7 @@ func (x *searching) fill(ctx context.Context, limit int) error {
 }
 
 // leftOut reports whether the scan has reached a shard that failed or may have lost people.
-func (x *searching) leftOut() bool {
+func (x *pageSearch) leftOut() bool {
 	for _, shard := range x.s.cluster.Directory().Shards {
 		if shard.Loss != nil {
 			x.skip(shard.ID)
@@ -180,7 +180,7 @@ func (x *searching) leftOut() bool {
 
 // take adds the hits that the caller may see to the page, until the page is full. It returns how many hits
 // it has examined.
-func (x *searching) take(ctx context.Context, hits []position, limit int) (int, error) {
+func (x *pageSearch) take(ctx context.Context, hits []position, limit int) (int, error) {
 	ids, from, err := x.pseudonyms(ctx, hits)
 	defer clear(ids)
 	if err != nil || len(ids) == 0 {
@@ -211,7 +211,7 @@ func (x *searching) take(ctx context.Context, hits []position, limit int) (int, 
 
 // pseudonyms returns the pseudonyms of the hits in the domain of the search, and for each its position in
 // hits. It leaves canaries out, because they would get an honest caller suspended.
-func (x *searching) pseudonyms(ctx context.Context, hits []position) (ids []cloakroom.Pseudonym, from []int, err error) {
+func (x *pageSearch) pseudonyms(ctx context.Context, hits []position) (ids []cloakroom.Pseudonym, from []int, err error) {
 	view, names := x.s.cluster.Directory(), slices.Clone(hits)
 	if len(view.Domains) > 1 {
 		x.inDomain(ctx, names)
@@ -229,8 +229,8 @@ func (x *searching) pseudonyms(ctx context.Context, hits []position) (ids []cloa
 
 // inDomain replaces each subject token with the token of the subject's pseudonym in x.domain, or with zero if
 // there is none.
-func (x *searching) inDomain(ctx context.Context, names []position) {
-	how := sight{x.req.Level, x.waits}
+func (x *pageSearch) inDomain(ctx context.Context, names []position) {
+	how := consistency{x.req.Level, x.waits}
 	var aliases []position
 	var owners []int
 	records, failed := x.s.readPositions(ctx, how, names)

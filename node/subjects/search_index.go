@@ -14,7 +14,7 @@ func (s *Service) newIndex(cfg *Config) (*search.Index, error) {
 	return search.New(search.Config{
 		Memory: cfg.Memory, Records: cfg.Records, Queues: &cfg.Feed.queues, HasRoom: s.cluster.HasRoom,
 		Logger: cfg.Logger, Uptime: cfg.Uptime,
-		Fields: func() []search.Field { return s.rulesNow().indexed },
+		Fields: func() []search.Field { return s.currentRules().indexed },
 		Replica: func(id cloakroom.ShardID) search.Replica {
 			if replica, there := s.cluster.LocalReplica(id); there {
 				return replica
@@ -29,7 +29,7 @@ func (s *Service) UpdateIndex(ctx context.Context) { s.index.Run(ctx) }
 
 // SearchStatus returns the size and build progress of this node's search index.
 func (s *Service) SearchStatus() sysapi.SearchStatus {
-	rules, status := s.rulesNow(), sysapi.SearchStatus{SearchBytes: s.index.Bytes()}
+	rules, status := s.currentRules(), sysapi.SearchStatus{SearchBytes: s.index.Bytes()}
 	for _, f := range rules.indexed {
 		p, state := s.index.Progress(f), "ready"
 		if p.NoMemory {

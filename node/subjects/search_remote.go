@@ -51,7 +51,7 @@ func (c *scan) seal() (err error) {
 
 // askNode sends parts to another node and stores the results in them. After a failure they are unchanged.
 func (c *scan) askNode(ctx context.Context, node string, parts []*searchPart) {
-	ctx, cancel := context.WithTimeout(ctx, 3*findTime)
+	ctx, cancel := context.WithTimeout(ctx, 3*findTimeout)
 	defer cancel()
 	request := c.request
 	request.Parts = parts
@@ -78,7 +78,7 @@ func (s *Service) ServeSearch(ctx context.Context, body []byte) ([]byte, error) 
 	if err != nil {
 		return nil, err
 	}
-	f := s.rulesNow().fields[request.Field]
+	f := s.currentRules().fields[request.Field]
 	if f == nil {
 		return nil, cloakroom.ErrStaleSchema
 	}

@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	findTime  = 500 * time.Millisecond // for one round on one node
-	retryTime = 2 * time.Second        // for a shard that does not answer; an election takes less
-	maxRound  = 1024                   // hits that one round asks for
+	findTimeout  = 500 * time.Millisecond // for one round on one node
+	retryTimeout = 2 * time.Second        // for a shard that does not answer; an election takes less
+	maxRound     = 1024                   // hits that one round asks for
 )
 
 // position is a place in the order of hits: by shard, then by subject token.
@@ -28,12 +28,12 @@ type position struct {
 // scan searches the indexes of all shards in order, locally where possible. It finds subjects whose stored
 // value matches, and checks no rights.
 type scan struct {
-	s         *Service
-	query     *search.Query
-	values    [][]byte      // the values of the query, in guarded memory
-	request   searchRequest // without parts
-	waits     []cloakroom.Index
-	buildTime time.Duration // how long it waits for an index
+	s            *Service
+	query        *search.Query
+	values       [][]byte      // the values of the query, in guarded memory
+	request      searchRequest // without parts
+	waits        []cloakroom.Index
+	buildTimeout time.Duration // how long it waits for an index
 
 	at     position          // the scan is done up to here
 	shards cloakroom.ShardID // how many there are
@@ -42,9 +42,9 @@ type scan struct {
 }
 
 // newScan starts a scan at the first shard. The caller remains responsible for closing query.
-func (s *Service) newScan(query *search.Query, f search.Field, values [][]byte, how sight) *scan {
+func (s *Service) newScan(query *search.Query, f search.Field, values [][]byte, how consistency) *scan {
 	shards := cloakroom.ShardID(len(s.cluster.Directory().Shards))
-	return &scan{s: s, query: query, values: values, waits: how.waits, buildTime: retryTime / 8, shards: shards, gap: shards, began: s.uptime(),
+	return &scan{s: s, query: query, values: values, waits: how.waits, buildTimeout: retryTimeout / 8, shards: shards, gap: shards, began: s.uptime(),
 		request: searchRequest{Field: f.Number, Words: f.Partial, Level: how.level}}
 }
 
@@ -96,7 +96,7 @@ func (c *scan) toRepeat(parts []searchPart, timed bool) (open []*searchPart) {
 			return open
 		case !p.Failed:
 			hits += len(p.Hits)
-		case !timed, p.Building && spent < c.buildTime, !p.Building && spent < retryTime && !c.s.cluster.ShardDown(p.Shard):
+		case !timed, p.Building && spent < c.buildTimeout, !p.Building && spent < retryTimeout && !c.s.cluster.ShardDown(p.Shard):
 			open = append(open, p)
 		}
 	}
@@ -131,7 +131,7 @@ func (c *scan) ask(ctx context.Context, parts []*searchPart, try int) {
 
 // checkLocal reports for each part whether this node's replica is new enough to answer it.
 func (s *Service) checkLocal(ctx context.Context, level cloakroom.Level, parts []*searchPart) []bool {
-	ctx, cancel := context.WithTimeout(ctx, findTime)
+	ctx, cancel := context.WithTimeout(ctx, findTimeout)
 	defer cancel()
 	checks, current := make([]cluster.Part, len(parts)), make([]bool, len(parts))
 	for i, p := range parts {
@@ -146,7 +146,7 @@ func (s *Service) checkLocal(ctx context.Context, level cloakroom.Level, parts [
 
 // findLocal searches parts in order, until it has limit hits. The remaining parts keep their start position.
 func findLocal(ctx context.Context, query *search.Query, parts []*searchPart, limit int) {
-	ctx, cancel := context.WithTimeout(ctx, findTime)
+	ctx, cancel := context.WithTimeout(ctx, findTimeout)
 	defer cancel()
 	for _, p := range parts {
 		if p.Failed, p.Building = false, false; limit <= 0 {

@@ -59,19 +59,19 @@ type Service struct {
 	*access
 	finder
 	workspaces
-	cluster *cluster.Cluster
-	records *record.Room
-	keys    *keyring.Keyring
-	gate    *gate.Gate
-	trail   *audittrail.Trail
-	feed    *events.Feed
-	pool    *securemem.Pool
-	opaque  Opaque
-	reads   reads
-	alone   bool
-	index   *search.Index
-	serving sync.RWMutex // held for reading by the searches of other nodes
-	closing sync.Once
+	cluster    *cluster.Cluster
+	records    *record.Room
+	keys       *keyring.Keyring
+	gate       *gate.Gate
+	auditTrail *audittrail.Trail
+	feed       *events.Feed
+	pool       *securemem.Pool
+	opaque     Opaque
+	reads      reads
+	alone      bool
+	index      *search.Index
+	serving    sync.RWMutex // held for reading by the searches of other nodes
+	closing    sync.Once
 
 	grantLimits grantLimits
 
@@ -90,7 +90,7 @@ func New(cfg Config) (*Service, error) {
 	s := &Service{
 		access:  &access{cluster: cfg.Cluster, keys: cfg.Keys, now: cfg.Now, credentials: credentials},
 		finder:  finder{cfg.Cluster, cfg.Records},
-		cluster: cfg.Cluster, records: cfg.Records, keys: cfg.Keys, trail: cfg.Trail, feed: cfg.Feed.rings, pool: cfg.Memory.Pool(),
+		cluster: cfg.Cluster, records: cfg.Records, keys: cfg.Keys, auditTrail: cfg.Trail, feed: cfg.Feed.rings, pool: cfg.Memory.Pool(),
 		opaque: Opaque{cfg.Keys}, alone: cfg.Alone,
 		gate: &gate.Gate{Log: cfg.Audit, Trail: cfg.Trail, Budgets: cfg.Budgets, Records: cfg.Records},
 		log:  cfg.Logger, now: cfg.Now, uptime: cfg.Uptime, random: cfg.Random,
@@ -113,7 +113,7 @@ func (s *Service) Close() {
 
 // Warm builds the ciphers of all declared fields, so that no request has to.
 func (s *Service) Warm() error {
-	if err := s.keys.MakeTokenCiphers(append(s.rulesNow().declared, cloakroom.SubjectField)...); err != nil {
+	if err := s.keys.MakeTokenCiphers(append(s.currentRules().declared, cloakroom.SubjectField)...); err != nil {
 		return fmt.Errorf("make token keys: %w", err)
 	}
 	return nil

@@ -17,16 +17,16 @@ import (
 // is forwarded to a second, random handle that lies there.
 
 // consistency says how up to date a read must be.
-type sight struct {
+type consistency struct {
 	level cloakroom.Level
 	waits []cloakroom.Index
 }
 
 // linearizable sees every acknowledged write.
-var newest = sight{level: cloakroom.Linearizable}
+var linearizable = consistency{level: cloakroom.Linearizable}
 
 // readSlot reads tokens from the shard that owns a slot.
-func (s *finder) readSlot(ctx context.Context, how sight, slot cloakroom.Slot, tokens ...cloakroom.Token) (*command.Records, error) {
+func (s *finder) readSlot(ctx context.Context, how consistency, slot cloakroom.Slot, tokens ...cloakroom.Token) (*command.Records, error) {
 	shard := s.cluster.Directory().ShardOf(slot)
 	records := new(command.Records)
 	return records, s.cluster.Read(ctx, shard, how.level, indexOf(how.waits, shard), tokens, records)
@@ -42,7 +42,7 @@ func (s *finder) proposeOne(ctx context.Context, slot cloakroom.Slot, c command.
 }
 
 // sourcePath is the result of following the handle of a source.
-type trail struct {
+type sourcePath struct {
 	record.Lead // of the person, if known
 	known       bool
 	handle      cloakroom.Token
@@ -52,10 +52,10 @@ type trail struct {
 
 // deadEnd reports whether the handle is forwarded to a person who is gone. That never
 // changes, because the second handle is random and was bound before the forward.
-func (t *trail) deadEnd() bool { return !t.known && t.forward != nil }
+func (t *sourcePath) deadEnd() bool { return !t.known && t.forward != nil }
 
 // mayBeLost reports whether a shard on the path has an unaccepted loss.
-func (s *finder) mayBeLost(t *trail) bool {
+func (s *finder) mayBeLost(t *sourcePath) bool {
 	return s.mayHaveLost(t.slot) || !t.known && s.mayHaveLost(s.records.HandleSlot(t.handle))
 }
 
@@ -65,8 +65,8 @@ func (s *finder) handleOf(source *api.Source) (handle cloakroom.Token) {
 }
 
 // follow finds the person of a handle. It checks no rights.
-func (s *finder) follow(ctx context.Context, how sight, handle cloakroom.Token) (trail, error) {
-	t := trail{handle: handle, slot: s.records.HandleSlot(handle)}
+func (s *finder) follow(ctx context.Context, how consistency, handle cloakroom.Token) (sourcePath, error) {
+	t := sourcePath{handle: handle, slot: s.records.HandleSlot(handle)}
 	records, err := s.readSlot(ctx, how, t.slot, handle)
 	if err != nil || records.At(0) == nil {
 		return t, err
@@ -81,8 +81,8 @@ func (s *finder) follow(ctx context.Context, how sight, handle cloakroom.Token) 
 	t.forward, _ = command.DecodeHandle(records.At(0)) // openLead has checked it
 	t.slot = s.records.HandleSlot(second)
 	records, err = s.readSlot(ctx, how, t.slot, second)
-	if err == nil && records.At(0) == nil && how.level != newest.level { // that replica may be behind
-		records, err = s.readSlot(ctx, newest, t.slot, second)
+	if err == nil && records.At(0) == nil && how.level != linearizable.level { // that replica may be behind
+		records, err = s.readSlot(ctx, linearizable, t.slot, second)
 	}
 	if err != nil || records.At(0) == nil {
 		return t, err
@@ -93,7 +93,7 @@ func (s *finder) follow(ctx context.Context, how sight, handle cloakroom.Token) 
 }
 
 // pseudonymIn returns the pseudonym that the person of t has in a domain, if any.
-func (s *finder) pseudonymIn(ctx context.Context, how sight, t *trail, domain cloakroom.Domain) (id cloakroom.Pseudonym, has bool, err error) {
+func (s *finder) pseudonymIn(ctx context.Context, how consistency, t *sourcePath, domain cloakroom.Domain) (id cloakroom.Pseudonym, has bool, err error) {
 	if !t.known || t.Domain == domain {
 		return t.ID, t.known, nil
 	}
@@ -107,7 +107,7 @@ func (s *finder) pseudonymIn(ctx context.Context, how sight, t *trail, domain cl
 }
 
 // personState is the stored state of a person.
-type standing struct {
+type personState struct {
 	lives   bool // neither erased nor expired
 	version cloakroom.Version
 	expiry  uint32
@@ -116,7 +116,7 @@ type standing struct {
 }
 
 // stateOf reads the subject record and the given fields of the person of t.
-func (s *Service) standingOf(ctx context.Context, how sight, t *trail, fields ...cloakroom.FieldNumber) (now standing, err error) {
+func (s *Service) stateOf(ctx context.Context, how consistency, t *sourcePath, fields ...cloakroom.FieldNumber) (now personState, err error) {
 	tokens := make([]cloakroom.Token, 1+len(fields))
 	for i, number := range append([]cloakroom.FieldNumber{cloakroom.SubjectField}, fields...) {
 		if tokens[i], err = s.records.Token(number, t.ID); err != nil {
@@ -137,7 +137,7 @@ func (s *Service) standingOf(ctx context.Context, how sight, t *trail, fields ..
 	}
 	now.records = records
 	for i, number := range fields {
-		if _, lives := s.rulesNow().fields[number].living(records.At(1+i), records.Time); lives {
+		if _, lives := s.currentRules().fields[number].liveHeader(records.At(1+i), records.Time); lives {
 			now.has.Add(number)
 		}
 	}
@@ -171,7 +171,7 @@ func (s *finder) leadsOf(ctx context.Context, person *found) (leads []ownLead, e
 	if len(handles) == 0 {
 		return nil, nil
 	}
-	records, err := s.readSlot(ctx, newest, s.records.Slot(person.id), handles...)
+	records, err := s.readSlot(ctx, linearizable, s.records.Slot(person.id), handles...)
 	for i := 0; err == nil && i < len(handles); i++ {
 		if records.At(i) == nil {
 			continue // the person has gone since
@@ -185,15 +185,15 @@ func (s *finder) leadsOf(ctx context.Context, person *found) (leads []ownLead, e
 }
 
 // unforward removes the forward of a path that is a dead end.
-func (s *finder) unforward(ctx context.Context, t *trail) error {
+func (s *finder) unforward(ctx context.Context, t *sourcePath) error {
 	_, _, err := s.proposeOne(ctx, s.records.HandleSlot(t.handle), command.Command{
 		Kind: command.Unforward, Links: []command.Link{{Kind: command.Handle, Token: t.handle, Record: t.forward}}})
 	return err // the result does not matter: not-found means that the forward is already gone
 }
 
 // removeDeadForward removes the forward under a handle if it is a dead end, unless its person may be lost.
-func (s *finder) tidy(ctx context.Context, handle cloakroom.Token) error {
-	t, err := s.follow(ctx, sight{}, handle)
+func (s *finder) removeDeadForward(ctx context.Context, handle cloakroom.Token) error {
+	t, err := s.follow(ctx, consistency{}, handle)
 	if err != nil || !t.deadEnd() || s.mayHaveLost(t.slot) {
 		return err
 	}

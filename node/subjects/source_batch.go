@@ -11,7 +11,7 @@ import (
 	"cloakroom/securemem"
 )
 
-var errShardSilent = cloakroom.Because(cloakroom.ErrUnavailable, "a shard does not answer")
+var errShardUnavailable = cloakroom.Because(cloakroom.ErrUnavailable, "a shard does not answer")
 
 // handlesOf returns the handle of each person's source.
 func (s *finder) handlesOf(issuer []byte, people []api.Checked) []cloakroom.Token {
@@ -26,17 +26,17 @@ func (s *finder) handlesOf(issuer []byte, people []api.Checked) []cloakroom.Toke
 
 // followAll is [finder.follow] for many handles. It reads each shard at most twice, apart
 // from dead ends.
-func (s *finder) followAll(ctx context.Context, how sight, handles []cloakroom.Token) ([]trail, error) {
-	view, trails, at := s.cluster.Directory(), make([]trail, len(handles)), make([]position, len(handles))
+func (s *finder) followAll(ctx context.Context, how consistency, handles []cloakroom.Token) ([]sourcePath, error) {
+	view, paths, at := s.cluster.Directory(), make([]sourcePath, len(handles)), make([]position, len(handles))
 	for i, handle := range handles {
-		trails[i] = trail{handle: handle, slot: s.records.HandleSlot(handle)}
-		at[i] = position{view.ShardOf(trails[i].slot), handle}
+		paths[i] = sourcePath{handle: handle, slot: s.records.HandleSlot(handle)}
+		at[i] = position{view.ShardOf(paths[i].slot), handle}
 	}
 	records, err := s.readScattered(ctx, how, at)
-	var forwarded []*trail
+	var forwarded []*sourcePath
 	at = at[:0]
-	for i := 0; i < len(trails) && err == nil; i++ {
-		t, stored := &trails[i], records.At(i)
+	for i := 0; i < len(paths) && err == nil; i++ {
+		t, stored := &paths[i], records.At(i)
 		if stored == nil {
 			continue
 		}
@@ -49,7 +49,7 @@ func (s *finder) followAll(ctx context.Context, how sight, handles []cloakroom.T
 		forwarded, at = append(forwarded, t), append(at, position{view.ShardOf(t.slot), cloakroom.Token(t.ID)})
 	}
 	if err != nil || len(at) == 0 {
-		return trails, err
+		return paths, err
 	}
 	records, err = s.readScattered(ctx, how, at)
 	for k := 0; k < len(at) && err == nil; k++ {
@@ -60,11 +60,11 @@ func (s *finder) followAll(ctx context.Context, how sight, handles []cloakroom.T
 			t.known = true
 		}
 	}
-	return trails, err
+	return paths, err
 }
 
 // readScattered is [finder.readPositions] for positions in any order. It fails if any shard fails.
-func (s *finder) readScattered(ctx context.Context, how sight, at []position) (command.Records, error) {
+func (s *finder) readScattered(ctx context.Context, how consistency, at []position) (command.Records, error) {
 	order, sorted := make([]int, len(at)), make([]position, len(at))
 	for i := range order {
 		order[i] = i
@@ -75,7 +75,7 @@ func (s *finder) readScattered(ctx context.Context, how sight, at []position) (c
 	}
 	records, failed := s.readPositions(ctx, how, sorted)
 	if len(failed) > 0 {
-		return records, errShardSilent
+		return records, errShardUnavailable
 	}
 	for k, span := range slices.Clone(records.Spans) {
 		records.Spans[order[k]] = span

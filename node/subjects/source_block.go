@@ -14,8 +14,8 @@ import (
 var (
 	errSourcesGone = cloakroom.Because(cloakroom.ErrConflict,
 		"the person was erased earlier without a block, and their sources are no longer known: name each one to 'cloakroom sources block'")
-	errSourceInUse = cloakroom.Because(cloakroom.ErrConflict, "the source leads to a person: use 'cloakroom erase --block-source'")
-	errKeepsMoving = cloakroom.Because(cloakroom.ErrUnavailable, "the person changed during every attempt to erase them")
+	errSourceInUse   = cloakroom.Because(cloakroom.ErrConflict, "the source leads to a person: use 'cloakroom erase --block-source'")
+	errKeepsChanging = cloakroom.Because(cloakroom.ErrUnavailable, "the person changed during every attempt to erase them")
 )
 
 // BlockSource forbids or allows creating a person for a source. Lifting a block needs the action rights, so
@@ -35,14 +35,14 @@ func (r Rights) BlockSource(ctx context.Context, req *api.Request, source *api.S
 	handle := r.s.handleOf(source)
 	flags := []directory.Flag{r.blockOf(handle)}
 	if !blocked {
-		return r.s.gate.Finish(&entry, r.order(ctx, directory.SetFlags{Lift: flags}))
+		return r.s.gate.Finish(&entry, r.commitFlags(ctx, directory.SetFlags{Lift: flags}))
 	}
-	t, err := r.s.follow(ctx, newest, handle)
+	t, err := r.s.follow(ctx, linearizable, handle)
 	if t.known {
 		err = errSourceInUse
 	}
 	if err == nil {
-		err = r.order(ctx, directory.SetFlags{Place: flags})
+		err = r.commitFlags(ctx, directory.SetFlags{Place: flags})
 	}
 	return r.s.gate.Finish(&entry, err)
 }
@@ -53,15 +53,15 @@ func (r Rights) blockOf(handle cloakroom.Token) directory.Flag {
 
 // checkNotBlocked refuses a source that is blocked and has no person. Call it after reading the path: a block
 // is in force on every node before its person is erased.
-func (r Rights) admit(t *trail) error {
+func (r Rights) checkNotBlocked(t *sourcePath) error {
 	if t.known {
 		return nil
 	}
-	rules := r.s.rulesNow()
+	rules := r.s.currentRules()
 	if rules.view.Flags.Has(r.s.records.HandleSlot(t.handle), t.handle, directory.SourceBlock) {
 		return cloakroom.ErrBlocked
 	}
-	return r.s.current(rules, 0)
+	return r.s.checkView(rules, 0)
 }
 
 // eraseAndBlock blocks a person's sources and then erases the person. The blocks come first, because the
@@ -81,14 +81,14 @@ func (r Rights) eraseAndBlock(ctx context.Context, e *erasure) (done erased, err
 		return done, err
 	}
 	if e.blocks == nil || !slices.EqualFunc(blocks, e.blocks, func(a, b directory.Flag) bool { return a.Token == b.Token }) {
-		if err := r.order(ctx, directory.SetFlags{Place: blocks}); err != nil {
+		if err := r.commitFlags(ctx, directory.SetFlags{Place: blocks}); err != nil {
 			return done, err
 		}
 		e.blocks = blocks
 	}
 	done, err = r.s.eraseOnce(ctx, e)
 	if errors.Is(err, cloakroom.ErrVersion) {
-		err = errKeepsMoving
+		err = errKeepsChanging
 	}
 	return done, err
 }
@@ -103,7 +103,7 @@ func (r Rights) blocksOf(ctx context.Context, person *found) ([]directory.Flag, 
 	for _, lead := range leads {
 		handle := lead.handle
 		if lead.Tied() {
-			t, err := r.s.follow(ctx, newest, lead.From)
+			t, err := r.s.follow(ctx, linearizable, lead.From)
 			if err != nil {
 				return nil, err
 			}

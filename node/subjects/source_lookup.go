@@ -40,15 +40,15 @@ func (s *Service) LookUp(ctx context.Context, req *api.Request, source *api.Sour
 	return answer, s.gate.Record(ctx, &entry, nil, nil)
 }
 
-func (s *Service) lookUp(ctx context.Context, how sight, source *api.Source, domain cloakroom.Domain) (answer api.Deposited, err error) {
+func (s *Service) lookUp(ctx context.Context, how consistency, source *api.Source, domain cloakroom.Domain) (answer api.Deposited, err error) {
 	t, err := s.follow(ctx, how, s.handleOf(source))
 	if err != nil {
 		return answer, err
 	}
 	id, has, err := s.pseudonymIn(ctx, how, &t, domain)
-	var now standing
+	var now personState
 	if has {
-		now, err = s.standingOf(ctx, how, &t)
+		now, err = s.stateOf(ctx, how, &t)
 	}
 	switch {
 	case err != nil:

@@ -51,10 +51,10 @@ func (s *Service) Tie(ctx context.Context, req *api.Request, id cloakroom.Pseudo
 	}
 	t := &tie{req: req, id: id, source: source}
 	err = s.tieOnce(ctx, t)
-	for try := 0; try < writeRetries && again(err); try++ {
+	for try := 0; try < writeRetries && retryable(err); try++ {
 		err = s.tieOnce(ctx, t)
 	}
-	if err != nil && t.bound && (again(err) || ctx.Err() != nil || problem.Temporary(err)) {
+	if err != nil && t.bound && (retryable(err) || ctx.Err() != nil || problem.Temporary(err)) {
 		err = fmt.Errorf("%w: the tie is half done: %v", cloakroom.ErrOutcomeUnknown, err)
 	}
 	s.opaque.answerIndex(req, t.at)
@@ -67,9 +67,9 @@ func (s *Service) tieOnce(ctx context.Context, t *tie) error {
 		return err
 	}
 	t.version = s.versionIn(person.domain, person.record.Version)
-	now, err := s.follow(ctx, newest, s.handleOf(t.source))
+	now, err := s.follow(ctx, linearizable, s.handleOf(t.source))
 	if err == nil {
-		err = RightsOf(s).admit(&now)
+		err = RightsOf(s).checkNotBlocked(&now)
 	}
 	switch {
 	case err != nil:
@@ -93,7 +93,7 @@ func (s *Service) tieOnce(ctx context.Context, t *tie) error {
 	case err != nil:
 		return err
 	case result.Code == command.Bound:
-		return errElsewhere
+		return errStateChanged
 	}
 	t.at = []cloakroom.Index{at} // a reader that sees the forward finds the rest
 	return result.Err(command.Forward)
@@ -101,7 +101,7 @@ func (s *Service) tieOnce(ctx context.Context, t *tie) error {
 
 // secondHandle returns the handle for the source in the person's shard, and binds it
 // if it is new.
-func (s *Service) secondHandle(ctx context.Context, t *tie, person *found, now *trail) (second cloakroom.Token, err error) {
+func (s *Service) secondHandle(ctx context.Context, t *tie, person *found, now *sourcePath) (second cloakroom.Token, err error) {
 	leads, err := s.leadsOf(ctx, person)
 	if err != nil {
 		return second, err
@@ -138,7 +138,7 @@ func (s *Service) allows(ctx context.Context, lead *ownLead, all []ownLead, issu
 		return errHasIssuer
 	}
 	// The tie that made this lead may have lost its source to another person between its two steps.
-	t, err := s.follow(ctx, newest, lead.From)
+	t, err := s.follow(ctx, linearizable, lead.From)
 	if err != nil || t.known && t.ID != lead.ID {
 		return err
 	}
@@ -151,7 +151,7 @@ func (s *Service) bindSecond(ctx context.Context, t *tie, person *found, lead re
 	if t.req.HasIfMatch && t.req.IfMatch != t.version {
 		return second, cloakroom.ErrVersion
 	}
-	rules := s.rulesNow()
+	rules := s.currentRules()
 	subject, err := s.records.Token(cloakroom.SubjectField, person.id)
 	if err != nil {
 		return second, err
@@ -173,7 +173,7 @@ func (s *Service) bindSecond(ctx context.Context, t *tie, person *found, lead re
 	case command.Replaced:
 		t.bound, t.version = true, s.versionIn(person.domain, result.Version)
 	case command.VersionMismatch:
-		return second, errElsewhere
+		return second, errStateChanged
 	case command.TooManyLinks:
 		return second, cloakroom.Faults{{Item: -1, Reason: "names a person with too many sources and pseudonyms"}}
 	case command.StaleSchema:

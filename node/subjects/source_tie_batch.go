@@ -67,32 +67,32 @@ func (s *Service) planTies(ctx context.Context, c *caller, batch *api.Check, tie
 			return nil, err
 		}
 	}
-	heads, err := s.readScattered(ctx, newest, at)
+	heads, err := s.readScattered(ctx, linearizable, at)
 	if err != nil {
 		return nil, err
 	}
-	trails, err := s.followAll(ctx, newest, s.handlesOf(batch.Issuer, batch.People))
+	paths, err := s.followAll(ctx, linearizable, s.handlesOf(batch.Issuer, batch.People))
 	if err != nil {
 		return nil, err
 	}
 	ties, taken := make([]firstTie, 0, len(at)), make(map[cloakroom.Token]bool, len(at))
 	for i, p := range batch.People {
-		t := &trails[i]
+		t := &paths[i]
 		switch head, err := command.DecodeSubject(heads.At(i)); {
 		case err != nil || head.Erased || head.Alias || expired(head.Expiry, heads.Time) || !c.grant.Domains.Has(head.Domain):
 		case t.known:
 			tied[i] = t.ID == p.ID && t.Issuer != record.IssuerTag{}
-		case head.Links.Len() == 0 && !t.deadEnd() && !taken[t.handle] && RightsOf(s).admit(t) == nil:
+		case head.Links.Len() == 0 && !t.deadEnd() && !taken[t.handle] && RightsOf(s).checkNotBlocked(t) == nil:
 			taken[t.handle] = true
 			ties = append(ties, firstTie{item: i, slot: s.records.Slot(p.ID), personShard: at[i].shard, handleShard: view.ShardOf(t.slot),
 				bind: bindCommand(at[i].token, &head, view.Schema.Epoch), forward: command.Command{Kind: command.Forward}})
 		}
 	}
-	return ties, s.sealTies(ties, batch, trails)
+	return ties, s.sealTies(ties, batch, paths)
 }
 
 // sealTies draws the second handles, and encrypts the leads into the commands.
-func (s *Service) sealTies(ties []firstTie, batch *api.Check, trails []trail) error {
+func (s *Service) sealTies(ties []firstTie, batch *api.Check, paths []sourcePath) error {
 	if len(ties) == 0 {
 		return nil
 	}
@@ -112,7 +112,7 @@ func (s *Service) sealTies(ties []firstTie, batch *api.Check, trails []trail) er
 	securemem.Do(func() {
 		for k := range ties {
 			t := &ties[k]
-			id, handle := batch.People[t.item].ID, trails[t.item].handle
+			id, handle := batch.People[t.item].ID, paths[t.item].handle
 			t.bind.Links, t.forward.Links = links[2*k:2*k+1], links[2*k+1:2*k+2]
 			t.bind.Links[0] = command.Link{Kind: command.Handle, Token: seconds[k]}
 			t.forward.Links[0] = command.Link{Kind: command.Handle, Token: handle}

@@ -21,7 +21,7 @@ const (
 
 	// sweepTimeout limits the read and the proposal of one batch, so that a shard without a majority does
 	// not block the sweep of the others.
-	sweepPatience = 5 * time.Second
+	sweepTimeout = 5 * time.Second
 )
 
 // Sweeper wipes expired subjects and values.
@@ -91,17 +91,17 @@ func (s *Sweeper) sweepSome(ctx context.Context, shard cloakroom.ShardID, after 
 	if !s.cluster.Leads(shard) {
 		return cloakroom.Token{}, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, sweepPatience)
+	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
 	defer cancel()
 	tokens, err := s.cluster.Expired(shard, after, before, sweepBatch)
 	if err != nil || len(tokens) == 0 {
 		return cloakroom.Token{}, err
 	}
-	k := stock{rules: s.service.rulesNow()}
+	k := recordBatch{rules: s.service.currentRules()}
 	if err := k.read(ctx, s.service, shard, cloakroom.Lease, tokens); err != nil {
 		return after, err
 	}
-	var w wiping
+	var w wipeBatch
 	var linked []cloakroom.Token // of the people with several pseudonyms
 	for i, token := range tokens {
 		subject, there := k.subject(i)
@@ -121,7 +121,7 @@ func (s *Sweeper) sweepSome(ctx context.Context, shard cloakroom.ShardID, after 
 			linked = append(append(linked, token), aliases...)
 		}
 	}
-	if err := s.service.trail.RecordExpiry(linked); err != nil { // a broken audit log must not delay wiping
+	if err := s.service.auditTrail.RecordExpiry(linked); err != nil { // a broken audit log must not delay wiping
 		s.service.log.Warn("an expiry could not be recorded", "error", err)
 	}
 	if err := s.wipe(ctx, shard, &w); err != nil {

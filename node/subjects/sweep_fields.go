@@ -16,8 +16,8 @@ import (
 
 const (
 	scrubRounds = 360  // sweeps in one pass through a shard
-	scrubLeast  = 256  // fewest subjects that one sweep of a shard examines
-	scrubMost   = 4096 // most subjects; a larger shard needs longer for a pass
+	scrubMin    = 256  // fewest subjects that one sweep of a shard examines
+	scrubMax    = 4096 // most subjects; a larger shard needs longer for a pass
 )
 
 // scrub holds the position of the pass through each shard.
@@ -44,7 +44,7 @@ func (s *Sweeper) scrubShard(ctx context.Context, shard cloakroom.ShardID, befor
 	if all := s.cluster.Status().Shards; int(shard) < len(all) {
 		subjects = all[shard].Subjects
 	}
-	for left := min(max(subjects/scrubRounds, scrubLeast), scrubMost); left > 0; left -= sweepBatch {
+	for left := min(max(subjects/scrubRounds, scrubMin), scrubMax); left > 0; left -= sweepBatch {
 		if !s.cluster.Leads(shard) {
 			return nil
 		}
@@ -68,16 +68,16 @@ func (s *Sweeper) scrubShard(ctx context.Context, shard cloakroom.ShardID, befor
 // command expects the version that was read before the fields. Scrub also removes leftover reservations and
 // dead forwards among the tokens.
 func (s *Sweeper) Scrub(ctx context.Context, shard cloakroom.ShardID, before uint32, subjects []cloakroom.Token) error {
-	ctx, cancel := context.WithTimeout(ctx, sweepPatience)
+	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
 	defer cancel()
-	k := stock{rules: s.service.rulesNow()}
-	if err := s.service.current(k.rules, 0); err != nil && k.rules.hasCuts(math.MaxUint32) {
+	k := recordBatch{rules: s.service.currentRules()}
+	if err := s.service.checkView(k.rules, 0); err != nil && k.rules.hasCuts(math.MaxUint32) {
 		return err // the stale view may hold a retention cut that was reverted
 	}
 	if err := k.read(ctx, s.service, shard, cloakroom.Linearizable, subjects); err != nil {
 		return err
 	}
-	var w wiping
+	var w wipeBatch
 	for i := range subjects {
 		if err := s.scrubOne(&w, &k, i, before); err != nil {
 			return err
@@ -92,7 +92,7 @@ func (s *Sweeper) Scrub(ctx context.Context, shard cloakroom.ShardID, before uin
 			if _, _, err := s.cluster.Propose(ctx, shard, []command.Command{r.Command(command.Unforward)}); err != nil {
 				return err
 			}
-		} else if command.IsForward(k.records.At(k.row(i))) && s.service.tidy(ctx, token) != nil {
+		} else if command.IsForward(k.records.At(k.row(i))) && s.service.removeDeadForward(ctx, token) != nil {
 			break // another shard is down; that must not stop the walk through this one
 		}
 	}
@@ -100,13 +100,13 @@ func (s *Sweeper) Scrub(ctx context.Context, shard cloakroom.ShardID, before uin
 }
 
 // scrubOne adds the command that subject i needs, if any.
-func (s *Sweeper) scrubOne(w *wiping, k *stock, i int, before uint32) error {
+func (s *Sweeper) scrubOne(w *wipeBatch, k *recordBatch, i int, before uint32) error {
 	head, there := k.subject(i)
 	if !there {
 		return nil
 	}
 	c := k.command(command.Expire, i, &head)
-	if end := k.outlived(i, &head); end != 0 { // the sweep later wipes the whole subject
+	if end := k.earlyExpiry(i, &head); end != 0 { // the sweep later wipes the whole subject
 		c.Kind, c.Expiry = command.Touch, end
 		w.add(c, nil)
 		return nil

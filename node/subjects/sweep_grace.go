@@ -18,11 +18,11 @@ const sweepGrace = time.Hour
 // grace is safe for concurrent use.
 type grace struct {
 	mu   sync.Mutex
-	seen [cloakroom.MaxShards][]sighting // in the order of time
+	seen [cloakroom.MaxShards][]clockSample // in the order of time
 }
 
 // clockSample is a shard's time at one moment of this node's uptime.
-type sighting struct {
+type clockSample struct {
 	at   time.Duration // since the machine was started
 	time uint32        // of the shard, unix seconds
 }
@@ -41,7 +41,7 @@ func (g *grace) note(shard cloakroom.ShardID, now time.Duration, time uint32) {
 	for len(list) > 1 && now-list[1].at >= sweepGrace {
 		list = list[1:] // the next sample is old enough too
 	}
-	g.seen[shard] = append(list, sighting{now, time})
+	g.seen[shard] = append(list, clockSample{now, time})
 }
 
 // before returns the latest expiry, in Unix seconds of shard time, that may be wiped now, or 0 for none. It is

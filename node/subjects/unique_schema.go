@@ -17,15 +17,15 @@ import (
 // either the mark or the uniqueness. If the node dies before that, the next schema change does the count.
 
 // countTimeout limits a schema change with unique fields. It replaces the request's shorter timeout.
-const countTime = 5 * time.Minute
+const countTimeout = 5 * time.Minute
 
 // refuseDuplicates marks the fields that a change makes unique as unchecked, and returns
 // faults for those that have duplicates.
 func (s *Service) refuseDuplicates(ctx context.Context, change *directory.SetSchema) error {
-	if r := s.rulesNow(); change.ExpectedEpoch == r.view.Schema.Epoch+1 {
+	if r := s.currentRules(); change.ExpectedEpoch == r.view.Schema.Epoch+1 {
 		s.awaitSchema(ctx, r) // the caller may have read that epoch from another node
 	}
-	rules := s.rulesNow()
+	rules := s.currentRules()
 	if change.ExpectedEpoch != rules.view.Schema.Epoch {
 		return errOtherEpoch
 	}
@@ -57,7 +57,7 @@ func isUnchecked(f directory.Field) bool { return f.Unchecked }
 // confirmUnique counts the duplicates of the unchecked fields again. It clears their mark, and their uniqueness
 // if there are duplicates. Call it after every shard knows the schema.
 func (s *Service) confirmUnique(ctx context.Context) error {
-	rules := s.rulesNow()
+	rules := s.currentRules()
 	change := &directory.SetSchema{ExpectedEpoch: rules.view.Schema.Epoch, Fields: slices.Clone(rules.view.Schema.Fields)}
 	var faults cloakroom.Faults
 	for i := range change.Fields {
@@ -109,9 +109,9 @@ func (s *Service) duplicates(ctx context.Context, rules *rules, f *field) (strin
 
 // appendHashes appends the hashes of a field's living values in one shard.
 func (s *Service) appendHashes(ctx context.Context, hashes []uint64, shard cloakroom.ShardID, f *field, query *search.Query) ([]uint64, error) {
-	k := stock{rules: &rules{declared: []cloakroom.FieldNumber{f.Number}}}
+	k := recordBatch{rules: &rules{declared: []cloakroom.FieldNumber{f.Number}}}
 	for after := (cloakroom.Token{}); ; {
-		step, cancel := context.WithTimeout(ctx, sweepPatience)
+		step, cancel := context.WithTimeout(ctx, sweepTimeout)
 		tokens, err := s.cluster.ListLiving(step, shard, after)
 		if err == nil && len(tokens) > 0 {
 			err = k.read(step, s, shard, cloakroom.Linearizable, tokens)
@@ -124,7 +124,7 @@ func (s *Service) appendHashes(ctx context.Context, hashes []uint64, shard cloak
 			for i := 0; i < len(tokens) && err == nil; i++ {
 				var value []byte
 				at := k.row(i) + 1
-				if _, lives := f.living(k.records.At(at), k.records.Time); !lives {
+				if _, lives := f.liveHeader(k.records.At(at), k.records.Time); !lives {
 					continue
 				} else if value, err = query.Open(&k.tokens[at], k.records.At(at)); err == nil {
 					hashes = append(hashes, query.Hash(value))

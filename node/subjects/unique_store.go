@@ -15,8 +15,8 @@ import (
 	"cloakroom/securemem"
 )
 
-// uniqueTime bounds each step that needs every shard, so that a write can say why it failed.
-const uniqueTime = 3 * time.Second
+// uniqueTimeout bounds each step that needs every shard, so that a write can say why it failed.
+const uniqueTimeout = 3 * time.Second
 
 var (
 	errShardDown = cloakroom.Because(cloakroom.ErrUnavailable, "a new value of a unique field needs every shard, and one does not answer")
@@ -31,7 +31,7 @@ type holder struct {
 
 // proposeEach proposes n commands, to all their shards at the same time. done gets each result.
 func (s *Service) proposeEach(ctx context.Context, n int, item func(i int) (cloakroom.ShardID, command.Command), done func(i int, r command.Result, err error)) {
-	ctx, cancel := context.WithTimeout(ctx, uniqueTime)
+	ctx, cancel := context.WithTimeout(ctx, uniqueTimeout)
 	defer cancel()
 	s.proposeToShards(ctx, n, item, done)
 }
@@ -59,7 +59,7 @@ func (s *Service) proposeToShards(ctx context.Context, n int, item func(i int) (
 }
 
 // Reserve implements [unique.Store]. If a shard has another reservation, the next step sees it.
-func (x *reserving) Reserve(ctx context.Context, claims []*unique.Claim) {
+func (x *reserver) Reserve(ctx context.Context, claims []*unique.Claim) {
 	x.s.proposeEach(ctx, len(claims),
 		func(i int) (cloakroom.ShardID, command.Command) {
 			return claims[i].Shard, claims[i].Command(command.Forward)
@@ -68,7 +68,7 @@ func (x *reserving) Reserve(ctx context.Context, claims []*unique.Claim) {
 }
 
 // Remove implements [unique.Store].
-func (x *reserving) Remove(ctx context.Context, list []unique.Reservation) error {
+func (x *reserver) Remove(ctx context.Context, list []unique.Reservation) error {
 	errs := make([]error, len(list))
 	x.s.proposeEach(ctx, len(list),
 		func(i int) (cloakroom.ShardID, command.Command) {
@@ -79,10 +79,10 @@ func (x *reserving) Remove(ctx context.Context, list []unique.Reservation) error
 }
 
 // readLinearizable reads positions linearizably. It fails if any shard fails.
-func (x *reserving) readNewest(ctx context.Context, at []position) (command.Records, error) {
-	ctx, cancel := context.WithTimeout(ctx, uniqueTime)
+func (x *reserver) readLinearizable(ctx context.Context, at []position) (command.Records, error) {
+	ctx, cancel := context.WithTimeout(ctx, uniqueTimeout)
 	defer cancel()
-	records, failed := x.s.readPositions(ctx, newest, at)
+	records, failed := x.s.readPositions(ctx, linearizable, at)
 	if len(failed) > 0 {
 		return records, errShardDown
 	}
@@ -90,14 +90,14 @@ func (x *reserving) readNewest(ctx context.Context, at []position) (command.Reco
 }
 
 // Reservations implements [unique.Store].
-func (x *reserving) Reservations(ctx context.Context, claims []*unique.Claim) ([][]unique.Reservation, error) {
+func (x *reserver) Reservations(ctx context.Context, claims []*unique.Claim) ([][]unique.Reservation, error) {
 	var at []position
 	for _, shard := range x.w.rules.view.Shards {
 		for _, c := range claims {
 			at = append(at, position{shard.ID, c.Token})
 		}
 	}
-	records, err := x.readNewest(ctx, at)
+	records, err := x.readLinearizable(ctx, at)
 	found := make([][]unique.Reservation, len(claims))
 	for k, p := range at {
 		if r, there := command.DecodeReservation(p.token, records.At(k)); there {
@@ -108,7 +108,7 @@ func (x *reserving) Reservations(ctx context.Context, claims []*unique.Claim) ([
 }
 
 // CheckHolders implements [unique.Store].
-func (x *reserving) CheckHolders(ctx context.Context, claims []*unique.Claim) error {
+func (x *reserver) CheckHolders(ctx context.Context, claims []*unique.Claim) error {
 	x.holders = map[cloakroom.Token][]holder{}
 	err := x.eachField(ctx, func(f *field, query *search.Query) error {
 		var values [][]byte
@@ -120,8 +120,8 @@ func (x *reserving) CheckHolders(ctx context.Context, claims []*unique.Claim) er
 				}
 			}
 		})
-		scan := x.s.newScan(query, f.searched(false), values, newest)
-		scan.buildTime = uniqueTime
+		scan := x.s.newScan(query, f.searched(false), values, linearizable)
+		scan.buildTimeout = uniqueTimeout
 		hits, err := scan.all(ctx)
 		if err != nil {
 			return err
@@ -143,12 +143,12 @@ func (x *reserving) CheckHolders(ctx context.Context, claims []*unique.Claim) er
 }
 
 // restores reports whether an item may bring a lost person back.
-func (x *reserving) restores(item int) bool {
+func (x *reserver) restores(item int) bool {
 	return x.w.items[item].HasID && x.w.drafts[item].command.Flags&command.CreateOnly != 0
 }
 
 // noteHolders reads the hits, and adds those with an unexpired value to x.holders.
-func (x *reserving) noteHolders(ctx context.Context, f *field, query *search.Query, hits []position) error {
+func (x *reserver) noteHolders(ctx context.Context, f *field, query *search.Query, hits []position) error {
 	var at []position
 	for _, hit := range hits {
 		id, err := x.s.records.IDOf(cloakroom.SubjectField, hit.token)
@@ -161,7 +161,7 @@ func (x *reserving) noteHolders(ctx context.Context, f *field, query *search.Que
 		}
 		at = append(at, hit, position{hit.shard, stored})
 	}
-	records, err := x.readNewest(ctx, at)
+	records, err := x.readLinearizable(ctx, at)
 	var lapsed []int
 	securemem.Do(func() {
 		for i := 0; i < len(hits) && err == nil; i++ {
@@ -171,7 +171,7 @@ func (x *reserving) noteHolders(ctx context.Context, f *field, query *search.Que
 				continue
 			}
 			var value []byte
-			if _, lives := f.living(sealed, records.Time); !lives {
+			if _, lives := f.liveHeader(sealed, records.Time); !lives {
 				lapsed = append(lapsed, i)
 			} else if value, err = query.Open(&at[2*i+1].token, sealed); err == nil {
 				token := x.s.records.ValueToken(f.Number, query.ExactForm(value))
@@ -187,7 +187,7 @@ func (x *reserving) noteHolders(ctx context.Context, f *field, query *search.Que
 
 // newVersions gives a new version to people whose value has expired. A concurrent write that saw the value
 // unexpired would otherwise renew it without a reservation. The new version makes that write fail.
-func (x *reserving) newVersions(ctx context.Context, hits []position, lapsed []int, records *command.Records) error {
+func (x *reserver) newVersions(ctx context.Context, hits []position, lapsed []int, records *command.Records) error {
 	errs := make([]error, len(lapsed))
 	x.s.proposeEach(ctx, len(lapsed), func(k int) (cloakroom.ShardID, command.Command) {
 		subject, _ := command.DecodeSubject(records.At(2 * lapsed[k]))
@@ -211,7 +211,7 @@ func (x *reserving) newVersions(ctx context.Context, hits []position, lapsed []i
 // taken reports whether a person other than the item's has the value. The item may name the holder by an alias
 // or source that the write has not resolved yet, which is no conflict: the shard refuses that write, and it
 // is retried.
-func (x *reserving) taken(v *uniqueValue) bool {
+func (x *reserver) taken(v *uniqueValue) bool {
 	own := x.w.drafts[v.item].command.Subject
 	return slices.ContainsFunc(x.holders[v.token], func(h holder) bool {
 		for i := range h.links.Len() {

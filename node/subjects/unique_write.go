@@ -24,7 +24,7 @@ type uniqueValue struct {
 }
 
 // reserver reserves the unique values for one attempt of a write. It implements [unique.Store].
-type reserving struct {
+type reserver struct {
 	s       *Service
 	w       *write
 	values  []uniqueValue // in the order of the items
@@ -45,7 +45,7 @@ func (s *Service) withReservations(ctx context.Context, w *write, propose func()
 		d := &w.drafts[i]
 		d.refused, d.guarded, d.command.Reserved = false, false, nil
 	}
-	x := reserving{s: s, w: w}
+	x := reserver{s: s, w: w}
 	err := x.collect(ctx)
 	if err != nil {
 		for i := range x.values {
@@ -59,13 +59,13 @@ func (s *Service) withReservations(ctx context.Context, w *write, propose func()
 		return w.results[0].Err
 	}
 	err = propose()
-	if i := slices.IndexFunc(w.results, func(r api.Deposited) bool { return again(r.Err) }); i >= 0 && !again(err) {
+	if i := slices.IndexFunc(w.results, func(r api.Deposited) bool { return retryable(r.Err) }); i >= 0 && !retryable(err) {
 		return w.results[i].Err
 	}
 	return err
 }
 
-func (x *reserving) refuse(item int, err error) {
+func (x *reserver) refuse(item int, err error) {
 	if errors.Is(err, cloakroom.ErrOutcomeUnknown) { // only a reservation is in doubt, and no person was changed
 		err = cloakroom.ErrUnavailable
 	}
@@ -75,7 +75,7 @@ func (x *reserving) refuse(item int, err error) {
 }
 
 // collect lists the unique values that the write gives to people who do not have them yet.
-func (x *reserving) collect(ctx context.Context) error {
+func (x *reserver) collect(ctx context.Context) error {
 	w := x.w
 	for i := range w.items {
 		for j, v := range w.drafts[i].values {
@@ -90,7 +90,7 @@ func (x *reserving) collect(ctx context.Context) error {
 }
 
 // eachField calls visit for each unique field that the write has values of.
-func (x *reserving) eachField(ctx context.Context, visit func(f *field, query *search.Query) error) error {
+func (x *reserver) eachField(ctx context.Context, visit func(f *field, query *search.Query) error) error {
 	for _, f := range x.w.rules.unique {
 		if !slices.ContainsFunc(x.values, func(v uniqueValue) bool { return v.field == f }) {
 			continue
@@ -109,7 +109,7 @@ func (x *reserving) eachField(ctx context.Context, visit func(f *field, query *s
 
 // dropUnchanged computes the tokens of the values, and drops the values that their people already have. The
 // write then expects the version that was read, and needs no other shard.
-func (x *reserving) dropUnchanged(ctx context.Context) (err error) {
+func (x *reserver) dropUnchanged(ctx context.Context) (err error) {
 	w := x.w
 	var asked []int // values, by shard
 	for k := range x.values {
@@ -129,7 +129,7 @@ func (x *reserving) dropUnchanged(ctx context.Context) (err error) {
 		d := &w.drafts[x.values[k].item]
 		at = append(at, position{d.shard, d.command.Subject}, position{d.shard, x.values[k].stored})
 	}
-	records, _ := x.s.readPositions(ctx, sight{w.req.Level, w.waits}, at)
+	records, _ := x.s.readPositions(ctx, consistency{w.req.Level, w.waits}, at)
 	err = x.eachField(ctx, func(f *field, query *search.Query) (err error) {
 		securemem.Do(func() {
 			for k := range x.values {
@@ -152,11 +152,11 @@ func (x *reserving) dropUnchanged(ctx context.Context) (err error) {
 }
 
 // keepIfUnchanged clears v.value if the subject has it already.
-func (x *reserving) keepIfUnchanged(v *uniqueValue, query *search.Query, head, sealed []byte, now uint64) error {
+func (x *reserver) keepIfUnchanged(v *uniqueValue, query *search.Query, head, sealed []byte, now uint64) error {
 	d := &x.w.drafts[v.item]
 	subject, err := command.DecodeSubject(head)
 	expects := d.command.Flags&command.HasExpected != 0
-	if _, lives := v.field.living(sealed, now); err != nil || !lives || expects && d.command.Expected != subject.Version {
+	if _, lives := v.field.liveHeader(sealed, now); err != nil || !lives || expects && d.command.Expected != subject.Version {
 		return nil
 	}
 	value, err := query.Open(&v.stored, sealed)
@@ -170,7 +170,7 @@ func (x *reserving) keepIfUnchanged(v *uniqueValue, query *search.Query, head, s
 }
 
 // acquire claims the values, and decides on each item.
-func (x *reserving) acquire(ctx context.Context) {
+func (x *reserver) acquire(ctx context.Context) {
 	x.claims = map[cloakroom.Token]*claim{}
 	var claims []*unique.Claim
 	for from, to := 0, 0; from < len(x.values); from = to {
@@ -205,7 +205,7 @@ func (x *reserving) acquire(ctx context.Context) {
 
 // refuseTaken refuses the items whose value another person has. That tells the caller that
 // somebody has the value, so it costs one person of a budget.
-func (x *reserving) refuseTaken(ctx context.Context) {
+func (x *reserver) refuseTaken(ctx context.Context) {
 	var taken []*uniqueValue
 	var counted []cloakroom.Pseudonym
 	for k := range x.values {
@@ -240,7 +240,7 @@ func (e takenError) Faults() cloakroom.Faults {
 
 // release removes the reservations of the items that were not written. If that fails,
 // the next writer of the value or the sweeper removes them.
-func (x *reserving) release(ctx context.Context) {
+func (x *reserver) release(ctx context.Context) {
 	var left []unique.Reservation
 	for _, c := range x.claims {
 		if x.w.results[c.value.item].Err != nil {

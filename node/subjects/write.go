@@ -80,11 +80,11 @@ func (s *Service) write(ctx context.Context, w *write) error {
 	defer w.wipe()
 	w.caller = w.req.Caller.(*caller)
 	w.rules = w.caller.rules
-	entry := entryOf(w.req, string(w.action))
+	entry := newEntry(w.req, string(w.action))
 	w.entry, entry.Asked = &entry, len(w.items)
 	err := s.authorizeWrite(w)
-	if s.outdated(ctx, w.rules, err) {
-		err = s.authorizeAnew(ctx, w)
+	if s.schemaOutdated(ctx, w.rules, err) {
+		err = s.reauthorizeWrite(ctx, w)
 	}
 	entry.Fields = w.rules.names(w.named) // also for a refusal
 	if err != nil {
@@ -106,7 +106,7 @@ func (s *Service) write(ctx context.Context, w *write) error {
 		return err
 	}
 	err = s.propose(ctx, w)
-	for try := 0; try < writeRetries && w.again(err); try++ {
+	for try := 0; try < writeRetries && w.retryable(err); try++ {
 		err = s.proposeAgain(ctx, w, err)
 	}
 	if err != nil && w.batch && w.begun() {
@@ -136,7 +136,7 @@ func (s *Service) write(ctx context.Context, w *write) error {
 func (s *Service) prepare(ctx context.Context, w *write) (err error) {
 	switch {
 	case w.person != nil:
-		if err = s.meet(ctx, w); err == nil && len(w.items[0].Fields) == 0 && !w.person.now.lives {
+		if err = s.findPerson(ctx, w); err == nil && len(w.items[0].Fields) == 0 && !w.person.now.lives {
 			err = cloakroom.Faults{{Item: -1, Reason: reasonOnlyNulls}} // only a known person can log in without a value
 		}
 	case w.action == policy.Update:
@@ -159,9 +159,9 @@ func (s *Service) proposeAgain(ctx context.Context, w *write, why error) error {
 	w.retry = true
 	var err error
 	if errors.Is(why, cloakroom.ErrStaleSchema) {
-		err = s.authorizeAnew(ctx, w)
+		err = s.reauthorizeWrite(ctx, w)
 	} else {
-		err = s.authorizeUnder(w, s.rulesNow())
+		err = s.authorizeUnder(w, s.currentRules())
 	}
 	if err != nil {
 		return err
@@ -225,8 +225,8 @@ func (s *Service) proposeAll(ctx context.Context, w *write) error {
 		if end < 0 {
 			end = len(order)
 		}
-		group, room, at, failed := order[:end], commands[:end], &ends[groups], &errs[groups]
-		wait.Go(func() { *at, *failed = s.proposeGroup(ctx, w, group, room) }) // ends with the shard's answer or ctx
+		group, scratch, at, failed := order[:end], commands[:end], &ends[groups], &errs[groups]
+		wait.Go(func() { *at, *failed = s.proposeGroup(ctx, w, group, scratch) }) // ends with the shard's answer or ctx
 		order, commands, groups = order[end:], commands[end:], groups+1
 	}
 	wait.Wait()
@@ -262,7 +262,7 @@ func (w *write) pendingByShard() []int {
 // if any shard applied its items or may have, because each item then reports its own result.
 func batchError(errs []error) error {
 	for _, err := range errs {
-		if again(err) {
+		if retryable(err) {
 			return err
 		}
 	}
@@ -296,8 +296,8 @@ func (s *Service) proposeGroup(ctx context.Context, w *write, group []int, comma
 	}
 	var stale error
 	for i, at := range group {
-		w.settle(at, &commands[i], results[i])
-		if again(w.results[at].Err) {
+		w.setResult(at, &commands[i], results[i])
+		if retryable(w.results[at].Err) {
 			stale = w.results[at].Err
 		}
 	}
@@ -308,7 +308,7 @@ func (s *Service) proposeGroup(ctx context.Context, w *write, group []int, comma
 }
 
 // setResult turns a shard's result into the result of the item at position at.
-func (w *write) settle(at int, c *command.Command, result command.Result) {
+func (w *write) setResult(at int, c *command.Command, result command.Result) {
 	out := api.Deposited{
 		ID:      w.drafts[at].answer,
 		Version: result.Version,
@@ -328,11 +328,11 @@ func (w *write) settle(at int, c *command.Command, result command.Result) {
 	case result.Code == command.VersionMismatch && w.drafts[at].guarded:
 		out.Err, w.drafts[at].raced = unique.ErrContended, true
 	case w.person != nil:
-		w.person.settle(c, result, &out)
+		w.person.setResult(c, result, &out)
 	case w.req.IfAbsent && w.items[at].HasID && (result.Code == command.Exists || result.Code == command.Aliased):
 		out.Err = cloakroom.ErrVersion
 	case result.Code == command.Aliased, result.Code == command.NotFound && c.Flags&command.ReplaceOnly != 0:
-		out.Err = errElsewhere
+		out.Err = errStateChanged
 	}
 	w.results[at] = out
 }

@@ -15,7 +15,7 @@ var (
 // outOfBounds returns an error if a put met a subject that its caller must not replace. Outside the grant's
 // domains, an erased person, an alias and a living person all give the same error.
 func (w *write) outOfBounds(at int, result command.Result) error {
-	_, followed := w.mains[at] // the caller came by an alias of its own domain
+	_, followed := w.targets[at] // the caller came by an alias of its own domain
 	met := result.Code == command.Erased || result.Code == command.Aliased || result.Code == command.Exists
 	if !met || followed || w.person != nil || !w.items[at].HasID || w.drafts[at].command.Kind != command.Put {
 		return nil

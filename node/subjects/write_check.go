@@ -15,9 +15,9 @@ import (
 )
 
 // reauthorizeWrite waits for a schema newer than w's, and authorizes w again.
-func (s *Service) authorizeAnew(ctx context.Context, w *write) error {
+func (s *Service) reauthorizeWrite(ctx context.Context, w *write) error {
 	s.awaitSchema(ctx, w.rules)
-	return s.authorizeUnder(w, s.rulesNow())
+	return s.authorizeUnder(w, s.currentRules())
 }
 
 func (s *Service) authorizeUnder(w *write, rules *rules) error {
@@ -32,7 +32,7 @@ func (s *Service) authorizeUnder(w *write, rules *rules) error {
 // authorizeWrite authorizes every item and validates every value, before anything is encrypted. It reports all
 // faults together.
 func (s *Service) authorizeWrite(w *write) error {
-	if err := s.current(w.rules, 0); err != nil {
+	if err := s.checkView(w.rules, 0); err != nil {
 		return err
 	}
 	if w.caller.addsOnly && w.req.HasIfMatch {

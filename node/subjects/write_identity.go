@@ -85,7 +85,7 @@ func (s *Service) identify(w *write) error {
 			d.id = w.items[i].ID
 		}
 		d.answer = d.id
-		if main, alias := w.mains[i]; alias {
+		if main, alias := w.targets[i]; alias {
 			d.id = main.id
 		}
 		if w.person != nil {

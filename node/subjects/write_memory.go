@@ -35,13 +35,13 @@ func (m *workspace) takeIDs() {
 
 // token returns the token of a field of draft i. The first call for a field makes those of
 // all drafts in one pass. One at a time, the tokens of three fields took 0.5 µs a person.
-func (m *workspace) token(room *record.Room, f cloakroom.FieldNumber, i int) (cloakroom.Token, error) {
+func (m *workspace) token(codec *record.Room, f cloakroom.FieldNumber, i int) (cloakroom.Token, error) {
 	if column := slices.Index(m.columns, f); column >= 0 {
 		return m.tokens[column*len(m.ids)+i], nil
 	}
 	made := len(m.tokens)
 	tokens := slices.Grow(m.tokens, len(m.ids))[:made+len(m.ids)]
-	if err := room.Tokens(f, m.ids, tokens[made:]); err != nil {
+	if err := codec.Tokens(f, m.ids, tokens[made:]); err != nil {
 		return cloakroom.Token{}, err
 	}
 	if cap(tokens) > cap(m.tokens) {

@@ -45,7 +45,7 @@ func TestPendingByShardIsAStableSort(t *testing.T) {
 	var want []int
 	for i := range w.drafts {
 		if w.drafts[i].shard = cloakroom.ShardID(random.IntN(cloakroom.MaxShards)); i%3 > 0 {
-			w.results[i].Err, want = errElsewhere, append(want, i)
+			w.results[i].Err, want = errStateChanged, append(want, i)
 		}
 	}
 	slices.SortStableFunc(want, func(a, b int) int { return int(w.drafts[a].shard) - int(w.drafts[b].shard) })

@@ -15,7 +15,7 @@ func (s *Service) readBase(ctx context.Context, w *write) error {
 		return err
 	}
 	w.base, w.baseTime, w.drafts[0].domain = base.record, base.time, base.domain
-	w.behind(0, base)
+	w.noteTarget(0, base)
 	return nil
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 // renewTimeout is how long a login waits for its renewal.
-const renewPatience = 2 * time.Second
+const renewTimeout = 2 * time.Second
 
 // renew restarts the retention of the last_write fields that a login names, without changing their values.
 // The login succeeds even if this fails, and the next login tries again.
@@ -21,7 +21,7 @@ func (w *write) renew(ctx context.Context, s *Service) {
 	}
 	c, err := w.renewal(s)
 	if err == nil && len(c.Fields) > 0 {
-		ctx, cancel := context.WithTimeout(ctx, renewPatience)
+		ctx, cancel := context.WithTimeout(ctx, renewTimeout)
 		defer cancel()
 		_, _, err = s.proposeOne(ctx, p.slot, c) // refused if another write came first
 	}
@@ -39,7 +39,7 @@ func (w *write) renewal(s *Service) (command.Command, error) {
 	now := s.timeOf(w.rules, d.shard)
 	for j, v := range d.values {
 		f, sealed := v.field, stored.At(1+j)
-		old, lives := f.living(sealed, stored.Time)
+		old, lives := f.liveHeader(sealed, stored.Time)
 		if !lives || f.RetentionFrom == directory.Collection || !w.person.now.has.Has(f.Number) {
 			continue
 		}

@@ -19,7 +19,7 @@ func (s *Service) sealItems(ctx context.Context, w *write) error {
 		return err
 	}
 	w.space.takeIDs()
-	if err := w.recall(ctx, s); err != nil {
+	if err := w.readOldHeaders(ctx, s); err != nil {
 		return err
 	}
 	if err := s.checkSizes(ctx, w); err != nil {

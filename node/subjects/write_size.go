@@ -73,9 +73,9 @@ func (s *Service) growsTooLarge(ctx context.Context, w *write, i int, kept polic
 			return false, err
 		}
 	}
-	how := sight{w.req.Level, w.waits}
+	how := consistency{w.req.Level, w.waits}
 	if w.action == policy.Update {
-		how = newest // no older than the version that the patch expects
+		how = linearizable // no older than the version that the patch expects
 	}
 	records, err := s.readSlot(ctx, how, s.records.Slot(id), tokens...)
 	if err != nil || added+len(records.Buf) <= cloakroom.MaxSubjectBytes {
@@ -83,7 +83,7 @@ func (s *Service) growsTooLarge(ctx context.Context, w *write, i int, kept polic
 	}
 	before, after := 0, added
 	for k, number := range live {
-		if _, lives := w.rules.fields[number].living(records.At(k), records.Time); !lives {
+		if _, lives := w.rules.fields[number].liveHeader(records.At(k), records.Time); !lives {
 			continue
 		}
 		n, err := s.records.ValueLen(tokens[k], number, records.At(k))

@@ -38,7 +38,7 @@ type write struct {
 	person *person // of an upsert
 
 	// targets holds, by position, the subject of each item whose id is an alias.
-	mains map[int]found
+	targets map[int]found
 
 	unread map[cloakroom.ShardID]error // shards that did not answer a read before the proposal
 
@@ -103,29 +103,29 @@ type person struct {
 	source *api.Source
 	keep   bool // a known person keeps the fields that it has
 
-	trail                      // with the pseudonym that was drawn, if the person is new
-	now    standing            // of a known person; read only for keep
-	domain cloakroom.Domain    // asked for
-	answer cloakroom.Pseudonym // in that domain
-	bound  bool                // that pseudonym is there already
-	links  [2]command.Link     // memory for those of the command
+	sourcePath                     // with the pseudonym that was drawn, if the person is new
+	now        personState         // of a known person; read only for keep
+	domain     cloakroom.Domain    // asked for
+	answer     cloakroom.Pseudonym // in that domain
+	bound      bool                // that pseudonym is there already
+	links      [2]command.Link     // memory for those of the command
 }
 
 // errStateChanged means that the shard's state differs from the one that the write was prepared for: the
 // pseudonym is an alias, a handle was bound, or the subject has gone. Nothing was written, and the write is
 // retried. A caller sees this error only after writeRetries retries.
-var errElsewhere = fmt.Errorf("the subject is elsewhere: %w", cloakroom.ErrConflict)
+var errStateChanged = fmt.Errorf("the subject is elsewhere: %w", cloakroom.ErrConflict)
 
 // retryable reports whether the write should be retried after err. That includes a version conflict of a patch
 // without If-Match.
-func (w *write) again(err error) bool {
-	return again(err) ||
+func (w *write) retryable(err error) bool {
+	return retryable(err) ||
 		w.action == policy.Update && !w.req.HasIfMatch && errors.Is(err, cloakroom.ErrVersion)
 }
 
 // retryable reports whether err means that nothing was written and another attempt may succeed.
-func again(err error) bool {
-	return errors.Is(err, cloakroom.ErrStaleSchema) || errors.Is(err, errElsewhere) || errors.Is(err, unique.ErrContended)
+func retryable(err error) bool {
+	return errors.Is(err, cloakroom.ErrStaleSchema) || errors.Is(err, errStateChanged) || errors.Is(err, unique.ErrContended)
 }
 
 // begun reports whether some item was written, or may have been.
@@ -147,7 +147,7 @@ func (w *write) refuseRest(err error) {
 // pending reports whether item i must be proposed. A retry of a batch repeats only the items with a retryable
 // error. Repeating the others could create subjects whose pseudonyms nobody learns, or undo a later change.
 func (w *write) pending(i int) bool {
-	return !w.retry || !w.batch || again(w.results[i].Err)
+	return !w.retry || !w.batch || retryable(w.results[i].Err)
 }
 
 // noteUnread makes the items of a shard fail with err.
@@ -181,13 +181,13 @@ func (w *write) reached(at cloakroom.Index) {
 }
 
 // noteTarget records f as the target of item i if the item's id is an alias.
-func (w *write) behind(i int, f found) {
+func (w *write) noteTarget(i int, f found) {
 	if f.id == w.items[i].ID {
-		delete(w.mains, i)
+		delete(w.targets, i)
 		return
 	}
-	if w.mains == nil {
-		w.mains = make(map[int]found)
+	if w.targets == nil {
+		w.targets = make(map[int]found)
 	}
-	w.mains[i] = f
+	w.targets[i] = f
 }

@@ -16,30 +16,30 @@ const reasonPseudonyms = "names a person with pseudonyms of too many domains"
 // findPerson looks up the person of an upsert, and draws a pseudonym if one is needed. The first attempt reads
 // at the request's consistency. If that read was stale, the shard refuses the write, and the retry reads
 // linearizably.
-func (s *Service) meet(ctx context.Context, w *write) (err error) {
-	p, how := w.person, sight{w.req.Level, w.waits}
+func (s *Service) findPerson(ctx context.Context, w *write) (err error) {
+	p, how := w.person, consistency{w.req.Level, w.waits}
 	if w.retry {
-		how = newest
+		how = linearizable
 	}
-	p.domain, p.now = w.drafts[0].command.Domain, standing{}
-	if p.trail, err = s.follow(ctx, how, s.handleOf(p.source)); err != nil {
+	p.domain, p.now = w.drafts[0].command.Domain, personState{}
+	if p.sourcePath, err = s.follow(ctx, how, s.handleOf(p.source)); err != nil {
 		return err
 	}
-	if err := RightsOf(s).admit(&p.trail); err != nil {
+	if err := RightsOf(s).checkNotBlocked(&p.sourcePath); err != nil {
 		return err
 	}
-	if p.answer, p.bound, err = s.pseudonymIn(ctx, how, &p.trail, p.domain); err != nil {
+	if p.answer, p.bound, err = s.pseudonymIn(ctx, how, &p.sourcePath, p.domain); err != nil {
 		return err
 	}
 	switch {
-	case !p.bound && s.mayBeLost(&p.trail):
+	case !p.bound && s.mayBeLost(&p.sourcePath):
 		return errMayBeLost // a new pseudonym would orphan every reference to the lost one
 	case !p.known && w.req.HasIfMatch:
 		return cloakroom.ErrVersion
 	case !p.known:
 		return s.drawPerson(ctx, w)
 	case p.keep:
-		err = s.readStanding(ctx, how, w)
+		err = s.readPersonState(ctx, how, w)
 	}
 	if err == nil && !p.bound {
 		p.answer, err = s.records.Draw(p.slot, s.random)
@@ -48,14 +48,14 @@ func (s *Service) meet(ctx context.Context, w *write) (err error) {
 }
 
 // readPersonState finds out which fields of the request a known person has.
-func (s *Service) readStanding(ctx context.Context, how sight, w *write) (err error) {
+func (s *Service) readPersonState(ctx context.Context, how consistency, w *write) (err error) {
 	p := w.person
 	var fields []cloakroom.FieldNumber
 	for _, v := range w.drafts[0].values {
 		fields = append(fields, v.field.Number)
 	}
-	if p.now, err = s.standingOf(ctx, how, &p.trail, fields...); err == nil && !p.now.lives {
-		p.now, err = s.standingOf(ctx, newest, &p.trail, fields...) // its fields are about to be replaced
+	if p.now, err = s.stateOf(ctx, how, &p.sourcePath, fields...); err == nil && !p.now.lives {
+		p.now, err = s.stateOf(ctx, linearizable, &p.sourcePath, fields...) // its fields are about to be replaced
 	}
 	return err
 }
@@ -64,7 +64,7 @@ func (s *Service) readStanding(ctx context.Context, how sight, w *write) (err er
 func (s *Service) drawPerson(ctx context.Context, w *write) (err error) {
 	p := w.person
 	if p.deadEnd() {
-		if err := s.unforward(ctx, &p.trail); err != nil {
+		if err := s.unforward(ctx, &p.sourcePath); err != nil {
 			return err
 		}
 	}
@@ -147,19 +147,19 @@ func (s *Service) sealLink(l *command.Link, to record.Lead, memory []byte) ([]by
 }
 
 // setResult adjusts out for the shard's result of an upsert.
-func (p *person) settle(c *command.Command, result command.Result, out *api.Deposited) {
+func (p *person) setResult(c *command.Command, result command.Result, out *api.Deposited) {
 	out.Created = !p.bound
 	switch result.Code {
 	case command.Bound, command.Exists, command.NotFound, command.Erased:
-		out.Err = errElsewhere
+		out.Err = errStateChanged
 	case command.VersionMismatch:
 		if p.now.lives {
-			out.Err = errElsewhere
+			out.Err = errStateChanged
 		}
 	case command.Replayed:
 		// An earlier request did the bind, with another pseudonym than the one that this request drew.
 		if c.Kind == command.Bind {
-			out.Err = errElsewhere
+			out.Err = errStateChanged
 		}
 	case command.TooManyLinks:
 		out.Err = cloakroom.Faults{{Item: -1, Reason: reasonPseudonyms}}

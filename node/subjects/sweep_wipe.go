@@ -9,12 +9,12 @@ import (
 )
 
 // wipeBatch is a list of commands, with the fields whose values each command wipes.
-type wiping struct {
+type wipeBatch struct {
 	commands []command.Command
 	fields   [][]*field
 }
 
-func (w *wiping) add(c command.Command, fields []*field) {
+func (w *wipeBatch) add(c command.Command, fields []*field) {
 	w.commands, w.fields = append(w.commands, c), append(w.fields, fields)
 }
 
@@ -23,7 +23,7 @@ func (s *Sweeper) Wiped() (subjects, values uint64) { return s.subjects.Load(), 
 
 // wipe proposes the commands, and counts and audits those that the shard applied. A broken audit log does not
 // stop it, because that must not delay wiping.
-func (s *Sweeper) wipe(ctx context.Context, shard cloakroom.ShardID, w *wiping) error {
+func (s *Sweeper) wipe(ctx context.Context, shard cloakroom.ShardID, w *wipeBatch) error {
 	results, _, err := s.cluster.Propose(ctx, shard, w.commands)
 	if err != nil {
 		return err

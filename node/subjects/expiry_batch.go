@@ -12,7 +12,7 @@ import (
 )
 
 // recordBatch holds all records of some subjects of one shard. The values stay encrypted.
-type stock struct {
+type recordBatch struct {
 	rules   *rules
 	tokens  []cloakroom.Token // for each subject: its subject token, then one for each declared field
 	slots   []cloakroom.Slot  // by subject
@@ -21,7 +21,7 @@ type stock struct {
 
 // read fills the batch with the given subjects. A subject's record is read no later than its fields, so a
 // command that expects its version is refused if a field has changed since.
-func (k *stock) read(ctx context.Context, s *Service, shard cloakroom.ShardID, level cloakroom.Level, subjects []cloakroom.Token) (err error) {
+func (k *recordBatch) read(ctx context.Context, s *Service, shard cloakroom.ShardID, level cloakroom.Level, subjects []cloakroom.Token) (err error) {
 	ids, column := make([]cloakroom.Pseudonym, len(subjects)), make([]cloakroom.Token, len(subjects))
 	k.tokens = grow(k.tokens, k.row(len(subjects)))
 	for i, token := range subjects {
@@ -45,20 +45,20 @@ func (k *stock) read(ctx context.Context, s *Service, shard cloakroom.ShardID, l
 }
 
 // row returns the position of subject i among tokens and records.
-func (k *stock) row(i int) int { return i * (1 + len(k.rules.declared)) }
+func (k *recordBatch) row(i int) int { return i * (1 + len(k.rules.declared)) }
 
 // now returns the shard's time at the read, in Unix seconds.
-func (k *stock) now() uint32 { return uint32(k.records.Time / 1000) }
+func (k *recordBatch) now() uint32 { return uint32(k.records.Time / 1000) }
 
 // subject returns the record of subject i. It returns false if that is missing, erased or an alias.
-func (k *stock) subject(i int) (command.SubjectRecord, bool) {
+func (k *recordBatch) subject(i int) (command.SubjectRecord, bool) {
 	head, err := command.DecodeSubject(k.records.At(k.row(i)))
 	return head, err == nil && !head.Erased && !head.Alias
 }
 
 // held reports whether subject i is under a legal hold. It also checks the directory, because a call that
 // failed halfway may have left the hold only there.
-func (k *stock) held(i int, head *command.SubjectRecord) bool {
+func (k *recordBatch) held(i int, head *command.SubjectRecord) bool {
 	return head.Held || k.rules.view.Flags.Has(k.slots[i], k.tokens[k.row(i)], directory.LegalHold)
 }
 
@@ -73,7 +73,7 @@ type storedValue struct {
 func (v *storedValue) endedBy(at uint32) bool { return v.end != 0 && v.end <= at }
 
 // values yields the stored values of subject i, expired or not.
-func (k *stock) values(i int) iter.Seq[storedValue] {
+func (k *recordBatch) values(i int) iter.Seq[storedValue] {
 	return func(yield func(storedValue) bool) {
 		for c, number := range k.rules.declared {
 			at := k.row(i) + 1 + c
@@ -93,14 +93,14 @@ func (k *stock) values(i int) iter.Seq[storedValue] {
 }
 
 // command returns a command for subject i that applies only while the subject has head's version.
-func (k *stock) command(kind command.Kind, i int, head *command.SubjectRecord) command.Command {
+func (k *recordBatch) command(kind command.Kind, i int, head *command.SubjectRecord) command.Command {
 	return command.Command{Kind: kind, Flags: command.HasExpected, Expected: head.Version,
 		Subject: k.tokens[k.row(i)], SchemaEpoch: k.rules.view.Schema.Epoch}
 }
 
 // earlyExpiry returns when the last value of subject i expired, if a shortened retention has ended all its
 // values before the subject's own expiry. Otherwise it returns 0.
-func (k *stock) outlived(i int, head *command.SubjectRecord) (last uint32) {
+func (k *recordBatch) earlyExpiry(i int, head *command.SubjectRecord) (last uint32) {
 	for v := range k.values(i) {
 		if !v.endedBy(k.now()) {
 			return 0

@@ -11,10 +11,10 @@ import (
 
 // headerTimeout is how long a batch waits for the old headers from a shard. The rest of the request's time is
 // left for writing to the other shards.
-const recallPatience = 6 * time.Second
+const headerTimeout = 6 * time.Second
 
 // headerScratch is the working memory of [write.readOldHeaders].
-type recollection struct {
+type headerScratch struct {
 	tokens  [cloakroom.MaxShards][]cloakroom.Token
 	parts   []cluster.Part
 	records command.Records
@@ -30,20 +30,20 @@ func (w *write) replaces(i int) bool {
 
 // readOldHeaders reads the headers of the values that a write replaces, which say when they were collected.
 // In a batch, a shard that does not answer fails only its own items.
-func (w *write) recall(ctx context.Context, s *Service) error {
+func (w *write) readOldHeaders(ctx context.Context, s *Service) error {
 	w.unread = nil
 	if w.rules.view.Settings.Level == 0 {
 		return nil
 	}
 	r := s.reads.get()
 	defer s.reads.put(r)
-	m := &r.recalled
+	m := &r.headers
 	if err := m.ask(s, w); err != nil || len(m.parts) == 0 {
 		return err
 	}
 	if w.batch {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, recallPatience)
+		ctx, cancel = context.WithTimeout(ctx, headerTimeout)
 		defer cancel()
 	}
 	s.cluster.ReadParts(ctx, w.req.Level, m.parts, &m.records)
@@ -58,7 +58,7 @@ func (w *write) recall(ctx context.Context, s *Service) error {
 		if d := &w.drafts[i]; w.replaces(i) {
 			for j := range d.values {
 				v := &d.values[j]
-				v.header, v.replaces = v.field.living(m.records.At(next[d.shard]), m.records.Time)
+				v.header, v.replaces = v.field.liveHeader(m.records.At(next[d.shard]), m.records.Time)
 				next[d.shard]++
 			}
 		}
@@ -67,7 +67,7 @@ func (w *write) recall(ctx context.Context, s *Service) error {
 }
 
 // ask lays out the tokens of all values that may be replaced, shard by shard.
-func (m *recollection) ask(s *Service, w *write) error {
+func (m *headerScratch) ask(s *Service, w *write) error {
 	shards, total := m.tokens[:len(w.rules.view.Shards)], 0
 	for shard := range shards {
 		shards[shard] = shards[shard][:0]

@@ -7,12 +7,12 @@ import (
 )
 
 func TestAFullAgendaLeavesTheRestToAWalk(t *testing.T) {
-	var a agenda
+	var a schedule
 	a.beginWalk(1000)
-	for i := range agendaRoom {
-		a.add(appointment{cloakroom.Token{byte(i), byte(i >> 8)}, 1100 + uint32(agendaRoom-i)})
+	for i := range scheduleCapacity {
+		a.add(dueExpiry{cloakroom.Token{byte(i), byte(i >> 8)}, 1100 + uint32(scheduleCapacity-i)})
 	}
-	a.add(appointment{cloakroom.Token{15: 1}, 1050})
+	a.add(dueExpiry{cloakroom.Token{15: 1}, 1050})
 	if _, due := a.beginWalk(1049); due {
 		t.Error("it walks before the expiry")
 	}

@@ -12,66 +12,66 @@ import (
 const (
 	// scheduleHorizon is how far a schedule looks ahead, in seconds. The shard is walked twice in that time
 	// to fill the schedule.
-	agendaReach = 3600
+	scheduleHorizon = 3600
 	// scheduleCapacity limits the entries of one shard, which take about 60 bytes each.
-	agendaRoom = 1 << 16
+	scheduleCapacity = 1 << 16
 )
 
 // noteDue stores the expiry end in c if it is within the horizon and the earliest so far. The shard's leader
 // then schedules it, because the next walk could come too late.
 func noteDue(c *command.Command, end uint32, now time.Time) {
-	if end != 0 && int64(end) <= now.Unix()+agendaReach && (c.Value == 0 || uint64(end) < c.Value) {
+	if end != 0 && int64(end) <= now.Unix()+scheduleHorizon && (c.Value == 0 || uint64(end) < c.Value) {
 		c.Value = uint64(end)
 	}
 }
 
 // dueExpiry says that a subject or one of its values expires at a time, in Unix seconds.
-type appointment struct {
+type dueExpiry struct {
 	subject cloakroom.Token
 	at      uint32
 }
 
 // schedule lists the subjects of a shard that have an expiry soon. Only the shard's leader maintains one.
 // It is safe for concurrent use.
-type agenda struct {
+type schedule struct {
 	mu       sync.Mutex
 	earliest map[cloakroom.Token]uint32 // nil while the schedule is inactive
-	queue    appointments               // may hold entries that an earlier expiry has superseded
+	queue    expiryHeap                 // may hold entries that an earlier expiry has superseded
 	covered  uint32                     // expiries up to here are listed, or were announced
 	nextWalk uint32
 }
 
 // drop empties the schedule, and deactivates it until the next walk.
-func (a *agenda) drop() {
+func (a *schedule) drop() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.earliest, a.queue = nil, nil
 }
 
 // beginWalk reports whether a walk is due, and from which time on it must announce expiries.
-func (a *agenda) beginWalk(now uint32) (from uint32, due bool) {
+func (a *schedule) beginWalk(now uint32) (from uint32, due bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	// Start over if this node has just become leader or the time was set back: it is then unknown which
 	// expiries were announced.
-	if a.earliest == nil || a.nextWalk > now+agendaReach/2 {
+	if a.earliest == nil || a.nextWalk > now+scheduleHorizon/2 {
 		a.earliest, a.queue, a.covered, a.nextWalk = make(map[cloakroom.Token]uint32), nil, 0, 0
 	}
 	if now < a.nextWalk {
 		return 0, false
 	}
 	from = a.covered + 1
-	a.covered, a.nextWalk = now+agendaReach, now+agendaReach/2
+	a.covered, a.nextWalk = now+scheduleHorizon, now+scheduleHorizon/2
 	return from, true
 }
 
 // add schedules an expiry. If the schedule is full, it moves the next walk forward to that time instead.
-func (a *agenda) add(next appointment) {
+func (a *schedule) add(next dueExpiry) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	switch at, listed := a.earliest[next.subject]; {
 	case a.earliest == nil, listed && at <= next.at:
-	case len(a.queue) >= agendaRoom:
+	case len(a.queue) >= scheduleCapacity:
 		a.covered, a.nextWalk = min(a.covered, next.at-1), min(a.nextWalk, next.at)
 	default:
 		a.earliest[next.subject] = next.at
@@ -81,11 +81,11 @@ func (a *agenda) add(next appointment) {
 }
 
 // take removes and returns up to sweepBatch entries that are due.
-func (a *agenda) take(now uint32) (due []appointment) {
+func (a *schedule) take(now uint32) (due []dueExpiry) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for len(a.queue) > 0 && a.queue[0].at <= now && len(due) < sweepBatch {
-		if next := heap.Pop(&a.queue).(appointment); a.earliest[next.subject] == next.at {
+		if next := heap.Pop(&a.queue).(dueExpiry); a.earliest[next.subject] == next.at {
 			delete(a.earliest, next.subject)
 			due = append(due, next)
 		}
@@ -94,14 +94,14 @@ func (a *agenda) take(now uint32) (due []appointment) {
 }
 
 // expiryHeap is a heap with the earliest expiry on top.
-type appointments []appointment
+type expiryHeap []dueExpiry
 
-func (q appointments) Len() int           { return len(q) }
-func (q appointments) Less(i, j int) bool { return q[i].at < q[j].at }
-func (q appointments) Swap(i, j int)      { q[i], q[j] = q[j], q[i] }
-func (q *appointments) Push(x any)        { *q = append(*q, x.(appointment)) }
+func (q expiryHeap) Len() int           { return len(q) }
+func (q expiryHeap) Less(i, j int) bool { return q[i].at < q[j].at }
+func (q expiryHeap) Swap(i, j int)      { q[i], q[j] = q[j], q[i] }
+func (q *expiryHeap) Push(x any)        { *q = append(*q, x.(dueExpiry)) }
 
-func (q *appointments) Pop() any {
+func (q *expiryHeap) Pop() any {
 	last := (*q)[len(*q)-1]
 	*q = (*q)[:len(*q)-1]
 	return last
