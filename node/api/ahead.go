@@ -8,33 +8,32 @@ import (
 	"syscall"
 )
 
-// aheadBytes is how much one system call reads: a request of some hundred ids
-// with its header. net/http alone would ask for 4 KiB, and again for the rest.
+// readAheadBytes is how much one system call reads: enough for a request with a few hundred ids and its
+// header. net/http alone would read 4 KiB, and need a second call for the rest.
 const aheadBytes = 16 << 10
 
 type aheadBlock [aheadBytes]byte
 
-// aheadBlocks holds wiped blocks. A connection has one only from the moment
-// bytes came until they are handed on, never while it waits.
+// readAheadBlocks is a pool of wiped blocks. A connection holds a block only while it has unread bytes in it,
+// never while it waits.
 var aheadBlocks = sync.Pool{New: func() any { return new(aheadBlock) }}
 
-// ahead reads a connection in large bites. It is of the goroutine that reads.
+// readAhead reads a connection in large blocks. Only the reading goroutine may use it.
 type ahead struct {
-	raw   syscall.RawConn // nil: not that kind of connection, read it plainly
+	raw   syscall.RawConn // nil: use the connection's own Read
 	pull  func(fd uintptr) bool
-	block *aheadBlock // what came and did not fit, in block[from:to]
+	block *aheadBlock // unread bytes are in block[from:to]
 	from  int
 	to    int
 
 	streak int // direct requests since a read last had to wait
 
-	into []byte // of the Read under way
+	into []byte // the destination of the current read
 	n    int
 	err  error
 }
 
-// attach prepares to read c; without that, or where the system is not known,
-// reads are plain.
+// attach enables read-ahead on c, if c and the operating system allow raw reads.
 func (a *ahead) attach(c net.Conn) {
 	system, ok := c.(syscall.Conn)
 	if !ok || !canPull {
@@ -68,7 +67,7 @@ func (a *ahead) read(c net.Conn, p []byte) (int, error) {
 	return a.n, nil
 }
 
-// once reads once, without waiting; false means that nothing was there.
+// once reads from fd without waiting. It returns false if no data was available.
 func (a *ahead) once(fd uintptr) bool {
 	var again bool
 	if len(a.into) >= aheadBytes/2 { // large enough by itself
@@ -84,7 +83,7 @@ func (a *ahead) once(fd uintptr) bool {
 	return !again
 }
 
-// take hands on what the block holds, and wipes it when it is empty.
+// take copies unread bytes from the block to p, and drops the block when it is empty.
 func (a *ahead) take(p []byte) int {
 	n := copy(p, a.block[a.from:a.to])
 	if a.from += n; a.from == a.to {
@@ -93,7 +92,7 @@ func (a *ahead) take(p []byte) int {
 	return n
 }
 
-// drop wipes the block and gives it back.
+// drop wipes the block and returns it to the pool.
 func (a *ahead) drop() {
 	if a.block == nil {
 		return

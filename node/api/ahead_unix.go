@@ -6,7 +6,7 @@ import "syscall"
 
 const canPull = true
 
-// pull reads what is there. again means that nothing is there yet.
+// rawRead reads the available bytes from fd. again means that there are none yet.
 func pull(fd uintptr, p []byte) (n int, again bool, err error) {
 	for {
 		n, err = syscall.Read(int(fd), p)

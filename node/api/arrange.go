@@ -10,7 +10,7 @@ import (
 // MaxArranged bounds the ids of one arrange.
 const MaxArranged = 5000
 
-// Arrange asks for some people, filtered and sorted by a field.
+// Arrange is a request to filter and sort the given people by a field.
 type Arrange struct {
 	IDs      []cloakroom.Pseudonym // distinct, in order of first appearance
 	Asked    int                   // ids in the request, duplicates included
@@ -19,7 +19,7 @@ type Arrange struct {
 	Order    int    // 1 ascending, -1 descending, 0 as given
 }
 
-// Arranged is the answer. People whom the filter rejects are in no list.
+// Arranged is the result of an [Arrange]. People whom the filter rejects are in no list.
 type Arranged struct {
 	IDs, Missing, Unavailable []cloakroom.Pseudonym
 }

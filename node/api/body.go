@@ -11,9 +11,8 @@ import (
 	"cloakroom/securemem"
 )
 
-// readBody reads the request body into guarded memory:
-// at most limit bytes, within the deadlines. It returns
-// [cloakroom.ErrTooLarge] for more, and the body is settled later.
+// readBody reads the request body into guarded memory, within the deadlines. It returns
+// [cloakroom.ErrTooLarge] for more than limit bytes, and leaves the rest to [exchange.discardBody].
 func (x *exchange) readBody(limit int) ([]byte, error) {
 	limit = min(limit, x.server.pool.MaxBuffer())
 	length := x.r.ContentLength
@@ -41,7 +40,7 @@ func (x *exchange) readBody(limit int) ([]byte, error) {
 	return b, x.closeBody()
 }
 
-// bodyTooLarge states the limit of a body, and how to raise it if the node's memory sets it.
+// bodyTooLarge returns an error that states the limit, and how to raise it if the node's memory sets it.
 func bodyTooLarge(limit, maxBuffer int) error {
 	if limit == maxBuffer && limit < MaxBatchBody {
 		return overBuffer(maxBuffer, "bytes in the body")
@@ -49,7 +48,7 @@ func bodyTooLarge(limit, maxBuffer int) error {
 	return tooMany(limit, "bytes in the body")
 }
 
-// overBuffer is the refusal of something that does not fit the node's largest buffer.
+// overBuffer returns the error for data that does not fit the node's largest buffer.
 func overBuffer(maxBuffer int, what string) error {
 	advice := ", which is this node's limit: put fewer subjects into one request"
 	if maxBuffer < MaxBatchBody {
@@ -74,7 +73,7 @@ func (x *exchange) refuseBody() error {
 	return malformed("this call takes no body")
 }
 
-// unwantedEnd is the deadline for a body that the call does not use.
+// discardDeadline returns the deadline for reading a body that the call does not use.
 func (x *exchange) unwantedEnd() time.Time {
 	wait := x.server.limits.Stall
 	if x.req.Caller == nil {
@@ -109,8 +108,8 @@ func (x *exchange) readChunked(limit int) ([]byte, error) {
 	}
 }
 
-// growBody doubles buf, up to limit. A full buffer of limit bytes is too large
-// even if nothing follows: the last byte tells.
+// growBody doubles buf, up to limit. A body that fills limit bytes counts as too large, even if nothing
+// follows.
 func (x *exchange) growBody(buf *securemem.Buffer, n, limit int) error {
 	if n >= limit {
 		return bodyTooLarge(limit, x.server.pool.MaxBuffer())
@@ -118,13 +117,13 @@ func (x *exchange) growBody(buf *securemem.Buffer, n, limit int) error {
 	return buf.Grow(x.ctx, min(2*n, limit))
 }
 
-// bodyEnd is the deadline for the rest of a body of which n bytes have come.
+// bodyDeadline returns the deadline for the rest of a body of which n bytes have arrived.
 func (x *exchange) bodyEnd(n int) time.Time {
 	return x.start.Add(x.server.limits.Body + time.Duration(n/bodyRate)*time.Second)
 }
 
-// readSome reads once, until end or for as long as the client may stall. It
-// returns io.EOF after the last byte; any other error ends the connection.
+// readSome reads from the body once. It waits until end, but no longer than Limits.Stall. It returns io.EOF
+// after the last byte. Any other error ends the connection.
 func (x *exchange) readSome(p []byte, end time.Time) (int, error) {
 	if x.arrived {
 		return x.r.Body.Read(p) // cannot wait or fail
@@ -133,7 +132,7 @@ func (x *exchange) readSome(p []byte, end time.Time) (int, error) {
 	if stall.After(end) {
 		stall = end
 	}
-	x.conn.SetReadDeadline(stall) //nolint:errcheck // as in socket
+	x.conn.SetReadDeadline(stall) //nolint:errcheck // a socket never fails here
 	n, err := x.r.Body.Read(p)
 	switch {
 	case err == nil:
@@ -160,17 +159,16 @@ func (x *exchange) closeBody() error {
 	return x.r.Body.Close()
 }
 
-// abandon gives the connection up: nothing more is read from it.
+// abandon makes this the connection's last request, and stops reading from it.
 func (x *exchange) abandon() {
 	x.last = true
 	x.conn.linger.Store(true)
 	x.conn.retire()
 }
 
-// settle deals with a body that nobody wants, before the answer is written:
-// a short one is read and wiped so that the connection can be kept, otherwise
-// the connection ends with this answer. net/http would read it through a
-// shared buffer.
+// discardBody disposes of an unread body before the reply is written. It reads and wipes a short body, so that
+// the connection can be reused. Otherwise the connection ends with this reply. net/http would read the body
+// through a shared buffer, which cannot be wiped.
 func (x *exchange) settle() {
 	if x.bodyDone || x.r.Body == http.NoBody || x.last {
 		return

@@ -10,7 +10,7 @@ import (
 // MaxChecked is how many people one check may name.
 const MaxChecked = 1000
 
-// Check asks what a deposit of these people would meet.
+// Check is a request for the state that a deposit of each person would find.
 type Check struct {
 	Issuer []byte // of all subjects; nil if no person has one
 	People []Checked

@@ -6,12 +6,12 @@ import (
 	"cloakroom/internal/problem"
 )
 
-// CodeExchanger replaces a single-use code by the token with that hash, and records the
-// attempt. It must not keep code.
+// CodeExchanger replaces a single-use code with the bearer token that has the given hash, and audits the
+// attempt. It must not retain code.
 type CodeExchanger func(ctx context.Context, id RequestID, code []byte, hash string) (principal string, err error)
 
-// codeResource is public because a code is no caller's token. It takes no body, so
-// strangers can hold neither guarded memory nor a place among the requests.
+// codeResource is public because a code is not a bearer token. It takes no body, so unauthenticated callers
+// can hold neither guarded memory nor a request slot.
 var codeResource = resource{post: &call{name: "exchange-code", serve: (*exchange).exchangeCode, public: true}}
 
 // exchangeCode serves POST /v1/token.

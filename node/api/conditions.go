@@ -8,8 +8,8 @@ import (
 	"cloakroom/securemem"
 )
 
-// readConditions fills x.req from the preconditions of a write (RFC 9110, 13.1).
-// One that the call cannot check is refused: ignoring it could lose a change.
+// readConditions fills x.req from the preconditions of a write (RFC 9110, 13.1). It refuses a precondition that
+// the call cannot check, because ignoring it could lose a change.
 func (x *exchange) readConditions() error {
 	h := x.r.Header
 	if len(h["If-Unmodified-Since"]) > 0 {
@@ -34,8 +34,8 @@ func (x *exchange) readConditions() error {
 	return nil
 }
 
-// versionOf returns the version in an entity tag. A proxy that compresses an
-// answer makes the tag weak or appends the coding. It still names one version.
+// versionOf returns the version in an entity tag. It also accepts a weak tag and an appended content coding,
+// which a compressing proxy produces.
 func versionOf(tag string) (cloakroom.Version, bool) {
 	text, quoted := unquote(strings.TrimPrefix(tag, "W/"))
 	for _, coding := range [...]string{"-gzip", "-br", "-zstd"} {
@@ -45,10 +45,10 @@ func versionOf(tag string) (cloakroom.Version, bool) {
 	return version, quoted && err == nil
 }
 
-// unchanged reports whether the If-None-Match of a read names this answer.
+// unchanged reports whether the If-None-Match header of a read matches reply.
 func (x *exchange) unchanged(reply *SubjectReply) bool {
 	if reply.Lapsed || reply.values < len(x.query.Fields) {
-		return false // an expiry changes the version only when the value is wiped, and not at level 0
+		return false // an expiry changes the version only when the value is wiped, and never at cluster level 0
 	}
 	for _, line := range x.r.Header["If-None-Match"] {
 		for tag := range strings.SplitSeq(line, ",") {

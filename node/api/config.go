@@ -11,8 +11,7 @@ import (
 	"cloakroom/securemem"
 )
 
-// Config says how a front door is built. Deadlines of sockets are the
-// kernel's, so there is no clock to set.
+// Config configures a [Server]. It has no clock, because socket deadlines use the system's.
 type Config struct {
 	Service  Service
 	Pool     *securemem.Pool // of request and reply buffers
@@ -21,22 +20,20 @@ type Config struct {
 	Limits   Limits
 	Logger   *slog.Logger // nil: no log
 
-	ExchangeCode CodeExchanger // nil: there is no such call
+	ExchangeCode CodeExchanger // nil: POST /v1/token is not served
 	Grants       Grants        // nil: there are no browser grants
 	Browser      *Browser      // nil: this is the API for services
 
-	// PublicMetrics returns the page that takes the place of a refusal at /metrics, or nil
-	// if the refusal stands. It may be nil.
+	// PublicMetrics returns a page to serve instead of a refusal at /metrics, or nil to keep the refusal.
+	// The field may be nil.
 	PublicMetrics func(refusal error) http.Handler
 
-	// Observe is told of every call that was answered: its name, the status,
-	// and the time from its header to the last byte written. nil: nobody.
+	// Observe, if not nil, is called for every answered call with its name, its status, and the time from
+	// its header to the last byte written.
 	Observe func(call string, status int, took time.Duration)
 
-	// Fixed is for the bench only: when it returns bytes, the body is read
-	// and thrown away and the bytes are the answer, without authentication,
-	// decoding or the service. What such a server does is the ceiling of what
-	// this one can do.
+	// Fixed is for benchmarks only. If it returns bytes, the server discards the body and sends those bytes,
+	// without authentication, decoding or the service. That gives an upper bound for the server's throughput.
 	Fixed func(method, path string) []byte
 }
 
@@ -70,14 +67,14 @@ func (cfg Config) clone() (Config, error) {
 	return cfg, errors.Join(faults...)
 }
 
-// serverTLS clones conf and settles what the front door depends on.
+// serverTLS clones conf and sets the options that the server depends on.
 func serverTLS(conf *tls.Config) (*tls.Config, error) {
 	if len(conf.Certificates) == 0 && conf.GetCertificate == nil && conf.GetConfigForClient == nil {
 		return nil, errors.New("tls: certificate is missing")
 	}
 	conf = conf.Clone()
 	conf.MinVersion = max(conf.MinVersion, tls.VersionTLS12)
-	// HTTP/2 frames go through buffers that nobody can reach to wipe.
+	// HTTP/2 frames pass through buffers that cannot be wiped.
 	conf.NextProtos = []string{"http/1.1"}
 	// One record, and one write, for a reply of up to 16 KiB.
 	conf.DynamicRecordSizingDisabled = true

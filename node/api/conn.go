@@ -17,51 +17,50 @@ import (
 
 var errNotGuarded = errors.New("only a guarded payload is written")
 
-// conn is a connection as net/http sees it, above TLS if there is TLS. It
-// wipes the buffers that net/http reads into and writes from, and writes a
-// guarded reply together with its header.
+// conn is the connection that net/http sees, above TLS if there is TLS. It wipes net/http's read and write
+// buffers, and writes a guarded reply together with its header.
 //
-// All but Close is for the goroutine that serves the connection.
+// Only the goroutine that serves the connection may use it, except for Close and the atomic fields.
 type conn struct {
 	net.Conn                   // a socket, or a tls.Conn
-	below    *tlsrecord.Reader // below TLS, or nil
-	old      bool              // TLS 1.2
-	socket   *socket           // at the bottom
+	below    *tlsrecord.Reader // between socket and TLS; nil without TLS
+	old      bool              // the connection uses TLS 1.2
+	socket   *socket           // the lowest layer
 	server   *Server
 	token    bearer.Guard
 	framing  httpspec.Framing
 	direct   direct
 	phase    phase
 
-	reader  []byte // net/http's read buffer, learnt at the first Read
+	reader  []byte // net/http's read buffer, captured at the first Read
 	header  int    // length of the request's header, 0: not known
 	came    int    // bytes handed to net/http since the header began
-	drained bool   // the last Read took all that TLS had opened
+	drained bool   // the last Read emptied the plaintext buffer of TLS
 	serving bool   // a handler runs
 	dead    bool   // nothing more is read
 
-	hold bool // keep the next small write back: it is a header
+	hold bool // hold back the next small write, which is a header
 	held []byte
 	room [headroom]byte
 
-	until  atomic.Int64 // how long the server's end waits for a request, as socket counts; 0: one is under way; below 0: one has begun
-	known  atomic.Bool  // the last token on it was a caller's
-	linger atomic.Bool  // unread input is left: let the client read our answer
+	until  atomic.Int64 // how long Close waits, in socket time: >0 for a request to start, <0 for its header; 0: serving
+	known  atomic.Bool  // the last bearer token was valid
+	linger atomic.Bool  // input is unread: drain it, so that the client can read the reply
 	closed atomic.Bool
 }
 
-// phase says whether net/http is between two requests. An empty buffer does not prove that:
-// net/http may have parsed the first lines of a pipelined request. But it replaces the idle
-// deadline by that of the header before it takes a byte from its buffer.
+// phase tracks whether net/http is between two requests. An empty buffer does not prove that, because net/http
+// may have parsed the first lines of a pipelined request. But net/http always replaces the idle deadline with
+// the header deadline before it takes a byte from its buffer.
 type phase uint8
 
 const (
 	inRequest  phase = iota
-	turnedIdle       // it has finished a request
-	awaiting         // it has set the idle deadline, and done nothing else
+	turnedIdle       // net/http has finished a request
+	awaiting         // net/http has set the idle deadline, and done nothing else
 )
 
-// SetReadDeadline also follows the phase.
+// SetReadDeadline sets the deadline and advances the phase.
 func (c *conn) SetReadDeadline(t time.Time) error {
 	if c.phase == turnedIdle {
 		c.phase = awaiting
@@ -71,18 +70,17 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 	return c.Conn.SetReadDeadline(t)
 }
 
-// payload is a reply in guarded memory: content with headroom in front. It is
-// handed through net/http, which must see an io.Reader, to conn.ReadFrom.
+// payload is a reply in guarded memory, with headroom in front. It implements io.Reader only so that net/http
+// passes it on to conn.ReadFrom.
 type payload struct{ buf []byte }
 
-// Read refuses: the content never passes through a buffer of somebody else.
+// Read always fails, because the content must not be copied into another buffer.
 func (*payload) Read([]byte) (int, error) { return 0, errNotGuarded }
 
-// Read clears p before it waits, so that a connection that is kept alive does
-// not hold the body before. A failed Read clears all of net/http's buffer,
-// since net/http puts it back into a pool before it closes the connection.
+// Read clears p before it waits, so that an idle connection does not retain the previous body. A failed Read
+// clears net/http's whole buffer, because net/http returns it to a pool before it closes the connection.
 //
-// Between two requests, Read answers plain reads itself. net/http never sees them.
+// Between two requests, Read serves plain reads on the direct path. net/http never sees them.
 func (c *conn) Read(p []byte) (n int, err error) {
 	if c.reader == nil {
 		c.reader, c.phase = p[:cap(p)], awaiting
@@ -119,40 +117,39 @@ func (c *conn) receive(p []byte) (int, error) {
 	return n, err
 }
 
-// longAgo is until when a request is waited for on a connection that was
-// answered before.
+// longAgo is a value of conn.closeAfter in the past: Close does not wait for a further request on a connection
+// that has already had a reply.
 const longAgo = 1
 
-// awaitFirst has the end of the server wait for a first request.
+// awaitFirst makes [Server.Close] wait up to Limits.First for the connection's first request.
 func (c *conn) awaitFirst() {
 	c.until.Store(c.socket.in(c.server.limits.First))
 }
 
-// begun has the end of the server wait for the rest of a request, for as long as
-// its header may take.
+// requestStarted makes [Server.Close] wait up to Limits.Header for the rest of the request's header.
 func (c *conn) begun() {
 	if c.until.Load() > 0 {
 		c.until.Store(-c.socket.in(c.server.limits.Header))
 	}
 }
 
-// asked has the end of the server wait for an answer.
+// requestReceived makes [Server.Close] wait for the reply.
 func (c *conn) asked() {
 	if c.until.Load() != 0 {
 		c.until.Store(0)
 	}
 }
 
-// silent reports whether nobody is owed an answer on the connection, nor asks
-// for one this moment.
+// idle reports whether [Server.Close] may close the connection: no reply is owed, the wait for a request is
+// over, and no input is unread.
 func (c *conn) silent() bool {
 	until := c.until.Load()
 	until = max(until, -until)
 	return until != 0 && until < c.socket.since(time.Now()) && !anyUnread(c.socket.Conn)
 }
 
-// count keeps account of a Read, so that bodyRead knows whether net/http's
-// buffer holds anything of another request.
+// count records the bytes of a Read, so that bodyRead knows whether net/http's buffer holds part of another
+// request.
 func (c *conn) count(p []byte, n int) {
 	if c.serving {
 		c.came += n
@@ -164,8 +161,8 @@ func (c *conn) count(p []byte, n int) {
 	}
 }
 
-// headerLength returns the length of text up to and with its first empty line, or 0.
-// Like net/http, it accepts lines that end without CR.
+// headerLength returns the length of text up to and including its first empty line, or 0. Like net/http, it
+// accepts lines that end without CR.
 func headerLength(text []byte) (n int) {
 	for line := range bytes.Lines(text) {
 		if n += len(line); string(line) == "\r\n" || string(line) == "\n" {
@@ -175,9 +172,8 @@ func headerLength(text []byte) (n int) {
 	return 0
 }
 
-// bodyRead wipes what a body of that length left in net/http's buffer and in
-// that of crypto/tls, once all of it was copied out, unless the client sent
-// more behind it: then the next Read wipes it.
+// bodyRead wipes the buffers of net/http and crypto/tls after a body of that length was copied out. If the
+// client has already sent more, it leaves the wiping to the next Read.
 func (c *conn) bodyRead(length int) {
 	if c.header == 0 || c.came != c.header+length || !c.drained {
 		return
@@ -188,17 +184,15 @@ func (c *conn) bodyRead(length int) {
 	}
 }
 
-// isWatch reports whether p is the one byte that net/http reads beside the
-// handler to learn early that the client went away. Answered with nothing at
-// once, it costs no system call and no wake-up; a request is bounded by its
-// deadline instead. The last byte of net/http's read buffer is another matter.
+// isBackgroundRead reports whether p is the one byte that net/http reads during a handler to detect a closed
+// connection. Read returns immediately for it, which saves a system call and a wake-up. The request's deadline
+// limits the handler instead. A read into the last byte of net/http's buffer is an ordinary read.
 func (c *conn) isWatch(p []byte) bool {
 	return len(p) == 1 && cap(p) == 1 && &p[0] != &c.reader[len(c.reader)-1]
 }
 
-// Write clears p, a buffer of net/http, after it was written. A write while no
-// handler runs means that net/http refuses the request by itself and closes:
-// then what it has read is wiped, and no more is read.
+// Write writes p, a buffer of net/http, and clears it. A write while no handler runs means that net/http is
+// refusing the request itself and will close the connection. Write then wipes the input and stops reading.
 func (c *conn) Write(p []byte) (int, error) {
 	if c.hold && len(c.held) == 0 && len(p) <= len(c.room) {
 		c.held = append(c.room[:0], p...)
@@ -227,7 +221,7 @@ func (c *conn) flush() error {
 	return err
 }
 
-// write writes p, in which no value is unless TLS leaves none behind.
+// write writes p. Over TLS 1.3, p may contain values only if it is padded to a safe length (padding.go).
 func (c *conn) write(p []byte) (int, error) {
 	switch {
 	case c.below == nil:
@@ -238,8 +232,8 @@ func (c *conn) write(p []byte) (int, error) {
 	return tlsrecord.Write(c.Conn, p)
 }
 
-// ReadFrom writes a payload, the held header copied into its headroom, in one
-// write straight from guarded memory. It returns the length of the content.
+// ReadFrom copies the held header into the headroom of a payload, and writes both with one write, straight from
+// guarded memory. It returns the length of the content.
 func (c *conn) ReadFrom(src io.Reader) (int64, error) {
 	body, ok := src.(*payload)
 	if !ok {
@@ -259,8 +253,7 @@ func (c *conn) ReadFrom(src io.Reader) (int64, error) {
 	return max(0, int64(n-headroom+start)), err
 }
 
-// wipe clears what net/http and crypto/tls hold of the input. Nothing may be
-// parsed from it afterwards.
+// wipe clears the input buffers of net/http and crypto/tls. Nothing may be parsed from them afterwards.
 func (c *conn) wipe() {
 	clear(c.reader)
 	if c.socket != nil {
@@ -271,7 +264,7 @@ func (c *conn) wipe() {
 	}
 }
 
-// retire ends the reading: this was the connection's last request.
+// stopReading wipes the input and makes every later Read return io.EOF.
 func (c *conn) retire() {
 	c.dead = true
 	c.wipe()
@@ -285,8 +278,8 @@ func (c *conn) CloseWrite() error {
 	return nil
 }
 
-// Close closes the connection, once. It does not touch net/http's buffer,
-// which may serve another connection by now.
+// Close closes the connection, once. It does not touch net/http's buffer, which may already belong to another
+// connection.
 func (c *conn) Close() error {
 	if c.closed.Swap(true) {
 		return net.ErrClosed
@@ -298,8 +291,8 @@ func (c *conn) Close() error {
 	return c.Conn.Close()
 }
 
-// drainAway lets the client finish a body that was refused. Only a caller with a
-// token gets more than a moment, and only until the server stops.
+// drainInput discards input, so that the client can finish sending a refused body and read the reply. Only an
+// authenticated caller gets more than a moment, and only until the server stops.
 func (c *conn) drainAway() {
 	if c.CloseWrite() == nil {
 		httpspec.Drain(c.socket.Conn, func() bool { return c.known.Load() && c.server.ending.Err() == nil })
@@ -312,17 +305,16 @@ type secureConn struct {
 	tls *tls.Conn
 }
 
-// ConnectionState is asked by net/http when it begins to serve the connection;
-// it shakes hands first. A failed handshake fails the first Read as well.
-// No handler may rely on Request.TLS, because the direct path does not set it.
+// ConnectionState performs the TLS handshake. net/http calls it when it starts to serve the connection. A failed
+// handshake also fails the first Read. Handlers must not rely on Request.TLS, which the direct path does not set.
 func (c secureConn) ConnectionState() tls.ConnectionState {
-	c.SetDeadline(time.Now().Add(c.server.limits.Header)) //nolint:errcheck // as in socket
-	c.begun()                                             // a stop waits for the handshake, too
+	c.SetDeadline(time.Now().Add(c.server.limits.Header)) //nolint:errcheck // a socket never fails here
+	c.begun()                                             // Close also waits for the handshake
 	if err := c.tls.Handshake(); err != nil {
 		cloakroom.TellTLS(err)
 		c.wipe()
 	}
-	c.SetDeadline(time.Time{}) //nolint:errcheck // as in socket
+	c.SetDeadline(time.Time{}) //nolint:errcheck // a socket never fails here
 	c.awaitFirst()
 	state := c.tls.ConnectionState()
 	c.old = state.Version < tls.VersionTLS13

@@ -6,21 +6,20 @@ import (
 	"time"
 )
 
-// deadline is a context that ends at a time, or with the request. Its timer
-// is made when somebody first waits on Done: most requests never do.
+// deadline is a context that ends at a given time or with its parent. It creates its timer at the first call of
+// Done, which most requests never make.
 type deadline struct {
 	parent context.Context
 	at     time.Time
 
 	mu     sync.Mutex
-	timed  context.Context // nil until Done is asked for
+	timed  context.Context // nil until Done is called
 	cancel context.CancelFunc
 }
 
 func (d *deadline) Deadline() (time.Time, bool) { return d.at, true }
 
-// shorten moves the end to an earlier time, unless somebody waits for it
-// already.
+// shorten moves the deadline to an earlier time, unless Done has been called.
 func (d *deadline) shorten(at time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -29,7 +28,7 @@ func (d *deadline) shorten(at time.Time) {
 	}
 }
 
-// waitedFor reports whether anybody has called Done, as every derived context does.
+// waitedFor reports whether Done has been called. Deriving a cancelable context calls it too.
 func (d *deadline) waitedFor() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -60,8 +59,8 @@ func (d *deadline) Err() error {
 	return nil
 }
 
-// Value asks the timed context once there is one, so that a child finds its
-// parent's cancellation without a goroutine.
+// Value delegates to the timed context once that exists, so that a child context can attach to its cancellation
+// without a goroutine.
 func (d *deadline) Value(key any) any {
 	d.mu.Lock()
 	ctx := d.timed

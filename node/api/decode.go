@@ -14,9 +14,8 @@ import (
 	"cloakroom/internal/jsonscan"
 )
 
-// decoder turns request bodies into requests. What it returns aliases the
-// body, the spare memory, or the decoder's own slices of positions and ids,
-// and is good until the next body.
+// decoder parses request bodies. Its results point into the body, the spare buffer or the decoder's own slices,
+// and are valid until the next body.
 type decoder struct {
 	jsonscan.Scanner
 	ids    []cloakroom.Pseudonym
@@ -32,8 +31,8 @@ type decoder struct {
 // resolve decodes {"ids":[…],"fields":[…],"form"?,"purpose"?,"partial"?,"partial_budget"?} into q,
 // purpose and d.partial.
 func (d *decoder) resolve(body []byte, q *Query, purpose *[]byte) error {
-	// "partial" may follow the ids, so the first pass tolerates what it allows. If
-	// it never comes, a strict pass finds the first fault.
+	// "partial" may follow the ids, so the first pass tolerates invalid ids. If "partial" is absent, a second,
+	// strict pass finds the first fault.
 	err := d.resolveMembers(body, q, purpose, 0)
 	p := &d.partial
 	if !p.asked && (len(p.invalid) > 0 || len(d.ids) > cloakroom.MaxResolveIDs) {
@@ -113,10 +112,8 @@ func (d *decoder) boolean() (bool, error) {
 	return false, d.Fail("want true or false")
 }
 
-// idList decodes an array of ids. A pseudonym in plain form, which is every
-// pseudonym in practice, is parsed where it stands; the scanner takes whatever
-// is unusual. With a limit other than 0, more entries are an error, and so is one that is
-// not a pseudonym.
+// idList decodes an array of ids. A pseudonym without escapes, the usual case, is parsed in place. Other entries
+// go through the scanner. If limit is not 0, further entries are an error, as is an entry that is not a pseudonym.
 func (d *decoder) idList(limit int) error {
 	strict := limit > 0
 	return d.Array("an array of ids", func(i int) error {
@@ -176,7 +173,7 @@ func addName(names [][]byte, name []byte) ([][]byte, error) {
 	return append(names, name), nil
 }
 
-// word decodes a string that names something.
+// word decodes a string that must be a valid name. what describes it for errors.
 func (d *decoder) word(what string) ([]byte, error) {
 	text, err := d.Text(what)
 	if err != nil {
@@ -249,8 +246,8 @@ func (d *decoder) deposit(body []byte, out *Deposit) error {
 	return d.End()
 }
 
-// subject decodes one subject; in a batch it may have an id. With a source it
-// takes that from the same object.
+// subject decodes one subject. In a batch it may have an id. If source is not nil, subject also decodes the
+// members issuer and subject into it.
 func (d *decoder) subject(out *Deposit, source *Source, batch bool) error {
 	start := len(d.fields)
 	var hasFields bool
@@ -307,7 +304,7 @@ func dropNulls(out *Deposit) {
 	out.Fields = slices.DeleteFunc(out.Fields, isNull)
 }
 
-// fits bounds the sum of a subject's values.
+// fits returns an error if the values of a subject are too large in total.
 func fits(fields []FieldValue) error {
 	total := 0
 	for _, f := range fields {
@@ -415,8 +412,8 @@ func (d *decoder) batch(body []byte) ([]Deposit, error) {
 				return inItem(i, err)
 			}
 			if i == 0 {
-				// The other items are probably like the first. Every array that a list
-				// outgrows inside securemem.Do has to be tracked and wiped.
+				// Size the lists from the first item, because every array that a list outgrows inside
+				// securemem.Do has to be tracked and wiped.
 				n := min(len(from)/len(d.Since(from))*9/8, cloakroom.MaxBatchSubjects)
 				items, d.fields = make([]Deposit, 0, n), slices.Grow(d.fields, (n-1)*len(item.Fields))
 			}
@@ -442,7 +439,7 @@ func inItem(i int, err error) error {
 	return cloakroom.Because(why.Err, "subjects["+strconv.Itoa(i)+"]: "+why.Text)
 }
 
-// whole checks that body is one JSON object.
+// checkObject checks that body is one JSON object.
 func (d *decoder) whole(body []byte) error {
 	d.Reset(body)
 	if d.Next() != '{' {
@@ -484,11 +481,9 @@ const wantDuration = "a duration as a string, such as " + duration.Examples
 // record's expiry.
 const MaxTTL = 100 * 365 * 24 * time.Hour
 
-// duration decodes a time to live: whole years, weeks, days, hours, minutes and seconds,
-// each at most once and in this order, as in "30d" or "1h30m". It does not use package
-// duration, which needs a string. One that is over
-// already ("0s", "-1h") or longer than [MaxTTL], which then comes back as a
-// little more, is well formed: the service refuses it with the other faults.
+// duration decodes a time to live: whole years, weeks, days, hours, minutes and seconds, each at most once and
+// in this order, as in "30d" or "1h30m". It does not use package duration, which needs a string. It accepts
+// "0s" and "-1h", and caps a long duration just above [MaxTTL]. The service reports those with the other faults.
 func (d *decoder) duration() (time.Duration, error) {
 	text, err := d.Text(wantDuration)
 	if err != nil {

@@ -11,9 +11,8 @@ import (
 // maxStray is how many bytes of CR and LF net/http ignores after a POST (RFC 9112, 2.2).
 const maxStray = 4
 
-// direct is the direct path of a connection. It answers plain reads while net/http waits
-// in [conn.Read] for the next request, and borrows net/http's empty buffer for them.
-// It is also the body of the request that it serves.
+// direct serves plain reads without net/http, while net/http waits in [conn.Read] for the next request. It
+// borrows net/http's empty read buffer. It also acts as the body of the request that it serves.
 type direct struct {
 	conn   *conn
 	remote string
@@ -22,8 +21,8 @@ type direct struct {
 	stray  int    // bytes of CR and LF that may still be ignored
 }
 
-// serve answers requests until one comes that is not a plain read. It returns how many
-// bytes net/http finds at the start of its buffer.
+// serve answers requests until it meets one that is not a plain read. It moves the unread bytes to the start of
+// net/http's buffer, and returns their number.
 func (d *direct) serve() (int, error) {
 	c, s := d.conn, d.conn.server
 	if remote := c.RemoteAddr(); d.remote == "" && remote != nil {
@@ -47,13 +46,13 @@ func (d *direct) serve() (int, error) {
 			c.retire()
 			return 0, io.EOF
 		}
-		// The client cannot have answered yet. While other requests run, its next one usually
-		// arrives, which saves an empty read and a wait. And no connection keeps the processor.
+		// Yield if other requests are running. The client's next request usually arrives meanwhile, which saves
+		// an empty read and a wait. Also yield during a streak, so that no connection keeps the processor.
 		if c.socket.ahead.streak++; s.inFlight.Load() > 0 || c.socket.ahead.streak > 1 {
 			runtime.Gosched()
 		}
-		c.socket.SetWriteDeadline(time.Time{})             //nolint:errcheck // as in socket
-		c.socket.SetReadDeadline(ended.Add(s.limits.Idle)) //nolint:errcheck // as in socket
+		c.socket.SetWriteDeadline(time.Time{})             //nolint:errcheck // a socket never fails here
+		c.socket.SetReadDeadline(ended.Add(s.limits.Idle)) //nolint:errcheck // a socket never fails here
 		c.until.Store(longAgo)
 	}
 }
@@ -120,7 +119,7 @@ func (d *direct) handOver() int {
 	return n
 }
 
-// receive reads from the connection. It wipes the copy in crypto/tls once that is used up.
+// receive reads from the connection, and wipes the buffer of crypto/tls once it is empty.
 func (d *direct) receive(p []byte) (int, error) {
 	c := d.conn
 	n, err := c.receive(p)
@@ -163,5 +162,5 @@ func (d *direct) Read(p []byte) (n int, err error) {
 	return n, err
 }
 
-// Close ends the body.
+// Close does nothing.
 func (*direct) Close() error { return nil }

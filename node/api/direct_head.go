@@ -21,15 +21,15 @@ const (
 	maxHeadFields = 40
 )
 
-// head is the request line and the header of a direct read, in the form that net/http
-// gives them. Its strings are views of text, and die with wipe.
+// head is the request line and the header of a direct read, in the form that net/http gives them. Its strings
+// point into text, and are invalid after wipe.
 //
 // The parser refuses no request. It accepts this grammar and leaves the rest to net/http:
 //
 //	head  = ("POST /v1/resolve" / "GET /v1/subjects/" id ["?" query]) " HTTP/1.1" CRLF *field CRLF
 //	field = 1*(letter / digit / "-" / "_") ":" *(visible ASCII / SP) CRLF
 //
-// No name occurs twice, and [head.add] has the rules for single fields.
+// No name may occur twice, and [head.add] has the rules for single fields.
 type head struct {
 	request http.Request
 	url     url.URL

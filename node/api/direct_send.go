@@ -7,8 +7,8 @@ import (
 	"cloakroom/internal/httpspec"
 )
 
-// sendDirect writes the same bytes as [exchange.sendHTTP], without net/http. Only the request
-// id or the origin repeats the caller's text, and that is checked. So all headers are valid and fit the headroom.
+// sendDirect writes the same bytes as [exchange.sendHTTP], without net/http. Only the request id and the origin
+// repeat the caller's text, and both are validated. So all headers are valid and fit the headroom.
 func (x *exchange) sendDirect(status int, contentType []string, now time.Time) error {
 	c := x.conn
 	h := appendInt(append(c.room[:0], "HTTP/1.1 "...), status)
@@ -34,7 +34,7 @@ func (x *exchange) sendDirect(status int, contentType []string, now time.Time) e
 	return err
 }
 
-// appendField ends the line before, and appends a header field.
+// appendField appends a header field for each value. Each starts with the CRLF that ends the previous line.
 func appendField(dst []byte, name string, values []string) []byte {
 	for _, value := range values {
 		dst = append(append(dst, "\r\n"...), name...)

@@ -12,27 +12,25 @@ import (
 )
 
 const (
-	// halfOpen is how long connections that the kernel was opening when the end
-	// came have to be open: a round trip, and a long one.
+	// handshakeGrace is how long Close waits for TCP handshakes that are in progress: one slow round trip.
 	halfOpen = 250 * time.Millisecond
-	// endLook is how often the end looks whether connections are gone.
+	// closePollInterval is how often Close checks whether the connections are gone.
 	endLook = time.Millisecond
 )
 
-// tcpListener is what a [net.TCPListener] can do beside accepting.
+// tcpListener has the methods of a [net.TCPListener] that Close needs.
 type tcpListener interface {
 	syscall.Conn
 	SetDeadline(time.Time) error
 }
 
-// Farewell has every answer from now on be the last one of its connection, so
-// that callers go elsewhere between two requests and none of theirs is lost
-// when Close comes. New connections are still served.
+// Farewell makes every further reply the last one of its connection. Callers then move to another node between
+// two requests, and Close loses none of their requests. New connections are still served.
 func (s *Server) Farewell() { s.leaving.Store(true) }
 
-// Close has new callers refused, ends the streams, answers those let in
-// before, and returns when all are gone. When ctx ends first it closes what is
-// left and returns ctx's error.
+// Close shuts the server down gracefully. It refuses new connections, ends the streams, answers the requests on
+// existing connections, and waits until these are closed. If ctx ends first, it closes the remaining
+// connections and returns ctx's error.
 func (s *Server) Close(ctx context.Context) error {
 	s.end()
 	patient := s.leaving.Swap(true)
@@ -43,24 +41,24 @@ func (s *Server) Close(ctx context.Context) error {
 		close(s.accepted)
 	}
 	s.closing.Store(true)
-	// net/http takes a connection on the direct path for idle, and would not wait for it.
+	// net/http regards a connection on the direct path as idle, and would not wait for it.
 	err := errors.Join(s.Quiesce(ctx), s.http.Shutdown(ctx))
 	s.listener.Close() //nolint:errcheck // closed already unless Serve never ran
 	if err != nil && ctx.Err() != nil {
-		s.http.Close() //nolint:errcheck // the listener is closed; connections are on their own
+		s.http.Close() //nolint:errcheck // the listener is closed; nothing more can be done
 		return fmt.Errorf("close front door: %w", ctx.Err())
 	}
 	return nil
 }
 
-// refuse has the accept loop end when it has taken every connection that was
-// opened so far. Where the kernel can't refuse new ones meanwhile the loop ends
-// immediately, and those that it had not taken are reset.
+// stopAccepting makes the accept loop end once it has accepted every queued connection. With graceful, the loop
+// also waits for handshakes in progress. If the kernel cannot refuse new connections meanwhile, the loop ends
+// immediately and queued connections are reset.
 func (s *Server) refuse(patient bool) {
 	s.refusing.Store(true)
 	l, ok := s.listener.(tcpListener)
 	if !ok || refuseNew(l) != nil {
-		s.listener.Close() //nolint:errcheck // nobody comes any more, whatever it says
+		s.listener.Close() //nolint:errcheck // nothing is accepted afterwards either way
 		return
 	}
 	wait := endLook
@@ -70,8 +68,8 @@ func (s *Server) refuse(patient bool) {
 	l.SetDeadline(time.Now().Add(wait)) //nolint:errcheck // it fails if the loop has ended
 }
 
-// allTaken reports whether err, of Accept, is the end that refuse asked for.
-// Time may be up before the loop has taken all; then it gets more.
+// acceptDone reports whether err, an error of Accept, should end the accept loop after stopAccepting. If the
+// deadline has passed while connections are still queued, it extends the deadline.
 func (s *Server) allTaken(err error) bool {
 	if !s.refusing.Load() {
 		return false
@@ -83,13 +81,12 @@ func (s *Server) allTaken(err error) bool {
 	if !anyWaiting(l) {
 		return true
 	}
-	l.SetDeadline(time.Now().Add(endLook)) //nolint:errcheck // as in refuse
+	l.SetDeadline(time.Now().Add(endLook)) //nolint:errcheck // it fails if the loop has ended
 	return false
 }
 
-// serveLast returns when every connection has had its last answer, and those
-// on which no request comes are closed. net/http's Shutdown would drop a
-// request that it has just read.
+// serveLast waits until every connection has had its last reply, and closes idle ones. net/http's Shutdown
+// would drop a request that it has just read.
 func (s *Server) serveLast(ctx context.Context) {
 	select {
 	case <-s.accepted:
@@ -107,8 +104,7 @@ func (s *Server) serveLast(ctx context.Context) {
 	}
 }
 
-// closeSilent closes the connections that nobody says anything on, and returns
-// how many others there are.
+// closeIdle closes the idle connections, and returns how many others remain.
 func (s *Server) closeSilent() (left int) {
 	s.mu.Lock()
 	var silent []*conn
@@ -120,24 +116,22 @@ func (s *Server) closeSilent() (left int) {
 	left = len(s.conns) - len(silent)
 	s.mu.Unlock()
 	for _, c := range silent {
-		c.Close() //nolint:errcheck // nothing was asked on it
+		c.Close() //nolint:errcheck // it has no request
 	}
 	return left
 }
 
-// Cut ends the front door the way a crash does: the listener and every
-// connection are closed immediately, and nobody gets an answer any more. Handlers
-// may still run; [Server.Quiesce] waits for them.
+// Cut stops the server as a crash would: it closes the listener and every connection immediately, and sends no
+// more replies. Handlers may still be running; [Server.Quiesce] waits for them.
 func (s *Server) Cut() {
 	s.closing.Store(true)
 	s.end()
-	s.http.Close()     //nolint:errcheck // connections are on their own
+	s.http.Close()     //nolint:errcheck // nothing more can be done
 	s.listener.Close() //nolint:errcheck // closed already unless Serve never ran
 }
 
-// Quiesce waits until no handler is running, so that memory they use can go.
-// It is called after Cut or Close; a request that comes later is refused before
-// it touches any. It returns ctx's error when that ends first.
+// Quiesce waits until no handler is running, so that their memory can be freed. Call it after Cut or Close:
+// later requests are then refused before they use that memory. It returns ctx's error if ctx ends first.
 func (s *Server) Quiesce(ctx context.Context) error {
 	ticker := time.NewTicker(time.Millisecond)
 	defer ticker.Stop()
@@ -151,11 +145,10 @@ func (s *Server) Quiesce(ctx context.Context) error {
 	return nil
 }
 
-// Serve answers requests until Close. It returns nil after Close, and
-// otherwise why the listener failed.
+// Serve answers requests until Close is called, and then returns nil. Otherwise it returns the listener's error.
 func (s *Server) Serve() error {
 	if s.opened.Swap(true) {
-		return nil // closed before it was opened
+		return nil // Close came first
 	}
 	defer close(s.accepted)
 	err := s.http.Serve(doorway{s.listener, s})

@@ -19,19 +19,18 @@ import (
 // EventStream is one subscription to changes. It belongs to the goroutine that
 // serves its connection.
 type EventStream interface {
-	// Next waits until there is something to say and writes it: one Hello,
-	// Reset, Alive, Quiet, or changes from Begin to End. An error, or the end
-	// of ctx, ends the stream; the caller comes back with its last cursor.
+	// Next waits for the next event and writes it to reply: Hello, Reset, Alive, Quiet, or changes from Begin
+	// to End. An error, or the end of ctx, ends the stream. The client then reconnects with its last cursor.
 	Next(ctx context.Context, reply *EventReply) error
 	// Close ends the subscription.
 	Close()
 }
 
-// events serves GET /v1/events: a stream that goes on until the caller goes,
-// does not read, loses its right, or has had it for Limits.Stream.
+// events serves GET /v1/events. The stream lasts until the caller disconnects, stops reading or loses its
+// right, and at most for Limits.Stream.
 //
-// The answer has no length and ends with its connection (RFC 9112, 6.3): with
-// chunks net/http would copy it through buffers that nobody can reach to wipe.
+// The reply has no length and ends with its connection (RFC 9112, 6.3). net/http would copy chunks through
+// buffers that cannot be wiped.
 func (x *exchange) events() error {
 	cursor, err := x.cursor()
 	if err != nil {
@@ -51,7 +50,7 @@ func (x *exchange) events() error {
 	defer stream.Close()
 	x.beginStream()
 	if x.r.Method == http.MethodHead {
-		x.conn.SetWriteDeadline(time.Now().Add(s.limits.Write)) //nolint:errcheck // as in socket
+		x.conn.SetWriteDeadline(time.Now().Add(s.limits.Write)) //nolint:errcheck // a socket never fails here
 		x.conn.flush()                                          //nolint:errcheck // the connection ends anyway
 		return nil
 	}
@@ -69,9 +68,9 @@ func (x *exchange) events() error {
 	return nil
 }
 
-// cursor returns where the caller wants to go on, nil for the present: the
-// header Last-Event-ID, or the query string for those who cannot set it. It
-// says nothing of a person, but a token in a URL would be kept by every proxy.
+// cursor returns the position at which the caller resumes, or nil to start at the present. It comes from the
+// header Last-Event-ID, or from the query string for clients that cannot set headers. A cursor is safe in a
+// URL, unlike a bearer token, which proxies would log.
 func (x *exchange) cursor() ([]byte, error) {
 	header, err := bounded(x.r.Header, "Last-Event-Id", MaxCursorBytes)
 	query := x.r.URL.RawQuery
@@ -90,12 +89,12 @@ func (x *exchange) cursor() ([]byte, error) {
 
 var (
 	typeEvents    = []string{"text/event-stream"}
-	unchunked     = []string{"identity"} // net/http then writes what it gets, and closes
+	unchunked     = []string{"identity"} // makes net/http send no chunks, and close at the end
 	noAccelBuffer = []string{"no"}       // for proxies that would hold events back
 )
 
-// beginStream writes the header and takes the exchange out of the requests
-// under way: those are bounded in time and number as streams are not.
+// beginStream writes the header, and counts the exchange as a stream instead of a request in flight. Streams
+// have their own limits on duration and number.
 func (x *exchange) beginStream() {
 	s := x.server
 	x.settle()
@@ -119,36 +118,34 @@ func (x *exchange) beginStream() {
 	c.hold = false
 }
 
-// sendEvent writes what the service said, in one write from the reply to the
-// socket, past net/http.
+// sendEvent writes an event to the socket with one write, bypassing net/http.
 func (x *exchange) sendEvent(reply *EventReply) error {
 	buf, err := reply.finish(x.conn.below != nil && !x.conn.old)
 	if err != nil {
 		return err
 	}
-	// Whoever does not read keeps a server that closes waiting no longer.
+	// Interrupt the write when the server closes, so that a client that does not read cannot delay Close.
 	raw := x.conn.socket.Conn
 	stop := context.AfterFunc(x.server.ending, func() { raw.Close() }) //nolint:errcheck // the write fails
 	defer stop()
-	x.conn.SetWriteDeadline(time.Now().Add(x.server.limits.Write)) //nolint:errcheck // as in socket
+	x.conn.SetWriteDeadline(time.Now().Add(x.server.limits.Write)) //nolint:errcheck // a socket never fails here
 	x.payload.buf = buf
 	_, err = x.conn.ReadFrom(&x.payload)
 	x.payload.buf = nil
 	return err
 }
 
-// EventReply is the next thing said on a stream of changes, in the format of
-// server-sent events (HTML Living Standard, 9.2). Only changes name
-// pseudonyms; they are written into guarded memory, which is taken for each
-// anew, so that a stream that has nothing to say holds none.
+// EventReply is the next event of a stream, in the format of server-sent events (HTML Living Standard, 9.2).
+// Only events with changes contain pseudonyms. Each of them takes its own guarded buffer, so a quiet stream
+// holds no guarded memory.
 type EventReply struct {
 	reply
-	plain   []byte // of what names nobody, headroom in front
-	changed bool   // the list of the changed has begun
+	plain   []byte // an event without pseudonyms, with headroom in front
+	changed bool   // the list "changed" has begun
 	listed  bool   // the present list has an element
 }
 
-// event begins what names nobody.
+// event begins an event without pseudonyms.
 func (r *EventReply) event(name string, cursor []byte) {
 	if r.plain == nil {
 		r.plain = make([]byte, headroom, headroom+1<<10)
@@ -164,29 +161,28 @@ func appendEvent(buf []byte, name string, cursor []byte) []byte {
 	return append(buf, "\ndata: {"...)
 }
 
-// Hello begins the stream. lease is how old an answer to a resolve can be on
-// any node.
+// Hello writes the first event of a stream. lease is how stale a resolve can be on any node.
 func (r *EventReply) Hello(lease time.Duration) {
 	r.event("hello", nil)
 	r.plain = append(r.plain, `"lease_ms":`...)
 	r.plain = append(appendInt(r.plain, int(lease.Milliseconds())), "}\n\n"...)
 }
 
-// Reset says that changes were missed: whatever the caller holds may be old.
+// Reset tells the caller that it has missed changes, so any value that it has cached may be stale.
 func (r *EventReply) Reset(cursor []byte) {
 	r.event("reset", cursor)
 	r.plain = append(r.plain, "}\n\n"...)
 }
 
-// Alive says that everything has been told that was acknowledged before at,
-// counted from the beginning of the stream.
+// Alive tells the caller that it has received every change that was acknowledged before at, which counts from
+// the start of the stream.
 func (r *EventReply) Alive(at time.Duration) {
 	r.event("alive", nil)
 	r.plain = appendAt(r.plain, at)
 	r.plain = append(r.plain, "}\n\n"...)
 }
 
-// Quiet says nothing, so that a caller that is gone is found out.
+// Quiet writes an empty comment, so that the server notices a caller that has disconnected.
 func (r *EventReply) Quiet() {
 	r.event("", nil)
 	r.plain = append(r.plain[:headroom], ":\n\n"...)
@@ -196,8 +192,8 @@ func appendAt(buf []byte, at time.Duration) []byte {
 	return appendInt(append(buf, `"at_ms":`...), int(at.Milliseconds()))
 }
 
-// Begin takes guarded memory for the names of n pseudonyms: first Erased for
-// each, then Changed for each, then End.
+// Begin starts an event with changes, and takes guarded memory for n pseudonyms. Call Erased for each erased
+// pseudonym, then Changed for each changed one, then End.
 func (r *EventReply) Begin(ctx context.Context, pool *securemem.Pool, cursor []byte, n int) error {
 	size := 128 + len(cursor) + n*(cloakroom.PseudonymTextLen+len(`"",`)) + maxComment
 	if err := r.begin(ctx, pool, size, false); err != nil {
@@ -214,7 +210,7 @@ const maxComment = 512
 // Erased lists a pseudonym whose values are gone.
 func (r *EventReply) Erased(id cloakroom.Pseudonym) { r.list(id) }
 
-// Changed lists a pseudonym whose values are others now.
+// Changed lists a pseudonym whose values have changed.
 func (r *EventReply) Changed(id cloakroom.Pseudonym) {
 	if !r.changed {
 		r.turn()
@@ -240,7 +236,7 @@ func (r *EventReply) list(id cloakroom.Pseudonym) {
 	r.buf = append(id.AppendText(append(r.buf, '"')), '"')
 }
 
-// End closes the lists. at is as in Alive, negative: nothing can be said.
+// End closes the lists. at is as in Alive, and is left out if it is negative.
 func (r *EventReply) End(at time.Duration) {
 	if !r.changed {
 		r.turn()
@@ -264,16 +260,15 @@ func (r *EventReply) Content() ([]byte, error) {
 	return buf[headroom:], nil
 }
 
-// finish returns what was written with its headroom. Over TLS names of
-// pseudonyms may need a comment behind them, as headers need padding
-// (padding.go).
+// finish returns the event with its headroom. If padded is true, it pads an event with pseudonyms to a length
+// that is safe for TLS, with a comment (padding.go).
 func (r *EventReply) finish(padded bool) ([]byte, error) {
 	if r.err != nil {
 		return nil, r.err
 	}
 	if r.buf == nil {
 		if len(r.plain) < headroom {
-			return nil, problem.ErrInternal // Next said nothing
+			return nil, problem.ErrInternal // Next wrote nothing
 		}
 		return r.plain, nil
 	}
@@ -288,7 +283,7 @@ func (r *EventReply) finish(padded bool) ([]byte, error) {
 	return r.buf, r.err
 }
 
-// Release wipes what was said.
+// Release wipes the event.
 func (r *EventReply) Release() {
 	r.release()
 	r.plain = r.plain[:0]

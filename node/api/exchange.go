@@ -14,8 +14,7 @@ import (
 	"cloakroom/securemem"
 )
 
-// exchange is one request and its answer. Exchanges are pooled; what one holds
-// between requests is empty memory for positions and ids.
+// exchange is one request and its reply. Exchanges are pooled, and keep only empty buffers between requests.
 type exchange struct {
 	server *Server
 	conn   *conn
@@ -49,9 +48,9 @@ type exchange struct {
 	arrived   bool // the whole body was here before the token was checked
 	bodyDone  bool // the request body was read to its end
 	last      bool // the connection ends with this answer
-	shed      bool // refused before anything was looked at
+	shed      bool // refused because of the request limit
 	sent      bool
-	streaming bool // a stream, not a request under way
+	streaming bool // counts as a stream, not as a request in flight
 	payload   payload
 	length    [1]string
 	tag       [1]string
@@ -59,7 +58,7 @@ type exchange struct {
 	plain     []byte   // an answer without values, headroom in front
 	tagText   [80]byte // of tag and location
 
-	// What net/http would allocate for each request, kept for the direct path.
+	// Reused on the direct path. net/http allocates these for each request.
 	directCtx    *deadline
 	directHeader http.Header // of the answer
 	date         date
@@ -89,14 +88,14 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (x *exchange) run(c *conn, r *http.Request, ctx *deadline) {
 	s := x.server
 	c.serving = true
-	c.asked() // it may have come with the request before, or with the handshake
+	c.asked() // the request may have arrived with the previous one, or with the handshake
 	s.requests.Add(1)
 	x.conn, x.r, x.ctx, x.start = c, r, ctx, time.Now()
 	binary.NativeEndian.PutUint64(x.req.ID[:8], rand.Uint64())
 	binary.NativeEndian.PutUint64(x.req.ID[8:], rand.Uint64())
 	x.req.Remote = r.RemoteAddr
 	if x.echo, x.echoOK = httpspec.RequestID(r.Header); s.browser != nil {
-		x.echo = nil // the headers of CORS need its room in the answer
+		x.echo = nil // the CORS headers need its space in the headroom
 	}
 	ctx.at = x.start.Add(s.limits.Request)
 	defer x.end()
@@ -120,7 +119,7 @@ func (x *exchange) respond() {
 // now reads only the monotonic clock, which costs half as much as time.Now.
 func (x *exchange) now() time.Time { return x.start.Add(time.Since(x.start)) }
 
-// serve answers the request or says why not; then nothing was written.
+// serve answers the request. If it returns an error, it has written nothing.
 func (x *exchange) serve() error {
 	if x.server.fixed != nil {
 		if content := x.server.fixed(x.r.Method, x.r.URL.Path); content != nil {
@@ -138,8 +137,8 @@ func (x *exchange) serve() error {
 	if err := x.prepare(x.call); err != nil {
 		return x.publicMetricsOr(err)
 	}
-	// The client decides how long a body takes, and may have been revoked meanwhile.
-	// The same goes for a wait for guarded memory.
+	// Authenticate again if reading the body may have waited, for the client or for guarded memory. The
+	// bearer token may have been revoked meanwhile.
 	ready := x.start
 	if x.r.ContentLength != 0 && (!x.arrived || x.ctx.waitedFor()) {
 		if err := x.authenticate(); err != nil {
@@ -153,8 +152,8 @@ func (x *exchange) serve() error {
 	return x.call.serve(x)
 }
 
-// recorded has a refusal that the service does not know of recorded, and
-// returns why the request is refused now.
+// auditRefusal asks the service to audit a refusal that it has not audited yet. It returns why, or the error of
+// the audit log.
 func (x *exchange) recorded(why error) error {
 	if x.call == nil || x.call.public || x.req.Recorded {
 		return why
@@ -165,8 +164,8 @@ func (x *exchange) recorded(why error) error {
 	return why
 }
 
-// authenticate finds the caller with its present rights. After a failure the caller
-// that was found before stays, so that the audit entry names it.
+// authenticate sets x.req.Caller, with the caller's current rights. After a failure it keeps an earlier caller,
+// so that the audit entry names it.
 func (x *exchange) authenticate() error {
 	if x.call.public {
 		return nil
@@ -175,7 +174,7 @@ func (x *exchange) authenticate() error {
 	if err != nil {
 		return err
 	}
-	if x.server.browser != nil { // its connection stays a stranger's, so others can take its place
+	if x.server.browser != nil { // the connection stays unauthenticated, so it can be evicted
 		return x.authenticateGrant(token)
 	}
 	caller, err := x.server.service.Authenticate(token)
@@ -186,8 +185,7 @@ func (x *exchange) authenticate() error {
 	return err
 }
 
-// prepare does what calls have in common before the body is read: who calls,
-// which headers, whether there may be a body.
+// prepare does the steps that all calls share: it authenticates, checks the headers, and reads or refuses the body.
 func (x *exchange) prepare(call *call) error {
 	if call == &demoCall {
 		return nil // it has its own rules
@@ -232,9 +230,8 @@ func (x *exchange) prepare(call *call) error {
 	return err
 }
 
-// end wipes what the request left.
-// A panic of the service is an internal error; its text may hold anything and is
-// not logged.
+// end wipes and releases the memory of the request. It turns a panic into an internal error, and does not log
+// the panic's text, which may hold a value.
 func (x *exchange) end() {
 	if recover() != nil {
 		x.server.log.Error("service panicked", slog.String("request", x.req.ID.String()))
@@ -274,14 +271,14 @@ func (x *exchange) end() {
 	c.serving = false
 }
 
-// observe tells how long a call took, from its header to its answer.
+// observe reports the call's status and duration to Config.Observe.
 func (x *exchange) observe() {
 	if x.server.observe != nil && x.call != nil {
 		x.server.observe(x.call.name, x.answer, x.ended.Sub(x.start))
 	}
 }
 
-// reset forgets everything but the memory for positions and ids.
+// reset clears the exchange for the next request, and keeps its reusable buffers.
 func (x *exchange) reset() {
 	d := &x.decoder
 	clear(d.names[:cap(d.names)])

@@ -13,12 +13,10 @@ import (
 	"cloakroom/securemem"
 )
 
-// bytesOf views a header value, which net/http has made a string, as bytes
-// that nobody may change.
+// bytesOf returns the bytes of s without copying them. They must not be modified.
 func bytesOf(s string) []byte { return securemem.ViewString(s) }
 
-// single returns a header that may be there once. Names are in net/http's
-// canonical form.
+// single returns a header that may occur at most once. name must be in net/http's canonical form.
 func single(h http.Header, name string) (value string, there bool, err error) {
 	values := h[name]
 	switch len(values) {
@@ -121,13 +119,12 @@ func bounded(h http.Header, name string, limit int) ([]byte, error) {
 	return bytesOf(value), nil
 }
 
-// parseTrace reads the trace id of a version 00 traceparent (W3C Trace
-// Context):
+// parseTrace reads the trace id of a version 00 traceparent (W3C Trace Context):
 //
 //	00-<32 hex>-<16 hex>-<2 hex>
 //
-// lower case, ids not zero. Anything else counts as absent, as the standard
-// says: a caller's tracing must not decide over its request.
+// The digits must be in lower case, and the ids not zero. Any other header counts as absent, as the standard
+// says, so that broken tracing never fails a request.
 func parseTrace(text string) (trace [16]byte, ok bool) {
 	const length = 2 + 1 + 32 + 1 + 16 + 1 + 2
 	if len(text) != length || text[:3] != "00-" || text[35] != '-' || text[52] != '-' {
@@ -205,9 +202,8 @@ func checkType(h http.Header, patch bool) error {
 // mergePatch is the media type of JSON Merge Patch (RFC 7396).
 const mergePatch = "application/merge-patch+json"
 
-// mergesObjects reports whether a patch of that type has an object for a field.
-// It would have to be merged with what is there, member by member; fields are
-// replaced whole.
+// mergesObjects reports whether the request is a JSON Merge Patch with an object as a field's value. That would
+// require merging it with the stored object, but fields are only replaced whole.
 func mergesObjects(h http.Header, fields []FieldValue) bool {
 	kind, _, _ := strings.Cut(h.Get("Content-Type"), ";")
 	return strings.EqualFold(strings.TrimSpace(kind), mergePatch) &&

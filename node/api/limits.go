@@ -12,8 +12,7 @@ const (
 	// MaxIndexBytes bounds the Cloakroom-Index header: 64 shards, all numbers at their
 	// longest.
 	MaxIndexBytes = 1536
-	// MaxCursorBytes bounds the cursor of a stream of events, as long as 64
-	// shards can make it.
+	// MaxCursorBytes bounds the cursor of an event stream. It is enough for 64 shards.
 	MaxCursorBytes = 1536
 	// MaxTokenBytes bounds a bearer token.
 	MaxTokenBytes = 512
@@ -33,25 +32,23 @@ const (
 	MaxSchemaBody = 256 << 10
 	// MaxDepth bounds how deep arrays and objects of a JSON value nest.
 	MaxDepth = jsonscan.MaxDepth
-	// MaxMembers bounds the members of one object: names are compared with
-	// each other, since a table of them would be plaintext on the heap.
+	// MaxMembers bounds the members of one object. Duplicates are found by comparing names pairwise, because
+	// a table of names would put plaintext on the heap.
 	MaxMembers = jsonscan.MaxMembers
 
-	// maxDrain is how much of an unwanted body is read so that the connection
-	// can be kept: what net/http itself would read.
+	// maxDrain is how much of an unwanted body is read to keep the connection. net/http has the same limit.
 	maxDrain = 256 << 10
-	// strangerWait is how long what is missing of the body of an unknown caller
-	// is waited for to that end: meanwhile it takes the place of a request.
+	// unauthenticatedTimeout is how long the server waits for the unwanted body of an unauthenticated caller.
+	// It is short because the request occupies a slot meanwhile.
 	strangerWait = 100 * time.Millisecond
-	// bodyRate is the slowest a body may come on average, in bytes per
-	// second, once Limits.Body is used up.
+	// bodyRate is the lowest average rate of a body, in bytes per second, once Limits.Body is used up.
 	bodyRate = 128 << 10
 )
 
 // Limits bound what clients can make a node hold at the same time. A zero field takes
 // the default.
 type Limits struct {
-	Connections int // open at the same time, 4096; more take the place of one without a token, or are answered 503 and closed
+	Connections int // open at the same time, 4096; a further one evicts an unauthenticated one, or gets 503
 	Requests    int // served at the same time, 1024; more are answered 503
 
 	Header  time.Duration // from the first byte to the end of a header, TLS handshake included, 5 s
@@ -61,7 +58,7 @@ type Limits struct {
 	Read    time.Duration // for the service to answer a read, 5 s
 	Write   time.Duration // for writing an answer, 10 s
 	Idle    time.Duration // between two requests, 2 min
-	First   time.Duration // for a first request when the server ends, from the TLS handshake on if there is one, 1 s
+	First   time.Duration // that Close waits for a connection's first request, after any TLS handshake, 1 s
 
 	Streams     int           // of events, open at the same time, 1024; more are answered 503
 	StreamsEach int           // of these, of one principal, 64; more are answered 429
@@ -85,8 +82,8 @@ func (l *Limits) fill() {
 	setTime(&l.Body, 10*time.Second)
 	setTime(&l.Stall, 5*time.Second)
 	setTime(&l.Request, 10*time.Second)
-	// A shard that lost its leader has another after about 1.2 s (median), and
-	// under 2 s: both limits leave room for that, and a page waits no longer.
+	// A shard elects a new leader in about 1.2 s (median), and in under 2 s. The limits for requests and
+	// reads leave time for that.
 	setTime(&l.Read, 5*time.Second)
 	setTime(&l.Write, 10*time.Second)
 	setTime(&l.Idle, 2*time.Minute)

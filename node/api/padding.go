@@ -2,15 +2,15 @@ package api
 
 import "strings"
 
-// crypto/tls leaves answers of some lengths behind on the heap
-// (internal/tlsrecord). They get a header more.
+// crypto/tls leaves the plaintext of writes of certain lengths on the heap (internal/tlsrecord). Replies of
+// those lengths get a padding header.
 
 // paddingHeader is a header line without a value; dots go before its end.
 const paddingHeader = "Padding: \r\n"
 
 var dots = strings.Repeat(".", headroom)
 
-// appendDots appends n dots, as many as fit the headroom at most.
+// appendDots appends n dots. n must not exceed headroom.
 func appendDots(dst []byte, n int) []byte { return append(dst, dots[:n]...) }
 
 // appendPadding appends a padding header of n bytes to a header block that

@@ -10,12 +10,11 @@ import (
 
 func malformed(detail string) error { return cloakroom.Because(cloakroom.ErrMalformed, detail) }
 
-// Because is err with a detail for the caller: a constant text, which repeats
-// nothing of the request.
+// Because returns err with a detail for the caller. detail must not repeat any text of the request.
 func Because(err error, detail string) error { return cloakroom.Because(err, detail) }
 
-// Malformed is [cloakroom.ErrMalformed] with a detail for the caller: a
-// constant text, which repeats nothing of the request.
+// Malformed returns [cloakroom.ErrMalformed] with a detail for the caller. detail must not repeat any text of
+// the request.
 func Malformed(detail string) error { return malformed(detail) }
 
 // appendProblem appends p as JSON, with the detail and the faults that err

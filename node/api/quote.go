@@ -21,7 +21,7 @@ func appendQuoted(dst, value []byte) []byte {
 	return appendEscaping(dst, value)
 }
 
-// nameWords of 8 bytes hold nearly every name.
+// nameWords is how many 8-byte words hold nearly every personal name.
 const nameWords = 5
 
 // copyPlain copies 8 to 8*nameWords bytes and reports whether none needs an escape. It takes the same
@@ -90,7 +90,7 @@ func specials(w uint64) uint64 {
 	return ((w - ones*0x20) | ((w ^ ones*'"') - ones) | ((w ^ ones*'\\') - ones)) &^ w & highs
 }
 
-// plainPrefix returns how many leading bytes of s stand for themselves in a JSON string.
+// plainPrefix returns how many leading bytes of s need no escape in a JSON string.
 func plainPrefix(s []byte) int {
 	n := 0
 	for ; len(s)-n >= 8; n += 8 {

@@ -8,31 +8,29 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// refuseNew has the kernel refuse connections from now on, as if nobody
-// listened. Those that it has opened, or is opening, can still be accepted:
-// closing the listener would reset them. A listener that is bound to an
-// interface is not found for what comes in by another one, and no interface
-// has this number. It takes no privilege and Linux 5.7.
+// refuseNew makes the kernel refuse new connections, as if nobody listened. Connections that are queued or in
+// their handshake can still be accepted, whereas closing the listener would reset them. It binds the listener
+// to an interface index that does not exist, so no new packet matches it. That needs Linux 5.7, but no privilege.
 func refuseNew(l syscall.Conn) error {
 	return onSocket(l, func(fd int) error {
 		return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_BINDTOIFINDEX, math.MaxInt32)
 	})
 }
 
-// anyWaiting reports whether connections are open that nobody has accepted.
+// anyWaiting reports whether the listener's accept queue holds a connection.
 func anyWaiting(l syscall.Conn) bool {
 	var waiting uint32
 	err := onSocket(l, func(fd int) error {
 		info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
 		if err == nil {
-			waiting = info.Unacked // that is what it counts for a listener
+			waiting = info.Unacked // for a listener, the length of the accept queue
 		}
 		return err
 	})
 	return err == nil && waiting > 0
 }
 
-// anyUnread reports whether something has come that nobody has read.
+// anyUnread reports whether the socket has unread input.
 func anyUnread(c net.Conn) bool {
 	socket, ok := c.(syscall.Conn)
 	if !ok {

@@ -14,12 +14,10 @@ import (
 // response header there, so that header and body leave in one write.
 const headroom = 512
 
-// scratchSize is the scratch that a reply has from the start: values longer
-// than this are rare and cost a buffer of their own.
+// scratchSize is the initial size of a reply's scratch space. Longer values are rare, and get their own buffer.
 const scratchSize = 1 << 10
 
-// reply is JSON under construction in guarded memory. A failure to grow
-// sticks: later calls do nothing and err tells why.
+// reply is JSON under construction in guarded memory. If it fails to grow, err is set and later calls do nothing.
 //
 //	first buffer:   scratch | headroom | JSON …
 //	later buffers:            headroom | JSON …
@@ -38,8 +36,8 @@ type reply struct {
 	own   securemem.Buffer  // what first points to
 }
 
-// begin takes memory for about size bytes of JSON. holding says that the
-// request holds a buffer already, its body.
+// begin takes memory for about size bytes of JSON. holding says that the request already holds a guarded buffer,
+// for its body.
 func (r *reply) begin(ctx context.Context, pool *securemem.Pool, size int, holding bool) error {
 	size = min(size, pool.MaxBuffer()-scratchSize-headroom)
 	get := pool.GetInto
@@ -70,7 +68,7 @@ func (r *reply) release() {
 	*r = reply{}
 }
 
-// room makes sure that n more bytes fit.
+// reserve makes sure that n more bytes fit, and reports whether they do.
 func (r *reply) room(n int) bool {
 	if cap(r.buf)-len(r.buf) >= n {
 		return r.err == nil
@@ -106,10 +104,9 @@ func (r *reply) enlarge(n int) bool {
 	return true
 }
 
-// Scratch returns guarded memory of length 0 and capacity at least n, where a
-// value can be opened before it is written with Value. The next call returns
-// the same memory or wipes it. It returns nil when there is none to be had,
-// and the next Value reports why.
+// Scratch returns guarded memory of length 0 and capacity at least n, for decrypting a value before it is passed
+// to Value. The next call reuses or wipes that memory. Scratch returns nil if no memory is available, and the
+// next call of Value returns the error.
 func (r *reply) Scratch(n int) []byte {
 	if cap(r.scratch) < n {
 		if r.err != nil {
@@ -161,8 +158,7 @@ func (r *reply) Value(quotedName, value []byte, rawJSON bool) error {
 	return nil
 }
 
-// AppendName appends name as a quoted member name with its colon, the form
-// Value wants: make it once per request.
+// AppendName appends name as a quoted member name with its colon, which is the form that Value takes.
 func AppendName(dst, name []byte) []byte {
 	return append(appendQuoted(dst, name), ':')
 }
@@ -211,16 +207,14 @@ func (r *SubjectReply) End() {
 	}
 }
 
-// Content returns what was written, in guarded memory that dies with Release,
-// or why the reply could not grow.
+// Content returns the JSON, in guarded memory that is valid until Release, or the error if the reply could not grow.
 func (r *SubjectReply) Content() ([]byte, error) { return r.buf[headroom:], r.err }
 
 // Release wipes the answer.
 func (r *SubjectReply) Release() { r.release() }
 
-// ResolveReply is the answer to POST /v1/resolve: for each id of the query
-// either Begin, Value for each field there is, End; or Missing; or
-// Unavailable. The order is free.
+// ResolveReply is the reply to POST /v1/resolve. For each id of the query, in any order, call either Missing, or
+// Unavailable, or Begin, then Value for each field, then End.
 type ResolveReply struct {
 	reply
 	partial     partial
@@ -243,9 +237,9 @@ func NewResolveReply(ctx context.Context, pool *securemem.Pool, q *Query) (*Reso
 	return r, r.err
 }
 
-// prepare estimates the memory that an answer with names and addresses needs. The first write
-// takes it. So a request holds none while it waits for shards and the audit log, and then gets
-// memory that the processor still has in its cache.
+// prepare estimates the size of the reply, for typical names and addresses, but takes no memory until the first
+// write. So a request holds none while it waits for shards and the audit log, and then gets memory that is
+// still in the processor's cache.
 func (r *ResolveReply) prepare(ctx context.Context, pool *securemem.Pool, q *Query) {
 	each := cloakroom.PseudonymTextLen + len(`"":{},`)
 	for _, name := range q.Fields {
@@ -282,7 +276,7 @@ func (r *ResolveReply) End() {
 	}
 }
 
-// Missing lists id as one the caller gets nothing of.
+// Missing lists id as one that does not exist or that the caller may not see.
 func (r *ResolveReply) Missing(id cloakroom.Pseudonym) { r.missing = appendWiping(r.missing, id) }
 
 // Unavailable lists id as one whose shard could not answer in time.
@@ -296,8 +290,8 @@ func (r *ResolveReply) OverBudget(ids []cloakroom.Pseudonym, wait time.Duration)
 	r.overBudget, r.budgetWait = ids, wait
 }
 
-// Content closes the answer and returns it, in guarded memory that dies with
-// Release, or why the reply could not grow. It is called once.
+// Content completes the JSON and returns it, in guarded memory that is valid until Release, or the error if the
+// reply could not grow. Call it only once.
 func (r *ResolveReply) Content() ([]byte, error) {
 	if r.finish(); r.err != nil {
 		return nil, r.err
@@ -315,7 +309,7 @@ func (r *ResolveReply) Release() {
 	r.subjects, r.missing, r.unavailable = 0, r.missing[:0], r.unavailable[:0]
 }
 
-// finish writes what stands after the last subject.
+// finish writes the members that follow the subjects.
 func (r *ResolveReply) finish() {
 	r.write(`},"missing":[`)
 	r.listIDs(r.missing)

@@ -80,9 +80,8 @@ func (x *exchange) get() error {
 	return x.send(http.StatusOK, typeJSON, reply.buf)
 }
 
-// fieldsOfQuery reads "fields=a,b" or "fields=a&fields=b", the only parameter. Of
-// escapes only that of the comma is decoded, which many libraries write: names need
-// none, and a query string is no place for other text.
+// fieldsOfQuery parses "fields=a,b" or "fields=a&fields=b", the only parameter. It decodes no escape but the
+// comma's, which many libraries write. Field names need none, and other text does not belong in a URL.
 func (x *exchange) fieldsOfQuery(query string) error {
 	if query == "" {
 		return nil

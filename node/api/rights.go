@@ -9,7 +9,7 @@ import (
 	"cloakroom/securemem"
 )
 
-// Rights is the part of a [Service] that carries out a person's rights. Documents are JSON.
+// Rights is the part of a [Service] that serves requests about a person's rights. Documents are JSON.
 type Rights interface {
 	// Flags returns a person's restrictions, objections and hold.
 	Flags(ctx context.Context, req *Request, id cloakroom.Pseudonym) ([]byte, error)
@@ -82,7 +82,8 @@ func (x *exchange) eraseFields() error {
 	})
 }
 
-// sendAbout answers with a document about the subject in the path. It must hold no value.
+// sendAbout calls ask for the subject in the path, and sends the document that it returns. The document is not
+// in guarded memory, so it must hold no value.
 func (x *exchange) sendAbout(ask func(cloakroom.Pseudonym) ([]byte, error)) error {
 	id, err := cloakroom.ParsePseudonym(bytesOf(x.id))
 	if err != nil {
@@ -115,7 +116,7 @@ func (x *exchange) report() error {
 	return x.send(http.StatusOK, typeJSON, reply.buf)
 }
 
-// EndWith is End for an answer that also has the members of a JSON object, which is not empty.
+// EndWith is like End, but also adds the members of object, a non-empty JSON object, to the reply.
 func (r *SubjectReply) EndWith(object []byte) {
 	if r.room(1 + len(object)) {
 		r.buf = append(append(r.buf, '}', ','), object[1:]...)

@@ -23,14 +23,14 @@ type call struct {
 	monitors bool // a health check or a scrape
 }
 
-// resource is what stands at one path.
+// resource holds the calls of one path.
 type resource struct {
 	get, put, post, patch, delete *call
 	options                       *call // nil: OPTIONS lists the methods and does nothing else
 }
 
-// The resources. Written out instead of a pattern router: a dozen paths, two
-// shapes, and nothing allocated per request.
+// The resources. A switch finds them instead of a pattern router: the paths are few and simple, and a switch
+// allocates nothing.
 var (
 	resolveResource = resource{
 		post: &call{name: "resolve", serve: (*exchange).resolve, body: MaxResolveBytes},
@@ -78,11 +78,11 @@ var (
 
 func reader(get *call) resource { return resource{get: get} }
 
-// probe is a reader for health checks, some of which send OPTIONS.
+// probe returns a resource for health checks, some of which send OPTIONS instead of GET.
 func probe(get *call) resource { return resource{get: get, options: get} }
 
-// findCall finds what the request asks for. It sets x.id, and the Allow header
-// for OPTIONS and for a method that the resource does not know.
+// findCall returns the call for the request's path and method. It sets x.id. It also sets the Allow header, for
+// OPTIONS and for a method that the resource does not support.
 func (x *exchange) findCall() (*call, error) {
 	res := x.findResource(httpspec.Path(x.r))
 	if res == nil {

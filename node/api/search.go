@@ -37,7 +37,7 @@ type Found struct {
 
 var searchResource = resource{post: &call{name: "search", serve: (*exchange).search, body: MaxResolveBytes}}
 
-// search serves POST /v1/search. It is a POST because a query must not stand in a URL.
+// search serves POST /v1/search. It is a POST because the search text must not appear in a URL.
 func (x *exchange) search() (err error) {
 	s, purpose := Search{Limit: defaultHits}, x.req.Purpose
 	if securemem.Do(func() { err = x.decoder.search(x.req.Body, &s, &purpose) }); err != nil {

@@ -24,9 +24,8 @@ var (
 	soon        = []string{"1"}
 )
 
-// send writes an answer: header and content in one write, from guarded memory
-// to the socket. buf has headroom in front. Other headers are set before. An answer
-// without content has no contentType.
+// send writes header and content with one write, straight from buf, which has headroom in front. Set any other
+// headers first. contentType is nil for a reply without content.
 func (x *exchange) send(status int, contentType []string, buf []byte) error {
 	x.settle()
 	x.sent, x.answer = true, status
@@ -34,7 +33,7 @@ func (x *exchange) send(status int, contentType []string, buf []byte) error {
 		x.last = true
 	}
 	now := x.now()
-	x.conn.socket.SetWriteDeadline(now.Add(x.server.limits.Write)) //nolint:errcheck // as in socket
+	x.conn.socket.SetWriteDeadline(now.Add(x.server.limits.Write)) //nolint:errcheck // a socket never fails here
 	x.payload.buf = buf
 	var err error
 	if x.w == nil {
@@ -83,7 +82,7 @@ func (x *exchange) sendHTTP(status int, contentType []string) error {
 	return c.flush()
 }
 
-// begin starts an answer without values, in memory of the exchange.
+// begin returns an ordinary buffer with headroom, for a reply without values.
 func (x *exchange) begin() []byte {
 	if x.plain == nil {
 		x.plain = make([]byte, headroom, 4<<10)
@@ -91,7 +90,7 @@ func (x *exchange) begin() []byte {
 	return x.plain[:headroom]
 }
 
-// sendPlain sends what was appended to begin.
+// sendPlain sends and wipes buf, an ordinary buffer with headroom such as begin returns.
 func (x *exchange) sendPlain(status int, contentType []string, buf []byte) error {
 	if cap(buf) <= 64<<10 {
 		x.plain = buf[:headroom]
@@ -100,7 +99,7 @@ func (x *exchange) sendPlain(status int, contentType []string, buf []byte) error
 	return x.send(status, contentType, buf)
 }
 
-// sendFixed reads and drops the body and answers content.
+// sendFixed discards the body and replies with content.
 func (x *exchange) sendFixed(content []byte) error {
 	if x.r.ContentLength != 0 {
 		if _, err := x.readBody(MaxBatchBody); err != nil {
@@ -114,14 +113,14 @@ func (x *exchange) sendFixed(content []byte) error {
 	return x.send(http.StatusOK, typeJSON, append(r.buf, content...))
 }
 
-// logCause logs a cause that the caller is not told.
+// logCause logs the cause of an internal error, which the caller does not see.
 func (x *exchange) logCause(p problem.Kind, err error) {
 	if p.Status == http.StatusInternalServerError {
 		x.server.log.Error("request failed", slog.String("request", x.req.ID.String()), slog.Any("error", err))
 	}
 }
 
-// fail answers an error.
+// fail sends err as a problem document.
 func (x *exchange) fail(err error) {
 	p := problem.Data.Of(err)
 	x.logCause(p, err)
@@ -139,7 +138,7 @@ func (x *exchange) fail(err error) {
 	x.sendPlain(p.Status, typeProblem, buf) //nolint:errcheck // always nil
 }
 
-// retryAfter is the time that err asks for, in whole seconds, or one second.
+// retryAfter returns the Retry-After header for err: its wait rounded up to seconds, and at least one.
 func retryAfter(err error) []string {
 	var wait interface{ RetryAfter() time.Duration }
 	if !errors.As(err, &wait) {

@@ -18,7 +18,7 @@ import (
 	"cloakroom/securemem"
 )
 
-// Server is a front door on one listener.
+// Server is the API server on one listener.
 type Server struct {
 	service Service
 	pool    *securemem.Pool
@@ -35,20 +35,20 @@ type Server struct {
 	publicMetrics func(refusal error) http.Handler
 
 	streams streams
-	ending  context.Context // over when streams have to end
+	ending  context.Context // canceled when the streams must end
 	end     context.CancelFunc
 
 	listener  net.Listener
 	http      *http.Server
 	exchanges sync.Pool // of *exchange, which hold no plaintext
 
-	opened   atomic.Bool   // Serve was called, or comes too late
+	opened   atomic.Bool   // Serve or Close was called
 	leaving  atomic.Bool   // every answer is the last of its connection
-	refusing atomic.Bool   // nobody new is let in
-	accepted chan struct{} // closed when all who were let in are in conns
-	closing  atomic.Bool   // what is read now is not answered any more
+	refusing atomic.Bool   // new connections are refused
+	accepted chan struct{} // closed when the accept loop has ended
+	closing  atomic.Bool   // new requests are refused
 	inFlight atomic.Int64
-	most     atomic.Int64 // requests at the same time
+	most     atomic.Int64 // Limits.Requests
 	requests atomic.Uint64
 	shed     atomic.Uint64
 	refused  atomic.Uint64
@@ -58,10 +58,10 @@ type Server struct {
 
 	mu     sync.Mutex
 	conns  map[*conn]struct{} // open
-	places int                // for connections
+	places int                // Limits.Connections
 }
 
-// Stats are the front door's counters.
+// Stats are the server's counters.
 type Stats struct {
 	Connections int    // open
 	InFlight    int    // requests being served
@@ -72,12 +72,12 @@ type Stats struct {
 	Dropped     uint64 // streams ended because the caller did not read
 
 	Congested        uint64 // requests that failed, in whole or in part, because guarded memory or a queue was full
-	Evicted          uint64 // connections without a token that were closed to make room
+	Evicted          uint64 // unauthenticated connections that were closed for new ones
 	StreamsOverLimit uint64 // refused by Limits.Streams
 	StreamsOverEach  uint64 // refused by Limits.StreamsEach
 }
 
-// New builds a front door; [Server.Serve] opens it.
+// New returns a server. Call [Server.Serve] to start it.
 func New(cfg Config) (*Server, error) {
 	cfg, err := cfg.clone()
 	if err != nil {
@@ -128,9 +128,9 @@ func (s *Server) newHTTP() *http.Server {
 	}
 }
 
-// Limit changes how many connections, requests and streams are served at the same time.
-// What is over a new limit goes on to its end. The other limits stay as they
-// are. It returns what is wrong with limits, and then changes nothing.
+// Limit changes how many connections, requests and streams are served at the same time, and ignores the other
+// limits. It interrupts nothing that exceeds a new limit. If limits is invalid, it changes nothing and returns
+// an error.
 func (s *Server) Limit(limits Limits) error {
 	limits.fill()
 	if err := limits.check(); err != nil {
@@ -177,8 +177,8 @@ func baseConn(c net.Conn) *conn {
 	return c.(*conn)
 }
 
-// onState wipes what net/http has read from a connection that it is about to
-// close because the server closes: it does so without a further Read.
+// onState tracks net/http's connection states. While the server closes, it wipes the input, because net/http
+// then closes connections without a further Read.
 func (s *Server) onState(c net.Conn, state http.ConnState) {
 	if state == http.StateIdle || state == http.StateClosed {
 		baseConn(c).token.Reset()
@@ -193,7 +193,7 @@ func (s *Server) onState(c net.Conn, state http.ConnState) {
 	}
 }
 
-// doorway wraps accepted connections and refuses those over the limit.
+// limitListener wraps accepted connections and refuses those over the limit.
 type doorway struct {
 	net.Listener
 	server *Server
@@ -209,14 +209,14 @@ func (d doorway) Accept() (net.Conn, error) {
 			}
 		case d.server.allTaken(err):
 			return nil, http.ErrServerClosed
-		case !errors.Is(err, os.ErrDeadlineExceeded): // there are more to take
+		case !errors.Is(err, os.ErrDeadlineExceeded): // acceptDone has extended the deadline
 			return nil, err
 		}
 	}
 }
 
-// admit wraps an accepted connection, or answers that there are too many and
-// returns nil. Where all places are taken one of a stranger is given away.
+// admit wraps and registers an accepted connection. At the limit it evicts an unauthenticated connection. If
+// there is none, it rejects the new connection and returns nil.
 func (s *Server) admit(raw net.Conn) net.Conn {
 	c, wrapped := s.wrap(raw)
 	s.mu.Lock()
@@ -228,12 +228,12 @@ func (s *Server) admit(raw net.Conn) net.Conn {
 		room = out != nil
 	}
 	if room {
-		s.conns[c] = struct{}{} // whole: it may be closed from now on
+		s.conns[c] = struct{}{} // from now on, other goroutines may close c
 	}
 	s.mu.Unlock()
 	if out != nil {
 		s.evicted.Add(1)
-		out.socket.Conn.Close() //nolint:errcheck // its goroutine finds out, and wipes
+		out.socket.Conn.Close() //nolint:errcheck // its goroutine notices, and wipes the buffers
 	}
 	if !room {
 		s.refused.Add(1)
@@ -243,9 +243,8 @@ func (s *Server) admit(raw net.Conn) net.Conn {
 	return wrapped
 }
 
-// stranger returns a connection that has shown no token and waits for no answer,
-// nil if there is none: any of them, so that nobody can tell whose turn it is.
-// It needs mu.
+// evictable returns an unauthenticated connection that is not being served, or nil. Map order makes the choice
+// unpredictable. The caller must hold mu.
 func (s *Server) stranger() *conn {
 	for c := range s.conns {
 		if !c.known.Load() && c.until.Load() != 0 {
@@ -255,7 +254,7 @@ func (s *Server) stranger() *conn {
 	return nil
 }
 
-// wrap returns the connection as this room knows it and as net/http does.
+// wrap returns the conn for raw, and the net.Conn to give to net/http.
 func (s *Server) wrap(raw net.Conn) (*conn, net.Conn) {
 	c := &conn{server: s, socket: newSocket(raw)}
 	c.direct.conn = c
@@ -271,8 +270,8 @@ func (s *Server) wrap(raw net.Conn) (*conn, net.Conn) {
 	return c, secureConn{c, secure}
 }
 
-// crowded is the answer to a connection too many. A fresh connection has room
-// for it in its send buffer, so writing it does not wait.
+// overloadedReply is sent to a connection over the limit. It fits the send buffer of a new connection, so the
+// write does not block.
 const crowded = "HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nConnection: close\r\nContent-Length: 0\r\n\r\n"
 
 func (s *Server) turnAway(raw net.Conn) {
@@ -280,7 +279,7 @@ func (s *Server) turnAway(raw net.Conn) {
 		raw.SetWriteDeadline(time.Now().Add(10 * time.Millisecond)) //nolint:errcheck // closed next
 		raw.Write([]byte(crowded))                                  //nolint:errcheck // closed next
 	}
-	raw.Close() //nolint:errcheck // nothing was promised
+	raw.Close() //nolint:errcheck // the connection is rejected anyway
 }
 
 func (s *Server) forget(c *conn) {
@@ -289,8 +288,7 @@ func (s *Server) forget(c *conn) {
 	s.mu.Unlock()
 }
 
-// silentLog takes what net/http would log. Its texts may quote the client, so
-// only the fact is logged.
+// silentLog receives net/http's log. Those messages may quote the client, so it logs only that there was one.
 type silentLog struct{ log *slog.Logger }
 
 func (l silentLog) Write(p []byte) (int, error) {

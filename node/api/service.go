@@ -1,15 +1,15 @@
-// Package api is the front door of a node: HTTP/1.1 with and without TLS. It
-// decodes requests in place from guarded buffers, bounds them, asks the
-// [Service] and encodes the answer into a guarded buffer that goes straight to
-// the socket. It owns connections, limits, problem types and the JSON on the
-// wire.
+// Package api is a node's HTTP/1.1 API server, with or without TLS. It owns connections, limits and the JSON on
+// the wire. It decodes each request in place in a guarded buffer, calls the [Service], and writes the reply
+// from a guarded buffer straight to the socket.
 //
-// It never sees a key or a sealed record, never decides what a caller may do,
-// and never turns a value into a Go string. What net/http and crypto/tls leave
-// in their buffers is wiped by the connection wrappers (DESIGN.md).
+// Create a [Server] with [New] and run [Server.Serve]. To stop it without losing requests, call
+// [Server.Farewell] and later [Server.Close]. [Server.Cut] stops it abruptly. A Service receives a [Request]
+// with each call, and writes values into a [SubjectReply] or a [ResolveReply].
 //
-// A [Server] is safe for concurrent use; requests and replies belong to the
-// goroutine that serves them.
+// The package never sees a key or an encrypted record, never decides what a caller may do, and never turns a
+// value into a Go string. Its connection wrappers wipe the buffers of net/http and crypto/tls (DESIGN.md).
+//
+// A Server is safe for concurrent use. Requests and replies belong to the goroutine that serves them.
 package api
 
 import (
@@ -25,14 +25,12 @@ type Caller interface {
 	Name() string
 }
 
-// Service is what the front door asks of the node. Every []byte in a request
-// aliases guarded memory (or a header) and dies when the call returns: the
-// service copies what it keeps, and only into guarded memory. The ctx of Get and
-// Resolve may serve another request afterwards, unless its Done was called.
+// Service handles the requests that the server has decoded. Every []byte in a request points into guarded memory
+// or a header, and is valid only during the call. To keep one, the service must copy it into guarded memory. The
+// ctx of Get and Resolve may be reused for another request, unless its Done method was called.
 //
-// Errors are the sentinels of package cloakroom (wrapped is fine); an error
-// with a method RetryAfter() time.Duration sets the Retry-After header.
-// Anything else is "internal error" to the caller and a logged cause.
+// Errors are the sentinels of package cloakroom, which may be wrapped. An error with a method RetryAfter()
+// time.Duration sets the Retry-After header. Any other error is logged, and the caller sees "internal error".
 type Service interface {
 	// Authenticate finds the caller by its token, or returns
 	// [cloakroom.ErrUnauthenticated]. It must not keep or change token.
@@ -40,15 +38,13 @@ type Service interface {
 
 	// Deposit stores a new subject under an id the service draws.
 	Deposit(ctx context.Context, req *Request, d *Deposit) (Deposited, error)
-	// DepositBatch stores each item whole or not at all and fills results,
-	// which has the length of items. An error (Faults for all faulty items)
-	// means that nothing was written; otherwise an item's own failure stands
-	// in its Deposited.Err.
+	// DepositBatch stores each item atomically and fills results, which has the length of items. An error means
+	// that nothing was written; Faults then lists all faulty items. Otherwise each item's error is in its result.
 	DepositBatch(ctx context.Context, req *Request, items []Deposit, results []Deposited) error
 	// Put creates or replaces the subject with this id.
 	Put(ctx context.Context, req *Request, id cloakroom.Pseudonym, d *Deposit) (Deposited, error)
-	// Upsert creates, or finds and replaces, the subject whom an issuer has a
-	// name for. It answers with the pseudonym of the deposit's domain.
+	// Upsert creates, or finds and replaces, the subject of a source. It returns the pseudonym in the
+	// deposit's domain.
 	Upsert(ctx context.Context, req *Request, source *Source, d *Deposit) (Deposited, error)
 	// FindOrCreate is like Upsert, but replaces no value.
 	FindOrCreate(ctx context.Context, req *Request, source *Source, d *Deposit) (Deposited, error)
@@ -68,7 +64,7 @@ type Service interface {
 	Search(ctx context.Context, req *Request, s *Search, subjects *ResolveReply) (Found, error)
 	// Arrange filters and sorts the given people by a field.
 	Arrange(ctx context.Context, req *Request, a *Arrange) (Arranged, error)
-	// Erase removes the subject for good and returns the receipt, as JSON.
+	// Erase removes the subject permanently and returns the receipt, as JSON.
 	Erase(ctx context.Context, req *Request, id cloakroom.Pseudonym) (receipt []byte, err error)
 	// FilesReceipt returns the statement that no file holds an erased subject any more, as
 	// JSON, or else how many nodes have yet to report that.
@@ -76,21 +72,20 @@ type Service interface {
 
 	Rights
 
-	// Events opens a stream of changes that goes on behind cursor, or with the
-	// present when it is empty. ctx is for the opening alone.
+	// Events opens a stream of the changes after cursor, or from now on if cursor is empty. ctx covers only
+	// the opening.
 	Events(ctx context.Context, req *Request, cursor []byte) (EventStream, error)
 
 	// Schema and SetSchema return the schema as JSON; body is raw JSON whose
 	// syntax has been checked (strict, no duplicates).
 	Schema(ctx context.Context, req *Request) ([]byte, error)
 	SetSchema(ctx context.Context, req *Request, body []byte) ([]byte, error)
-	// PreviewSchema returns, as JSON, how many stored values that body would end early.
+	// PreviewSchema returns, as JSON, how many stored values the schema in body would expire early.
 	PreviewSchema(ctx context.Context, req *Request, body []byte) ([]byte, error)
 
-	// Refused is told of a request to a call that the front door turned away
-	// before the service was asked, so that it is recorded too. req.Caller is
-	// nil if the caller is unknown; call is a name of this package. An error
-	// takes the place of why.
+	// Refused audits a request that the server refused before it called the service. req.Caller is nil if the
+	// caller is unknown. call is this package's name for the call. If Refused returns an error, the server
+	// sends that instead of why.
 	Refused(ctx context.Context, req *Request, call string, why error) error
 
 	// PublicKeys returns the public signing keys, present and past, as JSON. A node
@@ -101,16 +96,15 @@ type Service interface {
 	// Ready reports whether this node can answer; body is JSON for
 	// /readyz?verbose and may be nil. err is ErrSealed, ErrStarting, ...
 	Ready(verbose bool) (body []byte, err error)
-	// Metrics serves the node's metrics to req.Caller, or returns
-	// [cloakroom.ErrDenied].
+	// Metrics returns a handler for the node's metrics, or [cloakroom.ErrDenied] if req.Caller may not see them.
 	Metrics(ctx context.Context, req *Request) (http.Handler, error)
 }
 
-// RequestID names one request in problems, logs and the audit trail. It is
-// random and made here, never the caller's text.
+// RequestID identifies one request in problems, logs and the audit trail. The server draws it at random, so a
+// caller cannot choose it.
 type RequestID [16]byte
 
-// Request is what every call carries beside its body.
+// Request holds the caller, the headers and the raw body of a call.
 type Request struct {
 	Caller Caller
 	ID     RequestID
@@ -136,14 +130,14 @@ type Request struct {
 	// IfAbsent is "If-None-Match: *" on a Put or an Upsert, or "if_absent" in a batch. If the subject exists, the
 	// service writes nothing and returns [cloakroom.ErrVersion].
 	IfAbsent bool
-	// BlockSource has an Erase block the sources of the subject.
+	// BlockSource makes Erase also block the sources of the subject.
 	BlockSource bool
 	// Body is the body as received; decoded values never overwrite it.
 	Body []byte
-	// Recorded is set by the service once the request stands in its audit log.
+	// Recorded is set by the service if it audits the request itself. Refused is then not called.
 	Recorded bool
-	// ReplyIndex is what the service answers as Cloakroom-Index: visible
-	// ASCII, appended by the service to ReplyIndex[:0].
+	// ReplyIndex is the Cloakroom-Index header of the reply. The service appends visible ASCII to
+	// ReplyIndex[:0].
 	ReplyIndex []byte
 }
 
@@ -166,10 +160,10 @@ type FieldValue struct {
 	Name  []byte
 	Kind  ValueKind
 	Value []byte
-	Raw   []byte // of a String: as it stands in the body, quotes and escapes included
+	Raw   []byte // of a String: its text in the body, with quotes and escapes
 }
 
-// Deposit is what a deposit carries. Names within Fields are distinct.
+// Deposit is the content of a write for one subject. Names within Fields are distinct.
 type Deposit struct {
 	ID     cloakroom.Pseudonym // of a batch item, when HasID
 	HasID  bool
@@ -188,7 +182,7 @@ type FieldTTL struct {
 	TTL  time.Duration
 }
 
-// TTLOf returns how long the caller wants a field kept, and whether it says.
+// TTLOf returns the time to live that the caller gave for a field, and whether it gave one.
 func (d *Deposit) TTLOf(field string) (time.Duration, bool) {
 	for i := range d.TTLs {
 		if string(d.TTLs[i].Name) == field {
@@ -198,8 +192,8 @@ func (d *Deposit) TTLOf(field string) (time.Duration, bool) {
 	return d.TTL, d.HasTTL
 }
 
-// Source is who a subject is to an issuer: an identity provider and its name
-// for the person. Both are personal data and lie in guarded memory.
+// Source is a login identity: an identity provider and its name for the person. Both are personal data and are
+// in guarded memory.
 type Source struct {
 	Issuer  []byte // 1 to MaxIssuerBytes
 	Subject []byte // 1 to MaxSourceBytes
@@ -220,6 +214,6 @@ type Query struct {
 	Fields [][]byte              // distinct names, as the caller wrote them
 	Form   []byte                // empty: the form of the grant
 
-	// PartialBudget asks for the people who count already, if a budget has no room for all.
+	// PartialBudget asks for the people who are already counted, if not all fit the budget.
 	PartialBudget bool
 }

@@ -7,7 +7,7 @@ import (
 	"cloakroom/internal/httpspec"
 )
 
-// monitorPlaces is how many requests for /readyz and /metrics are served over the limit.
+// monitorSlots is how many requests for /readyz and /metrics are served over the limit.
 const monitorPlaces = 16
 
 // overLimit answers a request that exceeds Limits.Requests. It sheds all but health checks

@@ -8,19 +8,18 @@ import (
 	"time"
 )
 
-// socket is an accepted connection whose deadlines are set in the kernel's
-// poller only when they matter. net/http moves them five times per request;
-// here a move is one store, and a read or write that finds an earlier deadline
-// armed than it was given arms its own and goes on.
+// socket is an accepted connection that passes deadlines to the poller only when necessary. net/http changes
+// them five times per request, and here each change is one atomic store. If a deadline from an earlier call
+// fires too soon, Read or Write arms the current deadline and continues.
 //
-// SetReadDeadline and SetWriteDeadline act on the next Read and Write: they do
-// not interrupt one that is under way. Close does.
+// SetReadDeadline and SetWriteDeadline affect the next Read and Write. They do not interrupt one that is in
+// progress, but Close does.
 type socket struct {
 	net.Conn
 	base time.Time // monotonic origin of the times below
 
 	readWant, writeWant   atomic.Int64 // ns since base, 0: none
-	readArmed, writeArmed int64        // what the poller was told; of the goroutine that reads, or writes
+	readArmed, writeArmed int64        // the poller's deadlines; owned by the reading and the writing goroutine
 
 	ahead ahead
 }
@@ -49,8 +48,7 @@ func (s *socket) readWithin(d time.Duration) { s.readWant.Store(s.in(d)) }
 // in returns the time d from now, in nanoseconds since base.
 func (s *socket) in(d time.Duration) int64 { return int64(time.Since(s.base) + d) }
 
-// since turns a deadline into nanoseconds since base; a time before base is
-// long past.
+// since converts a deadline to nanoseconds since base. The zero time gives 0, and any time before base gives 1.
 func (s *socket) since(t time.Time) int64 {
 	if t.IsZero() {
 		return 0
@@ -75,7 +73,7 @@ func (s *socket) Read(p []byte) (int, error) {
 		if err == nil || n > 0 || s.readArmed == want || !errors.Is(err, os.ErrDeadlineExceeded) {
 			return n, err
 		}
-		s.armRead(want) // an earlier wait had armed it
+		s.armRead(want) // an outdated deadline has fired
 	}
 }
 

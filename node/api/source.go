@@ -38,8 +38,8 @@ func (x *exchange) writeBySource(write func(context.Context, *Request, *Source, 
 	return x.sendDeposited(status, &done)
 }
 
-// lookUp serves POST /v1/subjects/by-source/lookup. It is a POST because a source is
-// personal data, and must not stand in a URL.
+// lookUp serves POST /v1/subjects/by-source/lookup. It is a POST because a source is personal data, and must
+// not appear in a URL.
 func (x *exchange) lookUp() (err error) {
 	var source Source
 	var domain []byte

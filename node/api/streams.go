@@ -8,8 +8,7 @@ import (
 	"cloakroom"
 )
 
-// streams counts the streams that are open, and keeps them within their
-// limits: one caller's must not take the places of all others.
+// streams counts the open streams and enforces their limits, so that one principal cannot take all slots.
 type streams struct {
 	limit, each int
 
@@ -20,13 +19,13 @@ type streams struct {
 
 	mu    sync.Mutex
 	all   int
-	named map[string]int // by principal, none at 0
+	named map[string]int // by principal; zero counts are deleted
 }
 
 var errNoStream = fmt.Errorf("open stream: %w", cloakroom.ErrOverloaded)
 
-// enter takes a place. It returns [cloakroom.ErrOverloaded] when the node has
-// none left, [cloakroom.ErrRate] when the principal has all it may have.
+// enter takes a slot. It returns [cloakroom.ErrOverloaded] if the node has none left, and [cloakroom.ErrRate]
+// if the principal has reached its limit.
 func (s *streams) enter(principal string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -43,7 +42,7 @@ func (s *streams) enter(principal string) error {
 	return nil
 }
 
-// leave gives the place back.
+// leave releases the slot.
 func (s *streams) leave(principal string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

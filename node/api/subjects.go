@@ -146,7 +146,7 @@ func (x *exchange) sendDeposited(status int, done *Deposited) error {
 	return x.sendPlain(status, typeJSON, appendDeposited(x.begin(), done))
 }
 
-// setIndex sets the Cloakroom-Index header to what the service said.
+// setIndex sets the Cloakroom-Index header, if the service has supplied one.
 func (x *exchange) setIndex() {
 	if len(x.req.ReplyIndex) > 0 {
 		x.header()["Cloakroom-Index"] = []string{string(x.req.ReplyIndex)}

@@ -8,7 +8,7 @@ import (
 	"cloakroom/internal/problem"
 )
 
-// sendJSON sends what the service encoded; it holds no values.
+// sendJSON sends content with status 200. content must hold no values.
 func (x *exchange) sendJSON(content []byte) error {
 	return x.sendPlain(http.StatusOK, typeJSON, append(x.begin(), content...))
 }
@@ -94,7 +94,7 @@ func (x *exchange) readyz() error {
 	return x.sendJSON(content)
 }
 
-// metrics serves GET /metrics to whom the service lets see them.
+// metrics serves GET /metrics, if the service allows it.
 func (x *exchange) metrics() error {
 	handler, err := x.server.service.Metrics(x.ctx, &x.req)
 	if err != nil {
@@ -127,8 +127,7 @@ func (x *exchange) sendPage(handler http.Handler) error {
 	return x.sendPlain(page.status, contentType, append(x.begin(), page.body.Bytes()...))
 }
 
-// capture takes a page of another handler, so that every answer leaves the
-// server on one path.
+// capture records the response of another handler, so that it can be sent through [exchange.send].
 type capture struct {
 	header http.Header
 	status int
