@@ -28,13 +28,13 @@ const (
 
 // eventStream is one subscription. Only the goroutine of its connection uses it.
 type eventStream struct {
-	service   *Service
-	caller    *caller
-	entry     gate.Entry
-	rulesHash rulesHash
-	sub       *events.Subscription
-	begun     time.Duration // on the node's clock
-	lastSent  time.Duration
+	service  *Service
+	caller   *caller
+	entry    gate.Entry
+	print    print
+	sub      *events.Subscription
+	begun    time.Duration // on the node's clock
+	lastSent time.Duration
 
 	helloSent bool
 	gap       bool // a reset is due
@@ -55,7 +55,7 @@ func (s *Service) Events(ctx context.Context, req *api.Request, at []byte) (api.
 		return nil, err
 	}
 	e := &eventStream{
-		service: s, caller: c, entry: entry, rulesHash: rulesHashOf(c), begun: s.uptime(),
+		service: s, caller: c, entry: entry, print: printOf(c), begun: s.uptime(),
 		more: true, batch: make([]events.Change, eventBatch),
 	}
 	marks, err := s.resumeAt(e, at)
@@ -81,7 +81,7 @@ func (s *Service) resumeAt(e *eventStream, sealed []byte) ([]uint64, error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.rulesHash != e.rulesHash || len(c.marks) != len(e.caller.rules.view.Shards) {
+	if c.print != e.print || len(c.marks) != len(e.caller.rules.view.Shards) {
 		return nil, nil
 	}
 	marks := make([]uint64, len(c.marks))
@@ -135,8 +135,8 @@ func (e *eventStream) recheck() error {
 			return cloakroom.ErrUnauthenticated
 		}
 		e.caller = c
-		if now := rulesHashOf(c); now != e.rulesHash {
-			e.rulesHash, e.gap = now, true
+		if now := printOf(c); now != e.print {
+			e.print, e.gap = now, true
 			e.sub.Skip()
 		}
 	}
@@ -224,7 +224,7 @@ func (s *Service) writeChanges(reply *api.EventReply, changes []events.Change) e
 // seal returns the encrypted cursor of the stream's current position.
 func (e *eventStream) seal() []byte {
 	e.marks = e.sub.Marks(e.marks[:0])
-	c := cursor{rulesHash: e.rulesHash, marks: make([]mark, len(e.marks))}
+	c := cursor{print: e.print, marks: make([]mark, len(e.marks))}
 	for i, index := range e.marks {
 		c.marks[i] = mark{e.service.cluster.Generation(cloakroom.ShardID(i)), index}
 	}

@@ -14,7 +14,7 @@ import (
 //
 //	offset  size  content
 //	0       1     format, 1
-//	1       8     hash of the subscriber's rules ([rulesHashOf])
+//	1       8     hash of the subscriber's rules ([printOf])
 //	9       …     for each shard in order: generation, index (uvarints)
 
 const cursorFormat = 1
@@ -24,8 +24,8 @@ var opaqueCursor = opaqueKind{"cursor/tag", "cursor/stream"}
 
 // cursor is the position of a subscriber.
 type cursor struct {
-	rulesHash rulesHash
-	marks     []mark // by shard
+	print print
+	marks []mark // by shard
 }
 
 // mark is a subscriber's position in the log of one shard.
@@ -34,12 +34,12 @@ type mark struct {
 	index      uint64
 }
 
-// rulesHash identifies the grant and schema under which a subscriber received changes. If either changes,
+// print is a fingerprint of the grant and schema under which a subscriber received changes. If either changes,
 // the subscriber may have cached values whose changes it is not sent.
-type rulesHash [8]byte
+type print [8]byte
 
-// rulesHashOf hashes the caller's name, its grant and the schema epoch.
-func rulesHashOf(c *caller) (p rulesHash) {
+// printOf hashes the caller's name, its grant and the schema epoch.
+func printOf(c *caller) (p print) {
 	h := sha256.New()
 	h.Write(mustJSON(struct {
 		Name   string
@@ -72,7 +72,7 @@ func (o Opaque) openCursor(sealed []byte) (*cursor, error) {
 // append appends the plaintext of c to dst.
 func (c *cursor) append(dst []byte) []byte {
 	dst = append(dst, cursorFormat)
-	dst = append(dst, c.rulesHash[:]...)
+	dst = append(dst, c.print[:]...)
 	for _, m := range c.marks {
 		dst = binary.AppendUvarint(dst, uint64(m.generation))
 		dst = binary.AppendUvarint(dst, m.index)
@@ -83,10 +83,10 @@ func (c *cursor) append(dst []byte) []byte {
 // readCursor parses the plaintext of a cursor. It accepts only the exact encoding of [cursor.append].
 func readCursor(body []byte) (*cursor, error) {
 	c := &cursor{}
-	if len(body) < 1+len(c.rulesHash) || body[0] != cursorFormat {
+	if len(body) < 1+len(c.print) || body[0] != cursorFormat {
 		return nil, errCursor
 	}
-	body = body[1+copy(c.rulesHash[:], body[1:]):]
+	body = body[1+copy(c.print[:], body[1:]):]
 	for len(body) > 0 {
 		var pair [2]uint64
 		for i := range pair {

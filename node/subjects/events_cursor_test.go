@@ -17,7 +17,7 @@ func TestCursorFormat(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &cursor{rulesHash: rulesHash{1, 2, 3, 4, 5, 6, 7, 8}, marks: []mark{{1, 0}, {300, 1 << 40}, {1<<32 - 1, 1<<64 - 1}}}
+	c := &cursor{print: print{1, 2, 3, 4, 5, 6, 7, 8}, marks: []mark{{1, 0}, {300, 1 << 40}, {1<<32 - 1, 1<<64 - 1}}}
 	text := c.append(nil)
 	if got, want := hex.EncodeToString(text), strings.TrimSpace(string(golden)); got != want {
 		t.Errorf("got %s, want %s", got, want)
@@ -47,8 +47,8 @@ func FuzzCursor(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if retryable := c.append(nil); string(retryable) != string(body) {
-			t.Errorf("%x was read, and is written as %x", body, retryable)
+		if again := c.append(nil); string(again) != string(body) {
+			t.Errorf("%x was read, and is written as %x", body, again)
 		}
 	})
 }

@@ -42,8 +42,8 @@ func FuzzIndex(f *testing.F) {
 			}
 			return
 		}
-		if retryable := writeIndex(nil, at[1:]); !slices.Equal(retryable, body) {
-			t.Fatalf("%x reads as %v, which writes as %x", body, at[1:], retryable)
+		if again := writeIndex(nil, at[1:]); !slices.Equal(again, body) {
+			t.Fatalf("%x reads as %v, which writes as %x", body, at[1:], again)
 		}
 	})
 }
