@@ -44,7 +44,7 @@ func (x *exchange) arrange() (err error) {
 	buf = appendIDs(buf, `,"missing":`, done.Missing)
 	if len(done.Unavailable) > 0 {
 		buf = appendIDs(buf, `,"unavailable":`, done.Unavailable)
-		x.header()["Retry-After"] = soon
+		x.header()["Retry-After"] = oneSecond
 	}
 	return x.sendPlain(http.StatusOK, typeJSON, append(buf, '}'))
 }

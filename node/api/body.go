@@ -30,7 +30,7 @@ func (x *exchange) readBody(limit int) ([]byte, error) {
 	x.body = &x.own
 	b := x.body.Bytes()
 	for n := 0; n < len(b); {
-		m, err := x.readSome(b[n:], x.bodyEnd(n))
+		m, err := x.readSome(b[n:], x.bodyDeadline(n))
 		n += m
 		if err != nil && n < len(b) {
 			return nil, err
@@ -64,7 +64,7 @@ func (x *exchange) refuseBody() error {
 		return nil
 	}
 	if x.r.ContentLength < 0 && len(x.r.Trailer) == 0 {
-		n, err := x.readSome(x.sink[:], x.unwantedEnd())
+		n, err := x.readSome(x.sink[:], x.discardDeadline())
 		clear(x.sink[:n])
 		if n == 0 && err == io.EOF {
 			return x.closeBody()
@@ -74,10 +74,10 @@ func (x *exchange) refuseBody() error {
 }
 
 // discardDeadline returns the deadline for reading a body that the call does not use.
-func (x *exchange) unwantedEnd() time.Time {
+func (x *exchange) discardDeadline() time.Time {
 	wait := x.server.limits.Stall
 	if x.req.Caller == nil {
-		wait = min(wait, strangerWait)
+		wait = min(wait, unauthenticatedTimeout)
 	}
 	return time.Now().Add(wait)
 }
@@ -97,7 +97,7 @@ func (x *exchange) readChunked(limit int) ([]byte, error) {
 			}
 			continue
 		}
-		m, err := x.readSome(b[n:], x.bodyEnd(n))
+		m, err := x.readSome(b[n:], x.bodyDeadline(n))
 		n += m
 		if err == io.EOF {
 			return b[:n], x.closeBody()
@@ -118,7 +118,7 @@ func (x *exchange) growBody(buf *securemem.Buffer, n, limit int) error {
 }
 
 // bodyDeadline returns the deadline for the rest of a body of which n bytes have arrived.
-func (x *exchange) bodyEnd(n int) time.Time {
+func (x *exchange) bodyDeadline(n int) time.Time {
 	return x.start.Add(x.server.limits.Body + time.Duration(n/bodyRate)*time.Second)
 }
 
@@ -163,13 +163,13 @@ func (x *exchange) closeBody() error {
 func (x *exchange) abandon() {
 	x.last = true
 	x.conn.linger.Store(true)
-	x.conn.retire()
+	x.conn.stopReading()
 }
 
 // discardBody disposes of an unread body before the reply is written. It reads and wipes a short body, so that
 // the connection can be reused. Otherwise the connection ends with this reply. net/http would read the body
 // through a shared buffer, which cannot be wiped.
-func (x *exchange) settle() {
+func (x *exchange) discardBody() {
 	if x.bodyDone || x.r.Body == http.NoBody || x.last {
 		return
 	}
@@ -177,7 +177,7 @@ func (x *exchange) settle() {
 		x.abandon()
 		return
 	}
-	end := x.unwantedEnd()
+	end := x.discardDeadline()
 	for total := 0; total <= maxDrain; {
 		n, err := x.readSome(x.sink[:], end)
 		clear(x.sink[:n])

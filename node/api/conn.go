@@ -23,8 +23,8 @@ var errNotGuarded = errors.New("only a guarded payload is written")
 // Only the goroutine that serves the connection may use it, except for Close and the atomic fields.
 type conn struct {
 	net.Conn                   // a socket, or a tls.Conn
-	below    *tlsrecord.Reader // between socket and TLS; nil without TLS
-	old      bool              // the connection uses TLS 1.2
+	records  *tlsrecord.Reader // between socket and TLS; nil without TLS
+	tls12    bool              // the connection uses TLS 1.2
 	socket   *socket           // the lowest layer
 	server   *Server
 	token    bearer.Guard
@@ -32,21 +32,21 @@ type conn struct {
 	direct   direct
 	phase    phase
 
-	reader  []byte // net/http's read buffer, captured at the first Read
-	header  int    // length of the request's header, 0: not known
-	came    int    // bytes handed to net/http since the header began
-	drained bool   // the last Read emptied the plaintext buffer of TLS
-	serving bool   // a handler runs
-	dead    bool   // nothing more is read
+	reader   []byte // net/http's read buffer, captured at the first Read
+	header   int    // length of the request's header, 0: not known
+	received int    // bytes handed to net/http since the header began
+	drained  bool   // the last Read emptied the plaintext buffer of TLS
+	serving  bool   // a handler runs
+	dead     bool   // nothing more is read
 
-	hold bool // hold back the next small write, which is a header
-	held []byte
-	room [headroom]byte
+	hold    bool // hold back the next small write, which is a header
+	held    []byte
+	heldBuf [headroom]byte
 
-	until  atomic.Int64 // how long Close waits, in socket time: >0 for a request to start, <0 for its header; 0: serving
-	known  atomic.Bool  // the last bearer token was valid
-	linger atomic.Bool  // input is unread: drain it, so that the client can read the reply
-	closed atomic.Bool
+	closeAfter    atomic.Int64 // how long Close waits, in socket time: >0 for a request to start, <0 for its header; 0: serving
+	authenticated atomic.Bool  // the last bearer token was valid
+	linger        atomic.Bool  // input is unread: drain it, so that the client can read the reply
+	closed        atomic.Bool
 }
 
 // phase tracks whether net/http is between two requests. An empty buffer does not prove that, because net/http
@@ -84,7 +84,7 @@ func (*payload) Read([]byte) (int, error) { return 0, errNotGuarded }
 func (c *conn) Read(p []byte) (n int, err error) {
 	if c.reader == nil {
 		c.reader, c.phase = p[:cap(p)], awaiting
-	} else if c.isWatch(p) {
+	} else if c.isBackgroundRead(p) {
 		return 0, nil
 	}
 	if c.dead {
@@ -102,7 +102,7 @@ func (c *conn) Read(p []byte) (n int, err error) {
 	c.token.Hide(p[:n])
 	c.count(p, n)
 	if n > 0 {
-		c.begun()
+		c.requestStarted()
 	}
 	if n == 0 && err != nil {
 		c.wipe()
@@ -123,27 +123,27 @@ const longAgo = 1
 
 // awaitFirst makes [Server.Close] wait up to Limits.First for the connection's first request.
 func (c *conn) awaitFirst() {
-	c.until.Store(c.socket.in(c.server.limits.First))
+	c.closeAfter.Store(c.socket.in(c.server.limits.First))
 }
 
 // requestStarted makes [Server.Close] wait up to Limits.Header for the rest of the request's header.
-func (c *conn) begun() {
-	if c.until.Load() > 0 {
-		c.until.Store(-c.socket.in(c.server.limits.Header))
+func (c *conn) requestStarted() {
+	if c.closeAfter.Load() > 0 {
+		c.closeAfter.Store(-c.socket.in(c.server.limits.Header))
 	}
 }
 
 // requestReceived makes [Server.Close] wait for the reply.
-func (c *conn) asked() {
-	if c.until.Load() != 0 {
-		c.until.Store(0)
+func (c *conn) requestReceived() {
+	if c.closeAfter.Load() != 0 {
+		c.closeAfter.Store(0)
 	}
 }
 
 // idle reports whether [Server.Close] may close the connection: no reply is owed, the wait for a request is
 // over, and no input is unread.
-func (c *conn) silent() bool {
-	until := c.until.Load()
+func (c *conn) idle() bool {
+	until := c.closeAfter.Load()
 	until = max(until, -until)
 	return until != 0 && until < c.socket.since(time.Now()) && !anyUnread(c.socket.Conn)
 }
@@ -152,10 +152,10 @@ func (c *conn) silent() bool {
 // request.
 func (c *conn) count(p []byte, n int) {
 	if c.serving {
-		c.came += n
+		c.received += n
 		return
 	}
-	c.came, c.header = n, 0
+	c.received, c.header = n, 0
 	if n > 0 && &p[0] == &c.reader[0] { // the buffer was empty
 		c.header = headerLength(p[:n])
 	}
@@ -175,27 +175,27 @@ func headerLength(text []byte) (n int) {
 // bodyRead wipes the buffers of net/http and crypto/tls after a body of that length was copied out. If the
 // client has already sent more, it leaves the wiping to the next Read.
 func (c *conn) bodyRead(length int) {
-	if c.header == 0 || c.came != c.header+length || !c.drained {
+	if c.header == 0 || c.received != c.header+length || !c.drained {
 		return
 	}
 	clear(c.reader)
-	if c.below != nil {
-		c.below.Wipe()
+	if c.records != nil {
+		c.records.Wipe()
 	}
 }
 
 // isBackgroundRead reports whether p is the one byte that net/http reads during a handler to detect a closed
 // connection. Read returns immediately for it, which saves a system call and a wake-up. The request's deadline
 // limits the handler instead. A read into the last byte of net/http's buffer is an ordinary read.
-func (c *conn) isWatch(p []byte) bool {
+func (c *conn) isBackgroundRead(p []byte) bool {
 	return len(p) == 1 && cap(p) == 1 && &p[0] != &c.reader[len(c.reader)-1]
 }
 
 // Write writes p, a buffer of net/http, and clears it. A write while no handler runs means that net/http is
 // refusing the request itself and will close the connection. Write then wipes the input and stops reading.
 func (c *conn) Write(p []byte) (int, error) {
-	if c.hold && len(c.held) == 0 && len(p) <= len(c.room) {
-		c.held = append(c.room[:0], p...)
+	if c.hold && len(c.held) == 0 && len(p) <= len(c.heldBuf) {
+		c.held = append(c.heldBuf[:0], p...)
 		clear(p) // Location names a pseudonym
 		return len(p), nil
 	}
@@ -203,7 +203,7 @@ func (c *conn) Write(p []byte) (int, error) {
 		return 0, err
 	}
 	if !c.serving {
-		c.retire()
+		c.stopReading()
 	}
 	n, err := c.write(p)
 	clear(p)
@@ -224,9 +224,9 @@ func (c *conn) flush() error {
 // write writes p. Over TLS 1.3, p may contain values only if it is padded to a safe length (padding.go).
 func (c *conn) write(p []byte) (int, error) {
 	switch {
-	case c.below == nil:
+	case c.records == nil:
 		return c.Conn.Write(p)
-	case c.old:
+	case c.tls12:
 		return tlsrecord.WriteOld(c.Conn, p)
 	}
 	return tlsrecord.Write(c.Conn, p)
@@ -239,7 +239,7 @@ func (c *conn) ReadFrom(src io.Reader) (int64, error) {
 	if !ok {
 		return 0, errNotGuarded
 	}
-	if c.below != nil && !c.old && len(c.held) > 0 {
+	if c.records != nil && !c.tls12 && len(c.held) > 0 {
 		n := tlsrecord.More(len(c.held)+len(body.buf)-headroom, len(paddingHeader))
 		if n > 0 && len(c.held)+n <= headroom {
 			c.held = appendPadding(c.held, n)
@@ -257,15 +257,15 @@ func (c *conn) ReadFrom(src io.Reader) (int64, error) {
 func (c *conn) wipe() {
 	clear(c.reader)
 	if c.socket != nil {
-		c.socket.ahead.drop()
+		c.socket.readAhead.drop()
 	}
-	if c.below != nil {
-		c.below.Wipe()
+	if c.records != nil {
+		c.records.Wipe()
 	}
 }
 
 // stopReading wipes the input and makes every later Read return io.EOF.
-func (c *conn) retire() {
+func (c *conn) stopReading() {
 	c.dead = true
 	c.wipe()
 }
@@ -285,17 +285,17 @@ func (c *conn) Close() error {
 		return net.ErrClosed
 	}
 	if c.linger.Load() && !c.server.closing.Load() {
-		c.drainAway()
+		c.drainInput()
 	}
-	c.server.forget(c)
+	c.server.removeConn(c)
 	return c.Conn.Close()
 }
 
 // drainInput discards input, so that the client can finish sending a refused body and read the reply. Only an
 // authenticated caller gets more than a moment, and only until the server stops.
-func (c *conn) drainAway() {
+func (c *conn) drainInput() {
 	if c.CloseWrite() == nil {
-		httpspec.Drain(c.socket.Conn, func() bool { return c.known.Load() && c.server.ending.Err() == nil })
+		httpspec.Drain(c.socket.Conn, func() bool { return c.authenticated.Load() && c.server.ending.Err() == nil })
 	}
 }
 
@@ -309,7 +309,7 @@ type secureConn struct {
 // handshake also fails the first Read. Handlers must not rely on Request.TLS, which the direct path does not set.
 func (c secureConn) ConnectionState() tls.ConnectionState {
 	c.SetDeadline(time.Now().Add(c.server.limits.Header)) //nolint:errcheck // a socket never fails here
-	c.begun()                                             // Close also waits for the handshake
+	c.requestStarted()                                    // Close also waits for the handshake
 	if err := c.tls.Handshake(); err != nil {
 		cloakroom.TellTLS(err)
 		c.wipe()
@@ -317,6 +317,6 @@ func (c secureConn) ConnectionState() tls.ConnectionState {
 	c.SetDeadline(time.Time{}) //nolint:errcheck // a socket never fails here
 	c.awaitFirst()
 	state := c.tls.ConnectionState()
-	c.old = state.Version < tls.VersionTLS13
+	c.tls12 = state.Version < tls.VersionTLS13
 	return state
 }

@@ -440,7 +440,7 @@ func inItem(i int, err error) error {
 }
 
 // checkObject checks that body is one JSON object.
-func (d *decoder) whole(body []byte) error {
+func (d *decoder) checkObject(body []byte) error {
 	d.Reset(body)
 	if d.Next() != '{' {
 		return d.Fail("want an object")

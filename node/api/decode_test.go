@@ -237,7 +237,7 @@ func FuzzSyntax(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		err := testDecoder().whole(body)
+		err := testDecoder().checkObject(body)
 		reader := jsontext.NewDecoder(bytes.NewReader(body))
 		value, readErr := reader.ReadValue()
 		isObject := readErr == nil && value.Kind() == '{' // value dies with the next read
@@ -285,7 +285,7 @@ func TestNothingIsQuoted(t *testing.T) {
 			var purpose []byte
 			d := testDecoder()
 			_, batchErr := d.batch(body)
-			for _, err := range []error{d.resolve(body, &q, &purpose), d.deposit(body, new(Deposit)), d.whole(body), batchErr} {
+			for _, err := range []error{d.resolve(body, &q, &purpose), d.deposit(body, new(Deposit)), d.checkObject(body), batchErr} {
 				if err != nil && strings.Contains(err.Error(), "Lovelace") {
 					t.Fatalf("%s at %d: %v", c.what, at, err)
 				}

@@ -34,7 +34,7 @@ func (d *direct) serve() (int, error) {
 		} else if err != nil || s.closing.Load() {
 			return 0, io.EOF // net/http may still wait for its first request, and would answer other errors with 400
 		}
-		c.begun()
+		c.requestStarted()
 		ended, ok := d.answer()
 		if !ok {
 			if served {
@@ -43,17 +43,17 @@ func (d *direct) serve() (int, error) {
 			return d.handOver(), nil
 		}
 		if c.dead || d.left > 0 {
-			c.retire()
+			c.stopReading()
 			return 0, io.EOF
 		}
 		// Yield if other requests are running. The client's next request usually arrives meanwhile, which saves
 		// an empty read and a wait. Also yield during a streak, so that no connection keeps the processor.
-		if c.socket.ahead.streak++; s.inFlight.Load() > 0 || c.socket.ahead.streak > 1 {
+		if c.socket.readAhead.streak++; s.inFlight.Load() > 0 || c.socket.readAhead.streak > 1 {
 			runtime.Gosched()
 		}
 		c.socket.SetWriteDeadline(time.Time{})             //nolint:errcheck // a socket never fails here
 		c.socket.SetReadDeadline(ended.Add(s.limits.Idle)) //nolint:errcheck // a socket never fails here
-		c.until.Store(longAgo)
+		c.closeAfter.Store(longAgo)
 	}
 }
 
@@ -126,8 +126,8 @@ func (d *direct) receive(p []byte) (int, error) {
 	if n == 0 {
 		return 0, err
 	}
-	if c.below != nil && c.drained {
-		c.below.Wipe()
+	if c.records != nil && c.drained {
+		c.records.Wipe()
 	}
 	return n, nil // the next read repeats an error
 }

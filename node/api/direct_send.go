@@ -11,7 +11,7 @@ import (
 // repeat the caller's text, and both are validated. So all headers are valid and fit the headroom.
 func (x *exchange) sendDirect(status int, contentType []string, now time.Time) error {
 	c := x.conn
-	h := appendInt(append(c.room[:0], "HTTP/1.1 "...), status)
+	h := appendInt(append(c.heldBuf[:0], "HTTP/1.1 "...), status)
 	h = append(append(h, ' '), http.StatusText(status)...)
 	h = appendField(h, "Cache-Control", noStore)
 	h = appendField(h, httpspec.RequestIDHeader, x.echo)

@@ -25,7 +25,7 @@ func TestEveryAnswerRepeatsTheRequestID(t *testing.T) {
 	check(goodCall{"GET", sub, "", []string{"Authorization: Bearer wrong"}, 401})
 	check(goodCall{"POST", "/v1/resolve", "{", nil, 400})
 	check(goodCall{"GET", "/nowhere", "", nil, 404})
-	f.server.most.Store(0)
+	f.server.maxRequests.Store(0)
 	check(goodCall{"GET", sub, "", nil, 503})
 }
 

@@ -97,9 +97,9 @@ var (
 // have their own limits on duration and number.
 func (x *exchange) beginStream() {
 	s := x.server
-	x.settle()
+	x.discardBody()
 	bearer.Wipe(x.r.Header) // a stream lasts for an hour
-	x.conn.retire()
+	x.conn.stopReading()
 	x.sent, x.last, x.answer, x.streaming = true, true, http.StatusOK, true
 	s.streams.open.Add(1)
 	s.inFlight.Add(-1)
@@ -120,7 +120,7 @@ func (x *exchange) beginStream() {
 
 // sendEvent writes an event to the socket with one write, bypassing net/http.
 func (x *exchange) sendEvent(reply *EventReply) error {
-	buf, err := reply.finish(x.conn.below != nil && !x.conn.old)
+	buf, err := reply.finish(x.conn.records != nil && !x.conn.tls12)
 	if err != nil {
 		return err
 	}
@@ -213,20 +213,20 @@ func (r *EventReply) Erased(id cloakroom.Pseudonym) { r.list(id) }
 // Changed lists a pseudonym whose values have changed.
 func (r *EventReply) Changed(id cloakroom.Pseudonym) {
 	if !r.changed {
-		r.turn()
+		r.beginChanged()
 	}
 	r.list(id)
 }
 
-func (r *EventReply) turn() {
+func (r *EventReply) beginChanged() {
 	r.changed, r.listed = true, false
-	if r.room(16) {
+	if r.reserve(16) {
 		r.buf = append(r.buf, `],"changed":[`...)
 	}
 }
 
 func (r *EventReply) list(id cloakroom.Pseudonym) {
-	if !r.room(cloakroom.PseudonymTextLen + len(`,""`)) {
+	if !r.reserve(cloakroom.PseudonymTextLen + len(`,""`)) {
 		return
 	}
 	if r.listed {
@@ -239,9 +239,9 @@ func (r *EventReply) list(id cloakroom.Pseudonym) {
 // End closes the lists. at is as in Alive, and is left out if it is negative.
 func (r *EventReply) End(at time.Duration) {
 	if !r.changed {
-		r.turn()
+		r.beginChanged()
 	}
-	if !r.room(64) {
+	if !r.reserve(64) {
 		return
 	}
 	r.buf = append(r.buf, ']')
@@ -275,7 +275,7 @@ func (r *EventReply) finish(padded bool) ([]byte, error) {
 	if !padded {
 		return r.buf, nil
 	}
-	if n := tlsrecord.More(len(r.buf)-headroom, len(":\n")); n > 0 && r.room(n) {
+	if n := tlsrecord.More(len(r.buf)-headroom, len(":\n")); n > 0 && r.reserve(n) {
 		r.buf = append(r.buf, ':')
 		r.buf = appendDots(r.buf, n-len(":\n"))
 		r.buf = append(r.buf, '\n')

@@ -137,7 +137,7 @@ func TestAStreamLeavesNothingBehind(t *testing.T) {
 				}
 				return f.server.Stats().Streams == 0
 			})
-			for _, buf := range [][]byte{conn.reader, conn.room[:], input(conn)} {
+			for _, buf := range [][]byte{conn.reader, conn.heldBuf[:], input(conn)} {
 				if bytes.Contains(buf, []byte(testID[:13])) {
 					t.Error("a pseudonym was left behind")
 				}

@@ -88,7 +88,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (x *exchange) run(c *conn, r *http.Request, ctx *deadline) {
 	s := x.server
 	c.serving = true
-	c.asked() // the request may have arrived with the previous one, or with the handshake
+	c.requestReceived() // the request may have arrived with the previous one, or with the handshake
 	s.requests.Add(1)
 	x.conn, x.r, x.ctx, x.start = c, r, ctx, time.Now()
 	binary.NativeEndian.PutUint64(x.req.ID[:8], rand.Uint64())
@@ -99,7 +99,7 @@ func (x *exchange) run(c *conn, r *http.Request, ctx *deadline) {
 	}
 	ctx.at = x.start.Add(s.limits.Request)
 	defer x.end()
-	if s.inFlight.Add(1) > s.most.Load() {
+	if s.inFlight.Add(1) > s.maxRequests.Load() {
 		x.overLimit()
 		return
 	}
@@ -112,7 +112,7 @@ func (x *exchange) respond() {
 		if congested(err) {
 			x.server.congested.Add(1)
 		}
-		x.fail(x.recorded(err))
+		x.fail(x.auditRefusal(err))
 	}
 }
 
@@ -154,7 +154,7 @@ func (x *exchange) serve() error {
 
 // auditRefusal asks the service to audit a refusal that it has not audited yet. It returns why, or the error of
 // the audit log.
-func (x *exchange) recorded(why error) error {
+func (x *exchange) auditRefusal(why error) error {
 	if x.call == nil || x.call.public || x.req.Recorded {
 		return why
 	}
@@ -178,7 +178,7 @@ func (x *exchange) authenticate() error {
 		return x.authenticateGrant(token)
 	}
 	caller, err := x.server.service.Authenticate(token)
-	x.conn.known.Store(err == nil)
+	x.conn.authenticated.Store(err == nil)
 	if err == nil {
 		x.req.Caller = caller
 	}
@@ -257,7 +257,7 @@ func (x *exchange) end() {
 	x.resolveReply.Release()
 	x.eventReply.Release()
 	if x.last {
-		c.retire()
+		c.stopReading()
 	}
 	x.ended = x.now()
 	under := &s.inFlight

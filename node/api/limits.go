@@ -40,7 +40,7 @@ const (
 	maxDrain = 256 << 10
 	// unauthenticatedTimeout is how long the server waits for the unwanted body of an unauthenticated caller.
 	// It is short because the request occupies a slot meanwhile.
-	strangerWait = 100 * time.Millisecond
+	unauthenticatedTimeout = 100 * time.Millisecond
 	// bodyRate is the lowest average rate of a body, in bytes per second, once Limits.Body is used up.
 	bodyRate = 128 << 10
 )

@@ -148,7 +148,7 @@ func (r *ResolveReply) respell(from int) {
 		panic("api: the service answered an id that was not asked for")
 	}
 	for _, s := range spellings[1:] {
-		if !r.room(1 + to - from) {
+		if !r.reserve(1 + to - from) {
 			return
 		}
 		at := len(r.buf) + len(`,"`)
@@ -161,7 +161,7 @@ func (r *ResolveReply) respell(from int) {
 // listInvalid writes the elements of the member "invalid".
 func (r *ResolveReply) listInvalid() {
 	for i, entry := range r.partial.invalid {
-		if !r.room(64) {
+		if !r.reserve(64) {
 			return
 		}
 		if i > 0 {

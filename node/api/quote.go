@@ -62,8 +62,8 @@ func quotedLen(value []byte) int {
 		if plain == len(value) {
 			return n
 		}
-		var room [maxEscape]byte
-		n += len(appendEscaped(room[:0], value[plain])) - 1
+		var buf [maxEscape]byte
+		n += len(appendEscaped(buf[:0], value[plain])) - 1
 		value = value[plain+1:]
 	}
 }

@@ -69,7 +69,7 @@ func (r *reply) release() {
 }
 
 // reserve makes sure that n more bytes fit, and reports whether they do.
-func (r *reply) room(n int) bool {
+func (r *reply) reserve(n int) bool {
 	if cap(r.buf)-len(r.buf) >= n {
 		return r.err == nil
 	}
@@ -86,7 +86,7 @@ func (r *reply) enlarge(n int) bool {
 		if r.err = r.begin(r.ctx, r.pool, r.size, true); r.err == nil {
 			r.buf = append(r.buf, `{"subjects":{`...)
 		}
-		return r.room(n)
+		return r.reserve(n)
 	}
 	need := len(r.buf) + n
 	size := max(need, min(2*cap(r.buf), r.pool.MaxBuffer()))
@@ -137,7 +137,7 @@ func (r *reply) Value(quotedName, value []byte, rawJSON bool) error {
 		if !rawJSON {
 			need = quotedLen(value)
 		}
-		if !r.room(fixed + need) {
+		if !r.reserve(fixed + need) {
 			return r.err
 		}
 	}
@@ -184,7 +184,7 @@ func NewSubjectReply(ctx context.Context, pool *securemem.Pool) (*SubjectReply, 
 // Begin starts the answer.
 func (r *SubjectReply) Begin(id cloakroom.Pseudonym, version cloakroom.Version) {
 	r.version, r.values, r.Lapsed = version, 0, false
-	if !r.room(128) {
+	if !r.reserve(128) {
 		return
 	}
 	buf := append(r.buf, `{"id":"`...)
@@ -202,7 +202,7 @@ func (r *SubjectReply) Value(quotedName, value []byte, rawJSON bool) error {
 
 // End closes the answer.
 func (r *SubjectReply) End() {
-	if r.room(2) {
+	if r.reserve(2) {
 		r.buf = append(r.buf, '}', '}')
 	}
 }
@@ -233,7 +233,7 @@ type ResolveReply struct {
 func NewResolveReply(ctx context.Context, pool *securemem.Pool, q *Query) (*ResolveReply, error) {
 	r := new(ResolveReply)
 	r.prepare(ctx, pool, q)
-	r.room(1)
+	r.reserve(1)
 	return r, r.err
 }
 
@@ -251,7 +251,7 @@ func (r *ResolveReply) prepare(ctx context.Context, pool *securemem.Pool, q *Que
 
 // Begin starts the subject id.
 func (r *ResolveReply) Begin(id cloakroom.Pseudonym) {
-	if !r.room(cloakroom.PseudonymTextLen + len(`,"":{`)) {
+	if !r.reserve(cloakroom.PseudonymTextLen + len(`,"":{`)) {
 		return
 	}
 	buf := r.buf
@@ -267,7 +267,7 @@ func (r *ResolveReply) Begin(id cloakroom.Pseudonym) {
 
 // End closes the subject begun last.
 func (r *ResolveReply) End() {
-	if !r.room(1) {
+	if !r.reserve(1) {
 		return
 	}
 	r.buf = append(r.buf, '}')
@@ -329,14 +329,14 @@ func (r *ResolveReply) finish() {
 }
 
 func (r *reply) write(text string) {
-	if r.room(len(text)) {
+	if r.reserve(len(text)) {
 		r.buf = append(r.buf, text...)
 	}
 }
 
 func (r *ResolveReply) listIDs(ids []cloakroom.Pseudonym) {
 	for i, id := range ids {
-		if !r.room(cloakroom.PseudonymTextLen + len(`,""`)) {
+		if !r.reserve(cloakroom.PseudonymTextLen + len(`,""`)) {
 			return
 		}
 		buf := r.buf

@@ -38,7 +38,7 @@ func (x *exchange) resolve() error {
 		}
 	}
 	if len(reply.unavailable) > 0 {
-		x.header()["Retry-After"] = soon
+		x.header()["Retry-After"] = oneSecond
 	} else if reply.budgetWait > 0 {
 		x.header()["Retry-After"] = []string{strconv.Itoa(int(reply.budgetWait.Seconds()))}
 	}

@@ -118,7 +118,7 @@ func (x *exchange) report() error {
 
 // EndWith is like End, but also adds the members of object, a non-empty JSON object, to the reply.
 func (r *SubjectReply) EndWith(object []byte) {
-	if r.room(1 + len(object)) {
+	if r.reserve(1 + len(object)) {
 		r.buf = append(append(r.buf, '}', ','), object[1:]...)
 	}
 }

@@ -55,7 +55,7 @@ func (x *exchange) search() (err error) {
 	}
 	if len(s.Fields) > 0 {
 		reply.write(`},`)
-	} else if reply.room(1) {
+	} else if reply.reserve(1) {
 		reply.buf = reply.buf[:headroom+len(`{`)]
 	}
 	reply.write(`"ids":[`)

@@ -21,13 +21,13 @@ var (
 	typeText    = []string{"text/plain; charset=utf-8"}
 	noStore     = []string{"no-store"}
 	closeValue  = []string{"close"}
-	soon        = []string{"1"}
+	oneSecond   = []string{"1"}
 )
 
 // send writes header and content with one write, straight from buf, which has headroom in front. Set any other
 // headers first. contentType is nil for a reply without content.
 func (x *exchange) send(status int, contentType []string, buf []byte) error {
-	x.settle()
+	x.discardBody()
 	x.sent, x.answer = true, status
 	if x.r.Close || x.server.leaving.Load() {
 		x.last = true
@@ -142,7 +142,7 @@ func (x *exchange) fail(err error) {
 func retryAfter(err error) []string {
 	var wait interface{ RetryAfter() time.Duration }
 	if !errors.As(err, &wait) {
-		return soon
+		return oneSecond
 	}
 	seconds := (wait.RetryAfter() + time.Second - 1) / time.Second
 	return []string{strconv.FormatInt(int64(max(seconds, 1)), 10)}

@@ -42,23 +42,23 @@ type Server struct {
 	http      *http.Server
 	exchanges sync.Pool // of *exchange, which hold no plaintext
 
-	opened   atomic.Bool   // Serve or Close was called
-	leaving  atomic.Bool   // every answer is the last of its connection
-	refusing atomic.Bool   // new connections are refused
-	accepted chan struct{} // closed when the accept loop has ended
-	closing  atomic.Bool   // new requests are refused
-	inFlight atomic.Int64
-	most     atomic.Int64 // Limits.Requests
-	requests atomic.Uint64
-	shed     atomic.Uint64
-	refused  atomic.Uint64
+	opened      atomic.Bool   // Serve or Close was called
+	leaving     atomic.Bool   // every answer is the last of its connection
+	refusing    atomic.Bool   // new connections are refused
+	accepted    chan struct{} // closed when the accept loop has ended
+	closing     atomic.Bool   // new requests are refused
+	inFlight    atomic.Int64
+	maxRequests atomic.Int64 // Limits.Requests
+	requests    atomic.Uint64
+	shed        atomic.Uint64
+	refused     atomic.Uint64
 
 	evicted, congested atomic.Uint64
 	monitoring         atomic.Int64 // health checks and scrapes that are over the limit
 
-	mu     sync.Mutex
-	conns  map[*conn]struct{} // open
-	places int                // Limits.Connections
+	mu       sync.Mutex
+	conns    map[*conn]struct{} // open
+	maxConns int                // Limits.Connections
 }
 
 // Stats are the server's counters.
@@ -100,9 +100,9 @@ func New(cfg Config) (*Server, error) {
 	if s.grants = cfg.Grants; cfg.Browser != nil {
 		s.browser = &browser{script: newScript(cfg.Browser.Script), demo: cfg.Browser.Demo, maxBytes: int64(cfg.Pool.Stats().Total / 4)}
 	}
-	s.streams.named, s.places = make(map[string]int), cfg.Limits.Connections
+	s.streams.named, s.maxConns = make(map[string]int), cfg.Limits.Connections
 	s.streams.limit, s.streams.each = cfg.Limits.Streams, cfg.Limits.StreamsEach
-	s.most.Store(int64(cfg.Limits.Requests))
+	s.maxRequests.Store(int64(cfg.Limits.Requests))
 	s.ending, s.end = context.WithCancel(context.Background())
 	s.exchanges.New = func() any { return newExchange(s) }
 	s.http = s.newHTTP()
@@ -136,9 +136,9 @@ func (s *Server) Limit(limits Limits) error {
 	if err := limits.check(); err != nil {
 		return err
 	}
-	s.most.Store(int64(limits.Requests))
+	s.maxRequests.Store(int64(limits.Requests))
 	s.mu.Lock()
-	s.places = limits.Connections
+	s.maxConns = limits.Connections
 	s.mu.Unlock()
 	s.streams.mu.Lock()
 	defer s.streams.mu.Unlock()
@@ -186,20 +186,20 @@ func (s *Server) onState(c net.Conn, state http.ConnState) {
 	switch {
 	case state != http.StateActive && state != http.StateIdle:
 	case s.closing.Load():
-		baseConn(c).retire()
+		baseConn(c).stopReading()
 	case state == http.StateIdle:
-		baseConn(c).until.Store(longAgo)
+		baseConn(c).closeAfter.Store(longAgo)
 		baseConn(c).phase = turnedIdle
 	}
 }
 
 // limitListener wraps accepted connections and refuses those over the limit.
-type doorway struct {
+type limitListener struct {
 	net.Listener
 	server *Server
 }
 
-func (d doorway) Accept() (net.Conn, error) {
+func (d limitListener) Accept() (net.Conn, error) {
 	for {
 		raw, err := d.Listener.Accept()
 		switch {
@@ -207,7 +207,7 @@ func (d doorway) Accept() (net.Conn, error) {
 			if c := d.server.admit(raw); c != nil {
 				return c, nil
 			}
-		case d.server.allTaken(err):
+		case d.server.acceptDone(err):
 			return nil, http.ErrServerClosed
 		case !errors.Is(err, os.ErrDeadlineExceeded): // acceptDone has extended the deadline
 			return nil, err
@@ -220,14 +220,14 @@ func (d doorway) Accept() (net.Conn, error) {
 func (s *Server) admit(raw net.Conn) net.Conn {
 	c, wrapped := s.wrap(raw)
 	s.mu.Lock()
-	room := len(s.conns) < s.places
+	fits := len(s.conns) < s.maxConns
 	var out *conn
-	if !room {
-		out = s.stranger()
+	if !fits {
+		out = s.evictable()
 		delete(s.conns, out)
-		room = out != nil
+		fits = out != nil
 	}
-	if room {
+	if fits {
 		s.conns[c] = struct{}{} // from now on, other goroutines may close c
 	}
 	s.mu.Unlock()
@@ -235,9 +235,9 @@ func (s *Server) admit(raw net.Conn) net.Conn {
 		s.evicted.Add(1)
 		out.socket.Conn.Close() //nolint:errcheck // its goroutine notices, and wipes the buffers
 	}
-	if !room {
+	if !fits {
 		s.refused.Add(1)
-		s.turnAway(raw)
+		s.reject(raw)
 		return nil
 	}
 	return wrapped
@@ -245,9 +245,9 @@ func (s *Server) admit(raw net.Conn) net.Conn {
 
 // evictable returns an unauthenticated connection that is not being served, or nil. Map order makes the choice
 // unpredictable. The caller must hold mu.
-func (s *Server) stranger() *conn {
+func (s *Server) evictable() *conn {
 	for c := range s.conns {
-		if !c.known.Load() && c.until.Load() != 0 {
+		if !c.authenticated.Load() && c.closeAfter.Load() != 0 {
 			return c
 		}
 	}
@@ -259,30 +259,30 @@ func (s *Server) wrap(raw net.Conn) (*conn, net.Conn) {
 	c := &conn{server: s, socket: newSocket(raw)}
 	c.direct.conn = c
 	c.awaitFirst()
-	c.socket.ahead.attach(raw)
+	c.socket.readAhead.attach(raw)
 	if s.tls == nil {
 		c.Conn = c.socket
 		return c, c
 	}
-	c.below = &tlsrecord.Reader{Conn: c.socket, Came: c.begun} // reads ahead by itself
-	secure := tls.Server(c.below, s.tls)
+	c.records = &tlsrecord.Reader{Conn: c.socket, Came: c.requestStarted} // reads ahead by itself
+	secure := tls.Server(c.records, s.tls)
 	c.Conn = secure
 	return c, secureConn{c, secure}
 }
 
 // overloadedReply is sent to a connection over the limit. It fits the send buffer of a new connection, so the
 // write does not block.
-const crowded = "HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nConnection: close\r\nContent-Length: 0\r\n\r\n"
+const overloadedReply = "HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nConnection: close\r\nContent-Length: 0\r\n\r\n"
 
-func (s *Server) turnAway(raw net.Conn) {
+func (s *Server) reject(raw net.Conn) {
 	if s.tls == nil {
 		raw.SetWriteDeadline(time.Now().Add(10 * time.Millisecond)) //nolint:errcheck // closed next
-		raw.Write([]byte(crowded))                                  //nolint:errcheck // closed next
+		raw.Write([]byte(overloadedReply))                          //nolint:errcheck // closed next
 	}
 	raw.Close() //nolint:errcheck // the connection is rejected anyway
 }
 
-func (s *Server) forget(c *conn) {
+func (s *Server) removeConn(c *conn) {
 	s.mu.Lock()
 	delete(s.conns, c)
 	s.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 )
 
 // monitorSlots is how many requests for /readyz and /metrics are served over the limit.
-const monitorPlaces = 16
+const monitorSlots = 16
 
 // overLimit answers a request that exceeds Limits.Requests. It sheds all but health checks
 // and scrapes, which take no guarded memory. Otherwise a supervisor would kill a node for
@@ -20,7 +20,7 @@ func (x *exchange) overLimit() {
 	}
 	if x.call != nil && x.call.monitors && x.r.ContentLength == 0 {
 		defer s.monitoring.Add(-1)
-		if s.monitoring.Add(1) <= monitorPlaces || x.call == livezResource.get {
+		if s.monitoring.Add(1) <= monitorSlots || x.call == livezResource.get {
 			x.respond()
 			return
 		}

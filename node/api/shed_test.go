@@ -32,7 +32,7 @@ func TestABusyNodeAnswersProbesAndScrapes(t *testing.T) {
 	}
 	checkProblem(t, f.do("GET", "/livez", "{}"), 503, "overloaded")
 
-	f.server.monitoring.Add(monitorPlaces)
+	f.server.monitoring.Add(monitorSlots)
 	checkProblem(t, f.do("GET", "/metrics", ""), 503, "overloaded")
 	if a := f.do("GET", "/livez", ""); a.status != 200 {
 		t.Errorf("/livez in a flood of scrapes: got %d, want 200", a.status)

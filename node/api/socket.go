@@ -21,7 +21,7 @@ type socket struct {
 	readWant, writeWant   atomic.Int64 // ns since base, 0: none
 	readArmed, writeArmed int64        // the poller's deadlines; owned by the reading and the writing goroutine
 
-	ahead ahead
+	readAhead readAhead
 }
 
 func newSocket(c net.Conn) *socket { return &socket{Conn: c, base: time.Now()} }
@@ -69,7 +69,7 @@ func (s *socket) Read(p []byte) (int, error) {
 		if want != 0 && (s.readArmed == 0 || want < s.readArmed) {
 			s.armRead(want)
 		}
-		n, err := s.ahead.read(s.Conn, p)
+		n, err := s.readAhead.read(s.Conn, p)
 		if err == nil || n > 0 || s.readArmed == want || !errors.Is(err, os.ErrDeadlineExceeded) {
 			return n, err
 		}

@@ -27,7 +27,7 @@ func (x *exchange) setSchema() error {
 	if x.req.HasIfMatch {
 		return malformed("header If-Match is not allowed for the schema, whose epoch is in the body")
 	}
-	if err := x.decoder.whole(x.req.Body); err != nil {
+	if err := x.decoder.checkObject(x.req.Body); err != nil {
 		return err
 	}
 	content, err := x.server.service.SetSchema(x.ctx, &x.req, x.req.Body)
@@ -39,7 +39,7 @@ func (x *exchange) setSchema() error {
 
 // previewSchema serves POST /v1/schema/preview.
 func (x *exchange) previewSchema() error {
-	if err := x.decoder.whole(x.req.Body); err != nil {
+	if err := x.decoder.checkObject(x.req.Body); err != nil {
 		return err
 	}
 	content, err := x.server.service.PreviewSchema(x.ctx, &x.req, x.req.Body)

@@ -24,7 +24,7 @@ func residue(f *front) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, c := range f.conns {
-		for _, buf := range [][]byte{c.reader, c.room[:], input(c)} {
+		for _, buf := range [][]byte{c.reader, c.heldBuf[:], input(c)} {
 			found += bytes.Count(buf, []byte("Lovelace-marker"))
 		}
 	}
@@ -32,10 +32,10 @@ func residue(f *front) int {
 }
 
 func input(c *conn) []byte {
-	if c.below == nil {
+	if c.records == nil {
 		return nil
 	}
-	return c.below.Input()
+	return c.records.Input()
 }
 
 // deposits are ways to send a value to a server, most of which end badly. Each

@@ -4,10 +4,10 @@ package api
 
 import "syscall"
 
-const canPull = true
+const canRawRead = true
 
 // rawRead reads the available bytes from fd. again means that there are none yet.
-func pull(fd uintptr, p []byte) (n int, again bool, err error) {
+func rawRead(fd uintptr, p []byte) (n int, again bool, err error) {
 	for {
 		n, err = syscall.Read(int(fd), p)
 		if err != syscall.EINTR {

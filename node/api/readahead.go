@@ -10,21 +10,21 @@ import (
 
 // readAheadBytes is how much one system call reads: enough for a request with a few hundred ids and its
 // header. net/http alone would read 4 KiB, and need a second call for the rest.
-const aheadBytes = 16 << 10
+const readAheadBytes = 16 << 10
 
-type aheadBlock [aheadBytes]byte
+type readAheadBlock [readAheadBytes]byte
 
 // readAheadBlocks is a pool of wiped blocks. A connection holds a block only while it has unread bytes in it,
 // never while it waits.
-var aheadBlocks = sync.Pool{New: func() any { return new(aheadBlock) }}
+var readAheadBlocks = sync.Pool{New: func() any { return new(readAheadBlock) }}
 
 // readAhead reads a connection in large blocks. Only the reading goroutine may use it.
-type ahead struct {
-	raw   syscall.RawConn // nil: use the connection's own Read
-	pull  func(fd uintptr) bool
-	block *aheadBlock // unread bytes are in block[from:to]
-	from  int
-	to    int
+type readAhead struct {
+	raw     syscall.RawConn // nil: use the connection's own Read
+	rawRead func(fd uintptr) bool
+	block   *readAheadBlock // unread bytes are in block[from:to]
+	from    int
+	to      int
 
 	streak int // direct requests since a read last had to wait
 
@@ -34,19 +34,19 @@ type ahead struct {
 }
 
 // attach enables read-ahead on c, if c and the operating system allow raw reads.
-func (a *ahead) attach(c net.Conn) {
+func (a *readAhead) attach(c net.Conn) {
 	system, ok := c.(syscall.Conn)
-	if !ok || !canPull {
+	if !ok || !canRawRead {
 		return
 	}
 	if raw, err := system.SyscallConn(); err == nil {
 		a.raw = raw
-		a.pull = a.once
+		a.rawRead = a.once
 	}
 }
 
 // read fills p from the block, or from c.
-func (a *ahead) read(c net.Conn, p []byte) (int, error) {
+func (a *readAhead) read(c net.Conn, p []byte) (int, error) {
 	if a.block != nil {
 		return a.take(p), nil
 	}
@@ -54,7 +54,7 @@ func (a *ahead) read(c net.Conn, p []byte) (int, error) {
 		return c.Read(p)
 	}
 	a.into, a.n, a.err = p, 0, nil
-	err := a.raw.Read(a.pull)
+	err := a.raw.Read(a.rawRead)
 	a.into = nil
 	switch {
 	case err != nil:
@@ -68,13 +68,13 @@ func (a *ahead) read(c net.Conn, p []byte) (int, error) {
 }
 
 // once reads from fd without waiting. It returns false if no data was available.
-func (a *ahead) once(fd uintptr) bool {
+func (a *readAhead) once(fd uintptr) bool {
 	var again bool
-	if len(a.into) >= aheadBytes/2 { // large enough by itself
-		a.n, again, a.err = pull(fd, a.into)
+	if len(a.into) >= readAheadBytes/2 { // large enough by itself
+		a.n, again, a.err = rawRead(fd, a.into)
 	} else {
-		a.block, a.from = aheadBlocks.Get().(*aheadBlock), 0
-		a.to, again, a.err = pull(fd, a.block[:])
+		a.block, a.from = readAheadBlocks.Get().(*readAheadBlock), 0
+		a.to, again, a.err = rawRead(fd, a.block[:])
 		a.n = a.take(a.into)
 	}
 	if again {
@@ -84,7 +84,7 @@ func (a *ahead) once(fd uintptr) bool {
 }
 
 // take copies unread bytes from the block to p, and drops the block when it is empty.
-func (a *ahead) take(p []byte) int {
+func (a *readAhead) take(p []byte) int {
 	n := copy(p, a.block[a.from:a.to])
 	if a.from += n; a.from == a.to {
 		a.drop()
@@ -93,11 +93,11 @@ func (a *ahead) take(p []byte) int {
 }
 
 // drop wipes the block and returns it to the pool.
-func (a *ahead) drop() {
+func (a *readAhead) drop() {
 	if a.block == nil {
 		return
 	}
 	clear(a.block[:a.to])
-	aheadBlocks.Put(a.block)
+	readAheadBlocks.Put(a.block)
 	a.block = nil
 }

@@ -15,8 +15,8 @@ import (
 func TestReadAhead(t *testing.T) {
 	client, server := tcpPair(t)
 	s := newSocket(server)
-	s.ahead.attach(server)
-	if s.ahead.raw == nil {
+	s.readAhead.attach(server)
+	if s.readAhead.raw == nil {
 		t.Skip("not on this system")
 	}
 	sent := bytes.Repeat([]byte(marker), 3000)
@@ -25,12 +25,12 @@ func TestReadAhead(t *testing.T) {
 		client.(*net.TCPConn).CloseWrite()
 	}()
 	var got []byte
-	var block *aheadBlock
+	var block *readAheadBlock
 	for p := make([]byte, 1000); ; {
 		n, err := s.Read(p)
 		got = append(got, p[:n]...)
-		if s.ahead.block != nil {
-			block = s.ahead.block
+		if s.readAhead.block != nil {
+			block = s.readAhead.block
 		} else if block != nil && bytes.Contains(block[:], []byte("Lovelace")) {
 			t.Fatal("an empty block holds what went through it")
 		}
@@ -49,7 +49,7 @@ func TestReadAhead(t *testing.T) {
 func TestReadAheadErrors(t *testing.T) {
 	client, server := tcpPair(t)
 	s := newSocket(server)
-	s.ahead.attach(server)
+	s.readAhead.attach(server)
 	s.SetReadDeadline(time.Now().Add(10 * time.Millisecond))
 	if _, err := s.Read(make([]byte, 10)); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("Read: %v; want a timeout", err)
@@ -71,19 +71,19 @@ func TestReadAheadErrors(t *testing.T) {
 func TestWipeDropsWhatWasReadAhead(t *testing.T) {
 	client, server := tcpPair(t)
 	c := &conn{socket: newSocket(server), server: new(Server)}
-	c.socket.ahead.attach(server)
+	c.socket.readAhead.attach(server)
 	c.Conn = c.socket
 	client.Write([]byte(depositBody))
 	p := make([]byte, 10)
 	if _, err := c.Read(p); err != nil {
 		t.Fatal(err)
 	}
-	block := c.socket.ahead.block
+	block := c.socket.readAhead.block
 	if block == nil {
 		t.Skip("nothing was read ahead")
 	}
-	c.retire()
-	if bytes.Contains(block[:], []byte("Lovelace")) || c.socket.ahead.block != nil || bytes.Contains(p, []byte("e")) {
+	c.stopReading()
+	if bytes.Contains(block[:], []byte("Lovelace")) || c.socket.readAhead.block != nil || bytes.Contains(p, []byte("e")) {
 		t.Error("the wiping left something")
 	}
 }

@@ -13,9 +13,9 @@ import (
 
 const (
 	// handshakeGrace is how long Close waits for TCP handshakes that are in progress: one slow round trip.
-	halfOpen = 250 * time.Millisecond
+	handshakeGrace = 250 * time.Millisecond
 	// closePollInterval is how often Close checks whether the connections are gone.
-	endLook = time.Millisecond
+	closePollInterval = time.Millisecond
 )
 
 // tcpListener has the methods of a [net.TCPListener] that Close needs.
@@ -33,9 +33,9 @@ func (s *Server) Farewell() { s.leaving.Store(true) }
 // connections and returns ctx's error.
 func (s *Server) Close(ctx context.Context) error {
 	s.end()
-	patient := s.leaving.Swap(true)
+	graceful := s.leaving.Swap(true)
 	if s.opened.Swap(true) {
-		s.refuse(patient)
+		s.stopAccepting(graceful)
 		s.serveLast(ctx)
 	} else {
 		close(s.accepted)
@@ -54,23 +54,23 @@ func (s *Server) Close(ctx context.Context) error {
 // stopAccepting makes the accept loop end once it has accepted every queued connection. With graceful, the loop
 // also waits for handshakes in progress. If the kernel cannot refuse new connections meanwhile, the loop ends
 // immediately and queued connections are reset.
-func (s *Server) refuse(patient bool) {
+func (s *Server) stopAccepting(graceful bool) {
 	s.refusing.Store(true)
 	l, ok := s.listener.(tcpListener)
 	if !ok || refuseNew(l) != nil {
 		s.listener.Close() //nolint:errcheck // nothing is accepted afterwards either way
 		return
 	}
-	wait := endLook
-	if patient {
-		wait = halfOpen
+	wait := closePollInterval
+	if graceful {
+		wait = handshakeGrace
 	}
 	l.SetDeadline(time.Now().Add(wait)) //nolint:errcheck // it fails if the loop has ended
 }
 
 // acceptDone reports whether err, an error of Accept, should end the accept loop after stopAccepting. If the
 // deadline has passed while connections are still queued, it extends the deadline.
-func (s *Server) allTaken(err error) bool {
+func (s *Server) acceptDone(err error) bool {
 	if !s.refusing.Load() {
 		return false
 	}
@@ -81,7 +81,7 @@ func (s *Server) allTaken(err error) bool {
 	if !anyWaiting(l) {
 		return true
 	}
-	l.SetDeadline(time.Now().Add(endLook)) //nolint:errcheck // it fails if the loop has ended
+	l.SetDeadline(time.Now().Add(closePollInterval)) //nolint:errcheck // it fails if the loop has ended
 	return false
 }
 
@@ -93,11 +93,11 @@ func (s *Server) serveLast(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	look := time.NewTicker(endLook)
-	defer look.Stop()
-	for s.closeSilent() > 0 {
+	poll := time.NewTicker(closePollInterval)
+	defer poll.Stop()
+	for s.closeIdle() > 0 {
 		select {
-		case <-look.C:
+		case <-poll.C:
 		case <-ctx.Done():
 			return
 		}
@@ -105,17 +105,17 @@ func (s *Server) serveLast(ctx context.Context) {
 }
 
 // closeIdle closes the idle connections, and returns how many others remain.
-func (s *Server) closeSilent() (left int) {
+func (s *Server) closeIdle() (left int) {
 	s.mu.Lock()
-	var silent []*conn
+	var idle []*conn
 	for c := range s.conns {
-		if c.silent() {
-			silent = append(silent, c)
+		if c.idle() {
+			idle = append(idle, c)
 		}
 	}
-	left = len(s.conns) - len(silent)
+	left = len(s.conns) - len(idle)
 	s.mu.Unlock()
-	for _, c := range silent {
+	for _, c := range idle {
 		c.Close() //nolint:errcheck // it has no request
 	}
 	return left
@@ -151,7 +151,7 @@ func (s *Server) Serve() error {
 		return nil // Close came first
 	}
 	defer close(s.accepted)
-	err := s.http.Serve(doorway{s.listener, s})
+	err := s.http.Serve(limitListener{s.listener, s})
 	if errors.Is(err, http.ErrServerClosed) {
 		return nil
 	}
