@@ -13,14 +13,14 @@ import (
 )
 
 const (
-	// retryPause lies between a claim that failed and the next.
+	// retryPause is the wait between a failed claim and the next.
 	retryPause = 50 * time.Millisecond
-	// quiet is how long after a refusal a node does not ask again. Otherwise a caller over
-	// its budget could write to the directory with every request.
+	// refusalBackoff is how long a node avoids claims after a refusal. Otherwise a caller over its budget
+	// could cause a write to the directory with every request.
 	quiet = time.Second
 )
 
-// account is what one node holds of one principal's budgets.
+// account is one node's state for the budgets of one principal.
 type account struct {
 	gate      *Gate
 	principal string
@@ -30,7 +30,7 @@ type account struct {
 	actors    actors
 	counters  atomic.Pointer[[]*counter] // one for each set of windows in which people count; never nil
 
-	// One claim is under way at a time. Its sender has the turn, and may change counters and these fields.
+	// turn is a lock that allows one claim at a time. Only its holder may change counters and the fields below.
 	turn       chan struct{}
 	seq        uint64
 	quietUntil time.Duration
@@ -50,8 +50,8 @@ func (a *account) askForRefill() {
 	}
 }
 
-// chargeLarge counts people at this node. If the directory has no room for more of those, it
-// charges the new people by name.
+// chargeLarge charges people by count. If the directory grants no more places for counts, it charges the new
+// people by name.
 func (a *account) chargeLarge(ctx context.Context, budgets []directory.Budget, people directory.Persons) error {
 	if a.count(ctx, budgets, people) {
 		return nil
@@ -80,7 +80,8 @@ func (a *account) counterFor(budgets []directory.Budget) *counter {
 	return nil
 }
 
-// count reports whether the node could count the people itself. It asks the directory if need be.
+// count charges the people to this node's counter, and reports whether that succeeded. It claims more places
+// from the directory if necessary.
 func (a *account) count(ctx context.Context, budgets []directory.Budget, people directory.Persons) bool {
 	uptime := a.gate.uptime
 	if c := a.counterFor(budgets); c != nil {
@@ -108,7 +109,7 @@ func (a *account) count(ctx context.Context, budgets []directory.Budget, people 
 		claim := c.claimFor(budgets, people, now)
 		answer, err := a.send(ctx, &claim)
 		if err != nil {
-			_ = wait.For(ctx, retryPause) // the loop looks at ctx
+			_ = wait.For(ctx, retryPause) // the loop checks ctx
 			continue
 		}
 		if c.receive(budgets, &claim, now, answer); answer.Refused || answer.Slice < claim.Need {
@@ -144,8 +145,8 @@ func (a *account) chargeByName(ctx context.Context, budgets []directory.Budget, 
 		claim := a.names.claimFor(budgets, people)
 		switch answer, err := a.sendNames(ctx, &claim); {
 		case err != nil:
-			_ = wait.For(ctx, retryPause) // the loop looks at ctx
-		case answer.Wait > 0 && claim.Keep == 0: // otherwise the node's own slice may be in the way
+			_ = wait.For(ctx, retryPause) // the loop checks ctx
+		case answer.Wait > 0 && claim.Keep == 0: // with Keep > 0, the node's own slice may have caused the refusal
 			a.quietUntil = uptime() + quiet
 			return refusal(answer)
 		}
@@ -153,8 +154,8 @@ func (a *account) chargeByName(ctx context.Context, budgets []directory.Budget, 
 	return nil
 }
 
-// takeTurn waits until the caller may send claims, or ctx ends. It returns the leases
-// of other budgets first, because their places would be in the way.
+// takeTurn waits until the caller may send claims, and returns false if ctx ends first. It releases the leases
+// for any other list of budgets, because their places would count against the next claim.
 func (a *account) takeTurn(ctx context.Context, budgets []directory.Budget) bool {
 	select {
 	case a.turn <- struct{}{}:
@@ -174,12 +175,12 @@ func (a *account) endTurn() { <-a.turn }
 
 // release stops using the slice and the leases, and tells the directory.
 func (a *account) release(ctx context.Context) {
-	if !a.takeTurn(ctx, nil) { // which returns the leases
+	if !a.takeTurn(ctx, nil) { // this also releases all leases
 		return
 	}
 	defer a.endTurn()
 	if claim, due := a.names.report(math.MaxInt64); due && ctx.Err() == nil {
-		_, _ = a.sendNames(ctx, &claim) // the slice counts as spent then
+		_, _ = a.sendNames(ctx, &claim) // after a failure, the slice counts as spent
 	}
 }
 
@@ -204,7 +205,7 @@ func (a *account) maintain(ctx context.Context, report bool) {
 	counters := *a.counters.Load()
 	for _, c := range counters {
 		if a.sendCounts(ctx, c); c.lease.Load() == nil {
-			a.sendCounts(ctx, c) // returns a lease that was not renewed
+			a.sendCounts(ctx, c) // releases a lease that was not renewed
 		}
 	}
 	if slices.ContainsFunc(counters, (*counter).idle) {
@@ -212,7 +213,7 @@ func (a *account) maintain(ctx context.Context, report bool) {
 	}
 }
 
-// sendCounts sends what a counter has to tell the directory, if anything.
+// sendCounts sends the counter's background claim, if one is due.
 func (a *account) sendCounts(ctx context.Context, c *counter) {
 	var budgets []directory.Budget
 	if l := c.lease.Load(); l != nil {

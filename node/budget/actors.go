@@ -13,10 +13,10 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// actors is a node's side of the budgets that each actor of one principal has. Actors get no
-// slices, so the node keeps nothing for one of them but the people who are paid.
+// actors is a node's state for the per-actor budgets of one principal. Actors get no slices, so the node keeps
+// only the people who are paid for.
 type actors struct {
-	paid       atomic.Pointer[paid] // holds the hash of a person plus the hash of an actor
+	paid       atomic.Pointer[paid] // keyed by the sum of the person's and the actor's hash
 	quietUntil atomic.Int64
 	mu         sync.Mutex // for changes of paid
 }
@@ -70,7 +70,7 @@ func (a *account) chargeActor(ctx context.Context, actor uint64, budgets []direc
 		g.claims.Add(1)
 		switch answer, err := g.directory.Claim(ctx, claim); {
 		case err != nil:
-			_ = wait.For(ctx, retryPause) // the loop looks at ctx
+			_ = wait.For(ctx, retryPause) // the loop checks ctx
 		case answer.Wait > 0:
 			a.actors.quietUntil.Store(int64(g.uptime() + quiet))
 			return refusal(answer)
@@ -96,7 +96,7 @@ func (a *actors) hasPaid(actor uint64, budgets []directory.Budget, people direct
 	return !slices.ContainsFunc(people, func(person uint64) bool { return p.left(person+actor, step) == 0 })
 }
 
-// pay remembers the people of a claim that was sent at that time, until its term ends.
+// pay marks the people of a granted claim as paid for, until one term after the claim was sent.
 func (a *actors) pay(actor uint64, budgets []directory.Budget, people directory.Persons, sent time.Duration, maxBytes int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -9,13 +9,13 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// counter is a node's side of large budgets. The node remembers whom it has shown, and the
-// directory knows only how many they are.
+// counter is a node's state for large budgets. The node remembers the people whom it has shown, and the
+// directory knows only their number.
 type counter struct {
 	windows []*window // one for each budget
 	refill  func()    // asks for a claim in the background
 	lease   atomic.Pointer[lease]
-	retryAt atomic.Int64 // the directory had no room, and is not asked again before this uptime
+	retryAt atomic.Int64 // uptime before which the directory is not asked again after a refusal
 
 	mu sync.Mutex
 	slice
@@ -53,7 +53,7 @@ func (c *counter) hasCounted(budgets []directory.Budget, people directory.Person
 	for _, w := range c.windows {
 		w.people.Prefetch(people)
 	}
-	l, now := c.lease.Load(), uptime() // while the memory arrives
+	l, now := c.lease.Load(), uptime() // read the clock while the prefetch runs
 	if l == nil || now >= l.renewAt || !slices.Equal(budgets, l.budgets) {
 		return false
 	}
@@ -71,7 +71,7 @@ func (c *counter) hasCounted(budgets []directory.Budget, people directory.Person
 	return true
 }
 
-// count reports whether the slice covers the people who are new, and counts a read of all if so.
+// count counts a read of the people if the slice covers those who are new, and reports whether it does.
 func (c *counter) count(budgets []directory.Budget, people directory.Persons, uptime clock) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -144,8 +144,8 @@ func (c *counter) claimFor(budgets []directory.Budget, people directory.Persons,
 	return claim
 }
 
-// next returns the claim that no request waits for, and whether the directory needs it. The claim
-// renews the lease if a request has asked for that. It returns a lease that has ended.
+// next returns the counter's background claim, and whether it must be sent. The claim renews the lease if a
+// request has asked for that, releases a lease that has ended, and otherwise only reports the counts.
 func (c *counter) next(now time.Duration) (directory.Claim, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -175,7 +175,7 @@ func (c *counter) claim(now, length time.Duration) directory.Claim {
 	return claim
 }
 
-// receive takes the directory's answer to a claim that was sent at that time.
+// receive applies the directory's answer to a claim. sent is the uptime at which the claim was sent.
 func (c *counter) receive(budgets []directory.Budget, claim *directory.Claim, sent time.Duration, answer directory.Allowance) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -206,7 +206,7 @@ func (c *counter) endLocked() {
 	c.lease.Store(nil)
 }
 
-// idle reports whether nobody counts, and the directory has heard that.
+// idle reports whether the counter holds no people and the directory holds no lease for it.
 func (c *counter) idle() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

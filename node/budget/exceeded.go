@@ -8,7 +8,7 @@ import (
 	"cloakroom/cluster/directory"
 )
 
-// Exceeded refuses a request that does not fit a budget. It wraps [cloakroom.ErrBudgetExceeded].
+// Exceeded is the error for a request that does not fit a budget. It wraps [cloakroom.ErrBudgetExceeded].
 type Exceeded struct {
 	Budget    directory.Budget
 	Wait      time.Duration // whole seconds
@@ -17,7 +17,7 @@ type Exceeded struct {
 	Full      bool          // the actor is new, and the principal has too many
 }
 
-// oversized refuses distinct people who are more than a whole budget.
+// oversized returns an error if people, which must be distinct, outnumber a whole budget.
 func oversized(budgets []directory.Budget, people directory.Persons) error {
 	for _, b := range budgets {
 		if len(people) > b.People {
@@ -34,10 +34,10 @@ func refusal(answer directory.Allowance) *Exceeded {
 // Error returns the detail.
 func (e *Exceeded) Error() string { return e.Detail() }
 
-// Unwrap returns the sentinel.
+// Unwrap returns [cloakroom.ErrBudgetExceeded].
 func (e *Exceeded) Unwrap() error { return cloakroom.ErrBudgetExceeded }
 
-// RetryAfter returns when the same request may fit.
+// RetryAfter returns how long it takes until the same request may fit.
 func (e *Exceeded) RetryAfter() time.Duration { return e.Wait }
 
 // Detail tells the caller what to do.

@@ -1,8 +1,14 @@
-// Package budget limits how many distinct people a principal reads, over the whole
-// cluster. The directory keeps the count. This package is one node's side: it answers
-// from what the node holds, and claims more when that is not enough.
+// Package budget limits how many distinct people a principal reads within a window, over the whole cluster. The
+// directory keeps the count. This package is one node's part: it charges requests against the allowance that the
+// node holds, and claims more from the directory when that is not enough.
 //
-// It sees keyed hashes of pseudonyms, and never a pseudonym or a value.
+// A node creates one [Gate] with [New] and runs [Gate.Run] in the background. Requests call [Gate.Charge] and
+// [Gate.ChargeActor], which are safe for concurrent use. After its last request the node calls [Gate.Release].
+//
+// A place is the allowance for one person. A slice is a number of places that a node may use without asking, for
+// a time that is called the term. DESIGN.md explains the protocol.
+//
+// The package sees keyed hashes of pseudonyms, and never a pseudonym or a value.
 package budget
 
 import (
@@ -18,7 +24,7 @@ import (
 
 // Directory keeps the count for the cluster.
 type Directory interface {
-	// Claim may have been carried out even if it returns an error.
+	// Claim sends a claim to the directory. The claim may have been applied even if Claim returns an error.
 	Claim(context.Context, directory.Claim) (directory.Allowance, error)
 	// Spending returns this node's replica, which may be behind.
 	Spending() *directory.Spending
@@ -31,13 +37,13 @@ type Gate struct {
 	// MaxBytes bounds the memory in which the node remembers the people of one budget. Beyond
 	// it, a repeated read may count again. Set it before the first call.
 	MaxBytes int
-	// Logger hears of principals at their budgets. Set it before the first call.
+	// Logger receives a warning when a principal reaches a budget. Set it before the first call.
 	Logger *slog.Logger
 
 	directory Directory
 	uptime    clock
 	accounts  sync.Map      // principal → *account
-	low       chan *account // those that wait for a refill
+	low       chan *account // accounts that wait for a refill
 
 	claims, unavailable atomic.Uint64
 }
@@ -48,13 +54,13 @@ type clock = func() time.Duration
 // maxRefills bounds the accounts that wait for a refill.
 const maxRefills = 64
 
-// New returns a gate that holds nothing. uptime must go on while the machine sleeps.
+// New returns a gate without any allowance. uptime must keep advancing while the machine sleeps.
 func New(d Directory, uptime func() time.Duration) *Gate {
 	return &Gate{MaxBytes: 16 << 20, Logger: slog.New(slog.DiscardHandler), directory: d, uptime: uptime, low: make(chan *account, maxRefills)}
 }
 
-// Charge counts all of the people against a principal's budgets, or none of them. There
-// must be a budget. The error is an [*Exceeded] or [cloakroom.ErrBudgetUnavailable].
+// Charge counts all of the people against a principal's budgets, or none of them. budgets must not be empty. The
+// error is an [*Exceeded] or [cloakroom.ErrBudgetUnavailable].
 func (g *Gate) Charge(ctx context.Context, principal string, budgets []directory.Budget, people directory.Persons) (err error) {
 	a := g.accountOf(principal)
 	if directory.AllLarge(budgets) && g.directory.Level() >= 2 {
@@ -65,8 +71,8 @@ func (g *Gate) Charge(ctx context.Context, principal string, budgets []directory
 	return a.note(err)
 }
 
-// Counted reports for each person whether they count against the budget that refused them,
-// as far as this node knows. actor is that of [Gate.ChargeActor], if it was refused.
+// Counted reports for each person whether they already count against the budget in over, as far as this node
+// knows. actor is used only if over came from [Gate.ChargeActor].
 func (g *Gate) Counted(principal string, actor uint64, over *Exceeded, people directory.Persons) []bool {
 	if over.Actor {
 		return g.directory.Spending().Counted(directory.ActorAccount(principal, actorText(actor)), over.Budget, people)
@@ -88,8 +94,8 @@ func (g *Gate) accountOf(principal string) *account {
 	return a.(*account)
 }
 
-// Run refills slices, reports what was spent and returns old slices, until ctx ends. On the
-// directory's leader it also tells the time, while anything counts against a budget.
+// Run refills slices, reports spending and releases expired slices, until ctx ends. On the directory's leader it
+// also sends empty claims that advance the budgets' clock, while any person counts against a budget.
 func (g *Gate) Run(ctx context.Context) {
 	due := time.NewTimer(directory.ReportEvery)
 	defer due.Stop()
@@ -112,7 +118,7 @@ func (g *Gate) report(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, directory.ReportEvery)
 	defer cancel()
 	if g.directory.Leads() && !g.directory.Spending().Idle() {
-		_, _ = g.directory.Claim(ctx, directory.Claim{}) // the next report tells the time again
+		_, _ = g.directory.Claim(ctx, directory.Claim{}) // after a failure, the next report advances the clock
 	}
 	for _, a := range g.accounts.Range {
 		a.(*account).maintain(ctx, true)
@@ -120,8 +126,8 @@ func (g *Gate) report(ctx context.Context) {
 	}
 }
 
-// Release returns all slices and leases, as far as ctx allows. A node that stops calls it
-// after its last request, or its unused places would count for a whole window.
+// Release gives all slices and leases back to the directory, as far as ctx allows. A stopping node calls it after
+// its last request. Otherwise its unused places would count for a whole window.
 func (g *Gate) Release(ctx context.Context) {
 	var accounts sync.WaitGroup
 	for _, a := range g.accounts.Range {
@@ -136,8 +142,8 @@ type Stats struct {
 	Refused             map[string]uint64 // requests, by principal
 }
 
-// Stats returns the counters. Each reader has one from the start,
-// so that an alert sees its first increase.
+// Stats returns the counters. Every principal that reads values or has budgets is listed from the start, so that
+// an alert sees its first refusal.
 func (g *Gate) Stats(principals []*directory.Principal) Stats {
 	stats := Stats{Claims: g.claims.Load(), Unavailable: g.unavailable.Load(), Refused: map[string]uint64{}}
 	for _, p := range principals {

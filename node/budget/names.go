@@ -17,7 +17,7 @@ const (
 	minRefill = 256
 )
 
-// termOf returns how long a node acts on one claim. A person counts for up to one term longer than the window.
+// termOf returns how long a claim is valid. A person counts for up to one term longer than the window.
 func termOf(budgets []directory.Budget) time.Duration {
 	return min(max(budgets[0].Window()/30, time.Second), directory.MaxTerm)
 }
@@ -25,13 +25,13 @@ func termOf(budgets []directory.Budget) time.Duration {
 // slice is a number of people that the directory lets a node show without asking.
 type slice struct {
 	left     int
-	refillAt int           // a smaller rest asks for a refill; 0: it is not refilled, or has asked
+	refillAt int           // fewer places than this trigger a refill; 0: no refill, or already requested
 	ends     time.Duration // by uptime
-	renewAt  time.Duration // a later use asks for a refill
+	renewAt  time.Duration // a use after this uptime triggers a refill
 }
 
-// receive takes the answer to a claim that was sent at that time. Requests may have
-// spent some of claim.Keep since then.
+// receive applies the answer to a claim, which granted a slice of people places. sent is the uptime at which the
+// claim was sent. Requests may have spent some of claim.Keep since then.
 func (s *slice) receive(claim *directory.Claim, sent time.Duration, people int) {
 	s.left, s.refillAt = max(s.left+people-claim.Keep, 0), 0
 	if people >= minRefill {
@@ -41,7 +41,7 @@ func (s *slice) receive(claim *directory.Claim, sent time.Duration, people int) 
 	s.ends, s.renewAt = max(s.ends, sent+length), max(s.renewAt, sent+length/2)
 }
 
-// names is a node's side of budgets for which the directory knows each person.
+// names is a node's state for the budgets that are charged by name: the directory knows each person's hash.
 type names struct {
 	maxBytes int
 	refill   func() // asks for a claim in the background
@@ -66,7 +66,7 @@ func (n *names) hasPaid(budgets []directory.Budget, people directory.Persons, up
 		return false
 	}
 	p.people.Prefetch(people)
-	step, current := p.current(uptime()) // while the memory arrives
+	step, current := p.current(uptime()) // read the clock while the prefetch runs
 	if !current || !slices.Equal(budgets, p.budgets) {
 		return false
 	}
@@ -78,7 +78,7 @@ func (n *names) hasPaid(budgets []directory.Budget, people directory.Persons, up
 	return true
 }
 
-// pay reports whether the slice covers the people who are not paid for, and pays for them if so.
+// pay pays for the unpaid people from the slice if it covers them all, and reports whether it does.
 func (n *names) pay(budgets []directory.Budget, people directory.Persons, uptime clock) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -97,7 +97,7 @@ func (n *names) pay(budgets []directory.Budget, people directory.Persons, uptime
 		n.spent = n.spent[:before]
 		return false
 	}
-	// People who come together must not expire together, so the hash shortens their time by up to half.
+	// People who are paid together should not expire together, so each hash shortens its time by up to half.
 	steps := int(p.stepAt(n.ends) - step)
 	for _, person := range unpaid {
 		p.put(person, steps-steps*int(person>>8&0xff)/512)
@@ -109,8 +109,8 @@ func (n *names) pay(budgets []directory.Budget, people directory.Persons, uptime
 	return true
 }
 
-// claimFor returns the claim for a request that the slice does not cover. It wants the paid
-// people too. They cost nothing, and so the same request needs no claim for a whole term.
+// claimFor returns the claim for a request that the slice does not cover. The claim also lists the people who
+// are already paid for. That costs nothing, and the same request then needs no claim for a whole term.
 func (n *names) claimFor(budgets []directory.Budget, people directory.Persons) directory.Claim {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -121,8 +121,8 @@ func (n *names) claimFor(budgets []directory.Budget, people directory.Persons) d
 	return n.wanting(people)
 }
 
-// refillClaim returns a claim that fills the slice up, and whether it is still needed. The directory
-// refills only for a claim that wants somebody, so it wants a person who is paid already.
+// refillClaim returns a claim that refills the slice, and whether it is still needed. The directory refills only
+// if Want is not empty, so the claim lists one person who is already paid for.
 func (n *names) refillClaim() (directory.Claim, bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -137,18 +137,18 @@ func (n *names) wanting(people directory.Persons) directory.Claim {
 	return directory.Claim{Spent: slices.Clone(n.spent), Keep: n.left, Want: people, For: termOf(n.paid.Load().budgets).Milliseconds()}
 }
 
-// report returns a claim that wants nobody, and whether the directory needs it.
+// report returns a claim that only reports spending, and whether it must be sent.
 func (n *names) report(now time.Duration) (directory.Claim, bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if now >= n.ends { // so everybody has expired
+	if now >= n.ends { // all paid people have expired too
 		n.slice = slice{}
 		n.paid.Store(nil)
 	}
 	return directory.Claim{Spent: slices.Clone(n.spent), Keep: n.left}, n.reserved > n.left
 }
 
-// receive takes the directory's answer to a claim that was sent at that time.
+// receive applies the directory's answer to a claim. sent is the uptime at which the claim was sent.
 func (n *names) receive(claim *directory.Claim, sent time.Duration, answer directory.Allowance) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -51,8 +51,8 @@ func (r *recent) put(person uint64, steps int) {
 	r.people.Swap(person, byte(r.step.Load()+int64(steps)))
 }
 
-// advance moves the set to now, and returns its step. Each step deletes the expired people of a
-// few tables. So all of them are gone long before their byte would stand for a future step.
+// advance moves the set to now, and returns its step. Each step deletes the expired people from a few tables, so
+// every expired person is gone before their byte wraps around to a future step.
 func (r *recent) advance(now time.Duration) int64 {
 	const tablesPerStep = hashmap.Tables / maxSteps
 	from, to := r.step.Load(), r.stepAt(now)

@@ -18,7 +18,7 @@ type Refusal struct {
 	at, logged time.Duration // uptime
 }
 
-// note counts the result of a charge, and returns it.
+// note counts and logs a failed charge, and returns err.
 func (a *account) note(err error) error {
 	over, refused := err.(*Exceeded)
 	if !refused {
@@ -46,8 +46,8 @@ func (a *account) note(err error) error {
 	return err
 }
 
-// Refusals returns what this node has refused in the last five minutes, under budgets that
-// the principal still has.
+// Refusals returns this node's latest refusal of the principal and of one of its actors. It leaves out refusals
+// that are older than five minutes, or for a budget that the principal no longer has.
 func (g *Gate) Refusals(p *directory.Principal) (list []*Refusal) {
 	a, known := g.accounts.Load(p.Name)
 	if !known {

@@ -35,7 +35,7 @@ const (
 
 var formNames = [...]string{Unnamed: "", Present: "present", Masked: "masked", Plain: "plain"}
 
-// String returns the name of the form, "" for [Unnamed] and for no form.
+// String returns the name of the form, or "" for [Unnamed] and invalid forms.
 func (f Form) String() string {
 	if f > Plain {
 		return ""

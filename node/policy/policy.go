@@ -1,10 +1,11 @@
-// Package policy decides what a caller may do, from the grant and the request
-// alone. It owns the rules; it never sees a pseudonym, a value or the store,
-// so what it answers cannot depend on whether a subject exists.
+// Package policy decides what a caller may do, from the grant and the request alone. It never sees a pseudonym, a
+// value or the store, so a decision cannot depend on whether a subject exists.
 //
-// [Decide] is pure and total: it has no state, reads no clock, allocates
-// nothing and answers every combination of its arguments. Everything here is
-// safe for concurrent use.
+// Compile a [Grant] once for each view of the directory. Describe each call as a [Request] and pass both to
+// [Decide]. If Decide refuses, [Explain] gives the reason.
+//
+// Decide has no state, reads no clock, allocates nothing and accepts every combination of arguments. Everything
+// here is safe for concurrent use.
 package policy
 
 import (
@@ -20,15 +21,14 @@ type Grant struct {
 	Fields   Fields   // fields that may be read or written
 	Form     Form     // the fullest form of a value that may be read
 	Domains  Domains  // subjects of these domains only
-	Purposes Purposes // empty: a purpose may be named; else: one of these must be
-	Issuers  Issuers  // whose names for people may be used
+	Purposes Purposes // a call must name one of these; empty: a purpose is optional
+	Issuers  Issuers  // the issuers whose sources a call may name
 	Expires  int64    // unix seconds, the first second not covered; 0: never
 
 	RequireActor bool // a call about people must say on whose behalf it is made
 }
 
-// Request is what one call asks for. What an action does not look at is
-// ignored, whatever stands there.
+// Request describes one call. Members that do not apply to its action are ignored.
 type Request struct {
 	Action  Action
 	Fields  Fields           // asked for (reads) or written (deposits, updates)
@@ -45,7 +45,7 @@ type Request struct {
 	HasActor bool
 }
 
-// Decision is what was allowed.
+// Decision is the part of a request that is allowed.
 type Decision struct {
 	// Fields are the fields to read or write. For a read they can be fewer
 	// than were asked for: a field outside the grant is answered as if no
@@ -55,17 +55,20 @@ type Decision struct {
 	Form Form
 }
 
-// Decide says whether g covers r at the time now, in unix seconds.
+// Decide decides whether g covers r at the time now, in Unix seconds.
 //
-// It returns [cloakroom.ErrDenied] when the grant does not cover the action,
-// any field of a read, every field of a write, the form, the domain of a deposit
-// or a search, or the issuer of a deposit, and when it has expired; [cloakroom.ErrPurpose] when the purpose
-// is missing where the grant names some, is none of them, is not in the
-// schema, or is one for which the schema declares none of the fields read.
+// It returns [cloakroom.ErrDenied] if the grant has expired, requires an actor that r lacks, or does not cover:
 //
-// Erasures, updates and reads name no domain: whoever looks the subject up
-// compares the domain found with g.Domains and treats any other as missing.
-// Events name none either: of a change in any other domain nothing is told.
+//   - the action, the form, or the issuer of a source
+//   - at least one field of a read, and all its required fields
+//   - every field of a write
+//   - the domain of a deposit or a search
+//
+// It returns [cloakroom.ErrPurpose] if the grant lists purposes and r names none of them, if the purpose is not in
+// the schema, or if the schema does not declare it for any field of a read or for one of the required fields.
+//
+// Erasures, updates, reads and events name no domain. The caller of Decide must compare each subject's domain with
+// g.Domains, and treat a subject of any other domain as missing.
 func Decide(g *Grant, r *Request, now int64) (Decision, error) {
 	decision, reason := decide(g, r, now)
 	switch reason {
@@ -154,8 +157,8 @@ func decideRead(g *Grant, r *Request) (Decision, Reason) {
 	return Decision{Fields: fields, Form: form}, Allowed
 }
 
-// restrict returns the asked fields that are allowed. If a read cannot do with those, it
-// returns false and the fields that are lacking.
+// restrict returns the asked fields that are allowed. If none is, or a required field is not, it returns the
+// lacking fields and false.
 func restrict(asked, allowed, required Fields) (Fields, bool) {
 	fields := asked.And(allowed)
 	if lacking := required.Without(fields); !lacking.Empty() {
@@ -185,8 +188,8 @@ func (g *Grant) coversDomain(r *Request) bool {
 
 func (g *Grant) coversIssuer(r *Request) bool { return r.Issuer == nil || g.Issuers.Has(r.Issuer) }
 
-// coversPurpose holds the purpose against the grant: a grant that names
-// purposes wants one of them, any other takes what the schema knows or none.
+// coversPurpose reports whether the grant allows r's purpose. A grant with purposes requires one of them. Any
+// other grant allows every purpose of the schema, or none.
 func (g *Grant) coversPurpose(r *Request) bool {
 	return (g.Purposes.Empty() || g.Purposes.Has(r.Purpose.number)) && r.Purpose.number != unknownPurpose
 }

@@ -14,14 +14,13 @@ const MaxField = fieldWords*64 - 1
 
 const fieldWords = 2
 
-// The fields of the fullest schema fit.
+// This fails to compile if a Fields cannot hold the largest schema.
 var _ [MaxField - (uint(cloakroom.FirstField) + cloakroom.MaxFields - 1)]struct{}
 
 // Fields is a set of field numbers from 0 to [MaxField].
 type Fields [fieldWords]uint64
 
-// NewFields returns the set of the given fields; numbers over [MaxField] are
-// in no schema and stay out.
+// NewFields returns the set of the given fields. It ignores numbers over [MaxField], which no schema has.
 func NewFields(list ...cloakroom.FieldNumber) Fields {
 	var s Fields
 	for _, f := range list {
@@ -38,7 +37,7 @@ func AllFields() Fields {
 	return s
 }
 
-// Add puts f into the set. It says false when the set cannot hold f.
+// Add puts f into the set. It returns false if the set cannot hold f.
 func (s *Fields) Add(f cloakroom.FieldNumber) bool {
 	if f > MaxField {
 		return false
@@ -47,21 +46,21 @@ func (s *Fields) Add(f cloakroom.FieldNumber) bool {
 	return true
 }
 
-// Has says whether f is in the set.
+// Has reports whether f is in the set.
 func (s Fields) Has(f cloakroom.FieldNumber) bool {
 	return f <= MaxField && s[f/64]&(1<<(f%64)) != 0
 }
 
-// And returns what is in both sets.
+// And returns the intersection of s and t.
 func (s Fields) And(t Fields) Fields { return Fields{s[0] & t[0], s[1] & t[1]} }
 
-// Without returns what is in s and not in t.
+// Without returns the fields of s that are not in t.
 func (s Fields) Without(t Fields) Fields { return Fields{s[0] &^ t[0], s[1] &^ t[1]} }
 
-// Empty says whether nothing is in the set.
+// Empty reports whether the set is empty.
 func (s Fields) Empty() bool { return s == Fields{} }
 
-// Len counts the set.
+// Len returns the number of fields in the set.
 func (s Fields) Len() int { return bits.OnesCount64(s[0]) + bits.OnesCount64(s[1]) }
 
 // Domains is a set of pseudonymisation domains. The zero set is empty.
@@ -88,7 +87,7 @@ func (s Domains) First() (cloakroom.Domain, bool) {
 	return s.list[0], true
 }
 
-// Has says whether d is in the set.
+// Has reports whether d is in the set.
 func (s Domains) Has(d cloakroom.Domain) bool {
 	if s.all {
 		return true
@@ -102,8 +101,8 @@ const MaxPurpose = 63
 
 const unknownPurpose = 0xff
 
-// Purpose is what a caller says it wants values for, one of the names in the
-// schema. The zero Purpose was not named.
+// Purpose is the reason that a caller gives for a call, one of the names in the schema. The zero Purpose means
+// that the caller named none.
 type Purpose struct {
 	number uint8
 	fields Fields
@@ -123,15 +122,14 @@ func NewPurpose(number int, fields Fields) Purpose {
 // covers it.
 func UnknownPurpose() Purpose { return Purpose{number: unknownPurpose} }
 
-// Named says whether the caller named a purpose, known or not.
+// Named reports whether the caller named a purpose, known or not.
 func (p Purpose) Named() bool { return p.number != 0 }
 
 // Purposes is a set of purposes by number.
 type Purposes uint64
 
-// NewPurposes returns the set of the given numbers, from 1 to [MaxPurpose].
-// It says false when one lies outside: a set that silently lost a purpose
-// could become the empty one, which restricts nothing.
+// NewPurposes returns the set of the given numbers, from 1 to [MaxPurpose]. It returns false for any other number
+// instead of dropping it, because that could leave an empty set, which restricts nothing.
 func NewPurposes(list ...int) (Purposes, bool) {
 	var s Purposes
 	for _, n := range list {
@@ -143,12 +141,12 @@ func NewPurposes(list ...int) (Purposes, bool) {
 	return s, true
 }
 
-// Has says whether the purpose with that number is in the set.
+// Has reports whether the purpose with that number is in the set.
 func (s Purposes) Has(number uint8) bool {
 	return number >= 1 && number <= MaxPurpose && s&(1<<number) != 0
 }
 
-// Empty says whether the set names no purpose.
+// Empty reports whether the set names no purpose.
 func (s Purposes) Empty() bool { return s == 0 }
 
 // Issuers is a set of issuers by name. The zero set is empty.
@@ -166,11 +164,11 @@ func NewIssuers(list ...string) Issuers {
 	return s
 }
 
-// AllIssuers returns the set of every issuer there may be.
+// AllIssuers returns the set of all issuers.
 func AllIssuers() Issuers { return Issuers{all: true} }
 
-// Has says whether the issuer is in the set, byte by byte. The name may live in
-// guarded memory: it is neither kept nor copied.
+// Has reports whether the set has exactly that name. The name may be in guarded memory: it is neither kept nor
+// copied.
 func (s Issuers) Has(name []byte) bool {
 	if s.all {
 		return true

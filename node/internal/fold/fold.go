@@ -1,7 +1,7 @@
-// Package fold brings text into the forms in which search and unique fields compare it.
+// Package fold normalizes text into the forms in which search and unique fields compare it.
 //
-// Each function appends a form to dst, which must have room for [Growth] times the length of
-// the text. None allocates, so text in guarded memory stays there. All are safe for
+// [ASCII], [Exact] and [Loose] append a form to dst, which must have spare capacity for [Growth] times the length
+// of the text. They do not allocate, so text in guarded memory stays there. All functions are safe for
 // concurrent use.
 package fold
 
@@ -14,11 +14,11 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// Growth bounds how many times longer than its text a form is.
+// Growth is the largest factor by which a form can be longer than its text.
 const Growth = 4
 
-// ASCII folds the case of ASCII letters and changes nothing else. It is the form of e-mail
-// addresses: a mail server may deliver two that differ otherwise to two people.
+// ASCII folds the case of ASCII letters and changes nothing else. It is the form for e-mail addresses, because a
+// mail server may deliver addresses that differ in any other way to different people.
 func ASCII(dst, text []byte) []byte {
 	for _, c := range text {
 		dst = append(dst, lowerASCII(c))
@@ -106,7 +106,7 @@ func lowerASCII(c byte) byte {
 	return c
 }
 
-// appendExact appends one decomposed character without its case.
+// appendExact appends one decomposed character with its case folded.
 func appendExact(form []byte, r rune) []byte {
 	switch r {
 	case 'ß', 'ẞ':

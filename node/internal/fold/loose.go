@@ -2,7 +2,7 @@ package fold
 
 import "unicode"
 
-// appendLoose appends what one decomposed character counts as in a [Loose] form.
+// appendLoose appends the [Loose] form of one decomposed character.
 func appendLoose(form []byte, r rune) []byte {
 	switch {
 	case unicode.IsSpace(r):
@@ -19,8 +19,8 @@ func appendLoose(form []byte, r rune) []byte {
 	return appendComposed(form, r)
 }
 
-// isAccent reports whether people leave a mark out when they type. The vowel signs of Indic
-// scripts and of Thai are marks too, but they are letters to their readers.
+// isAccent reports whether r is a mark that people leave out when they type. The vowel signs of Indic scripts and
+// of Thai are marks too, but their readers regard them as letters.
 func isAccent(r rune) bool {
 	switch {
 	case 0x0300 <= r && r <= 0x036F, 0x1AB0 <= r && r <= 0x1AFF, 0x1DC0 <= r && r <= 0x1DFF,

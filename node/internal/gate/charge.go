@@ -11,22 +11,21 @@ import (
 	"cloakroom/node/budget"
 )
 
-// hashing is the working memory of one charge.
+// chargeScratch is the working memory of one charge.
 type hashing struct {
 	tokens []cloakroom.Token
 	people directory.Persons
 }
 
-// Charge counts all of the ids or none against the budgets of an authorized call, whether
-// they exist or not. A call that knows its ids charges them before it looks them up, and
-// records a refusal itself.
+// Charge counts all of the ids or none against the budgets of an authorized call, whether they exist or not. A
+// handler that knows its ids should call it before it looks them up. Charge does not audit a refusal.
 func (g *Gate) Charge(ctx context.Context, e *Entry, ids ...cloakroom.Pseudonym) error {
 	_, _, err := g.charge(ctx, e, ids, false)
 	return err
 }
 
-// ChargeSome is like [Gate.Charge]. If a budget is used up, it charges only the ids that count
-// against it already. It moves those to the front and returns their number, and the refusal of the others.
+// ChargeSome is like [Gate.Charge], but if a budget is used up, it charges only the ids that already count against
+// it. It moves those to the front and returns their number, and the refusal for the others.
 func (g *Gate) ChargeSome(ctx context.Context, e *Entry, ids []cloakroom.Pseudonym) (int, *budget.Exceeded, error) {
 	return g.charge(ctx, e, ids, true)
 }
@@ -60,8 +59,8 @@ const (
 
 // spend charges the actor and the principal.
 func (g *Gate) spend(ctx context.Context, e *Entry, ids []cloakroom.Pseudonym, people directory.Persons, some bool) (n int, over *budget.Exceeded, err error) {
-	// The actor comes first, so that one of them cannot use up the budget of all with refused
-	// requests. While that budget is used up, the actors must not pay for its refusals either.
+	// Charge the actor first, so that one actor's refused requests cannot use up the principal's budget. While
+	// the principal's budget is used up, only check the actor first, so that actors do not pay for its refusals.
 	actor, steps := uint64(0), []step{chargePrincipal}
 	if len(e.ActorBudgets) > 0 {
 		if actor, steps = g.Records.ActorHash(e.ActorText), []step{chargeActor, chargePrincipal}; g.Budgets.UsedUp(e.Principal, e.budgets) {
@@ -113,8 +112,8 @@ func (g *Gate) hash(h *hashing, ids []cloakroom.Pseudonym) error {
 		return err
 	}
 	for i := range h.tokens {
-		// Half the bits cannot be decrypted to the pseudonym. Without the key, a caller
-		// cannot choose two ids that collide.
+		// A token folded to 64 bits cannot be decrypted to the pseudonym. Without the key, a caller cannot
+		// choose two ids that collide.
 		token := &h.tokens[i]
 		h.people[i] = binary.BigEndian.Uint64(token[:8]) ^ binary.BigEndian.Uint64(token[8:])
 	}

@@ -1,9 +1,9 @@
-// Package gate authorizes calls, charges budgets and writes audit entries, for both ports.
+// Package gate authorizes calls, charges budgets and writes audit entries, for the API port and the operator port.
 //
-// A call passes in two steps, because it looks people up in between. [Entry.Authorize]
-// decides on the request alone. [Gate.Record] or [Gate.Intent] then lets the call answer or
-// change something. They refuse a call that was not authorized, and they charge one whose
-// action reads values, so a handler cannot leave out either. See node/policy/DESIGN.md.
+// A handler first calls [Entry.Authorize], which decides on the request alone. It may then look people up. It
+// calls [Gate.Record] before it answers a read, or [Gate.Intent] and [Gate.Finish] around a change. Record and
+// Intent refuse a call that was not authorized, and charge one whose action reads values, so a handler cannot
+// skip either step. See node/policy/DESIGN.md.
 package gate
 
 import (
@@ -22,7 +22,7 @@ import (
 	"cloakroom/node/record"
 )
 
-// Gate is safe for concurrent use. Calls without people and actor need only Log.
+// Gate charges and audits calls. It is safe for concurrent use. Calls without people and actor need only Log.
 type Gate struct {
 	Log     *audit.Log
 	Trail   *audittrail.Trail
@@ -58,8 +58,8 @@ const (
 	outcomeIntent = "intent"
 )
 
-// Authorize decides whether a grant covers r at the time now, in unix seconds. A call may
-// ask again, as it does under a newer schema. The last decision counts.
+// Authorize decides whether a grant covers r at the time now, in Unix seconds. It may be called again, for
+// example under a newer schema. The last decision counts.
 func (e *Entry) Authorize(grant *policy.Grant, budgets []directory.Budget, r *policy.Request, now int64) (policy.Decision, error) {
 	r.HasActor = len(e.ActorText) > 0
 	decision, err := policy.Decide(grant, r, now)
@@ -71,14 +71,14 @@ func (e *Entry) Authorize(grant *policy.Grant, budgets []directory.Budget, r *po
 	return decision, err
 }
 
-// Needs returns the action that the call was last authorized for, or denied.
+// Needs returns the action of the last call of Authorize, or else the action in the audit entry.
 func (e *Entry) Needs() actions.Action { return cmp.Or(e.action, actions.Action(e.Action)) }
 
-// Record records a call that changes nothing. The call may answer only if it returns nil.
-// shown are the people in the answer, and behind the first pseudonyms of the aliases among them.
+// Record audits a call that changes nothing. The call may answer only if Record returns nil. shown are the people
+// in the answer. targets are the first pseudonyms of the aliases among them.
 //
-// The entry is written even if ctx has ended: a read may have spent its time on a shard that
-// cannot answer. The log has a time limit of its own.
+// The entry is written even if ctx has ended, because a read may have spent its time waiting for a failed shard.
+// The log has its own timeout.
 func (g *Gate) Record(ctx context.Context, e *Entry, shown, behind []cloakroom.Pseudonym) error {
 	if err := g.admit(ctx, e, shown); err != nil {
 		return err
@@ -114,7 +114,8 @@ func (g *Gate) write(ctx context.Context, e *Entry) error {
 	return g.Log.Write(ctx, &e.Entry)
 }
 
-// admit is the check behind every entry that lets a call go on. It records a refusal.
+// admit checks that a call was authorized, and charges it if it reads values and has not paid for shown yet. It
+// audits a refusal.
 func (g *Gate) admit(ctx context.Context, e *Entry, shown []cloakroom.Pseudonym) error {
 	var err error
 	switch {
@@ -134,11 +135,11 @@ func (g *Gate) admit(ctx context.Context, e *Entry, shown []cloakroom.Pseudonym)
 	return nil
 }
 
-// Intent records a change. The call may make it only if Intent returns nil.
+// Intent audits a change before it is made. The call may make it only if Intent returns nil.
 func (g *Gate) Intent(ctx context.Context, e *Entry) error { return g.Write(ctx, e, outcomeIntent) }
 
-// Finish records how a change ended, and returns err. If that fails after a change was made,
-// the caller hears outcome-unknown, because the log shows only the intent.
+// Finish audits the outcome of a change, and returns err. If a successful change cannot be audited, it returns
+// [cloakroom.ErrOutcomeUnknown], because the log then shows only the intent.
 func (g *Gate) Finish(e *Entry, err error) error {
 	if err == nil && e.Missing == 0 {
 		e.Found = e.Asked
@@ -149,8 +150,8 @@ func (g *Gate) Finish(e *Entry, err error) error {
 	return err
 }
 
-// Write records an outcome: "intent", "ok" or the name of a problem. Calls without a
-// principal may come from anybody, so they cannot fill the log.
+// Write audits an outcome: "intent", "ok" or the name of a problem. Entries without a principal are rate-limited,
+// so that unauthenticated callers cannot fill the log.
 func (g *Gate) Write(ctx context.Context, e *Entry, outcome string) error {
 	if e.Principal == "" {
 		e.Outcome = outcome

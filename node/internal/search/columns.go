@@ -8,13 +8,13 @@ import (
 	"cloakroom/securemem"
 )
 
-// The columns of a segment find parts of values. Each row has a signature of 256 bits, in which
-// every gram (two or three characters of one word) sets two. The signatures of a block of rows
-// are stored bit by bit: a column has one bit of each, and is sealed as one cell.
+// The columns of a segment find parts of values. Each row has a signature of 256 bits, in which every gram (two or
+// three characters of one word) sets two bits. The signatures of a block of rows are stored transposed: a column
+// holds the same bit of every row, and is encrypted as one cell.
 const (
 	columnCount = 256
 	blockRows   = 4096 // at most, so that a block takes 128 KiB of guarded memory
-	maxColumns  = 24   // that a query opens in a block; more would hardly narrow it
+	maxColumns  = 24   // that a query decrypts per block; more would hardly reduce the candidates
 )
 
 // shape divides rows into blocks of equal size, a multiple of 64.
@@ -66,7 +66,8 @@ func (p plainBlock) add(row int, form []byte, seed uint64) {
 	})
 }
 
-// sealBlock seals block b and clears it. One column of all blocks lies together, as a query reads it.
+// sealBlock encrypts block b and clears its plaintext. Cells are ordered by column and then by block, so the
+// cells that a query reads for one column are adjacent.
 func (s *store) sealBlock(columns *array, b int, block plainBlock, w *workspace) {
 	width, blocks := len(block)/columnCount, columns.count/columnCount
 	securemem.Do(func() {
@@ -93,8 +94,8 @@ func appendColumns(columns, words []byte, seed uint64) []byte {
 	return columns
 }
 
-// appendContaining appends, in order, at most limit rows from the given one on whose signatures
-// have all wanted columns.
+// appendContaining appends the rows whose signatures have all wanted columns: in order, starting at row from, and
+// at most limit.
 func (s *store) appendContaining(rows []int, columns *array, total int, wanted []byte, from, limit int, w *workspace) []int {
 	shape := shapeOf(total)
 	limit += len(rows)

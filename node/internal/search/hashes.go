@@ -8,8 +8,8 @@ import (
 	"cloakroom/securemem"
 )
 
-// The hashes of a segment find equal values. Each row has an entry: the upper 32 bits of its
-// value's hash, and then the row. The entries are sorted, and sealed 32 to a cell.
+// The hashes of a segment find equal values. Each row has an entry: the upper 32 bits of its value's hash, and
+// then the row. The entries are sorted, and encrypted in cells of 32.
 const (
 	entryBytes  = 8
 	cellEntries = 32
@@ -39,7 +39,8 @@ func (s *store) sealHashes(hashes *array, entries []uint64, w *workspace) {
 	})
 }
 
-// appendEqual appends, in order, at most limit rows from the given one on that may have a value with that hash.
+// appendEqual appends the rows whose value may have the given hash: in order, starting at row from, and at most
+// limit.
 func (s *store) appendEqual(rows []int, hashes *array, hash uint64, from, limit int, w *workspace) []int {
 	first := entryOf(hash, from)
 	limit += len(rows)
@@ -60,9 +61,9 @@ func (s *store) appendEqual(rows []int, hashes *array, hash uint64, from, limit 
 	return rows
 }
 
-// findCell returns the first cell whose last entry is not below the given one, and its
-// plaintext if that is at hand. Hashes are uniform, so the first guesses interpolate, and about
-// three are enough. Later ones bisect, because many people can share one value.
+// findCell returns the first cell whose last entry is not below the given one, and its plaintext if the search
+// ended on that cell. Hashes are uniform, so the first guesses interpolate, and about three are enough. Later
+// guesses bisect, because many people can share one value.
 func (s *store) findCell(hashes *array, entry uint64, w *workspace) (int, []byte) {
 	const interpolations = 4
 	low, high := 0, hashes.count

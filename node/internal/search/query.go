@@ -9,8 +9,8 @@ import (
 	"cloakroom/securemem"
 )
 
-// Query looks in one field, either for words or for whole values. It belongs to one goroutine.
-// Close it.
+// Query searches one field, either for words or for whole values. It is not safe for concurrent use, and must be
+// closed.
 type Query struct {
 	workspace
 	words, columns []byte   // guarded
@@ -21,7 +21,7 @@ type Query struct {
 	rows               []int
 }
 
-// NewQuery returns a query that matches nothing yet. It has room for that many values.
+// NewQuery returns an empty query. values is the number of values that the caller will add.
 func (x *Index) NewQuery(ctx context.Context, borrow Borrow, f Field, values int) (*Query, error) {
 	extra := 0
 	if f.Partial {
@@ -34,8 +34,8 @@ func (x *Index) NewQuery(ctx context.Context, borrow Borrow, f Field, values int
 	return &Query{workspace: w, hashes: make([]uint64, 0, values)}, nil
 }
 
-// SetWords makes a query of a partial field match the values that contain every word of a text
-// of at most [MaxQueryBytes]. It returns how many characters count.
+// SetWords makes a query of a partial field match the values that contain every word of text, which has at most
+// [MaxQueryBytes]. It returns the number of characters in the words, after folding.
 func (q *Query) SetWords(text []byte) int {
 	q.words = fold.Loose(q.extra[maxColumns:maxColumns], text)
 	q.columns = appendColumns(q.extra[:0:maxColumns], q.words, q.index.grams)
@@ -61,15 +61,15 @@ func (q *Query) Matches(value []byte) bool {
 	return found
 }
 
-// Page is what a query has found in one shard.
+// Page is the result of a query in one shard.
 type Page struct {
 	Hits []cloakroom.Token `json:"hits,omitempty"` // subject tokens, ascending
 	Last cloakroom.Token   `json:"last,omitzero"`  // the query has looked at all tokens up to this one
-	Done bool              `json:"done,omitzero"`  // it has looked at all
+	Done bool              `json:"done,omitzero"`  // the query has reached the end of the shard
 }
 
-// Find returns at most limit subjects after the given one whose stored values match. When ctx
-// ends, it returns what it has. It returns [ErrBuilding] if the shard's index is not ready.
+// Find returns at most limit subjects after the given one whose stored values match. If ctx ends, it returns the
+// hits so far. It returns [ErrBuilding] if the shard's index is not ready.
 func (q *Query) Find(ctx context.Context, id cloakroom.ShardID, after cloakroom.Token, limit int) (Page, error) {
 	x := q.index
 	s := &x.shards[id]
@@ -85,7 +85,7 @@ func (q *Query) Find(ctx context.Context, id cloakroom.ShardID, after cloakroom.
 	}
 	q.queued = sortedSet(q.queued)
 	page := Page{Last: after}
-	// Few candidates at first, because a common word fills the page with them.
+	// Start with few candidates, which are enough to fill the page for a common word.
 	for most := min(limit+limit/2, readAtOnce); ; most = min(4*most, 4*readAtOnce) {
 		page.Done = q.collect(s, field, page.Last, most)
 		if err := q.check(s.replica, &page, limit); err != nil {
@@ -97,10 +97,10 @@ func (q *Query) Find(ctx context.Context, id cloakroom.ShardID, after cloakroom.
 	}
 }
 
-// collect fills q.candidates with the next subjects that may match, in order. Each segment gives
-// about most. It reports whether none is left after them.
+// collect fills q.candidates with the next subjects that may match, in order. It takes about most from each
+// segment, and reports whether no candidates remain.
 func (q *Query) collect(s *shardIndex, field int, after cloakroom.Token, most int) (all bool) {
-	var bound *cloakroom.Token // all candidates up to this one are there
+	var bound *cloakroom.Token // the candidates are complete up to this token
 	cutAt := func(token cloakroom.Token) {
 		if bound == nil || compareTokens(token, *bound) < 0 {
 			bound = &token
@@ -126,8 +126,8 @@ func (q *Query) collect(s *shardIndex, field int, after cloakroom.Token, most in
 	return bound == nil
 }
 
-// collectRows fills q.rows with rows of a segment that may match. It returns the row up to which
-// it has all, or -1 if it has all there are.
+// collectRows fills q.rows with rows of a segment that may match. It returns the row up to which the list is
+// complete, or -1 if it is complete for the whole segment.
 func (q *Query) collectRows(g *segment, f *fieldIndex, from, most int) (last int) {
 	q.rows, last = slices.Grow(q.rows[:0], most+len(q.hashes)), -1
 	if from == g.rows() {

@@ -8,7 +8,7 @@ import (
 	"cloakroom"
 )
 
-// maxQueued bounds the queue of one shard. Beyond it, the shard is indexed anew.
+// maxQueued bounds the queue of one shard. If it overflows, the shard's index is rebuilt.
 const maxQueued = 1 << 18
 
 // Queues holds, for each shard, the subjects that have changed since they were indexed. The
@@ -23,10 +23,10 @@ type Queue struct {
 	tokens []cloakroom.Token
 }
 
-// Active reports whether the queue wants to be told of changes.
+// Active reports whether the queue is collecting changes.
 func (q *Queue) Active() bool { return q.epoch.Load()%2 == 1 }
 
-// Add notes a subject whose change can be read by now.
+// Add queues a changed subject. The change must already be visible to reads.
 func (q *Queue) Add(token cloakroom.Token) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -74,7 +74,7 @@ func (q *Queue) drop(n int, epoch uint64) {
 	defer q.mu.Unlock()
 	if q.epoch.Load() == epoch {
 		rest := slices.Clone(q.tokens[n:])
-		clear(q.tokens) // their order tells who was written together
+		clear(q.tokens) // their order reveals which people were written together
 		q.tokens = rest
 	}
 }

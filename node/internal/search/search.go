@@ -1,9 +1,12 @@
-// Package search finds the subjects of this node's replicas by a value. It keeps an
-// encrypted index in record memory, which each replica derives from its own records.
-// DESIGN.md explains the structure.
+// Package search finds the subjects of this node's replicas by a value. It keeps an encrypted index in record
+// memory, which each replica derives from its own records. DESIGN.md explains the structure.
 //
-// It returns the tokens of subjects whose stored value matches. It knows no callers, domains,
-// flags or expiries: its user checks those. Values and queries exist only in guarded memory.
+// Replicas report changed subjects to [Queues]. A node creates an [Index] with [New] and runs [Index.Run] to keep
+// it up to date. To search, call [Index.NewQuery], then [Query.SetWords] or [Query.AddValue], then [Query.Find]
+// for each shard, and close the query. An Index is safe for concurrent use, and a Query is not.
+//
+// Find returns the tokens of subjects whose stored value matches. The package knows no callers, domains, flags or
+// expiries, so its user must check those. Values and queries exist only in guarded memory.
 package search
 
 import (
@@ -33,15 +36,16 @@ type Field struct {
 	MaxBytes int
 }
 
-// Replica is this node's copy of a shard. Two values are equal if they are the same copy.
+// Replica is this node's copy of a shard. Two Replica values must be == exactly if they are the same copy.
 type Replica interface {
-	// Living returns, in order, at most limit tokens after the given one, among them those of all living subjects.
+	// Living returns, in order, at most limit tokens after the given one. They include all living subjects in
+	// that range, and may include other records.
 	Living(after cloakroom.Token, limit int) ([]cloakroom.Token, error)
 	// Read appends one span for each token to dst.
 	Read(tokens []cloakroom.Token, dst *command.Records) error
 }
 
-// Config is what an Index works with. Every field is needed.
+// Config holds the dependencies of an Index. Every field is required.
 type Config struct {
 	Memory  *securemem.Memory
 	Records *record.Room
@@ -73,7 +77,7 @@ type shardIndex struct {
 	epoch    uint64  // of the queue, when the first segment was built
 	fields   []Field
 	segments []*segment // oldest first
-	noMemory bool       // the last update failed for lack of it
+	noMemory bool       // the last update failed for lack of memory
 
 	staleSince time.Duration // uptime of the first change since the first segment was built; 0: none
 	pausedTill time.Duration // uptime
@@ -114,14 +118,14 @@ func (x *Index) Close() {
 // Bytes returns how much record memory the index takes.
 func (x *Index) Bytes() int64 { return x.store.slab.Stats().Used }
 
-// Progress says how far the index of one field is on this node.
+// Progress says how much of one field's index this node has built.
 type Progress struct {
 	Shards   int  // that have a replica here
 	Indexed  int  // of those
 	NoMemory bool // record memory is too full to go on
 }
 
-// Progress returns how far the index of a field is.
+// Progress returns how much of a field's index is built.
 func (x *Index) Progress(f Field) (p Progress) {
 	for id := range cloakroom.ShardID(cloakroom.MaxShards) {
 		if x.cfg.Replica(id) == nil {
@@ -138,8 +142,8 @@ func (x *Index) Progress(f Field) (p Progress) {
 	return p
 }
 
-// position returns where a field stands in the segments of a shard, or -1 if they cannot
-// answer for it. The caller holds the shard's lock.
+// position returns the index of a field within the segments of a shard, or -1 if the segments are outdated or do
+// not cover it. The caller holds the shard's lock.
 func (x *Index) position(id cloakroom.ShardID, f Field) int {
 	s := &x.shards[id]
 	if s.replica == nil || s.replica != x.cfg.Replica(id) || s.epoch != x.cfg.Queues[id].epoch.Load() {

@@ -45,7 +45,7 @@ func sortedSet(tokens []cloakroom.Token) []cloakroom.Token {
 	return slices.Compact(tokens)
 }
 
-// build makes a segment from the present values of those subjects.
+// build makes a segment from the current values of the given subjects.
 func (x *Index) build(ctx context.Context, replica Replica, fields []Field, subjects []cloakroom.Token) (_ *segment, err error) {
 	g := &segment{fields: make([]fieldIndex, len(fields))}
 	defer func() {
@@ -53,7 +53,7 @@ func (x *Index) build(ctx context.Context, replica Replica, fields []Field, subj
 			x.free(g)
 		}
 	}()
-	// All memory is taken first, so that a node without enough finds out at once.
+	// Allocate everything first, so that a lack of memory shows before any work is done.
 	if g.tokens, err = x.store.newArray(len(cloakroom.Token{}), len(subjects)); err != nil {
 		return nil, err
 	}
@@ -96,7 +96,7 @@ func (x *Index) buildField(ctx context.Context, replica Replica, f Field, subjec
 	}
 	entries := make([]uint64, len(subjects))
 	defer clear(entries)
-	for row := range entries { // a subject without a value gets a random hash, so that sizes tell nothing
+	for row := range entries { // a subject without a value keeps this random hash, so that sizes reveal nothing
 		entries[row] = entryOf(binary.BigEndian.Uint64(subjects[row][8:]), row)
 	}
 	for b := range shape.blocks {

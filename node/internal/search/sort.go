@@ -9,16 +9,16 @@ import (
 	"cloakroom/securemem"
 )
 
-// Whole values of a long list would not fit into guarded memory. So Sort compares a piece of each
-// loose form at a time, and opens only those values again that are equal so far.
+// The whole values of a long list would not fit into guarded memory. So Sort compares one piece of each loose
+// form at a time, and decrypts a value again only if it is equal to another so far.
 const (
 	pieceBytes  = 32
 	sortedBytes = 256 // values that are equal up to here count as equal
 )
 
-// Sort sorts items by the loose forms of their values: ascending if order is 1, descending if it
-// is -1. Items with equal values are sorted by tie, and those without a value come last. Items are
-// below count. value returns nil for an item that has none, and is called inside [securemem.Do].
+// Sort sorts items by the loose forms of their values: ascending if order is 1, descending if it is -1. Items with
+// equal values are sorted by tie, and those without a value come last. Each item must be less than count. value
+// is called inside [securemem.Do], and returns nil for an item without a value.
 func (q *Query) Sort(ctx context.Context, items []int, count, order int, value func(item int) ([]byte, error), tie func(a, b int) int) error {
 	buffer, err := q.index.cfg.Memory.Pool().More(ctx, max(count, 1)*pieceBytes)
 	if err != nil {

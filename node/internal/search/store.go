@@ -11,7 +11,7 @@ import (
 // The pages of an array have one of four sizes, so that the slab has few partly filled chunks.
 const minPage, maxPage = 4 << 10, 32 << 10
 
-// store hands out record memory, and encrypts what goes there. Only [Index.Run] allocates and frees.
+// store allocates record memory, and encrypts the cells in it. Only [Index.Run] allocates and frees.
 type store struct {
 	slab    *securemem.Slab
 	hasRoom func(bytes int) bool
@@ -26,7 +26,7 @@ type array struct {
 	pages                [][]byte
 }
 
-// newArray returns count zeroed cells. After an error, the caller frees what it got.
+// newArray returns count zeroed cells. The caller must free the array even after an error.
 func (s *store) newArray(size, count int) (array, error) {
 	s.arrays++
 	a := array{id: s.arrays, size: size, perPage: maxPage / size, count: count}
@@ -53,8 +53,8 @@ func (s *store) free(a *array) {
 
 func (a *array) cell(i int) []byte { return a.pages[i/a.perPage][i%a.perPage*a.size:][:a.size:a.size] }
 
-// nonceOf writes the nonce of a cell. The key belongs to this process, no two arrays have one
-// id, and a cell is sealed once. So no nonce repeats.
+// nonceOf writes the nonce of cell i to dst. No nonce repeats: the key belongs to this process, array ids are
+// unique, and each cell is encrypted once.
 func (a *array) nonceOf(dst []byte, i int) []byte {
 	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(dst[:0], a.id), uint32(i))
 }
@@ -64,7 +64,7 @@ func (s *store) seal(a *array, i int, plain []byte, w *workspace) {
 	s.aead.Seal(a.cell(i)[:0], a.nonceOf(w.block, i), plain, nil)
 }
 
-// open decrypts cell i into the workspace. The result is good until the next call.
+// open decrypts cell i into the workspace. The result is valid until the next call.
 func (s *store) open(a *array, i int, w *workspace) []byte {
 	plain, err := s.aead.Open(w.cell[:0], a.nonceOf(w.block, i), a.cell(i), nil)
 	if err != nil {

@@ -12,10 +12,10 @@ import (
 // rebuildAfter is how long a segment may keep the row of a subject that has changed or gone.
 const rebuildAfter = 10 * time.Minute
 
-// readAtOnce is how many records are read in one hold of a replica's lock.
+// readBatch is how many records are read while a replica's lock is held once.
 const readAtOnce = 256
 
-// update gives the queued subjects of a shard a new segment, merged with the newest ones.
+// update indexes the queued subjects of a shard in a new segment, which it merges with the newest segments.
 func (x *Index) update(ctx context.Context, id cloakroom.ShardID, fields []Field) error {
 	s, queue := &x.shards[id], &x.cfg.Queues[id]
 	var replica Replica
@@ -57,8 +57,8 @@ func (x *Index) update(ctx context.Context, id cloakroom.ShardID, fields []Field
 	return nil
 }
 
-// segmentsToKeep returns how many of the oldest segments stay as they are. Each that stays has
-// more rows than all after it. So there are few, and a subject is indexed O(log n) times.
+// segmentsToKeep returns how many of the oldest segments are not merged. A segment is kept if it has more rows
+// than the new one. So there are few segments, and a subject is indexed O(log n) times.
 func (s *shardIndex) segmentsToKeep(queued int, fields []Field, now time.Duration) int {
 	sameIndex := func(a, b Field) bool { return a.Number == b.Number && a.Partial == b.Partial }
 	if !slices.EqualFunc(s.fields, fields, sameIndex) || s.staleSince != 0 && now-s.staleSince > rebuildAfter {
@@ -71,7 +71,8 @@ func (s *shardIndex) segmentsToKeep(queued int, fields []Field, now time.Duratio
 	return keep
 }
 
-// subjects returns, in order, the living subjects that the segment after the first keep must have.
+// subjects returns, in order, the living subjects for the new segment, which replaces all but the first keep
+// segments. tokens are the queued subjects.
 func (s *shardIndex) subjects(replica Replica, keep int, tokens []cloakroom.Token) ([]cloakroom.Token, error) {
 	if keep > 0 {
 		for _, old := range s.segments[keep:] {
@@ -112,8 +113,8 @@ func onlyLiving(replica Replica, tokens []cloakroom.Token) ([]cloakroom.Token, e
 	return living, nil
 }
 
-// replace puts a segment, if there is one, in the place of all but the first keep. It calls
-// change under the same lock.
+// replace replaces all but the first keep segments with built, which may be nil. It calls change under the same
+// lock.
 func (x *Index) replace(s *shardIndex, keep int, built *segment, change func()) {
 	s.mu.Lock()
 	old := slices.Clone(s.segments[keep:])

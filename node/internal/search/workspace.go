@@ -64,8 +64,8 @@ func (w *workspace) Close() {
 	clear(w.ids[:cap(w.ids)])
 }
 
-// Open returns the value in a record of the field. It is good until the next call. Like all
-// methods that see a value, it must run inside [securemem.Do].
+// Open decrypts a record of the field. The value is valid until the next call. Like all methods that see a
+// value, it must run inside [securemem.Do].
 func (w *workspace) Open(token *cloakroom.Token, sealed []byte) ([]byte, error) {
 	value, err := w.opener.Value(w.value[:0], token, sealed)
 	if err == nil && fold.Growth*len(value) > len(w.form) {
@@ -74,7 +74,8 @@ func (w *workspace) Open(token *cloakroom.Token, sealed []byte) ([]byte, error) 
 	return value, err
 }
 
-// ExactForm returns the form in which two values of the field are equal. It is good until the next call.
+// ExactForm returns the form in which values of the field are compared for equality. It is valid until the next
+// call.
 func (w *workspace) ExactForm(value []byte) []byte {
 	if w.field.Email {
 		return fold.ASCII(w.form[:0], value)
@@ -82,7 +83,7 @@ func (w *workspace) ExactForm(value []byte) []byte {
 	return fold.Exact(w.form[:0], value)
 }
 
-// LooseForm returns the form in which words are looked for. It is good until the next call.
+// LooseForm returns the form in which words are searched. It is valid until the next call.
 func (w *workspace) LooseForm(value []byte) []byte { return fold.Loose(w.form[:0], value) }
 
 // Hash returns a hash of a value's exact form. It is encrypted under a key of this process,

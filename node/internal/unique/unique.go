@@ -1,15 +1,15 @@
-// Package unique keeps two people from getting one value, although they lie in different shards.
+// Package unique keeps two people from getting the same value, even if they are in different shards.
 //
 // A writer does four things, in this order:
 //
 //  1. It stores a reservation for the value in the shard of its person.
-//  2. It reads that value's reservations in all shards, and sees each one of another writer end.
+//  2. It reads that value's reservations in all shards, and waits until those of other writers have ended.
 //  3. It looks for a person who has the value.
-//  4. It writes. The shard takes the write only if the reservation is still there, and removes it.
+//  4. It writes. The shard accepts the write only if the reservation is still there, and removes it.
 //
-// Of two writers, at least one sees the other's reservation in step 2. If that ends by its write,
-// step 3 finds the value. If it ends by a removal, the write can never succeed. So anybody can
-// remove a reservation at any time, and no step depends on a clock. [Acquire] does steps 1 to 3.
+// Of two writers, at least one sees the other's reservation in step 2. If that reservation ends with its write,
+// step 3 finds the value. If it is removed instead, its write can never succeed. So any node can remove a
+// reservation at any time, and correctness depends on no clock. [Acquire] does steps 1 to 3.
 package unique
 
 import (
@@ -22,7 +22,7 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// ErrContended means that another writer was in the way. Nothing was written, and the caller can start again.
+// ErrContended means that another writer wanted the same value. Nothing was written, and the caller can retry.
 var ErrContended = cloakroom.Because(cloakroom.ErrUnavailable, "other writes keep competing for a unique value")
 
 // Reservation is one writer's reservation in one shard.
@@ -36,14 +36,14 @@ type Claim struct {
 	Reservation       // with an id that is drawn for this attempt
 	Err         error // nil if the writer may go on to step 4
 
-	held   bool          // the reservation was there at the last look
-	rivals []Reservation // those that step 2 has seen, and that have not ended
+	held   bool          // the reservation was there at the last read
+	rivals []Reservation // other writers' reservations from step 2 that have not ended
 }
 
-// Store is the shards. Its reads are linearizable, and it sends no command twice.
+// Store gives access to the shards. Its reads must be linearizable, and it must never send a command twice.
 type Store interface {
-	// Reserve stores each claim's reservation, unless its shard has one for the token. It sets
-	// Err where the outcome is unknown or a failure.
+	// Reserve stores each claim's reservation, unless its shard already has one for the token. It sets a
+	// claim's Err if that fails or the outcome is unknown.
 	Reserve(ctx context.Context, claims []*Claim)
 	// Reservations returns, for each claim, the reservations of its token in all shards.
 	Reservations(ctx context.Context, claims []*Claim) ([][]Reservation, error)
@@ -53,7 +53,7 @@ type Store interface {
 	CheckHolders(ctx context.Context, claims []*Claim) error
 }
 
-// rivalTimeout is how long a writer waits for another one before it removes its reservation.
+// rivalTimeout is how long a writer waits for another writer before it removes that writer's reservation.
 const rivalTimeout = 500 * time.Millisecond
 
 // Acquire takes claims with distinct tokens through steps 1 to 3, and sets their Err. The caller
@@ -66,7 +66,7 @@ func Acquire(ctx context.Context, store Store, claims []*Claim) {
 	}
 	err := endRivals(ctx, store, claims)
 	if err == nil {
-		err = store.CheckHolders(ctx, claims) // also for those that lost: the winner may have written by now
+		err = store.CheckHolders(ctx, claims) // also for lost claims: the winner may have written by now
 	}
 	for _, c := range claims {
 		switch {
@@ -79,7 +79,8 @@ func Acquire(ctx context.Context, store Store, claims []*Claim) {
 	}
 }
 
-// endRivals is step 2. Later reservations do not matter, because their writers see these.
+// endRivals is step 2. It ignores reservations that appear after its first read, because their writers will see
+// the reservations of claims.
 func endRivals(ctx context.Context, store Store, claims []*Claim) error {
 	waiting := slices.Clone(claims)
 	for waited := time.Duration(0); len(waiting) > 0; {
@@ -106,8 +107,9 @@ func endRivals(ctx context.Context, store Store, claims []*Claim) error {
 	return nil
 }
 
-// look notes the reservations that were found, and appends the rivals to remove. The lower shard
-// goes first, so two writers never wait for each other.
+// updateRivals updates c from the reservations that were found, and appends to remove the rivals that must be
+// removed. The lower shard has priority, so two writers never wait for each other. first marks the first read,
+// and late a read after rivalTimeout.
 func (c *Claim) look(remove, found []Reservation, first, late bool) []Reservation {
 	if c.held = slices.Contains(found, c.Reservation); first {
 		c.rivals = slices.Clone(found)
