@@ -350,9 +350,9 @@ func TestCutAnswersNobody(t *testing.T) {
 	if !closed(fresh) || !closed(c) {
 		t.Error("a connection is still open, or was answered")
 	}
-	oneSecond, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+	soon, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()
-	if err := f.server.Quiesce(oneSecond); !errors.Is(err, context.DeadlineExceeded) {
+	if err := f.server.Quiesce(soon); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("while a handler runs: %v", err)
 	}
 	close(service.blocked)

@@ -17,7 +17,7 @@ const (
 	retryPause = 50 * time.Millisecond
 	// refusalBackoff is how long a node avoids claims after a refusal. Otherwise a caller over its budget
 	// could cause a write to the directory with every request.
-	quiet = time.Second
+	refusalBackoff = time.Second
 )
 
 // account is one node's state for the budgets of one principal.
@@ -31,9 +31,9 @@ type account struct {
 	counters  atomic.Pointer[[]*counter] // one for each set of windows in which people count; never nil
 
 	// turn is a lock that allows one claim at a time. Only its holder may change counters and the fields below.
-	turn       chan struct{}
-	seq        uint64
-	quietUntil time.Duration
+	turn         chan struct{}
+	seq          uint64
+	backoffUntil time.Duration
 }
 
 func newAccount(g *Gate, principal string) *account {
@@ -113,7 +113,7 @@ func (a *account) count(ctx context.Context, budgets []directory.Budget, people 
 			continue
 		}
 		if c.receive(budgets, &claim, now, answer); answer.Refused || answer.Slice < claim.Need {
-			c.retryAt.Store(int64(uptime() + min(quiet, termOf(budgets)/4)))
+			c.retryAt.Store(int64(uptime() + min(refusalBackoff, termOf(budgets)/4)))
 		}
 	}
 	return true
@@ -137,7 +137,7 @@ func (a *account) chargeByName(ctx context.Context, budgets []directory.Budget, 
 		if ctx.Err() != nil {
 			return cloakroom.ErrBudgetUnavailable
 		}
-		if uptime() < a.quietUntil {
+		if uptime() < a.backoffUntil {
 			if answer := a.gate.directory.Spending().Predict(a.principal, budgets, people); answer.Wait > 0 {
 				return refusal(answer)
 			}
@@ -147,7 +147,7 @@ func (a *account) chargeByName(ctx context.Context, budgets []directory.Budget, 
 		case err != nil:
 			_ = wait.For(ctx, retryPause) // the loop checks ctx
 		case answer.Wait > 0 && claim.Keep == 0: // with Keep > 0, the node's own slice may have caused the refusal
-			a.quietUntil = uptime() + quiet
+			a.backoffUntil = uptime() + refusalBackoff
 			return refusal(answer)
 		}
 	}

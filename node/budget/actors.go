@@ -16,9 +16,9 @@ import (
 // actors is a node's state for the per-actor budgets of one principal. Actors get no slices, so the node keeps
 // only the people who are paid for.
 type actors struct {
-	paid       atomic.Pointer[paid] // keyed by the sum of the person's and the actor's hash
-	quietUntil atomic.Int64
-	mu         sync.Mutex // for changes of paid
+	paid         atomic.Pointer[paid] // keyed by the sum of the person's and the actor's hash
+	backoffUntil atomic.Int64
+	mu           sync.Mutex // for changes of paid
 }
 
 // ChargeActor is [Gate.Charge] for the budgets of one actor, who is named by a keyed hash.
@@ -62,7 +62,7 @@ func (a *account) chargeActor(ctx context.Context, actor uint64, budgets []direc
 	claim := directory.Claim{Principal: a.principal, Actor: actorText(actor), Seq: 1, Want: people, For: term.Milliseconds()}
 	for ctx.Err() == nil {
 		sent := g.uptime()
-		if int64(sent) < a.actors.quietUntil.Load() {
+		if int64(sent) < a.actors.backoffUntil.Load() {
 			if answer := g.directory.Spending().PredictActor(a.principal, claim.Actor, budgets, people); answer.Wait > 0 {
 				return refusal(answer)
 			}
@@ -72,7 +72,7 @@ func (a *account) chargeActor(ctx context.Context, actor uint64, budgets []direc
 		case err != nil:
 			_ = wait.For(ctx, retryPause) // the loop checks ctx
 		case answer.Wait > 0:
-			a.actors.quietUntil.Store(int64(g.uptime() + quiet))
+			a.actors.backoffUntil.Store(int64(g.uptime() + refusalBackoff))
 			return refusal(answer)
 		case g.uptime() < sent+term:
 			a.actors.pay(actor, budgets, people, sent, g.MaxBytes)

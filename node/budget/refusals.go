@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	logEvery = time.Minute     // for each principal
-	lately   = 5 * time.Minute // how long a refusal is reported
+	logEvery      = time.Minute     // for each principal
+	refusalMaxAge = 5 * time.Minute // how long a refusal is reported
 )
 
 // Refusal is the latest request of a principal that found a budget used up.
@@ -54,7 +54,7 @@ func (g *Gate) Refusals(p *directory.Principal) (list []*Refusal) {
 		return nil
 	}
 	for i, budgets := range [][]directory.Budget{p.Grant.Budgets, p.Grant.ActorBudgets} {
-		if r := a.(*account).refused[i].Load(); r != nil && g.uptime()-r.at < lately && slices.Contains(budgets, r.Budget) {
+		if r := a.(*account).refused[i].Load(); r != nil && g.uptime()-r.at < refusalMaxAge && slices.Contains(budgets, r.Budget) {
 			list = append(list, r)
 		}
 	}

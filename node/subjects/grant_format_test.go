@@ -53,13 +53,13 @@ func FuzzOpenGrant(f *testing.F) {
 func TestGrantLimitsForgetInBoundedMemory(t *testing.T) {
 	var l grantLimits
 	for range writeBurst {
-		_ = l.checkNotBlocked([16]byte{15: 1}, true, time.Hour)
+		_ = l.admit([16]byte{15: 1}, true, time.Hour)
 	}
 	for i := range 10 * maxLimited {
-		if err := l.checkNotBlocked([16]byte{byte(i), byte(i >> 8), byte(i >> 16)}, false, time.Hour); err != nil {
+		if err := l.admit([16]byte{byte(i), byte(i >> 8), byte(i >> 16)}, false, time.Hour); err != nil {
 			t.Fatal(err)
 		}
-		if i%(maxLimited/2) == 0 && l.checkNotBlocked([16]byte{15: 1}, true, time.Hour+api.MaxGrantTTL) == nil {
+		if i%(maxLimited/2) == 0 && l.admit([16]byte{15: 1}, true, time.Hour+api.MaxGrantTTL) == nil {
 			t.Fatal("a grant that keeps trying gets new attempts")
 		}
 	}

@@ -27,7 +27,7 @@ type grantLimits struct {
 	begun      time.Duration              // of newer
 }
 
-func (l *grantLimits) checkNotBlocked(grant [16]byte, write bool, now time.Duration) error {
+func (l *grantLimits) admit(grant [16]byte, write bool, now time.Duration) error {
 	burst, interval, refusal := time.Duration(readBurst), readInterval, cloakroom.ErrRate
 	if write {
 		burst, interval, refusal = writeBurst, writeInterval, errGrantWrites

@@ -76,7 +76,7 @@ func (s *Service) CloseGrant(holder api.Caller) { clear(holder.(*caller).browser
 // AdmitGrant counts a request against the limit of its grant.
 func (s *Service) AdmitGrant(holder api.Caller) error {
 	g := holder.(*caller).browser
-	return s.grantLimits.checkNotBlocked(g.nonce, g.kind != grantRead, s.uptime())
+	return s.grantLimits.admit(g.nonce, g.kind != grantRead, s.uptime())
 }
 
 // ResolveGranted is the minter's resolve of exactly the people of a grant.

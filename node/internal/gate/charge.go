@@ -12,7 +12,7 @@ import (
 )
 
 // chargeScratch is the working memory of one charge.
-type hashing struct {
+type chargeScratch struct {
 	tokens []cloakroom.Token
 	people directory.Persons
 }
@@ -32,9 +32,9 @@ func (g *Gate) ChargeSome(ctx context.Context, e *Entry, ids []cloakroom.Pseudon
 
 func (g *Gate) charge(ctx context.Context, e *Entry, ids []cloakroom.Pseudonym, some bool) (n int, over *budget.Exceeded, err error) {
 	if n = len(ids); len(e.budgets)+len(e.ActorBudgets) > 0 {
-		h, _ := g.scratch.Get().(*hashing)
+		h, _ := g.scratch.Get().(*chargeScratch)
 		if h == nil {
-			h = new(hashing)
+			h = new(chargeScratch)
 		}
 		defer g.scratch.Put(h)
 		if err := g.hash(h, ids); err != nil {
@@ -105,7 +105,7 @@ func moveToFront(ids []cloakroom.Pseudonym, people directory.Persons, marked []b
 	return n
 }
 
-func (g *Gate) hash(h *hashing, ids []cloakroom.Pseudonym) error {
+func (g *Gate) hash(h *chargeScratch, ids []cloakroom.Pseudonym) error {
 	h.tokens = slices.Grow(h.tokens[:0], len(ids))[:len(ids)]
 	h.people = slices.Grow(h.people[:0], len(ids))[:len(ids)]
 	if err := g.Records.Tokens(cloakroom.SubjectField, ids, h.tokens); err != nil {

@@ -79,7 +79,7 @@ func (e *Entry) Needs() actions.Action { return cmp.Or(e.action, actions.Action(
 //
 // The entry is written even if ctx has ended, because a read may have spent its time waiting for a failed shard.
 // The log has its own timeout.
-func (g *Gate) Record(ctx context.Context, e *Entry, shown, behind []cloakroom.Pseudonym) error {
+func (g *Gate) Record(ctx context.Context, e *Entry, shown, targets []cloakroom.Pseudonym) error {
 	if err := g.admit(ctx, e, shown); err != nil {
 		return err
 	}
@@ -89,7 +89,7 @@ func (g *Gate) Record(ctx context.Context, e *Entry, shown, behind []cloakroom.P
 	if err := g.encryptActor(e); err != nil {
 		return err
 	}
-	return g.Trail.Record(&e.Entry, shown, behind)
+	return g.Trail.Record(&e.Entry, shown, targets)
 }
 
 // encryptActor moves the actor into the audit entry, once.

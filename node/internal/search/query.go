@@ -86,7 +86,7 @@ func (q *Query) Find(ctx context.Context, id cloakroom.ShardID, after cloakroom.
 	q.queued = sortedSet(q.queued)
 	page := Page{Last: after}
 	// Start with few candidates, which are enough to fill the page for a common word.
-	for most := min(limit+limit/2, readAtOnce); ; most = min(4*most, 4*readAtOnce) {
+	for most := min(limit+limit/2, readBatch); ; most = min(4*most, 4*readBatch) {
 		page.Done = q.collect(s, field, page.Last, most)
 		if err := q.check(s.replica, &page, limit); err != nil {
 			return Page{}, err
@@ -154,7 +154,7 @@ func (q *Query) collectRows(g *segment, f *fieldIndex, from, most int) (last int
 
 // check adds the candidates whose values match to a page, until it has limit hits.
 func (q *Query) check(replica Replica, page *Page, limit int) error {
-	for some := range slices.Chunk(q.candidates, readAtOnce) {
+	for some := range slices.Chunk(q.candidates, readBatch) {
 		page.Hits = slices.Grow(page.Hits, min(len(some), limit-len(page.Hits)))
 		err := q.eachValue(replica, some, func(i int, value []byte) {
 			if len(page.Hits) < limit && q.Matches(value) {

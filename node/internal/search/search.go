@@ -79,8 +79,8 @@ type shardIndex struct {
 	segments []*segment // oldest first
 	noMemory bool       // the last update failed for lack of memory
 
-	staleSince time.Duration // uptime of the first change since the first segment was built; 0: none
-	pausedTill time.Duration // uptime
+	staleSince  time.Duration // uptime of the first change since the first segment was built; 0: none
+	pausedUntil time.Duration // uptime
 }
 
 // New returns an empty index under new random keys. Close it after [Index.Run] and all queries have ended.
@@ -104,7 +104,7 @@ func New(cfg Config) (*Index, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make search keys: %w", err)
 	}
-	x.store.slab, x.store.hasRoom = cfg.Memory.Arena().NewSlab("search"), cfg.HasRoom
+	x.store.slab, x.store.hasCapacity = cfg.Memory.Arena().NewSlab("search"), cfg.HasRoom
 	return x, nil
 }
 
@@ -192,6 +192,6 @@ func (x *Index) noteResult(ctx context.Context, id cloakroom.ShardID, err error)
 		x.cfg.Logger.Warn("record memory is too full for the search index: raise memory.limit", "shard", id)
 	}
 	s.mu.Lock()
-	s.noMemory, s.pausedTill = full, x.cfg.Uptime()+pause
+	s.noMemory, s.pausedUntil = full, x.cfg.Uptime()+pause
 	s.mu.Unlock()
 }

@@ -101,8 +101,8 @@ func (x *Index) buildField(ctx context.Context, replica Replica, f Field, subjec
 	}
 	for b := range shape.blocks {
 		first, end := b*shape.rows, min((b+1)*shape.rows, len(subjects))
-		for from := first; from < end; from += readAtOnce {
-			err := w.eachValue(replica, subjects[from:min(from+readAtOnce, end)], func(i int, value []byte) {
+		for from := first; from < end; from += readBatch {
+			err := w.eachValue(replica, subjects[from:min(from+readBatch, end)], func(i int, value []byte) {
 				if entries[from+i] = entryOf(w.Hash(value), from+i); f.Partial {
 					block.add(from+i-first, w.LooseForm(value), x.grams)
 				}

@@ -13,10 +13,10 @@ const minPage, maxPage = 4 << 10, 32 << 10
 
 // store allocates record memory, and encrypts the cells in it. Only [Index.Run] allocates and frees.
 type store struct {
-	slab    *securemem.Slab
-	hasRoom func(bytes int) bool
-	aead    *securemem.AEAD
-	arrays  uint64 // made so far
+	slab        *securemem.Slab
+	hasCapacity func(bytes int) bool
+	aead        *securemem.AEAD
+	arrays      uint64 // made so far
 }
 
 // array is a list of cells of one size.
@@ -32,7 +32,7 @@ func (s *store) newArray(size, count int) (array, error) {
 	a := array{id: s.arrays, size: size, perPage: maxPage / size, count: count}
 	for left := count; left > 0; left -= a.perPage {
 		n := max(1<<bits.Len(uint(min(left, a.perPage)*size-1)), minPage)
-		if !s.hasRoom(n) {
+		if !s.hasCapacity(n) {
 			return a, cloakroom.ErrMemoryFull
 		}
 		page, err := s.slab.AllocPages(n)

@@ -13,7 +13,7 @@ import (
 const rebuildAfter = 10 * time.Minute
 
 // readBatch is how many records are read while a replica's lock is held once.
-const readAtOnce = 256
+const readBatch = 256
 
 // update indexes the queued subjects of a shard in a new segment, which it merges with the newest segments.
 func (x *Index) update(ctx context.Context, id cloakroom.ShardID, fields []Field) error {
@@ -26,7 +26,7 @@ func (x *Index) update(ctx context.Context, id cloakroom.ShardID, fields []Field
 		x.replace(s, 0, nil, func() { s.replica, s.fields, s.noMemory = nil, nil, s.noMemory && replica != nil })
 		queue.Reset()
 	}
-	if replica == nil || x.cfg.Uptime() < s.pausedTill || ctx.Err() != nil {
+	if replica == nil || x.cfg.Uptime() < s.pausedUntil || ctx.Err() != nil {
 		return nil
 	}
 	epoch := queue.start()
@@ -99,7 +99,7 @@ func (s *shardIndex) subjects(replica Replica, keep int, tokens []cloakroom.Toke
 func onlyLiving(replica Replica, tokens []cloakroom.Token) ([]cloakroom.Token, error) {
 	living := tokens[:0]
 	var records command.Records
-	for some := range slices.Chunk(tokens, readAtOnce) {
+	for some := range slices.Chunk(tokens, readBatch) {
 		records.Reset()
 		if err := replica.Read(some, &records); err != nil {
 			return nil, err

@@ -90,7 +90,7 @@ func endRivals(ctx context.Context, store Store, claims []*Claim) error {
 		}
 		var remove []Reservation
 		for i, c := range waiting {
-			remove = c.look(remove, found[i], waited == 0, waited >= rivalTimeout)
+			remove = c.updateRivals(remove, found[i], waited == 0, waited >= rivalTimeout)
 		}
 		if len(remove) > 0 {
 			if err := store.Remove(ctx, remove); err != nil {
@@ -110,7 +110,7 @@ func endRivals(ctx context.Context, store Store, claims []*Claim) error {
 // updateRivals updates c from the reservations that were found, and appends to remove the rivals that must be
 // removed. The lower shard has priority, so two writers never wait for each other. first marks the first read,
 // and late a read after rivalTimeout.
-func (c *Claim) look(remove, found []Reservation, first, late bool) []Reservation {
+func (c *Claim) updateRivals(remove, found []Reservation, first, late bool) []Reservation {
 	if c.held = slices.Contains(found, c.Reservation); first {
 		c.rivals = slices.Clone(found)
 	}
