@@ -40,8 +40,8 @@ func TestLimitsChange(t *testing.T) {
 		t.Error("a second stream was let in")
 	}
 	f.server.streams.leave("a")
-	if err := f.server.Limit(Limits{Connections: -1}); err == nil || f.server.places != 1 {
-		t.Errorf("a limit below zero: %v, %d places", err, f.server.places)
+	if err := f.server.Limit(Limits{Connections: -1}); err == nil || f.server.maxConns != 1 {
+		t.Errorf("a limit below zero: %v, %d places", err, f.server.maxConns)
 	}
 }
 
@@ -75,7 +75,7 @@ func TestStrangersGiveWayToCallers(t *testing.T) {
 	until(t, "the stranger to be idle", func() bool {
 		f.server.mu.Lock()
 		defer f.server.mu.Unlock()
-		return f.server.stranger() != nil
+		return f.server.evictable() != nil
 	})
 	another := f.dial()
 	ask(another, sub)
