@@ -297,6 +297,9 @@ func TestPreflightsAreExactAndCached(t *testing.T) {
 		page.call("OPTIONS", path, "", "Origin", "null").want(t, 403, "denied").seenByPage(t, false)
 		h.call("OPTIONS", path, "", "Origin", shopOrigin).seenByPage(t, false)
 	}
+	if a := h.call("GET", "/cloakroom.js", "").want(t, 404, "no-route"); !strings.Contains(a.body, "browser.listen") {
+		t.Errorf("the script at the API: %s", a.body)
+	}
 	script := page.call("GET", "/cloakroom.js?v=1", "")
 	if script.status != 200 || !strings.HasPrefix(script.header.Get("Content-Type"), "text/javascript") || !strings.Contains(script.header.Get("Cache-Control"), "max-age") {
 		t.Errorf("the script: %d %v", script.status, script.header)

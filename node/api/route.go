@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"cloakroom"
 	"cloakroom/internal/httpspec"
 	"cloakroom/internal/problem"
 )
@@ -85,6 +86,9 @@ func probe(get *call) resource { return resource{get: get, options: get} }
 // OPTIONS and for a method that the resource does not support.
 func (x *exchange) findCall() (*call, error) {
 	res := x.findResource(httpspec.Path(x.r))
+	if res == nil && x.server.browser == nil && x.r.URL.Path == "/cloakroom.js" {
+		return nil, cloakroom.Because(problem.ErrNoRoute, "this is the API for services; the script is at the address of browser.listen")
+	}
 	if res == nil {
 		return nil, problem.ErrNoRoute
 	}

@@ -134,7 +134,7 @@ func (c *caller) applyGrant(req *api.Request, fields [][]byte) error {
 	g := c.browser
 	for _, name := range fields {
 		if f := c.rules.field(name); f == nil || !g.fields.Has(f.Number) {
-			return notGranted("other fields: " + list(c.rules.names(g.fields)))
+			return notGranted("only these fields, and the request names another: " + list(c.rules.names(g.fields)))
 		}
 	}
 	if len(req.Actor) > 0 || len(req.Purpose) > 0 && !bytes.Equal(req.Purpose, g.purpose) {
