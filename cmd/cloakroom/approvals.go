@@ -10,7 +10,7 @@ import (
 	"cloakroom/client"
 )
 
-// approvals are the commands about actions that need a second person.
+// approvals returns the commands for actions that need a second person.
 func (a *app) approvals() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "approvals",

@@ -20,8 +20,8 @@ func isPathFlag(name string) bool {
 		slices.Contains([]string{"out", "ca-out", "cacert", "config", "control", "heads", "keys", "rejects", "schema"}, name)
 }
 
-// tidyArguments expands the ~ that a shell leaves in --flag=~/x and in variables, and takes
-// the spaces out of lists such as --field "email, phone".
+// normalizeArguments expands the ~ that a shell leaves in --flag=~/x and in variables. It also
+// trims the spaces in lists such as --field "email, phone".
 func tidyArguments(c *cobra.Command, args []string) {
 	for i := range args {
 		args[i] = expandHome(args[i])
@@ -30,7 +30,7 @@ func tidyArguments(c *cobra.Command, args []string) {
 		list, isList := f.Value.(pflag.SliceValue)
 		switch {
 		case isList && isPathFlag(f.Name):
-			_ = list.Replace(tidyList(list.GetSlice(), expandHome)) // it takes any text
+			_ = list.Replace(tidyList(list.GetSlice(), expandHome)) // Replace accepts any text
 		case f.Value.Type() == "stringSlice":
 			_ = list.Replace(tidyList(list.GetSlice(), strings.TrimSpace))
 		case f.Value.Type() == "string" && isPathFlag(f.Name):
@@ -39,7 +39,7 @@ func tidyArguments(c *cobra.Command, args []string) {
 	})
 }
 
-// tidyList tidies each item. It drops the empty one after a last comma.
+// normalizeList applies normalize to each item, and drops the empty item after a trailing comma.
 func tidyList(items []string, tidy func(string) string) []string {
 	for i := range items {
 		items[i] = tidy(items[i])
@@ -68,7 +68,7 @@ func expandHome(path string) string {
 	return path
 }
 
-// acceptDays lets the duration flags of a command and of those below it take days, weeks and years.
+// acceptDays makes the duration flags of c and its subcommands accept days, weeks and years.
 func acceptDays(c *cobra.Command) {
 	for _, flags := range []*pflag.FlagSet{c.Flags(), c.PersistentFlags()} {
 		flags.VisitAll(func(f *pflag.Flag) {
@@ -76,7 +76,7 @@ func acceptDays(c *cobra.Command) {
 				f.Value = durationValue{f.Value}
 			}
 			if f.DefValue == "0s" {
-				f.DefValue = "0" // the help leaves out only this zero of a type that it does not know
+				f.DefValue = "0" // for a custom flag type, the help omits "0" but prints "0s"
 			}
 		})
 	}
@@ -96,7 +96,7 @@ func (v durationValue) Set(text string) error {
 	return v.Value.Set(d.String())
 }
 
-// explainFlagError says what a flag takes, in place of the error of its parser.
+// explainFlagError replaces the error of a flag's parser with a description of the valid values.
 func explainFlagError(_ *cobra.Command, err error) error {
 	invalid, ok := errors.AsType[*pflag.InvalidValueError](err)
 	if !ok {

@@ -19,7 +19,7 @@ import (
 	"cloakroom/node/audit"
 )
 
-// audit are the commands about the record of what was done.
+// audit returns the commands that search, export and verify audit logs.
 func (a *app) audit() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "audit",
@@ -104,7 +104,7 @@ then neither contacts nor trusts the cluster.`,
 	return a.jsonFlag(c)
 }
 
-// headsFrom reads the heads in a file, or asks for them if none is named.
+// loadHeads reads the audit heads from a file, or fetches them from the cluster if path is empty.
 func (a *app) headsFrom(ctx context.Context, path string) ([]client.AuditHead, error) {
 	if path == "" {
 		return a.keptHeads(ctx)
@@ -139,12 +139,12 @@ func (a *app) verifyLog(files []string, node string, heads []client.AuditHead) (
 		return audit.Report{}, fmt.Errorf("no head is known of a node %q: see 'cloakroom audit heads'", node)
 	}
 	sorted := files
-	if !slices.ContainsFunc(files, isPipe) { // sorting reads the first line of each
+	if !slices.ContainsFunc(files, isPipe) { // sorting reads each file's first line, which a pipe gives only once
 		sorted = audit.InOrder(files)
 	}
 	report, err := a.checkFiles(sorted, kept)
 	if err == nil && len(report.Faults) > 0 && !slices.Equal(sorted, files) {
-		// The caller may know better, if the log began anew or under a wrong clock.
+		// The user's order may be the right one if the log was restarted or the clock was wrong.
 		if given, err := a.checkFiles(files, kept); err == nil && len(given.Faults) == 0 {
 			return given, nil
 		}
@@ -179,7 +179,7 @@ func (a *app) checkFile(check *audit.Check, path string) error {
 	return check.Read(charset.NewReader(unpacked, nil))
 }
 
-// tellReport prints r. The error says that the log can't be trusted.
+// printAuditReport prints r, and returns an error if the log cannot be trusted.
 func (a *app) tellReport(r audit.Report) error {
 	if r.Entries == 0 && r.Torn > 0 {
 		return errors.New("no line is an entry of an audit log: is this the right file?")
@@ -234,14 +234,14 @@ func tellWords(w io.Writer, r audit.Report) {
 	}
 }
 
-// verdict is a report as --json prints it.
+// auditReportJSON is the --json form of an [audit.Report].
 type verdict struct {
 	Entries uint64   `json:"entries"`
 	First   uint64   `json:"first"`
 	Proven  uint64   `json:"proven"`
 	Begun   int      `json:"begun_anew"`
 	Torn    int      `json:"torn"`
-	Absent  []uint64 `json:"absent"` // numbers of entries that the cluster remembers
+	Absent  []uint64 `json:"absent"` // sequence numbers of heads that the files lack
 	Faults  []fault  `json:"faults"`
 }
 

@@ -39,8 +39,8 @@ Run 'audit verify' on the output to learn whether entries are missing.`,
 	return c
 }
 
-// printLog prints one file. A last line that was cut short gets a newline, so that it
-// does not spoil the first line of the next file.
+// printLog prints one audit log file. It ends a truncated last line with a newline, so that the
+// first line of the next file stays intact.
 func printLog(out io.Writer, file io.Reader) error {
 	text, _, err := audit.Unpack(file)
 	if err != nil {
@@ -49,7 +49,7 @@ func printLog(out io.Writer, file io.Reader) error {
 	lines, w := bufio.NewScanner(text), bufio.NewWriter(out)
 	lines.Buffer(nil, 1<<20)
 	for lines.Scan() {
-		_, _ = w.Write(lines.Bytes()) // the next write repeats an error
+		_, _ = w.Write(lines.Bytes()) // WriteByte returns the same error
 		if err := w.WriteByte('\n'); err != nil {
 			return err
 		}

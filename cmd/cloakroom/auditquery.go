@@ -98,8 +98,8 @@ func (a *app) showReaders(ctx context.Context, server *client.Client, q client.R
 	return errors.Join(err, incomplete(found.Gaps))
 }
 
-// printHistory prints the reads of a person and the other calls. The tables have a column
-// for the actor if any row has one.
+// printHistory prints one table of the reads of a person, and one of the other calls. Both have
+// a column for the actor only if some row has an actor.
 func (a *app) printHistory(found *client.Readers) (err error) {
 	reads := [][]string{{"FIRST", "PRINCIPAL", "ACTOR*", "ADDRESS", "ACTION", "PURPOSE", "FORM", "FIELDS", "HOURS OF THAT DAY"}}
 	for _, r := range found.Reads {

@@ -41,7 +41,8 @@ and browsers. --p256 prints only the second, for tools that import one certifica
 	return a.jsonFlag(c)
 }
 
-// printCA prints the authorities in text, or only the second, and says what they are.
+// printCA prints the CA certificates in the PEM text, and describes each on standard error.
+// With p256 it skips the first, which has the Ed25519 key.
 func (a *app) printCA(text []byte, p256 bool) error {
 	var roots []*x509.Certificate
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
@@ -59,7 +60,7 @@ func (a *app) printCA(text []byte, p256 bool) error {
 	case p256:
 		roots = roots[1:]
 	}
-	text = nil // only certificates are passed on
+	text = nil // drop anything in the answer that is not a certificate
 	for _, root := range roots {
 		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: root.Raw})...)
 	}

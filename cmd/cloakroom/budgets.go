@@ -52,7 +52,7 @@ a second person's approval. Principals list shows the budgets and what was used.
 	return c
 }
 
-// usedCell shows how many people count against each budget of a principal.
+// usedCell returns a table cell with the number of people counted against each budget.
 func usedCell(used []client.BudgetUse) string {
 	cells := make([]string, len(used))
 	for i, u := range used {
@@ -63,7 +63,7 @@ func usedCell(used []client.BudgetUse) string {
 	return strings.Join(cells, ",")
 }
 
-// budgetRows names the principals that may read any number of people.
+// budgetRows returns a status row with the principals that have no budget, if there are any.
 func (s *nodeStatus) budgetRows() [][]string {
 	if len(s.NoBudget) == 0 {
 		return nil

@@ -10,7 +10,7 @@ import (
 	"cloakroom/client"
 )
 
-// canaries are the commands about invented people whom nobody should read.
+// canaries returns the commands that add, list and remove canaries.
 func (a *app) canaries() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "canaries",

@@ -14,26 +14,28 @@ import (
 )
 
 const (
-	// certificatesEvery is how often a node checks whether the files of api.tls have changed.
+	// certCheckInterval is how often a node checks whether its certificate files have changed.
 	certificatesEvery = time.Second
-	// mismatchLooks is for how many checks new files may be unusable without a complaint.
-	// Key and certificate are replaced one after the other.
+	// maxCertFailures is the number of checks for which new files may fail to load before an error is
+	// logged. A short mismatch is normal, because key and certificate are replaced one after the other.
 	mismatchLooks = 30
 )
 
 const certificateKept = "certificate not taken over: the previous one stays in use"
 
-// certificates are the operator's own, for the API or for browsers. Only get is safe for concurrent use.
+// certReloader holds the operator's own certificate for the API or browser port, and reloads it
+// from its files. Only get is safe for concurrent use.
 type certificates struct {
-	setting   string // that names the files; "": api.tls
+	setting   string // the configuration key that names the files; "" means api.tls
 	cert, key string
 	now       atomic.Pointer[tls.Certificate]
 
-	loaded, seen fileVersions // in use, and at the last check
-	failures     int          // to load what was seen
+	loaded, seen fileVersions // the files in use, and the files at the last check
+	failures     int          // failed attempts to load the seen files
 }
 
-// fileVersions identifies the contents of both files, behind any links. A missing file is nil.
+// fileVersions identifies the contents of the certificate and key files, following symbolic links.
+// A missing file is nil.
 type fileVersions [2]os.FileInfo
 
 func (v fileVersions) equal(other fileVersions) bool {
@@ -62,8 +64,8 @@ func (c *certificates) load() error {
 	return nil
 }
 
-// check returns why clients won't accept the certificate, nil if the time is right. An expired
-// issuer only causes a warning, because clients may know another path to a root.
+// check returns an error if the leaf certificate is expired or not yet valid. An expired issuer
+// only causes a warning, because clients may know another path to a root.
 func (c *certificates) check() error {
 	if text := dates.Invalid(c.now.Load().Leaf, time.Now()); text != "" {
 		return fmt.Errorf("the certificate in %s %s", c.cert, text)
@@ -71,7 +73,7 @@ func (c *certificates) check() error {
 	return nil
 }
 
-// usable reads the files, and checks the certificate.
+// loadAndCheck reads the files, and checks the dates of the certificate.
 func (c *certificates) usable() error {
 	if err := c.load(); err != nil {
 		return err
@@ -79,7 +81,7 @@ func (c *certificates) usable() error {
 	return c.check()
 }
 
-// ending says which certificate of the chain ends soon, "" if none does.
+// expiryWarning names the certificate of the chain that expires soon, or returns "".
 func (c *certificates) ending() string {
 	if text := dates.ChainEnding(c.now.Load().Certificate, time.Now()); text != "" {
 		return "in " + c.cert + ", " + text
@@ -87,7 +89,7 @@ func (c *certificates) ending() string {
 	return ""
 }
 
-// replace reads the files again, and keeps the present certificate unless the new one is valid.
+// replace reads the files again. It keeps the current certificate unless the new one is valid.
 func (c *certificates) replace(log *slog.Logger) (changed bool, err error) {
 	fresh := &certificates{setting: c.setting, cert: c.cert, key: c.key}
 	if err := fresh.load(); err != nil {
@@ -104,8 +106,8 @@ func (c *certificates) replace(log *slog.Logger) (changed bool, err error) {
 	return !slices.EqualFunc(before.Certificate, c.now.Load().Certificate, slices.Equal), nil
 }
 
-// follow takes over files that were renewed in place. They must be the same at two checks,
-// because a chain that is half written is valid too.
+// reloadIfChanged loads files that were renewed in place. It waits until two checks in a row see
+// the same files, because a half-written chain would load without error.
 func (c *certificates) follow(log *slog.Logger) {
 	if now := c.versions(); !now.equal(c.seen) {
 		c.seen, c.failures = now, 0

@@ -16,44 +16,42 @@ import (
 	"time"
 )
 
-// A dev process takes commands on a unix socket that only its user can reach.
-// A connection carries one order, a JSON text on a line, and gets lines of
-// reply, the last of which has Done set.
+// A dev process accepts requests on a unix socket that only its user can open. The client sends one
+// request as a line of JSON. The server sends one or more responses, and sets Done in the last.
 
-// order is what is asked of a dev process.
+// controlRequest is a command for a dev process.
 type order struct {
 	Command string `json:"command"` // kill, restart or list
 	Node    int    `json:"node,omitempty"`
 	Force   bool   `json:"force,omitempty"`
 }
 
-// reply tells how far an order is, or how it ended.
+// controlResponse reports the progress or the result of a request.
 type reply struct {
 	Done  bool     `json:"done"`
 	Code  int      `json:"code,omitempty"` // exit code of the command
 	Text  string   `json:"text,omitempty"`
-	Ready int      `json:"ready,omitempty"` // groups that tolerate the loss of a node, of
+	Ready int      `json:"ready,omitempty"` // how many of the Of groups tolerate the loss of a node
 	Of    int      `json:"of,omitempty"`
 	Nodes []placed `json:"nodes,omitempty"`
 }
 
-// placed is one node in a list.
+// devNodeInfo describes one node in the output of `dev list`.
 type placed struct {
 	Node    int    `json:"node"`
 	State   string `json:"state"`
 	URL     string `json:"url"`
 	Cluster string `json:"cluster,omitempty"`
-	Leads   int    `json:"leads"` // groups
+	Leads   int    `json:"leads"` // number of groups that the node leads
 }
 
 const (
 	maxOrder     = 4 << 10         // bytes
-	orderWait    = 5 * time.Second // for the order
-	restartLimit = 2 * time.Minute // for a restart, catching up included
+	orderWait    = 5 * time.Second // for reading the request
+	restartLimit = 2 * time.Minute // includes the time to catch up
 )
 
-// controlPath is where the dev process listens whose first node has this data
-// address.
+// controlPath returns the socket path of the dev process whose first node has the API address addr.
 func controlPath(addr string) (string, error) {
 	_, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -66,8 +64,8 @@ func controlPath(addr string) (string, error) {
 	return filepath.Join(folder, "dev-"+port+".sock"), nil
 }
 
-// ownFolder makes the folder of a socket if it isn't there, and makes sure
-// that it is nobody else's: the folder for temporary files is everybody's.
+// makePrivateFolder creates the folder for a socket if it is missing, and checks that only this user
+// can access it. Any user could have created it first in the shared temporary folder.
 func ownFolder(folder string) error {
 	if err := os.Mkdir(folder, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
@@ -86,7 +84,7 @@ func checkFolder(folder string) error {
 	return nil
 }
 
-// control serves orders about a fleet.
+// controlServer serves the control socket of a dev process.
 type control struct {
 	fleet    *fleet
 	urlOf    func(addr string) string
@@ -116,7 +114,7 @@ func startControl(f *fleet, urlOf func(string) string, path, addr string) (*cont
 	return c, nil
 }
 
-// close ends the orders under way and removes the socket.
+// close cancels the running requests, waits for them, and removes the socket.
 func (c *control) close() {
 	c.cancel()
 	c.listener.Close() //nolint:errcheck // nobody is left to be told
@@ -129,11 +127,11 @@ func (c *control) serve(ctx context.Context) {
 		if err != nil {
 			return
 		}
-		c.serving.Go(func() { c.answer(ctx, conn) }) // ends with its order, or with ctx
+		c.serving.Go(func() { c.answer(ctx, conn) }) // ends with its request, or with ctx
 	}
 }
 
-// answer carries out the order of one connection.
+// serveConn reads one request from conn, executes it, and writes the responses.
 func (c *control) answer(ctx context.Context, conn net.Conn) {
 	defer conn.Close()                                      //nolint:errcheck // all was said
 	defer context.AfterFunc(ctx, func() { conn.Close() })() //nolint:errcheck // ends the wait below
@@ -174,7 +172,7 @@ func (c *control) carryOut(ctx context.Context, o order, tell func(reply)) reply
 	return reply{Text: text}
 }
 
-// codeOf is the exit code of an order that failed.
+// controlExitCode returns the exit code for a failed request.
 func codeOf(err error) int {
 	switch {
 	case errors.Is(err, errNoNode):

@@ -93,19 +93,19 @@ standard input open. The first two lines of output are "ready URL" and "token TO
 	flags.IntVar(&f.ceiling, "bench-ceiling", 0, "answer everything with this many bytes and do nothing else")
 	f.hooks.flags(c)
 	for _, name := range []string{"bench-ceiling", dumpTestKeys, dumpTestLeak} {
-		_ = flags.MarkHidden(name) // those of the dump test exist in its builds only
+		_ = flags.MarkHidden(name) // the dump test's flags are missing in other builds
 	}
 	c.AddCommand(a.devOrders()...)
 	return c
 }
 
-// maxDevNodes bounds the nodes of one process: their memory is this machine's.
+// maxDevNodes limits the nodes of a dev process, because they share one machine's memory.
 const maxDevNodes = 5
 
 // nodeCount is the value of --nodes.
 type nodeCount int
 
-// Set reads it; the range is checked with the other flags.
+// Set implements pflag.Value. devConfig checks the range.
 func (n *nodeCount) Set(text string) error {
 	number, err := strconv.Atoi(text)
 	if err != nil {
@@ -115,10 +115,10 @@ func (n *nodeCount) Set(text string) error {
 	return nil
 }
 
-// String returns what Set takes.
+// String implements pflag.Value.
 func (n *nodeCount) String() string { return strconv.Itoa(int(*n)) }
 
-// Type is how help calls it.
+// Type implements pflag.Value.
 func (n *nodeCount) Type() string { return "int" }
 
 func (a *app) runDev(ctx context.Context, f *devFlags) error {
@@ -175,18 +175,19 @@ func (a *app) runDev(ctx context.Context, f *devFlags) error {
 	return nodes.close()
 }
 
-// untilClosed returns a context that also ends when in does. The kernel closes a pipe
-// however its writer ends, even by SIGKILL.
+// untilClosed returns a context that is also canceled when in reaches its end. The kernel closes
+// a pipe whenever the writing process exits, even by SIGKILL.
 func untilClosed(ctx context.Context, in io.Reader) context.Context {
 	ctx, cancel := context.WithCancel(ctx)
 	go func() { // ends with the input, or with the process
 		defer cancel()
-		_, _ = io.Copy(io.Discard, in) // an error is an end too
+		_, _ = io.Copy(io.Discard, in) // a read error counts as the end
 	}()
 	return ctx
 }
 
-// serveDev takes orders and says that all is ready, until ctx ends.
+// serveDev starts the demo, the browser ports and the control socket, deposits the sample people,
+// and prints the addresses. It then blocks until ctx ends.
 func (a *app) serveDev(ctx context.Context, f *devFlags, nodes *fleet, token []byte) error {
 	urlOf := func(addr string) string { return devURL(addr, f.tls) }
 	demoURL := ""
@@ -231,8 +232,7 @@ func (a *app) serveDev(ctx context.Context, f *devFlags, nodes *fleet, token []b
 	return nil
 }
 
-// devConfig makes a configuration of the flags, or tells all that is wrong
-// with them.
+// devConfig builds a node configuration from the flags. The error lists every invalid flag.
 func (a *app) devConfig(f *devFlags, token []byte) (node.Config, error) {
 	cfg := node.DevConfig(token)
 	cfg.KeepDumpable, cfg.Domains = a.keepDumpable, f.domains
@@ -272,7 +272,7 @@ func (a *app) devConfig(f *devFlags, token []byte) (node.Config, error) {
 	return cfg, errors.Join(faults...)
 }
 
-// checkListen refuses an address beyond loopback, unless a flag has decided about TLS.
+// checkListen refuses an address that is not loopback, unless --tls or --no-tls is given.
 func (f *devFlags) checkListen(flag, addr string) error {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -284,9 +284,8 @@ func (f *devFlags) checkListen(flag, addr string) error {
 	return nil
 }
 
-// lockWhatCanBe has nodes that need not lock their memory do without where the
-// limit is too low for their keys, and says so. It asks once for all of them:
-// they are to be alike, also those that die and come back.
+// relaxMemoryLock turns memory locking off, with a warning, if the mode is "auto" and the lock
+// limit is too low for the keys. It decides once for all nodes, so that restarted nodes behave alike.
 func (a *app) lockWhatCanBe(cfg *node.Config, nodes int) error {
 	memory := cfg.Memory
 	memory.Share = nodes
@@ -298,7 +297,7 @@ func (a *app) lockWhatCanBe(cfg *node.Config, nodes int) error {
 	return cfg.LimitMemory("off", memory.Limit)
 }
 
-// devToken returns the token given, or a random one.
+// devToken returns the bearer token from --token or --token-file, or else a random one.
 func (a *app) devToken(f *devFlags) ([]byte, error) {
 	switch {
 	case f.token != "" && a.tokenFile != "":
@@ -329,7 +328,7 @@ func devURL(addr string, tls bool) string {
 	return "http://" + localAddress(addr) // clients send tokens in clear only to loopback
 }
 
-// printAddresses writes the lines that programs read. They wait for the first one.
+// printAddresses prints the lines that programs parse. Programs wait for the first, "ready URL".
 func (a *app) printAddresses(f *devFlags, nodes []placed, token []byte) {
 	fmt.Fprintf(a.out, "ready %s\n", nodes[0].URL)
 	if a.tokenFile != "" {
@@ -348,7 +347,7 @@ func (a *app) printAddresses(f *devFlags, nodes []placed, token []byte) {
 	}
 }
 
-// printHints says what to try first.
+// printHints prints example commands for a new user.
 func (a *app) printHints(f *devFlags, nodes []placed, token []byte) {
 	url := nodes[0].URL
 	bearer, cacert, data := string(token), "", `'{"fields":{"display_name":"Ada Lovelace"}}'`
@@ -366,7 +365,7 @@ func (a *app) printHints(f *devFlags, nodes []placed, token []byte) {
 	}
 	curl := fmt.Sprintf("curl -sS%s -H 'Authorization: Bearer %s' -H 'Content-Type: application/json'", cacert, bearer)
 	fmt.Fprint(a.out, "\nThe token may do everything and nothing is kept: for trying out only. Begin with\n\n")
-	if f.schema != "" { // it may lack the fields of the examples
+	if f.schema != "" { // the user's schema may lack the fields of the examples
 		fmt.Fprintf(a.out, "  %s %s/v1/schema\n\n", curl, url)
 	} else {
 		fmt.Fprintf(a.out, "  %s -d %s %s%s\n\nThen find people by part of their name:\n\n", curl, data, url, path)
@@ -379,7 +378,8 @@ func (a *app) printHints(f *devFlags, nodes []placed, token []byte) {
 	}
 }
 
-// orderFor is how orders to this process begin, whose first node is at url.
+// devCommandPrefix returns the command line, up to "kill" or "restart", that reaches this dev
+// process. url is the address of its first node.
 func (a *app) orderFor(url string) string {
 	command := os.Args[0]
 	switch {

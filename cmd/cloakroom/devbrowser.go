@@ -15,12 +15,12 @@ import (
 
 // browserPorts are the browser listeners of a dev process, one for each node.
 //
-// The fleet calls nodeStarted and nodeDied only for a seat that it has claimed, so calls
+// [devCluster] calls nodeStarted and nodeDied only for a slot that it has claimed, so calls
 // for one node never overlap.
 type browserPorts struct {
 	ports []*browserPort // empty without --browser-listen
 	tls   *tls.Config
-	demo  http.Handler // nil beyond loopback
+	demo  http.Handler // nil unless the ports are on loopback
 
 	serving sync.WaitGroup // the fallback servers
 }
@@ -31,7 +31,7 @@ type browserPort struct {
 	fallback *http.Server // serves the port while its node is dead
 }
 
-// listenForBrowsers opens n ports from addr on, or none if addr is empty.
+// listenForBrowsers opens n consecutive ports starting at addr, or none if addr is empty.
 func listenForBrowsers(addr string, n int, conf *tls.Config) (*browserPorts, error) {
 	b := &browserPorts{tls: conf}
 	if addr == "" {
@@ -52,7 +52,7 @@ func listenForBrowsers(addr string, n int, conf *tls.Config) (*browserPorts, err
 	return b, nil
 }
 
-// urls returns the address of each node for browsers.
+// urls returns the browser URL of each node.
 func (b *browserPorts) urls() (urls []string) {
 	for _, p := range b.ports {
 		urls = append(urls, devURL(p.addr, b.tls != nil))

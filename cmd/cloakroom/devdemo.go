@@ -13,16 +13,16 @@ import (
 	"cloakroom/internal/people"
 )
 
-// demoCallLimit bounds one call of the demo to the cluster. It outlasts an election.
+// demoCallTimeout limits one call from the demo to the cluster. It is longer than an election.
 const demoCallLimit = 8 * time.Second
 
 // devDemo connects the demo shop to the nodes of a dev process.
 type devDemo struct {
-	url    string // with the code
+	url    string // includes the access code
 	nodes  *fleet
 	client *client.Client
 
-	ctx      context.Context // ends a restart
+	ctx      context.Context // canceled by close, to abort a restart
 	cancel   context.CancelFunc
 	changing sync.Mutex // held by setAlive
 	killing  sync.WaitGroup
@@ -76,8 +76,8 @@ func (d *devDemo) states() (states []string) {
 	return states
 }
 
-// setAlive kills or restarts a node. Either may cut the connection that asked for it. A
-// browser then sends the request again, so a node that is already as wanted is no error.
+// setAlive kills or restarts a node. Either may cut the browser's connection, and the browser
+// then repeats the request. So it is no error if the node is already in the wanted state.
 func (d *devDemo) setAlive(number int, wanted bool) error {
 	d.changing.Lock()
 	defer d.changing.Unlock()
@@ -94,7 +94,7 @@ func (d *devDemo) setAlive(number int, wanted bool) error {
 	}
 	finish, err := d.nodes.beginKill(number, false)
 	if err == nil {
-		// The kill waits for the node's handlers, and this may be one of them.
+		// finish waits for the node's HTTP handlers, and one of them may be the caller.
 		d.killing.Go(func() { _ = finish() }) // close waits; the node is dead even after an error
 	}
 	return err

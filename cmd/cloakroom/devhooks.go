@@ -8,7 +8,7 @@ import (
 	"cloakroom/node"
 )
 
-// devHooks are what builds for the dump test add to dev: nothing here.
+// devHooks does nothing in normal builds. Builds with the tag dumptest replace it.
 type devHooks struct{}
 
 func (devHooks) flags(*cobra.Command)   {}

@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// devOrders are the commands for a dev process that is running.
+// devControlCommands returns the commands that control a running dev process.
 func (a *app) devOrders() []*cobra.Command {
 	kill := &cobra.Command{
 		Use:   "kill NUMBER",
@@ -46,9 +46,9 @@ returns when every shard tolerates the loss of a node again.`,
 	}
 	for _, c := range []*cobra.Command{kill, restart} {
 		c.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
-			var short interface{ GetSpecifiedShortnames() string } // of pflag
+			var short interface{ GetSpecifiedShortnames() string } // pflag's error for an unknown short flag
 			if errors.As(err, &short) && short.GetSpecifiedShortnames() != "" {
-				return errNumber // such as -1
+				return errNumber // a negative number, such as -1, looks like a short flag
 			}
 			return err
 		})
@@ -69,7 +69,7 @@ returns when every shard tolerates the loss of a node again.`,
 	return []*cobra.Command{kill, restart, list}
 }
 
-// nodesThatAre completes the numbers of the nodes in a state.
+// completeNodes returns a shell completion for the numbers of the nodes in the given state.
 func (a *app) nodesThatAre(state seatState) cobra.CompletionFunc {
 	return func(c *cobra.Command, args []string, _ string) (numbers []string, _ cobra.ShellCompDirective) {
 		if len(args) > 0 {
@@ -121,7 +121,7 @@ func (a *app) printNodes(nodes []placed) error {
 	return table(a.out, rows)
 }
 
-// orderError is what a dev process answered to an order that failed.
+// controlError is a dev process's answer to a failed request.
 type orderError struct {
 	code int
 	text string
@@ -129,8 +129,8 @@ type orderError struct {
 
 func (e *orderError) Error() string { return e.text }
 
-// tellDev gives an order to the dev process at a socket, or at the one that
-// belongs to --addr, and returns its last word.
+// callDev sends a request to the dev process at the socket path, and returns the last response.
+// An empty path is derived from --addr.
 func (a *app) tellDev(ctx context.Context, path string, o order) (reply, error) {
 	if path == "" {
 		var err error
@@ -168,7 +168,7 @@ func (a *app) tellDev(ctx context.Context, path string, o order) (reply, error) 
 	}
 }
 
-// controlOf is the socket of the dev process whose first node is at addr.
+// findControlSocket returns the socket path of the dev process whose first node is at addr.
 func (a *app) controlOf(addr string) (string, error) {
 	if base, err := url.Parse(addr); err == nil && base.Host != "" {
 		addr = base.Host
@@ -183,7 +183,7 @@ func (a *app) controlOf(addr string) (string, error) {
 	return path, nil
 }
 
-// errNoDev is what an order gets when no dev process takes it.
+// errNoDev means that no dev process listens on the control socket.
 var errNoDev = errors.New("no dev process is listening")
 
 func noDev(path string, err error) error {

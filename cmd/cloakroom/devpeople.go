@@ -14,7 +14,7 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// devPeople deposits made-up people.
+// devPeople deposits the sample people that --people asks for.
 func (a *app) devPeople(ctx context.Context, f *devFlags, url string, token []byte) error {
 	if f.people == 0 {
 		return nil
@@ -56,7 +56,7 @@ func (f *devFlags) client(cfg client.Config, token []byte) (_ *client.Client, er
 	return client.New(cfg)
 }
 
-// samples are made-up people without the fields that the schema lacks.
+// samples generates made-up people. It leaves out the fields that the schema lacks.
 type samples struct {
 	crowd   *people.People
 	lacking map[string]string
@@ -80,14 +80,14 @@ const (
 	peopleWait    = time.Minute // for one batch, elections included
 )
 
-// depositPeople deposits the first n of a crowd, several batches at a time.
+// depositPeople deposits the first n sample people, several batches at a time.
 func depositPeople(ctx context.Context, server *client.Client, crowd samples, n int) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var next atomic.Int64
 	var senders sync.WaitGroup
 	for range peopleSenders {
-		senders.Go(func() { // ends when all are deposited, or one failed
+		senders.Go(func() { // ends when all people are deposited or a batch has failed
 			for ctx.Err() == nil {
 				from := int(next.Add(peopleBatch)) - peopleBatch
 				if from >= n {
@@ -103,8 +103,8 @@ func depositPeople(ctx context.Context, server *client.Client, crowd samples, n 
 	return context.Cause(ctx)
 }
 
-// depositSome deposits one batch under ids of its own, so that it can be done
-// again when a leader was lost in the middle of it.
+// depositRange deposits the sample people from index from up to to. Their ids are fixed, so the
+// batch can be repeated safely after a leader change.
 func depositSome(ctx context.Context, server *client.Client, crowd samples, from, to int) error {
 	batch := make([]client.Subject, to-from)
 	for i := range batch {
@@ -112,7 +112,7 @@ func depositSome(ctx context.Context, server *client.Client, crowd samples, from
 	}
 	for until := time.Now().Add(peopleWait); ; {
 		results, err := server.DepositBatch(ctx, batch)
-		if half := (from + to) / 2; errors.Is(err, cloakroom.ErrTooLarge) && half > from { // five nodes have small buffers
+		if half := (from + to) / 2; errors.Is(err, cloakroom.ErrTooLarge) && half > from { // with five nodes, each has small buffers
 			return errors.Join(depositSome(ctx, server, crowd, from, half), depositSome(ctx, server, crowd, half, to))
 		}
 		for i := range results {

@@ -10,7 +10,7 @@ import (
 	"cloakroom/client"
 )
 
-// domains are the commands about the domains that pseudonyms belong to.
+// domains returns the commands that list and create domains.
 func (a *app) domains() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "domains",

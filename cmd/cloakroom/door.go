@@ -10,19 +10,19 @@ import (
 	"cloakroom/client"
 )
 
-// door is what --addr of a command leads to.
+// portKind is the kind of port that a command's --addr names.
 type door string
 
 const (
-	frontDoor    door = ""         // the API for services
-	operatorDoor door = "operator" // the operator listener of a node
-	eitherDoor   door = "either"   // that, or a process of `cloakroom dev`
+	frontDoor    door = ""         // the API port, for services
+	operatorDoor door = "operator" // the operator port of a node
+	eitherDoor   door = "either"   // the operator port, or the API port of `cloakroom dev`
 )
 
-// doorNote is the annotation of --addr that says which door it is.
+// portAnnotation is the key under which the flag --addr stores its portKind.
 const doorNote = "door"
 
-// through notes to which door the --addr of a command leads.
+// withPortKind records the kind of port that the --addr of c names, and returns c.
 func through(c *cobra.Command, d door) *cobra.Command {
 	if err := c.PersistentFlags().SetAnnotation("addr", doorNote, []string{string(d)}); err != nil {
 		panic("main: a command without --addr has no door")
@@ -30,7 +30,7 @@ func through(c *cobra.Command, d door) *cobra.Command {
 	return c
 }
 
-// doorOf returns to which door the --addr of a command leads.
+// portKindOf returns the kind of port that the --addr of c names.
 func doorOf(c *cobra.Command) door {
 	if note := c.Flags().Lookup("addr").Annotations[doorNote]; len(note) > 0 {
 		return door(note[0])
@@ -38,7 +38,7 @@ func doorOf(c *cobra.Command) door {
 	return frontDoor
 }
 
-// unreachableHint says what to do where nobody answers.
+// unreachableHint returns advice for a server that does not answer.
 func (d door) unreachableHint(e *client.UnreachableError) string {
 	if !e.NothingSent() {
 		return "The request got no answer. If it was a change, it may or may not have been done. Check the current state, if necessary at another node (--addr). If this happens again, check the port: by default the API uses 8200 and the operator listener 8201."
@@ -56,7 +56,7 @@ func (d door) unreachableHint(e *client.UnreachableError) string {
 	return cmp.Or(d.portHint(e.Host), hint)
 }
 
-// portHint says that an address has no port, "" if it has one.
+// portHint returns advice for an address without a port, or "" if the address needs none.
 func (d door) portHint(host string) string {
 	if _, _, err := net.SplitHostPort(host); err == nil || strings.HasPrefix(host, "unix:") {
 		return ""

@@ -12,9 +12,8 @@ import (
 	"cloakroom/node"
 )
 
-// devHooks let the dump test learn the keys of a dev node through two
-// inherited pipes, and break its promise on purpose. They exist in builds with
-// the tag dumptest only.
+// devHooks lets the dump test read the keys of dev's nodes through two inherited pipes, and make
+// the nodes leak secrets on purpose. It exists only in builds with the tag dumptest.
 type devHooks struct {
 	keys bool
 	leak bool
@@ -26,7 +25,7 @@ func (h *devHooks) flags(c *cobra.Command) {
 	flags.BoolVar(&h.leak, dumpTestLeak, false, "leak names and keys")
 }
 
-// apply breaks a node before it serves anybody.
+// apply makes a node leak, if the flag asks for it. It runs before the node serves requests.
 func (h *devHooks) apply(n *node.Node) error {
 	if h.leak {
 		return n.LeakForTest()
@@ -34,8 +33,8 @@ func (h *devHooks) apply(n *node.Node) error {
 	return nil
 }
 
-// watch answers every line on descriptor 3 with the keys of all nodes that are
-// alive and the line "end", on descriptor 4.
+// watch answers each line on descriptor 3 on descriptor 4, with the keys of all running nodes and
+// then the line "end".
 func (h *devHooks) watch(f *fleet) {
 	if h.keys {
 		go tellKeys(f, os.NewFile(3, "ask"), os.NewFile(4, "tell")) // ends with the pipe

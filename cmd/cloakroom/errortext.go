@@ -128,7 +128,7 @@ var (
 	packageNames = regexp.MustCompile(`\b(net/http|http2?|tls|x509): `)
 )
 
-// transportWords says why a server did not answer.
+// transportWords describes why a server did not answer.
 func transportWords(err error) string {
 	switch {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):

@@ -36,7 +36,7 @@ exits. A cursor works on every node.`,
 	return a.jsonFlag(c)
 }
 
-// errEnough ends a stream of which everything was seen that was wanted.
+// errCaughtUp ends the stream once --once has printed all changes acknowledged so far.
 var errEnough = errors.New("enough")
 
 var errNoEvents = errors.New("the server sent no event within --timeout")
@@ -55,7 +55,7 @@ func (a *app) runEvents(c *cobra.Command, w client.Watch, once bool) error {
 	ctx, giveUp := context.WithCancelCause(c.Context())
 	defer giveUp(nil)
 	silence := time.AfterFunc(cmp.Or(a.timeout, time.Minute), func() {
-		if once { // a watch reconnects for ever
+		if once { // without --once, the stream reconnects for ever
 			giveUp(errNoEvents)
 		}
 	})
@@ -78,7 +78,7 @@ func (a *app) runEvents(c *cobra.Command, w client.Watch, once bool) error {
 	if ctx.Err() != nil && once {
 		return fmt.Errorf("the list of changes is incomplete, so keep the old cursor: %w", context.Cause(ctx))
 	}
-	if ctx.Err() != nil { // Ctrl-C is how it is ended
+	if ctx.Err() != nil { // Ctrl-C is the normal way to stop
 		return nil
 	}
 	return err
@@ -99,8 +99,7 @@ func (a *app) printEvent(e *client.Event) error {
 	return err
 }
 
-// printEventJSON prints an event in one line, unless it only says that nothing
-// happened.
+// printEventJSON prints an event on one line. It skips events that report no change.
 func (a *app) printEventJSON(e *client.Event) error {
 	if !e.Reset && len(e.Erased)+len(e.Changed) == 0 {
 		return nil
@@ -109,7 +108,7 @@ func (a *app) printEventJSON(e *client.Event) error {
 		Reset   bool     `json:"reset"`
 		Erased  []string `json:"erased"`
 		Changed []string `json:"changed"`
-		Known   string   `json:"known,omitempty"` // everything acknowledged before has been told
+		Known   string   `json:"known,omitempty"` // all changes acknowledged before this time are reported
 		Cursor  string   `json:"cursor"`
 	}{e.Reset, texts(e.Erased), texts(e.Changed), "", e.Cursor}
 	if !e.Known.IsZero() {

@@ -128,10 +128,11 @@ func (a *app) runExport(ctx context.Context, path string, f *exportFlags) error 
 	return nil
 }
 
-// config matches the flags with the schema, if the grant allows reading that.
+// config builds the exporter's configuration. It checks --field against the schema, if the grant
+// allows reading the schema.
 func (f *exportFlags) config(ctx context.Context, server *client.Client) (exporter.Config, error) {
 	cfg := exporter.Config{Resolve: server.Resolve, Query: f.query, NDJSON: f.format == "ndjson"}
-	cfg.Query.Fields, cfg.Query.Level = nil, cloakroom.Linearizable // it includes people imported a moment ago
+	cfg.Query.Fields, cfg.Query.Level = nil, cloakroom.Linearizable // so that people imported a moment ago are included
 	schema, err := server.Schema(ctx)
 	switch denied := errors.Is(err, cloakroom.ErrDenied); {
 	case denied && len(f.query.Fields) == 0:
@@ -159,8 +160,8 @@ func (f *exportFlags) config(ctx context.Context, server *client.Client) (export
 	return cfg, nil
 }
 
-// writeExport writes a new file, which exists only once it is complete. It reports whether
-// the output is a stream, which keeps what was written before an error.
+// writeExport calls write with a new file at path, or with standard output if path is empty. The file
+// appears only once it is complete. stream reports that the output keeps partial data after an error.
 func (a *app) writeExport(path string, write func(io.Writer) error) (stream bool, _ error) {
 	if path == "" {
 		return true, write(a.out)

@@ -15,13 +15,13 @@ import (
 	"cloakroom/node"
 )
 
-// fleet is the nodes of one dev process. They share nothing but the process:
-// each has its memory, its ports and its place in the cluster.
+// devCluster runs the nodes of a dev process. The nodes share only the process: each has its own
+// memory, ports and membership.
 //
-// A fleet is safe for concurrent use. mu is held for a glance at the seats;
-// what takes time happens without it, in a seat that is marked as busy.
+// It is safe for concurrent use. mu is held only to read or change the slots. Slow work runs
+// without mu, after claim has marked the slot as starting or dying.
 type fleet struct {
-	config func() node.Config // of any node, without what its seat says
+	config func() node.Config // common to all nodes; startNode adds the slot's name and addresses
 	hooks  *devHooks
 
 	browsers *browserPorts
@@ -30,12 +30,11 @@ type fleet struct {
 	seats []*seat
 }
 
-// seat is a node's place in the fleet. It keeps name and addresses while the
-// node is dead.
+// nodeSlot holds a node's name and addresses, which stay the same across kills and restarts.
 type seat struct {
 	name    string
-	listen  string // data address; with its port once there was one
-	cluster string // cluster address, the same way; empty in a fleet of one
+	listen  string // API address; port 0 is replaced once the port is open
+	cluster string // cluster address, likewise; empty if there is only one node
 	node    *node.Node
 	state   seatState
 }
@@ -49,8 +48,8 @@ const (
 	dying    seatState = "dying"
 )
 
-// newFleet seats n nodes: the first listens on address listen, the others on
-// the ports after it, or all of them on any free one if it has port 0.
+// newDevCluster makes slots for n nodes. The first listens on listen, and the others on the following
+// ports. With port 0, each takes any free port.
 func newFleet(n int, listen string) (*fleet, error) {
 	addrs, err := consecutive(listen, n)
 	if err != nil {
@@ -60,14 +59,14 @@ func newFleet(n int, listen string) (*fleet, error) {
 	for i, addr := range addrs {
 		s := &seat{name: fmt.Sprintf("n%d", i+1), listen: addr, state: dead}
 		if n > 1 {
-			s.cluster = "127.0.0.1:0" // they are all here
+			s.cluster = "127.0.0.1:0" // all peers are in this process
 		}
 		f.seats = append(f.seats, s)
 	}
 	return f, nil
 }
 
-// consecutive returns n addresses with the port of first and those after it. Port 0 stays 0.
+// consecutive returns n addresses with consecutive ports, starting at first. Port 0 stays 0.
 func consecutive(first string, n int) ([]string, error) {
 	host, text, err := net.SplitHostPort(first)
 	if err != nil {
@@ -84,8 +83,7 @@ func consecutive(first string, n int) ([]string, error) {
 	return addrs, nil
 }
 
-// start brings all nodes up, the founder first. Their ports are taken before
-// the first one starts.
+// start opens all API ports, then starts the nodes in order. The first node founds the cluster.
 func (f *fleet) start(ctx context.Context) error {
 	doors := make([]net.Listener, len(f.seats))
 	defer func() {
@@ -113,7 +111,7 @@ func (f *fleet) start(ctx context.Context) error {
 	return f.settle(ctx, nil)
 }
 
-// listen takes an address; one that was left a moment ago may need some time.
+// listen opens a TCP listener. It retries for timeout, because a port that was just closed may be busy.
 func listen(ctx context.Context, addr string, patience time.Duration) (net.Listener, error) {
 	until := time.Now().Add(patience)
 	for {
@@ -130,8 +128,8 @@ func listen(ctx context.Context, addr string, patience time.Duration) (net.Liste
 	}
 }
 
-// bringUp starts the node of a seat and opens its front door; door is taken
-// over if all goes well. With no door it listens when the node is ready.
+// startNode starts the node of a slot and serves its API on listener, which the node owns after a
+// success. If listener is nil, startNode opens the port once the node is ready.
 func (f *fleet) bringUp(ctx context.Context, s *seat, door net.Listener) error {
 	cfg := f.config()
 	cfg.Name, cfg.Beside = s.name, f.living()
@@ -172,7 +170,7 @@ func (f *fleet) open(ctx context.Context, s *seat, n *node.Node, door net.Listen
 	return nil
 }
 
-// living returns the nodes that are alive.
+// runningNodes returns the nodes that are alive.
 func (f *fleet) living() (nodes []*node.Node) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -184,12 +182,11 @@ func (f *fleet) living() (nodes []*node.Node) {
 	return nodes
 }
 
-// settleStep is how often a fleet that is not settled is looked at.
+// pollInterval is the pause between two checks while a dev process waits for a port or its nodes.
 const settleStep = 20 * time.Millisecond
 
-// settle waits until every node that is alive is ready and, if all are, every
-// group tolerates the loss of as many nodes as it can. tell, if not nil, is
-// told how many groups do.
+// waitHealthy waits until every running node is ready. If all nodes run, it also waits until every
+// group tolerates as many failures as its size allows. It reports progress to progress, which may be nil.
 func (f *fleet) settle(ctx context.Context, tell func(done, of int)) error {
 	for {
 		done, of := f.settled()
@@ -205,8 +202,8 @@ func (f *fleet) settle(ctx context.Context, tell func(done, of int)) error {
 	}
 }
 
-// settled counts the groups that are as they should be, by the node that sees
-// the fewest of them.
+// countHealthy returns how many groups are healthy, and how many there are. It uses the view of
+// the node that sees the fewest healthy groups.
 func (f *fleet) settled() (done, of int) {
 	nodes := f.living()
 	want := 0
@@ -232,13 +229,13 @@ func (f *fleet) settled() (done, of int) {
 	return done, of
 }
 
-// errNoNode is what an order about a node gets that there is not.
+// errNoNode means that a request names a node number that does not exist.
 var errNoNode = errors.New("no such node")
 
-// errUnsafe is what a kill gets that would cost a group its majority.
+// errUnsafe means that a kill was refused because a group would lose its majority.
 var errUnsafe = errors.New("not safe")
 
-// claim marks the seat of a node as busy if its state is the wanted one.
+// claim moves a node's slot from the state want to the state then. It fails in any other state.
 func (f *fleet) claim(number int, want, then seatState) (*seat, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -255,7 +252,7 @@ func (f *fleet) claim(number int, want, then seatState) (*seat, error) {
 	return s, nil
 }
 
-// leave gives a claimed seat another state, and its node up if that is dead.
+// release sets the final state of a claimed slot. A dead slot drops its node.
 func (f *fleet) leave(s *seat, state seatState) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -265,8 +262,8 @@ func (f *fleet) leave(s *seat, state seatState) {
 	}
 }
 
-// kill ends a node like a crash. Unless forced it refuses when a group would
-// lose its majority, which in memory alone nothing brings back.
+// kill ends a node like a crash. Unless forced, it refuses if a group would lose its majority,
+// because data that is only in memory cannot be recovered.
 func (f *fleet) kill(number int, force bool) error {
 	finish, err := f.beginKill(number, force)
 	if err != nil {
@@ -294,9 +291,9 @@ func (f *fleet) beginKill(number int, force bool) (finish func() error, err erro
 	}, nil
 }
 
-// atRisk names the groups that would lose their majority with the node of s,
-// and with nil those that have lost it. The fleet knows the living nodes, by name
-// and life; what its nodes have heard of each other is seconds late.
+// atRisk returns the groups that would lose their majority if the node of s died. With a nil s it
+// returns the groups that have lost it already. It takes the running nodes, by name and incarnation,
+// from the slots, because the nodes notice each other's deaths only seconds later.
 func (f *fleet) atRisk(s *seat) (groups []string) {
 	var nodes []*node.Node
 	f.mu.Lock()
@@ -320,8 +317,8 @@ func (f *fleet) atRisk(s *seat) (groups []string) {
 	return losing(nodes[0].Health().Groups, living, without)
 }
 
-// losing names the groups of which too few voters are among the living. With
-// without, only those are named that would feel its death.
+// groupsWithoutQuorum returns the groups that have too few living voters. If without is set, that
+// voter counts as dead, and only its own groups are returned.
 func losing(groups []node.GroupHealth, living map[node.Voter]bool, without node.Voter) (names []string) {
 	for _, g := range groups {
 		left := 0
@@ -337,7 +334,7 @@ func losing(groups []node.GroupHealth, living map[node.Voter]bool, without node.
 	return names
 }
 
-// remedy says why the node of s must not die now, and what to do first.
+// killAdvice explains why the node of s must not be killed now, and what to do first.
 func (f *fleet) remedy(s *seat) string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -370,8 +367,8 @@ func some(groups []string) string {
 	return strings.Join(groups, ", ")
 }
 
-// restart brings a dead node back under its name and addresses, as a new life,
-// and waits until the cluster is as it was before.
+// restart starts a new incarnation of a dead node with the same name and addresses, and waits until
+// the cluster is healthy again.
 func (f *fleet) restart(ctx context.Context, number int, tell func(done, of int)) error {
 	s, err := f.claim(number, dead, starting)
 	if err != nil {
@@ -390,7 +387,7 @@ func (f *fleet) restart(ctx context.Context, number int, tell func(done, of int)
 	return errors.Join(err, f.settle(ctx, tell))
 }
 
-// list tells how all nodes are.
+// list returns the state of every node.
 func (f *fleet) list(urlOf func(addr string) string) []placed {
 	f.mu.Lock()
 	seats := make([]seat, len(f.seats))
@@ -416,9 +413,8 @@ func (f *fleet) list(urlOf func(addr string) string) []placed {
 	return list
 }
 
-// close ends all nodes: their front doors first, so that no request under way
-// loses the shard it needs. Then nobody waits for anything, and nothing is kept:
-// there is no need for them to end one by one in good order.
+// close closes all API ports first, so that no running request loses its shard. It then kills all
+// nodes at once: no data is kept, so an orderly shutdown would gain nothing.
 func (f *fleet) close() error {
 	nodes := f.living()
 	faults := make([]error, 2*len(nodes))

@@ -11,7 +11,7 @@ import (
 	"cloakroom/cmd/cloakroom/health"
 )
 
-// errUnwell gives exit code 3 after the findings were printed.
+// errUnhealthy makes the command exit with 3. The findings are already printed.
 var errUnwell = errors.New("not well")
 
 var errHealthToken = errors.New("a question about the whole cluster needs a token with the action status or operate")

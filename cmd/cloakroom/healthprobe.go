@@ -16,17 +16,18 @@ import (
 	"cloakroom/node"
 )
 
-// probe fetches what package health judges. It never retries: a refusal is an answer.
+// probe fetches the statuses that package health evaluates. Its clients never retry, because a
+// refusal is itself a finding.
 type probe struct {
 	addr     string
 	public   *client.Client // sends no token
-	operator *client.Client // nil: only the node itself is judged
+	operator *client.Client // nil if only the node is checked, not the cluster
 }
 
 func anyPeer(_, _ string) error { return nil }
 
-// probe prepares the questions. Without a token it sends nothing secret, so it verifies
-// the server only on request, and neither reads nor writes the known servers.
+// probe returns a probe for --addr. Without a token it sends no secret. It then verifies the server
+// only if --fingerprint or --cacert is given, and neither reads nor writes known.json.
 func (a *app) probe(ctx context.Context, withToken bool) (p *probe, err error) {
 	cfg := client.Config{Addr: a.addr, CACert: a.caCert, Timeout: a.timeout, Retries: -1}
 	switch {
@@ -72,10 +73,10 @@ func (p *probe) close() {
 	}
 }
 
-// noticeTime is longer than a node takes to notice that another is gone.
+// failureDetectionTime is longer than a node takes to notice that another is gone.
 const noticeTime = 4 * time.Second
 
-// judge returns a report, or an error that waiting cannot mend.
+// check returns a health report. It returns an error only if waiting would not help.
 func (p *probe) judge(ctx context.Context) (health.Report, error) {
 	report, cluster, err := p.look(ctx)
 	for try := 0; try < 3 && report.OnlyElecting() && wait.For(ctx, waitPause/2) == nil; try++ {
@@ -92,8 +93,8 @@ func (p *probe) judge(ctx context.Context) (health.Report, error) {
 	return report, nil
 }
 
-// look asks once. The cluster is nil if only the node was judged. The token goes only to a
-// node that has started: before that, it may not know a valid one.
+// checkOnce queries the node once. The returned cluster is nil if only the node was checked. The token
+// is sent only to a node that has started, because a starting node may reject a valid token.
 func (p *probe) look(ctx context.Context) (health.Report, *health.Cluster, error) {
 	public, err := p.public.PublicStatus(ctx)
 	if err != nil && !errors.Is(err, cloakroom.ErrUnauthenticated) { // the API port has no public status
@@ -123,10 +124,10 @@ func (p *probe) look(ctx context.Context) (health.Report, *health.Cluster, error
 
 var errNoStatus = errors.New("read status: the answer is not the status of a node; check --addr")
 
-// readCluster reads the status last, so that the verdict rests on the newest answer.
+// readCluster fetches the node list and the status. The status comes last, so that it is the newest.
 func readCluster(ctx context.Context, server *client.Client) (*health.Cluster, error) {
 	list, err := server.Nodes(ctx)
-	if err != nil && problemName(err) == "" { // the API port refuses, and so does a node that cannot audit
+	if err != nil && problemName(err) == "" { // a refusal is fine: the API port refuses, as does a node that cannot audit
 		return nil, err
 	}
 	document, err := server.Status(ctx)
@@ -143,7 +144,7 @@ func readCluster(ctx context.Context, server *client.Client) (*health.Cluster, e
 	return cluster, nil
 }
 
-// explain turns an error that may pass into a report, and returns any other.
+// explain turns a temporary error into a report, and returns any other error.
 func (p *probe) explain(ctx context.Context, err error) (health.Report, error) {
 	if end, limited := ctx.Deadline(); limited && time.Until(end) <= 0 {
 		<-ctx.Done() // the end of --wait says nothing about the node

@@ -15,7 +15,7 @@ import (
 	"cloakroom/cmd/cloakroom/charset"
 )
 
-// maxListMiB bounds a list on standard input. It is room for 1.7 million ids.
+// maxListMiB limits a list on standard input. It is enough for 1.7 million ids.
 const maxListMiB = 64
 
 // ids reads pseudonyms from the arguments, or from standard input if there are none or
@@ -40,12 +40,12 @@ func (a *app) ids(args []string) ([]cloakroom.Pseudonym, error) {
 }
 
 var (
-	// listHeader is a first line that names the column, with the dashes that a database writes below it.
+	// listHeader matches a first line with a column name, and the dashes that a database prints below it.
 	listHeader = regexp.MustCompile(`^\s*"?(?i:\w*(id|pseudonym|subject)s?)"?[ \t]*\n([ \t]*-+[ \t]*\n)?`)
 	errTable   = errors.New("the list has several columns: give only the pseudonyms, as with `cut -d, -f2`")
 )
 
-// parseIDs reads pseudonyms between spaces, commas, quotes or brackets.
+// parseIDs reads pseudonyms separated by spaces, commas, quotes or brackets.
 func parseIDs(list string) (ids []cloakroom.Pseudonym, _ error) {
 	separates := func(r rune) bool {
 		return unicode.IsSpace(r) || strings.ContainsRune(",;\"'[]{}()\ufeff\u200b", r)
@@ -76,9 +76,9 @@ type outputError struct{ error }
 
 func (e outputError) Unwrap() error { return e.error }
 
-// forEachID makes a call for each id, and goes on after a failure. For a list, it names
-// every id that is not done and prints the counts. It returns the first failure. done is
-// the word for a success, such as "erased".
+// forEachID calls call for each id, and continues after a failure. With several ids, it prints
+// each id that did not succeed, and the counts. It returns the first failure. done is the word
+// for a success, such as "erased".
 func (a *app) forEachID(ctx context.Context, ids []cloakroom.Pseudonym, done string, call func(cloakroom.Pseudonym) error) error {
 	var first, stop error
 	var succeeded, failed, unknown, untried int
@@ -120,7 +120,7 @@ func ifAny(count int, what string) string {
 	return fmt.Sprintf(", %d %s", count, what)
 }
 
-// mayBeDone reports whether a request that failed may have had its effect.
+// mayBeDone reports whether a failed request may have taken effect.
 func mayBeDone(err error) bool {
 	if unreachable, ok := errors.AsType[*client.UnreachableError](err); ok {
 		return !unreachable.NothingSent() && certificateHint(err) == ""

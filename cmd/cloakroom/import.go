@@ -114,7 +114,7 @@ func (a *app) runImport(ctx context.Context, path string, f *importFlags) error 
 	return errors.Join(a.importRun(ctx, cfg, report), closeOut(), report.close())
 }
 
-// rowsName is what messages call the input.
+// rowsName returns the name of the input for messages.
 func rowsName(path string) string {
 	if path == "-" {
 		return "rows"
@@ -122,7 +122,7 @@ func rowsName(path string) string {
 	return path
 }
 
-// importRun runs the import and says what came of it.
+// importRun runs the import and prints its summary.
 func (a *app) importRun(ctx context.Context, cfg importer.Config, report *rejects) error {
 	imp, err := importer.New(cfg)
 	if err != nil {
@@ -136,7 +136,7 @@ func (a *app) importRun(ctx context.Context, cfg importer.Config, report *reject
 	report.print(a.err)
 	if a.json {
 		w := a.out
-		if cfg.Out == a.out { // the map goes there
+		if cfg.Out == a.out { // standard output is taken by the map
 			w = a.err
 		}
 		if err2 := printJSON(w, summary); err2 != nil {
@@ -145,7 +145,7 @@ func (a *app) importRun(ctx context.Context, cfg importer.Config, report *reject
 	} else if summary.Read > 0 || err == nil {
 		printImported(a.err, summary, took)
 	}
-	if line := imp.StoppedAt(); line > 0 && !(a.json && cfg.Out == a.out) { // there, standard error is JSON
+	if line := imp.StoppedAt(); line > 0 && !(a.json && cfg.Out == a.out) { // in that case standard error must stay JSON
 		printStopped(a.err, line, &cfg, err)
 	}
 	if err != nil && summary.Deposited+summary.Unknown+summary.Tied > 0 {
@@ -154,7 +154,7 @@ func (a *app) importRun(ctx context.Context, cfg importer.Config, report *reject
 	return err
 }
 
-// importOut opens the map.
+// importOut opens the map, the file that receives the pseudonyms, and sets it in cfg.
 func (a *app) importOut(f *importFlags, cfg *importer.Config) (closeOut func() error, err error) {
 	closeOut = func() error { return nil }
 	switch {
@@ -178,8 +178,8 @@ func (a *app) importOut(f *importFlags, cfg *importer.Config) (closeOut func() e
 
 const lineMapHeader = "line,pseudonym\n"
 
-// lineMap is the map of an import without a key. It is the only way to the stored people,
-// so a killed import leaves it as <map>.partial.
+// lineMap is the map of an import without --key. It is the only record of the stored pseudonyms,
+// so a killed import leaves it behind as <map>.partial.
 type lineMap struct {
 	file *wholefile.File
 	size int
@@ -203,7 +203,7 @@ func (m *lineMap) Write(rows []byte) (int, error) {
 	return m.file.Write(rows)
 }
 
-// close keeps no map without people, which would block the next run.
+// close commits the map. It discards a map without people, because the file would block the next run.
 func (m *lineMap) close() error {
 	if m.size <= len(lineMapHeader) {
 		m.file.Discard()
@@ -212,7 +212,7 @@ func (m *lineMap) close() error {
 	return m.file.Commit()
 }
 
-// fields gives each field the converter of its type.
+// fields returns the importer's fields, each with the converter for its type.
 func (f *importFlags) fields(schema []client.SchemaField, file *rows.File) (fields []importer.Field) {
 	for i, s := range schema {
 		field := importer.Field{Name: s.Name, Column: cmp.Or(f.columns[s.Name], s.Name), MaxBytes: s.MaxBytes, Unique: s.Unique}
@@ -235,7 +235,8 @@ func (f *importFlags) fields(schema []client.SchemaField, file *rows.File) (fiel
 	return fields
 }
 
-// orderOf returns the order of day and month: the flag's, or what the dates of a field prove.
+// orderOf returns the order of day and month. Without --date-order it infers the order from the
+// field's dates in the file.
 func (f *importFlags) orderOf(file *rows.File, field int, separator string) (order values.Order) {
 	if f.dateOrder != "" {
 		return dateOrders[f.dateOrder]

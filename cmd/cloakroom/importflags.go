@@ -35,7 +35,7 @@ type importFlags struct {
 	batch, parallel                                         int
 }
 
-// The words that flags accept. The empty one leaves the choice to the file.
+// The values of --format, --backslash and --date-order. "" means detection from the file.
 var (
 	importFormats = map[string]rows.Format{"": 0, "xlsx": 0, "csv": rows.Delimited, "tsv": rows.Delimited, "json": rows.JSON, "ndjson": rows.JSON}
 	backslashes   = map[string]rows.Backslash{"": 0, "text": rows.BackslashText, "escape": rows.BackslashEscape}
@@ -72,7 +72,7 @@ func (f *importFlags) add(c *cobra.Command) {
 	flags.StringVar(&f.subject, "subject", "", "column with the issuer's name for each person")
 }
 
-// check returns every fault of the flags.
+// check validates the flags, and returns all errors joined.
 func (f *importFlags) check(path string) error {
 	if f.delimiter == `\t` {
 		f.delimiter = "\t"
@@ -122,7 +122,7 @@ func sameFile(a, b string) bool {
 	return infoA.Mode().IsRegular() && os.SameFile(infoA, infoB)
 }
 
-// reading returns how to read the file.
+// rowsConfig returns the configuration for reading the import file.
 func (f *importFlags) reading(path string, fields []client.SchemaField) rows.Config {
 	cfg := rows.Config{
 		Columns: f.columns, Key: f.key + f.id, Subject: f.subject, IgnoreUnknown: f.ignoreUnknown, Null: f.null,
@@ -140,7 +140,7 @@ func (f *importFlags) reading(path string, fields []client.SchemaField) rows.Con
 	return cfg
 }
 
-// fieldFlag is --field. It reads what pflag's StringToString reads, but refuses
+// fieldFlag is the value of --field. It accepts the syntax of pflag's StringToString, but refuses
 // two columns for one field instead of keeping the last.
 type fieldFlag map[string]string
 

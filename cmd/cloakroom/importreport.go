@@ -16,7 +16,7 @@ import (
 	"cloakroom/cmd/cloakroom/rows"
 )
 
-// printImported says what an import did.
+// printImported prints the summary of an import.
 func printImported(w io.Writer, s importer.Summary, took time.Duration) {
 	rate := float64(s.Deposited) / max(took.Seconds(), 1e-9)
 	fmt.Fprintf(w, "%d rows: %d deposited, %d skipped (in the map already), %d rejected, in %v (%.0f/s)\n",
@@ -38,7 +38,7 @@ func printImported(w io.Writer, s importer.Summary, took time.Duration) {
 	}
 }
 
-// printStopped says which part of the file an import has done.
+// printStopped prints the line at which an import stopped early, and what a second run would do.
 func printStopped(w io.Writer, line int, cfg *importer.Config, cause error) {
 	later := "The map lists every row that is known to be stored. A second run would store those again."
 	switch {
@@ -53,13 +53,13 @@ func printStopped(w io.Writer, line int, cfg *importer.Config, cause error) {
 // shownRejects is how many bad rows are listed on standard error.
 const shownRejects = 20
 
-// rejects keeps what is told about bad rows: the first by line, and all of
-// them in a file if one is named.
+// rejects collects bad rows. It keeps those with the lowest line numbers for standard error, and
+// writes all to the file of --rejects, if given.
 type rejects struct {
 	first []rows.Fault // the lowest lines seen, unordered, at most shownRejects
 	count int
 	file  *wholefile.File // or nil
-	lines *bufio.Writer   // into file; it keeps its first error
+	lines *bufio.Writer   // writes to file; remembers its first error
 }
 
 func newRejects(path string) (*rejects, error) {
@@ -79,7 +79,7 @@ func newRejects(path string) (*rejects, error) {
 	return r, err
 }
 
-// add takes one bad row. The importer calls it for one at a time.
+// add records a bad row. The importer never calls it concurrently.
 func (r *rejects) add(fault rows.Fault) {
 	r.count++
 	if r.file != nil {
@@ -103,7 +103,7 @@ func (r *rejects) add(fault rows.Fault) {
 
 const leftOut = "left out: "
 
-// addValue takes a bad value of a person who is stored without it.
+// addValue records a bad value that was left out of a stored person.
 func (r *rejects) addValue(fault rows.Fault) {
 	fault.Reason = leftOut + fault.Reason
 	r.add(fault)
@@ -125,7 +125,7 @@ func (r *rejects) print(w io.Writer) {
 	w.Write(b.Bytes())
 }
 
-// close puts the file in place of an earlier one.
+// close writes the file, and replaces any earlier file of that name.
 func (r *rejects) close() error {
 	if r.file == nil {
 		return nil

@@ -52,8 +52,8 @@ func (a *app) tokenText() ([]byte, error) {
 	return trimSecret(text), nil
 }
 
-// trimSecret returns a token or share without what an editor or PowerShell adds. It copies
-// only UTF-16.
+// trimSecret strips the byte order mark and white space that an editor or PowerShell adds to a token
+// or share. The result aliases text, except that UTF-16 is decoded into a copy and text is cleared.
 func trimSecret(text []byte) []byte {
 	if bytes.IndexByte(text[:min(len(text), 4)], 0) >= 0 {
 		defer clear(text)
@@ -62,8 +62,8 @@ func trimSecret(text []byte) []byte {
 	return bytes.TrimSpace(bytes.TrimPrefix(text, []byte(charset.Mark)))
 }
 
-// input returns the content of a small file, or of standard input for "-" and "".
-// what says what is expected.
+// input returns the content of a file of at most 1 MiB, or of standard input for "-" and "".
+// what names the content in messages.
 func (a *app) input(path, what string) ([]byte, error) { return a.inputUpTo(path, what, 1) }
 
 // inputUpTo is input with a limit in MiB.
@@ -83,7 +83,7 @@ func (a *app) inputUpTo(path, what string, limit int) ([]byte, error) {
 	return text, nil
 }
 
-// open opens what input reads.
+// open opens a file, or standard input for "-" and "". what names the content in messages.
 func (a *app) open(path, what string) (io.ReadCloser, error) {
 	if path != "" && path != "-" {
 		f, err := a.openFile(path)
@@ -104,13 +104,13 @@ func (a *app) open(path, what string) (io.ReadCloser, error) {
 	return io.NopCloser(a.stdin()), nil
 }
 
-// openFile opens a file or a named pipe. The path is in no error: it may be the secret, or
-// the values, that should be in the file.
+// openFile opens a file or a named pipe. Its errors omit the path, because the user may have typed
+// a secret or personal data in place of a file name.
 func (a *app) openFile(path string) (io.ReadCloser, error) {
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
 		return nil, syscall.EISDIR
 	}
-	var interrupted <-chan struct{} // a node decides itself what a signal means
+	var interrupted <-chan struct{} // stays nil in a server, which handles signals itself
 	if a.shortLived.Load() {
 		interrupted = a.interrupted
 	}
@@ -129,7 +129,7 @@ func (a *app) openFile(path string) (io.ReadCloser, error) {
 	}{&interruptibleReader{f, interrupted}, f}, nil
 }
 
-// stdin is standard input. The first Ctrl-C ends a read.
+// stdin returns standard input. The first Ctrl-C interrupts a read.
 func (a *app) stdin() io.Reader { return &interruptibleReader{a.in, a.interrupted} }
 
 // interruptibleReader reads from a terminal or a pipe, which may stay silent for ever.
@@ -138,7 +138,7 @@ type interruptibleReader struct {
 	interrupted <-chan struct{}
 }
 
-// Read reads into memory of its own, because an interrupted read goes on.
+// Read uses a private buffer, because an interrupted read continues and could write to p later.
 func (r *interruptibleReader) Read(p []byte) (int, error) {
 	own := make([]byte, min(len(p), 64<<10))
 	n, err := unlessInterrupted(r.interrupted, func() (int, error) { return r.in.Read(own) })
@@ -166,10 +166,10 @@ func unlessInterrupted[T any](interrupted <-chan struct{}, call func() (T, error
 	}
 }
 
-// attended reports whether somebody sits in front of the command.
+// interactive reports whether standard input and standard error are terminals.
 func (a *app) attended() bool { return isTerminal(a.in) && isTerminal(a.err) }
 
-// agrees asks that person.
+// confirm asks the user a question, and reports whether the answer is "yes".
 func (a *app) agrees(question string) bool {
 	fmt.Fprintf(a.err, "%s Type yes: ", question)
 	var answer string

@@ -54,9 +54,10 @@ func (a *app) printTokens(tokens [][]byte) error {
 	return err
 }
 
-// writeJoinTokens makes tokens and writes each to a file. It makes none if a file cannot be created.
+// writeJoinTokens creates join tokens and writes each to a file. It opens the files first, so that
+// a wrong path wastes no token.
 func (a *app) writeJoinTokens(ctx context.Context, server *client.Client, ttl time.Duration, count int, out string) error {
-	const tooMany = 100 // the server refuses that
+	const tooMany = 100 // the server refuses this count
 	var names []string
 	var files []*wholefile.File
 	for i := range min(count, tooMany) {

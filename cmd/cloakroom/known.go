@@ -15,20 +15,18 @@ import (
 	"cloakroom/cmd/cloakroom/internal/wholefile"
 )
 
-// known is the file with the fingerprints of servers that were met before, by
-// address. It holds nothing secret; whoever could change it could have a token
-// sent to the wrong place, so it is for its owner only.
+// knownServers is the file known.json, with the fingerprints of earlier servers by address. It holds
+// no secret. Only its owner may access it, because a changed entry could send a token to the wrong server.
 type known struct {
-	path  string            // "": this user has no folder for settings
-	local map[string]server // see localServers; for addresses that the file lacks
+	path  string            // "" if the user has no configuration folder
+	local map[string]server // from localServers; used for addresses that the file lacks
 
 	mu      sync.Mutex
 	servers map[string]server
 }
 
-// server is what is known of an address. The node is held to its key, which is
-// the same for all its certificates. The cluster vouches for addresses that are
-// not known yet.
+// serverIdentity holds the fingerprints seen at an address. Node pins the address to the node's key,
+// which is the same in all its certificates. Cluster lets the client accept that cluster's other addresses.
 type server struct {
 	Node    string `json:"node,omitempty"`
 	Cluster string `json:"cluster,omitempty"`
@@ -42,12 +40,12 @@ type knownFile struct {
 
 const maxKnown = 1 << 20 // bytes
 
-// readKnown reads the file; none is an empty one.
+// readKnown reads known.json. A missing file counts as empty.
 func readKnown() (*known, error) {
 	k := &known{local: localServers(), servers: map[string]server{}}
 	folder, err := os.UserConfigDir()
 	if err != nil {
-		return k, nil // a service has no home
+		return k, nil // a system service may have no home folder
 	}
 	k.path = filepath.Join(folder, "cloakroom", "known.json")
 	info, err := os.Stat(k.path)
@@ -74,9 +72,9 @@ func readKnown() (*known, error) {
 	return k, nil
 }
 
-// peer decides who is at addr: the server with the given fingerprint, or else
-// the one that was there before, or else a node that a known cluster certifies
-// for that address.
+// peer returns a function that verifies the server at addr, and saves its fingerprints. The server must
+// match the given fingerprint. Without one, it must be the node seen there before. At a new address, it
+// must be a node of this machine, or have a certificate for that address from a known cluster.
 func (k *known) peer(addr, given string) func(node, cluster string) error {
 	return func(node, cluster string) error {
 		k.mu.Lock()
@@ -120,8 +118,8 @@ func (k *known) hasCluster(fingerprint string) bool {
 	return false
 }
 
-// replaced reports whether a refused server has a certificate, for its address, of the
-// cluster that was there before.
+// replaced reports whether a refused server has a new key, but a certificate for its address from
+// the same cluster as before.
 func (k *known) replaced(e *client.FingerprintError) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -136,8 +134,7 @@ func (k *known) has(addr string) bool {
 	return there || k.local[addr] != server{}
 }
 
-// hasHost reports whether the cluster of a server on that host is known, at
-// whatever port.
+// hasHost reports whether a cluster is known for the host of addr, on any port.
 func (k *known) hasHost(addr string) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -151,7 +148,7 @@ func (k *known) hasHost(addr string) bool {
 	return false
 }
 
-// remember notes the fingerprints of a node that this user runs.
+// remember saves the fingerprints of a node that this user runs.
 func (k *known) remember(addr, node, cluster string) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -163,7 +160,7 @@ func (k *known) remember(addr, node, cluster string) error {
 	return k.save()
 }
 
-// save writes the file. A user without a writable home, as in a container, remembers nothing.
+// save writes known.json. It does nothing if the home folder is not writable, as in a container.
 func (k *known) save() error {
 	if k.path == "" {
 		return nil

@@ -16,10 +16,11 @@ import (
 	"cloakroom/internal/osfile"
 )
 
-// noticePrefix begins the name of a node's [notice], which has the format of known.json.
+// fingerprintFilePrefix begins the name of a node's fingerprint file, which has the format of
+// known.json. See [fingerprintFile].
 const noticePrefix = "fingerprints-"
 
-// runtimeFolders lists where commands look for notices. A node writes into the first.
+// runtimeFolders returns the folders that may hold fingerprint files. A node writes into the first.
 func runtimeFolders() []string {
 	return append(filepath.SplitList(os.Getenv("RUNTIME_DIRECTORY")), "/run/cloakroom")
 }
@@ -38,8 +39,9 @@ func localServers() map[string]server {
 	return servers
 }
 
-// readNotice returns the servers in a notice. Tokens go to them, so it must come from root,
-// from this user, or from the user to whom one of these has given the folder.
+// readFingerprintFile returns the servers in a fingerprint file, or nil if it is untrusted. Tokens are
+// sent to these servers, so only root, this user, or the folder's owner may have written the file.
+// The folder's owner counts only if [isTrustedFolder] accepts the folder.
 func readNotice(path string) map[string]server {
 	in, err := os.OpenFile(path, os.O_RDONLY|osfile.NoFollow|syscall.O_NONBLOCK, 0)
 	if err != nil {
@@ -61,8 +63,8 @@ func readNotice(path string) map[string]server {
 	return file.Servers
 }
 
-// givenTo reports whether only uid can write in a folder, and only root or this user can
-// have put the folder there.
+// isTrustedFolder reports whether only uid can write in folder, and only root or this user can write
+// in any folder above it.
 func givenTo(uid int, folder string, lstat func(string) (fs.FileInfo, error)) bool {
 	for owners := []int{uid}; filepath.IsAbs(folder); owners = []int{0, os.Geteuid()} {
 		info, err := lstat(folder)
@@ -83,14 +85,14 @@ func onlyWrittenBy(info fs.FileInfo, uids ...int) bool {
 
 func ownerOf(info fs.FileInfo) int { return osfile.InodeOf(info).UID }
 
-// localPeer returns the check for a node of this machine at a loopback address, nil if there
-// is none. Its notice is newer than known.json, which is then neither read nor written.
+// localPeer returns a function that verifies the local node at a loopback address, or nil if no node
+// runs there. The node's fingerprint file is newer than known.json, which is neither read nor written.
 func localPeer(addr string) func(node, cluster string) error {
 	first, there := localServers()[addr]
 	if !there || !isLoopback(addr) {
 		return nil
 	}
-	return func(node, cluster string) error { // an empty node gets another key when it joins
+	return func(node, cluster string) error { // read again: an empty node gets a new key when it joins
 		return client.Pin(addr, cmp.Or(localServers()[addr].Node, first.Node))(node, cluster)
 	}
 }

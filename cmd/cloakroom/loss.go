@@ -53,7 +53,7 @@ func (a *app) runAcceptLoss(ctx context.Context, server *client.Client, shards [
 	if !yes && !(a.attended() && a.agrees("Give them up for good?")) {
 		return errors.New("nothing was accepted: confirm with --yes")
 	}
-	shards = nil // those that were shown, and no other
+	shards = nil // accept exactly the shards that were shown
 	for _, l := range losses {
 		shards = append(shards, l.Shard)
 	}
@@ -64,8 +64,8 @@ func (a *app) runAcceptLoss(ctx context.Context, server *client.Client, shards [
 	return nil
 }
 
-// warnOfLastCopies names the old disks from which a stopped shard could still be recovered.
-// The cluster cannot look at them, so it does not refuse.
+// warnOfLastCopies names the old disks from which a stopped shard might still be recovered.
+// It only warns, because the cluster cannot inspect those disks.
 func (a *app) warnOfLastCopies(ctx context.Context, server *client.Client, losses []client.Loss) {
 	stopped, _, _ := sumLosses(losses, true)
 	if stopped == "" {
@@ -102,7 +102,7 @@ func (a *app) printLosses(losses []client.Loss) error {
 	return err
 }
 
-// lossRows are the rows of the status about what is lost, and what to do next.
+// lossRows returns the status rows about lost data, with advice.
 func (s *nodeStatus) lossRows() (rows [][]string) {
 	if shards, had, _ := sumLosses(s.Losses, true); shards != "" {
 		rows = append(rows, []string{"stopped", fmt.Sprintf("shard %s, with %d subjects: %s", shards, had, health.StoppedShardAdvice(s.Unwiped))})
@@ -130,7 +130,7 @@ func (s *nodeStatus) lossRows() (rows [][]string) {
 	return rows
 }
 
-// sumLosses adds up the shards that are stopped, or those that are not.
+// sumLosses sums the losses whose field Stopped equals stopped, and lists their shards.
 func sumLosses(losses []client.Loss, stopped bool) (shards string, had, kept int) {
 	var numbers []string
 	for _, l := range losses {

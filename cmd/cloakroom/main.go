@@ -1,5 +1,10 @@
-// Command cloakroom is the one binary of Cloakroom: it runs nodes, operates clusters,
-// and deposits, resolves, erases and imports.
+// Command cloakroom is the one binary of Cloakroom. It runs nodes, operates clusters,
+// and deposits, resolves, erases and imports subjects.
+//
+// main calls app.run, which builds the tree of commands in root.go. A command checks its flags,
+// gets a client from app.client (API port) or app.operator (operator port), and prints a table
+// or JSON. app.report turns its error into a message, a hint and an exit code. The files of a
+// command begin with its name, as node_run.go does.
 //
 // Values are read from files and standard input, never from the command line,
 // where every user of the machine can see them.

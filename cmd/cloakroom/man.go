@@ -13,8 +13,7 @@ import (
 	"cloakroom/cmd/cloakroom/internal/wholefile"
 )
 
-// man writes the manual pages. cobra has a generator of its own, which needs
-// two modules more for what is forty lines here.
+// man returns the command that writes the manual pages. Cobra's own generator would add two modules.
 func (a *app) man(root *cobra.Command) *cobra.Command {
 	return &cobra.Command{
 		Use:    "man FOLDER",
@@ -73,7 +72,7 @@ func manFlags(w io.Writer, title, usages string) {
 	}
 }
 
-// roff escapes what roff would take for its own.
+// roff escapes the characters that roff would interpret.
 func roff(text string) string {
 	text = strings.NewReplacer(`\`, `\e`, "-", `\-`).Replace(text)
 	lines := strings.Split(text, "\n")

@@ -12,9 +12,8 @@ import (
 	"cloakroom/node"
 )
 
-// needs lists what `node run` would miss on this machine: files that it can't
-// read, places where it can't write. It changes nothing, and opens no port: the
-// node may be running.
+// checkFilesAndFolders returns the files that `node run` could not read on this machine, and the
+// places where it could not write. It changes nothing and opens no port, because the node may be running.
 func needs(f *nodefile.File) (faults []nodefile.Fault) {
 	check := func(key string, err error) {
 		if err != nil {
@@ -23,7 +22,7 @@ func needs(f *nodefile.File) (faults []nodefile.Fault) {
 		}
 	}
 	_, foreign := node.CheckFolder(f.Node.Data, f.Node.Name)
-	var denied error // it comes first, because it names the remedy
+	var denied error // reported first, because its text names the remedy
 	if errors.Is(foreign, fs.ErrPermission) {
 		denied = foreign
 	}
@@ -44,7 +43,7 @@ func needs(f *nodefile.File) (faults []nodefile.Fault) {
 	return faults
 }
 
-// fileFits opens a file, if there is one, and closes it.
+// checkOpenable checks that a file can be opened with flag. A missing file is no error.
 func fileFits(path string, flag int) error {
 	file, err := os.OpenFile(path, flag, 0)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -56,8 +55,8 @@ func fileFits(path string, flag int) error {
 	return file.Close()
 }
 
-// folderFits makes sure that files can be made in a folder, or the folder itself
-// where there is none yet.
+// checkWritableFolder checks that files can be created in a folder, or that a missing folder can
+// be created.
 func folderFits(path string) error {
 	info, err := os.Stat(path)
 	switch {
@@ -74,11 +73,11 @@ func folderFits(path string) error {
 	return nil
 }
 
-// socketFits makes sure that a socket can be made at path.
+// checkSocketPath checks that a socket can be created at path.
 func socketFits(path string) error {
 	folder := filepath.Dir(path)
 	if _, err := os.Stat(folder); err != nil {
-		return err // it is not made by `node run`
+		return err // `node run` does not create this folder
 	}
 	info, err := os.Lstat(path)
 	if err == nil && info.Mode()&os.ModeSocket == 0 {

@@ -11,13 +11,12 @@ import (
 	"cloakroom/node"
 )
 
-// node are the commands that work on the configuration and the folder of a
-// node on this machine.
+// node returns the commands that set up and run a node on this machine.
 func (a *app) node() *cobra.Command {
 	return group(&cobra.Command{Use: "node", Short: "Make and run a node on this machine"}, a.nodeInit(), a.nodeJoin(), a.nodeRun(), a.checkConfig())
 }
 
-// configFlag gives a command --config.
+// configFlag adds --config to c.
 func configFlag(c *cobra.Command, path *string) *cobra.Command {
 	c.Flags().StringVar(path, "config", "", "configuration file of the node")
 	return c
@@ -69,7 +68,7 @@ Warnings leave the exit code at 0.`,
 				fmt.Fprintf(a.out, "records may take up to %s on this machine; memory.limit changes that\n", size(budget.Records))
 			}
 			if err != nil {
-				budget.There = math.MaxInt64 // nobody knows
+				budget.There = math.MaxInt64 // unknown, so assume no limit
 			}
 			for _, warning := range append(warnings(c.Context(), file, &budget), exposed(file, &run)...) {
 				fmt.Fprintf(a.err, "warning: %s\n", printable(warning.String()))

@@ -4,7 +4,7 @@ import (
 	"cloakroom/node"
 )
 
-// config makes of the file what a node is made of.
+// config builds the node's configuration from the file and the flags.
 func (h *host) config() (node.Config, error) {
 	f := h.file
 	cfg := node.Config{
@@ -70,7 +70,7 @@ func (h *host) loadCertificates(setting, cert, key string) (*certificates, error
 	if err := c.load(); err != nil {
 		return nil, err
 	}
-	if err := c.check(); err != nil { // the cluster needs the node all the same
+	if err := c.check(); err != nil { // start anyway: the cluster needs the node
 		h.log.Error("clients will refuse this node", "reason", err)
 	}
 	return c, nil

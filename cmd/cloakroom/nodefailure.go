@@ -12,21 +12,22 @@ import (
 	"cloakroom/node"
 )
 
-// startError is why a node did not come up, or does not go on, for good. What it wraps is told,
-// but is no answer to a caller.
+// startError means that a node failed to start or had to stop. It has no Unwrap, so that its cause
+// does not get the hint and exit code of a failed request.
 type startError struct {
 	err     error
 	removed bool
-	joining bool // it was in no cluster
+	joining bool // the node was not yet in a cluster
 }
 
 func (e *startError) Error() string { return e.err.Error() }
 
-// An older node.json would make the node take its logs for those of a copy, and give them up.
+// The hint warns against restoring node.json alone. With an older node.json, the node would conclude
+// that its logs belong to a copy of itself, and discard them.
 const damagedFileHint = "Copy node.key or node.crt from a backup of this node, but never node.json alone. " +
 	"Otherwise move the folder away and keep it. Then join with a new token or, if this is the only node, start from a whole backup: see docs/recovery.md."
 
-// hint says what to do next.
+// hint returns advice on what to do next.
 func (e *startError) hint() string {
 	switch {
 	case errors.Is(e.err, node.ErrSuperseded):
@@ -45,7 +46,7 @@ func (e *startError) hint() string {
 	return "Correct what this message names, then start the node again. The log above says how far it got."
 }
 
-// needsPerson reports whether another start would fail in the same way.
+// isPermanent reports whether another start would fail in the same way.
 func needsPerson(err error) bool {
 	var start *startError
 	if errors.As(err, &start) {
@@ -55,21 +56,22 @@ func needsPerson(err error) bool {
 	return slices.ContainsFunc(lasting, func(cause error) bool { return errors.Is(err, cause) })
 }
 
-// failed tells systemd why the node ends. If another start cannot help, a unit that asks for it
-// gets exitLasting, and can stop trying. Others rely on codes 1 and 2 for the same faults.
+// notifyFailure tells systemd why the node exits, and returns the error. If a restart cannot help and
+// the unit sets CLOAKROOM_EXIT_78=1, the exit code becomes exitPermanent, so that systemd can stop
+// restarting. Other callers rely on codes 1 and 2 for the same failures.
 func (a *app) failed(err error) error {
 	if err == nil || !systemd.Listens() {
 		return err
 	}
 	text := strings.Join(append([]string{err.Error()}, faultsOf(err)...), "; ")
-	_ = systemd.Notify(systemd.Status("Failed: " + text + ". " + a.hintOf(err, exitFailed))) // the log has it too
+	_ = systemd.Notify(systemd.Status("Failed: " + text + ". " + a.hintOf(err, exitFailed))) // the error is also logged
 	if os.Getenv("CLOAKROOM_EXIT_78") == "1" && (needsPerson(err) || exitCode(err) == exitUsage) {
 		return &lastingError{err}
 	}
 	return err
 }
 
-// lastingError ends the program with exitLasting.
+// permanentError makes the program exit with exitPermanent.
 type lastingError struct{ error }
 
 func (e *lastingError) Unwrap() error { return e.error }

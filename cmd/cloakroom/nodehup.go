@@ -12,16 +12,16 @@ import (
 	"cloakroom/cmd/cloakroom/nodefile"
 )
 
-// hangups returns where each SIGHUP is told until stop is called. Without it one
-// ends the process, so a node has it from its first moment to its last.
+// notifyHangup returns a channel that receives each SIGHUP until stop is called. An unhandled SIGHUP
+// ends the process, so a node keeps the handler for its whole run.
 func hangups() (hangup chan os.Signal, stop func()) {
 	hangup = make(chan os.Signal, 1)
 	signal.Notify(hangup, syscall.SIGHUP)
 	return hangup, func() { signal.Stop(hangup) }
 }
 
-// onHangup has each hangup read the configuration file again, and follows the files of
-// api.tls and browser.tls, until stop is called.
+// startReloader reloads the configuration file on each SIGHUP, and watches the files of api.tls and
+// browser.tls, until stop is called.
 func (h *host) onHangup(ctx context.Context, hangup <-chan os.Signal) (stop func()) {
 	return inBackground(ctx, func(ctx context.Context) {
 		look := time.NewTicker(certificatesEvery)
@@ -43,8 +43,8 @@ func (h *host) onHangup(ctx context.Context, hangup <-chan os.Signal) (stop func
 	})
 }
 
-// reload takes over what a running node can, and says what it cannot. A file
-// with a fault changes nothing.
+// reload applies the settings that can change at run time, and logs the changes that need a restart.
+// An invalid file changes nothing.
 func (h *host) reload() {
 	next, err := nodefile.Read(h.file.Path)
 	if err != nil {

@@ -124,7 +124,7 @@ func (a *app) runInit(f *initFlags) error {
 	return nil
 }
 
-// deliver writes the files where the flags say.
+// deliver writes the files to standard output with --tar, and otherwise into --out.
 func (a *app) deliver(f *initFlags, files []node.Delivery) error {
 	if f.tar {
 		return writeTar(a.out, files)
@@ -132,8 +132,7 @@ func (a *app) deliver(f *initFlags, files []node.Delivery) error {
 	return writeDeliveries(f.out, files)
 }
 
-// initConfig makes a configuration of the flags, or tells all that is wrong
-// with them.
+// initConfig builds the configuration of `node init` from the flags. The error lists every invalid flag.
 func (a *app) initConfig(f *initFlags, file *nodefile.File) (node.InitConfig, error) {
 	cfg := node.InitConfig{
 		Folder: file.Node.Data, Name: file.Node.Name, Shards: file.Cluster.Shards,
@@ -143,8 +142,8 @@ func (a *app) initConfig(f *initFlags, file *nodefile.File) (node.InitConfig, er
 	var faults []error
 	cfg.Memory.Limit = 1 << 20
 	if file.Memory.Lock == "off" && cfg.Memory.CheckLock() != nil {
-		// Shares outlive the keys of every node: what can be locked is, whatever the
-		// node will do.
+		// Shares live longer than any node's keys. So init ignores "memory.lock: off" unless locking
+		// is impossible.
 		var run node.Config
 		faults = append(faults, run.LimitMemory("off", cfg.Memory.Limit))
 		cfg.Memory = run.Memory
@@ -184,8 +183,8 @@ func (a *app) initConfig(f *initFlags, file *nodefile.File) (node.InitConfig, er
 	return cfg, nil
 }
 
-// checkEmpty returns an error if there is something in the folder already:
-// files of another cluster would be taken for those of this one.
+// checkEmpty returns an error if the folder exists and is not empty, so that the files of two
+// clusters cannot mix.
 func checkEmpty(folder string) error {
 	entries, err := os.ReadDir(folder)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -200,7 +199,7 @@ func checkEmpty(folder string) error {
 	return nil
 }
 
-// writeDeliveries writes all files or none, and is sure that they are on disk.
+// writeDeliveries writes all files or none, and syncs them to disk.
 func writeDeliveries(folder string, files []node.Delivery) error {
 	if err := os.MkdirAll(folder, 0o700); err != nil {
 		return fmt.Errorf("make folder: %w", err)
@@ -216,8 +215,8 @@ func writeDeliveries(folder string, files []node.Delivery) error {
 	return nil
 }
 
-// initReport is what init says. Its secrets are text: this process prints them
-// and ends.
+// initReport is the output of `node init`. It holds secrets as plain strings, because the process
+// prints them and exits.
 type initReport struct {
 	Cluster, Fingerprint string
 	Recovery             string // fingerprint of the shares
@@ -226,7 +225,7 @@ type initReport struct {
 	Tokens               map[string]string // by principal
 	Out                  string
 	Files                []node.Delivery
-	clear                bool // they are not encrypted
+	clear                bool // Files are not encrypted
 }
 
 func newInitReport(made *node.Initialised) *initReport {
@@ -258,7 +257,7 @@ func (r *initReport) intoFiles() []node.Delivery {
 	return r.Files
 }
 
-// json is the report for programs.
+// json returns the report for --json.
 func (r *initReport) json() map[string]any {
 	m := map[string]any{
 		"cluster_id": r.Cluster, "fingerprint": r.Fingerprint, "recovery": r.Recovery, "threshold": r.Threshold,
@@ -279,7 +278,7 @@ func (r *initReport) json() map[string]any {
 	return m
 }
 
-// print is the report for people.
+// print writes the report as text.
 func (r *initReport) print(out io.Writer, config string) error {
 	fmt.Fprintf(out, "cluster %s\nfingerprint %s\n", r.Cluster, r.Fingerprint)
 	for i, s := range r.Shares {

@@ -10,7 +10,8 @@ import (
 	"cloakroom/node"
 )
 
-// isDevice reports whether a stream is a terminal, /dev/null or the like, which keep no archive.
+// isDevice reports whether stream is a character device, such as a terminal or /dev/null. An archive
+// written there would be lost.
 func isDevice(stream io.Writer) bool {
 	f, ok := stream.(*os.File)
 	if !ok {
@@ -23,7 +24,7 @@ func isDevice(stream io.Writer) bool {
 // writeTar writes the files of `node init` as an archive.
 func writeTar(out io.Writer, files []node.Delivery) error {
 	archive := tar.NewWriter(out)
-	now := time.Now().Truncate(time.Second) // rounded up, tar would warn of a time in the future
+	now := time.Now().Truncate(time.Second) // archive/tar would round up, and tar warns of times in the future
 	for _, f := range files {
 		err := archive.WriteHeader(&tar.Header{Name: f.Name, Mode: 0o600, Size: int64(len(f.Data)), ModTime: now})
 		if err == nil {

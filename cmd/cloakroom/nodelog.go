@@ -7,7 +7,7 @@ import (
 	"cloakroom/cmd/cloakroom/systemd"
 )
 
-// openLog makes the log of a node, on standard error.
+// openLog returns the node's logger, which writes to standard error.
 func (a *app) openLog(format string, level slog.Leveler) *slog.Logger {
 	w, options := a.err, &slog.HandlerOptions{Level: level}
 	if systemd.IsJournal(w) {
@@ -29,7 +29,7 @@ func withoutTime(groups []string, attr slog.Attr) slog.Attr {
 	return attr
 }
 
-// logFailure writes the last lines of a node that fails.
+// logFailure logs the error with which a node exits.
 func logFailure(log *slog.Logger, err error, hint string, code int) {
 	for _, fault := range faultsOf(err) {
 		log.Error("configuration fault", "fault", fault)
@@ -43,6 +43,6 @@ func logFailure(log *slog.Logger, err error, hint string, code int) {
 
 func setLevel(level *slog.LevelVar, f *nodefile.File) {
 	if level.UnmarshalText([]byte(f.Log.Level)) != nil {
-		panic("main: a log level that slog does not know") // nodefile takes none
+		panic("main: a log level that slog does not know") // nodefile has validated the level
 	}
 }

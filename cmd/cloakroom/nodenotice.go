@@ -9,8 +9,8 @@ import (
 	"sync"
 )
 
-// notice tells the commands on this machine a running node's fingerprints. It writes them
-// into the runtime folder for all users, and into known.json for the node's own user.
+// fingerprintFile publishes a running node's fingerprints to the commands on this machine. It writes
+// them into the runtime folder for all users, and into known.json for the node's own user.
 type notice struct {
 	host *host
 	path string
@@ -20,12 +20,13 @@ type notice struct {
 }
 
 func (h *host) newNotice() *notice {
-	// No other node that runs here has the same API address.
+	// The API address is unique among the nodes on this machine.
 	name := noticePrefix + strings.NewReplacer(":", "-", "[", "", "]", "").Replace(h.file.API.Listen) + ".json"
 	return &notice{host: h, path: filepath.Join(runtimeFolders()[0], name)}
 }
 
-// update writes the fingerprints if they have changed. Either place may be missing.
+// update writes the fingerprints if they have changed. Failures are only logged, because the runtime
+// folder or the home folder may be missing.
 func (n *notice) update() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -51,16 +52,16 @@ func (n *notice) update() {
 	}
 }
 
-// remove deletes what update has written. If this node did not get its ports, the file
-// may be another node's.
+// remove deletes the file in the runtime folder, but only if update has written it. If this node
+// could not open its ports, the file may belong to another node.
 func (n *notice) remove() {
 	if n.told != (server{}) {
 		_ = os.Remove(n.path) // there may be no runtime folder
 	}
 }
 
-// ownAddresses lists how this machine reaches a listener, the usual way first. advertised is
-// the node's cluster address. A unix socket needs no fingerprint, and has none.
+// ownAddresses returns the addresses by which this machine reaches a listener, the most common first.
+// advertised is the node's cluster address. It returns nil for a unix socket, which needs no fingerprint.
 func ownAddresses(listen, advertised string) (addrs []string) {
 	host, port, err := net.SplitHostPort(listen)
 	if err != nil || isPlain(listen) {

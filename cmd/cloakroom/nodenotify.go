@@ -11,11 +11,12 @@ import (
 	"cloakroom/node"
 )
 
-// joinPatience is how long a node that has not joined yet holds back READY=1. If the
-// cluster refuses its token in that time, `systemctl start` fails.
+// joinReadyDelay is how long a node that has not joined yet delays READY=1. If the
+// cluster refuses its join token in that time, `systemctl start` fails.
 const joinPatience = 10 * time.Second
 
-// supervise keeps systemd and the node's notice up to date until stop is called.
+// startNotifier waits up to joinReadyDelay for the node to join, and updates the fingerprint file.
+// It then reports the node's state to systemd until stop is called.
 func (h *host) supervise(ctx context.Context, notice *notice) (stop func()) {
 	return inBackground(ctx, func(ctx context.Context) {
 		wait.Until(ctx, joinPatience, func() bool { return h.node.Stage() > node.Joining })
@@ -24,7 +25,7 @@ func (h *host) supervise(ctx context.Context, notice *notice) (stop func()) {
 	})
 }
 
-// inBackground runs job until stop is called, which waits for it.
+// inBackground runs job in a goroutine. stop cancels the job and waits for it.
 func inBackground(ctx context.Context, job func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
@@ -35,8 +36,8 @@ func inBackground(ctx context.Context, job func(context.Context)) (stop func()) 
 	}
 }
 
-// keepNotifying says that the node has started, then each change of its state. A node that
-// waits counts as started and feeds the watchdog: a restart would lose the shares it was given.
+// notifyLoop sends READY=1 to systemd, and then each change of the node's state. A waiting node counts
+// as started and feeds the watchdog, because a restart would lose the shares that it has received.
 func (h *host) keepNotifying(ctx context.Context, describe func() string) {
 	if !systemd.Listens() {
 		return
@@ -73,7 +74,7 @@ func (h *host) keepNotifying(ctx context.Context, describe func() string) {
 	}
 }
 
-// state says in one line what the node does, and what a person can do about it.
+// state returns one line with the node's state and what an operator can do about it.
 func (h *host) state() string {
 	switch h.node.Stage() {
 	case node.Joining:

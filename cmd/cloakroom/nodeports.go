@@ -7,7 +7,7 @@ import (
 	"cloakroom/cmd/cloakroom/nodefile"
 )
 
-// doors are the listeners of a node until the node owns them.
+// nodeListeners holds a node's listeners until they are passed to the node.
 type doors struct{ api, operator, browser net.Listener }
 
 func (d *doors) close() {
@@ -18,8 +18,8 @@ func (d *doors) close() {
 	}
 }
 
-// openDoors opens the ports for services and operators, and looks whether the
-// third is free: it opens after the node has joined, and its token is spent then.
+// openListeners opens the API, operator and browser ports. It also checks that the cluster port is
+// free, because the node opens that port only after it has spent its join token.
 func openDoors(f *nodefile.File) (*doors, error) {
 	third, err := net.Listen("tcp", f.Cluster.Listen)
 	if err != nil {

@@ -26,8 +26,8 @@ type runFlags struct {
 	quiet, wait       bool
 
 	// Only up sets these.
-	adjust func(*nodefile.File) error         // overrides keys of the file
-	ready  func(context.Context, *host) error // replaces the lines that say "ready"
+	adjust func(*nodefile.File) error         // overrides settings of the configuration file
+	ready  func(context.Context, *host) error // is called instead of printing "ready"
 }
 
 func (a *app) nodeRun() *cobra.Command {
@@ -63,21 +63,21 @@ its operator listener says what it waits for: cloakroom status.`,
 	return configFlag(c, &f.config)
 }
 
-// host is a node that runs in this process, and what it was made from.
+// daemon is the node of `node run` or `up`, with its configuration and log.
 type host struct {
 	app   *app
 	flags runFlags
 	file  *nodefile.File
 	log   *slog.Logger
 	level *slog.LevelVar
-	certs *certificates // nil: none of its own
+	certs *certificates // nil unless api.tls names files
 	node  *node.Node
 
-	browserCerts *certificates // nil: browsers get what services get
+	browserCerts *certificates // nil if browsers get the API's certificate
 
-	noToken error         // why the file of the join token gave none
-	started atomic.Bool   // systemd has been told so
-	running nodefile.File // what is in force; of the goroutine that reads it anew
+	noToken error         // why the join token file could not be read
+	started atomic.Bool   // READY=1 was sent to systemd
+	running nodefile.File // the configuration in force; only reload uses it after the start
 }
 
 func (a *app) runNode(ctx context.Context, flags runFlags) error {
@@ -119,14 +119,14 @@ func (a *app) runNode(ctx context.Context, flags runFlags) error {
 		h.log.Warn("file permissions are too wide", "reason", text)
 	}
 	notice := h.newNotice()
-	defer notice.remove() // commands also reach a node that is stopping
+	defer notice.remove() // removed last, so that commands reach a stopping node
 	if err := h.serve(ctx, hangup, notice); err != nil {
 		return errors.Join(err, h.node.Close())
 	}
 	return h.end()
 }
 
-// serve opens both doors, brings the node up and keeps it up until ctx ends.
+// serve opens the ports, starts the node, and blocks until ctx ends or the node is removed.
 func (h *host) serve(ctx context.Context, hangup <-chan os.Signal, notice *notice) error {
 	doors, err := openDoors(h.file)
 	if err != nil {
@@ -155,7 +155,7 @@ func (h *host) serve(ctx context.Context, hangup <-chan os.Signal, notice *notic
 	defer h.supervise(ctx, notice)()
 	if err := h.node.Run(ctx); err != nil {
 		if ctx.Err() != nil {
-			return nil // told to stop before it was up
+			return nil // stopped by a signal before it was ready
 		}
 		if errors.As(err, new(*node.ShareFileError)) {
 			return err
@@ -178,12 +178,12 @@ func (h *host) serve(ctx context.Context, hangup <-chan os.Signal, notice *notic
 	case <-ctx.Done():
 		return nil
 	case <-h.node.Gone():
-		why := h.node.WhyGone() // a conflict is a removal that was refused
+		why := h.node.WhyGone() // ErrConflict means that the removal was refused
 		return &startError{err: why, removed: !errors.Is(why, cloakroom.ErrConflict)}
 	}
 }
 
-// end stops the node in order.
+// shutdown stops the node gracefully.
 func (h *host) end() error {
 	h.notify("STOPPING=1", "EXTEND_TIMEOUT_USEC=150000000", systemd.Status("Stopping: hands its work to other nodes"))
 	waiting := time.AfterFunc(time.Second, func() {
@@ -191,7 +191,7 @@ func (h *host) end() error {
 	})
 	lost := h.node.AwaitOthers(context.Background())
 	waiting.Stop()
-	standsAlone := h.flags.ready != nil && isLoopback(h.file.Cluster.Listen) // up's one node is always needed
+	standsAlone := h.flags.ready != nil && isLoopback(h.file.Cluster.Listen) // the single node of `up` is always needed
 	if len(lost) > 0 && !standsAlone {
 		h.log.Warn("node stops though it is needed", "reasons", strings.Join(lost, "; "))
 	}
@@ -207,7 +207,7 @@ func (h *host) end() error {
 
 func (h *host) apiURL() string { return h.scheme() + h.file.API.Advertise }
 
-// localURL is how this machine reaches the API.
+// localURL returns the URL by which this machine reaches the API.
 func (h *host) localURL() string {
 	if h.file.TLSFiles() {
 		return h.scheme() + localAddress(h.file.API.Advertise) // the certificate names that host

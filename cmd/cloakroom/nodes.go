@@ -13,16 +13,16 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// nodes are the commands about the nodes of a cluster.
+// nodes returns the commands that manage the nodes of a cluster.
 func (a *app) nodes() *cobra.Command {
 	return atOperator(group(&cobra.Command{Use: "nodes", Short: "List, admit, drain and remove the nodes of a cluster"},
 		a.nodesList(), a.nodesAdmit(), a.nodesSetAddress(), a.nodesDrain(), a.nodesRemove(), a.nodesWiped(), a.nodesSafeToStop(), a.nodesCA()))
 }
 
-// errNowhere means that a drain has done what it can.
+// errNoDrainTarget means that a drain has moved the leaders, but no node can take the replicas.
 var errNowhere = errors.New("there is no other node for the replicas: only its leaders were moved")
 
-// named runs what a command does with the node of its first argument.
+// nodeRunE is operatorRunE for a command whose first argument is the name of a node.
 func (a *app) named(run func(ctx context.Context, server *client.Client, name string) error) func(*cobra.Command, []string) error {
 	return func(c *cobra.Command, args []string) error {
 		if err := checkNodeName(args[0]); err != nil {
@@ -34,14 +34,14 @@ func (a *app) named(run func(ctx context.Context, server *client.Client, name st
 	}
 }
 
-// asking runs what a command does at the operator listener of a node.
+// operatorRunE returns a cobra RunE function that calls run with a client for the operator port.
 func (a *app) asking(run func(ctx context.Context, server *client.Client) error) func(*cobra.Command, []string) error {
 	return func(c *cobra.Command, _ []string) error {
 		return a.withOperator(c.Context(), func(server *client.Client) error { return run(c.Context(), server) })
 	}
 }
 
-// checkNodeName refuses what no node can be called, before it gets into a path.
+// checkNodeName refuses an invalid node name before it becomes part of a URL path.
 func checkNodeName(name string) error {
 	if !cloakroom.ValidName(name) {
 		return errNodeName
@@ -211,14 +211,14 @@ this command; --cancel ends it.`,
 	return c
 }
 
-// drainPoll is how often a drain is looked at; drainPatience how long the
-// cluster may have no answer meanwhile.
+// drainPoll is the pause between two checks of a drain. drainTimeout is how long temporary errors
+// are tolerated, and also how often the command checks whether the drain is stuck.
 const (
 	drainPoll     = 300 * time.Millisecond
 	drainPatience = 30 * time.Second
 )
 
-// waitForDrain shows how far a drain is until it is done.
+// waitForDrain waits until a drain is done, and shows its progress.
 func (a *app) waitForDrain(ctx context.Context, server *client.Client, name string, leadersOnly bool) error {
 	what := "replicas"
 	if leadersOnly {
@@ -234,7 +234,7 @@ func (a *app) waitForDrain(ctx context.Context, server *client.Client, name stri
 			return fmt.Errorf("%w: the drain of %s goes on; `nodes drain %s --cancel` ends it", context.Canceled, name, name)
 		case err != nil && (exitCode(err) != exitNotNow || time.Since(answered) > drainPatience):
 			return err
-		case err != nil: // an election, maybe
+		case err != nil: // temporary, perhaps an election
 		case n.Drain == nil:
 			return fmt.Errorf("%s is not draining any more: somebody ended it", name)
 		case n.Drain.Done:
@@ -257,10 +257,10 @@ func (a *app) waitForDrain(ctx context.Context, server *client.Client, name stri
 	}
 }
 
-// errDrainStuck means that a drain cannot end until somebody acts.
+// errDrainStuck means that a drain cannot finish until an operator acts.
 var errDrainStuck = errors.New("the drain cannot finish")
 
-// drainObstacle returns why waiting for a drain does not help, or nil.
+// checkDrainStuck returns errDrainStuck if waiting for the drain cannot help.
 func drainObstacle(ctx context.Context, server *client.Client, name string) error {
 	if cluster, err := readCluster(ctx, server); err == nil && cluster.Stuck(name) {
 		return errDrainStuck
@@ -268,7 +268,7 @@ func drainObstacle(ctx context.Context, server *client.Client, name string) erro
 	return nil
 }
 
-// drained says how a drain ended.
+// printDrained prints the result of a finished drain, or returns errNoDrainTarget.
 func (a *app) drained(n client.Node, leadersOnly bool) error {
 	switch {
 	case n.Drain.Nowhere && !leadersOnly:
@@ -281,7 +281,7 @@ func (a *app) drained(n client.Node, leadersOnly bool) error {
 	return nil
 }
 
-// wantArgs is cobra.ExactArgs with words of our own.
+// wantArgs is cobra.ExactArgs with want as the error message.
 func wantArgs(n int, want string) cobra.PositionalArgs {
 	return func(_ *cobra.Command, args []string) error {
 		if len(args) != n {
@@ -291,7 +291,7 @@ func wantArgs(n int, want string) cobra.PositionalArgs {
 	}
 }
 
-// levelOf is the newest level that a node's program knows, "" if it does not answer.
+// levelOf returns the highest cluster level that a node supports, or "" if the node does not answer.
 func levelOf(n *client.Node) string {
 	if n.Version == "" {
 		return ""
@@ -299,7 +299,7 @@ func levelOf(n *client.Node) string {
 	return fmt.Sprint(n.Level)
 }
 
-// nodeState is the state of a node and how far its drain is.
+// nodeState returns the state of a node, with the progress of its drain.
 func nodeState(n *client.Node) string {
 	switch {
 	case n.Waits && n.State != "pending":

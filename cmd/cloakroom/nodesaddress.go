@@ -86,7 +86,7 @@ func (a *app) printMoves(moves []client.Move) error {
 	return nil
 }
 
-// printAsking tells of the nodes that ask for the keys from a new address.
+// printMoveRequests lists the nodes that ask for the keys from a new address.
 func (a *app) printAsking(list []client.Node) {
 	pairs := ""
 	for _, n := range list {
@@ -104,7 +104,7 @@ func (a *app) printAsking(list []client.Node) {
 	}
 }
 
-// adviceRows are the rows of a status that say what keeps a node from serving, or out of its cluster.
+// adviceRows returns the status rows that explain why a node does not serve or cannot rejoin.
 func adviceRows(s *client.Public) (rows [][]string) {
 	if s.Reason != "" {
 		rows = append(rows, []string{"not serving", s.Reason})

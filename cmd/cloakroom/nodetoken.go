@@ -19,8 +19,8 @@ const maxJoinToken = 16 << 10
 
 var errNoJoinToken = errors.New("this node is in no cluster yet, and has no join token")
 
-// joinToken returns the token of --join-token-file. A unit names that file at every start,
-// so only a node that is in no cluster fails without it.
+// joinToken returns the token of --join-token-file. A systemd unit passes that flag at every start,
+// so an unreadable file is an error only for a node that is in no cluster and has no --wait.
 func (h *host) joinToken() ([]byte, error) {
 	path := h.flags.joinToken
 	if path == "" {
@@ -50,7 +50,7 @@ func (h *host) joinToken() ([]byte, error) {
 // readJoinToken reads one token from a file, or from standard input for "-".
 func (a *app) readJoinToken(path string) ([]byte, error) {
 	what := "join token"
-	if filepath.IsAbs(path) { // anything else may be the token itself
+	if filepath.IsAbs(path) { // a relative path may be the token itself, so it is not shown
 		what += " " + path
 	}
 	in, err := a.open(path, what)
@@ -70,7 +70,7 @@ func (a *app) readJoinToken(path string) ([]byte, error) {
 	return text, nil
 }
 
-// withChown adds the remedy to the error about a file that this user may not read.
+// withChown adds the chown command to a permission error, if the file is visible to this user.
 func withChown(err error, path string) error {
 	if _, hidden := os.Stat(path); !errors.Is(err, fs.ErrPermission) || hidden != nil {
 		return err

@@ -19,17 +19,17 @@ import (
 
 const noNodeYet = "this node's folder is in no cluster: run `cloakroom node join` here, or `cloakroom node init` for the first node of a new cluster"
 
-// awaitFolder returns when `node init` or `node join` has prepared the node's folder, or
-// ctx ends. It never founds a cluster: an empty volume may have replaced a member's.
+// awaitFolder blocks, with --wait, until `node init` or `node join` has prepared the node's folder or
+// ctx ends. It never founds a cluster, because an empty volume may have replaced a member's volume.
 func (h *host) awaitFolder(ctx context.Context, cfg *node.Config) error {
 	if !h.flags.wait {
 		return nil
 	}
 	lacking, err := node.CheckFolder(cfg.Folder, cfg.Name)
 	if lacking == nil || err != nil || len(cfg.JoinToken) > 0 {
-		return nil // the start goes on, or reports the fault
+		return nil // node.Open continues, or reports the error
 	}
-	// What would stop the node later is reported before anybody founds a cluster on it.
+	// Report errors that would stop the node later, before an operator founds a cluster here.
 	if err := folderFits(cfg.Folder); err != nil {
 		return usage(err)
 	}
@@ -55,7 +55,7 @@ func (h *host) awaitFolder(ctx context.Context, cfg *node.Config) error {
 	}
 }
 
-// answerProbes holds the operator port for a node that does not exist yet, so that a
+// answerProbes serves the operator port while the node does not exist yet, so that a
 // supervisor leaves the process alive. The node has no key yet, so TLS uses a temporary one.
 func (h *host) answerProbes() (stop func(), err error) {
 	secure, err := selfSigned("cloakroom", "localhost:0")
@@ -82,7 +82,7 @@ func (h *host) answerProbes() (stop func(), err error) {
 		ErrorLog: slog.NewLogLogger(h.log.Handler(), slog.LevelDebug),
 	}
 	server.Protocols.SetHTTP1(true)
-	server.SetKeepAlivesEnabled(false) // so no request with an ambiguous length is followed by another
+	server.SetKeepAlivesEnabled(false) // prevents request smuggling through an ambiguous length
 	done := make(chan struct{})
 	go func() { // ends with stop
 		defer close(done)

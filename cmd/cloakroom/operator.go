@@ -18,26 +18,25 @@ import (
 	"cloakroom/client"
 )
 
-// defaultOperator is where a node on this machine listens for operators.
+// defaultOperator is the default address of a local node's operator port.
 const defaultOperator = "127.0.0.1:8201"
 
-// atOperator has a command, and those below it, go to the operator listener.
+// useOperatorPort gives c and its subcommands an --addr that names the operator port.
 func atOperator(c *cobra.Command) *cobra.Command {
 	c.PersistentFlags().String("addr", cmp.Or(os.Getenv("CLOAKROOM_OPERATOR_ADDR"), defaultOperator),
 		"address of the operator listener (CLOAKROOM_OPERATOR_ADDR)")
 	return through(c, operatorDoor)
 }
 
-// atEither is atOperator for what a process of `cloakroom dev` is asked, too.
+// useOperatorOrDevPort is useOperatorPort for commands that `cloakroom dev` also answers.
 func atEither(c *cobra.Command) *cobra.Command {
 	c.PersistentFlags().String("addr", cmp.Or(os.Getenv("CLOAKROOM_OPERATOR_ADDR"), os.Getenv("CLOAKROOM_ADDR"), defaultOperator),
 		"address of the operator listener, or of dev (CLOAKROOM_OPERATOR_ADDR, CLOAKROOM_ADDR)")
 	return through(c, eitherDoor)
 }
 
-// operator returns a client for the operator listener. It recognises the
-// server by its fingerprint: given, known from before, or, at a terminal,
-// confirmed by whoever sits there.
+// operator returns a client for the operator port. The client verifies the server by a fingerprint
+// that was given as a flag, saved earlier, or confirmed by the user at a terminal.
 func (a *app) operator(ctx context.Context) (*client.Client, error) {
 	var token client.Token
 	if a.tokenFile != "" {
@@ -49,7 +48,7 @@ func (a *app) operator(ctx context.Context) (*client.Client, error) {
 	return a.operatorFor(ctx, token)
 }
 
-// operatorFor is operator for whoever has that token, or none.
+// operatorFor is like operator, but uses the given token, which may be empty.
 func (a *app) operatorFor(ctx context.Context, token client.Token) (*client.Client, error) {
 	addr := a.addr
 	cfg := client.Config{Addr: addr, Token: token, Timeout: a.timeout, Total: a.timeout}
@@ -69,7 +68,7 @@ func (a *app) operatorFor(ctx context.Context, token client.Token) (*client.Clie
 	return server, nil
 }
 
-// withOperator runs a command with a client for the operator listener.
+// withOperator calls run with a client for the operator port.
 func (a *app) withOperator(ctx context.Context, run func(*client.Client) error) error {
 	server, err := a.operator(ctx)
 	if err != nil {
@@ -79,7 +78,7 @@ func (a *app) withOperator(ctx context.Context, run func(*client.Client) error) 
 	return a.orOlder(ctx, run(server))
 }
 
-// olderError means that a node runs a version without the call that was made.
+// olderNodeError means that a node's version is too old to have the requested endpoint.
 type olderError struct {
 	host, version string
 	err           error
@@ -90,8 +89,8 @@ func (e *olderError) Error() string {
 }
 func (e *olderError) Unwrap() error { return e.err }
 
-// orOlder finds out what it means that a server has no such call: an operator listener
-// tells anybody the stage of its node, and no other port does.
+// explainNoRoute turns a "no-route" error into an olderNodeError if the server is an operator port.
+// Only that port reports a node's stage without a token. Other errors are returned unchanged.
 func (a *app) orOlder(ctx context.Context, err error) error {
 	var p *client.Problem
 	if !errors.As(err, &p) || p.Name() != "no-route" {
@@ -109,14 +108,14 @@ func (a *app) orOlder(ctx context.Context, err error) error {
 	return &olderError{hostOf(a.addr), node.Version, err}
 }
 
-// isPlain reports whether no TLS is spoken at addr: a socket, or http://.
+// isPlain reports whether addr uses no TLS: it is a unix socket or begins with http://.
 func isPlain(addr string) bool {
 	return strings.HasPrefix(addr, "unix:") || strings.HasPrefix(addr, "http://")
 }
 
 var errAddressList = usagef("this command talks to one node: give --addr one address, not a list")
 
-// recognise makes a client take the right server for what it is and no other.
+// pinServer sets cfg.Peer, so that the client accepts only the server with the right fingerprint.
 func (a *app) recognise(ctx context.Context, cfg *client.Config) error {
 	if strings.Contains(cfg.Addr, ",") {
 		return errAddressList
@@ -140,9 +139,9 @@ func (a *app) recognise(ctx context.Context, cfg *client.Config) error {
 	return a.firstContact(ctx, cfg, servers, host)
 }
 
-// pinFrontDoor holds the API of a node to a fingerprint, if one is given or the
-// cluster on that host is known: with `api.tls: internal` its certificate is of
-// the cluster's own authority. Other certificates are checked in the usual way.
+// pinAPIServer pins the API server to a fingerprint if one is given, or if the server or the cluster
+// on its host is known. With `api.tls: internal`, the certificate comes from the cluster's own CA.
+// Other certificates get the usual TLS verification.
 func (a *app) pinFrontDoor(cfg *client.Config) error {
 	host := hostOf(cfg.Addr)
 	if cfg.CACert != "" || isPlain(cfg.Addr) {
@@ -156,24 +155,24 @@ func (a *app) pinFrontDoor(cfg *client.Config) error {
 	}
 	servers, err := readKnown()
 	if err != nil {
-		return err // who was known may be in it
+		return err // the unreadable file may hold a pin for this server
 	}
 	if servers.has(host) || !isLoopback(host) && servers.hasHost(host) {
 		cfg.Peer = servers.peer(host, "")
 	}
-	return nil // what is not known is checked by its name and authority
+	return nil // an unknown server is verified by host name and CA
 }
 
-// plainError means that a server speaks no TLS where an operator listener would.
+// noTLSError means that a server does not speak TLS, so it is not an operator port.
 type plainError struct{ host string }
 
 func (e *plainError) Error() string {
 	return e.host + " speaks no TLS, so it is not the operator listener of a node"
 }
 
-// firstContact looks at a server that is not known, before anything is sent to
-// it. Where no TLS is spoken nothing is: any user of this machine can listen on
-// a port that a node has left.
+// firstContact shakes hands with an unknown server before any request is sent. At a terminal it asks
+// the user to confirm the fingerprint. It refuses a server without TLS, because any local user can
+// listen on the port of a stopped node.
 func (a *app) firstContact(ctx context.Context, cfg *client.Config, servers *known, host string) error {
 	err := shake(ctx, host, cfg.Peer)
 	var stranger *client.FingerprintError
@@ -182,7 +181,7 @@ func (a *app) firstContact(ctx context.Context, cfg *client.Config, servers *kno
 	case errors.As(err, &notTLS):
 		return &plainError{host}
 	case !errors.As(err, &stranger):
-		return nil // the call itself will tell, or all is well
+		return nil // the server is accepted, or the request will report the error
 	case !isTerminal(a.in) || !isTerminal(a.err) || a.tokenFile == "-":
 		return err
 	}
@@ -195,7 +194,7 @@ func (a *app) firstContact(ctx context.Context, cfg *client.Config, servers *kno
 	return nil
 }
 
-// shake shakes hands with a server and hangs up.
+// handshake completes a TLS handshake with host, and closes the connection.
 func shake(ctx context.Context, host string, peer func(node, cluster string) error) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -211,7 +210,7 @@ func shake(ctx context.Context, host string, peer func(node, cluster string) err
 	return tls.Client(raw, client.PeerTLS(name, peer)).HandshakeContext(ctx)
 }
 
-// hostOf is host:port of an address.
+// hostOf returns the host:port of an address.
 func hostOf(addr string) string {
 	return strings.TrimSuffix(strings.TrimPrefix(addr, "https://"), "/")
 }

@@ -14,7 +14,7 @@ import (
 	"cloakroom/node"
 )
 
-// nodeStatus is a node's status document, with what the overview shows of its memory.
+// nodeStatus is a node's status document, with the memory fields that the overview shows.
 type nodeStatus sysapi.Status[struct {
 	Backend, Lock, Erasure string
 	ArenaLocked            bool `json:"arena_locked"`
@@ -25,8 +25,7 @@ type nodeStatus sysapi.Status[struct {
 	}
 }]
 
-// overview turns a status document into the rows a person wants to see first;
-// --json shows all of it.
+// overview returns the most important parts of a status document as table rows.
 func overview(document []byte) ([][]string, error) {
 	var s nodeStatus
 	var public client.Public
@@ -89,7 +88,7 @@ var healthRow = []string{"health", "`cloakroom health` says whether the cluster 
 
 var singlePerson = []string{"single person", "one person can read everything: no second approval, no custodian"}
 
-// publicRows are the rows of what a node tells anybody.
+// publicRows returns the rows of the status that a node gives without a token.
 func publicRows(s *client.Public) [][]string {
 	rows := [][]string{{"node", s.Node}, {"stage", s.Stage}, {"ready", yesNo(s.Ready)}, {"version", s.Version}}
 	for _, row := range [][]string{{"cluster", s.Cluster}, {"fingerprint", s.Fingerprint}} {
@@ -120,7 +119,7 @@ func publicRows(s *client.Public) [][]string {
 	return rows
 }
 
-// nodes says who is there.
+// nodes lists the cluster's nodes, and marks this node and the silent ones.
 func (s *nodeStatus) nodes() string {
 	var names []string
 	for _, n := range s.Nodes {
@@ -136,7 +135,7 @@ func (s *nodeStatus) nodes() string {
 	return strings.Join(names, ", ")
 }
 
-// nearlyFull says whose disk or memory is, and what comes of it.
+// nearlyFull returns rows for this node's free disk space, and for each nearly full disk or memory.
 func (s *nodeStatus) nearlyFull() (rows [][]string) {
 	for _, n := range s.Nodes {
 		if n.Name == s.Node && n.DiskFree > 0 {
@@ -155,7 +154,7 @@ func (s *nodeStatus) nearlyFull() (rows [][]string) {
 	return rows
 }
 
-// shards says how the shards are, in one line.
+// shards summarizes the shards in one line.
 func (s *nodeStatus) shards() string {
 	led := 0
 	var least *sysapi.GroupStatus
@@ -197,7 +196,7 @@ func nodesWord(n int) string {
 	return fmt.Sprintf("%d nodes", n)
 }
 
-// margin orders groups by how near they are to a stop.
+// margin returns how many more nodes a group can lose. It is negative without a leader or majority.
 func margin(g *sysapi.GroupStatus) int {
 	switch {
 	case !g.Majority:
@@ -208,7 +207,7 @@ func margin(g *sysapi.GroupStatus) int {
 	return g.Tolerates
 }
 
-// tolerance says what a group can lose.
+// tolerance describes how many nodes a group can lose.
 func tolerance(g *sysapi.GroupStatus) string {
 	switch {
 	case !g.Majority:
@@ -219,7 +218,7 @@ func tolerance(g *sysapi.GroupStatus) string {
 	return "tolerates the loss of " + nodesWord(g.Tolerates)
 }
 
-// outOfOrder says what is out of order with a group, as this node sees it.
+// groupProblem describes a group's problem as this node sees it, or returns "".
 func outOfOrder(g *sysapi.GroupStatus) string {
 	switch {
 	case g.Parked != "":
@@ -234,7 +233,7 @@ func outOfOrder(g *sysapi.GroupStatus) string {
 	return ""
 }
 
-// shardRows are the shards as a table, the directory first.
+// shardRows returns a table of the groups, with the directory first.
 func shardRows(document []byte) ([][]string, error) {
 	var s nodeStatus
 	var public client.Public
@@ -242,7 +241,7 @@ func shardRows(document []byte) ([][]string, error) {
 		return nil, err
 	}
 	if public.Sealed {
-		return nil, cloakroom.ErrSealed // it knows of none
+		return nil, cloakroom.ErrSealed // a sealed node knows no shards
 	}
 	rows := [][]string{{"shard", "leader", "role here", "tolerates", "lag", "subjects", "replicas", ""}}
 	add := func(name, subjects string, g *sysapi.GroupStatus) {
@@ -281,7 +280,7 @@ func yesNo(b bool) string {
 	return "no"
 }
 
-// size writes bytes the way people read them.
+// formatBytes formats n with a binary unit, as in "1.5 MiB".
 func size(n int64) string {
 	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
 	v, u := float64(n), 0
@@ -295,7 +294,7 @@ func size(n int64) string {
 	return fmt.Sprintf("%.1f %s", v, units[u])
 }
 
-// searchRows says how far the node's search index is.
+// searchRows returns a status row with the progress of the node's search indexes.
 func searchRows(s *sysapi.SearchStatus) [][]string {
 	var fields []string
 	for _, f := range s.Search {

@@ -7,7 +7,7 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// accessRows shows which grants deserve a look. An older node reports nothing.
+// accessRows returns the status rows about access control. s is nil for an older node.
 func accessRows(s *sysapi.AccessStatus) (rows [][]string) {
 	if s == nil {
 		return nil

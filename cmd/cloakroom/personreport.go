@@ -67,7 +67,7 @@ func (a *app) warnOfGaps(report *client.Report) {
 	}
 }
 
-// writeReportPage writes a page that loads nothing and runs nothing.
+// writeReportPage writes the report as an HTML page without scripts or external resources.
 func writeReportPage(w io.Writer, report *client.Report) error {
 	page, err := template.New("report").Funcs(template.FuncMap{"when": minuteOf, "day": dayOf, "join": strings.Join, "value": readableValue}).Parse(reportPage)
 	if err != nil {
@@ -99,7 +99,7 @@ func outline(out *strings.Builder, values *json.Decoder, margin string) error {
 	for values.More() {
 		if first == json.Delim('[') {
 			out.WriteString(margin + "- ")
-		} else if name, err := values.Token(); err == nil { // an error comes again below
+		} else if name, err := values.Token(); err == nil { // the recursive call returns the same error
 			fmt.Fprintf(out, "%s%s: ", margin, name)
 		}
 		if err := outline(out, values, margin+"  "); err != nil {

@@ -16,7 +16,7 @@ import (
 	"cloakroom/client"
 )
 
-// principals are the commands about who may do what.
+// principals returns the commands that manage principals and their grants.
 func (a *app) principals() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "principals",
@@ -87,7 +87,7 @@ principal is approved. If FILE already holds a token, its hash is printed.`,
 	return a.jsonFlag(c)
 }
 
-// giveAsked says what became of a request.
+// printRequestResult prints that a new principal is in force, or how to get it approved.
 func (a *app) giveAsked(asked client.Asked) error {
 	switch {
 	case a.json && asked.Hash == "":
@@ -195,8 +195,7 @@ func (a *app) principalsRequests() *cobra.Command {
 	return a.jsonFlag(c)
 }
 
-// printRequests shows each request whole: whoever approves one answers for all
-// that stands there.
+// printRequests prints every part of each request, because an approver is responsible for all of it.
 func (a *app) printRequests(list []client.Request) error {
 	if len(list) == 0 {
 		_, err := fmt.Fprintln(a.out, "Nothing waits to be approved.")
@@ -220,16 +219,16 @@ func (a *app) printRequests(list []client.Request) error {
 	return err
 }
 
-// requestLines say what the lines of a request are.
+// requestLabels are the labels of the lines that printRequests prints.
 var requestLines = [...]string{"may", "fields", "form", "domains", "purposes", "ends", "budgets", "issuers", "token"}
 
-// grantCells shows a grant in the cells of a table.
+// grantCells returns a grant as table cells.
 func grantCells(g *client.Grant) []string {
 	return []string{strings.Join(g.Actions, ","), orAll(g.Fields, g.AllFields), g.Form, orAll(g.Domains, g.AllDomains),
 		purposesCell(g), g.Expires, budgetsCell(g)}
 }
 
-// budgetsCell shows the budgets of a grant, and what it wants of actors.
+// budgetsCell returns a table cell with a grant's budgets and its rules for actors.
 func budgetsCell(g *client.Grant) string {
 	cell := strings.Join(g.Budgets, ",")
 	if len(g.ActorBudgets) > 0 {
@@ -245,7 +244,7 @@ func purposesCell(g *client.Grant) string {
 	case g.AnyPurpose:
 		return "any"
 	case text == "any":
-		return `only "any"` // a purpose of the schema
+		return `only "any"` // the schema has a purpose named "any"
 	default:
 		return text
 	}
@@ -258,11 +257,11 @@ func orAll(list []string, all bool) string {
 	return strings.Join(list, ",")
 }
 
-// everywhere is how long a right that is taken away may take until no node
-// grants it any more: a node that does not answer is waited for.
+// propagationTimeout is the default timeout for a change that every node must apply. It is long
+// because the cluster waits for nodes that do not answer.
 const everywhere = 75 * time.Second
 
-// principalsEnd is a command that changes the state of a principal.
+// principalsSetState returns a command that changes the state of a principal.
 func (a *app) principalsEnd(verb, done, short, long string, run func(*client.Client, context.Context, string) error) *cobra.Command {
 	c := &cobra.Command{
 		Use:   verb + " NAME",

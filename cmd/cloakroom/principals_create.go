@@ -69,8 +69,8 @@ A depositor that one person made adds new people, but replaces nobody.
 	return a.jsonFlag(c)
 }
 
-// readExpiry turns the text of --expires into a duration or a moment that the server reads.
-// A day means its start.
+// readExpiry rewrites the text of --expires as a duration or timestamp that the server accepts.
+// A date means the start of that day.
 func (a *app) readExpiry(text *string) error {
 	if _, err := time.ParseDuration(*text); err == nil || *text == "" {
 		return nil
@@ -93,7 +93,7 @@ func (a *app) createPrincipal(ctx context.Context, server *client.Client, grant 
 	asked, err := server.CreatePrincipal(ctx, grant)
 	var p *client.Problem
 	if errors.As(err, &p) && (p.Status == http.StatusBadRequest || p.Status == http.StatusUnprocessableEntity) {
-		return usage(err) // it knows the actions, fields and purposes there are
+		return usage(err) // only the server can validate actions, fields and purposes
 	}
 	if err != nil {
 		return err
@@ -109,7 +109,7 @@ func (a *app) createPrincipal(ctx context.Context, server *client.Client, grant 
 	return a.giveAsked(asked)
 }
 
-// noteLimits says where a new grant may be wider or narrower than its maker thinks.
+// noteLimits prints a note if a new grant may be wider or narrower than the user expects.
 func (a *app) noteLimits(g *client.Grant) {
 	erases := slices.Contains(g.Actions, "erase")
 	if len(g.Purposes) == 0 && actions.Any(g.Actions, actions.NeedsPurpose) {
@@ -125,7 +125,7 @@ func (a *app) noteLimits(g *client.Grant) {
 	}
 }
 
-// givePrincipalToken prints a token, or writes it to the file with the name out.
+// outputPrincipalToken prints a bearer token, or writes it to file, whose name is out. It clears token.
 func (a *app) givePrincipalToken(name string, token []byte, file *wholefile.File, out string) (err error) {
 	defer clear(token)
 	switch {

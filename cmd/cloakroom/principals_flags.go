@@ -10,8 +10,8 @@ import (
 	"cloakroom/internal/actions"
 )
 
-// grantFlags adds the flags that describe a grant. The function that it returns adds the
-// actions of the roles. With defaults, it also adds their fields and issuers if the grant names none.
+// grantFlags adds the flags that describe a grant. applyRoles adds the actions of each --role to the
+// grant. With defaults set, it also adds the role's fields and issuers if the grant names none.
 func grantFlags(c *cobra.Command, grant *client.Grant) (applyRoles func(defaults bool) error) {
 	flags := c.Flags()
 	names := flags.StringSlice("role", nil, "a set of actions: "+roleNames()+"; can be repeated")

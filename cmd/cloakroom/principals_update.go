@@ -87,8 +87,8 @@ func (a *app) updateGrant(ctx context.Context, server *client.Client, name strin
 	return err
 }
 
-// warnOfGrant prints the warnings about a principal, or about the request for it. The
-// change is made by now, so a failure only costs the warnings.
+// warnOfGrant prints the server's warnings about a principal or its pending request. It ignores
+// errors, because the change is already made.
 func (a *app) warnOfGrant(ctx context.Context, server *client.Client, name string) {
 	principals, _ := server.Principals(ctx)
 	for i := range principals {

@@ -11,7 +11,7 @@ import (
 	"cloakroom/cmd/cloakroom/rows"
 )
 
-// progress shows how far an import is, on a terminal only. stop removes it.
+// progress shows a progress bar for an import, on a terminal only. stop removes the bar.
 func (a *app) progress(imp *importer.Importer, file *rows.File) (stop func()) {
 	if !isTerminal(a.err) {
 		return func() {}
@@ -53,12 +53,11 @@ func (a *app) progress(imp *importer.Importer, file *rows.File) (stop func()) {
 	}
 }
 
-// catchingUp shows how many groups of a dev process tolerate the loss of a
-// node again.
+// restartProgress returns a progress bar for the groups that tolerate the loss of a node again.
 func (a *app) catchingUp() func(done, of int) { return a.countdown("groups whole") }
 
-// countdown shows how much of something is done, on a terminal only. The func
-// it returns is told, and told 0 of 0 at the end, once or more often.
+// progressBar returns a function that updates a progress bar, on a terminal only. A call with
+// (0, 0) removes the bar, and may be repeated.
 func (a *app) countdown(what string) func(done, of int) {
 	if !isTerminal(a.err) {
 		return func(int, int) {}

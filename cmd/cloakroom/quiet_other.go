@@ -2,5 +2,5 @@
 
 package main
 
-// quiet has no process to replace here.
+// reexecWithoutPreemption does nothing on systems without exec.
 func quiet() error { return nil }

@@ -9,19 +9,19 @@ import (
 	"syscall"
 )
 
-// noPreemption is the setting of the Go runtime that keeps it from stopping
-// threads by signals.
+// noPreemption is the GODEBUG setting that stops the Go runtime from preempting goroutines by signals.
 const noPreemption = "asyncpreemptoff=1"
 
-// quiet starts this program anew, with the same process id and files, in a
-// runtime that sends itself no signals. To hand a signal to a thread the
-// kernel writes all its registers onto the signal stack, and the runtime saves
-// vector registers in a buffer of its own; pieces of names and whole rows of
-// round keys can stay in both long after the work is done.
-// The runtime reads this setting at its very start only, hence the new start.
+// reexecWithoutPreemption executes this program again with noPreemption set, keeping the process id
+// and open files. The runtime reads that setting only at its start. If it is set already, the
+// function returns nil.
 //
-// Without such signals a loop that calls nothing runs to its end before the
-// collector gets its turn; in a node those end in microseconds.
+// To deliver a signal, the kernel writes all of a thread's registers onto the signal stack, and the
+// runtime saves vector registers in a buffer. Parts of names and whole AES round keys can stay in
+// both places long after their use.
+//
+// Without these signals, a loop that makes no calls delays the garbage collector until it ends.
+// In a node such loops take microseconds.
 func quiet() error {
 	settings, set := os.LookupEnv("GODEBUG")
 	if strings.Contains(settings, noPreemption) {

@@ -66,7 +66,7 @@ with 'cloakroom receipts keys', and not from the sender of the receipt.`,
 	return c
 }
 
-// maxReceiptMiB bounds one file. It is room for some 400,000 receipts.
+// maxReceiptMiB limits one file. It is enough for about 400,000 receipts.
 const maxReceiptMiB = 256
 
 func (a *app) verifyReceiptFile(path, keysPath string) error {
@@ -96,12 +96,11 @@ func (a *app) readReceiptKeys(path string) (client.ReceiptKeys, error) {
 	return client.ParseReceiptKeys(text)
 }
 
-// httpHead is what `curl -i` saves before a body.
+// httpHead matches the status line and headers that `curl -i` saves before a body.
 var httpHead = regexp.MustCompile(`\AHTTP/[\d.]+ \d{3}.*\n(.+\n)*(\n|\z)`)
 
-// savedDocuments returns the JSON objects of a file, in any encoding. They may follow each
-// other, stand in an array, or come with the heads of their HTTP answers. After an error it
-// returns those before it.
+// savedDocuments returns the JSON objects of a file, in any encoding. The objects may be concatenated,
+// be in an array, or follow HTTP headers. With an error it returns the objects before the error.
 func savedDocuments(file []byte) (documents []json.RawMessage, _ error) {
 	text := charset.Decode(file)
 	for rest := text; ; {

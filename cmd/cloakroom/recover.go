@@ -19,7 +19,7 @@ type recoverFlags struct {
 	order             client.RecoveryOrder
 	shareFile, ticket string
 	yes               bool
-	connection        string // the flags that reach the same node again
+	connection        string // from connectionFlags
 }
 
 func (a *app) recoverCommand() *cobra.Command {
@@ -63,7 +63,7 @@ newest copy of the directory knows.`,
 	return a.jsonFlag(atOperator(c))
 }
 
-// connectionFlags repeats the given flags that choose the node, for a command to copy.
+// connectionFlags returns the given flags that select the node, for use in a printed command.
 func connectionFlags(c *cobra.Command) (text string) {
 	for _, name := range []string{"addr", "cacert", "fingerprint"} {
 		if flag := c.Flags().Lookup(name); flag.Changed {
@@ -73,7 +73,7 @@ func connectionFlags(c *cobra.Command) (text string) {
 	return text
 }
 
-// shellWord quotes a text if a shell would change it.
+// shellQuote quotes text if a shell would change it.
 func shellWord(text string) string {
 	if text != "" && !strings.ContainsAny(text, " \t\n!\"#$&'()*;<>?[\\]^`{|}~") {
 		return text
@@ -96,7 +96,8 @@ func (f *recoverFlags) check() error {
 	return nil
 }
 
-// orderRecovery gives one share, and with the last one shows the plan.
+// requestRecovery submits one share. If that was the last share needed, it prints the plan, and
+// with --yes also confirms it.
 func (a *app) orderRecovery(ctx context.Context, server *client.Client, f *recoverFlags) error {
 	share, err := a.readShare(f.shareFile)
 	if err != nil {
@@ -146,7 +147,7 @@ func (a *app) confirmRecovery(ctx context.Context, server *client.Client, ticket
 	return err
 }
 
-// recoverySummary says what a recovery has achieved, and what comes next.
+// recoverySummary describes the result of a recovery and the next steps.
 func recoverySummary(plan *client.RecoveryPlan) string {
 	var stopped []string
 	for _, s := range plan.Shards {
@@ -163,7 +164,7 @@ func recoverySummary(plan *client.RecoveryPlan) string {
 		"Ids and sources that a shard does not know are unavailable until `cloakroom shards accept-loss`.\n"
 }
 
-// followRecovery asks until the node has nothing more to do.
+// followRecovery polls the node until the plan is ready, or the recovery has finished or failed.
 func followRecovery(ctx context.Context, server *client.Client, ticket string, confirm bool) (client.RecoveryProgress, error) {
 	for {
 		p, err := server.FollowRecovery(ctx, ticket, confirm)

@@ -26,11 +26,11 @@ const (
 	exitUsage  = 2
 	exitNotNow = 3
 
-	// exitLasting is EX_CONFIG. It cannot be 2, because a Go program that crashes exits with 2.
+	// exitPermanent is EX_CONFIG. It cannot be 2, because a Go program that crashes exits with 2.
 	exitLasting = 78
 )
 
-// usageError is a fault in how the command was called.
+// usageError means that the command was called incorrectly.
 type usageError struct{ err error }
 
 func (e *usageError) Error() string { return e.err.Error() }
@@ -40,7 +40,7 @@ func usage(err error) error { return &usageError{err} }
 
 func usagef(format string, args ...any) error { return usage(fmt.Errorf(format, args...)) }
 
-// errReported means that everything has been said already.
+// errReported is a failure whose message is already printed.
 var errReported = errors.New("failed")
 
 // report prints an error and what to do about it, and returns the exit code.
@@ -71,7 +71,7 @@ func (a *app) report(err error) int {
 	return code
 }
 
-// textOf returns the message of an error. A node's message is the one in its log.
+// textOf returns the message for an error. A node keeps the original text, so that it matches its log.
 func (a *app) textOf(err error) string {
 	if a.log.Load() != nil {
 		return err.Error()
@@ -87,7 +87,8 @@ func (e *partialError) Unwrap() error { return e.err }
 
 var nothingDone = regexp.MustCompile(`^Nothing was \w+(\. |: |, because )`)
 
-// withoutNothingDone takes the claim out of a hint that is true only of a single request.
+// withoutNothingDone removes a leading "Nothing was done" or the like from a hint. That claim is true
+// only of a single request.
 func withoutNothingDone(hint string) string {
 	rest := nothingDone.ReplaceAllString(hint, "")
 	return strings.ToUpper(rest[:1]) + rest[1:]
@@ -106,7 +107,7 @@ func exitCode(err error) int {
 		return order.code
 	}
 	if errors.Is(err, cloakroom.ErrOutcomeUnknown) {
-		return exitFailed // whatever else it says: it may have been done
+		return exitFailed // never "try again", because the request may have taken effect
 	}
 	if problem.Temporary(err) || err == errUnwell || errors.Is(err, errNotSafe) || errors.Is(err, errNowhere) || errors.Is(err, errDrainStuck) || errors.Is(err, node.ErrTaken) {
 		return exitNotNow
@@ -114,14 +115,14 @@ func exitCode(err error) int {
 	return exitFailed
 }
 
-// faultsOf lists what does not fit the schema, or is wrong in a file.
+// faultsOf returns one line for each fault in a configuration file or in a server's validation error.
 func faultsOf(err error) (lines []string) {
 	var file nodefile.Faults
 	if errors.As(err, &file) {
 		return file.Lines()
 	}
 	var p *client.Problem
-	if !errors.As(err, &p) || len(p.Faults) <= client.ToldFaults { // those stand in the text
+	if !errors.As(err, &p) || len(p.Faults) <= client.ToldFaults { // the error's text lists that many already
 		return nil
 	}
 	for _, f := range p.Faults {
@@ -130,7 +131,7 @@ func faultsOf(err error) (lines []string) {
 	return lines
 }
 
-// hints say what to do next; the first match counts.
+// hints maps errors to advice. The first match wins.
 var hints = []struct {
 	err  error
 	hint string
@@ -178,7 +179,7 @@ var hints = []struct {
 	{context.Canceled, "Interrupted. A change that the cluster has begun goes on. You can run the command again; an import with --key resumes."},
 }
 
-// hintOf says what to do next, "" if that is not known.
+// hintOf returns advice for an error, or "" if there is none.
 func (a *app) hintOf(err error, code int) string {
 	var file nodefile.Faults
 	if errors.As(err, &file) {
@@ -235,8 +236,7 @@ func (a *app) hintOf(err error, code int) string {
 	return ""
 }
 
-// certificateHint says what to do about a server whose certificate is not
-// accepted, "" for other errors.
+// certificateHint returns advice for a rejected server certificate, or "" for other errors.
 func certificateHint(err error) string {
 	var authority x509.UnknownAuthorityError
 	var name x509.HostnameError
@@ -255,7 +255,7 @@ func certificateHint(err error) string {
 	return ""
 }
 
-// fingerprintHint says what to do about a server that is not recognised.
+// fingerprintHint returns advice for a server with an unknown or changed fingerprint.
 func fingerprintHint(e *client.FingerprintError) string {
 	if e.Want == "" {
 		return "Nothing was sent. Compare that fingerprint with the one that `node init` printed, or that the node's log shows; if they are the same, give it once: --fingerprint " + e.Node

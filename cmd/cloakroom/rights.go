@@ -14,7 +14,7 @@ import (
 	"cloakroom/client"
 )
 
-// rightsCommands are the commands for a person's rights, apart from erase.
+// rightsCommands returns the commands for a data subject's rights, apart from erase.
 func (a *app) rightsCommands() []*cobra.Command {
 	return []*cobra.Command{
 		a.personReport(), a.hold(), a.showFlags(), a.receipts(),

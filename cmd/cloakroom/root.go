@@ -18,17 +18,17 @@ import (
 	"cloakroom/client"
 )
 
-// app is what all commands share: the streams and the flags of the root.
+// app holds the state that all commands share: the streams and the common flags.
 type app struct {
 	streams
-	begun bool // flags and arguments were understood; a command is running
+	begun bool // flags and arguments were parsed, and a command is running
 	// interrupted is closed by the first Ctrl-C.
 	interrupted <-chan struct{}
-	signals     chan os.Signal // that end the command; nil if it shares its process
+	signals     chan os.Signal // the signals that end the command; nil in tests, which share the process
 	shortLived  atomic.Bool    // the command is not a server
 
 	addr, tokenFile, caCert string
-	door                    door   // to which addr leads
+	door                    door   // the kind of port that addr names
 	fingerprint             string // of the server
 	purpose                 string // of a write
 	actor                   string // on whose behalf a data command calls
@@ -38,9 +38,9 @@ type app struct {
 	control                 string // socket of a dev process
 
 	log     atomic.Pointer[slog.Logger] // of `node run`
-	onlyLog bool                        // a program reads standard error, so the last error goes to log too
+	onlyLog bool                        // a program reads standard error, so the final error is written as a log line
 
-	keepDumpable bool // dev leaves the process as it is; for tests, which share it
+	keepDumpable bool // do not harden or re-execute the process; for tests, which share it
 }
 
 const defaultAddr = "127.0.0.1:8200"
@@ -72,7 +72,7 @@ Exit codes: 0 done, 1 failed or the outcome is unknown, 2 wrong usage, 3 not now
 				a.out, a.err = guard(a.out), guard(a.err)
 				c.SetErr(a.err)
 			}
-			a.addr, a.door = c.Flags().Lookup("addr").Value.String(), doorOf(c) // that of the command, if it has one of its own
+			a.addr, a.door = c.Flags().Lookup("addr").Value.String(), doorOf(c) // a command's own --addr shadows the root's
 			return checkPlatform(runtime.GOOS, c.CommandPath())
 		},
 	}
@@ -80,7 +80,7 @@ Exit codes: 0 done, 1 failed or the outcome is unknown, 2 wrong usage, 3 not now
 	flags.StringVar(&a.addr, "addr", cmp.Or(os.Getenv("CLOAKROOM_ADDR"), defaultAddr), "address of the server (CLOAKROOM_ADDR)")
 	flags.StringVar(&a.fingerprint, "fingerprint", os.Getenv("CLOAKROOM_FINGERPRINT"), "fingerprint of the node or of its cluster, for the first contact (CLOAKROOM_FINGERPRINT)")
 	flags.StringVar(&a.tokenFile, "token-file", os.Getenv("CLOAKROOM_TOKEN_FILE"), "file with the token, - for standard input (CLOAKROOM_TOKEN_FILE)")
-	flags.Lookup("token-file").DefValue = "" // some put the token there, and help would show it
+	flags.Lookup("token-file").DefValue = "" // users may put the token itself there, and the help would show it
 	flags.StringVar(&a.caCert, "cacert", os.Getenv("CLOAKROOM_CACERT"), "file with the CA certificate to trust, PEM (CLOAKROOM_CACERT)")
 	flags.DurationVar(&a.timeout, "timeout", 30*time.Second, "time limit for one request, including retries")
 	root.SetUsageTemplate(strings.Replace(root.UsageTemplate(), "{{if .Runnable}}", "{{if and .Runnable (not .Annotations.group)}}", 1))
@@ -93,8 +93,8 @@ Exit codes: 0 done, 1 failed or the outcome is unknown, 2 wrong usage, 3 not now
 	return root
 }
 
-// group makes a command that only holds others. Given a name that none of them
-// has it fails: a script must not take its help for an answer.
+// group makes c a parent of commands. An unknown subcommand is an error, so that a script does not
+// mistake the help text for a result.
 func group(c *cobra.Command, commands ...*cobra.Command) *cobra.Command {
 	c.Annotations = map[string]string{"group": "yes"}
 	c.SuggestionsMinimumDistance = 2
@@ -113,19 +113,19 @@ func group(c *cobra.Command, commands ...*cobra.Command) *cobra.Command {
 	return c
 }
 
-// jsonFlag gives a command --json.
+// jsonFlag adds --json to c.
 func (a *app) jsonFlag(c *cobra.Command) *cobra.Command {
 	c.Flags().BoolVar(&a.json, "json", false, "print JSON")
 	return c
 }
 
-// purposeFlag gives a command that writes --purpose.
+// purposeFlag adds --purpose to a command that writes subjects.
 func (a *app) purposeFlag(c *cobra.Command) *cobra.Command {
 	c.Flags().StringVar(&a.purpose, "purpose", "", "what the values are for, if your grant lists purposes")
 	return c
 }
 
-// actorFlag gives --actor to the commands that read or change people.
+// actorFlag adds --actor to the commands that read or change subjects.
 func (a *app) actorFlag(root *cobra.Command) {
 	for _, c := range root.Commands() {
 		switch c.Name() {
@@ -136,7 +136,7 @@ func (a *app) actorFlag(root *cobra.Command) {
 	}
 }
 
-// client returns a client made from the flags.
+// client returns a client for the API port, configured by the flags.
 func (a *app) client() (*client.Client, error) {
 	cfg := client.Config{Addr: a.addr, CACert: a.caCert, Purpose: a.purpose, Actor: a.actor, Timeout: a.timeout, Total: a.timeout}
 	if isTerminal(a.err) && !a.hasBar {

@@ -11,8 +11,8 @@ import (
 	"cloakroom/cmd/cloakroom/health"
 )
 
-// errNotSafe means that a node can't be stopped now, and errNeeded that this stays so until
-// somebody acts.
+// errNotSafe means that a node cannot be stopped now. errNeeded adds that this will not change until
+// an operator acts.
 var (
 	errNotSafe = errors.New("not safe to stop now")
 	errNeeded  = fmt.Errorf("%w, and waiting will not change that", errNotSafe)
@@ -23,7 +23,7 @@ type stopAnswer struct {
 	Node    string   `json:"node"`
 	Safe    bool     `json:"safe"`
 	Reasons []string `json:"reasons"`
-	Down    bool     `json:"down,omitempty"`   // already
+	Down    bool     `json:"down,omitempty"`   // the node is down already
 	Action  string   `json:"action,omitempty"` // what must be done, if waiting does not help
 
 	problems []health.Finding // of the cluster
@@ -61,7 +61,7 @@ says what would.`,
 	}))
 }
 
-// askSafe gets the verdict from the node. The status only explains it.
+// askSafe asks the server whether a node is safe to stop. The status only adds explanations.
 func askSafe(ctx context.Context, server *client.Client, name string) (stopAnswer, error) {
 	safe, reasons, err := server.SafeToStop(ctx, name)
 	if err != nil {

@@ -123,8 +123,8 @@ func (a *app) printSchema(document json.RawMessage) error {
 	return table(a.out, rows)
 }
 
-// readSchema returns a schema file as UTF-8. It names the line of a fault, which
-// the server does not.
+// readSchema returns a JSON schema file as UTF-8. It checks the file locally, because the server's
+// errors have no line numbers.
 func (a *app) readSchema(path string) ([]byte, error) {
 	text, err := a.input(path, "schema")
 	if err != nil {
@@ -152,7 +152,8 @@ func (a *app) readSchema(path string) ([]byte, error) {
 	return text, nil
 }
 
-// warnOfMinutes warns of a max_retention such as 6m, which sync refuses and apply has always taken.
+// warnOfMinutes warns of a max_retention such as 6m, which means minutes and not months. `schema sync`
+// refuses such a value, but `schema apply` has always accepted it.
 func warnOfMinutes(w io.Writer, document []byte) {
 	var schema client.Schema
 	_ = json.Unmarshal(document, &schema) // readSchema has checked it

@@ -24,7 +24,7 @@ type syncOptions struct {
 	dryRun bool
 }
 
-// syncResult is what a sync did, or would do.
+// syncResult lists the changes that a sync made, or would make in a dry run.
 type syncResult struct {
 	Applied  bool                 `json:"applied"`
 	Changes  []string             `json:"changes"`

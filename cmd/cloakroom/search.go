@@ -16,8 +16,8 @@ import (
 	"cloakroom/cmd/cloakroom/charset"
 )
 
-// searchPage is how many hits one request asks for at most. A budget takes a page
-// whole or not at all.
+// searchPage is the largest number of hits that one request asks for. A budget allows or refuses a
+// page as a whole.
 const searchPage = 200
 
 func (a *app) search() *cobra.Command {
@@ -114,7 +114,7 @@ func (a *app) runSearch(ctx context.Context, s client.Search) error {
 	return errors.Join(a.printHits(hits, s.Fields), err)
 }
 
-// collectHits joins pages until it has s.Limit hits. It returns them also with an error.
+// collectHits fetches pages until it has s.Limit hits. With an error it returns the hits so far.
 func collectHits(ctx context.Context, server *client.Client, s client.Search) (*client.Hits, error) {
 	all := &client.Hits{Subjects: map[cloakroom.Pseudonym]client.Fields{}}
 	for limit, size := s.Limit, searchPage; ; s.Cursor = all.Cursor {

@@ -15,7 +15,7 @@ import (
 	"cloakroom/cmd/cloakroom/nodefile"
 )
 
-// settings are the commands about what all nodes have in common.
+// settings returns the commands for cluster-wide settings.
 func (a *app) settings() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "settings",
@@ -84,8 +84,7 @@ custodian when it comes back.`,
 	return a.jsonFlag(c)
 }
 
-// setSetting changes a setting. It looks first which there are: the name may be
-// misspelt.
+// setSetting changes a setting. It lists the settings first, to suggest a name for a misspelt one.
 func (a *app) setSetting(ctx context.Context, server *client.Client, to client.Setting) error {
 	list, err := server.Settings(ctx)
 	if err != nil {
@@ -101,7 +100,7 @@ func (a *app) setSetting(ctx context.Context, server *client.Client, to client.S
 	}
 	if err := server.ChangeSetting(ctx, to.Name, to.Value); err != nil {
 		if errors.Is(err, cloakroom.ErrMalformed) {
-			return usage(err) // the request held nothing but what somebody typed
+			return usage(err) // the request held only the user's input
 		}
 		return err
 	}

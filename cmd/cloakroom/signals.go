@@ -20,7 +20,7 @@ func (a *app) untilSignal() context.Context {
 	signal.Notify(a.signals, os.Interrupt, syscall.SIGTERM)
 	die := func(cause os.Signal) {
 		signal.Stop(a.signals)
-		// The parent sees the signal as the cause. Windows cannot send one.
+		// Resend the signal, so that the parent sees it as the cause. Windows cannot send signals.
 		if self, err := os.FindProcess(os.Getpid()); err != nil || self.Signal(cause) != nil {
 			os.Exit(exitFailed)
 		}
@@ -51,7 +51,7 @@ func (a *app) stopOnHangup() {
 	}
 }
 
-// surviveBrokenPipes makes writes fail with EPIPE when their reader has gone. Go would end the
-// process with SIGPIPE, which systemd takes for a clean exit of a node. A command that changes
-// something must also live to say what it has done.
+// surviveBrokenPipes makes writes fail with EPIPE when their reader has gone. By default Go would end
+// the process with SIGPIPE, which systemd treats as a clean exit of a node. A command that changes
+// data must also survive to report its changes.
 func surviveBrokenPipes() { signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) }

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// listenSocket listens on a unix socket that only this user may open, from its
-// first moment on. One that a process left behind is replaced.
+// listenSocket listens on a unix socket that only this user can open. It creates the socket in a
+// private folder and then moves it, so it never has wider permissions. A stale socket is replaced.
 func listenSocket(path string) (net.Listener, error) {
 	if err := removeDead(path); err != nil {
 		return nil, err
@@ -26,14 +26,14 @@ func listenSocket(path string) (net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	listener.SetUnlinkOnClose(false) // by a name that it has no more
+	listener.SetUnlinkOnClose(false) // the socket is about to be renamed
 	if err := errors.Join(os.Chmod(own, 0o600), os.Rename(own, path)); err != nil {
 		return nil, errors.Join(err, listener.Close())
 	}
 	return &socketListener{listener, path}, nil
 }
 
-// removeDead removes a socket on which nobody listens.
+// removeStaleSocket removes the socket at path. It fails if a process listens there.
 func removeDead(path string) error {
 	info, err := os.Lstat(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -52,7 +52,7 @@ func removeDead(path string) error {
 	return os.Remove(path)
 }
 
-// socketListener removes its socket at the end.
+// socketListener removes its socket file on Close.
 type socketListener struct {
 	*net.UnixListener
 	path string

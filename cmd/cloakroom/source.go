@@ -11,7 +11,7 @@ import (
 	"cloakroom/cmd/cloakroom/charset"
 )
 
-// sourceFlags name a subject by what an issuer calls it.
+// sourceFlags are the flags that name a source: an issuer and its name for the person.
 type sourceFlags struct{ issuer, subject, file string }
 
 func (f *sourceFlags) add(c *cobra.Command) {
@@ -20,8 +20,8 @@ func (f *sourceFlags) add(c *cobra.Command) {
 	c.Flags().StringVar(&f.subject, "subject", "", "the issuer's name for the subject; other users of this machine can see it")
 }
 
-// source returns what the flags name, nil if they name nothing. A byte order mark
-// and a line end in the file are no part of the name.
+// source returns the source that the flags name, or nil if none is given. It strips a byte order mark
+// and trailing line ends from the file.
 func (f *sourceFlags) source(a *app, hasID bool) (*client.Source, error) {
 	switch {
 	case *f == sourceFlags{}:

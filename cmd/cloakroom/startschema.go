@@ -34,7 +34,7 @@ func (a *app) readStartSchema(path string) (*startSchema, error) {
 	return &startSchema{path, file}, nil
 }
 
-// declareIn makes the file's fields the only ones of a new cluster. A nil s changes nothing.
+// declareIn sets cfg.Schema to the file's fields. A nil s changes nothing.
 func (s *startSchema) declareIn(cfg *node.Config) error {
 	if s == nil {
 		return nil
@@ -49,7 +49,8 @@ func (s *startSchema) declareIn(cfg *node.Config) error {
 	return nil
 }
 
-// firstSchemaDocument reads the --schema of node init. JSON keeps the rules of schema apply.
+// firstSchemaDocument reads the --schema of `node init`. It reads YAML like `schema sync`, and any other
+// file like `schema apply`.
 func (a *app) firstSchemaDocument(path string) ([]byte, error) {
 	if ext := strings.ToLower(filepath.Ext(path)); ext != ".yaml" && ext != ".yml" {
 		return a.readSchema(path)

@@ -131,7 +131,7 @@ func (a *app) runDeposit(c *cobra.Command, args []string, source *client.Source,
 	return nil
 }
 
-// queryFlags gives a command the flags of a read.
+// queryFlags adds the flags of a read to c.
 func queryFlags(c *cobra.Command, q *client.Query) {
 	c.Flags().StringSliceVar(&q.Fields, "field", nil, "field to read; may be given several times")
 	c.Flags().StringVar(&q.Purpose, "purpose", "", "what the values are for")
@@ -189,9 +189,8 @@ func (a *app) runResolve(c *cobra.Command, args []string, q client.Query) error 
 	return err
 }
 
-// lookAgain asks once more, and linearizably, for what is missing: a node may not
-// have seen yet what was deposited a moment ago by way of another. What can't be
-// confirmed is unavailable, not missing.
+// confirmMissing resolves the missing ids again with linearizable consistency, because the node may not
+// have seen a recent deposit through another node. If that fails, the ids become unavailable.
 func lookAgain(ctx context.Context, server *client.Client, got *client.Resolved, q client.Query) {
 	if len(got.Missing) == 0 || q.Level == cloakroom.Linearizable {
 		return
@@ -222,7 +221,7 @@ func texts(ids []cloakroom.Pseudonym) []string {
 	return list
 }
 
-// resolvedTable lists the subjects in the order they were asked for.
+// resolvedTable returns the subjects as table rows, in the order of ids.
 func resolvedTable(ids []cloakroom.Pseudonym, got *client.Resolved, fields []string) [][]string {
 	rows := [][]string{append([]string{"id"}, fields...)}
 	for _, id := range ids {
@@ -260,7 +259,7 @@ func (a *app) get() *cobra.Command {
 			defer server.Close()
 			found, err := server.Get(c.Context(), ids[0], q)
 			if errors.Is(err, cloakroom.ErrNotFound) && q.Level != cloakroom.Linearizable {
-				q.Level = cloakroom.Linearizable // it may have come a moment ago, by way of another node
+				q.Level = cloakroom.Linearizable // it may have been deposited just now through another node
 				found, err = server.Get(c.Context(), ids[0], q)
 			}
 			if err != nil {
@@ -323,7 +322,7 @@ sync cannot bring the person back. A legal hold refuses every erasure.`,
 	return c
 }
 
-// runErase erases one after the other and goes on after a failure.
+// runErase erases the subjects one by one, and continues after a failure.
 func (a *app) runErase(c *cobra.Command, ids []cloakroom.Pseudonym, what client.Erasure) error {
 	server, err := a.client()
 	if err != nil {

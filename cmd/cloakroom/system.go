@@ -34,7 +34,7 @@ exits with 3. Scripts that need a verdict use "cloakroom health".`,
 	return a.jsonFlag(atEither(c))
 }
 
-// showPublic prints what a node tells without a token, and reports whether it could.
+// showPublic prints the status that a node gives without a token, and reports whether it succeeded.
 func (a *app) showPublic(ctx context.Context) bool {
 	server, err := a.operatorFor(ctx, client.Token{})
 	if err != nil {
@@ -45,8 +45,8 @@ func (a *app) showPublic(ctx context.Context) bool {
 	return err == nil && public.Stage != "" && table(a.out, publicRows(&public)) == nil
 }
 
-// showStatus fetches the status document and prints it, whole as asJSON does or
-// what rows makes of it.
+// showStatus fetches the status document. With --json it passes the document to asJSON. Otherwise it
+// prints the table that rows builds.
 func (a *app) showStatus(ctx context.Context, asJSON func(json.RawMessage) error, rows func([]byte) ([][]string, error)) error {
 	server, err := a.operator(ctx)
 	if err != nil {

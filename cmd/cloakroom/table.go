@@ -20,8 +20,8 @@ func table(w io.Writer, rows [][]string) error {
 	return t.Flush()
 }
 
-// controlToSpace keeps a cell on its line and in its column. It leaves joiners and
-// no-break spaces, which are part of many names.
+// controlToSpace maps control characters to spaces, so that a cell stays in its line and column.
+// It keeps joiners and no-break spaces, which are part of many names.
 func controlToSpace(r rune) rune {
 	if isControl(r) {
 		return ' '

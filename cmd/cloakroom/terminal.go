@@ -19,12 +19,13 @@ func isTerminal(stream any) bool {
 	return ok && cwriter.IsTerminal(int(f.Fd()))
 }
 
-// isControl reports whether a terminal would obey a character, or reorder text by it.
+// isControl reports whether r can control a terminal or reorder the text on it.
 func isControl(r rune) bool {
 	return unicode.In(r, unicode.Cc, unicode.Bidi_Control, unicode.Zl, unicode.Zp)
 }
 
-// printable makes a message that came from elsewhere safe for a terminal and a log.
+// printable replaces unprintable characters with spaces, so that untrusted text is safe for a
+// terminal and a log. It keeps newlines.
 func printable(text string) string {
 	return strings.Map(func(r rune) rune {
 		if r != '\n' && !unicode.IsPrint(r) {
@@ -34,14 +35,15 @@ func printable(text string) string {
 	}, text)
 }
 
-// terminalWriter writes control characters as \u001b, except tabs and line ends. Inside a
-// JSON string that is the same value. It is for one goroutine if a write may end inside a character.
+// terminalWriter escapes control characters, as in \u001b, except tabs and newlines. Inside a JSON
+// string the escape has the same value. It is not safe for concurrent use if a write may end in the
+// middle of a character.
 type terminalWriter struct {
 	terminal io.Writer
-	begun    []byte // a character whose rest comes with the next write
+	begun    []byte // the incomplete character at the end of the last write
 }
 
-// guard protects a stream if it is a terminal. Pipes and files get the exact bytes.
+// escapeIfTerminal wraps w in a terminalWriter if it is a terminal. Pipes and files get the exact bytes.
 func guard(w io.Writer) io.Writer {
 	if !isTerminal(w) {
 		return w
@@ -49,7 +51,7 @@ func guard(w io.Writer) io.Writer {
 	return &terminalWriter{terminal: unguarded(w)}
 }
 
-// unguarded returns the stream itself, for a progress bar that moves the cursor.
+// rawWriter undoes escapeIfTerminal, for example for a progress bar that moves the cursor.
 func unguarded(w io.Writer) io.Writer {
 	if t, ok := w.(*terminalWriter); ok {
 		return t.terminal

@@ -18,14 +18,14 @@ var (
 	clockPart = regexp.MustCompile(`(?i)(?:t|,? +)(\d\d?:\d\d(?::\d\d(?:\.\d+)?)?) ?(z|utc|gmt|[+-]\d\d(?::?\d\d)?)?$`)
 )
 
-// typedTime is a time as somebody has typed it.
+// typedTime is a time that the user typed.
 type typedTime struct {
 	time.Time
-	day     bool // it is the start of a day in UTC
-	assumed bool // it has a time of day and no zone, and was read as UTC
+	day     bool // only a date was given; Time is its start in UTC
+	assumed bool // a time of day without a zone was read as UTC
 }
 
-// parseTime reads a day, a moment, or a duration. That counts from now, backwards if
+// parseTime reads a date, a timestamp or a duration. A duration counts from now, backwards if
 // direction is -1.
 func parseTime(text string, now time.Time, direction int) (typedTime, error) {
 	text = strings.TrimSpace(text)
@@ -59,7 +59,7 @@ func parseTime(text string, now time.Time, direction int) (typedTime, error) {
 	return typedTime{}, errTime
 }
 
-// parseDay reads a day as an import reads a date.
+// parseDay reads a date in the formats that import accepts.
 func parseDay(text string) (time.Time, error) {
 	yearLast := false
 	iso, _ := values.Date(func(separator string) values.Order {

@@ -15,7 +15,7 @@ import (
 	"cloakroom/client"
 )
 
-// tokenCommands are the commands of `principals` that replace tokens.
+// tokenCommands returns the subcommands of `principals` that replace bearer tokens.
 func (a *app) tokenCommands() []*cobra.Command {
 	return []*cobra.Command{a.principalsRotate(), a.principalsExchange(),
 		a.principalsEnd("end-old-tokens", "left with only its newest token", "End the tokens that a rotation has replaced",
@@ -23,7 +23,7 @@ func (a *app) tokenCommands() []*cobra.Command {
 Check first that the newest one works.`, (*client.Client).EndOldTokens)}
 }
 
-// wrapping is the wish for a single-use code in place of a token.
+// wrapOptions are the flags that ask for a single-use code instead of a bearer token.
 type wrapping struct {
 	wanted bool
 	ttl    time.Duration
@@ -36,8 +36,8 @@ func wrapFlags(c *cobra.Command) *wrapping {
 	return w
 }
 
-// prepare writes a code to the file out if one is wanted, and sets its hash and life. It
-// keeps a code that the file already holds, so that a repeated command asks for the same.
+// prepare writes a new code to the file out if --wrap is given, and sets *hash and *lifetime. It reuses
+// a code that the file already holds, so that a repeated command sends the same request.
 func (w *wrapping) prepare(c *cobra.Command, out string, hash, life *string) error {
 	switch {
 	case !w.wanted && c.Flags().Changed("wrap-ttl"):
@@ -70,7 +70,7 @@ func (a *app) explainCode(name, file string) error {
 	return err
 }
 
-// giveWrapped says what became of the request for a principal with a code.
+// printWrapResult is printRequestResult for a principal that was requested with --wrap.
 func (a *app) giveWrapped(asked client.Asked, file string) error {
 	if a.json || asked.Hash != "" {
 		if err := a.giveAsked(asked); err != nil || a.json {
@@ -178,7 +178,7 @@ A code works once. A second exchange fails and alerts the operators.`,
 	return c
 }
 
-// tokenNotes describes the old tokens and the code of a principal, to follow its state.
+// tokenNotes returns a suffix for a principal's state that describes its code and old tokens.
 func tokenNotes(t client.Tokens) (notes string) {
 	if t.Code != "" && t.Code != "exchanged" {
 		notes = ", code " + t.Code
@@ -189,7 +189,7 @@ func tokenNotes(t client.Tokens) (notes string) {
 	return notes
 }
 
-// tokenCell shows an approver the token or the code of a request.
+// tokenCell returns a table cell with a request's token hash, or a note that it uses a code.
 func tokenCell(g *client.Grant) string {
 	if g.Wrap != "" {
 		return "a single-use code that lasts " + g.Wrap + "; the requester knows it"

@@ -61,7 +61,7 @@ func (a *app) readShare(path string) ([]byte, error) {
 	return share, nil
 }
 
-// notOfAShare says which characters no share has.
+// invalidInShare reports whether c cannot occur in a share.
 func notOfAShare(c rune) bool { return c <= ' ' || c > '~' || c == '"' || c == '\\' }
 
 func (a *app) printUnseal(s client.UnsealStatus) error {

@@ -110,8 +110,8 @@ func (f upFlags) adjust(file *nodefile.File) error {
 	return nil
 }
 
-// foundStandalone founds the cluster, and returns one of its fields. It tries the ports
-// first, so that it saves no address that is taken.
+// foundStandalone founds the cluster, and returns its first field for the banner's example. It tries
+// the ports first, so that it never saves an address that is in use.
 func (a *app) foundStandalone(folder *standalone.Folder, config []byte, schema *startSchema) (*standalone.Field, error) {
 	file, err := nodefile.Parse(folder.Config(), config)
 	if err != nil {
@@ -129,7 +129,7 @@ func (a *app) foundStandalone(folder *standalone.Folder, config []byte, schema *
 	if err := cfg.Memory.CheckLock(); err != nil {
 		return nil, fmt.Errorf("%w; on a machine without swap, add --memory-lock off", err)
 	}
-	first := node.DevConfig(nil) // for its schema, which is that of every new cluster
+	first := node.DevConfig(nil) // only for the default schema, which every new cluster gets
 	if err := schema.declareIn(&first); err != nil {
 		return nil, err
 	}
@@ -165,6 +165,6 @@ func finishUp(ctx context.Context, h *host, banner standalone.Banner, schema *st
 			return err
 		}
 	}
-	_, _ = fmt.Fprint(a.out, banner.Text()) // the node serves without a reader too
+	_, _ = fmt.Fprint(a.out, banner.Text()) // the node keeps serving if standard output is closed
 	return nil
 }

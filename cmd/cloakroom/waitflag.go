@@ -16,17 +16,17 @@ import (
 
 const (
 	defaultWait = 5 * time.Minute
-	waitPause   = 500 * time.Millisecond // between two questions
-	// lasting is how many answers in a row must have a line before it is shown. An ordinary
-	// start goes through a dozen states, and each comes with advice that nobody needs.
+	waitPause   = 500 * time.Millisecond // between two attempts
+	// showAfter is how many answers in a row must contain a line before it is printed. A normal
+	// start passes through a dozen short states, and their advice would only be noise.
 	lasting = 6
 )
 
-// waitFlag is --wait. People write its time in three ways: --wait=2m, --wait 2m and
+// waitFlag is the value of --wait. Its time limit can be given in three ways: --wait=2m, --wait 2m and
 // --wait --timeout 2m.
 type waitFlag struct {
 	limit time.Duration // 0: ask once
-	bare  bool          // no time came with the flag
+	bare  bool          // the flag was given without a time
 }
 
 func (w *waitFlag) String() string   { return fmt.Sprint(w.limit > 0) }
@@ -45,7 +45,8 @@ func (w *waitFlag) Set(text string) error {
 	return nil
 }
 
-// waitable gives a command with n arguments the flag --wait, and sets how it runs.
+// waitable adds --wait to c, and sets c.RunE to call run. want is the error message if the number
+// of arguments is not n.
 func (a *app) waitable(c *cobra.Command, n int, want string, run func(ctx context.Context, w *waitFlag, args []string) error) *cobra.Command {
 	w := &waitFlag{}
 	c.Flags().VarPF(w, "wait", "", "ask until the answer is yes, for 5 minutes or as in --wait=2m").NoOptDefVal = "true"
@@ -68,11 +69,11 @@ func (a *app) waitable(c *cobra.Command, n int, want string, run func(ctx contex
 	return c
 }
 
-// errWaitOver is why a question ends that was still open at the limit.
+// errWaitOver is the context's cause when the time of --wait has run out.
 var errWaitOver = errors.New("the time of --wait is over")
 
-// repeat asks until the answer is final or the time is over. ask returns what it waits
-// for, or nothing. Each such line goes to progress once, if it lasts.
+// repeat calls ask until it fails, returns no lines, or the time runs out, which is no error. Each line
+// is a reason to keep waiting. It is printed to progress after showAfter answers in a row contain it.
 func (w *waitFlag) repeat(ctx context.Context, progress io.Writer, ask func(context.Context) (open []string, err error)) error {
 	if w.limit == 0 {
 		_, err := ask(ctx)

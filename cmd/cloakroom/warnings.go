@@ -14,8 +14,8 @@ import (
 	"cloakroom/node"
 )
 
-// warnings lists what is no fault of a file and may keep `node run` from starting, or
-// from going on: it depends on how and where the node is started.
+// startWarnings returns the conditions on this machine that may stop `node run`. They are only
+// warnings, because they depend on how and where the node is started.
 func warnings(ctx context.Context, f *nodefile.File, budget *node.Budget) (list []nodefile.Fault) {
 	warn := func(key, text string) {
 		if text != "" {
@@ -36,7 +36,7 @@ func warnings(ctx context.Context, f *nodefile.File, budget *node.Budget) (list 
 	return list
 }
 
-// unknownHost says that the host name in an address does not resolve, "" if it does.
+// unresolvedHostWarning returns a warning if the host name in address does not resolve, or else "".
 func unknownHost(ctx context.Context, address string, lookup func(context.Context, string) ([]string, error)) string {
 	host, _, _ := net.SplitHostPort(address)
 	if _, err := netip.ParseAddr(host); err == nil || host == "" || host == "localhost" {
@@ -50,13 +50,13 @@ func unknownHost(ctx context.Context, address string, lookup func(context.Contex
 	return host + " does not resolve on this machine. Check its spelling: the other nodes must reach this one by that name"
 }
 
-// littleRoom says that the disk of a node is nearly full, "" if it is not.
+// lowDiskWarning returns a warning if the folder's disk is nearly full, or else "".
 func littleRoom(folder string, room func(folder string) (uint64, error)) string {
 	for there := false; !there; {
 		if _, err := os.Stat(folder); err == nil || folder == filepath.Dir(folder) {
 			there = true
 		} else {
-			folder = filepath.Dir(folder) // it is made there
+			folder = filepath.Dir(folder) // the folder will be created on its parent's disk
 		}
 	}
 	free, err := room(folder)
@@ -66,12 +66,12 @@ func littleRoom(folder string, room func(folder string) (uint64, error)) string 
 	return fmt.Sprintf("%s are free in %s: with less than %s the cluster may refuse changes, and with none the node stalls until there is room", size(int64(free)), folder, size(node.LeastRoom))
 }
 
-// littleToLock says that a node that is started like this process can't lock what its
-// file wants locked, "" if it can.
+// memoryLockWarning returns a warning if a node with this process's limits could not lock or hide
+// its memory as configured, or else "".
 func littleToLock(f *nodefile.File, budget *node.Budget) string {
 	var cfg node.Config
 	if cfg.LimitMemory(f.Memory.Lock, f.Memory.Limit) != nil {
-		return "" // nodefile takes none of these
+		return "" // nodefile has validated both settings
 	}
 	if f.Memory.Limit == 0 {
 		cfg.FitMemory(*budget)
@@ -85,7 +85,7 @@ func littleToLock(f *nodefile.File, budget *node.Budget) string {
 	return ""
 }
 
-// tooHigh says that records may take more memory than there is, "" if they may not.
+// memoryLimitWarning returns a warning if limit exceeds the available memory, or else "".
 func tooHigh(limit int64, budget *node.Budget) string {
 	if limit <= budget.There {
 		return ""
@@ -94,16 +94,16 @@ func tooHigh(limit int64, budget *node.Budget) string {
 		size(limit), size(budget.There), budget.Whose(), size(budget.Records))
 }
 
-// warnOfFilter prints what [node.Config]'s Memory.CheckFilter has found, for commands without a log.
+// warnOfFilter prints an error of Memory.CheckFilter as a warning, for commands without a log.
 func (a *app) warnOfFilter(filtered error) {
 	if filtered != nil {
 		fmt.Fprintf(a.err, "cloakroom: warning: root can read the keys in memory, because %v.\n", filtered)
 	}
 }
 
-// exposed lists the node's files that other users can read. flags are those of `node run`.
+// permissionWarnings lists the node's files that other users can read. flags are those of `node run`.
 func exposed(f *nodefile.File, flags *runFlags) (list []nodefile.Fault) {
-	token := cmp.Or(flags.joinToken, filepath.Join(filepath.Dir(f.Path), "join.token")) // as the package has it
+	token := cmp.Or(flags.joinToken, filepath.Join(filepath.Dir(f.Path), "join.token")) // the path that the Debian package uses
 	cfg := node.Config{Folder: f.Node.Data, ShareFiles: flags.shares, SecretFiles: []string{f.API.Key, token}}
 	for _, text := range cfg.Exposed() {
 		list = append(list, nodefile.Fault{Text: text})

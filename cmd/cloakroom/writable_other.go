@@ -2,5 +2,5 @@
 
 package main
 
-// writable can't be told here without trying.
+// writable returns nil, because this system has no way to check without writing.
 func writable(string) error { return nil }

@@ -4,7 +4,7 @@ package main
 
 import "syscall"
 
-// writable asks whether this user may make files in a folder.
+// writable returns an error if this user may not create files in folder.
 func writable(folder string) error {
 	const write, search = 2, 1
 	return syscall.Access(folder, write|search)

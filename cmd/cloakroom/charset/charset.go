@@ -1,5 +1,7 @@
-// Package charset turns text files into UTF-8, however an editor or a
-// spreadsheet saved them. It keeps no state.
+// Package charset converts text files to UTF-8, however an editor or a spreadsheet saved them.
+//
+// [Decode] converts a small file, and [NewReader] a stream. Both recognise UTF-16 and UTF-32.
+// A [Guess] detects Windows-1252, which has no byte order mark. The package has no global state.
 package charset
 
 import (
@@ -32,7 +34,7 @@ func Named(name string) Encoding {
 	return e
 }
 
-// evident returns the encoding that the first bytes of a file show, or nil.
+// detectUnicode returns the Unicode encoding that a file's first bytes indicate, or nil.
 func evident(head []byte) Encoding {
 	begins := func(mark string) bool { return bytes.HasPrefix(head, []byte(mark)) }
 	switch {
@@ -48,9 +50,9 @@ func evident(head []byte) Encoding {
 	return nil
 }
 
-// NewReader returns src as UTF-8 without a byte order mark. It recognises UTF-16
-// and UTF-32. Other text is in the given encoding, or stays as it is if that is
-// nil. If the first line ends in a lone CR, every CR becomes LF.
+// NewReader returns src as UTF-8 without a byte order mark. It recognises UTF-16 and UTF-32.
+// It decodes other text with the given encoding, or passes it through if given is nil.
+// If the first line ends in a lone CR, every CR becomes LF.
 func NewReader(src io.Reader, given Encoding) io.Reader {
 	const lookAhead = 16 << 10
 	in := bufio.NewReaderSize(&sticky{src: src}, lookAhead)
@@ -73,7 +75,7 @@ func NewReader(src io.Reader, given Encoding) io.Reader {
 	return in
 }
 
-// sticky repeats a read error, which Peek would otherwise use up.
+// stickyErrReader returns its first read error from every later Read. Otherwise Peek would swallow it.
 type sticky struct {
 	src io.Reader
 	err error
@@ -101,6 +103,6 @@ func (m macLines) Read(p []byte) (int, error) {
 
 // Decode is [NewReader] for a small file. It also turns CRLF into LF.
 func Decode(text []byte) []byte {
-	text, _ = io.ReadAll(NewReader(bytes.NewReader(text), nil)) // decoders replace what they cannot read
+	text, _ = io.ReadAll(NewReader(bytes.NewReader(text), nil)) // decoders replace invalid bytes and never fail
 	return bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n"))
 }

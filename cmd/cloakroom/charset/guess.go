@@ -9,12 +9,12 @@ import (
 	"golang.org/x/text/encoding/charmap"
 )
 
-// Guess finds out whether a file is Windows-1252, which Excel writes in Western
-// Europe and the Americas. Any bytes can be read that way, so it agrees only if
-// the result looks like the languages of those regions.
+// Guess detects whether a file is Windows-1252, which Excel writes in Western Europe and the Americas.
+// Any bytes are valid in that encoding, so Guess accepts only text that looks like the languages of
+// those regions. The zero value is ready to use.
 type Guess struct{ invalid, unlikely bool }
 
-// Add looks at the next lines of the file.
+// Add examines the next lines of the file.
 func (g *Guess) Add(lines []byte) {
 	if g.unlikely {
 		return
@@ -43,7 +43,7 @@ func ascii(text []byte) bool {
 	return bits&0x8080808080808080 == 0
 }
 
-// Encoding returns Windows-1252 or nil.
+// Encoding returns Windows-1252 if the lines so far look like it, and otherwise nil.
 func (g *Guess) Encoding() Encoding {
 	if g.invalid && !g.unlikely {
 		return charmap.Windows1252
@@ -51,7 +51,7 @@ func (g *Guess) Encoding() Encoding {
 	return nil
 }
 
-// western reports whether the byte at i is likely in Windows-1252.
+// likelyWestern reports whether the byte at i is plausible in Windows-1252 text.
 func western(text []byte, i int) bool {
 	at := func(offset int) byte {
 		if i+offset < 0 || i+offset >= len(text) {

@@ -10,15 +10,16 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// pacer fits requests to the caller's budget, whose size it does not know.
+// pacer sizes requests to fit the caller's budget, which it can only learn from refusals.
 type pacer struct {
 	cfg    *Config
 	size   int // of the next request
-	fitted int // the largest size that was answered
+	fitted int // the largest request that has succeeded
 }
 
-// resolve resolves the first n of ids. Over a budget it halves the request, because one
-// that is larger than the budget never fits. It waits when not even one person does.
+// resolve resolves a prefix of ids, and returns its length n. When the budget refuses a request, it
+// halves the size, because a request larger than the budget would never succeed. It waits only when
+// a request for a single person is refused.
 func (p *pacer) resolve(ctx context.Context, ids []cloakroom.Pseudonym) (got *client.Resolved, n int, err error) {
 	for {
 		n = min(p.size, len(ids))

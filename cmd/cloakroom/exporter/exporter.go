@@ -1,6 +1,7 @@
-// Package exporter writes the people of a map, or of a list of pseudonyms, as
-// CSV or NDJSON. It resolves them page by page like any other caller, and holds
-// one page at a time.
+// Package exporter writes the people of an import's map, or of a list of pseudonyms, as CSV or NDJSON.
+//
+// Open the input with [OpenList], and pass it to [Run]. Run resolves the people page by page like any
+// other caller, and holds one page in memory. A [List] is not safe for concurrent use.
 package exporter
 
 import (
@@ -24,7 +25,7 @@ type Config struct {
 	Waiting func(time.Duration) // is called before each such pause
 }
 
-// Summary is what an export did, in people.
+// Summary counts the people of an export.
 type Summary struct {
 	Exported int `json:"exported"`
 	Missing  int `json:"missing"` // erased, expired, unknown, or outside the grant

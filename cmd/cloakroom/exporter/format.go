@@ -10,7 +10,7 @@ import (
 	"cloakroom/cmd/cloakroom/rows"
 )
 
-// format writes people in the shapes that import reads.
+// format writes people as CSV or NDJSON that import can read back.
 type format struct {
 	*Config
 	columns []string // key, pseudonym, fields

@@ -15,14 +15,14 @@ import (
 	"cloakroom/cmd/cloakroom/rows"
 )
 
-// List is the people to export: one pseudonym on each line, or a table with the
-// column pseudonym or id. The first other column of a table is the user's key.
+// List reads the people to export. Its input has one pseudonym on each line, or is a table with a
+// column "pseudonym" or "id". The first other column of a table is the user's key.
 type List struct {
 	csv       *rows.CSV
 	id, key   int    // columns; key is -1 if there is none
 	keyColumn string // its name
 	width     int
-	first     []cloakroom.Pseudonym // of a list without a header
+	first     []cloakroom.Pseudonym // the pseudonym in the first line, if the list has no header
 }
 
 // OpenList reads the first line of a list.

@@ -7,17 +7,18 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// Cluster is what one node says about its cluster.
+// Cluster is one node's report about its cluster. The caller decodes the status document into it,
+// and sets the remaining fields.
 type Cluster struct {
 	sysapi.Status[struct{}]
 	Stage string `json:"stage"` // "": the status came from the API port
 
 	List      []sysapi.Node `json:"-"` // nil if the node could not list the others
-	Refusal   string        `json:"-"` // the problem type of its /readyz
+	Refusal   string        `json:"-"` // the problem type of the node's /readyz answer, or ""
 	LeastRoom int64         `json:"-"` // free bytes below which a disk takes no deposits
 }
 
-// Judge says whether the cluster is well.
+// Judge returns the cluster's problems and warnings.
 func (c *Cluster) Judge() Report {
 	r := newReport(c.Node)
 	for i := range c.Nodes {
@@ -34,8 +35,9 @@ func (c *Cluster) Judge() Report {
 	return r
 }
 
-// Certain reports whether one look is enough to call the cluster well. The API port asks no
-// other node. The first release does not say whether a single replica is all that it wants.
+// Certain reports whether a single status is enough to call the cluster well. It may not be if the
+// status comes from the API port, which asks no other node. A node of the first release also does not
+// report whether one replica per shard is the configured number.
 func (c *Cluster) Certain() bool {
 	return len(c.Nodes) == 1 || c.Checkup != nil || c.Stage != "" && c.replication() > 1
 }
@@ -66,7 +68,7 @@ func (c *Cluster) listed(name string) sysapi.Node {
 	return sysapi.Node{}
 }
 
-// emptying reports whether a drain takes the replicas off a node.
+// draining reports whether a drain is moving a node's replicas, and not only its leaders.
 func (c *Cluster) emptying(name string) bool {
 	d := c.listed(name).Drain
 	return d != nil && !d.LeadersOnly
@@ -82,7 +84,8 @@ func (c *Cluster) members() (count int) {
 	return count
 }
 
-// replication is 1 or 3. For an older node it is guessed from the voters.
+// replication returns the number of replicas per shard, 1 or 3. An older node does not report it, so
+// it is then guessed from the voters.
 func (c *Cluster) replication() int {
 	if c.Checkup != nil {
 		return c.Checkup.Replication
@@ -98,8 +101,8 @@ func (c *Cluster) replication() int {
 	return 1
 }
 
-// wanted returns how many voters a group should have. Only a checkup says whether the
-// directory should have five, so without one five are accepted.
+// wantedVoters returns how many voters a group should have. Only a checkup tells whether the
+// directory should have five, so without a checkup five voters are accepted.
 func (c *Cluster) wanted(shard int) int {
 	switch {
 	case shard != theDirectory:

@@ -8,7 +8,7 @@ import (
 )
 
 // Wiping a disk and accepting a loss cannot be undone. The functions here advise neither while
-// a folder may hold the last copy of a shard. `status` prints the same advice.
+// a folder may hold the last copy of a shard. `cloakroom status` prints the same advice.
 
 func (c *Cluster) judgeLosses(r *Report) {
 	var stopped, lost groups
@@ -51,8 +51,8 @@ func LossAdvice(losses []sysapi.Loss) string {
 	return "restore what you can (docs/recovery.md), then run `cloakroom shards accept-loss`"
 }
 
-// WhyKeepOldDisks says what the disk of a removed node may hold that is still needed, or
-// returns "" if it can be wiped.
+// WhyKeepOldDisks describes the needed data that a removed node's disk may still hold. It returns ""
+// if the disk can be wiped.
 func WhyKeepOldDisks(losses []sysapi.Loss, all *sysapi.GroupsStatus) string {
 	switch {
 	case anyStopped(losses), !all.Directory.Majority, slices.ContainsFunc(all.Shards, func(s sysapi.ShardStatus) bool { return !s.Majority }):

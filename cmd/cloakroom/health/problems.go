@@ -43,7 +43,7 @@ func (c *Cluster) judgeNode(r *Report, n *sysapi.NodeStatus) {
 	}
 }
 
-// replicaFailure returns what a node says of its failed replicas, or nil.
+// replicaFailure returns a node's warning about failed replicas, or nil.
 func replicaFailure(n *sysapi.NodeStatus) *sysapi.Warning {
 	for i := range n.Warnings {
 		if n.Warnings[i].Kind == sysapi.WarnReplicaStopped {
@@ -53,7 +53,7 @@ func replicaFailure(n *sysapi.NodeStatus) *sysapi.Warning {
 	return nil
 }
 
-// nextToMove says who has to run set-address.
+// setAddressAdvice returns the start of a sentence that says who must run `nodes set-address` next.
 func (c *Cluster) nextToMove(needs string) string {
 	switch needs {
 	case "custodian":
@@ -74,8 +74,8 @@ func (c *Cluster) judgeGroups(r *Report) {
 			stuck.add(shard)
 		case g.Role == "parked":
 			parked.add(shard)
-		case g.Leader == "" && (g.Role != "absent" || c.Checkup != nil): // an older node may not know without a replica
-			if c.canElect(g) { // otherwise the problems of its nodes say what to do
+		case g.Leader == "" && (g.Role != "absent" || c.Checkup != nil): // an older node without a replica may not know the leader
+			if c.canElect(g) { // otherwise the findings about the group's nodes give the advice
 				leaderless.add(shard)
 			}
 		case c.moves(shard, g) || len(voters(g)) > wanted:
@@ -112,11 +112,11 @@ func (c *Cluster) canElect(g *sysapi.GroupStatus) bool {
 	return able > len(all)/2
 }
 
-// moves reports whether a group is getting or losing a replica.
+// isMoving reports whether a group is gaining or losing a replica.
 func (c *Cluster) moves(shard int, g *sysapi.GroupStatus) bool {
 	return slices.ContainsFunc(g.Members, func(m sysapi.MemberStatus) bool {
 		if m.State == "preparing" {
-			return shard != theDirectory // every node has a replica of it, and only some vote
+			return shard != theDirectory // every node has a directory replica, and only some vote
 		}
 		return m.State == "leaving" || !m.Alive && !c.Down(m.Node)
 	})
@@ -125,8 +125,8 @@ func (c *Cluster) moves(shard int, g *sysapi.GroupStatus) bool {
 // leastMemory is the free record memory below which a full batch of deposits may not fit.
 const leastMemory = 1 << 20
 
-// judgeRoom follows the rules of the nodes: deposits need memory on every node of their
-// shard, and room on a majority of its disks.
+// judgeCapacity reports full disks and memory. It follows the nodes' rule: a deposit needs memory on
+// every node of its shard, and disk space on a majority of them.
 func (c *Cluster) judgeRoom(r *Report) {
 	full, refusing := map[string]bool{}, map[string]bool{}
 	for _, n := range c.Nodes {

@@ -2,8 +2,8 @@ package health
 
 import "cloakroom/internal/sysapi"
 
-// judgeRefusedWrites reports the nodes that have just refused writes for lack of memory,
-// unless the figures of memory and disks explain that already.
+// judgeRefusedWrites reports the nodes that recently refused writes for lack of memory,
+// unless the report already has a full memory or disk.
 func (c *Cluster) judgeRefusedWrites(r *Report) {
 	if r.Has("memory-full") || r.Has("disk-full") {
 		return

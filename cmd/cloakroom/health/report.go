@@ -1,7 +1,10 @@
-// Package health judges whether a cluster is well, from what one node says about it.
+// Package health judges whether a cluster is well, from one node's status.
+//
+// Fill a [Cluster] with the node's answers and call [Cluster.Judge]. For a node that has not started,
+// or without a token, pass the public status to [OfNode]. Both return a [Report].
 //
 // The command line judges, and not the node, because an upgrade needs the answer while the
-// nodes still run an older release. Nothing here does input or output.
+// nodes still run an older release. The package does no I/O.
 package health
 
 import (
@@ -12,10 +15,10 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// Report is the answer. Problems make it "not well", and warnings do not.
+// Report is the result of a health check. Problems make Well false, and warnings do not.
 type Report struct {
 	Well     bool      `json:"well"`
-	Node     string    `json:"node,omitempty"` // that was asked
+	Node     string    `json:"node,omitempty"` // the node that was asked
 	Problems []Finding `json:"problems"`
 	Warnings []Finding `json:"warnings"`
 }
@@ -23,7 +26,7 @@ type Report struct {
 // Finding is one problem or warning. Scripts rely on the codes, which docs/health.md lists.
 type Finding struct {
 	Code   string `json:"code"`
-	Node   string `json:"node,omitempty"` // that it is about
+	Node   string `json:"node,omitempty"` // the affected node
 	Text   string `json:"text"`
 	Action string `json:"action"`
 }
@@ -48,11 +51,11 @@ func (r *Report) Has(code string) bool {
 	return slices.ContainsFunc(r.Problems, func(f Finding) bool { return f.Code == code })
 }
 
-// OnlyElecting reports whether a change of leader is the only problem. A sound cluster
-// moves leaders for balance, which takes a moment.
+// OnlyElecting reports whether a missing leader is the only problem. A healthy cluster has that
+// problem for a moment when it rebalances its leaders.
 func (r *Report) OnlyElecting() bool { return len(r.Problems) == 1 && r.Has("no-leader") }
 
-// Unreachable is the report about an address that gave no answer.
+// Unreachable returns the report for an address that did not answer.
 func Unreachable(addr, cause string) Report {
 	r := newReport("")
 	r.problem("unreachable", "", fmt.Sprintf("no answer from %s (%s)", addr, cause), "start the node, or name another operator port with --addr")
@@ -99,7 +102,7 @@ func (r *Report) waits(node string) {
 	r.problem("node-waits", node, node+" waits for a custodian", "run `cloakroom nodes admit "+node+" FINGERPRINT` at another node, with the fingerprint from the log of "+node)
 }
 
-// keptOut passes on a node's own advice, which may end in a command.
+// addNodeAdvice adds a node's own advice as a problem. A command at its end becomes the action.
 func (r *Report) keptOut(node, advice string) {
 	action := "wait; if this lasts, read the log of " + node
 	text, command, found := strings.Cut(advice, ": cloakroom ")
@@ -113,7 +116,7 @@ func (r *Report) stopping(node string) {
 	r.problem("stopping", node, node+" is stopping", "start it again when it has ended")
 }
 
-// refuses reports a node that refuses requests with a problem type.
+// addRefusal adds the problem of a node that refuses requests. refusal is the problem type.
 func (r *Report) refuses(node, refusal string) {
 	who := node
 	if who == "" {

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Obstacle says what a person must do before a node that is not safe to stop can become
-// so. It returns "" if waiting may be enough.
+// Obstacle returns what an operator must do before the named node can become safe to stop.
+// It returns "" if waiting may be enough.
 func (c *Cluster) Obstacle(name string) string {
 	cost := "If you stop it anyway, requests fail until it is back, and you may have to unseal it."
 	if c.Recovery == "none" {
@@ -50,8 +50,8 @@ func (c *Cluster) stoppedShardsOn(name string) (count int) {
 	return count
 }
 
-// Stuck reports whether the directory, or a shard on that node, has no majority until
-// somebody acts. No replica can move then.
+// Stuck reports whether the directory, or a shard on the named node, will lack a majority until
+// an operator acts. No replica can move in that state.
 func (c *Cluster) Stuck(name string) bool {
 	for shard, g := range c.groups() {
 		all, left := voters(g), slices.DeleteFunc(voters(g), c.absent)

@@ -7,7 +7,7 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// addWarnings reports what needs attention but must not hold up a rolling restart.
+// addWarnings adds the findings that need attention but must not hold up a rolling restart.
 func (c *Cluster) addWarnings(r *Report) {
 	switch {
 	case c.replication() == 1:

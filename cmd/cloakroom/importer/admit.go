@@ -10,12 +10,12 @@ import (
 	"cloakroom/internal/jsonscan"
 )
 
-// admit appends a row to the batch, or says why not. unreadable is the reader's
-// fault, if any. A row whose key is in the map is counted and left out.
+// addRow appends a row to the batch, or returns the fault that rejects it. unreadable is the reader's
+// fault, if any. A row whose key is in the map is counted as skipped, except in a restore.
 func (imp *Importer) admit(row *rows.Row, unreadable *rows.Fault, b *batch) *rows.Fault {
 	it := item{line: row.Line, subject: string(row.Subject)}
-	// A bad row claims its key too. Otherwise a later person would get the key,
-	// and the next run would take the bad row for imported.
+	// A bad row claims its key too. Otherwise a later row could get the key, and the next run would
+	// skip the bad row as imported.
 	reason := imp.identify(row, &it)
 	switch {
 	case unreadable != nil:
@@ -38,7 +38,7 @@ func (imp *Importer) admit(row *rows.Row, unreadable *rows.Fault, b *batch) *row
 	return nil
 }
 
-// identify finds the pseudonym of a row, or says why its key can't be taken.
+// identify sets the item's pseudonym from the row's key, or returns the reason why the key is invalid.
 func (imp *Importer) identify(row *rows.Row, it *item) (reason string) {
 	var d digest
 	switch j := imp.cfg.Journal; {
@@ -72,8 +72,8 @@ func (imp *Importer) identify(row *rows.Row, it *item) (reason string) {
 
 var duration = regexp.MustCompile(`^"(\d+[ywdhms])+"$`)
 
-// convert turns the cells of a row into what is stored, and moves the bad ones
-// to row.Bad. It returns a fault if the row cannot go in.
+// convert converts the cells of a row to their stored form, and moves the bad ones to row.Bad.
+// It returns a fault if the whole row must be rejected.
 func (imp *Importer) convert(row *rows.Row) *rows.Fault {
 	total := 0
 	for i := range row.Cells {

@@ -15,21 +15,21 @@ const (
 	createOnlyClose = `],"if_absent":true}`
 )
 
-// batch is a request body in the making. Its memory is used again.
+// batch is a request body with the rows that it holds. Its buffers are reused.
 type batch struct {
-	body   []byte // bodyOpen, items with commas between, bodyClose once sealed
+	body   []byte // bodyOpen and the items, separated by commas; assemble adds the end
 	items  []item
-	keys   []byte // of all items, one after the other
-	ties   []item // stored people who have yet to get their source
-	edited bool   // body has replacements of items at its end
+	keys   []byte // the keys of all items, concatenated
+	ties   []item // stored people whose source is not tied yet
+	edited bool   // dropValues has appended rewritten items to body
 }
 
-// item is where one row stands in a batch.
+// item is one row of a batch.
 type item struct {
 	line         int
 	from, to     int                 // in body
 	keyFrom, key int                 // in keys
-	id           cloakroom.Pseudonym // zero if the server draws it
+	id           cloakroom.Pseudonym // zero if the server generates it
 	inMap        bool
 	settled      bool
 	needs        needs
@@ -37,7 +37,7 @@ type item struct {
 	leftOut      []rows.Fault // bad values, to be reported when the person is stored
 }
 
-// needs is what a grant must cover for an item.
+// grantScope is the part of a grant that an item requires.
 type needs struct {
 	fields uint64 // a bit for each position in Config.Fields
 	domain uint64 // hash of the row's own domain, or 0
@@ -49,8 +49,8 @@ func (b *batch) reset() {
 
 func (b *batch) rows() int { return len(b.items) + len(b.ties) }
 
-// assemble returns the body with these items of b, which is b's own when they
-// are all of them, else made in scratch.
+// assemble returns a request body with the given items of b. If they are all of b's items and none was
+// edited, it uses b's own buffer. Otherwise it builds the body in scratch.
 func (b *batch) assemble(items []item, scratch []byte, createOnly bool) (body, newScratch []byte) {
 	end := bodyClose
 	if createOnly {
@@ -107,7 +107,8 @@ func (imp *Importer) appendItem(row *rows.Row, it *item, b *batch) {
 	b.items = append(b.items, *it)
 }
 
-// appendMember appends the row's own JSON string, or the one for all rows.
+// appendMember appends a JSON member with the row's own value, or else with the default forAll.
+// It appends nothing if both are empty.
 func (imp *Importer) appendMember(body []byte, name string, own []byte, forAll string) []byte {
 	switch {
 	case own != nil:
@@ -132,7 +133,7 @@ func appendObject(dst []byte, members map[string]json.RawMessage) []byte {
 	return append(dst, '}')
 }
 
-// ttlOf returns a row's ttl for the fields that are kept.
+// ttlOf returns a row's ttl without the entries of the fields that are not kept.
 func ttlOf(ttl []byte, kept func(field string) bool) []byte {
 	var each map[string]json.RawMessage
 	if json.Unmarshal(ttl, &each) != nil {

@@ -1,13 +1,14 @@
-// Package importer deposits the rows of a file in batches. It owns the way
-// from rows to request bodies, several of them in flight, and the three ways a
-// row gets its pseudonym: the server draws it, the file brings it, or it
-// belongs to a key and stands in a [Journal].
+// Package importer deposits the rows of a file in batches, several at a time.
 //
-// A row that can't be taken, by the reader's or the server's judgement, is
-// reported by line and column name and never by content; the others go in. No
-// value leaves this package but in a request.
+// Open the file with package rows, pass it to [New] in a [Config], and call [Importer.Run] once.
+// Only [Importer.Progress] may be called while Run runs.
 //
-// An [Importer] runs once.
+// A row gets its pseudonym in one of three ways. The server generates it, or the file has it, or a
+// [Journal] derives it from the row's key. The journal writes the map, a CSV file of keys and
+// pseudonyms, so that a second run skips the rows that are already stored.
+//
+// A row that the reader or the server rejects is reported by line and column name, never by
+// content. The other rows are imported. Values leave this package only in requests.
 package importer
 
 import (
@@ -31,7 +32,7 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// Server is what an import needs of *client.Client.
+// Server is the part of *client.Client that an import uses.
 type Server interface {
 	Resolve(context.Context, []cloakroom.Pseudonym, client.Query) (*client.Resolved, error)
 	Check(ctx context.Context, issuer string, candidates []client.Candidate) ([]cloakroom.State, error)
@@ -41,10 +42,10 @@ type Server interface {
 	DepositBatchJSON(ctx context.Context, idempotencyKey string, body []byte, n int, each func(i int, d client.Deposited)) error
 }
 
-// Field is one field of the schema, as far as an import cares.
+// Field describes one field of the schema for an import.
 type Field struct {
 	Name     string
-	Column   string           // what the file calls it
+	Column   string           // the field's column in the file
 	MaxBytes int              // of a value; 0: the server decides
 	Unique   bool             // the server refuses a value that another person has
 	Convert  values.Converter // or nil
@@ -55,32 +56,31 @@ type Config struct {
 	Server Server
 	File   *rows.File
 	Fields []Field
-	// Key is the column that names a row, for messages. With Journal it is a
-	// key, without it is the pseudonym. "" lets the server draw pseudonyms.
+	// Key is the name of the column that identifies a row, for messages. With a Journal the column holds
+	// the user's key, and without one the pseudonym. If Key is "", the server generates pseudonyms.
 	Key     string
 	Journal *Journal
-	// Restore deposits the people of the map whom the cluster does not have.
+	// Restore deposits the people of the map who are missing from the cluster.
 	Restore bool
 	// TrustMap skips the comparison of the map with the file and the cluster.
 	TrustMap bool
 	// Out gets line,pseudonym of every deposited row when Key is "".
 	Out io.Writer
 
-	Domain, TTL string // of every row that brings none; "" leaves them out
+	Domain, TTL string // defaults for rows without their own; may be ""
 	Issuer      string // of the sources in the file
 
-	BatchRows  int // 2000, at most cloakroom.MaxBatchSubjects
-	BatchBytes int // of a body, 256 KiB; halved when the server says 413
-	Parallel   int // batches in flight, 4
+	BatchRows  int // default 2000, at most cloakroom.MaxBatchSubjects
+	BatchBytes int // size of a body, default 256 KiB; halved after a 413
+	Parallel   int // batches in flight, default 4
 
-	// Strict reads the whole file first and writes nothing if a row is bad;
-	// later it stops at the first row that the server refuses.
+	// Strict checks the whole file first, and writes nothing if a row is bad. It then stops at the
+	// first row that the server refuses.
 	Strict bool
-	// Reject gets every row that is not taken, one at a time, in no
-	// particular order.
+	// Reject is called for every rejected row, never concurrently, and in no particular order.
 	Reject func(rows.Fault)
-	// SkipBadValues stores a person without their bad values. LeaveOut gets
-	// those, never at the same time as Reject.
+	// SkipBadValues stores a person without their bad values. LeaveOut is called for each such value,
+	// never concurrently with Reject.
 	SkipBadValues bool
 	LeaveOut      func(rows.Fault)
 	// Note gets warnings about the map.
@@ -90,11 +90,11 @@ type Config struct {
 	Sleep func(ctx context.Context, d time.Duration) error
 }
 
-// Summary is what an import did, in rows.
+// Summary counts the rows of an import.
 type Summary struct {
 	Read      int64 `json:"read"`
 	Deposited int64 `json:"deposited"`
-	Skipped   int64 `json:"skipped"` // their key stood in the map already
+	Skipped   int64 `json:"skipped"` // their key was already in the map
 	Rejected  int64 `json:"rejected"`
 	Unknown   int64 `json:"unknown"` // neither acknowledged nor refused when it stopped
 
@@ -105,7 +105,7 @@ type Summary struct {
 	Untied   int64 `json:"untied,omitempty"` // the server refused their source
 }
 
-// ErrRejected means that the import is complete but for rejected rows.
+// ErrRejected means that the import is complete except for rejected rows.
 var ErrRejected = errors.New("some rows were rejected")
 
 // ErrStrict means that a bad row stopped a strict import.
@@ -120,26 +120,26 @@ type Importer struct {
 	names  [][]byte // `"display_name":` for every field
 	hasher hasher
 	seen   digestSet // keys of the rows so far
-	met    int       // how many of them the map has
+	met    int       // how many of those keys are in the map
 
-	limit  atomic.Int64 // present size of a body
+	limit  atomic.Int64 // current size limit of a body, in bytes
 	failed context.CancelCauseFunc
 
-	createOnly atomic.Bool // the node must not replace anybody
+	createOnly atomic.Bool // send "if_absent", so that the node replaces no subject
 	noteOlder  sync.Once
 
 	read, deposited, skipped, rejected, sent atomic.Int64
 	restored, erased, leftOut, tied, untied  atomic.Int64
-	begun                                    atomic.Bool // something was sent
+	begun                                    atomic.Bool // a batch was sent
 
-	rejectMu sync.Mutex // of Config.Reject and Config.LeaveOut
-	outMu    sync.Mutex // of Config.Out
+	rejectMu sync.Mutex // serializes Config.Reject and Config.LeaveOut
+	outMu    sync.Mutex // serializes writes to Config.Out
 
 	stopMu    sync.Mutex
 	stoppedAt int // the first line that was left undone, or 0
 }
 
-// New checks the configuration.
+// New validates cfg, fills in its defaults, and returns an Importer.
 func New(cfg Config) (*Importer, error) {
 	cfg.BatchRows = cmp.Or(cfg.BatchRows, 2000)
 	// With the usual 8 MiB of lockable memory, a node holds 1 MiB of bodies and rounds each up to a
@@ -179,8 +179,9 @@ func New(cfg Config) (*Importer, error) {
 	}
 	imp := &Importer{cfg: cfg, hasher: newHasher()}
 	imp.limit.Store(int64(cfg.BatchBytes))
-	// A pseudonym from the map or from an earlier seed may have a person, who must stay. A new
-	// one has none, and saying so spares the node reading old values and listing other fields.
+	// A pseudonym from the map or from an earlier seed may belong to a stored person, who must not be
+	// replaced. For a new pseudonym, "if_absent" saves the node from reading old values and from
+	// listing the other fields for removal.
 	imp.createOnly.Store(cfg.Journal != nil)
 	for _, f := range cfg.Fields {
 		imp.names = append(imp.names, append(appendQuoted(nil, []byte(f.Name)), ':'))
@@ -188,7 +189,7 @@ func New(cfg Config) (*Importer, error) {
 	return imp, nil
 }
 
-// Progress returns how many rows are dealt with. It may be called while Run runs.
+// Progress returns the number of finished rows. It may be called while Run runs.
 func (imp *Importer) Progress() int64 {
 	return imp.deposited.Load() + imp.skipped.Load() + imp.rejected.Load() + imp.erased.Load()
 }
@@ -202,7 +203,7 @@ func (imp *Importer) StoppedAt() int {
 	return imp.stoppedAt
 }
 
-// leaveUndone notes that a batch was not finished. If it is empty, the line counts.
+// markUnfinished lowers stoppedAt to the first line of an unfinished batch, or to line if that is less.
 func (imp *Importer) leaveUndone(b *batch, line int) {
 	for _, it := range slices.Concat(b.items, b.ties) {
 		line = min(line, it.line)
@@ -212,12 +213,12 @@ func (imp *Importer) leaveUndone(b *batch, line int) {
 	imp.stoppedAt = min(cmp.Or(imp.stoppedAt, line), line)
 }
 
-// Run imports. When ctx ends it sends nothing new and waits for what is in
-// flight. The error is ErrRejected or ErrStrict for bad rows, the cause of ctx
-// when it ended, or what made it impossible to go on.
+// Run imports the file. When ctx ends it sends nothing new, and waits for the batches in flight.
+// It returns ErrRejected or ErrStrict for bad rows, ErrUntied for refused sources, the cause of
+// ctx if that ended, or the error that stopped the import.
 //
-// The journal, if any, is finished: its seed is removed unless an outcome is
-// unknown.
+// Run closes the journal, if any. It removes the seed if the import is complete, or if the seed is
+// new and nothing was sent.
 func (imp *Importer) Run(ctx context.Context) (Summary, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -246,7 +247,7 @@ func (imp *Importer) Run(ctx context.Context) (Summary, error) {
 	return summary, err
 }
 
-// noteMap says where the cluster may differ from the file after a complete run.
+// noteMap warns of possible differences between the cluster and the file after a complete run.
 func (imp *Importer) noteMap(s *Summary) {
 	absent := len(imp.cfg.Journal.done) - imp.met
 	switch {
@@ -300,7 +301,7 @@ func (imp *Importer) run(ctx context.Context) error {
 	return err
 }
 
-// rehearse reads the whole file as a strict import does before it writes.
+// checkAllRows reads the whole file without sending, and returns ErrStrict if a row is bad.
 func (imp *Importer) rehearse(ctx context.Context) error {
 	source, err := imp.cfg.File.Rows()
 	if err != nil {
@@ -331,7 +332,7 @@ func (imp *Importer) rehearse(ctx context.Context) error {
 	return nil
 }
 
-// forgetKeys starts looking for repeated keys from the beginning.
+// resetKeys empties the set that detects repeated keys.
 func (imp *Importer) forgetKeys() {
 	if imp.cfg.Key != "" {
 		imp.seen, imp.met = newDigestSet(imp.cfg.File.Lines()), 0
@@ -380,7 +381,7 @@ func (imp *Importer) next(source rows.Source, row *rows.Row, b *batch) error {
 	return nil
 }
 
-// reject reports a row that is not taken.
+// reject counts and reports a rejected row.
 func (imp *Importer) reject(fault rows.Fault) {
 	imp.rejected.Add(1)
 	imp.tell(imp.cfg.Reject, fault)
@@ -397,7 +398,7 @@ func (imp *Importer) field(name string) int {
 	return slices.IndexFunc(imp.cfg.Fields, func(f Field) bool { return f.Name == name })
 }
 
-// column returns what the file calls a field.
+// column returns the file's column for a field, or "" for an unknown field.
 func (imp *Importer) column(field string) string {
 	i := imp.field(field)
 	if i < 0 {

@@ -20,35 +20,33 @@ import (
 	"cloakroom/internal/osfile"
 )
 
-// Journal is the map from keys to pseudonyms, and what makes a second run
-// change nothing. The map holds acknowledged rows only. While an import is
-// unfinished, a secret seed stands beside it in <map>.unfinished, and the
-// pseudonym of a key is
+// Journal is the map: a CSV file of keys and pseudonyms that lets a second run skip the stored rows.
+// It holds only acknowledged rows. While an import is unfinished, the file <map>.unfinished holds
+// a secret seed, and the pseudonym of a key is
 //
 //	HMAC-SHA-256(seed, key), the first 16 bytes, in the form of a version-4 UUID
 //
-// so a run that takes up an interrupted one names every row as that did,
-// whatever of it was lost. When every outcome is known the seed is destroyed,
-// and the pseudonyms are as good as random to anyone without the map.
+// So a resumed import gives every row the same pseudonym as the interrupted one, even if the map
+// lost that row. When every outcome is known the seed is deleted. Without the map, the pseudonyms
+// are then indistinguishable from random.
 type Journal struct {
 	path    string
 	column  string
 	file    *os.File
-	resumed bool // the seed is that of an earlier run
+	resumed bool // the seed comes from an earlier run
 	mac     hash.Hash
 	hasher  hasher
 	done    map[digest]cloakroom.Pseudonym // the map when it was opened
 	sum     [sha256.Size]byte
 
 	mu   sync.Mutex
-	torn bool // the file ends inside a row
+	torn bool // the file ends in the middle of a row
 }
 
 const seedSuffix = ".unfinished"
 
-// OpenJournal opens or creates the map at path, for the key column named. It
-// takes up an unfinished import, and refuses a map of another column and one
-// that another import is writing.
+// OpenJournal opens or creates the map at path for the given key column. It resumes an unfinished
+// import. It refuses a map of another column, and a map that another import is writing.
 func OpenJournal(path, column string, random io.Reader) (*Journal, error) {
 	j, err := openJournal(path, column, random)
 	if err != nil {
@@ -80,7 +78,7 @@ func (j *Journal) start(random io.Reader) error {
 	if err := osfile.Lock(j.file); err != nil {
 		return errors.New("another import is writing it: wait for that one")
 	}
-	// The map comes first, so that a refused one leaves no seed behind.
+	// Read the map first, so that a refused map leaves no seed behind.
 	_, err := os.Stat(j.path + seedSuffix)
 	j.resumed = err == nil
 	good, err := j.each(j.remember)
@@ -107,15 +105,15 @@ func (j *Journal) remember(key []byte, id cloakroom.Pseudonym, line int) error {
 	return nil
 }
 
-// each visits the people of the map. It returns where the last of them ends in
-// the file, which is before a row that a crash has torn.
+// each calls visit for every person in the map. It returns the file offset after the last person,
+// which excludes a row that a crash has cut short.
 func (j *Journal) each(visit func(key []byte, id cloakroom.Pseudonym, line int) error) (good int64, _ error) {
 	csv, err := rows.NewCSV(io.NewSectionReader(j.file, 0, math.MaxInt64), ',')
 	if err != nil {
 		return 0, err
 	}
 	errHeader := fmt.Errorf("its first line is not %s,%s: is it the map of another import", j.column, rows.PseudonymColumn)
-	ours := false // a map without people is of use for any key
+	ours := false // the header names our key column; a map without people fits any column
 	for n := 0; ; n++ {
 		cells, line, _, err := csv.Record()
 		if _, bad := err.(*rows.Fault); err == io.EOF {
@@ -130,7 +128,7 @@ func (j *Journal) each(visit func(key []byte, id cloakroom.Pseudonym, line int) 
 		case person && ours:
 			good, err = csv.Offset(), visit(cells[0], id, line)
 		case !person && j.resumed && !j.endsLine(csv.Offset()):
-			return good, nil // torn: this import names the row again, and in the same way
+			return good, nil // a torn row; this import derives the same pseudonym again
 		case n == 0 && len(cells) == 1 && bytes.HasSuffix(cells[0], []byte(rows.PseudonymColumn)):
 			err = fmt.Errorf("%w: its separator is not a comma", ErrResaved)
 		case !ours:
@@ -159,8 +157,8 @@ func (j *Journal) endsLine(offset int64) bool {
 	return err == nil && last[0] == '\n'
 }
 
-// seekEnd cuts the file to its good part and makes it end in a line end; an
-// empty one gets its header.
+// seekEnd truncates the file to good bytes and prepares it for appending. It adds the header to an
+// empty file, and a missing newline to any other.
 func (j *Journal) seekEnd(good int64) error {
 	if err := j.file.Truncate(good); err != nil {
 		return err
@@ -192,7 +190,7 @@ func (j *Journal) find(row *rows.Row) (d digest, id cloakroom.Pseudonym, done bo
 	return d, id, done
 }
 
-// name returns the pseudonym of a new key. It is for one goroutine.
+// derivePseudonym returns the pseudonym of a new key. It is not safe for concurrent use.
 func (j *Journal) name(key []byte) (id cloakroom.Pseudonym) {
 	j.mac.Reset()
 	j.mac.Write(key)
@@ -201,8 +199,8 @@ func (j *Journal) name(key []byte) (id cloakroom.Pseudonym) {
 	return id
 }
 
-// Write appends whole rows of acknowledged deposits. It has no buffer, so a process that is
-// killed leaves whole rows. So does a full disk.
+// Write appends whole rows of acknowledged deposits. It does not buffer, so a killed process leaves
+// whole rows. After a partial write, as on a full disk, it truncates the file to its previous size.
 func (j *Journal) Write(rows []byte) (int, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -218,8 +216,7 @@ func (j *Journal) Write(rows []byte) (int, error) {
 	return n, err
 }
 
-// finish puts the map on disk, and after that, if every outcome is known,
-// removes the seed.
+// finish syncs and closes the map. If complete is set, it removes the seed after the sync.
 func (j *Journal) finish(complete bool) error {
 	err := j.file.Sync()
 	if err == nil && complete {

@@ -9,7 +9,7 @@ import (
 
 const maxKeyBytes = 1024
 
-// digest stands for a key in memory. Its 127 random bits make a collision too
+// digest is the hash that represents a key in memory. Its 127 random bits make a collision too
 // unlikely to matter. It is never zero.
 type digest [2]uint64
 
@@ -22,7 +22,7 @@ func (h hasher) sum(key []byte) digest {
 	return digest{maphash.Bytes(h[0], key), maphash.Bytes(h[1], key) | 1}
 }
 
-// faultOfKey says why a key can't stand in the map.
+// checkKey returns the reason why a key cannot be stored in the map, or "".
 func faultOfKey(key []byte) string {
 	if len(key) > maxKeyBytes {
 		return fmt.Sprintf("longer than %d bytes", maxKeyBytes)
@@ -36,11 +36,12 @@ func faultOfKey(key []byte) string {
 // digestSet is a hash table with linear probing. With a Go map in its place,
 // finding repeated keys took more time than reading the file.
 type digestSet struct {
-	cells []digest // a power of two; the zero digest is an empty cell
+	cells []digest // the length is a power of two; a zero digest marks an empty cell
 	count int
 }
 
-// newDigestSet makes room for about n digests, but takes at most 32 MiB on trust.
+// newDigestSet returns a set with capacity for about n digests. n is only an estimate, so it allocates
+// at most 32 MiB up front.
 func newDigestSet(n int) digestSet {
 	return digestSet{cells: make([]digest, 1<<min(bits.Len(uint(n+n/3)), 21))}
 }
@@ -55,7 +56,7 @@ func (s *digestSet) cell(d digest) *digest {
 
 func (s *digestSet) has(d digest) bool { return s.count > 0 && *s.cell(d) == d }
 
-// add reports whether d is new.
+// add inserts d, and reports whether it was new.
 func (s *digestSet) add(d digest) bool {
 	if old := s.cells; s.count >= len(old)/4*3 {
 		s.cells = make([]digest, max(2*len(old), 16))

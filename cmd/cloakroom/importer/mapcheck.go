@@ -15,8 +15,8 @@ import (
 // ErrLost means that the map has people whom the cluster does not know.
 var ErrLost = errors.New("the cluster does not know people of the map")
 
-// sampleSize is how many people are asked for. They include somebody of a given
-// shard in 98 of 100 imports even if there are 64 shards.
+// sampleSize is how many people of the map are looked up in the cluster. Even with 64 shards, the
+// sample includes a given shard in 98 of 100 imports.
 const sampleSize = 256
 
 // checkMap compares a map from an earlier run with the file and the cluster.
@@ -56,7 +56,7 @@ func (imp *Importer) checkMap(ctx context.Context) error {
 	return imp.checkSample(ctx, sample)
 }
 
-// compareStrays compares the keys that only the map has with the file's new ones.
+// compareUnmatched returns ErrResaved if the keys that only the map has resemble the file's new keys.
 func (j *Journal) compareStrays(shared *digestSet, fresh *strays) error {
 	var old strays
 	_, err := j.each(func(key []byte, _ cloakroom.Pseudonym, line int) error {
@@ -71,7 +71,7 @@ func (j *Journal) compareStrays(shared *digestSet, fresh *strays) error {
 	return err
 }
 
-// ask finds out which people the cluster has. It reads masked values only.
+// lookUp resolves ids to learn which people the cluster has. It reads only masked values.
 func (imp *Importer) ask(ctx context.Context, ids []cloakroom.Pseudonym) (*client.Resolved, error) {
 	q := client.Query{Form: "masked", Level: cloakroom.Linearizable}
 	for _, f := range imp.cfg.Fields { // the grant may cover any one of them
@@ -95,7 +95,8 @@ func (imp *Importer) checkSample(ctx context.Context, sample []cloakroom.Pseudon
 	if err != nil {
 		return fmt.Errorf("check the map: %w", err)
 	}
-	// One unknown person stops the run only if the grant allows asking for a receipt.
+	// A missing person without a receipt was never erased, and so is lost. If the grant does not allow
+	// asking for receipts, the run stops only when more than half of the sample is missing.
 	lost, unclear := len(got.Unavailable), 0
 	for i, id := range got.Missing {
 		_, _, err := imp.cfg.Server.FilesReceipt(ctx, id)
@@ -115,9 +116,9 @@ func (imp *Importer) checkSample(ctx context.Context, sample []cloakroom.Pseudon
 	return nil
 }
 
-// confirmLost leaves only those ids unavailable that their shard may have lost.
-// In a long answer, they look like the ids of a shard that is down. Asked for
-// alone, such an id gives an error.
+// confirmLost resolves each unavailable id alone, and keeps only the ids that a shard may have lost.
+// A batch answer does not tell them from the ids of a shard that is down. Alone, an id of a shard
+// that is down gives an error.
 func (imp *Importer) confirmLost(ctx context.Context, got *client.Resolved) error {
 	var mu sync.Mutex
 	ids := got.Unavailable

@@ -12,8 +12,8 @@ import (
 	"cloakroom/cmd/cloakroom/rows"
 )
 
-// sendWithout finds the items for which the server has refused a whole body,
-// rejects them and sends the others. It returns the refusal if no item is to blame.
+// handleRefusal finds the items that made the server refuse a whole body. It rejects them and sends
+// the others. It returns the refusal if no item caused it.
 func (s *sender) sendWithout(ctx context.Context, b *batch, items []item, refusal error) error {
 	var p *client.Problem
 	if !errors.As(refusal, &p) {
@@ -40,8 +40,8 @@ func (s *sender) sendWithout(ctx context.Context, b *batch, items []item, refusa
 	case !inItem:
 		s.shrink(s.size)
 	}
-	// The server names only the first malformed item. Taking them out one by one
-	// would send a batch of bad rows once for each row.
+	// The server names only the first malformed item, so split the batch in half. Removing items one
+	// by one would send a batch of bad rows once for each row.
 	half := len(items) / 2
 	if err := s.send(ctx, b, items[:half]); err != nil {
 		return err
@@ -49,8 +49,8 @@ func (s *sender) sendWithout(ctx context.Context, b *batch, items []item, refusa
 	return s.send(ctx, b, items[half:])
 }
 
-// sendAllowed deals with a denied body. A grant decides by domain and fields, so
-// items that agree in both are allowed or denied together.
+// handleDenied splits a denied body by domain and fields, and sends each group alone. A grant decides
+// by these two, so a group is allowed or denied as a whole.
 func (s *sender) sendAllowed(ctx context.Context, b *batch, items []item, refusal error) error {
 	groups := map[needs][]item{}
 	for _, it := range items {
@@ -66,7 +66,7 @@ func (s *sender) sendAllowed(ctx context.Context, b *batch, items []item, refusa
 	}
 	if len(items) == len(b.items) && items[0].needs.domain == 0 && s.imp.deposited.Load()+s.imp.skipped.Load() == 0 {
 		s.imp.sent.Add(-int64(len(items)))
-		return refusal // nothing suggests that the token may deposit at all
+		return refusal // no row has succeeded, so the token may lack the right to deposit
 	}
 	for i := range items {
 		if err := s.refuse(&items[i], "", "denied: the grant does not allow a deposit with these fields in this domain"); err != nil {
@@ -76,8 +76,8 @@ func (s *sender) sendAllowed(ctx context.Context, b *batch, items []item, refusa
 	return nil
 }
 
-// refuseFaulty rejects the items that do not fit the schema, or takes their bad
-// values out. It returns what is left to send.
+// refuseFaulty rejects the items that do not fit the schema, or removes their bad values.
+// It returns the items that are left to send.
 func (s *sender) refuseFaulty(b *batch, items []item, faults []client.Fault) ([]item, error) {
 	byItem := map[int][]client.Fault{}
 	for _, f := range faults {
@@ -95,8 +95,8 @@ func (s *sender) refuseFaulty(b *batch, items []item, faults []client.Fault) ([]
 	return left, nil
 }
 
-// dropValues writes an item again without its faulty fields. It reports whether
-// that mends all faults and leaves a value.
+// dropValues rewrites an item without its faulty fields. It reports whether that removes all faults
+// and leaves at least one value.
 func (s *sender) dropValues(b *batch, it *item, faults []client.Fault) bool {
 	var members, fields map[string]json.RawMessage
 	if json.Unmarshal(b.body[it.from:it.to], &members) != nil || json.Unmarshal(members["fields"], &fields) != nil {
@@ -119,8 +119,8 @@ func (s *sender) dropValues(b *batch, it *item, faults []client.Fault) bool {
 	return true
 }
 
-// refuseItem rejects an item that has failed by itself. An item's problem names no
-// field, so the column of a taken value is known only if the item has one unique field.
+// refuseItem rejects an item that failed while its batch succeeded. The item's error names no field,
+// so the column of a duplicate value is known only if the item has exactly one unique field.
 func (s *sender) refuseItem(it *item, problem error) error {
 	if !errors.Is(problem, cloakroom.ErrValueTaken) {
 		return s.refuse(it, "", printable(reasonOf(problem)))
@@ -137,7 +137,7 @@ func (s *sender) refuseItem(it *item, problem error) error {
 	return s.refuse(it, "", "another person has this row's value of a unique field")
 }
 
-// refuse rejects one item, which stops a strict import.
+// refuse rejects one item. In a strict import it returns ErrStrict.
 func (s *sender) refuse(it *item, column, reason string) error {
 	s.imp.sent.Add(-1)
 	s.imp.reject(rows.Fault{Line: it.line, Column: column, Reason: reason})

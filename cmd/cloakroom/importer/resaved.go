@@ -25,16 +25,16 @@ var (
 // spreadsheetDigits is how many digits of a number a spreadsheet keeps.
 const spreadsheetDigits = 15
 
-// strays are the keys that only the file has, or only the map. A spreadsheet
-// turns a key into a stray on each side, and the two resemble each other.
+// unmatchedKeys summarizes the keys that only the file has, or only the map. A key that a spreadsheet
+// has changed is unmatched on both sides, and the two spellings resemble each other.
 type strays struct {
-	values digestSet       // of what a spreadsheet reads
+	values digestSet       // digests of the keys as a spreadsheet reads them
 	dates  map[string]bool // layouts such as 9/9/99
 
 	formula, number, long, rounded, precise bool
 }
 
-// add notes a key, and returns the digest of what a spreadsheet reads in it.
+// add records a key, and returns the digest of its value as a spreadsheet reads it.
 func (s *strays) add(key []byte, h hasher) digest {
 	text := strings.TrimLeft(string(bytes.TrimSpace(key)), "'+")
 	if len(text) <= len("31. Sept 2000") && !allDigits(text) && dateLike.MatchString(text) {
@@ -85,8 +85,8 @@ func spreadsheetValue(text string) string {
 	return strings.TrimLeft(text[:len(text)-1], "0") + text[len(text)-1:]
 }
 
-// became reports whether a spreadsheet may have turned keys of s into those of
-// other in a way that loses their value.
+// mayHaveBecome reports whether a spreadsheet may have turned keys of s into keys of other, in a way
+// that loses their value.
 func (s *strays) became(other *strays) bool {
 	for layout := range s.dates {
 		if other.dates != nil && !other.dates[layout] {

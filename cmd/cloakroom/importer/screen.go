@@ -12,7 +12,7 @@ import (
 	"cloakroom/cmd/cloakroom/rows"
 )
 
-// ErrOlderNode means that a restore has met a node that could overwrite people.
+// ErrOlderNode means that the node is too old to restore people without overwriting others.
 var ErrOlderNode = errors.New("the node is older than this command, and cannot restore people without overwriting others")
 
 // isOlderNode reports whether a node has refused the check, or "if_absent", as unknown.
@@ -28,9 +28,9 @@ var refusedStates = map[cloakroom.State]string{
 	cloakroom.StateRestricted: "not stored: the source belongs to a stored person with a restriction or an objection",
 }
 
-// screen returns the items of a batch that may be sent. It leaves out the people of the map
-// who are stored or erased, and those whose source must not get a new person. Their values
-// never leave this process.
+// screen asks the node about the items that are in the map or have a source, and returns the items
+// that may be sent. It leaves out the people of the map who are stored or erased, and the rows whose
+// source is blocked or restricted. Their values never leave this process.
 func (s *sender) screen(ctx context.Context, b *batch) ([]item, error) {
 	imp, unclear := s.imp, func(it item) bool { return it.inMap || it.subject != "" }
 	if !slices.ContainsFunc(b.items, unclear) {
@@ -77,8 +77,8 @@ func (s *sender) screen(ctx context.Context, b *batch) ([]item, error) {
 	return items, nil
 }
 
-// dropKnown takes the people whom the cluster has, or has erased, out of the missing and
-// unavailable ones. A resolve does not return a person with a restriction.
+// dropKnown removes the stored and the erased people from got.Missing and got.Unavailable. A stored
+// person can be listed there, because a resolve does not return a person with a restriction.
 func (imp *Importer) dropKnown(ctx context.Context, got *client.Resolved) error {
 	for _, ids := range []*[]cloakroom.Pseudonym{&got.Missing, &got.Unavailable} {
 		var candidates []client.Candidate

@@ -20,15 +20,14 @@ const (
 	seedFile  = len(seedHead) + 2*seedBytes + 1
 )
 
-// loadSeed reads the seed of an unfinished import, or makes one that is on
-// disk when it returns.
+// loadSeed reads the seed of an unfinished import, or creates a new seed and syncs it to disk.
 func loadSeed(path string, random io.Reader) (seed []byte, resumed bool, err error) {
 	text, err := os.ReadFile(path)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 	case err != nil:
 		return nil, false, err
-	case len(text) < seedFile: // it was never on disk as a whole, so nothing was sent under it
+	case len(text) < seedFile: // the file was never complete, so nothing was sent with that seed
 	default:
 		digits, ok := strings.CutPrefix(strings.TrimSuffix(string(text), "\n"), seedHead)
 		seed, err := hex.DecodeString(digits)

@@ -19,8 +19,8 @@ import (
 	"cloakroom/cmd/cloakroom/rows"
 )
 
-// maxAttempts bounds how often one body is sent because single items of it
-// could not be done; what concerns the whole request, the client retries.
+// maxAttempts limits how often a body is sent while single items fail temporarily. The client itself
+// retries failures of the whole request.
 const maxAttempts = 6
 
 // sender delivers batches, one after the other.
@@ -31,9 +31,9 @@ type sender struct {
 	out     []byte // rows of the map
 }
 
-// deliver sends a batch until every row of it is deposited or rejected, or
-// stops the import. Once begun, it does not stop when ctx ends: what is in
-// flight may have been done, and the map should say so.
+// deliver sends a batch until every row is deposited or rejected. After any other error it stops the
+// import. Once it has begun sending, it ignores the end of ctx: a request in flight may take effect,
+// and the map must record that.
 func (s *sender) deliver(ctx context.Context, b *batch) (finished bool) {
 	if ctx.Err() != nil {
 		return false
@@ -53,8 +53,8 @@ func (s *sender) deliver(ctx context.Context, b *batch) (finished bool) {
 	return err == nil
 }
 
-// send sends these items of a batch, in pieces if the server wants smaller
-// bodies, and without those it refuses.
+// send sends the given items of a batch. It splits them if the server wants smaller bodies, and
+// leaves out the items that the server refuses.
 func (s *sender) send(ctx context.Context, b *batch, items []item) error {
 	if len(items) == 0 {
 		return nil
@@ -81,8 +81,8 @@ func (s *sender) send(ctx context.Context, b *batch, items []item) error {
 	return s.sendWithout(ctx, b, items, err)
 }
 
-// inParallel makes n calls that the API cannot take as a batch, eight at a time.
-// It stops at the first error.
+// inParallel runs call for 0 to n-1, eight at a time, and stops at the first error. It is for
+// requests that have no batch form in the API.
 func inParallel(n int, call func(i int) error) error {
 	const width = 8
 	failed, fail := context.WithCancelCause(context.Background())
@@ -112,9 +112,8 @@ func (s *sender) shrink(size int) {
 	}
 }
 
-// post sends one body, and the same body under the same key again while
-// single items of it could not be done: those that were done are only replayed
-// then, whoever drew their pseudonym.
+// post sends one body. While single items fail temporarily, it sends the same body again with the same
+// idempotency key. The server then replays the finished items, whichever side chose their pseudonyms.
 func (s *sender) post(ctx context.Context, key string, body []byte, b *batch, items []item) error {
 	for attempt := 1; ; attempt++ {
 		var later, fatal error
@@ -161,13 +160,13 @@ func (s *sender) post(ctx context.Context, key string, body []byte, b *batch, it
 	}
 }
 
-// ours reports whether a conflict can only be with an earlier attempt of our
-// own: nobody else can know a pseudonym that comes from the journal's seed.
+// isOwnWrite reports whether err is a conflict with an earlier attempt of this import. No other
+// caller can know a pseudonym that comes from the journal's seed.
 func (s *sender) ours(err error) bool {
 	return s.imp.cfg.Journal != nil && (errors.Is(err, cloakroom.ErrConflict) || exists(err))
 }
 
-// exists reports whether an item was refused because its pseudonym has a person.
+// exists reports whether an item was refused because a person is stored under its pseudonym.
 func exists(err error) bool {
 	return errors.Is(err, cloakroom.ErrVersion) || errors.Is(err, cloakroom.ErrHeld)
 }
@@ -179,7 +178,7 @@ func transient(err error) bool {
 		(p.Status == http.StatusServiceUnavailable || p.Status == http.StatusGatewayTimeout || p.Status == http.StatusTooManyRequests)
 }
 
-// reasonOf returns what a problem says, without the request id.
+// reasonOf returns the title of a server's problem, which has no request id, or else err's text.
 func reasonOf(err error) string {
 	var p *client.Problem
 	if errors.As(err, &p) && p.Title != "" {
@@ -188,7 +187,7 @@ func reasonOf(err error) string {
 	return err.Error()
 }
 
-// printable makes one short line of a text that came from the server.
+// printable reduces a text from the server to one printable line of at most 200 bytes.
 func printable(text string) string {
 	text = strings.Map(func(r rune) rune {
 		if !unicode.IsPrint(r) {
@@ -199,7 +198,7 @@ func printable(text string) string {
 	return strings.ToValidUTF8(text[:min(len(text), 200)], "")
 }
 
-// note records a deposited row, and puts its line of the map into out.
+// recordDeposit records a deposited row, and appends its line for the map to s.out.
 func (s *sender) note(b *batch, it *item, id cloakroom.Pseudonym) {
 	it.id = id
 	b.tieLater(it)
@@ -223,7 +222,7 @@ func (s *sender) note(b *batch, it *item, id cloakroom.Pseudonym) {
 	s.out = append(s.out, '\n')
 }
 
-// writeOut writes out to the map.
+// writeOut writes s.out to the journal, or else to Config.Out.
 func (s *sender) writeOut() error {
 	if len(s.out) == 0 {
 		return nil

@@ -13,15 +13,15 @@ import (
 // ErrUntied means that all people are stored, but not all have their source.
 var ErrUntied = errors.New("some sources were not tied")
 
-// tieLater notes that a person is stored and can get their source.
+// tieLater queues a stored person's source for [Importer.tie], if the item has one.
 func (b *batch) tieLater(it *item) {
 	if it.subject != "" {
 		b.ties = append(b.ties, *it)
 	}
 }
 
-// tie gives the stored people of a batch their sources. The map does not record
-// ties, so every run repeats them, which changes nothing.
+// tie ties the sources of a batch to their stored people. The map does not record ties, so every run
+// repeats them. A repeated tie changes nothing.
 func (imp *Importer) tie(ctx context.Context, items []item) error {
 	items = imp.tieTogether(ctx, items)
 	return inParallel(len(items), func(i int) error {
@@ -53,8 +53,8 @@ func (imp *Importer) tie(ctx context.Context, items []item) error {
 	})
 }
 
-// tieTogether ties what the server can tie in batches, and returns the other items. After an
-// error, as from an older node, it returns all: the single calls then say what is wrong.
+// tieTogether ties sources with one batch call, and returns the items that were not tied. After an
+// error, as from an older node, it returns all items, and the single calls then report the cause.
 func (imp *Importer) tieTogether(ctx context.Context, items []item) (rest []item) {
 	if len(items) == 0 {
 		return nil

@@ -5,8 +5,8 @@ import (
 	"net"
 )
 
-// APIAddress returns where services reach the API. Nobody can dial 0.0.0.0, so the host
-// that other nodes dial takes its place.
+// APIAddress returns the address at which services reach the API. An unspecified host such as 0.0.0.0
+// cannot be dialled, so the host of cluster.advertise replaces it.
 func (f *File) APIAddress() string {
 	host, port, _ := net.SplitHostPort(f.API.Advertise)
 	known, _, err := net.SplitHostPort(f.Cluster.Advertise)
@@ -16,7 +16,7 @@ func (f *File) APIAddress() string {
 	return f.API.Advertise
 }
 
-// ListenAt replaces api.listen, and api.advertise unless the file names that.
+// ListenAt overrides api.listen, and also api.advertise unless the file sets that key.
 func (f *File) ListenAt(listen string) error {
 	if f.API.TLS == "" && !f.TLSFiles() && !loopback(listen) {
 		return fmt.Errorf("beyond the loopback interface, tokens and values would travel in clear: add `tls: internal` under api in %s", f.Path)

@@ -10,7 +10,7 @@ import (
 	"cloakroom"
 )
 
-// addresses reads addresses that can be dialled, by node.
+// addresses parses NAME=HOST:PORT pairs into a map. Each address must be one that can be dialled.
 func addresses(into *map[string]string) value {
 	return bind(into, "one text with NAME=HOST:PORT for each node, separated by spaces or commas", func(text string) (map[string]string, error) {
 		all := map[string]string{}
@@ -26,12 +26,12 @@ func addresses(into *map[string]string) value {
 	})
 }
 
-// maxHosts bounds the further names in a certificate.
+// maxHosts limits the additional names in a certificate.
 const maxHosts = 32
 
 var hostName = regexp.MustCompile(`^[a-z0-9][a-z0-9_-]{0,62}(\.[a-z0-9][a-z0-9_-]{0,62})*$`)
 
-// hosts reads names for a certificate.
+// hosts parses the additional DNS names and IP addresses for a certificate.
 func hosts(into *[]string) value {
 	want := fmt.Sprintf("one text with up to %d DNS names or IP addresses, without ports, separated by spaces or commas", maxHosts)
 	return bind(into, want, func(text string) ([]string, error) {

@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// check notes what is missing, and what does not fit together.
+// check records the required keys that are missing, and the settings that contradict each other.
+// It also fills in the defaults that depend on other keys.
 func (p *reader) check() {
 	f := p.file
 	for _, key := range p.order {
@@ -15,7 +16,7 @@ func (p *reader) check() {
 		}
 	}
 	if len(p.faults) > 0 && len(f.lines) == 0 {
-		return // nothing could be read: the rest would only repeat that
+		return // no key could be read, so further faults would be noise
 	}
 	p.checkTLS()
 	p.checkBrowser()
@@ -83,7 +84,7 @@ func (p *reader) faulty(key string) bool {
 	return false
 }
 
-// checkAdvertise makes sure that there is an address to dial.
+// checkAdvertise checks that the other nodes have an address that they can dial.
 func (p *reader) checkAdvertise() {
 	f := p.file
 	host, port := split(f.Cluster.Advertise)
@@ -95,7 +96,7 @@ func (p *reader) checkAdvertise() {
 	}
 }
 
-// checkPorts finds listeners that would take each other's place.
+// checkPorts records the listeners that would use the same port.
 func (p *reader) checkPorts() {
 	keys := []string{"api.listen", "operator.listen", "cluster.listen", "browser.listen"}
 	listen := []string{p.file.API.Listen, p.file.Operator.Listen, p.file.Cluster.Listen, p.file.Browser.Listen}
@@ -133,7 +134,7 @@ func everywhere(listen string) bool {
 	return isEverywhere(host)
 }
 
-// isEverywhere reports whether a host stands for every address of a machine.
+// isUnspecified reports whether host means all addresses of the machine, as 0.0.0.0 does.
 func isEverywhere(host string) bool {
 	ip := net.ParseIP(host)
 	return host == "" || ip != nil && ip.IsUnspecified()

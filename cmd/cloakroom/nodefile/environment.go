@@ -16,8 +16,8 @@ const envTag = "!env"
 
 var variable = regexp.MustCompile(`\$\{[A-Za-z_][A-Za-z0-9_]*\}`)
 
-// valueText returns the text of a value, with variables replaced if it has the tag.
-// What a variable holds is not read as YAML, and not searched for further variables.
+// valueText returns the text of a value. With the tag !env it replaces the variables. A variable's
+// content is not parsed as YAML, and not searched for further variables.
 func valueText(node ast.Node) (text string, err error) {
 	tag, tagged := node.(*ast.TagNode)
 	if tagged && tag.Start.Value == envTag {

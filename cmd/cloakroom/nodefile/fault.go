@@ -7,14 +7,14 @@ import (
 	"strings"
 )
 
-// Fault is one thing that is wrong with a file.
+// Fault is one error in a configuration file.
 type Fault struct {
-	Line int    // from 1; 0: not of one line
-	Key  string // "" if it is about none
+	Line int    // from 1; 0 if the fault has no line
+	Key  string // "" if the fault concerns no key
 	Text string // what is wrong, and what is expected
 }
 
-// String is "line 7: api.listen: …".
+// String formats the fault as in "line 7: api.listen: …".
 func (f Fault) String() string {
 	var b strings.Builder
 	if f.Line > 0 {
@@ -26,15 +26,15 @@ func (f Fault) String() string {
 	return b.String() + f.Text
 }
 
-// Faults is an error: everything that is wrong with a file.
+// Faults is the error that lists all faults of a file.
 type Faults struct {
 	Path string
-	List []Fault // by line, those of no line last
+	List []Fault // sorted by line; faults without a line come last
 	// LogFormat is log.format, as far as the file could be read.
 	LogFormat string
 }
 
-// Error says how many there are; [Faults.Lines] lists them.
+// Error returns the number of faults. [Faults.Lines] lists them.
 func (f Faults) Error() string {
 	if len(f.List) == 1 {
 		return f.Path + " has a fault"

@@ -1,12 +1,11 @@
-// Package nodefile reads the configuration file of a node: one YAML document,
-// every key of which stands in one table with its default, what it means and
-// how its text is checked. The reference in docs/configuration.md is made from
-// the same table.
+// Package nodefile reads the configuration file of a node, which is one YAML document.
 //
-// It reports all faults of a file together, each with its line. It holds no
-// secret: tokens, shares and keys never stand in a configuration file. What a
-// value is taken for is decided elsewhere; nothing here is safe to change
-// while somebody else reads it.
+// [Read] returns a [File] with the defaults filled in, or [Faults] with all errors of the file and
+// their lines. [File.Compare] lists the changes for a reload. One table in setting.go has every key
+// with its default, description and parser. [Reference] generates docs/configuration.md from it.
+//
+// A configuration file never holds tokens, shares or keys. The package only parses and checks
+// values; the caller applies them. A File must not be changed while another goroutine reads it.
 package nodefile
 
 import (
@@ -20,10 +19,9 @@ import (
 // MaxBytes bounds a configuration file.
 const MaxBytes = 64 << 10
 
-// File is what stands in a configuration file, defaults filled in. Paths are
-// absolute, or relative to where the file is if [Parse] was told where that is.
+// File is a parsed configuration file, with defaults filled in. [Parse] makes the paths in it absolute.
 type File struct {
-	Path string // of the file itself, as it was named
+	Path string // of the file itself, as the caller gave it
 
 	Node struct {
 		Name, Zone string
@@ -34,12 +32,12 @@ type File struct {
 		Advertise string   // URL or host:port for callers; may be empty
 		TLS       string   // "internal" or ""; "" with a certificate, or without TLS
 		Cert, Key string   // PEM files
-		Names     []string // further hosts in the internal certificate
+		Names     []string // additional hosts in the internal certificate
 		Linger    time.Duration
 	}
 	Browser struct {
 		Listen    string // host:port; "": off
-		Cert, Key string // PEM files; "": as the API
+		Cert, Key string // PEM files; "" means the API's certificate
 	}
 	Operator struct {
 		Listen string // host:port, or unix:/path
@@ -49,7 +47,7 @@ type File struct {
 		Moved             map[string]string // host:port by node
 		Replication       int
 		Shards            int
-		Installs          int // at the same time, to one node
+		Installs          int // replicas that one node receives at the same time
 		DeadAfter         time.Duration
 		HandoverWindow    time.Duration
 	}
@@ -75,26 +73,23 @@ type File struct {
 		Format string // "text" or "json"
 	}
 
-	lines map[string]int // of the keys that stand in the file
+	lines map[string]int // the line of each key that the file sets
 }
 
-// Given returns the line of a key such as "cluster.shards", and whether it
-// stands in the file at all: a setting of the whole cluster that a joining
-// node leaves out is taken from the cluster.
+// Given returns the line of a key such as "cluster.shards", and whether the file sets it. A joining
+// node takes the cluster-wide settings that its file leaves out from the cluster.
 func (f *File) Given(key string) (line int, given bool) {
 	line, given = f.lines[key]
 	return line, given
 }
 
-// TLSFiles reports whether the front door has a certificate of its own.
+// TLSFiles reports whether api.tls names certificate files.
 func (f *File) TLSFiles() bool { return f.API.Cert != "" }
 
-// OperatorSocket returns the path of the unix socket of the operator listener,
-// "" if it is a TCP one.
+// OperatorSocket returns the path of the operator port's unix socket, or "" if the port is TCP.
 func (f *File) OperatorSocket() string { return socketOf(f.Operator.Listen) }
 
-// Read reads the file at path. The error is [Faults] if the file could be read
-// and is not right.
+// Read reads and parses the file at path. The error is [Faults] if the file is readable but invalid.
 func Read(path string) (*File, error) {
 	in, err := os.Open(path)
 	if err != nil {
@@ -111,8 +106,8 @@ func Read(path string) (*File, error) {
 	return Parse(path, text)
 }
 
-// Parse reads text, which stands in the file at path. Relative paths in it are
-// taken from the folder of that file.
+// Parse parses text as the content of the file at path. Relative paths in the text are resolved
+// against that file's folder.
 func Parse(path string, text []byte) (*File, error) {
 	f := &File{Path: path, lines: map[string]int{}}
 	p := &reader{file: f, settings: map[string]*setting{}, sections: map[string]bool{}}
@@ -131,7 +126,7 @@ func Parse(path string, text []byte) (*File, error) {
 	return f, nil
 }
 
-// anchor makes the paths absolute.
+// resolvePaths makes the paths absolute.
 func (f *File) anchor() error {
 	folder, err := filepath.Abs(filepath.Dir(f.Path))
 	if err != nil {

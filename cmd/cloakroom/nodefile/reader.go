@@ -12,12 +12,12 @@ import (
 	"cloakroom/cmd/cloakroom/charset"
 )
 
-// reader walks a document and notes what is wrong with it.
+// reader walks a YAML document, fills in a File, and collects the faults.
 type reader struct {
 	file     *File
 	settings map[string]*setting
 	sections map[string]bool // keys that have others below them
-	order    []string        // of the settings
+	order    []string        // the keys of settings, in the table's order
 	faults   []Fault
 }
 
@@ -28,7 +28,7 @@ func (p *reader) add(s *setting) {
 		p.sections[s.key[:at]] = true
 	}
 	if s.preset != "" && s.value.set(s.preset) != nil {
-		panic("nodefile: the default of " + s.key + " is not valid") // a slip in the table
+		panic("nodefile: the default of " + s.key + " is not valid") // a mistake in the table
 	}
 }
 
@@ -62,7 +62,7 @@ func (p *reader) document(text []byte) bool {
 	return true
 }
 
-// invisible names the first character that looks like a space but breaks YAML.
+// checkSpaces records the first line with a character that looks like a space but breaks YAML.
 func (p *reader) invisible(text string) {
 	for i, line := range strings.Split(text, "\n") {
 		line, _, _ = strings.Cut(line, "#")
@@ -73,8 +73,7 @@ func (p *reader) invisible(text string) {
 	}
 }
 
-// syntax notes why the text is no YAML. The library's own message would quote
-// the file.
+// syntax records a YAML syntax error. It avoids the library's full message, which quotes the file.
 func (p *reader) syntax(err error) {
 	var fault yaml.Error
 	if !errors.As(err, &fault) || fault.GetToken() == nil || fault.GetToken().Position == nil {
@@ -84,7 +83,7 @@ func (p *reader) syntax(err error) {
 	p.fault(fault.GetToken().Position.Line, "", "this is not YAML: "+fault.GetMessage())
 }
 
-// section reads the keys below one, "" for those of the document.
+// section reads the keys below key, which is "" for the top level.
 func (p *reader) section(key string, node ast.Node) {
 	if _, empty := node.(*ast.NullNode); empty {
 		return
@@ -129,7 +128,7 @@ func (p *reader) entry(section string, entry *ast.MappingValueNode) {
 	p.value(line, s, entry.Value)
 }
 
-// twice notes a key that was there before.
+// isDuplicate records a fault and returns true if key was seen before. Otherwise it saves the line.
 func (p *reader) twice(line int, key string) bool {
 	_, before := p.file.lines[key]
 	if before {
@@ -142,7 +141,7 @@ func (p *reader) twice(line int, key string) bool {
 
 func (p *reader) value(line int, s *setting, node ast.Node) {
 	text, err := valueText(node)
-	if strings.ContainsRune(text, utf8.RuneError) { // what the parser makes of other encodings
+	if strings.ContainsRune(text, utf8.RuneError) { // the YAML parser turns other encodings into U+FFFD
 		p.fault(line, s.key, "is not UTF-8: save the file as UTF-8")
 		return
 	}
@@ -157,7 +156,7 @@ func (p *reader) value(line int, s *setting, node ast.Node) {
 	}
 }
 
-// scalar returns the text of a plain value, as it stands in the file.
+// scalar returns the text of a plain value, as written in the file.
 func scalar(node ast.Node) (string, bool) {
 	switch node := node.(type) {
 	case *ast.StringNode:
@@ -175,8 +174,8 @@ func lineOf(node ast.Node) int {
 	return 0
 }
 
-// Meant guesses which of the known keys was meant: one with the same last part
-// elsewhere, or one that is nearly the same. It returns "" or ": did you mean …?".
+// Meant suggests a known key for a misspelt one: a key with the same last part, or a key that is one
+// edit away. It returns "" or ": did you mean …?".
 func Meant(key string, known []string) string {
 	last := key[strings.LastIndexByte(key, '.')+1:]
 	for _, one := range known {
@@ -187,7 +186,7 @@ func Meant(key string, known []string) string {
 	return ""
 }
 
-// meant guesses which key or section was meant.
+// suggest is like [Meant], but also suggests sections.
 func (p *reader) meant(key string) string {
 	if text := Meant(key, p.order); text != "" {
 		return text
@@ -200,7 +199,7 @@ func (p *reader) meant(key string) string {
 	return ""
 }
 
-// nearly reports whether one insertion, deletion or replacement makes b of a.
+// oneEditApart reports whether one insertion, deletion or replacement turns a into b.
 func nearly(a, b string) bool {
 	if len(a) > len(b) {
 		a, b = b, a

@@ -5,8 +5,7 @@ import (
 	"strings"
 )
 
-// Reference returns the description of every key, as docs/configuration.md
-// has it.
+// Reference returns the content of docs/configuration.md, which describes every key.
 func Reference() []byte {
 	var b strings.Builder
 	b.WriteString(referenceHead)

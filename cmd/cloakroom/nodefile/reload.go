@@ -2,9 +2,8 @@ package nodefile
 
 import "slices"
 
-// Compare returns what is different in next: keys that a running node takes
-// over, and keys that take a restart. Certificates count as changed always,
-// since what matters is the content of their files.
+// Compare returns the keys that differ in next: those that a running node applies, and those that
+// need a restart. It compares only the paths of certificates, not the content of their files.
 func (f *File) Compare(next *File) (taken, restart []string) {
 	before, after := settings(f), settings(next)
 	texts := map[string]string{}
@@ -23,8 +22,7 @@ func (f *File) Compare(next *File) (taken, restart []string) {
 	return taken, restart
 }
 
-// Shared reports whether a key is the same on all nodes, so that one node's file
-// can't change it.
+// Shared reports whether a key is cluster-wide, so that one node's file cannot change it.
 func Shared(key string) bool {
 	return slices.ContainsFunc(settings(new(File)), func(s setting) bool { return s.key == key && s.shared })
 }

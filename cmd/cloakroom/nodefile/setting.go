@@ -6,15 +6,14 @@ import "time"
 type setting struct {
 	key    string // "cluster.shards"
 	value  value
-	preset string // the default, as it would be written; "" is none
-	needed bool   // must stand in the file
+	preset string // as it would be written in the file; "" for none
+	needed bool   // the file must set it
 	shared bool   // the same on all nodes, chosen by `node init`
-	reload bool   // SIGHUP takes it over
+	reload bool   // SIGHUP applies it
 	doc    string // one or two sentences
 }
 
-// settings binds every key to its place in f. The order is that of the
-// reference.
+// settings returns the table of all keys, each bound to its field in f, in the order of the reference.
 func settings(f *File) []setting {
 	return []setting{
 		{key: "node.name", value: name(&f.Node.Name), needed: true,
@@ -116,7 +115,7 @@ var sectionDocs = [...]struct{ name, doc string }{
 	{"log", "The log of the node itself; it never holds a value."},
 }
 
-// later are keys of the design that this version has nothing behind.
+// isReserved reports whether key is planned, but not implemented in this version.
 func later(key string) bool {
 	switch key {
 	case "api.cors", "recovery.snapshot_every", "recovery.retention", "audit.retention":

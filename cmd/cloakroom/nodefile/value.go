@@ -13,17 +13,17 @@ import (
 	"cloakroom/internal/duration"
 )
 
-// value reads the text of one key into its place.
+// value parses the text of one key into a field of File.
 type value struct {
-	want string // what is expected, for the reference and the faults
+	want string // describes the valid texts, for the reference and for faults
 	set  func(text string) error
-	text func() string // what is there, in some form that is good to compare
+	text func() string // the field's current value, in a form that can be compared
 }
 
-// An error of set is [errWant] if what was expected says all there is to say.
+// errWant is the error of value.set when value.want explains the fault well enough.
 var errWant = errors.New("not what is expected")
 
-// bind makes a value of the place it has and how its text is read.
+// bind returns a value that parses a text with parse, and stores the result in *into.
 func bind[T any](into *T, want string, parse func(text string) (T, error)) value {
 	return value{want, func(text string) error {
 		v, err := parse(text)
@@ -34,7 +34,7 @@ func bind[T any](into *T, want string, parse func(text string) (T, error)) value
 	}, func() string { return fmt.Sprint(*into) }}
 }
 
-// matching takes a text as it is if it is valid.
+// matching returns a value that stores a valid text unchanged.
 func matching(into *string, want string, valid func(text string) bool) value {
 	return bind(into, want, func(text string) (string, error) {
 		if !valid(text) {
@@ -48,7 +48,7 @@ func name(into *string) value {
 	return matching(into, "1 to 64 lower-case letters, digits, '_', '-' and '.', a letter first", cloakroom.ValidName)
 }
 
-// optional takes an empty text for what is not given.
+// optional makes v ignore an empty text.
 func optional(v value) value {
 	set := v.set
 	v.set = func(text string) error {
@@ -86,8 +86,8 @@ func wantOne(of []string) string {
 	return strings.Join(of[:len(of)-1], ", ") + " or " + of[len(of)-1]
 }
 
-// mode reads recovery.mode. periodic is in the design and not built: to take it for
-// another would lose what somebody trusts to be on disk, or write what was not to be.
+// mode parses recovery.mode. It refuses "periodic", which is planned but not implemented. Treating it
+// as "none" would lose data that the user expects on disk, and as "continuous" would write too much.
 func mode(into *string) value {
 	return bind(into, "continuous or none", func(text string) (string, error) {
 		switch text {
@@ -135,7 +135,7 @@ func timeSpan(into *time.Duration, from, to time.Duration) value {
 	})
 }
 
-// short writes a duration the way people write it into the file.
+// formatDuration formats d without trailing zero units, as in "10m".
 func short(d time.Duration) string {
 	text := d.String()
 	if rest, whole := strings.CutSuffix(text, "m0s"); whole {
@@ -192,7 +192,7 @@ func validHostPort(text string) bool {
 	return err == nil && strconv.FormatUint(n, 10) == port
 }
 
-// maxSocketPath is what fits the address of a unix socket.
+// maxSocketPath is the longest path that fits into a unix socket address.
 const maxSocketPath = 107
 
 func hostPortOrSocket(into *string) value {

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Backslash says what a backslash in CSV or TSV is.
+// Backslash is the meaning of a backslash in a CSV or TSV file.
 type Backslash uint8
 
 // The meanings of a backslash.
@@ -15,15 +15,15 @@ const (
 	backslashUnclear
 )
 
-// separators can stand between cells.
+// separators are the characters that may separate cells.
 const separators = ",;\t|"
 
-// backslashes collects the evidence of a file.
+// backslashStats collects the evidence for the meaning of backslashes in a file.
 type backslashes struct {
 	null    bool // a cell is \N
-	quote   bool // \" stands where RFC 4180 allows no quote
-	escape  bool // there is something to unescape
-	foreign bool // no database would have written one of them
+	quote   bool // \" occurs where RFC 4180 allows no quote
+	escape  bool // the file has a valid escape sequence
+	foreign bool // the file has a backslash that no database would write
 }
 
 func (s *backslashes) add(lines []byte) {
@@ -60,7 +60,7 @@ func (s *backslashes) meaning(comma byte) Backslash {
 	return BackslashText
 }
 
-// scanEscaped reads a cell in which a backslash protects the next byte.
+// scanEscaped reads a cell in which a backslash escapes the next byte.
 func (c *CSV) scanEscaped(at int) (next, lines int, end bool, outcome scan) {
 	data, from := c.buf.data, len(c.text)
 	inQuotes := !c.noQuotes && at < len(data) && data[at] == '"'

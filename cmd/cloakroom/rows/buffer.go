@@ -8,13 +8,13 @@ import (
 // buffer is a window on the file, big enough for one record.
 type buffer struct {
 	src    io.Reader
-	data   []byte // what is read and not yet used
+	data   []byte // bytes that are read but not yet consumed
 	all    []byte // the memory behind data
 	offset int64  // of data[0] in the file
 	err    error  // from src; io.EOF at the end
 }
 
-// window is how much is asked of the file in one read, in bytes.
+// window is the initial size of a buffer, in bytes.
 const window = 256 << 10
 
 func newBuffer(src io.Reader) *buffer { return &buffer{src: src, all: make([]byte, window)} }
@@ -34,13 +34,13 @@ func (b *buffer) start() error {
 	return nil
 }
 
-// fill reads more behind data and reports whether there was more.
+// fill appends more bytes to data, and reports whether it got any.
 func (b *buffer) fill() bool {
 	if b.err != nil {
 		return false
 	}
 	room := len(b.all) - len(b.data)
-	if room < len(b.all)/2 { // few records are longer than half of the memory
+	if room < len(b.all)/2 { // grow, which is rare: few records fill half of the buffer
 		b.all = append(make([]byte, 0, 2*len(b.all)), b.data...)[:2*len(b.all)]
 	} else {
 		copy(b.all, b.data)
@@ -53,14 +53,14 @@ func (b *buffer) fill() bool {
 	return n > 0
 }
 
-// use drops the first n bytes.
+// consume drops the first n bytes of data.
 func (b *buffer) use(n int) {
 	b.data = b.data[n:]
 	b.offset += int64(n)
 }
 
-// line returns the length of the first line of data, its line end included,
-// and reading on as needed. ok is false if the line is longer than MaxRecord.
+// line returns the length of the first line of data, including its line end. It reads more as needed.
+// ok is false if the line is longer than MaxRecord.
 func (b *buffer) line() (n int, ok bool) {
 	for from := 0; ; {
 		if i := bytes.IndexByte(b.data[from:], '\n'); i >= 0 {

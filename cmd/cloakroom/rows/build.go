@@ -34,7 +34,7 @@ func trim(text []byte) []byte {
 	return bytes.TrimFunc(text, func(r rune) bool { return unicode.IsSpace(r) || r == '\ufeff' || r == '\u200b' })
 }
 
-// build makes a row of the slots. noKey is the reason for a row without a key.
+// build fills row from the slots. noKey is the fault's reason if the key is empty.
 func (m *mapping) build(row *Row, noKey string) error {
 	if s := m.key; s != nil {
 		switch {
@@ -71,10 +71,10 @@ func (m *mapping) build(row *Row, noKey string) error {
 	return nil
 }
 
-// closing signs in a template belong to the slot before them.
+// closing lists the punctuation in a template that belongs to the preceding slot.
 const closing = `)]>"'”»`
 
-// join fills in a template. An empty slot drops the text before it and its closing signs.
+// join fills in a template. An empty slot also drops the text before it and its closing punctuation.
 func (m *mapping) join(t *template, row *Row) []byte {
 	for _, s := range t.slots {
 		if s.bad != "" {

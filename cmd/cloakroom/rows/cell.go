@@ -25,7 +25,8 @@ var (
 	rounded = regexp.MustCompile(`^\d([.,]\d+)?[Ee]\+\d\d+$`)
 )
 
-// setCell puts a cell into a slot, without what was added to keep it text.
+// setCell puts a cell into a slot. It strips the apostrophe or ="…" that kept the cell a text in a
+// spreadsheet, and marks values that a program has damaged as bad.
 func (t *table) setCell(s *slot, cell []byte) {
 	cell = trim(cell)
 	switch n := len(cell); {
@@ -59,7 +60,8 @@ func (t *table) setCell(s *slot, cell []byte) {
 	}
 }
 
-// nullWord knows exact spellings only, because Null and Nan are names.
+// nullWord reports whether text is a program's word for a missing value. It matches exact spellings
+// only, because Null and Nan are names.
 func nullWord(text []byte) bool {
 	switch string(text) {
 	case "NULL", "(null)", "(NULL)", "[NULL]", "<null>", "NaN", "<NA>":
@@ -76,9 +78,9 @@ func Rounded(text []byte) bool {
 	return n > 4 && (text[n-3] == '+' || text[n-4] == '+') && rounded.Match(text)
 }
 
-// NeedsApostrophe reports whether a spreadsheet could take text for a formula, or
-// an import for a missing or damaged value. It looks past apostrophes, so that
-// adding one to such a text can always be undone.
+// NeedsApostrophe reports whether a spreadsheet could mistake text for a formula, or an import could
+// mistake it for a missing or damaged value. It skips leading apostrophes, so that an added
+// apostrophe can always be removed again.
 func NeedsApostrophe(text []byte) bool {
 	text = bytes.TrimLeftFunc(text, func(r rune) bool { return r == '\'' || unicode.IsSpace(r) })
 	first, _ := utf8.DecodeRune(text)

@@ -5,18 +5,18 @@ import (
 	"io"
 )
 
-// CSV reads records. What it accepts, it reads as encoding/csv does: lines end
-// with LF or CRLF, empty lines are skipped, CRLF inside quotes becomes LF. It
-// differs in what it does about a broken record: it is bounded by [MaxRecord],
-// and reading goes on with the line after the one the record began on, so that
-// a quote that is never closed costs one row and not the rest of the file.
+// CSV reads records. It reads valid input as encoding/csv does: lines end with LF or CRLF, empty lines
+// are skipped, and CRLF inside quotes becomes LF.
+//
+// It differs for broken records. A record is limited to [MaxRecord], and after a fault reading
+// continues on the record's second line. So an unclosed quote loses one row, not the rest of the file.
 type CSV struct {
 	buf   *buffer
 	comma byte
 
 	// Deviations from RFC 4180:
 	lenient  bool // spaces may surround a quoted cell, and TSV may have quotes inside a plain one
-	escapes  bool // a backslash protects the next byte
+	escapes  bool // a backslash escapes the next byte
 	noQuotes bool // with escapes: a quote is an ordinary character
 
 	line   int // of data[0], from 1
@@ -26,14 +26,14 @@ type CSV struct {
 	rewind int // bytes of the last record that Rewind gives back
 }
 
-// span is a cell: a piece of text, or of the file.
+// span locates a cell in CSV.text or in the buffer.
 type span struct {
 	from, to int
-	unquoted bool // in CSV.text
+	unquoted bool // in CSV.text, not in the buffer
 }
 
-// NewCSV starts reading records whose cells are separated by comma, a single
-// byte that is no quote and no line end.
+// NewCSV returns a reader of records whose cells are separated by comma. The separator must not be
+// a quote or a line end.
 func NewCSV(src io.Reader, comma byte) (*CSV, error) {
 	c := &CSV{buf: newBuffer(src), comma: comma, line: 1}
 	if err := c.buf.start(); err != nil {
@@ -42,17 +42,17 @@ func NewCSV(src io.Reader, comma byte) (*CSV, error) {
 	return c, nil
 }
 
-// Offset returns how many bytes of the file are used.
+// Offset returns how many bytes of the file are consumed.
 func (c *CSV) Offset() int64 { return c.buf.offset }
 
-// The outcomes of scanning a record.
+// scan is the outcome of scanning a record.
 type scan uint8
 
 const (
 	scanDone     scan = iota
-	scanMore          // the record goes on behind the window
+	scanMore          // the record continues beyond the buffer
 	scanBare          // a quote inside a cell that does not begin with one
-	scanQuote         // text behind the closing quote
+	scanQuote         // text after the closing quote
 	scanUnclosed      // the file ends inside quotes
 )
 
@@ -62,9 +62,9 @@ var scanReasons = map[scan]string{
 	scanUnclosed: "a quote is opened and never closed",
 }
 
-// Record returns the cells of the next record and the line it begins on. A
-// *[Fault] has no column name; cell is its position then. The cells live until
-// the next call.
+// Record returns the cells of the next record and the line on which it begins. If the error is a
+// *[Fault], it has no column name, and cell is the position of the faulty cell. The cells are valid
+// until the next call.
 func (c *CSV) Record() (cells [][]byte, line, cell int, err error) {
 	for {
 		n, ok := c.buf.line()
@@ -158,15 +158,14 @@ func (c *CSV) quoted() (cells [][]byte, line, cell int, err error) {
 	return c.cells, line, 0, nil
 }
 
-// Rewind goes back to the line after the one the last record began on, if the
-// record had more than one. A caller that refuses such a record does this: the
-// quotes that held it together were probably not meant to. The cells of the
-// record are no longer valid then.
+// Rewind goes back to the second line of the last record, if that had several lines. Call it after
+// rejecting such a record, because a stray quote has probably joined separate rows. The record's
+// cells are invalid afterwards.
 func (c *CSV) Rewind() {
 	if c.rewind == 0 {
 		return
 	}
-	// The window still holds the record: data only ever moves in fill.
+	// The buffer still holds the record, because only fill moves data.
 	at := len(c.buf.all) - cap(c.buf.data) - c.rewind
 	given := c.buf.all[at : at+c.rewind]
 	c.line -= bytes.Count(given, []byte("\n"))

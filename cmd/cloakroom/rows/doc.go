@@ -1,13 +1,14 @@
 // Package rows reads the files that are imported: CSV, TSV, JSON and xlsx.
-// It owns the way from bytes to a [Row] of named cells, and says about every
-// bad row in which line it begins and in which column the fault lies.
 //
-// A [Fault] names lines and columns and never holds what stands in them, since
-// that is personal data. Even a header is only named where its text is known
-// to the caller: a file without a header has a person in its first line.
+// [Open] detects a file's format, and checks its columns against a [Config]. [File.Rows] then returns
+// a [Source], whose Next method yields one [Row] or one [Fault] at a time. [CSV] is the underlying
+// tokenizer, and also reads maps and lists.
 //
-// Readers are not safe for concurrent use; the bytes of a row live until the
-// next one is read.
+// A Fault names a line and a column, but never their content, which is personal data. Even column
+// names are reported only if the caller knows them already, because the first line of a file without
+// a header is a person.
+//
+// Readers are not safe for concurrent use. The bytes of a row are valid until the next row is read.
 package rows
 
 import (
@@ -15,13 +16,13 @@ import (
 	"fmt"
 )
 
-// MaxRecord bounds one record, in bytes: a quote that is never closed must not
-// swallow a whole file into memory. It is 16 times what a subject may hold.
+// MaxRecord limits one record, in bytes, so that an unclosed quote cannot pull a whole file into
+// memory. It is 16 times the maximum size of a subject.
 const MaxRecord = 1 << 20
 
 // Cell is the value of one field.
 type Cell struct {
-	Field int    // position in the list of fields given at the start
+	Field int    // index in Config.Fields
 	Value []byte // text, or JSON where Raw is set
 	Raw   bool
 }
@@ -39,21 +40,20 @@ type Row struct {
 
 func (r *Row) reset(line int) { *r = Row{Line: line, Cells: r.Cells[:0], Bad: r.Bad[:0]} }
 
-// Source yields the rows of a file. Next returns io.EOF at the end, a *[Fault]
-// for a row that can't be read, after which it may be called again, and any
-// other error when there is no way on.
+// Source yields the rows of a file. Next returns io.EOF at the end, and a *[Fault] for a bad row,
+// after which it may be called again. Any other error is final.
 type Source interface {
 	Next(*Row) error
 }
 
-// Fault is why a row can't be taken.
+// Fault is the reason why a row or a value is rejected.
 type Fault struct {
 	Line   int
 	Column string // a name the caller knows already, or ""
 	Reason string // a constant of this package, or the server's
 }
 
-// Error says where and why.
+// Error returns the line, the column and the reason.
 func (f *Fault) Error() string {
 	if f.Column == "" {
 		return fmt.Sprintf("line %d: %s", f.Line, f.Reason)

@@ -11,7 +11,7 @@ import (
 	"cloakroom/cmd/cloakroom/charset"
 )
 
-// Config says what a file holds. Only Fields and JSON must be set.
+// Config describes how to read a file. Only Fields and JSON must be set.
 type Config struct {
 	// Fields are the names a row may give values for, and JSON says which of
 	// them take a JSON value.
@@ -29,7 +29,7 @@ type Config struct {
 	// Null lists the texts that mean no value, besides \N.
 	Null []string
 
-	// Open finds these out if they are not set.
+	// Open detects these if they are not set.
 	Format    Format
 	Encoding  charset.Encoding
 	Comma     byte
@@ -37,7 +37,7 @@ type Config struct {
 	Sheet     string // of a workbook
 	List      string // path to the list of people in a JSON document
 
-	// Note is told what was concluded about the file.
+	// Note is called with messages for the user about what was detected.
 	Note func(text string)
 }
 
@@ -119,8 +119,8 @@ func (f *File) examineText() error {
 // Rows returns the rows from the beginning. A long pipe allows that only once.
 func (f *File) Rows() (Source, error) { return f.open(f.in.whole()) }
 
-// Preview calls visit for the rows, bad ones included, until it returns false.
-// It does not disturb a [Source]. Of a long pipe it sees only the beginning.
+// Preview calls visit for each row, including bad ones, until visit returns false. It does not affect
+// a [Source]. It sees only the first [PipePreview] bytes of a pipe.
 func (f *File) Preview(visit func(*Row) bool) error {
 	source, err := f.open(f.in.preview())
 	if err != nil {

@@ -9,11 +9,11 @@ import (
 	"strings"
 )
 
-// maxTitleRows is how many records may stand above the header.
+// maxTitleRows is how many records may precede the header.
 const maxTitleRows = 30
 
 // header is the record of a table that names its columns. In a file without a header
-// it is a person, so only [header.leftOver] quotes it.
+// it is a person, so only [header.describeUnused] quotes it.
 type header struct {
 	names   []string
 	line    int
@@ -23,8 +23,8 @@ type header struct {
 	broken  error    // the fault of the first record
 }
 
-// findHeader returns the first of the top records with the most wanted columns.
-// It never prefers one to a header that has a row below it.
+// findHeader returns the earliest of the top records that has the most wanted columns. It stops once
+// a record with two or more wanted columns is followed by a row of the same width.
 func (cfg *Config) findHeader(src records) (best header) {
 	var last header
 	for n := range maxTitleRows + 1 {
@@ -62,7 +62,7 @@ func (cfg *Config) findHeader(src records) (best header) {
 	return best
 }
 
-// find returns the columns with a name. The exact spelling goes first.
+// find returns the indexes of the columns with that name. Exact matches win over folded ones.
 func (h *header) find(name string) []int {
 	var exact, similar []int
 	folded := Fold(name)
@@ -121,8 +121,8 @@ func (h *header) check(cfg *Config) error {
 // columnLike matches the names that databases give to columns.
 var columnLike = regexp.MustCompile(`^[a-z][A-Za-z_]{0,39}[0-9]?$`)
 
-// leftOver names the columns that are not used and the fields that no column fills, or returns "".
-// Two wanted columns prove that the record is a header.
+// describeUnused lists the unused columns and the fields that no column fills, or returns "". It quotes
+// the record only if it has two wanted columns, which proves that it is a header and not a person.
 func (h *header) leftOver(cfg *Config) string {
 	columns, fields := slices.Clone(h.names), slices.Clone(cfg.Fields)
 	for _, s := range newMapping(cfg, h.names).slots {
@@ -155,7 +155,8 @@ func unknownColumns(numbers []string) error {
 	return fmt.Errorf("columns %s of the header are not fields of the schema: %s", strings.Join(numbers, ", "), advice)
 }
 
-// personAbove recognises a table that was sorted together with its header.
+// personAbove reports whether the line above the header looks like a person. That happens when a table
+// was sorted together with its header.
 func (h *header) personAbove() bool {
 	filled := slices.DeleteFunc(slices.Clone(h.above), func(cell string) bool { return cell == "" })
 	return len(h.above) == len(h.names) && len(filled) > cmp.Or(len(h.names)/2, 1) && strings.ContainsAny(strings.Join(filled, ""), "@0123456789")

@@ -11,14 +11,13 @@ import (
 // PipePreview is how many bytes of a pipe stay in memory to be read again.
 const PipePreview = 32 << 20
 
-// errPreviewEnd ends the preview of a long pipe. Unlike io.EOF, it does not
-// make half a line pass for a whole one.
+// errPreviewEnd ends the preview of a long pipe. With io.EOF, a cut-off last line would count as whole.
 var errPreviewEnd = errors.New("the rest of the pipe cannot be read twice: name a file")
 
 // input is the bytes of a file or a pipe.
 type input struct {
-	start *io.SectionReader // what can be read again
-	rest  io.Reader         // of a long pipe, or nil
+	start *io.SectionReader // the part that can be read repeatedly
+	rest  io.Reader         // the remainder of a long pipe, or nil
 	total int64             // size, or 0 if it is not known
 	read  atomic.Int64
 }
@@ -41,7 +40,7 @@ func newInput(src io.Reader) (*input, error) {
 	return in, err
 }
 
-// preview returns what can be read again.
+// preview returns a reader for the part that can be read repeatedly.
 func (in *input) preview() io.Reader {
 	start := io.NewSectionReader(in.start.Outer())
 	if in.rest == nil {
@@ -50,7 +49,7 @@ func (in *input) preview() io.Reader {
 	return io.MultiReader(start, failing{errPreviewEnd})
 }
 
-// whole returns all bytes, and counts them.
+// whole returns a reader for all bytes, which counts them in in.read.
 func (in *input) whole() io.Reader {
 	var all io.Reader = io.NewSectionReader(in.start.Outer())
 	if in.rest != nil {

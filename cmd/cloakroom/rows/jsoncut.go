@@ -9,8 +9,8 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// extent finds the end of a JSON value by its brackets and quotes alone. So a
-// record that is invalid, too deep or too long does not cost those after it.
+// extent finds the end of a JSON value by its brackets and quotes alone. So a record that is invalid,
+// too deep or too long does not prevent reading the later records.
 type extent struct {
 	depth             int
 	inString, escaped bool
@@ -41,7 +41,7 @@ func (e *extent) scan(text []byte) (n int, ended bool) {
 	return len(text), false
 }
 
-// between reports whether c stands between values.
+// isSeparator reports whether c is white space, a comma or a colon.
 func between(c byte) bool { return c <= ' ' || c == ',' || c == ':' }
 
 // cutValue returns the next value inside a valid object or array, which is empty
@@ -81,7 +81,7 @@ func members(text []byte) iter.Seq2[[]byte, []byte] {
 	}
 }
 
-// unquote returns the text of a JSON string. It uses room only if it has to.
+// unquote returns the text of a JSON string. It appends to buf only if the string has escapes.
 func unquote(room, quoted []byte) []byte {
 	if bytes.IndexByte(quoted, '\\') < 0 {
 		return quoted[1 : len(quoted)-1]
@@ -90,7 +90,7 @@ func unquote(room, quoted []byte) []byte {
 	return text
 }
 
-// cutter cuts a JSON file into records.
+// jsonSplitter splits a JSON file into records.
 type cutter struct {
 	buf  *buffer
 	line int // of buf.data[0], from 1
@@ -99,7 +99,7 @@ type cutter struct {
 	path   []string // folded names of the members that lead to the list
 	depth  int      // how many objects are open
 	inList bool
-	found  bool // the document has had its list
+	found  bool // the list was found in the current document
 }
 
 func (c *cutter) use(n int) {
@@ -199,7 +199,7 @@ func (c *cutter) nextValue() (text []byte, line int, err error) {
 	return nil, c.line, err
 }
 
-// approach takes one step through the document around the list.
+// stepToList consumes one brace or member of the document that encloses the list.
 func (c *cutter) approach(next byte) error {
 	switch {
 	case c.depth == 0 && next == '{':

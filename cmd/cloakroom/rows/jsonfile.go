@@ -44,9 +44,8 @@ func (f *File) hasLines() bool {
 	return !bytes.Contains(first, []byte("\n")) || !jsontext.Value(first).IsValid()
 }
 
-// findList returns the folded name of the member that lists the people, if the
-// file is one document. That is "users", or the only list of objects in a
-// document that is not a person itself.
+// findList returns the folded name of the member that lists the people, if the file is one document.
+// That member is "users", or else the only list of objects in a document that is not itself a person.
 func (f *File) findList() string {
 	c := f.cutter(f.in.preview())
 	if c.peek() != '{' {
@@ -86,8 +85,8 @@ func (f *File) findList() string {
 	return ""
 }
 
-// checkMembers reads until it has met every member that the user has named. A
-// misspelt name would otherwise leave a field empty for everybody.
+// checkMembers reads until it has seen every member that the user has named. A misspelt name would
+// otherwise leave a field empty in every row.
 func (f *File) checkMembers(r *objects) error {
 	missing := slices.DeleteFunc(slices.Clone(r.slots), func(s *slot) bool { return !s.named })
 	flat := false

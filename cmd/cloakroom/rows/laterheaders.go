@@ -4,12 +4,12 @@ import "slices"
 
 const reasonOtherHeader = "belongs to a second header with other columns: import that part as a separate file"
 
-// laterHeaders recognises the places where several exports were put together.
+// laterHeaders detects further headers in a file that was concatenated from several exports.
 type laterHeaders struct {
 	names  []string        // of the first header, folded
 	known  map[string]bool // the same as a set
 	ends   [256][256]bool  // their first and last bytes, which rule out most rows quickly
-	needed string          // every header has this name; a form's rows may repeat the names of check boxes
+	needed string          // a header must have this name; the rows of a form may repeat the names of check boxes
 	other  bool            // the latest header differs from the first
 }
 
@@ -23,7 +23,7 @@ func newLaterHeaders(names []string, needed string) *laterHeaders {
 	return l
 }
 
-// see looks at the next record, and reports whether it repeats the first header.
+// observe examines the next record, and reports whether it repeats the first header.
 func (l *laterHeaders) see(cells [][]byte) (repeats bool) {
 	likely := 0
 	for _, cell := range cells {

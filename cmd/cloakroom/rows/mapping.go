@@ -19,7 +19,7 @@ type mapping struct {
 	slots        []*slot
 	key, subject *slot // or nil
 	targets      []target
-	text         []byte // values of the row that are not in the file as they are
+	text         []byte // buffer for the row's values that differ from the file's bytes
 }
 
 // slot is one use of a column or member, with its value in the current record.
@@ -34,14 +34,14 @@ type slot struct {
 	bad   string // why the value cannot be used
 }
 
-// target is a field: one template, or an object with a template for each member.
+// target is the source of one field: a template, or an object with a template for each member.
 type target struct {
 	field   int
 	members []string
 	from    []template
 }
 
-// template is slots with text before, between and after them. A plain column
+// template is a sequence of slots with text before, between and after them. A plain column
 // has one slot and no texts.
 type template struct {
 	slots []*slot
@@ -50,7 +50,7 @@ type template struct {
 
 var placeholder = regexp.MustCompile(`\{[^{}]+\}`)
 
-// Check returns the faults of Columns.
+// Check validates cfg.Columns, and returns all errors joined.
 func (cfg *Config) Check() error {
 	var faults []error
 	for _, name := range slices.Sorted(maps.Keys(cfg.Columns)) {
@@ -79,7 +79,7 @@ func (cfg *Config) split(name string) (field int, member string) {
 	return -1, ""
 }
 
-// newMapping makes a mapping. A name in the header is never taken for a template.
+// newMapping builds the mapping for cfg. A name that occurs in the header is never parsed as a template.
 func newMapping(cfg *Config, header []string) *mapping {
 	m := &mapping{cfg: cfg}
 	if cfg.Key != "" {
@@ -134,8 +134,8 @@ func (s *slot) describe() string {
 	return s.name + " for the field " + s.field
 }
 
-// Fold returns what two spellings of a column's name have in common. It ignores
-// letter case, spaces, underscores, hyphens and apostrophes.
+// Fold normalizes a column name for comparison. It drops letter case, spaces, underscores, hyphens
+// and apostrophes.
 func Fold(name string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsSpace(r) || strings.ContainsRune("_-'\ufeff\u200b", r) {

@@ -42,10 +42,10 @@ const (
 	exact
 )
 
-// use is what a member is wanted for.
+// memberUse lists the slots that want a member.
 type use struct {
 	slots  []int
-	inside bool // a slot wants one of its members
+	inside bool // a slot wants a value nested in the member
 }
 
 func (u use) any() bool { return u.inside || u.slots != nil }
@@ -68,7 +68,7 @@ func (r *objects) useOf(path []byte) use {
 			u.inside = true
 		}
 	}
-	if len(r.uses) < 4096 && len(path) < 256 { // every object may have new names
+	if len(r.uses) < 4096 && len(path) < 256 { // limit the cache: every object may have new names
 		r.uses[string(path)] = u
 	}
 	return u
@@ -136,7 +136,7 @@ func (r *objects) member(name, value []byte, row *Row) {
 	}
 }
 
-// take gives a member to the slots that want it, and reports whether any does.
+// assign gives a member to the slots that want it, and reports whether any does.
 func (r *objects) take(path, value []byte, inFields bool, row *Row) (used bool) {
 	u := r.useOf(path)
 	for _, i := range u.slots {
@@ -162,7 +162,7 @@ func (r *objects) take(path, value []byte, inFields bool, row *Row) (used bool) 
 	return used || u.inside
 }
 
-// refuseInside marks the slots that want a part of a member which is plain text.
+// refuseInside marks a slot as bad if it wants a value nested in the member at path, which is a string.
 func (r *objects) refuseInside(path []byte, inFields bool) {
 	prefix := Fold(string(path)) + "."
 	for i, s := range r.slots {

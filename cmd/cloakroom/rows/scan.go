@@ -5,9 +5,8 @@ import (
 	"io"
 )
 
-// scan cuts the record at the start of the window into spans. It returns the
-// record's length and number of lines. After a fault, len(spans) is the
-// position of the faulty cell.
+// scan splits the record at the start of the buffer into spans. It returns the record's length and
+// number of lines. After a fault, len(spans) is the position of the faulty cell.
 func (c *CSV) scan() (n, lines int, outcome scan) {
 	c.spans, c.text = c.spans[:0], c.text[:0]
 	for at := 0; ; {
@@ -36,7 +35,7 @@ func (c *CSV) skipSpaces(at int) int {
 	return at
 }
 
-// atEOF reports whether the window reaches to the end of the file.
+// atEOF reports whether the buffer reaches the end of the file.
 func (c *CSV) atEOF() bool { return c.buf.err == io.EOF }
 
 // lineEnd returns the length of the line end at the position, 0 if there is
@@ -64,8 +63,8 @@ func (c *CSV) lineEnd(at int) (n int, end bool, outcome scan) {
 	return 0, false, scanDone
 }
 
-// scanPlain reads a cell without quotes from at. It returns the position
-// behind it and its separator, and whether the record ends there.
+// scanPlain reads an unquoted cell that starts at at. It returns the position after the cell and its
+// separator, and whether the record ends there.
 func (c *CSV) scanPlain(at int) (next, lines int, end bool, outcome scan) {
 	from := at
 	for ; ; at++ {
@@ -85,7 +84,7 @@ func (c *CSV) scanPlain(at int) (next, lines int, end bool, outcome scan) {
 	}
 }
 
-// scanQuoted reads a cell from behind its opening quote.
+// scanQuoted reads a quoted cell. at is the position after the opening quote.
 func (c *CSV) scanQuoted(at int) (next, lines int, end bool, outcome scan) {
 	from := len(c.text)
 	for {

@@ -168,7 +168,7 @@ func (t *table) record() (cells [][]byte, line int, err error) {
 	}
 }
 
-// underline recognises the dashes that sqlcmd and SQL*Plus write below the header.
+// isUnderline reports whether cells are the dashes that sqlcmd and SQL*Plus write below the header.
 func underline(cells [][]byte) bool {
 	text := bytes.Join(cells, nil)
 	return len(text) > len(cells) && len(bytes.Trim(text, "- ")) == 0

@@ -51,7 +51,7 @@ func (f *File) examineWorkbook() error {
 type sheet struct {
 	rows  *xlsx.Rows
 	err   error
-	width int  // shorter rows are filled up
+	width int  // shorter rows are padded to this width
 	cut   bool // longer rows are cut
 	row   []xlsx.Cell
 	cells [][]byte
@@ -94,5 +94,5 @@ func (s *sheet) fault(column int) string {
 	return s.row[column].Fault
 }
 
-// Rewind does nothing, because a row cannot swallow the next one.
+// Rewind does nothing, because a row of a sheet never spans several lines.
 func (*sheet) Rewind() {}

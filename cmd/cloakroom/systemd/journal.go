@@ -9,8 +9,8 @@ import (
 	"cloakroom/internal/osfile"
 )
 
-// IsJournal reports whether w leads to the journal. The variable alone does not say so:
-// a process whose output is redirected inherits it too (systemd.exec(5)).
+// IsJournal reports whether w is connected to the journal. The presence of JOURNAL_STREAM is not
+// enough, because a process with redirected output inherits it too (systemd.exec(5)).
 func IsJournal(w io.Writer) bool {
 	file, ok := w.(*os.File)
 	if !ok {
@@ -24,10 +24,10 @@ func IsJournal(w io.Writer) bool {
 	return os.Getenv("JOURNAL_STREAM") == fmt.Sprintf("%d:%d", inode.Device, inode.Number)
 }
 
-// Journal puts a priority before each line, which the journal takes off again (sd-daemon(3)).
+// Journal is a writer that prefixes each line with a priority, which the journal strips (sd-daemon(3)).
 type Journal struct{ To io.Writer }
 
-// Write takes one line of log/slog, text or JSON, that begins with its level.
+// Write writes one line of log/slog, text or JSON. The line must begin with its level.
 func (j Journal) Write(line []byte) (int, error) {
 	level := bytes.TrimPrefix(bytes.TrimPrefix(line, []byte("level=")), []byte(`{"level":"`))
 	priority := "<6>"

@@ -27,13 +27,13 @@ var (
 	midnight = regexp.MustCompile(`^(0?0:00(:00([.,]0+)?)?|12:00(:00)?\pZ?(AM|am)) ?(Z|UTC|[+-]\d\d(:?\d\d)?)?$`)
 	yearLast = regexp.MustCompile(`^(\d\d?)([./-]) ?(\d\d?)[./-] ?(\d{4})$`)
 
-	// clearLayouts can be read in one way only.
+	// unambiguousLayouts are the date layouts that can be read in only one way.
 	clearLayouts = []string{"2006-1-2", "2006/1/2", "2006.1.2", "20060102",
 		"2 Jan 2006", "2-Jan-2006", "2 January 2006", "Jan 2, 2006", "January 2, 2006"}
 )
 
-// Date converts to YYYY-MM-DD. It calls order only for a date with the year
-// last. If that knows none, a date with dots begins with the day.
+// Date returns a Converter to YYYY-MM-DD. It calls order only for a date with the year last.
+// If order returns 0, a date with dots begins with the day.
 func Date(order func(separator string) Order) Converter {
 	return func(value []byte) ([]byte, string) {
 		if len(value) == len(time.DateOnly) && value[4] == '-' && value[7] == '-' {

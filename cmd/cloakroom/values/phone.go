@@ -19,8 +19,8 @@ const (
 	reasonNoPrefix  = "lacks its + or its area code, so it could be several phone numbers"
 )
 
-// The library reads letters as digits and drops what it does not understand, so
-// it gets only digits and punctuation.
+// The phonenumbers library reads letters as digits and drops unknown characters, so these patterns
+// let only digits and punctuation through.
 var (
 	dialled  = regexp.MustCompile(`^\(?\+?[\d ().-]*/?[\d ().-]*\d$`)
 	fraction = regexp.MustCompile(`^[^.]*\.(\d\d?|0+)$|\.\d$`)
@@ -29,9 +29,9 @@ var (
 // KnownRegion reports whether region is a country code such as DE.
 func KnownRegion(region string) bool { return phonenumbers.GetSupportedRegions()[region] }
 
-// Phone converts one valid phone number to E.164. A number without a country
-// code belongs to the region. If the region is "", such a number is bad, and one
-// that is E.164 already is left to the server.
+// Phone returns a Converter of one valid phone number to E.164. A number without a country code
+// belongs to region. If region is "", such a number is rejected, and a number that is already in
+// E.164 form is left for the server to check.
 func Phone(region string) Converter {
 	return func(value []byte) ([]byte, string) {
 		if region == "" && string(bytes.TrimRight(value, "0123456789")) == "+" {
@@ -61,7 +61,8 @@ func Phone(region string) Converter {
 	}
 }
 
-// plainSign undoes what word processors and address books do to a number.
+// normalizeRune maps typographic spaces and dashes, and Arabic digits, to ASCII. It drops the invisible
+// characters that word processors and address books add.
 func plainSign(r rune) rune {
 	switch {
 	case r <= unicode.MaxASCII:
@@ -86,8 +87,8 @@ func valid(text, region string) *phonenumbers.PhoneNumber {
 	return number
 }
 
-// glued reports whether text is two numbers. Where numbers vary in length, two
-// can pass for one. A slash may only follow the area code.
+// isTwoNumbers reports whether text is two phone numbers. In countries where numbers vary in length,
+// two numbers can parse as one. A slash may only follow the area code.
 func glued(text string, number *phonenumbers.PhoneNumber) bool {
 	length := len(phonenumbers.GetNationalSignificantNumber(number))
 	if _, rest, slash := strings.Cut(text, "/"); slash {

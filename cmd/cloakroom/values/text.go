@@ -1,8 +1,8 @@
-// Package values converts text, dates and phone numbers from the forms in
-// people's files to the forms that the server takes. It rejects a value that
-// could mean two things. A reason never quotes the value.
+// Package values converts text, dates and phone numbers from the forms in users' files to the forms
+// that the server accepts. [Text], [Date] and [Phone] each return a [Converter].
 //
-// A [Converter] is not safe for concurrent use.
+// A Converter rejects an ambiguous value, and its reason never quotes the value. It is not safe for
+// concurrent use.
 package values
 
 import "bytes"
@@ -11,8 +11,8 @@ import "bytes"
 // It does not change value, and may return it.
 type Converter func(value []byte) (stored []byte, reason string)
 
-// Text converts for a text field. A tab becomes a space. Line breaks become LF
-// if the field allows lines.
+// Text returns the Converter for a text field. It turns tabs into spaces. It turns line breaks into LF
+// if lines is set, and otherwise rejects them.
 func Text(lines bool) Converter {
 	return func(value []byte) ([]byte, string) {
 		for _, c := range value {

@@ -15,12 +15,12 @@ import (
 	"cloakroom/internal/duration"
 )
 
-// readField reads one entry of the list. The server checks how its members go together.
+// readField reads one entry of the list "fields". The server checks that its settings are consistent.
 func readField(node ast.Node) (f client.SchemaField, err error) {
 	var retention ast.Node
 	err = eachMember(node, func(key string, value ast.Node) error {
 		if key == "max_retention" {
-			retention = value // a retired field may have any
+			retention = value // checked below, and not at all for a retired field
 			return nil
 		}
 		return readMember(&f, key, value)
@@ -44,7 +44,7 @@ func readField(node ast.Node) (f client.SchemaField, err error) {
 	if err := CheckMinutes(scalar(retention)); err != nil {
 		return f, errorAt(retention, "max_retention of %s: %w", f.Name, err)
 	}
-	f.MaxRetention = mustJSON(keep.String()) // older nodes know no days
+	f.MaxRetention = mustJSON(keep.String()) // older nodes do not accept days
 	if f.Unique && f.Search == "" {
 		f.Search = "exact"
 	}
@@ -88,7 +88,7 @@ func readMember(f *client.SchemaField, key string, value ast.Node) (err error) {
 		f.Unique, err = readBool(text)
 	case "retired":
 		f.Retired, err = readBool(text)
-	case "number", "unchecked": // the state of one cluster
+	case "number", "unchecked": // ignored, because they belong to one cluster
 	default:
 		err = errors.New("unknown key: want name, type, purposes, max_retention, retention_from, max_bytes, lines, search or unique")
 	}
@@ -109,7 +109,7 @@ func readBool(text string) (bool, error) {
 
 // readPurposes returns the purposes sorted, as the server keeps them.
 func readPurposes(value ast.Node) (purposes []string, err error) {
-	if value.Type() == ast.NullType { // as a retired field has it
+	if value.Type() == ast.NullType { // a retired field has null
 		return nil, nil
 	}
 	list, ok := value.(*ast.SequenceNode)

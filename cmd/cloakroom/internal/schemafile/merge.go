@@ -13,8 +13,8 @@ import (
 
 // Plan is the result of a merge.
 type Plan struct {
-	// Document is the schema to apply. It builds on the epoch of the current schema,
-	// so the server answers with a conflict if somebody else changed that first.
+	// Document is the schema to apply. It carries the epoch of the current schema, so the server
+	// answers with a conflict if another caller has changed the schema since.
 	Document json.RawMessage
 	// Changes describes each change in one line. It is empty if there is nothing to apply.
 	Changes []string
@@ -22,10 +22,10 @@ type Plan struct {
 	Unlisted []string
 }
 
-// Merge declares the fields of the file in the current schema, which is empty for a new
-// cluster. It retires only the fields named in retire. A field keeps its max_bytes and
-// retention_from if the file leaves them out. restorable has the numbers of the retired
-// fields that the file restores if it declares their name and type.
+// Merge adds the file's fields to the current schema, which is empty for a new cluster. It retires
+// only the fields named in retire. A field keeps its max_bytes and retention_from if the file leaves
+// them out. A retired field whose number is in restorable is restored if the file declares its name
+// and type.
 func (f *File) Merge(current client.Schema, retire []string, restorable ...uint16) (Plan, error) {
 	for _, name := range retire {
 		if line, declared := f.lines[name]; declared {
@@ -66,7 +66,7 @@ func (f *File) Field(i int) (name string, line int) {
 	return f.fields[i].Name, f.lines[f.fields[i].Name]
 }
 
-// mergeField completes a field of the file from the current field of its name, and describes the difference.
+// mergeField fills in field from the current field of the same name, and describes the differences.
 func mergeField(current client.Schema, field *client.SchemaField, restorable []uint16) (changes []string, err error) {
 	at := slices.IndexFunc(current.Fields, func(c client.SchemaField) bool {
 		return c.Name == field.Name && (!c.Retired || c.Type == field.Type && slices.Contains(restorable, c.Number))
@@ -100,7 +100,7 @@ func mergeField(current client.Schema, field *client.SchemaField, restorable []u
 	return changes, nil
 }
 
-// retentionOf spells max_retention so that equal durations have equal texts.
+// retentionOf returns max_retention in a canonical form, so that equal durations have equal texts.
 func retentionOf(f client.SchemaField) string {
 	text := strings.Trim(string(f.MaxRetention), `"`)
 	if keep, err := duration.Parse(text); err == nil {

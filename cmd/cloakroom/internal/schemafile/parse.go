@@ -1,5 +1,8 @@
 // Package schemafile reads a schema from YAML or JSON, and merges it by name into the
-// schema of a cluster. It calls no server and keeps no state.
+// schema of a cluster.
+//
+// [Parse] returns a [File], and [File.Merge] returns a [Plan] with the document to send to the
+// server. The package calls no server and has no global state.
 package schemafile
 
 import (
@@ -24,7 +27,7 @@ const (
 	maxBrackets = 2000
 )
 
-// File is the live fields that a schema file declares.
+// File holds the fields that a schema file declares, without the retired ones.
 type File struct {
 	fields []client.SchemaField // without numbers
 	lines  map[string]int       // where each field starts, by name

@@ -7,15 +7,15 @@ import (
 	"strings"
 )
 
-// Banner is what up prints when its node is ready. The first line is for programs that
-// wait for it, and each indented line is a command that works when it is pasted.
+// Banner is the text that `cloakroom up` prints when its node is ready. The first line is for programs
+// that wait for it. Each indented line is a command that the user can paste.
 type Banner struct {
 	Folder        *Folder
-	Program       string // as it was started
+	Program       string // the program's name, as in os.Args[0]
 	API, Operator string // addresses
 	CACert        string // the file with which callers verify the API, if they need one
 	HasShare      bool   // the share is still in the folder
-	Example       *Field // of a new cluster; otherwise nil
+	Example       *Field // a field for the example commands; nil unless the cluster is new
 }
 
 // Field is a declared field.

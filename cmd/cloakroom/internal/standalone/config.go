@@ -17,8 +17,8 @@ memory:   { lock: %s }
 log:      { level: warn }
 `
 
-// NewConfig returns the configuration file of a node whose API is at listen, with TLS
-// beyond loopback. The two ports after it are for operators and other nodes, on loopback.
+// NewConfig returns the configuration file of a node whose API is at listen. The API uses TLS unless
+// it is on loopback. The operator and cluster ports are the next two ports, on loopback.
 func NewConfig(listen, memoryLock string) ([]byte, error) {
 	host, digits, err := net.SplitHostPort(listen)
 	port, bad := strconv.ParseUint(digits, 10, 16)

@@ -1,10 +1,12 @@
-// Package standalone owns the folder of `cloakroom up`: the configuration, data, share
-// and first tokens of a cluster that starts as one node. It founds the cluster, but does
-// not run it. A [Folder] is not safe for concurrent use.
+// Package standalone manages the folder of `cloakroom up`: the configuration, data, share
+// and first tokens of a cluster that starts as one node. It founds the cluster, but does not run it.
 //
-// Founding is atomic. The node's data is made under another name before any other file,
-// and gets its own name last. While that other name exists, no node has ever run in the
-// folder, so the next attempt may replace every file.
+// [Open] locks the folder. If [Folder.Founded] reports false, call [Folder.Found]. A [Folder] is not
+// safe for concurrent use.
+//
+// Founding is atomic. The node's data folder is created first, under a temporary name, and is renamed
+// last. While the temporary name exists, no node has ever run in the folder, so the next attempt may
+// replace every file.
 package standalone
 
 import (
@@ -29,8 +31,8 @@ const (
 	foundingDir = ".cloakroom-founding" // becomes dataDir
 )
 
-// AppBudget is the budget of the application's token. It fits a shop of 200,000 people
-// in the hour of its import, when each login that is not found yet counts too.
+// AppBudget is the budget of the application's token. It is enough for a shop of 200,000 people in
+// the hour of its import, when every login that finds no person also counts.
 const AppBudget = "500000/1h"
 
 // Folder is a folder that this process has locked.
@@ -107,8 +109,8 @@ func (f *Folder) Founded() (bool, error) {
 	return false, fmt.Errorf("%s holds other files, such as %s: name a new or empty folder", f.dir, names[0])
 }
 
-// Found founds a single-person cluster, in a folder that [Folder.Founded] has found free.
-// config is the text of the configuration file, and cfg names the node and its first schema.
+// Found founds a single-person cluster. [Folder.Founded] must have reported false. config is the
+// text of the configuration file, and cfg names the node and its first schema.
 func (f *Folder) Found(config []byte, cfg node.InitConfig) error {
 	cfg.Folder, cfg.SinglePerson, cfg.AppBudgets = f.path(foundingDir), true, []string{AppBudget}
 	cfg.KeepDumpable = true // the node hardens this process next, and its self-tests need /proc/self
@@ -137,8 +139,8 @@ func (f *Folder) Found(config []byte, cfg node.InitConfig) error {
 	return osfile.SyncFolder(f.lock)
 }
 
-// resetFounding removes what an interrupted attempt has left in foundingDir. That folder
-// itself stays, because it marks the other files as unused.
+// resetFounding removes the files of an interrupted attempt from foundingDir. That folder itself
+// stays, because it marks the other files as unused.
 func (f *Folder) resetFounding() error {
 	entries, err := os.ReadDir(f.path(foundingDir))
 	if errors.Is(err, fs.ErrNotExist) {

@@ -20,7 +20,7 @@ var (
 // a path that names a regular file or nothing.
 func openStream(path string) (*File, error) {
 	if fd, ok := descriptorOf(path); ok {
-		// Opening the path would start a redirected file anew, and fails for a socket.
+		// Opening the path would write a redirected file from its start, and fails for a socket.
 		own, err := osfile.Dup(fd, path)
 		if err != nil {
 			return nil, failure(path, err)
@@ -39,7 +39,7 @@ func openStream(path string) (*File, error) {
 	case err != nil:
 		return nil, failure(path, err)
 	case info.Mode()&fs.ModeNamedPipe != 0 && osfile.InodeOf(info).UID != os.Geteuid():
-		return nil, failure(path, errForeignPipe) // anybody could have put it into /tmp
+		return nil, failure(path, errForeignPipe) // any user could have put it into /tmp
 	case info.Mode()&(fs.ModeNamedPipe|fs.ModeCharDevice) == 0:
 		return nil, failure(path, syscall.EEXIST) // a disk or a socket
 	}

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// openUnnamed returns a file without a name in a folder, or nil if that cannot be had.
+// openUnnamed creates a file without a name in folder. It returns nil if that is not possible.
 func openUnnamed(folder string) *os.File {
 	file, err := os.OpenFile(folder, os.O_WRONLY|unix.O_TMPFILE, 0o600)
 	if err != nil {
@@ -20,7 +20,7 @@ func openUnnamed(folder string) *os.File {
 	return file
 }
 
-// linkUnnamed gives such a file a name that is free, in the way that open(2) describes.
+// linkUnnamed links a file from openUnnamed to path, which must not exist. open(2) describes the method.
 func linkUnnamed(file *os.File, path string) error {
 	return unix.Linkat(unix.AT_FDCWD, procPath(file), unix.AT_FDCWD, path, unix.AT_SYMLINK_FOLLOW)
 }

@@ -1,4 +1,7 @@
-// Package wholefile writes files that are whole or absent, however the process ends.
+// Package wholefile writes files that are complete or absent, however the process ends.
+//
+// Start a file with [Create] or [Overwrite], write to it, and call [File.Commit]. [File.Discard]
+// drops an uncommitted file and can be deferred. [Replace] does all steps at once.
 //
 // On Linux a file has no name until it is committed (O_TMPFILE), so even SIGKILL leaves
 // nothing behind. Elsewhere, and on file systems such as NFS and FAT, it has a hidden name
@@ -22,7 +25,7 @@ import (
 type File struct {
 	file    *os.File
 	path    string
-	temp    string // its name so far, or ""
+	temp    string // the temporary name, or ""
 	replace bool
 	stream  bool
 	keep    bool // temp stays if the commit fails
@@ -66,8 +69,8 @@ func Overwrite(path string, mode fs.FileMode) (*File, error) {
 	return start(&File{path: path, replace: true}, mode)
 }
 
-// Replace puts a file in place of whatever has its name. It follows no link, so it is safe
-// in a folder that another user owns.
+// Replace atomically writes content to path, and replaces any file or link there. It follows no link,
+// so it is safe in a folder that another user owns.
 func Replace(path string, mode fs.FileMode, content []byte) error {
 	f, err := start(&File{path: path, replace: true}, mode)
 	if err != nil {
@@ -87,7 +90,8 @@ func start(f *File, mode fs.FileMode) (_ *File, err error) {
 	return f, nil
 }
 
-// folderOf does not clean the path as filepath.Dir does: link/.. is not the current folder.
+// folderOf returns the folder of path. Unlike filepath.Dir it does not clean the path, because
+// link/.. is not the current folder.
 func folderOf(path string) string {
 	folder, _ := filepath.Split(path)
 	return folder + "./"
@@ -118,7 +122,7 @@ func (f *File) CommitWith(parts ...[]byte) error {
 	return f.Commit()
 }
 
-// Commit gives the file its name and closes it. Both are on disk when it returns.
+// Commit gives the file its name and closes it. Content and name are on disk when it returns.
 func (f *File) Commit() error {
 	defer f.Discard()
 	if f.stream {
@@ -126,7 +130,7 @@ func (f *File) Commit() error {
 	}
 	err := f.file.Sync()
 	if err == nil && f.temp != "" {
-		err = f.file.Close() // Windows renames no open file
+		err = f.file.Close() // Windows cannot rename an open file
 	}
 	if err == nil {
 		err = f.name()
@@ -139,7 +143,7 @@ func (f *File) Commit() error {
 	}
 	folder, err := os.Open(folderOf(f.path))
 	if err != nil {
-		return nil // a folder that may only be written cannot be synced
+		return nil // a folder without read permission cannot be synced
 	}
 	defer folder.Close()
 	if err := osfile.SyncFolder(folder); !errors.Is(err, syscall.EINVAL) && !errors.Is(err, errors.ErrUnsupported) {
@@ -177,7 +181,7 @@ func (f *File) Discard() {
 	}
 }
 
-// failure reports an error under the path that the user knows.
+// pathError wraps err with the final path, which the user knows, instead of a temporary name.
 func failure(path string, err error) error {
 	if err == nil {
 		return nil

@@ -1,7 +1,9 @@
 // Package xlsx reads the cells of an .xlsx workbook (ECMA-376) as text, row by row.
 //
-// A cell gives its value, and not what its format shows. A cell whose value cannot be
-// known says why. The streaming reader of excelize cannot do that: it tells neither the
+// [Open] returns a [Book]. Call [Sheet.Rows] on one of its sheets, and then [Rows.Next] until io.EOF.
+//
+// A [Cell] holds its value, and not the text that its format displays. If the value cannot be known,
+// the cell has the reason. The streaming reader of excelize cannot do that: it reports neither the
 // type nor the format of a cell, and it rounds numbers.
 //
 // Nothing goes to a temporary file, and no error quotes the workbook. The package is not
@@ -34,8 +36,8 @@ type Book struct {
 	Sheets []*Sheet
 
 	parts    map[string]*zip.File // by name in lower case
-	texts    [][]byte             // shared by the cells
-	formats  []format             // by the style of a cell
+	texts    [][]byte             // the shared strings, which cells refer to by index
+	formats  []format             // indexed by a cell's style
 	date1904 bool
 }
 
@@ -68,7 +70,7 @@ func Open(src io.Reader) (*Book, error) {
 
 // load reads the parts that all sheets share.
 func (b *Book) load() error {
-	top, _ := b.relations("") // without them, the usual name is tried
+	top, _ := b.relations("") // on error, the usual name is tried
 	name := cmp.Or(top["officeDocument"], "xl/workbook.xml")
 	var workbook struct {
 		Properties struct {
@@ -91,7 +93,8 @@ func (b *Book) load() error {
 	return errors.Join(b.loadTexts(cmp.Or(related["sharedStrings"], "xl/sharedstrings.xml")), b.loadFormats(cmp.Or(related["styles"], "xl/styles.xml")))
 }
 
-// relations returns the parts that a part refers to, by "#" and id, and by type.
+// relations returns the parts that the named part refers to. Each is listed under "#" plus its id,
+// and under its type.
 func (b *Book) relations(name string) (map[string]string, error) {
 	var list struct {
 		Relationship []struct {

@@ -11,7 +11,7 @@ import (
 
 // Cell is the value of a cell. A date is YYYY-MM-DD, with its time unless that is midnight.
 type Cell struct {
-	Text  []byte // empty only if the cell is
+	Text  []byte // empty only for an empty cell
 	Fault string // why Text is not the cell's value, or ""
 	Error bool   // Text is the error of a formula, such as #N/A
 }
@@ -81,7 +81,7 @@ func (b *Book) number(number float64, f *format) Cell {
 	return f.apply(number)
 }
 
-// moment converts a number of days (ECMA-376, part 1, 18.17.4).
+// dateTime converts a date or time, which is stored as a number of days (ECMA-376, part 1, 18.17.4).
 func (b *Book) moment(days float64, f *format) Cell {
 	const secondsPerDay, lastDay = 24 * 60 * 60, 2958465 // 9999-12-31
 	// Excel counts a 29 February 1900, and LibreOffice does not. They agree from day 61 on.

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// format is what matters of a number format (ECMA-376, part 1, 18.8.31): whether the number
-// is a date, and patterns such as 000-00-0000, which hold the leading zeros of a code.
+// format holds the parts of a number format (ECMA-376, part 1, 18.8.31) that affect the value: whether
+// the number is a date, and patterns such as 000-00-0000, which hold the leading zeros of a code.
 // The zero value shows a plain number.
 type format struct {
 	date, clock bool
@@ -23,10 +23,10 @@ type section struct {
 
 	places   []byte   // 0, # or ? for each digit
 	literals []string // before each place, and after the last
-	plain    bool     // it would round or scale the number
+	plain    bool     // the pattern is ignored, because it would round or scale the number
 }
 
-// builtinFormat returns the format of a number that a workbook does not explain (18.8.30).
+// builtinFormat returns a predefined format, which workbooks refer to by id only (18.8.30).
 func builtinFormat(id int) format {
 	within := func(from, to int) bool { return from <= id && id <= to }
 	return format{
@@ -90,7 +90,7 @@ func (f *format) apply(number float64) Cell {
 	if slices.ContainsFunc(s.literals, mask.MatchString) {
 		return faulty(faultMasked)
 	}
-	// Digits fill the places from the right. The first place takes those that are left over.
+	// Digits fill the places from the right. Extra digits go before the first place.
 	extra := len(digits) - len(s.places)
 	text := append([]byte(s.literals[0]), digits[:max(extra, 0)]...)
 	for k, place := range s.places {

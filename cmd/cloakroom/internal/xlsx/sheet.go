@@ -36,8 +36,8 @@ func parsePosition(ref string) (p position, ok bool) {
 	return p, 0 < len(letters) && len(letters) <= 3 && p.column < maxColumns
 }
 
-// verify reads a sheet to its end, so that a damaged one gives no row. The merged ranges
-// stand there too.
+// verify reads a sheet to its end, so that a damaged sheet yields no rows. It also collects the merged
+// ranges, which follow the rows in the file.
 func (s *Sheet) verify() error {
 	merges := map[position]int{}
 	err := s.book.each(s.part, func(_ *xml.Decoder, start xml.StartElement) error {
@@ -81,8 +81,8 @@ func (s *Sheet) Rows() (*Rows, error) {
 	return &Rows{sheet: s, tokens: tokens}, err
 }
 
-// Next returns the next row that is not empty and its number, or io.EOF. The cells live
-// until the next call. A cell that is merged over several rows counts for each of them.
+// Next returns the next row that is not empty and its number, or io.EOF. The cells are valid
+// until the next call. A cell that is merged over several rows appears in each of them.
 func (r *Rows) Next() (cells []Cell, line int, err error) {
 	r.cells = r.cells[:0]
 	for column := 0; err == nil; {
@@ -109,8 +109,7 @@ func (r *Rows) Next() (cells []Cell, line int, err error) {
 	return nil, r.line, err
 }
 
-// readCell reads a cell, which stands in the given column unless it names one. It
-// returns the next column.
+// readCell reads a cell. A cell without a reference is in the given column. It returns the next column.
 func (r *Rows) readCell(start xml.StartElement, column int) (int, error) {
 	if ref := attribute(start, "r"); ref != "" {
 		p, ok := parsePosition(strings.ToUpper(ref))
@@ -156,7 +155,7 @@ func attribute(start xml.StartElement, name string) string {
 	return ""
 }
 
-// content is what stands inside a cell or a shared text.
+// content is the XML content of a cell or a shared string.
 type content struct {
 	text    []byte // of the value, or of all runs of a rich text
 	formula bool
