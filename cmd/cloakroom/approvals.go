@@ -22,7 +22,7 @@ same command within 24 hours.
 
 New principals have their own commands: principals requests and principals approve.`,
 	}
-	return atOperator(group(c, a.approvalsList(),
+	return useOperatorPort(group(c, a.approvalsList(),
 		a.approvalsDecide("approve", "Approve an action that somebody else asked for",
 			"Approved. The asker can repeat the command within 24 hours.", (*client.Client).Approve),
 		a.approvalsDecide("reject", "Reject an action, or withdraw your own", "Rejected.", (*client.Client).Reject)))

@@ -22,7 +22,7 @@ func isPathFlag(name string) bool {
 
 // normalizeArguments expands the ~ that a shell leaves in --flag=~/x and in variables. It also
 // trims the spaces in lists such as --field "email, phone".
-func tidyArguments(c *cobra.Command, args []string) {
+func normalizeArguments(c *cobra.Command, args []string) {
 	for i := range args {
 		args[i] = expandHome(args[i])
 	}
@@ -30,9 +30,9 @@ func tidyArguments(c *cobra.Command, args []string) {
 		list, isList := f.Value.(pflag.SliceValue)
 		switch {
 		case isList && isPathFlag(f.Name):
-			_ = list.Replace(tidyList(list.GetSlice(), expandHome)) // Replace accepts any text
+			_ = list.Replace(normalizeList(list.GetSlice(), expandHome)) // Replace accepts any text
 		case f.Value.Type() == "stringSlice":
-			_ = list.Replace(tidyList(list.GetSlice(), strings.TrimSpace))
+			_ = list.Replace(normalizeList(list.GetSlice(), strings.TrimSpace))
 		case f.Value.Type() == "string" && isPathFlag(f.Name):
 			_ = f.Value.Set(expandHome(f.Value.String()))
 		}
@@ -40,9 +40,9 @@ func tidyArguments(c *cobra.Command, args []string) {
 }
 
 // normalizeList applies normalize to each item, and drops the empty item after a trailing comma.
-func tidyList(items []string, tidy func(string) string) []string {
+func normalizeList(items []string, normalize func(string) string) []string {
 	for i := range items {
-		items[i] = tidy(items[i])
+		items[i] = normalize(items[i])
 	}
 	if last := len(items) - 1; last > 0 && items[last] == "" {
 		return items[:last]

@@ -29,7 +29,7 @@ Entries are chained by hashes. Every ten seconds, and when it stops, a node repo
 its latest entry (its head) to the cluster. A later change to the file can
 therefore be detected.`,
 	}
-	return atOperator(group(c, a.auditQuery(), a.auditExport(), a.auditHeads(), a.auditVerify()))
+	return useOperatorPort(group(c, a.auditQuery(), a.auditExport(), a.auditHeads(), a.auditVerify()))
 }
 
 func (a *app) auditHeads() *cobra.Command {
@@ -42,7 +42,7 @@ elsewhere and pass it to 'audit verify --heads' later.`,
 		Args: cobra.NoArgs,
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		heads, err := a.keptHeads(c.Context())
+		heads, err := a.fetchHeads(c.Context())
 		if err != nil {
 			return err
 		}
@@ -58,7 +58,7 @@ elsewhere and pass it to 'audit verify --heads' later.`,
 	return a.jsonFlag(c)
 }
 
-func (a *app) keptHeads(ctx context.Context) (heads []client.AuditHead, err error) {
+func (a *app) fetchHeads(ctx context.Context) (heads []client.AuditHead, err error) {
 	err = a.withOperator(ctx, func(server *client.Client) error {
 		heads, err = server.AuditHeads(ctx)
 		return err
@@ -67,7 +67,7 @@ func (a *app) keptHeads(ctx context.Context) (heads []client.AuditHead, err erro
 }
 
 func (a *app) auditVerify() *cobra.Command {
-	var node, kept string
+	var node, recorded string
 	c := &cobra.Command{
 		Use:   "verify --node NAME FILE…",
 		Short: "Check that the audit log of a node is complete and unchanged",
@@ -86,12 +86,12 @@ then neither contacts nor trusts the cluster.`,
 		Args: cobra.MinimumNArgs(1),
 	}
 	c.Flags().StringVar(&node, "node", "", "`name` of the node whose log it is")
-	c.Flags().StringVar(&kept, "heads", "", "`file` with the heads, instead of the cluster's")
+	c.Flags().StringVar(&recorded, "heads", "", "`file` with the heads, instead of the cluster's")
 	c.RunE = func(c *cobra.Command, files []string) error {
 		if node == "" {
 			return usagef("want --node with the name of the node that wrote the log")
 		}
-		heads, err := a.headsFrom(c.Context(), kept)
+		heads, err := a.loadHeads(c.Context(), recorded)
 		if err != nil {
 			return err
 		}
@@ -99,15 +99,15 @@ then neither contacts nor trusts the cluster.`,
 		if err != nil {
 			return err
 		}
-		return a.tellReport(report)
+		return a.printAuditReport(report)
 	}
 	return a.jsonFlag(c)
 }
 
 // loadHeads reads the audit heads from a file, or fetches them from the cluster if path is empty.
-func (a *app) headsFrom(ctx context.Context, path string) ([]client.AuditHead, error) {
+func (a *app) loadHeads(ctx context.Context, path string) ([]client.AuditHead, error) {
 	if path == "" {
-		return a.keptHeads(ctx)
+		return a.fetchHeads(ctx)
 	}
 	data, err := a.inputUpTo(path, "--heads", 64)
 	if err != nil {
@@ -122,7 +122,7 @@ func (a *app) headsFrom(ctx context.Context, path string) ([]client.AuditHead, e
 
 // verifyLog checks files against the heads of a node.
 func (a *app) verifyLog(files []string, node string, heads []client.AuditHead) (audit.Report, error) {
-	var kept []audit.Head
+	var recorded []audit.Head
 	for _, h := range heads {
 		if h.Node != node {
 			continue
@@ -133,27 +133,27 @@ func (a *app) verifyLog(files []string, node string, heads []client.AuditHead) (
 			return audit.Report{}, errors.New("a head has no hash of 64 hex digits")
 		}
 		copy(head.Hash[:], hash)
-		kept = append(kept, head)
+		recorded = append(recorded, head)
 	}
-	if len(kept) == 0 {
+	if len(recorded) == 0 {
 		return audit.Report{}, fmt.Errorf("no head is known of a node %q: see 'cloakroom audit heads'", node)
 	}
 	sorted := files
 	if !slices.ContainsFunc(files, isPipe) { // sorting reads each file's first line, which a pipe gives only once
 		sorted = audit.InOrder(files)
 	}
-	report, err := a.checkFiles(sorted, kept)
+	report, err := a.checkFiles(sorted, recorded)
 	if err == nil && len(report.Faults) > 0 && !slices.Equal(sorted, files) {
 		// The user's order may be the right one if the log was restarted or the clock was wrong.
-		if given, err := a.checkFiles(files, kept); err == nil && len(given.Faults) == 0 {
+		if given, err := a.checkFiles(files, recorded); err == nil && len(given.Faults) == 0 {
 			return given, nil
 		}
 	}
 	return report, err
 }
 
-func (a *app) checkFiles(files []string, kept []audit.Head) (audit.Report, error) {
-	check := audit.NewCheck(kept)
+func (a *app) checkFiles(files []string, recorded []audit.Head) (audit.Report, error) {
+	check := audit.NewCheck(recorded)
 	for _, path := range files {
 		if err := a.checkFile(check, path); err != nil {
 			return audit.Report{}, err
@@ -180,7 +180,7 @@ func (a *app) checkFile(check *audit.Check, path string) error {
 }
 
 // printAuditReport prints r, and returns an error if the log cannot be trusted.
-func (a *app) tellReport(r audit.Report) error {
+func (a *app) printAuditReport(r audit.Report) error {
 	if r.Entries == 0 && r.Torn > 0 {
 		return errors.New("no line is an entry of an audit log: is this the right file?")
 	}
@@ -190,7 +190,7 @@ func (a *app) tellReport(r audit.Report) error {
 			return err
 		}
 	} else {
-		tellWords(a.out, r)
+		printAuditReportText(a.out, r)
 	}
 	if r.Between > 0 && r.Between == len(r.Faults)+r.More {
 		return errors.New("entries are missing between files. The usual causes are a file that was left out or deleted, and logrotate's copytruncate, which drops what is written during the copy")
@@ -201,7 +201,7 @@ func (a *app) tellReport(r audit.Report) error {
 	return nil
 }
 
-func tellWords(w io.Writer, r audit.Report) {
+func printAuditReportText(w io.Writer, r audit.Report) {
 	for _, f := range r.Faults {
 		fmt.Fprintf(w, "line %d: %s\n", f.Line, f.Text)
 	}
@@ -235,28 +235,28 @@ func tellWords(w io.Writer, r audit.Report) {
 }
 
 // auditReportJSON is the --json form of an [audit.Report].
-type verdict struct {
-	Entries uint64   `json:"entries"`
-	First   uint64   `json:"first"`
-	Proven  uint64   `json:"proven"`
-	Begun   int      `json:"begun_anew"`
-	Torn    int      `json:"torn"`
-	Absent  []uint64 `json:"absent"` // sequence numbers of heads that the files lack
-	Faults  []fault  `json:"faults"`
+type auditReportJSON struct {
+	Entries uint64           `json:"entries"`
+	First   uint64           `json:"first"`
+	Proven  uint64           `json:"proven"`
+	Begun   int              `json:"begun_anew"`
+	Torn    int              `json:"torn"`
+	Absent  []uint64         `json:"absent"` // sequence numbers of heads that the files lack
+	Faults  []auditFaultJSON `json:"faults"`
 }
 
-type fault struct {
+type auditFaultJSON struct {
 	Line uint64 `json:"line"`
 	Text string `json:"text"`
 }
 
-func reportJSON(r audit.Report) verdict {
-	v := verdict{Entries: r.Entries, First: r.First, Proven: r.Proven, Begun: r.Begun, Torn: r.Torn, Absent: []uint64{}, Faults: []fault{}}
+func reportJSON(r audit.Report) auditReportJSON {
+	v := auditReportJSON{Entries: r.Entries, First: r.First, Proven: r.Proven, Begun: r.Begun, Torn: r.Torn, Absent: []uint64{}, Faults: []auditFaultJSON{}}
 	for _, head := range r.Absent {
 		v.Absent = append(v.Absent, head.Seq)
 	}
 	for _, f := range r.Faults {
-		v.Faults = append(v.Faults, fault(f))
+		v.Faults = append(v.Faults, auditFaultJSON(f))
 	}
 	return v
 }

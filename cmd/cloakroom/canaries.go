@@ -20,7 +20,7 @@ like any other, put the pseudonym into your database, and mark it here. A caller
 reads it gets the usual answer, and is reported or suspended. You need the action audit.
 With access.dual_control, a canary that suspends needs a second person too.`,
 	}
-	return atOperator(group(c, a.canariesAdd(), a.canariesList(), a.canariesRemove()))
+	return useOperatorPort(group(c, a.canariesAdd(), a.canariesList(), a.canariesRemove()))
 }
 
 func isCanaryName(text string) bool { return cloakroom.ValidName(text) && !isPseudonym(text) }
@@ -42,14 +42,14 @@ func (a *app) canariesAdd() *cobra.Command {
 			if err := server.AddCanary(c.Context(), args[1], canary); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(a.out, "Readers of %s are %s.\n", canary.Name, fateOfReaders(canary))
+			_, err := fmt.Fprintf(a.out, "Readers of %s are %s.\n", canary.Name, describeCanaryAction(canary))
 			return err
 		})
 	}
 	return c
 }
 
-func fateOfReaders(c client.Canary) string {
+func describeCanaryAction(c client.Canary) string {
 	switch {
 	case !c.Suspend:
 		return "reported"
@@ -72,7 +72,7 @@ func (a *app) canariesList() *cobra.Command {
 			}
 			rows := [][]string{{"NAME", "READERS ARE"}}
 			for _, canary := range list {
-				rows = append(rows, []string{canary.Name, fateOfReaders(canary)})
+				rows = append(rows, []string{canary.Name, describeCanaryAction(canary)})
 			}
 			return table(a.out, rows)
 		})

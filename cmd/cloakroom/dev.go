@@ -95,7 +95,7 @@ standard input open. The first two lines of output are "ready URL" and "token TO
 	for _, name := range []string{"bench-ceiling", dumpTestKeys, dumpTestLeak} {
 		_ = flags.MarkHidden(name) // the dump test's flags are missing in other builds
 	}
-	c.AddCommand(a.devOrders()...)
+	c.AddCommand(a.devControlCommands()...)
 	return c
 }
 
@@ -124,7 +124,7 @@ func (n *nodeCount) Type() string { return "int" }
 func (a *app) runDev(ctx context.Context, f *devFlags) error {
 	surviveBrokenPipes()
 	if !a.keepDumpable {
-		if err := quiet(); err != nil {
+		if err := reexecWithoutPreemption(); err != nil {
 			return err
 		}
 	}
@@ -146,11 +146,11 @@ func (a *app) runDev(ctx context.Context, f *devFlags) error {
 	if err := schema.declareIn(&cfg); err != nil {
 		return err
 	}
-	if err := a.lockWhatCanBe(&cfg, int(f.nodes)); err != nil {
+	if err := a.relaxMemoryLock(&cfg, int(f.nodes)); err != nil {
 		return err
 	}
 	a.warnOfFilter(cfg.Memory.CheckFilter())
-	nodes, err := newFleet(int(f.nodes), f.listen)
+	nodes, err := newDevCluster(int(f.nodes), f.listen)
 	if err != nil {
 		return usage(err)
 	}
@@ -188,7 +188,7 @@ func untilClosed(ctx context.Context, in io.Reader) context.Context {
 
 // serveDev starts the demo, the browser ports and the control socket, deposits the sample people,
 // and prints the addresses. It then blocks until ctx ends.
-func (a *app) serveDev(ctx context.Context, f *devFlags, nodes *fleet, token []byte) error {
+func (a *app) serveDev(ctx context.Context, f *devFlags, nodes *devCluster, token []byte) error {
 	urlOf := func(addr string) string { return devURL(addr, f.tls) }
 	demoURL := ""
 	if nodes.browsers.onLoopback() {
@@ -199,17 +199,17 @@ func (a *app) serveDev(ctx context.Context, f *devFlags, nodes *fleet, token []b
 		defer shop.close()
 		demoURL = shop.url
 	}
-	for i, n := range nodes.living() {
+	for i, n := range nodes.runningNodes() {
 		if err := nodes.browsers.nodeStarted(i, n); err != nil {
 			return err
 		}
 	}
 	if f.nodes > 1 || a.control != "" {
-		orders, err := startControl(nodes, urlOf, a.control, nodes.seats[0].listen)
+		control, err := startControl(nodes, urlOf, a.control, nodes.slots[0].listen)
 		if err != nil {
 			return err
 		}
-		defer orders.close()
+		defer control.close()
 	}
 	list := nodes.list(urlOf)
 	if err := a.devPeople(ctx, f, list[0].URL, token); err != nil {
@@ -286,7 +286,7 @@ func (f *devFlags) checkListen(flag, addr string) error {
 
 // relaxMemoryLock turns memory locking off, with a warning, if the mode is "auto" and the lock
 // limit is too low for the keys. It decides once for all nodes, so that restarted nodes behave alike.
-func (a *app) lockWhatCanBe(cfg *node.Config, nodes int) error {
+func (a *app) relaxMemoryLock(cfg *node.Config, nodes int) error {
 	memory := cfg.Memory
 	memory.Share = nodes
 	tooLittle := memory.CheckLock()
@@ -329,7 +329,7 @@ func devURL(addr string, tls bool) string {
 }
 
 // printAddresses prints the lines that programs parse. Programs wait for the first, "ready URL".
-func (a *app) printAddresses(f *devFlags, nodes []placed, token []byte) {
+func (a *app) printAddresses(f *devFlags, nodes []devNodeInfo, token []byte) {
 	fmt.Fprintf(a.out, "ready %s\n", nodes[0].URL)
 	if a.tokenFile != "" {
 		fmt.Fprintf(a.out, "token in %s\n", a.tokenFile)
@@ -348,7 +348,7 @@ func (a *app) printAddresses(f *devFlags, nodes []placed, token []byte) {
 }
 
 // printHints prints example commands for a new user.
-func (a *app) printHints(f *devFlags, nodes []placed, token []byte) {
+func (a *app) printHints(f *devFlags, nodes []devNodeInfo, token []byte) {
 	url := nodes[0].URL
 	bearer, cacert, data := string(token), "", `'{"fields":{"display_name":"Ada Lovelace"}}'`
 	if a.tokenFile != "" {
@@ -359,9 +359,9 @@ func (a *app) printHints(f *devFlags, nodes []placed, token []byte) {
 	}
 	path, words := "/v1/subjects", "love"
 	if f.people > 0 {
-		crowd, _ := people.New(people.Config{Seed: 1})
-		path, data = "/v1/resolve", `'{"ids":["`+crowd.ID(0).String()+`"],"fields":["display_name"],"partial":true}'`
-		words = strings.ToLower(strings.Fields(crowd.Person(0).DisplayName)[0])
+		generator, _ := people.New(people.Config{Seed: 1})
+		path, data = "/v1/resolve", `'{"ids":["`+generator.ID(0).String()+`"],"fields":["display_name"],"partial":true}'`
+		words = strings.ToLower(strings.Fields(generator.Person(0).DisplayName)[0])
 	}
 	curl := fmt.Sprintf("curl -sS%s -H 'Authorization: Bearer %s' -H 'Content-Type: application/json'", cacert, bearer)
 	fmt.Fprint(a.out, "\nThe token may do everything and nothing is kept: for trying out only. Begin with\n\n")
@@ -372,15 +372,15 @@ func (a *app) printHints(f *devFlags, nodes []placed, token []byte) {
 		fmt.Fprintf(a.out, `  %s -d '{"field":"display_name","contains":"%s","fields":["display_name"]}' %s/v1/search`+"\n\n", curl, words, url)
 	}
 	if len(nodes) > 2 {
-		order := a.orderFor(url)
+		prefix := a.devCommandPrefix(url)
 		fmt.Fprintf(a.out, "Every node answers. In another terminal, kill one and ask another; then bring it back:\n\n"+
-			"  %s kill 2\n  %s restart 2\n\n", order, order)
+			"  %s kill 2\n  %s restart 2\n\n", prefix, prefix)
 	}
 }
 
 // devCommandPrefix returns the command line, up to "kill" or "restart", that reaches this dev
 // process. url is the address of its first node.
-func (a *app) orderFor(url string) string {
+func (a *app) devCommandPrefix(url string) string {
 	command := os.Args[0]
 	switch {
 	case a.control != "":

@@ -19,7 +19,7 @@ func (a *app) domains() *cobra.Command {
 two databases of different domains can't be joined on them. A grant names the
 domains it covers.`,
 	}
-	return atOperator(group(c, a.domainsList(), a.domainsCreate()))
+	return useOperatorPort(group(c, a.domainsList(), a.domainsCreate()))
 }
 
 func (a *app) domainsList() *cobra.Command {

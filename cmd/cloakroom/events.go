@@ -37,7 +37,7 @@ exits. A cursor works on every node.`,
 }
 
 // errCaughtUp ends the stream once --once has printed all changes acknowledged so far.
-var errEnough = errors.New("enough")
+var errCaughtUp = errors.New("enough")
 
 var errNoEvents = errors.New("the server sent no event within --timeout")
 
@@ -68,11 +68,11 @@ func (a *app) runEvents(c *cobra.Command, w client.Watch, once bool) error {
 			return err
 		}
 		if once && !e.Known.IsZero() {
-			return errEnough
+			return errCaughtUp
 		}
 		return nil
 	})
-	if errors.Is(err, errEnough) {
+	if errors.Is(err, errCaughtUp) {
 		return a.printCursor(cursor)
 	}
 	if ctx.Err() != nil && once {

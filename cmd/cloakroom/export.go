@@ -171,7 +171,7 @@ func (a *app) writeExport(path string, write func(io.Writer) error) (stream bool
 		return false, err
 	}
 	defer file.Discard()
-	if err = write(guard(file)); err == nil {
+	if err = write(escapeIfTerminal(file)); err == nil {
 		err = file.Commit()
 	}
 	if err != nil && !file.IsStream() {

@@ -12,7 +12,7 @@ import (
 )
 
 // errUnhealthy makes the command exit with 3. The findings are already printed.
-var errUnwell = errors.New("not well")
+var errUnhealthy = errors.New("not well")
 
 var errHealthToken = errors.New("a question about the whole cluster needs a token with the action status or operate")
 
@@ -34,7 +34,7 @@ With --node it only asks whether that one node serves requests. This needs no
 token and no fingerprint, so it suits the health check of a container.`,
 	}
 	alone := c.Flags().Bool("node", false, "ask only about the node at --addr, without a token")
-	return a.jsonFlag(atEither(a.waitable(c, 0, "health takes no arguments: choose the node with --addr", func(ctx context.Context, w *waitFlag, _ []string) error {
+	return a.jsonFlag(useOperatorOrDevPort(a.waitable(c, 0, "health takes no arguments: choose the node with --addr", func(ctx context.Context, w *waitFlag, _ []string) error {
 		return a.runHealth(ctx, w, *alone)
 	})))
 }
@@ -51,7 +51,7 @@ func (a *app) runHealth(ctx context.Context, w *waitFlag, alone bool) error {
 	defer p.close()
 	report := health.Unreachable(a.addr, "timeout")
 	err = w.repeat(ctx, a.err, func(ctx context.Context) ([]string, error) {
-		now, err := p.judge(ctx)
+		now, err := p.check(ctx)
 		if err == nil {
 			report = now
 		}
@@ -69,7 +69,7 @@ func (a *app) runHealth(ctx context.Context, w *waitFlag, alone bool) error {
 	if err := a.printHealth(subject, report); err != nil || report.Well {
 		return err
 	}
-	return errUnwell
+	return errUnhealthy
 }
 
 func (a *app) printHealth(subject string, r health.Report) error {

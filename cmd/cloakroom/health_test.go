@@ -121,7 +121,7 @@ func TestADrainDoesNotWaitForAStoppedShard(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer server.Close()
-		ctx, cancel := context.WithTimeout(t.Context(), 2*drainPatience)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*drainTimeout)
 		defer cancel()
 		a := &app{streams: streams{out: io.Discard, err: io.Discard}}
 		if err := a.waitForDrain(ctx, server, "n1", false); !errors.Is(err, errDrainStuck) || exitCode(err) != exitNotNow {

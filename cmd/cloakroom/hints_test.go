@@ -75,7 +75,7 @@ func TestWarningOfANameThatDoesNotResolve(t *testing.T) {
 			return nil, ctx.Err()
 		}
 		for address, warns := range map[string]bool{"n3:8202": false, "n33:8202": true, "[::1]:8202": false, "": false} {
-			if text := unknownHost(t.Context(), address, lookup); (text != "") != warns {
+			if text := unresolvedHostWarning(t.Context(), address, lookup); (text != "") != warns {
 				t.Errorf("%s: %q", address, text)
 			}
 		}
@@ -84,6 +84,6 @@ func TestWarningOfANameThatDoesNotResolve(t *testing.T) {
 
 func TestALogWithOneTornLinePasses(t *testing.T) {
 	var out strings.Builder
-	tellWords(&out, audit.Report{Entries: 27, Proven: 26, Torn: 1})
+	printAuditReportText(&out, audit.Report{Entries: 27, Proven: 26, Torn: 1})
 	wantParts(t, out.String(), "1 line was", "\npassed: ")
 }

@@ -78,7 +78,7 @@ func (a *app) runImport(ctx context.Context, path string, f *importFlags) error 
 		return err
 	}
 	fields := liveFields(schema)
-	reading := f.reading(path, fields)
+	reading := f.rowsConfig(path, fields)
 	reading.Note = func(text string) { fmt.Fprintln(a.err, text) }
 	if err := reading.Check(); err != nil {
 		return usage(err)

@@ -167,10 +167,10 @@ func unlessInterrupted[T any](interrupted <-chan struct{}, call func() (T, error
 }
 
 // interactive reports whether standard input and standard error are terminals.
-func (a *app) attended() bool { return isTerminal(a.in) && isTerminal(a.err) }
+func (a *app) interactive() bool { return isTerminal(a.in) && isTerminal(a.err) }
 
 // confirm asks the user a question, and reports whether the answer is "yes".
-func (a *app) agrees(question string) bool {
+func (a *app) confirm(question string) bool {
 	fmt.Fprintf(a.err, "%s Type yes: ", question)
 	var answer string
 	fmt.Fscanln(a.stdin(), &answer)

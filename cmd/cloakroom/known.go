@@ -17,32 +17,32 @@ import (
 
 // knownServers is the file known.json, with the fingerprints of earlier servers by address. It holds
 // no secret. Only its owner may access it, because a changed entry could send a token to the wrong server.
-type known struct {
-	path  string            // "" if the user has no configuration folder
-	local map[string]server // from localServers; used for addresses that the file lacks
+type knownServers struct {
+	path  string                    // "" if the user has no configuration folder
+	local map[string]serverIdentity // from localServers; used for addresses that the file lacks
 
 	mu      sync.Mutex
-	servers map[string]server
+	servers map[string]serverIdentity
 }
 
 // serverIdentity holds the fingerprints seen at an address. Node pins the address to the node's key,
 // which is the same in all its certificates. Cluster lets the client accept that cluster's other addresses.
-type server struct {
+type serverIdentity struct {
 	Node    string `json:"node,omitempty"`
 	Cluster string `json:"cluster,omitempty"`
 }
 
 // knownFile is the format on disk.
 type knownFile struct {
-	Format  int               `json:"format"` // 1
-	Servers map[string]server `json:"servers"`
+	Format  int                       `json:"format"` // 1
+	Servers map[string]serverIdentity `json:"servers"`
 }
 
 const maxKnown = 1 << 20 // bytes
 
 // readKnown reads known.json. A missing file counts as empty.
-func readKnown() (*known, error) {
-	k := &known{local: localServers(), servers: map[string]server{}}
+func readKnown() (*knownServers, error) {
+	k := &knownServers{local: localServers(), servers: map[string]serverIdentity{}}
 	folder, err := os.UserConfigDir()
 	if err != nil {
 		return k, nil // a system service may have no home folder
@@ -75,12 +75,12 @@ func readKnown() (*known, error) {
 // peer returns a function that verifies the server at addr, and saves its fingerprints. The server must
 // match the given fingerprint. Without one, it must be the node seen there before. At a new address, it
 // must be a node of this machine, or have a certificate for that address from a known cluster.
-func (k *known) peer(addr, given string) func(node, cluster string) error {
+func (k *knownServers) peer(addr, given string) func(node, cluster string) error {
 	return func(node, cluster string) error {
 		k.mu.Lock()
 		defer k.mu.Unlock()
 		k.local = localServers() // the node may have started while this command waited
-		met := server{node, cluster}
+		met := serverIdentity{node, cluster}
 		before, there := k.servers[addr]
 		switch {
 		case given != "":
@@ -107,8 +107,8 @@ func (k *known) peer(addr, given string) func(node, cluster string) error {
 	}
 }
 
-func (k *known) hasCluster(fingerprint string) bool {
-	for _, servers := range []map[string]server{k.servers, k.local} {
+func (k *knownServers) hasCluster(fingerprint string) bool {
+	for _, servers := range []map[string]serverIdentity{k.servers, k.local} {
 		for _, s := range servers {
 			if s.Cluster == fingerprint {
 				return true
@@ -120,22 +120,22 @@ func (k *known) hasCluster(fingerprint string) bool {
 
 // replaced reports whether a refused server has a new key, but a certificate for its address from
 // the same cluster as before.
-func (k *known) replaced(e *client.FingerprintError) bool {
+func (k *knownServers) replaced(e *client.FingerprintError) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return e.Cluster != "" && k.servers[e.Host] == server{e.Want, e.Cluster}
+	return e.Cluster != "" && k.servers[e.Host] == serverIdentity{e.Want, e.Cluster}
 }
 
 // has reports whether anything is known of addr.
-func (k *known) has(addr string) bool {
+func (k *knownServers) has(addr string) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	_, there := k.servers[addr]
-	return there || k.local[addr] != server{}
+	return there || k.local[addr] != serverIdentity{}
 }
 
 // hasHost reports whether a cluster is known for the host of addr, on any port.
-func (k *known) hasHost(addr string) bool {
+func (k *knownServers) hasHost(addr string) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	host, _, err := net.SplitHostPort(addr)
@@ -149,10 +149,10 @@ func (k *known) hasHost(addr string) bool {
 }
 
 // remember saves the fingerprints of a node that this user runs.
-func (k *known) remember(addr, node, cluster string) error {
+func (k *knownServers) remember(addr, node, cluster string) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	met := server{node, cluster}
+	met := serverIdentity{node, cluster}
 	if node == "" || k.servers[addr] == met {
 		return nil
 	}
@@ -161,7 +161,7 @@ func (k *known) remember(addr, node, cluster string) error {
 }
 
 // save writes known.json. It does nothing if the home folder is not writable, as in a container.
-func (k *known) save() error {
+func (k *knownServers) save() error {
 	if k.path == "" {
 		return nil
 	}
@@ -179,7 +179,7 @@ func (k *known) save() error {
 }
 
 // writeServers replaces a file atomically, so that nobody reads half of it.
-func writeServers(path string, servers map[string]server, mode fs.FileMode) error {
+func writeServers(path string, servers map[string]serverIdentity, mode fs.FileMode) error {
 	text, err := json.MarshalIndent(knownFile{1, servers}, "", "  ")
 	if err != nil {
 		return err

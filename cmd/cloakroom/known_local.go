@@ -18,7 +18,7 @@ import (
 
 // fingerprintFilePrefix begins the name of a node's fingerprint file, which has the format of
 // known.json. See [fingerprintFile].
-const noticePrefix = "fingerprints-"
+const fingerprintFilePrefix = "fingerprints-"
 
 // runtimeFolders returns the folders that may hold fingerprint files. A node writes into the first.
 func runtimeFolders() []string {
@@ -26,13 +26,13 @@ func runtimeFolders() []string {
 }
 
 // localServers returns the nodes that run on this machine, by address.
-func localServers() map[string]server {
-	servers := map[string]server{}
+func localServers() map[string]serverIdentity {
+	servers := map[string]serverIdentity{}
 	for _, folder := range slices.Backward(runtimeFolders()) {
 		entries, _ := os.ReadDir(folder) // most machines run no node
 		for _, entry := range entries {
-			if strings.HasPrefix(entry.Name(), noticePrefix) {
-				maps.Copy(servers, readNotice(filepath.Join(folder, entry.Name())))
+			if strings.HasPrefix(entry.Name(), fingerprintFilePrefix) {
+				maps.Copy(servers, readFingerprintFile(filepath.Join(folder, entry.Name())))
 			}
 		}
 	}
@@ -42,18 +42,18 @@ func localServers() map[string]server {
 // readFingerprintFile returns the servers in a fingerprint file, or nil if it is untrusted. Tokens are
 // sent to these servers, so only root, this user, or the folder's owner may have written the file.
 // The folder's owner counts only if [isTrustedFolder] accepts the folder.
-func readNotice(path string) map[string]server {
+func readFingerprintFile(path string) map[string]serverIdentity {
 	in, err := os.OpenFile(path, os.O_RDONLY|osfile.NoFollow|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return nil
 	}
-	defer in.Close() //nolint:errcheck // it was read only
+	defer in.Close() //nolint:errcheck // it was only read
 	info, err := in.Stat()
 	if err != nil || !info.Mode().IsRegular() {
 		return nil
 	}
 	author := ownerOf(info)
-	if !onlyWrittenBy(info, 0, os.Geteuid()) && !(onlyWrittenBy(info, author) && givenTo(author, filepath.Dir(path), os.Lstat)) {
+	if !onlyWrittenBy(info, 0, os.Geteuid()) && !(onlyWrittenBy(info, author) && isTrustedFolder(author, filepath.Dir(path), os.Lstat)) {
 		return nil
 	}
 	var file knownFile
@@ -65,7 +65,7 @@ func readNotice(path string) map[string]server {
 
 // isTrustedFolder reports whether only uid can write in folder, and only root or this user can write
 // in any folder above it.
-func givenTo(uid int, folder string, lstat func(string) (fs.FileInfo, error)) bool {
+func isTrustedFolder(uid int, folder string, lstat func(string) (fs.FileInfo, error)) bool {
 	for owners := []int{uid}; filepath.IsAbs(folder); owners = []int{0, os.Geteuid()} {
 		info, err := lstat(folder)
 		if err != nil || !info.IsDir() || !onlyWrittenBy(info, owners...) {

@@ -14,7 +14,7 @@ func TestANoticeThatOthersCanWriteIsIgnored(t *testing.T) {
 	t.Setenv("RUNTIME_DIRECTORY", folder)
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	const own, far = "127.0.0.1:1", "n9.example.org:1"
-	path, servers := filepath.Join(folder, noticePrefix+"1"), map[string]server{own: {"n1", "c"}, far: {"n1", "c"}}
+	path, servers := filepath.Join(folder, fingerprintFilePrefix+"1"), map[string]serverIdentity{own: {"n1", "c"}, far: {"n1", "c"}}
 	for _, mode := range []fs.FileMode{0o666, 0o664, 0o644} {
 		must(t, writeServers(path, servers, mode))
 		if trusted := localPeer(own) != nil; trusted != (mode == 0o644) {
@@ -45,7 +45,7 @@ func TestOnlyRootGivesARuntimeFolderAway(t *testing.T) {
 	}
 	lstat := func(path string) (fs.FileInfo, error) { return tree.Lstat(filepath.Join("r", path)) }
 	for name := range tree {
-		if got := givenTo(uid, name[1:], lstat); got != (name == "r/run/own") {
+		if got := isTrustedFolder(uid, name[1:], lstat); got != (name == "r/run/own") {
 			t.Errorf("%s: got %v", name[1:], got)
 		}
 	}
@@ -61,7 +61,7 @@ func TestACommandThatWaitsFollowsTheNotice(t *testing.T) {
 	must(t, err)
 	checks := []func(node, cluster string) error{k.peer(own, "")}
 	for _, key := range []string{"temporary", "lasting"} {
-		must(t, writeServers(filepath.Join(folder, noticePrefix+"1"), map[string]server{own: {Node: key}}, 0o644))
+		must(t, writeServers(filepath.Join(folder, fingerprintFilePrefix+"1"), map[string]serverIdentity{own: {Node: key}}, 0o644))
 		checks = append(checks, localPeer(own))
 		for i, check := range checks {
 			if check(key, "") != nil || check("other", "") == nil {

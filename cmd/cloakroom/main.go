@@ -36,7 +36,7 @@ func (a *app) run(ctx context.Context, args []string) int {
 	root.SetOut(a.out)
 	root.SetErr(a.err)
 	err := root.ExecuteContext(ctx)
-	if err != nil && !a.begun {
+	if err != nil && !a.started {
 		err = usage(err)
 	}
 	return a.report(err)

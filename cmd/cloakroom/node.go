@@ -56,7 +56,7 @@ Warnings leave the exit code at 0.`,
 			if err != nil {
 				return err
 			}
-			if faults := needs(file); len(faults) > 0 {
+			if faults := checkFilesAndFolders(file); len(faults) > 0 {
 				return usage(nodefile.Faults{Path: path, List: faults})
 			}
 			fmt.Fprintf(a.out, "%s is fine: node %s, data in %s\n", printable(path), file.Node.Name, printable(file.Node.Data))
@@ -65,12 +65,12 @@ Warnings leave the exit code at 0.`,
 				return err
 			}
 			if file.Memory.Limit == 0 {
-				fmt.Fprintf(a.out, "records may take up to %s on this machine; memory.limit changes that\n", size(budget.Records))
+				fmt.Fprintf(a.out, "records may take up to %s on this machine; memory.limit changes that\n", formatBytes(budget.Records))
 			}
 			if err != nil {
 				budget.There = math.MaxInt64 // unknown, so assume no limit
 			}
-			for _, warning := range append(warnings(c.Context(), file, &budget), exposed(file, &run)...) {
+			for _, warning := range append(startWarnings(c.Context(), file, &budget), permissionWarnings(file, &run)...) {
 				fmt.Fprintf(a.err, "warning: %s\n", printable(warning.String()))
 			}
 			return nil

@@ -15,27 +15,27 @@ import (
 
 // nodes returns the commands that manage the nodes of a cluster.
 func (a *app) nodes() *cobra.Command {
-	return atOperator(group(&cobra.Command{Use: "nodes", Short: "List, admit, drain and remove the nodes of a cluster"},
+	return useOperatorPort(group(&cobra.Command{Use: "nodes", Short: "List, admit, drain and remove the nodes of a cluster"},
 		a.nodesList(), a.nodesAdmit(), a.nodesSetAddress(), a.nodesDrain(), a.nodesRemove(), a.nodesWiped(), a.nodesSafeToStop(), a.nodesCA()))
 }
 
 // errNoDrainTarget means that a drain has moved the leaders, but no node can take the replicas.
-var errNowhere = errors.New("there is no other node for the replicas: only its leaders were moved")
+var errNoDrainTarget = errors.New("there is no other node for the replicas: only its leaders were moved")
 
 // nodeRunE is operatorRunE for a command whose first argument is the name of a node.
-func (a *app) named(run func(ctx context.Context, server *client.Client, name string) error) func(*cobra.Command, []string) error {
+func (a *app) nodeRunE(run func(ctx context.Context, server *client.Client, name string) error) func(*cobra.Command, []string) error {
 	return func(c *cobra.Command, args []string) error {
 		if err := checkNodeName(args[0]); err != nil {
 			return usage(err)
 		}
-		return a.asking(func(ctx context.Context, server *client.Client) error {
+		return a.operatorRunE(func(ctx context.Context, server *client.Client) error {
 			return run(ctx, server, args[0])
 		})(c, nil)
 	}
 }
 
 // operatorRunE returns a cobra RunE function that calls run with a client for the operator port.
-func (a *app) asking(run func(ctx context.Context, server *client.Client) error) func(*cobra.Command, []string) error {
+func (a *app) operatorRunE(run func(ctx context.Context, server *client.Client) error) func(*cobra.Command, []string) error {
 	return func(c *cobra.Command, _ []string) error {
 		return a.withOperator(c.Context(), func(server *client.Client) error { return run(c.Context(), server) })
 	}
@@ -56,7 +56,7 @@ func (a *app) nodesList() *cobra.Command {
 		Use:   "list",
 		Short: "List the nodes of the cluster",
 		Args:  cobra.NoArgs,
-		RunE: a.asking(func(ctx context.Context, server *client.Client) error {
+		RunE: a.operatorRunE(func(ctx context.Context, server *client.Client) error {
 			list, err := server.Nodes(ctx)
 			if err != nil {
 				return err
@@ -89,7 +89,7 @@ func (a *app) printNodeList(list []client.Node) error {
 	if err := table(a.out, rows); err != nil {
 		return err
 	}
-	a.printAsking(list)
+	a.printMoveRequests(list)
 	if len(waiting) == 0 {
 		return nil
 	}
@@ -115,7 +115,7 @@ You need a custodian's token, or the operator's in a single-person cluster.`,
 		if err := client.CheckFingerprint(args[1]); err != nil {
 			return usage(err)
 		}
-		return a.named(func(ctx context.Context, server *client.Client, name string) error {
+		return a.nodeRunE(func(ctx context.Context, server *client.Client, name string) error {
 			if err := server.AdmitNode(ctx, name, args[1]); err != nil {
 				return err
 			}
@@ -137,7 +137,7 @@ again, it learns that it was removed and needs a new token to join.`,
 	}
 	dead := c.Flags().Bool("dead", false, "the node will not come back; data that only it held is lost")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		return a.named(func(ctx context.Context, server *client.Client, name string) error {
+		return a.nodeRunE(func(ctx context.Context, server *client.Client, name string) error {
 			if err := server.RemoveNode(ctx, name, *dead); err != nil {
 				return err
 			}
@@ -162,7 +162,7 @@ log records your confirmation.
 After a recovery or a replacement, a running node may have the same name. The
 command then means that node's earlier disk. Do not wipe the one that it uses now.`,
 		Args: wantArgs(1, errNodeName.Error()),
-		RunE: a.named(func(ctx context.Context, server *client.Client, name string) error {
+		RunE: a.nodeRunE(func(ctx context.Context, server *client.Client, name string) error {
 			if err := server.NoteWiped(ctx, name); err != nil {
 				return err
 			}
@@ -193,7 +193,7 @@ this command; --cancel ends it.`,
 		if leadersOnly && cancel {
 			return usagef("give --leaders-only or --cancel, not both")
 		}
-		return a.named(func(ctx context.Context, server *client.Client, name string) error {
+		return a.nodeRunE(func(ctx context.Context, server *client.Client, name string) error {
 			if err := server.DrainNode(ctx, name, leadersOnly, cancel); err != nil {
 				return err
 			}
@@ -214,8 +214,8 @@ this command; --cancel ends it.`,
 // drainPoll is the pause between two checks of a drain. drainTimeout is how long temporary errors
 // are tolerated, and also how often the command checks whether the drain is stuck.
 const (
-	drainPoll     = 300 * time.Millisecond
-	drainPatience = 30 * time.Second
+	drainPoll    = 300 * time.Millisecond
+	drainTimeout = 30 * time.Second
 )
 
 // waitForDrain waits until a drain is done, and shows its progress.
@@ -224,7 +224,7 @@ func (a *app) waitForDrain(ctx context.Context, server *client.Client, name stri
 	if leadersOnly {
 		what = "leaders"
 	}
-	show := a.countdown(what + " moved")
+	show := a.progressBar(what + " moved")
 	defer show(0, 0)
 	most, answered, checked := 0, time.Now(), time.Now()
 	for {
@@ -232,21 +232,21 @@ func (a *app) waitForDrain(ctx context.Context, server *client.Client, name stri
 		switch {
 		case ctx.Err() != nil:
 			return fmt.Errorf("%w: the drain of %s goes on; `nodes drain %s --cancel` ends it", context.Canceled, name, name)
-		case err != nil && (exitCode(err) != exitNotNow || time.Since(answered) > drainPatience):
+		case err != nil && (exitCode(err) != exitNotNow || time.Since(answered) > drainTimeout):
 			return err
 		case err != nil: // temporary, perhaps an election
 		case n.Drain == nil:
 			return fmt.Errorf("%s is not draining any more: somebody ended it", name)
 		case n.Drain.Done:
 			show(0, 0)
-			return a.drained(n, leadersOnly)
+			return a.printDrained(n, leadersOnly)
 		default:
 			answered = time.Now()
 			most = max(most, n.Drain.Left)
 			show(most-n.Drain.Left, most)
 		}
-		if time.Since(checked) > drainPatience {
-			if err := drainObstacle(ctx, server, name); err != nil {
+		if time.Since(checked) > drainTimeout {
+			if err := checkDrainStuck(ctx, server, name); err != nil {
 				return fmt.Errorf("%s: %w", name, err)
 			}
 			checked = time.Now()
@@ -261,7 +261,7 @@ func (a *app) waitForDrain(ctx context.Context, server *client.Client, name stri
 var errDrainStuck = errors.New("the drain cannot finish")
 
 // checkDrainStuck returns errDrainStuck if waiting for the drain cannot help.
-func drainObstacle(ctx context.Context, server *client.Client, name string) error {
+func checkDrainStuck(ctx context.Context, server *client.Client, name string) error {
 	if cluster, err := readCluster(ctx, server); err == nil && cluster.Stuck(name) {
 		return errDrainStuck
 	}
@@ -269,10 +269,10 @@ func drainObstacle(ctx context.Context, server *client.Client, name string) erro
 }
 
 // printDrained prints the result of a finished drain, or returns errNoDrainTarget.
-func (a *app) drained(n client.Node, leadersOnly bool) error {
+func (a *app) printDrained(n client.Node, leadersOnly bool) error {
 	switch {
 	case n.Drain.Nowhere && !leadersOnly:
-		return fmt.Errorf("%s: %w", n.Name, errNowhere)
+		return fmt.Errorf("%s: %w", n.Name, errNoDrainTarget)
 	case leadersOnly:
 		fmt.Fprintf(a.out, "%s leads nothing any more, until `nodes drain %s --cancel`\n", n.Name, n.Name)
 	default:

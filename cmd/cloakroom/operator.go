@@ -22,17 +22,17 @@ import (
 const defaultOperator = "127.0.0.1:8201"
 
 // useOperatorPort gives c and its subcommands an --addr that names the operator port.
-func atOperator(c *cobra.Command) *cobra.Command {
+func useOperatorPort(c *cobra.Command) *cobra.Command {
 	c.PersistentFlags().String("addr", cmp.Or(os.Getenv("CLOAKROOM_OPERATOR_ADDR"), defaultOperator),
 		"address of the operator listener (CLOAKROOM_OPERATOR_ADDR)")
-	return through(c, operatorDoor)
+	return withPortKind(c, operatorPort)
 }
 
 // useOperatorOrDevPort is useOperatorPort for commands that `cloakroom dev` also answers.
-func atEither(c *cobra.Command) *cobra.Command {
+func useOperatorOrDevPort(c *cobra.Command) *cobra.Command {
 	c.PersistentFlags().String("addr", cmp.Or(os.Getenv("CLOAKROOM_OPERATOR_ADDR"), os.Getenv("CLOAKROOM_ADDR"), defaultOperator),
 		"address of the operator listener, or of dev (CLOAKROOM_OPERATOR_ADDR, CLOAKROOM_ADDR)")
-	return through(c, eitherDoor)
+	return withPortKind(c, operatorOrDevPort)
 }
 
 // operator returns a client for the operator port. The client verifies the server by a fingerprint
@@ -57,7 +57,7 @@ func (a *app) operatorFor(ctx context.Context, token client.Token) (*client.Clie
 		cfg.CACert = a.caCert
 	case isPlain(addr):
 	default:
-		if err := a.recognise(ctx, &cfg); err != nil {
+		if err := a.pinServer(ctx, &cfg); err != nil {
 			return nil, err
 		}
 	}
@@ -75,23 +75,23 @@ func (a *app) withOperator(ctx context.Context, run func(*client.Client) error) 
 		return err
 	}
 	defer server.Close()
-	return a.orOlder(ctx, run(server))
+	return a.explainNoRoute(ctx, run(server))
 }
 
 // olderNodeError means that a node's version is too old to have the requested endpoint.
-type olderError struct {
+type olderNodeError struct {
 	host, version string
 	err           error
 }
 
-func (e *olderError) Error() string {
+func (e *olderNodeError) Error() string {
 	return fmt.Sprintf("the node at %s is older than this command, and has no such call: it runs version %s", e.host, e.version)
 }
-func (e *olderError) Unwrap() error { return e.err }
+func (e *olderNodeError) Unwrap() error { return e.err }
 
 // explainNoRoute turns a "no-route" error into an olderNodeError if the server is an operator port.
 // Only that port reports a node's stage without a token. Other errors are returned unchanged.
-func (a *app) orOlder(ctx context.Context, err error) error {
+func (a *app) explainNoRoute(ctx context.Context, err error) error {
 	var p *client.Problem
 	if !errors.As(err, &p) || p.Name() != "no-route" {
 		return err
@@ -105,7 +105,7 @@ func (a *app) orOlder(ctx context.Context, err error) error {
 	if unknown != nil || node.Stage == "" {
 		return err
 	}
-	return &olderError{hostOf(a.addr), node.Version, err}
+	return &olderNodeError{hostOf(a.addr), node.Version, err}
 }
 
 // isPlain reports whether addr uses no TLS: it is a unix socket or begins with http://.
@@ -116,7 +116,7 @@ func isPlain(addr string) bool {
 var errAddressList = usagef("this command talks to one node: give --addr one address, not a list")
 
 // pinServer sets cfg.Peer, so that the client accepts only the server with the right fingerprint.
-func (a *app) recognise(ctx context.Context, cfg *client.Config) error {
+func (a *app) pinServer(ctx context.Context, cfg *client.Config) error {
 	if strings.Contains(cfg.Addr, ",") {
 		return errAddressList
 	}
@@ -142,13 +142,13 @@ func (a *app) recognise(ctx context.Context, cfg *client.Config) error {
 // pinAPIServer pins the API server to a fingerprint if one is given, or if the server or the cluster
 // on its host is known. With `api.tls: internal`, the certificate comes from the cluster's own CA.
 // Other certificates get the usual TLS verification.
-func (a *app) pinFrontDoor(cfg *client.Config) error {
+func (a *app) pinAPIServer(cfg *client.Config) error {
 	host := hostOf(cfg.Addr)
 	if cfg.CACert != "" || isPlain(cfg.Addr) {
 		return nil
 	}
 	if a.fingerprint != "" {
-		return a.recognise(context.Background(), cfg)
+		return a.pinServer(context.Background(), cfg)
 	}
 	if cfg.Peer = localPeer(host); cfg.Peer != nil || cfg.Addr == host && isLoopback(host) {
 		return nil
@@ -164,38 +164,38 @@ func (a *app) pinFrontDoor(cfg *client.Config) error {
 }
 
 // noTLSError means that a server does not speak TLS, so it is not an operator port.
-type plainError struct{ host string }
+type noTLSError struct{ host string }
 
-func (e *plainError) Error() string {
+func (e *noTLSError) Error() string {
 	return e.host + " speaks no TLS, so it is not the operator listener of a node"
 }
 
 // firstContact shakes hands with an unknown server before any request is sent. At a terminal it asks
 // the user to confirm the fingerprint. It refuses a server without TLS, because any local user can
 // listen on the port of a stopped node.
-func (a *app) firstContact(ctx context.Context, cfg *client.Config, servers *known, host string) error {
-	err := shake(ctx, host, cfg.Peer)
-	var stranger *client.FingerprintError
+func (a *app) firstContact(ctx context.Context, cfg *client.Config, servers *knownServers, host string) error {
+	err := handshake(ctx, host, cfg.Peer)
+	var mismatch *client.FingerprintError
 	var notTLS tls.RecordHeaderError
 	switch {
 	case errors.As(err, &notTLS):
-		return &plainError{host}
-	case !errors.As(err, &stranger):
+		return &noTLSError{host}
+	case !errors.As(err, &mismatch):
 		return nil // the server is accepted, or the request will report the error
 	case !isTerminal(a.in) || !isTerminal(a.err) || a.tokenFile == "-":
 		return err
 	}
-	fmt.Fprintf(a.err, "%s is not known yet. It shows the fingerprint\n\n  %s\n\nIs that the one that `node init`, or the log of that node, shows? (yes/no) ", printable(host), stranger.Node)
+	fmt.Fprintf(a.err, "%s is not known yet. It shows the fingerprint\n\n  %s\n\nIs that the one that `node init`, or the log of that node, shows? (yes/no) ", printable(host), mismatch.Node)
 	answer, err := bufio.NewReader(io.LimitReader(a.stdin(), 64)).ReadString('\n')
 	if err != nil || strings.TrimSpace(answer) != "yes" {
-		return stranger
+		return mismatch
 	}
-	cfg.Peer = servers.peer(host, stranger.Node)
+	cfg.Peer = servers.peer(host, mismatch.Node)
 	return nil
 }
 
 // handshake completes a TLS handshake with host, and closes the connection.
-func shake(ctx context.Context, host string, peer func(node, cluster string) error) error {
+func handshake(ctx context.Context, host string, peer func(node, cluster string) error) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	name, _, err := net.SplitHostPort(host)
@@ -206,7 +206,7 @@ func shake(ctx context.Context, host string, peer func(node, cluster string) err
 	if err != nil {
 		return err
 	}
-	defer raw.Close() //nolint:errcheck // nothing was said
+	defer raw.Close() //nolint:errcheck // no data was sent
 	return tls.Client(raw, client.PeerTLS(name, peer)).HandshakeContext(ctx)
 }
 

@@ -29,14 +29,14 @@ person with that action approves it.
 In a single-person cluster every grant takes effect immediately.`,
 	}
 	c.AddCommand(a.tokenCommands()...)
-	return atOperator(group(c, a.principalsToken(), a.principalsCreate(), a.principalsUpdate(), a.principalsApprove(), a.principalsConfirm(), a.principalsReinstate(), a.principalsList(), a.principalsBudget(), a.principalsRequests(),
-		a.principalsEnd("suspend", "suspended", "Block a principal until it is resumed",
+	return useOperatorPort(group(c, a.principalsToken(), a.principalsCreate(), a.principalsUpdate(), a.principalsApprove(), a.principalsConfirm(), a.principalsReinstate(), a.principalsList(), a.principalsBudget(), a.principalsRequests(),
+		a.principalsSetState("suspend", "suspended", "Block a principal until it is resumed",
 			`Suspend blocks a principal. Its token is refused like an unknown one until
 the principal is resumed.`, (*client.Client).SuspendPrincipal),
-		a.principalsEnd("resume", "let in again", "Let a suspended principal in again",
+		a.principalsSetState("resume", "let in again", "Let a suspended principal in again",
 			`Resume lets a suspended principal in again, with the token it has. With access.strict, a
 grant that needs a second person needs one here too. See approvals --help.`, (*client.Client).ResumePrincipal),
-		a.principalsEnd("revoke", "revoked", "End a principal permanently, or withdraw the request for one",
+		a.principalsSetState("revoke", "revoked", "End a principal permanently, or withdraw the request for one",
 			`Revoke ends a principal permanently; its name cannot be used again. If the
 principal still waits for approval, the request is withdrawn.`, (*client.Client).RevokePrincipal)))
 }
@@ -88,21 +88,21 @@ principal is approved. If FILE already holds a token, its hash is printed.`,
 }
 
 // printRequestResult prints that a new principal is in force, or how to get it approved.
-func (a *app) giveAsked(asked client.Asked) error {
+func (a *app) printRequestResult(asked client.Asked) error {
 	switch {
 	case a.json && asked.Hash == "":
 		return printJSON(a.out, map[string]string{"name": asked.Name})
 	case a.json:
 		return printJSON(a.out, map[string]string{"name": asked.Name, "hash": asked.Hash, "expires": asked.Expires})
 	case asked.Hash == "":
-		return a.inForce(asked.Name)
+		return a.printInForce(asked.Name)
 	}
 	_, err := fmt.Fprintf(a.out, "%s waits for somebody else with the action access, until %s:\n\n  cloakroom principals approve %s %s\n",
 		printable(asked.Name), printable(asked.Expires), printable(asked.Name), printable(asked.Hash))
 	return err
 }
 
-func (a *app) inForce(name string) error {
+func (a *app) printInForce(name string) error {
 	_, err := fmt.Fprintf(a.out, "%s is in force: its token works now\n", printable(name))
 	return err
 }
@@ -131,7 +131,7 @@ named a token of their own could act as two people.`,
 			if err := server.ApprovePrincipal(c.Context(), args[0], args[1]); err != nil {
 				return err
 			}
-			return a.inForce(args[0])
+			return a.printInForce(args[0])
 		})
 	}
 	return c
@@ -206,7 +206,7 @@ func (a *app) printRequests(list []client.Request) error {
 		rows := [][]string{{q.Principal.Name, "asked for by " + q.By + ", waits until " + q.Expires}}
 		for j, cell := range append(grantCells(&q.Principal), orAll(q.Principal.Issuers, q.Principal.AllIssuers), tokenCell(&q.Principal)) {
 			if cell != "" {
-				rows = append(rows, []string{"  " + requestLines[j], cell})
+				rows = append(rows, []string{"  " + requestLabels[j], cell})
 			}
 		}
 		if err := table(a.out, rows); err != nil {
@@ -220,7 +220,7 @@ func (a *app) printRequests(list []client.Request) error {
 }
 
 // requestLabels are the labels of the lines that printRequests prints.
-var requestLines = [...]string{"may", "fields", "form", "domains", "purposes", "ends", "budgets", "issuers", "token"}
+var requestLabels = [...]string{"may", "fields", "form", "domains", "purposes", "ends", "budgets", "issuers", "token"}
 
 // grantCells returns a grant as table cells.
 func grantCells(g *client.Grant) []string {
@@ -259,10 +259,10 @@ func orAll(list []string, all bool) string {
 
 // propagationTimeout is the default timeout for a change that every node must apply. It is long
 // because the cluster waits for nodes that do not answer.
-const everywhere = 75 * time.Second
+const propagationTimeout = 75 * time.Second
 
 // principalsSetState returns a command that changes the state of a principal.
-func (a *app) principalsEnd(verb, done, short, long string, run func(*client.Client, context.Context, string) error) *cobra.Command {
+func (a *app) principalsSetState(verb, done, short, long string, run func(*client.Client, context.Context, string) error) *cobra.Command {
 	c := &cobra.Command{
 		Use:   verb + " NAME",
 		Short: short,
@@ -278,7 +278,7 @@ caught up.`,
 			return err
 		}
 		if !c.Flags().Changed("timeout") {
-			a.timeout = everywhere
+			a.timeout = propagationTimeout
 		}
 		return a.withOperator(c.Context(), func(server *client.Client) error {
 			if isTerminal(a.err) {

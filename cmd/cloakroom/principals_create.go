@@ -102,11 +102,11 @@ func (a *app) createPrincipal(ctx context.Context, server *client.Client, grant 
 	defer a.warnOfGrant(ctx, server, grant.Name)
 	switch {
 	case grant.Wrap != "":
-		return a.giveWrapped(asked, out)
+		return a.printWrapResult(asked, out)
 	case len(asked.Token) > 0:
-		return a.givePrincipalToken(asked.Name, asked.Token, file, out)
+		return a.outputPrincipalToken(asked.Name, asked.Token, file, out)
 	}
-	return a.giveAsked(asked)
+	return a.printRequestResult(asked)
 }
 
 // noteLimits prints a note if a new grant may be wider or narrower than the user expects.
@@ -126,7 +126,7 @@ func (a *app) noteLimits(g *client.Grant) {
 }
 
 // outputPrincipalToken prints a bearer token, or writes it to file, whose name is out. It clears token.
-func (a *app) givePrincipalToken(name string, token []byte, file *wholefile.File, out string) (err error) {
+func (a *app) outputPrincipalToken(name string, token []byte, file *wholefile.File, out string) (err error) {
 	defer clear(token)
 	switch {
 	case file != nil:

@@ -39,11 +39,11 @@ func TestPrincipalScripts(t *testing.T) {
 				t.Error(err)
 			}
 		})
-		door, err := net.Listen("tcp", "127.0.0.1:0")
+		listener, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			return err
 		}
-		if err := n.Serve(door); err != nil {
+		if err := n.Serve(listener); err != nil {
 			return err
 		}
 		socket, err := net.Listen("unix", filepath.Join(env.WorkDir, "socket"))
@@ -53,7 +53,7 @@ func TestPrincipalScripts(t *testing.T) {
 		if err := n.ServeOperators(socket); err != nil {
 			return err
 		}
-		env.Setenv("CLOAKROOM_ADDR", door.Addr().String())
+		env.Setenv("CLOAKROOM_ADDR", listener.Addr().String())
 		env.Setenv("CLOAKROOM_OPERATOR_ADDR", "unix:"+socket.Addr().String())
 		env.Setenv("XDG_CONFIG_HOME", filepath.Join(env.WorkDir, "config"))
 		return nil

@@ -57,7 +57,7 @@ The command returns when every node has applied the change. It needs level 2.`,
 			return usagef("name what changes: --add --field phone, for instance")
 		}
 		if change.Add = *add; !flags.Changed("timeout") {
-			a.timeout = everywhere
+			a.timeout = propagationTimeout
 		}
 		return a.withOperator(c.Context(), func(server *client.Client) error { return a.updateGrant(c.Context(), server, args[0], change) })
 	}

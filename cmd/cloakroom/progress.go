@@ -22,7 +22,7 @@ func (a *app) progress(imp *importer.Importer, file *rows.File) (stop func()) {
 		n := imp.Progress()
 		return fmt.Sprintf("%d rows  %.0f/s  ", n, float64(n)/max(time.Since(began).Seconds(), 0.001))
 	}
-	bars := mpb.New(mpb.WithOutput(unguarded(a.err)), mpb.WithWidth(40), mpb.WithRefreshRate(200*time.Millisecond))
+	bars := mpb.New(mpb.WithOutput(rawWriter(a.err)), mpb.WithWidth(40), mpb.WithRefreshRate(200*time.Millisecond))
 	after := []decor.Decorator{decor.Any(rate)}
 	if size > 0 {
 		after = append(after, decor.AverageETA(decor.ET_STYLE_GO), decor.Name(" left"))
@@ -54,11 +54,11 @@ func (a *app) progress(imp *importer.Importer, file *rows.File) (stop func()) {
 }
 
 // restartProgress returns a progress bar for the groups that tolerate the loss of a node again.
-func (a *app) catchingUp() func(done, of int) { return a.countdown("groups whole") }
+func (a *app) restartProgress() func(done, of int) { return a.progressBar("groups whole") }
 
 // progressBar returns a function that updates a progress bar, on a terminal only. A call with
 // (0, 0) removes the bar, and may be repeated.
-func (a *app) countdown(what string) func(done, of int) {
+func (a *app) progressBar(what string) func(done, of int) {
 	if !isTerminal(a.err) {
 		return func(int, int) {}
 	}
@@ -66,7 +66,7 @@ func (a *app) countdown(what string) func(done, of int) {
 	var bar *mpb.Bar
 	return func(done, of int) {
 		if of > 0 && bar == nil {
-			bars = mpb.New(mpb.WithOutput(unguarded(a.err)), mpb.WithWidth(40))
+			bars = mpb.New(mpb.WithOutput(rawWriter(a.err)), mpb.WithWidth(40))
 			bar = bars.AddBar(int64(of), mpb.BarRemoveOnComplete(),
 				mpb.PrependDecorators(decor.CountersNoUnit("%d of %d "+what)), mpb.AppendDecorators(decor.Elapsed(decor.ET_STYLE_GO)))
 		}

@@ -57,24 +57,24 @@ newest copy of the directory knows.`,
 			if f.ticket != "" {
 				return a.confirmRecovery(c.Context(), server, f.ticket)
 			}
-			return a.orderRecovery(c.Context(), server, &f)
+			return a.requestRecovery(c.Context(), server, &f)
 		})
 	}
-	return a.jsonFlag(atOperator(c))
+	return a.jsonFlag(useOperatorPort(c))
 }
 
 // connectionFlags returns the given flags that select the node, for use in a printed command.
 func connectionFlags(c *cobra.Command) (text string) {
 	for _, name := range []string{"addr", "cacert", "fingerprint"} {
 		if flag := c.Flags().Lookup(name); flag.Changed {
-			text += " --" + name + " " + shellWord(flag.Value.String())
+			text += " --" + name + " " + shellQuote(flag.Value.String())
 		}
 	}
 	return text
 }
 
 // shellQuote quotes text if a shell would change it.
-func shellWord(text string) string {
+func shellQuote(text string) string {
 	if text != "" && !strings.ContainsAny(text, " \t\n!\"#$&'()*;<>?[\\]^`{|}~") {
 		return text
 	}
@@ -98,7 +98,7 @@ func (f *recoverFlags) check() error {
 
 // requestRecovery submits one share. If that was the last share needed, it prints the plan, and
 // with --yes also confirms it.
-func (a *app) orderRecovery(ctx context.Context, server *client.Client, f *recoverFlags) error {
+func (a *app) requestRecovery(ctx context.Context, server *client.Client, f *recoverFlags) error {
 	share, err := a.readShare(f.shareFile)
 	if err != nil {
 		return err

@@ -21,17 +21,17 @@ import (
 // app holds the state that all commands share: the streams and the common flags.
 type app struct {
 	streams
-	begun bool // flags and arguments were parsed, and a command is running
+	started bool // flags and arguments were parsed, and a command is running
 	// interrupted is closed by the first Ctrl-C.
 	interrupted <-chan struct{}
 	signals     chan os.Signal // the signals that end the command; nil in tests, which share the process
 	shortLived  atomic.Bool    // the command is not a server
 
 	addr, tokenFile, caCert string
-	door                    door   // the kind of port that addr names
-	fingerprint             string // of the server
-	purpose                 string // of a write
-	actor                   string // on whose behalf a data command calls
+	portKind                portKind // the kind of port that addr names
+	fingerprint             string   // of the server
+	purpose                 string   // of a write
+	actor                   string   // on whose behalf a data command calls
 	timeout                 time.Duration
 	json                    bool
 	hasBar                  bool   // the command shows its progress itself
@@ -65,14 +65,14 @@ Exit codes: 0 done, 1 failed or the outcome is unknown, 2 wrong usage, 3 not now
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		PersistentPreRunE: func(c *cobra.Command, args []string) error {
-			a.begun = true
-			tidyArguments(c, args)
+			a.started = true
+			normalizeArguments(c, args)
 			if !slices.Contains([]string{"cloakroom node run", "cloakroom dev", "cloakroom up"}, c.CommandPath()) {
 				a.stopOnHangup()
-				a.out, a.err = guard(a.out), guard(a.err)
+				a.out, a.err = escapeIfTerminal(a.out), escapeIfTerminal(a.err)
 				c.SetErr(a.err)
 			}
-			a.addr, a.door = c.Flags().Lookup("addr").Value.String(), doorOf(c) // a command's own --addr shadows the root's
+			a.addr, a.portKind = c.Flags().Lookup("addr").Value.String(), portKindOf(c) // a command's own --addr shadows the root's
 			return checkPlatform(runtime.GOOS, c.CommandPath())
 		},
 	}
@@ -150,7 +150,7 @@ func (a *app) client() (*client.Client, error) {
 		}
 		cfg.Token = token
 	}
-	if err := a.pinFrontDoor(&cfg); err != nil {
+	if err := a.pinAPIServer(&cfg); err != nil {
 		return nil, err
 	}
 	server, err := client.New(cfg)

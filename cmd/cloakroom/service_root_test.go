@@ -50,7 +50,7 @@ func TestSudoLeavesAFolderThatTheServiceCanUse(t *testing.T) {
 	for _, name := range []string{"audit.log", "shards", "."} {
 		must(t, os.Chown(filepath.Join(data, name), 0, 0))
 		s = asUser()
-		s.ends(exitLasting)
+		s.ends(exitPermanent)
 		wantParts(t, s.log.String(), "sudo chown -R ")
 		must(t, os.Chown(filepath.Join(data, name), user, user))
 	}

@@ -140,7 +140,7 @@ func TestAFailedStartIsJSONToo(t *testing.T) {
 	token := []string{"--join-token-file", filepath.Join(f.folder, "gone")}
 	s := f.service(t, token...).start()
 	s.await("join-token create")
-	s.ends(exitLasting)
+	s.ends(exitPermanent)
 	wantJSONLines(t, s.log.String(), `"hint":`, "node init")
 	if strings.Contains(s.heard, "READY") {
 		t.Errorf("systemd heard %s", s.heard)
@@ -150,7 +150,7 @@ func TestAFailedStartIsJSONToo(t *testing.T) {
 
 	f.write(t, "colour: red\nlog: { format: json }\n")
 	s = f.service(t).start()
-	s.ends(exitLasting)
+	s.ends(exitPermanent)
 	wantJSONLines(t, s.log.String(), "configuration fault", "colour")
 }
 
@@ -214,11 +214,11 @@ func TestASecondSignalIsLogged(t *testing.T) {
 func TestTheUnitRestartsANodeThatCrashes(t *testing.T) {
 	unit, err := os.ReadFile("../../deploy/debian/cloakroom.service")
 	must(t, err)
-	wantParts(t, string(unit), fmt.Sprintf("\nEnvironment=CLOAKROOM_EXIT_78=1\nRestartPreventExitStatus=%d\n", exitLasting))
+	wantParts(t, string(unit), fmt.Sprintf("\nEnvironment=CLOAKROOM_EXIT_78=1\nRestartPreventExitStatus=%d\n", exitPermanent))
 	s := found(t, "").service(t).start("GOTRACEBACK=none")
 	s.await("READY=1")
 	must(t, s.cmd.Process.Signal(syscall.SIGABRT)) // as the watchdog does
-	if err := s.cmd.Wait(); err == nil || s.cmd.ProcessState.ExitCode() == exitLasting {
+	if err := s.cmd.Wait(); err == nil || s.cmd.ProcessState.ExitCode() == exitPermanent {
 		t.Errorf("the unit would not restart after %v", err)
 	}
 }

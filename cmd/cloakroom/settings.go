@@ -23,7 +23,7 @@ func (a *app) settings() *cobra.Command {
 		Long: `The cluster itself stores these settings. The values in a node's configuration file
 matter only when the node founds the cluster or joins it.`,
 	}
-	return atOperator(group(c, a.settingsShow(), a.settingsSet()))
+	return useOperatorPort(group(c, a.settingsShow(), a.settingsSet()))
 }
 
 func (a *app) settingsShow() *cobra.Command {

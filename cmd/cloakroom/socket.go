@@ -13,7 +13,7 @@ import (
 // listenSocket listens on a unix socket that only this user can open. It creates the socket in a
 // private folder and then moves it, so it never has wider permissions. A stale socket is replaced.
 func listenSocket(path string) (net.Listener, error) {
-	if err := removeDead(path); err != nil {
+	if err := removeStaleSocket(path); err != nil {
 		return nil, err
 	}
 	folder, err := os.MkdirTemp(filepath.Dir(path), ".s")
@@ -34,7 +34,7 @@ func listenSocket(path string) (net.Listener, error) {
 }
 
 // removeStaleSocket removes the socket at path. It fails if a process listens there.
-func removeDead(path string) error {
+func removeStaleSocket(path string) error {
 	info, err := os.Lstat(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -46,7 +46,7 @@ func removeDead(path string) error {
 		return fmt.Errorf("%s exists and is not a socket", path)
 	}
 	if c, err := net.DialTimeout("unix", path, time.Second); err == nil {
-		c.Close() //nolint:errcheck // somebody is there
+		c.Close() //nolint:errcheck // only a probe
 		return fmt.Errorf("a process listens on %s", path)
 	}
 	return os.Remove(path)
@@ -61,7 +61,7 @@ type socketListener struct {
 func (l *socketListener) Close() error {
 	err := l.UnixListener.Close()
 	if err == nil {
-		os.Remove(l.path) //nolint:errcheck // the next start does it
+		os.Remove(l.path) //nolint:errcheck // the next start removes a stale socket
 	}
 	return err
 }

@@ -174,7 +174,7 @@ func (a *app) runResolve(c *cobra.Command, args []string, q client.Query) error 
 	if err != nil {
 		return err
 	}
-	lookAgain(c.Context(), server, got, q)
+	confirmMissing(c.Context(), server, got, q)
 	if a.json {
 		err = printJSON(a.out, resolvedJSON(got))
 	} else {
@@ -191,7 +191,7 @@ func (a *app) runResolve(c *cobra.Command, args []string, q client.Query) error 
 
 // confirmMissing resolves the missing ids again with linearizable consistency, because the node may not
 // have seen a recent deposit through another node. If that fails, the ids become unavailable.
-func lookAgain(ctx context.Context, server *client.Client, got *client.Resolved, q client.Query) {
+func confirmMissing(ctx context.Context, server *client.Client, got *client.Resolved, q client.Query) {
 	if len(got.Missing) == 0 || q.Level == cloakroom.Linearizable {
 		return
 	}
@@ -309,7 +309,7 @@ sync cannot bring the person back. A legal hold refuses every erasure.`,
 			if err != nil {
 				return err
 			}
-			if !yes && a.attended() && !a.agrees(fmt.Sprintf(question, len(ids))) {
+			if !yes && a.interactive() && !a.confirm(fmt.Sprintf(question, len(ids))) {
 				return errors.New("nothing was erased")
 			}
 			return a.runErase(c, ids, what)

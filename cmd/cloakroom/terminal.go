@@ -40,19 +40,19 @@ func printable(text string) string {
 // middle of a character.
 type terminalWriter struct {
 	terminal io.Writer
-	begun    []byte // the incomplete character at the end of the last write
+	partial  []byte // the incomplete character at the end of the last write
 }
 
 // escapeIfTerminal wraps w in a terminalWriter if it is a terminal. Pipes and files get the exact bytes.
-func guard(w io.Writer) io.Writer {
+func escapeIfTerminal(w io.Writer) io.Writer {
 	if !isTerminal(w) {
 		return w
 	}
-	return &terminalWriter{terminal: unguarded(w)}
+	return &terminalWriter{terminal: rawWriter(w)}
 }
 
 // rawWriter undoes escapeIfTerminal, for example for a progress bar that moves the cursor.
-func unguarded(w io.Writer) io.Writer {
+func rawWriter(w io.Writer) io.Writer {
 	if t, ok := w.(*terminalWriter); ok {
 		return t.terminal
 	}
@@ -62,8 +62,8 @@ func unguarded(w io.Writer) io.Writer {
 // Write writes p with its control characters escaped.
 func (t *terminalWriter) Write(p []byte) (int, error) {
 	text, safe := p, make([]byte, 0, len(p))
-	if t.begun != nil {
-		text, t.begun = append(t.begun, p...), nil
+	if t.partial != nil {
+		text, t.partial = append(t.partial, p...), nil
 	}
 	for utf8.FullRune(text) {
 		r, size := utf8.DecodeRune(text)
@@ -74,7 +74,7 @@ func (t *terminalWriter) Write(p []byte) (int, error) {
 		}
 	}
 	if len(text) > 0 {
-		t.begun = append(t.begun, text...)
+		t.partial = append(t.partial, text...)
 	}
 	if _, err := t.terminal.Write(safe); err != nil {
 		return 0, err

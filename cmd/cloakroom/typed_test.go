@@ -81,7 +81,7 @@ func FuzzTypedInput(f *testing.F) {
 func TestJSONAtATerminalKeepsItsValue(t *testing.T) {
 	const value = "Zo\u00eb\x1b[2J\x7f\u009b\u202e\u2066\u200c"
 	var exact, shown strings.Builder
-	must(t, printJSON(guard(&exact), value))
+	must(t, printJSON(escapeIfTerminal(&exact), value))
 	terminal := &terminalWriter{terminal: &shown}
 	for _, b := range []byte(exact.String()) { // a buffer may end inside a character
 		terminal.Write([]byte{b})

@@ -41,7 +41,7 @@ It needs no token, because a sealed node cannot check one.`,
 		},
 	}
 	c.Flags().StringVar(&shareFile, "share-file", "", "file with the share; standard input if not given")
-	return a.jsonFlag(atOperator(c))
+	return a.jsonFlag(useOperatorPort(c))
 }
 
 // readShare reads one share from a file or standard input. The caller clears it.
@@ -54,7 +54,7 @@ func (a *app) readShare(path string) ([]byte, error) {
 	if bytes.HasPrefix(share, []byte("age-encryption.org/")) || bytes.HasPrefix(share, []byte("-----BEGIN AGE ENCRYPTED FILE")) {
 		return nil, usagef("that share is still encrypted: pipe the output of `age -d -i KEY FILE` into this command, without --share-file")
 	}
-	if len(share) == 0 || len(share) > 200 || bytes.ContainsFunc(share, notOfAShare) {
+	if len(share) == 0 || len(share) > 200 || bytes.ContainsFunc(share, invalidInShare) {
 		clear(all)
 		return nil, usage(errors.New("that is not a share: give one share, a line that begins with cloakroom-share-1"))
 	}
@@ -62,7 +62,7 @@ func (a *app) readShare(path string) ([]byte, error) {
 }
 
 // invalidInShare reports whether c cannot occur in a share.
-func notOfAShare(c rune) bool { return c <= ' ' || c > '~' || c == '"' || c == '\\' }
+func invalidInShare(c rune) bool { return c <= ' ' || c > '~' || c == '"' || c == '\\' }
 
 func (a *app) printUnseal(s client.UnsealStatus) error {
 	switch {

@@ -37,7 +37,7 @@ start it again with its data. It stays in the foreground, as 'node run' does.
 Anybody who can read the folder can read all data, until you move the share away.
 docs/one-node.md shows that, a backup, and how to grow to three nodes.`,
 		Args: wantArgs(1, "want the folder for the node's data, such as ./cloakroom-data"),
-		RunE: func(c *cobra.Command, args []string) error { return a.failed(a.runUp(c.Context(), args[0], f)) },
+		RunE: func(c *cobra.Command, args []string) error { return a.notifyFailure(a.runUp(c.Context(), args[0], f)) },
 	}
 	c.Flags().StringVar(&f.listen, "listen", "", "address of the API; the first run saves it, and also takes the two ports after it (default "+defaultAddr+")")
 	c.Flags().StringVar(&f.browserListen, "browser-listen", "", "address for browsers with a grant, as browser.listen; it holds for this run (default none)")
@@ -49,7 +49,7 @@ docs/one-node.md shows that, a backup, and how to grow to three nodes.`,
 
 func (a *app) runUp(ctx context.Context, dir string, f upFlags) error {
 	if !a.keepDumpable {
-		if err := quiet(); err != nil { // first, because it starts the program again
+		if err := reexecWithoutPreemption(); err != nil { // first, because it starts the program again
 			return err
 		}
 	}
@@ -65,7 +65,7 @@ func (a *app) runUp(ctx context.Context, dir string, f upFlags) error {
 	if err != nil {
 		return err
 	}
-	defer folder.Close() //nolint:errcheck // it was read only
+	defer folder.Close() //nolint:errcheck // it was only read
 	banner := standalone.Banner{Folder: folder, Program: os.Args[0]}
 	switch founded, err := folder.Founded(); {
 	case err != nil:
@@ -90,7 +90,7 @@ func (a *app) runUp(ctx context.Context, dir string, f upFlags) error {
 		}
 		return f.adjust(file)
 	}
-	run.ready = func(ctx context.Context, h *host) error { return finishUp(ctx, h, banner, schema) }
+	run.ready = func(ctx context.Context, h *daemon) error { return finishUp(ctx, h, banner, schema) }
 	return a.runNode(ctx, run)
 }
 
@@ -117,7 +117,7 @@ func (a *app) foundStandalone(folder *standalone.Folder, config []byte, schema *
 	if err != nil {
 		return nil, usage(err)
 	}
-	listeners, err := openDoors(file)
+	listeners, err := openListeners(file)
 	if err != nil {
 		return nil, fmt.Errorf("%w (up takes three ports in a row: name another first one with --listen)", errors.Unwrap(err))
 	}
@@ -141,7 +141,7 @@ func (a *app) foundStandalone(folder *standalone.Folder, config []byte, schema *
 }
 
 // finishUp applies the schema when the node is ready, and then prints the banner.
-func finishUp(ctx context.Context, h *host, banner standalone.Banner, schema *startSchema) error {
+func finishUp(ctx context.Context, h *daemon, banner standalone.Banner, schema *startSchema) error {
 	a := h.app
 	if h.file.API.TLS == "internal" {
 		pem, err := h.node.Authority()

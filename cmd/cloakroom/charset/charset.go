@@ -35,7 +35,7 @@ func Named(name string) Encoding {
 }
 
 // detectUnicode returns the Unicode encoding that a file's first bytes indicate, or nil.
-func evident(head []byte) Encoding {
+func detectUnicode(head []byte) Encoding {
 	begins := func(mark string) bool { return bytes.HasPrefix(head, []byte(mark)) }
 	switch {
 	case begins(Mark):
@@ -55,9 +55,9 @@ func evident(head []byte) Encoding {
 // If the first line ends in a lone CR, every CR becomes LF.
 func NewReader(src io.Reader, given Encoding) io.Reader {
 	const lookAhead = 16 << 10
-	in := bufio.NewReaderSize(&sticky{src: src}, lookAhead)
+	in := bufio.NewReaderSize(&stickyErrReader{src: src}, lookAhead)
 	head, _ := in.Peek(4)
-	if e := evident(head); e != nil {
+	if e := detectUnicode(head); e != nil {
 		given = e
 	}
 	if given != nil && given != encoding.Nop {
@@ -76,12 +76,12 @@ func NewReader(src io.Reader, given Encoding) io.Reader {
 }
 
 // stickyErrReader returns its first read error from every later Read. Otherwise Peek would swallow it.
-type sticky struct {
+type stickyErrReader struct {
 	src io.Reader
 	err error
 }
 
-func (s *sticky) Read(p []byte) (n int, _ error) {
+func (s *stickyErrReader) Read(p []byte) (n int, _ error) {
 	if s.err == nil {
 		n, s.err = s.src.Read(p)
 	}

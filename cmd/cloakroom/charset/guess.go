@@ -25,7 +25,7 @@ func (g *Guess) Add(lines []byte) {
 	}
 	g.invalid = true
 	for i, c := range lines {
-		if c >= utf8.RuneSelf && !western(lines, i) {
+		if c >= utf8.RuneSelf && !likelyWestern(lines, i) {
 			g.unlikely = true
 			return
 		}
@@ -52,7 +52,7 @@ func (g *Guess) Encoding() Encoding {
 }
 
 // likelyWestern reports whether the byte at i is plausible in Windows-1252 text.
-func western(text []byte, i int) bool {
+func likelyWestern(text []byte, i int) bool {
 	at := func(offset int) byte {
 		if i+offset < 0 || i+offset >= len(text) {
 			return ' '

@@ -25,11 +25,11 @@ func (c *Cluster) Judge() Report {
 		c.judgeNode(&r, &c.Nodes[i])
 	}
 	if !c.Ready && r.Well && !c.refusesForLoss(c.Refusal) {
-		r.refuses(c.Node, c.Refusal)
+		r.addRefusal(c.Node, c.Refusal)
 	}
 	c.judgeLosses(&r)
 	c.judgeGroups(&r)
-	c.judgeRoom(&r)
+	c.judgeCapacity(&r)
 	c.judgeRefusedWrites(&r)
 	c.addWarnings(&r)
 	return r
@@ -69,7 +69,7 @@ func (c *Cluster) listed(name string) sysapi.Node {
 }
 
 // draining reports whether a drain is moving a node's replicas, and not only its leaders.
-func (c *Cluster) emptying(name string) bool {
+func (c *Cluster) draining(name string) bool {
 	d := c.listed(name).Drain
 	return d != nil && !d.LeadersOnly
 }
@@ -103,9 +103,9 @@ func (c *Cluster) replication() int {
 
 // wantedVoters returns how many voters a group should have. Only a checkup tells whether the
 // directory should have five, so without a checkup five voters are accepted.
-func (c *Cluster) wanted(shard int) int {
+func (c *Cluster) wantedVoters(shard int) int {
 	switch {
-	case shard != theDirectory:
+	case shard != directoryGroup:
 	case c.Checkup != nil && c.Checkup.DirectoryVoters > 0:
 		return c.Checkup.DirectoryVoters
 	case c.Checkup == nil && len(voters(&c.Directory)) == 5:
@@ -116,7 +116,7 @@ func (c *Cluster) wanted(shard int) int {
 
 func (c *Cluster) groups() iter.Seq2[int, *sysapi.GroupStatus] {
 	return func(yield func(int, *sysapi.GroupStatus) bool) {
-		more := yield(theDirectory, &c.Directory)
+		more := yield(directoryGroup, &c.Directory)
 		for i := 0; more && i < len(c.Shards); i++ {
 			more = yield(c.Shards[i].Shard, &c.Shards[i].GroupStatus)
 		}

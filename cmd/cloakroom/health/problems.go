@@ -9,36 +9,36 @@ import (
 
 // judgeNode reports the worst problem of one node.
 func (c *Cluster) judgeNode(r *Report, n *sysapi.NodeStatus) {
-	name, said, listed := n.Name, c.checkup(n.Name), c.listed(n.Name)
-	unheard := slices.DeleteFunc(slices.Clone(said.Unheard), c.Down)
+	name, reported, listed := n.Name, c.checkup(n.Name), c.listed(n.Name)
+	unheard := slices.DeleteFunc(slices.Clone(reported.Unheard), c.Down)
 	failure := replicaFailure(n)
 	switch down := c.Down(name); {
 	case listed.AsksFrom != "":
-		r.problem("kept-out", name, name+" is registered at "+listed.Address+" and asks for the keys from a new address", c.nextToMove(listed.MoveNeeds)+" `cloakroom nodes set-address "+name+"="+listed.AsksFrom+"`")
+		r.problem("kept-out", name, name+" is registered at "+listed.Address+" and asks for the keys from a new address", c.setAddressPrompt(listed.MoveNeeds)+" `cloakroom nodes set-address "+name+"="+listed.AsksFrom+"`")
 	case listed.Waits:
-		r.waits(name)
-	case down && said.Refusal != "":
-		r.refuses(name, said.Refusal)
-	case down && c.emptying(name) && listed.Replicas == 0:
+		r.addWaiting(name)
+	case down && reported.Refusal != "":
+		r.addRefusal(name, reported.Refusal)
+	case down && c.draining(name) && listed.Replicas == 0:
 		r.problem("node-down", name, name+" is drained and down", "run `cloakroom nodes remove "+name+"`, or start it")
-	case down && said.Stopped:
+	case down && reported.Stopped:
 		r.problem("node-down", name, name+" was stopped and is not back yet", "start it, unless it is restarting")
-	case down && said.Unresolved:
+	case down && reported.Unresolved:
 		r.problem("node-down", name, name+" is registered at "+n.Address+", and that name does not resolve on "+c.Node,
 			"if the name is wrong, correct cluster.advertise on "+name+" and restart it; otherwise start "+name+", or repair DNS")
 	case down && !c.Directory.Majority:
 		r.problem("node-down", name, name+" does not answer "+c.Node, "start it, or repair the network")
 	case down:
 		r.problem("node-down", name, name+" does not answer "+c.Node, "start it; if it is gone for good, run `cloakroom nodes remove "+name+" --dead`")
-	case said.Stopped || name == c.Node && c.Stage == "ready" && c.Refusal == "starting":
-		r.stopping(name)
-	case said.Refusal != "" && !c.refusesForLoss(said.Refusal):
-		r.refuses(name, said.Refusal)
+	case reported.Stopped || name == c.Node && c.Stage == "ready" && c.Refusal == "starting":
+		r.addStopping(name)
+	case reported.Refusal != "" && !c.refusesForLoss(reported.Refusal):
+		r.addRefusal(name, reported.Refusal)
 	case len(unheard) > 0:
 		r.problem("link-down", name, name+" does not hear "+strings.Join(unheard, ", "), "if this lasts, check the network between their cluster ports")
 	case failure != nil:
 		r.problem(failure.Kind, name, failure.Text, failure.Action)
-	case said.Behind > c.stoppedShardsOn(name):
+	case reported.Behind > c.stoppedShardsOn(name):
 		r.problem("catching-up", name, "replicas on "+name+" have not caught up", "wait; if this lasts, check its disk and its log")
 	}
 }
@@ -53,8 +53,8 @@ func replicaFailure(n *sysapi.NodeStatus) *sysapi.Warning {
 	return nil
 }
 
-// setAddressAdvice returns the start of a sentence that says who must run `nodes set-address` next.
-func (c *Cluster) nextToMove(needs string) string {
+// setAddressPrompt returns the start of a sentence that says who must run `nodes set-address` next.
+func (c *Cluster) setAddressPrompt(needs string) string {
 	switch needs {
 	case "custodian":
 		return "an operator has agreed; a custodian must now run, at " + c.Node + ","
@@ -68,7 +68,7 @@ func (c *Cluster) nextToMove(needs string) string {
 func (c *Cluster) judgeGroups(r *Report) {
 	var stuck, parked, leaderless, moving, missing groups
 	for shard, g := range c.groups() {
-		switch wanted := c.wanted(shard); {
+		switch wanted := c.wantedVoters(shard); {
 		case slices.ContainsFunc(c.Losses, func(l sysapi.Loss) bool { return l.Stopped && l.Shard == shard }):
 		case !g.Majority:
 			stuck.add(shard)
@@ -78,7 +78,7 @@ func (c *Cluster) judgeGroups(r *Report) {
 			if c.canElect(g) { // otherwise the findings about the group's nodes give the advice
 				leaderless.add(shard)
 			}
-		case c.moves(shard, g) || len(voters(g)) > wanted:
+		case c.isMoving(shard, g) || len(voters(g)) > wanted:
 			moving.add(shard)
 		case len(voters(g)) < wanted:
 			missing.add(shard)
@@ -113,10 +113,10 @@ func (c *Cluster) canElect(g *sysapi.GroupStatus) bool {
 }
 
 // isMoving reports whether a group is gaining or losing a replica.
-func (c *Cluster) moves(shard int, g *sysapi.GroupStatus) bool {
+func (c *Cluster) isMoving(shard int, g *sysapi.GroupStatus) bool {
 	return slices.ContainsFunc(g.Members, func(m sysapi.MemberStatus) bool {
 		if m.State == "preparing" {
-			return shard != theDirectory // every node has a directory replica, and only some vote
+			return shard != directoryGroup // every node has a directory replica, and only some vote
 		}
 		return m.State == "leaving" || !m.Alive && !c.Down(m.Node)
 	})
@@ -127,7 +127,7 @@ const leastMemory = 1 << 20
 
 // judgeCapacity reports full disks and memory. It follows the nodes' rule: a deposit needs memory on
 // every node of its shard, and disk space on a majority of them.
-func (c *Cluster) judgeRoom(r *Report) {
+func (c *Cluster) judgeCapacity(r *Report) {
 	full, refusing := map[string]bool{}, map[string]bool{}
 	for _, n := range c.Nodes {
 		full[n.Name] = n.DiskLow && n.DiskFree < c.LeastRoom
@@ -135,8 +135,8 @@ func (c *Cluster) judgeRoom(r *Report) {
 	for shard, g := range c.groups() {
 		all := voters(g)
 		without := slices.DeleteFunc(voters(g), func(node string) bool { return !full[node] })
-		roomy := len(all) - len(without)
-		if shard == theDirectory && roomy == 0 || shard != theDirectory && c.Recovery == "continuous" && roomy <= len(all)/2 {
+		withSpace := len(all) - len(without)
+		if shard == directoryGroup && withSpace == 0 || shard != directoryGroup && c.Recovery == "continuous" && withSpace <= len(all)/2 {
 			for _, node := range without {
 				refusing[node] = true
 			}

@@ -66,7 +66,7 @@ func Unreachable(addr, cause string) Report {
 func OfNode(p *sysapi.Public, refusal string) Report {
 	r, name := newReport(p.Node), p.Node
 	if !p.Ready && p.Advice != "" {
-		r.keptOut(name, p.Advice)
+		r.addKeptOut(name, p.Advice)
 	}
 	switch {
 	case p.OldFolders != nil:
@@ -75,7 +75,7 @@ func OfNode(p *sysapi.Public, refusal string) Report {
 	case p.Empty:
 		r.problem("empty", name, name+" is in no cluster yet", "run `cloakroom node join` there, or `cloakroom node init` for the first node of a new cluster")
 	case p.Stage == "pending":
-		r.waits(name)
+		r.addWaiting(name)
 	case p.Sealed:
 		text := name + " is sealed"
 		if u := p.Unseal; u != nil && u.Given > 0 {
@@ -85,25 +85,25 @@ func OfNode(p *sysapi.Public, refusal string) Report {
 	case p.Stage == "removed":
 		r.problem("removed", name, name+" was removed from the cluster", "ask another node")
 	case p.Stage == "ready" && refusal == "starting":
-		r.stopping(name)
+		r.addStopping(name)
 	case p.Reason == sysapi.NoDirectory:
 		r.problem("directory-lost", name, name+" cannot start, because "+p.Reason, "keep its folder, and run `cloakroom recover --from BACKUP`")
 	case p.Stage == "starting" && p.Reason != "":
 		r.problem("starting", name, name+" is starting, and "+p.Reason, "it needs most nodes, so start them; if most are gone for good, see `cloakroom recover --help`")
 	case p.Stage == "joining" || p.Stage == "starting":
-		r.refuses(name, "starting")
+		r.addRefusal(name, "starting")
 	default:
-		r.refuses(name, refusal)
+		r.addRefusal(name, refusal)
 	}
 	return r
 }
 
-func (r *Report) waits(node string) {
+func (r *Report) addWaiting(node string) {
 	r.problem("node-waits", node, node+" waits for a custodian", "run `cloakroom nodes admit "+node+" FINGERPRINT` at another node, with the fingerprint from the log of "+node)
 }
 
-// addNodeAdvice adds a node's own advice as a problem. A command at its end becomes the action.
-func (r *Report) keptOut(node, advice string) {
+// addKeptOut adds a node's own advice as a problem. A command at its end becomes the action.
+func (r *Report) addKeptOut(node, advice string) {
 	action := "wait; if this lasts, read the log of " + node
 	text, command, found := strings.Cut(advice, ": cloakroom ")
 	if found {
@@ -112,12 +112,12 @@ func (r *Report) keptOut(node, advice string) {
 	r.problem("kept-out", node, text, action)
 }
 
-func (r *Report) stopping(node string) {
+func (r *Report) addStopping(node string) {
 	r.problem("stopping", node, node+" is stopping", "start it again when it has ended")
 }
 
 // addRefusal adds the problem of a node that refuses requests. refusal is the problem type.
-func (r *Report) refuses(node, refusal string) {
+func (r *Report) addRefusal(node, refusal string) {
 	who := node
 	if who == "" {
 		who = "the node"
@@ -140,10 +140,10 @@ type groups struct {
 	shards    []string
 }
 
-const theDirectory = -1
+const directoryGroup = -1
 
 func (g *groups) add(shard int) {
-	if shard == theDirectory {
+	if shard == directoryGroup {
 		g.directory = true
 	} else {
 		g.shards = append(g.shards, fmt.Sprint(shard))

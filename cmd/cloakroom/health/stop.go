@@ -32,7 +32,7 @@ func (c *Cluster) Obstacle(name string) string {
 		return "Only " + name + " has its shards: start it again."
 	case c.replication() == 1 && spare == 0:
 		return "cluster.replication is 1. Join another node, then run `cloakroom nodes drain " + name + "`. " + cost
-	case c.replication() == 1 && !c.emptying(name):
+	case c.replication() == 1 && !c.draining(name):
 		return "cluster.replication is 1. Run `cloakroom nodes drain " + name + "` first. " + cost
 	case c.replication() > 1 && spare < 2:
 		return "A cluster needs three nodes to go on without one. Join more nodes first. " + cost
@@ -55,7 +55,7 @@ func (c *Cluster) stoppedShardsOn(name string) (count int) {
 func (c *Cluster) Stuck(name string) bool {
 	for shard, g := range c.groups() {
 		all, left := voters(g), slices.DeleteFunc(voters(g), c.absent)
-		if len(left) <= len(all)/2 && (shard == theDirectory || slices.Contains(all, name)) {
+		if len(left) <= len(all)/2 && (shard == directoryGroup || slices.Contains(all, name)) {
 			return true
 		}
 	}

@@ -32,13 +32,13 @@ type item struct {
 	id           cloakroom.Pseudonym // zero if the server generates it
 	inMap        bool
 	settled      bool
-	needs        needs
+	scope        grantScope
 	subject      string       // of the source, or ""
 	leftOut      []rows.Fault // bad values, to be reported when the person is stored
 }
 
 // grantScope is the part of a grant that an item requires.
-type needs struct {
+type grantScope struct {
 	fields uint64 // a bit for each position in Config.Fields
 	domain uint64 // hash of the row's own domain, or 0
 }
@@ -96,10 +96,10 @@ func (imp *Importer) appendItem(row *rows.Row, it *item, b *batch) {
 		} else {
 			body = appendQuoted(body, cell.Value)
 		}
-		it.needs.fields |= 1 << cell.Field
+		it.scope.fields |= 1 << cell.Field
 	}
 	if row.Domain != nil {
-		it.needs.domain = imp.hasher.sum(row.Domain)[1]
+		it.scope.domain = imp.hasher.sum(row.Domain)[1]
 	}
 	it.keyFrom, it.leftOut = len(b.keys), append(it.leftOut, row.Bad...)
 	b.body, b.keys = append(body, `}}`...), append(b.keys, row.Key...)

@@ -36,7 +36,7 @@ func FuzzCell(f *testing.F) {
 	f.Add("C,\"1\"")
 	f.Add("")
 	f.Fuzz(func(t *testing.T, key string) {
-		if faultOfKey([]byte(key)) != "" {
+		if checkKey([]byte(key)) != "" {
 			t.Skip()
 		}
 		line := append(rows.AppendCell(nil, []byte(key)), ",x\n"...)

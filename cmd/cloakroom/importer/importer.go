@@ -116,21 +116,21 @@ var ErrUnmapped = errors.New("some stored rows are missing from the map")
 
 // Importer is one import.
 type Importer struct {
-	cfg    Config
-	names  [][]byte // `"display_name":` for every field
-	hasher hasher
-	seen   digestSet // keys of the rows so far
-	met    int       // how many of those keys are in the map
+	cfg       Config
+	names     [][]byte // `"display_name":` for every field
+	hasher    hasher
+	seen      digestSet // keys of the rows so far
+	keysInMap int       // how many of those keys are in the map
 
-	limit  atomic.Int64 // current size limit of a body, in bytes
-	failed context.CancelCauseFunc
+	limit atomic.Int64 // current size limit of a body, in bytes
+	fail  context.CancelCauseFunc
 
 	createOnly atomic.Bool // send "if_absent", so that the node replaces no subject
 	noteOlder  sync.Once
 
-	read, deposited, skipped, rejected, sent atomic.Int64
-	restored, erased, leftOut, tied, untied  atomic.Int64
-	begun                                    atomic.Bool // a batch was sent
+	read, deposited, skipped, rejected, inFlight atomic.Int64
+	restored, erased, leftOut, tied, untied      atomic.Int64
+	begun                                        atomic.Bool // a batch was sent
 
 	rejectMu sync.Mutex // serializes Config.Reject and Config.LeaveOut
 	outMu    sync.Mutex // serializes writes to Config.Out
@@ -204,7 +204,7 @@ func (imp *Importer) StoppedAt() int {
 }
 
 // markUnfinished lowers stoppedAt to the first line of an unfinished batch, or to line if that is less.
-func (imp *Importer) leaveUndone(b *batch, line int) {
+func (imp *Importer) markUnfinished(b *batch, line int) {
 	for _, it := range slices.Concat(b.items, b.ties) {
 		line = min(line, it.line)
 	}
@@ -222,13 +222,13 @@ func (imp *Importer) leaveUndone(b *batch, line int) {
 func (imp *Importer) Run(ctx context.Context) (Summary, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	imp.failed = cancel
+	imp.fail = cancel
 	err := imp.run(ctx)
 	summary := Summary{
 		Read: imp.read.Load(), Deposited: imp.deposited.Load(), Skipped: imp.skipped.Load(), Rejected: imp.rejected.Load(),
 		Restored: imp.restored.Load(), Erased: imp.erased.Load(), LeftOut: imp.leftOut.Load(), Tied: imp.tied.Load(), Untied: imp.untied.Load(),
 	}
-	summary.Unknown = imp.sent.Load()
+	summary.Unknown = imp.inFlight.Load()
 	complete := err == nil
 	if err == nil && summary.Rejected > 0 {
 		err = ErrRejected
@@ -249,7 +249,7 @@ func (imp *Importer) Run(ctx context.Context) (Summary, error) {
 
 // noteMap warns of possible differences between the cluster and the file after a complete run.
 func (imp *Importer) noteMap(s *Summary) {
-	absent := len(imp.cfg.Journal.done) - imp.met
+	absent := len(imp.cfg.Journal.done) - imp.keysInMap
 	switch {
 	case absent > 0 && imp.cfg.Restore:
 		imp.cfg.Note(fmt.Sprintf("%d people of the map are not in the file, so this run could not restore them.", absent))
@@ -266,7 +266,7 @@ func (imp *Importer) run(ctx context.Context) error {
 		return err
 	}
 	if imp.cfg.Strict {
-		if err := imp.rehearse(ctx); err != nil {
+		if err := imp.checkAllRows(ctx); err != nil {
 			return err
 		}
 	}
@@ -274,7 +274,7 @@ func (imp *Importer) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	imp.forgetKeys()
+	imp.resetKeys()
 	work := make(chan *batch)
 	free := make(chan *batch, 2*imp.cfg.Parallel)
 	for range imp.cfg.Parallel + 1 {
@@ -286,7 +286,7 @@ func (imp *Importer) run(ctx context.Context) error {
 			s := sender{imp: imp}
 			for b := range work {
 				if !s.deliver(ctx, b) {
-					imp.leaveUndone(b, math.MaxInt)
+					imp.markUnfinished(b, math.MaxInt)
 				}
 				free <- b
 			}
@@ -302,12 +302,12 @@ func (imp *Importer) run(ctx context.Context) error {
 }
 
 // checkAllRows reads the whole file without sending, and returns ErrStrict if a row is bad.
-func (imp *Importer) rehearse(ctx context.Context) error {
+func (imp *Importer) checkAllRows(ctx context.Context) error {
 	source, err := imp.cfg.File.Rows()
 	if err != nil {
 		return err
 	}
-	imp.forgetKeys()
+	imp.resetKeys()
 	var row rows.Row
 	b := &batch{}
 	for {
@@ -333,9 +333,9 @@ func (imp *Importer) rehearse(ctx context.Context) error {
 }
 
 // resetKeys empties the set that detects repeated keys.
-func (imp *Importer) forgetKeys() {
+func (imp *Importer) resetKeys() {
 	if imp.cfg.Key != "" {
-		imp.seen, imp.met = newDigestSet(imp.cfg.File.Lines()), 0
+		imp.seen, imp.keysInMap = newDigestSet(imp.cfg.File.Lines()), 0
 	}
 }
 
@@ -350,7 +350,7 @@ func (imp *Importer) readAll(ctx context.Context, source rows.Source, free, work
 			select {
 			case work <- b:
 			case <-ctx.Done():
-				imp.leaveUndone(b, row.Line)
+				imp.markUnfinished(b, row.Line)
 				return nil
 			}
 			b = <-free
@@ -360,7 +360,7 @@ func (imp *Importer) readAll(ctx context.Context, source rows.Source, free, work
 			return nil
 		}
 		if err != nil || n%256 == 0 && ctx.Err() != nil {
-			imp.leaveUndone(b, max(row.Line, 1))
+			imp.markUnfinished(b, max(row.Line, 1))
 			return err
 		}
 	}
@@ -375,7 +375,7 @@ func (imp *Importer) next(source rows.Source, row *rows.Row, b *batch) error {
 		return err
 	}
 	imp.read.Add(1)
-	if fault = imp.admit(row, fault, b); fault != nil {
+	if fault = imp.addRow(row, fault, b); fault != nil {
 		imp.reject(*fault)
 	}
 	return nil
@@ -384,10 +384,10 @@ func (imp *Importer) next(source rows.Source, row *rows.Row, b *batch) error {
 // reject counts and reports a rejected row.
 func (imp *Importer) reject(fault rows.Fault) {
 	imp.rejected.Add(1)
-	imp.tell(imp.cfg.Reject, fault)
+	imp.reportFault(imp.cfg.Reject, fault)
 }
 
-func (imp *Importer) tell(to func(rows.Fault), fault rows.Fault) {
+func (imp *Importer) reportFault(to func(rows.Fault), fault rows.Fault) {
 	imp.rejectMu.Lock()
 	defer imp.rejectMu.Unlock()
 	to(fault)

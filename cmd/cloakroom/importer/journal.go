@@ -191,7 +191,7 @@ func (j *Journal) find(row *rows.Row) (d digest, id cloakroom.Pseudonym, done bo
 }
 
 // derivePseudonym returns the pseudonym of a new key. It is not safe for concurrent use.
-func (j *Journal) name(key []byte) (id cloakroom.Pseudonym) {
+func (j *Journal) derivePseudonym(key []byte) (id cloakroom.Pseudonym) {
 	j.mac.Reset()
 	j.mac.Write(key)
 	copy(id[:], j.mac.Sum(j.sum[:0]))

@@ -23,7 +23,7 @@ func (h hasher) sum(key []byte) digest {
 }
 
 // checkKey returns the reason why a key cannot be stored in the map, or "".
-func faultOfKey(key []byte) string {
+func checkKey(key []byte) string {
 	if len(key) > maxKeyBytes {
 		return fmt.Sprintf("longer than %d bytes", maxKeyBytes)
 	}

@@ -29,7 +29,7 @@ func (imp *Importer) checkMap(ctx context.Context) error {
 		return nil
 	}
 	shared := newDigestSet(len(j.done))
-	var fresh strays
+	var fresh unmatchedKeys
 	var sample []cloakroom.Pseudonym
 	err := imp.cfg.File.Preview(func(row *rows.Row) bool {
 		switch d, id, done := j.find(row); {
@@ -48,7 +48,7 @@ func (imp *Importer) checkMap(ctx context.Context) error {
 		err = context.Cause(ctx)
 	}
 	if err == nil && shared.count < len(j.done) && fresh.values.count > 0 {
-		err = j.compareStrays(&shared, &fresh)
+		err = j.compareUnmatched(&shared, &fresh)
 	}
 	if err != nil || imp.cfg.Restore || len(sample) == 0 {
 		return err
@@ -57,22 +57,22 @@ func (imp *Importer) checkMap(ctx context.Context) error {
 }
 
 // compareUnmatched returns ErrResaved if the keys that only the map has resemble the file's new keys.
-func (j *Journal) compareStrays(shared *digestSet, fresh *strays) error {
-	var old strays
+func (j *Journal) compareUnmatched(shared *digestSet, fresh *unmatchedKeys) error {
+	var old unmatchedKeys
 	_, err := j.each(func(key []byte, _ cloakroom.Pseudonym, line int) error {
 		if !shared.has(j.hasher.sum(key)) && fresh.values.has(old.add(key, j.hasher)) {
 			return fmt.Errorf("%w: line %d of the map has a key of the file in another spelling, such as 17 for 00017", ErrResaved, line)
 		}
 		return nil
 	})
-	if err == nil && (old.became(fresh) || fresh.became(&old)) {
+	if err == nil && (old.mayHaveBecome(fresh) || fresh.mayHaveBecome(&old)) {
 		return fmt.Errorf("%w: keys have become dates, rounded numbers or results of formulas", ErrResaved)
 	}
 	return err
 }
 
 // lookUp resolves ids to learn which people the cluster has. It reads only masked values.
-func (imp *Importer) ask(ctx context.Context, ids []cloakroom.Pseudonym) (*client.Resolved, error) {
+func (imp *Importer) lookUp(ctx context.Context, ids []cloakroom.Pseudonym) (*client.Resolved, error) {
 	q := client.Query{Form: "masked", Level: cloakroom.Linearizable}
 	for _, f := range imp.cfg.Fields { // the grant may cover any one of them
 		q.Fields = append(q.Fields, f.Name)
@@ -81,7 +81,7 @@ func (imp *Importer) ask(ctx context.Context, ids []cloakroom.Pseudonym) (*clien
 }
 
 func (imp *Importer) checkSample(ctx context.Context, sample []cloakroom.Pseudonym) error {
-	got, err := imp.ask(ctx, sample)
+	got, err := imp.lookUp(ctx, sample)
 	if errors.Is(err, cloakroom.ErrDenied) || errors.Is(err, cloakroom.ErrPurpose) {
 		imp.cfg.Note("Not checked: whether the cluster still has the people of the map. That needs the action resolve.")
 		return nil
@@ -124,7 +124,7 @@ func (imp *Importer) confirmLost(ctx context.Context, got *client.Resolved) erro
 	ids := got.Unavailable
 	got.Unavailable = nil
 	return inParallel(len(ids), func(i int) error {
-		one, err := imp.ask(ctx, ids[i:i+1])
+		one, err := imp.lookUp(ctx, ids[i:i+1])
 		if err != nil {
 			return err
 		}

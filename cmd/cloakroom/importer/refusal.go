@@ -14,7 +14,7 @@ import (
 
 // handleRefusal finds the items that made the server refuse a whole body. It rejects them and sends
 // the others. It returns the refusal if no item caused it.
-func (s *sender) sendWithout(ctx context.Context, b *batch, items []item, refusal error) error {
+func (s *sender) handleRefusal(ctx context.Context, b *batch, items []item, refusal error) error {
 	var p *client.Problem
 	if !errors.As(refusal, &p) {
 		return refusal
@@ -28,7 +28,7 @@ func (s *sender) sendWithout(ctx context.Context, b *batch, items []item, refusa
 		}
 		return s.send(ctx, b, left)
 	case errors.Is(p, cloakroom.ErrDenied):
-		return s.sendAllowed(ctx, b, items, refusal)
+		return s.handleDenied(ctx, b, items, refusal)
 	case !tooLarge && !inItem:
 		return refusal
 	case len(items) == 1 && tooLarge:
@@ -51,10 +51,10 @@ func (s *sender) sendWithout(ctx context.Context, b *batch, items []item, refusa
 
 // handleDenied splits a denied body by domain and fields, and sends each group alone. A grant decides
 // by these two, so a group is allowed or denied as a whole.
-func (s *sender) sendAllowed(ctx context.Context, b *batch, items []item, refusal error) error {
-	groups := map[needs][]item{}
+func (s *sender) handleDenied(ctx context.Context, b *batch, items []item, refusal error) error {
+	groups := map[grantScope][]item{}
 	for _, it := range items {
-		groups[it.needs] = append(groups[it.needs], it)
+		groups[it.scope] = append(groups[it.scope], it)
 	}
 	if len(groups) > 1 {
 		for _, group := range groups {
@@ -64,8 +64,8 @@ func (s *sender) sendAllowed(ctx context.Context, b *batch, items []item, refusa
 		}
 		return nil
 	}
-	if len(items) == len(b.items) && items[0].needs.domain == 0 && s.imp.deposited.Load()+s.imp.skipped.Load() == 0 {
-		s.imp.sent.Add(-int64(len(items)))
+	if len(items) == len(b.items) && items[0].scope.domain == 0 && s.imp.deposited.Load()+s.imp.skipped.Load() == 0 {
+		s.imp.inFlight.Add(-int64(len(items)))
 		return refusal // no row has succeeded, so the token may lack the right to deposit
 	}
 	for i := range items {
@@ -127,7 +127,7 @@ func (s *sender) refuseItem(it *item, problem error) error {
 	}
 	var columns []string
 	for i, f := range s.imp.cfg.Fields {
-		if f.Unique && it.needs.fields&(1<<i) != 0 {
+		if f.Unique && it.scope.fields&(1<<i) != 0 {
 			columns = append(columns, f.Column)
 		}
 	}
@@ -139,7 +139,7 @@ func (s *sender) refuseItem(it *item, problem error) error {
 
 // refuse rejects one item. In a strict import it returns ErrStrict.
 func (s *sender) refuse(it *item, column, reason string) error {
-	s.imp.sent.Add(-1)
+	s.imp.inFlight.Add(-1)
 	s.imp.reject(rows.Fault{Line: it.line, Column: column, Reason: reason})
 	if s.imp.cfg.Strict {
 		return ErrStrict

@@ -27,7 +27,7 @@ const spreadsheetDigits = 15
 
 // unmatchedKeys summarizes the keys that only the file has, or only the map. A key that a spreadsheet
 // has changed is unmatched on both sides, and the two spellings resemble each other.
-type strays struct {
+type unmatchedKeys struct {
 	values digestSet       // digests of the keys as a spreadsheet reads them
 	dates  map[string]bool // layouts such as 9/9/99
 
@@ -35,7 +35,7 @@ type strays struct {
 }
 
 // add records a key, and returns the digest of its value as a spreadsheet reads it.
-func (s *strays) add(key []byte, h hasher) digest {
+func (s *unmatchedKeys) add(key []byte, h hasher) digest {
 	text := strings.TrimLeft(string(bytes.TrimSpace(key)), "'+")
 	if len(text) <= len("31. Sept 2000") && !allDigits(text) && dateLike.MatchString(text) {
 		if s.dates == nil {
@@ -87,7 +87,7 @@ func spreadsheetValue(text string) string {
 
 // mayHaveBecome reports whether a spreadsheet may have turned keys of s into keys of other, in a way
 // that loses their value.
-func (s *strays) became(other *strays) bool {
+func (s *unmatchedKeys) mayHaveBecome(other *unmatchedKeys) bool {
 	for layout := range s.dates {
 		if other.dates != nil && !other.dates[layout] {
 			return true

@@ -41,14 +41,14 @@ func (s *sender) deliver(ctx context.Context, b *batch) (finished bool) {
 	items, err := s.screen(ctx, b)
 	if len(items) > 0 {
 		s.imp.begun.Store(true)
-		s.imp.sent.Add(int64(len(items)))
+		s.imp.inFlight.Add(int64(len(items)))
 		err = s.send(context.WithoutCancel(ctx), b, items)
 	}
 	if err == nil {
 		err = s.imp.tie(ctx, b.ties)
 	}
 	if err != nil {
-		s.imp.failed(err)
+		s.imp.fail(err)
 	}
 	return err == nil
 }
@@ -72,13 +72,13 @@ func (s *sender) send(ctx context.Context, b *batch, items []item) error {
 	case err == nil || slices.ContainsFunc(items, func(it item) bool { return it.settled }):
 		return err
 	case createOnly && isOlderNode(err) && s.imp.cfg.Restore:
-		s.imp.sent.Add(-int64(len(items)))
+		s.imp.inFlight.Add(-int64(len(items)))
 		return ErrOlderNode
 	case createOnly && isOlderNode(err):
 		s.imp.createOnly.Store(false)
 		return s.send(ctx, b, items)
 	}
-	return s.sendWithout(ctx, b, items, err)
+	return s.handleRefusal(ctx, b, items, err)
 }
 
 // inParallel runs call for 0 to n-1, eight at a time, and stops at the first error. It is for
@@ -124,18 +124,18 @@ func (s *sender) post(ctx context.Context, key string, body []byte, b *batch, it
 			switch {
 			case it.settled:
 				return
-			case d.Err == nil || !it.inMap && s.ours(d.Err):
+			case d.Err == nil || !it.inMap && s.isOwnWrite(d.Err):
 				it.settled = true
 				done++
-				s.note(b, it, d.ID)
+				s.recordDeposit(b, it, d.ID)
 			case it.inMap && errors.Is(d.Err, cloakroom.ErrErased):
 				it.settled = true
 				s.imp.erased.Add(1)
-				s.imp.sent.Add(-1)
+				s.imp.inFlight.Add(-1)
 			case it.inMap && exists(d.Err):
 				it.settled = true
 				s.imp.skipped.Add(1)
-				s.imp.sent.Add(-1)
+				s.imp.inFlight.Add(-1)
 				b.tieLater(it)
 			case transient(d.Err):
 				later = d.Err
@@ -147,7 +147,7 @@ func (s *sender) post(ctx context.Context, key string, body []byte, b *batch, it
 			}
 		})
 		s.imp.deposited.Add(int64(done))
-		s.imp.sent.Add(-int64(done))
+		s.imp.inFlight.Add(-int64(done))
 		if err := errors.Join(err, fatal, s.writeOut()); err != nil || later == nil {
 			return err
 		}
@@ -162,7 +162,7 @@ func (s *sender) post(ctx context.Context, key string, body []byte, b *batch, it
 
 // isOwnWrite reports whether err is a conflict with an earlier attempt of this import. No other
 // caller can know a pseudonym that comes from the journal's seed.
-func (s *sender) ours(err error) bool {
+func (s *sender) isOwnWrite(err error) bool {
 	return s.imp.cfg.Journal != nil && (errors.Is(err, cloakroom.ErrConflict) || exists(err))
 }
 
@@ -199,12 +199,12 @@ func printable(text string) string {
 }
 
 // recordDeposit records a deposited row, and appends its line for the map to s.out.
-func (s *sender) note(b *batch, it *item, id cloakroom.Pseudonym) {
+func (s *sender) recordDeposit(b *batch, it *item, id cloakroom.Pseudonym) {
 	it.id = id
 	b.tieLater(it)
 	for _, fault := range it.leftOut {
 		s.imp.leftOut.Add(1)
-		s.imp.tell(s.imp.cfg.LeaveOut, fault)
+		s.imp.reportFault(s.imp.cfg.LeaveOut, fault)
 	}
 	switch {
 	case it.inMap:

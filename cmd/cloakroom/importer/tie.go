@@ -45,7 +45,7 @@ func (imp *Importer) tie(ctx context.Context, items []item) error {
 			return fmt.Errorf("line %d: %w", it.line, err)
 		}
 		imp.untied.Add(1)
-		imp.tell(imp.cfg.Reject, rows.Fault{Line: it.line, Reason: "the source is not tied: " + reason})
+		imp.reportFault(imp.cfg.Reject, rows.Fault{Line: it.line, Reason: "the source is not tied: " + reason})
 		if imp.cfg.Strict {
 			return ErrStrict
 		}

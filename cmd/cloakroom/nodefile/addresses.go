@@ -17,7 +17,7 @@ func addresses(into *map[string]string) value {
 		for pair := range strings.FieldsSeq(strings.ReplaceAll(text, ",", " ")) {
 			node, address, _ := strings.Cut(pair, "=")
 			host, port := split(address)
-			if !cloakroom.ValidName(node) || all[node] != "" || !validHostPort(address) || host == "" || isEverywhere(host) || port == "0" {
+			if !cloakroom.ValidName(node) || all[node] != "" || !validHostPort(address) || host == "" || isUnspecified(host) || port == "0" {
 				return nil, errWant
 			}
 			all[node] = address
@@ -37,7 +37,7 @@ func hosts(into *[]string) value {
 	return bind(into, want, func(text string) ([]string, error) {
 		all := strings.Fields(strings.ToLower(strings.ReplaceAll(text, ",", " ")))
 		if len(all) > maxHosts || slices.ContainsFunc(all, func(host string) bool {
-			return len(host) > 253 || isEverywhere(host) || net.ParseIP(host) == nil && !hostName.MatchString(host)
+			return len(host) > 253 || isUnspecified(host) || net.ParseIP(host) == nil && !hostName.MatchString(host)
 		}) {
 			return nil, errWant
 		}

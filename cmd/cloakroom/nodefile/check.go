@@ -11,7 +11,7 @@ import (
 func (p *reader) check() {
 	f := p.file
 	for _, key := range p.order {
-		if s := p.settings[key]; s.needed && !p.given(key) {
+		if s := p.settings[key]; s.required && !p.given(key) {
 			p.fault(0, key, "is missing: want "+s.value.want)
 		}
 	}
@@ -89,9 +89,9 @@ func (p *reader) checkAdvertise() {
 	f := p.file
 	host, port := split(f.Cluster.Advertise)
 	switch {
-	case f.Cluster.Advertise == "" && everywhere(f.Cluster.Listen) && !p.faulty("cluster.advertise"):
+	case f.Cluster.Advertise == "" && listensOnAll(f.Cluster.Listen) && !p.faulty("cluster.advertise"):
 		p.fault(p.line("cluster.listen"), "cluster.advertise", "is missing: the other nodes can't dial "+f.Cluster.Listen+"; name the address under which they reach this one")
-	case f.Cluster.Advertise != "" && (host == "" || isEverywhere(host) || port == "0"):
+	case f.Cluster.Advertise != "" && (host == "" || isUnspecified(host) || port == "0"):
 		p.fault(p.line("cluster.advertise"), "cluster.advertise", "want an address that other nodes can dial")
 	}
 }
@@ -112,7 +112,7 @@ func (p *reader) checkPorts() {
 func clash(a, b string) bool {
 	hostA, portA := split(a)
 	hostB, portB := split(b)
-	return portA != "" && portA != "0" && portA == portB && (hostA == hostB || isEverywhere(hostA) || isEverywhere(hostB))
+	return portA != "" && portA != "0" && portA == portB && (hostA == hostB || isUnspecified(hostA) || isUnspecified(hostB))
 }
 
 func split(listen string) (host, port string) {
@@ -129,13 +129,13 @@ func loopback(listen string) bool {
 	return host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
-func everywhere(listen string) bool {
+func listensOnAll(listen string) bool {
 	host, _ := split(listen)
-	return isEverywhere(host)
+	return isUnspecified(host)
 }
 
 // isUnspecified reports whether host means all addresses of the machine, as 0.0.0.0 does.
-func isEverywhere(host string) bool {
+func isUnspecified(host string) bool {
 	ip := net.ParseIP(host)
 	return host == "" || ip != nil && ip.IsUnspecified()
 }

@@ -95,7 +95,7 @@ func Read(path string) (*File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read configuration: %w", err)
 	}
-	defer in.Close() //nolint:errcheck // it was read only
+	defer in.Close() //nolint:errcheck // it was only read
 	text, err := io.ReadAll(io.LimitReader(in, MaxBytes+1))
 	if err != nil {
 		return nil, fmt.Errorf("read configuration: %w", err)
@@ -120,14 +120,14 @@ func Parse(path string, text []byte) (*File, error) {
 	if len(p.faults) > 0 {
 		return nil, Faults{Path: path, List: p.sorted(), LogFormat: f.Log.Format}
 	}
-	if err := f.anchor(); err != nil {
+	if err := f.resolvePaths(); err != nil {
 		return nil, fmt.Errorf("read configuration: %w", err)
 	}
 	return f, nil
 }
 
 // resolvePaths makes the paths absolute.
-func (f *File) anchor() error {
+func (f *File) resolvePaths() error {
 	folder, err := filepath.Abs(filepath.Dir(f.Path))
 	if err != nil {
 		return fmt.Errorf("find the folder of %s: %w", f.Path, err)

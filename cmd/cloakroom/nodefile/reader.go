@@ -27,7 +27,7 @@ func (p *reader) add(s *setting) {
 	for at := strings.LastIndexByte(s.key, '.'); at > 0; at = strings.LastIndexByte(s.key[:at], '.') {
 		p.sections[s.key[:at]] = true
 	}
-	if s.preset != "" && s.value.set(s.preset) != nil {
+	if s.defaultText != "" && s.value.set(s.defaultText) != nil {
 		panic("nodefile: the default of " + s.key + " is not valid") // a mistake in the table
 	}
 }
@@ -42,7 +42,7 @@ func (p *reader) document(text []byte) bool {
 	tree, err := parser.ParseBytes(text, 0, parser.AllowDuplicateMapKey())
 	if err != nil {
 		p.syntax(err)
-		p.invisible(string(text))
+		p.checkSpaces(string(text))
 		return false
 	}
 	var root ast.Node
@@ -63,7 +63,7 @@ func (p *reader) document(text []byte) bool {
 }
 
 // checkSpaces records the first line with a character that looks like a space but breaks YAML.
-func (p *reader) invisible(text string) {
+func (p *reader) checkSpaces(text string) {
 	for i, line := range strings.Split(text, "\n") {
 		line, _, _ = strings.Cut(line, "#")
 		if strings.HasPrefix(strings.TrimLeft(line, " "), "\t") || strings.Contains(line, "\u00a0") {
@@ -110,14 +110,14 @@ func (p *reader) entry(section string, entry *ast.MappingValueNode) {
 	case !plain:
 		p.fault(line, section, "want a plain key here, without anchors, tags and merges")
 		return
-	case later(key):
+	case isReserved(key):
 		p.fault(line, key, "not in this version: leave it out")
 		return
 	case strings.Contains(name, ".") || !known && !p.sections[key]:
-		p.fault(line, key, "unknown key"+p.meant(strings.ToLower(key)))
+		p.fault(line, key, "unknown key"+p.suggest(strings.ToLower(key)))
 		return
 	}
-	if p.twice(line, key) {
+	if p.isDuplicate(line, key) {
 		return
 	}
 	_, mapping := entry.Value.(*ast.MappingNode)
@@ -129,7 +129,7 @@ func (p *reader) entry(section string, entry *ast.MappingValueNode) {
 }
 
 // isDuplicate records a fault and returns true if key was seen before. Otherwise it saves the line.
-func (p *reader) twice(line int, key string) bool {
+func (p *reader) isDuplicate(line int, key string) bool {
 	_, before := p.file.lines[key]
 	if before {
 		p.fault(line, key, "is there twice")
@@ -179,7 +179,7 @@ func lineOf(node ast.Node) int {
 func Meant(key string, known []string) string {
 	last := key[strings.LastIndexByte(key, '.')+1:]
 	for _, one := range known {
-		if strings.HasSuffix(one, "."+last) || nearly(one, key) || one == key {
+		if strings.HasSuffix(one, "."+last) || oneEditApart(one, key) || one == key {
 			return ": did you mean " + one + "?"
 		}
 	}
@@ -187,12 +187,12 @@ func Meant(key string, known []string) string {
 }
 
 // suggest is like [Meant], but also suggests sections.
-func (p *reader) meant(key string) string {
+func (p *reader) suggest(key string) string {
 	if text := Meant(key, p.order); text != "" {
 		return text
 	}
 	for section := range p.sections {
-		if nearly(section, key) {
+		if oneEditApart(section, key) {
 			return ": did you mean " + section + "?"
 		}
 	}
@@ -200,7 +200,7 @@ func (p *reader) meant(key string) string {
 }
 
 // oneEditApart reports whether one insertion, deletion or replacement turns a into b.
-func nearly(a, b string) bool {
+func oneEditApart(a, b string) bool {
 	if len(a) > len(b) {
 		a, b = b, a
 	}

@@ -14,7 +14,7 @@ func Reference() []byte {
 		fmt.Fprintf(&b, "\n## %s\n\n%s\n\n| key | default | what it is |\n|---|---|---|\n", section.name, section.doc)
 		for _, s := range list {
 			if strings.HasPrefix(s.key, section.name+".") {
-				fmt.Fprintf(&b, "| `%s` | %s | %s |\n", s.key, s.presetText(), s.text())
+				fmt.Fprintf(&b, "| `%s` | %s | %s |\n", s.key, s.defaultCell(), s.text())
 			}
 		}
 	}
@@ -47,14 +47,14 @@ a node whose file says otherwise logs the difference, and ` + "`cloakroom settin
 **reload** keys on SIGHUP. It logs any other change, which needs a restart.
 `
 
-func (s *setting) presetText() string {
+func (s *setting) defaultCell() string {
 	switch {
-	case s.needed:
+	case s.required:
 		return "needed"
-	case s.preset == "":
+	case s.defaultText == "":
 		return "none"
 	}
-	return "`" + s.preset + "`"
+	return "`" + s.defaultText + "`"
 }
 
 func (s *setting) text() string {

@@ -4,26 +4,26 @@ import "time"
 
 // setting is one key of the file.
 type setting struct {
-	key    string // "cluster.shards"
-	value  value
-	preset string // as it would be written in the file; "" for none
-	needed bool   // the file must set it
-	shared bool   // the same on all nodes, chosen by `node init`
-	reload bool   // SIGHUP applies it
-	doc    string // one or two sentences
+	key         string // "cluster.shards"
+	value       value
+	defaultText string // as it would be written in the file; "" for none
+	required    bool   // the file must set it
+	shared      bool   // the same on all nodes, chosen by `node init`
+	reload      bool   // SIGHUP applies it
+	doc         string // one or two sentences
 }
 
 // settings returns the table of all keys, each bound to its field in f, in the order of the reference.
 func settings(f *File) []setting {
 	return []setting{
-		{key: "node.name", value: name(&f.Node.Name), needed: true,
+		{key: "node.name", value: name(&f.Node.Name), required: true,
 			doc: "The name of this node, unique in the cluster. It is part of the node's certificate and can't be changed."},
 		{key: "node.zone", value: optional(name(&f.Node.Zone)),
 			doc: "The failure domain of this node: a rack, a room or an availability zone. Replicas are spread over zones if there are at least three."},
-		{key: "node.data", value: path(&f.Node.Data), needed: true,
+		{key: "node.data", value: path(&f.Node.Data), required: true,
 			doc: "The folder of this node: its identity, its TLS key, the encrypted keyring and the log of the directory. Made by `node init`, `node join`, or the first `node run --join-token-file`. Never copy it to a second machine."},
 
-		{key: "api.listen", value: hostPort(&f.API.Listen), preset: "127.0.0.1:8200",
+		{key: "api.listen", value: hostPort(&f.API.Listen), defaultText: "127.0.0.1:8200",
 			doc: "Where the HTTP API for services listens. Beyond the loopback interface it needs `api.tls`."},
 		{key: "api.advertise", value: optional(hostPort(&f.API.Advertise)),
 			doc: "The address at which services reach the API, as `nodes list` shows it. Default: `api.listen`, with the host of `cluster.advertise` in place of 0.0.0.0."},
@@ -36,7 +36,7 @@ func settings(f *File) []setting {
 		{key: "api.names", value: hosts(&f.API.Names),
 			doc: "Further names for the certificate of `api.tls: internal`, such as those of a load balancer or a Kubernetes Service."},
 
-		{key: "api.linger", value: timeSpan(&f.API.Linger, 0, time.Minute), preset: "2s",
+		{key: "api.linger", value: timeSpan(&f.API.Linger, 0, time.Minute), defaultText: "2s",
 			doc: "How long a stopping node keeps answering after `/readyz` turns negative, so that callers and load balancers can move elsewhere. It stops sooner if nobody is connected."},
 
 		{key: "browser.listen", value: optional(hostPort(&f.Browser.Listen)),
@@ -46,57 +46,57 @@ func settings(f *File) []setting {
 		{key: "browser.tls.key", value: path(&f.Browser.Key),
 			doc: "PEM file with its private key."},
 
-		{key: "operator.listen", value: hostPortOrSocket(&f.Operator.Listen), preset: "127.0.0.1:8201",
+		{key: "operator.listen", value: hostPortOrSocket(&f.Operator.Listen), defaultText: "127.0.0.1:8201",
 			doc: "Where operators reach this node: a TCP address, always TLS with a certificate of the cluster's own authority, or `unix:/path` for a socket that only this user may open."},
 
-		{key: "cluster.listen", value: hostPort(&f.Cluster.Listen), preset: "0.0.0.0:8202",
+		{key: "cluster.listen", value: hostPort(&f.Cluster.Listen), defaultText: "0.0.0.0:8202",
 			doc: "Where this node listens for other nodes, always with mutual TLS."},
 		{key: "cluster.advertise", value: optional(hostPort(&f.Cluster.Advertise)),
 			doc: "The address at which the other nodes reach this one. Needed if `cluster.listen` names no single address."},
 		{key: "cluster.moved", value: addresses(&f.Cluster.Moved), reload: true,
 			doc: "The new addresses of nodes that have [moved](operations.md#move-nodes-to-new-addresses). Delete it after the move."},
-		{key: "cluster.replication", value: oneOf(&f.Cluster.Replication, 1, 3), preset: "3", shared: true,
+		{key: "cluster.replication", value: oneOf(&f.Cluster.Replication, 1, 3), defaultText: "3", shared: true,
 			doc: "How many nodes hold each shard, if the cluster has that many. With 3 a shard survives the loss of one node; with 1 it does not."},
-		{key: "cluster.shards", value: number(&f.Cluster.Shards, 1, 64), preset: "16", shared: true,
+		{key: "cluster.shards", value: number(&f.Cluster.Shards, 1, 64), defaultText: "16", shared: true,
 			doc: "How many parts the data is cut into. Fixed for the life of the cluster."},
-		{key: "cluster.dead_after", value: timeSpan(&f.Cluster.DeadAfter, 5*time.Second, 24*time.Hour), preset: "60s", shared: true,
+		{key: "cluster.dead_after", value: timeSpan(&f.Cluster.DeadAfter, 5*time.Second, 24*time.Hour), defaultText: "60s", shared: true,
 			doc: "How long a node may be silent before other nodes rebuild its replicas."},
-		{key: "cluster.handover_window", value: timeSpan(&f.Cluster.HandoverWindow, time.Second, 24*time.Hour), preset: "10m", shared: true,
+		{key: "cluster.handover_window", value: timeSpan(&f.Cluster.HandoverWindow, time.Second, 24*time.Hour), defaultText: "10m", shared: true,
 			doc: "How long a node may be down and still get the keys automatically when it restarts. After that a custodian must admit it."},
-		{key: "cluster.installs", value: number(&f.Cluster.Installs, 1, 64), preset: "2",
+		{key: "cluster.installs", value: number(&f.Cluster.Installs, 1, 64), defaultText: "2",
 			doc: "How many replicas one node receives at the same time when it joins or replaces another. The value on the directory's leader applies."},
 
-		{key: "recovery.mode", value: mode(&f.Recovery.Mode), preset: "continuous", shared: true,
+		{key: "recovery.mode", value: mode(&f.Recovery.Mode), defaultText: "continuous", shared: true,
 			doc: "`continuous`: every acknowledged write is encrypted on the disks of a majority and survives a power cut. `none`: subjects are in memory only and are lost when all nodes have stopped."},
 
-		{key: "memory.lock", value: choice(&f.Memory.Lock, "auto", "required", "off"), preset: "auto",
+		{key: "memory.lock", value: choice(&f.Memory.Lock, "auto", "required", "off"), defaultText: "auto",
 			doc: "`required` refuses to start unless all memory can be locked. `auto` always locks the keys, and also locks the records if the limit allows. `off` locks nothing."},
 		{key: "memory.limit", value: size(&f.Memory.Limit, 1<<20, 1<<44),
 			doc: "How much memory the sealed records may take. Default: the limit of the process's own control group (`MemoryMax` or `MemoryHigh`), or else half of what the machine or a parent group has, minus what the rest of the node needs. `node check-config` prints the result."},
 
 		{key: "audit.file", value: path(&f.Audit.File),
 			doc: "The file with a line for every request. Default: `audit.log` in `node.data`."},
-		{key: "audit.each_request", value: boolean(&f.Audit.EachRequest), preset: "true",
+		{key: "audit.each_request", value: boolean(&f.Audit.EachRequest), defaultText: "true",
 			doc: "With `false`, a read gets a line only if it shows somebody new in this hour. The others are [counted](audit.md#keep-the-log-small)."},
 		{key: "audit.max_size", value: size(&f.Audit.MaxSize, 64<<10, 1<<40),
 			doc: "The size at which the node renames the file and begins a new one. Default: it never does."},
 		{key: "audit.keep", value: number(&f.Audit.Keep, 1, 1_000_000),
 			doc: "How many renamed files the node keeps. It deletes older ones. Needs `audit.max_size`. Default: all."},
-		{key: "audit.on_failure", value: choice(&f.Audit.OnFailure, "deny", "count"), preset: "deny",
+		{key: "audit.on_failure", value: choice(&f.Audit.OnFailure, "deny", "count"), defaultText: "deny",
 			doc: "What happens to a request if its line can't be written: `deny` refuses it, `count` answers it and counts the missing line."},
 
-		{key: "limits.connections", value: number(&f.Limits.Connections, 1, 1<<20), preset: "4096", reload: true,
+		{key: "limits.connections", value: number(&f.Limits.Connections, 1, 1<<20), defaultText: "4096", reload: true,
 			doc: "How many connections the API keeps open at the same time. The browser listener has as many of its own, and as many requests."},
-		{key: "limits.requests", value: number(&f.Limits.Requests, 1, 1<<20), preset: "1024", reload: true,
+		{key: "limits.requests", value: number(&f.Limits.Requests, 1, 1<<20), defaultText: "1024", reload: true,
 			doc: "How many requests it serves at the same time; more are answered 503."},
-		{key: "limits.streams", value: number(&f.Limits.Streams, 1, 1<<20), preset: "1024", reload: true,
+		{key: "limits.streams", value: number(&f.Limits.Streams, 1, 1<<20), defaultText: "1024", reload: true,
 			doc: "How many streams of events are open at the same time."},
-		{key: "limits.streams_each", value: number(&f.Limits.StreamsEach, 1, 1<<20), preset: "64", reload: true,
+		{key: "limits.streams_each", value: number(&f.Limits.StreamsEach, 1, 1<<20), defaultText: "64", reload: true,
 			doc: "How many of them one principal may have."},
 
-		{key: "log.level", value: choice(&f.Log.Level, "debug", "info", "warn", "error"), preset: "info", reload: true,
+		{key: "log.level", value: choice(&f.Log.Level, "debug", "info", "warn", "error"), defaultText: "info", reload: true,
 			doc: "The lowest level that is logged to standard error."},
-		{key: "log.format", value: choice(&f.Log.Format, "text", "json"), preset: "text",
+		{key: "log.format", value: choice(&f.Log.Format, "text", "json"), defaultText: "text",
 			doc: "The format of log lines."},
 	}
 }
@@ -115,8 +115,8 @@ var sectionDocs = [...]struct{ name, doc string }{
 	{"log", "The log of the node itself; it never holds a value."},
 }
 
-// isReserved reports whether key is planned, but not implemented in this version.
-func later(key string) bool {
+// isReserved reports whether key is a planned key that this version refuses.
+func isReserved(key string) bool {
 	switch key {
 	case "api.cors", "recovery.snapshot_every", "recovery.retention", "audit.retention":
 		return true

@@ -86,7 +86,7 @@ func wantOne(of []string) string {
 	return strings.Join(of[:len(of)-1], ", ") + " or " + of[len(of)-1]
 }
 
-// mode parses recovery.mode. It refuses "periodic", which is planned but not implemented. Treating it
+// mode parses recovery.mode. It refuses "periodic", which this version does not offer. Treating it
 // as "none" would lose data that the user expects on disk, and as "continuous" would write too much.
 func mode(into *string) value {
 	return bind(into, "continuous or none", func(text string) (string, error) {
@@ -125,7 +125,7 @@ func oneOf(into *int, of ...int) value {
 }
 
 func timeSpan(into *time.Duration, from, to time.Duration) value {
-	want := fmt.Sprintf("a time such as 90s or 10m, from %s to %s", short(from), short(to))
+	want := fmt.Sprintf("a time such as 90s or 10m, from %s to %s", formatDuration(from), formatDuration(to))
 	return bind(into, want, func(text string) (time.Duration, error) {
 		d, err := duration.Parse(text)
 		if err != nil || d < from || d > to {
@@ -136,7 +136,7 @@ func timeSpan(into *time.Duration, from, to time.Duration) value {
 }
 
 // formatDuration formats d without trailing zero units, as in "10m".
-func short(d time.Duration) string {
+func formatDuration(d time.Duration) string {
 	text := d.String()
 	if rest, whole := strings.CutSuffix(text, "m0s"); whole {
 		text = rest + "m"

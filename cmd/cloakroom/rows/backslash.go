@@ -19,14 +19,14 @@ const (
 const separators = ",;\t|"
 
 // backslashStats collects the evidence for the meaning of backslashes in a file.
-type backslashes struct {
+type backslashStats struct {
 	null    bool // a cell is \N
 	quote   bool // \" occurs where RFC 4180 allows no quote
 	escape  bool // the file has a valid escape sequence
 	foreign bool // the file has a backslash that no database would write
 }
 
-func (s *backslashes) add(lines []byte) {
+func (s *backslashStats) add(lines []byte) {
 	edge := func(i int) bool {
 		return i < 0 || i >= len(lines) || strings.IndexByte(separators+"\r\n", lines[i]) >= 0
 	}
@@ -48,7 +48,7 @@ func (s *backslashes) add(lines []byte) {
 	}
 }
 
-func (s *backslashes) meaning(comma byte) Backslash {
+func (s *backslashStats) meaning(comma byte) Backslash {
 	switch {
 	case s.foreign || !s.escape:
 		return BackslashText

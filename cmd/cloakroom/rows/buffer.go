@@ -29,7 +29,7 @@ func (b *buffer) start() error {
 	case bytes.HasPrefix(b.data, []byte("\xff\xfe")), bytes.HasPrefix(b.data, []byte("\xfe\xff")):
 		return ErrUTF16
 	case bytes.HasPrefix(b.data, []byte("\xef\xbb\xbf")):
-		b.use(3)
+		b.consume(3)
 	}
 	return nil
 }
@@ -39,8 +39,8 @@ func (b *buffer) fill() bool {
 	if b.err != nil {
 		return false
 	}
-	room := len(b.all) - len(b.data)
-	if room < len(b.all)/2 { // grow, which is rare: few records fill half of the buffer
+	free := len(b.all) - len(b.data)
+	if free < len(b.all)/2 { // grow, which is rare: few records fill half of the buffer
 		b.all = append(make([]byte, 0, 2*len(b.all)), b.data...)[:2*len(b.all)]
 	} else {
 		copy(b.all, b.data)
@@ -54,7 +54,7 @@ func (b *buffer) fill() bool {
 }
 
 // consume drops the first n bytes of data.
-func (b *buffer) use(n int) {
+func (b *buffer) consume(n int) {
 	b.data = b.data[n:]
 	b.offset += int64(n)
 }
@@ -84,10 +84,10 @@ func (b *buffer) line() (n int, ok bool) {
 func (b *buffer) skipLine() {
 	for {
 		if i := bytes.IndexByte(b.data, '\n'); i >= 0 {
-			b.use(i + 1)
+			b.consume(i + 1)
 			return
 		}
-		b.use(len(b.data))
+		b.consume(len(b.data))
 		if !b.fill() {
 			return
 		}

@@ -81,13 +81,13 @@ func (c *CSV) Record() (cells [][]byte, line, cell int, err error) {
 		}
 		text := trimEnd(c.buf.data[:n], c.buf.err == io.EOF && n == len(c.buf.data))
 		if len(text) == 0 {
-			c.buf.use(n)
+			c.buf.consume(n)
 			c.line++
 			continue
 		}
 		if bytes.IndexByte(text, '"') < 0 && (!c.escapes || bytes.IndexByte(text, '\\') < 0) {
 			c.split(text)
-			c.buf.use(n)
+			c.buf.consume(n)
 			c.line++
 			c.rewind = 0
 			return c.cells, line, 0, nil
@@ -153,7 +153,7 @@ func (c *CSV) quoted() (cells [][]byte, line, cell int, err error) {
 	}
 	first, _ := c.buf.line()
 	c.rewind = n - first
-	c.buf.use(n)
+	c.buf.consume(n)
 	c.line += lines
 	return c.cells, line, 0, nil
 }

@@ -93,7 +93,7 @@ func Open(src io.Reader, cfg Config) (*File, error) {
 
 func (f *File) examineText() error {
 	var guess charset.Guess
-	var slashes backslashes
+	var slashes backslashStats
 	empty := true
 	err := eachPiece(f.text(f.in.preview()), func(lines []byte) {
 		f.lines += bytes.Count(lines, []byte("\n"))

@@ -109,7 +109,7 @@ func (h *header) check(cfg *Config) error {
 		}
 	}
 	if err := unknownColumns(unknown); err != nil {
-		faults = append(faults, fmt.Errorf("%w%s", err, strings.TrimRight("\n"+h.leftOver(cfg), "\n")))
+		faults = append(faults, fmt.Errorf("%w%s", err, strings.TrimRight("\n"+h.describeUnused(cfg), "\n")))
 	}
 	if !fields && cfg.Subject == "" {
 		faults = append(faults, fmt.Errorf("no column of the header is a field of the schema (%s): name one with --field FIELD=COLUMN; is the first line a header, and is the separator right (--delimiter)",
@@ -123,7 +123,7 @@ var columnLike = regexp.MustCompile(`^[a-z][A-Za-z_]{0,39}[0-9]?$`)
 
 // describeUnused lists the unused columns and the fields that no column fills, or returns "". It quotes
 // the record only if it has two wanted columns, which proves that it is a header and not a person.
-func (h *header) leftOver(cfg *Config) string {
+func (h *header) describeUnused(cfg *Config) string {
 	columns, fields := slices.Clone(h.names), slices.Clone(cfg.Fields)
 	for _, s := range newMapping(cfg, h.names).slots {
 		for _, i := range h.find(s.name) {

@@ -97,7 +97,7 @@ func eachPiece(src io.Reader, visit func(lines []byte)) error {
 			n = len(b.data)
 		}
 		visit(b.data[:n])
-		b.use(n)
+		b.consume(n)
 	}
 	if b.err == io.EOF {
 		visit(b.data)

@@ -11,7 +11,9 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-func (f *File) cutter(raw io.Reader) *cutter { return &cutter{buf: newBuffer(f.text(raw)), line: 1} }
+func (f *File) jsonSplitter(raw io.Reader) *jsonSplitter {
+	return &jsonSplitter{buf: newBuffer(f.text(raw)), line: 1}
+}
 
 // examineJSON finds out where the people are in a JSON file.
 func (f *File) examineJSON() error {
@@ -23,7 +25,7 @@ func (f *File) examineJSON() error {
 	}
 	lines := path == nil && f.hasLines()
 	open := func(raw io.Reader) *objects {
-		c := f.cutter(raw)
+		c := f.jsonSplitter(raw)
 		if c.path = path; lines {
 			return newObjects(&f.cfg, c.nextLine)
 		}
@@ -35,9 +37,9 @@ func (f *File) examineJSON() error {
 
 // hasLines reports whether the file has one record on each line.
 func (f *File) hasLines() bool {
-	c := f.cutter(f.in.preview())
+	c := f.jsonSplitter(f.in.preview())
 	if c.peek() == '[' {
-		c.use(1)
+		c.consume(1)
 		return c.peek() != '{' && c.peek() != ']'
 	}
 	first, _ := c.value()
@@ -47,11 +49,11 @@ func (f *File) hasLines() bool {
 // findList returns the folded name of the member that lists the people, if the file is one document.
 // That member is "users", or else the only list of objects in a document that is not itself a person.
 func (f *File) findList() string {
-	c := f.cutter(f.in.preview())
+	c := f.jsonSplitter(f.in.preview())
 	if c.peek() != '{' {
 		return ""
 	}
-	c.use(1)
+	c.consume(1)
 	var lists []string
 	wanted, person := newObjects(&f.cfg, nil), false
 	for c.peek() == '"' {
@@ -72,7 +74,7 @@ func (f *File) findList() string {
 		}
 	}
 	if c.peek() == '}' {
-		if c.use(1); c.peek() != 0 {
+		if c.consume(1); c.peek() != 0 {
 			return ""
 		}
 	}

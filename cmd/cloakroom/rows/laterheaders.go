@@ -24,7 +24,7 @@ func newLaterHeaders(names []string, needed string) *laterHeaders {
 }
 
 // observe examines the next record, and reports whether it repeats the first header.
-func (l *laterHeaders) see(cells [][]byte) (repeats bool) {
+func (l *laterHeaders) observe(cells [][]byte) (repeats bool) {
 	likely := 0
 	for _, cell := range cells {
 		if cell = trim(cell); len(cell) > 0 && l.ends[cell[0]|0x20][cell[len(cell)-1]|0x20] {

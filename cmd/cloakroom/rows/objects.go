@@ -24,7 +24,7 @@ const (
 type objects struct {
 	*mapping
 	next func() (text []byte, line int, err error)
-	uses map[string]use // by the path of a member
+	uses map[string]memberUse // by the path of a member
 
 	// Of the current object:
 	top   [][2][]byte // names and values
@@ -43,19 +43,19 @@ const (
 )
 
 // memberUse lists the slots that want a member.
-type use struct {
+type memberUse struct {
 	slots  []int
 	inside bool // a slot wants a value nested in the member
 }
 
-func (u use) any() bool { return u.inside || u.slots != nil }
+func (u memberUse) any() bool { return u.inside || u.slots != nil }
 
 func newObjects(cfg *Config, next func() ([]byte, int, error)) *objects {
 	m := newMapping(cfg, nil)
-	return &objects{mapping: m, next: next, uses: map[string]use{}, found: make([]match, len(m.slots))}
+	return &objects{mapping: m, next: next, uses: map[string]memberUse{}, found: make([]match, len(m.slots))}
 }
 
-func (r *objects) useOf(path []byte) use {
+func (r *objects) useOf(path []byte) memberUse {
 	u, known := r.uses[string(path)]
 	if known {
 		return u
@@ -115,11 +115,11 @@ func (r *objects) member(name, value []byte, row *Row) {
 	switch {
 	case string(name) == "fields" && !r.flat:
 		for name, value := range members(value) {
-			if !r.take(name, value, true, row) && !r.cfg.IgnoreUnknown {
+			if !r.assign(name, value, true, row) && !r.cfg.IgnoreUnknown {
 				refuse("fields", reasonField)
 			}
 		}
-	case r.take(name, value, false, row):
+	case r.assign(name, value, false, row):
 	case string(name) == "ttl" && (value[0] == '"' || value[0] == '{'):
 		row.TTL = value
 	case r.flat && r.cfg.IgnoreUnknown: // another program's "domain" means something else
@@ -137,7 +137,7 @@ func (r *objects) member(name, value []byte, row *Row) {
 }
 
 // assign gives a member to the slots that want it, and reports whether any does.
-func (r *objects) take(path, value []byte, inFields bool, row *Row) (used bool) {
+func (r *objects) assign(path, value []byte, inFields bool, row *Row) (used bool) {
 	u := r.useOf(path)
 	for _, i := range u.slots {
 		s, fit := r.slots[i], similar
@@ -155,7 +155,7 @@ func (r *objects) take(path, value []byte, inFields bool, row *Row) (used bool) 
 		}
 	}
 	if u.inside && (value[0] == '{' || value[0] == '[') {
-		r.takeMembers(path, value, inFields, row)
+		r.assignMembers(path, value, inFields, row)
 	} else if u.inside && u.slots == nil && value[0] == '"' && len(value) > len(`""`) {
 		r.refuseInside(path, inFields)
 	}
@@ -172,9 +172,9 @@ func (r *objects) refuseInside(path []byte, inFields bool) {
 	}
 }
 
-func (r *objects) takeMembers(path, value []byte, inFields bool, row *Row) {
+func (r *objects) assignMembers(path, value []byte, inFields bool, row *Row) {
 	for name, inner := range members(value) {
-		r.take(slices.Concat(path, []byte("."), name), inner, inFields, row)
+		r.assign(slices.Concat(path, []byte("."), name), inner, inFields, row)
 	}
 }
 

@@ -23,7 +23,7 @@ var sepLine = regexp.MustCompile(`^"?(?i:sep)=([^"\r\n\x{80}-\x{10ffff}]?)`)
 var jsonLine = regexp.MustCompile(`\n\[?\s*\{\s*"`)
 
 // examineDelimited finds the separator, the header and the meaning of backslashes.
-func (f *File) examineDelimited(slashes *backslashes) error {
+func (f *File) examineDelimited(slashes *backslashStats) error {
 	top := head(f.text(f.in.preview()), MaxRecord+2)
 	commas := []byte(separators)
 	if m := sepLine.FindSubmatch(top); f.cfg.Comma != 0 {
@@ -58,7 +58,7 @@ func (f *File) useTable(h *header, open func(raw io.Reader) records) error {
 	if err := h.check(&f.cfg); err != nil {
 		return err
 	}
-	if text := h.leftOver(&f.cfg); text != "" {
+	if text := h.describeUnused(&f.cfg); text != "" {
 		f.cfg.Note(text)
 	}
 	if h.titled {
@@ -155,8 +155,8 @@ func (t *table) record() (cells [][]byte, line int, err error) {
 				fault.Column = t.slots[i].name
 			}
 			return nil, line, fault
-		case blank(cells), line == t.header.line+1 && underline(cells):
-		case t.later.see(cells):
+		case blank(cells), line == t.header.line+1 && isUnderline(cells):
+		case t.later.observe(cells):
 		case t.later.other && len(cells) == len(t.header.names):
 			return nil, line, &Fault{Line: line, Reason: reasonOtherHeader}
 		case len(cells) != len(t.header.names):
@@ -169,7 +169,7 @@ func (t *table) record() (cells [][]byte, line int, err error) {
 }
 
 // isUnderline reports whether cells are the dashes that sqlcmd and SQL*Plus write below the header.
-func underline(cells [][]byte) bool {
+func isUnderline(cells [][]byte) bool {
 	text := bytes.Join(cells, nil)
 	return len(text) > len(cells) && len(bytes.Trim(text, "- ")) == 0
 }

@@ -28,7 +28,7 @@ var (
 	yearLast = regexp.MustCompile(`^(\d\d?)([./-]) ?(\d\d?)[./-] ?(\d{4})$`)
 
 	// unambiguousLayouts are the date layouts that can be read in only one way.
-	clearLayouts = []string{"2006-1-2", "2006/1/2", "2006.1.2", "20060102",
+	unambiguousLayouts = []string{"2006-1-2", "2006/1/2", "2006.1.2", "20060102",
 		"2 Jan 2006", "2-Jan-2006", "2 January 2006", "Jan 2, 2006", "January 2, 2006"}
 )
 
@@ -50,7 +50,7 @@ func Date(order func(separator string) Order) Converter {
 				return nil, reasonOrder
 			}
 		}
-		for _, layout := range clearLayouts {
+		for _, layout := range unambiguousLayouts {
 			day, err := time.Parse(layout, date)
 			switch {
 			case err != nil:

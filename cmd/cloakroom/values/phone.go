@@ -37,7 +37,7 @@ func Phone(region string) Converter {
 		if region == "" && string(bytes.TrimRight(value, "0123456789")) == "+" {
 			return value, ""
 		}
-		text := strings.Map(plainSign, width.Fold.String(string(value)))
+		text := strings.Map(normalizeRune, width.Fold.String(string(value)))
 		text = strings.TrimSpace(strings.TrimPrefix(strings.TrimPrefix(text, "'"), "tel:"))
 		international := strings.Contains(text, "+")
 		switch {
@@ -52,7 +52,7 @@ func Phone(region string) Converter {
 		switch {
 		case number == nil:
 			return nil, reasonInvalid
-		case glued(text, number):
+		case isTwoNumbers(text, number):
 			return nil, reasonOneNumber
 		case !international && lacksPrefix(phonenumbers.NormalizeDigitsOnly(text), number):
 			return nil, reasonNoPrefix
@@ -63,7 +63,7 @@ func Phone(region string) Converter {
 
 // normalizeRune maps typographic spaces and dashes, and Arabic digits, to ASCII. It drops the invisible
 // characters that word processors and address books add.
-func plainSign(r rune) rune {
+func normalizeRune(r rune) rune {
 	switch {
 	case r <= unicode.MaxASCII:
 		return r
@@ -89,7 +89,7 @@ func valid(text, region string) *phonenumbers.PhoneNumber {
 
 // isTwoNumbers reports whether text is two phone numbers. In countries where numbers vary in length,
 // two numbers can parse as one. A slash may only follow the area code.
-func glued(text string, number *phonenumbers.PhoneNumber) bool {
+func isTwoNumbers(text string, number *phonenumbers.PhoneNumber) bool {
 	length := len(phonenumbers.GetNationalSignificantNumber(number))
 	if _, rest, slash := strings.Cut(text, "/"); slash {
 		before := length - len(phonenumbers.NormalizeDigitsOnly(rest))

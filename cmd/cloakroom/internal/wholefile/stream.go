@@ -23,7 +23,7 @@ func openStream(path string) (*File, error) {
 		// Opening the path would write a redirected file from its start, and fails for a socket.
 		own, err := osfile.Dup(fd, path)
 		if err != nil {
-			return nil, failure(path, err)
+			return nil, pathError(path, err)
 		}
 		return &File{file: own, path: path, stream: true}, nil
 	}
@@ -31,21 +31,21 @@ func openStream(path string) (*File, error) {
 	_, noLink := os.Readlink(path)
 	switch {
 	case strings.HasSuffix(path, "/"), err == nil && info.IsDir():
-		return nil, failure(path, syscall.EISDIR)
+		return nil, pathError(path, syscall.EISDIR)
 	case errors.Is(err, fs.ErrNotExist) && noLink == nil:
-		return nil, failure(path, errDanglingLink)
+		return nil, pathError(path, errDanglingLink)
 	case errors.Is(err, fs.ErrNotExist), err == nil && info.Mode().IsRegular():
 		return nil, nil
 	case err != nil:
-		return nil, failure(path, err)
+		return nil, pathError(path, err)
 	case info.Mode()&fs.ModeNamedPipe != 0 && osfile.InodeOf(info).UID != os.Geteuid():
-		return nil, failure(path, errForeignPipe) // any user could have put it into /tmp
+		return nil, pathError(path, errForeignPipe) // any user could have put it into /tmp
 	case info.Mode()&(fs.ModeNamedPipe|fs.ModeCharDevice) == 0:
-		return nil, failure(path, syscall.EEXIST) // a disk or a socket
+		return nil, pathError(path, syscall.EEXIST) // a disk or a socket
 	}
 	file, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
-		return nil, failure(path, err)
+		return nil, pathError(path, err)
 	}
 	return &File{file: file, path: path, stream: true}, nil
 }

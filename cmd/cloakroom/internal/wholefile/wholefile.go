@@ -38,7 +38,7 @@ func Create(path string) (*File, error) {
 		return f, err
 	}
 	if _, err := os.Lstat(path); err == nil {
-		return nil, failure(path, syscall.EEXIST)
+		return nil, pathError(path, syscall.EEXIST)
 	}
 	return start(&File{path: path}, 0o600)
 }
@@ -83,7 +83,7 @@ func start(f *File, mode fs.FileMode) (_ *File, err error) {
 	if f.file = openUnnamed(folderOf(f.path)); f.file == nil {
 		f.temp = hiddenName(f.path)
 		if f.file, err = os.OpenFile(f.temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600); err != nil {
-			return nil, failure(f.path, err)
+			return nil, pathError(f.path, err)
 		}
 	}
 	_ = f.file.Chmod(mode) // FAT has no modes
@@ -108,7 +108,7 @@ func (f *File) Fd() uintptr { return f.file.Fd() }
 // Write appends to the file.
 func (f *File) Write(p []byte) (int, error) {
 	n, err := f.file.Write(p)
-	return n, failure(f.path, err)
+	return n, pathError(f.path, err)
 }
 
 // CommitWith writes the parts and commits the file.
@@ -139,7 +139,7 @@ func (f *File) Commit() error {
 		if f.keep {
 			f.temp = ""
 		}
-		return failure(f.path, err)
+		return pathError(f.path, err)
 	}
 	folder, err := os.Open(folderOf(f.path))
 	if err != nil {
@@ -147,7 +147,7 @@ func (f *File) Commit() error {
 	}
 	defer folder.Close()
 	if err := osfile.SyncFolder(folder); !errors.Is(err, syscall.EINVAL) && !errors.Is(err, errors.ErrUnsupported) {
-		return failure(f.path, err)
+		return pathError(f.path, err)
 	}
 	return nil
 }
@@ -182,7 +182,7 @@ func (f *File) Discard() {
 }
 
 // pathError wraps err with the final path, which the user knows, instead of a temporary name.
-func failure(path string, err error) error {
+func pathError(path string, err error) error {
 	if err == nil {
 		return nil
 	}

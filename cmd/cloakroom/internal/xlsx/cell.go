@@ -70,7 +70,7 @@ func (b *Book) number(number float64, f *format) Cell {
 	// A spreadsheet keeps 15 digits. The file may have more, which are noise of its arithmetic.
 	const digits, tooLong = 15, 1e15
 	if f.date || f.clock {
-		return b.moment(number, f)
+		return b.dateTime(number, f)
 	}
 	if math.Abs(number) >= tooLong {
 		return faulty(faultLong)
@@ -82,7 +82,7 @@ func (b *Book) number(number float64, f *format) Cell {
 }
 
 // dateTime converts a date or time, which is stored as a number of days (ECMA-376, part 1, 18.17.4).
-func (b *Book) moment(days float64, f *format) Cell {
+func (b *Book) dateTime(days float64, f *format) Cell {
 	const secondsPerDay, lastDay = 24 * 60 * 60, 2958465 // 9999-12-31
 	// Excel counts a 29 February 1900, and LibreOffice does not. They agree from day 61 on.
 	epoch, firstDay := time.Date(1899, 12, 30, 0, 0, 0, 0, time.UTC), 61.0

@@ -1,0 +1,194 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"net/url"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"github.com/spf13/cobra"
+)
+
+// devControlCommands returns the commands that control a running dev process.
+func (a *app) devControlCommands() []*cobra.Command {
+	kill := &cobra.Command{
+		Use:   "kill NUMBER",
+		Short: "Kill a node of a running dev process",
+		Long: `Kill ends a node of the dev process like a crash: the node stops answering without
+notice, and its memory is wiped. The others elect new leaders in under 2 s (median
+1.2 s) and continue.
+
+Kill refuses with exit code 3 if a shard would lose the majority of its replicas,
+because data that is only in memory cannot be recovered. --force kills it anyway.`,
+		Args: oneNode,
+	}
+	force := kill.Flags().Bool("force", false, "kill it even if that loses data")
+	kill.RunE = func(c *cobra.Command, args []string) error {
+		return a.runDevControl(c, controlRequest{Command: "kill", Force: *force}, args[0])
+	}
+	restart := &cobra.Command{
+		Use:   "restart NUMBER",
+		Short: "Bring a killed node of a running dev process back",
+		Long: `Restart brings a node that was killed back under its name and addresses. Its
+memory is gone, so it joins again and copies everything from the others. Restart
+returns when every shard tolerates the loss of a node again.`,
+		Args: oneNode,
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.runDevControl(c, controlRequest{Command: "restart"}, args[0])
+		},
+	}
+	for _, c := range []*cobra.Command{kill, restart} {
+		c.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
+			var short interface{ GetSpecifiedShortnames() string } // pflag's error for an unknown short flag
+			if errors.As(err, &short) && short.GetSpecifiedShortnames() != "" {
+				return errNumber // a negative number, such as -1, looks like a short flag
+			}
+			return err
+		})
+	}
+	kill.ValidArgsFunction, restart.ValidArgsFunction = a.completeNodes(alive), a.completeNodes(dead)
+	list := a.jsonFlag(&cobra.Command{
+		Use:   "list",
+		Short: "List the nodes of a running dev process",
+		Args:  cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			last, err := a.callDev(c.Context(), a.control, controlRequest{Command: "list"})
+			if err != nil {
+				return err
+			}
+			return a.printNodes(last.Nodes)
+		},
+	})
+	return []*cobra.Command{kill, restart, list}
+}
+
+// completeNodes returns a shell completion for the numbers of the nodes in the given state.
+func (a *app) completeNodes(state slotState) cobra.CompletionFunc {
+	return func(c *cobra.Command, args []string, _ string) (numbers []string, _ cobra.ShellCompDirective) {
+		if len(args) > 0 {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		last, err := a.callDev(c.Context(), a.control, controlRequest{Command: "list"})
+		if err != nil {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		for _, n := range last.Nodes {
+			if n.State == string(state) {
+				numbers = append(numbers, strconv.Itoa(n.Node))
+			}
+		}
+		return numbers, cobra.ShellCompDirectiveNoFileComp
+	}
+}
+
+var errNumber = errors.New("want the number of a node, 1 for the first; dev list shows them")
+
+func oneNode(_ *cobra.Command, args []string) error {
+	if len(args) != 1 {
+		return errNumber
+	}
+	return nil
+}
+
+func (a *app) runDevControl(c *cobra.Command, o controlRequest, number string) error {
+	var err error
+	if o.Node, err = strconv.Atoi(number); err != nil || o.Node < 1 {
+		return usage(errNumber)
+	}
+	last, err := a.callDev(c.Context(), a.control, o)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintln(a.out, printable(last.Text))
+	return nil
+}
+
+func (a *app) printNodes(nodes []devNodeInfo) error {
+	if a.json {
+		return printJSON(a.out, map[string][]devNodeInfo{"nodes": nodes})
+	}
+	rows := [][]string{{"node", "state", "address", "cluster port", "leads"}}
+	for _, n := range nodes {
+		rows = append(rows, []string{strconv.Itoa(n.Node), n.State, n.URL, n.Cluster, fmt.Sprintf("%d groups", n.Leads)})
+	}
+	return table(a.out, rows)
+}
+
+// controlError is a dev process's answer to a failed request.
+type controlError struct {
+	code int
+	text string
+}
+
+func (e *controlError) Error() string { return e.text }
+
+// callDev sends a request to the dev process at the socket path, and returns the last response.
+// An empty path is derived from --addr.
+func (a *app) callDev(ctx context.Context, path string, o controlRequest) (controlResponse, error) {
+	if path == "" {
+		var err error
+		if path, err = a.findControlSocket(a.addr); err != nil {
+			return controlResponse{}, err
+		}
+	}
+	conn, err := (&net.Dialer{}).DialContext(ctx, "unix", path)
+	if err != nil {
+		return controlResponse{}, noDev(path, err)
+	}
+	defer conn.Close()                                      //nolint:errcheck // the exchange is over
+	defer context.AfterFunc(ctx, func() { conn.Close() })() //nolint:errcheck // ends the wait below
+	if err := json.NewEncoder(conn).Encode(o); err != nil {
+		return controlResponse{}, fmt.Errorf("ask the dev process: %w", err)
+	}
+	show := a.restartProgress()
+	defer show(0, 0)
+	for lines := json.NewDecoder(conn); ; {
+		var r controlResponse
+		if err := lines.Decode(&r); err != nil {
+			if ctx.Err() != nil {
+				return controlResponse{}, context.Cause(ctx)
+			}
+			return controlResponse{}, errors.New("the dev process ended before it answered")
+		}
+		switch {
+		case !r.Done:
+			show(r.Ready, r.Of)
+		case r.Code != 0:
+			return controlResponse{}, &controlError{r.Code, r.Text}
+		default:
+			return r, nil
+		}
+	}
+}
+
+// findControlSocket returns the socket path of the dev process whose first node is at addr.
+func (a *app) findControlSocket(addr string) (string, error) {
+	if base, err := url.Parse(addr); err == nil && base.Host != "" {
+		addr = base.Host
+	}
+	path, err := controlPath(addr)
+	if err != nil {
+		return "", usage(err)
+	}
+	if err := checkPrivateFolder(filepath.Dir(path)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return "", err
+	}
+	return path, nil
+}
+
+// errNoDev means that no dev process listens on the control socket.
+var errNoDev = errors.New("no dev process is listening")
+
+func noDev(path string, err error) error {
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) {
+		return fmt.Errorf("%w at %s", errNoDev, path)
+	}
+	return fmt.Errorf("ask the dev process: %s", strings.TrimPrefix(err.Error(), "dial unix "))
+}

@@ -1,0 +1,180 @@
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"strings"
+	"time"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/cmd/cloakroom/health"
+	"cloakroom/internal/problem"
+	"cloakroom/internal/wait"
+	"cloakroom/node"
+)
+
+// probe fetches the statuses that package health evaluates. Its clients never retry, because a
+// refusal is itself a finding.
+type probe struct {
+	addr     string
+	public   *client.Client // sends no token
+	operator *client.Client // nil if only the node is checked, not the cluster
+}
+
+func anyPeer(_, _ string) error { return nil }
+
+// probe returns a probe for --addr. Without a token it sends no secret. It then verifies the server
+// only if --fingerprint or --cacert is given, and neither reads nor writes known.json.
+func (a *app) probe(ctx context.Context, withToken bool) (p *probe, err error) {
+	cfg := client.Config{Addr: a.addr, CACert: a.caCert, Timeout: a.timeout, Retries: -1}
+	switch {
+	case a.caCert != "" || isPlain(a.addr):
+	case strings.Contains(a.addr, ","):
+		return nil, errAddressList
+	case withToken:
+		if err := a.pinServer(ctx, &cfg); err != nil {
+			return nil, err
+		}
+	case a.fingerprint == "":
+		cfg.Peer = anyPeer
+	default:
+		if err := client.CheckFingerprint(a.fingerprint); err != nil {
+			return nil, usagef("--fingerprint: %w", err)
+		}
+		cfg.Peer = client.Pin(hostOf(a.addr), a.fingerprint)
+	}
+	p = &probe{addr: a.addr}
+	if p.public, err = client.New(cfg); err != nil {
+		return nil, usage(err)
+	}
+	if !withToken {
+		return p, nil
+	}
+	if a.tokenFile != "" {
+		cfg.Token, err = a.readToken()
+	}
+	if err == nil {
+		p.operator, err = client.New(cfg)
+	}
+	if err != nil {
+		p.close()
+		return nil, err
+	}
+	return p, nil
+}
+
+func (p *probe) close() {
+	p.public.Close()
+	if p.operator != nil {
+		p.operator.Close()
+	}
+}
+
+// failureDetectionTime is longer than a node takes to notice that another is gone.
+const failureDetectionTime = 4 * time.Second
+
+// check returns a health report. It returns an error only if waiting would not help.
+func (p *probe) check(ctx context.Context) (health.Report, error) {
+	report, cluster, err := p.checkOnce(ctx)
+	for try := 0; try < 3 && report.OnlyElecting() && wait.For(ctx, waitPause/2) == nil; try++ {
+		report, cluster, err = p.checkOnce(ctx)
+	}
+	if err == nil && report.Well && cluster != nil && !cluster.Certain() {
+		if err = wait.For(ctx, failureDetectionTime); err == nil {
+			report, _, err = p.checkOnce(ctx)
+		}
+	}
+	if err != nil {
+		return p.explain(ctx, err)
+	}
+	return report, nil
+}
+
+// checkOnce queries the node once. The returned cluster is nil if only the node was checked. The token
+// is sent only to a node that has started, because a starting node may reject a valid token.
+func (p *probe) checkOnce(ctx context.Context) (health.Report, *health.Cluster, error) {
+	public, err := p.public.PublicStatus(ctx)
+	if err != nil && !errors.Is(err, cloakroom.ErrUnauthenticated) { // the API port has no public status
+		return health.Report{}, nil, err
+	}
+	if err == nil && public.Stage == "" {
+		return health.Report{}, nil, errNoStatus
+	}
+	started, refusal := public.Stage == "ready" || public.Stage == "", ""
+	if started && !public.Ready {
+		err := p.public.Ready(ctx)
+		if err != nil && !problem.Temporary(err) {
+			return health.Report{}, nil, err
+		}
+		public.Ready, refusal = err == nil, problemName(err)
+	}
+	if !started || p.operator == nil || public.OldFolders != nil {
+		return health.OfNode(&public, refusal), nil, nil
+	}
+	cluster, err := readCluster(ctx, p.operator)
+	if err != nil {
+		return health.Report{}, nil, err
+	}
+	cluster.Refusal = refusal
+	return cluster.Judge(), cluster, nil
+}
+
+var errNoStatus = errors.New("read status: the answer is not the status of a node; check --addr")
+
+// readCluster fetches the node list and the status. The status comes last, so that it is the newest.
+func readCluster(ctx context.Context, server *client.Client) (*health.Cluster, error) {
+	list, err := server.Nodes(ctx)
+	if err != nil && problemName(err) == "" { // a refusal is fine: the API port refuses, as does a node that cannot audit
+		return nil, err
+	}
+	document, err := server.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	cluster := &health.Cluster{List: list, LeastRoom: node.LeastRoom}
+	if json.Unmarshal(document, cluster) != nil {
+		return nil, errNoStatus
+	}
+	if len(cluster.Shards) == 0 {
+		return nil, cloakroom.ErrStarting
+	}
+	return cluster, nil
+}
+
+// explain turns a temporary error into a report, and returns any other error.
+func (p *probe) explain(ctx context.Context, err error) (health.Report, error) {
+	if end, limited := ctx.Deadline(); limited && time.Until(end) <= 0 {
+		<-ctx.Done() // the end of --wait says nothing about the node
+		return health.Report{}, err
+	}
+	var silent *client.UnreachableError
+	var notTLS tls.RecordHeaderError
+	var untrusted *tls.CertificateVerificationError
+	var refused *client.Problem
+	switch {
+	case problem.Temporary(err) || errors.As(err, &refused) && refused.Status >= 500:
+		return health.OfNode(&client.Public{}, problemName(err)), nil
+	case !errors.As(err, &silent) || errors.As(err, &untrusted) || operatorPort.portHint(silent.Host) != "":
+		return health.Report{}, err
+	case errors.Is(err, context.DeadlineExceeded):
+		return health.Unreachable(p.addr, "timeout"), nil
+	case !silent.NothingSent() && !isPlain(p.addr) && errors.As(handshake(ctx, hostOf(p.addr), anyPeer), &notTLS):
+		return health.Report{}, &noTLSError{hostOf(p.addr)}
+	}
+	for errors.Unwrap(err) != nil { // the outer errors name a local port, which changes each time
+		err = errors.Unwrap(err)
+	}
+	return health.Unreachable(p.addr, err.Error()), nil
+}
+
+// problemName returns the type of a server's refusal, or "".
+func problemName(err error) string {
+	var p *client.Problem
+	if errors.As(err, &p) {
+		return p.Name()
+	}
+	return ""
+}

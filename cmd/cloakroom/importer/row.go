@@ -1,0 +1,121 @@
+package importer
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+
+	"cloakroom"
+	"cloakroom/cmd/cloakroom/rows"
+	"cloakroom/internal/jsonscan"
+)
+
+// addRow appends a row to the batch, or returns the fault that rejects it. unreadable is the reader's
+// fault, if any. A row whose key is in the map is counted as skipped, except in a restore.
+func (imp *Importer) addRow(row *rows.Row, unreadable *rows.Fault, b *batch) *rows.Fault {
+	it := item{line: row.Line, subject: string(row.Subject)}
+	// A bad row claims its key too. Otherwise a later row could get the key, and the next run would
+	// skip the bad row as imported.
+	reason := imp.identify(row, &it)
+	switch {
+	case unreadable != nil:
+		return unreadable
+	case reason != "":
+		return &rows.Fault{Line: row.Line, Column: imp.cfg.Key, Reason: reason}
+	case len(it.subject) > cloakroom.MaxSourceBytes:
+		return &rows.Fault{Line: row.Line, Reason: fmt.Sprintf("the source is longer than %d bytes", cloakroom.MaxSourceBytes)}
+	}
+	onlySource := imp.cfg.Key != "" && imp.cfg.Journal == nil && it.subject != "" && len(row.Cells)+len(row.Bad) == 0
+	if it.inMap && !imp.cfg.Restore || onlySource {
+		imp.skipped.Add(1)
+		b.tieLater(&it)
+		return nil
+	}
+	if fault := imp.convert(row); fault != nil {
+		return fault
+	}
+	imp.appendItem(row, &it, b)
+	return nil
+}
+
+// identify sets the item's pseudonym from the row's key, or returns the reason why the key is invalid.
+func (imp *Importer) identify(row *rows.Row, it *item) (reason string) {
+	var d digest
+	switch j := imp.cfg.Journal; {
+	case len(row.Key) == 0:
+		return ""
+	case j != nil:
+		if reason := checkKey(row.Key); reason != "" {
+			return reason
+		}
+		if d, it.id, it.inMap = j.find(row); !it.inMap {
+			it.id = j.derivePseudonym(row.Key)
+		}
+		if !it.inMap && rows.Rounded(row.Key) {
+			return "is a number that a spreadsheet has rounded: export the column as text"
+		}
+	default:
+		var err error
+		if it.id, err = cloakroom.ParsePseudonym(row.Key); err != nil {
+			return err.Error()
+		}
+		d = imp.hasher.sum(it.id[:])
+	}
+	if !imp.seen.add(d) {
+		return "an earlier row has the same value"
+	}
+	if it.inMap {
+		imp.keysInMap++
+	}
+	return ""
+}
+
+var duration = regexp.MustCompile(`^"(\d+[ywdhms])+"$`)
+
+// convert converts the cells of a row to their stored form, and moves the bad ones to row.Bad.
+// It returns a fault if the whole row must be rejected.
+func (imp *Importer) convert(row *rows.Row) *rows.Fault {
+	total := 0
+	for i := range row.Cells {
+		cell := &row.Cells[i]
+		field, reason := &imp.cfg.Fields[cell.Field], ""
+		if field.Convert != nil {
+			cell.Value, reason = field.Convert(cell.Value)
+		}
+		switch {
+		case reason != "":
+		case cell.Raw && jsonscan.Check(cell.Value) == jsonscan.TooDeep:
+			reason = fmt.Sprintf("has more than %d levels", jsonscan.MaxDepth)
+		case cell.Raw && len(cell.Value) > jsonscan.MaxOpenNames && jsonscan.Check(cell.Value) == jsonscan.TooMany:
+			reason = fmt.Sprintf("has more than %d members", jsonscan.MaxOpenNames)
+		case field.MaxBytes > 0 && len(cell.Value) > field.MaxBytes:
+			reason = fmt.Sprintf("longer than %d bytes", field.MaxBytes)
+		case len(cell.Value) > cloakroom.MaxSubjectBytes && imp.cfg.SkipBadValues:
+			reason = fmt.Sprintf("longer than %d bytes", cloakroom.MaxSubjectBytes)
+		default:
+			total += len(cell.Value)
+			continue
+		}
+		cell.Value = nil
+		row.Bad = append(row.Bad, rows.Fault{Line: row.Line, Column: field.Column, Reason: reason})
+	}
+	if len(row.Bad) > 0 {
+		row.Cells = slices.DeleteFunc(row.Cells, func(c rows.Cell) bool { return c.Value == nil })
+	}
+	switch good := row.Cells; {
+	case len(row.Bad) > 0 && (!imp.cfg.SkipBadValues || len(good) == 0):
+		return &row.Bad[0]
+	case len(good) == 0:
+		return &rows.Fault{Line: row.Line, Reason: "no field has a value"}
+	case total > cloakroom.MaxSubjectBytes:
+		return &rows.Fault{Line: row.Line, Reason: fmt.Sprintf("the values have more than %d bytes together", cloakroom.MaxSubjectBytes)}
+	case row.TTL != nil && row.TTL[0] == '"' && !duration.Match(row.TTL):
+		return &rows.Fault{Line: row.Line, Column: "ttl", Reason: "is not a duration with a unit, such as 24h, 30d or 1y"}
+	case row.TTL != nil && len(row.Bad) > 0:
+		row.TTL = ttlOf(row.TTL, func(name string) bool {
+			field := imp.field(name) // an unknown name stays, for the server to refuse
+			return field < 0 || slices.ContainsFunc(good, func(c rows.Cell) bool { return c.Field == field })
+		})
+	}
+	return nil
+}

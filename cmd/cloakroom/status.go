@@ -1,0 +1,118 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"runtime"
+
+	"github.com/spf13/cobra"
+
+	"cloakroom"
+	"cloakroom/client"
+	"cloakroom/internal/problem"
+	"cloakroom/node"
+)
+
+func (a *app) status() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "status",
+		Short: "Show the status of a node",
+		Long: `Status shows what the node at --addr knows. It exits with 0 even if the node is
+sealed. If an unsealed node cannot check your token yet, it shows what is public and
+exits with 3. Scripts that need a verdict use "cloakroom health".`,
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			err := a.showStatus(c.Context(), func(document json.RawMessage) error { return printJSON(a.out, document) }, overview)
+			if problem.Temporary(err) && !a.json && a.showPublic(c.Context()) {
+				return fmt.Errorf("the node shows only its public status now: %w", err)
+			}
+			return err
+		},
+	}
+	return a.jsonFlag(useOperatorOrDevPort(c))
+}
+
+// showPublic prints the status that a node gives without a token, and reports whether it succeeded.
+func (a *app) showPublic(ctx context.Context) bool {
+	server, err := a.operatorFor(ctx, client.Token{})
+	if err != nil {
+		return false
+	}
+	defer server.Close()
+	public, err := server.PublicStatus(ctx)
+	return err == nil && public.Stage != "" && table(a.out, publicRows(&public)) == nil
+}
+
+// showStatus fetches the status document. With --json it passes the document to asJSON. Otherwise it
+// prints the table that rows builds.
+func (a *app) showStatus(ctx context.Context, asJSON func(json.RawMessage) error, rows func([]byte) ([][]string, error)) error {
+	server, err := a.operator(ctx)
+	if err != nil {
+		return err
+	}
+	defer server.Close()
+	document, err := server.Status(ctx)
+	if err != nil {
+		return err
+	}
+	if a.json {
+		return asJSON(document)
+	}
+	lines, err := rows(document)
+	if errors.Is(err, cloakroom.ErrSealed) {
+		return err
+	}
+	if err != nil {
+		return errors.New("read status: not valid JSON")
+	}
+	return table(a.out, lines)
+}
+
+func (a *app) shards() *cobra.Command {
+	list := &cobra.Command{
+		Use:   "list",
+		Short: "List the shards with their leaders and replicas",
+		Long: `List shows every shard as the node at --addr sees it: its leader, the role of that
+node's replica (leader, follower, catching-up, absent, parked), how many more nodes
+the shard can lose, and how many entries the replica is behind.`,
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			return a.showStatus(c.Context(), a.printShards, shardRows)
+		},
+	}
+	return useOperatorOrDevPort(group(&cobra.Command{Use: "shards", Short: "List the shards, or accept a loss"}, a.jsonFlag(list), a.acceptLoss()))
+}
+
+// printShards prints the part of a status document that is about the groups.
+func (a *app) printShards(document json.RawMessage) error {
+	var part struct {
+		Directory json.RawMessage `json:"directory"`
+		Shards    json.RawMessage `json:"shards"`
+	}
+	var all struct{ Sealed bool }
+	if json.Unmarshal(document, &part) != nil || json.Unmarshal(document, &all) != nil {
+		return errors.New("read status: not valid JSON")
+	}
+	if all.Sealed {
+		return cloakroom.ErrSealed
+	}
+	return printJSON(a.out, part)
+}
+
+func (a *app) version() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "version",
+		Short: "Print the version",
+		Args:  cobra.NoArgs,
+		RunE: func(*cobra.Command, []string) error {
+			if a.json {
+				return printJSON(a.out, map[string]string{"version": node.Version(), "go": runtime.Version()})
+			}
+			_, err := fmt.Fprintf(a.out, "cloakroom %s (%s)\n", node.Version(), runtime.Version())
+			return err
+		},
+	}
+	return a.jsonFlag(c)
+}
