@@ -27,8 +27,8 @@ func (c *Client) Reject(ctx context.Context, hash string) error {
 	return c.change(ctx, "reject action", "/v1/sys/approvals/reject", sysapi.DecideApproval{Hash: hash}, nil)
 }
 
-// ConfirmPrincipal lets a principal that one person made change stored people, as
-// far as its grant allows. It needs an [Approval].
+// ConfirmPrincipal allows a principal that was created by a single person to change stored
+// people, as far as its grant permits. It needs an [Approval].
 func (c *Client) ConfirmPrincipal(ctx context.Context, name string) error {
 	return c.takeAway(ctx, "confirm principal", principalPath(name, "/confirm"))
 }

@@ -32,7 +32,7 @@ type Arrangement struct {
 // String hides the filter, which is personal data.
 func (Arrangement) String() string { return "arrangement" }
 
-// GoString hides it too.
+// GoString hides the filter from the verb %#v.
 func (Arrangement) GoString() string { return "client.Arrangement" }
 
 // Arranged is the answer of [Client.Arrange]. An id that the filter rejects is in no list.

@@ -7,7 +7,7 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// AuditHead is the last audit entry that a node reported in one life (one run of
+// AuditHead is the last audit entry that a node reported in one incarnation (one run of
 // its process).
 type AuditHead = sysapi.AuditHead
 
@@ -24,15 +24,15 @@ type (
 	AuditGap = sysapi.AuditGap
 	// ReadersQuery asks who has read a person.
 	ReadersQuery = sysapi.ReadersQuery
-	// Readers is the answer to it.
+	// Readers is the answer to a [ReadersQuery].
 	Readers = sysapi.Readers
-	// Reading stands for the reads of one person, of one kind, on one day in UTC.
+	// Reading sums up the reads of one person, of one kind, on one day in UTC.
 	Reading = sysapi.Reading
 	// HistoryEntry is a call about a person that showed no value.
 	HistoryEntry = sysapi.HistoryEntry
 	// SeenQuery asks whom a principal has read.
 	SeenQuery = sysapi.SeenQuery
-	// Seen is one page of the answer to it.
+	// Seen is one page of the answer to a [SeenQuery].
 	Seen = sysapi.Seen
 	// SeenPerson is somebody whom a principal has read.
 	SeenPerson = sysapi.SeenPerson

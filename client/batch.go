@@ -9,10 +9,9 @@ import (
 	"cloakroom"
 )
 
-// DepositBatch stores up to [cloakroom.MaxBatchSubjects] subjects in one
-// request. If one does not fit the schema, nothing is written and the error is
-// a [Problem] whose Faults name all faulty items; otherwise every item stands
-// or fails by itself, in Deposited.Err.
+// DepositBatch stores up to [cloakroom.MaxBatchSubjects] subjects in one request. If any
+// subject does not fit the schema, nothing is written, and the error is a [Problem] whose Faults
+// name all faulty items. Otherwise each item succeeds or fails by itself: check Deposited.Err.
 func (c *Client) DepositBatch(ctx context.Context, subjects []Subject) ([]Deposited, error) {
 	const verb = "deposit batch"
 	if len(subjects) > cloakroom.MaxBatchSubjects {
@@ -45,9 +44,9 @@ func (c *Client) DepositBatch(ctx context.Context, subjects []Subject) ([]Deposi
 	return results, nil
 }
 
-// DepositBatchJSON sends a batch whose body the caller has built, which is
-// what a bulk load does, and hands the n results to each, in order. body must
-// not change until it returns. Nothing is handed over if the error is not nil.
+// DepositBatchJSON sends a batch of n subjects that the caller has encoded, as a bulk load does.
+// It calls each for every result, in order, or not at all if it returns an error. body must not
+// change until DepositBatchJSON returns.
 func (c *Client) DepositBatchJSON(ctx context.Context, idempotencyKey string, body []byte, n int, each func(i int, d Deposited)) error {
 	const verb = "deposit batch"
 	answer, err := c.do(ctx, &call{
@@ -60,7 +59,7 @@ func (c *Client) DepositBatchJSON(ctx context.Context, idempotencyKey string, bo
 	index := answer.header.Get(indexHeader)
 	hand := func(i int, d Deposited) {
 		if d.Err == nil {
-			d.Index = index // of all shards that the batch went to
+			d.Index = index // covers all shards that the batch wrote to
 		}
 		c.wrote(d)
 		each(i, d)
@@ -71,8 +70,7 @@ func (c *Client) DepositBatchJSON(ctx context.Context, idempotencyKey string, bo
 	return nil
 }
 
-// batchResults reads {"results":[…]} with n results and hands them over, all
-// of them or none.
+// batchResults decodes {"results":[…]} with n results. It calls each for all of them or for none.
 func batchResults(body []byte, n int, each func(i int, d Deposited)) error {
 	if plainResults(body, n, each) {
 		return nil

@@ -6,9 +6,8 @@ import (
 	"sync"
 )
 
-// body is a request body that tells when net/http has let go of it, which may
-// be after the answer has come (http.RoundTripper): the caller of a bulk load
-// uses the memory again.
+// body is a request body that reports when net/http has closed it, which may be after the
+// answer has arrived (see [http.RoundTripper]). A bulk load reuses the memory, so a call waits for that.
 type body struct {
 	left   []byte
 	closed sync.Once
@@ -17,8 +16,8 @@ type body struct {
 
 func newBody(call *call, inUse *sync.WaitGroup) io.ReadCloser {
 	if call.path == "/v1/resolve" {
-		// net/http sends header and body in one write only for the readers that it knows.
-		// They do not report their end, so this one gets a copy.
+		// net/http sends header and body in one write only for the reader types that it knows.
+		// Those do not report when they are closed, so the reader gets a copy of the body.
 		return io.NopCloser(bytes.NewReader(bytes.Clone(call.body)))
 	}
 	inUse.Add(1)

@@ -15,27 +15,27 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// CacheConfig makes [Client.Resolve] keep what it was answered and answer it
-// again, for as long as a stream of changes says that it still holds.
+// CacheConfig makes [Client.Resolve] cache its answers. The client follows the cluster's stream
+// of changes to learn when an answer becomes invalid.
 //
-// An erased value is served no longer than Silence after its erasure was
-// acknowledged, whatever happens to the stream, the network or the server;
-// normally for half a second. For a value that was replaced the length of a
-// read lease comes on top (3 s), as for any read with the level lease. A value
-// whose time is over is served no longer than MaxAge. Reads that are linearizable,
-// or that name an index in [Query.After], are never answered from the cache, and
-// this client sees its own writes immediately. Values are kept in this process, in clear.
+// An erased value is served for at most Silence after its erasure was acknowledged, whatever
+// happens to the stream, the network or the server. Half a second is usual. A replaced value can
+// be served for one read lease (3 s) longer, as with any read at [cloakroom.Lease]. An expired
+// value is served for at most MaxAge.
+//
+// Reads that are linearizable, or that name an index in [Query.After], bypass the cache. The client
+// sees its own writes immediately. The cache holds values in plaintext, in this process.
 type CacheConfig struct {
-	// Bytes is the most that the cache holds on the heap, bookkeeping included;
-	// 32 MiB. A cache of under 320 KiB can exceed it by up to 160 KiB.
+	// Bytes limits the cache's heap memory, bookkeeping included. The default is 32 MiB.
+	// A cache of under 320 KiB can exceed the limit by up to 160 KiB.
 	Bytes int64
-	// MaxAge is how long an answer is kept; 1 min.
+	// MaxAge is how long an answer is kept. The default is one minute.
 	MaxAge time.Duration
-	// Silence is how long the cache goes on after the last moment for which the
-	// server vouched; 5 s, at least 2 s. Then all of it is dropped.
+	// Silence is how long the cache keeps serving after the last [Event.Known]. Then it drops
+	// all entries. The default is 5 s, and the minimum 2 s.
 	Silence time.Duration
-	// Required makes [New] fail if the cluster refuses the stream of changes. New
-	// then waits for the answer, for twice Silence at most. It succeeds if none comes.
+	// Required makes [New] fail if the cluster refuses the stream of changes. New then waits
+	// up to twice Silence for the cluster's answer, and succeeds if none comes.
 	Required bool
 }
 
@@ -43,11 +43,11 @@ const (
 	defaultCacheBytes = 32 << 20
 	defaultMaxAge     = time.Minute
 	minCacheBytes     = 200
-	// fixedBytes is what an empty cache takes, mostly for the times of events.
+	// fixedBytes is the size of an empty cache. Most of it holds the times of events.
 	fixedBytes = 8*buckets + 32<<10
 )
 
-// withDefaults returns the configuration filled up, and every fault in it.
+// withDefaults returns cfg with the defaults filled in, and an error that lists all its faults.
 func (cfg CacheConfig) withDefaults() (CacheConfig, error) {
 	if cfg.Bytes == 0 {
 		cfg.Bytes = defaultCacheBytes
@@ -68,29 +68,28 @@ func (cfg CacheConfig) withDefaults() (CacheConfig, error) {
 	return cfg, errors.Join(faults...)
 }
 
-// buckets is how many times of events are kept, by pseudonym: those that share
-// one lose an answer now and then.
+// buckets is the size of the table of event times. An event for one pseudonym also invalidates
+// the others in its bucket.
 const buckets = 1 << 14
 
-// cache keeps answers. Whether one still holds is decided when it is looked up,
-// by times alone; what stands in the store may be as old as it likes. DESIGN.md
-// has the argument.
+// cache holds answers to resolves. A lookup decides from timestamps alone whether an entry is
+// still valid, so the store may keep stale entries. DESIGN.md has the argument.
 type cache struct {
 	cfg  CacheConfig
-	base time.Time // of the times below, which are ns since
+	base time.Time // the times below are nanoseconds since base
 
-	known  atomic.Pointer[moment] // every erasure acknowledged before has been told
-	hold   atomic.Int64           // how long after an event a read may still be answered from before
-	reset  atomic.Int64           // the last gap
-	events [buckets]atomic.Int64  // the last event of a pseudonym of the bucket
+	known  atomic.Pointer[moment] // every erasure acknowledged before this time has been reported
+	hold   atomic.Int64           // how long after an event a node may still serve the old value
+	reset  atomic.Int64           // time of the last reset of the stream
+	events [buckets]atomic.Int64  // time of the last event in each bucket
 
 	store  store
 	seed   maphash.Seed
 	hits   atomic.Uint64
 	misses atomic.Uint64
 
-	refusal  atomic.Pointer[error] // why the cluster refuses the stream; nil: it does not
-	answered chan struct{}         // closed when it first grants or refuses it
+	refusal  atomic.Pointer[error] // why the cluster refuses the stream, or nil
+	answered chan struct{}         // closed when the cluster first accepts or refuses the stream
 
 	cancel context.CancelFunc
 	done   sync.WaitGroup
@@ -98,8 +97,8 @@ type cache struct {
 
 // CacheStats are the counters of a cache.
 type CacheStats struct {
-	Hits, Misses uint64 // ids
-	Live         bool   // the stream says that what is kept holds
+	Hits, Misses uint64 // counted per id
+	Live         bool   // the stream is current, so the cache may serve
 }
 
 // CacheStats returns the counters, zero without a cache.
@@ -139,7 +138,7 @@ func (k *cache) awaitStream() error {
 // startCache begins to follow the stream of changes. [Client.Close] ends it.
 func (c *Client) startCache(cfg CacheConfig) *cache {
 	ctx, cancel := context.WithCancel(context.Background())
-	// A minute back, so that a time of 0 lies before everything.
+	// base lies a minute in the past, so that a time of 0 precedes every read.
 	k := &cache{cfg: cfg, base: time.Now().Add(-time.Minute), answered: make(chan struct{}), seed: maphash.MakeSeed(), cancel: cancel}
 	k.store.limit = max(cfg.Bytes-fixedBytes, cfg.Bytes/2)
 	k.done.Go(func() { k.follow(ctx, c) }) // close stops both
@@ -150,16 +149,16 @@ func (c *Client) startCache(cfg CacheConfig) *cache {
 func (k *cache) close() {
 	k.cancel()
 	k.done.Wait()
-	k.known.Store(nil) // nothing more is kept
+	k.known.Store(nil) // no further answer is stored
 	k.store.clear()
 }
 
-// refused is how long the cache waits after the server said that it may not
-// watch, or not any more: a grant may be mended.
+// refusedPause is how long the cache waits before it asks for a refused stream again.
+// An operator may have corrected the grant by then.
 const refused = 10 * time.Second
 
-// follow takes in the stream. It warns once each time that the cluster begins
-// to refuse it.
+// follow applies the stream of changes until ctx ends. It logs one warning each time that the
+// cluster begins to refuse the stream.
 func (k *cache) follow(ctx context.Context, c *Client) {
 	answered := sync.OnceFunc(func() { close(k.answered) })
 	for ctx.Err() == nil {
@@ -183,8 +182,8 @@ func (k *cache) follow(ctx context.Context, c *Client) {
 	}
 }
 
-// guard frees the answers that are too old, and all of them when the stream has
-// been silent for too long. They would not be served, but must not stay in memory.
+// sweep frees expired answers every second, and all answers when the stream has been silent
+// for too long. They would not be served, but must not stay in memory.
 func (k *cache) guard(ctx context.Context) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -202,7 +201,7 @@ func (k *cache) guard(ctx context.Context) {
 	}
 }
 
-// take takes one event in. What it tells of is noted before Known is.
+// apply records one event. It records the changes before it advances known.
 func (k *cache) take(e *Event) error {
 	now := k.since(time.Now())
 	if e.hello {
@@ -225,8 +224,8 @@ func (k *cache) take(e *Event) error {
 	return nil
 }
 
-// moment is a time by two clocks, in ns: the monotonic one stands still while
-// the machine sleeps, the wall clock can be set.
+// moment is a time on two clocks, in nanoseconds. Neither suffices alone: the monotonic clock
+// stops while the machine sleeps, and the wall clock can be set.
 type moment struct{ monotonic, wall int64 }
 
 func (k *cache) moment(t time.Time) moment { return moment{k.since(t), t.UnixNano()} }
@@ -235,35 +234,34 @@ func bucket(id cloakroom.Pseudonym) int { return int(binary.LittleEndian.Uint16(
 
 func (k *cache) since(t time.Time) int64 { return int64(t.Sub(k.base)) }
 
-// live reports whether the stream vouched for a moment that is not too long
-// ago, by either clock.
+// live reports whether known is less than Silence ago on both clocks.
 func (k *cache) live(now time.Time) bool {
 	known, at, silence := k.known.Load(), k.moment(now), int64(k.cfg.Silence)
 	return known != nil && at.monotonic-known.monotonic < silence && at.wall-known.wall < silence
 }
 
-// holds reports whether an answer that was asked for at begun still holds for
-// id, or may be kept: no event about it came later, nor so shortly before that
-// another node could still have answered from before.
+// valid reports whether an answer for id, requested at the time begun, may be stored or served.
+// It must be younger than MaxAge, and requested so long after the last reset and the last event
+// for id that no node could still have served the old value.
 func (k *cache) holds(id cloakroom.Pseudonym, begun, now int64) bool {
 	hold := k.hold.Load()
 	return now-begun < int64(k.cfg.MaxAge) && begun > k.reset.Load()+hold && begun > k.events[bucket(id)].Load()+hold
 }
 
-// forget has the next read of id ask the server: this client has just written
-// it, and its event may take a moment.
+// invalidate makes the next read of id bypass the cache. This client has just written id,
+// and the event may take a moment to arrive.
 func (c *Client) forget(id cloakroom.Pseudonym) {
 	if k := c.cache; k != nil {
 		k.events[bucket(id)].Store(k.since(time.Now()))
 	}
 }
 
-// key names what is asked of a subject. The actor, which has no zero byte, goes before it.
+// key returns the query's part of a cache key. The caller prepends the actor, which has no zero byte.
 func (q *Query) key() string {
 	return "\x00" + q.Form + "\x00" + q.Purpose + "\x00" + strings.Join(q.Fields, "\x00")
 }
 
-// cacheable reports whether an answer may be as old as the cache's.
+// cacheable reports whether the cache may answer the query.
 func (q *Query) cacheable() bool { return q.Level == cloakroom.Lease && q.After == "" }
 
 func (k *cache) slot(id cloakroom.Pseudonym, query string) uint64 {
@@ -274,8 +272,8 @@ func (k *cache) slot(id cloakroom.Pseudonym, query string) uint64 {
 	return h.Sum64()
 }
 
-// lookup moves the ids that the cache can answer into the result and returns
-// the others, in the same memory.
+// lookup adds the cached answers for ids to result. It returns the remaining ids, reusing the
+// memory of ids.
 func (k *cache) lookup(ids []cloakroom.Pseudonym, query string, result *Resolved) []cloakroom.Pseudonym {
 	now := time.Now()
 	if !k.live(now) {
@@ -296,8 +294,8 @@ func (k *cache) lookup(ids []cloakroom.Pseudonym, query string, result *Resolved
 	return rest
 }
 
-// keep takes the subjects of an answer in that was asked for at begun. What is
-// missing is not kept: nobody tells when it comes about.
+// add stores the subjects of an answer that was requested at the time begun. It does not store
+// missing subjects, because no event announces a new subject.
 func (k *cache) keep(asked []cloakroom.Pseudonym, query string, begun time.Time, result *Resolved) {
 	now := time.Now()
 	if !k.live(now) {

@@ -6,18 +6,18 @@ import (
 	"cloakroom"
 )
 
-// What the heap holds for an answer besides its texts, in bytes.
+// The heap memory of an answer apart from its texts, in bytes.
 // TestTheCacheKeepsToItsBytes compares the sum with the real heap.
 const (
-	keptBytes  = 80 + 64 // a kept, and its slot in a map that has just grown
-	fieldBytes = 56      // a keptField
+	keptBytes  = 80 + 64 // a cacheEntry, and its slot in a map that has just grown
+	fieldBytes = 56      // a cacheField
 )
 
-// kept is one answer. Only newer changes once it is stored.
+// cacheEntry is the cached answer for one subject. Once it is stored, only the field newer changes.
 type kept struct {
 	id     cloakroom.Pseudonym
 	query  string
-	begun  int64       // when it was asked for
+	begun  int64       // when the answer was requested
 	fields []keptField // a map would take 500 bytes for one name
 	slot   uint64
 	newer  *kept
@@ -53,7 +53,7 @@ func (e *kept) cost() int64 {
 	return int64(n)
 }
 
-// allocated bounds what the allocator rounds n bytes up to.
+// allocated returns an upper bound for the size class of an allocation of n bytes.
 func allocated(n int) int {
 	if n > 256 {
 		return n + n/4
@@ -69,7 +69,7 @@ type store struct {
 
 	mu             sync.RWMutex
 	slots          map[uint64]*kept
-	oldest, newest *kept // the queue; a replaced answer stays in it, and counts
+	oldest, newest *kept // the queue; a replaced answer stays in it and counts towards bytes
 	bytes          int64
 }
 
@@ -80,7 +80,7 @@ func (s *store) get(slot uint64) *kept {
 	return s.slots[slot]
 }
 
-// put adds an answer, and drops the oldest ones to make room.
+// put adds an answer, and evicts the oldest ones to stay within the limit.
 func (s *store) put(e *kept) {
 	cost := e.cost()
 	if cost > s.limit {
@@ -100,7 +100,7 @@ func (s *store) put(e *kept) {
 	s.bytes += cost
 }
 
-// expire drops the oldest answers while they were asked for before a time.
+// expire drops answers from the old end of the queue while they were requested before the given time.
 func (s *store) expire(before int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -109,7 +109,7 @@ func (s *store) expire(before int64) {
 	}
 }
 
-// dropOldest needs mu, and a queue that is not empty.
+// dropOldest removes the oldest answer. The caller holds mu, and the queue is not empty.
 func (s *store) dropOldest() {
 	e := s.oldest
 	if s.slots[e.slot] == e {

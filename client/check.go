@@ -16,11 +16,11 @@ type Candidate struct {
 	Subject string              // the issuer's name for the person, or ""
 }
 
-// checkPage is how many candidates go into one check. Ties take as many as a batch.
+// checkPage is the number of candidates in one request of [Client.Check].
 const checkPage = 1000
 
-// Check returns what a deposit of each candidate would meet. It reads no value, and needs
-// the action "deposit". issuer is "" if no candidate has a Subject.
+// Check returns the state in which a deposit would find each candidate. It reads no value, and
+// needs the action "deposit". issuer is "" if no candidate has a Subject.
 func (c *Client) Check(ctx context.Context, issuer string, candidates []Candidate) ([]cloakroom.State, error) {
 	return postCandidates[cloakroom.State](ctx, c, "check subjects", "/v1/subjects/check", "states", checkPage, issuer, candidates)
 }
@@ -37,8 +37,8 @@ func (c *Client) TieSources(ctx context.Context, issuer string, people []Candida
 	return postCandidates[bool](ctx, c, "tie sources", "/v1/subjects/sources", "tied", cloakroom.MaxBatchSubjects, issuer, people)
 }
 
-// postCandidates sends candidates page by page, and joins the lists under member in the answers.
-// It halves the pages for a node with small buffers.
+// postCandidates sends candidates in pages of size, and joins the lists that the answers hold
+// under the JSON key member. It halves the size when a node refuses a page as too large.
 func postCandidates[T any](ctx context.Context, c *Client, verb, path, member string, size int, issuer string, candidates []Candidate) (results []T, err error) {
 	type person struct {
 		ID      string `json:"id,omitempty"`

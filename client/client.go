@@ -25,20 +25,20 @@ import (
 // 64 KiB.
 const maxReply = 80 << 20
 
-// Client speaks to a cluster. It is safe for concurrent use.
+// Client calls a cluster. It is safe for concurrent use.
 type Client struct {
 	cfg        Config
 	ownTimeout bool // the caller has set cfg.Timeout
 	nodes      []endpoint
-	current    atomic.Pointer[endpoint] // where new calls begin
-	pageTime   atomic.Int64             // how long a node has lately taken for a page, in ns
+	current    atomic.Pointer[endpoint] // the node that new calls try first
+	pageTime   atomic.Int64             // moving average of the time to answer a page, in ns
 	cache      *cache                   // nil: none
 	token      *tokenSource
 	writes     ownWrites
 }
 
-// New checks the configuration and returns a client. It does not connect,
-// unless there is a cache: that follows the stream of changes until Close.
+// New checks the configuration and returns a client. It connects only if the client has a
+// cache, which follows the stream of changes until Close.
 //
 // If the token lacks the action "events", the cache cannot work. The client then
 // warns through [Config.Logger] and asks the cluster every time. With
@@ -78,7 +78,7 @@ func (c *Client) closeIdle() {
 	}
 }
 
-// call is one request before it is sent, and what may be done when it fails.
+// call describes one API request and how it may be retried.
 type call struct {
 	verb   string // for errors: "deposit subject"
 	method string
@@ -86,13 +86,13 @@ type call struct {
 	query  string
 	body   []byte
 	header [][2]string
-	repeat bool // sending it twice does the same as once: a 504 may be retried
+	repeat bool // the call is idempotent, so a 504 may be retried
 
 	resolve *resolveRequest // the body before encoding; nil for other calls
 	page    bool            // a read of up to pageIDs people
 
 	about    []cloakroom.Pseudonym // a read must see this client's writes of these people
-	aboutAll bool                  // or of everybody
+	aboutAll bool                  // a read must see all of this client's writes
 	changes  *cloakroom.Pseudonym  // the person whom a write names
 
 	begun time.Time // set by do
@@ -125,14 +125,14 @@ func (c *Client) send(ctx context.Context, to *endpoint, call *call) (*reply, er
 	return c.exchange(ctx, to, call)
 }
 
-// exchange sends one request. It goes to the transport directly: http.Client would
-// add redirects, which carry values and token to a place nobody named.
+// exchange sends one request and reads its answer. It uses the transport directly, because
+// http.Client would follow redirects and send values and the token to an unconfigured address.
 func (c *Client) exchange(ctx context.Context, to *endpoint, call *call) (*reply, error) {
 	limit := c.limit(call)
-	var inUse sync.WaitGroup // bodies; each is closed by net/http, whatever happens
+	var inUse sync.WaitGroup // counts request bodies; net/http always closes each
 	defer inUse.Wait()
 	attempt, cancel := context.WithTimeout(ctx, limit)
-	defer cancel() // before the wait: it makes net/http let go
+	defer cancel() // runs before the wait, and makes net/http close the bodies
 	resp, err := c.open(attempt, to, call, &inUse)
 	if err != nil {
 		return nil, c.transportError(ctx, to.base, limit, err)
@@ -173,21 +173,21 @@ func (c *Client) open(ctx context.Context, to *endpoint, call *call, inUse *sync
 	return resp, nil
 }
 
-// roundTrip sends req under a new request id, and refuses an answer that repeats another.
-// Older nodes and the error pages of proxies repeat none.
+// roundTrip sends req with a new request id, and refuses an answer that echoes a different id.
+// It accepts an answer without an id, as older nodes and the error pages of proxies send.
 func (c *Client) roundTrip(req *http.Request) (*http.Response, error) {
 	id := rand.Text() // not Config.Rand, which two clients may have seeded alike
 	req.Header.Set(httpspec.RequestIDHeader, id)
 	resp, err := c.cfg.Transport.RoundTrip(req)
 	if err != nil {
 		if errors.Is(req.Context().Err(), context.DeadlineExceeded) {
-			c.closeIdle() // if a machine has vanished, each of them would cost another call its time
+			c.closeIdle() // if the machine has vanished, each idle connection would time out another call
 		}
 		return nil, err
 	}
 	if echo := resp.Header.Get(httpspec.RequestIDHeader); echo != "" && echo != id {
 		resp.Body.Close()
-		c.closeIdle() // after an answer without a body, the connection is among them
+		c.closeIdle() // after an answer without a body, this connection is idle already
 		return nil, errWrongAnswer
 	}
 	return resp, nil
@@ -212,7 +212,7 @@ func (c *Client) request(ctx context.Context, to *endpoint, call *call, token To
 	if call.actor != "" {
 		req.Header.Set("Cloakroom-Actor", call.actor)
 	}
-	if c.cfg.Purpose != "" && call.path != "/v1/resolve" { // there it stands in the body
+	if c.cfg.Purpose != "" && call.path != "/v1/resolve" { // a resolve has the purpose in its body
 		req.Header.Set("Cloakroom-Purpose", c.cfg.Purpose)
 	}
 	for _, h := range call.header {
@@ -266,9 +266,8 @@ func (e *UnreachableError) NothingSent() bool {
 	return errors.As(e.Err, &op) && op.Op == "dial" || errors.Is(e.Err, errNoConnection)
 }
 
-// transportError says which host did not answer, and what the usual causes
-// mean. A transport's errors do not hold the URL, in which a pseudonym may
-// stand.
+// transportError wraps err with the host that did not answer, and explains the usual causes.
+// The errors of a transport do not contain the URL, which may hold a pseudonym.
 func (c *Client) transportError(ctx context.Context, to *url.URL, limit time.Duration, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 )
 
-// ExchangeCode makes token the token of the principal that a single-use code belongs to.
+// ExchangeCode redeems a single-use code, and registers token for the code's principal.
 // Store the token first: a repeat with the same token succeeds, but one with another token
 // returns [cloakroom.ErrConflict] and alerts the operators. The client needs no token of its own.
 func (c *Client) ExchangeCode(ctx context.Context, code, token Token) error {
@@ -40,7 +40,7 @@ func (c *Client) TokenFromCode(ctx context.Context, codeFile, tokenFile string) 
 		return Token{}, fmt.Errorf("store token: %w", err)
 	}
 	token, err := ReadToken(pending)
-	if _, missing := os.Stat(tokenFile); missing != nil { // or another process has just finished
+	if _, missing := os.Stat(tokenFile); missing != nil { // otherwise another process has just finished
 		if err == nil {
 			err = c.ExchangeCode(ctx, code, token)
 		}
@@ -55,7 +55,7 @@ func (c *Client) TokenFromCode(ctx context.Context, codeFile, tokenFile string) 
 	return ReadToken(tokenFile)
 }
 
-// storeNewToken puts a whole new token on disk at path, unless that file exists.
+// storeNewToken atomically writes a new token to path, unless that file exists.
 func storeNewToken(path string) error {
 	f, err := os.CreateTemp(filepath.Dir(path), ".token-") // mode 0600
 	if err != nil {

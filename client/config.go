@@ -19,30 +19,31 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// Config says how to reach a cluster. Addr is all that must be set.
+// Config says how to reach a cluster. Only Addr is required.
 type Config struct {
 	// Addr is "https://host:port", "http://host:port", "host:port", or
 	// "unix:/path" for a socket on this machine. Without a scheme it is https
 	// if CACert or Peer is set or the host is not a loopback address. Plain
-	// http is refused beyond the loopback interface. Several addresses, with
-	// commas between them, are nodes of one cluster: a call that finds nobody at
-	// one goes on at the next, and so does one whose answer was cut off if it can
-	// be made twice. Peer recognises one server, and takes one address.
+	// http is refused beyond the loopback interface.
+	//
+	// Addr may list several nodes of one cluster, separated by commas. A call that cannot
+	// connect to one node tries the next. So does a call that loses its answer, if it is safe
+	// to repeat. With Peer, Addr must be a single address.
 	Addr string
 	// Token authenticates every call; the zero Token sends none.
 	Token Token
 	// TokenFile names a file that holds the token, instead of Token. The client reads it
-	// again after a second, and after a 401. While it is empty or missing, the last good
-	// token serves.
+	// again after a second, and after a 401. While the file is empty or missing, the client
+	// uses the last good token.
 	TokenFile string
-	// TokenFunc returns the current token, instead of Token. It runs for every request, on
-	// any goroutine, and must return when ctx ends. While it fails, the last good token serves.
+	// TokenFunc returns the current token, instead of Token. It runs for every request, on any
+	// goroutine, and must return when ctx ends. While it fails, the client uses the last good token.
 	TokenFunc func(ctx context.Context) (Token, error)
 	// Actor says on whose behalf the client calls, for a program that serves one person.
 	// A server uses [WithActor].
 	Actor string
-	// PartialBudget makes a resolve that is over the budget return the people who already
-	// count, and list the others in OverBudget. Otherwise it fails as a whole.
+	// PartialBudget makes a resolve that exceeds the budget return the people who have been
+	// counted already, and list the others in OverBudget. Otherwise the resolve fails as a whole.
 	PartialBudget bool
 	// Purpose says why the client calls. A grant that lists purposes needs one for
 	// writes and erasures too. [Query.Purpose] overrides it for one read.
@@ -50,41 +51,40 @@ type Config struct {
 	// CACert is a PEM file with the certificates to trust instead of the
 	// system's, such as the cluster's own, which `cloakroom nodes ca` prints.
 	CACert string
-	// Peer, if not nil, decides who the server is by its fingerprint and that of
-	// its cluster. The latter is "" unless the cluster's authority came along and
-	// has signed the server's certificate for the host of Addr. No other
-	// authority is asked then. See [Pin].
+	// Peer, if not nil, accepts or refuses the server by its fingerprint and that of its cluster.
+	// cluster is "" unless the server also sent the cluster's CA certificate, and that CA has signed
+	// the server's certificate for the host of Addr. No other CA is consulted. See [Pin].
 	Peer func(node, cluster string) error
-	// Timeout bounds one attempt, from the dial to the last byte; 30 s.
+	// Timeout bounds one attempt, from the dial to the last byte. The default is 30 s.
 	//
 	// Several addresses share the time that is left of the context and of Total:
 	// if a node has not answered within its share, a call that is safe to repeat
 	// asks the next node too. Unless Timeout is set, they also share the 30 s, and
 	// the share for a resolve of up to 200 ids is 300 ms.
 	Timeout time.Duration
-	// Total bounds one call with all its attempts; 0: the attempts bound it. One
-	// that would likely be cut off is not begun: nobody would know what it did.
+	// Total bounds one call with all its attempts. Zero sets no such bound. The client starts no
+	// retry that Total would probably cut off, because its outcome would be unknown.
 	Total time.Duration
-	// Slow, if not nil, is called once in a call that goes on for a second, on
-	// a goroutine of its own.
+	// Slow, if not nil, is called once when a call has lasted a second, on its own goroutine.
 	Slow func()
-	// Retries bounds how often one call is tried again; 4, and one more for each
-	// address after the first. Negative: never.
+	// Retries bounds how often one call is retried. The default is 4, plus one for each
+	// address after the first. A negative number disables retries.
 	Retries int
-	// Cache makes Resolve keep answers; nil: it asks every time. The token's
-	// grant needs the action "events" beside "resolve".
+	// Cache, if not nil, makes Resolve cache its answers. The token's grant then needs the
+	// action "events" besides "resolve".
 	Cache *CacheConfig
 	// Transport replaces the transport; CACert is ignored then.
 	Transport http.RoundTripper
-	// Rand makes idempotency keys and jitter; crypto/rand.
+	// Rand is the source of idempotency keys and jitter. The default is crypto/rand.
 	Rand io.Reader
-	// Sleep waits between attempts; tests put in their own.
+	// Sleep waits between attempts. Tests replace it.
 	Sleep func(ctx context.Context, d time.Duration) error
-	// Logger gets a warning if the cache cannot work; [slog.Default].
+	// Logger gets a warning if the cache cannot work. The default is [slog.Default].
 	Logger *slog.Logger
 }
 
-// withDefaults returns the configuration filled up, and every fault in it.
+// withDefaults returns cfg with the defaults filled in, the base URLs of the nodes, and an
+// error that lists all faults of cfg.
 func (cfg Config) withDefaults() (Config, []*url.URL, error) {
 	var faults []error
 	if cfg.Timeout == 0 {
@@ -133,7 +133,7 @@ func (cfg Config) withDefaults() (Config, []*url.URL, error) {
 	return cfg, bases, errors.Join(faults...)
 }
 
-// parseAddrs makes the base URLs of one or more addresses, or the path of a socket.
+// parseAddrs returns the base URLs for [Config.Addr], and the path of the socket if it names one.
 func parseAddrs(addrs string, secure bool) (bases []*url.URL, socket string, err error) {
 	if path, is := strings.CutPrefix(addrs, "unix:"); is {
 		if !strings.HasPrefix(path, "/") {
@@ -186,9 +186,9 @@ func isLoopback(host string) bool {
 	return host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
-// newTransport returns a transport of its own: HTTP/1.1, which is what the
-// data listener speaks, with connections kept for many callers, and without
-// compression, which would tell lengths of values apart.
+// newTransport returns a new transport. It speaks HTTP/1.1, as the API port does, and keeps
+// enough idle connections for many callers. Compression is off, because compressed lengths would
+// leak information about values.
 func newTransport(cfg *Config, bases []*url.URL, socket string) (http.RoundTripper, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS13}
 	if cfg.Peer != nil && len(bases) == 1 {

@@ -1,19 +1,23 @@
 // Package client is the Go client of Cloakroom's HTTP API.
 //
-// It owns the way from typed calls to HTTP and back: encoding, authentication,
-// idempotency keys, bounded retries, and the mapping of problem documents
-// (RFC 9457) to [Problem], which [errors.Is] matches against the sentinels of
-// package cloakroom:
+// Create one [Client] with [New] and share it: it keeps its connections open and is safe for
+// concurrent use. [Client.Deposit] stores a person's values and returns a pseudonym, which your
+// database keeps in their place. [Client.Resolve] turns pseudonyms back into values,
+// [Client.Search] finds people by a value, and [Client.Erase] removes a person for good.
+// [Client.MintRead] lets a browser fetch values itself. [WithActor] names the person on whose
+// behalf a call is made.
+//
+// The client adds idempotency keys, retries the calls that are safe to repeat, fails over between
+// nodes, and sees its own writes. It returns a refusal of the server as a [Problem] (RFC 9457),
+// which [errors.Is] matches against the sentinels of package cloakroom:
 //
 //	if errors.Is(err, cloakroom.ErrNotFound) { … }
 //
 // It never puts a value, a pseudonym or a token into an error or a log line:
 // [Value] and [Token] print as a placeholder with every verb, and transport
-// errors lose their URL, whose path may hold a pseudonym.
+// errors omit the URL, whose path may hold a pseudonym.
 //
 // The module is called cloakroom and is in no registry. Point yours at a copy:
 //
 //	go mod edit -require cloakroom@v0.0.0 -replace cloakroom=../cloakroom
-//
-// A [Client] keeps its connections open and is safe for concurrent use.
 package client

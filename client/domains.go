@@ -12,7 +12,7 @@ func (c *Client) Domains(ctx context.Context) ([]string, error) {
 	return list.Domains, c.ask(ctx, "list domains", "/v1/sys/domains", &list)
 }
 
-// CreateDomain makes a domain. There is no way to remove one.
+// CreateDomain creates a domain. A domain cannot be removed.
 func (c *Client) CreateDomain(ctx context.Context, name string) error {
 	return c.change(ctx, "create domain", "/v1/sys/domains", sysapi.CreateDomain{Name: name}, nil)
 }

@@ -20,8 +20,8 @@ const (
 type endpoint struct {
 	base          *url.URL
 	next          *endpoint
-	oldSince      atomic.Pointer[time.Time] // when it last refused "partial"; nil: never
-	noBudgetSince atomic.Pointer[time.Time] // the same for "partial_budget"
+	oldSince      atomic.Pointer[time.Time] // when the node last refused "partial", or nil
+	noBudgetSince atomic.Pointer[time.Time] // when the node last refused "partial_budget", or nil
 }
 
 func newRing(bases []*url.URL) []endpoint {
@@ -32,10 +32,10 @@ func newRing(bases []*url.URL) []endpoint {
 	return ring
 }
 
-// leave makes new calls begin after e, unless another call has moved on already.
+// moveOn makes new calls start at the node after e, unless another call has moved on already.
 func (c *Client) leave(e *endpoint) { c.current.CompareAndSwap(e, e.next) }
 
-// nodeFailed reports whether an attempt's error is a reason to leave its node.
+// nodeFailed reports whether an attempt's error is a reason to move on to the next node.
 // A caller that cancels early says nothing about the node.
 func nodeFailed(ctx context.Context, err error, took time.Duration) bool {
 	if p, ok := errors.AsType[*Problem](err); ok {
@@ -44,9 +44,9 @@ func nodeFailed(ctx context.Context, err error, took time.Duration) bool {
 	return !errors.Is(ctx.Err(), context.Canceled) || took >= pageShare
 }
 
-// share returns how long the call waits for one node before it turns to the
-// next. It divides the time left among the nodes that are not yet working on the
-// call; busy counts the others.
+// share returns how long the call waits for one node before it also asks the next. It divides
+// the remaining time among the nodes that are not yet working on the call. busy is the number of
+// nodes that are.
 func (c *Client) share(ctx context.Context, call *call, busy int) time.Duration {
 	share, nodes := c.cfg.Timeout, time.Duration(len(c.nodes)-busy)
 	if !c.ownTimeout {

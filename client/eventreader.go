@@ -17,7 +17,7 @@ const maxEventLine = 1 << 20
 // data.
 type eventReader struct {
 	lines *bufio.Scanner
-	heard func() // is called for every line
+	heard func() // called for every line
 }
 
 func newEventReader(r io.Reader, heard func()) *eventReader {
@@ -26,14 +26,14 @@ func newEventReader(r io.Reader, heard func()) *eventReader {
 	return &eventReader{lines, heard}
 }
 
-// message is one event as it came.
+// message is one server-sent event, not yet decoded.
 type message struct {
 	name, id string
-	data     []byte // dies with the next one
+	data     []byte // valid until the next message is read
 }
 
-// next returns the next event, io.EOF after the last. An event that is cut off
-// by the end of the stream is none.
+// next returns the next message, or io.EOF after the last. It drops a message that the end of
+// the stream cuts off.
 func (r *eventReader) next() (message, error) {
 	var m message
 	for r.lines.Scan() {
@@ -66,9 +66,8 @@ func (r *eventReader) next() (message, error) {
 	return message{}, io.EOF
 }
 
-// event turns a message into what a caller is told. begun is from before the
-// request was sent, now when the message was read. It refuses what a connection
-// says over which this machine slept.
+// event decodes the message. begun is a time before the request was sent, and now is when the
+// message was read. It returns errSlept if this machine has slept since begun.
 func (m *message) event(begun, now time.Time) (*Event, error) {
 	elapsed, byWall := now.Sub(begun), now.Round(0).Sub(begun.Round(0))
 	if byWall-elapsed > maxParted {
@@ -97,21 +96,21 @@ func (m *message) event(begun, now time.Time) (*Event, error) {
 	return e, nil
 }
 
-// maxLease bounds what a server may say about the age of its reads.
+// maxLease is the longest read lease that the client accepts from a server.
 const maxLease = time.Hour
 
-// maxParted is how far this machine's clocks may part on one connection. Words
-// that were waiting while it slept would pass for what the server says now.
+// maxClockGap is how far the wall clock may gain on the monotonic clock during one connection.
+// A larger gap suggests that the machine slept, and messages queued meanwhile would look current.
 const maxParted = time.Second
 
-// errSlept ends a connection for another, whose times begin anew.
+// errSlept ends a connection, so that the client reconnects and measures from a new start.
 var errSlept = errors.New("this machine slept, or its clock was set")
 
-// ageOf turns a server's "at" since the stream began into how old its word is,
-// elapsed, or byWall by the wall clock, after the request was sent. The stream
-// began there after that, so the word is no older, however long it was on its
-// way. It is no younger than nothing either, which bounds what clocks of
-// different rates do.
+// ageOf returns an upper bound for the age of a message. at is the message's time since the
+// server began the stream. elapsed and byWall are the time since the request was sent, on the
+// monotonic and the wall clock. The stream began after the request was sent, so the bound holds
+// however long the message was in transit. The result is never negative, which limits the effect
+// of clocks that run at different rates.
 func ageOf(elapsed, byWall, at time.Duration) time.Duration {
 	return max(elapsed-at, byWall-at, 0)
 }

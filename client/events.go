@@ -12,30 +12,28 @@ import (
 
 // Event is one message of a stream of changes.
 type Event struct {
-	// Reset: changes may have been missed. Whatever the caller keeps may be old.
+	// Reset means that changes may have been missed, so any data that the caller keeps may be stale.
 	Reset bool
 	// Erased are subjects whose values are gone, Changed those whose values were
 	// replaced. New subjects are in neither. An event may be repeated.
 	Erased, Changed []cloakroom.Pseudonym
-	// Known is a moment on this machine's clock: every erasure that was
-	// acknowledged before, on any node, has been told, and every other change
-	// that was acknowledged the length of a lease before (3 s). Zero: nothing
-	// is known yet.
+	// Known is a time on this machine's clock. The stream has reported every erasure that any node
+	// acknowledged before Known, and every other change acknowledged at least one read lease (3 s)
+	// before Known. It is zero if nothing is known yet.
 	Known time.Time
-	// Cursor is where to go on after this event.
+	// Cursor resumes the stream after this event. See [Watch.Cursor].
 	Cursor string
 
-	lease time.Duration // how old a read can be; with the first message of a connection
-	hello bool          // the message is nothing else
+	lease time.Duration // the server's read lease; set in the first message of a connection
+	hello bool          // the message only opens the connection
 }
 
-// Watch says where a stream of changes begins and when it is given up.
+// Watch says where a stream of changes begins and when a connection counts as dead.
 type Watch struct {
-	// Cursor is that of the last [Event] seen; "" begins with the present, and
-	// with a Reset.
+	// Cursor is the Cursor of the last [Event] seen. With "", the stream begins now, with a Reset.
 	Cursor string
-	// Silence is after which time without a word a connection is given up for
-	// another; 5 s, at least 2 s. A server says something every second.
+	// Silence is how long a connection may be silent before the client reconnects. The default
+	// is 5 s, and the minimum 2 s. A server sends something every second.
 	Silence time.Duration
 }
 
@@ -43,18 +41,17 @@ const (
 	defaultSilence = 5 * time.Second
 	minSilence     = 2 * time.Second
 
-	// A connection that ended is followed by another, after a pause that grows
-	// up to maxPause while none comes about.
+	// The client reconnects after a pause, which grows from firstPause to maxPause while
+	// connections keep failing.
 	firstPause = 100 * time.Millisecond
 	maxPause   = 5 * time.Second
 )
 
-// Events calls handle for every event, in order, until ctx ends, handle returns
-// an error, or the server refuses for good: then it returns why. It connects
-// again by itself, and goes on behind the last event.
+// Events calls handle for every event, in order, until ctx ends, handle returns an error, or
+// the server refuses for good. It returns that cause. After a broken connection it reconnects
+// and resumes after the last event.
 //
-// The caller's grant needs the action "events"; it is told of the domains of
-// the grant only.
+// The caller's grant needs the action "events". The stream covers only the domains of the grant.
 func (c *Client) Events(ctx context.Context, w Watch, handle func(Event) error) error {
 	const verb = "watch events"
 	if w.Silence == 0 {
@@ -72,7 +69,7 @@ func (c *Client) Events(ctx context.Context, w Watch, handle func(Event) error) 
 	return fmt.Errorf("%s: %w", verb, err)
 }
 
-// handled marks an error of the caller's handler.
+// handlerError wraps an error of the caller's handler.
 type handled struct{ error }
 
 func (h handled) Unwrap() error { return h.error }
@@ -80,7 +77,7 @@ func (h handled) Unwrap() error { return h.error }
 // watch follows the stream over as many connections as it takes. It never
 // returns nil.
 func (c *Client) watch(ctx context.Context, w Watch, handle func(*Event) error) error {
-	pause, own := firstPause, false // own: the cursor is one this call was given
+	pause, own := firstPause, false // own: this call received the cursor from a server
 	for {
 		heard, to := false, c.current.Load()
 		err := c.follow(ctx, to, &w, func(e *Event) error {
@@ -99,7 +96,7 @@ func (c *Client) watch(ctx context.Context, w Watch, handle func(*Event) error) 
 			return h.error
 		case !errors.As(err, &p) || p.Status == http.StatusTooManyRequests || p.Status >= 500:
 		case p.Status == http.StatusBadRequest && own:
-			w.Cursor, own = "", false // of a cluster that is gone
+			w.Cursor, own = "", false // the cursor is from a cluster that has been replaced
 		default:
 			return err
 		}

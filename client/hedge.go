@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// hedged is a call that is safe to repeat, on its way through several nodes.
+// hedged is the state of a call that is safe to repeat and may run on several nodes at once.
 // When a node has used up its share of the time, the next is asked too, and the
 // first answer wins. So a vanished node costs one share, and a slow one can
 // still answer.
@@ -18,7 +18,7 @@ type hedged struct {
 	outcomes chan outcome
 	overdue  *time.Timer // fires when the latest attempt has had its share
 	latest   *endpoint
-	busy     []*endpoint // each owes one outcome
+	busy     []*endpoint // nodes with a running attempt; each sends one outcome
 	attempts int
 }
 
@@ -28,7 +28,7 @@ type outcome struct {
 	answer *reply
 	err    error
 	took   time.Duration
-	unsent bool // the call ended during the pause before it
+	unsent bool // the call ended during the pause before this attempt
 }
 
 // hedge runs a [hedged] call. All its attempts have ended when it returns.
@@ -64,14 +64,15 @@ func (c *Client) hedge(ctx context.Context, call call) (*reply, error) {
 	return nil, err
 }
 
-// start begins an attempt at the first idle node from to on. There must be one.
+// start begins an attempt after pause, at the node to or else the next idle one in the ring.
+// At least one node must be idle.
 func (h *hedged) start(ctx context.Context, to *endpoint, pause time.Duration) {
 	c := h.client
 	for slices.Contains(h.busy, to) {
 		to = to.next
 	}
 	h.overdue.Stop()
-	// If the share is the whole Timeout, the attempt's own end starts the next.
+	// If the share is the whole Timeout, the next attempt starts when this one times out.
 	if share := c.share(ctx, &h.call, len(h.busy)); len(h.busy)+1 < len(c.nodes) && share < c.cfg.Timeout {
 		h.overdue.Reset(pause + share)
 	}
@@ -103,14 +104,14 @@ func (h *hedged) settle(ctx context.Context, o outcome) (done bool) {
 		}
 		return true
 	}
-	if o.from == h.latest && nodeFailed(ctx, o.err, o.took) { // the earlier ones were left when overdue
+	if o.from == h.latest && nodeFailed(ctx, o.err, o.took) { // the client moved on from earlier nodes when they were overdue
 		c.leave(o.from)
 	}
 	if ctx.Err() != nil || isVerdict(o.err) || !c.ownTimeout && o.took >= c.cfg.Timeout {
 		return true
 	}
 	if o.from != h.latest && slices.Contains(h.busy, h.latest) && len(h.busy)+1 < len(c.nodes) {
-		return false // its successor is running, and still within its share
+		return false // a later attempt is running, and still within its share
 	}
 	h.overdue.Stop()
 	if pause, ok := c.backoff(o.err, true, h.attempts-1); ok && c.hasTime(&h.call, pause+o.took) {
@@ -119,8 +120,7 @@ func (h *hedged) settle(ctx context.Context, o outcome) (done bool) {
 	return false
 }
 
-// isVerdict reports whether err is about the request, so that every node would
-// answer the same.
+// isFinal reports whether err is about the request, so that every node would answer the same.
 func isVerdict(err error) bool {
 	p, ok := errors.AsType[*Problem](err)
 	return ok && p.Status < http.StatusInternalServerError && p.Status != http.StatusTooManyRequests

@@ -50,12 +50,12 @@ func (BrowserGrant) Format(s fmt.State, _ rune) { io.WriteString(s, "[browser gr
 func (BrowserGrant) LogValue() slog.Value { return slog.StringValue("[browser grant]") }
 
 // MintRead lets a browser read these people, who count against the budget now. Pass only ids
-// that the server has chosen. They may be as a database returns them: in either letter case,
-// repeated, empty, or not pseudonyms at all. More than [cloakroom.MaxResolveIDs] different
-// people are [cloakroom.ErrTooLarge]. The token needs the actions "delegate" and "resolve".
+// that your server has chosen. They may be as a database returns them: in either letter case,
+// repeated, empty, or not pseudonyms at all. For more than [cloakroom.MaxResolveIDs] different
+// people it returns [cloakroom.ErrTooLarge]. The token needs the actions "delegate" and "resolve".
 //
-// Without any pseudonym, and with an error, the grant is empty. A page can still render
-// it, and then shows its fallbacks.
+// The grant is empty if ids holds no pseudonym, or if there is an error. A page can still render
+// an empty grant, and then shows its fallbacks.
 func (c *Client) MintRead(ctx context.Context, ids []string, o MintOptions) (BrowserGrant, error) {
 	var people []cloakroom.Pseudonym
 	for _, text := range ids {
@@ -108,7 +108,8 @@ type mintRequest struct {
 	PartialBudget bool     `json:"partial_budget,omitempty"`
 }
 
-// mint is retried as a read, also for a grant to write, because a node stores nothing.
+// mint requests a browser grant. It is retried like a read, even for a grant to write, because
+// the node stores nothing.
 func (c *Client) mint(ctx context.Context, people []cloakroom.Pseudonym, write bool, o MintOptions) (BrowserGrant, error) {
 	q := Query{Purpose: cmp.Or(o.Purpose, c.cfg.Purpose), After: o.After, Level: o.Level}
 	ids := texts(people)

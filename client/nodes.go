@@ -23,14 +23,14 @@ type Node = sysapi.Node
 // Drain is the progress of draining a node.
 type Drain = sysapi.Drain
 
-// PublicStatus asks a node how it is; it takes no token.
+// PublicStatus returns a node's public status. It needs no token.
 func (c *Client) PublicStatus(ctx context.Context) (Public, error) {
 	var p Public
 	return p, c.ask(ctx, "read status", "/v1/sys/status", &p)
 }
 
-// CA reads the certificate of the cluster's own authority, PEM: what
-// [Config.CACert] takes. It needs no token.
+// CA returns the certificate of the cluster's CA in PEM, for use in [Config.CACert].
+// It needs no token.
 func (c *Client) CA(ctx context.Context) ([]byte, error) {
 	answer, err := c.do(ctx, &call{verb: "read CA certificate", method: http.MethodGet, path: "/v1/sys/ca", repeat: true})
 	if err != nil {
@@ -63,26 +63,26 @@ func (c *Client) Nodes(ctx context.Context) ([]Node, error) {
 	return list.Nodes, c.ask(ctx, "list nodes", "/v1/sys/nodes", &list)
 }
 
-// Node reads one of them.
+// Node returns the node with that name.
 func (c *Client) Node(ctx context.Context, name string) (Node, error) {
 	var n Node
 	return n, c.ask(ctx, "read node", nodePath(name, ""), &n)
 }
 
-// AdmitNode lets a node that waits have the keys; fingerprint is that node's.
+// AdmitNode allows a waiting node to receive the keys. fingerprint must be that node's.
 func (c *Client) AdmitNode(ctx context.Context, name, fingerprint string) error {
 	return c.change(ctx, "admit node", nodePath(name, "/admit"), sysapi.AdmitNode{Fingerprint: fingerprint}, nil)
 }
 
-// DrainNode begins to move replicas, or leads only, away from a node, or ends
-// that. It does not wait: [Client.Node] says how far it is.
+// DrainNode starts to move replicas off a node, or only leaders with leadersOnly. With cancel
+// it ends the drain. It does not wait: [Client.Node] reports the progress.
 func (c *Client) DrainNode(ctx context.Context, name string, leadersOnly, cancel bool) error {
 	body := sysapi.DrainNode{LeadersOnly: leadersOnly, Cancel: cancel}
 	return c.change(ctx, "drain node", nodePath(name, "/drain"), body, nil)
 }
 
-// RemoveNode takes a drained node, or with dead one that will not come back,
-// out of the cluster for good.
+// RemoveNode removes a drained node from the cluster for good. With dead, it removes a node
+// that will not come back.
 func (c *Client) RemoveNode(ctx context.Context, name string, dead bool) error {
 	query := ""
 	if dead {
@@ -100,7 +100,7 @@ func (c *Client) SafeToStop(ctx context.Context, name string) (safe bool, reason
 	return answer.Safe, answer.Reasons, err
 }
 
-// CreateJoinTokens makes tokens with which one node each can join within ttl.
+// CreateJoinTokens returns count join tokens. Each lets one node join within ttl.
 func (c *Client) CreateJoinTokens(ctx context.Context, ttl time.Duration, count int) (tokens [][]byte, err error) {
 	var answer struct{ Tokens []string }
 	body := sysapi.CreateJoinTokens{TTL: ttl.String(), Count: count}
@@ -115,7 +115,7 @@ func (c *Client) CreateJoinTokens(ctx context.Context, ttl time.Duration, count 
 
 func nodePath(name, rest string) string { return "/v1/sys/nodes/" + name + rest }
 
-// ask reads a document into a struct.
+// getJSON fetches the document at path and decodes it.
 func (c *Client) ask(ctx context.Context, verb, path string, into any) error {
 	raw, err := c.read(ctx, verb, path)
 	if err != nil {
@@ -124,7 +124,7 @@ func (c *Client) ask(ctx context.Context, verb, path string, into any) error {
 	return decode(verb, raw, into)
 }
 
-// change posts a document and reads the answer into a struct, if not nil.
+// postJSON posts body as JSON, and decodes the answer unless into is nil.
 func (c *Client) change(ctx context.Context, verb, path string, body, into any) error {
 	text, err := json.Marshal(body)
 	if err != nil {

@@ -21,13 +21,13 @@ const (
 	consistencyHeader = "Cloakroom-Consistency"
 )
 
-// pending stands for writes that a node may lack until a certain time.
+// pending represents writes that a node may not have applied before the time until.
 type pending struct {
 	index string // "": only a linearizable read sees them all
 	until time.Time
 }
 
-// merge returns what stands for both p and other at the time now.
+// merge returns a pending that covers both p and other at the time now.
 func (p pending) merge(other pending, now time.Time) pending {
 	switch {
 	case !other.until.After(now):
@@ -42,9 +42,9 @@ func (p pending) merge(other pending, now time.Time) pending {
 type ownWrites struct {
 	mu           sync.Mutex
 	newer, older map[cloakroom.Pseudonym]pending
-	rotate       time.Time // from then on, all of older has expired
-	all          pending   // stands for all writes
-	overflow     pending   // stands for those that did not fit
+	rotate       time.Time // from this time on, every entry of older has expired
+	all          pending   // covers all writes
+	overflow     pending   // covers the writes that did not fit into newer
 }
 
 // add remembers a write. index is "" if its outcome is unknown.

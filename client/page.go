@@ -20,7 +20,7 @@ type Page struct {
 	RetryAfter  time.Duration     // until those in OverBudget fit; 0 if so many never do
 }
 
-// InvalidID points to a text that is not a pseudonym.
+// InvalidID identifies an input that is not a pseudonym.
 type InvalidID struct {
 	Position int    `json:"position"` // in the list that was given, from 0
 	Reason   string `json:"reason"`   // never repeats the text

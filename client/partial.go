@@ -9,7 +9,7 @@ import (
 	"cloakroom"
 )
 
-// oldFor is how long the client remembers that a node does not know a member.
+// unsupportedFor is how long the client remembers that a node refused a member of the request.
 // The node may have been upgraded by then.
 const oldFor = time.Minute
 

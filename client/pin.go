@@ -12,10 +12,9 @@ import (
 	"cloakroom/internal/dates"
 )
 
-// Fingerprint is how a node or a cluster is recognised: "sha256:" and the
-// base64url of the SHA-256 over the public key of a certificate (its
-// SubjectPublicKeyInfo). That of a node is the same for all its certificates,
-// that of a cluster is of its own authority.
+// Fingerprint returns the fingerprint that identifies a node or a cluster: "sha256:" and the
+// base64url of the SHA-256 of the certificate's public key (its SubjectPublicKeyInfo). All
+// certificates of a node have the same fingerprint. A cluster's fingerprint is that of its CA.
 func Fingerprint(c *x509.Certificate) string {
 	sum := sha256.Sum256(c.RawSubjectPublicKeyInfo)
 	return fingerprintScheme + base64.RawURLEncoding.EncodeToString(sum[:])
@@ -23,7 +22,7 @@ func Fingerprint(c *x509.Certificate) string {
 
 const fingerprintScheme = "sha256:"
 
-// CheckFingerprint says whether text can be a fingerprint.
+// CheckFingerprint returns an error if text does not have the form of a fingerprint.
 func CheckFingerprint(text string) error {
 	digits, found := strings.CutPrefix(text, fingerprintScheme)
 	sum, err := base64.RawURLEncoding.Strict().DecodeString(digits)
@@ -33,15 +32,15 @@ func CheckFingerprint(text string) error {
 	return nil
 }
 
-// FingerprintError means that the server is not the one with that fingerprint,
-// or that none is known that it could be held to.
+// FingerprintError means that the server's fingerprint differs from the expected one, or that
+// no fingerprint is known for the server.
 type FingerprintError struct {
 	Host          string
-	Node, Cluster string // of whoever answered; Cluster may be empty
+	Node, Cluster string // the fingerprints that the server showed; Cluster may be empty
 	Want          string // "" if none is known
 }
 
-// Error shows who answered.
+// Error names the host and the fingerprint that it showed.
 func (e *FingerprintError) Error() string {
 	if e.Want == "" {
 		return fmt.Sprintf("%s is not known yet: it shows the fingerprint %s", e.Host, e.Node)
@@ -49,8 +48,8 @@ func (e *FingerprintError) Error() string {
 	return fmt.Sprintf("%s is not the server with the fingerprint %s: it shows %s", e.Host, e.Want, e.Node)
 }
 
-// Pin returns a [Config.Peer] that takes the node with that fingerprint, or the
-// nodes of the cluster that has it, and nobody else. host is for the error.
+// Pin returns a [Config.Peer] that accepts only the node, or the nodes of the cluster, with the
+// fingerprint want. host appears in the error.
 func Pin(host, want string) func(node, cluster string) error {
 	return func(node, cluster string) error {
 		if want == "" || node != want && cluster != want {
@@ -60,20 +59,20 @@ func Pin(host, want string) func(node, cluster string) error {
 	}
 }
 
-// PeerTLS is what a client dials host with, a name or an IP address, that
-// recognises servers by their keys, as [Config.Peer] has it.
+// PeerTLS returns the TLS configuration for dialling host, a name or an IP address. It checks
+// the server by its fingerprints, as described at [Config.Peer].
 func PeerTLS(host string, peer func(node, cluster string) error) *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
-		InsecureSkipVerify: true, // verifyPeer does it, by key
+		InsecureSkipVerify: true, // verifyPeer checks the key instead
 		VerifyConnection:   verifyPeer(host, peer),
 	}
 }
 
-// verifyPeer has a server recognised by its keys. The handshake proved that it
-// holds the key of its certificate; the cluster counts only if its authority,
-// which comes along, signed that for this very host: any node of a cluster has
-// a certificate of it, and could stand in for another.
+// verifyPeer returns a check that passes the server's fingerprints to peer. The handshake has
+// proved that the server holds the key of its certificate. The cluster's fingerprint is passed only
+// if the CA in the server's chain signed that certificate for this host. Every node has a certificate
+// from the CA, and could otherwise impersonate another node.
 func verifyPeer(host string, peer func(node, cluster string) error) func(tls.ConnectionState) error {
 	return func(state tls.ConnectionState) error {
 		leaf := state.PeerCertificates[0] // TLS 1.3: a server has one
@@ -96,7 +95,7 @@ func verifyPeer(host string, peer func(node, cluster string) error) func(tls.Con
 	}
 }
 
-// verifyBy verifies the leaf against one root, its time included.
+// verifyBy verifies the leaf against one root, including the period of validity.
 func verifyBy(leaf, root *x509.Certificate) error {
 	roots := x509.NewCertPool()
 	roots.AddCert(root)

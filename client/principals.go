@@ -16,9 +16,9 @@ type Principal = sysapi.Principal
 // Request is a grant that waits for approval.
 type Request = sysapi.Request
 
-// Asked is what became of a request: Hash if it waits, by which somebody else
-// approves it until Expires. Otherwise the principal is there, and Token is its
-// token if no hash of one was given.
+// Asked is the result of [Client.CreatePrincipal]. If the request awaits approval, Hash is set,
+// and a second person must approve that hash before Expires. Otherwise the principal exists, and
+// Token is its token unless the request named a token hash.
 type Asked struct {
 	Name    string
 	Token   []byte
@@ -26,7 +26,7 @@ type Asked struct {
 	Expires string // RFC 3339
 }
 
-// CreatePrincipal asks for a principal.
+// CreatePrincipal requests a new principal. The request may need a second person's approval.
 func (c *Client) CreatePrincipal(ctx context.Context, grant Grant) (Asked, error) {
 	var a sysapi.Asked
 	err := c.change(ctx, "ask for principal", "/v1/sys/principals", grant, &a)
@@ -45,8 +45,7 @@ func (c *Client) UpdateGrant(ctx context.Context, name string, change GrantChang
 	return update.Changes, err
 }
 
-// ApprovePrincipal approves a request that somebody else made. It can be said
-// again.
+// ApprovePrincipal approves a request that somebody else made. It is safe to repeat.
 func (c *Client) ApprovePrincipal(ctx context.Context, name, hash string) error {
 	return c.change(ctx, "approve principal", principalPath(name, "/approve"), sysapi.ApprovePrincipal{Hash: hash}, nil)
 }
@@ -57,15 +56,14 @@ func (c *Client) Principals(ctx context.Context) ([]Principal, error) {
 	return list.Principals, c.ask(ctx, "list principals", "/v1/sys/principals", &list)
 }
 
-// Requests lists what waits to be approved.
+// Requests lists the requests for principals that await approval.
 func (c *Client) Requests(ctx context.Context) ([]Request, error) {
 	var list struct{ Requests []Request }
 	return list.Requests, c.ask(ctx, "list requests", "/v1/sys/requests", &list)
 }
 
-// SuspendPrincipal shuts a principal out. Like [Client.RevokePrincipal] it
-// returns when no node lets it in any more, which takes half a minute where a
-// node does not answer.
+// SuspendPrincipal locks a principal out. Like [Client.RevokePrincipal], it returns once no node
+// accepts the principal any more. That takes half a minute if a node does not answer.
 func (c *Client) SuspendPrincipal(ctx context.Context, name string) error {
 	return c.takeAway(ctx, "suspend principal", principalPath(name, "/suspend"))
 }
@@ -80,8 +78,8 @@ func (c *Client) RevokePrincipal(ctx context.Context, name string) error {
 	return c.takeAway(ctx, "revoke principal", principalPath(name, "/revoke"))
 }
 
-// takeAway sends a change that can be sent again: what is so already is waited
-// for like a change.
+// postIdempotent sends a POST without a body that is safe to repeat. If the change has been
+// made already, the server still waits until it holds on every node.
 func (c *Client) takeAway(ctx context.Context, verb, path string) error {
 	_, err := c.do(ctx, &call{verb: verb, method: http.MethodPost, path: path, repeat: true})
 	return err

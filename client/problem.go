@@ -32,7 +32,7 @@ type Fault struct {
 	Reason string `json:"reason"`
 }
 
-// ToldFaults is how many faults stand in the error text of a [Problem].
+// ToldFaults is how many faults the error text of a [Problem] lists.
 const ToldFaults = 3
 
 // String is the fault in words: "item 3: email: …".
@@ -97,8 +97,7 @@ func (p *Problem) Unwrap() error {
 	return sentinelByStatus[p.Status]
 }
 
-// sentinelByStatus stands in where the type is unknown, as when a proxy
-// answered.
+// sentinelByStatus is the fallback for a problem of unknown type, such as a proxy's answer.
 var sentinelByStatus = map[int]error{
 	http.StatusBadRequest:            cloakroom.ErrMalformed,
 	http.StatusUnauthorized:          cloakroom.ErrUnauthenticated,
@@ -114,8 +113,8 @@ var sentinelByStatus = map[int]error{
 	http.StatusGatewayTimeout:        cloakroom.ErrOutcomeUnknown,
 }
 
-// parseProblem makes a problem of an answer. What is no problem document (a
-// proxy's page) becomes one with the status alone; its text is not kept.
+// parseProblem converts a failed answer into a Problem. If the body is not a problem document,
+// such as a proxy's error page, the body is discarded.
 func parseProblem(status int, header http.Header, body []byte, now time.Time) *Problem {
 	p := &Problem{}
 	mediaType, _, _ := strings.Cut(header.Get("Content-Type"), ";")

@@ -18,7 +18,7 @@ type Receipt struct {
 	BlockedSources int       `json:"blocked_sources,omitempty"`
 }
 
-// receiptContexts gives the text that is signed in front of each statement.
+// receiptContexts maps each statement to the prefix of its signed message.
 var receiptContexts = map[string]string{
 	"no longer served":                   "cloakroom/v1/erasure-receipt\x00",
 	"fields no longer served":            "cloakroom/v1/fields-receipt\x00",
@@ -28,7 +28,7 @@ var receiptContexts = map[string]string{
 // ReceiptKeys are a cluster's public signing keys, by id.
 type ReceiptKeys map[string]ed25519.PublicKey
 
-// ParseReceiptKeys reads what [Client.Keys] returned.
+// ParseReceiptKeys parses the document that [Client.Keys] returns.
 func ParseReceiptKeys(document []byte) (ReceiptKeys, error) {
 	var list struct {
 		Keys []struct {
@@ -59,7 +59,7 @@ func (keys ReceiptKeys) Verify(receipt []byte) (Receipt, error) {
 		json.Unmarshal(outer.Signed, &stated) != nil || json.Unmarshal(outer.Signed, &signed) != nil {
 		return Receipt{}, errors.New("not a receipt")
 	}
-	// PowerShell writes the same moment in its own way.
+	// PowerShell reformats timestamps, so compare the time rather than its text.
 	if readable, ok := shown["receipt"].(map[string]any); ok {
 		text, _ := readable["erased"].(string)
 		if moment, err := time.Parse(time.RFC3339, text); err == nil && moment.Equal(stated.Erased) {

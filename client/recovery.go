@@ -37,19 +37,19 @@ func (c *Client) OrderRecovery(ctx context.Context, order RecoveryOrder, share [
 	return s, err
 }
 
-// FollowRecovery tells how far a recovery is. With confirm a plan that waits is carried out.
+// FollowRecovery returns the progress of a recovery. With confirm, it carries out the waiting plan.
 func (c *Client) FollowRecovery(ctx context.Context, ticket string, confirm bool) (p RecoveryProgress, err error) {
 	err = c.change(ctx, "follow recovery", "/v1/sys/recovery", sysapi.FollowRecovery{Ticket: ticket, Confirm: confirm}, &p)
 	return p, err
 }
 
-// Losses returns what [Client.AcceptLoss] would accept, or why it would refuse.
+// Losses returns the losses that [Client.AcceptLoss] would accept, or the error that it would return.
 func (c *Client) Losses(ctx context.Context, shards ...int) ([]Loss, error) {
 	return c.losses(ctx, "list losses", http.MethodGet, shards)
 }
 
-// AcceptLoss has those shards, or all that have a loss, call missing what they do not know.
-// One of which no copy is left begins anew, empty.
+// AcceptLoss accepts the data loss of those shards, or of all shards if none is given. The shards
+// then report unknown subjects as missing. A shard of which no copy is left starts over, empty.
 func (c *Client) AcceptLoss(ctx context.Context, shards ...int) ([]Loss, error) {
 	return c.losses(ctx, "accept loss", http.MethodDelete, shards)
 }

@@ -7,7 +7,7 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// Reinstatement is what custodians agree to with their shares.
+// Reinstatement is a request to restore an approver. Custodians agree to it with their shares.
 type Reinstatement = sysapi.Reinstatement
 
 // ReinstateStatus counts the custodians who have agreed to a [Reinstatement].

@@ -11,22 +11,22 @@ import (
 	"cloakroom"
 )
 
-// Resolved is the answer to a resolve. Every id asked for stands in exactly
-// one of the four lists.
+// Resolved is the answer to a resolve. Every requested id is in exactly one of the four lists.
 type Resolved struct {
-	Subjects    map[cloakroom.Pseudonym]Fields // a subject without the asked fields has none
+	Subjects    map[cloakroom.Pseudonym]Fields // a subject that lacks the requested fields has empty Fields
 	Missing     []cloakroom.Pseudonym          // no such subject, or not for this caller
 	Unavailable []cloakroom.Pseudonym          // their shard could not answer in time: ask again
 	OverBudget  []cloakroom.Pseudonym          // not read, because the budget is used up; only with [Config.PartialBudget]
 	RetryAfter  time.Duration                  // until those in OverBudget fit; 0 if so many never do
 }
 
-// Resolve turns pseudonyms into values. Duplicates are asked for once, and
-// more than [cloakroom.MaxResolveIDs] ids are split over several requests, one
-// after the other. If some of these can't be answered, their ids are
-// Unavailable; if none can, the error says why. What [Config.Cache] holds is
-// not asked for at all. An id that cannot be a pseudonym, such as the zero value,
-// is Missing. [Client.ResolveText] takes ids as text.
+// Resolve turns pseudonyms into values. It requests each distinct id once, and none that
+// [Config.Cache] can answer. An id that cannot be a pseudonym, such as the zero value, is Missing.
+// [Client.ResolveText] takes ids as text.
+//
+// More than [cloakroom.MaxResolveIDs] ids are split over sequential requests. If the cluster is
+// unavailable for some of these requests, their ids are Unavailable. If it is unavailable for all,
+// and the cache supplied nothing, Resolve returns the error.
 func (c *Client) Resolve(ctx context.Context, ids []cloakroom.Pseudonym, q Query) (*Resolved, error) {
 	result, err := c.resolve(ctx, ids, &q)
 	if err != nil {
@@ -35,7 +35,7 @@ func (c *Client) Resolve(ctx context.Context, ids []cloakroom.Pseudonym, q Query
 	return result, nil
 }
 
-// resolve returns what it has learned, also with an error.
+// resolve implements Resolve. Even with an error, it returns the partial result.
 func (c *Client) resolve(ctx context.Context, ids []cloakroom.Pseudonym, q *Query) (*Resolved, error) {
 	ids = distinct(ids)
 	result := &Resolved{Subjects: make(map[cloakroom.Pseudonym]Fields, len(ids))}
@@ -91,7 +91,7 @@ func distinct(ids []cloakroom.Pseudonym) []cloakroom.Pseudonym {
 	return kept
 }
 
-// resolvePart asks for at most MaxResolveIDs ids and adds what it learns.
+// resolvePart requests at most MaxResolveIDs ids and adds the answer to result.
 func (c *Client) resolvePart(ctx context.Context, ids []cloakroom.Pseudonym, q *Query, result *Resolved) error {
 	const verb = "resolve"
 	request := &resolveRequest{texts(ids), q.Fields, q.Form, cmp.Or(q.Purpose, c.cfg.Purpose), true, c.cfg.PartialBudget}
@@ -100,7 +100,7 @@ func (c *Client) resolvePart(ctx context.Context, ids []cloakroom.Pseudonym, q *
 		return fmt.Errorf("%s: %w", verb, err)
 	}
 	headers := q.headers()
-	headers[0][1] = "" // the purpose stands in the body
+	headers[0][1] = "" // the purpose is in the body
 	answer, err := c.do(ctx, &call{
 		verb: verb, method: http.MethodPost, path: "/v1/resolve", body: body, header: headers, repeat: true,
 		resolve: request, page: len(ids) <= pageIDs, about: ids,

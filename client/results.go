@@ -11,10 +11,9 @@ const (
 	resultLen     = len(resultID) + cloakroom.PseudonymTextLen + len(resultVersion) + versionLen + len(resultClose)
 )
 
-// plainResults reads the answer to a batch of n items if every item succeeded
-// and it is written without white space: then all results have one length and
-// nothing has to be tokenised. It checks everything before it hands anything
-// over, and says false for any other answer, which is no error.
+// plainResults is the fast path of batchResults. It handles an answer in which all n items
+// succeeded and which has no white space. All results then have the same length, and nothing has to
+// be tokenised. For any other answer it returns false without having called each.
 func plainResults(body []byte, n int, each func(i int, d Deposited)) bool {
 	if n == 0 || !hasPrefix(body, resultsOpen) {
 		return false

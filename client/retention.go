@@ -13,7 +13,7 @@ type SchemaPreview struct {
 	Estimated bool           `json:"estimated"` // the numbers come from a sample
 
 	Retired    []RetirePreview   `json:"retired,omitempty"`    // the live fields that it retires
-	Restorable []RestorableField `json:"restorable,omitempty"` // the retired fields that it could restore and does not
+	Restorable []RestorableField `json:"restorable,omitempty"` // retired fields that can still be restored, but that it leaves retired
 }
 
 // RetirePreview describes a field that a schema retires.
@@ -28,7 +28,7 @@ type RestorableField struct {
 	Name         string    `json:"name"`
 	Number       uint16    `json:"number"`
 	RestoreUntil time.Time `json:"restore_until"`
-	Reused       bool      `json:"reused,omitzero"` // the schema gives its name to another field, which ends that chance
+	Reused       bool      `json:"reused,omitzero"` // the schema gives its name to another field, so it can no longer be restored
 }
 
 // FieldPreview counts the values of one field.

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// slowCall is after how long a call is called slow.
+// slowCall is how long a call runs before [Config.Slow] is called.
 const slowCall = time.Second
 
 // do sends the call until it succeeds, fails for good, or the retries are
@@ -39,13 +39,13 @@ func (c *Client) dispatch(ctx context.Context, call *call) (*reply, error) {
 	return c.inTurn(ctx, call)
 }
 
-// inTurn makes one attempt at a time. It serves a single address, and calls
+// sendSequentially makes one attempt at a time. It is used for a single address, and for calls
 // that must not reach two nodes.
 func (c *Client) inTurn(ctx context.Context, call *call) (answer *reply, err error) {
 	for attempt, to := 0, c.current.Load(); ; attempt, to = attempt+1, to.next {
 		started := time.Now()
-		// Only the first connection is hurried, so that a slow network still has
-		// most of the time.
+		// Only the first attempt has a short deadline for connecting, so that the others
+		// keep most of the time on a slow network.
 		if attempt == 0 && len(c.nodes) > 1 && c.cfg.Retries > 0 {
 			answer, err = c.sendIfConnected(ctx, to, call)
 		} else {
@@ -85,7 +85,7 @@ func (c *Client) sendIfConnected(ctx context.Context, to *endpoint, call *call) 
 	if !errors.Is(err, errNoConnection) {
 		return answer, err
 	}
-	if connected.Load() { // at the last moment: the request may have left
+	if connected.Load() { // it connected at the last moment, so the request may have been sent
 		err = context.DeadlineExceeded
 	}
 	return nil, &UnreachableError{Host: to.base.Host, Err: err}
@@ -99,7 +99,7 @@ func (c *Client) limit(call *call) time.Duration {
 	return max(min(c.cfg.Timeout, c.cfg.Total-time.Since(call.begun)), 1)
 }
 
-// hasTime reports whether [Config.Total] leaves the call d more.
+// hasTime reports whether at least d of [Config.Total] is left for the call.
 func (c *Client) hasTime(call *call, d time.Duration) bool {
 	return c.cfg.Total == 0 || time.Since(call.begun)+d <= c.cfg.Total
 }

@@ -71,7 +71,7 @@ func (c *Client) EraseWith(ctx context.Context, id cloakroom.Pseudonym, e Erasur
 		erase.query = "block_source=true"
 	}
 	answer, err := c.do(ctx, erase)
-	c.forget(id) // whatever came of it
+	c.forget(id) // also after an error, since the erasure may have happened
 	if err != nil {
 		return nil, err
 	}

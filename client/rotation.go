@@ -11,7 +11,7 @@ import (
 // Rotation names a principal's new token, and how long the earlier ones still work.
 type Rotation = sysapi.Rotation
 
-// Tokens is what a principal has beside its present token.
+// Tokens describes a principal's earlier tokens and its single-use code.
 type Tokens = sysapi.Tokens
 
 // RotateToken gives a principal a new token. If its grant needs two people, the call

@@ -37,7 +37,7 @@ type Search struct {
 // String hides the query, which is personal data.
 func (Search) String() string { return "search" }
 
-// GoString hides it too.
+// GoString hides the query from the verb %#v.
 func (Search) GoString() string { return "client.Search" }
 
 // Hits is one page of a search.

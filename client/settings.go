@@ -7,16 +7,16 @@ import (
 	"cloakroom/internal/sysapi"
 )
 
-// Setting is one setting of the whole cluster, by its name in a node's file.
+// Setting is one cluster-wide setting. It has the same name as in a node's configuration file.
 type Setting = sysapi.Setting
 
-// Settings lists what all nodes of the cluster have in common.
+// Settings lists the cluster-wide settings.
 func (c *Client) Settings(ctx context.Context) ([]Setting, error) {
 	var list struct{ Settings []Setting }
 	return list.Settings, c.ask(ctx, "list settings", "/v1/sys/settings", &list)
 }
 
-// ChangeSetting changes one of them.
+// ChangeSetting changes one cluster-wide setting.
 func (c *Client) ChangeSetting(ctx context.Context, name, value string) error {
 	return c.change(ctx, "change setting", "/v1/sys/settings/"+url.PathEscape(name), sysapi.ChangeSetting{Value: value}, nil)
 }

@@ -9,8 +9,8 @@ import (
 	"cloakroom"
 )
 
-// Source is who a subject is to an issuer: an identity provider, and its name
-// for the person (iss and sub of a token). Both are personal data.
+// Source is a login identity: an identity provider, and its name for the person (iss and sub
+// of an ID token). Both are personal data.
 type Source struct {
 	Issuer  string // at most [cloakroom.MaxIssuerBytes] bytes
 	Subject string // at most [cloakroom.MaxSourceBytes] bytes
@@ -28,8 +28,8 @@ func (s Source) check() error {
 // and returns its pseudonym in s.Domain. Created says whether that pseudonym is
 // new. s.ID must be zero.
 //
-// After [cloakroom.ErrOutcomeUnknown] it may or may not have been done; to call
-// again finds out, and never makes a second subject.
+// After [cloakroom.ErrOutcomeUnknown] the write may or may not have happened. Call Upsert
+// again to settle it: a repeat never creates a second subject.
 func (c *Client) Upsert(ctx context.Context, source Source, s Subject) (Deposited, error) {
 	return c.writeBySource(ctx, "upsert subject", http.MethodPut, source, s)
 }
@@ -47,7 +47,7 @@ func (c *Client) LookUp(ctx context.Context, source Source, domain string) (Depo
 		header: [][2]string{{consistencyHeader, "linearizable"}}}, source, domain)
 }
 
-// TieSource makes a source lead to an existing subject. It returns [cloakroom.ErrConflict]
+// TieSource links a source to an existing subject. It returns [cloakroom.ErrConflict]
 // if the source belongs to another subject, or if this one has another source of that
 // issuer. Calling it again is safe.
 func (c *Client) TieSource(ctx context.Context, id cloakroom.Pseudonym, source Source) (Deposited, error) {
@@ -91,8 +91,8 @@ func (c *Client) writeBySource(ctx context.Context, verb, method string, source 
 	})
 }
 
-// String tells nothing of it, so that no log does.
+// String hides the source, which is personal data.
 func (Source) String() string { return "source" }
 
-// GoString tells nothing of it either.
+// GoString hides the source from the verb %#v.
 func (Source) GoString() string { return "client.Source" }

@@ -12,41 +12,41 @@ import (
 	"cloakroom"
 )
 
-// Subject is what is deposited.
+// Subject is a person's data for a write.
 type Subject struct {
-	// ID is the pseudonym; the zero value lets the server draw one.
+	// ID is the pseudonym. With the zero value, the server generates one.
 	ID cloakroom.Pseudonym
 	// Domain is the pseudonymisation domain; "" is the default one.
 	Domain string
-	// TTL is how long the values are kept; 0: as long as the schema allows.
+	// TTL is how long the values are kept. Zero means as long as the schema allows.
 	TTL time.Duration
-	// FieldTTL is the same for single fields, by name, and goes before TTL.
+	// FieldTTL overrides TTL for single fields, by name.
 	FieldTTL map[string]time.Duration
 	// Fields are the values, by field name.
 	Fields Fields
-	// IdempotencyKey makes a repeated [Client.Deposit] or [Client.Put] do
-	// nothing more. For Deposit "" draws a random one. A batch ignores it.
+	// IdempotencyKey makes a repeated [Client.Deposit] or [Client.Put] have no further effect.
+	// Deposit generates a random key if it is "". A batch ignores it.
 	IdempotencyKey string
 }
 
-// Change is what [Client.Change] does to a subject that is there.
+// Change describes an update of an existing subject by [Client.Change].
 type Change struct {
 	// Fields are the new values; [Null] erases one for good. Others stay.
 	Fields Fields
 	// TTL and FieldTTL are as in [Subject]; no field outlives its subject.
 	TTL      time.Duration
 	FieldTTL map[string]time.Duration
-	// Version, if not "", must be the subject's present one.
+	// Version, if not "", must be the subject's current version.
 	Version string
-	// IdempotencyKey makes a repetition do nothing more. With a Version as well
-	// the call is sent again after [cloakroom.ErrOutcomeUnknown]: if somebody
-	// else has written meanwhile, the version no longer holds.
+	// IdempotencyKey makes a repeated call have no further effect. If Version is set too, the
+	// client retries after [cloakroom.ErrOutcomeUnknown]. That is safe, because the version no
+	// longer matches if somebody else has written meanwhile.
 	IdempotencyKey string
-	// After is the Index of a write that must be there before.
+	// After is the Index of a write that must be applied before this one.
 	After string
 }
 
-// Deposited is what a write returned.
+// Deposited is the result of a write.
 type Deposited struct {
 	ID      cloakroom.Pseudonym
 	Version string // opaque, for Patch
@@ -104,8 +104,8 @@ func (s *Subject) wire() wireSubject {
 	return w
 }
 
-// wireTTL returns the member ttl, nil for none. The API takes one time for all
-// fields or one for each that is named.
+// wireTTL returns the value of the JSON member ttl, or nil to omit it. The API takes either one
+// duration for all fields or a duration per field.
 func wireTTL(ttl time.Duration, each map[string]time.Duration, fields Fields) any {
 	switch {
 	case len(each) == 0 && ttl == 0:
@@ -125,8 +125,8 @@ func wireTTL(ttl time.Duration, each map[string]time.Duration, fields Fields) an
 	return texts
 }
 
-// wireDuration is a time to live as the API takes it, in whole seconds. Half a
-// second is no reason to keep a value longer than asked, but none at all is a fault.
+// wireDuration formats a time to live in whole seconds, as the API requires. It rounds down, so
+// that no value is kept longer than asked, but not to zero, which the API refuses.
 func wireDuration(d time.Duration) string {
 	if d > 0 {
 		d = max(d.Truncate(time.Second), time.Second)
@@ -134,8 +134,8 @@ func wireDuration(d time.Duration) string {
 	return d.Truncate(time.Second).String()
 }
 
-// encode makes a request body. Its error says nothing about the content: that
-// of encoding/json may quote a piece of a value.
+// encode encodes a request body. It replaces the error of encoding/json, which may quote part
+// of a value.
 func encode(v any) ([]byte, error) {
 	body, err := json.Marshal(v)
 	if err != nil {
@@ -153,7 +153,7 @@ func encodeWith(fields Fields, v any) ([]byte, error) {
 	return body, nil
 }
 
-// decode reads an answer, with the same reticence.
+// decode decodes an answer. It replaces the error of encoding/json, which may quote part of a value.
 func decode(verb string, body []byte, v any) error {
 	if json.Unmarshal(body, v) != nil {
 		return fmt.Errorf("%s: %w", verb, errReply)
@@ -161,8 +161,7 @@ func decode(verb string, body []byte, v any) error {
 	return nil
 }
 
-// Deposit stores a new subject under a pseudonym the server draws; s.ID must
-// be zero.
+// Deposit stores a new subject under a pseudonym that the server generates. s.ID must be zero.
 func (c *Client) Deposit(ctx context.Context, s Subject) (Deposited, error) {
 	const verb = "deposit subject"
 	if s.ID != (cloakroom.Pseudonym{}) {
@@ -184,12 +183,12 @@ func (c *Client) Deposit(ctx context.Context, s Subject) (Deposited, error) {
 	})
 }
 
-// Put creates or replaces the subject s.ID. After
-// [cloakroom.ErrOutcomeUnknown] it may or may not have been done.
+// Put creates or replaces the subject s.ID. After [cloakroom.ErrOutcomeUnknown] the write may
+// or may not have happened.
 func (c *Client) Put(ctx context.Context, s Subject) (Deposited, error) {
 	const verb = "put subject"
 	w := s.wire()
-	w.ID = "" // it stands in the path
+	w.ID = "" // the id is in the path
 	body, err := encodeWith(s.Fields, w)
 	if err != nil {
 		return Deposited{}, fmt.Errorf("%s: %w", verb, err)
@@ -228,11 +227,11 @@ func (c *Client) Change(ctx context.Context, id cloakroom.Pseudonym, change Chan
 	})
 }
 
-// write sends a call that answers with id and version.
+// write sends a call whose answer is an id and a version, and records the write for later reads.
 func (c *Client) write(ctx context.Context, call *call) (Deposited, error) {
 	answer, err := c.do(ctx, call)
 	if err != nil {
-		if call.changes != nil && !isVerdict(err) { // it may have been done
+		if call.changes != nil && !isVerdict(err) { // the write may have happened
 			c.forget(*call.changes)
 			c.writes.add(*call.changes, "")
 		}
@@ -254,7 +253,7 @@ func (c *Client) write(ctx context.Context, call *call) (Deposited, error) {
 	return done, nil
 }
 
-// wrote makes later reads see a write.
+// recordWrite makes this client's later reads see a write.
 func (c *Client) wrote(d Deposited) {
 	c.forget(d.ID)
 	if d.Index != "" {
@@ -262,8 +261,8 @@ func (c *Client) wrote(d Deposited) {
 	}
 }
 
-// Get reads one subject, in the fullest form that is granted. Another form can
-// be had with [Client.Resolve].
+// Get reads one subject, in the fullest form that the grant allows. Use [Client.Resolve] for
+// another form.
 func (c *Client) Get(ctx context.Context, id cloakroom.Pseudonym, q Query) (Found, error) {
 	const verb = "get subject"
 	if q.Form != "" {
@@ -290,8 +289,8 @@ func (c *Client) Get(ctx context.Context, id cloakroom.Pseudonym, q Query) (Foun
 	return Found{ID: id, Version: wire.Version, Fields: wire.Fields}, nil
 }
 
-// fieldsQuery names fields in a query string. The server decodes no escapes
-// there, the comma's included: field names need none.
+// fieldsQuery returns the query string that selects these fields. Nothing is escaped, not even
+// the commas, because the server decodes no escapes there. Valid field names need none.
 func fieldsQuery(names []string) (string, error) {
 	if len(names) == 0 {
 		return "", nil
@@ -304,9 +303,8 @@ func fieldsQuery(names []string) (string, error) {
 	return "fields=" + strings.Join(names, ","), nil
 }
 
-// Erase removes a subject for good and returns the receipt, a JSON document:
-// from then on no node serves anything of it. Erasing an erased subject returns
-// the same receipt again.
+// Erase removes a subject for good and returns the receipt, a JSON document. From then on no
+// node serves any of the subject's data. Erasing an erased subject returns the same receipt again.
 func (c *Client) Erase(ctx context.Context, id cloakroom.Pseudonym) (receipt json.RawMessage, err error) {
 	return c.EraseWith(ctx, id, Erasure{})
 }

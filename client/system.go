@@ -51,8 +51,7 @@ func (c *Client) SchemaJSON(ctx context.Context) (json.RawMessage, error) {
 	return c.read(ctx, "read schema", "/v1/schema")
 }
 
-// SetSchema puts a schema document in force and returns what the server made
-// of it.
+// SetSchema applies a schema document and returns the resulting schema.
 func (c *Client) SetSchema(ctx context.Context, document json.RawMessage) (json.RawMessage, error) {
 	answer, err := c.do(ctx, &call{verb: "apply schema", method: http.MethodPut, path: "/v1/schema", body: document})
 	if err != nil {

@@ -20,8 +20,8 @@ const maxTokenBytes = 4096
 // in logs.
 type Token struct{ text string }
 
-// NewToken makes a token of its text, without a byte order mark and surrounding white
-// space. It refuses what could not stand in a header.
+// NewToken returns the token in text, without a byte order mark and surrounding white
+// space. It refuses text that is not valid in an HTTP header.
 func NewToken(text []byte) (Token, error) {
 	text = bytes.TrimSpace(bytes.TrimPrefix(text, []byte("\ufeff")))
 	if len(text) == 0 {
@@ -38,8 +38,8 @@ func NewToken(text []byte) (Token, error) {
 	return Token{string(text)}, nil
 }
 
-// DrawToken draws the text of a new token, 32 random bytes. It is worth something
-// once a principal was approved that was asked for with its hash.
+// DrawToken returns the text of a new token, made of 32 random bytes. The token becomes valid
+// once a principal that was requested with its hash is approved.
 func DrawToken() []byte {
 	var random [32]byte
 	defer clear(random[:])
@@ -47,8 +47,8 @@ func DrawToken() []byte {
 	return base64.RawURLEncoding.AppendEncode(nil, random[:])
 }
 
-// Hash returns "sha256:" and hex of the SHA-256 of the token: what a request for
-// a principal names it by. The token can't be found from it.
+// Hash returns "sha256:" and the token's SHA-256 in hex, for [Grant.TokenHash]. The hash does
+// not reveal the token.
 func (t Token) Hash() string { return fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(t.text))) }
 
 // ReadToken reads a token from the file at path; "-" is standard input.
@@ -56,7 +56,7 @@ func ReadToken(path string) (Token, error) {
 	text, err := readTokenFile(path)
 	var named *fs.PathError
 	if errors.As(err, &named) {
-		err = named.Err // what was given for the path may be the token itself
+		err = named.Err // drop the path: the caller may have passed the token itself by mistake
 	}
 	if err != nil {
 		return Token{}, fmt.Errorf("read token from its file: %w", err)

@@ -13,10 +13,9 @@ import (
 	"cloakroom"
 )
 
-// Value is the value of one field: text, a JSON value of a json field, or
-// null. It prints as [value] with every verb and in logs, so that no format
-// string leaks it by accident; [Value.Text] and [Value.JSON] are the ways in.
-// encoding/json sees the value itself.
+// Value is the value of one field: text, a JSON value of a json field, or null. It prints as
+// [value] with every verb and in logs, so that no format string leaks it by accident. Create one
+// with [Text], [JSON] or [Null], and read it with [Value.Text]. encoding/json sees the value itself.
 type Value struct {
 	text string
 	raw  json.RawMessage // set for everything but text
@@ -32,7 +31,7 @@ func Text(text string) Value { return Value{text: text} }
 // copied.
 func JSON(raw json.RawMessage) Value {
 	if raw == nil {
-		raw = json.RawMessage{} // which a write refuses; nil would make it the empty text
+		raw = json.RawMessage{} // a write refuses this, whereas nil would mean the empty text
 	}
 	return Value{raw: raw}
 }

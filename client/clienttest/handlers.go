@@ -38,7 +38,7 @@ func (s *Server) handler() http.Handler {
 	return s.front(mux)
 }
 
-// front records the request, lets the hook have it, and authenticates.
+// middleware records the request, runs the hook, and checks the body's size and the token.
 func (s *Server) front(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
@@ -70,7 +70,7 @@ func answer(w http.ResponseWriter, status int, v any) {
 	w.Write(body)
 }
 
-// decode reads a body strictly.
+// decode reads a body and refuses unknown members. If it fails, it answers 400 and returns false.
 func decode(w http.ResponseWriter, r *http.Request, v any) bool {
 	d := json.NewDecoder(r.Body)
 	d.DisallowUnknownFields()
@@ -81,7 +81,7 @@ func decode(w http.ResponseWriter, r *http.Request, v any) bool {
 	return true
 }
 
-// once answers a repeated Idempotency-Key with the first answer. It reports
+// replayed answers a repeated Idempotency-Key with the first answer. It reports
 // whether it answered. The caller holds mu.
 func (s *Server) once(w http.ResponseWriter, key, body string) bool {
 	first, ok := s.replays[key]
@@ -241,8 +241,8 @@ func (s *Server) put(w http.ResponseWriter, r *http.Request) {
 	answer(w, status, map[string]any{"id": id.String(), "version": version})
 }
 
-// upsert keeps a subject for each source and domain; that those of one person
-// are one, it leaves out.
+// upsert keeps one subject for each source and domain. Unlike a node, it does not link the
+// subjects of one person across domains.
 func (s *Server) upsert(w http.ResponseWriter, r *http.Request) {
 	var d struct {
 		source

@@ -1,6 +1,6 @@
 // Package clienttest helps to test code that calls Cloakroom. [StartNode] runs a real
-// node. [Server] is a stand-in that needs no program: it keeps subjects in a map, checks
-// no more than the callers need to see refused, and lets a test break any request.
+// node. [Server] is a fake that needs no program: it keeps subjects in a map, validates
+// only the basics, and lets a test intercept any request.
 package clienttest
 
 import (
@@ -15,10 +15,10 @@ import (
 	"cloakroom"
 )
 
-// Token is the one bearer token a [Server] knows.
+// Token is the only bearer token that a [Server] accepts.
 const Token = "test-token"
 
-// Server is an HTTP server that follows the API.
+// Server is a fake HTTP server for depositing, reading, changing and erasing subjects.
 type Server struct {
 	*httptest.Server
 
@@ -41,7 +41,7 @@ type Subject struct {
 	Writes  int // how often it was written
 }
 
-// Request is what the server saw of one request.
+// Request records one request to the server.
 type Request struct {
 	Method, Path, Key string
 	Header            http.Header
@@ -73,21 +73,21 @@ func New() *Server {
 	return s
 }
 
-// LimitBody makes every larger body a 413.
+// LimitBody makes the server answer 413 to a body of more than that many bytes.
 func (s *Server) LimitBody(bytes int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.limit = bytes
 }
 
-// Hook makes f see every request first; it returns true if it answered.
+// Hook makes the server call f first for every request. f returns true if it has answered.
 func (s *Server) Hook(f func(w http.ResponseWriter, r *http.Request) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.hook = f
 }
 
-// Subjects returns a copy of what is stored.
+// Subjects returns a copy of the stored subjects.
 func (s *Server) Subjects() map[cloakroom.Pseudonym]Subject {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -98,7 +98,7 @@ func (s *Server) Subjects() map[cloakroom.Pseudonym]Subject {
 	return all
 }
 
-// Requests returns what was asked so far.
+// Requests returns the requests received so far.
 func (s *Server) Requests() []Request {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -140,7 +140,7 @@ func schema() map[string]any {
 	return map[string]any{"epoch": 1, "fields": fields}
 }
 
-// fault says why a value does not fit, or "".
+// fault returns why a value does not fit the schema, or "".
 func fault(name string, raw json.RawMessage) string {
 	for _, f := range fieldTypes {
 		if f[0] != name {
@@ -162,14 +162,14 @@ func fault(name string, raw json.RawMessage) string {
 	return "no such field"
 }
 
-// id draws a pseudonym. The caller holds mu.
+// id returns the next pseudonym. The caller holds mu.
 func (s *Server) id() cloakroom.Pseudonym {
 	s.drawn++
 	id, _ := cloakroom.ParsePseudonym(fmt.Appendf(nil, "00000000-0000-4000-8000-%012x", s.drawn))
 	return id
 }
 
-// version draws a version. The caller holds mu.
+// version returns the next version. The caller holds mu.
 func (s *Server) version() string {
 	s.drawn++
 	return fmt.Sprintf("%016x", s.drawn)

@@ -16,10 +16,10 @@ import (
 
 const (
 	name = "authorization:"
-	// mask stands for a hidden byte. It is valid in a header (RFC 9110, 5.5: obs-text),
-	// and no token has it.
+	// mask replaces a hidden byte. It is valid in a header (RFC 9110, 5.5: obs-text),
+	// and no token contains it.
 	mask = 0xff
-	// maxHidden has room for the scheme and the longest token.
+	// maxHidden is enough for the scheme and the longest token.
 	maxHidden = 576
 )
 
@@ -27,22 +27,22 @@ const (
 type position uint8
 
 const (
-	atStart   position = iota // of the first line that the Guard sees
+	atStart   position = iota // at the start of the first line that the Guard sees
 	atLine                    // at the start of a later line
-	inName                    // the line begins like name so far
-	inValue                   // of Authorization
+	inName                    // the line matches name so far
+	inValue                   // in the value of Authorization
 	inOther                   // in any other line
-	afterHead                 // the header is over
+	afterHead                 // after the end of the header
 )
 
-// Guard hides the tokens of one connection, and belongs to the goroutine that serves
-// it. The zero Guard expects a request.
+// Guard hides the tokens of one connection. Only the goroutine that serves the connection may
+// use it. The zero Guard expects a request.
 //
-// A Guard does not know where a body ends. It therefore leaves alone what a client
-// pipelines behind a request. [Wipe] clears such a token all the same.
+// A Guard does not know where a body ends, so it does not hide the token of a pipelined
+// request. [Wipe] still clears such a token.
 type Guard struct {
 	at      position
-	matched int // bytes of name
+	matched int // bytes of name matched so far
 	count   int // bytes in hidden
 	hidden  [maxHidden]byte
 }
@@ -94,7 +94,7 @@ func (g *Guard) Reveal(h http.Header) {
 	g.at = afterHead
 }
 
-// Reset wipes what is hidden, and expects the next request. Call it when the
+// Reset wipes the hidden bytes and prepares for the next request. Call it when the
 // connection turns idle and when it has closed.
 func (g *Guard) Reset() {
 	clear(g.hidden[:g.count])

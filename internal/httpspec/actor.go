@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 )
 
-// BadActor says what [ValidActor] wants.
+// BadActor is the error text for an actor that [ValidActor] refuses.
 const BadActor = "an actor has 1 to 256 bytes of UTF-8, without control characters"
 
 // ValidActor reports whether text can be the header Cloakroom-Actor.

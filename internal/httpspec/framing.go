@@ -10,21 +10,21 @@ const (
 	encodingField = "transfer-encoding:"
 )
 
-// Framing finds requests whose end a proxy may see elsewhere than the node does. RFC 9112, 6.1,
-// has the server close the connection after such a request, because the rest may be a smuggled one.
+// Framing detects requests whose end a proxy and the node may see at different places. RFC 9112, 6.1,
+// requires the server to close the connection after such a request, because a smuggled one may follow.
 //
 // net/http removes the conflicting header before a handler runs, so Framing scans the bytes of a
 // connection. It does not know where a body ends, and scans bodies too. A body that imitates such
 // a header can only end its own connection. The zero Framing is ready, and keeps none of the bytes.
 type Framing struct {
-	rest             string // what the line must go on with to be a field of interest
-	field            string // which one
+	rest             string // the part of field that the line has yet to match
+	field            string // lengthField or encodingField
 	inLine           bool   // the line has begun
-	length, encoding bool   // the fields since the last empty line
-	both             bool   // some header had both
+	length, encoding bool   // fields seen since the last empty line
+	both             bool   // some request had both fields
 }
 
-// Scan takes the next bytes that net/http will read.
+// Scan inspects p, the next bytes that net/http will read.
 func (f *Framing) Scan(p []byte) {
 	for i := 0; i < len(p); i++ {
 		switch c := p[i]; {

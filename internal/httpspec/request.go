@@ -1,4 +1,4 @@
-// Package httpspec holds the rules of HTTP that the data port and the operator
+// Package httpspec holds the rules of HTTP that the API port and the operator
 // port share, so that clients and proxies find the same behaviour at both.
 package httpspec
 
@@ -26,7 +26,7 @@ func Path(r *http.Request) string {
 	return path
 }
 
-// Allow returns the Allow header of a resource that has calls for these methods.
+// Allow returns the Allow header of a resource that has handlers for these methods.
 func Allow(methods []string) string {
 	all := append(slices.Clone(methods), http.MethodOptions)
 	if slices.Contains(methods, http.MethodGet) {
@@ -37,7 +37,7 @@ func Allow(methods []string) string {
 }
 
 // Verbose reports whether a query string asks for "verbose". It ignores other
-// members, which probes add to get past caches.
+// parameters, which probes add to get past caches.
 func Verbose(query string) bool { return Flag(query, "verbose") }
 
 // Flag reports whether a query has that parameter, with any value but 0 and false.

@@ -6,7 +6,7 @@ const (
 	// RequestIDHeader carries an id that the client chose. The answer repeats it, so a client can
 	// tell its own answer from another caller's. Proxies set and replace X-Request-Id, but not this.
 	RequestIDHeader = "Cloakroom-Request-Id"
-	// BadRequestID is the detail of the refusal of a malformed id.
+	// BadRequestID is the error text for a malformed id.
 	BadRequestID = "header " + RequestIDHeader + " must occur once, with 1 to 64 bytes of visible ASCII"
 
 	maxRequestID = 64

@@ -1,9 +1,11 @@
 // Package jsonscan reads JSON in place, so that the text can stay in guarded memory.
 //
-// It is as strict as RFC 7493 (I-JSON): valid UTF-8, paired surrogates, no
-// member twice, nothing after the text. It keeps positions, never bytes, and no
-// error quotes the input. Libraries copy member names to the heap to find
-// duplicates, and a name can be personal data.
+// [Check] validates a whole text. To decode one, call [Scanner.Reset], walk the value with
+// [Scanner.Object], [Scanner.Array] and [Scanner.Text], and finish with [Scanner.End].
+//
+// The scanner is as strict as RFC 7493 (I-JSON): valid UTF-8, paired surrogates, no duplicate
+// member, nothing after the text. It keeps positions, never bytes, and no error quotes the input.
+// Other libraries copy member names to the heap to find duplicates, and a name can be personal data.
 //
 // The fuzz tests of node/api and node/record compare it with jsontext.
 package jsonscan
@@ -17,11 +19,11 @@ import (
 
 // Names are compared pairwise, so their number needs a limit.
 const (
-	// MaxDepth is the deepest level of a value. The outermost has level 1.
+	// MaxDepth is the deepest nesting of a value. The outermost value has depth 1.
 	MaxDepth = 32
 	// MaxMembers bounds the members of one object for a [Scanner].
 	MaxMembers = 128
-	// MaxOpenNames is the bound of [Check] instead. It counts the members of an
+	// MaxOpenNames replaces MaxMembers for [Check]. It bounds the members of an
 	// object together with the earlier members of the objects around it.
 	MaxOpenNames = 256
 )
@@ -35,13 +37,13 @@ type Scanner struct {
 
 	b     []byte
 	i     int
-	plain []byte  // what is left of the spare memory
-	names []span  // of the objects around the current value
+	plain []byte  // unused part of the memory from Spare
+	names []span  // member names of the objects around the current value
 	fixed bool    // the capacity of names is the limit, not MaxMembers
-	why   Verdict // set by a failure that is not one of syntax
+	why   Verdict // set by a failure other than a syntax error
 }
 
-// span is a string: b[from:to] without the quotes.
+// span locates a string: b[from:to] is its content without the quotes.
 type span struct {
 	from, to uint32
 	escaped  bool
@@ -97,8 +99,8 @@ func (s *Scanner) End() error {
 	return nil
 }
 
-// Object reads an object and calls member at each value, with the unescaped
-// name; member consumes the value. Names are distinct.
+// Object reads an object and calls member with each unescaped name. member must consume the
+// value. A duplicate name is an error. what describes the expected object in an error.
 func (s *Scanner) Object(what string, member func(name []byte) error) error {
 	if err := s.take('{', what); err != nil {
 		return err
@@ -148,7 +150,7 @@ func (s *Scanner) Array(what string, element func(i int) error) error {
 	}
 }
 
-// more consumes a comma, or the closing byte and returns false.
+// more consumes a comma and returns true, or consumes the closing byte and returns false.
 func (s *Scanner) more(closing byte) (bool, error) {
 	switch s.Next() {
 	case ',':
@@ -161,8 +163,7 @@ func (s *Scanner) more(closing byte) (bool, error) {
 	return false, s.Fail("want a comma or the end of the list")
 }
 
-// name reads a member name and its colon, and refuses one that stands in
-// s.names[base:] already.
+// name reads a member name and its colon. It refuses a name that s.names[base:] already holds.
 func (s *Scanner) name(base int) (span, error) {
 	if s.Next() != '"' {
 		return span{}, s.Fail("want a member name")

@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// same compares two names by what they mean.
+// same reports whether two names are equal after unescaping.
 func (s *Scanner) same(a, b span) bool {
 	x, y := s.b[a.from:a.to], s.b[b.from:b.to]
 	if !a.escaped && !b.escaped {
@@ -36,8 +36,8 @@ func (s *Scanner) Text(what string) ([]byte, error) {
 	return s.unescaped(quoted)
 }
 
-// unescaped returns the unescaped bytes of a string: in place, or from the spare
-// memory if it holds an escape, since the body stays as received.
+// unescaped returns the unescaped bytes of a string. A string without escapes is returned in
+// place. Any other is decoded into the spare memory, because the body must not change.
 func (s *Scanner) unescaped(quoted span) ([]byte, error) {
 	raw := s.b[quoted.from:quoted.to]
 	if !quoted.escaped {
@@ -68,8 +68,7 @@ func (s *Scanner) unescaped(quoted span) ([]byte, error) {
 	return out, nil
 }
 
-// quoted reads a string, checks its escapes and its UTF-8, and returns where
-// it stands.
+// quoted reads a string, checks its escapes and its UTF-8, and returns its position.
 func (s *Scanner) quoted() (span, error) {
 	s.i++
 	str := span{from: uint32(s.i)}

@@ -15,7 +15,7 @@ type httpError string
 
 func (e httpError) Error() string { return string(e) }
 
-// The errors that a port finds by itself.
+// The errors that the HTTP servers detect themselves.
 const (
 	ErrNoRoute  = httpError("no such resource")
 	ErrMethod   = httpError("method not allowed")
@@ -24,10 +24,10 @@ const (
 	ErrInternal = httpError("internal error")
 )
 
-// Port is a set of HTTP listeners. Each has released its own list of problem types.
+// Port is a set of HTTP listeners. Each listener has its own published list of problem types.
 type Port uint8
 
-// The ports of a node.
+// The ports of a node. Data is the API port.
 const (
 	Data Port = 1 << iota
 	Operator
@@ -38,17 +38,17 @@ const (
 type Kind struct {
 	Err    error // its text is the title of the problem
 	Status int
-	Name   string // the problem's type is "/problems/" and this
+	Name   string // the problem's type is "/problems/" + Name
 
 	outcome string
 	ports   Port // any other port answers with an internal error
 }
 
-// failed is the outcome of an error that has no word of its own.
+// failed is the audit outcome of an error that has no outcome of its own.
 const failed = "failed"
 
-// In table the first match counts. An unknown outcome comes first, because any
-// other answer would promise that nothing was done.
+// table is searched in order, and the first match counts. ErrOutcomeUnknown comes first,
+// because any other answer would promise that nothing was done.
 var table = [...]Kind{
 	{cloakroom.ErrOutcomeUnknown, 504, "outcome-unknown", "unknown", Both},
 	{cloakroom.ErrMalformedID, 400, "malformed-id", "malformed", Data},
@@ -90,10 +90,10 @@ var table = [...]Kind{
 	{cloakroom.ErrDirectoryStale, 503, "directory-stale", "directory-stale", Both},
 	{cloakroom.ErrAuditUnavailable, 503, "audit-unavailable", failed, Both},
 	{cloakroom.ErrStaleSchema, 503, "schema-stale", "schema-stale", Data},
-	// The service gave up in the middle and did not say what came of it.
+	// The context ended during the request, so the outcome is unknown.
 	{context.DeadlineExceeded, 504, "outcome-unknown", failed, Both},
 	{context.Canceled, 504, "outcome-unknown", failed, Both},
-	// This one is about a node's own files. No caller can act on it.
+	// ErrNoKey concerns a node's own files. No caller can act on it.
 	{cloakroom.ErrNoKey, 500, "internal", failed, 0},
 }
 
@@ -122,8 +122,8 @@ func (p Port) Kinds() (kinds []Kind) {
 	return kinds
 }
 
-// Outcome returns the audit log's word for a request on the data port that ended
-// with err, "ok" for nil. The operator port records [Kind.Name] instead.
+// Outcome returns the audit outcome of a request on the API port that ended
+// with err, or "ok" for nil. The operator port records [Kind.Name] instead.
 func Outcome(err error) string {
 	if err == nil {
 		return "ok"

@@ -16,13 +16,13 @@ type DecideApproval struct {
 	Hash string `json:"hash"`
 }
 
-// AccessStatus reports the grants that deserve a look.
+// AccessStatus reports the state of dual control, and the grants that an operator should review.
 type AccessStatus struct {
 	Strict          bool     `json:"strict"`
 	DualControl     *bool    `json:"dual_control,omitempty"`      // nil in a cluster of a single person
 	FewApprovers    bool     `json:"few_approvers,omitempty"`     // dual control is on, and fewer than two people have the action access
-	NeedApproval    []string `json:"need_approval,omitempty"`     // one person made them; with Strict they only add people
-	EraseSomeFields []string `json:"erase_some_fields,omitempty"` // with Strict they erase no whole person
-	AnyPurpose      int      `json:"any_purpose"`                 // grants that reach people and name no purpose
+	NeedApproval    []string `json:"need_approval,omitempty"`     // principals that one person created; with Strict they can only add people
+	EraseSomeFields []string `json:"erase_some_fields,omitempty"` // principals limited to some fields; with Strict they cannot erase a whole person
+	AnyPurpose      int      `json:"any_purpose"`                 // number of grants that access people and name no purpose
 	Waiting         int      `json:"approvals_waiting"`
 }

@@ -21,7 +21,7 @@ type AuditGap struct {
 // ReadersQuery asks who has read a person.
 type ReadersQuery struct {
 	Subject string    `json:"subject"`         // any pseudonym of the person
-	Actor   string    `json:"actor,omitempty"` // only what was done for this actor
+	Actor   string    `json:"actor,omitempty"` // if set, only calls on behalf of this actor
 	From    time.Time `json:"from,omitzero"`
 	To      time.Time `json:"to,omitzero"`
 }
@@ -29,8 +29,8 @@ type ReadersQuery struct {
 // Readers answers a [ReadersQuery].
 type Readers struct {
 	Reads []Reading `json:"reads"` // oldest first
-	// History has the other calls about the person, oldest first. It has the gaps of the
-	// reads, and also HistoryGaps.
+	// History lists the other calls about the person, oldest first. The gaps in Gaps and
+	// in HistoryGaps both apply to it.
 	History     []HistoryEntry `json:"history"`
 	HistoryGaps []AuditGap     `json:"history_gaps"`
 	AuditCoverage
@@ -45,17 +45,17 @@ type HistoryEntry struct {
 	Actor     string    `json:"actor,omitempty"` // as the principal gave it
 	Address   string    `json:"address"`
 	Action    string    `json:"action"`
-	Fields    []string  `json:"fields"` // of a batch: those of all its people
+	Fields    []string  `json:"fields"` // for a batch, the fields of all its people
 	Purpose   string    `json:"purpose"`
 	// Outcome is "ok" or the name of a problem. It is "intent" if the call began, and the
 	// log does not show that it succeeded for this person.
 	Outcome string `json:"outcome"`
 }
 
-// Reading stands for the reads of one person, of one kind, on one day in UTC.
+// Reading sums up the reads of one person, of one kind, on one day in UTC.
 type Reading struct {
 	First     time.Time `json:"first"`
-	Hours     []int     `json:"hours"` // of that day in which there was a read, ascending
+	Hours     []int     `json:"hours"` // the hours of that day with a read, ascending
 	Principal string    `json:"principal"`
 	Actor     string    `json:"actor,omitempty"` // as the principal gave it
 	Address   string    `json:"address"`
@@ -78,7 +78,8 @@ type SeenQuery struct {
 type Seen struct {
 	People []SeenPerson `json:"people"`         // by id
 	Next   string       `json:"next,omitempty"` // empty on the last page
-	// RefusedActors are up to 1,000 actors whom a budget has refused. They are on the first page of a query by principal.
+	// RefusedActors lists up to 1,000 actors whom a budget has refused. It is set on the first
+	// page of a query by principal.
 	RefusedActors []string `json:"refused_actors,omitempty"`
 	AuditCoverage
 }
@@ -104,5 +105,5 @@ type AuditExport struct {
 type AuditPiece struct {
 	Files []string `json:"files,omitempty"` // oldest first
 	Data  []byte   `json:"data,omitempty"`  // as stored, so it may be compressed
-	More  bool     `json:"more,omitempty"`  // the file goes on
+	More  bool     `json:"more,omitempty"`  // more of the file follows
 }

@@ -4,7 +4,7 @@ package sysapi
 type Canary struct {
 	Name    string   `json:"name"`
 	Suspend bool     `json:"suspend"`         // readers are suspended too
-	Spare   []string `json:"spare,omitempty"` // except for these principals
+	Spare   []string `json:"spare,omitempty"` // principals that are not suspended
 }
 
 // AddCanary is the body of POST /v1/sys/canaries.

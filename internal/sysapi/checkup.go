@@ -3,22 +3,22 @@ package sysapi
 // FullDisk is the number of free bytes below which a replica cannot begin the next file of its log.
 const FullDisk = 4 << 20
 
-// Checkup is what the nodes answered while a status was made.
+// Checkup holds the answers of all nodes, collected for one status.
 type Checkup struct {
 	Replication int           `json:"replication"`
 	Nodes       []NodeCheckup `json:"nodes"`
 
-	DirectoryVoters int `json:"directory_voters,omitempty"` // that it should have; earlier releases do not say
+	DirectoryVoters int `json:"directory_voters,omitempty"` // the intended number; earlier releases omit it
 }
 
-// NodeCheckup is one node's part of it.
+// NodeCheckup is one node's part of a [Checkup].
 type NodeCheckup struct {
 	Name    string   `json:"name"`
 	Answers bool     `json:"answers"`
 	Refusal string   `json:"refusal,omitempty"` // the problem type of its /readyz
-	Unheard []string `json:"unheard,omitempty"` // nodes that it does not hear
+	Unheard []string `json:"unheard,omitempty"` // nodes that it has not heard from
 	Behind  int      `json:"behind,omitempty"`  // its voters that are out of service or have not caught up
-	Stopped bool     `json:"stopped,omitempty"` // in order, a short while ago
+	Stopped bool     `json:"stopped,omitempty"` // it shut down cleanly a short while ago
 	Missed  bool     `json:"missed,omitempty"`  // it has been away for longer than a restart takes
 
 	Unresolved bool `json:"unresolved,omitempty"` // the host name in its address does not resolve

@@ -5,7 +5,7 @@ type SetAddresses struct {
 	Addresses map[string]string `json:"addresses"` // host:port of the cluster port, by node
 }
 
-// Moves is the answer to it.
+// Moves is the answer to [SetAddresses].
 type Moves struct {
 	Moves []Move `json:"moves"`
 }
@@ -15,6 +15,6 @@ type Move struct {
 	Node       string `json:"node"`
 	Registered string `json:"registered"` // the address until now
 	Address    string `json:"address"`
-	// Needs is who must still name the same address: "operator", "custodian" or "".
+	// Needs says who has yet to confirm the address: "operator", "custodian" or "".
 	Needs string `json:"needs,omitempty"`
 }

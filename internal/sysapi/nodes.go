@@ -12,11 +12,11 @@ type Public struct {
 	Fingerprint string        `json:"fingerprint,omitempty"` // of this node's TLS key
 	Unseal      *UnsealStatus `json:"unseal,omitempty"`      // of a sealed node
 	Empty       bool          `json:"empty,omitempty"`       // it waits for `node init` or `node join`
-	// Advice says what keeps this node or a moved one out of the cluster, and which command helps.
+	// Advice says why this node or a moved one cannot reach the cluster, and which command helps.
 	Advice string `json:"advice,omitempty"`
 	// Reason says why a node that has its keys is not ready, if it knows.
 	Reason string `json:"reason,omitempty"`
-	// OldFolders says which old copies of folders keep this node from serving, and what helps.
+	// OldFolders names the outdated copies of folders that keep this node from serving, and the remedy.
 	OldFolders *Warning `json:"old_folders,omitempty"`
 	// SinglePerson says that one person alone can read everything.
 	SinglePerson bool `json:"single_person,omitempty"`
@@ -28,10 +28,9 @@ const NoDirectory = "its log of the directory is damaged or lost, and no other n
 // UnsealStatus is the progress of an unseal.
 type UnsealStatus struct {
 	Sealed bool `json:"sealed"`
-	Given  int  `json:"given"`  // shares, since the first of this round
-	Needed int  `json:"needed"` // k; 0 when unknown
-	// LapsesSec is after how many seconds the shares given are forgotten; 0:
-	// there are none.
+	Given  int  `json:"given"`  // shares given in this round
+	Needed int  `json:"needed"` // the threshold; 0 if unknown
+	// LapsesSec is the number of seconds until the node forgets the given shares, or 0 if it has none.
 	LapsesSec int `json:"lapses_s,omitempty"`
 }
 
@@ -48,26 +47,26 @@ type Node struct {
 	Boot        uint64 `json:"boot,omitempty"`
 	Replicas    int    `json:"replicas"`
 	Leads       int    `json:"leads"`
-	Waits       bool   `json:"waits,omitempty"`      // until a custodian admits it
-	AsksFrom    string `json:"asks_from,omitempty"`  // a new address that nobody has agreed to
-	MoveNeeds   string `json:"move_needs,omitempty"` // "operator" or "custodian", once the other has agreed
+	Waits       bool   `json:"waits,omitempty"`      // it waits for a custodian to admit it
+	AsksFrom    string `json:"asks_from,omitempty"`  // a new address that nobody has confirmed
+	MoveNeeds   string `json:"move_needs,omitempty"` // who has yet to confirm the move: "operator" or "custodian"
 	Drain       *Drain `json:"drain,omitempty"`
 
-	Version    string `json:"version,omitempty"`     // of its program; "": it did not answer
-	Level      uint32 `json:"level,omitempty"`       // the newest that its program knows
+	Version    string `json:"version,omitempty"`     // of its program; "" if it did not answer
+	Level      uint32 `json:"level,omitempty"`       // the newest cluster level that its program supports
 	DiskFree   int64  `json:"disk_free,omitempty"`   // bytes, in its folder
-	MemoryFree int64  `json:"memory_free,omitempty"` // bytes of records that deposits may still bring
-	DiskLow    bool   `json:"disk_low,omitempty"`    // it is nearly full
-	MemoryLow  bool   `json:"memory_low,omitempty"`  // the same
+	MemoryFree int64  `json:"memory_free,omitempty"` // bytes of record memory left for deposits
+	DiskLow    bool   `json:"disk_low,omitempty"`    // the disk is nearly full
+	MemoryLow  bool   `json:"memory_low,omitempty"`  // the record memory is nearly full
 }
 
 // Drain is the progress of draining a node.
 type Drain struct {
 	LeadersOnly bool   `json:"leaders_only,omitempty"`
 	Done        bool   `json:"done"`
-	Left        int    `json:"left"`              // replicas still there, or leads if LeadersOnly
-	Nowhere     bool   `json:"nowhere,omitempty"` // there is no other node for them
-	Detail      string `json:"detail,omitempty"`  // what it waits for, in words
+	Left        int    `json:"left"`              // replicas still on the node, or leaders if LeadersOnly
+	Nowhere     bool   `json:"nowhere,omitempty"` // no other node can take them
+	Detail      string `json:"detail,omitempty"`  // what the drain waits for, in words
 }
 
 // DrainNode is the body of POST /v1/sys/nodes/{name}/drain.

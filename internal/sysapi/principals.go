@@ -5,16 +5,16 @@ type Grant struct {
 	Name       string   `json:"name"`
 	Actions    []string `json:"actions"`
 	Fields     []string `json:"fields,omitempty"`
-	AllFields  bool     `json:"all_fields,omitempty"` // later ones too
+	AllFields  bool     `json:"all_fields,omitempty"` // includes fields that are added later
 	Form       string   `json:"form,omitempty"`       // plain, the default, or masked
 	Domains    []string `json:"domains,omitempty"`    // default: "default"
 	AllDomains bool     `json:"all_domains,omitempty"`
-	Purposes   []string `json:"purposes,omitempty"`    // none: no purpose need be named
+	Purposes   []string `json:"purposes,omitempty"`    // if empty, calls need not name a purpose
 	AnyPurpose bool     `json:"any_purpose,omitempty"` // says that Purposes is empty
 	Issuers    []string `json:"issuers,omitempty"`
 	AllIssuers bool     `json:"all_issuers,omitempty"`
 	Expires    string   `json:"expires,omitempty"` // RFC 3339; in a request also a duration, "720h"
-	// Budgets limit the distinct people that it reads: "100/1m", "2000/24h", or "none" alone.
+	// Budgets limit how many distinct people the principal reads: "100/1m", "2000/24h", or "none" alone.
 	// Without any, a grant that reads gets the cluster's default.
 	Budgets []string `json:"budgets,omitempty"`
 	// RequireActor refuses calls about people that lack the header Cloakroom-Actor.
@@ -24,7 +24,8 @@ type Grant struct {
 	// TokenHash is "sha256:" and the token's SHA-256 in hex. The future holder
 	// generates the token, and nobody else sees it.
 	TokenHash string `json:"token_hash,omitempty"`
-	// Wrap makes TokenHash the hash of a single-use code that lasts this long, "24h".
+	// Wrap is a duration such as "24h". If it is set, TokenHash is the hash of a single-use code
+	// that is valid for that long.
 	Wrap string `json:"wrap,omitempty"`
 }
 
@@ -35,7 +36,7 @@ type Principal struct {
 	Used  []BudgetUse `json:"used,omitempty"`
 
 	Tokens Tokens `json:"tokens,omitzero"`
-	// Warnings name what the grant has but can never do, each with its remedy.
+	// Warnings name the parts of the grant that can never take effect, each with its remedy.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
@@ -62,12 +63,12 @@ type GrantChange struct {
 
 // GrantUpdate answers a [GrantChange].
 type GrantUpdate struct {
-	Changes []string `json:"changes"` // in words; empty if the grant was so already
+	Changes []string `json:"changes"` // in words; empty if nothing changed
 }
 
 // BudgetChange is the body of POST /v1/sys/principals/{name}/budgets.
 type BudgetChange struct {
-	Budgets []string `json:"budgets,omitempty"` // replace all; without any, they stay
+	Budgets []string `json:"budgets,omitempty"` // replace all budgets; if empty, the budgets stay
 	Unblock bool     `json:"unblock,omitempty"` // ends the block after a recovery
 }
 
@@ -75,7 +76,7 @@ type BudgetChange struct {
 type BudgetUse struct {
 	Budget   string `json:"budget"`
 	People   int    `json:"people"`
-	Reserved int    `json:"reserved"` // further places that nodes hold, or that a recovery has blocked
+	Reserved int    `json:"reserved"` // further quota that nodes have leased, or that a recovery has blocked
 }
 
 // Request is a grant that waits for approval.
@@ -103,11 +104,11 @@ type ApprovePrincipal struct {
 	Hash string `json:"hash"`
 }
 
-// Reinstatement is what custodians agree to with their shares.
+// Reinstatement is a request to restore an approver. Custodians agree to it with their shares.
 type Reinstatement struct {
 	Name      string   // the approver to resume, or to create
-	TokenHash string   // of a new token for it; "": it keeps its token
-	Revoke    []string // principals that end at the same time
+	TokenHash string   // of the approver's new token; "" keeps the current one
+	Revoke    []string // principals to revoke at the same time
 }
 
 // ReinstateStatus counts the custodians who have agreed to a [Reinstatement].

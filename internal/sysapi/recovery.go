@@ -14,7 +14,7 @@ type RecoveryShares struct {
 	Needed    int    `json:"needed"`
 	LapsesSec int    `json:"lapses_s"`
 	Anew      bool   `json:"anew,omitempty"`   // shares for another order were dropped
-	Ticket    string `json:"ticket,omitempty"` // with the last share: it names the recovery
+	Ticket    string `json:"ticket,omitempty"` // identifies the recovery; set in the answer to the last share
 }
 
 // RecoveryProgress is the state of a recovery.
@@ -26,30 +26,30 @@ type RecoveryProgress struct {
 
 // RecoveryPlan is what a recovery does once it is confirmed.
 type RecoveryPlan struct {
-	// Alone: the directory goes on from one copy, which knows nothing after Newest.
+	// Alone means that the directory continues from a single copy, and loses all changes after Newest.
 	Alone    bool        `json:"alone"`
 	Newest   time.Time   `json:"newest,omitzero"`
 	Shards   []ShardPlan `json:"shards"`
-	WaitSec  int         `json:"wait_s"` // until the leases of the missing nodes are over
+	WaitSec  int         `json:"wait_s"` // seconds until the leases of the missing nodes expire
 	Warnings []string    `json:"warnings,omitempty"`
 }
 
 // ShardPlan names the copy from which one shard recovers.
 type ShardPlan struct {
 	Shard  int       `json:"shard"`
-	Had    int       `json:"had"`              // subjects, as the directory was last told
+	Had    int       `json:"had"`              // subjects at the last count that the directory received
 	Kept   int       `json:"kept"`             // subjects in the copy
-	Node   string    `json:"node,omitempty"`   // that has the copy; "": there is none
-	Backup bool      `json:"backup,omitempty"` // the copy is in the folder of the order
+	Node   string    `json:"node,omitempty"`   // the node with the copy; "" if there is no copy
+	Backup bool      `json:"backup,omitempty"` // the copy is in the folder [RecoveryOrder.From]
 	Newest time.Time `json:"newest,omitzero"`  // of the copy
 }
 
-// Loss is what a shard has lost, until an operator accepts it.
+// Loss describes a shard's loss of data that no operator has accepted yet.
 type Loss struct {
 	Shard   int  `json:"shard"`
-	Had     int  `json:"had"`     // subjects, as the directory was last told
-	Kept    int  `json:"kept"`    // subjects in the copy that it went on from
-	Stopped bool `json:"stopped"` // it has no majority, and answers nothing
+	Had     int  `json:"had"`     // subjects at the last count that the directory received
+	Kept    int  `json:"kept"`    // subjects in the copy that the shard continued from
+	Stopped bool `json:"stopped"` // the shard has no majority, and answers nothing
 }
 
 // FollowRecovery is the body of POST /v1/sys/recovery.

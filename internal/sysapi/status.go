@@ -1,8 +1,8 @@
 package sysapi
 
-// Status is what an operator sees of the node: nothing about any subject but
-// how many there are. Sizes are in bytes. Memory is securemem.Status, which clients
-// must not have to import.
+// Status is a node's status for operators. It says nothing about subjects except their number.
+// Sizes are in bytes. Memory is a type parameter, so that clients need not import securemem for
+// securemem.Status.
 type Status[Memory any] struct {
 	Version     string       `json:"version"`
 	Go          string       `json:"go"`
@@ -12,9 +12,9 @@ type Status[Memory any] struct {
 	Recovery    string       `json:"recovery"`
 	Subjects    int          `json:"subjects"`
 	Erased      int          `json:"erased"`
-	Ledger      int          `json:"ledger"` // erasures recorded, in the replica of the directory here
+	Ledger      int          `json:"ledger"` // erasures recorded in this node's replica of the directory
 	Level       uint32       `json:"level"`
-	NewestLevel uint32       `json:"newest_level"` // that this node's program knows
+	NewestLevel uint32       `json:"newest_level"` // the newest cluster level that this node's program supports
 	Schema      uint32       `json:"schema_epoch"`
 	Keyring     uint64       `json:"keyring_version"`
 	Memory      Memory       `json:"memory"`
@@ -38,29 +38,29 @@ type SearchStatus struct {
 	SearchBytes int64        `json:"search_bytes,omitempty"` // part of the record memory
 }
 
-// FieldIndex says how far the index of one field is.
+// FieldIndex is the progress of the index of one field.
 type FieldIndex struct {
 	Field   string `json:"field"`
-	Shards  int    `json:"shards"`  // that have a replica on this node
-	Indexed int    `json:"indexed"` // of those
+	Shards  int    `json:"shards"`  // shards with a replica on this node
+	Indexed int    `json:"indexed"` // how many of those are indexed
 	State   string `json:"state"`   // ready, building or no-memory
 }
 
-// ArenaStatus is the memory of the sealed records.
+// ArenaStatus is the memory of the encrypted records.
 type ArenaStatus struct {
 	Limit         int64   `json:"limit"`
-	Deposits      int64   `json:"deposits"` // up to which deposits are taken; the rest is for replicas that catch up
+	Deposits      int64   `json:"deposits"` // the limit for deposits; the rest is for replicas that catch up
 	Mapped        int64   `json:"mapped"`
 	Used          int64   `json:"used"`
 	Free          int64   `json:"free"`
-	Fragmentation float64 `json:"fragmentation"` // free slots in mapped chunks, as a share
+	Fragmentation float64 `json:"fragmentation"` // the fraction of free slots in mapped chunks
 }
 
 // PoolStatus is the guarded memory of requests.
 type PoolStatus struct {
 	Total   int    `json:"total"`
 	InUse   int    `json:"in_use"`
-	Waiting int    `json:"waiting"` // requests in line
+	Waiting int    `json:"waiting"` // queued requests
 	Refused uint64 `json:"refused"` // requests since the start
 }
 
@@ -71,11 +71,11 @@ type AuditStatus struct {
 	Lost    uint64 `json:"lost"`
 }
 
-// GroupsStatus is where the Raft groups stand, as this node sees it.
+// GroupsStatus is the state of the Raft groups, as this node sees it.
 type GroupsStatus struct {
 	Node      string        `json:"node"`
-	ClockSkew bool          `json:"clock_skew"` // clocks disagree: nothing expires in a shard led here
-	ViewMS    int64         `json:"view_ms"`    // how long requests may still be decided by the view of the directory here
+	ClockSkew bool          `json:"clock_skew"` // clocks disagree, so nothing expires in shards that this node leads
+	ViewMS    int64         `json:"view_ms"`    // how long this node's view of the directory stays valid
 	Directory GroupStatus   `json:"directory"`
 	Shards    []ShardStatus `json:"shards"`
 }
@@ -84,22 +84,22 @@ type GroupsStatus struct {
 type NodeStatus struct {
 	Name    string `json:"name"`
 	Address string `json:"address,omitempty"` // of its cluster port
-	Alive   bool   `json:"alive"`             // heard lately
+	Alive   bool   `json:"alive"`             // heard from recently
 	Condition
 }
 
 // GroupStatus is one Raft group.
 type GroupStatus struct {
-	Leader     string         `json:"leader,omitempty"` // node; absent while nobody is known to lead
-	Role       string         `json:"role"`             // of the replica here
+	Leader     string         `json:"leader,omitempty"` // the node's name; absent while no leader is known
+	Role       string         `json:"role"`             // of this node's replica
 	Leading    bool           `json:"leading"`
-	Majority   bool           `json:"majority"`  // of the voters, enough to go on were heard lately
-	Tolerates  int            `json:"tolerates"` // further replicas it goes on without
+	Majority   bool           `json:"majority"`  // a majority of the voters was heard from recently
+	Tolerates  int            `json:"tolerates"` // how many more replicas may fail
 	Members    []MemberStatus `json:"members"`
 	Generation uint32         `json:"generation"`
 	Term       uint64         `json:"term"`
 	Applied    uint64         `json:"applied"`
-	Lag        uint64         `json:"lag"` // entries known committed and not applied here
+	Lag        uint64         `json:"lag"` // entries known to be committed that this node has not applied
 	LogBytes   int            `json:"log_bytes"`
 	Parked     string         `json:"parked,omitempty"`
 }
@@ -116,21 +116,21 @@ type ShardStatus struct {
 	Shard int `json:"shard"`
 	GroupStatus
 	QueueBytes int   `json:"queue_bytes"`
-	LeaseMS    int64 `json:"lease_ms"` // how long the replica here may still answer reads by itself
-	Leases     int   `json:"leases"`   // granted by the replica here
-	Subjects   int   `json:"subjects"` // in the replica here
+	LeaseMS    int64 `json:"lease_ms"` // time left on this node's read lease
+	Leases     int   `json:"leases"`   // read leases that this node's replica has granted
+	Subjects   int   `json:"subjects"` // in this node's replica
 	Erased     int   `json:"erased"`
 }
 
-// Condition is what a node says of itself when it is asked; of one that does not answer
-// only a wrong clock may be known.
+// Condition is a node's report on itself. For a node that does not answer, it holds at most a
+// warning about that node's clock.
 type Condition struct {
 	Version    string `json:"version,omitempty"`     // of its program
-	Level      uint32 `json:"level,omitempty"`       // the newest that its program knows
+	Level      uint32 `json:"level,omitempty"`       // the newest cluster level that its program supports
 	DiskFree   int64  `json:"disk_free,omitempty"`   // bytes, in its folder
-	MemoryFree int64  `json:"memory_free,omitempty"` // bytes of records that deposits may still bring
-	DiskLow    bool   `json:"disk_low,omitempty"`    // it is nearly full
-	MemoryLow  bool   `json:"memory_low,omitempty"`  // the same
+	MemoryFree int64  `json:"memory_free,omitempty"` // bytes of record memory left for deposits
+	DiskLow    bool   `json:"disk_low,omitempty"`    // the disk is nearly full
+	MemoryLow  bool   `json:"memory_low,omitempty"`  // the record memory is nearly full
 
 	Warnings []Warning `json:"warnings,omitempty"`
 }

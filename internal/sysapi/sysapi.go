@@ -1,27 +1,27 @@
 // Package sysapi holds the documents of the operator API, /v1/sys. The server
 // (node/operator), the Go client and the command line all use these types.
 //
-// Package client releases most of them under aliases, so their fields must stay.
-// docs/operator.yaml describes the wire.
+// Package client publishes most of them under aliases, so no field may be removed or renamed.
+// docs/operator.yaml describes the wire format.
 package sysapi
 
 import "time"
 
-// Setting is one setting of the whole cluster, by its name in a node's file.
+// Setting is one cluster-wide setting. It has the same name as in a node's configuration file.
 type Setting struct {
 	Name  string `json:"name"`
 	Value string `json:"value"`
-	// Fixed says why it can't be changed; "": it can.
+	// Fixed says why the setting cannot be changed. It is "" if it can.
 	Fixed string `json:"fixed,omitempty"`
 }
 
-// AuditHead is the last audit entry that a node reported in one life (one run of
+// AuditHead is the last audit entry that a node reported in one incarnation (one run of
 // its process).
 type AuditHead struct {
 	Node string    `json:"node"`
 	Life string    `json:"life"`
 	Seq  uint64    `json:"seq"`  // number of the latest entry
-	Hash string    `json:"hash"` // in hex, over it and all before it
+	Hash string    `json:"hash"` // in hex; covers that entry and all earlier ones
 	At   time.Time `json:"at"`
 }
 

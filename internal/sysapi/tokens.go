@@ -7,7 +7,7 @@ type Rotation struct {
 	Wrap      string `json:"wrap,omitempty"`    // as in [Grant]
 }
 
-// Tokens is what a principal has beside its present token.
+// Tokens describes a principal's earlier tokens and its single-use code.
 type Tokens struct {
 	OldEnds  string `json:"old_ends,omitempty"`  // RFC 3339; set while an earlier token works
 	Code     string `json:"code,omitempty"`      // waiting, expired, exchanged or reused

@@ -7,7 +7,7 @@ const (
 	WarnAudit       = "audit"
 	WarnPermissions = "permissions"
 	WarnShareFiles  = "share-files"
-	// WarnBudget says that a principal, or one of its actors, is at a budget.
+	// WarnBudget says that a principal, or one of its actors, has used up a budget.
 	WarnBudget = "budget"
 	// WarnOldFolders is the kind of [Public.OldFolders].
 	WarnOldFolders = "old-folders"

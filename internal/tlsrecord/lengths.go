@@ -1,28 +1,28 @@
 // Package tlsrecord chooses the length of each write to a TLS connection, so that
 // crypto/tls leaves no plaintext on the heap. [Reader] does the same for reads.
 //
-// crypto/tls seals a TLS 1.3 record in place. It takes a buffer from a pool that
+// crypto/tls encrypts a TLS 1.3 record in place. It takes a buffer from a pool that
 // all connections of the process share and appends the plaintext, a byte for the
 // content type and 16 for the tag. If the buffer runs out within those 17 bytes,
 // it is abandoned for a larger one, with the plaintext still in it.
 //
-// The sizes of the buffers are predictable if all writers use this package. Most
-// are a size class of the allocator. The replacement of an abandoned buffer ends
-// with its record, 1 to 16 bytes further on. A TLS 1.2 record that is too long
-// for its buffer makes one of exactly its own length. Therefore:
+// The capacities of the buffers are predictable if all writers use this package. Most
+// are a size class of the allocator. The replacement of an abandoned buffer fits its
+// record exactly, so it is 1 to 16 bytes larger. A TLS 1.2 record that is too long
+// for its buffer also gets a buffer of exactly its own length. Therefore:
 //
-//   - a write with values has a length of which no buffer can end too early
-//     ([Safe], [More]);
-//   - all other writes of the process go through [Write] or [WriteOld], which
-//     make no buffer that ends elsewhere than expected;
-//   - the messages of handshakes have lengths that nobody chooses. Each can
-//     move an end by 16 bytes at most, once for its length, and there is room
-//     for two of them above every class.
+//   - A write that contains values is padded to a length at which no buffer can run
+//     out within the last 17 bytes ([Safe], [More]).
+//   - All other writes of the process go through [Write] or [WriteOld], which
+//     create no buffer of an unexpected capacity.
+//   - The lengths of handshake messages cannot be chosen. Each length can raise a
+//     capacity once, by at most 16 bytes. The margin above every size class allows
+//     for two such raises.
 //
-// All of them need DynamicRecordSizingDisabled in the TLS configuration, or
-// crypto/tls chooses by itself.
+// All these functions need DynamicRecordSizingDisabled in the TLS configuration.
+// Otherwise crypto/tls chooses the record lengths itself.
 //
-// Everything here is safe for concurrent use.
+// The functions are safe for concurrent use. A Reader is not.
 package tlsrecord
 
 import (
@@ -31,29 +31,29 @@ import (
 )
 
 const (
-	header = 5      // of a record (RFC 8446, 5.1)
+	header = 5      // bytes in a record's header (RFC 8446, 5.1)
 	growth = 1 + 16 // content type and tag
 
-	// MaxPlaintext is how many bytes one record takes.
+	// MaxPlaintext is the most bytes that one record holds.
 	MaxPlaintext = 16 << 10
 
-	// drift is how far behind a size class a buffer may end.
+	// drift is how many bytes a buffer's capacity may exceed its size class.
 	drift = 46
 
-	// free is the length up to which a write without values needs no care:
-	// what it leaves behind is too short a buffer for any safe length.
+	// smallWrite is the length up to which a write without values need not be split. Any buffer
+	// that such a write leaves is too short to endanger a write of a safe length.
 	free = 512 - header - growth
-	// freeOld is the same for TLS 1.2, whose records grow by 57 at most.
+	// smallWriteTLS12 is smallWrite for TLS 1.2, whose records grow by at most 57 bytes.
 	freeOld = 512 - 57
 )
 
-// lengths is what is known of every length of a write.
+// lengths is the table of safe write lengths.
 type lengths struct {
 	classes []int                    // size classes of the allocator up to a full record
-	next    [MaxPlaintext + 1]uint16 // the safe length from here on
+	next    [MaxPlaintext + 1]uint16 // next[n] is the smallest safe length of at least n
 }
 
-// known asks the allocator, once, by appending.
+// safeLengths builds the table once. It finds the allocator's size classes by appending.
 var known = sync.OnceValue(func() *lengths {
 	l := new(lengths)
 	zeros := make([]byte, header+MaxPlaintext)
@@ -62,7 +62,7 @@ var known = sync.OnceValue(func() *lengths {
 		l.classes = append(l.classes, class)
 		n = class + 1
 	}
-	l.next[MaxPlaintext] = MaxPlaintext // its buffer serves what follows, too
+	l.next[MaxPlaintext] = MaxPlaintext // its buffer is reused for the records that follow
 	for n := MaxPlaintext - 1; n >= 0; n-- {
 		l.next[n] = l.next[n+1]
 		if l.safe(n) {
@@ -72,7 +72,7 @@ var known = sync.OnceValue(func() *lengths {
 	return l
 })
 
-// safe says whether no buffer ends between n bytes of plaintext and their tag.
+// safe reports whether no buffer can run out between n bytes of plaintext and the end of their tag.
 func (l *lengths) safe(n int) bool {
 	from, to := header+n, header+n+growth
 	for _, class := range l.classes {
@@ -83,11 +83,11 @@ func (l *lengths) safe(n int) bool {
 	return true
 }
 
-// Safe says whether a write of n bytes leaves none of them behind.
+// Safe reports whether a write of n bytes leaves no plaintext on the heap.
 func Safe(n int) bool { return n >= MaxPlaintext || int(known().next[n]) == n }
 
-// More returns how many bytes a write of n bytes needs more to be safe: none,
-// or least at least.
+// More returns how many bytes of padding make a write of n bytes safe. The result is 0 if
+// the write is safe already, and otherwise no smaller than least.
 func More(n, least int) int {
 	switch {
 	case Safe(n):
@@ -98,12 +98,12 @@ func More(n, least int) int {
 	return int(known().next[n+least]) - n
 }
 
-// Write writes b, which holds no values, to a connection of TLS 1.3: in two
-// records where one would leave a buffer that ends where none is expected.
+// Write writes b, which must hold no values, to a TLS 1.3 connection. It splits b if a
+// single record would leave a buffer of an unexpected capacity.
 func Write(tls io.Writer, b []byte) (int, error) { return write(tls, b, cut) }
 
-// WriteOld writes b to a connection of TLS 1.2. Values may be in it: there
-// crypto/tls seals from b into its buffer, and never has plaintext in that.
+// WriteOld writes b to a TLS 1.2 connection. b may hold values, because crypto/tls then
+// encrypts from b into its buffer, which never holds plaintext.
 func WriteOld(tls io.Writer, b []byte) (int, error) { return write(tls, b, cutOld) }
 
 func write(tls io.Writer, b []byte, cut func(int) int) (written int, err error) {
@@ -126,11 +126,11 @@ func cut(n int) int {
 	return n
 }
 
-// cutOld leaves buffers that end 0 to 37 bytes behind a class, whatever the
-// cipher suite. A full record would leave one that is a byte too short for a
-// full record of TLS 1.3, with ChaCha20.
+// cutTLS12 is cut for TLS 1.2. Its lengths leave buffers that exceed a size class by 0 to 37
+// bytes, whatever the cipher suite. It avoids full records: with ChaCha20, their buffer would be
+// one byte too short for a full record of TLS 1.3.
 func cutOld(n int) int {
-	const least = header + 16 // that a record grows by
+	const least = header + 16 // the least that a record adds to its plaintext
 	if n <= freeOld {
 		return n
 	}

@@ -10,33 +10,32 @@ import (
 //	type 1 | version 2 | length 2
 const recordHeader = 5
 
-// Reader stands below a tls.Conn and wipes what it decrypts. crypto/tls
-// decrypts in place, in the buffer it reads records into. When that buffer
-// holds a second record, it may be moved, and the old place with the first
-// record's plaintext is left to the garbage collector.
+// Reader is the connection below a tls.Conn, and wipes the plaintext that the tls.Conn leaves.
+// crypto/tls decrypts in place, in the buffer that it reads records into. If that buffer holds a
+// second record, crypto/tls may move it, and leave the old buffer with the first record's
+// plaintext to the garbage collector.
 //
-// So Reader hands out one record at a time, the header by itself. Then the
-// buffer is always used up when the next header is asked for: Read clears the
-// last record before it waits, and no place with plaintext is ever left.
-// What was read ahead is ciphertext and stays here.
+// So Reader returns one record at a time, and each header by itself. The buffer is then always
+// consumed when crypto/tls asks for the next header, and Read clears the last record before it
+// blocks. Bytes that were read ahead are ciphertext and stay in the Reader.
 type Reader struct {
 	net.Conn
 	ahead    [8 << 10]byte
-	from, to int    // what of ahead is not handed out yet
-	left     int    // bytes of the current record still to hand out
-	Came     func() // told that a record has begun; may be nil
+	from, to int    // ahead[from:to] has not been returned yet
+	left     int    // bytes of the current record still to return
+	Came     func() // called when a record begins; may be nil
 
-	input []byte // tls's buffer, where the last record went
-	dirty int    // bytes at the start of input that the record takes, until they are wiped
-	fresh bool   // only the header of that record is handed out
+	input []byte // the buffer of crypto/tls that received the last record
+	dirty int    // bytes of that record at the start of input; 0 once wiped
+	fresh bool   // only the header of that record has been returned
 }
 
 func (c *Reader) Read(p []byte) (int, error) {
 	if c.left == 0 {
 		return c.readHeader(p)
 	}
-	if c.fresh { // tls may have moved to a larger buffer after it saw the length
-		c.input, c.dirty, c.fresh = p, min(c.left, len(p)), false // it makes room for the whole record
+	if c.fresh { // crypto/tls may have moved to a larger buffer after it saw the length
+		c.input, c.dirty, c.fresh = p, min(c.left, len(p)), false // p is large enough for the whole record
 	}
 	p = p[:min(len(p), c.left)]
 	var n int
@@ -78,8 +77,8 @@ func (c *Reader) readHeader(p []byte) (int, error) {
 	return n, nil
 }
 
-// Wipe clears what the last record left in tls's buffer. Only the goroutine
-// that reads may call it, and it may read on only if it has read the whole record.
+// Wipe clears the last record in the buffer of crypto/tls. Only the reading goroutine may
+// call it. After a Wipe in the middle of a record, the connection must not be read again.
 func (c *Reader) Wipe() {
 	clear(c.input[:c.dirty])
 	if c.left == 0 {
