@@ -1,11 +1,11 @@
-// Package actions has the actions that a grant can allow, and one table of their
-// properties. The directory, both ports, the audit log and the command line ask
-// that table, so a new action needs a constant and a row, and no other list.
+// Package actions defines the actions that a grant can allow, and one table of their
+// properties. The directory, both HTTP servers, the audit log and the command line read
+// that table, so a new action needs only a constant and a row.
 package actions
 
 import "slices"
 
-// Action is one thing that a grant allows. Its text stands in grants and in the audit log.
+// Action is one thing that a grant allows. Its text appears in grants and in the audit log.
 type Action string
 
 // The actions.
@@ -41,7 +41,7 @@ const (
 	NeedsPurpose                   // the purposes of the grant apply
 	NeedsPlain                     // a masked grant is denied
 	NamesDomain                    // the request names a domain, which the grant must have
-	Monitors                       // an old view of the directory may allow it
+	Monitors                       // it is allowed even with an expired view of the directory
 )
 
 type row struct {
@@ -51,8 +51,9 @@ type row struct {
 	help   string
 }
 
-// The directory decides by level, ReadsValues, NeedsSecond, Duty and the order of the
-// rows. These never change for an action of a released level.
+// table lists the actions. The directory's state machine depends on level, ReadsValues,
+// NeedsSecond, Duty and the order of the rows, so these must never change for an action of a
+// released cluster level.
 var table = [...]row{
 	{Deposit, 0, WritesValues | NeedsPurpose | NamesDomain, "create or replace a person"},
 	{Update, 0, WritesValues | NeedsPurpose, "change some fields of a person"},
@@ -115,7 +116,7 @@ func Any[S ~string](list []S, t Trait) bool {
 	return slices.ContainsFunc(list, func(a S) bool { return Has(Action(a), t) })
 }
 
-// Level returns the level that a cluster needs before it can grant a.
+// Level returns the cluster level that is needed to grant a.
 func Level(a Action) uint32 { return rowOf(a).level }
 
 // Help says in a few words what a allows.

@@ -7,7 +7,7 @@ import "slices"
 type Role struct {
 	Name    string
 	Actions []Action
-	// AllFields and AllIssuers are what the role gets if the grant names none.
+	// AllFields and AllIssuers are the defaults for a grant that names no fields or issuers.
 	AllFields, AllIssuers bool
 	Help                  string
 }

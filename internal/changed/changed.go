@@ -6,23 +6,23 @@ import (
 	"strings"
 )
 
-// onePackage is what `go list` tells of a package, and what it names.
+// goPackage is the output of `go list` for one package, plus the package's string literals.
 type onePackage struct {
 	ImportPath   string
-	Dir          string // from the root of the module, with slashes; "." is the root
+	Dir          string // relative to the module's root, with slashes; "." is the root
 	Imports      []string
 	TestImports  []string
 	XTestImports []string
-	Names        []string // the texts in quotes of its Go files, tests included
+	Names        []string // the string literals of its Go files, tests included
 }
 
-// touched is what a change can break, as sorted import paths.
+// touched lists the packages that a change can break, as sorted import paths.
 type touched struct {
 	changed []string // packages with a file that differs
 	reached []string // these, and all that import one of them, directly or not
 }
 
-// find returns what the files touch. They are named from the root of the module.
+// find returns the packages that the files affect. The paths are relative to the module's root.
 func find(packages []onePackage, files []string) touched {
 	changed, tested := map[string]bool{}, map[string]bool{}
 	for _, file := range files {
@@ -60,10 +60,9 @@ func sorted(set map[string]bool) []string {
 	return list
 }
 
-// folderOf returns the package in whose folder a file lies, or in one below it.
-// The root package has its Go files only: the pages and scripts of the module
-// belong to no package, nor do pages beside code. Tests hold the program to what
-// a page says, so it touches those that name it.
+// folderOf returns the nearest package whose folder contains the file. Markdown files belong to
+// no package, and the root package owns only its Go files. Tests check the program against such
+// files, so find assigns them to the packages that mention them.
 func folderOf(packages []onePackage, file string) (string, bool) {
 	if path.Ext(file) == ".md" {
 		return "", false
@@ -81,16 +80,16 @@ func folderOf(packages []onePackage, file string) (string, bool) {
 	return "", false
 }
 
-// means says whether a text in a Go file stands for the file: its path, its name
-// if that has an ending, or its folder. Without an ending it may be any word.
+// refersTo reports whether a string literal refers to the file: by its path, its folder, or its
+// base name. A base name counts only with an extension, since it could otherwise be any word.
 func means(text, file string) bool {
 	text = strings.TrimLeft(text, "./")
 	named := text == path.Base(file) && path.Ext(file) != ""
 	return text != "" && (named || text == file || text == path.Dir(file))
 }
 
-// importers returns the packages of from, all that import one of them, and those
-// whose tests do, or run it as a program.
+// importers returns the packages in from, all packages that import one of them, and those
+// whose tests import one or build it as a program.
 func importers(packages []onePackage, from map[string]bool) map[string]bool {
 	reached := map[string]bool{}
 	for p := range from {
@@ -105,7 +104,7 @@ func importers(packages []onePackage, from map[string]bool) map[string]bool {
 			}
 		}
 	}
-	programs := map[string]bool{} // as tests name what they build: by import path or the path of a folder
+	programs := map[string]bool{} // tests name a program that they build by its import path or its folder
 	for _, p := range packages {
 		if reached[p.ImportPath] {
 			programs[p.ImportPath], programs[p.Dir] = true, p.Dir != "."

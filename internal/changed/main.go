@@ -1,6 +1,6 @@
-// Changed prints which packages a change touches, for `make check`: on one line
-// those with a file that differs from a commit, on the next these and all that
-// import one of them. Files that are not committed count.
+// Changed prints which packages a change affects, for `make check`. The first line lists the
+// packages with a file that differs from a commit. The second adds all packages that import one
+// of them. Uncommitted files count.
 //
 //	changed [COMMIT]    by default the last commit that this branch shares with main
 package main
@@ -27,7 +27,7 @@ func main() {
 	}
 }
 
-// many is the share of all packages from which on a check takes long.
+// A check is slow if the change reaches more than 1/slowDivisor of all packages.
 const many = 2
 
 func run(args []string, out, notes io.Writer) error {
@@ -52,8 +52,8 @@ func run(args []string, out, notes io.Writer) error {
 	return nil
 }
 
-// differing returns the files that differ from base, from the root of the
-// module, with those that git does not know yet.
+// changedFiles returns the files that differ from base, including untracked files. The paths are
+// relative to the module's root.
 func differing(base string) ([]string, error) {
 	if base == "" {
 		var err error
@@ -73,8 +73,7 @@ func differing(base string) ([]string, error) {
 	return slices.DeleteFunc(files, func(f string) bool { return f == "" }), nil
 }
 
-// mergeBase returns the last commit that this branch shares with main, of this
-// clone or of where it comes from.
+// mergeBase returns the last commit that this branch shares with main, or else with origin/main.
 func mergeBase() (string, error) {
 	var faults []error
 	for _, main := range []string{"main", "origin/main"} {
@@ -121,7 +120,7 @@ func list() ([]onePackage, error) {
 	return packages, nil
 }
 
-// quoted returns the texts in quotes of a Go file.
+// stringLiterals returns the values of the string literals in a Go file.
 func quoted(source []byte) (texts []string) {
 	set := token.NewFileSet()
 	var s scanner.Scanner

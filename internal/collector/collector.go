@@ -1,13 +1,12 @@
 // Package collector runs the garbage collector after keys were handled, so that
 // no copy of them stays on the heap.
 //
-// What was allocated inside securemem.Do is wiped when the collector finds it
-// unreachable, and it takes two rounds until objects that hung on others are
-// gone as well. Ciphers that were dropped while somebody may have used them give
-// their memory back then, too.
+// Memory allocated inside securemem.Do is wiped when the collector finds it unreachable. It
+// takes two cycles until the objects that such memory refers to are gone as well. Ciphers that
+// were dropped while possibly in use release their memory at the same time.
 //
-// A round costs every goroutine of the process milliseconds, so callers share
-// rounds: [Soon] is enough for a derived key. Use [Run] at the end of a step that
+// A cycle costs every goroutine of the process milliseconds, so callers share
+// cycles: [Soon] is enough for a derived key. Use [Run] at the end of a step that
 // others rely on, such as the start of a node.
 package collector
 
@@ -19,38 +18,36 @@ import (
 	"time"
 )
 
-// pause is how long Soon waits for others who need the same rounds. A start of a
-// node handles keys some ten times within it.
+// pause is how long Soon waits for other callers to share its cycles. A starting
+// node handles keys about ten times within that time.
 const pause = 250 * time.Millisecond
 
-// rounds are of the one collector that the process has, so they are counted for
-// the process.
+// cycles is global because the process has only one garbage collector.
 var rounds struct {
 	sync.Mutex
 	begun   atomic.Uint64
 	planned atomic.Bool
 }
 
-// Soon schedules a collection of everything that is unreachable now. It starts
-// within a quarter of a second, or after the rounds under way. Soon returns
-// immediately.
+// Soon schedules a collection of everything that is unreachable now. The collection starts
+// within a quarter of a second, or after the running cycles. Soon returns immediately.
 func Soon() {
 	if rounds.planned.CompareAndSwap(false, true) {
 		time.AfterFunc(pause, func() {
-			rounds.planned.Store(false) // before the rounds: a later caller needs new ones
+			rounds.planned.Store(false) // before the cycles, because a later caller needs new ones
 			Run()
 		})
 	}
 }
 
-// Run returns when all that is unreachable now is gone. Calls that come while rounds
-// are under way share the next ones. It is safe for concurrent use.
+// Run returns once everything that is unreachable now has been collected. Calls that arrive
+// while cycles are running share the next ones. It is safe for concurrent use.
 func Run() {
 	before := rounds.begun.Load()
 	rounds.Lock()
 	defer rounds.Unlock()
 	if rounds.begun.Load() > before {
-		return // they began after this call, and are over
+		return // another caller's cycles began after this call, and have finished
 	}
 	rounds.begun.Add(1)
 	runtime.GC()
@@ -63,14 +60,14 @@ var tidied struct {
 	at time.Time
 }
 
-// Tidy collects and gives free memory back to the system, unless it has done so
-// within the last period. Several nodes in one process so share their regular round.
+// Tidy collects garbage and returns free memory to the system, unless it has done so
+// within the last period. Several nodes in one process therefore share one periodic collection.
 func Tidy(period time.Duration) {
 	tidied.Lock()
 	defer tidied.Unlock()
 	if time.Since(tidied.at) >= period {
 		tidied.at = time.Now()
-		runtime.GC() // a sync.Pool keeps idle buffers for one round: 10 MiB after an import
+		runtime.GC() // a sync.Pool keeps idle buffers for one cycle: 10 MiB after an import
 		debug.FreeOSMemory()
 	}
 }

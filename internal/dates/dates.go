@@ -1,4 +1,4 @@
-// Package dates puts wrong clocks and the ends of certificates into words, so that logs,
+// Package dates formats messages about wrong clocks and expiring certificates, so that logs,
 // errors and the status all say the same. It reads no clock.
 package dates
 
@@ -11,7 +11,7 @@ import (
 
 const day = 24 * time.Hour
 
-// Earliest is a day before the first release. A clock that shows less was never set.
+// Earliest returns a date before the first release. A clock that shows an earlier time was never set.
 func Earliest() time.Time { return time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC) }
 
 // Stamp formats a time in UTC, to the minute.
@@ -43,7 +43,7 @@ func Offset(ahead time.Duration) string {
 	return Amount(ahead) + " ahead of"
 }
 
-// Invalid says why c is not valid now, as the predicate of a sentence. "": it is valid.
+// Invalid says why c is not valid at now, such as "expired on …". It returns "" if c is valid.
 func Invalid(c *x509.Certificate, now time.Time) string {
 	switch {
 	case now.After(c.NotAfter):
@@ -54,8 +54,8 @@ func Invalid(c *x509.Certificate, now time.Time) string {
 	return ""
 }
 
-// Ending is [Invalid], and also speaks in the last quarter of the lifetime, for 2 to 21 days.
-// Automatic renewal is usually due when a third is left, so it has failed by then.
+// Ending is like [Invalid], but also warns during the last quarter of the lifetime, clamped to 2 to
+// 21 days. Automatic renewal is usually due when a third is left, so it has failed by then.
 func Ending(c *x509.Certificate, now time.Time) string {
 	notice := min(max(c.NotAfter.Sub(c.NotBefore)/4, 2*day), 21*day)
 	if text := Invalid(c, now); text != "" || c.NotAfter.Sub(now) > notice {
@@ -64,7 +64,7 @@ func Ending(c *x509.Certificate, now time.Time) string {
 	return fmt.Sprintf("expires on %s, in %s", Stamp(c.NotAfter), Amount(c.NotAfter.Sub(now)))
 }
 
-// FirstToEnd returns the certificate that limits a chain in DER, or nil if none can be read.
+// FirstToEnd returns the certificate of a DER chain that expires first, or nil if none parses.
 func FirstToEnd(chain [][]byte) (first *x509.Certificate) {
 	for _, der := range chain {
 		if c, err := x509.ParseCertificate(der); err == nil && (first == nil || c.NotAfter.Before(first.NotAfter)) {
@@ -74,7 +74,7 @@ func FirstToEnd(chain [][]byte) (first *x509.Certificate) {
 	return first
 }
 
-// ChainEnding says which certificate of a chain is [Ending], the leaf first. "": none is.
+// ChainEnding describes the first certificate of a chain for which [Ending] warns, or returns "".
 func ChainEnding(chain [][]byte, now time.Time) string {
 	for i, der := range chain {
 		c, err := x509.ParseCertificate(der)
@@ -90,7 +90,7 @@ func ChainEnding(chain [][]byte, now time.Time) string {
 	return ""
 }
 
-// Refused returns the certificate that err refuses for its dates, or nil.
+// Refused returns the certificate that err rejects as expired or not yet valid, or nil.
 func Refused(err error) *x509.Certificate {
 	if invalid, is := errors.AsType[x509.CertificateInvalidError](err); is && invalid.Reason == x509.Expired {
 		return invalid.Cert
@@ -98,7 +98,7 @@ func Refused(err error) *x509.Certificate {
 	return nil
 }
 
-// Refusal says whose certificate err refuses for its dates, and by how much. "": nobody's.
+// Refusal describes the certificate that err rejects as expired or not yet valid, or returns "".
 func Refusal(err error, now time.Time) string {
 	c := Refused(err)
 	if c == nil || Invalid(c, now) == "" {

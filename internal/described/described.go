@@ -17,16 +17,16 @@ import (
 	"github.com/getkin/kin-openapi/routers/gorillamux"
 )
 
-// Document is a description.
+// Document is a parsed OpenAPI description.
 type Document struct {
 	*openapi3.T
 	router routers.Router
 }
 
-// Load reads a description, and what it refers to beside it.
+// Load reads a description and the files that it refers to.
 func Load(t testing.TB, file string) *Document {
 	t.Helper()
-	// The library knows the format only with a validator of ours.
+	// The library has no validator for the format "uuid" by default.
 	openapi3.DefineStringFormatValidator("uuid", openapi3.NewCallbackValidator(func(text string) error {
 		if strings.Count(text, "-") != 4 || len(text) != 36 {
 			return errors.New("no UUID")
@@ -61,9 +61,8 @@ type Exchange struct {
 	Answer               string
 }
 
-// Check reports an answer that is not as described, and a request of which the
-// description does not say that it fits, or not, as it should. A call that is
-// not described must be refused.
+// Check fails the test if the answer does not match the description, or if the request's validity
+// under the description differs from fits. An undescribed route must answer 404 or 405.
 func (d *Document) Check(t testing.TB, e *Exchange, fits bool) {
 	t.Helper()
 	input := d.find(t, e)
@@ -76,7 +75,7 @@ func (d *Document) Check(t testing.TB, e *Exchange, fits bool) {
 	d.answer(t, e, input)
 }
 
-// CheckAnswer is Check without a look at the request.
+// CheckAnswer is like Check, but does not validate the request.
 func (d *Document) CheckAnswer(t testing.TB, e *Exchange) {
 	t.Helper()
 	if input := d.find(t, e); input != nil {

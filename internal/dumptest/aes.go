@@ -7,8 +7,8 @@ import (
 	"sync"
 )
 
-// The key schedule of AES (FIPS 197, section 5.2), written out here because
-// crypto/aes keeps it to itself and the test must know what to look for.
+// This file implements the key schedule of AES (FIPS 197, section 5.2), because
+// crypto/aes does not expose it and the test must know what to look for.
 
 // expandKey returns the round keys for encryption and, in the order of the
 // equivalent inverse cipher (section 5.3.5), for decryption.

@@ -10,15 +10,15 @@ import (
 	"testing"
 )
 
-// DumpChild starts the running test binary anew with one test and one more
-// environment variable, dumps that process and searches the dump. The child prints
-// the line "ready" when it can be dumped, and ends when its standard input does. ready
-// gets what it has printed and returns what to look for. Where the child skips or no
-// dump can be taken, the test is skipped.
+// DumpChild runs one test of the current test binary in a child process, with the additional
+// environment variable env. It then dumps the child and searches the dump. The child must print
+// the line "ready" when it can be dumped, and exit when its standard input closes. The function
+// ready receives the child's output and returns the patterns to search for. The test is skipped if
+// the child skips or no dump can be taken.
 func DumpChild(t *testing.T, name, test, env string, ready func(io.Reader) *Patterns) Found {
 	t.Helper()
 	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+test+"$", "-test.v")
-	// As the program runs: a signal that stops a thread leaves its registers in memory.
+	// The real program also runs this way: a preemption signal would leave registers in memory.
 	child.Env = append(os.Environ(), "GODEBUG=asyncpreemptoff=1", env)
 	child.Stderr = os.Stderr
 	stdin, err := child.StdinPipe()
@@ -52,11 +52,11 @@ func DumpChild(t *testing.T, name, test, env string, ready func(io.Reader) *Patt
 	return found
 }
 
-// untilReady returns what the child prints, up to and including the line "ready".
+// untilReady returns the child's output, up to and including the line "ready".
 func untilReady(t *testing.T, child *exec.Cmd, stdout io.Reader) io.Reader {
 	t.Helper()
 	var printed strings.Builder
-	var reason string // only this is shown: other lines may tell keys
+	var reason string // only this line is shown, because others may contain keys
 	for lines := bufio.NewScanner(stdout); lines.Scan(); {
 		line := lines.Text()
 		printed.WriteString(line + "\n")

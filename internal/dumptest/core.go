@@ -11,18 +11,18 @@ import (
 	"os"
 )
 
-// Found is what a core dump holds.
+// Found is the result of searching a core dump.
 type Found struct {
 	Memory      []Count // PT_LOAD segments, and notes that are not registers
 	MemoryBytes int64
 	Segments    int
-	// Registers are those of stopped threads. Work in progress passes
-	// through registers, so they are counted and shown, not judged.
+	// Registers counts matches in the registers of the stopped threads. Work in progress passes
+	// through registers, so these matches are reported but fail no test.
 	Registers     []Count
 	RegisterBytes int64
 	Threads       int
 
-	working [][]uint64 // for each thread outside of a system call, what may be an address in its registers and on top of its stack
+	working [][]uint64 // for each thread outside a system call, the words in its registers and on top of its stack
 }
 
 // Note types of a Linux core file that hold registers (elf.h).
@@ -80,8 +80,8 @@ func scanCore(file io.ReaderAt, p *Patterns) (Found, error) {
 	return found, nil
 }
 
-// scanSegment insists on every byte: a dump cut short by a full disk must not
-// pass for a clean one.
+// scanSegment searches one segment, and fails if any byte is missing. A dump cut short by a
+// full disk must not pass for a clean one.
 func scanSegment(prog *elf.Prog, memory *Scan) error {
 	before := memory.Bytes()
 	if err := memory.Range(prog.Vaddr, prog.Open()); err != nil {
@@ -139,8 +139,8 @@ func isRegisters(kind uint32) bool {
 
 func roundUp4(n uint64) uint64 { return (n + 3) &^ 3 }
 
-// Around returns a hex dump of the memory around an address of a core file,
-// for whoever has to find out how something came to be there.
+// Around returns a hex dump of the n bytes before and after an address in a core file. It helps
+// to find the origin of a match.
 func Around(path string, addr uint64, n int) (string, error) {
 	core, err := elf.Open(path)
 	if err != nil {

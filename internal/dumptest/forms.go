@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// AddForms puts the other ways to write an ASCII marker into p, each under a
-// class of its own: UTF-16, JSON \u escapes, hex and base64. The marker must
-// be long enough for six base64 letters to be no accident: 8 bytes.
+// AddForms adds other encodings of an ASCII marker to p, each as a class of its own: UTF-16,
+// JSON \u escapes, hex and base64. The marker needs at least 8 bytes, so that a match of its
+// base64 form is no accident.
 func AddForms(p *Patterns, what string, marker []byte) {
 	var le, be, lower, upper []byte
 	for _, b := range marker {
@@ -38,8 +38,8 @@ func addHex(p *Patterns, what string, b []byte) {
 	p.Add(inHex, []byte(strings.ToUpper(text)))
 }
 
-// base64Core returns the letters that stand for b alone when phase bytes of
-// something else come before it and anything may follow.
+// base64Core returns the base64 characters that depend only on b, when phase other bytes
+// precede b and any bytes follow it.
 func base64Core(b []byte, phase int) []byte {
 	text := base64.StdEncoding.EncodeToString(append(make([]byte, phase), b...))
 	from := (phase*8 + 5) / 6
@@ -53,9 +53,8 @@ type Key struct {
 	Bytes []byte
 }
 
-// AddKeys puts the keys into p: raw, in hex, and as what AES makes of a key of
-// 16 or 32 bytes (round keys of both directions, and the GHASH key, which
-// stands for the key in AES-GCM).
+// AddKeys adds the keys to p, raw and in hex. For a key of 16 or 32 bytes it also adds the
+// AES round keys of both directions, and the GHASH key that AES-GCM derives.
 func AddKeys(p *Patterns, keys []Key) {
 	raw := p.Class("raw key", Window)
 	inHex := p.Class("key in hex", 16)

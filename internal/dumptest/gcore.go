@@ -15,11 +15,10 @@ import (
 // ErrNoRights means that this machine or user may not dump the process.
 var ErrNoRights = errors.New("may not attach to the process")
 
-// Dump writes a core file of the process into dir and returns its path. The
-// process stands still while gdb copies its memory. Regions that ask to be
-// left out of dumps (MADV_DONTDUMP) are taken too: the test is about an
-// attacker, and secretmem must not need the flag. What cannot be read at all,
-// secretmem above all, is missing from the file, and so are empty pages.
+// Dump writes a core file of the process into dir and returns its path. The process is stopped
+// while gdb copies its memory. Regions marked MADV_DONTDUMP are included, because an attacker would
+// include them, and secretmem must not depend on the flag. The file lacks unreadable regions, such
+// as secretmem, and empty pages.
 func Dump(ctx context.Context, pid int, dir, name string) (string, error) {
 	prefix := filepath.Join(dir, name)
 	out, err := exec.CommandContext(ctx, "gcore", "-a", "-o", prefix, strconv.Itoa(pid)).CombinedOutput()
@@ -39,8 +38,8 @@ func firstLine(out []byte) string {
 }
 
 // FindAESKeys runs aeskeyfind (Halderman et al., Lest we remember, 2008) over
-// a core file. It recognises key schedules of AES-128 and AES-256, whoever made
-// them, so it also finds keys that the test does not know.
+// a core file. It recognises any key schedule of AES-128 or AES-256, so it also
+// finds keys that the test does not know.
 func FindAESKeys(ctx context.Context, core string) ([][]byte, error) {
 	out, err := exec.CommandContext(ctx, "aeskeyfind", "-q", core).Output()
 	if err != nil {

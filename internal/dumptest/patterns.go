@@ -1,11 +1,9 @@
-// Package dumptest looks for values and keys in the memory of a running node:
-// it takes core dumps from outside, as root would, and searches them. It is
-// test-only, and it knows what must not be found because the test put it
-// there.
+// Package dumptest searches the memory of a running node for values and keys. It takes core
+// dumps from outside, as root would. It is used only by tests.
 //
-// The search is by windows: every 8-byte piece of every pattern is looked up
-// at every byte of the dump, so a piece of a name left over in a buffer counts
-// like the whole of it.
+// A test adds the values and keys that it has planted to a [Patterns], takes a [Dump], and calls
+// [ScanCore]. Every 8-byte window of every pattern is looked up at every offset of the dump, so a
+// fragment of a name in a buffer counts like the whole name.
 package dumptest
 
 import (
@@ -19,11 +17,11 @@ const Window = 8
 // Class says what kind of pattern was found, and in which form.
 type Class uint8
 
-// Patterns is a set of byte strings to search for. Add everything, then scan;
-// it may be read by many scans at a time once nothing is added any more.
+// Patterns is a set of byte strings to search for. Add all patterns before the first scan.
+// Scans may then run concurrently.
 type Patterns struct {
 	classes []class
-	starts  [1 << 16 / 64]uint64 // a bit per first two bytes; stays in the nearest cache
+	starts  [1 << 16 / 64]uint64 // one bit for each pair of first bytes; fits the L1 cache
 	filter  []uint64             // a bit per hash
 	keys    []uint64             // open addressing; 0 is free
 	values  []Class
@@ -35,8 +33,8 @@ type class struct {
 	min  int // shortest run of bytes that counts
 }
 
-// Class declares a kind of pattern. A run of matching bytes counts from min
-// bytes on, Window at least.
+// Class declares a kind of pattern. A run of matching bytes counts only if it has at least
+// min bytes, and at least Window.
 func (p *Patterns) Class(name string, min int) Class {
 	if len(p.classes) == 255 {
 		panic("dumptest: too many classes")
@@ -99,7 +97,7 @@ func (p *Patterns) grow() {
 	}
 }
 
-// find returns the place of w in the table, or the free place where it goes.
+// find returns the slot of w in the table, or the free slot where it belongs.
 func (p *Patterns) find(w uint64) (at int, found bool) {
 	mask := len(p.keys) - 1
 	at = int(w*hashFactor>>32) & mask

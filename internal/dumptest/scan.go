@@ -16,7 +16,7 @@ type Count struct {
 	Places  []Place
 }
 
-// Place is where something was found.
+// Place is the location of one match.
 type Place struct {
 	Addr  uint64
 	Bytes int
@@ -40,7 +40,7 @@ func (c Count) String() string {
 	return fmt.Sprintf("%d × %s (longest %d bytes)", c.Runs, c.Class, c.Longest)
 }
 
-// NewScan returns a scan that has seen nothing.
+// NewScan returns a new, empty scan.
 func (p *Patterns) NewScan() *Scan {
 	s := &Scan{patterns: p, counts: make([]Count, len(p.classes)), open: make([]run, len(p.classes))}
 	for i, c := range p.classes {
@@ -49,7 +49,7 @@ func (p *Patterns) NewScan() *Scan {
 	return s
 }
 
-// Counts returns what was found, one entry per class that was found at all.
+// Counts returns one entry for each class that has a match.
 func (s *Scan) Counts() []Count {
 	s.close()
 	var found []Count
@@ -115,8 +115,7 @@ func (s *Scan) bytes(addr uint64, b []byte) {
 	}
 }
 
-// zeros counts the zero words that b begins with, in bytes: most of a dump is
-// empty.
+// zeros returns the number of bytes in the zero words at the start of b. Most of a dump is empty.
 func zeros(b []byte) int {
 	n := 0
 	for n+8 <= len(b) && binary.LittleEndian.Uint64(b[n:]) == 0 {
@@ -125,7 +124,7 @@ func zeros(b []byte) int {
 	return n
 }
 
-// hit takes a window found at an address. Windows that overlap make one run.
+// hit records a window found at an address. Overlapping windows form one run.
 func (s *Scan) hit(c Class, at uint64) {
 	r := &s.open[c]
 	if r.from != r.to && at >= r.from && at < r.to {

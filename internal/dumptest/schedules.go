@@ -7,10 +7,9 @@ import (
 	"io"
 )
 
-// FindSchedules returns the keys of all whole AES-128 and AES-256 key
-// schedules for encryption in the memory of a core file, whoever made them.
-// It does what aeskeyfind does for memory without bit errors, at the speed of
-// reading, and where that is not installed; words may be in either byte order.
+// FindSchedules returns the keys of all complete AES-128 and AES-256 encryption schedules in
+// the memory of a core file, in either byte order. It is a faster substitute for aeskeyfind that
+// needs no installed program, but tolerates no bit errors.
 func FindSchedules(path string) ([][]byte, error) {
 	finder := scheduleFinder{box: sbox(), seen: map[string]bool{}}
 	err := eachSegment(path, func(r io.Reader) error { return inChunks(r, maxSchedule-4, finder.search) })
@@ -25,7 +24,7 @@ type scheduleFinder struct {
 	keys [][]byte
 }
 
-// search looks at every aligned word that has room for a schedule behind it.
+// search checks every aligned offset at which a schedule would fit into b.
 func (f *scheduleFinder) search(b []byte) {
 	for at := 0; at+176 <= len(b); at += 4 {
 		if at+8 <= len(b) && binary.LittleEndian.Uint64(b[at:]) == 0 {
@@ -37,8 +36,8 @@ func (f *scheduleFinder) search(b []byte) {
 	}
 }
 
-// look tries both byte orders where one byte of the first word after the key
-// fits: that spares most of the work.
+// look calls try for each byte order in which one byte of the first word after the key
+// matches. This cheap test saves most of the work.
 func (f *scheduleFinder) look(b []byte, nk, size int) {
 	if len(b) < size {
 		return
@@ -52,7 +51,7 @@ func (f *scheduleFinder) look(b []byte, nk, size int) {
 	}
 }
 
-// try checks one word of the schedule, and all of it if that fits.
+// try checks one word of the schedule and, if it matches, the whole schedule.
 func (f *scheduleFinder) try(b []byte, nk int, order binary.ByteOrder) {
 	last := order.Uint32(b[4*(nk-1):])
 	if order.Uint32(b[4*nk:]) != order.Uint32(b)^subWord(f.box, last<<8|last>>24)^0x01000000 {
@@ -90,8 +89,8 @@ func eachSegment(path string, visit func(r io.Reader) error) error {
 	return nil
 }
 
-// inChunks calls visit for pieces of what r holds; each begins with the last
-// keep bytes of the one before.
+// inChunks calls visit for successive chunks of r. Each chunk begins with the last keep bytes
+// of the previous one.
 func inChunks(r io.Reader, keep int, visit func([]byte)) error {
 	buf := make([]byte, keep+chunkBytes)
 	kept := 0

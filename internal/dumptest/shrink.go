@@ -10,13 +10,13 @@ import (
 	"os"
 )
 
-// Most of a dump of a Go process is address space that nobody has touched:
-// over a gigabyte. It is read once, and what is left is searched.
+// A dump of a Go process has over a gigabyte of untouched address space. shrink reads it once
+// and removes it, so that the searches cover only the rest.
 
 const (
 	pageBytes = 4096
-	// gapPages is how many empty pages end a segment. Fewer stay in it, and so
-	// does the first of them: a pattern may end in its zeros.
+	// gapPages is how many empty pages in a row end a segment. A shorter gap stays in the segment.
+	// So does the first page of any gap, because a pattern may end in its zeros.
 	gapPages = 16
 )
 
@@ -52,7 +52,7 @@ func shrink(path string) error {
 	return os.Rename(smaller, path)
 }
 
-// touched appends the pieces of a segment that hold anything.
+// touched appends the pieces of a segment that are not empty.
 func touched(pieces []piece, prog *elf.Prog) ([]piece, error) {
 	var empty [pageBytes]byte
 	buf := make([]byte, 256*pageBytes)
@@ -96,7 +96,7 @@ func writeCore(path string, core *elf.File, pieces []piece) error {
 		return err
 	}
 	defer out.Close()
-	if core.Class != elf.ELFCLASS64 || len(pieces) >= 0xffff { // then the count would stand elsewhere
+	if core.Class != elf.ELFCLASS64 || len(pieces) >= 0xffff { // ELF stores a larger count elsewhere
 		return fmt.Errorf("write core: %v with %d segments", core.Class, len(pieces))
 	}
 	header := elf.Header64{Type: uint16(core.Type), Machine: uint16(core.Machine), Version: uint32(core.Version),

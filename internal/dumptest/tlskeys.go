@@ -12,10 +12,9 @@ import (
 	"strings"
 )
 
-// TLSKeys derives the AES keys of TLS 1.3 connections from the key log of
-// their client (RFC 8446, section 7.3; the log is the one of NSS). TLS keys
-// are on the heap and not defended: SECURITY.md says so. To tell them from
-// keys that must not be there, the test has to know them.
+// TLSKeys derives the AES keys of TLS 1.3 connections from their client's key log, in the format
+// of NSS (RFC 8446, section 7.3). TLS keys are on the heap and not defended (see SECURITY.md).
+// The test needs them to tell them apart from keys that must not be in a dump.
 func TLSKeys(log io.Reader) ([][]byte, error) {
 	var keys [][]byte
 	lines := bufio.NewScanner(log)

@@ -5,19 +5,18 @@ import (
 	"encoding/binary"
 )
 
-// A record of TLS stands in ordinary memory in clear from when crypto/tls has
-// copied it until it has sealed it, some microseconds. A dump that catches one
-// must be told from one that shows what was left behind. A thread that copies
-// or seals has the address in a register, or on top of its stack where it calls
-// another function; what was left behind is nobody's work any more.
+// A TLS record is plaintext in ordinary memory for some microseconds, between the moments when
+// crypto/tls copies and encrypts it. A test must tell a dump that catches this from one that shows
+// a leak. A thread that copies or encrypts has the record's address in a register, or on top of
+// its stack if it has called another function. No thread has the address of a leaked record.
 
 // The registers in NT_PRSTATUS (struct elf_prstatus in linux/elfcore.h).
 const (
 	registersAt = 112 // bytes
 	wordBytes   = 8
 
-	// Of x86-64 (struct user_regs_struct). On other machines no thread is at
-	// work, and nothing is excused.
+	// These are for x86-64 (struct user_regs_struct). On other machines no thread counts as
+	// working, so every match counts as a leak.
 	syscallRegister = 15 // orig_rax, -1 outside of a system call
 	stackRegister   = 19
 	allRegisters    = 27
@@ -27,7 +26,7 @@ const (
 // crypto/tls and what it calls.
 const topOfStack = 4 << 10
 
-// addThread takes the registers of a thread, unless it waits in a system call.
+// addThread records the registers of a thread, unless it is in a system call.
 func (f *Found) addThread(status []byte, order binary.ByteOrder) {
 	if len(status) < registersAt+allRegisters*wordBytes {
 		return
@@ -38,7 +37,7 @@ func (f *Found) addThread(status []byte, order binary.ByteOrder) {
 	}
 }
 
-// readStacks adds what is on top of the stacks of the threads at work.
+// readStacks adds the words on top of each working thread's stack to f.working.
 func (f *Found) readStacks(core *elf.File) {
 	if core.Machine != elf.EM_X86_64 {
 		f.working = nil
@@ -67,9 +66,8 @@ func words(b []byte, order binary.ByteOrder) []uint64 {
 // recordBytes is the longest record of TLS 1.3 (RFC 8446, 5.2).
 const recordBytes = 5 + 16<<10 + 256
 
-// LeftBehind returns how many places of c, found in memory, no thread was
-// working on, and in how many records they stand. Each thread has one record in
-// clear at most.
+// LeftBehind returns how many matches of c no thread was working on, and how many TLS records
+// these matches span. A thread works on at most one plaintext record.
 func (f *Found) LeftBehind(c Count) (places, records int) {
 	left := c.Places
 	for _, addresses := range f.working {
@@ -81,7 +79,7 @@ func (f *Found) LeftBehind(c Count) (places, records int) {
 		}
 		left = best
 	}
-	more := c.Runs - len(c.Places) // too many to be remembered
+	more := c.Runs - len(c.Places) // matches beyond maxPlaces
 	for from, i := uint64(0), 0; i < len(left); i++ {
 		if i == 0 || left[i].Addr >= from+recordBytes {
 			from = left[i].Addr
@@ -91,8 +89,8 @@ func (f *Found) LeftBehind(c Count) (places, records int) {
 	return len(left) + more, records + more
 }
 
-// outside returns the places that are in no record which holds address and the
-// first place near it.
+// outside returns the places outside the TLS record that a thread with this address may be working
+// on. That record is taken to begin at the first place near the address.
 func outside(places []Place, address uint64) (rest []Place) {
 	var from uint64
 	for _, place := range places {

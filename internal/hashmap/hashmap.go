@@ -16,8 +16,8 @@ const Tables = 256
 
 const bucketSlots = 8 // one cache line
 
-// Map is a map from hashes to bytes. The zero Map is empty. Get and Prefetch may be called from
-// anywhere at any time. The other methods need the caller's lock.
+// Map is a map from hashes to bytes. The zero Map is empty. Get and Prefetch are safe for
+// concurrent use with any method. The caller must serialize the other methods.
 type Map struct {
 	// MaxBytes bounds the memory of the tables; 0 means no bound. In a full map, a new entry
 	// replaces an old one.
@@ -93,7 +93,8 @@ func (m *Map) Swap(key uint64, value byte) (old byte, found bool) {
 	return old, found
 }
 
-// grow returns table i, with room for another entry unless it has reached its bound.
+// grow returns table i, enlarged if it needs space for another entry. full reports that the table
+// needs space but has reached its bound.
 func (m *Map) grow(i int) (t *table, full bool) {
 	buckets := 0
 	if t = m.tables[i].Load(); t != nil {

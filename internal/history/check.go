@@ -12,11 +12,11 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// Bounds are what a history is checked with.
+// Bounds are the parameters of a check.
 type Bounds struct {
-	// Lease is how old an answer by lease may be, by the clock of the history.
+	// Lease is how stale a read by lease may be, on the history's clock.
 	Lease time.Duration
-	// Patience is how long to look for an order for one subject. 0: a minute.
+	// Patience is the timeout of the search for one subject. The default is one minute.
 	Patience time.Duration
 }
 
@@ -29,11 +29,10 @@ type Fault struct {
 
 func (f Fault) String() string { return fmt.Sprintf("subject %d, %v: %s", f.Subject, f.Model, f.What) }
 
-// Check returns what no order of the operations explains, by subject and
-// model. An operation that is malformed is a fault too, and so is a search that
-// came to no end.
+// Check returns a fault for each subject whose operations no order explains. A malformed
+// operation and a search that times out are faults too.
 //
-// Each version must be written once, and no subject be absent again.
+// Each version must be written only once, and no write may make a subject absent again.
 func Check(ops []Operation, b Bounds) (faults []Fault) {
 	if b.Patience == 0 {
 		b.Patience = time.Minute
@@ -67,7 +66,7 @@ func tell(ops []Operation) string {
 	return text.String()
 }
 
-// malformed tells what is no history at all.
+// malformed describes the first invalid operation, or returns "".
 func malformed(ops []Operation) string {
 	written := make(map[State]bool)
 	for _, op := range ops {
@@ -94,8 +93,8 @@ func malformed(ops []Operation) string {
 	return ""
 }
 
-// check looks for an order of the operations that count for a model, and names
-// the first read after which there is none any more.
+// check searches an order of the operations that the model covers, and returns "" if it finds
+// one. Otherwise it names the first read that no order explains.
 func (m Model) check(ops []Operation, b Bounds) string {
 	steps := m.steps(ops, b)
 	switch decide(steps, b.Patience) {
@@ -120,8 +119,8 @@ func (m Model) check(ops []Operation, b Bounds) string {
 	return fmt.Sprintf("nothing explains %v", ops[reads[n-1].Input.(step).op])
 }
 
-// steps returns the operations that count for a model, each with the time in
-// which it must have taken place.
+// steps returns the operations that the model covers, each with the interval in which it must
+// have taken effect.
 func (m Model) steps(ops []Operation, b Bounds) []porcupine.Operation {
 	var steps []porcupine.Operation
 	known := knownOf(ops)
@@ -139,22 +138,22 @@ func (m Model) steps(ops []Operation, b Bounds) []porcupine.Operation {
 		case m == Lease && op.Verb == LeaseRead:
 			s.need = known.needed(op)
 			call -= b.Lease
-			if known.erased < op.Call { // for good: a read that begins later takes place later
+			if known.erased < op.Call { // a read that begins after an acknowledged erasure takes effect after it
 				call = max(call, known.erased+1)
 			}
 		default:
 			continue
 		}
 		if s.state == Gone && s.need > 0 {
-			s.state = Erased // absent is before every write
+			s.state = Erased // the read must see a write, so the subject was not absent
 		}
 		steps = append(steps, porcupine.Operation{Input: s, Call: int64(call), Return: int64(op.Return)})
 	}
 	return steps
 }
 
-// known is what writes were acknowledged: their indexes in ascending order, of
-// erasures only the first; those that were barriers; when the first erasure was.
+// ackedWrites sums up the acknowledged writes: their indexes in ascending order (of the erasures
+// only the first), the barriers among them, and the time when the first erasure returned.
 type known struct {
 	indexes  []uint64
 	barriers []Operation
@@ -183,9 +182,8 @@ func knownOf(ops []Operation) known {
 	return k
 }
 
-// needed returns the index of the last write that a read may not miss: because
-// it waited for it or a later one of the shard, or because it removed
-// something and had been acknowledged.
+// needed returns the index of the last write that a read must see. A read must see the writes up to
+// the index that it waited for, and every barrier that was acknowledged before its call.
 func (k known) needed(read Operation) (index uint64) {
 	i, found := slices.BinarySearch(k.indexes, read.Index)
 	if found {
@@ -201,13 +199,12 @@ func (k known) needed(read Operation) (index uint64) {
 	return index
 }
 
-// decide looks for an order of the steps.
+// decide searches an order of the steps.
 //
-// Reads that saw a subject gone saw it absent or erased. It is absent before
-// some moment and erased after a later one, so those that returned early and
-// were called early saw it absent, the others erased: of those that matter
-// (see frontier) the first few, and as many as can be, if that leaves room for
-// the others.
+// A read that saw Gone saw the subject either absent or erased. A subject is absent before some
+// moment and erased after a later one. So among the reads that matter (see frontier), the first
+// few saw it absent and the rest erased. decide tries each such split, starting with the one that
+// has the most absent reads.
 func decide(steps []porcupine.Operation, patience time.Duration) porcupine.CheckResult {
 	var rest, gone []porcupine.Operation
 	for _, o := range steps {
@@ -239,7 +236,7 @@ func decide(steps []porcupine.Operation, patience time.Duration) porcupine.Check
 	return result
 }
 
-// as returns the reads as if they had seen a state.
+// withState returns a copy of the reads in which each saw state.
 func as(state State, reads []porcupine.Operation) []porcupine.Operation {
 	reads = slices.Clone(reads)
 	for i := range reads {
@@ -250,9 +247,8 @@ func as(state State, reads []porcupine.Operation) []porcupine.Operation {
 	return reads
 }
 
-// frontier leaves out the reads of a subject that was gone which another one
-// implies: it was called later and returned earlier. What is left is in the
-// order of both.
+// frontier drops each read of Gone that is implied by another one, which was called later and
+// returned earlier. The remaining reads are sorted by both call and return.
 func frontier(gone []porcupine.Operation) (kept []porcupine.Operation) {
 	slices.SortStableFunc(gone, func(x, y porcupine.Operation) int {
 		return cmp.Or(cmp.Compare(x.Return, y.Return), cmp.Compare(y.Call, x.Call))
@@ -265,17 +261,16 @@ func frontier(gone []porcupine.Operation) (kept []porcupine.Operation) {
 	return kept
 }
 
-// zone is what must be kept of the reads that saw one state.
-type zone struct{ first, last, deep int } // the one that returned first, was called last, needs most
+// zone holds the positions of the three reads of one state that thin keeps.
+type zone struct{ first, last, deep int } // the earliest return, the latest call, the highest needed index
 
-// thin leaves out what makes no difference and would only lengthen the search.
+// thin drops the steps that cannot change the verdict and would only lengthen the search.
 //
-// Whatever is seen held from one moment on to another one, once: versions are
-// written once, absent is the first state and erased the last. So of all reads
-// that saw it, the one that returned first bounds its beginning, the one that
-// was called last bounds its end, and the one that needs the highest index says
-// what must have come before it (Gibbons and Korach, "Testing shared memories",
-// 1997). An unanswered write of what nobody saw need not have taken place.
+// Each state holds during a single interval, because versions are written once, absent is the first
+// state and erased the last. So of all reads that saw a state, the one that returned first bounds
+// its beginning, the one that was called last bounds its end, and the one that needs the highest
+// index says which writes must precede it (Gibbons and Korach, "Testing shared memories", 1997).
+// An unanswered write of a state that nobody saw need not have taken effect.
 func thin(steps []porcupine.Operation) []porcupine.Operation {
 	zones := make(map[State]zone)
 	relied := map[State]bool{Erased: true}

@@ -6,8 +6,9 @@
 // of read: [Register] for linearizable reads, [Lease] for reads under a lease.
 // Porcupine looks for an order of the operations that explains the answers.
 //
-// A History is safe for concurrent use. Nothing here knows a node, a network or
-// a value: simulations and real nodes use it alike.
+// Take the times of each operation from [History.Now], record it with [History.Add], and call
+// [History.Check] at the end. A History is safe for concurrent use. The package knows nothing of
+// nodes, networks or values, so simulations and tests with real nodes both use it.
 package history
 
 import (
@@ -17,16 +18,16 @@ import (
 	"time"
 )
 
-// State is what a subject was made or seen to be: one of those below, or the
-// version that one write gave it.
+// State is the state that an operation wrote or saw: one of the constants below, or the
+// version that one write created.
 type State uint64
 
 const (
-	// Absent is what every subject is at first, and never again.
+	// Absent is the initial state of every subject. A subject never returns to it.
 	Absent State = 0
-	// Gone is seen, never written: absent or erased, the answer does not tell.
+	// Gone is a read's result that means absent or erased. It is never written.
 	Gone State = math.MaxUint64 - 1
-	// Erased is for good.
+	// Erased is the final state.
 	Erased State = math.MaxUint64
 )
 
@@ -54,14 +55,12 @@ const (
 	LeaseRead
 )
 
-// Never is the Return of an operation without an answer: it may have taken
-// place, or take place later, or not at all. A write of which it is known that
-// it did not take place has no operation.
+// Never is the Return of an operation without an answer. Such an operation may have taken effect,
+// may do so later, or never. Do not record a write that is known to have had no effect.
 const Never time.Duration = math.MaxInt64
 
-// Operation is one thing a client did to a subject. Call and Return are
-// moments by the clock of the history: before the request was sent, after its
-// answer came.
+// Operation is one request of a client about a subject. Call is a time before the request was
+// sent, and Return a time after its answer came, both on the history's clock.
 type Operation struct {
 	Subject int
 	Verb    Verb
@@ -69,17 +68,16 @@ type Operation struct {
 	Call    time.Duration
 	Return  time.Duration
 
-	// Index of a write is its index in the log of the subject's shard, of a read
-	// that which it was told to wait for. 0: none. All those of a subject are of
-	// one generation.
+	// Index is a write's index in the log of the subject's shard, or the index that a read was told
+	// to wait for. 0 means none. All indexes of a subject must belong to one generation.
 	Index uint64
-	// Swap makes a write one that was to take place only upon From.
+	// Swap makes the write conditional: it takes effect only if the state is From.
 	Swap bool
 	From State
-	// Barrier says that a write acknowledged that what it replaced is served no
-	// more: the removal of a field, say. It has an Index. Erasures need no word.
+	// Barrier marks a write whose acknowledgement promises that the old state is no longer served,
+	// such as the removal of a field. It needs an Index. Erasures are always barriers, without this flag.
 	Barrier bool
-	// Note is for people: who asked whom, and what was the answer.
+	// Note is free text for failure reports, such as the node and its answer.
 	Note string
 }
 
@@ -106,17 +104,17 @@ func (o Operation) String() string {
 type History struct {
 	clock func() time.Duration
 
-	mu   sync.Mutex // what follows
+	mu   sync.Mutex // guards the fields below
 	last time.Duration
 	ops  []Operation
 }
 
-// New returns an empty history. The clock tells the time since any fixed
-// moment; it never goes back, and may stand still.
+// New returns an empty history. clock returns the time since any fixed moment. It may stand still,
+// but must never go back.
 func New(clock func() time.Duration) *History { return &History{clock: clock} }
 
-// Now returns the next moment. No two are equal, even while the clock stands
-// still, as a simulation's does: the order of what happened counts.
+// Now returns the current time. Its results strictly increase even while the clock stands still,
+// as a simulation's does, so they preserve the order of events.
 func (h *History) Now() time.Duration {
 	now := h.clock()
 	h.mu.Lock()
@@ -125,19 +123,19 @@ func (h *History) Now() time.Duration {
 	return h.last
 }
 
-// Add notes an operation.
+// Add records an operation.
 func (h *History) Add(op Operation) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.ops = append(h.ops, op)
 }
 
-// Operations returns what was noted so far.
+// Operations returns the operations recorded so far.
 func (h *History) Operations() []Operation {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return append([]Operation(nil), h.ops...)
 }
 
-// Check checks what was noted so far: see [Check].
+// Check checks the operations recorded so far. See [Check].
 func (h *History) Check(b Bounds) []Fault { return Check(h.Operations(), b) }

@@ -7,17 +7,16 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// Model is what the operations of a subject are held against.
+// Model is a consistency model against which a subject's operations are checked.
 type Model uint8
 
 const (
 	// Register explains writes and linearizable reads: each takes place at one
 	// moment between its call and its return.
 	Register Model = 1 + iota
-	// Lease explains writes and reads by lease. Such a read may show what held at
-	// most Bounds.Lease before it was called, but nothing from before a write that
-	// it was told to wait for, nor from before an erasure that had been
-	// acknowledged.
+	// Lease explains writes and reads by lease. Such a read may show a state from up to
+	// Bounds.Lease before its call. It must still see the write that it was told to wait for,
+	// and any erasure that had been acknowledged.
 	Lease
 )
 
@@ -25,28 +24,27 @@ func (m Model) String() string { return map[Model]string{Register: "register", L
 
 // step is an operation as the sequential register sees it.
 type step struct {
-	write, known bool // known: its outcome
+	write, known bool // known: the write was acknowledged
 	swap         bool
 	from, state  State
 	index        uint64 // of a write; 0: unknown
 	need         uint64 // a read must see the write of this index
-	reads        int    // how many reads saw what this writes
-	op           int    // which operation it stands for
+	reads        int    // how many reads saw the state that this step writes
+	op           int    // position among the subject's operations
 }
 
 // register is the state of the sequential object.
 type register struct {
 	state State
 	index uint64 // the highest of its writes so far
-	owed  int    // reads that saw the state and are still to come
+	owed  int    // reads of the state that have not been ordered yet
 }
 
-// take is what a step does to the register, and whether it can have been
-// answered as it was.
+// apply returns the register after a step, and whether the step's answer is possible.
 //
-// A state does not come back, so nothing may replace it while reads of it are to
-// come. It would turn out anyway, but only once the search arrives at
-// the end of such a read, with everything in between to be tried in any order.
+// A state never returns, so no write may replace it while reads of it remain. The search would
+// find that out anyway, but only at the end of such a read, after trying every order of the
+// steps in between.
 func (r register) take(s step) (register, bool) {
 	switch {
 	case s.write && s.known:
@@ -66,13 +64,12 @@ func (r register) take(s step) (register, bool) {
 	return r, fits
 }
 
-// allows reports whether a write takes place.
+// allows reports whether a write would take effect.
 func (r register) allows(s step) bool {
 	return (r.state != Erased || s.state == Erased) && (!s.swap || r.state == s.from)
 }
 
-// becomes returns what a write makes of the register, and whether nobody is to
-// see what was there before.
+// afterWrite returns the register after a write, and whether no read of the replaced state remains.
 func (r register) becomes(s step) (register, bool) {
 	if r.state == s.state {
 		return r, true
@@ -80,8 +77,8 @@ func (r register) becomes(s step) (register, bool) {
 	return register{s.state, r.index, s.reads}, r.owed == 0
 }
 
-// sequential returns the register, with every step told how many reads there are
-// of what it writes.
+// sequential returns Porcupine's model of the register, and a copy of the steps with the field
+// reads filled in.
 func sequential(steps []porcupine.Operation) (porcupine.Model, []porcupine.Operation) {
 	reads := make(map[State]int)
 	for _, o := range steps {

@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// Container is a control group that bounds the memory of the processes in it, as a
-// container does. It takes root.
+// Container creates a control group that limits memory as a container does, and returns the path
+// of its file cgroup.procs. It needs root.
 func Container(t testing.TB, bytes int64) (procs string) {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -26,7 +26,7 @@ func Container(t testing.TB, bytes int64) (procs string) {
 		parts := strings.SplitN(strings.TrimSpace(line), ":", 3)
 		switch {
 		case len(parts) < 3:
-		case parts[1] == "memory": // the first version
+		case parts[1] == "memory": // cgroup v1
 			folder, limit = "/sys/fs/cgroup/memory"+parts[2], "memory.limit_in_bytes"
 		case parts[0] == "0" && folder == "":
 			folder = "/sys/fs/cgroup" + parts[2]

@@ -12,20 +12,18 @@ import (
 	"testing"
 )
 
-// Disk is a small file system of its own that a node has its folder on. It can
-// be full, and it can stand still: whoever writes to it or syncs it waits, in
-// the kernel, and can't even be killed.
+// Disk is a small file system that holds one node's folder. A test can fill it or freeze it.
+// A process that writes to or syncs a frozen disk blocks in the kernel, and cannot even be killed.
 type Disk struct {
 	t      testing.TB
 	folder string
 }
 
-// diskSize is more than a node wants to see free. The file behind the disk takes
-// only what is written.
+// diskSize exceeds the free space that a node requires. The image file is sparse.
 const diskSize = 512 << 20
 
-// NewDisk makes a disk for a node that has no folder yet. The test is skipped
-// where that can't be.
+// NewDisk creates a disk for a node that has no folder yet. It skips the test if that is not
+// possible here.
 func (n *Node) NewDisk() *Disk {
 	t := n.fleet.t
 	t.Helper()
@@ -56,8 +54,8 @@ func (n *Node) NewDisk() *Disk {
 	return d
 }
 
-// Freeze has the disk stand still until Thaw, or for half a minute: should the
-// test be killed, something else must let its nodes end.
+// Freeze blocks writes to the disk until Thaw, or for at most 30 seconds. The limit lets the
+// nodes exit even if the test is killed.
 func (d *Disk) Freeze() {
 	d.t.Helper()
 	const bounded = `fsfreeze -f "$0" && { { sleep 30; fsfreeze -u "$0"; } >/dev/null 2>&1 & }`
@@ -69,10 +67,10 @@ func (d *Disk) Freeze() {
 	d.t.Cleanup(d.Thaw) // before the node is ended
 }
 
-// Thaw has it go on.
+// Thaw undoes Freeze.
 func (d *Disk) Thaw() { exec.Command("fsfreeze", "-u", d.folder).Run() } //nolint:errcheck // it may go already
 
-// Fill leaves no room on the disk.
+// Fill uses up all free space on the disk.
 func (d *Disk) Fill() {
 	d.t.Helper()
 	f, err := os.Create(d.filler())
@@ -102,7 +100,7 @@ func (d *Disk) Empty() {
 
 func (d *Disk) filler() string { return filepath.Join(d.folder, "filler") }
 
-// Free returns how much room there is.
+// Free returns the free space in bytes.
 func (d *Disk) Free() (bytes uint64) {
 	d.t.Helper()
 	var s syscall.Statfs_t

@@ -1,10 +1,11 @@
-// Package hosts lets tests run a cluster as its users do: real processes of the
-// real program, each with its folder and its configuration file, on loopback or
-// on hosts of their own in network namespaces, with connections that get cut,
-// processes that are killed or paused, and disks that are full or stand still.
-// A room of test helpers: nothing of the product imports it.
+// Package hosts lets tests run a cluster as its users do: as processes of the real program, each
+// with its own folder and configuration file. Tests can cut connections, kill or pause processes,
+// and fill or freeze disks. Only tests import this package.
 //
-// Namespaces take root and the program ip; tests that want them are skipped
-// with the reason where either is missing. Everything that is made is removed
-// with the test: processes, namespaces, mounts.
+// [Build] compiles the program, and [NewFleet] creates a cluster on loopback or in the network
+// namespaces of a [Land]. [Fleet.Found] and [Fleet.Join] start its nodes. [Fleet.Work] puts them
+// under load, and [Load.Verify] checks afterwards that nothing acknowledged was lost.
+//
+// Namespaces need root and the program ip. Tests that use them are skipped if either is missing.
+// All processes, namespaces and mounts are removed when the test ends.
 package hosts

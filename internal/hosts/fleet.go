@@ -20,24 +20,24 @@ import (
 	"time"
 )
 
-// Fleet is a cluster of processes, run as its users would: by configuration
-// files, tokens in files and the command line.
+// Fleet is a cluster of processes that a test runs as a user would: with configuration
+// files, token files and the command line.
 type Fleet struct {
 	t       testing.TB
-	Program string // that nodes are started with from now on
+	Program string // the program for nodes that start from now on
 	Dir     string
-	More    string // lines for every configuration file written from now on; %s is the name
-	Memory  string // the section of that name there
-	Mode    string // of recovery
-	Shards  int    // fewer are balanced sooner; 16 is what users have
+	More    string // extra lines for configuration files written from now on; %s is the node's name
+	Memory  string // the section "memory" of those files
+	Mode    string // the setting recovery.mode
+	Shards  int    // the product's default is 16; fewer are balanced sooner
 
 	Fingerprint string // of the founder
 	founder     *Node
-	Shares      []string // all that were made
+	Shares      []string // all custodians' shares
 	place       func(name string) Place
-	console     Place // where the command line is used, and clients are
+	console     Place // where the command line and the clients run
 	operators   *http.Client
-	guide       *Guide // nil: machines are set up as tests like them
+	guide       *Guide // nil: the fleet writes its own configuration files
 
 	mu    sync.Mutex
 	nodes map[string]*Node
@@ -48,15 +48,14 @@ type Node struct {
 	fleet *Fleet
 	Name  string
 	Place Place
-	home  string // of who runs it
+	home  string // home folder of the user who runs it
 
 	mu      sync.Mutex
 	process *Process // the last one; nil: never run
 	away    bool     // clients are not sent there
 }
 
-// SendAway has clients not be sent to the node any more, as a load balancer is
-// told before a node is taken out.
+// SendAway stops sending clients to the node, like taking it out of a load balancer.
 func (n *Node) SendAway() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -70,8 +69,8 @@ func (n *Node) serves() bool {
 	return !n.away && n.process != nil && n.process.printed(ready)
 }
 
-// NewFleet makes a fleet of nodes on loopback, or on hosts of a land, none of
-// which runs yet.
+// NewFleet returns a fleet without nodes. They will run on the hosts of land, or on loopback if
+// land is nil.
 func NewFleet(t testing.TB, program string, land *Land) *Fleet {
 	t.Helper()
 	f := &Fleet{t: t, Program: program, Dir: t.TempDir(), nodes: map[string]*Node{}, Memory: "limit: 64MiB", Mode: "continuous", Shards: 4,
@@ -86,7 +85,7 @@ func NewFleet(t testing.TB, program string, land *Land) *Fleet {
 	return f
 }
 
-// tell shows how the logs of the nodes end, if the test has failed.
+// logTails logs the end of each node's output if the test has failed.
 func (f *Fleet) tell() {
 	if !f.t.Failed() {
 		return
@@ -99,8 +98,7 @@ func (f *Fleet) tell() {
 	}
 }
 
-// Node returns the node of that name. Its configuration file is written when it
-// is asked for first.
+// Node returns the node with that name. The first call writes its configuration file.
 func (f *Fleet) Node(name string) *Node {
 	f.t.Helper()
 	f.mu.Lock()
@@ -138,7 +136,7 @@ func (f *Fleet) Names() []string {
 func (n *Node) Config() string { return filepath.Join(n.home, n.Name+".yaml") }
 func (n *Node) Data() string   { return filepath.Join(n.home, n.Name) }
 
-// Configure writes the configuration file, with more lines than usual.
+// Configure writes the configuration file, and appends the lines in more.
 func (n *Node) Configure(more string) {
 	n.fleet.t.Helper()
 	tls := ""
@@ -170,7 +168,7 @@ func (n *Node) Start(joinToken string) *Process {
 	return n.start(n.Place.Command(context.Background(), n.fleet.Program, args...))
 }
 
-// start has a command be the process of the node.
+// start runs cmd as the node's process.
 func (n *Node) start(cmd *exec.Cmd) *Process {
 	n.fleet.t.Helper()
 	p := start(n.fleet.t, prepare(cmd, n.home))
@@ -180,7 +178,7 @@ func (n *Node) start(cmd *exec.Cmd) *Process {
 	return p
 }
 
-// ready is what a node prints when it answers.
+// A node prints the text ready once it serves requests.
 const (
 	ready    = "\noperator "
 	patience = 60 * time.Second
@@ -194,7 +192,7 @@ func (n *Node) Run(joinToken string) *Process {
 	return p
 }
 
-// URL is where the node's front door is.
+// URL returns the base URL of the node's API port.
 func (n *Node) URL() string {
 	if _, remote := n.Place.(*Host); remote {
 		return "https://" + n.Place.Address(API)
@@ -216,8 +214,7 @@ func (n *Node) Ready(client *http.Client) error {
 	return err
 }
 
-// prepare gives a command the environment of a user who has nothing but a
-// folder.
+// prepare runs cmd in the folder home, without the Cloakroom, XDG and GODEBUG settings of this process.
 func prepare(cmd *exec.Cmd, home string) *exec.Cmd {
 	cmd.Dir = home
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool {
@@ -227,12 +224,12 @@ func prepare(cmd *exec.Cmd, home string) *exec.Cmd {
 	return cmd
 }
 
-// Try runs the command line and returns what it said and its exit code.
+// Try runs the command line and returns its output and exit code.
 func (f *Fleet) Try(args ...string) (stdout, stderr string, code int) {
 	return f.try(f.console, f.Dir, "", args)
 }
 
-// try runs the command line at a place, as who has a folder there.
+// try runs the command line at a place, in the folder home.
 func (f *Fleet) try(at Place, home, stdin string, args []string) (stdout, stderr string, code int) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
@@ -241,7 +238,7 @@ func (f *Fleet) try(at Place, home, stdin string, args []string) (stdout, stderr
 	return run(ctx, cmd)
 }
 
-// Do runs the command line, which must succeed, and returns what it printed.
+// Do runs the command line, which must succeed, and returns its standard output.
 func (f *Fleet) Do(args ...string) string {
 	f.t.Helper()
 	stdout, stderr, code := f.Try(args...)
@@ -249,7 +246,7 @@ func (f *Fleet) Do(args ...string) string {
 	return stdout
 }
 
-// must fails the test if a command has.
+// must fails the test if code is not 0.
 func (f *Fleet) must(args []string, stdout, stderr string, code int) {
 	f.t.Helper()
 	if code != 0 {
@@ -257,8 +254,8 @@ func (f *Fleet) must(args []string, stdout, stderr string, code int) {
 	}
 }
 
-// As runs the command line with the token of a role, for a node: from the
-// console, or on a [machine] itself.
+// As runs the command line against the node with the token of a role. It runs at the
+// console, or on the node's own [machine] if it has one.
 func (n *Node) As(role string, args ...string) (stdout, stderr string, code int) {
 	if m, ok := n.Place.(machine); ok {
 		return n.fleet.try(m, n.home, "", append(args, "--token-file", n.fleet.token(role)))
@@ -274,20 +271,19 @@ func (n *Node) Do(role string, args ...string) string {
 	return stdout
 }
 
-// At returns the flags with which an operator reaches a node: its side door and
-// the token of a role, by the name of its file.
+// At returns the flags that select the node's operator port and the token file of a role.
 func (n *Node) At(role string) []string {
 	at := []string{"--addr", n.Place.Address(Operator), "--token-file", n.fleet.token(role)}
 	if n.fleet.founder == n {
-		at = append(at, "--fingerprint", n.fleet.Fingerprint) // of the others the cluster's is known then
+		at = append(at, "--fingerprint", n.fleet.Fingerprint) // the command line then knows the cluster's fingerprint for the other nodes
 	}
 	return at
 }
 
 func (f *Fleet) token(role string) string { return filepath.Join(f.Dir, role+".token") }
 
-// Found makes the first node of a cluster of a single person, and runs it. more
-// are further flags of init.
+// Found initializes and runs the first node of a single-person cluster. more holds further flags
+// for `node init`.
 func (f *Fleet) Found(name string, more ...string) *Node {
 	f.t.Helper()
 	n := f.Node(name)
@@ -317,7 +313,7 @@ func (f *Fleet) write(role, token string) {
 	}
 }
 
-// JoinToken has a node make a token to join with, and returns its file.
+// JoinToken creates a join token at a node, and returns the path of its file.
 func (f *Fleet) JoinToken(at *Node, forName string) string {
 	f.t.Helper()
 	path := filepath.Join(f.Dir, fmt.Sprintf("%s-%d.join", forName, time.Now().UnixNano()))
@@ -337,7 +333,7 @@ func (f *Fleet) Join(at *Node, names ...string) {
 	}
 }
 
-// Principal makes a principal that every node knows, and returns its token.
+// Principal creates a principal, waits until every node knows it, and returns its token.
 func (f *Fleet) Principal(at *Node, name string, flags ...string) string {
 	f.t.Helper()
 	// Workers read everybody. The first release has no budgets, and refuses the flag.
@@ -350,8 +346,7 @@ func (f *Fleet) Principal(at *Node, name string, flags ...string) string {
 	return token
 }
 
-// awaitKnown waits until every node has heard of the principal with the token:
-// one that has not answers 401.
+// awaitKnown waits until no serving node answers 401 to the token.
 func (f *Fleet) awaitKnown(token string) {
 	f.t.Helper()
 	client := f.Client()
@@ -367,9 +362,8 @@ func (f *Fleet) awaitKnown(token string) {
 	}
 }
 
-// Client makes connections from where the fleet's clients are. The nodes'
-// certificates are not looked at: the tests identify the server by
-// other means.
+// Client returns an HTTP client that connects from the fleet's console. It does not verify
+// certificates, because the tests identify the server by other means.
 func (f *Fleet) Client() *http.Client {
 	return &http.Client{Timeout: 30 * time.Second, Transport: &http.Transport{
 		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {

@@ -66,12 +66,11 @@ func ReadGuide(t testing.TB, setupPath, dailyPath string) *Guide {
 // configOf returns the configuration file for a machine.
 func (g *Guide) configOf(name string) string { return strings.ReplaceAll(g.config, first, name) }
 
-// Follow enters the orders of the guide, one after the other, and returns what
-// the last one printed.
+// Follow enters the guide's commands in order, and returns the output of the last one.
 func (f *Fleet) Follow(g *Guide) (out string) {
 	f.t.Helper()
 	for _, o := range g.Orders {
-		f.Node(o.Machine) // all are there before a program reads their names
+		f.Node(o.Machine) // create all hosts before any program reads the hosts file
 	}
 	id := ""
 	for _, o := range g.Orders {
@@ -84,7 +83,7 @@ func (f *Fleet) Follow(g *Guide) (out string) {
 			if err != nil {
 				f.t.Fatal(err)
 			}
-			f.awaitKnown(strings.TrimSpace(string(token))) // a person is slower than this
+			f.awaitKnown(strings.TrimSpace(string(token))) // a person would not type the next command this fast
 		}
 		if found := pseudonym.FindString(out); found != "" {
 			id = found
@@ -101,7 +100,7 @@ func (f *Fleet) Follow(g *Guide) (out string) {
 	return out
 }
 
-// enter enters one line on a machine, and returns what it printed.
+// enter runs one line on a machine, and returns its output.
 func (f *Fleet) enter(o Order) string {
 	f.t.Helper()
 	n, begun := f.Node(o.Machine), time.Now()
@@ -125,7 +124,7 @@ func (n *Node) shell(line string) *exec.Cmd {
 	return n.Place.Command(n.fleet.t.Context(), "env", "PATH="+filepath.Dir(n.fleet.Program)+":"+os.Getenv("PATH"), "sh", "-c", line)
 }
 
-// fetch carries the files that a line names from the first machine.
+// fetch copies the files that a line names from the first machine.
 func (n *Node) fetch(line string) {
 	n.fleet.t.Helper()
 	for _, name := range strings.Fields(line) {
@@ -141,8 +140,8 @@ func (n *Node) fetch(line string) {
 	}
 }
 
-// Told runs a command that the guide names, on the machine of a node, with the
-// token of an operator. The guide has n2 where this has another node.
+// Told runs a command from the page on daily operation on the node's machine, with an operator's
+// token. It replaces "n2" in the command with the node name of.
 func (n *Node) Told(g *Guide, command, of string) (stdout, stderr string, code int) {
 	n.fleet.t.Helper()
 	if !strings.Contains(g.daily, command) {

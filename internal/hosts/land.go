@@ -21,13 +21,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Land is a network of hosts, each a network namespace with one interface, all
-// on one bridge in a namespace of its own. Nothing of it is seen from outside,
-// so that several can stand beside each other.
+// Land is a network of hosts. Each host is a network namespace with one interface, on a bridge in
+// a namespace of its own. A Land is invisible from outside, so several can exist at once.
 type Land struct {
 	t      testing.TB
 	prefix string
-	names  string // a file: where hosts find each other's names
+	names  string // path of the hosts file that all hosts share
 	// resolver is the resolv.conf of all hosts; "": this machine's.
 	resolver string
 
@@ -35,7 +34,7 @@ type Land struct {
 	hosts map[string]*Host
 }
 
-// Host is one of them.
+// Host is one host of a [Land].
 type Host struct {
 	land *Land
 	name string
@@ -43,12 +42,10 @@ type Host struct {
 	IP   string
 }
 
-// namePrefix begins the names of all namespaces; the process that made one
-// follows.
+// namePrefix begins the name of every namespace. The id of the creating process follows it.
 const namePrefix = "cloakroom-"
 
-// NewLand makes a network without hosts. The test is skipped where that can't
-// be.
+// NewLand creates a network without hosts. It skips the test if that is not possible here.
 func NewLand(t testing.TB) *Land {
 	t.Helper()
 	if runtime.GOOS != "linux" || os.Geteuid() != 0 {
@@ -73,7 +70,7 @@ func NewLand(t testing.TB) *Land {
 	return l
 }
 
-// sweep removes what processes left behind that were killed.
+// sweep removes the namespaces of test processes that no longer exist.
 func sweep(t testing.TB) {
 	names, _ := filepath.Glob("/run/netns/" + namePrefix + "*")
 	for _, name := range names {
@@ -111,7 +108,7 @@ func (l *Land) drop(ns string) {
 	}
 }
 
-// Host returns the host of that name, made if there is none yet.
+// Host returns the host with that name, and creates it if necessary.
 func (l *Land) Host(name string) *Host {
 	l.t.Helper()
 	l.mu.Lock()
@@ -121,7 +118,7 @@ func (l *Land) Host(name string) *Host {
 	}
 	n := len(l.hosts) + 1
 	h := &Host{land: l, name: name, ns: l.prefix + name, IP: fmt.Sprintf("10.77.%d.%d", n/250, 1+n%250)}
-	l.hosts[name] = h // from here on it is removed
+	l.hosts[name] = h // from here on, the cleanup removes it
 	port := fmt.Sprintf("v%d", n)
 	l.ip("netns", "add", h.ns)
 	l.ip("-n", l.bridge(), "link", "add", port, "type", "veth", "peer", "name", "eth0", "netns", h.ns)
@@ -133,7 +130,7 @@ func (l *Land) Host(name string) *Host {
 	return h
 }
 
-// writeNames writes the file of names in place: programs that run see it.
+// writeNames rewrites the hosts file in place, so that running programs see the change.
 func (l *Land) writeNames() {
 	l.t.Helper()
 	text := "127.0.0.1 localhost\n"
@@ -145,11 +142,10 @@ func (l *Land) writeNames() {
 	}
 }
 
-// nobody is a hardware address that no interface has.
+// unusedMAC is a hardware address that no interface has.
 const nobody = "02:00:00:00:00:01"
 
-// CutOneWay has everything that one host sends to another disappear, as a
-// broken cable would have it: nobody is told. What the other sends arrives.
+// CutOneWay silently drops every packet from one host to another. The other direction still works.
 func (l *Land) CutOneWay(from, to string) {
 	l.t.Helper()
 	l.ip("-n", l.Host(from).ns, "neigh", "replace", l.Host(to).IP, "lladdr", nobody, "dev", "eth0", "nud", "permanent")
@@ -177,12 +173,12 @@ func (h *Host) Command(ctx context.Context, program string, args ...string) *exe
 	return exec.CommandContext(ctx, "ip", append([]string{"netns", "exec", h.ns, "sh", "-c", named, h.land.names, program}, args...)...)
 }
 
-// Address returns where a server of the host is.
+// Address returns the address of one of the host's ports.
 func (h *Host) Address(role Role) string {
 	return net.JoinHostPort(h.IP, map[Role]string{API: "8200", Operator: "8201", Cluster: "8202"}[role])
 }
 
-// Dial connects from the host. The address is one of IP.
+// Dial connects from the host. addr must hold an IP address, not a name.
 func (h *Host) Dial(ctx context.Context, network, addr string) (conn net.Conn, err error) {
 	err = h.inside(func() error {
 		var dial net.Dialer
@@ -201,8 +197,8 @@ func (h *Host) Listen(addr string) (l net.Listener, err error) {
 	return l, err
 }
 
-// inside calls f on a thread in the namespace of the host. A socket stays where
-// it was made.
+// inside calls f on a thread in the host's namespace. A socket stays in the namespace in which
+// it was created.
 func (h *Host) inside(f func() error) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()

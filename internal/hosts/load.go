@@ -19,15 +19,14 @@ import (
 	"time"
 )
 
-// Load is clients that work on a fleet as services behind a load balancer
-// would: each asks one node after the other, and the next one where nobody
-// listens. Each has subjects of its own, knows what it was told of them, and
-// holds every later answer against it.
+// Load is a set of clients that use a fleet like services behind a load balancer. A client sends
+// each request to a random node, and to the next if it cannot connect. Each client has its own
+// subjects, remembers the answers about them, and checks every later answer against those.
 type Load struct {
 	t      testing.TB
 	token  string
 	client *http.Client
-	nodes  func() []*Node    // that are to be asked
+	nodes  func() []*Node    // the nodes to send requests to
 	pace   time.Duration     // between two requests of a client
 	again  func(answer) bool // whether to try the next node
 
@@ -36,13 +35,13 @@ type Load struct {
 
 	mu      sync.Mutex
 	asked   int
-	failed  []string // requests that were answered with an error, or not
-	wrong   []string // answers that can't be
+	failed  []string // requests with an error or no answer
+	wrong   []string // answers that contradict earlier ones
 	slowest time.Duration
 	clients []*worker
 }
 
-// Work starts so many clients, each with a request every so often at most.
+// Work starts that many clients. Each sends at most one request per pace.
 func (f *Fleet) Work(token string, clients int, pace time.Duration, nodes func() []*Node) *Load {
 	return f.work(token, clients, pace, nodes, func(a answer) bool { return away(a.err) })
 }
@@ -67,8 +66,8 @@ func (f *Fleet) work(token string, clients int, pace time.Duration, nodes func()
 	return l
 }
 
-// Serving are the nodes that clients are sent to, for [Fleet.Work]: those that
-// run, have once said that they are ready, and were not sent away from.
+// Serving returns the nodes that clients are sent to, for [Fleet.Work]: those that
+// run, have reported ready, and have had no [Node.SendAway].
 func (f *Fleet) Serving() []*Node {
 	var nodes []*Node
 	for _, name := range f.Names() {
@@ -79,16 +78,16 @@ func (f *Fleet) Serving() []*Node {
 	return nodes
 }
 
-// Tally is what became of a load's requests.
+// Tally sums up the outcomes of a load's requests.
 type Tally struct {
 	Asked    int
-	Failed   []string // that were answered with an error, or not
+	Failed   []string // requests with an error or no answer
 	Wrong    []string // answers that contradict what was acknowledged
 	Slowest  time.Duration
 	Subjects int
 }
 
-// Tally returns what became of the requests so far.
+// Tally returns the outcomes so far.
 func (l *Load) Tally() Tally {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -101,7 +100,7 @@ func (l *Load) Tally() Tally {
 	return t
 }
 
-// Stop ends the clients, when what they asked has been answered.
+// Stop ends the clients, and waits for their running requests.
 func (l *Load) Stop() Tally {
 	select {
 	case <-l.stop:
@@ -113,9 +112,8 @@ func (l *Load) Stop() Tally {
 	return l.Tally()
 }
 
-// Verify reads every subject with the others' writes in sight, at every node
-// that runs, and returns what is not as it was acknowledged: lost, old, or back
-// after its erasure. The load must have been stopped.
+// Verify reads every subject linearizably at every node of the load. It lists the subjects that are
+// lost, stale, or back after their erasure. The load must have been stopped.
 func (l *Load) Verify() (wrong []string) {
 	for _, n := range l.nodes() {
 		for _, w := range l.clients {
@@ -127,13 +125,13 @@ func (l *Load) Verify() (wrong []string) {
 
 // subject is what a client knows of one of its subjects.
 type subject struct {
-	value  int   // the last that was acknowledged; 0: none was
-	maybe  []int // later ones, of which nobody knows
-	erased bool  // acknowledged
-	doomed bool  // erased, perhaps
+	value  int   // the last acknowledged value; 0: none
+	maybe  []int // values of writes whose outcome is unknown
+	erased bool  // an erasure was acknowledged
+	doomed bool  // an erasure was sent
 }
 
-// fits reports whether a value can be what the subject has now.
+// fits reports whether the subject may have this value now.
 func (s *subject) fits(value int) bool {
 	return !s.erased && (value == s.value && value != 0 || slices.Contains(s.maybe, value))
 }
@@ -175,7 +173,7 @@ func (w *worker) work() {
 	}
 }
 
-// step does one thing.
+// step sends one random request.
 func (w *worker) step() {
 	switch dice := w.rng.IntN(100); {
 	case dice < 15 || len(w.ids) == 0:
@@ -190,7 +188,7 @@ func (w *worker) step() {
 	}
 }
 
-// of returns what is known of a subject.
+// subjectOf returns the worker's record of a subject, and creates it if necessary.
 func (w *worker) of(id string) *subject {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -204,13 +202,13 @@ func (w *worker) write(id string) {
 	s := w.of(id)
 	w.next++
 	value := w.next
-	s.maybe = append(s.maybe, value) // before it is sent: nobody knows until it is answered
+	s.maybe = append(s.maybe, value) // the outcome is unknown until the answer comes
 	a := w.ask("PUT", "/v1/subjects/"+id, fmt.Sprintf(`{"fields":{"display_name":"v%d"}}`, value))
 	switch {
 	case a.code/100 == 2 && s.erased:
 		w.note(&w.wrong, a, "a write on a subject that was erased")
 	case a.code/100 == 2:
-		s.value = value // what has no answer may still happen
+		s.value = value // earlier unanswered writes may still take effect, so they stay in maybe
 		s.maybe = slices.DeleteFunc(s.maybe, func(v int) bool { return v == value })
 	case a.code == 409 && (s.erased || s.doomed):
 		s.erased, s.maybe = true, nil
@@ -230,15 +228,14 @@ func (w *worker) erase(id string) {
 	case a.code == 200:
 		s.erased, s.maybe = true, nil
 	case a.code == 404 && s.value == 0 && !s.erased:
-		// it never was
+		// the subject never existed
 	default:
 		w.note(&w.failed, a, "")
 	}
 }
 
-// read resolves a few subjects under a lease. What it is answered may be old,
-// as far as only this client's own writes tell, by three seconds: so only what
-// was erased, or never written, counts as wrong here.
+// read resolves a few subjects under a lease. The answer may be three seconds stale, so only an
+// erased subject counts as wrong here.
 func (w *worker) read() {
 	var ids []string
 	for range min(20, len(w.ids)) {
@@ -307,7 +304,7 @@ func (w *worker) verify(n *Node) (wrong []string) {
 	return wrong
 }
 
-// answer is what became of a request.
+// answer is the outcome of a request.
 type answer struct {
 	node, what string
 	code       int // 0: none
@@ -315,7 +312,7 @@ type answer struct {
 	err        error
 }
 
-// nothing reports whether the answer promises that nothing was done.
+// hadNoEffect reports whether the answer promises that nothing was done.
 func (a answer) nothing() bool { return a.code == 503 || a.code == 429 || a.code == 412 }
 
 func (a answer) String() string {
@@ -351,7 +348,7 @@ func (w *worker) ask(method, path, body string) (a answer) {
 	return a
 }
 
-// away reports whether nobody listened: nothing was sent.
+// dialFailed reports whether err is a failure to connect, so that nothing was sent.
 func away(err error) bool {
 	var op *net.OpError
 	return errors.As(err, &op) && op.Op == "dial"
@@ -361,12 +358,12 @@ func (w *worker) askAt(n *Node, method, path, body string, headers ...string) an
 	return n.ask(w.client, w.token, method, path, body, headers...)
 }
 
-// ask sends one request to the node's front door.
+// ask sends one request to the node's API port.
 func (n *Node) ask(client *http.Client, token, method, path, body string, headers ...string) answer {
 	return ask(client, token, n.Name, method, n.URL()+path, body, headers...)
 }
 
-// ask sends one request to one node, that is called so.
+// ask sends one request to url. node is the name to record in the answer.
 func ask(client *http.Client, token, node, method, url, body string, headers ...string) answer {
 	a := answer{node: node, what: method}
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)

@@ -15,8 +15,8 @@ import (
 // that machine.
 type machine struct{ *Host }
 
-// Address returns where a server of the machine is. Loopback addresses are
-// called by the machine's name, for they are the same on all.
+// Address returns the address of one of the machine's ports. A loopback address carries the
+// machine's name instead of 127.0.0.1, which is the same on all machines.
 func (m machine) Address(role Role) string {
 	addr := m.Host.Address(role)
 	if role == Cluster {
@@ -26,8 +26,8 @@ func (m machine) Address(role Role) string {
 	return net.JoinHostPort(m.name, port)
 }
 
-// village is the machines of a land. Its clients are each on the machine that
-// they talk to.
+// localConsole is a console whose connections start on the machine that they are for, so that
+// they reach its loopback ports.
 type village struct{ *Host }
 
 // Dial connects to the loopback interface of the machine named.
@@ -39,8 +39,8 @@ func (v village) Dial(ctx context.Context, network, addr string) (net.Conn, erro
 	return v.land.Host(name).Dial(ctx, network, net.JoinHostPort("127.0.0.1", port))
 }
 
-// NewVillage makes a fleet of machines that are set up by a guide. Everyone who
-// runs one has a folder of his own there.
+// NewVillage returns a fleet of machines that are set up by a guide. Each machine has its own
+// home folder.
 func NewVillage(t testing.TB, program string, land *Land, g *Guide) *Fleet {
 	t.Helper()
 	f := NewFleet(t, program, land)
@@ -50,7 +50,7 @@ func NewVillage(t testing.TB, program string, land *Land, g *Guide) *Fleet {
 	return f
 }
 
-// settle gives a machine its folder, and the configuration file of the guide.
+// setUp creates a machine's home folder and writes the guide's configuration file.
 func (n *Node) settle(g *Guide) {
 	n.fleet.t.Helper()
 	n.home = filepath.Join(n.fleet.Dir, n.Name)

@@ -11,9 +11,8 @@ import (
 	"time"
 )
 
-// Outage measures how long writes are not taken after something happened: it
-// has so many subjects that every shard has some, and writes them all in parallel,
-// repeating each write until it is acknowledged.
+// Outage measures how long writes fail after a fault. It has enough subjects to cover every shard,
+// writes them all in parallel, and repeats each write until it is acknowledged.
 type Outage struct {
 	fleet   *Fleet
 	token   string
@@ -22,10 +21,10 @@ type Outage struct {
 	version int
 }
 
-// outageSubjects leave a shard of sixteen out once in 500 times.
+// outageSubjects is large enough to miss one of sixteen shards only once in 500 runs.
 const outageSubjects = 144
 
-// NewOutage makes the subjects.
+// NewOutage generates the pseudonyms of the subjects.
 func (f *Fleet) NewOutage(token string, seed uint64) *Outage {
 	rng := rand.New(rand.NewPCG(seed, 2))
 	o := &Outage{fleet: f, token: token, client: f.Client()}
@@ -35,13 +34,13 @@ func (f *Fleet) NewOutage(token string, seed uint64) *Outage {
 	return o
 }
 
-// newID makes a pseudonym up.
+// newID returns a random pseudonym.
 func newID(rng *rand.Rand) string {
 	return fmt.Sprintf("%08x-%04x-4%03x-8%03x-%012x", rng.Uint32(), rng.IntN(1<<16), rng.IntN(1<<12), rng.IntN(1<<12), rng.Int64N(1<<48))
 }
 
-// Measure calls happen, then writes every subject at the nodes until it is
-// acknowledged, and returns how long each took from then on, in order.
+// Measure calls happen, then writes every subject at the nodes until the write is acknowledged.
+// It returns the sorted times from the return of happen to each acknowledgement.
 func (o *Outage) Measure(nodes []*Node, happen func()) []time.Duration {
 	o.version++
 	took := make([]time.Duration, len(o.ids))

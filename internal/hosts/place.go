@@ -12,10 +12,10 @@ import (
 	"cloakroom/internal/ports"
 )
 
-// Role is which of a node's doors an address is of.
+// Role selects one of a node's ports.
 type Role uint8
 
-// The doors of a node.
+// The ports of a node.
 const (
 	API Role = iota
 	Operator
@@ -30,8 +30,7 @@ type Place interface {
 	Dial(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
-// loopback is this machine. Each has ports of its own, that were free when they
-// were asked for.
+// loopback is a place on this machine. Each one has its own ports, which were free when first requested.
 type loopback struct {
 	t     testing.TB
 	mu    sync.Mutex

@@ -20,34 +20,34 @@ import (
 type Process struct {
 	cmd  *exec.Cmd
 	done chan struct{} // closed when it has ended
-	err  error         // after done: what Wait said
+	err  error         // the result of Wait; valid once done is closed
 
 	mu  sync.Mutex
-	out bytes.Buffer // both outputs
+	out bytes.Buffer // standard output and standard error
 }
 
-// Write takes what the process prints.
+// Write collects the output of the process.
 func (p *Process) Write(b []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.out.Write(b)
 }
 
-// Log returns what it has printed.
+// Log returns the output so far.
 func (p *Process) Log() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.out.String()
 }
 
-// printed reports whether it has printed a text.
+// printed reports whether the output contains text.
 func (p *Process) printed(text string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return bytes.Contains(p.out.Bytes(), []byte(text))
 }
 
-// start runs a command at a place, to be killed with the test.
+// start runs a command, and kills it when the test ends.
 func start(t testing.TB, cmd *exec.Cmd) *Process {
 	t.Helper()
 	p := &Process{cmd: cmd, done: make(chan struct{})}
@@ -75,25 +75,25 @@ func (p *Process) Kill() {
 func (p *Process) Pause()  { p.signal(syscall.SIGSTOP) }
 func (p *Process) Resume() { p.signal(syscall.SIGCONT) }
 
-// Terminate is SIGTERM, after which a node ends in order.
+// Terminate sends SIGTERM, which makes a node shut down cleanly.
 func (p *Process) Terminate() { p.signal(syscall.SIGTERM) }
 
-// Hangup is SIGHUP.
+// Hangup sends SIGHUP.
 func (p *Process) Hangup() { p.signal(syscall.SIGHUP) }
 
 func (p *Process) signal(s syscall.Signal) {
 	select {
-	case <-p.done: // its number may be another's now
+	case <-p.done: // its pid may have been reused
 	default:
 		p.cmd.Process.Signal(s) //nolint:errcheck // it has ended meanwhile
 	}
 }
 
-// errStays means that a process does not end.
+// errStillRunning means that a process did not exit in time.
 var errStays = errors.New("it does not end")
 
-// Stop ends the process in order (SIGTERM) and returns why it could not, or
-// with what it ended.
+// Stop sends SIGTERM and waits for the process to exit. It returns an error if the process
+// fails or outlasts the timeout.
 func (p *Process) Stop(patience time.Duration) error {
 	p.Terminate()
 	select {
@@ -104,7 +104,7 @@ func (p *Process) Stop(patience time.Duration) error {
 	}
 }
 
-// Ended returns whether it has, and its exit code then.
+// Ended reports whether the process has exited, and with which code.
 func (p *Process) Ended() (code int, ended bool) {
 	select {
 	case <-p.done:
@@ -140,8 +140,8 @@ func (p *Process) AwaitLine(t testing.TB, text string, patience time.Duration) {
 	})
 }
 
-// Await waits until a condition says nothing against it. It looks less often the
-// longer that takes: to be asked costs nodes time in which they would get there.
+// Await waits until met returns nil, and returns how long that took. It fails the test after the
+// timeout. It polls less and less often, because polling slows the nodes down.
 func Await(t testing.TB, patience time.Duration, met func() error) time.Duration {
 	t.Helper()
 	begun := time.Now()
@@ -164,7 +164,7 @@ func Await(t testing.TB, patience time.Duration, met func() error) time.Duration
 	}
 }
 
-// run runs a command to its end and returns what it printed and its exit code.
+// run runs a command to its end and returns its output and exit code.
 func run(ctx context.Context, cmd *exec.Cmd) (stdout, stderr string, code int) {
 	var out, trouble bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &trouble

@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-// Build builds the program into a folder that goes with the test, and returns its
-// path. version is what it says of itself, "" as it comes. It is built as the tests
-// are: what they had compiled is only linked then.
+// Build builds the program into a temporary folder and returns its path. version, unless "",
+// replaces the version that the program reports. The build uses the same flags as the tests, so
+// it reuses their compiled packages and only links.
 func Build(t testing.TB, version string) string {
 	t.Helper()
 	program, err := build(t.TempDir(), version)

@@ -10,10 +10,10 @@ import (
 	"testing"
 )
 
-// The commits of the releases, which today's program serves beside during an upgrade.
+// The commits of the releases that run beside the current program in upgrade tests.
 const (
-	firstRelease  = "ddb4a28" // level 0
-	secondRelease = "e43c20e" // level 1
+	firstRelease  = "ddb4a28" // cluster level 0
+	secondRelease = "e43c20e" // cluster level 1
 )
 
 // Released builds the program of the first release and returns its path. Its source

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// Resources are what the process of a node holds of the machine.
+// Resources are the system resources that a node's process holds.
 type Resources struct {
 	Threads     int
 	Descriptors int   // 0 if only root may count them
@@ -18,19 +18,18 @@ type Resources struct {
 	Goroutines  int
 }
 
-// Within reports whether a node has no more than it had, but for what comes and
-// goes by the moment.
+// Within reports whether r exceeds before by no more than the usual fluctuation.
 func (r Resources) Within(before Resources) bool {
 	const moment = 12
 	return r.Threads <= before.Threads+moment && r.Descriptors <= before.Descriptors+moment &&
 		r.Goroutines <= before.Goroutines+moment && r.Locked <= before.Locked
 }
 
-// Resources reads what the node holds, from the kernel and from its metrics.
+// Resources reads the node's resources from the kernel and from its metrics.
 func (n *Node) Resources() (r Resources, err error) {
 	folder := fmt.Sprintf("/proc/%d/", n.Process().cmd.Process.Pid)
 	open, err := os.ReadDir(folder + "fd")
-	if err != nil && !errors.Is(err, fs.ErrPermission) { // a process that can't be dumped shows them to root alone
+	if err != nil && !errors.Is(err, fs.ErrPermission) { // only root can list the descriptors of a process that is not dumpable
 		return r, err
 	}
 	r.Descriptors = len(open)

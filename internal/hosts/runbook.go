@@ -12,7 +12,7 @@ import (
 // Runbook is a page whose shell blocks begin with "# on MACHINE" or "# as PERSON".
 type Runbook struct{ blocks []*Block }
 
-// Block is one of them.
+// Block is one shell block of a [Runbook].
 type Block struct {
 	Heading string // the nearest above it
 	Actors  string // such as "n2 and n3" or "each person"

@@ -39,7 +39,7 @@ type Server struct {
 	t      testing.TB
 	host   *Host
 	debian string
-	disk   string // what differs from debian
+	disk   string // folder of the overlay on debian
 	group  string // its control group
 
 	power *Process // nil: it is off

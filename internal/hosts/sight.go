@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// page reads a page at the operators' door of the node, without the command
-// line: that takes longer to start than the node to answer, and tests look often.
+// page fetches a path from the node's operator port. It bypasses the command line, which takes
+// longer to start than the node takes to answer, because tests poll often.
 func (n *Node) page(path string) ([]byte, error) {
 	token, err := os.ReadFile(n.fleet.token("operator"))
 	if err != nil {
@@ -26,7 +26,7 @@ func (n *Node) page(path string) ([]byte, error) {
 	return a.body, nil
 }
 
-// look reads a page as JSON.
+// getJSON fetches a path from the operator port and decodes it.
 func (n *Node) look(path string, into any) error {
 	body, err := n.page(path)
 	if err != nil {
@@ -35,7 +35,7 @@ func (n *Node) look(path string, into any) error {
 	return json.Unmarshal(body, into)
 }
 
-// Group is what `shards list` says of the directory or a shard at one node.
+// Group is the entry of `shards list` for the directory or a shard.
 type Group struct {
 	Shard     int
 	Leader    string
@@ -48,7 +48,7 @@ type Group struct {
 	}
 }
 
-// Sight is what a node sees of the cluster.
+// Sight is the state of all Raft groups as one node sees it.
 type Sight struct {
 	Directory Group
 	Shards    []Group
@@ -57,7 +57,7 @@ type Sight struct {
 // groups are the directory and the shards.
 func (s *Sight) groups() []Group { return append([]Group{s.Directory}, s.Shards...) }
 
-// Sight asks a node what it sees.
+// Sight fetches the state of all Raft groups from the node.
 func (n *Node) Sight() (*Sight, error) {
 	var s Sight
 	err := n.look("/v1/sys/shards", &s)
@@ -67,7 +67,7 @@ func (n *Node) Sight() (*Sight, error) {
 	return &s, err
 }
 
-// Listed is what `nodes list` says of a node.
+// Listed is the entry of `nodes list` for one node.
 type Listed struct {
 	Name, State, Fingerprint string
 	Alive                    bool
@@ -91,8 +91,8 @@ func (n *Node) List() (map[string]Listed, error) {
 	return byName, nil
 }
 
-// Settled returns nil if, as the node sees it, every group has so many voters,
-// all of them alive and nobody else, and a leader.
+// Settled returns nil if, as the node sees it, every group has a leader and exactly that many
+// members, all of them live voters.
 func (n *Node) Settled(voters int) error {
 	s, err := n.Sight()
 	if err != nil {
@@ -116,9 +116,8 @@ func (n *Node) Settled(voters int) error {
 	return nil
 }
 
-// Balanced returns nil if, as the node sees it, replicas of shards are spread
-// over the nodes named as evenly as can be, leads so that none has more than
-// one too many or too few, and nowhere else are any.
+// Balanced returns nil if, as the node sees it, the shards' replicas and leaders are all on the
+// named nodes, and their numbers per node differ by at most one replica and two leaders.
 func (n *Node) Balanced(nodes ...string) error {
 	s, err := n.Sight()
 	if err != nil {
@@ -137,8 +136,7 @@ func (n *Node) Balanced(nodes ...string) error {
 	return fmt.Errorf("replicas %v, leads %v", replicas, leads)
 }
 
-// even reports whether the counts of all names differ by so much at most, and
-// no other name has any.
+// even reports whether the counts of the names differ by at most by, and all other counts are zero.
 func even(counts map[string]int, names []string, by int) bool {
 	least, most, all := 1<<30, 0, 0
 	for _, name := range names {

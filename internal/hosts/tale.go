@@ -15,9 +15,8 @@ import (
 	"cloakroom/internal/history"
 )
 
-// Tale is what clients at all nodes were told who worked on the same subjects
-// for a while, at both levels of reading. Each subject is a register, and has a
-// history of its own.
+// Tale is the history of clients that used the same subjects through all nodes, with both
+// linearizable reads and reads by lease. Each subject is a register with its own history.
 type Tale struct {
 	*history.History
 	client *http.Client
@@ -27,11 +26,11 @@ type Tale struct {
 	states atomic.Uint64
 
 	mu      sync.Mutex
-	strange []string // answers that belong to no history
+	strange []string // answers that the history cannot represent
 }
 
-// Tell has so many clients work on so many subjects until stop is closed, and
-// returns what they were told when what they began has ended.
+// Tell runs that many clients on that many subjects until stop is closed. It waits for their
+// running requests and returns the history.
 func (f *Fleet) Tell(token string, seed uint64, clients, subjects int, stop <-chan struct{}) *Tale {
 	begun := time.Now()
 	c := &Tale{History: history.New(func() time.Duration { return time.Since(begun) }), client: f.Client(), token: token, nodes: f.Serving}
@@ -59,7 +58,7 @@ func (f *Fleet) Tell(token string, seed uint64, clients, subjects int, stop <-ch
 	return c
 }
 
-// Histories is how many subjects have one.
+// Histories returns the number of subjects with at least one operation.
 func (c *Tale) Histories() int {
 	with := map[int]bool{}
 	for _, op := range c.Operations() {
@@ -68,7 +67,7 @@ func (c *Tale) Histories() int {
 	return len(with)
 }
 
-// Strange are the answers that make no sense.
+// Strange returns the unexpected answers, which are not part of the history.
 func (c *Tale) Strange() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -86,7 +85,7 @@ func (w *teller) step() {
 	switch dice := w.rng.IntN(200); {
 	case dice < 50:
 		w.write(n, subject)
-	case dice < 51: // about one in a history: most have a life and an end
+	case dice < 51: // about once per history, so that most subjects end erased
 		w.erase(n, subject)
 	default:
 		w.read(n, subject)
@@ -98,7 +97,7 @@ func (w *teller) write(n *Node, subject int) {
 	state := history.State(w.states.Add(1))
 	op := history.Operation{Subject: subject, Verb: history.Write, State: state, Call: w.Now()}
 	a := n.ask(w.client, w.token, "PUT", "/v1/subjects/"+w.ids[subject], fmt.Sprintf(`{"fields":{"display_name":"v%d"}}`, state))
-	if a.code == 201 { // it created it: it was absent
+	if a.code == 201 { // the write created the subject, so it was absent before
 		op.Swap, op.From = true, history.Absent
 	}
 	w.wrote(op, a)
@@ -109,7 +108,7 @@ func (w *teller) erase(n *Node, subject int) {
 	w.wrote(op, n.ask(w.client, w.token, "DELETE", "/v1/subjects/"+w.ids[subject], ""))
 }
 
-// wrote notes what a write was answered with.
+// recordWrite adds the outcome of a write to the history.
 func (w *teller) wrote(op history.Operation, a answer) {
 	op.Return, op.Note = w.Now(), a.String()
 	saw := history.Operation{Subject: op.Subject, Verb: history.Read, Call: op.Call, Return: op.Return, Note: op.Note}

@@ -1,8 +1,8 @@
 // Package idtext reads and writes the pseudonyms of a resolve, sixteen hex digits at a time. Reading and
 // writing one takes 12 ns instead of 54, which saves 3 µs on a page of 100.
 //
-// Its plain twins are [cloakroom.ParsePseudonym] and [cloakroom.Pseudonym.AppendText]. Processors
-// without SSE4.1 and builds with the tag purego use them.
+// On processors without SSE4.1 and in builds with the tag purego, it falls back to
+// [cloakroom.ParsePseudonym] and [cloakroom.Pseudonym.AppendText].
 package idtext
 
 import "cloakroom"

@@ -19,9 +19,9 @@ var notFollowed = map[string]string{
 	"check the clocks; if they are right, …":           "it takes up to an hour; package cluster tests the rewind with a fake clock",
 }
 
-// adviceIsFollowed wants each piece of advice in `health` and in a node's exit messages quoted by a
-// test, in a call of a function whose name begins with "follow". A quote counts if it fits only
-// one piece, or is all of it.
+// adviceIsFollowed requires that a test quotes each piece of advice in `health` and in a node's exit
+// messages, in a call of a function whose name begins with "follow". A quote counts if it matches
+// only one piece, or is the whole piece.
 func adviceIsFollowed(t *Tree, report func(string, int, string)) {
 	var all []advice
 	for _, f := range t.goFiles(false) {
@@ -54,7 +54,7 @@ type advice struct {
 }
 
 // adviceIn finds the advice in a file: the last argument of problem and warn, the Action beside
-// a Text, and what the functions return that are named for it.
+// a Text, and the results of the functions that are named for giving advice.
 func (t *Tree) adviceIn(f *File) (found []advice) {
 	health := f.Room == "cmd/cloakroom/health"
 	add := func(e ast.Expr) {
@@ -130,7 +130,7 @@ func isName(e ast.Expr, name string) bool {
 	return is && ident.Name == name
 }
 
-// valuesOf returns e, or all that the file assigns to it if it is a name.
+// valuesOf returns e or, if e is an identifier, all values that the file assigns to it.
 func valuesOf(f *File, e ast.Expr) (values []ast.Expr) {
 	ident, is := e.(*ast.Ident)
 	if !is {

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// eachUse calls visit for every name that f takes from a package it imports.
-// A local variable of the same name as a package is taken for the package.
+// eachUse calls visit for every name that f uses from an imported package.
+// It mistakes a local variable with a package's name for that package.
 func (t *Tree) eachUse(f *File, visit func(sel *ast.SelectorExpr, imported string)) {
 	imports := map[string]string{}
 	for _, spec := range f.AST.Imports {
@@ -31,8 +31,7 @@ func (t *Tree) eachUse(f *File, visit func(sel *ast.SelectorExpr, imported strin
 	})
 }
 
-// starters are the rooms that may start goroutines. Each such line says who
-// stops it.
+// starters are the packages that may start goroutines. Each go statement says what stops it.
 var starters = []string{
 	"securemem", "cluster/replica", "cluster/wal", "cluster/confirm", "cluster/peer", "cluster/gossip", "cluster", "node/audit", "node/audittrail", "node/api", "node/operator",
 	"node", "node/subjects", "node/admin", "node/entry",

@@ -11,12 +11,11 @@ import (
 
 const module = "cloakroom"
 
-// plan is the floor plan: the rooms, and which rooms each may import. Imports
-// go one way. "" is the root package; a name that ends in "/*" stands for
-// every room below.
+// plan lists the packages, and which packages each may import. Imports go one way. "" is the
+// root package. A name that ends in "/*" stands for every package below it.
 //
-// A room of test helpers called <room>test may import its room and whatever
-// that may. Test files are free: they bind rooms together on purpose.
+// A package of test helpers called <package>test may import its package and whatever that may
+// import. Test files may import anything, because they combine packages on purpose.
 var plan = map[string][]string{
 	"":                  {},
 	"securemem":         {""},
@@ -60,7 +59,7 @@ var plan = map[string][]string{
 	"bench/server":      {},
 	"bench/cmd":         {"bench"},
 	"bench/bareraft":    {},
-	"bench/replicas":    {"", "cluster", "cluster/*", "node/record", "securemem", "securemem/keyring"}, // three nodes without their front doors
+	"bench/replicas":    {"", "cluster", "cluster/*", "node/record", "securemem", "securemem/keyring"}, // three nodes without their API servers
 	"cmd/cloakroom":     {"", "node", "node/audit", "client", "bench", "internal/elements", "internal/people", "internal/sysapi", "internal/problem", "cmd/cloakroom/*"},
 
 	"node/internal/fold":   {},
@@ -116,7 +115,7 @@ var plan = map[string][]string{
 	"internal/dumptest":  {"", "client", "internal/people"},
 }
 
-// forAll are the rooms that every other may import.
+// forAll are the packages that every other package may import.
 var forAll = []string{"internal/actions", "internal/dates", "internal/duration", "internal/osfile", "internal/wait"}
 
 func floorPlan(t *Tree, report func(string, int, string)) {
@@ -135,7 +134,7 @@ func floorPlan(t *Tree, report func(string, int, string)) {
 	}
 }
 
-// allowedImports returns what the files of room may import.
+// allowedImports returns the packages that pkg may import, and whether the plan covers pkg.
 func allowedImports(room string) ([]string, bool) {
 	if allowed, known := plan[room]; known {
 		return allowed, true
@@ -145,7 +144,7 @@ func allowedImports(room string) ([]string, bool) {
 	return append(slices.Clone(allowed), base), known && helper
 }
 
-// helped returns the room that a room of test helpers helps: cluster/state
+// helped returns the package that a package of test helpers belongs to: cluster/state
 // for cluster/state/statetest.
 func helped(room string) (base string, helper bool) {
 	base = path.Dir(room)
@@ -159,7 +158,7 @@ func covers(allowed []string, room string) bool {
 	})
 }
 
-// roomOf returns the room of an import path of this module.
+// packageOf returns the folder of an import path, and whether the path belongs to this module.
 func roomOf(imported string) (string, bool) {
 	if imported == module {
 		return "", true
@@ -168,12 +167,12 @@ func roomOf(imported string) (string, bool) {
 }
 
 func importPath(spec *ast.ImportSpec) string {
-	imported, _ := strconv.Unquote(spec.Path.Value) // the parser took it
+	imported, _ := strconv.Unquote(spec.Path.Value) // the parser has validated it
 	return imported
 }
 
-// owners says which rooms may import a module from outside; "test" stands for
-// test files, whatever their room. What is not here may be imported nowhere.
+// owners says which packages may import each external module. "test" stands for the test files
+// of any package. No package may import a module that is not listed.
 var owners = map[string][]string{
 	"filippo.io/age":                           {"snapshot", "securemem/hybrid", "securemem/keyring", "securemem/recovery", "test"},
 	"filippo.io/edwards25519":                  {"securemem/keyring"},
@@ -187,10 +186,10 @@ var owners = map[string][]string{
 	"github.com/go-json-experiment/json":       {"node/subjects", "node/api", "node/operator", "node/record", "client", "cmd/cloakroom", "cmd/cloakroom/rows", "cmd/cloakroom/exporter"},
 	"github.com/goccy/go-yaml":                 {"cmd/cloakroom/nodefile", "cmd/cloakroom/internal/schemafile", "test"},
 	"github.com/hashicorp/go-hclog":            {"cluster/replica", "bench/bareraft"},
-	"github.com/hashicorp/memberlist":          {"cluster/gossip"}, // hints, and nobody else is to take them for more
+	"github.com/hashicorp/memberlist":          {"cluster/gossip"}, // gossip gives only hints, and no other package may rely on it
 	"github.com/jackc/pgx/v5":                  {"bench"},
 	"github.com/KimMachineGun/automemlimit":    {"node"},
-	"github.com/hashicorp/raft":                {"cluster/replica", "cluster/wal", "bench/bareraft"}, // nobody else knows how replicas agree, and what they keep; the third is what they are measured against
+	"github.com/hashicorp/raft":                {"cluster/replica", "cluster/wal", "bench/bareraft"}, // only these two know how replicas agree and what they store; bareraft is the baseline
 	"github.com/nyaruka/phonenumbers":          {"cmd/cloakroom/values"},
 	"github.com/prometheus/client_golang":      {"node/metrics", "cmd/cloakroom"},
 	"github.com/rogpeppe/go-internal":          {"test"},
@@ -231,7 +230,7 @@ func moduleOwner(t *Tree, report func(string, int, string)) {
 	}
 }
 
-// external says whether the first element of an import path is a host.
+// external reports whether the first element of an import path is a host name.
 func external(imported string) bool {
 	first, _, _ := strings.Cut(imported, "/")
 	return strings.Contains(first, ".")
@@ -246,8 +245,8 @@ func ownedModule(imported string) string {
 	return ""
 }
 
-// packageOwners says which rooms may import a package of the standard library.
-// Tests are free: some look at memory that was given back.
+// packageOwners says which packages may import certain packages of the standard library.
+// Tests are exempt, because some inspect freed memory.
 var packageOwners = map[string][]string{
 	"unsafe": {"securemem", "securemem/keyring", "internal/prefetch"}, // where state is moved into guarded memory, and to pass an address as a hint
 	"C":      {},

@@ -5,9 +5,8 @@ import (
 	"go/token"
 )
 
-// hazards lets only tests leave out remedies: a literal of the type Hazards
-// with something in it, or an assignment to one of its fields. Passing one on
-// is free.
+// hazards allows only tests to switch off safety measures. It reports a non-empty literal of the
+// type Hazards, and an assignment to one of its fields. Passing a Hazards on is allowed.
 func hazards(t *Tree, report func(string, int, string)) {
 	for _, f := range t.goFiles(false) {
 		if _, helper := helped(f.Room); helper {

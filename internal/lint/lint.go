@@ -1,9 +1,9 @@
-// Package lint holds the tree to the rules of the house: the floor plan, who
-// may use which module, what the rooms under cluster must not touch, and the
-// habits that a reader counts on. It is a room of tests: nothing imports it.
+// Package lint checks the source tree against the project's rules: which package may import
+// which package or module, what the packages under cluster must get through their Config, and
+// conventions of style. Only its own tests use it.
 //
-// It parses the files itself. A test that asked the go command would be
-// answered from the test cache, which does not know what that command read.
+// It parses the files itself. A test that ran the go command would get a stale result
+// from the test cache, which does not know which files that command read.
 package lint
 
 import (
@@ -18,7 +18,7 @@ import (
 	"strings"
 )
 
-// Tree is what the rules look at: the text files of the project.
+// Tree holds the text files of the project, which the rules check.
 type Tree struct {
 	Files []*File // by path
 	fset  *token.FileSet
@@ -46,7 +46,7 @@ func (f Finding) String() string {
 	return fmt.Sprintf("%s:%d: %s: %s", f.Path, f.Line, f.Rule, f.Message)
 }
 
-// Rule is one habit. Check calls report for each place that breaks it.
+// Rule is one convention. Check calls report for each place that breaks it.
 type Rule struct {
 	Name  string
 	Check func(t *Tree, report func(file string, line int, message string))
@@ -84,7 +84,7 @@ func Load(fsys fs.FS) (*Tree, error) {
 	return t, err
 }
 
-// load reads one file; nil for one that is not text.
+// load reads one file. It returns nil for a binary file.
 func (t *Tree) load(fsys fs.FS, name string) (*File, error) {
 	text, err := fs.ReadFile(fsys, name)
 	if err != nil {
@@ -103,7 +103,7 @@ func (t *Tree) load(fsys fs.FS, name string) (*File, error) {
 	return file, err
 }
 
-// Check returns what breaks the rules, by place.
+// Check returns the violations of the rules, sorted by file and line.
 func (t *Tree) Check(rules []Rule) []Finding {
 	var found []Finding
 	for _, rule := range rules {
@@ -128,7 +128,7 @@ func (t *Tree) goFiles(tests bool) []*File {
 	return files
 }
 
-// rooms returns the non-test files of each package folder.
+// packages returns the non-test files of each package folder.
 func (t *Tree) rooms() map[string][]*File {
 	rooms := map[string][]*File{}
 	for _, f := range t.goFiles(false) {

@@ -15,8 +15,8 @@ type required struct {
 
 func (r required) indirect() bool { return strings.HasPrefix(r.comment, "indirect") }
 
-// moduleReason holds each go.mod to three things: whoever is imported is required
-// directly, whoever is required directly is imported, and says what for.
+// moduleReason checks each go.mod: an imported module is not marked indirect, and a direct
+// requirement is imported and has a comment with its reason.
 func moduleReason(t *Tree, report func(string, int, string)) {
 	for _, f := range t.Files {
 		if path.Base(f.Path) == "go.mod" && !strings.Contains(f.Path, "testdata/") {
@@ -63,7 +63,7 @@ func (t *Tree) importedFrom(goMod string) func(module string) string {
 	}
 	return func(module string) string {
 		for imported, user := range users {
-			// golang.org/x/sys/unix is of golang.org/x/sys; a/v2 is not of a.
+			// golang.org/x/sys/unix belongs to golang.org/x/sys, but a/v2 does not belong to a.
 			rest, of := strings.CutPrefix(imported, module)
 			if of && (rest == "" || rest[0] == '/' && !versionElement(rest)) {
 				return user

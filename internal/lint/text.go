@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// The words that mark something left open are put together here, so that the
-// rule does not find itself.
+// openWords matches the markers of unfinished work. They are concatenated here, so that the
+// rule does not match its own source.
 var openWords = regexp.MustCompile(`(?i)(` + strings.Join([]string{
 	"TO" + "DO", "FIX" + "ME", "XX" + "X", "not " + "implemented", "un" + "implemented",
 }, "|") + `)`)
@@ -24,7 +24,7 @@ func leftOpen(t *Tree, report func(string, int, string)) {
 	}
 }
 
-// What belongs to one machine: folders it works in, hosts it loads from.
+// machineWords matches folders and download hosts that are specific to one machine.
 var machineWords = regexp.MustCompile(strings.Join([]string{
 	`/(wo` + `rk|fa` + `rm)/`, `/ro` + `ot/`, `/ho` + `me/[a-z]`, `/Us` + `ers/`,
 	`proxy\.gol` + `ang\.org`, `registry\.np` + `mjs\.org`, `deb\.deb` + `ian\.org`,
@@ -46,7 +46,7 @@ func formatted(t *Tree, report func(string, int, string)) {
 	}
 }
 
-// designed are the rooms with a decision in them; each says why in DESIGN.md.
+// designed lists the packages that must explain their decisions in a DESIGN.md.
 var designed = []string{
 	"securemem", "securemem/keyring", "cluster", "cluster/command", "cluster/state", "cluster/directory",
 	"cluster/replica", "cluster/wire", "cluster/confirm", "cluster/gossip", "node", "node/subjects", "node/entry", "node/admin", "node/policy", "node/audit", "node/record", "node/api", "node/operator", "bench",

@@ -6,17 +6,17 @@ import (
 	"strings"
 )
 
-// world is what a package offers that a room under cluster must get through
-// its Config: clock, network, file system, randomness, logger. That keeps
-// simulation and fault injection possible.
+// restriction lists the names of a standard package that the packages under cluster may not use.
+// They must get clock, network, file system, randomness and logger through their Config, which
+// keeps simulation and fault injection possible.
 type world struct {
-	never []string // these names, or
-	only  []string // all but these; "Err*" stands for every name that begins so
+	never []string // these names are forbidden, or
+	only  []string // all but these are; "Err*" matches every name with that prefix
 }
 
-// worldly are the packages with something of the world in them. One with no
-// lists may not be imported at all. Timers and tickers are fine: a bubble of
-// testing/synctest moves them, and contexts can't do without.
+// restricted maps standard packages to their restrictions. A package without lists may not be
+// imported at all. Timers and tickers are allowed: testing/synctest simulates them, and contexts
+// need them.
 var worldly = map[string]world{
 	"time": {never: []string{"Now", "Since", "Until", "Sleep", "After", "AfterFunc", "Tick", "LoadLocation", "Local"}},
 	"net": {never: []string{"Dial", "DialTimeout", "DialIP", "DialTCP", "DialUDP", "DialUnix", "Dialer",
@@ -40,8 +40,8 @@ var worldly = map[string]world{
 	"os/signal":    {},
 }
 
-// carriers are the files through which the bytes of a real cluster leave, onto
-// the network or the disk: what Config falls back to, and nothing else.
+// carriers are the files that connect a real cluster to the network and the disk, with the
+// names that each may use. They implement only the defaults of Config.
 var carriers = map[string][]string{
 	"cluster/peer/carrier.go":  {"Dialer", "ListenConfig", "DefaultResolver"},
 	"cluster/disk/os.go":       {"File", "O_*", "OpenFile", "ReadFile", "Rename", "Remove", "RemoveAll", "MkdirAll", "ReadDir", "Stat", "Open"},
@@ -51,7 +51,7 @@ var carriers = map[string][]string{
 // whole reports whether the package may not be imported at all.
 func (w *world) whole() bool { return w.never == nil && w.only == nil }
 
-// forbids reports whether name is one of the world's.
+// forbids reports whether name may not be used.
 func (w *world) forbids(name string) bool {
 	if w.only != nil {
 		return !listed(w.only, name)
@@ -59,7 +59,7 @@ func (w *world) forbids(name string) bool {
 	return listed(w.never, name)
 }
 
-// listed reports whether one of patterns is name, or begins it before a star.
+// listed reports whether name equals one of the patterns, or has the prefix of one that ends in a star.
 func listed(patterns []string, name string) bool {
 	return slices.ContainsFunc(patterns, func(pattern string) bool {
 		prefix, open := strings.CutSuffix(pattern, "*")

@@ -1,7 +1,6 @@
 package people
 
-// cultures are the crowd, by weight. Names are common ones, put together at
-// random.
+// cultures are picked by weight. Their names are common ones, combined at random.
 var cultures = []culture{
 	{ // german
 		weight: 12, country: "DE", dial: "49", digits: 11,

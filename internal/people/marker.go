@@ -1,11 +1,9 @@
 package people
 
-// A marked value carries an infix of 16 letters and digits: 8 that all people
-// of a seed share, so that one pattern finds any of them, then 8 that are the
-// person's own, so that each 8-byte window of the infix is worth a match. The
-// infix stands at the front of a third of the names, in the middle of a third
-// and at the end of a third: a leak of only the first or last bytes of a value
-// is seen too.
+// A marked value carries an infix of 16 letters and digits. All people of a seed share the first
+// 8, so that one pattern finds any of them. The last 8 are the person's own, so that a match of any
+// 8-byte window is meaningful. A third of the names have the infix at the front, a third in the
+// middle and a third at the end, so a leak of only the first or last bytes of a value is found too.
 const (
 	markerBytes = 8
 	infixBytes  = 16
@@ -15,7 +13,7 @@ const (
 // letters looks like a random draw from them.
 const letters = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 
-// Marker returns the eight bytes that every marked value of the crowd holds.
+// Marker returns the eight bytes that every marked value contains.
 func (p *People) Marker() []byte { return append([]byte(nil), p.marker[:]...) }
 
 // Infix returns the sixteen bytes that the values of person i hold.

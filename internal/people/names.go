@@ -2,7 +2,7 @@ package people
 
 import "unicode/utf8"
 
-// culture is one way to be called, and where such a person lives.
+// culture is a naming convention, with matching phone numbers and addresses.
 type culture struct {
 	weight      int
 	country     string // ISO 3166-1
@@ -23,7 +23,7 @@ type culture struct {
 // would use in an e-mail address.
 type name struct{ native, roman string }
 
-// who is what is drawn about one person before anything is written down.
+// nameChoice holds the random choices that make up one person's name.
 type who struct {
 	culture       *culture
 	given, family int
@@ -99,7 +99,7 @@ func fit(dst []byte, start, n int, r random) []byte {
 	return dst
 }
 
-// scrubCut replaces what is left of a rune at the end of b by letters.
+// scrubCut replaces an incomplete rune at the end of b with letters.
 func scrubCut(b []byte) {
 	end := len(b)
 	for cut := end; cut > 0 && cut > end-utf8.UTFMax; {

@@ -17,11 +17,10 @@ import (
 
 // Config says which people to make up.
 type Config struct {
-	// Seed picks the crowd. Every value is fine, zero too.
+	// Seed selects the people. Any value works, including zero.
 	Seed uint64
-	// Marked puts an infix into every name, e-mail address and street that
-	// stands nowhere else in the world, so that eight bytes of one found in
-	// a memory dump prove where they came from. See [People.Marker].
+	// Marked puts a unique infix into every name, e-mail address and street, so that eight of
+	// its bytes in a memory dump prove their origin. See [People.Marker].
 	Marked bool
 	// NameBytes makes every display name exactly this long, in bytes of
 	// UTF-8; 0 leaves lengths natural, about 25 bytes on average.
@@ -40,14 +39,14 @@ type Person struct {
 	Address     string // a JSON object
 }
 
-// People is an endless crowd, indexed from 0.
+// People is an endless sequence of people, indexed from 0.
 type People struct {
 	cfg     Config
 	marker  [markerBytes]byte
 	weights int
 }
 
-// New returns the crowd that cfg describes.
+// New returns the people that cfg describes.
 func New(cfg Config) (*People, error) {
 	var faults []error
 	if cfg.NameBytes < 0 || cfg.NameBytes > MaxNameBytes {

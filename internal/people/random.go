@@ -2,7 +2,7 @@ package people
 
 import "math/bits"
 
-// What is drawn about a person, so that no two draws share a stream.
+// Each attribute of a person has its own stream of random numbers.
 const (
 	drawWho = iota
 	drawID

@@ -10,20 +10,19 @@ import (
 	"sync"
 )
 
-// Linux gives ports from 32768 on to whoever asks for any (ip(7)). One of them
-// is often somebody else's before the server that was told to takes it.
+// The range ends below 32768, where Linux's ephemeral ports begin (ip(7)). Another process often
+// takes an ephemeral port before the server that should use it has started.
 const lowest, highest = 12000, 32000
 
-// taken are names that this process holds for the ports it was given, until it ends: a
-// server may begin to listen long after its address was found, and another test looks
-// for addresses meanwhile.
+// taken holds this process's reservations until it exits. A server may begin to listen long
+// after its address was chosen, and other tests look for addresses meanwhile.
 var taken struct {
 	sync.Mutex
 	names []net.Listener
 }
 
-// take makes a port this process's, and returns false if it is another's. The name is
-// abstract (unix(7)): nothing of it is on disk, and none outlives its process.
+// take reserves a port for this process, and returns false if it is reserved already. A
+// reservation is an abstract Unix socket (unix(7)), so it needs no file and ends with its process.
 func take(port int) bool {
 	name, err := net.Listen("unix", "@cloakroom-port-"+strconv.Itoa(port))
 	if err != nil {
@@ -35,8 +34,7 @@ func take(port int) bool {
 	return true
 }
 
-// Free returns n loopback addresses, ports in a row, at which nobody listens and which
-// nobody else was given.
+// Free returns n loopback addresses with consecutive ports that are neither in use nor reserved.
 func Free(n int) ([]string, error) {
 	for range 100 {
 		first := lowest + rand.IntN(highest-lowest-n)

@@ -17,18 +17,18 @@ func (a addr) String() string  { return string(a) }
 // Conn is one end of a connection. Its deadlines follow the bubble's clock.
 type Conn struct {
 	net           *Net
-	host          *Host // whose it is
+	host          *Host // the host of this end
 	peer          *Conn
 	in, out       *half
 	local, remote addr
 
 	// Net.mu guards the rest.
-	err               error // why this end is over
+	err               error // why this end is closed
 	readBy, writeBy   time.Time
 	lost, telledReset bool
 }
 
-// Read implements net.Conn. A connection that ended in order gives [io.EOF].
+// Read implements net.Conn. It returns [io.EOF] after the peer has closed the connection.
 func (c *Conn) Read(p []byte) (int, error) {
 	n := c.net
 	n.mu.Lock()
@@ -51,7 +51,7 @@ func (c *Conn) Read(p []byte) (int, error) {
 	}
 }
 
-// Write implements net.Conn. It blocks while a window of bytes is on its way.
+// Write implements net.Conn. It blocks while a full window of bytes is in flight.
 func (c *Conn) Write(p []byte) (int, error) {
 	n := c.net
 	n.mu.Lock()
@@ -79,7 +79,7 @@ func (c *Conn) Write(p []byte) (int, error) {
 	}
 }
 
-// carry sends p, unless the link loses the connection over it.
+// carry sends p, unless the link's simulated loss breaks the connection.
 func (c *Conn) carry(p []byte) {
 	n := c.net
 	n.inspect(c.out, p)
@@ -94,7 +94,7 @@ func (c *Conn) carry(p []byte) {
 		c.out.dead = true
 	}
 	if c.peer.lost && c.peer.host.place.life != nil && !c.telledReset {
-		// Another life answers there, and knows nothing of this connection.
+		// The peer's host has restarted, and does not know this connection.
 		c.telledReset = true
 		c.in.dead = false
 		c.in.send(piece{end: wasReset})
@@ -102,8 +102,8 @@ func (c *Conn) carry(p []byte) {
 	c.out.send(piece{data: append([]byte(nil), p...)})
 }
 
-// refused reports whether word has come that the other end is gone, and if it
-// is on its way, when to look again.
+// refused reports whether the peer's close or reset has arrived. If one is in flight, it also
+// returns the time of its arrival.
 func (c *Conn) refused() (bool, time.Time) {
 	h := c.in
 	if h.dead || len(h.queue) == 0 || h.queue[len(h.queue)-1].end == goesOn || h.link.held() {
@@ -113,7 +113,7 @@ func (c *Conn) refused() (bool, time.Time) {
 	return !due.After(time.Now()), due
 }
 
-// over returns why this end can do nothing now.
+// unusable returns an error if this end is closed or the deadline has passed.
 func (c *Conn) over(deadline time.Time) error {
 	if c.err != nil {
 		return c.err
@@ -128,8 +128,7 @@ func (c *Conn) fault(op string, err error) error {
 	return &net.OpError{Op: op, Net: "sim", Source: c.local, Addr: c.remote, Err: err}
 }
 
-// die ends this end, and wakes whoever waits in it. The other end learns
-// nothing by it.
+// die closes this end with err and wakes its blocked callers. It does not notify the peer.
 func (c *Conn) die(err error) {
 	if c.err != nil {
 		return
@@ -141,7 +140,7 @@ func (c *Conn) die(err error) {
 	c.out.bell.ring()
 }
 
-// reset ends c and tells its peer, if the link lets it. The caller holds mu.
+// reset closes c and sends its peer a reset, which the link may lose. The caller holds mu.
 func (n *Net) reset(c *Conn) {
 	if c.err == nil {
 		c.die(syscall.ECONNRESET)
@@ -149,7 +148,7 @@ func (n *Net) reset(c *Conn) {
 	}
 }
 
-// Close implements net.Conn: what was written arrives, then the end.
+// Close implements net.Conn. The peer receives the bytes in flight, and then EOF.
 func (c *Conn) Close() error {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
@@ -192,7 +191,7 @@ func (c *Conn) setDeadlines(read, write *time.Time) error {
 	return nil
 }
 
-// earlier returns the earlier of two moments of which zero ones never come.
+// earlier returns the earlier of two times. A zero time means never.
 func earlier(a, b time.Time) time.Time {
 	if a.IsZero() || !b.IsZero() && b.Before(a) {
 		return b

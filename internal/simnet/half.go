@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// half is one direction of a connection: bytes on their way, in order. Net.mu
-// guards it.
+// half is one direction of a connection: a queue of bytes in flight. Net.mu guards it.
 type half struct {
 	link   *link
 	writer *Conn
@@ -15,12 +14,12 @@ type half struct {
 	queue  []piece
 	bytes  int       // in queue
 	last   time.Time // when the newest piece is due
-	dead   bool      // swallowed bytes: nothing arrives any more
+	dead   bool      // bytes were lost, so nothing arrives any more
 	tail   []byte    // the newest bytes, for the canary
 	bell   bell      // rings when something changes for reader or writer
 }
 
-// piece is what one write sent, or how the connection ends.
+// piece is the data of one write, or the end of the connection.
 type piece struct {
 	due  time.Time
 	data []byte
@@ -35,18 +34,18 @@ const (
 	wasReset
 )
 
-// swallow loses what is on its way, and all that comes.
+// swallow drops the bytes in flight. If there were any, it also drops all later bytes.
 func (h *half) swallow() {
 	if len(h.queue) > 0 {
 		h.dead = true
 	}
 	if h.dead {
-		// bytes stays: nobody acknowledges them, so the window fills up.
+		// h.bytes is not reset: nobody acknowledges the lost bytes, so the window fills up.
 		h.queue = nil
 	}
 }
 
-// send puts a piece on its way.
+// send queues a piece with its time of arrival.
 func (h *half) send(p piece) {
 	if h.link.cut == Swallow {
 		h.dead = true
@@ -60,15 +59,15 @@ func (h *half) send(p piece) {
 		p.due = h.last
 	}
 	if p.end == wasReset {
-		h.queue, h.bytes = nil, 0 // a reset overtakes what is on its way
+		h.queue, h.bytes = nil, 0 // a reset overtakes the bytes in flight
 	}
 	h.last = p.due
 	h.queue = append(h.queue, p)
 	h.bell.ring()
 }
 
-// front returns the piece that has arrived, nil if none has, and when to look
-// again: zero if nothing is on its way, or if it is held.
+// front returns the first piece if it has arrived. Otherwise it returns nil and the time of the
+// next arrival, which is zero if nothing is in flight or the link is held.
 func (h *half) front() (*piece, time.Time) {
 	if h.dead || len(h.queue) == 0 || h.link.held() {
 		return nil, time.Time{}
@@ -80,7 +79,7 @@ func (h *half) front() (*piece, time.Time) {
 	return p, time.Time{}
 }
 
-// take moves arrived bytes into dst. Endings stay for the next read.
+// take moves the bytes that have arrived into dst. It leaves the end of the connection in the queue.
 func (h *half) take(dst []byte) (n int, end ending, again time.Time) {
 	for n < len(dst) {
 		p, when := h.front()
@@ -99,7 +98,7 @@ func (h *half) take(dst []byte) (n int, end ending, again time.Time) {
 		}
 	}
 	if n > 0 {
-		h.bell.ring() // there is room again
+		h.bell.ring() // the window has space again
 	}
 	return n, end, again
 }

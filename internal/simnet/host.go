@@ -10,31 +10,29 @@ import (
 	"time"
 )
 
-// End is how a host goes.
+// End is the way in which a host crashes.
 type End uint8
 
 const (
-	// Reset: the process died; the machine answers for it with resets.
+	// Reset means that the process died. Its machine answers with resets.
 	Reset End = iota
-	// Silent: the machine died. Nobody is told anything until another life
-	// answers there.
+	// Silent means that the machine died. Peers notice nothing until the host starts again.
 	Silent
 )
 
-// Host is one life of a host, and the way of its process to the network.
+// Host is one incarnation of a named host. A simulated process listens and dials through it.
 type Host struct {
 	net   *Net
 	place *place
 
 	// Net.mu guards the rest.
 	dead      bool
-	port      int // the last one given away
+	port      int // the last port that was assigned
 	listeners map[string]*listener
 	conns     []*Conn
 }
 
-// Start begins a life of the host of that name; one before it must have
-// crashed.
+// Start begins a new incarnation of the named host. Any earlier one must have crashed.
 func (n *Net) Start(name string) (*Host, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -51,8 +49,7 @@ func (n *Net) Start(name string) (*Host, error) {
 // Name returns the host's name, the first half of its addresses.
 func (h *Host) Name() string { return h.place.name }
 
-// Crash ends this life: its connections and listeners are gone, what it does
-// from now on fails and reaches nobody.
+// Crash ends this incarnation. Its connections and listeners close, and all its later calls fail.
 func (h *Host) Crash(end End) {
 	n := h.net
 	n.mu.Lock()
@@ -65,7 +62,7 @@ func (h *Host) Crash(end End) {
 	for _, c := range slices.Clone(h.conns) {
 		c.lost = end == Silent
 		if c.lost && c.out.link.held() {
-			c.out.dead, c.out.queue = true, nil // nobody sends it again
+			c.out.dead, c.out.queue = true, nil // a dead machine retransmits nothing
 		}
 		c.die(net.ErrClosed)
 		if end == Reset {
@@ -113,8 +110,8 @@ func (h *Host) nextPort() string {
 	return strconv.Itoa(h.port)
 }
 
-// Dial connects to a listener. It takes a round trip. While either direction
-// is cut it waits; a paused host is connected to, as by its kernel.
+// Dial connects to a listener, which takes one round trip. It blocks while either direction is
+// cut. A paused host still accepts connections, as its kernel would.
 func (h *Host) Dial(ctx context.Context, address string) (net.Conn, error) {
 	fault := func(err error) error {
 		return &net.OpError{Op: "dial", Net: "sim", Addr: addr(address), Err: err}
@@ -150,7 +147,7 @@ func (h *Host) Dial(ctx context.Context, address string) (net.Conn, error) {
 	}
 }
 
-// connect makes both ends and leaves one with the listener.
+// connect creates both ends of a connection and queues the far end at the listener.
 func (h *Host) connect(there, back *link, port string) (*Conn, error) {
 	n, other := h.net, there.to.life
 	if other == nil {

@@ -5,18 +5,17 @@ import (
 	"time"
 )
 
-// Cut is what a link does to the bytes it is given.
+// Cut says how a link treats bytes.
 type Cut uint8
 
 const (
-	// Open carries them.
+	// Open delivers the bytes.
 	Open Cut = iota
-	// Hold keeps them back until the link is open again: a short partition,
-	// after which TCP sends once more what was lost.
+	// Hold delays the bytes until the link is open again, like a short partition after which
+	// TCP retransmits.
 	Hold
-	// Swallow loses them for good. A connection that lost bytes carries no
-	// more in that direction, ever: a middlebox has forgotten it. Its ends
-	// find out by their own timeouts.
+	// Swallow drops the bytes. A connection that has lost bytes never delivers in that direction
+	// again, as if a middlebox had forgotten it. Its ends notice only through their own timeouts.
 	Swallow
 )
 
@@ -27,11 +26,10 @@ type link struct {
 	delay    Delay
 	loss     float64 // chance of each write to break its connection
 	serial   uint64  // connections so far
-	halves   []*half // those that carry bytes
+	halves   []*half // the directions of connections that use this link
 }
 
-// held reports whether nothing arrives now. A paused host neither sends nor
-// takes anything in.
+// held reports whether the link delivers nothing now, because it is cut or a host is paused.
 func (l *link) held() bool { return l.cut != Open || l.from.paused || l.to.paused }
 
 // ring wakes everybody who waits for this link.
@@ -62,16 +60,15 @@ func (n *Net) SetCut(from, to string, cut Cut) {
 	n.changed.ring()
 }
 
-// SetDelay changes how long bytes travel from one host to another; what is on
-// its way keeps its time.
+// SetDelay changes the delay from one host to another. Bytes in flight keep their arrival times.
 func (n *Net) SetDelay(from, to string, d Delay) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.link(from, to).delay = d
 }
 
-// SetLoss changes the chance of each write from one host to another to break
-// its connection: with a reset for both ends, or for one in two without a word.
+// SetLoss sets the chance that a write from one host to another breaks its connection. Half of
+// the breaks reset both ends, and the others are silent.
 func (n *Net) SetLoss(from, to string, chance float64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -90,8 +87,8 @@ func (n *Net) Break(a, b string) {
 	}
 }
 
-// Heal opens every link, takes delays and loss back to what the network began
-// with, and resumes every paused host. What died stays dead.
+// Heal opens every link, restores the initial delays, ends loss, and resumes every paused host.
+// Crashed hosts and broken connections stay so.
 func (n *Net) Heal() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -107,12 +104,11 @@ func (n *Net) Heal() {
 	n.changed.ring()
 }
 
-// Pause holds all bytes from and to a host, like SIGSTOP seen from outside.
-// The host's own timers run on: whoever simulates a paused process stops what
-// clock it can by other means.
+// Pause holds all bytes from and to a host, like SIGSTOP seen from outside. The host's own
+// timers keep running, so a test must stop the host's clock by other means.
 func (n *Net) Pause(host string) { n.setPaused(host, true) }
 
-// Resume ends a pause. What was held arrives immediately.
+// Resume ends a pause. The held bytes arrive immediately.
 func (n *Net) Resume(host string) { n.setPaused(host, false) }
 
 func (n *Net) setPaused(host string, paused bool) {
@@ -132,7 +128,7 @@ func (n *Net) ringAround(host string) {
 	n.changed.ring()
 }
 
-// draw returns how long the next bytes of h travel.
+// nextDelay returns a random delay for the next piece.
 func (h *half) draw() time.Duration {
 	d := h.link.delay.Base
 	if j := h.link.delay.Jitter; j > 0 {

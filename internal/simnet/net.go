@@ -1,12 +1,12 @@
-// Package simnet is a network in memory, for tests that run in bubbles of
-// testing/synctest. Its connections carry bytes in order, with a delay drawn
-// from a seed, and suffer what a test orders: links that hold bytes back or
-// swallow them in one direction, connections that break, hosts that crash or
-// pause.
+// Package simnet is a network in memory, for tests that run in bubbles of testing/synctest.
 //
-// It starts no goroutine. Callers wait only on channels and timers of the bubble,
-// so the bubble's clock keeps moving. It is safe for concurrent use. Nothing that
-// is shipped imports it.
+// Create a network with [New] and a [Host] for each process with [Net.Start]. Connections deliver
+// bytes in order, with a delay drawn from a seed. A test can then inject faults: [Net.SetCut]
+// holds or drops bytes in one direction, [Net.Break] resets connections, and [Host.Crash] and
+// [Net.Pause] stop a host.
+//
+// The package starts no goroutine. Callers wait only on channels and timers of the bubble,
+// so the bubble's clock keeps moving. It is safe for concurrent use. Only tests import it.
 package simnet
 
 import (
@@ -23,11 +23,11 @@ import (
 // drawn for each write. Order is kept.
 type Delay struct{ Base, Jitter time.Duration }
 
-// Config is what a network is made from.
+// Config configures a network.
 type Config struct {
 	Seed   uint64
 	Delay  Delay  // of every link until [Net.SetDelay]; default 100 to 300 µs
-	Window int    // bytes on their way in one direction of a connection before a write blocks; default 256 KiB
+	Window int    // bytes in flight per direction before a write blocks; default 256 KiB
 	Canary []byte // must never cross the network in clear; see [Net.Leaks]
 }
 
@@ -36,14 +36,14 @@ const (
 	backlog       = 128 // connections that wait to be accepted
 )
 
-// Net is a network. Its links come into being when they are first used.
+// Net is a network. It creates each link on first use.
 type Net struct {
 	cfg Config
 
-	mu      sync.Mutex // of everything below, hosts, links and connections included
+	mu      sync.Mutex // guards the fields below, and all hosts, links and connections
 	hosts   map[string]*place
 	links   map[route]*link
-	changed bell // rings when a fault comes or goes
+	changed bell // signalled when a fault begins or ends
 	leaks   []string
 	stats   Stats
 }
@@ -57,7 +57,7 @@ type Stats struct {
 // route is one direction between two hosts.
 type route struct{ from, to string }
 
-// place is where the lives of a host follow each other.
+// machine is the state of a host name that outlasts its incarnations.
 type place struct {
 	name   string
 	paused bool
@@ -79,21 +79,21 @@ func New(cfg Config) (*Net, error) {
 	return &Net{cfg: cfg, hosts: make(map[string]*place), links: make(map[route]*link)}, nil
 }
 
-// Stats returns what was counted so far.
+// Stats returns the counters.
 func (n *Net) Stats() Stats {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.stats
 }
 
-// Leaks tells on which routes the canary was seen.
+// Leaks returns the routes on which the canary was seen.
 func (n *Net) Leaks() []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return slices.Clone(n.leaks)
 }
 
-// place returns the place of that name. The caller holds mu.
+// machine returns the machine with that name, and creates it if necessary. The caller holds mu.
 func (n *Net) place(name string) *place {
 	p := n.hosts[name]
 	if p == nil {
@@ -114,9 +114,9 @@ func (n *Net) link(from, to string) *link {
 	return l
 }
 
-// source returns the random numbers of the next connection over l: they depend
-// on the seed, the route and how many connections it has seen, not on what
-// goroutines run first elsewhere. The caller holds mu.
+// source returns the random generator for the next connection over l. It depends only on the
+// seed, the route and the number of earlier connections on it, and not on the scheduling of other
+// goroutines. The caller holds mu.
 func (n *Net) source(l *link) *rand.Rand {
 	l.serial++
 	h := fnv.New64a()
@@ -124,7 +124,7 @@ func (n *Net) source(l *link) *rand.Rand {
 	return rand.New(rand.NewPCG(n.cfg.Seed, h.Sum64()+l.serial))
 }
 
-// inspect looks for the canary in what a half carries. The caller holds mu.
+// inspect searches the bytes of h for the canary, also across writes. The caller holds mu.
 func (n *Net) inspect(h *half, p []byte) {
 	canary := n.cfg.Canary
 	if len(canary) == 0 {
@@ -138,7 +138,7 @@ func (n *Net) inspect(h *half, p []byte) {
 	h.tail = append(h.tail[:0], h.tail[max(0, len(h.tail)-len(canary)+1):]...)
 }
 
-// bell wakes everybody who waits. Net.mu guards it.
+// bell wakes all its waiters, like the Broadcast of a sync.Cond. Net.mu guards it.
 type bell struct{ ch chan struct{} }
 
 func (b *bell) ring() {
@@ -148,8 +148,8 @@ func (b *bell) ring() {
 	}
 }
 
-// await lets go of mu until one of the bells rings, done is closed, or the
-// moment comes; zero: it never does.
+// await releases mu until one of the bells rings, done is closed, or moment has come. A zero
+// moment never comes.
 func (n *Net) await(moment time.Time, done <-chan struct{}, a, b *bell) {
 	for _, each := range []*bell{a, b} {
 		if each.ch == nil {

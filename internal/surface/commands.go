@@ -6,10 +6,9 @@ import (
 	"strings"
 )
 
-// Commands lists the commands of the program with their arguments and flags,
-// as its help tells them. help returns what `cloakroom help NAME…` prints.
-// hidden are commands that no help names. withJSON are the commands that have
-// --json, by the short text that tells of each.
+// Commands lists the program's commands with their arguments and flags, as its help shows them.
+// help returns the output of `cloakroom help NAME…`. hidden names the commands that no help
+// lists. withJSON maps the short description of each command that has --json to that command.
 func Commands(help func(command ...string) (string, error), hidden ...string) (list []string, withJSON map[string]string, err error) {
 	lines, flags, shorts := map[string]bool{}, map[string][]string{}, map[string]string{} // flag → its commands, command → its text
 	waiting := []string{""}
@@ -58,7 +57,7 @@ func Commands(help func(command ...string) (string, error), hidden ...string) (l
 	return sorted(lines), withJSON, nil
 }
 
-// help is what the help of a command says.
+// help is the parsed help of a command.
 type help struct {
 	usage, flags, codes []string
 	commands            [][2]string // name and short text
@@ -96,8 +95,8 @@ func readHelp(text string) help {
 	return h
 }
 
-// readFlag returns a flag with shorthand, type and default. What the help says
-// no default of begins as the zero value, and a flag without a type is a switch.
+// readFlag returns a flag with its shorthand, type and default. A flag without a default in the
+// help has the zero value, and a flag without a type is boolean.
 func readFlag(line string) string {
 	found := flagLine.FindStringSubmatch(line)
 	if found == nil || found[2] == "help" {

@@ -9,22 +9,21 @@ import (
 
 const module = "cloakroom"
 
-// Package is a package of which programs outside may use names.
+// Package is a released package, which outside programs may import.
 type Package struct {
 	Path string
-	// Names are the ones they may use; none: every exported one.
+	// Names are the released names. If it is empty, all exported names are released.
 	Names []string
-	// Methods are those they may call, for types that have others too.
+	// Methods lists the released methods of those types that also have others.
 	Methods map[string][]string
 }
 
-// GoNames lists the exported names of packages with all that a caller can see
-// of them: signatures, fields, methods, the values of constants.
+// GoNames lists the exported names of packages with everything that a caller can see
+// of them: signatures, fields, methods and the values of constants.
 //
-// A type of another room that these lead to is listed as well, with whatever
-// it leads to, since programs fill in its fields and call its methods. So are
-// the constants and the variables of such a type, and the functions that return
-// it: without them it could not be made.
+// A type of another package of this module is listed too if a listed name refers to it, since
+// programs set its fields and call its methods. So are the constants and variables of that type,
+// and the functions that return it, because programs need them to get a value.
 //
 // A type that has moved is listed under its old name if that is an alias now.
 func GoNames(packages []Package, load func(path string) (*types.Package, error)) ([]string, error) {
@@ -61,7 +60,7 @@ type lister struct {
 	load     func(path string) (*types.Package, error)
 	released map[string]*Package
 	aliases  map[*types.TypeName][]*types.TypeName // :: type → its names in the packages that are listed
-	pkg      *types.Package                        // whose names need no package
+	pkg      *types.Package                        // the current package, whose names need no qualifier
 	lines    map[string]bool
 	seen     map[*types.TypeName]bool
 	waiting  []*types.TypeName
@@ -108,7 +107,7 @@ func (l *lister) object(object types.Object) {
 	}
 }
 
-// declared lists a type under the name it has in its package, be it an alias.
+// declared lists a type under its name in its package, even if that name is an alias.
 func (l *lister) declared(name *types.TypeName) {
 	if l.seen[name] {
 		return
@@ -137,8 +136,8 @@ func (l *lister) declared(name *types.TypeName) {
 	l.methods(name, t)
 }
 
-// fields lists the fields that callers can name, those of an embedded struct
-// with a name of its own among them.
+// fields lists the fields that callers can name, including those promoted from unexported
+// embedded structs.
 func (l *lister) fields(head string, s *types.Struct) {
 	for field := range s.Fields() {
 		switch {
@@ -158,7 +157,7 @@ func (l *lister) fields(head string, s *types.Struct) {
 	}
 }
 
-// methods lists what can be called on a type, embedded fields included.
+// methods lists the methods of a type, including promoted ones.
 func (l *lister) methods(name *types.TypeName, t types.Type) {
 	var only []string
 	if p := l.released[name.Pkg().Path()]; p != nil {
@@ -178,7 +177,7 @@ func (l *lister) methods(name *types.TypeName, t types.Type) {
 	}
 }
 
-// led lists a type that a released name led to, and how to come by its values.
+// referenced lists a type that a released name refers to, and the names that provide its values.
 func (l *lister) led(name *types.TypeName) error {
 	l.pkg = name.Pkg()
 	home, err := l.load(name.Pkg().Path())

@@ -12,9 +12,8 @@ import (
 	"strings"
 )
 
-// Loader returns a function that reads packages as the compiler left them in
-// the build cache, which takes no parsing: those of the program in root, and
-// all that it imports.
+// Loader returns a function that loads the program in root, or any package that it imports. The
+// function reads export data from the build cache, so it parses no source.
 func Loader(root string) (func(path string) (*types.Package, error), error) {
 	list := exec.Command("go", "list", "-export", "-deps", "-f", "{{if .Export}}{{.ImportPath}} {{.Export}}{{end}}", "./cmd/cloakroom")
 	list.Dir = root

@@ -10,9 +10,9 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 )
 
-// Routes lists the calls of an OpenAPI description: what each takes, and what
-// it answers. door begins every line. A schema with a name is listed once,
-// under it; generated clients have a type of that name.
+// Routes lists the calls of an OpenAPI description with their requests and answers. Every line
+// begins with server. A named schema is listed once, under its name, because generated clients have
+// a type of that name.
 func Routes(door, file string) ([]string, error) {
 	loader := openapi3.NewLoader()
 	loader.IsExternalRefsAllowed = true
@@ -42,7 +42,7 @@ type routes struct {
 	lines map[string]bool
 }
 
-// add reports whether there was no such line yet.
+// add adds a line, and reports whether it is new.
 func (r *routes) add(words ...string) bool {
 	line := strings.Join(slices.DeleteFunc(words, func(word string) bool { return word == "" }), " ")
 	known := r.lines[line]
@@ -85,8 +85,8 @@ func (r *routes) answers(at, status string, answer *openapi3.Response) {
 	}
 }
 
-// request lists what a value in a request may be. What must be given is one
-// line for each object: to ask for more is a break. A limit is a line too.
+// request lists the allowed shape of a value in a request. The required members of an object share
+// one line, because requiring one more breaks clients. Each limit has its own line.
 func (r *routes) request(at string, ref *openapi3.SchemaRef) {
 	s := ref.Value
 	if ref.Ref != "" {
@@ -114,7 +114,7 @@ func (r *routes) request(at string, ref *openapi3.SchemaRef) {
 	r.inside(at, s, r.request)
 }
 
-// answer lists what a value in an answer is. always says that it never lacks.
+// answer lists the shape of a value in an answer. always is "always" for a required member, else "".
 func (r *routes) answer(at string, ref *openapi3.SchemaRef, always string) {
 	s := ref.Value
 	if ref.Ref != "" {
@@ -133,15 +133,15 @@ func (r *routes) answer(at string, ref *openapi3.SchemaRef, always string) {
 		r.answer(member(at, name), value, always)
 	}
 	for _, name := range s.Required {
-		if s.Properties[name] == nil { // another part of the description has it
+		if s.Properties[name] == nil { // another part of the description defines it
 			r.add(member(at, name), "always")
 		}
 	}
 	r.inside(at, s, func(at string, ref *openapi3.SchemaRef) { r.answer(at, ref, "") })
 }
 
-// inside visits the values in a value that have no names, and lists the only
-// ones that it may have.
+// inside visits the unnamed parts of a schema (alternatives, items, map values), and lists its
+// enumerated values.
 func (r *routes) inside(at string, s *openapi3.Schema, visit func(string, *openapi3.SchemaRef)) {
 	for _, one := range slices.Concat(s.OneOf, s.AnyOf, s.AllOf) {
 		visit(at, one)
@@ -163,7 +163,7 @@ func (r *routes) inside(at string, s *openapi3.Schema, visit func(string, *opena
 	}
 }
 
-// member is the place of a member: "api answers Status .memory.locked".
+// member returns the path of a member: "api answers Status .memory.locked".
 func member(at, name string) string {
 	if last := at[strings.LastIndexByte(at, ' ')+1:]; !strings.HasPrefix(last, ".") {
 		at += " "

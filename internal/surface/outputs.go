@@ -12,13 +12,12 @@ import (
 	"strings"
 )
 
-// Outputs lists the members of what the commands of the program in folder print
-// with --json. commands are the paths of these commands, by the short text that
-// tells of each.
+// Outputs lists the JSON members that the commands of the program in folder print with --json.
+// commands maps the short description of each command to its path.
 //
-// A command prints what the function that makes it hands to printJSON, or what
-// the functions do that it refers to. Documents that come from a server go
-// through as they are: they are listed with its routes.
+// A command's output is whatever its constructor passes to printJSON, directly or through the
+// functions that it refers to. Documents from a server are printed unchanged, so they are listed
+// with that server's routes.
 func Outputs(folder string, commands map[string]string, load func(path string) (*types.Package, error)) ([]string, error) {
 	o := &outputs{
 		info:  types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Uses: map[*ast.Ident]types.Object{}, Defs: map[*ast.Ident]types.Object{}},
@@ -81,7 +80,7 @@ type outputs struct {
 	lines map[string]bool
 }
 
-// shorts returns the short texts of the commands that a function makes.
+// shorts returns the short descriptions of the commands that a function constructs.
 func (o *outputs) shorts(fn *ast.FuncDecl) []string {
 	var found []string
 	ast.Inspect(fn, func(node ast.Node) bool {
@@ -102,8 +101,8 @@ func (o *outputs) constant(e ast.Expr) string {
 	return ""
 }
 
-// printed returns what a function prints as JSON, and what those do that it
-// refers to, unless they make commands of their own.
+// printed returns the expressions that fn prints as JSON. It follows the functions that fn refers
+// to, except those that construct other commands.
 func (o *outputs) printed(fn *ast.FuncDecl, seen map[*ast.FuncDecl]bool) []ast.Expr {
 	seen[fn] = true
 	var found []ast.Expr
@@ -123,8 +122,8 @@ func (o *outputs) printed(fn *ast.FuncDecl, seen map[*ast.FuncDecl]bool) []ast.E
 	return found
 }
 
-// value lists the members of a value. Those of a map[string]any stand where it
-// is made.
+// value lists the members of a value. For a map[string]any, it reads them from the code that
+// builds the map.
 func (o *outputs) value(at string, e ast.Expr) {
 	switch e := e.(type) {
 	case *ast.CompositeLit:
@@ -152,7 +151,7 @@ func (o *outputs) value(at string, e ast.Expr) {
 	o.kind(at, o.info.TypeOf(e))
 }
 
-// members lists the members of a map that is written out.
+// members lists the members of a map literal. It returns false for any other literal.
 func (o *outputs) members(at string, e *ast.CompositeLit) bool {
 	if _, ok := o.info.TypeOf(e).Underlying().(*types.Map); !ok {
 		return false
@@ -175,7 +174,7 @@ func called(call *ast.CallExpr) *ast.Ident {
 	return nil
 }
 
-// kind lists what encoding/json makes of a type.
+// kind lists the JSON shape of a type.
 func (o *outputs) kind(at string, t types.Type) {
 	name := types.TypeString(t, nil)
 	methods := types.NewMethodSet(types.NewPointer(t))
@@ -214,7 +213,7 @@ func (o *outputs) kind(at string, t types.Type) {
 	}
 }
 
-// fields lists the members that a struct becomes.
+// fields lists the JSON members of a struct.
 func (o *outputs) fields(at string, s *types.Struct) {
 	for i := range s.NumFields() {
 		field := s.Field(i)

@@ -6,16 +6,15 @@ import (
 	"strings"
 )
 
-// A row of the reference: key, default, and a text that ends with what the key
-// wants and where it holds.
+// settingRow matches a row of the reference: the key, its default, the values that it takes, and
+// its traits.
 var settingRow = regexp.MustCompile("(?m)^\\| `([^`]+)` \\| (.+?) \\| .* Wants (.+?)\\.((?: \\*\\*\\w+\\*\\*)*) \\|$")
 
-// words are what a key wants if it is one of a few: "auto, required or off".
+// words matches a list of choices, such as "auto, required or off".
 var words = regexp.MustCompile(`^[\w-]+((, [\w-]+)* or [\w-]+)?$`)
 
-// Settings lists the keys of a node's configuration file, from the reference
-// that is made of them. Those that must be there share one line: with one more
-// the files that people have would be refused.
+// Settings lists the keys of a node's configuration file, from their generated reference. The
+// required keys share one line, because requiring one more would break existing files.
 func Settings(reference string) []string {
 	lines := map[string]bool{}
 	var needed []string

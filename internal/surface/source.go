@@ -9,15 +9,14 @@ import (
 	"strings"
 )
 
-// Source is the program as it was written.
+// Source is the parsed source code of the program.
 type Source struct {
 	files []*ast.File
 	fset  *token.FileSet
 }
 
-// ReadSource reads all that the program is built from. Tests that build it, or
-// ask the go command, need this too: the test cache knows only of files that
-// the test itself has opened.
+// ReadSource reads all source files of the program. Tests that build the program or run the go
+// command must call it too, because the test cache tracks only files that the test itself opens.
 func ReadSource(root fs.FS) (*Source, error) {
 	s := &Source{fset: token.NewFileSet()}
 	err := fs.WalkDir(root, ".", func(name string, entry fs.DirEntry, err error) error {
@@ -40,7 +39,7 @@ func ReadSource(root fs.FS) (*Source, error) {
 	return s, err
 }
 
-// inRoom calls visit for every node of the files in a folder.
+// inPackage calls visit for every syntax node of the files in a folder.
 func (s *Source) inRoom(room string, visit func(ast.Node)) {
 	for _, file := range s.files {
 		name := s.fset.Position(file.Package).Filename
@@ -73,7 +72,7 @@ func (s *Source) Environment() []string {
 	return sorted(lines)
 }
 
-// MetricNames returns the names of the metrics that a room declares.
+// MetricNames returns the names of the metrics that a package declares.
 func (s *Source) MetricNames(room string) []string {
 	names := map[string]bool{}
 	s.inRoom(room, func(node ast.Node) {
@@ -84,7 +83,7 @@ func (s *Source) MetricNames(room string) []string {
 	return sorted(names)
 }
 
-// text is the value of a string in quotes; "" for anything else.
+// text returns the value of a string literal, or "" for any other expression.
 func text(e ast.Expr) string {
 	literal, ok := e.(*ast.BasicLit)
 	if !ok || literal.Kind != token.STRING {

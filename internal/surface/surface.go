@@ -1,12 +1,10 @@
-// Package surface lists what programs and people outside can hold on to: Go
-// names, commands, settings, HTTP, metrics. Its test holds each list to a file
-// in api/, as Go does with api/go1.txt. It is a room of tests: nothing imports
-// it.
+// Package surface lists the released interfaces of Cloakroom: Go names, commands, settings, HTTP
+// routes and metrics. Its test compares each list with a file in api/, as Go does with
+// api/go1.txt. Only tests use it.
 //
-// A fact is one line, and a line is compared as a whole. So facts are cut such
-// that what may be added adds a line and changes none: a flag, a struct field
-// and a member of an answer stand on lines of their own, while the methods that
-// an interface asks for, or the members that a request must have, share one.
+// Each fact is one line, and lines are compared whole. Facts are split so that a compatible change
+// adds a line and changes none: a flag, a struct field and a member of an answer each have their
+// own line, while the methods of an interface, or the required members of a request, share one.
 package surface
 
 import (
@@ -15,8 +13,8 @@ import (
 	"strings"
 )
 
-// Compare returns what was released and is gone, and what there is and no file
-// has. A line that changed is in both.
+// Compare returns the released lines that are gone, and the present lines that are not yet
+// released. A changed line appears in both.
 func Compare(released, present []string) (gone, added []string) {
 	return without(released, present), without(present, released)
 }
@@ -44,8 +42,8 @@ func Lines(text string) []string {
 	return lines
 }
 
-// Add returns the text of a file with more facts, sorted, below its comments.
-// It takes none away: that is for a person to do.
+// Add returns the text of a file with further facts, sorted, below its comments.
+// It never removes a fact: a person must do that.
 func Add(text string, added []string) string {
 	comments, lines := split(text)
 	lines = append(lines, added...)

@@ -22,7 +22,7 @@ type AccessStatus struct {
 	DualControl     *bool    `json:"dual_control,omitempty"`      // nil in a cluster of a single person
 	FewApprovers    bool     `json:"few_approvers,omitempty"`     // dual control is on, and fewer than two people have the action access
 	NeedApproval    []string `json:"need_approval,omitempty"`     // principals that one person created; with Strict they can only add people
-	EraseSomeFields []string `json:"erase_some_fields,omitempty"` // principals limited to some fields; with Strict they cannot erase a whole person
+	EraseSomeFields []string `json:"erase_some_fields,omitempty"` // principals whose grant covers no whole person; with Strict they cannot erase one
 	AnyPurpose      int      `json:"any_purpose"`                 // number of grants that access people and name no purpose
 	Waiting         int      `json:"approvals_waiting"`
 }
