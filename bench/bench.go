@@ -1,6 +1,9 @@
-// Package bench measures Cloakroom beside a peer, Valkey or Redis, on one machine. Both
+// Package bench measures Cloakroom against a peer, Valkey or Redis, on one machine. Both
 // hold the same people and get the same requests from the same generator, in turns.
-// README.md explains the method and the figures.
+//
+// Pass a [Config] from [Full] or [Quick] to [Run], which saves the result of each scenario.
+// [Publish] writes the saved results into the documentation. README.md explains the method and
+// the figures.
 //
 // The servers are child processes on loopback, stopped by their own process id.
 package bench
@@ -54,7 +57,7 @@ type run struct {
 	stops []func() // end the servers and remove their files
 }
 
-// Run measures the scenarios of cfg, and saves the part of each as it ends. It goes on
+// Run measures the scenarios of cfg, and saves each one's [Part] when it ends. It continues
 // after a failure, and returns this run's parts together with all errors.
 func Run(ctx context.Context, cfg Config) (Report, error) {
 	if err := cfg.complete(); err != nil {
@@ -89,7 +92,7 @@ func runAll(ctx context.Context, cfg Config, chosen []scenario) (report Report, 
 	return report, failures
 }
 
-// grace is how long a scenario may take to notice that its time is over.
+// grace is how long a scenario may take to return after its time limit.
 const grace = 10 * time.Second
 
 // supervise runs a scenario within its time limit, and ends its servers whatever happens.
@@ -144,7 +147,7 @@ func (r *run) atEnd(stop func()) {
 	r.stops = append(r.stops, stop)
 }
 
-// stopServers ends all that the scenario has started so far.
+// stopServers stops the servers that the scenario has started so far, and removes their files.
 func (r *run) stopServers() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -23,7 +23,7 @@ type cloakroomProtocol struct {
 
 func (p *cloakroomProtocol) frame(reply []byte) (int, error) { return load.HTTP(reply) }
 
-// head begins a POST request whose body has so many bytes.
+// head appends the header of a POST request with a body of length bytes.
 func (p *cloakroomProtocol) head(dst []byte, path string, length int) []byte {
 	for _, text := range [...]string{"POST ", path, " HTTP/1.1\r\nHost: ", p.addr, "\r\nAuthorization: Bearer ", p.token, "\r\n", p.extra,
 		"Content-Type: application/json\r\nContent-Length: "} {
@@ -47,8 +47,8 @@ func (p *cloakroomProtocol) resolve(dst []byte, who []uint32) []byte {
 	return append(dst[:len(dst)-len(between)], after...)
 }
 
-// checkResolve looks for each id followed by its name, in the order asked for,
-// which is quick; an answer that is written otherwise is parsed.
+// checkResolve first searches for each id followed by its name, in the requested order, which is
+// fast. It parses the answer only if that fails.
 func (p *cloakroomProtocol) checkResolve(who []uint32, reply []byte) error {
 	body := load.Body(reply)
 	rest, want := body, []byte(nil)
@@ -92,7 +92,7 @@ func (p *cloakroomProtocol) store(dst []byte, from, n int) []byte {
 	return p.request(dst, "/v1/subjects/batch", p.subjects(from, n, true))
 }
 
-// deposit leaves the ids to the server, so that every time it is sent it makes
+// deposit lets the server generate the ids, so that each repetition of the request creates
 // new subjects.
 func (p *cloakroomProtocol) deposit(dst []byte, from, n int) []byte {
 	if n == 1 {
@@ -123,7 +123,7 @@ func (p *cloakroomProtocol) subject(body []byte, i int, withID bool) []byte {
 	return append(body, '}')
 }
 
-// checkDeposit wants n versions, or any number of them when n is 0.
+// checkDeposit requires n versions in the reply, or at least one if n is 0.
 func (p *cloakroomProtocol) checkDeposit(n int, reply []byte) error {
 	body := load.Body(reply)
 	if bytes.Contains(body, []byte(`"problem"`)) {

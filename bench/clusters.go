@@ -7,7 +7,7 @@ import (
 	"cloakroom/bench/load"
 )
 
-// theNodes is the usual size of a cluster, in which each node holds every shard.
+// usualNodes is the usual size of a cluster, in which each node holds every shard.
 const theNodes = 3
 
 // five measures pages at one of five nodes, which asks the others for the shards that it lacks.
@@ -53,7 +53,7 @@ func (r *run) besideOne(ctx context.Context, name string, nodes, people int) ([]
 	return []*contender{first, alone}, err
 }
 
-// depositing plans deposits of new people, for whom the node draws the ids.
+// depositing plans deposits of new people, whose ids the node generates.
 func depositing(c *contender, batch int) entry {
 	plan := &load.Plan{Items: batch, Frame: c.writer.frame}
 	plan.Check = func(_ int, reply []byte) error { return c.writer.checkDeposit(batch, reply) }

@@ -24,7 +24,7 @@ type Config struct {
 	unlocked  bool // they lock no memory
 	fewShards int  // instead of the default number
 
-	People      int // in the headline's servers
+	People      int // in the servers of the headline table
 	FewerPeople int // in three nodes, and in one file of an import
 	Seed        uint64
 	Connections int
@@ -32,16 +32,16 @@ type Config struct {
 	Rounds  int
 	Round   time.Duration
 	WarmUp  time.Duration
-	Observe time.Duration // a server rests, and then answers, for so long before its memory is read
-	Tail    time.Duration // one run for a node's latency
+	Observe time.Duration // how long a server rests, and then answers, before its memory is read
+	Tail    time.Duration // length of one latency run of a node
 
-	Repeats      int // of what is too slow for rounds: imports, restarts and deaths
-	Clients      int // that write to three nodes at the same time
+	Repeats      int // of measurements that are too slow for rounds: imports, restarts and crashes
+	Clients      int // concurrent writers to three nodes
 	SingleWrites int // in a round of the scenario "search"
 	Queries      int // searches of one kind in a round
 }
 
-// largeFactor is how many times the people the scenario "large" has.
+// largeFactor multiplies People for the scenario "large".
 const largeFactor = 10
 
 // page is the number of ids in a resolve, unless a table says otherwise.

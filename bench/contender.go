@@ -11,16 +11,16 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// protocol is how one kind of server is spoken to.
+// protocol builds the requests and checks the replies of one kind of server.
 type protocol interface {
 	frame(reply []byte) (int, error)
-	// resolve asks for the names of people.
+	// resolve appends a request for the names of people.
 	resolve(dst []byte, who []uint32) []byte
-	// checkResolve judges a whole reply.
+	// checkResolve checks a whole reply.
 	checkResolve(who []uint32, reply []byte) error
-	// store puts people under their own ids.
+	// store appends a request that stores people under their own ids.
 	store(dst []byte, from, n int) []byte
-	// deposit puts new people; where the server draws the ids, it does.
+	// deposit appends a request that stores new people. A server that can generate ids does so.
 	deposit(dst []byte, from, n int) []byte
 	checkDeposit(n int, reply []byte) error
 }
@@ -34,13 +34,13 @@ type contender struct {
 	node           *fleetNode       // nil for the peer
 }
 
-// with returns a copy that uses so many connections.
+// with returns a copy that uses that many connections.
 func (c contender) with(connections int) *contender {
 	c.dial.Connections = connections
 	return &c
 }
 
-// reading returns a copy of a node's contender that reads in another way.
+// reading returns a copy of a node's contender with a new name and a changed protocol for reads.
 func (c contender) reading(name string, change func(*cloakroomProtocol)) *contender {
 	p := *c.reader.(*cloakroomProtocol)
 	change(&p)
@@ -48,7 +48,7 @@ func (c contender) reading(name string, change func(*cloakroomProtocol)) *conten
 	return &c
 }
 
-// connect gives use a generator with new connections. They are never kept for later,
+// connect calls use with a generator that has new connections. It never reuses connections,
 // because a node closes a new connection that stays silent for five seconds.
 func (c *contender) connect(ctx context.Context, use func(*load.Generator) error) error {
 	gen, err := load.Dial(ctx, c.dial)
@@ -62,7 +62,7 @@ func (c *contender) connect(ctx context.Context, use func(*load.Generator) error
 // attempts bounds how often a step is tried while the server is busy.
 const attempts = 8
 
-// patiently repeats a step for which the server was too busy, and counts that in the report.
+// retryBusy repeats a step while the server is too busy, and counts the repeats in the report.
 func (r *run) patiently(ctx context.Context, step func() error) error {
 	for attempt := 1; ; attempt++ {
 		err := step()
@@ -79,7 +79,7 @@ func (r *run) patiently(ctx context.Context, step func() error) error {
 	}
 }
 
-// drive connects patiently.
+// drive is connect, retried while the server is busy.
 func (r *run) drive(ctx context.Context, c *contender, use func(*load.Generator) error) error {
 	if err := r.patiently(ctx, func() error { return c.connect(ctx, use) }); err != nil {
 		return fmt.Errorf("%s: %w", c.name, err)
@@ -89,7 +89,7 @@ func (r *run) drive(ctx context.Context, c *contender, use func(*load.Generator)
 
 // once sends each request of the plan, and checks every reply.
 func (r *run) once(ctx context.Context, c *contender, plan *load.Plan) (res load.Result, err error) {
-	checked := c.with(min(c.dial.Connections, plan.Len())) // none stays silent
+	checked := c.with(min(c.dial.Connections, plan.Len())) // so that no connection stays silent
 	checked.dial.CheckEvery = 1
 	err = r.drive(ctx, checked, func(gen *load.Generator) (err error) {
 		res, err = gen.Once(ctx, plan)
@@ -101,10 +101,10 @@ func (r *run) once(ctx context.Context, c *contender, plan *load.Plan) (res load
 const (
 	storeBatch       = 1000 // people in one storing request
 	storeChunk       = 500  // requests that are built at a time
-	storeConnections = 20   // divided by the nodes, which lose their leads to more
+	storeConnections = 20   // divided by the number of nodes; more would make them lose leadership
 )
 
-// store loads the first people under their own ids, and returns how many a second.
+// store loads people 0 to to-1 under their own ids, and returns the people per second.
 func (r *run) store(ctx context.Context, c *contender, to int) (float64, error) {
 	total := load.Result{Items: int64(to)}
 	for from := 0; from < to; {
@@ -133,7 +133,7 @@ func (r *run) fill(ctx context.Context, people int, all ...*contender) error {
 	return nil
 }
 
-// filled returns the first node of a new cluster with so many people.
+// filled starts a cluster, stores that many people, and returns its first node.
 func (r *run) filled(ctx context.Context, name string, o options, people int) (*contender, error) {
 	f, err := r.found(ctx, o)
 	if err != nil {
@@ -143,13 +143,13 @@ func (r *run) filled(ctx context.Context, name string, o options, people int) (*
 	return c, r.fill(ctx, people, c)
 }
 
-// The names of the nodes that stand beside the peer.
+// The names of Cloakroom's nodes in the tables.
 const (
 	ours    = "Cloakroom"
 	withTLS = ours + " with TLS"
 )
 
-// pair returns a node and, if there is one, the peer. Each has so many people.
+// pair starts a node and, if one is configured, the peer. It stores that many people in each.
 func (r *run) pair(ctx context.Context, people int) ([]*contender, error) {
 	f, err := r.found(ctx, options{})
 	if err != nil {

@@ -18,8 +18,8 @@ import (
 	"cloakroom/internal/ports"
 )
 
-// fleet is a cluster of processes, each with a configuration file and a folder of its
-// own, founded and joined by the command line as operators do it.
+// fleet is a cluster of processes, each with its own configuration file and folder. It is set up
+// with the command line, as an operator would do it.
 type fleet struct {
 	options
 	run            *run
@@ -43,14 +43,14 @@ type fleetNode struct {
 	api      string // addresses
 	cluster  string
 	server   *server.Server // the last process
-	verified bool           // its protections were seen to be on
+	verified bool           // verify has found all its protections on
 }
 
-// fleetStart bounds how long a node may take until it is ready: ten million people are
-// read from its disk first.
+// fleetStart bounds how long a node may take to become ready. It may first have to read
+// ten million people from its disk.
 const fleetStart = 10 * time.Minute
 
-// found makes a cluster that is ready and knows its callers.
+// startFleet starts a cluster and creates its principals reader and writer.
 func (r *run) found(ctx context.Context, o options) (_ *fleet, err error) {
 	o.program = cmp.Or(o.program, r.Cloakroom)
 	f := &fleet{run: r, options: o}
@@ -87,7 +87,7 @@ const emailSchema = `{"fields":[
 {"name":"display_name","type":"text","purposes":["display"],"max_retention":"87600h"},
 {"name":"email","type":"email","purposes":["display"],"max_retention":"87600h"}]}`
 
-// grow lets nodes join until there are so many, and waits for their replicas.
+// grow joins nodes until the cluster has that many, and waits for their replicas.
 func (f *fleet) grow(ctx context.Context, nodes int) error {
 	for len(f.nodes) < nodes {
 		n, err := f.add()
@@ -144,12 +144,12 @@ func (f *fleet) environment() []string {
 	return []string{"XDG_CONFIG_HOME=" + f.dir, "GOGC=", "GOMEMLIMIT=", "GOMAXPROCS="}
 }
 
-// ask gives a command to the node's operator socket, in one of the founding roles.
+// cliAs runs a command against the node's operator socket, with the token of an initial role.
 func (n *fleetNode) ask(ctx context.Context, role string, args ...string) ([]byte, error) {
 	return n.fleet.order(ctx, append(args, "--addr", n.operator(), "--token-file", n.fleet.path("init/"+role+".token"))...)
 }
 
-// order gives a command and returns what it prints.
+// cli runs the command line and returns its standard output.
 func (f *fleet) order(ctx context.Context, args ...string) ([]byte, error) {
 	cmd := exec.CommandContext(ctx, f.program, args...)
 	cmd.Env = append(slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "CLOAKROOM_") }), f.environment()...)
@@ -171,7 +171,7 @@ func (n *fleetNode) start(ctx context.Context, until string, more ...string) (er
 // wideBudget is the largest budget there is. The default would last for a few milliseconds.
 const wideBudget = "1000000000/1h"
 
-// admitReader makes a principal with one action, one purpose and one field.
+// createReader creates a principal with one action, one purpose and one field.
 func (f *fleet) admitReader(ctx context.Context, name string, more ...string) (token string, err error) {
 	return f.admit(ctx, name, append(more, "--action", "resolve", "--purpose", "display", "--field", "display_name")...)
 }
@@ -185,7 +185,7 @@ func (f *fleet) admit(ctx context.Context, name string, grant ...string) (token 
 	return strings.TrimSpace(string(text)), err
 }
 
-// contender calls the fleet through this node.
+// contender returns a contender that calls the fleet through this node.
 func (n *fleetNode) contender(name string) *contender {
 	f := n.fleet
 	c := &contender{name: name, node: n, dial: load.Config{Addr: n.api, Connections: f.run.Connections},
@@ -195,7 +195,7 @@ func (n *fleetNode) contender(name string) *contender {
 		c.servers = append(c.servers, member.server)
 	}
 	if f.tls {
-		// The certificate is the child's own, made a moment ago, and only loopback lies between.
+		// The node is a child process on loopback, so its new certificate need not be verified.
 		c.dial.TLS = &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"http/1.1"}, DynamicRecordSizingDisabled: true}
 	}
 	return c

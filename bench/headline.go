@@ -8,7 +8,8 @@ import (
 // headlineScenarios fill the headline tables.
 var headlineScenarios = []string{"reads", "large", "latency", "memory", "import", "five"}
 
-// claim is a row of a headline table: a figure, and the one that it is compared with, as far as measured.
+// claim is a row of a headline table. figures holds a figure and the one that it is compared with,
+// or fewer if they were not measured.
 type claim struct {
 	name    string
 	figures []float64

@@ -21,7 +21,7 @@ func (r *run) imports(ctx context.Context) error {
 // build is a program under the name that the tables give it.
 type build struct{ name, program string }
 
-// importWith lets the builds take turns. Each imports into a cluster of its own nodes.
+// importWith measures imports with the builds in turns. Each build imports into its own cluster.
 func (r *run) importWith(ctx context.Context, builds ...build) (err error) {
 	for _, nodes := range []int{1, theNodes} {
 		fleets, rates := make([]*fleet, len(builds)), make([][]float64, len(builds))
@@ -51,7 +51,7 @@ func (r *run) importWith(ctx context.Context, builds ...build) (err error) {
 	return nil
 }
 
-// importPeople has the command line store the first people under their own ids.
+// importPeople stores the first people under their own ids, with `cloakroom import`.
 func (n *fleetNode) importPeople(ctx context.Context, columns []string, people int) error {
 	f := n.fleet
 	file := f.path("people.csv")
@@ -62,7 +62,7 @@ func (n *fleetNode) importPeople(ctx context.Context, columns []string, people i
 	return err
 }
 
-// importFile times an import, which must store so many rows.
+// importFile times an import, which must store exactly that many rows.
 func (n *fleetNode) importFile(ctx context.Context, file string, rows int, flags ...string) (time.Duration, error) {
 	start := time.Now()
 	out, err := n.fleet.order(ctx, append([]string{"import", file, "--json", "--addr", "http://" + n.api, "--token-file", n.fleet.path("writer.token")}, flags...)...)
@@ -80,8 +80,8 @@ func (n *fleetNode) importFile(ctx context.Context, file string, rows int, flags
 // importColumns are the fields in a file of people.
 var importColumns = []string{"display_name", "email", "birth_date"}
 
-// writeCSV writes the first people into a file. A row has their key, and then the
-// columns, which are the first of importColumns.
+// writeCSV writes the first people into a file. Each row has the person's key and then the
+// columns, which must be a prefix of importColumns.
 func writeCSV(path string, crowd *people.People, keyColumn string, key func(i uint64) string, columns []string, rows int) error {
 	file, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
 	if err != nil {

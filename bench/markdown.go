@@ -23,7 +23,7 @@ func (r Report) Markdown() []byte {
 	return bytes.TrimLeft(b.Bytes(), "\n")
 }
 
-// settings tells on what the parts were measured, and which failed.
+// settings writes on which machine the parts were measured, and which of them failed.
 func (r Report) settings(b *bytes.Buffer) {
 	var texts []string
 	names := map[string][]string{}
@@ -45,7 +45,7 @@ func (r Report) settings(b *bytes.Buffer) {
 	}
 }
 
-// protections shows what the first measured node said of itself.
+// protections writes the protections that the first measured node reported.
 func (r Report) protections(b *bytes.Buffer) {
 	if i := slices.IndexFunc(r, func(p Part) bool { return len(p.Protections) > 0 }); i >= 0 {
 		b.WriteString("\n| protection | state | what the running node showed |\n|---|---|---|\n")
@@ -59,7 +59,7 @@ func (r Report) protections(b *bytes.Buffer) {
 	}
 }
 
-// write shows a part.
+// write writes the tables of a part.
 func (p *Part) write(b *bytes.Buffer) {
 	if p.Failure != "" {
 		fmt.Fprintf(b, "\n**Failed after %.0f s:**\n\n```\n%s\n```\n", p.Seconds, p.Failure)

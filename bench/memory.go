@@ -7,8 +7,8 @@ import (
 	"cloakroom/internal/wait"
 )
 
-// memory measures the resident memory of each server: at rest after the import, and
-// directly after it has shown everybody and then answered random pages for a while.
+// memory measures the resident memory of each server twice: at rest after the import, and
+// right after the server has resolved everybody and then random pages for a while.
 func (r *run) memory(ctx context.Context) error {
 	all, err := r.pair(ctx, 0)
 	if err != nil {

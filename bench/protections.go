@@ -52,7 +52,7 @@ func (n *fleetNode) protections(ctx context.Context) ([]Protection, error) {
 		return nil, err
 	}
 	leases := s.count(func(s shardStatus) bool { return s.Lease > 0 })
-	if leases == 0 { // a stall lets them run out
+	if leases == 0 { // the leases expire during a stall
 		return nil, fmt.Errorf("the node holds no lease: %w", load.ErrBusy)
 	}
 	g, err := n.countedReader(ctx)
@@ -78,7 +78,8 @@ func (n *fleetNode) protections(ctx context.Context) ([]Protection, error) {
 	}, nil
 }
 
-// auditNamesPeople reports whether the last megabyte of the audit log has reads. The first may have only deposits.
+// auditNamesPeople reports whether the last megabyte of the audit log names people in reads.
+// The start of the log may have only deposits.
 func (n *fleetNode) auditNamesPeople() (bool, error) {
 	file, err := os.Open(n.auditLog())
 	if err != nil {

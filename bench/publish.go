@@ -38,10 +38,10 @@ func loadParts(dir string) (all Report, faults error) {
 	return all, faults
 }
 
-// Publish writes the parts saved in dir into Markdown files. A place lies between
+// Publish writes the parts saved in dir into sections of Markdown files. A section lies between
 // <!-- bench:NAME --> and <!-- /bench -->. NAME is a scenario, "headline", "summary" or
-// "protections". A place whose parts are missing or have failed stays as it is. The error
-// names it, unless a default run leaves its scenario out.
+// "protections". A section whose parts are missing or have failed stays as it is. The error
+// names that section, unless a default run leaves its scenario out.
 func Publish(dir string, files ...string) error {
 	all, faults := loadParts(dir)
 	all = slices.DeleteFunc(all, func(p Part) bool { return p.Failure != "" })

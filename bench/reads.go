@@ -14,7 +14,7 @@ const (
 	ofDefaultBudget = "Resolves under the default budget"
 )
 
-// defaultBudgetPeople fit into the default budget, with room for what a node reserves.
+// defaultBudgetPeople fit into the default budget, with a margin for the quota that a node reserves.
 const defaultBudgetPeople = 15_000
 
 // reads measures resolves beside the peer.
@@ -52,9 +52,9 @@ func (r *run) reads(ctx context.Context) error {
 	return err
 }
 
-// neverSeen has a further node show a new share of its people in each round, beside the
-// first of all, whose people recur. On one node, the work that new people leave for later
-// would count for the recurring ones.
+// neverSeen compares resolves of people whom a node has never served with resolves of recurring
+// people at all[0]. It starts a second node, which gets a new share of its people in each round. On
+// one node, the deferred work for new people would be charged to the recurring ones.
 func (r *run) neverSeen(ctx context.Context, all []*contender) error {
 	c, err := r.filled(ctx, ours+", never seen", options{}, r.People)
 	if err != nil {
@@ -106,7 +106,7 @@ func (r *run) against(ctx context.Context) error {
 	return r.importWith(ctx, builds...)
 }
 
-// resolves compares random pages of a group, after each server has shown all of it.
+// resolves compares random pages of a group, after each server has resolved the whole group once.
 func (r *run) resolves(ctx context.Context, title string, g group, all []*contender) ([]Row, error) {
 	if err := r.show(ctx, g, all...); err != nil {
 		return nil, fmt.Errorf("%s: %w", title, err)
@@ -114,8 +114,8 @@ func (r *run) resolves(ctx context.Context, title string, g group, all []*conten
 	return r.compare(ctx, title, resolving(r.random(g, page), all))
 }
 
-// show checks every name of the group at each server. A node must then prove that its
-// protections are on.
+// resolveAll resolves and checks every name of the group at each server. It then verifies that
+// each node's protections are on.
 func (r *run) show(ctx context.Context, g group, all ...*contender) error {
 	pages := eachOnce(r.shuffled(g))
 	for _, c := range all {

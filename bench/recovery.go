@@ -23,12 +23,11 @@ func (r *run) recovery(ctx context.Context) error {
 	return nil
 }
 
-// overImports is how often all people are stored again while the disk is watched: by
-// then every log was full.
+// overImports is how often all people are imported again while the disk is watched. By then
+// every log has reached its size limit.
 const overImports = 3
 
-// diskUnderWrites stores all people again and again and looks how much the folders of
-// the nodes take meanwhile.
+// diskUnderWrites imports all people repeatedly, and measures the peak size of the nodes' folders.
 func (r *run) diskUnderWrites(ctx context.Context, out *Recovery) error {
 	f, err := r.found(ctx, options{nodes: theNodes})
 	if err != nil {
@@ -54,12 +53,11 @@ func (r *run) diskUnderWrites(ctx context.Context, out *Recovery) error {
 	return errors.Join(err, watched)
 }
 
-// diskLooks is how often the folders are looked at.
+// diskPollInterval is how often the folders are measured.
 const diskLooks = 50 * time.Millisecond
 
-// watchDisks looks at the folders of all nodes until the function that it returns is
-// called, which tells the most that one of them took. The record of requests is no
-// part of it.
+// watchDisks measures the folders of all nodes until stop is called. stop returns the largest size
+// that any folder had, without the audit log.
 func (f *fleet) watchDisks() (stop func() (int64, error)) {
 	ctx, cancel := context.WithCancel(context.Background())
 	type sight struct {
@@ -88,8 +86,7 @@ func (f *fleet) watchDisks() (stop func() (int64, error)) {
 	}
 }
 
-// powerCuts kills a node that stands alone, and counts from the
-// last share until it is ready.
+// powerCuts kills a single node, and measures the time from the last share until it is ready.
 func (r *run) powerCuts(ctx context.Context, out *Recovery) error {
 	c, err := r.filled(ctx, "one node", options{}, r.People)
 	if err != nil {

@@ -17,7 +17,7 @@ func (r *run) replicated(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = nodes.Close() }() // what it could say, a failed round said
+	defer func() { _ = nodes.Close() }() // a failed round has reported any error already
 	out := &Replicas{Groups: groups, Clients: r.Clients, EntryBytes: nodes.EntryBytes(), Deaths: r.Repeats}
 	if err := r.writeRounds(ctx, nodes, out); err != nil {
 		return err
@@ -29,7 +29,7 @@ func (r *run) replicated(ctx context.Context) error {
 	return nil
 }
 
-// writeRounds lets ours and bare raft take turns.
+// writeRounds measures Cloakroom and bare Raft in turns.
 func (r *run) writeRounds(ctx context.Context, nodes *replicas.Bench, out *Replicas) error {
 	bare, err := bareraft.Start(ctx, bareraft.Config{Nodes: theNodes, Groups: out.Groups, Clients: out.Clients,
 		EntryBytes: out.EntryBytes, WarmUp: r.WarmUp, Round: r.Round})
@@ -63,7 +63,7 @@ func (r *run) writeRounds(ctx context.Context, nodes *replicas.Bench, out *Repli
 	return nil
 }
 
-// failovers lets nodes die.
+// failovers kills nodes repeatedly, and records how long writes stop.
 func (r *run) failovers(ctx context.Context, nodes *replicas.Bench, out *Replicas) error {
 	var waits, worst, whole []float64
 	for range r.Repeats {

@@ -28,7 +28,7 @@ type Part struct {
 	Search      *Search      `json:"search,omitempty"`
 }
 
-// Spread is a figure over rounds.
+// Spread is the median and range of a figure over the rounds.
 type Spread struct {
 	Median float64 `json:"median"`
 	Min    float64 `json:"min"`
@@ -67,14 +67,14 @@ type Latency struct {
 	Max               float64 `json:"max_ms"`
 }
 
-// Memory is the resident memory of a server's process, in bytes a person.
+// Memory is the resident memory of a server's process, in bytes per person.
 type Memory struct {
 	Server   string  `json:"server"`
 	Imported float64 `json:"after_import"`
 	Read     float64 `json:"after_reading_everybody"`
 }
 
-// Import is the rate of `cloakroom import` for files of so many rows.
+// Import is the rate of `cloakroom import` for a file with Rows rows.
 type Import struct {
 	Server    string `json:"server"`
 	Nodes     int    `json:"nodes"`
@@ -82,8 +82,8 @@ type Import struct {
 	PerSecond Spread `json:"rows_per_second"`
 }
 
-// Replicas is three nodes without HTTP, beside bare raft;
-// deposits are single ones, acknowledged, a second.
+// Replicas compares three nodes without HTTP with bare Raft. Its rates are acknowledged single
+// deposits per second.
 type Replicas struct {
 	Groups      int    `json:"groups"`
 	Clients     int    `json:"clients"`
@@ -99,7 +99,7 @@ type Replicas struct {
 	RejoinedWithin Spread `json:"whole_again_after_seconds"`
 }
 
-// Recovery is what logs on disk cost, and how soon a node comes back by them.
+// Recovery holds the disk use of the logs, and the time that a node needs to restart from them.
 type Recovery struct {
 	People     int    `json:"people"`
 	Memory     int64  `json:"memory"` // bytes of records and their index at one node

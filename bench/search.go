@@ -70,7 +70,7 @@ func (n *fleetNode) client(ctx context.Context, name string, grant ...string) (*
 	return c, err
 }
 
-// turnOn changes a field of the schema, waits for its index, and returns what that took.
+// turnOn changes a field of the schema, waits for its index, and returns the index's cost.
 func (r *run) turnOn(ctx context.Context, n *fleetNode, admin *client.Client, field string, change func(*client.SchemaField)) (Index, error) {
 	before, err := n.status(ctx)
 	if err != nil {

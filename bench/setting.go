@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// Setting says on what and how a part was measured.
+// Setting describes the machine and the parameters with which a part was measured.
 type Setting struct {
 	CPU          string  `json:"cpu"`
 	Cores        int     `json:"cores"`
@@ -39,7 +39,7 @@ func describe(ctx context.Context, cfg Config) Setting {
 		s.Kernel, _, _ = strings.Cut(strings.TrimSpace(string(release)), "-")
 	}
 	if cfg.Peer != "" {
-		out, _ := exec.CommandContext(ctx, cfg.Peer, "--version").Output() // its start will tell what is wrong
+		out, _ := exec.CommandContext(ctx, cfg.Peer, "--version").Output() // starting the peer reports any error later
 		s.Peer = peerName(string(out))
 	}
 	return s

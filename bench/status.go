@@ -48,7 +48,7 @@ func (s status) count(is func(shardStatus) bool) (shards int) {
 	return shards
 }
 
-// settleTime bounds how long replicas may take to be where they belong.
+// settleTime bounds how long the placement of replicas may take.
 const settleTime = 2 * time.Minute
 
 // settled waits until the replicas are in place.
@@ -64,8 +64,8 @@ func (f *fleet) settled(ctx context.Context) error {
 	return nil
 }
 
-// placed wants all replicas of each shard, spread evenly. With three nodes or more, the
-// leads must be spread too, and it must be safe to stop any of them.
+// placed returns nil if every shard has all its replicas, spread evenly. With three nodes or
+// more, the leaders must be spread too, and it must be safe to stop any node.
 func (f *fleet) placed(ctx context.Context) error {
 	s, err := f.nodes[0].status(ctx)
 	if err != nil {

@@ -27,8 +27,8 @@ func (e entry) planOf(round int) *load.Plan {
 	return e.plan
 }
 
-// turns yields the round and whose turn it is. The order turns around in every round,
-// so that nobody always goes first.
+// turns yields each round's number with each contender's index. The order reverses in every round,
+// so that no contender always goes first.
 func turns(rounds, contenders int) iter.Seq2[int, int] {
 	return func(yield func(int, int) bool) {
 		for n := range rounds * contenders {
@@ -50,7 +50,7 @@ func (r *run) compare(ctx context.Context, title string, entries []entry, idle .
 	for i, e := range entries {
 		rows[i], all[i] = Row{Title: title, Server: e.name, Batch: e.planOf(0).Items}, e.contender
 	}
-	runtime.GC() // what building the plans has left, rather than during a round
+	runtime.GC() // collect the garbage of building the plans now, rather than during a round
 	for round, i := range turns(r.Rounds, len(entries)) {
 		err := r.turn(ctx, all[i], slices.Concat(all, idle), func(gen *load.Generator) error { return r.round(ctx, gen, entries[i], round, &rows[i]) })
 		if err != nil {
@@ -117,7 +117,7 @@ type usage struct {
 	server, generator time.Duration
 }
 
-// usage returns what the contender has used so far.
+// usage returns the processor time that the contender's servers and the generator have used so far.
 func (c *contender) usage() (u usage, err error) {
 	for _, s := range c.servers {
 		cpu, err := s.CPU()

@@ -1,10 +1,8 @@
-// Package bareraft is the contender for replicated writes: hashicorp/raft by
-// itself, three voters a group in one process, with the library's own stores
-// in memory and its own TCP transport over loopback, without TLS. Its machine
-// counts entries and keeps nothing.
+// Package bareraft is the baseline for replicated writes: hashicorp/raft by itself, with three
+// voters per group in one process. It uses the library's in-memory stores and its TCP transport
+// over loopback, without TLS. Its state machine stores nothing.
 //
-// What it can do is what consensus costs; everything a product adds comes on
-// top. The settings are the ones this project uses (cluster/replica), apart
+// Its rate shows the cost of consensus alone. The settings are those of cluster/replica, apart
 // from BatchApplyCh, which helps clients that propose one entry each.
 package bareraft
 
@@ -118,8 +116,9 @@ func (g *group) leader() *raft.Raft {
 	return nil
 }
 
-// Round has every client propose one entry after the other, in turn to each
-// group, and returns how many a second were applied. It lasts until one was.
+// Round runs the clients for one round, and returns the entries applied per second. Each client
+// proposes one entry at a time, to each group in turn. The round lasts until at least one entry
+// has been applied.
 func (b *Bench) Round(ctx context.Context) (float64, error) {
 	if _, err := b.run(ctx, b.cfg.WarmUp); err != nil {
 		return 0, err
@@ -145,7 +144,7 @@ func (b *Bench) run(ctx context.Context, d time.Duration) (float64, error) {
 				}
 				err := leader.Apply(entry, 5*time.Second).Error()
 				if errors.Is(err, raft.ErrLeadershipLost) || errors.Is(err, raft.ErrNotLeader) {
-					continue // it takes its time, and does not count
+					continue // the attempt costs time, but does not count
 				}
 				if err != nil {
 					fault.Store(&err)
@@ -182,7 +181,7 @@ func (g *group) close() error {
 	return errors.Join(faults...)
 }
 
-// counter is a machine that keeps nothing.
+// nopFSM is a state machine that stores nothing.
 type counter struct{}
 
 func (counter) Apply(*raft.Log) any                 { return true }

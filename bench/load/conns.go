@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// connDriver serves each connection by a goroutine. The goroutines live for
-// one run; run waits for them.
+// connDriver serves each connection with its own goroutine. The goroutines last for
+// one run, and run waits for them.
 type connDriver struct {
 	conns []net.Conn
 }
@@ -54,7 +54,7 @@ type connRun struct {
 	pace
 	due chan due // open runs: filled by the pacer, closed at the end
 
-	mu   sync.Mutex // guards what follows, and plan.Build
+	mu   sync.Mutex // guards the fields below, and calls of plan.Build
 	sent int
 	err  error
 }
@@ -65,8 +65,8 @@ func (d *connDriver) run(ctx context.Context, plan *Plan, p pace) (Result, error
 	deadline := p.stop.Add(drainTime)
 	r := &connRun{plan: plan, pace: p}
 	if p.interval > 0 {
-		// A request that no connection can take yet waits here; it is as
-		// long as the run so that the pacer never waits.
+		// Requests wait here for a free connection. The channel can hold all
+		// requests of the run, so the pacer never blocks.
 		r.due = make(chan due, int(p.stop.Sub(p.start)/p.interval)+1)
 		go r.keepPace(ctx) // ends by itself at stop, or with ctx
 	}
@@ -125,9 +125,8 @@ func (r *connRun) keepPace(ctx context.Context) {
 	}
 }
 
-// take returns the next request to send, or false at the end of the run. The
-// first of a connection is sent however late it is: a run says something also
-// where the machine stood still.
+// take returns the next request to send, or false at the end of the run. A connection's first
+// request is sent however late it is, so that a run has a result even if the machine stalled.
 func (r *connRun) take(ctx context.Context, first bool) (due, bool) {
 	if r.due != nil {
 		next, ok := <-r.due

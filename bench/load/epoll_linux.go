@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// epollDriver serves all connections from one thread. A goroutine a
-// connection costs the scheduler and a second poller; with two cores shared
-// between generator and server that is a tenth of the figure measured.
+// epollDriver serves all connections from one thread. A goroutine per connection would cost
+// scheduling and a second poller. With two cores shared between generator and server, that is a
+// tenth of the measured figure.
 type epollDriver struct {
 	epoll int
 	conns []epollConn
@@ -19,7 +19,7 @@ type epollDriver struct {
 
 type epollConn struct {
 	*socket
-	built    []byte    // room for a request that is built
+	built    []byte    // buffer for Plan.Build
 	out      []byte    // what is left of the request
 	in       []byte    // the reply so far
 	request  int       // number of the request in flight; -1: idle
@@ -116,8 +116,8 @@ func (r *epollRun) loop(ctx context.Context) error {
 	}
 }
 
-// finished reports whether no request is left to start. In an open run those
-// that should have started before stop are started however late it is.
+// finished reports whether no request is left to start. In an open run, every request that was
+// due before stop is started, however late.
 func (r *epollRun) finished() bool {
 	next := r.now
 	if r.interval > 0 {
@@ -129,8 +129,8 @@ func (r *epollRun) finished() bool {
 // idleWait is how long to wait when nothing is going to be due.
 const idleWait = 100 * time.Millisecond
 
-// startDue starts what is due, as far as there are idle connections, and
-// returns how long nothing more will be due.
+// startDue starts the due requests while there are idle connections. It returns the time until
+// the next request is due.
 func (r *epollRun) startDue() (wait time.Duration, err error) {
 	for len(r.idle) > 0 && !r.finished() {
 		intended := r.now
@@ -164,7 +164,7 @@ func (r *epollRun) begin(conn int, intended time.Time) error {
 	return r.write(conn)
 }
 
-// serve handles what epoll says about one connection.
+// serve handles the epoll events of one connection.
 func (r *epollRun) serve(conn int, events uint32) error {
 	if events&unix.EPOLLOUT != 0 {
 		if err := r.write(conn); err != nil {
@@ -229,8 +229,7 @@ func (r *epollRun) read(conn int) error {
 	return r.done(conn)
 }
 
-// done takes a whole reply, and in a closed run sends the next request
-// immediately.
+// done handles a complete reply. In a closed run, it sends the next request immediately.
 func (r *epollRun) done(conn int) error {
 	c := &r.conns[conn]
 	r.now = time.Now()
@@ -256,8 +255,8 @@ func (r *epollRun) done(conn int) error {
 	return nil
 }
 
-// epollWait waits for events. Short waits have the resolution of nanoseconds,
-// which epoll_wait itself lacks: the epoll descriptor is polled.
+// epollWait waits for events. For short waits it calls ppoll on the epoll descriptor, because
+// epoll_wait has a resolution of only a millisecond.
 func epollWait(epoll int, events []unix.EpollEvent, wait time.Duration) (int, error) {
 	timeout := int(wait / time.Millisecond)
 	if wait < idleWait {

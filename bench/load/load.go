@@ -1,12 +1,13 @@
-// Package load is the one load generator of the benchmark. It sends requests
-// over a fixed number of keep-alive connections,
-// HTTP/1.1 and Redis alike, reads just enough of a reply to know where it
-// ends, and checks some replies as a whole. It is kept lean because it shares
-// the machine with the server it measures.
+// Package load is the benchmark's load generator. It sends HTTP/1.1 or Redis requests over a
+// fixed number of keep-alive connections. It parses just enough of a reply to find its end, and
+// checks a sample of the replies in full. It is kept lean because it shares the machine with the
+// server that it measures.
 //
-// On Linux one thread drives all connections with epoll, as wrk and
-// redis-benchmark do. Other systems use one goroutine for each
-// connection. A [Generator] is not safe for concurrent use.
+// [Dial] a [Generator], and give a [Plan] to [Generator.Closed], [Generator.Open] or
+// [Generator.Once]. A Generator is not safe for concurrent use.
+//
+// On Linux one thread drives all connections with epoll, as wrk and redis-benchmark do. Other
+// systems use one goroutine for each connection.
 package load
 
 import (
@@ -19,28 +20,27 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// Framer finds the end of the reply at the start of b. It returns its length
-// in bytes, or 0 when more is to come. An answer that says that the request
-// failed is an error.
+// Framer returns the length of the reply at the start of b, or 0 if the reply is incomplete.
+// It returns an error if the reply reports a failure.
 type Framer func(b []byte) (size int, err error)
 
-// Plan is what to send. Requests are sent in order, again from the start when
-// all were sent; connections take the next one as they become free.
+// Plan holds the requests of a run. They are sent in order, and start over after the last one.
+// Each connection takes the next request when it becomes free.
 type Plan struct {
 	Requests [][]byte
 	// Build, if set, replaces Requests. It appends request number n to dst just before
 	// that is sent, and is never called concurrently.
 	Build func(dst []byte, n int) []byte
-	Count int // requests that Build has; 0: there is no last one
+	Count int // number of requests that Build can build; 0: unlimited
 	Items int // ids or subjects in one request
 	Frame Framer
-	// Check judges one whole reply to request number i; nil checks nothing.
+	// Check checks the whole reply to request number i. It may be nil.
 	Check func(i int, reply []byte) error
 
-	next int // request to go on with, so that runs do not repeat themselves
+	next int // the next run starts with this request, so that runs do not repeat themselves
 }
 
-// Len returns the number of requests, or 0 if there is no last one.
+// Len returns the number of requests, or 0 if it is unlimited.
 func (p *Plan) Len() int {
 	if p.Build != nil {
 		return p.Count
@@ -69,7 +69,7 @@ type Config struct {
 	Addr        string
 	Connections int         // default 32
 	TLS         *tls.Config // nil: plain TCP
-	CheckEvery  int         // check one reply in so many; default 64
+	CheckEvery  int         // check one in this many replies; default 64
 	Goroutines  bool        // use goroutines on Linux too (tests)
 }
 
@@ -96,14 +96,14 @@ func (c *Config) complete() error {
 	return errors.Join(faults...)
 }
 
-// Result is what one run did.
+// Result holds the measurements of one run.
 type Result struct {
 	Requests int64
 	Items    int64
 	Elapsed  time.Duration
 	Checked  int64
-	// Latency is in nanoseconds. In an open run it counts from the intended
-	// start of each request, so that a stall is seen by all that it delays.
+	// Latency is in nanoseconds. In an open run it counts from the intended start of each
+	// request, so that a stall shows in every request that it delays.
 	Latency *hdrhistogram.Histogram
 
 	sent int // requests, with those of the warm-up
@@ -126,14 +126,14 @@ type driver interface {
 	close()
 }
 
-// pace is the clock of one run.
+// pace is the schedule of one run.
 type pace struct {
 	first    int           // number of the first request
 	start    time.Time     // of the run
-	measure  time.Time     // before: warm-up
+	measure  time.Time     // end of the warm-up
 	stop     time.Time     // no request starts after it
 	interval time.Duration // between intended starts; 0: closed loop
-	every    int           // check one reply in so many
+	every    int           // check one in this many replies
 	limit    int           // requests to send at most; 0: until stop
 }
 

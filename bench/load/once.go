@@ -13,7 +13,7 @@ func (g *Generator) Once(ctx context.Context, plan *Plan) (Result, error) {
 		return Result{}, fmt.Errorf("run: empty plan")
 	}
 	start := time.Now()
-	// The limit only ends what hangs; the count ends the run.
+	// The request count ends the run. The time limit only ends a run that hangs.
 	p := pace{start: start, measure: start, stop: start.Add(time.Hour), every: g.cfg.CheckEvery, limit: plan.Len()}
 	res, err := g.driver.run(ctx, plan, p)
 	if err != nil {

@@ -16,9 +16,9 @@ func sleepUntil(t time.Time) {
 	}
 }
 
-// steadyThread keeps the caller on one thread whose timers fire on time: the
-// default slack of 50 µs would be measured as latency. Call what it returns
-// when done; the thread goes on to do other work, no worse for it.
+// steadyThread locks the caller to its thread and minimizes the thread's timer slack, because the
+// default of 50 µs would be measured as latency. release unlocks the thread. The slack stays, which
+// does no harm.
 func steadyThread() (release func()) {
 	runtime.LockOSThread()
 	// Where prctl is refused, latencies come out larger, never smaller.

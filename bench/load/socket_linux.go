@@ -14,7 +14,7 @@ type socket struct {
 	net.Conn // until the handshake is over, then nil
 	fd       int
 	tls      *tls.Conn // reads and writes through this socket; nil without TLS
-	records  []byte    // what tls has made of the request
+	records  []byte    // the current request as TLS records
 }
 
 func dialSocket(ctx context.Context, addr string, secure *tls.Config) (*socket, error) {

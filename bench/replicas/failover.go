@@ -12,10 +12,9 @@ import (
 	"cloakroom/cluster/command"
 )
 
-// Failover lets the node die that leads most shards, as in a crash, and
-// returns how long it took each shard it led until a deposit was acknowledged
-// again. Then the node comes back as a new life and Failover waits until the
-// cluster tolerates the next loss.
+// Failover kills the node that leads the most shards. For each of those shards, it returns the
+// time until a deposit was acknowledged again. It then restarts the node as a new incarnation,
+// and waits until the cluster tolerates the next loss.
 func (b *Bench) Failover(ctx context.Context) ([]time.Duration, error) {
 	at, led, err := b.busiest(ctx)
 	if err != nil {
@@ -46,8 +45,8 @@ func (b *Bench) Failover(ctx context.Context) ([]time.Duration, error) {
 	return waits, b.awaitTolerance(ctx)
 }
 
-// busiest returns the node that leads most shards, and those, as soon as each
-// has a leader.
+// busiest waits until every shard has a leader. It returns the node that leads the most shards,
+// and those shards.
 func (b *Bench) busiest(ctx context.Context) (at int, led []cloakroom.ShardID, err error) {
 	ticks := time.NewTicker(10 * time.Millisecond)
 	defer ticks.Stop()
@@ -77,7 +76,7 @@ func (b *Bench) busiest(ctx context.Context) (at int, led []cloakroom.ShardID, e
 	}
 }
 
-// depositUntil deposits one subject until that is acknowledged.
+// depositUntil retries a deposit until it is acknowledged.
 func (b *Bench) depositUntil(ctx context.Context, n *node, shard cloakroom.ShardID) error {
 	c := []command.Command{{Kind: command.Put, SchemaEpoch: 1, Fields: []command.Field{{Record: make([]byte, b.cfg.RecordBytes)}}}}
 	draw(&c[0])
@@ -86,7 +85,7 @@ func (b *Bench) depositUntil(ctx context.Context, n *node, shard cloakroom.Shard
 		if err == nil {
 			return nil
 		}
-		draw(&c[0]) // or it could be there already
+		draw(&c[0]) // the failed attempt may have created the subject
 		if !errors.Is(err, cloakroom.ErrOutcomeUnknown) || ctx.Err() != nil {
 			return fmt.Errorf("replicas: deposit after a death: %w", err)
 		}

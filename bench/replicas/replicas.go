@@ -1,7 +1,6 @@
-// Package replicas measures replicated writes without HTTP:
-// three nodes of package cluster in this process, over real TCP with mutual
-// TLS, with sealed batches and real state, each client proposing one deposit
-// after the other. [cloakroom/bench/bareraft] is what it is held to.
+// Package replicas measures replicated writes without HTTP. It runs three nodes of package cluster
+// in this process, over real TCP with mutual TLS, with encrypted batches and real state. Each client
+// proposes one deposit at a time. [cloakroom/bench/bareraft] is the baseline.
 package replicas
 
 import (
@@ -31,7 +30,7 @@ import (
 // Config says what to measure.
 type Config struct {
 	Nodes, Shards, Clients int
-	RecordBytes            int // of the one sealed record in a deposit
+	RecordBytes            int // of the one encrypted record in a deposit
 	WarmUp, Round          time.Duration
 }
 
@@ -53,7 +52,7 @@ type Bench struct {
 	nodes []*node
 }
 
-// Start brings up all nodes and waits until every shard tolerates what it can.
+// Start brings up all nodes and waits until every shard has its full fault tolerance.
 func Start(ctx context.Context, cfg Config) (*Bench, error) {
 	b := &Bench{cfg: cfg}
 	if _, err := rand.Read(b.id[:]); err != nil {
@@ -129,7 +128,7 @@ func (b *Bench) start(ctx context.Context, n *node) (err error) {
 	return n.cluster.Start(ctx)
 }
 
-// openKeys makes the keyring, or hands the first node's over.
+// openKeys creates the keyring for the first node, and copies it for the others.
 func (b *Bench) openKeys(n *node) (err error) {
 	cfg := keyring.Config{Memory: n.memory, Cluster: b.id, NextSealingNumber: func() (cloakroom.SealingNumber, error) {
 		return n.cluster.NextSealingNumber(context.Background())
@@ -147,7 +146,7 @@ func (b *Bench) openKeys(n *node) (err error) {
 	return err
 }
 
-// prove is what a connection between nodes is made with.
+// prove returns the MAC with which a node proves to another that it has the keys.
 func (n *node) prove(statement []byte) (proof [32]byte, ok bool) {
 	n.keys.MemberMAC(&proof, statement)
 	return proof, true
@@ -180,8 +179,8 @@ func (b *Bench) openCluster(ctx context.Context, n *node) (*cluster.Cluster, err
 	})
 }
 
-// awaitTolerance waits until every shard goes on without as many replicas as
-// the number of nodes allows.
+// awaitTolerance waits until every shard tolerates the loss of as many replicas as the number of
+// nodes allows.
 func (b *Bench) awaitTolerance(ctx context.Context) error {
 	want := (min(b.cfg.Nodes, 3) - 1) / 2
 	ticks := time.NewTicker(20 * time.Millisecond)
@@ -211,8 +210,8 @@ const (
 	Every Spread = true  // in turn at every node
 )
 
-// Round has every client deposit one new subject after the other and returns
-// how many a second were acknowledged. It lasts until one was.
+// Round runs the clients for one round, and returns the acknowledged deposits per second. Each
+// client deposits one new subject at a time. The round lasts until at least one is acknowledged.
 func (b *Bench) Round(ctx context.Context, where Spread) (float64, error) {
 	if _, err := b.run(ctx, where, b.cfg.WarmUp); err != nil {
 		return 0, err
@@ -240,7 +239,7 @@ func (b *Bench) run(ctx context.Context, where Spread, d time.Duration) (float64
 				}
 				err := n.deposit(ctx, shard, cmd)
 				if errors.Is(err, cloakroom.ErrOutcomeUnknown) || errors.Is(err, cloakroom.ErrUnavailable) {
-					continue // a lead was lost: it takes its time, and does not count
+					continue // the leader changed: the attempt costs time, but does not count
 				}
 				if err != nil {
 					fault.Store(&err)
@@ -258,7 +257,7 @@ func (b *Bench) run(ctx context.Context, where Spread, d time.Duration) (float64
 }
 
 // leader returns the node that leads a shard, or the first one if none does. The cluster spreads
-// the leads over its nodes within seconds.
+// the leaders over its nodes within seconds.
 func (b *Bench) leader(shard cloakroom.ShardID) *node {
 	for _, n := range b.nodes {
 		if n.cluster.Leads(shard) {
@@ -268,7 +267,7 @@ func (b *Bench) leader(shard cloakroom.ShardID) *node {
 	return b.nodes[0]
 }
 
-// deposit proposes one new subject; only one that was created counts.
+// deposit proposes one new subject, and fails unless the shard creates it.
 func (n *node) deposit(ctx context.Context, shard cloakroom.ShardID, cmd []command.Command) error {
 	results, _, err := n.cluster.Propose(ctx, shard, cmd)
 	if err == nil && (len(results) != 1 || results[0].Code != command.Created) {
@@ -277,7 +276,7 @@ func (n *node) deposit(ctx context.Context, shard cloakroom.ShardID, cmd []comma
 	return err
 }
 
-// draw gives a deposit a subject of its own.
+// randomize gives a deposit new random storage tokens and a new version.
 func draw(c *command.Command) {
 	for _, token := range []*cloakroom.Token{&c.Subject, &c.Fields[0].Token} {
 		binary.BigEndian.PutUint64(token[:], mathrand.Uint64())
@@ -319,7 +318,7 @@ func (n *node) close() error {
 	return errors.Join(faults...)
 }
 
-// uptime counts from now; nobody puts this machine to sleep.
+// uptime returns a clock that counts from now. It assumes that the machine does not sleep.
 func uptime() func() time.Duration {
 	begin := time.Now()
 	return func() time.Duration { return time.Since(begin) }

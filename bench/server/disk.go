@@ -12,8 +12,8 @@ import (
 // blockBytes is the unit of st_blocks (inode(7)), whatever the file system's is.
 const blockBytes = 512
 
-// DiskUse returns the bytes that the files below a folder take on the disk, room that
-// was taken for them beforehand included, but for those whose names begin with one of but.
+// DiskUse returns the disk space of the files below a folder, including preallocated space.
+// It skips the files whose names begin with one of the prefixes in except.
 func DiskUse(folder string, but ...string) (bytes int64, err error) {
 	err = filepath.WalkDir(folder, func(_ string, entry fs.DirEntry, err error) error {
 		if err != nil {
@@ -36,7 +36,7 @@ func DiskUse(folder string, but ...string) (bytes int64, err error) {
 	return bytes, err
 }
 
-// gone passes over a file that was removed since its folder was read.
+// ignoreNotExist drops the error for a file that was removed after its folder was read.
 func gone(err error) error {
 	if errors.Is(err, os.ErrNotExist) {
 		return nil

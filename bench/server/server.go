@@ -31,8 +31,8 @@ type Config struct {
 	Files []*os.File
 	// ReadyTimeout bounds the start; default 30 s.
 	ReadyTimeout time.Duration
-	// Until has Start return when the process prints this, on either output. What
-	// is left to "ready" is AwaitReady's.
+	// Until, if set, makes Start return as soon as the process prints this text on either output.
+	// Call AwaitReady to wait for "ready" afterwards.
 	Until string
 }
 
@@ -41,8 +41,8 @@ type Server struct {
 	cfg   Config
 	cmd   *exec.Cmd
 	start time.Time
-	ready chan struct{} // closed when the process has said so
-	after time.Duration // from the start to that; read once ready is closed
+	ready chan struct{} // closed when the process has printed "ready"
+	after time.Duration // time from the start to "ready"; valid once ready is closed
 	log   tail
 	done  chan struct{} // closed when the process has ended
 }
@@ -111,7 +111,7 @@ func (s *Server) await(ctx context.Context, said <-chan struct{}) error {
 	}
 }
 
-// watch reads what the process prints until it ends.
+// watch reads the standard output of the process until it exits.
 func (s *Server) watch(stdout io.Reader) {
 	lines := bufio.NewReader(stdout)
 	for said := false; ; {
@@ -129,10 +129,10 @@ func (s *Server) watch(stdout io.Reader) {
 	close(s.done)
 }
 
-// Name returns the name it was given.
+// Name returns [Config.Name].
 func (s *Server) Name() string { return s.cfg.Name }
 
-// Addr returns where it listens.
+// Addr returns [Config.Addr].
 func (s *Server) Addr() string { return s.cfg.Addr }
 
 // PID returns the process id.
@@ -142,7 +142,7 @@ func (s *Server) PID() int { return s.cmd.Process.Pid }
 // process is ready.
 func (s *Server) ReadyAfter() time.Duration { return s.after }
 
-// Log returns the end of what it printed.
+// Log returns the end of the output of the process.
 func (s *Server) Log() string { return s.log.String() }
 
 // Pause stops the process from running, so that an idle server takes nothing
@@ -180,11 +180,11 @@ func (s *Server) Kill() {
 type tail struct {
 	mu   sync.Mutex
 	buf  []byte
-	want string        // "": nothing, any more
+	want string        // the text to wait for; "" once it was seen
 	seen chan struct{} // closed when want was written
 }
 
-// await returns what is closed when text is written. It comes before the first byte.
+// await returns a channel that is closed when text is written. Call it before the first Write.
 func (t *tail) await(text string) chan struct{} {
 	t.want, t.seen = text, make(chan struct{})
 	return t.seen

@@ -25,7 +25,7 @@ type file struct {
 	owner int         // user and group
 }
 
-// sticky is the bit as archives spell it, unlike fs.ModeSticky.
+// sticky is the sticky bit in archives, which differs from fs.ModeSticky.
 const sticky = 0o1000
 
 func (f file) permissions() fs.FileMode { return cmp.Or(f.mode&^fs.ModeDir, 0o644) }
@@ -51,8 +51,8 @@ func (f folder) read(source fs.FS, name string) error {
 	return nil
 }
 
-// readAll adds a file of source, or all files below a folder. It leaves out what editors
-// and Python put beside them.
+// readAll adds a file of source, or all files below a folder. It skips hidden files, editors'
+// backups and Python's caches.
 func (f folder) readAll(source fs.FS, top string) error {
 	return fs.WalkDir(source, top, func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() || strings.Contains("/"+name, "/.") || strings.Contains(name, "__pycache__/") || strings.HasSuffix(name, "~") {

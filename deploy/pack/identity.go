@@ -20,7 +20,7 @@ type identity struct {
 	date    time.Time // of every file in the release
 }
 
-// longestVersion leaves room for an architecture in an image's tag of 128 characters.
+// longestVersion leaves space for an architecture in an image's tag of 128 characters.
 const longestVersion = 100
 
 // identify takes each part from the environment, or else from git. Without either it

@@ -59,7 +59,7 @@ func (r *release) libraries(source, system, arch string, info *debug.BuildInfo) 
 	return libraries, nil
 }
 
-// readLicences reads those in a package's folder, and in every folder above it.
+// readLicences reads the licence files in a package's folder and in every folder above it.
 func readLicences(into folder, module fs.FS, dir string) error {
 	entries, err := fs.ReadDir(module, dir)
 	if err != nil {

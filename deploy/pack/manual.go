@@ -102,7 +102,7 @@ func isExample(name string) bool {
 	return slices.ContainsFunc(exampleFolders, func(dir string) bool { return strings.HasPrefix(name, "deploy/"+dir+"/") })
 }
 
-// generate has the program write its manual pages and shell completions.
+// generate runs the program to get its manual pages and shell completions.
 func (m *manual) generate(program, work string) error {
 	env := []string{} // variables such as CLOAKROOM_ADDR must not get into the pages
 	for shell, name := range map[string]string{"bash": "cloakroom.bash", "fish": "cloakroom.fish", "zsh": "_cloakroom"} {

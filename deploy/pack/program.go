@@ -19,12 +19,12 @@ type program struct {
 	notices []byte // the licences of what is linked in
 }
 
-// papers returns the files that go with every copy of the binary.
+// legalFiles returns the licence notices and the SBOM, which go with every copy of the binary.
 func (p *program) papers() folder {
 	return folder{"THIRD-PARTY-NOTICES": {data: p.notices}, "sbom.cdx.json": {data: p.sbom}}
 }
 
-// program builds the source in a folder.
+// program builds the program from the folder source, with its notices and SBOM.
 func (r *release) program(source, system, arch string) (*program, error) {
 	path, err := r.compile(source, system, arch)
 	if err != nil {
