@@ -50,8 +50,8 @@ func Scenarios() (names []string) {
 // run is one run of one scenario.
 type run struct {
 	Config
-	crowd *people.People
-	part  Part
+	population *people.People
+	part       Part
 
 	mu    sync.Mutex
 	stops []func() // end the servers and remove their files
@@ -67,13 +67,13 @@ func Run(ctx context.Context, cfg Config) (Report, error) {
 }
 
 func runAll(ctx context.Context, cfg Config, chosen []scenario) (report Report, failures error) {
-	crowd, err := people.New(people.Config{Seed: cfg.Seed})
+	population, err := people.New(people.Config{Seed: cfg.Seed})
 	if err != nil {
 		return nil, err
 	}
 	setting := describe(ctx, cfg)
 	for _, s := range chosen {
-		r := &run{Config: cfg, crowd: crowd, part: Part{Scenario: s.name, Started: time.Now().UTC(), Setting: setting}}
+		r := &run{Config: cfg, population: population, part: Part{Scenario: s.name, Started: time.Now().UTC(), Setting: setting}}
 		r.logf("== %s", s.name)
 		part, err := r.supervise(ctx, s)
 		if ctx.Err() != nil { // an interrupted scenario does not replace its saved part

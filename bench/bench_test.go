@@ -26,11 +26,11 @@ func mock(t *testing.T, r *run, name []byte, busy int32) (*contender, *httptest.
 		if requests.Add(1) <= busy {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}
-		fmt.Fprintf(w, `{"subjects":{"%s":{"display_name":"%s"}}}`, r.crowd.ID(0).String(), name)
+		fmt.Fprintf(w, `{"subjects":{"%s":{"display_name":"%s"}}}`, r.population.ID(0).String(), name)
 	}))
 	t.Cleanup(s.Close)
 	addr := s.Listener.Addr().String()
-	return &contender{reader: &cloakroomProtocol{crowd: r.crowd, addr: addr}, dial: load.Config{Addr: addr, Connections: 2}}, s
+	return &contender{reader: &cloakroomProtocol{population: r.population, addr: addr}, dial: load.Config{Addr: addr, Connections: 2}}, s
 }
 
 // A server that is fast because it lies must not get a figure.
@@ -45,7 +45,7 @@ func TestWrongAnswersEndTheScenario(t *testing.T) {
 
 func TestAServerMayCloseConnectionsBetweenSteps(t *testing.T) {
 	r := testRun(t)
-	c, s := mock(t, r, r.crowd.AppendName(nil, 0), 0)
+	c, s := mock(t, r, r.population.AppendName(nil, 0), 0)
 	for range 2 {
 		if _, err := r.once(t.Context(), c, resolvePlan(c, eachOnce(make([]uint32, 2*page)))); err != nil {
 			t.Fatal(err)
@@ -56,7 +56,7 @@ func TestAServerMayCloseConnectionsBetweenSteps(t *testing.T) {
 
 func TestABusyServerIsAskedAgain(t *testing.T) {
 	r := testRun(t)
-	c, _ := mock(t, r, r.crowd.AppendName(nil, 0), 1)
+	c, _ := mock(t, r, r.population.AppendName(nil, 0), 1)
 	if _, err := r.once(t.Context(), c, resolvePlan(c, eachOnce([]uint32{0}))); err != nil || r.part.Repeated != 1 {
 		t.Errorf("got %v after %d repeats", err, r.part.Repeated)
 	}

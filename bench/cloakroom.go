@@ -14,11 +14,11 @@ import (
 
 // cloakroomProtocol speaks the HTTP API.
 type cloakroomProtocol struct {
-	crowd *people.People
-	addr  string
-	token string
-	extra string // header lines
-	email bool   // writes fill the field email too
+	population *people.People
+	addr       string
+	token      string
+	extra      string // header lines
+	email      bool   // writes fill the field email too
 }
 
 func (p *cloakroomProtocol) frame(reply []byte) (int, error) { return load.HTTP(reply) }
@@ -42,7 +42,7 @@ func (p *cloakroomProtocol) resolve(dst []byte, who []uint32) []byte {
 	length := len(before) + len(who)*(cloakroom.PseudonymTextLen+len(between)) - len(between) + len(after)
 	dst = append(p.head(dst, "/v1/resolve", length), before...)
 	for _, one := range who {
-		dst = append(p.crowd.ID(uint64(one)).AppendText(dst), between...)
+		dst = append(p.population.ID(uint64(one)).AppendText(dst), between...)
 	}
 	return append(dst[:len(dst)-len(between)], after...)
 }
@@ -54,7 +54,7 @@ func (p *cloakroomProtocol) checkResolve(who []uint32, reply []byte) error {
 	rest, want := body, []byte(nil)
 	for _, one := range who {
 		want = append(want[:0], '"')
-		want = p.crowd.ID(uint64(one)).AppendText(want)
+		want = p.population.ID(uint64(one)).AppendText(want)
 		want = p.appendFields(append(want, `":`...), uint64(one))
 		at := bytes.Index(rest, want)
 		if at < 0 {
@@ -80,7 +80,7 @@ func (p *cloakroomProtocol) parseResolve(who []uint32, body []byte) error {
 		return fmt.Errorf("%d ids unavailable: %w", len(answer.Unavailable), load.ErrBusy)
 	}
 	for _, one := range who {
-		values, name := answer.Subjects[p.crowd.ID(uint64(one)).String()], string(p.crowd.AppendName(nil, uint64(one)))
+		values, name := answer.Subjects[p.population.ID(uint64(one)).String()], string(p.population.AppendName(nil, uint64(one)))
 		if values["display_name"] != name {
 			return fmt.Errorf("person %d has another name or none", one)
 		}
@@ -116,7 +116,7 @@ func (p *cloakroomProtocol) subject(body []byte, i int, withID bool) []byte {
 	body = append(body, '{')
 	if withID {
 		body = append(body, `"id":"`...)
-		body = p.crowd.ID(uint64(i)).AppendText(body)
+		body = p.population.ID(uint64(i)).AppendText(body)
 		body = append(body, `",`...)
 	}
 	body = p.appendFields(append(body, `"fields":`...), uint64(i))
@@ -142,14 +142,14 @@ func (p *cloakroomProtocol) checkDeposit(n int, reply []byte) error {
 
 // appendFields writes the values of person i as a JSON object.
 func (p *cloakroomProtocol) appendFields(dst []byte, i uint64) []byte {
-	dst = p.crowd.AppendName(append(dst, `{"display_name":"`...), i)
+	dst = p.population.AppendName(append(dst, `{"display_name":"`...), i)
 	if p.email {
-		dst = appendEmail(append(dst, `","email":"`...), p.crowd, i)
+		dst = appendEmail(append(dst, `","email":"`...), p.population, i)
 	}
 	return append(dst, `"}`...)
 }
 
 // appendEmail puts a person's number before their address, because made-up addresses repeat.
-func appendEmail(dst []byte, crowd *people.People, i uint64) []byte {
-	return crowd.AppendEmail(fmt.Appendf(dst, "%d.", i), i)
+func appendEmail(dst []byte, population *people.People, i uint64) []byte {
+	return population.AppendEmail(fmt.Appendf(dst, "%d.", i), i)
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // usualNodes is the usual size of a cluster, in which each node holds every shard.
-const theNodes = 3
+const usualNodes = 3
 
 // five measures pages at one of five nodes, which asks the others for the shards that it lacks.
 func (r *run) five(ctx context.Context) error {
@@ -22,7 +22,7 @@ func (r *run) five(ctx context.Context) error {
 
 // three measures resolves and deposits at one of three nodes.
 func (r *run) three(ctx context.Context) error {
-	all, err := r.besideOne(ctx, "one of three nodes", theNodes, r.FewerPeople)
+	all, err := r.besideOne(ctx, "one of three nodes", usualNodes, r.FewerPeople)
 	if err != nil {
 		return err
 	}

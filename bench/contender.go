@@ -63,7 +63,7 @@ func (c *contender) connect(ctx context.Context, use func(*load.Generator) error
 const attempts = 8
 
 // retryBusy repeats a step while the server is too busy, and counts the repeats in the report.
-func (r *run) patiently(ctx context.Context, step func() error) error {
+func (r *run) retryBusy(ctx context.Context, step func() error) error {
 	for attempt := 1; ; attempt++ {
 		err := step()
 		if !errors.Is(err, load.ErrBusy) || attempt == attempts {
@@ -81,7 +81,7 @@ func (r *run) patiently(ctx context.Context, step func() error) error {
 
 // drive is connect, retried while the server is busy.
 func (r *run) drive(ctx context.Context, c *contender, use func(*load.Generator) error) error {
-	if err := r.patiently(ctx, func() error { return c.connect(ctx, use) }); err != nil {
+	if err := r.retryBusy(ctx, func() error { return c.connect(ctx, use) }); err != nil {
 		return fmt.Errorf("%s: %w", c.name, err)
 	}
 	return nil
@@ -135,7 +135,7 @@ func (r *run) fill(ctx context.Context, people int, all ...*contender) error {
 
 // filled starts a cluster, stores that many people, and returns its first node.
 func (r *run) filled(ctx context.Context, name string, o options, people int) (*contender, error) {
-	f, err := r.found(ctx, o)
+	f, err := r.startFleet(ctx, o)
 	if err != nil {
 		return nil, err
 	}
@@ -151,7 +151,7 @@ const (
 
 // pair starts a node and, if one is configured, the peer. It stores that many people in each.
 func (r *run) pair(ctx context.Context, people int) ([]*contender, error) {
-	f, err := r.found(ctx, options{})
+	f, err := r.startFleet(ctx, options{})
 	if err != nil {
 		return nil, err
 	}

@@ -51,7 +51,7 @@ type fleetNode struct {
 const fleetStart = 10 * time.Minute
 
 // startFleet starts a cluster and creates its principals reader and writer.
-func (r *run) found(ctx context.Context, o options) (_ *fleet, err error) {
+func (r *run) startFleet(ctx context.Context, o options) (_ *fleet, err error) {
 	o.program = cmp.Or(o.program, r.Cloakroom)
 	f := &fleet{run: r, options: o}
 	if f.dir, err = r.tempDir(); err != nil {
@@ -68,16 +68,16 @@ func (r *run) found(ctx context.Context, o options) (_ *fleet, err error) {
 		}
 		args = append(args, "--schema", f.path("schema.json"))
 	}
-	if _, err := f.order(ctx, args...); err != nil {
+	if _, err := f.cli(ctx, args...); err != nil {
 		return nil, err
 	}
 	if err := first.start(ctx, ""); err != nil {
 		return nil, err
 	}
-	if f.reader, err = f.admitReader(ctx, "reader", "--budget", wideBudget); err != nil {
+	if f.reader, err = f.createReader(ctx, "reader", "--budget", wideBudget); err != nil {
 		return nil, err
 	}
-	if f.writer, err = f.admit(ctx, "writer", "--all-fields", "--all-issuers", "--action", "deposit,update,erase,schema-read"); err != nil {
+	if f.writer, err = f.createPrincipal(ctx, "writer", "--all-fields", "--all-issuers", "--action", "deposit,update,erase,schema-read"); err != nil {
 		return nil, err
 	}
 	return f, f.grow(ctx, o.nodes)
@@ -95,7 +95,7 @@ func (f *fleet) grow(ctx context.Context, nodes int) error {
 			return err
 		}
 		token := f.path(n.name + ".join")
-		if _, err := f.nodes[0].ask(ctx, "operator", "join-token", "create", "--out", token); err != nil {
+		if _, err := f.nodes[0].cliAs(ctx, "operator", "join-token", "create", "--out", token); err != nil {
 			return err
 		}
 		if err := n.start(ctx, "", "--join-token-file", token); err != nil {
@@ -145,18 +145,18 @@ func (f *fleet) environment() []string {
 }
 
 // cliAs runs a command against the node's operator socket, with the token of an initial role.
-func (n *fleetNode) ask(ctx context.Context, role string, args ...string) ([]byte, error) {
-	return n.fleet.order(ctx, append(args, "--addr", n.operator(), "--token-file", n.fleet.path("init/"+role+".token"))...)
+func (n *fleetNode) cliAs(ctx context.Context, role string, args ...string) ([]byte, error) {
+	return n.fleet.cli(ctx, append(args, "--addr", n.operator(), "--token-file", n.fleet.path("init/"+role+".token"))...)
 }
 
 // cli runs the command line and returns its standard output.
-func (f *fleet) order(ctx context.Context, args ...string) ([]byte, error) {
+func (f *fleet) cli(ctx context.Context, args ...string) ([]byte, error) {
 	cmd := exec.CommandContext(ctx, f.program, args...)
 	cmd.Env = append(slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "CLOAKROOM_") }), f.environment()...)
-	var out, trouble bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &trouble
+	var out, stderr bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &out, &stderr
 	if err := cmd.Run(); err != nil {
-		return nil, fmt.Errorf("cloakroom %s: %w: %s", strings.Join(args[:2], " "), err, bytes.TrimSpace(trouble.Bytes()))
+		return nil, fmt.Errorf("cloakroom %s: %w: %s", strings.Join(args[:2], " "), err, bytes.TrimSpace(stderr.Bytes()))
 	}
 	return out.Bytes(), nil
 }
@@ -172,13 +172,13 @@ func (n *fleetNode) start(ctx context.Context, until string, more ...string) (er
 const wideBudget = "1000000000/1h"
 
 // createReader creates a principal with one action, one purpose and one field.
-func (f *fleet) admitReader(ctx context.Context, name string, more ...string) (token string, err error) {
-	return f.admit(ctx, name, append(more, "--action", "resolve", "--purpose", "display", "--field", "display_name")...)
+func (f *fleet) createReader(ctx context.Context, name string, more ...string) (token string, err error) {
+	return f.createPrincipal(ctx, name, append(more, "--action", "resolve", "--purpose", "display", "--field", "display_name")...)
 }
 
-func (f *fleet) admit(ctx context.Context, name string, grant ...string) (token string, err error) {
+func (f *fleet) createPrincipal(ctx context.Context, name string, grant ...string) (token string, err error) {
 	file := f.path(name + ".token")
-	if _, err := f.nodes[0].ask(ctx, "access", append([]string{"principals", "create", name, "--out", file}, grant...)...); err != nil {
+	if _, err := f.nodes[0].cliAs(ctx, "access", append([]string{"principals", "create", name, "--out", file}, grant...)...); err != nil {
 		return "", err
 	}
 	text, err := os.ReadFile(file)
@@ -189,8 +189,8 @@ func (f *fleet) admit(ctx context.Context, name string, grant ...string) (token 
 func (n *fleetNode) contender(name string) *contender {
 	f := n.fleet
 	c := &contender{name: name, node: n, dial: load.Config{Addr: n.api, Connections: f.run.Connections},
-		reader: &cloakroomProtocol{crowd: f.run.crowd, addr: n.api, token: f.reader, extra: "Cloakroom-Purpose: display\r\n"},
-		writer: &cloakroomProtocol{crowd: f.run.crowd, addr: n.api, email: f.email, token: f.writer}}
+		reader: &cloakroomProtocol{population: f.run.population, addr: n.api, token: f.reader, extra: "Cloakroom-Purpose: display\r\n"},
+		writer: &cloakroomProtocol{population: f.run.population, addr: n.api, email: f.email, token: f.writer}}
 	for _, member := range f.nodes {
 		c.servers = append(c.servers, member.server)
 	}

@@ -23,16 +23,16 @@ type build struct{ name, program string }
 
 // importWith measures imports with the builds in turns. Each build imports into its own cluster.
 func (r *run) importWith(ctx context.Context, builds ...build) (err error) {
-	for _, nodes := range []int{1, theNodes} {
+	for _, nodes := range []int{1, usualNodes} {
 		fleets, rates := make([]*fleet, len(builds)), make([][]float64, len(builds))
 		for i, b := range builds {
-			if fleets[i], err = r.found(ctx, options{program: b.program, nodes: nodes}); err != nil {
+			if fleets[i], err = r.startFleet(ctx, options{program: b.program, nodes: nodes}); err != nil {
 				return err
 			}
 		}
 		file := fleets[0].path("people.csv")
 		key := func(i uint64) string { return "employee-" + strconv.FormatUint(i, 10) }
-		if err := writeCSV(file, r.crowd, "key", key, importColumns, r.FewerPeople); err != nil {
+		if err := writeCSV(file, r.population, "key", key, importColumns, r.FewerPeople); err != nil {
 			return fmt.Errorf("write people: %w", err)
 		}
 		for round, i := range turns(r.Repeats, len(builds)) {
@@ -55,7 +55,7 @@ func (r *run) importWith(ctx context.Context, builds ...build) (err error) {
 func (n *fleetNode) importPeople(ctx context.Context, columns []string, people int) error {
 	f := n.fleet
 	file := f.path("people.csv")
-	if err := writeCSV(file, f.run.crowd, "id", func(i uint64) string { return f.run.crowd.ID(i).String() }, columns, people); err != nil {
+	if err := writeCSV(file, f.run.population, "id", func(i uint64) string { return f.run.population.ID(i).String() }, columns, people); err != nil {
 		return fmt.Errorf("write people: %w", err)
 	}
 	_, err := n.importFile(ctx, file, people, "--id", "id")
@@ -65,7 +65,7 @@ func (n *fleetNode) importPeople(ctx context.Context, columns []string, people i
 // importFile times an import, which must store exactly that many rows.
 func (n *fleetNode) importFile(ctx context.Context, file string, rows int, flags ...string) (time.Duration, error) {
 	start := time.Now()
-	out, err := n.fleet.order(ctx, append([]string{"import", file, "--json", "--addr", "http://" + n.api, "--token-file", n.fleet.path("writer.token")}, flags...)...)
+	out, err := n.fleet.cli(ctx, append([]string{"import", file, "--json", "--addr", "http://" + n.api, "--token-file", n.fleet.path("writer.token")}, flags...)...)
 	took := time.Since(start)
 	if err != nil {
 		return 0, err
@@ -82,7 +82,7 @@ var importColumns = []string{"display_name", "email", "birth_date"}
 
 // writeCSV writes the first people into a file. Each row has the person's key and then the
 // columns, which must be a prefix of importColumns.
-func writeCSV(path string, crowd *people.People, keyColumn string, key func(i uint64) string, columns []string, rows int) error {
+func writeCSV(path string, population *people.People, keyColumn string, key func(i uint64) string, columns []string, rows int) error {
 	file, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
@@ -91,8 +91,8 @@ func writeCSV(path string, crowd *people.People, keyColumn string, key func(i ui
 	out := csv.NewWriter(file)
 	out.Write(append([]string{keyColumn}, columns...))
 	for i := range uint64(rows) {
-		out.Write([]string{key(i), string(crowd.AppendName(nil, i)),
-			string(crowd.AppendEmail(nil, i)), string(crowd.AppendBirthDate(nil, i))}[:1+len(columns)])
+		out.Write([]string{key(i), string(population.AppendName(nil, i)),
+			string(population.AppendEmail(nil, i)), string(population.AppendBirthDate(nil, i))}[:1+len(columns)])
 	}
 	out.Flush()
 	return out.Error()

@@ -28,7 +28,7 @@ func (r *run) memory(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := r.show(ctx, everybody(r.People), c); err != nil {
+		if err := r.resolveAll(ctx, everybody(r.People), c); err != nil {
 			return err
 		}
 		err = r.drive(ctx, c, func(gen *load.Generator) error {

@@ -13,11 +13,11 @@ import (
 
 func testRun(t *testing.T) *run {
 	t.Helper()
-	crowd, err := people.New(people.Config{Seed: 1})
+	population, err := people.New(people.Config{Seed: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &run{Config: Config{People: 5000, Seed: 1, Rounds: 2, Round: time.Millisecond, WarmUp: time.Millisecond, Log: t.Output()}, crowd: crowd}
+	return &run{Config: Config{People: 5000, Seed: 1, Rounds: 2, Round: time.Millisecond, WarmUp: time.Millisecond, Log: t.Output()}, population: population}
 }
 
 func TestRandomPagesReachTheWholeGroupAndNeverRepeat(t *testing.T) {
@@ -48,7 +48,7 @@ func TestRandomPagesReachTheWholeGroupAndNeverRepeat(t *testing.T) {
 // The generator shares its cores with the server.
 func TestBuildingARequestAllocatesNothing(t *testing.T) {
 	r := testRun(t)
-	for _, p := range []protocol{&cloakroomProtocol{crowd: r.crowd}, &redisProtocol{crowd: r.crowd}} {
+	for _, p := range []protocol{&cloakroomProtocol{population: r.population}, &redisProtocol{population: r.population}} {
 		plan, buf := resolvePlan(&contender{reader: p}, r.random(everybody(r.People), page)), []byte(nil)
 		if got := testing.AllocsPerRun(10, func() { buf = plan.Build(buf[:0], 7) }); got != 0 {
 			t.Errorf("%T: %v allocations", p, got)
@@ -57,8 +57,8 @@ func TestBuildingARequestAllocatesNothing(t *testing.T) {
 }
 
 func TestRedisRequests(t *testing.T) {
-	p := &redisProtocol{crowd: testRun(t).crowd}
-	id := p.crowd.ID(3).String()
+	p := &redisProtocol{population: testRun(t).population}
+	id := p.population.ID(3).String()
 	if got, want := string(p.resolve(nil, []uint32{3})), "*2\r\n$3\r\nGET\r\n$36\r\n"+id+"\r\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -78,11 +78,11 @@ func TestRedisRequests(t *testing.T) {
 }
 
 func TestCheckResolve(t *testing.T) {
-	p := &cloakroomProtocol{crowd: testRun(t).crowd}
+	p := &cloakroomProtocol{population: testRun(t).population}
 	subject := func(i uint64, name string) string {
-		return `"` + p.crowd.ID(i).String() + `":{"display_name":"` + name + `"}`
+		return `"` + p.population.ID(i).String() + `":{"display_name":"` + name + `"}`
 	}
-	name := func(i uint64) string { return string(p.crowd.AppendName(nil, i)) }
+	name := func(i uint64) string { return string(p.population.AppendName(nil, i)) }
 	for _, tc := range []struct {
 		label, body string
 		ok          bool
@@ -91,9 +91,9 @@ func TestCheckResolve(t *testing.T) {
 		{"out of order", `{"subjects":{` + subject(2, name(2)) + `,` + subject(1, name(1)) + `},"missing":[]}`, true},
 		{"spaced", `{ "subjects" : {` + strings.ReplaceAll(subject(2, name(2)), ":{", ": {") + `,` + subject(1, name(1)) + `}}`, true},
 		{"swapped", `{"subjects":{` + subject(1, name(2)) + `,` + subject(2, name(1)) + `},"missing":[]}`, false},
-		{"one missing", `{"subjects":{` + subject(1, name(1)) + `},"missing":["` + p.crowd.ID(2).String() + `"]}`, false},
+		{"one missing", `{"subjects":{` + subject(1, name(1)) + `},"missing":["` + p.population.ID(2).String() + `"]}`, false},
 		{"one left out", `{"subjects":{` + subject(1, name(1)) + `},"missing":[]}`, false},
-		{"one unavailable", `{"subjects":{` + subject(1, name(1)) + `},"unavailable":["` + p.crowd.ID(2).String() + `"]}`, false},
+		{"one unavailable", `{"subjects":{` + subject(1, name(1)) + `},"unavailable":["` + p.population.ID(2).String() + `"]}`, false},
 		{"no JSON", `<html>`, false},
 	} {
 		if err := p.checkResolve([]uint32{1, 2}, []byte("HTTP/1.1 200 OK\r\n\r\n"+tc.body)); (err == nil) != tc.ok {

@@ -93,8 +93,8 @@ func (r *run) fillPostgres(ctx context.Context, conn *pgx.Conn) (name, email Ind
 		return name, email, err
 	}
 	rows := pgx.CopyFromSlice(r.People, func(i int) ([]any, error) {
-		name := string(r.crowd.AppendName(nil, uint64(i)))
-		return []any{[16]byte(r.crowd.ID(uint64(i))), name, folded(name), string(appendEmail(nil, r.crowd, uint64(i)))}, nil
+		name := string(r.population.AppendName(nil, uint64(i)))
+		return []any{[16]byte(r.population.ID(uint64(i))), name, folded(name), string(appendEmail(nil, r.population, uint64(i)))}, nil
 	})
 	if _, err := conn.CopyFrom(ctx, pgx.Identifier{"people"}, []string{"id", "name", "folded", "email"}, rows); err != nil {
 		return name, email, err

@@ -29,7 +29,7 @@ func (r *run) verify(ctx context.Context, n *fleetNode) error {
 	if n.verified {
 		return nil
 	}
-	return r.patiently(ctx, func() error {
+	return r.retryBusy(ctx, func() error {
 		all, err := n.protections(ctx)
 		if err != nil {
 			return err
@@ -121,7 +121,7 @@ type grant struct {
 
 // busiestReader returns the principal with most people counted against its budget.
 func (n *fleetNode) busiestReader(ctx context.Context) (grant, error) {
-	out, err := n.fleet.nodes[0].ask(ctx, "access", "principals", "list", "--json")
+	out, err := n.fleet.nodes[0].cliAs(ctx, "access", "principals", "list", "--json")
 	if err != nil {
 		return grant{}, err
 	}

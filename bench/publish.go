@@ -45,15 +45,15 @@ func loadParts(dir string) (all Report, faults error) {
 func Publish(dir string, files ...string) error {
 	all, faults := loadParts(dir)
 	all = slices.DeleteFunc(all, func(p Part) bool { return p.Failure != "" })
-	place := regexp.MustCompile(`(?s)<!-- bench:(\w+) -->.*?<!-- /bench -->`)
+	section := regexp.MustCompile(`(?s)<!-- bench:(\w+) -->.*?<!-- /bench -->`)
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			return err
 		}
-		text = place.ReplaceAllFunc(text, func(old []byte) []byte {
-			name := string(place.FindSubmatch(old)[1])
-			content, err := all.place(name)
+		text = section.ReplaceAllFunc(text, func(old []byte) []byte {
+			name := string(section.FindSubmatch(old)[1])
+			content, err := all.section(name)
 			if err == nil {
 				return fmt.Appendf(nil, "<!-- bench:%s -->\n%s\n<!-- /bench -->", name, content)
 			}
@@ -67,7 +67,7 @@ func Publish(dir string, files ...string) error {
 	return faults
 }
 
-func (r Report) place(name string) ([]byte, error) {
+func (r Report) section(name string) ([]byte, error) {
 	needs, write := []string{name}, func(parts Report, b *bytes.Buffer) { parts[0].write(b) }
 	switch name {
 	case "headline":

@@ -42,7 +42,7 @@ func (r *run) reads(ctx context.Context) error {
 			return err
 		}
 	}
-	token, err := all[0].node.fleet.admitReader(ctx, "default-budget")
+	token, err := all[0].node.fleet.createReader(ctx, "default-budget")
 	if err != nil {
 		return err
 	}
@@ -108,7 +108,7 @@ func (r *run) against(ctx context.Context) error {
 
 // resolves compares random pages of a group, after each server has resolved the whole group once.
 func (r *run) resolves(ctx context.Context, title string, g group, all []*contender) ([]Row, error) {
-	if err := r.show(ctx, g, all...); err != nil {
+	if err := r.resolveAll(ctx, g, all...); err != nil {
 		return nil, fmt.Errorf("%s: %w", title, err)
 	}
 	return r.compare(ctx, title, resolving(r.random(g, page), all))
@@ -116,7 +116,7 @@ func (r *run) resolves(ctx context.Context, title string, g group, all []*conten
 
 // resolveAll resolves and checks every name of the group at each server. It then verifies that
 // each node's protections are on.
-func (r *run) show(ctx context.Context, g group, all ...*contender) error {
+func (r *run) resolveAll(ctx context.Context, g group, all ...*contender) error {
 	pages := eachOnce(r.shuffled(g))
 	for _, c := range all {
 		if _, err := r.once(ctx, c, resolvePlan(c, pages)); err != nil {

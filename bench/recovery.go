@@ -29,7 +29,7 @@ const overImports = 3
 
 // diskUnderWrites imports all people repeatedly, and measures the peak size of the nodes' folders.
 func (r *run) diskUnderWrites(ctx context.Context, out *Recovery) error {
-	f, err := r.found(ctx, options{nodes: theNodes})
+	f, err := r.startFleet(ctx, options{nodes: usualNodes})
 	if err != nil {
 		return err
 	}
@@ -54,34 +54,34 @@ func (r *run) diskUnderWrites(ctx context.Context, out *Recovery) error {
 }
 
 // diskPollInterval is how often the folders are measured.
-const diskLooks = 50 * time.Millisecond
+const diskPollInterval = 50 * time.Millisecond
 
 // watchDisks measures the folders of all nodes until stop is called. stop returns the largest size
 // that any folder had, without the audit log.
 func (f *fleet) watchDisks() (stop func() (int64, error)) {
 	ctx, cancel := context.WithCancel(context.Background())
-	type sight struct {
+	type diskPeak struct {
 		bytes int64
 		err   error
 	}
-	told := make(chan sight)
+	result := make(chan diskPeak)
 	go func() { // ends when stop is called
-		var most sight
+		var most diskPeak
 		for {
 			for _, n := range f.nodes {
 				used, err := server.DiskUse(n.folder(), "audit.log")
 				most.bytes, most.err = max(most.bytes, used), errors.Join(most.err, err)
 			}
-			if most.err != nil || wait.For(ctx, diskLooks) != nil {
+			if most.err != nil || wait.For(ctx, diskPollInterval) != nil {
 				break
 			}
 		}
 		<-ctx.Done()
-		told <- most
+		result <- most
 	}()
 	return func() (int64, error) {
 		cancel()
-		most := <-told
+		most := <-result
 		return most.bytes, most.err
 	}
 }
@@ -100,7 +100,7 @@ func (r *run) powerCuts(ctx context.Context, out *Recovery) error {
 			return err
 		}
 		begin := time.Now()
-		if _, err := f.order(ctx, "unseal", "--addr", n.operator(), "--share-file", f.path("init/share-1")); err != nil {
+		if _, err := f.cli(ctx, "unseal", "--addr", n.operator(), "--share-file", f.path("init/share-1")); err != nil {
 			return err
 		}
 		if err := n.server.AwaitReady(ctx); err != nil {
@@ -110,5 +110,5 @@ func (r *run) powerCuts(ctx context.Context, out *Recovery) error {
 	}
 	out.ReadyAfter = *spreadOf(took)
 	r.logf("after a power cut: ready %.2f s after the last share", took)
-	return r.show(ctx, everybody(r.People), n.contender(c.name)) // nobody was lost
+	return r.resolveAll(ctx, everybody(r.People), n.contender(c.name)) // nobody was lost
 }

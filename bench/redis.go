@@ -16,7 +16,7 @@ import (
 
 // redisProtocol speaks RESP 2. Keys are the text form of the id, as a program
 // that caches names would use them.
-type redisProtocol struct{ crowd *people.People }
+type redisProtocol struct{ population *people.People }
 
 func (p *redisProtocol) frame(reply []byte) (int, error) { return load.RESP(reply) }
 
@@ -72,13 +72,13 @@ func (p *redisProtocol) checkDeposit(_ int, reply []byte) error {
 
 func (p *redisProtocol) appendKey(dst []byte, one uint32) []byte {
 	dst = append(dst, "$36\r\n"...)
-	dst = p.crowd.ID(uint64(one)).AppendText(dst)
+	dst = p.population.ID(uint64(one)).AppendText(dst)
 	return append(dst, "\r\n"...)
 }
 
 func (p *redisProtocol) appendName(dst []byte, i int) []byte {
 	var name [people.MaxNameBytes]byte
-	return appendBulk(dst, p.crowd.AppendName(name[:0], uint64(i)))
+	return appendBulk(dst, p.population.AppendName(name[:0], uint64(i)))
 }
 
 func appendArray(dst []byte, n int) []byte {
@@ -109,7 +109,7 @@ func (r *run) startPeer(ctx context.Context) (*contender, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &redisProtocol{crowd: r.crowd}
+	p := &redisProtocol{population: r.population}
 	return &contender{name: s.Name(), reader: p, writer: p, servers: []*server.Server{s},
 		dial: load.Config{Addr: addrs[0], Connections: r.Connections}}, nil
 }

@@ -56,7 +56,7 @@ func (r *run) search(ctx context.Context) error {
 
 // client returns a Go client for a new principal.
 func (n *fleetNode) client(ctx context.Context, name string, grant ...string) (*client.Client, error) {
-	if _, err := n.fleet.admit(ctx, name, grant...); err != nil {
+	if _, err := n.fleet.createPrincipal(ctx, name, grant...); err != nil {
 		return nil, err
 	}
 	token, err := client.ReadToken(n.fleet.path(name + ".token"))

@@ -81,7 +81,7 @@ func nodeFinder(c *client.Client) finder {
 // partOfName returns 3 to 12 characters from anywhere in somebody's name.
 func (r *run) partOfName(rnd *rand.Rand) query {
 	for {
-		name := []rune(string(r.crowd.AppendName(nil, rnd.Uint64N(uint64(r.People)))))
+		name := []rune(string(r.population.AppendName(nil, rnd.Uint64N(uint64(r.People)))))
 		length := min(3+rnd.IntN(10), len(name))
 		text := strings.TrimSpace(string(name[rnd.IntN(len(name)-length+1):][:length]))
 		if len([]rune(strings.ReplaceAll(folded(text), " ", ""))) >= 3 {
@@ -99,7 +99,7 @@ func (r *run) misspelled(rnd *rand.Rand) query {
 }
 
 func (r *run) address(rnd *rand.Rand) query {
-	return query{equals: strings.ToUpper(string(appendEmail(nil, r.crowd, rnd.Uint64N(uint64(r.People)))))}
+	return query{equals: strings.ToUpper(string(appendEmail(nil, r.population, rnd.Uint64N(uint64(r.People)))))}
 }
 
 // timeQueries gives all finders the same queries in turns, and compares their answers. It
@@ -160,7 +160,7 @@ func (r *run) arrange(ctx context.Context, n *fleetNode, rnd *rand.Rand) error {
 	for range 5 * r.Rounds {
 		var ids []cloakroom.Pseudonym
 		for _, one := range rnd.Perm(r.People)[:min(arrangeIDs, r.People/2)] {
-			ids = append(ids, r.crowd.ID(uint64(one)))
+			ids = append(ids, r.population.ID(uint64(one)))
 		}
 		for i := range took {
 			began := time.Now()

@@ -31,7 +31,7 @@ type shardStatus struct {
 }
 
 func (n *fleetNode) status(ctx context.Context) (s status, err error) {
-	out, err := n.ask(ctx, "operator", "status", "--json")
+	out, err := n.cliAs(ctx, "operator", "status", "--json")
 	if err != nil {
 		return s, fmt.Errorf("%w: %w", load.ErrBusy, err)
 	}
@@ -71,10 +71,10 @@ func (f *fleet) placed(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if led := s.count(func(s shardStatus) bool { return s.Leading }); len(f.nodes) >= theNodes && led > len(s.Shards)/len(f.nodes)+1 {
+	if led := s.count(func(s shardStatus) bool { return s.Leading }); len(f.nodes) >= usualNodes && led > len(s.Shards)/len(f.nodes)+1 {
 		return fmt.Errorf("the first node leads %d shards", led)
 	}
-	copies, held := min(len(f.nodes), theNodes), map[string]int{}
+	copies, held := min(len(f.nodes), usualNodes), map[string]int{}
 	for _, shard := range s.Shards {
 		if len(shard.Members) != copies {
 			return fmt.Errorf("a shard has the replicas %v", shard.Members)
@@ -89,8 +89,8 @@ func (f *fleet) placed(ctx context.Context) error {
 		}
 	}
 	for _, n := range f.nodes {
-		if copies == theNodes {
-			if _, err := n.ask(ctx, "operator", "nodes", "safe-to-stop", n.name); err != nil {
+		if copies == usualNodes {
+			if _, err := n.cliAs(ctx, "operator", "nodes", "safe-to-stop", n.name); err != nil {
 				return err
 			}
 		}

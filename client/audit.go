@@ -14,7 +14,7 @@ type AuditHead = sysapi.AuditHead
 // AuditHeads lists the heads that the cluster keeps of all nodes' audit logs.
 func (c *Client) AuditHeads(ctx context.Context) ([]AuditHead, error) {
 	var list struct{ Heads []AuditHead }
-	return list.Heads, c.ask(ctx, "list audit heads", "/v1/sys/audit/heads", &list)
+	return list.Heads, c.getJSON(ctx, "list audit heads", "/v1/sys/audit/heads", &list)
 }
 
 type (
@@ -40,7 +40,7 @@ type (
 
 // AuditReaders says who has read a person. An answer with gaps is not an error: check Complete.
 func (c *Client) AuditReaders(ctx context.Context, q ReadersQuery) (readers Readers, err error) {
-	err = c.change(ctx, "query audit logs", "/v1/sys/audit/readers", q, &readers)
+	err = c.postJSON(ctx, "query audit logs", "/v1/sys/audit/readers", q, &readers)
 	return readers, err
 }
 
@@ -48,7 +48,7 @@ func (c *Client) AuditReaders(ctx context.Context, q ReadersQuery) (readers Read
 // until it is empty, and check Complete on every page. The call fails with
 // [cloakroom.ErrApproval] until a second person has approved it.
 func (c *Client) AuditSeen(ctx context.Context, q SeenQuery) (seen Seen, err error) {
-	err = c.change(ctx, "query audit logs", "/v1/sys/audit/seen", q, &seen)
+	err = c.postJSON(ctx, "query audit logs", "/v1/sys/audit/seen", q, &seen)
 	return seen, err
 }
 
@@ -56,7 +56,7 @@ func (c *Client) AuditSeen(ctx context.Context, q SeenQuery) (seen Seen, err err
 // compressed. Each reader fetches its file piece by piece, as long as ctx lasts.
 func (c *Client) AuditFiles(ctx context.Context, node string) (files []io.Reader, err error) {
 	fetch := func(want sysapi.AuditExport) (piece sysapi.AuditPiece, err error) {
-		err = c.change(ctx, "export audit log", "/v1/sys/audit/export", want, &piece)
+		err = c.postJSON(ctx, "export audit log", "/v1/sys/audit/export", want, &piece)
 		return piece, err
 	}
 	list, err := fetch(sysapi.AuditExport{Node: node})

@@ -61,7 +61,7 @@ func (c *Client) DepositBatchJSON(ctx context.Context, idempotencyKey string, bo
 		if d.Err == nil {
 			d.Index = index // covers all shards that the batch wrote to
 		}
-		c.wrote(d)
+		c.recordWrite(d)
 		each(i, d)
 	}
 	if err := batchResults(answer.body, n, hand); err != nil {

@@ -78,10 +78,10 @@ type cache struct {
 	cfg  CacheConfig
 	base time.Time // the times below are nanoseconds since base
 
-	known  atomic.Pointer[moment] // every erasure acknowledged before this time has been reported
-	hold   atomic.Int64           // how long after an event a node may still serve the old value
-	reset  atomic.Int64           // time of the last reset of the stream
-	events [buckets]atomic.Int64  // time of the last event in each bucket
+	known    atomic.Pointer[moment] // every erasure acknowledged before this time has been reported
+	staleFor atomic.Int64           // how long after an event a node may still serve the old value
+	reset    atomic.Int64           // time of the last reset of the stream
+	events   [buckets]atomic.Int64  // time of the last event in each bucket
 
 	store  store
 	seed   maphash.Seed
@@ -142,7 +142,7 @@ func (c *Client) startCache(cfg CacheConfig) *cache {
 	k := &cache{cfg: cfg, base: time.Now().Add(-time.Minute), answered: make(chan struct{}), seed: maphash.MakeSeed(), cancel: cancel}
 	k.store.limit = max(cfg.Bytes-fixedBytes, cfg.Bytes/2)
 	k.done.Go(func() { k.follow(ctx, c) }) // close stops both
-	k.done.Go(func() { k.guard(ctx) })
+	k.done.Go(func() { k.sweep(ctx) })
 	return k
 }
 
@@ -155,7 +155,7 @@ func (k *cache) close() {
 
 // refusedPause is how long the cache waits before it asks for a refused stream again.
 // An operator may have corrected the grant by then.
-const refused = 10 * time.Second
+const refusedPause = 10 * time.Second
 
 // follow applies the stream of changes until ctx ends. It logs one warning each time that the
 // cluster begins to refuse the stream.
@@ -165,7 +165,7 @@ func (k *cache) follow(ctx context.Context, c *Client) {
 		err := c.watch(ctx, Watch{Silence: k.cfg.Silence}, func(e *Event) error {
 			k.refusal.Store(nil)
 			answered()
-			return k.take(e)
+			return k.apply(e)
 		})
 		if ctx.Err() != nil {
 			return
@@ -178,13 +178,13 @@ func (k *cache) follow(ctx context.Context, c *Client) {
 			c.cfg.Logger.Warn("cloakroom: the cache is off, so every resolve asks the cluster", "error", err)
 		}
 		answered()
-		wait.For(ctx, refused) //nolint:errcheck // ends with ctx
+		wait.For(ctx, refusedPause) //nolint:errcheck // ends with ctx
 	}
 }
 
 // sweep frees expired answers every second, and all answers when the stream has been silent
 // for too long. They would not be served, but must not stay in memory.
-func (k *cache) guard(ctx context.Context) {
+func (k *cache) sweep(ctx context.Context) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
@@ -202,11 +202,11 @@ func (k *cache) guard(ctx context.Context) {
 }
 
 // apply records one event. It records the changes before it advances known.
-func (k *cache) take(e *Event) error {
+func (k *cache) apply(e *Event) error {
 	now := k.since(time.Now())
 	if e.hello {
 		// Twice the lease, since clocks may go at different rates.
-		k.hold.Store(max(k.hold.Load(), int64(2*e.lease)))
+		k.staleFor.Store(max(k.staleFor.Load(), int64(2*e.lease)))
 	}
 	if e.Reset {
 		k.reset.Store(now)
@@ -243,14 +243,14 @@ func (k *cache) live(now time.Time) bool {
 // valid reports whether an answer for id, requested at the time begun, may be stored or served.
 // It must be younger than MaxAge, and requested so long after the last reset and the last event
 // for id that no node could still have served the old value.
-func (k *cache) holds(id cloakroom.Pseudonym, begun, now int64) bool {
-	hold := k.hold.Load()
-	return now-begun < int64(k.cfg.MaxAge) && begun > k.reset.Load()+hold && begun > k.events[bucket(id)].Load()+hold
+func (k *cache) valid(id cloakroom.Pseudonym, begun, now int64) bool {
+	staleFor := k.staleFor.Load()
+	return now-begun < int64(k.cfg.MaxAge) && begun > k.reset.Load()+staleFor && begun > k.events[bucket(id)].Load()+staleFor
 }
 
 // invalidate makes the next read of id bypass the cache. This client has just written id,
 // and the event may take a moment to arrive.
-func (c *Client) forget(id cloakroom.Pseudonym) {
+func (c *Client) invalidate(id cloakroom.Pseudonym) {
 	if k := c.cache; k != nil {
 		k.events[bucket(id)].Store(k.since(time.Now()))
 	}
@@ -283,7 +283,7 @@ func (k *cache) lookup(ids []cloakroom.Pseudonym, query string, result *Resolved
 	at := k.since(now)
 	rest := ids[:0]
 	for _, id := range ids {
-		if e := k.store.get(k.slot(id, query)); e != nil && e.id == id && e.query == query && k.holds(id, e.begun, at) {
+		if e := k.store.get(k.slot(id, query)); e != nil && e.id == id && e.query == query && k.valid(id, e.begun, at) {
 			result.Subjects[id] = e.unpack()
 		} else {
 			rest = append(rest, id)
@@ -296,7 +296,7 @@ func (k *cache) lookup(ids []cloakroom.Pseudonym, query string, result *Resolved
 
 // add stores the subjects of an answer that was requested at the time begun. It does not store
 // missing subjects, because no event announces a new subject.
-func (k *cache) keep(asked []cloakroom.Pseudonym, query string, begun time.Time, result *Resolved) {
+func (k *cache) add(asked []cloakroom.Pseudonym, query string, begun time.Time, result *Resolved) {
 	now := time.Now()
 	if !k.live(now) {
 		return
@@ -304,9 +304,9 @@ func (k *cache) keep(asked []cloakroom.Pseudonym, query string, begun time.Time,
 	at, since := k.since(now), k.since(begun)
 	for _, id := range asked {
 		fields, found := result.Subjects[id]
-		if !found || !k.holds(id, since, at) {
+		if !found || !k.valid(id, since, at) {
 			continue
 		}
-		k.store.put(&kept{id: id, query: query, begun: since, fields: pack(fields), slot: k.slot(id, query)})
+		k.store.put(&cacheEntry{id: id, query: query, begun: since, fields: pack(fields), slot: k.slot(id, query)})
 	}
 }

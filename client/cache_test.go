@@ -246,7 +246,7 @@ func TestAClientSeesItsOwnWrites(t *testing.T) {
 	withCache(t, CacheConfig{}, func(c *cached) {
 		c.want("first", adaID, "Ada", true)
 		c.set("new")
-		c.client.forget(parse(t, adaID))
+		c.client.invalidate(parse(t, adaID))
 		c.want("after a write", adaID, "new", true)
 	})
 }
@@ -339,7 +339,7 @@ func TestCollidingAnswers(t *testing.T) {
 		k, key := c.client.cache, nameQuery.key()
 		e := k.store.get(k.slot(parse(t, adaID), key))
 		for _, query := range []string{key, "other"} {
-			k.store.put(&kept{id: e.id, query: e.query, begun: e.begun, fields: e.fields, slot: k.slot(parse(t, graceID), query)})
+			k.store.put(&cacheEntry{id: e.id, query: e.query, begun: e.begun, fields: e.fields, slot: k.slot(parse(t, graceID), query)})
 		}
 		c.want("another subject", graceID, "Grace", true)
 	})

@@ -9,34 +9,34 @@ import (
 // The heap memory of an answer apart from its texts, in bytes.
 // TestTheCacheKeepsToItsBytes compares the sum with the real heap.
 const (
-	keptBytes  = 80 + 64 // a cacheEntry, and its slot in a map that has just grown
+	entryBytes = 80 + 64 // a cacheEntry, and its slot in a map that has just grown
 	fieldBytes = 56      // a cacheField
 )
 
 // cacheEntry is the cached answer for one subject. Once it is stored, only the field newer changes.
-type kept struct {
+type cacheEntry struct {
 	id     cloakroom.Pseudonym
 	query  string
-	begun  int64       // when the answer was requested
-	fields []keptField // a map would take 500 bytes for one name
+	begun  int64        // when the answer was requested
+	fields []cacheField // a map would take 500 bytes for one name
 	slot   uint64
-	newer  *kept
+	newer  *cacheEntry
 }
 
-type keptField struct {
+type cacheField struct {
 	name  string
 	value Value
 }
 
-func pack(fields Fields) []keptField {
-	list := make([]keptField, 0, len(fields))
+func pack(fields Fields) []cacheField {
+	list := make([]cacheField, 0, len(fields))
 	for name, value := range fields {
-		list = append(list, keptField{name, value})
+		list = append(list, cacheField{name, value})
 	}
 	return list
 }
 
-func (e *kept) unpack() Fields {
+func (e *cacheEntry) unpack() Fields {
 	fields := make(Fields, len(e.fields))
 	for _, f := range e.fields {
 		fields[f.name] = f.value
@@ -45,8 +45,8 @@ func (e *kept) unpack() Fields {
 }
 
 // cost returns the most that the answer takes on the heap.
-func (e *kept) cost() int64 {
-	n := keptBytes + allocated(len(e.query)) + allocated(fieldBytes*len(e.fields))
+func (e *cacheEntry) cost() int64 {
+	n := entryBytes + allocated(len(e.query)) + allocated(fieldBytes*len(e.fields))
 	for _, f := range e.fields {
 		n += allocated(len(f.name)) + allocated(len(f.value.text)) + cap(f.value.raw)
 	}
@@ -68,20 +68,20 @@ type store struct {
 	limit int64
 
 	mu             sync.RWMutex
-	slots          map[uint64]*kept
-	oldest, newest *kept // the queue; a replaced answer stays in it and counts towards bytes
+	slots          map[uint64]*cacheEntry
+	oldest, newest *cacheEntry // the queue; a replaced answer stays in it and counts towards bytes
 	bytes          int64
 }
 
 // get returns the answer in a slot, or nil.
-func (s *store) get(slot uint64) *kept {
+func (s *store) get(slot uint64) *cacheEntry {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.slots[slot]
 }
 
 // put adds an answer, and evicts the oldest ones to stay within the limit.
-func (s *store) put(e *kept) {
+func (s *store) put(e *cacheEntry) {
 	cost := e.cost()
 	if cost > s.limit {
 		return
@@ -92,7 +92,7 @@ func (s *store) put(e *kept) {
 		s.dropOldest()
 	}
 	if s.oldest == nil {
-		s.oldest, s.slots = e, map[uint64]*kept{}
+		s.oldest, s.slots = e, map[uint64]*cacheEntry{}
 	} else {
 		s.newest.newer = e
 	}

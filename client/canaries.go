@@ -14,13 +14,13 @@ type Canary = sysapi.Canary
 // Canaries lists the canaries, without their pseudonyms.
 func (c *Client) Canaries(ctx context.Context) ([]Canary, error) {
 	var list struct{ Canaries []Canary }
-	err := c.ask(ctx, "list canaries", "/v1/sys/canaries", &list)
+	err := c.getJSON(ctx, "list canaries", "/v1/sys/canaries", &list)
 	return list.Canaries, err
 }
 
 // AddCanary marks a stored person as a canary, or changes what that canary does.
 func (c *Client) AddCanary(ctx context.Context, id string, canary Canary) error {
-	return c.change(ctx, "add canary", "/v1/sys/canaries", sysapi.AddCanary{Subject: id, Canary: canary}, nil)
+	return c.postJSON(ctx, "add canary", "/v1/sys/canaries", sysapi.AddCanary{Subject: id, Canary: canary}, nil)
 }
 
 // RemoveCanary removes the mark. The person stays stored.

@@ -18,10 +18,10 @@ const (
 
 // endpoint is one address of the cluster. The endpoints of a client form a ring.
 type endpoint struct {
-	base          *url.URL
-	next          *endpoint
-	oldSince      atomic.Pointer[time.Time] // when the node last refused "partial", or nil
-	noBudgetSince atomic.Pointer[time.Time] // when the node last refused "partial_budget", or nil
+	base           *url.URL
+	next           *endpoint
+	noPartialSince atomic.Pointer[time.Time] // when the node last refused "partial", or nil
+	noBudgetSince  atomic.Pointer[time.Time] // when the node last refused "partial_budget", or nil
 }
 
 func newRing(bases []*url.URL) []endpoint {
@@ -33,7 +33,7 @@ func newRing(bases []*url.URL) []endpoint {
 }
 
 // moveOn makes new calls start at the node after e, unless another call has moved on already.
-func (c *Client) leave(e *endpoint) { c.current.CompareAndSwap(e, e.next) }
+func (c *Client) moveOn(e *endpoint) { c.current.CompareAndSwap(e, e.next) }
 
 // nodeFailed reports whether an attempt's error is a reason to move on to the next node.
 // A caller that cancels early says nothing about the node.

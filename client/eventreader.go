@@ -70,7 +70,7 @@ func (r *eventReader) next() (message, error) {
 // message was read. It returns errSlept if this machine has slept since begun.
 func (m *message) event(begun, now time.Time) (*Event, error) {
 	elapsed, byWall := now.Sub(begun), now.Round(0).Sub(begun.Round(0))
-	if byWall-elapsed > maxParted {
+	if byWall-elapsed > maxClockGap {
 		return nil, errSlept
 	}
 	var data struct {
@@ -101,7 +101,7 @@ const maxLease = time.Hour
 
 // maxClockGap is how far the wall clock may gain on the monotonic clock during one connection.
 // A larger gap suggests that the machine slept, and messages queued meanwhile would look current.
-const maxParted = time.Second
+const maxClockGap = time.Second
 
 // errSlept ends a connection, so that the client reconnects and measures from a new start.
 var errSlept = errors.New("this machine slept, or its clock was set")

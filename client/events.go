@@ -70,9 +70,9 @@ func (c *Client) Events(ctx context.Context, w Watch, handle func(Event) error) 
 }
 
 // handlerError wraps an error of the caller's handler.
-type handled struct{ error }
+type handlerError struct{ error }
 
-func (h handled) Unwrap() error { return h.error }
+func (h handlerError) Unwrap() error { return h.error }
 
 // watch follows the stream over as many connections as it takes. It never
 // returns nil.
@@ -83,11 +83,11 @@ func (c *Client) watch(ctx context.Context, w Watch, handle func(*Event) error) 
 		err := c.follow(ctx, to, &w, func(e *Event) error {
 			heard, own = true, own || e.Cursor != ""
 			if err := handle(e); err != nil {
-				return handled{err}
+				return handlerError{err}
 			}
 			return nil
 		})
-		var h handled
+		var h handlerError
 		var p *Problem
 		switch {
 		case ctx.Err() != nil:
@@ -100,7 +100,7 @@ func (c *Client) watch(ctx context.Context, w Watch, handle func(*Event) error) 
 		default:
 			return err
 		}
-		c.leave(to)
+		c.moveOn(to)
 		if heard {
 			pause = firstPause
 		}

@@ -227,7 +227,7 @@ func TestAnOldNodeIsRememberedForAMinute(t *testing.T) {
 
 func TestABadRequestDoesNotMakeANodeOld(t *testing.T) {
 	withCluster(t, Config{}, [3]fakeNode{{status: 400}}, func(t *testing.T, c *Client, _ *fakeCluster) {
-		if err := resolveOf(1)(t.Context(), c); !errors.Is(err, cloakroom.ErrMalformed) || c.nodes[0].oldSince.Load() != nil {
+		if err := resolveOf(1)(t.Context(), c); !errors.Is(err, cloakroom.ErrMalformed) || c.nodes[0].noPartialSince.Load() != nil {
 			t.Errorf("got %v", err)
 		}
 	})

@@ -48,7 +48,7 @@ func (c *Client) hedge(ctx context.Context, call call) (*reply, error) {
 		select {
 		case <-h.overdue.C:
 			if h.attempts <= c.cfg.Retries && ctx.Err() == nil && c.hasTime(&h.call, 1) {
-				c.leave(h.latest)
+				c.moveOn(h.latest)
 				h.start(ctx, h.latest.next, 0)
 			}
 		case o := <-h.outcomes:
@@ -105,9 +105,9 @@ func (h *hedged) settle(ctx context.Context, o outcome) (done bool) {
 		return true
 	}
 	if o.from == h.latest && nodeFailed(ctx, o.err, o.took) { // the client moved on from earlier nodes when they were overdue
-		c.leave(o.from)
+		c.moveOn(o.from)
 	}
-	if ctx.Err() != nil || isVerdict(o.err) || !c.ownTimeout && o.took >= c.cfg.Timeout {
+	if ctx.Err() != nil || isFinal(o.err) || !c.ownTimeout && o.took >= c.cfg.Timeout {
 		return true
 	}
 	if o.from != h.latest && slices.Contains(h.busy, h.latest) && len(h.busy)+1 < len(c.nodes) {
@@ -121,7 +121,7 @@ func (h *hedged) settle(ctx context.Context, o outcome) (done bool) {
 }
 
 // isFinal reports whether err is about the request, so that every node would answer the same.
-func isVerdict(err error) bool {
+func isFinal(err error) bool {
 	p, ok := errors.AsType[*Problem](err)
 	return ok && p.Status < http.StatusInternalServerError && p.Status != http.StatusTooManyRequests
 }

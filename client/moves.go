@@ -14,6 +14,6 @@ type Move = sysapi.Move
 // single person.
 func (c *Client) SetAddresses(ctx context.Context, addresses map[string]string) ([]Move, error) {
 	var answer sysapi.Moves
-	err := c.change(ctx, "set addresses", "/v1/sys/addresses", sysapi.SetAddresses{Addresses: addresses}, &answer)
+	err := c.postJSON(ctx, "set addresses", "/v1/sys/addresses", sysapi.SetAddresses{Addresses: addresses}, &answer)
 	return answer.Moves, err
 }

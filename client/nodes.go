@@ -26,7 +26,7 @@ type Drain = sysapi.Drain
 // PublicStatus returns a node's public status. It needs no token.
 func (c *Client) PublicStatus(ctx context.Context) (Public, error) {
 	var p Public
-	return p, c.ask(ctx, "read status", "/v1/sys/status", &p)
+	return p, c.getJSON(ctx, "read status", "/v1/sys/status", &p)
 }
 
 // CA returns the certificate of the cluster's CA in PEM, for use in [Config.CACert].
@@ -60,25 +60,25 @@ func (c *Client) giveShare(ctx context.Context, to *call, share []byte, into any
 // Nodes lists the nodes of the cluster.
 func (c *Client) Nodes(ctx context.Context) ([]Node, error) {
 	var list struct{ Nodes []Node }
-	return list.Nodes, c.ask(ctx, "list nodes", "/v1/sys/nodes", &list)
+	return list.Nodes, c.getJSON(ctx, "list nodes", "/v1/sys/nodes", &list)
 }
 
 // Node returns the node with that name.
 func (c *Client) Node(ctx context.Context, name string) (Node, error) {
 	var n Node
-	return n, c.ask(ctx, "read node", nodePath(name, ""), &n)
+	return n, c.getJSON(ctx, "read node", nodePath(name, ""), &n)
 }
 
 // AdmitNode allows a waiting node to receive the keys. fingerprint must be that node's.
 func (c *Client) AdmitNode(ctx context.Context, name, fingerprint string) error {
-	return c.change(ctx, "admit node", nodePath(name, "/admit"), sysapi.AdmitNode{Fingerprint: fingerprint}, nil)
+	return c.postJSON(ctx, "admit node", nodePath(name, "/admit"), sysapi.AdmitNode{Fingerprint: fingerprint}, nil)
 }
 
 // DrainNode starts to move replicas off a node, or only leaders with leadersOnly. With cancel
 // it ends the drain. It does not wait: [Client.Node] reports the progress.
 func (c *Client) DrainNode(ctx context.Context, name string, leadersOnly, cancel bool) error {
 	body := sysapi.DrainNode{LeadersOnly: leadersOnly, Cancel: cancel}
-	return c.change(ctx, "drain node", nodePath(name, "/drain"), body, nil)
+	return c.postJSON(ctx, "drain node", nodePath(name, "/drain"), body, nil)
 }
 
 // RemoveNode removes a drained node from the cluster for good. With dead, it removes a node
@@ -96,7 +96,7 @@ func (c *Client) RemoveNode(ctx context.Context, name string, dead bool) error {
 // majority; if not, reasons say why.
 func (c *Client) SafeToStop(ctx context.Context, name string) (safe bool, reasons []string, err error) {
 	var answer sysapi.SafeToStop
-	err = c.ask(ctx, "ask whether the node is safe to stop", nodePath(name, "/safe-to-stop"), &answer)
+	err = c.getJSON(ctx, "ask whether the node is safe to stop", nodePath(name, "/safe-to-stop"), &answer)
 	return answer.Safe, answer.Reasons, err
 }
 
@@ -104,7 +104,7 @@ func (c *Client) SafeToStop(ctx context.Context, name string) (safe bool, reason
 func (c *Client) CreateJoinTokens(ctx context.Context, ttl time.Duration, count int) (tokens [][]byte, err error) {
 	var answer struct{ Tokens []string }
 	body := sysapi.CreateJoinTokens{TTL: ttl.String(), Count: count}
-	if err := c.change(ctx, "create join tokens", "/v1/sys/join-tokens", body, &answer); err != nil {
+	if err := c.postJSON(ctx, "create join tokens", "/v1/sys/join-tokens", body, &answer); err != nil {
 		return nil, err
 	}
 	for _, token := range answer.Tokens {
@@ -116,7 +116,7 @@ func (c *Client) CreateJoinTokens(ctx context.Context, ttl time.Duration, count 
 func nodePath(name, rest string) string { return "/v1/sys/nodes/" + name + rest }
 
 // getJSON fetches the document at path and decodes it.
-func (c *Client) ask(ctx context.Context, verb, path string, into any) error {
+func (c *Client) getJSON(ctx context.Context, verb, path string, into any) error {
 	raw, err := c.read(ctx, verb, path)
 	if err != nil {
 		return err
@@ -125,7 +125,7 @@ func (c *Client) ask(ctx context.Context, verb, path string, into any) error {
 }
 
 // postJSON posts body as JSON, and decodes the answer unless into is nil.
-func (c *Client) change(ctx context.Context, verb, path string, body, into any) error {
+func (c *Client) postJSON(ctx context.Context, verb, path string, body, into any) error {
 	text, err := json.Marshal(body)
 	if err != nil {
 		return err

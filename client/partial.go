@@ -11,7 +11,7 @@ import (
 
 // unsupportedFor is how long the client remembers that a node refused a member of the request.
 // The node may have been upgraded by then.
-const oldFor = time.Minute
+const unsupportedFor = time.Minute
 
 // resolveRequest is the body of a resolve.
 type resolveRequest struct {
@@ -47,12 +47,14 @@ func (c *Client) sendResolve(ctx context.Context, to *endpoint, call *call) (ans
 	return answer, err
 }
 
-func isRecent(refused *time.Time) bool { return refused != nil && time.Since(*refused) < oldFor }
+func isRecent(refused *time.Time) bool {
+	return refused != nil && time.Since(*refused) < unsupportedFor
+}
 
 // sendPartial asks with "partial". A node of the first release answers 400 to
 // that member, and is asked again without it.
 func (c *Client) sendPartial(ctx context.Context, to *endpoint, call *call) (*reply, error) {
-	if isRecent(to.oldSince.Load()) {
+	if isRecent(to.noPartialSince.Load()) {
 		return c.sendStrict(ctx, to, *call)
 	}
 	answer, err := c.exchange(ctx, to, call)
@@ -60,7 +62,7 @@ func (c *Client) sendPartial(ctx context.Context, to *endpoint, call *call) (*re
 		return answer, err
 	}
 	if answer, err = c.sendStrict(ctx, to, *call); err == nil { // so the member was the cause
-		to.oldSince.Store(new(time.Now()))
+		to.noPartialSince.Store(new(time.Now()))
 	}
 	return answer, err
 }

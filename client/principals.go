@@ -29,7 +29,7 @@ type Asked struct {
 // CreatePrincipal requests a new principal. The request may need a second person's approval.
 func (c *Client) CreatePrincipal(ctx context.Context, grant Grant) (Asked, error) {
 	var a sysapi.Asked
-	err := c.change(ctx, "ask for principal", "/v1/sys/principals", grant, &a)
+	err := c.postJSON(ctx, "ask for principal", "/v1/sys/principals", grant, &a)
 	return Asked{a.Name, []byte(a.Token), a.Hash, a.Expires}, err
 }
 
@@ -41,46 +41,46 @@ type GrantChange = sysapi.GrantChange
 // fails with [cloakroom.ErrApproval] until that person has approved it.
 func (c *Client) UpdateGrant(ctx context.Context, name string, change GrantChange) (changes []string, err error) {
 	var update sysapi.GrantUpdate
-	err = c.change(ctx, "update grant", principalPath(name, "/grant"), change, &update)
+	err = c.postJSON(ctx, "update grant", principalPath(name, "/grant"), change, &update)
 	return update.Changes, err
 }
 
 // ApprovePrincipal approves a request that somebody else made. It is safe to repeat.
 func (c *Client) ApprovePrincipal(ctx context.Context, name, hash string) error {
-	return c.change(ctx, "approve principal", principalPath(name, "/approve"), sysapi.ApprovePrincipal{Hash: hash}, nil)
+	return c.postJSON(ctx, "approve principal", principalPath(name, "/approve"), sysapi.ApprovePrincipal{Hash: hash}, nil)
 }
 
 // Principals lists the principals, revoked ones included.
 func (c *Client) Principals(ctx context.Context) ([]Principal, error) {
 	var list struct{ Principals []Principal }
-	return list.Principals, c.ask(ctx, "list principals", "/v1/sys/principals", &list)
+	return list.Principals, c.getJSON(ctx, "list principals", "/v1/sys/principals", &list)
 }
 
 // Requests lists the requests for principals that await approval.
 func (c *Client) Requests(ctx context.Context) ([]Request, error) {
 	var list struct{ Requests []Request }
-	return list.Requests, c.ask(ctx, "list requests", "/v1/sys/requests", &list)
+	return list.Requests, c.getJSON(ctx, "list requests", "/v1/sys/requests", &list)
 }
 
 // SuspendPrincipal locks a principal out. Like [Client.RevokePrincipal], it returns once no node
 // accepts the principal any more. That takes half a minute if a node does not answer.
 func (c *Client) SuspendPrincipal(ctx context.Context, name string) error {
-	return c.takeAway(ctx, "suspend principal", principalPath(name, "/suspend"))
+	return c.postIdempotent(ctx, "suspend principal", principalPath(name, "/suspend"))
 }
 
 // ResumePrincipal lets a suspended principal in again.
 func (c *Client) ResumePrincipal(ctx context.Context, name string) error {
-	return c.takeAway(ctx, "resume principal", principalPath(name, "/resume"))
+	return c.postIdempotent(ctx, "resume principal", principalPath(name, "/resume"))
 }
 
 // RevokePrincipal ends a principal for good, or takes back the request for one.
 func (c *Client) RevokePrincipal(ctx context.Context, name string) error {
-	return c.takeAway(ctx, "revoke principal", principalPath(name, "/revoke"))
+	return c.postIdempotent(ctx, "revoke principal", principalPath(name, "/revoke"))
 }
 
 // postIdempotent sends a POST without a body that is safe to repeat. If the change has been
 // made already, the server still waits until it holds on every node.
-func (c *Client) takeAway(ctx context.Context, verb, path string) error {
+func (c *Client) postIdempotent(ctx context.Context, verb, path string) error {
 	_, err := c.do(ctx, &call{verb: verb, method: http.MethodPost, path: path, repeat: true})
 	return err
 }

@@ -39,7 +39,7 @@ func (c *Client) OrderRecovery(ctx context.Context, order RecoveryOrder, share [
 
 // FollowRecovery returns the progress of a recovery. With confirm, it carries out the waiting plan.
 func (c *Client) FollowRecovery(ctx context.Context, ticket string, confirm bool) (p RecoveryProgress, err error) {
-	err = c.change(ctx, "follow recovery", "/v1/sys/recovery", sysapi.FollowRecovery{Ticket: ticket, Confirm: confirm}, &p)
+	err = c.postJSON(ctx, "follow recovery", "/v1/sys/recovery", sysapi.FollowRecovery{Ticket: ticket, Confirm: confirm}, &p)
 	return p, err
 }
 

@@ -58,7 +58,7 @@ func (c *Client) resolve(ctx context.Context, ids []cloakroom.Pseudonym, q *Quer
 		switch err := c.resolvePart(ctx, part, q, result); {
 		case err == nil:
 			if cache != nil {
-				cache.keep(part, query, begun, result)
+				cache.add(part, query, begun, result)
 			}
 		case errors.Is(err, cloakroom.ErrUnavailable):
 			unavailable = err

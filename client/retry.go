@@ -36,12 +36,12 @@ func (c *Client) dispatch(ctx context.Context, call *call) (*reply, error) {
 	if call.repeat && len(c.nodes) > 1 {
 		return c.hedge(ctx, *call)
 	}
-	return c.inTurn(ctx, call)
+	return c.sendSequentially(ctx, call)
 }
 
 // sendSequentially makes one attempt at a time. It is used for a single address, and for calls
 // that must not reach two nodes.
-func (c *Client) inTurn(ctx context.Context, call *call) (answer *reply, err error) {
+func (c *Client) sendSequentially(ctx context.Context, call *call) (answer *reply, err error) {
 	for attempt, to := 0, c.current.Load(); ; attempt, to = attempt+1, to.next {
 		started := time.Now()
 		// Only the first attempt has a short deadline for connecting, so that the others
@@ -56,7 +56,7 @@ func (c *Client) inTurn(ctx context.Context, call *call) (answer *reply, err err
 		}
 		took := time.Since(started)
 		if nodeFailed(ctx, err, took) {
-			c.leave(to)
+			c.moveOn(to)
 		}
 		pause, ok := c.backoff(err, call.repeat, attempt)
 		if !ok || !c.hasTime(call, pause+took) || c.cfg.Sleep(ctx, pause) != nil {

@@ -41,7 +41,7 @@ func (c *Client) SetFlags(ctx context.Context, id cloakroom.Pseudonym, change Fl
 	if err != nil {
 		return flags, err
 	}
-	defer c.forget(id)
+	defer c.invalidate(id)
 	err = c.doInto(ctx, &call{verb: "set flags", method: http.MethodPatch, path: subjectPath(id) + "/flags", body: body, repeat: true}, &flags)
 	return flags, err
 }
@@ -71,7 +71,7 @@ func (c *Client) EraseWith(ctx context.Context, id cloakroom.Pseudonym, e Erasur
 		erase.query = "block_source=true"
 	}
 	answer, err := c.do(ctx, erase)
-	c.forget(id) // also after an error, since the erasure may have happened
+	c.invalidate(id) // also after an error, since the erasure may have happened
 	if err != nil {
 		return nil, err
 	}

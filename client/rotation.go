@@ -31,5 +31,5 @@ func (c *Client) RotateToken(ctx context.Context, name string, r Rotation) (toke
 
 // EndOldTokens ends all tokens of a principal but the newest.
 func (c *Client) EndOldTokens(ctx context.Context, name string) error {
-	return c.takeAway(ctx, "end old tokens", principalPath(name, "/end-old-tokens"))
+	return c.postIdempotent(ctx, "end old tokens", principalPath(name, "/end-old-tokens"))
 }

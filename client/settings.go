@@ -13,10 +13,10 @@ type Setting = sysapi.Setting
 // Settings lists the cluster-wide settings.
 func (c *Client) Settings(ctx context.Context) ([]Setting, error) {
 	var list struct{ Settings []Setting }
-	return list.Settings, c.ask(ctx, "list settings", "/v1/sys/settings", &list)
+	return list.Settings, c.getJSON(ctx, "list settings", "/v1/sys/settings", &list)
 }
 
 // ChangeSetting changes one cluster-wide setting.
 func (c *Client) ChangeSetting(ctx context.Context, name, value string) error {
-	return c.change(ctx, "change setting", "/v1/sys/settings/"+url.PathEscape(name), sysapi.ChangeSetting{Value: value}, nil)
+	return c.postJSON(ctx, "change setting", "/v1/sys/settings/"+url.PathEscape(name), sysapi.ChangeSetting{Value: value}, nil)
 }

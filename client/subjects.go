@@ -231,8 +231,8 @@ func (c *Client) Change(ctx context.Context, id cloakroom.Pseudonym, change Chan
 func (c *Client) write(ctx context.Context, call *call) (Deposited, error) {
 	answer, err := c.do(ctx, call)
 	if err != nil {
-		if call.changes != nil && !isVerdict(err) { // the write may have happened
-			c.forget(*call.changes)
+		if call.changes != nil && !isFinal(err) { // the write may have happened
+			c.invalidate(*call.changes)
 			c.writes.add(*call.changes, "")
 		}
 		return Deposited{}, err
@@ -249,13 +249,13 @@ func (c *Client) write(ctx context.Context, call *call) (Deposited, error) {
 		return Deposited{}, fmt.Errorf("%s: %w", call.verb, errReply)
 	}
 	done := Deposited{ID: id, Version: wire.Version, Index: answer.header.Get(indexHeader), Created: answer.status == http.StatusCreated}
-	c.wrote(done)
+	c.recordWrite(done)
 	return done, nil
 }
 
 // recordWrite makes this client's later reads see a write.
-func (c *Client) wrote(d Deposited) {
-	c.forget(d.ID)
+func (c *Client) recordWrite(d Deposited) {
+	c.invalidate(d.ID)
 	if d.Index != "" {
 		c.writes.add(d.ID, d.Index)
 	}

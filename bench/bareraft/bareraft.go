@@ -90,7 +90,7 @@ func startVoter(transport *raft.NetworkTransport, voters raft.Configuration) (*r
 	if err := raft.BootstrapCluster(conf, store, store, snapshots, transport, voters); err != nil {
 		return nil, err
 	}
-	return raft.NewRaft(conf, counter{}, store, store, snapshots, transport)
+	return raft.NewRaft(conf, nopFSM{}, store, store, snapshots, transport)
 }
 
 // awaitLeader waits until one voter leads.
@@ -182,13 +182,13 @@ func (g *group) close() error {
 }
 
 // nopFSM is a state machine that stores nothing.
-type counter struct{}
+type nopFSM struct{}
 
-func (counter) Apply(*raft.Log) any                 { return true }
-func (counter) Snapshot() (raft.FSMSnapshot, error) { return nothing{}, nil }
-func (counter) Restore(r io.ReadCloser) error       { return r.Close() }
+func (nopFSM) Apply(*raft.Log) any                 { return true }
+func (nopFSM) Snapshot() (raft.FSMSnapshot, error) { return nopSnapshot{}, nil }
+func (nopFSM) Restore(r io.ReadCloser) error       { return r.Close() }
 
-type nothing struct{}
+type nopSnapshot struct{}
 
-func (nothing) Persist(sink raft.SnapshotSink) error { return sink.Close() }
-func (nothing) Release()                             {}
+func (nopSnapshot) Persist(sink raft.SnapshotSink) error { return sink.Close() }
+func (nopSnapshot) Release()                             {}

@@ -79,13 +79,13 @@ func (b *Bench) busiest(ctx context.Context) (at int, led []cloakroom.ShardID, e
 // depositUntil retries a deposit until it is acknowledged.
 func (b *Bench) depositUntil(ctx context.Context, n *node, shard cloakroom.ShardID) error {
 	c := []command.Command{{Kind: command.Put, SchemaEpoch: 1, Fields: []command.Field{{Record: make([]byte, b.cfg.RecordBytes)}}}}
-	draw(&c[0])
+	randomize(&c[0])
 	for {
 		err := n.deposit(ctx, shard, c)
 		if err == nil {
 			return nil
 		}
-		draw(&c[0]) // the failed attempt may have created the subject
+		randomize(&c[0]) // the failed attempt may have created the subject
 		if !errors.Is(err, cloakroom.ErrOutcomeUnknown) || ctx.Err() != nil {
 			return fmt.Errorf("replicas: deposit after a death: %w", err)
 		}

@@ -232,7 +232,7 @@ func (b *Bench) run(ctx context.Context, where Spread, d time.Duration) (float64
 		clients.Go(func() { // ends when the time is over, or with ctx
 			cmd := []command.Command{{Kind: command.Put, SchemaEpoch: 1, Fields: []command.Field{{Record: make([]byte, b.cfg.RecordBytes)}}}}
 			for i := c; !over.Load() || done.Load() == 0 && ctx.Err() == nil; i++ {
-				draw(&cmd[0])
+				randomize(&cmd[0])
 				shard := cloakroom.ShardID(i % b.cfg.Shards)
 				if where == First {
 					n = b.leader(shard)
@@ -277,7 +277,7 @@ func (n *node) deposit(ctx context.Context, shard cloakroom.ShardID, cmd []comma
 }
 
 // randomize gives a deposit new random storage tokens and a new version.
-func draw(c *command.Command) {
+func randomize(c *command.Command) {
 	for _, token := range []*cloakroom.Token{&c.Subject, &c.Fields[0].Token} {
 		binary.BigEndian.PutUint64(token[:], mathrand.Uint64())
 		binary.BigEndian.PutUint64(token[8:], mathrand.Uint64())

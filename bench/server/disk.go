@@ -14,19 +14,19 @@ const blockBytes = 512
 
 // DiskUse returns the disk space of the files below a folder, including preallocated space.
 // It skips the files whose names begin with one of the prefixes in except.
-func DiskUse(folder string, but ...string) (bytes int64, err error) {
+func DiskUse(folder string, except ...string) (bytes int64, err error) {
 	err = filepath.WalkDir(folder, func(_ string, entry fs.DirEntry, err error) error {
 		if err != nil {
-			return gone(err)
+			return ignoreNotExist(err)
 		}
-		for _, prefix := range but {
+		for _, prefix := range except {
 			if strings.HasPrefix(entry.Name(), prefix) {
 				return nil
 			}
 		}
 		info, err := entry.Info()
 		if err != nil {
-			return gone(err)
+			return ignoreNotExist(err)
 		}
 		if stat, ok := info.Sys().(*syscall.Stat_t); ok {
 			bytes += stat.Blocks * blockBytes
@@ -37,7 +37,7 @@ func DiskUse(folder string, but ...string) (bytes int64, err error) {
 }
 
 // ignoreNotExist drops the error for a file that was removed after its folder was read.
-func gone(err error) error {
+func ignoreNotExist(err error) error {
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}

@@ -35,11 +35,11 @@ func (s *Server) handler() http.Handler {
 		answer(w, 200, map[string]any{"state": "unsealed", "shards": []any{map[string]any{"id": 0, "leader": true}}})
 	})
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) { answer(w, 200, map[string]any{}) })
-	return s.front(mux)
+	return s.middleware(mux)
 }
 
 // middleware records the request, runs the hook, and checks the body's size and the token.
-func (s *Server) front(next http.Handler) http.Handler {
+func (s *Server) middleware(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
 		if err != nil {
@@ -83,7 +83,7 @@ func decode(w http.ResponseWriter, r *http.Request, v any) bool {
 
 // replayed answers a repeated Idempotency-Key with the first answer. It reports
 // whether it answered. The caller holds mu.
-func (s *Server) once(w http.ResponseWriter, key, body string) bool {
+func (s *Server) replayed(w http.ResponseWriter, key, body string) bool {
 	first, ok := s.replays[key]
 	switch {
 	case !ok || key == "":
@@ -142,7 +142,7 @@ func (s *Server) post(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	key := r.Header.Get("Idempotency-Key")
-	if s.once(w, key, string(body)) {
+	if s.replayed(w, key, string(body)) {
 		return
 	}
 	id := s.id()
@@ -179,7 +179,7 @@ func (s *Server) batch(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	key := r.Header.Get("Idempotency-Key")
-	if s.once(w, key, string(body)) {
+	if s.replayed(w, key, string(body)) {
 		return
 	}
 	s.remember(w, key, string(body), http.StatusOK, map[string]any{"results": s.storeAll(ids, batch.Subjects, batch.IfAbsent)})

@@ -59,8 +59,8 @@ func (r *release) wheel(source fs.FS) (name string, data []byte, err error) {
 			return "", nil, fmt.Errorf("pyproject.toml has %s, which the wheel would lack: add it to deploy/pack/clients.go", key)
 		}
 	}
-	p, sources, papers := config.Project, folder{}, folder{}
-	if err := errors.Join(sources.readAll(source, "src/cloakroom"), papers.read(source, p.Readme), papers.read(source, "LICENSE")); err != nil {
+	p, sources, docs := config.Project, folder{}, folder{}
+	if err := errors.Join(sources.readAll(source, "src/cloakroom"), docs.read(source, p.Readme), docs.read(source, "LICENSE")); err != nil {
 		return "", nil, err
 	}
 	files := folder{}
@@ -74,9 +74,9 @@ func (r *release) wheel(source fs.FS) (name string, data []byte, err error) {
 	name = strings.ReplaceAll(p.Name, "-", "_") + "-" + p.Version
 	info := name + ".dist-info"
 	files.add(info, folder{
-		"METADATA": {data: fmt.Appendf(metadata, "Description-Content-Type: text/markdown\n\n%s", papers[p.Readme].data)},
+		"METADATA": {data: fmt.Appendf(metadata, "Description-Content-Type: text/markdown\n\n%s", docs[p.Readme].data)},
 		"WHEEL":    {data: []byte("Wheel-Version: 1.0\nGenerator: cloakroom-pack\nRoot-Is-Purelib: true\nTag: py3-none-any\n")},
-		"LICENSE":  papers["LICENSE"],
+		"LICENSE":  docs["LICENSE"],
 	})
 	var record bytes.Buffer
 	for _, name := range files.names() {

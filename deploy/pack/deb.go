@@ -86,7 +86,7 @@ func (r *release) installed(p *program, m *manual) folder {
 		docFolder + "/changelog.gz": {data: compress(changelog)},
 	}
 	root.add(docFolder, m.pages)
-	root.add(docFolder, p.papers())
+	root.add(docFolder, p.legalFiles())
 	root.add(shareFolder, m.examples)
 	for name, page := range m.man {
 		root["usr/share/man/man1/"+name+".gz"] = file{data: compress(page.data)}

@@ -32,7 +32,7 @@ func (r *release) desktop(target string, m *manual) (name string, data []byte, e
 	name = "cloakroom_" + r.version + "_" + system + "_" + arch + "_untested"
 	top := folder{name + "/UNTESTED.txt": {data: []byte(untestedNotice)}}
 	top.add(name, m.pages)
-	top.add(name, p.papers())
+	top.add(name, p.legalFiles())
 	top.add(name+"/deploy", m.examples)
 	if system == "windows" {
 		top[name+"/cloakroom.exe"] = file{data: p.binary, mode: 0o755}

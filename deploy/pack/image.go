@@ -73,7 +73,7 @@ func imageRoot(p *program, m *manual) folder {
 
 		docFolder + "/LICENSE": m.pages["LICENSE"],
 	}
-	root.add(docFolder, p.papers())
+	root.add(docFolder, p.legalFiles())
 	return root
 }
 

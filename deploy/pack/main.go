@@ -122,7 +122,7 @@ func (r *release) pack(arches, desktops []string) (map[string][]byte, error) {
 func (r *release) archive(name string, p *program, m *manual) []byte {
 	all := folder{"cloakroom": {data: p.binary, mode: 0o755}}
 	all.add("", m.pages)
-	all.add("", p.papers())
+	all.add("", p.legalFiles())
 	all.add("deploy", m.examples)
 	all.add("man/man1", m.man)
 	all.add("completions", m.completions)

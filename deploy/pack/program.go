@@ -20,7 +20,7 @@ type program struct {
 }
 
 // legalFiles returns the licence notices and the SBOM, which go with every copy of the binary.
-func (p *program) papers() folder {
+func (p *program) legalFiles() folder {
 	return folder{"THIRD-PARTY-NOTICES": {data: p.notices}, "sbom.cdx.json": {data: p.sbom}}
 }
 
@@ -65,12 +65,12 @@ func buildEnvironment(system, arch string) []string {
 
 // output runs a command in a folder, and returns what it prints.
 func output(dir string, env []string, name string, args ...string) ([]byte, error) {
-	var complaint bytes.Buffer
+	var stderr bytes.Buffer
 	cmd := exec.Command(name, args...)
-	cmd.Dir, cmd.Env, cmd.Stderr = dir, env, &complaint
+	cmd.Dir, cmd.Env, cmd.Stderr = dir, env, &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		return nil, fmt.Errorf("run %s: %w\n%s", cmd, err, bytes.TrimSpace(complaint.Bytes()))
+		return nil, fmt.Errorf("run %s: %w\n%s", cmd, err, bytes.TrimSpace(stderr.Bytes()))
 	}
 	return out, nil
 }

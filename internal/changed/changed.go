@@ -7,7 +7,7 @@ import (
 )
 
 // goPackage is the output of `go list` for one package, plus the package's string literals.
-type onePackage struct {
+type goPackage struct {
 	ImportPath   string
 	Dir          string // relative to the module's root, with slashes; "." is the root
 	Imports      []string
@@ -23,7 +23,7 @@ type touched struct {
 }
 
 // find returns the packages that the files affect. The paths are relative to the module's root.
-func find(packages []onePackage, files []string) touched {
+func find(packages []goPackage, files []string) touched {
 	changed, tested := map[string]bool{}, map[string]bool{}
 	for _, file := range files {
 		home, isHome := folderOf(packages, file)
@@ -38,7 +38,7 @@ func find(packages []onePackage, files []string) touched {
 			changed[home] = true
 		default:
 			for _, p := range packages {
-				if slices.ContainsFunc(p.Names, func(name string) bool { return means(name, file) }) {
+				if slices.ContainsFunc(p.Names, func(name string) bool { return refersTo(name, file) }) {
 					tested[p.ImportPath] = true
 				}
 			}
@@ -63,7 +63,7 @@ func sorted(set map[string]bool) []string {
 // folderOf returns the nearest package whose folder contains the file. Markdown files belong to
 // no package, and the root package owns only its Go files. Tests check the program against such
 // files, so find assigns them to the packages that mention them.
-func folderOf(packages []onePackage, file string) (string, bool) {
+func folderOf(packages []goPackage, file string) (string, bool) {
 	if path.Ext(file) == ".md" {
 		return "", false
 	}
@@ -82,7 +82,7 @@ func folderOf(packages []onePackage, file string) (string, bool) {
 
 // refersTo reports whether a string literal refers to the file: by its path, its folder, or its
 // base name. A base name counts only with an extension, since it could otherwise be any word.
-func means(text, file string) bool {
+func refersTo(text, file string) bool {
 	text = strings.TrimLeft(text, "./")
 	named := text == path.Base(file) && path.Ext(file) != ""
 	return text != "" && (named || text == file || text == path.Dir(file))
@@ -90,7 +90,7 @@ func means(text, file string) bool {
 
 // importers returns the packages in from, all packages that import one of them, and those
 // whose tests import one or build it as a program.
-func importers(packages []onePackage, from map[string]bool) map[string]bool {
+func importers(packages []goPackage, from map[string]bool) map[string]bool {
 	reached := map[string]bool{}
 	for p := range from {
 		reached[p] = true

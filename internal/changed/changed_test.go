@@ -12,7 +12,7 @@ import (
 
 // house is a small module: above imports below, its tests import aside, and
 // outside runs above as a program.
-var house = []onePackage{
+var house = []goPackage{
 	{ImportPath: "m", Dir: ".", Names: []string{"../README.md"}},
 	{ImportPath: "m/below", Dir: "below"},
 	{ImportPath: "m/above", Dir: "above", Imports: []string{"fmt", "m/below"}, TestImports: []string{"m/aside"}},

@@ -28,14 +28,14 @@ func main() {
 }
 
 // A check is slow if the change reaches more than 1/slowDivisor of all packages.
-const many = 2
+const slowDivisor = 2
 
 func run(args []string, out, notes io.Writer) error {
 	base := ""
 	if len(args) > 0 {
 		base = args[0]
 	}
-	files, err := differing(base)
+	files, err := changedFiles(base)
 	if err != nil {
 		return err
 	}
@@ -44,7 +44,7 @@ func run(args []string, out, notes io.Writer) error {
 		return err
 	}
 	t := find(packages, files)
-	if len(t.reached)*many > len(packages) {
+	if len(t.reached)*slowDivisor > len(packages) {
 		fmt.Fprintf(notes, "the change reaches %d of %d packages: this takes longer than 90 seconds\n", len(t.reached), len(packages))
 	}
 	fmt.Fprintln(out, strings.Join(t.changed, " "))
@@ -54,7 +54,7 @@ func run(args []string, out, notes io.Writer) error {
 
 // changedFiles returns the files that differ from base, including untracked files. The paths are
 // relative to the module's root.
-func differing(base string) ([]string, error) {
+func changedFiles(base string) ([]string, error) {
 	if base == "" {
 		var err error
 		if base, err = mergeBase(); err != nil {
@@ -86,7 +86,7 @@ func mergeBase() (string, error) {
 	return "", fmt.Errorf("find what to compare with: %w\nWithout a branch main name a commit: make check BASE=…", errors.Join(faults...))
 }
 
-func list() ([]onePackage, error) {
+func list() ([]goPackage, error) {
 	text, err := output("go", "list", "-json=ImportPath,Dir,Imports,TestImports,XTestImports,GoFiles,TestGoFiles,XTestGoFiles", "./...")
 	if err != nil {
 		return nil, err
@@ -95,10 +95,10 @@ func list() ([]onePackage, error) {
 	if err != nil {
 		return nil, err
 	}
-	var packages []onePackage
+	var packages []goPackage
 	for in := json.NewDecoder(strings.NewReader(text)); in.More(); {
 		var p struct {
-			onePackage
+			goPackage
 			GoFiles, TestGoFiles, XTestGoFiles []string
 		}
 		if err := in.Decode(&p); err != nil {
@@ -109,19 +109,19 @@ func list() ([]onePackage, error) {
 			if err != nil {
 				return nil, err
 			}
-			p.Names = append(p.Names, quoted(source)...)
+			p.Names = append(p.Names, stringLiterals(source)...)
 		}
 		if p.Dir, err = filepath.Rel(root, p.Dir); err != nil {
 			return nil, err
 		}
 		p.Dir = filepath.ToSlash(p.Dir)
-		packages = append(packages, p.onePackage)
+		packages = append(packages, p.goPackage)
 	}
 	return packages, nil
 }
 
 // stringLiterals returns the values of the string literals in a Go file.
-func quoted(source []byte) (texts []string) {
+func stringLiterals(source []byte) (texts []string) {
 	set := token.NewFileSet()
 	var s scanner.Scanner
 	s.Init(set.AddFile("", set.Base(), len(source)), source, nil, 0)
@@ -140,11 +140,11 @@ func quoted(source []byte) (texts []string) {
 
 func output(program string, args ...string) (string, error) {
 	command := exec.Command(program, args...)
-	var said strings.Builder
-	command.Stderr = &said
+	var stderr strings.Builder
+	command.Stderr = &stderr
 	out, err := command.Output()
 	if err != nil {
-		return "", fmt.Errorf("%s %s: %w: %s", program, args[0], err, strings.TrimSpace(said.String()))
+		return "", fmt.Errorf("%s %s: %w: %s", program, args[0], err, strings.TrimSpace(stderr.String()))
 	}
 	return string(out), nil
 }

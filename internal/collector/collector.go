@@ -23,7 +23,7 @@ import (
 const pause = 250 * time.Millisecond
 
 // cycles is global because the process has only one garbage collector.
-var rounds struct {
+var cycles struct {
 	sync.Mutex
 	begun   atomic.Uint64
 	planned atomic.Bool
@@ -32,9 +32,9 @@ var rounds struct {
 // Soon schedules a collection of everything that is unreachable now. The collection starts
 // within a quarter of a second, or after the running cycles. Soon returns immediately.
 func Soon() {
-	if rounds.planned.CompareAndSwap(false, true) {
+	if cycles.planned.CompareAndSwap(false, true) {
 		time.AfterFunc(pause, func() {
-			rounds.planned.Store(false) // before the cycles, because a later caller needs new ones
+			cycles.planned.Store(false) // before the cycles, because a later caller needs new ones
 			Run()
 		})
 	}
@@ -43,13 +43,13 @@ func Soon() {
 // Run returns once everything that is unreachable now has been collected. Calls that arrive
 // while cycles are running share the next ones. It is safe for concurrent use.
 func Run() {
-	before := rounds.begun.Load()
-	rounds.Lock()
-	defer rounds.Unlock()
-	if rounds.begun.Load() > before {
+	before := cycles.begun.Load()
+	cycles.Lock()
+	defer cycles.Unlock()
+	if cycles.begun.Load() > before {
 		return // another caller's cycles began after this call, and have finished
 	}
-	rounds.begun.Add(1)
+	cycles.begun.Add(1)
 	runtime.GC()
 	runtime.GC()
 }

@@ -49,7 +49,7 @@ func Check(ops []Operation, b Bounds) (faults []Fault) {
 				what = m.check(ops, b)
 			}
 			if what != "" {
-				faults = append(faults, Fault{subject, m, what + "\n" + tell(ops)})
+				faults = append(faults, Fault{subject, m, what + "\n" + formatOperations(ops)})
 				break
 			}
 		}
@@ -58,7 +58,7 @@ func Check(ops []Operation, b Bounds) (faults []Fault) {
 	return faults
 }
 
-func tell(ops []Operation) string {
+func formatOperations(ops []Operation) string {
 	var text strings.Builder
 	for _, op := range ops {
 		fmt.Fprintf(&text, "    %v\n", op)
@@ -123,7 +123,7 @@ func (m Model) check(ops []Operation, b Bounds) string {
 // have taken effect.
 func (m Model) steps(ops []Operation, b Bounds) []porcupine.Operation {
 	var steps []porcupine.Operation
-	known := knownOf(ops)
+	acked := ackedWritesOf(ops)
 	for i, op := range ops {
 		s := step{state: op.State, op: i}
 		call := op.Call
@@ -134,12 +134,12 @@ func (m Model) steps(ops []Operation, b Bounds) []porcupine.Operation {
 				s.index = 0
 			}
 		case m == Register && op.Verb == Read:
-			s.need = known.needed(op)
+			s.need = acked.needed(op)
 		case m == Lease && op.Verb == LeaseRead:
-			s.need = known.needed(op)
+			s.need = acked.needed(op)
 			call -= b.Lease
-			if known.erased < op.Call { // a read that begins after an acknowledged erasure takes effect after it
-				call = max(call, known.erased+1)
+			if acked.erased < op.Call { // a read that begins after an acknowledged erasure takes effect after it
+				call = max(call, acked.erased+1)
 			}
 		default:
 			continue
@@ -154,14 +154,14 @@ func (m Model) steps(ops []Operation, b Bounds) []porcupine.Operation {
 
 // ackedWrites sums up the acknowledged writes: their indexes in ascending order (of the erasures
 // only the first), the barriers among them, and the time when the first erasure returned.
-type known struct {
+type ackedWrites struct {
 	indexes  []uint64
 	barriers []Operation
 	erased   time.Duration
 }
 
-func knownOf(ops []Operation) known {
-	k := known{erased: Never}
+func ackedWritesOf(ops []Operation) ackedWrites {
+	k := ackedWrites{erased: Never}
 	first := uint64(math.MaxUint64)
 	for _, op := range ops {
 		switch {
@@ -184,7 +184,7 @@ func knownOf(ops []Operation) known {
 
 // needed returns the index of the last write that a read must see. A read must see the writes up to
 // the index that it waited for, and every barrier that was acknowledged before its call.
-func (k known) needed(read Operation) (index uint64) {
+func (k ackedWrites) needed(read Operation) (index uint64) {
 	i, found := slices.BinarySearch(k.indexes, read.Index)
 	if found {
 		index = read.Index
@@ -205,7 +205,7 @@ func (k known) needed(read Operation) (index uint64) {
 // moment and erased after a later one. So among the reads that matter (see frontier), the first
 // few saw it absent and the rest erased. decide tries each such split, starting with the one that
 // has the most absent reads.
-func decide(steps []porcupine.Operation, patience time.Duration) porcupine.CheckResult {
+func decide(steps []porcupine.Operation, timeout time.Duration) porcupine.CheckResult {
 	var rest, gone []porcupine.Operation
 	for _, o := range steps {
 		if s := o.Input.(step); s.state == Gone {
@@ -215,13 +215,13 @@ func decide(steps []porcupine.Operation, patience time.Duration) porcupine.Check
 		}
 	}
 	gone = frontier(gone)
-	end := time.Now().Add(patience)
+	end := time.Now().Add(timeout)
 	try := func(absent, erased []porcupine.Operation) porcupine.CheckResult {
 		left := time.Until(end)
 		if left <= 0 {
 			return porcupine.Unknown
 		}
-		return search(thin(slices.Concat(rest, as(Absent, absent), as(Erased, erased))), left)
+		return search(thin(slices.Concat(rest, withState(Absent, absent), withState(Erased, erased))), left)
 	}
 	absent := sort.Search(len(gone), func(i int) bool { return try(gone[:i+1], nil) != porcupine.Ok })
 	result := porcupine.Illegal
@@ -237,7 +237,7 @@ func decide(steps []porcupine.Operation, patience time.Duration) porcupine.Check
 }
 
 // withState returns a copy of the reads in which each saw state.
-func as(state State, reads []porcupine.Operation) []porcupine.Operation {
+func withState(state State, reads []porcupine.Operation) []porcupine.Operation {
 	reads = slices.Clone(reads)
 	for i := range reads {
 		s := reads[i].Input.(step)

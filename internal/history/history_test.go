@@ -219,9 +219,9 @@ func plainly(steps []porcupine.Operation) bool {
 		Init: func() any { return register{} },
 		Step: func(state, input, _ any) (bool, any) {
 			r, s := state.(register), input.(step)
-			r.owed, s.reads = 0, 0
-			next, fits := r.take(s)
-			next.owed = 0
+			r.pendingReads, s.reads = 0, 0
+			next, fits := r.apply(s)
+			next.pendingReads = 0
 			return fits, next
 		},
 	}, steps)
@@ -239,13 +239,13 @@ func TestShortcutsChangeNothing(t *testing.T) {
 			steps := m.steps(ops, Bounds{Lease: length})
 			whole := plainly(steps)
 			if quick := decide(steps, time.Minute) == porcupine.Ok; quick != whole {
-				t.Fatalf("%v: %v, thinned %v:\n%s", m, whole, quick, tell(ops))
+				t.Fatalf("%v: %v, thinned %v:\n%s", m, whole, quick, formatOperations(ops))
 			}
 			if !whole {
 				bad++
 			}
 			if !whole && !lies {
-				t.Fatalf("%v finds a fault where there is none:\n%s", m, tell(ops))
+				t.Fatalf("%v finds a fault where there is none:\n%s", m, formatOperations(ops))
 			}
 		}
 	}

@@ -35,9 +35,9 @@ type step struct {
 
 // register is the state of the sequential object.
 type register struct {
-	state State
-	index uint64 // the highest of its writes so far
-	owed  int    // reads of the state that have not been ordered yet
+	state        State
+	index        uint64 // the highest of its writes so far
+	pendingReads int    // reads of the state that have not been ordered yet
 }
 
 // apply returns the register after a step, and whether the step's answer is possible.
@@ -45,22 +45,22 @@ type register struct {
 // A state never returns, so no write may replace it while reads of it remain. The search would
 // find that out anyway, but only at the end of such a read, after trying every order of the
 // steps in between.
-func (r register) take(s step) (register, bool) {
+func (r register) apply(s step) (register, bool) {
 	switch {
 	case s.write && s.known:
 		fits := r.allows(s) && (s.index == 0 || s.index >= r.index)
-		next, left := r.becomes(s)
+		next, left := r.afterWrite(s)
 		next.index = max(r.index, s.index)
 		return next, fits && left
 	case s.write && r.allows(s):
-		return r.becomes(s)
+		return r.afterWrite(s)
 	case s.write:
 		return r, true
 	case s.state == Gone:
 		return r, (r.state == Absent || r.state == Erased) && r.index >= s.need
 	}
 	fits := r.state == s.state && r.index >= s.need
-	r.owed--
+	r.pendingReads--
 	return r, fits
 }
 
@@ -70,11 +70,11 @@ func (r register) allows(s step) bool {
 }
 
 // afterWrite returns the register after a write, and whether no read of the replaced state remains.
-func (r register) becomes(s step) (register, bool) {
+func (r register) afterWrite(s step) (register, bool) {
 	if r.state == s.state {
 		return r, true
 	}
-	return register{s.state, r.index, s.reads}, r.owed == 0
+	return register{s.state, r.index, s.reads}, r.pendingReads == 0
 }
 
 // sequential returns Porcupine's model of the register, and a copy of the steps with the field
@@ -96,9 +96,9 @@ func sequential(steps []porcupine.Operation) (porcupine.Model, []porcupine.Opera
 		told[i] = o
 	}
 	return porcupine.Model{
-		Init: func() any { return register{owed: reads[Absent]} },
+		Init: func() any { return register{pendingReads: reads[Absent]} },
 		Step: func(state, input, _ any) (bool, any) {
-			next, fits := state.(register).take(input.(step))
+			next, fits := state.(register).apply(input.(step))
 			return fits, next
 		},
 		DescribeOperation: func(input, _ any) string { return fmt.Sprintf("%+v", input) },
@@ -106,7 +106,7 @@ func sequential(steps []porcupine.Operation) (porcupine.Model, []porcupine.Opera
 }
 
 // search looks for an order of the steps.
-func search(steps []porcupine.Operation, patience time.Duration) porcupine.CheckResult {
+func search(steps []porcupine.Operation, timeout time.Duration) porcupine.CheckResult {
 	model, told := sequential(steps)
-	return porcupine.CheckOperationsTimeout(model, told, patience)
+	return porcupine.CheckOperationsTimeout(model, told, timeout)
 }

@@ -16,7 +16,7 @@ func TestAdviceAtABudget(t *testing.T) {
 	read := func(actor string, person, status int) {
 		t.Helper()
 		body := fmt.Sprintf(`{"ids":["00000000-0000-4000-8000-%012d"],"fields":["display_name"]}`, person)
-		Await(t, patience, func() error {
+		Await(t, defaultTimeout, func() error {
 			if a := n1.ask(f.Client(), token, "POST", "/v1/resolve", body, "Cloakroom-Actor", actor); a.code != status {
 				return fmt.Errorf("%s reads %d: %+v", actor, person, a)
 			}

@@ -15,7 +15,7 @@ func TestAdviceAfterARecoveryOfFiveNodes(t *testing.T) {
 	all := []string{"n1", "n2", "n3", "n4", "n5"}
 	n1 := f.grow(4, all...)
 	served := f.people(n1, 24)
-	Await(t, patience, func() error { return n1.Balanced(all...) })
+	Await(t, defaultTimeout, func() error { return n1.Balanced(all...) })
 	n1.well()
 	for _, name := range all[1:] {
 		f.Node(name).Process().Kill()
@@ -118,7 +118,7 @@ func TestAdviceForTheOnlyHolderOfAShard(t *testing.T) {
 	n1 := f.Found("n1")
 	served := f.people(n1, 8)
 	f.Join(n1, "n2")
-	Await(t, patience, func() error { return n1.Balanced("n1", "n2") })
+	Await(t, defaultTimeout, func() error { return n1.Balanced("n1", "n2") })
 	n1.well()
 	f.Node("n2").Process().Kill()
 	n1.followToStop("n2", " has its shards: start it again.", func() {

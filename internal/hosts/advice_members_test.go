@@ -42,7 +42,7 @@ func TestAdviceForNodesThatAreDown(t *testing.T) {
 		n3.Start("")
 	})
 	n1.follow(" FINGERPRINT` at another node, with the fingerprint from the log of ", func(string) {
-		n3.Process().AwaitLine(t, "waits to be admitted", patience)
+		n3.Process().AwaitLine(t, "waits to be admitted", defaultTimeout)
 		_, after, _ := strings.Cut(n3.Process().Log(), "fingerprint=")
 		n1.Do("operator", "nodes", "admit", "n3", strings.Fields(after)[0])
 	})
@@ -83,7 +83,7 @@ func TestAdviceForNodesThatLeave(t *testing.T) {
 	must(t, os.Rename(backup, n4.Data()))
 	n4.Start("")
 	n4.followExit("Correct what this message names", func() {
-		n4.Process().AwaitLine(t, "remove the node and start it with a new join token", patience)
+		n4.Process().AwaitLine(t, "remove the node and start it with a new join token", defaultTimeout)
 		n1.enter("`cloakroom nodes remove n4 --dead`")
 		n4.Start(f.JoinToken(n1, "n4"))
 	})
@@ -122,7 +122,7 @@ func (n *Node) awaitBatch(token string, people, code int) {
 	n.fleet.t.Helper()
 	person := fmt.Sprintf(`{"fields":{"display_name":%q}}`, strings.Repeat("a", 250))
 	batch := `{"subjects":[` + strings.Repeat(person+",", people-1) + person + `]}`
-	Await(n.fleet.t, patience, func() error {
+	Await(n.fleet.t, defaultTimeout, func() error {
 		if got := n.ask(n.fleet.operators, token, "POST", "/v1/subjects/batch", batch).code; got != code {
 			return fmt.Errorf("a batch of %d: got %d, want %d", people, got, code)
 		}

@@ -50,7 +50,7 @@ func (n *Node) answers(token, method, path string, codes ...int) {
 	if method == "PUT" {
 		body = `{"fields":{"display_name":"Ada Lovelace"}}`
 	}
-	Await(n.fleet.t, patience, func() error {
+	Await(n.fleet.t, defaultTimeout, func() error {
 		a := n.ask(n.fleet.operators, token, method, path, body)
 		if a.err == nil && slices.Contains(codes, a.code) {
 			return nil
@@ -66,7 +66,7 @@ func TestAdviceAboutTwoOldFolders(t *testing.T) {
 	n1, n2, n3 := f.Node("n1"), f.Node("n2"), f.Node("n3")
 	for _, n := range []*Node{n2, n3} {
 		n.Start("")
-		n.Process().AwaitLine(t, "stage=sealed", patience)
+		n.Process().AwaitLine(t, "stage=sealed", defaultTimeout)
 	}
 	n2.giveShare()
 	n2.answers(token, "GET", erasedPath, 200) // nobody can know better yet

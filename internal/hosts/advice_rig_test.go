@@ -49,7 +49,7 @@ func (n *Node) findings() (all []finding, printed string) {
 // finding may stay, so remedy must check the result.
 func (n *Node) followStanding(advice string, remedy func(action string)) (found finding) {
 	n.fleet.t.Helper()
-	Await(n.fleet.t, patience, func() error {
+	Await(n.fleet.t, defaultTimeout, func() error {
 		all, printed := n.findings()
 		i := slices.IndexFunc(all, func(f finding) bool { return strings.Contains(f.Action, advice) })
 		if i < 0 {
@@ -66,7 +66,7 @@ func (n *Node) followStanding(advice string, remedy func(action string)) (found 
 func (n *Node) follow(advice string, remedy func(action string)) {
 	n.fleet.t.Helper()
 	found := n.followStanding(advice, remedy)
-	Await(n.fleet.t, 2*patience, func() error {
+	Await(n.fleet.t, 2*defaultTimeout, func() error {
 		all, printed := n.findings()
 		if all == nil || slices.ContainsFunc(all, func(f finding) bool { return f.Code == found.Code && f.Node == found.Node }) {
 			return fmt.Errorf("%q has not helped:\n%s", found.Action, printed)
@@ -88,11 +88,11 @@ func (n *Node) followToStop(name, advice string, remedy func()) {
 func (n *Node) followExit(advice string, remedy func()) {
 	t, p := n.fleet.t, n.Process()
 	t.Helper()
-	if code := p.AwaitEnd(t, patience); code == 0 || !strings.Contains(p.Log(), advice) {
+	if code := p.AwaitEnd(t, defaultTimeout); code == 0 || !strings.Contains(p.Log(), advice) {
 		t.Fatalf("%s ended with %d, and does not say %q:\n%s", n.Name, code, advice, p.Log())
 	}
 	remedy()
-	n.Process().AwaitLine(t, ready, patience)
+	n.Process().AwaitLine(t, ready, defaultTimeout)
 }
 
 // never fails the test if `health` or `status` says one of the texts now.
@@ -122,7 +122,7 @@ func (n *Node) enter(action string, more ...string) {
 		n.fleet.t.Fatalf("no command in %q", action)
 	}
 	args := append(strings.Fields(quoted[len(quoted)-1][1]), more...)
-	Await(n.fleet.t, patience, func() error {
+	Await(n.fleet.t, defaultTimeout, func() error {
 		if out, trouble, code := n.As("operator", args...); code != 0 {
 			return fmt.Errorf("%v: exit code %d\n%s%s", args, code, out, trouble)
 		}
@@ -146,7 +146,7 @@ func (n *Node) startWith(flags ...string) *Process {
 
 func (n *Node) stop() {
 	n.fleet.t.Helper()
-	must(n.fleet.t, n.Process().Stop(patience))
+	must(n.fleet.t, n.Process().Stop(defaultTimeout))
 }
 
 // backUp copies the folder of a stopped node, and returns the copy.

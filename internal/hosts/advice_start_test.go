@@ -31,7 +31,7 @@ func TestAdviceToANodeThatDoesNotStart(t *testing.T) {
 
 	first := n1.Process()
 	n1.Start("")
-	n1.followExit("wait until it has exited", func() { must(t, first.Stop(patience)); n1.restart() })
+	n1.followExit("wait until it has exited", func() { must(t, first.Stop(defaultTimeout)); n1.restart() })
 
 	n1.stop()
 	must(t, os.Rename(n1.Data(), n1.Data()+".unmounted"))
@@ -97,7 +97,7 @@ func TestAdviceForOneNode(t *testing.T) {
 	n1.Process().Terminate() // it lingers for the connection that served has left open
 	n1.follow("start it again when it has ended", func(string) {
 		f.operators.CloseIdleConnections()
-		n1.Process().AwaitEnd(t, patience)
+		n1.Process().AwaitEnd(t, defaultTimeout)
 		n1.restart()
 	})
 	n1.well()
@@ -220,7 +220,7 @@ func TestAdviceForTheOnlyNodeWithADamagedDirectory(t *testing.T) {
 	n1.damage("directory")
 	n1.restart()
 	n1.followExit("Another start fails in the same way", func() {
-		n1.Start("").AwaitLine(t, "stage=sealed", patience)
+		n1.Start("").AwaitLine(t, "stage=sealed", defaultTimeout)
 		n1.recover("--from", backup)
 	})
 	acceptLoss()

@@ -59,12 +59,12 @@ func TestClientsKeepNamesFromAShopsServer(t *testing.T) {
 		r.enter(t, entry)
 	}
 	nginx := r.startNginx(t, files["proxy.conf"])
-	start(t, r.command("node", "server.js")).AwaitLine(t, "listening", patience)
+	start(t, r.command("node", "server.js")).AwaitLine(t, "listening", defaultTimeout)
 
 	// A large form must stay in the proxy's memory. Without a grant, the node then refuses it.
 	r.enter(t, "head -c 250000 /dev/zero | curl -s --noproxy '*' --cacert fullchain.pem --connect-to ::"+proxy+
 		" -o /dev/null -w '%{http_code}' --data-binary @- https://names.shop.example/v1/resolve\n401")
-	f.AwaitSettled(3, patience)
+	f.AwaitSettled(3, defaultTimeout)
 	r.env = append(r.env, fmt.Sprint("NODE_PID=", f.Node("n3").Process().cmd.Process.Pid))
 	if out, trouble, code := run(t.Context(), r.command("node", "visit.js")); code != 0 {
 		t.Fatal(out, trouble)

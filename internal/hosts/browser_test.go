@@ -26,7 +26,7 @@ func TestClientsInABrowser(t *testing.T) {
 		files = "figures.js"
 	}
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", "exec node --test --test-concurrency=2 --test-timeout=300000 test/browser/"+files)
-	cmd.Dir, cmd.WaitDelay = app, patience
+	cmd.Dir, cmd.WaitDelay = app, defaultTimeout
 	cmd.Env = append(os.Environ(), "CLOAKROOM_PROGRAM="+program(t, ""), "REPOSITORY="+repository)
 	out, err := cmd.CombinedOutput()
 	t.Logf("%s", out)

@@ -175,7 +175,7 @@ func (a *clientApp) command(args []string) *exec.Cmd {
 	ctx, cancel := context.WithTimeout(a.t.Context(), 4*time.Minute)
 	a.t.Cleanup(cancel)
 	cmd := a.fleet.console.Command(ctx, args[0], args[1:]...)
-	cmd.Dir, cmd.Env, cmd.WaitDelay = os.Getenv("CLIENTS"), append(os.Environ(), a.env...), patience
+	cmd.Dir, cmd.Env, cmd.WaitDelay = os.Getenv("CLIENTS"), append(os.Environ(), a.env...), defaultTimeout
 	return cmd
 }
 

@@ -32,13 +32,13 @@ func Container(t testing.TB, bytes int64) (procs string) {
 			folder = "/sys/fs/cgroup" + parts[2]
 		}
 	}
-	room := filepath.Join(folder, fmt.Sprintf("cloakroom-%d", os.Getpid()))
-	if err := os.Mkdir(room, 0o755); err != nil {
+	group := filepath.Join(folder, fmt.Sprintf("cloakroom-%d", os.Getpid()))
+	if err := os.Mkdir(group, 0o755); err != nil {
 		t.Skipf("no control group can be made here: %v", err)
 	}
-	t.Cleanup(func() { os.Remove(room) }) //nolint:errcheck // a later test says so
-	if err := os.WriteFile(filepath.Join(room, limit), fmt.Append(nil, bytes), 0o600); err != nil {
+	t.Cleanup(func() { os.Remove(group) }) //nolint:errcheck // a later test says so
+	if err := os.WriteFile(filepath.Join(group, limit), fmt.Append(nil, bytes), 0o600); err != nil {
 		t.Skipf("memory is not bounded by control groups here: %v", err)
 	}
-	return filepath.Join(room, "cgroup.procs")
+	return filepath.Join(group, "cgroup.procs")
 }

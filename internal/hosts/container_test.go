@@ -25,10 +25,10 @@ func TestASmallContainer(t *testing.T) {
 		}
 		run := "echo $$ > " + procs + " && exec " + f.Program + " node run --config " + n.Config()
 		p := n.start(exec.Command("sh", "-c", run)) //nolint:gosec // all of it is the test's
-		p.AwaitLine(t, "stage=sealed", patience)
+		p.AwaitLine(t, "stage=sealed", defaultTimeout)
 		f.write("share", f.Shares[0])
 		f.Do(append([]string{"unseal", "--share-file", f.token("share")}, n.At("operator")[:2]...)...)
-		p.AwaitLine(t, ready, patience)
+		p.AwaitLine(t, ready, defaultTimeout)
 	}
 	inside()
 	client := f.Client()

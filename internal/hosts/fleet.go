@@ -75,7 +75,7 @@ func NewFleet(t testing.TB, program string, land *Land) *Fleet {
 	t.Helper()
 	f := &Fleet{t: t, Program: program, Dir: t.TempDir(), nodes: map[string]*Node{}, Memory: "limit: 64MiB", Mode: "continuous", Shards: 4,
 		place: func(string) Place { return Loopback(t) }, console: Loopback(t)}
-	t.Cleanup(f.tell)
+	t.Cleanup(f.logTails)
 	if land != nil {
 		f.place = func(name string) Place { return land.Host(name) }
 		f.console = land.Host("console")
@@ -86,7 +86,7 @@ func NewFleet(t testing.TB, program string, land *Land) *Fleet {
 }
 
 // logTails logs the end of each node's output if the test has failed.
-func (f *Fleet) tell() {
+func (f *Fleet) logTails() {
 	if !f.t.Failed() {
 		return
 	}
@@ -109,7 +109,7 @@ func (f *Fleet) Node(name string) *Node {
 	n := &Node{fleet: f, Name: name, Place: f.place(name), home: f.Dir}
 	f.nodes[name] = n
 	if f.guide != nil {
-		n.settle(f.guide)
+		n.setUp(f.guide)
 	} else {
 		n.Configure("")
 	}
@@ -180,15 +180,15 @@ func (n *Node) start(cmd *exec.Cmd) *Process {
 
 // A node prints the text ready once it serves requests.
 const (
-	ready    = "\noperator "
-	patience = 60 * time.Second
+	ready          = "\noperator "
+	defaultTimeout = 60 * time.Second
 )
 
 // Run starts the node and waits until it is ready.
 func (n *Node) Run(joinToken string) *Process {
 	n.fleet.t.Helper()
 	p := n.Start(joinToken)
-	p.AwaitLine(n.fleet.t, ready, patience)
+	p.AwaitLine(n.fleet.t, ready, defaultTimeout)
 	return p
 }
 
@@ -231,7 +231,7 @@ func (f *Fleet) Try(args ...string) (stdout, stderr string, code int) {
 
 // try runs the command line at a place, in the folder home.
 func (f *Fleet) try(at Place, home, stdin string, args []string) (stdout, stderr string, code int) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), defaultTimeout)
 	defer cancel()
 	cmd := prepare(at.Command(ctx, f.Program, args...), home)
 	cmd.Stdin = strings.NewReader(stdin)
@@ -329,7 +329,7 @@ func (f *Fleet) Join(at *Node, names ...string) {
 		started = append(started, f.Node(name).Start(f.JoinToken(at, name)))
 	}
 	for _, p := range started {
-		p.AwaitLine(f.t, ready, patience)
+		p.AwaitLine(f.t, ready, defaultTimeout)
 	}
 }
 

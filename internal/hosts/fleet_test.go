@@ -22,19 +22,19 @@ func TestOneNodeStopsAndComesBackWithASharesHelp(t *testing.T) {
 	n.ask(client, "", "GET", "/livez", "") // as long as somebody is connected it lingers
 	p := n.Process()
 	p.Terminate()
-	p.AwaitLine(t, "node stopping", patience)
+	p.AwaitLine(t, "node stopping", defaultTimeout)
 	p.Hangup() // who reloads its configuration now must not cut that short
-	if code := p.AwaitEnd(t, patience); code != 0 || !strings.Contains(p.Log(), "node stopped") {
+	if code := p.AwaitEnd(t, defaultTimeout); code != 0 || !strings.Contains(p.Log(), "node stopped") {
 		t.Fatalf("stopped with %d\n%s", code, p.Log())
 	}
 	p = n.Start("")
-	p.AwaitLine(t, "stage=sealed", patience)
+	p.AwaitLine(t, "stage=sealed", defaultTimeout)
 	for i, share := range f.Shares[:2] {
 		f.write("share", share)
 		out := f.Do("unseal", "--share-file", f.token("share"), "--addr", n.Place.Address(Operator), "--fingerprint", f.Fingerprint)
 		t.Logf("share %d: %s", i+1, strings.TrimSpace(out))
 	}
-	p.AwaitLine(t, ready, patience)
+	p.AwaitLine(t, ready, defaultTimeout)
 	if err := n.Settled(1); err != nil {
 		t.Error(err)
 	}

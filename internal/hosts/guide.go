@@ -108,7 +108,7 @@ func (f *Fleet) enter(o Order) string {
 	defer func() { f.t.Logf("%s$ %s: %v", o.Machine, o.Line, time.Since(begun).Round(time.Millisecond)) }()
 	if strings.Contains(o.Line, " node run ") {
 		p := n.start(n.shell("exec " + o.Line))
-		p.AwaitLine(f.t, ready, patience)
+		p.AwaitLine(f.t, ready, defaultTimeout)
 		return ""
 	}
 	stdout, stderr, code := run(f.t.Context(), prepare(n.shell(o.Line), n.home))

@@ -30,7 +30,7 @@ func TestRestartsThatWaitForNothing(t *testing.T) {
 			n.Start("")
 		}
 		for _, name := range []string{"n1", "n2", "n3"} {
-			f.Node(name).Process().AwaitLine(t, ready, patience)
+			f.Node(name).Process().AwaitLine(t, ready, defaultTimeout)
 		}
 		f.AwaitSettled(3, time.Minute)
 		report(t, "wrong after restarts in a hurry", append(tally.Wrong, load.Verify()...))

@@ -58,7 +58,7 @@ func (p *composeProject) upAll() {
 // awaitHealth waits until the health check of every container says that.
 func (p *composeProject) awaitHealth(want string) {
 	for name, s := range p.services {
-		Await(p.t, patience, func() error {
+		Await(p.t, defaultTimeout, func() error {
 			out, trouble, code := run(p.t.Context(), p.runc(append([]string{"exec", name}, s.Healthcheck.Test[1:]...)...))
 			if !strings.Contains(out, want) || (code == 0) != (want == "is well") {
 				return fmt.Errorf("%s: exit code %d, %s%s, want %q", name, code, out, trouble, want)

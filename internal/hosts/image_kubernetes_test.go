@@ -164,7 +164,7 @@ func (k *kubelet) probe(pod string, p httpProbe, want int) {
 	}
 	req, err := http.NewRequest("GET", fmt.Sprintf("%s://%s:%d%s", p.HTTPGet.Scheme, k.running[pod].host.IP, ports[p.HTTPGet.Port], p.HTTPGet.Path), nil)
 	k.must(err)
-	Await(k.t, patience, func() error {
+	Await(k.t, defaultTimeout, func() error {
 		if got, text := k.send(req, &tls.Config{InsecureSkipVerify: true}); got != want { // a kubelet verifies nothing
 			return fmt.Errorf("%s at %s: got %d %s, want %d", req.URL, pod, got, text, want)
 		}
@@ -246,7 +246,7 @@ func TestPackagedPodWithLittleLockableMemory(t *testing.T) {
 	k := newKubelet(t)
 	k.lockable, k.names = 64<<10, k.names[:1]
 	pod := k.create("cloakroom-0")
-	if code := pod.AwaitEnd(t, patience); code == 0 || !pod.printed("RLIMIT_MEMLOCK") || !pod.printed("memory.lock") {
+	if code := pod.AwaitEnd(t, defaultTimeout); code == 0 || !pod.printed("RLIMIT_MEMLOCK") || !pod.printed("memory.lock") {
 		t.Fatalf("exit code %d, and no advice", code)
 	}
 	k.config["node.yaml"] = strings.Replace(k.config["node.yaml"], "lock: auto", "lock: off", 1)

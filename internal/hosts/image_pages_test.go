@@ -107,7 +107,7 @@ func (r *pageReader) follow(page, heading string) (all string) {
 
 // enter repeats a command while it says "not now", as a person would.
 func (r *pageReader) enter(line string) (out string) {
-	Await(r.t, patience, func() error {
+	Await(r.t, defaultTimeout, func() error {
 		var code int
 		if out, code = r.try(line); code == 0 {
 			return nil
@@ -141,7 +141,7 @@ func (r *pageReader) try(line string) (out string, code int) {
 		}
 		act()
 	}
-	code = shell.AwaitEnd(r.t, patience)
+	code = shell.AwaitEnd(r.t, defaultTimeout)
 	return shell.Log(), code
 }
 
@@ -161,7 +161,7 @@ func (r *pageReader) resolveEverywhere(name string) {
 	secure := &tls.Config{ServerName: name, RootCAs: x509.NewCertPool()}
 	secure.RootCAs.AppendCertsFromPEM([]byte(r.read(r.path("home", "ca.pem"))))
 	for _, c := range r.running {
-		Await(r.t, patience, func() error {
+		Await(r.t, defaultTimeout, func() error {
 			body := fmt.Sprintf(`{"ids":[%q],"fields":["display_name"]}`, r.copied["PSEUDONYM"])
 			req, err := http.NewRequest("POST", "https://"+c.host.Address(API)+"/v1/resolve", strings.NewReader(body))
 			r.must(err)
@@ -176,7 +176,7 @@ func (r *pageReader) resolveEverywhere(name string) {
 
 // send calls a container from outside. Without an answer, it returns 0 and the reason.
 func (e *engine) send(req *http.Request, secure *tls.Config) (status int, text string) {
-	caller := http.Client{Timeout: patience, Transport: &http.Transport{
+	caller := http.Client{Timeout: defaultTimeout, Transport: &http.Transport{
 		DialContext: e.land.Host("outside").Dial, TLSClientConfig: secure, DisableKeepAlives: true}}
 	reply, err := caller.Do(req)
 	if err != nil {

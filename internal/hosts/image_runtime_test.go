@@ -120,7 +120,7 @@ func (e *engine) launch(name string, w workload) *instance {
 	c.Process = start(e.t, exec.Command("setpriv", append([]string{"--pdeathsig", "QUIT"}, runc.Args...)...))
 	e.started = append(e.started, c)
 	e.t.Cleanup(func() { e.kill(name) })
-	Await(e.t, patience, func() error {
+	Await(e.t, defaultTimeout, func() error {
 		if c.Log() == "" {
 			return fmt.Errorf("%s has not started", name)
 		}
@@ -158,14 +158,14 @@ func (e *engine) runtimeSpec(c *instance) string {
 
 // stop sends SIGTERM, and wants exit code 0.
 func (e *engine) stop(name string) {
-	e.must(e.running[name].Stop(3 * patience))
+	e.must(e.running[name].Stop(3 * defaultTimeout))
 	e.unplug(name)
 }
 
 func (e *engine) kill(name string) {
 	if c := e.running[name]; c != nil {
 		e.runc("kill", name, "KILL").Run() //nolint:errcheck // it may have ended
-		c.AwaitEnd(e.t, patience)
+		c.AwaitEnd(e.t, defaultTimeout)
 		e.unplug(name)
 	}
 }

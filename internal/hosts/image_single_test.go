@@ -24,7 +24,7 @@ func (e *engine) dockerRun(line string) *instance {
 		w.mounts = append(w.mounts, bindMount(e.path(volume[1]), volume[2], false))
 	}
 	c := e.launch("single", w)
-	Await(e.t, patience, func() error {
+	Await(e.t, defaultTimeout, func() error {
 		if !strings.Contains(c.Log(), "\ntoken ") {
 			return fmt.Errorf("not ready: %s", c.Log())
 		}

@@ -75,7 +75,7 @@ func newGuideReader(t *testing.T) *guideReader {
 	}
 	r.save(t, "state", "")
 	dev := r.command(cloakroom, "dev", "--nodes", "3", "--listen", addrs[0], "--token", token, "--memory-lock", "off", "--memory-limit", "64MiB")
-	start(t, dev).AwaitLine(t, "ready http", patience)
+	start(t, dev).AwaitLine(t, "ready http", defaultTimeout)
 	return r
 }
 
@@ -142,7 +142,7 @@ func (r *guideReader) enter(t *testing.T, entry string) {
 // rightly shows labels.
 func (r *guideReader) await(t *testing.T, command string, want *regexp.Regexp) {
 	script := ". ./state\n{ " + command + "\n} || exit\n{ declare -p TOKEN NODES ADA GRACE IDS ${!CLOAKROOM_*}; declare -f; set +o; } > state 2> /dev/null"
-	Await(t, patience, func() error {
+	Await(t, defaultTimeout, func() error {
 		stdout, stderr, code := run(t.Context(), r.command("bash", "-c", script))
 		if code != 0 || !want.MatchString(strings.TrimSpace(stdout)) {
 			return fmt.Errorf("$ %s\ngot exit code %d and\n%s%s", command, code, stdout, stderr)

@@ -43,7 +43,7 @@ type Load struct {
 
 // Work starts that many clients. Each sends at most one request per pace.
 func (f *Fleet) Work(token string, clients int, pace time.Duration, nodes func() []*Node) *Load {
-	return f.work(token, clients, pace, nodes, func(a answer) bool { return away(a.err) })
+	return f.work(token, clients, pace, nodes, func(a answer) bool { return dialFailed(a.err) })
 }
 
 // WorkUnguided is Work for clients without a load balancer. They do not know which nodes are
@@ -125,10 +125,10 @@ func (l *Load) Verify() (wrong []string) {
 
 // subject is what a client knows of one of its subjects.
 type subject struct {
-	value  int   // the last acknowledged value; 0: none
-	maybe  []int // values of writes whose outcome is unknown
-	erased bool  // an erasure was acknowledged
-	doomed bool  // an erasure was sent
+	value       int   // the last acknowledged value; 0: none
+	maybe       []int // values of writes whose outcome is unknown
+	erased      bool  // an erasure was acknowledged
+	erasureSent bool  // an erasure was sent
 }
 
 // fits reports whether the subject may have this value now.
@@ -137,7 +137,7 @@ func (s *subject) fits(value int) bool {
 }
 
 // gone reports whether the subject can be gone.
-func (s *subject) gone() bool { return s.erased || s.doomed || s.value == 0 }
+func (s *subject) gone() bool { return s.erased || s.erasureSent || s.value == 0 }
 
 type worker struct {
 	*Load
@@ -189,7 +189,7 @@ func (w *worker) step() {
 }
 
 // subjectOf returns the worker's record of a subject, and creates it if necessary.
-func (w *worker) of(id string) *subject {
+func (w *worker) subjectOf(id string) *subject {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.subjects[id] == nil {
@@ -199,7 +199,7 @@ func (w *worker) of(id string) *subject {
 }
 
 func (w *worker) write(id string) {
-	s := w.of(id)
+	s := w.subjectOf(id)
 	w.next++
 	value := w.next
 	s.maybe = append(s.maybe, value) // the outcome is unknown until the answer comes
@@ -210,9 +210,9 @@ func (w *worker) write(id string) {
 	case a.code/100 == 2:
 		s.value = value // earlier unanswered writes may still take effect, so they stay in maybe
 		s.maybe = slices.DeleteFunc(s.maybe, func(v int) bool { return v == value })
-	case a.code == 409 && (s.erased || s.doomed):
+	case a.code == 409 && (s.erased || s.erasureSent):
 		s.erased, s.maybe = true, nil
-	case a.nothing():
+	case a.hadNoEffect():
 		s.maybe = slices.DeleteFunc(s.maybe, func(v int) bool { return v == value })
 		w.note(&w.failed, a, "")
 	default:
@@ -221,8 +221,8 @@ func (w *worker) write(id string) {
 }
 
 func (w *worker) erase(id string) {
-	s := w.of(id)
-	s.doomed = true
+	s := w.subjectOf(id)
+	s.erasureSent = true
 	a := w.ask("DELETE", "/v1/subjects/"+id, "")
 	switch {
 	case a.code == 200:
@@ -243,7 +243,7 @@ func (w *worker) read() {
 	}
 	erased := map[string]bool{}
 	for _, id := range ids {
-		erased[id] = w.of(id).erased // acknowledged before the read began
+		erased[id] = w.subjectOf(id).erased // acknowledged before the read began
 	}
 	a := w.ask("POST", "/v1/resolve", `{"ids":["`+strings.Join(ids, `","`)+`"],"fields":["display_name"]}`)
 	p, ok := w.page(a)
@@ -287,7 +287,7 @@ func (w *worker) verify(n *Node) (wrong []string) {
 			return append(wrong, fmt.Sprintf("%s: not verified: %v, %d unavailable", n.Name, a, len(p.Unavailable)))
 		}
 		for _, id := range chunk {
-			s := w.of(id)
+			s := w.subjectOf(id)
 			fields, there := p.Subjects[id]
 			var value int
 			fmt.Sscanf(fields["display_name"], "v%d", &value) //nolint:errcheck // 0 then
@@ -313,7 +313,7 @@ type answer struct {
 }
 
 // hadNoEffect reports whether the answer promises that nothing was done.
-func (a answer) nothing() bool { return a.code == 503 || a.code == 429 || a.code == 412 }
+func (a answer) hadNoEffect() bool { return a.code == 503 || a.code == 429 || a.code == 412 }
 
 func (a answer) String() string {
 	if a.err != nil {
@@ -349,7 +349,7 @@ func (w *worker) ask(method, path, body string) (a answer) {
 }
 
 // dialFailed reports whether err is a failure to connect, so that nothing was sent.
-func away(err error) bool {
+func dialFailed(err error) bool {
 	var op *net.OpError
 	return errors.As(err, &op) && op.Op == "dial"
 }

@@ -28,10 +28,10 @@ func (m machine) Address(role Role) string {
 
 // localConsole is a console whose connections start on the machine that they are for, so that
 // they reach its loopback ports.
-type village struct{ *Host }
+type localConsole struct{ *Host }
 
 // Dial connects to the loopback interface of the machine named.
-func (v village) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
+func (v localConsole) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	name, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return nil, err
@@ -46,12 +46,12 @@ func NewVillage(t testing.TB, program string, land *Land, g *Guide) *Fleet {
 	f := NewFleet(t, program, land)
 	f.guide = g
 	f.place = func(name string) Place { return machine{land.Host(name)} }
-	f.console = village{land.Host("console")}
+	f.console = localConsole{land.Host("console")}
 	return f
 }
 
 // setUp creates a machine's home folder and writes the guide's configuration file.
-func (n *Node) settle(g *Guide) {
+func (n *Node) setUp(g *Guide) {
 	n.fleet.t.Helper()
 	n.home = filepath.Join(n.fleet.Dir, n.Name)
 	if err := os.Mkdir(n.home, 0o700); err != nil {

@@ -89,7 +89,7 @@ func joinsAndLeaves(t *testing.T, f *Fleet, n1 *Node) {
 		if guest := f.Node(name); i%2 == 0 {
 			n1.Do("operator", "nodes", "drain", name)
 			n1.Do("operator", "nodes", "remove", name)
-			guest.Process().AwaitEnd(t, patience)
+			guest.Process().AwaitEnd(t, defaultTimeout)
 		} else {
 			guest.Process().Kill()
 			n1.Do("operator", "nodes", "remove", name, "--dead")

@@ -72,7 +72,7 @@ func TestClientsMoveAShop(t *testing.T) {
 	for _, entry := range entries {
 		command, output := splitEntry(entry)
 		if strings.HasPrefix(command, "cloakroom up") {
-			start(t, r.command("bash", "-c", "exec "+command+" --listen "+addrs[0])).AwaitLine(t, "ready http", patience)
+			start(t, r.command("bash", "-c", "exec "+command+" --listen "+addrs[0])).AwaitLine(t, "ready http", defaultTimeout)
 		} else {
 			r.await(t, command, regexp.MustCompile("^"+output+"$"))
 		}
@@ -112,7 +112,7 @@ func startPostgres(t *testing.T, addr string) []string {
 	}
 	host, port, _ := net.SplitHostPort(addr)
 	server := start(t, command("postgres", "-h", host, "-p", port, "-k", "", "--fsync=off"))
-	t.Cleanup(func() { _ = server.Stop(patience) }) // a kill would leave its shared memory behind
-	server.AwaitLine(t, "ready to accept connections", patience)
+	t.Cleanup(func() { _ = server.Stop(defaultTimeout) }) // a kill would leave its shared memory behind
+	server.AwaitLine(t, "ready to accept connections", defaultTimeout)
 	return strings.Fields(fmt.Sprintf("PGHOST=%s PGPORT=%s PGUSER=shop PGDATABASE=postgres PGCLIENTENCODING=UTF8", host, port))
 }

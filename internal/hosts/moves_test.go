@@ -13,7 +13,7 @@ import (
 // says waits until a command prints a text, whatever its exit code.
 func (n *Node) says(text string, args ...string) {
 	n.fleet.t.Helper()
-	Await(n.fleet.t, patience, func() error {
+	Await(n.fleet.t, defaultTimeout, func() error {
 		if out, trouble, _ := n.As("operator", args...); !strings.Contains(out+trouble, text) {
 			return fmt.Errorf("%v at %s does not say %q:\n%s%s", args, n.Name, text, out, trouble)
 		}
@@ -28,7 +28,7 @@ func small(t *testing.T) (*Fleet, *Node) {
 	f.Shards = 2
 	n1 := f.Found("n1")
 	f.Join(n1, "n2", "n3")
-	f.AwaitSettled(3, patience)
+	f.AwaitSettled(3, defaultTimeout)
 	return f, n1
 }
 
@@ -47,7 +47,7 @@ func TestSetAddress(t *testing.T) {
 	}
 	n1.giveShare()
 	const command = "cloakroom nodes set-address "
-	n1.Process().AwaitLine(t, command+"n2=HOST:PORT n3=HOST:PORT", patience)
+	n1.Process().AwaitLine(t, command+"n2=HOST:PORT n3=HOST:PORT", defaultTimeout)
 	for _, ask := range [][]string{{"status", "--timeout", "1s"}, {"nodes", "list", "--timeout", "1s"}, {"health"}} {
 		n1.says(command+"n2=HOST:PORT n3=HOST:PORT", ask...)
 		n2.says(command+at(n2, ":8302"), ask...)
@@ -56,7 +56,7 @@ func TestSetAddress(t *testing.T) {
 		t.Error("an auditor has moved a node")
 	}
 	n2.follow("cloakroom ", func(action string) { n1.enter(action, at(n3, ":8302")) })
-	t.Log("all have moved after", f.AwaitSettled(3, patience))
+	t.Log("all have moved after", f.AwaitSettled(3, defaultTimeout))
 
 	n2.Process().Kill()
 	n2.rewrite(":8302", ":8402")
@@ -65,7 +65,7 @@ func TestSetAddress(t *testing.T) {
 		n3.says(command+at(n2, ":8402"), ask...)
 	}
 	n3.follow(" `cloakroom nodes set-address ", func(string) { n3.says("n2 may move", "nodes", "set-address", at(n2, ":8402")) })
-	f.AwaitSettled(3, patience)
+	f.AwaitSettled(3, defaultTimeout)
 }
 
 // Callers use a drained node until it refuses their connections.
@@ -88,7 +88,7 @@ func TestRemoveOrStopRightAfterDrain(t *testing.T) {
 				t.Errorf("%s was removed before it closed its API: %v", c.name, a)
 			}
 		}
-		n.Process().AwaitEnd(t, patience)
+		n.Process().AwaitEnd(t, defaultTimeout)
 		if c.asked == "" {
 			f.Node("n4").Do("operator", "nodes", "remove", c.name)
 		} else if !strings.Contains(n.Process().Log(), "about to be removed") {
@@ -114,10 +114,10 @@ func TestANodeWithoutItsDiskTakesItsOldPlace(t *testing.T) {
 	if err := os.RemoveAll(n2.Data()); err != nil {
 		t.Fatal(err)
 	}
-	n2.Start(token).AwaitLine(t, "cannot do without it now", patience)
+	n2.Start(token).AwaitLine(t, "cannot do without it now", defaultTimeout)
 	n2.follow("wait; if this lasts, read the log of ", func(string) { n3.Run("") })
-	n2.Process().AwaitLine(t, ready, patience)
-	f.AwaitSettled(3, patience)
+	n2.Process().AwaitLine(t, ready, defaultTimeout)
+	f.AwaitSettled(3, defaultTimeout)
 	n1.says("counts as wiped", "nodes", "wiped", "n2")
 	report(t, "wrong", append(tally.Wrong, load.Verify()...))
 }

@@ -94,7 +94,7 @@ func (z *zone) misleads(t *testing.T, node string) {
 	z.mu.Unlock()
 	stale, _ := time.ParseDuration(os.Getenv("STALE"))
 	begun := time.Now()
-	Await(t, patience+stale, func() error {
+	Await(t, defaultTimeout+stale, func() error {
 		z.mu.Lock()
 		defer z.mu.Unlock()
 		if z.asked[node] < 8 || time.Since(begun) < stale {
@@ -120,7 +120,7 @@ func (n *Node) rewrite(old, text string) {
 func (n *Node) giveShare() {
 	f := n.fleet
 	f.t.Helper()
-	n.Process().AwaitLine(f.t, "stage=sealed", patience)
+	n.Process().AwaitLine(f.t, "stage=sealed", defaultTimeout)
 	f.write("share", f.Shares[0])
 	f.Do("unseal", "--share-file", f.token("share"), "--addr", n.Place.Address(Operator))
 }
@@ -155,9 +155,9 @@ func TestNodesFollowTheirNames(t *testing.T) {
 		t.Helper()
 		begun := time.Now()
 		for _, name := range names {
-			f.Node(name).Process().AwaitLine(t, ready, patience)
+			f.Node(name).Process().AwaitLine(t, ready, defaultTimeout)
 		}
-		f.AwaitSettled(3, patience)
+		f.AwaitSettled(3, defaultTimeout)
 		t.Logf("%s: settled %v after the names were right", after, time.Since(begun))
 	}
 	n1, n2, n3 := f.Found("n1"), f.Node("n2"), f.Node("n3") // no name resolves yet
@@ -165,7 +165,7 @@ func TestNodesFollowTheirNames(t *testing.T) {
 	n3.Start(f.JoinToken(n1, "n3"))
 	z.misleads(t, "n1")
 	z.set("n1", "10.78.0.1")
-	n2.Process().AwaitLine(t, "the name does not resolve", patience)
+	n2.Process().AwaitLine(t, "the name does not resolve", defaultTimeout)
 	z.set("n2", "10.78.0.2")
 	z.set("n3", "10.78.0.3")
 	settle("the first start")
@@ -178,7 +178,7 @@ func TestNodesFollowTheirNames(t *testing.T) {
 	n2.Start("")
 	z.misleads(t, "n2")
 	z.set("n2", "10.78.0.1")
-	n2.Process().AwaitLine(t, "does not get its keys yet", patience)
+	n2.Process().AwaitLine(t, "does not get its keys yet", defaultTimeout)
 	z.misleads(t, "n2")
 	z.set("n2", "10.78.0.2", "10.78.0.12")
 	settle("the old address, a member's, then old and new")
@@ -187,7 +187,7 @@ func TestNodesFollowTheirNames(t *testing.T) {
 	z.set("n2")
 	n1.follow("if the name is wrong, correct cluster.advertise", func(string) { z.set("n2", "10.78.0.12"); n2.Run("") })
 	z.fail(true)
-	Await(t, patience, func() error { // it dials every node anew
+	Await(t, defaultTimeout, func() error { // it dials every node anew
 		if _, trouble, code := n1.As("operator", "nodes", "safe-to-stop", "n1"); code != 0 {
 			return fmt.Errorf("without a name server: %s", trouble)
 		}

@@ -49,14 +49,14 @@ func (f *Fleet) cut(t *testing.T) time.Duration {
 		f.Node(name).Start("")
 	}
 	for _, name := range names {
-		f.Node(name).Process().AwaitLine(t, "stage=sealed", patience)
+		f.Node(name).Process().AwaitLine(t, "stage=sealed", defaultTimeout)
 	}
 	begun := time.Now()
 	if out := f.Do(append([]string{"unseal", "--share-file", f.token("share")}, f.Node(names[0]).At("operator")[:2]...)...); !strings.Contains(out, "Unsealed") {
 		t.Fatal(out)
 	}
 	for _, name := range names {
-		f.Node(name).Process().AwaitLine(t, ready, patience)
+		f.Node(name).Process().AwaitLine(t, ready, defaultTimeout)
 	}
 	took := time.Since(begun)
 	f.AwaitSettled(3, time.Minute)

@@ -90,17 +90,17 @@ func (p *Process) signal(s syscall.Signal) {
 }
 
 // errStillRunning means that a process did not exit in time.
-var errStays = errors.New("it does not end")
+var errStillRunning = errors.New("it does not end")
 
 // Stop sends SIGTERM and waits for the process to exit. It returns an error if the process
 // fails or outlasts the timeout.
-func (p *Process) Stop(patience time.Duration) error {
+func (p *Process) Stop(timeout time.Duration) error {
 	p.Terminate()
 	select {
 	case <-p.done:
 		return p.err
-	case <-time.After(patience):
-		return errStays
+	case <-time.After(timeout):
+		return errStillRunning
 	}
 }
 
@@ -115,21 +115,21 @@ func (p *Process) Ended() (code int, ended bool) {
 }
 
 // AwaitEnd waits until the process has ended by itself and returns its code.
-func (p *Process) AwaitEnd(t testing.TB, patience time.Duration) int {
+func (p *Process) AwaitEnd(t testing.TB, timeout time.Duration) int {
 	t.Helper()
 	select {
 	case <-p.done:
 		return p.cmd.ProcessState.ExitCode()
-	case <-time.After(patience):
-		t.Fatalf("after %v it still runs:\n%s", patience, p.Log())
+	case <-time.After(timeout):
+		t.Fatalf("after %v it still runs:\n%s", timeout, p.Log())
 		return 0
 	}
 }
 
 // AwaitLine waits until the process has printed a text.
-func (p *Process) AwaitLine(t testing.TB, text string, patience time.Duration) {
+func (p *Process) AwaitLine(t testing.TB, text string, timeout time.Duration) {
 	t.Helper()
-	Await(t, patience, func() error {
+	Await(t, timeout, func() error {
 		if strings.Contains(p.Log(), text) {
 			return nil
 		}
@@ -142,11 +142,11 @@ func (p *Process) AwaitLine(t testing.TB, text string, patience time.Duration) {
 
 // Await waits until met returns nil, and returns how long that took. It fails the test after the
 // timeout. It polls less and less often, because polling slows the nodes down.
-func Await(t testing.TB, patience time.Duration, met func() error) time.Duration {
+func Await(t testing.TB, timeout time.Duration, met func() error) time.Duration {
 	t.Helper()
 	begun := time.Now()
 	pause := 20 * time.Millisecond
-	limit, tick := time.NewTimer(patience), time.NewTicker(pause)
+	limit, tick := time.NewTimer(timeout), time.NewTicker(pause)
 	defer limit.Stop()
 	defer tick.Stop()
 	for {
@@ -159,19 +159,19 @@ func Await(t testing.TB, patience time.Duration, met func() error) time.Duration
 			pause = min(pause*5/4, 200*time.Millisecond)
 			tick.Reset(pause)
 		case <-limit.C:
-			t.Fatalf("after %v: %v", patience, err)
+			t.Fatalf("after %v: %v", timeout, err)
 		}
 	}
 }
 
 // run runs a command to its end and returns its output and exit code.
 func run(ctx context.Context, cmd *exec.Cmd) (stdout, stderr string, code int) {
-	var out, trouble bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &trouble
+	var out, errOut bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &out, &errOut
 	err := cmd.Run()
 	var exit *exec.ExitError
 	if err != nil && !errors.As(err, &exit) {
 		return "", err.Error(), -1
 	}
-	return out.String(), trouble.String(), cmd.ProcessState.ExitCode()
+	return out.String(), errOut.String(), cmd.ProcessState.ExitCode()
 }

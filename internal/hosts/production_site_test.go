@@ -109,7 +109,7 @@ func (s *site) do(actor, script string) string {
 // await repeats a script until it succeeds.
 func (s *site) await(actor, script string) {
 	s.t.Helper()
-	Await(s.t, 2*patience, func() error {
+	Await(s.t, 2*defaultTimeout, func() error {
 		if stdout, stderr, code := s.try(actor, script); code != 0 {
 			return fmt.Errorf("%s: %s\nexit code %d\n%s%s", actor, script, code, stdout, stderr)
 		}

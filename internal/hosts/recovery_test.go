@@ -38,7 +38,7 @@ func (p *recoveryPage) enter(line string) (printed string) {
 	p.t.Helper()
 	n := p.Node("n1")
 	if strings.Contains(line, " node run ") {
-		n.start(n.shell("exec "+line)).AwaitLine(p.t, "stage=sealed", patience)
+		n.start(n.shell("exec "+line)).AwaitLine(p.t, "stage=sealed", defaultTimeout)
 		return ""
 	}
 	line = strings.NewReplacer("/backup/", p.Dir+"/backup-", "TICKET", p.ticket).Replace(line)
@@ -113,7 +113,7 @@ func TestThePageOnRecovery(t *testing.T) {
 	p.wants("PUT", erased, "200 201")
 	p.awaitCopy(2)
 	p.follow("When the erased leave the disks")
-	if err := n1.Process().Stop(patience); err != nil {
+	if err := n1.Process().Stop(defaultTimeout); err != nil {
 		t.Fatal(err)
 	}
 	p.follow("Make a backup")
@@ -157,7 +157,7 @@ func TestThePageOnRecovery(t *testing.T) {
 func (p *recoveryPage) awaitCopy(subjects int) {
 	Await(p.t, time.Minute, func() error {
 		var status struct{ Subjects int }
-		if err := p.Node("n1").look("/v1/sys/status", &status); err != nil || status.Subjects != subjects {
+		if err := p.Node("n1").getJSON("/v1/sys/status", &status); err != nil || status.Subjects != subjects {
 			return fmt.Errorf("%d subjects, %v", status.Subjects, err)
 		}
 		return nil

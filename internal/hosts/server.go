@@ -96,7 +96,7 @@ func Boot(servers ...*Server) {
 		s.power = start(s.t, cmd)
 	}
 	for _, s := range servers {
-		Await(s.t, 2*patience, s.booted)
+		Await(s.t, 2*defaultTimeout, s.booted)
 	}
 }
 
@@ -115,8 +115,8 @@ func (s *Server) booted() error {
 		return fmt.Errorf("systemd has not started:\n%s", s.power.Log())
 	}
 	s.init = strings.TrimSpace(string(procs))
-	if state, trouble, _ := s.Try("systemctl is-system-running"); state != "running\n" && state != "degraded\n" {
-		return fmt.Errorf("%s%s%s", state, trouble, s.power.Log())
+	if state, errOut, _ := s.Try("systemctl is-system-running"); state != "running\n" && state != "degraded\n" {
+		return fmt.Errorf("%s%s%s", state, errOut, s.power.Log())
 	}
 	return nil
 }
@@ -129,7 +129,7 @@ func (s *Server) CutPower() {
 	}
 	s.power.Kill()
 	s.power = nil
-	Await(s.t, patience, func() error { // a group can be removed when its processes are gone
+	Await(s.t, defaultTimeout, func() error { // a group can be removed when its processes are gone
 		var groups []string
 		err := filepath.WalkDir(s.group, func(path string, entry fs.DirEntry, err error) error {
 			if err == nil && entry.IsDir() {
@@ -152,7 +152,7 @@ func (s *Server) Try(script string) (stdout, stderr string, code int) {
 	if s.power == nil {
 		return "", "the server is off", -1
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 4*patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 4*defaultTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "nsenter", "--target", s.init, "--all", "--root", "bash", "-e", "-o", "pipefail", "-c", "cd\n"+script)
 	cmd.Env = []string{systemPath, "HOME=" + rootHome}

@@ -25,7 +25,7 @@ func TestAllStandStillAndComeBack(t *testing.T) {
 		f.Node(name).Start("")
 	}
 	for _, name := range names {
-		f.Node(name).Process().AwaitLine(t, "stage=sealed", patience)
+		f.Node(name).Process().AwaitLine(t, "stage=sealed", defaultTimeout)
 	}
 	at := f.Node("n2")
 	at.unwell(t, "sealed")
@@ -50,7 +50,7 @@ func TestAllStandStillAndComeBack(t *testing.T) {
 		t.Errorf("second share: %d %s%s", code, out, complaint)
 	}
 	for _, name := range names {
-		f.Node(name).Process().AwaitLine(t, ready, patience)
+		f.Node(name).Process().AwaitLine(t, ready, defaultTimeout)
 	}
 	for _, name := range names {
 		for _, share := range f.Shares {

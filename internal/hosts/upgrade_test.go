@@ -95,7 +95,7 @@ func upgrade(t *testing.T, old, mode string) {
 	n3.Process().Kill()
 	f.Program = old
 	p := n3.Start("")
-	if code := p.AwaitEnd(t, patience); code == 0 || !strings.Contains(p.Log(), fmt.Sprintf("format %d is not known to this version", directory.Level+1)) {
+	if code := p.AwaitEnd(t, defaultTimeout); code == 0 || !strings.Contains(p.Log(), fmt.Sprintf("format %d is not known to this version", directory.Level+1)) {
 		t.Errorf("the old program opened the folder: %d %s", code, p.Log())
 	}
 	f.Program = today
@@ -108,7 +108,7 @@ func auditBesideOlderNodes(t *testing.T, f *Fleet, token string) {
 	const id = "00000000-0000-4000-8000-000000000001"
 	n1, n2 := f.Node("n1"), f.Node("n2")
 	for _, call := range [][2]string{{"PUT", `{"fields":{"display_name":"Ada"}}`}, {"GET", ""}} {
-		Await(t, patience, func() error {
+		Await(t, defaultTimeout, func() error {
 			if a := n2.ask(f.Client(), token, call[0], "/v1/subjects/"+id, call[1], "Cloakroom-Actor", "staff-7"); a.code/100 != 2 {
 				return fmt.Errorf("%s: %d %s", call[0], a.code, a.body)
 			}

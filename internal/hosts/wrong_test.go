@@ -43,7 +43,7 @@ func mistakes(t *testing.T, f *Fleet, n1 *Node) {
 	refused := func(n *Node, token, want string) {
 		t.Helper()
 		p := n.Start(token)
-		if code := p.AwaitEnd(t, patience); code != 1 || !strings.Contains(p.Log(), want) || !strings.Contains(p.Log(), anew) {
+		if code := p.AwaitEnd(t, defaultTimeout); code != 1 || !strings.Contains(p.Log(), want) || !strings.Contains(p.Log(), anew) {
 			t.Errorf("%s: exit code %d, want 1, %q and %q:\n%s", n.Name, code, want, anew, p.Log())
 		}
 	}
@@ -142,8 +142,8 @@ func TestMakeCluster(t *testing.T) {
 	}
 	home := t.TempDir()
 	p := start(t, prepare(host.Command(t.Context(), "env", "TMPDIR="+folder, script, program(t, ""), "8200"), home))
-	t.Cleanup(func() { p.Stop(patience) }) //nolint:errcheck // it has ended, unless the test failed
-	p.AwaitLine(t, "Ctrl-C here ends them all", patience)
+	t.Cleanup(func() { p.Stop(defaultTimeout) }) //nolint:errcheck // it has ended, unless the test failed
+	p.AwaitLine(t, "Ctrl-C here ends them all", defaultTimeout)
 	left := func() []string {
 		list, err := filepath.Glob(filepath.Join(folder, "*"))
 		if err != nil {
@@ -158,7 +158,7 @@ func TestMakeCluster(t *testing.T) {
 	if code != 0 || !strings.Contains(out, "Ada Lovelace") {
 		t.Errorf("exit code %d: %s%s", code, out, trouble)
 	}
-	if err := p.Stop(patience); err != nil || len(left()) > 0 {
+	if err := p.Stop(defaultTimeout); err != nil || len(left()) > 0 {
 		t.Errorf("stopped: %v, left %v\n%s", err, left(), p.Log())
 	}
 }

@@ -126,40 +126,40 @@ func floorPlan(t *Tree, report func(string, int, string)) {
 			continue
 		}
 		for _, spec := range f.AST.Imports {
-			room, ours := roomOf(importPath(spec))
-			if ours && !covers(forAll, room) && !covers(allowed, room) {
-				report(f.Path, t.line(spec), fmt.Sprintf("%q may not import %q", f.Room, room))
+			pkg, ours := packageOf(importPath(spec))
+			if ours && !covers(forAll, pkg) && !covers(allowed, pkg) {
+				report(f.Path, t.line(spec), fmt.Sprintf("%q may not import %q", f.Room, pkg))
 			}
 		}
 	}
 }
 
 // allowedImports returns the packages that pkg may import, and whether the plan covers pkg.
-func allowedImports(room string) ([]string, bool) {
-	if allowed, known := plan[room]; known {
+func allowedImports(pkg string) ([]string, bool) {
+	if allowed, known := plan[pkg]; known {
 		return allowed, true
 	}
-	base, helper := helped(room)
+	base, helper := helped(pkg)
 	allowed, known := plan[base]
 	return append(slices.Clone(allowed), base), known && helper
 }
 
 // helped returns the package that a package of test helpers belongs to: cluster/state
 // for cluster/state/statetest.
-func helped(room string) (base string, helper bool) {
-	base = path.Dir(room)
-	return base, room == base+"/"+path.Base(base)+"test"
+func helped(pkg string) (base string, helper bool) {
+	base = path.Dir(pkg)
+	return base, pkg == base+"/"+path.Base(base)+"test"
 }
 
-func covers(allowed []string, room string) bool {
+func covers(allowed []string, pkg string) bool {
 	return slices.ContainsFunc(allowed, func(pattern string) bool {
 		prefix, wild := strings.CutSuffix(pattern, "*")
-		return pattern == room || wild && strings.HasPrefix(room, prefix)
+		return pattern == pkg || wild && strings.HasPrefix(pkg, prefix)
 	})
 }
 
 // packageOf returns the folder of an import path, and whether the path belongs to this module.
-func roomOf(imported string) (string, bool) {
+func packageOf(imported string) (string, bool) {
 	if imported == module {
 		return "", true
 	}

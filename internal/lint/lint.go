@@ -129,12 +129,12 @@ func (t *Tree) goFiles(tests bool) []*File {
 }
 
 // packages returns the non-test files of each package folder.
-func (t *Tree) rooms() map[string][]*File {
-	rooms := map[string][]*File{}
+func (t *Tree) packages() map[string][]*File {
+	packages := map[string][]*File{}
 	for _, f := range t.goFiles(false) {
-		rooms[f.Room] = append(rooms[f.Room], f)
+		packages[f.Room] = append(packages[f.Room], f)
 	}
-	return rooms
+	return packages
 }
 
 func (t *Tree) line(node ast.Node) int { return t.fset.Position(node.Pos()).Line }

@@ -53,18 +53,18 @@ var designed = []string{
 }
 
 func design(t *Tree, report func(string, int, string)) {
-	for room := range t.rooms() {
-		if slices.Contains(designed, room) && !t.paths[room+"/DESIGN.md"] {
-			report(room, 0, "has no DESIGN.md")
+	for pkg := range t.packages() {
+		if slices.Contains(designed, pkg) && !t.paths[pkg+"/DESIGN.md"] {
+			report(pkg, 0, "has no DESIGN.md")
 		}
 	}
 }
 
 func packageComment(t *Tree, report func(string, int, string)) {
-	for room, files := range t.rooms() {
+	for pkg, files := range t.packages() {
 		if !slices.ContainsFunc(files, hasPackageComment) {
-			folder := room
-			if room == "" {
+			folder := pkg
+			if pkg == "" {
 				folder = "."
 			}
 			report(folder, 0, "no file has a package comment")

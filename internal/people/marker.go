@@ -41,7 +41,7 @@ func markerOf(seed uint64) (m [markerBytes]byte) {
 	return m
 }
 
-func (p *People) appendMarked(dst []byte, i uint64, w who) []byte {
+func (p *People) appendMarked(dst []byte, i uint64, w nameChoice) []byte {
 	switch i % 3 {
 	case 0:
 		dst = p.appendInfix(dst, i)

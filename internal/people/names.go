@@ -24,21 +24,21 @@ type culture struct {
 type name struct{ native, roman string }
 
 // nameChoice holds the random choices that make up one person's name.
-type who struct {
+type nameChoice struct {
 	culture       *culture
 	given, family int
 	second, other int // -1: none
 }
 
-func (p *People) who(i uint64) who {
-	r := p.random(i, drawWho)
+func (p *People) nameChoice(i uint64) nameChoice {
+	r := p.random(i, drawName)
 	at := int(r.below(uint64(p.weights)))
 	c := 0
 	for at >= cultures[c].weight {
 		at -= cultures[c].weight
 		c++
 	}
-	w := who{culture: &cultures[c], second: -1, other: -1}
+	w := nameChoice{culture: &cultures[c], second: -1, other: -1}
 	given, family := uint64(len(w.culture.given)), uint64(len(w.culture.family))
 	w.given, w.family = int(r.below(given)), int(r.below(family))
 	if int(r.below(100)) < w.culture.second {
@@ -50,7 +50,7 @@ func (p *People) who(i uint64) who {
 	return w
 }
 
-func (w who) appendName(dst []byte) []byte {
+func (w nameChoice) appendName(dst []byte) []byte {
 	if w.culture.familyFirst {
 		dst = w.appendFamily(dst)
 		if !w.culture.joined {
@@ -63,7 +63,7 @@ func (w who) appendName(dst []byte) []byte {
 	return w.appendFamily(dst)
 }
 
-func (w who) appendGiven(dst []byte) []byte {
+func (w nameChoice) appendGiven(dst []byte) []byte {
 	dst = append(dst, w.culture.given[w.given].native...)
 	if w.second >= 0 {
 		if !w.culture.joined {
@@ -74,7 +74,7 @@ func (w who) appendGiven(dst []byte) []byte {
 	return dst
 }
 
-func (w who) appendFamily(dst []byte) []byte {
+func (w nameChoice) appendFamily(dst []byte) []byte {
 	dst = append(dst, w.culture.family[w.family].native...)
 	if w.other >= 0 {
 		dst = append(dst, w.culture.hyphen)

@@ -91,7 +91,7 @@ func (p *People) Person(i uint64) Person {
 // AppendName appends the display name of person i to dst, in UTF-8.
 func (p *People) AppendName(dst []byte, i uint64) []byte {
 	start := len(dst)
-	w := p.who(i)
+	w := p.nameChoice(i)
 	switch {
 	case p.cfg.Marked:
 		dst = p.appendMarked(dst, i, w)
@@ -111,7 +111,7 @@ func (p *People) AppendName(dst []byte, i uint64) []byte {
 
 // AppendEmail appends the e-mail address of person i to dst, in ASCII.
 func (p *People) AppendEmail(dst []byte, i uint64) []byte {
-	w := p.who(i)
+	w := p.nameChoice(i)
 	r := p.random(i, drawEmail)
 	dst = append(dst, w.culture.given[w.given].roman...)
 	dst = append(dst, '.')
@@ -127,7 +127,7 @@ func (p *People) AppendEmail(dst []byte, i uint64) []byte {
 
 // AppendPhone appends the phone number of person i to dst, in E.164.
 func (p *People) AppendPhone(dst []byte, i uint64) []byte {
-	c := p.who(i).culture
+	c := p.nameChoice(i).culture
 	r := p.random(i, drawPhone)
 	dst = append(dst, '+')
 	dst = append(dst, c.dial...)
@@ -151,7 +151,7 @@ func (p *People) AppendBirthDate(dst []byte, i uint64) []byte {
 
 // AppendAddress appends the postal address of person i to dst, a JSON object.
 func (p *People) AppendAddress(dst []byte, i uint64) []byte {
-	w := p.who(i)
+	w := p.nameChoice(i)
 	r := p.random(i, drawAddress)
 	place := w.culture.places[r.below(uint64(len(w.culture.places)))]
 	dst = append(dst, `{"street":"`...)

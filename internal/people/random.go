@@ -4,7 +4,7 @@ import "math/bits"
 
 // Each attribute of a person has its own stream of random numbers.
 const (
-	drawWho = iota
+	drawName = iota
 	drawID
 	drawEmail
 	drawPhone

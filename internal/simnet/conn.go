@@ -23,9 +23,9 @@ type Conn struct {
 	local, remote addr
 
 	// Net.mu guards the rest.
-	err               error // why this end is closed
-	readBy, writeBy   time.Time
-	lost, telledReset bool
+	err             error // why this end is closed
+	readBy, writeBy time.Time
+	lost, sentReset bool
 }
 
 // Read implements net.Conn. It returns [io.EOF] after the peer has closed the connection.
@@ -34,7 +34,7 @@ func (c *Conn) Read(p []byte) (int, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for {
-		if err := c.over(c.readBy); err != nil {
+		if err := c.unusable(c.readBy); err != nil {
 			return 0, c.fault("read", err)
 		}
 		got, end, again := c.in.take(p)
@@ -58,7 +58,7 @@ func (c *Conn) Write(p []byte) (int, error) {
 	defer n.mu.Unlock()
 	written := 0
 	for {
-		if err := c.over(c.writeBy); err != nil {
+		if err := c.unusable(c.writeBy); err != nil {
 			return written, c.fault("write", err)
 		}
 		gone, again := c.refused()
@@ -69,8 +69,8 @@ func (c *Conn) Write(p []byte) (int, error) {
 		if written == len(p) {
 			return written, nil
 		}
-		if room := c.out.window - c.out.bytes; room > 0 {
-			k := min(room, len(p)-written)
+		if space := c.out.window - c.out.bytes; space > 0 {
+			k := min(space, len(p)-written)
 			c.carry(p[written : written+k])
 			written += k
 			continue
@@ -93,9 +93,9 @@ func (c *Conn) carry(p []byte) {
 		}
 		c.out.dead = true
 	}
-	if c.peer.lost && c.peer.host.place.life != nil && !c.telledReset {
+	if c.peer.lost && c.peer.host.machine.current != nil && !c.sentReset {
 		// The peer's host has restarted, and does not know this connection.
-		c.telledReset = true
+		c.sentReset = true
 		c.in.dead = false
 		c.in.send(piece{end: wasReset})
 	}
@@ -106,7 +106,7 @@ func (c *Conn) carry(p []byte) {
 // returns the time of its arrival.
 func (c *Conn) refused() (bool, time.Time) {
 	h := c.in
-	if h.dead || len(h.queue) == 0 || h.queue[len(h.queue)-1].end == goesOn || h.link.held() {
+	if h.dead || len(h.queue) == 0 || h.queue[len(h.queue)-1].end == notEnded || h.link.held() {
 		return false, time.Time{}
 	}
 	due := h.queue[len(h.queue)-1].due
@@ -114,7 +114,7 @@ func (c *Conn) refused() (bool, time.Time) {
 }
 
 // unusable returns an error if this end is closed or the deadline has passed.
-func (c *Conn) over(deadline time.Time) error {
+func (c *Conn) unusable(deadline time.Time) error {
 	if c.err != nil {
 		return c.err
 	}

@@ -29,7 +29,7 @@ type piece struct {
 type ending uint8
 
 const (
-	goesOn ending = iota
+	notEnded ending = iota
 	finished
 	wasReset
 )
@@ -54,7 +54,7 @@ func (h *half) send(p piece) {
 	if h.dead {
 		return
 	}
-	p.due = time.Now().Add(h.draw())
+	p.due = time.Now().Add(h.nextDelay())
 	if p.due.Before(h.last) {
 		p.due = h.last
 	}
@@ -83,7 +83,7 @@ func (h *half) front() (*piece, time.Time) {
 func (h *half) take(dst []byte) (n int, end ending, again time.Time) {
 	for n < len(dst) {
 		p, when := h.front()
-		if p == nil || p.end != goesOn {
+		if p == nil || p.end != notEnded {
 			if p != nil {
 				end = p.end
 			}

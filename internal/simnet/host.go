@@ -22,8 +22,8 @@ const (
 
 // Host is one incarnation of a named host. A simulated process listens and dials through it.
 type Host struct {
-	net   *Net
-	place *place
+	net     *Net
+	machine *machine
 
 	// Net.mu guards the rest.
 	dead      bool
@@ -36,18 +36,18 @@ type Host struct {
 func (n *Net) Start(name string) (*Host, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	p := n.place(name)
-	if p.life != nil {
+	p := n.machine(name)
+	if p.current != nil {
 		return nil, fmt.Errorf("simnet: host %s lives", name)
 	}
-	h := &Host{net: n, place: p, port: 40000, listeners: make(map[string]*listener)}
-	p.life, p.paused, p.silent = h, false, false
+	h := &Host{net: n, machine: p, port: 40000, listeners: make(map[string]*listener)}
+	p.current, p.paused, p.silent = h, false, false
 	n.ringAround(name)
 	return h, nil
 }
 
 // Name returns the host's name, the first half of its addresses.
-func (h *Host) Name() string { return h.place.name }
+func (h *Host) Name() string { return h.machine.name }
 
 // Crash ends this incarnation. Its connections and listeners close, and all its later calls fail.
 func (h *Host) Crash(end End) {
@@ -58,7 +58,7 @@ func (h *Host) Crash(end End) {
 		return
 	}
 	h.dead = true
-	h.place.life, h.place.paused, h.place.silent = nil, false, end == Silent
+	h.machine.current, h.machine.paused, h.machine.silent = nil, false, end == Silent
 	for _, c := range slices.Clone(h.conns) {
 		c.lost = end == Silent
 		if c.lost && c.out.link.held() {
@@ -72,7 +72,7 @@ func (h *Host) Crash(end End) {
 	for _, l := range h.listeners {
 		l.shut()
 	}
-	n.ringAround(h.place.name)
+	n.ringAround(h.machine.name)
 }
 
 func (h *Host) forget(c *Conn) {
@@ -85,8 +85,8 @@ func (h *Host) forget(c *Conn) {
 // any.
 func (h *Host) Listen(address string) (net.Listener, error) {
 	host, port, err := net.SplitHostPort(address)
-	if err != nil || host != "" && host != h.place.name {
-		return nil, fmt.Errorf("listen on %s: not an address of %s", address, h.place.name)
+	if err != nil || host != "" && host != h.machine.name {
+		return nil, fmt.Errorf("listen on %s: not an address of %s", address, h.machine.name)
 	}
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
@@ -99,7 +99,7 @@ func (h *Host) Listen(address string) (net.Listener, error) {
 	if h.listeners[port] != nil {
 		return nil, fmt.Errorf("listen on %s: %w", address, syscall.EADDRINUSE)
 	}
-	l := &listener{host: h, port: port, addr: addr(net.JoinHostPort(h.place.name, port))}
+	l := &listener{host: h, port: port, addr: addr(net.JoinHostPort(h.machine.name, port))}
 	h.listeners[port] = l
 	h.net.changed.ring()
 	return l, nil
@@ -124,7 +124,7 @@ func (h *Host) Dial(ctx context.Context, address string) (net.Conn, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.stats.Dials++
-	there, back := n.link(h.place.name, name), n.link(name, h.place.name)
+	there, back := n.link(h.machine.name, name), n.link(name, h.machine.name)
 	moment := time.Now().Add(there.delay.Base + back.delay.Base + (there.delay.Jitter+back.delay.Jitter)/2)
 	for {
 		switch {
@@ -135,7 +135,7 @@ func (h *Host) Dial(ctx context.Context, address string) (net.Conn, error) {
 		case time.Now().Before(moment):
 			n.await(moment, ctx.Done(), &n.changed, &n.changed)
 			continue
-		case there.cut != Open || back.cut != Open || h.place.paused || there.to.life == nil && there.to.silent:
+		case there.cut != Open || back.cut != Open || h.machine.paused || there.to.current == nil && there.to.silent:
 			n.await(time.Time{}, ctx.Done(), &n.changed, &n.changed)
 			continue
 		}
@@ -149,7 +149,7 @@ func (h *Host) Dial(ctx context.Context, address string) (net.Conn, error) {
 
 // connect creates both ends of a connection and queues the far end at the listener.
 func (h *Host) connect(there, back *link, port string) (*Conn, error) {
-	n, other := h.net, there.to.life
+	n, other := h.net, there.to.current
 	if other == nil {
 		return nil, syscall.ECONNREFUSED
 	}
@@ -157,7 +157,7 @@ func (h *Host) connect(there, back *link, port string) (*Conn, error) {
 	if l == nil || len(l.waiting) == backlog {
 		return nil, syscall.ECONNREFUSED
 	}
-	near := &Conn{net: n, host: h, local: addr(net.JoinHostPort(h.place.name, h.nextPort())), remote: l.addr}
+	near := &Conn{net: n, host: h, local: addr(net.JoinHostPort(h.machine.name, h.nextPort())), remote: l.addr}
 	far := &Conn{net: n, host: other, peer: near, local: l.addr, remote: near.local}
 	near.peer = far
 	near.out = &half{link: there, writer: near, random: n.source(there), window: n.cfg.Window}

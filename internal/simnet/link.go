@@ -21,7 +21,7 @@ const (
 
 // link is one direction between two hosts. Net.mu guards it.
 type link struct {
-	from, to *place
+	from, to *machine
 	cut      Cut
 	delay    Delay
 	loss     float64 // chance of each write to break its connection
@@ -114,7 +114,7 @@ func (n *Net) Resume(host string) { n.setPaused(host, false) }
 func (n *Net) setPaused(host string, paused bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.place(host).paused = paused
+	n.machine(host).paused = paused
 	n.ringAround(host)
 }
 
@@ -129,7 +129,7 @@ func (n *Net) ringAround(host string) {
 }
 
 // nextDelay returns a random delay for the next piece.
-func (h *half) draw() time.Duration {
+func (h *half) nextDelay() time.Duration {
 	d := h.link.delay.Base
 	if j := h.link.delay.Jitter; j > 0 {
 		d += time.Duration(h.random.Int64N(int64(j)))

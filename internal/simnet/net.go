@@ -41,7 +41,7 @@ type Net struct {
 	cfg Config
 
 	mu      sync.Mutex // guards the fields below, and all hosts, links and connections
-	hosts   map[string]*place
+	hosts   map[string]*machine
 	links   map[route]*link
 	changed bell // signalled when a fault begins or ends
 	leaks   []string
@@ -58,11 +58,11 @@ type Stats struct {
 type route struct{ from, to string }
 
 // machine is the state of a host name that outlasts its incarnations.
-type place struct {
-	name   string
-	paused bool
-	life   *Host // nil: never started, or crashed
-	silent bool  // nothing answers there, not even with a refusal
+type machine struct {
+	name    string
+	paused  bool
+	current *Host // nil: never started, or crashed
+	silent  bool  // nothing answers there, not even with a refusal
 }
 
 // New returns a network without hosts.
@@ -76,7 +76,7 @@ func New(cfg Config) (*Net, error) {
 	if cfg.Delay.Base < 0 || cfg.Delay.Jitter < 0 || cfg.Window < 0 {
 		return nil, errors.New("simnet: delay and window must not be negative")
 	}
-	return &Net{cfg: cfg, hosts: make(map[string]*place), links: make(map[route]*link)}, nil
+	return &Net{cfg: cfg, hosts: make(map[string]*machine), links: make(map[route]*link)}, nil
 }
 
 // Stats returns the counters.
@@ -94,10 +94,10 @@ func (n *Net) Leaks() []string {
 }
 
 // machine returns the machine with that name, and creates it if necessary. The caller holds mu.
-func (n *Net) place(name string) *place {
+func (n *Net) machine(name string) *machine {
 	p := n.hosts[name]
 	if p == nil {
-		p = &place{name: name}
+		p = &machine{name: name}
 		n.hosts[name] = p
 	}
 	return p
@@ -108,7 +108,7 @@ func (n *Net) link(from, to string) *link {
 	r := route{from, to}
 	l := n.links[r]
 	if l == nil {
-		l = &link{from: n.place(from), to: n.place(to), delay: n.cfg.Delay}
+		l = &link{from: n.machine(from), to: n.machine(to), delay: n.cfg.Delay}
 		n.links[r] = l
 	}
 	return l

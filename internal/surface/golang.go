@@ -49,7 +49,7 @@ func GoNames(packages []Package, load func(path string) (*types.Package, error))
 	for len(l.waiting) > 0 {
 		next := l.waiting[0]
 		l.waiting = l.waiting[1:]
-		if err := l.led(next); err != nil {
+		if err := l.referenced(next); err != nil {
 			return nil, err
 		}
 	}
@@ -178,7 +178,7 @@ func (l *lister) methods(name *types.TypeName, t types.Type) {
 }
 
 // referenced lists a type that a released name refers to, and the names that provide its values.
-func (l *lister) led(name *types.TypeName) error {
+func (l *lister) referenced(name *types.TypeName) error {
 	l.pkg = name.Pkg()
 	home, err := l.load(name.Pkg().Path())
 	if err != nil {

@@ -13,17 +13,17 @@ import (
 // Routes lists the calls of an OpenAPI description with their requests and answers. Every line
 // begins with server. A named schema is listed once, under its name, because generated clients have
 // a type of that name.
-func Routes(door, file string) ([]string, error) {
+func Routes(server, file string) ([]string, error) {
 	loader := openapi3.NewLoader()
 	loader.IsExternalRefsAllowed = true
 	doc, err := loader.LoadFromFile(file)
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", file, err)
 	}
-	r := &routes{door, map[string]bool{}}
+	r := &routes{server, map[string]bool{}}
 	for path, item := range doc.Paths.Map() {
 		for method, call := range item.Operations() {
-			at := door + " " + method + " " + path
+			at := server + " " + method + " " + path
 			r.add(at)
 			if call.Security != nil && (len(*call.Security) == 0 || slices.ContainsFunc(*call.Security, func(s openapi3.SecurityRequirement) bool { return len(s) == 0 })) {
 				r.add(at, "needs no token")
@@ -38,8 +38,8 @@ func Routes(door, file string) ([]string, error) {
 }
 
 type routes struct {
-	door  string
-	lines map[string]bool
+	server string
+	lines  map[string]bool
 }
 
 // add adds a line, and reports whether it is new.
@@ -58,7 +58,7 @@ func (r *routes) takes(at string, parameters openapi3.Parameters, body *openapi3
 		if p.Required && p.In != openapi3.ParameterInPath {
 			r.add(at, "needs", name)
 		}
-		r.request(r.door+" takes "+name, p.Schema)
+		r.request(r.server+" takes "+name, p.Schema)
 	}
 	if body != nil {
 		for kind, content := range body.Value.Content {
@@ -77,7 +77,7 @@ func (r *routes) answers(at, status string, answer *openapi3.Response) {
 	for kind, content := range answer.Content {
 		r.answer(at+" "+kind, content.Schema, "")
 		if kind == "application/problem+json" {
-			headers = r.door + " answers " + status
+			headers = r.server + " answers " + status
 		}
 	}
 	for name := range answer.Headers {
@@ -91,7 +91,7 @@ func (r *routes) request(at string, ref *openapi3.SchemaRef) {
 	s := ref.Value
 	if ref.Ref != "" {
 		r.add(at, path.Base(ref.Ref))
-		if at = r.door + " takes " + path.Base(ref.Ref); !r.add(at, kindOf(s)) {
+		if at = r.server + " takes " + path.Base(ref.Ref); !r.add(at, kindOf(s)) {
 			return
 		}
 	}
@@ -119,7 +119,7 @@ func (r *routes) answer(at string, ref *openapi3.SchemaRef, always string) {
 	s := ref.Value
 	if ref.Ref != "" {
 		r.add(at, path.Base(ref.Ref), always)
-		at, always = r.door+" answers "+path.Base(ref.Ref), ""
+		at, always = r.server+" answers "+path.Base(ref.Ref), ""
 		if !r.add(at, kindOf(s)) {
 			return
 		}

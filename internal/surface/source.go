@@ -40,10 +40,10 @@ func ReadSource(root fs.FS) (*Source, error) {
 }
 
 // inPackage calls visit for every syntax node of the files in a folder.
-func (s *Source) inRoom(room string, visit func(ast.Node)) {
+func (s *Source) inPackage(dir string, visit func(ast.Node)) {
 	for _, file := range s.files {
 		name := s.fset.Position(file.Package).Filename
-		if at := strings.LastIndexByte(name, '/'); at < 0 || name[:at] != room {
+		if at := strings.LastIndexByte(name, '/'); at < 0 || name[:at] != dir {
 			continue
 		}
 		ast.Inspect(file, func(node ast.Node) bool {
@@ -67,15 +67,15 @@ func (s *Source) Environment() []string {
 			}
 		}
 	}
-	s.inRoom("cmd/cloakroom", note)
-	s.inRoom("cmd/cloakroom/systemd", note)
+	s.inPackage("cmd/cloakroom", note)
+	s.inPackage("cmd/cloakroom/systemd", note)
 	return sorted(lines)
 }
 
 // MetricNames returns the names of the metrics that a package declares.
-func (s *Source) MetricNames(room string) []string {
+func (s *Source) MetricNames(dir string) []string {
 	names := map[string]bool{}
-	s.inRoom(room, func(node ast.Node) {
+	s.inPackage(dir, func(node ast.Node) {
 		if literal, ok := node.(ast.Expr); ok && strings.HasPrefix(text(literal), "cloakroom_") {
 			names[text(literal)] = true
 		}

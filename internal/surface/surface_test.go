@@ -57,19 +57,19 @@ func TestHTTP(t *testing.T) {
 	t.Parallel()
 	var lines []string
 	for _, port := range [...]struct {
-		door, file string
-		problems   []problem.Kind
+		server, file string
+		problems     []problem.Kind
 	}{
 		{"api", "openapi.yaml", append(problem.Data.Kinds(), problem.Data.Of(problem.ErrInternal))},
 		{"operator", "operator.yaml", problem.Operator.Kinds()},
 	} {
-		routes, err := surface.Routes(port.door, filepath.Join(root, "docs", port.file))
+		routes, err := surface.Routes(port.server, filepath.Join(root, "docs", port.file))
 		if err != nil {
 			t.Fatal(err)
 		}
 		var problems []string // the descriptions have the types, but not their statuses
 		for _, kind := range port.problems {
-			problems = append(problems, fmt.Sprintf("%s problem /problems/%s is %d", port.door, kind.Name, kind.Status))
+			problems = append(problems, fmt.Sprintf("%s problem /problems/%s is %d", port.server, kind.Name, kind.Status))
 		}
 		slices.Sort(problems)
 		lines = slices.Concat(lines, routes, slices.Compact(problems))

@@ -42,9 +42,9 @@ const (
 
 	// smallWrite is the length up to which a write without values need not be split. Any buffer
 	// that such a write leaves is too short to endanger a write of a safe length.
-	free = 512 - header - growth
+	smallWrite = 512 - header - growth
 	// smallWriteTLS12 is smallWrite for TLS 1.2, whose records grow by at most 57 bytes.
-	freeOld = 512 - 57
+	smallWriteTLS12 = 512 - 57
 )
 
 // lengths is the table of safe write lengths.
@@ -54,7 +54,7 @@ type lengths struct {
 }
 
 // safeLengths builds the table once. It finds the allocator's size classes by appending.
-var known = sync.OnceValue(func() *lengths {
+var safeLengths = sync.OnceValue(func() *lengths {
 	l := new(lengths)
 	zeros := make([]byte, header+MaxPlaintext)
 	for n := 1; n <= len(zeros); {
@@ -84,7 +84,7 @@ func (l *lengths) safe(n int) bool {
 }
 
 // Safe reports whether a write of n bytes leaves no plaintext on the heap.
-func Safe(n int) bool { return n >= MaxPlaintext || int(known().next[n]) == n }
+func Safe(n int) bool { return n >= MaxPlaintext || int(safeLengths().next[n]) == n }
 
 // More returns how many bytes of padding make a write of n bytes safe. The result is 0 if
 // the write is safe already, and otherwise no smaller than least.
@@ -95,7 +95,7 @@ func More(n, least int) int {
 	case n+least >= MaxPlaintext:
 		return least
 	}
-	return int(known().next[n+least]) - n
+	return int(safeLengths().next[n+least]) - n
 }
 
 // Write writes b, which must hold no values, to a TLS 1.3 connection. It splits b if a
@@ -104,7 +104,7 @@ func Write(tls io.Writer, b []byte) (int, error) { return write(tls, b, cut) }
 
 // WriteOld writes b to a TLS 1.2 connection. b may hold values, because crypto/tls then
 // encrypts from b into its buffer, which never holds plaintext.
-func WriteOld(tls io.Writer, b []byte) (int, error) { return write(tls, b, cutOld) }
+func WriteOld(tls io.Writer, b []byte) (int, error) { return write(tls, b, cutTLS12) }
 
 func write(tls io.Writer, b []byte, cut func(int) int) (written int, err error) {
 	for {
@@ -118,10 +118,10 @@ func write(tls io.Writer, b []byte, cut func(int) int) (written int, err error) 
 
 // cut returns how many of n bytes are written next.
 func cut(n int) int {
-	if n <= free || Safe(n) {
+	if n <= smallWrite || Safe(n) {
 		return n
 	}
-	for n--; n > free && !Safe(n); n-- {
+	for n--; n > smallWrite && !Safe(n); n-- {
 	}
 	return n
 }
@@ -129,13 +129,13 @@ func cut(n int) int {
 // cutTLS12 is cut for TLS 1.2. Its lengths leave buffers that exceed a size class by 0 to 37
 // bytes, whatever the cipher suite. It avoids full records: with ChaCha20, their buffer would be
 // one byte too short for a full record of TLS 1.3.
-func cutOld(n int) int {
+func cutTLS12(n int) int {
 	const least = header + 16 // the least that a record adds to its plaintext
-	if n <= freeOld {
+	if n <= smallWriteTLS12 {
 		return n
 	}
-	best := freeOld
-	for _, class := range known().classes {
+	best := smallWriteTLS12
+	for _, class := range safeLengths().classes {
 		if class-least <= n && class < MaxPlaintext {
 			best = max(best, class-least)
 		}

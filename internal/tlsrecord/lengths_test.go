@@ -102,7 +102,7 @@ func TestNothingIsLeftBehind(t *testing.T) {
 	old, other := connect(t, config, tls.VersionTLS12, seen), connect(t, config, tls.VersionTLS13, seen)
 	values := connect(t, config, tls.VersionTLS13, seen)
 	zeros, text := make([]byte, 2*MaxPlaintext), bytes.Repeat([]byte("v"), 2*MaxPlaintext)
-	classes := known().classes
+	classes := safeLengths().classes
 	for range 150 {
 		runtime.GC()
 		runtime.GC() // then the pool is empty

@@ -34,8 +34,8 @@ func Every(ctx context.Context, interval time.Duration, do func()) {
 
 // Until reports whether a condition is met within that time, and before ctx ends. It
 // checks the condition 50 times a second.
-func Until(ctx context.Context, patience time.Duration, met func() bool) bool {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func Until(ctx context.Context, timeout time.Duration, met func() bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for !met() {
 		if For(ctx, 20*time.Millisecond) != nil {

@@ -37,19 +37,19 @@ func echo(t *testing.T, h *Host) {
 }
 
 // talk sends a line from one host to another and returns what came back.
-func talk(from, to *Host, patience time.Duration) error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+func talk(from, to *Host, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	c, err := from.Dial(ctx, "tcp", to.Address(API))
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	return say(c, patience)
+	return say(c, timeout)
 }
 
-func say(c net.Conn, patience time.Duration) error {
-	if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
+func say(c net.Conn, timeout time.Duration) error {
+	if err := c.SetDeadline(time.Now().Add(timeout)); err != nil {
 		return err
 	}
 	if _, err := fmt.Fprintln(c, "hello"); err != nil {
@@ -78,11 +78,11 @@ func TestHostsReachEachOtherUntilTheyAreCut(t *testing.T) {
 	const soon = 300 * time.Millisecond
 	check := func(what string, from, to *Host, cut bool) {
 		t.Helper()
-		patience := 5 * time.Second
+		timeout := 5 * time.Second
 		if cut {
-			patience = soon
+			timeout = soon
 		}
-		if err := talk(from, to, patience); cut && !silence(err) || !cut && err != nil {
+		if err := talk(from, to, timeout); cut && !silence(err) || !cut && err != nil {
 			t.Errorf("%s: %s to %s: %v", what, from.name, to.name, err)
 		}
 	}

@@ -143,12 +143,12 @@ func (l *Land) writeNames() {
 }
 
 // unusedMAC is a hardware address that no interface has.
-const nobody = "02:00:00:00:00:01"
+const unusedMAC = "02:00:00:00:00:01"
 
 // CutOneWay silently drops every packet from one host to another. The other direction still works.
 func (l *Land) CutOneWay(from, to string) {
 	l.t.Helper()
-	l.ip("-n", l.Host(from).ns, "neigh", "replace", l.Host(to).IP, "lladdr", nobody, "dev", "eth0", "nud", "permanent")
+	l.ip("-n", l.Host(from).ns, "neigh", "replace", l.Host(to).IP, "lladdr", unusedMAC, "dev", "eth0", "nud", "permanent")
 }
 
 // HealOneWay undoes CutOneWay.

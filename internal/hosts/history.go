@@ -25,8 +25,8 @@ type Tale struct {
 	ids    []string
 	states atomic.Uint64
 
-	mu      sync.Mutex
-	strange []string // answers that the history cannot represent
+	mu         sync.Mutex
+	unexpected []string // answers that the history cannot represent
 }
 
 // Tell runs that many clients on that many subjects until stop is closed. It waits for their
@@ -41,7 +41,7 @@ func (f *Fleet) Tell(token string, seed uint64, clients, subjects int, stop <-ch
 	}
 	var all sync.WaitGroup
 	for i := range clients {
-		w := &teller{Tale: c, rng: rand.New(rand.NewPCG(seed, uint64(100+i)))}
+		w := &historyClient{Tale: c, rng: rand.New(rand.NewPCG(seed, uint64(100+i)))}
 		all.Go(func() { // ends when stop is closed
 			for {
 				select {
@@ -71,15 +71,15 @@ func (c *Tale) Histories() int {
 func (c *Tale) Strange() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.strange
+	return c.unexpected
 }
 
-type teller struct {
+type historyClient struct {
 	*Tale
 	rng *rand.Rand
 }
 
-func (w *teller) step() {
+func (w *historyClient) step() {
 	nodes := w.nodes()
 	n, subject := nodes[w.rng.IntN(len(nodes))], w.rng.IntN(len(w.ids))
 	switch dice := w.rng.IntN(200); {
@@ -93,27 +93,27 @@ func (w *teller) step() {
 	<-time.After(time.Duration(w.rng.IntN(20)) * time.Millisecond)
 }
 
-func (w *teller) write(n *Node, subject int) {
+func (w *historyClient) write(n *Node, subject int) {
 	state := history.State(w.states.Add(1))
 	op := history.Operation{Subject: subject, Verb: history.Write, State: state, Call: w.Now()}
 	a := n.ask(w.client, w.token, "PUT", "/v1/subjects/"+w.ids[subject], fmt.Sprintf(`{"fields":{"display_name":"v%d"}}`, state))
 	if a.code == 201 { // the write created the subject, so it was absent before
 		op.Swap, op.From = true, history.Absent
 	}
-	w.wrote(op, a)
+	w.recordWrite(op, a)
 }
 
-func (w *teller) erase(n *Node, subject int) {
+func (w *historyClient) erase(n *Node, subject int) {
 	op := history.Operation{Subject: subject, Verb: history.Write, State: history.Erased, Call: w.Now()}
-	w.wrote(op, n.ask(w.client, w.token, "DELETE", "/v1/subjects/"+w.ids[subject], ""))
+	w.recordWrite(op, n.ask(w.client, w.token, "DELETE", "/v1/subjects/"+w.ids[subject], ""))
 }
 
 // recordWrite adds the outcome of a write to the history.
-func (w *teller) wrote(op history.Operation, a answer) {
+func (w *historyClient) recordWrite(op history.Operation, a answer) {
 	op.Return, op.Note = w.Now(), a.String()
 	saw := history.Operation{Subject: op.Subject, Verb: history.Read, Call: op.Call, Return: op.Return, Note: op.Note}
 	switch {
-	case a.err != nil && away(a.err), a.code == 503, a.code == 429: // nothing was done
+	case a.err != nil && dialFailed(a.err), a.code == 503, a.code == 429: // nothing was done
 		return
 	case a.err != nil, a.code == 504:
 		op.Return = history.Never
@@ -125,13 +125,13 @@ func (w *teller) wrote(op history.Operation, a answer) {
 		saw.State = history.Gone
 		op = saw
 	default:
-		w.wonder(a)
+		w.recordUnexpected(a)
 		return
 	}
 	w.Add(op)
 }
 
-func (w *teller) read(n *Node, subject int) {
+func (w *historyClient) read(n *Node, subject int) {
 	verb, level := history.LeaseRead, "lease"
 	if w.rng.IntN(3) == 0 {
 		verb, level = history.Read, "linearizable"
@@ -148,20 +148,20 @@ func (w *teller) read(n *Node, subject int) {
 		var s struct{ Fields map[string]string }
 		var v uint64
 		if json.Unmarshal(a.body, &s) != nil || strings.TrimLeft(s.Fields["display_name"], "v0123456789") != "" {
-			w.wonder(a)
+			w.recordUnexpected(a)
 			return
 		}
 		fmt.Sscanf(s.Fields["display_name"], "v%d", &v) //nolint:errcheck // 0 was never written
 		op.State = history.State(v)
 	default:
-		w.wonder(a)
+		w.recordUnexpected(a)
 		return
 	}
 	w.Add(op)
 }
 
-func (w *teller) wonder(a answer) {
+func (w *historyClient) recordUnexpected(a answer) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.strange = append(w.strange, a.String())
+	w.unexpected = append(w.unexpected, a.String())
 }

@@ -9,7 +9,7 @@ import (
 // restriction lists the names of a standard package that the packages under cluster may not use.
 // They must get clock, network, file system, randomness and logger through their Config, which
 // keeps simulation and fault injection possible.
-type world struct {
+type restriction struct {
 	never []string // these names are forbidden, or
 	only  []string // all but these are; "Err*" matches every name with that prefix
 }
@@ -17,7 +17,7 @@ type world struct {
 // restricted maps standard packages to their restrictions. A package without lists may not be
 // imported at all. Timers and tickers are allowed: testing/synctest simulates them, and contexts
 // need them.
-var worldly = map[string]world{
+var restricted = map[string]restriction{
 	"time": {never: []string{"Now", "Since", "Until", "Sleep", "After", "AfterFunc", "Tick", "LoadLocation", "Local"}},
 	"net": {never: []string{"Dial", "DialTimeout", "DialIP", "DialTCP", "DialUDP", "DialUnix", "Dialer",
 		"Listen", "ListenIP", "ListenTCP", "ListenUDP", "ListenUnix", "ListenUnixgram", "ListenMulticastUDP", "ListenPacket", "ListenConfig",
@@ -49,10 +49,10 @@ var carriers = map[string][]string{
 }
 
 // whole reports whether the package may not be imported at all.
-func (w *world) whole() bool { return w.never == nil && w.only == nil }
+func (w *restriction) whole() bool { return w.never == nil && w.only == nil }
 
 // forbids reports whether name may not be used.
-func (w *world) forbids(name string) bool {
+func (w *restriction) forbids(name string) bool {
 	if w.only != nil {
 		return !listed(w.only, name)
 	}
@@ -74,7 +74,7 @@ func clusterConfig(t *Tree, report func(string, int, string)) {
 		}
 		for _, spec := range f.AST.Imports {
 			imported := importPath(spec)
-			switch w, is := worldly[imported]; {
+			switch w, is := restricted[imported]; {
 			case is && w.whole():
 				report(f.Path, t.line(spec), imported+" comes in through Config")
 			case is && spec.Name != nil && spec.Name.Name == ".":
@@ -82,7 +82,7 @@ func clusterConfig(t *Tree, report func(string, int, string)) {
 			}
 		}
 		t.eachUse(f, func(sel *ast.SelectorExpr, imported string) {
-			w, is := worldly[imported]
+			w, is := restricted[imported]
 			if is && !w.whole() && w.forbids(sel.Sel.Name) && !listed(carriers[f.Path], sel.Sel.Name) {
 				report(f.Path, t.line(sel), imported+"."+sel.Sel.Name+" comes in through Config")
 			}

@@ -27,7 +27,7 @@ func (n *Node) page(path string) ([]byte, error) {
 }
 
 // getJSON fetches a path from the operator port and decodes it.
-func (n *Node) look(path string, into any) error {
+func (n *Node) getJSON(path string, into any) error {
 	body, err := n.page(path)
 	if err != nil {
 		return err
@@ -60,7 +60,7 @@ func (s *Sight) groups() []Group { return append([]Group{s.Directory}, s.Shards.
 // Sight fetches the state of all Raft groups from the node.
 func (n *Node) Sight() (*Sight, error) {
 	var s Sight
-	err := n.look("/v1/sys/shards", &s)
+	err := n.getJSON("/v1/sys/shards", &s)
 	if err == nil && len(s.Shards) == 0 {
 		err = fmt.Errorf("%s names no shard", n.Name)
 	}
@@ -81,7 +81,7 @@ type Listed struct {
 // List asks a node which nodes there are.
 func (n *Node) List() (map[string]Listed, error) {
 	var list struct{ Nodes []Listed }
-	if err := n.look("/v1/sys/nodes", &list); err != nil {
+	if err := n.getJSON("/v1/sys/nodes", &list); err != nil {
 		return nil, err
 	}
 	byName := map[string]Listed{}
@@ -151,9 +151,9 @@ func even(counts map[string]int, names []string, by int) bool {
 
 // AwaitSettled waits until every node that runs sees everything settled, and
 // returns how long that took.
-func (f *Fleet) AwaitSettled(voters int, patience time.Duration) time.Duration {
+func (f *Fleet) AwaitSettled(voters int, timeout time.Duration) time.Duration {
 	f.t.Helper()
-	return Await(f.t, patience, func() error {
+	return Await(f.t, timeout, func() error {
 		for _, name := range f.Names() {
 			if err := f.Node(name).Settled(voters); err != nil {
 				return fmt.Errorf("at %s: %w", name, err)
