@@ -112,10 +112,10 @@ func TestWhoNeedsASecondOne(t *testing.T) {
 			l.want(Invalid, ask(request("new", "access-1", a)))
 			l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: 1, Lives: l.Load().LivesSeated()}})
 		}
-		if a == Search {
+		if a == Search || a == "delegate" {
 			for level := range uint32(2) {
 				if got := request("new", "access-1", a).fault(l.Load()); got != "unknown action" {
-					t.Errorf("search at level %d: %q, want what an older node says", level, got)
+					t.Errorf("%s at level %d: %q, want what an older node says", a, level, got)
 				}
 				l.want(Done, &Command{RaiseLevel: &RaiseLevel{Level: level + 1, Lives: l.Load().LivesSeated()}})
 			}

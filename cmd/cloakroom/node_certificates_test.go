@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"encoding/pem"
+	"fmt"
 	"log/slog"
 	"math/big"
 	"os"
@@ -154,5 +155,18 @@ func TestACommandSaysByHowMuchACertificateMissesItsClock(t *testing.T) {
 	got := certificateHint(x509.CertificateInvalidError{Cert: c, Reason: x509.Expired})
 	if !strings.Contains(got, `"n1" begins on`) || !strings.Contains(got, "in 99 days by this machine's clock") {
 		t.Error(got)
+	}
+}
+
+func TestCheckConfigWarnsOfTheBrowserCertificate(t *testing.T) {
+	folder := writeChain(t, 1, 80)
+	var f nodefile.File
+	f.Node.Data, f.Browser.Cert, f.Browser.Key = t.TempDir(), folder+"/tls.crt", folder+"/tls.key"
+	must(t, os.Chmod(f.Browser.Key, 0o644))
+	got := fmt.Sprint(startWarnings(t.Context(), &f, &node.Budget{}), permissionWarnings(&f, &runFlags{}))
+	for _, want := range []string{"browser.tls", "the certificate expires on", f.Browser.Key} {
+		if !strings.Contains(got, want) {
+			t.Errorf("got %s, want %q", got, want)
+		}
 	}
 }

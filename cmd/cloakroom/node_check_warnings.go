@@ -33,6 +33,9 @@ func startWarnings(ctx context.Context, f *nodefile.File, budget *node.Budget) (
 	if certs := (&certReloader{cert: f.API.Cert, key: f.API.Key}); f.TLSFiles() && certs.load() == nil {
 		warn("api.tls", certs.expiryWarning())
 	}
+	if certs := (&certReloader{cert: f.Browser.Cert, key: f.Browser.Key}); f.Browser.Cert != "" && certs.load() == nil {
+		warn("browser.tls", certs.expiryWarning())
+	}
 	return list
 }
 
@@ -104,7 +107,7 @@ func (a *app) warnOfFilter(filtered error) {
 // permissionWarnings lists the node's files that other users can read. flags are those of `node run`.
 func permissionWarnings(f *nodefile.File, flags *runFlags) (list []nodefile.Fault) {
 	token := cmp.Or(flags.joinToken, filepath.Join(filepath.Dir(f.Path), "join.token")) // the path that the Debian package uses
-	cfg := node.Config{Folder: f.Node.Data, ShareFiles: flags.shares, SecretFiles: []string{f.API.Key, token}}
+	cfg := node.Config{Folder: f.Node.Data, ShareFiles: flags.shares, SecretFiles: []string{f.API.Key, f.Browser.Key, token}}
 	for _, text := range cfg.Exposed() {
 		list = append(list, nodefile.Fault{Text: text})
 	}

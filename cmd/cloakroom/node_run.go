@@ -147,6 +147,7 @@ func (h *daemon) serve(ctx context.Context, hangup <-chan os.Signal, fingerprint
 			return err
 		}
 		listeners.browser = nil
+		h.log.Info("serving browsers", "address", h.file.Browser.Listen)
 	}
 	stop := h.startReloader(ctx, hangup)
 	defer stop()
@@ -213,6 +214,18 @@ func (h *daemon) localURL() string {
 		return h.scheme() + localAddress(h.file.API.Advertise) // the certificate names that host
 	}
 	return h.scheme() + localAddress(h.file.API.Listen)
+}
+
+// browserURL returns the URL by which this machine reaches the browser listener, or "" if it is off.
+func (h *daemon) browserURL() string {
+	switch b := h.file.Browser; {
+	case b.Listen == "":
+		return ""
+	case b.Cert != "":
+		return "https://" + localAddress(b.Listen)
+	default:
+		return h.scheme() + localAddress(b.Listen)
+	}
 }
 
 func (h *daemon) scheme() string {

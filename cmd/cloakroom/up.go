@@ -154,6 +154,7 @@ func finishUp(ctx context.Context, h *daemon, banner standalone.Banner, schema *
 		banner.CACert = a.caCert
 	}
 	banner.API, banner.Operator = h.localURL(), localAddress(h.file.Operator.Listen)
+	banner.Browser = h.browserURL()
 	if schema != nil {
 		a.addr, a.tokenFile, a.fingerprint = banner.API, banner.Folder.Token("auditor"), ""
 		server, err := a.client()

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -166,6 +167,21 @@ func TestUpPrintsCommandsThatWork(t *testing.T) {
 		if p.end(syscall.SIGINT); !p.ProcessState.Success() || strings.Contains(p.log.String(), "needed") {
 			t.Errorf("got %v: %s", p.ProcessState, &p.log)
 		}
+	}
+}
+
+func TestUpPrintsTheAddressForBrowsers(t *testing.T) {
+	u := newUpUser(t)
+	addrs, err := ports.Free(1)
+	must(t, err)
+	url := "http://" + addrs[0]
+	if p := u.up("--browser-listen", addrs[0]); !strings.Contains(p.out.String(), "grants to "+url+"\n") {
+		t.Fatalf("the banner lacks %s:\n%s", url, &p.out)
+	}
+	resp, err := http.Get(url + "/cloakroom.js")
+	must(t, err)
+	if resp.Body.Close(); resp.StatusCode != http.StatusOK {
+		t.Errorf("got %s for the script", resp.Status)
 	}
 }
 

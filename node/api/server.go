@@ -81,7 +81,7 @@ type Stats struct {
 func New(cfg Config) (*Server, error) {
 	cfg, err := cfg.clone()
 	if err != nil {
-		return nil, fmt.Errorf("build front door: %w", err)
+		return nil, fmt.Errorf("build the API server: %w", err)
 	}
 	s := &Server{
 		service:  cfg.Service,

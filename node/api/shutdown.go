@@ -46,7 +46,7 @@ func (s *Server) Close(ctx context.Context) error {
 	s.listener.Close() //nolint:errcheck // closed already unless Serve never ran
 	if err != nil && ctx.Err() != nil {
 		s.http.Close() //nolint:errcheck // the listener is closed; nothing more can be done
-		return fmt.Errorf("close front door: %w", ctx.Err())
+		return fmt.Errorf("close the API server: %w", ctx.Err())
 	}
 	return nil
 }

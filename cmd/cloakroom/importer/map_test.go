@@ -194,7 +194,7 @@ func (depositOnly) Resolve(context.Context, []cloakroom.Pseudonym, client.Query)
 func TestSecondRunWithoutResolve(t *testing.T) {
 	b, note := newBench(t), ""
 	b.change = func(cfg *importer.Config) {
-		cfg.Server, cfg.Note = depositOnly{b.client}, func(text string) { note = text }
+		cfg.Server, cfg.Note = depositOnly{b.client}, func(text string) { note += text }
 	}
 	b.mustRun(people(2))
 	if b.mustRun(people(3)); !strings.Contains(note, "action resolve") {

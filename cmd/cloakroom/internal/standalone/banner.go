@@ -13,6 +13,7 @@ type Banner struct {
 	Folder        *Folder
 	Program       string // the program's name, as in os.Args[0]
 	API, Operator string // addresses
+	Browser       string // the URL for browsers, or ""
 	CACert        string // the file with which callers verify the API, if they need one
 	HasShare      bool   // the share is still in the folder
 	Example       *Field // a field for the example commands; nil unless the cluster is new
@@ -35,6 +36,9 @@ func (b *Banner) Text() string {
 	say("ready %s\ntoken in %s\n", b.API, b.Folder.Token("app"))
 	if b.Example != nil {
 		say("The token does all that an application needs. Its budget of people to read is %s.\n", AppBudget)
+	}
+	if b.Browser != "" {
+		say("Browsers send their grants to %s\n", b.Browser)
 	}
 	if b.HasShare {
 		say("The file %s unlocks the data, so anybody who can read this folder or a copy of it can read everybody.", b.Folder.Share())
