@@ -7,8 +7,10 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"os/user"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -107,7 +109,13 @@ func startPostgres(t *testing.T, addr string) []string {
 		}
 		return cmd
 	}
-	if out, err := command("initdb", "-U", "shop", "--auth=trust", "--no-sync", "--encoding=UTF8", "--locale=C").CombinedOutput(); err != nil {
+	initdb := command("initdb", "-U", "shop", "--auth=trust", "--no-sync", "--encoding=UTF8", "--locale=C")
+	if _, err := user.LookupId(strconv.Itoa(os.Getuid())); err != nil { // initdb needs a user name, and CI's user has none
+		passwd := filepath.Join(t.TempDir(), "passwd")
+		must(t, os.WriteFile(passwd, fmt.Appendf(nil, "shop:x:%d:%d::/:/bin/false\n", os.Getuid(), os.Getgid()), 0o600))
+		initdb.Env = append(os.Environ(), "LD_PRELOAD=libnss_wrapper.so", "NSS_WRAPPER_PASSWD="+passwd, "NSS_WRAPPER_GROUP=/etc/group")
+	}
+	if out, err := initdb.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	host, port, _ := net.SplitHostPort(addr)
